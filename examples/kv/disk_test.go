@@ -81,7 +81,8 @@ func TestWritesAreSyncedByTwo(t *testing.T) {
 		if err := first.put(t.Context(), "cart", "milk", vectorclock.Clock{}); !errors.Is(err, errQuorum) {
 			t.Errorf("a write that one of three owners could sync returned %v, want %v", err, errQuorum)
 		}
-		if got, err := ask(t, first, owners[0], "cart"); fmt.Sprint(got) != "[=milk]" {
+		got, err := disk{dir: c.disks[owners[0]]}.read() // it is alone now, and does not answer
+		if !slices.ContainsFunc(got, func(r record) bool { return r.Key == "cart" && strings.Contains(string(r.State), "=milk") }) {
 			t.Errorf("the owner that could has %v, %v", got, err)
 		}
 	})

@@ -195,15 +195,8 @@ func TestKeysFollowTheRing(t *testing.T) {
 // knows all that was acknowledged; nor does anybody answer who has another ring.
 func TestNewOwnersCatchUpBeforeTheyServe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 4)
-		owners := c.Node("n1").Owners("cart", 4) // the last is none yet
+		c, owners := missWrite(t)
 		last := client{c.Node(owners[3])}
-		c.Partition(owners[2])
-		c.WaitAgree()
-		if err := last.put(t.Context(), "cart", "milk", vectorclock.Clock{}); err != nil {
-			t.Fatal(err)
-		}
-		c.Heal()
 		c.Kill(owners[1])
 		c.WaitAgree()
 		before := last.node.Ring()
@@ -272,48 +265,95 @@ func TestConcurrentWritesAreSiblings(t *testing.T) {
 	})
 }
 
+// missWrite returns a cluster of four, in the order in which they own the key "cart", whose
+// third has missed a write and serves all the same: of two halves neither is a minority.
+func missWrite(t *testing.T) (c cluster, owners []string) {
+	t.Helper()
+	c = newCluster(t, 4)
+	waitAll(t, c)
+	owners = c.Node("n1").Owners("cart", 4) // the last is none yet
+	first := client{c.Node(owners[0])}
+	c.Partition(owners[2:]...)
+	c.WaitAgree()
+	if err := first.put(t.Context(), "cart", "milk", vectorclock.Clock{}); err != nil {
+		t.Fatal(err)
+	}
+	c.Heal()
+	c.WaitAgree()
+	if got, err := ask(t, first, owners[2], "cart"); got != nil || err != nil {
+		t.Fatalf("the third owner has %v, %v; want nothing", got, err)
+	}
+	return c, owners
+}
+
 // A read gives an owner what that has missed.
 func TestReadRepairs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 3)
-		n1 := client{c.Node("n1")}
-		c.Partition("n3")
-		c.WaitAgree()
-		if err := n1.put(t.Context(), "cart", "milk", vectorclock.Clock{}); err != nil {
-			t.Fatal(err)
+		c, owners := missWrite(t)
+		first := client{c.Node(owners[0])}
+		c.Kill(owners[1]) // so that the third is one of the two that answer
+		if got, _, err := first.get(t.Context(), "cart"); fmt.Sprint(got) != "[milk]" {
+			t.Errorf("the key has %v, %v", got, err)
 		}
-		c.Heal()
-		c.Kill("n2") // so that n3 is one of the two that answer
-		c.WaitAgree()
-		if got, err := ask(t, n1, "n3", "cart"); got != nil || err != nil {
-			t.Fatalf("before any read n3 has %v, %v; want nothing", got, err)
-		}
-		for _, id := range []string{"n1", "n3"} {
-			if got, _, err := n1.get(t.Context(), "cart"); fmt.Sprint(got) != "[milk]" {
-				t.Errorf("the key has %v, %v", got, err)
-			}
-			if got, err := ask(t, n1, id, "cart"); fmt.Sprint(got) != "[=milk]" {
-				t.Errorf("after a read %s has %v, %v", id, got, err)
-			}
+		if got, err := ask(t, first, owners[2], "cart"); fmt.Sprint(got) != "[=milk]" {
+			t.Errorf("after a read the third owner has %v, %v", got, err)
 		}
 	})
 }
 
-// A node that was cut off gets what it has missed, though nobody reads it.
+// An owner gets what it has missed, though nobody reads it.
+func TestNodesSyncNowAndThen(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, owners := missWrite(t)
+		time.Sleep(2 * syncTime)
+		if got, err := ask(t, client{c.Node("n1")}, owners[2], "cart"); fmt.Sprint(got) != "[=milk]" {
+			t.Errorf("the third owner has %v, %v", got, err)
+		}
+	})
+}
+
+// The first answer of a node that was cut off has what was written without it, each time.
 func TestNodeSyncsAfterAPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
-		n1 := client{c.Node("n1")}
-		c.Partition("n3")
+		waitAll(t, c)
+		n1, n3 := client{c.Node("n1")}, client{c.Node("n3")}
+		for _, key := range []string{"cart", "bag"} {
+			c.Partition("n3")
+			c.WaitAgree()
+			if err := n1.put(t.Context(), key, "milk", vectorclock.Clock{}); err != nil {
+				t.Fatal(err)
+			}
+			c.Heal()
+			got, err := ask(t, n3, "n3", key)
+			for healed := time.Now(); errors.Is(err, errBehind) && time.Since(healed) < syncTime/2; {
+				time.Sleep(10 * time.Millisecond)
+				got, err = ask(t, n3, "n3", key)
+			}
+			if fmt.Sprint(got) != "[=milk]" {
+				t.Errorf("after the partition n3 says of %s: %v, %v", key, got, err)
+			}
+			waitAll(t, c)
+		}
+	})
+}
+
+// The smaller side of a partition refuses also the keys of which it has two owners.
+func TestMinorityRefusesWithTwoOwners(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 5)
+		waitAll(t, c)
+		two := c.Node("n1").Owners("cart", quorum)
+		inside := client{c.Node(two[0])}
+		c.Partition(two...)
 		c.WaitAgree()
-		if err := n1.put(t.Context(), "cart", "milk", vectorclock.Clock{}); err != nil {
-			t.Fatal(err)
+		if err := inside.put(t.Context(), "cart", "milk", vectorclock.Clock{}); !errors.Is(err, errQuorum) {
+			t.Errorf("two of five said %v, want %v", err, errQuorum)
 		}
 		c.Heal()
-		c.WaitAgree()
-		time.Sleep(2 * syncTime)
-		if got, err := ask(t, n1, "n3", "cart"); fmt.Sprint(got) != "[=milk]" {
-			t.Errorf("after the partition n3 has %v, %v", got, err)
+		waitAll(t, c)
+		if got, _, err := inside.get(t.Context(), "cart"); got != nil || err != nil {
+			t.Errorf("after the partition the key has %v, %v; want nothing", got, err)
 		}
 	})
 }

@@ -28,25 +28,35 @@ import (
 func locate(c *membership.Cluster, key string) (ring string, servers []string) {
 	ring = fingerprint(c.Ring())
 	for _, m := range c.FindOwners(key, copies) {
-		if m.Status != membership.StatusDown && m.Status != membership.StatusStopped {
+		if !away(m) {
 			servers = append(servers, "kv@"+m.ID)
 		}
 	}
 	return ring, servers
 }
 
+// away reports whether a member is known not to answer.
+func away(m membership.Member) bool {
+	return m.Status == membership.StatusDown || m.Status == membership.StatusStopped
+}
+
 // fingerprint tells rings apart.
 func fingerprint(r *hashring.Snapshot) string { return fmt.Sprintf("%x", r.Fingerprint()) }
 
-// ring returns the node's ring, and notes that it had it.
+// ring returns the node's ring, and notes that it had it. A node that has lost most
+// members, or has them back, begins anew as after a start: they may have written without it.
 func (st *store) ring() *hashring.Snapshot {
-	now := st.node.Ring()
+	now, members := st.node.Ring(), st.node.Members()
+	if minority := 2*len(slices.DeleteFunc(members, away)) < len(members); minority != st.minority {
+		st.minority, st.serving = minority, false
+		st.rings = append(st.rings, now) // so that no round counts that began before
+	}
 	if n := len(st.rings); n == 0 || st.rings[n-1] != now {
 		st.rings = append(st.rings, now)
-		if st.self.Ring != "" && st.self.Ring != fingerprint(now) {
-			st.self.Ring = ""
-			st.save(st.self)
-		}
+	}
+	if st.self.Ring != "" && st.self.Ring != fingerprint(now) {
+		st.self.Ring = ""
+		st.save(st.self)
 	}
 	return now
 }
@@ -89,16 +99,20 @@ func (st *store) behind(context.Context, genserver.From, struct{}) (int, error) 
 	return len(st.rings), nil
 }
 
-// follow has the node catch up when it starts, and whenever the ring has changed. It also
-// does so now and then: who was cut off, slow, or taken for dead may have missed a write that
-// nobody reads.
+// follow has the node catch up when it starts, when it is back from a minority, and whenever
+// the ring has changed. It also does so now and then: who was slow, or cut off without
+// noticing, may have missed a write that nobody reads.
 func (st *store) follow() {
 	kernel := st.node.Kernel()
 	var ring *hashring.Snapshot
-	var heard map[string]bool // members that have answered for that ring
+	var had int               // what behind said last
+	var heard map[string]bool // members that have answered since either changed
 	for last := time.Now(); st.ctx.Err() == nil; pause(st.ctx) {
 		rings, err := genserver.Call[int](st.ctx, kernel, "kv", "behind", struct{}{})
 		now := st.node.Ring()
+		if rings != had {
+			ring, had = nil, rings
+		}
 		if err != nil || rings == 0 && time.Since(last) < syncTime || now.Len() < copies {
 			continue
 		}
@@ -155,7 +169,7 @@ type round struct {
 // acknowledged without it since is on both other owners.
 func (st *store) caughtUp(_ context.Context, _ genserver.From, r round) (struct{}, error) {
 	ring := fingerprint(st.ring())
-	if len(st.rings) > r.Rings || r.Missing > 1 || r.Missing == 1 && st.self.Ring != ring {
+	if st.minority || len(st.rings) > r.Rings || r.Missing > 1 || r.Missing == 1 && st.self.Ring != ring {
 		return struct{}{}, nil // there will be another
 	}
 	if st.self.Name == "" {

@@ -23,7 +23,7 @@ const (
 )
 
 // What a store refuses with. The errors have codes, so that errors.Is finds them on
-// every node.
+// every node. A write that ends with errQuorum is not acknowledged, and may be there or not.
 var (
 	errBehind = genserver.NewError("kv-behind", "the node has not caught up with the ring")
 	errQuorum = genserver.NewError("kv-quorum", "too few owners of the key can be reached")
@@ -71,8 +71,9 @@ type store struct {
 	// up with, if the node has had no other since.
 	self record
 
-	serving bool                 // it has caught up since it started
-	rings   []*hashring.Snapshot // that the node has had since it caught up, or since it started
+	serving  bool                 // it has caught up since it started, and since it was in a minority
+	minority bool                 // more than half of the members are away
+	rings    []*hashring.Snapshot // that the node has had since it caught up, or since it started
 }
 
 // startStore starts the server of a node, which has its files in dir.
