@@ -37,17 +37,24 @@ func (c client) get(ctx context.Context, key string) (values []string, seen vect
 			continue
 		}
 		all.Sync(&s)
-		if answers[owner] = s; len(answers) == quorum {
+		if answers[owner] = s; len(answers) < quorum {
+			continue
+		}
+		for owner, s := range answers { // repair: who lacks something gets it, or does not count
+			if s.Same(&all) {
+				continue
+			}
+			if _, err := genserver.Call[struct{}](ctx, c.node.Kernel(), owner, "merge", entry{ring, key, encode(all)}); err != nil {
+				errs = append(errs, err)
+				delete(answers, owner)
+			}
+		}
+		if len(answers) == quorum {
 			break
 		}
 	}
 	if len(answers) < quorum {
 		return nil, seen, fmt.Errorf("get %q: %w", key, errors.Join(append(errs, errQuorum)...))
-	}
-	for owner, s := range answers { // repair: who lacks something gets it
-		if err == nil && !s.Same(&all) {
-			_, err = genserver.Call[struct{}](ctx, c.node.Kernel(), owner, "merge", entry{ring, key, encode(all)})
-		}
 	}
 	for _, v := range all.Values() {
 		if v, ok := strings.CutPrefix(v, "="); ok {
@@ -55,7 +62,7 @@ func (c client) get(ctx context.Context, key string) (values []string, seen vect
 		}
 	}
 	slices.Sort(values)
-	return values, all.Context(), err
+	return values, all.Context(), nil
 }
 
 // put writes a value in place of those that a get returned with seen. The zero clock

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/transport/genserver"
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
@@ -134,4 +135,32 @@ func TestNodeEndsWhenItsDiskHangs(t *testing.T) {
 			t.Error("the store goes on without its node once the disk answers")
 		}
 	})
+}
+
+// An owner that fails while it is repaired does not count, and the read goes on with the
+// third. Each of the two fails in turn, as either may answer first.
+func TestReadOutlastsAFailedRepair(t *testing.T) {
+	for _, broken := range [][]string{{"n2"}, {"n3"}, {"n2", "n3"}} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t, 3)
+			waitAll(t, c)
+			n1 := client{c.Node("n1")}
+			var s siblings
+			_, err := s.Put(&vectorclock.Clock{}, "n1", "=milk")
+			_, kept := genserver.Call[struct{}](t.Context(), n1.node.Kernel(), "kv", "merge", entry{fingerprint(n1.node.Ring()), "cart", encode(s)})
+			for _, id := range broken {
+				err = errors.Join(err, os.Mkdir(filepath.Join(c.disks[id], "new.kv"), 0o700))
+			}
+			if err := errors.Join(err, kept); err != nil {
+				t.Fatal(err)
+			}
+			want, wantErr := "[milk]", error(nil)
+			if len(broken) == quorum {
+				want, wantErr = "[]", errQuorum
+			}
+			if got, _, err := n1.get(t.Context(), "cart"); fmt.Sprint(got) != want || !errors.Is(err, wantErr) {
+				t.Errorf("without the disks of %v the key has %v, %v; want %v, %v", broken, got, err, want, wantErr)
+			}
+		})
+	}
 }
