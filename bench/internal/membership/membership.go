@@ -30,6 +30,8 @@ const caveats = `Caveats:
 - Ours has a connection between any two of up to 16 members, and about 8 a member above.
 - Most nodes share a process. Those that are killed or frozen have one each.
 - Times run from the call, or the signal, until the last node of the cluster has seen it.
+- Deaths are not tried in pairs: their ratios are of two medians and have no range. What
+  takes seconds is tried once or twice; the second table has the lowest and the highest.
 - Where something is lost, it is lost in this program, above the sockets: packets are
   dropped, and what a connection carries is late as TCP would make it, by 200 ms and more.
 - CPU, garbage and bytes are those of the whole process by its nodes. Bytes are what is

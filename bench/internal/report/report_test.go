@@ -65,6 +65,17 @@ func TestAgainstTakesTheBestRival(t *testing.T) {
 	}
 }
 
+func TestOneRatioHasNoRange(t *testing.T) {
+	for want, rival := range map[string][]float64{"4x  ": {4}, "5x (4-6)": {4, 6}} {
+		r := report.NewRow("w", "ns")
+		r.Against(2, series("ours", slices.Repeat([]float64{1}, len(rival))...), []measure.Series{series("rival", rival...)})
+		var out strings.Builder
+		if err := (report.Report{Rows: []report.Row{r}}).Text(&out); err != nil || !strings.Contains(out.String(), want) {
+			t.Errorf("printed\n%s\nand ended with %v; want %q in it", out.String(), err, want)
+		}
+	}
+}
+
 func sample() report.Report {
 	met, missed := report.NewRow("owner", "ns"), report.NewRow("top", "ns")
 	met.Group, missed.Group = "ring", "ring"

@@ -73,7 +73,10 @@ func (r Row) cells() []string {
 		rival = r.Rival + " " + r.value(r.RivalValue)
 	}
 	if !r.Ratio.None() {
-		ratio = fmt.Sprintf("%sx (%s-%s)", Number(r.Ratio), Number(r.RatioLow), Number(r.RatioHigh))
+		ratio = Number(r.Ratio) + "x"
+		if len(r.Ratios) != 1 { // one says nothing of how far another would be from it
+			ratio += fmt.Sprintf(" (%s-%s)", Number(r.RatioLow), Number(r.RatioHigh))
+		}
 	}
 	goal := r.Goal
 	if goal == "" {
