@@ -18,39 +18,51 @@ import (
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
-	defer stop()
-	if err := run(ctx, os.Args[1:], os.Stdout, os.Stderr); err != nil {
-		if !errors.Is(err, flag.ErrHelp) {
-			fmt.Fprintln(os.Stderr, "reliability:", err)
-		}
-		os.Exit(1)
-	}
+	code := run(ctx, os.Args[1:], os.Stdout, os.Stderr)
+	stop()
+	os.Exit(code)
 }
 
-func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
+// run is the program. It returns the exit code: 0, 1 for a failure, or 2 for wrong usage.
+func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	f := flag.NewFlagSet("reliability", flag.ContinueOnError)
 	f.SetOutput(stderr)
 	only := f.String("only", "", "run these checks alone, such as power,fuzz")
 	list := f.Bool("list", false, "list the checks")
 	again := f.Bool("page", false, "run nothing, and write the page from the ledger")
-	if err := f.Parse(args); err != nil {
-		return err
+	if err := f.Parse(args); errors.Is(err, flag.ErrHelp) {
+		return 0
+	} else if err != nil {
+		return 2
 	}
 	if *list {
 		for _, c := range checks {
 			fmt.Fprintf(stdout, "%-10s  %s\n%12s%s\n", c.name, c.what, "", c.command)
 		}
-		return nil
+		return 0
 	}
 	chosen, err := choose(*only)
-	if err != nil {
-		return err
+	if f.NArg() > 0 {
+		err = fmt.Errorf("argument %q: checks are chosen with -only", f.Arg(0))
 	}
+	if err != nil {
+		fmt.Fprintln(stderr, "reliability:", err)
+		return 2
+	}
+	if err := update(ctx, chosen, *again, stderr); err != nil {
+		fmt.Fprintln(stderr, "reliability:", err)
+		return 1
+	}
+	return 0
+}
+
+// update renews the rows of the chosen checks, or the page alone.
+func update(ctx context.Context, chosen []check, pageOnly bool, stderr io.Writer) error {
 	top, err := output("git", "rev-parse", "--show-toplevel")
 	if err != nil {
 		return fmt.Errorf("run it in a clone of the repository: %w", err)
 	}
-	if *again {
+	if pageOnly {
 		return writeAgain(top)
 	}
 	var errs []error

@@ -56,6 +56,15 @@ func TestCountsAreAddedUp(t *testing.T) {
 	}
 }
 
+func TestExitCodes(t *testing.T) {
+	t.Chdir(t.TempDir()) // no clone, so that no check can begin
+	for args, want := range map[string]int{"-h": 0, "-list": 0, "-page": 1, "-what": 2, "-only nothing": 2, "power": 2} {
+		if got := run(t.Context(), strings.Fields(args), io.Discard, io.Discard); got != want {
+			t.Errorf("%s ends with %d, want %d", args, got, want)
+		}
+	}
+}
+
 func TestFailuresAreTold(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	var stderr bytes.Buffer
