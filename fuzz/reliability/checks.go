@@ -14,7 +14,7 @@ var checks = []check{
 	{name: "simulation", what: "Simulated clusters keep their promises while nodes crash, disks are lost and networks part",
 		command: "go run ./membership/internal/sim/cmd -n 48000 -for 3h -json /dev/stdout",
 		shown:   "seeds, node hours, messages sent, crashes, restarts, partitions, one way cuts, full disks, twins, operations, violations"},
-	{name: "search", what: "No order of events breaks the rules of who is in the ring",
+	{name: "search", what: "In a model of three nodes, no order of events that was tried breaks the rules of who is in the ring",
 		command: "go test -count=1 -v -timeout 3h -run RulesHold ./membership/internal/exhaust -long"},
 	{name: "nodes", what: "Real nodes in one process agree after faults, and keep what they confirmed",
 		command: "go test -count=1 -v -timeout 3h -run TestSeeds ./membership -long"},
