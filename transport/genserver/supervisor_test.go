@@ -648,12 +648,12 @@ func stopEachOther(w *world, late bool) {
 		return init(ctx, s)
 	}
 	p.start("sup", genserver.Supervise(genserver.Group{Strategy: genserver.OneForAll, Children: []genserver.Child{x, y, z}}))
-	for server, event := range map[string]string{"x": "stop y", "y": "wait"} {
-		if err := cast(p, server, event, nil); err != nil {
+	for _, m := range []struct{ server, event string }{{"y", "wait"}, {"x", "stop y"}} {
+		if err := cast(p, m.server, m.event, nil); err != nil {
 			w.t.Fatal(err)
 		}
+		settle() // y must be busy before it is stopped
 	}
-	settle()
 	f.crash("z")
 	settle()
 	does := "+x +y +z -z waited -y -x +x +y +z"
