@@ -5,8 +5,8 @@
 #
 # It changes one operator at a time (gremlins), runs the package's tests, and prints each
 # change that no test noticed, with its line, and the counts. A change that does not compile,
-# or after which a test does not end, is neither noticed nor missed: both are not viable, and
-# how many did not end is printed, too.
+# or after which a test does not end, is neither noticed nor missed: the one is not viable, the
+# other timed out. It exits with 1 if fewer than nine of ten of the rest are noticed.
 # It says nothing about tests in other packages, such as the properties in fuzz/.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -71,8 +71,13 @@ unleash() {
 		export GOWORK=off GOFLAGS=-modfile=$work/mod.mod PATH=$work/bin:$PATH TMPDIR=$work
 		go test -cover "$2" >/dev/null # gremlins derives its patience from a run that need not compile
 		gremlins unleash --timeout-coefficient 30 --workers "${WORKERS:-2}" --output-statuses lt "$2"
-	)
-	echo "Did not end: $(wc -l <"$work/endless")"
+	) | while IFS= read -r line; do
+		if [[ $line =~ ^Timed\ out:\ ([0-9]+),\ Not\ viable:\ ([0-9]+)(.*) ]]; then
+			endless=$(wc -l <"$work/endless") # gremlins was told that these are not viable
+			line="Timed out: $((BASH_REMATCH[1] + endless)), Not viable: $((BASH_REMATCH[2] - endless))${BASH_REMATCH[3]}"
+		fi
+		printf '%s\n' "$line"
+	done
 }
 
 # A change that no test can notice must be reported as such, or nothing that follows is true.
@@ -88,11 +93,17 @@ canary() {
 }
 
 declare -A sound
+code=0
 for package in "$@"; do
 	module=$(go list -f '{{.Module.Dir}}' "$package")
 	dir=$(go list -f '{{.Dir}}' "$package")
 	[ -n "${sound[$module]-}" ] || canary "$module"
 	sound[$module]=yes
 	echo "== $package"
-	unleash "$module" ".${dir#"$module"}"
+	unleash "$module" ".${dir#"$module"}" | tee "$work/said"
+	if ! awk -F '[:,]' '/^Killed:/ { ok = $2 > 0 && $2 >= 9 * ($4 + $6) } END { exit !ok }' "$work/said"; then
+		echo "$package: fewer than nine of ten changes are noticed: write tests for those that lived" >&2
+		code=1
+	fi
 done
+exit $code
