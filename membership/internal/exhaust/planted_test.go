@@ -26,7 +26,7 @@ func TestPlantedBugsAreFound(t *testing.T) {
 				for _, sc := range exhaust.Scopes() {
 					if r := exhaust.Search(sc, transitions, nil); r.Trace != "" {
 						t.Logf("%s, after %d transitions:\n%s", sc.Name, r.Transitions, r.Trace)
-						t.Attr("found-by-all-orders-of-events", "1")
+						t.Attr("found-by-the-search", "1")
 						return
 					}
 				}
