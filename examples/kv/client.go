@@ -21,7 +21,7 @@ type client struct{ node *membership.Cluster }
 // knowledge of each other. Who writes next passes seen on, and so replaces these values
 // and no others. What one get has returned, the next returns too, or something newer.
 func (c client) get(ctx context.Context, key string) (values []string, seen vectorclock.Clock, err error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, 2*patience)
 	defer cancel()
 	ring, owners := locate(c.node, key)
 	var all siblings
@@ -44,7 +44,10 @@ func (c client) get(ctx context.Context, key string) (values []string, seen vect
 			if s.Same(&all) {
 				continue
 			}
-			if _, err := genserver.Call[struct{}](ctx, c.node.Kernel(), owner, "merge", entry{ring, key, encode(all)}); err != nil {
+			soon, cancel := context.WithTimeout(ctx, patience) // leaves time for the third
+			_, err := genserver.Call[struct{}](soon, c.node.Kernel(), owner, "merge", entry{ring, key, encode(all)})
+			cancel()
+			if err != nil {
 				errs = append(errs, err)
 				delete(answers, owner)
 			}
@@ -99,7 +102,9 @@ func (c client) write(ctx context.Context, key, value string, seen vectorclock.C
 // wait returns when the client's own node has caught up with the ring.
 func (c client) wait(ctx context.Context) error {
 	for ; ctx.Err() == nil; pause(ctx) {
-		if n, err := genserver.Call[int](ctx, c.node.Kernel(), "kv", "behind", struct{}{}); err != nil || n == 0 {
+		rings, err := genserver.Call[int](ctx, c.node.Kernel(), "kv", "behind", struct{}{})
+		cut, cutErr := genserver.Call[int](ctx, c.node.Kernel(), "kv", "cut off", 0)
+		if err := errors.Join(err, cutErr); err != nil || rings+cut == 0 {
 			return err
 		}
 	}

@@ -338,6 +338,67 @@ func TestNodeSyncsAfterAPartition(t *testing.T) {
 	})
 }
 
+// Three of five that were apart for a moment go on, and do not wait for the two that are dead.
+func TestMajorityGoesOnAfterAPartition(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 5)
+		waitAll(t, c)
+		all := c.Node("n1").Owners("cart", 5)
+		c.Kill(all[copies:]...)
+		c.Partition(all[0])
+		c.WaitAgree()
+		time.Sleep(time.Second)
+		c.Heal()
+		c.WaitAgree()
+		time.Sleep(3 * patience)
+		if err := (client{c.Node(all[0])}).put(t.Context(), "cart", "milk", vectorclock.Clock{}); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// What a node got before it was last cut off does not bring it back.
+func TestSyncsOfBeforeACutDoNotCount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		st := &store{node: newCluster(t, 3).Node("n1"), cut: 2}
+		for _, tt := range []struct{ synced, want int }{{1, 2}, {2, 0}} {
+			if got, _ := st.cutOff(t.Context(), genserver.From{}, tt.synced); got != tt.want {
+				t.Errorf("after a sync that began at %d of 2 the count is %d, want %d", tt.synced, got, tt.want)
+			}
+		}
+	})
+}
+
+// An owner that falls silent while it is repaired leaves time to repair the third.
+func TestReadOutlastsASilentOwner(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := clustertest.New(t, copies, func(node *membership.Cluster) (*genserver.Server, error) {
+			return genserver.Start(node.Kernel(), "kv", func(_ context.Context, s *genserver.Server) error {
+				genserver.Handle(s, "get", func(context.Context, genserver.From, entry) (_ []byte, err error) {
+					var has siblings
+					switch node.ID() {
+					case "n1":
+						_, err = has.Put(&vectorclock.Clock{}, "n1", "=milk")
+					case "n3":
+						time.Sleep(patience / 10) // it answers last
+					}
+					return encode(has), err
+				})
+				genserver.Handle(s, "merge", func(context.Context, genserver.From, entry) (none struct{}, err error) {
+					if node.ID() == "n2" {
+						err = genserver.Later
+					}
+					return none, err
+				})
+				return nil
+			})
+		})
+		if got, _, err := (client{c.Node("n1")}).get(t.Context(), "cart"); fmt.Sprint(got) != "[milk]" {
+			t.Errorf("the key has %v, %v", got, err)
+		}
+	})
+}
+
 // The smaller side of a partition refuses also the keys of which it has two owners.
 func TestMinorityRefusesWithTwoOwners(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -349,6 +410,10 @@ func TestMinorityRefusesWithTwoOwners(t *testing.T) {
 		c.WaitAgree()
 		if err := inside.put(t.Context(), "cart", "milk", vectorclock.Clock{}); !errors.Is(err, errQuorum) {
 			t.Errorf("two of five said %v, want %v", err, errQuorum)
+		}
+		outside := client{c.Node(inside.node.Owners("cart", copies)[quorum])}
+		if err := outside.put(t.Context(), "cart", "tea", vectorclock.Clock{}); !errors.Is(err, errQuorum) {
+			t.Errorf("three of five, with one owner, said %v, want %v", err, errQuorum)
 		}
 		c.Heal()
 		waitAll(t, c)
@@ -395,7 +460,7 @@ func TestMinorityRefuses(t *testing.T) {
 			}
 		}
 		c.Heal()
-		c.WaitAgree()
+		waitAll(t, c)
 		for _, key := range keys {
 			if got, _, err := inside.get(t.Context(), key); !slices.Contains(got, "taken") || slices.Contains(got, "refused") {
 				t.Errorf("after the partition the key has %v, %v", got, err)

@@ -35,35 +35,25 @@ func locate(c *membership.Cluster, key string) (ring string, servers []string) {
 	return ring, servers
 }
 
-// away reports whether a member is known not to answer.
-func away(m membership.Member) bool {
-	return m.Status == membership.StatusDown || m.Status == membership.StatusStopped
-}
-
 // fingerprint tells rings apart.
 func fingerprint(r *hashring.Snapshot) string { return fmt.Sprintf("%x", r.Fingerprint()) }
 
-// ring returns the node's ring, and notes that it had it. A node that has lost most
-// members, or has them back, begins anew as after a start: they may have written without it.
+// ring returns the node's ring, and notes that it had it.
 func (st *store) ring() *hashring.Snapshot {
-	now, members := st.node.Ring(), st.node.Members()
-	if minority := 2*len(slices.DeleteFunc(members, away)) < len(members); minority != st.minority {
-		st.minority, st.serving = minority, false
-		st.rings = append(st.rings, now) // so that no round counts that began before
-	}
+	now := st.node.Ring()
 	if n := len(st.rings); n == 0 || st.rings[n-1] != now {
 		st.rings = append(st.rings, now)
-	}
-	if st.self.Ring != "" && st.self.Ring != fingerprint(now) {
-		st.self.Ring = ""
-		st.save(st.self)
+		if st.self.Ring != "" && st.self.Ring != fingerprint(now) {
+			st.self.Ring = ""
+			st.save(st.self)
+		}
 	}
 	return now
 }
 
 // check returns nil if the node takes part in reads and writes of a key in a ring.
 func (st *store) check(ring, key string) error {
-	if now := st.ring(); !st.serving || fingerprint(now) != ring {
+	if now := st.ring(); !st.serving || st.stale() || fingerprint(now) != ring {
 		return errBehind
 	}
 	for _, r := range st.rings { // alone in one it owned all keys, and missed what the others wrote
@@ -99,20 +89,16 @@ func (st *store) behind(context.Context, genserver.From, struct{}) (int, error) 
 	return len(st.rings), nil
 }
 
-// follow has the node catch up when it starts, when it is back from a minority, and whenever
-// the ring has changed. It also does so now and then: who was slow, or cut off without
-// noticing, may have missed a write that nobody reads.
+// follow has the node catch up when it starts, and whenever the ring has changed. It also
+// does so now and then: who was cut off, slow, or taken for dead may have missed a write that
+// nobody reads.
 func (st *store) follow() {
 	kernel := st.node.Kernel()
 	var ring *hashring.Snapshot
-	var had int               // what behind said last
-	var heard map[string]bool // members that have answered since either changed
+	var heard map[string]bool // members that have answered for that ring
 	for last := time.Now(); st.ctx.Err() == nil; pause(st.ctx) {
 		rings, err := genserver.Call[int](st.ctx, kernel, "kv", "behind", struct{}{})
 		now := st.node.Ring()
-		if rings != had {
-			ring, had = nil, rings
-		}
 		if err != nil || rings == 0 && time.Since(last) < syncTime || now.Len() < copies {
 			continue
 		}
@@ -169,7 +155,7 @@ type round struct {
 // acknowledged without it since is on both other owners.
 func (st *store) caughtUp(_ context.Context, _ genserver.From, r round) (struct{}, error) {
 	ring := fingerprint(st.ring())
-	if st.minority || len(st.rings) > r.Rings || r.Missing > 1 || r.Missing == 1 && st.self.Ring != ring {
+	if len(st.rings) > r.Rings || r.Missing > 1 || r.Missing == 1 && st.self.Ring != ring {
 		return struct{}{}, nil // there will be another
 	}
 	if st.self.Name == "" {

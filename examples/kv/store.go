@@ -71,9 +71,9 @@ type store struct {
 	// up with, if the node has had no other since.
 	self record
 
-	serving  bool                 // it has caught up since it started, and since it was in a minority
-	minority bool                 // more than half of the members are away
-	rings    []*hashring.Snapshot // that the node has had since it caught up, or since it started
+	serving bool                 // it has caught up since it started
+	rings   []*hashring.Snapshot // that the node has had since it caught up, or since it started
+	cut     int                  // how often it found itself in a minority since it last got what the others have
 }
 
 // startStore starts the server of a node, which has its files in dir.
@@ -97,12 +97,14 @@ func startStore(node *membership.Cluster, dir string) (*genserver.Server, error)
 		genserver.HandleStream(s, "list", st.list)
 		genserver.Handle(s, "behind", st.behind)
 		genserver.Handle(s, "caught up", st.caughtUp)
+		genserver.Handle(s, "cut off", st.cutOff)
 		s.OnStop(func(reason error) {
 			if errors.Is(reason, transport.ErrCrashed) {
 				go node.Close() // takes a while, and who waits for this server is told only when this function returns
 			}
 		})
 		go st.follow()
+		go st.rejoin()
 		return nil
 	})
 }
