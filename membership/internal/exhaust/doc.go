@@ -1,7 +1,7 @@
-// Package exhaust looks at what can happen to three nodes, in every order.
+// Package exhaust looks at what can happen to three nodes, one order after another.
 //
 // A [Scope] says how they begin, what users may do, and how often nodes may crash.
-// [Search] then takes every order in which that can happen, with a network that may
+// [Search] then takes the orders in which that can happen, with a network that may
 // lose, repeat and delay every message, and disks that may be lost or out of date. It
 // merges, fences and writes entries with the code of package placement; the protocol
 // around it is written down once more in rules.go, in a few small steps, and has to be
