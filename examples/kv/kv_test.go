@@ -357,6 +357,49 @@ func TestMajorityGoesOnAfterAPartition(t *testing.T) {
 	})
 }
 
+// A node that is back does without one member that fails, not without two, and reads each once.
+func TestNodeComesBackThoughOneMemberFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		var failing atomic.Value // the ids of members
+		var lists atomic.Int64
+		failing.Store("")
+		c := clustertest.New(t, copies, func(node *membership.Cluster) (*genserver.Server, error) {
+			if node.ID() == "n1" {
+				return startStore(node, dir)
+			}
+			return genserver.Start(node.Kernel(), "kv", func(_ context.Context, s *genserver.Server) error {
+				genserver.HandleStream(s, "list", func(context.Context, genserver.From, string, io.Reader) (struct{}, io.Reader, error) {
+					if strings.Contains(failing.Load().(string), node.ID()) {
+						return struct{}{}, nil, errBehind
+					}
+					lists.Add(1)
+					return struct{}{}, strings.NewReader(""), nil
+				})
+				return nil
+			})
+		})
+		n1 := client{c.Node("n1")}
+		if err := n1.wait(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		c.Partition("n1")
+		c.WaitAgree()
+		time.Sleep(time.Second)
+		failing.Store("n2 n3")
+		lists.Store(0)
+		c.Heal()
+		c.WaitAgree()
+		for answered, ids := range []string{"n2 n3", "n3", ""} {
+			failing.Store(ids)
+			time.Sleep(2 * patience)
+			if _, err := ask(t, n1, "n1", "cart"); (err == nil) != (answered > 0) || lists.Load() != int64(answered) {
+				t.Errorf("while %q fail, n1 says %v, and has read others %d times", ids, err, lists.Load())
+			}
+		}
+	})
+}
+
 // What a node got before it was last cut off does not bring it back.
 func TestSyncsOfBeforeACutDoNotCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -22,10 +22,10 @@
 // that starts again waits for a third. A node ends if its disk returns an error, or hangs
 // for 20 s. A key with all its values may take 1 MiB.
 //
-// A node that knows more than half of the members to be away refuses all keys, and gets
-// what those have that are back before it serves again. Until it has noticed, and between
-// two equal halves, each key is served on the side that has two of its owners: the promise
-// above rests on that alone.
+// A node that knows more than half of the members to be away refuses all keys. When
+// they are back it waits 2 s for more, syncs with those that it reaches, and serves again.
+// Until it has noticed, and between two equal halves, each key is served on the side that
+// has two of its owners: the promise above rests on that alone.
 //
 // Left out: of a deleted key its clock stays, and a node keeps what it had of keys that are
 // others' now. All values are in memory, and each write waits for its own fsyncs. Whenever

@@ -15,7 +15,8 @@ func away(m membership.Member) bool {
 }
 
 // stale reports whether more than half of the members are away, or were since the node
-// last got what the others have: they may have written without it.
+// last got what the others have: they may have written without it. While they are, each
+// call raises st.cut.
 func (st *store) stale() bool {
 	if all := st.node.Members(); 2*len(slices.DeleteFunc(all, away)) < len(all) {
 		st.cut++
@@ -23,8 +24,8 @@ func (st *store) stale() bool {
 	return st.cut > 0
 }
 
-// cutOff returns how often the node found itself in a minority. Who has since got what
-// the others have passes that count back, and so makes it 0 unless it has grown.
+// cutOff returns st.cut. Who has since got what the others have passes that number back,
+// and so makes it 0 unless it has grown.
 func (st *store) cutOff(_ context.Context, _ genserver.From, synced int) (int, error) {
 	if st.stale() && synced == st.cut {
 		st.cut = 0
@@ -32,23 +33,32 @@ func (st *store) cutOff(_ context.Context, _ genserver.From, synced int) (int, e
 	return st.cut, nil
 }
 
-// rejoin has a node that is back from a minority get what it missed. It does not wait for
-// members that stay away, or a short partition would stop a majority for as long as they do.
+// rejoin has a node that is back from a minority get what it missed, once from each member.
+// It serves when all but one have answered, or all that are not away: to wait for the dead
+// would stop a majority for good. The rest are asked when they are back.
 func (st *store) rejoin() {
 	var last, synced int
+	var missing []string // members that have not answered since
 	for since := time.Now(); st.ctx.Err() == nil; pause(st.ctx) {
 		cut, _ := genserver.Call[int](st.ctx, st.node.Kernel(), "kv", "cut off", synced) // 0 after an error: ask again
-		if synced = 0; cut == 0 || cut != last {
-			last, since = cut, time.Now()
+		again := cut != 0 && cut != last
+		if last, synced = cut, 0; again {
+			since = time.Now()
 		}
-		if time.Since(since) < patience { // links come back one after the other
-			continue
-		}
-		synced = cut
+		early := time.Since(since) < patience // links come back one after the other
+		var still []string
+		failed := false
 		for _, m := range st.node.Members() {
-			if m.ID != st.node.ID() && !away(m) && st.pull(fingerprint(st.node.Ring()), m.ID) != nil {
-				synced = 0
+			switch {
+			case m.ID == st.node.ID() || !again && !slices.Contains(missing, m.ID):
+			case early || away(m):
+				still = append(still, m.ID)
+			case st.pull(fingerprint(st.node.Ring()), m.ID) != nil:
+				still, failed = append(still, m.ID), true
 			}
+		}
+		if missing = still; !early && (len(missing) <= 1 || !failed) {
+			synced = cut
 		}
 	}
 }

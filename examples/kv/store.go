@@ -73,7 +73,7 @@ type store struct {
 
 	serving bool                 // it has caught up since it started
 	rings   []*hashring.Snapshot // that the node has had since it caught up, or since it started
-	cut     int                  // how often it found itself in a minority since it last got what the others have
+	cut     int                  // grows while the node is in a minority; 0 once it has got what it missed there
 }
 
 // startStore starts the server of a node, which has its files in dir.
