@@ -22,7 +22,7 @@ func listed(t *testing.T, dir, more string) []string {
 			t.Fatal(err)
 		}
 	}
-	env := []string{"GOWORK=off", "GOFLAGS=-mod=mod"}
+	env := []string{"GOWORK=off", "GOFLAGS=" + os.Getenv("GOFLAGS") + " -mod=mod"} // other flags would compile all anew
 	if _, err := goCommand(scratch, env, "build", "./..."); err != nil {
 		t.Fatal(err)
 	}
