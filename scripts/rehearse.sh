@@ -32,8 +32,7 @@ export GIT_CONFIG_COUNT=1 GIT_CONFIG_VALUE_0="https://$root" GIT_CONFIG_KEY_0="u
 cache=$(go env GOMODCACHE)/cache/download
 proxies=$(go env GOPROXY)
 export GOPRIVATE="$root" GOPROXY="file://$cache,$proxies" GOMODCACHE="$dir/modules"
-# All but the standard library is compiled anew here, and hardly runs: it is not optimized.
-export GOFLAGS="${GOFLAGS-} -modcacherw '-gcflags=github.com/...=-dwarf=false -N -l'"
+export GOFLAGS="${GOFLAGS-} -modcacherw"
 
 echo "-- versions that Go would refuse after their tags were pushed"
 for wrong in v2.0.0 v0.1 v0.1.0.1 v0.01.0; do
