@@ -57,14 +57,14 @@ func TestCallsReachServers(t *testing.T) {
 	wantSays(t, cli.ExitNotFound, append(a, "call", "sum@c", "add"), `no member "c"`)
 	wantSays(t, cli.ExitUsage, append(a, "call", "sum@b", "add", "{n: 1}"), "want JSON")
 	wantSays(t, cli.ExitUsage, append(a, "call", "sum@b", "add", `"text"`), "could not be read")
-	wantSays(t, cli.ExitTimeout, append(a, "call", "sum@b", "never", "--timeout", "100ms"), "no answer in time")
+	wantSays(t, cli.ExitTimeout, append(a, "call", "sum@b", "never", "--timeout", timeToConnect), "no answer in time")
 }
 
 func TestWaitEndsWhenTheMembersAreThere(t *testing.T) {
 	nodes := formRing(t, "a", "b")
 	a := to(nodes[0])
 	wantSays(t, cli.ExitOK, append(a, "wait", "--nodes", "2", "--agree"), "2 members answer, and they agree")
-	wantSays(t, cli.ExitTimeout, append(a, "wait", "--nodes", "3", "--timeout", "400ms"), "2 members answer, of 3 that are wanted")
+	wantSays(t, cli.ExitTimeout, append(a, "wait", "--nodes", "3", "--timeout", timeToConnect), "2 members answer, of 3 that are wanted")
 	wantSays(t, cli.ExitTimeout, []string{"-H", "127.0.0.1", "-p", "1", "-a", cookie, "wait", "--timeout", "400ms"}, "connection refused")
 	wantSays(t, cli.ExitRefused, append(a, "-a", transport.NewCookie(), "wait"), "cookie")
 

@@ -43,6 +43,10 @@ func command(t *testing.T, stdin string, args ...string) (stdout, stderr string,
 	return out.String(), errs.String(), code
 }
 
+// timeToConnect is the --timeout of a command that is to reach its nodes and then run out of
+// time. Handshakes count towards it, and are slow on a busy machine under the race detector.
+const timeToConnect = "2s"
+
 // to returns the flags that name a node.
 func to(c *membership.Cluster) []string {
 	host, port, _ := strings.Cut(c.Addr(), ":")

@@ -69,7 +69,7 @@ func TestLeaveDoesNotWaitForTheDead(t *testing.T) {
 	if _, stderr, code := command(t, "", append(to(a), "insert", "ghost", "127.0.0.1", "1")...); code != 0 {
 		t.Fatal(stderr)
 	}
-	stdout, stderr, code := command(t, "", append(to(a), "--timeout", "500ms", "leave")...)
+	stdout, stderr, code := command(t, "", append(to(a), "--timeout", timeToConnect, "leave")...)
 	if code != 0 || !strings.Contains(stdout, `"ok": true`) || !strings.Contains(stderr, "no member has confirmed it") {
 		t.Errorf("exits %d and says %q and %q", code, stdout, stderr)
 	}
