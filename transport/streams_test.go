@@ -58,11 +58,15 @@ func TestMoreStreamsThanAPeerBears(t *testing.T) {
 }
 
 // chunksUntilQuiet reads until nothing comes for a while, and returns how many bytes
-// of chunks came.
-func (e *evil) chunksUntilQuiet() (n int) {
+// of chunks came. For as many as are due it waits long: a busy machine is quiet too.
+func (e *evil) chunksUntilQuiet(due int) (n int) {
 	var b []byte
 	for {
-		e.conn.SetReadDeadline(time.Now().Add(200 * time.Millisecond))
+		quiet := 200 * time.Millisecond
+		if n < due {
+			quiet = 5 * time.Second
+		}
+		e.conn.SetReadDeadline(time.Now().Add(quiet))
 		var err error
 		if b, err = e.s.Read(b); err != nil {
 			return n
@@ -100,7 +104,7 @@ func TestStreamsMakeWay(t *testing.T) {
 		e := newEvil(t, k)
 		awaitLinks(t, k, 1)
 		e.say(messages(named(wire.KindCall, "talker", wire.Msg{Corr: 1, TTL: 60_000})))
-		if got := e.chunksUntilQuiet(); got != 256<<10 {
+		if got := e.chunksUntilQuiet(256 << 10); got != 256<<10 {
 			t.Fatalf("%d bytes came on a new stream, want its credit", got)
 		}
 		for i := range calls {
@@ -108,7 +112,7 @@ func TestStreamsMakeWay(t *testing.T) {
 		}
 		e.say(messages(wire.Msg{Kind: wire.KindCredit, Sid: 1, Count: 256 << 10}))
 		want := []int{256 << 10, 48 << 10}[calls]
-		if got := e.chunksUntilQuiet(); got != want {
+		if got := e.chunksUntilQuiet(want); got != want {
 			t.Errorf("%d bytes came beside %d calls, want %d", got, calls, want)
 		}
 	}

@@ -211,5 +211,5 @@ func TestRotationsThatEndHalfWaySayHowToGoOn(t *testing.T) {
 	if err := nodes[1].SetCookies(t.Context(), cookie); err != nil {
 		t.Fatal(err)
 	}
-	h.says(cli.ExitTimeout, "run the command again, with the new cookie in --cookie-file", append(a, "--timeout", "1s", "cookie", "rotate", id, "--yes")...)
+	h.says(cli.ExitTimeout, "run the command again, with the new cookie in --cookie-file", append(a, "--timeout", timeToConnect, "cookie", "rotate", id, "--yes")...)
 }

@@ -56,7 +56,7 @@ func TestSoakMissesIncrements(t *testing.T) {
 	cut := false
 	r := newSoak(t, func(dir string, _ *exec.Cmd) {
 		path := filepath.Join(dir, "counter.log")
-		if info, err := os.Stat(path); err == nil && !cut {
+		if info, err := os.Stat(path); err == nil && info.Size() >= 16 && !cut {
 			cut = true
 			if err := os.Truncate(path, info.Size()-16); err != nil {
 				t.Error(err)

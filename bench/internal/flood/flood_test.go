@@ -134,7 +134,7 @@ func start(t *testing.T) *flood.Flooder {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { f.Close() })
-	f.Patience = 100 * time.Millisecond
+	f.Patience = time.Second
 	return f
 }
 

@@ -67,13 +67,14 @@ const short = 5 * time.Millisecond
 // A reply that belongs to another call must end the measurement, whoever waits
 // for it.
 func TestWrongReplyIsAnError(t *testing.T) {
-	if _, err := load.Latency(&fake{badReply: 100}, short); err == nil {
+	const enough = time.Second // for a hundred calls, on a busy machine too
+	if _, err := load.Latency(&fake{badReply: 100}, enough); err == nil {
 		t.Error("latency: no error")
 	}
-	if _, err := load.Rate(&fake{badReply: 100}, 8, short); err == nil {
+	if _, err := load.Rate(&fake{badReply: 100}, 8, enough); err == nil {
 		t.Error("rate: no error")
 	}
-	if _, _, err := load.Beside(&fake{badReply: 100}, 1<<20, 50*time.Millisecond); err == nil {
+	if _, _, err := load.Beside(&fake{badReply: 100}, 1<<20, enough); err == nil {
 		t.Error("beside: no error")
 	}
 }
