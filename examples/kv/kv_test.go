@@ -23,16 +23,19 @@ import (
 // A cluster has nodes with a store on each, which has its files on the node's disk.
 type cluster struct {
 	*clustertest.Cluster
-	disks map[string]string // the directory of each node
-	lists *atomic.Int64     // how often a node gave another what it has
+	disks  map[string]string // the directory of each node
+	stores map[string]*genserver.Server
+	lists  *atomic.Int64 // how often a node gave another what it has
 }
 
 func newCluster(t *testing.T, n int) cluster {
 	disks, lists := make(map[string]string), new(atomic.Int64)
+	stores := make(map[string]*genserver.Server)
 	config := clustertest.Config{Node: func(c *membership.Config) { disks[c.ID] = c.Dir }}
 	return cluster{config.New(t, n, func(node *membership.Cluster) (*genserver.Server, error) {
 		server, err := startStore(node, disks[node.ID()])
 		if err == nil {
+			stores[node.ID()] = server
 			server.Observe(func(o genserver.Observation) {
 				if o.Event == "list" && o.Err == nil {
 					lists.Add(1)
@@ -40,7 +43,7 @@ func newCluster(t *testing.T, n int) cluster {
 			})
 		}
 		return server, err
-	}), disks, lists}
+	}), disks, stores, lists}
 }
 
 // ask returns the values that one owner has.
@@ -312,6 +315,80 @@ func TestNodesSyncNowAndThen(t *testing.T) {
 	})
 }
 
+// firstAnswer returns the values that a node has when it first serves a key. It is for bubbles.
+func firstAnswer(t *testing.T, c client, key string) (values []string, err error) {
+	values, err = ask(t, c, c.node.ID(), key)
+	for began := time.Now(); errors.Is(err, errBehind) && time.Since(began) < syncTime/2; {
+		<-time.After(10 * time.Millisecond)
+		values, err = ask(t, c, c.node.ID(), key)
+	}
+	return values, err
+}
+
+// The first answer of a node that starts again with its disk has what was written without
+// it. So it is, and as soon, while the two members are dead that do not own the key.
+func TestNodeSyncsAfterARestart(t *testing.T) {
+	for _, dead := range []int{0, 2} {
+		t.Run(fmt.Sprint("dead=", dead), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newCluster(t, 5)
+				waitAll(t, c)
+				all := c.Node("n1").Owners("cart", 5)
+				c.Kill(all[0])
+				c.WaitAgree()
+				if err := (client{c.Node(all[1])}).put(t.Context(), "cart", "milk", vectorclock.Clock{}); err != nil {
+					t.Fatal(err)
+				}
+				c.Kill(all[copies : copies+dead]...)
+				c.Restart(all[0])
+				if got, err := firstAnswer(t, client{c.Node(all[0])}, "cart"); fmt.Sprint(got) != "[=milk]" || err != nil {
+					t.Errorf("the owner that missed the write says %v, %v", got, err)
+				}
+			})
+		})
+	}
+}
+
+// A node that starts again does without the dead, not without two that live and do not answer.
+func TestNodeThatStartsWaitsForTheLiving(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		waitAll(t, c)
+		c.Kill("n3")
+		if err := errors.Join(c.stores["n1"].Stop(t.Context()), c.stores["n2"].Stop(t.Context())); err != nil {
+			t.Fatal(err)
+		}
+		c.Restart("n3")
+		if got, err := firstAnswer(t, client{c.Node("n3")}, "cart"); !errors.Is(err, errBehind) {
+			t.Errorf("a node that has read nobody says %v, %v", got, err)
+		}
+	})
+}
+
+// A node that starts again beside one other of five serves nothing, until a third is back.
+func TestNodeThatStartsInAMinorityWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 5)
+		waitAll(t, c)
+		all := c.Node("n1").Owners("cart", 5)
+		c.Kill(all[0])
+		c.WaitAgree()
+		if err := (client{c.Node(all[1])}).put(t.Context(), "cart", "milk", vectorclock.Clock{}); err != nil {
+			t.Fatal(err)
+		}
+		c.Kill(all[1:4]...)
+		c.Restart(all[0])
+		back := client{c.Node(all[0])}
+		if got, err := firstAnswer(t, back, "cart"); !errors.Is(err, errBehind) {
+			t.Errorf("one of two says %v, %v", got, err)
+		}
+		c.Restart(all[1])
+		if got, err := firstAnswer(t, back, "cart"); fmt.Sprint(got) != "[=milk]" || err != nil {
+			t.Errorf("one of three says %v, %v", got, err)
+		}
+	})
+}
+
 // The first answer of a node that was cut off has what was written without it, each time.
 func TestNodeSyncsAfterAPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -325,12 +402,7 @@ func TestNodeSyncsAfterAPartition(t *testing.T) {
 				t.Fatal(err)
 			}
 			c.Heal()
-			got, err := ask(t, n3, "n3", key)
-			for healed := time.Now(); errors.Is(err, errBehind) && time.Since(healed) < syncTime/2; {
-				time.Sleep(10 * time.Millisecond)
-				got, err = ask(t, n3, "n3", key)
-			}
-			if fmt.Sprint(got) != "[=milk]" {
+			if got, err := firstAnswer(t, n3, key); fmt.Sprint(got) != "[=milk]" {
 				t.Errorf("after the partition n3 says of %s: %v, %v", key, got, err)
 			}
 			waitAll(t, c)

@@ -115,7 +115,9 @@ func (st *store) follow() {
 			last = time.Now()
 		}
 		if rings > 0 {
-			genserver.Call[struct{}](st.ctx, kernel, "kv", "caught up", round{rings, now.Len() - len(heard)}) // fails only if the server has ended
+			owes := func(m membership.Member) bool { return !heard[m.ID] && !away(m) }
+			r := round{rings, now.Len() - len(heard), !slices.ContainsFunc(st.node.Members(), owes)}
+			genserver.Call[struct{}](st.ctx, kernel, "kv", "caught up", r) // fails only if the server has ended
 		}
 	}
 }
@@ -146,16 +148,19 @@ func (st *store) pull(ring, member string) error {
 
 // A round is an attempt to catch up.
 type round struct {
-	Rings   int // that the node had had when it began
-	Missing int // members that have not answered since the node has the ring
+	Rings   int  // that the node had had when it began
+	Missing int  // members that have not answered since the node has the ring
+	Dead    bool // all of these are known to be away; if they are more than half, see minority.go
 }
 
 // caughtUp ends a round, which counts if the ring is still the same and all members have
 // answered. One may be missing if the node has caught up with this ring before: what was
-// acknowledged without it since is on both other owners.
+// acknowledged without it since is on both other owners. So may the dead then, or they would
+// stop a majority for good: a key of which both other owners are dead has no quorum anyway.
 func (st *store) caughtUp(_ context.Context, _ genserver.From, r round) (struct{}, error) {
 	ring := fingerprint(st.ring())
-	if len(st.rings) > r.Rings || r.Missing > 1 || r.Missing == 1 && st.self.Ring != ring {
+	enough := r.Missing == 0 || st.self.Ring == ring && (r.Missing == 1 || r.Dead)
+	if len(st.rings) > r.Rings || !enough {
 		return struct{}{}, nil // there will be another
 	}
 	if st.self.Name == "" {
