@@ -6,7 +6,8 @@
 #   scripts/sabotage.sh docs bench   the faults that these steps must notice
 #
 # A fault is noticed if the step fails and says what is expected: a step that fails for
-# another reason has not noticed. The exit status is 1 if a fault is not noticed.
+# another reason has not noticed. The last line has the counts, for RELIABILITY.md. The exit
+# status is 1 if a fault is not noticed, or none was tried.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 chosen=${*:-docs planted bench portable}
@@ -14,7 +15,7 @@ dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
 git clone -q . "$dir/tree"
 cd "$dir/tree"
-missed=0
+tried=0 noticed=0
 printf '%-9s %-52s %s\n' step fault 'what the step says'
 
 # fault STEP NAME SAYS COMMAND breaks the copy with a command and runs the step, whose
@@ -32,7 +33,8 @@ fault() {
 	elif ! verdict=$(grep -m 1 -E -- "$says" "$dir/log"); then
 		verdict="NOT NOTICED, but something else: $(grep -m 1 -E 'FAIL|failed|rror' "$dir/log" || true)"
 	fi
-	[[ $verdict != NOT* ]] || missed=1
+	tried=$((tried + 1))
+	[[ $verdict == NOT* ]] || noticed=$((noticed + 1))
 	printf '%-9s %-52s %s\n' "$step" "$name" "$(sed 's/^[[:space:]]*//' <<<"$verdict")"
 }
 
@@ -85,4 +87,5 @@ fault bench 'a benchmark outside the workspace fails' 'FAIL: BenchmarkBroken' \
 
 fault portable 'a file for Windows does not compile' 'up_windows.go:3:' \
 	"printf 'package transport\n\nvar up int = \"up\"\n' >transport/up_windows.go"
-exit "$missed"
+printf '{"faults": %d, "noticed": %d}\n' "$tried" "$noticed"
+((tried > 0 && noticed == tried))

@@ -67,8 +67,11 @@ const intro = `# Reliability
 
 What was tried to break this, how often, and on which commit. The table is written by ` + "`go run ./fuzz/reliability`" + `, which
 runs each command and counts what it says it did; ` + "`-only NAME`" + ` renews a row. A command fails if a single promise is
-broken, and its row then says so. Each change goes through the same checks for a shorter time, but for ` + "`mutants-*`" + `, which run
-here alone: ` + "[how](docs/testing.md)" + `. Where a row says "not run yet", no long run has been made.
+broken, and its row then says so. Each change goes through the same checks for a shorter time, but for ` + "`sabotage` and `mutants-*`" + `,
+which run here alone: ` + "[how](docs/testing.md)" + `. Where a row says "not run yet", no long run has been made.
+
+A twin is a second process with the id of a member. An increment is invented if it was counted and nobody made it. Memory is in
+bytes, of one node.
 
 | check | claim | tried | commit |
 |---|---|---|---|
