@@ -21,8 +21,8 @@ code differs from itself by, which every result records. Everything else is "~".
 Numbers that are exact differ if they are not the same.
 
 It cannot see every difference. With --time 700ms, as internal/aatest measured on a
-machine that did other work meanwhile, the smallest that it sees of a lookup is
-about 7 % with up to 100 nodes and about 9 % with 1000, where placements are large.
+shared host, lookups that do a tenth more work were shown in about half of the rows,
+and rarely for rings of 1000 nodes. A quieter machine shows more.
 
 A time is shown and not judged if the machine was busy, if the processors differ,
 or if there are too few samples. If the keys differ, lookups are not judged, while

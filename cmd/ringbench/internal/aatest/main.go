@@ -8,7 +8,7 @@
 // machine was too busy to judge most lookup rows is measured again, and is
 // counted: it says nothing of whether compare is to be believed when it judges.
 //
-//	go run ./internal/aatest                     # builds ringbench; about 25 minutes, more on a busy machine
+//	go run ./internal/aatest                     # builds ringbench; up to an hour
 //	go run ./internal/aatest -keep results       # keeps the results
 //	go run ./internal/aatest -from results       # judges kept results again
 //	go run ./internal/aatest -pairs 3 -- --algo ring --nodes 10,100
