@@ -326,7 +326,7 @@ func firstAnswer(t *testing.T, c client, key string) (values []string, err error
 }
 
 // The first answer of a node that starts again with its disk has what was written without
-// it. So it is, and as soon, while the two members are dead that do not own the key.
+// it. So it is, too, while the two members are dead that do not own the key.
 func TestNodeSyncsAfterARestart(t *testing.T) {
 	for _, dead := range []int{0, 2} {
 		t.Run(fmt.Sprint("dead=", dead), func(t *testing.T) {
@@ -343,6 +343,68 @@ func TestNodeSyncsAfterARestart(t *testing.T) {
 				c.Restart(all[0])
 				if got, err := firstAnswer(t, client{c.Node(all[0])}, "cart"); fmt.Sprint(got) != "[=milk]" || err != nil {
 					t.Errorf("the owner that missed the write says %v, %v", got, err)
+				}
+			})
+		})
+	}
+}
+
+// Three of five that all start again go on, and do not wait for the two that are dead.
+func TestMajorityGoesOnAfterRestarts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 5)
+		waitAll(t, c)
+		all := c.Node("n1").Owners("cart", 5)
+		c.Kill(all...)
+		for _, id := range all[:copies] {
+			c.Restart(id)
+		}
+		time.Sleep(syncTime / 2)
+		if err := (client{c.Node(all[0])}).put(t.Context(), "cart", "milk", vectorclock.Clock{}); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// An owner that was removed and put back while it was away finds the ring as it left it. What
+// was written in between may be with two members that it cannot reach: it waits for them.
+func TestNodeThatMissedARingWaitsForTheDead(t *testing.T) {
+	for _, how := range []string{"killed", "cut off"} {
+		t.Run(how, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newCluster(t, 5)
+				waitAll(t, c)
+				all := c.Node("n1").Owners("cart", 5)
+				x, p, q, r := all[0], all[1], all[2], all[3]
+				was, _ := c.Node(p).Member(x)
+				ok := func(err error) {
+					if err != nil {
+						t.Fatal(err)
+					}
+				}
+				if c.Partition(x); how == "killed" {
+					c.Kill(x)
+				}
+				ok(c.Node(p).Remove(t.Context(), x))
+				time.Sleep(syncTime / 3)
+				c.Partition(q, r)
+				time.Sleep(syncTime / 3)
+				ok(client{c.Node(q)}.put(t.Context(), "cart", "milk", vectorclock.Clock{}))
+				c.Kill(q, r)
+				ok(c.Node(p).Insert(t.Context(), membership.Node{ID: x, Addr: was.Addr, Weight: was.Weight}))
+				time.Sleep(time.Second)
+				if c.Heal(); how == "killed" {
+					c.Restart(x)
+				}
+				time.Sleep(2 * syncTime)
+				if got, _, err := (client{c.Node(p)}).get(t.Context(), "cart"); !errors.Is(err, errQuorum) {
+					t.Errorf("without the two that have the write the key has %v, %v", got, err)
+				}
+				c.Restart(q)
+				c.Restart(r)
+				waitAll(t, c)
+				if got, _, err := (client{c.Node(p)}).get(t.Context(), "cart"); fmt.Sprint(got) != "[milk]" {
+					t.Errorf("with them it has %v, %v", got, err)
 				}
 			})
 		})

@@ -25,8 +25,11 @@
 // A node that knows more than half of the members to be away refuses all keys. When
 // they are back it waits 2 s for more, syncs with those that it reaches, and serves again.
 // Until a partition is noticed, and between two equal halves, each key is served on the side
-// that has two of its owners: the promise above rests on that alone. A node that starts again
-// with its disk, in the same ring, syncs with the members that live and does not wait for the dead.
+// that has two of its owners: the promise above rests on that alone.
+//
+// A node that starts again with its disk syncs with the members that live; what the dead
+// have it gets within a minute of their return. After a partition as after a start, it does
+// without two or more members only if the others have caught up with the ring.
 //
 // Left out: of a deleted key its clock stays, and a node keeps what it had of keys that are
 // others' now. All values are in memory, and each write waits for its own fsyncs. Whenever

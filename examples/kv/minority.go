@@ -35,15 +35,17 @@ func (st *store) cutOff(_ context.Context, _ genserver.From, synced int) (int, e
 
 // rejoin has a node that is back from a minority get what it missed, once from each member.
 // It serves when all but one have answered, or all that are not away: to wait for the dead
-// would stop a majority for good. The rest are asked when they are back.
+// would stop a majority for good. The rest are asked when they are back. But if a member is
+// behind, the node may have missed a ring, and the dead may be all who have a key.
 func (st *store) rejoin() {
 	var last, synced int
 	var missing []string // members that have not answered since
+	var behind bool      // one that has, had not caught up with the ring
 	for since := time.Now(); st.ctx.Err() == nil; pause(st.ctx) {
 		cut, _ := genserver.Call[int](st.ctx, st.node.Kernel(), "kv", "cut off", synced) // 0 after an error: ask again
 		again := cut != 0 && cut != last
 		if last, synced = cut, 0; again {
-			since = time.Now()
+			since, behind = time.Now(), false
 		}
 		early := time.Since(since) < patience // links come back one after the other
 		var still []string
@@ -53,11 +55,14 @@ func (st *store) rejoin() {
 			case m.ID == st.node.ID() || !again && !slices.Contains(missing, m.ID):
 			case early || away(m):
 				still = append(still, m.ID)
-			case st.pull(fingerprint(st.node.Ring()), m.ID) != nil:
-				still, failed = append(still, m.ID), true
+			default:
+				l, err := st.pull(fingerprint(st.node.Ring()), m.ID)
+				if behind = behind || l.Behind; err != nil {
+					still, failed = append(still, m.ID), true
+				}
 			}
 		}
-		if missing = still; !early && (len(missing) <= 1 || !failed) {
+		if missing = still; !early && (len(missing) <= 1 || !failed && !behind) {
 			synced = cut
 		}
 	}

@@ -64,12 +64,19 @@ func (st *store) check(ring, key string) error {
 	return nil
 }
 
+// A listing is what a member says beside its entries.
+type listing struct {
+	// Behind says that it has not caught up with the ring. Who was away cannot tell otherwise
+	// that there was another ring meanwhile, in which others owned its keys.
+	Behind bool
+}
+
 // list sends the entries that the node which asks is an owner of. It does so also before
 // it serves, or nodes that start together would wait for each other.
-func (st *store) list(_ context.Context, from genserver.From, ring string, _ io.Reader) (struct{}, io.Reader, error) {
+func (st *store) list(_ context.Context, from genserver.From, ring string, _ io.Reader) (listing, io.Reader, error) {
 	now := st.ring()
 	if fingerprint(now) != ring {
-		return struct{}{}, nil, errBehind
+		return listing{}, nil, errBehind
 	}
 	var all bytes.Buffer
 	for key, s := range st.values {
@@ -77,7 +84,7 @@ func (st *store) list(_ context.Context, from genserver.From, ring string, _ io.
 			json.NewEncoder(&all).Encode(entry{ring, key, encode(s)})
 		}
 	}
-	return struct{}{}, &all, nil
+	return listing{Behind: st.self.Ring != ring}, &all, nil
 }
 
 // behind returns 0 if the node has caught up with its ring, and otherwise how many rings
@@ -96,6 +103,7 @@ func (st *store) follow() {
 	kernel := st.node.Kernel()
 	var ring *hashring.Snapshot
 	var heard map[string]bool // members that have answered for that ring
+	var behind bool           // one of them had not caught up with it
 	for last := time.Now(); st.ctx.Err() == nil; pause(st.ctx) {
 		rings, err := genserver.Call[int](st.ctx, kernel, "kv", "behind", struct{}{})
 		now := st.node.Ring()
@@ -104,11 +112,14 @@ func (st *store) follow() {
 		}
 		everybody := now != ring || time.Since(last) >= syncTime // or only those that were missing
 		if now != ring {
-			ring, heard = now, map[string]bool{st.node.ID(): true}
+			ring, heard, behind = now, map[string]bool{st.node.ID(): true}, false
 		}
 		for m := range now.Nodes() {
-			if m.ID != st.node.ID() && (everybody || !heard[m.ID]) && st.pull(fingerprint(now), m.ID) == nil {
-				heard[m.ID] = true
+			if m.ID == st.node.ID() || !everybody && heard[m.ID] {
+				continue
+			}
+			if l, err := st.pull(fingerprint(now), m.ID); err == nil {
+				heard[m.ID], behind = true, behind || l.Behind
 			}
 		}
 		if everybody {
@@ -116,32 +127,32 @@ func (st *store) follow() {
 		}
 		if rings > 0 {
 			owes := func(m membership.Member) bool { return !heard[m.ID] && !away(m) }
-			r := round{rings, now.Len() - len(heard), !slices.ContainsFunc(st.node.Members(), owes)}
+			r := round{rings, now.Len() - len(heard), !behind && !slices.ContainsFunc(st.node.Members(), owes)}
 			genserver.Call[struct{}](st.ctx, kernel, "kv", "caught up", r) // fails only if the server has ended
 		}
 	}
 }
 
 // pull gets what one member has of this node's keys.
-func (st *store) pull(ring, member string) error {
+func (st *store) pull(ring, member string) (listing, error) {
 	soon, cancel := context.WithTimeout(st.ctx, 10*patience)
 	defer cancel()
-	_, body, err := genserver.OpenStream[struct{}](soon, st.node.Kernel(), genserver.Message{Ref: "kv@" + member, Event: "list", Value: ring})
+	l, body, err := genserver.OpenStream[listing](soon, st.node.Kernel(), genserver.Message{Ref: "kv@" + member, Event: "list", Value: ring})
 	if err != nil {
-		return err
+		return l, err
 	}
 	defer body.Close()
 	for entries := json.NewDecoder(body); ; {
 		var e entry
 		if err := entries.Decode(&e); err != nil {
 			if err == io.EOF {
-				return nil
+				return l, nil
 			}
-			return err
+			return l, err
 		}
 		_, err := genserver.Call[struct{}](st.ctx, st.node.Kernel(), "kv", "merge", e) // all together may take long
 		if err != nil && !errors.Is(err, errBehind) {
-			return err
+			return l, err
 		}
 	}
 }
@@ -150,13 +161,14 @@ func (st *store) pull(ring, member string) error {
 type round struct {
 	Rings   int  // that the node had had when it began
 	Missing int  // members that have not answered since the node has the ring
-	Dead    bool // all of these are known to be away; if they are more than half, see minority.go
+	Dead    bool // all of these are known to be away, and none of the others is behind
 }
 
 // caughtUp ends a round, which counts if the ring is still the same and all members have
 // answered. One may be missing if the node has caught up with this ring before: what was
 // acknowledged without it since is on both other owners. So may the dead then, or they would
 // stop a majority for good: a key of which both other owners are dead has no quorum anyway.
+// If they are more than half, the node serves nothing all the same: see minority.go.
 func (st *store) caughtUp(_ context.Context, _ genserver.From, r round) (struct{}, error) {
 	ring := fingerprint(st.ring())
 	enough := r.Missing == 0 || st.self.Ring == ring && (r.Missing == 1 || r.Dead)
