@@ -22,7 +22,7 @@ Numbers that are exact differ if they are not the same.
 
 It cannot see every difference. With --time 700ms, as internal/aatest measured on a
 shared host, lookups that do a tenth more work were shown in about half of the rows,
-and rarely for rings of 1000 nodes. A quieter machine shows more.
+and rarely for rings of 1000 nodes. A quieter machine may show more.
 
 A time is shown and not judged if the machine was busy, if the processors differ,
 or if there are too few samples. If the keys differ, lookups are not judged, while
