@@ -325,20 +325,28 @@ func firstAnswer(t *testing.T, c client, key string) (values []string, err error
 	return values, err
 }
 
+// dieBeforeWrite returns a cluster of five, in the order in which they own the key "cart",
+// whose first is dead and has missed a write.
+func dieBeforeWrite(t *testing.T) (cluster, []string) {
+	t.Helper()
+	c := newCluster(t, 5)
+	waitAll(t, c)
+	all := c.Node("n1").Owners("cart", 5)
+	c.Kill(all[0])
+	c.WaitAgree()
+	if err := (client{c.Node(all[1])}).put(t.Context(), "cart", "milk", vectorclock.Clock{}); err != nil {
+		t.Fatal(err)
+	}
+	return c, all
+}
+
 // The first answer of a node that starts again with its disk has what was written without
 // it. So it is, too, while the two members are dead that do not own the key.
 func TestNodeSyncsAfterARestart(t *testing.T) {
 	for _, dead := range []int{0, 2} {
 		t.Run(fmt.Sprint("dead=", dead), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := newCluster(t, 5)
-				waitAll(t, c)
-				all := c.Node("n1").Owners("cart", 5)
-				c.Kill(all[0])
-				c.WaitAgree()
-				if err := (client{c.Node(all[1])}).put(t.Context(), "cart", "milk", vectorclock.Clock{}); err != nil {
-					t.Fatal(err)
-				}
+				c, all := dieBeforeWrite(t)
 				c.Kill(all[copies : copies+dead]...)
 				c.Restart(all[0])
 				if got, err := firstAnswer(t, client{c.Node(all[0])}, "cart"); fmt.Sprint(got) != "[=milk]" || err != nil {
@@ -430,14 +438,7 @@ func TestNodeThatStartsWaitsForTheLiving(t *testing.T) {
 // A node that starts again beside one other of five serves nothing, until a third is back.
 func TestNodeThatStartsInAMinorityWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 5)
-		waitAll(t, c)
-		all := c.Node("n1").Owners("cart", 5)
-		c.Kill(all[0])
-		c.WaitAgree()
-		if err := (client{c.Node(all[1])}).put(t.Context(), "cart", "milk", vectorclock.Clock{}); err != nil {
-			t.Fatal(err)
-		}
+		c, all := dieBeforeWrite(t)
 		c.Kill(all[1:4]...)
 		c.Restart(all[0])
 		back := client{c.Node(all[0])}
