@@ -119,6 +119,7 @@ func (c *Cluster) end() {
 	}
 	c.kill(c.nodes)
 	c.network.Close()
+	synctest.Wait() // for handlers that still write to a disk: the directories are removed next
 }
 
 // Network returns the network, for faults of other kinds. Its hosts have the names

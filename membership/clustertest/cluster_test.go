@@ -1,18 +1,21 @@
 package clustertest_test
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
 	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
+	"github.com/clusterluck/clusterluck/transport/genserver"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
@@ -69,6 +72,36 @@ func TestKilledNodesAreDownUntilTheyRestart(t *testing.T) {
 		if got := members(c.Node("n2")); got != "n1 alive, n2 alive, n3 alive" {
 			t.Errorf("after the restart: %s", got)
 		}
+	})
+}
+
+// A handler goes on when its server is killed. It may still write to the node's disk, which
+// cannot be removed meanwhile.
+func TestHandlersEndBeforeDisksAreRemoved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var ended atomic.Bool
+		t.Cleanup(func() { // after that of the cluster
+			if !ended.Load() {
+				t.Error("a handler runs when the cluster has ended")
+			}
+		})
+		c := clustertest.New(t, 1, func(node *membership.Cluster) (*genserver.Server, error) {
+			return genserver.Start(node.Kernel(), "slow", func(_ context.Context, s *genserver.Server) error {
+				genserver.Handle(s, "work", func(ctx context.Context, _ genserver.From, _ struct{}) (struct{}, error) {
+					<-ctx.Done()
+					for range 1_000_000 { // takes real time, as a disk does
+						runtime.Gosched()
+					}
+					ended.Store(true)
+					return struct{}{}, nil
+				})
+				return nil
+			})
+		})
+		if err := genserver.Cast(t.Context(), c.Node("n1").Kernel(), "slow", "work", struct{}{}); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
 	})
 }
 
