@@ -1,9 +1,8 @@
 // Package tidy holds the tests that keep the repository in order. It exports
 // nothing and nothing imports it.
 //
-// The tables in rules_test.go say which modules exist, which package may
-// import which, and which words must not be committed. The other files check
-// the tree against them:
+// The tables in rules_test.go list the modules and the imports that each
+// package is allowed. The other files check the tree against them:
 //
 //   - modules: every go.mod is known, its go line, requirements and replaces
 //     are as the table says, and go.work lists it or must not;

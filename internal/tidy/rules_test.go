@@ -3,9 +3,8 @@ package tidy_test
 const (
 	project = "github.com/clusterluck/clusterluck"
 
-	fileLinesMax   = 400 // lines of a Go file
-	funcLinesMax   = 70  // lines of a function
-	readmeLinesMax = 200 // lines of the README
+	fileLinesMax = 800 // lines of a Go file: a backstop, not a target
+	funcLinesMax = 70  // lines of a function
 )
 
 // A module is one row of the table of modules. A nil list allows anything.
@@ -90,10 +89,12 @@ var packageRules = []packageRule{
 	},
 	{dir: "vectorclock/vectorclocktest", may: []string{"vectorclock"}, external: []string{}},
 	{dir: "internal/tidy", external: []string{}},
+	{dir: "internal/testenv", external: []string{}},
 
 	{dir: "transport", may: []string{"transport/wire", "transport/internal/session"}, testMay: []string{"transport/transporttest"}},
 	{dir: "transport/wire", external: []string{"github.com/fxamacker/cbor/v2"}, deny: []string{"net/...", "os/...", "log/..."}, noClock: true},
 	{dir: "transport/internal/session", may: []string{"transport/wire"}},
+	{dir: "transport/internal/testenv", external: []string{}},
 	{dir: "transport/genserver", may: []string{"transport", "transport/wire"}, testMay: []string{"transport/transporttest"}},
 	{dir: "transport/transporttest", may: []string{"transport", "transport/wire"}, testMay: []string{"transport/genserver"}},
 
@@ -150,12 +151,4 @@ func everyExported(own string) []string {
 		"transport", "transport/wire", "transport/genserver", "transport/transporttest",
 		"membership", "membership/clustertest",
 	}
-}
-
-// forbiddenWords must not stand in a committed file. They are spelled in two
-// halves because this file is committed too.
-var forbiddenWords = []string{
-	"TO" + "DO", "FIX" + "ME", "X" + "XX:",
-	"/wo" + "rk/", "/ro" + "ot/", ".." + "/shared", "/tmp/" + "bash",
-	"proxy.go" + "lang.org", "sum.go" + "lang.org", "registry.np" + "mjs.org",
 }

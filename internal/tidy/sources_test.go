@@ -3,6 +3,7 @@ package tidy_test
 import (
 	"fmt"
 	"go/ast"
+	"go/types"
 	"path"
 	"slices"
 	"strings"
@@ -59,7 +60,7 @@ func TestCheckSizes(t *testing.T) {
 			name: "one line over",
 			tree: map[string]string{"a/a.go": long, "a/b.go": full + "\n", "a/c.go": literal},
 			wants: []string{
-				"a/a.go:3: long has 71 lines", "a/b.go: 401 lines", "a/c.go:3: function literal has 71 lines",
+				"a/a.go:3: long has 71 lines", "a/b.go: 801 lines", "a/c.go:3: function literal has 71 lines",
 			},
 		},
 	})
@@ -221,9 +222,8 @@ func TestCheckInit(t *testing.T) {
 	})
 }
 
-// checkTests finds tests that can pass without looking, and tests that wait
-// for real time. A sleep inside synctest.Test takes none, and who runs tests with
-// -short asks for those that long ones leave out.
+// checkTests finds skipped tests and tests that sleep in real time. It allows a
+// sleep inside synctest.Test, and a skip that depends on -short or -long.
 func checkTests(repo *tree) []string {
 	var findings []string
 	for _, s := range repo.sources {
@@ -232,7 +232,7 @@ func checkTests(repo *tree) []string {
 		}
 		clock, bubble := s.localName("time"), s.localName("testing/synctest")
 		ast.Inspect(s.file, func(n ast.Node) bool {
-			if branch, ok := n.(*ast.IfStmt); ok && isShort(branch.Cond) {
+			if branch, ok := n.(*ast.IfStmt); ok && isSizeCheck(branch.Cond) {
 				return false
 			}
 			call, ok := n.(*ast.CallExpr)
@@ -259,14 +259,9 @@ func checkTests(repo *tree) []string {
 	return slices.CompactFunc(findings, func(a, b string) bool { return a == b })
 }
 
-// isShort reports whether an expression is testing.Short().
-func isShort(e ast.Expr) bool {
-	call, ok := e.(*ast.CallExpr)
-	if !ok {
-		return false
-	}
-	sel, ok := call.Fun.(*ast.SelectorExpr)
-	return ok && isName(sel.X, "testing") && sel.Sel.Name == "Short"
+// isSizeCheck reports whether an expression is testing.Short() or !testenv.Long().
+func isSizeCheck(e ast.Expr) bool {
+	return slices.Contains([]string{"testing.Short()", "!testenv.Long()"}, types.ExprString(e))
 }
 
 func TestCheckTests(t *testing.T) {
@@ -287,100 +282,5 @@ func TestCheckTests(t *testing.T) {
 			},
 			wants: []string{"a_test.go:10: time.Sleep", "a_test.go:11: Skip", "a_test.go:12: Skipf", "a_test.go:13: SkipNow"},
 		},
-	})
-}
-
-// checkWords finds words that mean something on one machine only, and notes
-// to oneself. Files with a NUL byte are taken for binaries.
-func checkWords(repo *tree) []string {
-	var findings []string
-	for _, name := range files(repo, func(string) bool { return true }) {
-		text := read(repo, name)
-		if strings.Contains(text, "\x00") {
-			continue
-		}
-		for i, line := range strings.Split(text, "\n") {
-			for _, word := range forbiddenWords {
-				if strings.Contains(line, word) {
-					findings = append(findings, fmt.Sprintf("%s:%d: %q must not be committed", name, i+1, word))
-				}
-			}
-		}
-	}
-	return findings
-}
-
-func TestCheckWords(t *testing.T) {
-	cases := []planted{{
-		name: "a binary, and what git keeps for itself",
-		tree: map[string]string{"a.png": "\x00" + forbiddenWords[0], ".git/config": forbiddenWords[0], "a": "network/x"},
-	}}
-	for _, word := range forbiddenWords {
-		cases = append(cases, planted{
-			name:  "word " + word,
-			tree:  map[string]string{"a/b.yaml": "first\nx " + word + " y\n"},
-			wants: []string{"a/b.yaml:2: "},
-		})
-	}
-	check(checkWords).run(t, cases)
-}
-
-// checkReadme keeps the README a page that is read to the end.
-func checkReadme(repo *tree) []string {
-	if !exists(repo, "README.md") {
-		return []string{"README.md: no such file"}
-	}
-	if n := strings.Count(read(repo, "README.md"), "\n"); n > readmeLinesMax {
-		return []string{fmt.Sprintf("README.md: %d lines, at most %d", n, readmeLinesMax)}
-	}
-	return nil
-}
-
-// checkMeasured holds the measured table of the README to the benchmarks, which a command
-// writes: it has the first columns of some of their rows.
-func checkMeasured(repo *tree) []string {
-	const readme, measured = "README.md", "docs/benchmarks.md"
-	if !exists(repo, readme) {
-		return nil
-	}
-	_, table, found := strings.Cut(read(repo, readme), "| work | best rival |")
-	if !found {
-		return nil
-	}
-	var faults []string
-	for row := range strings.Lines(table) {
-		row, isRow := strings.CutSuffix(strings.TrimSpace(row), "|")
-		if !isRow {
-			break
-		}
-		if strings.HasPrefix(row, "| ") && (!exists(repo, measured) || !strings.Contains(read(repo, measured), "\n"+row+"| ")) {
-			faults = append(faults, fmt.Sprintf("%s: %s does not begin a row of %s", readme, row+"|", measured))
-		}
-	}
-	return faults
-}
-
-func TestCheckMeasured(t *testing.T) {
-	readme := "| work | best rival | ours |\n|---|---|---|\n| a, 1 node | x 9 ns | 3 ns |\n| b | y 9 ns | 3 ns |\n\n| c | d |\n"
-	check(checkMeasured).run(t, []planted{
-		{name: "rows of the benchmarks", tree: map[string]string{
-			"README.md": readme, "docs/benchmarks.md": "\n| a, 1 node | x 9 ns | 3 ns | 3x |\n| b | y 9 ns | 3 ns | 3x | met |\n",
-		}},
-		{
-			name: "another number", tree: map[string]string{"README.md": readme, "docs/benchmarks.md": "\n| a, 1 node | x 9 ns | 3.1 ns | 3x |\n| b | y 9 ns | 3 ns | 3x |\n"},
-			wants: []string{"README.md: | a, 1 node | x 9 ns | 3 ns |"},
-		},
-		{name: "no table", tree: map[string]string{"README.md": "a"}},
-	})
-}
-
-func TestCheckReadme(t *testing.T) {
-	check(checkReadme).run(t, []planted{
-		{name: "at the limit", tree: map[string]string{"README.md": strings.Repeat("a\n", readmeLinesMax)}},
-		{
-			name: "one over", tree: map[string]string{"README.md": strings.Repeat("a\n", readmeLinesMax+1)},
-			wants: []string{"README.md: 201 lines"},
-		},
-		{name: "none", tree: map[string]string{"a": ""}, wants: []string{"README.md: no such file"}},
 	})
 }

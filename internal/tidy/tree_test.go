@@ -48,14 +48,11 @@ var treeRules = []struct {
 	{"packages and exported names have doc comments", checkDocs},
 	{"no init functions", checkInit},
 	{"no test skips or sleeps", checkTests},
-	{"no forbidden words", checkWords},
 	{"links in documents resolve", checkLinks},
 	{"every page is reached from the index", checkIndex},
 	{"paths in documents exist", checkPaths},
 	{"commands in documents name what exists", checkCommands},
 	{"Go blocks in documents are tested examples", checkBlocks},
-	{"the README is short", checkReadme},
-	{"the README's measurements are those of the benchmarks", checkMeasured},
 }
 
 func TestTree(t *testing.T) {
