@@ -193,7 +193,10 @@ func (m module) linkFaults(list string) (faults []string) {
 			if !slices.Contains(m.siblings, modules[sibling].dir) {
 				faults = append(faults, fmt.Sprintf("%s: is built from its sibling %s", m.dir, from))
 			}
-			if own := strings.TrimPrefix(pkg, from); modules[sibling].dir == "." && below(own, "/internal") {
+			// A library's user can select a newer root, whose internal packages may
+			// differ. Commands and tests are always built with the pinned one.
+			own := strings.TrimPrefix(pkg, from)
+			if modules[sibling].dir == "." && below(own, "/internal") && own != "/internal/testenv" && !below(m.dir, "cmd") {
 				faults = append(faults, fmt.Sprintf("%s: is built from %s, which is internal to the root", m.dir, pkg))
 			}
 		case m.linked != nil && !slices.Contains(m.linked, from):
@@ -363,6 +366,8 @@ func TestLinkFaults(t *testing.T) {
 	}{
 		{"the standard library and itself", "cmd/ringbench", "fmt\n" + project + "/cmd/ringbench " + project + "/cmd/ringbench\n", nil},
 		{"the ring", "cmd/ringbench", project + " " + project + "/hashring\n", nil},
+		{"the root's internals in a command", "cmd/ringbench", project + " " + project + "/internal/buildinfo\n", nil},
+		{"the root's test helpers", "membership", project + " " + project + "/internal/testenv\n", nil},
 		{"through a sibling", "membership", project + "/transport " + project + "/transport/wire\n", nil},
 		{
 			"the cluster", "cmd/ringbench", project + "/membership " + project + "/membership\n",
