@@ -9,14 +9,15 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// Call sends a request to the server name on another node and waits for the
-// answer. It ends at the deadline of ctx, or after the kernel's CallTimeout if
-// ctx has none, and at once when the connection breaks. The request reaches a
-// handler at most once; see [NotDelivered] for errors that say it reached none.
+// Call sends m to the server registered as name on another node and waits for the
+// reply. It fails when ctx is done, after Config.CallTimeout if ctx has no
+// deadline, or as soon as the connection breaks. The request reaches a handler at
+// most once; use [NotDelivered] to find out whether a failed call is safe to
+// retry.
 //
-// While the node is not connected, Call connects to it and fails when that
-// fails; with m.Wait it goes on trying until its deadline. Errors are
-// [RequestError] values.
+// If the node is not connected, Call dials it and fails if the dial fails. With
+// m.Wait set, it keeps dialing until the deadline. Every error is a
+// [*RequestError].
 func (k *Kernel) Call(ctx context.Context, node, name string, m Message) (Answer, error) {
 	now := time.Now()
 	deadline, ok := ctx.Deadline()
@@ -208,10 +209,14 @@ func (l *link) cast(ctx context.Context, names []string, m *Message) error {
 	return notWhole(l.writeBody(ctx, o, m.Body))
 }
 
-// Cast sends a request that nobody answers. It returns once the request is on
-// its way or, while the node is not connected, in the queue: what the queue drops
-// is reported as an event, and so is what may have been lost with a connection.
-// Cast waits, until ctx ends, while the node takes nothing.
+// Cast sends m as a one-way request to the server registered as name on another
+// node. It returns once the request is buffered for writing or, if the node is
+// not connected, queued. A nil error therefore does not mean that the request
+// arrived: later losses are reported as [Dropped] and [Unconfirmed] events.
+//
+// Cast applies backpressure: while the connection's flow-control window or write
+// buffer is full, it blocks until there is space or ctx is done. Every error is a
+// [*RequestError].
 func (k *Kernel) Cast(ctx context.Context, node, name string, m Message) error {
 	p, err := k.target(node, name, &m)
 	if err == nil {
@@ -235,9 +240,13 @@ func (k *Kernel) Cast(ctx context.Context, node, name string, m Message) error {
 	return nil
 }
 
-// CastMulti sends the same request to several servers of a node, in one frame if
-// it is short. It does to each what [Kernel.Cast] does. The error joins a [RequestError]
-// for each frame that was not sent, which names the first of its servers.
+// CastMulti is like [Kernel.Cast], but sends m to several servers on the same
+// node. A body of at most [wire.BodyMax] bytes is sent once for as many servers
+// as fit in a frame; a larger body is sent once per server.
+//
+// If any name is invalid, nothing is sent. Otherwise the error joins one
+// [*RequestError] for each frame that was not sent, naming the first server of
+// that frame.
 func (k *Kernel) CastMulti(ctx context.Context, node string, names []string, m Message) error {
 	for _, name := range names {
 		if err := validName(name); err != nil {

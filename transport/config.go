@@ -11,79 +11,173 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// A Network makes the connections of a kernel. Package transporttest has one in
-// memory. Its methods are called by several goroutines at once.
+// A Network creates the connections and the listener of a [Kernel]. Package
+// transporttest provides an in-memory implementation. A Network must be safe for
+// concurrent use.
 type Network interface {
+	// Dial connects to addr. It must return when ctx is done.
 	Dial(ctx context.Context, addr string) (net.Conn, error)
+
+	// Listen returns a listener that accepts connections on addr.
 	Listen(addr string) (net.Listener, error)
 }
 
-// A Backoff bounds the pause between two attempts to reach a node. It doubles
-// from Min to Max, and each pause is drawn from its upper half.
+// A Backoff configures the exponential backoff between attempts to dial a node.
+// The delay doubles after each failure. For jitter, the actual wait is chosen at
+// random between half the delay and the full delay.
 type Backoff struct {
+	// Min is the delay after the first failure, and Max is the longest delay. Min
+	// defaults to 100 ms. Max defaults to 5 s, or to Min if that is longer.
 	Min, Max time.Duration
 }
 
-// A Config says what a kernel is and what it may use. A zero field has the
-// default that stands beside it.
+// A Config configures a [Kernel]. ID is required, and so is either Cookie or
+// Insecure. Any other field that is zero takes its default.
 type Config struct {
-	ID        string // names the node; unique in its cluster; required
-	Addr      string // "host:port" to listen on, port 0 for any; empty: the node only dials
-	Advertise string // what others dial, port 0 for the one that it listens on; the address that it listens on
+	// ID is the name of this node. It must be unique in the cluster, and must be 1
+	// to [wire.NameMax] bytes of UTF-8.
+	ID string
 
-	// Cookie is the secret that all nodes share. AcceptCookies are accepted beside
-	// it, so that nodes can be given a new cookie one by one. A cookie made by
-	// [NewCookie] is best; another has at least 16 characters, unless
-	// AllowWeakCookie is set. Insecure runs without a cookie: anybody who reaches
-	// Addr may do anything, so that only loopback addresses are allowed unless
-	// InsecureAnywhere is set too. A Network of your own may listen anywhere, as the
-	// kernel cannot tell who reaches it.
-	Cookie           string
-	AcceptCookies    []string
-	AllowWeakCookie  bool
-	Insecure         bool
+	// Addr is the "host:port" address to listen on. Port 0 picks a free port. If
+	// Addr is empty, the node accepts no connections and only dials.
+	Addr string
+
+	// Advertise is the address that other nodes dial to reach this one. Port 0
+	// stands for the listener's port. The default is the listener's address.
+	Advertise string
+
+	// Cookie is the secret shared by all nodes of the cluster. Generate it with
+	// [NewCookie]. Any other string must have at least 16 characters, unless
+	// AllowWeakCookie is set.
+	Cookie string
+
+	// AcceptCookies lists up to 7 more cookies that are accepted on incoming
+	// connections, so that the cookie can be rotated one node at a time. By
+	// default only Cookie is accepted.
+	AcceptCookies []string
+
+	// AllowWeakCookie permits cookies shorter than 16 characters, which are
+	// rejected by default.
+	AllowWeakCookie bool
+
+	// Insecure runs the node without a cookie; Cookie and AcceptCookies must be
+	// empty. Anyone who can reach Addr then has full access, so Addr must be a
+	// loopback address unless InsecureAnywhere is set. That restriction does not
+	// apply to a custom Network, because the kernel cannot tell who can reach it.
+	Insecure bool
+
+	// InsecureAnywhere lets an Insecure node listen on any address.
 	InsecureAnywhere bool
 
-	Role Role        // what the node is to others; RoleNode
-	TLS  *tls.Config // runs each connection inside TLS 1.3, which the cookie is bound to; nil: without
+	// Role is the role in which this node connects to others. The default is
+	// [RoleNode].
+	Role Role
 
-	Network Network // TCP
+	// TLS, if not nil, wraps every connection in TLS 1.3. The cookie handshake
+	// still runs inside it, and is bound to the TLS session. By default TLS is not
+	// used; connections are encrypted either way.
+	TLS *tls.Config
 
-	CallTimeout  time.Duration // of a call whose context has no earlier deadline; 5 s
-	QueueLen     int           // casts kept for a node that is not connected; 1024
-	QueueBytes   int           // and their bytes; 16 MiB
-	BodyMax      int           // longest body that is sent or taken; 16 MiB
-	Window       int           // bytes of requests from one connection that wait for busy services, beside a longest body; 4 MiB
-	Backoff      Backoff       // 100 ms to 5 s
-	MaxRetries   int           // attempts to reach a node before the kernel gives it up; 0: no limit
-	PingEvery    time.Duration // silence after which a node is pinged; 5 s
-	PingTimeout  time.Duration // silence after which a connection is given up, more than PingEvery; 15 s
-	QuietIdle    bool          // no pings while nothing is under way: for programs that watch over nodes themselves
-	DrainTimeout time.Duration // what a graceful close waits for what is under way, and again for the farewell; 5 s
-	IdleTimeout  time.Duration // idleness after which a connection that this node dialed on demand is closed; 0: never
+	// Network creates the node's connections and listener. The default is TCP.
+	Network Network
 
-	App   []byte           // at most 256 bytes that a peer's Admit sees
-	Admit func(Peer) error // judges a peer that proved its key; nil: welcome
+	// CallTimeout is the timeout of a call whose context has no deadline. It also
+	// limits [Kernel.Ping], and the time that [Kernel.Monitor] spends connecting.
+	// The default is 5 s.
+	CallTimeout time.Duration
 
-	// Find returns where a node is that the kernel wants to reach, or "" to leave the
-	// kernel with the address that it has. It is not asked about nodes given to
-	// [Kernel.Keep]. It is called often, with a lock held: it must be quick and must not
-	// call the kernel.
+	// QueueLen limits the number of casts queued for each disconnected node. When
+	// the queue is full, the oldest casts are dropped, normal ones before urgent
+	// ones. The default is 1,024.
+	QueueLen int
+
+	// QueueBytes limits the total size of the casts queued for each disconnected
+	// node. The default is 16 MiB.
+	QueueBytes int
+
+	// BodyMax limits the size in bytes of request and reply bodies. It does not
+	// apply to streams, and an incoming body that fits in one frame
+	// ([wire.BodyMax]) is always accepted. The default is 16 MiB.
+	BodyMax int
+
+	// Window is the flow-control window of each connection: the number of request
+	// bytes a peer may send that no service on this node has accepted yet. When it
+	// is used up, the peer's senders block. One large body, up to BodyMax, may be
+	// buffered in addition. Window must be at least twice [wire.FrameMax]. The
+	// default is 4 MiB.
+	Window int
+
+	// Backoff sets the delay between attempts to dial a node. By default it grows
+	// from 100 ms to 5 s.
+	Backoff Backoff
+
+	// MaxRetries is the number of consecutive failed dials after which the kernel
+	// gives up on a node that was passed to [Kernel.Keep] or has queued casts; see
+	// [GaveUp]. The default, 0, means no limit.
+	MaxRetries int
+
+	// PingEvery is the keepalive interval: a peer is pinged when nothing has been
+	// received from it for this long. The default is 5 s.
+	PingEvery time.Duration
+
+	// PingTimeout is how long a connection may go without receiving anything
+	// before it is closed as dead. It must be greater than PingEvery. The default
+	// is three times PingEvery, so 15 s if neither is set.
+	PingTimeout time.Duration
+
+	// QuietIdle disables keepalive pings on connections that have nothing in
+	// flight. It is for programs that have their own failure detector. By default
+	// idle connections are pinged too.
+	QuietIdle bool
+
+	// DrainTimeout limits how long a graceful close waits for work in flight. A
+	// connection is cut if it has not finished closing after twice this time. The
+	// default is 5 s.
+	DrainTimeout time.Duration
+
+	// IdleTimeout is how long a connection that this node dialed may stay unused
+	// before it is closed. It does not apply to nodes passed to [Kernel.Keep]. The
+	// default, 0, keeps idle connections open.
+	IdleTimeout time.Duration
+
+	// App is application data, at most 256 bytes, that is sent in the handshake.
+	// The peer sees it as the App field of [Peer], for example in its Admit
+	// function. The default is none.
+	App []byte
+
+	// Admit, if not nil, decides whether to accept an authenticated peer, on both
+	// incoming and outgoing connections. An error rejects the peer; return a
+	// [*StatusError] to choose the code and text that a dialing peer receives.
+	// Admit may be called concurrently, and for a replayed handshake, so it should
+	// have no side effects. By default every authenticated peer is accepted.
+	Admit func(Peer) error
+
+	// Find, if not nil, resolves a node ID to the address to dial. If it returns
+	// "", the kernel uses the address that it already has, if any. Find is not
+	// used for nodes passed to [Kernel.Keep]. It is called often, and with a lock
+	// held, so it must be fast and must not call the kernel.
 	Find func(id string) (addr string)
 
-	// OnEvent is told what happens, in order, by one goroutine of the kernel. It
-	// may take its time, but must not wait for the kernel to close. The LinkUp and
-	// LinkDown of a node come in turn, so that the last one says whether it is
-	// connected. When more than 1,024 events wait, further ones are merged with
-	// those, and their Count says so; see Flapped.
+	// OnEvent, if not nil, is called for each [Event], in order, from a single
+	// goroutine. It may block without stalling the kernel, but must not wait for
+	// the kernel to close. The [LinkUp] and [LinkDown] events of a node alternate,
+	// so the latest one shows whether the node is connected. When more than 1,024
+	// events are pending, new ones are coalesced with them; see Event.Count and
+	// [Flapped].
 	OnEvent func(Event)
 
-	EncodeLocal bool         // servers encode local messages too, so that tests find what shares memory
-	Logger      *slog.Logger // nil: silent
+	// EncodeLocal makes genserver encode messages between servers on this node as
+	// if they were remote. Use it in tests to find code that depends on sharing
+	// memory with the sender. By default local messages are not encoded.
+	EncodeLocal bool
+
+	// Logger receives the kernel's log records. By default they are discarded.
+	Logger *slog.Logger
 }
 
-// Format prints c without its cookies. Package fmt does not call it for a Config in an
-// unexported field of another struct.
+// Format implements [fmt.Formatter]. It prints c with Cookie and AcceptCookies
+// omitted. Package fmt does not call it for a Config held in an unexported field
+// of another struct, so printing such a struct reveals the cookies.
 func (c Config) Format(f fmt.State, verb rune) {
 	type fields Config // has no Format
 	fmt.Fprintf(f, fmt.FormatString(f, verb), fields(c.public()))

@@ -192,10 +192,10 @@ func (k *Kernel) dial(ctx context.Context, addr, id string) (p *peer, err error)
 	}
 }
 
-// Connect connects to whatever node listens at addr and returns its id. The node
-// can be reached by this id from then on. If there is a connection to it
-// already, that one stays. It makes one attempt; the error says why it failed. It ends
-// when the kernel closes.
+// Connect dials addr and returns the ID of the node that listens there. Requests
+// can then be sent to that ID. If the node is already connected, the existing
+// connection is kept. Connect does not retry a failed dial. If the kernel closes
+// in the meantime, the error wraps [ErrClosed].
 func (k *Kernel) Connect(ctx context.Context, addr string) (id string, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

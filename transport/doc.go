@@ -1,31 +1,37 @@
-// Package transport carries messages between processes that know each other by
-// name.
+// Package transport provides authenticated, encrypted RPC between named nodes.
 //
-// A [Kernel] is one node. It listens on one address, holds at most one
-// connection to each other node, and hands what arrives to services by name: a
-// call waits for an answer, a cast does not. Package genserver builds servers
-// with typed handlers on it; most programs use that and, of this package, Start,
-// Config and the errors.
+// A [Kernel] is the local node. It listens on one address, keeps at most one
+// connection to each other node, and dispatches incoming requests to the
+// [Service] registered under the destination name. A request is either a call,
+// which waits for a reply, or a cast, which is one-way. "Server" and "service"
+// both mean the receiver registered under a name.
 //
-// Every connection is authenticated and encrypted from one shared cookie before
-// anything else is read from it; see docs/security.md. What travels is described
-// in docs/wire-format.md.
+// Package genserver builds servers with typed handlers on top of a Kernel. Most
+// programs use that package, and need only [Start], [Config] and the errors from
+// this one.
 //
-// What a node promises:
+// Every connection is authenticated and encrypted with keys derived from the
+// cookie, a secret shared by the cluster. No message is read before the handshake
+// succeeds. See docs/security.md for the threat model and docs/wire-format.md for
+// the protocol.
 //
-//   - A request reaches a handler at most once. Nothing is sent twice; what may
-//     be repeated is the caller's to decide, see [NotDelivered].
-//   - Every call ends exactly once: with an answer, with the error of the
-//     server, when its deadline passes, or at once when the connection breaks.
-//   - Requests from one goroutine to one server arrive in the order in which
-//     they were sent, urgent ones among themselves.
-//   - Nothing is lost in silence. While a node is away casts wait for it, within
-//     bounds; what is dropped, and what may have been lost with a connection, is
-//     counted and told to OnEvent, by server.
-//   - Nothing grows without bound: queues, windows, streams, bodies and names
-//     have limits, and a sender waits or is told.
+// # Guarantees
 //
-// Any number of goroutines may use a Kernel. It takes the time from package
-// time and the network from Config, so that it runs in a testing/synctest bubble
-// over package transporttest.
+//   - At-most-once delivery. A request reaches a handler at most once, and the
+//     kernel never retransmits it. Retrying is up to the caller; [NotDelivered]
+//     reports when a retry is safe.
+//   - Every call completes. It returns a reply or the server's error, or fails
+//     when its deadline passes or as soon as the connection breaks.
+//   - Ordering. Requests from one goroutine to one server arrive in the order in
+//     which they were sent. Urgent requests may overtake normal ones, but stay in
+//     order among themselves.
+//   - No silent loss. Casts to a disconnected node wait in a bounded queue. Casts
+//     that are dropped, or that may have been lost with a connection, are counted
+//     in [Stats] and reported per server to Config.OnEvent.
+//   - Backpressure. Queues, flow-control windows, streams, bodies and names all
+//     have limits. At a limit the sender blocks, or gets an error or an event.
+//
+// A Kernel is safe for concurrent use. It uses package time for all timing and
+// Config.Network for all connections, so it can run in a testing/synctest bubble
+// on the in-memory network of package transporttest.
 package transport

@@ -32,66 +32,87 @@ func (e *coded) Code() string { return e.code }
 // code returns that of one of the errors below.
 func code(sentinel error) string { return sentinel.(*coded).code }
 
-// Errors that a request may end with, wherever they arose.
+// Errors that a request can fail with. Each has a code that is sent over the
+// wire, so [errors.Is] matches it whether it arose on this node or on the remote
+// one.
 var (
-	// ErrNoServer reports that nobody serves the name on that node.
+	// ErrNoServer reports that no server is registered under the name on the
+	// destination node.
 	ErrNoServer error = &coded{"no-server", "no server of that name", true}
 	// ErrNoHandler reports that the server has no handler for the event.
 	ErrNoHandler error = &coded{"no-handler", "the server does not handle that event", true}
-	// ErrBadRequest reports a request that the handler could not read.
+
+	// ErrBadRequest reports that the request could not be decoded for its handler.
 	ErrBadRequest error = &coded{"bad-request", "the request could not be read", true}
-	// ErrOverload reports that there was no room: in the server's mailbox, for another
-	// monitor, or for an answer beside those that wait to be sent. In the last case the
-	// handler ran, and [NotDelivered] says false.
+
+	// ErrOverload reports that a limit was reached: the server's mailbox is full,
+	// there are too many monitors, or too many replies are waiting to be sent. In
+	// the last case the handler has run, and [NotDelivered] returns false.
 	ErrOverload error = &coded{"overload", "the server has too much to do", true}
-	// ErrDropped reports a request that made room for others before a handler saw it.
+
+	// ErrDropped reports that the request was evicted to make space for others
+	// before it reached a handler.
 	ErrDropped error = &coded{"dropped", "dropped to make room", true}
-	// ErrDenied reports that the role of the caller may not do this.
+
+	// ErrDenied reports that the caller's [Role] does not permit the request.
 	ErrDenied error = &coded{"denied", "the caller's role does not allow this", true}
-	// ErrTooLarge reports a body over a limit, such as BodyMax in [Config] of either
-	// node: that of a request, or that of an answer, whose handler ran.
+
+	// ErrTooLarge reports that a request or a reply exceeds a size limit, such as
+	// Config.BodyMax on either node. If it was the reply, the handler has run.
 	ErrTooLarge error = &coded{"too-large", "larger than the limit", false}
-	// ErrCallCycle reports a call to a server that waits, directly or through
-	// others, for the caller.
+
+	// ErrCallCycle reports that a call would deadlock, because the server is
+	// waiting, directly or indirectly, for the caller.
 	ErrCallCycle error = &coded{"call-cycle", "the server waits for this very call", true}
-	// ErrTimeout reports a call whose deadline passed. Its handler may have run,
-	// and may still run.
-	// It is also a context.DeadlineExceeded.
+
+	// ErrTimeout reports that the call's deadline passed. The handler may have
+	// run, or may still run. The error also matches [context.DeadlineExceeded].
 	ErrTimeout error = &coded{"timeout", "no answer in time", false}
-	// ErrCanceled reports a call that its caller gave up.
-	// It is also a context.Canceled.
+
+	// ErrCanceled reports that the caller canceled the call. The error also
+	// matches [context.Canceled].
 	ErrCanceled error = &coded{"canceled", "the caller gave up", false}
 	// ErrCrashed reports that the handler panicked.
 	ErrCrashed error = &coded{"crashed", "the server crashed", false}
-	// ErrStopped reports that the server stopped before it answered.
+
+	// ErrStopped reports that the server stopped before it replied.
 	ErrStopped error = &coded{"stopped", "the server stopped", false}
-	// ErrNodeDown reports that the connection to the node broke before the
-	// answer came. The request may have been handled.
+
+	// ErrNodeDown reports that the connection broke before the reply arrived. The
+	// handler may have run.
 	ErrNodeDown error = &coded{"node-down", "the connection to the node broke", false}
-	// ErrNotConnected reports that there is no connection to the node and none
-	// could be made now.
+
+	// ErrNotConnected reports that the node is not connected and that no
+	// connection could be established.
 	ErrNotConnected error = &coded{"not-connected", "not connected to the node", true}
-	// ErrUnknownNode reports a node whose address is not known: [Kernel.Know],
-	// [Kernel.Keep], [Kernel.Connect] and Find in [Config] tell the kernel one.
+
+	// ErrUnknownNode reports that the kernel has no address for the node. Provide
+	// one with [Kernel.Know], [Kernel.Keep], [Kernel.Connect] or Config.Find.
 	ErrUnknownNode error = &coded{"unknown-node", "no address is known for the node", true}
 	// ErrClosed reports that this kernel is closed.
 	ErrClosed error = &coded{"closed", "the kernel is closed", true}
 )
 
-// Errors of the kernel's own methods.
+// Errors from configuration, registration and connection setup.
 var (
-	// ErrNameTaken reports that the node serves the name already.
+	// ErrNameTaken reports that a service is already registered under the name.
 	ErrNameTaken = errors.New("name is taken")
-	// ErrName reports a name that cannot be used.
+
+	// ErrName reports an invalid node ID or server name. A name must be 1 to
+	// [wire.NameMax] bytes of UTF-8.
 	ErrName = errors.New("bad name")
-	// ErrRefused reports a node that closed the connection when it had read the first
-	// message: it has another cookie, or does not know this version.
+
+	// ErrRefused reports that the dialed node closed the connection without
+	// replying to the handshake. Usually its cookie or protocol version differs.
 	ErrRefused = session.ErrRefused
-	// ErrSelf reports an address that leads back to the node that dialed it.
+
+	// ErrSelf reports that the node dialed an address that leads back to itself.
 	ErrSelf = session.ErrSelf
-	// ErrTLS reports that TLS was not agreed on with a node.
+
+	// ErrTLS reports that the TLS handshake failed.
 	ErrTLS = session.ErrTLS
-	// ErrConfig reports a Config that cannot be used.
+
+	// ErrConfig reports an invalid [Config] or cookie.
 	ErrConfig = errors.New("bad configuration")
 )
 
@@ -103,21 +124,29 @@ func sentinels() []error {
 	}
 }
 
-// KnownCode reports whether an error of this package has the code: one that says what
-// happened to a request, not what its handler thinks.
+// KnownCode reports whether code belongs to one of this package's request errors,
+// such as "no-server" for [ErrNoServer], and not to an application-defined error.
 func KnownCode(code string) bool {
 	return slices.ContainsFunc(sentinels(), func(err error) bool { return err.(*coded).code == code })
 }
 
-// A RemoteError is what a server on another node answered in place of a
-// reply. errors.Is finds the error of this package, or of any other, that has
-// the same code.
+// A RemoteError is an error returned by another node in place of a reply. With
+// [errors.Is] it matches any error that has the same code: an error of this
+// package, another RemoteError, or an error with a method Code() string.
 type RemoteError struct {
-	Code string // such as "no-server"; a server may use codes of its own
-	Text string // for people
-	Data []byte // what the server added, in the form that server and caller agreed on
+	// Code identifies the error for programs, for example "no-server". A server
+	// may define its own codes.
+	Code string
+
+	// Text is the human-readable message.
+	Text string
+
+	// Data holds optional details, in an encoding that the application defines.
+	Data []byte
 }
 
+// Error returns the text followed by the code in parentheses, or just one of them
+// if the other is empty.
 func (e *RemoteError) Error() string {
 	switch {
 	case e.Text == "":
@@ -128,12 +157,15 @@ func (e *RemoteError) Error() string {
 	return e.Text + " (" + e.Code + ")"
 }
 
-// CodeOfHandler stands before a code of this package in a [RemoteError] if it
-// was a handler that gave the code, or if its answer found no room. errors.Is
-// finds what it finds by the code alone, and [NotDelivered] says false.
+// CodeOfHandler is the prefix added to one of this package's codes in a
+// [RemoteError] when the handler did run: either the handler itself returned the
+// error, or its reply was rejected with [ErrOverload]. [errors.Is] still matches
+// the error of the unprefixed code, but [NotDelivered] returns false.
 const CodeOfHandler = "handler:"
 
-// Is reports whether target has the code of e, or is a RemoteError of that code.
+// Is reports whether target has the same code as e, with or without e's
+// [CodeOfHandler] prefix. The target must be a *RemoteError or have a method
+// Code() string. An empty code matches nothing.
 func (e *RemoteError) Is(target error) bool {
 	want := ""
 	switch t := target.(type) {
@@ -149,14 +181,21 @@ func (e *RemoteError) Is(target error) bool {
 	return want != "" && (want == code || want == strings.TrimPrefix(code, CodeOfHandler))
 }
 
-// A RequestError says which request failed, why, and whether it can have
-// reached a handler.
+// A RequestError describes a failed call, cast, ping or monitor.
 type RequestError struct {
+	// Node and Server are the destination of the request. Server is empty for a
+	// ping.
 	Node, Server string
-	Err          error
-	Sent         bool // it may have been sent to the node
+
+	// Err is the cause of the failure.
+	Err error
+
+	// Sent reports whether the request may have been sent to the node. If it is
+	// false, no handler received the request.
+	Sent bool
 }
 
+// Error returns the destination and the cause.
 func (e *RequestError) Error() string {
 	return fmt.Sprintf("transport: %s: %v", address(e.Server, e.Node), e.Err)
 }
@@ -172,9 +211,10 @@ func address(server, node string) string {
 	return strconv.Quote(server + "@" + node)
 }
 
-// NotDelivered reports whether a request that ended with err certainly reached
-// no handler, so that it may be sent again, or elsewhere, without being done
-// twice.
+// NotDelivered reports whether a request that failed with err definitely did not
+// reach a handler. Such a request can be retried, on the same node or another,
+// with no risk of running twice. If NotDelivered returns false, the handler may
+// or may not have run.
 func NotDelivered(err error) bool {
 	if err == nil {
 		return false

@@ -14,45 +14,75 @@ import (
 	"github.com/clusterluck/clusterluck/transport/internal/session"
 )
 
-// A Peer is what a node proved, or said, of itself when it connected.
+// A Peer describes the remote end of a connection. Every field that comes from
+// the peer is authenticated by the handshake; Remote is not. The fields are:
+//
+//	ID        string   // the peer's node ID
+//	Instance  [16]byte // random; changes each time the peer starts
+//	Addr      string   // the address that the peer advertises; may be empty
+//	Remote    string   // the remote address of the socket
+//	Role      Role     // the lesser of the role proved and the role claimed
+//	App       []byte   // the peer's Config.App; must not be modified
+//	Caps      uint64   // reserved; 0 in protocol version 1
+//	Window    uint32   // the peer's flow-control window, in bytes
+//	Initiator bool     // true if the local node dialed the connection
+//	Version   byte     // the negotiated protocol version
 type Peer = session.Peer
 
-// A StatusError is what an Admit returns to choose what the refused peer is
-// told.
+// A StatusError explains why an authenticated peer was rejected. Config.Admit can
+// return a *StatusError to choose the reason that a dialing peer receives; the
+// peer's dial then fails with an equal one. Longer values are truncated. The
+// fields are:
+//
+//	Code string // for programs; at most 64 bytes
+//	Text string // human-readable; at most 192 bytes
 type StatusError = session.StatusError
 
-// An EventKind says what happened.
+// An EventKind identifies the type of an [Event].
 type EventKind int
 
-// What can happen. While too many events wait for OnEvent, further ones that count casts
-// have the Reason "others" and no Server, and in the end no Node either.
+// The kinds of events. If OnEvent falls far behind, new Dropped, Unconfirmed and
+// Lost events are coalesced into events with the Reason "others" and an empty
+// Server, and eventually an empty Node too.
 const (
-	// LinkUp tells that a connection to Node is there, and in Peer in which role it
-	// came.
+	// LinkUp reports that a connection to Node was established. Peer describes the
+	// remote end, including its role.
 	LinkUp EventKind = iota + 1
-	// LinkDown tells that it is gone. Reason: eof, reset, timeout, closed, error.
+
+	// LinkDown reports that the connection to Node ended. Reason is "eof",
+	// "reset", "timeout", "closed" or "error".
 	LinkDown
-	// DialFailed tells that Node could not be reached at Addr. Reason: refused,
-	// timeout, auth, status, error.
+
+	// DialFailed reports a failed attempt to connect to Node at Addr. Reason is
+	// "refused", "timeout", "auth", "status" (the cookie matched, but one side
+	// rejected the other) or "error".
 	DialFailed
-	// GaveUp tells that MaxRetries attempts failed, and that the kernel stops trying.
-	// What was queued is dropped.
+
+	// GaveUp reports that Config.MaxRetries attempts to connect to Node failed.
+	// The kernel stops redialing and drops the casts queued for the node.
 	GaveUp
-	// Dropped tells that Count casts to Server on Node were thrown away. Reason: queue,
-	// gave-up, not-connected, closed, or the code that Node gave.
+
+	// Dropped reports that Count casts from this node to Server on Node were
+	// discarded. Reason is "queue" (the queue overflowed), "gave-up",
+	// "not-connected", "closed", or an error code sent by Node.
 	Dropped
-	// Unconfirmed tells that a connection broke, and that Count casts to Server on Node
-	// may have arrived, or not.
+
+	// Unconfirmed reports that a connection broke before Node acknowledged Count
+	// casts to Server. They may or may not have arrived.
 	Unconfirmed
-	// Refused tells that a peer which dialed this node from Addr was turned away.
-	// Reason: auth, status, timeout, error.
+
+	// Refused reports that an incoming connection from Addr was rejected. Reason
+	// is "auth", "status", "timeout" or "error".
 	Refused
-	// Lost tells that Count casts of Node to Server, which is here, were thrown away
-	// after their connection was gone. Reason: closed, or a code such as no-server.
+
+	// Lost reports that Count casts from Node to the local Server were discarded
+	// after their connection had ended, so the sender could not be notified.
+	// Reason is "closed" or an error code such as "no-server".
 	Lost
-	// Flapped tells that Count connections to Node came and went while too many events
-	// waited: no LinkUp and no LinkDown tells of them. If they were of too many nodes,
-	// there is no Node.
+
+	// Flapped reports that Count connections to Node opened and closed while
+	// OnEvent was behind. It replaces their LinkUp and LinkDown events. Node is
+	// empty if too many nodes were affected.
 	Flapped
 )
 
@@ -66,18 +96,48 @@ func (k EventKind) String() string {
 	return "event " + strconv.Itoa(int(k))
 }
 
-// An Event tells what happened to a node's connections.
+// An Event reports a change in a connection or a loss of casts to Config.OnEvent.
+// Fields that do not apply to its Kind are zero.
 type Event struct {
-	Kind   EventKind
-	Time   time.Time
-	Node   string // the other node's id; empty if it is not known
-	Server string // Dropped, Unconfirmed, Lost
-	Count  uint64 // casts; Flapped: connections; DialFailed, GaveUp: events before it that were left out, as too many waited
-	Bytes  uint64 // Dropped from the queue: their length
-	Reason string // a word from the list of the kind
-	Addr   string // LinkUp, LinkDown, Refused: the far end of the socket; DialFailed, GaveUp: what was dialed
-	Peer   Peer   // LinkUp, LinkDown; it may have dialed in a lesser role, and is then no node whose id is Node
-	Err    error  // LinkDown, DialFailed, GaveUp, Refused
+	// Kind is the type of the event.
+	Kind EventKind
+
+	// Time is when the event occurred.
+	Time time.Time
+
+	// Node is the ID of the remote node, or empty if it is unknown.
+	Node string
+
+	// Server is the destination of the casts in a Dropped, Unconfirmed or Lost
+	// event.
+	Server string
+
+	// Count depends on Kind:
+	//   - Dropped, Unconfirmed, Lost: the number of casts affected.
+	//   - Flapped: the number of connections that opened and closed unreported.
+	//   - DialFailed, GaveUp: the number of earlier events that were coalesced into
+	//     this one because OnEvent fell behind.
+	Count uint64
+
+	// Bytes is the total size of the casts in a Dropped event. It is zero if the
+	// remote node dropped them.
+	Bytes uint64
+
+	// Reason is a short, machine-readable cause. Each [EventKind] lists its
+	// values.
+	Reason string
+
+	// Addr is the remote address of the socket for LinkUp, LinkDown and Refused,
+	// and the dialed address for DialFailed and GaveUp.
+	Addr string
+
+	// Peer describes the remote end for LinkUp and LinkDown. Check its Role: a
+	// client that connected as [RoleAdmin] or [RoleObserver] is not a cluster
+	// node, and Node is then only the ID that the client chose.
+	Peer Peer
+
+	// Err is the cause of a LinkDown, DialFailed, GaveUp or Refused event.
+	Err error
 }
 
 // logEvent writes an event to the logger. Drops are at debug: a flood of them is

@@ -8,13 +8,13 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// A shout answers each call in capitals. Most programs write no Service of their own:
-// package genserver has one that runs their handlers.
+// shout is a Service that replies to each call with the body in upper case. Most
+// programs use package genserver instead of implementing Service themselves.
 type shout struct{}
 
 func (shout) Deliver(d *transport.Delivery) bool {
 	if !d.Call.IsZero() {
-		d.Call.Reply(bytes.ToUpper(d.Body)) // an error means that the caller learns of one too
+		d.Call.Reply(bytes.ToUpper(d.Body)) // if this fails, the caller gets an error too
 	}
 	return true
 }
@@ -22,7 +22,8 @@ func (shout) Deliver(d *transport.Delivery) bool {
 func (shout) Cancel(transport.CallRef)  {}
 func (shout) LinkDown(transport.LinkID) {}
 
-// Two nodes share a cookie, and one calls a service of the other.
+// This example starts two nodes with the same cookie, registers a service on one,
+// and calls it from the other.
 func Example() {
 	ctx, cookie := context.Background(), transport.NewCookie()
 	start := func(id string) *transport.Kernel {

@@ -19,9 +19,9 @@ import (
 // held while a Service, a monitor's function or OnEvent is called. Config.Find may be
 // called with its peer locked.
 
-// A Kernel is one node: it listens, keeps at most one connection to each other
-// node, and hands what arrives to services by name. Its methods may be called by
-// any number of goroutines.
+// A Kernel is the local node: an RPC endpoint that accepts connections, keeps at
+// most one connection to each other node, and dispatches incoming requests to
+// services by name. Create one with [Start]. A Kernel is safe for concurrent use.
 type Kernel struct {
 	config  Config
 	log     *slog.Logger
@@ -58,9 +58,11 @@ type tasks struct {
 	wait   sync.WaitGroup
 }
 
-// Start starts a node. It listens at c.Addr, if there is one, and connects to
-// nobody yet. An error wraps [ErrConfig] if c cannot be used. The end of ctx
-// closes the kernel as [Kernel.Close] does.
+// Start starts a node. It listens on c.Addr, if set, but does not dial any other
+// node yet. The error wraps [ErrConfig] if c is invalid.
+//
+// The context governs the node's whole lifetime: when ctx is done, the kernel
+// closes as if by [Kernel.Close].
 func Start(ctx context.Context, c Config) (*Kernel, error) {
 	c = c.withDefaults()
 	if err := c.validate(); err != nil {
@@ -150,10 +152,13 @@ func (k *Kernel) now() int64 { return k.since(time.Now()) }
 // since returns the same for another time; it is never 0.
 func (k *Kernel) since(t time.Time) int64 { return int64(t.Sub(k.started)) + 1 }
 
-// SetCookies changes the secret that the node uses, and what it accepts beside
-// it. Connections that exist are left alone. To rotate a cookie let every node
-// accept the new one, then every node use it, then let every node accept it
-// alone.
+// SetCookies replaces the node's cookies. The node dials with use, and accepts
+// both use and the cookies in accept. Existing connections are not affected. If a
+// cookie is invalid, nothing changes and the error wraps [ErrConfig].
+//
+// To rotate the cookie without downtime, complete each of these steps on every
+// node before starting the next: accept the new cookie, use the new cookie, stop
+// accepting the old one.
 func (k *Kernel) SetCookies(use string, accept []string) error {
 	s, err := session.NewSecrets(use, accept, session.SecretOptions{AllowWeak: k.config.AllowWeakCookie, Insecure: k.config.Insecure})
 	if err != nil {
@@ -166,19 +171,22 @@ func (k *Kernel) SetCookies(use string, accept []string) error {
 	return nil
 }
 
-// ID returns the id of the node.
+// ID returns the node's ID.
 func (k *Kernel) ID() string { return k.config.ID }
 
-// Addr returns the address that others dial; empty if the node does not listen.
+// Addr returns the address that the node advertises to others. It is empty if
+// neither Config.Addr nor Config.Advertise is set.
 func (k *Kernel) Addr() string { return k.local.Addr }
 
-// Instance returns what tells this start of the node from others.
+// Instance returns a random value chosen by [Start]. It distinguishes this run of
+// the node from other runs with the same ID.
 func (k *Kernel) Instance() [16]byte { return k.local.Instance }
 
-// EncodeLocal reports whether servers encode what they send each other on this node.
+// EncodeLocal returns Config.EncodeLocal: whether messages between servers on
+// this node are encoded as if they were remote.
 func (k *Kernel) EncodeLocal() bool { return k.config.EncodeLocal }
 
-// CallTimeout returns how long a call may take whose context has no deadline.
+// CallTimeout returns the timeout of calls whose context has no deadline.
 func (k *Kernel) CallTimeout() time.Duration { return k.config.CallTimeout }
 
 // Done returns a channel that is closed when the kernel begins to close.
@@ -193,22 +201,27 @@ func (k *Kernel) links() []*link {
 	return links
 }
 
-// Close closes the node in order: no new connections and requests, what is on
-// its way to other nodes is sent, and each learns that the node leaves. It takes
-// at most the drain timeout twice, and once more while [Config] OnEvent or the Logger
-// are not done with what happened. Nothing of the kernel runs any more when Close
-// returns, but what waits for the program: for a stream that was given to be sent to
-// yield, or for [Config] OnEvent and its Logger. Services go on as before: stop servers
-// first if calls that they have are to be answered. The error is always nil.
+// Close shuts the node down gracefully. It stops accepting connections and
+// sending new requests, flushes the messages already buffered for connected
+// nodes, and notifies each of those nodes. Casts queued for disconnected nodes
+// are reported as [Dropped]. Close takes at most twice Config.DrainTimeout, plus
+// one more DrainTimeout if OnEvent or the Logger still has events to process.
+//
+// When Close returns, all of the kernel's goroutines have exited, except those
+// blocked in the program's own code: the Read method of an outgoing stream,
+// OnEvent or the Logger.
+//
+// Close does not stop services. Stop them first if their pending calls should get
+// replies. The error is always nil.
 func (k *Kernel) Close() error {
 	k.close(func(l *link) { l.leave(codeClosing, "the node closes") })
 	return nil
 }
 
-// Abort closes the node at once, also one that [Kernel.Close] closes already.
-// What is on its way is lost, and other nodes see a broken connection, and after it
-// nobody who listens: the same as when the process is killed. It waits for OnEvent and
-// the Logger as Close does.
+// Abort shuts the node down immediately, even if [Kernel.Close] is in progress.
+// Messages in flight are lost. To other nodes it looks as if the process was
+// killed: their connections break and new ones are refused. Abort waits for
+// OnEvent and the Logger as Close does.
 func (k *Kernel) Abort() {
 	k.cancel()
 	if k.listener != nil {

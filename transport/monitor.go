@@ -75,14 +75,22 @@ func (m *monitors) fail(err error) {
 	}
 }
 
-// Monitor calls down once when the server name on node ends: with [ErrStopped]
-// or another reason of its own, with [ErrNoServer] if there is none now, with
-// [ErrNodeDown] or [ErrNotConnected] when the node cannot be reached, with
-// [ErrOverload] if 65,536 monitors watch servers of that node already, with
-// [ErrDenied] if this node only looks, as [RoleObserver], or with [ErrName] if
-// there can be no such server. It connects to the node if need be. After stop,
-// down is not called any more, unless it is running already. Monitor does not
-// block; down must not block for long.
+// Monitor watches the server registered as name on another node, dialing the node
+// if necessary. When the server terminates or cannot be watched, down is called
+// once with a [*RequestError] that matches one of:
+//
+//   - [ErrStopped], or the server's own exit reason, if the server terminated.
+//   - [ErrNoServer] if no such server is registered.
+//   - [ErrNodeDown], [ErrNotConnected] or [ErrUnknownNode] if the node is
+//     unreachable.
+//   - [ErrOverload] if this node already has 65,536 monitors on that node.
+//   - [ErrDenied] if this node is connected as [RoleObserver].
+//   - [ErrName] if name is invalid.
+//   - [ErrClosed] if this kernel is closed.
+//
+// Calling stop cancels the monitor: down is not called afterward, although a call
+// in progress may still be running. Monitor does not block, and down must not
+// block for long.
 func (k *Kernel) Monitor(node, name string, down func(error)) (stop func()) {
 	ctx, cancel := context.WithTimeoutCause(context.Background(), k.config.CallTimeout, ErrTimeout)
 	var over atomic.Bool // down was called, or must not be

@@ -6,26 +6,55 @@ import (
 	"time"
 )
 
-// A PeerInfo tells about one other node.
+// A PeerInfo is a snapshot of the kernel's state for one remote node. Role,
+// Since, Remote, Calls, BytesIn and BytesOut describe the current connection, and
+// are zero if there is none.
 type PeerInfo struct {
-	ID          string
-	Addr        string // where it is dialed; empty if that is not known
-	Connected   bool
-	Kept        bool
-	Role        Role      // while connected
-	Since       time.Time // of the connection
-	Remote      string    // the far end of its socket
-	Queued      int       // casts that wait for a connection
-	QueuedBytes int       // their bytes
-	Calls       int       // that wait for an answer
-	BytesIn     uint64    // on this connection, without encryption
-	BytesOut    uint64    // with encryption
-	Attempts    int       // to connect that failed since the last connection
-	Err         error     // why the last of them failed
+	// ID is the node's ID.
+	ID string
+
+	// Addr is the address at which the node is dialed, or empty if it is unknown.
+	Addr string
+
+	// Connected reports whether there is a connection to the node.
+	Connected bool
+
+	// Kept reports whether the kernel reconnects automatically; see [Kernel.Keep].
+	Kept bool
+
+	// Role is the role of the connection.
+	Role Role
+
+	// Since is when the connection was established.
+	Since time.Time
+
+	// Remote is the remote address of the socket.
+	Remote string
+
+	// Queued is the number of casts waiting for a connection.
+	Queued int
+
+	// QueuedBytes is the total size of the queued casts.
+	QueuedBytes int
+
+	// Calls is the number of calls to the node that are waiting for a reply.
+	Calls int
+
+	// BytesIn is the number of bytes received, excluding encryption overhead.
+	BytesIn uint64
+
+	// BytesOut is the number of bytes sent, including encryption overhead.
+	BytesOut uint64
+
+	// Attempts is the number of failed dials since the last successful connection.
+	Attempts int
+
+	// Err is the error of the last failed dial. A successful connection resets it.
+	Err error
 }
 
-// Peers returns what is known of other nodes, in no order. Those that dialed this
-// node in a lesser role than a node's are among them while they are connected.
+// Peers returns the state of every known node, in no particular order. Admin and
+// observer clients are included while they are connected.
 func (k *Kernel) Peers() []PeerInfo {
 	list := k.peerList()
 	infos := make([]PeerInfo, len(list))
@@ -35,7 +64,8 @@ func (k *Kernel) Peers() []PeerInfo {
 	return infos
 }
 
-// Peer returns what is known of a node.
+// Peer returns the state of the node with the given ID, and reports whether the
+// node is known.
 func (k *Kernel) Peer(id string) (PeerInfo, bool) {
 	p := k.peer(id)
 	if p == nil {
@@ -57,11 +87,14 @@ func (p *peer) info() PeerInfo {
 	return info
 }
 
-// Know tells where a node is. It is dialed when something is sent to it. A node
-// that connects tells its address itself, and is dialed there from then on, unless
-// [Kernel.Keep] was given one; of those that only did so and are gone, the last 1,024
-// are remembered. An empty addr is what is known already: if that is nothing, the
-// error wraps [ErrUnknownNode].
+// Know records the address of a node. The node is dialed on demand, when a
+// request is sent to it. An empty addr keeps the address already known; if there
+// is none, the error wraps [ErrUnknownNode].
+//
+// The kernel also learns addresses by itself: the address that a node advertises
+// when it connects to this one replaces the recorded address, unless that was set
+// by [Kernel.Keep]. Of the nodes known only in this way, the 1,024 that
+// disconnected most recently are remembered.
 func (k *Kernel) Know(id, addr string) error {
 	return k.know("know", id, addr, func(p *peer) {
 		if p.queue.len > 0 || p.kept {
@@ -70,8 +103,10 @@ func (k *Kernel) Know(id, addr string) error {
 	})
 }
 
-// Keep connects to a node and connects again whenever the connection breaks,
-// until [Kernel.Drop]. The addr is as for [Kernel.Know].
+// Keep maintains a persistent connection to a node. It dials in the background,
+// and redials with backoff whenever the connection breaks, until [Kernel.Drop] is
+// called or Config.MaxRetries dials have failed. It treats addr as [Kernel.Know]
+// does.
 func (k *Kernel) Keep(id, addr string) error {
 	return k.know("keep", id, addr, func(p *peer) {
 		p.placed = addr != "" && !isEverywhere(addr) || p.kept && p.placed
@@ -105,8 +140,10 @@ func (k *Kernel) know(op, id, addr string, then func(*peer)) error {
 	return nil
 }
 
-// DialNow ends the pause before the next attempt to reach a node, but for a twentieth
-// of the shortest: what hangs up at once would be dialed without end.
+// DialNow dials a known, disconnected node without waiting for the current
+// backoff delay. Attempts still start at least Backoff.Min/20 apart, so that a
+// node that closes every connection is not dialed in a tight loop. DialNow does
+// not block.
 func (k *Kernel) DialNow(id string) {
 	p := k.holdKnown(id)
 	if p == nil {
@@ -120,10 +157,11 @@ func (k *Kernel) DialNow(id string) {
 	}
 }
 
-// Drop ends the connection to a node and forgets its address and what is queued
-// for it, which is reported as dropped. The connection is closed in order, within
-// the drain timeout twice; with force it is cut. Those who dialed this node under
-// that id in a lesser role are dropped with it.
+// Drop disconnects from a node and forgets its address. Casts still queued for it
+// are discarded and reported as [Dropped]. The connection is closed gracefully in
+// the background, within twice Config.DrainTimeout, or immediately if force is
+// set. Admin and observer clients that connected with the same ID are
+// disconnected too.
 func (k *Kernel) Drop(id string, force bool) {
 	k.mu.RLock()
 	var drop []*peer

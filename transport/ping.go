@@ -54,10 +54,10 @@ func (p *pings) fail(err error) {
 	p.waiting = nil
 }
 
-// Ping returns how long the node takes to answer. It connects first if need be,
-// which does not count. It waits until ctx ends, and never longer than the kernel's
-// CallTimeout. Errors are [RequestError] values. Pings overtake requests that wait to
-// be sent.
+// Ping measures the round-trip time to a node. It dials the node first if
+// necessary; that time is not included in the result. Pings overtake requests
+// that are waiting to be sent. Ping fails when ctx is done or after
+// Config.CallTimeout, whichever comes first. Every error is a [*RequestError].
 func (k *Kernel) Ping(ctx context.Context, node string) (time.Duration, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, k.config.CallTimeout, ErrTimeout)
 	defer cancel()

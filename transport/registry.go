@@ -38,9 +38,9 @@ func validName(name string) error {
 	return nil
 }
 
-// Register lets s receive what is sent to name. A name is served by one service
-// at a time: the error then wraps [ErrNameTaken]. A name that cannot be sent is
-// refused with [ErrName].
+// Register makes s the receiver of requests sent to name on this node. The error
+// wraps [ErrNameTaken] if the name is already registered, [ErrName] if it is
+// invalid, or [ErrClosed] if the kernel is closed.
 func (k *Kernel) Register(name string, s Service) error {
 	if err := validName(name); err != nil {
 		return fmt.Errorf("transport: register: %w", err)
@@ -61,9 +61,10 @@ func (k *Kernel) Register(name string, s Service) error {
 	return nil
 }
 
-// Unregister ends what Register began, if s still has the name. Monitors of
-// other nodes learn reason, [ErrStopped] if it is nil. Messages that the kernel
-// keeps for the service are answered with [ErrNoServer] or reported as dropped.
+// Unregister removes the registration of name. It does nothing unless s is the
+// service registered under that name. Remote monitors receive reason, or
+// [ErrStopped] if reason is nil. Of the requests still buffered for the service,
+// calls fail with [ErrNoServer] and casts are reported as dropped.
 func (k *Kernel) Unregister(name string, s Service, reason error) {
 	if reason == nil {
 		reason = ErrStopped
@@ -86,9 +87,10 @@ func (k *Kernel) Unregister(name string, s Service, reason error) {
 	}
 }
 
-// Down tells monitors of other nodes that the service s of name has crashed or
-// stopped, though it keeps the name and will go on. Monitors that are made later
-// are not told.
+// Down notifies the remote monitors of name that its service crashed or stopped,
+// but keeps the registration, for example because the service will restart.
+// Monitors created later are not notified. The reason must not be nil. Down does
+// nothing unless s is the service registered under name.
 func (k *Kernel) Down(name string, s Service, reason error) {
 	r := k.registry
 	r.mu.Lock()
@@ -100,13 +102,14 @@ func (k *Kernel) Down(name string, s Service, reason error) {
 	tellDown(watchers, reason)
 }
 
-// Lookup returns the service that has the name on this node.
+// Lookup returns the service registered under name on this node, and reports
+// whether there is one.
 func (k *Kernel) Lookup(name string) (Service, bool) {
 	s, ok := (*k.registry.services.Load())[name]
 	return s, ok
 }
 
-// Names returns the names that this node serves, in no order.
+// Names returns the names registered on this node, in no particular order.
 func (k *Kernel) Names() []string {
 	services := *k.registry.services.Load()
 	names := make([]string, 0, len(services))

@@ -10,123 +10,176 @@ import (
 
 // A Message is a request to a server on another node.
 type Message struct {
-	Hdr, Body []byte // copied before the sending method returns
+	// Hdr and Body are the request's header and payload. The kernel does not
+	// interpret them. They are limited to [wire.HdrMax] and Config.BodyMax bytes,
+	// and may be reused once the sending method returns.
+	Hdr, Body []byte
 
-	// Stream is what the handler of a call may read beside the body. Another goroutine
-	// reads it until its end or until the service closes it, which may be after the call
-	// has ended, and then closes it if it is an io.Closer. If the call ends with a
-	// [RequestError] that was not Sent, it was not touched.
+	// Stream, if not nil, is sent with a call for the handler to read in addition
+	// to Body, which is then limited to [wire.BodyMax] bytes. Casts ignore it.
+	//
+	// A separate goroutine reads Stream until EOF or until the service closes its
+	// end, which may be after the call has returned, and then closes Stream if it
+	// is an [io.Closer]. If the call fails with a [RequestError] whose Sent field
+	// is false, Stream was neither read nor closed.
 	Stream io.Reader
 
-	Urgent  bool // overtakes requests that are not urgent, also in the mailbox
-	NoQueue bool // of a cast: dropped and counted while the node is not connected
-	Wait    bool // of a call: waits, until its deadline, while the node is not connected
+	// Urgent lets the request overtake normal requests, both on the connection and
+	// in the server's mailbox.
+	Urgent bool
+
+	// NoQueue applies to casts. If the node is not connected, the cast is not
+	// queued: it fails with [ErrNotConnected] and is counted as [Dropped].
+	NoQueue bool
+
+	// Wait applies to calls. If the node is not connected, the call keeps dialing
+	// until its deadline instead of failing after the first failed dial.
+	Wait bool
 }
 
-// An Answer is what a server replied. Body and Stream are the caller's to keep;
-// the caller closes Stream, which is nil unless the server sent one.
+// An Answer is the reply to a call. The caller owns its fields.
 type Answer struct {
-	Body   []byte
+	// Body is the payload of the reply.
+	Body []byte
+
+	// Stream is the stream sent by [CallRef.ReplyStream], or nil if there is none.
+	// The caller must close it.
 	Stream io.ReadCloser
 }
 
-// A Service receives what other nodes send to one name. Its methods are called
-// by the goroutine that reads a connection, so that they must not block;
-// several connections call them at once.
+// A Service receives the requests that other nodes send to one registered name.
+// Its methods run on the goroutine that reads a connection, so they must not
+// block. They are called concurrently for different connections.
 type Service interface {
-	// Deliver takes a message. It returns false if it has no room: the kernel
-	// then keeps the message and those of the same connection to this service
-	// that follow, in order, until the service calls Resume on d.Link.
+	// Deliver offers the service a request. To apply backpressure, it returns
+	// false. The kernel then buffers that request, and later ones from the same
+	// node to this service, in order, until the service calls d.Link.Resume.
 	Deliver(d *Delivery) bool
-	// Cancel says that the caller gave the call up. The call may be unknown, for it
-	// was answered; else the service should call Forget on it.
+
+	// Cancel reports that the caller canceled the call or timed out. If the
+	// service has not replied yet, it should call [CallRef.Forget]. It must ignore
+	// a call that it has already replied to.
 	Cancel(call CallRef)
-	// LinkDown says that the connection is gone, and with it every caller that
-	// waited behind it.
+
+	// LinkDown reports that a connection ended. Calls that arrived on it can no
+	// longer be replied to.
 	LinkDown(link LinkID)
 }
 
-// A Delivery is a message that arrived. Deliver may use it until it returns and
-// may copy it; what its fields refer to may be kept, and Body may be changed.
+// A Delivery is an incoming request. The pointer passed to Deliver is valid only
+// until Deliver returns, but the service may copy the struct, retain the values
+// of its fields, and modify Body.
 type Delivery struct {
-	From      string // id of the node, as it proved it
-	Role      Role   // of the node
-	Hdr, Body []byte
-	Stream    io.ReadCloser // what the caller streams, which the service closes; nil if nothing
-	Urgent    bool
-	Deadline  time.Time // when the caller gives up; zero for casts
-	Call      CallRef   // zero for casts
-	Link      LinkID
+	// From is the authenticated ID of the sender.
+	From string
 
-	// Sparse says that Hdr and Body lie in 64 KiB of memory of which little went to this
-	// service. A service that keeps many such messages had better copy them.
+	// Role is the role of the sender.
+	Role Role
+
+	// Hdr and Body are the header and payload of the sender's [Message].
+	Hdr, Body []byte
+
+	// Stream is the stream that the caller sent, or nil if there is none. The
+	// service must close it.
+	Stream io.ReadCloser
+
+	// Urgent reports whether the sender marked the request as urgent.
+	Urgent bool
+
+	// Deadline is when the call times out. It is zero for casts.
+	Deadline time.Time
+
+	// Call is the handle for replying. It is zero for casts.
+	Call CallRef
+
+	// Link is the connection on which the request arrived.
+	Link LinkID
+
+	// Sparse reports that Hdr and Body point into a 64 KiB read buffer, little of
+	// which belongs to this service. Retaining them keeps the whole buffer alive,
+	// so a service that holds many such requests should copy them.
 	Sparse bool
 }
 
-// A CallRef names a call that waits for an answer. The first answer counts,
-// others are ignored. It is comparable.
+// A CallRef is a handle for replying to an incoming call. The caller receives the
+// first reply and ignores any others. CallRefs are comparable.
 type CallRef struct {
 	link *link
 	corr uint64
 }
 
-// A LinkID names one connection to another node. It is comparable.
+// A LinkID identifies one connection to another node. LinkIDs are comparable.
 type LinkID struct{ link *link }
 
-// IsZero reports whether there is no call, as for casts.
+// IsZero reports whether r refers to no call, as in the [Delivery] of a cast.
 func (r CallRef) IsZero() bool { return r.link == nil }
 
-// Link returns the connection over which the call came.
+// Link returns the connection on which the call arrived.
 func (r CallRef) Link() LinkID { return LinkID{r.link} }
 
-// Node returns the id of the node at the far end.
+// Node returns the ID of the remote node.
 func (l LinkID) Node() string { return l.link.about.ID }
 
-// Resume says that a service which refused a delivery has room again. The kernel
-// delivers what it kept for the name, in order, before Resume returns, unless another
-// goroutine does so already.
+// Resume signals that the service registered as name can accept requests again
+// after its Deliver method returned false. The kernel delivers the buffered
+// requests in order before Resume returns, unless another goroutine is already
+// delivering them.
 func (l LinkID) Resume(name string) { l.link.resume(name) }
 
-// Dropped tells the sender that the service name took n of its casts and threw
-// them away, for example with code "dropped".
+// Dropped notifies the sender that the service registered as name accepted n of
+// its casts and then discarded them. The sender gets a [Dropped] event whose
+// Reason is code, for example "dropped". If the connection has ended, this node
+// gets a [Lost] event instead.
 func (l LinkID) Dropped(name string, n int, code string) {
 	l.link.dropped(name, uint64(n), code)
 }
 
-// Reply answers a call with body, which is copied. A body of more than
-// [wire.BodyMax] bytes goes in chunks. Reply does not block, except where a
-// body that goes in chunks must wait for the caller to take it.
+// Reply sends a copy of body as the reply to the call. It does not block. A body
+// larger than [wire.BodyMax] is sent in chunks in the background.
 //
-// The error tells that the answer could not be sent; the caller then learns so
-// by itself. It wraps [ErrOverload], for the caller too, if too many answers wait to be
-// sent to that node: 64 MiB of those that go in one frame; of others 16 times the
-// BodyMax of [Config], or 64 MiB if that is more.
+// An error means that the reply was not sent. The call then fails on the caller's
+// side too, with no further action by the service. Both sides get [ErrTooLarge]
+// if body exceeds Config.BodyMax, and [ErrOverload] if too many replies are
+// waiting to be sent to that node. The limit is 64 MiB for single-frame replies;
+// for chunked replies it is 16 times Config.BodyMax or 64 MiB, whichever is
+// greater.
 func (r CallRef) Reply(body []byte) error { return r.link.reply(r.corr, body, nil) }
 
-// ReplyStream answers with body and lets the caller read what stream yields. It
-// returns at once; stream is read until its end or until the caller closes it,
-// and is closed then if it is an io.Closer. After an error it is still the service's.
+// ReplyStream replies with body, of at most [wire.BodyMax] bytes, and a stream
+// for the caller to read. It does not block. A separate goroutine reads stream
+// until EOF or until the caller closes its end, and then closes stream if it is
+// an [io.Closer]. If ReplyStream returns an error, the service still owns stream.
 func (r CallRef) ReplyStream(body []byte, stream io.Reader) error {
 	return r.link.reply(r.corr, body, stream)
 }
 
-// Fail answers with an error: a code that errors.Is on the far side goes by, a
-// text for people, and data or nil.
+// Fail replies with an error, which the caller receives as a [RemoteError]. The
+// code is the value that [errors.Is] matches on, text is the human-readable
+// message, and data holds optional details. A non-nil result means that the error
+// could not be sent.
 func (r CallRef) Fail(code, text string, data []byte) error {
 	return r.link.answerError(r.corr, code, text, data)
 }
 
-// Forget says that the call will not be answered, because its caller gave it up. A
-// service that does not say so keeps the connection from being idle until the
-// call's deadline.
+// Forget releases a canceled call that the service will not reply to. Otherwise
+// the connection counts as busy until the call's deadline, which delays
+// Config.IdleTimeout and Config.QuietIdle.
 func (r CallRef) Forget() { r.link.closeCall() }
 
-// A Role says what a peer may do. It was proven by the key that the peer used.
+// A Role is the access level of a peer, proved by the cookie that it connected
+// with; see [DeriveCookie]. Its underlying type is byte, and its values are
+// [RoleNode], [RoleAdmin] and [RoleObserver]. Its String method returns "node",
+// "admin" or "observer".
 type Role = session.Role
 
-// Roles of peers.
+// The roles, from most to least privileged.
 const (
-	RoleNode     = session.Role(wire.RoleNode)     // a member: everything
-	RoleAdmin    = session.Role(wire.RoleAdmin)    // an operator's tool
-	RoleObserver = session.Role(wire.RoleObserver) // may only look
+	// RoleNode is a cluster member, with full access.
+	RoleNode = session.Role(wire.RoleNode)
+
+	// RoleAdmin is an administrative client, such as an operator's tool.
+	RoleAdmin = session.Role(wire.RoleAdmin)
+
+	// RoleObserver is a read-only client.
+	RoleObserver = session.Role(wire.RoleObserver)
 )

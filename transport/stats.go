@@ -5,28 +5,70 @@ import (
 	"sync"
 )
 
-// Stats say how much there is now, where that is an int, and otherwise how much there was
-// since the kernel started.
+// Stats is a snapshot of a kernel's metrics. Fields of type int are gauges. All
+// others are counters, cumulative since the kernel started. The maps are keyed by
+// the Reason of the corresponding [Event]; beyond 64 distinct reasons, the rest
+// are counted under "others".
 type Stats struct {
-	Peers, Links  int // what is known of nodes, and connections to them
-	LinksUp       uint64
-	LinksDown     map[string]uint64 // by reason
-	DialsFailed   map[string]uint64 // by reason
-	Dropped       map[string]uint64 // casts, by reason
-	Lost          map[string]uint64 // casts of others, by reason
-	Unconfirmed   uint64            // casts
-	Refused       map[string]uint64 // peers, by reason
-	GaveUp        uint64            // nodes, after MaxRetries attempts
-	QueuedCasts   int               // that wait for a connection
-	QueuedBytes   int               // of these
-	CallsInFlight int               // of this node, that wait for an answer
+	// Peers is the number of known peers, and Links the number that are connected.
+	Peers, Links int
 
-	Accepted      uint64 // connections that were made to this node
-	Authenticated uint64 // of these, those whose handshake succeeded
-	Throttled     uint64 // closed unread: too many failures from their address
-	Evicted       uint64 // closed unread: more were waiting than may
-	Expired       uint64 // closed unread: waited for too long
-	AcceptErrors  uint64 // of the listener, such as a lack of file descriptors
+	// LinksUp counts established connections.
+	LinksUp uint64
+
+	// LinksDown counts connections that ended.
+	LinksDown map[string]uint64
+
+	// DialsFailed counts failed attempts to connect to a node.
+	DialsFailed map[string]uint64
+
+	// Dropped counts outgoing casts that were discarded, here or by the receiver.
+	Dropped map[string]uint64
+
+	// Lost counts incoming casts that were discarded after their connection ended.
+	Lost map[string]uint64
+
+	// Unconfirmed counts outgoing casts that were unacknowledged when their
+	// connection broke.
+	Unconfirmed uint64
+
+	// Refused counts incoming connections that were rejected during the handshake.
+	Refused map[string]uint64
+
+	// GaveUp counts the times that the kernel gave up on a node after
+	// Config.MaxRetries failed dials.
+	GaveUp uint64
+
+	// QueuedCasts is the number of casts waiting for a connection.
+	QueuedCasts int
+
+	// QueuedBytes is the total size of the queued casts.
+	QueuedBytes int
+
+	// CallsInFlight is the number of outgoing calls waiting for a reply.
+	CallsInFlight int
+
+	// Accepted counts incoming connections, before authentication.
+	Accepted uint64
+
+	// Authenticated counts incoming connections whose handshake succeeded.
+	Authenticated uint64
+
+	// Throttled counts incoming connections that were closed before the handshake
+	// because too many handshakes from their address had failed.
+	Throttled uint64
+
+	// Evicted counts incoming connections that were closed before the handshake
+	// because too many were waiting for one, or because Accept failed.
+	Evicted uint64
+
+	// Expired counts incoming connections that timed out waiting for their
+	// handshake to start.
+	Expired uint64
+
+	// AcceptErrors counts errors from the listener, such as running out of file
+	// descriptors.
+	AcceptErrors uint64
 }
 
 // reasonsMax is how many reasons are counted apart; peers can make some up.
@@ -71,7 +113,8 @@ func (c *counters) note(e *Event) {
 	}
 }
 
-// Stats returns the counts so far.
+// Stats returns a snapshot of the kernel's metrics. Its cost is linear in the
+// number of peers.
 func (k *Kernel) Stats() Stats {
 	k.counters.mu.Lock()
 	s := k.counters.stats
