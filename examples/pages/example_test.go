@@ -10,14 +10,15 @@ import (
 
 func Example() {
 	ring, err := hashring.New(hashring.Options{},
-		hashring.Node{ID: "ams-1"}, hashring.Node{ID: "ams-2"}, hashring.Node{ID: "fra-1", Weight: 2})
+		hashring.Node{ID: "ams-1"},
+		hashring.Node{ID: "ams-2"},
+		hashring.Node{ID: "fra-1", Weight: 2}) // owns twice as many keys
 	if err != nil {
 		log.Fatal(err)
 	}
-	owner, _ := ring.Owner("user:42")              // the node that has the key
-	copies := ring.AppendOwners(nil, "user:42", 2) // it, and the node for a copy
-
-	fmt.Println(owner, copies)
+	owner, _ := ring.Owner("user:42")                // the primary
+	replicas := ring.AppendOwners(nil, "user:42", 2) // the primary, then one replica
+	fmt.Println(owner, replicas)                     // fra-1 [fra-1 ams-1]
 	// Output: fra-1 [fra-1 ams-1]
 }
 

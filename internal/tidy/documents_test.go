@@ -195,20 +195,21 @@ func TestCheckLinks(t *testing.T) {
 	})
 }
 
-// checkIndex finds pages below docs that the index does not lead to.
+// checkIndex finds pages below docs that the README does not link to. A link
+// to a subdirectory of docs covers the pages in it.
 func checkIndex(repo *tree) []string {
-	const index = "docs/README.md"
+	const index = "README.md"
 	if !exists(repo, index) {
 		return []string{index + ": no such file"}
 	}
-	reached := map[string]bool{index: true}
+	reached := map[string]bool{}
 	for _, l := range parsePage(index, read(repo, index)).links() {
 		file, _, _ := page{name: index}.resolve(l.target)
-		reached[file] = true
+		reached[file] = file != "docs"
 	}
 	var findings []string
 	for _, p := range repo.pages {
-		if below(p.name, "docs") && !reached[p.name] {
+		if below(p.name, "docs") && !reached[p.name] && !reached[path.Dir(p.name)] {
 			findings = append(findings, p.name+": no link from "+index)
 		}
 	}
@@ -219,14 +220,22 @@ func TestCheckIndex(t *testing.T) {
 	check(checkIndex).run(t, []planted{
 		{
 			name: "every page is listed",
-			tree: map[string]string{"docs/README.md": "[a](a.md#x) [b](d/b.md)", "docs/a.md": "", "docs/d/b.md": "", "other.md": ""},
+			tree: map[string]string{
+				"README.md": "[a](docs/a.md#x) [b](docs/d/b.md) [e](docs/e/)",
+				"docs/a.md": "", "docs/d/b.md": "", "docs/e/c.md": "", "other.md": "",
+			},
 		},
 		{
 			name:  "one is forgotten",
-			tree:  map[string]string{"docs/README.md": "[a](a.md)", "docs/a.md": "", "docs/d/b.md": ""},
+			tree:  map[string]string{"README.md": "[a](docs/a.md)", "docs/a.md": "", "docs/d/b.md": ""},
 			wants: []string{"docs/d/b.md: no link"},
 		},
-		{name: "no index", tree: map[string]string{"docs/a.md": ""}, wants: []string{"docs/README.md: no such file"}},
+		{
+			name:  "a link to docs itself covers no page",
+			tree:  map[string]string{"README.md": "[all](docs/)", "docs/a.md": ""},
+			wants: []string{"docs/a.md: no link"},
+		},
+		{name: "no index", tree: map[string]string{"docs/a.md": ""}, wants: []string{"README.md: no such file"}},
 	})
 }
 
