@@ -9,36 +9,54 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// A Message says what is sent to whom, for those who need more than [Call] and
-// [Cast] take.
+// A Message describes a request for [Do], [Send] and [OpenStream]. It offers options
+// that [Call] and [Cast] do not.
 type Message struct {
-	Ref   string // "name", or "name@node"
-	Event string
-	Value any // the request
+	// Ref identifies the destination server, as "name" or "name@node". It is required.
+	Ref string
 
-	Stream  io.Reader // of a call: what the handler may read beside Value; see [CallReader]
-	Urgent  bool      // overtakes messages that are not urgent
-	Wait    bool      // of a call: waits while the node is not connected, until its deadline
-	NoQueue bool      // of a cast: is dropped while the node is not connected, and not queued
+	// Event selects the handler. It is required.
+	Event string
+
+	// Value is the request passed to the handler. It may be nil.
+	Value any
+
+	// Stream is a body that the handler can read in addition to Value; see
+	// [CallReader]. It applies only to calls. The default is no stream.
+	Stream io.Reader
+
+	// Urgent lets the message overtake queued messages that are not urgent. The default
+	// is false.
+	Urgent bool
+
+	// Wait makes a call to a disconnected node wait for a connection until the call's
+	// deadline. By default the call fails instead.
+	Wait bool
+
+	// NoQueue drops a cast to a disconnected node. By default the cast is queued until
+	// the node is connected.
+	NoQueue bool
 }
 
-// Call sends a request to a server and waits for the reply. The server is meant
-// by "name" on the node of k and by "name@node" anywhere; both do the same, and
-// a server's handler sees no difference.
+// Call sends a request to a server and waits for the reply. The reference ref is "name"
+// for a server on k's node, or "name@node" for a server on any node. Local and remote
+// calls have the same semantics for the caller and the handler.
 //
-// The request reaches its handler at most once, and the call ends exactly once:
-// with the reply, or with a [RequestError] around why there is none, at the
-// latest when ctx ends. If ctx has no deadline that is after the kernel's
-// CallTimeout, and for a server on the same node up to a 64th part later.
-// A call to a server that nobody runs fails at once with
-// [transport.ErrNoServer]; one whose node goes away when its connection breaks,
-// with [transport.ErrNodeDown]; one to a server that waits for this very call,
-// directly or through others, with [transport.ErrCallCycle]. For that a handler
-// passes its context on. Servers that wait for each other because of different
-// calls are not noticed. See [transport.NotDelivered] for when a call may be made again.
+// The request reaches its handler at most once. Call returns the reply, or a
+// [*RequestError] that wraps the cause of the failure, no later than when ctx is done.
+// If ctx has no deadline, the kernel's CallTimeout applies; a local call may exceed it
+// by up to 1/64. These failures are reported without waiting for the deadline:
 //
-// A local call passes req and the reply as they are, if the types are those that
-// the other side names: neither side may change what they point to.
+//   - [transport.ErrNoServer]: no server has that name.
+//   - [transport.ErrNodeDown]: the connection to the server's node broke.
+//   - [transport.ErrCallCycle]: the server is itself waiting for this call, directly or
+//     through other servers. Detection requires handlers to pass on their context, and
+//     does not cover deadlocks between separate call chains.
+//
+// Use [transport.NotDelivered] to decide whether a failed call is safe to retry.
+//
+// A local call passes req and the reply without copying if both sides use the same
+// types. Neither side may then modify the data that they point to.
 func Call[Rep any](ctx context.Context, k Kernel, ref, event string, req any) (Rep, error) {
 	var value any
 	err := ctx.Err()
@@ -55,26 +73,29 @@ func Call[Rep any](ctx context.Context, k Kernel, ref, event string, req any) (R
 	return Do[Rep](ctx, k, Message{Ref: ref, Event: event, Value: req})
 }
 
-// CallReader is Call with a stream that the handler may read; see
-// [HandleReader]. Body is read until its end or until the call ends, possibly by
-// another goroutine that is still in a Read then. It is never closed: that is left
-// to the caller. For streams that take longer than the kernel's CallTimeout ctx
-// needs a deadline of its own.
+// CallReader is like [Call], but also streams body to the handler; see [HandleReader].
+//
+// The body is read until EOF or until the call ends. It may be read by another
+// goroutine, which can still be blocked in Read when CallReader returns. CallReader
+// never closes body. If the transfer can take longer than the kernel's CallTimeout,
+// give ctx its own deadline.
 func CallReader[Rep any](ctx context.Context, k Kernel, ref, event string, req any, body io.Reader) (Rep, error) {
 	return Do[Rep](ctx, k, Message{Ref: ref, Event: event, Value: req, Stream: body})
 }
 
-// Do is Call for a message.
+// Do is like [Call], but takes the request and its options from m.
 func Do[Rep any](ctx context.Context, k Kernel, m Message) (Rep, error) {
 	a, err := do(ctx, k, m)
 	closeReader(a.stream)
 	return replyTo[Rep](&m, &a, err)
 }
 
-// OpenStream is Do for a call that is answered by a stream; see
-// [HandleStream]. The caller closes the stream. It is empty if the handler sent
-// none, and it outlives ctx: its end is its writer's, Close, or the end of the
-// connection.
+// OpenStream is like [Do], but also returns the stream that the handler sent with its
+// reply; see [HandleStream]. The stream is empty if the handler sent none, and nil if
+// OpenStream returns an error.
+//
+// The caller must close the stream. Canceling ctx does not affect it: it ends when the
+// handler's reader ends, when it is closed, or when the connection is lost.
 func OpenStream[Rep any](ctx context.Context, k Kernel, m Message) (Rep, io.ReadCloser, error) {
 	a, err := do(ctx, k, m)
 	rep, err := replyTo[Rep](&m, &a, err)

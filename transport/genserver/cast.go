@@ -12,14 +12,16 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// Cast sends a message that nobody answers. Casts to one server, from one
-// goroutine and with the same urgency, are handled in the order in which they
-// were sent; each is handled at most once.
+// Cast sends a one-way message to the server that ref identifies, as "name" or
+// "name@node". Each cast is handled at most once. Casts from one goroutine to one
+// server are handled in the order sent, if they have the same urgency.
 //
-// No error means that the message is in the mailbox of a local server, or on its
-// way to another node: what happens to it there is in the events of k's kernel,
-// if it is lost. Cast waits while a mailbox with policy [Block] has no room, or
-// the connection takes nothing.
+// A nil error means that the message is in a local server's mailbox, or has been
+// accepted for sending to another node. If a remote cast is lost later, k reports the
+// loss as a [transport.Event].
+//
+// Cast is subject to backpressure: it blocks while a mailbox with the [Block] policy is
+// full, or while the connection cannot accept more data.
 func Cast(ctx context.Context, k Kernel, ref, event string, req any) error {
 	if ep := local(k, ref); ep != nil {
 		if err := ep.cast(ctx, event, req, laneNormal); err != nil {
@@ -30,7 +32,7 @@ func Cast(ctx context.Context, k Kernel, ref, event string, req any) error {
 	return Send(ctx, k, Message{Ref: ref, Event: event, Value: req})
 }
 
-// Send is Cast for a message.
+// Send is like [Cast], but takes the message and its options from m.
 func Send(ctx context.Context, k Kernel, m Message) error {
 	ep, name, node, err := find(k, m.Ref)
 	switch {
@@ -238,15 +240,20 @@ func sendMulti(ctx context.Context, k Kernel, node string, names []string, m Mes
 	return failed
 }
 
-// RefErrors says which of several servers a request did not reach, and why.
+// RefErrors is the error returned by [Abcast]. It lists the servers that the message
+// could not be sent to.
 type RefErrors []RefError
 
-// A RefError is one of them.
+// A RefError records the failure to send to one server.
 type RefError struct {
+	// Ref identifies the server.
 	Ref string
+
+	// Err is the cause of the failure.
 	Err error
 }
 
+// Error lists each server's reference with the cause of its failure.
 func (e RefErrors) Error() string {
 	var b strings.Builder
 	for i, r := range e {
@@ -258,7 +265,7 @@ func (e RefErrors) Error() string {
 	return fmt.Sprintf("genserver: %d servers not reached: %s", len(e), b.String())
 }
 
-// Unwrap returns the causes.
+// Unwrap returns the cause of each failure.
 func (e RefErrors) Unwrap() []error {
 	errs := make([]error, len(e))
 	for i, r := range e {
@@ -267,9 +274,9 @@ func (e RefErrors) Unwrap() []error {
 	return errs
 }
 
-// Abcast casts to several servers, in one frame to those of one node. The error
-// is a [RefErrors] that lists those that it could not be sent to; the others are
-// sent theirs all the same.
+// Abcast casts the same message to several servers. Casts to servers on the same remote
+// node share a frame when they fit. A failure for one server does not prevent sending
+// to the others. A non-nil error is a [RefErrors] that lists the failures.
 func Abcast(ctx context.Context, k Kernel, refs []string, event string, req any) error {
 	var failed RefErrors
 	m := Message{Event: event, Value: req}

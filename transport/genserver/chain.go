@@ -35,26 +35,31 @@ func parseHeader(b []byte) (via []string, trace map[string]string, err error) {
 	return h.Via, h.Trace, err
 }
 
-// WithTrace returns a context whose requests carry the trace to handlers, theirs
-// to those that they call or cast to in turn, and so on. Keys and values are the
-// caller's, such as those of W3C Trace Context. All in all it may have some 4,000
-// bytes; requests with more fail.
+// WithTrace returns a copy of ctx that attaches trace to every request made with it.
+// Handlers read the trace with [Trace], and it propagates to the calls and casts that
+// they make with their context.
+//
+// The application chooses the keys and values, for example the W3C Trace Context
+// headers. The trace travels in a 4 KiB request header, so a request to another node
+// fails if the trace exceeds about 4,000 bytes.
 func WithTrace(ctx context.Context, trace map[string]string) context.Context {
 	o := originOf(ctx)
 	o.trace = trace
 	return &scoped{ctx, o}
 }
 
-// Trace returns the trace that a request carried, nil if there is none. It must
-// not be changed.
+// Trace returns the trace that ctx carries, or nil if there is none; see [WithTrace].
+// The caller must not modify the map.
 func Trace(ctx context.Context) map[string]string { return traceOf(ctx) }
 
-// Detach returns a context for what a handler leaves to another goroutine, when
-// its server goes on to other messages: calls made with it may come back to the
-// server. With the handler's own context they fail with [transport.ErrCallCycle],
-// for a call until its handler has returned, and for a cast at any time. It ends
-// as ctx does. [Async] does this by itself, and the context of init needs it only
-// until init has returned.
+// Detach returns a context for a goroutine that a handler starts and does not wait for.
+// The context is done when ctx is done, but it does not mark the handler's server as
+// waiting, so the goroutine can call that server.
+//
+// With the handler's own context, such a call fails with [transport.ErrCallCycle]:
+// until the handler returns if it handles a call, and at any time if it handles a cast.
+// The context of an init function needs Detach only until init returns. [Async] calls
+// Detach itself.
 func Detach(ctx context.Context) context.Context {
 	o := originOf(ctx)
 	if o.up == nil {

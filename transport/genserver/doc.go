@@ -1,72 +1,79 @@
-// Package genserver runs named servers that answer each other, in one process or
-// over a network, with the same call.
+// Package genserver implements named servers in the style of Erlang's gen_server. The
+// same API reaches a server in this process or on another node.
 //
-// A [Server] owns a state. The function given to [Start] builds it and registers
-// handlers by event with [Handle]; they run one at a time, so that the state
-// needs no lock. [Call] sends a request to a server and waits for the reply,
-// [Cast] sends without waiting. Callers write "name" for a server of their own
-// node, and "name@node" for one of any node. Requests and replies are Go values:
-// between nodes they are CBOR, on one node they are passed as they are. A call that
-// cannot be answered fails at once, with an error that errors.Is knows, wherever it
-// arose.
+// A [Server] is an actor that owns some state. The init function passed to [Start]
+// creates the state and registers a handler for each event name with [Handle]. Handlers
+// run one at a time, so the state needs no lock. [Call] sends a request and waits for
+// the reply; [Cast] sends a one-way message. Both address the server by a reference:
+// "name" on the local node, or "name@node" on any node. Requests and replies are Go
+// values. They are encoded as CBOR between nodes, and passed without copying within a
+// node.
 //
-// What it promises:
+// A handler can defer its reply by keeping the [From] and returning [Later], or by
+// using [Async]. Streams carry bodies of any length; see [HandleReader],
+// [HandleStream], [CallReader] and [OpenStream]. [MultiCall] and [Abcast] send to
+// several servers. [Monitor] reports when a server terminates. [Server.SendAfter] and
+// [Server.Every] start timers that stop with their server.
 //
-//   - A request reaches its handler at most once, and a call ends exactly once:
-//     with a reply, or with an error, at the latest at its deadline.
-//   - Messages from one goroutine to one server arrive in order, the urgent ones
-//     in an order of their own.
-//   - Nothing is lost unsaid. A [Mailbox] is bounded by messages and bytes; what
-//     does not fit waits, is refused, or is dropped, as its [Policy] says, and is
-//     counted and reported. Nothing is lost to a pause or a restart.
-//   - A panic in a handler fails its call and ends the server, or lets its
-//     supervisor ([Supervise]) restart it. It never ends the process.
-//   - A call to a server that waits for the caller fails at once, also over other
-//     nodes, if handlers pass on the context that they are given. That is so for
-//     one chain of calls. Two servers that call each other at the same time, for
-//     two different callers, wait until a deadline: do not let calls cross.
-//   - No name of an event or of a server has a meaning of its own.
+// # Guarantees
 //
-// A handler answers later by returning [Later] and keeping the [From], or by
-// [Async]. Bodies of any length go as streams ([HandleReader], [HandleStream],
-// [CallReader], [OpenStream]). [MultiCall] and [Abcast] reach several servers,
-// [Monitor] tells when one ends, and [Server.SendAfter] and [Server.Every] are
-// timers that end with their server.
+//   - Delivery is at most once. Every call returns a reply or an error no later than
+//     its deadline. A call that cannot be served fails immediately, and [errors.Is]
+//     matches the error even if it arose on another node.
+//   - Messages from one goroutine to one server arrive in order. Urgent messages are
+//     ordered among themselves and may overtake the others.
+//   - No message is dropped silently. A [Mailbox] is bounded in messages and in bytes.
+//     When it is full, its [Policy] applies backpressure, rejects the message or drops
+//     one, and every loss is counted and reported. Queued messages survive a pause or a
+//     supervised restart.
+//   - A panic in a handler fails the call and crashes the server, which its supervisor
+//     may restart (see [Supervise]). It never terminates the process.
+//   - A call cycle fails immediately instead of deadlocking, even across nodes,
+//     provided that handlers pass on their context. Detection covers a single chain of
+//     calls. If two servers call each other at the same time on behalf of different
+//     callers, both block until a deadline, so avoid that pattern.
+//   - No event name or server name is reserved.
 //
-// All functions, and the methods of Server, may be called from any goroutine. A
-// handler must pass its context to what it calls: it carries the deadline, the
-// servers that wait, and the trace ([WithTrace]). A local call costs two switches
-// of goroutines and, once in 64 calls, an allocation of 5 kB; a local cast costs
-// a lock.
+// # Concurrency and cost
 //
-// The package imports packages transport and transport/wire, and otherwise the
-// standard library alone. What it puts into messages is in docs/wire-format.md.
+// All functions, and all methods of Server, are safe for concurrent use. A handler must
+// pass its context to the requests that it makes, because the context carries the
+// deadline, the chain of waiting servers and the trace (see [WithTrace]).
 //
-// # What a message may hold
+// A local call costs two goroutine switches, and a 5 kB allocation once every 64 calls.
+// A local cast costs one mutex acquisition.
 //
-// A request and a reply are any value that CBOR has a form for: numbers, texts,
-// byte slices, booleans, times, and slices, maps and structs of these. Of a struct
-// the exported fields go, by their names or those in a cbor tag. The other side
-// ignores fields that it lacks, so that types can grow. Functions and channels
-// cannot be sent. An empty interface gets integers as uint64 or int64, and maps as
-// map[any]any.
+// The package imports only transport, transport/wire and the standard library. Its
+// message format is specified in docs/wire-format.md.
 //
-// An array or a map has at most 65,536 elements, and at most 16 of them lie in
-// each other. All in all a message has at most 16 MiB, if BodyMax in
-// [transport.Config] does not say otherwise; what is longer goes as a stream.
+// # Message types and limits
 //
-// # When something ends
+// A request or reply can be any value that CBOR can represent: numbers, strings, byte
+// slices, booleans, times, and slices, maps and structs of these. Functions and
+// channels cannot be sent. A struct's exported fields are encoded under their names, or
+// under the names in their cbor tags. The receiver ignores unknown fields, so fields
+// can be added to a type compatibly. When the target is an empty interface, integers
+// decode as uint64 or int64, and maps as map[any]any.
 //
-// [Server.Stop] ends a server when it has handled what waits, [Server.Kill] at
-// once. To close a node ends its connections and not its servers: stop those
-// first. A call to a node that dies fails at once with [transport.ErrNodeDown]. Its
-// handler may have run: [transport.NotDelivered] says whether a request can be made
-// again without being done twice.
+// An array or map can have at most 65,536 elements, and nesting is limited to 16
+// levels. A whole message is limited by BodyMax in [transport.Config], which defaults
+// to 16 MiB. Use a stream for anything larger.
 //
-// # Tests
+// # Shutdown and failure
 //
-// A kernel without an Addr opens no socket, and can run all servers of a test that
-// are on one node. With EncodeLocal set it encodes what they send each other, as
-// between nodes. Package transporttest connects several nodes in memory. Package
-// clustertest of the module membership runs whole clusters, and breaks them.
+// [Server.Stop] shuts a server down gracefully, after it has handled its queued
+// messages. [Server.Kill] terminates it immediately. Closing a node closes its
+// connections but does not stop its servers, so stop them first.
+//
+// If the remote node dies during a call, the call fails immediately with
+// [transport.ErrNodeDown], and the handler may or may not have run.
+// [transport.NotDelivered] reports whether a failed request can be retried without the
+// risk of running it twice.
+//
+// # Testing
+//
+// A kernel (the local node) with no Addr opens no socket, which is enough for a
+// single-node test. Set EncodeLocal to encode local messages as if they crossed the
+// network. Package transporttest connects several nodes in memory. Package clustertest,
+// in the membership module, runs whole clusters and injects faults.
 package genserver

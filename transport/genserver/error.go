@@ -10,16 +10,25 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// An Error is how a handler fails a call with a code of its own, and what the
-// caller finds with errors.As, here or on another node:
+// An Error is a handler's failure in the form that crosses the network. It has three
+// fields:
+//
+//   - Code (string) identifies the error for [errors.Is]. It is truncated to 64 bytes
+//     when sent to another node.
+//   - Text (string) is the human-readable message.
+//   - Data ([]byte) holds optional details, in a format that the application defines.
+//
+// Nothing else of an error is sent to another node. A handler can return an *Error
+// directly, and a local or remote caller can extract it with [errors.As]. An error
+// without data is easier to define with [NewError]:
 //
 //	var ErrEmpty = genserver.NewError("empty", "the queue is empty")
 //
-// A handler returns ErrEmpty, or an error that wraps it; errors.Is(err,
-// ErrEmpty) then holds for the caller. Only code, text and data cross to
-// another node, and of the code at most 64 bytes. Errors of package transport
-// may be returned too, [transport.ErrDenied] for example; that a handler did so
-// is known, and [transport.NotDelivered] says false.
+// If a handler returns ErrEmpty, or an error that wraps it, errors.Is(err, ErrEmpty) is
+// true for the caller.
+//
+// A handler may also return errors of package transport, such as [transport.ErrDenied].
+// [transport.NotDelivered] reports false for them, because the handler ran.
 type Error = transport.RemoteError
 
 // A codedError is a sentinel: it has a code, which errors.Is goes by.
@@ -42,50 +51,58 @@ func hasCode(err error, code string) bool {
 	return ok && code != "" && c.Code() == code
 }
 
-// NewError returns an error that is told from others by its code, on every
-// node. Any error with a method Code() string serves as well. Codes that
-// package transport uses, such as "timeout", mean what they mean there.
-// A code has at most 64 bytes; a longer one is cut, as it would be on its way to
-// another node.
+// NewError returns a sentinel error that [errors.Is] matches by its code, so that it
+// can be recognized on any node. Any error with a Code() string method works the same
+// way.
+//
+// A code longer than 64 bytes is truncated, as it would be on the wire. The codes of
+// package transport, such as "timeout", keep their meaning.
 func NewError(code, text string) error { return &codedError{cut(code), text} }
 
 // cut returns a code as it crosses to another node.
 func cut(code string) string { return wire.Cut(code, wire.CodeMax) }
 
-// Errors of this package. They have codes, as those of package transport, so
-// that errors.Is finds them on the far side too.
+// Errors of this package. Like those of package transport, they have codes, so
+// [errors.Is] matches them across nodes.
 var (
-	// Later is returned by a handler that answers its call afterwards, with
-	// [From.Reply] or [From.ReplyError].
+	// Later is returned by a handler to defer its reply. The call stays open until it
+	// is answered with [From.Reply] or [From.ReplyError], or the caller stops waiting.
 	Later = NewError("later", "the reply comes later")
 
-	// ErrNested reports that the handler failed because a request failed that it
-	// made itself. It hides the error of that request, which would say of the
-	// outer call what is true of the inner alone: that no handler saw it, for
-	// example.
+	// ErrNested reports that the handler failed because one of its own requests failed.
+	// It replaces the inner request's error, which would be misleading for the outer
+	// call: for example, it could imply that no handler ran.
 	ErrNested = NewError("nested", "a request of the handler failed")
 
-	// ErrBadReply reports a reply that cannot be encoded, or not be decoded into
-	// what the caller asked for. The handler ran.
+	// ErrBadReply reports that the handler ran, but its reply could not be encoded, or
+	// could not be decoded into the caller's reply type.
 	ErrBadReply = NewError("bad-reply", "the reply could not be read")
 
-	// ErrNotCall reports a reply to a cast.
+	// ErrNotCall reports an attempt to reply to a cast.
 	ErrNotCall = NewError("not-call", "a cast takes no reply")
 
-	// ErrNoCaller reports a reply to a call that nobody waits for any more: it
-	// was answered before, it timed out, or its caller gave up or is gone.
+	// ErrNoCaller reports an attempt to reply to a call that has already ended: it was
+	// answered, timed out or was canceled, or the caller's node disconnected.
 	ErrNoCaller = NewError("no-caller", "nobody waits for the reply")
 
-	// ErrGaveUp is why a supervisor ended that had to restart too often.
+	// ErrGaveUp reports that a supervisor terminated because its children exceeded the
+	// restart limit; see Intensity in [Group].
 	ErrGaveUp = NewError("gave-up", "the supervisor gave up")
 )
 
-// A RequestError says which request failed, and why.
+// A RequestError records a failed call or cast and the cause of the failure.
 type RequestError struct {
-	Ref, Event string
-	Err        error
+	// Ref identifies the destination server, as the caller wrote it.
+	Ref string
+
+	// Event is the event name of the request.
+	Event string
+
+	// Err is the cause of the failure.
+	Err error
 }
 
+// Error returns a message with the event, the server and the cause.
 func (e *RequestError) Error() string {
 	err := e.Err
 	if r, ok := err.(*transport.RequestError); ok {
@@ -97,8 +114,9 @@ func (e *RequestError) Error() string {
 // Unwrap returns the cause.
 func (e *RequestError) Unwrap() error { return e.Err }
 
-// Is reports whether target is an [Error] with the code of the cause, or the
-// error of package context that the cause stands for.
+// Is reports whether target is an [*Error] with the same code as the cause. It also
+// matches a timeout to [context.DeadlineExceeded], and a cancellation to
+// [context.Canceled].
 func (e *RequestError) Is(target error) bool {
 	want := ""
 	switch t, ok := target.(*Error); {
@@ -116,14 +134,27 @@ func (e *RequestError) Is(target error) bool {
 	return cut(code) == want
 }
 
-// A CrashError says that a handler panicked. errors.Is finds
-// [transport.ErrCrashed] in it. Only its text leaves the node.
+// A CrashError reports that a handler panicked or called [runtime.Goexit]. It wraps
+// [transport.ErrCrashed]. A caller on another node receives the message and matches
+// ErrCrashed, but does not get the fields.
 type CrashError struct {
-	Server, Event string
-	Value         any    // what the handler panicked with; nil if it called runtime.Goexit
-	Stack         []byte // of the handler; nil in what a caller gets
+	// Server is the name of the server that crashed.
+	Server string
+
+	// Event is the event whose handler crashed. It is empty if the crash happened
+	// elsewhere, such as in init or in a function passed to [Async].
+	Event string
+
+	// Value is the value passed to panic, or nil after runtime.Goexit.
+	Value any
+
+	// Stack is the stack trace of the crash. It is nil in the error that a caller
+	// receives.
+	Stack []byte
 }
 
+// Error returns a message with the server, the event and the panic value, but not the
+// stack trace.
 func (e *CrashError) Error() string {
 	where := fmt.Sprintf("server %q crashed", e.Server)
 	if e.Event != "" {

@@ -22,7 +22,7 @@ func node(id string) *transport.Kernel {
 	return k
 }
 
-// A server says "world" to who says "hello", here and from another node.
+// This example starts a server on node b, and calls it both locally and from node a.
 func Example() {
 	ctx := context.Background()
 	a, b := node("a"), node("b")
@@ -49,7 +49,8 @@ func Example() {
 	// world, Al on a <nil>
 }
 
-// An error is found by its code, wherever it comes from.
+// The caller matches a handler's error with errors.Is. Errors are compared by code, so
+// this also works across nodes.
 func ExampleNewError() {
 	errEmpty := genserver.NewError("empty", "the queue is empty")
 	k := node("a")
@@ -76,7 +77,8 @@ func ExampleNewError() {
 	// true true
 }
 
-// The server is free while the answer is made elsewhere.
+// Async computes a reply in another goroutine, so the server can handle other messages
+// in the meantime.
 func ExampleAsync() {
 	k := node("a")
 	defer k.Close()
@@ -101,7 +103,8 @@ func ExampleAsync() {
 	// 1 <nil>
 }
 
-// Results come as the servers reply; one that fails does not fail the others.
+// MultiCall yields results in order of completion. The failure of one call does not
+// affect the others.
 func ExampleMultiCall() {
 	k := node("a")
 	defer k.Close()
@@ -127,7 +130,8 @@ func ExampleMultiCall() {
 	// three failed
 }
 
-// A handler answers with a stream that is read after it has returned.
+// A handler replies with a stream, which the caller reads after the handler has
+// returned.
 func ExampleOpenStream() {
 	k := node("a")
 	defer k.Close()
@@ -152,7 +156,8 @@ func ExampleOpenStream() {
 	// Output: 9 abcabcabc <nil>
 }
 
-// A child that crashes is started again; what it had counted is gone.
+// A supervisor restarts a child that has crashed. The child's init function runs again,
+// so the counter restarts from zero.
 func ExampleSupervise() {
 	ctx := context.Background()
 	k := node("a")
@@ -187,7 +192,7 @@ func ExampleSupervise() {
 	// <nil>
 }
 
-// A mailbox that is full tells its senders.
+// With the Reject policy, a cast to a full mailbox fails with ErrOverload.
 func ExampleServer_SetMailbox() {
 	k := node("a")
 	defer k.Close()
@@ -210,7 +215,7 @@ func ExampleServer_SetMailbox() {
 	// true
 }
 
-// A monitor tells when a server ends, and why.
+// A monitor reports that a server has terminated, and the reason.
 func ExampleMonitor() {
 	k := node("a")
 	defer k.Close()

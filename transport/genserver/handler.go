@@ -12,7 +12,8 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// A From says who sent a message. A handler keeps it to answer later.
+// A From identifies the sender of a message. A handler that defers its reply keeps the
+// From and calls [From.Reply] later.
 type From struct {
 	node string
 	role transport.Role
@@ -20,42 +21,48 @@ type From struct {
 	to   *Server
 }
 
-// Node returns the id of the node that the message came from, as it proved it.
+// Node returns the ID of the sending node, as established by the connection's
+// handshake. For a local message it returns the local node's ID.
 func (f From) Node() string { return f.node }
 
-// Role returns what the node proved that it may do. Events are open to members
-// and operators; a handler that is not for operators asks. See
-// [Server.AllowObservers] for those who may only look.
+// Role returns the authenticated role of the sender. By default both cluster nodes and
+// operators (admin clients) can send any event, so a handler that must exclude
+// operators has to check the role. Observers (read-only clients) can send only the
+// events passed to [Server.AllowObservers].
 func (f From) Role() transport.Role { return f.role }
 
-// IsCall reports whether the sender waits for a reply.
+// IsCall reports whether the message is a call, which expects a reply, rather than a
+// cast.
 func (f From) IsCall() bool { return f.call != nil }
 
-// Handle registers fn for the event, for calls and casts. What fn returns
-// answers a call and is ignored for a cast. A second registration replaces the
-// first. Handlers are registered by init, or later by handlers; no event name
-// has a meaning of its own. One that cannot be sent, being empty, longer than 255
-// bytes or not UTF-8, fails init, and crashes the server afterwards.
+// Handle registers fn as the handler of event, for both calls and casts, and replaces
+// any previous handler. The result of fn is the reply to a call, and is discarded for a
+// cast. Call Handle from the server's init function or from a handler.
 //
-// A request is decoded into Req. A local one is passed as it is, if it has that
-// type, and otherwise as if it came from another node: neither side may change
-// afterwards what a message points to. The context ends when the caller stops
-// waiting: at its deadline, when it gives up, or when its node is gone. That of a
-// cast ends with the server. A goroutine that outlives the handler needs
-// [Detach](ctx).
+// No event name is reserved, but a name must be 1 to 255 bytes of valid UTF-8. An
+// invalid name makes init fail, or crashes the server if init has already returned.
 //
-// An error fails the call; see [Error] for what the caller sees. A panic fails it
-// with [transport.ErrCrashed] and ends the server, or lets its supervisor restart
-// it.
+// The request is decoded into Req. A local request that already has type Req is passed
+// without copying, so neither side may modify the data that it points to afterward. A
+// local request of another type is encoded and decoded like a remote one.
+//
+// For a call, ctx is done when the caller stops waiting: at its deadline, on
+// cancellation, or when its node disconnects. For a cast, ctx is done when the server
+// terminates. A goroutine that outlives the handler must use [Detach] on ctx.
+//
+// If fn returns an error, the call fails; [Error] describes what the caller receives.
+// If fn panics, the call fails with [transport.ErrCrashed] and the server crashes. Its
+// supervisor, if it has one, may restart it.
 func Handle[Req, Rep any](s *Server, event string, fn func(ctx context.Context, from From, req Req) (Rep, error)) {
 	s.register(event, &typed[Req, Rep]{fn})
 }
 
-// HandleReader is Handle for calls that come with a stream, as [CallReader]
-// makes them; for others body is at its end. fn reads in the server's goroutine
-// and keeps the server from other messages meanwhile; to read in another
-// goroutine it returns what [Async] does. body is closed when the call has been
-// answered.
+// HandleReader is like [Handle], but also passes fn the stream that the caller sent
+// with [CallReader]. If the request has no stream, body is empty. The body is closed
+// once the call has been answered.
+//
+// The server handles no other message while fn reads. To read in another goroutine
+// instead, return the result of [Async].
 func HandleReader[Req, Rep any](s *Server, event string,
 	fn func(ctx context.Context, from From, req Req, body io.Reader) (Rep, error)) {
 	HandleStream(s, event, func(ctx context.Context, from From, req Req, body io.Reader) (Rep, io.Reader, error) {
@@ -64,16 +71,19 @@ func HandleReader[Req, Rep any](s *Server, event string,
 	})
 }
 
-// HandleStream is HandleReader for handlers that answer with a stream beside
-// the reply. The stream is read until its end, after fn has returned, by another
-// goroutine or node, and closed then if it is an [io.Closer]. A caller that does
-// not ask for a stream, by [OpenStream], gets the reply alone.
+// HandleStream is like [HandleReader], but fn can return a stream in addition to the
+// reply. After fn returns, another goroutine reads the stream to EOF, and it is then
+// closed if it implements [io.Closer].
+//
+// The caller receives the stream by using [OpenStream]. Other callers receive only the
+// reply.
 func HandleStream[Req, Rep any](s *Server, event string,
 	fn func(ctx context.Context, from From, req Req, body io.Reader) (Rep, io.Reader, error)) {
 	s.register(event, &streaming[Req, Rep]{fn})
 }
 
-// HandleAny registers fn for the events that have no handler.
+// HandleAny registers fn as the fallback for events that have no handler. Without a
+// fallback, calls of such events fail with [transport.ErrNoHandler].
 func (s *Server) HandleAny(fn func(ctx context.Context, from From, event string, req Payload) (any, error)) {
 	s.changeHandlers(func(h *handlers) { h.fallback = fn })
 }
@@ -90,9 +100,9 @@ type handlers struct {
 	observable map[string]bool // events that observers may send
 }
 
-// AllowObservers opens events to nodes that may only look, those with
-// [transport.RoleObserver]. What else they send ends with
-// [transport.ErrDenied].
+// AllowObservers permits read-only clients, which have [transport.RoleObserver], to
+// send the given events. All other events from them are rejected with
+// [transport.ErrDenied]. Repeated calls add to the permitted set.
 func (s *Server) AllowObservers(events ...string) {
 	s.changeHandlers(func(h *handlers) {
 		h.observable = maps.Clone(h.observable)
@@ -229,11 +239,13 @@ func kept(value any) any {
 	return value
 }
 
-// A Payload is a request whose type the handler chooses when it sees it.
+// A Payload is a request that has not been decoded yet. It is passed to the
+// [Server.HandleAny] fallback, which can choose a type based on the event.
 type Payload struct{ value any }
 
-// Decode decodes the request into what v points to. It fails with
-// [transport.ErrBadRequest].
+// Decode stores the request in the value that v points to. The error wraps
+// [transport.ErrBadRequest] if v is not a non-nil pointer, or if the request cannot be
+// decoded into that type.
 func (p Payload) Decode(v any) error {
 	to := reflect.ValueOf(v)
 	if to.Kind() != reflect.Pointer || to.IsNil() {

@@ -7,11 +7,12 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// A Kernel is what servers and their callers need of a node: the names that
-// the node serves, and a way to other nodes. [transport.Kernel] is one.
+// A Kernel is the local node, as servers and their callers use it: a registry of server
+// names and an RPC endpoint for reaching other nodes. [*transport.Kernel] implements it
+// and documents each method.
 //
-// Servers on the kernel's own node are called without it, so that Call, Cast,
-// CastMulti and Monitor are given other nodes only.
+// This package delivers local messages itself, so it calls Call, Cast, CastMulti and
+// Monitor only for remote nodes.
 type Kernel interface {
 	ID() string
 	EncodeLocal() bool

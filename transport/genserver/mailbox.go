@@ -8,42 +8,52 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// A Mailbox bounds the messages that wait for a server. The zero value has the
-// defaults.
+// A Mailbox configures the limits of a server's message queue; see [Server.SetMailbox].
+// The zero value selects the defaults.
 //
-// Bytes counts what is known: the encoded length of messages from other nodes, with
-// what their trace takes, and of local ones that are encoded, and the length of strings
-// and byte slices. A message larger than Bytes is taken when nothing else waits.
+// The size of a remote message is its encoded length plus the memory for its trace. The
+// size of a local message is its encoded length if the kernel has EncodeLocal set, its
+// length if it is a string or byte slice, and otherwise zero.
 //
-// Bytes does not count all of the memory that messages of other nodes came in. The
-// first 64 that wait may keep 64 KiB each, which was read beside them. Those behind keep
-// little but themselves; at worst, all together nine times Bytes.
+// Memory use can exceed Bytes, because a remote message keeps its read buffer alive.
+// Each of the first 64 queued messages can retain 64 KiB. Later messages usually retain
+// little more than their own size, and at worst nine times Bytes in total.
 type Mailbox struct {
-	Len    int // messages; 0: 16,384; -1: no bound
-	Bytes  int // 0: 16 MiB; -1: no bound
+	// Len limits the number of queued messages; -1 means no limit. The default is
+	// 16,384.
+	Len int
+
+	// Bytes limits the total size of the queued messages; -1 means no limit. An empty
+	// mailbox accepts one message of any size. The default is 16 MiB.
+	Bytes int
+
+	// Policy selects the behavior when either limit is reached. The default is [Block].
 	Policy Policy
 }
 
-// A Policy says what becomes of a message for which a mailbox has no room.
-// Whatever is thrown away is counted in [Stats], told to the server's observer
-// and to the kernel of the node that sent it; the caller of a call gets an
-// error.
+// A Policy determines what happens to a message that arrives at a full mailbox. Every
+// rejected or dropped message is counted in [Stats], and reported to the
+// [Server.Observe] callback and to the sending node's kernel. If the message is a call,
+// the caller receives an error.
 type Policy uint8
 
 const (
-	// Block lets the sender wait until there is room: until its context ends or
-	// its call times out, and for a cast at most as long as for a call. Those who
-	// wait get room in turn. Other nodes' kernels keep what they send, and slow
-	// their senders down. A cast of a server to itself does not wait; it fails
-	// with [transport.ErrOverload].
+	// Block applies backpressure: the sender waits until the mailbox has space, its
+	// context is done or its call times out. A cast waits for at most the kernel's
+	// CallTimeout. Blocked senders are admitted in FIFO order. Messages from other
+	// nodes are buffered by the transport, whose flow control slows the remote senders.
+	// A server's cast to itself never blocks; it fails with [transport.ErrOverload].
 	Block Policy = iota
-	// Reject refuses the message with [transport.ErrOverload].
+
+	// Reject rejects the new message with [transport.ErrOverload].
 	Reject
-	// DropOldest throws away the message that has waited longest, with
-	// [transport.ErrDropped], urgent ones last. What [Server.SendAfter] and
-	// [Server.Every] sent stays.
+
+	// DropOldest makes space by dropping the oldest queued messages with
+	// [transport.ErrDropped]. Urgent messages are dropped last. Timer messages from
+	// [Server.SendAfter] and [Server.Every] are never dropped.
 	DropOldest
-	// DropNewest refuses the message with [transport.ErrDropped].
+
+	// DropNewest drops the new message with [transport.ErrDropped].
 	DropNewest
 )
 

@@ -6,10 +6,13 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// A Down says that a server that was watched ended.
+// A Down reports that a monitored server has terminated or is unreachable.
 type Down struct {
+	// Ref is the reference that was passed to Monitor.
 	Ref string
-	Err error // why
+
+	// Err is the reason. [Monitor] lists the possible errors.
+	Err error
 }
 
 // A monitor watches one endpoint of this node.
@@ -18,12 +21,19 @@ type monitor struct {
 	fired atomic.Bool
 }
 
-// Monitor has down called once, in a goroutine of its own, when the server ends
-// or crashes, also if a supervisor restarts it: with an error for which errors.Is
-// finds [transport.ErrStopped], [transport.ErrCrashed], [transport.ErrNoServer]
-// if there is none of that name now, or [transport.ErrNodeDown] or another error
-// of the connection if its node cannot be reached. After stop, down is not
-// called any more, unless it runs already.
+// Monitor watches the server that ref identifies, and calls down once, in a new
+// goroutine, when the server stops or crashes. It does so even if a supervisor restarts
+// the server. Down.Err matches one of these errors with [errors.Is]:
+//
+//   - [transport.ErrStopped]: the server was stopped or killed.
+//   - [transport.ErrCrashed]: the server crashed.
+//   - [ErrGaveUp]: the server is a supervisor that exceeded its restart limit.
+//   - [transport.ErrNoServer]: no server had that name when monitoring began.
+//   - [transport.ErrNodeDown] or another connection error: the server's node is
+//     unreachable.
+//
+// Calling stop cancels the monitor. It does not affect a call of down that has already
+// started.
 func Monitor(k Kernel, ref string, down func(Down)) (stop func()) {
 	ep, name, node, err := find(k, ref)
 	if err == nil && ep == nil {
@@ -45,8 +55,9 @@ func Monitor(k Kernel, ref string, down func(Down)) (stop func()) {
 	}
 }
 
-// Monitor is the function Monitor for a server: down runs as a handler does, one
-// at a time with the others. It ends with the server.
+// Monitor is like the package-level [Monitor], but runs down in the goroutine of s,
+// serialized with its handlers, so down can use the server's state. The monitor is
+// canceled when s terminates.
 func (s *Server) Monitor(ref string, down func(Down)) (stop func()) {
 	w := &watch{}
 	s.mu.Lock()

@@ -5,16 +5,21 @@ import (
 	"iter"
 )
 
-// A Result is how a call of several ended.
+// A Result is the outcome of one of the calls made by [MultiCall].
 type Result[Rep any] struct {
+	// Reply is the server's reply, or the zero value if the call failed.
 	Reply Rep
-	Err   error
+
+	// Err is the error that [Call] returned, or nil.
+	Err error
 }
 
-// MultiCall calls several servers at once and yields, for each reference, how
-// its call ended, in the order in which the calls end: a server that is slow or
-// fails does not keep the others' replies back. The calls begin when the sequence
-// is ranged over, and a loop that is left early gives up those that are open.
+// MultiCall returns an iterator that calls several servers concurrently and yields each
+// reference with its result, in order of completion. A slow or failing server does not
+// delay the other results.
+//
+// The calls start when iteration begins. Breaking out of the loop cancels the calls
+// that are still in flight.
 func MultiCall[Rep any](ctx context.Context, k Kernel, refs []string, event string, req any) iter.Seq2[string, Result[Rep]] {
 	return func(yield func(string, Result[Rep]) bool) {
 		ctx, cancel := context.WithCancel(ctx)

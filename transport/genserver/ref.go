@@ -9,8 +9,8 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// Refs returns the references to the servers of one name on several nodes, as
-// [MultiCall] and [Abcast] take them.
+// Refs returns the reference "name@node" for each of nodes, for use with [MultiCall]
+// and [Abcast].
 func Refs(name string, nodes ...string) []string {
 	refs := make([]string, len(nodes))
 	for i, node := range nodes {

@@ -11,13 +11,15 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// Reply answers the call that f came with, after its handler has returned
-// [Later], or before it returns. It may be called from any goroutine. It fails
-// with [ErrNotCall] for a cast, and with [ErrNoCaller] if nobody waits any more,
-// because the call was answered before for example.
+// Reply sends rep as the reply to the call that f belongs to. It can be called from any
+// goroutine, either before the handler returns or after it has returned [Later].
+//
+// The error wraps [ErrNotCall] if the message was a cast, and [ErrNoCaller] if the call
+// has already ended, for example because it was answered or timed out.
 func (f From) Reply(rep any) error { return f.answer(rep, nil) }
 
-// ReplyError fails the call that f came with, as a handler does that returns err.
+// ReplyError fails the call that f belongs to, as if its handler had returned err. It
+// is otherwise like [From.Reply].
 func (f From) ReplyError(err error) error { return f.answer(nil, ofHandler(err)) }
 
 func (f From) answer(rep any, err error) error {
@@ -30,13 +32,15 @@ func (f From) answer(rep any, err error) error {
 	return nil
 }
 
-// Async runs fn in a goroutine of its own, so that the server is free for other
-// messages, and answers the call with what fn returns. A handler returns what
-// Async returns, and leaves the server's state alone in fn:
+// Async runs fn in a new goroutine and answers the call with its result, so that the
+// server can handle other messages in the meantime. The handler must return the result
+// of Async:
 //
 //	return genserver.Async(ctx, from, func(ctx context.Context) (Reply, error) { ... })
 //
-// A panic in fn fails the call and crashes the server, as one in a handler does.
+// Because fn runs concurrently with the server's handlers, it must not access the
+// server's state. A panic in fn fails the call and crashes the server, like a panic in
+// a handler.
 func Async[Rep any](ctx context.Context, from From, fn func(ctx context.Context) (Rep, error)) (Rep, error) {
 	ctx = Detach(ctx)
 	go func() {

@@ -12,11 +12,12 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// A Server owns a state and handles the messages sent to its name, one at a
-// time. Its methods may be called from any goroutine, by its handlers too.
+// A Server is an actor: it owns some state and handles the messages sent to its name,
+// one at a time. Create one with [Start]. Its methods are safe for concurrent use, and
+// its own handlers may call them.
 //
-// A supervisor that restarts a server makes a new Server with the same name,
-// which gets the messages that waited for the old one.
+// When a supervisor restarts a server, it creates a new Server with the same name,
+// called a new incarnation. The new incarnation inherits the queued messages.
 type Server struct {
 	ep       *endpoint
 	start    int           // 1 for the first incarnation
@@ -67,16 +68,17 @@ type Server struct {
 	dead   bool                 // timers and monitors are not accepted any more
 }
 
-// Start starts a server and returns when it is ready: init has built its state
-// and registered its handlers, and returned nil. The context that init gets
-// ends when the server does; init runs as a handler does, so that what is sent
-// to the server meanwhile waits.
+// Start starts a server on k's node and returns once init has succeeded. The init
+// function creates the server's state and registers its handlers. It runs in the
+// server's goroutine, and messages that arrive in the meantime are queued. Its context
+// is done when the server terminates.
 //
-// The name is unique on the node of k and has no "@" in it; if it is empty, a
-// random one is made. Start fails with [transport.ErrNameTaken] if a server has
-// the name, with [transport.ErrName] if it cannot be sent, with the error of
-// init, or with [transport.ErrCrashed] if init panics. Nothing is left of the
-// server then.
+// The name must be unique on the node and at most 255 bytes of valid UTF-8, without
+// "@". If it is empty, Start generates a random name.
+//
+// The error wraps [transport.ErrNameTaken] if the name is in use, [transport.ErrName]
+// if it is invalid, [transport.ErrCrashed] if init panics, or the error that init
+// returned. After an error, the new server is neither running nor registered.
 func Start(k Kernel, name string, init func(ctx context.Context, s *Server) error) (*Server, error) {
 	if name == "" {
 		name = "server-" + rand.Text()
@@ -197,14 +199,17 @@ var errGoexit = errors.New("the goroutine ended")
 // Name returns the name of the server.
 func (s *Server) Name() string { return s.ep.name }
 
-// Node returns the id of the node that the server runs on.
+// Node returns the ID of the node that the server runs on.
 func (s *Server) Node() string { return s.ep.node }
 
-// Kernel returns what the server was started with.
+// Kernel returns the kernel that the server was started on.
 func (s *Server) Kernel() Kernel { return s.ep.k }
 
-// SetMailbox bounds the mailbox anew. What waits already stays. It fails with
-// [transport.ErrConfig], and then changes nothing.
+// SetMailbox replaces the limits and the policy of the server's mailbox. Messages that
+// are already queued are kept, even if they exceed the new limits. A restart resets the
+// mailbox to the defaults, so a supervised server should call SetMailbox from init.
+//
+// If m is invalid, the error wraps [transport.ErrConfig] and the mailbox is unchanged.
 func (s *Server) SetMailbox(m Mailbox) error {
 	if err := m.validate(); err != nil {
 		return fmt.Errorf("genserver: server %q: %w", s.ep.name, err)
@@ -213,12 +218,14 @@ func (s *Server) SetMailbox(m Mailbox) error {
 	return nil
 }
 
-// Pause keeps the server from handling messages once the handler that runs has
-// returned. They wait, as far as the mailbox has room, and so do ticks; calls
-// may time out. Pausing twice is pausing once. A server that is told to stop does not pause.
+// Pause suspends message handling after the current handler returns, until
+// [Server.Resume] is called. Messages, including timer messages, are queued subject to
+// the mailbox limits, and calls may time out. Pause has no effect on a server that is
+// already paused or is stopping.
 func (s *Server) Pause() { s.change(func(ep *endpoint) { ep.paused = !ep.draining }) }
 
-// Resume ends a pause, and does nothing if there is none.
+// Resume resumes message handling after [Server.Pause]. It has no effect on a server
+// that is not paused.
 func (s *Server) Resume() { s.change(func(ep *endpoint) { ep.paused = false }) }
 
 // fail ends the server as a crash does, when what it runs now is done. It is
@@ -243,23 +250,26 @@ func (s *Server) change(f func(ep *endpoint)) {
 	rouse(wake)
 }
 
-// Done returns a channel that is closed when the server ended for good. A crash
-// after which a supervisor restarts the server is not the end.
+// Done returns a channel that is closed when the server has terminated permanently. A
+// crash that is followed by a supervised restart does not close it.
 func (s *Server) Done() <-chan struct{} { return s.ep.done }
 
-// Err returns nil until Done is closed, and then why the server ended:
-// [transport.ErrStopped], [ErrGaveUp] if it is a supervisor that did, or an error
-// for which errors.Is finds [transport.ErrCrashed].
+// Err returns nil until [Server.Done] is closed, and then the reason for termination:
+// [transport.ErrStopped], [ErrGaveUp] for a supervisor that exceeded its restart limit,
+// or an error that wraps [transport.ErrCrashed].
 func (s *Server) Err() error {
 	s.ep.mu.Lock()
 	defer s.ep.mu.Unlock()
 	return s.ep.reason
 }
 
-// OnStop has f called when the server ends or crashes, with the reason, when no
-// handler runs any more. Functions are called one at a time, in the reverse order
-// of their registration. One that is registered after the end is not called.
-// None may call Stop of this server.
+// OnStop registers a cleanup function that is called with the reason when the server
+// stops or crashes, after its last handler has returned. Cleanup functions run one at a
+// time, in reverse order of registration. A function registered after the server has
+// terminated is never called.
+//
+// A cleanup function must not call [Server.Stop] on its own server, because that would
+// deadlock.
 func (s *Server) OnStop(f func(reason error)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -7,29 +7,52 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// Stats counts what happened to the messages of a server, over all its
-// incarnations.
+// Stats holds the message statistics of a server. The counters accumulate across
+// restarts.
 type Stats struct {
-	Waiting int   // messages in the mailbox now
-	Bytes   int64 // of those, as [Mailbox] counts them
-	Apart   int   // calls that their handlers left to be answered later
+	// Waiting is the number of messages currently in the mailbox.
+	Waiting int
 
-	Handled   uint64 // messages that a handler was run for, or had none
-	Failed    uint64 // of those, that ended with an error
-	Overloads uint64 // refused for want of room
-	Dropped   uint64 // thrown away for want of room
-	Expired   uint64 // calls that ended before their turn: out of time, given up, or their node gone
-	Unhandled uint64 // left in the mailbox when the server ended
-	Refused   uint64 // from other nodes that never got into the mailbox, for any reason
-	Crashes   uint64
+	// Bytes is the total size of those messages, as defined by [Mailbox].
+	Bytes int64
+
+	// Apart is the number of open calls whose reply was deferred with [Later] or
+	// [Async].
+	Apart int
+
+	// Handled counts the messages dispatched, including those that had no handler.
+	Handled uint64
+
+	// Failed counts the dispatched messages that resulted in an error.
+	Failed uint64
+
+	// Overloads counts the messages rejected because the mailbox was full.
+	Overloads uint64
+
+	// Dropped counts the messages dropped by [DropOldest] or [DropNewest].
+	Dropped uint64
+
+	// Expired counts the calls that ended before their handler started, because they
+	// timed out or were canceled, or the caller's node disconnected.
+	Expired uint64
+
+	// Unhandled counts the messages left in the mailbox when the server terminated.
+	Unhandled uint64
+
+	// Refused counts the messages from other nodes that never entered the mailbox, for
+	// any reason.
+	Refused uint64
+
+	// Crashes counts the times that the server has crashed.
+	Crashes uint64
 }
 
-// Stats returns the counts as of now. Those of messages that the server runs at
-// the moment may be missing.
+// Stats returns a snapshot of the server's statistics. The counters may not yet include
+// the batch of messages that the server is handling.
 func (s *Server) Stats() Stats { return s.ep.count() }
 
-// StatsOf returns the counts of a server of this node by its name, and false if there
-// is none.
+// StatsOf returns the statistics of the named server on k's node. It reports false if
+// there is no such server.
 func StatsOf(k Kernel, name string) (Stats, bool) {
 	ep, _, _, err := find(k, name)
 	if err != nil || ep == nil {
@@ -54,23 +77,45 @@ func (ep *endpoint) countEnd(reason error) {
 	}
 }
 
-// An Observation tells about one message, after its handler has returned or when
-// it was lost.
+// An Observation describes a message that was handled or lost, or a crash; see
+// [Server.Observe].
 type Observation struct {
-	Server, Event string
-	From          string // the node that sent it
-	Call          bool
-	Size          int           // bytes, as [Mailbox] counts them
-	Duration      time.Duration // that the handler took
-	Lost          bool          // the handler did not run, and never will
-	Err           error         // why it was lost, or what the handler returned
+	// Server is the name of the receiving server.
+	Server string
+
+	// Event is the event name of the message.
+	Event string
+
+	// From is the ID of the sending node.
+	From string
+
+	// Call is true for a call and false for a cast.
+	Call bool
+
+	// Size is the size of the message in bytes, as defined by [Mailbox].
+	Size int
+
+	// Duration is the time that the handler took.
+	Duration time.Duration
+
+	// Lost is true if the message was discarded without running its handler.
+	Lost bool
+
+	// Err is the error that the handler returned, the reason that the message was lost,
+	// or the cause of the crash. It is nil on success.
+	Err error
 }
 
-// Observe has f called for each message, until Observe is called again; nil for
-// no more. f must not block nor call Stop, and is called by any goroutine, by several
-// at once. A crash is observed too, as a [CrashError] with the stack of the handler. A
-// message of another node that never got into the mailbox, because it came too late
-// or cannot be read, is counted as Refused in [Stats] and not observed.
+// Observe sets a callback for metrics or logging, replacing any previous one; nil
+// removes it. The callback f is called for each message, after its handler returns or
+// when the message is lost. It is also called for a crash, with a [*CrashError] that
+// includes the stack trace.
+//
+// The callback must be safe for concurrent use, and must not block or call
+// [Server.Stop].
+//
+// A remote message that never enters the mailbox because it has expired or is malformed
+// is not observed. It is counted as Refused in [Stats].
 func (s *Server) Observe(f func(Observation)) {
 	if f == nil {
 		s.ep.observer.Store(nil)

@@ -10,24 +10,27 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// Stop ends the server when it is idle: it takes no more messages, handles those
-// that wait, also if it is paused, waits until calls that are to be answered
-// later are, and then runs what OnStop registered. Timers go on while calls are
-// open. Callers get [transport.ErrNoServer] from the moment Stop is called. The
-// name is free when Stop returns, also if the server was ending already, unless a
-// supervisor has started the next incarnation.
+// Stop shuts the server down gracefully and waits for it to terminate. New messages are
+// rejected immediately with [transport.ErrNoServer]. The server handles its queued
+// messages, even if it is paused, waits for deferred replies to be sent, and then runs
+// its [Server.OnStop] functions. Timers keep firing while calls are open.
 //
-// A supervised server that has crashed, or that is restarted with its group, is left to
-// its supervisor: Stop returns nil at once then, also while a handler or what OnStop
-// registered runs, and changes nothing, so that the messages that wait are there for the next
-// incarnation.
+// When Stop returns, the name is free again, even if the server was already
+// terminating, unless a supervisor has restarted the server.
 //
-// If ctx ends first, the server is killed, as by Kill, and Stop returns an error
-// wrapping the cause. Called by the server's own handler, or by one of another
-// server that the handler waits for, Stop does not wait. Some others would wait for
-// themselves, and must leave Stop to a goroutine: what OnStop registered, the functions of
-// [Server.Observe], [Server.Monitor] and [Async], and handlers of a supervisor's children that
-// stop the supervisor.
+// If ctx is done first, Stop kills the server as [Server.Kill] does, and returns an
+// error that wraps the context's cause.
+//
+// If a supervised server has crashed, or is being restarted with its group, Stop does
+// nothing and returns nil immediately, even if a handler or an OnStop function is still
+// running. The queued messages are kept for the restarted server.
+//
+// A handler may call Stop with its own context. If it is the server's own handler, or
+// one that the server is waiting for, Stop begins the shutdown and returns without
+// waiting. The following would deadlock, and must call Stop in a new goroutine:
+//
+//   - functions passed to OnStop, [Server.Observe], [Server.Monitor] or [Async]
+//   - a handler of a supervised child that stops its supervisor
 func (s *Server) Stop(ctx context.Context) error {
 	ep := s.ep
 	ep.mu.Lock()
@@ -67,10 +70,12 @@ func (ep *endpoint) endsWith(s *Server) bool {
 	return ep.inc == nil && ep.starts == s.start && (ep.draining || ep.owner == nil)
 }
 
-// Kill ends the server at once. Calls that it handles fail with
-// [transport.ErrStopped], those that wait with [transport.ErrNoServer]; casts
-// that wait are lost and counted. A handler that runs sees its context end; what
-// OnStop registered runs when the handler returns.
+// Kill terminates the server immediately. Calls that are being handled fail with
+// [transport.ErrStopped], and queued calls fail with [transport.ErrNoServer]. Queued
+// casts are discarded and counted in [Stats].
+//
+// Kill cancels the context of a running handler, but does not wait for it. The
+// [Server.OnStop] functions run after that handler returns.
 func (s *Server) Kill() {
 	ep := s.ep
 	s.endLife()

@@ -11,61 +11,89 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// A Strategy says which children a supervisor restarts when one has crashed.
+// A Strategy determines which children a supervisor restarts when one of them needs a
+// restart.
 type Strategy uint8
 
 const (
-	OneForOne  Strategy = iota // the one that crashed
-	OneForAll                  // all
-	RestForOne                 // it and those after it in the list
+	// OneForOne restarts only the child that terminated.
+	OneForOne Strategy = iota
+
+	// OneForAll restarts all children.
+	OneForAll
+
+	// RestForOne restarts the child that terminated and the children listed after it.
+	RestForOne
 )
 
-// A Restart says when a child is restarted.
+// A Restart determines when a supervisor restarts a child.
 type Restart uint8
 
 const (
-	Permanent Restart = iota // whenever it ends
-	Transient                // when it crashes; if it stops it stays away
-	Temporary                // never
+	// Permanent restarts the child whenever it terminates.
+	Permanent Restart = iota
+
+	// Transient restarts the child after a crash, but not after it is stopped or
+	// killed.
+	Transient
+
+	// Temporary never restarts the child.
+	Temporary
 )
 
-// A Child says how to start a server that is supervised.
+// A Child specifies a supervised server.
 type Child struct {
-	Name    string
-	Init    func(ctx context.Context, s *Server) error // as for [Start]; run anew at each restart
+	// Name is the name of the server, which must be unique on the node. It is required.
+	Name string
+
+	// Init is the server's init function, as for [Start]. It runs again on every
+	// restart. It is required.
+	Init func(ctx context.Context, s *Server) error
+
+	// Restart determines when the child is restarted. The default is [Permanent].
 	Restart Restart
 
-	// Shutdown is what ending it in order may take before it is killed: handling what
-	// waits, and what OnStop registered. 0 stands for 5 s, and for a supervisor for
-	// 5 s more than its children may take; [math.MaxInt64] is no limit. A supervisor
-	// that is killed kills its children. The next incarnation starts when the one
-	// before has ended, or the time is over.
+	// Shutdown limits the time that the child has to shut down gracefully, which
+	// includes handling its queued messages and running its [Server.OnStop] functions.
+	// After that it is killed; killing a supervisor also kills its children. A restart
+	// waits for the previous incarnation to terminate, for at most this long. Use
+	// [math.MaxInt64] for no limit. The default is 5 seconds, plus the sum of its
+	// children's limits if the child is a supervisor.
 	Shutdown time.Duration
 }
 
-// A Group says what a supervisor supervises, and how.
+// A Group configures a supervisor; see [Supervise].
 type Group struct {
+	// Strategy determines which children are restarted together. The default is
+	// [OneForOne].
 	Strategy Strategy
-	Children []Child // started in this order and stopped in the reverse
 
-	// A supervisor that would have to restart more than Intensity times within
-	// Period gives up: it stops its children and ends with [ErrGaveUp], which its
-	// own supervisor sees as a crash.
-	Intensity int           // 0: 3; -1: none
-	Period    time.Duration // 0: 5 s
+	// Children lists the supervised servers. They are started in this order and stopped
+	// in reverse order.
+	Children []Child
+
+	// Intensity is the maximum number of restarts within Period. A supervisor that
+	// would exceed it stops its children and terminates with [ErrGaveUp], which its own
+	// supervisor treats as a crash. Use -1 to allow no restarts. The default is 3.
+	Intensity int
+
+	// Period is the sliding window in which restarts are counted. The default is 5
+	// seconds.
+	Period time.Duration
 }
 
-// Supervise returns the init function of a supervisor, which is a server that
-// starts others, for [Start]:
+// Supervise returns the init function of a supervisor: a server that starts the
+// children in g and restarts them when they fail. Pass it to [Start], or use it as the
+// Init of a [Child] to build a supervision tree:
 //
 //	sup, err := genserver.Start(k, "sup", genserver.Supervise(genserver.Group{Children: ...}))
 //
-// A child may be a supervisor too. The messages that wait for a server that
-// crashed wait for its next incarnation; the call that it handled, and those that
-// it left to be answered later, fail with [transport.ErrCrashed]. Its monitors
-// learn of each crash. The children stop when the supervisor does.
+// When a child crashes, the call that it was handling and the calls whose replies it
+// deferred fail with [transport.ErrCrashed], and its monitors are notified. Its queued
+// messages are kept for the restarted server. Stopping the supervisor stops its
+// children.
 //
-// The supervisor answers the event "children" with a []ChildStatus.
+// The supervisor replies to the event "children" with a slice of [ChildStatus].
 func Supervise(g Group) func(ctx context.Context, s *Server) error {
 	return func(ctx context.Context, s *Server) error {
 		if err := g.validate(); err != nil {
@@ -85,11 +113,17 @@ func Supervise(g Group) func(ctx context.Context, s *Server) error {
 	}
 }
 
-// A ChildStatus tells about one child of a supervisor.
+// A ChildStatus describes the current state of one child of a supervisor.
 type ChildStatus struct {
-	Name     string `cbor:"name"`
-	Running  bool   `cbor:"running"`
-	Restarts int    `cbor:"restarts"`
+	// Name is the name of the child.
+	Name string `cbor:"name"`
+
+	// Running is true if the child is currently running.
+	Running bool `cbor:"running"`
+
+	// Restarts is the number of times that the supervisor has tried to restart the
+	// child.
+	Restarts int `cbor:"restarts"`
 }
 
 const shutdownTime = 5 * time.Second

@@ -8,16 +8,16 @@ import (
 // A stopper is what ends with an incarnation.
 type stopper interface{ stop() }
 
-// SendAfter casts a message to the server itself after a time, unless stop is
-// called or the server ends before. The message has room in any mailbox. A
-// crash ends it too: the init of the next incarnation may call SendAfter anew.
+// SendAfter casts a message to s after the duration d. The message is exempt from the
+// mailbox limits. The timer is canceled by calling stop, and when the server stops or
+// crashes, so a supervised server must set it again in init.
 func (s *Server) SendAfter(d time.Duration, event string, value any) (stop func()) {
 	return s.tick(d, 0, event, value)
 }
 
-// Every casts a message to the server itself each time that d has passed, until
-// stop is called or the server ends. A tick is left out while the one before it
-// waits still. Less than a millisecond counts as one.
+// Every casts a message to s at intervals of d, until stop is called or the server
+// stops or crashes. A tick is skipped if the previous one is still in the mailbox. An
+// interval below one millisecond is raised to one millisecond.
 func (s *Server) Every(d time.Duration, event string, value any) (stop func()) {
 	d = max(d, time.Millisecond)
 	return s.tick(d, d, event, value)
