@@ -12,7 +12,7 @@ job four crashed the worker
 monitor: worker is down
 job 5: 25, by start 2 of the worker
 worker runs: true, restarts: 1
-supervisor: the supervisor gave up
+supervisor: supervisor exceeded its restart limit
 `
 	for range 20 { // whatever the scheduler does
 		var out, errs bytes.Buffer
@@ -32,7 +32,7 @@ job y crashed the worker
 monitor: worker is down
 job 4: 16, by start 3 of the worker
 worker runs: true, restarts: 2
-supervisor: the supervisor gave up
+supervisor: supervisor exceeded its restart limit
 `
 	var out bytes.Buffer
 	if err := work(t.Context(), &out, "x", "y", "4"); err != nil || out.String() != want {

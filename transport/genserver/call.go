@@ -29,8 +29,8 @@ type Message struct {
 	// is false.
 	Urgent bool
 
-	// Wait makes a call to a disconnected node wait for a connection until the call's
-	// deadline. By default the call fails instead.
+	// Wait makes a call to a disconnected node keep trying to connect until the call's
+	// deadline. By default the call fails when a connection attempt fails.
 	Wait bool
 
 	// NoQueue drops a cast to a disconnected node. By default the cast is queued until

@@ -70,7 +70,7 @@ func (ep *endpoint) cast(ctx context.Context, event string, value any, lane int)
 	if o := originOf(ctx); !ep.draining && ep.box.Policy == Block && o.waits(ep.addr) {
 		ep.stats.Overloads++
 		ep.mu.Unlock()
-		err := fmt.Errorf("%w: it would wait for itself", transport.ErrOverload)
+		err := fmt.Errorf("%w: mailbox is full, and blocking would deadlock the server", transport.ErrOverload)
 		ep.observeLost(&it, err)
 		return err
 	}
@@ -262,7 +262,7 @@ func (e RefErrors) Error() string {
 		}
 		fmt.Fprintf(&b, "%q: %v", r.Ref, r.Err)
 	}
-	return fmt.Sprintf("genserver: %d servers not reached: %s", len(e), b.String())
+	return fmt.Sprintf("genserver: cast failed for %d of the servers: %s", len(e), b.String())
 }
 
 // Unwrap returns the cause of each failure.

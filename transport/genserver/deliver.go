@@ -198,7 +198,7 @@ func (ep *endpoint) LinkDown(link transport.LinkID) {
 // looked at when the handler's type is known.
 func parseBody(b []byte) (event, value []byte, err error) {
 	if len(b) < 2 || b[0] != 0x82 {
-		return nil, nil, fmt.Errorf("the body is not an array of event and value")
+		return nil, nil, fmt.Errorf("invalid body: want an array of event name and value")
 	}
 	n, rest := int(b[1]), b[2:]
 	switch {
@@ -207,13 +207,13 @@ func parseBody(b []byte) (event, value []byte, err error) {
 	case n == 0x78 && len(rest) > 0 && rest[0] >= 24:
 		n, rest = int(rest[0]), rest[1:]
 	default:
-		return nil, nil, fmt.Errorf("the event is not a text of at most 255 bytes")
+		return nil, nil, fmt.Errorf("invalid event name: want a string of at most 255 bytes")
 	}
 	if n == 0 || n > len(rest) || !utf8.Valid(rest[:n]) {
-		return nil, nil, fmt.Errorf("the event is empty, cut off or not UTF-8")
+		return nil, nil, fmt.Errorf("invalid event name: empty, truncated or not UTF-8")
 	}
 	if len(rest) == n {
-		return nil, nil, fmt.Errorf("the value is missing")
+		return nil, nil, fmt.Errorf("invalid body: missing value after the event name")
 	}
 	return rest[:n], rest[n:], nil
 }

@@ -67,27 +67,27 @@ func cut(code string) string { return wire.Cut(code, wire.CodeMax) }
 var (
 	// Later is returned by a handler to defer its reply. The call stays open until it
 	// is answered with [From.Reply] or [From.ReplyError], or the caller stops waiting.
-	Later = NewError("later", "the reply comes later")
+	Later = NewError("later", "reply is deferred")
 
 	// ErrNested reports that the handler failed because one of its own requests failed.
 	// It replaces the inner request's error, which would be misleading for the outer
 	// call: for example, it could imply that no handler ran.
-	ErrNested = NewError("nested", "a request of the handler failed")
+	ErrNested = NewError("nested", "a request made by the handler failed")
 
 	// ErrBadReply reports that the handler ran, but its reply could not be encoded, or
 	// could not be decoded into the caller's reply type.
-	ErrBadReply = NewError("bad-reply", "the reply could not be read")
+	ErrBadReply = NewError("bad-reply", "cannot encode or decode the reply")
 
 	// ErrNotCall reports an attempt to reply to a cast.
-	ErrNotCall = NewError("not-call", "a cast takes no reply")
+	ErrNotCall = NewError("not-call", "cannot reply to a cast")
 
 	// ErrNoCaller reports an attempt to reply to a call that has already ended: it was
 	// answered, timed out or was canceled, or the caller's node disconnected.
-	ErrNoCaller = NewError("no-caller", "nobody waits for the reply")
+	ErrNoCaller = NewError("no-caller", "caller is no longer waiting for a reply")
 
 	// ErrGaveUp reports that a supervisor terminated because its children exceeded the
 	// restart limit; see Intensity in [Group].
-	ErrGaveUp = NewError("gave-up", "the supervisor gave up")
+	ErrGaveUp = NewError("gave-up", "supervisor exceeded its restart limit")
 )
 
 // A RequestError records a failed call or cast and the cause of the failure.
@@ -108,7 +108,7 @@ func (e *RequestError) Error() string {
 	if r, ok := err.(*transport.RequestError); ok {
 		err = r.Err // the reference stands here already
 	}
-	return fmt.Sprintf("genserver: %q of %q: %v", e.Event, e.Ref, err)
+	return fmt.Sprintf("genserver: request %q to server %q: %v", e.Event, e.Ref, err)
 }
 
 // Unwrap returns the cause.
@@ -158,10 +158,10 @@ type CrashError struct {
 func (e *CrashError) Error() string {
 	where := fmt.Sprintf("server %q crashed", e.Server)
 	if e.Event != "" {
-		where += fmt.Sprintf(" in its handler of %q", e.Event)
+		where += fmt.Sprintf(" while handling %q", e.Event)
 	}
 	if e.Value == nil {
-		return where + ": it ended its goroutine"
+		return where + ": runtime.Goexit was called"
 	}
 	return fmt.Sprintf("%s: %v", where, e.Value)
 }
@@ -215,7 +215,7 @@ func describe(err error) (code, text string, data []byte) {
 
 // ofPanic is the text of an error that panics.
 func ofPanic(err error, value any) string {
-	return fmt.Sprintf("an error %T that panics: %v", err, value)
+	return fmt.Sprintf("error of type %T panicked: %v", err, value)
 }
 
 // ofHandler returns the error that a caller gets for what a handler returned.

@@ -72,7 +72,7 @@ func ExampleNewError() {
 	_, err = genserver.Call[string](context.Background(), k, "nobody", "take", nil)
 	fmt.Println(errors.Is(err, transport.ErrNoServer), transport.NotDelivered(err))
 	// Output:
-	// genserver: "take" of "queue": since noon: the queue is empty
+	// genserver: request "take" to server "queue": since noon: the queue is empty
 	// true
 	// true true
 }

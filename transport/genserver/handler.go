@@ -249,7 +249,7 @@ type Payload struct{ value any }
 func (p Payload) Decode(v any) error {
 	to := reflect.ValueOf(v)
 	if to.Kind() != reflect.Pointer || to.IsNil() {
-		return fmt.Errorf("genserver: decode into %T, which is no pointer: %w", v, transport.ErrBadRequest)
+		return fmt.Errorf("genserver: cannot decode into %T, want a non-nil pointer: %w", v, transport.ErrBadRequest)
 	}
 	if from := reflect.ValueOf(p.value); from.IsValid() && from.Type() == to.Elem().Type() {
 		to.Elem().Set(from)

@@ -84,10 +84,10 @@ func (m Mailbox) lowBytes() int64 { return int64(m.Bytes) - int64(m.Bytes)/4 }
 
 func (m Mailbox) validate() error {
 	if m.Len < -1 || m.Bytes < -1 {
-		return fmt.Errorf("%w: mailbox of %d messages and %d bytes; give -1 for no bound", transport.ErrConfig, m.Len, m.Bytes)
+		return fmt.Errorf("%w: Mailbox.Len is %d and Mailbox.Bytes is %d, want each positive, 0 (default) or -1 (no limit)", transport.ErrConfig, m.Len, m.Bytes)
 	}
 	if m.Policy > DropNewest {
-		return fmt.Errorf("%w: mailbox policy %d is not known", transport.ErrConfig, m.Policy)
+		return fmt.Errorf("%w: unknown Mailbox.Policy %d", transport.ErrConfig, m.Policy)
 	}
 	return nil
 }

@@ -46,7 +46,7 @@ func find(k Kernel, ref string) (ep *endpoint, name, node string, err error) {
 		return ep, name, "", nil
 	}
 	if ok {
-		return nil, name, "", fmt.Errorf("%w: %q is a service of the kernel, for other nodes", transport.ErrNoServer, name)
+		return nil, name, "", fmt.Errorf("%w: %q is a transport.Service, which only other nodes can call", transport.ErrNoServer, name)
 	}
 	return nil, name, "", transport.ErrNoServer
 }
@@ -54,7 +54,7 @@ func find(k Kernel, ref string) (ep *endpoint, name, node string, err error) {
 // checkName reports what is wrong with the name of a server.
 func checkName(name string) error {
 	if strings.Contains(name, "@") {
-		return fmt.Errorf("%w: %q contains @, which stands before a node", transport.ErrName, name)
+		return fmt.Errorf("%w: %q contains @, which separates the server name from the node ID", transport.ErrName, name)
 	}
 	return checkText(name)
 }
@@ -63,11 +63,11 @@ func checkName(name string) error {
 func checkText(name string) error {
 	switch {
 	case name == "":
-		return fmt.Errorf("%w: it is empty", transport.ErrName)
+		return fmt.Errorf("%w: empty string", transport.ErrName)
 	case len(name) > wire.NameMax:
-		return fmt.Errorf("%w: it has %d bytes, at most %d are allowed", transport.ErrName, len(name), wire.NameMax)
+		return fmt.Errorf("%w: length of %d bytes exceeds the limit of %d", transport.ErrName, len(name), wire.NameMax)
 	case !utf8.ValidString(name):
-		return fmt.Errorf("%w: %q is not UTF-8", transport.ErrName, name)
+		return fmt.Errorf("%w: %q is not valid UTF-8", transport.ErrName, name)
 	}
 	return nil
 }

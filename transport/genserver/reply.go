@@ -27,7 +27,7 @@ func (f From) answer(rep any, err error) error {
 		return fmt.Errorf("genserver: reply to node %q: %w", f.node, ErrNotCall)
 	}
 	if !f.call.ep.settle(f.call, answered, rep, err) {
-		return fmt.Errorf("genserver: reply of %q to node %q: %w", f.call.ep.name, f.node, ErrNoCaller)
+		return fmt.Errorf("genserver: reply from server %q to node %q: %w", f.call.ep.name, f.node, ErrNoCaller)
 	}
 	return nil
 }
@@ -121,7 +121,7 @@ func appendValue(dst []byte, value any) (b []byte, err error) {
 	}
 	defer func() {
 		if v := recover(); v != nil {
-			b, err = dst, fmt.Errorf("encoding %T panics: %v", value, v)
+			b, err = dst, fmt.Errorf("panic while encoding %T: %v", value, v)
 		}
 	}()
 	return wire.AppendValue(dst, value)

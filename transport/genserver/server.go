@@ -194,7 +194,7 @@ func (s *Server) guard(f func() error) (err error) {
 }
 
 // errGoexit stands for what is not known yet.
-var errGoexit = errors.New("the goroutine ended")
+var errGoexit = errors.New("server goroutine exited")
 
 // Name returns the name of the server.
 func (s *Server) Name() string { return s.ep.name }

@@ -54,7 +54,7 @@ func (g given) Close() error {
 func read(r io.Reader, p []byte) (n int, err error) {
 	defer func() {
 		if v := recover(); v != nil {
-			n, err = 0, fmt.Errorf("reading %T panics: %v", r, v)
+			n, err = 0, fmt.Errorf("panic while reading from %T: %v", r, v)
 		}
 	}()
 	return r.Read(p)

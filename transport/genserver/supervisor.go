@@ -145,20 +145,20 @@ func (g Group) withDefaults() Group {
 func (g Group) validate() error {
 	switch {
 	case g.Strategy > RestForOne:
-		return fmt.Errorf("%w: Strategy %d is not known", transport.ErrConfig, g.Strategy)
+		return fmt.Errorf("%w: unknown Strategy %d", transport.ErrConfig, g.Strategy)
 	case g.Intensity < -1:
-		return fmt.Errorf("%w: Intensity is %d; give -1 for no restarts", transport.ErrConfig, g.Intensity)
+		return fmt.Errorf("%w: Intensity is %d, want a positive number, 0 (default) or -1 (no restarts)", transport.ErrConfig, g.Intensity)
 	case g.Period < 0:
-		return fmt.Errorf("%w: Period is %v; give 0 for the default, or more", transport.ErrConfig, g.Period)
+		return fmt.Errorf("%w: Period is %v, want a positive duration or 0 (default)", transport.ErrConfig, g.Period)
 	}
 	for _, c := range g.Children {
 		switch {
 		case c.Init == nil:
 			return fmt.Errorf("%w: child %q has no Init", transport.ErrConfig, c.Name)
 		case c.Restart > Temporary:
-			return fmt.Errorf("%w: child %q: Restart %d is not known", transport.ErrConfig, c.Name, c.Restart)
+			return fmt.Errorf("%w: child %q: unknown Restart %d", transport.ErrConfig, c.Name, c.Restart)
 		case c.Shutdown < 0:
-			return fmt.Errorf("%w: child %q: Shutdown is %v; give 0 for the default, or more", transport.ErrConfig, c.Name, c.Shutdown)
+			return fmt.Errorf("%w: child %q: Shutdown is %v, want a positive duration or 0 (default)", transport.ErrConfig, c.Name, c.Shutdown)
 		}
 	}
 	return nil
