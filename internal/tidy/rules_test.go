@@ -48,20 +48,18 @@ var modules = []module{
 	{dir: "tools", goLine: "1.26", siblings: []string{}},
 }
 
-// ringLinked is what hashring is built from, tests included. The last is
-// there on darwin/arm64 alone, where cpuid needs it.
+// ringLinked is what hashring is built from, tests included. xxh3 uses
+// x/sys to detect CPU features on amd64.
 var ringLinked = []string{
-	"github.com/zeebo/xxh3", "github.com/klauspost/cpuid/v2", "github.com/dgryski/go-jump", "golang.org/x/sys",
+	"github.com/zeebo/xxh3", "github.com/dgryski/go-jump", "golang.org/x/sys",
 }
 
 // ringListed is what "go list -m all" lists in a module that requires only
-// the root, beside itself and the root. The README repeats it. xxh3's tests
-// use zeebo/assert; no user compiles it.
+// the root, beside itself and the root. The README repeats it. x/sys stays at
+// the version that xxh3 requires: current versions need a newer Go than 1.24.
 var ringListed = []string{
-	"github.com/dgryski/go-jump v0.0.0-20170409065014-e1f439676b57",
-	"github.com/klauspost/cpuid/v2 v2.2.10",
-	"github.com/zeebo/assert v1.3.0",
-	"github.com/zeebo/xxh3 v1.1.0",
+	"github.com/dgryski/go-jump v0.0.0-20211018200510-ba001c3ffce0",
+	"github.com/zeebo/xxh3 v1.2.1",
 	"golang.org/x/sys v0.30.0",
 }
 
