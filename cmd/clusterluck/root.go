@@ -8,8 +8,6 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"runtime"
-	"runtime/debug"
 	"strings"
 	"syscall"
 	"time"
@@ -18,6 +16,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/settings"
+	"github.com/clusterluck/clusterluck/internal/buildinfo"
 	"github.com/clusterluck/clusterluck/transport"
 )
 
@@ -109,7 +108,7 @@ func newRoot(e *env) *cobra.Command {
 		Short:             "run a node of a cluster, and tell nodes what to do",
 		Long:              rootLong + cli.ExitCodes,
 		Example:           rootExample,
-		Version:           version(),
+		Version:           buildinfo.String(),
 		SilenceErrors:     true,
 		SilenceUsage:      true,
 		Args:              oneLine,
@@ -228,25 +227,9 @@ func newVersionCommand(e *env) *cobra.Command {
 		Use:   "version",
 		Short: "print the version, the Go version and the platform",
 		Args:  cobra.NoArgs,
-		RunE: func(*cobra.Command, []string) error {
-			_, err := fmt.Fprintf(e.stdout, "clusterluck %s\n", version())
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			_, err := fmt.Fprintf(e.stdout, "clusterluck %s\n", buildinfo.Describe(cmd.Context()))
 			return err
 		},
 	}
-}
-
-// version names the build: module version, commit if known, Go, platform.
-func version() string {
-	v, commit := "(devel)", ""
-	if info, ok := debug.ReadBuildInfo(); ok {
-		if info.Main.Version != "" {
-			v = info.Main.Version
-		}
-		for _, s := range info.Settings {
-			if s.Key == "vcs.revision" {
-				commit = " " + s.Value
-			}
-		}
-	}
-	return fmt.Sprintf("%s%s %s %s/%s", v, commit, runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/measure"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/report"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/result"
+	"github.com/clusterluck/clusterluck/internal/buildinfo"
 )
 
 // A benchFlags is the flags that run and clock share.
@@ -102,10 +103,10 @@ func (e *env) announce(output string, seed uint64) error {
 func (e *env) fill(ctx context.Context, f *result.File, seed uint64,
 	run func(begin func(what string, steps int64), step func(steps int64)) (*measure.Measured, error)) error {
 	started := e.now()
-	f.Schema, f.Version, f.Created = result.Schema, version(), started.UTC().Truncate(time.Second)
+	f.Schema, f.Version, f.Created = result.Schema, buildinfo.String(), started.UTC().Truncate(time.Second)
 	f.Machine = result.ThisMachine(append([]string{"ringbench"}, e.args...), seed)
 	if f.Machine.Commit == "" {
-		f.Machine.Commit = sourceCommit(ctx)
+		f.Machine.Commit = buildinfo.Checkout(ctx)
 	}
 	progress := e.progress("", 0)
 	begin := func(what string, steps int64) {

@@ -6,8 +6,6 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"runtime"
-	"runtime/debug"
 	"strings"
 	"syscall"
 	"time"
@@ -16,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/cli"
+	"github.com/clusterluck/clusterluck/internal/buildinfo"
 )
 
 // interruptMax is how long a command may take to end after Ctrl-C. A command
@@ -136,7 +135,7 @@ func newRoot(e *env) *cobra.Command {
 		Short:             "measure placements of keys on nodes, and vector clocks",
 		Long:              rootLong + cli.ExitCodes,
 		Example:           rootExample,
-		Version:           version(),
+		Version:           buildinfo.String(),
 		SilenceErrors:     true,
 		SilenceUsage:      true,
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error { return e.accept(cmd) },
@@ -231,25 +230,9 @@ func newVersionCommand(e *env) *cobra.Command {
 		Use:   "version",
 		Short: "print the version, the Go version and the platform",
 		Args:  cobra.NoArgs,
-		RunE: func(*cobra.Command, []string) error {
-			_, err := fmt.Fprintf(e.stdout, "ringbench %s\n", version())
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			_, err := fmt.Fprintf(e.stdout, "ringbench %s\n", buildinfo.Describe(cmd.Context()))
 			return err
 		},
 	}
-}
-
-// version names the build: module version, commit if known, Go, platform.
-func version() string {
-	v, commit := "(devel)", ""
-	if info, ok := debug.ReadBuildInfo(); ok {
-		if info.Main.Version != "" {
-			v = info.Main.Version
-		}
-		for _, s := range info.Settings {
-			if s.Key == "vcs.revision" {
-				commit = " " + s.Value
-			}
-		}
-	}
-	return fmt.Sprintf("%s%s %s %s/%s", v, commit, runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }
