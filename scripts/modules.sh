@@ -1,0 +1,18 @@
+# shellcheck shell=bash
+# Shared by the scripts that pin, release and install the modules. Source it in
+# the root of the repository.
+
+root=$(sed -n 's/^module //p' go.mod)
+
+# The released modules, by directory, each after the siblings that it requires.
+released=(. transport membership cmd/ringbench cmd/clusterluck)
+
+# use_local_remote DIR copies HEAD and the tags to a new bare repository in DIR,
+# and makes the go command fetch this project's modules from there.
+use_local_remote() {
+	git init -q --bare -b main "$1"
+	git -C "$1" fetch -q --update-shallow "$PWD" HEAD:refs/heads/main 'refs/tags/*:refs/tags/*'
+	export GIT_CONFIG_COUNT=2 GOPRIVATE=$root GOWORK=off
+	export GIT_CONFIG_KEY_0="url.file://$1.insteadOf" GIT_CONFIG_VALUE_0="https://$root"
+	export GIT_CONFIG_KEY_1=protocol.file.allow GIT_CONFIG_VALUE_1=always
+}
