@@ -1,7 +1,6 @@
-# The commands of this repository by name. Each is one line that can be typed
-# as well; CONTRIBUTING.md says when to use which.
+# Shortcuts for the repository's commands. See CONTRIBUTING.md.
 
-.PHONY: help test ci race cover chaos fuzz bench compare staticcheck tidy footprint
+.PHONY: help test ci full dist pin race cover chaos fuzz bench compare staticcheck tidy footprint
 
 help: ## list the targets
 	@sed -n 's/^\([a-z]*\):.*## /\1	/p' Makefile
@@ -9,19 +8,28 @@ help: ## list the targets
 test: ## the tests of every module in the workspace
 	go test work
 
-ci: ## everything that must pass before a change lands
+ci: ## the checks that every change needs
 	.ci/run
+
+full: ## every check, including the slow ones
+	.ci/run full
+
+dist: ## release archives in dist/; PLATFORMS=linux/amd64 builds one
+	scripts/dist.sh
+
+pin: ## update and commit the versions at which modules require their siblings
+	scripts/pin.sh
 
 race: ## the tests under the race detector
 	go test -race work
 
-cover: ## coverage of each package by the tests of all modules, in some ten minutes
+cover: ## coverage of each package by the tests of all modules, about ten minutes
 	dir=$$(mktemp -d) && \
 	go test -cover -coverpkg=github.com/clusterluck/clusterluck/... work -args -test.gocoverdir=$$dir && \
 	go tool covdata percent -i=$$dir && \
 	rm -r $$dir
 
-chaos: ## a thousand faults on real processes, in some 20 minutes
+chaos: ## a thousand faults on real processes, about 20 minutes
 	go run ./cmd/clusterluck chaos --for 20m
 
 fuzz: ## every native fuzz target with 200,000 inputs
@@ -36,8 +44,9 @@ compare: ## this ring against other libraries, in one run
 staticcheck: ## the linter over the root module
 	GOWORK=off go tool -modfile=tools/go.mod staticcheck ./...
 
-tidy: ## bring each go.mod in order
-	for dir in $$(go list -m -f '{{.Dir}}') bench tools; do GOWORK=off go -C $$dir mod tidy || exit; done
+tidy: ## run go mod tidy in every module, fetching siblings from this repository
+	bash -ec '. scripts/modules.sh; tmp=$$(mktemp -d); trap "rm -rf $$tmp" EXIT; use_local_remote $$tmp; \
+		for file in $$(git ls-files "*go.mod"); do go -C $$(dirname $$file) mod tidy; done'
 
-footprint: ## what a user of the ring alone gets
+footprint: ## check the module graph of a program that imports only the ring
 	go test -count=1 -run Footprint ./internal/tidy
