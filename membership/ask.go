@@ -51,15 +51,18 @@ type commitment struct {
 	Alone   bool    `cbor:"alone"`
 }
 
-// Behind waits until every member that is alive has had the ring that the node has, as
-// [Cluster.WaitConverged] does. Shortly before ctx ends it returns those that have not, or
-// the node itself if it has met nobody yet.
+// Behind waits until every live member has received the remote node's current ring,
+// like [Cluster.WaitConverged], and then returns an empty list. If that has not
+// happened shortly before the deadline of ctx, it returns the IDs of the members that
+// are still behind, and a nil error. If the node has not joined a cluster yet, the list
+// holds the node's own ID.
 func (o Operator) Behind(ctx context.Context) ([]string, error) {
 	return genserver.Call[[]string](ctx, o.Kernel, o.ref(), cmdBehind, struct{}{})
 }
 
-// Commit makes changes that were planned for the ring that the node had in state of. Its
-// error wraps [ErrChanged], and nothing is done, if it has another one now.
+// Commit applies x atomically, provided that the remote node's ring is unchanged since
+// [Operator.State] returned the state of. Otherwise it changes nothing, and the error
+// wraps [ErrChanged].
 func (o Operator) Commit(ctx context.Context, x Changes, of State) error {
 	_, err := genserver.Call[struct{}](ctx, o.Kernel, o.ref(), cmdCommit, commitment{x, of.Digest, of.Alone})
 	return err

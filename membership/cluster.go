@@ -19,7 +19,8 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// A Cluster is this process as a member, and what it knows of the others.
+// A Cluster is the local node and its view of the cluster. Create one with [Start]. It
+// is safe for concurrent use.
 type Cluster struct {
 	cfg      Config // without secrets
 	signs    bool   // the node has the key of an operator
@@ -50,12 +51,17 @@ type Cluster struct {
 	running sync.WaitGroup // goroutines of the cluster
 }
 
-// Start runs a node. It goes on from the state in c.Dir, if there is one, and looks
-// for the members of c.Join in the background; [Cluster.WaitConverged] waits for
-// them. The end of ctx closes the node as [Cluster.Close] does.
+// Start starts a node. It restores the state saved in c.Dir, if any, and contacts the
+// seed addresses in c.Join in the background. Call [Cluster.WaitConverged] to wait
+// until the node has joined.
 //
-// An error wraps [ErrConfig] if c cannot be used, or says what is wrong with the
-// directory or the address.
+// When ctx ends, the node shuts down as if by [Cluster.Close]. A program that must hand
+// off data or call [Cluster.Leave] on a signal should therefore not pass the context of
+// signal.NotifyContext.
+//
+// The error wraps [ErrConfig] if c is invalid, or if c.Dir holds the state of another
+// node or ring. Start also fails if it cannot use the directory or listen on the
+// address.
 func Start(ctx context.Context, c Config) (*Cluster, error) {
 	if err := c.validate(); err != nil {
 		return nil, err
@@ -168,9 +174,13 @@ func (c *Cluster) release() {
 	}
 }
 
-// Close ends the node. It stays in the ring, as one that is away, and can come back;
-// to go for good it must [Cluster.Leave] before. Members that have an [Eviction] remove it if
-// it is away for too long. Others are told, and all that the node knows is saved.
+// Close shuts the node down gracefully: it notifies the other members, saves the node's
+// state and closes its connections. Further calls wait for the shutdown to finish and
+// return nil.
+//
+// The node stays in the ring with [StatusStopped], and can be restarted. To remove it
+// permanently, call [Cluster.Leave] first. Members configured with an [Eviction] remove
+// it if it stays stopped for too long.
 func (c *Cluster) Close() error {
 	if c.ending.Swap(true) {
 		<-c.closed
@@ -196,12 +206,12 @@ func (c *Cluster) Close() error {
 	return err
 }
 
-// Kernel returns the node of package transport that the cluster runs on, for servers
-// of the caller's own: see [genserver.Start].
+// Kernel returns the node's RPC endpoint. Pass it to [genserver.Start] to run your own
+// servers on this node.
 func (c *Cluster) Kernel() *transport.Kernel { return c.kernel }
 
-// ID returns the node's id.
+// ID returns the node's ID.
 func (c *Cluster) ID() string { return c.cfg.ID }
 
-// Addr returns the address that others dial.
+// Addr returns the node's advertised address, which other nodes dial.
 func (c *Cluster) Addr() string { return c.addr }

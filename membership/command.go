@@ -15,21 +15,39 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// Errors of what a node is asked to do.
+// Errors returned, usually wrapped, by the methods of [Cluster] and [Operator]. Test
+// for them with [errors.Is].
 var (
-	ErrSelf      = core.ErrSelf      // a node leaves the ring by Leave, not by Remove
-	ErrAlone     = core.ErrAlone     // the node is in no ring
-	ErrOut       = core.ErrOut       // the node is not in the ring any more
-	ErrJoined    = core.ErrJoined    // the node already belongs to a ring
-	ErrLeaving   = core.ErrLeaving   // the node is leaving
-	ErrOtherRing = core.ErrOtherRing // the other node belongs to a ring of another name
-	ErrNoAnswer  = core.ErrNoAnswer  // the other node does not answer
-	ErrFull      = core.ErrFull      // the ring has as many ids as it can, with those of removed nodes: 65,536
-	ErrUnsigned  = core.ErrUnsigned  // only an operator may do that: see Config.Operators
-	ErrRemoved   = core.ErrRemoved   // the node was removed from the ring, and comes back by Meet or Insert alone
+	// ErrSelf reports that a node was asked to remove itself. Use [Cluster.Leave]
+	// instead.
+	ErrSelf = core.ErrSelf
+	// ErrAlone reports that the operation needs a cluster, but the node is standalone.
+	ErrAlone = core.ErrAlone
+	// ErrOut reports that the operation was abandoned because the node left the ring or
+	// was removed from it.
+	ErrOut = core.ErrOut
+	// ErrJoined reports a call to [Cluster.Join] on a node that already has a ring
+	// name.
+	ErrJoined = core.ErrJoined
+	// ErrLeaving reports that a call to [Cluster.Leave] is in progress.
+	ErrLeaving = core.ErrLeaving
+	// ErrOtherRing reports that the other node belongs to a ring with a different name.
+	ErrOtherRing = core.ErrOtherRing
+	// ErrNoAnswer reports that the other node did not reply in time.
+	ErrNoAnswer = core.ErrNoAnswer
+	// ErrFull reports that the ring has reached its limit of 65,536 node IDs. The IDs
+	// of removed nodes count toward the limit.
+	ErrFull = core.ErrFull
+	// ErrUnsigned reports that the change requires an operator's signature. See
+	// Config.Operators.
+	ErrUnsigned = core.ErrUnsigned
+	// ErrRemoved reports that the node was removed from the ring and cannot rejoin
+	// automatically. Add it again with [Cluster.Meet] or [Cluster.Insert].
+	ErrRemoved = core.ErrRemoved
 )
 
-// ErrChanged reports a [Plan] that was made for a ring which has changed since.
+// ErrChanged reports that the ring changed after an operation was prepared, for example
+// between [Cluster.Plan] and [Plan.Commit]. The operation had no effect.
 var ErrChanged = core.ErrChanged
 
 // command has the core do something, and waits for its end. If ctx ends first, the
@@ -70,14 +88,16 @@ func (c *Cluster) command(ctx context.Context, f func(now time.Time, n *core.Nod
 	}
 }
 
-// Meet puts this node and the one at an address into one ring, together with all
-// whom either of them has met; but for nodes that were removed. It returns once the
-// other side has confirmed it. Between members it does nothing but compare what the
-// two know. addr is "host:port".
+// Meet joins the cluster of the node at addr, which has the form "host:port". If both
+// nodes already belong to clusters, the two clusters merge; other nodes that either
+// side has removed stay removed. If both are in the same cluster, they only synchronize
+// their state. Meet returns once the other node has acknowledged the join.
 //
-// Its error wraps [ErrOtherRing] if the rings have different names, [ErrFull] if that of
-// the other has no room, [ErrLeaving] if this node is leaving, or [ErrNoAnswer] if the other
-// does not confirm it within ten periods; or it says why there is no connection.
+// The error is a connection error, or wraps one of these:
+//   - [ErrOtherRing] if the two rings have different names.
+//   - [ErrFull] if the other ring has reached its limit of node IDs.
+//   - [ErrLeaving] if this node is leaving.
+//   - [ErrNoAnswer] if no acknowledgment arrives within ten probe intervals.
 func (c *Cluster) Meet(ctx context.Context, addr string) error {
 	_, err := c.meet(ctx, addr, (*core.Node).Meet)
 	return err
@@ -97,12 +117,19 @@ func (c *Cluster) meet(ctx context.Context, addr string, meet func(*core.Node, t
 	return id, nil
 }
 
-// A Node says who is to be in the ring, and with what weight.
+// A Node describes a member to insert into the ring or to update.
 type Node struct {
-	ID     string // as in [Config]
-	Addr   string // where it listens, "host:port"; what is known already, if empty
-	Weight int    // 0: that which it has, or that of Layout
-	Zone   string // what it fails together with; what is known already, if empty
+	// ID is the node's ID. The rules of Config.ID apply.
+	ID string
+	// Addr is the node's address, as "host:port". The default is its last known
+	// address; it is an error if none is known.
+	Addr string
+	// Weight is the node's relative share of the keys, from 1 to [MaxWeight]. The
+	// default is its current weight, or Layout.Weight for a new member.
+	Weight int
+	// Zone is the node's failure domain, such as a rack. The default is its current
+	// zone.
+	Zone string
 }
 
 func (n Node) validate() error {
@@ -160,34 +187,48 @@ func (c *Cluster) grow(n *core.Node, x Changes) error {
 	return fits(settings, c.weigh(n)+more)
 }
 
-// Insert puts nodes into the ring, all in one step. It does nothing to those that are
-// in it. The nodes learn of it when a member connects to them. It returns once the
-// change is kept: on disk if the node has a directory. Its error wraps [ErrConfig] if a
-// node cannot be in a ring as it is described, and then none is inserted.
+// Insert adds nodes to the ring atomically. Nodes that are already members are left
+// unchanged. An inserted node learns of its membership when a member connects to it.
+//
+// Insert returns once this node has applied the change, and has saved it if Config.Dir
+// is set. Other members receive it by gossip. If any of the nodes is invalid, none is
+// inserted and the error wraps [ErrConfig]. If ctx ends first, the change may still
+// take effect.
 func (c *Cluster) Insert(ctx context.Context, nodes ...Node) error {
 	return c.apply(ctx, "insert", Changes{Insert: nodes}, nil)
 }
 
-// Update gives nodes their weight, and the zone if one is given, and puts them into the ring
-// if they are not in it. A member that is down is looked for at the address that is given: by
-// this node at least, and while it runs. Until it is found [Member] Addr is where it last said
-// that it is. Errors are those of [Cluster.Insert].
+// Update sets the weight and zone of nodes atomically, and inserts any that are not
+// members. A zero field keeps the current value. Update returns, and fails, as
+// [Cluster.Insert] does.
+//
+// If a member is down and Node.Addr is set, this node dials the member at that address;
+// other members might not, and this node might not after a restart. Member.Addr shows
+// the member's last advertised address until it has been reached.
 func (c *Cluster) Update(ctx context.Context, nodes ...Node) error {
 	return c.apply(ctx, "update", Changes{Update: nodes}, nil)
 }
 
-// Remove takes nodes out of the ring, all in one step. They are told, also those that
-// are away now and come back in a year. It does nothing to ids that are not in the
-// ring. Its error wraps [ErrSelf] if this node is among them.
+// Remove removes the nodes with the given IDs from the ring atomically. IDs that are
+// not in the ring are ignored. Each removed node is notified, at once or when it next
+// contacts a member, however much later that is.
+//
+// Remove returns when [Cluster.Insert] would. If ids includes this node, nothing is
+// removed and the error wraps [ErrSelf].
 func (c *Cluster) Remove(ctx context.Context, ids ...string) error {
 	return c.apply(ctx, "remove", Changes{Remove: ids}, nil)
 }
 
-// Changes are what is done to the ring in one step. No id may be in them twice.
+// Changes is a batch of ring changes that is applied atomically. An ID may appear in it
+// only once.
 type Changes struct {
-	Insert []Node   // does nothing to those that are in the ring
-	Update []Node   // to these weights; those that are not in the ring are put into it
-	Remove []string // ids
+	// Insert lists the nodes to add. Existing members are left unchanged.
+	Insert []Node
+	// Update lists the nodes to update, as by [Cluster.Update]. Nodes that are not
+	// members are added.
+	Update []Node
+	// Remove lists the IDs of the nodes to remove.
+	Remove []string
 }
 
 func (x Changes) core() core.Changes {
@@ -238,8 +279,11 @@ func (c *Cluster) apply(ctx context.Context, what string, x Changes, only *view)
 	return nil
 }
 
-// Join names the ring of a node that is in none. Its error wraps [ErrJoined] if the
-// node is in one: it must leave first.
+// Join sets the ring name of a standalone node, like Config.Ring. It contacts no other
+// node: to join a cluster, call [Cluster.Meet] or list seed addresses in Config.Join.
+//
+// The error wraps [ErrJoined] if the node already has a ring name. Call [Cluster.Leave]
+// first to clear it.
 func (c *Cluster) Join(ctx context.Context, ring string) error {
 	_, err := c.command(ctx, func(now time.Time, n *core.Node, out *core.Output) core.Ticket { return n.Join(now, ring, out) })
 	if err != nil {
@@ -248,13 +292,18 @@ func (c *Cluster) Join(ctx context.Context, ring string) error {
 	return nil
 }
 
-// Leave takes this node out of the ring. It returns once most members have confirmed
-// that they know, or all that are not down, and says how many did. In a ring of more
-// than [Config] MeshLimit members those are asked that this node has links to, some
-// eight, who tell the others. If nobody confirms it in time the node is out all the same,
-// and the error wraps [ErrNoAnswer] or is that of ctx: those who do not know learn it when
-// they hear of the node again, or somebody removes it. After it the node is alone, and can
-// meet again.
+// Leave removes this node from the ring, and returns the number of members that
+// acknowledged the departure. Afterward the node is standalone and keeps running. It
+// can join a cluster again with [Cluster.Meet].
+//
+// Leave waits up to five probe intervals for a majority of the members to acknowledge,
+// or for all that are not down if those are fewer. In a ring larger than
+// Config.MeshLimit it waits only for this node's neighbors, about eight, which gossip
+// the departure to the rest.
+//
+// If no member acknowledges in time, the node has still left, and the error wraps
+// [ErrNoAnswer] or the error of ctx. Members that missed the departure list the node
+// until they are next in contact with it, or until it is removed.
 func (c *Cluster) Leave(ctx context.Context) (confirmed int, err error) {
 	d, err := c.command(ctx, func(now time.Time, n *core.Node, out *core.Output) core.Ticket { return n.Leave(now, out) })
 	if err != nil {
@@ -263,8 +312,9 @@ func (c *Cluster) Leave(ctx context.Context) (confirmed int, err error) {
 	return d.Acks, nil
 }
 
-// SetMeta changes what this node tells others about itself. Keys and values together
-// have at most some 1000 bytes; more is [ErrConfig].
+// SetMeta replaces this node's metadata, which is gossiped and appears in Member.Meta.
+// The other members emit a [Changed] event; this node does not. If the CBOR encoding of
+// meta exceeds 1,024 bytes, nothing changes and the error wraps [ErrConfig].
 func (c *Cluster) SetMeta(ctx context.Context, meta map[string]string) error {
 	data, err := marshalMeta(meta)
 	if err != nil {
@@ -273,15 +323,19 @@ func (c *Cluster) SetMeta(ctx context.Context, meta map[string]string) error {
 	return c.doNow(ctx, func(g *gossip, now time.Time) { g.node.SetMeta(now, g.addr, g.cfg.Zone, data, &g.out) })
 }
 
-// MaxBroadcast is how many bytes a broadcast may have, with its topic.
+// MaxBroadcast is the maximum size in bytes of a broadcast's topic and body combined.
 const MaxBroadcast = 60 << 10
 
-// Broadcast sends a message to all other members that are alive, each of which sees it as
-// one [Message] event; a process that starts again within seconds may see it again. It does
-// not wait for anybody to have it. Whom it does not reach, or who is away, is sent it again
-// for ten seconds, unless there were more than 1024 meanwhile: a burst of more than links
-// carry in that time is lost in part. Its error wraps [transport.ErrTooLarge] if the message
-// has more than [MaxBroadcast] bytes, and [ErrAlone] if the node is in no ring.
+// Broadcast sends a message to all other live members. Each receives it once, as a
+// [Message] event, although a process that restarts within seconds may receive it
+// again. Broadcast copies body, and does not wait for delivery.
+//
+// Delivery is best effort. Members keep the last 1,024 broadcasts for ten seconds, and
+// retransmit them to members that missed them. Part of a burst is therefore lost if the
+// network cannot carry it within those limits.
+//
+// The error wraps [transport.ErrTooLarge] if topic and body together exceed
+// [MaxBroadcast] bytes, and [ErrAlone] if the node is standalone.
 func (c *Cluster) Broadcast(ctx context.Context, topic string, body []byte) error {
 	if n := len(topic) + len(body); n > MaxBroadcast {
 		return fmt.Errorf("membership: broadcast of %d bytes, of at most %d: %w", n, MaxBroadcast, transport.ErrTooLarge)

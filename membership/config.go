@@ -20,54 +20,82 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// ErrConfig reports a [Config], or [Changes], that cannot be used.
+// ErrConfig reports an invalid [Config], or an invalid argument such as [Changes] or
+// [Settings].
 var ErrConfig = core.ErrConfig
 
-// Weights of nodes.
+// Node weights. A node's share of the keys is proportional to its weight.
 const (
-	DefaultWeight = core.DefaultWeight // of a node that was given none: 3
-	MaxWeight     = math.MaxUint16
+	// DefaultWeight is 3, the weight of a node when neither the node nor the [Layout]
+	// specifies one.
+	DefaultWeight = core.DefaultWeight
+	// MaxWeight is the largest valid weight.
+	MaxWeight = math.MaxUint16
 )
 
-// MaxMeshLimit is the largest [Config] MeshLimit.
+// MaxMeshLimit is the largest valid Config.MeshLimit.
 const MaxMeshLimit = 1024
 
-// A Profile says how far apart the nodes are, and so how patient they must be with
-// each other. All nodes of a cluster should have the same.
+// A Profile selects the failure detector's probe interval to suit the latency of the
+// network. Gossip and connection timeouts are multiples of that interval. All nodes of
+// a cluster should use the same profile.
 type Profile uint8
 
-// Profiles. A node that stops answering without its machine saying so is taken for
-// down after some 2 to 5 periods; one whose process dies, within a fraction of one.
+// Timing profiles. An unresponsive node is declared down after about 2 to 5 probe
+// intervals. A crashed process whose host refuses connections is declared down within a
+// fraction of one.
 const (
-	LAN   Profile = iota // a period of 1 s
-	Local                // of 200 ms: one machine, or one rack
-	WAN                  // of 5 s: continents
+	// LAN, the default, probes every second.
+	LAN Profile = iota
+	// Local probes every 200 ms. It suits nodes on one machine or in one rack.
+	Local
+	// WAN probes every 5 seconds. It suits nodes on different continents.
+	WAN
 )
 
 func (p Profile) period() time.Duration {
 	return [...]time.Duration{time.Second, 200 * time.Millisecond, 5 * time.Second}[p]
 }
 
-// A SplitBrain says on which side of a partition members may be evicted.
+// A SplitBrain is the strategy that decides which side of a network partition may evict
+// the members that it cannot reach. It is an integer type with the values
+// [MajorityStays] (the zero value), [QuorumStays], [OldestStays], [AnyStays] and
+// [LeaseStays].
 type SplitBrain = core.SplitBrain
 
-// Sides that may evict. Nodes that join during a partition count on their side: with all but
-// LeaseStays they can make both sides evict.
+// Split-brain strategies. Nodes that join during a partition count toward their side,
+// so with every strategy except LeaseStays they can cause both sides to evict.
 const (
-	MajorityStays = core.MajorityStays // the one with more than half of the members
-	QuorumStays   = core.QuorumStays   // one with Eviction.Quorum members
-	OldestStays   = core.OldestStays   // the one with the member that started first
-	AnyStays      = core.AnyStays      // each: two sides that evict each other are two rings for good
-	LeaseStays    = core.LeaseStays    // the one that holds Eviction.Lease
+	// MajorityStays lets a side evict if it has more than half of the members.
+	MajorityStays = core.MajorityStays
+	// QuorumStays lets a side evict if it has at least Eviction.Quorum members.
+	QuorumStays = core.QuorumStays
+	// OldestStays lets a side evict if it has the member that started first.
+	OldestStays = core.OldestStays
+	// AnyStays lets every side evict. Two sides that evict each other remain separate
+	// clusters after the partition heals.
+	AnyStays = core.AnyStays
+	// LeaseStays lets a side evict if it holds an external lease. See Eviction.Lease.
+	LeaseStays = core.LeaseStays
 )
 
-// A Layout says how a ring places nodes and keys. The zero Layout is the default: V1,
-// with 54 points for each unit of weight.
+// A Layout configures how the ring maps keys to nodes. All members share one Layout.
+// The zero value selects [hashring.V1] with 54 points per unit of weight.
 type Layout struct {
-	Rule   hashring.Layout `json:"rule"`
-	Points int             `json:"points"` // of a node for each unit of weight; 0: 54 with V1, 1 with Clusterluck
-	Copies int             `json:"copies"` // that a key is meant to have, for people and tools; 0: not said
-	Weight int             `json:"weight"` // of nodes that are given none; 0: DefaultWeight
+	// Rule is the placement algorithm. The default is [hashring.V1].
+	Rule hashring.Layout `json:"rule"`
+
+	// Points is the number of points (virtual nodes) per unit of weight. The default is
+	// 54 with [hashring.V1], and 1 with [hashring.Clusterluck].
+	Points int `json:"points"`
+
+	// Copies is the intended replication factor. It is only recorded, for applications
+	// and tools to read; this package replicates no data. The default, 0, means
+	// unspecified.
+	Copies int `json:"copies"`
+
+	// Weight is the weight of nodes that specify none. The default is [DefaultWeight].
+	Weight int `json:"weight"`
 }
 
 func (l Layout) settings() placement.Settings {
@@ -103,20 +131,33 @@ func (l Layout) validate() error {
 	return nil
 }
 
-// An Eviction says when members remove one that is away, without anybody asking: one that is
-// down, or that was closed. The zero Eviction never does.
+// An Eviction configures the automatic removal of members that stay down or stopped.
+// The zero value disables eviction.
 type Eviction struct {
-	After   time.Duration // for so long must it have been away; 0: never
-	Side    SplitBrain
-	Quorum  int  // of QuorumStays
-	Readmit bool // this node meets again by itself if it was evicted; with its old weight, if it has a Dir
+	// After is how long a member must be down or stopped before it is evicted. Eviction
+	// also waits until no member has failed or recovered for ten probe intervals. The
+	// default, 0, disables eviction.
+	After time.Duration
 
-	// Lease, of LeaseStays, takes or renews a lease that one process can have at a time,
-	// such as one of a database, and reports whether this node has it. It is called when
-	// somebody is to be evicted, on the living member with the least id of each side of a
-	// partition, which must have this Eviction, too. It is not called again before it returns.
-	// It may take its time, but should return when ctx ends. A side that has no lease leaves
-	// those members to people.
+	// Side decides which side of a partition may evict. The default is [MajorityStays].
+	Side SplitBrain
+
+	// Quorum is the number of live members that a side needs under [QuorumStays], which
+	// requires it to be at least 1. Other strategies ignore it.
+	Quorum int
+
+	// Readmit makes this node rejoin automatically after it has been evicted. It keeps
+	// its previous weight if Config.Dir is set. By default an evicted node stays
+	// standalone.
+	Readmit bool
+
+	// Lease acquires or renews an exclusive lease, such as a database lock, and reports
+	// whether this node holds it. It must be set if and only if Side is [LeaseStays].
+	//
+	// When an eviction is due, Lease is called on the live member with the lowest ID on
+	// each side of the partition, so that member needs this Eviction too. Calls do not
+	// overlap. Lease may block, but should return when ctx ends. If it returns false,
+	// that side does not evict the overdue members, and they must be removed manually.
 	Lease func(ctx context.Context) bool
 }
 
@@ -134,64 +175,123 @@ func (e Eviction) validate() error {
 	return nil
 }
 
-// A Config says who a node is and how it finds others. ID and Addr are needed, and Cookie or
-// Insecure. The comment of a field says what zero means, where that is not "none".
+// A Config configures a node. ID and Addr are required, and so is either Cookie or
+// Insecure. All other fields are optional.
 type Config struct {
-	ID   string // names the node; unique in its cluster; UTF-8 of 1 to 255 bytes, of which the first is no "$"
-	Addr string // "host:port" to listen on; port 0: any
+	// ID identifies the node, and must be unique in its cluster. It is 1 to 255 bytes
+	// of UTF-8, and must not start with "$".
+	ID string
 
-	// Advertise is the "host:port" that others dial; port 0: that of Addr. Empty: Addr, or if
-	// that stands for all addresses, the first of this machine.
+	// Addr is the "host:port" to listen on. Port 0 selects a free port.
+	Addr string
+
+	// Advertise is the "host:port" that other nodes dial. Port 0 means the listening
+	// port. The default is Addr or, if Addr is a wildcard address, this machine's first
+	// global unicast address.
 	Advertise string
 
-	// Cookie and what follows are as in [transport.Config].
-	Cookie           string
-	AcceptCookies    []string
-	AllowWeakCookie  bool
-	Insecure         bool
-	InsecureAnywhere bool
-	TLS              *tls.Config
-	Network          transport.Network
+	// Cookie is the shared cluster secret, which authenticates and encrypts
+	// connections. Generate one with [transport.NewCookie].
+	Cookie string
 
-	// Join says where to look for members to meet: "host:port", where host may be a DNS
-	// name, or "srv:NAME" for the DNS service _clusterluck._tcp.NAME.
+	// AcceptCookies lists cookies that are accepted in addition to Cookie, so that the
+	// secret can be rotated one node at a time. The default is none.
+	AcceptCookies []string
+
+	// AllowWeakCookie permits cookies shorter than 16 characters, which are rejected by
+	// default.
+	AllowWeakCookie bool
+
+	// Insecure runs the node without a cookie, so any client that can reach Addr has
+	// full control. Only loopback addresses are allowed, unless InsecureAnywhere or
+	// Network is set.
+	Insecure bool
+
+	// InsecureAnywhere allows Insecure on addresses other than loopback.
+	InsecureAnywhere bool
+
+	// TLS, if not nil, runs every connection inside TLS 1.3, in addition to cookie
+	// authentication. See [transport.Config].
+	TLS *tls.Config
+
+	// Network dials and listens for the node. The default is TCP.
+	Network transport.Network
+
+	// Join lists seed addresses, through which the node joins a cluster. Each is
+	// "host:port", where host may be a DNS name, or "srv:NAME" for the SRV records of
+	// _clusterluck._tcp.NAME. The node keeps retrying in the background. By default it
+	// stays standalone until [Cluster.Meet] is called or a member inserts it.
+	//
+	// This field is unrelated to [Cluster.Join], which only sets the ring name.
 	Join []string
 
-	// Ring is the name of the ring, until the node leaves or is removed. Rings of different
-	// names do not meet. Empty: that of the first ring that the node meets.
+	// Ring is the ring name. Nodes with different ring names cannot join each other.
+	// The name is cleared when the node leaves or is removed. By default the node
+	// adopts the name of the first ring that it joins.
 	Ring string
 
-	Dir    string            // keeps the node's state over restarts; empty: nothing is kept
-	Layout Layout            // how the ring places keys, if this node begins it; members agree on one
-	Weight int               // that the node gives itself when it comes into a ring; 0: that of Layout
-	Zone   string            // what the node fails together with, such as a rack: it says so when it comes into a ring
-	Meta   map[string]string // what others read in Member.Meta; at most 1 KiB, encoded
+	// Dir is the directory in which the node saves its state across restarts. It is
+	// created if necessary, and locked while the node runs. By default nothing is
+	// saved.
+	Dir string
 
-	Profile  Profile
+	// Layout is the ring layout to use if this node founds a new cluster. A node that
+	// joins an existing cluster adopts that cluster's layout. The default is the zero
+	// [Layout].
+	Layout Layout
+
+	// Weight is the weight with which this node joins a ring, from 1 to [MaxWeight].
+	// The default is Layout.Weight, or else [DefaultWeight].
+	Weight int
+
+	// Zone is this node's failure domain, such as a rack. It is recorded when the node
+	// joins a ring, and [Cluster.Owners] spreads replicas across zones. The default is
+	// no zone.
+	Zone string
+
+	// Meta is this node's initial metadata, which other nodes read in Member.Meta. Its
+	// CBOR encoding must not exceed 1,024 bytes. The default is none.
+	Meta map[string]string
+
+	// Profile selects the probe interval. The default is [LAN].
+	Profile Profile
+
+	// Eviction configures the automatic removal of failed members. By default they are
+	// never removed.
 	Eviction Eviction
 
-	// MeshLimit is up to how many members each keeps a link to each other; 0: 16. In a
-	// larger ring each has eight. What a link costs is in docs/operations.md. All
-	// nodes should have the same.
+	// MeshLimit is the largest cluster size at which every member connects to every
+	// other. In a larger cluster, each member keeps connections to eight neighbors. All
+	// nodes should use the same value, which is at most [MaxMeshLimit]. See
+	// docs/operations.md for the cost of a connection. The default is 16.
 	MeshLimit int
 
-	// Operators are the public keys of those who may change the ring. If there are any,
-	// all nodes must have the same. What is done to other nodes, to settings and to
-	// cookies then counts only with the signature of one of them; what a node says of
-	// itself, as when it meets others or leaves, needs none. Sign is the private key of
-	// one: what its own process asks this node to do is signed with it. A node without it
-	// refuses such things, and one that has it does if they are asked for from elsewhere.
-	// Only a node that has it can begin a ring, and what was done in a ring before it had
-	// operators does not count any more.
-	// See docs/security.md for what that protects.
+	// Operators lists the public keys that are authorized to change the ring. All nodes
+	// must have the same list. By default it is empty, and any node may make any
+	// change.
+	//
+	// If it is not empty, a change to another node, to the settings or to the cookie
+	// rotation is accepted only if one of these keys signed it. A node's changes to its
+	// own membership, such as joining and leaving, need no signature. Unsigned changes
+	// made before the ring had operators are discarded. See docs/security.md for the
+	// threat model.
 	Operators []ed25519.PublicKey
-	Sign      ed25519.PrivateKey
 
-	Logger *slog.Logger // nil: silent
+	// Sign is the private key of one of the Operators. The node uses it to sign changes
+	// requested by its own process, but never those requested remotely.
+	//
+	// The default is no key. If Operators is set, a node without a key cannot found a
+	// cluster or evict members, and rejects changes that need a signature with
+	// [ErrUnsigned].
+	Sign ed25519.PrivateKey
+
+	// Logger receives the node's log output. By default nothing is logged.
+	Logger *slog.Logger
 }
 
-// Format prints c without its cookies and Sign. Package fmt does not call it for a Config in
-// an unexported field of another struct.
+// Format implements [fmt.Formatter]. It omits the secrets Cookie, AcceptCookies and
+// Sign. Package fmt does not call Format for a Config held in an unexported struct
+// field, so printing such a struct reveals them.
 func (c Config) Format(f fmt.State, verb rune) {
 	type fields Config // has no Format
 	fmt.Fprintf(f, fmt.FormatString(f, verb), fields(c.public()))

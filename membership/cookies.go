@@ -13,45 +13,58 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// ErrBehind reports a step in the rotation of a cookie that would keep members out. The
-// error says who is not ready for it.
+// ErrBehind reports that a cookie rotation step was rejected because it would lock some
+// members out. The error message lists those members.
 var ErrBehind = core.ErrBehind
 
-// ErrCookie reports the id of a cookie that nobody can use.
+// ErrCookie reports that a cookie ID is malformed, or that the rotation step would
+// leave the cluster with no cookie in use.
 var ErrCookie = core.ErrCookie
 
-// A CookiePhase says what members do with a cookie.
+// A CookiePhase is the stage that a cookie (a shared cluster secret) has reached in a
+// rotation.
 type CookiePhase string
 
-// Phases. A cookie goes through them from the first to the last.
+// Cookie phases, in the order in which a cookie is introduced and retired.
 const (
-	CookieAccepted CookiePhase = "accepted" // by those that have it
-	CookieUsed     CookiePhase = "used"     // to connect; all others are accepted meanwhile
-	CookieDropped  CookiePhase = "dropped"  // accepted by nobody, also not by those that have it
+	// CookieAccepted means that members that have the cookie accept it from peers.
+	CookieAccepted CookiePhase = "accepted"
+	// CookieUsed means that members dial with the cookie. They still accept their other
+	// cookies, unless those are dropped.
+	CookieUsed CookiePhase = "used"
+	// CookieDropped means that members reject the cookie, even if they are still
+	// configured with it.
+	CookieDropped CookiePhase = "dropped"
 )
 
 var cookiePhases = map[CookiePhase]placement.Phase{
 	CookieAccepted: placement.CookieAccepted, CookieUsed: placement.CookieUsed, CookieDropped: placement.CookieDropped,
 }
 
-// A Cookie says how far the members are with one of their cookies.
+// A Cookie is the rotation status of one shared cluster secret. It does not contain the
+// secret itself.
 type Cookie struct {
-	ID    string      `json:"id"` // as [transport.CookieID] returns it
+	// ID identifies the cookie, as returned by [transport.CookieID].
+	ID string `json:"id"`
+	// Phase is the cookie's cluster-wide phase.
 	Phase CookiePhase `json:"phase"`
-	// Behind are the members, of those that are not down, that have not come into this
-	// phase: they do not have the cookie, use another, or still accept it. Those that
-	// do not answer are among them.
+	// Behind lists the members that have not reached Phase: they lack the cookie, dial
+	// with another, or still accept a dropped one. It includes members that did not
+	// reply, but not members that are down.
 	Behind []string `json:"behind,omitempty"`
 }
 
-// SetCookies changes the cookies that this node has, such as when its files were read
-// again: the one that it uses, as in [Config], and those that it accepts. What the
-// members decided by [Cluster.RotateCookie] goes before that: it is kept, and one that
-// they dropped is not accepted. They say nothing about a new cookie yet, so that this is
-// also how to add one. Connections that exist are left alone.
+// SetCookies replaces this node's cookies, for example after their files have been
+// reloaded. The arguments use and accept correspond to Config.Cookie and
+// Config.AcceptCookies. Existing connections are not affected.
 //
-// If the members dropped all of these cookies the error wraps [ErrConfig], and the node keeps
-// those that it has. A node that is started with no others uses them, and logs an error.
+// Phases set by [Cluster.RotateCookie] take precedence: of the given cookies, the node
+// dials with the one in phase [CookieUsed], and rejects any in phase [CookieDropped]. A
+// new cookie has no phase yet, so SetCookies is also the way to introduce one.
+//
+// If the cluster has dropped all of the given cookies, the node keeps its current ones
+// and the error wraps [ErrConfig]. A node that is started with only dropped cookies
+// uses them anyway, and logs an error.
 func (c *Cluster) SetCookies(ctx context.Context, use string, accept ...string) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("membership: %w", err)
@@ -149,8 +162,9 @@ func (c *Cluster) keyrings(ctx context.Context, v *view) map[string]keyring {
 	return rings
 }
 
-// Cookies returns the cookies that the members have or decided about, by their ids.
-// It asks every member that is not down.
+// Cookies returns the status of every cookie that a member holds or that has been
+// rotated, sorted by ID. It queries every member that is not down, and waits up to
+// three seconds for the replies.
 func (c *Cluster) Cookies(ctx context.Context) ([]Cookie, error) {
 	v := c.view.Load()
 	rings := c.keyrings(ctx, v)
@@ -206,13 +220,18 @@ func behind(rings map[string]keyring, id string, phase CookiePhase) (members []s
 	return members
 }
 
-// RotateCookie brings a cookie into another phase, at all members. To replace one, have
-// every node know the new one ([Cluster.SetCookies]), then bring that to [CookieUsed],
-// and then the old one to [CookieDropped]. A step is refused with an error that wraps
-// [ErrBehind] and names members, as long as one that is not down would be kept out by
-// it. One that is down meanwhile must be given the new cookie before it can come back.
+// RotateCookie moves the cookie with the given ID to another phase, cluster-wide. To
+// replace a cookie:
+//   - Give every node the new cookie with [Cluster.SetCookies].
+//   - Rotate the new cookie to [CookieUsed].
+//   - Rotate the old cookie to [CookieDropped].
 //
-// It returns once the decision is kept; [Cluster.Cookies] says who follows it.
+// If a step would lock out a member that is not down, it is rejected with an error that
+// wraps [ErrBehind] and lists such members. A member that is down during the rotation
+// must be given the new cookie before it can reconnect.
+//
+// RotateCookie returns once this node has applied the change, and has saved it if
+// Config.Dir is set. Use [Cluster.Cookies] to see which members have applied it.
 func (c *Cluster) RotateCookie(ctx context.Context, id string, to CookiePhase) error {
 	err := c.rotate(ctx, id, to)
 	if err != nil {

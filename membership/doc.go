@@ -1,44 +1,61 @@
-// Package membership makes processes agree, without a coordinator, on one weighted
-// hash ring and on who is alive.
+// Package membership lets a group of processes agree, without a coordinator, on a
+// weighted consistent hash ring and on which members are alive.
 //
-// [Start] runs a node. Nodes that [Cluster.Meet] are in one ring, and so are all
-// that either of them has met before; a key belongs to the same node wherever it is
-// asked for. Who is in the ring is what people decided: a node that dies keeps its
-// place until somebody removes it, and [Cluster.Members] says that it is down. What
-// was decided on both sides of a partition is there after it; where two decisions
-// did not know of each other, all members pick the same one and say so.
+// [Start] runs a node. The node joins a cluster through the seed addresses in
+// Config.Join, or when you call [Cluster.Meet]. [Cluster.Owner] returns the member that
+// owns a key, and [CallKey] calls a server on that member, with failover. Nodes
+// communicate through package transport, which authenticates and encrypts every
+// connection with a shared secret, the cookie. To run your own servers over the same
+// connections, use [Cluster.Kernel].
 //
-// A node that was removed is told, whenever it is heard of again, and nothing that
-// it does afterwards changes the ring, until it meets a member anew.
+// A [Cluster] is safe for concurrent use.
 //
-// Messages between nodes are those of package transport: authenticated and
-// encrypted from one cookie. [Cluster.Kernel] is a node for servers of your own,
-// and [CallKey] calls the one that owns a key.
+// # Ring membership and liveness
 //
-// Any number of goroutines may use a Cluster. See docs/operations.md for what two
-// members may see differently, and for how long.
+// Each node gossips two separate kinds of state.
 //
-// # Questions of the first hour
+// The ring records which nodes are members, with their weights and zones. It is an
+// eventually consistent CRDT: members that have received the same changes assign every
+// key to the same owner. Changes made on both sides of a partition are merged when it
+// heals. If two concurrent changes affect the same node, every member picks the same
+// winner (see [Policy]) and emits a [Conflict] event. Removals are never forgotten. A
+// removed node is notified when it next contacts a member, and its changes are ignored
+// until it is added again by [Cluster.Meet] or [Cluster.Insert].
 //
-// Who is alive? [Cluster.Members] has the [Status] of each, and [Cluster.Events] tells
-// what changes.
+// Liveness comes from a SWIM failure detector with the Lifeguard extensions.
+// [Cluster.Members] reports the [Status] of each member, and [Cluster.Events] reports
+// changes. A failure does not change the ring: a member that is down keeps its keys
+// until it is removed, either by [Cluster.Remove] or automatically by an [Eviction].
 //
-// How does a node end? With [Cluster.Close] it keeps its place and its keys, and comes
-// back when it is started again. After [Cluster.Leave] they belong to others.
+// See docs/operations.md for how the views of two members can differ, and for how long.
 //
-// Who moves the data when the ring changes? The program: this package says who owns a key,
-// and moves nothing. After an [Entered], [Exited], [Reweighted], [Configured] or [Resync] event
-// [hashring.Diff] of the [Cluster.Ring] before and that of now says which keys go from whom to whom. A node hands
-// over what nobody has a copy of before it calls [Cluster.Leave]. The programs examples/cache
-// and examples/kv show a way each.
+// # Stopping a node
 //
-// Where is its state? In the directory that [Config] names, or nowhere. While the node
-// does not run it may be deleted: the other members then tell the node who it was. What
-// no other member knows is lost with it.
+// [Cluster.Close] stops a node but keeps it in the ring, so it still owns its keys when
+// it restarts. [Cluster.Leave] removes it from the ring, and its keys pass to other
+// members.
 //
-// What if two processes have one id? The first one keeps it. Members turn the second one
-// away, which stays alone and has a [Clash] event.
+// # Moving data
 //
-// How are programs tested that use this? With package clustertest, which runs a cluster
-// in a test and breaks it.
+// This package assigns keys to nodes. It does not store, replicate or move data. After
+// an [Entered], [Exited], [Reweighted], [Configured] or [Resync] event, pass the
+// previous and the current [Cluster.Ring] to [hashring.Diff] to find the keys that
+// changed owner. A node should hand off unreplicated data before it calls
+// [Cluster.Leave]. The programs examples/cache and examples/kv show two approaches.
+//
+// # Persistent state
+//
+// A node saves its state in Config.Dir, if that is set. The directory may be deleted
+// while the node is stopped: the node then recovers its membership from the other
+// members. Only changes that had reached no other member are lost.
+//
+// # Duplicate IDs
+//
+// If two processes use the same node ID, the first keeps it. Members reject the second,
+// which stays standalone and emits a [Clash] event.
+//
+// # Testing
+//
+// Package clustertest runs a whole cluster inside a test, and injects crashes,
+// partitions and message loss.
 package membership

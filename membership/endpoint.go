@@ -9,8 +9,8 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// EndpointName is the name of the server by which each node takes commands from
-// elsewhere: see [Operator].
+// EndpointName is the name of the GenServer on which every node serves the admin
+// requests of an [Operator].
 const EndpointName = "command"
 
 // Events of the command endpoint. Those who may only look can send the first ones.
@@ -36,20 +36,30 @@ const (
 	cmdRotate    = "rotate"
 )
 
-// A State says how a node is.
+// A State summarizes a node's view of its cluster.
 type State struct {
-	ID      string `json:"id"`
-	Addr    string `json:"addr"`
-	Ring    string `json:"ring"` // empty if it has none
-	Alone   bool   `json:"alone"`
-	Members int    `json:"members"`
-	Down    int    `json:"down"`   // of these
-	Layout  string `json:"layout"` // of the ring
-	Points  int    `json:"points"` // of a node for each unit of weight
-	Digest  uint64 `json:"digest"` // nodes of the same ring have the same
+	// ID is the node's ID.
+	ID string `json:"id"`
+	// Addr is the node's advertised address.
+	Addr string `json:"addr"`
+	// Ring is the ring name, or empty if the node has none.
+	Ring string `json:"ring"`
+	// Alone reports whether the node is standalone. See [Cluster.Alone].
+	Alone bool `json:"alone"`
+	// Members is the number of members, including this node.
+	Members int `json:"members"`
+	// Down is the number of members that are down or stopped.
+	Down int `json:"down"`
+	// Layout is the name of the ring's placement algorithm.
+	Layout string `json:"layout"`
+	// Points is the number of points (virtual nodes) per unit of weight.
+	Points int `json:"points"`
+	// Digest is a hash of the ring state. Members that have received the same ring
+	// changes have the same digest.
+	Digest uint64 `json:"digest"`
 }
 
-// State returns how the node is.
+// State returns a summary of this node's view of the cluster.
 func (c *Cluster) State() State {
 	v := c.view.Load()
 	o := ringOptions(v.settings)
@@ -159,8 +169,8 @@ func decide[Req any](c *Cluster, s *genserver.Server, event string, f func(conte
 	})
 }
 
-// EventsMax is how many events one answer of [Operator.Events] has at most. One that has fewer
-// has the last that there are.
+// EventsMax is the maximum number of events that one call to [Operator.Events] returns.
+// A shorter result ends with the node's newest event.
 const EventsMax = 256
 
 // eventsAfter returns the events after one. If there are none yet it waits for the
@@ -186,91 +196,100 @@ func hideCookies(events []Event, from genserver.From) {
 	}
 }
 
-// An Operator gives commands to a node from another process. Its kernel is one that
-// has the cookie of the cluster, in any role: those who may only look get an error
-// that is transport.ErrDenied from what changes something. A node with the key of an
-// operator, [Config] Sign, changes the ring for its own process alone; the error is
-// [ErrUnsigned] then.
+// An Operator is an admin client that inspects and controls a node from another
+// process. It is safe for concurrent use.
+//
+// A client with the observer role may only read; its other requests fail with
+// [transport.ErrDenied]. A node that has a signing key (Config.Sign) never signs for a
+// remote client, so Apply, Commit, Configure and RotateCookie fail on it with
+// [ErrUnsigned].
 type Operator struct {
+	// Kernel is the local RPC endpoint that sends the requests. It must have the
+	// cluster's cookie, and may have any role.
 	Kernel genserver.Kernel
-	Node   string // id of the node that does it
+	// Node is the ID of the remote node that executes the requests.
+	Node string
 }
 
 func (o Operator) ref() string { return EndpointName + "@" + o.Node }
 
-// State is [Cluster.State] of the node.
+// State calls [Cluster.State] on the remote node.
 func (o Operator) State(ctx context.Context) (State, error) {
 	return genserver.Call[State](ctx, o.Kernel, o.ref(), cmdStatus, struct{}{})
 }
 
-// Members is [Cluster.Members] of the node.
+// Members calls [Cluster.Members] on the remote node.
 func (o Operator) Members(ctx context.Context) ([]Member, error) {
 	return genserver.Call[[]Member](ctx, o.Kernel, o.ref(), cmdMembers, struct{}{})
 }
 
-// Owners is [Cluster.Owners] of the node.
+// Owners calls [Cluster.Owners] on the remote node.
 func (o Operator) Owners(ctx context.Context, key string, n int) ([]string, error) {
 	return genserver.Call[[]string](ctx, o.Kernel, o.ref(), cmdOwners, keyCopies{key, n})
 }
 
-// Why is [Cluster.Why] of the node.
+// Why calls [Cluster.Why] on the remote node.
 func (o Operator) Why(ctx context.Context, id string) (Explanation, error) {
 	return genserver.Call[Explanation](ctx, o.Kernel, o.ref(), cmdWhy, id)
 }
 
-// Clock returns the counts of [Cluster.Clock] of the node.
+// Clock calls [Cluster.Clock] on the remote node, and returns the clock as a map from
+// actor to count.
 func (o Operator) Clock(ctx context.Context) (map[string]uint64, error) {
 	return genserver.Call[map[string]uint64](ctx, o.Kernel, o.ref(), cmdClock, struct{}{})
 }
 
-// Events returns the events of the node after one. If there are none yet it waits
-// for the next until shortly before ctx ends, and then returns none. At most [EventsMax]
-// come at once.
+// Events returns up to [EventsMax] of the remote node's events whose Seq is greater
+// than after. If there are none yet, it waits for the next one. If none occurs by
+// shortly before the deadline of ctx, it returns an empty list and a nil error.
 func (o Operator) Events(ctx context.Context, after uint64) ([]Event, error) {
 	return genserver.Call[[]Event](ctx, o.Kernel, o.ref(), cmdEvents, after)
 }
 
-// Plan says which share of all keys would move between whom.
+// Plan calls [Cluster.Plan] on the remote node, and returns the fraction of all keys
+// that x would move between each pair of nodes. It changes nothing.
 func (o Operator) Plan(ctx context.Context, x Changes) ([]hashring.Flow, error) {
 	return genserver.Call[[]hashring.Flow](ctx, o.Kernel, o.ref(), cmdPlan, x)
 }
 
-// Meet is [Cluster.Meet] of the node.
+// Meet calls [Cluster.Meet] on the remote node.
 func (o Operator) Meet(ctx context.Context, addr string) error {
 	_, err := genserver.Call[struct{}](ctx, o.Kernel, o.ref(), cmdMeet, addr)
 	return err
 }
 
-// Join is [Cluster.Join] of the node.
+// Join calls [Cluster.Join] on the remote node, which only sets its ring name. To make
+// the node join a cluster, use [Operator.Meet].
 func (o Operator) Join(ctx context.Context, ring string) error {
 	_, err := genserver.Call[struct{}](ctx, o.Kernel, o.ref(), cmdJoin, ring)
 	return err
 }
 
-// Leave is [Cluster.Leave] of the node.
+// Leave calls [Cluster.Leave] on the remote node.
 func (o Operator) Leave(ctx context.Context) (confirmed int, err error) {
 	return genserver.Call[int](ctx, o.Kernel, o.ref(), cmdLeave, struct{}{})
 }
 
-// Apply makes changes to the ring, all in one step.
+// Apply applies x to the remote node's ring atomically. It returns, and fails, as
+// [Cluster.Insert] and [Cluster.Remove] do.
 func (o Operator) Apply(ctx context.Context, x Changes) error {
 	_, err := genserver.Call[struct{}](ctx, o.Kernel, o.ref(), cmdApply, x)
 	return err
 }
 
-// Broadcast is [Cluster.Broadcast] of the node.
+// Broadcast calls [Cluster.Broadcast] on the remote node.
 func (o Operator) Broadcast(ctx context.Context, topic string, body []byte) error {
 	_, err := genserver.Call[struct{}](ctx, o.Kernel, o.ref(), cmdBroadcast, message{topic, body})
 	return err
 }
 
-// Cookies is [Cluster.Cookies] of the node.
+// Cookies calls [Cluster.Cookies] on the remote node.
 func (o Operator) Cookies(ctx context.Context) ([]Cookie, error) {
 	return genserver.Call[[]Cookie](ctx, o.Kernel, o.ref(), cmdCookies, struct{}{})
 }
 
-// RotateCookie is [Cluster.RotateCookie] of the node. No cookie is ever sent: each node
-// must have been given it by who runs that.
+// RotateCookie calls [Cluster.RotateCookie] on the remote node. Only the cookie's ID is
+// sent. The cookie itself must be distributed to every node separately.
 func (o Operator) RotateCookie(ctx context.Context, id string, to CookiePhase) error {
 	_, err := genserver.Call[struct{}](ctx, o.Kernel, o.ref(), cmdRotate, cookieStep{id, to})
 	return err

@@ -17,50 +17,102 @@ const (
 	bytesKept  = 8 << 20 // of messages of members
 )
 
-// An EventKind says what happened.
+// An EventKind is the type of an [Event].
 type EventKind string
 
-// What can happen.
+// Event kinds. Node, By and Why below are fields of [Event].
 const (
-	Entered    EventKind = "entered"    // Node is in the ring now
-	Reweighted EventKind = "reweighted" // it has another weight
-	Exited     EventKind = "exited"     // it is not in the ring any more
-	Conflict   EventKind = "conflict"   // members did things to it without knowledge of each other; what the event says holds
-	Ousted     EventKind = "ousted"     // this node was taken out of the ring, and is alone
-	Left       EventKind = "left"       // this node left the ring, and is alone
-	Configured EventKind = "configured" // the members agreed on other settings: see [Cluster.Settings]
-	Up         EventKind = "up"         // Node answers
-	Suspected  EventKind = "suspected"  // it does not answer somebody
-	Down       EventKind = "down"       // it is taken for dead; it keeps its place in the ring until somebody removes it: see [Eviction]
-	Stopped    EventKind = "stopped"    // it said that it ends; it keeps its place as one that is down does
-	Changed    EventKind = "changed"    // its address or metadata changed
-	Foreign    EventKind = "foreign"    // Node was put into the ring, but is in another: meet it, or remove it
-	Crowded    EventKind = "crowded"    // three quarters of the ids that a ring can have are taken, those of removed nodes included
-	Clash      EventKind = "clash"      // another process has this node's id
-	Rotated    EventKind = "rotated"    // the members use another cookie, or dropped one; Why says which, by their ids
-	Drifted    EventKind = "drifted"    // its clock is more than a minute from this node's: one of the two is wrong
-	InTime     EventKind = "in-time"    // it is not any more
-	Unsigned   EventKind = "unsigned"   // what By did to it does not count here, for no operator signed it
-	Message    EventKind = "message"    // a member sent a message to all
-	Unsaved    EventKind = "unsaved"    // the state could not be written to disk; the node goes on
-	Saved      EventKind = "saved"      // it can be, again
-	Resync     EventKind = "resync"     // the reader was too slow, or the node started again: events From to Seq are gone, look at the cluster itself
+	// Entered reports that Node was added to the ring.
+	Entered EventKind = "entered"
+	// Reweighted reports that the weight of Node changed.
+	Reweighted EventKind = "reweighted"
+	// Exited reports that Node left the ring or was removed from it.
+	Exited EventKind = "exited"
+	// Conflict reports concurrent changes to Node. The event describes the winning
+	// change; see [Policy].
+	Conflict EventKind = "conflict"
+	// Ousted reports that another member removed this node, which is now standalone.
+	Ousted EventKind = "ousted"
+	// Left reports that this node left the ring, and is now standalone.
+	Left EventKind = "left"
+	// Configured reports that the cluster-wide settings changed. See
+	// [Cluster.Settings].
+	Configured EventKind = "configured"
+	// Up reports that Node is alive, for the first time or again.
+	Up EventKind = "up"
+	// Suspected reports that some member suspects Node of having failed.
+	Suspected EventKind = "suspected"
+	// Down reports that Node was declared down. It stays in the ring until it is
+	// removed; see [Eviction].
+	Down EventKind = "down"
+	// Stopped reports that Node shut down gracefully. Like a member that is down, it
+	// stays in the ring.
+	Stopped EventKind = "stopped"
+	// Changed reports that the address or metadata of Node changed. A node does not
+	// emit it for its own [Cluster.SetMeta].
+	Changed EventKind = "changed"
+	// Foreign reports that Node was inserted into this ring but belongs to another
+	// cluster. Merge the two with [Cluster.Meet], or remove the node.
+	Foreign EventKind = "foreign"
+	// Crowded reports that three quarters of the ring's 65,536 node IDs are taken. The
+	// IDs of removed nodes count.
+	Crowded EventKind = "crowded"
+	// Clash reports that another process is using this node's ID.
+	Clash EventKind = "clash"
+	// Rotated reports that the cluster switched to another cookie, or dropped one. Why
+	// lists the cookie IDs.
+	Rotated EventKind = "rotated"
+	// Drifted reports that the clock of Node differs from this node's by more than a
+	// minute. Either clock may be the wrong one.
+	Drifted EventKind = "drifted"
+	// InTime reports that the clock skew reported by Drifted has fallen to 30 seconds
+	// or less.
+	InTime EventKind = "in-time"
+	// Unsigned reports that this node ignored a change that By made to Node, because it
+	// lacks an operator's signature.
+	Unsigned EventKind = "unsigned"
+	// Message delivers a message that Node sent with [Cluster.Broadcast].
+	Message EventKind = "message"
+	// Unsaved reports that the node failed to save its state. It keeps running, but
+	// changes made through it fail until it can save again.
+	Unsaved EventKind = "unsaved"
+	// Saved reports the first successful save after Unsaved.
+	Saved EventKind = "saved"
+	// Resync reports that the events numbered From through Seq are lost, because the
+	// reader fell behind or the node restarted. Reread the current state, for example
+	// with [Cluster.Members].
+	Resync EventKind = "resync"
 )
 
-// An Event tells what this node learnt.
+// An Event reports a change that this node has observed. Fields that do not apply to
+// its Kind are zero.
 type Event struct {
-	Seq    uint64    `json:"seq"` // 1 more than that of the event before
-	Time   time.Time `json:"time"`
-	Kind   EventKind `json:"kind"`
-	Node   string    `json:"node,omitempty"`   // whom it is about
-	By     string    `json:"by,omitempty"`     // who did it
-	Reason string    `json:"reason,omitempty"` // how: inserted, met, updated, founded, removed, left, evicted
-	Weight int       `json:"weight,omitempty"`
-	Was    int       `json:"was,omitempty"`   // the weight before
-	Why    string    `json:"why,omitempty"`   // for people
-	Topic  string    `json:"topic,omitempty"` // of Message
-	Body   []byte    `json:"body,omitempty"`  // of Message; all readers have the same bytes, and must not change them
-	From   uint64    `json:"from,omitempty"`  // of Resync: the first event that is gone
+	// Seq is the event's sequence number. Each process numbers its events consecutively
+	// from 1.
+	Seq uint64 `json:"seq"`
+	// Time is when this node observed the event.
+	Time time.Time `json:"time"`
+	// Kind is the type of the event.
+	Kind EventKind `json:"kind"`
+	// Node is the ID of the node that the event is about.
+	Node string `json:"node,omitempty"`
+	// By is the ID of the member that made the change.
+	By string `json:"by,omitempty"`
+	// Reason is the cause of a ring change, with the values of Operation.Reason.
+	Reason string `json:"reason,omitempty"`
+	// Weight is the weight of Node after a ring change.
+	Weight int `json:"weight,omitempty"`
+	// Was is the previous weight in a Reweighted event.
+	Was int `json:"was,omitempty"`
+	// Why is a human-readable explanation. Its wording may change.
+	Why string `json:"why,omitempty"`
+	// Topic is the topic of a Message event.
+	Topic string `json:"topic,omitempty"`
+	// Body is the payload of a Message event. All readers share it, and must not modify
+	// it.
+	Body []byte `json:"body,omitempty"`
+	// From is the sequence number of the first lost event in a Resync event.
+	From uint64 `json:"from,omitempty"`
 }
 
 // An eventLog keeps the last events for readers that may be behind.
@@ -238,17 +290,22 @@ func (l *eventLog) about(id string) (events []Event) {
 	return events
 }
 
-// Events yields what happens from now on, in the order in which this node learns it,
-// until ctx ends or the node is closed. Their numbers are consecutive. A reader that
-// is thousands of events behind, or 8 MiB of messages, gets a [Resync] in place of those that
-// are gone.
+// Events returns an iterator over the events that occur after the call, in the order in
+// which this node observes them. Iteration stops when ctx ends or the node is closed.
+//
+// Sequence numbers are consecutive. A slow reader never blocks the node: if it falls
+// behind by more than 4,096 events or 8 MiB of broadcasts, it receives one [Resync]
+// event in place of those it missed.
 func (c *Cluster) Events(ctx context.Context) iter.Seq[Event] {
 	return c.EventsSince(ctx, c.events.newest())
 }
 
-// EventsSince is Events from the one after seq on, such as 0 for all. A process counts
-// its events from 1: who comes with a higher number than it has reached, as of one from
-// before a restart, gets a [Resync] first, and then all that are kept.
+// EventsSince is like [Cluster.Events], but starts after the event numbered seq. Pass 0
+// to start with the first event.
+//
+// Numbering starts again at 1 in each process. If seq is greater than the newest
+// event's number, as it may be after a restart, the iterator yields a [Resync] event
+// and then all retained events.
 func (c *Cluster) EventsSince(ctx context.Context, seq uint64) iter.Seq[Event] {
 	return func(yield func(Event) bool) {
 		for ctx.Err() == nil {

@@ -10,8 +10,9 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// Two nodes, as they would be in two processes. One of them ends, and keeps its place and
-// its keys. It would have given them away with Leave.
+// This example runs two nodes, which would normally be separate processes. The second
+// joins through the first and then shuts down. It stays in the ring and keeps its keys,
+// because it did not call Leave.
 func Example() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()

@@ -11,22 +11,35 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// A Link is what this node has to do with another: a connection, or attempts at one.
+// A Link describes this node's connection to another node, or its attempts to establish
+// one.
 type Link struct {
-	Node      string        `json:"node"`
-	Addr      string        `json:"addr"`
-	Connected bool          `json:"connected"`
-	Since     time.Time     `json:"since,omitzero"`      // of the connection
-	RoundTrip time.Duration `json:"round_trip,omitzero"` // in ns, of a ping just now; 0 if nothing came back
-	Queued    int           `json:"queued"`              // casts that wait for a connection
-	Calls     int           `json:"calls"`               // that wait for an answer
-	BytesIn   uint64        `json:"bytes_in"`            // on this connection
-	BytesOut  uint64        `json:"bytes_out"`
-	Error     string        `json:"error,omitempty"` // why the last attempt to connect failed
+	// Node is the peer's ID.
+	Node string `json:"node"`
+	// Addr is the peer's address.
+	Addr string `json:"addr"`
+	// Connected reports whether the connection is established.
+	Connected bool `json:"connected"`
+	// Since is when the connection was established.
+	Since time.Time `json:"since,omitzero"`
+	// RoundTrip is the round-trip time of the ping that [Cluster.Links] sent, or 0 if
+	// there was no reply. In JSON it is in nanoseconds.
+	RoundTrip time.Duration `json:"round_trip,omitzero"`
+	// Queued is the number of casts (one-way messages) waiting for a connection.
+	Queued int `json:"queued"`
+	// Calls is the number of calls waiting for a reply.
+	Calls int `json:"calls"`
+	// BytesIn is the number of bytes received on the current connection.
+	BytesIn uint64 `json:"bytes_in"`
+	// BytesOut is the number of bytes sent on the current connection.
+	BytesOut uint64 `json:"bytes_out"`
+	// Error is the error of the last connection attempt, if the peer is not connected.
+	Error string `json:"error,omitempty"`
 }
 
-// Links returns the nodes that this one is connected to, tries to be, or could not reach when
-// it last tried, by id. It asks each for an answer, and waits for a period at most.
+// Links returns a [Link] for every node that this node is connected to, is dialing, or
+// failed to reach on its last attempt, sorted by ID. It pings the connected nodes in
+// parallel, and waits at most one probe interval for the replies.
 func (c *Cluster) Links(ctx context.Context) []Link {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Profile.period())
 	defer cancel()
@@ -58,17 +71,26 @@ func (c *Cluster) Links(ctx context.Context) []Link {
 	return links
 }
 
-// A Server is one of a node's GenServers, and what happened to its messages.
+// A Server holds the message statistics of one of a node's GenServers.
 type Server struct {
-	Name    string `json:"name"`
-	Waiting int    `json:"waiting"` // in its mailbox now
+	// Name is the name under which the server is registered.
+	Name string `json:"name"`
+	// Waiting is the number of messages now in its mailbox.
+	Waiting int `json:"waiting"`
+	// Handled is the number of messages dispatched, including those for an event that
+	// has no handler.
 	Handled uint64 `json:"handled"`
-	Failed  uint64 `json:"failed"` // of those, that ended with an error
-	Lost    uint64 `json:"lost"`   // that no handler was run for: no room, out of time, or the server ended
+	// Failed is the number of handled messages that ended with an error.
+	Failed uint64 `json:"failed"`
+	// Lost is the number of messages never dispatched, because the mailbox was full,
+	// the call expired or the server stopped.
+	Lost uint64 `json:"lost"`
+	// Crashes is the number of times that the server crashed.
 	Crashes uint64 `json:"crashes"`
 }
 
-// Servers returns the GenServers of this node by name, those of the cluster included.
+// Servers returns the statistics of this node's GenServers, sorted by name. It includes
+// the servers that this package runs.
 func (c *Cluster) Servers() []Server {
 	var servers []Server
 	for _, name := range c.kernel.Names() {
@@ -80,12 +102,12 @@ func (c *Cluster) Servers() []Server {
 	return servers
 }
 
-// Links is [Cluster.Links] of the node.
+// Links calls [Cluster.Links] on the remote node.
 func (o Operator) Links(ctx context.Context) ([]Link, error) {
 	return genserver.Call[[]Link](ctx, o.Kernel, o.ref(), cmdLinks, struct{}{})
 }
 
-// Servers is [Cluster.Servers] of the node.
+// Servers calls [Cluster.Servers] on the remote node.
 func (o Operator) Servers(ctx context.Context) ([]Server, error) {
 	return genserver.Call[[]Server](ctx, o.Kernel, o.ref(), cmdServers, struct{}{})
 }

@@ -11,27 +11,38 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// A KeyCall is a call to the member that a key belongs to.
+// A KeyCall describes a request that [CallKey] routes to the owner of a key.
 type KeyCall struct {
-	Key    string
-	Server string // by which name the members run the server
-	Event  string
-	Value  any // the request
+	// Key selects the member to call.
+	Key string
 
-	// Copies is how many members may answer: the owner, and those after it that hold
-	// the key's copies. 0 means 1.
+	// Server is the name of the GenServer to call on that member.
+	Server string
+
+	// Event is the name of the server's handler.
+	Event string
+
+	// Value is the request that is passed to the handler.
+	Value any
+
+	// Copies is the number of members to try: the key's owner and then its replicas, as
+	// returned by [Cluster.Owners]. It only controls failover; no data is replicated.
+	// The default is 1.
 	Copies int
-	// Idempotent says that the call may be handled twice: the next member is asked also
-	// if the one before did not answer in time, crashed, or was lost on the way. Without
-	// it the next is asked only if the one before certainly did not get the call.
+
+	// Idempotent declares that the request is safe to handle more than once. CallKey
+	// then also fails over after a timeout, a handler crash or a lost connection, and
+	// divides the remaining time evenly among the remaining members. By default it
+	// fails over only if the request was certainly not delivered.
 	Idempotent bool
 }
 
-// CallKey calls a server on the member that a key belongs to, or, if that cannot be
-// reached, on the next that has a copy. Members that are down are asked last.
+// CallKey calls a server on the member that owns k.Key. If that member is unreachable,
+// it fails over to the key's next replica, trying at most k.Copies members. Members
+// that are down are tried last.
 //
-// The first handler that answers decides, also if it answers with an error: nobody else
-// is asked then. The error that CallKey returns wraps that of each member that was asked.
+// The first reply from a handler is final, even if it is an error. A returned error
+// wraps the errors of all members that were tried.
 func CallKey[Rep any](ctx context.Context, c *Cluster, k KeyCall) (Rep, error) {
 	var rep Rep
 	owners := c.byLife(c.Owners(k.Key, max(k.Copies, 1)))

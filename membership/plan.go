@@ -11,11 +11,13 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// A Plan is a change of the ring that can be looked at before anybody sees it, and
-// taken back after it. Make one with [Cluster.Plan].
+// A Plan is a proposed ring change that can be inspected, committed and later reverted.
+// Create one with [Cluster.Plan].
 type Plan struct {
+	// Changes holds the proposed changes.
 	Changes Changes
-	Delta   *hashring.Delta // which keys will move, and from whom to whom
+	// Delta describes which keys the changes move, and between which nodes.
+	Delta *hashring.Delta
 
 	cluster *Cluster
 	base    *view
@@ -23,8 +25,8 @@ type Plan struct {
 	made    atomic.Bool // the changes count, or may do so yet
 }
 
-// Plan computes what changes would do to the ring as this node knows it. It changes
-// nothing.
+// Plan computes the effect that x would have on this node's current ring. It changes
+// nothing until [Plan.Commit] is called.
 func (c *Cluster) Plan(x Changes) (*Plan, error) {
 	if err := x.validate(); err != nil {
 		return nil, fmt.Errorf("membership: plan: %w", err)
@@ -82,8 +84,8 @@ func (p *Plan) play(tx *hashring.Tx) error {
 	return nil
 }
 
-// Commit makes the changes, all in one step. Its error wraps [ErrChanged], and
-// nothing is done, if the ring is not the one that the plan was made for.
+// Commit applies the plan's changes atomically. If this node's ring has changed since
+// the plan was made, Commit changes nothing and the error wraps [ErrChanged].
 func (p *Plan) Commit(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("membership: commit: %w", err)
@@ -95,9 +97,10 @@ func (p *Plan) Commit(ctx context.Context) error {
 	return err
 }
 
-// Revert gives all nodes that the plan changed the place and the weight that they had
-// before, whatever else was done since. Nodes that it removed were told so: they come
-// back when a member connects to them. It does nothing if the plan was not committed.
+// Revert restores the previous membership and weight of every node that the plan
+// changed, overriding any later changes to those nodes. Nodes that the plan removed
+// rejoin when a member connects to them. Revert does nothing if the plan was not
+// committed.
 func (p *Plan) Revert(ctx context.Context) error {
 	if !p.made.Load() {
 		return nil

@@ -29,8 +29,8 @@ type placed struct {
 	late bool               // it is
 }
 
-// Ring returns the ring as this node knows it now: all members, whether they are
-// alive or not, so that no failure moves a key. The snapshot never changes.
+// Ring returns an immutable snapshot of this node's current ring. The ring includes
+// members that are down, so a failure moves no keys.
 func (c *Cluster) Ring() *hashring.Snapshot {
 	v := c.view.Load()
 	if p := c.ring.last.Load(); p != nil && (p.of == v || p.of.sameRing(v)) {
@@ -175,13 +175,15 @@ func (v *view) change(tx *hashring.Tx, old *view) error {
 	return nil
 }
 
-// Owner returns the member that a key belongs to. It allocates nothing.
+// Owner returns the ID of the member that owns key, even if that member is down. It
+// does not allocate.
 func (c *Cluster) Owner(key string) string {
 	owner, _ := c.Ring().Owner(key) // there is always one: this node
 	return owner
 }
 
-// FindOwner returns the member that a key belongs to, with where it is.
+// FindOwner is like [Cluster.Owner], but returns the whole [Member], including its
+// address and status.
 func (c *Cluster) FindOwner(key string) Member {
 	m, _ := c.Member(c.Owner(key))
 	return m
@@ -199,8 +201,8 @@ func (c *Cluster) addrOf(id string) string {
 	return m.Addr
 }
 
-// FindOwners returns the n members that a key's copies belong to, as [Cluster.Owners]
-// does, with where they are.
+// FindOwners is like [Cluster.Owners], but returns each whole [Member], including its
+// address and status.
 func (c *Cluster) FindOwners(key string, n int) []Member {
 	var members []Member
 	for _, id := range c.Owners(key, n) {
@@ -211,9 +213,10 @@ func (c *Cluster) FindOwners(key string, n int) []Member {
 	return members
 }
 
-// Owners returns the n members that a key's copies belong to, the owner first, or
-// all members if there are fewer. As far as there are zones enough each is in another
-// one: see [hashring.Snapshot.AppendZoneOwners].
+// Owners returns the IDs of the n members that should hold the replicas of key,
+// starting with its owner. If the ring has fewer than n members, it returns them all.
+// The members are in distinct zones if there are enough zones; see
+// [hashring.Snapshot.AppendZoneOwners].
 func (c *Cluster) Owners(key string, n int) []string {
 	return c.Ring().AppendZoneOwners(nil, key, n)
 }

@@ -10,35 +10,50 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// A Policy says which change of a node holds if two did not know of each other, such as
-// those on both sides of a partition.
+// A Policy resolves concurrent changes to the same node, such as an insertion and a
+// removal made on opposite sides of a partition. It is an integer type with the values
+// [LatestWins] (the zero value), [AddWins] and [RemoveWins].
 type Policy = placement.Policy
 
-// Policies. Where one does not decide, the later change holds.
+// Conflict policies. If a policy prefers neither change, the later one wins. Under
+// every policy, a node's own join loses to any other concurrent change to that node.
 const (
-	LatestWins = placement.Latest     // the later one, by the clocks of those who made them
-	AddWins    = placement.AddWins    // the one that has the node in the ring
-	RemoveWins = placement.RemoveWins // the one that has it out
+	// LatestWins is last-writer-wins, by the clocks of the members that made the
+	// changes.
+	LatestWins = placement.Latest
+	// AddWins prefers the change that keeps the node in the ring.
+	AddWins = placement.AddWins
+	// RemoveWins prefers the change that removes the node.
+	RemoveWins = placement.RemoveWins
 )
 
-// Settings are what all members of a ring agree on.
+// Settings holds the cluster-wide configuration, which is gossiped to all members.
+// Change it with [Cluster.Configure].
 type Settings struct {
-	Layout    Layout `json:"layout"`
+	// Layout determines how the ring maps keys to nodes. The default is the zero
+	// [Layout].
+	Layout Layout `json:"layout"`
+	// Conflicts resolves concurrent changes to the same node. The default is
+	// [LatestWins].
 	Conflicts Policy `json:"conflicts"`
 }
 
-// Settings returns what the members agreed on, or what this node would begin a ring with
-// if it is alone.
+// Settings returns the cluster-wide settings. A standalone node returns the settings
+// with which it would found a cluster.
 func (c *Cluster) Settings() Settings {
 	s := c.view.Load().settings
 	o := ringOptions(s)
 	return Settings{Layout: Layout{Rule: o.Layout, Points: s.PointsPerWeight, Copies: s.Copies, Weight: s.Weight}, Conflicts: s.Policy}
 }
 
-// Configure changes what all members agree on, to all of s. Each member follows when it
-// hears of it. Another rule or number of points gives most keys another owner, and another
-// policy decides past conflicts anew. It returns once the change is kept, as
-// [Cluster.Insert] does; its error wraps [ErrConfig] if s cannot be used.
+// Configure replaces all cluster-wide settings with s. To change one field, start from
+// [Cluster.Settings]. Members apply the change as gossip reaches them.
+//
+// Changing Layout.Rule or Layout.Points reassigns most keys. Changing Conflicts also
+// re-resolves earlier conflicts.
+//
+// Configure returns once this node has applied the change, and has saved it if
+// Config.Dir is set. The error wraps [ErrConfig] if s is invalid.
 func (c *Cluster) Configure(ctx context.Context, s Settings) error {
 	err := s.validate()
 	if err == nil {
@@ -64,12 +79,12 @@ func (s Settings) validate() error {
 	return s.Layout.validate()
 }
 
-// Settings is [Cluster.Settings] of the node.
+// Settings calls [Cluster.Settings] on the remote node.
 func (o Operator) Settings(ctx context.Context) (Settings, error) {
 	return genserver.Call[Settings](ctx, o.Kernel, o.ref(), cmdSettings, struct{}{})
 }
 
-// Configure is [Cluster.Configure] of the node.
+// Configure calls [Cluster.Configure] on the remote node.
 func (o Operator) Configure(ctx context.Context, s Settings) error {
 	_, err := genserver.Call[struct{}](ctx, o.Kernel, o.ref(), cmdConfigure, s)
 	return err

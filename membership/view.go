@@ -49,34 +49,48 @@ func (g *gossip) publish() {
 	})
 }
 
-// A Status says what this node holds of another.
+// A Status is a member's liveness, as seen by this node.
 type Status string
 
-// Statuses. None of them changes the ring: all are of members.
+// Member statuses. A member stays in the ring and keeps its keys whatever its status.
 const (
-	StatusAlive   Status = "alive"
-	StatusSuspect Status = "suspect" // it does not answer, and has some seconds to object
-	StatusDown    Status = "down"    // it is taken for dead
-	StatusStopped Status = "stopped" // it said that it ends
-	StatusUnheard Status = "unheard" // nobody has heard of it since it was put into the ring
+	// StatusAlive means that the member is responsive.
+	StatusAlive Status = "alive"
+	// StatusSuspect means that the member is unresponsive. It is declared down unless
+	// it refutes the suspicion in time.
+	StatusSuspect Status = "suspect"
+	// StatusDown means that the failure detector has declared the member down.
+	StatusDown Status = "down"
+	// StatusStopped means that the member shut down gracefully.
+	StatusStopped Status = "stopped"
+	// StatusUnheard means that the member was inserted into the ring but has not been
+	// reached yet.
+	StatusUnheard Status = "unheard"
 )
 
 func statusOf(r *liveness.Rec) Status {
 	return [...]Status{StatusAlive, StatusSuspect, StatusDown, StatusStopped}[r.Status]
 }
 
-// A Member is a node of the ring, as this node knows it.
+// A Member is a node in the ring, as seen by this node.
 type Member struct {
-	ID     string            `json:"id"`
-	Addr   string            `json:"addr"`
-	Weight int               `json:"weight"`
-	Status Status            `json:"status"`
-	Zone   string            `json:"zone,omitempty"` // by which the ring spreads copies
-	Meta   map[string]string `json:"meta,omitempty"`
+	// ID is the member's node ID.
+	ID string `json:"id"`
+	// Addr is the member's last advertised address or, until it has been reached, the
+	// address with which it was inserted.
+	Addr string `json:"addr"`
+	// Weight is the member's relative share of the keys.
+	Weight int `json:"weight"`
+	// Status is the member's liveness.
+	Status Status `json:"status"`
+	// Zone is the member's failure domain. Replicas are spread across zones.
+	Zone string `json:"zone,omitempty"`
+	// Meta is the metadata that the member set with Config.Meta or [Cluster.SetMeta].
+	Meta map[string]string `json:"meta,omitempty"`
 }
 
-// Members returns the nodes that are in the ring, this one included, by id: also
-// those that are down. A node that is alone is the only member.
+// Members returns all members of the ring, sorted by ID. It includes this node and
+// members that are down. A standalone node returns only itself.
 func (c *Cluster) Members() []Member {
 	v := c.view.Load()
 	if v.alone {
@@ -92,7 +106,7 @@ func (c *Cluster) Members() []Member {
 	return members
 }
 
-// Member returns the member of that id.
+// Member returns the member with the given ID, and reports whether it is in the ring.
 func (c *Cluster) Member(id string) (Member, bool) {
 	v := c.view.Load()
 	switch {
@@ -170,50 +184,67 @@ func unmarshalMeta(data []byte) (map[string]string, error) {
 	return meta, err
 }
 
-// RingName returns the name of the node's ring; empty if it is alone and was given
-// none.
+// RingName returns the name of the node's ring. It is empty if the node is standalone
+// and has not been given a ring name.
 func (c *Cluster) RingName() string { return c.view.Load().ring }
 
-// Alone reports whether the node is in a ring with nobody else, because it has met
-// nobody, left, or was removed.
+// Alone reports whether the node is standalone: it has not joined a cluster yet, has
+// left, or was removed. The ring of a standalone node contains only that node.
 func (c *Cluster) Alone() bool { return c.view.Load().alone }
 
-// Out reports whether the node is out of the ring, because it left or was removed: it is
-// alone, and others have its keys. After a restart a node without a directory knows that
-// it was removed once it has asked a member of [Config] Join.
+// Out reports whether the node is standalone because it left the ring or was removed,
+// so that its keys now belong to other members. A restarted node without Config.Dir
+// learns of its removal only once it has contacted a seed in Config.Join.
 func (c *Cluster) Out() bool { return c.view.Load().out }
 
-// Clock returns the vector clock of the ring: for each process that changed it, how
-// many of its changes this node has seen. Of two members of equal clocks neither has
-// seen more; but one that lacks some older change of a process may have its clock.
-// It costs O(members).
+// Clock returns the ring's vector clock. For each process that has changed the ring,
+// the clock holds the number of the newest change that this node has seen. Equal clocks
+// do not prove equal rings, because a member may still lack an older change; compare
+// State.Digest for that. Clock costs O(members).
 func (c *Cluster) Clock() *vectorclock.Clock {
 	v := c.view.Load()
 	table := placement.Table{Map: v.entries}
 	return table.VClock()
 }
 
-// An Operation is one thing that was done to a member.
+// An Operation is one change to a node's ring membership.
 type Operation struct {
-	Time   time.Time `json:"time"` // by the clock of who did it
-	By     string    `json:"by"`
-	Reason string    `json:"reason"` // inserted, met, updated, founded, removed, left, evicted
-	Weight int       `json:"weight,omitempty"`
-	Holds  bool      `json:"holds"` // it is the one that counts
+	// Time is when the change was made, by the clock of the member that made it.
+	Time time.Time `json:"time"`
+	// By is the ID of the member that made the change.
+	By string `json:"by"`
+	// Reason is the kind of change: "inserted", "met" (the node joined), "updated",
+	// "founded" (it started a new cluster), "removed", "left" or "evicted".
+	Reason string `json:"reason"`
+	// Weight is the weight that the change assigned, or 0 for a removal.
+	Weight int `json:"weight,omitempty"`
+	// Holds reports whether this is the winning operation.
+	Holds bool `json:"holds"`
 }
 
-// An Explanation says why this node holds what it does of another.
+// An Explanation gives the reasons for a node's membership and status, as seen by this
+// node. [Cluster.Why] returns it.
 type Explanation struct {
-	ID         string      `json:"id"`
-	Present    bool        `json:"present"`
-	Operations []Operation `json:"operations"` // those that no later one came in place of: more than one is a conflict
-	Status     Status      `json:"status"`
-	Epoch      uint64      `json:"epoch"`       // which life of the process
-	Inc        uint32      `json:"incarnation"` // how often it objected to being taken for dead, or changed what it says of itself
-	Evidence   []Event     `json:"evidence"`    // the last events about it, oldest first
+	// ID is the ID of the node being explained.
+	ID string `json:"id"`
+	// Present reports whether the node is in the ring.
+	Present bool `json:"present"`
+	// Operations lists the changes to the node that have not been superseded. If there
+	// are several, they are concurrent.
+	Operations []Operation `json:"operations"`
+	// Status is the node's liveness.
+	Status Status `json:"status"`
+	// Epoch identifies the node's current run. It increases with every restart.
+	Epoch uint64 `json:"epoch"`
+	// Inc is the SWIM incarnation number within Epoch. It increases when the node
+	// refutes a suspicion or changes its metadata.
+	Inc uint32 `json:"incarnation"`
+	// Evidence holds up to 16 of the latest events about the node, oldest first.
+	Evidence []Event `json:"evidence"`
 }
 
-// Why explains what this node holds of another, whether that is in the ring or not.
+// Why explains the membership and status of the node with the given ID, as seen by this
+// node. The node need not be in the ring.
 func (c *Cluster) Why(id string) Explanation {
 	v := c.view.Load()
 	x := Explanation{ID: id, Status: StatusUnheard}

@@ -16,17 +16,18 @@ import (
 // hadEvent asks a member who has had a ring.
 const hadEvent = "had"
 
-// WaitConverged returns once every member that is alive has had the ring that this node
-// has: none of them asks an older one for the owner of a key. A change that somebody
-// makes meanwhile counts if this node has heard of it. Members that are down, or that
-// nobody has heard of since they were inserted, are not waited for.
+// WaitConverged blocks until every live member has received this node's current ring,
+// so that none of them routes keys by an older one. If the ring changes on this node
+// during the wait, it waits for the new ring. It does not wait for members that are
+// down, stopped or in [StatusUnheard].
 //
-// A node that was told whom to join first waits until it is in a ring, unless Join leads to
-// nobody but itself, or the node left or was removed. If ctx ends before, the error says
-// who is missing.
+// If Config.Join is set, WaitConverged first waits for the node to join a cluster,
+// unless all seeds resolve to the node itself, or the node has left or was removed. If
+// ctx ends first, the error lists the members that are still behind.
 //
-// It opens no links: neighbours ask their neighbours. In a large ring that takes some
-// more messages for as long as somebody waits, however many do.
+// WaitConverged opens no connections: each member polls its neighbors. In a large
+// cluster this adds messages for the duration of the wait, and their number does not
+// grow with the number of callers.
 func (c *Cluster) WaitConverged(ctx context.Context) error {
 	missing, err := c.converge(ctx)
 	switch {

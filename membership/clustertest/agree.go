@@ -19,9 +19,10 @@ const patience = 5 * time.Minute
 // linesMax is how many differences an error lists.
 const linesMax = 12
 
-// WaitAgree lets time pass until [Cluster.Agree] finds nothing, and then until all
-// goroutines wait, so that the test may look at what they wrote. If it takes minutes, the
-// test fails, and says which node differs in what.
+// WaitAgree advances the fake clock until [Cluster.Agree] returns nil. It then waits
+// until all other goroutines are blocked, so that the test can safely read their
+// results. If the nodes have not converged after five minutes of fake time, it fails
+// the test and lists the differences.
 func (c *Cluster) WaitAgree() {
 	c.t.Helper()
 	start := time.Now()
@@ -40,10 +41,13 @@ func (c *Cluster) WaitAgree() {
 	}
 }
 
-// Agree returns nil if the nodes agree, and are right: nodes that can reach each other
-// and are in one ring have the same members, with the same weights; each takes those
-// for alive that it can reach, and for down those that were killed or are behind a
-// partition. If not, the error says which node differs in what.
+// Agree returns nil if the running nodes have converged on a correct view:
+//   - Nodes that are in the same ring and can reach each other list the same members,
+//     with the same weights, addresses, zones and metadata.
+//   - Each node sees the members that it can reach as alive, and sees those that are
+//     not running or are across a partition as down or stopped.
+//
+// Otherwise the error lists the differences.
 func (c *Cluster) Agree() error {
 	views := c.views()
 	var lines []error

@@ -22,22 +22,28 @@ import (
 // flushTime is more than nodes take to write down what they learnt from others.
 const flushTime = 6 * time.Second
 
-// A StartFunc starts a server on a node, as a program does when the node runs.
+// A StartFunc starts a server of the program under test on a node. It is called each
+// time a node starts or restarts.
 type StartFunc = func(*membership.Cluster) (*genserver.Server, error)
 
-// A Config is for clusters that need more than [New] gives them.
+// A Config customizes a test cluster. [New] uses the zero Config.
 type Config struct {
-	// Seed chooses which messages a bad network loses; 1.
+	// Seed seeds the random choice of which messages a lossy network drops. The default
+	// is 1.
 	Seed uint64
-	// Node changes the configuration that a node is about to be started with, also
-	// when it is started again: its weight, its zone, whom it joins. Without a Dir the
-	// node has no disk. One outside of the Dir that it was given is the test's own: a
-	// node that is killed may still write there, and [Cluster.Wipe] fails the test.
+
+	// Node, if not nil, is called before each start or restart of a node to adjust its
+	// configuration, such as its weight, zone or seed addresses.
+	//
+	// Dir is preset to a temporary directory that serves as the node's disk. Clear it
+	// to run the node without persistent state. If Node points Dir outside that
+	// directory, the test must manage it: a killed node may still write there, and
+	// [Cluster.Wipe] fails the test.
 	Node func(*membership.Config)
 }
 
-// A Cluster is some nodes and the network between them. Its methods are for the
-// goroutine of the test; nodes may be used by any.
+// A Cluster is a set of nodes and the in-memory network between them. Call its methods
+// only from the test's goroutine. The nodes themselves are safe for concurrent use.
 type Cluster struct {
 	t       testing.TB
 	config  Config
@@ -58,15 +64,15 @@ type node struct {
 	servers []*genserver.Server
 }
 
-// New starts n nodes, "n1", "n2" and so on, that are in one ring, and on each of them
-// the servers of the program under test. It must be called in a bubble: see
-// [synctest.Test]. When the test ends, all of them end.
+// New starts a cluster of n nodes named "n1", "n2" and so on, starts the given servers
+// on each, and waits until the nodes have converged. It must be called inside
+// [synctest.Test]. The nodes and servers are stopped when the test ends.
 func New(t testing.TB, n int, servers ...StartFunc) *Cluster {
 	t.Helper()
 	return Config{}.New(t, n, servers...)
 }
 
-// New is the function [New] with this configuration.
+// New is like the function [New], but uses the configuration c.
 func (c Config) New(t testing.TB, n int, servers ...StartFunc) *Cluster {
 	t.Helper()
 	if !inBubble() {
@@ -122,11 +128,11 @@ func (c *Cluster) end() {
 	synctest.Wait() // for handlers that still write to a disk: the directories are removed next
 }
 
-// Network returns the network, for faults of other kinds. Its hosts have the names
-// of the nodes.
+// Network returns the in-memory network, for injecting other kinds of faults. Its host
+// names are the node IDs.
 func (c *Cluster) Network() *transporttest.Network { return c.network }
 
-// Nodes returns the nodes that run, in the order in which they were added.
+// Nodes returns the running nodes, in the order in which they were added.
 func (c *Cluster) Nodes() []*membership.Cluster {
 	var running []*membership.Cluster
 	for _, n := range c.nodes {
@@ -150,7 +156,8 @@ func (n *node) runs() bool {
 	}
 }
 
-// Node returns a node that runs, by its id. If there is none, the test fails.
+// Node returns the node with the given ID. It fails the test if that node does not
+// exist or is not running.
 func (c *Cluster) Node(id string) *membership.Cluster {
 	c.t.Helper()
 	n := c.find(id)
@@ -169,8 +176,8 @@ func (c *Cluster) find(id string) *node {
 	return c.nodes[i]
 }
 
-// Add starts one more node. It is in no ring until it meets a member of one, or is
-// inserted by one.
+// Add starts an additional node and its servers. The node is standalone until it calls
+// [membership.Cluster.Meet] or a member inserts it.
 func (c *Cluster) Add(id string) *membership.Cluster {
 	c.t.Helper()
 	n := &node{id: id, dir: c.t.TempDir()}
@@ -210,14 +217,14 @@ func (c *Cluster) start(n *node) *membership.Cluster {
 	return n.live
 }
 
-// Kill ends nodes, all at the same moment, as kill -9 ends a process: others see their
-// connections break. What a node has on its disk stays there.
+// Kill crashes the given nodes simultaneously, like kill -9: their peers see the
+// connections break. Each node's disk is preserved for [Cluster.Restart].
 //
-// A disk is copied file by file, while the node may still finish what it was doing.
-// Where several files must be of one moment, call [synctest.Wait] before.
+// The disk is copied file by file, possibly while the node is still writing. If several
+// files must be consistent with each other, call [synctest.Wait] first.
 //
-// To have a node vanish without a sign, as one whose machine loses its power, call
-// [Cluster.Partition] on it before.
+// To simulate a power failure, in which peers see only silence, call
+// [Cluster.Partition] on the node first.
 func (c *Cluster) Kill(ids ...string) {
 	c.t.Helper()
 	nodes := make([]*node, len(ids))
@@ -268,8 +275,8 @@ func (c *Cluster) copyDisk(n *node) {
 	}
 }
 
-// Restart starts a node again that was killed or closed, with what is on its disk. It
-// kills one that runs.
+// Restart starts a killed or closed node again, from the state on its disk. If the node
+// is still running, Restart kills it first.
 func (c *Cluster) Restart(id string) *membership.Cluster {
 	c.t.Helper()
 	n := c.find(id)
@@ -280,7 +287,7 @@ func (c *Cluster) Restart(id string) *membership.Cluster {
 	return c.start(n)
 }
 
-// Wipe empties the disk of a node that does not run.
+// Wipe erases a node's disk. It fails the test if the node is running.
 func (c *Cluster) Wipe(id string) {
 	c.t.Helper()
 	n := c.find(id)

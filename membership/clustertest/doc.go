@@ -1,11 +1,11 @@
-// Package clustertest runs whole clusters in one test, and breaks them: for tests of
-// programs whose servers are to outlive a node, a partition or a bad network.
+// Package clustertest runs a whole cluster inside one test and injects faults. Use it
+// to check that a program's servers survive node crashes, partitions and message loss.
 //
-// [New] starts real nodes, each a [membership.Cluster], over a network in memory.
-// They live in a bubble of testing/synctest, whose clock jumps ahead whenever all wait:
-// a test that lets a minute pass takes milliseconds.
+// [New] starts real nodes, each a [membership.Cluster], on an in-memory network. They
+// run in a [testing/synctest] bubble, whose fake clock advances whenever all goroutines
+// are blocked, so a minute of cluster time takes milliseconds.
 //
-//	// A word is there when the node that kept it dies, if two keep it.
+//	// A word that is stored on two nodes survives a crash of its owner.
 //	func TestWordsOutliveTheirNode(t *testing.T) {
 //		synctest.Test(t, func(t *testing.T) {
 //			c := clustertest.New(t, 5, startWords)
@@ -19,9 +19,9 @@
 //		})
 //	}
 //
-// Here startWords is the program's own function, which starts a server on a node:
-// it gets the same [membership.Cluster] that [membership.Start] gives to a process.
+// Here startWords is a [StartFunc] of the program under test. It receives the same
+// [membership.Cluster] that [membership.Start] returns in production.
 //
-// Everything that moves in a bubble must end before the test does. New sees to its
-// nodes and their servers; what a test starts itself, it must end.
+// Every goroutine in a bubble must exit before the test ends. New stops its nodes and
+// their servers during cleanup; the test must stop anything else that it starts.
 package clustertest

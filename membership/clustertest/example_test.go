@@ -12,7 +12,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 )
 
-// A word is there when the node that kept it dies, if two keep it.
+// A word that is stored on two nodes survives a crash of its owner.
 func TestWordsOutliveTheirNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clustertest.New(t, 5, startWords)
@@ -32,9 +32,9 @@ func TestDocumentationShowsATestThatPasses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, shown, _ := strings.Cut(string(source), "// A word is there")
+	_, shown, _ := strings.Cut(string(source), "// A word that is stored")
 	shown, _, _ = strings.Cut(shown, "\n}\n")
-	shown = "// A word is there" + shown + "\n}\n"
+	shown = "// A word that is stored" + shown + "\n}\n"
 	doc, err := parser.ParseFile(token.NewFileSet(), "doc.go", nil, parser.ParseComments)
 	if err != nil {
 		t.Fatal(err)

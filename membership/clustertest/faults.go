@@ -2,9 +2,9 @@ package clustertest
 
 import "github.com/clusterluck/clusterluck/transport/transporttest"
 
-// Partition cuts nodes off from all others, but not from each other, until
-// [Cluster.Heal]. Nobody is told: what is sent to the other side vanishes. Called again
-// with other nodes, it makes a third side.
+// Partition isolates the given nodes from all others until [Cluster.Heal] is called.
+// The given nodes can still reach each other. Traffic across the partition is dropped
+// silently. Each further call creates another side.
 func (c *Cluster) Partition(ids ...string) {
 	c.t.Helper()
 	c.sides++
@@ -15,14 +15,15 @@ func (c *Cluster) Partition(ids ...string) {
 	})
 }
 
-// Lossy has the network lose each piece of a message with probability p, until
-// [Cluster.Heal]. A connection that misses something breaks, and is made anew, so that
-// a tenth is much.
+// Lossy makes the network drop each fragment of a message with probability p, until
+// [Cluster.Heal] is called. Any loss breaks the connection, which must then be
+// redialed, so a p of 0.1 is already severe.
 func (c *Cluster) Lossy(p float64) {
 	c.network.Change(transporttest.Any, transporttest.Any, func(f *transporttest.Faults) { f.Lose = p })
 }
 
-// Heal ends what [Cluster.Partition] and [Cluster.Lossy] did.
+// Heal removes all partitions and message loss caused by [Cluster.Partition] and
+// [Cluster.Lossy].
 func (c *Cluster) Heal() {
 	c.Lossy(0)
 	c.cut(func() {
