@@ -6,29 +6,32 @@ import (
 	"slices"
 )
 
-// An Anchor places keys on numbered nodes by AnchorHash (Mendelson, Vargaftik,
-// Barabash, Lorenz, Keslassy and Orda, 2021). A node is one of the numbers 0 to
-// capacity-1. Any may leave, and the last that left is the first to return;
-// neither moves a key needlessly. The balance is even.
+// An Anchor is a [Placement] that implements AnchorHash (Mendelson, Vargaftik,
+// Barabash, Lorenz, Keslassy and Orda, 2021). Its nodes are unweighted and numbered
+// from 0 to capacity-1. Any node can be removed, and nodes are added back in the
+// reverse order of their removal. Keys are distributed evenly, and a change moves only
+// the keys of the affected node.
 //
-// A lookup costs about 1 + ln(capacity/nodes) steps, a change O(1), and the
-// state is 16 bytes for each number below the capacity and 4 for each that is
-// absent. Nodes have no weights.
+// A lookup takes about 1 + ln(capacity/nodes) steps, and a change takes O(1) time. An
+// Anchor uses 16 bytes per unit of capacity, plus 4 bytes per absent node.
 //
-// The answers depend on which nodes left and in which order: two Anchors agree
-// if they were made with the same capacity and number of nodes and then saw the
-// same changes in the same order.
+// Placement depends on the history of changes. Two Anchors agree if they were created
+// with the same arguments and then had the same changes applied in the same order.
 //
-// A key with hash h falls on node floor(h * capacity / 2^64). If node i is absent
-// and r nodes were left when it left, the key goes on to number
-// floor(mix64(h + i*0x9e3779b97f4a7c15 mod 2^64) * r / 2^64) of those, where mix64
-// is the finalizer of SplitMix64. They are numbered as a list, 0 to capacity-1
-// at first, in which the last takes the place of one that leaves; the nodes from
-// n on leave first, from the last.
+// Concurrent reads are safe, but [Anchor.Add] and [Anchor.Remove] require exclusive
+// access. To change an Anchor that is being read, modify a copy from [Anchor.Clone] and
+// publish the copy. The zero Anchor has capacity 0.
 //
-// Any number of goroutines may read an Anchor at once, but not while another
-// calls [Anchor.Add] or [Anchor.Remove]: to change one beside its readers,
-// change a [Anchor.Clone] and publish that. The zero Anchor has capacity 0.
+// The algorithm first maps a key with hash h to node floor(h * capacity / 2^64). If
+// that node, i, is absent, and r nodes remained just after its removal, the key is
+// rehashed to the node at this index in the list of those r nodes:
+//
+//	floor(mix64(h + i*0x9e3779b97f4a7c15 mod 2^64) * r / 2^64)
+//
+// Here mix64 is the SplitMix64 finalizer. The step repeats until it reaches a node that
+// is present. The list starts as 0 to capacity-1, and a removal moves the last element
+// into the removed node's place. [NewAnchor] begins by removing nodes capacity-1 down
+// to n.
 type Anchor struct {
 	nodes []anchorNode
 	// works lists the nodes that are present in its first n entries, and
@@ -48,13 +51,12 @@ type anchorNode struct {
 	heir uint32
 }
 
-// NewAnchor returns the placement on the nodes 0 to n-1 that may grow to
-// capacity nodes. A lookup is fast while capacity is a small multiple of n. It
-// costs O(capacity).
+// NewAnchor returns an Anchor that has nodes 0 to n-1 and can grow to capacity nodes.
+// Lookups are fast as long as capacity is a small multiple of n. NewAnchor takes
+// O(capacity) time.
 //
-// It returns an error wrapping [ErrOptions] if capacity is less than 1 or n is
-// not 0 to capacity, and one wrapping [ErrTooManyNodes] if capacity is over
-// [MaxNodes].
+// The error wraps [ErrOptions] if capacity is less than 1 or n is outside the range 0
+// to capacity, and [ErrTooManyNodes] if capacity exceeds [MaxNodes].
 func NewAnchor(capacity, n int) (*Anchor, error) {
 	switch {
 	case capacity < 1:
@@ -79,16 +81,15 @@ func NewAnchor(capacity, n int) (*Anchor, error) {
 	return a, nil
 }
 
-// Locate returns the number of the node that owns the key with this hash, or
-// -1 if no node is present.
-//
-// A key that falls on an absent node looks again among those that were left
-// when it left: works held them then, and the heirs of later leavers lead to
-// who stands where in that older state.
+// Locate returns the number of the node that owns the key with the given hash, or -1 if
+// no node is present.
 func (a *Anchor) Locate(hash uint64) int {
 	if a.n == 0 {
 		return -1
 	}
+	// A key that maps to an absent node is rehashed over the nodes that remained when
+	// that node was removed. Following the heirs of nodes that were removed later
+	// reconstructs the contents of works at that time.
 	at, _ := bits.Mul64(hash, uint64(len(a.nodes)))
 	for {
 		rest := a.nodes[at].rest
@@ -111,12 +112,12 @@ func (a *Anchor) Has(i int) bool {
 	return a.n > 0 && i >= 0 && i < len(a.nodes) && a.nodes[i].rest == 0
 }
 
-// Add brings back the node that left last and returns its number. On an Anchor
-// from which none was removed that is the number of nodes it had. The node
-// gains the keys that it owned before it left, and no other key moves.
+// Add restores the most recently removed node and returns its number. If no node has
+// been removed, it adds the next unused number, which equals [Anchor.Len] before the
+// call. The node regains the keys that it owned before its removal, and no other key
+// moves.
 //
-// Add returns an error wrapping [ErrTooManyNodes] if all nodes below the
-// capacity are present.
+// The error wraps [ErrTooManyNodes] if the Anchor is at capacity.
 func (a *Anchor) Add() (int, error) {
 	if a.n == len(a.nodes) {
 		return -1, fmt.Errorf("hashring: anchor: add to %d nodes: at the capacity: %w", a.n, ErrTooManyNodes)
@@ -132,11 +133,10 @@ func (a *Anchor) Add() (int, error) {
 	return int(i), nil
 }
 
-// Remove takes node i away. Its keys go to the others evenly, and no other key
-// moves.
+// Remove removes node i. Its keys are spread evenly over the remaining nodes, and no
+// other key moves.
 //
-// Remove returns an error wrapping [ErrUnknown] if node i is not present, and
-// then changes nothing.
+// If node i is not present, the error wraps [ErrUnknown] and the Anchor is unchanged.
 func (a *Anchor) Remove(i int) error {
 	if !a.Has(i) {
 		return fmt.Errorf("hashring: anchor: remove node %d: not present: %w", i, ErrUnknown)
@@ -153,7 +153,7 @@ func (a *Anchor) remove(i uint32) {
 	a.works[place], a.places[heir] = heir, place
 }
 
-// Clone returns a copy that changes independently. It costs O(capacity).
+// Clone returns an independent copy of a. It takes O(capacity) time.
 func (a *Anchor) Clone() *Anchor {
 	return &Anchor{
 		nodes:  slices.Clone(a.nodes),

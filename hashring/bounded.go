@@ -9,14 +9,19 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// A Bounded spreads work over the nodes of a ring so that none is given more
-// than its share times a bound: consistent hashing with bounded loads (Mirrokni,
-// Thorup and Zadimoghaddam, SODA 2018, section 2), weighted. A key goes to its
-// owner unless that is full, and else to the next node clockwise that is not.
+// A Bounded is a load balancer over a [Ring] that limits each node's load to a fixed
+// multiple of its fair share. A key goes to its owner if that node is below its
+// capacity, and otherwise to the next node clockwise that is. This is a weighted form
+// of consistent hashing with bounded loads (Mirrokni, Thorup and Zadimoghaddam, SODA
+// 2018, section 2). Load is measured as the number of unreleased leases; see
+// [Bounded.Acquire].
 //
-// It follows changes of its ring. Its methods may be called by any number of
-// goroutines at once, and do not wait unless the ring has changed since the
-// last call.
+// Capacities are small when few leases are held, so even uniformly distributed keys
+// often miss their owner: 30 to 40% of them with 10 nodes and c = 1.25. Use a Bounded
+// only where any node can serve any key.
+//
+// A Bounded tracks changes to its ring automatically. It is safe for concurrent use,
+// and acquiring a lease takes a lock only after the ring has changed.
 type Bounded struct {
 	ring  *Ring
 	c     float64
@@ -40,11 +45,16 @@ type padded struct {
 	_ [56]byte
 }
 
-// NewBounded returns a Bounded over r that gives no node a unit which takes it
-// above ceil(c x load x weight / weights), where load counts what is asked for.
-// What others release, and changes of the ring, may leave a node above that. A
-// larger c keeps more keys at their owners; 1.25 is usual. It returns an error
-// wrapping [ErrBound] unless 1 <= c < +Inf.
+// NewBounded returns a Bounded that applies consistent hashing with bounded loads to r.
+// [Bounded.Acquire] skips a node that has reached its capacity,
+//
+//	ceil(c * totalLoad * nodeWeight / totalWeight)
+//
+// where totalLoad includes the new lease. Leases are never revoked, so a node can
+// exceed its capacity after other leases are released or the ring changes. A larger c
+// keeps more keys on their owners; 1.25 is typical.
+//
+// The error wraps [ErrBound] unless c is finite and at least 1.
 func NewBounded(r *Ring, c float64) (*Bounded, error) {
 	if !(c >= 1) || math.IsInf(c, 1) {
 		return nil, fmt.Errorf("hashring: bound %v: want at least 1, such as 1.25: %w", c, ErrBound)
@@ -52,15 +62,17 @@ func NewBounded(r *Ring, c float64) (*Bounded, error) {
 	return &Bounded{ring: r, c: c, total: new(padded), loads: make(map[string]*padded)}, nil
 }
 
-// A Lease is one unit of load on a node. The zero Lease is on no node.
+// A Lease represents one unit of load on a node, such as a request in flight. The zero
+// Lease holds no load, and releasing it has no effect.
 type Lease struct {
-	// Node is the id of the node that has the work.
+	// Node is the ID of the node that the work is assigned to.
 	Node  string
 	total *padded
 	load  *padded
 }
 
-// Release takes the unit of load off its node. Call it once.
+// Release removes the lease's unit of load from its node. Call it exactly once, when
+// the work is done.
 func (l Lease) Release() {
 	if l.load != nil {
 		l.load.Add(-1)
@@ -68,13 +80,15 @@ func (l Lease) Release() {
 	}
 }
 
-// Acquire puts one unit of load on the node for a key; ok is false if the ring
-// is empty. Some node always has room, since the capacities add up to more than
-// the load. Where goroutines race for the last of it, a node may go above its
-// capacity by as many units as there are racers. It costs a lookup and two
-// atomic additions while the owner has room, and an atomic read for every point
-// passed whose node is full: O(points) at worst. It allocates as little as
-// [Snapshot.Owner].
+// Acquire selects a node for key and adds one unit of load to it; ok is false if the
+// ring is empty. The caller must release the lease. The capacities add up to more than
+// the current load, so some node is always available. When several goroutines race for
+// the last free capacity, a node can exceed its capacity by at most the number of those
+// goroutines.
+//
+// If the owner is below its capacity, Acquire costs one lookup and two atomic
+// additions. Otherwise it adds an atomic load for each point that it skips, O(points)
+// in the worst case. It allocates no more than [Snapshot.Owner] does.
 func (b *Bounded) Acquire(key string) (lease Lease, ok bool) {
 	st := b.current()
 	if st.snap.t.n == 0 {
@@ -191,9 +205,9 @@ func (b *Bounded) follow() *boundedState {
 	return st
 }
 
-// Load returns the units of load on a node, which may have left the ring. It
-// costs O(log nodes) for a node of the ring, and waits for nobody; for another
-// it takes a lock.
+// Load returns the number of unreleased leases on a node, even if the node has been
+// removed from the ring. For a node in the ring, it takes O(log nodes) time and is
+// lock-free; for any other ID it takes a lock.
 func (b *Bounded) Load(id string) int64 {
 	st := b.current()
 	if slot, ok := st.snap.m.slot(id); ok {
@@ -207,11 +221,11 @@ func (b *Bounded) Load(id string) int64 {
 	return 0
 }
 
-// Total returns the units of load on all nodes.
+// Total returns the number of unreleased leases on all nodes.
 func (b *Bounded) Total() int64 { return b.total.Load() }
 
-// Capacity returns how many units a node may have at the present load plus one
-// unit, or 0 if the ring lacks id.
+// Capacity returns the load limit that the next [Bounded.Acquire] would apply to a
+// node, or 0 if the node is not in the ring.
 func (b *Bounded) Capacity(id string) int64 {
 	st := b.current()
 	slot, ok := st.snap.m.slot(id)

@@ -6,39 +6,48 @@ import (
 	"slices"
 )
 
-// A Delta says what differs between two rings: which keys change owner.
+// A Delta describes how key ownership differs between two rings. [Diff] computes it.
 type Delta struct {
-	// Moved is the share of all keys whose owner changes, 0 to 1.
+	// Moved is the fraction of all keys that change owner, from 0 to 1.
 	Moved float64
-	// Exact reports whether Moved is exact for evenly spread hashes. With
-	// Probes > 1 it is exact while nodes only come and go; where a node's
-	// weight changes as well, it is an estimate that takes the node's old and
-	// new points as independent.
+
+	// Exact reports whether Moved is exact, assuming uniformly distributed hashes. It
+	// can be false only with Probes > 1, when a node has different points in the two
+	// rings, as after a weight change. Moved is then an estimate that treats the node's
+	// old and new points as independent.
 	Exact bool
-	// Flows are the shares that go from one node to another, largest first. It
-	// is nil with Probes > 1.
+
+	// Flows breaks Moved down by old and new owner, largest fraction first. It is nil
+	// if Probes > 1.
 	Flows []Flow
 
 	old, new *Snapshot
 }
 
-// A Flow is the share of all keys that moves between two nodes. An empty id
-// stands for no node: of a ring that is empty.
+// A Flow is the fraction of all keys that move from one node to another.
 type Flow struct {
+	// From and To are the IDs of the old and the new owner. An ID is empty if the
+	// corresponding ring has no nodes.
 	From, To string
+
+	// Fraction is the fraction of all keys that move, from 0 to 1.
 	Fraction float64
 }
 
-// A Move is a range of positions whose keys move between two nodes.
+// A Move is a range of positions whose keys move from one node to another.
 type Move struct {
 	Range
+
+	// From and To are the IDs of the old and the new owner. An ID is empty if the
+	// corresponding ring has no nodes.
 	From, To string
 }
 
-// Diff compares two rings of the same layout and number of probes; the number
-// of points may differ. It walks both once, in O(points), O(points x log) with
-// probes. It returns an error wrapping [ErrOptions] if the rings place keys
-// differently, so that no walk along both means anything.
+// Diff computes which keys change owner between the rings old and new. It takes
+// O(points) time, or O(points log points) if Probes > 1.
+//
+// The rings may differ in Options.Points, but must have the same Layout and Probes,
+// which determine where keys fall. Otherwise the error wraps [ErrOptions].
 func Diff(old, new *Snapshot) (*Delta, error) {
 	a, b := old.Options(), new.Options()
 	if a.Layout != b.Layout || a.Probes != b.Probes || a.truncate != b.truncate {
@@ -73,9 +82,11 @@ func (d *Delta) byArcs() {
 	})
 }
 
-// Moves returns the ranges whose keys change owner, clockwise, neighbors with
-// the same nodes joined; one that wraps comes last. It costs O(points). It
-// returns an error wrapping [ErrProbes] with Probes > 1.
+// Moves returns the ranges of positions whose keys change owner, in clockwise order.
+// Adjacent ranges with the same From and To are merged, and a range that wraps around
+// the circle comes last. Moves takes O(points) time.
+//
+// The error wraps [ErrProbes] if the rings have Probes > 1.
 func (d *Delta) Moves() ([]Move, error) {
 	if d.old.Options().Probes > 1 {
 		return nil, fmt.Errorf("hashring: moves with %d probes: %w", d.old.opts.Probes, ErrProbes)

@@ -1,39 +1,45 @@
-// Package hashring decides which node owns a key.
+// Package hashring implements consistent hashing, which maps keys to a changing set of
+// nodes.
 //
-// A [Ring] spreads each node over many points of a circle of 2^44 positions; a
-// key belongs to the node of the first point at or after the key's hash.
-// Adding, removing or re-weighting one node therefore moves only the keys that
-// node gains or loses, about 1/n of them, and leaves every other key where it
-// was.
+// A [Ring] places each node at many points, also known as virtual nodes, on a circle of
+// 2^44 positions. A key belongs to the node with the first point at or after the key's
+// hash; that node is the key's owner. Adding, removing or reweighting one of n nodes
+// moves only the keys that this node gains or loses, about 1/n of all keys.
 //
-// Two rings with the same [Options] and the same weighted nodes give the same
-// answers on every platform and in every version of this package, in whatever
-// order the nodes were added: the point layout is part of the API. See
-// docs/ring-format.md.
+// # Common tasks
 //
-// A Ring may be read by any number of goroutines while others change it:
-// readers load an immutable [Snapshot] and never lock, writers take turns. A
-// lookup allocates nothing. Ids, weights and encodings that are out of bounds
-// are errors and leave the ring as it was; no data make the package panic (a nil
-// argument is no data).
+//   - Look up a key with [Ring.Owner] or [Ring.OwnerBytes]. Format a numeric key as a
+//     string first.
+//   - Choose the replicas of a key with [Ring.AppendOwners], or with
+//     [Ring.AppendZoneOwners] to spread them over failure domains. The ring only
+//     selects nodes; it does not store or copy data.
+//   - Change one node with [Ring.Add], [Ring.Set] or [Ring.Remove], or several
+//     atomically with [Ring.Update]. A [Node] has weight 1 by default.
+//   - Find out which keys a change moves with [Diff].
+//   - Iterate over all nodes with [Ring.Nodes], or over a key's failover order with
+//     [Ring.Successors].
+//   - Serialize a ring with [encoding/json], or more compactly with
+//     [Ring.MarshalBinary]. [Decode] and [DecodeJSON] parse untrusted input within
+//     [Limits].
+//   - Keep a hot key from overloading its owner with [NewBounded].
 //
-// What a program asks first:
+// # Guarantees
 //
-//   - A key is a string ([Ring.Owner]) or bytes ([Ring.OwnerBytes]); of a number,
-//     take its text. Its copies belong to the nodes of [Ring.AppendOwners], or
-//     of [Ring.AppendZoneOwners], in as many zones as there are.
-//   - [Ring.Add], [Ring.Set] and [Ring.Remove] change one node, [Ring.Update]
-//     several at once. A [Node] of weight 0 has weight 1. [Diff] says which keys
-//     a change moves.
-//   - [Ring.Nodes] yields the nodes, [Ring.Successors] those that follow a key.
-//   - A ring is stored and sent as JSON, by package [encoding/json], or as fewer
-//     bytes by [Ring.MarshalBinary]; [Decode] and [DecodeJSON] read what
-//     strangers send, within [Limits].
-//   - [NewBounded] keeps a popular key from overloading its owner.
+// Placement is deterministic and is part of the API. Rings with the same [Options] and
+// the same weighted nodes map every key to the same node, on every platform and in
+// every version of this package, regardless of the order in which the nodes were added.
+// The layout is specified in docs/ring-format.md.
 //
-// Beside the ring stand other placements behind one small interface,
-// [Placement]: [Jump], [Rendezvous], [Maglev], [MultiProbe] and [Anchor]. Each
-// says when it is the better tool.
+// A Ring is safe for concurrent use. Readers load an immutable [Snapshot] without
+// locking, and writers are serialized. Lookups do not allocate.
+//
+// An invalid ID, weight or encoding results in an error and leaves the ring unchanged.
+// No input causes a panic, except for a nil argument.
+//
+// # Other algorithms
+//
+// [Jump], [Rendezvous], [Maglev], [MultiProbe] and [Anchor] are alternatives to the
+// ring. They implement [Placement], whose documentation explains when to choose each.
 //
 // The package imports only the standard library, xxh3 and go-jump.
 package hashring

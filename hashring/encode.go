@@ -5,15 +5,19 @@ import (
 	"fmt"
 )
 
-// Limits bound what a decoder accepts, so that a few hostile bytes cannot ask
-// for gigabytes. Zero fields mean the defaults.
+// Limits restricts the rings that [Decode] and [DecodeJSON] accept. Without limits, a
+// few bytes of untrusted input could describe a ring that needs gigabytes of memory. A
+// zero field selects its default.
 type Limits struct {
-	// Bytes is the length of the input; 0 means 64 MiB.
+	// Bytes is the maximum length of the input. The default is 64 MiB.
 	Bytes int
-	// Nodes is the number of nodes; 0 means [MaxNodes].
+
+	// Nodes is the maximum number of nodes. The default is [MaxNodes].
 	Nodes int
-	// Points is the number of points on the circle, which take about 15 bytes
-	// each; 0 means 1<<24, the points of 100,000 nodes with default options.
+
+	// Points is the maximum total number of points (virtual nodes), each of which uses
+	// about 15 bytes of memory. The default is 1<<24, enough for 100,000 nodes with the
+	// default options.
 	Points int
 }
 
@@ -57,8 +61,9 @@ const (
 	binaryVersion = 1
 )
 
-// AppendBinary appends the binary encoding of the ring's options and nodes, not
-// of its points. It never fails.
+// AppendBinary appends the binary encoding of the snapshot to dst. The encoding
+// contains the options and the nodes; the decoder recomputes the points from them. The
+// error is always nil.
 func (s *Snapshot) AppendBinary(dst []byte) ([]byte, error) {
 	s = s.whole()
 	dst = append(dst, magic...)
@@ -74,30 +79,36 @@ func (s *Snapshot) AppendBinary(dst []byte) ([]byte, error) {
 	return dst, nil
 }
 
-// MarshalBinary is [Snapshot.AppendBinary] to a new slice.
+// MarshalBinary returns the binary encoding of the snapshot; see
+// [Snapshot.AppendBinary].
 func (s *Snapshot) MarshalBinary() ([]byte, error) { return s.AppendBinary(nil) }
 
-// AppendBinary is [Snapshot.AppendBinary] of the ring as it is now.
+// AppendBinary appends the binary encoding of the ring's current snapshot to dst; see
+// [Snapshot.AppendBinary].
 func (r *Ring) AppendBinary(dst []byte) ([]byte, error) { return r.load().AppendBinary(dst) }
 
-// MarshalBinary is [Snapshot.MarshalBinary] of the ring as it is now.
+// MarshalBinary returns the binary encoding of the ring's current snapshot; see
+// [Snapshot.AppendBinary].
 func (r *Ring) MarshalBinary() ([]byte, error) { return r.load().MarshalBinary() }
 
-// UnmarshalBinary replaces the options and nodes of the ring by those that
-// AppendBinary encoded, within the default [Limits]. Errors are as those of
-// [Decode], and leave the ring as it was.
+// UnmarshalBinary replaces the ring's options and nodes with those in the binary
+// encoding data, applying the default [Limits]. It returns the same errors as [Decode],
+// and leaves the ring unchanged on error.
 func (r *Ring) UnmarshalBinary(data []byte) error {
 	return r.replace(decodeBinary(data, Limits{}))
 }
 
-// Decode returns the ring that [Ring.AppendBinary] encoded.
+// Decode parses the binary encoding produced by [Ring.AppendBinary] and returns a new
+// ring. It is suitable for untrusted input: until the input has been validated, it
+// allocates at most a small multiple of len(data).
 //
-// Decode returns an error that wraps [ErrEncoding] if data are truncated,
-// altered, not in the one form, or longer than the limits allow; [ErrVersion] if
-// they are of a later version; [ErrFingerprint] if the nodes are not those that
-// were encoded; [ErrTooManyNodes] or [ErrTooManyPoints] if there are more than the
-// limits allow; or what [New] returns. It allocates no more than a small multiple
-// of len(data) before all of these are checked.
+// The error wraps one of the errors of [New], or one of these:
+//
+//   - [ErrEncoding] if data is truncated, malformed, not in canonical form, or longer
+//     than limits.Bytes
+//   - [ErrVersion] if the encoding has an unsupported version
+//   - [ErrFingerprint] if the contents do not match the stored fingerprint
+//   - [ErrTooManyNodes] or [ErrTooManyPoints] if the ring exceeds the limits
 func Decode(data []byte, limits Limits) (*Ring, error) {
 	r := new(Ring)
 	if err := r.replace(decodeBinary(data, limits)); err != nil {

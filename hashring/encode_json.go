@@ -29,12 +29,14 @@ type nodeJSON struct {
 
 const jsonVersion = 1
 
-// MarshalJSON returns the ring's options and nodes as JSON, not its points:
+// MarshalJSON encodes the snapshot's options and nodes as JSON. The decoder recomputes
+// the points from them.
 //
 //	{"version":1,"layout":"v1","points":160,"probes":1,"fingerprint":"...",
 //	 "nodes":[{"id":"a","weight":1,"zone":"z","meta":"m"}]}
 //
-// Nodes are in id order. Metadata that is not UTF-8 is under "meta_base64".
+// Nodes are sorted by ID. Metadata that is not valid UTF-8 is stored under the key
+// "meta_base64" instead of "meta".
 func (s *Snapshot) MarshalJSON() ([]byte, error) {
 	s = s.whole()
 	fingerprint := s.Fingerprint()
@@ -52,12 +54,12 @@ func (s *Snapshot) MarshalJSON() ([]byte, error) {
 	return json.Marshal(out)
 }
 
-// MarshalJSON is [Snapshot.MarshalJSON] of the ring as it is now.
+// MarshalJSON encodes the ring's current snapshot as JSON; see [Snapshot.MarshalJSON].
 func (r *Ring) MarshalJSON() ([]byte, error) { return r.load().MarshalJSON() }
 
-// UnmarshalJSON replaces the options and nodes of the ring by those that
-// MarshalJSON encoded, within the default [Limits]. Errors are as those of
-// [DecodeJSON], and leave the ring as it was; so does null.
+// UnmarshalJSON replaces the ring's options and nodes with those in the JSON encoding
+// data, applying the default [Limits]. It returns the same errors as [DecodeJSON]. The
+// ring is unchanged on error, and if data is the JSON value null.
 func (r *Ring) UnmarshalJSON(data []byte) error {
 	if string(bytes.TrimSpace(data)) == "null" {
 		return nil
@@ -65,10 +67,10 @@ func (r *Ring) UnmarshalJSON(data []byte) error {
 	return r.replace(decodeJSON(data, Limits{}))
 }
 
-// DecodeJSON returns the ring that [Ring.MarshalJSON] encoded. Nodes and fields
-// may be in any order. Fields that it does not know are refused, and so are
-// fields that are there twice, of another case, or missing. Errors wrap what
-// those of [Decode] do.
+// DecodeJSON parses the JSON produced by [Ring.MarshalJSON] and returns a new ring.
+// Nodes and fields may appear in any order. Field names are case-sensitive, and
+// unknown, duplicate or missing fields are rejected. The error wraps the same errors as
+// that of [Decode].
 func DecodeJSON(data []byte, limits Limits) (*Ring, error) {
 	r := new(Ring)
 	if err := r.replace(decodeJSON(data, limits)); err != nil {

@@ -2,43 +2,55 @@ package hashring
 
 import "errors"
 
-// The errors of this package wrap one of these; use [errors.Is].
+// Errors returned by this package wrap one of these values. Test for them with
+// [errors.Is].
 var (
-	// ErrID reports an id or zone that is empty (ids only), longer than
-	// [MaxIDLen], or not UTF-8.
+	// ErrID reports an empty node ID, or an ID or zone that is longer than [MaxIDLen]
+	// or is not valid UTF-8.
 	ErrID = errors.New("bad id")
-	// ErrDuplicate reports an id given twice where each must be new.
+
+	// ErrDuplicate reports a node ID that is listed twice or is already in the ring.
 	ErrDuplicate = errors.New("duplicate id")
-	// ErrUnknown reports an id that the ring lacks, or a node that an [Anchor]
-	// does not have.
+
+	// ErrUnknown reports a node that is not in the ring or the [Anchor].
 	ErrUnknown = errors.New("unknown node")
-	// ErrWeight reports a weight outside 1 to [MaxWeight].
+
+	// ErrWeight reports a weight outside the range 1 to [MaxWeight].
 	ErrWeight = errors.New("weight out of range")
 	// ErrMeta reports metadata longer than [MaxMetaLen].
 	ErrMeta = errors.New("metadata too long")
-	// ErrTooManyNodes reports more than [MaxNodes] nodes, a decoded ring of more
-	// than its [Limits] allow, or an [Anchor] at its capacity.
+
+	// ErrTooManyNodes reports that the number of nodes would exceed [MaxNodes], the
+	// [Limits] of a decoder, or the capacity of an [Anchor].
 	ErrTooManyNodes = errors.New("too many nodes")
-	// ErrTooManyPoints reports a ring of more than [MaxPoints] points, or a
-	// decoded one of more than its [Limits] allow.
+
+	// ErrTooManyPoints reports that the number of points would exceed [MaxPoints] or
+	// the [Limits] of a decoder.
 	ErrTooManyPoints = errors.New("too many points")
-	// ErrOptions reports options out of range, or two rings whose options
-	// differ where they must agree.
+
+	// ErrOptions reports an option that is out of range, or an operation on two rings
+	// whose options are incompatible.
 	ErrOptions = errors.New("bad options")
-	// ErrProbes reports a question that has no answer with Probes > 1, where a
-	// node owns no arcs of the circle.
+
+	// ErrProbes reports a request for ranges from a ring with Probes > 1. In such a
+	// ring, nodes do not own contiguous ranges of the circle.
 	ErrProbes = errors.New("no arcs with more than one probe")
-	// ErrEncoding reports bytes that are not an encoded ring, or more of them
-	// than its [Limits] allow.
+
+	// ErrEncoding reports input that is not a valid ring encoding, or is longer than
+	// the [Limits] of the decoder allow.
 	ErrEncoding = errors.New("bad encoding")
-	// ErrVersion reports an encoding of a version that this package does not
-	// read.
+
+	// ErrVersion reports an encoding version that this package does not support.
 	ErrVersion = errors.New("unknown version")
-	// ErrFingerprint reports an encoding whose nodes do not have the
-	// fingerprint that it states.
+
+	// ErrFingerprint reports a corrupted or edited encoding: its options and nodes do
+	// not match the fingerprint stored with them.
 	ErrFingerprint = errors.New("fingerprint mismatch")
-	// ErrBound reports a load bound that is not a number of at least 1.
+
+	// ErrBound reports that the factor passed to [NewBounded] is less than 1, infinite
+	// or NaN.
 	ErrBound = errors.New("bad load bound")
-	// ErrDone reports the use of a [Tx] after its Update returned.
+
+	// ErrDone reports the use of a [Tx] after [Ring.Update] has returned.
 	ErrDone = errors.New("update is over")
 )

@@ -7,8 +7,7 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// All placements answer the same question, so that a program can be written for
-// any of them.
+// The algorithms share the Placement interface, so a program can switch between them.
 func ExamplePlacement() {
 	nodes := []hashring.Node{{ID: "ams-1"}, {ID: "ams-2"}, {ID: "fra-1", Weight: 2}}
 	rendezvous, err := hashring.NewRendezvous(nodes)
@@ -29,7 +28,7 @@ func ExamplePlacement() {
 	// *hashring.Maglev: ams-2
 }
 
-// Any node of an Anchor may leave and return; the keys of the others stay.
+// Any node of an Anchor can be removed and restored. Only that node's keys move.
 func ExampleAnchor() {
 	anchor, err := hashring.NewAnchor(100, 4)
 	if err != nil {
@@ -55,8 +54,8 @@ func ExampleAnchor() {
 	// 1 1
 }
 
-// Shards that are never lost may be numbered; growing from 8 to 9 moves a ninth
-// of the keys, all of them to shard 8.
+// Jump suits numbered shards that are never removed. Growing from 8 to 9 shards moves a
+// ninth of the keys, all to the new shard.
 func ExampleJump() {
 	small, err := hashring.NewJump(8)
 	if err != nil {

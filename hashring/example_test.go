@@ -9,7 +9,7 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// A ring in three lines.
+// This example creates a ring of three nodes and looks up the owner of a key.
 func Example() {
 	ring, err := hashring.New(hashring.Options{}, hashring.Node{ID: "ams-1"}, hashring.Node{ID: "fra-1"}, hashring.Node{ID: "nyc-1"})
 	if err != nil {
@@ -19,7 +19,7 @@ func Example() {
 	// Output: ams-1 true
 }
 
-// Nodes come in the order of their ids. One that was given no weight has 1.
+// Nodes yields the nodes sorted by ID. The default weight is 1.
 func ExampleRing_Nodes() {
 	ring, err := hashring.New(hashring.Options{}, hashring.Node{ID: "fra-1", Zone: "fra"}, hashring.Node{ID: "ams-1", Zone: "ams", Weight: 2})
 	if err != nil {
@@ -33,7 +33,7 @@ func ExampleRing_Nodes() {
 	// fra-1 1 fra
 }
 
-// The changes of one Update happen at once, or not at all.
+// Update is atomic. Here the last change fails, so none of the changes is applied.
 func ExampleRing_Update() {
 	ring, err := hashring.New(hashring.Options{}, hashring.Node{ID: "old"}, hashring.Node{ID: "small"})
 	if err != nil {
@@ -54,8 +54,8 @@ func ExampleRing_Update() {
 	// true
 }
 
-// The nodes that hold the copies of a key, its owner first. When the owner
-// leaves, the next of them takes over.
+// AppendOwners returns the replicas of a key, starting with its owner. When the owner
+// is removed, the next replica becomes the owner.
 func ExampleRing_AppendOwners() {
 	ring, err := hashring.New(hashring.Options{}, hashring.Node{ID: "ams-1"}, hashring.Node{ID: "fra-1"}, hashring.Node{ID: "nyc-1"})
 	if err != nil {
@@ -71,7 +71,7 @@ func ExampleRing_AppendOwners() {
 	// fra-1 true
 }
 
-// Copies in different zones survive the loss of one zone.
+// Placing replicas in different zones lets a key survive the loss of a zone.
 func ExampleRing_AppendZoneOwners() {
 	ring, err := hashring.New(hashring.Options{},
 		hashring.Node{ID: "ams-1", Zone: "ams"}, hashring.Node{ID: "ams-2", Zone: "ams"},
@@ -89,7 +89,7 @@ func ExampleRing_AppendZoneOwners() {
 	// 3 copies in 2 zones
 }
 
-// What a change will move, before it is made.
+// Diff previews how many keys a planned change would move, and between which nodes.
 func ExampleDiff() {
 	ring, err := hashring.New(hashring.Options{}, hashring.Node{ID: "a"}, hashring.Node{ID: "b"}, hashring.Node{ID: "c"})
 	if err != nil {
@@ -115,7 +115,7 @@ func ExampleDiff() {
 	// b -> d 7.3 %
 }
 
-// The share of all keys that each node owns, without counting keys.
+// Ownership computes each node's exact share of the key space, without sampling keys.
 func ExampleRing_Ownership() {
 	ring, err := hashring.New(hashring.Options{}, hashring.Node{ID: "large", Weight: 3}, hashring.Node{ID: "small", Weight: 1})
 	if err != nil {
@@ -130,7 +130,7 @@ func ExampleRing_Ownership() {
 	// small 24.5 %
 }
 
-// A popular key stays at its owner until that has its share of the load.
+// Requests for a hot key overflow to the next node whenever the owner is at capacity.
 func ExampleNewBounded() {
 	ring, err := hashring.New(hashring.Options{}, hashring.Node{ID: "a"}, hashring.Node{ID: "b"}, hashring.Node{ID: "c"})
 	if err != nil {
@@ -160,8 +160,8 @@ func ExampleNewBounded() {
 	// 0
 }
 
-// An encoding holds the options and the nodes, with a fingerprint that the
-// decoder checks: what comes back answers as what was sent.
+// A decoded ring is equal to the one that was encoded. The encoding includes a
+// fingerprint, so Decode detects corruption.
 func ExampleDecode() {
 	sent, err := hashring.New(hashring.Options{Probes: 2}, hashring.Node{ID: "a", Weight: 2}, hashring.Node{ID: "b", Meta: "10.0.0.2:7022"})
 	if err != nil {
@@ -186,7 +186,7 @@ func ExampleDecode() {
 	// true
 }
 
-// A ring is a field of a configuration like any other.
+// A Ring works with encoding/json, so it can be a field of a configuration struct.
 func ExampleRing_UnmarshalJSON() {
 	ring, err := hashring.New(hashring.Options{}, hashring.Node{ID: "a"}, hashring.Node{ID: "b", Weight: 2, Zone: "rack-7"})
 	if err != nil {

@@ -6,24 +6,24 @@ import (
 	"github.com/dgryski/go-jump"
 )
 
-// A Jump places keys on the nodes 0 to n-1 by the jump consistent hash of
-// Lamping and Veach (2014). Its state is n alone, its balance is even, and a
-// lookup costs O(log n) steps.
+// A Jump is a [Placement] that implements jump consistent hashing (Lamping and Veach,
+// 2014) over unweighted nodes numbered 0 to n-1. It stores only n, distributes keys
+// evenly, and takes O(log n) steps per lookup. For a given hash, it returns the same
+// node as the algorithm in the paper.
 //
-// Nodes are numbers: going from n to n+1 moves keys to node n only, going back
-// moves them off it only, and no other node can join or leave. Nodes have no
-// weights.
+// Only the highest-numbered node can be added or removed. Growing from n to n+1 nodes
+// moves keys only to node n, and shrinking back moves only those keys.
 //
-// A Jump never changes; make another for another n. The zero Jump has no node.
-// Its answers are those of every other jump hash for the same hash.
+// A Jump is immutable and safe for concurrent use; create a new one to change n. The
+// zero Jump has no nodes.
 type Jump struct {
 	n int
 }
 
-// NewJump returns the placement on n nodes. It costs nothing.
+// NewJump returns a Jump with n nodes. It takes O(1) time.
 //
-// It returns an error wrapping [ErrOptions] if n is negative, and one wrapping
-// [ErrTooManyNodes] if n is over [MaxNodes].
+// The error wraps [ErrOptions] if n is negative, and [ErrTooManyNodes] if n exceeds
+// [MaxNodes].
 func NewJump(n int) (*Jump, error) {
 	switch {
 	case n < 0:
@@ -34,8 +34,8 @@ func NewJump(n int) (*Jump, error) {
 	return &Jump{n}, nil
 }
 
-// Locate returns the number of the node that owns the key with this hash, or
-// -1 if there is no node.
+// Locate returns the number of the node that owns the key with the given hash, or -1 if
+// there are no nodes.
 func (j *Jump) Locate(hash uint64) int {
 	if j.n == 0 {
 		return -1

@@ -9,25 +9,26 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// A Layout is a rule that places the points of nodes, and keys, on the circle.
-// A layout never changes: golden files pin it.
+// A Layout is the algorithm that assigns positions on the circle to points (virtual
+// nodes) and keys. A layout gives the same positions in every release.
 type Layout uint8
 
 const (
-	// V1 places point i (from 0) of a node at output i of the SplitMix64
-	// generator seeded with xxh3(id), and a key at xxh3(key); the top 44 bits
-	// of each count. A key belongs to the first point at or after it. Points
-	// that share a position are ordered by node id.
+	// V1 is the default layout. Point i of a node, counting from 0, is at output i of a
+	// SplitMix64 generator seeded with xxh3(id), and a key is at xxh3(key). Only the
+	// top 44 bits of each value are used. A key belongs to the first point at or after
+	// its position. Points at the same position are ordered by node ID.
 	V1 Layout = iota
-	// Clusterluck is the layout of the JavaScript library clusterluck: point i
-	// (from 1) is at base64(SHA-256(id + "_" + i)), a key at
-	// base64(SHA-256(key)), both compared as ASCII text, and a key belongs to
-	// the first point strictly after it. It is there to interoperate: a lookup
-	// costs a SHA-256.
+
+	// Clusterluck is the layout of the JavaScript clusterluck library. Use it only for
+	// compatibility, because each lookup computes a SHA-256. Point i of a node,
+	// counting from 1, is at base64(SHA-256(id + "_" + i)), and a key is at
+	// base64(SHA-256(key)). Positions are compared as ASCII strings, and a key belongs
+	// to the first point strictly after its position.
 	Clusterluck
 )
 
-// String returns the layout's name, as [ParseLayout] reads it.
+// String returns the layout's name, "v1" or "clusterluck", which [ParseLayout] accepts.
 func (l Layout) String() string {
 	switch l {
 	case V1:
@@ -38,8 +39,8 @@ func (l Layout) String() string {
 	return "layout(" + strconv.Itoa(int(l)) + ")"
 }
 
-// ParseLayout returns the layout of that name, or an error wrapping
-// [ErrOptions].
+// ParseLayout returns the layout named "v1" or "clusterluck". For any other name, the
+// error wraps [ErrOptions].
 func ParseLayout(name string) (Layout, error) {
 	l, err := parseLayout(name)
 	if err != nil {
@@ -57,7 +58,8 @@ func parseLayout(name string) (Layout, error) {
 	return 0, fmt.Errorf("layout %q: want v1 or clusterluck: %w", name, ErrOptions)
 }
 
-// MarshalText returns the layout's name.
+// MarshalText returns the layout's name. The error wraps [ErrOptions] if l is not a
+// defined layout.
 func (l Layout) MarshalText() ([]byte, error) {
 	if l > Clusterluck {
 		return nil, fmt.Errorf("hashring: layout %d: want v1 or clusterluck: %w", l, ErrOptions)
@@ -65,7 +67,8 @@ func (l Layout) MarshalText() ([]byte, error) {
 	return []byte(l.String()), nil
 }
 
-// UnmarshalText sets l to the layout of that name.
+// UnmarshalText sets l to the named layout; see [ParseLayout]. It leaves l unchanged on
+// error.
 func (l *Layout) UnmarshalText(text []byte) error {
 	parsed, err := ParseLayout(string(text))
 	if err == nil {

@@ -7,11 +7,11 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// Hash returns the hash that places a key; its top [PositionBits] bits are the
-// key's position. Under [V1] it is xxh3(key).
+// Hash returns the 64-bit hash of key. Its top [PositionBits] bits are the key's
+// position on the circle. With the [V1] layout, the hash is xxh3(key).
 func (s *Snapshot) Hash(key string) uint64 { return s.opts.Layout.hashKey(key) }
 
-// HashBytes is [Snapshot.Hash] of a key held as bytes.
+// HashBytes is like [Snapshot.Hash] for a key in a byte slice.
 func (s *Snapshot) HashBytes(key []byte) uint64 {
 	if s.opts.Layout == Clusterluck {
 		return prefix60(sha256.Sum256(key))
@@ -19,10 +19,11 @@ func (s *Snapshot) HashBytes(key []byte) uint64 {
 	return xxh3.Hash(key)
 }
 
-// Owner returns the node that owns a key; ok is false if the ring is empty. It
-// costs O(1): the hash of the key and, nearly always, one cache line of the
-// ring. It allocates nothing, but for keys of more than 256 bytes under
-// [Clusterluck].
+// Owner returns the ID of the node that owns key; ok is false if the ring is empty.
+//
+// It takes O(1) time: it hashes the key and almost always reads a single cache line. It
+// does not allocate, except for keys longer than 256 bytes with the [Clusterluck]
+// layout.
 func (s *Snapshot) Owner(key string) (id string, ok bool) {
 	if s == nil { // of a zero Ring
 		return "", false
@@ -60,7 +61,7 @@ func (s *Snapshot) keyOf(key string, h uint64) hashedKey {
 	return s.hashed(key)
 }
 
-// OwnerBytes is [Snapshot.Owner] of a key held as bytes.
+// OwnerBytes is like [Snapshot.Owner] for a key in a byte slice.
 func (s *Snapshot) OwnerBytes(key []byte) (id string, ok bool) {
 	switch {
 	case s == nil:
@@ -71,9 +72,11 @@ func (s *Snapshot) OwnerBytes(key []byte) (id string, ok bool) {
 	return s.OwnerHash(xxh3.Hash(key))
 }
 
-// OwnerHash is [Snapshot.Owner] of a key of which [Snapshot.Hash] gave h. Under
-// [Clusterluck] a hash does not tell apart a key from a point that shares its
-// first 44 bits; Owner does.
+// OwnerHash is like [Snapshot.Owner] for a hash h returned by [Snapshot.Hash].
+//
+// With the [Clusterluck] layout, the result can differ from that of Owner if the key
+// shares its first 44 bits with a point, because only Owner can compare the full
+// SHA-256.
 func (s *Snapshot) OwnerHash(h uint64) (id string, ok bool) {
 	if slot := s.slotOf(h); slot < len(s.m.ids) {
 		return s.m.ids[slot], true
@@ -225,7 +228,8 @@ func (s *Snapshot) nearest(h uint64) cursor {
 	return best
 }
 
-// Get returns the node with an id. It costs O(log nodes).
+// Get returns the node with the given ID, and reports whether it is in the ring. It
+// takes O(log nodes) time.
 func (s *Snapshot) Get(id string) (Node, bool) {
 	slot, ok := s.m.slot(id)
 	if !ok {
@@ -234,7 +238,7 @@ func (s *Snapshot) Get(id string) (Node, bool) {
 	return s.m.node(slot), true
 }
 
-// Has reports whether the ring has a node with this id.
+// Has reports whether the ring has a node with the given ID.
 func (s *Snapshot) Has(id string) bool {
 	_, ok := s.Get(id)
 	return ok
@@ -245,7 +249,7 @@ func (s *Snapshot) Len() int {
 	return len(s.m.order)
 }
 
-// Points returns the number of points on the circle.
+// Points returns the total number of points (virtual nodes) in the ring.
 func (s *Snapshot) Points() int { return s.t.n }
 
 // Options returns the ring's options with the defaults filled in.

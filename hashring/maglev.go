@@ -10,44 +10,50 @@ const (
 	maglevSizeMax     = 1 << 28
 )
 
-// A Maglev places keys by the table of Maglev (Eisenbud and others, NSDI 2016,
-// section 3.4). A lookup costs one load from the table, whatever the number of
-// nodes. The balance is even to one slot of the table: make the table at least
-// a hundred times as large as the number of nodes for a balance within 1 %.
+// A Maglev is a [Placement] that implements Maglev hashing (Eisenbud et al., NSDI 2016,
+// section 3.4). A lookup is a single table read, regardless of the number of nodes.
+// Each node's share is accurate to one table slot, so a table with at least 100 slots
+// per node balances keys to within 1%.
 //
-// A change of nodes builds the table anew and moves somewhat more keys than it
-// must. When one of 10, 100 or 1000 nodes left a table of 65537 slots, 0.2 %,
-// 0.6 % or 0.6 % of the slots moved that it had not owned; of a table of 655373
-// slots, 0.1 %, 0.1 % or 0.3 %.
+// Changing the nodes rebuilds the table and moves slightly more keys than necessary.
+// When one node is removed, these fractions of the table are reassigned in addition to
+// that node's own slots:
 //
-// A Maglev never changes; make another for other nodes. The zero Maglev has no
-// node.
+//	table size   10 nodes   100 nodes   1000 nodes
+//	65537        0.2%       0.6%        0.6%
+//	655373       0.1%       0.1%        0.3%
 //
-// Node i prefers the slots offset + j*skip mod size for j = 0, 1, 2, ..., where
-// offset is mix64(s) mod size, skip is mix64(s + 0x9e3779b97f4a7c15) mod
-// (size-1) + 1, s is xxh3 of its id and mix64 is the finalizer of SplitMix64.
-// Nodes take turns, in each of which one takes the first free slot that it
-// prefers. The turns are ordered by round, then by id: a node of weight w has
-// its first turn in round 0 and turn k in round ceil((2k+1) * heaviest / 2w).
-// With even weights that is one turn a round, as in the paper. A key with hash
-// h belongs to the node in slot floor(h * size / 2^64).
+// A Maglev is immutable and safe for concurrent use; create a new one to change the
+// nodes. The zero Maglev has no nodes.
+//
+// The table is built as follows. A node's preference list consists of the slots (offset
+// + j*skip) mod size for j = 0, 1, 2, ..., where mix64 is the SplitMix64 finalizer and
+//
+//	s      = xxh3(id)
+//	offset = mix64(s) mod size
+//	skip   = mix64(s + 0x9e3779b97f4a7c15) mod (size-1) + 1
+//
+// Nodes take turns claiming the first free slot on their lists. Turns are ordered by
+// round and then by ID. A node of weight w takes turn 0 in round 0, and turn k in round
+// ceil((2k+1) * maxWeight / 2w). With equal weights, that is one turn per round, as in
+// the paper. A key with hash h belongs to the node in slot floor(h * size / 2^64).
 type Maglev struct {
 	narrow []uint16 // the table, if indexes fit, or nil
 	wide   []int32  // the table otherwise
 	n      int
 }
 
-// NewMaglev returns the placement on nodes by a table of size slots, which must
-// be a prime not less than the number of nodes. 0 means 65537. A table holds 2
-// bytes a slot for up to 65536 nodes and 4 for more. It costs O(size log size)
-// on average, and O(log n) more for each slot if weights differ.
+// NewMaglev returns a Maglev over nodes with a table of size slots. The size must be a
+// prime that is at least len(nodes) and at most 2^28; 0 selects the default of 65537.
+// Each node gets a number of slots proportional to its weight, rounded, and at least
+// one.
 //
-// A node has at least one slot, however light. Other than that, it has its
-// share of the slots by weight, rounded.
+// The table uses 2 bytes per slot, or 4 if there are more than 65,536 nodes. Building
+// it takes O(size log size) time on average, plus O(log nodes) per slot if the weights
+// differ.
 //
-// It returns an error wrapping [ErrOptions] if size is not such a prime or over
-// 2^28, and one wrapping [ErrID], [ErrDuplicate], [ErrWeight], [ErrMeta] or
-// [ErrTooManyNodes] as [New] does.
+// The error wraps [ErrOptions] if size is invalid. For invalid nodes it wraps [ErrID],
+// [ErrDuplicate], [ErrWeight], [ErrMeta] or [ErrTooManyNodes], as with [New].
 func NewMaglev(nodes []Node, size int) (*Maglev, error) {
 	sorted, err := placedNodes(nodes)
 	if err != nil {
@@ -81,8 +87,8 @@ func NewMaglev(nodes []Node, size int) (*Maglev, error) {
 	return m, nil
 }
 
-// Locate returns the index of the node that owns the key with this hash, or -1
-// if there is no node.
+// Locate returns the owner of the key with the given hash, as an index into the slice
+// passed to [NewMaglev], or -1 if there are no nodes.
 func (m *Maglev) Locate(hash uint64) int {
 	if len(m.narrow) > 0 {
 		slot, _ := bits.Mul64(hash, uint64(len(m.narrow)))

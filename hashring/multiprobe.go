@@ -13,25 +13,26 @@ const (
 	multiProbeReach = 5
 )
 
-// A MultiProbe places keys by multi-probe consistent hashing (Appleton and
-// O'Reilly, 2015). A node has one point on a circle for each unit of weight, and
-// a key several probes; the key belongs to the point that is nearest to a probe,
-// clockwise. With the default of 21 probes the most loaded of 10 to 1000 nodes
-// has about 1.07 times the mean, on average over sets of ids.
+// A MultiProbe is a [Placement] that implements multi-probe consistent hashing
+// (Appleton and O'Reilly, 2015). Each node has one point on a circle per unit of
+// weight. A key is hashed to several positions, called probes, and belongs to the point
+// at the shortest clockwise distance from any of them. With the default of 21 probes
+// and 10 to 1000 nodes, the peak-to-mean load ratio is about 1.07, averaged over sets
+// of IDs.
 //
-// A node whose point closely follows another has less than the mean: loads
-// differ from it by 0.16 of it in the root mean square, and of many nodes one
-// may own next to nothing. Where that matters, multiply all weights by ten:
-// then it is 0.05, and the least loaded of 1000 nodes has 0.77 of the mean.
+// The minimum load is less well controlled: a node whose point closely follows another
+// gets few keys, and in a large cluster it may get almost none. The standard deviation
+// of the load is 0.16 of the mean. Multiplying all weights by 10 reduces it to 0.05,
+// and the least loaded of 1000 nodes then gets 0.77 of the mean.
 //
-// A MultiProbe never changes; make another for other nodes. The zero
-// MultiProbe has no node.
+// A MultiProbe is immutable and safe for concurrent use; create a new one to change the
+// nodes. The zero MultiProbe has no nodes.
 //
-// The points of a node are outputs 0, 1, 2, ... of the SplitMix64 generator
-// seeded with xxh3 of its id: those of [V1], of which all 64 bits count. Probe i
-// (from 1) of a key with hash h is mix64(h) * (output i-1 of SplitMix64 seeded
-// with 0, made odd) mod 2^64. Points at equal distances are ordered by probe,
-// then by id.
+// A node's points are outputs 0, 1, 2, ... of a SplitMix64 generator seeded with
+// xxh3(id), as in [V1], but using all 64 bits. Probe i of a key with hash h, counting
+// from 1, is mix64(h) * f mod 2^64. Here mix64 is the SplitMix64 finalizer, and f is
+// output i-1 of SplitMix64 seeded with 0, with its lowest bit set. Ties in distance are
+// broken by probe number and then by node ID.
 type MultiProbe struct {
 	points  []uint64 // sorted by position, then by id
 	owners  []int32  // of the points
@@ -45,12 +46,13 @@ type MultiProbe struct {
 	n           int
 }
 
-// NewMultiProbe returns the placement on nodes by the given number of probes, 1
-// to 64. 0 means 21. It costs O(points), and the state is 23 to 34 bytes a point.
+// NewMultiProbe returns a MultiProbe over nodes that uses the given number of probes,
+// from 1 to 64; 0 selects the default of 21. It takes O(points) time, and the result
+// uses 23 to 34 bytes per point.
 //
-// It returns an error wrapping [ErrOptions] if probes is out of range,
-// [ErrTooManyPoints] if the weights sum to more than [MaxPoints], and [ErrID],
-// [ErrDuplicate], [ErrWeight], [ErrMeta] or [ErrTooManyNodes] as [New] does.
+// The error wraps [ErrOptions] if probes is out of range, and [ErrTooManyPoints] if the
+// total weight exceeds [MaxPoints]. For invalid nodes it wraps [ErrID], [ErrDuplicate],
+// [ErrWeight], [ErrMeta] or [ErrTooManyNodes], as with [New].
 func NewMultiProbe(nodes []Node, probes int) (*MultiProbe, error) {
 	if probes == 0 {
 		probes = multiProbeDefault
@@ -137,16 +139,15 @@ func (m *MultiProbe) sift() {
 	}
 }
 
-// Locate returns the index of the node that owns the key with this hash, or -1
-// if there is no node.
-//
-// It passes all probes through the filter first, without a branch, and looks at
-// the points of the few that hit. A probe that misses has no point within
-// reach-1 buckets; only if no hit has one either must all probes look.
+// Locate returns the owner of the key with the given hash, as an index into the slice
+// passed to [NewMultiProbe], or -1 if there are no nodes.
 func (m *MultiProbe) Locate(hash uint64) int {
 	if m.n == 0 {
 		return -1
 	}
+	// Test all probes against the filter without branching, and search the points
+	// only for the few that hit. A probe that misses has no point within reach-1
+	// buckets, so all probes must be searched only if no hit is closer than that.
 	hash = mix64(hash)
 	hits, shift := uint64(0), m.filterShift&63
 	for i, factor := range m.factors {

@@ -5,41 +5,52 @@ import (
 	"unicode/utf8"
 )
 
-// Limits of a ring. They bound memory, and they are the same on every platform
-// so that a ring that one process can hold, all can.
+// Defaults and limits of a ring. The limits bound memory use. They are the same on
+// every platform, so a ring that is valid in one process is valid in all.
 const (
-	// DefaultPoints is the number of points of a node of weight 1 under [V1].
+	// DefaultPoints is the default number of points (virtual nodes) per unit of weight
+	// with the [V1] layout.
 	DefaultPoints = 160
-	// MaxNodes is the largest number of nodes of a ring.
+
+	// MaxNodes is the maximum number of nodes in a ring.
 	MaxNodes = 1<<slotBits - 1
-	// MaxWeight is the largest weight of a node.
+
+	// MaxWeight is the maximum weight of a node.
 	MaxWeight = 1 << 16
-	// MaxPoints is the largest number of points of a ring.
+
+	// MaxPoints is the maximum total number of points in a ring.
 	MaxPoints = 1 << 28
-	// MaxProbes is the largest number of probes of a lookup.
+
+	// MaxProbes is the maximum value of Options.Probes.
 	MaxProbes = 16
-	// MaxIDLen is the largest length of an id or a zone, in bytes.
+
+	// MaxIDLen is the maximum length of a node's ID or zone, in bytes.
 	MaxIDLen = 1024
-	// MaxMetaLen is the largest length of a node's metadata, in bytes.
+
+	// MaxMetaLen is the maximum length of a node's metadata, in bytes.
 	MaxMetaLen = 1 << 16
-	// PositionBits is the width of a position on the circle.
+
+	// PositionBits is the number of bits in a position on the circle: 44.
 	PositionBits = 64 - slotBits
 )
 
-// Options say how a ring places nodes and keys. The zero Options are the
-// default. Rings answer alike only if their options are equal.
+// Options configures how a ring places nodes and keys. The zero value selects the
+// defaults. Rings must have equal options to agree on the owners of keys.
 type Options struct {
-	// Points is the number of points a node has for each unit of weight. More
-	// points spread keys more evenly (the standard deviation of a node's load
-	// is about 1/sqrt(points) of its mean) and cost about 15 bytes each. 0
-	// means [DefaultPoints] under [V1] and 1 under [Clusterluck].
+	// Points is the number of points (virtual nodes) per unit of node weight, at most
+	// 65,536. More points spread keys more evenly: the standard deviation of a node's
+	// load is about 1/sqrt(points) of its mean. Each point uses about 15 bytes. The
+	// default is [DefaultPoints] with the [V1] layout, and 1 with [Clusterluck].
 	Points int
-	// Probes is the number of places at which a lookup looks; the point
-	// nearest to its probe wins. Two probes give the balance of about three
-	// times the points, and cost about three times the time. 0 means 1.
-	// [Clusterluck] has one probe only.
+
+	// Probes is the number of positions that each key is hashed to, at most
+	// [MaxProbes]. The key belongs to the point that is closest to any of them. Two
+	// probes balance keys about as well as three times as many points, and make lookups
+	// about three times slower. The [Clusterluck] layout supports only one probe. The
+	// default is 1.
 	Probes int
-	// Layout is the rule that places points and keys.
+
+	// Layout is the algorithm that positions points and keys. The default is [V1].
 	Layout Layout
 
 	// truncate is the number of low bits of every position that are cleared.
@@ -47,7 +58,7 @@ type Options struct {
 	truncate uint8
 }
 
-// String returns the options in words.
+// String returns a human-readable description of the options, with defaults filled in.
 func (o Options) String() string {
 	o = o.withDefaults()
 	return fmt.Sprintf("layout %v, %d points a weight, probes %d", o.Layout, o.Points, o.Probes)
@@ -83,16 +94,22 @@ func (o Options) validate() error {
 
 // A Node is a member of a ring.
 type Node struct {
-	// ID names the node: UTF-8, 1 to [MaxIDLen] bytes.
+	// ID identifies the node and determines the positions of its points. It must be 1
+	// to [MaxIDLen] bytes of valid UTF-8.
 	ID string `json:"id"`
-	// Weight is the node's share of the keys relative to the others', 1 to
-	// [MaxWeight]. 0 means 1.
+
+	// Weight is the node's relative share of the keys, from 1 to [MaxWeight]. A node of
+	// weight 2 owns about twice as many keys as a node of weight 1. The default is 1.
 	Weight int `json:"weight"`
-	// Zone is what the node may fail together with, such as a rack; see
-	// [Snapshot.AppendZoneOwners]. UTF-8, at most [MaxIDLen] bytes.
+
+	// Zone is the node's failure domain, such as a rack; see
+	// [Snapshot.AppendZoneOwners]. It must be at most [MaxIDLen] bytes of valid UTF-8.
+	// The default is the empty string, which counts as one zone.
 	Zone string `json:"zone,omitempty"`
-	// Meta is carried along and compared by [Ring.Equal], never read: an
-	// address, for instance. At most [MaxMetaLen] bytes.
+
+	// Meta is opaque application data of at most [MaxMetaLen] bytes, such as the node's
+	// address. It does not affect placement, but it is encoded with the ring and
+	// compared by [Ring.Equal]. The default is empty.
 	Meta string `json:"meta,omitempty"`
 }
 

@@ -8,41 +8,38 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// A Placement decides which of its nodes owns a key, given the key's hash. The
-// hash is 64 bits of which every bit counts, such as xxh3 of the key; the
-// methods Hash and HashBytes of a [Ring] under [V1] compute it.
+// A Placement maps the hash of a key to one of a set of nodes. The hash must be well
+// distributed over all 64 bits. Use xxh3, for example, which [Ring.Hash] and
+// [Ring.HashBytes] compute with the [V1] layout.
 //
-// A placement does one thing. Start with a [Ring]: it alone has replicas,
-// predecessors, zones, ranges, an exact difference of two states and changes
-// beside readers. Take another placement for what it does better:
+// A [Ring] is the best default, because only it offers replicas, predecessors, zones,
+// ranges, exact diffs, and updates that are concurrent with lookups. A Placement only
+// finds owners, but each has an advantage:
 //
-//   - [Jump] has no state at all and an even balance, but its nodes are numbers
-//     from 0, have no weights, and only the last may leave. It fits shards that
-//     are never lost, such as partitions of a data set.
-//   - [Rendezvous] is even, exact in its weights and any node may leave, but a
-//     lookup looks at every node: up to some tens of nodes.
-//   - [Maglev] has the fastest lookup, one load, and a balance even to one slot
-//     of its table. A change of nodes moves a few keys more than it must, and
-//     builds the table anew. It fits load balancers that track connections.
-//   - [MultiProbe] has one point for each unit of weight, so that its state is
-//     the smallest of those that know nodes by name, and its most loaded node
-//     has about 1.07 times the mean. A lookup costs more than on a Ring.
-//   - [Anchor] is even, fast, and any node may leave and return, but nodes are
-//     numbers below a fixed capacity, have no weights, and two Anchors agree
-//     only if they saw the same changes in the same order.
+//   - [Jump] needs no memory and balances evenly. Its nodes are numbered and
+//     unweighted, and only the last can be removed. It suits shards that never
+//     disappear, such as the partitions of a data set.
+//   - [Rendezvous] balances evenly, follows weights exactly, and allows any node to be
+//     removed. A lookup examines every node, so it suits up to a few dozen nodes.
+//   - [Maglev] has the fastest lookup, a single table read, and is balanced to within
+//     one table slot. Changing the nodes rebuilds the table and moves slightly more
+//     keys than necessary. It suits load balancers that track connections.
+//   - [MultiProbe] needs only one point per unit of weight, and has the smallest state
+//     among the algorithms with named nodes. Its peak-to-mean load ratio is about 1.07.
+//     Lookups are slower than on a Ring.
+//   - [Anchor] is fast, balances evenly, and allows any node to be removed and
+//     restored. Its nodes are numbered and unweighted, and its capacity is fixed. Two
+//     Anchors agree only if the same changes were applied in the same order.
 //
-// All but Maglev move no key needlessly: a node that joins takes keys from the
-// others, a node that leaves gives its keys to the others, and no other key
-// moves.
+// All except Maglev move the minimum number of keys: keys move only to a node that is
+// added, or from a node that is removed.
 //
-// The answers of every placement are part of the API: the same nodes, hash and
-// parameters give the same answer on every platform and in every version of
-// this package. Rendezvous, Maglev and MultiProbe give it by the ids of the
-// nodes, whatever their order in the list.
+// Results are part of the API. The same nodes, parameters and hash give the same owner
+// on every platform and in every version of this package. For Rendezvous, Maglev and
+// MultiProbe, the owner depends on the node IDs and not on their order in the slice.
 type Placement interface {
-	// Locate returns the node that owns the key with this hash: its index in
-	// the list of nodes, or -1 if there is no node. It allocates nothing, and
-	// any number of goroutines may call it at once.
+	// Locate returns the index of the node that owns the key with the given hash, or -1
+	// if there are no nodes. It does not allocate, and concurrent calls are safe.
 	Locate(hash uint64) int
 	// Len returns the number of nodes.
 	Len() int

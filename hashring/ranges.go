@@ -8,21 +8,26 @@ import (
 // circle is the number of positions.
 const circle = 1 << PositionBits
 
-// A Share is the part of the keys that a node owns.
+// A Share is the part of the key space that one node owns.
 type Share struct {
-	// ID is the node's id.
+	// ID is the node's ID.
 	ID string
-	// Arc is the number of the circle's 1<<[PositionBits] positions at which a
-	// key is the node's. It is 0 with Probes > 1, where a node owns no arcs.
+
+	// Arc is the number of positions that the node owns, out of 1<<[PositionBits]. It
+	// is 0 if Probes > 1, because nodes then do not own ranges of positions.
 	Arc uint64
-	// Fraction is the share of all keys, 0 to 1.
+
+	// Fraction is the fraction of all keys that the node owns, from 0 to 1.
 	Fraction float64
 }
 
-// Ownership returns every node's share of the keys, in id order; the fractions
-// sum to 1. It is exact for evenly spread hashes, not a sample. With Probes > 1
-// it is computed from the lengths of the gaps between points, as if the probes
-// of a key were independent. It costs O(points), O(points x log) with probes.
+// Ownership returns each node's share of the key space, sorted by ID. The fractions sum
+// to 1.
+//
+// The shares are computed from the gaps between points, not by sampling, and are exact
+// for uniformly distributed hashes. If Probes > 1, the computation assumes that a key's
+// probes are independent. Ownership takes O(points) time, or O(points log points) if
+// Probes > 1.
 func (s *Snapshot) Ownership() []Share {
 	shares := make([]Share, len(s.m.ids))
 	if s.opts.Probes > 1 {
@@ -44,24 +49,26 @@ func (s *Snapshot) Ownership() []Share {
 	return ordered
 }
 
-// A Range is a run of positions, both ends included. It wraps around the circle
-// if First > Last.
+// A Range is the interval of positions from First to Last, inclusive. It wraps around
+// the circle if First > Last.
 type Range struct{ First, Last uint64 }
 
-// Len returns the number of positions, 1 to 1<<[PositionBits].
+// Len returns the number of positions in the range, from 1 to 1<<[PositionBits].
 func (r Range) Len() uint64 { return (r.Last-r.First)&(circle-1) + 1 }
 
 // Contains reports whether position p is in the range.
 func (r Range) Contains(p uint64) bool { return (p-r.First)&(circle-1) < r.Len() }
 
-// Ranges returns the positions at which keys are a node's, clockwise, neighbors
-// joined, by their first position: a range that wraps comes last. A key's
-// position is the top [PositionBits] bits of its [Snapshot.Hash]; under
-// [Clusterluck] a key that shares all of them with a point may be the next
-// node's.
+// Ranges returns the ranges of positions that node id owns, in clockwise order.
+// Adjacent ranges are merged, and a range that wraps around the circle comes last.
+// Ranges takes O(points) time.
 //
-// Ranges returns an error wrapping [ErrUnknown] if the ring lacks id, and
-// [ErrProbes] with Probes > 1. It costs O(points).
+// A key's position is the top [PositionBits] bits of its [Snapshot.Hash]. With the
+// [Clusterluck] layout, a key at exactly the same position as a point may belong to the
+// owner of the adjacent range.
+//
+// The error wraps [ErrUnknown] if the node is not in the ring, and [ErrProbes] if the
+// ring has Probes > 1.
 func (s *Snapshot) Ranges(id string) ([]Range, error) {
 	if s.opts.Probes > 1 {
 		return nil, fmt.Errorf("hashring: ranges of %q with %d probes: %w", id, s.opts.Probes, ErrProbes)

@@ -6,29 +6,35 @@ import (
 	"math/bits"
 )
 
-// A Rendezvous places keys by highest random weight (Thaler and Ravishankar,
-// 1998): each node draws a number for the key, and the best draw wins. The
-// balance is as even as independent draws can be, shares follow the weights
-// exactly, and any node may join, leave or change its weight without moving a
-// key needlessly.
+// A Rendezvous is a [Placement] that implements rendezvous hashing, also known as
+// highest random weight hashing (Thaler and Ravishankar, 1998). Each node gets a
+// pseudorandom score for the key, and the best score wins. Keys are as evenly balanced
+// as with independent random assignment, and expected shares are exactly proportional
+// to the weights. Adding, removing or reweighting a node moves only the keys that this
+// node gains or loses.
 //
-// A lookup looks at every node: about 2 ns each, and up to twice that if weights
-// differ. The state is 12 bytes a node, or 24 and 2 KiB if weights differ.
+// A lookup examines every node, at about 2 ns per node, or up to twice that if the
+// weights differ. A Rendezvous uses 12 bytes per node, or 24 bytes per node plus 2 KiB
+// if the weights differ.
 //
-// A Rendezvous never changes; make another for other nodes. The zero
-// Rendezvous has no node.
+// A Rendezvous is immutable and safe for concurrent use; create a new one to change the
+// nodes. The zero Rendezvous has no nodes.
 //
-// The draw of a node for a key with hash h is x, the top 44 bits of
-// mix64(h ^ mix64(s)), where s is xxh3 of the node's id and mix64 is the
-// finalizer of SplitMix64. The score is E(x)/w, where w is the node's weight and
-// E(x) = -log2(1 - x/2^44), and the least score wins, then the least id. (That
-// is the greatest -w/ln(u) for u = 1 - x/2^44.) With even weights the least x
-// wins, since E rises with x.
+// For a key with hash h, a node of weight w is scored as follows, where mix64 is the
+// SplitMix64 finalizer:
 //
-// No two platforms need agree on a logarithm in floating point. E is therefore
-// a number with 58 fractional bits, computed in integers by a rule that any
-// language can follow; see rendezvousScore. Floating point only tells which
-// nodes need not be compared so.
+//	x     = top 44 bits of mix64(h ^ mix64(xxh3(id)))
+//	E(x)  = -log2(1 - x/2^44)
+//	score = E(x) / w
+//
+// The lowest score wins, and ties go to the lowest ID. This is equivalent to maximizing
+// -w/ln(u) for u = 1 - x/2^44. With equal weights the lowest x wins, because E is
+// increasing.
+//
+// Floating-point logarithms can differ between platforms, so E is defined as a
+// fixed-point number with 58 fractional bits. The function rendezvousScore in the
+// source specifies it in portable integer arithmetic. Floating point is used only to
+// rule out nodes that cannot win.
 type Rendezvous struct {
 	seeds   []uint64  // by id
 	indexes []int32   // in the caller's list
@@ -37,10 +43,10 @@ type Rendezvous struct {
 	curve   []float64 // see estimate
 }
 
-// NewRendezvous returns the placement on nodes. It costs O(n log n).
+// NewRendezvous returns a Rendezvous over nodes. It takes O(n log n) time for n nodes.
 //
-// It returns an error wrapping [ErrID], [ErrDuplicate], [ErrWeight], [ErrMeta]
-// or [ErrTooManyNodes] as [New] does.
+// For invalid nodes, the error wraps [ErrID], [ErrDuplicate], [ErrWeight], [ErrMeta] or
+// [ErrTooManyNodes], as with [New].
 func NewRendezvous(nodes []Node) (*Rendezvous, error) {
 	sorted, err := placedNodes(nodes)
 	if err != nil {
@@ -66,8 +72,8 @@ func NewRendezvous(nodes []Node) (*Rendezvous, error) {
 // more than the two instructions that avoid it; among many it is rare.
 const rendezvousFew = 64
 
-// Locate returns the index of the node that owns the key with this hash, or -1
-// if there is no node.
+// Locate returns the owner of the key with the given hash, as an index into the slice
+// passed to [NewRendezvous], or -1 if there are no nodes.
 func (r *Rendezvous) Locate(hash uint64) int {
 	switch {
 	case len(r.seeds) == 0:

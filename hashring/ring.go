@@ -8,20 +8,20 @@ import (
 	"sync/atomic"
 )
 
-// A Ring maps keys to nodes and may change. The zero Ring is empty, has the
-// default [Options] and is ready to use. A Ring must not be copied.
+// A Ring is a mutable consistent hash ring that maps keys to nodes. The zero Ring is
+// empty, has the default [Options] and is ready to use. A Ring must not be copied; use
+// [Ring.Clone].
 //
-// All methods may be called by any number of goroutines at once. Reads answer
-// from the snapshot that is current when they are called; call
-// [Ring.Snapshot] to ask several questions of one.
+// A Ring is safe for concurrent use. Each read uses the snapshot that is current at the
+// time of the call. To make several reads against the same state, use [Ring.Snapshot].
 type Ring struct {
 	mu   sync.Mutex // held by writers
 	snap atomic.Pointer[Snapshot]
 }
 
-// A Snapshot is a ring at one moment. It never changes and has the same read
-// methods as [Ring]. The zero Snapshot is an empty ring with the default
-// [Options].
+// A Snapshot is an immutable view of a [Ring] at one point in time. It has the same
+// read methods as Ring, and is safe for concurrent use. The zero Snapshot is an empty
+// ring with the default [Options].
 type Snapshot struct {
 	opts Options
 	mask uint64
@@ -29,11 +29,12 @@ type Snapshot struct {
 	t    table
 }
 
-// New returns a ring of the nodes. It costs O(points + n log n) for n nodes.
+// New returns a ring with the given options and nodes. It takes O(points + n log n)
+// time for n nodes.
 //
-// New returns an error wrapping [ErrOptions], [ErrID], [ErrDuplicate],
-// [ErrWeight], [ErrMeta], [ErrTooManyNodes] or [ErrTooManyPoints], and then no
-// ring.
+// If the options or nodes are invalid, New returns nil and an error that wraps
+// [ErrOptions], [ErrID], [ErrDuplicate], [ErrWeight], [ErrMeta], [ErrTooManyNodes] or
+// [ErrTooManyPoints].
 func New(opts Options, nodes ...Node) (*Ring, error) {
 	s, err := newSnapshot(opts, nodes)
 	if err != nil {
@@ -107,27 +108,30 @@ func (r *Ring) load() *Snapshot {
 	return noNodes
 }
 
-// Snapshot returns the ring as it is now. It costs nothing and is never
-// changed; it keeps the memory of its moment alive.
+// Snapshot returns the current state of the ring. It takes O(1) time and copies
+// nothing. Later changes to the ring do not affect the snapshot, which keeps its
+// version of the ring in memory for as long as it is referenced.
 func (r *Ring) Snapshot() *Snapshot { return r.load() }
 
-// Clone returns a ring that is equal now and changes on its own. It costs O(1):
-// the two share what neither has changed.
+// Clone returns an independent copy of the ring. It takes O(1) time, because the two
+// rings share memory copy-on-write.
 func (r *Ring) Clone() *Ring { return r.load().Ring() }
 
-// Ring returns a ring that is equal to the snapshot now and changes on its own.
-// It costs O(1), and so is the way to try out changes.
+// Ring returns a new mutable ring whose initial state is s. It takes O(1) time, so it
+// is a cheap way to try out a change.
 func (s *Snapshot) Ring() *Ring {
 	r := new(Ring)
 	r.snap.Store(s.whole())
 	return r
 }
 
-// Equal is [Snapshot.Equal] of the two rings as they are now.
+// Equal reports whether r and o currently have the same options and nodes. See
+// [Snapshot.Equal].
 func (r *Ring) Equal(o *Ring) bool { return r.load().Equal(o.load()) }
 
-// Equal reports whether both have equal options and equal nodes, weights, zones
-// and metadata; it does not matter how they came to have them.
+// Equal reports whether s and o have the same options and the same nodes, including
+// their weights, zones and metadata. The order in which the nodes were added does not
+// matter.
 func (s *Snapshot) Equal(o *Snapshot) bool {
 	s, o = s.whole(), o.whole()
 	if s == o {

@@ -7,8 +7,9 @@ import (
 	"slices"
 )
 
-// A Tx collects the changes of one [Ring.Update]. It reads as the ring will be
-// once they are made. Only the function that Update calls may use it.
+// A Tx is a transaction that collects the changes of one [Ring.Update]. Its read
+// methods include the pending changes. It is valid only within the function passed to
+// Update, and is not safe for concurrent use.
 type Tx struct {
 	base    *Snapshot
 	changes map[string]change
@@ -23,18 +24,21 @@ type change struct {
 	gone bool
 }
 
-// Update calls f and then makes all changes that f asked of its Tx, at once:
-// readers see none of them or all. If f returns an error, Update returns it and
-// the ring stays as it was. A call of Tx that fails changes nothing; f may go
-// on.
+// Update calls f and then atomically applies the changes that f made to the [Tx]:
+// readers see either all of them or none. If f returns an error, Update returns that
+// error and leaves the ring unchanged. A Tx method that fails has no effect, so f may
+// continue after it.
 //
-// Updates of one ring take turns. f must not change the ring by other means:
-// that waits for ever. An update costs O(nodes + pages), to copy what says
-// where they are, for each node that comes or goes a move of those behind it in the
-// list, and for each changed point the copy of its page. Once updates
-// have touched a twelfth of the circle, one of them copies the lines of the whole
-// ring as well: each that adds a node to 100, one in eight at 1000. A change of a
-// quarter of the ring costs as much as [New].
+// Updates of a ring are serialized. The function f must change the ring only through
+// the Tx; calling a method such as [Ring.Add] from f deadlocks.
+//
+// The ring is copy-on-write, with its points stored in small pages. An update copies
+// the node list and the page table, in O(nodes + pages) time, shifts the node list for
+// each node added or removed, and copies the pages whose points change. Once updates
+// have touched a twelfth of the circle, the next one also copies the whole lookup
+// index. That happens on every addition to a ring of 100 nodes, and on one in eight
+// with 1000 nodes. An update that changes a quarter of the points costs as much as
+// [New].
 func (r *Ring) Update(f func(*Tx) error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -48,23 +52,23 @@ func (r *Ring) Update(f func(*Tx) error) error {
 	return nil
 }
 
-// Set adds node n, or replaces the node with its id. It costs what a
-// [Ring.Update] of one node does.
+// Set adds n to the ring, or replaces the node that has the same ID. It is a
+// [Ring.Update] with a single change.
 //
-// Set returns an error wrapping [ErrID], [ErrWeight], [ErrMeta],
-// [ErrTooManyNodes] or [ErrTooManyPoints], and then leaves the ring as it was.
+// The error wraps [ErrID], [ErrWeight], [ErrMeta], [ErrTooManyNodes] or
+// [ErrTooManyPoints]. The ring is unchanged on error.
 func (r *Ring) Set(n Node) error {
 	return r.Update(func(tx *Tx) error { return tx.Set(n) })
 }
 
-// Add adds node n as [Ring.Set] does, but returns an error wrapping
-// [ErrDuplicate] if the ring has its id. It costs the same.
+// Add adds n to the ring. It is like [Ring.Set], except that it fails with an error
+// that wraps [ErrDuplicate] if the ID is already in the ring.
 func (r *Ring) Add(n Node) error {
 	return r.Update(func(tx *Tx) error { return tx.Add(n) })
 }
 
-// Remove removes a node and reports whether the ring had it. It costs what a
-// [Ring.Update] of one node does.
+// Remove removes the node with the given ID, and reports whether it was in the ring. It
+// is a [Ring.Update] with a single change.
 func (r *Ring) Remove(id string) (had bool) {
 	_ = r.Update(func(tx *Tx) error { // Remove cannot fail inside an update
 		had = tx.Remove(id)
@@ -73,15 +77,16 @@ func (r *Ring) Remove(id string) (had bool) {
 	return had
 }
 
-// SetWeight changes the weight of a node; 0 means 1. It costs what a
-// [Ring.Update] of one node does. It returns an error wrapping [ErrUnknown] if
-// the ring lacks id, [ErrWeight] or [ErrTooManyPoints], and then leaves the ring
-// as it was.
+// SetWeight changes the weight of an existing node; a weight of 0 means 1. It is a
+// [Ring.Update] with a single change.
+//
+// The error wraps [ErrUnknown] if the node is not in the ring, or else [ErrWeight] or
+// [ErrTooManyPoints]. The ring is unchanged on error.
 func (r *Ring) SetWeight(id string, weight int) error {
 	return r.Update(func(tx *Tx) error { return tx.SetWeight(id, weight) })
 }
 
-// Set is [Ring.Set] within an update.
+// Set adds or replaces a node as part of the transaction. See [Ring.Set].
 func (tx *Tx) Set(n Node) error {
 	if err := tx.set(n.withDefaults()); err != nil {
 		return fmt.Errorf("hashring: %w", err)
@@ -116,7 +121,7 @@ func (tx *Tx) set(n Node) error {
 	return nil
 }
 
-// Add is [Ring.Add] within an update.
+// Add adds a new node as part of the transaction. See [Ring.Add].
 func (tx *Tx) Add(n Node) error {
 	if tx.Has(n.ID) && !tx.done {
 		return fmt.Errorf("hashring: node %q is in the ring already: %w", n.ID, ErrDuplicate)
@@ -124,7 +129,7 @@ func (tx *Tx) Add(n Node) error {
 	return tx.Set(n)
 }
 
-// Remove is [Ring.Remove] within an update.
+// Remove removes a node as part of the transaction, and reports whether it was present.
 func (tx *Tx) Remove(id string) bool {
 	old, had := tx.Get(id)
 	if !had || tx.done {
@@ -136,7 +141,7 @@ func (tx *Tx) Remove(id string) bool {
 	return true
 }
 
-// SetWeight is [Ring.SetWeight] within an update.
+// SetWeight changes a node's weight as part of the transaction. See [Ring.SetWeight].
 func (tx *Tx) SetWeight(id string, weight int) error {
 	n, had := tx.Get(id)
 	if !had && !tx.done {
@@ -146,7 +151,8 @@ func (tx *Tx) SetWeight(id string, weight int) error {
 	return tx.Set(n)
 }
 
-// Get is [Snapshot.Get] of the ring to be.
+// Get returns the node with the given ID and reports whether it is present, taking the
+// pending changes into account.
 func (tx *Tx) Get(id string) (Node, bool) {
 	if c, ok := tx.changes[id]; ok {
 		return c.node, !c.gone
@@ -154,13 +160,13 @@ func (tx *Tx) Get(id string) (Node, bool) {
 	return tx.base.Get(id)
 }
 
-// Has is [Snapshot.Has] of the ring to be.
+// Has reports whether a node is present, taking the pending changes into account.
 func (tx *Tx) Has(id string) bool {
 	_, ok := tx.Get(id)
 	return ok
 }
 
-// Len is [Snapshot.Len] of the ring to be.
+// Len returns the number of nodes, taking the pending changes into account.
 func (tx *Tx) Len() int { return tx.nodes }
 
 // apply returns the snapshot after the changes.
@@ -281,11 +287,13 @@ func tailPoints(o Options, id string, slot uint32, lighter, heavier int) []point
 	return points
 }
 
-// Merge returns a ring of the nodes of both. Of a node that both have it keeps
-// the larger by (Weight, Zone, Meta), so that Merge is commutative, associative
-// and idempotent. It costs as much as [New], and returns an error wrapping
-// [ErrOptions] if the rings' options differ, [ErrTooManyNodes] or
-// [ErrTooManyPoints].
+// Merge returns a new ring with the union of the nodes of r and o. If both have a node
+// with the same ID, Merge keeps the greater one, comparing Weight, then Zone, then
+// Meta. This makes it commutative, associative and idempotent. It costs as much as
+// [New].
+//
+// The error wraps [ErrOptions] if the rings have different options, and
+// [ErrTooManyNodes] or [ErrTooManyPoints] if the union is too large.
 func (r *Ring) Merge(o *Ring) (*Ring, error) {
 	return r.combine(o, func(a, b *Node) (Node, bool) {
 		if a == nil || b != nil && b.larger(*a) {
@@ -295,8 +303,9 @@ func (r *Ring) Merge(o *Ring) (*Ring, error) {
 	})
 }
 
-// Intersect returns a ring of the nodes that both have, keeping the smaller by
-// (Weight, Zone, Meta). Otherwise it is as [Ring.Merge].
+// Intersect returns a new ring with the nodes whose IDs are in both r and o. Of each
+// pair it keeps the lesser node, comparing Weight, then Zone, then Meta. Its cost and
+// errors are the same as for [Ring.Merge].
 func (r *Ring) Intersect(o *Ring) (*Ring, error) {
 	return r.combine(o, func(a, b *Node) (Node, bool) {
 		if a == nil || b == nil {

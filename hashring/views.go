@@ -10,18 +10,20 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// A Point is one of a node's places on the circle.
+// A Point is a virtual node: one of the positions that a node occupies on the circle.
 type Point struct {
-	// Position is the place, of [PositionBits] bits.
+	// Position is the point's position on the circle, a number of [PositionBits] bits.
 	Position uint64
-	// Label is the position as text: 11 hex digits under [V1], the whole
-	// base64 of the SHA-256 under [Clusterluck].
+
+	// Label is the position as a string: 11 hexadecimal digits with the [V1] layout, or
+	// the full base64-encoded SHA-256 with [Clusterluck].
 	Label string
-	// Node is the id of the point's node.
+
+	// Node is the ID of the node that the point belongs to.
 	Node string
 }
 
-// Weights yields the nodes' ids and weights, in id order.
+// Weights returns an iterator over the IDs and weights of the nodes, sorted by ID.
 func (s *Snapshot) Weights() iter.Seq2[string, int] {
 	return func(yield func(string, int) bool) {
 		for _, slot := range s.m.order {
@@ -32,7 +34,7 @@ func (s *Snapshot) Weights() iter.Seq2[string, int] {
 	}
 }
 
-// Nodes yields the nodes in id order.
+// Nodes returns an iterator over the nodes, sorted by ID.
 func (s *Snapshot) Nodes() iter.Seq[Node] {
 	return func(yield func(Node) bool) {
 		for _, slot := range s.m.order {
@@ -43,8 +45,8 @@ func (s *Snapshot) Nodes() iter.Seq[Node] {
 	}
 }
 
-// All yields the points clockwise from position 0. Under [Clusterluck] it
-// computes every SHA-256 again.
+// All returns an iterator over all points (virtual nodes), clockwise from position 0.
+// With the [Clusterluck] layout, it recomputes the SHA-256 of every point.
 func (s *Snapshot) All() iter.Seq[Point] {
 	return func(yield func(Point) bool) {
 		texts := s.texts()
@@ -103,10 +105,11 @@ func (s *Snapshot) texts() map[spot][]text {
 	return texts
 }
 
-// Fingerprint returns a hash of the options and of all that [Ring.Equal]
-// compares of the nodes, the same whatever the order in which they were added.
-// It costs O(1). It tells rings apart that differ by chance, not by design: it
-// is not cryptographic.
+// Fingerprint returns a 128-bit hash of the ring's options and nodes. Rings that are
+// equal according to [Snapshot.Equal] have the same fingerprint. It takes O(1) time.
+//
+// The hash is not cryptographic. It detects accidental differences, but an attacker can
+// construct a collision.
 func (s *Snapshot) Fingerprint() [16]byte { return s.m.fingerprint(s.opts.withDefaults()) }
 
 func (m *members) fingerprint(o Options) [16]byte {
@@ -117,8 +120,9 @@ func (m *members) fingerprint(o Options) [16]byte {
 	return xxh3.Hash128(b[:]).Bytes()
 }
 
-// MemoryBytes returns the memory that the snapshot holds, without the text of
-// ids, zones and metadata. Snapshots that follow one another share most.
+// MemoryBytes returns the memory used by the snapshot, in bytes, excluding the contents
+// of the ID, zone and metadata strings. Successive snapshots of a ring share most of
+// this memory.
 func (s *Snapshot) MemoryBytes() int {
 	return s.t.bytes() + s.m.bytes()
 }

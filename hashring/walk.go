@@ -7,10 +7,12 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// AppendOwners appends to dst the first n distinct nodes clockwise from a key,
-// its owner first: where the key's copies belong, in order of preference. It
-// appends all nodes if there are fewer than n, and none if n < 1. It allocates
-// nothing if dst has room and n is at most 16.
+// AppendOwners appends the replica set of key to dst and returns the extended slice.
+// The replica set, or preference list, consists of the IDs of the first n distinct
+// nodes clockwise from the key, starting with its owner; n is the replication factor.
+//
+// AppendOwners appends all nodes if the ring has fewer than n, and none if n < 1. It
+// does not allocate if dst has enough capacity and n is at most 16.
 func (s *Snapshot) AppendOwners(dst []string, key string, n int) []string {
 	if s.opts.Layout == V1 {
 		return s.AppendOwnersHash(dst, xxh3.HashString(key), n)
@@ -18,8 +20,9 @@ func (s *Snapshot) AppendOwners(dst []string, key string, n int) []string {
 	return s.appendOwners(dst, s.hashed(key), n)
 }
 
-// AppendOwnersHash is [Snapshot.AppendOwners] of a key of which [Snapshot.Hash]
-// gave h, with the reserve of [Snapshot.OwnerHash].
+// AppendOwnersHash is like [Snapshot.AppendOwners] for a hash h returned by
+// [Snapshot.Hash]. The caveat of [Snapshot.OwnerHash] about the [Clusterluck] layout
+// applies.
 func (s *Snapshot) AppendOwnersHash(dst []string, h uint64, n int) []string {
 	n = min(n, s.Len())
 	bucket, lane, ok := s.laneOf(h)
@@ -124,15 +127,15 @@ func (w *walk) see(slot uint32) bool {
 	return true
 }
 
-// AppendZoneOwners is [Snapshot.AppendOwners] with copies spread over zones: it
-// appends first the nodes clockwise from the key that each add a zone, then, if
-// n is larger than the number of zones, the other nodes, both in clockwise
-// order. Nodes without a zone count as one zone.
+// AppendZoneOwners is like [Snapshot.AppendOwners], but spreads the replicas over as
+// many zones as possible. Walking clockwise from the key, it first appends the first
+// node that it finds in each zone. If n exceeds the number of zones, it then appends
+// other nodes, also in clockwise order. All nodes without a zone count as one zone.
 //
-// It costs the walk to the last zone it needs: about n points where n is well
-// below the number of zones, O(points) at worst, where one zone has few nodes.
-// Each node on the way is compared with those that were chosen. It allocates if
-// it meets more than 16 nodes.
+// The walk continues until it has found enough zones. It visits about n points if n is
+// well below the number of zones, and O(points) in the worst case, when a zone has very
+// few nodes. Each node visited is compared with those already chosen. The method
+// allocates if it visits more than 16 nodes.
 func (s *Snapshot) AppendZoneOwners(dst []string, key string, n int) []string {
 	c, ok := s.find(s.hashed(key))
 	if !ok || n < 1 {
@@ -172,9 +175,9 @@ func (s *Snapshot) newZone(chosen []uint32, slot uint32) bool {
 	return true
 }
 
-// AppendPreceding appends to dst the first n distinct nodes counter-clockwise
-// from a key, beginning with that of the last point strictly before it. With
-// Probes > 1 it starts at the first probe, whichever probe the owner follows.
+// AppendPreceding appends to dst the IDs of the first n distinct nodes counterclockwise
+// from key, starting at the last point strictly before the key. If Probes > 1, it
+// starts from the key's first probe, even if another probe determines the owner.
 func (s *Snapshot) AppendPreceding(dst []string, key string, n int) []string {
 	if s.t.n == 0 {
 		return dst
@@ -202,8 +205,9 @@ func (s *Snapshot) before(k hashedKey) cursor {
 	return s.t.prev(c)
 }
 
-// Successors yields the nodes clockwise from a key, each once, the owner first.
-// A loop that stops early costs only the points it passed.
+// Successors returns an iterator over the distinct nodes clockwise from key, starting
+// with its owner. The iterator is lazy, so stopping early costs only the points visited
+// so far.
 func (s *Snapshot) Successors(key string) iter.Seq[Node] {
 	return func(yield func(Node) bool) {
 		if c, ok := s.find(s.hashed(key)); ok {
@@ -212,8 +216,8 @@ func (s *Snapshot) Successors(key string) iter.Seq[Node] {
 	}
 }
 
-// Predecessors yields the nodes counter-clockwise from a key, each once,
-// beginning with that of the last point strictly before it.
+// Predecessors returns an iterator over the distinct nodes counterclockwise from key,
+// starting at the last point strictly before the key.
 func (s *Snapshot) Predecessors(key string) iter.Seq[Node] {
 	return func(yield func(Node) bool) {
 		if s.t.n > 0 {
@@ -230,12 +234,12 @@ func (s *Snapshot) yield(w walk, yield func(Node) bool) {
 	}
 }
 
-// Next returns the first n distinct nodes clockwise from a node's first point,
-// without the node itself. It returns nil if the ring lacks id.
+// Next returns the IDs of the first n distinct nodes clockwise from node id, excluding
+// that node. The walk starts at the first point that the layout generates for the node.
+// Next returns nil if the node is not in the ring.
 func (s *Snapshot) Next(id string, n int) []string { return s.neighbors(id, n, (*table).next) }
 
-// Prev returns the first n distinct nodes counter-clockwise from a node's first
-// point, without the node itself. It returns nil if the ring lacks id.
+// Prev is like [Snapshot.Next], but walks counterclockwise.
 func (s *Snapshot) Prev(id string, n int) []string { return s.neighbors(id, n, (*table).prev) }
 
 func (s *Snapshot) neighbors(id string, n int, step func(*table, cursor) cursor) []string {
