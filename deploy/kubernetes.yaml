@@ -2,7 +2,8 @@
 #
 #   kubectl create secret generic clusterluck --from-file=cookie --from-file=token
 #
-# docs/deployment.md says what is in it, and how to remove nodes and replace cookies.
+# docs/deployment.md shows how to create it and how to remove nodes.
+# docs/operations.md shows how to rotate the cookie.
 apiVersion: v1
 kind: Service
 metadata:

@@ -52,10 +52,10 @@ fault docs 'the README runs a program that is gone' 'README.md:[0-9]+: cmd/demo:
 	"sed -i 's|go run ./cmd/clusterluck demo|go run ./cmd/demo|' README.md"
 fault docs 'the README gives a program a misspelt flag' 'README.md: .*there is no flag --node$' \
 	"sed -i 's/--nodes 10,1000/--node 10,1000/' README.md"
-fault docs 'a page has a misspelt flag' 'operators.md: .*there is no flag --agrees' \
-	"sed -i 's/wait --nodes 4 --agree/wait --nodes 4 --agrees/' docs/operators.md"
-fault docs 'a page has a command that is gone' 'operators.md: .*there is no such command' \
-	"sed -i 's/clusterluck cookie rotate/clusterluck cookie turn/' docs/operators.md"
+fault docs 'a page has a misspelt flag' 'cli.md: .*there is no flag --agrees' \
+	"sed -i 's/wait --nodes 4 --agree/wait --nodes 4 --agrees/' docs/cli.md"
+fault docs 'a page has a command that is gone' 'cli.md: .*there is no such command' \
+	"sed -i 's/clusterluck cookie rotate/clusterluck cookie turn/' docs/cli.md"
 fault docs 'a page hands a program a file that is gone' 'docs/start.md:[0-9]+: examples/shardmap/keys.txt: no such file' \
 	"git mv examples/shardmap/keys.txt examples/shardmap/names.txt"
 fault docs 'a page runs a benchmark that is gone' 'docs/security.md:[0-9]+: -bench Refuse: matches nothing' \

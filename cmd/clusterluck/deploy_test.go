@@ -22,12 +22,12 @@ func deployed(t *testing.T, name string) string {
 	return string(data)
 }
 
-// What docs/deployment.md has people make in the repository must come neither into an image
-// nor into a commit.
+// The secret files that the manual creates in a clone must not end up in an image or a commit.
 func TestSecretsStayOutOfImagesAndCommits(t *testing.T) {
-	made := regexp.MustCompile(` (?:--file |>)([a-z.]+)`).FindAllStringSubmatch(deployed(t, "../docs/deployment.md"), -1)
+	pages := deployed(t, "../docs/deployment.md") + deployed(t, "../docs/operations.md")
+	made := regexp.MustCompile(` (?:--file |>)([a-z.]+)`).FindAllStringSubmatch(pages, -1)
 	if len(made) < 5 {
-		t.Errorf("only %d files were found on the page", len(made))
+		t.Errorf("only %d files were found on the pages", len(made))
 	}
 	for _, file := range []string{"../.gitignore", "../.dockerignore"} {
 		patterns := strings.Fields(deployed(t, file))
