@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/internal/core"
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
@@ -150,7 +151,7 @@ func TestKeysAreNumbers(t *testing.T) {
 func TestProbesAreEncodedAsByTheLibrary(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	number := func() uint64 { return rng.Uint64() >> rng.IntN(65) }
-	for range 20_000 {
+	for range testenv.Size(2000, 20_000, 20_000) {
 		m := &core.Probe{Body: &liveness.Ping{Seq: uint32(number()), Round: uint32(number())}}
 		if rng.IntN(2) == 0 {
 			m.Body = &liveness.Ack{Seq: uint32(number()), Round: uint32(number()), Reach: rng.IntN(2) == 0}
@@ -296,6 +297,7 @@ func TestPartsAreMostlyNews(t *testing.T) {
 // Members that begin at once may take a table past the limit, and so may two rings that
 // meet. What was written then must be read again, or no member could start.
 func TestStatesOfMoreIdsThanTheLimitAreRead(t *testing.T) {
+	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	author := placement.NewAuthor(fixed())
 	state := core.State{Rec: liveness.Rec{Node: "a"}}
 	const ids = placement.DefaultLimit + 1

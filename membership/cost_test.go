@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
@@ -74,10 +75,7 @@ func TestNothingOldWaitsForThoseWhoAreAway(t *testing.T) {
 
 // A ring of more nodes than have links to each other.
 func TestLargerRings(t *testing.T) {
-	nodes := 30
-	if testing.Short() {
-		nodes = 20
-	}
+	nodes := testenv.Size(20, 30, 30)
 	ring(t, 1, func(w *world) {
 		var meets []func()
 		for i := 2; i <= nodes; i++ {

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/transport"
@@ -41,11 +42,7 @@ func TestMeetingIsTransitive(t *testing.T) {
 // The original loses all but one of them for ever: what the others answer is taken for
 // older than the meeting with the next.
 func TestBackToBackMeetsFormOneRing(t *testing.T) {
-	rounds := 100
-	if testing.Short() {
-		rounds = 10
-	}
-	for round := range rounds {
+	for round := range testenv.Size(6, 100, 100) {
 		strangers(t, 8, func(w *world) {
 			var meets []func()
 			for i := 1; i < 8; i++ {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 )
@@ -87,12 +88,12 @@ func TestPlansOfNothingMoveNothing(t *testing.T) {
 		c := w.Node("n1")
 		together(
 			func() {
-				for i := range 500 {
+				for i := range testenv.Size(100, 500, 500) {
 					w.ok("update", c.Update(w.Context(), node("x", 1+i%9)))
 				}
 			},
 			func() {
-				for range 5000 {
+				for range testenv.Size(1000, 5000, 5000) {
 					p, err := c.Plan(membership.Changes{})
 					w.ok("plan", err)
 					if p.Delta.Moved > 0 {

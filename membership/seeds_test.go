@@ -1,7 +1,6 @@
 package membership_test
 
 import (
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -9,24 +8,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 )
-
-var long = flag.Bool("long", false, "run 500 seeds, and not 10")
 
 // Five nodes with disks change the ring while they are killed, cut off from each other
 // and started again, and while the network loses what they say. In the end all agree,
 // and each change that a node confirmed holds. A seed can be run again by its name, but
 // goroutines take turns as they like.
 func TestSeeds(t *testing.T) {
-	seeds := 10
-	switch {
-	case *long:
-		seeds = 500
-	case testing.Short():
-		seeds = 2
-	}
+	seeds := testenv.Size(2, 10, 500)
 	for seed := uint64(1); seed <= uint64(seeds); seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			bubble(t, clustertest.Config{Seed: seed}, 5, func(w *world) {

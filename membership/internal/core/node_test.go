@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/internal/core"
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 )
@@ -189,6 +190,7 @@ func TestNodeWithoutItsDiskComesBack(t *testing.T) {
 // it took.
 func TestPartitionLosesNothing(t *testing.T) {
 	const minute = time.Minute // a slow cluster, for ten days are many periods
+	const day = 24 * time.Hour
 	w := newWorld(t, core.Config{Period: minute, Liveness: liveness.Config{Period: minute}}, "a", "b", "c", "d")
 	for _, name := range []string{"b", "c", "d"} {
 		w.meet("a", name)
@@ -203,7 +205,7 @@ func TestPartitionLosesNothing(t *testing.T) {
 	w.update("b", "b", 2)
 	w.insert("c", "y", 1)
 	w.remove("d", "a")
-	w.run(10 * 24 * time.Hour)
+	w.run(testenv.Size(2*day, 10*day, 10*day))
 	w.agree("a:1 b:2 c:1 d:1 x:1", "a", "b")
 	w.agree("b:1 c:1 d:1 y:1", "c", "d")
 	w.partition()

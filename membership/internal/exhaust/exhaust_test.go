@@ -10,31 +10,25 @@ import (
 	"testing"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/internal/exhaust"
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
-
-// long is for changes of the protocol: 12 million transitions in order and 3 million by
-// chance, with a line a second on standard error.
-var long = flag.Bool("long", false, "look at a million transitions of each scope")
 
 // seed is fixed so that a red build stays red.
 var seed = flag.Uint64("seed", 1, "seed of the walks by chance")
 
 // Whatever users do, and whichever messages and disks are lost, late or out of date,
 // no removal is undone, no operation lost, and the nodes agree in the end.
+//
+// Run it with -long after a change to the protocol. That checks 12 million transitions,
+// and prints progress to standard error once a second.
 func TestRulesHold(t *testing.T) {
-	transitions := 100_000
-	switch {
-	case *long:
-		transitions = 1_000_000
-	case testing.Short():
-		transitions = 5000
-	}
+	transitions := testenv.Size(5000, 100_000, 1_000_000)
 	for _, sc := range exhaust.Scopes() {
 		t.Run(sc.Name, func(t *testing.T) {
 			var progress func(exhaust.Result)
-			if *long {
+			if testenv.Long() {
 				last := time.Now()
 				progress = func(r exhaust.Result) {
 					if time.Since(last) > time.Second {
@@ -59,10 +53,7 @@ func TestRulesHold(t *testing.T) {
 // The same must hold far from the beginning, where no search gets in time: with an
 // operation and a crash more, and under each policy.
 func TestRulesHoldFarOut(t *testing.T) {
-	transitions := 5000
-	if *long {
-		transitions = 200_000
-	}
+	transitions := testenv.Size(1000, 5000, 200_000)
 	for i, sc := range exhaust.Scopes() {
 		sc.Ops, sc.Policy = sc.Ops+1, placement.Policy(i%3)
 		if sc.Crash > 0 {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 	"github.com/clusterluck/clusterluck/membership/internal/merkle"
 )
@@ -122,10 +123,7 @@ func sparse(members, kill int, most time.Duration) (*world, string) {
 
 // News of a death go from neighbour to neighbour, and reach everybody.
 func TestSparseClusterFollowsDeaths(t *testing.T) {
-	members, kill := 1000, 10
-	if testing.Short() {
-		members, kill = 200, 2
-	}
+	members, kill := testenv.Size(200, 1000, 1000), testenv.Size(2, 10, 10)
 	if _, broken := sparse(members, kill, 10*time.Second); broken != "" {
 		t.Error(broken)
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 )
 
@@ -50,11 +51,7 @@ var promises = []promise{
 func TestPromises(t *testing.T) {
 	for _, p := range promises {
 		t.Run(p.name, func(t *testing.T) {
-			seeds := p.seeds
-			if testing.Short() {
-				seeds = 1
-			}
-			for seed := range seeds {
+			for seed := range testenv.Size(1, p.seeds, p.seeds) {
 				if broken := p.broken(seed); broken != "" {
 					t.Errorf("seed %d: %s", seed, broken)
 				}

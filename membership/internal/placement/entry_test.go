@@ -9,19 +9,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
 var start = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
-// seeds returns how many seeds to try: a tenth of n with -short.
-func seeds(n uint64) uint64 {
-	if testing.Short() {
-		return n / 10
-	}
-	return n
-}
+// seeds returns how many seeds to try: n with -long, otherwise a tenth of n.
+func seeds(n uint64) uint64 { return testenv.Size(n/10, n, n) }
 
 // A history is what happened to the entry of one id at some members that hear of
 // each other by chance, and beside it what each of them must know: the operations

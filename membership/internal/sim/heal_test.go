@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/internal/core"
 	"github.com/clusterluck/clusterluck/membership/internal/sim"
 )
@@ -29,7 +30,7 @@ func TestHelpThatMakesMoreHelpNecessary(t *testing.T) {
 		plan.Hosts = append(plan.Hosts, sim.Host{Node: id})
 	}
 	plan.Hosts = append(plan.Hosts, sim.Host{Node: "ghost", Ghost: true})
-	for seed := range uint64(200) {
+	for seed := range testenv.Size[uint64](20, 200, 200) {
 		plan.Seed = seed
 		if _, failure := sim.Play(plan, nil); failure != nil {
 			t.Error(failure)
@@ -40,6 +41,7 @@ func TestHelpThatMakesMoreHelpNecessary(t *testing.T) {
 // Seeds that found a fault, in the protocol or in the simulation. A change of [sim.Draw]
 // makes other plans of them, which may find nothing.
 func TestSeedsThatFailedOnce(t *testing.T) {
+	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	for _, seed := range []uint64{2323, 4285, 9893, 30909, 44692, 101371, 103476, 106810, 107280, 111767, 117146} {
 		if _, failure := sim.Play(sim.Draw(seed), nil); failure != nil {
 			t.Errorf("%v\n\t%s", failure, failure.Replay())

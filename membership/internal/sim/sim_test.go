@@ -6,24 +6,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/internal/sim"
 )
 
-var (
-	long = flag.Bool("long", false, "run 48 times as many clusters: 100,000 node-hours")
-	from = flag.Uint64("seed", 0, "first seed of the clusters to run")
-)
+var from = flag.Uint64("seed", 0, "first seed of the clusters to run")
 
 // Each seed is a cluster with its operators and its faults. What must hold is listed
-// with the type Invariant.
+// with the type Invariant. The full size simulates 100,000 node-hours.
 func TestClustersKeepTheirPromises(t *testing.T) {
-	seeds := sim.Seeds{From: *from, N: 1000}
-	switch {
-	case *long:
-		seeds.N = 48_000
-	case testing.Short():
-		seeds.N = 50
-	}
+	seeds := sim.Seeds{From: *from, N: testenv.Size[uint64](50, 1000, 48_000)}
 	stats, failures := seeds.Run()
 	for i, f := range failures {
 		if i == 10 {
@@ -57,10 +49,11 @@ func checkVariety(t *testing.T, s *sim.Stats) {
 
 // A failure must be there again when its seed is run again, with a log to look at.
 func TestRunsRepeatThemselves(t *testing.T) {
-	for seed := range uint64(30) {
+	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
+	for seed := range testenv.Size[uint64](3, 30, 30) {
 		first, _ := sim.Play(sim.Draw(seed), nil)
 		var log io.Writer
-		if seed < 5 {
+		if seed < testenv.Size[uint64](1, 5, 5) {
 			log = io.Discard
 		}
 		again, _ := sim.Play(sim.Draw(seed), log)
@@ -73,6 +66,7 @@ func TestRunsRepeatThemselves(t *testing.T) {
 // Every survivor of a large cluster must know of every crash, and a node must not
 // cost more where there are more of them.
 func TestLargeClusters(t *testing.T) {
+	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	r := sim.Scale{Seed: 1, Nodes: 300, Time: 30 * time.Second, Crashes: 10}.Run()
 	t.Log(r)
 	if r.Unaware > 0 || r.Mistaken > 0 || r.Slowest > 2*time.Second {

@@ -10,13 +10,11 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/internal/snapshot"
 )
 
-var (
-	long = flag.Bool("long", false, "cut the power 200,000 times")
-	seed = flag.Uint64("seed", 1, "seed of the first disk")
-)
+var seed = flag.Uint64("seed", 1, "seed of the first disk")
 
 const home = "/var/lib/node"
 
@@ -65,10 +63,7 @@ func life(d *disk, known, tried *uint64) error {
 func TestPowerCuts(t *testing.T) {
 	for _, faulty := range []float64{0, 0.1} {
 		t.Run(fmt.Sprintf("faulty=%v", faulty), func(t *testing.T) {
-			cuts, want := 0, 2000
-			if *long {
-				want = 200_000
-			}
+			cuts, want := 0, testenv.Size(2000, 20_000, 200_000)
 			for s := *seed; cuts < want; s++ {
 				d, known, tried := newDisk(s), uint64(0), uint64(0)
 				for steps := range 60 {

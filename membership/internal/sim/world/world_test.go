@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/internal/core"
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 	"github.com/clusterluck/clusterluck/membership/internal/sim/world"
@@ -336,7 +337,7 @@ func harm(seed uint64, after func(*world.Host, *world.Cause, *core.Output)) *wor
 // A process must be told of one link to a node at a time, whatever happens, and in
 // the end of one to each node.
 func TestLinksComeAndGoInTurn(t *testing.T) {
-	for seed := range uint64(20) {
+	for seed := range testenv.Size[uint64](4, 20, 20) {
 		linked := map[string]bool{}
 		w := harm(seed, func(h *world.Host, c *world.Cause, _ *core.Output) {
 			link := h.Node + c.Node
@@ -366,7 +367,8 @@ func TestLinksComeAndGoInTurn(t *testing.T) {
 
 func TestRunsAreFunctionsOfTheirSeed(t *testing.T) {
 	seen := map[uint64]bool{}
-	for seed := range uint64(8) {
+	seeds := testenv.Size(3, 8, 8)
+	for seed := range uint64(seeds) {
 		w := harm(seed, nil)
 		first, counts := w.Hash(), w.Counts
 		if again := harm(seed, nil).Hash(); first != again {
@@ -379,8 +381,8 @@ func TestRunsAreFunctionsOfTheirSeed(t *testing.T) {
 			}
 		}
 	}
-	if len(seen) != 8 {
-		t.Errorf("8 seeds give %d different runs", len(seen))
+	if len(seen) != seeds {
+		t.Errorf("%d seeds give %d different runs", seeds, len(seen))
 	}
 }
 
