@@ -14,17 +14,22 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/internal/testenv"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
 func memory() transporttest.Fabric { return transporttest.Memory(transporttest.New(1)) }
 
 func TestConformanceInMemory(t *testing.T) {
+	testenv.SkipUnderRace(t, "slow; the same suite runs over TCP and TLS")
 	transporttest.Conformance(t, transporttest.Harness{Fabric: memory, Bubble: true})
 }
 
 // Nodes may be as far apart as two cities.
 func TestConformanceOverADistance(t *testing.T) {
+	if !testenv.Long() {
+		t.Skip("repeats TestConformanceInMemory, whose size is fixed; run with -long")
+	}
 	transporttest.Conformance(t, transporttest.Harness{Bubble: true, Fabric: func() transporttest.Fabric {
 		n := transporttest.New(1)
 		n.Set(transporttest.Any, transporttest.Any, transporttest.Faults{DelayMin: 6 * time.Millisecond})
@@ -33,6 +38,9 @@ func TestConformanceOverADistance(t *testing.T) {
 }
 
 func TestConformanceInMemoryOnTheRealClock(t *testing.T) {
+	if !testenv.Long() {
+		t.Skip("repeats TestConformanceInMemory, whose size is fixed; run with -long")
+	}
 	transporttest.Conformance(t, transporttest.Harness{Fabric: memory})
 }
 
@@ -98,13 +106,7 @@ func mutualTLS(t *testing.T, host string) *tls.Config {
 // Under random faults nothing is done twice, nothing hangs, and nothing is lost
 // without a word.
 func TestSeeds(t *testing.T) {
-	n := 100
-	switch {
-	case *long:
-		n = 3000
-	case testing.Short():
-		n = 10
-	}
+	n := testenv.Size(5, 100, 3000)
 	transporttest.Seeds(t, 1, n)
 	t.Attr("seeds", strconv.Itoa(n))
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/internal/session"
+	"github.com/clusterluck/clusterluck/transport/internal/testenv"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
@@ -49,7 +50,7 @@ func (w *world) hangUp(id string) {
 // A call must not wait for a connection that nobody makes, because one broke at
 // the moment in which it was made.
 func TestCallsDoNotWaitForNobody(t *testing.T) {
-	for i := range 100 {
+	for i := range testenv.Size(20, 100, 100) {
 		bubble(t, func(w *world) {
 			a := w.start("a", nil)
 			a.Know("b", "b:1")

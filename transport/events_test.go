@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/internal/testenv"
 )
 
 // told returns the events of connections to a node, in order: + for one that is
@@ -63,6 +64,7 @@ func TestConnectionsAreToldOneAfterTheOther(t *testing.T) {
 // memory. In the end it knows of each connection that is there, and how many were not
 // told apart.
 func TestLinksThatFlapDoNotFillTheMemory(t *testing.T) {
+	testenv.SkipUnderRace(t, "needs 1,200 connections to reach the limit; smaller tests cover reconnection")
 	bubble(t, func(w *world) {
 		const flaps, most = 1200, 1100
 		open := make(chan struct{})

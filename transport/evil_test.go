@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -17,10 +16,9 @@ import (
 
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/internal/session"
+	"github.com/clusterluck/clusterluck/transport/internal/testenv"
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
-
-var long = flag.Bool("long", false, "run the tests of hostile input at full length")
 
 // An evil peer has the cookie and says what it likes.
 type evil struct {
@@ -234,10 +232,7 @@ func TestMutatedFrames(t *testing.T) {
 		wire.Msg{Kind: wire.KindMulti, Dsts: []wire.Name{{}, {Text: []byte("nobody")}}, Body: []byte{1}},
 		wire.Msg{Kind: wire.KindGoAway, Code: []byte("x")},
 	)
-	rounds := 300
-	if *long {
-		rounds = 30_000
-	}
+	rounds := testenv.Size(100, 1000, 30_000)
 	round := 0
 	defer func() { t.Attr("mutated-streams", strconv.Itoa(round)) }()
 	r := rand.New(rand.NewPCG(1, 2))

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/internal/testenv"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
@@ -175,11 +176,7 @@ func TestNodeIsKnownWhileItReconnects(t *testing.T) {
 		nodes = append(nodes, k)
 	}
 	nodes[1].Register("echo", &echo{})
-	rounds := 3000
-	if testing.Short() {
-		rounds = 300
-	}
-	for i := range rounds {
+	for i := range testenv.Size(300, 3000, 3000) {
 		if _, err := nodes[0].Connect(t.Context(), "b:1"); err != nil {
 			continue // b still has the old link: duplicate
 		}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/internal/testenv"
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
@@ -361,6 +362,7 @@ func TestCallsThatWaitForRoomGoOnWithTheNextConnection(t *testing.T) {
 // Calls whose deadlines are close together end nearly in time, and many at once: to look
 // through all of them for each that is late would take a core, and make all of them late.
 func TestManyCallsEndTogether(t *testing.T) {
+	testenv.SkipUnderRace(t, "needs 20,000 goroutines; smaller tests cover call deadlines")
 	const n, most = 20_000, 3 * time.Millisecond
 	pair(t, func(w *world, a, b *transport.Kernel) {
 		b.Register("hole", &hole{})

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/internal/testenv"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
@@ -176,6 +177,7 @@ func TestRequestsWaitToBeAcknowledged(t *testing.T) {
 
 // What streams left that have ended, and that nobody reads, does not fill the memory.
 func TestEndedStreamsAreBounded(t *testing.T) {
+	testenv.SkipUnderRace(t, "needs 75 MiB of streams to reach the limit; smaller tests cover streams")
 	const n, most = 300, 24 << 20
 	victim := node(t, "victim", func(c *transport.Config) { c.Window = 256 << 10 })
 	victim.Register("hoard", &hoard{})

@@ -7,13 +7,14 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/internal/testenv"
 )
 
 // The list of what may be lost agrees with a plain one, whatever is sent and
 // acknowledged, in whatever order.
 func TestUnackedAgreesWithAList(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
-	for round := range 200 {
+	for round := range testenv.Size(20, 200, 200) {
 		var u transport.Unacked
 		type request struct {
 			server string

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/internal/testenv"
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
@@ -66,6 +67,7 @@ func TestMonitorsBeyondTheLimitAreRefused(t *testing.T) {
 
 // Ending many monitors costs no more than making them.
 func TestManyMonitorsEndQuickly(t *testing.T) {
+	testenv.SkipUnderRace(t, "needs 60,000 monitors; smaller tests cover monitors")
 	const n = 60_000
 	victim := node(t, "victim", nil)
 	g := newGate()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
+	"github.com/clusterluck/clusterluck/transport/internal/testenv"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
@@ -37,10 +38,7 @@ type program struct {
 // order and at most once, and none is stranded: what is lost is reported. A test of
 // one seed can be run again by its name.
 func TestServersUnderFaults(t *testing.T) {
-	n := uint64(100)
-	if testing.Short() {
-		n = 10
-	}
+	n := testenv.Size[uint64](10, 100, 100)
 	calls, fine := 0, 0
 	for seed := range n {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {

@@ -9,15 +9,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/clusterluck/clusterluck/transport/internal/testenv"
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// many calls f with every sample and 2000 random messages, fewer in short mode.
+// many calls f with every sample and with seeded random messages.
 func many(f func(m *wire.Msg)) {
-	n := 2000
-	if testing.Short() {
-		n = 300
-	}
+	n := testenv.Size(300, 2000, 2000)
 	for _, m := range samples() {
 		f(&m)
 	}

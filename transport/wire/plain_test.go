@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/clusterluck/clusterluck/transport/internal/testenv"
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
@@ -62,7 +63,7 @@ func TestPlainTypesAgreeWithTheLibrary(t *testing.T) {
 		checkPlain(t, got[len("before"):], v, named(v))
 	}
 	r := rand.New(rand.NewPCG(1, 2)) // anything at all, into every type
-	for range 20_000 {
+	for range testenv.Size(2000, 20_000, 20_000) {
 		data := make([]byte, r.IntN(12))
 		for i := range data {
 			data[i] = byte(r.Uint32())

@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/transport/internal/session"
+	"github.com/clusterluck/clusterluck/transport/internal/testenv"
 	"golang.org/x/crypto/argon2"
 )
 
@@ -82,6 +83,7 @@ const (
 )
 
 func TestStretchedCookies(t *testing.T) {
+	testenv.SkipUnderRace(t, "Argon2id is slow, and the test shares no state between goroutines")
 	tests := []struct {
 		cookie, psk string
 		o           session.SecretOptions
@@ -202,6 +204,7 @@ func TestRotation(t *testing.T) {
 // No form of a secret may show in what people read: errors, warnings, log lines,
 // and secrets printed by mistake.
 func TestSecretsAreNeverShown(t *testing.T) {
+	testenv.SkipUnderRace(t, "Argon2id is slow; other tests cover concurrent handshakes")
 	chosen := "swordfish-swordfish"
 	observer, err := session.DeriveRole(cookie, session.Observer)
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/transport/internal/session"
+	"github.com/clusterluck/clusterluck/transport/internal/testenv"
 )
 
 // memory returns the bytes that heap and stacks take now.
@@ -22,10 +23,7 @@ func memory() int64 {
 // less than 64 MiB together, and are closed. Their time is cut to a second here,
 // and a busy machine is given five more; [TestIdleSocketsAreBounded] is exact.
 func TestIdleSocketsCostLittle(t *testing.T) {
-	count := 2000 // leaves room below a limit of 4,096 descriptors
-	if *long {
-		count = 5000
-	}
+	count := testenv.Size(500, 2000, 5000) // 2,000 stay below a limit of 4,096 descriptors
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -13,10 +13,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/internal/session"
 )
 
-var (
-	seed = flag.Int64("seed", 1, "seed of alterations")
-	long = flag.Bool("long", false, "alter 20 million messages and streams")
-)
+var seed = flag.Int64("seed", 1, "seed of alterations")
 
 // cookie is the one of the vectors.
 const cookie = "clk1-aaaqeayeaudaocajbifqydiob4ibceqtcqkrmfyydenbwha5dypq"

@@ -11,15 +11,13 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/transport/internal/session"
+	"github.com/clusterluck/clusterluck/transport/internal/testenv"
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// times counts to n, or further in the long run, and then tells how many tries held: all,
-// unless the test ended at one.
-func times(t *testing.T, n, inLongRun int) iter.Seq[int] {
-	if *long {
-		n = inLongRun
-	}
+// times counts to n, and then records how many iterations passed: all of them, unless the
+// test stopped early.
+func times(t *testing.T, n int) iter.Seq[int] {
 	return func(yield func(int) bool) {
 		held := 0
 		defer func() { t.Attr("altered-inputs", strconv.Itoa(held)) }()
@@ -79,7 +77,7 @@ func alter(r *rand.Rand, b, strange []byte) ([]byte, string) {
 func TestAlteredFirstMessages(t *testing.T) {
 	rec := record(t)
 	r := rand.New(rand.NewPCG(uint64(*seed), 10))
-	for n := range times(t, 6000, 8_000_000) {
+	for n := range times(t, testenv.Size(600, 6000, 8_000_000)) {
 		altered, what := alter(r, rec.greet, rec.answer)
 		c := play(altered, rec.i2r)
 		s, err := session.Respond(t.Context(), c, rec.r)
@@ -93,7 +91,7 @@ func TestAlteredFirstMessages(t *testing.T) {
 func TestAlteredAnswers(t *testing.T) {
 	rec := record(t)
 	r := rand.New(rand.NewPCG(uint64(*seed), 11))
-	for n := range times(t, 2000, 200_000) {
+	for n := range times(t, testenv.Size(200, 2000, 200_000)) {
 		altered, what := alter(r, rec.answer, rec.greet)
 		c := play(altered, rec.r2i)
 		s, err := session.Initiate(t.Context(), c, rec.i, "bob")
@@ -111,7 +109,7 @@ func TestAlteredAnswers(t *testing.T) {
 func TestAlteredFirstRecords(t *testing.T) {
 	rec := record(t)
 	r := rand.New(rand.NewPCG(uint64(*seed), 12))
-	for n := range times(t, 1000, 200_000) {
+	for n := range times(t, testenv.Size(100, 1000, 200_000)) {
 		altered, what := alter(r, rec.i2r[:19], rec.r2i)
 		if len(altered) > 19 && bytes.Equal(altered[:19], rec.i2r[:19]) {
 			continue // what follows is for Read to judge
@@ -129,7 +127,7 @@ func TestAlteredStreams(t *testing.T) {
 	const every = 5
 	r := rand.New(rand.NewPCG(uint64(*seed), 13))
 	accepted := 0
-	for n := range times(t, 16_000, 12_000_000) {
+	for n := range times(t, testenv.Size(1600, 16_000, 12_000_000)) {
 		a, b := sender(every), session.NewRecords(play(), keyIn, keyOut, every)
 		records, plain := stream(t, r, a)
 		back, _ := stream(t, r, b) // of the other direction
@@ -212,7 +210,7 @@ func TestStrangersHearNothing(t *testing.T) {
 	l := local(t, "bob", cookie, other)
 	r := rand.New(rand.NewPCG(uint64(*seed), 14))
 	preamble := wire.AppendPreamble(nil, wire.Preamble{Max: 1, Min: 1, Role: 1})
-	for n := range times(t, 2000, 200_000) {
+	for n := range times(t, testenv.Size(200, 2000, 200_000)) {
 		in := make([]byte, r.IntN(2*session.GreetingMax))
 		for i := range in {
 			in[i] = byte(r.Uint32())

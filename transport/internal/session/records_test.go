@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/transport/internal/session"
+	"github.com/clusterluck/clusterluck/transport/internal/testenv"
 	"github.com/clusterluck/clusterluck/transport/wire"
 	"github.com/flynn/noise"
 )
@@ -34,7 +35,7 @@ func TestSealTakesAsFewRecordsAsPossible(t *testing.T) {
 // The stream is the same however the network cuts it.
 func TestReadWhateverThePieces(t *testing.T) {
 	r := rand.New(rand.NewPCG(uint64(*seed), 2))
-	for range 200 {
+	for range testenv.Size(20, 200, 200) {
 		s := sender(7)
 		var plain, sealed []byte
 		for range 1 + r.IntN(30) {
