@@ -3,15 +3,14 @@ module github.com/clusterluck/clusterluck/cmd/ringbench
 go 1.26.0
 
 require (
-	github.com/HdrHistogram/hdrhistogram-go v1.1.2
 	github.com/aclements/go-moremath v0.0.0-20210112150236-f10218a38794
 	github.com/chromedp/cdproto v0.162.1
 	github.com/chromedp/chromedp v0.24.8
 	github.com/clusterluck/clusterluck v0.0.0
+	github.com/go-analyze/charts v0.6.4
 	github.com/schollz/progressbar/v3 v3.19.1
 	github.com/spf13/cobra v1.10.2
 	github.com/spf13/pflag v1.1.0
-	github.com/wcharczuk/go-chart/v2 v2.1.2
 	golang.org/x/term v0.49.0
 )
 

@@ -4,8 +4,6 @@ import (
 	"math"
 	"strconv"
 
-	"github.com/HdrHistogram/hdrhistogram-go"
-
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/result"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/stats"
 )
@@ -130,19 +128,19 @@ func standardError(samples []float64, ids []sampleID) float64 {
 
 // distribution describes the time of single batches, disturbed or not.
 func (t *timer) distribution(r *row) *result.Batch {
-	const perUnit = 1000 // picoseconds, so that a lookup has four digits
-	h := hdrhistogram.New(1, int64(1e15), 3)
 	out := &result.Batch{Count: len(r.samples), Ops: r.ops}
-	for _, b := range r.samples {
+	if len(r.samples) == 0 {
+		return out // the quantiles would be NaN, which JSON cannot encode
+	}
+	times := make([]float64, len(r.samples))
+	for i, b := range r.samples {
 		if t.reference.quiet(b.reference) {
 			out.Quiet++
 		}
-		// A batch longer than 10^15 ps counts as that long.
-		if h.RecordValue(int64(b.ns*perUnit)) != nil {
-			_ = h.RecordValue(1e15)
-		}
+		times[i] = b.ns
 	}
-	at := func(q float64) float64 { return float64(h.ValueAtQuantile(q)) / perUnit }
-	out.P50, out.P90, out.P99, out.Max = at(50), at(90), at(99), float64(h.Max())/perUnit
+	at := func(q float64) float64 { return stats.Quantile(times, q) }
+	q := round([]float64{at(0.5), at(0.9), at(0.99), at(1)})
+	out.P50, out.P90, out.P99, out.Max = q[0], q[1], q[2], q[3]
 	return out
 }

@@ -5,17 +5,20 @@ import (
 	"slices"
 	"strings"
 
-	gochart "github.com/wcharczuk/go-chart/v2"
+	"github.com/go-analyze/charts/chartdraw"
 )
 
-// An axis is what go-chart calls a range: it says where values are, and which have
-// ticks. The logarithmic range of go-chart begins at 1 and is of no use here.
+// An axis is a [chartdraw.Range] with a linear or logarithmic scale and its own
+// ticks, which are labeled with units.
 type axis struct {
-	gochart.ContinuousRange // of the logarithms of values if log
-	log                     bool
-	across                  bool // labels stand side by side
-	ticks                   []gochart.Tick
+	chartdraw.ContinuousRange // of the logarithms of values if log
+	log                       bool
+	ruler                     *pen // measures the labels of a horizontal axis; nil if vertical
+	ticks                     []chartdraw.Tick
 }
+
+// chartdraw detects this interface at run time, and otherwise generates its own ticks.
+var _ chartdraw.TicksProvider = (*axis)(nil)
 
 // part returns where on the axis a value is: 0 at its begin, 1 at its end.
 func (a *axis) part(value float64) float64 {
@@ -32,15 +35,15 @@ func (a *axis) Translate(value float64) int {
 
 // GetTicks returns the ticks. Those whose labels would touch that of the tick
 // before have none.
-func (a *axis) GetTicks(r gochart.Renderer, _ gochart.Style, _ gochart.ValueFormatter) []gochart.Tick {
-	if !a.across {
+func (a *axis) GetTicks(chartdraw.ValueFormatter) []chartdraw.Tick {
+	if a.ruler == nil {
 		return a.ticks
 	}
 	const between = 6
 	ticks := slices.Clone(a.ticks)
 	end := math.MinInt
 	for i := range ticks {
-		at, half := a.Translate(ticks[i].Value), (r.MeasureText(ticks[i].Label).Width()+1)/2
+		at, half := a.Translate(ticks[i].Value), (a.ruler.MeasureText(ticks[i].Label).Width()+1)/2
 		if at-half < end {
 			ticks[i].Label = ""
 			continue
@@ -51,11 +54,11 @@ func (a *axis) GetTicks(r gochart.Renderer, _ gochart.Style, _ gochart.ValueForm
 }
 
 // grid returns a line for every tick but one at the begin, where the other axis is.
-func (a *axis) grid() []gochart.GridLine {
-	var lines []gochart.GridLine
+func (a *axis) grid() []chartdraw.GridLine {
+	var lines []chartdraw.GridLine
 	for _, t := range a.ticks {
 		if a.part(t.Value) > 1e-9 {
-			lines = append(lines, gochart.GridLine{Value: t.Value})
+			lines = append(lines, chartdraw.GridLine{Value: t.Value})
 		}
 	}
 	return lines
@@ -63,11 +66,11 @@ func (a *axis) grid() []gochart.GridLine {
 
 // sizes returns the axis of numbers of nodes or entries.
 func (c *chart) sizes() *axis {
-	a := &axis{log: true, across: true}
+	a := &axis{log: true}
 	a.Min = math.Log10(float64(slices.Min(c.nodes)) / 1.15)
 	a.Max = math.Log10(float64(slices.Max(c.nodes)) * 1.15)
 	for _, n := range c.nodes {
-		a.ticks = append(a.ticks, gochart.Tick{Value: float64(n), Label: Group(n)})
+		a.ticks = append(a.ticks, chartdraw.Tick{Value: float64(n), Label: Group(n)})
 	}
 	return a
 }
@@ -77,7 +80,7 @@ func (c *chart) names(name func(string) string) *axis {
 	a := &axis{}
 	a.Min, a.Max = -0.6, float64(len(c.series))-0.4
 	for i, s := range c.series {
-		a.ticks = append(a.ticks, gochart.Tick{Value: float64(len(c.series) - 1 - i), Label: name(s.label)})
+		a.ticks = append(a.ticks, chartdraw.Tick{Value: float64(len(c.series) - 1 - i), Label: name(s.label)})
 	}
 	return a
 }
@@ -86,7 +89,7 @@ func (c *chart) names(name func(string) string) *axis {
 // bars begins at 0 unless it is logarithmic: their lengths are compared.
 func (c *chart) values(bars bool) *axis {
 	low, high := c.span()
-	a := &axis{log: c.logarithmic(), across: bars}
+	a := &axis{log: c.logarithmic()}
 	if a.log {
 		low, high = low/1.3, high*1.3
 		a.Min, a.Max = math.Log10(low), math.Log10(high)
@@ -112,7 +115,7 @@ type valueTicks struct {
 }
 
 // ticks returns about five labelled ticks between two values.
-func (v valueTicks) ticks(low, high float64) []gochart.Tick {
+func (v valueTicks) ticks(low, high float64) []chartdraw.Tick {
 	var at []float64
 	switch {
 	case v.log && v.unit == "B":
@@ -122,9 +125,9 @@ func (v valueTicks) ticks(low, high float64) []gochart.Tick {
 	default:
 		at = evenTicks(low, high)
 	}
-	ticks := make([]gochart.Tick, len(at))
+	ticks := make([]chartdraw.Tick, len(at))
 	for i, value := range at {
-		ticks[i] = gochart.Tick{Value: value, Label: v.label(value)}
+		ticks[i] = chartdraw.Tick{Value: value, Label: v.label(value)}
 	}
 	return ticks
 }

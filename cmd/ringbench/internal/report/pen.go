@@ -2,16 +2,16 @@ package report
 
 import (
 	"fmt"
-	"html"
 	"image/color"
 	"io"
 	"math"
+	"regexp"
 	"sort"
 	"strings"
 	"unicode/utf8"
 
-	gochart "github.com/wcharczuk/go-chart/v2"
-	"github.com/wcharczuk/go-chart/v2/drawing"
+	"github.com/go-analyze/charts/chartdraw"
+	"github.com/go-analyze/charts/chartdraw/drawing"
 )
 
 // ink is the colour of text and axes. A page replaces it by its own.
@@ -40,19 +40,16 @@ const shapes = 8
 // shape returns which shape a series has: those that share a hue differ in shape.
 func shape(i int) int { return (i + i/len(hues())) % shapes }
 
-// A pen draws on a renderer of go-chart. A renderer takes whole numbers, so it is
-// given units smaller than the pixels that the pen takes. Its SVG renderer writes
-// texts as they are, so the pen escapes them.
+// A pen wraps a chartdraw renderer. Renderers take integer coordinates, so the pen
+// scales pixels to smaller units for subpixel precision.
 type pen struct {
-	gochart.Renderer
-	ruler gochart.Renderer // measures texts for every format, so that all are laid out alike
-	png   bool
-	units int     // of a pixel
-	size  float64 // of texts, in pixels
+	chartdraw.Renderer
+	ruler chartdraw.Renderer // measures texts for every format, so that all are laid out alike
+	units int                // of a pixel
+	size  float64            // of texts, in pixels
 }
 
-// Units of a pixel. All widths of lines are whole numbers of them in SVG, which
-// has them cut to that.
+// Renderer units per pixel.
 const (
 	unitsSVG = 4
 	unitsPNG = 2
@@ -60,36 +57,26 @@ const (
 
 // newPen returns a pen for svg or png. Texts have a size, and are given the room
 // of a size that is room times as large.
-func newPen(format string, width, height int, size, room float64) (*pen, error) {
-	p := &pen{units: unitsSVG, size: size, png: format == "png"}
-	provider := gochart.SVG
-	if p.png {
-		p.units, provider = unitsPNG, gochart.PNG
+func newPen(format string, width, height int, size, room float64) *pen {
+	p := &pen{ruler: chartdraw.SVG(0, 0), units: unitsSVG, size: size}
+	provider := chartdraw.SVG
+	if format == "png" {
+		p.units, provider = unitsPNG, chartdraw.PNG
 	}
-	font, err := gochart.GetDefaultFont()
-	if err != nil {
-		return nil, err
-	}
-	if p.Renderer, err = provider(width*p.units, height*p.units); err != nil {
-		return nil, err
-	}
-	if p.ruler, err = gochart.SVG(0, 0); err != nil {
-		return nil, err
-	}
+	p.Renderer = provider(width*p.units, height*p.units)
 	p.ruler.SetDPI(72)
-	p.ruler.SetFont(font)
+	p.ruler.SetFont(chartdraw.GetDefaultFont())
 	p.ruler.SetFontSize(size * room)
-	return p, nil
+	return p
 }
 
-// SetDPI sets how many pixels an inch has. The renderer of PNG takes an inch for 64
-// points where that of SVG takes it for 72.
-func (p *pen) SetDPI(dpi float64) {
-	if p.png {
-		dpi *= 64.0 / 72
-	}
-	p.Renderer.SetDPI(dpi * float64(p.units))
+// font returns the style of all text.
+func (p *pen) font() chartdraw.FontStyle {
+	return chartdraw.FontStyle{Font: chartdraw.GetDefaultFont(), FontSize: p.size, FontColor: drawing.Color(ink)}
 }
+
+// SetDPI sets the resolution in pixels per inch.
+func (p *pen) SetDPI(dpi float64) { p.Renderer.SetDPI(dpi * float64(p.units)) }
 
 // SetStrokeWidth sets the width of lines.
 func (p *pen) SetStrokeWidth(width float64) { p.Renderer.SetStrokeWidth(width * float64(p.units)) }
@@ -109,22 +96,23 @@ func (p *pen) MoveTo(x, y int) { p.Renderer.MoveTo(x*p.units, y*p.units) }
 // LineTo goes on with a path.
 func (p *pen) LineTo(x, y int) { p.Renderer.LineTo(x*p.units, y*p.units) }
 
-// Text writes a text. An element without text would be in the way of readers.
+// Text draws a string. Characters that XML forbids become U+FFFD; the SVG
+// renderer would drop them silently.
 func (p *pen) Text(body string, x, y int) {
-	if body == "" {
-		return
-	}
-	if !p.png {
-		body = escapeXML(body)
-	}
+	body = strings.Map(func(r rune) rune {
+		if r < ' ' && r != '\t' && r != '\n' && r != '\r' || r == 0xfffe || r == 0xffff {
+			return utf8.RuneError
+		}
+		return r
+	}, body)
 	p.Renderer.Text(body, x*p.units, y*p.units)
 }
 
 // MeasureText returns the room of a text. Its height is that of capitals: axes put
 // the middle of it beside a tick.
-func (p *pen) MeasureText(body string) gochart.Box {
+func (p *pen) MeasureText(body string) chartdraw.Box {
 	const capitals = 0.72
-	return gochart.Box{Right: p.ruler.MeasureText(body).Width(), Bottom: int(math.Round(capitals * p.size))}
+	return chartdraw.Box{Right: p.ruler.MeasureText(body).Width(), Bottom: int(math.Round(capitals * p.size))}
 }
 
 // Save does nothing: several charts share a pen.
@@ -151,14 +139,14 @@ func (p *pen) move(at point) (x, y int) {
 }
 
 // line draws a line.
-func (p *pen) line(style gochart.Style, points ...point) {
+func (p *pen) line(style chartdraw.Style, points ...point) {
 	style.WriteDrawingOptionsToRenderer(p)
 	p.path(points)
 	p.Stroke()
 }
 
 // shape draws a closed line, filled if the style has something to fill it with.
-func (p *pen) shape(style gochart.Style, points ...point) {
+func (p *pen) shape(style chartdraw.Style, points ...point) {
 	style.WriteDrawingOptionsToRenderer(p)
 	p.path(points)
 	p.Close()
@@ -176,19 +164,17 @@ func (p *pen) path(points []point) {
 	}
 }
 
-// circle draws a circle. Circles of the renderer of PNG are none.
-func (p *pen) circle(style gochart.Style, at point, radius float64) {
+// circle draws a circle, filled if the style has a fill color.
+func (p *pen) circle(style chartdraw.Style, at point, radius float64) {
 	style.WriteDrawingOptionsToRenderer(p)
 	x, y := p.move(at)
 	radius *= float64(p.units)
-	for half := range 2 {
-		p.ArcTo(x, y, radius, radius, float64(half)*math.Pi, math.Pi)
-	}
+	p.ArcTo(x, y, radius, radius, 0, 2*math.Pi)
 	p.Close()
 	p.finish(style)
 }
 
-func (p *pen) finish(style gochart.Style) {
+func (p *pen) finish(style chartdraw.Style) {
 	if style.ShouldDrawFill() {
 		p.Fill()
 		return
@@ -199,7 +185,7 @@ func (p *pen) finish(style gochart.Style) {
 // dot draws a dot of a series.
 func (p *pen) dot(series int, at point) {
 	const radius = 3.5
-	full, hollow := gochart.Style{FillColor: hue(series)}, gochart.Style{StrokeColor: hue(series), StrokeWidth: 1}
+	full, hollow := chartdraw.Style{FillColor: hue(series)}, chartdraw.Style{StrokeColor: hue(series), StrokeWidth: 1}
 	corners := func(size float64, units ...point) []point {
 		for i, u := range units {
 			units[i] = point{at.x + size*u.x, at.y + size*u.y}
@@ -233,7 +219,7 @@ func (p *pen) dot(series int, at point) {
 
 // errorBar draws what a number may be off, from one place to another that is
 // beside or above it.
-func (p *pen) errorBar(style gochart.Style, from, to point) {
+func (p *pen) errorBar(style chartdraw.Style, from, to point) {
 	const reach = 2.5
 	across := point{reach, 0}
 	if from.y == to.y {
@@ -255,26 +241,18 @@ func (p *pen) svg(attributes string, colors func(color.RGBA) string) (string, er
 	head, body, found := strings.Cut(b.String(), ">")
 	_, box, found2 := strings.Cut(head, `viewBox="`)
 	if !found || !found2 {
-		return "", fmt.Errorf("go-chart drew %.60q, which is no SVG", b.String())
+		return "", fmt.Errorf("invalid SVG from the renderer: %.60q", b.String())
 	}
 	replace := []string{
-		drawing.ColorTransparent.String(), "none",
 		"font-family:'Roboto Medium',sans-serif", "font-family:Arial,'Liberation Sans',Helvetica,sans-serif",
 	}
 	for _, c := range append(hues(), ink, faint, color.RGBA(drawing.ColorWhite)) {
 		replace = append(replace, drawing.Color(c).String(), colors(c))
 	}
-	return fmt.Sprintf(`<svg viewBox="%s %s>%s`, box, attributes, strings.NewReplacer(replace...).Replace(body)), nil
+	// Some colors are written by name, such as gray, and a label may contain the same word.
+	body = svgTag.ReplaceAllStringFunc(body, strings.NewReplacer(replace...).Replace)
+	return fmt.Sprintf(`<svg viewBox="%s %s>%s`, box, attributes, body), nil
 }
 
-// escapeXML returns a text as XML has it. What XML has no way to say becomes a
-// replacement character. encoding/xml would do the same, but nothing else needs it
-// and it takes about as long to compile as this package.
-func escapeXML(text string) string {
-	return html.EscapeString(strings.Map(func(r rune) rune {
-		if r < ' ' && r != '\t' && r != '\n' && r != '\r' || r == 0xfffe || r == 0xffff {
-			return utf8.RuneError
-		}
-		return r
-	}, text))
-}
+// svgTag matches a tag. The renderer escapes angle brackets in text.
+var svgTag = regexp.MustCompile(`<[^>]*>`)

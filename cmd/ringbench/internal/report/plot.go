@@ -5,8 +5,8 @@ import (
 	"image/color"
 	"io"
 
-	gochart "github.com/wcharczuk/go-chart/v2"
-	"github.com/wcharczuk/go-chart/v2/drawing"
+	"github.com/go-analyze/charts/chartdraw"
+	"github.com/go-analyze/charts/chartdraw/drawing"
 )
 
 // WritePlot writes the plot of a metric as svg or png, one under the other if
@@ -32,15 +32,12 @@ func WritePlot(w io.Writer, format, metric string, files []Named) error {
 	}
 	const width, height, size = 680, 400, 11
 	total := height * len(all)
-	p, err := newPen(format, width, total, size, 1)
-	if err != nil {
-		return err
-	}
-	gochart.Draw.Box(p, gochart.Box{Right: width, Bottom: total}, gochart.Style{FillColor: drawing.ColorWhite})
+	p := newPen(format, width, total, size, 1)
+	chartdraw.Draw.Box(p, chartdraw.Box{Right: width, Bottom: total}, chartdraw.Style{FillColor: drawing.ColorWhite})
 	for i, c := range all {
 		const margin = 12
 		top := height * i
-		box := gochart.Box{Left: margin, Right: width - margin, Top: top + margin, Bottom: top + height - margin}
+		box := chartdraw.Box{Left: margin, Right: width - margin, Top: top + margin, Bottom: top + height - margin}
 		if err := c.draw(p, width, total, box, true); err != nil {
 			return err
 		}
@@ -61,12 +58,9 @@ func WritePlot(w io.Writer, format, metric string, files []Named) error {
 func (c *chart) svg(width, height int) (string, error) {
 	// The page has fonts of its own: the room that is left is for those that are
 	// wider than the one that the plot is laid out with.
-	p, err := newPen("svg", width, height, 12, 1.1)
-	if err != nil {
-		return "", err
-	}
+	p := newPen("svg", width, height, 12, 1.1)
 	const margin = 3
-	box := gochart.Box{Left: margin, Right: width - margin, Top: 2 * margin, Bottom: height - margin}
+	box := chartdraw.Box{Left: margin, Right: width - margin, Top: 2 * margin, Bottom: height - margin}
 	if err := c.draw(p, width, height, box, false); err != nil {
 		return "", err
 	}
@@ -79,12 +73,12 @@ func (c *chart) svg(width, height int) (string, error) {
 
 // draw draws the chart in a box of a canvas: a line for each series, or bars if
 // there is one number of nodes.
-func (c *chart) draw(p *pen, width, height int, box gochart.Box, titled bool) error {
+func (c *chart) draw(p *pen, width, height int, box chartdraw.Box, titled bool) error {
 	g := c.frame(p)
 	g.Width, g.Height = width, height
 	if titled {
 		g.Title = p.fit(c.title, box.Width())
-		g.TitleStyle = gochart.Style{FontSize: p.size, FontColor: drawing.Color(ink), Padding: gochart.Box{IsSet: true, Top: box.Top}}
+		g.TitleStyle = chartdraw.Style{FontStyle: p.font(), Padding: chartdraw.Box{IsSet: true, Top: box.Top}}
 		box.Top += 2*int(p.size) + 4
 	}
 	if len(c.nodes) == 1 {
@@ -95,35 +89,36 @@ func (c *chart) draw(p *pen, width, height int, box gochart.Box, titled bool) er
 			box.Right -= c.legend(p, g, box)
 		}
 	}
-	g.Background.Padding = gochart.Box{IsSet: true, Left: box.Left, Top: box.Top, Right: width - box.Right, Bottom: height - box.Bottom}
-	return g.Render(func(int, int) (gochart.Renderer, error) { return p, nil }, io.Discard)
+	g.Background.Padding = chartdraw.Box{IsSet: true, Left: box.Left, Top: box.Top, Right: width - box.Right, Bottom: height - box.Bottom}
+	return g.Render(func(int, int) chartdraw.Renderer { return p }, io.Discard)
 }
 
 // frame returns what all charts have in common.
-func (c *chart) frame(p *pen) *gochart.Chart {
-	clear := gochart.Style{FillColor: drawing.ColorTransparent, StrokeColor: drawing.ColorTransparent}
-	text := gochart.Style{FontSize: p.size, FontColor: drawing.Color(ink), StrokeColor: drawing.Color(ink), StrokeWidth: 0.75}
-	return &gochart.Chart{
+func (c *chart) frame(p *pen) *chartdraw.Chart {
+	clear := chartdraw.Style{FillColor: drawing.ColorTransparent, StrokeColor: drawing.ColorTransparent}
+	text := chartdraw.Style{FontStyle: p.font(), StrokeColor: drawing.Color(ink), StrokeWidth: 0.75}
+	return &chartdraw.Chart{
 		DPI: 72, Background: clear, Canvas: clear,
-		XAxis: gochart.XAxis{Style: text, NameStyle: text, GridMajorStyle: gochart.Hidden(), GridMinorStyle: gochart.Hidden()},
-		// go-chart has its first axis of y on the right. It is not drawn, and refused
+		XAxis: chartdraw.XAxis{Style: text, NameStyle: text, GridMajorStyle: chartdraw.Hidden(), GridMinorStyle: chartdraw.Hidden()},
+		// chartdraw has its first axis of y on the right. It is not drawn, and refused
 		// without a range.
-		YAxis: gochart.YAxis{Style: gochart.Hidden(), Range: &gochart.ContinuousRange{Max: 1}},
-		YAxisSecondary: gochart.YAxis{
-			Style: text, GridMajorStyle: gochart.Hidden(), GridMinorStyle: gochart.Hidden(),
-			Zero: gochart.GridLine{Style: gochart.Hidden()},
+		YAxis: chartdraw.YAxis{Style: chartdraw.Hidden(), Range: &chartdraw.ContinuousRange{Max: 1}},
+		YAxisSecondary: chartdraw.YAxis{
+			Style: text, GridMajorStyle: chartdraw.Hidden(), GridMinorStyle: chartdraw.Hidden(),
+			Zero: chartdraw.GridLine{Style: chartdraw.Hidden()},
 		},
 	}
 }
 
 // lines draws the values over the number of nodes or entries.
-func (c *chart) lines(p *pen, g *gochart.Chart) {
+func (c *chart) lines(p *pen, g *chartdraw.Chart) {
 	x, y := c.sizes(), c.values(false)
+	x.ruler = p
 	g.XAxis.Name, g.XAxis.Range, g.YAxisSecondary.Range = c.sized, x, y
-	grid := gochart.Style{StrokeColor: drawing.Color(faint), StrokeWidth: 0.5}
+	grid := chartdraw.Style{StrokeColor: drawing.Color(faint), StrokeWidth: 0.5}
 	g.XAxis.GridLines, g.XAxis.GridMajorStyle = x.grid(), grid
 	g.YAxisSecondary.GridLines, g.YAxisSecondary.GridMajorStyle = y.grid(), grid
-	g.Series = []gochart.Series{layer(func(box gochart.Box) {
+	g.Series = []chartdraw.Series{layer(func(box chartdraw.Box) {
 		for i, s := range c.series {
 			var points []point
 			for _, d := range s.points {
@@ -131,7 +126,7 @@ func (c *chart) lines(p *pen, g *gochart.Chart) {
 				height := func(value float64) float64 { return float64(box.Bottom) - y.part(value)*float64(box.Height()) }
 				points = append(points, point{at, height(d.value)})
 				if d.high > d.low {
-					p.errorBar(gochart.Style{StrokeColor: hue(i), StrokeWidth: 1}, point{at, height(d.low)}, point{at, height(d.high)})
+					p.errorBar(chartdraw.Style{StrokeColor: hue(i), StrokeWidth: 1}, point{at, height(d.low)}, point{at, height(d.high)})
 				}
 			}
 			p.line(lineStyle(i), points...)
@@ -144,8 +139,8 @@ func (c *chart) lines(p *pen, g *gochart.Chart) {
 
 // lineStyle is the style of the line of a series. Series that share a hue differ
 // in dashes.
-func lineStyle(i int) gochart.Style {
-	style := gochart.Style{StrokeColor: hue(i), StrokeWidth: 1.5}
+func lineStyle(i int) chartdraw.Style {
+	style := chartdraw.Style{StrokeColor: hue(i), StrokeWidth: 1.5}
 	if i >= len(hues()) {
 		style.StrokeDashArray = []float64{5, 3}
 	}
@@ -154,22 +149,22 @@ func lineStyle(i int) gochart.Style {
 
 // legend draws the names of lines beside the plot: inside they would cover lines.
 // It returns the width that it takes of a box.
-func (c *chart) legend(p *pen, g *gochart.Chart, box gochart.Box) int {
+func (c *chart) legend(p *pen, g *chartdraw.Chart, box chartdraw.Box) int {
 	const gap, sign, space = 16, 20, 5
 	names, wide := make([]string, len(c.series)), 0
 	for i, s := range c.series {
 		names[i] = p.fit(s.label, box.Width()/3)
 		wide = max(wide, p.MeasureText(names[i]).Width())
 	}
-	g.Elements = append(g.Elements, func(r gochart.Renderer, plot gochart.Box, defaults gochart.Style) {
+	g.Elements = append(g.Elements, func(r chartdraw.Renderer, plot chartdraw.Box, _ chartdraw.Style) {
 		step := min(1.25*p.size, float64(box.Height())/float64(len(names)))
 		for i, name := range names {
 			y := float64(plot.Top) + (float64(i)+0.5)*step
 			left, right := float64(plot.Right+gap), float64(plot.Right+gap+sign)
 			p.line(lineStyle(i), point{left, y}, point{right, y})
 			p.dot(i, point{(left + right) / 2, y})
-			style := gochart.Style{FontSize: p.size, FontColor: drawing.Color(ink), Font: defaults.Font}
-			gochart.Draw.Text(r, name, plot.Right+gap+sign+space, int(y)+p.MeasureText(name).Height()/2, style)
+			style := chartdraw.Style{FontStyle: p.font()}
+			chartdraw.Draw.Text(r, name, plot.Right+gap+sign+space, int(y)+p.MeasureText(name).Height()/2, style)
 		}
 	})
 	return gap + sign + space + wide
@@ -177,11 +172,12 @@ func (c *chart) legend(p *pen, g *gochart.Chart, box gochart.Box) int {
 
 // bars draws one bar for each series, the first on top, with names that are at
 // most so wide.
-func (c *chart) bars(p *pen, g *gochart.Chart, wide int) {
+func (c *chart) bars(p *pen, g *chartdraw.Chart, wide int) {
 	x, y := c.values(true), c.names(func(s string) string { return p.fit(s, wide) })
+	x.ruler = p
 	g.XAxis.Range, g.YAxisSecondary.Range = x, y
 	g.YAxisSecondary.Style.StrokeColor = drawing.ColorTransparent
-	g.Series = []gochart.Series{layer(func(box gochart.Box) {
+	g.Series = []chartdraw.Series{layer(func(box chartdraw.Box) {
 		for i, s := range c.series {
 			d := s.points[0]
 			at := func(value, place float64) point {
@@ -193,31 +189,31 @@ func (c *chart) bars(p *pen, g *gochart.Chart, wide int) {
 			const half = 0.32
 			upper, lower := at(d.value, half), at(d.value, -half)
 			left := float64(box.Left)
-			p.shape(gochart.Style{FillColor: hue(i)}, point{left, lower.y}, lower, upper, point{left, upper.y})
+			p.shape(chartdraw.Style{FillColor: hue(i)}, point{left, lower.y}, lower, upper, point{left, upper.y})
 			if d.high > d.low {
-				p.errorBar(gochart.Style{StrokeColor: drawing.Color(ink), StrokeWidth: 0.75}, at(d.low, 0), at(d.high, 0))
+				p.errorBar(chartdraw.Style{StrokeColor: drawing.Color(ink), StrokeWidth: 0.75}, at(d.low, 0), at(d.high, 0))
 			}
 		}
 	})}
 }
 
 // A layer is what is drawn in the box that the axes leave. It makes a series of
-// go-chart out of a function.
-type layer func(box gochart.Box)
+// chartdraw out of a function.
+type layer func(box chartdraw.Box)
 
-// GetName returns no name: the legend of go-chart is not used.
+// GetName returns no name: the legend of chartdraw is not used.
 func (layer) GetName() string { return "" }
 
 // GetYAxis returns the axis on the left.
-func (layer) GetYAxis() gochart.YAxisType { return gochart.YAxisSecondary }
+func (layer) GetYAxis() chartdraw.YAxisType { return chartdraw.YAxisSecondary }
 
 // GetStyle returns no style.
-func (layer) GetStyle() gochart.Style { return gochart.Style{} }
+func (layer) GetStyle() chartdraw.Style { return chartdraw.Style{} }
 
 // Validate returns nil.
 func (layer) Validate() error { return nil }
 
 // Render draws the layer.
-func (l layer) Render(_ gochart.Renderer, box gochart.Box, _, _ gochart.Range, _ gochart.Style) {
+func (l layer) Render(_ chartdraw.Renderer, box chartdraw.Box, _, _ chartdraw.Range, _ chartdraw.Style) {
 	l(box)
 }

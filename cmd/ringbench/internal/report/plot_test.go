@@ -77,7 +77,7 @@ func (p plotted) height(t *testing.T, text string) float64 {
 	return p.Texts[at].Y
 }
 
-// The library writes names into SVG as they are.
+// Names must be escaped exactly once.
 func TestPlotsKeepNamesText(t *testing.T) {
 	const evil = `<script>alert(1)</script>"'|*&`
 	for shape, f := range map[string]*result.File{"lines": hostile(), "bars": file(timed(evil, 10, "lookup", 20))} {
@@ -87,6 +87,14 @@ func TestPlotsKeepNamesText(t *testing.T) {
 				t.Errorf("%s: no text %q in %q", shape, want, texts)
 			}
 		}
+	}
+}
+
+// The renderer writes some colors by name, and the plot replaces those names.
+func TestPlotsKeepColorNamesInLabels(t *testing.T) {
+	const name = `white style="fill:gray"`
+	if texts := plotSVG(t, "lookup", "a", file(timed(name, 10, "lookup", 20))).texts(); !slices.Contains(texts, name) {
+		t.Errorf("no text %q in %q", name, texts)
 	}
 }
 
@@ -258,7 +266,7 @@ func TestPlotsTellSeriesApart(t *testing.T) {
 			dashes++
 		}
 		form := path.Style + regexp.MustCompile(`[0-9.\s]+`).ReplaceAllString(path.D, "")
-		if strings.HasPrefix(path.Style, "stroke-width:0;stroke:none;fill:#") && !strings.Contains(path.Style, "#FFFFFF") {
+		if strings.HasPrefix(path.Style, "stroke:none;fill:#") && !strings.Contains(path.Style, "#FFFFFF") {
 			forms[form] = true
 		}
 	}
