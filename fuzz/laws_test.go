@@ -8,25 +8,21 @@ import (
 	"slices"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/leanovate/gopter"
 	"github.com/leanovate/gopter/gen"
 )
 
-var (
-	// seed is fixed so that a red build stays red; a failure prints the seed to
-	// pass back.
-	seed = flag.Int64("seed", 1, "seed for property tests")
-	long = flag.Bool("long", false, "hold every property against 50 times as many cases")
-)
+// seed is fixed so that a red build stays red; a failure prints the seed to
+// pass back.
+var seed = flag.Int64("seed", 1, "seed for property tests")
 
-// lawful returns parameters for properties that must hold in so many cases of
-// less than size nodes, or changes, each.
+// lawful returns parameters for properties whose cases have fewer than size
+// nodes or changes. The number of cases is a fifth of cases by default, three
+// times cases with -long=moderate, and 50 times cases with -long.
 func lawful(cases, size int) *gopter.TestParameters {
 	params := gopter.DefaultTestParametersWithSeed(*seed)
-	params.MinSuccessfulTests = cases
-	if *long {
-		params.MinSuccessfulTests *= 50
-	}
+	params.MinSuccessfulTests = testenv.Size(cases/5, 3*cases, 50*cases)
 	params.MaxSize = size
 	return params
 }

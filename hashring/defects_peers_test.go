@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 // The tests of this file are of faults that other ring libraries have.
@@ -44,6 +45,7 @@ func TestLabelsAreUnambiguous(t *testing.T) {
 // With fewer positions than points most are shared by nodes, which must be
 // ordered by something else.
 func TestTiesDoNotDependOnHistory(t *testing.T) {
+	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	for _, tt := range []struct {
 		opts  hashring.Options
 		nodes int

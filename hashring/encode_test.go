@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 var (
@@ -85,7 +86,7 @@ func TestEncodingRoundTrip(t *testing.T) {
 				if !got.Equal(r) || got.Fingerprint() != r.Fingerprint() || got.Options() != r.Options() {
 					t.Errorf("%s gives a ring that is not equal", how)
 				}
-				if (!testing.Short() || r.Points() < 5000) && !slices.Equal(slices.Collect(got.All()), slices.Collect(r.All())) {
+				if (testenv.Long() || r.Points() < 5000) && !slices.Equal(slices.Collect(got.All()), slices.Collect(r.All())) {
 					t.Errorf("%s gives a ring with other points", how)
 				}
 				if again, err := got.MarshalBinary(); err != nil || !bytes.Equal(again, binary) {
@@ -172,6 +173,7 @@ func sentinelOf(err error) error {
 }
 
 func TestDecodeRefusesTruncation(t *testing.T) {
+	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	for name, r := range encodable(t) {
 		data, err := r.MarshalBinary()
 		if err != nil {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 // Every error wraps a sentinel, names the package once, says what is wrong and
@@ -155,7 +156,10 @@ func TestErrors(t *testing.T) {
 
 // A ring of the most nodes takes no more, but still changes.
 func TestMostNodes(t *testing.T) {
-	skipShort(t)
+	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
+	if !testenv.Long() {
+		t.Skip("builds a ring of a million nodes; run with -long")
+	}
 	opts := hashring.Options{Points: 1}
 	r := newRing(t, opts, numbered(hashring.MaxNodes)...)
 	before := r.Fingerprint()

@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 var updateGolden = flag.Bool("update", false, "write testdata/v1.json anew")
@@ -188,6 +189,7 @@ func compareV1(t *testing.T, who string, got, want v1Ring) {
 // stay as testdata/v1.json has them. The scan is held against the file too, so
 // that neither can drift alone.
 func TestV1Golden(t *testing.T) {
+	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	specs := v1Specs()
 	if *updateGolden {
 		var rings [][]byte // one to a line

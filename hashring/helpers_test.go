@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 // newRing returns a ring or ends the test.
@@ -52,13 +53,8 @@ func distinct(ids []string) bool {
 	return len(seen) == len(ids)
 }
 
-// rounds returns how many of n rounds to run: a tenth with -short.
-func rounds(n int) int {
-	if testing.Short() {
-		return max(n/10, 1)
-	}
-	return n
-}
+// rounds returns how many of n rounds to run: a tenth, or all with -long.
+func rounds(n int) int { return testenv.Size(max(n/10, 1), n, n) }
 
 // skipShort skips, with -short, a test that takes long and is of a size or of
 // statistics: what a ring answers is held by smaller ones.

@@ -5,27 +5,30 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 // A line has room for slots below 65,535. Rings around that size, and rings
 // that cross it, must answer as their own points do, by every way to ask.
 func TestRingsAroundTheLargestLine(t *testing.T) {
+	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	skipShort(t)
-	for _, probes := range []int{1, 2} {
+	added := testenv.Size(2, 5, 5)
+	for _, probes := range []int{1, 2}[:testenv.Size(1, 2, 2)] {
 		nodes := make([]hashring.Node, 65_534)
 		for i := range nodes {
 			nodes[i] = hashring.Node{ID: "n" + strconv.Itoa(i)}
 		}
 		r := newRing(t, hashring.Options{Points: 1, Probes: probes}, nodes...)
 		checkWays(t, r)
-		for i := len(nodes); i < 65_539; i++ { // across the border, one by one
+		for i := len(nodes); i < len(nodes)+added; i++ { // across the border, one by one
 			if err := r.Add(hashring.Node{ID: "n" + strconv.Itoa(i)}); err != nil {
 				t.Fatal(err)
 			}
 			checkWays(t, r)
 		}
-		for i := range 6 { // with slots free, and back
-			r.Remove("n" + strconv.Itoa(65_538-i))
+		for i := range added + 1 { // with slots free, and back
+			r.Remove("n" + strconv.Itoa(len(nodes)+added-1-i))
 			r.Remove("n" + strconv.Itoa(i))
 			checkWays(t, r)
 		}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/zeebo/xxh3"
 )
 
@@ -179,6 +180,7 @@ func TestMaglevBalance(t *testing.T) {
 // times the mean of ten nodes that were measured: see the documentation of
 // Maglev, which states the figures.
 func TestMaglevMovesFewKeysNeedlessly(t *testing.T) {
+	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	skipShort(t)
 	tests := []struct {
 		nodes    int
@@ -191,7 +193,7 @@ func TestMaglevMovesFewKeysNeedlessly(t *testing.T) {
 		{100, []int{1, 2, 3, 4}, 0.0051},
 	}
 	const size = 65537
-	for _, tt := range tests {
+	for _, tt := range tests[:testenv.Size(1, len(tests), len(tests))] {
 		nodes := placementNodes(tt.nodes, tt.weights...)
 		full, err := hashring.NewMaglev(nodes, 0)
 		if err != nil {

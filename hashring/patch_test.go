@@ -9,12 +9,14 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 // Snapshots share pages and lines with those before and after them, and with
 // those of clones. Every one must go on to answer as a ring that was built of
 // its nodes and shares nothing.
 func TestHeldSnapshotsKeepTheirOwners(t *testing.T) {
+	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	tests := []struct {
 		name  string
 		nodes int
@@ -25,7 +27,7 @@ func TestHeldSnapshotsKeepTheirOwners(t *testing.T) {
 		{"mostly empty buckets", 8, hashring.Options{Points: 1}},
 	}
 	for _, tt := range tests {
-		if testing.Short() {
+		if !testenv.Long() {
 			tt.nodes = max(tt.nodes/5, 8)
 		}
 		t.Run(tt.name, func(t *testing.T) {
@@ -153,7 +155,7 @@ func TestFewLinesAreStale(t *testing.T) {
 // A batch that is better laid out anew must end as the same changes one by one.
 func TestLargeBatches(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(5, 0))
-	for range 40 {
+	for range max(rounds(40), 15) {
 		r := newRing(t, hashring.Options{Points: 3}, weighted(rnd.IntN(60))...)
 		single := r.Clone()
 		err := r.Update(func(tx *hashring.Tx) error {

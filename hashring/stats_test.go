@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 // The claims below are about fixed ids and keys, so that each test passes always
@@ -22,10 +23,11 @@ import (
 // is known within sqrt((2/(n-1) + 6/(pn)) / rings), where 6/p is the excess
 // kurtosis of a share; the limit is four times that, once in 16,000.
 func TestBalanceIsThatOfRandomPoints(t *testing.T) {
+	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	skipShort(t)
 	type shape struct{ points, probes int }
 	shapes := []shape{{16, 1}, {64, 1}, {160, 1}, {512, 1}, {16, 2}, {160, 2}, {160, 3}}
-	for _, n := range []int{10, 100, 1000} {
+	for _, n := range []int{10, 100, 1000}[:testenv.Size(2, 3, 3)] {
 		for _, sh := range shapes {
 			t.Run(fmt.Sprintf("nodes=%d/points=%d/probes=%d", n, sh.points, sh.probes), func(t *testing.T) {
 				rings := max(2, 500/n)
@@ -82,9 +84,10 @@ func namedNodes(prefix string, n int) []hashring.Node {
 // a node, counting adds a deviation of 1/sqrt(2097) = 2.2 % to the 4.6 % that the
 // shares have, and so a tenth to the distance of the largest from the mean.
 func TestTwoProbesKeepTheBusiestNodeNear(t *testing.T) {
+	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	skipShort(t)
 	const nodes, limit, keys = 1000, 1.17, 1 << 21
-	for _, prefix := range []string{"n", "node-", "10.0.0."} {
+	for _, prefix := range []string{"n", "node-", "10.0.0."}[:testenv.Size(1, 3, 3)] {
 		most := 0.0
 		r := snapshotOf(t, hashring.Options{Probes: 2}, namedNodes(prefix, nodes)...)
 		for _, share := range r.Ownership() {
@@ -93,6 +96,9 @@ func TestTwoProbesKeepTheBusiestNodeNear(t *testing.T) {
 		if most > limit {
 			t.Errorf("the busiest node of %q has %.3f of the mean, want at most %v", prefix, most, limit)
 		}
+	}
+	if !testenv.Long() {
+		return // with fewer keys, sampling error would exceed the limit
 	}
 	r := snapshotOf(t, hashring.Options{Probes: 2}, namedNodes("node-", nodes)...)
 	rng, counts := rand.New(rand.NewPCG(14, 15)), make(map[string]int, nodes)
@@ -115,8 +121,9 @@ func TestTwoProbesKeepTheBusiestNodeNear(t *testing.T) {
 // would stay neighbors. The statistic is chi-squared with 255 degrees of freedom:
 // mean 255, deviation sqrt(2 x 255). The limit is five deviations either way.
 func TestPositionsAreUniform(t *testing.T) {
+	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	skipShort(t)
-	const n = 20_000
+	n := testenv.Size(4000, 20_000, 20_000) // at least 15 expected in each cell
 	names := map[string]func(i int) string{
 		"sequential": func(i int) string { return "node-" + strconv.Itoa(i) },
 		"addresses":  func(i int) string { return fmt.Sprintf("10.0.%d.%d", i/256, i%256) },

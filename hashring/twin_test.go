@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/zeebo/xxh3"
 )
 
@@ -242,6 +243,7 @@ func (w *twin) String() string {
 // a scan. Positions cut to 8 bits make ties and exact hits common; rings of
 // thousands of points are patched, small ones built anew.
 func TestRingAgreesWithScan(t *testing.T) {
+	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	pairs := 0
 	for seed := range int64(rounds(150)) {
 		rng := rand.New(rand.NewSource(seed))
@@ -272,8 +274,8 @@ func TestRingAgreesWithScan(t *testing.T) {
 			}
 		}
 	}
-	if pairs < 1_000_000 && !testing.Short() {
-		t.Errorf("compared %d pairs of ring and key, want at least 1,000,000", pairs)
+	if want := testenv.Size(10_000, 1_000_000, 1_000_000); pairs < want {
+		t.Errorf("compared %d pairs of ring and key, want at least %d", pairs, want)
 	}
 }
 

@@ -8,16 +8,12 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
-// rounds returns how many of n rounds to run: a tenth with -short.
-func rounds(n int) int {
-	if testing.Short() {
-		return n / 10
-	}
-	return n
-}
+// rounds returns how many of n rounds to run: a tenth, or all with -long.
+func rounds(n int) int { return testenv.Size(n/10, n, n) }
 
 // every returns each clock over the actors with counts 0 to most, without the
 // entry, and with an entry that counts zero.
@@ -188,6 +184,7 @@ func TestEncodingsRoundTrip(t *testing.T) {
 // What is cut off, altered or added is refused, or is another clock whose
 // encoding it is.
 func TestDecodersRefuseWhatTheyDidNotWrite(t *testing.T) {
+	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	rnd := rand.New(rand.NewPCG(2, 2))
 	for range rounds(200) {
 		c := random(t, rnd, 6)

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
@@ -13,10 +14,7 @@ import (
 // differs and in whatever it does.
 func TestClocksOfAllSizesAgreeWithMaps(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(11, 1))
-	step := 1
-	if testing.Short() {
-		step = 11 // rounds of every kind still
-	}
+	step := testenv.Size(11, 1, 1) // a step of 11 still reaches every kind of round
 	for _, n := range []int{1, 4, 5, 12, 13, 63, 64, 65, 96, 127, 128, 129, 191, 192, 193, 300} {
 		for round := 0; round < 60; round += step {
 			a := sized(t, rnd, n)

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"weak"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
@@ -211,10 +212,7 @@ func explode(ops siblingOps, writers, rounds int, broken map[string]string) {
 }
 
 func TestSiblingsKeepTheLaws(t *testing.T) {
-	programs := 300
-	if testing.Short() {
-		programs = 60
-	}
+	programs := testenv.Size(60, 300, 300)
 	for law, how := range siblingLaws(ourSiblings(), programs) {
 		t.Errorf("%s: %s", law, how)
 	}

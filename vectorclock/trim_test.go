@@ -9,6 +9,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
@@ -199,10 +200,7 @@ func rebuilt(t *testing.T, c *vectorclock.Clock) *vectorclock.Clock {
 // Trimmed clocks stand beside clocks that nobody trims. Conflicts that are none
 // must be fewer than the plain order finds.
 func TestTrimmedClocksAgainstTrueHistories(t *testing.T) {
-	histories := 400
-	if testing.Short() {
-		histories = 60
-	}
+	histories := testenv.Size(60, 400, 400)
 	broken, sum := trimLaws(t, ourTrim(), histories)
 	for law, how := range broken {
 		t.Errorf("%s: %s", law, how)
@@ -212,8 +210,8 @@ func TestTrimmedClocksAgainstTrueHistories(t *testing.T) {
 	if sum.exacts == 0 || sum.conflicts >= sum.plain {
 		t.Errorf("%d exact verdicts; %d false conflicts, by the plain order %d: want fewer", sum.exacts, sum.conflicts, sum.plain)
 	}
-	if sum.pairs < 100_000 && !testing.Short() {
-		t.Errorf("%d pairs, want 100,000", sum.pairs)
+	if want := testenv.Size(15_000, 100_000, 100_000); sum.pairs < want {
+		t.Errorf("got %d pairs, want at least %d", sum.pairs, want)
 	}
 }
 

@@ -12,10 +12,11 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/history"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
-// Some seconds over each kind of network, and 30 faults in all. Where namespaces cannot be
-// made the first of the two says why, and is on loopback, too.
+// Some seconds over each kind of network, with 8 faults in all, or 30 with -long. Where
+// namespaces cannot be made, the first run logs the reason and uses loopback too.
 func TestChaosOfSomeSeconds(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	var runs sync.WaitGroup
@@ -25,7 +26,7 @@ func TestChaosOfSomeSeconds(t *testing.T) {
 			var stdout, stderr bytes.Buffer
 			e := &env{
 				stdin: strings.NewReader(""), stdout: &stdout, stderr: &stderr, now: time.Now, getenv: func(string) string { return "" },
-				args: append([]string{"chaos", "--for", "4400ms", "--seed", "342", "-o", "json"}, more...),
+				args: append([]string{"chaos", "--for", testenv.Size("1500ms", "4400ms", "4400ms"), "--seed", "342", "-o", "json"}, more...),
 			}
 			code := e.run(context.Background())
 			var got history.Totals
@@ -37,8 +38,8 @@ func TestChaosOfSomeSeconds(t *testing.T) {
 		})
 	}
 	runs.Wait()
-	if faults[0]+faults[1] < 30 {
-		t.Errorf("there were %d faults", faults)
+	if want := testenv.Size(8, 30, 30); faults[0]+faults[1] < want {
+		t.Errorf("got %d faults, want at least %d in all", faults, want)
 	}
 	if left, err := os.ReadDir(os.Getenv("TMPDIR")); err != nil || len(left) > 0 {
 		t.Errorf("leaves %v, %v", left, err)

@@ -13,11 +13,12 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/soak"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/stage"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 func TestSoakOfSomeSeconds(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
-	stdout, stderr, code := command(t, "", "soak", "--nodes", "3", "--for", "4s", "--every", "1500ms")
+	stdout, stderr, code := command(t, "", "soak", "--nodes", "3", "--for", testenv.Size("2s", "4s", "4s"), "--every", "1500ms")
 	if code != 0 || !strings.Contains(stdout, " 0 lost, 0 wrong answers") || strings.Contains(stdout, ": 0 killed, ") {
 		t.Errorf("exits %d and says %s%s", code, stdout, stderr)
 	}

@@ -10,11 +10,13 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/result"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 // A whole run: the seed first, a line of the table for each operation, the closing
 // words last, and a file that says what was measured on what.
 func TestClockMeasuresAndWrites(t *testing.T) {
+	testenv.SkipUnderRace(t, "slow; the tests of run cover the same goroutines")
 	workFolder(t)
 	stdout, stderr := expect(t, 0, "clock --entries 3,1e2 --seed 7 -o out.json"+quick)
 	if !strings.HasPrefix(stdout, "seed      7\n") {
@@ -58,6 +60,7 @@ func TestClockMeasuresAndWrites(t *testing.T) {
 }
 
 func TestClockOutputFormats(t *testing.T) {
+	testenv.SkipUnderRace(t, "slow; the tests of run cover the same goroutines")
 	workFolder(t)
 	f := expectFormats(t, "clock --entries 4 --only clone"+quick)
 	var got []string
@@ -74,6 +77,7 @@ func TestClockOutputFormats(t *testing.T) {
 }
 
 func TestClockBudget(t *testing.T) {
+	testenv.SkipUnderRace(t, "slow; the tests of run cover the same goroutines")
 	workFolder(t)
 	writeFiles(t, map[string]string{
 		"kept.json":       `{"limits": [{"metric": "clock-compare-*-allocs", "max": 0}, {"algo": "vectorclock", "metric": "clock-bytes", "entries": 8, "max": 99}]}`,
@@ -110,6 +114,7 @@ func TestClockBudget(t *testing.T) {
 
 // Clocks of another seed are others; whether they are slower is not known.
 func TestCompareOfOtherClocks(t *testing.T) {
+	testenv.SkipUnderRace(t, "slow; the tests of run cover the same goroutines")
 	workFolder(t)
 	line := "clock --entries 4 --only encode" + quick
 	expect(t, 0, line+" -o one.json")
@@ -126,6 +131,7 @@ func TestCompareOfOtherClocks(t *testing.T) {
 // What is set for all commands and meant for run must not reach clock, and what is
 // set for clock must.
 func TestSettingsOfClock(t *testing.T) {
+	testenv.SkipUnderRace(t, "slow; the tests of run cover the same goroutines")
 	workFolder(t)
 	writeFiles(t, map[string]string{
 		"run.json":    `{"limits": [{"metric": "lookup", "max": 50}]}`,

@@ -4,6 +4,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 // exitsOf are the exit codes of examples that do not exit 0, with the files and
@@ -21,10 +23,16 @@ func exitsOf() map[string]int {
 // The examples of --help must run as they stand. What a shell does is done here
 // in a small way, and a line that this shell does not know fails the test.
 func TestHelpShowsExamplesThatRun(t *testing.T) {
+	testenv.SkipUnderRace(t, "slow; other tests run the same commands")
 	workFolder(t)
 	// Shorter, not other: what an example states itself is not touched.
 	for name, value := range map[string]string{"COUNT": "1", "TIME": "1ms", "TUNE_TIME": "1ms", "PATIENCE": "0s", "MAX_POINTS": "128", "NODES": "5", "KEYS": "seq:n=500"} {
 		t.Setenv("RINGBENCH_"+name, value)
+	}
+	if !testenv.Long() {
+		t.Setenv("RINGBENCH_RUN_ALGO", "ring")
+		t.Setenv("RINGBENCH_CLOCK_ENTRIES", "3")
+		t.Setenv("RINGBENCH_TUNE_PROBES", "1")
 	}
 	sh := &shell{exits: exitsOf(), measured: make(map[string]bool)}
 	for _, command := range []string{"", "run", "clock", "compare", "tune", "plan", "replay", "gen", "report", "verify", "list"} {
@@ -101,8 +109,8 @@ func (s *shell) ringbench(t *testing.T, args, input string) string {
 	}
 	want := s.exits[args]
 	delete(s.exits, args)
-	if s.ran++; testing.Short() && s.measured[verb] {
-		return "" // one is enough under the race detector, where each takes ten seconds
+	if s.ran++; !testenv.Long() && s.measured[verb] {
+		return "" // measuring is slow, so only -long runs more than one example of such a command
 	}
 	s.measured[verb] = verb == "run" || verb == "clock" || verb == "tune"
 	writeFiles(t, map[string]string{"input": input})

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 // paths adds the fields of a JSON value, with their kinds, to found.
@@ -32,6 +34,7 @@ func paths(prefix string, v any, found map[string]bool) {
 // The JSON is a contract: fields are only ever added. Add to these lists, take
 // nothing away.
 func TestJSONFieldsStay(t *testing.T) {
+	testenv.SkipUnderRace(t, "slow; other tests run the same commands")
 	tests := []struct {
 		command string
 		code    int

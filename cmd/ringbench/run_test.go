@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/result"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 // quick makes a run as short as it can be.
@@ -89,7 +90,8 @@ func TestRunMeasuresAndWrites(t *testing.T) {
 // stdout is the answer only: what --output asks for and nothing else.
 func TestRunOutputFormats(t *testing.T) {
 	workFolder(t)
-	expectFormats(t, "run --algo ring --nodes 4 --keys seq:n=500"+quick)
+	only := testenv.Size(" --only lookup", "", "")
+	expectFormats(t, "run --algo ring --nodes 4 --keys seq:n=500"+only+quick)
 }
 
 // expectFormats fails unless a command line prints its result in each format. It returns

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/vectorclock"
 	"github.com/clusterluck/clusterluck/vectorclock/vectorclocktest"
 )
@@ -29,10 +30,7 @@ func must(c clock, err error) clock {
 }
 
 func TestVectorclockKeepsTheLaws(t *testing.T) {
-	programs := 600
-	if testing.Short() {
-		programs = 60
-	}
+	programs := testenv.Size(60, 600, 600)
 	vectorclocktest.Check(t, ours(), 1, programs)
 	cbor, json := ours(), ours()
 	cbor.Encode = func(c clock) ([]byte, error) { return c.MarshalCBOR() }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/measure"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
@@ -163,6 +164,7 @@ func clockConfig(entries ...int) measure.ClockConfig {
 
 // Every operation has a time with samples and spread, and its allocations.
 func TestClockRows(t *testing.T) {
+	testenv.SkipUnderRace(t, "slow, and measures in one goroutine")
 	c := clockConfig(2, 200)
 	c.Passes = 2
 	var begun []string
@@ -212,6 +214,7 @@ func TestClockRows(t *testing.T) {
 // know the actors would show. An entry is a UUID of 16 bytes, a count of three and
 // two times of five or less, and a part of the head.
 func TestClockExactNumbers(t *testing.T) {
+	testenv.SkipUnderRace(t, "slow, and measures in one goroutine")
 	m, err := measure.Clocks(t.Context(), clockConfig(200))
 	if err != nil {
 		t.Fatal(err)
@@ -234,6 +237,7 @@ func TestClockExactNumbers(t *testing.T) {
 // A clock of one entry cannot be concurrent with one of the same actor, and
 // --only leaves the rest out.
 func TestClockRowsThatAreLeftOut(t *testing.T) {
+	testenv.SkipUnderRace(t, "slow, and measures in one goroutine")
 	c := clockConfig(1, 2)
 	c.Groups = []measure.Group{measure.Compares}
 	m, err := measure.Clocks(t.Context(), c)

@@ -17,6 +17,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/stats"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/topology"
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 func config(t *testing.T, algos string, set *keys.Set, groups ...measure.Group) measure.Config {
@@ -185,6 +186,7 @@ func TestExactRowsAreTheSameInEveryRun(t *testing.T) {
 // A timed run must give every algorithm its rows, with two samples a pass and
 // all that compare needs.
 func TestTimesHaveSamplesAndSpread(t *testing.T) {
+	testenv.SkipUnderRace(t, "slow; smaller tests cover the concurrent counting of keys")
 	c := config(t, "all", keystest.Generate(t, "seq:n=1000"), measure.Lookup, measure.Build, measure.Replicas)
 	c.Passes = 2
 	steps := int64(0)

@@ -8,6 +8,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/compare"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/measure"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/result"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 const (
@@ -99,14 +100,13 @@ func (m *machine) run(slowdown float64) *result.File {
 	})
 }
 
-// The experiment of internal/aatest on a model of a noisy machine, with 40
-// rounds instead of twenty: equal code may show a difference in one pair of
-// twenty, and code that is a tenth slower must be shown as slower every time.
+// The experiment of internal/aatest on a model of a noisy machine: equal code
+// may show a difference in one pair of twenty, and code that is a tenth slower
+// must be shown as slower every time. The rounds are seeded, so the limit also
+// holds for the few that run without -long.
 func TestSimulatedPairs(t *testing.T) {
-	rounds := 40
-	if testing.Short() {
-		rounds = 10
-	}
+	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
+	rounds := testenv.Size(4, 40, 40)
 	differ, rows, shown := 0, 0, 0
 	for seed := range uint64(rounds) {
 		a, b, s := newMachine(3*seed).run(1), newMachine(3*seed+1).run(1), newMachine(3*seed+2).run(1.1)

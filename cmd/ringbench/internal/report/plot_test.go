@@ -15,6 +15,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/report"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/result"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 // plotted is a drawing as XML has it.
@@ -136,6 +137,7 @@ func numbers(path string) []float64 {
 
 // Whatever numbers and names a result has, its plot stays on the canvas.
 func TestPlotsStayOnTheCanvas(t *testing.T) {
+	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	long := strings.Repeat("long", 2000)
 	crowd := []result.Row{}
 	for i := range 70 {
@@ -172,6 +174,9 @@ func TestPlotsStayOnTheCanvas(t *testing.T) {
 						t.Fatalf("%q leaves the canvas of %v", path.D, box)
 					}
 				}
+			}
+			if !testenv.Long() && !strings.HasPrefix(name, "long names") {
+				return // rasterizing is slow, and long names are the likeliest to reach the margin
 			}
 			img, err := png.Decode(bytes.NewReader(plot(t, "png", "lookup", long, f)))
 			if err != nil {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/report"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/result"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 func timed(algo string, nodes int, metric string, ns float64) result.Row {
@@ -307,6 +308,7 @@ func TestMarkdownEscapes(t *testing.T) {
 }
 
 func TestPlots(t *testing.T) {
+	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	f := sample()
 	named := []report.Named{{Name: "a.json", File: f}, {Name: "b.json", File: f}}
 	for _, metric := range []string{"lookup", "peak"} {

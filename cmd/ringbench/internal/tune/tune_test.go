@@ -11,6 +11,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/topology"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/tune"
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 func search(t *testing.T, c tune.Config) *tune.Result {
@@ -50,6 +51,7 @@ func worst(t *testing.T, c tune.Config, points, probes int) float64 {
 }
 
 func TestSearchFindsSettingsThatReachTheTarget(t *testing.T) {
+	testenv.SkipUnderRace(t, "slow; TestTune of the command runs a smaller search")
 	weights, err := topology.ParseWeights("1,2")
 	if err != nil {
 		t.Fatal(err)
@@ -88,8 +90,9 @@ func TestSearchFindsSettingsThatReachTheTarget(t *testing.T) {
 // The estimate of the time left rests on the number of rings, so no search may
 // try more than it was said to, whatever the most points are.
 func TestSearchKeepsToItsRings(t *testing.T) {
+	testenv.SkipUnderRace(t, "slow; TestTune of the command runs a smaller search")
 	set := keystest.Generate(t, "uuid:n=3000")
-	for _, points := range []int{1, 2, 3, 64, 100, 1000} {
+	for _, points := range []int{1, 2, 3, 64, 100, 1000}[:testenv.Size(4, 6, 6)] {
 		for _, peak := range []float64{1.01, 1.1, 1.3, 1.6, 3, 9} {
 			c := tune.Config{Nodes: topology.Numbered(5), Peak: peak, Keys: set, Probes: []int{1, 3}, Points: points}
 			steps := int64(0)
