@@ -16,7 +16,7 @@ const codeSameID = "same-id"
 func (k *Kernel) accept() {
 	err := k.gate.Serve(k.ctx, k.listener, k.welcome)
 	if err != nil && k.ctx.Err() == nil {
-		k.log.Error("the node accepts no connections any more", "err", err)
+		k.log.Error("listener stopped accepting connections", "err", err)
 	}
 }
 
@@ -43,7 +43,7 @@ func (k *Kernel) admit(peer Peer) error {
 	case p == nil:
 		return nil
 	case isGuest(peer):
-		return &StatusError{Code: codeSameID, Text: fmt.Sprintf("%q is the id of a node; in the role of %v take another", peer.ID, peer.Role)}
+		return &StatusError{Code: codeSameID, Text: fmt.Sprintf("ID %q belongs to a node; choose another ID to connect as %v", peer.ID, peer.Role)}
 	}
 	return p.admit(peer)
 }
@@ -51,7 +51,7 @@ func (k *Kernel) admit(peer Peer) error {
 // judge decides whether this node wants to be connected with a peer.
 func (k *Kernel) judge(peer Peer) error {
 	if peer.ID == k.config.ID {
-		return &StatusError{Code: codeSameID, Text: fmt.Sprintf("this node is %q too; give each node an id of its own", peer.ID)}
+		return &StatusError{Code: codeSameID, Text: fmt.Sprintf("both nodes have the ID %q; node IDs must be unique", peer.ID)}
 	}
 	if k.config.Admit != nil {
 		return k.config.Admit(peer)

@@ -12,10 +12,10 @@ import (
 )
 
 // errSlowPeer ends a link whose peer takes nothing.
-var errSlowPeer = errors.New("the peer leaves too much unread")
+var errSlowPeer = errors.New("peer is not reading: send buffer limit exceeded")
 
 // errNoRoom is what a call ends with whose answer would be one too many.
-var errNoRoom = fmt.Errorf("no room for the answer beside others that wait to be sent: %w", ErrOverload)
+var errNoRoom = fmt.Errorf("too many replies are waiting to be sent: %w", ErrOverload)
 
 // codeNoRoom says the same on the wire. The handler ran: it is no plain overload.
 var codeNoRoom = CodeOfHandler + code(ErrOverload)
@@ -83,7 +83,7 @@ func (l *link) lockForControl() *[]byte {
 // reply answers a call of the peer.
 func (l *link) reply(corr uint64, body []byte, stream io.Reader) error {
 	if len(body) > l.k.config.BodyMax || stream != nil && len(body) > wire.BodyMax {
-		err := fmt.Errorf("an answer of %d bytes: %w", len(body), ErrTooLarge)
+		err := fmt.Errorf("reply of %d bytes: %w", len(body), ErrTooLarge)
 		code, text := codeOf(err)
 		l.answerError(corr, code, text, nil)
 		return err
@@ -161,7 +161,7 @@ func closeReader(r io.Reader) {
 // answerError answers a call of the peer with an error.
 func (l *link) answerError(corr uint64, code, text string, data []byte) error {
 	if len(data) > wire.BodyMax {
-		data, text = nil, wire.Cut(text, wire.TextMax-40)+" (its data were too large to send)"
+		data, text = nil, wire.Cut(text, wire.TextMax-40)+" (error data too large to send)"
 	}
 	b, err := l.lockForAnswer(corr)
 	if err != nil {

@@ -80,7 +80,7 @@ func (a *assembly) data(chunk []byte) error {
 	}
 	if len(chunk) > a.credit || len(a.buf)+len(chunk) > a.size {
 		s.mu.Unlock()
-		return protocolError("stream %d is longer than its size, %d, or its credit", a.sid, a.size)
+		return protocolError("stream %d exceeds its declared size of %d bytes or its credit", a.sid, a.size)
 	}
 	if a.buf == nil {
 		a.buf = make([]byte, 0, min(a.size, streamCredit)) // the size is only what the peer says
@@ -102,7 +102,7 @@ func (a *assembly) end(err error) {
 		return
 	}
 	if err == nil && len(a.buf) != a.size {
-		err = fmt.Errorf("%d bytes of %d: %w", len(a.buf), a.size, io.ErrUnexpectedEOF)
+		err = fmt.Errorf("got %d bytes, want %d: %w", len(a.buf), a.size, io.ErrUnexpectedEOF)
 	}
 	kind := a.kind()
 	kind.held -= len(a.buf)

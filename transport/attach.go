@@ -51,7 +51,7 @@ func (p *peer) unexpect() {
 }
 
 func errDuplicate() error {
-	return &StatusError{Code: codeDuplicate, Text: "there is a connection already"}
+	return &StatusError{Code: codeDuplicate, Text: "already connected"}
 }
 
 // accept makes l, which the node dialed, the link of p, or turns it away.
@@ -67,7 +67,7 @@ func (p *peer) accept(l *link) {
 	if ok {
 		return
 	}
-	if p.k.ctx.Err() != nil || !p.k.spawn(func() { l.leave(codeDuplicate, "another connection is kept") }) {
+	if p.k.ctx.Err() != nil || !p.k.spawn(func() { l.leave(codeDuplicate, "duplicate connection") }) {
 		l.fail(fmt.Errorf("%w: %w", errLeft, ErrClosed))
 	}
 }

@@ -301,11 +301,11 @@ func (k *Kernel) target(node, name string, m *Message) (*peer, error) {
 	}
 	switch {
 	case len(m.Hdr) > wire.HdrMax:
-		return nil, fmt.Errorf("a header of %d bytes, of at most %d: %w", len(m.Hdr), wire.HdrMax, ErrTooLarge)
+		return nil, fmt.Errorf("header of %d bytes exceeds the limit of %d: %w", len(m.Hdr), wire.HdrMax, ErrTooLarge)
 	case len(m.Body) > k.config.BodyMax:
-		return nil, fmt.Errorf("a body of %d bytes, of at most %d: %w", len(m.Body), k.config.BodyMax, ErrTooLarge)
+		return nil, fmt.Errorf("body of %d bytes exceeds the limit of %d: %w", len(m.Body), k.config.BodyMax, ErrTooLarge)
 	case m.Stream != nil && len(m.Body) > wire.BodyMax:
-		return nil, fmt.Errorf("a body of %d bytes beside a stream, of at most %d: %w", len(m.Body), wire.BodyMax, ErrTooLarge)
+		return nil, fmt.Errorf("body of %d bytes exceeds the limit of %d for a request with a stream: %w", len(m.Body), wire.BodyMax, ErrTooLarge)
 	}
 	p := k.peer(node)
 	if p == nil && !m.NoQueue && k.find(node) {

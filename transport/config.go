@@ -241,7 +241,7 @@ func (c *Config) validate() error {
 	}
 	for _, d := range durations {
 		if d.value < 0 {
-			return fmt.Errorf("transport: %w: %s is %v; give 0 for the default, or more", ErrConfig, d.name, d.value)
+			return fmt.Errorf("transport: %w: %s is %v; it must not be negative", ErrConfig, d.name, d.value)
 		}
 	}
 	counts := []struct {
@@ -250,18 +250,18 @@ func (c *Config) validate() error {
 	}{{"QueueLen", c.QueueLen}, {"QueueBytes", c.QueueBytes}, {"BodyMax", c.BodyMax}, {"Window", c.Window}, {"MaxRetries", c.MaxRetries}}
 	for _, n := range counts {
 		if n.value < 0 || n.value > 1<<30 {
-			return fmt.Errorf("transport: %w: %s is %d; give 0 for the default, or up to %d", ErrConfig, n.name, n.value, 1<<30)
+			return fmt.Errorf("transport: %w: %s is %d; it must be between 0 (the default) and %d", ErrConfig, n.name, n.value, 1<<30)
 		}
 	}
 	switch {
 	case c.Backoff.Max < c.Backoff.Min:
-		return fmt.Errorf("transport: %w: Backoff.Max is %v, less than Backoff.Min, %v; set both", ErrConfig, c.Backoff.Max, c.Backoff.Min)
+		return fmt.Errorf("transport: %w: Backoff.Max (%v) must not be less than Backoff.Min (%v); set both", ErrConfig, c.Backoff.Max, c.Backoff.Min)
 	case c.PingTimeout <= c.PingEvery:
-		return fmt.Errorf("transport: %w: PingTimeout is %v, not more than PingEvery, %v; set both", ErrConfig, c.PingTimeout, c.PingEvery)
+		return fmt.Errorf("transport: %w: PingTimeout (%v) must be greater than PingEvery (%v); set both", ErrConfig, c.PingTimeout, c.PingEvery)
 	case c.Window < 2*wire.FrameMax:
-		return fmt.Errorf("transport: %w: Window is %d; a connection needs %d or more", ErrConfig, c.Window, 2*wire.FrameMax)
+		return fmt.Errorf("transport: %w: Window is %d; it must be at least %d", ErrConfig, c.Window, 2*wire.FrameMax)
 	case len(c.App) > appMax:
-		return fmt.Errorf("transport: %w: App has %d bytes of at most %d", ErrConfig, len(c.App), appMax)
+		return fmt.Errorf("transport: %w: App of %d bytes exceeds the limit of %d", ErrConfig, len(c.App), appMax)
 	}
 	return c.validateInsecure()
 }
@@ -283,7 +283,7 @@ func (c *Config) validateInsecure() error {
 	if _, ok := c.Network.(tcp); !ok {
 		return nil
 	}
-	return fmt.Errorf("transport: %w: without a cookie Addr must be on loopback, not %q; give a cookie, or set InsecureAnywhere", ErrConfig, c.Addr)
+	return fmt.Errorf("transport: %w: Insecure requires a loopback Addr, got %q; use a cookie, or set InsecureAnywhere", ErrConfig, c.Addr)
 }
 
 // tcp is the network of the operating system. Go sets TCP_NODELAY.

@@ -93,7 +93,7 @@ func (p *peer) endDialing() {
 }
 
 // errNodeDropped ends a dial to a node that is dropped meanwhile.
-var errNodeDropped = errors.New("the node is dropped")
+var errNodeDropped = errors.New("node was dropped")
 
 // afterDial notes how an attempt ended, and returns how long to pause before the
 // next; less than 0 means that there is none.
@@ -187,7 +187,7 @@ func (k *Kernel) dial(ctx context.Context, addr, id string) (p *peer, err error)
 	case <-l.gone:
 		return nil, l.cause
 	case <-ctx.Done():
-		l.fail(fmt.Errorf("the node did not take the connection: %w", ctxError(ctx)))
+		l.fail(fmt.Errorf("peer did not confirm the connection: %w", ctxError(ctx)))
 		return nil, l.cause
 	}
 }

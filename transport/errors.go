@@ -38,40 +38,40 @@ func code(sentinel error) string { return sentinel.(*coded).code }
 var (
 	// ErrNoServer reports that no server is registered under the name on the
 	// destination node.
-	ErrNoServer error = &coded{"no-server", "no server of that name", true}
+	ErrNoServer error = &coded{"no-server", "no such server", true}
 	// ErrNoHandler reports that the server has no handler for the event.
-	ErrNoHandler error = &coded{"no-handler", "the server does not handle that event", true}
+	ErrNoHandler error = &coded{"no-handler", "no handler for the event", true}
 
 	// ErrBadRequest reports that the request could not be decoded for its handler.
-	ErrBadRequest error = &coded{"bad-request", "the request could not be read", true}
+	ErrBadRequest error = &coded{"bad-request", "request could not be decoded", true}
 
 	// ErrOverload reports that a limit was reached: the server's mailbox is full,
 	// there are too many monitors, or too many replies are waiting to be sent. In
 	// the last case the handler has run, and [NotDelivered] returns false.
-	ErrOverload error = &coded{"overload", "the server has too much to do", true}
+	ErrOverload error = &coded{"overload", "server overloaded", true}
 
 	// ErrDropped reports that the request was evicted to make space for others
 	// before it reached a handler.
-	ErrDropped error = &coded{"dropped", "dropped to make room", true}
+	ErrDropped error = &coded{"dropped", "request dropped from a full queue", true}
 
 	// ErrDenied reports that the caller's [Role] does not permit the request.
-	ErrDenied error = &coded{"denied", "the caller's role does not allow this", true}
+	ErrDenied error = &coded{"denied", "permission denied for the caller's role", true}
 
 	// ErrTooLarge reports that a request or a reply exceeds a size limit, such as
 	// Config.BodyMax on either node. If it was the reply, the handler has run.
-	ErrTooLarge error = &coded{"too-large", "larger than the limit", false}
+	ErrTooLarge error = &coded{"too-large", "message too large", false}
 
 	// ErrCallCycle reports that a call would deadlock, because the server is
 	// waiting, directly or indirectly, for the caller.
-	ErrCallCycle error = &coded{"call-cycle", "the server waits for this very call", true}
+	ErrCallCycle error = &coded{"call-cycle", "call cycle: the server is waiting for the caller", true}
 
 	// ErrTimeout reports that the call's deadline passed. The handler may have
 	// run, or may still run. The error also matches [context.DeadlineExceeded].
-	ErrTimeout error = &coded{"timeout", "no answer in time", false}
+	ErrTimeout error = &coded{"timeout", "request timed out", false}
 
 	// ErrCanceled reports that the caller canceled the call. The error also
 	// matches [context.Canceled].
-	ErrCanceled error = &coded{"canceled", "the caller gave up", false}
+	ErrCanceled error = &coded{"canceled", "request canceled", false}
 	// ErrCrashed reports that the handler panicked.
 	ErrCrashed error = &coded{"crashed", "the server crashed", false}
 
@@ -80,7 +80,7 @@ var (
 
 	// ErrNodeDown reports that the connection broke before the reply arrived. The
 	// handler may have run.
-	ErrNodeDown error = &coded{"node-down", "the connection to the node broke", false}
+	ErrNodeDown error = &coded{"node-down", "connection to the node lost", false}
 
 	// ErrNotConnected reports that the node is not connected and that no
 	// connection could be established.
@@ -96,11 +96,11 @@ var (
 // Errors from configuration, registration and connection setup.
 var (
 	// ErrNameTaken reports that a service is already registered under the name.
-	ErrNameTaken = errors.New("name is taken")
+	ErrNameTaken = errors.New("name already registered")
 
 	// ErrName reports an invalid node ID or server name. A name must be 1 to
 	// [wire.NameMax] bytes of UTF-8.
-	ErrName = errors.New("bad name")
+	ErrName = errors.New("invalid name")
 
 	// ErrRefused reports that the dialed node closed the connection without
 	// replying to the handshake. Usually its cookie or protocol version differs.
@@ -113,7 +113,7 @@ var (
 	ErrTLS = session.ErrTLS
 
 	// ErrConfig reports an invalid [Config] or cookie.
-	ErrConfig = errors.New("bad configuration")
+	ErrConfig = errors.New("invalid configuration")
 )
 
 // sentinels are the errors that have a code.

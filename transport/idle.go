@@ -65,7 +65,7 @@ func (l *link) check(now int64) {
 	idle := time.Duration(now - l.usedAt)
 	switch {
 	case closes && idle >= c.IdleTimeout && !l.leaves.Load() && !l.peer.isKept():
-		l.k.spawn(func() { l.leave(codeIdle, "nothing was sent for a while") })
+		l.k.spawn(func() { l.leave(codeIdle, "idle timeout") })
 	case idle >= restAfter:
 		if l.rest(read, time.Duration(now-read)) && !watched && !closes {
 			l.stillAt = read // there is nothing to do until it is used, or something comes
@@ -80,7 +80,7 @@ func (l *link) checkSilence(now int64, silent time.Duration, watched bool) bool 
 	pinged := l.pinged.Load()
 	switch {
 	case pinged != 0 && time.Duration(now-pinged) >= c.PingTimeout-c.PingEvery:
-		l.fail(fmt.Errorf("%w: nothing came for %v", errSilent, silent.Round(time.Millisecond)))
+		l.fail(fmt.Errorf("%w: nothing received for %v", errSilent, silent.Round(time.Millisecond)))
 		return false
 	case pinged != 0 || silent < c.PingEvery:
 	case watched:
@@ -139,4 +139,4 @@ func (l *link) rest(read int64, silent time.Duration) bool {
 }
 
 // errRelieved ends a reader that was woken for nothing but that.
-var errRelieved = errors.New("another goroutine reads on")
+var errRelieved = errors.New("reader replaced by a new goroutine")

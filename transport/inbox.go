@@ -83,7 +83,7 @@ const (
 
 // protocolError says what a peer did against the protocol. It ends the link.
 func protocolError(format string, args ...any) error {
-	return fmt.Errorf("the peer broke the protocol: %w", fmt.Errorf(format, args...))
+	return fmt.Errorf("protocol violation by the peer: %w", fmt.Errorf(format, args...))
 }
 
 // name returns the name that n stands for, with what serves it now.
@@ -94,7 +94,7 @@ func (in *inbox) name(n wire.Name) (string, Service, error) {
 		return string(n.Text), s, nil
 	}
 	if uint64(n.Index) >= uint64(len(in.names)) {
-		return "", nil, protocolError("name %d was not announced", n.Index)
+		return "", nil, protocolError("undefined name index %d", n.Index)
 	}
 	e := &in.names[n.Index]
 	if e.piece != in.piece {
@@ -124,7 +124,7 @@ const sparseMax = slabSize / 8
 // announce gives a name an index. Indexes are announced in order.
 func (in *inbox) announce(index uint32, name []byte) error {
 	if uint64(index) != uint64(len(in.names)) || index >= wire.NamesMax {
-		return protocolError("name %d announced after %d others", index, len(in.names))
+		return protocolError("invalid name index %d after %d names", index, len(in.names))
 	}
 	in.names = append(in.names, inName{name: string(name)})
 	return nil
@@ -135,7 +135,7 @@ func (in *inbox) announce(index uint32, name []byte) error {
 func (in *inbox) charge(n int) error {
 	if in.room <= 0 {
 		if in.room += in.granted.Swap(0); in.room <= 0 {
-			return protocolError("a request beyond the window of %d bytes", in.link.k.config.Window)
+			return protocolError("request exceeds the flow-control window of %d bytes", in.link.k.config.Window)
 		}
 	}
 	in.room -= int64(n)
@@ -226,7 +226,7 @@ func (in *inbox) refuse(name string, d *Delivery, why error) {
 	}
 	text := "no server " + address(name, in.link.k.config.ID)
 	if why == ErrOverload {
-		text = "too much waits for " + address(name, in.link.k.config.ID)
+		text = "receive backlog is full for " + address(name, in.link.k.config.ID)
 	}
 	in.link.answerError(d.Call.corr, code(why), text, nil)
 }

@@ -56,7 +56,7 @@ func (s *inStreams) add(sid uint64, in inStream) error {
 	case s.err != nil:
 		return s.err
 	case s.byID[sid] != nil:
-		return protocolError("stream %d is open already", sid)
+		return protocolError("stream %d is already open", sid)
 	case len(s.byID) >= streamsMax:
 		return protocolError("more than %d open streams", streamsMax)
 	}
@@ -203,7 +203,7 @@ func (r *streamReader) data(chunk []byte) error {
 		return nil
 	}
 	if r.held+r.read+len(chunk) > streamMax {
-		return protocolError("stream %d has %d bytes more than it was granted", r.sid, r.held+r.read+len(chunk)-streamCredit)
+		return protocolError("stream %d exceeds its credit by %d bytes", r.sid, r.held+r.read+len(chunk)-streamCredit)
 	}
 	r.held += len(chunk)
 	r.add(chunk)

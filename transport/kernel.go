@@ -214,7 +214,7 @@ func (k *Kernel) links() []*link {
 // Close does not stop services. Stop them first if their pending calls should get
 // replies. The error is always nil.
 func (k *Kernel) Close() error {
-	k.close(func(l *link) { l.leave(codeClosing, "the node closes") })
+	k.close(func(l *link) { l.leave(codeClosing, "node is shutting down") })
 	return nil
 }
 

@@ -14,9 +14,9 @@ var (
 	// errLeft ends a link that one side closed in order.
 	errLeft = errors.New("the connection was closed")
 	// errSilent ends a link that carries nothing any more.
-	errSilent = errors.New("the node is silent")
+	errSilent = errors.New("node is unresponsive")
 	// errReplaced ends a link to an earlier start of the node.
-	errReplaced = errors.New("the node has started anew")
+	errReplaced = errors.New("node restarted")
 )
 
 // A farewell is what a link needs to end in order.
@@ -97,7 +97,7 @@ func (l *link) leave(code, text string) {
 // twice, whatever the peer does: half of it is for what is under way, half for
 // the farewell.
 func (l *link) endSoon() {
-	late := fmt.Errorf("%w: the peer did not take the farewell", errLeft)
+	late := fmt.Errorf("%w: graceful close timed out", errLeft)
 	timer := time.AfterFunc(2*l.k.config.DrainTimeout, func() { l.fail(late) })
 	if !l.farewell().deadline.CompareAndSwap(nil, timer) || l.isGone() {
 		timer.Stop()
@@ -179,7 +179,7 @@ func (l *link) writeEnd() {
 // is sent, and the stream ends on this side.
 func (l *link) onGoAway(m *wire.Msg) {
 	code := string(m.Code)
-	l.log("the node closes the connection", "code", code, "text", string(m.Text))
+	l.log("peer is closing the connection", "code", code, "text", string(m.Text))
 	first := l.leaves.CompareAndSwap(false, true)
 	l.hearFarewell()
 	if !first {

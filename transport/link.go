@@ -21,7 +21,7 @@ import (
 var errClosing = errors.New("the connection is closing")
 
 // errLink marks errors of a link that is gone, before the request was sent.
-var errLink = errors.New("the connection is gone")
+var errLink = errors.New("connection lost")
 
 // A link is one authenticated connection to another node. Its reader runs in a
 // goroutine of its own; its writer is whoever finds the outbox idle, or a second
@@ -158,7 +158,7 @@ func (l *link) tellDown() {
 		return
 	}
 	l.told = true
-	err := fmt.Errorf("%w: there is another", errLeft)
+	err := fmt.Errorf("%w: replaced by a new connection", errLeft)
 	select {
 	case <-l.gone:
 		err = l.cause

@@ -28,14 +28,14 @@ type outStream struct {
 }
 
 // errUnread reports that the reader of a stream wants no more.
-var errUnread = errors.New("the reader stopped the stream")
+var errUnread = errors.New("stream closed by its reader")
 
 // grant lets the writer send n more bytes.
 func (o *outStream) grant(n uint64) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if n > 1<<30 || o.credit+int64(n) > 1<<30 {
-		return protocolError("stream %d is granted %d bytes", o.sid, n)
+		return protocolError("stream %d: credit of %d bytes exceeds the limit", o.sid, n)
 	}
 	o.credit += int64(n)
 	o.more.broadcast()

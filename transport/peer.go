@@ -188,7 +188,7 @@ func (p *peer) enqueue(names []string, m *Message) (wait <-chan struct{}, err er
 	case !p.locate():
 		return nil, ErrUnknownNode
 	case (&queued{names: names, m: *m}).bytes() > p.k.config.QueueBytes:
-		return nil, fmt.Errorf("more than the queue of %d bytes holds: %w", p.k.config.QueueBytes, ErrTooLarge)
+		return nil, fmt.Errorf("cast exceeds the QueueBytes limit of %d: %w", p.k.config.QueueBytes, ErrTooLarge)
 	}
 	dropped := p.queue.push(names, m, p.k.config.QueueLen, p.k.config.QueueBytes)
 	p.dropped(dropped, "queue")

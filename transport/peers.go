@@ -198,7 +198,7 @@ func (p *peer) drop(force bool) {
 		l.leaves.Store(true)
 		l.fail(fmt.Errorf("%w: dropped", errLeft))
 	default:
-		p.k.spawn(func() { l.leave(codeDropped, "this node drops the connection") })
+		p.k.spawn(func() { l.leave(codeDropped, "disconnect requested") })
 	}
 }
 

@@ -107,7 +107,7 @@ func (l *link) answers() bool {
 		return err == nil
 	case <-timer.C:
 		l.pings.end(seq, nil)
-		l.fail(fmt.Errorf("%w: no answer to a ping", errSilent))
+		l.fail(fmt.Errorf("%w: ping timed out", errSilent))
 		return false
 	}
 }

@@ -17,7 +17,7 @@ func (l *link) onFirst(m *wire.Msg) error {
 	case wire.KindGoAway:
 		return &StatusError{Code: string(m.Code), Text: string(m.Text)}
 	}
-	return protocolError("%v before the connection was agreed on", m.Kind)
+	return protocolError("unexpected %v before the connection was confirmed", m.Kind)
 }
 
 // onTurnedAway takes what comes on a link that this node did not want. Nothing but a
@@ -28,7 +28,7 @@ func (l *link) onTurnedAway(m *wire.Msg) error {
 		l.onGoAway(m)
 	case wire.KindAck, wire.KindPing, wire.KindPong:
 	default:
-		return protocolError("%v on a connection that was not agreed on", m.Kind)
+		return protocolError("unexpected %v on a rejected connection", m.Kind)
 	}
 	return nil
 }
@@ -161,7 +161,7 @@ func (l *link) onAccepted(n uint64) error {
 	defer l.out.mu.Unlock()
 	full := l.out.unacked.isFull()
 	if !l.out.unacked.ack(n) {
-		return protocolError("%d requests accepted of %d", n, l.out.unacked.sent)
+		return protocolError("%d requests acknowledged, but only %d sent", n, l.out.unacked.sent)
 	}
 	if l.out.unacked.acked == l.out.unacked.sent && !l.out.writing {
 		l.out.owed = false
@@ -210,7 +210,7 @@ func (l *link) onWindow(n uint64) error {
 	l.out.mu.Lock()
 	defer l.out.mu.Unlock()
 	if n > math.MaxInt32 || l.out.window+int64(n) > int64(l.about.Window) {
-		return protocolError("a window of %d bytes on top of %d, of %d", n, l.out.window, l.about.Window)
+		return protocolError("credit of %d bytes plus the remaining %d exceeds the window of %d", n, l.out.window, l.about.Window)
 	}
 	l.out.window += int64(n)
 	l.out.room.broadcast()
@@ -229,7 +229,7 @@ func (l *link) onOpen(m *wire.Msg, n int) error {
 	}
 	if m.Mode == wire.ModeReplyStream {
 		if !l.ins.promise(l.k.config.Window) {
-			l.calls.complete(m.Corr, outcome{err: fmt.Errorf("no room for the stream of an answer beside others that nobody reads: %w", ErrTooLarge)})
+			l.calls.complete(m.Corr, outcome{err: fmt.Errorf("reply stream rejected: too much unread stream data is buffered: %w", ErrTooLarge)})
 			l.stopStream(m.Sid)
 			return nil
 		}
@@ -243,7 +243,7 @@ func (l *link) onOpen(m *wire.Msg, n int) error {
 		return nil
 	}
 	if !m.HasSize || m.Size > uint64(l.k.config.BodyMax) {
-		l.calls.complete(m.Corr, outcome{err: fmt.Errorf("an answer of %d bytes: %w", m.Size, ErrTooLarge)})
+		l.calls.complete(m.Corr, outcome{err: fmt.Errorf("reply of %d bytes: %w", m.Size, ErrTooLarge)})
 		l.stopStream(m.Sid)
 		return nil
 	}
@@ -293,7 +293,7 @@ func (l *link) onOpenRequest(m *wire.Msg, n int) error {
 			l.dropped(name, 1, code(ErrTooLarge))
 			return nil
 		}
-		l.answerError(d.Call.corr, code(ErrTooLarge), fmt.Sprintf("a request of %d bytes, of at most %d", m.Size, l.k.config.BodyMax), nil)
+		l.answerError(d.Call.corr, code(ErrTooLarge), fmt.Sprintf("request of %d bytes exceeds the limit of %d", m.Size, l.k.config.BodyMax), nil)
 		return nil
 	}
 	a, cast := newAssembly(l, m), m.Mode == wire.ModeCast

@@ -31,9 +31,9 @@ func validName(name string) error {
 	case name == "":
 		return fmt.Errorf("%w: it is empty", ErrName)
 	case len(name) > wire.NameMax:
-		return fmt.Errorf("%w: it has %d bytes of at most %d", ErrName, len(name), wire.NameMax)
+		return fmt.Errorf("%w: length of %d bytes exceeds the limit of %d", ErrName, len(name), wire.NameMax)
 	case !utf8.ValidString(name):
-		return fmt.Errorf("%w: %q is not UTF-8", ErrName, name)
+		return fmt.Errorf("%w: %q is not valid UTF-8", ErrName, name)
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ func (r *registry) watch(name string, w CallRef) (bool, error) {
 	case of.over:
 		return true, nil // nobody is there to be told
 	case twice:
-		return false, protocolError("monitor %d is open already", w.corr)
+		return false, protocolError("monitor %d already exists", w.corr)
 	case len(of.names) >= watchersMax:
 		return false, protocolError("more than %d monitors", watchersMax)
 	case (*r.services.Load())[name] == nil:

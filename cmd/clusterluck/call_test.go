@@ -53,11 +53,11 @@ func TestCallsReachServers(t *testing.T) {
 	}
 	wantSays(t, cli.ExitOK, append(a, "servers", "b"), "sum", "gossip")
 	wantSays(t, cli.ExitNotFound, append(a, "call", "sum", "add"), `no server "sum@a"`)
-	wantSays(t, cli.ExitNotFound, append(a, "call", "sum@b", "subtract"), "does not handle that event")
+	wantSays(t, cli.ExitNotFound, append(a, "call", "sum@b", "subtract"), "no handler for the event")
 	wantSays(t, cli.ExitNotFound, append(a, "call", "sum@c", "add"), `no member "c"`)
 	wantSays(t, cli.ExitUsage, append(a, "call", "sum@b", "add", "{n: 1}"), "want JSON")
-	wantSays(t, cli.ExitUsage, append(a, "call", "sum@b", "add", `"text"`), "could not be read")
-	wantSays(t, cli.ExitTimeout, append(a, "call", "sum@b", "never", "--timeout", timeToConnect), "no answer in time")
+	wantSays(t, cli.ExitUsage, append(a, "call", "sum@b", "add", `"text"`), "could not be decoded")
+	wantSays(t, cli.ExitTimeout, append(a, "call", "sum@b", "never", "--timeout", timeToConnect), "request timed out")
 }
 
 func TestWaitEndsWhenTheMembersAreThere(t *testing.T) {

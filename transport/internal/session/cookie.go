@@ -55,14 +55,14 @@ func NewCookie() string {
 // [ErrWeakCookie] if cookie is shorter than 16 characters.
 func DeriveRole(cookie string, r Role) (string, error) {
 	if r != Admin && r != Observer {
-		return "", fmt.Errorf("derive %v: only admin and observer have cookies of their own: %w", r, ErrCookie)
+		return "", fmt.Errorf("derive %v: role must be admin or observer: %w", r, ErrCookie)
 	}
 	s, _, err := parseCookie(cookie, false)
 	if err != nil {
 		return "", fmt.Errorf("derive %v: %w", r, err)
 	}
 	if !s.has[Node] {
-		return "", fmt.Errorf("derive %v: needs the cookie of a node, not of a role: %w", r, ErrCookie)
+		return "", fmt.Errorf("derive %v: got a derived cookie, want the cluster's cookie: %w", r, ErrCookie)
 	}
 	return roleCookiePrefix(r) + cookieEncoding.EncodeToString(s.psk[r][:]), nil
 }
@@ -99,12 +99,12 @@ func parseCookie(cookie string, allowWeak bool) (s secret, warning string, err e
 		}
 		return newSecret(key[:]), "", nil
 	}
-	warning = "the cookie is not a generated one: it is stretched, and is as strong as it is hard to guess"
+	warning = "the cookie is a passphrase, not a generated key: it is stretched with Argon2id, but may still be guessable"
 	if utf8.RuneCountInString(cookie) < cookieMin {
 		if !allowWeak {
 			return secret{}, "", fmt.Errorf("shorter than %d characters; generate one, or allow weak cookies: %w", cookieMin, ErrWeakCookie)
 		}
-		warning = fmt.Sprintf("the cookie is shorter than %d characters: who records a handshake can guess it", cookieMin)
+		warning = fmt.Sprintf("the cookie is shorter than %d characters: an attacker who records a handshake can guess it offline", cookieMin)
 	}
 	key := argon2.IDKey([]byte(cookie), []byte(stretchSalt), stretchTime, stretchMemory, stretchLanes, keyLen)
 	return newSecret(key), warning, nil
@@ -129,7 +129,7 @@ func checkCookie(cookie string) error {
 func decodeKey(text string) (key [keyLen]byte, err error) {
 	b, err := cookieEncoding.DecodeString(text)
 	if err != nil || len(b) != keyLen || cookieEncoding.EncodeToString(b) != text {
-		return key, fmt.Errorf("begins with %q but is not as it was generated; copy it whole: %w", cookiePrefix, ErrCookie)
+		return key, fmt.Errorf("begins with %q but is truncated or mistyped; copy the whole cookie: %w", cookiePrefix, ErrCookie)
 	}
 	return [keyLen]byte(b), nil
 }

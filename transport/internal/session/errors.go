@@ -18,10 +18,10 @@ var (
 	ErrRefused = errors.New("closed before it answered: cookie, role or version differs")
 
 	// ErrAuth reports a handshake message that no accepted cookie verifies.
-	ErrAuth = errors.New("does not authenticate")
+	ErrAuth = errors.New("failed authentication")
 
 	// ErrVersion reports a peer that speaks no version of ours.
-	ErrVersion = errors.New("no version in common")
+	ErrVersion = errors.New("no common protocol version")
 
 	// ErrMalformed reports what is no handshake or no record.
 	ErrMalformed = errors.New("malformed")
@@ -30,14 +30,14 @@ var (
 	ErrSelf = errors.New("connected to itself")
 
 	// ErrWrongNode reports a node other than the one that was dialed.
-	ErrWrongNode = errors.New("another node")
+	ErrWrongNode = errors.New("wrong node")
 
 	// ErrTurnedAway reports to a responder that it refused a peer which took part in the
 	// handshake to its end, and so has the cookie.
-	ErrTurnedAway = errors.New("turned away")
+	ErrTurnedAway = errors.New("rejected")
 
 	// ErrRecord reports a record that does not verify or is out of place.
-	ErrRecord = errors.New("bad record")
+	ErrRecord = errors.New("invalid record")
 
 	// ErrTLS reports that TLS failed, before the handshake proper.
 	ErrTLS = errors.New("TLS failed")

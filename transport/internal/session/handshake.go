@@ -101,7 +101,7 @@ func (g *greeting) message(c net.Conn) ([]byte, error) {
 		return nil, err
 	}
 	if g.n > greetingHead+n {
-		return nil, fmt.Errorf("%d bytes behind the handshake message: %w", g.n-greetingHead-n, ErrMalformed)
+		return nil, fmt.Errorf("%d unexpected bytes after the handshake message: %w", g.n-greetingHead-n, ErrMalformed)
 	}
 	return g.buf[greetingHead:g.n], nil
 }

@@ -33,7 +33,7 @@ func Initiate(ctx context.Context, c net.Conn, l *Local, to string) (*Session, e
 func (l *Local) initiate(conn, raw net.Conn, binding []byte, to string) (*Session, error) {
 	secrets := l.Secrets()
 	if !secrets.Can(l.Role) {
-		return nil, fmt.Errorf("the cookie in use is not one for role %v: %w", l.Role, ErrCookie)
+		return nil, fmt.Errorf("the cookie in use does not permit role %v: %w", l.Role, ErrCookie)
 	}
 	own := l.preamble()
 	said := wire.AppendPreamble(nil, own)
@@ -69,18 +69,18 @@ func (l *Local) initiate(conn, raw net.Conn, binding []byte, to string) (*Sessio
 	}
 	text, send, receive, err := hs.ReadMessage(nil, second)
 	if err != nil {
-		return nil, fmt.Errorf("the answer %w", ErrAuth)
+		return nil, fmt.Errorf("the handshake reply %w", ErrAuth)
 	}
 	answer, err := decodePayload(text)
 	if err != nil {
 		return nil, err
 	}
 	if !bytes.Equal(answer.Heard, said) || !bytes.Equal(answer.Said, g.rawPreamble()) {
-		return nil, fmt.Errorf("a preamble was altered on its way: %w", ErrAuth)
+		return nil, fmt.Errorf("a preamble was altered in transit: %w", ErrAuth)
 	}
 	version, ok := own.Common(theirs)
 	if !ok {
-		return nil, fmt.Errorf("the peer speaks %d to %d: %w", theirs.Min, theirs.Max, ErrVersion)
+		return nil, fmt.Errorf("peer supports versions %d to %d: %w", theirs.Min, theirs.Max, ErrVersion)
 	}
 	peer := answer.peer()
 	peer.Remote, peer.Initiator, peer.Version = raw.RemoteAddr().String(), true, version
@@ -103,7 +103,7 @@ func (l *Local) judgeAnswer(answer *payload, peer Peer, to string) error {
 	case peer.Instance == l.Instance || answer.Code == codeSelf:
 		return fmt.Errorf("node %q: %w", peer.ID, ErrSelf)
 	case to != "" && peer.ID != to || answer.Code == codeWrongNode:
-		return fmt.Errorf("node %q answered for %q: %w", peer.ID, to, ErrWrongNode)
+		return fmt.Errorf("reached node %q, want %q: %w", peer.ID, to, ErrWrongNode)
 	case answer.Code != "":
 		return fmt.Errorf("node %q: %w", peer.ID, &StatusError{Code: answer.Code, Text: answer.Text})
 	case l.Admit != nil:

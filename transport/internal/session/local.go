@@ -53,7 +53,7 @@ func (l *Local) Validate() error {
 	case l.Secrets == nil:
 		return fmt.Errorf("no secrets: %w", ErrCookie)
 	case len(l.App) > appMax:
-		return fmt.Errorf("app data of %d bytes, at most %d: %w", len(l.App), appMax, ErrTooLong)
+		return fmt.Errorf("app data of %d bytes exceeds the limit of %d: %w", len(l.App), appMax, ErrTooLong)
 	}
 	var echo [8]byte
 	answer := l.payload()

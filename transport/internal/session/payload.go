@@ -61,7 +61,7 @@ func (p *payload) encode() ([]byte, error) {
 		return nil, err
 	}
 	if len(b) > payloadMax {
-		return nil, fmt.Errorf("ids, address and app data take %d bytes, at most %d; shorten them: %w", len(b), payloadMax, ErrTooLong)
+		return nil, fmt.Errorf("IDs, address and app data total %d bytes, which exceeds the limit of %d; shorten them: %w", len(b), payloadMax, ErrTooLong)
 	}
 	return b, nil
 }
@@ -69,20 +69,20 @@ func (p *payload) encode() ([]byte, error) {
 // decodePayload reads the payload of an authenticated message.
 func decodePayload(b []byte) (p payload, err error) {
 	if len(b) > payloadMax {
-		return p, fmt.Errorf("payload of %d bytes, at most %d: %w", len(b), payloadMax, ErrMalformed)
+		return p, fmt.Errorf("payload of %d bytes exceeds the limit of %d: %w", len(b), payloadMax, ErrMalformed)
 	}
 	if err := wire.Unmarshal(b, &p); err != nil {
 		return p, fmt.Errorf("payload: %w: %w", ErrMalformed, err)
 	}
 	switch {
 	case p.From == "":
-		return p, fmt.Errorf("payload without an id: %w", ErrMalformed)
+		return p, fmt.Errorf("payload has no node ID: %w", ErrMalformed)
 	case len(p.Instance) != 16:
-		return p, fmt.Errorf("payload with an instance of %d bytes: %w", len(p.Instance), ErrMalformed)
+		return p, fmt.Errorf("payload instance has %d bytes, want 16: %w", len(p.Instance), ErrMalformed)
 	case len(p.App) > appMax:
-		return p, fmt.Errorf("payload with app data of %d bytes, at most %d: %w", len(p.App), appMax, ErrMalformed)
+		return p, fmt.Errorf("payload app data of %d bytes exceeds the limit of %d: %w", len(p.App), appMax, ErrMalformed)
 	case len(p.Code) > statusCodeMax:
-		return p, fmt.Errorf("payload with a code of %d bytes, at most %d: %w", len(p.Code), statusCodeMax, ErrMalformed)
+		return p, fmt.Errorf("payload status code of %d bytes exceeds the limit of %d: %w", len(p.Code), statusCodeMax, ErrMalformed)
 	}
 	return p, nil
 }

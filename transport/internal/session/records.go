@@ -61,7 +61,7 @@ func (d *direction) open(dst, record []byte) ([]byte, error) {
 	header, body := record[:wire.RecordHeaderLen], record[wire.RecordHeaderLen:]
 	plain, err := d.cipher.Decrypt(slices.Grow(dst, len(body)-wire.RecordTag), header, body)
 	if err != nil {
-		return dst, fmt.Errorf("record %d does not verify: %w", d.cipher.Nonce(), ErrRecord)
+		return dst, fmt.Errorf("record %d failed authentication: %w", d.cipher.Nonce(), ErrRecord)
 	}
 	d.turn()
 	return plain, nil

@@ -37,7 +37,7 @@ func (l *Local) respond(conn, raw net.Conn, binding []byte) (*Session, error) {
 	own := l.preamble()
 	version, ok := own.Common(theirs)
 	if !ok {
-		return nil, fmt.Errorf("the peer speaks %d to %d: %w", theirs.Min, theirs.Max, ErrVersion)
+		return nil, fmt.Errorf("peer supports versions %d to %d: %w", theirs.Min, theirs.Max, ErrVersion)
 	}
 	first, err := g.message(conn)
 	if err != nil {
@@ -97,7 +97,7 @@ func (l *Local) authenticate(r Role, preamble, binding, first []byte) (*noise.Ha
 			return hs, bytes.Clone(text), nil
 		}
 	}
-	return nil, nil, fmt.Errorf("the first message %w: cookie or role differs, or it was altered", ErrAuth)
+	return nil, nil, fmt.Errorf("the first handshake message %w: cookie or role differs, or the message was altered", ErrAuth)
 }
 
 // judgeHello decides whether this node is the one meant and wants the peer.

@@ -38,16 +38,16 @@ type Secrets struct {
 func NewSecrets(use string, accept []string, o SecretOptions) (*Secrets, error) {
 	if o.Insecure {
 		if use != "" || len(accept) > 0 {
-			return nil, fmt.Errorf("a cookie and insecure mode exclude each other; drop one: %w", ErrCookie)
+			return nil, fmt.Errorf("a cookie cannot be combined with insecure mode; remove one of them: %w", ErrCookie)
 		}
 		return &Secrets{
 			list:     []secret{insecureSecret()},
-			warnings: []string{"insecure mode: whoever can connect is a node"},
+			warnings: []string{"insecure mode: anyone who can connect has full access"},
 			insecure: true,
 		}, nil
 	}
 	if n := 1 + len(accept); n > cookiesMax {
-		return nil, fmt.Errorf("%d cookies, at most %d: %w", n, cookiesMax, ErrCookie)
+		return nil, fmt.Errorf("%d cookies exceed the limit of %d: %w", n, cookiesMax, ErrCookie)
 	}
 	s := new(Secrets)
 	for i, cookie := range append([]string{use}, accept...) {
@@ -105,7 +105,7 @@ func (s *Secrets) Pick(ids []string) (*Secrets, error) {
 		picked.list = append(picked.list, s.all[i])
 	}
 	if len(ids) == 0 {
-		return nil, fmt.Errorf("none is left: %w", ErrCookie)
+		return nil, fmt.Errorf("no cookie selected: %w", ErrCookie)
 	}
 	return picked, nil
 }

@@ -124,7 +124,7 @@ func (s *Session) Read(dst []byte) ([]byte, error) {
 	case t == wire.RecordClose && len(plain) == len(dst):
 		err = io.EOF
 	default:
-		err = fmt.Errorf("record of type %d and %d bytes: %w", t, len(plain)-len(dst), ErrRecord)
+		err = fmt.Errorf("unexpected record of type %d with %d bytes: %w", t, len(plain)-len(dst), ErrRecord)
 	}
 	failed := fmt.Errorf("read from %s: %w", s.peer.Remote, err)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
@@ -192,7 +192,7 @@ func (s *Session) readFin() error {
 		return fmt.Errorf("first record: %w", err)
 	}
 	if t != wire.RecordFin || len(plain) > 0 {
-		return fmt.Errorf("first record is of type %d with %d bytes: %w", t, len(plain), ErrRecord)
+		return fmt.Errorf("unexpected first record of type %d with %d bytes: %w", t, len(plain), ErrRecord)
 	}
 	return nil
 }
