@@ -42,7 +42,7 @@ func (k *Kernel) admit(peer Peer) error {
 	switch {
 	case p == nil:
 		return nil
-	case isGuest(peer):
+	case isClient(peer):
 		return &StatusError{Code: codeSameID, Text: fmt.Sprintf("ID %q belongs to a node; choose another ID to connect as %v", peer.ID, peer.Role)}
 	}
 	return p.admit(peer)

@@ -14,11 +14,11 @@ import (
 // errSlowPeer ends a link whose peer takes nothing.
 var errSlowPeer = errors.New("peer is not reading: send buffer limit exceeded")
 
-// errNoRoom is what a call ends with whose answer would be one too many.
-var errNoRoom = fmt.Errorf("too many replies are waiting to be sent: %w", ErrOverload)
+// errRepliesFull is what a call ends with whose answer would be one too many.
+var errRepliesFull = fmt.Errorf("too many replies are waiting to be sent: %w", ErrOverload)
 
-// codeNoRoom says the same on the wire. The handler ran: it is no plain overload.
-var codeNoRoom = CodeOfHandler + code(ErrOverload)
+// codeRepliesFull says the same on the wire. The handler ran: it is no plain overload.
+var codeRepliesFull = CodeOfHandler + code(ErrOverload)
 
 // answersHeld is how many longest bodies the long answers may be that a peer has
 // not taken, if that is more than answersMax.
@@ -57,9 +57,9 @@ func (l *link) lockForAnswer(corr uint64) (*[]byte, error) {
 		l.failSoon(errSlowPeer)
 		return nil, errSlowPeer
 	}
-	*b = wire.AppendError(*b, corr, codeNoRoom, errNoRoom.Error(), nil)
+	*b = wire.AppendError(*b, corr, codeRepliesFull, errRepliesFull.Error(), nil)
 	l.flushAnswer()
-	return nil, errNoRoom
+	return nil, errRepliesFull
 }
 
 // lockForControl locks the outbox to append what waits for no room. It returns
@@ -103,8 +103,8 @@ func (l *link) reply(corr uint64, body []byte, stream io.Reader) error {
 // replyLong answers with a stream, or with a body that goes in chunks.
 func (l *link) replyLong(corr uint64, body []byte, stream io.Reader) error {
 	if !l.outs.owe(owedFor(body, stream), max(min(l.k.config.BodyMax, math.MaxInt/answersHeld)*answersHeld, answersMax)) {
-		l.answerError(corr, codeNoRoom, errNoRoom.Error(), nil)
-		return errNoRoom
+		l.answerError(corr, codeRepliesFull, errRepliesFull.Error(), nil)
+		return errRepliesFull
 	}
 	body = bytes.Clone(body)
 	l.k.spawnLoose(func() {

@@ -119,7 +119,7 @@ func (a *assembly) end(err error) {
 	case a.over:
 		a.buf = nil
 	case a.request:
-		a.link.peer.parked.bodies.Add(int64(len(a.buf)))
+		a.link.peer.backlog.bodies.Add(int64(len(a.buf)))
 	}
 	grants := kind.grants()
 	s.mu.Unlock()
@@ -133,7 +133,7 @@ func (a *assembly) release() {
 	l := a.link
 	l.ins.mu.Lock()
 	if !a.over && a.state == assembled {
-		l.peer.parked.bodies.Add(-int64(len(a.buf)))
+		l.peer.backlog.bodies.Add(-int64(len(a.buf)))
 		a.buf = nil
 	}
 	a.over = true
@@ -182,7 +182,7 @@ func (b *bodies) grants() []grant {
 		if i > 0 && b.held > 4*a.link.k.config.BodyMax {
 			break
 		}
-		if a.request && !a.link.peer.parked.bears(a.first) {
+		if a.request && !a.link.peer.backlog.bears(a.first) {
 			continue
 		}
 		left := a.size - len(a.buf)

@@ -111,7 +111,7 @@ func (p *peer) attach(l *link, refuse func() bool) bool {
 	l.before, l.after = p.reader, make(chan struct{})
 	p.reader = l.after
 	p.link, p.attempts, p.tries, p.failed = l, 0, 0, nil
-	if proven := p.addr != "" && (l.about.Initiator || p.isPlaced()); !proven && p.guest == nil {
+	if proven := p.addr != "" && (l.about.Initiator || p.isPlaced()); !proven && p.client == nil {
 		p.addr = cmp.Or(reachable(l.about.Addr, l.about.Remote), p.addr)
 	}
 	p.k.reportOf(l, Event{Kind: LinkUp, Node: p.id, Addr: l.about.Remote, Peer: l.about})

@@ -204,7 +204,7 @@ func reasonDial(err error) string {
 	switch {
 	case errors.Is(err, session.ErrRefused), errors.Is(err, session.ErrAuth), errors.Is(err, session.ErrVersion), errors.Is(err, session.ErrCookie), errors.Is(err, session.ErrTLS):
 		return "auth"
-	case errors.As(err, &status), errors.Is(err, session.ErrWrongNode), errors.Is(err, session.ErrSelf), errors.Is(err, session.ErrTurnedAway):
+	case errors.As(err, &status), errors.Is(err, session.ErrWrongNode), errors.Is(err, session.ErrSelf), errors.Is(err, session.ErrRejected):
 		return reasonStatus
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return "refused"

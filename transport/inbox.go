@@ -23,7 +23,7 @@ type inbox struct {
 	frame   int       // length of the frame that is handled
 	sparse  bool      // see [Delivery]
 
-	room    int64        // bytes of requests that the peer may send, as far as the reader knows
+	credit  int64        // bytes of requests that the peer may send, as far as the reader knows
 	granted atomic.Int64 // and what it was granted on top since
 
 	accepted atomic.Uint64 // requests taken over from the peer
@@ -71,7 +71,7 @@ type inName struct {
 
 func (in *inbox) init(l *link) {
 	in.link = l
-	in.room = int64(l.k.config.Window)
+	in.credit = int64(l.k.config.Window)
 }
 
 // ackEvery is how many requests are accepted before the peer is told, and ackIdle how
@@ -133,12 +133,12 @@ func (in *inbox) announce(index uint32, name []byte) error {
 // charge takes a request of n bytes off the window. A peer that sends beyond it
 // is cut off: the window is what bounds the memory of this node.
 func (in *inbox) charge(n int) error {
-	if in.room <= 0 {
-		if in.room += in.granted.Swap(0); in.room <= 0 {
+	if in.credit <= 0 {
+		if in.credit += in.granted.Swap(0); in.credit <= 0 {
 			return protocolError("request exceeds the flow-control window of %d bytes", in.link.k.config.Window)
 		}
 	}
-	in.room -= int64(n)
+	in.credit -= int64(n)
 	return nil
 }
 
@@ -178,9 +178,9 @@ func (in *inbox) count() uint64 {
 // deliver hands a request to a service, or keeps it until it is complete and the
 // service has room. It is called by the reader alone.
 func (in *inbox) deliver(name string, s Service, d *Delivery, bytes int, body *assembly) error {
-	parked := &in.link.peer.parked
-	key := lineKey{name, d.Urgent}
-	if !parked.holds(key) {
+	backlog := &in.link.peer.backlog
+	key := backlogKey{name, d.Urgent}
+	if !backlog.holds(key) {
 		if s == nil {
 			in.refuse(name, d, ErrNoServer)
 			in.stop(body)
@@ -192,7 +192,7 @@ func (in *inbox) deliver(name string, s Service, d *Delivery, bytes int, body *a
 			return nil
 		}
 	}
-	if parked.isFull() {
+	if backlog.isFull() {
 		in.refuse(name, d, ErrOverload)
 		in.stop(body)
 		in.accept(bytes)
@@ -204,7 +204,7 @@ func (in *inbox) deliver(name string, s Service, d *Delivery, bytes int, body *a
 		}
 	}
 	in.accepted.Add(1)
-	parked.add(key, &parkedMessage{d: *d, bytes: bytes, body: body})
+	backlog.add(key, &backlogEntry{d: *d, bytes: bytes, body: body})
 	return nil
 }
 

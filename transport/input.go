@@ -68,7 +68,7 @@ func (in *input) next(l *link, n int) error {
 		if err != nil {
 			return err
 		}
-		l.heard(len(b) - len(in.part))
+		l.noteRead(len(b) - len(in.part))
 		in.part = b
 		return in.finish(l)
 	}
@@ -76,12 +76,12 @@ func (in *input) next(l *link, n int) error {
 	if !in.own {
 		before = in.part
 	}
-	before = in.room(before, n)
+	before = in.reserve(before, n)
 	b, err := l.sess.Read(before)
 	if err != nil {
 		return err
 	}
-	l.heard(len(b) - len(before))
+	l.noteRead(len(b) - len(before))
 	var rest []byte
 	if in.own { // this record has the end of the frame, and more
 		end := min(len(b), cap(in.part)-len(in.part))
@@ -118,17 +118,17 @@ func (in *input) releaseSlab() {
 	}
 }
 
-// heard notes that n bytes came.
-func (l *link) heard(n int) {
+// noteRead notes that n bytes came.
+func (l *link) noteRead(n int) {
 	l.bytesIn.Add(uint64(n))
 	l.in.now = time.Now()
 	l.lastRead.Store(l.k.since(l.in.now))
 	l.pinged.Store(0)
 }
 
-// room returns b, the beginning of a frame, with room for n bytes behind it: in
+// reserve returns b, the beginning of a frame, with room for n bytes behind it: in
 // the free end of the slab where b ends, or in a new one.
-func (in *input) room(b []byte, n int) []byte {
+func (in *input) reserve(b []byte, n int) []byte {
 	if in.slab == nil {
 		in.slab = slabs.Get().(*slab)
 	}
@@ -203,7 +203,7 @@ func (l *link) frames(b []byte) ([]byte, error) {
 		case l.about.Initiator:
 			err = l.onFirst(m)
 		default:
-			err = l.onTurnedAway(m)
+			err = l.onRejected(m)
 		}
 		if err != nil {
 			return nil, err

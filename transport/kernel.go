@@ -14,7 +14,7 @@ import (
 )
 
 // Locks are taken in this order: Kernel.mu, peer.mu, outbox.mu, outStreams.mu; and
-// parkings.mu before inStreams.mu. All others are taken last, but for that of a monitor,
+// backlog.mu before inStreams.mu. All others are taken last, but for that of a monitor,
 // which is taken first. Two peers are locked at once only under Kernel.mu. No lock is
 // held while a Service, a monitor's function or OnEvent is called. Config.Find may be
 // called with its peer locked.
@@ -40,9 +40,9 @@ type Kernel struct {
 	logs     events // the same, for the logger
 	counters counters
 
-	mu     sync.RWMutex
-	peers  map[string]*peer
-	guests map[guest]*peer // that dialed this node in a lesser role than a node's
+	mu      sync.RWMutex
+	peers   map[string]*peer
+	clients map[client]*peer // that dialed this node in a lesser role than a node's
 
 	unnamed    []*peer // that nobody here named and that are gone, oldest first; some may be back
 	unnamedMax int
@@ -70,7 +70,7 @@ func Start(ctx context.Context, c Config) (*Kernel, error) {
 	}
 	k := &Kernel{
 		config: c.public(), log: c.Logger, started: time.Now(), registry: newRegistry(),
-		unnamedMax: 1024, peers: make(map[string]*peer), guests: make(map[guest]*peer), closed: make(chan struct{}),
+		unnamedMax: 1024, peers: make(map[string]*peer), clients: make(map[client]*peer), closed: make(chan struct{}),
 	}
 	if err := k.SetCookies(c.Cookie, c.AcceptCookies); err != nil {
 		return nil, err
@@ -262,7 +262,7 @@ func (k *Kernel) shut(end func(*link)) {
 	k.tasks.mu.Unlock()
 	for _, p := range k.peerList() {
 		p.close()
-		p.parked.close()
+		p.backlog.close()
 	}
 	k.tasks.wait.Wait()
 	k.registry.close()

@@ -2,17 +2,17 @@ package transport
 
 import "slices"
 
-// A guest is what dialed this node in a lesser role than a node's. Many may share
+// A client is a peer that dialed this node as an admin or an observer. Many may share
 // the cookie of such a role, so that the id says little: each start is a peer of
 // its own. It is answered, and no request goes to it by its id. What it
 // says of itself therefore changes nothing for the nodes.
-type guest struct {
+type client struct {
 	id       string
 	instance [16]byte
 }
 
-// isGuest reports whether a peer that was authenticated is one.
-func isGuest(about Peer) bool { return !about.Initiator && about.Role != RoleNode }
+// isClient reports whether a peer that was authenticated is one.
+func isClient(about Peer) bool { return !about.Initiator && about.Role != RoleNode }
 
 // peer returns what is known of a node, nil if nothing is.
 func (k *Kernel) peer(id string) *peer {
@@ -50,17 +50,17 @@ func (k *Kernel) holdKnown(id string) *peer {
 
 // holdDialer holds the peer that a connection came from.
 func (k *Kernel) holdDialer(about Peer) *peer {
-	if !isGuest(about) {
+	if !isClient(about) {
 		return k.hold(about.ID)
 	}
-	g := guest{about.ID, about.Instance}
+	c := client{about.ID, about.Instance}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	p := k.guests[g]
+	p := k.clients[c]
 	if p == nil {
-		p = newPeer(k, g.id)
-		p.guest = &g
-		k.guests[g] = p
+		p = newPeer(k, c.id)
+		p.client = &c
+		k.clients[c] = p
 	}
 	p.holders.Add(1)
 	return p
@@ -119,16 +119,16 @@ func (p *peer) isUnused() bool {
 // isUnusedLocked reports whether nothing is connected with a peer, or about to be. p is
 // locked.
 func (p *peer) isUnusedLocked() bool {
-	return p.holders.Load() == 0 && len(p.links) == 0 && p.queue.len == 0 && !p.draining && !p.dialing && !p.parked.some.Load()
+	return p.holders.Load() == 0 && len(p.links) == 0 && p.queue.len == 0 && !p.draining && !p.dialing && !p.backlog.some.Load()
 }
 
 // remove drops a peer from the maps. k and p are locked.
 func (k *Kernel) remove(p *peer) {
 	switch {
-	case p.guest == nil && k.peers[p.id] == p:
+	case p.client == nil && k.peers[p.id] == p:
 		delete(k.peers, p.id)
-	case p.guest != nil && k.guests[*p.guest] == p:
-		delete(k.guests, *p.guest)
+	case p.client != nil && k.clients[*p.client] == p:
+		delete(k.clients, *p.client)
 	}
 }
 
@@ -137,11 +137,11 @@ func (k *Kernel) peerList() []*peer { return k.appendPeers(nil) }
 func (k *Kernel) appendPeers(dst []*peer) []*peer {
 	k.mu.RLock()
 	defer k.mu.RUnlock()
-	dst = slices.Grow(dst, len(k.peers)+len(k.guests))
+	dst = slices.Grow(dst, len(k.peers)+len(k.clients))
 	for _, p := range k.peers {
 		dst = append(dst, p)
 	}
-	for _, p := range k.guests {
+	for _, p := range k.clients {
 		dst = append(dst, p)
 	}
 	return dst

@@ -19,28 +19,28 @@ var (
 	errReplaced = errors.New("node restarted")
 )
 
-// A farewell is what a link needs to end in order.
-type farewell struct {
-	heard     chan struct{} // closed when the peer has said its own
-	hear      sync.Once
-	finished  chan struct{} // closed when nothing is written any more
-	finishing atomic.Bool
-	deadline  atomic.Pointer[time.Timer] // ends the link
+// A gracefulClose is the state of a link that is closing gracefully.
+type gracefulClose struct {
+	peerClosing chan struct{} // closed when the peer has said its own
+	once        sync.Once
+	finished    chan struct{} // closed when nothing is written any more
+	finishing   atomic.Bool
+	deadline    atomic.Pointer[time.Timer] // ends the link
 }
 
-// farewell returns that of l, which has none until somebody asks.
-func (l *link) farewell() *farewell {
+// gracefulClose returns the closing state of l, and creates it on first use.
+func (l *link) gracefulClose() *gracefulClose {
 	if f := l.ending.Load(); f != nil {
 		return f
 	}
-	l.ending.CompareAndSwap(nil, &farewell{heard: make(chan struct{}), finished: make(chan struct{})})
+	l.ending.CompareAndSwap(nil, &gracefulClose{peerClosing: make(chan struct{}), finished: make(chan struct{})})
 	return l.ending.Load()
 }
 
-// hearFarewell notes that the peer says no more.
-func (l *link) hearFarewell() {
-	f := l.farewell()
-	f.hear.Do(func() { close(f.heard) })
+// notePeerClosing records that the peer has begun to close.
+func (l *link) notePeerClosing() {
+	f := l.gracefulClose()
+	f.once.Do(func() { close(f.peerClosing) })
 }
 
 // isAlive reports whether l may still carry something.
@@ -55,7 +55,7 @@ func (l *link) isGone() bool {
 	}
 }
 
-// Codes of farewells. A node that closes answers no calls any more; in the other
+// GOAWAY codes. A node that closes answers no calls any more; in the other
 // cases each side first has the answers to its own, and streams come to their ends.
 const (
 	codeClosing = "closing"
@@ -87,7 +87,7 @@ func (l *link) leave(code, text string) {
 		}
 		return wire.AppendGoAway(b, code, text, nil)
 	})
-	l.until(l.farewell().heard, timer)
+	l.until(l.gracefulClose().peerClosing, timer)
 	l.finishWriting()
 	<-l.gone
 	l.fail(left)
@@ -95,11 +95,11 @@ func (l *link) leave(code, text string) {
 
 // endSoon sees that a link which is about to end is gone after the drain timeout
 // twice, whatever the peer does: half of it is for what is under way, half for
-// the farewell.
+// the GOAWAY exchange.
 func (l *link) endSoon() {
 	late := fmt.Errorf("%w: graceful close timed out", errLeft)
 	timer := time.AfterFunc(2*l.k.config.DrainTimeout, func() { l.fail(late) })
-	if !l.farewell().deadline.CompareAndSwap(nil, timer) || l.isGone() {
+	if !l.gracefulClose().deadline.CompareAndSwap(nil, timer) || l.isGone() {
 		timer.Stop()
 	}
 }
@@ -139,14 +139,14 @@ func (l *link) refuseRequests() {
 	l.out.mu.Lock()
 	defer l.out.mu.Unlock()
 	l.out.closing = true
-	l.out.room.broadcast()
+	l.out.capacity.broadcast()
 }
 
 // finishWriting sends what there is and the end of the stream. The first call does
 // so, and others wait for it. A peer that takes nothing holds it up until the link
 // is gone: see endSoon.
 func (l *link) finishWriting() {
-	f := l.farewell()
+	f := l.gracefulClose()
 	if f.finishing.CompareAndSwap(false, true) {
 		l.writeEnd()
 		close(f.finished)
@@ -175,13 +175,13 @@ func (l *link) writeEnd() {
 	}
 }
 
-// onGoAway takes the peer's farewell: no more requests go to it, what is there
+// onGoAway takes the peer's GOAWAY: no more requests go to it, what is there
 // is sent, and the stream ends on this side.
 func (l *link) onGoAway(m *wire.Msg) {
 	code := string(m.Code)
 	l.log("peer is closing the connection", "code", code, "text", string(m.Text))
 	first := l.leaves.CompareAndSwap(false, true)
-	l.hearFarewell()
+	l.notePeerClosing()
 	if !first {
 		return // both leave at once
 	}
@@ -205,7 +205,7 @@ func (l *link) onGoAway(m *wire.Msg) {
 func (l *link) onEnd() {
 	l.leaves.Store(true)
 	l.endSoon()
-	l.hearFarewell()
+	l.notePeerClosing()
 	l.peer.detach(l)
 	l.refuseRequests()
 	l.finishWriting()

@@ -62,13 +62,13 @@ type link struct {
 	after    chan struct{}   // closed when this one was; nil: never attached
 
 	once    sync.Once
-	torn    map[string]int           // long casts, by server, that were not known to have arrived; set before they are reported
-	cause   error                    // why the link is gone; set before gone is closed
-	gone    chan struct{}            // closed when the link carries nothing any more
-	leaves  atomic.Bool              // a GOAWAY was sent or received: the end is not a failure
-	open    atomic.Int64             // calls of the peer without an answer, and those that were given up without a word
-	ending  atomic.Pointer[farewell] // nil: it does not leave
-	watched watched                  // monitors of the peer
+	torn    map[string]int                // long casts, by server, that were not known to have arrived; set before they are reported
+	cause   error                         // why the link is gone; set before gone is closed
+	gone    chan struct{}                 // closed when the link carries nothing any more
+	leaves  atomic.Bool                   // a GOAWAY was sent or received: the end is not a failure
+	open    atomic.Int64                  // calls of the peer without an answer, and those that were given up without a word
+	ending  atomic.Pointer[gracefulClose] // nil: it does not leave
+	watched watched                       // monitors of the peer
 }
 
 func newLink(k *Kernel, p *peer, s *session.Session, c net.Conn) *link {
@@ -140,7 +140,7 @@ func (l *link) fail(err error) {
 		if !l.k.spawn(down) { // who is told may end links, this one too
 			l.k.spawnLoose(down)
 		}
-		l.peer.parked.drop(l)
+		l.peer.backlog.drop(l)
 		l.peer.detach(l)
 		l.tell()
 		if l.attached.Load() && !l.k.spawn(l.tellServices) { // apart: l may fail in the midst of what a service does
@@ -192,7 +192,7 @@ func (l *link) tellServices() {
 	for _, s := range *l.k.registry.services.Load() {
 		s.LinkDown(LinkID{l})
 	}
-	l.peer.parked.retry() // a service tells room by a link, and this one told of none
+	l.peer.backlog.retry() // a service tells room by a link, and this one told of none
 }
 
 // wakeWriter hands the writing to the writer's goroutine, and starts that one if need

@@ -74,18 +74,18 @@ func emptied(b []byte) []byte {
 // One write takes everything that is there and seals it into as few records as
 // it can: sealing once a write, not once a frame, makes encryption cheap.
 type outbox struct {
-	mu      sync.Mutex
-	err     error         // the link is gone
-	closing bool          // the link drains: no new requests
-	writing bool          // somebody writes, or was woken to
-	held    bool          // answers wait for the reader, which writes them soon
-	awake   bool          // something was sent since the link was idle
-	fill    *batch        // what is to be written; nil if nothing is
-	rest    []byte        // sealed bytes that a writer could not write without blocking
-	wake    chan struct{} // tells the writer's goroutine that there is work; nil: there is none, as the link is idle. Whoever writes may use it
-	woken   bool          // the writer's goroutine was needed lately
-	room    cond          // tells waiting senders to look again
-	empty   cond          // tells that all is written
+	mu       sync.Mutex
+	err      error         // the link is gone
+	closing  bool          // the link drains: no new requests
+	writing  bool          // somebody writes, or was woken to
+	held     bool          // answers wait for the reader, which writes them soon
+	awake    bool          // something was sent since the link was idle
+	fill     *batch        // what is to be written; nil if nothing is
+	rest     []byte        // sealed bytes that a writer could not write without blocking
+	wake     chan struct{} // tells the writer's goroutine that there is work; nil: there is none, as the link is idle. Whoever writes may use it
+	woken    bool          // the writer's goroutine was needed lately
+	capacity cond          // tells waiting senders to look again
+	empty    cond          // tells that all is written
 
 	names   nameTable
 	window  int64 // bytes of requests that the peer has room for
@@ -109,16 +109,16 @@ func (o *outbox) lockForRequest(ctx context.Context, until time.Time, lane int) 
 		case o.window > 0 && !o.unacked.isFull() && len(o.filling().lanes[lane]) < laneMax:
 			return nil
 		}
-		if err := o.waitRoom(ctx, until); err != nil {
+		if err := o.waitCapacity(ctx, until); err != nil {
 			return err
 		}
 	}
 }
 
-// waitRoom waits until senders should look again. It is called with o locked,
+// waitCapacity waits until senders should look again. It is called with o locked,
 // and returns with o unlocked.
-func (o *outbox) waitRoom(ctx context.Context, until time.Time) error {
-	room := o.room.wait()
+func (o *outbox) waitCapacity(ctx context.Context, until time.Time) error {
+	capacity := o.capacity.wait()
 	o.mu.Unlock()
 	var late <-chan time.Time
 	if !until.IsZero() {
@@ -127,7 +127,7 @@ func (o *outbox) waitRoom(ctx context.Context, until time.Time) error {
 		late = timer.C
 	}
 	select {
-	case <-room:
+	case <-capacity:
 		return nil
 	case <-late:
 		return ErrTimeout
@@ -276,7 +276,7 @@ func (o *outbox) take(done *batch) *batch {
 	if o.fill = done; done != nil {
 		done.reset()
 	}
-	o.room.broadcast()
+	o.capacity.broadcast()
 	return next
 }
 
@@ -294,7 +294,7 @@ func (o *outbox) fail(err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.err = err
-	o.room.broadcast()
+	o.capacity.broadcast()
 	o.empty.broadcast()
 }
 

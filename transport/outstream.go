@@ -178,7 +178,7 @@ func (l *link) sendData(ctx context.Context, sid uint64, chunk []byte) error {
 			l.flushSoon()
 			return nil
 		}
-		if err := o.waitRoom(ctx, time.Time{}); err != nil {
+		if err := o.waitCapacity(ctx, time.Time{}); err != nil {
 			return err
 		}
 	}
@@ -207,7 +207,7 @@ func (l *link) endStream(o *outStream, err error) error {
 			l.flushSoon()
 			return nil
 		}
-		if err := l.out.waitRoom(context.Background(), time.Time{}); err != nil {
+		if err := l.out.waitCapacity(context.Background(), time.Time{}); err != nil {
 			return err
 		}
 	}

@@ -7,19 +7,19 @@ import (
 	"sync/atomic"
 )
 
-// parkings hold the messages of a peer that services have no room for, or that
-// are not complete. They outlive a link, so that what comes over the next one
+// A backlog holds the messages of a peer that services have no room for, or that
+// are not complete. It outlives a link, so that what comes over the next one
 // stays behind them.
 //
 // The lock is never held while a message is delivered or refused: either may
 // find a link broken, and a link that ends comes back here.
-type parkings struct {
+type backlog struct {
 	k    *Kernel
 	peer *peer
-	some atomic.Bool // there are lines
+	some atomic.Bool // there are queues
 
 	mu     sync.Mutex
-	lines  map[lineKey]*parkedLine
+	queues map[backlogKey]*backlogQueue
 	held   int // bytes of memory that messages take
 	closed bool
 
@@ -28,21 +28,21 @@ type parkings struct {
 }
 
 // Messages stay in order by service and lane.
-type lineKey struct {
+type backlogKey struct {
 	name   string
 	urgent bool
 }
 
-// A parkedLine holds the messages of one lane to one service, oldest first.
-type parkedLine struct {
-	queue []*parkedMessage
-	busy  bool // a goroutine delivers from the line
-	again bool // there is news for it: it tries once more before it stops
-	full  bool // the service had no room, and will say when it has
+// A backlogQueue holds the messages of one lane to one service, oldest first.
+type backlogQueue struct {
+	entries []*backlogEntry
+	busy    bool // a goroutine delivers from the queue
+	again   bool // there is news for it: it tries once more before it stops
+	full    bool // the service had no room, and will say when it has
 }
 
-// A parkedMessage waits for its turn.
-type parkedMessage struct {
+// A backlogEntry waits for its turn.
+type backlogEntry struct {
 	name  string // of the service
 	d     Delivery
 	bytes int       // of window that the message holds
@@ -53,17 +53,17 @@ type parkedMessage struct {
 	taken bool      // the service has it, or it was refused
 }
 
-// parkedMax is how many windows the messages of a peer may take. Those of one link
+// backlogMax is how many windows the messages of a peer may take. Those of one link
 // that are taken off its window take one; the others are of links that broke, or
 // copies of casts to several servers.
-const parkedMax = 4
+const backlogMax = 4
 
 // copyCost is what a copy takes beside its bytes. Like those, that is not taken off
 // the window.
 const copyCost = 256
 
-// copyMax is the length up to which a part of a message is copied when it is
-// parked. It may be a small part of the memory that was read into, and must not
+// copyMax is the length up to which a part of a message is copied when it enters
+// the backlog. It may be a small part of the memory that was read into, and must not
 // keep all of that.
 const copyMax = 32 << 10
 
@@ -76,7 +76,7 @@ func unshare(b []byte) []byte {
 }
 
 // ready reports whether m waits for no more of its body.
-func (m *parkedMessage) ready() bool {
+func (m *backlogEntry) ready() bool {
 	if m.body == nil || m.lost {
 		return true
 	}
@@ -86,33 +86,33 @@ func (m *parkedMessage) ready() bool {
 }
 
 // bears reports whether a long body may go on beside what waits. What waits for one
-// that is the first of its line must not hold that one up: all would wait for ever.
-func (p *parkings) bears(first bool) bool {
+// that is the first of its queue must not hold that one up: all would wait for ever.
+func (p *backlog) bears(first bool) bool {
 	window := int64(p.k.config.Window)
 	return p.bodies.Load() <= window || first && p.firsts.Load() <= window
 }
 
 // holds reports whether messages wait that a new one must stay behind. Only the
 // reader of a link adds some, so that for it the answer no stays true.
-func (p *parkings) holds(key lineKey) bool {
+func (p *backlog) holds(key backlogKey) bool {
 	if !p.some.Load() {
 		return false
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.lines[key] != nil
+	return p.queues[key] != nil
 }
 
 // isFull reports whether breaks and copies have left so much that no more is kept.
-func (p *parkings) isFull() bool {
+func (p *backlog) isFull() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.closed || p.held >= parkedMax*p.k.config.Window
+	return p.closed || p.held >= backlogMax*p.k.config.Window
 }
 
-// add keeps a message behind those of its line, and delivers what can be
+// add keeps a message behind those of its queue, and delivers what can be
 // delivered.
-func (p *parkings) add(key lineKey, m *parkedMessage) {
+func (p *backlog) add(key backlogKey, m *backlogEntry) {
 	m.d.Hdr, m.d.Body = unshare(m.d.Hdr), unshare(m.d.Body)
 	m.d.Sparse = false
 	if m.size = m.bytes; m.size == 0 {
@@ -125,18 +125,18 @@ func (p *parkings) add(key lineKey, m *parkedMessage) {
 		m.release()
 		return
 	}
-	if p.lines == nil {
-		p.lines = make(map[lineKey]*parkedLine)
+	if p.queues == nil {
+		p.queues = make(map[backlogKey]*backlogQueue)
 	}
-	ln := p.lines[key]
-	if ln == nil {
-		ln = new(parkedLine)
-		p.lines[key] = ln
+	q := p.queues[key]
+	if q == nil {
+		q = new(backlogQueue)
+		p.queues[key] = q
 		p.some.Store(true)
 	}
-	ln.queue = append(ln.queue, m)
+	q.entries = append(q.entries, m)
 	p.held += m.size
-	full := ln.full
+	full := q.full
 	p.mu.Unlock()
 	if !full {
 		p.advance(key)
@@ -144,18 +144,18 @@ func (p *parkings) add(key lineKey, m *parkedMessage) {
 }
 
 // resume delivers what waits for the service name.
-func (p *parkings) resume(name string) {
+func (p *backlog) resume(name string) {
 	if p.some.Load() {
-		p.advance(lineKey{name, true})
-		p.advance(lineKey{name, false})
+		p.advance(backlogKey{name, true})
+		p.advance(backlogKey{name, false})
 	}
 }
 
 // retry delivers what waits for any service.
-func (p *parkings) retry() {
+func (p *backlog) retry() {
 	p.mu.Lock()
-	var keys []lineKey
-	for key := range p.lines {
+	var keys []backlogKey
+	for key := range p.queues {
 		keys = append(keys, key)
 	}
 	p.mu.Unlock()
@@ -164,43 +164,43 @@ func (p *parkings) retry() {
 	}
 }
 
-// advance delivers what can be delivered of a line. If another goroutine does so
+// advance delivers what can be delivered of a queue. If another goroutine does so
 // already, that one tries again instead. A peer that is gone may be forgotten when
 // nothing of it waits any more.
-func (p *parkings) advance(key lineKey) {
+func (p *backlog) advance(key backlogKey) {
 	if p.deliver(key) && p.peer.isUnused() {
 		p.k.forget(p.peer)
 	}
 }
 
-// deliver does the work of advance, and reports whether that emptied the last line.
-func (p *parkings) deliver(key lineKey) bool {
+// deliver does the work of advance, and reports whether that emptied the last queue.
+func (p *backlog) deliver(key backlogKey) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	ln := p.lines[key]
-	if ln == nil {
+	q := p.queues[key]
+	if q == nil {
 		return false
 	}
-	if ln.busy {
-		ln.again = true
+	if q.busy {
+		q.again = true
 		return false
 	}
-	ln.busy, ln.full = true, false
-	for len(ln.queue) > 0 {
-		ln.again = false
-		if !p.tryFirst(key.name, ln) && !ln.again {
+	q.busy, q.full = true, false
+	for len(q.entries) > 0 {
+		q.again = false
+		if !p.tryFirst(key.name, q) && !q.again {
 			break
 		}
 	}
-	ln.busy = false
-	p.tidy(key, ln)
-	return len(p.lines) == 0
+	q.busy = false
+	p.tidy(key, q)
+	return len(p.queues) == 0
 }
 
-// tryFirst delivers the oldest message of a line, and reports whether that one
+// tryFirst delivers the oldest message of a queue, and reports whether that one
 // is done with. p is locked, and is not while it delivers.
-func (p *parkings) tryFirst(name string, ln *parkedLine) bool {
-	m := ln.queue[0]
+func (p *backlog) tryFirst(name string, q *backlogQueue) bool {
+	m := q.entries[0]
 	if !m.ready() {
 		p.mu.Unlock()
 		m.body.lead()
@@ -211,18 +211,18 @@ func (p *parkings) tryFirst(name string, ln *parkedLine) bool {
 	if d := m.d; !m.lost {
 		var taken bool
 		p.mu.Unlock()
-		s, taken = deliverParked(name, &d)
+		s, taken = deliverBacklogged(name, &d)
 		p.mu.Lock()
 		m.taken = taken
-		ln.full = !taken && !ln.again
+		q.full = !taken && !q.again
 	}
 	if !m.taken && !m.lost {
 		p.block(m)
 		return false
 	}
 	p.held -= m.size
-	ln.queue[0] = nil
-	ln.queue = ln.queue[1:]
+	q.entries[0] = nil
+	q.entries = q.entries[1:]
 	p.mu.Unlock()
 	if m.lost && m.taken && s != nil && !m.d.Call.IsZero() {
 		s.Cancel(m.d.Call) // it was given up while it was delivered
@@ -233,16 +233,16 @@ func (p *parkings) tryFirst(name string, ln *parkedLine) bool {
 }
 
 // block counts the long body of a message that a service has no room for.
-func (p *parkings) block(m *parkedMessage) {
+func (p *backlog) block(m *backlogEntry) {
 	if m.body != nil && m.first == 0 {
 		m.first = len(m.d.Body)
 		p.firsts.Add(int64(m.first))
 	}
 }
 
-// deliverParked hands a message to its service, nil if there is none, and reports
+// deliverBacklogged hands a message to its service, nil if there is none, and reports
 // false if that has no room.
-func deliverParked(name string, d *Delivery) (Service, bool) {
+func deliverBacklogged(name string, d *Delivery) (Service, bool) {
 	in := &d.Link.link.in
 	s, _ := in.link.k.Lookup(name)
 	if s == nil {
@@ -255,7 +255,7 @@ func deliverParked(name string, d *Delivery) (Service, bool) {
 // release gives back what m took of its link. If no service has it, nobody else will
 // close its stream, forget its call, or report it if it is a cast: those wait until the
 // node closes.
-func (m *parkedMessage) release() {
+func (m *backlogEntry) release() {
 	if !m.taken {
 		if m.d.Stream != nil {
 			m.d.Stream.Close()
@@ -267,14 +267,14 @@ func (m *parkedMessage) release() {
 		}
 	}
 	if m.body != nil {
-		m.d.Link.link.peer.parked.firsts.Add(-int64(m.first))
+		m.d.Link.link.peer.backlog.firsts.Add(-int64(m.first))
 		m.body.release()
 	}
 	m.d.Link.link.in.free(m.bytes)
 }
 
 // isWhole reports whether all of m has come.
-func (m *parkedMessage) isWhole() bool {
+func (m *backlogEntry) isWhole() bool {
 	if m.body == nil {
 		return true
 	}
@@ -282,26 +282,26 @@ func (m *parkedMessage) isWhole() bool {
 	return state == assembled
 }
 
-// tidy forgets a line that is empty. p is locked.
-func (p *parkings) tidy(key lineKey, ln *parkedLine) {
-	if len(ln.queue) == 0 && !ln.busy {
-		delete(p.lines, key)
-		p.some.Store(len(p.lines) > 0)
+// tidy forgets a queue that is empty. p is locked.
+func (p *backlog) tidy(key backlogKey, q *backlogQueue) {
+	if len(q.entries) == 0 && !q.busy {
+		delete(p.queues, key)
+		p.some.Store(len(p.queues) > 0)
 	}
 }
 
 // take removes the messages for which drop is true, and returns them. One that is
 // being delivered is only marked.
-func (p *parkings) take(drop func(*parkedMessage) bool) (taken []*parkedMessage) {
+func (p *backlog) take(drop func(*backlogEntry) bool) (taken []*backlogEntry) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for key, ln := range p.lines {
-		kept := ln.queue[:0]
-		for i, m := range ln.queue {
+	for key, q := range p.queues {
+		kept := q.entries[:0]
+		for i, m := range q.entries {
 			switch {
 			case !drop(m):
 				kept = append(kept, m)
-			case i == 0 && ln.busy:
+			case i == 0 && q.busy:
 				m.lost = true
 				kept = append(kept, m)
 			default:
@@ -309,20 +309,20 @@ func (p *parkings) take(drop func(*parkedMessage) bool) (taken []*parkedMessage)
 				taken = append(taken, m)
 			}
 		}
-		clear(ln.queue[len(kept):])
-		ln.queue = kept
-		p.tidy(key, ln)
+		clear(q.entries[len(kept):])
+		q.entries = kept
+		p.tidy(key, q)
 	}
 	return taken
 }
 
 // cancel forgets a call that waits for the service name, and reports false if none
 // does.
-func (p *parkings) cancel(name string, call CallRef) bool {
+func (p *backlog) cancel(name string, call CallRef) bool {
 	if !p.some.Load() {
 		return false
 	}
-	for _, key := range []lineKey{{name, false}, {name, true}} {
+	for _, key := range []backlogKey{{name, false}, {name, true}} {
 		m, taken := p.strike(key, call)
 		switch {
 		case m == nil:
@@ -337,47 +337,47 @@ func (p *parkings) cancel(name string, call CallRef) bool {
 	return false
 }
 
-// strike takes a call out of a line. One that is the first, or not complete, is
+// strike takes a call out of a queue. One that is the first, or not complete, is
 // only marked. Who gives up has mostly waited longest, so that the search ends
 // where it begins.
-func (p *parkings) strike(key lineKey, call CallRef) (m *parkedMessage, taken bool) {
+func (p *backlog) strike(key backlogKey, call CallRef) (m *backlogEntry, taken bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	ln := p.lines[key]
-	if ln == nil {
+	q := p.queues[key]
+	if q == nil {
 		return nil, false
 	}
-	i := slices.IndexFunc(ln.queue, func(m *parkedMessage) bool { return m.d.Call == call })
+	i := slices.IndexFunc(q.entries, func(m *backlogEntry) bool { return m.d.Call == call })
 	if i < 0 {
 		return nil, false
 	}
-	m = ln.queue[i]
+	m = q.entries[i]
 	if i == 0 || m.body != nil {
 		m.lost = true
 		return m, false
 	}
-	ln.queue = slices.Delete(ln.queue, i, i+1)
+	q.entries = slices.Delete(q.entries, i, i+1)
 	p.held -= m.size
 	return m, true
 }
 
 // drop forgets the calls whose callers are gone with a link. Casts that were
 // accepted still wait for their services.
-func (p *parkings) drop(l *link) {
-	for _, m := range p.take(func(m *parkedMessage) bool { return m.d.Call.link == l }) {
+func (p *backlog) drop(l *link) {
+	for _, m := range p.take(func(m *backlogEntry) bool { return m.d.Call.link == l }) {
 		m.release()
 	}
 }
 
 // close forgets everything, and reports the casts.
-func (p *parkings) close() {
+func (p *backlog) close() {
 	p.mu.Lock()
 	p.closed = true
 	p.mu.Unlock()
-	for _, m := range p.take(func(*parkedMessage) bool { return true }) {
+	for _, m := range p.take(func(*backlogEntry) bool { return true }) {
 		m.release()
 	}
 }
 
 // resume delivers what waits for the service name.
-func (l *link) resume(name string) { l.peer.parked.resume(name) }
+func (l *link) resume(name string) { l.peer.backlog.resume(name) }

@@ -12,14 +12,14 @@ import (
 
 // A peer is another node: where it is, the link to it, and what waits for one.
 type peer struct {
-	k     *Kernel
-	id    string
-	guest *guest // nil: a node
+	k      *Kernel
+	id     string
+	client *client // nil: a node
 
 	// direct is the link when requests may be sent on it: nothing older is queued.
 	direct atomic.Pointer[link]
 
-	parked  parkings
+	backlog backlog
 	holders atomic.Int64 // that are about to make it worth keeping
 
 	mu       sync.Mutex
@@ -50,7 +50,7 @@ type peer struct {
 
 func newPeer(k *Kernel, id string) *peer {
 	p := &peer{k: k, id: id, reader: closedChan}
-	p.parked.k, p.parked.peer = k, p
+	p.backlog.k, p.backlog.peer = k, p
 	return p
 }
 

@@ -168,8 +168,8 @@ func (k *Kernel) Drop(id string, force bool) {
 	if p := k.peers[id]; p != nil {
 		drop = append(drop, p)
 	}
-	for g, p := range k.guests {
-		if g.id == id {
+	for c, p := range k.clients {
+		if c.id == id {
 			drop = append(drop, p)
 		}
 	}

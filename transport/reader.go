@@ -20,9 +20,9 @@ func (l *link) onFirst(m *wire.Msg) error {
 	return protocolError("unexpected %v before the connection was confirmed", m.Kind)
 }
 
-// onTurnedAway takes what comes on a link that this node did not want. Nothing but a
-// farewell is to be said there.
-func (l *link) onTurnedAway(m *wire.Msg) error {
+// onRejected takes what comes on a link that this node did not want. Nothing but a
+// GOAWAY is expected there.
+func (l *link) onRejected(m *wire.Msg) error {
 	switch m.Kind {
 	case wire.KindGoAway:
 		l.onGoAway(m)
@@ -136,7 +136,7 @@ func (l *link) onNamed(m *wire.Msg) error {
 	case err != nil:
 		return err
 	case m.Kind == wire.KindCancel:
-		if call := (CallRef{l, m.Corr}); !l.peer.parked.cancel(name, call) && s != nil {
+		if call := (CallRef{l, m.Corr}); !l.peer.backlog.cancel(name, call) && s != nil {
 			s.Cancel(call)
 		}
 	case m.Kind == wire.KindMonitor && l.about.Role == RoleObserver: // why a server ends may say much
@@ -167,7 +167,7 @@ func (l *link) onAccepted(n uint64) error {
 		l.out.owed = false
 	}
 	if full {
-		l.out.room.broadcast()
+		l.out.capacity.broadcast()
 	}
 	return nil
 }
@@ -213,7 +213,7 @@ func (l *link) onWindow(n uint64) error {
 		return protocolError("credit of %d bytes plus the remaining %d exceeds the window of %d", n, l.out.window, l.about.Window)
 	}
 	l.out.window += int64(n)
-	l.out.room.broadcast()
+	l.out.capacity.broadcast()
 	return nil
 }
 

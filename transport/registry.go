@@ -83,7 +83,7 @@ func (k *Kernel) Unregister(name string, s Service, reason error) {
 	r.mu.Unlock()
 	tellDown(watchers, reason)
 	for _, p := range k.peerList() { // also of nodes that are gone
-		p.parked.resume(name)
+		p.backlog.resume(name)
 	}
 }
 

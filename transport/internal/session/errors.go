@@ -32,9 +32,9 @@ var (
 	// ErrWrongNode reports a node other than the one that was dialed.
 	ErrWrongNode = errors.New("wrong node")
 
-	// ErrTurnedAway reports to a responder that it refused a peer which took part in the
+	// ErrRejected reports to a responder that it refused a peer which took part in the
 	// handshake to its end, and so has the cookie.
-	ErrTurnedAway = errors.New("rejected")
+	ErrRejected = errors.New("rejected")
 
 	// ErrRecord reports a record that does not verify or is out of place.
 	ErrRecord = errors.New("invalid record")

@@ -190,7 +190,7 @@ func (g *Gate) arrive(v *visitor) {
 	case !g.ledger.allows(v.from, time.Now()):
 		g.stats.Throttled++
 		v.conn.Close()
-	case g.room(v.from):
+	case g.hasCapacity(v.from):
 		g.start(v)
 	default:
 		g.waiting.push(v)
@@ -202,8 +202,8 @@ func (g *Gate) arrive(v *visitor) {
 	}
 }
 
-// room reports whether a handshake with an address may start now.
-func (g *Gate) room(from string) bool {
+// hasCapacity reports whether a handshake with an address may start now.
+func (g *Gate) hasCapacity(from string) bool {
 	return g.stats.Reading < g.config.Reading && g.reading[from] < g.config.PerAddress
 }
 
@@ -235,7 +235,7 @@ func (g *Gate) finish(v *visitor, err error) {
 		g.stats.Authenticated++
 	case v.door.ctx.Err() == nil: // the end of Serve is nobody's failure
 		g.stats.Failed[ReasonOf(err)]++
-		if isStranger(err) {
+		if isUnauthenticated(err) {
 			failures = g.ledger.fail(v.from, time.Now())
 		}
 	}
@@ -249,7 +249,7 @@ func (g *Gate) finish(v *visitor, err error) {
 // next fills the places that are free.
 func (g *Gate) next() {
 	for g.stats.Reading < g.config.Reading {
-		v := g.waiting.popNewest(func(v *visitor) bool { return g.room(v.from) })
+		v := g.waiting.popNewest(func(v *visitor) bool { return g.hasCapacity(v.from) })
 		if v == nil {
 			return
 		}

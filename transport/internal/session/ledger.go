@@ -42,7 +42,7 @@ func ReasonOf(err error) Reason {
 		return ReasonSelf
 	case errors.Is(err, ErrWrongNode):
 		return ReasonWrongNode
-	case errors.As(err, &status), errors.Is(err, ErrTurnedAway):
+	case errors.As(err, &status), errors.Is(err, ErrRejected):
 		return ReasonStatus
 	case errors.Is(err, ErrRefused):
 		return ReasonRefused
@@ -56,10 +56,10 @@ func ReasonOf(err error) Reason {
 	return ReasonOther
 }
 
-// isStranger reports whether who failed with err may not know the cookie. Those who do are
+// isUnauthenticated reports whether who failed with err may not know the cookie. Those who do are
 // refused for reasons that no guessing helps against, and that honest nodes meet when they
 // dial each other.
-func isStranger(err error) bool { return !errors.Is(err, ErrTurnedAway) }
+func isUnauthenticated(err error) bool { return !errors.Is(err, ErrRejected) }
 
 const (
 	logEvery    = time.Minute // a log line for each address

@@ -16,7 +16,7 @@ import (
 //
 // Respond closes c if it fails, and has then sent nothing to a peer that did not
 // authenticate. The error wraps [ErrAuth], [ErrVersion], [ErrMalformed],
-// [ErrSelf], [ErrWrongNode], [ErrTurnedAway] or [ErrTLS] as they say, wraps what Admit
+// [ErrSelf], [ErrWrongNode], [ErrRejected] or [ErrTLS] as they say, wraps what Admit
 // said, or is that of the connection or of ctx.
 func Respond(ctx context.Context, c net.Conn, l *Local) (*Session, error) {
 	return guard(ctx, c, func() (*Session, error) {
@@ -75,7 +75,7 @@ func (l *Local) respond(conn, raw net.Conn, binding []byte) (*Session, error) {
 	err = s.readFin()
 	switch {
 	case verdict != nil && err == nil:
-		return nil, fmt.Errorf("node %q %w: %w", peer.ID, ErrTurnedAway, verdict)
+		return nil, fmt.Errorf("node %q %w: %w", peer.ID, ErrRejected, verdict)
 	case verdict != nil: // and the first message may be a recording
 		return nil, fmt.Errorf("node %q: %w", peer.ID, verdict)
 	case err != nil:
