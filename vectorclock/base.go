@@ -2,15 +2,17 @@ package vectorclock
 
 import "fmt"
 
-// Compact takes out the entries that count what base counts, which must be a
-// clock that everybody keeps: what is stable, since all have seen it.
-// [Clock.Expand] puts them back, with the times that they have in base. Between
-// the two the clock must be compared, and merged, only with clocks that were
-// compacted by the same base, and who counts must count from what base has:
-// Increment would start at one again, so use [Clock.IncrementFrom] or a [Ticker]
-// with base.Count(actor) as its floor. Compact returns an error wrapping
-// [ErrBase], and changes nothing, if the clock has not seen all that base has. It
-// costs O(entries).
+// Compact shrinks c by removing the entries whose counts equal those in base. The base
+// must be causally stable: every replica has seen its events and keeps a copy of it.
+// [Clock.Expand] restores the entries, with the timestamps that they have in base.
+//
+// Until it is expanded, c may be compared and merged only with clocks that were
+// compacted against the same base. [Clock.Increment] would restart a removed counter at
+// 1, so use [Clock.IncrementFrom] or a [Ticker] instead, with base.Count(actor) as the
+// floor.
+//
+// If c does not descend from base, the error wraps [ErrBase] and c is unchanged.
+// Compact takes O(entries) time.
 func (c *Clock) Compact(base *Clock) error {
 	b := c.read()
 	var places []int
@@ -32,9 +34,10 @@ func (c *Clock) Compact(base *Clock) error {
 	return nil
 }
 
-// Expand puts back the entries that Compact with the same base took out: those
-// of base for all actors that the clock has none for. What Trim took out between
-// the two comes back as it was in base. It costs O(entries).
+// Expand reverses [Clock.Compact] with the same base. It copies the entry from base for
+// every actor that c has no entry for, or a lower count. An entry that was trimmed from
+// the compacted clock therefore returns with its value in base. Expand takes O(entries)
+// time.
 func (c *Clock) Expand(base *Clock) {
 	b := c.read()
 	var names []string

@@ -45,8 +45,9 @@ func appendInt(dst []byte, v int64) []byte {
 	return appendHead(dst, cborUint, uint64(v))
 }
 
-// MarshalCBOR returns the clock as CBOR. It imports no CBOR library; those that
-// know its name, such as fxamacker/cbor, call it.
+// MarshalCBOR encodes the clock as deterministic CBOR (RFC 8949). CBOR libraries such
+// as fxamacker/cbor call this method automatically; this package does not depend on
+// one.
 func (c Clock) MarshalCBOR() ([]byte, error) {
 	b := c.read()
 	n := len(b.counts)
@@ -97,9 +98,9 @@ func (b *body) byLength() []int {
 	return places
 }
 
-// UnmarshalCBOR makes the clock what MarshalCBOR encoded, within the default
-// limits of a [Decoder]; other encodings of the same are refused. Errors are
-// those of [Decoder.Decode], and leave the clock as it was.
+// UnmarshalCBOR sets c to the clock that [Clock.MarshalCBOR] encoded in data, applying
+// the default limits of a [Decoder]. It rejects non-canonical encodings. It returns the
+// same errors as [Decoder.Decode], and leaves c unchanged on error.
 func (c *Clock) UnmarshalCBOR(data []byte) error {
 	decoded, err := new(Decoder).DecodeCBOR(data)
 	if err == nil {
@@ -108,7 +109,8 @@ func (c *Clock) UnmarshalCBOR(data []byte) error {
 	return err
 }
 
-// DecodeCBOR is [Clock.UnmarshalCBOR] within the limits of the decoder.
+// DecodeCBOR is like [Clock.UnmarshalCBOR], but applies the limits of d and returns a
+// new clock.
 func (d *Decoder) DecodeCBOR(data []byte) (Clock, error) {
 	b, err := decodeCBOR(data, d)
 	if err != nil {

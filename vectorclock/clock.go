@@ -6,20 +6,28 @@ import (
 	"strconv"
 )
 
-// MaxCount is the largest counter of an actor.
+// MaxCount is the maximum value of an actor's counter.
 const MaxCount = 1<<63 - 1
 
-// A Dot is one event: the count-th of an actor.
+// A Dot identifies a single event by its actor and sequence number.
 type Dot struct {
+	// Actor is the name of the actor that produced the event.
 	Actor string
+
+	// Count is the event's sequence number. An actor's first event has count 1.
 	Count uint64
 }
 
-// An Entry is what a clock knows of one actor. Times are Unix microseconds.
+// An Entry is a clock's counter for one actor, with its timestamps.
 type Entry struct {
-	Count    uint64 // events of the actor that were seen
-	Inserted int64  // when the entry came to be
-	Updated  int64  // when the count last changed
+	// Count is the number of the actor's events that the clock has seen.
+	Count uint64
+
+	// Inserted is the time when the entry was created, in Unix microseconds.
+	Inserted int64
+
+	// Updated is the time when Count last changed, in Unix microseconds.
+	Updated int64
 }
 
 // less orders entries by count, time of update, time of insertion: of two
@@ -34,13 +42,13 @@ func (e Entry) less(o Entry) bool {
 	return e.Inserted < o.Inserted
 }
 
-// A Clock says, for each actor, how many of its events were seen. The zero Clock
-// has seen nothing and is ready to use. All times are Unix microseconds: pass
-// time.Now().UnixMicro().
+// A Clock is a vector clock: it records how many events it has seen from each actor.
+// The zero Clock is empty and ready to use. All timestamps are in Unix microseconds, as
+// returned by time.Now().UnixMicro().
 //
-// A Clock may be read by any number of goroutines at once, Clone being a read;
-// writes need that nobody else uses it. Use [Clock.Clone] to get a second clock:
-// two Clock values made by assignment are one clock that forgets who writes.
+// A Clock is safe for concurrent reads, including [Clock.Clone], but a write requires
+// exclusive access. Use Clone to copy a Clock. A copy made by assignment shares storage
+// with the original, so writing to one may or may not change the other.
 type Clock struct {
 	_ [0]func() // clocks are compared by Compare, not by ==
 	b *body
@@ -61,8 +69,8 @@ func (c *Clock) write() *body {
 	return c.b
 }
 
-// Clone returns a clock that is equal now and changes on its own. It costs O(1)
-// and allocates nothing: the first write to either of them copies the entries.
+// Clone returns an independent copy of c. It takes O(1) time and does not allocate; the
+// entries are copied on the first write to either clock.
 func (c *Clock) Clone() Clock {
 	if c.b != nil && !c.b.shared.Load() {
 		c.b.shared.Store(true)
@@ -70,7 +78,7 @@ func (c *Clock) Clone() Clock {
 	return Clock{b: c.b}
 }
 
-// String returns the counts, in the order of the actors' bytes: {a:3 b:1}.
+// String returns the counters sorted by actor name, in the form {a:3 b:1}.
 func (c Clock) String() string {
 	out := []byte{'{'}
 	b := c.read()
@@ -84,24 +92,23 @@ func (c Clock) String() string {
 	return string(append(out, '}'))
 }
 
-// Len returns the number of entries, those that count zero events among them.
+// Len returns the number of entries, including those with a count of zero.
 func (c *Clock) Len() int { return len(c.read().counts) }
 
-// Has reports whether the clock has an entry for an actor, even one that counts
-// zero events. It costs O(log entries).
+// Has reports whether c has an entry for actor, even if its count is zero. It takes
+// O(log entries) time.
 func (c *Clock) Has(actor string) bool {
 	_, ok := c.read().actors.search(actor)
 	return ok
 }
 
-// Count returns the number of events of an actor that were seen, 0 without an
-// entry.
+// Count returns the counter for actor, or 0 if c has no entry for it.
 func (c *Clock) Count(actor string) uint64 {
 	e, _ := c.Entry(actor)
 	return e.Count
 }
 
-// Entry returns the entry for an actor.
+// Entry returns the entry for actor, and reports whether there is one.
 func (c *Clock) Entry(actor string) (Entry, bool) {
 	b := c.read()
 	i, ok := b.actors.search(actor)
@@ -111,13 +118,16 @@ func (c *Clock) Entry(actor string) (Entry, bool) {
 	return b.entry(i), true
 }
 
-// Covers reports whether the clock has seen an event. Dots of count 0 are seen
-// by every clock.
+// Covers reports whether c has seen the event d, that is, whether its counter for
+// d.Actor is at least d.Count. Every clock covers a dot with a count of 0.
 func (c *Clock) Covers(d Dot) bool { return c.Count(d.Actor) >= d.Count }
 
-// All yields the actors and their entries, in the order of the actors' bytes: as
-// they are now, though the clock changes meanwhile. So the next write copies the
-// entries, as after a Clone; Dots and Explain do the same.
+// All returns an iterator over the actors and their entries, sorted bytewise by actor
+// name.
+//
+// The iterator reads a snapshot, so the loop body may modify c. As after [Clock.Clone],
+// the next write to c copies its entries. The same applies to [Clock.Dots] and
+// [Clock.Explain].
 func (c *Clock) All() iter.Seq2[string, Entry] {
 	return func(yield func(string, Entry) bool) {
 		b := c.share()
@@ -135,11 +145,12 @@ func (c *Clock) share() *body {
 	return d.read()
 }
 
-// Actors yields the actors that have an entry, in the order of their bytes.
+// Actors returns an iterator over the names of the actors that have an entry, sorted
+// bytewise.
 func (c *Clock) Actors() iter.Seq[string] { return slices.Values(c.read().actors.names) }
 
-// Dots yields the newest event that was seen of each actor, in the order of the
-// actors' bytes, without actors of which none was seen.
+// Dots returns an iterator over the latest event seen from each actor, sorted bytewise
+// by actor name. It skips entries with a count of zero.
 func (c *Clock) Dots() iter.Seq[Dot] {
 	return func(yield func(Dot) bool) {
 		for actor, e := range c.All() {

@@ -6,14 +6,15 @@ import (
 	"slices"
 )
 
-// Compare says how the clock stands to another: the causal order of Fidge and
-// Mattern. An actor without an entry compares as one that counts zero. It costs
-// O(entries) and allocates nothing. Where both have the same actors it is less
-// than a nanosecond an entry, and tens of them the first time, which finds that
-// out by their names; clocks of one [Decoder], and clones, need no first time.
+// Compare returns the causal ordering of c relative to o: [Before] if c happened before
+// o, [After] if o happened before c, [Equal] or [Concurrent]. A missing entry is
+// treated as a count of zero. Compare does not account for entries removed by
+// [Clock.Trim]; use [Clock.CompareTrimmed] for trimmed clocks.
 //
-// Of a clock that was trimmed, Compare knows only what is left; use
-// [Clock.CompareTrimmed].
+// Compare takes O(entries) time and does not allocate. Clocks with the same actors take
+// less than a nanosecond per entry. Their first comparison takes tens of nanoseconds
+// per entry, because it must also compare the names, unless the clocks are clones or
+// come from the same [Decoder].
 func (c *Clock) Compare(o *Clock) Ordering {
 	a, b := c.read(), o.read()
 	if a == b {
@@ -109,27 +110,28 @@ func differences(a, b *body) iter.Seq[difference] {
 	}
 }
 
-// Descends reports whether the clock has seen all that the other has: Compare is
-// Equal or After.
+// Descends reports whether c has seen every event that o has, that is, whether
+// [Clock.Compare] returns [Equal] or [After].
 func (c *Clock) Descends(o *Clock) bool {
 	order := c.Compare(o)
 	return order == Equal || order == After
 }
 
-// Equal reports whether both have seen the same: Compare is Equal.
+// Equal reports whether c and o have seen the same events. Unlike [Clock.Identical], it
+// ignores timestamps and entries with a count of zero.
 func (c *Clock) Equal(o *Clock) bool { return c.Compare(o) == Equal }
 
-// Identical reports whether both have the same entries, with their times and
-// those that count zero, and remember the same of what was trimmed.
+// Identical reports whether c and o have exactly the same state: the same entries,
+// including timestamps and zero counts, and the same summary of trimmed entries.
 func (c *Clock) Identical(o *Clock) bool {
 	a, b := c.read(), o.read()
 	return a == b || a.lost == b.lost && a.actors.same(b.actors) && slices.Equal(a.counts, b.counts) &&
 		slices.Equal(a.updated, b.updated) && slices.Equal(a.inserted, b.inserted)
 }
 
-// Explain yields the actors for which the clocks count differently, with both
-// counts: what makes them concurrent, or one of them the newer. Actors are in
-// the order of their bytes.
+// Explain returns an iterator over the actors whose counters differ between c and o,
+// sorted bytewise by name. It yields each actor with its count in c and its count in o,
+// which shows why the clocks are concurrent or why one is newer.
 func (c *Clock) Explain(o *Clock) iter.Seq2[string, [2]uint64] {
 	return func(yield func(string, [2]uint64) bool) {
 		for d := range differences(c.share(), o.share()) {

@@ -6,13 +6,16 @@ import (
 	"slices"
 )
 
-// A Decoder decodes clocks. It remembers the actors of the clocks it decoded
-// last, so that clocks of the same actors share them and decode faster. The zero
-// Decoder is ready to use; a goroutine needs one of its own.
+// A Decoder decodes clocks within configurable limits. It caches the actor names of
+// recently decoded binary clocks, so clocks with the same actors share memory and
+// decode faster.
+//
+// The zero Decoder is ready to use. A Decoder is not safe for concurrent use.
 type Decoder struct {
-	// MaxBytes is the largest input that is accepted; 0 means 16 MiB.
+	// MaxBytes is the maximum length of the input. The default is 16 MiB.
 	MaxBytes int
-	// MaxEntries is the largest number of entries; 0 means 1<<20.
+
+	// MaxEntries is the maximum number of entries in a clock. The default is 1<<20.
 	MaxEntries int
 
 	recent [4]*roster
@@ -30,9 +33,9 @@ func (d *Decoder) limits() (maxBytes, maxEntries int) {
 	return maxBytes, maxEntries
 }
 
-// UnmarshalBinary makes the clock what [Clock.AppendBinary] encoded, within the
-// default limits of a [Decoder]. Errors are those of [Decoder.Decode], and leave
-// the clock as it was.
+// UnmarshalBinary sets c to the clock that [Clock.AppendBinary] encoded in data,
+// applying the default limits of a [Decoder]. It returns the same errors as
+// [Decoder.Decode], and leaves c unchanged on error.
 func (c *Clock) UnmarshalBinary(data []byte) error {
 	decoded, err := new(Decoder).Decode(data)
 	if err != nil {
@@ -42,11 +45,15 @@ func (c *Clock) UnmarshalBinary(data []byte) error {
 	return nil
 }
 
-// Decode returns the clock that [Clock.AppendBinary] encoded. It returns an error
-// wrapping [ErrEncoding] if data are truncated, altered or not in the one form,
-// or beyond the limits; [ErrVersion] if they are of a later version; [ErrActor]
-// or [ErrCount] if a name or a count is out of bounds. It allocates 64 bytes for
-// each byte of data at most, and 16 KiB whatever they are.
+// Decode parses the binary encoding produced by [Clock.AppendBinary]. Whatever the
+// input, it allocates at most 16 KiB plus 64 bytes per byte of data.
+//
+// The error wraps one of these:
+//
+//   - [ErrEncoding] if data is truncated, malformed, not in canonical form, or exceeds
+//     the limits of d
+//   - [ErrVersion] if the encoding has an unsupported version
+//   - [ErrActor] or [ErrCount] if an actor name or a count is invalid
 func (d *Decoder) Decode(data []byte) (Clock, error) {
 	b, err := d.decode(data)
 	if err != nil {

@@ -13,9 +13,10 @@ import (
 // clock of the entries that differ.
 const deltaMagic = "D"
 
-// Hash returns a hash of the whole clock: clocks that are [Clock.Identical] have
-// the same one, on every machine. It costs O(entries), and allocates only for
-// the first clock of its actors.
+// Hash returns a non-cryptographic hash of the clock's entire state, including
+// timestamps. Clocks that are [Clock.Identical] have the same hash on every platform.
+// Hash takes O(entries) time. It allocates only on the first call for a set of actors
+// that clocks share, such as clones.
 func (c *Clock) Hash() uint64 {
 	b := c.read()
 	sum := mix(uint64(len(b.counts)) + 1)
@@ -32,9 +33,13 @@ func (c *Clock) Hash() uint64 {
 	return sum
 }
 
-// AppendDelta appends what turns base into the clock: its entries that are not
-// the same in base. It returns an error wrapping [ErrBase] if an entry of base is
-// missing in the clock; send the whole clock then. It costs O(entries).
+// AppendDelta appends to dst a delta encoding of c that contains only the entries that
+// differ from base. A receiver that has base can reconstruct c with [Clock.ApplyDelta].
+// AppendDelta takes O(entries) time.
+//
+// A delta cannot express a removal. If base has an entry that c lacks, AppendDelta
+// returns dst unchanged and an error that wraps [ErrBase]; send the whole clock
+// instead.
 func (c *Clock) AppendDelta(dst []byte, base *Clock) ([]byte, error) {
 	a, b := base.read(), c.read()
 	d := newBody(nil, 0, 0)
@@ -57,9 +62,12 @@ func (c *Clock) AppendDelta(dst []byte, base *Clock) ([]byte, error) {
 	return Clock{b: d}.AppendBinary(dst)
 }
 
-// ApplyDelta makes the clock, which must be the base of the delta, what the
-// delta is of. It returns an error wrapping [ErrBase] if it is another, or what
-// [Decoder.Decode] returns, and then leaves the clock as it was.
+// ApplyDelta applies a delta produced by [Clock.AppendDelta], so that c becomes
+// identical to the clock that was encoded.
+//
+// The error wraps [ErrBase] if c is not identical to the delta's base, or is one of the
+// errors of [Decoder.Decode] if the delta is malformed. The clock is unchanged on
+// error.
 func (c *Clock) ApplyDelta(data []byte) error {
 	const head = len(deltaMagic) + 1 + 8
 	if len(data) < head || string(data[:len(deltaMagic)]) != deltaMagic {

@@ -1,30 +1,37 @@
-// Package vectorclock says who saw what: which of two states is newer, and when
-// neither is.
+// Package vectorclock implements vector clocks, which determine whether one version of
+// a state supersedes another or the two are concurrent.
 //
-// A [Clock] counts, for each actor, the events of it that were seen. Of two
-// clocks one is before the other, after it, equal to it, or concurrent with it
-// (Fidge 1988, Mattern 1989); merging two gives the least clock that has seen
-// what both have. [Siblings] keeps the values that such clocks cannot put in
-// order, and [Clock.Trim] bounds a clock without letting an old one win
-// silently: see [Clock.CompareTrimmed].
+// A [Clock] holds an event counter for each actor. An actor is any source of events,
+// typically a replica. One clock is before, after, equal to or concurrent with another
+// (Fidge 1988, Mattern 1989), and merging two clocks takes the maximum of each counter.
+// [Siblings] is a multi-value register, a CRDT that keeps all concurrently written
+// values. [Clock.Trim] limits a clock's size by pruning old entries, and
+// [Clock.CompareTrimmed] compares pruned clocks without mistaking an older one for the
+// newer.
 //
-// What a program asks first:
+// # Common tasks
 //
-//   - Each replica counts its own writes by [Clock.Increment], under a name that
-//     no other has, and takes over what others saw by [Clock.Merge].
-//   - [Clock.Compare] says which of two states may replace the other.
-//   - [Clock.All] yields the entries, [Clock.Explain] those in which two clocks
-//     differ.
-//   - A clock is stored and sent as JSON, by package [encoding/json], or as fewer
-//     bytes by [Clock.MarshalBinary]; a [Decoder] reads them within limits.
-//   - The time to pass is time.Now().UnixMicro().
+//   - Record a local write with [Clock.Increment], using an actor name that is unique
+//     to the replica.
+//   - Incorporate another replica's clock with [Clock.Merge].
+//   - Find out which version supersedes the other with [Clock.Compare].
+//   - Iterate over the entries with [Clock.All], or over the differences between two
+//     clocks with [Clock.Explain].
+//   - Serialize a clock with [encoding/json], or more compactly with
+//     [Clock.MarshalBinary]. A [Decoder] parses untrusted input within limits.
 //
-// Nothing in the package reads the time: each write takes it as an argument, in
-// Unix microseconds, and a [Ticker] is where an injected clock lives. The order
-// of clocks never depends on times; what Trim takes out does.
+// # Timestamps
 //
-// A Clock may be read by any number of goroutines at once. Cloning one costs
-// nothing until one of the two is written.
+// Each entry also has timestamps, which Trim uses to choose the entries to prune.
+// [Clock.Compare] ignores them. The package never reads the system clock. Instead, each
+// write takes the time as an argument in Unix microseconds, normally
+// time.Now().UnixMicro(). A [Ticker] bundles an actor name with a time source.
+//
+// # Concurrency
+//
+// A Clock is safe for concurrent reads, but a write requires exclusive access.
+// [Clock.Clone] is copy-on-write, so nothing is copied until one of the two clocks is
+// modified.
 //
 // The package imports only the standard library.
 package vectorclock

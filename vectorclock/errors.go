@@ -2,21 +2,24 @@ package vectorclock
 
 import "errors"
 
-// Errors about an actor, a count, a base or an encoding wrap one of these; use
-// [errors.Is].
+// Errors about an actor name, a count, a base clock or an encoding wrap one of these
+// values. Test for them with [errors.Is].
 var (
-	// ErrActor reports a name that is empty, longer than [MaxActorLen], or not
-	// UTF-8.
+	// ErrActor reports an actor name that is empty, longer than [MaxActorLen], or not
+	// valid UTF-8.
 	ErrActor = errors.New("bad actor")
-	// ErrCount reports a count that is, or would be, above [MaxCount].
+
+	// ErrCount reports a count that exceeds [MaxCount], or would after an increment.
 	ErrCount = errors.New("count out of range")
-	// ErrBase reports a clock that does not fit the base it is used with: see
-	// [Clock.Compact], [Clock.AppendDelta] and [Clock.ApplyDelta].
+
+	// ErrBase reports that a clock is incompatible with the base clock of an operation;
+	// see [Clock.Compact], [Clock.AppendDelta] and [Clock.ApplyDelta].
 	ErrBase = errors.New("another base")
-	// ErrEncoding reports data that are not in the one form, or beyond a
-	// decoder's limits.
+
+	// ErrEncoding reports input that is malformed, is not in canonical form, or exceeds
+	// a decoder's limits.
 	ErrEncoding = errors.New("bad encoding")
-	// ErrVersion reports an encoding of a version that this package does not
-	// read.
+
+	// ErrVersion reports an encoding version that this package does not support.
 	ErrVersion = errors.New("unknown version")
 )

@@ -6,8 +6,7 @@ import (
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
-// Two replicas write without knowing of each other; then one takes over what the
-// other has seen.
+// Two replicas write concurrently, and then one merges the other's clock.
 func Example() {
 	var a, b vectorclock.Clock
 	a.Increment("a", 1) // errors are for bad names and 2^63 events
@@ -29,6 +28,7 @@ func Example() {
 	// after
 }
 
+// Explain lists the counters that make two clocks concurrent.
 func ExampleClock_Explain() {
 	var a, b vectorclock.Clock
 	a.Increment("a", 1)
@@ -41,6 +41,8 @@ func ExampleClock_Explain() {
 	// b 0 1
 }
 
+// After an entry is pruned, Compare reports a false conflict with an older clock.
+// CompareTrimmed returns the correct ordering.
 func ExampleClock_Trim() {
 	var old, c vectorclock.Clock
 	old.Increment("gone", 10)
@@ -59,6 +61,8 @@ func ExampleClock_Trim() {
 	// after true
 }
 
+// Two clients update a shopping cart concurrently. Both values are kept until Reconcile
+// replaces them with one.
 func ExampleSiblings() {
 	var cart vectorclock.Siblings[string]
 	none := new(vectorclock.Clock)
@@ -79,6 +83,7 @@ func ExampleSiblings() {
 	// 1
 }
 
+// An actor that lost its clock after using counts up to 41 continues at 42.
 func ExampleTicker() {
 	var c vectorclock.Clock
 	t := vectorclock.Ticker{Actor: "a", Now: func() int64 { return 1 }, Floor: 41}

@@ -34,7 +34,12 @@ type lostJSON struct {
 	Receipt *string `json:"receipt"`
 }
 
-// MarshalJSON returns the clock as JSON, actors in the order of their bytes.
+// MarshalJSON encodes the clock as a JSON object with one member per actor, sorted
+// bytewise by name. The format is that of the JavaScript clusterluck library:
+//
+//	{"a":{"count":1,"insert":1500000000000000,"time":1500000000000000}}
+//
+// A trimmed clock stores the summary of its trimmed entries under the empty name.
 func (c Clock) MarshalJSON() ([]byte, error) {
 	b := c.read()
 	out := []byte{'{'}
@@ -66,11 +71,12 @@ func (c Clock) MarshalJSON() ([]byte, error) {
 	return append(out, '}'), nil
 }
 
-// UnmarshalJSON makes the clock what MarshalJSON or the JavaScript library
-// clusterluck wrote, within the default limits of a [Decoder]. Actors may be in
-// any order; a field that is unknown, missing or there twice is an error, as is
-// an actor that is there twice. Errors are those of [Decoder.Decode], and leave
-// the clock as it was; so does null.
+// UnmarshalJSON sets c from JSON written by [Clock.MarshalJSON] or by the JavaScript
+// clusterluck library, applying the default limits of a [Decoder]. Actors may appear in
+// any order. Duplicate actors and unknown, missing or duplicate fields are rejected.
+//
+// It returns the same errors as [Decoder.Decode]. The clock is unchanged on error, and
+// if data is the JSON value null.
 func (c *Clock) UnmarshalJSON(data []byte) error {
 	if string(bytes.TrimSpace(data)) == "null" {
 		return nil
@@ -82,8 +88,8 @@ func (c *Clock) UnmarshalJSON(data []byte) error {
 	return err
 }
 
-// DecodeJSON is [Clock.UnmarshalJSON] within the limits of the decoder. null is
-// no clock.
+// DecodeJSON is like [Clock.UnmarshalJSON], but applies the limits of d and returns a
+// new clock. It rejects the JSON value null.
 func (d *Decoder) DecodeJSON(data []byte) (Clock, error) {
 	b, err := decodeJSON(data, d)
 	if err != nil {

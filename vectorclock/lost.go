@@ -102,20 +102,28 @@ func (h *hidden) accounts(a, b *lost) bool {
 	return !a.tainted && !b.tainted && a.receipt^b.receipt == h.a^h.b
 }
 
-// CompareTrimmed is [Clock.Compare] of clocks of which entries were trimmed. An
-// entry that only one clock shows is ignored if the other may have trimmed it:
-// if it is no newer than the newest that the other trimmed. So no old clock is
-// After a newer one that was trimmed; by Compare it can be.
+// CompareTrimmed is like [Clock.Compare], but accounts for entries removed by
+// [Clock.Trim]. It takes O(entries) time.
 //
-// exact is true if the answer is the one that the clocks would give untrimmed:
-// if they are concurrent in what they show, or if what they trimmed is the same
-// by their receipts (64-bit hashes of names, which an enemy can make collide).
+// A trimmed clock keeps a summary of its removed entries: their newest timestamp (the
+// horizon) and a checksum (the receipt). An entry that appears in only one clock is
+// ignored if the other clock may have trimmed it, that is, if the entry is no newer
+// than the other's horizon. An older clock is therefore never reported as [After] a
+// newer one that was trimmed, as it can be by Compare.
 //
-// All this rests on each event having one time, and on the times of an actor only
-// growing: Increment and Merge see to that; Set, Remove and Witness with another
-// time do not. And it rests on no event being counted twice: an actor whose own
-// entry was trimmed counts from one again, unless a [Policy] keeps it or a
-// [Ticker] has a floor. It costs O(entries).
+// The result exact is true if order is known to be the ordering of the untrimmed
+// clocks. That is the case if the remaining entries are already concurrent, or if the
+// checksums show that the ignored entries are the only difference between the two
+// trimmed sets. The checksums are 64-bit and not cryptographic, so an attacker who
+// chooses actor names can make them collide.
+//
+// These guarantees have two preconditions:
+//
+//   - Each event has a single timestamp, and an actor's timestamps never decrease.
+//     [Clock.Increment] and [Clock.Merge] preserve this. [Clock.Set], [Clock.Remove],
+//     and [Clock.Witness] with a different timestamp do not.
+//   - No dot is issued twice. An actor whose own entry was trimmed restarts at 1, so
+//     protect the entry with Keep in [Policy], or use a [Ticker] with a floor.
 func (c *Clock) CompareTrimmed(o *Clock) (order Ordering, exact bool) {
 	a, b := c.read(), o.read()
 	if !a.trimmed && !b.trimmed {

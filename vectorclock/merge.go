@@ -5,17 +5,19 @@ import (
 	"strings"
 )
 
-// Merge takes over all that the other clock has seen: for each actor the larger
-// entry, by count, then time of update, then time of insertion. It reports
-// whether anything changed. Merge is commutative, associative and idempotent,
-// down to the times. It counts no event of its own.
+// Merge merges o into c, so that c has seen the events of both, and reports whether c
+// changed. For each actor it keeps the greater entry, comparing Count, then Updated,
+// then Inserted. Merge does not increment any counter. It is commutative, associative
+// and idempotent, including the timestamps.
 //
-// Entries that one of them trimmed and the other has come back. What the two
-// remember of trimmed entries is joined as far as they can tell: in which order
-// clocks are merged can decide whether the sum still vouches for its answers, so
-// that trimmed clocks of the same entries need not be [Clock.Identical]. Merge
-// costs O(entries), and allocates only if it changes a clock that is shared or has other
-// actors than o.
+// An entry that was trimmed from one clock is restored if the other clock has it. The
+// summaries of trimmed entries are combined where possible, but the result can depend
+// on the order of the merges. That order can therefore affect whether
+// [Clock.CompareTrimmed] reports an exact result, and trimmed clocks with the same
+// entries need not be [Clock.Identical].
+//
+// Merge takes O(entries) time. It allocates only if c changes and either shares its
+// storage with a clone or has different actors than o.
 func (c *Clock) Merge(o *Clock) (changed bool) {
 	a, b := c.read(), o.read()
 	if a == b || len(b.counts) == 0 && !b.trimmed {
@@ -174,10 +176,14 @@ func rosterOf(names []string, known ...*roster) *roster {
 	return &roster{names: names}
 }
 
-// Meet keeps only what both clocks have seen: for each actor that both have an
-// entry for, the smaller entry. It reports whether anything changed. It costs
-// O(entries). Of trimmed clocks it knows only what they show: unless both
-// remember the same, the clock no longer vouches for its answers.
+// Meet sets c to the greatest lower bound of c and o, which contains only the events
+// that both have seen, and reports whether c changed. It keeps the lesser entry for
+// each actor that is in both clocks, and removes the other entries. It takes O(entries)
+// time.
+//
+// Meet cannot take trimmed entries into account. Unless both clocks have the same
+// summary of trimmed entries, it invalidates the checksum in c, and
+// [Clock.CompareTrimmed] can no longer use it to report an exact result.
 func (c *Clock) Meet(o *Clock) (changed bool) {
 	a, b := c.read(), o.read()
 	if a == b {

@@ -2,21 +2,25 @@ package vectorclock
 
 import "strconv"
 
-// An Ordering says how one clock stands to another.
+// An Ordering is the causal relationship between two clocks, as returned by
+// a.Compare(b).
 type Ordering int8
 
 const (
-	// Equal clocks have seen the same.
+	// Equal means that a and b have seen the same events.
 	Equal Ordering = iota
-	// Before: the other clock has seen all that this one has, and more.
+
+	// Before means that a happened before b: b has seen all of a's events, and more.
 	Before
-	// After: this clock has seen all that the other has, and more.
+
+	// After means that a supersedes b: a has seen all of b's events, and more.
 	After
-	// Concurrent: each has seen something that the other has not.
+
+	// Concurrent means that each clock has seen an event that the other has not.
 	Concurrent
 )
 
-// String returns the name of the ordering.
+// String returns "equal", "before", "after" or "concurrent".
 func (o Ordering) String() string {
 	switch o {
 	case Equal:
@@ -31,7 +35,8 @@ func (o Ordering) String() string {
 	return "Ordering(" + strconv.Itoa(int(o)) + ")"
 }
 
-// Reverse returns the ordering as the other clock sees it.
+// Reverse returns the ordering with the two clocks swapped. It exchanges [Before] and
+// [After], and leaves the other values unchanged.
 func (o Ordering) Reverse() Ordering {
 	switch o {
 	case Before:
@@ -42,9 +47,9 @@ func (o Ordering) Reverse() Ordering {
 	return o
 }
 
-// OrderingOf returns how a clock stands to another: ahead says that it has seen
-// something that the other has not, behind that the other has seen something that
-// it has not.
+// OrderingOf returns the ordering of a clock a relative to a clock b, for use in other
+// clock implementations. Pass ahead as true if a has seen an event that b has not, and
+// behind as true if b has seen an event that a has not.
 func OrderingOf(ahead, behind bool) Ordering {
 	switch {
 	case ahead && behind:

@@ -9,16 +9,16 @@ import (
 	"strings"
 )
 
-// Siblings are the values of one thing that were written without knowledge of
-// each other, and what is known of all its writes: a compact dotted version
-// vector set (Almeida, Preguica and others, "Scalable and Accurate Causality
-// Tracking for Eventually Consistent Stores", 2014). A value goes once a write
-// covers it; a value that no write covered never goes. The zero Siblings hold
-// nothing.
+// Siblings is a multi-value register, a CRDT that holds all concurrently written values
+// of one key together with their causal history. A value is discarded only when a later
+// write supersedes it. The zero value is empty and ready to use.
 //
-// Reads may be made by any number of goroutines at once; writes need that nobody
-// else uses the Siblings. Values are shared with clones, so they must not be
-// changed.
+// It is implemented as a compact dotted version vector set (Almeida, Preguica et al.,
+// "Scalable and Accurate Causality Tracking for Eventually Consistent Stores", 2014). A
+// writer is an actor that appears in the history.
+//
+// Siblings is safe for concurrent reads, but a write requires exclusive access. Values
+// are shared with clones and must not be modified.
 type Siblings[V any] struct {
 	writers []writer[V] // ascending by actor
 }
@@ -31,15 +31,17 @@ type writer[V any] struct {
 	values []V
 }
 
-// Put writes a value as the next event of an actor, in place of all values that
-// context covers: that of a [Siblings.Context] that was read before, or a new
-// Clock if nothing was read. It returns the event. It costs O(writers +
-// values of the actor), and returns an error wrapping [ErrActor] or [ErrCount].
+// Put records value as the next write by actor, and returns the dot of that write. The
+// write supersedes the values that context covers; concurrent values remain as
+// siblings. Pass the [Siblings.Context] from an earlier read, or an empty Clock if
+// nothing was read.
 //
-// An actor must not write in two places at once, nor go on with a name after it
-// lost what it had written under it: two writes would be the same event, and
-// replicas would not notice that they hold different values. After a loss, write
-// under a new name.
+// Put takes O(writers + the actor's values) time. The error wraps [ErrActor] or
+// [ErrCount], and s is unchanged on error.
+//
+// An actor name must be used by only one replica at a time, and a replica that has lost
+// its state must switch to a new name. Otherwise two different writes can get the same
+// dot, and the replicas diverge without noticing.
 func (s *Siblings[V]) Put(context *Clock, actor string, value V) (Dot, error) {
 	if err := checkActor(actor); err != nil {
 		return Dot{}, fmt.Errorf("vectorclock: %w", err)
@@ -100,10 +102,10 @@ func (w writer[V]) merge(o writer[V]) writer[V] {
 	return w.without(o.first())
 }
 
-// Sync takes over all that others know: it keeps the values that neither knows
-// to be covered. It is commutative, associative and idempotent, and reports
-// whether anything changed. It costs O(writers), and allocates nothing if
-// nothing changes.
+// Sync merges o into s, and reports whether s changed. It keeps every value of either
+// side, unless one side has seen a write that supersedes it. Sync is commutative,
+// associative and idempotent. It takes O(writers) time, and does not allocate if s is
+// unchanged.
 func (s *Siblings[V]) Sync(o *Siblings[V]) (changed bool) {
 	if !s.behind(o) {
 		return false
@@ -160,7 +162,8 @@ func (s *Siblings[V]) count(actor string) uint64 {
 	return 0
 }
 
-// Len returns the number of values.
+// Len returns the number of values. More than one value means that there were
+// concurrent writes.
 func (s *Siblings[V]) Len() int {
 	n := 0
 	for _, w := range s.writers {
@@ -169,7 +172,8 @@ func (s *Siblings[V]) Len() int {
 	return n
 }
 
-// Values yields the values with their events, by actor and then newest first.
+// Values returns an iterator over the values and the dots of their writes. They are
+// sorted by actor, and each actor's values are yielded newest first.
 func (s *Siblings[V]) Values() iter.Seq2[Dot, V] {
 	return func(yield func(Dot, V) bool) {
 		for _, w := range s.writers {
@@ -182,8 +186,9 @@ func (s *Siblings[V]) Values() iter.Seq2[Dot, V] {
 	}
 }
 
-// Context returns a clock of all writes that are known. A Put with it replaces
-// the values that are there now, and no others. Its times are zero.
+// Context returns the causal context of s: a clock that covers every write that s has
+// seen. A [Siblings.Put] with this context supersedes the current values, but not
+// values that arrive later. The clock's timestamps are zero.
 func (s *Siblings[V]) Context() Clock {
 	b := newBody(noActors, 0, len(s.writers))
 	names := make([]string, len(s.writers))
@@ -195,9 +200,9 @@ func (s *Siblings[V]) Context() Clock {
 	return Clock{b: b}
 }
 
-// Reconcile writes one value in place of all, as an event of an actor: what f
-// makes of them. It does nothing if there are fewer than two. Errors are those
-// of Put.
+// Reconcile resolves a conflict. It calls f with all current values, and replaces them
+// with the result, recorded as a new write by actor. It does nothing if there are fewer
+// than two values. It returns the same errors as [Siblings.Put].
 func (s *Siblings[V]) Reconcile(actor string, f func([]V) V) error {
 	if s.Len() < 2 {
 		return nil
@@ -211,12 +216,12 @@ func (s *Siblings[V]) Reconcile(actor string, f func([]V) V) error {
 	return err
 }
 
-// MarshalJSON returns an error: Siblings have no JSON, and an empty object would
-// lose them without a word.
+// MarshalJSON always returns an error. Siblings has no JSON encoding, and the default,
+// an empty object, would silently lose the values. Use a [SiblingsCodec] instead.
 func (s Siblings[V]) MarshalJSON() ([]byte, error) {
 	return nil, errors.New("vectorclock: siblings have no JSON: use a SiblingsCodec")
 }
 
-// Clone returns Siblings that are equal now and change on their own. It costs
-// O(1): the two share what neither has changed.
+// Clone returns an independent copy of s. It takes O(1) time, because the two share
+// memory copy-on-write. The values themselves are not copied.
 func (s *Siblings[V]) Clone() Siblings[V] { return Siblings[V]{slices.Clip(s.writers)} }

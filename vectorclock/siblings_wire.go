@@ -16,19 +16,28 @@ import (
 // shortest form, so that Siblings have one encoding if their values have.
 const siblingsMagic = "S"
 
-// A SiblingsCodec encodes and decodes [Siblings], whose values are for its
-// functions. Goroutines may share one.
+// A SiblingsCodec converts [Siblings] to and from a binary encoding, using the given
+// functions for the individual values. It is safe for concurrent use if those functions
+// are.
 type SiblingsCodec[V any] struct {
-	// AppendValue appends the encoding of a value. Equal values should have
-	// equal encodings, or Siblings have more than one.
+	// AppendValue appends the encoding of v to dst. It is required for encoding. It
+	// should be deterministic, or the encoding of the Siblings is not canonical.
 	AppendValue func(dst []byte, v V) ([]byte, error)
-	// Value decodes a value. It must not keep data, and should return an error
-	// unless they are what AppendValue appended.
+
+	// Value decodes one value. It is required for decoding. It must not retain data,
+	// and should reject input that AppendValue cannot produce.
 	Value func(data []byte) (V, error)
 
-	MaxBytes   int // largest input that is accepted; 0 means 16 MiB
-	MaxWriters int // largest number of writers; 0 means 1<<16
-	MaxValues  int // largest number of values of all writers; 0 means 1<<16
+	// MaxBytes is the maximum length of the input to Decode. The default is 16 MiB.
+	MaxBytes int
+
+	// MaxWriters is the maximum number of actors that Decode accepts. The default is
+	// 65,536.
+	MaxWriters int
+
+	// MaxValues is the maximum total number of values that Decode accepts. The default
+	// is 65,536.
+	MaxValues int
 }
 
 func (c *SiblingsCodec[V]) limits() (maxBytes, maxWriters, maxValues int) {
@@ -45,8 +54,9 @@ func (c *SiblingsCodec[V]) limits() (maxBytes, maxWriters, maxValues int) {
 	return maxBytes, maxWriters, maxValues
 }
 
-// Append appends the encoding. It returns dst as it was, and the error of
-// AppendValue, if there is one. It costs O(writers + values).
+// Append appends the encoding of s to dst. If AppendValue fails, Append returns dst at
+// its original length and an error that wraps the failure. It takes O(writers + values)
+// time.
 func (c *SiblingsCodec[V]) Append(dst []byte, s *Siblings[V]) ([]byte, error) {
 	start := len(dst)
 	dst = append(append(dst, siblingsMagic...), wireVersion)
@@ -69,11 +79,16 @@ func (c *SiblingsCodec[V]) Append(dst []byte, s *Siblings[V]) ([]byte, error) {
 	return dst, nil
 }
 
-// Decode returns what Append encoded. It returns an error wrapping [ErrEncoding]
-// if data are truncated, altered or not in the one form, or beyond the limits;
-// [ErrVersion] if they are of a later version; [ErrActor] if a name is out of
-// bounds; or the error of Value. Beside what Value allocates, it allocates no
-// more than a small multiple of len(data) and of the size of a V for each byte.
+// Decode parses the encoding produced by [SiblingsCodec.Append]. Apart from the
+// allocations of the Value function, it allocates at most a small constant plus the
+// size of a V per byte of data.
+//
+// The error wraps the error of the Value function, or one of these:
+//
+//   - [ErrEncoding] if data is truncated, malformed, not in canonical form, or exceeds
+//     the limits of c
+//   - [ErrVersion] if the encoding has an unsupported version
+//   - [ErrActor] if an actor name is invalid
 func (c *SiblingsCodec[V]) Decode(data []byte) (Siblings[V], error) {
 	writers, err := c.decode(data)
 	if err != nil {
@@ -148,10 +163,10 @@ func (c *SiblingsCodec[V]) writer(r *reader, before string, most int) (w writer[
 	return w, nil
 }
 
-// Hash returns a hash of the writes that are known and of which of them have
-// left a value. Since an event is written once, Siblings of equal hashes hold
-// the same values. It is the same on every machine, costs O(writers), and
-// allocates nothing.
+// Hash returns a non-cryptographic hash of the causal history and of the dots of the
+// current values. It does not read the values: each dot identifies one write, so equal
+// hashes imply equal values, barring collisions. The hash is the same on every
+// platform. Hash takes O(writers) time and does not allocate.
 func (s *Siblings[V]) Hash() uint64 {
 	sum := mix(uint64(len(s.writers)))
 	for _, w := range s.writers {
@@ -160,6 +175,6 @@ func (s *Siblings[V]) Hash() uint64 {
 	return mix(sum)
 }
 
-// Same reports whether both know of the same writes and hold values of the same
-// ones: whether Sync would change neither. It costs O(writers).
+// Same reports whether s and o have seen the same writes and hold values for the same
+// dots, so that [Siblings.Sync] would change neither. It takes O(writers) time.
 func (s *Siblings[V]) Same(o *Siblings[V]) bool { return !s.behind(o) && !o.behind(s) }

@@ -1,21 +1,26 @@
 package vectorclock
 
-// A Ticker increments clocks for one actor, and is where the time comes in. The
-// zero Floor is right for an actor that never lost its memory. Only one goroutine
-// may use a Ticker at a time.
+// A Ticker increments clocks on behalf of one actor. It supplies the timestamps, and
+// remembers the last count that it issued so that it never reuses a dot. A Ticker is
+// not safe for concurrent use.
 type Ticker struct {
-	// Actor is who counts.
+	// Actor is the name of the actor whose counter is incremented. It is required.
 	Actor string
-	// Now returns the time in Unix microseconds. It may go back. It is needed.
+
+	// Now returns the current time in Unix microseconds. It need not be monotonic. It
+	// is required.
 	Now func() int64
-	// Floor is a count that the actor may have reached before: its next event
-	// is above it, whatever the clock says. Tick raises it.
+
+	// Floor is the highest count that the actor may already have used. The next event
+	// gets a greater count, even if the clock's counter is lower, and Tick then raises
+	// Floor to that count. The default of 0 is correct for an actor that has never lost
+	// its state.
 	Floor uint64
 }
 
-// Tick counts one event of the ticker's actor and returns it. No two calls
-// return the same event, even on different clocks. It returns an error wrapping
-// [ErrActor] or [ErrCount].
+// Tick records a new event by the ticker's actor in c and returns its dot. No two calls
+// return the same dot, even for different clocks. The error wraps [ErrActor] or
+// [ErrCount].
 func (t *Ticker) Tick(c *Clock) (Dot, error) {
 	d, err := c.IncrementFrom(t.Actor, t.Floor, t.Now())
 	if err == nil {

@@ -6,35 +6,59 @@ import (
 	"slices"
 )
 
-// A Policy says which entries [Clock.Trim] takes out, as Riak does: the oldest
-// first, while more than Lower are left and the oldest is older than Young, and
-// either more than Upper are left or the oldest is older than Old. Ages are
-// microseconds since the entry's time of update. The zero Policy takes out all
-// that is older than now: see [DefaultPolicy].
+// A Policy determines which entries [Clock.Trim] prunes, following the rules of Riak.
+// Trim repeatedly removes the oldest entry while both of these conditions hold:
+//
+//   - The clock has more than Lower entries, and the entry is older than Young.
+//   - The clock has more than Upper entries, or the entry is older than Old.
+//
+// An entry's age is the number of microseconds since its Updated time. Zero fields have
+// no special meaning, so the zero Policy prunes every entry that was updated before
+// now. Start from [DefaultPolicy] instead.
 type Policy struct {
-	Lower int    // entries that stay whatever their age
-	Upper int    // entries that stay while they are not old
-	Young int64  // age up to which entries stay whatever their number
-	Old   int64  // age above which entries need not stay
-	Keep  string // actor whose entry stays, such as the one that counts with this clock
+	// Lower is the number of entries that are kept regardless of age. DefaultPolicy
+	// sets it to 10.
+	Lower int
+
+	// Upper is the number of entries above which any entry older than Young can be
+	// pruned. DefaultPolicy sets it to 50.
+	Upper int
+
+	// Young is the age in microseconds up to which an entry is never pruned.
+	// DefaultPolicy sets it to 20 seconds.
+	Young int64
+
+	// Old is the age in microseconds above which an entry can be pruned even if the
+	// clock has no more than Upper entries. DefaultPolicy sets it to one day.
+	Old int64
+
+	// Keep names an actor whose entry is never pruned. Set it to the actor that
+	// increments this clock. By default no actor is exempt.
+	Keep string
 }
 
-// DefaultPolicy returns the bounds of the JavaScript library clusterluck: 10 to
-// 50 entries, 20 seconds to a day.
+// DefaultPolicy returns the policy of the JavaScript clusterluck library: Lower is 10,
+// Upper is 50, Young is 20 seconds and Old is one day.
 func DefaultPolicy() Policy { return Policy{Lower: 10, Upper: 50, Young: 20e6, Old: 86_400e6} }
 
-// A Removed is an entry that was trimmed.
+// A Removed is an entry that [Clock.Trim] has pruned.
 type Removed struct {
+	// Actor is the name of the entry's actor.
 	Actor string
+
+	// Entry is the entry as it was before its removal.
 	Entry Entry
 }
 
-// Trim takes out the entries that the policy gives up and returns them, oldest
-// first; entries of one age go in the order of their actors. now is in Unix
-// microseconds. The clock remembers that it lost something, and what, in 17
-// bytes: see [Clock.CompareTrimmed]. An actor that counts on after its entry went
-// uses events twice: let the policy keep the one that writes this clock. Trim
-// costs O(n log n) for n entries.
+// Trim prunes entries according to p and returns them, oldest first, with ties sorted
+// by actor name. The argument now is the current time in Unix microseconds. Trim takes
+// O(n log n) time for n entries.
+//
+// The clock keeps a 17-byte summary of the pruned entries, which [Clock.CompareTrimmed]
+// uses.
+//
+// An actor whose entry was pruned restarts at 1 and so reuses dots. To prevent that,
+// set p.Keep to the actor that increments this clock.
 func (c *Clock) Trim(now int64, p Policy) []Removed {
 	b := c.read()
 	n := len(b.counts)

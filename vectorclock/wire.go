@@ -40,12 +40,13 @@ const (
 	columnMax = 1 + 8 // bytes of a column without its values
 )
 
-// AppendBinary appends the binary encoding of the clock: some 27 bytes an entry
-// where actors are UUIDs. It never fails. It costs O(entries), and allocates
-// nothing, but for the first clock of its actors, if dst has room for the longest
-// form: 24 bytes an entry and 55 more beside the actors, as a slice has that is
-// used again and again. The first clock of its actors costs several times as
-// much.
+// AppendBinary appends the canonical binary encoding of the clock to dst. With UUIDs as
+// actor names, it uses about 27 bytes per entry. The error is always nil.
+//
+// AppendBinary takes O(entries) time. The first call for a set of actors encodes and
+// caches their names, which allocates and takes several times as long. Later calls do
+// not allocate if dst has capacity for the worst case: the names, 24 bytes per entry
+// and 55 more. A buffer that is reused across calls has that capacity.
 func (c Clock) AppendBinary(dst []byte) ([]byte, error) {
 	b := c.read()
 	n := len(b.counts)
@@ -76,7 +77,7 @@ func (c Clock) AppendBinary(dst []byte) ([]byte, error) {
 	return dst, nil
 }
 
-// MarshalBinary is [Clock.AppendBinary] to a new slice.
+// MarshalBinary returns the binary encoding of the clock; see [Clock.AppendBinary].
 func (c Clock) MarshalBinary() ([]byte, error) { return c.AppendBinary(nil) }
 
 // appendColumn appends values, of which there is one or more, to dst, which has

@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 )
 
-// MaxActorLen is the largest length of an actor's name, in bytes.
+// MaxActorLen is the maximum length of an actor name, in bytes.
 const MaxActorLen = 1024
 
 func checkActor(actor string) error {
@@ -29,9 +29,9 @@ func checkCount(actor string, count uint64) error {
 	return nil
 }
 
-// Insert makes an entry that counts zero events, unless the actor has one; now
-// is in Unix microseconds. It returns an error wrapping [ErrActor] if the name is
-// empty, too long or not UTF-8.
+// Insert adds an entry with a count of zero for actor, unless it already has an entry.
+// The timestamp now is in Unix microseconds. The error wraps [ErrActor] if the name is
+// empty, too long or not valid UTF-8.
 func (c *Clock) Insert(actor string, now int64) error {
 	if c.Has(actor) {
 		return nil
@@ -39,15 +39,18 @@ func (c *Clock) Insert(actor string, now int64) error {
 	return c.put(actor, Entry{Inserted: now, Updated: now})
 }
 
-// Increment counts one event more of an actor and returns it. The time of update
-// becomes now, in Unix microseconds, or stays if that is newer, so that it never
-// goes back. An actor without an entry starts at one: if its entry may have been
-// trimmed, or taken out by Compact, or its clock lost, use IncrementFrom or a
-// [Ticker], or it uses events twice.
+// Increment records a new event by actor and returns its dot. It sets the entry's
+// Updated time to now, in Unix microseconds, unless that would move the time backward.
 //
-// It costs O(log entries), and less for the actor that was written last;
-// O(entries) for a new actor and after a Clone. It returns an error wrapping
-// [ErrActor], or [ErrCount] if the count is [MaxCount] already.
+// An actor without an entry starts at 1. If its entry may have been trimmed or
+// compacted, or its clock may have been lost, use [Clock.IncrementFrom] or a [Ticker]
+// to avoid reusing dots.
+//
+// Increment takes O(log entries) time, and less for the most recently written actor. It
+// takes O(entries) time for a new actor, and for the first write after [Clock.Clone].
+//
+// The error wraps [ErrActor] if the name is invalid, and [ErrCount] if the counter is
+// already at [MaxCount]. The clock is unchanged on error.
 func (c *Clock) Increment(actor string, now int64) (Dot, error) {
 	b := c.b
 	// The fast way is for the actor written last, in a body that is ours. The last
@@ -62,10 +65,9 @@ func (c *Clock) Increment(actor string, now int64) (Dot, error) {
 	return Dot{actor, uint64(b.counts[i])}, nil
 }
 
-// IncrementFrom is Increment from a floor: the new count is above both the old
-// one and floor; now is in Unix microseconds. An actor that may have lost its
-// memory passes a floor that it never exceeded before, so that it does not use a
-// dot twice.
+// IncrementFrom is like [Clock.Increment], but sets the counter to max(count, floor) +
+// 1. An actor that may have lost its state avoids reusing dots by passing a floor that
+// is at least as high as any count that it has used.
 func (c *Clock) IncrementFrom(actor string, floor uint64, now int64) (Dot, error) {
 	i, ok := c.find(actor)
 	if !ok {
@@ -110,10 +112,11 @@ func (c *Clock) find(actor string) (int, bool) {
 	return b.actors.search(actor)
 }
 
-// Witness notes that an event was seen, and with it all earlier ones of its
-// actor; at is the time of the event as its actor has it, in Unix microseconds.
-// Witness reports whether the clock had not seen the event. It returns an error
-// wrapping [ErrActor] or [ErrCount].
+// Witness records that c has seen the event d, and therefore all earlier events of the
+// same actor. It reports whether the event was new to c. The timestamp at is the time
+// that the event's actor recorded for it, in Unix microseconds.
+//
+// The error wraps [ErrActor] or [ErrCount], and the clock is unchanged on error.
 func (c *Clock) Witness(d Dot, at int64) (news bool, err error) {
 	if err := errors.Join(checkActor(d.Actor), checkCount(d.Actor, d.Count)); err != nil {
 		return false, fmt.Errorf("vectorclock: %w", err)
@@ -136,11 +139,13 @@ func (c *Clock) Witness(d Dot, at int64) (news bool, err error) {
 	return true, nil
 }
 
-// Set makes the count and the time of update of an actor what they are said to
-// be; an actor without an entry gets one, inserted now. Both times are in Unix
-// microseconds. Set reports whether the count went back: the clock then has
-// forgotten events that it had seen, and others that have seen them will say that
-// it is older. It returns an error wrapping [ErrActor] or [ErrCount].
+// Set overwrites the count and the Updated time of actor's entry. If there is no entry,
+// it creates one with now as the Inserted time. Both times are in Unix microseconds.
+//
+// Set reports whether it decreased the count. In that case c has forgotten events, and
+// can compare as older than clocks that still have them.
+//
+// The error wraps [ErrActor] or [ErrCount], and the clock is unchanged on error.
 func (c *Clock) Set(actor string, count uint64, updated, now int64) (back bool, err error) {
 	if err := checkCount(actor, count); err != nil {
 		return false, fmt.Errorf("vectorclock: %w", err)
@@ -187,8 +192,8 @@ func (c *Clock) insert(i int, actor string) {
 	c.b = b
 }
 
-// Remove forgets an actor's entry and reports whether there was one. Unlike
-// [Clock.Trim] it remembers nothing of it.
+// Remove deletes the entry for actor, and reports whether there was one. Unlike
+// [Clock.Trim], it keeps no record of the removal.
 func (c *Clock) Remove(actor string) bool {
 	i, ok := c.find(actor)
 	if ok {

@@ -5,15 +5,17 @@ import (
 	"slices"
 )
 
-// A Failer is a test: [testing.T] is one.
+// A Failer is the subset of [testing.TB] that [Check] uses to report failures.
 type Failer interface {
 	Helper()
 	Errorf(format string, args ...any)
 }
 
-// Check runs random programs of increments and merges over a few actors, beside
-// a model that counts in a map, and reports each law that breaks with the first
-// program that broke it. Programs of equal seeds are equal.
+// Check tests impl against all laws. It runs the given number of random programs, which
+// increment and merge clocks over a few actors, and compares the results with a
+// map-based reference model. Each violated law is reported once through t.Errorf, with
+// the seed and the index of the first program that violated it. The same seed always
+// generates the same programs.
 func Check[C any](t Failer, impl Implementation[C], seed uint64, programs int) {
 	t.Helper()
 	left := laws[C]()
@@ -29,7 +31,7 @@ func Check[C any](t Failer, impl Implementation[C], seed uint64, programs int) {
 	}
 }
 
-// Names returns the names of all laws.
+// Names returns the names of all laws, as reported by [Check] and accepted by [Broken].
 func Names() []string {
 	var names []string
 	for _, l := range laws[struct{}]() {
@@ -38,9 +40,9 @@ func Names() []string {
 	return names
 }
 
-// Broken runs the first 16 steps of a program and returns how they break the law of
-// that name, one of [Names], or "" if they do not. It panics if there is no law of the
-// name.
+// Broken runs program p against impl and checks the named law. It returns a description
+// of the violation, or "" if the law holds. Only the first 16 steps of p are run.
+// Broken panics if name is not one of [Names].
 func Broken[C any](impl Implementation[C], name string, p Program) string {
 	for _, l := range laws[C]() {
 		if l.name == name {

@@ -9,8 +9,8 @@ import (
 	"github.com/clusterluck/clusterluck/vectorclock/vectorclocktest"
 )
 
-// A printer stands for a test, which an example does not have: pass the t of
-// yours.
+// A printer stands in for a *testing.T, which an example does not have. In a test, pass
+// t instead.
 type printer struct{}
 
 func (printer) Helper() {}
@@ -20,8 +20,8 @@ func (printer) Errorf(format string, args ...any) {
 	fmt.Println("broken:", law)
 }
 
-// A map of counts is a clock, too. This one has a bug that several libraries
-// have had: it looks only at the actors of one side.
+// This example checks a clock that is implemented as a map of counters. Its comparison
+// has a common bug: it examines only the actors of the first clock.
 func ExampleCheck() {
 	type counts = map[string]uint64
 	compare := func(a, b counts) vectorclock.Ordering {

@@ -2,45 +2,66 @@ package vectorclocktest
 
 import "github.com/clusterluck/clusterluck/vectorclock"
 
-// An Implementation is a clock type under test. But for Increment and Insert its
-// functions must not change their arguments, and Merge must not return one that
-// Increment then changes: laws find those that do. A function that is optional may
-// be nil: the laws that need it are left out.
+// An Implementation adapts a clock type C for testing. The functions New, Clone,
+// Increment, Merge, Compare and Count are required. The others may be nil, in which
+// case the laws that need them are skipped.
+//
+// Only Increment and Insert may modify their arguments, and the result of Merge must
+// not share mutable state with its arguments. The laws check both rules.
 type Implementation[C any] struct {
-	// New returns a clock that has seen nothing.
+	// New returns an empty clock.
 	New func() C
-	// Clone returns a clock that is equal and changes on its own.
+
+	// Clone returns an independent copy of a clock.
 	Clone func(C) C
-	// Increment counts one event of an actor, at a time, in the clock itself or
-	// in the one that it returns.
+
+	// Increment records one event by actor at time now, and returns the updated clock.
+	// It may modify c in place.
 	Increment func(c C, actor string, now int64) C
-	// Merge returns a clock that has seen what either has, and whether that is
-	// more than a has.
+
+	// Merge returns a clock that has seen the events of both a and b, and reports
+	// whether it differs from a.
 	Merge func(a, b C) (merged C, changed bool)
-	// Compare says how a stands to b.
+
+	// Compare returns the causal ordering of a relative to b.
 	Compare func(a, b C) vectorclock.Ordering
-	// Count returns the number of events of an actor that were seen.
+
+	// Count returns the counter for actor, or 0 if it has no entry.
 	Count func(c C, actor string) uint64
 
-	// Insert makes an entry that counts nothing, in the clock itself or in the
-	// one that it returns. Optional.
+	// Insert adds an entry with a count of zero, unless actor has an entry, and returns
+	// the updated clock. It may modify c in place. It is optional.
 	Insert func(c C, actor string, now int64) C
-	// Entry returns what is known of an actor, with its times. Optional: without
-	// it only counts are looked at.
+
+	// Entry returns the entry for actor, including its timestamps, and reports whether
+	// there is one. It is optional; without it, only counts are checked.
 	Entry func(c C, actor string) (vectorclock.Entry, bool)
-	// Meet returns a clock that has seen what both have. Optional.
+
+	// Meet returns a clock that has seen only the events that both a and b have seen.
+	// It is optional.
 	Meet func(a, b C) C
-	// Encode and Decode are there and back. Optional.
+
+	// Encode serializes a clock. It is optional, and is used only if Decode is also
+	// set.
 	Encode func(C) ([]byte, error)
+
+	// Decode parses the output of Encode. It is optional, and is used only if Encode is
+	// also set.
 	Decode func([]byte) (C, error)
-	// Covers reports whether an event was seen. Optional.
+
+	// Covers reports whether a clock has seen an event. It is optional.
 	Covers func(C, vectorclock.Dot) bool
-	// Delta returns what turns a base into a clock that has seen all that the base
-	// has, and Apply is the way back: it returns an error if the delta is of
-	// another base, and leaves its argument alone. Optional.
+
+	// Delta encodes the difference between base and a clock c that descends from it. It
+	// is optional, and is used only if Apply is also set.
 	Delta func(c, base C) ([]byte, error)
+
+	// Apply reconstructs a clock from base and the output of Delta, without modifying
+	// base. It must return an error if the delta was made for a different base. It is
+	// optional, and is used only if Delta is also set.
 	Apply func(base C, delta []byte) (C, error)
-	// Loose says that Decode is not meant to refuse input that Encode cannot
-	// have written.
+
+	// Loose allows Decode to accept non-canonical input, which Encode never produces.
+	// By default Decode must reject such input.
 	Loose bool
 }

@@ -5,34 +5,50 @@ import (
 	"math/rand/v2"
 )
 
-// An Op is one step of a program. Each step makes a clock, out of one or two of
-// the clocks that are there.
+// An Op is one step of a [Program]. Each step derives a new clock from one or two of
+// the existing clocks.
 type Op struct {
+	// Kind selects the operation, modulo [Kinds].
 	Kind Kind
-	// A and B choose clocks, counted round and round the clocks that are there.
+
+	// A and B select the operands by index, modulo the number of clocks created so far.
+	// Only Merge uses B.
 	A, B uint8
-	// Actor chooses the actor who counts, round and round [Actors].
+
+	// Actor is an index into [Actors], modulo its length.
 	Actor uint8
-	// Wait is the time that passes before the step; below zero the wall clock
-	// goes back.
+
+	// Wait is added to the simulated time before the step. A negative value moves the
+	// time backward.
 	Wait int8
 }
 
-// A Kind says what a step does.
+// A Kind is the operation that an [Op] performs.
 type Kind uint8
 
-// Increments are two of the kinds, so that programs count more than they merge.
+// The operations of a program.
 const (
+	// Increment increments the actor's counter in a clone of clock A.
 	Increment Kind = iota
+
+	// IncrementToo is the same as Increment. It makes increments twice as likely as
+	// merges in a random program.
 	IncrementToo
+
+	// Merge merges clocks A and B.
 	Merge
+
+	// Insert adds an entry with a count of zero to a clone of clock A. If the
+	// implementation has no Insert function, it acts as Increment.
 	Insert
-	Kinds // the number of kinds
+
+	// Kinds is the number of kinds.
+	Kinds
 )
 
-// A Program is the steps that lead to the clocks for which laws are checked. It
-// starts with a clock that has seen nothing. Any values are a program; steps after
-// the 16th are left out.
+// A Program is a sequence of operations that starts from one empty clock and builds the
+// clocks on which the laws are checked. Any sequence of Op values is valid. Steps after
+// the 16th are ignored.
 type Program []Op
 
 // programMax is the number of steps after which a program ends: laws look at all
@@ -41,7 +57,7 @@ const programMax = 16
 
 var actors = []string{"a", "b", "c", "d0000000-0000-4000-8000-000000000000"}
 
-// Actors returns the names of the actors of programs.
+// Actors returns the actor names that programs use.
 func Actors() []string { return append([]string(nil), actors...) }
 
 // random returns a program of 4 to 12 steps.

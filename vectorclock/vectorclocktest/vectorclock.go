@@ -2,8 +2,9 @@ package vectorclocktest
 
 import "github.com/clusterluck/clusterluck/vectorclock"
 
-// Vectorclock returns the implementation of package vectorclock, by its binary
-// encoding: to try a change of one function, or to see how each is meant.
+// Vectorclock returns the [Implementation] for [vectorclock.Clock], using its binary
+// encoding. Use it as a model for your own adapter, or replace one of its functions to
+// test a variant.
 func Vectorclock() Implementation[*vectorclock.Clock] {
 	type clock = *vectorclock.Clock
 	clone := func(c clock) clock {
