@@ -1,10 +1,10 @@
-// Command counter serves a counter on two nodes and counts on both with the same
-// call, here and over the network.
+// Command counter runs a stateful server on each of two nodes, and shows that local and
+// remote calls use the same API. It then reads both counters with MultiCall.
 //
 //	go run ./examples/counter
 //
-// Both nodes are in one process, connected over loopback. They run without a secret,
-// which is allowed there only. Command hello has its nodes in two processes.
+// Both nodes run in one process and connect over loopback, where a cookie (the shared
+// cluster secret) is optional. The hello example runs its nodes in separate processes.
 package main
 
 import (

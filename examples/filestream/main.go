@@ -1,11 +1,11 @@
-// Command filestream sends a file from one node to another as a stream, and
-// fetches it back, without either node holding it in memory.
+// Command filestream uploads a file to another node and downloads it again, using
+// streams so that neither node holds the whole file in memory.
 //
 //	go run ./examples/filestream examples/shardmap/keys.txt
 //
-// The nodes are two in one process, connected over loopback; what is sent goes
-// through the network all the same. Flow control lets the sender run at most
-// 256 KiB ahead of who reads.
+// Both nodes run in one process, but the data travels over a real loopback connection.
+// Flow control provides backpressure: the sender can be at most 256 KiB ahead of the
+// reader.
 package main
 
 import (

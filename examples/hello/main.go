@@ -1,13 +1,13 @@
-// Command hello is a server that answers "hello" with "world", and its callers,
-// which need not care where it runs. In one terminal
+// Command hello makes a remote call between two processes. In one terminal, run
 //
 //	go run ./examples/hello serve 127.0.0.1:7022
 //
-// starts a node with the server and calls it on the spot. In another
+// This starts a node with a server that replies to "hello" with "world", and calls that
+// server locally. In a second terminal, run
 //
 //	go run ./examples/hello call 127.0.0.1:7022
 //
-// is a second node that makes the same call.
+// This starts another node, which makes the same call over the network.
 package main
 
 import (

@@ -1,18 +1,21 @@
-// Command jobs shares work out among nodes, and loses none of it when a worker crashes
-// or dies with its node.
+// Command jobs is a distributed work queue that uses leases, so that no job is lost
+// when a worker crashes or its node dies.
 //
 //	go run ./examples/jobs
 //
-// Node n1 has the queue, see queue.go; n2, n3 and n4 have a worker each, which asks the
-// queue for a job when it is free. A job is given for a time, its lease. If there is no
-// result by then it waits for a worker again. One of the jobs crashes whoever tries it:
-// a supervisor starts the worker again, and after three tries the job is given up. And n2
-// dies in the middle of a job. The queue is in memory: if n1 dies, all jobs and their
-// results are lost.
+// Node n1 runs the queue; see queue.go. Nodes n2, n3 and n4 each run a worker, which
+// pulls a job from the queue whenever it is idle. A job is leased to the worker for a
+// limited time, and is requeued if the lease expires without a result.
 //
-// The four nodes are in one process here, on loopback and without a secret. In processes
-// of their own each needs a Cookie in place of Insecure, and a fixed Addr, at which those
-// that start later Meet it.
+// The run includes two failures. One job crashes every worker that takes it: a
+// supervisor restarts the worker each time, and the queue abandons the job after three
+// attempts. Node n2 is also killed in the middle of a job. The queue is held in memory,
+// so all jobs and results would be lost if n1 died.
+//
+// The four nodes run in one process and connect over loopback without a cookie (the
+// shared cluster secret). To run them as separate processes, set Cookie instead of
+// Insecure, and give each node a fixed Addr that later nodes pass to Meet to join the
+// cluster.
 package main
 
 import (

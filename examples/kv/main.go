@@ -1,39 +1,54 @@
-// Command kv is a replicated key-value store: what the packages are for, together.
+// Command kv is a Dynamo-style replicated key-value store that combines the hash ring,
+// vector clocks, servers and cluster membership.
 //
 //	go run ./examples/kv
 //
-// runs three nodes in one process, writes to a key from two of them, neither of which knows
-// of the other's write, and then stops two, one after the other. Read it in this order:
+// The demonstration runs three nodes in one process. It writes to one key concurrently
+// from two nodes, and then stops two nodes, one at a time. Read the files in this
+// order:
 //
-//   - client.go: how a client finds the owners of a key, reads from two of three, and
-//     mends what one of them missed. The owners come from package membership.
-//   - store.go: the server that each node runs, of package genserver. It keeps values as
-//     vectorclock.Siblings, so that of two concurrent writes neither is lost.
-//   - disk.go: how a write outlives a crash.
-//   - ring.go: how a node gets what it missed, and how keys come to new owners.
-//   - minority.go: how the smaller side of a partition stops, and comes back.
-//   - kv_test.go: how all this is held to its promises while nodes die and the network is
-//     cut, with package clustertest.
+//   - client.go finds a key's three replicas with package membership, reads from a
+//     quorum of two, and performs read repair.
+//   - store.go is the genserver that each node runs. It stores values as
+//     vectorclock.Siblings, so concurrent writes are both kept.
+//   - disk.go makes writes durable across crashes.
+//   - ring.go implements anti-entropy, and transfers keys to their new owners when the
+//     ring changes.
+//   - minority.go stops the minority side of a partition from serving, and
+//     resynchronizes it afterward.
+//   - kv_test.go uses package clustertest to check the guarantees below during node
+//     failures and partitions.
 //
-// A write that was acknowledged is on the disks of two owners, and each later read asks
-// one of the two. With one owner left a key can neither be read nor written. Nodes may
-// join at any time; they serve once all members have told them what they have. Take nodes
-// out one at a time, let the others catch up before the next, and leave three: one of two
-// that starts again waits for a third. A node ends if its disk returns an error, or hangs
-// for 20 s. A key with all its values may take 1 MiB.
+// # Guarantees
 //
-// A node that knows more than half of the members to be away refuses all keys. When
-// they are back it waits 2 s for more, syncs with those that it reaches, and serves again.
-// Until a partition is noticed, and between two equal halves, each key is served on the side
-// that has two of its owners: the promise above rests on that alone.
+// A write is acknowledged once it is on disk on two replicas, and every later read
+// includes at least one of those two. A key with only one reachable replica can be
+// neither read nor written.
 //
-// A node that starts again with its disk syncs with the members that live; what the dead
-// have it gets within a minute of their return. After a partition as after a start, it does
-// without two or more members only if the others have caught up with the ring.
+// A node that sees more than half of the members as down or stopped rejects all
+// requests. When it regains a majority, it waits 2 seconds for more members to
+// reconnect, syncs with those that it can reach, and resumes. Before a partition is
+// detected, or if it splits the cluster evenly, each key is served by the side that has
+// two of its replicas. The read guarantee depends only on this quorum overlap.
 //
-// Left out: of a deleted key its clock stays, and a node keeps what it had of keys that are
-// others' now. All values are in memory, and each write waits for its own fsyncs. Whenever
-// the ring changes, and once a minute, each node reads all its keys from all others.
+// A node that restarts with its data syncs with the live members, and with each dead
+// member within a minute of that member's return. After a restart or a partition, a
+// node resumes with two or more members unreachable only if the reachable ones have
+// caught up with the current ring.
+//
+// # Operation
+//
+// Nodes can join at any time, and start serving once they have synced with every
+// member. Remove nodes one at a time, and let the others catch up in between. Keep at
+// least three nodes: in a cluster of two, a restarted node waits for a third. A node
+// shuts down if its disk returns an error or hangs for 20 seconds.
+//
+// # Limitations
+//
+// A key and all its values are limited to 1 MiB. The clock of a deleted key is never
+// removed, and a node keeps its copies of keys that it no longer owns. All values are
+// held in memory, and each write waits for its own fsyncs. Every node reads all of its
+// keys from all other nodes once a minute, and whenever the ring changes.
 package main
 
 import (

@@ -1,7 +1,6 @@
-// Command shardmap places the keys of a file on nodes, takes one node out, and
-// prints which keys move. It shows what a hash ring is for: the keys that move
-// are those of the node that left, and each moves to the node that held its
-// first copy.
+// Command shardmap demonstrates consistent hashing. It assigns the keys in a file to
+// nodes, removes one node, and reports how many keys move and where. Only the removed
+// node's keys move, and each goes to the next node in its replica set.
 //
 //	go run ./examples/shardmap -leave fra-1 examples/shardmap/keys.txt
 package main

@@ -1,6 +1,6 @@
-// Command worker lets a supervised server work on jobs, one of which makes it
-// crash. The supervisor starts it again, and the next job is done. Then it crashes
-// too often, and the supervisor gives up.
+// Command worker demonstrates supervision. A bad job crashes a server, the supervisor
+// restarts it, and the next job succeeds. Further crashes then exceed the restart
+// limit, and the supervisor terminates.
 //
 //	go run ./examples/worker
 package main
