@@ -3,17 +3,49 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"reflect"
 	"regexp"
 	"strings"
 	"testing"
 )
 
-// documented returns the arguments of the command lines on the repository's pages that call
-// this program, by where they stand: in backquotes, and in blocks at the start of a line.
+// commandsIn returns the arguments of each clusterluck command in a Markdown
+// page, keyed by the command's text. A command is either a code span or the
+// start of a line in a code block.
+func commandsIn(page string) map[string][]string {
+	const call = `(?:go run \./cmd/)?clusterluck((?: [^` + "`" + `#|>&\n]+)?)`
+	span, line := regexp.MustCompile("`"+call+"`"), regexp.MustCompile(`(?m)^ *(?:\$ )?`+call)
+	found := make(map[string][]string)
+	for i, part := range strings.Split(page, "```") {
+		calls := span
+		if i%2 == 1 {
+			calls = line
+		}
+		for _, m := range calls.FindAllStringSubmatch(part, -1) {
+			found[strings.TrimSpace(m[0])] = strings.Fields(m[1])
+		}
+	}
+	return found
+}
+
+func TestPageCommandsAreExtracted(t *testing.T) {
+	got := commandsIn("clusterluck is prose, but `clusterluck why d` is not.\n" +
+		"```sh\ngo run ./cmd/clusterluck demo\n$ clusterluck status # note\n   clusterluck events -f | cat\n! clusterluck: failed\n```\n")
+	want := map[string][]string{
+		"`clusterluck why d`":           {"why", "d"},
+		"go run ./cmd/clusterluck demo": {"demo"},
+		"$ clusterluck status":          {"status"},
+		"clusterluck events -f":         {"events", "-f"},
+	}
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("commandsIn = %q, want %q", got, want)
+	}
+}
+
+// documented returns the arguments of the clusterluck commands on all pages,
+// keyed by page and command.
 func documented(t *testing.T) map[string][]string {
 	t.Helper()
-	const call = `(?:go run \./cmd/)?clusterluck((?: [^` + "`" + `#|>&\n]+)?)`
-	span, line := regexp.MustCompile("`"+call+"`"), regexp.MustCompile(`(?m)^(?:\$ )?`+call)
 	found := make(map[string][]string)
 	for _, pattern := range []string{"../../*.md", "../../docs/*.md", "../../docs/*/*.md", "../../examples/*.md"} {
 		pages, err := filepath.Glob(pattern)
@@ -25,25 +57,21 @@ func documented(t *testing.T) map[string][]string {
 			if err != nil {
 				t.Fatal(err)
 			}
-			for i, part := range strings.Split(string(text), "```") {
-				calls := span
-				if i%2 == 1 {
-					calls = line
-				}
-				for _, m := range calls.FindAllStringSubmatch(part, -1) {
-					found[filepath.Base(page)+": "+m[0]] = strings.Fields(m[1])
-				}
+			for command, args := range commandsIn(string(text)) {
+				found[filepath.Base(page)+": "+command] = args
 			}
 		}
 	}
 	return found
 }
 
-// Who copies a command from a page must not be told that it does not exist.
+// Every command shown in the documentation must have a valid name, flags and arguments.
 func TestPagesNameCommandsThatExist(t *testing.T) {
 	calls := documented(t)
-	if len(calls) < 50 {
-		t.Errorf("only %d commands were found on the pages", len(calls))
+	for _, where := range []string{"README.md: go run ./cmd/clusterluck demo", "cli.md: `clusterluck status`"} {
+		if _, ok := calls[where]; !ok {
+			t.Errorf("%s was not found, so other commands may have been missed too", where)
+		}
 	}
 	for where, args := range calls {
 		root := newRoot(&env{links: newLinks()})
@@ -65,7 +93,7 @@ func TestPagesNameCommandsThatExist(t *testing.T) {
 			}
 		}
 		if err := cmd.ParseFlags(rest); err != nil || cmd.Flags().NArg() == 0 {
-			continue // it names the command alone, or breaks off
+			continue // the page shows only the name, or an incomplete command
 		}
 		if err := cmd.ValidateArgs(cmd.Flags().Args()); err != nil {
 			t.Errorf("%s: %v", where, err)

@@ -12,8 +12,8 @@ import (
 
 var updatePicture = flag.Bool("update-picture", false, "rewrite docs/ring.svg")
 
-// The picture in the README is what the command draws of three members, one of which has
-// twice the weight of the others.
+// The README's picture must match the output of "ring --svg" for three members
+// with weights in the ratio 1:1:2.
 func TestReadmeHasThePictureOfARing(t *testing.T) {
 	nodes := formRing(t, "ams-1", "ams-2", "fra-1")
 	heavy := membership.Node{ID: "fra-1", Addr: nodes[2].Addr(), Weight: 6}
@@ -28,6 +28,6 @@ func TestReadmeHasThePictureOfARing(t *testing.T) {
 		}
 	}
 	if want, err := os.ReadFile(file); err != nil || string(want) != drawn {
-		t.Errorf("%s is another picture (%v): go test -run Readme ./cmd/clusterluck -update-picture draws it", file, err)
+		t.Errorf("%s is out of date (%v); to regenerate it, run: go test -run Readme ./cmd/clusterluck -update-picture", file, err)
 	}
 }
