@@ -9,7 +9,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// The block of docs/start.md about servers that call each other.
+// This example, shown in docs/start.md, calls one server locally and remotely.
 func Example_callsBetweenNodes() {
 	ctx := context.Background()
 	cookie := transport.NewCookie()

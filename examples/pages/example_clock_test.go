@@ -7,21 +7,21 @@ import (
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
-// The block of the README about two copies of one value.
+// This example, shown in docs/start.md, compares two versions of a value.
 func Example_clock() {
-	var mine, theirs vectorclock.Clock // of the copies that two replicas have of one value
-	// Check the error unless the name is a constant: with an empty one nothing is counted, and the write may be lost.
+	var mine, theirs vectorclock.Clock // the versions of one value on two replicas
+	// Check the error unless the actor is a constant: an empty actor is rejected, and the write goes unrecorded.
 	mine.Increment("replica-1", time.Now().UnixMicro())
-	theirs = mine.Clone() // the copy arrives there, and is written to
+	theirs = mine.Clone() // replica 2 receives the value, then updates it
 	theirs.Increment("replica-2", time.Now().UnixMicro())
 
 	switch mine.Compare(&theirs) {
 	case vectorclock.Before:
-		fmt.Println("take theirs: it was written by somebody who had read mine")
+		fmt.Println("take theirs: it supersedes mine")
 	case vectorclock.After, vectorclock.Equal:
 		fmt.Println("keep mine")
 	case vectorclock.Concurrent:
-		fmt.Println("a conflict: keep both, and merge them")
+		fmt.Println("conflict: keep both, or merge them")
 	}
-	// Output: take theirs: it was written by somebody who had read mine
+	// Output: take theirs: it supersedes mine
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// The block of the README about nodes that agree on a ring.
+// This example, shown in docs/start.md, forms a cluster of two nodes.
 func Example_cluster() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()

@@ -16,11 +16,11 @@ import (
 // member runs a node that counts visits. It is shown in docs/start.md.
 func member(ctx context.Context, id, addr, cookie, dir string, join ...string) (*membership.Cluster, error) {
 	node, err := membership.Start(ctx, membership.Config{
-		ID:     id,     // stays the same over restarts
-		Addr:   addr,   // where the others reach it
-		Cookie: cookie, // the secret that all nodes share
-		Dir:    dir,    // keeps its place in the ring over restarts
-		Join:   join,   // some of the other members
+		ID:     id,     // stable across restarts
+		Addr:   addr,   // the address to listen on
+		Cookie: cookie, // the shared cluster secret
+		Dir:    dir,    // the state directory
+		Join:   join,   // seed addresses
 	})
 	if err != nil {
 		return nil, err
@@ -40,7 +40,7 @@ func member(ctx context.Context, id, addr, cookie, dir string, join ...string) (
 	return node, nil
 }
 
-// The blocks of docs/start.md about a cluster.
+// This example, shown in docs/start.md, routes calls to the owner of a key.
 func Example_member() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()

@@ -63,7 +63,7 @@ func Example_zones() {
 	}
 
 	fmt.Println(ring.AppendOwners(nil, "user:7", 3))
-	fmt.Println(ring.AppendZoneOwners(nil, "user:7", 3)) // one of each zone first
+	fmt.Println(ring.AppendZoneOwners(nil, "user:7", 3)) // distinct zones first
 	// Output:
 	// [fra-1 fra-2 ams-2]
 	// [fra-1 ams-2 fra-2]
@@ -75,7 +75,7 @@ func Example_reads() {
 		log.Fatal(err)
 	}
 
-	now := ring.Snapshot() // does not change, whatever happens to ring
+	now := ring.Snapshot() // unaffected by later changes
 	ring.Remove("fra-1")
 	fmt.Println(now.Len(), ring.Len())
 	// Output: 3 2
@@ -132,7 +132,7 @@ func Example_errors() {
 	}
 
 	err = ring.Add(hashring.Node{ID: "ams-1"})
-	fmt.Println(errors.Is(err, hashring.ErrDuplicate)) // and the ring is as it was
+	fmt.Println(errors.Is(err, hashring.ErrDuplicate)) // true; the ring is unchanged
 	// Output: true
 }
 
