@@ -7,16 +7,21 @@ import (
 	"syscall"
 )
 
-// An Addr is one end of a connection, or a listener's address.
+// An Addr is the address of a listener or of one end of a connection. It
+// implements [net.Addr].
 type Addr struct {
+	// Host is the name of the host.
 	Host string
+
+	// Port is the port number.
 	Port int
 }
 
 // Network returns "mem".
 func (Addr) Network() string { return "mem" }
 
-// String returns the address as [Host.Dial] takes it, such as "a:7000".
+// String returns the address in the form that [Host.Dial] accepts, such as
+// "a:7000".
 func (a Addr) String() string { return net.JoinHostPort(a.Host, strconv.Itoa(a.Port)) }
 
 const (

@@ -1,48 +1,47 @@
-// Package transporttest runs many nodes in one process over a network in
-// memory that fails on command.
+// Package transporttest provides an in-memory network with fault injection, for
+// testing many nodes in one process.
 //
-// A [Network] hands out a [Host] for each node's name. A Host dials and
-// listens as a machine does, at addresses such as "a:7000", and so can be the
-// network of a node that expects the real one. What connects two hosts behaves
-// as TCP does: a stream of bytes each way, a bounded buffer whose writer
-// waits, half close, resets, a backlog, deadlines.
+// A [Network] has one [Host] per node. A Host dials and listens on addresses such
+// as "a:7000", and implements [transport.Network], so it can replace TCP in a
+// node's configuration. Connections behave like TCP: they are full-duplex byte
+// streams with bounded buffers that block the writer, half-close, resets, an
+// accept backlog and deadlines.
 //
-// Faults are set for a directed pair of hosts, or for all, and while
-// connections are open: [Faults] says what a link does to the segments it
-// carries (delay, rate, loss, reordering, duplication, corruption, cuts),
-// and the methods of Network cut links, reset connections, refuse dials, and
-// kill and freeze hosts. Unlike TCP a link repairs nothing: a lost segment is
-// a hole in the stream that its reader gets, so that what stands above must
-// notice. [Network.Stats] counts what happened, so that a test can show that
-// its faults did.
+// Faults are set per link, meaning one direction between two hosts, and can be
+// changed while connections are open. [Faults] configures delay, bandwidth, loss,
+// reordering, duplication and corruption. Methods of Network partition hosts,
+// reset connections, refuse dials, and kill or freeze hosts. Unlike TCP, a link
+// does not repair errors: a lost segment leaves a gap in the byte stream, which
+// the protocol under test must detect. [Network.Stats] counts the injected
+// faults, so that a test can verify that they occurred.
 //
-// The example shows a test of two nodes. Tests of programs that use package
-// membership have less to do with package clustertest.
+// [Conformance] is the test suite that package transport must pass on every
+// network, and [Seeds] runs randomized workloads under random faults. To test a
+// program that uses package membership, package clustertest is more convenient.
 //
-// [Conformance] is the suite that package transport must pass over every
-// network, and [Seeds] runs random programs over networks with random faults.
+// All methods are safe for concurrent use.
 //
-// # Time and seeds
+// # Time and determinism
 //
-// The package is made for the bubbles of testing/synctest: it waits on
-// condition variables and timers alone, and a closed Network leaves neither
-// goroutines nor timers. Make the Network inside the bubble.
+// The package is designed for testing/synctest. It blocks only on condition
+// variables and timers, and a closed Network leaves no goroutines or timers
+// behind. Create the Network inside the bubble.
 //
-// In a bubble the clock stands still while goroutines run, and what falls in
-// one instant happens in any order. So each end of each connection has a lane,
-// instants that no other end uses, and all that the network does to this end
-// happens there, within a lane's turn of when it is due (1 microsecond up to
-// 15 hosts, 100 with 158). With the same seed, the same hosts made in the same
-// order before they connect, and the same writes at the same instants, a run
-// repeats the same deliveries at the same instants, which [Network.Trace]
-// shows.
+// In a bubble, events at the same instant of fake time run in an unspecified
+// order. To make runs reproducible, each end of each connection gets a lane: a
+// periodic series of instants that no other end uses. Every network event for
+// that end is delayed to its lane's next instant, by at most one period: 1
+// microsecond for up to 15 hosts, rising to 100 microseconds for 158. Two runs
+// then make the same deliveries at the same instants if they use the same seed,
+// create the same hosts in the same order before connecting, and make the same
+// writes at the same instants. Compare [Network.Trace] to verify this.
 //
-// The turns divide a millisecond. So a timer of whole milliseconds that was set
-// in one lane fires in the same lane again, where it may meet what happens to
-// its own end and to no other. Lanes are shared by every third connection that
-// one host has to another at once, and by hosts after the 158th.
+// The period divides a millisecond, so a timer of whole milliseconds that is set
+// in one lane fires in the same lane, and can coincide only with events of its
+// own end. Lanes are shared in two cases: successive connections from one host to
+// another alternate between two sets of lanes, and hosts after the 158th reuse
+// the lanes of earlier hosts.
 //
-// Outside a bubble there are no lanes, and what has no delay happens at once.
-//
-// All methods may be called by any number of goroutines.
+// Outside a bubble there are no lanes, and events without a delay happen
+// immediately.
 package transporttest

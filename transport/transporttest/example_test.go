@@ -10,8 +10,9 @@ import (
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
-// Two nodes talk without a socket, until one of them dies. In a test this stands in a
-// bubble of testing/synctest, where no timeout takes any time.
+// This example connects two nodes over the in-memory network, makes a call, and
+// then kills one node. In a test, run such code in a testing/synctest bubble so
+// that timeouts take no real time.
 func Example() {
 	ctx := context.Background()
 	network := transporttest.New(1)

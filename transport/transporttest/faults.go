@@ -2,46 +2,72 @@ package transporttest
 
 import "time"
 
-// Any stands for every host, also those made later. It leaves out the links
-// of hosts to themselves: cutting a host off does not cut its loopback.
-// [Network.Kill], [Network.Freeze] and [Network.Thaw] take one host, and panic
-// if it is Any.
+// Any is a wildcard that matches every host, including hosts created later. It
+// does not match a host's link to itself, so isolating a host leaves its loopback
+// working. [Network.Kill], [Network.Freeze] and [Network.Thaw] require a specific
+// host, and panic if given Any.
 const Any = "*"
 
-// Faults says what a link does to the segments that go from one host to
-// another. A segment is one Write, or a piece of it. The zero value does
-// nothing. Probabilities are from 0 to 1, and drawn for each segment.
+// Faults configures how a link treats the segments sent from one host to another.
+// A segment is the data of one Write, or a part of it. The zero value injects no
+// faults. Probabilities range from 0 to 1, and apply to each segment
+// independently.
 //
-// When faults change, what is under way still arrives when it was to, unless a
-// Cut or a Hold meets it then.
+// Changing the faults does not affect segments in flight, unless Cut or Hold is
+// set when they are due to arrive.
 type Faults struct {
-	DelayMin, DelayMax time.Duration // a segment takes this long, and does not overtake
-	Rate               int           // bytes a second of all connections together, lost ones too; 0: no limit
-	Buffer             int           // bytes written and not yet read, of each connection; 0: 64 KiB
-	MSS                int           // longest segment; 0: no limit
+	// DelayMin and DelayMax bound the random latency of each segment. Delay alone
+	// never reorders segments. The default is no delay.
+	DelayMin, DelayMax time.Duration
 
-	Split     float64 // is sent as two, cut anywhere
-	Lose      float64 // does not arrive, but those after it do
-	Reorder   float64 // arrives after the next one, if that is sent soon: see ReorderWait
-	Duplicate float64 // arrives twice
-	Corrupt   float64 // arrives with one bit flipped
-	ShortRead float64 // of each Read at the far end: returns less than it could
+	// Rate is the bandwidth in bytes per second, shared by all connections on the
+	// link. Lost segments use bandwidth too. The default, 0, is unlimited.
+	Rate int
 
-	// Cut makes all vanish that is sent, or was to arrive, while it lasts:
-	// bytes, resets, the end of a stream, requests to connect. What vanished
-	// does not come back when the cut ends; a writer learns nothing until its
-	// buffer is full.
+	// Buffer is the number of unread bytes per connection at which Write blocks.
+	// The default is [BufferDefault].
+	Buffer int
+
+	// MSS is the maximum segment size in bytes. The default, 0, is unlimited.
+	MSS int
+
+	// Split is the probability that a segment is split in two at a random point.
+	Split float64
+
+	// Lose is the probability that a segment is lost. Later segments still arrive.
+	Lose float64
+
+	// Reorder is the probability that a segment arrives after the next one,
+	// provided that the next is sent within [ReorderWait].
+	Reorder float64
+
+	// Duplicate is the probability that a segment arrives twice.
+	Duplicate float64
+
+	// Corrupt is the probability that a segment arrives with one bit flipped.
+	Corrupt float64
+
+	// ShortRead is the probability that a Read at the receiving end returns fewer
+	// bytes than are available.
+	ShortRead float64
+
+	// Cut silently discards everything that is sent or due to arrive while it is
+	// set: data, resets, end-of-stream signals and connection requests. Discarded
+	// data is not retransmitted when the cut ends. A writer notices nothing until
+	// its buffer is full.
 	Cut bool
-	// Hold keeps back all that Cut would lose, and lets it arrive, in order,
-	// when the hold ends: what a short outage is to TCP.
+
+	// Hold delays everything that Cut would discard, and delivers it in order when
+	// the hold ends. This is how a short outage appears over TCP.
 	Hold bool
 }
 
 const (
-	// BufferDefault is the [Faults] Buffer that 0 means.
+	// BufferDefault is the buffer size used when Faults.Buffer is 0.
 	BufferDefault = 64 << 10
-	// ReorderWait is how long a segment that is to be overtaken waits for the
-	// next one to be sent, from when it would have arrived.
+
+	// ReorderWait is the longest time that a segment chosen for reordering is
+	// delayed, beyond its normal arrival, to let the next segment overtake it.
 	ReorderWait = 10 * time.Millisecond
 )
 
@@ -53,22 +79,43 @@ func (f *Faults) buffer() int64 {
 	return int64(f.Buffer)
 }
 
-// Stats counts what links did. Segments, Bytes and what follows are counted
-// where the segment's fate is certain: a reordered one when another has in
-// fact overtaken it.
+// Stats counts the traffic and the injected faults on links. A fault is counted
+// only when it takes effect: for example, a segment counts as reordered only if
+// another one actually overtook it.
 type Stats struct {
-	Segments, Bytes int // written
-	Split           int // segments sent as two
-	Lost            int // segments
-	Reordered       int // segments that another overtook
-	Duplicated      int // segments that arrived twice
-	Corrupted       int // segments that arrived altered
-	Vanished        int // bytes that a cut took
-	ShortReads      int // reads cut short
+	// Segments and Bytes count the data written.
+	Segments, Bytes int
 
-	Dials   int // connections asked for
-	Refused int // refusals that arrived: of connections asked for the other way
-	Resets  int // resets that arrived, those of [Network.Reset] included
+	// Split counts segments that were split in two.
+	Split int
+
+	// Lost counts segments that were lost.
+	Lost int
+
+	// Reordered counts segments that were overtaken by a later one.
+	Reordered int
+
+	// Duplicated counts segments that arrived twice.
+	Duplicated int
+
+	// Corrupted counts segments that arrived with a flipped bit.
+	Corrupted int
+
+	// Vanished counts bytes discarded by a cut.
+	Vanished int
+
+	// ShortReads counts reads that returned fewer bytes than were available.
+	ShortReads int
+
+	// Dials counts connection attempts.
+	Dials int
+
+	// Refused counts refusals delivered over the link. They are the responses to
+	// dials in the opposite direction.
+	Refused int
+
+	// Resets counts resets delivered, including those caused by [Network.Reset].
+	Resets int
 }
 
 func (s *Stats) add(o Stats) {
@@ -86,41 +133,44 @@ func (s *Stats) add(o Stats) {
 	s.Resets += o.Resets
 }
 
-// Set gives the links from one host to another these faults in place of all
-// they had. Either name may be [Any]. The last call that names a link decides.
+// Set replaces the faults of the link from one host to another with f. Either
+// name may be [Any]. If several calls match a link, the last one wins.
 func (n *Network) Set(from, to string, f Faults) {
 	n.Change(from, to, func(old *Faults) { *old = f })
 }
 
-// Change alters some of the faults of the links from one host to another, and
-// leaves the others. Either name may be [Any]; change is called for each link,
-// and later for links that do not exist yet, so it must depend on nothing
-// that changes. It must not call the network.
+// Change calls change to modify the faults of the link from one host to another.
+// Either name may be [Any]; change is then called for every matching link,
+// including links created later, so it must not depend on mutable state. It must
+// not call methods of the network.
 func (n *Network) Change(from, to string, change func(*Faults)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.change(from, to, change)
 }
 
-// Cut loses all between two hosts, both ways, until [Network.Heal]: a silent
-// partition. Dials time out.
+// Cut partitions a from b until [Network.Heal]. All traffic in both directions is
+// silently discarded, and dials time out.
 func (n *Network) Cut(a, b string) { n.both(a, b, func(f *Faults) { f.Cut = true }) }
 
-// CutOneWay loses all that goes from one host to another, until [Network.Heal].
+// CutOneWay creates an asymmetric partition: it discards all traffic from one
+// host to another until [Network.Heal].
 func (n *Network) CutOneWay(from, to string) {
 	n.Change(from, to, func(f *Faults) { f.Cut = true })
 }
 
-// Hold keeps back all between two hosts, both ways, until [Network.Heal].
+// Hold delays all traffic between a and b, in both directions, until
+// [Network.Heal]. Nothing is lost.
 func (n *Network) Hold(a, b string) { n.both(a, b, func(f *Faults) { f.Hold = true }) }
 
-// Heal ends cuts and holds between two hosts, both ways.
+// Heal ends any cut or hold between a and b, in both directions. Other faults
+// remain.
 func (n *Network) Heal(a, b string) {
 	n.both(a, b, func(f *Faults) { f.Cut, f.Hold = false, false })
 }
 
-// Reset breaks all connections between two hosts: both ends read what had
-// arrived and then get ECONNRESET. What was under way is lost.
+// Reset breaks all connections between a and b. Each end can read the data that
+// has already arrived, and then gets ECONNRESET. Data in flight is lost.
 func (n *Network) Reset(a, b string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -132,11 +182,12 @@ func (n *Network) Reset(a, b string) {
 	}
 }
 
-// Refuse makes a host, or [Any], answer every dial with ECONNREFUSED, as it does
-// where nobody listens, until [Network.Allow]. Open connections stay.
+// Refuse makes every dial to host fail with ECONNREFUSED, as if nothing were
+// listening, until [Network.Allow]. The host may be [Any]. Open connections are
+// not affected.
 func (n *Network) Refuse(host string) { n.refuse(host, true) }
 
-// Allow ends what [Network.Refuse] began.
+// Allow undoes [Network.Refuse].
 func (n *Network) Allow(host string) { n.refuse(host, false) }
 
 func (n *Network) refuse(host string, refuses bool) {
@@ -153,10 +204,10 @@ func (n *Network) refuse(host string, refuses bool) {
 	}
 }
 
-// Kill ends a host as kill -9 ends a process: its connections are reset, its
-// listeners gone, and its Host fails every call. Its peers learn it as far as
-// links let the resets through. The next [Network.Host] of this name is the
-// restarted process.
+// Kill simulates kill -9. The host's connections are reset, its listeners are
+// closed, and its [Host] can no longer dial or listen. Peers see the resets only
+// if the links deliver them. To simulate a restart, call [Network.Host] again
+// with the same name.
 func (n *Network) Kill(host string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -173,15 +224,16 @@ func (n *Network) Kill(host string) {
 	}
 }
 
-// Freeze stops a host as SIGSTOP stops a process, until [Network.Thaw]: it
-// still takes connections into its backlog and bytes into its buffers, but no
-// call to read, write, accept or dial returns, not even at its deadline. Calls
-// to close return, and so do dials whose context ends; what they send goes out
-// when the host thaws. Thaw or kill a host before stopping what runs on it.
+// Freeze simulates SIGSTOP until [Network.Thaw]. The host still accepts
+// connections into its backlog and data into its buffers, but its Read, Write,
+// Accept and Dial calls block, even past their deadlines. Close still returns,
+// and so does a Dial whose context is done; the peer is notified when the host
+// thaws. Thaw or kill a frozen host before shutting down the node that runs on
+// it.
 func (n *Network) Freeze(host string) { n.freeze(host, true) }
 
-// Thaw ends what [Network.Freeze] began. Each connection goes on in its own
-// lane.
+// Thaw undoes [Network.Freeze]. Each connection resumes at the next instant of
+// its own lane.
 func (n *Network) Thaw(host string) { n.freeze(host, false) }
 
 func (n *Network) freeze(host string, frozen bool) {

@@ -11,24 +11,35 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// A Harness says on what [Conformance] runs.
+// A Harness configures the environment in which [Conformance] runs.
 type Harness struct {
-	Fabric func() Fabric // makes the network of one test
-	Bubble bool          // runs each test in a bubble of testing/synctest, which the Fabric must allow
-	TLS    *tls.Config   // of all nodes; nil: without
+	// Fabric creates a new network for each test. It is required.
+	Fabric func() Fabric
+
+	// Bubble runs each test in a testing/synctest bubble, which the Fabric must
+	// support. By default tests run in real time.
+	Bubble bool
+
+	// TLS is the TLS configuration of every node. By default TLS is not used.
+	TLS *tls.Config
 }
 
-// A Fabric connects the nodes of a test.
+// A Fabric is the network that connects the nodes of one conformance test.
+// [Memory] and [Loopback] return implementations.
 type Fabric interface {
-	// Node returns the network of the node of this name. After Kill it returns
-	// that of the restarted node.
+	// Node returns the named node's view of the network. After Kill, it returns a
+	// new one for the restarted node.
 	Node(name string) transport.Network
-	// Addr returns what the node listens at. It stays the same when the node
-	// starts again.
+
+	// Addr returns the node's listen address, which must stay the same across
+	// restarts.
 	Addr(name string) string
-	// Kill breaks all connections of the node and makes its network useless.
+
+	// Kill breaks all of the node's connections, and makes the network that Node
+	// returned for it unusable.
 	Kill(name string)
-	// Close ends everything.
+
+	// Close closes all connections and listeners.
 	Close() error
 }
 
@@ -47,7 +58,8 @@ func (h Harness) run(t *testing.T, test func(t *testing.T, f Fabric)) {
 	inside(t)
 }
 
-// Memory returns a Fabric that is n. Nodes listen at port 7000 of their hosts.
+// Memory returns a Fabric backed by the in-memory network n. Each node listens on
+// port 7000 of its own host.
 func Memory(n *Network) Fabric { return memory{n} }
 
 type memory struct{ *Network }
@@ -56,7 +68,7 @@ func (m memory) Node(name string) transport.Network { return m.Host(name) }
 
 func (m memory) Addr(name string) string { return name + ":7000" }
 
-// Loopback returns a Fabric of TCP connections on 127.0.0.1.
+// Loopback returns a Fabric that uses real TCP connections on 127.0.0.1.
 func Loopback() Fabric {
 	return &loopback{nodes: map[string]*tcpNode{}, addrs: map[string]string{}}
 }

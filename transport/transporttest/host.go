@@ -7,7 +7,8 @@ import (
 	"syscall"
 )
 
-// A Host is the network as one node sees it.
+// A Host is one node's interface to a [Network]. It implements
+// [transport.Network].
 type Host struct {
 	net     *Network
 	name    string
@@ -28,12 +29,13 @@ func newHost(n *Network, name string, m *machine) *Host {
 	}
 }
 
-// Name returns the host's name, the first part of its addresses.
+// Name returns the host's name, which is the host part of its addresses.
 func (h *Host) Name() string { return h.name }
 
-// Listen takes connections at an address such as "a:7000". The host's part may
-// be empty and must be this host's name otherwise; port 0 picks a free one.
-// The error is EADDRINUSE or EADDRNOTAVAIL where a real one would be.
+// Listen listens on an address such as "a:7000". The host part must be empty or
+// this host's name, and port 0 picks a free port. As on a real network, the error
+// wraps EADDRINUSE if the port is taken, or EADDRNOTAVAIL if the address names
+// another host.
 func (h *Host) Listen(addr string) (net.Listener, error) {
 	a, err := parseAddr(addr)
 	if err != nil {
@@ -69,10 +71,9 @@ func (h *Host) Listen(addr string) (net.Listener, error) {
 	return l, nil
 }
 
-// Dial connects to an address such as "b:7000". It fails with ECONNREFUSED if
-// nobody listens there, with the context's error when that ends, with
-// ETIMEDOUT after 127 seconds without an answer, and with a *net.DNSError if
-// the network has no host of this name.
+// Dial connects to an address such as "b:7000". The error wraps ECONNREFUSED if
+// nothing listens there, the context's error if ctx is done, ETIMEDOUT after 127
+// seconds without a response, or a [*net.DNSError] if there is no such host.
 func (h *Host) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	a, err := parseAddr(addr)
 	if err != nil {

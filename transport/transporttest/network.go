@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// A Network connects hosts. Make one with [New].
+// A Network is an in-memory network of hosts. Create one with [New]. Methods that
+// take host names panic if a name was never passed to [Network.Host].
 type Network struct {
 	seed  uint64
 	epoch time.Time // times below are nanoseconds since
@@ -40,8 +41,8 @@ const never = math.MaxInt64
 // stands before 2015 gets lanes, which only cost.
 const bubbleYears = 2015
 
-// New returns a network without hosts and without faults. Networks with the
-// same seed do the same to the same writes.
+// New returns a network with no hosts and no faults. The seed determines all
+// random faults: networks with the same seed treat the same writes identically.
 func New(seed uint64) *Network {
 	now := time.Now()
 	return &Network{
@@ -50,8 +51,9 @@ func New(seed uint64) *Network {
 	}
 }
 
-// Host returns the host of that name, and makes it if there is none. After
-// [Network.Kill] it makes a new one, as a restarted process is new.
+// Host returns the host with the given name, creating it if necessary. After
+// [Network.Kill] it returns a new Host, which represents the restarted process.
+// It panics if name is empty or [Any].
 func (n *Network) Host(name string) *Host {
 	if name == "" || name == Any {
 		panic("transporttest: a host needs a name")
@@ -70,8 +72,9 @@ func (n *Network) Host(name string) *Host {
 	return m.live
 }
 
-// Close ends the network: every connection, listener and dial fails with an
-// error that is net.ErrClosed, and no timer is left. It always returns nil.
+// Close shuts the network down and stops its timers. Operations on all
+// connections and listeners, and all dials, then fail with an error that wraps
+// [net.ErrClosed]. Close always returns nil.
 func (n *Network) Close() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -90,8 +93,8 @@ func (n *Network) Close() error {
 	return nil
 }
 
-// Stats adds up what the links from one host to another did. Either may be
-// [Any].
+// Stats returns the statistics of the link from one host to another. Either name
+// may be [Any], which sums over all matching links.
 func (n *Network) Stats(from, to string) Stats {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -105,8 +108,8 @@ func (n *Network) Stats(from, to string) Stats {
 	return sum
 }
 
-// Trace returns a hash of everything that arrived anywhere so far: when, where
-// and which bytes. Two runs that differ in it differ in what the network did.
+// Trace returns a hash of every delivery so far: its time, destination and
+// content. Compare the traces of two runs to check that they were identical.
 func (n *Network) Trace() uint64 {
 	n.mu.Lock()
 	defer n.mu.Unlock()

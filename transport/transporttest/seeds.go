@@ -14,14 +14,15 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// Seeds runs a random program for each of n seeds from first on: three nodes
-// that call and cast to each other over links that lose, reorder, duplicate,
-// corrupt, delay, cut, hold and reset. It fails if a call does not end in time, ends
-// twice or is handled twice, if a cast arrives altered, twice or out of order, or
-// is lost without a word to its sender.
+// Seeds runs a randomized test for each of n consecutive seeds, starting at
+// first. In each test, three nodes exchange calls and casts over links that lose,
+// reorder, duplicate, corrupt and delay segments, and that are cut, held and
+// reset. The test fails if a call overruns its deadline, completes twice or is
+// handled twice; if a cast arrives altered, twice or out of order; or if a cast
+// is lost and its sender is not notified.
 //
-// A test of one seed can be run again by its name, "seed=17". It draws the same
-// faults and the same program, but goroutines still take turns as they like.
+// Each seed is a subtest with a name such as "seed=17". Running it again gives
+// the same faults and workload, but goroutine scheduling may differ.
 func Seeds(t *testing.T, first uint64, n int) {
 	var sum Stats
 	ran := 0 // fewer than n if they were chosen by their names

@@ -11,8 +11,8 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// Conformance tests package transport over a network. Each test has nodes and a
-// fabric of its own.
+// Conformance checks that package transport keeps its guarantees on the network
+// described by h. Each subtest gets its own nodes and its own [Fabric].
 func Conformance(t *testing.T, h Harness) {
 	for _, tt := range conformanceTests() {
 		t.Run(tt.name, func(t *testing.T) {

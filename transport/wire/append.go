@@ -65,7 +65,9 @@ func appendLane(dst []byte, l Lane) []byte {
 	return dst
 }
 
-// AppendCall appends the frame of a CALL. A nil hdr is none.
+// AppendCall appends a CALL frame to dst: a request to the server to, with the
+// correlation ID corr and a timeout of ttl milliseconds. A nil hdr means no
+// header.
 func AppendCall(dst []byte, corr uint64, to Name, ttl uint32, lane Lane, hdr, body []byte) []byte {
 	at := len(dst)
 	dst = begin(dst, withLane(6, lane), KindCall)
@@ -77,7 +79,8 @@ func AppendCall(dst []byte, corr uint64, to Name, ttl uint32, lane Lane, hdr, bo
 	return EndFrame(appendLane(dst, lane), at)
 }
 
-// AppendReply appends the frame of a REPLY.
+// AppendReply appends a REPLY frame to dst: the reply to the call with the
+// correlation ID corr.
 func AppendReply(dst []byte, corr uint64, body []byte) []byte {
 	at := len(dst)
 	dst = begin(dst, 3, KindReply)
@@ -85,8 +88,9 @@ func AppendReply(dst []byte, corr uint64, body []byte) []byte {
 	return EndFrame(appendBytes(dst, body), at)
 }
 
-// AppendError appends the frame of an ERROR. A nil data is none. See [Append]
-// for what becomes of a code or a text that no reader takes.
+// AppendError appends an ERROR frame to dst: an error reply to the call with the
+// correlation ID corr. The data may be nil. The code and text are sanitized as by
+// [Cut].
 func AppendError(dst []byte, corr uint64, code, text string, data []byte) []byte {
 	return appendError(dst, corr, []byte(code), []byte(text), data) // copies neither
 }
@@ -99,7 +103,8 @@ func appendError(dst []byte, corr uint64, code, text, data []byte) []byte {
 	return EndFrame(appendBytesOrNull(dst, data), at)
 }
 
-// AppendCast appends the frame of a CAST. A nil hdr is none.
+// AppendCast appends a CAST frame to dst: a one-way request to the server to. A
+// nil hdr means no header.
 func AppendCast(dst []byte, to Name, lane Lane, hdr, body []byte) []byte {
 	at := len(dst)
 	dst = begin(dst, withLane(4, lane), KindCast)
@@ -109,8 +114,8 @@ func AppendCast(dst []byte, to Name, lane Lane, hdr, body []byte) []byte {
 	return EndFrame(appendLane(dst, lane), at)
 }
 
-// AppendMulti appends the frame of a MULTI: a cast to all of the servers, 1 to
-// [DstsMax]. A nil hdr is none.
+// AppendMulti appends a MULTI frame to dst: one cast to every server in to, which
+// must list 1 to [DstsMax] servers. A nil hdr means no header.
 func AppendMulti(dst []byte, to []Name, lane Lane, hdr, body []byte) []byte {
 	at := len(dst)
 	dst = begin(dst, withLane(4, lane), KindMulti)
@@ -123,7 +128,8 @@ func AppendMulti(dst []byte, to []Name, lane Lane, hdr, body []byte) []byte {
 	return EndFrame(appendLane(dst, lane), at)
 }
 
-// AppendData appends the frame of a DATA: a chunk of at most [ChunkMax] bytes.
+// AppendData appends a DATA frame to dst: the next chunk of stream sid. The chunk
+// must not exceed [ChunkMax] bytes.
 func AppendData(dst []byte, sid uint64, chunk []byte) []byte {
 	at := len(dst)
 	dst = begin(dst, 3, KindData)

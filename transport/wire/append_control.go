@@ -1,11 +1,13 @@
 package wire
 
-// AppendCancel appends the frame of a CANCEL.
+// AppendCancel appends a CANCEL frame to dst, which cancels the call with the
+// correlation ID corr to the server to.
 func AppendCancel(dst []byte, corr uint64, to Name) []byte {
 	return appendCorrName(dst, KindCancel, corr, to)
 }
 
-// AppendMonitor appends the frame of a MONITOR.
+// AppendMonitor appends a MONITOR frame to dst, which asks the peer to send a
+// DOWN with the correlation ID corr when the server to terminates.
 func AppendMonitor(dst []byte, corr uint64, to Name) []byte {
 	return appendCorrName(dst, KindMonitor, corr, to)
 }
@@ -17,7 +19,8 @@ func appendCorrName(dst []byte, k Kind, corr uint64, to Name) []byte {
 	return EndFrame(appendName(dst, to), at)
 }
 
-// AppendDown appends the frame of a DOWN.
+// AppendDown appends a DOWN frame to dst, which notifies the monitor corr that
+// its server terminated. The code and text give the reason.
 func AppendDown(dst []byte, corr uint64, code, text string) []byte {
 	return appendDown(dst, corr, []byte(code), []byte(text))
 }
@@ -29,18 +32,21 @@ func appendDown(dst []byte, corr uint64, code, text []byte) []byte {
 	return EndFrame(appendFault(dst, code, text), at)
 }
 
-// AppendDemonitor appends the frame of a DEMONITOR.
+// AppendDemonitor appends a DEMONITOR frame to dst, which cancels the monitor
+// corr.
 func AppendDemonitor(dst []byte, corr uint64) []byte {
 	return appendOne(dst, KindDemonitor, corr)
 }
 
-// AppendCredit appends the frame of a CREDIT: so many bytes more may be sent on
-// the stream, or for sid 0 as requests.
+// AppendCredit appends a CREDIT frame to dst, which allows the peer to send the
+// given number of additional bytes on stream sid. If sid is 0, the credit applies
+// to the connection's flow-control window for requests.
 func AppendCredit(dst []byte, sid, bytes uint64) []byte {
 	return appendTwo(dst, KindCredit, sid, bytes)
 }
 
-// AppendStop appends the frame of a STOP.
+// AppendStop appends a STOP frame to dst, which tells the writer of stream sid
+// that the reader wants no more data.
 func AppendStop(dst []byte, sid uint64) []byte {
 	return appendOne(dst, KindStop, sid)
 }
@@ -60,24 +66,26 @@ func appendEnd(dst []byte, sid uint64, complete bool, code, text []byte) []byte 
 	return EndFrame(appendFault(dst, code, text), at)
 }
 
-// AppendPing appends the frame of a PING: its number, and how many requests of
-// the peer were accepted so far.
+// AppendPing appends a PING frame with the sequence number seq to dst. Like an
+// ACK, it also acknowledges the total number of requests accepted from the peer.
 func AppendPing(dst []byte, seq, accepted uint64) []byte {
 	return appendTwo(dst, KindPing, seq, accepted)
 }
 
-// AppendPong appends the frame of a PONG, the answer to the PING of that seq.
+// AppendPong appends a PONG frame to dst: the reply to the PING with the sequence
+// number seq. It acknowledges accepted requests as [AppendAck] does.
 func AppendPong(dst []byte, seq, accepted uint64) []byte {
 	return appendTwo(dst, KindPong, seq, accepted)
 }
 
-// AppendAck appends the frame of an ACK: how many requests of the peer were
-// accepted so far.
+// AppendAck appends an ACK frame to dst: a cumulative acknowledgment of the
+// number of requests accepted from the peer on this connection.
 func AppendAck(dst []byte, accepted uint64) []byte {
 	return appendOne(dst, KindAck, accepted)
 }
 
-// AppendGoAway appends the frame of a GOAWAY. A nil data is none.
+// AppendGoAway appends a GOAWAY frame to dst, which begins a graceful close of
+// the connection. The code and text give the reason. The data may be nil.
 func AppendGoAway(dst []byte, code, text string, data []byte) []byte {
 	return appendGoAway(dst, []byte(code), []byte(text), data)
 }
@@ -89,7 +97,8 @@ func appendGoAway(dst, code, text, data []byte) []byte {
 	return EndFrame(appendBytesOrNull(dst, data), at)
 }
 
-// AppendBind appends the frame of a NAME: index stands for name from now on.
+// AppendBind appends a NAME frame to dst, which binds index to a server name.
+// Later messages on the connection can use the index instead of the name.
 func AppendBind(dst []byte, index uint32, name string) []byte {
 	return appendBind(dst, index, []byte(name))
 }
@@ -102,7 +111,9 @@ func appendBind(dst []byte, index uint32, name []byte) []byte {
 	return EndFrame(append(dst, name...), at)
 }
 
-// AppendDropped appends the frame of a DROPPED.
+// AppendDropped appends a DROPPED frame to dst, which notifies the peer that
+// count of its casts to the server to were discarded. The code and text give the
+// reason.
 func AppendDropped(dst []byte, to Name, count uint64, code, text string) []byte {
 	return appendDropped(dst, to, count, []byte(code), []byte(text))
 }

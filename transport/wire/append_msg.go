@@ -10,14 +10,14 @@ import (
 // the stream is complete.
 const codeNone = "unknown"
 
-// Append appends m to dst as a frame. It writes the fields that m's kind uses,
-// and of a kind that [Kind.Known] denies an array of the kind alone. An END whose
-// Code is nil and whose Text is empty says that the stream is complete; any other
-// says that it is not, with code "unknown" if it has none.
+// Append appends m to dst as a frame, encoding only the fields that m.Kind uses.
+// If the kind is unknown (see [Kind.Known]), the message holds only the kind.
 //
-// Codes and texts become what a reader takes: invalid UTF-8 is replaced by
-// U+FFFD, and what is longer than [CodeMax] or [TextMax] is cut between two
-// characters. All else is the caller's to keep within its limit.
+// An END with a nil Code and an empty Text marks its stream as complete. Any
+// other END aborts the stream, with the code "unknown" if Code is empty.
+//
+// Code and Text are sanitized as by [Cut], to at most [CodeMax] and [TextMax]
+// bytes. The caller must keep every other field within its limit.
 func Append(dst []byte, m *Msg) []byte {
 	switch m.Kind {
 	case KindCall:
@@ -101,8 +101,10 @@ func appendFault(dst, code, text []byte) []byte {
 	return appendText(dst, text, TextMax)
 }
 
-// Cut returns a code or a text as it arrives: valid UTF-8, and at most limit bytes of
-// it, such as [CodeMax]. What is appended to a frame need not be cut before.
+// Cut returns an error code or text as the peer would receive it. It replaces
+// invalid UTF-8 with U+FFFD, and truncates the result at a character boundary to
+// at most limit bytes, such as [CodeMax]. The Append functions do this
+// themselves, so their arguments need not be cut first.
 func Cut(s string, limit int) string {
 	if !utf8.ValidString(s) {
 		s = strings.ToValidUTF8(s, "\uFFFD")

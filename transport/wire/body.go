@@ -46,16 +46,15 @@ func mustDecoder(items int) cbor.DecMode {
 	return m
 }
 
-// Marshal returns v as the body of a message: its core deterministic CBOR, so
-// that equal values are equal bytes. Structs and their tags are encoded as
-// fxamacker/cbor documents, a time as text in RFC 3339 form, in UTC, to the
-// nanosecond, and a big integer as an integer if it fits into one.
+// Marshal encodes v as a message body. It uses core deterministic CBOR, so equal
+// values produce identical bytes. Structs and struct tags are handled as
+// documented by fxamacker/cbor. A time.Time is encoded as an RFC 3339 string in
+// UTC with nanosecond precision, and a big.Int as a plain integer if it fits.
 //
-// It returns an error if CBOR without tags has no form for v: a function, a
-// channel, an integer of more than 64 bits. It does not look for what
-// [Unmarshal] refuses at the other end: more than [NestMax] levels, more than
-// [ItemsMax] elements, or strings that are not UTF-8. A value that contains
-// itself has no end, and neither has its encoding.
+// Marshal returns an error if v cannot be represented in CBOR without tags, for
+// example a function, a channel or an integer of more than 64 bits. It does not
+// check the limits that [Unmarshal] enforces: [NestMax], [ItemsMax] and valid
+// UTF-8. It does not detect cycles, so v must not contain one.
 func Marshal(v any) ([]byte, error) {
 	b, err := encoder.Marshal(v)
 	if err != nil {
@@ -64,8 +63,8 @@ func Marshal(v any) ([]byte, error) {
 	return b, nil
 }
 
-// AppendValue appends to dst what [Marshal] returns, and allocates nothing of
-// its own if dst has room. After an error it returns dst.
+// AppendValue appends the [Marshal] encoding of v to dst. It allocates no buffer
+// of its own if dst has enough capacity. On error it returns dst unchanged.
 func AppendValue(dst []byte, v any) ([]byte, error) {
 	if extended, ok := AppendPlain(dst, v); ok {
 		return extended, nil
@@ -83,20 +82,21 @@ func AppendValue(dst []byte, v any) ([]byte, error) {
 	return extended, nil
 }
 
-// Unmarshal decodes the body of a message, which must be one item and nothing
-// behind it, into what v points to, as fxamacker/cbor documents. Fields that a
-// struct lacks are ignored; names of fields must match in case.
+// Unmarshal decodes a message body into the value that v points to, as documented
+// by fxamacker/cbor. The body must be exactly one CBOR item. Unknown struct
+// fields are ignored, and field names are case-sensitive.
 //
-// It returns an error if data are not well-formed, or hold more than [NestMax]
-// levels, an array or map of more than [ItemsMax] elements, an item of
-// indefinite length, a tag, a key twice, or a text that is not UTF-8, or if they
-// do not fit v. What v points to may then be half filled.
+// Unmarshal returns an error if data is malformed, does not match the type of v,
+// or contains any of the following: more than [NestMax] levels of nesting, an
+// array or map with more than [ItemsMax] elements, an indefinite-length item, a
+// tag, a duplicate map key, or a string that is not valid UTF-8. After an error,
+// v may be partially filled.
 //
-// Into an empty interface it allocates at most 192 bytes for each byte of data,
-// and some hundred whatever they are: a declared length is checked against what
-// is there before anything is allocated for it. Into a slice or a map of a type
-// of one's own it can be that type's size for each byte: an empty struct in CBOR
-// is one byte, whatever its size in memory.
+// Declared lengths are checked against the input before anything is allocated.
+// Decoding into an empty interface allocates at most 192 bytes per input byte,
+// plus a few hundred bytes. Decoding into a slice or map of structs can allocate
+// one whole element per input byte, because an empty struct takes one byte in
+// CBOR whatever its size in memory.
 func Unmarshal(data []byte, v any) error {
 	if ParsePlain(data, v) {
 		return nil
@@ -104,8 +104,8 @@ func Unmarshal(data []byte, v any) error {
 	return unmarshal(decoder, data, v)
 }
 
-// UnmarshalOwn is [Unmarshal] of what the program itself once wrote, such as a file: arrays
-// and maps may have any length, as they may for [Marshal].
+// UnmarshalOwn is like [Unmarshal], but does not apply the [ItemsMax] limit. Use
+// it only for trusted data that the program encoded itself, such as a state file.
 func UnmarshalOwn(data []byte, v any) error { return unmarshal(patient, data, v) }
 
 func unmarshal(d cbor.DecMode, data []byte, v any) error {

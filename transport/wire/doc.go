@@ -1,25 +1,23 @@
-// Package wire is the format of everything that two nodes say to each other:
-// preambles, records, frames, the messages inside frames, and the CBOR of
-// message bodies. It appends to and parses from byte slices, and knows neither
-// connections nor clocks nor keys.
+// Package wire encodes and decodes the protocol between nodes: preambles, record
+// headers, frames, messages and CBOR bodies. It works on byte slices only, and
+// does no I/O, timing or cryptography. The format is specified in
+// docs/wire-format.md.
 //
-// A frame is a length of four bytes and a CBOR array [kind, ...]. [Append]
-// writes any [Msg] as a frame, and AppendCall and its like write one kind each
-// without a Msg. [ParseFrame] cuts a frame off a stream; [Parse] reads the array
-// into a Msg whose slices share the frame's memory. None of them allocates, but
-// for what append grows and for a text that is not UTF-8.
+// A frame is a 4-byte length followed by one message, the CBOR array [kind, ...].
+// [Append] encodes any [Msg] as a frame, and functions such as [AppendCall]
+// encode one kind without a Msg. [ParseFrame] splits a frame off a byte stream,
+// and [Parse] decodes it into a Msg whose slices alias the frame. These functions
+// do not allocate, except to grow a destination slice or to repair invalid UTF-8.
 //
-// What Append and its like write is the core deterministic encoding of
-// RFC 8949. Parse takes nothing else of a message that it knows: integers in
-// their shortest form, definite lengths, every element within its limit, and
-// nothing behind the array. Elements behind those it knows are skipped, and so
-// are messages of kinds that a later version may define, so that they can be
-// added; they too must be well-formed.
+// Messages use the core deterministic encoding of RFC 8949, and Parse requires it
+// of the elements that it knows: shortest-form integers, definite lengths, every
+// element within its limit, and no trailing bytes. For forward compatibility,
+// Parse skips extra elements at the end of a message, and messages of the kinds
+// reserved for later versions, provided that they are well-formed.
 //
-// [Marshal], [AppendValue] and [Unmarshal] encode and decode bodies, with a
-// library and strict options.
+// [Marshal], [AppendValue] and [Unmarshal] encode and decode message bodies,
+// using fxamacker/cbor with strict options.
 //
-// Every function may be called by any number of goroutines at once; a Msg
-// belongs to one at a time. The package imports only the standard library and
-// fxamacker/cbor. See docs/wire-format.md.
+// All functions are safe for concurrent use, but a Msg is not. The package
+// imports only the standard library and fxamacker/cbor.
 package wire

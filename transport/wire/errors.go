@@ -6,27 +6,34 @@ import (
 )
 
 var (
-	// ErrFrameTooLarge reports a frame longer than the limit its reader set.
+	// ErrFrameTooLarge reports a frame that exceeds the reader's size limit.
 	ErrFrameTooLarge = errors.New("frame too large")
 
-	// ErrMalformed reports bytes that are not what the format says.
+	// ErrMalformed reports input that does not conform to the wire format.
 	ErrMalformed = errors.New("malformed")
 
-	// ErrLimit reports an element that is longer or greater than its limit.
+	// ErrLimit reports an element whose length or value exceeds its limit.
 	ErrLimit = errors.New("over the limit")
 
-	// ErrKind reports a kind that no version may use: 0, one below 32 that
-	// version 1 does not assign, or one above 255.
+	// ErrKind reports a message kind that is invalid in every version: 0, a kind
+	// below 32 that version 1 does not define, or a kind above 255.
 	ErrKind = errors.New("kind not assigned")
 )
 
-// A MessageError says where in a message [Parse] found what it refuses.
+// A MessageError describes why and where [Parse] rejected a message.
 type MessageError struct {
-	Kind   Kind // 0 if it was not read
-	Offset int  // bytes of the message before the element
-	Err    error
+	// Kind is the kind of the message, or 0 if parsing failed before it was read.
+	Kind Kind
+
+	// Offset is the position of the invalid element, in bytes from the start of
+	// the message.
+	Offset int
+
+	// Err is the cause.
+	Err error
 }
 
+// Error returns the kind, the offset and the cause.
 func (e *MessageError) Error() string {
 	return fmt.Sprintf("wire: %v message, byte %d: %v", e.Kind, e.Offset, e.Err)
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// One side appends frames to what it will write; the other cuts them off what it
-// has read, and keeps what is not yet a whole frame.
+// This example encodes two messages into a buffer, then parses the complete
+// frames from it. The incomplete last frame is left for the next read.
 func Example() {
 	body, err := wire.AppendValue(nil, "hello")
 	if err != nil {
@@ -42,7 +42,8 @@ func Example() {
 	// 6 bytes of the next frame
 }
 
-// A name is sent once. From then on its index stands for it.
+// A server name is sent once and bound to an index. Later messages carry only the
+// index.
 func ExampleAppendBind() {
 	stream := wire.AppendBind(nil, 0, "counter")
 	stream = wire.AppendCast(stream, wire.Name{Index: 0}, wire.LaneNormal, nil, []byte{0x01})
@@ -72,8 +73,8 @@ func ExampleAppendBind() {
 	// CAST for counter: 01
 }
 
-// A frame can be built where it will be sent from, without knowing its length
-// beforehand.
+// BeginFrame and EndFrame build a frame in place when its length is not known in
+// advance.
 func ExampleBeginFrame() {
 	b, at := wire.BeginFrame(nil)
 	b = append(b, "body"...)
@@ -83,7 +84,7 @@ func ExampleBeginFrame() {
 	// 00000004626f6479
 }
 
-// Equal values are equal bytes: keys are sorted.
+// Marshal sorts map keys, so equal values always produce identical bytes.
 func ExampleMarshal() {
 	b, err := wire.Marshal(map[string]any{"count": 3, "by": "ams-1"})
 	if err != nil {
@@ -104,8 +105,8 @@ func ExampleMarshal() {
 	// 3 ams-1
 }
 
-// Both sides send a preamble in the clear, and speak the highest version that
-// both know.
+// Each side sends an unencrypted preamble. The connection then uses the highest
+// version that both support.
 func ExampleParsePreamble() {
 	mine := wire.Preamble{Max: 1, Min: 1, Role: wire.RoleNode}
 	fmt.Printf("%x\n", wire.AppendPreamble(nil, mine))

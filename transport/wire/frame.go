@@ -5,18 +5,19 @@ import (
 	"fmt"
 )
 
-// AppendFrame appends body to dst as a frame: its length in four bytes,
-// big-endian, and the bytes.
+// AppendFrame appends body to dst as a frame: a 4-byte big-endian length followed
+// by the bytes of body.
 func AppendFrame(dst, body []byte) []byte {
 	return append(binary.BigEndian.AppendUint32(dst, uint32(len(body))), body...)
 }
 
-// ParseFrame cuts the first frame off b. It returns the frame's body and what
-// is behind it, both sharing b's memory. It returns ok = false without an error
-// if b ends before the frame does: then more bytes must be read.
+// ParseFrame splits the first frame off b. It returns the frame's body and the
+// remaining bytes, both of which alias b. If b holds only part of a frame, it
+// returns ok == false and a nil error; read more and call it again.
 //
-// It returns an error wrapping [ErrFrameTooLarge] as soon as b holds the length
-// of a frame that is over limit, however little of it has come.
+// If the declared length exceeds limit, the error wraps [ErrFrameTooLarge]. This
+// is reported as soon as the length prefix is available, without waiting for the
+// body.
 func ParseFrame(b []byte, limit int) (body, rest []byte, ok bool, err error) {
 	if len(b) < FrameHeaderLen {
 		return nil, b, false, nil
@@ -33,14 +34,15 @@ func ParseFrame(b []byte, limit int) (body, rest []byte, ok bool, err error) {
 	return b[FrameHeaderLen:end:end], b[end:], true, nil
 }
 
-// BeginFrame appends room for a frame's length to dst and returns where it is.
-// What is appended next is the frame's body, until [EndFrame].
+// BeginFrame starts a frame of unknown length. It appends a placeholder for the
+// length prefix to dst, and returns the extended slice and the placeholder's
+// offset. Append the body, then pass that offset to [EndFrame].
 func BeginFrame(dst []byte) (extended []byte, at int) {
 	return append(dst, 0, 0, 0, 0), len(dst)
 }
 
-// EndFrame writes the length of the frame that [BeginFrame] began at at, and
-// that ends where dst ends.
+// EndFrame fills in the length prefix of the frame that [BeginFrame] started at
+// offset at, and returns dst. The frame extends to the end of dst.
 func EndFrame(dst []byte, at int) []byte {
 	binary.BigEndian.PutUint32(dst[at:], uint32(len(dst)-at-FrameHeaderLen))
 	return dst

@@ -2,43 +2,44 @@ package wire
 
 import "strconv"
 
-// A Kind says what a message is: the first element of its array.
+// A Kind is the type of a message. It is the first element of the message's
+// array.
 type Kind uint8
 
-// The kinds of version 1.
+// The message kinds of version 1.
 const (
-	KindCall      Kind = 1  // a request that wants an answer
-	KindReply     Kind = 2  // the answer
-	KindError     Kind = 3  // the answer, if it is an error
-	KindCast      Kind = 4  // a request that wants none
-	KindCancel    Kind = 5  // the caller gave up
-	KindOpen      Kind = 6  // a stream begins, see Mode
+	KindCall      Kind = 1  // a request that expects a reply
+	KindReply     Kind = 2  // a successful reply
+	KindError     Kind = 3  // an error reply
+	KindCast      Kind = 4  // a one-way request
+	KindCancel    Kind = 5  // cancels a call
+	KindOpen      Kind = 6  // starts a stream; see Mode
 	KindData      Kind = 7  // a chunk of a stream
-	KindCredit    Kind = 8  // so many bytes more may be sent
-	KindEnd       Kind = 9  // a stream ends
-	KindMonitor   Kind = 10 // tell me when this server is down
-	KindDown      Kind = 11 // it is
-	KindDemonitor Kind = 12 // tell me no more
-	KindPing      Kind = 13 // are you there
-	KindPong      Kind = 14 // I am
-	KindGoAway    Kind = 15 // no more requests, I am closing
-	KindMulti     Kind = 16 // a cast to several servers of the node
-	KindStop      Kind = 17 // the reader of a stream wants no more
-	KindName      Kind = 18 // an index stands for a name from now on
-	KindAck       Kind = 19 // so many requests were accepted
-	KindDropped   Kind = 20 // casts were dropped
+	KindCredit    Kind = 8  // grants flow-control credit
+	KindEnd       Kind = 9  // completes or aborts a stream
+	KindMonitor   Kind = 10 // starts monitoring a server
+	KindDown      Kind = 11 // reports that a monitored server terminated
+	KindDemonitor Kind = 12 // cancels a monitor
+	KindPing      Kind = 13 // a keepalive or round-trip probe
+	KindPong      Kind = 14 // the reply to a ping
+	KindGoAway    Kind = 15 // begins a graceful close; no new requests
+	KindMulti     Kind = 16 // a cast to several servers on one node
+	KindStop      Kind = 17 // asks the writer of a stream to stop
+	KindName      Kind = 18 // binds an index to a server name
+	KindAck       Kind = 19 // acknowledges accepted requests
+	KindDropped   Kind = 20 // reports discarded casts
 )
 
 // kindFree is the first kind that a later version may define. Messages of such
 // kinds are ignored by those who do not know them.
 const kindFree = 32
 
-// Known reports whether version 1 defines k. A message of another kind, which
-// [Parse] has accepted, must be ignored.
+// Known reports whether version 1 defines k. [Parse] also accepts the kinds
+// reserved for later versions; the caller must ignore those messages.
 func (k Kind) Known() bool { return k >= KindCall && k <= KindDropped }
 
-// String returns the kind's name in docs/wire-format.md, such as CALL, or its
-// number.
+// String returns the name of the kind as in docs/wire-format.md, such as "CALL",
+// or "kind N" if it is unknown.
 func (k Kind) String() string {
 	switch k {
 	case KindCall:
@@ -85,8 +86,8 @@ func (k Kind) String() string {
 	return "kind " + strconv.Itoa(int(k))
 }
 
-// A Lane is the queue that a request waits in: an urgent one overtakes normal
-// ones.
+// A Lane is the priority class of a request. Urgent requests overtake normal
+// ones; order is preserved within a lane.
 type Lane uint8
 
 // The lanes of version 1.
@@ -95,7 +96,7 @@ const (
 	LaneUrgent Lane = 1
 )
 
-// A Mode says what an OPEN opens.
+// A Mode specifies the purpose of the stream that an OPEN message starts.
 type Mode uint8
 
 // The modes of version 1.
@@ -107,10 +108,10 @@ const (
 	ModeReplyStream Mode = 4 // a reply, with a stream for the caller to read
 )
 
-// Request reports whether an OPEN of this mode names a server, as a call or a
-// cast does. The others answer a call.
+// Request reports whether an OPEN with this mode is a call or a cast, and
+// therefore names a server. The other modes are replies.
 func (o Mode) Request() bool { return o == ModeCall || o == ModeCast || o == ModeCallStream }
 
-// Streams reports whether an OPEN of this mode has a body beside its stream.
-// In the other modes the stream is the body.
+// Streams reports whether an OPEN with this mode carries an inline body in
+// addition to its stream. In the other modes, the stream is the body.
 func (o Mode) Streams() bool { return o == ModeCallStream || o == ModeReplyStream }

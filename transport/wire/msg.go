@@ -1,35 +1,81 @@
 package wire
 
-// A Name says which server of the node a message is for: an index that a NAME
-// message bound before, or the name itself if Text is not empty.
+// A Name identifies a server on the receiving node, either by its full name or by
+// an index that an earlier NAME message bound to it.
 type Name struct {
-	Text  []byte // UTF-8, at most NameMax bytes
-	Index uint32 // below NamesMax
+	// Text is the full name, at most NameMax bytes of UTF-8. If it is empty, Index
+	// is used.
+	Text []byte
+
+	// Index is the bound index. It is less than NamesMax.
+	Index uint32
 }
 
-// A Msg is a message of any kind. Each kind uses some of the fields, as the
-// comments say; [Append] ignores the others and [Parse] leaves them zero.
+// A Msg is a decoded message of any kind. Each field's comment lists the kinds
+// that use it. For other kinds, [Append] ignores the field and [Parse] leaves it
+// zero.
 //
-// The slices of a Msg that Parse filled share the memory it was parsed from.
+// After Parse, the slices in a Msg alias the input.
 type Msg struct {
-	Kind    Kind
-	Lane    Lane // CALL, CAST, MULTI, OPEN
-	Mode    Mode // OPEN
-	HasSize bool // OPEN: Size is known
+	// Kind is the type of the message.
+	Kind Kind
 
-	TTL   uint32 // CALL, OPEN: milliseconds until the caller gives up
-	Corr  uint64 // CALL, REPLY, ERROR, CANCEL, OPEN, MONITOR, DOWN, DEMONITOR: which call, or which monitor
-	Sid   uint64 // OPEN, DATA, CREDIT, END, STOP: which stream; of CREDIT, 0 is the connection's window for requests
-	Seq   uint64 // PING, PONG: which ping
-	Count uint64 // CREDIT: bytes; PING, PONG, ACK: requests accepted so far; DROPPED: casts
-	Size  uint64 // OPEN: bytes that the stream will have
+	// Lane is the priority of a CALL, CAST, MULTI or OPEN.
+	Lane Lane
 
-	Dst  Name   // CALL, CAST, CANCEL, OPEN of a request, MONITOR, DROPPED; of NAME, both fields
-	Dsts []Name // MULTI: 1 to DstsMax; Parse uses the memory again
+	// Mode is the purpose of the stream that an OPEN starts.
+	Mode Mode
 
-	Hdr  []byte // CALL, CAST, MULTI, OPEN: nil if there is none
-	Body []byte // CALL, REPLY, CAST, MULTI, DATA, OPEN of a mode that streams
-	Code []byte // ERROR, DOWN, GOAWAY, DROPPED: empty if there is none; END: nil if the stream is complete
-	Text []byte // ERROR, DOWN, GOAWAY, DROPPED, END with a Code: for people
-	Data []byte // ERROR, GOAWAY: nil if there is none
+	// HasSize reports whether an OPEN declares its Size.
+	HasSize bool
+
+	// TTL is the time, in milliseconds, until a CALL or OPEN times out.
+	TTL uint32
+
+	// Corr is the correlation ID of a call (CALL, REPLY, ERROR, CANCEL, OPEN) or
+	// of a monitor (MONITOR, DOWN, DEMONITOR).
+	Corr uint64
+
+	// Sid is the stream ID of an OPEN, DATA, CREDIT, END or STOP. In a CREDIT, 0
+	// refers to the connection's flow-control window for requests.
+	Sid uint64
+
+	// Seq is the sequence number of a PING or PONG.
+	Seq uint64
+
+	// Count depends on Kind:
+	//   - CREDIT: the number of bytes granted.
+	//   - PING, PONG, ACK: the total number of requests accepted from the peer.
+	//   - DROPPED: the number of casts discarded.
+	Count uint64
+
+	// Size is the total length in bytes of the stream that an OPEN starts, if
+	// HasSize is set.
+	Size uint64
+
+	// Dst is the server of a CALL, CAST, CANCEL, MONITOR or DROPPED, or of an OPEN
+	// that is a request. In a NAME, it holds both the index and the name.
+	Dst Name
+
+	// Dsts lists the 1 to DstsMax servers of a MULTI. Parse reuses its backing
+	// array.
+	Dsts []Name
+
+	// Hdr is the header of a CALL, CAST, MULTI or OPEN, or nil if there is none.
+	Hdr []byte
+
+	// Body is the payload of a CALL, REPLY, CAST, MULTI or DATA, or of an OPEN for
+	// which Mode.Streams is true.
+	Body []byte
+
+	// Code is the error code of an ERROR, DOWN, GOAWAY or DROPPED; it may be
+	// empty. In an END it is nil if the stream is complete.
+	Code []byte
+
+	// Text is the human-readable message of an ERROR, DOWN, GOAWAY or DROPPED, or
+	// of an END that has a Code.
+	Text []byte
+
+	// Data holds the details of an ERROR or GOAWAY, or nil if there are none.
+	Data []byte
 }

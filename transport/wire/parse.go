@@ -2,15 +2,14 @@ package wire
 
 import "math"
 
-// Parse reads the message that is a frame's body into m, of which it keeps
-// nothing but the memory of Dsts. The slices of m share body's memory. It costs
-// time linear in the length of body and allocates nothing, unless a MULTI has
-// more servers than any that m held.
+// Parse decodes the body of a frame into m, overwriting all of its fields. The
+// slices in m then alias body. Parse takes time linear in len(body). It does not
+// allocate on success, unless a MULTI needs more capacity than m.Dsts has.
 //
-// A message of an unknown kind that a later version may define is no error:
-// Parse sets m's Kind and checks that it is well-formed. See [Kind.Known].
+// A kind reserved for later versions is not an error: Parse checks that the
+// message is well-formed and sets only m.Kind. See [Kind.Known].
 //
-// What Parse refuses it reports as a [*MessageError], and m is then zero.
+// Every error is a [*MessageError], and leaves m cleared.
 func Parse(body []byte, m *Msg) error {
 	m.reset()
 	if len(body) > FrameMax {

@@ -11,10 +11,10 @@ import (
 // from the plainest case is left to it: a test holds both to the same bytes and
 // the same values.
 
-// AppendPlain appends to dst what [AppendValue] does and reports true, if v is a
-// byte slice, string, bool, struct{}, int, int64 or uint64. Otherwise it returns
-// dst. It keeps nothing of v, so that a value that becomes an interface for it
-// stays on its stack.
+// AppendPlain is the fast path of [AppendValue]. If v is a []byte, string, bool,
+// struct{}, int, int64 or uint64, it appends the same encoding and returns true.
+// Otherwise it returns dst unchanged and false. The value v does not escape, so
+// passing it as an interface does not allocate.
 func AppendPlain(dst []byte, v any) ([]byte, bool) {
 	switch v := v.(type) {
 	case []byte:
@@ -52,8 +52,9 @@ func appendInt(dst []byte, n int64) []byte {
 	return appendUint(dst, uint64(n))
 }
 
-// ParseBytes returns the bytes that data encode, if they are one byte string in its
-// shortest form and not empty. They are a part of data.
+// ParseBytes decodes a CBOR byte string without copying it; the result aliases
+// data. It returns false unless data is exactly one non-empty byte string in
+// shortest form.
 func ParseBytes(data []byte) ([]byte, bool) {
 	s, next := reader(data).bytes(0, plainMax)
 	if next != len(data) || len(s) == 0 {
@@ -62,10 +63,11 @@ func ParseBytes(data []byte) ([]byte, bool) {
 	return s[:len(s):len(s)], true
 }
 
-// ParsePlain decodes data into v as [Unmarshal] does and reports true, if v points
-// to a type that [AppendPlain] takes and data are the one shortest form of a value
-// of it, neither empty bytes nor negative. Otherwise it does nothing. It keeps
-// nothing of v.
+// ParsePlain is the fast path of [Unmarshal]. If v points to a type that
+// [AppendPlain] supports and data is the shortest encoding of a value of that
+// type, it decodes the value and returns true. Otherwise it leaves v unchanged
+// and returns false, as it also does for empty byte strings, negative integers
+// and int values above math.MaxInt32. The pointer v does not escape.
 func ParsePlain(data []byte, v any) bool {
 	switch v := v.(type) {
 	case *[]byte:

@@ -2,38 +2,46 @@ package wire
 
 import "fmt"
 
-// Version is the format that this package writes.
+// Version is the version of the wire format that this package implements.
 const Version = 1
 
-// The roles a preamble can name: what whoever dials wants to be.
+// The roles that a [Preamble] can carry. The dialing side uses its preamble to
+// request a role.
 const (
 	RoleNode     = 1
 	RoleAdmin    = 2
 	RoleObserver = 3
 )
 
-// PreambleLen is the length of a preamble.
+// PreambleLen is the size of an encoded [Preamble] in bytes.
 const PreambleLen = 8
 
 const magic = "CLUK"
 
-// A Preamble is the first that each side sends, in the clear. It is part of the
-// handshake's prologue, so that a handshake fails if it was altered.
+// A Preamble is the first thing that each side of a connection sends. It is not
+// encrypted, but it is authenticated by the handshake, which fails if the
+// preamble was altered in transit.
 type Preamble struct {
-	Max, Min byte // versions of the format, the highest and the lowest that the sender speaks
-	Role     byte // RoleNode, RoleAdmin or RoleObserver
-	Flags    byte // none is assigned; unknown ones are ignored
+	// Max and Min are the highest and lowest format versions that the sender
+	// supports.
+	Max, Min byte
+
+	// Role is RoleNode, RoleAdmin or RoleObserver.
+	Role byte
+
+	// Flags is reserved. Receivers ignore unknown flags.
+	Flags byte
 }
 
-// AppendPreamble appends the eight bytes of p to dst.
+// AppendPreamble appends the 8-byte encoding of p to dst.
 func AppendPreamble(dst []byte, p Preamble) []byte {
 	dst = append(dst, magic...)
 	return append(dst, p.Max, p.Min, p.Role, p.Flags)
 }
 
-// ParsePreamble reads the eight bytes of a preamble. It returns an error
-// wrapping [ErrMalformed] if b is not eight bytes, does not begin with the
-// magic, names no version or no role of version 1.
+// ParsePreamble decodes a preamble. The error wraps [ErrMalformed] if b is not
+// exactly [PreambleLen] bytes long, does not start with the magic "CLUK", or has
+// an invalid version range or an unknown role.
 func ParsePreamble(b []byte) (Preamble, error) {
 	if len(b) != PreambleLen {
 		return Preamble{}, fmt.Errorf("wire: preamble of %d bytes, want %d: %w", len(b), PreambleLen, ErrMalformed)
@@ -51,7 +59,8 @@ func ParsePreamble(b []byte) (Preamble, error) {
 	return p, nil
 }
 
-// Common returns the highest version that both p and q speak, if there is one.
+// Common returns the highest version that both p and q support, and reports
+// whether there is one.
 func (p Preamble) Common(q Preamble) (version byte, ok bool) {
 	version = min(p.Max, q.Max)
 	if version < max(p.Min, q.Min) {

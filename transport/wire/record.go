@@ -5,40 +5,41 @@ import (
 	"fmt"
 )
 
-// A Record says what a record holds: the first byte of its header.
+// A Record is the type of a record, the unit of encryption on a connection. It is
+// the first byte of the record's header.
 type Record uint8
 
-// The records of version 1.
+// The record types of version 1.
 const (
-	RecordData  Record = 1 // bytes of the stream of frames
-	RecordFin   Record = 2 // the initiator's first: the handshake is done
-	RecordClose Record = 3 // the stream of frames ends here
+	RecordData  Record = 1 // part of the stream of frames
+	RecordFin   Record = 2 // the dialer's first record, which completes the handshake
+	RecordClose Record = 3 // the authenticated end of the stream of frames
 )
 
 const (
-	// RecordHeaderLen is the length of a record's header.
+	// RecordHeaderLen is the size of a record header in bytes.
 	RecordHeaderLen = 3
 
-	// RecordTag is the length of the tag at a ciphertext's end.
+	// RecordTag is the size of the authentication tag that ends a ciphertext.
 	RecordTag = 16
 
-	// RecordMax is the length of the longest ciphertext, tag included.
+	// RecordMax is the maximum size of a ciphertext, including its tag.
 	RecordMax = 1<<16 - 1
 )
 
-// AppendRecordHeader appends the header of a record whose ciphertext has n
-// bytes, tag included: at least [RecordTag] and at most [RecordMax].
+// AppendRecordHeader appends to dst the header of a record of type t with n bytes
+// of ciphertext. The length n includes the tag, and must be between [RecordTag]
+// and [RecordMax].
 func AppendRecordHeader(dst []byte, t Record, n int) []byte {
 	return append(dst, byte(t), byte(n>>8), byte(n))
 }
 
-// ParseRecordHeader returns what the header at the beginning of b says: what
-// the record is, and how long its ciphertext. Nothing in it can be trusted
-// before the ciphertext is opened with the header as associated data.
+// ParseRecordHeader decodes the record header at the start of b, and returns the
+// record's type and the length of its ciphertext. Neither is authenticated until
+// the ciphertext has been decrypted with the header as associated data.
 //
-// It returns an error wrapping [ErrMalformed] if b is shorter than
-// [RecordHeaderLen], the record's type is none of version 1, or the ciphertext
-// is shorter than a tag.
+// The error wraps [ErrMalformed] if b is shorter than [RecordHeaderLen], the type
+// is unknown, or the length is less than [RecordTag].
 func ParseRecordHeader(b []byte) (t Record, n int, err error) {
 	if len(b) < RecordHeaderLen {
 		return 0, 0, fmt.Errorf("wire: record header of %d bytes, want %d: %w", len(b), RecordHeaderLen, ErrMalformed)
