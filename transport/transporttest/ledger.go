@@ -126,17 +126,17 @@ func (p *program) check() {
 func (p *program) checkCall(id uint64, c *callFate) {
 	switch {
 	case c.ends != 1:
-		p.Errorf("call %x by %v ended %d times", id, c.r, c.ends)
+		p.Errorf("call %x by %v completed %d times", id, c.r, c.ends)
 	case c.runs > 1:
 		p.Errorf("call %x by %v was handled %d times", id, c.r, c.runs)
 	case c.replied && c.runs == 0:
-		p.Errorf("call %x by %v was answered and never handled", id, c.r)
+		p.Errorf("call %x by %v got a reply but was never handled", id, c.r)
 	case c.replied:
 		if back, err := unstamp(c.reply); err != nil || back != id {
-			p.Errorf("call %x by %v was answered with %x: %v", id, c.r, back, err)
+			p.Errorf("call %x by %v got the wrong reply %x: %v", id, c.r, back, err)
 		}
 	case transport.NotDelivered(c.err) && c.runs > 0:
-		p.Errorf("call %x by %v was handled, and its error says that it was not: %v", id, c.r, c.err)
+		p.Errorf("call %x by %v was handled, but NotDelivered is true: %v", id, c.r, c.err)
 	case errors.As(c.err, new(*transport.RemoteError)) && c.runs == 0:
 		p.Errorf("call %x by %v failed remotely and was never handled: %v", id, c.r, c.err)
 	}
@@ -168,11 +168,11 @@ func (p *program) checkLosses(from, to, server string, arrived map[route][]uint6
 		}
 	}
 	if lost > dropped+unconfirmed+refused+partly {
-		p.Errorf("%s lost %d casts to %s@%s, and was told of %d dropped, %d unconfirmed and %d refused",
+		p.Errorf("%s lost %d casts to %s@%s, but reported only %d dropped, %d unconfirmed and %d refused",
 			from, lost, server, to, dropped, unconfirmed, refused+partly)
 	}
 	if lost < dropped+refused {
-		p.Errorf("%s was told that %d casts to %s@%s were dropped and %d refused, but only %d are lost",
+		p.Errorf("%s reported %d casts to %s@%s as dropped and %d as refused, but only %d were lost",
 			from, dropped, server, to, refused, lost)
 	}
 }
@@ -191,7 +191,7 @@ func stamped(i uint64, size int) []byte {
 // unstamp returns the number of a stamped body.
 func unstamp(body []byte) (uint64, error) {
 	if len(body) < bodyMin || binary.BigEndian.Uint32(body) != crc32.ChecksumIEEE(body[4:]) {
-		return 0, fmt.Errorf("a body of %d bytes is not what was sent", len(body))
+		return 0, fmt.Errorf("body of %d bytes is corrupt", len(body))
 	}
 	return binary.BigEndian.Uint64(body[4:]), nil
 }

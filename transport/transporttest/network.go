@@ -56,7 +56,7 @@ func New(seed uint64) *Network {
 // It panics if name is empty or [Any].
 func (n *Network) Host(name string) *Host {
 	if name == "" || name == Any {
-		panic("transporttest: a host needs a name")
+		panic("transporttest: host name must not be empty or Any")
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()

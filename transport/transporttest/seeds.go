@@ -305,7 +305,7 @@ func (p *program) settle() {
 	}
 	for name, n := range p.nodes {
 		if st := n.Stats(); st.CallsInFlight != 0 || st.QueuedCasts != 0 {
-			p.Errorf("%s has %d calls and %d casts when all is done", name, st.CallsInFlight, st.QueuedCasts)
+			p.Errorf("%s still has %d calls in flight and %d queued casts at the end", name, st.CallsInFlight, st.QueuedCasts)
 		}
 		n.Close()
 	}

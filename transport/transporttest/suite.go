@@ -121,7 +121,7 @@ func (s *suite) await(what string, cond func() bool) {
 	start := time.Now()
 	for pause := time.Millisecond; !cond(); pause = min(2*pause, 50*time.Millisecond) {
 		if time.Since(start) > patience {
-			s.Fatalf("waited %v in vain until %s", patience, what)
+			s.Fatalf("timed out after %v waiting until %s", patience, what)
 		}
 		time.Sleep(pause)
 	}

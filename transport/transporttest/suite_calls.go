@@ -95,7 +95,7 @@ func testOrderWhenFull(s *suite) {
 		s.Error(err)
 	}
 	if beside.count() != n/100 {
-		s.Errorf("the server beside got %d calls", beside.count())
+		s.Errorf("the unblocked server got %d calls", beside.count())
 	}
 }
 
@@ -160,7 +160,7 @@ func testCalls(s *suite) {
 		}
 	}
 	if st := a.Stats(); st.CallsInFlight != 0 {
-		s.Errorf("%d calls are in flight when all have ended", st.CallsInFlight)
+		s.Errorf("%d calls are still in flight after all returned", st.CallsInFlight)
 	}
 }
 
@@ -198,7 +198,7 @@ func (s *suite) call(a *node, i uint64) {
 		}
 		switch undone := transport.NotDelivered(err); {
 		case !errors.Is(err, want) || undone && s.harness.Bubble:
-			s.Errorf("call %d that nobody answers: %v, NotDelivered %v, want %v and false", i, err, undone, want)
+			s.Errorf("unanswered call %d: %v, NotDelivered %v, want %v and false", i, err, undone, want)
 		case undone: // the machine was busy until the call was over: it may be made again, and is handled once
 			s.call(a, i)
 		}
@@ -229,7 +229,7 @@ func testMissingName(s *suite) {
 		return errors.Is(err, transport.ErrNoServer) && transport.NotDelivered(err)
 	})
 	if refused > answered+10*time.Millisecond {
-		s.Errorf("a call to nobody takes %v, and one that is answered %v", refused, answered)
+		s.Errorf("a call to a missing server took %v, a successful call %v", refused, answered)
 	}
 }
 
@@ -256,7 +256,7 @@ func testBodies(s *suite) {
 			s.Errorf("a call of %d bytes: %d came back, %v", size, len(got.Body), err)
 		}
 		a.cast("b", "box", transport.Message{Body: body})
-		s.await("the cast is there", func() bool { return box.count() == before+2 })
+		s.await("the cast has arrived", func() bool { return box.count() == before+2 })
 		if last := box.messages()[before+1]; !bytes.Equal(last.Body, body) || !last.Call.IsZero() {
 			s.Errorf("a cast of %d bytes arrives as %d", size, len(last.Body))
 		}
@@ -272,7 +272,7 @@ func testBodies(s *suite) {
 	}
 	_, err = a.Call(context.Background(), "b", "long", transport.Message{})
 	if !errors.Is(err, transport.ErrTooLarge) {
-		s.Errorf("an answer over the limit: %v", err)
+		s.Errorf("a reply over the limit: %v", err)
 	}
 	if long.count() != 1 || box.count() != before {
 		s.Errorf("%d and %d messages arrived", long.count(), box.count()-before)

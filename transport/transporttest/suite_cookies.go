@@ -19,10 +19,10 @@ func testWrongCookie(s *suite) {
 	for range 3 {
 		id, err := stranger.Connect(context.Background(), s.fabric.Addr("b"))
 		if err == nil || id != "" {
-			s.Fatalf("the stranger is connected to %q", id)
+			s.Fatalf("a node with the wrong cookie connected to %q", id)
 		}
 		if text := err.Error(); !strings.Contains(text, "cookie, role or version differs") {
-			s.Errorf("the stranger is told %q", text)
+			s.Errorf("a node with the wrong cookie got the error %q", text)
 		}
 	}
 	if err := stranger.Know("b", s.fabric.Addr("b")); err != nil {
@@ -30,32 +30,32 @@ func testWrongCookie(s *suite) {
 	}
 	stranger.cast("b", "box", numbered(1, 8))
 	if _, err := stranger.Call(context.Background(), "b", "box", numbered(2, 8)); err == nil {
-		s.Error("the stranger has an answer")
+		s.Error("a node with the wrong cookie got a reply")
 	}
 	if _, err := a.Connect(context.Background(), s.fabric.Addr("stranger")); err == nil {
-		s.Error("a has connected to the stranger")
+		s.Error("a connected to a node with the wrong cookie")
 	}
 	s.await("the attempts are reported", func() bool { return len(b.seen(transport.Refused)) >= 3 })
 	if n := box.count(); n != 0 {
-		s.Errorf("%d messages of the stranger arrived", n)
+		s.Errorf("%d messages arrived from a node with the wrong cookie", n)
 	}
 	for _, n := range []*node{a, b} {
 		for _, p := range n.Peers() {
 			if p.ID == "stranger" {
-				s.Errorf("%s lists the stranger", n.ID())
+				s.Errorf("%s lists a node with the wrong cookie as a peer", n.ID())
 			}
 		}
 		if ups := n.seen(transport.LinkUp); len(ups) != 1 {
-			s.Errorf("%s was told of %d connections", n.ID(), len(ups))
+			s.Errorf("%s reported %d LinkUp events, want 1", n.ID(), len(ups))
 		}
 	}
 	for _, p := range stranger.Peers() {
 		if p.Connected || p.ID != "b" {
-			s.Errorf("the stranger knows %+v", p)
+			s.Errorf("a node with the wrong cookie has the peer %+v", p)
 		}
 	}
 	if _, err := a.Call(context.Background(), "b", "box", numbered(3, 8)); err != nil {
-		s.Errorf("good calls beside it: %v", err)
+		s.Errorf("call from an authenticated node: %v", err)
 	}
 }
 
@@ -106,7 +106,7 @@ func testRotation(s *suite) {
 			s.visit(name, cookie1, step.old)
 			s.visit(name, cookie2, step.new)
 			was := calls.Load()
-			s.await("calls go on", func() bool { return calls.Load() > was+20 })
+			s.await("more calls complete", func() bool { return calls.Load() > was+20 })
 		}
 	}
 	end()
@@ -148,9 +148,9 @@ func (s *suite) visit(name, cookie string, welcome bool) {
 	_, err := v.Connect(context.Background(), s.fabric.Addr(name))
 	switch {
 	case !welcome && err == nil:
-		s.Errorf("%s has let in who has the old cookie alone", name)
+		s.Errorf("%s accepted a node that has only the old cookie", name)
 	case welcome && err != nil:
-		s.Errorf("%s has not let in who has the cookie %s... alone: %v", name, cookie[:10], err)
+		s.Errorf("%s rejected a node that has only the cookie %s...: %v", name, cookie[:10], err)
 	case welcome:
 		if _, err := v.Call(context.Background(), name, "box", transport.Message{}); err != nil {
 			s.Errorf("the visitor calls %s: %v", name, err)

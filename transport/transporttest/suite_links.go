@@ -58,7 +58,7 @@ func testDuplicates(s *suite) {
 			s.Errorf("round %d: %d and %d connections", round, x, y)
 		}
 		for _, n := range []*node{a, b} {
-			s.await(n.ID()+" was told of one connection more than of ends", func() bool {
+			s.await(n.ID()+" has reported one more LinkUp than LinkDown", func() bool {
 				return len(n.seen(transport.LinkUp)) == len(n.seen(transport.LinkDown))+1
 			})
 		}
@@ -78,7 +78,7 @@ func testRestarts(s *suite) {
 		b := s.start("b", nil)
 		box := b.serve("box", &service{answer: echo})
 		if instances[b.Instance()] {
-			s.Error("two starts have one instance")
+			s.Error("a restarted node has the same Instance")
 		}
 		instances[b.Instance()] = true
 		if round == 0 {
@@ -87,7 +87,7 @@ func testRestarts(s *suite) {
 				s.Fatal(err)
 			}
 		}
-		s.await("a has connected by itself", func() bool { return a.isConnected("b") })
+		s.await("a has reconnected automatically", func() bool { return a.isConnected("b") })
 		got, err := a.Call(context.Background(), "b", "box", transport.Message{Body: []byte("x"), Wait: true})
 		if err != nil || string(got.Body) != "x" {
 			s.Fatalf("start %d: %q, %v", round, got.Body, err)
@@ -95,17 +95,17 @@ func testRestarts(s *suite) {
 		for i := range uint64(100) {
 			a.cast("b", "box", numbered(i, 8))
 		}
-		s.await("the casts are there", func() bool { return box.count() == 101 })
+		s.await("the casts have arrived", func() bool { return box.count() == 101 })
 		if err := inOrder(box.messages()[1:], 0, 100); err != nil {
 			s.Error(err)
 		}
 		ups := a.seen(transport.LinkUp)
 		if len(ups) != int(round)+1 || ups[round].Peer.Instance != b.Instance() {
-			s.Errorf("start %d: %d connections were told", round, len(ups))
+			s.Errorf("start %d: %d LinkUp events", round, len(ups))
 		}
 		s.fabric.Kill("b")
 		b.Abort()
-		s.await("the break is told", func() bool { return len(a.seen(transport.LinkDown)) == int(round)+1 })
+		s.await("LinkDown is reported", func() bool { return len(a.seen(transport.LinkDown)) == int(round)+1 })
 	}
 }
 

@@ -57,7 +57,7 @@ func testQueued(s *suite) {
 	for i := range uint64(before) {
 		a.cast("b", "box", numbered(i, 8))
 	}
-	s.await("the first are there", func() bool { return box.count() == before })
+	s.await("the first casts have arrived", func() bool { return box.count() == before })
 	s.fabric.Kill("b")
 	b.Abort()
 	s.await("the break is noticed", func() bool { return len(a.seen(transport.LinkDown)) == 1 })
@@ -76,7 +76,7 @@ func testQueued(s *suite) {
 			time.Sleep(20 * time.Millisecond) // the connection comes up somewhere among them
 		}
 	}
-	s.await("all are there", func() bool { return box.count() >= queued+after })
+	s.await("all casts have arrived", func() bool { return box.count() >= queued+after })
 	if err := inOrder(box.messages(), before, queued+after); err != nil {
 		s.Error(err)
 	}
@@ -135,7 +135,7 @@ func testOverflowByBytes(s *suite) {
 		reported += int(e.Bytes)
 	}
 	if least := (sent - most) * size; reported < least {
-		s.Errorf("%d bytes were reported as dropped, at least %d are", reported, least)
+		s.Errorf("%d bytes were reported as dropped, want at least %d", reported, least)
 	}
 	if st := a.Stats(); st.QueuedBytes > 1<<20 || st.QueuedCasts != most {
 		s.Errorf("%d casts of %d bytes are queued", st.QueuedCasts, st.QueuedBytes)
@@ -188,9 +188,9 @@ func testDrain(s *suite) {
 			s.Errorf("%s: %v", name, err)
 		}
 		s.await(name+": the connection is gone", func() bool { return !b.isConnected("a") && !a.isConnected("b") })
-		s.await(name+": the end is told", func() bool { return len(b.seen(transport.LinkDown)) == 1 })
+		s.await(name+": LinkDown is reported", func() bool { return len(b.seen(transport.LinkDown)) == 1 })
 		if e := b.seen(transport.LinkDown)[0]; e.Reason != "closed" {
-			s.Errorf("%s: the other side was told %q: %v", name, e.Reason, e.Err)
+			s.Errorf("%s: the peer's LinkDown has reason %q, want closed: %v", name, e.Reason, e.Err)
 		}
 		for _, kind := range []transport.EventKind{transport.Dropped, transport.Unconfirmed} {
 			if lost := a.counted(kind, "box"); lost != 0 {
@@ -220,7 +220,7 @@ func testForce(s *suite) {
 		s.Errorf("the call ends with %v", err)
 	}
 	if took := time.Since(start); took > time.Second {
-		s.Errorf("force took %v", took)
+		s.Errorf("forced Drop took %v", took)
 	}
 	s.await("b has noticed", func() bool { return !b.isConnected("a") })
 	if err := a.Cast(context.Background(), "b", "box", transport.Message{}); !errors.Is(err, transport.ErrUnknownNode) {

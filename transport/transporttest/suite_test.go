@@ -33,7 +33,7 @@ func TestRotationEndsItsCallsWhenItFails(t *testing.T) {
 		return
 	}
 	out, err := alone(t, "a_cookie_is_rotated_under_load")
-	if err == nil || !strings.Contains(out, "in vain until all are connected") || strings.Contains(out, "panic:") {
+	if err == nil || !strings.Contains(out, "waiting until all are connected") || strings.Contains(out, "panic:") {
 		t.Errorf("on a network that refuses all the test ends with %v, and says\n%s", err, out)
 	}
 }

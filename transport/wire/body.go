@@ -58,7 +58,7 @@ func mustDecoder(items int) cbor.DecMode {
 func Marshal(v any) ([]byte, error) {
 	b, err := encoder.Marshal(v)
 	if err != nil {
-		return nil, fmt.Errorf("wire: body of type %T: %w", v, err)
+		return nil, fmt.Errorf("wire: encode body of type %T: %w", v, err)
 	}
 	return b, nil
 }
@@ -77,7 +77,7 @@ func AppendValue(dst []byte, v any) ([]byte, error) {
 	*buf = bytes.Buffer{}
 	buffers.Put(buf)
 	if err != nil {
-		return dst, fmt.Errorf("wire: body of type %T: %w", v, err)
+		return dst, fmt.Errorf("wire: encode body of type %T: %w", v, err)
 	}
 	return extended, nil
 }
@@ -110,7 +110,7 @@ func UnmarshalOwn(data []byte, v any) error { return unmarshal(patient, data, v)
 
 func unmarshal(d cbor.DecMode, data []byte, v any) error {
 	if err := d.Unmarshal(data, v); err != nil {
-		return fmt.Errorf("wire: body for type %T: %w", v, err)
+		return fmt.Errorf("wire: decode body into %T: %w", v, err)
 	}
 	return nil
 }

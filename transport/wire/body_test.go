@@ -156,7 +156,7 @@ func TestUnmarshalIntoStruct(t *testing.T) {
 	if err := wire.Unmarshal([]byte{0xa2, 0x61, 'a', 1, 0x61, 'a', 2}, &v); err == nil {
 		t.Errorf("a field said twice is taken for %d", v.A)
 	}
-	if err := wire.Unmarshal([]byte{0xa1, 0x61, 'a', 0x61, 'x'}, &v); err == nil || !strings.HasPrefix(err.Error(), "wire: body for type *struct") {
+	if err := wire.Unmarshal([]byte{0xa1, 0x61, 'a', 0x61, 'x'}, &v); err == nil || !strings.HasPrefix(err.Error(), "wire: decode body into *struct") {
 		t.Errorf("a text for a number: %v", err)
 	}
 	var small uint8

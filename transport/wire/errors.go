@@ -13,11 +13,11 @@ var (
 	ErrMalformed = errors.New("malformed")
 
 	// ErrLimit reports an element whose length or value exceeds its limit.
-	ErrLimit = errors.New("over the limit")
+	ErrLimit = errors.New("limit exceeded")
 
 	// ErrKind reports a message kind that is invalid in every version: 0, a kind
 	// below 32 that version 1 does not define, or a kind above 255.
-	ErrKind = errors.New("kind not assigned")
+	ErrKind = errors.New("invalid message kind")
 )
 
 // A MessageError describes why and where [Parse] rejected a message.

@@ -25,7 +25,7 @@ func ParseFrame(b []byte, limit int) (body, rest []byte, ok bool, err error) {
 	// Compared as 64 bits: a length need not fit into an int.
 	n := uint64(binary.BigEndian.Uint32(b))
 	if n > uint64(max(limit, 0)) {
-		return nil, b, false, fmt.Errorf("wire: frame of %d bytes, limit %d: %w", n, limit, ErrFrameTooLarge)
+		return nil, b, false, fmt.Errorf("wire: frame of %d bytes exceeds the limit of %d: %w", n, limit, ErrFrameTooLarge)
 	}
 	if n > uint64(len(b)-FrameHeaderLen) {
 		return nil, b, false, nil

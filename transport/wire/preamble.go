@@ -51,10 +51,10 @@ func ParsePreamble(b []byte) (Preamble, error) {
 	}
 	p := Preamble{Max: b[4], Min: b[5], Role: b[6], Flags: b[7]}
 	if p.Min == 0 || p.Min > p.Max {
-		return Preamble{}, fmt.Errorf("wire: preamble with versions %d to %d: %w", p.Min, p.Max, ErrMalformed)
+		return Preamble{}, fmt.Errorf("wire: preamble has invalid version range %d to %d: %w", p.Min, p.Max, ErrMalformed)
 	}
 	if p.Role < RoleNode || p.Role > RoleObserver {
-		return Preamble{}, fmt.Errorf("wire: preamble with role %d: %w", p.Role, ErrMalformed)
+		return Preamble{}, fmt.Errorf("wire: preamble has unknown role %d: %w", p.Role, ErrMalformed)
 	}
 	return p, nil
 }

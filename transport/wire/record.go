@@ -46,10 +46,10 @@ func ParseRecordHeader(b []byte) (t Record, n int, err error) {
 	}
 	t, n = Record(b[0]), int(binary.BigEndian.Uint16(b[1:]))
 	if t < RecordData || t > RecordClose {
-		return 0, 0, fmt.Errorf("wire: record of type %d: %w", t, ErrMalformed)
+		return 0, 0, fmt.Errorf("wire: unknown record type %d: %w", t, ErrMalformed)
 	}
 	if n < RecordTag {
-		return 0, 0, fmt.Errorf("wire: record of %d bytes, shorter than its tag: %w", n, ErrMalformed)
+		return 0, 0, fmt.Errorf("wire: record of %d bytes is shorter than its tag: %w", n, ErrMalformed)
 	}
 	return t, n, nil
 }
