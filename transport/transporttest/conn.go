@@ -25,7 +25,7 @@ type conn struct {
 	timer        *time.Timer
 	inbox, local []*event // from the link; from this host
 	floor        int64    // nothing from the peer that keeps order is due before
-	parked       *event   // the one in the inbox that waits to be overtaken
+	deferred     *event   // the one in the inbox that waits to be overtaken
 
 	open   bool // both ends know of each other
 	closed bool // by its owner

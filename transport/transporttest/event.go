@@ -151,8 +151,8 @@ func (c *conn) receive(now int64) {
 	}
 	batch := slices.Clone(c.inbox[:k])
 	c.inbox = slices.Delete(c.inbox, 0, k)
-	if slices.Contains(batch, c.parked) {
-		c.parked = nil
+	if slices.Contains(batch, c.deferred) {
+		c.deferred = nil
 	}
 	if c.in.faults.Cut {
 		c.missed += c.in.lose(batch)

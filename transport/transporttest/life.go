@@ -173,7 +173,7 @@ func (c *conn) retire() {
 		return
 	}
 	for _, e := range []*conn{c, c.peer} {
-		e.inbox, e.parked = nil, nil
+		e.inbox, e.deferred = nil, nil
 		e.local = slices.DeleteFunc(e.local, func(e *event) bool { return e.kind != evThaw })
 		if e.closed || e.host == nil || e.host.dead {
 			e.forget()

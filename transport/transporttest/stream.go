@@ -63,9 +63,9 @@ func (c *conn) post(p []byte) {
 		e.data[bit/8] ^= 1 << (bit % 8)
 		e.corrupt = true
 	}
-	if late && !lost && to.parked == nil {
+	if late && !lost && to.deferred == nil {
 		e.due = max(due, to.floor) + int64(ReorderWait)
-		to.parked = e
+		to.deferred = e
 		to.inbox = insert(to.inbox, e)
 		return
 	}
@@ -75,17 +75,17 @@ func (c *conn) post(p []byte) {
 	if twice && !lost {
 		to.inbox = insert(to.inbox, &event{kind: evData, due: e.due, seq: e.seq, data: slices.Clone(e.data)})
 	}
-	to.unpark(e.due)
+	to.releaseDeferred(e.due)
 }
 
-// unpark lets the segment that waits to be overtaken follow what is due at
+// releaseDeferred lets the segment that waits to be overtaken follow what is due at
 // that time.
-func (c *conn) unpark(due int64) {
-	e := c.parked
+func (c *conn) releaseDeferred(due int64) {
+	e := c.deferred
 	if e == nil {
 		return
 	}
-	c.parked = nil
+	c.deferred = nil
 	i := slices.Index(c.inbox, e)
 	c.inbox = slices.Delete(c.inbox, i, i+1)
 	e.due = due
@@ -100,7 +100,7 @@ func (c *conn) signal(e event) {
 	}
 	e.due = max(c.out.arrival(c.net.now(), 0, c.fate), to.floor)
 	to.floor = e.due
-	to.unpark(e.due)
+	to.releaseDeferred(e.due)
 	to.inbox = insert(to.inbox, &e)
 	to.poke()
 }

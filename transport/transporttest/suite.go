@@ -104,24 +104,24 @@ func (s *suite) pair() (a, b *node) {
 
 func (s *suite) connect(from *node, to string) {
 	s.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	if id, err := from.Connect(ctx, s.fabric.Addr(to)); err != nil || id != to {
 		s.Fatalf("connect to %s: %q, %v", to, id, err)
 	}
 }
 
-// patience is how long a test waits for what must happen. In a bubble it
+// waitTimeout is how long a test waits for what must happen. In a bubble it
 // takes no time.
-const patience = 60 * time.Second
+const waitTimeout = 60 * time.Second
 
 // await waits until cond holds, and ends the test if it does not in time.
 func (s *suite) await(what string, cond func() bool) {
 	s.Helper()
 	start := time.Now()
 	for pause := time.Millisecond; !cond(); pause = min(2*pause, 50*time.Millisecond) {
-		if time.Since(start) > patience {
-			s.Fatalf("timed out after %v waiting until %s", patience, what)
+		if time.Since(start) > waitTimeout {
+			s.Fatalf("timed out after %v waiting until %s", waitTimeout, what)
 		}
 		time.Sleep(pause)
 	}

@@ -211,9 +211,9 @@ func testMissingName(s *suite) {
 	a, b := s.pair()
 	b.serve("box", &service{answer: echo})
 	fastest := func(server string, want func(error) bool) time.Duration {
-		best := patience
+		best := waitTimeout
 		for range 20 {
-			ctx, cancel := context.WithTimeout(context.Background(), patience)
+			ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 			start := time.Now()
 			_, err := a.Call(ctx, "b", server, transport.Message{})
 			best = min(best, time.Since(start))

@@ -11,13 +11,13 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// testWrongCookie lets a stranger try all it can.
+// testWrongCookie checks that a node with another cookie gets no access.
 func testWrongCookie(s *suite) {
 	a, b := s.pair()
 	box := b.serve("box", &service{answer: echo})
-	stranger := s.start("stranger", func(c *transport.Config) { c.Cookie = cookie2 })
+	unauthenticated := s.start("unauthenticated", func(c *transport.Config) { c.Cookie = cookie2 })
 	for range 3 {
-		id, err := stranger.Connect(context.Background(), s.fabric.Addr("b"))
+		id, err := unauthenticated.Connect(context.Background(), s.fabric.Addr("b"))
 		if err == nil || id != "" {
 			s.Fatalf("a node with the wrong cookie connected to %q", id)
 		}
@@ -25,14 +25,14 @@ func testWrongCookie(s *suite) {
 			s.Errorf("a node with the wrong cookie got the error %q", text)
 		}
 	}
-	if err := stranger.Know("b", s.fabric.Addr("b")); err != nil {
+	if err := unauthenticated.Know("b", s.fabric.Addr("b")); err != nil {
 		s.Fatal(err)
 	}
-	stranger.cast("b", "box", numbered(1, 8))
-	if _, err := stranger.Call(context.Background(), "b", "box", numbered(2, 8)); err == nil {
+	unauthenticated.cast("b", "box", numbered(1, 8))
+	if _, err := unauthenticated.Call(context.Background(), "b", "box", numbered(2, 8)); err == nil {
 		s.Error("a node with the wrong cookie got a reply")
 	}
-	if _, err := a.Connect(context.Background(), s.fabric.Addr("stranger")); err == nil {
+	if _, err := a.Connect(context.Background(), s.fabric.Addr("unauthenticated")); err == nil {
 		s.Error("a connected to a node with the wrong cookie")
 	}
 	s.await("the attempts are reported", func() bool { return len(b.seen(transport.Refused)) >= 3 })
@@ -41,7 +41,7 @@ func testWrongCookie(s *suite) {
 	}
 	for _, n := range []*node{a, b} {
 		for _, p := range n.Peers() {
-			if p.ID == "stranger" {
+			if p.ID == "unauthenticated" {
 				s.Errorf("%s lists a node with the wrong cookie as a peer", n.ID())
 			}
 		}
@@ -49,7 +49,7 @@ func testWrongCookie(s *suite) {
 			s.Errorf("%s reported %d LinkUp events, want 1", n.ID(), len(ups))
 		}
 	}
-	for _, p := range stranger.Peers() {
+	for _, p := range unauthenticated.Peers() {
 		if p.Connected || p.ID != "b" {
 			s.Errorf("a node with the wrong cookie has the peer %+v", p)
 		}

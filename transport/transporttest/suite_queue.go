@@ -36,7 +36,7 @@ func testKilled(s *suite) {
 			s.Errorf("a call to a killed node: %v", err)
 		}
 	}
-	if took := time.Since(start); took > patience/2 {
+	if took := time.Since(start); took > waitTimeout/2 {
 		s.Errorf("the calls failed after %v", took)
 	}
 	b.Abort()
