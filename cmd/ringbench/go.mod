@@ -10,7 +10,7 @@ require (
 	github.com/go-analyze/charts v0.6.4
 	github.com/schollz/progressbar/v3 v3.19.1
 	github.com/spf13/cobra v1.10.2
-	github.com/spf13/pflag v1.1.0
+	github.com/spf13/pflag v1.0.9 // 1.1 appends [=true|false] to every boolean flag in the help
 	golang.org/x/term v0.49.0
 )
 
