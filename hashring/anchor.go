@@ -62,9 +62,9 @@ func NewAnchor(capacity, n int) (*Anchor, error) {
 	case capacity < 1:
 		return nil, fmt.Errorf("hashring: anchor: capacity %d: want 1 to %d: %w", capacity, MaxNodes, ErrOptions)
 	case capacity > MaxNodes:
-		return nil, fmt.Errorf("hashring: anchor: capacity %d: at most %d: %w", capacity, MaxNodes, ErrTooManyNodes)
+		return nil, fmt.Errorf("hashring: anchor: capacity %d exceeds the limit of %d: %w", capacity, MaxNodes, ErrTooManyNodes)
 	case n < 0 || n > capacity:
-		return nil, fmt.Errorf("hashring: anchor: %d nodes: want 0 to the capacity, %d: %w", n, capacity, ErrOptions)
+		return nil, fmt.Errorf("hashring: anchor: got %d nodes, want 0 to %d (the capacity): %w", n, capacity, ErrOptions)
 	}
 	a := &Anchor{
 		nodes:  make([]anchorNode, capacity),
@@ -120,7 +120,7 @@ func (a *Anchor) Has(i int) bool {
 // The error wraps [ErrTooManyNodes] if the Anchor is at capacity.
 func (a *Anchor) Add() (int, error) {
 	if a.n == len(a.nodes) {
-		return -1, fmt.Errorf("hashring: anchor: add to %d nodes: at the capacity: %w", a.n, ErrTooManyNodes)
+		return -1, fmt.Errorf("hashring: anchor: cannot add a node: already at the capacity of %d: %w", a.n, ErrTooManyNodes)
 	}
 	last := len(a.left) - 1
 	i := a.left[last]

@@ -57,7 +57,7 @@ type padded struct {
 // The error wraps [ErrBound] unless c is finite and at least 1.
 func NewBounded(r *Ring, c float64) (*Bounded, error) {
 	if !(c >= 1) || math.IsInf(c, 1) {
-		return nil, fmt.Errorf("hashring: bound %v: want at least 1, such as 1.25: %w", c, ErrBound)
+		return nil, fmt.Errorf("hashring: got c = %v, want a finite number of at least 1, such as 1.25: %w", c, ErrBound)
 	}
 	return &Bounded{ring: r, c: c, total: new(padded), loads: make(map[string]*padded)}, nil
 }

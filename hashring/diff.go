@@ -51,7 +51,7 @@ type Move struct {
 func Diff(old, new *Snapshot) (*Delta, error) {
 	a, b := old.Options(), new.Options()
 	if a.Layout != b.Layout || a.Probes != b.Probes || a.truncate != b.truncate {
-		return nil, fmt.Errorf("hashring: diff of a %v ring with %d probes and a %v ring with %d: %w",
+		return nil, fmt.Errorf("hashring: cannot diff rings with different layouts or probes: got (%v, %d) and (%v, %d): %w",
 			a.Layout, a.Probes, b.Layout, b.Probes, ErrOptions)
 	}
 	d := &Delta{Exact: true, old: old, new: new}
@@ -89,7 +89,7 @@ func (d *Delta) byArcs() {
 // The error wraps [ErrProbes] if the rings have Probes > 1.
 func (d *Delta) Moves() ([]Move, error) {
 	if d.old.Options().Probes > 1 {
-		return nil, fmt.Errorf("hashring: moves with %d probes: %w", d.old.opts.Probes, ErrProbes)
+		return nil, fmt.Errorf("hashring: cannot list moves of a ring with %d probes: %w", d.old.opts.Probes, ErrProbes)
 	}
 	var moves []Move
 	d.walk(func(r Range, from, to string) {

@@ -37,14 +37,14 @@ func (l Limits) withDefaults() Limits {
 // check refuses nodes beyond the limits before any point is laid out.
 func (l Limits) check(o Options, nodes []Node) error {
 	if len(nodes) > l.Nodes {
-		return fmt.Errorf("%d nodes: the limit is %d: %w", len(nodes), l.Nodes, ErrTooManyNodes)
+		return fmt.Errorf("%d nodes exceed the limit of %d: %w", len(nodes), l.Nodes, ErrTooManyNodes)
 	}
 	points := int64(0)
 	for _, n := range nodes {
 		points += int64(n.Weight) * int64(o.Points)
 	}
 	if points > int64(l.Points) {
-		return fmt.Errorf("%d points: the limit is %d: %w", points, l.Points, ErrTooManyPoints)
+		return fmt.Errorf("%d points exceed the limit of %d: %w", points, l.Points, ErrTooManyPoints)
 	}
 	return nil
 }
@@ -131,14 +131,14 @@ func (r *Ring) replace(s *Snapshot, err error) error {
 func decodeBinary(data []byte, limits Limits) (*Snapshot, error) {
 	limits = limits.withDefaults()
 	if len(data) > limits.Bytes {
-		return nil, fmt.Errorf("%d bytes: the limit is %d: %w", len(data), limits.Bytes, ErrEncoding)
+		return nil, fmt.Errorf("input of %d bytes exceeds the limit of %d: %w", len(data), limits.Bytes, ErrEncoding)
 	}
 	rd := reader{data: data}
 	if string(rd.bytes(len(magic))) != magic {
-		return nil, fmt.Errorf("no %q at the start: %w", magic, ErrEncoding)
+		return nil, fmt.Errorf("missing %q prefix: %w", magic, ErrEncoding)
 	}
 	if v := rd.byte(); rd.err == nil && v != binaryVersion {
-		return nil, fmt.Errorf("version %d: this package reads %d: %w", v, binaryVersion, ErrVersion)
+		return nil, fmt.Errorf("got version %d, want %d: %w", v, binaryVersion, ErrVersion)
 	}
 	opts := Options{Layout: Layout(rd.byte())}
 	opts.Points, opts.Probes = rd.int(), rd.int()
@@ -146,7 +146,7 @@ func decodeBinary(data []byte, limits Limits) (*Snapshot, error) {
 	copy(want[:], rd.bytes(len(want)))
 	count := rd.int()
 	if rd.err == nil && count > limits.Nodes {
-		return nil, fmt.Errorf("%d nodes: the limit is %d: %w", count, limits.Nodes, ErrTooManyNodes)
+		return nil, fmt.Errorf("%d nodes exceed the limit of %d: %w", count, limits.Nodes, ErrTooManyNodes)
 	}
 	const least = 5 // bytes of a node: one of id and four numbers
 	nodes := make([]Node, 0, min(count, len(data)/least))
@@ -164,7 +164,7 @@ func decodeBinary(data []byte, limits Limits) (*Snapshot, error) {
 		return nil, rd.err
 	}
 	if rd.at < len(data) {
-		return nil, fmt.Errorf("byte %d: %d more after the last node: %w", rd.at, len(data)-rd.at, ErrEncoding)
+		return nil, fmt.Errorf("byte %d: %d unexpected bytes after the last node: %w", rd.at, len(data)-rd.at, ErrEncoding)
 	}
 	return restore(opts, nodes, limits, want)
 }
@@ -172,7 +172,7 @@ func decodeBinary(data []byte, limits Limits) (*Snapshot, error) {
 // restore checks decoded nodes and lays them out.
 func restore(opts Options, nodes []Node, limits Limits, want [16]byte) (*Snapshot, error) {
 	if opts.Points == 0 || opts.Probes == 0 {
-		return nil, fmt.Errorf("points %d, probes %d: want both: %w", opts.Points, opts.Probes, ErrEncoding)
+		return nil, fmt.Errorf("points %d, probes %d: both must be nonzero: %w", opts.Points, opts.Probes, ErrEncoding)
 	}
 	if err := opts.validate(); err != nil {
 		return nil, err
@@ -191,7 +191,7 @@ func restore(opts Options, nodes []Node, limits Limits, want [16]byte) (*Snapsho
 	}
 	m := newMembers(sorted)
 	if got := m.fingerprint(opts); got != want { // before points take memory
-		return nil, fmt.Errorf("nodes have fingerprint %x, the encoding says %x: %w", got, want, ErrFingerprint)
+		return nil, fmt.Errorf("computed fingerprint %x, stored fingerprint %x: %w", got, want, ErrFingerprint)
 	}
 	return layOut(opts, m), nil
 }

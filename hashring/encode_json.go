@@ -82,10 +82,10 @@ func DecodeJSON(data []byte, limits Limits) (*Ring, error) {
 func decodeJSON(data []byte, limits Limits) (*Snapshot, error) {
 	limits = limits.withDefaults()
 	if len(data) > limits.Bytes {
-		return nil, fmt.Errorf("%d bytes: the limit is %d: %w", len(data), limits.Bytes, ErrEncoding)
+		return nil, fmt.Errorf("input of %d bytes exceeds the limit of %d: %w", len(data), limits.Bytes, ErrEncoding)
 	}
 	if !utf8.Valid(data) {
-		return nil, fmt.Errorf("not UTF-8: %w", ErrEncoding)
+		return nil, fmt.Errorf("input is not UTF-8: %w", ErrEncoding)
 	}
 	var head struct{ Version int }
 	whole := json.NewDecoder(bytes.NewReader(data))
@@ -93,10 +93,10 @@ func decodeJSON(data []byte, limits Limits) (*Snapshot, error) {
 		return nil, fmt.Errorf("byte %d: %w: %w", whole.InputOffset(), err, ErrEncoding)
 	}
 	if _, err := whole.Token(); !errors.Is(err, io.EOF) {
-		return nil, fmt.Errorf("byte %d: more after the ring: %w", whole.InputOffset(), ErrEncoding)
+		return nil, fmt.Errorf("byte %d: unexpected data after the ring: %w", whole.InputOffset(), ErrEncoding)
 	}
 	if head.Version != jsonVersion {
-		return nil, fmt.Errorf("version %d: this package reads %d: %w", head.Version, jsonVersion, ErrVersion)
+		return nil, fmt.Errorf("got version %d, want %d: %w", head.Version, jsonVersion, ErrVersion)
 	}
 	in := jsonReader{limits: limits, dec: json.NewDecoder(bytes.NewReader(data))}
 	if err := in.ring(); err != nil {
@@ -147,7 +147,7 @@ func (r *jsonReader) ring() error {
 // object reads an object of these fields.
 func (r *jsonReader) object(fields []jsonField) error {
 	if t, err := r.dec.Token(); err != nil || t != json.Delim('{') {
-		return fmt.Errorf("byte %d: want an object, have %v: %w", r.dec.InputOffset(), t, ErrEncoding)
+		return fmt.Errorf("byte %d: got %v, want an object: %w", r.dec.InputOffset(), t, ErrEncoding)
 	}
 	for r.dec.More() {
 		name, err := r.dec.Token()
@@ -156,7 +156,7 @@ func (r *jsonReader) object(fields []jsonField) error {
 		}
 		i := slices.IndexFunc(fields, func(f jsonField) bool { return f.name == name })
 		if i < 0 || fields[i].seen {
-			return fmt.Errorf("byte %d: field %.40q is unknown or there twice: %w", r.dec.InputOffset(), name, ErrEncoding)
+			return fmt.Errorf("byte %d: field %.40q is unknown or duplicated: %w", r.dec.InputOffset(), name, ErrEncoding)
 		}
 		fields[i].seen = true
 		if err := r.value(fields[i]); err != nil {
@@ -197,7 +197,7 @@ func (r *jsonReader) wrap(err error) error {
 // list reads the nodes.
 func (r *jsonReader) list() error {
 	if t, err := r.dec.Token(); err != nil || t != json.Delim('[') {
-		return fmt.Errorf("byte %d: want an array of nodes, have %v: %w", r.dec.InputOffset(), t, ErrEncoding)
+		return fmt.Errorf("byte %d: got %v, want an array of nodes: %w", r.dec.InputOffset(), t, ErrEncoding)
 	}
 	for r.dec.More() {
 		n, err := r.node()
@@ -205,7 +205,7 @@ func (r *jsonReader) list() error {
 			return err
 		}
 		if r.nodes = append(r.nodes, n); len(r.nodes) > r.limits.Nodes {
-			return fmt.Errorf("more than %d nodes, the limit: %w", r.limits.Nodes, ErrTooManyNodes)
+			return fmt.Errorf("number of nodes exceeds the limit of %d: %w", r.limits.Nodes, ErrTooManyNodes)
 		}
 	}
 	_, err := r.dec.Token() // the closing bracket
@@ -228,7 +228,7 @@ func (r *jsonReader) node() (Node, error) {
 	}
 	if len(meta) > 0 {
 		if n.Meta != "" {
-			return Node{}, fmt.Errorf("node %q: both meta and meta_base64: %w", n.ID, ErrEncoding)
+			return Node{}, fmt.Errorf("node %q: both meta and meta_base64 are set: %w", n.ID, ErrEncoding)
 		}
 		n.Meta = string(meta)
 	}

@@ -7,7 +7,7 @@ import "errors"
 var (
 	// ErrID reports an empty node ID, or an ID or zone that is longer than [MaxIDLen]
 	// or is not valid UTF-8.
-	ErrID = errors.New("bad id")
+	ErrID = errors.New("invalid id")
 
 	// ErrDuplicate reports a node ID that is listed twice or is already in the ring.
 	ErrDuplicate = errors.New("duplicate id")
@@ -30,18 +30,18 @@ var (
 
 	// ErrOptions reports an option that is out of range, or an operation on two rings
 	// whose options are incompatible.
-	ErrOptions = errors.New("bad options")
+	ErrOptions = errors.New("invalid options")
 
 	// ErrProbes reports a request for ranges from a ring with Probes > 1. In such a
 	// ring, nodes do not own contiguous ranges of the circle.
-	ErrProbes = errors.New("no arcs with more than one probe")
+	ErrProbes = errors.New("ranges are undefined with more than one probe")
 
 	// ErrEncoding reports input that is not a valid ring encoding, or is longer than
 	// the [Limits] of the decoder allow.
-	ErrEncoding = errors.New("bad encoding")
+	ErrEncoding = errors.New("invalid encoding")
 
 	// ErrVersion reports an encoding version that this package does not support.
-	ErrVersion = errors.New("unknown version")
+	ErrVersion = errors.New("unsupported version")
 
 	// ErrFingerprint reports a corrupted or edited encoding: its options and nodes do
 	// not match the fingerprint stored with them.
@@ -49,8 +49,8 @@ var (
 
 	// ErrBound reports that the factor passed to [NewBounded] is less than 1, infinite
 	// or NaN.
-	ErrBound = errors.New("bad load bound")
+	ErrBound = errors.New("invalid load bound")
 
 	// ErrDone reports the use of a [Tx] after [Ring.Update] has returned.
-	ErrDone = errors.New("update is over")
+	ErrDone = errors.New("transaction used after Update returned")
 )

@@ -49,14 +49,14 @@ func TestErrors(t *testing.T) {
 		says []string
 	}{
 		{"Set without id", set(hashring.Node{}), hashring.ErrID, []string{"empty node id"}},
-		{"Set of a long id", set(hashring.Node{ID: long}), hashring.ErrID, []string{"1025 bytes", "xxx", "at most 1024"}},
+		{"Set of a long id", set(hashring.Node{ID: long}), hashring.ErrID, []string{"1025 bytes", "xxx", "exceeds the limit of 1024"}},
 		{"Set of an id of bytes", set(hashring.Node{ID: "a\xff"}), hashring.ErrID, []string{`"a\xff"`, "not UTF-8"}},
 		{"Set of a long zone", set(hashring.Node{ID: "a", Zone: long}), hashring.ErrID, []string{`"a"`, "zone of 1025 bytes"}},
 		{"Set of a zone of bytes", set(hashring.Node{ID: "a", Zone: "\xff"}), hashring.ErrID, []string{`"a"`, "zone", "UTF-8"}},
-		{"Set of long metadata", set(hashring.Node{ID: "a", Meta: longMeta}), hashring.ErrMeta, []string{`"a"`, "65537 bytes", "at most 65536"}},
+		{"Set of long metadata", set(hashring.Node{ID: "a", Meta: longMeta}), hashring.ErrMeta, []string{`"a"`, "65537 bytes", "exceeds the limit of 65536"}},
 		{"Set of a weight below 0", set(hashring.Node{ID: "b", Weight: -1}), hashring.ErrWeight, []string{`"b"`, "weight -1", "1 to 65536"}},
 		{"Set of a weight above all", set(hashring.Node{ID: "n", Weight: hashring.MaxWeight + 1}), hashring.ErrWeight, []string{`"n"`, "weight 65537", "1 to 65536"}},
-		{"Set of too many points", set(hashring.Node{ID: "n", Weight: 4093}), hashring.ErrTooManyPoints, []string{`"n"`, "4093", "268500992 points", "at most 268435456"}},
+		{"Set of too many points", set(hashring.Node{ID: "n", Weight: 4093}), hashring.ErrTooManyPoints, []string{`"n"`, "4093", "268500992 points", "exceed the limit of 268435456"}},
 		{"Add without id", func(r *ring) error { return r.Add(hashring.Node{}) }, hashring.ErrID, []string{"empty node id"}},
 		{"Add of a known id", func(r *ring) error { return r.Add(hashring.Node{ID: "b"}) }, hashring.ErrDuplicate, []string{`"b"`}},
 		{"SetWeight of an unknown id", func(r *ring) error { return r.SetWeight("n", 2) }, hashring.ErrUnknown, []string{`"n"`}},
@@ -88,7 +88,7 @@ func TestErrors(t *testing.T) {
 		{"New of a bad weight", fresh(hashring.Options{}, hashring.Node{ID: "a", Weight: math.MinInt}), hashring.ErrWeight, []string{`"a"`, strconv.Itoa(math.MinInt)}},
 		{"New of long metadata", fresh(hashring.Options{}, hashring.Node{ID: "a", Meta: longMeta}), hashring.ErrMeta, []string{`"a"`}},
 		{"New of too many points", fresh(hashring.Options{Points: hashring.MaxWeight}, hashring.Node{ID: "a", Weight: 4097}), hashring.ErrTooManyPoints, []string{"268500992 points"}},
-		{"New of too many nodes", fresh(hashring.Options{}, make([]hashring.Node, hashring.MaxNodes+1)...), hashring.ErrTooManyNodes, []string{"1048576 nodes", "at most 1048575"}},
+		{"New of too many nodes", fresh(hashring.Options{}, make([]hashring.Node, hashring.MaxNodes+1)...), hashring.ErrTooManyNodes, []string{"1048576 nodes", "exceed the limit of 1048575"}},
 		{"New of points below 0", fresh(hashring.Options{Points: -1}), hashring.ErrOptions, []string{"points -1", "1 to 65536"}},
 		{"New of too many points a weight", fresh(hashring.Options{Points: hashring.MaxWeight + 1}), hashring.ErrOptions, []string{"points 65537"}},
 		{"New of probes below 0", fresh(hashring.Options{Probes: -1}), hashring.ErrOptions, []string{"probes -1", "1 to 16"}},
@@ -125,7 +125,7 @@ func TestErrors(t *testing.T) {
 
 		{"UnmarshalBinary of text", func(r *ring) error { return r.UnmarshalBinary([]byte("text")) }, hashring.ErrEncoding, []string{"decode", `"CLHR"`}},
 		{"UnmarshalJSON of binary", func(r *ring) error { return r.UnmarshalJSON([]byte("CLHR")) }, hashring.ErrEncoding, []string{"decode", "invalid character"}},
-		{"UnmarshalJSON of a later version", func(r *ring) error { return jsonOf(r, `"version":1`, `"version":3`) }, hashring.ErrVersion, []string{"version 3", "reads 1"}},
+		{"UnmarshalJSON of a later version", func(r *ring) error { return jsonOf(r, `"version":1`, `"version":3`) }, hashring.ErrVersion, []string{"version 3", "want 1"}},
 		{"UnmarshalJSON of an unknown layout", func(r *ring) error { return jsonOf(r, `"v1"`, `"v9"`) }, hashring.ErrOptions, []string{"decode", `"v9"`}},
 		{"UnmarshalJSON of another weight", func(r *ring) error { return jsonOf(r, `"weight":3`, `"weight":4`) }, hashring.ErrFingerprint, []string{"fingerprint"}},
 	} {

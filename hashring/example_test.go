@@ -50,7 +50,7 @@ func ExampleRing_Update() {
 	fmt.Println(err, errors.Is(err, hashring.ErrDuplicate))
 	fmt.Println(ring.Has("old"))
 	// Output:
-	// hashring: node "small" is in the ring already: duplicate id true
+	// hashring: node "small" is already in the ring: duplicate id true
 	// true
 }
 

@@ -27,9 +27,9 @@ type Jump struct {
 func NewJump(n int) (*Jump, error) {
 	switch {
 	case n < 0:
-		return nil, fmt.Errorf("hashring: jump: %d nodes: want 0 to %d: %w", n, MaxNodes, ErrOptions)
+		return nil, fmt.Errorf("hashring: jump: got %d nodes, want 0 to %d: %w", n, MaxNodes, ErrOptions)
 	case n > MaxNodes:
-		return nil, fmt.Errorf("hashring: jump: %d nodes: at most %d: %w", n, MaxNodes, ErrTooManyNodes)
+		return nil, fmt.Errorf("hashring: jump: %d nodes exceed the limit of %d: %w", n, MaxNodes, ErrTooManyNodes)
 	}
 	return &Jump{n}, nil
 }

@@ -64,12 +64,12 @@ func NewMaglev(nodes []Node, size int) (*Maglev, error) {
 	}
 	switch {
 	case size < len(nodes):
-		return nil, fmt.Errorf("hashring: maglev: table of %d slots for %d nodes: want a prime of some hundred times the nodes: %w",
+		return nil, fmt.Errorf("hashring: maglev: table size %d is too small for %d nodes: want a prime of about 100 times the number of nodes: %w",
 			size, len(nodes), ErrOptions)
 	case size > maglevSizeMax:
-		return nil, fmt.Errorf("hashring: maglev: table of %d slots: at most %d: %w", size, maglevSizeMax, ErrOptions)
+		return nil, fmt.Errorf("hashring: maglev: table size %d exceeds the limit of %d: %w", size, maglevSizeMax, ErrOptions)
 	case !isPrime(size):
-		return nil, fmt.Errorf("hashring: maglev: table of %d slots: want a prime: %w", size, ErrOptions)
+		return nil, fmt.Errorf("hashring: maglev: table size %d is not prime: %w", size, ErrOptions)
 	}
 	m := &Maglev{n: len(nodes)}
 	if len(nodes) == 0 {

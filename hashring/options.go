@@ -61,7 +61,7 @@ type Options struct {
 // String returns a human-readable description of the options, with defaults filled in.
 func (o Options) String() string {
 	o = o.withDefaults()
-	return fmt.Sprintf("layout %v, %d points a weight, probes %d", o.Layout, o.Points, o.Probes)
+	return fmt.Sprintf("layout %v, points %d, probes %d", o.Layout, o.Points, o.Probes)
 }
 
 // withDefaults fills in what is zero.
@@ -87,7 +87,7 @@ func (o Options) validate() error {
 	case o.Probes < 1 || o.Probes > MaxProbes:
 		return fmt.Errorf("probes %d: want 1 to %d: %w", o.Probes, MaxProbes, ErrOptions)
 	case o.Probes > 1 && o.Layout == Clusterluck:
-		return fmt.Errorf("probes %d: layout clusterluck has one: %w", o.Probes, ErrOptions)
+		return fmt.Errorf("probes %d: layout clusterluck supports only one probe: %w", o.Probes, ErrOptions)
 	}
 	return nil
 }
@@ -125,15 +125,15 @@ func (n Node) validate() error {
 	case n.ID == "":
 		return fmt.Errorf("empty node id: %w", ErrID)
 	case len(n.ID) > MaxIDLen:
-		return fmt.Errorf("node id of %d bytes (%.32q...): at most %d: %w", len(n.ID), n.ID, MaxIDLen, ErrID)
+		return fmt.Errorf("node id of %d bytes (%.32q...) exceeds the limit of %d: %w", len(n.ID), n.ID, MaxIDLen, ErrID)
 	case !utf8.ValidString(n.ID):
 		return fmt.Errorf("node id %q: not UTF-8: %w", n.ID, ErrID)
 	case n.Weight < 1 || n.Weight > MaxWeight:
 		return fmt.Errorf("node %q: weight %d: want 1 to %d: %w", n.ID, n.Weight, MaxWeight, ErrWeight)
 	case len(n.Zone) > MaxIDLen || !utf8.ValidString(n.Zone):
-		return fmt.Errorf("node %q: zone of %d bytes: want UTF-8 of at most %d: %w", n.ID, len(n.Zone), MaxIDLen, ErrID)
+		return fmt.Errorf("node %q: zone of %d bytes: want valid UTF-8 of at most %d bytes: %w", n.ID, len(n.Zone), MaxIDLen, ErrID)
 	case len(n.Meta) > MaxMetaLen:
-		return fmt.Errorf("node %q: metadata of %d bytes: at most %d: %w", n.ID, len(n.Meta), MaxMetaLen, ErrMeta)
+		return fmt.Errorf("node %q: metadata of %d bytes exceeds the limit of %d: %w", n.ID, len(n.Meta), MaxMetaLen, ErrMeta)
 	}
 	return nil
 }

@@ -64,7 +64,7 @@ type placedNode struct {
 // placedNodes checks the nodes and returns them by id.
 func placedNodes(nodes []Node) ([]placedNode, error) {
 	if len(nodes) > MaxNodes {
-		return nil, fmt.Errorf("%d nodes: at most %d: %w", len(nodes), MaxNodes, ErrTooManyNodes)
+		return nil, fmt.Errorf("%d nodes exceed the limit of %d: %w", len(nodes), MaxNodes, ErrTooManyNodes)
 	}
 	sorted := make([]placedNode, len(nodes))
 	for i, n := range nodes {
@@ -77,7 +77,7 @@ func placedNodes(nodes []Node) ([]placedNode, error) {
 	slices.SortFunc(sorted, func(a, b placedNode) int { return cmp.Compare(a.id, b.id) })
 	for i := 1; i < len(sorted); i++ {
 		if sorted[i].id == sorted[i-1].id {
-			return nil, fmt.Errorf("node %q is given twice: %w", sorted[i].id, ErrDuplicate)
+			return nil, fmt.Errorf("node %q is listed twice: %w", sorted[i].id, ErrDuplicate)
 		}
 	}
 	return sorted, nil

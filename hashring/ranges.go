@@ -71,11 +71,11 @@ func (r Range) Contains(p uint64) bool { return (p-r.First)&(circle-1) < r.Len()
 // ring has Probes > 1.
 func (s *Snapshot) Ranges(id string) ([]Range, error) {
 	if s.opts.Probes > 1 {
-		return nil, fmt.Errorf("hashring: ranges of %q with %d probes: %w", id, s.opts.Probes, ErrProbes)
+		return nil, fmt.Errorf("hashring: cannot list ranges of node %q in a ring with %d probes: %w", id, s.opts.Probes, ErrProbes)
 	}
 	slot, ok := s.m.slot(id)
 	if !ok {
-		return nil, fmt.Errorf("hashring: ranges of %q: %w", id, ErrUnknown)
+		return nil, fmt.Errorf("hashring: cannot list ranges of node %q: %w", id, ErrUnknown)
 	}
 	var ranges []Range
 	s.arcs(func(r Range, of uint32) {

@@ -61,7 +61,7 @@ func newSnapshot(opts Options, nodes []Node) (*Snapshot, error) {
 // checkNodes returns the nodes with defaults filled in, sorted by id.
 func checkNodes(opts Options, nodes []Node) ([]Node, error) {
 	if len(nodes) > MaxNodes {
-		return nil, fmt.Errorf("%d nodes: at most %d: %w", len(nodes), MaxNodes, ErrTooManyNodes)
+		return nil, fmt.Errorf("%d nodes exceed the limit of %d: %w", len(nodes), MaxNodes, ErrTooManyNodes)
 	}
 	sorted := make([]Node, len(nodes))
 	points := int64(0)
@@ -79,7 +79,7 @@ func checkNodes(opts Options, nodes []Node) ([]Node, error) {
 	slices.SortFunc(sorted, func(a, b Node) int { return cmp.Compare(a.ID, b.ID) })
 	for i := 1; i < len(sorted); i++ {
 		if sorted[i].ID == sorted[i-1].ID {
-			return nil, fmt.Errorf("node %q is given twice: %w", sorted[i].ID, ErrDuplicate)
+			return nil, fmt.Errorf("node %q is listed twice: %w", sorted[i].ID, ErrDuplicate)
 		}
 	}
 	return sorted, nil
@@ -87,7 +87,7 @@ func checkNodes(opts Options, nodes []Node) ([]Node, error) {
 
 func checkPoints(points int64) error {
 	if points > MaxPoints {
-		return fmt.Errorf("%d points (weights x points a weight): at most %d: %w", points, MaxPoints, ErrTooManyPoints)
+		return fmt.Errorf("%d points (total weight x points per unit of weight) exceed the limit of %d: %w", points, MaxPoints, ErrTooManyPoints)
 	}
 	return nil
 }

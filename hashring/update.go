@@ -103,7 +103,7 @@ func (tx *Tx) set(n Node) error {
 	}
 	old, had := tx.Get(n.ID)
 	if !had && tx.nodes == MaxNodes {
-		return fmt.Errorf("node %q: the ring has %d already: %w", n.ID, MaxNodes, ErrTooManyNodes)
+		return fmt.Errorf("node %q: the ring is at the limit of %d nodes: %w", n.ID, MaxNodes, ErrTooManyNodes)
 	}
 	points := tx.points + int64(n.Weight-old.Weight)*int64(tx.base.opts.Points)
 	if err := checkPoints(points); err != nil {
@@ -124,7 +124,7 @@ func (tx *Tx) set(n Node) error {
 // Add adds a new node as part of the transaction. See [Ring.Add].
 func (tx *Tx) Add(n Node) error {
 	if tx.Has(n.ID) && !tx.done {
-		return fmt.Errorf("hashring: node %q is in the ring already: %w", n.ID, ErrDuplicate)
+		return fmt.Errorf("hashring: node %q is already in the ring: %w", n.ID, ErrDuplicate)
 	}
 	return tx.Set(n)
 }
@@ -323,7 +323,7 @@ func (r *Ring) Intersect(o *Ring) (*Ring, error) {
 func (r *Ring) combine(o *Ring, pick func(a, b *Node) (Node, bool)) (*Ring, error) {
 	sa, sb := r.load(), o.load()
 	if sa.opts != sb.opts {
-		return nil, fmt.Errorf("hashring: rings with %v and with %v: %w", sa.opts, sb.opts, ErrOptions)
+		return nil, fmt.Errorf("hashring: cannot combine rings with different options: got (%v) and (%v): %w", sa.opts, sb.opts, ErrOptions)
 	}
 	as, bs := sa.m.sorted(), sb.m.sorted()
 	nodes := make([]Node, 0, len(as)+len(bs))

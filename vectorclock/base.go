@@ -20,7 +20,7 @@ func (c *Clock) Compact(base *Clock) error {
 	for d := range differences(b, base.read()) {
 		switch {
 		case d.a.Count < d.b.Count:
-			return fmt.Errorf("vectorclock: compact: actor %q counts %d, and %d in the base: %w", d.actor, d.a.Count, d.b.Count, ErrBase)
+			return fmt.Errorf("vectorclock: compact: actor %q has count %d, less than %d in the base: %w", d.actor, d.a.Count, d.b.Count, ErrBase)
 		case !d.inA:
 			continue
 		case d.inB && d.a.Count == d.b.Count:

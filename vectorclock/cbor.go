@@ -122,7 +122,7 @@ func (d *Decoder) DecodeCBOR(data []byte) (Clock, error) {
 func decodeCBOR(data []byte, d *Decoder) (*body, error) {
 	maxBytes, maxEntries := d.limits()
 	if len(data) > maxBytes {
-		return nil, fmt.Errorf("%d bytes: the limit is %d: %w", len(data), maxBytes, ErrEncoding)
+		return nil, fmt.Errorf("input of %d bytes exceeds the limit of %d: %w", len(data), maxBytes, ErrEncoding)
 	}
 	r := cborReader{reader{data: data}}
 	parts := r.head(cborArray, "an array")
@@ -131,9 +131,9 @@ func decodeCBOR(data []byte, d *Decoder) (*body, error) {
 	case r.err != nil:
 		return nil, r.err
 	case parts != 1 && parts != 3:
-		return nil, fmt.Errorf("an array of %d: want 1 or 3: %w", parts, ErrEncoding)
+		return nil, fmt.Errorf("got an array of length %d, want 1 or 3: %w", parts, ErrEncoding)
 	case n > uint64(maxEntries):
-		return nil, fmt.Errorf("%d entries: the limit is %d: %w", n, maxEntries, ErrEncoding)
+		return nil, fmt.Errorf("%d entries exceed the limit of %d: %w", n, maxEntries, ErrEncoding)
 	}
 	const least = 6 // bytes of an entry: two of the actor, four of the array
 	entries := make([]named, 0, min(n, uint64(len(data)/least)))
@@ -145,7 +145,7 @@ func decodeCBOR(data []byte, d *Decoder) (*body, error) {
 		if len(entries) > 0 {
 			before := entries[len(entries)-1].actor
 			if len(before) > len(e.actor) || len(before) == len(e.actor) && before >= e.actor {
-				return nil, fmt.Errorf("byte %d: actor %q after %q: not in the one order: %w", r.at, e.actor, before, ErrEncoding)
+				return nil, fmt.Errorf("byte %d: actor %q after %q: not in canonical order: %w", r.at, e.actor, before, ErrEncoding)
 			}
 		}
 		entries = append(entries, e)
@@ -155,7 +155,7 @@ func decodeCBOR(data []byte, d *Decoder) (*body, error) {
 		memory = r.lost()
 	}
 	if r.err == nil && r.at < len(data) {
-		r.fail(fmt.Sprintf("%d bytes more after the clock", len(data)-r.at))
+		r.fail(fmt.Sprintf("%d unexpected bytes after the clock", len(data)-r.at))
 	}
 	if r.err != nil {
 		return nil, r.err
@@ -186,7 +186,7 @@ func (r *cborReader) any() (major byte, v uint64) {
 		return major, v
 	}
 	if v > 27 {
-		r.fail("a length that is not definite")
+		r.fail("indefinite or reserved length")
 		return 0, 0
 	}
 	size := 1 << (v - 24)
@@ -194,7 +194,7 @@ func (r *cborReader) any() (major byte, v uint64) {
 	copy(word[8-size:], r.bytes(size))
 	v = binary.BigEndian.Uint64(word[:])
 	if r.err == nil && v < leastOf[size] {
-		r.fail("a number that is not in its shortest form")
+		r.fail("number is not in its shortest form")
 	}
 	return major, v
 }
@@ -205,7 +205,7 @@ func (r *cborReader) int() int64 {
 	case r.err != nil:
 		return 0
 	case v > math.MaxInt64 || major != cborUint && major != cborNeg:
-		r.fail("want a number of 64 bits")
+		r.fail("want a 64-bit integer")
 		return 0
 	case major == cborNeg:
 		return -1 - int64(v)
@@ -214,15 +214,15 @@ func (r *cborReader) int() int64 {
 }
 
 func (r *cborReader) entry() named {
-	size := r.head(cborText, "the name of an actor")
+	size := r.head(cborText, "an actor name")
 	if size > MaxActorLen {
-		r.err = fmt.Errorf("byte %d: a name of %d bytes: %w", r.at, size, ErrActor)
+		r.err = fmt.Errorf("byte %d: name of %d bytes exceeds the limit of %d: %w", r.at, size, MaxActorLen, ErrActor)
 		r.data = r.data[:r.at]
 		return named{}
 	}
 	name := r.bytes(int(size))
-	if r.head(cborArray, "an array of count and times") != 3 {
-		r.fail("want an array of three")
+	if r.head(cborArray, "an array of a count and two timestamps") != 3 {
+		r.fail("want an array of length 3")
 	}
 	e := Entry{Count: r.head(cborUint, "a count")}
 	e.Inserted = r.int()

@@ -65,26 +65,26 @@ func (d *Decoder) Decode(data []byte) (Clock, error) {
 func (d *Decoder) decode(data []byte) (*body, error) {
 	maxBytes, maxEntries := d.limits()
 	if len(data) > maxBytes {
-		return nil, fmt.Errorf("%d bytes: the limit is %d: %w", len(data), maxBytes, ErrEncoding)
+		return nil, fmt.Errorf("input of %d bytes exceeds the limit of %d: %w", len(data), maxBytes, ErrEncoding)
 	}
 	r := reader{data: data}
 	if string(r.bytes(len(magic))) != magic {
-		return nil, fmt.Errorf("no %q at the start: %w", magic, ErrEncoding)
+		return nil, fmt.Errorf("missing %q prefix: %w", magic, ErrEncoding)
 	}
 	head := r.byte()
 	if v := head >> 4; r.err == nil && v != wireVersion {
-		return nil, fmt.Errorf("version %d: this package reads %d: %w", v, wireVersion, ErrVersion)
+		return nil, fmt.Errorf("got version %d, want %d: %w", v, wireVersion, ErrVersion)
 	}
 	flags, n := head&flagsMask, r.int()
 	if n > maxEntries {
-		return nil, fmt.Errorf("%d entries: the limit is %d: %w", n, maxEntries, ErrEncoding)
+		return nil, fmt.Errorf("%d entries exceed the limit of %d: %w", n, maxEntries, ErrEncoding)
 	}
 	section := r.section(flags, n)
 	switch {
 	case r.err != nil:
 		return nil, r.err
 	case flags&^flagsKnown != 0 || flags&flagTainted != 0 && flags&flagTrimmed == 0:
-		return nil, fmt.Errorf("flags %#x: %w", flags, ErrEncoding)
+		return nil, fmt.Errorf("invalid flags %#x: %w", flags, ErrEncoding)
 	}
 	actors, err := d.roster(section, flags&flagUUIDs, n)
 	if err != nil {
@@ -102,11 +102,11 @@ func (d *Decoder) decode(data []byte) (*body, error) {
 	if flags&flagTrimmed != 0 {
 		b.lost = lost{int64(r.uint64()), r.uint64(), true, flags&flagTainted != 0}
 		if b.tainted && b.receipt != 0 {
-			r.fail("a receipt that does not tell")
+			r.fail("receipt is marked as unknown but is nonzero")
 		}
 	}
 	if r.err == nil && r.at < len(data) {
-		r.fail(fmt.Sprintf("%d bytes more after the clock", len(data)-r.at))
+		r.fail(fmt.Sprintf("%d unexpected bytes after the clock", len(data)-r.at))
 	}
 	return b, r.err
 }
@@ -130,7 +130,7 @@ func (r *reader) section(flags byte, n int) []byte {
 func (d *Decoder) roster(section []byte, flags byte, n int) (*roster, error) {
 	if n == 0 {
 		if flags != 0 {
-			return nil, fmt.Errorf("actors without entries: %w", ErrEncoding)
+			return nil, fmt.Errorf("UUID flag is set on an empty clock: %w", ErrEncoding)
 		}
 		return noActors, nil
 	}
@@ -189,7 +189,7 @@ func decodeNames(section []byte, n int) ([]string, error) {
 		names, before = append(names, name), name
 	}
 	if r.at < len(section) || uuids {
-		return nil, fmt.Errorf("the actors are not in the one form: %w", ErrEncoding)
+		return nil, fmt.Errorf("actor names are not in canonical form: %w", ErrEncoding)
 	}
 	return names, nil
 }

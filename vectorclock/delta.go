@@ -48,7 +48,7 @@ func (c *Clock) AppendDelta(dst []byte, base *Clock) ([]byte, error) {
 	for diff := range differences(a, b) {
 		switch {
 		case !diff.inB:
-			return dst, fmt.Errorf("vectorclock: delta: actor %q left since the base: %w", diff.actor, ErrBase)
+			return dst, fmt.Errorf("vectorclock: delta: actor %q is in the base but not in the clock: %w", diff.actor, ErrBase)
 		case diff.inA && diff.a == diff.b:
 			continue
 		}
@@ -71,13 +71,13 @@ func (c *Clock) AppendDelta(dst []byte, base *Clock) ([]byte, error) {
 func (c *Clock) ApplyDelta(data []byte) error {
 	const head = len(deltaMagic) + 1 + 8
 	if len(data) < head || string(data[:len(deltaMagic)]) != deltaMagic {
-		return fmt.Errorf("vectorclock: delta: no %q at the start: %w", deltaMagic, ErrEncoding)
+		return fmt.Errorf("vectorclock: delta: missing %q prefix: %w", deltaMagic, ErrEncoding)
 	}
 	if v := data[len(deltaMagic)]; v != wireVersion {
-		return fmt.Errorf("vectorclock: delta: version %d: this package reads %d: %w", v, wireVersion, ErrVersion)
+		return fmt.Errorf("vectorclock: delta: got version %d, want %d: %w", v, wireVersion, ErrVersion)
 	}
 	if want, have := binary.LittleEndian.Uint64(data[head-8:]), c.Hash(); want != have {
-		return fmt.Errorf("vectorclock: delta: of a clock with hash %016x, this one has %016x: %w", want, have, ErrBase)
+		return fmt.Errorf("vectorclock: delta: base has hash %016x, but this clock has hash %016x: %w", want, have, ErrBase)
 	}
 	d, err := new(Decoder).decode(data[head:])
 	if err != nil {
@@ -91,7 +91,7 @@ func (c *Clock) ApplyDelta(data []byte) error {
 		e := diff.a
 		if diff.inB {
 			if diff.inA && diff.a == diff.b {
-				return fmt.Errorf("vectorclock: delta: actor %q is as it was: %w", diff.actor, ErrEncoding)
+				return fmt.Errorf("vectorclock: delta: entry for actor %q is unchanged from the base: %w", diff.actor, ErrEncoding)
 			}
 			e = diff.b
 		}

@@ -96,18 +96,18 @@ func TestErrorsSayWhatIsLeftOver(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		want := ": 3 bytes more"
+		want := ": 3 unexpected bytes"
 		if name == "JSON" {
-			want = "more after the clock"
+			want = "unexpected data after the clock"
 		}
 		if err := form.decode(new(vectorclock.Clock), append(data, "{}}"...)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s with three bytes behind it: %v, want %q", name, err, want)
 		}
 	}
-	if _, err := texts.Decode([]byte("S\x01\x00{}}")); err == nil || !strings.Contains(err.Error(), ": 3 bytes more") {
+	if _, err := texts.Decode([]byte("S\x01\x00{}}")); err == nil || !strings.Contains(err.Error(), ": 3 unexpected bytes") {
 		t.Errorf("siblings with three bytes behind them: %v", err)
 	}
-	if _, err := texts.Decode([]byte("S\x01\x01\x00\x01a\x09\x03\x00\x00")); err == nil || !strings.Contains(err.Error(), "3 values of 9 writes in 2 bytes") {
+	if _, err := texts.Decode([]byte("S\x01\x01\x00\x01a\x09\x03\x00\x00")); err == nil || !strings.Contains(err.Error(), "3 values for 9 writes, with 2 bytes left") {
 		t.Errorf("a writer of three values in two bytes: %v", err)
 	}
 }

@@ -7,19 +7,19 @@ import "errors"
 var (
 	// ErrActor reports an actor name that is empty, longer than [MaxActorLen], or not
 	// valid UTF-8.
-	ErrActor = errors.New("bad actor")
+	ErrActor = errors.New("invalid actor name")
 
 	// ErrCount reports a count that exceeds [MaxCount], or would after an increment.
 	ErrCount = errors.New("count out of range")
 
 	// ErrBase reports that a clock is incompatible with the base clock of an operation;
 	// see [Clock.Compact], [Clock.AppendDelta] and [Clock.ApplyDelta].
-	ErrBase = errors.New("another base")
+	ErrBase = errors.New("base clock mismatch")
 
 	// ErrEncoding reports input that is malformed, is not in canonical form, or exceeds
 	// a decoder's limits.
-	ErrEncoding = errors.New("bad encoding")
+	ErrEncoding = errors.New("invalid encoding")
 
 	// ErrVersion reports an encoding version that this package does not support.
-	ErrVersion = errors.New("unknown version")
+	ErrVersion = errors.New("unsupported version")
 )

@@ -107,10 +107,10 @@ type named struct {
 func decodeJSON(data []byte, d *Decoder) (*body, error) {
 	maxBytes, maxEntries := d.limits()
 	if len(data) > maxBytes {
-		return nil, fmt.Errorf("%d bytes: the limit is %d: %w", len(data), maxBytes, ErrEncoding)
+		return nil, fmt.Errorf("input of %d bytes exceeds the limit of %d: %w", len(data), maxBytes, ErrEncoding)
 	}
 	if !utf8.Valid(data) || halfSurrogate(data) {
-		return nil, fmt.Errorf("not UTF-8, or half a character behind \\u: %w", ErrEncoding)
+		return nil, fmt.Errorf("input is not UTF-8, or has an unpaired surrogate escape: %w", ErrEncoding)
 	}
 	r := jsonReader{dec: json.NewDecoder(bytes.NewReader(data))}
 	var entries []named
@@ -118,12 +118,12 @@ func decodeJSON(data []byte, d *Decoder) (*body, error) {
 	err := r.object(func(actor string) error {
 		if actor == "" {
 			if memory.trimmed {
-				return fmt.Errorf("byte %d: %q is there twice: %w", r.dec.InputOffset(), actor, ErrEncoding)
+				return fmt.Errorf("byte %d: duplicate key %q: %w", r.dec.InputOffset(), actor, ErrEncoding)
 			}
 			return r.lost(&memory)
 		}
 		if len(entries) == maxEntries {
-			return fmt.Errorf("more than %d entries, the limit: %w", maxEntries, ErrEncoding)
+			return fmt.Errorf("number of entries exceeds the limit of %d: %w", maxEntries, ErrEncoding)
 		}
 		if err := checkActor(actor); err != nil {
 			return err
@@ -136,7 +136,7 @@ func decodeJSON(data []byte, d *Decoder) (*body, error) {
 		return nil, err
 	}
 	if _, err := r.dec.Token(); !errors.Is(err, io.EOF) {
-		return nil, fmt.Errorf("byte %d: more after the clock: %w", r.dec.InputOffset(), ErrEncoding)
+		return nil, fmt.Errorf("byte %d: unexpected data after the clock: %w", r.dec.InputOffset(), ErrEncoding)
 	}
 	return bodyOf(entries, memory)
 }
@@ -150,7 +150,7 @@ func bodyOf(entries []named, memory lost) (*body, error) {
 	names := make([]string, n)
 	for i, e := range entries {
 		if i > 0 && e.actor == names[i-1] {
-			return nil, fmt.Errorf("actor %q is there twice: %w", e.actor, ErrEncoding)
+			return nil, fmt.Errorf("duplicate actor %q: %w", e.actor, ErrEncoding)
 		}
 		if err := checkActor(e.actor); err != nil {
 			return nil, err
@@ -170,7 +170,7 @@ type jsonReader struct{ dec *json.Decoder }
 
 func (r *jsonReader) wrap(err error) error {
 	if wrong := new(json.UnmarshalTypeError); errors.As(err, &wrong) { // its text holds the whole value
-		return fmt.Errorf("byte %d: want a whole number of 64 bits, have %.40s: %w", r.dec.InputOffset(), wrong.Value, ErrEncoding)
+		return fmt.Errorf("byte %d: got %.40s, want a 64-bit integer: %w", r.dec.InputOffset(), wrong.Value, ErrEncoding)
 	}
 	return fmt.Errorf("byte %d: %w: %w", r.dec.InputOffset(), err, ErrEncoding)
 }
@@ -182,7 +182,7 @@ func (r *jsonReader) object(field func(name string) error) error {
 	case err != nil:
 		return r.wrap(err)
 	case t != json.Delim('{'):
-		return fmt.Errorf("byte %d: want an object, have %.40v: %w", r.dec.InputOffset(), t, ErrEncoding)
+		return fmt.Errorf("byte %d: got %.40v, want an object: %w", r.dec.InputOffset(), t, ErrEncoding)
 	}
 	for r.dec.More() {
 		t, err := r.dec.Token()
@@ -211,13 +211,13 @@ func (r *jsonReader) entry(actor string) (Entry, error) {
 		case name == "time" && e.Time == nil:
 			return value(r, &e.Time)
 		}
-		return fmt.Errorf("actor %.40q: field %.40q is unknown or there twice: %w", actor, name, ErrEncoding)
+		return fmt.Errorf("actor %.40q: field %.40q is unknown or duplicated: %w", actor, name, ErrEncoding)
 	})
 	if err != nil {
 		return Entry{}, err
 	}
 	if e.Count == nil || e.Insert == nil || e.Time == nil {
-		return Entry{}, fmt.Errorf("actor %.40q: want count, insert and time: %w", actor, ErrEncoding)
+		return Entry{}, fmt.Errorf("actor %.40q: missing field count, insert or time: %w", actor, ErrEncoding)
 	}
 	return Entry{*e.Count, *e.Insert, *e.Time}, nil
 }
@@ -228,7 +228,7 @@ func value[T any](r *jsonReader, into **T) error {
 		return r.wrap(err)
 	}
 	if *into == nil {
-		return fmt.Errorf("byte %d: null: %w", r.dec.InputOffset(), ErrEncoding)
+		return fmt.Errorf("byte %d: got null, want an integer: %w", r.dec.InputOffset(), ErrEncoding)
 	}
 	return nil
 }
@@ -276,19 +276,19 @@ func (r *jsonReader) lost(l *lost) error {
 			}
 			return nil
 		}
-		return fmt.Errorf("memory: field %.40q is unknown or there twice: %w", name, ErrEncoding)
+		return fmt.Errorf("summary of trimmed entries: field %.40q is unknown or duplicated: %w", name, ErrEncoding)
 	})
 	if err != nil {
 		return err
 	}
 	if in.Horizon == nil || !seen {
-		return fmt.Errorf("memory: want horizon and receipt: %w", ErrEncoding)
+		return fmt.Errorf("summary of trimmed entries: missing field horizon or receipt: %w", ErrEncoding)
 	}
 	*l = lost{horizon: *in.Horizon, trimmed: true, tainted: in.Receipt == nil}
 	if !l.tainted {
 		receipt, err := strconv.ParseUint(*in.Receipt, 16, 64)
 		if err != nil || len(*in.Receipt) != 16 {
-			return fmt.Errorf("memory: receipt %.40q: want 16 hex digits: %w", *in.Receipt, ErrEncoding)
+			return fmt.Errorf("summary of trimmed entries: receipt %.40q: want 16 hex digits: %w", *in.Receipt, ErrEncoding)
 		}
 		l.receipt = receipt
 	}

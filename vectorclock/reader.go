@@ -74,14 +74,14 @@ func (r *reader) name(before string) (string, error) {
 	case r.err != nil:
 		return "", r.err
 	case common > len(before) || common+rest > MaxActorLen || common+rest == 0:
-		return "", fmt.Errorf("%d bytes in common with the one before, %d of its own: %w", common, rest, ErrActor)
+		return "", fmt.Errorf("invalid name lengths: shared prefix %d, suffix %d: %w", common, rest, ErrActor)
 	}
 	name := before[:common] + string(own)
 	switch {
 	case !utf8.ValidString(name):
 		return "", fmt.Errorf("name %q: not UTF-8: %w", name, ErrActor)
 	case before != "" && name <= before || commonPrefix(before, name) != common:
-		return "", fmt.Errorf("%q after %q: not in the one form: %w", name, before, ErrEncoding)
+		return "", fmt.Errorf("name %q after %q: not in canonical form: %w", name, before, ErrEncoding)
 	}
 	return name, nil
 }
@@ -91,7 +91,7 @@ func (r *reader) name(before string) (string, error) {
 func (r *reader) columns(actors *roster, n int) *body {
 	b := newBody(actors, n, 0)
 	if least := r.column(b.counts, 0); r.err == nil && least < 0 {
-		r.err = fmt.Errorf("byte %d: count %d: at most %d: %w", r.at, uint64(least), uint64(MaxCount), ErrCount)
+		r.err = fmt.Errorf("byte %d: count %d exceeds the limit of %d: %w", r.at, uint64(least), uint64(MaxCount), ErrCount)
 	}
 	least := r.column(b.updated, 0)
 	r.column(b.inserted, least)
@@ -103,7 +103,7 @@ func (r *reader) column(values []int64, base int64) (least int64) {
 	sizes := r.byte()
 	width, head := int(sizes&15), int(sizes>>4)
 	if width > 8 || head > 8 {
-		r.fail(fmt.Sprintf("values of %d bytes, and %d of the least", width, head))
+		r.fail(fmt.Sprintf("invalid column widths: %d bytes per value, %d for the minimum", width, head))
 		return 0
 	}
 	var word [8]byte
@@ -130,9 +130,9 @@ func (r *reader) column(values []int64, base int64) (least int64) {
 	const top = 1 << 63
 	switch {
 	case zero&top == 0, all&top != 0 && !slices.Contains(values, least), widthOf(all) != width, widthOf(above) != head:
-		r.fail("a column that is not in its one form")
+		r.fail("column is not in canonical form")
 	case all > uint64(math.MaxInt64)-uint64(least) && slices.Min(values) < least:
-		r.fail("a value beyond the largest")
+		r.fail("column value overflows int64")
 	}
 	return least
 }

@@ -219,7 +219,7 @@ func (s *Siblings[V]) Reconcile(actor string, f func([]V) V) error {
 // MarshalJSON always returns an error. Siblings has no JSON encoding, and the default,
 // an empty object, would silently lose the values. Use a [SiblingsCodec] instead.
 func (s Siblings[V]) MarshalJSON() ([]byte, error) {
-	return nil, errors.New("vectorclock: siblings have no JSON: use a SiblingsCodec")
+	return nil, errors.New("vectorclock: cannot marshal Siblings as JSON: use a SiblingsCodec")
 }
 
 // Clone returns an independent copy of s. It takes O(1) time, because the two share

@@ -100,21 +100,21 @@ func (c *SiblingsCodec[V]) Decode(data []byte) (Siblings[V], error) {
 func (c *SiblingsCodec[V]) decode(data []byte) ([]writer[V], error) {
 	maxBytes, maxWriters, left := c.limits()
 	if len(data) > maxBytes {
-		return nil, fmt.Errorf("%d bytes: the limit is %d: %w", len(data), maxBytes, ErrEncoding)
+		return nil, fmt.Errorf("input of %d bytes exceeds the limit of %d: %w", len(data), maxBytes, ErrEncoding)
 	}
 	r := &reader{data: data}
 	if string(r.bytes(len(siblingsMagic))) != siblingsMagic {
-		return nil, fmt.Errorf("no %q at the start: %w", siblingsMagic, ErrEncoding)
+		return nil, fmt.Errorf("missing %q prefix: %w", siblingsMagic, ErrEncoding)
 	}
 	if v := r.byte(); r.err == nil && v != wireVersion {
-		return nil, fmt.Errorf("version %d: this package reads %d: %w", v, wireVersion, ErrVersion)
+		return nil, fmt.Errorf("got version %d, want %d: %w", v, wireVersion, ErrVersion)
 	}
 	n := r.int()
 	switch {
 	case r.err != nil:
 		return nil, r.err
 	case n > maxWriters:
-		return nil, fmt.Errorf("%d writers: the limit is %d: %w", n, maxWriters, ErrEncoding)
+		return nil, fmt.Errorf("%d writers exceed the limit of %d: %w", n, maxWriters, ErrEncoding)
 	}
 	const least = 5 // bytes of a writer
 	writers := make([]writer[V], 0, min(n, len(data)/least))
@@ -128,7 +128,7 @@ func (c *SiblingsCodec[V]) decode(data []byte) ([]writer[V], error) {
 		writers, before = append(writers, w), w.actor
 	}
 	if r.at < len(data) {
-		return nil, fmt.Errorf("byte %d: %d bytes more after the siblings: %w", r.at, len(data)-r.at, ErrEncoding)
+		return nil, fmt.Errorf("byte %d: %d unexpected bytes after the siblings: %w", r.at, len(data)-r.at, ErrEncoding)
 	}
 	return writers, nil
 }
@@ -144,11 +144,11 @@ func (c *SiblingsCodec[V]) writer(r *reader, before string, most int) (w writer[
 	case r.err != nil:
 		return w, r.err
 	case w.count == 0:
-		return w, fmt.Errorf("%q has written nothing: %w", w.actor, ErrEncoding)
+		return w, fmt.Errorf("actor %q has a count of 0: %w", w.actor, ErrEncoding)
 	case uint64(n) > w.count || n > len(r.data)-r.at:
-		return w, fmt.Errorf("%q has %d values of %d writes in %d bytes: %w", w.actor, n, w.count, len(r.data)-r.at, ErrEncoding)
+		return w, fmt.Errorf("invalid number of values for actor %q: %d values for %d writes, with %d bytes left: %w", w.actor, n, w.count, len(r.data)-r.at, ErrEncoding)
 	case n > most:
-		return w, fmt.Errorf("%q has %d values, and the limit leaves %d: %w", w.actor, n, most, ErrEncoding)
+		return w, fmt.Errorf("actor %q has %d values, but MaxValues allows only %d more: %w", w.actor, n, most, ErrEncoding)
 	}
 	w.values = make([]V, n)
 	for i := range w.values {

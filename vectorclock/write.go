@@ -15,7 +15,7 @@ func checkActor(actor string) error {
 	case actor == "":
 		return fmt.Errorf("empty name: %w", ErrActor)
 	case len(actor) > MaxActorLen:
-		return fmt.Errorf("name of %d bytes (%.32q...): at most %d: %w", len(actor), actor, MaxActorLen, ErrActor)
+		return fmt.Errorf("name of %d bytes (%.32q...) exceeds the limit of %d: %w", len(actor), actor, MaxActorLen, ErrActor)
 	case !utf8.ValidString(actor):
 		return fmt.Errorf("name %q: not UTF-8: %w", actor, ErrActor)
 	}
@@ -24,7 +24,7 @@ func checkActor(actor string) error {
 
 func checkCount(actor string, count uint64) error {
 	if count > MaxCount {
-		return fmt.Errorf("actor %q: count %d: at most %d: %w", actor, count, uint64(MaxCount), ErrCount)
+		return fmt.Errorf("actor %q: count %d exceeds the limit of %d: %w", actor, count, uint64(MaxCount), ErrCount)
 	}
 	return nil
 }
@@ -98,7 +98,7 @@ func (b *body) count(i int, to uint64, at int64) {
 
 func checkFloor(actor string, floor uint64) error {
 	if floor >= MaxCount {
-		return fmt.Errorf("actor %q: counted to %d already, the largest: %w", actor, floor, ErrCount)
+		return fmt.Errorf("actor %q: cannot increment count %d beyond MaxCount: %w", actor, floor, ErrCount)
 	}
 	return nil
 }

@@ -49,5 +49,5 @@ func Broken[C any](impl Implementation[C], name string, p Program) string {
 			return l.broken(impl.play(p))
 		}
 	}
-	panic("vectorclocktest: no law " + name)
+	panic("vectorclocktest: unknown law " + name)
 }

@@ -39,14 +39,14 @@ func (r *run[C]) canonical(p, q state[C]) string {
 		return err.Error()
 	}
 	if !bytes.Equal(one, other) {
-		return fmt.Sprintf("merged one way %x, the other %x", one, other)
+		return fmt.Sprintf("Merge(a, b) encodes to %x, but Merge(b, a) encodes to %x", one, other)
 	}
 	back, err := r.impl.Decode(one)
 	if err != nil {
 		return "" // another law
 	}
 	if again, err := r.impl.Encode(back); err != nil || !bytes.Equal(again, one) {
-		return fmt.Sprintf("%x is %x once decoded (%v)", one, again, err)
+		return fmt.Sprintf("%x re-encodes to %x after decoding (error: %v)", one, again, err)
 	}
 	return ""
 }
@@ -65,7 +65,7 @@ func (r *run[C]) strict() string {
 	for n := range data {
 		if c, err := r.impl.Decode(data[:n]); err == nil {
 			if again, err := r.impl.Encode(c); err != nil || !bytes.Equal(again, data[:n]) {
-				return fmt.Sprintf("%x is decoded without its last %d bytes", data, len(data)-n)
+				return fmt.Sprintf("Decode accepted %x truncated by %d bytes", data, len(data)-n)
 			}
 		}
 	}
@@ -74,7 +74,7 @@ func (r *run[C]) strict() string {
 		altered[i/8] ^= 1 << (i % 8)
 		if c, err := r.impl.Decode(altered); err == nil {
 			if again, err := r.impl.Encode(c); err != nil || !bytes.Equal(again, altered) {
-				return fmt.Sprintf("%x is decoded, and encodes to %x (%v)", altered, again, err)
+				return fmt.Sprintf("Decode accepted %x, which re-encodes to %x (error: %v)", altered, again, err)
 			}
 		}
 		altered[i/8] ^= 1 << (i % 8)
@@ -98,7 +98,7 @@ func (r *run[C]) leads(p, q state[C]) string {
 		return err.Error()
 	}
 	if diff := r.same(base, p.clock); diff != "" {
-		return "the base has changed: " + diff
+		return "Apply modified the base: " + diff
 	}
 	return r.same(got, m)
 }
@@ -113,7 +113,7 @@ func (r *run[C]) ofOneBase(p, q state[C]) string {
 		return err.Error()
 	}
 	if _, err := r.impl.Apply(r.impl.Clone(q.clock), delta); err == nil {
-		return "a delta of the one is applied to the other"
+		return "Apply accepted a delta that was made for a different base"
 	}
 	return ""
 }

@@ -54,7 +54,7 @@ func pairs[C any](check func(r *run[C], p, q state[C]) string) func(*run[C]) str
 		for _, p := range r.states {
 			for _, q := range r.states {
 				if s := check(r, p, q); s != "" {
-					return fmt.Sprintf("of %v and %v: %s", p.model, q.model, s)
+					return fmt.Sprintf("clocks %v and %v: %s", p.model, q.model, s)
 				}
 			}
 		}
@@ -71,7 +71,7 @@ func triples[C any](check func(r *run[C], p, q, s state[C]) string) func(*run[C]
 			for j, q := range r.states {
 				for _, k := range []int{(i + j) / 2, (i + j + 1) % n, n - 1} {
 					if s := check(r, p, q, r.states[k]); s != "" {
-						return fmt.Sprintf("of %v, %v and %v: %s", p.model, q.model, r.states[k].model, s)
+						return fmt.Sprintf("clocks %v, %v and %v: %s", p.model, q.model, r.states[k].model, s)
 					}
 				}
 			}
@@ -106,15 +106,15 @@ func (r *run[C]) same(a, b C) string {
 			x, inA := r.impl.Entry(a, actor)
 			y, inB := r.impl.Entry(b, actor)
 			if inA != inB || x != y {
-				return fmt.Sprintf("actor %s has %v, and %v", actor, x, y)
+				return fmt.Sprintf("entries for actor %s differ: %v and %v", actor, x, y)
 			}
 		}
 		if x, y := r.impl.Count(a, actor), r.impl.Count(b, actor); x != y {
-			return fmt.Sprintf("actor %s counts %d, and %d", actor, x, y)
+			return fmt.Sprintf("counts for actor %s differ: %d and %d", actor, x, y)
 		}
 	}
 	if o := r.compare(a, b); o != vectorclock.Equal {
-		return o.String()
+		return "Compare = " + o.String() + ", want equal"
 	}
 	return ""
 }
@@ -123,7 +123,7 @@ func (r *run[C]) same(a, b C) string {
 func (r *run[C]) counted(c C, m model) string {
 	for _, actor := range actors {
 		if got := r.impl.Count(c, actor); got != m[actor] {
-			return fmt.Sprintf("%v counts %d of %s", m, got, actor)
+			return fmt.Sprintf("clock %v: Count(%s) = %d, want %d", m, actor, got, m[actor])
 		}
 	}
 	return ""

@@ -375,7 +375,7 @@ func TestStrictSaysWhatIsMissing(t *testing.T) {
 		}
 		return decode(data)
 	}
-	const want = "431000 is decoded without its last 2 bytes"
+	const want = "Decode accepted 431000 truncated by 2 bytes"
 	if got := vectorclocktest.Broken(broken, "decoding is strict", nil); got != want {
 		t.Errorf("it says %q, want %q", got, want)
 	}

@@ -22,7 +22,7 @@ func (r *run[C]) associates(p, q, s state[C]) string {
 func (r *run[C]) idempotent() string {
 	for _, p := range r.states {
 		if diff := r.same(r.merge(p.clock, r.impl.Clone(p.clock)), p.clock); diff != "" {
-			return fmt.Sprintf("%v with itself: %s", p.model, diff)
+			return fmt.Sprintf("%v merged with itself: %s", p.model, diff)
 		}
 	}
 	return ""
@@ -36,7 +36,7 @@ func (r *run[C]) absorbs(p, q state[C]) string {
 func (r *run[C]) upper(p, q state[C]) string {
 	m := r.merge(p.clock, q.clock)
 	if one, other := r.compare(p.clock, m), r.compare(q.clock, m); !atMost(one) || !atMost(other) {
-		return fmt.Sprintf("they are %v and %v their merge", one, other)
+		return fmt.Sprintf("compared with their merge, they are %v and %v, want before or equal", one, other)
 	}
 	return ""
 }
@@ -54,7 +54,7 @@ func (r *run[C]) whole(p, q state[C]) string {
 		x, _ := r.impl.Entry(p.clock, actor)
 		y, _ := r.impl.Entry(q.clock, actor)
 		if e, _ := r.impl.Entry(m, actor); e != x && e != y {
-			return fmt.Sprintf("actor %s has %v, of %v and %v", actor, e, x, y)
+			return fmt.Sprintf("merged entry for actor %s is %v, want %v or %v", actor, e, x, y)
 		}
 	}
 	return ""
@@ -63,10 +63,10 @@ func (r *run[C]) whole(p, q state[C]) string {
 func (r *run[C]) saysChanged(p, q state[C]) string {
 	m, changed := r.impl.Merge(p.clock, q.clock)
 	if news := !atMost(order(q.model, p.model)); news && !changed {
-		return "nothing changed, it says"
+		return "Merge added events but reported no change"
 	}
 	if _, again := r.impl.Merge(m, q.clock); again {
-		return "the second time it changed again, it says"
+		return "repeating the Merge reported a change"
 	}
 	return ""
 }
@@ -96,7 +96,7 @@ func (r *run[C]) greatest(p, q state[C]) string {
 		want[actor] = min(p.model[actor], q.model[actor])
 	}
 	if one, other := r.compare(m, p.clock), r.compare(m, q.clock); !atMost(one) || !atMost(other) {
-		return fmt.Sprintf("what both saw is %v one and %v the other", one, other)
+		return fmt.Sprintf("compared with the two clocks, their meet is %v and %v, want before or equal", one, other)
 	}
 	return r.counted(m, want)
 }
