@@ -226,7 +226,7 @@ func (ep *endpoint) call(ctx context.Context, event string, value any, stream io
 		r.more = newExtras(&o, stream)
 	}
 	it := item{event: event, value: value, req: r, size: size}
-	if ep.room(size) && !ep.draining {
+	if ep.hasCapacity(size) && !ep.draining {
 		ep.open(r)
 		wake := ep.put(lane, it)
 		ep.mu.Unlock()
@@ -262,14 +262,14 @@ func (ep *endpoint) call(ctx context.Context, event string, value any, stream io
 	slot.value, slot.err = nil, nil
 	ep.slots.Put(slot)
 	if waiter != nil {
-		ep.leaveLine(waiter)
+		ep.dequeueSender(waiter)
 	}
 	return value, err
 }
 
-// leaveLine sees to it that a call which ended before there was room for it does
+// dequeueSender sees to it that a call which ended before there was room for it does
 // not disappear unsaid.
-func (ep *endpoint) leaveLine(s *sender) {
+func (ep *endpoint) dequeueSender(s *sender) {
 	ep.mu.Lock()
 	if !s.gone {
 		s.gone, s.err = true, s.item.req.why()

@@ -61,7 +61,7 @@ func (ep *endpoint) cast(ctx context.Context, event string, value any, lane int)
 		it.req = ep.newRequest(ofCast)
 		it.req.more = &extras{trace: trace}
 	}
-	if ep.room(size) && !ep.draining {
+	if ep.hasCapacity(size) && !ep.draining {
 		wake := ep.put(lane, it)
 		ep.mu.Unlock()
 		rouse(wake)
@@ -74,23 +74,23 @@ func (ep *endpoint) cast(ctx context.Context, event string, value any, lane int)
 		ep.observeLost(&it, err)
 		return err
 	}
-	s := &sender{room: make(chan struct{})}
+	s := &sender{admitted: make(chan struct{})}
 	if waits, err := ep.offer(lane, it, s); err != nil || !waits {
 		return err
 	}
-	if err = ep.waitRoom(ctx, s); err != nil {
+	if err = ep.waitForCapacity(ctx, s); err != nil {
 		ep.observeLost(&s.item, err)
 	}
 	return err
 }
 
-// waitRoom waits until a cast has been put.
-func (ep *endpoint) waitRoom(ctx context.Context, s *sender) error {
+// waitForCapacity waits until a cast has been put.
+func (ep *endpoint) waitForCapacity(ctx context.Context, s *sender) error {
 	timer := time.NewTimer(time.Duration(ep.limit))
 	defer timer.Stop()
 	var err error
 	select {
-	case <-s.room:
+	case <-s.admitted:
 		return s.err
 	case <-timer.C:
 		err = transport.ErrOverload
@@ -112,7 +112,7 @@ func (ep *endpoint) waitRoom(ctx context.Context, s *sender) error {
 // locked, and is not when offer returns.
 func (ep *endpoint) offer(lane int, it item, s *sender) (waits bool, err error) {
 	var lost []item
-	full := !ep.room(it.size)
+	full := !ep.hasCapacity(it.size)
 	turn := it.from != nil && ep.hasTurn(it.from.link)
 	if full && turn { // those who wait behind it keep it from nothing
 		full = !ep.fits(it.size)
@@ -149,7 +149,7 @@ func (ep *endpoint) offer(lane int, it item, s *sender) (waits bool, err error) 
 	var wake chan<- struct{}
 	if waits = full && ep.box.Policy == Block && s != nil; waits {
 		s.item, s.lane = it, lane
-		wake = ep.line(s)
+		wake = ep.enqueueSender(s)
 	} else {
 		wake = ep.put(lane, it)
 	}

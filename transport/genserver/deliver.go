@@ -37,7 +37,7 @@ func (ep *endpoint) Deliver(d *transport.Delivery) bool {
 		ep.refuse(d, transport.ErrTimeout)
 		return true
 	}
-	if !ep.draining && ep.box.Policy == Block && !ep.room(size) && !(ep.hasTurn(d.Link) && ep.fits(size)) {
+	if !ep.draining && ep.box.Policy == Block && !ep.hasCapacity(size) && !(ep.hasTurn(d.Link) && ep.fits(size)) {
 		ep.keep(d.Link, size)
 		return false
 	}
@@ -114,7 +114,7 @@ func (ep *endpoint) keep(link transport.LinkID, size uint32) {
 		ep.mu.Unlock()
 		return
 	}
-	wake := ep.line(&sender{link: link, item: item{size: size}})
+	wake := ep.enqueueSender(&sender{link: link, item: item{size: size}})
 	ep.mu.Unlock()
 	rouse(wake)
 }

@@ -285,9 +285,9 @@ func (ep *endpoint) deadlineOf(t time.Time) int64 {
 	return min(max(int64(t.Sub(ep.base)), 0), math.MaxInt64-1) + 1
 }
 
-// line lets a sender wait for room behind those that do. It returns what
+// enqueueSender lets a sender wait for room behind those that do. It returns what
 // interrupt does. ep is locked.
-func (ep *endpoint) line(s *sender) (wake chan<- struct{}) {
+func (ep *endpoint) enqueueSender(s *sender) (wake chan<- struct{}) {
 	if len(ep.senders) == cap(ep.senders) { // before it grows, who gave up goes
 		ep.senders = slices.DeleteFunc(ep.senders, (*sender).isGone)
 	}
@@ -330,8 +330,8 @@ func (ep *endpoint) admit() (turn transport.LinkID) {
 		default:
 			ep.put(s.lane, s.item)
 			s.gone = true
-			if s.room != nil {
-				close(s.room)
+			if s.admitted != nil {
+				close(s.admitted)
 			}
 		}
 	}
@@ -347,9 +347,9 @@ func (ep *endpoint) refuseSenders() (calls []*request, links []transport.LinkID)
 		case s.gone:
 		case s.link != transport.LinkID{}:
 			links = append(links, s.link)
-		case s.room != nil:
+		case s.admitted != nil:
 			s.gone, s.err = true, transport.ErrNoServer
-			close(s.room)
+			close(s.admitted)
 		default:
 			s.gone, s.err = true, transport.ErrNoServer
 			calls = append(calls, s.item.req)
@@ -359,9 +359,9 @@ func (ep *endpoint) refuseSenders() (calls []*request, links []transport.LinkID)
 	return calls, links
 }
 
-// tellRoom tells connections that the kernel may deliver what it kept. ep is not
+// resumeLinks tells connections that the kernel may deliver what it kept. ep is not
 // locked.
-func (ep *endpoint) tellRoom(links []transport.LinkID) {
+func (ep *endpoint) resumeLinks(links []transport.LinkID) {
 	for _, l := range links {
 		l.Resume(ep.name)
 	}

@@ -141,12 +141,12 @@ type lane struct {
 // A sender waits for room: a local one, or a connection whose messages the
 // kernel keeps.
 type sender struct {
-	item item
-	lane int
-	room chan struct{} // closed when item was taken, or will never be; nil for calls, which have deadlines
-	err  error         // of what was not taken
-	gone bool          // does not wait any more
-	link transport.LinkID
+	item     item
+	lane     int
+	admitted chan struct{} // closed when item was taken, or will never be; nil for calls, which have deadlines
+	err      error         // of what was not taken
+	gone     bool          // does not wait any more
+	link     transport.LinkID
 }
 
 // interrupted is the bit of the cursor that keeps the server from its next
@@ -172,8 +172,8 @@ func (ep *endpoint) waiting() (n int, bytes int64) {
 	return n, ep.bytes - ep.taken.Load()
 }
 
-// room reports whether a message of so many bytes may be put. ep is locked.
-func (ep *endpoint) room(size uint32) bool {
+// hasCapacity reports whether a message of so many bytes may be put. ep is locked.
+func (ep *endpoint) hasCapacity(size uint32) bool {
 	if len(ep.senders) > 0 {
 		return false // they came first
 	}
@@ -186,7 +186,7 @@ func (ep *endpoint) room(size uint32) bool {
 	return ep.fits(size)
 }
 
-// fits is room without regard to senders that wait. It looks closely.
+// fits is hasCapacity without regard to senders that wait. It looks closely.
 func (ep *endpoint) fits(size uint32) bool {
 	n, bytes := ep.waiting()
 	return n == 0 || n < ep.box.Len && bytes+int64(size) <= int64(ep.box.Bytes)
@@ -250,7 +250,7 @@ func (ep *endpoint) ready() bool {
 	s := ep.inc
 	n := runMax
 	if len(ep.senders) > 0 {
-		n = ep.untilRoom() // there may be room for them then
+		n = ep.untilCapacity() // there may be room for them then
 	}
 	s.out, s.from, s.until = ln.out, ln.at, min(len(ln.out), ln.at+n)
 	c := s.cursor.Load()
@@ -261,9 +261,9 @@ func (ep *endpoint) ready() bool {
 	return true
 }
 
-// untilRoom returns how many messages to run before senders that wait are
+// untilCapacity returns how many messages to run before senders that wait are
 // thought of again. ep is locked.
-func (ep *endpoint) untilRoom() int {
+func (ep *endpoint) untilCapacity() int {
 	n, _ := ep.waiting()
 	return min(max(n-ep.box.lowLen(), 1), runMax)
 }

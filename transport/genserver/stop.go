@@ -50,7 +50,7 @@ func (s *Server) Stop(ctx context.Context) error {
 	for _, r := range refused {
 		ep.settle(r, answered, nil, transport.ErrNoServer)
 	}
-	ep.tellRoom(links)
+	ep.resumeLinks(links)
 
 	if from := originOf(ctx); from.waits(ep.addr) {
 		return nil
@@ -368,7 +368,7 @@ func (ep *endpoint) endLocked(reason error) {
 	for i := range items {
 		ep.lose(&items[i], transport.ErrNoServer)
 	}
-	ep.tellRoom(links)
+	ep.resumeLinks(links)
 	ep.notify(reason)
 	close(ep.done)
 	if ep.owner != nil {
