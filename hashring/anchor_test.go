@@ -11,28 +11,28 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// An anchorTwin is AnchorHash as its paper introduces it, with the list of the
+// A referenceAnchor is AnchorHash as its paper introduces it, with the list of the
 // nodes that were left kept for each node that left.
-type anchorTwin struct {
+type referenceAnchor struct {
 	capacity int
 	present  []int
 	left     map[int][]int
 	order    []int // of leaving
 }
 
-func newAnchorTwin(capacity, n int) *anchorTwin {
-	twin := &anchorTwin{capacity: capacity, left: make(map[int][]int)}
+func newReferenceAnchor(capacity, n int) *referenceAnchor {
+	ref := &referenceAnchor{capacity: capacity, left: make(map[int][]int)}
 	for i := range capacity {
-		twin.present = append(twin.present, i)
+		ref.present = append(ref.present, i)
 	}
 	for i := capacity - 1; i >= n; i-- {
-		twin.remove(i)
+		ref.remove(i)
 	}
-	return twin
+	return ref
 }
 
 // remove puts the last node in the place of node i.
-func (a *anchorTwin) remove(i int) {
+func (a *referenceAnchor) remove(i int) {
 	end := len(a.present) - 1
 	a.present[slices.Index(a.present, i)] = a.present[end]
 	a.present = a.present[:end]
@@ -41,10 +41,10 @@ func (a *anchorTwin) remove(i int) {
 }
 
 // add takes back the last removal: it replays all others.
-func (a *anchorTwin) add() int {
+func (a *referenceAnchor) add() int {
 	end := len(a.order) - 1
 	i := a.order[end]
-	replay := newAnchorTwin(a.capacity, a.capacity)
+	replay := newReferenceAnchor(a.capacity, a.capacity)
 	for _, other := range a.order[:end] {
 		replay.remove(other)
 	}
@@ -52,7 +52,7 @@ func (a *anchorTwin) add() int {
 	return i
 }
 
-func (a *anchorTwin) locate(hash uint64) int {
+func (a *referenceAnchor) locate(hash uint64) int {
 	if len(a.present) == 0 {
 		return -1
 	}
@@ -68,7 +68,7 @@ func (a *anchorTwin) locate(hash uint64) int {
 }
 
 // Random changes between no node and all nodes must leave the Anchor and its
-// twin in agreement, and move no key that need not move.
+// reference in agreement, and move no key that need not move.
 func TestAnchorAgreesWithTwin(t *testing.T) {
 	tests := []struct{ capacity, n, steps int }{
 		{1, 1, 20}, {1, 0, 20}, {2, 1, 100}, {5, 5, 300}, {8, 0, 300}, {30, 20, 300}, {200, 100, 300},
@@ -78,7 +78,7 @@ func TestAnchorAgreesWithTwin(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		twin, before := newAnchorTwin(tt.capacity, tt.n), anchorOwners(anchor)
+		ref, before := newReferenceAnchor(tt.capacity, tt.n), anchorOwners(anchor)
 		for step := range uint64(tt.steps) {
 			// A long run of one kind, so that the extremes are reached.
 			add := step/uint64(tt.capacity+1)%2 == 0
@@ -88,19 +88,19 @@ func TestAnchorAgreesWithTwin(t *testing.T) {
 			changed := -1
 			switch {
 			case add && anchor.Len() < tt.capacity:
-				if changed, err = anchor.Add(); err != nil || changed != twin.add() {
+				if changed, err = anchor.Add(); err != nil || changed != ref.add() {
 					t.Fatalf("capacity %d, step %d: Add() = %d, %v", tt.capacity, step, changed, err)
 				}
 			case !add && anchor.Len() > 0:
-				changed = twin.present[splitMix(51, step)%uint64(len(twin.present))]
-				twin.remove(changed)
+				changed = ref.present[splitMix(51, step)%uint64(len(ref.present))]
+				ref.remove(changed)
 				if err := anchor.Remove(changed); err != nil {
 					t.Fatal(err)
 				}
 			}
 			after := anchorOwners(anchor)
 			for i, now := range after {
-				if want := twin.locate(splitMix(52, uint64(i))); now != want {
+				if want := ref.locate(splitMix(52, uint64(i))); now != want {
 					t.Fatalf("capacity %d, step %d: key %d is of node %d, of node %d by the paper", tt.capacity, step, i, now, want)
 				}
 				if was := before[i]; was != now && (add && now != changed || !add && was != changed) {
@@ -109,11 +109,11 @@ func TestAnchorAgreesWithTwin(t *testing.T) {
 			}
 			before = after
 			for i := -1; i <= tt.capacity; i++ {
-				if got, want := anchor.Has(i), slices.Contains(twin.present, i); got != want {
+				if got, want := anchor.Has(i), slices.Contains(ref.present, i); got != want {
 					t.Fatalf("capacity %d, step %d: Has(%d) = %t, want %t", tt.capacity, step, i, got, want)
 				}
 			}
-			if got, want := anchor.Len(), len(twin.present); got != want {
+			if got, want := anchor.Len(), len(ref.present); got != want {
 				t.Fatalf("capacity %d, step %d: Len() = %d, want %d", tt.capacity, step, got, want)
 			}
 		}

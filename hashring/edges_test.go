@@ -121,7 +121,7 @@ func TestAppendingKeepsWhatIsThere(t *testing.T) {
 func TestManyPointsAtOnePosition(t *testing.T) {
 	opts := hashring.Options{Points: 40, Probes: 1}
 	r := newRing(t, hashring.Truncated(opts, hashring.PositionBits-2))
-	w := newTwin(opts, hashring.PositionBits-2)
+	w := newReferenceRing(opts, hashring.PositionBits-2)
 	err := r.Update(func(tx *hashring.Tx) error {
 		for i := range 60 {
 			n := hashring.Node{ID: "n" + strconv.Itoa(i), Weight: 1}

@@ -7,7 +7,7 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// FuzzUpdate turns bytes into updates of a ring and compares it with the twin
+// FuzzUpdate turns bytes into updates of a ring and compares it with the reference
 // after each. Two bytes are one change: what, and to which of 16 nodes; a third
 // of the changes end their update. Positions of 8 bits make every tie turn up.
 func FuzzUpdate(f *testing.F) {
@@ -22,7 +22,7 @@ func FuzzUpdate(f *testing.F) {
 			opts = hashring.Options{Points: 3, Probes: 1, Layout: hashring.Clusterluck}
 		}
 		r := newRing(t, hashring.Truncated(opts, truncate))
-		w := newTwin(opts, truncate)
+		w := newReferenceRing(opts, truncate)
 		if len(changes) > 64 {
 			changes = changes[:64]
 		}

@@ -18,11 +18,11 @@ import (
 // with its encodings. It shares no code with the package.
 type v1Scan struct {
 	v1Ring
-	w *twin
+	w *referenceRing
 }
 
 func newV1Scan(r v1Ring) *v1Scan {
-	w := newTwin(hashring.Options{Points: r.Points, Probes: r.Probes}, 0)
+	w := newReferenceRing(hashring.Options{Points: r.Points, Probes: r.Probes}, 0)
 	for _, n := range r.nodes {
 		w.nodes[n.ID] = n
 	}

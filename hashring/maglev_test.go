@@ -26,9 +26,9 @@ func maglevSlots(m *hashring.Maglev, size int) []int {
 	return slots
 }
 
-// maglevTwin fills a table as the pseudocode of the paper does, from a
+// referenceMaglev fills a table as the pseudocode of the paper does, from a
 // permutation of all slots for each node, with the turns of the documentation.
-func maglevTwin(nodes []hashring.Node, size int) []int {
+func referenceMaglev(nodes []hashring.Node, size int) []int {
 	m, order, heaviest := uint64(size), placementByID(nodes), 0
 	permutation := make([][]uint64, len(nodes))
 	for i, n := range nodes {
@@ -89,7 +89,7 @@ func TestMaglevAgreesWithTwin(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			got, want := maglevSlots(m, tt.size), maglevTwin(nodes, tt.size)
+			got, want := maglevSlots(m, tt.size), referenceMaglev(nodes, tt.size)
 			if !slices.Equal(got, want) {
 				t.Errorf("table is\n%v\nby the pseudocode\n%v", got, want)
 			}

@@ -8,25 +8,25 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// A multiProbeTwin is the documentation of MultiProbe, word for word: it looks
+// A referenceMultiProbe is the documentation of MultiProbe, word for word: it looks
 // at every pair of a probe and a point.
-type multiProbeTwin struct {
+type referenceMultiProbe struct {
 	nodes  []hashring.Node
 	probes uint64
 	points [][]uint64 // by node
 }
 
-func newMultiProbeTwin(nodes []hashring.Node, probes uint64) *multiProbeTwin {
-	twin := &multiProbeTwin{nodes, probes, make([][]uint64, len(nodes))}
+func newReferenceMultiProbe(nodes []hashring.Node, probes uint64) *referenceMultiProbe {
+	ref := &referenceMultiProbe{nodes, probes, make([][]uint64, len(nodes))}
 	for i, n := range nodes {
 		for j := range uint64(placementWeight(n)) {
-			twin.points[i] = append(twin.points[i], splitMix(xxh3.HashString(n.ID), j))
+			ref.points[i] = append(ref.points[i], splitMix(xxh3.HashString(n.ID), j))
 		}
 	}
-	return twin
+	return ref
 }
 
-func (m *multiProbeTwin) locate(hash uint64) int {
+func (m *referenceMultiProbe) locate(hash uint64) int {
 	best, distance := -1, uint64(0)
 	for probe := range m.probes {
 		at := splitMixFinish(hash) * (splitMix(0, probe) | 1)
@@ -72,10 +72,10 @@ func TestMultiProbeAgreesWithTwin(t *testing.T) {
 			if probes == 0 {
 				probes = 21
 			}
-			twin := newMultiProbeTwin(nodes, probes)
+			ref := newReferenceMultiProbe(nodes, probes)
 			for i := range uint64(rounds(int(tt.keys))) {
 				hash := splitMix(40, i)
-				if got, want := m.Locate(hash), twin.locate(hash); got != want {
+				if got, want := m.Locate(hash), ref.locate(hash); got != want {
 					t.Fatalf("hash %#x is of node %d, of node %d by the rule", hash, got, want)
 				}
 			}

@@ -34,20 +34,20 @@ func TestMultiProbeDecidesTies(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	twin := newMultiProbeTwin(nodes, 2)
+	ref := newReferenceMultiProbe(nodes, 2)
 	first, second := splitMix(0, 0)|1, splitMix(0, 1)|1
 	even := bits.TrailingZeros64(first - second)
 	check := func(what string, mixed uint64) {
 		t.Helper()
 		hash := unmix(mixed)
-		if got, want := m.Locate(hash), twin.locate(hash); got != want {
+		if got, want := m.Locate(hash), ref.locate(hash); got != want {
 			t.Errorf("%s: hash %#x is of node %d, of node %d by the rule", what, hash, got, want)
 		}
 	}
-	for _, a := range twin.points {
+	for _, a := range ref.points {
 		check("a point at the first probe", a[0]*inverse(first))
 		check("a point at the second probe", a[0]*inverse(second))
-		for _, b := range twin.points {
+		for _, b := range ref.points {
 			if apart := a[0] - b[0]; apart != 0 && bits.TrailingZeros64(apart) >= even {
 				check("two points at one distance", apart>>even*inverse((first-second)>>even))
 			}
@@ -116,7 +116,7 @@ func TestRendezvousScoresAboutOne(t *testing.T) {
 		if draw := splitMixFinish(hash ^ seed); draw < least || draw > most {
 			continue
 		}
-		if got, want := r.Locate(hash), rendezvousTwin(nodes, hash); got != want {
+		if got, want := r.Locate(hash), referenceRendezvous(nodes, hash); got != want {
 			t.Errorf("hash %#x is of node %d, of node %d by the rule", hash, got, want)
 		}
 	}

@@ -9,15 +9,15 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// rendezvousTwin is the documentation of Rendezvous, word for word and without
+// referenceRendezvous is the documentation of Rendezvous, word for word and without
 // a thought of speed.
-func rendezvousTwin(nodes []hashring.Node, hash uint64) int {
+func referenceRendezvous(nodes []hashring.Node, hash uint64) int {
 	best := -1
 	var bestScore *big.Rat
 	for _, i := range placementByID(nodes) {
 		x := splitMixFinish(hash^splitMixFinish(xxh3.HashString(nodes[i].ID))) >> 20
 		score := big.NewRat(1, int64(placementWeight(nodes[i])))
-		score.Mul(score, new(big.Rat).SetInt(rendezvousTwinLog(x)))
+		score.Mul(score, new(big.Rat).SetInt(referenceRendezvousLog(x)))
 		if best < 0 || score.Cmp(bestScore) < 0 {
 			best, bestScore = i, score
 		}
@@ -25,8 +25,8 @@ func rendezvousTwin(nodes []hashring.Node, hash uint64) int {
 	return best
 }
 
-// rendezvousTwinLog returns 58 fractional bits of -log2(1 - x/2^44).
-func rendezvousTwinLog(x uint64) *big.Int {
+// referenceRendezvousLog returns 58 fractional bits of -log2(1 - x/2^44).
+func referenceRendezvousLog(x uint64) *big.Int {
 	one := new(big.Int).Lsh(big.NewInt(1), 63)
 	two := new(big.Int).Lsh(one, 1)
 	z := new(big.Int).Lsh(new(big.Int).SetUint64(1<<44-x), 19) // 1 - x/2^44
@@ -70,7 +70,7 @@ func TestRendezvousAgreesWithTwin(t *testing.T) {
 			}
 			for i := range uint64(rounds(int(tt.keys))) {
 				hash := splitMix(30, i)
-				if got, want := r.Locate(hash), rendezvousTwin(nodes, hash); got != want {
+				if got, want := r.Locate(hash), referenceRendezvous(nodes, hash); got != want {
 					t.Fatalf("hash %#x is of node %d, of node %d by the rule", hash, got, want)
 				}
 			}
@@ -119,7 +119,7 @@ func TestRendezvousDecidesCloseScores(t *testing.T) {
 			}
 		}
 		for _, hash := range hashes {
-			if got, want := r.Locate(hash), rendezvousTwin(nodes, hash); got != want {
+			if got, want := r.Locate(hash), referenceRendezvous(nodes, hash); got != want {
 				t.Errorf("hash %#x is of node %d of %d, of node %d by the rule", hash, got, tt.nodes, want)
 			}
 		}
@@ -160,7 +160,7 @@ func TestRendezvousPassesOverNoWinner(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, hash := range []uint64{0xc8e191cb0c189108, 0xf9f915356013f7ac, 0x92b130d35bab1f49, 0x5e62573616ef2f55} {
-		if got, want := r.Locate(hash), rendezvousTwin(nodes, hash); got != want {
+		if got, want := r.Locate(hash), referenceRendezvous(nodes, hash); got != want {
 			t.Errorf("hash %#x is of node %d, of node %d by the rule", hash, got, want)
 		}
 	}

@@ -15,29 +15,29 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// A twin is a ring as docs/ring-format.md defines it and nothing more: every
+// A referenceRing is a ring as docs/ring-format.md defines it and nothing more: every
 // question is a scan of every point.
-type twin struct {
+type referenceRing struct {
 	opts     hashring.Options
 	truncate uint8
 	nodes    map[string]hashring.Node
-	points   []twinPoint // in order
-	ats      []uint64    // their positions
+	points   []referencePoint // in order
+	ats      []uint64         // their positions
 }
 
-type twinPoint struct {
+type referencePoint struct {
 	at   uint64 // 44 bits, truncated
 	text string // clusterluck
 	id   string
 }
 
-func newTwin(o hashring.Options, truncate uint8) *twin {
-	return &twin{opts: o, truncate: truncate, nodes: make(map[string]hashring.Node)}
+func newReferenceRing(o hashring.Options, truncate uint8) *referenceRing {
+	return &referenceRing{opts: o, truncate: truncate, nodes: make(map[string]hashring.Node)}
 }
 
-func (w *twin) position(h uint64) uint64 { return h >> 20 >> w.truncate << w.truncate }
+func (w *referenceRing) position(h uint64) uint64 { return h >> 20 >> w.truncate << w.truncate }
 
-func twinText(s string) (text string, h uint64) {
+func referenceText(s string) (text string, h uint64) {
 	digest := sha256.Sum256([]byte(s))
 	text = base64.StdEncoding.EncodeToString(digest[:])
 	const ranks = "+/0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
@@ -48,15 +48,15 @@ func twinText(s string) (text string, h uint64) {
 }
 
 // lay computes all points anew.
-func (w *twin) lay() {
+func (w *referenceRing) lay() {
 	w.points = nil
 	for id, n := range w.nodes {
 		seed := xxh3.HashString(id)
 		for i := range n.Weight * w.opts.Points {
-			p := twinPoint{id: id}
+			p := referencePoint{id: id}
 			if w.opts.Layout == hashring.Clusterluck {
 				var h uint64
-				p.text, h = twinText(id + "_" + strconv.Itoa(i+1))
+				p.text, h = referenceText(id + "_" + strconv.Itoa(i+1))
 				p.at = w.position(h)
 			} else {
 				p.at = w.position(splitMix(seed, uint64(i)))
@@ -64,7 +64,7 @@ func (w *twin) lay() {
 			w.points = append(w.points, p)
 		}
 	}
-	slices.SortFunc(w.points, func(p, q twinPoint) int {
+	slices.SortFunc(w.points, func(p, q referencePoint) int {
 		switch {
 		case p.at != q.at && p.at < q.at:
 			return -1
@@ -82,15 +82,15 @@ func (w *twin) lay() {
 }
 
 // start returns the index of the point that a key belongs to.
-func (w *twin) start(key string) int {
+func (w *referenceRing) start(key string) int {
 	if w.opts.Layout == hashring.Clusterluck {
-		text, _ := twinText(key)
-		return w.first(func(p twinPoint) bool { return p.text > text })
+		text, _ := referenceText(key)
+		return w.first(func(p referencePoint) bool { return p.text > text })
 	}
 	return w.startHash(xxh3.HashString(key))
 }
 
-func (w *twin) startHash(h uint64) int {
+func (w *referenceRing) startHash(h uint64) int {
 	best, least := 0, uint64(1)<<63
 	for i := range w.opts.Probes {
 		if i > 0 {
@@ -105,7 +105,7 @@ func (w *twin) startHash(h uint64) int {
 	return best
 }
 
-func (w *twin) first(after func(twinPoint) bool) int {
+func (w *referenceRing) first(after func(referencePoint) bool) int {
 	for i, p := range w.points {
 		if after(p) {
 			return i
@@ -115,8 +115,8 @@ func (w *twin) first(after func(twinPoint) bool) int {
 }
 
 // before returns the index of the last point strictly before a key.
-func (w *twin) before(key string) int {
-	text, _ := twinText(key)
+func (w *referenceRing) before(key string) int {
+	text, _ := referenceText(key)
 	at := w.position(xxh3.HashString(key))
 	for i := len(w.points) - 1; i >= 0; i-- {
 		p := w.points[i]
@@ -128,7 +128,7 @@ func (w *twin) before(key string) int {
 }
 
 // distinct returns the first n distinct nodes from a point on, except one.
-func (w *twin) distinct(from, step, n int, except string) []string {
+func (w *referenceRing) distinct(from, step, n int, except string) []string {
 	var ids []string // none is null in the golden file
 	for i := 0; i < len(w.points) && len(ids) < n; i++ {
 		id := w.points[((from+i*step)%len(w.points)+len(w.points))%len(w.points)].id
@@ -140,10 +140,10 @@ func (w *twin) distinct(from, step, n int, except string) []string {
 }
 
 // firstOf returns the index of a point that stands where the node's first does.
-func (w *twin) firstOf(id string) int {
-	text, _ := twinText(id + "_1")
+func (w *referenceRing) firstOf(id string) int {
+	text, _ := referenceText(id + "_1")
 	at := w.position(splitMix(xxh3.HashString(id), 0))
-	return w.first(func(p twinPoint) bool {
+	return w.first(func(p referencePoint) bool {
 		if w.opts.Layout == hashring.Clusterluck {
 			return p.id == id && p.text == text
 		}
@@ -151,8 +151,8 @@ func (w *twin) firstOf(id string) int {
 	})
 }
 
-// check compares the ring with the twin on one key.
-func (w *twin) check(t *testing.T, r *hashring.Ring, key string) {
+// check compares the ring with the reference on one key.
+func (w *referenceRing) check(t *testing.T, r *hashring.Ring, key string) {
 	t.Helper()
 	got, ok := r.Owner(key)
 	if len(w.points) == 0 {
@@ -183,7 +183,7 @@ func (w *twin) check(t *testing.T, r *hashring.Ring, key string) {
 
 // checkHash compares owners at and beside a position, where the rules for ties
 // and boundaries show. OwnerHash has no texts, so it is for V1.
-func (w *twin) checkHash(t *testing.T, r *hashring.Ring, at uint64) {
+func (w *referenceRing) checkHash(t *testing.T, r *hashring.Ring, at uint64) {
 	t.Helper()
 	if w.opts.Layout != hashring.V1 || len(w.points) == 0 {
 		return
@@ -200,7 +200,7 @@ func (w *twin) checkHash(t *testing.T, r *hashring.Ring, at uint64) {
 }
 
 // checkAll compares what does not depend on a key.
-func (w *twin) checkAll(t *testing.T, r *hashring.Ring) {
+func (w *referenceRing) checkAll(t *testing.T, r *hashring.Ring) {
 	t.Helper()
 	if r.Len() != len(w.nodes) || r.Points() != len(w.points) {
 		t.Fatalf("%s: Len, Points = %d, %d, want %d, %d", w, r.Len(), r.Points(), len(w.nodes), len(w.points))
@@ -211,7 +211,7 @@ func (w *twin) checkAll(t *testing.T, r *hashring.Ring) {
 		if w.opts.Layout == hashring.V1 {
 			want.text = fmt.Sprintf("%011x", want.at)
 		}
-		if (twinPoint{p.Position, p.Label, p.Node}) != want {
+		if (referencePoint{p.Position, p.Label, p.Node}) != want {
 			t.Fatalf("%s: point %d is %v, want %v", w, i, p, want)
 		}
 		i++
@@ -224,7 +224,7 @@ func (w *twin) checkAll(t *testing.T, r *hashring.Ring) {
 }
 
 // checkNeighbors compares the neighbors of a node.
-func (w *twin) checkNeighbors(t *testing.T, r *hashring.Ring, id string) {
+func (w *referenceRing) checkNeighbors(t *testing.T, r *hashring.Ring, id string) {
 	t.Helper()
 	from := w.firstOf(id)
 	if got, want := r.Next(id, 3), w.distinct(from, 1, 3, id); !slices.Equal(got, want) {
@@ -235,7 +235,7 @@ func (w *twin) checkNeighbors(t *testing.T, r *hashring.Ring, id string) {
 	}
 }
 
-func (w *twin) String() string {
+func (w *referenceRing) String() string {
 	return fmt.Sprintf("%v ring, %d probes, %d nodes, %d points, %d bits cut", w.opts.Layout, w.opts.Probes, len(w.nodes), len(w.points), w.truncate)
 }
 
@@ -253,7 +253,7 @@ func TestRingAgreesWithScan(t *testing.T) {
 			opts = hashring.Options{Points: 1 + rng.Intn(4), Probes: 1, Layout: hashring.Clusterluck}
 		}
 		r := newRing(t, hashring.Truncated(opts, truncate))
-		w := newTwin(opts, truncate)
+		w := newReferenceRing(opts, truncate)
 		domain := 4 + rng.Intn(80)
 		for range 12 {
 			changeBoth(t, rng, r, w, domain)
@@ -280,7 +280,7 @@ func TestRingAgreesWithScan(t *testing.T) {
 }
 
 // changeBoth makes the same random changes to both, in one update.
-func changeBoth(t *testing.T, rng *rand.Rand, r *hashring.Ring, w *twin, domain int) {
+func changeBoth(t *testing.T, rng *rand.Rand, r *hashring.Ring, w *referenceRing, domain int) {
 	t.Helper()
 	changes := 1 + rng.Intn(1+rng.Intn(8))
 	if len(w.nodes) == 0 {
@@ -322,7 +322,7 @@ func TestTiesKeepTheirOrderWhenWeightsFall(t *testing.T) {
 	for seed := range int64(rounds(20)) {
 		rng := rand.New(rand.NewSource(seed))
 		r := newRing(t, hashring.Truncated(opts, 40))
-		w := newTwin(opts, 40)
+		w := newReferenceRing(opts, 40)
 		for i := range 40 {
 			n := hashring.Node{ID: "n" + strconv.Itoa(i), Weight: 3}
 			if err := r.Set(n); err != nil {
