@@ -10,7 +10,7 @@
 // [Merge] is a join: members that received the same entries, in any order and any
 // number of times, hold the same. It works entry by entry, and entries are never
 // forgotten, a removal least of all: that is why no old message and no member that
-// was away can undo one. See docs/decisions/0011-removal-without-forgetting.md.
+// was away can undo one. See docs/design.md.
 //
 // Entries do not change once they are made, so any number of goroutines and of
 // simulated members may share one. A [Table] and an [Author] have one owner.
