@@ -1,0 +1,33 @@
+# shellcheck shell=bash
+# Sourced by apicheck.sh and upgradecheck.sh, from the root of the repository.
+#
+# scripts/released lists the released commits in full, one per line, oldest
+# first. This file sets $releases to the oldest and the newest, and unpacks each
+# into $tmp/COMMIT. $tmp is removed on exit.
+
+module=github.com/clusterluck/clusterluck
+tmp=$(mktemp -d)
+trap 'rm -rf "$tmp"' EXIT
+
+# Each tree is built through its own go.work. A module of this repository that
+# the workspace does not provide is an error, not a download.
+unset GOWORK
+export GONOPROXY=$module GOVCS=$module:off
+
+die() {
+	echo "${0##*/}: $*" >&2
+	exit 1
+}
+
+# build TREE COMMAND OUTPUT
+build() {
+	go -C "$1/cmd/$2" build -buildvcs=false -o "$3" . || die "cannot build $2 in $1"
+}
+
+releases=$(grep . scripts/released | sed -n '1p;$p' | uniq) || die "scripts/released lists no commit"
+for release in $releases; do
+	git cat-file -e "$release^{commit}" 2>/dev/null ||
+		die "released commit $release is not in this clone; if the clone is shallow, run git fetch --unshallow"
+	mkdir "$tmp/$release"
+	git archive "$release" | tar -x -C "$tmp/$release"
+done
