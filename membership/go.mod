@@ -3,8 +3,8 @@ module github.com/clusterluck/clusterluck/membership
 go 1.26.0
 
 require (
-	github.com/clusterluck/clusterluck v0.0.0
-	github.com/clusterluck/clusterluck/transport v0.0.0
+	github.com/clusterluck/clusterluck v0.0.0-20261225231913-a5a4a50649d4
+	github.com/clusterluck/clusterluck/transport v0.0.0-20261225231913-a5a4a50649d4
 	github.com/zeebo/xxh3 v1.2.1
 )
 
@@ -15,9 +15,4 @@ require (
 	github.com/x448/float16 v0.8.4 // indirect
 	golang.org/x/crypto v0.62.0 // indirect
 	golang.org/x/sys v0.51.0 // indirect
-)
-
-replace (
-	github.com/clusterluck/clusterluck => ..
-	github.com/clusterluck/clusterluck/transport => ../transport
 )
