@@ -5,9 +5,9 @@ go 1.26.0
 require (
 	github.com/chromedp/cdproto v0.162.1
 	github.com/chromedp/chromedp v0.24.8
-	github.com/clusterluck/clusterluck v0.0.0
-	github.com/clusterluck/clusterluck/membership v0.0.0
-	github.com/clusterluck/clusterluck/transport v0.0.0
+	github.com/clusterluck/clusterluck v0.0.0-20261225231936-012916d037da
+	github.com/clusterluck/clusterluck/membership v0.0.0-20261225231936-012916d037da
+	github.com/clusterluck/clusterluck/transport v0.0.0-20261225231936-012916d037da
 	github.com/mattn/go-runewidth v0.0.33
 	github.com/peterh/liner v1.2.3
 	github.com/prometheus/client_golang v1.25.0
@@ -35,10 +35,4 @@ require (
 	github.com/zeebo/xxh3 v1.2.1 // indirect
 	golang.org/x/crypto v0.62.0 // indirect
 	google.golang.org/protobuf v1.36.12 // indirect
-)
-
-replace (
-	github.com/clusterluck/clusterluck => ../..
-	github.com/clusterluck/clusterluck/membership => ../../membership
-	github.com/clusterluck/clusterluck/transport => ../../transport
 )
