@@ -116,7 +116,9 @@ func (m module) faults(mod goMod) (faults []string) {
 	replaced := map[string]string{}
 	for _, r := range mod.Replace {
 		replaced[r.Old.Path] = r.New.Path
-		if !below(r.Old.Path, project) {
+		if m.released {
+			note("replaces %s: a released module with a replace directive cannot be installed", r.Old.Path)
+		} else if !below(r.Old.Path, project) {
 			note("replaces %s: only siblings may be replaced", r.Old.Path)
 		}
 	}
@@ -128,7 +130,7 @@ func (m module) faults(mod goMod) (faults []string) {
 		case i < 0:
 		case !slices.Contains(m.siblings, modules[i].dir):
 			note("requires its sibling %s: not allowed by the table of modules", modules[i].dir)
-		default:
+		case !m.released:
 			if want := relative(m.dir, modules[i].dir); path.Clean(replaced[r.Path]) != path.Clean(want) {
 				note("must replace %s by %s", r.Path, want)
 			}
@@ -291,6 +293,11 @@ func TestCheckModules(t *testing.T) {
 				"fuzz/go.mod: path example.com/fuzz", "fuzz/go.mod: go line 1.25",
 				"fuzz/go.mod: must replace " + project + " by ..",
 			},
+		},
+		{
+			name:  "a released module replaces its sibling",
+			tree:  map[string]string{"membership/go.mod": "module " + project + "/membership\n\ngo 1.26\n\nrequire " + project + " v0.0.0\n\nreplace " + project + " => ..\n"},
+			wants: []string{"membership/go.mod: replaces " + project + ": a released module"},
 		},
 		{
 			name:  "a go.mod that does not parse",

@@ -12,6 +12,7 @@ type module struct {
 	dir      string   // below the repository's root
 	goLine   string   // the go directive
 	work     bool     // listed in go.work
+	released bool     // pins its siblings instead of replacing them; see docs/releasing.md
 	siblings []string // modules of this repository that it may require, by dir
 	direct   []string // other modules that its go.mod may require directly
 	linked   []string // other modules that its packages and tests may be built from
@@ -25,13 +26,13 @@ type module struct {
 // packages.
 var modules = []module{
 	{
-		dir: ".", goLine: "1.24", work: true,
+		dir: ".", goLine: "1.24", work: true, released: true,
 		siblings: []string{},
 		direct:   []string{"github.com/zeebo/xxh3", "github.com/dgryski/go-jump"},
 		linked:   ringLinked,
 	},
 	{
-		dir: "transport", goLine: "1.26", work: true,
+		dir: "transport", goLine: "1.26", work: true, released: true,
 		siblings: []string{},
 		direct:   []string{"github.com/fxamacker/cbor/v2", "github.com/flynn/noise", "golang.org/x/crypto"},
 		linked: []string{
@@ -39,9 +40,9 @@ var modules = []module{
 			"golang.org/x/crypto", "golang.org/x/sys",
 		},
 	},
-	{dir: "membership", goLine: "1.26", work: true, siblings: []string{".", "transport"}, direct: []string{"github.com/zeebo/xxh3"}},
-	{dir: "cmd/ringbench", goLine: "1.26", work: true, siblings: []string{"."}},
-	{dir: "cmd/clusterluck", goLine: "1.26", work: true, siblings: []string{".", "transport", "membership"}},
+	{dir: "membership", goLine: "1.26", work: true, released: true, siblings: []string{".", "transport"}, direct: []string{"github.com/zeebo/xxh3"}},
+	{dir: "cmd/ringbench", goLine: "1.26", work: true, released: true, siblings: []string{"."}},
+	{dir: "cmd/clusterluck", goLine: "1.26", work: true, released: true, siblings: []string{".", "transport", "membership"}},
 	{dir: "fuzz", goLine: "1.26", work: true, siblings: []string{".", "transport", "membership"}},
 	{dir: "examples", goLine: "1.26", work: true, siblings: []string{".", "transport", "membership"}},
 	{dir: "bench", goLine: "1.26", siblings: []string{".", "transport", "membership"}},
