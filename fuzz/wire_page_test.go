@@ -180,7 +180,7 @@ func TestWirePageRecords(t *testing.T) {
 // Whoever writes a server must know which codes the callers take for more than text, and
 // which of them make a caller send its request again.
 func TestWirePageCodes(t *testing.T) {
-	_, table, _ := strings.Cut(wirePage(t), "\nThese codes have a meaning;")
+	_, table, _ := strings.Cut(wirePage(t), "\n## Error codes\n")
 	table, _, _ = strings.Cut(table, "\n## ")
 	listed := make(map[string]bool)
 	for _, row := range regexp.MustCompile("(?m)^\\| `([a-z-]+)` \\|.*\\| (yes|no) \\|$").FindAllStringSubmatch(table, -1) {
