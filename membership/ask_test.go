@@ -55,7 +55,7 @@ func TestANodeThatHasMetNobodyIsBehindItself(t *testing.T) {
 		if behind, err := (membership.Operator{Kernel: c.Kernel(), Node: "n1"}).Behind(ctx); err != nil || !slices.Equal(behind, []string{"n1"}) {
 			t.Errorf("%q are behind, error %v, want n1", behind, err)
 		}
-		if err := c.WaitConverged(ctx); err == nil || !strings.Contains(err.Error(), "nobody met yet") {
+		if err := c.WaitConverged(ctx); err == nil || !strings.Contains(err.Error(), "no cluster joined yet") {
 			t.Errorf("to wait ends with %v", err)
 		}
 	})

@@ -154,11 +154,11 @@ func (c *Cluster) load() (core.State, error) {
 	state, err := unmarshalState(found.State)
 	switch {
 	case err != nil:
-		err = fmt.Errorf("membership: state in %s: %w", c.cfg.Dir, err)
+		err = fmt.Errorf("membership: invalid state in %s: %w", c.cfg.Dir, err)
 	case state.Rec.Node != c.cfg.ID:
-		err = fmt.Errorf("membership: the state in %s is that of node %q, not of %q: %w", c.cfg.Dir, state.Rec.Node, c.cfg.ID, ErrConfig)
+		err = fmt.Errorf("membership: the state in %s belongs to node %q, not %q: %w", c.cfg.Dir, state.Rec.Node, c.cfg.ID, ErrConfig)
 	case c.cfg.Ring != "" && state.Ring != "" && state.Ring != c.cfg.Ring:
-		err = fmt.Errorf("membership: the state in %s is of ring %q, not of %q: %w", c.cfg.Dir, state.Ring, c.cfg.Ring, ErrConfig)
+		err = fmt.Errorf("membership: the state in %s belongs to ring %q, not %q: %w", c.cfg.Dir, state.Ring, c.cfg.Ring, ErrConfig)
 	}
 	if err != nil {
 		c.release()
@@ -169,7 +169,7 @@ func (c *Cluster) load() (core.State, error) {
 func (c *Cluster) release() {
 	if c.store != nil {
 		if err := c.store.Close(); err != nil {
-			c.log.Warn("directory is not released", "err", err)
+			c.log.Warn("failed to unlock the state directory", "err", err)
 		}
 	}
 }

@@ -36,13 +36,13 @@ const (
 )
 
 // errKind reports a message of a kind that a later version may define.
-var errKind = errors.New("unknown kind of message")
+var errKind = errors.New("unknown message kind")
 
 // errNull reports a list with nothing in one of its places.
-var errNull = errors.New("null in a list")
+var errNull = errors.New("null list element")
 
 // errNoID reports an entry or a record that says nothing.
-var errNoID = errors.New("an entry or record without an id")
+var errNoID = errors.New("entry or record has no ID")
 
 // A ping and an ack travel with the digest that is beside them.
 type ping struct {
@@ -251,7 +251,7 @@ func unmarshalState(data []byte) (s core.State, err error) {
 		return core.State{}, err
 	}
 	if saved.Rec == nil {
-		return core.State{}, errors.New("no record of the node itself")
+		return core.State{}, errors.New("the node's own record is missing")
 	}
 	s.Ring, s.Rec = saved.Ring, *saved.Rec
 	s.Past.Own, s.Past.Marks = saved.PastOwn, saved.PastMarks

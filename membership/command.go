@@ -136,9 +136,9 @@ func (n Node) validate() error {
 	host, port, err := net.SplitHostPort(n.Addr)
 	switch {
 	case n.Weight < 0 || n.Weight > MaxWeight:
-		return fmt.Errorf("node %q: weight %d, of 1 to %d: %w", n.ID, n.Weight, MaxWeight, ErrConfig)
+		return fmt.Errorf("node %q: invalid Weight %d, want 0 to %d: %w", n.ID, n.Weight, MaxWeight, ErrConfig)
 	case n.Addr != "" && (err != nil || host == "" || port == "" || len(n.Addr) > placement.MaxAddrLen || !utf8.ValidString(n.Addr)):
-		return fmt.Errorf("node %q: address %.64q, want host:port: %w", n.ID, n.Addr, ErrConfig)
+		return fmt.Errorf("node %q: invalid address %.64q, want host:port: %w", n.ID, n.Addr, ErrConfig)
 	}
 	return checkZone(n.Zone)
 }
@@ -160,7 +160,7 @@ func locate(n *core.Node, members []core.Member) error {
 		}
 		r, ok := n.Records().Get(m.ID)
 		if !ok || r.Addr == "" {
-			return fmt.Errorf("node %q: no address is given or known: %w", m.ID, ErrConfig)
+			return fmt.Errorf("node %q: no address given, and none is known: %w", m.ID, ErrConfig)
 		}
 		members[i].Addr = r.Addr
 	}
@@ -239,7 +239,7 @@ func (x Changes) validate() error {
 	seen := make(map[string]bool)
 	id := func(id string) error {
 		if seen[id] {
-			return fmt.Errorf("node %q is in the changes twice: %w", id, ErrConfig)
+			return fmt.Errorf("node %q appears twice in the changes: %w", id, ErrConfig)
 		}
 		seen[id] = true
 		return checkID(id)
@@ -307,7 +307,7 @@ func (c *Cluster) Join(ctx context.Context, ring string) error {
 func (c *Cluster) Leave(ctx context.Context) (confirmed int, err error) {
 	d, err := c.command(ctx, func(now time.Time, n *core.Node, out *core.Output) core.Ticket { return n.Leave(now, out) })
 	if err != nil {
-		return d.Acks, fmt.Errorf("membership: leave, confirmed by %d: %w", d.Acks, err)
+		return d.Acks, fmt.Errorf("membership: leave (acknowledged by %d members): %w", d.Acks, err)
 	}
 	return d.Acks, nil
 }
@@ -338,7 +338,7 @@ const MaxBroadcast = 60 << 10
 // [MaxBroadcast] bytes, and [ErrAlone] if the node is standalone.
 func (c *Cluster) Broadcast(ctx context.Context, topic string, body []byte) error {
 	if n := len(topic) + len(body); n > MaxBroadcast {
-		return fmt.Errorf("membership: broadcast of %d bytes, of at most %d: %w", n, MaxBroadcast, transport.ErrTooLarge)
+		return fmt.Errorf("membership: broadcast of %d bytes exceeds the limit of %d: %w", n, MaxBroadcast, transport.ErrTooLarge)
 	}
 	body = slices.Clone(body) // it is kept, to be sent again
 	_, err := c.command(ctx, func(now time.Time, n *core.Node, out *core.Output) core.Ticket {

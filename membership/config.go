@@ -110,20 +110,20 @@ func (c Config) weight() int { return cmp.Or(c.Weight, c.Layout.Weight, DefaultW
 
 func checkZone(zone string) error {
 	if len(zone) > placement.MaxZoneLen || !utf8.ValidString(zone) {
-		return fmt.Errorf("zone %.32q of %d bytes: want UTF-8 of at most %d: %w", zone, len(zone), placement.MaxZoneLen, ErrConfig)
+		return fmt.Errorf("invalid zone %.32q (%d bytes), want at most %d bytes of UTF-8: %w", zone, len(zone), placement.MaxZoneLen, ErrConfig)
 	}
 	return nil
 }
 
 func (l Layout) validate() error {
 	if l.Copies < 0 || l.Copies > math.MaxInt32 {
-		return fmt.Errorf("layout: %d copies: %w", l.Copies, ErrConfig)
+		return fmt.Errorf("invalid Layout.Copies %d: %w", l.Copies, ErrConfig)
 	}
 	if l.Weight < 0 || l.Weight > MaxWeight {
-		return fmt.Errorf("layout: weight %d, of at most %d: %w", l.Weight, MaxWeight, ErrConfig)
+		return fmt.Errorf("invalid Layout.Weight %d, want 0 to %d: %w", l.Weight, MaxWeight, ErrConfig)
 	}
 	if l.Points < 0 || l.Rule > hashring.Clusterluck {
-		return fmt.Errorf("layout: rule %d, %d points: %w", l.Rule, l.Points, ErrConfig)
+		return fmt.Errorf("invalid Layout.Rule %d or Layout.Points %d: %w", l.Rule, l.Points, ErrConfig)
 	}
 	if _, err := hashring.New(ringOptions(l.settings())); err != nil {
 		return fmt.Errorf("%w: %w", ErrConfig, err)
@@ -164,13 +164,13 @@ type Eviction struct {
 func (e Eviction) validate() error {
 	switch {
 	case e.Side > LeaseStays:
-		return fmt.Errorf("eviction: side %d: %w", e.Side, ErrConfig)
+		return fmt.Errorf("invalid Eviction.Side %d: %w", e.Side, ErrConfig)
 	case e.After < 0:
-		return fmt.Errorf("eviction: after %v: %w", e.After, ErrConfig)
+		return fmt.Errorf("invalid Eviction.After %v, want 0 or more: %w", e.After, ErrConfig)
 	case e.Quorum < 0 || e.Side == QuorumStays && e.Quorum == 0:
-		return fmt.Errorf("eviction: quorum %d: want 1 or more with QuorumStays: %w", e.Quorum, ErrConfig)
+		return fmt.Errorf("invalid Eviction.Quorum %d, want 1 or more with QuorumStays: %w", e.Quorum, ErrConfig)
 	case (e.Side == LeaseStays) != (e.Lease != nil):
-		return fmt.Errorf("eviction: LeaseStays and Lease need each other: %w", ErrConfig)
+		return fmt.Errorf("set Eviction.Lease if and only if Eviction.Side is LeaseStays: %w", ErrConfig)
 	}
 	return nil
 }
@@ -309,13 +309,13 @@ func (c Config) validate() error {
 	}
 	switch {
 	case c.Addr == "":
-		return fmt.Errorf("membership: no Addr to listen on, such as %q: %w", ":7022", ErrConfig)
+		return fmt.Errorf("membership: missing Addr, want a listen address such as %q: %w", ":7022", ErrConfig)
 	case c.Profile > WAN:
-		return fmt.Errorf("membership: profile %d: %w", c.Profile, ErrConfig)
+		return fmt.Errorf("membership: invalid Profile %d: %w", c.Profile, ErrConfig)
 	case c.MeshLimit < 0 || c.MeshLimit > MaxMeshLimit:
-		return fmt.Errorf("membership: mesh limit %d, of at most %d: %w", c.MeshLimit, MaxMeshLimit, ErrConfig)
+		return fmt.Errorf("membership: invalid MeshLimit %d, want 0 to %d: %w", c.MeshLimit, MaxMeshLimit, ErrConfig)
 	case c.Weight < 0 || c.Weight > MaxWeight:
-		return fmt.Errorf("membership: weight %d, of at most %d: %w", c.Weight, MaxWeight, ErrConfig)
+		return fmt.Errorf("membership: invalid Weight %d, want 0 to %d: %w", c.Weight, MaxWeight, ErrConfig)
 	}
 	if err := fits(c.Layout.settings(), c.weight()); err != nil {
 		return fmt.Errorf("membership: %w", err)
@@ -326,18 +326,18 @@ func (c Config) validate() error {
 func (c Config) validateOperators() error {
 	for _, key := range c.Operators {
 		if len(key) != ed25519.PublicKeySize {
-			return fmt.Errorf("membership: the key of an operator has %d bytes, want %d: %w", len(key), ed25519.PublicKeySize, ErrConfig)
+			return fmt.Errorf("membership: a key in Operators has %d bytes, want %d: %w", len(key), ed25519.PublicKeySize, ErrConfig)
 		}
 	}
 	switch {
 	case len(c.Sign) == 0 && len(c.Operators) > 0 && c.Eviction.After > 0:
-		return fmt.Errorf("membership: to evict others a node needs Sign, the key of an operator: %w", ErrConfig)
+		return fmt.Errorf("membership: Eviction requires Sign when Operators is set: %w", ErrConfig)
 	case len(c.Sign) == 0:
 		return nil
 	case len(c.Sign) != ed25519.PrivateKeySize:
 		return fmt.Errorf("membership: Sign has %d bytes, want %d: %w", len(c.Sign), ed25519.PrivateKeySize, ErrConfig)
 	case !slices.ContainsFunc(c.Operators, func(key ed25519.PublicKey) bool { return key.Equal(c.Sign.Public()) }):
-		return fmt.Errorf("membership: Sign is the key of none of the Operators: %w", ErrConfig)
+		return fmt.Errorf("membership: Sign matches no public key in Operators: %w", ErrConfig)
 	}
 	return nil
 }
@@ -345,10 +345,10 @@ func (c Config) validateOperators() error {
 // checkID returns an error if no node can have an id.
 func checkID(id string) error {
 	if id == "" {
-		return fmt.Errorf("no ID: %w", ErrConfig)
+		return fmt.Errorf("missing ID: %w", ErrConfig)
 	}
 	if !placement.IsNode(id) || len(id) > placement.MaxIDLen || !utf8.ValidString(id) {
-		return fmt.Errorf("id %.32q of %d bytes: want UTF-8 of 1 to %d that does not begin with $: %w", id, len(id), placement.MaxIDLen, ErrConfig)
+		return fmt.Errorf("invalid ID %.32q (%d bytes), want 1 to %d bytes of UTF-8 that do not start with $: %w", id, len(id), placement.MaxIDLen, ErrConfig)
 	}
 	return nil
 }

@@ -93,7 +93,7 @@ func (v *view) checkCookies(cookies []string) error {
 		ids = append(ids, id)
 	}
 	if len(pick(ids, decided)) == 0 {
-		return fmt.Errorf("the members dropped all cookies that are given: %w", ErrConfig)
+		return fmt.Errorf("the cluster has dropped all of the given cookies: %w", ErrConfig)
 	}
 	return nil
 }
@@ -107,11 +107,11 @@ func (g *gossip) pickCookies() {
 	}
 	picked := pick(given, g.keys.Cookies(g.node.Settings().Policy))
 	if len(picked) == 0 {
-		g.log.Error("the members dropped all cookies that this node has: give it the one that they use")
+		g.log.Error("the cluster has dropped all of this node's cookies; configure the current one")
 		picked = given
 	}
 	if err := g.kernel.PickCookies(picked...); err != nil {
-		g.log.Debug("cookies have changed again", "err", err) // by SetCookies, after which this is called
+		g.log.Debug("cookies changed concurrently", "err", err) // by SetCookies, after which this is called
 	}
 }
 
@@ -235,7 +235,7 @@ func behind(rings map[string]keyring, id string, phase CookiePhase) (members []s
 func (c *Cluster) RotateCookie(ctx context.Context, id string, to CookiePhase) error {
 	err := c.rotate(ctx, id, to)
 	if err != nil {
-		return fmt.Errorf("membership: cookie %.16q to be %.16s: %w", id, to, err)
+		return fmt.Errorf("membership: rotate cookie %.16q to phase %.16q: %w", id, to, err)
 	}
 	return nil
 }
@@ -243,11 +243,11 @@ func (c *Cluster) RotateCookie(ctx context.Context, id string, to CookiePhase) e
 func (c *Cluster) rotate(ctx context.Context, id string, to CookiePhase) error {
 	name, ok := placement.ParseCookieID(id)
 	if !ok {
-		return fmt.Errorf("want 16 hexadecimal digits: %w", ErrCookie)
+		return fmt.Errorf("invalid cookie ID, want 16 hexadecimal digits: %w", ErrCookie)
 	}
 	phase, ok := cookiePhases[to]
 	if !ok {
-		return fmt.Errorf("no such phase: %w", ErrConfig)
+		return fmt.Errorf("unknown phase: %w", ErrConfig)
 	}
 	v := c.view.Load()
 	if v.alone {
@@ -275,13 +275,13 @@ func (v *view) ready(rings map[string]keyring, own keyring, id string, to Cookie
 	var why string
 	switch {
 	case to == CookieUsed:
-		late, why = behind(rings, id, CookieAccepted), "do not accept it, or do not answer"
+		late, why = behind(rings, id, CookieAccepted), "did not confirm accepting the cookie"
 	case isUsed:
-		return fmt.Errorf("it is the one in use, use another first: %w", ErrCookie)
+		return fmt.Errorf("it is in use; switch to another cookie first: %w", ErrCookie)
 	case to == CookieDropped && used < 0:
-		return fmt.Errorf("none is in use instead: %w", ErrCookie)
+		return fmt.Errorf("no other cookie is in use: %w", ErrCookie)
 	case to == CookieDropped:
-		late, why = cookies[used].Behind, "do not use "+cookies[used].ID+" instead yet, or do not answer"
+		late, why = cookies[used].Behind, "did not confirm switching to cookie "+cookies[used].ID
 	}
 	if len(late) > 0 {
 		return fmt.Errorf("%w: %s %s", ErrBehind, strings.Join(late, ", "), why)

@@ -163,7 +163,7 @@ func answerTo[Req, Rep any](s *genserver.Server, event string, f func(context.Co
 func decide[Req any](c *Cluster, s *genserver.Server, event string, f func(context.Context, Req) error) {
 	answerTo(s, event, func(ctx context.Context, from genserver.From, req Req) (struct{}, error) {
 		if c.signs && from.Node() != c.cfg.ID {
-			return struct{}{}, fmt.Errorf("membership: %s: the node signs for its own process alone: %w", event, ErrUnsigned)
+			return struct{}{}, fmt.Errorf("membership: %s: the node does not sign remote requests: %w", event, ErrUnsigned)
 		}
 		return struct{}{}, f(ctx, req)
 	})

@@ -100,7 +100,7 @@ func (g *gossip) said(_ context.Context, from genserver.From, body []byte) (stru
 	}
 	m, err := parseMessage(body)
 	if err != nil {
-		g.log.Debug("message of a member cannot be read", "node", from.Node(), "err", err)
+		g.log.Debug("failed to decode gossip message", "node", from.Node(), "err", err)
 		return struct{}{}, nil
 	}
 	now := time.Now()
@@ -264,7 +264,7 @@ func (g *gossip) sendLong(ref string, body []byte) {
 func (g *gossip) encode(bodies [][]byte, m core.Message) [][]byte {
 	body, err := appendMessage(nil, m)
 	if err != nil {
-		g.log.Error("message to members has no encoding", "err", err)
+		g.log.Error("failed to encode gossip message", "err", err)
 		return bodies
 	}
 	var parts []core.Message
@@ -315,7 +315,7 @@ func (g *gossip) steer(now time.Time, l core.LinkOp) {
 		g.kernel.DialNow(l.Node)
 	}
 	if err != nil {
-		g.log.Warn("node cannot be reached", "node", l.Node, "err", err)
+		g.log.Warn("failed to dial node", "node", l.Node, "err", err)
 		g.node.DialFailed(now, l.Node, false, &g.out)
 	}
 }
@@ -359,7 +359,7 @@ func (g *gossip) linked(now time.Time, node string) {
 // answers and does nothing: so it ends too.
 func (g *gossip) stop(err error) {
 	if !g.ending.Load() {
-		g.log.Error("the node ends, for its gossip server did", "err", err)
+		g.log.Error("gossip server stopped; shutting down the node", "err", err)
 		g.closing()
 	}
 	g.timer.Stop()

@@ -219,8 +219,8 @@ func TestDirectoriesOfOthersAreRefused(t *testing.T) {
 		}
 		w.ok("close", first.Close())
 		for _, tt := range []struct{ id, ring, dir, want string }{
-			{"b", "r", taken, `is that of node "a"`},
-			{"a", "s", taken, `is of ring "r"`},
+			{"b", "r", taken, `belongs to node "a"`},
+			{"a", "s", taken, `belongs to ring "r"`},
 			{"a", "r", filepath.Join(file, "dir"), "not a directory"},
 			{"a", "r", readOnly(t), "give this node another directory"},
 			{"a", "", taken, "nothing"},

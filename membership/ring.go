@@ -60,7 +60,7 @@ func (r *ringCache) follow(c *Cluster, v *view) *hashring.Snapshot {
 	}
 	if err != nil {
 		// Members accept no id and no weight that a ring does not take.
-		c.log.Error("the ring cannot follow its members", "err", err)
+		c.log.Error("failed to apply membership change to the ring", "err", err)
 		if last != nil {
 			r.last.Store(&placed{v, last.ring, true})
 			return last.ring
@@ -91,7 +91,7 @@ func defaultWeight(s placement.Settings) int { return cmp.Or(s.Weight, DefaultWe
 // that took it in would all keep the ring of before.
 func fits(s placement.Settings, weight int) error {
 	if points := max(ringOptions(s).Points, 1); weight > hashring.MaxPoints/points {
-		return fmt.Errorf("nodes of weight %d together, with %d points each: a ring has at most %d points: %w",
+		return fmt.Errorf("total weight %d at %d points per unit of weight exceeds the limit of %d points: %w",
 			weight, points, hashring.MaxPoints, ErrConfig)
 	}
 	return nil

@@ -50,7 +50,7 @@ func (g *gossip) writeNext() {
 		}
 		g.do(func(g *gossip, now time.Time) {
 			if err != nil {
-				g.log.Error("state is not on disk", "err", err)
+				g.log.Error("failed to save state", "err", err)
 			}
 			g.events.saved(now, err)
 			g.node.Saved(now, s.Seq, err, &g.out)

@@ -35,7 +35,7 @@ func (c *Cluster) seek(ctx context.Context) {
 			return t.seed == found.Seed && !slices.Contains(found.Addrs, addr)
 		})
 		if found.Err != nil {
-			c.log.Warn("no members found", "err", found.Err)
+			c.log.Warn("seed lookup failed", "err", found.Err)
 		}
 		c.first.Store(found.Nobody)
 		for _, addr := range found.Addrs {
@@ -49,16 +49,16 @@ func (c *Cluster) seek(ctx context.Context) {
 			c.finder.Itself(addr, errors.Is(err, transport.ErrSelf))
 			switch {
 			case errors.Is(err, ErrRemoved) && !c.Alone():
-				c.log.Info("not met: one of the two nodes was removed from the other's ring", "addr", addr)
+				c.log.Info("not joining seed: one of the two nodes was removed from the other's ring", "addr", addr)
 			case errors.Is(err, ErrRemoved):
-				c.log.Error("this node stays alone", "err", err)
+				c.log.Error("cannot rejoin the cluster; staying standalone", "err", err)
 			case errors.Is(err, transport.ErrRefused), errors.As(err, new(*transport.StatusError)):
-				c.log.Warn("a member refuses this node: does it have the same cookie, and an id of its own?", "err", err)
+				c.log.Warn("seed rejected this node; check that the cookie matches and the node ID is unique", "err", err)
 			case err != nil:
-				c.log.Info("member not met", "err", err)
+				c.log.Info("failed to join through seed", "err", err)
 			case c.view.Load().alone:
 			default:
-				c.log.Info("met", "addr", addr)
+				c.log.Info("joined through seed", "addr", addr)
 			}
 		}
 	}

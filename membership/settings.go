@@ -74,7 +74,7 @@ func (c *Cluster) Configure(ctx context.Context, s Settings) error {
 
 func (s Settings) validate() error {
 	if s.Conflicts > RemoveWins {
-		return fmt.Errorf("policy %d: %w", s.Conflicts, ErrConfig)
+		return fmt.Errorf("invalid Conflicts policy %d: %w", s.Conflicts, ErrConfig)
 	}
 	return s.Layout.validate()
 }

@@ -76,6 +76,6 @@ func (g *gossip) turnedAway(now time.Time, by string, err error) {
 		return
 	}
 	g.taken = true
-	g.log.Error("this node is turned away", "by", by, "err", status)
+	g.log.Error("this node was rejected: duplicate node ID", "by", by, "err", status)
 	g.events.put(happening{at: now.UnixNano(), kind: core.Clash, node: g.cfg.ID, by: by, why: status.Text})
 }

@@ -170,7 +170,7 @@ func marshalMeta(meta map[string]string) ([]byte, error) {
 	}
 	data, err := wire.Marshal(meta)
 	if err == nil && len(data) > liveness.MetaMax {
-		err = fmt.Errorf("metadata of %d bytes, of at most %d: %w", len(data), liveness.MetaMax, ErrConfig)
+		err = fmt.Errorf("encoded metadata of %d bytes exceeds the limit of %d: %w", len(data), liveness.MetaMax, ErrConfig)
 	}
 	return data, err
 }

@@ -32,9 +32,9 @@ func (c *Cluster) WaitConverged(ctx context.Context) error {
 	missing, err := c.converge(ctx)
 	switch {
 	case slices.Contains(missing, c.cfg.ID):
-		err = fmt.Errorf("nobody met yet: %w", err)
+		err = fmt.Errorf("no cluster joined yet: %w", err)
 	case len(missing) > 0:
-		err = fmt.Errorf("%s: %w", strings.Join(missing, ", "), err)
+		err = fmt.Errorf("waiting for %s: %w", strings.Join(missing, ", "), err)
 	}
 	if err != nil {
 		return fmt.Errorf("membership: not converged: %w", err)

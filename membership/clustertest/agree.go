@@ -34,7 +34,7 @@ func (c *Cluster) WaitAgree() {
 			return
 		}
 		if time.Since(start) > patience {
-			c.t.Fatalf("clustertest: after %v:\n%v", patience, err)
+			c.t.Fatalf("clustertest: nodes did not converge within %v:\n%v", patience, err)
 		}
 		time.Sleep(pause)
 		pause = min(pause*5/4, 100*time.Millisecond)
@@ -104,11 +104,11 @@ func (v *view) wrong(c *Cluster) (lines []error) {
 		away := m.Status == membership.StatusDown || m.Status == membership.StatusStopped
 		switch {
 		case !n.runs() && !away:
-			lines = append(lines, fmt.Errorf("%s takes %s for %s, which does not run", v.node.id, n.id, m.Status))
+			lines = append(lines, fmt.Errorf("%s sees %s as %s, but it is not running", v.node.id, n.id, m.Status))
 		case n.runs() && n.side != v.node.side && !away:
-			lines = append(lines, fmt.Errorf("%s takes %s for %s, which it cannot reach", v.node.id, n.id, m.Status))
+			lines = append(lines, fmt.Errorf("%s sees %s as %s, but cannot reach it", v.node.id, n.id, m.Status))
 		case n.runs() && n.side == v.node.side && m.Status != membership.StatusAlive:
-			lines = append(lines, fmt.Errorf("%s takes %s for %s, which it can reach%s", v.node.id, n.id, m.Status, evidence(v.node.live, n.id)))
+			lines = append(lines, fmt.Errorf("%s sees %s as %s, but can reach it%s", v.node.id, n.id, m.Status, evidence(v.node.live, n.id)))
 		}
 	}
 	return lines
@@ -162,7 +162,7 @@ func (v view) differs(o view) (lines []error) {
 		lines = append(lines, fmt.Errorf(v.node.id+" "+format, args...))
 	}
 	if v.ring != o.ring {
-		say("is in ring %q, and %s in %q", v.ring, o.node.id, o.ring)
+		say("is in ring %q, but %s is in ring %q", v.ring, o.node.id, o.ring)
 	}
 	ids := slices.Collect(maps.Keys(v.members))
 	for id := range o.members {
@@ -180,11 +180,11 @@ func (v view) differs(o view) (lines []error) {
 		case !there:
 			say("has %s, which %s lacks", id, o.node.id)
 		case mine.Weight != its.Weight:
-			say("gives %s the weight %d, and %s gives it %d", id, mine.Weight, o.node.id, its.Weight)
+			say("has weight %[2]d for %[1]s, but %[3]s has %[4]d", id, mine.Weight, o.node.id, its.Weight)
 		case mine.Addr != its.Addr:
-			say("has %s at %s, and %s at %s", id, mine.Addr, o.node.id, its.Addr)
+			say("has %s at %s, but %s has it at %s", id, mine.Addr, o.node.id, its.Addr)
 		case mine.Zone != its.Zone || !maps.Equal(mine.Meta, its.Meta):
-			say("has other metadata of %s than %s", id, o.node.id)
+			say("has a different zone or metadata for %s than %s", id, o.node.id)
 		}
 	}
 	return lines

@@ -76,7 +76,7 @@ func New(t testing.TB, n int, servers ...StartFunc) *Cluster {
 func (c Config) New(t testing.TB, n int, servers ...StartFunc) *Cluster {
 	t.Helper()
 	if !inBubble() {
-		t.Fatal("clustertest: New must be called in a bubble, by the function that synctest.Test is given")
+		t.Fatal("clustertest: New must be called inside synctest.Test")
 	}
 	if c.Seed == 0 {
 		c.Seed = 1
@@ -162,7 +162,7 @@ func (c *Cluster) Node(id string) *membership.Cluster {
 	c.t.Helper()
 	n := c.find(id)
 	if !n.runs() {
-		c.t.Fatalf("clustertest: node %s does not run", id)
+		c.t.Fatalf("clustertest: node %s is not running", id)
 	}
 	return n.live
 }
@@ -171,7 +171,7 @@ func (c *Cluster) find(id string) *node {
 	c.t.Helper()
 	i := slices.IndexFunc(c.nodes, func(n *node) bool { return n.id == id })
 	if i < 0 {
-		c.t.Fatalf("clustertest: there is no node %s", id)
+		c.t.Fatalf("clustertest: unknown node %s", id)
 	}
 	return c.nodes[i]
 }
@@ -292,10 +292,10 @@ func (c *Cluster) Wipe(id string) {
 	c.t.Helper()
 	n := c.find(id)
 	if n.runs() {
-		c.t.Fatalf("clustertest: node %s runs: its disk cannot be wiped", id)
+		c.t.Fatalf("clustertest: cannot wipe the disk of node %s while it is running", id)
 	}
 	if n.foreign != "" {
-		c.t.Fatalf("clustertest: node %s keeps its state in %s, which Config.Node chose: the test must wipe that", id, n.foreign)
+		c.t.Fatalf("clustertest: cannot wipe node %s: Config.Node set its Dir to %s, which the test must wipe itself", id, n.foreign)
 	}
 	n.dir = c.t.TempDir()
 }

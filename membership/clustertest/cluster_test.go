@@ -187,7 +187,7 @@ func TestWipeSaysWhatItCannotWipe(t *testing.T) {
 			c.Kill("n1")
 			c.Wipe("n1")
 		})
-		if want := "n1 keeps its state in " + own; !strings.Contains(got, want) {
+		if want := "cannot wipe node n1: Config.Node set its Dir to " + own; !strings.Contains(got, want) {
 			t.Errorf("%q does not say %q", got, want)
 		}
 	})
@@ -265,7 +265,7 @@ func TestFailuresSayWhoDiffersInWhat(t *testing.T) {
 		c := clustertest.New(t, 4)
 		c.Kill("n4")
 		err := c.Agree()
-		if err == nil || !strings.Contains(err.Error(), "n1 takes n4 for alive, which does not run") {
+		if err == nil || !strings.Contains(err.Error(), "n1 sees n4 as alive, but it is not running") {
 			t.Errorf("right after a kill: %v", err)
 		}
 		c.WaitAgree()
@@ -277,7 +277,7 @@ func TestFailuresSayWhoDiffersInWhat(t *testing.T) {
 		}
 		c.Heal()
 		err = c.Agree()
-		for _, want := range []string{"n1 gives n3 the weight 7, and n2 gives it 3", "n1 has n9, which n2 lacks", "n2 takes n1 for down, which it can reach"} {
+		for _, want := range []string{"n1 has weight 7 for n3, but n2 has 3", "n1 has n9, which n2 lacks", "n2 sees n1 as down, but can reach it"} {
 			if err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("%v\ndoes not say %q", err, want)
 			}
@@ -294,10 +294,10 @@ func TestMisuseIsExplained(t *testing.T) {
 			want string
 			do   func(*clustertest.Cluster)
 		}{
-			{"there is no node n3", func(c *clustertest.Cluster) { c.Kill("n3") }},
-			{"n2 does not run", func(c *clustertest.Cluster) { c.Kill("n2"); c.Node("n2") }},
+			{"unknown node n3", func(c *clustertest.Cluster) { c.Kill("n3") }},
+			{"n2 is not running", func(c *clustertest.Cluster) { c.Kill("n2"); c.Node("n2") }},
 			{"n2 runs", func(c *clustertest.Cluster) { c.Wipe("n2") }},
-			{"n1 takes n2 for down, which it can reach", func(c *clustertest.Cluster) {
+			{"n1 sees n2 as down, but can reach it", func(c *clustertest.Cluster) {
 				c.Network().Cut("n1", "n2")
 				time.Sleep(time.Minute)
 				c.WaitAgree()

@@ -8,21 +8,21 @@ import (
 
 // Errors that commands end with.
 var (
-	ErrConfig    = problem("config", "bad configuration")
-	ErrOut       = problem("out", "the node is not in the ring any more")
-	ErrSelf      = problem("self", "a node leaves the ring by Leave")
-	ErrAlone     = problem("alone", "the node is in no ring")
+	ErrConfig    = problem("config", "invalid configuration")
+	ErrOut       = problem("out", "the node is no longer in the ring")
+	ErrSelf      = problem("self", "a node cannot remove itself; use Leave")
+	ErrAlone     = problem("alone", "the node is not in a cluster")
 	ErrJoined    = problem("joined", "the node already belongs to a ring")
 	ErrLeaving   = problem("leaving", "the node is leaving the ring")
 	ErrOtherRing = problem("other-ring", "the node belongs to another ring")
-	ErrFull      = problem("full", "the ring has as many ids as it can, with those of removed nodes")
-	ErrRemoved   = problem("removed", "the node was removed from the ring: somebody must meet or insert it")
-	ErrUnsigned  = problem("unsigned", "only an operator may do that")
+	ErrFull      = problem("full", "the ring has reached its limit of node IDs, including those of removed nodes")
+	ErrRemoved   = problem("removed", "the node was removed from the ring; meet or insert it to add it again")
+	ErrUnsigned  = problem("unsigned", "the change requires an operator's signature")
 	ErrBehind    = problem("behind", "members are not ready")
 	ErrCookie    = problem("cookie", "the cookie cannot be rotated")
 	ErrChanged   = problem("changed", "the ring has changed since the plan was made")
-	ErrNoAnswer  = problem("no-answer", "the node does not answer")
-	ErrCanceled  = problem("given-up", "given up")
+	ErrNoAnswer  = problem("no-answer", "the node did not reply")
+	ErrCanceled  = problem("given-up", "canceled")
 )
 
 // A coded error is told from others by its code, also on another node.

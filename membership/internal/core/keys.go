@@ -35,9 +35,9 @@ func (n *Node) Rotate(now time.Time, id placement.CookieID, to placement.Phase, 
 func (n *Node) rotated(cur *placement.Entry, out *Output) {
 	cookies := cur.Cookies(n.settings.Policy)
 	_, op := cur.Winner(n.settings.Policy)
-	e := Event{Kind: Rotated, By: op.By, Reason: op.Reason, Why: "no cookie is used"}
+	e := Event{Kind: Rotated, By: op.By, Reason: op.Reason, Why: "no cookie is in use"}
 	if i := slices.IndexFunc(cookies, func(c placement.Cookie) bool { return c.Phase == placement.CookieUsed }); i >= 0 {
-		e.Why = "cookie " + cookies[i].ID.String() + " is used"
+		e.Why = "cookie " + cookies[i].ID.String() + " is in use"
 	}
 	for _, c := range cookies {
 		if c.Phase == placement.CookieDropped {

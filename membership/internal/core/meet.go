@@ -112,9 +112,9 @@ func (n *Node) reunite(now time.Time, node string, ring Identity, out *Output) {
 	_, heard := n.det.Records().Get(node)
 	switch {
 	case n.past.ring.kin(ring):
-		n.estranged(now, node, "it is in a ring that this node is out of", out)
+		n.estranged(now, node, "it belongs to a cluster that this node left or was removed from", out)
 	case !heard:
-		n.estranged(now, node, "it is in a ring of its own: meet it, or remove it", out)
+		n.estranged(now, node, "it belongs to a separate cluster; meet it or remove it", out)
 	case n.leave == nil && !n.meeting(node):
 		m := &meeting{ticket: n.ticket(), node: node, auto: true, silent: true, until: now.Add(meetTries * n.cfg.Period)}
 		n.meets = append(n.meets, m)
@@ -359,7 +359,7 @@ func (n *Node) rejected(now time.Time, from string, m *Reject, out *Output) {
 		n.staysOut = n.Alone()
 		n.endMeeting(now, meeting, ErrRemoved, out)
 		if p := n.peers.get(from); p == nil || p.stranger { // else this node is out, and about to hear it
-			n.estranged(now, from, "it is out of this ring, and in another", out)
+			n.estranged(now, from, "it is no longer in this ring, and belongs to another cluster", out)
 		}
 	}
 }

@@ -34,7 +34,7 @@ func (n *Node) merge(now time.Time, e *placement.Entry, out *Output) bool {
 	n.saveLater(now, n.cfg.Period)
 	n.author.Observe(cur.Decided())
 	if limit := cmp.Or(n.cfg.MaxEntries, placement.DefaultLimit); old == nil && n.table.Len() == limit*3/4 {
-		out.Events = append(out.Events, Event{Kind: Crowded, Why: fmt.Sprintf("%d ids are taken, of %d", n.table.Len(), limit)})
+		out.Events = append(out.Events, Event{Kind: Crowded, Why: fmt.Sprintf("%d of %d node IDs are taken", n.table.Len(), limit)})
 	}
 	switch {
 	case cur.Key() == placement.Config:

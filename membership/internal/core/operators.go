@@ -59,7 +59,7 @@ func (n *Node) maySign(ops []operation) error {
 	}
 	for _, o := range ops {
 		if o.op.NeedsOperator(n.id, o.id) {
-			return fmt.Errorf("this node has no operator's key: %w", ErrUnsigned)
+			return fmt.Errorf("this node has no signing key: %w", ErrUnsigned)
 		}
 	}
 	return nil

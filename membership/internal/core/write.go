@@ -62,7 +62,7 @@ func (n *Node) write(now time.Time, ops []operation, marks []*placement.Entry, t
 		s.entries[i] = n.author.Write(now, o.known, o.id, o.op)
 	}
 	if slices.ContainsFunc(s.entries, n.unlawful) { // an operator used the last time that there is
-		then(now, fmt.Errorf("members would not heed it: %w", ErrUnsigned), out)
+		then(now, fmt.Errorf("other members would reject the change as unauthorized: %w", ErrUnsigned), out)
 		return
 	}
 	for _, e := range marks {

@@ -209,7 +209,7 @@ func TestDNS(t *testing.T) {
 		err   string
 	}{
 		{"db.test.:7", "[fd00::1]:7", 3, ""},
-		{"srv:db.test.", "[fd00::1]:8", 2, "1 of 3 targets: lookup db-2.test."},
+		{"srv:db.test.", "[fd00::1]:8", 2, "lookup failed for 1 of 3 SRV targets: lookup db-2.test."},
 		{"srv:_x._tcp.db.test.", "127.1.0.1:7", 1, "invalid names"},
 		{"many.test.:7", "127.2.0.199:7", 200, ""},
 		{"gone.test.:7", "", 0, `seed "gone.test.:7": lookup gone.test.`},

@@ -159,7 +159,7 @@ func TestAnswers(t *testing.T) {
 		{
 			"targets that are gone, and one that says there is no service",
 			[]string{"srv:db"}, map[string][]string{"_clusterluck._tcp.db": {"a 1", "b 2", "c 3", ". 0"}, "b": {"10.0.0.2"}},
-			[]string{`srv:db: 10.0.0.2:2; seed "srv:db": 2 of 3 targets: lookup X: no such host`},
+			[]string{`srv:db: 10.0.0.2:2; seed "srv:db": lookup failed for 2 of 3 SRV targets: lookup X: no such host`},
 		},
 		{
 			"a service that is not there",
@@ -195,7 +195,7 @@ func TestVerbatimNamesAreNotLookedUp(t *testing.T) {
 func TestNewRefusesWhatIsNoSeed(t *testing.T) {
 	const (
 		address = `: want a host and a port, such as "db.example:7022"`
-		service = `: want the name of a service, without a port, such as "srv:db.example"`
+		service = `: want a service name without a port, such as "srv:db.example"`
 	)
 	for text, want := range map[string]string{
 		"": address, "db": address, "db:": address, ":7": address, "db:0": address, "db:65536": address, "db:http": address,

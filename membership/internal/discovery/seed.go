@@ -32,7 +32,7 @@ func (c *Config) parse() ([]seed, error) {
 		name, isService := strings.CutPrefix(text, "srv:")
 		if isService || strings.HasPrefix(text, "_") {
 			if name == "" || strings.Contains(name, ":") {
-				return nil, fmt.Errorf("seed %q: want the name of a service, without a port, such as %q", text, "srv:db.example")
+				return nil, fmt.Errorf("seed %q: want a service name without a port, such as %q", text, "srv:db.example")
 			}
 			if !strings.HasPrefix(name, "_") {
 				name = service + name
@@ -105,5 +105,5 @@ func summary(errs []error) error {
 	if len(failed) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%d of %d targets: %w", len(failed), len(errs), failed[0])
+	return fmt.Errorf("lookup failed for %d of %d SRV targets: %w", len(failed), len(errs), failed[0])
 }

@@ -125,7 +125,7 @@ func (d *Detector) expired(node string, out *Output) {
 	}
 	r, _ := d.recs.Get(node)
 	down := r.as(Down)
-	d.set(down, "it did not object in time to "+s.accusers(), out)
+	d.set(down, "suspicion timed out; reported by "+s.accusers(), out)
 	if !s.known {
 		out.Recs = append(out.Recs, down)
 	}
@@ -164,7 +164,7 @@ func (d *Detector) charge(a Accusation, out *Output) bool {
 	if s := d.doubts[a.Target]; s != nil && !s.lacks(a) || !d.heeds(a.From) {
 		return false
 	}
-	s := d.suspect(r, "accused by "+a.From, out)
+	s := d.suspect(r, "reported by "+a.From, out)
 	if i := s.said(a.From); i >= 0 {
 		s.voices[i].hard = true
 	} else {
@@ -195,7 +195,7 @@ func (s *doubt) said(member string) int {
 // accusers names them, for people.
 func (s *doubt) accusers() string {
 	if len(s.voices) == 0 {
-		return "somebody"
+		return "another member"
 	}
 	names := make([]string, len(s.voices))
 	for i, v := range s.voices {

@@ -271,7 +271,7 @@ func TestPatienceOfFew(t *testing.T) {
 
 // People want to know who did not reach a node that is down.
 func TestReasonNamesTheAccusers(t *testing.T) {
-	for accusers, want := range map[string]string{"b c": "it did not object in time to b, c", "": "it did not object in time to somebody"} {
+	for accusers, want := range map[string]string{"b c": "suspicion timed out; reported by b, c", "": "suspicion timed out; reported by another member"} {
 		r := newRig(t, "a", "b", "c", "d")
 		r.d.Unwatch("a")
 		r.d.Learn(r.now, &liveness.Rec{Node: "a", Epoch: 1, Status: liveness.Suspect}, &r.out)

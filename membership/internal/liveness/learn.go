@@ -10,14 +10,14 @@ import (
 // others may need too.
 func (d *Detector) Learn(now time.Time, r *Rec, out *Output) (news bool) {
 	d.wake(now)
-	return d.learn(r, "told by others", out)
+	return d.learn(r, "gossip", out)
 }
 
 // learnAll takes what came with a ping or its answer. Others need to hear that a node
 // lives after all: when the same comes with the news, it is none here any more.
 func (d *Detector) learnAll(recs []*Rec, out *Output) {
 	for _, r := range recs {
-		if d.learn(r, "told with a probe", out) && r.Status == Alive && r.Node != d.self.Node {
+		if d.learn(r, "probe", out) && r.Status == Alive && r.Node != d.self.Node {
 			out.Recs = append(out.Recs, r)
 		}
 	}
@@ -61,7 +61,7 @@ func (d *Detector) learnDown(r, old *Rec, why string, out *Output) (news bool) {
 	if s != nil && s.known && r.Inc == old.Inc && r.sameLife(old) {
 		return false
 	}
-	s = d.suspect(r, "said to be down", out)
+	s = d.suspect(r, "reported down by another member", out)
 	s.known = true
 	d.schedule(r.Node, s)
 	return true

@@ -109,6 +109,6 @@ func (d *Detector) convicted(r *Rec, s *doubt, out *Output) bool {
 	if votes < d.quorum() {
 		return false
 	}
-	d.set(r.as(Down), "its machine refuses connections, say "+s.accusers(), out)
+	d.set(r.as(Down), "connection refused; reported by "+s.accusers(), out)
 	return true
 }

@@ -67,7 +67,7 @@ func (d *Detector) clashed(r *Rec, out *Output) bool {
 	}
 	later := d.self.Born > r.Born || d.self.Born == r.Born && string(d.self.UID[:]) > string(r.UID[:])
 	out.Clashes = append(out.Clashes, Clash{
-		Rec: r, Yield: later, Why: fmt.Sprintf("process %v at %s has the same id and lives", r.UID, r.Addr),
+		Rec: r, Yield: later, Why: fmt.Sprintf("process %v at %s is running with the same node ID", r.UID, r.Addr),
 	})
 	if later {
 		d.rival.yields = true

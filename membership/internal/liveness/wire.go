@@ -18,7 +18,7 @@ const (
 )
 
 // ErrRec reports bytes that are not the encoding of a record.
-var ErrRec = errors.New("not a record")
+var ErrRec = errors.New("invalid liveness record")
 
 const (
 	recVersion = 1
@@ -51,7 +51,7 @@ func appendText[T string | []byte](dst []byte, s T) []byte {
 func ParseRec(data []byte) (*Rec, error) {
 	p := parser{data: data}
 	if v := p.take(1); len(v) == 1 && v[0] != recVersion {
-		return nil, fmt.Errorf("version %d: %w", v[0], ErrRec)
+		return nil, fmt.Errorf("unsupported version %d: %w", v[0], ErrRec)
 	}
 	r := &Rec{Node: p.text("id", NodeMax)}
 	copy(r.UID[:], p.take(len(r.UID)))
@@ -70,11 +70,11 @@ func ParseRec(data []byte) (*Rec, error) {
 	case p.err != nil:
 		return nil, p.err
 	case len(p.data) > 0:
-		return nil, fmt.Errorf("%d bytes too many: %w", len(p.data), ErrRec)
+		return nil, fmt.Errorf("%d trailing bytes: %w", len(p.data), ErrRec)
 	case r.Node == "":
-		return nil, fmt.Errorf("no id: %w", ErrRec)
+		return nil, fmt.Errorf("missing ID: %w", ErrRec)
 	case r.Status > Left:
-		return nil, fmt.Errorf("status %d: %w", r.Status, ErrRec)
+		return nil, fmt.Errorf("unknown status %d: %w", r.Status, ErrRec)
 	}
 	return r, nil
 }
@@ -94,7 +94,7 @@ func (p *parser) fail(what string) {
 
 func (p *parser) take(n int) []byte {
 	if n > len(p.data) {
-		p.fail("cut short")
+		p.fail("truncated")
 		return nil
 	}
 	taken := p.data[:n]
@@ -106,7 +106,7 @@ func (p *parser) take(n int) []byte {
 func (p *parser) number(most uint64) uint64 {
 	v, n := binary.Uvarint(p.data)
 	if n <= 0 || v > most || n > 1 && v>>(7*(n-1)) == 0 {
-		p.fail("a number that is cut short, too large or too long")
+		p.fail("truncated, oversized or non-canonical varint")
 		return 0
 	}
 	p.data = p.data[n:]
@@ -116,7 +116,7 @@ func (p *parser) number(most uint64) uint64 {
 func (p *parser) sized(what string, most int) []byte {
 	n := p.number(math.MaxInt32)
 	if n > uint64(most) {
-		p.fail(fmt.Sprintf("%s of %d bytes, more than %d", what, n, most))
+		p.fail(fmt.Sprintf("%s of %d bytes exceeds the limit of %d", what, n, most))
 		return nil
 	}
 	return p.take(int(n))
@@ -125,7 +125,7 @@ func (p *parser) sized(what string, most int) []byte {
 func (p *parser) text(what string, most int) string {
 	s := p.sized(what, most)
 	if !utf8.Valid(s) {
-		p.fail(what + " that is not UTF-8")
+		p.fail(what + " is not valid UTF-8")
 		return ""
 	}
 	return string(s)

@@ -62,7 +62,7 @@ func (a *Author) Write(now time.Time, e *Entry, id string, op Op) *Entry {
 	}
 	_, err := context.Witness(vectorclock.Dot{Actor: a.Actor, Count: a.Count}, 0)
 	if err != nil {
-		panic(fmt.Errorf("placement: an author that NewAuthor did not make: %w", err))
+		panic(fmt.Errorf("placement: Author was not created by NewAuthor: %w", err))
 	}
 	var ops vectorclock.Siblings[Op]
 	if e != nil {
@@ -71,7 +71,7 @@ func (a *Author) Write(now time.Time, e *Entry, id string, op Op) *Entry {
 	op = op.normal(id).sign(a.Key, id, vectorclock.Dot{Actor: a.Actor, Count: a.Count + 1})
 	dot, err := ops.Put(context, a.Actor, op)
 	if err != nil {
-		panic(fmt.Errorf("placement: an author that counts wrong: %w", err))
+		panic(fmt.Errorf("placement: invalid Author counter: %w", err))
 	}
 	a.Count = dot.Count
 	return newEntry(id, ops)

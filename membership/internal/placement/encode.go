@@ -19,11 +19,11 @@ const (
 
 // What can be wrong with an entry.
 var (
-	ErrID       = errors.New("bad id")
-	ErrAddr     = errors.New("bad address")
+	ErrID       = errors.New("invalid ID")
+	ErrAddr     = errors.New("invalid address")
 	ErrSettings = errors.New("settings out of range")
-	ErrZone     = errors.New("bad zone")
-	ErrEncoding = errors.New("bad encoding")
+	ErrZone     = errors.New("invalid zone")
+	ErrEncoding = errors.New("invalid encoding")
 )
 
 // The encoding of an entry is
@@ -46,13 +46,13 @@ const opLenMin = 10
 func Check(id string, op Op) error {
 	switch {
 	case id == "" || !short(id, MaxIDLen):
-		return fmt.Errorf("placement: id %.32q of %d bytes: want UTF-8 of 1 to %d: %w", id, len(id), MaxIDLen, ErrID)
+		return fmt.Errorf("placement: ID %.32q (%d bytes): want 1 to %d bytes of UTF-8: %w", id, len(id), MaxIDLen, ErrID)
 	case !short(op.By, MaxIDLen):
-		return fmt.Errorf("placement: author %.32q of %d bytes: want UTF-8 of at most %d: %w", op.By, len(op.By), MaxIDLen, ErrID)
+		return fmt.Errorf("placement: author %.32q (%d bytes): want at most %d bytes of UTF-8: %w", op.By, len(op.By), MaxIDLen, ErrID)
 	case !short(op.Addr, MaxAddrLen):
-		return fmt.Errorf("placement: address %.32q of %d bytes: want UTF-8 of at most %d: %w", op.Addr, len(op.Addr), MaxAddrLen, ErrAddr)
+		return fmt.Errorf("placement: address %.32q (%d bytes): want at most %d bytes of UTF-8: %w", op.Addr, len(op.Addr), MaxAddrLen, ErrAddr)
 	case !op.More.valid(id):
-		return fmt.Errorf("placement: node %.32q: zone %.32q: want UTF-8 of at most %d: %w", id, op.Zone(), MaxZoneLen, ErrZone)
+		return fmt.Errorf("placement: node %.32q: zone %.32q: want at most %d bytes of UTF-8: %w", id, op.Zone(), MaxZoneLen, ErrZone)
 	case op.Settings != nil && !op.Settings.valid():
 		return fmt.Errorf("placement: %+v: %w", *op.Settings, ErrSettings)
 	}
@@ -108,7 +108,7 @@ func ParseEntry(data []byte) (*Entry, error) {
 	r := reader{rest: data}
 	id := r.string(MaxIDLen)
 	if id == "" || r.bad {
-		return nil, fmt.Errorf("placement: parse entry of %d bytes: no id: %w", len(data), ErrEncoding)
+		return nil, fmt.Errorf("placement: parse entry of %d bytes: missing ID: %w", len(data), ErrEncoding)
 	}
 	codec := vectorclock.SiblingsCodec[Op]{
 		Value:     func(data []byte) (Op, error) { return parseOp(data, id) },

@@ -14,7 +14,7 @@ const DefaultLimit = 1 << 16
 
 // ErrFull reports that there is no room for a new id. Those of nodes that were
 // removed take room, too: nothing is ever forgotten.
-var ErrFull = errors.New("too many node ids")
+var ErrFull = errors.New("too many node IDs")
 
 // A Table holds the entries of all ids. The zero Table is empty.
 type Table struct{ merkle.Map[*Entry] }
@@ -40,7 +40,7 @@ func (t *Table) Room(limit, more int) error {
 		limit = DefaultLimit
 	}
 	if more > 0 && t.Len()+more > limit {
-		return fmt.Errorf("placement: %d ids are known, and %d are new: the limit is %d: %w", t.Len(), more, limit, ErrFull)
+		return fmt.Errorf("placement: %d known and %d new IDs exceed the limit of %d: %w", t.Len(), more, limit, ErrFull)
 	}
 	return nil
 }

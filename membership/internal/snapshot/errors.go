@@ -18,7 +18,7 @@ var (
 	ErrFull = errors.New("disk full")
 	// ErrStale reports a file that does not belong to the state before or after
 	// the one beside it.
-	ErrStale = errors.New("put back from an old copy")
+	ErrStale = errors.New("stale, possibly restored from an old copy")
 	// ErrMissing reports a file that was there and is gone.
 	ErrMissing = errors.New("missing")
 )
@@ -56,17 +56,17 @@ func failed(op, path string, err error) *Error {
 	case errors.As(err, &l):
 		err = l.Err
 	}
-	e := &Error{Op: op, Path: path, Err: err, Help: "see to that disk, or give this node another directory"}
+	e := &Error{Op: op, Path: path, Err: err, Help: "check the disk, or give this node another directory"}
 	var version *VersionError
 	switch {
 	case full(err):
-		e.Help = "make room there; what was saved before is whole"
+		e.Help = "free some disk space; the previously saved state is intact"
 	case errors.Is(err, ErrHeld):
 		e.Help = "stop that process, or give this node a directory of its own"
 	case errors.Is(err, fs.ErrPermission):
-		e.Help = "let this process's user read and write there, or give this node another directory"
+		e.Help = "grant this process's user read and write access, or give this node another directory"
 	case errors.As(err, &version):
-		e.Help = "start the program that wrote it, or remove the directory to begin as a new node"
+		e.Help = "run the version that wrote it, or remove the directory to start as a new node"
 	}
 	return e
 }

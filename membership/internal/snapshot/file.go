@@ -37,7 +37,7 @@ func (e *DamageError) Error() string { return fmt.Sprintf("damaged at byte %d: %
 type VersionError struct{ Version uint32 }
 
 func (e *VersionError) Error() string {
-	return fmt.Sprintf("of format %d; this program reads format %d", e.Version, Version)
+	return fmt.Sprintf("unsupported format version %d; this program reads version %d", e.Version, Version)
 }
 
 // AppendFile appends the file of a state to dst.
@@ -57,13 +57,13 @@ func AppendFile(dst []byte, seq uint64, state []byte) []byte {
 // whole, else 0.
 func ParseFile(file []byte) (seq uint64, state []byte, err error) {
 	if n := common(file, magic); n < len(magic) && n < len(file) {
-		return 0, nil, &DamageError{int64(n), "this is no file of a node's state"}
+		return 0, nil, &DamageError{int64(n), "not a node state file"}
 	}
 	if len(file) < headerLen {
-		return 0, nil, &DamageError{int64(len(file)), "the file ends within its header"}
+		return 0, nil, &DamageError{int64(len(file)), "truncated header"}
 	}
 	if binary.BigEndian.Uint32(file[32:]) != sum(file[:32]) {
-		return 0, nil, &DamageError{int64(len(magic)), "the checksum of the header differs"}
+		return 0, nil, &DamageError{int64(len(magic)), "header checksum mismatch"}
 	}
 	seq = binary.BigEndian.Uint64(file[12:])
 	if v := binary.BigEndian.Uint32(file[8:]); v != Version {
@@ -72,11 +72,11 @@ func ParseFile(file []byte) (seq uint64, state []byte, err error) {
 	state = file[headerLen:]
 	switch want := binary.BigEndian.Uint64(file[20:]); {
 	case uint64(len(state)) < want:
-		return seq, nil, &DamageError{int64(len(file)), fmt.Sprintf("the file ends %d bytes early", want-uint64(len(state)))}
+		return seq, nil, &DamageError{int64(len(file)), fmt.Sprintf("truncated by %d bytes", want-uint64(len(state)))}
 	case uint64(len(state)) > want:
-		return seq, nil, &DamageError{headerLen + int64(want), fmt.Sprintf("%d bytes too many", uint64(len(state))-want)}
+		return seq, nil, &DamageError{headerLen + int64(want), fmt.Sprintf("%d trailing bytes", uint64(len(state))-want)}
 	case sum(state) != binary.BigEndian.Uint32(file[28:]):
-		return seq, nil, &DamageError{headerLen, "the checksum of the state differs"}
+		return seq, nil, &DamageError{headerLen, "state checksum mismatch"}
 	}
 	return seq, state, nil
 }

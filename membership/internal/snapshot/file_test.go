@@ -36,13 +36,13 @@ func TestParseFileSaysWhatIsWrong(t *testing.T) {
 		seq    uint64
 		want   string
 	}{
-		{"empty", nil, 0, 0, "damaged at byte 0: the file ends within its header"},
-		{"cut in the header", whole[:20], 20, 0, "damaged at byte 20: the file ends within its header"},
-		{"cut in the state", whole[:40], 40, 7, "damaged at byte 40: the file ends 5 bytes early"},
-		{"longer than it says", append(bytes.Clone(whole), 0, 0), 45, 7, "damaged at byte 45: 2 bytes too many"},
-		{"of another program", []byte("clue\n"), 3, 0, "damaged at byte 3: this is no file of a node's state"},
-		{"header altered", edit(19, 8), 8, 0, "damaged at byte 8: the checksum of the header differs"},
-		{"state altered", edit(44, 'E'), 36, 7, "damaged at byte 36: the checksum of the state differs"},
+		{"empty", nil, 0, 0, "damaged at byte 0: truncated header"},
+		{"cut in the header", whole[:20], 20, 0, "damaged at byte 20: truncated header"},
+		{"cut in the state", whole[:40], 40, 7, "damaged at byte 40: truncated by 5 bytes"},
+		{"longer than it says", append(bytes.Clone(whole), 0, 0), 45, 7, "damaged at byte 45: 2 trailing bytes"},
+		{"of another program", []byte("clue\n"), 3, 0, "damaged at byte 3: not a node state file"},
+		{"header altered", edit(19, 8), 8, 0, "damaged at byte 8: header checksum mismatch"},
+		{"state altered", edit(44, 'E'), 36, 7, "damaged at byte 36: state checksum mismatch"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

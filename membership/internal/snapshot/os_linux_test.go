@@ -29,7 +29,7 @@ func TestDiskFull(t *testing.T) {
 		t.Fatal(err)
 	}
 	err = store.Save([]byte("two"))
-	want := "write " + fresh + ": no space left on device; make room there; what was saved before is whole"
+	want := "write " + fresh + ": no space left on device; free some disk space; the previously saved state is intact"
 	if !errors.Is(err, snapshot.ErrFull) || err.Error() != want {
 		t.Errorf("error %v, want %s", err, want)
 	}
@@ -72,10 +72,10 @@ func TestUnwritableDirectory(t *testing.T) {
 	asNobody(t, func() {
 		for _, tt := range []struct{ dir, want string }{
 			{dir, "lock " + filepath.Join(dir, "lock")},
-			{filepath.Join(dir, "new"), "make " + filepath.Join(dir, "new")},
+			{filepath.Join(dir, "new"), "create " + filepath.Join(dir, "new")},
 		} {
 			_, _, err := snapshot.Open(tt.dir, snapshot.OS{})
-			want := tt.want + ": permission denied; let this process's user read and write there, or give this node another directory"
+			want := tt.want + ": permission denied; grant this process's user read and write access, or give this node another directory"
 			if !errors.Is(err, fs.ErrPermission) || !strings.HasPrefix(err.Error(), want) {
 				t.Errorf("error %v, want %s", err, want)
 			}

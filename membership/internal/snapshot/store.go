@@ -120,7 +120,7 @@ func (s *Store) mkdir(dir string) error {
 		err = s.disk.Mkdir(dir)
 	}
 	if err != nil && !errors.Is(err, fs.ErrExist) {
-		return failed("make", dir, err)
+		return failed("create", dir, err)
 	}
 	return nil
 }
@@ -195,7 +195,7 @@ func nothing(a, b candidate) error {
 		return nil
 	}
 	e := failed("read", a.path, a.err)
-	e.Help = fmt.Sprintf("nor is there a state in %s (%v); remove both files to begin as a new node", b.path, failed("read", b.path, b.err).Err)
+	e.Help = fmt.Sprintf("%s is also unusable (%v); remove both files to start as a new node", b.path, failed("read", b.path, b.err).Err)
 	return e
 }
 
@@ -207,19 +207,19 @@ func doubt(best, other candidate) error {
 	case other.err == nil && other.seq+1 == best.seq:
 		return nil
 	case other.err == nil:
-		e.Err = fmt.Errorf("state %d, beside state %d: %w", other.seq, best.seq, ErrStale)
-		e.Help = "the newer one is used"
+		e.Err = fmt.Errorf("holds state %d, but the other file holds state %d: %w", other.seq, best.seq, ErrStale)
+		e.Help = "using the newer state"
 	case errors.Is(other.err, fs.ErrNotExist) && best.seq == 1:
 		return nil
 	case errors.Is(other.err, fs.ErrNotExist):
 		e.Err = ErrMissing
-		e.Help = fmt.Sprintf("state %d is used, which may not be the last", best.seq)
+		e.Help = fmt.Sprintf("using state %d, which may not be the latest", best.seq)
 	case other.seq > best.seq:
-		e.Help = fmt.Sprintf("state %d is lost, and state %d is used", other.seq, best.seq)
+		e.Help = fmt.Sprintf("state %d is lost; using state %d", other.seq, best.seq)
 	case other.seq != 0:
-		e.Help = fmt.Sprintf("the newer state %d is used", best.seq)
+		e.Help = fmt.Sprintf("using the newer state %d", best.seq)
 	default:
-		e.Help = fmt.Sprintf("state %d is used, which may not be the last", best.seq)
+		e.Help = fmt.Sprintf("using state %d, which may not be the latest", best.seq)
 	}
 	return e
 }

@@ -99,13 +99,13 @@ func TestDisorderIsToldAndMended(t *testing.T) {
 			"newest damaged",
 			func(t *testing.T, d *disk, newest, _ string) { d.overwrite(t, newest, d.content(t, newest)[:38]) },
 			"three",
-			"read /var/lib/node/state.b: damaged at byte 38: the file ends 2 bytes early; state 4 is lost, and state 3 is used",
+			"read /var/lib/node/state.b: damaged at byte 38: truncated by 2 bytes; state 4 is lost; using state 3",
 		},
 		{
 			"newest damaged beyond recognition",
 			func(t *testing.T, d *disk, newest, _ string) { d.overwrite(t, newest, []byte{}) },
 			"three",
-			"read /var/lib/node/state.b: damaged at byte 0: the file ends within its header; state 3 is used, which may not be the last",
+			"read /var/lib/node/state.b: damaged at byte 0: truncated header; using state 3, which may not be the latest",
 		},
 		{
 			"the one before damaged",
@@ -113,13 +113,13 @@ func TestDisorderIsToldAndMended(t *testing.T) {
 				d.overwrite(t, before, append(d.content(t, before), 0))
 			},
 			"four",
-			"read /var/lib/node/state.a: damaged at byte 41: 1 bytes too many; the newer state 4 is used",
+			"read /var/lib/node/state.a: damaged at byte 41: 1 trailing bytes; using the newer state 4",
 		},
 		{
 			"newest missing",
 			func(t *testing.T, d *disk, newest, _ string) { d.overwrite(t, newest, nil) },
 			"three",
-			"read /var/lib/node/state.b: missing; state 3 is used, which may not be the last",
+			"read /var/lib/node/state.b: missing; using state 3, which may not be the latest",
 		},
 		{
 			"the newest put back from a copy of long ago",
@@ -127,7 +127,7 @@ func TestDisorderIsToldAndMended(t *testing.T) {
 				d.overwrite(t, newest, snapshot.AppendFile(nil, 1, []byte("old")))
 			},
 			"three",
-			"read /var/lib/node/state.b: state 1, beside state 3: put back from an old copy; the newer one is used",
+			"read /var/lib/node/state.b: holds state 1, but the other file holds state 3: stale, possibly restored from an old copy; using the newer state",
 		},
 	}
 	for _, tt := range tests {
@@ -175,9 +175,9 @@ func TestOpenRefuses(t *testing.T) {
 				d.overwrite(t, newest, []byte("x"))
 				d.overwrite(t, before, []byte("cluckmem"))
 			},
-			"read /var/lib/node/state.b: damaged at byte 0: this is no file of a node's state; " +
-				"nor is there a state in /var/lib/node/state.a (damaged at byte 8: the file ends within its header); " +
-				"remove both files to begin as a new node",
+			"read /var/lib/node/state.b: damaged at byte 0: not a node state file; " +
+				"/var/lib/node/state.a is also unusable (damaged at byte 8: truncated header); " +
+				"remove both files to start as a new node",
 		},
 		{
 			"one damaged, the other missing",
@@ -185,14 +185,14 @@ func TestOpenRefuses(t *testing.T) {
 				d.overwrite(t, newest, nil)
 				d.overwrite(t, before, []byte("x"))
 			},
-			"read /var/lib/node/state.a: damaged at byte 0: this is no file of a node's state; " +
-				"nor is there a state in /var/lib/node/state.b (file does not exist); remove both files to begin as a new node",
+			"read /var/lib/node/state.a: damaged at byte 0: not a node state file; " +
+				"/var/lib/node/state.b is also unusable (file does not exist); remove both files to start as a new node",
 		},
 		{
 			"written by a later version",
 			func(t *testing.T, d *disk, _, before string) { d.overwrite(t, before, later) },
-			"read /var/lib/node/state.a: of format 2; this program reads format 1; " +
-				"start the program that wrote it, or remove the directory to begin as a new node",
+			"read /var/lib/node/state.a: unsupported format version 2; this program reads version 1; " +
+				"run the version that wrote it, or remove the directory to start as a new node",
 		},
 		{
 			"held",
@@ -242,7 +242,7 @@ func TestOpenWithoutPermission(t *testing.T) {
 		case tt.want == "":
 			t.Error(err)
 		default:
-			const help = ": permission denied; let this process's user read and write there, or give this node another directory"
+			const help = ": permission denied; grant this process's user read and write access, or give this node another directory"
 			if got := err.Error(); !errors.Is(err, fs.ErrPermission) || got != tt.want+help {
 				t.Errorf("error %v, want %s", err, tt.want+help)
 			}
