@@ -39,7 +39,7 @@ type Cluster struct {
 	ring    ringCache
 	holders holders
 
-	twins twins
+	instances peerInstances
 
 	addr    string          // where others find the node
 	ready   chan struct{}   // closed once kernel is set

@@ -177,10 +177,10 @@ func parseMessage(data []byte) (core.Message, error) {
 		return m, named(whole(whole(err, m.Recs), m.Entries), m.Self)
 	case kindMeet:
 		m, err := parse[core.Meet](body)
-		return m, named(named(whole(err, m.Marks), m.Self, m.Peer), m.Rec)
+		return m, named(named(whole(err, m.RingIDs), m.Self, m.Peer), m.Rec)
 	case kindWelcome:
 		m, err := parse[core.Welcome](body)
-		return m, named(whole(whole(whole(err, m.Recs), m.Entries), m.Marks), m.Self, m.Peer)
+		return m, named(whole(whole(whole(err, m.Recs), m.Entries), m.RingIDs), m.Self, m.Peer)
 	case kindNotMember:
 		m, err := parse[core.NotMember](body)
 		return m, named(err, m.Entry)
@@ -233,28 +233,28 @@ type savedState struct {
 	Entries []*placement.Entry `cbor:"3,keyasint,omitempty"`
 	Recs    []*liveness.Rec    `cbor:"4,keyasint,omitempty"`
 
-	PastOwn   *placement.Entry   `cbor:"5,keyasint,omitempty"`
-	PastMarks []*placement.Entry `cbor:"6,keyasint,omitempty"`
+	PastOwn     *placement.Entry   `cbor:"5,keyasint,omitempty"`
+	PastRingIDs []*placement.Entry `cbor:"6,keyasint,omitempty"`
 }
 
 func marshalState(s core.State) ([]byte, error) {
 	return wire.Marshal(&savedState{
 		Ring: s.Ring, Rec: &s.Rec, Entries: slices.Collect(s.Entries.All()), Recs: slices.Collect(s.Recs.All()),
-		PastOwn: s.Past.Own, PastMarks: s.Past.Marks,
+		PastOwn: s.Past.Own, PastRingIDs: s.Past.RingIDs,
 	})
 }
 
 func unmarshalState(data []byte) (s core.State, err error) {
 	saved := new(savedState)
 	err = wire.UnmarshalOwn(data, saved) // a table may be longer than a message
-	if err = whole(whole(whole(err, saved.Recs), saved.Entries), saved.PastMarks); err != nil {
+	if err = whole(whole(whole(err, saved.Recs), saved.Entries), saved.PastRingIDs); err != nil {
 		return core.State{}, err
 	}
 	if saved.Rec == nil {
 		return core.State{}, errors.New("the node's own record is missing")
 	}
 	s.Ring, s.Rec = saved.Ring, *saved.Rec
-	s.Past.Own, s.Past.Marks = saved.PastOwn, saved.PastMarks
+	s.Past.Own, s.Past.RingIDs = saved.PastOwn, saved.PastRingIDs
 	for _, e := range saved.Entries {
 		s.Entries.Set(e)
 	}

@@ -271,9 +271,9 @@ func TestPartsAreMostlyNews(t *testing.T) {
 	if own <= bodyMax {
 		t.Fatalf("the node's own entry has %d bytes", own)
 	}
-	ring := core.Identity{Marks: make([]uint64, 1000)}
-	for i := range ring.Marks {
-		ring.Marks[i] = rng.Uint64()
+	ring := core.Identity{RingIDs: make([]uint64, 1000)}
+	for i := range ring.RingIDs {
+		ring.RingIDs[i] = rng.Uint64()
 	}
 	g := &gossip{Cluster: new(Cluster)}
 	for _, m := range []core.Message{

@@ -76,7 +76,7 @@ func (g *gossip) serve(_ context.Context, s *genserver.Server) error {
 	if err := s.SetMailbox(genserver.Mailbox{Len: -1, Bytes: -1}); err != nil {
 		return err
 	}
-	genserver.Handle(s, saidEvent, g.said)
+	genserver.Handle(s, saidEvent, g.handleGossip)
 	genserver.Handle(s, workEvent, func(context.Context, genserver.From, struct{}) (struct{}, error) {
 		g.work(time.Now())
 		return struct{}{}, nil
@@ -93,8 +93,8 @@ func (g *gossip) serve(_ context.Context, s *genserver.Server) error {
 	return nil
 }
 
-// said takes a message of another member.
-func (g *gossip) said(_ context.Context, from genserver.From, body []byte) (struct{}, error) {
+// handleGossip takes a message of another member.
+func (g *gossip) handleGossip(_ context.Context, from genserver.From, body []byte) (struct{}, error) {
 	if from.Role() != transport.RoleNode || from.Node() == g.cfg.ID {
 		return struct{}{}, transport.ErrDenied
 	}
@@ -283,12 +283,12 @@ func (g *gossip) encode(bodies [][]byte, m core.Message) [][]byte {
 // repeated returns the length of what each part of a message has again: the sender's own entry,
 // and the marks of its ring.
 func repeated(m core.Message) int {
-	const markLen = 9 // in CBOR
+	const ringIDLen = 9 // in CBOR
 	switch m := m.(type) {
 	case *core.Rumor:
-		return markLen*len(m.Ring.Marks) + entryLen(m.Self)
+		return ringIDLen*len(m.Ring.RingIDs) + entryLen(m.Self)
 	case *core.Items:
-		return markLen*len(m.Ring.Marks) + entryLen(m.Self)
+		return ringIDLen*len(m.Ring.RingIDs) + entryLen(m.Self)
 	}
 	return 0
 }
@@ -325,12 +325,12 @@ func (c *Cluster) happened(e transport.Event) {
 	switch e.Kind {
 	case transport.LinkUp:
 		if e.Peer.Role == transport.RoleNode {
-			c.twins.linked(e.Peer)
+			c.instances.linked(e.Peer)
 			c.do(func(g *gossip, now time.Time) { g.linked(now, e.Node) })
 		}
 	case transport.LinkDown:
 		if e.Peer.Role == transport.RoleNode {
-			c.twins.unlinked(e.Peer)
+			c.instances.unlinked(e.Peer)
 			hard := e.Reason == "eof" || e.Reason == "reset"
 			c.do(func(g *gossip, now time.Time) {
 				delete(g.links, e.Node)

@@ -42,7 +42,7 @@ func pairOf(now time.Time) (*core.Node, *core.Hello) {
 func FuzzReceive(f *testing.F) {
 	now := time.UnixMilli(1e12)
 	_, hello := pairOf(now)
-	if len(hello.Ring.Marks) == 0 {
+	if len(hello.Ring.RingIDs) == 0 {
 		f.Fatal("the two have not met")
 	}
 	for _, m := range examples() {

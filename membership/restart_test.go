@@ -304,8 +304,8 @@ func TestTwinsFromBehindAPartition(t *testing.T) {
 	bubble(t, c, 3, func(w *world) {
 		w.Partition("n2")
 		w.WaitAgree()
-		twin := w.Add("twin")
-		w.ok("the twin meets", twin.Meet(w.Context(), "n1:7022"))
+		dup := w.Add("twin")
+		w.ok("the twin meets", dup.Meet(w.Context(), "n1:7022"))
 		pass(time.Minute)
 		w.Heal()
 		pass(time.Minute)

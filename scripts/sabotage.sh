@@ -44,7 +44,7 @@ fault planted 'a planted bug does no harm: in the simulation' '"wait for silence
 fault planted 'a planted bug does no harm: in the search' 'TestPlantedBugsAreFound/begin_a_ring_after_a_reset' \
 	"sed -i 's/plant.On(plant.KeepRingOnReset)/(& \&\& false)/' membership/internal/exhaust/rules.go"
 fault planted 'a planted bug does no harm: in the detector' '"count an accuser again" breaks no promise' \
-	"sed -i 's/plant.On(plant.CountTwice)/(& \&\& false)/' membership/internal/liveness/doubt.go"
+	"sed -i 's/plant.On(plant.CountTwice)/(& \&\& false)/' membership/internal/liveness/suspicion.go"
 fault planted 'a bug is named and never planted' 'Forgotten is planted by no test' \
 	"printf '\nconst (\n\tForgotten Bug = \"be forgotten\"\n)\n' >>membership/internal/plant/bugs.go"
 

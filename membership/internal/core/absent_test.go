@@ -80,11 +80,11 @@ func TestWhoYieldsEvictsNobody(t *testing.T) {
 		w.run(20 * time.Second)
 		for range 2 {
 			own, _ := w.nodes["a"].Records().Get("a")
-			twin := *own
-			twin.UID, twin.Born, twin.Epoch = liveness.UID{1}, 1, own.Epoch+1
+			dup := *own
+			dup.UID, dup.Born, dup.Epoch = liveness.UID{1}, 1, own.Epoch+1
 			if yields {
 				w.do("a", func(m *member, out *core.Output) {
-					m.Receive(w.now, "b", &core.Probe{Body: &liveness.Ping{Seq: 1, Recs: []*liveness.Rec{&twin}}}, out)
+					m.Receive(w.now, "b", &core.Probe{Body: &liveness.Ping{Seq: 1, Recs: []*liveness.Rec{&dup}}}, out)
 				})
 			}
 		}

@@ -42,7 +42,7 @@ func TestRingTakesSoManyIDs(t *testing.T) {
 // What a node remembers of rings that it left must not grow with how often it does.
 func TestPastDoesNotGrow(t *testing.T) {
 	w := newWorld(t, core.Config{Durable: true}, "a", "b")
-	past := func() int { return len(w.nodes["a"].disk.Past.Marks) }
+	past := func() int { return len(w.nodes["a"].disk.Past.RingIDs) }
 	first := 0
 	for i := range 20 {
 		if err := w.meet("a", "b"); err != nil {

@@ -22,7 +22,7 @@ const (
 
 // broadcasts are the messages to all that the node heard lately, oldest first.
 type broadcasts struct {
-	recent []heard
+	recent []recentBroadcast
 	seen   map[BroadcastID]time.Time // only looked up, never ranged over but to forget
 	order  []BroadcastID             // of seen, oldest first
 	past   map[liveness.UID]uint64   // by process: Seq of the last that is not in seen any more
@@ -31,7 +31,7 @@ type broadcasts struct {
 	next   time.Time
 }
 
-type heard struct {
+type recentBroadcast struct {
 	msg *Broadcast
 	at  time.Time
 }
@@ -65,7 +65,7 @@ func (b *broadcasts) add(now time.Time, m *Broadcast) bool {
 	}
 	b.seen[id] = now
 	b.order = append(b.order, id)
-	b.recent = append(b.recent, heard{m, now})
+	b.recent = append(b.recent, recentBroadcast{m, now})
 	b.sum ^= id.hash()
 	b.next = earlier(b.next, now.Add(recentFor))
 	b.trim(now)
@@ -113,17 +113,17 @@ func (n *Node) Broadcast(now time.Time, topic string, body []byte, out *Output) 
 		n.done(t, ErrAlone, out)
 		return t
 	}
-	n.heard.seq++
-	m := &Broadcast{From: n.id, UID: n.det.Self().UID, Seq: n.det.Self().Epoch<<20 + n.heard.seq, Topic: topic, Body: body}
-	n.heard.add(now, m)
+	n.broadcasts.seq++
+	m := &Broadcast{From: n.id, UID: n.det.Self().UID, Seq: n.det.Self().Epoch<<20 + n.broadcasts.seq, Topic: topic, Body: body}
+	n.broadcasts.add(now, m)
 	n.tellAll(m, PassAll, "", out)
 	n.done(t, nil, out)
 	return t
 }
 
-// hear takes a broadcast, and passes it on if it is new.
-func (n *Node) hear(now time.Time, from string, m *Broadcast, out *Output) {
-	if n.Alone() || !n.heard.add(now, m) && !plant.On(plant.HearAgain) {
+// handleBroadcast takes a broadcast, and passes it on if it is new.
+func (n *Node) handleBroadcast(now time.Time, from string, m *Broadcast, out *Output) {
+	if n.Alone() || !n.broadcasts.add(now, m) && !plant.On(plant.DeliverAgain) {
 		return
 	}
 	out.Events = append(out.Events, Event{Kind: Heard, Node: m.From, By: m.From, Topic: m.Topic, Body: m.Body})
@@ -137,7 +137,7 @@ func (n *Node) hear(now time.Time, from string, m *Broadcast, out *Output) {
 // other asks for then. Members forget at different times, so that digests may differ though
 // nobody missed anything, but not for longer than broadcasts are kept.
 func (n *Node) offerBroadcasts(to string, out *Output) {
-	recent := n.heard.recent
+	recent := n.broadcasts.recent
 	if plant.On(plant.OfferNone) {
 		return
 	}
@@ -152,14 +152,14 @@ func (n *Node) offerBroadcasts(to string, out *Output) {
 	}
 }
 
-// miss asks for the broadcasts that the node has not heard.
-func (n *Node) miss(from string, m *Have, out *Output) {
+// handleHave asks for the broadcasts that the node has not heard.
+func (n *Node) handleHave(from string, m *Have, out *Output) {
 	if n.Alone() {
 		return
 	}
 	var ids []BroadcastID
 	for _, id := range m.IDs {
-		if !n.heard.knows(id) {
+		if !n.broadcasts.knows(id) {
 			ids = append(ids, id)
 		}
 	}
@@ -168,9 +168,9 @@ func (n *Node) miss(from string, m *Have, out *Output) {
 	}
 }
 
-// repeat sends what another missed.
-func (n *Node) repeat(from string, m *Want, out *Output) {
-	for _, h := range n.heard.recent {
+// handleWant sends what another missed.
+func (n *Node) handleWant(from string, m *Want, out *Output) {
+	for _, h := range n.broadcasts.recent {
 		if slices.Contains(m.IDs, h.msg.ID()) {
 			n.send(from, h.msg.passing(PassFew), out)
 		}

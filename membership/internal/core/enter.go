@@ -12,12 +12,12 @@ import (
 // is not, by what it knows and by what it is told, it writes its own entry anew, in
 // place of all that is known of it in that ring: so a removal that either side knows of
 // does not undo the meeting.
-func (n *Node) enter(now time.Time, ring string, marks []*placement.Entry, told *placement.Entry, out *Output, then func(time.Time, error, *Output)) {
-	if told != nil && (told.Key() != n.id || !n.lawful(told)) {
+func (n *Node) enter(now time.Time, ring string, ringIDs []*placement.Entry, told *placement.Entry, out *Output, then func(time.Time, error, *Output)) {
+	if told != nil && (told.Key() != n.id || !n.authorized(told)) {
 		told = nil
 	}
 	known := placement.Merge(n.known(n.id), told)
-	if n.past.ring.kin(Identity{}.with(marks)) {
+	if n.past.ring.sharesID(Identity{}.with(ringIDs)) {
 		known = placement.Merge(known, n.past.Own)
 	}
 	if plant.On(plant.AuthorThenPull) {
@@ -25,20 +25,20 @@ func (n *Node) enter(now time.Time, ring string, marks []*placement.Entry, told 
 	}
 	if !n.Alone() && known.Present(n.settings.Policy) {
 		if len(n.writes.staged) > 0 {
-			n.write(now, nil, marks, then, out) // after what makes the node a member, perhaps
+			n.write(now, nil, ringIDs, then, out) // after what makes the node a member, perhaps
 			return
 		}
-		n.takeMarks(now, marks, out)
+		n.mergeRingIDs(now, ringIDs, out)
 		then(now, nil, out)
 		return
 	}
-	n.begin(now, ring, marks, operation{id: n.id, known: known, op: placement.Op{Reason: placement.Met}}, out, then)
+	n.begin(now, ring, ringIDs, operation{id: n.id, known: known, op: placement.Op{Reason: placement.Met}}, out, then)
 }
 
-// takeMarks takes over the marks of a ring that this one is joined with, and tells
+// mergeRingIDs takes over the marks of a ring that this one is joined with, and tells
 // everybody, for until they know they keep to themselves.
-func (n *Node) takeMarks(now time.Time, marks []*placement.Entry, out *Output) {
-	for _, e := range marks {
+func (n *Node) mergeRingIDs(now time.Time, ringIDs []*placement.Entry, out *Output) {
+	for _, e := range ringIDs {
 		if !placement.IsNode(e.Key()) {
 			n.take(now, e, PassAll, "", out)
 		}
@@ -59,7 +59,7 @@ func (n *Node) found(now time.Time, out *Output, then func(time.Time, error, *Ou
 // begin writes the first entry that a node has of itself in a ring: in one that has
 // marks, or in a new one. The marks are saved with it: a node that came back with the
 // entry alone would be in a ring that nobody else is in.
-func (n *Node) begin(now time.Time, name string, marks []*placement.Entry, o operation, out *Output, then func(time.Time, error, *Output)) {
+func (n *Node) begin(now time.Time, name string, ringIDs []*placement.Entry, o operation, out *Output, then func(time.Time, error, *Output)) {
 	n.ring.Name = cmp.Or(n.ring.Name, name, DefaultRing)
 	o.op.Kind, o.op.Weight, o.op.Addr = placement.Present, cmp.Or(n.weight, n.cfg.Weight), n.det.Self().Addr
 	_, old := o.known.Winner(n.settings.Policy)
@@ -68,10 +68,10 @@ func (n *Node) begin(now time.Time, name string, marks []*placement.Entry, o ope
 	}
 	o.op.More = o.op.More.With(placement.FieldZone, cmp.Or(n.det.Self().Zone, old.Zone()))
 	ops := []operation{o}
-	if len(marks) == 0 {
+	if len(ringIDs) == 0 {
 		ops = append(ops, n.foundation()...)
 	}
-	n.write(now, ops, marks, then, out)
+	n.write(now, ops, ringIDs, then, out)
 }
 
 // removed reports whether somebody took a node out of the ring. One that left by
@@ -87,7 +87,7 @@ func (n *Node) evicted(id string) bool {
 // removedBy reports whether this node is out by what another says of it, beside what it
 // knows itself: somebody removed it, and it has not heard of that.
 func (n *Node) removedBy(told *placement.Entry) bool {
-	return told != nil && told.Key() == n.id && n.lawful(told) && n.expelled(placement.Merge(n.known(n.id), told))
+	return told != nil && told.Key() == n.id && n.authorized(told) && n.expelled(placement.Merge(n.known(n.id), told))
 }
 
 func (n *Node) expelled(e *placement.Entry) bool {

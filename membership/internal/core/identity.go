@@ -10,22 +10,22 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
 
-// markPrefix begins the keys of entries that are no nodes but marks: whoever begins a
+// ringIDPrefix begins the keys of entries that are no nodes but marks: whoever begins a
 // ring puts one into it. A ring that came about by a meeting of others has the marks
 // of all, and like any entry none is ever lost.
-const markPrefix = "$ring:"
+const ringIDPrefix = "$ring:"
 
 // An Identity says which ring a node is in. Nodes exchange entries if they have a
 // mark in common: so a ring that a node was in before, or that somebody else in it
 // came from, is not joined to its new one by anything but a meeting.
 type Identity struct {
-	Name  string   `cbor:"1,keyasint,omitempty"` // for people: nodes of rings of different names cannot meet
-	Marks []uint64 `cbor:"2,keyasint,omitempty"` // ascending; empty if the node is alone
+	Name    string   `cbor:"1,keyasint,omitempty"` // for people: nodes of rings of different names cannot meet
+	RingIDs []uint64 `cbor:"2,keyasint,omitempty"` // ascending; empty if the node is alone
 }
 
-// kin reports whether two rings are one, or were joined.
-func (i Identity) kin(o Identity) bool {
-	return slices.ContainsFunc(i.Marks, func(m uint64) bool { return slices.Contains(o.Marks, m) })
+// sharesID reports whether two rings are one, or were joined.
+func (i Identity) sharesID(o Identity) bool {
+	return slices.ContainsFunc(i.RingIDs, func(m uint64) bool { return slices.Contains(o.RingIDs, m) })
 }
 
 // foreign reports whether a ring has another name than this node's.
@@ -37,48 +37,48 @@ func (n *Node) foreign(name string) bool {
 // entries are to be read.
 func (n *Node) foundation() []operation {
 	return []operation{
-		{id: fmt.Sprintf("%s%016x", markPrefix, n.rng.Uint64()), op: placement.Op{Reason: placement.Founded}},
+		{id: fmt.Sprintf("%s%016x", ringIDPrefix, n.rng.Uint64()), op: placement.Op{Reason: placement.Founded}},
 		{id: placement.Config, op: placement.Op{Reason: placement.Founded, Settings: &n.cfg.Settings}},
 	}
 }
 
-// marksOf returns the marks in a table, with the settings that decide what its other
+// ringIDsOf returns the marks in a table, with the settings that decide what its other
 // entries mean.
-func marksOf(t *placement.Table) (marks []*placement.Entry) {
+func ringIDsOf(t *placement.Table) (ringIDs []*placement.Entry) {
 	for e := range t.All() {
 		if !placement.IsNode(e.Key()) {
-			marks = append(marks, e)
+			ringIDs = append(ringIDs, e)
 		}
 	}
-	return marks
+	return ringIDs
 }
 
 // with returns the identity with further marks.
-func (i Identity) with(marks []*placement.Entry) Identity {
-	known := slices.Clone(i.Marks)
-	for _, e := range marks {
-		text, ok := strings.CutPrefix(e.Key(), markPrefix)
-		mark, err := strconv.ParseUint(text, 16, 64)
-		if ok && err == nil && !slices.Contains(known, mark) {
-			known = append(known, mark)
+func (i Identity) with(ringIDs []*placement.Entry) Identity {
+	known := slices.Clone(i.RingIDs)
+	for _, e := range ringIDs {
+		text, ok := strings.CutPrefix(e.Key(), ringIDPrefix)
+		ringID, err := strconv.ParseUint(text, 16, 64)
+		if ok && err == nil && !slices.Contains(known, ringID) {
+			known = append(known, ringID)
 		}
 	}
 	slices.Sort(known)
 	return Identity{i.Name, known}
 }
 
-// marked takes note of marks that are in the table.
-func (n *Node) marked(marks []*placement.Entry) {
-	before := len(n.ring.Marks)
-	n.ring = n.ring.with(marks)
-	n.moved = n.moved || len(n.ring.Marks) > before
+// noteRingIDs takes note of marks that are in the table.
+func (n *Node) noteRingIDs(ringIDs []*placement.Entry) {
+	before := len(n.ring.RingIDs)
+	n.ring = n.ring.with(ringIDs)
+	n.moved = n.moved || len(n.ring.RingIDs) > before
 }
 
 // joined takes note of the marks of a member, whose entries may come later.
 func (n *Node) joined(o Identity) {
-	for _, m := range o.Marks {
-		if i, ok := slices.BinarySearch(n.ring.Marks, m); !ok {
-			n.ring.Marks = slices.Insert(slices.Clone(n.ring.Marks), i, m)
+	for _, m := range o.RingIDs {
+		if i, ok := slices.BinarySearch(n.ring.RingIDs, m); !ok {
+			n.ring.RingIDs = slices.Insert(slices.Clone(n.ring.RingIDs), i, m)
 			n.moved = true
 		}
 	}
@@ -92,7 +92,7 @@ func (n *Node) greetStrangers(now time.Time, out *Output) {
 		return
 	}
 	n.moved = false
-	if n.past.Own != nil && n.past.ring.kin(n.ring) {
+	if n.past.Own != nil && n.past.ring.sharesID(n.ring) {
 		n.take(now, n.past.Own, PassAll, "", out)
 	}
 	for _, p := range n.peers.list {
@@ -111,15 +111,15 @@ func (n *Node) greet(to string, out *Output) {
 // own entry said there, and their marks. Members that missed it are told, and nothing
 // but a meeting that somebody asks for brings the node back.
 type Past struct {
-	Own   *placement.Entry
-	Marks []*placement.Entry
-	ring  Identity // that the marks make
+	Own     *placement.Entry
+	RingIDs []*placement.Entry
+	ring    Identity // that the marks make
 }
 
 // exit returns the past with one ring more.
-func (p Past) exit(own *placement.Entry, marks []*placement.Entry) Past {
-	all := slices.Clone(p.Marks)
-	for _, e := range marks {
+func (p Past) exit(own *placement.Entry, ringIDs []*placement.Entry) Past {
+	all := slices.Clone(p.RingIDs)
+	for _, e := range ringIDs {
 		if i := slices.IndexFunc(all, func(o *placement.Entry) bool { return o.Key() == e.Key() }); i >= 0 {
 			all[i] = placement.Merge(all[i], e) // it was in that ring before
 		} else {

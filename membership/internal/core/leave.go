@@ -44,7 +44,7 @@ func (n *Node) Leave(now time.Time, out *Output) Ticket {
 	case n.Alone():
 		entering := len(n.writes.staged) > 0 // it is about to come into a ring, and the disk may have that
 		n.abandon(ErrOut, out)
-		n.ring, n.marks, n.staysOut = Identity{}, nil, true // who was asked to meet may have begun a ring with the marks
+		n.ring, n.ringIDs, n.staysOut = Identity{}, nil, true // who was asked to meet may have begun a ring with the marks
 		if entering {
 			n.author = n.nextAuthor()
 			n.leave = &leaving{ticket: t} // until that is overwritten it begins no ring, and meets nobody
@@ -100,14 +100,14 @@ func (n *Node) tickLeave(now time.Time, out *Output) {
 			n.send(p.id, m, out)
 		}
 	}
-	if n.farewellHeard() || due(l.until, now) {
+	if n.leaveAcked() || due(l.until, now) {
 		n.finishLeave(now, nil, out)
 	}
 }
 
-// farewellHeard reports whether as many have confirmed the farewell as it needs: one at
+// leaveAcked reports whether as many have confirmed the farewell as it needs: one at
 // least, if there is anybody, though all seem to be down.
-func (n *Node) farewellHeard() bool {
+func (n *Node) leaveAcked() bool {
 	alive := n.members - len(n.absent.list)
 	return len(n.leave.acks) >= min(n.leave.need, max(alive, 1))
 }
@@ -118,7 +118,7 @@ func (n *Node) confirmLeave(now time.Time, from string, t Ticket, out *Output) {
 		return
 	}
 	l.acks = append(l.acks, from)
-	if n.farewellHeard() {
+	if n.leaveAcked() {
 		n.finishLeave(now, nil, out)
 	}
 }

@@ -138,7 +138,7 @@ func (n *Node) DialFailed(now time.Time, node string, refused bool, out *Output)
 	if p := n.peers.get(node); p != nil {
 		n.peers.settled(now, p)
 	}
-	n.familiar(now, node, out) // whether it is in another ring is not known any more
+	n.clearForeign(now, node, out) // whether it is in another ring is not known any more
 	if p := n.peers.get(node); p != nil && p.wanted && !p.kept {
 		n.keep(p, out)
 	}
@@ -337,10 +337,10 @@ func (n *Node) absorb(now time.Time, out *Output) {
 	}
 	if !n.Alone() {
 		for _, r := range live.Recs {
-			n.news.addRec(now, r, PassAll, "")
+			n.pending.addRec(now, r, PassAll, "")
 		}
 		for _, a := range live.Accusations {
-			n.news.addAccusation(now, a, PassAll, "")
+			n.pending.addAccusation(now, a, PassAll, "")
 		}
 	}
 	for _, c := range live.Changes {

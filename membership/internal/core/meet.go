@@ -65,15 +65,15 @@ func (n *Node) askToMeet(now time.Time, m *meeting, out *Output) {
 		n.remind(now, p, false, out) // has it speak, if its first word was lost
 		return                       // if this node is out of that ring, the other must hear it first
 	}
-	marks := marksOf(&n.table)
+	ringIDs := ringIDsOf(&n.table)
 	if n.Alone() {
-		if n.marks == nil {
-			n.marks = n.firstMarks(now)
+		if n.ringIDs == nil {
+			n.ringIDs = n.initialRingIDs(now)
 		}
-		marks = n.marks
+		ringIDs = n.ringIDs
 	}
 	n.send(m.node, &Meet{
-		Ticket: m.ticket, Ring: n.ring.Name, Self: n.entry(n.id), Peer: n.known(m.node), Rec: n.det.Self(), Marks: marks, Auto: m.auto,
+		Ticket: m.ticket, Ring: n.ring.Name, Self: n.entry(n.id), Peer: n.known(m.node), Rec: n.det.Self(), RingIDs: ringIDs, Auto: m.auto,
 	}, out)
 }
 
@@ -111,10 +111,10 @@ func (n *Node) introduce(m *meeting, out *Output) {
 func (n *Node) reunite(now time.Time, node string, ring Identity, out *Output) {
 	_, heard := n.det.Records().Get(node)
 	switch {
-	case n.past.ring.kin(ring):
-		n.estranged(now, node, "it belongs to a cluster that this node left or was removed from", out)
+	case n.past.ring.sharesID(ring):
+		n.noteForeign(now, node, "it belongs to a cluster that this node left or was removed from", out)
 	case !heard:
-		n.estranged(now, node, "it belongs to a separate cluster; meet it or remove it", out)
+		n.noteForeign(now, node, "it belongs to a separate cluster; meet it or remove it", out)
 	case n.leave == nil && !n.meeting(node):
 		m := &meeting{ticket: n.ticket(), node: node, auto: true, silent: true, until: now.Add(meetTries * n.cfg.Period)}
 		n.meets = append(n.meets, m)
@@ -122,11 +122,11 @@ func (n *Node) reunite(now time.Time, node string, ring Identity, out *Output) {
 	}
 }
 
-// estranged takes note that a node which is in the ring by its table is in another. It
+// noteForeign takes note that a node which is in the ring by its table is in another. It
 // is no neighbour until that changes: whoever has none but such would hear no news. One
 // that has come out of the ring meanwhile is nobody's business: it would be sought for
 // ever.
-func (n *Node) estranged(now time.Time, node, why string, out *Output) {
+func (n *Node) noteForeign(now time.Time, node, why string, out *Output) {
 	if !n.present(node) {
 		return
 	}
@@ -143,8 +143,8 @@ func (n *Node) estranged(now time.Time, node, why string, out *Output) {
 	}
 }
 
-// familiar takes note that a member is in this ring after all, or may be.
-func (n *Node) familiar(now time.Time, node string, out *Output) {
+// clearForeign takes note that a member is in this ring after all, or may be.
+func (n *Node) clearForeign(now time.Time, node string, out *Output) {
 	if i := slices.Index(n.elsewhere, node); i >= 0 {
 		n.elsewhere = slices.Delete(n.elsewhere, i, i+1)
 		if n.around.sparse {
@@ -153,11 +153,11 @@ func (n *Node) familiar(now time.Time, node string, out *Output) {
 	}
 }
 
-// met answers a Meet. A node that is alone, or that the other side knows to be out,
+// handleMeet answers a Meet. A node that is alone, or that the other side knows to be out,
 // comes into the ring by it.
-func (n *Node) met(now time.Time, from string, m *Meet, out *Output) {
-	ring := Identity{}.with(m.Marks)
-	kin := n.ring.kin(ring) // also if this node was out of that ring once, and came back
+func (n *Node) handleMeet(now time.Time, from string, m *Meet, out *Output) {
+	ring := Identity{}.with(m.RingIDs)
+	sameRing := n.ring.sharesID(ring) // also if this node was out of that ring once, and came back
 	reject := func(why RejectReason) { n.send(from, &Reject{m.Ticket, why, n.ring.Name}, out) }
 	switch {
 	case n.foreign(m.Ring):
@@ -172,24 +172,24 @@ func (n *Node) met(now time.Time, from string, m *Meet, out *Output) {
 	case m.Auto && n.evicted(from):
 		reject(Evicted)
 		return
-	case m.Auto && (!kin && n.past.ring.kin(ring) || n.removed(from)):
+	case m.Auto && (!sameRing && n.past.ring.sharesID(ring) || n.removed(from)):
 		reject(Outside)
 		return
 	case m.Auto && n.StaysOut() && !plant.On(plant.BringBackLeavers):
 		reject(Apart)
 		return
 	case m.Auto && n.removedBy(m.Peer):
-		if kin {
+		if sameRing {
 			n.take(now, m.Peer, PassFew, from, out) // it is news here that this node is out
 		}
 		reject(Outside)
 		return
 	}
-	marks := m.Marks
-	if m.Self == nil && (!n.Alone() || slices.ContainsFunc(marks, n.unlawful)) {
-		marks = nil // of a ring that never was
+	ringIDs := m.RingIDs
+	if m.Self == nil && (!n.Alone() || slices.ContainsFunc(ringIDs, n.unauthorized)) {
+		ringIDs = nil // of a ring that never was
 	}
-	n.enter(now, m.Ring, marks, m.Peer, out, func(now time.Time, err error, out *Output) {
+	n.enter(now, m.Ring, ringIDs, m.Peer, out, func(now time.Time, err error, out *Output) {
 		if err != nil {
 			reject(Busy)
 			return
@@ -211,7 +211,7 @@ func (n *Node) met(now time.Time, from string, m *Meet, out *Output) {
 func (n *Node) welcome(to string, t Ticket, out *Output) {
 	own := n.entry(n.id)
 	peer := n.entry(to)
-	m := &Welcome{Ticket: t, Ring: n.ring.Name, Self: own, Peer: peer, Marks: marksOf(&n.table)}
+	m := &Welcome{Ticket: t, Ring: n.ring.Name, Self: own, Peer: peer, RingIDs: ringIDsOf(&n.table)}
 	if p := n.peers.get(to); n.table.Len() <= itemsMax && (p == nil || p.stranger) {
 		m.Entries = slices.Collect(n.table.All())
 		m.Recs = slices.Collect(n.det.Records().All())
@@ -230,9 +230,9 @@ func (n *Node) welcomeIfListed(to string, out *Output) {
 	}
 }
 
-// welcomed takes the answer to a Meet, or the word of a member that this node is in
+// handleWelcome takes the answer to a Meet, or the word of a member that this node is in
 // its ring.
-func (n *Node) welcomed(now time.Time, from string, m *Welcome, out *Output) {
+func (n *Node) handleWelcome(now time.Time, from string, m *Welcome, out *Output) {
 	if m.Self == nil || m.Self.Key() != from || n.foreign(m.Ring) || n.leave != nil {
 		return
 	}
@@ -244,7 +244,7 @@ func (n *Node) welcomed(now time.Time, from string, m *Welcome, out *Output) {
 	if meeting.joined {
 		return
 	}
-	n.enter(now, m.Ring, m.Marks, m.Peer, out, func(now time.Time, err error, out *Output) {
+	n.enter(now, m.Ring, m.RingIDs, m.Peer, out, func(now time.Time, err error, out *Output) {
 		if err != nil {
 			n.endMeeting(now, meeting, err, out)
 			return
@@ -265,17 +265,17 @@ func (n *Node) welcomed(now time.Time, from string, m *Welcome, out *Output) {
 // ask. It is, if the member knows all that this node knows of itself: otherwise it was
 // told, with the first message of the link, what it missed.
 func (n *Node) listed(now time.Time, from string, m *Welcome, out *Output) {
-	if !n.Alone() || m.Ticket != 0 || m.Peer == nil || m.Peer.Key() != n.id || !n.lawful(m.Peer) {
+	if !n.Alone() || m.Ticket != 0 || m.Peer == nil || m.Peer.Key() != n.id || !n.authorized(m.Peer) {
 		return
 	}
-	ring := Identity{}.with(m.Marks)
-	news := placement.Merge(m.Peer, n.past.Own) != m.Peer
-	if news && (n.past.ring.kin(ring) || placement.Merge(n.past.Own, m.Peer) == n.past.Own) {
+	ring := Identity{}.with(m.RingIDs)
+	novel := placement.Merge(m.Peer, n.past.Own) != m.Peer
+	if novel && (n.past.ring.sharesID(ring) || placement.Merge(n.past.Own, m.Peer) == n.past.Own) {
 		n.recall(from, ring, out)
 		return
 	}
 	n.ring.Name = m.Ring
-	n.takeMarks(now, m.Marks, out)
+	n.mergeRingIDs(now, m.RingIDs, out)
 	n.merge(now, m.Peer, out)
 	n.adopt(now, from, m, out)
 }
@@ -328,19 +328,19 @@ func (n *Node) endMeeting(now time.Time, m *meeting, err error, out *Output) {
 	}
 }
 
-// got takes a confirmation: of this node's own entry after a meeting, or of its
+// handleGot takes a confirmation: of this node's own entry after a meeting, or of its
 // farewell.
-func (n *Node) got(now time.Time, from string, m *Got, out *Output) {
+func (n *Node) handleGot(now time.Time, from string, m *Got, out *Output) {
 	if meeting := n.meetingWith(from, Ticket(m.Ack)); meeting != nil && meeting.joined {
 		n.endMeeting(now, meeting, nil, out)
 	}
 	n.confirmLeave(now, from, Ticket(m.Ack), out)
 }
 
-// rejected ends a meeting that the other side refuses. One that is busy is asked again,
+// handleReject ends a meeting that the other side refuses. One that is busy is asked again,
 // and so is one whose ring evicted this node, if that may come back by itself: it can know
 // of its eviction from nobody else if it has no disk.
-func (n *Node) rejected(now time.Time, from string, m *Reject, out *Output) {
+func (n *Node) handleReject(now time.Time, from string, m *Reject, out *Output) {
 	meeting := n.meetingWith(from, m.Ticket)
 	if meeting == nil {
 		return
@@ -359,7 +359,7 @@ func (n *Node) rejected(now time.Time, from string, m *Reject, out *Output) {
 		n.staysOut = n.Alone()
 		n.endMeeting(now, meeting, ErrRemoved, out)
 		if p := n.peers.get(from); p == nil || p.stranger { // else this node is out, and about to hear it
-			n.estranged(now, from, "it is no longer in this ring, and belongs to another cluster", out)
+			n.noteForeign(now, from, "it is no longer in this ring, and belongs to another cluster", out)
 		}
 	}
 }

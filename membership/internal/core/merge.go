@@ -23,7 +23,7 @@ func settingsOf(e *placement.Entry) placement.Settings {
 // merge takes over what an entry says and reports whether it was news. Every
 // change of the table, also by the node itself, comes through here.
 func (n *Node) merge(now time.Time, e *placement.Entry, out *Output) bool {
-	if !n.lawful(e) {
+	if !n.authorized(e) {
 		n.refuse(e, out)
 		return false
 	}
@@ -39,8 +39,8 @@ func (n *Node) merge(now time.Time, e *placement.Entry, out *Output) bool {
 	switch {
 	case cur.Key() == placement.Config:
 		n.configured(now, settingsOf(cur), out)
-	case strings.HasPrefix(cur.Key(), markPrefix):
-		n.marked([]*placement.Entry{cur})
+	case strings.HasPrefix(cur.Key(), ringIDPrefix):
+		n.noteRingIDs([]*placement.Entry{cur})
 	case cur.Key() == placement.Keys:
 		n.rotated(cur, out)
 	case !placement.IsNode(cur.Key()): // of a later version: it is kept, and passed on
@@ -224,7 +224,7 @@ func (n *Node) nextAuthor() placement.Author {
 // why. It is a new author from now on, so that nothing it does can be mistaken for
 // what it did before. Links are closed, but for one that is still of use.
 func (n *Node) reset(now time.Time, why error, host string, out *Output) {
-	old := n.past.exit(n.entry(n.id), marksOf(&n.table))
+	old := n.past.exit(n.entry(n.id), ringIDsOf(&n.table))
 	if plant.On(plant.ForgetOwnExit) {
 		old = Past{}
 	}
@@ -241,8 +241,8 @@ func (n *Node) reset(now time.Time, why error, host string, out *Output) {
 	}
 	*n = Node{
 		cfg: n.cfg, id: n.id, rng: n.rng, past: old, tickets: n.tickets, author: n.nextAuthor(), peers: open,
-		det:   liveness.New(now, n.cfg.Liveness, liveness.Boot(now, *n.det.Self(), n.rng), n.rng),
-		heard: n.heard, writes: writes{seq: n.writes.seq},
+		det:        liveness.New(now, n.cfg.Liveness, liveness.Boot(now, *n.det.Self(), n.rng), n.rng),
+		broadcasts: n.broadcasts, writes: writes{seq: n.writes.seq},
 	}
 	for _, p := range n.peers.list { // some of them until they are closed
 		n.det.Up(now, p.id, &n.live)

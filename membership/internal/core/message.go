@@ -99,13 +99,13 @@ type Items struct {
 // Meet asks a node to be in one ring with the sender. The sender may be alone, in
 // which case Self is nil, and so may the receiver.
 type Meet struct {
-	Ticket Ticket             `cbor:"1,keyasint,omitempty"`
-	Ring   string             `cbor:"2,keyasint,omitempty"` // its name; empty if it has none
-	Self   *placement.Entry   `cbor:"3,keyasint,omitempty"`
-	Peer   *placement.Entry   `cbor:"4,keyasint,omitempty"` // what the sender knows of the receiver; nil if nothing
-	Rec    *liveness.Rec      `cbor:"5,keyasint,omitempty"`
-	Marks  []*placement.Entry `cbor:"6,keyasint,omitempty"` // of the sender's ring, or of the one that it would begin
-	Auto   bool               `cbor:"7,keyasint,omitempty"` // nobody asked for it: refuse it if you are out of this ring
+	Ticket  Ticket             `cbor:"1,keyasint,omitempty"`
+	Ring    string             `cbor:"2,keyasint,omitempty"` // its name; empty if it has none
+	Self    *placement.Entry   `cbor:"3,keyasint,omitempty"`
+	Peer    *placement.Entry   `cbor:"4,keyasint,omitempty"` // what the sender knows of the receiver; nil if nothing
+	Rec     *liveness.Rec      `cbor:"5,keyasint,omitempty"`
+	RingIDs []*placement.Entry `cbor:"6,keyasint,omitempty"` // of the sender's ring, or of the one that it would begin
+	Auto    bool               `cbor:"7,keyasint,omitempty"` // nobody asked for it: refuse it if you are out of this ring
 }
 
 // Welcome answers a Meet: its sender is in the ring. It is also sent, unasked, to a
@@ -117,7 +117,7 @@ type Welcome struct {
 	Peer    *placement.Entry   `cbor:"4,keyasint,omitempty"` // what the sender knows of the receiver; nil if nothing
 	Entries []*placement.Entry `cbor:"5,keyasint,omitempty"` // the first of the others, for a receiver that is alone: Sync brings the rest
 	Recs    []*liveness.Rec    `cbor:"6,keyasint,omitempty"`
-	Marks   []*placement.Entry `cbor:"7,keyasint,omitempty"` // of the ring
+	RingIDs []*placement.Entry `cbor:"7,keyasint,omitempty"` // of the ring
 }
 
 // NotMember refuses what a node said that was removed: its own entry, as the

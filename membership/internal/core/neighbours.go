@@ -76,8 +76,8 @@ func (n *Node) invite(now time.Time, out *Output) {
 			others++
 		}
 	}
-	for _, mark := range n.ring.Marks { // of which some may be known before their entries are
-		if n.entry(fmt.Sprintf("%s%016x", markPrefix, mark)) != nil {
+	for _, ringID := range n.ring.RingIDs { // of which some may be known before their entries are
+		if n.entry(fmt.Sprintf("%s%016x", ringIDPrefix, ringID)) != nil {
 			others++
 		}
 	}

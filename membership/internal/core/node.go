@@ -64,7 +64,7 @@ type Node struct {
 	ring     Identity
 	table    placement.Table // empty if and only if the node is alone
 	past     Past
-	marks    []*placement.Entry // of the ring that the node begins by its first meeting, while it is alone
+	ringIDs  []*placement.Entry // of the ring that the node begins by its first meeting, while it is alone
 	author   placement.Author
 	members  int                // that are in the ring, this one included
 	settings placement.Settings // what they agreed on
@@ -72,23 +72,23 @@ type Node struct {
 	live     liveness.Output // of the last call to det
 	spare    []liveness.Send // memory for the next, if it is free
 
-	peers     peers
-	around    neighbours
-	news      news
-	syncAt    time.Time // when to compare tables with one that said another digest; zero if nobody did
-	writes    writes
-	meets     []*meeting
-	leave     *leaving
-	absent    absences
-	elsewhere []string        // members by the table that are in another ring
-	placed    map[string]life // members that somebody gave an address when they had last said this
-	heard     broadcasts
-	tickets   Ticket
-	moved     bool     // the node has new marks, and has not told strangers yet
-	refusals  []uint64 // hashes of entries that do not count
-	ousted    bool     // the node's entry says that it is out, and that was not acted upon yet
-	weight    uint16   // that it had until then, and comes back with if it was evicted; 0: Config.Weight
-	staysOut  bool     // it last came out of a ring to stay out
+	peers      peers
+	around     neighbours
+	pending    pendingGossip
+	syncAt     time.Time // when to compare tables with one that said another digest; zero if nobody did
+	writes     writes
+	meets      []*meeting
+	leave      *leaving
+	absent     absences
+	elsewhere  []string        // members by the table that are in another ring
+	placed     map[string]life // members that somebody gave an address when they had last said this
+	broadcasts broadcasts
+	tickets    Ticket
+	moved      bool     // the node has new marks, and has not told strangers yet
+	refusals   []uint64 // hashes of entries that do not count
+	ousted     bool     // the node's entry says that it is out, and that was not acted upon yet
+	weight     uint16   // that it had until then, and comes back with if it was evicted; 0: Config.Weight
+	staysOut   bool     // it last came out of a ring to stay out
 }
 
 // New returns a node that goes on from a state: that of a [Save], or one that has
@@ -101,13 +101,13 @@ func New(now time.Time, c Config, s State, rng *rand.Rand, out *Output) *Node {
 	}
 	n.author.Key = n.cfg.Sign
 	n.det = liveness.New(now, n.cfg.Liveness, liveness.Boot(now, s.Rec, rng), rng)
-	n.table = n.onlyLawful(placement.Table{Map: s.Entries.Clone()}, out)
+	n.table = n.onlyAuthorized(placement.Table{Map: s.Entries.Clone()}, out)
 	n.settings = settingsOf(n.entry(placement.Config))
-	n.past = Past{}.exit(s.Past.Own, s.Past.Marks)
-	if marks := marksOf(&n.table); n.present(n.id) {
-		n.marked(marks)
+	n.past = Past{}.exit(s.Past.Own, s.Past.RingIDs)
+	if ringIDs := ringIDsOf(&n.table); n.present(n.id) {
+		n.noteRingIDs(ringIDs)
 	} else if n.table.Len() > 0 {
-		n.past, n.table = n.past.exit(n.entry(n.id), marks), placement.Table{}
+		n.past, n.table = n.past.exit(n.entry(n.id), ringIDs), placement.Table{}
 	}
 	n.det.Restore(&s.Recs)
 	n.resume(now, out)
@@ -169,7 +169,7 @@ func (n *Node) Records() *merkle.Map[*liveness.Rec] { return n.det.Records() }
 
 // Digest sums up what the node knows.
 func (n *Node) Digest() Digest {
-	return Digest{n.table.Sum(), n.det.Records().Sum(), n.heard.sum}
+	return Digest{n.table.Sum(), n.det.Records().Sum(), n.broadcasts.sum}
 }
 
 // Settings returns what the members agreed on.
@@ -188,7 +188,7 @@ func (n *Node) present(id string) bool { return n.entry(id).Present(n.settings.P
 func (n *Node) Deadline() time.Time {
 	next := n.det.Deadline()
 	for _, t := range [...]time.Time{
-		n.news.due, n.syncAt, n.peers.next, n.writes.due, n.nextMeeting(), n.leave.next(), n.absent.next, n.heard.next,
+		n.pending.due, n.syncAt, n.peers.next, n.writes.due, n.nextMeeting(), n.leave.next(), n.absent.next, n.broadcasts.next,
 	} {
 		if !t.IsZero() && t.Before(next) {
 			next = t
@@ -206,7 +206,7 @@ func (n *Node) Tick(now time.Time, out *Output) {
 	n.tickLeave(now, out)
 	n.tickAbsent(now, out)
 	n.tickSync(now, out)
-	n.heard.tick(now)
+	n.broadcasts.tick(now)
 	n.tell(now, out)
 	n.tickWrites(now, out)
 	n.settle(now, out)

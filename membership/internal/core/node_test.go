@@ -460,7 +460,7 @@ func TestOldNewsAreForgotten(t *testing.T) {
 	w := newWorld(t, core.Config{}, "a", "b")
 	w.meet("a", "b")
 	w.run(10 * time.Second)
-	old := &core.Rumor{Ring: core.Identity{Name: core.DefaultRing, Marks: []uint64{1}}}
+	old := &core.Rumor{Ring: core.Identity{Name: core.DefaultRing, RingIDs: []uint64{1}}}
 	w.do("a", func(m *member, out *core.Output) { m.Receive(w.now, "b", old, out) })
 	w.run(10 * time.Second)
 	w.do("a", func(m *member, out *core.Output) { m.Broadcast(w.now, "topic", nil, out) })

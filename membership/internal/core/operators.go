@@ -8,31 +8,31 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
 
-// lawful reports whether what an entry would add to the table counts: everything, unless
+// authorized reports whether what an entry would add to the table counts: everything, unless
 // there are operators.
-func (n *Node) lawful(e *placement.Entry) bool {
+func (n *Node) authorized(e *placement.Entry) bool {
 	if len(n.cfg.Operators) == 0 || e == nil {
 		return true
 	}
 	old := n.entry(e.Key())
 	cur := placement.Merge(old, e)
-	return cur == old || placement.Lawful(old, cur, n.cfg.Operators)
+	return cur == old || placement.Authorized(old, cur, n.cfg.Operators)
 }
 
-func (n *Node) unlawful(e *placement.Entry) bool { return !n.lawful(e) }
+func (n *Node) unauthorized(e *placement.Entry) bool { return !n.authorized(e) }
 
-// firstMarks returns the marks of the ring that a node which is alone would begin: none if it
+// initialRingIDs returns the marks of the ring that a node which is alone would begin: none if it
 // may not, since settings need an operator too.
-func (n *Node) firstMarks(now time.Time) (marks []*placement.Entry) {
+func (n *Node) initialRingIDs(now time.Time) (ringIDs []*placement.Entry) {
 	ops := n.foundation()
 	if n.maySign(ops) != nil {
 		return nil
 	}
 	for _, o := range ops {
 		o.op.By = n.id
-		marks = append(marks, n.author.Write(now, nil, o.id, o.op))
+		ringIDs = append(ringIDs, n.author.Write(now, nil, o.id, o.op))
 	}
-	return marks
+	return ringIDs
 }
 
 // refusalsMax is how many entries that do not count are remembered, so that there is one
@@ -65,18 +65,18 @@ func (n *Node) maySign(ops []operation) error {
 	return nil
 }
 
-// onlyLawful returns the entries of a restored table that count.
-func (n *Node) onlyLawful(t placement.Table, out *Output) placement.Table {
+// onlyAuthorized returns the entries of a restored table that count.
+func (n *Node) onlyAuthorized(t placement.Table, out *Output) placement.Table {
 	if len(n.cfg.Operators) == 0 {
 		return t
 	}
-	var lawful placement.Table
+	var authorized placement.Table
 	for e := range t.All() {
-		if placement.Lawful(nil, e, n.cfg.Operators) {
-			lawful.Set(e)
+		if placement.Authorized(nil, e, n.cfg.Operators) {
+			authorized.Set(e)
 		} else {
 			n.refuse(e, out)
 		}
 	}
-	return lawful
+	return authorized
 }

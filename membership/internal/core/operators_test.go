@@ -38,7 +38,7 @@ func TestNobodyEndsTimeForOperators(t *testing.T) {
 	evil := placement.NewAuthor(rand.New(rand.NewPCG(2, 2)))
 	evil.Observe(math.MaxUint64)
 	self := evil.Write(now, nil, "evil", placement.Op{Reason: placement.Met, By: "evil"})
-	a.Receive(now, "evil", &core.Rumor{Ring: core.Identity{Marks: marks(t, a)}, Self: self}, &out)
+	a.Receive(now, "evil", &core.Rumor{Ring: core.Identity{RingIDs: ringIDs(t, a)}, Self: self}, &out)
 	if e, _ := a.Entries().Get("evil"); e == nil {
 		t.Fatal("the node has not heard of it")
 	}
@@ -69,7 +69,7 @@ func TestChangesThatDoNotCountFail(t *testing.T) {
 	b := last.Write(now, known, "b", placement.Op{Reason: placement.Updated, Weight: 9, By: "c"})
 	own, _ := a.Entries().Get("a")
 	c := last.Write(now, nil, "c", placement.Op{Reason: placement.Met, By: "c"})
-	a.Receive(now, "c", &core.Rumor{Ring: core.Identity{Marks: marks(t, a)}, Self: c, Entries: []*placement.Entry{b, own}}, &out)
+	a.Receive(now, "c", &core.Rumor{Ring: core.Identity{RingIDs: ringIDs(t, a)}, Self: c, Entries: []*placement.Entry{b, own}}, &out)
 
 	out = core.Output{}
 	a.Update(now, []core.Member{{ID: "b", Weight: 5}}, &out)
@@ -99,7 +99,7 @@ func TestNobodyEndsAnAuthor(t *testing.T) {
 		if !bytes.Contains(placement.AppendEntry(nil, self), []byte(dot.Actor)) {
 			t.Fatal("the claim is not made")
 		}
-		a.Receive(now, "evil", &core.Rumor{Ring: core.Identity{Marks: marks(t, a)}, Self: self}, &out)
+		a.Receive(now, "evil", &core.Rumor{Ring: core.Identity{RingIDs: ringIDs(t, a)}, Self: self}, &out)
 		for _, id := range []string{"evil", "b"} {
 			a.Remove(now, []string{id}, &out)
 			if e, _ := a.Entries().Get(id); e == nil || e.Present(placement.Latest) {
@@ -109,17 +109,17 @@ func TestNobodyEndsAnAuthor(t *testing.T) {
 	}
 }
 
-// marks returns those of a node's ring.
-func marks(t *testing.T, n *core.Node) (marks []uint64) {
+// ringIDs returns those of a node's ring.
+func ringIDs(t *testing.T, n *core.Node) (ringIDs []uint64) {
 	t.Helper()
 	for e := range n.Entries().All() {
 		if text, ok := strings.CutPrefix(e.Key(), "$ring:"); ok {
-			mark, err := strconv.ParseUint(text, 16, 64)
+			ringID, err := strconv.ParseUint(text, 16, 64)
 			if err != nil {
 				t.Fatal(err)
 			}
-			marks = append(marks, mark)
+			ringIDs = append(ringIDs, ringID)
 		}
 	}
-	return marks
+	return ringIDs
 }

@@ -12,40 +12,40 @@ import (
 func (n *Node) Receive(now time.Time, from string, m Message, out *Output) {
 	switch m := m.(type) {
 	case *Probe:
-		n.probed(now, from, m, out)
+		n.handleProbe(now, from, m, out)
 	case *Hello:
-		n.hello(now, from, m, out)
+		n.handleHello(now, from, m, out)
 	case *Rumor:
-		n.rumor(now, from, m, out)
+		n.handleRumor(now, from, m, out)
 	case *Got:
-		n.got(now, from, m, out)
+		n.handleGot(now, from, m, out)
 	case *Sync:
-		n.compare(from, m, out)
+		n.handleSync(from, m, out)
 	case *Branches:
-		n.compareBranches(from, m, out)
+		n.handleBranches(from, m, out)
 	case *Items:
-		n.items(now, from, m, out)
+		n.handleItems(now, from, m, out)
 	case *Meet:
-		n.met(now, from, m, out)
+		n.handleMeet(now, from, m, out)
 	case *Welcome:
-		n.welcomed(now, from, m, out)
+		n.handleWelcome(now, from, m, out)
 	case *Reject:
-		n.rejected(now, from, m, out)
+		n.handleReject(now, from, m, out)
 	case *NotMember:
-		n.refused(now, from, m, out)
+		n.handleNotMember(now, from, m, out)
 	case *Broadcast:
-		n.hear(now, from, m, out)
+		n.handleBroadcast(now, from, m, out)
 	case *Have:
-		n.miss(from, m, out)
+		n.handleHave(from, m, out)
 	case *Want:
-		n.repeat(from, m, out)
+		n.handleWant(from, m, out)
 	}
 	n.settle(now, out)
 }
 
-// probed passes a message to the failure detector, and looks at the digest beside
+// handleProbe passes a message to the failure detector, and looks at the digest beside
 // it.
-func (n *Node) probed(now time.Time, from string, m *Probe, out *Output) {
+func (n *Node) handleProbe(now time.Time, from string, m *Probe, out *Output) {
 	answers := len(out.Sends)
 	n.det.Receive(now, from, m.Body, &n.live)
 	n.absorb(now, out)
@@ -83,15 +83,15 @@ func finishAcks(now time.Time, answers []Send, to string, ping *Probe) {
 	}
 }
 
-// hello takes the word of a node who it is: the first message of a new link, and
+// handleHello takes the word of a node who it is: the first message of a new link, and
 // another when it has come into a ring.
-func (n *Node) hello(now time.Time, from string, m *Hello, out *Output) {
+func (n *Node) handleHello(now time.Time, from string, m *Hello, out *Output) {
 	p := n.peers.get(from)
 	if p == nil {
 		return // it is closed again already
 	}
-	p.stranger = !n.ring.kin(m.Ring)
-	if n.past.ring.kin(m.Ring) && p.stranger {
+	p.stranger = !n.ring.sharesID(m.Ring)
+	if n.past.ring.sharesID(m.Ring) && p.stranger {
 		n.recall(from, m.Ring, out)
 	}
 	again := p.heard
@@ -105,14 +105,14 @@ func (n *Node) hello(now time.Time, from string, m *Hello, out *Output) {
 	switch {
 	case n.Alone():
 		// If the other lists this node, it says so.
-	case len(m.Ring.Marks) == 0:
+	case len(m.Ring.RingIDs) == 0:
 		n.welcomeIfListed(from, out)
 	case p.stranger:
 		if n.present(from) {
 			n.reunite(now, from, m.Ring, out)
 		}
 	case n.admit(now, from, m.Ring, m.Self, PassAll, out):
-		n.familiar(now, from, out)
+		n.clearForeign(now, from, out)
 		if m.Rec != nil && m.Rec.Node == from {
 			n.learn(now, m.Rec, PassAll, from, out)
 		}
@@ -128,10 +128,10 @@ func (n *Node) hello(now time.Time, from string, m *Hello, out *Output) {
 // did not know that yet: then it is told. Its own entry is merged first: it is what
 // others judge it by.
 func (n *Node) admit(now time.Time, from string, ring Identity, self *placement.Entry, pass Pass, out *Output) bool {
-	if !n.ring.kin(ring) || self == nil || self.Key() != from {
+	if !n.ring.sharesID(ring) || self == nil || self.Key() != from {
 		if p := n.peers.get(from); p != nil && p.up {
 			p.stranger = true
-			n.remind(now, p, len(ring.Marks) == 0, out) // it takes this node for one of its ring
+			n.remind(now, p, len(ring.RingIDs) == 0, out) // it takes this node for one of its ring
 		}
 		return false
 	}
@@ -156,7 +156,7 @@ func (n *Node) admit(now time.Time, from string, ring Identity, self *placement.
 
 // take merges an entry and, if it is news, passes it on as its sender wished.
 func (n *Node) take(now time.Time, e *placement.Entry, pass Pass, from string, out *Output) {
-	if !n.merge(now, e, out) && !plant.On(plant.RepeatOldNews) {
+	if !n.merge(now, e, out) && !plant.On(plant.RepeatOldGossip) {
 		return
 	}
 	if n.ousted && n.peers.herald == "" {
@@ -164,29 +164,29 @@ func (n *Node) take(now time.Time, e *placement.Entry, pass Pass, from string, o
 	}
 	if pass != PassNone || n.around.sparse {
 		cur := n.entry(e.Key())
-		n.news.addEntry(now, cur, pass, from)
+		n.pending.addEntry(now, cur, pass, from)
 	}
 }
 
 // learn is take for a record.
 func (n *Node) learn(now time.Time, r *liveness.Rec, pass Pass, from string, out *Output) {
-	news := n.det.Learn(now, r, &n.live)
+	novel := n.det.Learn(now, r, &n.live)
 	n.absorb(now, out)
-	if news && (pass != PassNone || n.around.sparse) {
-		n.news.addRec(now, r, pass, from)
+	if novel && (pass != PassNone || n.around.sparse) {
+		n.pending.addRec(now, r, pass, from)
 	}
 }
 
-// rumor takes news.
-func (n *Node) rumor(now time.Time, from string, m *Rumor, out *Output) {
+// handleRumor takes news.
+func (n *Node) handleRumor(now time.Time, from string, m *Rumor, out *Output) {
 	if m.Out {
-		n.recalled(now, from, m, out)
+		n.handleOutRumor(now, from, m, out)
 		return
 	}
 	if !n.admit(now, from, m.Ring, m.Self, m.Pass, out) {
 		return
 	}
-	n.familiar(now, from, out)
+	n.clearForeign(now, from, out)
 	for _, e := range m.Entries {
 		n.take(now, e, m.Pass, from, out)
 	}
@@ -194,10 +194,10 @@ func (n *Node) rumor(now time.Time, from string, m *Rumor, out *Output) {
 		n.learn(now, r, m.Pass, from, out)
 	}
 	for _, a := range m.Accusations {
-		news := n.det.Accused(now, a, &n.live)
+		novel := n.det.Accused(now, a, &n.live)
 		n.absorb(now, out)
-		if news && (m.Pass != PassNone || n.around.sparse) {
-			n.news.addAccusation(now.Add(n.gather()), a, m.Pass, from)
+		if novel && (m.Pass != PassNone || n.around.sparse) {
+			n.pending.addAccusation(now.Add(n.gather()), a, m.Pass, from)
 		}
 	}
 	if m.Ack != 0 {
@@ -215,12 +215,12 @@ func (n *Node) gather() time.Duration {
 	return n.cfg.Period / 500
 }
 
-// recalled takes the word of a node that it is out of this ring. The node may not know
+// handleOutRumor takes the word of a node that it is out of this ring. The node may not know
 // all that was done to it: if it was removed and inserted at the same time, say, it is
 // in the ring by what members know, and yet would be refused. All that it changes is
 // its own entry, so that this needs no fence.
-func (n *Node) recalled(now time.Time, from string, m *Rumor, out *Output) {
-	if !n.ring.kin(m.Ring) || m.Self == nil || m.Self.Key() != from {
+func (n *Node) handleOutRumor(now time.Time, from string, m *Rumor, out *Output) {
+	if !n.ring.sharesID(m.Ring) || m.Self == nil || m.Self.Key() != from {
 		return
 	}
 	if p := n.peers.get(from); p != nil {
@@ -232,14 +232,14 @@ func (n *Node) recalled(now time.Time, from string, m *Rumor, out *Output) {
 	n.welcomeIfListed(from, out) // others did more than it knew of
 }
 
-// refused takes the word of a member that this node is out. Whether it is, its own
+// handleNotMember takes the word of a member that this node is out. Whether it is, its own
 // entry says, once it knows what the other knows. If it is not, it says so: the
 // other has missed something.
-func (n *Node) refused(now time.Time, from string, m *NotMember, out *Output) {
-	if m.Entry == nil || m.Entry.Key() != n.id || !n.ring.kin(m.Ring) || n.meeting(from) {
+func (n *Node) handleNotMember(now time.Time, from string, m *NotMember, out *Output) {
+	if m.Entry == nil || m.Entry.Key() != n.id || !n.ring.sharesID(m.Ring) || n.meeting(from) {
 		return // a meeting makes good what the other refuses
 	}
-	if !n.lawful(m.Entry) {
+	if !n.authorized(m.Entry) {
 		n.refuse(m.Entry, out)
 		return // to object would only have the other say it again
 	}

@@ -71,13 +71,13 @@ func TestFirstSaveInARingSaysWhich(t *testing.T) {
 		for m.disk == nil || m.disk.Entries.Len() == 0 {
 			w.run(time.Millisecond)
 		}
-		marks := 0
+		ringIDs := 0
 		for e := range m.disk.Entries.All() {
 			if strings.HasPrefix(e.Key(), "$ring:") {
-				marks++
+				ringIDs++
 			}
 		}
-		if marks == 0 {
+		if ringIDs == 0 {
 			t.Errorf("the first state of %s in the ring has %d entries, and none that says which ring it is", name, m.disk.Entries.Len())
 		}
 	}

@@ -25,7 +25,7 @@ func (n *Node) told(now time.Time, from string, d Digest, out *Output) {
 		p.stranger = true // it came out of the ring while it was linked
 	case p.stranger && d.Placement == n.table.Sum():
 		p.stranger = false // what made it seem one was old
-		n.familiar(now, from, out)
+		n.clearForeign(now, from, out)
 	}
 	if p.stranger {
 		n.remind(now, p, d.Placement == 0, out)
@@ -82,8 +82,8 @@ func (n *Node) tickSync(now time.Time, out *Output) {
 	}
 }
 
-// compare answers a Sync: it looks where the sums differ.
-func (n *Node) compare(from string, m *Sync, out *Output) {
+// handleSync answers a Sync: it looks where the sums differ.
+func (n *Node) handleSync(from string, m *Sync, out *Output) {
 	if n.Alone() {
 		return
 	}
@@ -105,8 +105,8 @@ func differing[V merkle.Item](m *merkle.Map[V], theirs merkle.Sums) (branches []
 	return branches
 }
 
-// compareBranches answers Branches: it sends what it has in the buckets that differ.
-func (n *Node) compareBranches(from string, m *Branches, out *Output) {
+// handleBranches answers Branches: it sends what it has in the buckets that differ.
+func (n *Node) handleBranches(from string, m *Branches, out *Output) {
 	if n.Alone() {
 		return
 	}
@@ -148,8 +148,8 @@ func buckets[V merkle.Item](m *merkle.Map[V], theirs []Branch) func(func(uint8) 
 	}
 }
 
-// items takes over what another has in some buckets, and sends back what it lacks.
-func (n *Node) items(now time.Time, from string, m *Items, out *Output) {
+// handleItems takes over what another has in some buckets, and sends back what it lacks.
+func (n *Node) handleItems(now time.Time, from string, m *Items, out *Output) {
 	if !n.admit(now, from, m.Ring, m.Self, PassFew, out) {
 		return
 	}

@@ -51,7 +51,7 @@ func (n *Node) known(id string) *placement.Entry {
 // write writes operations in the name of this node, all at once and with marks of others
 // that belong to them, and then goes on: at once, or when they are on disk if the node
 // has one.
-func (n *Node) write(now time.Time, ops []operation, marks []*placement.Entry, then func(time.Time, error, *Output), out *Output) {
+func (n *Node) write(now time.Time, ops []operation, ringIDs []*placement.Entry, then func(time.Time, error, *Output), out *Output) {
 	if err := n.maySign(ops); err != nil {
 		then(now, err, out)
 		return
@@ -61,11 +61,11 @@ func (n *Node) write(now time.Time, ops []operation, marks []*placement.Entry, t
 		o.op.By = n.id
 		s.entries[i] = n.author.Write(now, o.known, o.id, o.op)
 	}
-	if slices.ContainsFunc(s.entries, n.unlawful) { // an operator used the last time that there is
+	if slices.ContainsFunc(s.entries, n.unauthorized) { // an operator used the last time that there is
 		then(now, fmt.Errorf("other members would reject the change as unauthorized: %w", ErrUnsigned), out)
 		return
 	}
-	for _, e := range marks {
+	for _, e := range ringIDs {
 		if !placement.IsNode(e.Key()) {
 			s.entries = append(s.entries, e)
 		}
@@ -85,7 +85,7 @@ func (n *Node) commit(now time.Time, s staged, out *Output) {
 	for _, e := range s.entries {
 		if n.merge(now, e, out) && (n.leave == nil || e.Key() != n.id) { // a farewell asks for answers
 			cur := n.entry(e.Key())
-			n.news.addEntry(now, cur, PassAll, "")
+			n.pending.addEntry(now, cur, PassAll, "")
 		}
 	}
 	s.then(now, nil, out)

@@ -72,12 +72,12 @@ func (w *world) told(x Step) message {
 	v := &w.views[x.A]
 	to, k := uint8(x.B/keys%nodes), x.B%keys
 	if x.B >= keys*nodes {
-		return message{asking, v.from, to, v.marks, v.table[v.from], v.table[to]}
+		return message{asking, v.from, to, v.ringIDs, v.table[v.from], v.table[to]}
 	}
 	if k == uint16(v.from) { // comes with each message
-		return message{gossip, v.from, to, v.marks, v.table[v.from], 0}
+		return message{gossip, v.from, to, v.ringIDs, v.table[v.from], 0}
 	}
-	return message{gossip, v.from, to, v.marks, v.table[v.from], v.table[k]}
+	return message{gossip, v.from, to, v.ringIDs, v.table[v.from], v.table[k]}
 }
 
 // command is what a user wants. It does nothing if there is nothing to do.
@@ -93,7 +93,7 @@ func (w *world) command(what Do, i, k uint8) {
 	case what == Meet && i != k && n.asks&(1<<k) == 0:
 		n.asks |= 1 << k
 		if w.alone(i) && n.fresh == 0 {
-			n.fresh = w.mark()
+			n.fresh = w.newRingID()
 		}
 	case (what == Insert || what == Update) && i == k && w.alone(i):
 		w.found(i)
@@ -131,8 +131,8 @@ func (w *world) crash(how Do, i uint8) {
 	}
 	n.asks, n.fresh, n.leaving = 0, 0, false
 	if own := n.table[i]; own != 0 && !w.present(own) {
-		n.past, n.left = w.merge(n.past, own), n.left|n.marks
-		n.table, n.marks, n.met = table{}, 0, 0
+		n.past, n.left = w.merge(n.past, own), n.left|n.ringIDs
+		n.table, n.ringIDs, n.met = table{}, 0, 0
 	}
 	if plant.On(plant.ForgetOnRestart) && !w.alone(i) {
 		n.past, n.left = 0, 0
@@ -155,9 +155,9 @@ func (w *world) crash(how Do, i uint8) {
 // arrives is another matter.
 func (w *world) spread(i uint8) {
 	n := &w.s.node[i]
-	v := view{from: i, marks: n.marks, asks: n.asks, table: n.table}
+	v := view{from: i, ringIDs: n.ringIDs, asks: n.asks, table: n.table}
 	if w.alone(i) {
-		v.marks = n.fresh
+		v.ringIDs = n.fresh
 	} else {
 		v.to = w.links(i)
 	}

@@ -120,17 +120,17 @@ func (w *world) rest() {
 func (w *world) exchange(i, j uint8) {
 	n := &w.s.node[i]
 	if n.asks&(1<<j) != 0 {
-		marks := n.marks
+		ringIDs := n.ringIDs
 		if w.alone(i) {
-			marks = n.fresh
+			ringIDs = n.fresh
 		}
-		w.send(message{asking, i, j, marks, n.table[i], n.table[j]})
+		w.send(message{asking, i, j, ringIDs, n.table[i], n.table[j]})
 	}
 	if !w.alone(i) && w.links(i)&(1<<j) != 0 {
-		w.send(message{gossip, i, j, n.marks, n.table[i], 0})
+		w.send(message{gossip, i, j, n.ringIDs, n.table[i], 0})
 		for _, e := range n.table {
 			if e != 0 && w.lists(i, j) {
-				w.send(message{gossip, i, j, n.marks, n.table[i], e})
+				w.send(message{gossip, i, j, n.ringIDs, n.table[i], e})
 			}
 		}
 	}
@@ -156,7 +156,7 @@ func (w *world) agree() {
 		if !w.lists(i, i) {
 			w.flaw("%s is a member, and out by its own entry", keyName(i))
 		}
-		if n.left&n.marks != 0 && w.merge(n.table[i], n.past) != n.table[i] {
+		if n.left&n.ringIDs != 0 && w.merge(n.table[i], n.past) != n.table[i] {
 			w.flaw("%s is in a ring again where nobody knows that it was out", keyName(i))
 		}
 		for j := range uint8(nodes) {
@@ -165,7 +165,7 @@ func (w *world) agree() {
 			case !w.lists(i, j):
 			case w.alone(j):
 				w.flaw("%s lists %s, which is alone", keyName(i), keyName(j))
-			case n.marks&o.marks == 0 && (n.marks&o.left != 0 || n.left&o.marks != 0 || w.removed(j, i) || n.met&(1<<j) == 0):
+			case n.ringIDs&o.ringIDs == 0 && (n.ringIDs&o.left != 0 || n.left&o.ringIDs != 0 || w.removed(j, i) || n.met&(1<<j) == 0):
 				// Rightly in two rings: one is out of the other's, or never was in it.
 			case n.table != o.table:
 				w.flaw("%s lists %s, which has another table", keyName(i), keyName(j))

@@ -56,13 +56,13 @@ func (w *world) send(m message) {
 // receive is what a node does with a message.
 func (w *world) receive(m message) {
 	n := &w.s.node[m.to]
-	kin := n.marks&m.marks != 0
+	sameRing := n.ringIDs&m.ringIDs != 0
 	switch m.kind {
 	case gossip:
 		switch {
 		case w.alone(m.to):
 			w.listed(m)
-		case kin:
+		case sameRing:
 			w.hear(m)
 		default:
 			w.reunite(m)
@@ -70,17 +70,17 @@ func (w *world) receive(m message) {
 	case refusal:
 		if plant.On(plant.ResetOnRefusal) && !w.alone(m.to) {
 			w.reset(m.to)
-		} else if kin && n.asks&(1<<m.from) == 0 { // a meeting makes good what the other refuses
+		} else if sameRing && n.asks&(1<<m.from) == 0 { // a meeting makes good what the other refuses
 			w.take(m.to, m.entry)
 		}
 	case asking, rejoining:
 		room := n.table[m.from] != 0 || !w.full(m.to)
-		if !n.leaving && room && (m.kind == asking || (kin || n.left&m.marks == 0) && !w.removed(m.to, m.from)) {
+		if !n.leaving && room && (m.kind == asking || (sameRing || n.left&m.ringIDs == 0) && !w.removed(m.to, m.from)) {
 			w.enter(m)
 			if m.self != 0 && !w.fenced(n.table[m.from], m.self) {
 				w.take(m.to, m.self)
 			}
-			w.send(message{m.kind + 1, m.to, m.from, n.marks, n.table[m.to], n.table[m.from]})
+			w.send(message{m.kind + 1, m.to, m.from, n.ringIDs, n.table[m.to], n.table[m.from]})
 		}
 	case welcome:
 		if n.asks&(1<<m.from) != 0 && !n.leaving {
@@ -90,12 +90,12 @@ func (w *world) receive(m message) {
 			w.take(m.to, m.self)
 		}
 	case rejoined:
-		if n.left&m.marks == 0 && !n.leaving && !w.alone(m.to) {
+		if n.left&m.ringIDs == 0 && !n.leaving && !w.alone(m.to) {
 			w.enter(m)
 			w.take(m.to, m.self)
 		}
 	case farewell:
-		if kin && (w.lists(m.to, m.from) && !plant.On(plant.RefuseFarewells) || !w.fenced(n.table[m.from], m.entry)) {
+		if sameRing && (w.lists(m.to, m.from) && !plant.On(plant.RefuseFarewells) || !w.fenced(n.table[m.from], m.entry)) {
 			w.take(m.to, m.entry)
 		}
 	}
@@ -107,7 +107,7 @@ func (w *world) hear(m message) {
 	n := &w.s.node[m.to]
 	if w.fenced(n.table[m.from], m.self) {
 		if !plant.On(plant.RefuseInSilence) {
-			w.send(message{refusal, m.to, m.from, n.marks, 0, n.table[m.from]})
+			w.send(message{refusal, m.to, m.from, n.ringIDs, 0, n.table[m.from]})
 		}
 		return
 	}
@@ -116,11 +116,11 @@ func (w *world) hear(m message) {
 		n.met |= 1 << m.from
 		w.changed = true
 	}
-	w.join(m.to, m.marks)
+	w.join(m.to, m.ringIDs)
 	w.take(m.to, m.self)
 	w.take(m.to, m.entry)
 	if e := n.table[m.from]; !w.present(e) && e != m.self {
-		w.send(message{refusal, m.to, m.from, n.marks, 0, e})
+		w.send(message{refusal, m.to, m.from, n.ringIDs, 0, e})
 	}
 }
 
@@ -129,19 +129,19 @@ func (w *world) hear(m message) {
 func (w *world) dull(m message) bool {
 	n := &w.s.node[m.to]
 	e := n.table[m.from]
-	return n.marks&m.marks != 0 && !w.alone(m.to) && n.met&(1<<m.from) != 0 && !w.fenced(e, m.self) && w.merge(e, m.self) == e &&
+	return n.ringIDs&m.ringIDs != 0 && !w.alone(m.to) && n.met&(1<<m.from) != 0 && !w.fenced(e, m.self) && w.merge(e, m.self) == e &&
 		(e == m.self || w.present(e)) &&
-		n.marks|m.marks == n.marks && (m.entry == 0 || w.merge(n.table[w.facts[m.entry].key], m.entry) == n.table[w.facts[m.entry].key])
+		n.ringIDs|m.ringIDs == n.ringIDs && (m.entry == 0 || w.merge(n.table[w.facts[m.entry].key], m.entry) == n.table[w.facts[m.entry].key])
 }
 
 // reunite meets a node that is in this ring by its table, and yet in another, unless
 // one of the two is out of the other's ring, or the node never was in this one.
 func (w *world) reunite(m message) {
 	n := &w.s.node[m.to]
-	if n.left&m.marks != 0 {
+	if n.left&m.ringIDs != 0 {
 		w.recall(m)
 	} else if !n.leaving && w.lists(m.to, m.from) && n.met&(1<<m.from) != 0 && !plant.On(plant.StayApart) {
-		w.send(message{rejoining, m.to, m.from, n.marks, n.table[m.to], n.table[m.from]})
+		w.send(message{rejoining, m.to, m.from, n.ringIDs, n.table[m.to], n.table[m.from]})
 	}
 }
 
@@ -153,7 +153,7 @@ func (w *world) removed(i, j uint8) bool {
 
 // recall tells who takes a node for a member of a ring that it is out of it.
 func (w *world) recall(m message) {
-	w.send(message{farewell, m.to, m.from, m.marks, 0, w.s.node[m.to].past})
+	w.send(message{farewell, m.to, m.from, m.ringIDs, 0, w.s.node[m.to].past})
 }
 
 // listed is what a node that is alone makes of the word that it is in a ring: it is,
@@ -165,11 +165,11 @@ func (w *world) listed(m message) {
 	}
 	n := &w.s.node[m.to]
 	missed := w.merge(m.entry, n.past) != m.entry
-	if missed && (n.left&m.marks != 0 || w.merge(n.past, m.entry) == n.past) && !plant.On(plant.ComeWhenListed) {
+	if missed && (n.left&m.ringIDs != 0 || w.merge(n.past, m.entry) == n.past) && !plant.On(plant.ComeWhenListed) {
 		w.recall(m)
 		return
 	}
-	w.join(m.to, m.marks)
+	w.join(m.to, m.ringIDs)
 	n.met |= 1 << m.from
 	w.take(m.to, m.entry)
 	w.take(m.to, m.self)
@@ -177,13 +177,13 @@ func (w *world) listed(m message) {
 
 // join takes over the marks of a ring. If it is one that the node was out of, what the
 // node knows of that counts again: nobody else may remember it.
-func (w *world) join(i uint8, marks uint16) {
+func (w *world) join(i uint8, ringIDs uint16) {
 	n := &w.s.node[i]
-	if n.marks|marks == n.marks {
+	if n.ringIDs|ringIDs == n.ringIDs {
 		return
 	}
-	back := n.left &^ n.marks & marks
-	n.marks |= marks
+	back := n.left &^ n.ringIDs & ringIDs
+	n.ringIDs |= ringIDs
 	w.changed = true
 	if back != 0 && !w.alone(i) && !plant.On(plant.ForgetOnRejoin) {
 		w.take(i, n.past)
@@ -209,7 +209,7 @@ func (w *world) take(i uint8, e eid) {
 	w.changed = true
 	w.judge(i, k)
 	if k < nodes && k != i && w.present(old) && !w.present(cur) {
-		w.send(message{refusal, i, k, n.marks, 0, cur})
+		w.send(message{refusal, i, k, n.ringIDs, 0, cur})
 	}
 }
 
@@ -231,21 +231,21 @@ func (w *world) settle(i uint8) {
 	}
 	w.reset(i)
 	if host != 0 {
-		n.asks, n.fresh = host, w.mark()
+		n.asks, n.fresh = host, w.newRingID()
 	}
 }
 
 func (w *world) reset(i uint8) {
 	n := &w.s.node[i]
-	n.past, n.left = w.merge(n.past, n.table[i]), n.left|n.marks
-	n.table, n.marks, n.met, n.asks, n.fresh, n.leaving, n.heard = table{}, 0, 0, 0, 0, false, 0
+	n.past, n.left = w.merge(n.past, n.table[i]), n.left|n.ringIDs
+	n.table, n.ringIDs, n.met, n.asks, n.fresh, n.leaving, n.heard = table{}, 0, 0, 0, 0, false, 0
 	if plant.On(plant.ForgetOwnExit) {
 		n.past, n.left = 0, 0
 	}
 	w.reborn(i)
 	w.changed = true
 	if plant.On(plant.KeepRingOnReset) {
-		n.marks = n.left
+		n.ringIDs = n.left
 		w.write(i, i, 0, 0, placement.Inserted)
 	}
 }
@@ -262,7 +262,7 @@ func (w *world) reborn(i uint8) {
 func (w *world) enter(m message) {
 	n := &w.s.node[m.to]
 	own := w.merge(n.table[m.to], m.entry)
-	if n.left&m.marks != 0 {
+	if n.left&m.ringIDs != 0 {
 		own = w.merge(own, n.past)
 	}
 	if plant.On(plant.AuthorThenPull) {
@@ -270,7 +270,7 @@ func (w *world) enter(m message) {
 	}
 	alone := w.alone(m.to)
 	if alone || m.self != 0 { // the mark of a node that is alone is of a ring that never was
-		w.join(m.to, m.marks)
+		w.join(m.to, m.ringIDs)
 	}
 	if alone || !w.present(own) {
 		w.write(m.to, m.to, own, m.entry, placement.Met)
@@ -280,13 +280,13 @@ func (w *world) enter(m message) {
 // found begins a ring, if a node is alone.
 func (w *world) found(i uint8) {
 	if w.alone(i) {
-		w.join(i, w.mark())
+		w.join(i, w.newRingID())
 		w.write(i, i, 0, 0, placement.Founded)
 	}
 }
 
-// mark returns a mark that no ring has.
-func (w *world) mark() uint16 {
+// newRingID returns a mark that no ring has.
+func (w *world) newRingID() uint16 {
 	if w.s.rings == ringsMax {
 		panic("exhaust: the scope is too large: too many rings")
 	}

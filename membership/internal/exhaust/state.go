@@ -19,12 +19,12 @@ type table [keys]eid
 
 // A memory is what a node knows, and writes to its disk.
 type memory struct {
-	table table  // empty if the node is alone
-	past  eid    // what its own entry said whenever it was out of a ring
-	marks uint16 // of its ring, as bits
-	left  uint16 // of the rings that it is out of
-	met   uint8  // members that it heard of, as bits
-	life  uint8  // how many authors it had before this one
+	table   table  // empty if the node is alone
+	past    eid    // what its own entry said whenever it was out of a ring
+	ringIDs uint16 // of its ring, as bits
+	left    uint16 // of the rings that it is out of
+	met     uint8  // members that it heard of, as bits
+	life    uint8  // how many authors it had before this one
 }
 
 // A node is a member, or a node that is alone.
@@ -60,7 +60,7 @@ type state struct {
 type message struct {
 	kind     kind
 	from, to uint8
-	marks    uint16 // of the sender's ring
+	ringIDs  uint16 // of the sender's ring
 	self     eid    // the sender's own entry
 	entry    eid
 }
@@ -81,11 +81,11 @@ const (
 // A view is a node as others may have seen it, and may yet hear of: it stands for the
 // messages of all that the node knew, to whoever it had a link to.
 type view struct {
-	from  uint8
-	marks uint16
-	to    uint8 // nodes that it told, as bits
-	asks  uint8 // nodes that it asked for a meeting
-	table table
+	from    uint8
+	ringIDs uint16
+	to      uint8 // nodes that it told, as bits
+	asks    uint8 // nodes that it asked for a meeting
+	table   table
 }
 
 func bit(is bool) uint8 {
@@ -99,7 +99,7 @@ func (m *memory) append(dst []byte) []byte {
 	for _, e := range m.table {
 		dst = binary.LittleEndian.AppendUint16(dst, e)
 	}
-	for _, v := range [...]uint16{m.past, m.marks, m.left} {
+	for _, v := range [...]uint16{m.past, m.ringIDs, m.left} {
 		dst = binary.LittleEndian.AppendUint16(dst, v)
 	}
 	return append(dst, m.met, m.life)
@@ -142,7 +142,7 @@ func (r *reader) memory(m *memory) {
 	for k := range m.table {
 		m.table[k] = r.short()
 	}
-	m.past, m.marks, m.left = r.short(), r.short(), r.short()
+	m.past, m.ringIDs, m.left = r.short(), r.short(), r.short()
 	m.met, m.life = r.byte(), r.byte()
 }
 

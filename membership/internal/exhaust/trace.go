@@ -34,7 +34,7 @@ func (w *world) showState(what string) string {
 		if w.alone(i) {
 			out += " alone"
 		} else {
-			out += fmt.Sprintf(" ring %b:", n.marks)
+			out += fmt.Sprintf(" ring %b:", n.ringIDs)
 		}
 		for _, e := range n.table {
 			if e != 0 {
@@ -97,7 +97,7 @@ func (w *world) showStep(x Step) string {
 		} else {
 			m = w.told(x)
 		}
-		return fmt.Sprintf("%s %s %s: itself %s of ring %b; %s", keyName(m.from), said[m.kind], keyName(m.to), w.showEntry(m.self), m.marks, w.showEntry(m.entry))
+		return fmt.Sprintf("%s %s %s: itself %s of ring %b; %s", keyName(m.from), said[m.kind], keyName(m.to), w.showEntry(m.self), m.ringIDs, w.showEntry(m.entry))
 	case Leave, Depart, Save, Restart, Restore, Forget:
 		return a + " " + [...]string{
 			Leave: "begins to leave", Depart: "has left", Save: "writes to its disk", Restart: "restarts", Restore: "restarts from an older disk",

@@ -26,24 +26,24 @@ type Detector struct {
 	held  time.Duration // that the member was held up since
 	now   instant       // of the last call
 
-	self    *Rec
-	place   uint64 // of self in orders that all members agree on
-	rival   rival
-	recs    merkle.Map[*Rec]
-	members int
+	self      *Rec
+	place     uint64 // of self in orders that all members agree on
+	duplicate duplicate
+	recs      merkle.Map[*Rec]
+	members   int
 
-	peers  peers
-	turn   instant // when the next peer is probed
-	phase  instant // of that since the beginning of a round
-	ahead  instant // of this member's time, to count rounds as the others do
-	seq    uint32
-	srtt   time.Duration // of a round trip to anybody; 0 if none was measured
-	probes []probe
-	favors []favor
-	doubts map[string]*doubt
-	quotas quotas
-	flaps  map[string]flap
-	timers timers
+	peers      peers
+	turn       instant // when the next peer is probed
+	phase      instant // of that since the beginning of a round
+	ahead      instant // of this member's time, to count rounds as the others do
+	seq        uint32
+	srtt       time.Duration // of a round trip to anybody; 0 if none was measured
+	probes     []probe
+	indirect   []indirectProbe
+	suspicions map[string]*suspicion
+	quotas     quotas
+	flaps      map[string]flap
+	timers     timers
 
 	health int     // how much slower than usual to judge others: Lifeguard's local health multiplier, 0 to healthMax
 	slow   instant // when it was last late, by a little
@@ -139,8 +139,8 @@ func (d *Detector) due() instant {
 	for i := range d.probes {
 		due = min(due, d.probes[i].due)
 	}
-	for i := range d.favors {
-		due = min(due, d.favors[i].due)
+	for i := range d.indirect {
+		due = min(due, d.indirect[i].due)
 	}
 	return due
 }
@@ -152,7 +152,7 @@ func (d *Detector) Tick(now time.Time, out *Output) {
 		return
 	}
 	d.tickProbes(out)
-	d.tickFavors(out)
+	d.tickIndirect(out)
 	for d.timers.next() <= d.now {
 		switch t := d.timers.take(); t.task {
 		case look:
@@ -222,8 +222,8 @@ func (d *Detector) align(count uint32) {
 // scaled returns a time that grows as the member's own health worsens.
 func (d *Detector) scaled(t time.Duration) time.Duration { return t * time.Duration(d.health+1) }
 
-// hears takes note of whether another that lives reaches this member.
-func (d *Detector) hears(it bool) {
+// noteReach takes note of whether another that lives reaches this member.
+func (d *Detector) noteReach(it bool) {
 	if d.deaf <<= 1; !it {
 		d.deaf |= 1
 	}
@@ -257,9 +257,9 @@ func (d *Detector) quorum() int {
 func (d *Detector) set(r *Rec, why string, out *Output) {
 	old, known := d.recs.Get(r.Node)
 	d.recs.Set(r)
-	s := d.doubts[r.Node]
-	if !plant.On(plant.DoubtForever) {
-		delete(d.doubts, r.Node)
+	s := d.suspicions[r.Node]
+	if !plant.On(plant.SuspectForever) {
+		delete(d.suspicions, r.Node)
 	}
 	if r.Status != Suspect {
 		d.probes = slices.DeleteFunc(d.probes, func(p probe) bool { return p.node == r.Node }) // that is settled
@@ -276,9 +276,9 @@ func (d *Detector) set(r *Rec, why string, out *Output) {
 		return
 	}
 	if r.Status == Alive && s != nil && s.said(d.self.Node) >= 0 {
-		d.hears(false) // this member was wrong
+		d.noteReach(false) // this member was wrong
 	}
-	if r.Status == Alive && (old.Status == Down || s != nil && len(s.voices) > confirmations) {
+	if r.Status == Alive && (old.Status == Down || s != nil && len(s.confirmations) > enoughConfirmations) {
 		d.flapped(r.Node)
 	}
 	if old.Status != r.Status || !r.sameLife(old) || !sameWords(old, r) {

@@ -130,9 +130,9 @@ func TestWhoIsBelowIsToldOnceAPeriod(t *testing.T) {
 func TestProcessThatYieldsIsQuiet(t *testing.T) {
 	r := newRig(t, "a")
 	for range 2 {
-		twin := *r.d.Self()
-		twin.UID, twin.Epoch, twin.Born = liveness.UID{1}, twin.Epoch+1, 1
-		r.d.Learn(r.now, &twin, &r.out)
+		dup := *r.d.Self()
+		dup.UID, dup.Epoch, dup.Born = liveness.UID{1}, dup.Epoch+1, 1
+		r.d.Learn(r.now, &dup, &r.out)
 	}
 	if len(r.out.Clashes) != 1 || !r.out.Clashes[0].Yield {
 		t.Fatalf("clashes %+v, want one in which this process yields", r.out.Clashes)
@@ -226,9 +226,9 @@ func TestTwinsOfOneMillisecond(t *testing.T) {
 	for _, uid := range []liveness.UID{{0: 0, 15: 1}, {0: 255, 1: 255}} {
 		r := newRig(t)
 		for range 2 {
-			twin := *r.d.Self()
-			twin.UID, twin.Epoch = uid, twin.Epoch+1
-			r.d.Learn(r.now, &twin, &r.out)
+			dup := *r.d.Self()
+			dup.UID, dup.Epoch = uid, dup.Epoch+1
+			r.d.Learn(r.now, &dup, &r.out)
 		}
 		if c := r.out.Clashes; len(c) != 1 || c[0].Yield != (uid[0] == 0) {
 			t.Errorf("beside the process %v: %+v", uid, c)

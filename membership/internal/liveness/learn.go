@@ -8,7 +8,7 @@ import (
 
 // Learn takes a record that another member has, and reports whether it is news that
 // others may need too.
-func (d *Detector) Learn(now time.Time, r *Rec, out *Output) (news bool) {
+func (d *Detector) Learn(now time.Time, r *Rec, out *Output) (novel bool) {
 	d.wake(now)
 	return d.learn(r, "gossip", out)
 }
@@ -23,9 +23,9 @@ func (d *Detector) learnAll(recs []*Rec, out *Output) {
 	}
 }
 
-func (d *Detector) learn(r *Rec, why string, out *Output) (news bool) {
+func (d *Detector) learn(r *Rec, why string, out *Output) (novel bool) {
 	if r.Node == d.self.Node {
-		return d.hearOfSelf(r, out)
+		return d.learnOfSelf(r, out)
 	}
 	old, known := d.recs.Get(r.Node)
 	if known && !r.Newer(old) {
@@ -51,8 +51,8 @@ func (d *Detector) learn(r *Rec, why string, out *Output) (news bool) {
 // learnDown takes over that a node is down, but not at once if this member had no
 // doubts. They who say it may have been cut off themselves, and the node may just
 // hear of it; it gets the time to object.
-func (d *Detector) learnDown(r, old *Rec, why string, out *Output) (news bool) {
-	p, s := d.peers.byNode[r.Node], d.doubts[r.Node]
+func (d *Detector) learnDown(r, old *Rec, why string, out *Output) (novel bool) {
+	p, s := d.peers.byNode[r.Node], d.suspicions[r.Node]
 	lost := p != nil && (p.broke || p.refused)
 	if lost || plant.On(plant.BelieveDown) || s != nil && d.now-s.began >= d.cfg.Period/2 && d.now >= d.muted {
 		d.set(r, why, out)

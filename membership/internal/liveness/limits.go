@@ -9,10 +9,10 @@ type quotas struct {
 	used  map[string]int // accusations by member
 }
 
-// heeds counts an accusation of a member, and reports whether it is to be heard. It is
+// accepts counts an accusation of a member, and reports whether it is to be heard. It is
 // not if the member is unknown, or doubted itself: its own network may be broken. Nor
 // is it if the member has accused a sixteenth of all in this Period, or a few.
-func (d *Detector) heeds(from string) bool {
+func (d *Detector) accepts(from string) bool {
 	if r, ok := d.recs.Get(from); !ok || r.Status != Alive {
 		return false
 	}
@@ -20,7 +20,7 @@ func (d *Detector) heeds(from string) bool {
 	if q.used == nil || d.now-q.since >= d.cfg.Period {
 		q.used, q.since = make(map[string]int), d.now
 	}
-	if q.used[from] >= max(3, d.members/16) && !plant.On(plant.HeedAnybody) {
+	if q.used[from] >= max(3, d.members/16) && !plant.On(plant.AcceptAnybody) {
 		return false
 	}
 	q.used[from]++

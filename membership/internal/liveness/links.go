@@ -24,9 +24,9 @@ func (d *Detector) Up(now time.Time, node string, out *Output) {
 			d.try(q, out)
 		}
 	}
-	for _, f := range d.favors {
+	for _, f := range d.indirect {
 		if f.node == node {
-			d.do(f, out)
+			d.pingIndirect(f, out)
 		}
 	}
 }
@@ -92,16 +92,16 @@ func (d *Detector) speak(node string, out *Output) {
 	if d.now >= d.muted {
 		d.accuse(node, true, out)
 	}
-	if s := d.doubts[node]; d.status(node) < Down && (s == nil || s.lacks(Accusation{From: d.self.Node, Hard: true})) {
+	if s := d.suspicions[node]; d.status(node) < Down && (s == nil || s.lacks(Accusation{From: d.self.Node, Hard: true})) {
 		d.timers.add(d.now+d.cfg.Period/4, speak, node) // it has to keep still for now
 	}
 }
 
 // convicted marks a node as down if enough members say that they have hard evidence.
 // All others hear the same and conclude the same, so nobody is told.
-func (d *Detector) convicted(r *Rec, s *doubt, out *Output) bool {
+func (d *Detector) convicted(r *Rec, s *suspicion, out *Output) bool {
 	votes := 0
-	for _, v := range s.voices {
+	for _, v := range s.confirmations {
 		if v.hard {
 			votes++
 		}
@@ -109,6 +109,6 @@ func (d *Detector) convicted(r *Rec, s *doubt, out *Output) bool {
 	if votes < d.quorum() {
 		return false
 	}
-	d.set(r.as(Down), "connection refused; reported by "+s.accusers(), out)
+	d.set(r.as(Down), "connection refused; reported by "+s.reporters(), out)
 	return true
 }

@@ -13,8 +13,8 @@ import (
 func TestPlantedBugsAreFound(t *testing.T) {
 	defer plant.Set(plant.None)
 	for _, bug := range []plant.Bug{
-		plant.NeverObject, plant.ConvictAlone, plant.CountTwice, plant.DoubtForever, plant.IgnoreStalls, plant.ReviveLeft,
-		plant.BelieveDown, plant.AskNobody, plant.HeedAnybody, plant.StayBelow, plant.SpeakAtOnce, plant.CountRoundAlone,
+		plant.NeverObject, plant.ConvictAlone, plant.CountTwice, plant.SuspectForever, plant.IgnoreStalls, plant.ReviveLeft,
+		plant.BelieveDown, plant.AskNobody, plant.AcceptAnybody, plant.StayBelow, plant.SpeakAtOnce, plant.CountRoundAlone,
 	} {
 		plant.Set(bug)
 		if broken := firstBroken(); broken != "" {

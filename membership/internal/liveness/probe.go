@@ -90,7 +90,7 @@ func (d *Detector) try(p *probe, out *Output) {
 		p.due = min(d.now+quarter, p.end)
 		return
 	}
-	out.Sends = append(out.Sends, Send{p.node, &Ping{Seq: p.seq + uint32(min(p.pings, 1)), Round: d.count(), Recs: d.doubted(p.node)}})
+	out.Sends = append(out.Sends, Send{p.node, &Ping{Seq: p.seq + uint32(min(p.pings, 1)), Round: d.count(), Recs: d.refutable(p.node)}})
 	p.pings++
 	switch {
 	case p.pings == 1:
@@ -128,9 +128,9 @@ func (d *Detector) measure(p *peer, rtt time.Duration) {
 	}
 }
 
-// doubted returns the record of a node for the node to see, if it has reason to
+// refutable returns the record of a node for the node to see, if it has reason to
 // object to it.
-func (d *Detector) doubted(node string) []*Rec {
+func (d *Detector) refutable(node string) []*Rec {
 	if r, ok := d.recs.Get(node); ok && r.Status != Alive {
 		return []*Rec{r}
 	}
@@ -219,7 +219,7 @@ func (d *Detector) unanswered(p probe, out *Output) {
 	if d.sound() {
 		d.accuse(p.node, false, out)
 	}
-	if s := d.doubts[p.node]; s != nil && s.said(d.self.Node) >= 0 {
+	if s := d.suspicions[p.node]; s != nil && s.said(d.self.Node) >= 0 {
 		d.probe(p.node, false, out) // until it answers, or is down
 	}
 }
@@ -229,19 +229,19 @@ func (d *Detector) probeOf(seq uint32) int {
 	return slices.IndexFunc(d.probes, func(p probe) bool { return seq-p.seq < 2 })
 }
 
-// acked takes an answer, of the node itself or of another that reached it.
-func (d *Detector) acked(from string, m *Ack, out *Output) {
+// handleAck takes an answer, of the node itself or of another that reached it.
+func (d *Detector) handleAck(from string, m *Ack, out *Output) {
 	d.align(m.Round)
 	i := d.probeOf(m.Seq)
 	if i < 0 {
-		d.repay(from, m, out)
+		d.forwardAck(from, m, out)
 		d.learnAll(m.Recs, out)
 		return
 	}
 	p := d.probes[i]
 	d.probes = slices.Delete(d.probes, i, i+1)
 	d.ail(-1)
-	d.hears(m.Reach)
+	d.noteReach(m.Reach)
 	if peer := d.peers.byNode[p.node]; peer != nil && p.node == from {
 		peer.astray = 0
 		if p.seq == m.Seq {
@@ -253,9 +253,9 @@ func (d *Detector) acked(from string, m *Ack, out *Output) {
 	d.learnAll(m.Recs, out)
 }
 
-// nacked notes that another is there, though the node that it was asked about did
+// handleNack notes that another is there, though the node that it was asked about did
 // not answer it.
-func (d *Detector) nacked(m *Nack) {
+func (d *Detector) handleNack(m *Nack) {
 	if i := d.probeOf(m.Seq); i >= 0 {
 		d.probes[i].heard = min(d.probes[i].heard+1, d.probes[i].asked)
 	}

@@ -150,8 +150,8 @@ func lossy(seed uint64, repeat bool) string {
 	w.converged(64)
 	w.loss, w.repeat = 0.25, repeat
 	w.pass(60 * time.Second)
-	if doubted := w.doubted / 64; doubted > 170 {
-		return fmt.Sprintf("%d doubts, more than half of memberlist's", doubted)
+	if suspected := w.suspected / 64; suspected > 170 {
+		return fmt.Sprintf("%d doubts, more than half of memberlist's", suspected)
 	}
 	return w.anyFall(func(fall) bool { return true })
 }
@@ -414,8 +414,8 @@ func oneWay(seed uint64) string {
 		return from.index == 0 && to.index == 1 || from.index == 2 && to.index < 2 || from.index+to.index == 17
 	}
 	w.pass(2 * time.Minute)
-	if w.doubted > 0 {
-		return fmt.Sprintf("%d doubts", w.doubted)
+	if w.suspected > 0 {
+		return fmt.Sprintf("%d doubts", w.suspected)
 	}
 	return ""
 }

@@ -7,12 +7,12 @@ func (d *Detector) Receive(now time.Time, from string, m Message, out *Output) {
 	d.wake(now)
 	switch m := m.(type) {
 	case *Ping:
-		d.pinged(from, m, out)
+		d.handlePing(from, m, out)
 	case *Ack:
-		d.acked(from, m, out)
+		d.handleAck(from, m, out)
 	case *PingReq:
-		d.asked(from, m, out)
+		d.handlePingReq(from, m, out)
 	case *Nack:
-		d.nacked(m)
+		d.handleNack(m)
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/plant"
 )
 
-// A rival is another process that has this node's id, as far as one was heard of.
-type rival struct {
+// A duplicate is another process that has this node's id, as far as one was heard of.
+type duplicate struct {
 	uid    UID
 	born   uint64
 	above  uint64 // the epoch that this member took to be above it
@@ -19,15 +19,15 @@ type rival struct {
 
 // ended reports whether the member has left, or leaves its id to another process. It
 // answers others, and does nothing else.
-func (d *Detector) ended() bool { return d.self.Status == Left || d.rival.yields }
+func (d *Detector) ended() bool { return d.self.Status == Left || d.duplicate.yields }
 
 // Yields reports whether the member leaves its id to another process, and knows little of the
 // others.
-func (d *Detector) Yields() bool { return d.rival.yields }
+func (d *Detector) Yields() bool { return d.duplicate.yields }
 
-// hearOfSelf takes a record of this member's own id. If it holds against what the
+// learnOfSelf takes a record of this member's own id. If it holds against what the
 // member says of itself, the member objects.
-func (d *Detector) hearOfSelf(r *Rec, out *Output) (news bool) {
+func (d *Detector) learnOfSelf(r *Rec, out *Output) (novel bool) {
 	if !r.Newer(d.self) || plant.On(plant.NeverObject) {
 		return false
 	}
@@ -52,7 +52,7 @@ func (d *Detector) hearOfSelf(r *Rec, out *Output) (news bool) {
 	}
 	next := *d.self
 	next.Epoch, next.Inc = r.Epoch+1, 0
-	d.rival = rival{uid: r.UID, born: r.Born, above: next.Epoch}
+	d.duplicate = duplicate{uid: r.UID, born: r.Born, above: next.Epoch}
 	d.author(next, out)
 	return false
 }
@@ -61,7 +61,7 @@ func (d *Detector) hearOfSelf(r *Rec, out *Output) (news bool) {
 // this member after this member went above it. A former self does not do that.
 // Of two that live, the one that began later yields, and clashed reports true.
 func (d *Detector) clashed(r *Rec, out *Output) bool {
-	v := d.rival
+	v := d.duplicate
 	if r.UID != v.uid || r.Born != v.born || r.Epoch != v.above+1 {
 		return false
 	}
@@ -70,15 +70,15 @@ func (d *Detector) clashed(r *Rec, out *Output) bool {
 		Rec: r, Yield: later, Why: fmt.Sprintf("process %v at %s is running with the same node ID", r.UID, r.Addr),
 	})
 	if later {
-		d.rival.yields = true
+		d.duplicate.yields = true
 		d.recs.Set(r)
 	}
 	return later
 }
 
-// object refutes an accusation, unless that was done, or others do not heed it either.
-func (d *Detector) object(a Accusation, out *Output) {
-	if a.about(d.self) && !d.ended() && d.heeds(a.From) && !plant.On(plant.NeverObject) {
+// refute refutes an accusation, unless that was done, or others do not heed it either.
+func (d *Detector) refute(a Accusation, out *Output) {
+	if a.about(d.self) && !d.ended() && d.accepts(a.From) && !plant.On(plant.NeverObject) {
 		d.ail(1)
 		d.renew(a.Inc, *d.self, out)
 	}

@@ -33,13 +33,13 @@ type world struct {
 	repeat bool          // as TCP does, lost messages are sent again and hold up what follows
 	cut    func(from, to *process) bool
 
-	sent    int    // messages
-	trace   uint64 // sums up all that happened
-	falls   []fall
-	doubted int           // times that a member had a node as suspect
-	lonely  time.Duration // the longest time that a member was not pinged
-	changed func(observer *process, c liveness.Change)
-	clashed func(p *process, c liveness.Clash)
+	sent      int    // messages
+	trace     uint64 // sums up all that happened
+	falls     []fall
+	suspected int           // times that a member had a node as suspect
+	lonely    time.Duration // the longest time that a member was not pinged
+	changed   func(observer *process, c liveness.Change)
+	clashed   func(p *process, c liveness.Clash)
 }
 
 // A fall is when a member held that a node is down.
@@ -580,7 +580,7 @@ func (p *process) note(c liveness.Change) {
 	w.trace = w.trace*31 + uint64(w.now) + c.New.Hash()
 	switch c.New.Status {
 	case liveness.Suspect:
-		w.doubted++
+		w.suspected++
 	case liveness.Down:
 		w.falls = append(w.falls, fall{w.now, p, w.at[c.New.Node], c.Why})
 	case liveness.Alive:

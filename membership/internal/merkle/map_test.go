@@ -23,7 +23,7 @@ func (i item) Hash() uint64 { return xxh3.HashString(fmt.Sprint(i.key, "=", i.va
 func TestMapAgreesWithGoMap(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	var m merkle.Map[item]
-	twin := make(map[string]int)
+	dup := make(map[string]int)
 	type snapshot struct {
 		m    merkle.Map[item]
 		sum  uint64
@@ -34,7 +34,7 @@ func TestMapAgreesWithGoMap(t *testing.T) {
 	for step := range 4000 {
 		v := item{fmt.Sprint("n", rng.IntN(1000)), rng.IntN(3)}
 		m.Set(v)
-		twin[v.key] = v.value
+		dup[v.key] = v.value
 		if got, ok := m.Get(v.key); !ok || got != v {
 			t.Fatalf("step %d: Get(%q) = %v, %v after Set", step, v.key, got, ok)
 		}
@@ -44,21 +44,21 @@ func TestMapAgreesWithGoMap(t *testing.T) {
 	}
 
 	var sum uint64
-	for key, value := range twin {
+	for key, value := range dup {
 		sum ^= item{key, value}.Hash()
 	}
-	if m.Sum() != sum || m.Len() != len(twin) {
-		t.Errorf("sum %x of %d items, want %x of %d", m.Sum(), m.Len(), sum, len(twin))
+	if m.Sum() != sum || m.Len() != len(dup) {
+		t.Errorf("sum %x of %d items, want %x of %d", m.Sum(), m.Len(), sum, len(dup))
 	}
 	i := 0
 	for v := range m.All() {
-		if twin[v.key] != v.value {
-			t.Errorf("All yields %v, want value %d", v, twin[v.key])
+		if dup[v.key] != v.value {
+			t.Errorf("All yields %v, want value %d", v, dup[v.key])
 		}
 		i++
 	}
-	if i != len(twin) {
-		t.Errorf("All yields %d items of %d", i, len(twin))
+	if i != len(dup) {
+		t.Errorf("All yields %d items of %d", i, len(dup))
 	}
 	for _, s := range old {
 		if got, _ := s.m.Get(s.item.key); s.m.Sum() != s.sum || s.m.Len() != s.n || got != s.item {

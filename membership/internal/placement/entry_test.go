@@ -373,8 +373,8 @@ func TestMergeOfOneDotWithTwoOperations(t *testing.T) {
 		author := placement.NewAuthor(rng)
 		var forks []*placement.Entry
 		for i := range 12 { // more than eight conflicts are compared in another way
-			twin, other := author, placement.NewAuthor(rng)
-			e := twin.Write(start, nil, "b", placement.Op{Reason: reasons[rng.IntN(len(reasons))], Weight: uint16(rng.IntN(3))})
+			dup, other := author, placement.NewAuthor(rng)
+			e := dup.Write(start, nil, "b", placement.Op{Reason: reasons[rng.IntN(len(reasons))], Weight: uint16(rng.IntN(3))})
 			if i%3 > 0 {
 				e = placement.Merge(e, other.Write(start, nil, "b", placement.Op{Reason: placement.Inserted}))
 			}
@@ -406,9 +406,9 @@ func TestMergeOfOneDotWithTwoOperations(t *testing.T) {
 func TestMergeOfOneDotAmongManyConflicts(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	author := placement.NewAuthor(rng)
-	twin := author
+	dup := author
 	a := author.Write(start, nil, "b", placement.Op{Reason: placement.Updated, Weight: 1})
-	b := twin.Write(start, nil, "b", placement.Op{Reason: placement.Updated, Weight: 2})
+	b := dup.Write(start, nil, "b", placement.Op{Reason: placement.Updated, Weight: 2})
 	for range 20 {
 		other := placement.NewAuthor(rng)
 		e := other.Write(start, nil, "b", placement.Op{Reason: placement.Updated})
@@ -422,9 +422,9 @@ func TestMergeOfOneDotAmongManyConflicts(t *testing.T) {
 // Members compare their tables by hashes, so these must tell ids apart.
 func TestHashCoversTheID(t *testing.T) {
 	author := placement.NewAuthor(rand.New(rand.NewPCG(1, 1)))
-	twin := author
+	dup := author
 	a := author.Write(start, nil, "a", placement.Op{Reason: placement.Inserted})
-	b := twin.Write(start, nil, "b", placement.Op{Reason: placement.Inserted})
+	b := dup.Write(start, nil, "b", placement.Op{Reason: placement.Inserted})
 	if a.Hash() == b.Hash() {
 		t.Error("entries of two ids have one hash")
 	}

@@ -64,10 +64,10 @@ func (op Op) verify(operators []ed25519.PublicKey, id string, dot vectorclock.Do
 	return slices.ContainsFunc(operators, func(key ed25519.PublicKey) bool { return ed25519.Verify(key, said, signature) })
 }
 
-// Lawful reports whether an entry may take the place of what was known before, which may
+// Authorized reports whether an entry may take the place of what was known before, which may
 // be nothing: each operation that is new has the signature of an operator, or needs none,
 // and none that an operator signed is gone without a later one.
-func Lawful(old, cur *Entry, operators []ed25519.PublicKey) bool {
+func Authorized(old, cur *Entry, operators []ed25519.PublicKey) bool {
 	for dot, op := range cur.Ops() {
 		if !op.free(cur.id) && !old.has(dot, op) && !op.verify(operators, cur.id, dot) {
 			return false

@@ -75,7 +75,7 @@ func TestForgedEntriesAreNotLawful(t *testing.T) {
 		"gone":                            {settings, erased(placement.Config), false},
 	} {
 		merged := placement.Merge(tt.old, parse(placement.AppendEntry(nil, tt.new)))
-		if got := placement.Lawful(tt.old, merged, operators); got != tt.want {
+		if got := placement.Authorized(tt.old, merged, operators); got != tt.want {
 			t.Errorf("%s: lawful is %v", name, got)
 		}
 	}
@@ -101,7 +101,7 @@ func TestWhatFollowsADecisionThatIsGoneIsLawful(t *testing.T) {
 		"x, in 1970":  author(nil).Write(time.UnixMilli(0), left, "x", placement.Op{Reason: placement.Met, By: "x"}),
 		"an operator": author(private).Write(start, left, "x", placement.Op{Reason: placement.Updated, Weight: 5, By: "a"}),
 	} {
-		if !placement.Lawful(decided, placement.Merge(decided, next), []ed25519.PublicKey{public}) {
+		if !placement.Authorized(decided, placement.Merge(decided, next), []ed25519.PublicKey{public}) {
 			t.Errorf("what %s writes is refused by who missed that x left", name)
 		}
 	}

@@ -122,7 +122,7 @@ func (r *Run) order(h, other *world.Host, v Verb) {
 // everybody returns all nodes that run somewhere.
 func (r *Run) everybody() (all []core.Member) {
 	for i, h := range r.world.Hosts() {
-		if !r.plan.Hosts[i].Ghost && !r.plan.Hosts[i].Twin {
+		if !r.plan.Hosts[i].Ghost && !r.plan.Hosts[i].Duplicate {
 			all = append(all, core.Member{ID: h.Node, Addr: h.Addr})
 		}
 	}
@@ -179,8 +179,8 @@ func (r *Run) fault(i int, s Step, on bool) {
 		if h.Disk.Err = nil; on {
 			h.Disk.Err = errFull
 		}
-	case Twin:
-		r.twin(h, w.Hosts()[s.Other], on)
+	case Duplicate:
+		r.duplicate(h, w.Hosts()[s.Other], on)
 	case Replay:
 		for range s.N {
 			w.Replay()
@@ -271,19 +271,19 @@ func (r *Run) flap(i int, s Step) {
 	r.impair(on, b, a, world.Fault{Cut: true})
 }
 
-// twin runs a second process with the id of a node and has it meet the others, or
+// duplicate runs a second process with the id of a node and has it meet the others, or
 // ends it.
-func (r *Run) twin(h, twin *world.Host, on bool) {
+func (r *Run) duplicate(h, dup *world.Host, on bool) {
 	r.harm(on, h)
 	if on {
-		r.start(twin)
+		r.start(dup)
 		for _, o := range r.members() {
 			if o.Node != h.Node {
-				r.command(twin, Step{Do: Meet, Host: twin.Index, Other: o.Index})
+				r.command(dup, Step{Do: Meet, Host: dup.Index, Other: o.Index})
 				break
 			}
 		}
 	} else {
-		r.world.Kill(twin, false)
+		r.world.Kill(dup, false)
 	}
 }

@@ -45,7 +45,7 @@ func (r *Run) broadcast(h *world.Host, now time.Time, out *core.Output) core.Tic
 	reached[h.Index] = true
 	for next := []*world.Host{h}; len(next) > 0; next = next[1:] {
 		for _, o := range r.members() {
-			if !reached[o.Index] && !r.plan.Hosts[o.Index].Twin && r.linked(next[0], o) {
+			if !reached[o.Index] && !r.plan.Hosts[o.Index].Duplicate && r.linked(next[0], o) {
 				reached[o.Index] = true
 				next = append(next, o)
 				c.to = append(c.to, r.listener(o))
@@ -61,7 +61,7 @@ func (r *Run) broadcast(h *world.Host, now time.Time, out *core.Output) core.Tic
 
 // linked reports whether two members know each other and have a link.
 func (r *Run) linked(a, b *world.Host) bool {
-	return r.views[a.Index].links[b.Node] && r.views[b.Index].links[a.Node] && r.lists(a, b) && r.lists(b, a) && r.kin(a, b)
+	return r.views[a.Index].links[b.Node] && r.views[b.Index].links[a.Node] && r.lists(a, b) && r.lists(b, a) && r.sameRing(a, b)
 }
 
 // hear notes that a node told its user of a broadcast, which it must do once (I16).

@@ -23,8 +23,8 @@ func (r *Run) checkTable(h *world.Host, v *view) {
 	}
 }
 
-// newsMax is how many news about a node one message may have.
-const newsMax = 20
+// gossipMax is how many news about a node one message may have.
+const gossipMax = 20
 
 // checkSaid looks at what a node is about to tell another. It may have written
 // operations and records and replaced them since it was called: those are in no table.
@@ -43,7 +43,7 @@ func (r *Run) checkSaid(h *world.Host, s core.Send) {
 			r.incarnations[incarnation{rec.Node, rec.UID, rec.Epoch, rec.Inc}] = true
 		}
 	}
-	if n > newsMax*len(r.plan.Hosts) {
+	if n > gossipMax*len(r.plan.Hosts) {
 		r.fail(Bounded, "%s tells %s of %d entries at once, in a world of %d nodes", h.Node, s.To, n, len(r.plan.Hosts))
 	}
 }
@@ -260,7 +260,7 @@ func (r *Run) checkDown(h *world.Host, e core.Event) {
 		return
 	}
 	for _, o := range r.world.Hosts() {
-		if o.Node != e.Node || !r.sound(o) || r.hadTwin(o) {
+		if o.Node != e.Node || !r.sound(o) || r.hadDuplicate(o) {
 			continue
 		}
 		self, _ := r.views[o.Index].node.Records().Get(o.Node) // not alive: of another process, for this one has left

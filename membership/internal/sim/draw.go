@@ -170,7 +170,7 @@ func (d drawer) operation(kinds []Verb, at time.Duration, target, members int) S
 // faults draws what goes wrong from a busy spell on. A few faults last into the quiet one
 // behind it, and all end with the plan.
 func (d drawer) faults(p *Plan, members int, busy spell) {
-	kinds := d.some([]Verb{Crash, Stall, Cut, Split, Flap, Slow, Lag, Harsh, FullDisk, Twin, Replay}, 40)
+	kinds := d.some([]Verb{Crash, Stall, Cut, Split, Flap, Slow, Lag, Harsh, FullDisk, Duplicate, Replay}, 40)
 	if len(kinds) == 0 {
 		return
 	}
@@ -184,7 +184,7 @@ func (d drawer) faults(p *Plan, members int, busy spell) {
 		s.For = min(d.upTo([...]time.Duration{time.Second, 5 * time.Second, 30 * time.Second}[d.IntN(3)]), busy.until-s.At)
 		// Members turn a twin away, which this world does not. A network that lags by seconds
 		// for minutes has them accuse each other all that time.
-		if d.chance(10) && s.Do != Flap && s.Do != Twin && s.Do != Lag {
+		if d.chance(10) && s.Do != Flap && s.Do != Duplicate && s.Do != Lag {
 			s.For = d.upTo(p.End - s.At)
 		}
 		switch s.Do {
@@ -198,11 +198,11 @@ func (d drawer) faults(p *Plan, members int, busy spell) {
 			s.N = 10 + d.IntN(200)
 		case Replay:
 			s.N = 1 + d.IntN(20)
-		case Twin:
+		case Duplicate:
 			s.Other = len(p.Hosts)
-			p.Hosts = append(p.Hosts, Host{Node: p.Hosts[s.Host].Node, NoDisk: true, Twin: true})
+			p.Hosts = append(p.Hosts, Host{Node: p.Hosts[s.Host].Node, NoDisk: true, Duplicate: true})
 		}
-		if s.Do != Cut && s.Do != Flap && s.Do != Twin {
+		if s.Do != Cut && s.Do != Flap && s.Do != Duplicate {
 			s.Other = s.Host
 		}
 		p.Steps = append(p.Steps, s)

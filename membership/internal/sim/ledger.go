@@ -162,10 +162,10 @@ func (l *ledger) check(e *placement.Entry) (Invariant, string) {
 	l.checked[e] = true
 	context := e.Context()
 	id := [2]uint64{merkle.Place(e.Key()), context.Hash()}
-	if twin := l.same[id]; twin == nil {
+	if other := l.same[id]; other == nil {
 		l.same[id] = e
-	} else if twin.Hash() != e.Hash() {
-		return SameData, fmt.Sprintf("two entries of %s have seen the same and hold %s and %s", e.Key(), sayEntry(twin), sayEntry(e))
+	} else if other.Hash() != e.Hash() {
+		return SameData, fmt.Sprintf("two entries of %s have seen the same and hold %s and %s", e.Key(), sayEntry(other), sayEntry(e))
 	}
 	want := l.lasting(e.Key(), func(w *written) bool { return context.Covers(w.dot) })
 	for _, w := range want {

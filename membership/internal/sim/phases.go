@@ -19,7 +19,7 @@ const healsIn = 2*30*second + 15*second
 func (r *Run) heal() {
 	r.world.Logf("all works again")
 	for i, h := range r.world.Hosts() {
-		if host := r.plan.Hosts[i]; host.Ghost || host.Twin {
+		if host := r.plan.Hosts[i]; host.Ghost || host.Duplicate {
 			continue
 		}
 		if !h.Running() {
@@ -74,11 +74,11 @@ type pair struct{ from, to *world.Host }
 // together. A twin makes others look elsewhere as a move does.
 func (r *Run) lost() (pairs []pair) {
 	for _, h := range r.world.Hosts() {
-		if !h.Running() || !h.Moved() && !r.hadTwin(h) {
+		if !h.Running() || !h.Moved() && !r.hadDuplicate(h) {
 			continue
 		}
 		for _, m := range r.members() {
-			if m != h && r.lists(m, h) && (m.Moved() || r.hadTwin(m) || !r.lists(h, m)) {
+			if m != h && r.lists(m, h) && (m.Moved() || r.hadDuplicate(m) || !r.lists(h, m)) {
 				pairs = append(pairs, pair{h, m})
 			}
 		}
@@ -86,10 +86,10 @@ func (r *Run) lost() (pairs []pair) {
 	return pairs
 }
 
-// hadTwin reports whether another process had the id of a host's node, and so may have
+// hadDuplicate reports whether another process had the id of a host's node, and so may have
 // told the others that it is elsewhere.
-func (r *Run) hadTwin(h *world.Host) bool {
-	return slices.ContainsFunc(r.world.Hosts(), func(o *world.Host) bool { return r.plan.Hosts[o.Index].Twin && o.Node == h.Node && o.Boots() > 0 })
+func (r *Run) hadDuplicate(h *world.Host) bool {
+	return slices.ContainsFunc(r.world.Hosts(), func(o *world.Host) bool { return r.plan.Hosts[o.Index].Duplicate && o.Node == h.Node && o.Boots() > 0 })
 }
 
 // rest sees that a cluster in which nothing happens does nothing but ask who is there
@@ -152,7 +152,7 @@ func (r *Run) relink() {
 func (r *Run) haunted() bool {
 	for _, a := range r.members() {
 		for i, b := range r.world.Hosts() {
-			if r.lists(a, b) && (r.plan.Hosts[i].Ghost || b.Running() && !r.kin(a, b)) {
+			if r.lists(a, b) && (r.plan.Hosts[i].Ghost || b.Running() && !r.sameRing(a, b)) {
 				return true
 			}
 		}
@@ -197,7 +197,7 @@ func (r *Run) bury() {
 	}
 	r.calm = false
 	dead, power := members[int(r.plan.Seed)%len(members)], int(r.plan.Seed/7)%2
-	others := slices.DeleteFunc(r.members(), func(h *world.Host) bool { return h == dead || !r.kin(h, dead) })
+	others := slices.DeleteFunc(r.members(), func(h *world.Host) bool { return h == dead || !r.sameRing(h, dead) })
 	haunted := r.haunted() // also by the one that dies
 	r.world.Logf("%s dies", dead.Node)
 	r.world.Kill(dead, power == 1)

@@ -24,12 +24,12 @@ type Plan struct {
 
 // A Host is how a machine begins.
 type Host struct {
-	Node   string
-	Skew   world.Skew
-	NoDisk bool
-	Ghost  bool  // nothing ever runs there, though members may be told that it does
-	Twin   bool  // runs only where a step says so
-	Join   []int // hosts where its processes look for members by themselves
+	Node      string
+	Skew      world.Skew
+	NoDisk    bool
+	Ghost     bool  // nothing ever runs there, though members may be told that it does
+	Duplicate bool  // runs only where a step says so
+	Join      []int // hosts where its processes look for members by themselves
 }
 
 // A Step is one thing that somebody does, or that goes wrong for some time.
@@ -70,8 +70,8 @@ const (
 	Lag   // of N of 1000 events on all paths
 	Harsh // N of 1000 messages each lost, repeated and overtaken, on all paths
 	FullDisk
-	Twin   // a process with the id of Host runs on Other
-	Replay // N old messages
+	Duplicate // a process with the id of Host runs on Other
+	Replay    // N old messages
 	verbs
 )
 

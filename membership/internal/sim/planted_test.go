@@ -23,9 +23,9 @@ func TestPlantedBugsAreFound(t *testing.T) {
 	for _, bug := range []plant.Bug{
 		plant.AcceptRemoved, plant.RefuseInSilence, plant.OverclaimContext, plant.NewestEntryWins, plant.NewestRingWins,
 		plant.ReuseAuthors, plant.ResetOnRefusal, plant.AuthorThenPull, plant.ForgetOwnExit, plant.TellBeforeSaved, plant.SaveTooLittle,
-		plant.LetInWhoAsks, plant.RepeatOldNews, plant.KeepFirstAddress,
+		plant.LetInWhoAsks, plant.RepeatOldGossip, plant.KeepFirstAddress,
 		plant.IgnoreBreaks, plant.LeaveUnheard, plant.NeverCompare, plant.CompareAlways, plant.TellHalf, plant.EndTwice,
-		plant.HearAgain, plant.KeepBroadcasts, plant.OfferNone, plant.BringBackLeavers,
+		plant.DeliverAgain, plant.KeepBroadcasts, plant.OfferNone, plant.BringBackLeavers,
 	} {
 		first := uint64(0)
 		if testing.Short() {

@@ -53,7 +53,7 @@ func Play(p Plan, log io.Writer) (*Run, *Failure) {
 	for _, h := range p.Hosts {
 		host := r.world.AddHost(h.Node)
 		host.Skew, host.Disk.None = h.Skew, h.NoDisk
-		if !h.Ghost && !h.Twin {
+		if !h.Ghost && !h.Duplicate {
 			r.start(host)
 		}
 	}
@@ -164,7 +164,7 @@ func (r *Run) cluster() (hosts []*world.Host) {
 	}
 	first := members[int(r.plan.Seed)%len(members)]
 	for _, h := range members {
-		if r.lists(first, h) && r.kin(first, h) {
+		if r.lists(first, h) && r.sameRing(first, h) {
 			hosts = append(hosts, h)
 		}
 	}
@@ -184,8 +184,8 @@ func (r *Run) differ() string {
 			o := r.views[b.Index].node
 			rec, _ := n.Records().Get(b.Node)
 			switch {
-			case !o.Alone() && !r.kin(a, b) || o.Ring() != "" && o.Ring() != n.Ring():
-			case o.Alone() && r.hadTwin(b): // it may have been the twin that they have
+			case !o.Alone() && !r.sameRing(a, b) || o.Ring() != "" && o.Ring() != n.Ring():
+			case o.Alone() && r.hadDuplicate(b): // it may have been the twin that they have
 			case o.Alone():
 				return fmt.Sprintf("%s has %s in its ring, which is alone", a.Node, b.Node)
 			case o.Digest().Placement != digest.Placement || o.Digest().Liveness != digest.Liveness:
@@ -198,10 +198,10 @@ func (r *Run) differ() string {
 	return ""
 }
 
-// kin reports whether two members are in one ring. They are if their tables have the
+// sameRing reports whether two members are in one ring. They are if their tables have the
 // mark of a ring in common: a node that is in another ring stays there, whoever lists
 // it, until the two rings meet.
-func (r *Run) kin(a, b *world.Host) bool {
+func (r *Run) sameRing(a, b *world.Host) bool {
 	theirs := r.views[b.Index].node.Entries()
 	for e := range r.views[a.Index].node.Entries().All() {
 		if strings.HasPrefix(e.Key(), "$ring:") {
@@ -215,5 +215,5 @@ func (r *Run) kin(a, b *world.Host) bool {
 
 // kindred reports whether a node runs in the ring of a member.
 func (r *Run) kindred(h *world.Host, node string) bool {
-	return slices.ContainsFunc(r.world.Hosts(), func(o *world.Host) bool { return o.Node == node && o.Running() && r.kin(h, o) })
+	return slices.ContainsFunc(r.world.Hosts(), func(o *world.Host) bool { return o.Node == node && o.Running() && r.sameRing(h, o) })
 }

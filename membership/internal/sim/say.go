@@ -38,7 +38,7 @@ func entriesOf(m core.Message) iter.Seq[*placement.Entry] {
 	case *core.Items:
 		more[0], entries = m.Self, m.Entries
 	case *core.Meet:
-		more, entries = [...]*placement.Entry{m.Self, m.Peer}, m.Marks
+		more, entries = [...]*placement.Entry{m.Self, m.Peer}, m.RingIDs
 	case *core.Welcome:
 		more, entries = [...]*placement.Entry{m.Self, m.Peer}, m.Entries
 	case *core.NotMember:

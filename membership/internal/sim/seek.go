@@ -189,7 +189,7 @@ func (r *Run) astray() string {
 		}
 		for _, i := range r.plan.Hosts[h.Index].Join {
 			to := r.world.Hosts()[i]
-			if to == h || !to.Running() || r.views[i].node.StaysOut() || r.hadTwin(to) || r.hadTwin(h) {
+			if to == h || !to.Running() || r.views[i].node.StaysOut() || r.hadDuplicate(to) || r.hadDuplicate(h) {
 				continue
 			}
 			if o := r.views[i].node; o.Ring() == "" || v.node.Ring() == "" || o.Ring() == v.node.Ring() {

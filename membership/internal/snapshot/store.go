@@ -183,7 +183,7 @@ func (s *Store) load() (Found, error) {
 		return Found{}, nothing(best, other)
 	}
 	s.seq = best.seq
-	return Found{State: best.state, Seq: best.seq, Warning: doubt(best, other)}, nil
+	return Found{State: best.state, Seq: best.seq, Warning: checkOther(best, other)}, nil
 }
 
 // nothing returns why neither file has a state, or nil if there never was one.
@@ -199,9 +199,9 @@ func nothing(a, b candidate) error {
 	return e
 }
 
-// doubt returns what is wrong with the file beside the best one. In good order it
+// checkOther returns what is wrong with the file beside the best one. In good order it
 // has the state before that.
-func doubt(best, other candidate) error {
+func checkOther(best, other candidate) error {
 	e := failed("read", other.path, other.err)
 	switch {
 	case other.err == nil && other.seq+1 == best.seq:

@@ -392,20 +392,20 @@ func TestAttemptsEndWhenTwinsDial(t *testing.T) {
 	for seed := range uint64(200) {
 		w := count(seed, 2, func(c *world.Config) { c.Latency = world.Range{Min: time.Millisecond, Max: 90 * time.Millisecond} })
 		a, b := w.Hosts()[0], w.Hosts()[1]
-		twin := w.AddHost("b")
-		w.Start(twin)
+		dup := w.AddHost("b")
+		w.Start(dup)
 		keep := func(at *world.Host) {
 			w.Do(a, func(_ world.Process, _ time.Time, out *core.Output) {
 				out.Links = append(out.Links, core.LinkOp{Op: core.Keep, Node: "b", Addr: at.Addr})
 			})
 		}
 		for range 10 {
-			keep(twin)
+			keep(dup)
 			w.Run(w.Now()+200*time.Millisecond, nil)
 			keep(b)
 			w.Run(w.Now()+200*time.Millisecond, nil)
 		}
-		w.Kill(twin, false)
+		w.Kill(dup, false)
 		w.Kill(b, false)
 		w.Run(w.Now()+time.Second, nil)
 		w.Start(b)

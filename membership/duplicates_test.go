@@ -20,22 +20,22 @@ func TestASecondNodeOfTheSameIDIsTurnedAway(t *testing.T) {
 		defer b.Close()
 		time.Sleep(5 * time.Second)
 
-		twin, err := membership.Start(t.Context(), membership.Config{
+		dup, err := membership.Start(t.Context(), membership.Config{
 			ID: "b", Addr: "elsewhere:7022", Cookie: cookie, Network: network.Host("elsewhere"),
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer twin.Close()
-		if err := twin.Meet(t.Context(), "a:7022"); err == nil || !strings.Contains(err.Error(), `another process is node "b"`) {
+		defer dup.Close()
+		if err := dup.Meet(t.Context(), "a:7022"); err == nil || !strings.Contains(err.Error(), `another process is node "b"`) {
 			t.Errorf("a second b meets a: %v", err)
 		}
-		if err := twin.Meet(t.Context(), "b:7022"); err == nil {
+		if err := dup.Meet(t.Context(), "b:7022"); err == nil {
 			t.Error("b meets itself")
 		}
 		time.Sleep(5 * time.Second)
-		if told := events(twin, membership.Clash); len(told) != 1 || !twin.Alone() {
-			t.Errorf("the second b is told %d times, and is alone: %t", len(told), twin.Alone())
+		if told := events(dup, membership.Clash); len(told) != 1 || !dup.Alone() {
+			t.Errorf("the second b is told %d times, and is alone: %t", len(told), dup.Alone())
 		}
 		if m, _ := a.Member("b"); m.Addr != "b:7022" || m.Status != membership.StatusAlive {
 			t.Errorf("a holds of b: %+v", m)
@@ -51,15 +51,15 @@ func TestASecondNodeThatFindsTheFirstIsTold(t *testing.T) {
 		defer network.Close()
 		a := start(t, network, "a")
 		defer a.Close()
-		twin, err := membership.Start(t.Context(), membership.Config{
+		dup, err := membership.Start(t.Context(), membership.Config{
 			ID: "a", Addr: "elsewhere:7022", Cookie: cookie, Network: network.Host("elsewhere"), Join: []string{"a:7022"},
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer twin.Close()
+		defer dup.Close()
 		time.Sleep(5 * time.Second)
-		if told := events(twin, membership.Clash); len(told) != 1 {
+		if told := events(dup, membership.Clash); len(told) != 1 {
 			t.Errorf("the second a is told %d times", len(told))
 		}
 	})

@@ -11,9 +11,9 @@ import (
 // them tells as many, if it is news there, which reaches everybody in log3 n steps.
 const few = 3
 
-// news is what the node is about to tell others. It waits for the next tick, so that
+// pendingGossip is what the node is about to tell others. It waits for the next tick, so that
 // what comes in one burst goes out as one message.
-type news struct {
+type pendingGossip struct {
 	entries     []*placement.Entry
 	recs        []*liveness.Rec
 	accusations []liveness.Accusation
@@ -22,7 +22,7 @@ type news struct {
 	due         time.Time
 }
 
-func (s *news) add(at time.Time, pass Pass, from string) {
+func (s *pendingGossip) add(at time.Time, pass Pass, from string) {
 	if s.due.IsZero() {
 		s.from = from
 	}
@@ -33,17 +33,17 @@ func (s *news) add(at time.Time, pass Pass, from string) {
 	s.pass = max(s.pass, pass)
 }
 
-func (s *news) addEntry(now time.Time, e *placement.Entry, pass Pass, from string) {
+func (s *pendingGossip) addEntry(now time.Time, e *placement.Entry, pass Pass, from string) {
 	s.add(now, pass, from)
 	s.entries = append(s.entries, e)
 }
 
-func (s *news) addRec(now time.Time, r *liveness.Rec, pass Pass, from string) {
+func (s *pendingGossip) addRec(now time.Time, r *liveness.Rec, pass Pass, from string) {
 	s.add(now, pass, from)
 	s.recs = append(s.recs, r)
 }
 
-func (s *news) addAccusation(at time.Time, a liveness.Accusation, pass Pass, from string) {
+func (s *pendingGossip) addAccusation(at time.Time, a liveness.Accusation, pass Pass, from string) {
 	s.add(at, pass, from)
 	s.accusations = append(s.accusations, a)
 }
@@ -52,11 +52,11 @@ func (s *news) addAccusation(at time.Time, a liveness.Accusation, pass Pass, fro
 // once to each; if not, to all that it has links to, who do the same. Where they came
 // from a comparison of tables, they go to a few.
 func (n *Node) tell(now time.Time, out *Output) {
-	s := n.news
+	s := n.pending
 	if !due(s.due, now) {
 		return
 	}
-	n.news = news{}
+	n.pending = pendingGossip{}
 	if n.Alone() {
 		return
 	}

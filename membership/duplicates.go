@@ -17,14 +17,14 @@ const (
 	codeSameID = "same-id"  // by that process: package transport says so
 )
 
-// twins are the processes that this node is connected to, by the id of their nodes: to
+// peerInstances are the processes that this node is connected to, by the id of their nodes: to
 // tell a node that starts again from a second one of its id.
-type twins struct {
+type peerInstances struct {
 	mu        sync.Mutex
 	instances map[string][16]byte
 }
 
-func (t *twins) linked(p transport.Peer) {
+func (t *peerInstances) linked(p transport.Peer) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.instances == nil {
@@ -33,7 +33,7 @@ func (t *twins) linked(p transport.Peer) {
 	t.instances[p.ID] = p.Instance
 }
 
-func (t *twins) unlinked(p transport.Peer) {
+func (t *peerInstances) unlinked(p transport.Peer) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.instances[p.ID] == p.Instance {
@@ -42,7 +42,7 @@ func (t *twins) unlinked(p transport.Peer) {
 }
 
 // other reports whether another process with the id of p is connected.
-func (t *twins) other(p transport.Peer) bool {
+func (t *peerInstances) other(p transport.Peer) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	instance, ok := t.instances[p.ID]
@@ -57,12 +57,12 @@ func (c *Cluster) admit(p transport.Peer) error {
 		return nil
 	}
 	<-c.ready
-	if !c.twins.other(p) {
+	if !c.instances.other(p) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), c.cfg.Profile.period()/2)
 	defer cancel()
-	if _, err := c.kernel.Ping(ctx, p.ID); err != nil || !c.twins.other(p) {
+	if _, err := c.kernel.Ping(ctx, p.ID); err != nil || !c.instances.other(p) {
 		return nil
 	}
 	return &transport.StatusError{Code: codeTaken, Text: fmt.Sprintf("another process is node %q", p.ID)}

@@ -162,9 +162,9 @@ func TestQuorumOfNewcomer(t *testing.T) {
 // the more others accuse it: 6 times Alpha * log10(members) Periods, at the least 1.
 func TestPatience(t *testing.T) {
 	tests := []struct {
-		accusers string
-		least    time.Duration
-		most     time.Duration
+		reporters string
+		least     time.Duration
+		most      time.Duration
 	}{
 		{"b", 6 * time.Second, 7 * time.Second},
 		{"b c", 3500 * time.Millisecond, 4500 * time.Millisecond},
@@ -174,10 +174,10 @@ func TestPatience(t *testing.T) {
 		{"hard", time.Second, 2 * time.Second},
 	}
 	for _, tt := range tests {
-		t.Run(tt.accusers, func(t *testing.T) {
+		t.Run(tt.reporters, func(t *testing.T) {
 			r := newRig(t, "a", "b", "c", "d", "e", "f", "hard")
 			r.d.Unwatch("a") // the member does not look for itself
-			for _, from := range strings.Fields(tt.accusers) {
+			for _, from := range strings.Fields(tt.reporters) {
 				r.accuse("a", from, from == "hard")
 			}
 			r.pass(tt.least, all)
@@ -271,11 +271,11 @@ func TestPatienceOfFew(t *testing.T) {
 
 // People want to know who did not reach a node that is down.
 func TestReasonNamesTheAccusers(t *testing.T) {
-	for accusers, want := range map[string]string{"b c": "suspicion timed out; reported by b, c", "": "suspicion timed out; reported by another member"} {
+	for reporters, want := range map[string]string{"b c": "suspicion timed out; reported by b, c", "": "suspicion timed out; reported by another member"} {
 		r := newRig(t, "a", "b", "c", "d")
 		r.d.Unwatch("a")
 		r.d.Learn(r.now, &liveness.Rec{Node: "a", Epoch: 1, Status: liveness.Suspect}, &r.out)
-		for _, from := range strings.Fields(accusers) {
+		for _, from := range strings.Fields(reporters) {
 			r.accuse("a", from, false)
 		}
 		r.pass(7*time.Second, all)
@@ -329,8 +329,8 @@ func TestMembersSayInTurnThatANodeIsDown(t *testing.T) {
 func TestAccusersAreCountedOnce(t *testing.T) {
 	r := newRig(t, "a", "b", "c", "d", "e", "f")
 	for i := range 6 {
-		if news := r.accuse("a", "b", i > 0); news != (i < 2) {
-			t.Errorf("accusation %d is news: %t", i+1, news)
+		if novel := r.accuse("a", "b", i > 0); novel != (i < 2) {
+			t.Errorf("accusation %d is news: %t", i+1, novel)
 		}
 		r.pass(100*time.Millisecond, all)
 	}
@@ -388,18 +388,18 @@ func TestFewLookAtOnce(t *testing.T) {
 // Once four accuse a node, nobody else need look.
 func TestNobodyLooksAtWhatIsClear(t *testing.T) {
 	others := strings.Fields("a b c d e f g h i j k l")
-	for accusers, looks := range map[int]bool{3: true, 4: false} {
+	for reporters, looks := range map[int]bool{3: true, 4: false} {
 		looked := 0
 		for i, id := range others {
 			r := newRig(t, others...)
-			for j := range accusers {
+			for j := range reporters {
 				r.accuse(id, others[(i+j+1)%12], false)
 			}
 			r.pass(time.Millisecond, all)
 			looked += count[*liveness.Ping](r, id)
 		}
 		if looked > 0 != looks {
-			t.Errorf("of 12 nodes with %d accusers it looks at %d", accusers, looked)
+			t.Errorf("of 12 nodes with %d accusers it looks at %d", reporters, looked)
 		}
 	}
 }

@@ -11,23 +11,23 @@ import (
 )
 
 const (
-	confirmations = 3  // accusers beside the first that make patience least
-	stretch       = 6  // the most patience, as a multiple of the least
-	voicesMax     = 16 // accusers of one node that are remembered
+	enoughConfirmations = 3  // accusers beside the first that make patience least
+	stretch             = 6  // the most patience, as a multiple of the least
+	confirmationsMax    = 16 // accusers of one node that are remembered
 )
 
-// A doubt is what is held against a node that this member has as Suspect. It ends
+// A suspicion is what is held against a node that this member has as Suspect. It ends
 // with any newer record of the node.
-type doubt struct {
-	began  instant
-	due    instant // when the node is down, unless it objects
-	rank   int     // others that speak before this member
-	voices []voice // who accused it, in the order in which this member heard it
-	known  bool    // another member holds that it is down, and tells everybody
+type suspicion struct {
+	began         instant
+	due           instant        // when the node is down, unless it objects
+	rank          int            // others that speak before this member
+	confirmations []confirmation // who accused it, in the order in which this member heard it
+	known         bool           // another member holds that it is down, and tells everybody
 }
 
-// A voice is one accuser.
-type voice struct {
+// A confirmation is one accuser.
+type confirmation struct {
 	from string
 	hard bool
 }
@@ -35,27 +35,27 @@ type voice struct {
 // suspect marks a node as suspect, unless it is, and returns what is held against
 // it. A few members look at once whether they reach it, and the node hears so that
 // it is doubted; others follow while that is not settled.
-func (d *Detector) suspect(r *Rec, why string, out *Output) *doubt {
+func (d *Detector) suspect(r *Rec, why string, out *Output) *suspicion {
 	r = r.as(Suspect)
 	if old, ok := d.recs.Get(r.Node); !ok || r.Newer(old) {
 		d.set(r, why, out)
 	}
-	s := d.doubts[r.Node]
+	s := d.suspicions[r.Node]
 	if s == nil {
 		s = d.hold(r.Node)
 		d.schedule(r.Node, s)
-		d.timers.add(d.now+time.Duration(s.rank/(confirmations+1))*d.cfg.Period*5/4, look, r.Node)
+		d.timers.add(d.now+time.Duration(s.rank/(enoughConfirmations+1))*d.cfg.Period*5/4, look, r.Node)
 	}
 	return s
 }
 
 // hold begins a doubt.
-func (d *Detector) hold(node string) *doubt {
-	if d.doubts == nil {
-		d.doubts = make(map[string]*doubt)
+func (d *Detector) hold(node string) *suspicion {
+	if d.suspicions == nil {
+		d.suspicions = make(map[string]*suspicion)
 	}
-	s := &doubt{began: d.now, rank: d.rank(node)}
-	d.doubts[node] = s
+	s := &suspicion{began: d.now, rank: d.rank(node)}
+	d.suspicions[node] = s
 	return s
 }
 
@@ -75,8 +75,8 @@ func (d *Detector) rank(node string) (rank int) {
 
 // look has this member probe a node that others accused, out of turn.
 func (d *Detector) look(node string, out *Output) {
-	p, s := d.peers.byNode[node], d.doubts[node]
-	if s != nil && p != nil && p.watched && len(s.voices) <= confirmations && !d.probing(node) {
+	p, s := d.peers.byNode[node], d.suspicions[node]
+	if s != nil && p != nil && p.watched && len(s.confirmations) <= enoughConfirmations && !d.probing(node) {
 		d.probe(node, false, out)
 	}
 }
@@ -84,13 +84,13 @@ func (d *Detector) look(node string, out *Output) {
 // schedule sets when a node is down for this member. Of those that accused it the
 // first says so, the others a moment later, and the rest later still: most need not
 // say anything.
-func (d *Detector) schedule(node string, s *doubt) {
+func (d *Detector) schedule(node string, s *suspicion) {
 	step := d.cfg.Period / 40
 	wait := time.Duration(s.said(d.self.Node)) * step
 	if wait < 0 {
 		wait = d.cfg.Period/2 + time.Duration(s.rank/quorumMax)*step
 	}
-	due := s.began + d.patience(s) + wait
+	due := s.began + d.suspicionTimeout(s) + wait
 	if s.known {
 		due = min(due, s.began+d.cfg.Period/2)
 	}
@@ -100,12 +100,12 @@ func (d *Detector) schedule(node string, s *doubt) {
 	}
 }
 
-// patience returns how long a doubted node has to object. The time shrinks as others
+// suspicionTimeout returns how long a doubted node has to object. The time shrinks as others
 // do not reach it either, and is short where a machine refuses connections.
-func (d *Detector) patience(s *doubt) time.Duration {
+func (d *Detector) suspicionTimeout(s *suspicion) time.Duration {
 	least := d.cfg.Alpha * max(1, math.Log10(float64(d.members))) * float64(d.cfg.Period)
-	more, enough := max(len(s.voices)-1, 0), min(confirmations, d.witnesses()-1)
-	if more >= enough || slices.ContainsFunc(s.voices, func(v voice) bool { return v.hard }) {
+	more, enough := max(len(s.confirmations)-1, 0), min(enoughConfirmations, d.witnesses()-1)
+	if more >= enough || slices.ContainsFunc(s.confirmations, func(v confirmation) bool { return v.hard }) {
 		return time.Duration(least)
 	}
 	most := stretch * least
@@ -114,7 +114,7 @@ func (d *Detector) patience(s *doubt) time.Duration {
 
 // expired is called when a doubted node has had its time.
 func (d *Detector) expired(node string, out *Output) {
-	s := d.doubts[node]
+	s := d.suspicions[node]
 	if s == nil || s.due > d.now {
 		return
 	}
@@ -125,7 +125,7 @@ func (d *Detector) expired(node string, out *Output) {
 	}
 	r, _ := d.recs.Get(node)
 	down := r.as(Down)
-	d.set(down, "suspicion timed out; reported by "+s.accusers(), out)
+	d.set(down, "suspicion timed out; reported by "+s.reporters(), out)
 	if !s.known {
 		out.Recs = append(out.Recs, down)
 	}
@@ -133,10 +133,10 @@ func (d *Detector) expired(node string, out *Output) {
 
 // Accused takes the accusation of another member, and reports whether it was news
 // that others may need too.
-func (d *Detector) Accused(now time.Time, a Accusation, out *Output) (news bool) {
+func (d *Detector) Accused(now time.Time, a Accusation, out *Output) (novel bool) {
 	d.wake(now)
 	if a.Target == d.self.Node {
-		d.object(a, out)
+		d.refute(a, out)
 		return false
 	}
 	return a.From != a.Target && a.From != d.self.Node && d.charge(a, out)
@@ -145,7 +145,7 @@ func (d *Detector) Accused(now time.Time, a Accusation, out *Output) (news bool)
 // accuse says that this member does not reach a node.
 func (d *Detector) accuse(node string, hard bool, out *Output) {
 	r, ok := d.recs.Get(node)
-	if s := d.doubts[node]; !ok || s != nil && !hard && len(s.voices) > confirmations {
+	if s := d.suspicions[node]; !ok || s != nil && !hard && len(s.confirmations) > enoughConfirmations {
 		return // enough others have said so
 	}
 	a := Accusation{Target: node, UID: r.UID, Epoch: r.Epoch, Inc: r.Inc, From: d.self.Node, Hard: hard}
@@ -161,14 +161,14 @@ func (d *Detector) charge(a Accusation, out *Output) bool {
 	if !ok || r.Status >= Down || !a.about(r) {
 		return false
 	}
-	if s := d.doubts[a.Target]; s != nil && !s.lacks(a) || !d.heeds(a.From) {
+	if s := d.suspicions[a.Target]; s != nil && !s.lacks(a) || !d.accepts(a.From) {
 		return false
 	}
 	s := d.suspect(r, "reported by "+a.From, out)
 	if i := s.said(a.From); i >= 0 {
-		s.voices[i].hard = true
+		s.confirmations[i].hard = true
 	} else {
-		s.voices = append(s.voices, voice{a.From, a.Hard})
+		s.confirmations = append(s.confirmations, confirmation{a.From, a.Hard})
 	}
 	if !a.Hard || !d.convicted(r, s, out) {
 		d.schedule(a.Target, s)
@@ -177,28 +177,28 @@ func (d *Detector) charge(a Accusation, out *Output) bool {
 }
 
 // lacks reports whether an accusation says something new.
-func (s *doubt) lacks(a Accusation) bool {
+func (s *suspicion) lacks(a Accusation) bool {
 	if i := s.said(a.From); i >= 0 {
-		return a.Hard && !s.voices[i].hard
+		return a.Hard && !s.confirmations[i].hard
 	}
-	return len(s.voices) < voicesMax
+	return len(s.confirmations) < confirmationsMax
 }
 
 // said returns the place of a member among the accusers, -1 if it is none.
-func (s *doubt) said(member string) int {
+func (s *suspicion) said(member string) int {
 	if plant.On(plant.CountTwice) {
 		return -1
 	}
-	return slices.IndexFunc(s.voices, func(v voice) bool { return v.from == member })
+	return slices.IndexFunc(s.confirmations, func(v confirmation) bool { return v.from == member })
 }
 
-// accusers names them, for people.
-func (s *doubt) accusers() string {
-	if len(s.voices) == 0 {
+// reporters names them, for people.
+func (s *suspicion) reporters() string {
+	if len(s.confirmations) == 0 {
 		return "another member"
 	}
-	names := make([]string, len(s.voices))
-	for i, v := range s.voices {
+	names := make([]string, len(s.confirmations))
+	for i, v := range s.confirmations {
 		names[i] = v.from
 	}
 	return strings.Join(names, ", ")

@@ -1,0 +1,90 @@
+package liveness
+
+import "slices"
+
+// indirectMax bounds what a member does for others at a time.
+const indirectMax = 64
+
+// An indirectProbe is a probe for another member, which does not get an answer itself.
+type indirectProbe struct {
+	from   string // who asked
+	theirs uint32 // its Seq
+	node   string // whom it asked about
+	mine   uint32 // Seq of the ping
+	due    instant
+	nacked bool // from knows that this member is there
+}
+
+// handlePingReq does another member a favor. If there is no link to the node, one is made
+// for it.
+func (d *Detector) handlePingReq(from string, m *PingReq, out *Output) {
+	if m.Target == d.self.Node {
+		out.Sends = append(out.Sends, Send{from, &Ack{Seq: m.Seq, Round: d.count(), Recs: []*Rec{d.self}, Reach: d.reaches(from)}})
+		return
+	}
+	if len(d.indirect) >= indirectMax || d.status(m.Target) == Left {
+		out.Sends = append(out.Sends, Send{from, &Nack{m.Seq}})
+		return
+	}
+	d.seq++
+	f := indirectProbe{from: from, theirs: m.Seq, node: m.Target, mine: d.seq, due: d.now + d.cfg.Period*2/5}
+	d.indirect = append(d.indirect, f)
+	if p := d.peers.byNode[m.Target]; p != nil && p.linked {
+		d.pingIndirect(f, out)
+	} else {
+		out.Dials = append(out.Dials, m.Target)
+	}
+}
+
+func (d *Detector) pingIndirect(f indirectProbe, out *Output) {
+	out.Sends = append(out.Sends, Send{f.node, &Ping{Seq: f.mine, Round: d.count(), For: f.from, Recs: d.refutable(f.node)}})
+}
+
+// forwardAck passes an answer on to whom it is for.
+func (d *Detector) forwardAck(from string, m *Ack, out *Output) {
+	i := slices.IndexFunc(d.indirect, func(f indirectProbe) bool { return f.mine == m.Seq && f.node == from })
+	if i >= 0 {
+		f := d.indirect[i]
+		d.indirect = slices.Delete(d.indirect, i, i+1)
+		out.Sends = append(out.Sends, Send{f.from, &Ack{Seq: f.theirs, Round: d.count(), Recs: m.Recs, Reach: m.Reach}})
+	}
+}
+
+// tickIndirect says that there is no answer yet, and forgets what nobody waits for
+// any more.
+func (d *Detector) tickIndirect(out *Output) {
+	d.indirect = slices.DeleteFunc(d.indirect, func(f indirectProbe) bool { return f.due <= d.now && f.nacked })
+	for i := range d.indirect {
+		if f := &d.indirect[i]; f.due <= d.now {
+			out.Sends = append(out.Sends, Send{f.from, &Nack{f.theirs}})
+			f.nacked = true
+			f.due += d.cfg.Period * 3 / 5
+		}
+	}
+}
+
+// handlePing answers a ping, and tells its sender what is held against it.
+func (d *Detector) handlePing(from string, m *Ping, out *Output) {
+	d.align(m.Round)
+	ack := &Ack{Seq: m.Seq, Round: d.count()}
+	d.learnAll(m.Recs, out)
+	if !d.duplicate.yields && slices.ContainsFunc(m.Recs, func(r *Rec) bool { return r.Node == d.self.Node }) {
+		ack.Recs = []*Rec{d.self}
+	}
+	if refutable := d.refutable(from); refutable != nil {
+		ack.Recs = append(ack.Recs, refutable...)
+	}
+	prober := from
+	if m.For != "" {
+		prober = m.For
+	}
+	ack.Reach = d.reaches(prober)
+	out.Sends = append(out.Sends, Send{from, ack})
+}
+
+// reaches reports whether a node answers this member's own probes. If not once but
+// again and again only others hear it, it does not.
+func (d *Detector) reaches(node string) bool {
+	p := d.peers.byNode[node]
+	return p == nil || p.astray < 2
+}
