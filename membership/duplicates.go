@@ -17,8 +17,8 @@ const (
 	codeSameID = "same-id"  // by that process: package transport says so
 )
 
-// peerInstances are the processes that this node is connected to, by the id of their nodes: to
-// tell a node that starts again from a second one of its id.
+// peerInstances records, by node ID, which process this node is connected to. It
+// distinguishes a restarted node from a second process with the same ID.
 type peerInstances struct {
 	mu        sync.Mutex
 	instances map[string][16]byte

@@ -35,8 +35,8 @@ func (n *Node) enter(now time.Time, ring string, ringIDs []*placement.Entry, tol
 	n.begin(now, ring, ringIDs, operation{id: n.id, known: known, op: placement.Op{Reason: placement.Met}}, out, then)
 }
 
-// mergeRingIDs takes over the marks of a ring that this one is joined with, and tells
-// everybody, for until they know they keep to themselves.
+// mergeRingIDs adopts the IDs of a ring that this one is merging with. It gossips them
+// to all members, which ignore the other ring until they have its IDs.
 func (n *Node) mergeRingIDs(now time.Time, ringIDs []*placement.Entry, out *Output) {
 	for _, e := range ringIDs {
 		if !placement.IsNode(e.Key()) {

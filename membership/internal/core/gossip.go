@@ -11,8 +11,8 @@ import (
 // them tells as many, if it is news there, which reaches everybody in log3 n steps.
 const few = 3
 
-// pendingGossip is what the node is about to tell others. It waits for the next tick, so that
-// what comes in one burst goes out as one message.
+// pendingGossip holds the updates that are waiting to be gossiped. They wait for the
+// next tick, so that a burst goes out as one message.
 type pendingGossip struct {
 	entries     []*placement.Entry
 	recs        []*liveness.Rec

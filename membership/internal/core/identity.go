@@ -10,20 +10,21 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
 
-// ringIDPrefix begins the keys of entries that are no nodes but marks: whoever begins a
-// ring puts one into it. A ring that came about by a meeting of others has the marks
-// of all, and like any entry none is ever lost.
+// ringIDPrefix starts the key of a table entry that holds a ring ID. The founder of a
+// ring writes one random ID. When rings merge, the result has the IDs of all of them;
+// like any entry, an ID is never deleted.
 const ringIDPrefix = "$ring:"
 
-// An Identity says which ring a node is in. Nodes exchange entries if they have a
-// mark in common: so a ring that a node was in before, or that somebody else in it
-// came from, is not joined to its new one by anything but a meeting.
+// An Identity names the ring that a node is in. Nodes exchange entries only if they
+// share a ring ID, so nothing but an explicit Meet merges a node's current ring with
+// one that it, or another member, was in before.
 type Identity struct {
 	Name    string   `cbor:"1,keyasint,omitempty"` // for people: nodes of rings of different names cannot meet
 	RingIDs []uint64 `cbor:"2,keyasint,omitempty"` // ascending; empty if the node is alone
 }
 
-// sharesID reports whether two rings are one, or were joined.
+// sharesID reports whether two rings have an ID in common: they are the same ring, or
+// have merged.
 func (i Identity) sharesID(o Identity) bool {
 	return slices.ContainsFunc(i.RingIDs, func(m uint64) bool { return slices.Contains(o.RingIDs, m) })
 }
@@ -42,8 +43,8 @@ func (n *Node) foundation() []operation {
 	}
 }
 
-// ringIDsOf returns the marks in a table, with the settings that decide what its other
-// entries mean.
+// ringIDsOf returns the entries of t that are not nodes: the ring IDs, and the settings
+// that determine how the other entries are read.
 func ringIDsOf(t *placement.Table) (ringIDs []*placement.Entry) {
 	for e := range t.All() {
 		if !placement.IsNode(e.Key()) {
@@ -67,7 +68,7 @@ func (i Identity) with(ringIDs []*placement.Entry) Identity {
 	return Identity{i.Name, known}
 }
 
-// noteRingIDs takes note of marks that are in the table.
+// noteRingIDs adds ring IDs from the table to the node's identity.
 func (n *Node) noteRingIDs(ringIDs []*placement.Entry) {
 	before := len(n.ring.RingIDs)
 	n.ring = n.ring.with(ringIDs)

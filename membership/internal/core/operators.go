@@ -8,8 +8,8 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
 
-// authorized reports whether what an entry would add to the table counts: everything, unless
-// there are operators.
+// authorized reports whether the changes that e would make to the table are properly
+// signed. Without operators, every change is authorized.
 func (n *Node) authorized(e *placement.Entry) bool {
 	if len(n.cfg.Operators) == 0 || e == nil {
 		return true
@@ -21,8 +21,9 @@ func (n *Node) authorized(e *placement.Entry) bool {
 
 func (n *Node) unauthorized(e *placement.Entry) bool { return !n.authorized(e) }
 
-// initialRingIDs returns the marks of the ring that a node which is alone would begin: none if it
-// may not, since settings need an operator too.
+// initialRingIDs returns the first entries of the ring that a standalone node would
+// found. It returns none if the node cannot sign them, since settings need an
+// operator's signature.
 func (n *Node) initialRingIDs(now time.Time) (ringIDs []*placement.Entry) {
 	ops := n.foundation()
 	if n.maySign(ops) != nil {
@@ -65,7 +66,7 @@ func (n *Node) maySign(ops []operation) error {
 	return nil
 }
 
-// onlyAuthorized returns the entries of a restored table that count.
+// onlyAuthorized returns the properly signed entries of a restored table.
 func (n *Node) onlyAuthorized(t placement.Table, out *Output) placement.Table {
 	if len(n.cfg.Operators) == 0 {
 		return t

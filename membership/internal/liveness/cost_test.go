@@ -57,8 +57,8 @@ func BenchmarkIdleRound(b *testing.B) {
 	}
 }
 
-// A simulation has 10,000 members, each with 8 links, that share the records. 4 KiB
-// is what the design grants each for the rest.
+// A simulation has 10,000 members, each with 8 links, that share the records. The
+// rest of each detector must fit in 4 KiB, or about 40 MB in all.
 func TestIdleDetectorIsSmall(t *testing.T) {
 	const n, links, most = 1000, 8, 4 << 10
 	rng := rand.New(rand.NewPCG(1, 1))

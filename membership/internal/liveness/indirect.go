@@ -2,10 +2,11 @@ package liveness
 
 import "slices"
 
-// indirectMax bounds what a member does for others at a time.
+// indirectMax limits the number of concurrent indirect probes.
 const indirectMax = 64
 
-// An indirectProbe is a probe for another member, which does not get an answer itself.
+// An indirectProbe is a ping sent on behalf of a member whose direct probe got no
+// reply.
 type indirectProbe struct {
 	from   string // who asked
 	theirs uint32 // its Seq
@@ -15,8 +16,8 @@ type indirectProbe struct {
 	nacked bool // from knows that this member is there
 }
 
-// handlePingReq does another member a favor. If there is no link to the node, one is made
-// for it.
+// handlePingReq starts an indirect probe, and dials the target if there is no link to
+// it.
 func (d *Detector) handlePingReq(from string, m *PingReq, out *Output) {
 	if m.Target == d.self.Node {
 		out.Sends = append(out.Sends, Send{from, &Ack{Seq: m.Seq, Round: d.count(), Recs: []*Rec{d.self}, Reach: d.reaches(from)}})
@@ -40,7 +41,7 @@ func (d *Detector) pingIndirect(f indirectProbe, out *Output) {
 	out.Sends = append(out.Sends, Send{f.node, &Ping{Seq: f.mine, Round: d.count(), For: f.from, Recs: d.refutable(f.node)}})
 }
 
-// forwardAck passes an answer on to whom it is for.
+// forwardAck relays the reply to an indirect probe to the member that requested it.
 func (d *Detector) forwardAck(from string, m *Ack, out *Output) {
 	i := slices.IndexFunc(d.indirect, func(f indirectProbe) bool { return f.mine == m.Seq && f.node == from })
 	if i >= 0 {
@@ -50,8 +51,7 @@ func (d *Detector) forwardAck(from string, m *Ack, out *Output) {
 	}
 }
 
-// tickIndirect says that there is no answer yet, and forgets what nobody waits for
-// any more.
+// tickIndirect sends a Nack for each overdue indirect probe, and drops expired ones.
 func (d *Detector) tickIndirect(out *Output) {
 	d.indirect = slices.DeleteFunc(d.indirect, func(f indirectProbe) bool { return f.due <= d.now && f.nacked })
 	for i := range d.indirect {
@@ -63,7 +63,8 @@ func (d *Detector) tickIndirect(out *Output) {
 	}
 }
 
-// handlePing answers a ping, and tells its sender what is held against it.
+// handlePing acknowledges a ping. If the sender is suspect or down, the Ack carries its
+// record so that it can refute.
 func (d *Detector) handlePing(from string, m *Ping, out *Output) {
 	d.align(m.Round)
 	ack := &Ack{Seq: m.Seq, Round: d.count()}

@@ -60,8 +60,8 @@ func TestPromises(t *testing.T) {
 	}
 }
 
-// The design asks for 250 ms with 99 of 100 members, and aims at 100 ms: a break, a
-// refused dial and a few votes are five messages of a millisecond.
+// All members must detect a killed process within 100 ms: a broken link, a refused
+// dial and a few votes take five messages of one millisecond each.
 func killed(seed uint64) string {
 	w := newWorld(seed)
 	n := []int{3, 8, 32, 64, 128}[seed%5]
@@ -116,7 +116,7 @@ func rounds(seed uint64) string {
 
 // Each node is probed once in a round, so that it takes two Periods at most until
 // somebody notices. A probe takes one more, and then the node has log10(n) to object.
-// memberlist takes 6 to 12 s; the design allows 0.6 times that.
+// memberlist takes 6 to 12 s; the target is at most 0.6 times that.
 func silent(seed uint64) string {
 	w := newWorld(seed)
 	n := []int{16, 32, 64, 128}[seed%4]
@@ -131,7 +131,7 @@ func silent(seed uint64) string {
 	return ""
 }
 
-// memberlist takes up to 23 s; the design allows 0.6 times that.
+// memberlist takes up to 23 s; the target is at most 0.6 times that.
 func halfSilent(seed uint64) string {
 	w := newWorld(seed)
 	w.converged(64)
@@ -143,8 +143,8 @@ func halfSilent(seed uint64) string {
 	return w.disagreement()
 }
 
-// The design allows no false alarm at 25 % loss with 64 members. memberlist has 3 in
-// the same time, with 347 doubts.
+// No node may be falsely declared down at 25% loss with 64 members. memberlist has 3
+// false positives in the same time, with 347 suspicions.
 func lossy(seed uint64, repeat bool) string {
 	w := newWorld(seed)
 	w.converged(64)
@@ -164,9 +164,8 @@ func (w *world) anyFall(of func(fall) bool) string {
 	return ""
 }
 
-// The design's schedule: 8 of 64 members stand still for 8 s at a time, for 45 s. It
-// allows no false alarm about a healthy member at a healthy one. Here there is none at
-// the others either, nor even a doubt.
+// For 45 s, 8 of 64 members stall for 8 s at a time. No member, healthy or stalled,
+// may suspect a healthy one or declare it down.
 func stalls(seed uint64) string {
 	w := newWorld(seed)
 	w.delay = 20 * time.Millisecond
@@ -229,8 +228,8 @@ func slow(seed uint64) string {
 	return w.anyFall(func(f fall) bool { return f.target.index >= 8 })
 }
 
-// The design asks for 2 s after the first connection. Nobody takes a member of its own
-// side for dead at any time, though it hears from the others that they did.
+// After a partition heals, all members must agree within 2 s of the first connection.
+// None may ever declare a member of its own side down, although the other side did.
 func split(seed uint64) string {
 	w := newWorld(seed)
 	w.converged(32)

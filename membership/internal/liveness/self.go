@@ -76,7 +76,8 @@ func (d *Detector) clashed(r *Rec, out *Output) bool {
 	return later
 }
 
-// refute refutes an accusation, unless that was done, or others do not heed it either.
+// refute raises the incarnation number in response to an accusation, unless the
+// accusation is outdated or other members would ignore it too.
 func (d *Detector) refute(a Accusation, out *Output) {
 	if a.about(d.self) && !d.ended() && d.accepts(a.From) && !plant.On(plant.NeverObject) {
 		d.ail(1)

@@ -16,8 +16,8 @@ const (
 	confirmationsMax    = 16 // accusers of one node that are remembered
 )
 
-// A suspicion is what is held against a node that this member has as Suspect. It ends
-// with any newer record of the node.
+// A suspicion is the state kept for a node that this member has as Suspect. Any newer
+// record of the node ends it.
 type suspicion struct {
 	began         instant
 	due           instant        // when the node is down, unless it objects
@@ -26,7 +26,7 @@ type suspicion struct {
 	known         bool           // another member holds that it is down, and tells everybody
 }
 
-// A confirmation is one accuser.
+// A confirmation is one member's report that it suspects the node.
 type confirmation struct {
 	from string
 	hard bool
@@ -100,8 +100,8 @@ func (d *Detector) schedule(node string, s *suspicion) {
 	}
 }
 
-// suspicionTimeout returns how long a doubted node has to object. The time shrinks as others
-// do not reach it either, and is short where a machine refuses connections.
+// suspicionTimeout returns how long a suspect has to refute. It shrinks with each
+// confirmation, and is at its minimum once a connection was refused.
 func (d *Detector) suspicionTimeout(s *suspicion) time.Duration {
 	least := d.cfg.Alpha * max(1, math.Log10(float64(d.members))) * float64(d.cfg.Period)
 	more, enough := max(len(s.confirmations)-1, 0), min(enoughConfirmations, d.witnesses()-1)
@@ -192,7 +192,7 @@ func (s *suspicion) said(member string) int {
 	return slices.IndexFunc(s.confirmations, func(v confirmation) bool { return v.from == member })
 }
 
-// reporters names them, for people.
+// reporters lists the members that reported the suspicion, for event texts.
 func (s *suspicion) reporters() string {
 	if len(s.confirmations) == 0 {
 		return "another member"
