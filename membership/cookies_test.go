@@ -174,7 +174,7 @@ func TestCookiesRotateUnderLoad(t *testing.T) {
 	ok("tell n3", n3.SetCookies(ctx, cookie, fresh))
 	refused("to drop the old cookie too early", n1.RotateCookie(ctx, oldID, membership.CookieDropped), membership.ErrCookie)
 	ok("use the new cookie", n1.RotateCookie(ctx, freshID, membership.CookieUsed))
-	if why := rotated(t, 1, nodes...); why != "cookie "+freshID+" is used" {
+	if why := rotated(t, 1, nodes...); why != "cookie "+freshID+" is in use" {
 		t.Errorf("the members are told that %s", why)
 	}
 	list, err := n3.Cookies(ctx)

@@ -177,7 +177,7 @@ func TestDamagedStatesAreErrorsThatHelp(t *testing.T) {
 			}
 			dirs(t, all, func(w *world, dir string, start func() error) {
 				err := start()
-				if err == nil || !strings.Contains(err.Error(), dir) || !strings.Contains(err.Error(), "remove both files to begin as a new node") {
+				if err == nil || !strings.Contains(err.Error(), dir) || !strings.Contains(err.Error(), "remove both files to start as a new node") {
 					t.Fatalf("both states are damaged: %v", err)
 				}
 				for _, p := range states(dir) {
@@ -259,7 +259,7 @@ func TestFullDisks(t *testing.T) {
 		block := filepath.Join(dir, "state.new")
 		if _, err := os.Stat("/dev/full"); err == nil { // Linux has a disk that is always full
 			w.ok("fill the disk", os.Symlink("/dev/full", block))
-			if err := n1.Insert(w.Context(), node("n3", 0)); err == nil || !strings.Contains(err.Error(), "make room there") {
+			if err := n1.Insert(w.Context(), node("n3", 0)); err == nil || !strings.Contains(err.Error(), "free some disk space") {
 				t.Errorf("a change when the disk is full: %v", err)
 			}
 			pass(time.Minute) // the link is gone after the first attempt

@@ -19,7 +19,7 @@ func TestWaitConvergedSaysWhoIsMissing(t *testing.T) {
 		w.ok("insert", n1.Insert(w.Context(), node("x", 0)))
 		ctx, cancel := context.WithTimeout(w.Context(), time.Second)
 		defer cancel()
-		if err := n1.WaitConverged(ctx); err == nil || !strings.Contains(err.Error(), "converged: n3:") {
+		if err := n1.WaitConverged(ctx); err == nil || !strings.Contains(err.Error(), "converged: waiting for n3:") {
 			t.Errorf("n3 lacks a node, and cannot be reached: %v", err)
 		}
 		pass(time.Minute)

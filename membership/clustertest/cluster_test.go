@@ -296,7 +296,7 @@ func TestMisuseIsExplained(t *testing.T) {
 		}{
 			{"unknown node n3", func(c *clustertest.Cluster) { c.Kill("n3") }},
 			{"n2 is not running", func(c *clustertest.Cluster) { c.Kill("n2"); c.Node("n2") }},
-			{"n2 runs", func(c *clustertest.Cluster) { c.Wipe("n2") }},
+			{"n2 while it is running", func(c *clustertest.Cluster) { c.Wipe("n2") }},
 			{"n1 sees n2 as down, but can reach it", func(c *clustertest.Cluster) {
 				c.Network().Cut("n1", "n2")
 				time.Sleep(time.Minute)
