@@ -206,7 +206,7 @@ func TestMembersAreMetOnceByWhateverAddress(t *testing.T) {
 			pass(10 * time.Minute)
 			said.mu.Lock()
 			defer said.mu.Unlock()
-			if met := strings.Count(said.text.String(), "msg=met"); met > 4 || strings.Contains(said.text.String(), "refuses") {
+			if met := strings.Count(said.text.String(), `msg="joined through seed"`); met > 4 || strings.Contains(said.text.String(), "seed rejected") {
 				t.Errorf("looking for %q, the two met %d times; the log says:\n%.2000s", join, met, said.text.String())
 			}
 		})

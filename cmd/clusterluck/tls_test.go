@@ -67,7 +67,7 @@ func TestServeWithTLS(t *testing.T) {
 	}
 	a := serve(t, append(flags("a"), "--id", "a", "--port", "0", "--http", "off")...)
 	b := serve(t, append(flags("b"), "--id", "b", "--port", "0", "--http", "off", "--meet", a.addr)...)
-	b.until(t, "msg=met")
+	b.until(t, `msg="joined through seed"`)
 	stdout, stderr, code := command(t, "", append(append(a.at(cookie), flags("tool")...), "status")...)
 	if code != cli.ExitOK || !strings.Contains(stdout, b.addr) {
 		t.Errorf("status exits %d and says %s%s", code, stdout, stderr)
