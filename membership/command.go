@@ -136,7 +136,7 @@ func (n Node) validate() error {
 	host, port, err := net.SplitHostPort(n.Addr)
 	switch {
 	case n.Weight < 0 || n.Weight > MaxWeight:
-		return fmt.Errorf("node %q: invalid Weight %d, want 0 to %d: %w", n.ID, n.Weight, MaxWeight, ErrConfig)
+		return fmt.Errorf("node %q: invalid weight %d, want 0 to %d: %w", n.ID, n.Weight, MaxWeight, ErrConfig)
 	case n.Addr != "" && (err != nil || host == "" || port == "" || len(n.Addr) > placement.MaxAddrLen || !utf8.ValidString(n.Addr)):
 		return fmt.Errorf("node %q: invalid address %.64q, want host:port: %w", n.ID, n.Addr, ErrConfig)
 	}

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -430,7 +429,7 @@ func halfDeaf(seed uint64) string {
 	w.pass(30 * time.Second)
 	accused := 0
 	w.changed = func(_ *process, c liveness.Change) {
-		if strings.HasSuffix(c.Why, "by "+w.procs[0].id) {
+		if c.Why == "reported by "+w.procs[0].id {
 			accused++
 		}
 	}
