@@ -22,7 +22,8 @@ func (k *Kernel) accept() {
 
 // welcome runs the handshake of a connection that another node made.
 func (k *Kernel) welcome(ctx context.Context, c net.Conn) error {
-	s, err := session.Respond(ctx, c, k.local)
+	local := k.handshakeConfig()
+	s, err := session.Respond(ctx, c, &local)
 	if err != nil {
 		k.report(Event{Kind: Refused, Addr: c.RemoteAddr().String(), Reason: reasonDial(err), Err: err})
 		return err

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"context"
+	"crypto/fips140"
 	"crypto/tls"
 	"fmt"
 	"log/slog"
@@ -75,7 +76,7 @@ type Config struct {
 
 	// TLS, if not nil, wraps every connection in TLS 1.3. The cookie handshake
 	// still runs inside it, and is bound to the TLS session. By default TLS is not
-	// used; connections are encrypted either way.
+	// used; connections are encrypted either way. [Kernel.SetTLS] replaces it.
 	TLS *tls.Config
 
 	// Network creates the node's connections and listener. The default is TCP.
@@ -229,6 +230,9 @@ func (c Config) withDefaults() Config {
 
 // validate reports the first field that cannot be used.
 func (c *Config) validate() error {
+	if fips140.Enforced() {
+		return fmt.Errorf("transport: %w: GODEBUG=fips140=only forbids X25519 and AES-GCM with counter nonces, which every connection uses", ErrConfig)
+	}
 	if err := validName(c.ID); err != nil {
 		return fmt.Errorf("transport: %w: ID: %w", ErrConfig, err)
 	}

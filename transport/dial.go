@@ -161,7 +161,7 @@ func (k *Kernel) dial(ctx context.Context, addr, id string) (p *peer, err error)
 	if err != nil {
 		return nil, err
 	}
-	local := *k.local
+	local := k.handshakeConfig()
 	local.Host, _, _ = net.SplitHostPort(addr) // on a network of its own it may have another form
 	local.Admit = func(about Peer) error {
 		err := k.judge(about)

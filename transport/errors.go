@@ -103,7 +103,8 @@ var (
 	ErrName = errors.New("invalid name")
 
 	// ErrRefused reports that the dialed node closed the connection without
-	// replying to the handshake. Usually its cookie or protocol version differs.
+	// replying to the handshake. Either its cookie or protocol version differs, or
+	// the address is that of a proxy or port forwarder that cannot reach the node.
 	ErrRefused = session.ErrRefused
 
 	// ErrSelf reports that the node dialed an address that leads back to itself.

@@ -8,7 +8,6 @@ import (
 	"net"
 	"os"
 	"strconv"
-	"syscall"
 	"time"
 
 	"github.com/clusterluck/clusterluck/transport/internal/session"
@@ -188,7 +187,7 @@ func reasonDown(err error) string {
 		return "timeout"
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		return "eof"
-	case errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
+	case isReset(err):
 		return "reset"
 	}
 	return "error"
@@ -206,7 +205,7 @@ func reasonDial(err error) string {
 		return "auth"
 	case errors.As(err, &status), errors.Is(err, session.ErrWrongNode), errors.Is(err, session.ErrSelf), errors.Is(err, session.ErrRejected):
 		return reasonStatus
-	case errors.Is(err, syscall.ECONNREFUSED):
+	case isRefused(err):
 		return "refused"
 	case isTimeout(err):
 		return "timeout"

@@ -3,6 +3,7 @@ package transport
 import (
 	"context"
 	"crypto/rand"
+	"crypto/tls"
 	"fmt"
 	"log/slog"
 	"net"
@@ -27,6 +28,7 @@ type Kernel struct {
 	log     *slog.Logger
 	local   *session.Local
 	secrets atomic.Pointer[session.Secrets]
+	tls     atomic.Pointer[tls.Config]
 	started time.Time
 
 	ctx    context.Context // ends when the kernel closes
@@ -75,8 +77,9 @@ func Start(ctx context.Context, c Config) (*Kernel, error) {
 	if err := k.SetCookies(c.Cookie, c.AcceptCookies); err != nil {
 		return nil, err
 	}
+	k.useTLS(c.TLS)
 	k.local = &session.Local{
-		ID: c.ID, Addr: c.Advertise, App: c.App, Window: uint32(c.Window), Role: c.Role, TLS: c.TLS,
+		ID: c.ID, Addr: c.Advertise, App: c.App, Window: uint32(c.Window), Role: c.Role,
 		Secrets: k.secrets.Load, Admit: k.admit,
 	}
 	rand.Read(k.local.Instance[:])

@@ -89,9 +89,12 @@ func (k *Kernel) Unregister(name string, s Service, reason error) {
 
 // Down notifies the remote monitors of name that its service crashed or stopped,
 // but keeps the registration, for example because the service will restart.
-// Monitors created later are not notified. The reason must not be nil. Down does
-// nothing unless s is the service registered under name.
+// Monitors created later are not notified. A nil reason means [ErrStopped]. Down
+// does nothing unless s is the service registered under name.
 func (k *Kernel) Down(name string, s Service, reason error) {
+	if reason == nil {
+		reason = ErrStopped
+	}
 	r := k.registry
 	r.mu.Lock()
 	var watchers map[CallRef]struct{}

@@ -97,3 +97,21 @@ func TestNumbersOfMonitors(t *testing.T) {
 		}
 	}
 }
+
+func TestDownWithoutReason(t *testing.T) {
+	a, b, s := node(t, "a", nil), node(t, "b", nil), new(echo)
+	if err := b.Register("s", s); err != nil {
+		t.Fatal(err)
+	}
+	b.Down("s", s, nil) // without monitors
+	if _, err := a.Connect(t.Context(), b.Addr()); err != nil {
+		t.Fatal(err)
+	}
+	down := make(chan error, 1)
+	defer a.Monitor("b", "s", func(err error) { down <- err })()
+	await(t, "the monitor", func() bool { return transport.Watchers(b) == 1 })
+	b.Down("s", s, nil)
+	if err := <-down; !errors.Is(err, transport.ErrStopped) {
+		t.Errorf("the monitor got %v, want ErrStopped", err)
+	}
+}

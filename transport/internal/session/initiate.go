@@ -125,5 +125,7 @@ func refused(err error) error {
 	case errors.As(err, &op) && op.Op == "remote error":
 		return fmt.Errorf("%w: %w", ErrTLS, err)
 	}
-	return fmt.Errorf("%w (%v)", ErrRefused, err)
+	// The text of ErrRefused stays as it is: commands look for it in the errors
+	// that nodes of other versions return.
+	return fmt.Errorf("%w, or a proxy or port forwarder there cannot reach the node (%v)", ErrRefused, err)
 }
