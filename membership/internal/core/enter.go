@@ -13,17 +13,11 @@ import (
 // place of all that is known of it in that ring: so a removal that either side knows of
 // does not undo the meeting.
 func (n *Node) enter(now time.Time, ring string, ringIDs []*placement.Entry, told *placement.Entry, out *Output, then func(time.Time, error, *Output)) {
-	if told != nil && (told.Key() != n.id || !n.authorized(told)) {
-		told = nil
-	}
-	known := placement.Merge(n.known(n.id), told)
-	if n.past.ring.sharesID(Identity{}.with(ringIDs)) {
-		known = placement.Merge(known, n.past.Own)
-	}
+	known, policy := n.standing(ringIDs, told)
 	if plant.On(plant.AuthorThenPull) {
 		known = nil
 	}
-	if !n.Alone() && known.Present(n.settings.Policy) {
+	if !n.Alone() && known.Present(n.settings.Policy) && known.Present(policy) && n.known(n.id).Present(policy) {
 		if len(n.writes.staged) > 0 {
 			n.write(now, nil, ringIDs, then, out) // after what makes the node a member, perhaps
 			return
@@ -74,23 +68,33 @@ func (n *Node) begin(now time.Time, name string, ringIDs []*placement.Entry, o o
 	n.write(now, ops, ringIDs, then, out)
 }
 
-// removed reports whether somebody took a node out of the ring. One that left by
-// itself may come back by itself.
-func (n *Node) removed(id string) bool { return n.expelled(n.entry(id)) }
-
-// evicted reports whether a node is out because it was down for long.
-func (n *Node) evicted(id string) bool {
-	_, op := n.entry(id).Winner(n.settings.Policy)
-	return op.Reason == placement.Evicted
+// standing returns this node's entry, and the conflict policy, as they would be
+// after a merge with another ring. That ring has the given IDs and holds told as
+// the entry of this node. Its settings may select another winner in the entry.
+func (n *Node) standing(ringIDs []*placement.Entry, told *placement.Entry) (*placement.Entry, placement.Policy) {
+	own, settings := n.known(n.id), n.known(placement.Config)
+	if told != nil && told.Key() == n.id && n.authorized(told) {
+		own = placement.Merge(own, told)
+	}
+	if n.past.ring.sharesID(Identity{}.with(ringIDs)) {
+		own = placement.Merge(own, n.past.Own)
+	}
+	for _, e := range ringIDs {
+		if e.Key() == placement.Config && n.authorized(e) {
+			settings = placement.Merge(settings, e)
+		}
+	}
+	return own, settingsOf(settings).Policy
 }
 
-// removedBy reports whether this node is out by what another says of it, beside what it
-// knows itself: somebody removed it, and it has not heard of that.
-func (n *Node) removedBy(told *placement.Entry) bool {
-	return told != nil && told.Key() == n.id && n.authorized(told) && n.expelled(placement.Merge(n.known(n.id), told))
-}
-
-func (n *Node) expelled(e *placement.Entry) bool {
-	_, op := e.Winner(n.settings.Policy)
-	return op.Kind == placement.Tomb && op.Reason != placement.Left
+// exclusion returns the reason why a seed search must not admit the node of an
+// entry, or 0 if it may. A node that left voluntarily may return.
+func exclusion(e *placement.Entry, p placement.Policy) RejectReason {
+	switch _, op := e.Winner(p); {
+	case op.Kind != placement.Tomb || op.Reason == placement.Left:
+		return 0
+	case op.Reason == placement.Evicted:
+		return Evicted
+	}
+	return Outside
 }

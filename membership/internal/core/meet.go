@@ -159,6 +159,11 @@ func (n *Node) handleMeet(now time.Time, from string, m *Meet, out *Output) {
 	ring := Identity{}.with(m.RingIDs)
 	sameRing := n.ring.sharesID(ring) // also if this node was out of that ring once, and came back
 	reject := func(why RejectReason) { n.send(from, &Reject{m.Ticket, why, n.ring.Name}, out) }
+	ringIDs := m.RingIDs
+	if m.Self == nil && (!n.Alone() || slices.ContainsFunc(ringIDs, n.unauthorized)) {
+		ringIDs = nil // of a ring that never was
+	}
+	excluded := exclusion(n.entry(from), n.settings.Policy)
 	switch {
 	case n.foreign(m.Ring):
 		reject(OtherRing)
@@ -169,29 +174,30 @@ func (n *Node) handleMeet(now time.Time, from string, m *Meet, out *Output) {
 	case n.known(from) == nil && n.room(1) != nil:
 		reject(Full)
 		return
-	case m.Auto && n.evicted(from):
-		reject(Evicted)
+	case m.Auto && excluded != 0:
+		reject(excluded)
 		return
-	case m.Auto && (!sameRing && n.past.ring.sharesID(ring) || n.removed(from)):
+	case m.Auto && !sameRing && n.past.ring.sharesID(ring):
 		reject(Outside)
 		return
 	case m.Auto && n.StaysOut() && !plant.On(plant.BringBackLeavers):
 		reject(Apart)
 		return
-	case m.Auto && n.removedBy(m.Peer):
-		if sameRing {
+	case m.Auto && exclusion(n.standing(ringIDs, m.Peer)) != 0:
+		if sameRing && m.Peer != nil && m.Peer.Key() == n.id {
 			n.take(now, m.Peer, PassFew, from, out) // it is news here that this node is out
 		}
 		reject(Outside)
 		return
 	}
-	ringIDs := m.RingIDs
-	if m.Self == nil && (!n.Alone() || slices.ContainsFunc(ringIDs, n.unauthorized)) {
-		ringIDs = nil // of a ring that never was
-	}
 	n.enter(now, m.Ring, ringIDs, m.Peer, out, func(now time.Time, err error, out *Output) {
 		if err != nil {
 			reject(Busy)
+			return
+		}
+		// The removal of the sender may have arrived while the entry was being saved.
+		if why := exclusion(n.entry(from), n.settings.Policy); m.Auto && why != 0 {
+			reject(why)
 			return
 		}
 		if m.Self != nil && m.Self.Key() == from {
@@ -242,6 +248,12 @@ func (n *Node) handleWelcome(now time.Time, from string, m *Welcome, out *Output
 		return
 	}
 	if meeting.joined {
+		return
+	}
+	// The sender may not know of the removal, or may be an older version that does not
+	// check for it again after saving.
+	if why := exclusion(n.standing(m.RingIDs, m.Peer)); meeting.auto && why != 0 {
+		n.handleReject(now, from, &Reject{Ticket: m.Ticket, Reason: why}, out)
 		return
 	}
 	n.enter(now, m.Ring, m.RingIDs, m.Peer, out, func(now time.Time, err error, out *Output) {

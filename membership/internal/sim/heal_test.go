@@ -7,6 +7,7 @@ import (
 	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/internal/core"
 	"github.com/clusterluck/clusterluck/membership/internal/sim"
+	"github.com/clusterluck/clusterluck/membership/internal/sim/world"
 )
 
 // Two nodes lose their disks and their addresses. One meets members of two rings, and
@@ -45,6 +46,30 @@ func TestSeedsThatFailedOnce(t *testing.T) {
 	for _, seed := range []uint64{2323, 4285, 9893, 30909, 44692, 101371, 103476, 106810, 107280, 111767, 117146} {
 		if _, failure := sim.Play(sim.Draw(seed), nil); failure != nil {
 			t.Errorf("%v\n\t%s", failure, failure.Replay())
+		}
+	}
+}
+
+// Two rings form apart, and a member of one has a member of the other as its seed. They
+// merge at its next look, up to 90 s later. The checker must wait for that merge before
+// it treats the cluster as idle (I10) or times a removal (I7).
+func TestLateMergeIsNotIdleness(t *testing.T) {
+	const s = time.Second
+	plan := sim.Plan{
+		Hosts: []sim.Host{{Node: "n00", Join: []int{2}}, {Node: "n01"}, {Node: "n02"}, {Node: "n03"}},
+		Core:  core.Config{Durable: true},
+		World: world.Config{Latency: world.Range{Min: 40 * time.Millisecond, Max: 60 * time.Millisecond}},
+		End:   20 * s, Rest: 20 * s,
+		Steps: []sim.Step{
+			{Do: sim.Split, N: 0b0011, For: 20 * s},
+			{At: s, Do: sim.Meet, Host: 0, Other: 1},
+			{At: s, Do: sim.Meet, Host: 2, Other: 3},
+		},
+	}
+	for seed := range testenv.Size[uint64](25, 400, 400) {
+		plan.Seed = seed
+		if _, failure := sim.Play(plan, nil); failure != nil {
+			t.Error(failure)
 		}
 	}
 }

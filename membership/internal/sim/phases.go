@@ -97,6 +97,7 @@ func (r *Run) hadDuplicate(h *world.Host) bool {
 func (r *Run) rest() {
 	r.pass(max(r.world.Now()+3*second, r.plan.End+15*second)) // what was sent again late has arrived
 	r.await(15*second, func() bool { return !r.waiting() })
+	r.awaitSearches()
 	r.relink()
 	r.calm = true
 	if sent, most := r.traffic(); sent > most && !r.haunted() {
@@ -114,6 +115,20 @@ func (r *Run) rest() {
 	}
 	if why := r.differ(); why != "" {
 		r.fail(Heals, "in a cluster in which nothing happens %s", why)
+	}
+}
+
+// awaitSearches waits until every seed search has completed a round in which no
+// ring was merged. Until then the cluster is not idle: two rings may have each
+// other's members as seeds, and a member looks at its seeds only once a minute.
+func (r *Run) awaitSearches() {
+	if !slices.ContainsFunc(r.plan.Hosts, func(h Host) bool { return len(h.Join) > 0 }) {
+		return
+	}
+	const round = lookLater*3/2 + 20*second // the longest pause, and three silent seeds
+	most := time.Duration(len(r.plan.Hosts)+1) * round
+	if _, in := r.await(most, func() bool { return r.world.Now() >= max(r.changed, r.plan.End)+round }); !in {
+		r.fail(Heals, "the rings still change %v after the last fault", most)
 	}
 }
 

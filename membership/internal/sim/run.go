@@ -27,10 +27,11 @@ type Run struct {
 	incarnations map[incarnation]bool
 	orders       map[order]bool
 	calls        []call
-	searches     []search     // by host
-	cause        *world.Cause // of the step that is watched
-	flapping     map[int]bool // steps whose paths are cut now
-	calm         bool         // nothing is wrong any more, and everybody agrees
+	searches     []search      // by host
+	cause        *world.Cause  // of the step that is watched
+	flapping     map[int]bool  // steps whose paths are cut now
+	calm         bool          // nothing is wrong any more, and everybody agrees
+	changed      time.Duration // when a placement table last changed
 	failure      *Failure
 }
 

@@ -116,6 +116,7 @@ func (r *Run) watch(h *world.Host, c *world.Cause, out *core.Output) {
 		r.checkSave(h, v, out.Save)
 	}
 	if n.Entries().Sum() != v.placed {
+		r.changed = r.world.Now()
 		r.checkFence(h, v, c)
 		r.checkTable(h, v)
 	}

@@ -1,0 +1,99 @@
+package core_test
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/internal/core"
+	"github.com/clusterluck/clusterluck/membership/internal/liveness"
+	"github.com/clusterluck/clusterluck/membership/internal/placement"
+)
+
+// afterRemoval returns a world in which a has removed c, c has restarted with an
+// empty disk, and b is in no ring.
+func afterRemoval(t *testing.T) *world {
+	w := newWorld(t, core.Config{Durable: true}, "a", "b", "c")
+	w.meet("a", "c")
+	w.kill("c")
+	if err := w.remove("a", "c"); err != nil {
+		t.Fatal(err)
+	}
+	w.run(time.Second)
+	w.start("c", core.State{Rec: liveness.Rec{Node: "c"}})
+	return w
+}
+
+// A seed may learn of a removal after it accepted the MEET of the removed node, while
+// it saves its own entry. It must then reject the MEET: a node of an older version
+// would take a WELCOME as permission to supersede its removal.
+func TestRemovalArrivesWhileSeedSaves(t *testing.T) {
+	for delay := time.Duration(0); delay < 8*time.Millisecond; delay += time.Millisecond / 2 {
+		w := afterRemoval(t)
+		w.dial("b", w.nodes["b"].life, "a", false)
+		w.dial("b", w.nodes["b"].life, "c", false)
+		w.run(10 * time.Millisecond)
+		w.loses = func(from string, m core.Message) bool {
+			if m, ok := m.(*core.Welcome); ok && from == "b" && m.Peer != nil && !m.Peer.Present(placement.Latest) {
+				t.Errorf("delay %v: b welcomes a node that it knows to be removed", delay)
+			}
+			return false
+		}
+		w.do("b", func(m *member, out *core.Output) { m.Meet(w.now, "a", out) })
+		w.run(delay)
+		w.rejoin("c", "b")
+		w.run(15 * time.Second)
+		if got, want := w.ring("a"), "a:1 b:1"; got != want {
+			t.Errorf("delay %v: a has the ring [%s], want [%s]", delay, got, want)
+		}
+	}
+}
+
+// A seed of an older version does send that WELCOME. The removed node must stay out.
+func TestSearchIgnoresWelcomeThatCarriesRemoval(t *testing.T) {
+	w := afterRemoval(t)
+	welcome := &core.Welcome{Ring: core.DefaultRing}
+	for e := range w.nodes["a"].Entries().All() {
+		switch e.Key() {
+		case "a":
+			welcome.Self = e
+		case "c":
+			welcome.Peer = e
+		default:
+			welcome.RingIDs = append(welcome.RingIDs, e)
+		}
+	}
+	w.loses = func(string, core.Message) bool { return true }
+	done := w.command("c", func(m *member, out *core.Output) core.Ticket {
+		welcome.Ticket = m.Rejoin(w.now, "a", out)
+		m.Receive(w.now, "a", welcome, out)
+		return welcome.Ticket
+	})
+	if c := w.nodes["c"]; !errors.Is(done.Err, core.ErrRemoved) || !c.StaysOut() {
+		t.Errorf("the search ends with %v and the ring [%s], want ErrRemoved and no ring", done.Err, w.ring("c"))
+	}
+}
+
+// A meeting may bring a conflict policy under which an earlier departure of one of the
+// two nodes wins. That node must write its entry again, whichever side asked.
+func TestMeetingThatChangesPolicyKeepsBothNodes(t *testing.T) {
+	for _, pair := range [][2]string{{"a", "b"}, {"b", "a"}} {
+		w := newWorld(t, core.Config{}, "a", "b", "c")
+		w.meet("a", "b")
+		w.run(time.Second)
+		w.command("b", func(m *member, out *core.Output) core.Ticket { return m.Leave(w.now, out) })
+		w.run(time.Second)
+		w.command("a", func(m *member, out *core.Output) core.Ticket {
+			return m.Configure(w.now, placement.Settings{Weight: 1, Policy: placement.RemoveWins}, out)
+		})
+		w.meet("c", "b")
+		w.run(time.Second)
+		w.update("c", "b", 2) // later than the departure, and concurrent with it
+		w.run(time.Second)
+		if err := w.meet(pair[0], pair[1]); err != nil {
+			t.Errorf("%s meets %s: %v", pair[0], pair[1], err)
+		}
+		w.run(5 * time.Second)
+		w.agree("a:1 b:2 c:1", "a", "b", "c")
+	}
+}
