@@ -30,8 +30,10 @@ type Cluster struct {
 	commands *genserver.Server // of operators
 	store    *snapshot.Store   // nil without a directory
 
-	finder *discovery.Finder // of members; nil if there is nowhere to look
-	first  atomic.Bool       // Join leads to nobody but this node
+	finder  *discovery.Finder // resolves the seeds; nil if there are none
+	first   atomic.Bool       // all seeds lead to this node
+	reached atomic.Bool       // the node has reached another member since it started
+	started time.Time
 
 	inbox   inbox
 	events  eventLog
@@ -68,7 +70,7 @@ func Start(ctx context.Context, c Config) (*Cluster, error) {
 	}
 	cl := &Cluster{
 		cfg: c.public(), signs: len(c.Sign) > 0, log: cmp.Or(c.Logger, slog.New(slog.DiscardHandler)),
-		ready: make(chan struct{}), closed: make(chan struct{}),
+		ready: make(chan struct{}), closed: make(chan struct{}), started: time.Now(),
 	}
 	cl.log = cl.log.With("node", c.ID)
 	state, err := cl.load()

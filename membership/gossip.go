@@ -161,6 +161,7 @@ func (g *gossip) carryOut(now time.Time) {
 		clear(out.Events)
 		g.spare = core.Output{Sends: again(out.Sends), Links: again(out.Links), Events: again(out.Events), Done: again(out.Done)}
 	}
+	g.trackContact()
 	g.arm(now)
 }
 

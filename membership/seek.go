@@ -4,16 +4,26 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/clusterluck/clusterluck/membership/internal/core"
 	"github.com/clusterluck/clusterluck/membership/internal/discovery"
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// finder returns what looks for the members of c.Join, nil if there is nothing to
-// look for.
+const (
+	// maxSeedDials limits the number of seed addresses that are contacted at once.
+	maxSeedDials = 32
+
+	// seedStagger is the head start of one attempt over the next. A seed that answers
+	// within it usually makes the remaining attempts unnecessary.
+	seedStagger = 50 * time.Millisecond
+)
+
+// finder returns the resolver of the seeds in c.Join, or nil if there are none.
 func (c Config) finder(addr string) (*discovery.Finder, error) {
 	if len(c.Join) == 0 {
 		return nil, nil
@@ -25,65 +35,150 @@ func (c Config) finder(addr string) (*discovery.Finder, error) {
 	return f, nil
 }
 
-// seek looks for members to meet: quickly while the node is alone, and at times later,
-// for clusters that began apart. Once somebody decided that the node is out, it meets
-// nobody until it is in a ring again.
+// trackContact passes the core's connectivity on to the seed search and to readiness. It
+// runs after every input, because a link can change without changing the view.
+func (g *gossip) trackContact() {
+	if !g.reached.Load() && !g.node.Isolated() {
+		g.reached.Store(true)
+	}
+	if g.finder != nil {
+		g.finder.Hurry(g.node.Searching())
+	}
+}
+
+// A seeker joins the node to the nodes at its seed addresses. It keeps running after the
+// node has joined, so that clusters that formed separately merge.
+type seeker struct {
+	*Cluster
+	queue    []seedAddr
+	dialing  map[string]bool // by address
+	contacts map[seedAddr]core.Contact
+	filter   *core.SeedFilter // nil if outdated
+	results  chan seedResult
+}
+
+// A seedAddr is one address of a seed.
+type seedAddr struct{ seed, addr string }
+
+// A seedResult is the outcome of an attempt to join through a seed address.
+type seedResult struct {
+	seedAddr
+	id  string
+	err error
+}
+
+// seek runs the seed search until ctx ends.
 func (c *Cluster) seek(ctx context.Context) {
-	were := make(map[string]tenant) // by address
-	for found := range c.finder.Answers(ctx) {
-		maps.DeleteFunc(were, func(addr string, t tenant) bool {
-			return t.seed == found.Seed && !slices.Contains(found.Addrs, addr)
-		})
-		if found.Err != nil {
-			c.log.Warn("seed lookup failed", "err", found.Err)
-		}
-		c.first.Store(found.Nobody)
-		for _, addr := range found.Addrs {
-			if c.view.Load().staysOut || c.knows(addr, were[addr]) {
-				continue
-			}
-			id, err := c.meet(ctx, addr, (*core.Node).Rejoin)
-			if err == nil {
-				were[addr] = tenant{seed: found.Seed, id: id, epoch: c.epoch(id)}
-			}
-			c.finder.Itself(addr, errors.Is(err, transport.ErrSelf))
-			switch {
-			case errors.Is(err, ErrRemoved) && !c.Alone():
-				c.log.Info("not joining seed: one of the two nodes was removed from the other's ring", "addr", addr)
-			case errors.Is(err, ErrRemoved):
-				c.log.Error("cannot rejoin the cluster; staying standalone", "err", err)
-			case errors.Is(err, transport.ErrRefused), errors.As(err, new(*transport.StatusError)):
-				c.log.Warn("seed rejected this node; check that the cookie matches and the node ID is unique", "err", err)
-			case err != nil:
-				c.log.Info("failed to join through seed", "err", err)
-			case c.view.Load().alone:
-			default:
-				c.log.Info("joined through seed", "addr", addr)
+	answers := make(chan discovery.Answer)
+	c.running.Go(func() {
+		for a := range c.finder.Answers(ctx) {
+			select {
+			case answers <- a:
+			case <-ctx.Done():
 			}
 		}
-	}
-}
-
-// A tenant is the member that was met at an address. It may say that it is elsewhere, by a
-// host name.
-type tenant struct {
-	seed  string // that led there
-	id    string
-	epoch uint64 // of the life that was met: the next may be at another address, and say the same
-}
-
-// knows reports whether a member has an address, or is the one that was met there, and has
-// been alive since.
-func (c *Cluster) knows(addr string, was tenant) bool {
-	return !c.Alone() && slices.ContainsFunc(c.Members(), func(m Member) bool {
-		return m.Addr == addr || m.ID == was.id && m.Status == StatusAlive && c.epoch(m.ID) == was.epoch
 	})
+	s := seeker{
+		Cluster: c, dialing: make(map[string]bool), contacts: make(map[seedAddr]core.Contact),
+		results: make(chan seedResult, maxSeedDials),
+	}
+	var stagger <-chan time.Time // nil if the next attempt may start
+	for {
+		select {
+		case a := <-answers:
+			s.enqueue(a)
+		case r := <-s.results:
+			s.finish(r)
+			stagger = nil
+		case <-stagger:
+			stagger = nil
+		case <-ctx.Done():
+			return
+		}
+		if stagger == nil && s.dialNext(ctx) {
+			stagger = time.After(seedStagger)
+		}
+	}
 }
 
-// epoch returns which life of a node this one knows of.
-func (c *Cluster) epoch(id string) uint64 {
-	if r, ok := c.view.Load().recs.Get(id); ok {
-		return r.Epoch
+// enqueue replaces the queued addresses of a seed. The new ones go first, so that a seed
+// with many dead addresses does not delay the others.
+func (s *seeker) enqueue(a discovery.Answer) {
+	if a.Err != nil {
+		s.log.Warn("seed lookup failed", "err", a.Err)
 	}
-	return 0
+	s.first.Store(a.Nobody)
+	fresh, listed := make([]seedAddr, len(a.Addrs)), make(map[string]bool)
+	for i, addr := range a.Addrs {
+		fresh[i], listed[addr] = seedAddr{a.Seed, addr}, true
+	}
+	maps.DeleteFunc(s.contacts, func(at seedAddr, _ core.Contact) bool { return at.seed == a.Seed && !listed[at.addr] })
+	s.queue = append(fresh, slices.DeleteFunc(s.queue, func(at seedAddr) bool { return at.seed == a.Seed })...)
+	s.filter = nil
+}
+
+// dialNext starts an attempt at the next address that is worth dialing, and reports
+// whether it did.
+func (s *seeker) dialNext(ctx context.Context) bool {
+	for len(s.queue) > 0 && len(s.dialing) < maxSeedDials && s.refreshFilter(ctx) {
+		at := s.queue[0]
+		s.queue = s.queue[1:]
+		if s.dialing[at.addr] || !s.filter.WorthDialing(at.addr, s.contacts[at]) {
+			continue
+		}
+		s.dialing[at.addr] = true
+		s.running.Go(func() {
+			id, err := s.meet(ctx, at.addr, (*core.Node).Rejoin)
+			if ctx.Err() == nil {
+				s.results <- seedResult{at, id, err}
+			}
+		})
+		return true
+	}
+	return false
+}
+
+// refreshFilter replaces an outdated filter. It reports false if ctx ends first.
+func (s *seeker) refreshFilter(ctx context.Context) bool {
+	if s.filter != nil {
+		return true
+	}
+	filters := make(chan core.SeedFilter, 1)
+	s.do(func(g *gossip, _ time.Time) { filters <- g.node.SeedFilter() })
+	select {
+	case f := <-filters:
+		s.filter = &f
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// finish records and logs the outcome of an attempt.
+func (s *seeker) finish(r seedResult) {
+	delete(s.dialing, r.addr)
+	if r.id != "" {
+		s.filter = nil
+	}
+	v := s.view.Load()
+	if rec, ok := v.recs.Get(r.id); ok && r.err == nil {
+		s.contacts[r.seedAddr] = core.Contact{Node: r.id, Epoch: rec.Epoch}
+	}
+	s.finder.Itself(r.addr, errors.Is(r.err, transport.ErrSelf))
+	switch err := r.err; {
+	case errors.Is(err, ErrRemoved) && !v.alone:
+		s.log.Info("not joining seed: one of the two nodes was removed from the other's ring", "addr", r.addr)
+	case errors.Is(err, ErrRemoved):
+		s.log.Error("cannot rejoin the cluster; staying standalone", "err", err)
+	case errors.Is(err, transport.ErrRefused), errors.As(err, new(*transport.StatusError)):
+		s.log.Warn("seed rejected this node; check that the cookie matches and the node ID is unique", "err", err)
+	case err != nil:
+		level := slog.LevelInfo
+		if r.id == "" && !v.alone && s.reached.Load() {
+			level = slog.LevelDebug // a dead seed is routine once the node has joined
+		}
+		s.log.Log(s.life, level, "failed to join through seed", "err", err)
+	case !v.alone:
+		s.log.Info("joined through seed", "addr", r.addr)
+	}
 }

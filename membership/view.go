@@ -35,9 +35,6 @@ func (g *gossip) publish() {
 	if old != nil && old.digest == digest && old.ring == g.node.Ring() && old.alone == g.node.Alone() && old.staysOut == g.node.StaysOut() && old.out == g.node.Out() {
 		return
 	}
-	if g.finder != nil {
-		g.finder.Alone(g.node.Alone() && !g.node.StaysOut())
-	}
 	if keys := entryOf(g.node, placement.Keys); keys != g.keys {
 		g.keys = keys
 		g.pickCookies()

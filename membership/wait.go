@@ -22,8 +22,10 @@ const hadEvent = "had"
 // down, stopped or in [StatusUnheard].
 //
 // If Config.Join is set, WaitConverged first waits for the node to join a cluster,
-// unless all seeds resolve to the node itself, or the node has left or was removed. If
-// ctx ends first, the error lists the members that are still behind.
+// unless all seeds resolve to the node itself, or the node has left or was removed. A
+// node that restored a ring with other members from Config.Dir likewise waits until it
+// reaches one of them, but only during its first 45 seconds, because they may be waiting
+// for it to start. If ctx ends first, the error lists the members that are still behind.
 //
 // WaitConverged opens no connections: each member polls its neighbors. In a large
 // cluster this adds messages for the duration of the wait, and their number does not
@@ -40,6 +42,23 @@ func (c *Cluster) WaitConverged(ctx context.Context) error {
 		return fmt.Errorf("membership: not converged: %w", err)
 	}
 	return nil
+}
+
+// rejoinGrace is how long a restarted member that reaches no other counts as still
+// joining. It outlasts the 30 s for which Kubernetes caches DNS records. It is finite
+// because the first pod of an ordered rollout must become ready before the next starts.
+const rejoinGrace = 45 * time.Second
+
+// joining reports whether the seed search may yet connect the node to its cluster for the
+// first time since it started. members is the size of the ring in v.
+func (c *Cluster) joining(v *view, members int) bool {
+	switch {
+	case len(c.cfg.Join) == 0 || v.staysOut || c.first.Load():
+		return false
+	case v.alone:
+		return true
+	}
+	return members > 1 && !c.reached.Load() && time.Since(c.started) < rejoinGrace
 }
 
 // converge waits until no member is missing. If ctx or the node ends first it returns the
@@ -128,7 +147,7 @@ func (h *holders) look(c *Cluster, now time.Time) {
 // missing returns the members that are alive and have not had the ring, or this node if it has
 // yet to come into one.
 func (h *holders) missing(c *Cluster) (ids []string) {
-	if h.view.alone && len(c.cfg.Join) > 0 && !h.view.staysOut && !c.first.Load() {
+	if c.joining(h.view, len(h.ids)) {
 		return []string{c.cfg.ID}
 	}
 	for i, id := range h.ids {

@@ -38,9 +38,9 @@ type Config struct {
 	Rand       *rand.Rand                 // for order and pauses; seeded by chance
 
 	Timeout    time.Duration // of a lookup; 15 s, which is enough to try three DNS servers
-	PauseMin   time.Duration // after the first lookup of a node that is alone; 500 ms
+	PauseMin   time.Duration // after the first lookup in a hurry; 500 ms
 	PauseMax   time.Duration // up to which that pause doubles; 10 s
-	PauseLater time.Duration // between the lookups of a node that is not alone; 1 min
+	PauseLater time.Duration // between lookups when not in a hurry; 1 min
 }
 
 func (c Config) withDefaults() Config {

@@ -2,8 +2,8 @@
 // given, or that DNS has for a name or a service.
 //
 // A [Finder] looks up each seed on its own, so that one name without an answer does
-// not hold up the others: again and again, with growing pauses, while the node is
-// alone, and at a slow pace later, so that clusters that began apart find each other.
+// not hold up the others: again and again, with growing pauses, while the node
+// misses members, and at a slow pace later, so that clusters that began apart find each other.
 // That a name has no address yet, or one where nobody answers, is how a cluster
 // starts, and no reason to give up.
 //

@@ -14,12 +14,13 @@ import (
 // An Answer is what one lookup found.
 type Answer struct {
 	Seed string // that was looked up; empty: all seeds that are addresses
-	// Addrs are to be dialed. They stand in random order, without those of the node
-	// itself, and without those that the last answer for another seed had.
+	// Addrs are to be dialed. They are in random order, and exclude the node's own.
 	Addrs []string
 	Err   error // says which name has no address and why; others may have some
 	// Nobody says that each seed was looked up by now, and leads to the node itself only.
 	Nobody bool
+
+	partial bool // the lookup is still running, and will yield another answer
 }
 
 // A Finder looks for members. Any number of goroutines may use it.
@@ -28,19 +29,19 @@ type Finder struct {
 	seeds []seed
 
 	mu      sync.Mutex
-	alone   bool
-	changed chan struct{} // closed when alone changes
+	hurry   bool
+	changed chan struct{} // closed when hurry changes
 	itself  map[string]bool
 }
 
-// New returns a Finder for a node that is alone. Its error says which seed is none.
+// New returns a Finder that starts in a hurry. Its error says which seed is none.
 func New(c Config) (*Finder, error) {
 	c = c.withDefaults()
 	seeds, err := c.parse()
 	if err != nil {
 		return nil, err
 	}
-	return &Finder{cfg: c, seeds: seeds, alone: true, changed: make(chan struct{}), itself: make(map[string]bool)}, nil
+	return &Finder{cfg: c, seeds: seeds, hurry: true, changed: make(chan struct{}), itself: make(map[string]bool)}, nil
 }
 
 // Itself says whether an address was seen to lead to the node itself, such as one that a
@@ -62,13 +63,13 @@ func (f *Finder) others(addrs []string) bool {
 	return slices.ContainsFunc(addrs, func(addr string) bool { return !f.itself[addr] })
 }
 
-// Alone says whether the node has nobody yet, or nobody any more: then all seeds are
-// looked up at once, and soon again.
-func (f *Finder) Alone(alone bool) {
+// Hurry sets the pace of the lookups. When hurry becomes true, all seeds are looked up at
+// once, and then at short intervals.
+func (f *Finder) Hurry(hurry bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if alone != f.alone {
-		f.alone = alone
+	if hurry != f.hurry {
+		f.hurry = hurry
 		close(f.changed)
 		f.changed = make(chan struct{})
 	}
@@ -87,8 +88,7 @@ func (f *Finder) Answers(ctx context.Context) iter.Seq[Answer] {
 			rng := rand.New(rand.NewPCG(f.cfg.Rand.Uint64(), f.cfg.Rand.Uint64()))
 			running.Go(func() { f.follow(ctx, s, rng, answers) })
 		}
-		seedOf := make(map[string]string) // by address, of the last answers
-		nobody := make(map[string]bool)   // by seed, of the same
+		nobody := make(map[string]bool) // by seed, for its last answer
 		for _, s := range f.seeds {
 			nobody[s.text] = false
 		}
@@ -97,16 +97,8 @@ func (f *Finder) Answers(ctx context.Context) iter.Seq[Answer] {
 			case <-ctx.Done():
 				return
 			case a := <-answers:
-				nobody[a.Seed] = a.Err == nil && !f.others(a.Addrs)
+				nobody[a.Seed] = !a.partial && a.Err == nil && !f.others(a.Addrs)
 				a.Nobody = !slices.Contains(slices.Collect(maps.Values(nobody)), false)
-				maps.DeleteFunc(seedOf, func(_, seed string) bool { return seed == a.Seed })
-				a.Addrs = slices.DeleteFunc(a.Addrs, func(addr string) bool {
-					_, known := seedOf[addr]
-					if !known {
-						seedOf[addr] = a.Seed
-					}
-					return known
-				})
 				if !yield(a) {
 					return
 				}
@@ -119,47 +111,56 @@ func (f *Finder) Answers(ctx context.Context) iter.Seq[Answer] {
 func (f *Finder) follow(ctx context.Context, s seed, rng *rand.Rand, answers chan<- Answer) {
 	p := pace{finder: f, rng: rng}
 	p.read()
-	for {
+	send := func(a Answer) {
 		select {
-		case answers <- f.look(ctx, s, rng):
+		case answers <- a:
 		case <-ctx.Done():
-			return
 		}
+	}
+	for {
+		f.look(ctx, s, rng, send)
 		if !p.wait(ctx) {
 			return
 		}
 	}
 }
 
-// look looks a seed up once.
-func (f *Finder) look(ctx context.Context, s seed, rng *rand.Rand) Answer {
+// look looks a seed up once, and sends its partial answers and then the final one.
+func (f *Finder) look(ctx context.Context, s seed, rng *rand.Rand, send func(Answer)) {
 	ctx, cancel := context.WithTimeout(ctx, f.cfg.Timeout)
 	defer cancel()
-	addrs, err := s.look(ctx, rng)
+	addrs, err := s.look(ctx, rng, func(addrs []string) {
+		send(Answer{Seed: s.text, Addrs: f.arrange(addrs, rng), partial: true})
+	})
 	if err != nil {
 		err = fmt.Errorf("seed %q: %w", s.text, err)
 	}
-	slices.Sort(addrs) // for DNS has an order of its own
+	send(Answer{Seed: s.text, Addrs: f.arrange(addrs, rng), Err: err})
+}
+
+// arrange removes duplicates and the node's own addresses, and shuffles the rest in place.
+func (f *Finder) arrange(addrs []string, rng *rand.Rand) []string {
+	slices.Sort(addrs) // the order must depend on rng alone, not on DNS
 	own := f.cfg.own()
-	addrs = slices.DeleteFunc(addrs, func(addr string) bool { return own[addr] })
+	addrs = slices.DeleteFunc(slices.Compact(addrs), func(addr string) bool { return own[addr] })
 	rng.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
-	return Answer{Seed: s.text, Addrs: addrs, Err: err}
+	return addrs
 }
 
 // A pace says when a seed is looked up again.
 type pace struct {
 	finder  *Finder
 	rng     *rand.Rand
-	alone   bool
+	hurry   bool
 	changed <-chan struct{}
-	next    time.Duration // the next pause while the node is alone
+	next    time.Duration // the next pause while in a hurry
 }
 
-// read asks whether the node is alone, and starts with the shortest pause.
+// read loads the current pace, and starts with the shortest pause.
 func (p *pace) read() {
 	p.finder.mu.Lock()
 	defer p.finder.mu.Unlock()
-	p.alone, p.changed = p.finder.alone, p.finder.changed
+	p.hurry, p.changed = p.finder.hurry, p.finder.changed
 	p.next = p.finder.cfg.PauseMin
 }
 
@@ -169,7 +170,7 @@ func (p *pace) read() {
 func (p *pace) wait(ctx context.Context) bool {
 	for {
 		pause := p.finder.cfg.PauseLater
-		if p.alone {
+		if p.hurry {
 			pause = p.next
 			p.next = min(2*p.next, p.finder.cfg.PauseMax)
 		}
@@ -182,7 +183,7 @@ func (p *pace) wait(ctx context.Context) bool {
 			return false
 		case <-p.changed:
 			timer.Stop()
-			if p.read(); p.alone {
+			if p.read(); p.hurry {
 				return true
 			}
 		}

@@ -286,30 +286,27 @@ func TestOrderIsDrawn(t *testing.T) {
 	}
 }
 
-// An address is dialed for one seed at a time, and goes over to the next when the
-// first one has it no more.
+// Each seed yields all of its addresses: the lookup of another that has the same one may
+// hang.
 func TestSeedsShareAddresses(t *testing.T) {
 	c := discovery.Config{Seeds: []string{"x:7", "y:7"}}
-	shared := map[string][]string{"x": {"10.0.0.1", "10.0.0.2"}, "y": {"10.0.0.2", "10.0.0.3"}}
-	bubble(t, c, shared, func(t *testing.T, f *discovery.Finder, n *names) {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
-		last, changed := make(map[string][]string), false
-		for a := range f.Answers(ctx) {
-			last[a.Seed] = a.Addrs
-			x, y := last["x:7"], last["y:7"]
-			switch {
-			case len(last) == 2 && !changed:
-				if all := slices.Sorted(slices.Values(slices.Concat(x, y))); !slices.Equal(all, []string{"10.0.0.1:7", "10.0.0.2:7", "10.0.0.3:7"}) {
-					t.Fatalf("x has %v and y has %v", x, y)
-				}
-				n.set("x", "10.0.0.1")
-				changed = true
-			case changed && len(x) == 1 && len(y) == 2:
-				return
-			}
+	records := map[string][]string{"x": {"10.0.0.1", "10.0.0.2"}, "y": {"10.0.0.2", "10.0.0.3"}}
+	bubble(t, c, records, func(t *testing.T, f *discovery.Finder, _ *names) {
+		want := []string{"x:7: 10.0.0.1:7 10.0.0.2:7", "y:7: 10.0.0.2:7 10.0.0.3:7"}
+		if got := answers(t, f, 2); !slices.Equal(got, want) {
+			t.Errorf("got %q, want %q", got, want)
 		}
-		t.Errorf("after a minute the seeds have %v", last)
+	})
+}
+
+func TestSilentTargetDoesNotDelayOthers(t *testing.T) {
+	records := map[string][]string{"_clusterluck._tcp.db": {"a 7", "b 7"}, "a": {"10.0.0.1"}, "b": {"silent"}}
+	bubble(t, discovery.Config{Seeds: []string{"srv:db"}}, records, func(t *testing.T, f *discovery.Finder, _ *names) {
+		start := time.Now()
+		got := answers(t, f, 1)
+		if took := time.Since(start); got[0] != "srv:db: 10.0.0.1:7" || took != 2*time.Second {
+			t.Errorf("got %q after %v, want the address of a after 2s", got, took)
+		}
 	})
 }
 

@@ -34,10 +34,10 @@ func TestPauses(t *testing.T) {
 				switch len(pauses) {
 				case 7:
 					for i := range 9 { // to say it again does not put off the next lookup
-						time.AfterFunc(time.Duration(i)*3*s, func() { f.Alone(false) })
+						time.AfterFunc(time.Duration(i)*3*s, func() { f.Hurry(false) })
 					}
 				case len(want):
-					time.AfterFunc(7*s, func() { f.Alone(true) })
+					time.AfterFunc(7*s, func() { f.Hurry(true) })
 				}
 				if len(pauses) == len(want)+3 {
 					break

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
+	"time"
 )
 
 const (
@@ -18,10 +18,15 @@ const (
 	targetsMax = 32                   // of a service whose names are looked up at once; the next time, others are
 )
 
+// partialEvery is how often the resolved targets of a service are reported while the
+// lookup of another one hangs.
+const partialEvery = 2 * time.Second
+
 // A seed is looked up as one.
 type seed struct {
 	text string // as in [Answer.Seed]
-	look func(context.Context, *rand.Rand) ([]string, error)
+	// look returns the addresses. A slow lookup may first pass those found so far to partial.
+	look func(ctx context.Context, rng *rand.Rand, partial func([]string)) ([]string, error)
 }
 
 // parse returns what there is to look up.
@@ -37,7 +42,9 @@ func (c *Config) parse() ([]seed, error) {
 			if !strings.HasPrefix(name, "_") {
 				name = service + name
 			}
-			seeds = append(seeds, seed{text, func(ctx context.Context, rng *rand.Rand) ([]string, error) { return c.service(ctx, rng, name) }})
+			seeds = append(seeds, seed{text, func(ctx context.Context, rng *rand.Rand, partial func([]string)) ([]string, error) {
+				return c.service(ctx, rng, name, partial)
+			}})
 			continue
 		}
 		host, port, err := net.SplitHostPort(text)
@@ -51,11 +58,13 @@ func (c *Config) parse() ([]seed, error) {
 		case c.Verbatim:
 			fixed = append(fixed, text)
 		default:
-			seeds = append(seeds, seed{text, func(ctx context.Context, _ *rand.Rand) ([]string, error) { return c.host(ctx, host, port) }})
+			seeds = append(seeds, seed{text, func(ctx context.Context, _ *rand.Rand, _ func([]string)) ([]string, error) {
+				return c.host(ctx, host, port)
+			}})
 		}
 	}
 	if len(fixed) > 0 {
-		seeds = append(seeds, seed{"", func(context.Context, *rand.Rand) ([]string, error) { return slices.Clone(fixed), nil }})
+		seeds = append(seeds, seed{"", func(context.Context, *rand.Rand, func([]string)) ([]string, error) { return slices.Clone(fixed), nil }})
 	}
 	return seeds, nil
 }
@@ -72,7 +81,7 @@ func (c *Config) host(ctx context.Context, name, port string) ([]string, error) 
 
 // service returns the addresses of the targets of a service. Its priorities and
 // weights say who is to serve clients, and are not looked at.
-func (c *Config) service(ctx context.Context, rng *rand.Rand, name string) ([]string, error) {
+func (c *Config) service(ctx context.Context, rng *rand.Rand, name string, partial func([]string)) ([]string, error) {
 	_, records, err := c.Resolver.LookupSRV(ctx, "", "", name)
 	if len(records) == 0 {
 		return nil, err
@@ -88,15 +97,29 @@ func (c *Config) service(ctx context.Context, rng *rand.Rand, name string) ([]st
 	targets = targets[:min(len(targets), targetsMax)]
 
 	found, errs := make([][]string, len(targets)), make([]error, len(targets))
-	var running sync.WaitGroup
+	done := make(chan int, len(targets))
 	for i, target := range targets {
-		running.Go(func() {
+		go func() {
 			host, port, _ := net.SplitHostPort(target) // joined above
 			found[i], errs[i] = c.host(ctx, host, port)
-		})
+			done <- i
+		}()
 	}
-	running.Wait()
-	return slices.Concat(found...), cmp.Or(err, summary(errs))
+	var addrs []string
+	slow := time.NewTicker(partialEvery)
+	defer slow.Stop()
+	for left := len(targets); left > 0; {
+		select {
+		case i := <-done:
+			addrs = append(addrs, found[i]...)
+			left--
+		case <-slow.C:
+			if len(addrs) > 0 {
+				partial(slices.Clone(addrs))
+			}
+		}
+	}
+	return addrs, cmp.Or(err, summary(errs))
 }
 
 // summary returns how many lookups failed, and why the first of them did.

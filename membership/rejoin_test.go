@@ -1,0 +1,219 @@
+package membership_test
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/transport/transporttest"
+)
+
+// A site is a simulated network with a name service that the test controls.
+type site struct {
+	*testing.T
+	network       *transporttest.Network
+	names         sync.Map // "name:port" to "host:port"
+	dialing, peak atomic.Int32
+}
+
+func onSite(t *testing.T, test func(*site)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		s := &site{T: t, network: transporttest.New(1)}
+		t.Cleanup(func() { s.network.Close() })
+		test(s)
+	})
+}
+
+type siteHost struct {
+	*transporttest.Host
+	site *site
+}
+
+func (h siteHost) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	if to, ok := h.site.names.Load(addr); ok {
+		addr = to.(string)
+	}
+	n := h.site.dialing.Add(1)
+	defer h.site.dialing.Add(-1)
+	for peak := h.site.peak.Load(); n > peak && !h.site.peak.CompareAndSwap(peak, n); {
+		peak = h.site.peak.Load()
+	}
+	return h.Host.Dial(ctx, addr)
+}
+
+// start runs a node at host:7022 until the test ends.
+func (s *site) start(host string, c membership.Config) *membership.Cluster {
+	s.Helper()
+	c.Addr, c.Cookie, c.Network = host+":7022", cookie, siteHost{s.network.Host(host), s}
+	n, err := membership.Start(context.Background(), c)
+	if err != nil {
+		s.Fatal(err)
+	}
+	s.Cleanup(func() { n.Close() })
+	return n
+}
+
+// wantAlive fails the test unless each node lists want members as alive within d.
+func (s *site) wantAlive(d time.Duration, want int, nodes ...*membership.Cluster) {
+	s.Helper()
+	deadline := time.Now().Add(d)
+	for _, n := range nodes {
+		for {
+			alive := 0
+			for _, m := range n.Members() {
+				if m.Status == membership.StatusAlive {
+					alive++
+				}
+			}
+			if alive == want {
+				break
+			}
+			if time.Now().After(deadline) {
+				s.Fatalf("after %v, %s has members %v, want %d alive", d, n.ID(), n.Members(), want)
+			}
+			pass(50 * time.Millisecond)
+		}
+	}
+}
+
+// converges reports whether WaitConverged succeeds within d.
+func converges(n *membership.Cluster, d time.Duration) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), d)
+	defer cancel()
+	return n.WaitConverged(ctx) == nil
+}
+
+func TestSeedReplacedUnderNewIDIsMet(t *testing.T) {
+	for _, crash := range []bool{false, true} {
+		t.Run(fmt.Sprint("crash=", crash), func(t *testing.T) {
+			onSite(t, func(s *site) {
+				join := []string{"seed:7022"}
+				old := s.start("seed", membership.Config{ID: "old", Join: join})
+				a := s.start("a", membership.Config{ID: "a", Join: join})
+				b := s.start("b", membership.Config{ID: "b", Join: join})
+				s.wantAlive(10*time.Second, 3, old, a, b)
+				if crash {
+					old.Kernel().Abort()
+				}
+				old.Close()
+				pass(time.Minute)
+				s.wantAlive(20*time.Second, 3, s.start("seed", membership.Config{ID: "new", Join: join}), a, b)
+			})
+		})
+	}
+}
+
+// pods returns a function that starts pod i of n, with its disk, on a host. The seeds are
+// the names of all pods.
+func (s *site) pods(n int) func(i int, host string) *membership.Cluster {
+	var dirs, join []string
+	for i := range n {
+		dirs, join = append(dirs, s.TempDir()), append(join, fmt.Sprintf("pod%d:7022", i))
+	}
+	return func(i int, host string) *membership.Cluster {
+		return s.start(host, membership.Config{ID: fmt.Sprint("pod", i), Dir: dirs[i], Join: join})
+	}
+}
+
+// publish points the name of pod i to a host.
+func (s *site) publish(i int, host string) {
+	s.names.Store(fmt.Sprintf("pod%d:7022", i), host+":7022")
+}
+
+// formAndStop forms a cluster of n pods and stops them, the last one first.
+func (s *site) formAndStop(n int, start func(int, string) *membership.Cluster) {
+	var nodes []*membership.Cluster
+	for i := range n {
+		s.publish(i, fmt.Sprint("old", i))
+		nodes = append(nodes, start(i, fmt.Sprint("old", i)))
+	}
+	s.wantAlive(10*time.Second, n, nodes...)
+	for i := n - 1; i >= 0; i-- {
+		if !converges(nodes[i], time.Second) {
+			s.Errorf("pod%d is not ready after its successors stopped", i)
+		}
+		nodes[i].Close()
+		pass(time.Second)
+	}
+}
+
+func TestRestartedMembersMeetOnceNamesResolve(t *testing.T) {
+	onSite(t, func(s *site) {
+		start := s.pods(3)
+		s.formAndStop(3, start)
+		nodes := []*membership.Cluster{start(0, "new0"), start(1, "new1"), start(2, "new2")}
+		for _, n := range nodes {
+			if converges(n, 5*time.Second) {
+				t.Errorf("%s is ready although it reaches no member", n.ID())
+			}
+		}
+		for i := range nodes {
+			s.publish(i, fmt.Sprint("new", i))
+		}
+		s.wantAlive(16*time.Second, 3, nodes...)
+		for _, n := range nodes {
+			if !converges(n, time.Second) {
+				t.Errorf("%s is not ready", n.ID())
+			}
+		}
+	})
+}
+
+// An ordered rollout starts a pod only when its predecessor is ready.
+func TestOrderedRestartDoesNotDeadlock(t *testing.T) {
+	onSite(t, func(s *site) {
+		start := s.pods(3)
+		s.formAndStop(3, start)
+		for i, limit := range []time.Duration{46 * time.Second, 5 * time.Second, 5 * time.Second} {
+			s.publish(i, fmt.Sprint("new", i))
+			if !converges(start(i, fmt.Sprint("new", i)), limit) {
+				t.Fatalf("pod%d is not ready after %v", i, limit)
+			}
+		}
+	})
+}
+
+func TestRestartedMemberThatIsItsOnlySeedIsReady(t *testing.T) {
+	onSite(t, func(s *site) {
+		c := membership.Config{ID: "a", Dir: t.TempDir(), Join: []string{"a:7022"}}
+		a, b := s.start("a", c), s.start("b", membership.Config{ID: "b", Join: c.Join})
+		s.wantAlive(10*time.Second, 2, a, b)
+		b.Close()
+		pass(time.Second)
+		a.Close()
+		if !converges(s.start("a", c), time.Second) {
+			t.Error("the last member is not ready after a restart")
+		}
+	})
+}
+
+func TestSilentSeedsAreDialedConcurrently(t *testing.T) {
+	for _, tt := range []struct {
+		silent int
+		limit  time.Duration
+	}{{5, time.Second}, {200, 2 * time.Minute}} {
+		onSite(t, func(s *site) {
+			s.start("a", membership.Config{ID: "a"})
+			s.network.Host("b")
+			join := []string{"a:7022"}
+			for i := range tt.silent {
+				host := fmt.Sprint("silent", i)
+				s.network.Host(host)
+				s.network.Cut("b", host)
+				join = append(join, host+":7022")
+			}
+			s.wantAlive(tt.limit, 2, s.start("b", membership.Config{ID: "b", Join: join}))
+			pass(2 * time.Minute)
+			if peak := int(s.peak.Load()); peak < min(tt.silent, 32) || peak > 33 { // one is for the member
+				t.Errorf("%d silent seeds: up to %d dials at once, want a limit of 32", tt.silent, peak)
+			}
+		})
+	}
+}
