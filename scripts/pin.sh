@@ -23,6 +23,8 @@ stale() {
 			code=("$dir")
 		else
 			code=('*.go' go.mod)
+			# Packages may embed any file below their directories.
+			for dir in $(git ls-files '*/*.go' | cut -d/ -f1 | sort -u); do code+=("$dir"); done
 			for dir in $(git ls-files '*/go.mod'); do code+=(":!${dir%go.mod}"); done
 		fi
 		code+=(':!*_test.go' ':!*/testdata/*' ':!*.md' ':!*go.sum')
@@ -67,11 +69,20 @@ elif ! git diff --quiet HEAD; then
 	exit 2
 fi
 
-tmp=$(mktemp -d)
-trap 'rm -rf "$tmp"' EXIT
+# After a failure, uncommitted pins would look current to the next run, so undo them.
+cleanup() {
+	local status=$?
+	rm -rf "$tmp"
+	[ $status != 0 ] || return 0
+	git checkout -q HEAD -- '*go.mod' '*go.sum'
+	echo "pin.sh: failed, and undid its uncommitted edits; fix the cause, then $retry" >&2
+}
+tmp=$(mktemp -d) retry="run it again"
+trap cleanup EXIT
 for dir in "${released[@]}"; do
 	pin "$dir"
 done
+retry="run make tidy and commit"
 
 # The unreleased modules replace their siblings, but must list versions no older than the pins.
 for file in $(git grep -l "$root.* => " '*/go.mod'); do
