@@ -30,7 +30,8 @@ for dir in $(git grep -l --untracked '^func Fuzz' '*_test.go' | xargs -n 1 dirna
 	read -r package module < <(go -C "$dir" list -f '{{.ImportPath}} {{.Module.Dir}}')
 	# Link each package once, and instrument only its own module: the rest takes a minute to compile.
 	go -C "$module" test -c -gcflags './...=-d=libfuzzer' -o "$tmp/fuzz.test" "$package"
-	for target in $(cd "$dir" && "$tmp/fuzz.test" -test.list '^Fuzz'); do
+	targets=$(cd "$dir" && "$tmp/fuzz.test" -test.list '^Fuzz')
+	for target in $targets; do
 		echo "-- go -C $dir test -run '^\$' -fuzz '^$target\$' -fuzztime $fuzztime"
 		(cd "$dir" && fuzz "$target" "$cache/$package") || failed+=("$target")
 	done
