@@ -89,6 +89,7 @@ var packageRules = []packageRule{
 	{dir: "vectorclock/vectorclocktest", may: []string{"vectorclock"}, external: []string{}},
 	{dir: "internal/tidy", external: []string{}},
 	{dir: "internal/buildinfo", external: []string{}},
+	{dir: "internal/fsync", external: []string{}},
 	{dir: "internal/testenv", external: []string{}},
 
 	{dir: "transport", may: []string{"transport/wire", "transport/internal/session"}, testMay: []string{"transport/transporttest"}},
@@ -118,9 +119,9 @@ var packageRules = []packageRule{
 	{dir: "membership/internal/sim/cmd", may: []string{"membership/internal/sim"}, external: []string{}},
 	{dir: "membership/internal/sim/world", may: []string{"membership/internal/core", "membership/internal/liveness"}, external: []string{}},
 
-	{dir: "cmd/ringbench", may: []string{"cmd/ringbench/...", "internal/buildinfo", "hashring", "vectorclock"}},
+	{dir: "cmd/ringbench", may: []string{"cmd/ringbench/...", "internal/buildinfo", "internal/fsync", "hashring", "vectorclock"}},
 	{
-		dir: "cmd/clusterluck", may: []string{"cmd/clusterluck/...", "internal/buildinfo", "membership", "transport", "transport/genserver", "transport/wire", "hashring", "vectorclock"},
+		dir: "cmd/clusterluck", may: []string{"cmd/clusterluck/...", "internal/buildinfo", "internal/fsync", "membership", "transport", "transport/genserver", "transport/wire", "hashring", "vectorclock"},
 		testMay: []string{"transport/transporttest"},
 	},
 	{dir: "fuzz", may: everyExported("fuzz/...")},

@@ -41,9 +41,9 @@ func (e *Error) Unwrap() error { return e.Err }
 func (e *Error) Is(target error) bool { return target == ErrFull && full(e.Err) }
 
 func full(err error) bool {
-	const diskFull = syscall.Errno(112) // on Windows
+	const handleDiskFull, diskFull = syscall.Errno(39), syscall.Errno(112) // on Windows
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) ||
-		runtime.GOOS == "windows" && errors.Is(err, diskFull)
+		runtime.GOOS == "windows" && (errors.Is(err, diskFull) || errors.Is(err, handleDiskFull))
 }
 
 // failed returns the Error of an operation.

@@ -7,7 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
+
+	"github.com/clusterluck/clusterluck/internal/fsync"
 )
 
 // WriteFile replaces a file by what write writes, whole or not at all, and readable by
@@ -75,14 +76,7 @@ func replace(path string, mode fs.FileMode, write func(io.Writer) error) error {
 	if err != nil {
 		return errors.Join(err, os.Remove(f.Name()))
 	}
-	if runtime.GOOS == "windows" { // which has no such call, and needs none
-		return nil
-	}
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return fsync.Dir(dir)
 }
 
 // cause takes the temporary name out of an error: the user never gave it.

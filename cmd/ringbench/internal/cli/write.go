@@ -9,8 +9,9 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strconv"
+
+	"github.com/clusterluck/clusterluck/internal/fsync"
 )
 
 // WriteFile replaces path by what write writes, whole or not at all: it writes
@@ -64,7 +65,7 @@ func writeFile(path string, write func(io.Writer) error) (err error) {
 		return err
 	}
 	renamed = true
-	return syncDir(dir)
+	return fsync.Dir(dir)
 }
 
 // writeDevice writes to what cannot be replaced, such as /dev/stdout.
@@ -93,18 +94,6 @@ func fill(f *os.File, write func(io.Writer) error) (err error) {
 		return err
 	}
 	return f.Sync()
-}
-
-// syncDir makes a rename in dir last. Windows has no such call and needs none.
-func syncDir(dir string) error {
-	if runtime.GOOS == "windows" {
-		return nil
-	}
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }
 
 // cause takes the temporary name out of an error, since the user never gave it.
