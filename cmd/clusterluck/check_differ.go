@@ -17,7 +17,7 @@ func plainError(err error) string {
 	var timeout interface{ Timeout() bool }
 	switch {
 	case errors.Is(err, transport.ErrRefused):
-		return "it refuses the cookie"
+		return "it closed the connection: its cookie or version differs, or a proxy or port forwarder cannot reach it"
 	case errors.Is(err, context.DeadlineExceeded), errors.As(err, &timeout) && timeout.Timeout():
 		return "timed out"
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -39,7 +38,7 @@ With -f and -o json the events are not in an array: one follows the other.`,
 					}
 					return format.WriteJSON(e.stdout, event.New(x))
 				})
-				if errors.Is(context.Cause(ctx), cli.ErrUnread) || errors.Is(err, syscall.EPIPE) {
+				if errors.Is(context.Cause(ctx), cli.ErrUnread) || cli.IsBrokenPipe(err) {
 					return nil
 				}
 				return err

@@ -37,9 +37,10 @@ const serveLong = `serve runs a node until it is interrupted. Without flags it l
 the name of this machine, and makes a cookie in the user's config directory that the other
 commands find there.
 
-A cookie file may have several cookies, one a line: the first is used, the others are
-accepted too. SIGHUP has it read again. SIGTERM and Ctrl-C end the node in order: it keeps
-its place in the ring, and comes back with its --data-dir.
+A cookie file holds one cookie per line: the node dials with the first and accepts all.
+Lines that start with # are comments. SIGHUP reloads the cookie file and the TLS files.
+SIGTERM and Ctrl-C shut the node down gracefully: it keeps its place in the ring, and
+resumes from its --data-dir.
 
 --http serves the live page at /ui, and /healthz, /readyz, /metrics and /api/v1. On an
 address that others can reach all but the first two need a token.`
@@ -106,9 +107,11 @@ func (e *env) serve(ctx context.Context, s *serveFlags) error {
 	web.tell(note, s)
 	go s.expect(life, c, config.Logger)
 	go e.tellEvents(life, c, config.Logger)
+	certs := tlsReloader{e.target.tls, config.TLS}
 	for {
 		select {
 		case <-hangup:
+			certs.reload(c.Kernel(), config.Logger)
 			e.reread(ctx, c, config.Logger)
 			later = time.After(time.Second) // a shell may say so before its terminal is gone
 		case <-later:
@@ -145,7 +148,7 @@ func (e *env) reread(ctx context.Context, c *membership.Cluster, log *slog.Logge
 func explain(c membership.Config, err error) error {
 	var address *net.OpError
 	switch {
-	case errors.Is(err, syscall.EADDRINUSE):
+	case cli.IsAddrInUse(err):
 		return cli.Usagef("%s is in use, perhaps by another node: name another --port", c.Addr)
 	case errors.As(err, &address):
 		return cli.Usagef("%w: name an address of this machine with --host", err)

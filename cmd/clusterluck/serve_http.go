@@ -10,8 +10,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"strings"
-	"syscall"
 	"time"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
@@ -43,7 +41,7 @@ func (e *env) listen(s *serveFlags) (*web, error) {
 		return nil, nil
 	}
 	l, err := net.Listen("tcp", s.http)
-	if errors.Is(err, syscall.EADDRINUSE) && e.finder.Origins["http"] == settings.FromDefault {
+	if cli.IsAddrInUse(err) && e.finder.Origins["http"] == settings.FromDefault {
 		l, err = net.Listen("tcp", "127.0.0.1:0")
 	}
 	if err != nil {
@@ -98,21 +96,6 @@ func (w *web) tell(note func(string, ...any), s *serveFlags) {
 		note("the live page is at %s/ui?token=%s", w.url(), w.token)
 		note("who has this token sees all of the cluster; it travels unencrypted, and is another one at the next start")
 	}
-}
-
-func readToken(path string) (string, error) {
-	data, err := os.ReadFile(path)
-	if err != nil {
-		return "", cli.Usagef("--http-token-file: %w", err)
-	}
-	token := strings.TrimSpace(string(data))
-	if len(token) < tokenMin {
-		return "", cli.Usagef("--http-token-file: %s has %d characters: a token has at least %d", path, len(token), tokenMin)
-	}
-	if strings.Trim(token, tokenChars) != "" {
-		return "", cli.Usagef("--http-token-file: %s has more than a token: use letters, digits and -._~+/=", path)
-	}
-	return token, nil
 }
 
 // url returns the address for people. One that stands for all addresses of this machine is

@@ -147,26 +147,6 @@ func (e *env) findCookies() ([]string, error) {
 	return []string{cookie}, nil
 }
 
-// readCookies returns the lines of a cookie file that are not empty.
-func readCookies(path string) (cookies []string, err error) {
-	data, err := os.ReadFile(path)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return nil, cli.Errorf(cli.ExitNotFound, "no cookie: %w; run clusterluck serve here first, or name a --cookie-file", err)
-	case err != nil:
-		return nil, cli.Usagef("cookie: %w", err)
-	}
-	for line := range strings.Lines(string(data)) {
-		if line = strings.TrimSpace(line); line != "" {
-			cookies = append(cookies, line)
-		}
-	}
-	if len(cookies) == 0 {
-		return nil, cli.Usagef("cookie: %s is empty: write one into it, such as clusterluck cookie new prints", path)
-	}
-	return cookies, nil
-}
-
 // writeNew writes a file that nobody else may read, unless it exists.
 func writeNew(path, text string) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)

@@ -27,8 +27,6 @@ func newLinks() *links {
 func (l *links) dial(e *env) func(context.Context) (*client.Client, error) {
 	where := e.target
 	where.instance, where.timeout = "", 0 // they do not matter to the connection
-	who := where
-	who.hostname, who.port = "", 0
 	return func(ctx context.Context) (*client.Client, error) {
 		c := l.to[where]
 		if c != nil && c.Connected() {
@@ -38,21 +36,17 @@ func (l *links) dial(e *env) func(context.Context) (*client.Client, error) {
 			delete(l.to, where)
 			l.tell(e, "Disconnected from %s", c.Node)
 		}
+		tool, err := l.tool(ctx, e)
+		if err != nil {
+			return nil, err
+		}
 		ctx, cancel := context.WithTimeout(ctx, e.target.timeout)
 		defer cancel()
-		tool, ok := l.tools[who]
-		if !ok {
-			var err error
-			if tool, err = e.tool(ctx); err != nil {
-				return nil, err
-			}
-			l.tools[who] = tool
-		}
-		c, err := tool.Dial(ctx, e.target.addr())
+		c, err = tool.Dial(ctx, e.target.addr())
 		if err != nil {
 			if cli.Code(err) == cli.ExitRefused && !l.use(tool) { // the file may have another cookie the next time
 				tool.Abort()
-				delete(l.tools, who)
+				delete(l.tools, e.target.credentials())
 			}
 			return nil, err
 		}
@@ -61,6 +55,24 @@ func (l *links) dial(e *env) func(context.Context) (*client.Client, error) {
 		l.tell(e, "Connected to %s", c.Node)
 		return c, nil
 	}
+}
+
+// tool returns the tool for the command's credentials, and starts it if there is none.
+func (l *links) tool(ctx context.Context, e *env) (tool client.Tool, err error) {
+	tool, ok := l.tools[e.target.credentials()]
+	if !ok {
+		if tool, err = e.tool(ctx); err == nil {
+			l.tools[e.target.credentials()] = tool
+		}
+	}
+	return tool, err
+}
+
+// credentials returns t with only the fields that decide how it authenticates.
+func (t *target) credentials() target {
+	c := *t
+	c.instance, c.timeout, c.hostname, c.port = "", 0, "", 0
+	return c
 }
 
 // use reports whether a tool has a connection that works.

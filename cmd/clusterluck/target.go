@@ -2,10 +2,8 @@ package main
 
 import (
 	"context"
-	"crypto/tls"
 	"crypto/x509"
 	"net"
-	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -33,9 +31,6 @@ type target struct {
 	tls        tlsFiles
 	timeout    time.Duration
 }
-
-// tlsFiles are what TLS is set up with. Without any of them there is none.
-type tlsFiles struct{ ca, cert, key string }
 
 func (t *target) flags(f *pflag.FlagSet) {
 	f.StringVarP(&t.instance, "instance", "I", "", "id that the node is expected to have; it only warns if it has another")
@@ -122,45 +117,6 @@ func (t *target) cookie() (string, error) {
 	return readCookie(path)
 }
 
-// readCookie returns the cookie of a file that is used: the first, if there are several.
-func readCookie(path string) (string, error) {
-	cookies, err := readCookies(path)
-	if err != nil {
-		return "", err
-	}
-	return cookies[0], nil
-}
-
-// config returns the TLS configuration that the files make, nil if there are none.
-func (f tlsFiles) config() (*tls.Config, error) {
-	if f == (tlsFiles{}) {
-		return nil, nil
-	}
-	c := &tls.Config{MinVersion: tls.VersionTLS13}
-	if f.ca != "" {
-		data, err := os.ReadFile(f.ca)
-		if err != nil {
-			return nil, cli.Usagef("--tls-ca: %w", err)
-		}
-		c.RootCAs = x509.NewCertPool()
-		if !c.RootCAs.AppendCertsFromPEM(data) {
-			return nil, cli.Usagef("--tls-ca: %s has no certificate in PEM", f.ca)
-		}
-		c.ClientCAs, c.ClientAuth = c.RootCAs, tls.RequireAndVerifyClientCert
-	}
-	if (f.cert == "") != (f.key == "") {
-		return nil, cli.Usagef("--tls-cert and --tls-key need each other")
-	}
-	if f.cert != "" {
-		cert, err := tls.LoadX509KeyPair(f.cert, f.key)
-		if err != nil {
-			return nil, cli.Usagef("--tls-cert and --tls-key: %w", err)
-		}
-		c.Certificates = []tls.Certificate{cert}
-	}
-	return c, nil
-}
-
 // ask has f talk to the node that the flags name: over the connection of the session, or
 // over one of its own. The context that f gets ends after --timeout.
 func (e *env) ask(ctx context.Context, f func(context.Context, *client.Client) error) (err error) {
@@ -188,12 +144,12 @@ func (e *env) ask(ctx context.Context, f func(context.Context, *client.Client) e
 
 // dial connects to the node that the flags name.
 func (e *env) dial(ctx context.Context) (*client.Client, error) {
-	ctx, cancel := context.WithTimeout(ctx, e.target.timeout)
-	defer cancel()
 	tool, err := e.tool(ctx)
 	if err != nil {
 		return nil, err
 	}
+	ctx, cancel := context.WithTimeout(ctx, e.target.timeout)
+	defer cancel()
 	c, err := tool.Dial(ctx, e.target.addr())
 	if err != nil {
 		tool.Abort()
@@ -210,7 +166,8 @@ func (e *env) checkInstance(c *client.Client) {
 	}
 }
 
-// tool starts what connects to nodes, with the cookie that the flags name.
+// tool starts what connects to nodes, with the cookie that the flags name. Call it before a
+// timeout starts: stretching a passphrase can take seconds on a busy machine.
 func (e *env) tool(ctx context.Context) (t client.Tool, err error) {
 	cookie, err := e.target.cookie()
 	if err != nil {
@@ -222,6 +179,9 @@ func (e *env) tool(ctx context.Context) (t client.Tool, err error) {
 	tls, err := e.target.tls.config()
 	if err != nil {
 		return t, err
+	}
+	if lacksUsage(tls, x509.ExtKeyUsageClientAuth) {
+		e.note("%s lacks the clientAuth extended key usage: nodes that verify certificates will reject it", e.target.tls.cert)
 	}
 	t, err = client.Start(ctx, client.Config{Cookie: cookie, AllowWeakCookie: e.target.weak, TLS: tls, Network: e.network})
 	return t, explainCookie(err)

@@ -19,7 +19,13 @@ import (
 )
 
 // certificates writes a CA and a certificate of it for each name into a new folder.
-func certificates(t *testing.T, names ...string) (folder string) {
+func certificates(t *testing.T, names ...string) string {
+	t.Helper()
+	return issue(t, func(*x509.Certificate) {}, names...)
+}
+
+// issue is certificates with a change to each certificate except the CA's.
+func issue(t *testing.T, change func(*x509.Certificate), names ...string) (folder string) {
 	t.Helper()
 	folder = t.TempDir()
 	var ca *x509.Certificate
@@ -36,6 +42,8 @@ func certificates(t *testing.T, names ...string) (folder string) {
 		}
 		if ca == nil {
 			ca, signer = c, key
+		} else {
+			change(c)
 		}
 		cert, err := x509.CreateCertificate(rand.Reader, c, ca, key.Public(), signer)
 		if err != nil {

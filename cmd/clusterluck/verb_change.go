@@ -92,7 +92,7 @@ func unmet(addr string, err error) error {
 		return err
 	}
 	if strings.Contains(remote.Text, transport.ErrRefused.Error()) {
-		return cli.Errorf(cli.ExitRefused, "cannot meet %s: what listens there closed the connection; give both nodes the same cookie and version", addr)
+		return cli.Errorf(cli.ExitRefused, "cannot meet %s: what listens there closed the connection; give both nodes the same cookie and version, and check any proxy or port forwarder between them", addr)
 	}
 	words := strings.Split(remote.Text, ": ")
 	return cli.Errorf(cli.ExitUnreachable, "cannot meet %s: %s; start a node there that has the same cookie, or correct the address",

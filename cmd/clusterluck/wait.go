@@ -48,6 +48,14 @@ start meanwhile. After --timeout it exits 7 and says what was missing.`,
 const waitPause = 100 * time.Millisecond
 
 func (e *env) wait(ctx context.Context, want wanted, patience time.Duration) error {
+	// All attempts share one tool, so a passphrase is stretched once, before the clock starts.
+	if e.links == nil {
+		e.links = newLinks()
+		defer func() { e.links.close(false); e.links = nil }()
+	}
+	if _, err := e.links.tool(ctx, e); err != nil {
+		return err
+	}
 	end := time.Now().Add(patience)
 	all, cancel := context.WithDeadline(ctx, end)
 	defer cancel()

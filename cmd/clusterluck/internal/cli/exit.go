@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"syscall"
 
 	"github.com/clusterluck/clusterluck/transport"
 )
@@ -71,7 +70,7 @@ func Code(err error) int {
 		return ExitTimeout
 	case errors.Is(err, context.Canceled):
 		return ExitInterrupted
-	case errors.As(err, &dns), errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, transport.ErrNodeDown),
+	case errors.As(err, &dns), IsConnRefused(err), errors.Is(err, transport.ErrNodeDown),
 		errors.Is(err, transport.ErrNotConnected), errors.Is(err, transport.ErrUnknownNode):
 		return ExitUnreachable
 	case errors.Is(err, transport.ErrNoServer), errors.Is(err, transport.ErrNoHandler):

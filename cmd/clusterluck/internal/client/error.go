@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"syscall"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/transport"
@@ -32,8 +31,8 @@ func (e *dialError) Error() string {
 	var timeout interface{ Timeout() bool }
 	switch {
 	case errors.Is(e.err, transport.ErrRefused):
-		return fmt.Sprintf("%s refuses the connection: it has another cookie (see --cookie-file), or speaks another version", e.addr)
-	case errors.Is(e.err, syscall.ECONNREFUSED):
+		return fmt.Sprintf("%s refuses the connection: it has another cookie (see --cookie-file) or version, or is a proxy or port forwarder that cannot reach the node", e.addr)
+	case cli.IsConnRefused(e.err):
 		return fmt.Sprintf("connection refused: no node listens at %s; see --hostname and --port", e.addr)
 	case errors.As(e.err, &dns):
 		return fmt.Sprintf("%s: %v", e.addr, dns)

@@ -1,0 +1,85 @@
+package main
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
+)
+
+// readCookies returns the cookies in a file. There is at least one.
+func readCookies(path string) ([]string, error) {
+	data, err := os.ReadFile(path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, cli.Errorf(cli.ExitNotFound, "no cookie: %w; run clusterluck serve here first, or name a --cookie-file", err)
+	case err != nil:
+		return nil, cli.Usagef("cookie: %w", err)
+	}
+	cookies, err := parseSecrets(string(data))
+	if err != nil {
+		return nil, cli.Usagef("cookie: %s %w; clusterluck cookie new generates a cookie", path, err)
+	}
+	return cookies, nil
+}
+
+// readCookie returns the first cookie in a file, which is the one to dial with.
+func readCookie(path string) (string, error) {
+	cookies, err := readCookies(path)
+	if err != nil {
+		return "", err
+	}
+	return cookies[0], nil
+}
+
+// readToken returns the HTTP bearer token in a file.
+func readToken(path string) (string, error) {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return "", cli.Usagef("--http-token-file: %w", err)
+	}
+	lines, err := parseSecrets(string(data))
+	switch {
+	case err != nil:
+		return "", cli.Usagef("--http-token-file: %s %w; a token has at least %d characters", path, err, tokenMin)
+	case len(lines) > 1 || strings.Trim(lines[0], tokenChars) != "":
+		return "", cli.Usagef("--http-token-file: %s has more than a token: use letters, digits and -._~+/=", path)
+	case len(lines[0]) < tokenMin:
+		return "", cli.Usagef("--http-token-file: %s has %d characters: a token has at least %d", path, len(lines[0]), tokenMin)
+	}
+	return lines[0], nil
+}
+
+// parseSecrets returns the trimmed lines of a cookie or token file, except blank lines and
+// comments. If there are none, the error completes a sentence that starts with the file's name.
+func parseSecrets(text string) (secrets []string, err error) {
+	// Read as bytes, a comment in UTF-16 would not start with '#'.
+	if strings.HasPrefix(text, "\xff\xfe") || strings.HasPrefix(text, "\xfe\xff") {
+		return nil, errors.New("is encoded in UTF-16: save it as UTF-8")
+	}
+	if utf8.ValidString(text) { // in a cookie of random bytes, a CR is data
+		text = strings.ReplaceAll(text, "\r", "\n")
+	}
+	err = errors.New("is empty")
+	for line := range strings.Lines(text) {
+		// Concatenating files leaves byte order marks on later lines too.
+		line = strings.TrimFunc(line, func(r rune) bool { return unicode.IsSpace(r) || r == '\ufeff' })
+		switch visible := strings.TrimLeftFunc(line, invisible); {
+		case strings.HasPrefix(visible, "#"):
+			err = errors.New("contains only comments: a line that starts with # is never a secret")
+		case visible != "":
+			secrets = append(secrets, line)
+		}
+	}
+	if len(secrets) == 0 {
+		return nil, err
+	}
+	return secrets, nil
+}
+
+// invisible reports whether an editor may show r as blank or not at all.
+func invisible(r rune) bool { return r == 0 || unicode.IsSpace(r) || unicode.Is(unicode.Cf, r) }
