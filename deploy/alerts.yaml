@@ -1,23 +1,50 @@
+# Every alert keeps the job label. Scrape each cluster as a job of its own.
 groups:
   - name: clusterluck
     rules:
       - alert: ClusterluckMemberDown
-        expr: max(clusterluck_members{status="down"}) > 0
+        expr: max by (job) (clusterluck_members{status="down"}) > 0
         for: 2m
         annotations:
-          summary: "{{ $value }} members are down. Bring them back, or remove them so that others own their keys."
+          summary: "{{ $value }} members of {{ $labels.job }} are down. Bring them back, or remove them so that others own their keys."
+      # A stopped member still owns its keys. The delay allows for a rolling restart.
+      - alert: ClusterluckMemberStopped
+        expr: max by (job) (clusterluck_members{status="stopped"}) > 0
+        for: 15m
+        annotations:
+          summary: "{{ $value }} members of {{ $labels.job }} shut down and have not returned. Start them, or remove them so that others own their keys."
       - alert: ClusterluckViewsDiffer
-        expr: min(clusterluck_views_agree) == 0
+        expr: min by (job) (clusterluck_views_agree) == 0
         for: 2m
         annotations:
-          summary: "Members do not have the same ring: clusterluck check says who differs."
+          summary: "The members of {{ $labels.job }} disagree about the ring. clusterluck check shows which ones differ."
+
+      # The loss alerts have no delay, so that one burst fires them. A counter's series can
+      # first appear with its first loss, which increase misses and the second line catches.
       - alert: ClusterluckMessagesLost
-        expr: sum by (instance, server) (rate(clusterluck_server_lost_total[5m])) > 0
-        for: 5m
+        expr: |
+          increase(clusterluck_server_lost_total[10m]) > 0
+          or (clusterluck_server_lost_total > 0 unless last_over_time(clusterluck_server_lost_total[1d] offset 10m))
         annotations:
-          summary: "Messages to {{ $labels.server }} at {{ $labels.instance }} are lost: it is too slow, or has no room."
+          summary: "Server {{ $labels.server }} at {{ $labels.instance }} lost messages: it is too slow, or its mailbox is full."
+      - alert: ClusterluckCastsDropped
+        expr: |
+          increase(clusterluck_casts_dropped_total[10m]) > 0
+          or (clusterluck_casts_dropped_total > 0 unless last_over_time(clusterluck_casts_dropped_total[1d] offset 10m))
+        annotations:
+          summary: "Casts sent by {{ $labels.instance }} were dropped ({{ $labels.reason }})."
+      - alert: ClusterluckCastsLost
+        expr: |
+          increase(clusterluck_casts_lost_total[10m]) > 0
+          or (clusterluck_casts_lost_total > 0 unless last_over_time(clusterluck_casts_lost_total[1d] offset 10m))
+        annotations:
+          summary: "{{ $labels.instance }} discarded casts without notifying their senders ({{ $labels.reason }})."
+
+      # A job counts if it is named clusterluck, or has recently served clusterluck's metrics.
       - alert: ClusterluckUnseen
-        expr: up{job="clusterluck"} == 0
+        expr: |
+          up{job="clusterluck"} == 0
+          or (up == 0 and on (job) last_over_time(clusterluck_views_agree[1d]))
         for: 2m
         annotations:
-          summary: "{{ $labels.instance }} gives Prometheus no metrics: it is down, or does not take the token."
+          summary: "Prometheus cannot scrape {{ $labels.instance }}: it is down, or rejects the token."

@@ -15,7 +15,8 @@ spec:
   publishNotReadyAddresses: true
   selector: {app: clusterluck}
   ports:
-    - {name: cluster, port: 7022}
+    # The seed dns+srv:NAME looks up _clusterluck._tcp.NAME, which needs this port name.
+    - {name: clusterluck, port: 7022}
     - {name: http, port: 7080}
 ---
 apiVersion: policy/v1
@@ -46,6 +47,13 @@ spec:
       enableServiceLinks: false
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 20
+      # Prefer separate machines. DoNotSchedule turns the preference into a requirement.
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {app: clusterluck}
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -74,7 +82,7 @@ spec:
             - --http-token-file=/secret/token
             - --log-format=json
           ports:
-            - {name: cluster, containerPort: 7022}
+            - {name: clusterluck, containerPort: 7022}
             - {name: http, containerPort: 7080}
           livenessProbe:
             httpGet: {path: /healthz, port: http}

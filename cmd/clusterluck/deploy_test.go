@@ -69,3 +69,16 @@ func TestDeployFilesNameFlagsThatExist(t *testing.T) {
 		}
 	}
 }
+
+func TestDeployManifestSupportsSRVAndSpreadsPods(t *testing.T) {
+	manifest := deployed(t, "kubernetes.yaml")
+	for want, pattern := range map[string]string{
+		"the service port that _clusterluck._tcp resolves to": `\{name: clusterluck, port: 7022\}`,
+		"a constraint that spreads its own pods over machines": `topologySpreadConstraints:\n(?:.*\n)*?` +
+			`.*topologyKey: kubernetes.io/hostname\n.*\n.*labelSelector:\n.*matchLabels: \{app: clusterluck\}`,
+	} {
+		if !regexp.MustCompile(pattern).MatchString(manifest) {
+			t.Errorf("kubernetes.yaml lacks %s", want)
+		}
+	}
+}

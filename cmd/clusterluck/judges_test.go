@@ -38,30 +38,6 @@ func TestPromtoolTakesTheAlerts(t *testing.T) {
 	}
 }
 
-// Rules that ask what nodes say are silent when none says anything.
-func TestAlertsFireWhenNoNodeAnswers(t *testing.T) {
-	rules, err := filepath.Abs(deploy + "alerts.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
-	file := filepath.Join(t.TempDir(), "test.yaml")
-	text := `rule_files: [` + rules + `]
-tests:
-  - interval: 1m
-    input_series: [{series: 'up{job="clusterluck", instance="a:7080"}', values: "1 0 0 0 0"}]
-    promql_expr_test:
-      - expr: ALERTS{alertstate="firing"}
-        eval_time: 4m
-        exp_samples: [{labels: 'ALERTS{alertname="ClusterluckUnseen", alertstate="firing", instance="a:7080", job="clusterluck"}', value: 1}]
-`
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if said, err := exec.Command("promtool", "test", "rules", file).CombinedOutput(); err != nil {
-		t.Errorf("promtool test rules: %v\n%s", err, said)
-	}
-}
-
 // systemd wants to see the program that a unit names.
 func TestSystemdTakesTheUnit(t *testing.T) {
 	unit := filepath.Join(t.TempDir(), "clusterluck.service")

@@ -1,0 +1,86 @@
+//go:build browser
+
+package main
+
+import (
+	"encoding/json"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+)
+
+// Each case is an hour of samples, one per minute, and lists all alerts that fire in it.
+func TestPromtoolAlertRules(t *testing.T) {
+	type series = map[string]string
+	const (
+		stopped = `clusterluck_members{job="p",instance="a",status="stopped"}`
+		server  = `clusterluck_server_lost_total{job="p",instance="a",server="s"}`
+		dropped = `clusterluck_casts_dropped_total{job="p",instance="a",reason="queue"}`
+		lost    = `clusterluck_casts_lost_total{job="p",instance="a",reason="closed"}`
+	)
+	for _, tt := range []struct {
+		name       string
+		input      series
+		alert, job string // empty if none fires
+	}{
+		{"a member stays stopped", series{stopped: "0x5 1x54"}, "MemberStopped", "p"},
+		{"a member restarts", series{stopped: "0x5 1x3 0x50"}, "", ""},
+		{"one of two clusters has a member down", series{
+			`clusterluck_members{job="p",instance="a",status="down"}`: "0x60", `clusterluck_members{job="q",instance="b",status="down"}`: "1x60",
+		}, "MemberDown", "q"},
+		{"one of two clusters disagrees", series{
+			`clusterluck_views_agree{job="p",instance="a"}`: "1x60", `clusterluck_views_agree{job="q",instance="b"}`: "0x60",
+		}, "ViewsDiffer", "q"},
+		{"a server loses a burst", series{server: "0x20 40x39"}, "MessagesLost", "p"},
+		{"a new server loses a burst", series{server: "_x20 40x39"}, "MessagesLost", "p"},
+		{"a node restarts and loses nothing", series{server: "0x20 _x3 0x36"}, "", ""},
+		{"casts are dropped steadily", series{dropped: "0+5x60"}, "CastsDropped", "p"},
+		{"the first drop creates the series", series{dropped: "_x20 7x39"}, "CastsDropped", "p"},
+		{"the first loss creates the series", series{lost: "_x20 7x39"}, "CastsLost", "p"},
+		{"the default job was never scraped", series{`up{job="clusterluck",instance="a"}`: "0x60"}, "Unseen", "clusterluck"},
+		{"a job of another name stops answering", series{
+			`up{job="p",instance="a"}`: "1x5 0x54", `clusterluck_views_agree{job="p",instance="a"}`: "1x5",
+		}, "Unseen", "p"},
+		{"an unrelated job stops answering", series{`up{job="postgres",instance="a"}`: "1x5 0x54"}, "", ""},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			checkAlerts(t, tt.input, `count_over_time(ALERTS{alertstate="firing"}[1h])`, tt.alert, tt.job)
+		})
+	}
+	t.Run("old losses resolve, also across a gap in the scrapes", func(t *testing.T) {
+		old := "0 9x29 _x20 9x9"
+		checkAlerts(t, series{server: old, dropped: old, lost: old}, `count_over_time(ALERTS[40m])`, "", "")
+	})
+}
+
+// checkAlerts checks that after an hour of input, query returns only the given alert.
+func checkAlerts(t *testing.T, input map[string]string, query, alert, job string) {
+	t.Helper()
+	type object = map[string]any
+	rules, err := filepath.Abs(deploy + "alerts.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var series, want []object
+	for name, values := range input {
+		series = append(series, object{"series": name, "values": values})
+	}
+	if alert != "" {
+		want = append(want, object{"labels": `{alertname="Clusterluck` + alert + `",job="` + job + `"}`, "value": 1})
+	}
+	data, err := json.Marshal(object{"rule_files": []string{rules}, "tests": []object{{ // JSON is YAML
+		"interval": "1m", "input_series": series,
+		"promql_expr_test": []object{{"expr": "group by (alertname, job) (" + query + ")", "eval_time": "60m", "exp_samples": want}},
+	}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	file := filepath.Join(t.TempDir(), "test.yaml")
+	if err := os.WriteFile(file, data, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := exec.Command("promtool", "test", "rules", file).CombinedOutput(); err != nil {
+		t.Errorf("promtool test rules: %v\n%s", err, out)
+	}
+}
