@@ -171,7 +171,7 @@ func (s *seeker) finish(r seedResult) {
 	case errors.Is(err, ErrRemoved):
 		s.log.Error("cannot rejoin the cluster; staying standalone", "err", err)
 	case errors.Is(err, transport.ErrRefused), errors.As(err, new(*transport.StatusError)):
-		s.log.Warn("seed rejected this node; check that the cookie matches and the node ID is unique", "err", err)
+		s.log.Warn("seed rejected this node; check that the cookie matches, the node ID is unique, and any proxy can reach the seed", "err", err)
 	case err != nil:
 		level := slog.LevelInfo
 		if r.id == "" && !v.alone && s.reached.Load() {
