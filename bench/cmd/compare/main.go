@@ -10,7 +10,7 @@
 //	-quick       two minutes instead of 20: short samples, no 10,000 nodes, one
 //	             round between two processes, clusters of 8
 //	-json        write JSON instead of a table
-//	-md FILE     also write the tables into a Markdown file, between markers
+//	-md FILE     also write the results, without the goals, into a Markdown file
 //	-list        list works and goals, measure nothing
 //
 // The table goes to standard output, progress to standard error. The exit status

@@ -57,19 +57,26 @@ func TestBadUsageIsStatus2AndMeasuresNothing(t *testing.T) {
 	}
 }
 
-// The commands that are on the page of results must be understood.
+// The overview and each group's page must show commands that compare accepts.
 func TestPageHasCommandsThatAreUnderstood(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/benchmarks.md")
-	if err != nil {
-		t.Fatal(err)
+	files := []string{"benchmarks.md"}
+	for _, name := range names(groups()) {
+		files = append(files, "benchmarks/"+name+".md")
 	}
-	calls := regexp.MustCompile(`(?m)go -C bench run ./cmd/compare([^#`+"`"+`\n]*)`).FindAllStringSubmatch(string(page), -1)
-	if len(calls) < 5 {
-		t.Errorf("only %d commands were found", len(calls))
-	}
-	for _, call := range calls {
-		if _, err := parse(strings.Fields(call[1]), io.Discard); err != nil {
-			t.Errorf("%s: %v", call[0], err)
+	call := regexp.MustCompile("go -C bench run ./cmd/compare([^#`\n]*)")
+	for _, file := range files {
+		page, err := os.ReadFile("../../../docs/" + file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		calls := call.FindAllStringSubmatch(string(page), -1)
+		if len(calls) == 0 {
+			t.Errorf("%s shows no command", file)
+		}
+		for _, c := range calls {
+			if _, err := parse(strings.Fields(c[1]), io.Discard); err != nil {
+				t.Errorf("%s: %s: %v", file, c[0], err)
+			}
 		}
 	}
 }

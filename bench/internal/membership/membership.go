@@ -23,20 +23,18 @@ func Group() report.Group {
 
 const caveats = `Caveats:
 
-- The machine is virtual and shared, and all nodes run on its few cores: what costs
-  CPU is slower here than on as many machines, above all when many nodes join at once.
-- Both have their default settings, those of memberlist for a LAN. Ours authenticates and
-  encrypts, memberlist does neither by default.
-- Ours has a connection between any two of up to 16 members, and about 8 a member above.
-- Most nodes share a process. Those that are killed or frozen have one each.
-- Times run from the call, or the signal, until the last node of the cluster has seen it.
-- Deaths are not tried in pairs: their ratios are of two medians and have no range. What
-  takes seconds is tried once or twice; the second table has the lowest and the highest.
-- Where something is lost, it is lost in this program, above the sockets: packets are
-  dropped, and what a connection carries is late as TCP would make it, by 200 ms and more.
-- CPU, garbage and bytes are those of the whole process by its nodes. Bytes are what is
-  written to sockets, without the headers of packets and segments.
-- Memory is that of the process with the nodes, less that before the first was started.
+- All nodes share the few cores of one shared virtual machine. CPU-bound work, especially many simultaneous joins, is slower than
+  on separate machines.
+- Both systems use their defaults, memberlist those for a LAN. clusterluck authenticates and encrypts; memberlist does neither.
+- clusterluck uses a full mesh up to 16 members, and about 8 connections per member above that.
+- Most nodes share a process. Nodes that are killed or frozen have their own.
+- Times run from the call or signal until the last node has observed the change.
+- Failure detection is not measured in paired rounds, so its ratios are quotients of medians and have no range. Trials that take
+  seconds run once or twice; the second table has the extremes.
+- Packet loss is injected above the sockets. Datagrams are dropped, and stream data is delayed by 200 ms or more, as by a TCP
+  retransmission.
+- CPU, garbage and bytes are process totals divided by the number of nodes. Bytes exclude IP, TCP and UDP headers.
+- Memory is the growth of the process since before its first node started.
 `
 
 // bench is what the works share.

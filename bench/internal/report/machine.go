@@ -65,8 +65,8 @@ func commit() string {
 		return "unknown"
 	}
 	out := strings.TrimSpace(string(id))
-	// docs/benchmarks.md is what this command writes.
-	diff, err := exec.Command("git", "status", "--porcelain", "--", ":/", ":!/docs/benchmarks.md").Output()
+	// This command writes docs/benchmarks, so changes there do not count.
+	diff, err := exec.Command("git", "status", "--porcelain", "--", ":/", ":!/docs/benchmarks").Output()
 	if err != nil || len(diff) > 0 {
 		out += "+changes"
 	}

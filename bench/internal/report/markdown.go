@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -38,7 +39,8 @@ func (r Report) Splice(doc string) (string, error) {
 }
 
 // Markdown returns the section of one group: machine, command, caveats, the
-// table of goals, then what every contender reached.
+// table of results, then every contender's value. It omits the goals, which are
+// for development; [Report.Text] and [Report.JSON] include them.
 func (r Report) Markdown(group string) string {
 	var b strings.Builder
 	m := r.Machine
@@ -46,10 +48,11 @@ func (r Report) Markdown(group string) string {
 		m.CPU, m.Cores, m.System, m.Go, m.Commit, m.LoadBefore, m.LoadAfter)
 	fmt.Fprintf(&b, "Command: `%s`\n\n", r.Command)
 	b.WriteString(r.caveatsOf(group))
-	b.WriteString("\n| " + strings.Join(header[:], " | ") + " |\n" + strings.Repeat("|---", len(header)) + "|\n")
+	b.WriteString("\n| work | best rival | ours | ratio (range) | ratio of | floor |\n|---|---|---|---|---|---|\n")
 	for _, row := range r.Rows {
 		if row.Group == group {
-			b.WriteString("| " + strings.Join(row.cells(), " | ") + " |\n")
+			fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s |\n",
+				row.Work, row.rival(), row.value(row.Ours), row.ratio(), cmp.Or(row.RatioOf, "-"), row.value(row.Floor))
 		}
 	}
 	r.notes(&b, group)
@@ -59,23 +62,19 @@ func (r Report) Markdown(group string) string {
 
 const caveats = `Caveats:
 
-- The machine is virtual and shared. Absolute times move by tens of percent from
-  run to run; ratios, each the median over rounds in which all contenders ran
-  one after another, move less. The range is the lowest and the highest round.
-- Times of one goroutine are CPU time, so that other processes are not in them;
-  what works in several goroutines, or beside a writer, is wall time.
-- A goal that is met by less than its range may be missed in the next run.
-- "Best rival" is the rival that counts with the lowest median.
-- The collector is off during a sample, which favours those that allocate.
+- The machine is virtual and shared, so absolute values vary by tens of percent between runs. Ratios vary less: each is the
+  median over rounds in which all contenders ran in turn. The range is the lowest and the highest round.
+- Single-goroutine work is measured in CPU time. Work in several goroutines, or with a concurrent writer, is measured in wall time.
+- "Best rival" is the comparable library with the lowest median.
+- The garbage collector is off during a sample, which favors contenders that allocate.
 `
 
 // Caveats that only some groups need.
 const (
-	caveatOther = `- Contenders of kind "other" answer another question or cannot be set to as many
-  points; they are in the second table and count for no goal.
+	caveatOther = `- Contenders of kind "other" solve a different problem, or cannot use as many points (virtual nodes). They appear only in the
+  second table.
 `
-	caveatFloor = `- "Floor" is the cost of hashing the key and loading one word from a table as large
-  as the hot part of our ring, over the same keys in the same run.
+	caveatFloor = `- "Floor" is a lower bound: the cost of hashing the key and loading one word from a table the size of our lookup index.
 `
 )
 

@@ -126,7 +126,23 @@ func TestJSONWritesMissingNumbersAsNull(t *testing.T) {
 	}
 }
 
-// Notes written by hand must survive every run.
+// The pages show results. Without the goal, a ratio needs its direction.
+func TestMarkdownShowsResultsAndNoGoals(t *testing.T) {
+	row := report.NewRow("owner", "ns")
+	row.Group = "ring"
+	row.Against(7, series("ours", 1, 1), []measure.Series{series("fast", 4, 6)})
+	text := report.Report{Rows: []report.Row{row}}.Markdown("ring")
+	if want := "| owner | fast 5 ns | 1 ns | 5x (4-6) | rival/ours | - |\n"; !strings.Contains(text, want) {
+		t.Errorf("page lacks %q:\n%s", want, text)
+	}
+	for _, unwanted := range []string{"goal", row.Goal, string(row.Status)} {
+		if strings.Contains(text, unwanted) {
+			t.Errorf("page contains %q:\n%s", unwanted, text)
+		}
+	}
+}
+
+// Text outside the generated blocks must survive every run.
 func TestSpliceKeepsWhatIsOutsideTheMarkers(t *testing.T) {
 	r := sample()
 	doc, err := r.Splice("# Title\n\nBy hand.\n")

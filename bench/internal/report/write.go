@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -66,23 +67,28 @@ func (r Row) value(n Num) string {
 	return Number(n) + " " + r.Unit
 }
 
+// rival returns the name and value of the best rival, or "-".
+func (r Row) rival() string {
+	if r.Rival == "" {
+		return "-"
+	}
+	return r.Rival + " " + r.value(r.RivalValue)
+}
+
+// ratio returns the ratio and its range, or "-". A single round has no range.
+func (r Row) ratio() string {
+	switch {
+	case r.Ratio.None():
+		return "-"
+	case len(r.Ratios) == 1:
+		return Number(r.Ratio) + "x"
+	}
+	return fmt.Sprintf("%sx (%s-%s)", Number(r.Ratio), Number(r.RatioLow), Number(r.RatioHigh))
+}
+
 // cells returns the columns of the table of goals.
 func (r Row) cells() []string {
-	rival, ratio := "-", "-"
-	if r.Rival != "" {
-		rival = r.Rival + " " + r.value(r.RivalValue)
-	}
-	if !r.Ratio.None() {
-		ratio = Number(r.Ratio) + "x"
-		if len(r.Ratios) != 1 { // one says nothing of how far another would be from it
-			ratio += fmt.Sprintf(" (%s-%s)", Number(r.RatioLow), Number(r.RatioHigh))
-		}
-	}
-	goal := r.Goal
-	if goal == "" {
-		goal = "-"
-	}
-	return []string{r.Work, rival, r.value(r.Ours), ratio, r.value(r.Floor), goal, string(r.Status)}
+	return []string{r.Work, r.rival(), r.value(r.Ours), r.ratio(), r.value(r.Floor), cmp.Or(r.Goal, "-"), string(r.Status)}
 }
 
 var header = [...]string{"work", "best rival", "ours", "ratio (range)", "floor", "goal", "status"}

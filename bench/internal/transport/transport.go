@@ -32,25 +32,18 @@ func Group() report.Group {
 
 const caveats = `Caveats:
 
-- The machine is virtual and shared. Absolute numbers move by tens of percent from
-  run to run; ratios, each the median over rounds in which all contenders ran
-  one after another, move less. The range is the lowest and the highest round.
-- Times are wall time. Client and server share the cores of one machine, so that a
-  system that uses less of them answers sooner than it would on two machines.
-- Ours encrypts; so do the rivals that count, where they can: those named "tls", with TLS
-  1.3 and AES-GCM, for which Go takes a key of 128 bits, ours has one of 256. Erlang
-  counts as it is, plain; where it is the best, the notes have the ratio to the best that
-  encrypts. The same rivals without encryption are of kind "plain": they count for no goal
-  between processes, and the notes have the ratio to the best of them.
-- The floors are plain. Within a process nothing is encrypted, and plain ones count.
-- A goal that is met by less than its range may be missed in the next run.
-- "Best rival" is the rival that counts with the best median. Contenders of kind
-  "floor" and "apart" count for no goal.
-- "Floor" is calls that share a TCP connection, told apart by ids, with no encoding
-  and no names; for local work, a goroutine behind a channel.
-- A rate of casts is of those that arrived.
-- CPU is that of client and server together, what other processes take not included. It
-  moves less than the rates do.
+- The machine is virtual and shared, so absolute values vary by tens of percent between runs. Ratios vary less: each is the
+  median over rounds in which all contenders ran in turn. The range is the lowest and the highest round.
+- Times are wall time. Client and server share one machine, which favors systems that use less CPU.
+- clusterluck encrypts with AES-256-GCM. Rivals named "tls" use TLS 1.3 with AES-128-GCM, and Erlang is unencrypted. Where Erlang
+  is the best rival, a note gives the ratio to the best encrypted one.
+- Contenders of kind "plain" are the same rivals without encryption. Notes give the ratio to the best of them.
+- "Best rival" is the contender of kind "rival" with the best median. Within one process nothing is encrypted, so "plain"
+  contenders qualify too. Those of kind "floor" and "apart" never do.
+- "Floor" is a lower bound: calls multiplexed over one TCP connection, without encryption, encoding or names. For local work it is a
+  goroutine behind a channel.
+- Cast rates count only delivered messages.
+- CPU is the sum of client and server, and excludes other processes. It varies less than the rates.
 `
 
 // bench is what the works share.
