@@ -1,11 +1,11 @@
-// Command reliability runs the checks that take too long for each change, counts what
-// they did, and writes RELIABILITY.md.
+// Command reliability runs the checks that are too slow for CI, records their
+// counts, and writes RELIABILITY.md.
 //
-//	go run ./fuzz/reliability                   all of them: some hours
-//	go run ./fuzz/reliability -only power,laws  these
+//	go run ./fuzz/reliability                   run every check, which takes hours
+//	go run ./fuzz/reliability -only power,laws  run the named checks
 //	go run ./fuzz/reliability -list
-//	go run ./fuzz/reliability -page             none: write the page of what is in the ledger
+//	go run ./fuzz/reliability -page             only regenerate the page
 //
-// What a check did stays in ledger.json until it runs again, with the commit that it was
-// done on. A check that fails stands there as failed.
+// ledger.json holds the result and the commit of each check's latest run,
+// including a failed one.
 package main

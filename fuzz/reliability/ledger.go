@@ -65,15 +65,14 @@ func (l ledger) writePage(top string) error {
 
 const intro = `# Reliability
 
-What was tried to break this, how often, and on which commit. The table is written by ` + "`go run ./fuzz/reliability`" + `, which
-runs each command and counts what it says it did; ` + "`-only NAME`" + ` renews a row. A command fails if a single promise is
-broken, and its row then says so. Each change goes through the same checks for a shorter time, but for ` + "`sabotage` and `mutants-*`" + `,
-which run here alone: ` + "[how](docs/testing.md)" + `. Where a row says "not run yet", no long run has been made.
+This page records the latest long run of each check. ` + "`go run ./fuzz/reliability`" + ` runs the checks and generates the page, and
+` + "`-only NAME`" + ` updates one row. A single violation marks a row as failed. [The CI tiers](docs/testing.md#tiers) run shorter versions of
+these checks, except for sabotage and the [mutation tests](docs/testing.md#testing-the-tests).
 
-A twin is a second process with the id of a member. An increment is invented if it was counted and nobody made it. Memory is in
-bytes, of one node.
+In the counts, a twin is a second process with a member's ID, and an invented increment is one recorded without a request. Memory is
+in bytes per node, early and late in the run.
 
-| check | claim | tried | commit |
+| check | claim | counts | commit |
 |---|---|---|---|
 `
 
@@ -89,7 +88,7 @@ func (l ledger) markdown() string {
 		}
 		fmt.Fprintf(&b, "| %s | %s | %s | %s, %s |\n", c.name, c.what, l[i].tried(c.shown), l[i].Commit, l[i].Date)
 	}
-	b.WriteString("\nThe commands, and how long each took on two cores that it shared with other work:\n\n```sh\n")
+	b.WriteString("\nThe commands, and their running times on two shared cores:\n\n```sh\n")
 	for _, e := range l {
 		fmt.Fprintf(&b, "%s # %s, %v\n", e.Command, e.Check, (time.Duration(e.Seconds) * time.Second).Round(time.Second))
 	}
