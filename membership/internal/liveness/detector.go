@@ -49,6 +49,10 @@ type Detector struct {
 	slow   instant // when it was last late, by a little
 	muted  instant // until when this member accuses nobody
 	deaf   uint8   // one bit for each of the last nodes that proved to live: this member does not hear it
+
+	ailed    instant // when health last changed, or would have
+	answered instant // when the last ack arrived, or there was no peer to send one
+	stalls   int     // since the last ack, up to stallsMax
 }
 
 // New returns a detector that knows nobody but its own node, whose record it takes
@@ -106,7 +110,9 @@ func (d *Detector) Watch(node string) {
 		return
 	}
 	p := d.peers.get(node)
-	p.watched = true
+	if !p.watched {
+		p.watched, p.since, p.failures = true, d.now, 0
+	}
 	d.peers.sort(p, d.status(node))
 }
 
@@ -168,6 +174,10 @@ func (d *Detector) Tick(now time.Time, out *Output) {
 		}
 	}
 	if d.turn <= d.now {
+		if d.elapsed(d.ailed, healthFor) {
+			d.ail(-1)
+		}
+		d.checkIsolation(out)
 		d.nextTurn(out)
 		d.turn = d.now + d.cfg.Period + d.phase - time.Duration(d.count()%steps)*d.cfg.Period/steps
 	}
@@ -191,8 +201,13 @@ func (d *Detector) wake(now time.Time) {
 	}
 	if late > d.cfg.Period/4 && !plant.On(plant.IgnoreStalls) {
 		gap := t - d.now
-		d.held += gap
-		t = d.now
+		resume := d.now
+		if d.stalls == stallsMax {
+			resume = max(d.due(), d.now) // one deadline at a time, so that replies are read in between
+		}
+		d.stalls = min(d.stalls+1, stallsMax)
+		d.held += t - resume
+		t = resume
 		d.ail(int((gap + d.cfg.Period - 1) / d.cfg.Period))
 		d.muted = t + d.cfg.Period
 	}
@@ -200,7 +215,7 @@ func (d *Detector) wake(now time.Time) {
 }
 
 // ail worsens what the member thinks of its own health, or betters it.
-func (d *Detector) ail(by int) { d.health = min(max(d.health+by, 0), healthMax) }
+func (d *Detector) ail(by int) { d.health, d.ailed = min(max(d.health+by, 0), healthMax), d.now }
 
 // Members count time together, to agree on whose turn it is: from 0 in steps of a
 // 64th of a round, which is a Period, and after 1<<32 of these from 0 again.
@@ -267,6 +282,7 @@ func (d *Detector) set(r *Rec, why string, out *Output) {
 	if p := d.peers.byNode[r.Node]; p != nil {
 		d.peers.sort(p, r.Status)
 		if known && r.Status == Alive {
+			p.since, p.failures = d.now, 0
 			p.refused = false // it objected
 			p.broke = p.broke && r.sameLife(old)
 		}

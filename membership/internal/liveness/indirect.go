@@ -87,5 +87,5 @@ func (d *Detector) handlePing(from string, m *Ping, out *Output) {
 // again and again only others hear it, it does not.
 func (d *Detector) reaches(node string) bool {
 	p := d.peers.byNode[node]
-	return p == nil || p.astray < 2
+	return p == nil || p.astray < 2 || d.elapsed(p.strayed, astrayFor+len(d.peers.turns))
 }

@@ -22,6 +22,11 @@ type peer struct {
 	redials uint8 // since the link broke
 	astray  uint8 // probes in a row that the node answered only to others
 
+	failures uint8   // probes in a row that got no answer, up to 100
+	failing  instant // when the first of those ended
+	strayed  instant // when astray last grew
+	since    instant // when monitoring started, or the node last announced that it is alive
+
 	sought    instant // when it was last probed because it could not be dialed; 0 if never
 	corrected instant // when the node was last told of a record that it is below; 0 if never
 }

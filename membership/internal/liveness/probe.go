@@ -213,13 +213,18 @@ func (d *Detector) unanswered(p probe, out *Output) {
 	if p.heard == 0 {
 		d.ail(1)
 	}
-	if peer := d.peers.byNode[p.node]; peer == nil || !peer.watched || d.status(p.node) >= Down {
+	peer := d.peers.byNode[p.node]
+	if peer == nil || !peer.watched || d.status(p.node) >= Down {
 		return
 	}
-	if d.sound() {
+	if peer.failures == 0 {
+		peer.failing = d.now
+	}
+	peer.failures = min(peer.failures+1, 100)
+	if d.sound() || d.elapsed(peer.failing, suppressMax) {
 		d.accuse(p.node, false, out)
 	}
-	if s := d.suspicions[p.node]; s != nil && s.said(d.self.Node) >= 0 {
+	if s := d.suspicions[p.node]; s == nil || s.said(d.self.Node) >= 0 {
 		d.probe(p.node, false, out) // until it answers, or is down
 	}
 }
@@ -232,6 +237,7 @@ func (d *Detector) probeOf(seq uint32) int {
 // handleAck takes an answer, of the node itself or of another that reached it.
 func (d *Detector) handleAck(from string, m *Ack, out *Output) {
 	d.align(m.Round)
+	d.answered, d.stalls = d.now, 0
 	i := d.probeOf(m.Seq)
 	if i < 0 {
 		d.forwardAck(from, m, out)
@@ -243,12 +249,12 @@ func (d *Detector) handleAck(from string, m *Ack, out *Output) {
 	d.ail(-1)
 	d.noteReach(m.Reach)
 	if peer := d.peers.byNode[p.node]; peer != nil && p.node == from {
-		peer.astray = 0
+		peer.astray, peer.failures = 0, 0
 		if p.seq == m.Seq {
 			d.measure(peer, d.now-p.began)
 		}
 	} else if peer != nil {
-		peer.astray = min(peer.astray+1, 100)
+		peer.astray, peer.strayed, peer.failures = min(peer.astray+1, 100), d.now, 0
 	}
 	d.learnAll(m.Recs, out)
 }

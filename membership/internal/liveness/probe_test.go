@@ -102,7 +102,6 @@ func TestHelpEnds(t *testing.T) {
 	for i := range 64 {
 		r.d.Receive(r.now, "a", &liveness.PingReq{Seq: uint32(i), Target: "far"}, &r.out)
 	}
-	nobody := func(string) bool { return false }
 	for _, tt := range []struct {
 		after time.Duration
 		nacks int

@@ -103,7 +103,7 @@ func (d *Detector) schedule(node string, s *suspicion) {
 // suspicionTimeout returns how long a suspect has to refute. It shrinks with each
 // confirmation, and is at its minimum once a connection was refused.
 func (d *Detector) suspicionTimeout(s *suspicion) time.Duration {
-	least := d.cfg.Alpha * max(1, math.Log10(float64(d.members))) * float64(d.cfg.Period)
+	least := d.cfg.minTimeout(d.members)
 	more, enough := max(len(s.confirmations)-1, 0), min(enoughConfirmations, d.witnesses()-1)
 	if more >= enough || slices.ContainsFunc(s.confirmations, func(v confirmation) bool { return v.hard }) {
 		return time.Duration(least)
@@ -118,7 +118,7 @@ func (d *Detector) expired(node string, out *Output) {
 	if s == nil || s.due > d.now {
 		return
 	}
-	if d.now < d.muted {
+	if d.now < d.muted && !d.elapsed(s.began+d.suspicionTimeout(s), suppressMax) {
 		s.due = d.muted
 		d.timers.add(s.due, expire, node)
 		return
