@@ -13,7 +13,7 @@ import (
 // be evicted.
 type SplitBrain uint8
 
-// Sides that may evict.
+// Sides that may evict. Members that stopped gracefully are on no side.
 const (
 	MajorityStays SplitBrain = iota // the one that has more than half of the members
 	QuorumStays                     // one that has Config.Quorum members
@@ -139,16 +139,18 @@ const turnsMax = 10
 // with the least id does it; two periods later the next one, for the first may not be set to,
 // or have no key to sign with. If somebody came or went meanwhile, the turns begin again, or
 // all whose turn was over by then would evict at once. Where a lease decides, only the first
-// asks for it.
+// asks for it. None is needed if all absent members stopped gracefully: there is no other side,
+// and one of them may still hold the lease.
 func (n *Node) evict(now time.Time, leased bool, out *Output) {
 	ahead := n.ahead()
-	if ahead > 0 && n.cfg.SplitBrain == LeaseStays || !n.mature(now, n.turns(min(ahead, turnsMax))) {
+	needsLease := n.cfg.SplitBrain == LeaseStays && n.unreachable() > 0
+	if ahead > 0 && needsLease || !n.mature(now, n.turns(min(ahead, turnsMax))) {
 		return
 	}
 	overdue := n.lived(now).Add(-n.cfg.RemoveDownAfter - n.turns(ahead))
 	var ops []operation
 	for _, a := range n.absent.list {
-		if a.spared || a.since.After(overdue) {
+		if a.spared && needsLease || a.since.After(overdue) {
 			continue
 		}
 		if known := n.known(a.id); known.Present(n.settings.Policy) {
@@ -160,7 +162,7 @@ func (n *Node) evict(now time.Time, leased bool, out *Output) {
 	if len(ops) == 0 || n.leave != nil || n.det.Yields() || !n.mayEvict() {
 		return
 	}
-	if n.cfg.SplitBrain == LeaseStays && !leased {
+	if needsLease && !leased {
 		out.Lease = out.Lease || !n.absent.asked
 		n.absent.asked = true
 		return
@@ -181,14 +183,28 @@ func (n *Node) ahead() (ahead int) {
 	return ahead
 }
 
-// mayEvict reports whether this node is on a side that may evict. Members that nobody has
-// heard of since they were put into the ring are on no side.
+// unreachable returns the number of absent members that did not stop gracefully, and so may be
+// running on the other side of a partition.
+func (n *Node) unreachable() (count int) {
+	for _, a := range n.absent.list {
+		if r, ok := n.det.Records().Get(a.id); !ok || r.Status != liveness.Left {
+			count++
+		}
+	}
+	return count
+}
+
+// mayEvict reports whether this node is on a side that may evict. Members that stopped
+// gracefully, or have not responded since they were inserted, are on no side.
+//
+// Two sides need not know of the same stops. A side that missed one counts the member as
+// unreachable, which only makes it less likely to evict.
 func (n *Node) mayEvict() bool {
 	var oldest *liveness.Rec
 	heard := 0
 	for e := range n.table.All() {
 		r, ok := n.det.Records().Get(e.Key())
-		if !ok || !e.Member(n.settings.Policy) {
+		if !ok || r.Status == liveness.Left || !e.Member(n.settings.Policy) {
 			continue
 		}
 		heard++
@@ -196,12 +212,14 @@ func (n *Node) mayEvict() bool {
 			oldest = r
 		}
 	}
-	alive := heard - len(n.absent.list)
+	unreachable := n.unreachable()
+	alive := heard - unreachable
 	switch n.cfg.SplitBrain {
 	case MajorityStays:
 		return 2*alive > heard
 	case QuorumStays:
-		return alive >= n.cfg.Quorum
+		// Stopped members must not count toward the quorum, because both sides would count them.
+		return alive >= n.cfg.Quorum || unreachable == 0
 	case OldestStays:
 		return oldest == nil || !n.absent.has(oldest.Node)
 	}

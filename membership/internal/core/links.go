@@ -371,6 +371,9 @@ func (n *Node) statusChanged(now time.Time, c liveness.Change, out *Output) {
 			out.Links = append(out.Links, LinkOp{Op: Keep, Node: id, Addr: n.addrOf(id)})
 		}
 	}
+	if c.New.Status == liveness.Left || c.Old != nil && c.Old.Status == liveness.Left {
+		n.saveLater(now, 0) // eviction depends on which members are stopped, also after a crash
+	}
 	isDown := c.New.Status >= liveness.Down
 	if c.Old == nil && !isDown && n.around.sparse {
 		n.consider(now, id, out)
