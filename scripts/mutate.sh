@@ -53,13 +53,13 @@ exec "$@"
 EOF
 chmod +x "$work/bin/go" "$work/bin/tool"
 
-# A module as gremlins copies it: its siblings are where they were.
+# modfile writes a go.mod for gremlins' copy of a module, with the siblings taken from the working tree.
 modfile() {
 	cp "$1/go.mod" "$work/mod.mod"
 	cp "$1/go.sum" "$work/mod.sum"
-	go mod edit -json "$work/mod.mod" |
-		awk -F '"' '/"Old"/ { old = 1 } /"Path"/ && old { path = $4; old = 0 } /"Path": "\.\.?["\/]/ { print path, $4 }' |
-		while read -r path dir; do go mod edit -replace "$path=$(cd "$1/$dir" && pwd)" "$work/mod.mod"; done
+	go list -m -f '{{.Path}} {{.Dir}}' | while read -r path dir; do
+		[ "$dir" = "$1" ] || go mod edit -replace "$path=$dir" "$work/mod.mod"
+	done
 }
 
 # unleash MODULE PACKAGE changes a package of a module, and prints what gremlins says.
