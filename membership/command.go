@@ -314,7 +314,8 @@ func (c *Cluster) Leave(ctx context.Context) (confirmed int, err error) {
 
 // SetMeta replaces this node's metadata, which is gossiped and appears in Member.Meta.
 // The other members emit a [Changed] event; this node does not. If the CBOR encoding of
-// meta exceeds 1,024 bytes, nothing changes and the error wraps [ErrConfig].
+// meta exceeds 1,024 bytes, or a key or value is not valid UTF-8, nothing changes and
+// the error wraps [ErrConfig].
 func (c *Cluster) SetMeta(ctx context.Context, meta map[string]string) error {
 	data, err := marshalMeta(meta)
 	if err != nil {
@@ -335,10 +336,14 @@ const MaxBroadcast = 60 << 10
 // network cannot carry it within those limits.
 //
 // The error wraps [transport.ErrTooLarge] if topic and body together exceed
-// [MaxBroadcast] bytes, and [ErrAlone] if the node is standalone.
+// [MaxBroadcast] bytes, [transport.ErrBadRequest] if topic is not valid UTF-8, and
+// [ErrAlone] if the node is standalone.
 func (c *Cluster) Broadcast(ctx context.Context, topic string, body []byte) error {
 	if n := len(topic) + len(body); n > MaxBroadcast {
 		return fmt.Errorf("membership: broadcast of %d bytes exceeds the limit of %d: %w", n, MaxBroadcast, transport.ErrTooLarge)
+	}
+	if !utf8.ValidString(topic) {
+		return fmt.Errorf("membership: broadcast topic %q is not valid UTF-8: %w", topic, transport.ErrBadRequest)
 	}
 	body = slices.Clone(body) // it is kept, to be sent again
 	_, err := c.command(ctx, func(now time.Time, n *core.Node, out *core.Output) core.Ticket {

@@ -250,7 +250,8 @@ type Config struct {
 	Zone string
 
 	// Meta is this node's initial metadata, which other nodes read in Member.Meta. Its
-	// CBOR encoding must not exceed 1,024 bytes. The default is none.
+	// keys and values must be valid UTF-8, and its CBOR encoding must not exceed 1,024
+	// bytes. The default is none.
 	Meta map[string]string
 
 	// Profile selects the probe interval. The default is [LAN].

@@ -58,11 +58,21 @@ func CallKey[Rep any](ctx context.Context, c *Cluster, k KeyCall) (Rep, error) {
 			return rep, nil
 		}
 		errs = append(errs, err)
+		if id != c.cfg.ID && unencodable(err) {
+			break // failing over could run the request here, although its owner is up
+		}
 		if ctx.Err() != nil || !transport.NotDelivered(err) && !(k.Idempotent && unanswered(err)) {
 			break
 		}
 	}
 	return rep, errors.Join(errs...)
+}
+
+// unencodable reports whether a call to another node failed because this node could
+// not encode the request.
+func unencodable(err error) bool {
+	var remote *transport.RemoteError
+	return errors.Is(err, transport.ErrBadRequest) && !errors.As(err, &remote)
 }
 
 // unanswered reports whether a call ended without a word of its handler, which may have

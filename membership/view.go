@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -165,8 +166,14 @@ func marshalMeta(meta map[string]string) ([]byte, error) {
 	if len(meta) == 0 {
 		return nil, nil
 	}
-	data, err := wire.Marshal(meta)
-	if err == nil && len(data) > liveness.MetaMax {
+	data, err := wire.AppendBody(nil, meta, nil)
+	if errors.Is(err, wire.ErrMalformed) {
+		return nil, fmt.Errorf("metadata has a key or value that is not valid UTF-8: %w", ErrConfig)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("metadata: %w: %w", err, ErrConfig)
+	}
+	if len(data) > liveness.MetaMax {
 		err = fmt.Errorf("encoded metadata of %d bytes exceeds the limit of %d: %w", len(data), liveness.MetaMax, ErrConfig)
 	}
 	return data, err

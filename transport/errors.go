@@ -42,7 +42,8 @@ var (
 	// ErrNoHandler reports that the server has no handler for the event.
 	ErrNoHandler error = &coded{"no-handler", "no handler for the event", true}
 
-	// ErrBadRequest reports that the request could not be decoded for its handler.
+	// ErrBadRequest reports that the sender could not encode the request, or that
+	// it could not be decoded for its handler.
 	ErrBadRequest error = &coded{"bad-request", "request could not be decoded", true}
 
 	// ErrOverload reports that a limit was reached: the server's mailbox is full,

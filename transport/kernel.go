@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/transport/internal/session"
+	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
 // Locks are taken in this order: Kernel.mu, peer.mu, outbox.mu, outStreams.mu; and
@@ -40,7 +41,9 @@ type Kernel struct {
 	registry *registry
 	events   events // for OnEvent
 	logs     events // the same, for the logger
-	counters counters
+
+	omissions sync.Map // set of the reflect.Types that WarnOmitted has logged
+	counters  counters
 
 	mu      sync.RWMutex
 	peers   map[string]*peer
@@ -188,6 +191,18 @@ func (k *Kernel) Instance() [16]byte { return k.local.Instance }
 // EncodeLocal returns Config.EncodeLocal: whether messages between servers on
 // this node are encoded as if they were remote.
 func (k *Kernel) EncodeLocal() bool { return k.config.EncodeLocal }
+
+// WarnOmitted logs a warning that this node sent a value without some of its fields.
+// It logs at most once per type. Package genserver calls it when it encodes a message.
+func (k *Kernel) WarnOmitted(o *wire.Omission) {
+	if _, warned := k.omissions.Load(o.Type); warned {
+		return
+	}
+	if _, warned := k.omissions.LoadOrStore(o.Type, true); !warned {
+		k.log.Warn("struct fields are omitted from messages", "type", o.Type.String(), "fields", o.Fields,
+			"hint", "make them sendable, or tag them `cbor:\"-\"` to silence this warning")
+	}
+}
 
 // CallTimeout returns the timeout of calls whose context has no deadline.
 func (k *Kernel) CallTimeout() time.Duration { return k.config.CallTimeout }

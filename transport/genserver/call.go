@@ -67,7 +67,7 @@ func Call[Rep any](ctx context.Context, k Kernel, ref, event string, req any) (R
 					return rep, nil
 				}
 			}
-			return replyOf[Rep](ref, event, value, err)
+			return replyOf[Rep](k, ref, event, value, err)
 		}
 	}
 	return Do[Rep](ctx, k, Message{Ref: ref, Event: event, Value: req})
@@ -87,7 +87,7 @@ func CallReader[Rep any](ctx context.Context, k Kernel, ref, event string, req a
 func Do[Rep any](ctx context.Context, k Kernel, m Message) (Rep, error) {
 	a, err := do(ctx, k, m)
 	closeReader(a.stream)
-	return replyTo[Rep](&m, &a, err)
+	return replyTo[Rep](k, &m, &a, err)
 }
 
 // OpenStream is like [Do], but also returns the stream that the handler sent with its
@@ -98,7 +98,7 @@ func Do[Rep any](ctx context.Context, k Kernel, m Message) (Rep, error) {
 // handler's reader ends, when it is closed, or when the connection is lost.
 func OpenStream[Rep any](ctx context.Context, k Kernel, m Message) (Rep, io.ReadCloser, error) {
 	a, err := do(ctx, k, m)
-	rep, err := replyTo[Rep](&m, &a, err)
+	rep, err := replyTo[Rep](k, &m, &a, err)
 	if err != nil {
 		closeReader(a.stream)
 		return rep, nil, err
@@ -116,9 +116,9 @@ type answer struct {
 }
 
 // replyTo makes a Rep of what a call returned.
-func replyTo[Rep any](m *Message, a *answer, err error) (Rep, error) {
+func replyTo[Rep any](k Kernel, m *Message, a *answer, err error) (Rep, error) {
 	if err != nil || !a.remote {
-		return replyOf[Rep](m.Ref, m.Event, a.value, err)
+		return replyOf[Rep](k, m.Ref, m.Event, a.value, err)
 	}
 	rep, err := decode[Rep](a.encoded)
 	if err != nil {
@@ -146,14 +146,14 @@ func (c readCloser) Close() error {
 }
 
 // replyOf makes a Rep of what a call to a server of this node returned.
-func replyOf[Rep any](ref, event string, value any, err error) (Rep, error) {
+func replyOf[Rep any](k Kernel, ref, event string, value any, err error) (Rep, error) {
 	if s, ok := value.(*streamed); ok { // nobody asked for the stream
 		closeReader(s.body)
 		value = s.value
 	}
 	if err == nil {
 		var rep Rep
-		if rep, err = convert[Rep](value); err == nil {
+		if rep, err = convert[Rep](k, value); err == nil {
 			return rep, nil
 		}
 		err = badReply(err)
@@ -292,7 +292,7 @@ func (m Message) lane() int {
 // known.
 func (ep *endpoint) pass(value any) (any, uint32, error) {
 	if ep.encode {
-		b, err := appendValue(nil, value)
+		b, err := appendValue(ep.k, nil, value)
 		if err != nil {
 			return nil, 0, fmt.Errorf("%w: %w", transport.ErrBadRequest, err)
 		}
@@ -323,7 +323,7 @@ func doRemote(ctx context.Context, k Kernel, node, name string, m Message) (answ
 		return answer{}, err
 	}
 	buf := buffers.Get().(*[]byte)
-	body, err := appendBody((*buf)[:0], m.Event, m.Value)
+	body, err := appendBody(k, (*buf)[:0], m.Event, m.Value)
 	if err != nil {
 		putBuffer(buf, body)
 		return answer{}, err
@@ -342,22 +342,4 @@ func doRemote(ctx context.Context, k Kernel, node, name string, m Message) (answ
 		a.stream = got.Stream
 	}
 	return a, nil
-}
-
-// appendBody appends what crosses to another node: an array of event and value.
-func appendBody(dst []byte, event string, value any) ([]byte, error) {
-	if err := checkText(event); err != nil {
-		return dst, fmt.Errorf("event: %w", err)
-	}
-	b := append(dst, 0x82)
-	if n := len(event); n < 24 {
-		b = append(b, 0x60|byte(n))
-	} else {
-		b = append(b, 0x78, byte(n))
-	}
-	b, err := appendValue(append(b, event...), value)
-	if err != nil {
-		return dst, fmt.Errorf("%w: %w", transport.ErrBadRequest, err)
-	}
-	return b, nil
 }

@@ -195,18 +195,18 @@ func (ep *endpoint) lose(it *item, why error) {
 
 // sendRemote sends a cast to a server of another node.
 func sendRemote(ctx context.Context, k Kernel, node, name string, m Message) error {
-	return withBody(ctx, m, func(out transport.Message) error { return k.Cast(ctx, node, name, out) })
+	return withBody(ctx, k, m, func(out transport.Message) error { return k.Cast(ctx, node, name, out) })
 }
 
 // withBody calls send with what a cast is to other nodes.
-func withBody(ctx context.Context, m Message, send func(transport.Message) error) error {
+func withBody(ctx context.Context, k Kernel, m Message, send func(transport.Message) error) error {
 	o := originOf(ctx)
 	hdr, err := o.header(false)
 	if err != nil {
 		return err
 	}
 	buf := buffers.Get().(*[]byte)
-	body, err := appendBody((*buf)[:0], m.Event, m.Value)
+	body, err := appendBody(k, (*buf)[:0], m.Event, m.Value)
 	if err == nil {
 		err = send(transport.Message{Hdr: hdr, Body: body, Urgent: m.Urgent, NoQueue: m.NoQueue})
 	}
@@ -222,7 +222,7 @@ func sendMulti(ctx context.Context, k Kernel, node string, names []string, m Mes
 			failed = append(failed, RefError{name + "@" + node, err})
 		}
 	}
-	err := withBody(ctx, m, func(out transport.Message) error {
+	err := withBody(ctx, k, m, func(out transport.Message) error {
 		n := wire.DstsMax // more do not fit into a frame, and of a long body no two: each chunk fails or not as a whole
 		if len(out.Body) > wire.BodyMax {
 			n = 1

@@ -2,7 +2,9 @@ package genserver
 
 import (
 	"context"
+	"fmt"
 
+	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
@@ -22,7 +24,11 @@ func (o *origin) header(call bool) ([]byte, error) {
 	if len(via) == 0 && len(o.trace) == 0 {
 		return nil, nil
 	}
-	return wire.Marshal(&header{Via: via, Trace: o.trace})
+	b, err := wire.AppendBody(make([]byte, 0, 128), &header{Via: via, Trace: o.trace}, nil)
+	if err != nil {
+		return nil, fmt.Errorf("%w: header: %w", transport.ErrBadRequest, err)
+	}
+	return b, nil
 }
 
 // parseHeader reads what a peer sent as a header.
@@ -41,7 +47,7 @@ func parseHeader(b []byte) (via []string, trace map[string]string, err error) {
 //
 // The application chooses the keys and values, for example the W3C Trace Context
 // headers. The trace travels in a 4 KiB request header, so a request to another node
-// fails if the trace exceeds about 4,000 bytes.
+// fails if the trace exceeds about 4,000 bytes or is not valid UTF-8.
 func WithTrace(ctx context.Context, trace map[string]string) context.Context {
 	o := originOf(ctx)
 	o.trace = trace

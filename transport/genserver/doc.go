@@ -48,16 +48,56 @@
 //
 // # Message types and limits
 //
-// A request or reply can be any value that CBOR can represent: numbers, strings, byte
-// slices, booleans, times, and slices, maps and structs of these. Functions and
-// channels cannot be sent. A struct's exported fields are encoded under their names, or
-// under the names in their cbor tags. The receiver ignores unknown fields, so fields
-// can be added to a type compatibly. When the target is an empty interface, integers
-// decode as uint64 or int64, and maps as map[any]any.
+// A request or reply can consist of numbers, strings, byte slices, booleans, times, and
+// pointers, slices, maps and structs of these. When the target is an empty interface,
+// integers decode as uint64 or int64, times and marshaled text as strings, and maps and
+// structs as map[any]any. A non-nil value cannot be decoded into any other interface,
+// such as error.
 //
-// An array or map can have at most 65,536 elements, and nesting is limited to 16
-// levels. A whole message is limited by BodyMax in [transport.Config], which defaults
-// to 16 MiB. Use a stream for anything larger.
+// Struct fields follow the rules of encoding/json, including omitempty and omitzero. A
+// field's name and options come from its cbor tag or, if it has none, from its json tag.
+// The receiver ignores unknown fields, so fields can be added to a type compatibly.
+// Unexported fields, shadowed fields and fields tagged `json:"-"` are not sent. The
+// sending kernel logs one warning per type that names them; tag a field `cbor:"-"` to
+// omit it silently.
+//
+// A type's marshalers may have value or pointer receivers. The first rule that applies
+// selects the encoding:
+//
+//  1. A [time.Time] arrives as the same instant in UTC, without its time zone or
+//     monotonic reading. A big.Int is an integer, and must fit in 64 bits.
+//  2. A type with MarshalCBOR or MarshalBinary is encoded by that method. This includes
+//     a method promoted from an embedded field: a struct that embeds time.Time sends
+//     only the time, and the warning names the other fields. Name the field to avoid this.
+//  3. A type with both MarshalText and UnmarshalText is encoded as text if it cannot be
+//     encoded otherwise, like big.Rat and regexp.Regexp. If it is a struct with both
+//     sent and omitted fields, the text accompanies the sent fields and restores the
+//     others. A promoted MarshalText encodes only its own embedded field.
+//  4. Any other type is encoded by its kind, even if it has MarshalText, like net.IP.
+//     MarshalJSON is never used.
+//
+// The sender refuses the following. A request then fails with
+// [transport.ErrBadRequest] and is not sent. A reply fails the call with [ErrBadReply],
+// and the server keeps running.
+//
+//   - Functions, channels and complex numbers.
+//   - A struct that has fields but none that can be sent, unless it is a field of
+//     another struct and is zero. Fields tagged `cbor:"-"` do not count.
+//   - Cycles, more than 16 levels of nesting, and more than 65,536 elements in a slice
+//     or map. Byte slices are exempt.
+//   - Strings that are not valid UTF-8, two map keys with the same encoding, and a
+//     struct or array in a map key of interface type.
+//   - A marshaler that fails or panics, and MarshalCBOR output that breaks these limits
+//     or has tags or indefinite lengths. A marshaler must detect its own cycles.
+//
+// A whole message is limited by BodyMax in [transport.Config], which defaults to
+// 16 MiB. Use a stream for anything larger.
+//
+// A local message, including that of a timer, is not encoded if it already has the type
+// that its receiver expects. None of these rules then applies: omitted fields and time
+// zones arrive, and nothing is refused. A program that routes by key can therefore work
+// on one node and fail on several. Set EncodeLocal in tests to apply the rules to local
+// calls and casts too.
 //
 // # Shutdown and failure
 //

@@ -162,7 +162,7 @@ func (s *Server) dispatch(ctx context.Context, from From, it *item) (any, error)
 			if now.fallback == nil {
 				return nil, transport.ErrNoHandler
 			}
-			value, err := now.fallback(ctx, from, strings.Clone(it.event), Payload{kept(it.value)})
+			value, err := now.fallback(ctx, from, strings.Clone(it.event), Payload{s.ep.k, kept(it.value)})
 			return value, ofHandler(err)
 		}
 		*l = lookup{now, it.event, h}
@@ -179,7 +179,7 @@ func (h *typed[Req, Rep]) serve(ctx context.Context, from From, it *item) (any, 
 	req, ok := as[Req](it.value)
 	if !ok {
 		var err error
-		if req, err = convert[Req](it.value); err != nil {
+		if req, err = convert[Req](from.to.ep.k, it.value); err != nil {
 			return nil, fmt.Errorf("%w: %w", transport.ErrBadRequest, err)
 		}
 	}
@@ -202,7 +202,7 @@ type streaming[Req, Rep any] struct {
 }
 
 func (h *streaming[Req, Rep]) serve(ctx context.Context, from From, it *item) (any, error) {
-	req, err := convert[Req](it.value)
+	req, err := convert[Req](from.to.ep.k, it.value)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", transport.ErrBadRequest, err)
 	}
@@ -241,7 +241,10 @@ func kept(value any) any {
 
 // A Payload is a request that has not been decoded yet. It is passed to the
 // [Server.HandleAny] fallback, which can choose a type based on the event.
-type Payload struct{ value any }
+type Payload struct {
+	k     Kernel
+	value any
+}
 
 // Decode stores the request in the value that v points to. The error wraps
 // [transport.ErrBadRequest] if v is not a non-nil pointer, or if the request cannot be
@@ -255,7 +258,7 @@ func (p Payload) Decode(v any) error {
 		to.Elem().Set(from)
 		return nil
 	}
-	b, err := encoded(p.value)
+	b, err := encoded(p.k, p.value)
 	if err == nil {
 		err = wire.Unmarshal(b, v)
 	}
@@ -273,12 +276,12 @@ func as[T any](value any) (T, bool) {
 }
 
 // convert makes a T of a value, which may be of another type, or encoded.
-func convert[T any](value any) (T, error) {
+func convert[T any](k Kernel, value any) (T, error) {
 	t, ok := as[T](value)
 	if ok || value == nil {
 		return t, nil
 	}
-	b, err := encoded(value)
+	b, err := encoded(k, value)
 	if err != nil {
 		return t, err
 	}
@@ -304,14 +307,6 @@ func decode[T any](b []byte) (T, error) {
 	other := new(T) // the library makes what it fills escape; t stays on the stack
 	err := wire.Unmarshal(b, other)
 	return *other, err
-}
-
-// encoded returns the encoding of a value, which may be one already.
-func encoded(value any) ([]byte, error) {
-	if p, ok := value.(*payload); ok {
-		return *p, nil
-	}
-	return wire.Marshal(value)
 }
 
 // isInterface reports whether T is an interface type. A value for it is

@@ -12,7 +12,8 @@ import (
 // and documents each method.
 //
 // This package delivers local messages itself, so it calls Call, Cast, CastMulti and
-// Monitor only for remote nodes.
+// Monitor only for remote nodes. It also calls [transport.Kernel.WarnOmitted] if the
+// implementation has that method.
 type Kernel interface {
 	ID() string
 	EncodeLocal() bool

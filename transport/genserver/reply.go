@@ -5,10 +5,8 @@ import (
 	"fmt"
 	"io"
 	"runtime/debug"
-	"sync"
 
 	"github.com/clusterluck/clusterluck/transport"
-	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
 // Reply sends rep as the reply to the call that f belongs to. It can be called from any
@@ -64,21 +62,8 @@ func Async[Rep any](ctx context.Context, from From, fn func(ctx context.Context)
 	return none, Later
 }
 
-// buffers are for what is encoded and then copied by the kernel.
-var buffers = sync.Pool{New: func() any { return new([]byte) }}
-
-// bufferMax is the capacity above which a buffer is not used again.
-const bufferMax = 2 * wire.BodyMax
-
-func putBuffer(buf *[]byte, b []byte) {
-	if cap(b) <= bufferMax {
-		*buf = b[:0]
-		buffers.Put(buf)
-	}
-}
-
 // send answers a caller on another node.
-func (x *extras) send(value any, err error) {
+func (x *extras) send(k Kernel, value any, err error) {
 	call := x.call
 	if err != nil {
 		e := plain(err)
@@ -94,7 +79,7 @@ func (x *extras) send(value any, err error) {
 		return
 	}
 	buf := buffers.Get().(*[]byte)
-	b, err := appendValue((*buf)[:0], value)
+	b, err := appendValue(k, (*buf)[:0], value)
 	switch {
 	case err != nil:
 		e := plain(badReply(err))
@@ -112,44 +97,6 @@ func (x *extras) send(value any, err error) {
 
 // badReply is why a caller gets no reply, though the handler made one.
 func badReply(err error) error { return fmt.Errorf("%w: %w", ErrBadReply, err) }
-
-// appendValue encodes a value, which may be a payload. A type that cannot encode
-// itself without a panic fails.
-func appendValue(dst []byte, value any) (b []byte, err error) {
-	if p, ok := value.(*payload); ok {
-		return append(dst, *p...), nil
-	}
-	defer func() {
-		if v := recover(); v != nil {
-			b, err = dst, fmt.Errorf("panic while encoding %T: %v", value, v)
-		}
-	}()
-	return wire.AppendValue(dst, value)
-}
-
-// encodeAnswer makes of an answer to a local call what one to another node would
-// be.
-func encodeAnswer(value any, err error) (any, error) {
-	if err != nil {
-		return nil, plain(err)
-	}
-	s, isStream := value.(*streamed)
-	if isStream {
-		value = s.value
-	}
-	b, err := appendValue(nil, value)
-	p := payload(b)
-	switch {
-	case err != nil && isStream:
-		closeReader(s.body)
-		return nil, badReply(err)
-	case err != nil:
-		return nil, badReply(err)
-	case isStream:
-		return &streamed{&p, s.body}, nil
-	}
-	return &p, nil
-}
 
 // crash ends the incarnation whose handler began what panicked, and fails the
 // call.

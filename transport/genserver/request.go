@@ -139,7 +139,7 @@ func (r *request) finish(state uint32, value any, err error) bool {
 	switch {
 	case r.slot != nil:
 		if r.ep.encode {
-			value, err = encodeAnswer(value, err)
+			value, err = encodeAnswer(r.ep.k, value, err)
 		}
 		r.slot.value, r.slot.err = value, err
 		r.slot.end <- struct{}{}
@@ -147,7 +147,7 @@ func (r *request) finish(state uint32, value any, err error) bool {
 	case state == canceled:
 		r.more.call.Forget()
 	default:
-		r.more.send(value, err)
+		r.more.send(r.ep.k, value, err)
 	}
 	return true
 }

@@ -2,21 +2,22 @@ package wire
 
 import (
 	"bytes"
-	"fmt"
 	"math"
 	"sync"
 
 	"github.com/fxamacker/cbor/v2"
 )
 
-// What encodes and decodes bodies. The options are part of the format and never
-// change; the pool holds empty buffers, for which nothing but garbage differs.
+// The options of the encoder and the decoders are part of the format and never change.
 var (
-	encoder = mustEncoder()
-	decoder = mustDecoder(ItemsMax)
-	patient = mustDecoder(math.MaxInt32)
-	buffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
+	encoder     = mustEncoder()
+	decoder     = mustDecoder(ItemsMax)
+	bodyDecoder = valueDecoder{decoder, ItemsMax}
+	ownDecoder  = valueDecoder{mustDecoder(math.MaxInt32), math.MaxInt32}
 )
+
+// buffers holds the scratch buffers of Marshal.
+var buffers = sync.Pool{New: func() any { return new([]byte) }}
 
 func mustEncoder() cbor.UserBufferEncMode {
 	o := cbor.CoreDetEncOptions()
@@ -46,21 +47,22 @@ func mustDecoder(items int) cbor.DecMode {
 	return m
 }
 
-// Marshal encodes v as a message body. It uses core deterministic CBOR, so equal
-// values produce identical bytes. Structs and struct tags are handled as
-// documented by fxamacker/cbor. A time.Time is encoded as an RFC 3339 string in
-// UTC with nanosecond precision, and a big.Int as a plain integer if it fits.
+// Marshal encodes v in core deterministic CBOR, so equal values produce identical
+// bytes. The documentation of package genserver describes how Go values are
+// encoded, under "Message types and limits".
 //
-// Marshal returns an error if v cannot be represented in CBOR without tags, for
-// example a function, a channel or an integer of more than 64 bits. It does not
-// check the limits that [Unmarshal] enforces: [NestMax], [ItemsMax] and valid
-// UTF-8. It does not detect cycles, so v must not contain one.
+// Marshal returns an error if v cannot be represented, if it is cyclic (nested more
+// than 1,000 levels deep), or if one of its marshalers fails or panics. It does not
+// check the limits that [Unmarshal] enforces; [AppendBody] does.
 func Marshal(v any) ([]byte, error) {
-	b, err := encoder.Marshal(v)
+	buf := buffers.Get().(*[]byte)
+	defer buffers.Put(buf)
+	b, err := AppendValue((*buf)[:0], v)
 	if err != nil {
-		return nil, fmt.Errorf("wire: encode body of type %T: %w", v, err)
+		return nil, err
 	}
-	return b, nil
+	*buf = b
+	return bytes.Clone(b), nil
 }
 
 // AppendValue appends the [Marshal] encoding of v to dst. It allocates no buffer
@@ -69,22 +71,28 @@ func AppendValue(dst []byte, v any) ([]byte, error) {
 	if extended, ok := AppendPlain(dst, v); ok {
 		return extended, nil
 	}
-	// The library takes a buffer through an interface, which moves it to the heap.
-	buf := buffers.Get().(*bytes.Buffer)
-	*buf = *bytes.NewBuffer(dst)
-	err := encoder.MarshalToBuffer(v, buf)
-	extended := buf.Bytes()
-	*buf = bytes.Buffer{}
-	buffers.Put(buf)
-	if err != nil {
-		return dst, fmt.Errorf("wire: encode body of type %T: %w", v, err)
+	return appendValue(dst, v, false, nil)
+}
+
+// AppendBody is like [AppendValue], but refuses a value that [Unmarshal] would
+// reject. Use it for values that are sent to another node. The error wraps [ErrLimit]
+// if v exceeds [NestMax] or [ItemsMax], and [ErrMalformed] for invalid UTF-8 and
+// duplicate keys.
+//
+// If it succeeds and omitted is not nil, AppendBody calls omitted for each struct
+// type in v that has fields which were not encoded.
+func AppendBody(dst []byte, v any, omitted func(*Omission)) ([]byte, error) {
+	if extended, ok := AppendPlain(dst, v); ok {
+		return extended, nil
 	}
-	return extended, nil
+	return appendValue(dst, v, true, omitted)
 }
 
 // Unmarshal decodes a message body into the value that v points to, as documented
 // by fxamacker/cbor. The body must be exactly one CBOR item. Unknown struct
-// fields are ignored, and field names are case-sensitive.
+// fields are ignored, and field names are case-sensitive. A value that [Marshal]
+// encodes with MarshalText is decoded with UnmarshalText. A panic in an unmarshaler
+// is returned as an error.
 //
 // Unmarshal returns an error if data is malformed, does not match the type of v,
 // or contains any of the following: more than [NestMax] levels of nesting, an
@@ -101,16 +109,9 @@ func Unmarshal(data []byte, v any) error {
 	if ParsePlain(data, v) {
 		return nil
 	}
-	return unmarshal(decoder, data, v)
+	return bodyDecoder.unmarshal(data, v)
 }
 
 // UnmarshalOwn is like [Unmarshal], but does not apply the [ItemsMax] limit. Use
 // it only for trusted data that the program encoded itself, such as a state file.
-func UnmarshalOwn(data []byte, v any) error { return unmarshal(patient, data, v) }
-
-func unmarshal(d cbor.DecMode, data []byte, v any) error {
-	if err := d.Unmarshal(data, v); err != nil {
-		return fmt.Errorf("wire: decode body into %T: %w", v, err)
-	}
-	return nil
-}
+func UnmarshalOwn(data []byte, v any) error { return ownDecoder.unmarshal(data, v) }

@@ -15,7 +15,7 @@
 // Parse skips extra elements at the end of a message, and messages of the kinds
 // reserved for later versions, provided that they are well-formed.
 //
-// [Marshal], [AppendValue] and [Unmarshal] encode and decode message bodies,
+// [Marshal], [AppendBody] and [Unmarshal] encode and decode message bodies,
 // using fxamacker/cbor with strict options.
 //
 // All functions are safe for concurrent use, but a Msg is not. The package

@@ -11,8 +11,9 @@ import (
 // from the plainest case is left to it: a test holds both to the same bytes and
 // the same values.
 
-// AppendPlain is the fast path of [AppendValue]. If v is a []byte, string, bool,
-// struct{}, int, int64 or uint64, it appends the same encoding and returns true.
+// AppendPlain is the fast path of [AppendValue]. If v is a []byte, valid UTF-8
+// string, bool, struct{}, int, int64 or uint64, it appends the same encoding and
+// returns true.
 // Otherwise it returns dst unchanged and false. The value v does not escape, so
 // passing it as an interface does not allocate.
 func AppendPlain(dst []byte, v any) ([]byte, bool) {
@@ -20,6 +21,9 @@ func AppendPlain(dst []byte, v any) ([]byte, bool) {
 	case []byte:
 		return appendBytesOrNull(dst, v), true
 	case string:
+		if !utf8.ValidString(v) {
+			return dst, false
+		}
 		return append(appendHead(dst, majorText, uint64(len(v))), v...), true
 	case int:
 		return appendInt(dst, int64(v)), true

@@ -1,0 +1,91 @@
+package genserver
+
+import (
+	"fmt"
+	"sync"
+
+	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/wire"
+)
+
+// buffers are for what is encoded and then copied by the kernel.
+var buffers = sync.Pool{New: func() any { return new([]byte) }}
+
+// bufferMax is the capacity above which a buffer is not used again.
+const bufferMax = 2 * wire.BodyMax
+
+func putBuffer(buf *[]byte, b []byte) {
+	if cap(b) <= bufferMax {
+		*buf = b[:0]
+		buffers.Put(buf)
+	}
+}
+
+// appendValue appends the encoding of a request or reply that k sends. The value may
+// be a payload, which is encoded already. Every value is encoded here, except the
+// replies that [wire.AppendPlain] accepts.
+func appendValue(k Kernel, dst []byte, value any) ([]byte, error) {
+	if p, ok := value.(*payload); ok {
+		return append(dst, *p...), nil
+	}
+	return wire.AppendBody(dst, value, func(o *wire.Omission) {
+		if w, ok := k.(interface{ WarnOmitted(*wire.Omission) }); ok {
+			w.WarnOmitted(o)
+		}
+	})
+}
+
+// encoded returns the encoding of a value in memory of its own, or the bytes of a
+// payload without copying them.
+func encoded(k Kernel, value any) ([]byte, error) {
+	if p, ok := value.(*payload); ok {
+		return *p, nil
+	}
+	buf := buffers.Get().(*[]byte)
+	b, err := appendValue(k, (*buf)[:0], value)
+	own := append([]byte(nil), b...)
+	putBuffer(buf, b)
+	return own, err
+}
+
+// encodeAnswer makes of an answer to a local call what one to another node would
+// be.
+func encodeAnswer(k Kernel, value any, err error) (any, error) {
+	if err != nil {
+		return nil, plain(err)
+	}
+	s, isStream := value.(*streamed)
+	if isStream {
+		value = s.value
+	}
+	b, err := appendValue(k, nil, value)
+	p := payload(b)
+	switch {
+	case err != nil && isStream:
+		closeReader(s.body)
+		return nil, badReply(err)
+	case err != nil:
+		return nil, badReply(err)
+	case isStream:
+		return &streamed{&p, s.body}, nil
+	}
+	return &p, nil
+}
+
+// appendBody appends what crosses to another node: an array of event and value.
+func appendBody(k Kernel, dst []byte, event string, value any) ([]byte, error) {
+	if err := checkText(event); err != nil {
+		return dst, fmt.Errorf("event: %w", err)
+	}
+	b := append(dst, 0x82)
+	if n := len(event); n < 24 {
+		b = append(b, 0x60|byte(n))
+	} else {
+		b = append(b, 0x78, byte(n))
+	}
+	b, err := appendValue(k, append(b, event...), value)
+	if err != nil {
+		return dst, fmt.Errorf("%w: %w", transport.ErrBadRequest, err)
+	}
+	return b, nil
+}

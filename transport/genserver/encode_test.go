@@ -1,0 +1,146 @@
+package genserver_test
+
+import (
+	"context"
+	"log/slog"
+	"math/big"
+	"strings"
+	"testing"
+
+	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/genserver"
+	"github.com/clusterluck/clusterluck/transport/wire"
+)
+
+type panicsInText struct{ n int }
+
+func (p panicsInText) MarshalText() ([]byte, error) { panic(p.n) }
+func (p *panicsInText) UnmarshalText([]byte) error  { panic(p.n) }
+
+// unsendable returns one value of each kind that the sender refuses.
+func unsendable() map[string]any {
+	cycle := []any{nil}
+	cycle[0] = cycle
+	return map[string]any{
+		"cycle": cycle, "too long": make([]int, wire.ItemsMax+1), "binary string": "\xff",
+		"no exported field": counter{1}, "panic": panicsInText{},
+	}
+}
+
+func TestTextMarshalerIsSent(t *testing.T) {
+	everywhere(t, func(p *place) {
+		p.start("s", func(_ context.Context, s *genserver.Server) error {
+			genserver.Handle(s, "invert", func(_ context.Context, _ genserver.From, r big.Rat) (*big.Rat, error) {
+				return new(big.Rat).Inv(&r), nil
+			})
+			return nil
+		})
+		got, err := call[*big.Rat](p, "s", "invert", big.NewRat(2, 3))
+		if err != nil || got.String() != "3/2" {
+			p.t.Errorf("got %v, %v, want 3/2", got, err)
+		}
+	})
+}
+
+func TestUnsendableRequestIsRefused(t *testing.T) {
+	everywhere(t, func(p *place) {
+		ctx, refs := context.Background(), []string{p.ref("s")}
+		p.start("s", func(_ context.Context, s *genserver.Server) error {
+			genserver.Handle(s, "do", func(_ context.Context, _ genserver.From, req any) (int, error) {
+				p.t.Errorf("the handler got a %T", req)
+				return 0, nil
+			})
+			genserver.Handle(s, "parse", func(context.Context, genserver.From, panicsInText) (int, error) { return 0, nil })
+			return nil
+		})
+		_, err := call[int](p, "s", "parse", "text")
+		want(p.t, err, transport.ErrBadRequest)
+		for _, v := range unsendable() {
+			_, err := call[int](p, "s", "do", v)
+			want(p.t, err, transport.ErrBadRequest)
+			_, err = genserver.CallReader[int](ctx, p.here, refs[0], "do", v, strings.NewReader("x"))
+			want(p.t, err, transport.ErrBadRequest)
+			for _, r := range genserver.MultiCall[int](ctx, p.here, refs, "do", v) {
+				want(p.t, r.Err, transport.ErrBadRequest)
+			}
+			if p.here != p.there || p.here.EncodeLocal() { // otherwise a cast is converted only when it is handled
+				want(p.t, cast(p, "s", "do", v), transport.ErrBadRequest)
+				want(p.t, genserver.Abcast(ctx, p.here, refs, "do", v), transport.ErrBadRequest)
+			}
+		}
+		if p.here != p.there {
+			traced := genserver.WithTrace(ctx, map[string]string{"id": "\xff"})
+			want(p.t, genserver.Cast(traced, p.here, refs[0], "do", 1), transport.ErrBadRequest)
+		}
+	})
+}
+
+func TestUnsendableReplyFailsOnlyTheCall(t *testing.T) {
+	everywhere(t, func(p *place) {
+		values := unsendable()
+		p.start("s", func(_ context.Context, s *genserver.Server) error {
+			genserver.Handle(s, "now", func(_ context.Context, _ genserver.From, name string) (any, error) {
+				return values[name], nil
+			})
+			genserver.Handle(s, "async", func(ctx context.Context, from genserver.From, name string) (any, error) {
+				return genserver.Async(ctx, from, func(context.Context) (any, error) { return values[name], nil })
+			})
+			genserver.Handle(s, "timer", func(_ context.Context, _ genserver.From, name string) (any, error) {
+				s.SendAfter(0, "now", values[name])
+				return nil, nil
+			})
+			return nil
+		})
+		for name := range values {
+			if _, err := call[any](p, "s", "timer", name); err != nil {
+				p.t.Errorf("%s: the server is not running: %v", name, err)
+			}
+			settle()
+			for _, event := range []string{"now", "async"} {
+				_, err := call[any](p, "s", event, name)
+				want(p.t, err, genserver.ErrBadReply)
+			}
+		}
+	})
+}
+
+// lineWriter records each write of a log handler.
+type lineWriter struct{ log[string] }
+
+func (w *lineWriter) Write(b []byte) (int, error) {
+	if strings.Contains(string(b), "omitted") {
+		w.add(string(b))
+	}
+	return len(b), nil
+}
+
+func TestOmittedFieldsAreLoggedOncePerKernel(t *testing.T) {
+	type account struct {
+		Name string
+		Hash string `json:"-"`
+	}
+	bubble(t, func(w *world) {
+		var logs [2]lineWriter
+		for i, id := range []string{"caller", "server"} {
+			w.node(id, func(c *transport.Config) { c.Logger = slog.New(slog.NewTextHandler(&logs[i], nil)) })
+		}
+		w.know("caller", "server")
+		p := &place{w, w.nodes["caller"], w.nodes["server"]}
+		p.start("s", func(_ context.Context, s *genserver.Server) error {
+			genserver.Handle(s, "list", func(_ context.Context, _ genserver.From, a account) ([]account, error) {
+				return []account{a}, nil
+			})
+			return nil
+		})
+		for range 3 {
+			if _, err := call[[]account](p, "s", "list", account{"ada", "x"}); err != nil {
+				w.t.Fatal(err)
+			}
+		}
+		for i := range logs {
+			if lines := logs[i].list(); len(lines) != 1 || !strings.Contains(lines[0], "Hash") {
+				w.t.Errorf("kernel %d logged %q, want one warning that names Hash", i, lines)
+			}
+		}
+	})
+}

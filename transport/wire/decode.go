@@ -1,0 +1,196 @@
+package wire
+
+import (
+	"bytes"
+	"encoding"
+	"fmt"
+	"reflect"
+	"slices"
+
+	"github.com/fxamacker/cbor/v2"
+)
+
+// The library's option for UnmarshalText also applies to string types, which are
+// sent without MarshalText. So the containers that lead to a text value are walked
+// here, and the library decodes everything else.
+
+// A valueDecoder decodes bodies with at most itemsMax elements in an array or map.
+type valueDecoder struct {
+	library  cbor.DecMode
+	itemsMax int
+}
+
+func (d *valueDecoder) unmarshal(data []byte, v any) error {
+	if err := d.root(data, v); err != nil {
+		return fmt.Errorf("wire: decode body into %T: %w", v, err)
+	}
+	return nil
+}
+
+func (d *valueDecoder) root(data []byte, v any) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("panic while decoding: %v", p)
+		}
+	}()
+	to := reflect.ValueOf(v)
+	if to.Kind() != reflect.Pointer || to.IsNil() {
+		return d.library.Unmarshal(data, v) // for its error
+	}
+	p := planOf(to.Type())
+	if !p.custom {
+		return d.library.Unmarshal(data, v)
+	}
+	if err := d.library.Wellformed(data); err != nil {
+		return err
+	}
+	if _, err := checkItem(data, 0, d.itemsMax); err != nil {
+		return err
+	}
+	return d.value(p.elem, to.Elem(), data)
+}
+
+// value decodes one checked item into v, which is addressable.
+func (d *valueDecoder) value(p *plan, v reflect.Value, item []byte) error {
+	major, n, content := splitHead(item)
+	kind := v.Kind()
+	_, decodesItself := v.Addr().Interface().(cbor.Unmarshaler)
+	switch {
+	case !p.custom, item[0] == itemNull, item[0] == itemUndefined:
+	case p.form == formText && major == majorText:
+		return unmarshalText(v, content)
+	case p.form == formText, decodesItself:
+	case kind == reflect.Pointer:
+		if v.IsNil() {
+			v.Set(reflect.New(p.elem.typ))
+		}
+		return d.value(p.elem, v.Elem(), item)
+	case major == majorArray && (kind == reflect.Slice || kind == reflect.Array):
+		return d.array(p, v, int(n), content)
+	case major == majorMap && kind == reflect.Map:
+		return d.mapValue(p, v, int(n), content)
+	case major == majorMap && kind == reflect.Struct && !p.toArray:
+		return d.structFromMap(p, v, content)
+	case major == majorArray && p.toArray && int(n) == len(p.fields):
+		return d.structFromArray(p, v, content)
+	}
+	return d.library.Unmarshal(item, v.Addr().Interface()) // it also reports mismatched types
+}
+
+func unmarshalText(v reflect.Value, text []byte) error {
+	if err := receiver[encoding.TextUnmarshaler](v).UnmarshalText(text); err != nil {
+		return fmt.Errorf("%v.UnmarshalText: %w", v.Type(), err)
+	}
+	return nil
+}
+
+func (d *valueDecoder) array(p *plan, v reflect.Value, n int, content []byte) error {
+	if v.Kind() == reflect.Slice {
+		v.Set(reflect.MakeSlice(p.typ, n, n))
+	} else {
+		v.SetZero()
+	}
+	for i := range min(n, v.Len()) {
+		var item []byte
+		item, content = splitItem(content)
+		if err := d.value(p.elem, v.Index(i), item); err != nil {
+			return within(fmt.Sprintf("[%d]", i), err)
+		}
+	}
+	return nil
+}
+
+func (d *valueDecoder) mapValue(p *plan, v reflect.Value, n int, content []byte) error {
+	m := reflect.MakeMapWithSize(p.typ, n)
+	key, value := reflect.New(p.key.typ).Elem(), reflect.New(p.elem.typ).Elem()
+	for i := range n {
+		keyItem, rest := splitItem(content)
+		var item []byte
+		item, content = splitItem(rest)
+		key.SetZero()
+		value.SetZero()
+		if err := d.value(p.key, key, keyItem); err != nil {
+			return within("[key]", err)
+		}
+		if b, ok := reflect.TypeAssert[[]byte](key); ok {
+			key.Set(reflect.ValueOf(cbor.ByteString(b))) // as the library does for an interface key
+		}
+		if !key.Comparable() {
+			return errKey
+		}
+		if err := d.value(p.elem, value, item); err != nil {
+			return within("[value]", err)
+		}
+		if m.SetMapIndex(key, value); m.Len() == i {
+			return errDuplicate
+		}
+	}
+	if v.IsNil() {
+		v.Set(m)
+		return nil
+	}
+	for k, e := range m.Seq2() {
+		v.SetMapIndex(k, e)
+	}
+	return nil
+}
+
+func (d *valueDecoder) structFromMap(p *plan, v reflect.Value, content []byte) error {
+	if p.hidden != nil {
+		if err := restoreHidden(p, v, content); err != nil {
+			return err
+		}
+	}
+	for len(content) > 0 {
+		key, rest := splitItem(content)
+		var item []byte
+		item, content = splitItem(rest)
+		if major := key[0] & majorMask; major != majorText && major != majorUint && major != majorNegInt {
+			return fmt.Errorf("key of a field of %v is neither a string nor an integer", p.typ)
+		}
+		i, ok := slices.BinarySearchFunc(p.fields, canonicalKey(key), func(f field, key []byte) int { return bytes.Compare(f.key, key) })
+		if !ok {
+			continue
+		}
+		f := &p.fields[i]
+		if err := d.value(f.plan, fieldAt(v, f.index, true), item); err != nil {
+			return within("."+f.name, err)
+		}
+	}
+	return nil
+}
+
+// restoreHidden sets the hidden fields of v from the entry for textKey, if there is
+// one. The other fields are reset, because they have entries of their own.
+func restoreHidden(p *plan, v reflect.Value, content []byte) error {
+	for len(content) > 0 {
+		key, rest := splitItem(content)
+		var item []byte
+		item, content = splitItem(rest)
+		major, _, text := splitHead(item)
+		if string(key) != textKey || major != majorText {
+			continue
+		}
+		if err := unmarshalText(v, text); err != nil {
+			return err
+		}
+		for i := range p.fields {
+			if f := fieldAt(v, p.fields[i].index, false); f.IsValid() {
+				f.SetZero()
+			}
+		}
+	}
+	return nil
+}
+
+func (d *valueDecoder) structFromArray(p *plan, v reflect.Value, content []byte) error {
+	for i := range p.fields {
+		f := &p.fields[i]
+		var item []byte
+		item, content = splitItem(content)
+		if err := d.value(f.plan, fieldAt(v, f.index, true), item); err != nil {
+			return within("."+f.name, err)
+		}
+	}
+	return nil
+}

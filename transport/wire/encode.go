@@ -1,0 +1,378 @@
+package wire
+
+import (
+	"bytes"
+	"encoding"
+	"fmt"
+	"reflect"
+	"slices"
+	"sync"
+	"unicode/utf8"
+)
+
+// The CBOR library checks no limit while it encodes, overflows the stack on a cycle,
+// and can use MarshalText only for all types or for none. So containers are walked
+// here, and the library encodes the leaves that are not trivial. A test requires
+// the same bytes from both.
+
+// indirectionsMax limits a chain of pointers and interfaces, which can form a cycle
+// without adding a level of nesting.
+const indirectionsMax = 64
+
+// cycleDepth is the depth at which an encoder that does not enforce NestMax treats a
+// value as cyclic.
+const cycleDepth = 1000
+
+var (
+	errDepth     = fmt.Errorf("value is cyclic, or nested more than %d levels deep: %w", NestMax, ErrLimit)
+	errCycle     = fmt.Errorf("value is cyclic: %w", ErrLimit)
+	errUTF8      = fmt.Errorf("string is not valid UTF-8 (use []byte for binary data): %w", ErrMalformed)
+	errDuplicate = fmt.Errorf("two map keys have the same encoding: %w", ErrMalformed)
+	errKey       = fmt.Errorf("key of interface type holds an array, map or struct: %w", ErrMalformed)
+)
+
+// A valueEncoder holds the state of one encoding.
+type valueEncoder struct {
+	out       []byte
+	strict    bool // enforce the limits of Unmarshal
+	omissions []*Omission
+	pairs     []span       // of the maps being encoded, innermost last
+	buffer    bytes.Buffer // wraps out for the library
+}
+
+// A span locates an encoded map entry.
+type span struct{ key, value, end int }
+
+var valueEncoders = sync.Pool{New: func() any { return new(valueEncoder) }}
+
+// appendValue appends the encoding of v to dst. On error it returns dst.
+func appendValue(dst []byte, v any, strict bool, omitted func(*Omission)) ([]byte, error) {
+	e := valueEncoders.Get().(*valueEncoder)
+	e.out, e.strict, e.omissions, e.pairs = dst, strict, e.omissions[:0], e.pairs[:0]
+	err := e.root(v)
+	out := e.out
+	e.out, e.buffer = nil, bytes.Buffer{}
+	if err != nil {
+		out, err = dst, fmt.Errorf("wire: encode body of type %T: %w", v, err)
+	} else if omitted != nil {
+		for _, o := range e.omissions {
+			omitted(o)
+		}
+	}
+	valueEncoders.Put(e)
+	return out, err
+}
+
+func (e *valueEncoder) root(v any) (err error) {
+	if v == nil {
+		return e.null()
+	}
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("panic while encoding: %v", p)
+		}
+	}()
+	return e.value(planOf(reflect.TypeOf(v)), reflect.ValueOf(v), 0)
+}
+
+// value encodes v, which is inside depth arrays and maps.
+func (e *valueEncoder) value(p *plan, v reflect.Value, depth int) error {
+	for n := 0; v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface; n++ {
+		if v.IsNil() {
+			return e.null()
+		}
+		if n == indirectionsMax {
+			return errCycle
+		}
+		if v, p = v.Elem(), p.elem; p == nil {
+			p = planOf(v.Type())
+		}
+	}
+	if p.omission != nil && !slices.Contains(e.omissions, p.omission) {
+		e.omissions = append(e.omissions, p.omission)
+	}
+	switch p.form {
+	case formKind:
+		return e.kind(p, v, depth)
+	case formLibrary, formBinary:
+		return e.library(v)
+	case formText:
+		return e.text(v)
+	case formCBOR:
+		start := len(e.out)
+		if err := e.library(v); err != nil || !e.strict { // it also checks that the item is well-formed
+			return err
+		}
+		if _, err := checkItem(e.out[start:], depth, ItemsMax); err != nil {
+			return fmt.Errorf("output of %v.MarshalCBOR: %w", p.typ, err)
+		}
+		return nil
+	}
+	return p.err
+}
+
+func (e *valueEncoder) kind(p *plan, v reflect.Value, depth int) error {
+	switch v.Kind() {
+	case reflect.Bool:
+		e.out, _ = AppendPlain(e.out, v.Bool())
+	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64:
+		e.out = appendInt(e.out, v.Int())
+	case reflect.String:
+		s := v.String()
+		if e.strict && !utf8.ValidString(s) {
+			return errUTF8
+		}
+		e.out = append(appendHead(e.out, majorText, uint64(len(s))), s...)
+	case reflect.Slice, reflect.Array:
+		return e.array(p, v, depth)
+	case reflect.Map:
+		return e.mapValue(p, v, depth)
+	case reflect.Struct:
+		return e.structValue(p, v, depth)
+	default:
+		e.out = appendUint(e.out, v.Uint())
+	}
+	return nil
+}
+
+func (e *valueEncoder) null() error {
+	e.out = append(e.out, itemNull)
+	return nil
+}
+
+func (e *valueEncoder) library(v reflect.Value) error {
+	if v.CanAddr() {
+		v = v.Addr() // Interface would copy it to the heap
+	}
+	e.buffer = *bytes.NewBuffer(e.out)
+	err := encoder.MarshalToBuffer(v.Interface(), &e.buffer)
+	e.out = e.buffer.Bytes()
+	return err
+}
+
+func (e *valueEncoder) text(v reflect.Value) error {
+	text, err := receiver[encoding.TextMarshaler](v).MarshalText()
+	if err == nil && e.strict && !utf8.Valid(text) {
+		err = errUTF8
+	}
+	if err != nil {
+		return fmt.Errorf("%v.MarshalText: %w", v.Type(), err)
+	}
+	e.out = append(appendHead(e.out, majorText, uint64(len(text))), text...)
+	return nil
+}
+
+// open begins an array or map of n elements.
+func (e *valueEncoder) open(major byte, n, depth int) error {
+	e.out = appendHead(e.out, major, uint64(n))
+	if e.strict {
+		return checkContainer(uint64(n), depth, ItemsMax)
+	}
+	if depth >= cycleDepth {
+		return errCycle
+	}
+	return nil
+}
+
+func (e *valueEncoder) array(p *plan, v reflect.Value, depth int) error {
+	if v.Kind() == reflect.Slice && v.IsNil() {
+		return e.null()
+	}
+	if p.elem.typ.Kind() == reflect.Uint8 {
+		if v.Kind() == reflect.Array && !v.CanAddr() {
+			return e.library(v)
+		}
+		e.out = appendBytes(e.out, v.Bytes())
+		return nil
+	}
+	if err := e.open(majorArray, v.Len(), depth); err != nil {
+		return err
+	}
+	for i := range v.Len() {
+		if err := e.value(p.elem, v.Index(i), depth+1); err != nil {
+			return within(fmt.Sprintf("[%d]", i), err)
+		}
+	}
+	return nil
+}
+
+// A mapEntry holds a copy of a map's key and value, so that iterating does not
+// allocate.
+type mapEntry struct{ key, value reflect.Value }
+
+func (e *valueEncoder) mapValue(p *plan, v reflect.Value, depth int) error {
+	if v.IsNil() {
+		return e.null()
+	}
+	if err := e.open(majorMap, v.Len(), depth); err != nil {
+		return err
+	}
+	entry, _ := p.entries.Get().(*mapEntry)
+	if entry == nil {
+		entry = &mapEntry{reflect.New(p.key.typ).Elem(), reflect.New(p.elem.typ).Elem()}
+	}
+	first := len(e.pairs)
+	for it := v.MapRange(); it.Next(); {
+		entry.key.SetIterKey(it)
+		entry.value.SetIterValue(it)
+		s := span{key: len(e.out)}
+		err := e.value(p.key, entry.key, depth+1)
+		if err == nil && e.strict && entry.key.Kind() == reflect.Interface && isContainer(e.out[s.key]) {
+			err = errKey
+		}
+		if err != nil {
+			return within("[key]", err)
+		}
+		s.value = len(e.out)
+		if err := e.value(p.elem, entry.value, depth+1); err != nil {
+			return within("[value]", err)
+		}
+		s.end = len(e.out)
+		e.pairs = append(e.pairs, s)
+	}
+	entry.key.SetZero()
+	entry.value.SetZero()
+	p.entries.Put(entry)
+	// Pointers decode to distinct keys even if they point to equal values.
+	return e.sortPairs(first, e.strict && p.key.typ.Kind() != reflect.Pointer)
+}
+
+// sortPairs sorts the encoded entries e.pairs[first:] by key and pops them.
+func (e *valueEncoder) sortPairs(first int, unique bool) error {
+	pairs := e.pairs[first:]
+	e.pairs = e.pairs[:first]
+	if len(pairs) < 2 {
+		return nil
+	}
+	start, end := pairs[0].key, len(e.out)
+	key := func(s span) []byte { return e.out[s.key:s.value] }
+	slices.SortFunc(pairs, func(a, b span) int { return bytes.Compare(key(a), key(b)) })
+	for i, s := range pairs {
+		if unique && i > 0 && sameKey(key(pairs[i-1]), key(s)) {
+			return errDuplicate
+		}
+		e.out = append(e.out, e.out[s.key:s.end]...)
+	}
+	copy(e.out[start:], e.out[end:])
+	e.out = e.out[:end]
+	return nil
+}
+
+func (e *valueEncoder) structValue(p *plan, v reflect.Value, depth int) error {
+	if p.exposes && !v.CanAddr() {
+		v = addressable(v)
+	}
+	major, n := byte(majorMap), len(p.fields)
+	if p.toArray {
+		major = majorArray
+	}
+	head, first := len(e.out), len(e.pairs)
+	if err := e.open(major, n, depth); err != nil {
+		return err
+	}
+	body := len(e.out)
+	withText := p.hidden != nil && hidesData(p, v)
+	for i := range p.fields {
+		f := &p.fields[i]
+		start := len(e.out)
+		if err := e.field(f, fieldAt(v, f.index, false), p.toArray, depth+1); err != nil {
+			return within("."+f.name, err)
+		}
+		if len(e.out) == start {
+			n--
+		} else if withText {
+			e.pairs = append(e.pairs, span{start, start + len(f.key), len(e.out)})
+		}
+	}
+	if withText {
+		start := len(e.out)
+		e.out = append(e.out, textKey...)
+		if err := e.text(v); err != nil {
+			return err
+		}
+		e.pairs = append(e.pairs, span{start, start + len(textKey), len(e.out)})
+		if err := e.sortPairs(first, true); err != nil {
+			return err
+		}
+		n++
+	}
+	if n != len(p.fields) {
+		var scratch [9]byte
+		e.out = slices.Replace(e.out, head, body, appendHead(scratch[:0], major, uint64(n))...)
+	}
+	return nil
+}
+
+// field encodes a struct field with its key, or nothing if the field is left out.
+// The value is invalid if the field belongs to a nil embedded pointer.
+func (e *valueEncoder) field(f *field, v reflect.Value, toArray bool, depth int) error {
+	start := len(e.out)
+	switch {
+	case !v.IsValid() && toArray:
+		return e.null()
+	case toArray:
+	case !v.IsValid(), f.omitZero && f.isZero(v), f.embedded && v.IsZero():
+		return nil
+	default:
+		e.out = append(e.out, f.key...)
+	}
+	value := len(e.out)
+	var err error
+	switch form := f.plan.form; {
+	case form != formText && form != formOpaque || !v.IsZero():
+		err = e.value(f.plan, v, depth)
+	// A zero field loses nothing without its marshaler, and every peer can decode it.
+	case v.Kind() == reflect.Struct && !f.plan.toArray && len(f.plan.fields) == 0:
+		err = e.open(majorMap, 0, depth)
+	default:
+		err = e.null()
+	}
+	if err == nil && f.omitEmpty && !toArray && f.isEmpty(v, e.out[value:]) {
+		e.out = e.out[:start]
+	}
+	return err
+}
+
+// hidesData reports whether a hidden field of the struct v is not zero.
+func hidesData(p *plan, v reflect.Value) bool {
+	return slices.ContainsFunc(p.hidden, func(index []int) bool {
+		f, err := v.FieldByIndexErr(index)
+		return err == nil && !f.IsZero()
+	})
+}
+
+// receiver returns v as an I, whose methods may have pointer receivers.
+func receiver[I any](v reflect.Value) I {
+	if !v.CanAddr() {
+		if i, ok := v.Interface().(I); ok {
+			return i
+		}
+		v = addressable(v)
+	}
+	return v.Addr().Interface().(I)
+}
+
+// addressable returns an addressable copy of v.
+func addressable(v reflect.Value) reflect.Value {
+	c := reflect.New(v.Type()).Elem()
+	c.Set(v)
+	return c
+}
+
+// A pathError locates an error within a value.
+type pathError struct {
+	path string
+	err  error
+}
+
+func (e *pathError) Error() string { return fmt.Sprintf("at %s: %v", e.path, e.err) }
+func (e *pathError) Unwrap() error { return e.err }
+
+// within prepends a step to the path of err.
+func within(step string, err error) error {
+	if p, ok := err.(*pathError); ok {
+		const pathMax = 200 // a cyclic value has a very long path
+		return &pathError{Cut(step+p.path, pathMax), p.err}
+	}
+	return &pathError{step, err}
+}

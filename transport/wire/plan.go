@@ -1,0 +1,238 @@
+package wire
+
+import (
+	"encoding"
+	"errors"
+	"fmt"
+	"math/big"
+	"reflect"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/fxamacker/cbor/v2"
+)
+
+// A form is the way in which the values of a type are encoded.
+type form uint8
+
+const (
+	formKind    form = iota // by its reflect.Kind
+	formLibrary             // by the CBOR library: floats, time.Time and big.Int
+	formCBOR                // by MarshalCBOR
+	formBinary              // by MarshalBinary
+	formText                // by MarshalText
+	formOpaque              // refused: a struct that has fields, but none that can be sent
+	formInvalid             // refused for another reason
+)
+
+// A plan holds everything that encoding and decoding need to know about a type.
+// It is immutable once planOf has returned it.
+type plan struct {
+	typ  reflect.Type
+	form form
+	err  error // why the type is refused
+
+	key, elem *plan     // of a map, slice, array or pointer
+	entries   sync.Pool // of *mapEntry, for a map
+
+	fields   []field   // of a struct, in the order of their encoding
+	toArray  bool      // the struct is encoded as an array
+	exposes  bool      // a field is reached through an unexported embedded field
+	hidden   [][]int   // omitted fields that the struct's own MarshalText covers
+	omission *Omission // omitted fields that nothing covers; nil if there are none
+
+	// custom reports that the library cannot decode the type, or a type within it.
+	custom bool
+}
+
+var plans sync.Map // reflect.Type -> *plan
+
+// planOf returns the plan of t, which it builds on first use.
+func planOf(t reflect.Type) *plan {
+	if p, ok := plans.Load(t); ok {
+		return p.(*plan)
+	}
+	b := make(planner)
+	root := b.plan(t)
+	for changed := true; changed; { // types can be recursive, so iterate to a fixed point
+		changed = false
+		for _, p := range b {
+			if !p.custom && p.form == formKind && p.hasPart(func(q *plan) bool { return q.custom }) {
+				p.custom, changed = true, true
+			}
+		}
+	}
+	for t, p := range b {
+		plans.LoadOrStore(t, p)
+	}
+	return root
+}
+
+// hasPart reports whether f is true of the plan of a key, an element or a field.
+func (p *plan) hasPart(f func(*plan) bool) bool {
+	return p.key != nil && f(p.key) || p.elem != nil && f(p.elem) ||
+		slices.ContainsFunc(p.fields, func(x field) bool { return f(x.plan) })
+}
+
+// refused reports whether p, or a type within it, cannot be encoded.
+func (p *plan) refused(seen map[*plan]bool) bool {
+	if p.form != formKind || seen[p] {
+		return p.err != nil
+	}
+	seen[p] = true
+	return p.hasPart(func(q *plan) bool { return q.refused(seen) })
+}
+
+// A planner holds the plans under construction. It does not consult the cache, so
+// that a plan does not depend on the types that the process encoded earlier.
+type planner map[reflect.Type]*plan
+
+func (b planner) plan(t reflect.Type) *plan {
+	if p := b[t]; p != nil {
+		return p
+	}
+	p := &plan{typ: t}
+	b[t] = p
+	switch {
+	case t == reflect.TypeFor[time.Time](), t == reflect.TypeFor[big.Int]():
+		p.form = formLibrary
+	case t == reflect.TypeFor[cbor.Tag]():
+		p.form, p.err = formInvalid, errors.New("CBOR tags are not allowed")
+	case implements[cbor.Marshaler](t):
+		p.form = formCBOR
+		p.omit(lostToPromotion[cbor.Marshaler](t, marshalCBOR))
+	case implements[encoding.BinaryMarshaler](t):
+		p.form = formBinary
+		p.omit(lostToPromotion[encoding.BinaryMarshaler](t, marshalBinary))
+	default:
+		b.planKind(p)
+	}
+	return p
+}
+
+// planKind plans a type that has neither MarshalCBOR nor MarshalBinary.
+func (b planner) planKind(p *plan) {
+	t := p.typ
+	var omitted []omittedField
+	switch t.Kind() {
+	case reflect.Float32, reflect.Float64:
+		p.form = formLibrary
+	case reflect.Map:
+		p.key, p.elem = b.plan(t.Key()), b.plan(t.Elem())
+	case reflect.Pointer, reflect.Slice, reflect.Array:
+		p.elem = b.plan(t.Elem())
+	case reflect.Struct:
+		omitted = b.planStruct(p)
+	case reflect.Chan, reflect.Func, reflect.Complex64, reflect.Complex128, reflect.Uintptr, reflect.UnsafePointer:
+		p.form, p.err = formInvalid, fmt.Errorf("unsupported type %v", t)
+	}
+
+	// Peers that ignore MarshalText share this format, so text is used only where
+	// the other encoding would fail or lose data.
+	text := hasText(t)
+	if text && p.refused(make(map[*plan]bool)) {
+		p.form, p.err, p.custom = formText, nil, true
+		return
+	}
+	var names []string
+	for _, f := range omitted {
+		if text && !p.toArray {
+			p.hidden, p.custom = append(p.hidden, f.index), true
+		} else {
+			names = append(names, f.name)
+		}
+	}
+	p.omit(names)
+}
+
+func (p *plan) omit(fields []string) {
+	if len(fields) > 0 {
+		p.omission = &Omission{Type: p.typ, Fields: fields}
+	}
+}
+
+// implements reports whether t has the methods of I, with any receiver.
+func implements[I any](t reflect.Type) bool {
+	return reflect.PointerTo(t).Implements(reflect.TypeFor[I]())
+}
+
+// hasText reports whether t has UnmarshalText and a MarshalText that covers all of t.
+func hasText(t reflect.Type) bool {
+	return implements[encoding.TextMarshaler](t) && implements[encoding.TextUnmarshaler](t) &&
+		promotedFrom[encoding.TextMarshaler](t, marshalText) < 0
+}
+
+// The method names must be constants: otherwise the linker keeps every exported
+// method of the program.
+func marshalCBOR(t reflect.Type) (reflect.Method, bool)   { return t.MethodByName("MarshalCBOR") }
+func marshalBinary(t reflect.Type) (reflect.Method, bool) { return t.MethodByName("MarshalBinary") }
+func marshalText(t reflect.Type) (reflect.Method, bool)   { return t.MethodByName("MarshalText") }
+
+// promotedFrom returns the index of the embedded field from which t has the method
+// of I, or -1 if t declares the method itself.
+func promotedFrom[I any](t reflect.Type, method func(reflect.Type) (reflect.Method, bool)) int {
+	if t.Kind() != reflect.Struct {
+		return -1
+	}
+	for i := range t.NumField() {
+		f := t.Field(i)
+		if f.Anonymous && (implements[I](f.Type) || f.Type.Implements(reflect.TypeFor[I]())) && !declares(t, method) {
+			return i
+		}
+	}
+	return -1
+}
+
+// declares reports whether t declares a method in source. Package reflect does not
+// distinguish promoted methods, but their code is a compiler-generated wrapper,
+// which may begin with the inlined method of another type.
+func declares(t reflect.Type, method func(reflect.Type) (reflect.Method, bool)) bool {
+	name, _, _ := strings.Cut(t.Name(), "[")
+	for _, receiver := range []reflect.Type{t, reflect.PointerTo(t)} {
+		m, ok := method(receiver)
+		if !ok {
+			continue
+		}
+		pc := m.Func.Pointer()
+		fn := runtime.FuncForPC(pc)
+		if fn == nil {
+			continue
+		}
+		symbol := strings.NewReplacer("(*", "", ")", "", "[...]", "").Replace(fn.Name())
+		if file, _ := fn.FileLine(pc); file != "<autogenerated>" && strings.HasSuffix(symbol, "."+name+"."+m.Name) {
+			return true
+		}
+	}
+	return false
+}
+
+// lostToPromotion returns the fields of t that are not encoded because the method
+// of I is promoted from another field.
+func lostToPromotion[I any](t reflect.Type, method func(reflect.Type) (reflect.Method, bool)) (names []string) {
+	prefix := ""
+	for seen := make(map[reflect.Type]bool); !seen[t]; {
+		seen[t] = true
+		from := promotedFrom[I](t, method)
+		if from < 0 {
+			break
+		}
+		for i := range t.NumField() {
+			if f := t.Field(i); i != from && holdsData(f) {
+				names = append(names, prefix+f.Name)
+			}
+		}
+		prefix, t = prefix+t.Field(from).Name+".", indirect(t.Field(from).Type)
+	}
+	return names
+}
+
+// indirect returns the type that t points to, or t if it is not a pointer.
+func indirect(t reflect.Type) reflect.Type {
+	if t.Kind() == reflect.Pointer {
+		return t.Elem()
+	}
+	return t
+}
