@@ -77,6 +77,7 @@ func Start(ctx context.Context, c Config) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
+	parent := ctx
 	ctx, cl.closing = context.WithCancel(ctx)
 	cl.life = ctx
 	config := c.kernel()
@@ -106,7 +107,15 @@ func Start(ctx context.Context, c Config) (*Cluster, error) {
 	if cl.finder != nil {
 		cl.running.Go(func() { cl.seek(ctx) })
 	}
-	context.AfterFunc(ctx, func() { _ = cl.Close() })
+	if c.Logger != nil { // the check only logs
+		cl.running.Go(func() { cl.checkAddrs(ctx) })
+	}
+	context.AfterFunc(ctx, func() {
+		if parent.Err() != nil && !cl.ending.Load() {
+			cl.log.Warn("context passed to Start ended; shutting down the node", "cause", context.Cause(parent))
+		}
+		_ = cl.Close()
+	})
 	return cl, nil
 }
 
@@ -166,6 +175,18 @@ func (c *Cluster) load() (core.State, error) {
 		c.release()
 	}
 	return state, err
+}
+
+// warnIgnoredConfig reports a configured zone or weight that differs from the ring's. The
+// ring keeps the values from the node's first join, or from the last [Cluster.Update].
+func (c *Cluster) warnIgnoredConfig() {
+	m, ok := c.Member(c.cfg.ID)
+	if ok && m.Zone != c.cfg.Zone {
+		c.log.Warn("configured zone differs from the ring's and is ignored; update the node to change it", "configured", c.cfg.Zone, "ring", m.Zone)
+	}
+	if ok && c.cfg.Weight != 0 && m.Weight != c.cfg.Weight {
+		c.log.Warn("configured weight differs from the ring's and is ignored; update the node to change it", "configured", c.cfg.Weight, "ring", m.Weight)
+	}
 }
 
 func (c *Cluster) release() {

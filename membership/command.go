@@ -23,8 +23,8 @@ var (
 	ErrSelf = core.ErrSelf
 	// ErrAlone reports that the operation needs a cluster, but the node is standalone.
 	ErrAlone = core.ErrAlone
-	// ErrOut reports that the operation was abandoned because the node left the ring or
-	// was removed from it.
+	// ErrOut reports that the operation was refused or abandoned because the node left
+	// the ring or was removed from it.
 	ErrOut = core.ErrOut
 	// ErrJoined reports a call to [Cluster.Join] on a node that already has a ring
 	// name.

@@ -186,8 +186,9 @@ type Config struct {
 	Addr string
 
 	// Advertise is the "host:port" that other nodes dial. Port 0 means the listening
-	// port. The default is Addr or, if Addr is a wildcard address, this machine's first
-	// global unicast address.
+	// port. The default is Addr. A wildcard host is replaced by the source address of
+	// the default route or, failing that, by an address of an interface that is up and
+	// is not loopback.
 	Advertise string
 
 	// Cookie is the shared cluster secret, which authenticates and encrypts
@@ -224,6 +225,13 @@ type Config struct {
 	//
 	// This field is unrelated to [Cluster.Join], which only sets the ring name.
 	Join []string
+
+	// MinMembers is the number of live members, including this node, below which
+	// [CallKey] and [Cluster.CheckRouting] fail with [ErrTooFewMembers], and
+	// [Cluster.WaitConverged] blocks. It keeps a node that has not joined yet, or is cut
+	// off, from acting as the whole cluster. Suspect members count as live. The default,
+	// 0, sets no minimum.
+	MinMembers int
 
 	// Ring is the ring name. Nodes with different ring names cannot join each other.
 	// The name is cleared when the node leaves or is removed. By default the node
@@ -311,6 +319,8 @@ func (c Config) validate() error {
 	switch {
 	case c.Addr == "":
 		return fmt.Errorf("membership: missing Addr, want a listen address such as %q: %w", ":7022", ErrConfig)
+	case c.MinMembers < 0:
+		return fmt.Errorf("membership: invalid MinMembers %d, want 0 or more: %w", c.MinMembers, ErrConfig)
 	case c.Profile > WAN:
 		return fmt.Errorf("membership: invalid Profile %d: %w", c.Profile, ErrConfig)
 	case c.MeshLimit < 0 || c.MeshLimit > MaxMeshLimit:

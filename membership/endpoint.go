@@ -57,6 +57,8 @@ type State struct {
 	// Digest is a hash of the ring state. Members that have received the same ring
 	// changes have the same digest.
 	Digest uint64 `json:"digest"`
+	// Out reports whether the node has left the ring or was removed. See [Cluster.Out].
+	Out bool `json:"out,omitempty"`
 }
 
 // State returns a summary of this node's view of the cluster.
@@ -64,7 +66,7 @@ func (c *Cluster) State() State {
 	v := c.view.Load()
 	o := ringOptions(v.settings)
 	s := State{
-		ID: c.cfg.ID, Addr: c.Addr(), Ring: v.ring, Alone: v.alone, Members: 1,
+		ID: c.cfg.ID, Addr: c.Addr(), Ring: v.ring, Alone: v.alone, Out: v.out, Members: 1,
 		Layout: o.Layout.String(), Points: max(o.Points, 1), Digest: v.digest.Placement,
 	}
 	if v.alone {
@@ -103,7 +105,7 @@ func (c *Cluster) endpoint(_ context.Context, s *genserver.Server) error {
 	none := struct{}{}
 	answer(s, cmdStatus, func(context.Context, struct{}) (State, error) { return c.State(), nil })
 	answer(s, cmdMembers, func(context.Context, struct{}) ([]Member, error) { return c.Members(), nil })
-	answer(s, cmdOwners, func(_ context.Context, k keyCopies) ([]string, error) { return c.Owners(k.Key, k.Copies), nil })
+	answer(s, cmdOwners, func(_ context.Context, k keyCopies) ([]string, error) { return c.route(k.Key, k.Copies) })
 	answerTo(s, cmdWhy, func(_ context.Context, from genserver.From, id string) (Explanation, error) {
 		why := c.Why(id)
 		hideCookies(why.Evidence, from)
@@ -223,7 +225,8 @@ func (o Operator) Members(ctx context.Context) ([]Member, error) {
 	return genserver.Call[[]Member](ctx, o.Kernel, o.ref(), cmdMembers, struct{}{})
 }
 
-// Owners calls [Cluster.Owners] on the remote node.
+// Owners calls [Cluster.Owners] on the remote node. It fails if [Cluster.CheckRouting]
+// does on that node.
 func (o Operator) Owners(ctx context.Context, key string, n int) ([]string, error) {
 	return genserver.Call[[]string](ctx, o.Kernel, o.ref(), cmdOwners, keyCopies{key, n})
 }

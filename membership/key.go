@@ -43,16 +43,22 @@ type KeyCall struct {
 //
 // The first reply from a handler is final, even if it is an error. A returned error
 // wraps the errors of all members that were tried.
+//
+// CallKey calls no member if [Cluster.CheckRouting] fails. The error then wraps [ErrOut]
+// or [ErrTooFewMembers].
 func CallKey[Rep any](ctx context.Context, c *Cluster, k KeyCall) (Rep, error) {
 	var rep Rep
-	owners := c.byLife(c.Owners(k.Key, max(k.Copies, 1)))
+	owners, err := c.route(k.Key, max(k.Copies, 1))
+	if err != nil {
+		return rep, err
+	}
+	owners = c.byLife(owners)
 	var errs []error
 	for i, id := range owners {
 		ref := k.Server
 		if id != c.cfg.ID {
 			ref += "@" + id
 		}
-		var err error
 		rep, err = callOne[Rep](ctx, c, ref, k, len(owners)-i)
 		if err == nil {
 			return rep, nil
@@ -73,6 +79,16 @@ func CallKey[Rep any](ctx context.Context, c *Cluster, k KeyCall) (Rep, error) {
 func unencodable(err error) bool {
 	var remote *transport.RemoteError
 	return errors.Is(err, transport.ErrBadRequest) && !errors.As(err, &remote)
+}
+
+// route is [Cluster.Owners] for a node that may route keys. It checks before and after
+// the lookup, because the node may join or be removed in between.
+func (c *Cluster) route(key string, n int) ([]string, error) {
+	if err := c.CheckRouting(); err != nil {
+		return nil, err
+	}
+	owners := c.Owners(key, n)
+	return owners, c.CheckRouting()
 }
 
 // unanswered reports whether a call ended without a word of its handler, which may have

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/internal/core"
@@ -27,6 +28,7 @@ type view struct {
 	keys     *placement.Entry // which cookies the members use; nil if they decided nothing
 	entries  merkle.Map[*placement.Entry]
 	recs     merkle.Map[*liveness.Rec]
+	live     atomic.Int32 // caches countLive; 0 until it is called
 }
 
 // publish shows readers what the node knows now.
@@ -45,6 +47,9 @@ func (g *gossip) publish() {
 		digest: digest, ring: g.node.Ring(), alone: g.node.Alone(), staysOut: g.node.StaysOut(), out: g.node.Out(), self: self,
 		settings: g.settings(g.node), keys: g.keys, entries: g.node.Entries().Clone(), recs: g.node.Records().Clone(),
 	})
+	if (old == nil || old.alone) && !g.node.Alone() {
+		g.warnIgnoredConfig()
+	}
 }
 
 // A Status is a member's liveness, as seen by this node.

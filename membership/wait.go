@@ -25,13 +25,19 @@ const hadEvent = "had"
 // unless all seeds resolve to the node itself, or the node has left or was removed. A
 // node that restored a ring with other members from Config.Dir likewise waits until it
 // reaches one of them, but only during its first 45 seconds, because they may be waiting
-// for it to start. If ctx ends first, the error lists the members that are still behind.
+// for it to start. Unless the node has left or was removed, WaitConverged also waits
+// until Config.MinMembers members are live. If ctx ends first, the error lists the
+// members that are still behind.
 //
 // WaitConverged opens no connections: each member polls its neighbors. In a large
 // cluster this adds messages for the duration of the wait, and their number does not
 // grow with the number of callers.
 func (c *Cluster) WaitConverged(ctx context.Context) error {
-	missing, err := c.converge(ctx)
+	var missing []string
+	err := c.waitMinMembers(ctx)
+	if err == nil {
+		missing, err = c.converge(ctx)
+	}
 	switch {
 	case slices.Contains(missing, c.cfg.ID):
 		err = fmt.Errorf("no cluster joined yet: %w", err)

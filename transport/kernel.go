@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -92,7 +93,7 @@ func Start(ctx context.Context, c Config) (*Kernel, error) {
 			return nil, fmt.Errorf("transport: listen: %w", err)
 		}
 		k.listener = listener
-		k.local.Addr = advertised(c.Advertise, listener.Addr().String())
+		k.local.Addr = advertised(c.Advertise, withZone(listener.Addr().String(), c.Addr))
 	}
 	if err := k.local.Validate(); err != nil {
 		if k.listener != nil {
@@ -129,6 +130,17 @@ func advertised(addr, listens string) string {
 	}
 	_, port, _ = net.SplitHostPort(listens)
 	return net.JoinHostPort(host, port)
+}
+
+// withZone adds the IPv6 zone of the configured address to the listener's address, which
+// may lack it. A link-local address cannot be dialed without its zone.
+func withZone(listens, configured string) string {
+	got, err := netip.ParseAddrPort(listens)
+	want, _ := netip.ParseAddrPort(configured)
+	if err != nil || want.Addr().Zone() == "" {
+		return listens
+	}
+	return netip.AddrPortFrom(got.Addr().WithZone(want.Addr().Zone()), got.Port()).String()
 }
 
 // spawn runs f in a goroutine that Close waits for. It reports false if the

@@ -50,6 +50,9 @@ copies. It asks the node for its ring once, and places the keys itself.`,
 				if err != nil {
 					return err
 				}
+				if v.Out {
+					return cli.Errorf(cli.ExitFailed, "node %s is no longer in the ring: ask a member", cli.Safe(v.ID))
+				}
 				n, err := copiesOf(ctx, c.Operator, copies)
 				if err != nil {
 					return err

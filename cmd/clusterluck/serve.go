@@ -26,6 +26,7 @@ type serveFlags struct {
 	ring, layout        string
 	rfactor, pfactor    int
 	weight              int
+	minMembers          int
 	meet                []string
 	dataDir             string
 	zone                string
@@ -60,13 +61,14 @@ func newServeCommand(e *env) *cobra.Command {
 	f := cmd.Flags()
 	f.StringVar(&s.id, "id", "", "name of the node, unique in its cluster (default --instance, else the host name)")
 	f.StringVar(&s.host, "host", "", "address to listen on, and to be reached at (default --hostname)")
-	f.StringVar(&s.advertise, "advertise", "", "`host` that others dial (default --host; where that is all addresses, the first of this machine)")
+	f.StringVar(&s.advertise, "advertise", "", "`host[:port]` that other nodes dial (default --host and --port; for a wildcard host, the address of the default route)")
 	f.StringVar(&s.ring, "ring", "", "name of the ring (default that of the first node it meets, else \"ring\")")
 	f.StringVar(&s.layout, "layout", "v1", "how keys are placed: v1, or clusterluck as the original does")
 	f.IntVar(&s.rfactor, "rfactor", 3, "weight of nodes that are given none")
 	f.IntVar(&s.pfactor, "pfactor", 2, "how many nodes a key belongs to")
 	f.IntVar(&s.weight, "weight", 0, "weight of this node (default --rfactor)")
 	f.StringSliceVar(&s.meet, "meet", nil, "`members` to meet: [ID@]host:port, a DNS name with a port, or dns+srv:NAME")
+	f.IntVar(&s.minMembers, "min-members", 0, "number of live members, including this node, below which it is not ready (default no minimum)")
 	f.StringVar(&s.dataDir, "data-dir", "", "`folder` that keeps the node's state over restarts")
 	f.StringVar(&s.zone, "zone", "", "what the node fails together with, such as a rack")
 	f.StringVar(&s.http, "http", defaultHTTP, "`address` of the live page, probes and metrics; \"off\" for none")

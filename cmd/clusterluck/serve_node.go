@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -24,7 +25,8 @@ func (e *env) node(s *serveFlags) (c membership.Config, err error) {
 	if s.host, err = hostOf("host", cmp.Or(s.host, e.target.hostname)); err != nil {
 		return c, err
 	}
-	if s.advertise, err = hostOf("advertise", s.advertise); err != nil {
+	advertise, err := advertiseAddr(s.advertise)
+	if err != nil {
 		return c, err
 	}
 	if s.id = cmp.Or(s.id, e.target.instance); s.id == "" {
@@ -41,6 +43,7 @@ func (e *env) node(s *serveFlags) (c membership.Config, err error) {
 	}
 	c = membership.Config{
 		ID: s.id, Addr: net.JoinHostPort(s.host, strconv.Itoa(e.target.port)),
+		Advertise: advertise, MinMembers: s.minMembers,
 		AllowWeakCookie: e.target.weak, Insecure: e.target.insecure,
 		Ring: s.ring, Dir: s.dataDir, Zone: s.zone, Weight: s.weight,
 		Layout: membership.Layout{Rule: layout, Copies: s.pfactor, Weight: s.rfactor},
@@ -48,9 +51,6 @@ func (e *env) node(s *serveFlags) (c membership.Config, err error) {
 	for _, text := range s.meet {
 		_, seed := seed(text)
 		c.Join = append(c.Join, seed)
-	}
-	if s.advertise != "" {
-		c.Advertise = net.JoinHostPort(s.advertise, strconv.Itoa(e.target.port))
 	}
 	if c.TLS, err = e.target.tls.config(); err != nil {
 		return c, err
@@ -66,6 +66,24 @@ func (e *env) node(s *serveFlags) (c membership.Config, err error) {
 		c.Cookie, c.AcceptCookies = cookies[0], cookies[1:]
 	}
 	return c, err
+}
+
+// advertiseAddr converts the value of --advertise to a Config.Advertise. Without a port it
+// uses port 0, which stands for the listening port.
+func advertiseAddr(text string) (string, error) {
+	if text == "" {
+		return "", nil
+	}
+	host, port, err := net.SplitHostPort(text)
+	if err != nil {
+		host, port = strings.Trim(text, "[]"), "0"
+	}
+	_, notIP := netip.ParseAddr(host)
+	n, err := strconv.ParseUint(port, 10, 16)
+	if err != nil || notIP != nil && strings.ContainsAny(host, ":/@, ") {
+		return "", cli.Usagef("--advertise %s: want a host or host:port, such as 10.0.0.7:7022", text)
+	}
+	return net.JoinHostPort(host, strconv.FormatUint(n, 10)), nil
 }
 
 // seed takes apart a value of --meet: the id that is expected there, if any, and where to

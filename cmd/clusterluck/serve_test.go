@@ -94,7 +94,9 @@ func TestServeSaysWhatToDo(t *testing.T) {
 		{"a port that is taken", []string{"--port", port}, cli.ExitUsage, taken + " is in use, perhaps by another node: name another --port"},
 		{"a page where somebody listens", []string{"--http", taken}, cli.ExitUsage, "name another address, or off"},
 		{"an address of another machine", []string{"--host", "192.0.2.1"}, cli.ExitUsage, "name an address of this machine with --host"},
-		{"a port that others are to dial", []string{"--advertise", "10.0.0.7:7022"}, cli.ExitUsage, "--advertise 10.0.0.7 --port 7022"},
+		{"an advertised port out of range", []string{"--advertise", "127.0.0.1:70220"}, cli.ExitUsage, "want a host or host:port"},
+		{"an advertised URL", []string{"--advertise", "tcp://127.0.0.1:7022"}, cli.ExitUsage, "want a host or host:port"},
+		{"a negative minimum", []string{"--min-members", "-1"}, cli.ExitUsage, "MinMembers"},
 		{"a data directory that is a file", []string{"--data-dir", write("file", "")}, cli.ExitUsage, "--data-dir"},
 		{"no cookie file", []string{"--cookie-file", "/nowhere/cookie"}, cli.ExitNotFound, "/nowhere/cookie"},
 		{"an empty cookie file", []string{"--cookie-file", write("empty", "\n")}, cli.ExitUsage, "is empty"},
@@ -187,6 +189,30 @@ func TestServeAdvertisesAnyPort(t *testing.T) {
 		p := serve(t, "--port", "0", "--http", "off", "--cookie-file", cookieFile(t), "--advertise", advertise)
 		if host, port, _ := net.SplitHostPort(p.addr); host != want || port == "0" {
 			t.Errorf("others are to dial %s, want %s and a port", p.addr, want)
+		}
+	}
+}
+
+func TestServeAdvertisesGivenPort(t *testing.T) {
+	for _, advertise := range []string{"127.0.0.1:17022", "[::1]:17022"} {
+		p := serve(t, "--port", "0", "--http", "off", "--cookie-file", cookieFile(t), "--advertise", advertise)
+		if p.addr != advertise {
+			t.Errorf("the node advertises %s, want %s", p.addr, advertise)
+		}
+	}
+}
+
+func TestServeBelowMinMembersIsNotReady(t *testing.T) {
+	p := serve(t, "--port", "0", "--http", "127.0.0.1:0", "--cookie-file", cookieFile(t), "--min-members", "2")
+	for _, path := range []string{"/readyz", "/api/v1/owners?key=k"} {
+		w, err := http.Get(strings.TrimSuffix(p.page, "/ui") + path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		body, _ := io.ReadAll(w.Body)
+		w.Body.Close()
+		if w.StatusCode != http.StatusServiceUnavailable || !strings.Contains(string(body), "too few live members") {
+			t.Errorf("%s: got %d %q, want 503 and the reason", path, w.StatusCode, body)
 		}
 	}
 }

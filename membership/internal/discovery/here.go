@@ -3,26 +3,83 @@ package discovery
 import (
 	"net"
 	"net/netip"
+	"slices"
 )
 
-// Here returns where others find a node that listens at an address: the same, unless that
-// stands for all addresses of this machine. Then it is the first that other machines may
-// reach; that of loopback if there is none.
+// Here returns the address to advertise for a node that listens at listens. That is
+// listens itself unless its host is a wildcard, which is replaced by the best address of
+// this machine, or by 127.0.0.1 if it has none. Here sends no packets.
+//
+// Only interfaces that are up and are not loopback count. In order of preference, the
+// address is the source of the IPv4 or the IPv6 default route, a global unicast address,
+// or a link-local address. Among equals, an interface with a carrier beats one without,
+// and IPv4 beats IPv6.
 func Here(listens string) string {
-	addrs, _ := net.InterfaceAddrs() // none: then nobody else can reach it anyway
-	return here(listens, addrs)
-}
-
-func here(listens string, addrs []net.Addr) string {
 	host, port, err := net.SplitHostPort(listens)
 	ip, _ := netip.ParseAddr(host)
 	if err != nil || host != "" && !ip.IsUnspecified() {
 		return listens
 	}
+	return join(choose(localAddrs(), defaultSources()), port)
+}
+
+// A localAddr is an address of a network interface.
+type localAddr struct {
+	ip    netip.Addr // without a zone
+	name  string     // of the interface
+	flags net.Flags
+}
+
+// choose implements the preferences of [Here]. sources are the source addresses of the
+// default routes.
+func choose(addrs []localAddr, sources []netip.Addr) netip.Addr {
+	best, bestScore := netip.AddrFrom4([4]byte{127, 0, 0, 1}), -1
 	for _, a := range addrs {
-		if prefix, err := netip.ParsePrefix(a.String()); err == nil && prefix.Addr().IsGlobalUnicast() {
-			return join(prefix.Addr(), port)
+		global := a.ip.IsGlobalUnicast()
+		if a.flags&net.FlagUp == 0 || a.flags&net.FlagLoopback != 0 || !global && !a.ip.IsLinkLocalUnicast() {
+			continue
+		}
+		score := 0
+		for _, good := range [...]bool{global, slices.Contains(sources, a.ip), a.flags&net.FlagRunning != 0, a.ip.Is4()} {
+			if score *= 2; good {
+				score++
+			}
+		}
+		if score > bestScore {
+			best, bestScore = a.ip, score
+			if !global {
+				best = best.WithZone(a.name) // IPv6 link-local addresses cannot be dialed without it
+			}
 		}
 	}
-	return net.JoinHostPort("127.0.0.1", port)
+	return best
+}
+
+// localAddrs returns the addresses of all interfaces that can be read.
+func localAddrs() (addrs []localAddr) {
+	interfaces, _ := net.Interfaces()
+	for _, i := range interfaces {
+		list, _ := i.Addrs()
+		for _, a := range list {
+			if prefix, err := netip.ParsePrefix(a.String()); err == nil {
+				addrs = append(addrs, localAddr{prefix.Addr().Unmap(), i.Name, i.Flags})
+			}
+		}
+	}
+	return addrs
+}
+
+// defaultSources returns the source addresses of the default routes. Connecting a UDP
+// socket only consults the routing table. The destinations are reserved for documentation
+// (RFC 5737, RFC 3849), so normally no more specific route covers them.
+func defaultSources() (sources []netip.Addr) {
+	for _, to := range [...]string{"203.0.113.1:9", "[2001:db8::1]:9"} {
+		c, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.MustParseAddrPort(to)))
+		if err != nil {
+			continue // no route
+		}
+		sources = append(sources, c.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap())
+		_ = c.Close()
+	}
+	return sources
 }

@@ -35,6 +35,10 @@ func (s *Server) owners(w http.ResponseWriter, r *http.Request) {
 		refuse(w, err)
 		return
 	}
+	if err := s.cluster.CheckRouting(); err != nil {
+		replyError(w, http.StatusServiceUnavailable, err)
+		return
+	}
 	key := q.Get("key")
 	reply(w, ownership{key, s.cluster.Ring().Hash(key) >> (64 - hashring.PositionBits), s.cluster.Owners(key, n)})
 }

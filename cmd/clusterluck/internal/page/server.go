@@ -1,6 +1,7 @@
 package page
 
 import (
+	"errors"
 	"net/http"
 	"sync"
 	"sync/atomic"
@@ -68,6 +69,8 @@ func (s *Server) unready(agree bool) string {
 	case s.cluster.Out():
 		s.patience.end()
 		return "the node is out of the ring"
+	case errors.Is(s.cluster.CheckRouting(), membership.ErrTooFewMembers):
+		return "too few live members"
 	case !s.patience.lasts(time.Now(), agree):
 		return "the node has met nobody yet, or members do not have the same ring"
 	}

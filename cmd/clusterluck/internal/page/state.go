@@ -138,8 +138,10 @@ func reply(w http.ResponseWriter, v any) {
 }
 
 // refuse says in JSON what is wrong with a request.
-func refuse(w http.ResponseWriter, err error) {
+func refuse(w http.ResponseWriter, err error) { replyError(w, http.StatusBadRequest, err) }
+
+func replyError(w http.ResponseWriter, status int, err error) {
 	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(http.StatusBadRequest)
+	w.WriteHeader(status)
 	_ = json.NewEncoder(w).Encode(map[string]string{"error": err.Error()})
 }

@@ -1,0 +1,85 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/internal/core"
+	"github.com/clusterluck/clusterluck/transport"
+)
+
+// ErrTooFewMembers reports that fewer than Config.MinMembers members are live.
+var ErrTooFewMembers = core.ErrTooFewMembers
+
+// CheckRouting reports whether this node's ring may be used to route keys. The error wraps
+// [ErrOut] if the node has left the ring or was removed, and [ErrTooFewMembers] if fewer
+// than Config.MinMembers members are live. CheckRouting does not block.
+//
+// [CallKey] makes this check itself. [Cluster.Owner] and the other lookups always answer,
+// and on a standalone node they name that node for every key, so call CheckRouting before
+// acting on their results.
+func (c *Cluster) CheckRouting() error {
+	if err := c.checkRouting(); err != nil {
+		return fmt.Errorf("membership: %w", err)
+	}
+	return nil
+}
+
+func (c *Cluster) checkRouting() error {
+	v := c.view.Load()
+	switch {
+	case v.out:
+		return ErrOut
+	case c.cfg.MinMembers <= 1:
+		return nil
+	}
+	live := 1
+	if c.reached.Load() { // until then the records are only those restored from disk
+		live = v.countLive()
+	}
+	if live < c.cfg.MinMembers {
+		return fmt.Errorf("%w: got %d, want at least %d", ErrTooFewMembers, live, c.cfg.MinMembers)
+	}
+	return nil
+}
+
+// waitMinMembers blocks while too few members are live.
+func (c *Cluster) waitMinMembers(ctx context.Context) error {
+	for {
+		err := c.checkRouting()
+		if !errors.Is(err, ErrTooFewMembers) {
+			return nil
+		}
+		select {
+		case <-time.After(c.cfg.Profile.period() / 20):
+		case <-ctx.Done():
+			return fmt.Errorf("%w: %w", err, context.Cause(ctx))
+		case <-c.life.Done():
+			return transport.ErrClosed
+		}
+	}
+}
+
+// countLive returns the number of members that are alive or suspect, including this node.
+// The first call on a view costs O(members).
+func (v *view) countLive() int {
+	live := v.live.Load()
+	if live == 0 {
+		for r := range v.recs.All() {
+			if v.has(r.Node) && !v.down(r.Node) {
+				live++
+			}
+		}
+		live = max(live, 1)
+		v.live.Store(live)
+	}
+	return int(live)
+}
+
+// has reports whether id is in the ring.
+func (v *view) has(id string) bool {
+	e, _ := v.entries.Get(id)
+	return e.Member(v.settings.Policy)
+}
