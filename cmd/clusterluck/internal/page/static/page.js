@@ -146,6 +146,7 @@ async function owners() {
   if (!key) return;
   const answer = await ask('/api/v1/owners', { key, n: 3 });
   if (key !== $('key').value) return; // typed on meanwhile
+  if (answer.error) return say($('owners'), answer.error);
   place = answer.position;
   const [owner, ...copies] = answer.owners;
   say($('owners'), `${key} is at ${percent(place / ring.circle)} of the circle and belongs to ${owner}` +
