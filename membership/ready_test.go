@@ -104,7 +104,7 @@ func TestEndOfContextIsLogged(t *testing.T) {
 	onSite(t, func(s *site) {
 		var log record
 		s.start("a", membership.Config{ID: "a", Logger: log.logger()}).Close()
-		ctx, cancel := context.WithCancelCause(t.Context())
+		ctx, cancel := context.WithCancelCause(s.Context())
 		_, err := membership.Start(ctx, membership.Config{
 			ID: "b", Addr: "b:7022", Cookie: cookie, Network: s.network.Host("b"), Logger: log.logger(),
 		})
