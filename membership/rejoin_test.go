@@ -217,3 +217,13 @@ func TestSilentSeedsAreDialedConcurrently(t *testing.T) {
 		})
 	}
 }
+
+// Behind NAT, a node may be unable to dial its own advertised address.
+func TestFirstNodeIsReadyAtUndialableOwnAddress(t *testing.T) {
+	onSite(t, func(s *site) {
+		a := s.start("a", membership.Config{ID: "a", Advertise: "outside:7022", Join: []string{"outside:7022"}})
+		if !converges(a, time.Second) {
+			t.Error("a node whose only seed is its advertised address is not ready")
+		}
+	})
+}

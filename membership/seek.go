@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"net"
 	"slices"
 	"time"
 
@@ -28,7 +29,11 @@ func (c Config) finder(addr string) (*discovery.Finder, error) {
 	if len(c.Join) == 0 {
 		return nil, nil
 	}
-	f, err := discovery.New(discovery.Config{Seeds: c.Join, Own: []string{c.Addr, addr}, Verbatim: c.Network != nil})
+	config := discovery.Config{Seeds: c.Join, Own: []string{c.Addr, addr}, Verbatim: c.Network != nil}
+	if host, _, _ := net.SplitHostPort(c.Advertise); host != "" && !net.ParseIP(host).IsUnspecified() {
+		config.Own, config.Advertised = []string{c.Addr}, addr
+	}
+	f, err := discovery.New(config)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrConfig, err)
 	}
@@ -123,7 +128,8 @@ func (s *seeker) dialNext(ctx context.Context) bool {
 	for len(s.queue) > 0 && len(s.dialing) < maxSeedDials && s.refreshFilter(ctx) {
 		at := s.queue[0]
 		s.queue = s.queue[1:]
-		if s.dialing[at.addr] || !s.filter.WorthDialing(at.addr, s.contacts[at]) {
+		self := at.addr == s.addr && s.reached.Load() // before that, a wrong Advertise could hide the only seed
+		if self || s.dialing[at.addr] || !s.filter.WorthDialing(at.addr, s.contacts[at]) {
 			continue
 		}
 		s.dialing[at.addr] = true
@@ -166,6 +172,8 @@ func (s *seeker) finish(r seedResult) {
 	}
 	s.finder.Itself(r.addr, errors.Is(r.err, transport.ErrSelf))
 	switch err := r.err; {
+	case errors.Is(err, transport.ErrSelf):
+		s.log.Debug("seed leads to this node", "addr", r.addr)
 	case errors.Is(err, ErrRemoved) && !v.alone:
 		s.log.Info("not joining seed: one of the two nodes was removed from the other's ring", "addr", r.addr)
 	case errors.Is(err, ErrRemoved):

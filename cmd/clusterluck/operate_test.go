@@ -241,3 +241,11 @@ func TestPlansAreMadeWhenTheyAreCommitted(t *testing.T) {
 	at(cli.ExitFailed, nobody, "FROM", "plan", "remove", "b")
 	at(cli.ExitFailed, nobody, "is not kept for commit", "plan", "remove", "b")
 }
+
+func TestOwnersFailsOnNodeThatLeft(t *testing.T) {
+	nodes := formRing(t, "a", "b")
+	if _, err := nodes[1].Leave(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	wantSays(t, cli.ExitFailed, append(to(nodes[1]), "owners", "k"), "no longer in the ring")
+}

@@ -29,6 +29,10 @@ type Config struct {
 	// such as 0.0.0.0, it stands for all addresses of this machine.
 	Own []string
 
+	// Advertised is an address that the node claims but may not have. It counts as the
+	// node's own for Answer.Nobody, but is yielded, because another node may be there.
+	Advertised string
+
 	// Verbatim says that "name:port" is to be dialed as it is: the nodes' network has
 	// names of its own.
 	Verbatim bool
@@ -53,6 +57,9 @@ func (c Config) withDefaults() Config {
 	set(&c.PauseMin, 500*time.Millisecond)
 	set(&c.PauseMax, max(10*time.Second, c.PauseMin))
 	set(&c.PauseLater, time.Minute)
+	if at, err := netip.ParseAddrPort(c.Advertised); err == nil {
+		c.Advertised = netip.AddrPortFrom(at.Addr().Unmap(), at.Port()).String() // as seeds are spelled
+	}
 	if c.Resolver == nil {
 		c.Resolver = net.DefaultResolver
 	}

@@ -60,7 +60,7 @@ func (f *Finder) Itself(addr string, is bool) {
 func (f *Finder) others(addrs []string) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return slices.ContainsFunc(addrs, func(addr string) bool { return !f.itself[addr] })
+	return slices.ContainsFunc(addrs, func(addr string) bool { return !f.itself[addr] && addr != f.cfg.Advertised })
 }
 
 // Hurry sets the pace of the lookups. When hurry becomes true, all seeds are looked up at
