@@ -51,11 +51,13 @@ func (k *Kernel) admit(peer Peer) error {
 
 // judge decides whether this node wants to be connected with a peer.
 func (k *Kernel) judge(peer Peer) error {
+	if k.config.Admit != nil { // first: its reason is the more specific one
+		if err := k.config.Admit(peer); err != nil {
+			return err
+		}
+	}
 	if peer.ID == k.config.ID {
 		return &StatusError{Code: codeSameID, Text: fmt.Sprintf("both nodes have the ID %q; node IDs must be unique", peer.ID)}
-	}
-	if k.config.Admit != nil {
-		return k.config.Admit(peer)
 	}
 	return nil
 }

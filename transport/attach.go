@@ -107,6 +107,7 @@ func (p *peer) attach(l *link, refuse func() bool) bool {
 	for _, old := range p.links { // that end, and may take their time
 		old.tellDown()
 	}
+	p.restrict(l)
 	l.attached.Store(true)
 	l.before, l.after = p.reader, make(chan struct{})
 	p.reader = l.after
@@ -118,16 +119,22 @@ func (p *peer) attach(l *link, refuse func() bool) bool {
 	if !l.about.Initiator {
 		l.control(func(b []byte) []byte { return wire.AppendAck(b, 0) })
 	}
+	p.open()
+	return true
+}
+
+// open lets requests use the link of p directly, once the queue is drained and unless
+// the link is restricted. p is locked.
+func (p *peer) open() {
 	p.direct.Store(nil)
 	switch {
-	case p.draining:
+	case p.draining, p.link.restriction.Load() != nil:
 	case p.queue.len == 0:
-		p.direct.Store(l)
+		p.direct.Store(p.link)
 	default:
 		p.draining = p.k.spawn(p.drain) // else the kernel closes, and reports the queue
 	}
 	p.changed.broadcast()
-	return true
 }
 
 // earlier returns a link to another start of the node than l, also one that was

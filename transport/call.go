@@ -36,7 +36,7 @@ func (k *Kernel) Call(ctx context.Context, node, name string, m Message) (Answer
 	for {
 		l := p.direct.Load()
 		if l == nil {
-			if l, err = k.awaitLink(ctx, deadline, node, m.Wait); err != nil {
+			if l, err = k.awaitLink(ctx, deadline, node, name, m.Wait); err != nil {
 				return Answer{}, &RequestError{Node: node, Server: name, Err: err}
 			}
 			p = l.peer
@@ -63,10 +63,10 @@ func (k *Kernel) Call(ctx context.Context, node, name string, m Message) (Answer
 }
 
 // awaitLink returns a link, for a call that has a deadline.
-func (k *Kernel) awaitLink(ctx context.Context, deadline time.Time, node string, persist bool) (*link, error) {
+func (k *Kernel) awaitLink(ctx context.Context, deadline time.Time, node, name string, persist bool) (*link, error) {
 	ctx, cancel := context.WithDeadlineCause(ctx, deadline, ErrTimeout)
 	defer cancel()
-	return k.linkTo(ctx, node, persist)
+	return k.linkTo(ctx, node, []string{name}, persist)
 }
 
 // withdraw forgets a call that was not sent. It reports false if it has ended.

@@ -146,12 +146,22 @@ type Config struct {
 	// function. The default is none.
 	App []byte
 
+	// AppFunc, if not nil, replaces App and is called for each handshake. Data that
+	// is too long for the handshake is omitted. AppFunc may be called concurrently.
+	AppFunc func() []byte
+
 	// Admit, if not nil, decides whether to accept an authenticated peer, on both
 	// incoming and outgoing connections. An error rejects the peer; return a
 	// [*StatusError] to choose the code and text that a dialing peer receives.
 	// Admit may be called concurrently, and for a replayed handshake, so it should
 	// have no side effects. By default every authenticated peer is accepted.
 	Admit func(Peer) error
+
+	// Restrict, if not nil, is called for each new connection before it carries any
+	// request, and again by [LinkID.Review]. A non-nil result limits the requests on
+	// that connection. Restrict is called with a lock held, so it must be fast and
+	// must not call the kernel or Review. By default connections are unrestricted.
+	Restrict func(LinkID) *Restriction
 
 	// Find, if not nil, resolves a node ID to the address to dial. If it returns
 	// "", the kernel uses the address that it already has, if any. Find is not

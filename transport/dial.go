@@ -178,7 +178,7 @@ func (k *Kernel) dial(ctx context.Context, addr, id string) (p *peer, err error)
 		return nil, err
 	}
 	l := newLink(k, p, s, c)
-	l.dial, l.agreed = ctx, make(chan struct{})
+	l.dialed, l.dial, l.agreed = addr, ctx, make(chan struct{})
 	p.join(l)
 	l.start()
 	select {
@@ -245,7 +245,7 @@ func (k *Kernel) meet(ctx context.Context, id, addr string) error {
 		}
 		p.mu.Unlock()
 	}
-	_, err := k.linkTo(ctx, id, false)
+	_, err := k.linkTo(ctx, id, nil, false)
 	return err
 }
 

@@ -55,7 +55,8 @@ var (
 	// before it reached a handler.
 	ErrDropped error = &coded{"dropped", "request dropped from a full queue", true}
 
-	// ErrDenied reports that the caller's [Role] does not permit the request.
+	// ErrDenied reports that the caller's [Role], or a [Restriction] on the
+	// receiving node, does not permit the request.
 	ErrDenied error = &coded{"denied", "permission denied for the caller's role", true}
 
 	// ErrTooLarge reports that a request or a reply exceeds a size limit, such as

@@ -178,6 +178,12 @@ func (in *inbox) count() uint64 {
 // deliver hands a request to a service, or keeps it until it is complete and the
 // service has room. It is called by the reader alone.
 func (in *inbox) deliver(name string, s Service, d *Delivery, bytes int, body *assembly) error {
+	if r := in.link.restriction.Load(); r != nil && r.refuses(name, d.Call.IsZero()) {
+		in.reject(name, d, ErrDenied, r.Reason)
+		in.stop(body)
+		in.accept(bytes)
+		return nil
+	}
 	backlog := &in.link.peer.backlog
 	key := backlogKey{name, d.Urgent}
 	if !backlog.holds(key) {
@@ -217,16 +223,25 @@ func (in *inbox) stop(body *assembly) {
 
 // refuse answers a request that goes to no service: why is ErrNoServer or ErrOverload.
 func (in *inbox) refuse(name string, d *Delivery, why error) {
+	text := ""
+	switch {
+	case d.Call.IsZero(): // a cast is reported by its code alone
+	case why == ErrOverload:
+		text = "receive backlog is full for " + address(name, in.link.k.config.ID)
+	default:
+		text = "no server " + address(name, in.link.k.config.ID)
+	}
+	in.reject(name, d, why, text)
+}
+
+// reject answers a request with the code of why, and a call with text too.
+func (in *inbox) reject(name string, d *Delivery, why error, text string) {
 	if d.Stream != nil {
 		d.Stream.Close()
 	}
 	if d.Call.IsZero() {
 		in.link.dropped(name, 1, code(why))
 		return
-	}
-	text := "no server " + address(name, in.link.k.config.ID)
-	if why == ErrOverload {
-		text = "receive backlog is full for " + address(name, in.link.k.config.ID)
 	}
 	in.link.answerError(d.Call.corr, code(why), text, nil)
 }

@@ -83,7 +83,7 @@ func Start(ctx context.Context, c Config) (*Kernel, error) {
 	}
 	k.useTLS(c.TLS)
 	k.local = &session.Local{
-		ID: c.ID, Addr: c.Advertise, App: c.App, Window: uint32(c.Window), Role: c.Role,
+		ID: c.ID, Addr: c.Advertise, App: c.App, AppFunc: c.AppFunc, Window: uint32(c.Window), Role: c.Role,
 		Secrets: k.secrets.Load, Admit: k.admit,
 	}
 	rand.Read(k.local.Instance[:])

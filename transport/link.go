@@ -54,6 +54,9 @@ type link struct {
 	pings       pings
 	monitors    monitors
 
+	restriction atomic.Pointer[Restriction] // nil: none; written with the peer locked
+
+	dialed   string          // the address that this node dialed; empty if the other node dialed
 	dial     context.Context // of the attempt that made it; nil: the other node dialed
 	attached atomic.Bool     // it is, or was, the link of its peer
 	told     bool            // OnEvent was told that it is not any more; the peer is locked

@@ -125,7 +125,7 @@ func (k *Kernel) Monitor(node, name string, down func(error)) (stop func()) {
 		var l *link
 		err := validName(name)
 		if err == nil {
-			l, err = k.linkTo(ctx, node, false)
+			l, err = k.linkTo(ctx, node, []string{name}, false)
 		}
 		if err == nil {
 			err = begin(l)

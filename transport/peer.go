@@ -89,6 +89,9 @@ func (p *peer) drain() {
 	for {
 		p.mu.Lock()
 		l := p.link
+		if l != nil && l.restriction.Load() != nil {
+			l = nil // the queue waits for a link that may carry it
+		}
 		e, ok := queued{}, false
 		if l != nil {
 			e, ok = p.queue.pop()
@@ -142,14 +145,14 @@ func (p *peer) tend() {
 // cast sends a cast to servers of the node, or queues it.
 func (p *peer) cast(ctx context.Context, names []string, m *Message) error {
 	for {
-		if l := p.direct.Load(); l != nil {
-			err := l.cast(ctx, names, m)
-			if err == nil || !unsent(err) {
+		l, wait, err := p.enqueue(names, m)
+		if l != nil {
+			if err := l.cast(ctx, names, m); err == nil || !unsent(err) {
 				return err
 			}
 			p.detach(l)
+			continue
 		}
-		wait, err := p.enqueue(names, m)
 		if wait == nil {
 			return err
 		}
@@ -170,30 +173,34 @@ func (p *peer) cast(ctx context.Context, names []string, m *Message) error {
 // gone.
 func unsent(err error) bool { return errors.Is(err, errLink) || errors.Is(err, errClosing) }
 
-// enqueue keeps a cast until the node is connected. If there is a link the caller
-// must wait instead, and try again.
-func (p *peer) enqueue(names []string, m *Message) (wait <-chan struct{}, err error) {
+// enqueue keeps a cast until the node is connected. If there is a link, it returns
+// that instead, or a channel on which the caller must wait before it tries again.
+func (p *peer) enqueue(names []string, m *Message) (l *link, wait <-chan struct{}, err error) {
+	if l := p.direct.Load(); l != nil {
+		return l, nil, nil
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
 	case p.k.ctx.Err() != nil:
-		return nil, ErrClosed
-	case p.direct.Load() != nil:
-		return closedChan, nil
-	case p.link != nil: // and what was queued goes first
-		return p.changed.wait(), nil
+		return nil, nil, ErrClosed
+	case p.link != nil:
+		if l, err = p.usable(names, true); l != nil || err != nil {
+			return l, nil, err
+		}
+		return nil, p.changed.wait(), nil
 	case m.NoQueue:
 		p.dropped([]queued{{names: names, m: *m}}, "not-connected")
-		return nil, fmt.Errorf("%w%s", ErrNotConnected, p.because())
+		return nil, nil, fmt.Errorf("%w%s", ErrNotConnected, p.because())
 	case !p.locate():
-		return nil, ErrUnknownNode
+		return nil, nil, ErrUnknownNode
 	case (&queued{names: names, m: *m}).bytes() > p.k.config.QueueBytes:
-		return nil, fmt.Errorf("cast exceeds the QueueBytes limit of %d: %w", p.k.config.QueueBytes, ErrTooLarge)
+		return nil, nil, fmt.Errorf("cast exceeds the QueueBytes limit of %d: %w", p.k.config.QueueBytes, ErrTooLarge)
 	}
 	dropped := p.queue.push(names, m, p.k.config.QueueLen, p.k.config.QueueBytes)
 	p.dropped(dropped, "queue")
 	p.connect()
-	return nil, nil
+	return nil, nil, nil
 }
 
 // dropped reports requests that were thrown away.
@@ -220,10 +227,10 @@ func (p *peer) because() string {
 	return ": " + p.failed.Error()
 }
 
-// linkTo returns a link that requests may be sent on. It connects if need be,
+// linkTo returns a link that may carry requests to the servers. It connects if need be,
 // and fails as soon as an attempt to connect does, unless persist is set: then
 // only when ctx ends.
-func (p *peer) linkTo(ctx context.Context, persist bool) (*link, error) {
+func (p *peer) linkTo(ctx context.Context, servers []string, persist bool) (*link, error) {
 	patient := 0
 	if persist {
 		patient = 1
@@ -238,7 +245,7 @@ func (p *peer) linkTo(ctx context.Context, persist bool) (*link, error) {
 		p.patient -= patient
 	}()
 	for {
-		l, err := p.linkNow(asked, persist)
+		l, err := p.linkNow(asked, servers, persist)
 		if l != nil || err != nil {
 			return l, err
 		}
@@ -258,9 +265,13 @@ func (p *peer) linkTo(ctx context.Context, persist bool) (*link, error) {
 
 // linkNow returns a link if there is one, and an error if nobody need wait for
 // one. Else it sees that somebody connects. p is locked.
-func (p *peer) linkNow(asked time.Time, persist bool) (*link, error) {
-	if l := p.direct.Load(); l != nil || p.link != nil {
-		return l, nil
+func (p *peer) linkNow(asked time.Time, servers []string, persist bool) (*link, error) {
+	if p.link != nil {
+		l, err := p.usable(servers, false)
+		if persist {
+			err = nil
+		}
+		return l, err
 	}
 	failed := p.failed != nil && (p.failedAt.After(asked) || asked.Sub(p.failedAt) < p.k.config.Backoff.Min)
 	switch {

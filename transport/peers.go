@@ -129,6 +129,7 @@ func (k *Kernel) know(op, id, addr string, then func(*peer)) error {
 	p.named = true
 	if addr != "" && p.addr != addr {
 		p.addr, p.failed, p.attempts, p.tries = addr, nil, 0, 0
+		p.vacate()
 	}
 	if isEverywhere(addr) {
 		p.placed = false
@@ -203,7 +204,7 @@ func (p *peer) drop(force bool) {
 }
 
 // linkTo returns a link to a node, and makes one if need be; see [peer.linkTo].
-func (k *Kernel) linkTo(ctx context.Context, node string, persist bool) (*link, error) {
+func (k *Kernel) linkTo(ctx context.Context, node string, servers []string, persist bool) (*link, error) {
 	p := k.holdKnown(node)
 	if p == nil && k.find(node) {
 		p = k.holdKnown(node)
@@ -212,5 +213,5 @@ func (k *Kernel) linkTo(ctx context.Context, node string, persist bool) (*link, 
 		return nil, ErrUnknownNode
 	}
 	defer p.release()
-	return p.linkTo(ctx, persist)
+	return p.linkTo(ctx, servers, persist)
 }

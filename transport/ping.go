@@ -61,7 +61,7 @@ func (p *pings) fail(err error) {
 func (k *Kernel) Ping(ctx context.Context, node string) (time.Duration, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, k.config.CallTimeout, ErrTimeout)
 	defer cancel()
-	l, err := k.linkTo(ctx, node, false)
+	l, err := k.linkTo(ctx, node, nil, false)
 	if err != nil {
 		return 0, &RequestError{Node: node, Err: err}
 	}

@@ -132,7 +132,7 @@ func (l *link) onMulti(m *wire.Msg, n int) error {
 // onNamed handles what concerns a server but is no request to it.
 func (l *link) onNamed(m *wire.Msg) error {
 	name, s, err := l.in.name(m.Dst)
-	switch {
+	switch r := l.restriction.Load(); {
 	case err != nil:
 		return err
 	case m.Kind == wire.KindCancel:
@@ -141,6 +141,8 @@ func (l *link) onNamed(m *wire.Msg) error {
 		}
 	case m.Kind == wire.KindMonitor && l.about.Role == RoleObserver: // why a server ends may say much
 		l.down(m.Corr, code(ErrDenied), ErrDenied.Error())
+	case m.Kind == wire.KindMonitor && r != nil && r.refuses(name, false):
+		l.down(m.Corr, code(ErrDenied), r.Reason)
 	case m.Kind == wire.KindMonitor:
 		found, err := l.k.registry.watch(name, CallRef{l, m.Corr})
 		if err != nil {

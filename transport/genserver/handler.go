@@ -17,6 +17,7 @@ import (
 type From struct {
 	node string
 	role transport.Role
+	link transport.LinkID
 	call *request // nil for casts
 	to   *Server
 }
@@ -30,6 +31,10 @@ func (f From) Node() string { return f.node }
 // operators has to check the role. Observers (read-only clients) can send only the
 // events passed to [Server.AllowObservers].
 func (f From) Role() transport.Role { return f.role }
+
+// Link returns the connection on which the message arrived. It is zero for a local
+// message.
+func (f From) Link() transport.LinkID { return f.link }
 
 // IsCall reports whether the message is a call, which expects a reply, rather than a
 // cast.

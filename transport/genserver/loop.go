@@ -138,7 +138,7 @@ func (s *Server) handle(it *item) {
 		}
 	}
 	if it.from != nil {
-		from.node, from.role = it.from.node, it.from.role
+		from.node, from.role, from.link = it.from.node, it.from.role, it.from.link
 	}
 	s.running = it.event
 	observer := s.ep.observer.Load()

@@ -43,7 +43,7 @@ func (l *Local) initiate(conn, raw net.Conn, binding []byte, to string) (*Sessio
 	}
 	hello := l.payload()
 	hello.To = to
-	text, err := hello.encode()
+	text, err := l.encode(hello)
 	if err != nil {
 		return nil, err
 	}

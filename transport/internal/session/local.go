@@ -20,6 +20,10 @@ type Local struct {
 	Window   uint32   // bytes that a peer may send ahead
 	Role     Role     // the role to dial in, and the most that a dialed peer may think of us
 
+	// AppFunc, if set, supplies App for each handshake. Its result is omitted if the
+	// payload would be too long.
+	AppFunc func() []byte
+
 	// Secrets returns the secrets of the next handshake. Returning others from
 	// now on rotates the cookie; sessions that exist are left alone.
 	Secrets func() *Secrets

@@ -36,6 +36,18 @@ func (l *Local) payload() payload {
 	return payload{From: l.ID, Instance: l.Instance[:], Addr: l.Addr, Caps: l.Caps, Window: l.Window, App: l.App}
 }
 
+// encode returns p as CBOR, with the data of AppFunc if that fits.
+func (l *Local) encode(p payload) ([]byte, error) {
+	if l.AppFunc != nil && p.Code == "" {
+		p.App = l.AppFunc()
+		if b, err := p.encode(); err == nil && len(p.App) <= appMax {
+			return b, nil
+		}
+		p.App = nil
+	}
+	return p.encode()
+}
+
 // refusal returns the payload of an answer that refuses the peer.
 func (l *Local) refusal(err error) payload {
 	code, text := codeDenied, err.Error()

@@ -61,7 +61,7 @@ func (l *Local) respond(conn, raw net.Conn, binding []byte) (*Session, error) {
 	}
 	said := wire.AppendPreamble(nil, own)
 	answer.Heard, answer.Said = g.rawPreamble(), said
-	if text, err = answer.encode(); err != nil {
+	if text, err = l.encode(answer); err != nil {
 		return nil, err
 	}
 	second, receive, send, err := hs.WriteMessage(nil, text)
