@@ -41,10 +41,10 @@ type Cluster struct {
 	ring    ringCache
 	holders holders
 
-	instances peerInstances
+	identities identities
 
 	addr    string          // where others find the node
-	ready   chan struct{}   // closed once kernel is set
+	ready   chan struct{}   // closed once the node has started, or failed to
 	life    context.Context // ends when the node begins to close
 	closing context.CancelFunc
 	closed  chan struct{}
@@ -83,6 +83,8 @@ func Start(ctx context.Context, c Config) (*Cluster, error) {
 	config := c.kernel()
 	config.OnEvent = cl.happened
 	config.Admit = cl.admit
+	config.AppFunc = cl.identities.handshake
+	config.Restrict = cl.restrict
 	config.Find = cl.addrOf
 	// The kernel outlives ctx for as long as it takes to say farewell.
 	if cl.kernel, err = transport.Start(context.WithoutCancel(ctx), config); err != nil {
@@ -94,10 +96,10 @@ func Start(ctx context.Context, c Config) (*Cluster, error) {
 		return nil, fmt.Errorf("membership: %w", err)
 	}
 	cl.addr = discovery.Here(cl.kernel.Addr())
-	close(cl.ready)
 	if cl.finder, err = c.finder(cl.kernel.Addr()); err == nil {
 		err = cl.run(c.core(), state)
 	}
+	close(cl.ready)
 	if err != nil {
 		cl.closing()
 		cl.kernel.Abort()
@@ -137,6 +139,7 @@ func (c *Cluster) run(config core.Config, s core.State) error {
 	g.timer = time.AfterFunc(time.Hour, c.alarm)
 	g.timer.Stop()
 	g.node = core.New(now, config, s, rng, &g.out)
+	c.identities.setOwn(claimOf(g.node.Identity()))
 	g.publish()
 	if c.server, err = genserver.Start(c.kernel, gossipName, g.serve); err != nil {
 		return err

@@ -52,6 +52,9 @@ type filler struct {
 }
 
 func (f *filler) fill(v reflect.Value) {
+	if v.Type() == reflect.TypeFor[core.Roster]() {
+		return // optional, and not in the published vectors
+	}
 	f.n++
 	switch v.Interface().(type) {
 	case *placement.Entry:

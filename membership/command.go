@@ -31,7 +31,8 @@ var (
 	ErrJoined = core.ErrJoined
 	// ErrLeaving reports that a call to [Cluster.Leave] is in progress.
 	ErrLeaving = core.ErrLeaving
-	// ErrOtherRing reports that the other node belongs to a ring with a different name.
+	// ErrOtherRing reports that the other node belongs to a ring with a different name,
+	// or to a separate ring that uses the same node ID for another process.
 	ErrOtherRing = core.ErrOtherRing
 	// ErrNoAnswer reports that the other node did not reply in time.
 	ErrNoAnswer = core.ErrNoAnswer
@@ -94,7 +95,7 @@ func (c *Cluster) command(ctx context.Context, f func(now time.Time, n *core.Nod
 // their state. Meet returns once the other node has acknowledged the join.
 //
 // The error is a connection error, or wraps one of these:
-//   - [ErrOtherRing] if the two rings have different names.
+//   - [ErrOtherRing] if the two rings have different names, or conflicting node IDs.
 //   - [ErrFull] if the other ring has reached its limit of node IDs.
 //   - [ErrLeaving] if this node is leaving.
 //   - [ErrNoAnswer] if no acknowledgment arrives within ten probe intervals.
@@ -108,6 +109,9 @@ func (c *Cluster) meet(ctx context.Context, addr string, meet func(*core.Node, t
 	id, err = c.kernel.Connect(ctx, addr)
 	if refused := err; refused != nil {
 		c.do(func(g *gossip, now time.Time) { g.turnedAway(now, "", refused) })
+		if rejectedAs(err, codeOtherRing) {
+			err = fmt.Errorf("%w: %w", ErrOtherRing, err)
+		}
 	} else {
 		_, err = c.command(ctx, func(now time.Time, n *core.Node, out *core.Output) core.Ticket { return meet(n, now, id, out) })
 	}

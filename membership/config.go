@@ -233,7 +233,8 @@ type Config struct {
 	// 0, sets no minimum.
 	MinMembers int
 
-	// Ring is the ring name. Nodes with different ring names cannot join each other.
+	// Ring is the ring name. Nodes with different ring names cannot join or call each
+	// other, so give clusters that share a cookie different names.
 	// The name is cleared when the node leaves or is removed. By default the node
 	// adopts the name of the first ring that it joins.
 	Ring string

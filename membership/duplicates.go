@@ -4,68 +4,63 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/internal/core"
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// Why a node is turned away whose id another process has.
+// The codes with which a handshake is rejected because of the node's ID.
 const (
-	codeTaken  = "id-taken" // by a member
-	codeSameID = "same-id"  // by that process: package transport says so
+	codeTaken     = "id-taken"   // by a member that is linked to another process with that ID
+	codeSameID    = "same-id"    // by that process; package transport sends it
+	codeOtherRing = "other-ring" // by a node of another ring, in which the ID is in use
 )
 
-// peerInstances records, by node ID, which process this node is connected to. It
-// distinguishes a restarted node from a second process with the same ID.
-type peerInstances struct {
-	mu        sync.Mutex
-	instances map[string][16]byte
-}
-
-func (t *peerInstances) linked(p transport.Peer) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.instances == nil {
-		t.instances = make(map[string][16]byte)
-	}
-	t.instances[p.ID] = p.Instance
-}
-
-func (t *peerInstances) unlinked(p transport.Peer) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.instances[p.ID] == p.Instance {
-		delete(t.instances, p.ID)
-	}
-}
-
-// other reports whether another process with the id of p is connected.
-func (t *peerInstances) other(p transport.Peer) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	instance, ok := t.instances[p.ID]
-	return ok && instance != p.Instance
-}
-
-// admit judges a node that proved that it has the cookie. If another process of its id
-// is connected and answers, it is turned away: keys would belong to both. One that was
-// killed and started again is let in, since its former self does not answer.
+// admit judges a node that proved that it has the cookie. The kernel has one link per
+// node ID, so admitting a process disconnects any other with the same ID.
+//
+// If that other process responds, the new one is rejected: keys would belong to both. A
+// restarted node is admitted, since its previous process does not respond. A process of
+// another ring is no duplicate, and never keeps a member out.
 func (c *Cluster) admit(p transport.Peer) error {
 	if p.Role != transport.RoleNode {
 		return nil
 	}
 	<-c.ready
-	if !c.instances.other(p) {
-		return nil
+	rel := c.identities.ofHandshake(p)
+	listed, _ := c.lists(p.ID)
+	switch {
+	case !rel.foreign():
+		if c.linkedToOther(p, false) {
+			return &transport.StatusError{Code: codeTaken, Text: fmt.Sprintf("another process is node %q", p.ID)}
+		}
+	case p.ID == c.cfg.ID, rel == otherName && listed && !p.Initiator, c.linkedToOther(p, true):
+		return &transport.StatusError{Code: codeOtherRing, Text: fmt.Sprintf("two different rings have a node %q", p.ID)}
+	}
+	return nil
+}
+
+// linkedToOther reports whether another process with the ID of p is linked and responds.
+// A process of another ring counts only if foreignToo is set.
+func (c *Cluster) linkedToOther(p transport.Peer, foreignToo bool) bool {
+	linked := func() bool {
+		link, rel := c.identities.of(p.ID)
+		return link != transport.LinkID{} && !link.Closed() && link.Peer().Instance != p.Instance && (foreignToo || !rel.foreign())
+	}
+	if !linked() {
+		return false
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), c.cfg.Profile.period()/2)
 	defer cancel()
-	if _, err := c.kernel.Ping(ctx, p.ID); err != nil || !c.instances.other(p) {
-		return nil
-	}
-	return &transport.StatusError{Code: codeTaken, Text: fmt.Sprintf("another process is node %q", p.ID)}
+	_, err := c.kernel.Ping(ctx, p.ID)
+	return err == nil && linked()
+}
+
+// rejectedAs reports whether err is a handshake that was rejected with the given code.
+func rejectedAs(err error, code string) bool {
+	var status *transport.StatusError
+	return errors.As(err, &status) && status.Code == code
 }
 
 // turnedAway tells, once, that a member has another process for this node, if that is why

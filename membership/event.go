@@ -51,7 +51,7 @@ const (
 	// Changed reports that the address or metadata of Node changed. A node does not
 	// emit it for its own [Cluster.SetMeta].
 	Changed EventKind = "changed"
-	// Foreign reports that Node was inserted into this ring but belongs to another
+	// Foreign reports that Node is listed in this ring but belongs to another
 	// cluster. Merge the two with [Cluster.Meet], or remove the node.
 	Foreign EventKind = "foreign"
 	// Crowded reports that three quarters of the ring's 65,536 node IDs are taken. The

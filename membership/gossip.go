@@ -103,6 +103,9 @@ func (g *gossip) handleGossip(_ context.Context, from genserver.From, body []byt
 		g.log.Debug("failed to decode gossip message", "node", from.Node(), "err", err)
 		return struct{}{}, nil
 	}
+	if !g.screen(from.Link(), m) {
+		return struct{}{}, nil
+	}
 	now := time.Now()
 	if _, up := g.links[from.Node()]; !up {
 		// The event of the link is behind the message. If there is none any more, it is the
@@ -134,6 +137,7 @@ func (g *gossip) work(now time.Time) {
 
 // carryOut does what the core wants, and shows others what it knows now.
 func (g *gossip) carryOut(now time.Time) {
+	g.identities.setOwn(claimOf(g.node.Identity())) // before any peer can learn of a change
 	for len(g.out.Sends)+len(g.out.Links)+len(g.out.Events)+len(g.out.Done) > 0 || g.out.Save != nil || g.out.Lease {
 		out := g.out
 		g.out, g.spare = g.spare, core.Output{} // carrying out may make more
@@ -212,6 +216,9 @@ const refsMax = 2 * MaxMeshLimit
 func (g *gossip) send(sends []core.Send) {
 	var last core.Message
 	for _, s := range sends {
+		if !g.mayReceive(s.To, s.Msg) {
+			continue
+		}
 		if s.Msg != last {
 			clear(g.bodies)
 			g.bodies = g.encode(g.bodies[:0], s.Msg)
@@ -326,23 +333,27 @@ func (c *Cluster) happened(e transport.Event) {
 	switch e.Kind {
 	case transport.LinkUp:
 		if e.Peer.Role == transport.RoleNode {
-			c.instances.linked(e.Peer)
 			c.do(func(g *gossip, now time.Time) { g.linked(now, e.Node) })
 		}
 	case transport.LinkDown:
 		if e.Peer.Role == transport.RoleNode {
-			c.instances.unlinked(e.Peer)
+			c.identities.forgetClosed(e.Node)
 			hard := e.Reason == "eof" || e.Reason == "reset"
 			c.do(func(g *gossip, now time.Time) {
 				delete(g.links, e.Node)
 				g.node.LinkDown(now, e.Node, hard, &g.out)
 			})
 		}
+	case transport.Flapped:
+		c.identities.forgetClosed(e.Node)
 	case transport.DialFailed:
 		if e.Node != "" {
 			c.do(func(g *gossip, now time.Time) {
 				g.turnedAway(now, e.Node, e.Err)
 				g.node.DialFailed(now, e.Node, e.Reason == "refused", &g.out)
+				if rejectedAs(e.Err, codeOtherRing) {
+					g.node.OtherRing(now, e.Node, &g.out)
+				}
 			})
 		}
 	}
@@ -354,6 +365,9 @@ func (g *gossip) linked(now time.Time, node string) {
 		g.node.LinkUp(now, node, &g.out)
 	}
 	g.links[node] = false
+	if link, rel := g.identities.of(node); rel == unidentified {
+		g.awaitHello(link, g.cfg.Profile.period())
+	}
 }
 
 // stop ends what the server has running. Without the server the node would be one that

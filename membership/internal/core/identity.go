@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership/internal/merkle"
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
 
@@ -28,6 +29,45 @@ type Identity struct {
 func (i Identity) sharesID(o Identity) bool {
 	return slices.ContainsFunc(i.RingIDs, func(m uint64) bool { return slices.Contains(o.RingIDs, m) })
 }
+
+// Identity returns the ring that the node is in. The caller must not modify it.
+func (n *Node) Identity() Identity { return n.ring }
+
+// RingOf returns the ring that the sender of m is in, if m states it.
+func RingOf(m Message) (Identity, bool) {
+	switch m := m.(type) {
+	case *Hello:
+		return m.Ring, true
+	case *Rumor:
+		return m.Ring, !m.Out
+	case *Items:
+		return m.Ring, true
+	case *Welcome:
+		return Identity{Name: m.Ring}.with(m.RingIDs), true
+	}
+	return Identity{}, false
+}
+
+// CrossesRings reports whether m may pass between nodes of different rings. The other
+// messages name no ring, so the driver must discard them on such a link, in both
+// directions: a probe would keep a member alive whose ID the foreign node has.
+func CrossesRings(m Message) bool {
+	switch m.(type) {
+	case *Probe, *Sync, *Branches, *Broadcast, *Have, *Want:
+		return false
+	}
+	return true
+}
+
+// OtherRing reports that a node of another ring answered at the address of a member.
+func (n *Node) OtherRing(now time.Time, node string, out *Output) {
+	if n.peers.get(node) != nil {
+		n.noteForeign(now, node, "a node of another ring has its ID and address", out)
+	}
+}
+
+// Greet repeats this node's Hello, which makes the receiver repeat its own.
+func (n *Node) Greet(to string, out *Output) { n.greet(to, out) }
 
 // foreign reports whether a ring has another name than this node's.
 func (n *Node) foreign(name string) bool {
@@ -105,7 +145,38 @@ func (n *Node) greetStrangers(now time.Time, out *Output) {
 
 // greet says who this node is.
 func (n *Node) greet(to string, out *Output) {
-	n.send(to, &Hello{Ring: n.ring, Self: n.entry(n.id), Rec: n.det.Self(), Digest: n.Digest()}, out)
+	n.send(to, &Hello{Ring: n.ring, Self: n.entry(n.id), Rec: n.det.Self(), Digest: n.Digest(), Roster: n.roster()}, out)
+}
+
+// A Roster is a sample of a ring's members: the low 32 bits of the hashes of their IDs.
+// Where rings have no names, it distinguishes members that lost their state and formed a
+// ring of their own from a separate cluster that reuses a member's ID and address.
+type Roster []uint32
+
+const rosterMax = 16
+
+func (n *Node) roster() (r Roster) {
+	if n.ring.Name != DefaultRing {
+		return nil
+	}
+	for e := range n.table.All() {
+		if e.Member(n.settings.Policy) {
+			if r = append(r, uint32(merkle.Place(e.Key()))); len(r) == rosterMax {
+				break
+			}
+		}
+	}
+	return r
+}
+
+// knowsAll reports whether every node of r is, or was, in this ring.
+func (n *Node) knowsAll(r Roster) bool {
+	unknown := slices.Clone(r[:min(len(r), rosterMax)])
+	for e := range n.table.All() {
+		hash := uint32(merkle.Place(e.Key()))
+		unknown = slices.DeleteFunc(unknown, func(h uint32) bool { return h == hash })
+	}
+	return len(unknown) == 0
 }
 
 // A Past is what a node remembers of the rings that it was in and is out of: what its

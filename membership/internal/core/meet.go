@@ -107,13 +107,13 @@ func (n *Node) introduce(m *meeting, out *Output) {
 // lost their disks, say, and found each other before anybody else. It does nothing if
 // one of the two is out of the other's ring, for then that is how it should be; nor if
 // the node never was in this one: somebody inserted it, which is no meeting, and does
-// not bring along whom it knows.
-func (n *Node) reunite(now time.Time, node string, ring Identity, out *Output) {
+// not bring along whom it knows; nor if its roster shows nodes that never were in this one.
+func (n *Node) reunite(now time.Time, node string, ring Identity, roster Roster, out *Output) {
 	_, heard := n.det.Records().Get(node)
 	switch {
 	case n.past.ring.sharesID(ring):
 		n.noteForeign(now, node, "it belongs to a cluster that this node left or was removed from", out)
-	case !heard:
+	case !heard, !n.knowsAll(roster):
 		n.noteForeign(now, node, "it belongs to a separate cluster; meet it or remove it", out)
 	case n.leave == nil && !n.meeting(node):
 		m := &meeting{ticket: n.ticket(), node: node, auto: true, silent: true, until: now.Add(meetTries * n.cfg.Period)}

@@ -27,6 +27,7 @@ type Hello struct {
 	Self   *placement.Entry `cbor:"2,keyasint,omitempty"` // the sender's own entry; nil if it is alone
 	Rec    *liveness.Rec    `cbor:"3,keyasint,omitempty"` // its own record
 	Digest Digest           `cbor:"4,keyasint,omitempty"`
+	Roster Roster           `cbor:"5,keyasint,omitempty"` // of the sender's ring, if that has the default name
 }
 
 // Probe carries a message of the failure detector. Pings and acks have a digest

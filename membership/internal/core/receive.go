@@ -1,6 +1,7 @@
 package core
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
@@ -105,11 +106,13 @@ func (n *Node) handleHello(now time.Time, from string, m *Hello, out *Output) {
 	switch {
 	case n.Alone():
 		// If the other lists this node, it says so.
+	case p.stranger && n.foreign(m.Ring.Name):
+		n.noteForeign(now, from, fmt.Sprintf("the node with its ID belongs to ring %q", m.Ring.Name), out)
 	case len(m.Ring.RingIDs) == 0:
 		n.welcomeIfListed(from, out)
 	case p.stranger:
 		if n.present(from) {
-			n.reunite(now, from, m.Ring, out)
+			n.reunite(now, from, m.Ring, m.Roster, out)
 		}
 	case n.admit(now, from, m.Ring, m.Self, PassAll, out):
 		n.clearForeign(now, from, out)
