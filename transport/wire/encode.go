@@ -3,7 +3,9 @@ package wire
 import (
 	"bytes"
 	"encoding"
+	"encoding/binary"
 	"fmt"
+	"math"
 	"reflect"
 	"slices"
 	"sync"
@@ -95,6 +97,10 @@ func (e *valueEncoder) value(p *plan, v reflect.Value, depth int) error {
 	case formKind:
 		return e.kind(p, v, depth)
 	case formLibrary, formBinary:
+		if v.Kind() == reflect.Float64 && p.form == formLibrary && needs64Bits(v.Float()) {
+			e.out = binary.BigEndian.AppendUint64(append(e.out, itemFloat64), math.Float64bits(v.Float()))
+			return nil
+		}
 		return e.library(v)
 	case formText:
 		return e.text(v)
@@ -111,6 +117,9 @@ func (e *valueEncoder) value(p *plan, v reflect.Value, depth int) error {
 	return p.err
 }
 
+// needs64Bits reports whether f has no shorter encoding.
+func needs64Bits(f float64) bool { return !math.IsNaN(f) && float64(float32(f)) != f }
+
 func (e *valueEncoder) kind(p *plan, v reflect.Value, depth int) error {
 	switch v.Kind() {
 	case reflect.Bool:
@@ -118,11 +127,7 @@ func (e *valueEncoder) kind(p *plan, v reflect.Value, depth int) error {
 	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64:
 		e.out = appendInt(e.out, v.Int())
 	case reflect.String:
-		s := v.String()
-		if e.strict && !utf8.ValidString(s) {
-			return errUTF8
-		}
-		e.out = append(appendHead(e.out, majorText, uint64(len(s))), s...)
+		return e.string(v.String())
 	case reflect.Slice, reflect.Array:
 		return e.array(p, v, depth)
 	case reflect.Map:
@@ -137,6 +142,14 @@ func (e *valueEncoder) kind(p *plan, v reflect.Value, depth int) error {
 
 func (e *valueEncoder) null() error {
 	e.out = append(e.out, itemNull)
+	return nil
+}
+
+func (e *valueEncoder) string(s string) error {
+	if e.strict && !utf8.ValidString(s) {
+		return errUTF8
+	}
+	e.out = append(appendHead(e.out, majorText, uint64(len(s))), s...)
 	return nil
 }
 
@@ -207,6 +220,9 @@ func (e *valueEncoder) mapValue(p *plan, v reflect.Value, depth int) error {
 	if err := e.open(majorMap, v.Len(), depth); err != nil {
 		return err
 	}
+	if m, ok := reflect.TypeAssert[map[string]string](v); ok {
+		return e.stringMap(m)
+	}
 	entry, _ := p.entries.Get().(*mapEntry)
 	if entry == nil {
 		entry = &mapEntry{reflect.New(p.key.typ).Elem(), reflect.New(p.elem.typ).Elem()}
@@ -235,6 +251,24 @@ func (e *valueEncoder) mapValue(p *plan, v reflect.Value, depth int) error {
 	p.entries.Put(entry)
 	// Pointers decode to distinct keys even if they point to equal values.
 	return e.sortPairs(first, e.strict && p.key.typ.Kind() != reflect.Pointer)
+}
+
+// stringMap encodes the entries of the most common map type without reflection.
+func (e *valueEncoder) stringMap(m map[string]string) error {
+	first := len(e.pairs)
+	for key, value := range m {
+		s := span{key: len(e.out)}
+		if err := e.string(key); err != nil {
+			return within("[key]", err)
+		}
+		s.value = len(e.out)
+		if err := e.string(value); err != nil {
+			return within("[value]", err)
+		}
+		s.end = len(e.out)
+		e.pairs = append(e.pairs, s)
+	}
+	return e.sortPairs(first, false)
 }
 
 // sortPairs sorts the encoded entries e.pairs[first:] by key and pops them.
@@ -275,7 +309,14 @@ func (e *valueEncoder) structValue(p *plan, v reflect.Value, depth int) error {
 	for i := range p.fields {
 		f := &p.fields[i]
 		start := len(e.out)
-		if err := e.field(f, fieldAt(v, f.index, false), p.toArray, depth+1); err != nil {
+		var err error
+		if f.simple {
+			e.out = append(e.out, f.key...)
+			err = e.kind(f.plan, v.Field(f.index[0]), depth+1)
+		} else {
+			err = e.field(f, fieldAt(v, f.index, false), p.toArray, depth+1)
+		}
+		if err != nil {
 			return within("."+f.name, err)
 		}
 		if len(e.out) == start {

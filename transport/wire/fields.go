@@ -36,6 +36,7 @@ type field struct {
 	tagged, omitEmpty, omitZero bool
 	hasIsZero                   bool
 	embedded                    bool // an embedded struct that is encoded as a whole
+	simple                      bool // it is always encoded, and its kind alone determines how
 }
 
 // An omittedField is a struct field that holds data but is not encoded.

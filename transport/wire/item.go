@@ -15,6 +15,7 @@ const (
 	itemNull      = 0xf6
 	itemUndefined = 0xf7
 	itemFloat16   = 0xf9
+	itemFloat64   = 0xfb
 	itemNaN       = "\xf9\x7e\x00"
 )
 

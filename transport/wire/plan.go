@@ -65,6 +65,14 @@ func planOf(t reflect.Type) *plan {
 			}
 		}
 	}
+	for _, p := range b {
+		for i := range p.fields {
+			f := &p.fields[i]
+			kind := f.plan.typ.Kind()
+			f.simple = len(f.index) == 1 && !p.toArray && !f.omitEmpty && !f.omitZero && f.plan.form == formKind &&
+				kind != reflect.Pointer && kind != reflect.Interface && kind != reflect.Struct
+		}
+	}
 	for t, p := range b {
 		plans.LoadOrStore(t, p)
 	}
