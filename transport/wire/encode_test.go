@@ -68,6 +68,12 @@ type (
 		unit string
 	}
 
+	// versioned has text that covers an exported field which cannot be sent.
+	versioned struct {
+		Name    string
+		Version opaque
+	}
+
 	Base  struct{ ID, Rev int }
 	other struct{ ID, Extra int }
 	node  struct {
@@ -94,6 +100,15 @@ func (m measure) MarshalText() ([]byte, error)     { return []byte(m.s + " " + m
 
 func (p *point) UnmarshalText(b []byte) error {
 	_, err := fmt.Sscan(string(b), &p.X, &p.Y)
+	return err
+}
+
+func (v versioned) MarshalText() ([]byte, error) {
+	return fmt.Append(nil, v.Version.n, " ", v.Name), nil
+}
+
+func (v *versioned) UnmarshalText(b []byte) error {
+	_, err := fmt.Sscan(string(b), &v.Version.n, &v.Name)
 	return err
 }
 
@@ -136,6 +151,7 @@ func TestTextMarshalersRoundTrip(t *testing.T) {
 		"toarray":             row{A: byValue{"a"}, B: &byPointer{"b"}},
 		"slice of opaque":     opaqueList{{}, {}},
 		"partly exported":     []money{{"EUR", 5}, {"USD", 0}},
+		"opaque field":        versioned{"a", opaque{1}},
 		"overridden":          measure{byValue{"3"}, "kg"},
 		"promoted alone":      struct{ *big.Rat }{rat},
 		"promoted, with fields": struct {
@@ -244,8 +260,9 @@ func TestReleaseIgnoresAddedKeys(t *testing.T) {
 	type item struct {
 		big.Rat
 		Price money
+		Doc   versioned
 	}
-	v, want := item{*big.NewRat(1, 2), money{"EUR", 5}}, item{Price: money{Currency: "EUR"}}
+	v, want := item{*big.NewRat(1, 2), money{"EUR", 5}, versioned{"a", opaque{1}}}, item{Price: money{Currency: "EUR"}, Doc: versioned{Name: "a"}}
 	old, oldErr := enc.Marshal(v)
 	b, err := wire.Marshal(v)
 	if err := errors.Join(err, oldErr); err != nil {

@@ -141,6 +141,9 @@ func (b planner) planKind(p *plan) {
 	// Peers that ignore MarshalText share this format, so text is used only where
 	// the other encoding would fail or lose data.
 	text := hasText(t)
+	if text && !p.toArray {
+		omitted = p.hideOpaqueFields(omitted)
+	}
 	if text && p.refused(make(map[*plan]bool)) {
 		p.form, p.err, p.custom = formText, nil, true
 		return
@@ -154,6 +157,29 @@ func (b planner) planKind(p *plan) {
 		}
 	}
 	p.omit(names)
+}
+
+// hideOpaqueFields omits fields such as an exported mutex, if the struct has other
+// fields, so that those are still encoded as fields.
+func (p *plan) hideOpaqueFields(omitted []omittedField) []omittedField {
+	opaque := func(f field) bool {
+		q := f.plan
+		if q.typ.Kind() == reflect.Pointer && q.elem != nil {
+			q = q.elem
+		}
+		return q.form == formOpaque
+	}
+	rest := slices.DeleteFunc(slices.Clone(p.fields), opaque)
+	if len(rest) == 0 {
+		return omitted
+	}
+	for _, f := range p.fields {
+		if opaque(f) {
+			omitted = append(omitted, omittedField{f.name, f.index})
+		}
+	}
+	p.fields = rest
+	return omitted
 }
 
 func (p *plan) omit(fields []string) {
