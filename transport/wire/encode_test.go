@@ -207,7 +207,7 @@ type tagged struct {
 	M      struct {
 		N uint16 `cbor:",omitempty"`
 	} `cbor:",omitempty"`
-	Rev  bool `json:"-,"`
+	Rev  bool `cbor:"-,"`
 	Zero big.Rat
 	Mu   *int
 	Lock opaque
