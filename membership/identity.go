@@ -101,7 +101,7 @@ type peerIdentity struct {
 	link     transport.LinkID
 	claim    claim
 	claimed  bool
-	expected bool // the ID is that of a member, so the peer must send HELLO
+	expected bool // it has the ID of a member, or has sent gossip, so it must send HELLO
 }
 
 func (t *identities) relate(p peerIdentity) relation {
@@ -180,6 +180,23 @@ func (t *identities) setPeer(link transport.LinkID, c claim) {
 	}
 }
 
+// expectHello records that the peer of link is a cluster node, and reports whether that
+// makes it unidentified.
+func (t *identities) expectHello(link transport.LinkID) bool {
+	t.mu.Lock()
+	p := t.peers[link.Node()]
+	changed := p.link == link && !p.claimed && !p.expected
+	if changed {
+		p.expected = true
+		t.peers[link.Node()] = p
+	}
+	t.mu.Unlock()
+	if changed {
+		link.Review()
+	}
+	return changed
+}
+
 // setOwn records this node's ring.
 func (t *identities) setOwn(c claim) {
 	var changed []transport.LinkID
@@ -254,7 +271,14 @@ func (g *gossip) screen(link transport.LinkID, m core.Message) bool {
 			g.identities.setPeer(link, claimOf(ring))
 		}
 	}
-	return rel == compatible || core.CrossesRings(m)
+	if core.CrossesRings(m) {
+		return true
+	}
+	if g.identities.expectHello(link) { // m has overtaken it, or it was lost
+		g.awaitHello(link, g.cfg.Profile.period())
+		return false
+	}
+	return rel == compatible
 }
 
 // mayReceive reports whether a message may be sent to the process that is linked as id.

@@ -237,3 +237,35 @@ func TestPlainKernelAndMemberCallEachOther(t *testing.T) {
 		}
 	})
 }
+
+// A node of the initial version states its ring only in HELLO, which a probe can overtake.
+func TestProbeBeforeHelloIsIgnored(t *testing.T) {
+	onCampus(t, "peer without a claim", func(s campus) {
+		const ping, ack, hello = "\x01\xa1\x01\x01", 2, "\x05\xa0"
+		a := s.pod("prod", "a", "a")
+		s.pod("prod", "b", "b", a)
+		k, err := transport.Start(s.Context(), transport.Config{ID: "old", Cookie: cookie, Network: s.net.Host("old")})
+		s.must(err)
+		defer k.Close()
+		var acks atomic.Int64
+		srv, err := genserver.Start(k, "gossip", func(_ context.Context, srv *genserver.Server) error {
+			genserver.Handle(srv, "said", func(_ context.Context, _ genserver.From, m []byte) (struct{}, error) {
+				if m[0] == ack {
+					acks.Add(1)
+				}
+				return struct{}{}, nil
+			})
+			return nil
+		})
+		s.must(err)
+		defer srv.Kill()
+		s.must(k.Know("a", a.Addr()))
+		for _, m := range []string{ping, hello, ping} {
+			s.must(genserver.Cast(s.Context(), k, "gossip@a", "said", []byte(m)))
+		}
+		pass(time.Second)
+		if n := acks.Load(); n != 1 {
+			s.Errorf("got %d ACKs, want 1, for the PING after HELLO", n)
+		}
+	})
+}
