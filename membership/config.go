@@ -63,14 +63,22 @@ func (p Profile) period() time.Duration {
 // [LeaseStays].
 type SplitBrain = core.SplitBrain
 
-// Split-brain strategies. Nodes that join during a partition count toward their side,
-// so with every strategy except LeaseStays they can cause both sides to evict.
+// Split-brain strategies. Members that stopped gracefully count for no side, and while
+// all absent members are stopped, every strategy evicts them.
+//
+// Nodes that join during a partition count toward their side, so with every strategy
+// except LeaseStays they can cause both sides to evict. Stopped members that restart
+// during a partition can do so with any strategy, because the other side still regards
+// them as stopped.
 const (
-	// MajorityStays lets a side evict if it has more than half of the members.
+	// MajorityStays lets a side evict if it has more than half of the members that
+	// are not stopped.
 	MajorityStays = core.MajorityStays
-	// QuorumStays lets a side evict if it has at least Eviction.Quorum members.
+	// QuorumStays lets a side evict if it has at least Eviction.Quorum live members,
+	// or all members that are not stopped.
 	QuorumStays = core.QuorumStays
-	// OldestStays lets a side evict if it has the member that started first.
+	// OldestStays lets a side evict if it has the member that started first, of those
+	// that are not stopped.
 	OldestStays = core.OldestStays
 	// AnyStays lets every side evict. Two sides that evict each other remain separate
 	// clusters after the partition heals.
@@ -135,8 +143,8 @@ func (l Layout) validate() error {
 // The zero value disables eviction.
 type Eviction struct {
 	// After is how long a member must be down or stopped before it is evicted. Eviction
-	// also waits until no member has failed or recovered for ten probe intervals. The
-	// default, 0, disables eviction.
+	// also waits until no member has failed, stopped or recovered for ten probe
+	// intervals. The default, 0, disables eviction.
 	After time.Duration
 
 	// Side decides which side of a partition may evict. The default is [MajorityStays].
@@ -158,6 +166,7 @@ type Eviction struct {
 	// each side of the partition, so that member needs this Eviction too. Calls do not
 	// overlap. Lease may block, but should return when ctx ends. If it returns false,
 	// that side does not evict the overdue members, and they must be removed manually.
+	// Lease is not called while all absent members are stopped.
 	Lease func(ctx context.Context) bool
 }
 

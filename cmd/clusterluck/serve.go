@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"log/slog"
 	"net"
@@ -32,6 +33,9 @@ type serveFlags struct {
 	zone                string
 	http, tokenFile     string
 	logFormat           string
+	evictAfter          time.Duration
+	readmit             bool
+	leaveOnExit         bool
 }
 
 const serveLong = `serve runs a node until it is interrupted. Without flags it listens on 127.0.0.1:7022, has
@@ -41,7 +45,8 @@ commands find there.
 A cookie file holds one cookie per line: the node dials with the first and accepts all.
 Lines that start with # are comments. SIGHUP reloads the cookie file and the TLS files.
 SIGTERM and Ctrl-C shut the node down gracefully: it keeps its place in the ring, and
-resumes from its --data-dir.
+resumes from its --data-dir. With --leave-on-exit it leaves the ring instead, and rejoins
+through --meet if it starts again.
 
 --http serves the live page at /ui, and /healthz, /readyz, /metrics and /api/v1. On an
 address that others can reach all but the first two need a token.`
@@ -71,6 +76,9 @@ func newServeCommand(e *env) *cobra.Command {
 	f.IntVar(&s.minMembers, "min-members", 0, "number of live members, including this node, below which it is not ready (default no minimum)")
 	f.StringVar(&s.dataDir, "data-dir", "", "`folder` that keeps the node's state over restarts")
 	f.StringVar(&s.zone, "zone", "", "what the node fails together with, such as a rack")
+	f.DurationVar(&s.evictAfter, "evict-after", 0, "time after which a majority removes members that are down or stopped (default never)")
+	f.BoolVar(&s.readmit, "readmit", false, "rejoin automatically after this node has been evicted")
+	f.BoolVar(&s.leaveOnExit, "leave-on-exit", false, "leave the ring on shutdown, so that this node's keys move to other members")
 	f.StringVar(&s.http, "http", defaultHTTP, "`address` of the live page, probes and metrics; \"off\" for none")
 	f.StringVar(&s.tokenFile, "http-token-file", "", "`file` with the token for --http (default: a new token at each start)")
 	f.StringVar(&s.logFormat, "log-format", "text", "text or json")
@@ -110,6 +118,10 @@ func (e *env) serve(ctx context.Context, s *serveFlags) error {
 	go s.expect(life, c, config.Logger)
 	go e.tellEvents(life, c, config.Logger)
 	certs := tlsReloader{e.target.tls, config.TLS}
+	var node io.Closer = c
+	if s.leaveOnExit {
+		node = leaver{c, config.Logger}
+	}
 	for {
 		select {
 		case <-hangup:
@@ -118,10 +130,10 @@ func (e *env) serve(ctx context.Context, s *serveFlags) error {
 			later = time.After(time.Second) // a shell may say so before its terminal is gone
 		case <-later:
 			if seen && !cli.IsTerminal(e.stdin) {
-				return web.end(c)
+				return web.end(node)
 			}
 		case <-ctx.Done():
-			return web.end(c)
+			return web.end(node)
 		case <-c.Kernel().Done():
 			_ = web.end(c)
 			return cli.Errorf(cli.ExitFailed, "the node has ended by itself: its log says why")

@@ -41,12 +41,16 @@ func (e *env) node(s *serveFlags) (c membership.Config, err error) {
 	if err != nil {
 		return c, cli.Usagef("--layout: %w", err)
 	}
+	if s.evictAfter < 0 {
+		return c, cli.Usagef("invalid --evict-after %v: want a positive duration, or 0 to disable eviction", s.evictAfter)
+	}
 	c = membership.Config{
 		ID: s.id, Addr: net.JoinHostPort(s.host, strconv.Itoa(e.target.port)),
 		Advertise: advertise, MinMembers: s.minMembers,
 		AllowWeakCookie: e.target.weak, Insecure: e.target.insecure,
 		Ring: s.ring, Dir: s.dataDir, Zone: s.zone, Weight: s.weight,
-		Layout: membership.Layout{Rule: layout, Copies: s.pfactor, Weight: s.rfactor},
+		Layout:   membership.Layout{Rule: layout, Copies: s.pfactor, Weight: s.rfactor},
+		Eviction: membership.Eviction{After: s.evictAfter, Readmit: s.readmit},
 	}
 	for _, text := range s.meet {
 		_, seed := seed(text)

@@ -108,6 +108,7 @@ func TestServeSaysWhatToDo(t *testing.T) {
 		{"a token of two lines", []string{"--http-token-file", write("tokens", "0123456789abcdef\n0123456789abcdef\n")}, cli.ExitUsage, "more than a token"},
 		{"a certificate without its key", []string{"--tls-cert", cookie}, cli.ExitUsage, "need each other"},
 		{"nothing to show to others", []string{"--tls-ca", certificates(t, "a") + "/ca.pem"}, cli.ExitUsage, "name --tls-cert"},
+		{"a negative eviction time", []string{"--evict-after", "-1m"}, cli.ExitUsage, "invalid --evict-after -1m0s"},
 		{"a log that is none", []string{"--log-format", "xml"}, cli.ExitUsage, "use text or json"},
 	}
 	for _, tt := range tests {
