@@ -109,7 +109,14 @@ func (n *Node) tickLeave(now time.Time, out *Output) {
 // least, if there is anybody, though all seem to be down.
 func (n *Node) leaveAcked() bool {
 	alive := n.members - len(n.absent.list)
-	return len(n.leave.acks) >= min(n.leave.need, max(alive, 1))
+	acks := 0
+	for _, id := range n.leave.acks {
+		// A member that has since left or stopped may not have told those that remain.
+		if alive == 0 || n.present(id) && !n.absent.has(id) {
+			acks++
+		}
+	}
+	return acks >= min(n.leave.need, max(alive, 1))
 }
 
 func (n *Node) confirmLeave(now time.Time, from string, t Ticket, out *Output) {

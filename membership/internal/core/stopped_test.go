@@ -161,3 +161,23 @@ func TestIsolatedMemberOfSparseMesh(t *testing.T) {
 		}
 	}
 }
+
+// The acknowledgment of a member that leaves at the same time is lost with that member.
+func TestConcurrentLeavesReachTheRemainingMember(t *testing.T) {
+	w := evicting(t, core.MajorityStays, "a b c")
+	w.apart = func(x, y string) bool { return x != "a" && y != "a" }
+	w.cut("b", "c", false)
+	w.loses = func(from string, m core.Message) bool { // a exits before it forwards anything
+		r, ok := m.(*core.Rumor)
+		return ok && from == "a" && r.Ack == 0
+	}
+	w.after(time.Second, func() { w.partition() })
+	w.do("a", func(m *member, out *core.Output) { m.Leave(w.now, out) })
+	if done := w.command("b", func(m *member, out *core.Output) core.Ticket { return m.Leave(w.now, out) }); done.Err != nil {
+		t.Fatal(done.Err)
+	}
+	w.kill("a")
+	w.kill("b")
+	w.run(10 * time.Second)
+	w.agree("c:1", "c")
+}
