@@ -304,6 +304,12 @@ type Config struct {
 	// [ErrUnsigned].
 	Sign ed25519.PrivateKey
 
+	// Interceptors run around this node's calls, casts and handlers, the first one
+	// outermost; see [transport.Interceptor]. They do not see gossip or the commands of
+	// an [Operator]. [CallKey] runs them for each member that it tries, and fails over
+	// after a refusal. The default is none.
+	Interceptors []transport.Interceptor
+
 	// Logger receives the node's log output. By default nothing is logged.
 	Logger *slog.Logger
 }
@@ -385,6 +391,7 @@ func (c Config) kernel() transport.Config {
 		Backoff:   transport.Backoff{Min: period / 2, Max: 30 * period},
 		PingEvery: 5 * period, PingTimeout: 15 * period, QuietIdle: true,
 		DrainTimeout: 5 * period,
+		Interceptors: c.interceptors(),
 		IdleTimeout:  30 * period, // of links to nodes that are no neighbours
 		Logger:       c.Logger,
 	}

@@ -90,10 +90,13 @@ type Server struct {
 }
 
 // Servers returns the statistics of this node's GenServers, sorted by name. It includes
-// the servers that this package runs.
+// the servers that this package runs, and omits keyed servers; see [genserver.Label].
 func (c *Cluster) Servers() []Server {
 	var servers []Server
 	for _, name := range c.kernel.Names() {
+		if genserver.Label(name) != name {
+			continue
+		}
 		if s, ok := genserver.StatsOf(c.kernel, name); ok {
 			servers = append(servers, Server{name, s.Waiting, s.Handled, s.Failed, s.Overloads + s.Dropped + s.Expired + s.Unhandled, s.Crashes})
 		}

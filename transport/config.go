@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/clusterluck/clusterluck/transport/wire"
@@ -169,6 +170,11 @@ type Config struct {
 	// held, so it must be fast and must not call the kernel.
 	Find func(id string) (addr string)
 
+	// Interceptors run around the calls, casts and handlers of package genserver on
+	// this node, the first one outermost. The default is none, which adds no
+	// allocation to a request.
+	Interceptors []Interceptor
+
 	// OnEvent, if not nil, is called for each [Event], in order, from a single
 	// goroutine. It may block without stalling the kernel, but must not wait for
 	// the kernel to close. The [LinkUp] and [LinkDown] events of a node alternate,
@@ -216,6 +222,7 @@ func (c Config) withDefaults() Config {
 			*n = value
 		}
 	}
+	c.Interceptors = slices.Clone(c.Interceptors)
 	set(&c.CallTimeout, 5*time.Second)
 	set(&c.Backoff.Min, 100*time.Millisecond)
 	set(&c.Backoff.Max, max(5*time.Second, c.Backoff.Min))

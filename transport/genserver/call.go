@@ -61,7 +61,7 @@ func Call[Rep any](ctx context.Context, k Kernel, ref, event string, req any) (R
 	var value any
 	err := ctx.Err()
 	if err == nil {
-		if ep := local(k, ref); ep != nil { // the short way: most calls are local and have no stream
+		if ep := local(k, ref); ep != nil && !ep.outgoing { // the short way: most calls are local and have no stream
 			if value, err = ep.call(ctx, event, req, nil, laneNormal); err == nil {
 				if rep, ok := as[Rep](value); ok {
 					return rep, nil
@@ -85,9 +85,9 @@ func CallReader[Rep any](ctx context.Context, k Kernel, ref, event string, req a
 
 // Do is like [Call], but takes the request and its options from m.
 func Do[Rep any](ctx context.Context, k Kernel, m Message) (Rep, error) {
-	a, err := do(ctx, k, m)
-	closeReader(a.stream)
-	return replyTo[Rep](k, &m, &a, err)
+	rep, stream, err := exchange[Rep](ctx, k, &m)
+	closeReader(stream)
+	return rep, err
 }
 
 // OpenStream is like [Do], but also returns the stream that the handler sent with its
@@ -97,13 +97,29 @@ func Do[Rep any](ctx context.Context, k Kernel, m Message) (Rep, error) {
 // The caller must close the stream. Canceling ctx does not affect it: it ends when the
 // handler's reader ends, when it is closed, or when the connection is lost.
 func OpenStream[Rep any](ctx context.Context, k Kernel, m Message) (Rep, io.ReadCloser, error) {
-	a, err := do(ctx, k, m)
-	rep, err := replyTo[Rep](k, &m, &a, err)
+	rep, stream, err := exchange[Rep](ctx, k, &m)
 	if err != nil {
-		closeReader(a.stream)
+		closeReader(stream)
 		return rep, nil, err
 	}
-	return rep, readCloser{a.stream}, nil
+	return rep, readCloser{stream}, nil
+}
+
+// exchange makes a call inside the outgoing interceptors. The caller must close the
+// stream, which may be nil, even after an error.
+func exchange[Rep any](ctx context.Context, k Kernel, m *Message) (rep Rep, stream io.Reader, err error) {
+	call := func(ctx context.Context) error {
+		a, err := do(ctx, k, *m)
+		stream = a.stream
+		rep, err = replyTo[Rep](k, m, &a, err)
+		return err
+	}
+	if interceptsOutgoing(k) {
+		err = interceptOutgoing(ctx, k, m, true, call)
+	} else {
+		err = call(ctx)
+	}
+	return rep, stream, err
 }
 
 // An answer is what a call returned: a value, or its encoding if it comes from
@@ -222,8 +238,8 @@ func (ep *endpoint) call(ctx context.Context, event string, value any, stream io
 	if r.deadline, r.slot = deadline, slot; o.up != nil {
 		r.up.Store(o.up)
 	}
-	if o.via != nil || o.trace != nil || stream != nil {
-		r.more = newExtras(&o, stream)
+	if o.via != nil || o.trace != nil || stream != nil || ep.incoming {
+		r.more = ep.newExtras(&o, stream)
 	}
 	it := item{event: event, value: value, req: r, size: size}
 	if ep.hasCapacity(size) && !ep.draining {

@@ -23,7 +23,7 @@ import (
 // Cast is subject to backpressure: it blocks while a mailbox with the [Block] policy is
 // full, or while the connection cannot accept more data.
 func Cast(ctx context.Context, k Kernel, ref, event string, req any) error {
-	if ep := local(k, ref); ep != nil {
+	if ep := local(k, ref); ep != nil && !ep.outgoing {
 		if err := ep.cast(ctx, event, req, laneNormal); err != nil {
 			return &RequestError{Ref: ref, Event: event, Err: err}
 		}
@@ -34,6 +34,14 @@ func Cast(ctx context.Context, k Kernel, ref, event string, req any) error {
 
 // Send is like [Cast], but takes the message and its options from m.
 func Send(ctx context.Context, k Kernel, m Message) error {
+	if interceptsOutgoing(k) {
+		return interceptOutgoing(ctx, k, &m, false, func(ctx context.Context) error { return send(ctx, k, m) })
+	}
+	return send(ctx, k, m)
+}
+
+// send is Send without the interceptors.
+func send(ctx context.Context, k Kernel, m Message) error {
 	ep, name, node, err := find(k, m.Ref)
 	switch {
 	case err != nil:
@@ -275,16 +283,20 @@ func (e RefErrors) Unwrap() []error {
 }
 
 // Abcast casts the same message to several servers. Casts to servers on the same remote
-// node share a frame when they fit. A failure for one server does not prevent sending
-// to the others. A non-nil error is a [RefErrors] that lists the failures.
+// node share a frame when they fit, unless k has an outgoing interceptor, which may give
+// each its own trace. A failure for one server does not prevent sending to the others.
+// A non-nil error is a [RefErrors] that lists the failures.
 func Abcast(ctx context.Context, k Kernel, refs []string, event string, req any) error {
 	var failed RefErrors
 	m := Message{Event: event, Value: req}
 	var nodes []string // in the order in which they are first named
 	byNode := make(map[string][]string)
+	intercepted := interceptsOutgoing(k)
 	for _, ref := range refs {
 		ep, name, node, err := find(k, ref)
 		switch {
+		case intercepted:
+			err = errors.Unwrap(Cast(ctx, k, ref, event, req)) // a RefError has the reference already
 		case err == nil && ep != nil:
 			err = ep.cast(ctx, m.Event, m.Value, m.lane())
 		case err == nil:

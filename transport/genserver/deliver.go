@@ -90,7 +90,7 @@ func (ep *endpoint) fill(it *item, d *transport.Delivery, value []byte, more ext
 	if !d.Call.IsZero() {
 		in := next(&ep.spare.inbounds)
 		in.extras, in.body = more, value
-		in.remote, in.call = true, d.Call
+		in.remote, in.call, in.outcome = true, d.Call, ep.newOutcome()
 		in.ep, in.kind, in.more = ep, ofCall, &in.extras
 		if !d.Deadline.IsZero() {
 			in.deadline = ep.deadlineOf(d.Deadline)

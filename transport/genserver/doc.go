@@ -32,7 +32,16 @@
 //     provided that handlers pass on their context. Detection covers a single chain of
 //     calls. If two servers call each other at the same time on behalf of different
 //     callers, both block until a deadline, so avoid that pattern.
-//   - No event name or server name is reserved.
+//   - No event name or server name is reserved. Names of the form "$kind/key" are
+//     reported differently; see [Label].
+//
+// # Interceptors
+//
+// The [transport.Interceptor] values in a node's configuration run around every call
+// and cast that it makes with this package, and around its handlers. They can replace
+// the context or refuse the request, and they see its final result, even if the reply
+// is deferred. [WithTrace] carries their data between nodes, and [Label] keeps the
+// names of per-key servers out of their metrics.
 //
 // # Concurrency and cost
 //

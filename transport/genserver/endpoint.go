@@ -24,7 +24,10 @@ type endpoint struct {
 	slots  sync.Pool     // for local callers
 	done   chan struct{} // closed at the end
 
-	observer atomic.Pointer[func(Observation)]
+	outgoing, incoming bool // the kernel has such interceptors
+
+	observer    atomic.Pointer[func(Observation)]
+	failedLater atomic.Uint64 // the part of Stats.Failed whose handlers returned Later
 
 	_     [64]byte     // what senders use stays apart from what the server uses
 	taken atomic.Int64 // bytes of the items that were taken
@@ -89,6 +92,7 @@ func newEndpoint(k Kernel, name string) *endpoint {
 		k: k, name: name, node: k.ID(), addr: name + "@" + k.ID(), encode: k.EncodeLocal(),
 		base: time.Now(), limit: int64(limit), done: make(chan struct{}), box: Mailbox{}.withDefaults(),
 	}
+	ep.outgoing, ep.incoming = interceptsOutgoing(k), slices.ContainsFunc(interceptorsOf(k), hasIncoming)
 	ep.slots.New = func() any { return &slot{end: make(chan struct{}, 1)} }
 	return ep
 }

@@ -19,6 +19,7 @@ type From struct {
 	role transport.Role
 	link transport.LinkID
 	call *request // nil for casts
+	cast *outcome // nil for calls, and without interceptors
 	to   *Server
 }
 
@@ -105,6 +106,11 @@ type handlers struct {
 	observable map[string]bool // events that observers may send
 }
 
+// permits reports whether a sender with the role may send the event.
+func (h *handlers) permits(role transport.Role, event string) bool {
+	return role != transport.RoleObserver || h.observable[event]
+}
+
 // AllowObservers permits read-only clients, which have [transport.RoleObserver], to
 // send the given events. All other events from them are rejected with
 // [transport.ErrDenied]. Repeated calls add to the permitted set.
@@ -157,7 +163,7 @@ func (s *Server) changeHandlers(f func(h *handlers)) {
 // dispatch runs the handler of a message.
 func (s *Server) dispatch(ctx context.Context, from From, it *item) (any, error) {
 	now := s.handlers.Load()
-	if from.role == transport.RoleObserver && !now.observable[it.event] {
+	if !now.permits(from.role, it.event) {
 		return nil, transport.ErrDenied
 	}
 	l := &s.last

@@ -12,8 +12,9 @@ import (
 // and documents each method.
 //
 // This package delivers local messages itself, so it calls Call, Cast, CastMulti and
-// Monitor only for remote nodes. It also calls [transport.Kernel.WarnOmitted] if the
-// implementation has that method.
+// Monitor only for remote nodes. It also calls [transport.Kernel.WarnOmitted] and
+// [transport.Kernel.Interceptors] if the implementation has those methods. A wrapper
+// must forward Interceptors, or its requests and servers bypass them.
 type Kernel interface {
 	ID() string
 	EncodeLocal() bool

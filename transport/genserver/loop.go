@@ -143,13 +143,19 @@ func (s *Server) handle(it *item) {
 	s.running = it.event
 	observer := s.ep.observer.Load()
 	if observer == nil {
-		value, err := s.dispatch(ctx, from, it)
+		var value any
+		var err error
+		if s.ep.incoming {
+			value, err = s.intercept(ctx, from, it)
+		} else { // saves a call in the common case
+			value, err = s.dispatch(ctx, from, it)
+		}
 		s.conclude(it, value, err)
 		it.release()
 		return
 	}
 	start := time.Now()
-	value, err := s.dispatch(ctx, from, it)
+	value, err := s.intercept(ctx, from, it)
 	took := time.Since(start)
 	s.conclude(it, value, err)
 	it.release()
@@ -185,6 +191,7 @@ func (s *Server) conclude(it *item, value any, err error) {
 		}
 	case err == Later:
 		r.apart.Store(true)
+		r.mark(markDeferred)
 		s.apart = append(s.apart, r)
 		return
 	default:

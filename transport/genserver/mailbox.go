@@ -100,6 +100,7 @@ type item struct {
 	from  *source  // nil if it comes from this node
 	size  uint32   // bytes that it counts for
 	kind  itemKind
+	timer bool // from SendAfter or Every
 }
 
 // release forgets the encoded value, which is one of many that are allocated at

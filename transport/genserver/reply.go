@@ -41,16 +41,24 @@ func (f From) answer(rep any, err error) error {
 // a handler.
 func Async[Rep any](ctx context.Context, from From, fn func(ctx context.Context) (Rep, error)) (Rep, error) {
 	ctx = Detach(ctx)
+	from.cast.beginAsync()
 	go func() {
 		ended := false
 		defer func() {
 			if !ended {
-				from.crash(recover())
+				value := recover()
+				if from.call == nil {
+					from.endCast(&CrashError{Server: from.to.ep.name, Value: value})
+				}
+				from.crash(value)
 			}
 		}()
 		rep, err := fn(ctx)
 		switch {
-		case from.call == nil || err == Later:
+		case err == Later:
+			from.cast.end(nil)
+		case from.call == nil:
+			from.endCast(ofHandler(err))
 		case err != nil:
 			from.ReplyError(err)
 		default:
@@ -62,37 +70,47 @@ func Async[Rep any](ctx context.Context, from From, fn func(ctx context.Context)
 	return none, Later
 }
 
-// send answers a caller on another node.
-func (x *extras) send(k Kernel, value any, err error) {
+// endCast records the result of the Async function of a cast.
+func (f From) endCast(err error) {
+	if err != nil && f.to != nil {
+		f.to.ep.failedLater.Add(1)
+	}
+	f.cast.end(err)
+}
+
+// send answers a caller on another node. It returns the reason if a reply cannot be
+// sent.
+func (x *extras) send(k Kernel, value any, err error) error {
 	call := x.call
 	if err != nil {
 		e := plain(err)
 		call.Fail(e.Code, e.Text, e.Data)
-		return
+		return nil
 	}
 	var stream io.Reader
 	if s, ok := value.(*streamed); ok {
 		value, stream = s.value, s.body
 	}
 	if p, ok := value.(*payload); ok && stream == nil {
-		call.Reply(*p)
-		return
+		return call.Reply(*p)
 	}
 	buf := buffers.Get().(*[]byte)
 	b, err := appendValue(k, (*buf)[:0], value)
 	switch {
 	case err != nil:
-		e := plain(badReply(err))
+		err = badReply(err)
+		e := plain(err)
 		call.Fail(e.Code, e.Text, nil)
 	case stream != nil:
 		err = call.ReplyStream(b, given{stream})
 	default:
-		call.Reply(b) // if it cannot be sent, the caller learns so by itself
+		err = call.Reply(b) // if it cannot be sent, the caller learns so by itself
 	}
 	if err != nil && stream != nil {
 		closeReader(stream)
 	}
 	putBuffer(buf, b)
+	return err
 }
 
 // badReply is why a caller gets no reply, though the handler made one.

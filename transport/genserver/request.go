@@ -41,7 +41,21 @@ type request struct {
 	done  atomic.Pointer[chan struct{}]
 	state atomic.Uint32
 	apart atomic.Bool // its handler returned, and somebody else will answer
+	marks atomic.Uint32
 	kind  kind
+}
+
+// A call with both marks counts in Stats.Failed. They are set in either order, because
+// a call can fail before its handler returns.
+const (
+	markDeferred uint32 = 1 << iota // its handler returned Later
+	markFailed                      // it ended with an error
+)
+
+func (r *request) mark(m uint32) {
+	if old := r.marks.Or(m); old&m == 0 && old|m == markDeferred|markFailed {
+		r.ep.failedLater.Add(1)
+	}
 }
 
 // A slot is where a local caller waits, and where it finds the answer. It is
@@ -68,11 +82,13 @@ type extras struct {
 	stream io.ReadCloser     // what the caller streams
 	remote bool              // call is a caller on another node
 	call   transport.CallRef
+
+	outcome *outcome // of a call; nil without incoming interceptors
 }
 
 // newExtras returns those of a local call.
-func newExtras(o *origin, stream io.Reader) *extras {
-	x := &extras{via: o.via, trace: o.trace}
+func (ep *endpoint) newExtras(o *origin, stream io.Reader) *extras {
+	x := &extras{via: o.via, trace: o.trace, outcome: ep.newOutcome()}
 	if stream != nil {
 		x.stream = leashed(stream)
 	}
@@ -121,6 +137,7 @@ func (ep *endpoint) newRequest(k kind) *request {
 // if finish returns false.
 func (r *request) finish(state uint32, value any, err error) bool {
 	remote := r.more != nil && r.more.remote
+	result := err
 	if err != nil && (remote || r.ep.encode) {
 		err = plain(err) // now: what an error says is its author's code, which must not keep the call from its end
 	}
@@ -141,15 +158,31 @@ func (r *request) finish(state uint32, value any, err error) bool {
 		if r.ep.encode {
 			value, err = encodeAnswer(r.ep.k, value, err)
 		}
+		r.record(result, err)
 		r.slot.value, r.slot.err = value, err
 		r.slot.end <- struct{}{}
 	case !remote:
 	case state == canceled:
 		r.more.call.Forget()
+		r.record(result, transport.ErrCanceled)
 	default:
-		r.more.send(r.ep.k, value, err)
+		r.record(result, r.more.send(r.ep.k, value, err))
 	}
 	return true
+}
+
+// record passes the result of a call to the statistics and the interceptors: err, or if
+// that is nil, the reason that the reply was not sent.
+func (r *request) record(err, unsent error) {
+	if err == nil {
+		err = unsent
+	}
+	if err != nil {
+		r.mark(markFailed)
+	}
+	if r.more != nil {
+		r.more.outcome.end(err)
+	}
 }
 
 // forget lets go of what a call refers to that no server took.

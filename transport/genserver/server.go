@@ -57,8 +57,9 @@ type Server struct {
 	handled  uint64
 	failed   uint64
 	expired  uint64
-	running  string  // event of the handler that runs
-	reply    payload // to the call that is handled
+	running  string   // event of the handler that runs
+	cast     *outcome // of the intercepted cast whose handler runs
+	reply    payload  // to the call that is handled
 
 	mu     sync.Mutex
 	onStop []func(error)

@@ -23,7 +23,9 @@ type Stats struct {
 	// Handled counts the messages dispatched, including those that had no handler.
 	Handled uint64
 
-	// Failed counts the dispatched messages that resulted in an error.
+	// Failed counts the dispatched messages that resulted in an error. It includes those
+	// that an interceptor refused, casts whose [Async] function failed, and deferred
+	// calls that ended with an error or without a reply.
 	Failed uint64
 
 	// Overloads counts the messages rejected because the mailbox was full.
@@ -66,6 +68,7 @@ func (ep *endpoint) count() Stats {
 	defer ep.mu.Unlock()
 	stats := ep.stats
 	stats.Waiting, stats.Bytes = ep.waiting()
+	stats.Failed += ep.failedLater.Load()
 	stats.Apart = len(ep.apart)
 	return stats
 }
@@ -109,7 +112,8 @@ type Observation struct {
 // Observe sets a callback for metrics or logging, replacing any previous one; nil
 // removes it. The callback f is called for each message, after its handler returns or
 // when the message is lost. It is also called for a crash, with a [*CrashError] that
-// includes the stack trace.
+// includes the stack trace. A deferred reply is not awaited: to see the final result of
+// every request, use a [transport.Interceptor].
 //
 // The callback must be safe for concurrent use, and must not block or call
 // [Server.Stop].

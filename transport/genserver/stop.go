@@ -155,6 +155,9 @@ func (s *Server) failAll(calls []*request, reason error) {
 
 // crash ends an incarnation whose handler did not return, or whose init failed.
 func (s *Server) crash(reason error) {
+	if crash, ok := reason.(*CrashError); ok {
+		s.cast.end(crash.withoutStack())
+	}
 	ready := s.ready
 	current := s.retire(reason)
 	switch {

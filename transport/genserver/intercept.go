@@ -1,0 +1,228 @@
+package genserver
+
+import (
+	"context"
+	"errors"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/clusterluck/clusterluck/transport"
+)
+
+// Label returns the name that stands for a server in metrics and span names.
+//
+// A program that runs one server per key should name each "$kind/key". The label of
+// such a keyed server is "$kind", so that keys never become label values, and package
+// membership omits it from its list of servers. Any other name is its own label.
+func Label(name string) string {
+	if kind, _, keyed := strings.Cut(name, "/"); keyed && len(kind) > 1 && kind[0] == '$' {
+		return kind
+	}
+	return name
+}
+
+// interceptorsOf returns the interceptors of k, if it supports them.
+func interceptorsOf(k Kernel) []transport.Interceptor {
+	if k, ok := k.(interface {
+		Interceptors() []transport.Interceptor
+	}); ok {
+		return k.Interceptors()
+	}
+	return nil
+}
+
+func hasOutgoing(i transport.Interceptor) bool { return i.Outgoing != nil }
+func hasIncoming(i transport.Interceptor) bool { return i.Incoming != nil }
+
+// interceptsOutgoing reports whether k has an interceptor for outgoing requests.
+func interceptsOutgoing(k Kernel) bool { return slices.ContainsFunc(interceptorsOf(k), hasOutgoing) }
+
+// interceptOutgoing calls send inside the outgoing interceptors of k. Both it and send
+// fail with a [*RequestError].
+func interceptOutgoing(ctx context.Context, k Kernel, m *Message, call bool, send func(context.Context) error) (err error) {
+	name, node, _ := strings.Cut(m.Ref, "@")
+	if node == "" {
+		node = k.ID()
+	}
+	info := transport.RequestInfo{Server: name, Label: Label(name), Event: m.Event, Node: node, Call: call, Local: node == k.ID()}
+	err = errSenderPanicked // the result for the done functions if nothing returns
+	for _, i := range interceptorsOf(k) {
+		if i.Outgoing == nil {
+			continue
+		}
+		next, done, refused := i.Outgoing(ctx, info)
+		if done != nil {
+			defer func() { done(err) }()
+		}
+		if refused != nil {
+			return &RequestError{Ref: m.Ref, Event: m.Event, Err: newRefusal(refused)}
+		}
+		if next != nil {
+			ctx = next
+		}
+	}
+	return send(ctx)
+}
+
+var errSenderPanicked = errors.New("genserver: the sender of the request panicked")
+
+// intercept is dispatch inside the incoming interceptors.
+func (s *Server) intercept(ctx context.Context, from From, it *item) (any, error) {
+	if !s.ep.incoming || it.timer || !s.accepts(from, it.event) {
+		return s.dispatch(ctx, from, it)
+	}
+	if from.call != nil {
+		return s.dispatchIntercepted(ctx, from, it, from.call.more.outcome)
+	}
+	from.cast = &outcome{ep: s.ep}
+	s.cast = from.cast // a crash ends it
+	value, err := s.dispatchIntercepted(ctx, from, it, from.cast)
+	s.cast = nil
+	from.cast.returned(err)
+	return value, err
+}
+
+// accepts reports whether dispatch would run a handler for the event.
+func (s *Server) accepts(from From, event string) bool {
+	h := s.handlers.Load()
+	return h.permits(from.role, event) && (h.byEvent[event] != nil || h.fallback != nil)
+}
+
+func (s *Server) dispatchIntercepted(ctx context.Context, from From, it *item, o *outcome) (any, error) {
+	info := transport.RequestInfo{
+		Server: s.ep.name, Label: Label(s.ep.name), Event: it.event,
+		Node: from.node, Role: from.role, Call: from.call != nil, Local: it.from == nil,
+	}
+	for _, i := range interceptorsOf(s.ep.k) {
+		if i.Incoming == nil {
+			continue
+		}
+		next, done, refused := i.Incoming(ctx, info)
+		if done != nil {
+			o.add(done)
+		}
+		if refused != nil {
+			r := newRefusal(refused)
+			if from.call == nil && from.link != (transport.LinkID{}) {
+				from.link.Dropped(s.ep.name, 1, r.sent.Code)
+			}
+			return nil, r
+		}
+		if next != nil {
+			ctx = next
+		}
+	}
+	return s.dispatch(ctx, from, it)
+}
+
+// An outcome passes the final result of an incoming request to the done functions of
+// its interceptors, once. A call can end at any time, even while they are being added.
+type outcome struct {
+	ep *endpoint
+
+	mu    sync.Mutex
+	done  []func(error)
+	err   error
+	ended bool
+	async bool // a cast's handler called Async
+}
+
+// newOutcome returns the outcome of a call, or nil if no interceptor needs one.
+func (ep *endpoint) newOutcome() *outcome {
+	if !ep.incoming {
+		return nil
+	}
+	return &outcome{ep: ep}
+}
+
+// add registers a done function, or calls it if the request has ended.
+func (o *outcome) add(done func(error)) {
+	o.mu.Lock()
+	ended, err := o.ended, o.err
+	if !ended {
+		o.done = append(o.done, done)
+	}
+	o.mu.Unlock()
+	if ended {
+		o.report(done, err)
+	}
+}
+
+// end sets the result, unless there is one. It does nothing if o is nil.
+func (o *outcome) end(err error) {
+	if o == nil {
+		return
+	}
+	o.mu.Lock()
+	done := o.done
+	if !o.ended {
+		o.ended, o.err, o.done = true, err, nil
+	}
+	o.mu.Unlock()
+	for _, f := range slices.Backward(done) {
+		o.report(f, err)
+	}
+}
+
+// report calls done, whose panic would otherwise end the process from a timer's or the
+// kernel's goroutine.
+func (o *outcome) report(done func(error), err error) {
+	defer func() {
+		if v := recover(); v != nil {
+			o.ep.observe(Observation{Server: o.ep.name, Err: &CrashError{Server: o.ep.name, Value: v, Stack: debug.Stack()}})
+		}
+	}()
+	done(err)
+}
+
+// beginAsync leaves the end of a cast to Async. It does nothing if o is nil.
+func (o *outcome) beginAsync() {
+	if o != nil {
+		o.mu.Lock()
+		o.async = true
+		o.mu.Unlock()
+	}
+}
+
+// returned ends a cast whose handler returned err, unless Async will.
+func (o *outcome) returned(err error) {
+	o.mu.Lock()
+	async := o.async
+	o.mu.Unlock()
+	switch {
+	case err != Later:
+		o.end(err)
+	case !async:
+		o.end(nil)
+	}
+}
+
+// A refusal is an interceptor's error as the caller gets it. Its code is one that every
+// version of [transport.NotDelivered] recognizes.
+type refusal struct {
+	sent  *Error
+	cause error // nil if it is the failure of another request, which would mislead
+}
+
+func newRefusal(err error) *refusal {
+	sent := *plain(err)
+	r := &refusal{sent: &sent}
+	var ours *RequestError
+	var below *transport.RequestError
+	if !errors.As(err, &ours) && !errors.As(err, &below) {
+		r.cause = err
+	}
+	if r.cause == nil || !transport.NotDelivered(r.sent) {
+		r.sent.Code, _, _ = describe(transport.ErrDenied)
+	}
+	return r
+}
+
+func (r *refusal) Error() string { return "refused by an interceptor: " + r.sent.Text }
+
+// Unwrap hides the cause from [errors.As], which would find its code.
+func (r *refusal) Unwrap() error { return r.sent }
+
+func (r *refusal) Is(target error) bool { return errors.Is(r.cause, target) }
