@@ -272,7 +272,7 @@ func TestBrowserKeyboard(t *testing.T) {
 	b.until(`document.querySelector('#circle .chosen')?.dataset.node === 'fra-1'`, time.Second)
 	reach("#key")
 	b.press("user:42")
-	b.until(`/^user:42 is at .* belongs to .*; copies go to /.test(document.querySelector('#owners').textContent)`, 2*time.Second)
+	b.until(`/^user:42 is at .* belongs to .*; next in its preference list: /.test(document.querySelector('#owners').textContent)`, 2*time.Second)
 	b.until(`document.querySelector('#circle line').getAttribute('x1') !== null`, time.Second)
 	reach("#who")
 	b.press("ams-1\r")
@@ -301,7 +301,7 @@ func TestBrowserSeesNodesDieAndReturn(t *testing.T) {
 
 	first := nodes[0]
 	first.kill()
-	b.until(`document.querySelector('h1').textContent.startsWith('No answer from this node')`, 3*time.Second)
+	b.until(`document.querySelector('h1').textContent.startsWith('No response from this node')`, 3*time.Second)
 	_, port, _ := strings.Cut(first.addr, ":")
 	http := strings.TrimSuffix(strings.TrimPrefix(first.page, "http://"), "/ui")
 	serve(t, "--id", "ams-1", "--port", port, "--http", http, "--cookie-file", cookie, "--meet", nodes[2].addr)
@@ -341,7 +341,7 @@ func TestBrowserBehindAProxy(t *testing.T) {
 	defer proxy.CloseClientConnections()
 	b := open(t, browser(t), proxy.URL+"/ui", "light", 1300)
 	b.until(agreed, 10*time.Second)
-	const entered = `[...document.querySelectorAll('#events tr')].filter(tr => tr.textContent.includes('fra-1 is in the ring')).length`
+	const entered = `[...document.querySelectorAll('#events tr')].filter(tr => tr.textContent.includes('fra-1 entered the ring')).length`
 	b.until(entered+` === 1`, 5*time.Second)
 	if !evaluate[bool](b, `document.querySelector('#events td').textContent.includes(new Date().getFullYear())`) {
 		t.Errorf("an event has no date: %s", evaluate[string](b, `document.querySelector('#events td').textContent`))
@@ -354,7 +354,7 @@ func TestBrowserBehindAProxy(t *testing.T) {
 	if _, stderr, code := command(t, "", append(nodes[0].at(cookie), "insert", "new", "127.0.0.1", "1")...); code != 0 {
 		t.Fatal(stderr)
 	}
-	b.until(`document.querySelector('#events').textContent.includes('new is in the ring')`, 10*time.Second)
+	b.until(`document.querySelector('#events').textContent.includes('new entered the ring')`, 10*time.Second)
 	if n := evaluate[int](b, entered); n != 1 {
 		t.Errorf("an event is shown %d times", n)
 	}

@@ -22,10 +22,10 @@ func newCallCommand(e *env) *cobra.Command {
 	format := new(cli.Format)
 	cmd := &cobra.Command{
 		Use:   "call SERVER[@NODE] EVENT [JSON]",
-		Short: "ask a GenServer something, and print the answer",
-		Long: `call sends a request to a GenServer and prints its answer as JSON. Without @NODE the server is
-on the node that is asked. The request is read as JSON and sent as CBOR: fields have the names
-that the server gives them. Bytes in an answer are in base64.`,
+		Short: "send a request to a GenServer and print the reply",
+		Long: `call sends a request to a GenServer and prints the reply as JSON. Without @NODE, it calls the
+server on the connected node. The JSON request is converted to CBOR, so its field names must match
+the server's. Byte strings in the reply are printed in base64.`,
 		Example: `  clusterluck call counter@ams-2 add '{"n": 1}'`,
 		Args:    cobra.RangeArgs(2, 3),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -49,8 +49,8 @@ that the server gives them. Bytes in an answer are in base64.`,
 func newCastCommand(e *env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "cast SERVER[@NODE] EVENT [JSON]",
-		Short:   "tell a GenServer something, and wait for no answer",
-		Long:    "cast sends what call does, and waits for no answer: that it was sent is all that is known.",
+		Short:   "send a one-way message to a GenServer",
+		Long:    "cast sends a message as call does, but does not wait for a reply. Success means that the\nmessage was sent, not that it was handled.",
 		Example: `  clusterluck cast counter@ams-2 reset`,
 		Args:    cobra.RangeArgs(2, 3),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -84,7 +84,7 @@ func (e *env) toServer(ctx context.Context, args []string, f func(ctx context.Co
 		server, id = server[:at], server[at+1:]
 	}
 	if server == "" {
-		return cli.Usagef("%q names no server", args[0])
+		return cli.Usagef("missing server name in %q", args[0])
 	}
 	return e.ask(ctx, func(ctx context.Context, c *client.Client) error {
 		o, err := at(ctx, c, id)
@@ -110,11 +110,11 @@ func at(ctx context.Context, c *client.Client, id string) (o membership.Operator
 		}
 		switch o, err = c.At(ctx, m.Addr); {
 		case err == nil && o.Node != id:
-			err = cli.Errorf(cli.ExitUnreachable, "%s: node %s is there, not %s", m.Addr, cli.Safe(o.Node), cli.Safe(id))
+			err = cli.Errorf(cli.ExitUnreachable, "%s: connected to node %s, want %s", m.Addr, cli.Safe(o.Node), cli.Safe(id))
 		case err != nil && m.Status != membership.StatusAlive:
 			err = cli.Errorf(cli.Code(err), "%s %s: %s; see clusterluck why %s", cli.Safe(id), condition(m.Status), plainError(err), cli.Safe(id))
 		case err != nil:
-			err = cli.Errorf(cli.Code(err), "%s cannot be reached from here at %s: %s", cli.Safe(id), m.Addr, plainError(err))
+			err = cli.Errorf(cli.Code(err), "%s is unreachable from this host at %s: %s", cli.Safe(id), m.Addr, plainError(err))
 		}
 		return o, err
 	}

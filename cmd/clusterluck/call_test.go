@@ -63,8 +63,8 @@ func TestCallsReachServers(t *testing.T) {
 func TestWaitEndsWhenTheMembersAreThere(t *testing.T) {
 	nodes := formRing(t, "a", "b")
 	a := to(nodes[0])
-	wantSays(t, cli.ExitOK, append(a, "wait", "--nodes", "2", "--agree"), "2 members answer, and they agree")
-	wantSays(t, cli.ExitTimeout, append(a, "wait", "--nodes", "3", "--timeout", timeToConnect), "2 members answer, of 3 that are wanted")
+	wantSays(t, cli.ExitOK, append(a, "wait", "--nodes", "2", "--agree"), "2 members up, and they agree")
+	wantSays(t, cli.ExitTimeout, append(a, "wait", "--nodes", "3", "--timeout", timeToConnect), "2 members up, want 3")
 	wantSays(t, cli.ExitTimeout, []string{"-H", "127.0.0.1", "-p", "1", "-a", cookie, "wait", "--timeout", "400ms"}, "connection refused")
 	wantSays(t, cli.ExitRefused, append(a, "-a", transport.NewCookie(), "wait"), "cookie")
 
@@ -75,7 +75,7 @@ func TestWaitEndsWhenTheMembersAreThere(t *testing.T) {
 	late := make(chan error)
 	go func() { late <- e.wait(t.Context(), wanted{nodes: 3, agree: true}, 20*time.Second) }()
 	node(t, "c", nodes[0].Addr())
-	if err := <-late; err != nil || out.String() != "3 members answer, and they agree\n" {
+	if err := <-late; err != nil || out.String() != "3 members up, and they agree\n" {
 		t.Errorf("wait says %q, error %v", &out, err)
 	}
 }

@@ -18,20 +18,20 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/lan"
 )
 
-const chaosLong = `chaos runs nodes in processes of their own, and has things go wrong, several at once: kill -9,
-SIGSTOP, full disks, no more files to open, cuts in one direction or both, packets that are
-lost, late, repeated or changed. Callers have the nodes count, on disk before each answer, and
-an operator changes the ring meanwhile. After some seconds of that everything must be well
-again by itself; then it goes on.
+const chaosLong = `chaos runs nodes in separate processes and injects overlapping faults: kill -9, SIGSTOP, full
+disks, file descriptor exhaustion, one-way and two-way partitions, and lost, delayed, duplicated
+or corrupted packets. Meanwhile, clients increment a durable counter on each node, and an
+operator changes the ring. After each round of faults, the cluster must recover without
+intervention before the next round starts.
 
-All that happens is written down, and in the end that history is held against what users are
-promised. If a promise was broken, chaos says which, when and how, keeps the history and the
-logs of the nodes, and exits 1.
+chaos records a history of the run and checks it against the cluster's invariants. If any is
+violated, chaos reports the invariant, the time and the details, keeps the history and the node
+logs, and exits 1.
 
-As root on Linux each node has a network namespace, and chaos carries the packets between
-them. Elsewhere it carries streams between nodes on loopback. It says which of the two it does.
+As root on Linux, each node runs in its own network namespace and chaos forwards the packets.
+Otherwise, nodes run on loopback and chaos relays their TCP streams. It prints the mode in use.
 
-For kills alone over hours, with an eye on memory, see soak.`
+To test only kills, over hours and with a check for memory growth, see soak.`
 
 func newChaosCommand(e *env) *cobra.Command {
 	c := chaos.Config{Callers: 6}
@@ -40,7 +40,7 @@ func newChaosCommand(e *env) *cobra.Command {
 	var format cli.Format
 	cmd := &cobra.Command{
 		Use:     "chaos",
-		Short:   "let processes, disks and the network fail, and see that every promise holds",
+		Short:   "inject process, disk and network faults, and check the invariants",
 		Long:    chaosLong,
 		Example: "  clusterluck chaos\n  clusterluck chaos --for 30s --seed 7 -o json\n  clusterluck chaos --for 30s --history run.ndjson\n  clusterluck chaos check run.ndjson",
 		Args:    cobra.NoArgs,
@@ -49,11 +49,11 @@ func newChaosCommand(e *env) *cobra.Command {
 		},
 	}
 	f := cmd.Flags()
-	f.DurationVar(&c.For, "for", 10*time.Minute, "how long")
-	f.IntVar(&c.Nodes, "nodes", 5, "how many nodes")
-	f.Uint64Var(&c.Seed, "seed", 0, "what to draw the faults from; 0: another each time")
-	f.StringVar(&path, "history", "", "`file` to write the history to, and keep it")
-	f.BoolVar(&loopback, "loopback", false, "use loopback, also where namespaces are possible")
+	f.DurationVar(&c.For, "for", 10*time.Minute, "duration of the run")
+	f.IntVar(&c.Nodes, "nodes", 5, "number of nodes")
+	f.Uint64Var(&c.Seed, "seed", 0, "random seed for the faults; 0 picks a new seed for each run")
+	f.StringVar(&path, "history", "", "`file` to save the history in")
+	f.BoolVar(&loopback, "loopback", false, "use loopback even if network namespaces are available")
 	format.Flag(f, cli.Table)
 	cmd.AddCommand(newChaosCheckCommand(e))
 	return cmd
@@ -63,7 +63,7 @@ func newChaosCheckCommand(e *env) *cobra.Command {
 	var format cli.Format
 	cmd := &cobra.Command{
 		Use:     "check FILE",
-		Short:   "hold the history of a run against the promises again",
+		Short:   "check a saved history against the invariants",
 		Example: "  clusterluck chaos check run.ndjson",
 		Args:    cobra.ExactArgs(1),
 		RunE:    func(_ *cobra.Command, args []string) error { return e.judge(args[0], format) },
@@ -74,7 +74,7 @@ func newChaosCheckCommand(e *env) *cobra.Command {
 
 func (e *env) chaos(ctx context.Context, c chaos.Config, path string, loopback bool, format cli.Format) error {
 	if c.Nodes < 3 || c.Nodes > 32 || c.For < time.Second {
-		return cli.Usagef("want 3 to 32 --nodes, and --for at least 1s")
+		return cli.Usagef("--nodes must be 3 to 32, and --for must be at least 1s")
 	}
 	if c.Seed == 0 {
 		c.Seed = rand.Uint64() >> 40
@@ -107,7 +107,7 @@ func (e *env) chaos(ctx context.Context, c chaos.Config, path string, loopback b
 	}
 	if err != nil {
 		keep = true
-		e.note("the history is %s, with the logs of the nodes beside it", path)
+		e.note("saved the history in %s; the node logs are in the same directory", path)
 	}
 	return err
 }
@@ -125,7 +125,7 @@ func (e *env) record(ctx context.Context, c chaos.Config, to io.Writer, loopback
 	}
 	defer c.Net.Close()
 	if why != nil {
-		e.note("no namespaces: %v", why)
+		e.note("network namespaces are unavailable: %v", why)
 	}
 	e.note("seed %d, %d nodes on %s", c.Seed, c.Nodes, c.Net.Kind())
 	s, remove, err := newStage()
@@ -169,7 +169,7 @@ func (e *env) judge(path string, format cli.Format) error {
 		e.note("%v", v)
 	}
 	if count > 0 {
-		return fmt.Errorf("%d violations of %d promises are above, by the time since the run began", count, promises(found))
+		return fmt.Errorf("found %d violations of %d invariants; the times above are relative to the start of the run", count, promises(found))
 	}
 	return nil
 }
@@ -185,9 +185,9 @@ func promises(found []history.Violation) int {
 
 func tellTotals(w io.Writer, t history.Totals) error {
 	_, err := fmt.Fprintf(w, `%d nodes for %.0f s on %s, seed %d
-faults      %d: %d kills, %d stops, %d full disks, %d times no more files, %d cuts, %d splits, %d of loss, %d of delay, %d of repetition, %d of changed bits
+faults      %d: %d kills, %d stops, %d full disks, %d descriptor limits, %d cuts, %d splits, %d loss, %d delay, %d duplication, %d corruption
 increments  %d acknowledged, %d unanswered, %d refused
-operator    %d changes confirmed; nodes told their view %d times
+operator    %d changes confirmed; %d views collected
 violations  %d
 `, t.Nodes, t.Seconds, t.Network, t.Seed,
 		t.Faults, t.Kills, t.Stops, t.Disks, t.Files, t.Cuts, t.Splits, t.Losses, t.Delays, t.Repeats, t.BitFlips,

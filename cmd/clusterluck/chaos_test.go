@@ -58,9 +58,9 @@ func TestChaosCheck(t *testing.T) {
 		says  string
 	}{
 		{history, 0, ""},
-		{history + `{"at":9,"life":{"node":"a","state":"died","text":"signal"}}`, 1, "C4: a process ends only if somebody ends it"},
+		{history + `{"at":9,"life":{"node":"a","state":"died","text":"signal"}}`, 1, "C4: a node never exits unexpectedly"},
 		{"no history", 2, "line 1"},
-		{"", 2, "no line that says what ran"},
+		{"", 2, "no line that describes the run"},
 	} {
 		if err := os.WriteFile(path, []byte(tt.lines), 0o600); err != nil {
 			t.Fatal(err)

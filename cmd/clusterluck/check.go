@@ -51,10 +51,10 @@ func newCheckCommand(e *env) *cobra.Command {
 	format := new(cli.Format)
 	cmd := &cobra.Command{
 		Use:   "check",
-		Short: "ask every member what it believes, and tell who differs",
-		Long: `check connects to each member and asks for its ring and its clock. It says who does not
-answer, who has another ring, what differs, and since when. It exits 6 if members are
-missing or differ.`,
+		Short: "compare all members' views of the ring",
+		Long: `check connects to every member and fetches its ring and its vector clock. It reports the
+members that are unreachable or have a different ring, each difference, and when it arose.
+It exits 6 if any member is unreachable or differs.`,
 		Example: "  clusterluck check\n  clusterluck check -o json",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -120,7 +120,7 @@ func interrogate(ctx context.Context, c *client.Client, list []*witness, patienc
 			defer func() { <-room }()
 			var err error
 			if w.ask, err = c.At(ctx, w.Addr); err == nil && w.ask.Node != w.ID {
-				err = fmt.Errorf("%s: node %s is there", w.Addr, cli.Safe(w.ask.Node))
+				err = fmt.Errorf("%s: connected to a different node, %s", w.Addr, cli.Safe(w.ask.Node))
 			}
 			if err == nil {
 				err = w.testify(ctx)
@@ -199,32 +199,32 @@ func (r checkReply) sentence() string {
 		}
 	}
 	if len(r.Nodes) == 1 && r.Nodes[0].state.Alone {
-		return cli.Safe(r.Nodes[0].ID) + " is alone: clusterluck status says why"
+		return cli.Safe(r.Nodes[0].ID) + " is standalone: see clusterluck status for the reason"
 	}
 	answer := len(r.Nodes) - len(silent)
-	text := fmt.Sprintf("%s: %d of %s answered", title, answer, cli.Count(len(r.Nodes), "member"))
+	text := fmt.Sprintf("%s: %d of %s responded", title, answer, cli.Count(len(r.Nodes), "member"))
 	switch {
 	case r.Agree && answer > 1:
 		text += ", and they agree"
 	case !r.Agree:
-		text += "; another ring: " + list(differ)
+		text += "; different ring: " + list(differ)
 	}
 	if len(silent) > 0 {
-		text += "; no answer: " + list(silent)
+		text += "; no response: " + list(silent)
 	}
 	if len(missed) > 0 {
-		text += "; not all of them reach each other"
+		text += "; some members cannot reach each other"
 	}
 	return text
 }
 
 func (e *env) writeCheck(w io.Writer, r checkReply) error {
-	grid := cli.NewGrid("NODE", "RING", ">MEMBERS", ">CHANGES SEEN", "DOES NOT REACH", "ADDRESS")
+	grid := cli.NewGrid("NODE", "RING", ">MEMBERS", ">CHANGES SEEN", "CANNOT REACH", "ADDRESS")
 	var notes strings.Builder
 	for _, m := range r.Nodes {
 		if m.Error != "" {
-			grid.Row(cli.Safe(m.ID), e.red("no answer"), "-", "-", "-", cli.Line(m.Addr))
-			fmt.Fprintf(&notes, "%s does not answer: %s\n", cli.Safe(m.ID), cli.Line(m.Error))
+			grid.Row(cli.Safe(m.ID), e.red("no response"), "-", "-", "-", cli.Line(m.Addr))
+			fmt.Fprintf(&notes, "%s did not respond: %s\n", cli.Safe(m.ID), cli.Line(m.Error))
 			continue
 		}
 		seen := uint64(0)

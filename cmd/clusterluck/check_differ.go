@@ -33,10 +33,10 @@ const differencesMax = 8
 // differences says in words what a member has otherwise than another.
 func (e *env) differences(ctx context.Context, w, most *witness) (lines []string) {
 	if w.state.Alone {
-		return []string{"it is in no ring: it left, was removed or lost its state; have it meet a member"}
+		return []string{"it is not in a ring: it left, was removed or lost its state; run meet on it to rejoin"}
 	}
 	if w.state.Layout != most.state.Layout || w.state.Points != most.state.Points {
-		lines = append(lines, fmt.Sprintf("it places keys by %s with %d points, not by %s with %d",
+		lines = append(lines, fmt.Sprintf("it uses layout %s with %d points instead of %s with %d",
 			cli.Safe(w.state.Layout), w.state.Points, cli.Safe(most.state.Layout), most.state.Points))
 	}
 	ids := differing(w.members, most.members)
@@ -47,16 +47,16 @@ func (e *env) differences(ctx context.Context, w, most *witness) (lines []string
 		}
 		mine, err := w.ask.Why(ctx, id)
 		if err != nil {
-			return append(lines, cli.Safe(id)+" is another there")
+			return append(lines, cli.Safe(id)+" has a different entry in its ring")
 		}
 		theirs, err := most.ask.Why(ctx, id)
 		if err != nil {
-			return append(lines, cli.Safe(id)+" is another there")
+			return append(lines, cli.Safe(id)+" has a different entry in its ring")
 		}
 		lines = append(lines, e.difference(id, mine, theirs, most.ID))
 	}
 	if len(lines) == 0 {
-		lines = append(lines, "it has the same members, but has not heard all that was done: "+behindBy(w.Clock, most.Clock))
+		lines = append(lines, "it has the same members, but a different change history: "+behindBy(w.Clock, most.Clock))
 	}
 	return lines
 }
@@ -89,9 +89,9 @@ func differing(a, b []membership.Member) (ids []string) {
 func (e *env) difference(id string, mine, theirs membership.Explanation, other string) string {
 	here, there := holding(mine), holding(theirs)
 	if here.Time.After(there.Time) {
-		return fmt.Sprintf("it knows that %s; %s and others do not", e.deed(id, here), cli.Safe(other))
+		return fmt.Sprintf("it has a change that %[2]s and others lack: %[1]s", e.deed(id, here), cli.Safe(other))
 	}
-	return fmt.Sprintf("it has not heard that %s", e.deed(id, there))
+	return fmt.Sprintf("it has not received this change: %s", e.deed(id, there))
 }
 
 // holding returns the operation that counts, a zero one if there is none.
@@ -110,17 +110,17 @@ func (e *env) deed(id string, op membership.Operation) string {
 	when := e.ago(op.Time)
 	switch op.Reason {
 	case "":
-		return fmt.Sprintf("nothing was done to %s", id)
+		return fmt.Sprintf("no change to %s is recorded", id)
 	case "met":
-		return fmt.Sprintf("%s came into the ring by meeting a member, %s", id, when)
+		return fmt.Sprintf("%s joined the ring through a member, %s", id, when)
 	case "founded":
-		return fmt.Sprintf("%s began the ring, %s", id, when)
+		return fmt.Sprintf("%s created the ring, %s", id, when)
 	case "left":
 		return fmt.Sprintf("%s left the ring, %s", id, when)
 	case "updated":
-		return fmt.Sprintf("%s gave %s the weight %d, %s", by, id, op.Weight, when)
+		return fmt.Sprintf("%s set the weight of %s to %d, %s", by, id, op.Weight, when)
 	case "inserted":
-		return fmt.Sprintf("%s inserted %s with the weight %d, %s", by, id, op.Weight, when)
+		return fmt.Sprintf("%s inserted %s with weight %d, %s", by, id, op.Weight, when)
 	}
 	return fmt.Sprintf("%s %s %s, %s", by, cli.Safe(op.Reason), id, when) // removed, evicted
 }
@@ -130,12 +130,12 @@ func behindBy(clock, other map[string]uint64) string {
 	var missing, more []string
 	for actor, n := range other {
 		if d := int64(n) - int64(clock[actor]); d > 0 {
-			missing = append(missing, fmt.Sprintf("it lacks %s of process %s", cli.Count(int(d), "change"), cli.Safe(actor)))
+			missing = append(missing, fmt.Sprintf("it lacks %s from process %s", cli.Count(int(d), "change"), cli.Safe(actor)))
 		}
 	}
 	for actor, n := range clock {
 		if d := int64(n) - int64(other[actor]); d > 0 {
-			more = append(more, fmt.Sprintf("it alone has %s of process %s", cli.Count(int(d), "change"), cli.Safe(actor)))
+			more = append(more, fmt.Sprintf("only it has %s from process %s", cli.Count(int(d), "change"), cli.Safe(actor)))
 		}
 	}
 	slices.Sort(missing)

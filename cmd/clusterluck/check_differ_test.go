@@ -56,15 +56,15 @@ func TestCheckTellsWhatDiffers(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		out := ask(cli.ExitDegraded, "check")
 		for _, text := range []string{
-			"4 of 4 members answered; another ring: d; not all of them reach each other",
-			"d differs: it has not heard that a gave b the weight 9, 30s ago",
-			"d differs: it knows that d removed c, 30s ago; a and others do not",
+			"4 of 4 members responded; different ring: d; some members cannot reach each other",
+			"d differs: it has not received this change: a set the weight of b to 9, 30s ago",
+			"d differs: it has a change that a and others lack: d removed c, 30s ago",
 		} {
 			if !strings.Contains(out, text) {
 				t.Errorf("check does not say %q:\n%s", text, out)
 			}
 		}
-		if out := ask(cli.ExitOK, "status"); !strings.Contains(out, "3 of 4 members answer, and they agree; down: d") {
+		if out := ask(cli.ExitOK, "status"); !strings.Contains(out, "3 of 4 members are up, and they agree; down: d") {
 			t.Errorf("status says\n%s", out)
 		}
 	})

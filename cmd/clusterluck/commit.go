@@ -24,9 +24,9 @@ func newCommitCommand(e *env) *cobra.Command {
 	var yes *bool
 	cmd := &cobra.Command{
 		Use:   "commit",
-		Short: "make the change that was planned last",
-		Long: `commit makes the change that plan was asked about last, in one step, and refuses if the ring
-has changed since.`,
+		Short: "apply the most recent plan",
+		Long: `commit applies the change saved by the most recent plan command, in one step. It fails if the
+ring has changed since the plan was made.`,
 		Example: "  clusterluck plan remove ams-2\n  clusterluck commit --yes",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -53,10 +53,10 @@ has changed since.`,
 func (e *env) commit(ctx context.Context, c *client.Client, p plan, path string) error {
 	digest, err := strconv.ParseUint(p.Digest, 16, 64)
 	if err != nil {
-		return cli.Usagef("plan in %s: %w: make it anew", path, err)
+		return cli.Usagef("plan in %s: %w: run plan again", path, err)
 	}
 	if c.Node != p.Node {
-		return cli.Usagef("the plan was made by node %s, and this is %s: ask the same one, or plan again", cli.Safe(p.Node), cli.Safe(c.Node))
+		return cli.Usagef("the plan was made on node %s, but this is node %s: connect to the same node, or run plan again", cli.Safe(p.Node), cli.Safe(c.Node))
 	}
 	changes, err := p.changes()
 	if err != nil {
@@ -64,13 +64,13 @@ func (e *env) commit(ctx context.Context, c *client.Client, p plan, path string)
 	}
 	err = c.Commit(ctx, changes, membership.State{Digest: digest, Alone: p.Alone})
 	if errors.Is(err, membership.ErrChanged) {
-		return cli.Errorf(cli.ExitFailed, "the ring has changed since the plan was made: nothing was done; plan again")
+		return cli.Errorf(cli.ExitFailed, "the ring has changed since the plan was made: nothing was applied; run plan again")
 	}
 	if err != nil {
 		return err
 	}
 	if err := os.Remove(path); err != nil {
-		e.note("the plan is made, but is still there: %v", err)
+		e.note("applied the plan, but could not delete its file: %v", err)
 	}
 	_, err = fmt.Fprintf(e.stdout, "done: %s; %s of all keys move\n", p.deeds(), cli.Percent(p.Moved))
 	return err
@@ -82,7 +82,7 @@ func (p plan) deeds() string {
 	for _, s := range p.Steps {
 		deed := s.Do + " " + cli.Safe(s.ID)
 		if s.Do == "update" {
-			deed = fmt.Sprintf("give %s the weight %d", cli.Safe(s.ID), s.Weight)
+			deed = fmt.Sprintf("set the weight of %s to %d", cli.Safe(s.ID), s.Weight)
 		}
 		deeds = append(deeds, deed)
 	}
@@ -93,7 +93,7 @@ func (p plan) deeds() string {
 func planFile() (string, error) {
 	dir, err := settings.Dir()
 	if err != nil {
-		return "", cli.Usagef("nowhere to keep a plan: %w", err)
+		return "", cli.Usagef("no directory to save the plan in: %w", err)
 	}
 	return filepath.Join(dir, "plan.json"), nil
 }
@@ -108,7 +108,7 @@ func (e *env) savePlan(p plan) error {
 		err = cli.WriteFile(path, func(w io.Writer) error { return cli.JSON.WriteJSON(w, p) })
 	}
 	if err != nil {
-		return fmt.Errorf("the plan is not kept for commit: %w", err)
+		return fmt.Errorf("cannot save the plan for commit: %w", err)
 	}
 	return nil
 }
@@ -116,13 +116,13 @@ func (e *env) savePlan(p plan) error {
 func readPlan(path string) (p plan, err error) {
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return p, cli.Errorf(cli.ExitNotFound, "no plan: make one with clusterluck plan")
+		return p, cli.Errorf(cli.ExitNotFound, "no plan: create one with clusterluck plan")
 	}
 	if err == nil {
 		err = json.Unmarshal(data, &p)
 	}
 	if err != nil {
-		return p, cli.Usagef("plan in %s: %w: make it anew", path, err)
+		return p, cli.Usagef("plan in %s: %w: run plan again", path, err)
 	}
 	return p, nil
 }

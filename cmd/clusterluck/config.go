@@ -20,24 +20,25 @@ type settingLine struct {
 func newConfigCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               "config",
-		Short:             "tell which settings count, and why",
+		Short:             "inspect the effective configuration",
 		Args:              cobra.NoArgs,
 		PersistentPreRunE: e.unfilled,
-		RunE:              func(*cobra.Command, []string) error { return cli.Usagef("say what to do: show") },
+		RunE:              func(*cobra.Command, []string) error { return cli.Usagef("missing subcommand: show") },
 	}
 	origin, format := false, new(cli.Format)
 	show := &cobra.Command{
 		Use:   "show [COMMAND]",
-		Short: "print the flags that all commands have, or those of one, as they are set now",
-		Long: `show prints what flags are when they are not given: by the environment, the config file, the
-context in use, or by default. --origin says which of these it was. No cookie is printed.`,
+		Short: "show the effective values of the global flags, or of one command's flags",
+		Long: `show prints the value that each flag has when it is not on the command line. The value comes
+from the environment, the config file, the current context or the default; --origin shows the
+source. Cookies are redacted.`,
 		Example: "  clusterluck config show --origin\n  clusterluck config show serve --origin",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			of := cmd.Root()
 			if len(args) > 0 {
 				found, rest, err := of.Find(args)
 				if err != nil || len(rest) > 0 || found == of {
-					return cli.Usagef("%q is no command", args[0])
+					return cli.Usagef("unknown command %q", args[0])
 				}
 				of = found
 			}
@@ -49,7 +50,7 @@ context in use, or by default. --origin says which of these it was. No cookie is
 		},
 		ValidArgsFunction: completeCommand,
 	}
-	show.Flags().BoolVar(&origin, "origin", false, "say where each value is from")
+	show.Flags().BoolVar(&origin, "origin", false, "show the source of each value")
 	format.Flag(show.Flags(), cli.Table)
 	cmd.AddCommand(show)
 	return cmd

@@ -13,7 +13,7 @@ import (
 
 // yesFlag adds --yes to a command that asks before it does something.
 func yesFlag(flags *pflag.FlagSet) *bool {
-	return flags.Bool("yes", false, "do it without asking")
+	return flags.Bool("yes", false, "skip the confirmation prompt")
 }
 
 // guard has a person confirm the commands that take nodes out of the ring. Scripts need no
@@ -23,9 +23,9 @@ func (e *env) guard(root *cobra.Command) {
 		what := ""
 		switch cmd.Name() {
 		case "leave":
-			what = "have the node at %s leave its ring: others get its keys"
+			what = "make the node at %s leave its ring and reassign its keys"
 		case "remove", "mremove":
-			what = "have the node at %s take others out of the ring, whose keys get other owners"
+			what = "remove these nodes from the ring of the node at %s and reassign their keys"
 		default:
 			continue
 		}
@@ -48,7 +48,7 @@ func (e *env) confirm(ctx context.Context, yes bool, question string) error {
 		return nil
 	}
 	if !cli.IsTerminal(e.stdin) {
-		return cli.Usagef("%s? Nobody is there to ask: add --yes", question)
+		return cli.Usagef("%s? Cannot prompt because stdin is not a terminal: add --yes", question)
 	}
 	read := e.question
 	if read == nil {
@@ -61,7 +61,7 @@ func (e *env) confirm(ctx context.Context, yes bool, question string) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	return cli.Errorf(cli.ExitFailed, "not confirmed: nothing was done")
+	return cli.Errorf(cli.ExitFailed, "not confirmed: nothing was changed")
 }
 
 // readLine reads a line of stdin after a prompt. If ctx ends first the process is about to.

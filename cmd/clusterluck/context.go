@@ -27,20 +27,20 @@ func (e *env) unfilled(*cobra.Command, []string) error {
 func newContextCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "context",
-		Short: "remember which cluster the commands are for",
-		Long: `A context has a name, and the flags that lead to a node: host, port, cookie file, TLS files.
-The one in use holds for all commands that are not told otherwise. Contexts are in the config
-file, which never has a cookie itself.`,
+		Short: "manage named connection settings",
+		Long: `A context is a named set of connection flags: host, port, cookie file and TLS files. The current
+context supplies the defaults for all commands. Contexts are stored in the config file, which
+records the path of a cookie file but never the cookie.`,
 		Example: `  clusterluck context add prod -H 10.0.0.7 --cookie-file prod.cookie
   clusterluck context use prod
   clusterluck --context test status`,
 		Args:              cobra.NoArgs,
 		PersistentPreRunE: e.unfilled,
-		RunE:              func(*cobra.Command, []string) error { return cli.Usagef("say what to do: add, use, ls or rm") },
+		RunE:              func(*cobra.Command, []string) error { return cli.Usagef("missing subcommand: add, use, ls or rm") },
 	}
 	cmd.AddCommand(
 		&cobra.Command{
-			Use: "add NAME [flags]", Short: "remember the flags that are given under a name", Args: cobra.ExactArgs(1),
+			Use: "add NAME [flags]", Short: "save the given connection flags as a context", Args: cobra.ExactArgs(1),
 			RunE: func(cmd *cobra.Command, args []string) error {
 				values, err := contextValues(cmd.Flags())
 				if err != nil {
@@ -50,13 +50,13 @@ file, which never has a cookie itself.`,
 			},
 		},
 		&cobra.Command{
-			Use: "use NAME", Short: "have all commands use a context", Args: cobra.ExactArgs(1), ValidArgsFunction: e.completeContext,
+			Use: "use NAME", Short: "set the current context", Args: cobra.ExactArgs(1), ValidArgsFunction: e.completeContext,
 			RunE: func(_ *cobra.Command, args []string) error {
 				return e.editConfig(func(c *settings.Config) error { return c.UseContext(args[0]) })
 			},
 		},
 		&cobra.Command{
-			Use: "rm NAME", Short: "forget a context", Args: cobra.ExactArgs(1), ValidArgsFunction: e.completeContext,
+			Use: "rm NAME", Short: "delete a context", Args: cobra.ExactArgs(1), ValidArgsFunction: e.completeContext,
 			RunE: func(_ *cobra.Command, args []string) error {
 				return e.editConfig(func(c *settings.Config) error { return c.RemoveContext(args[0]) })
 			},
@@ -72,7 +72,7 @@ func contextValues(flags *pflag.FlagSet) (map[string]string, error) {
 	flags.Visit(func(f *pflag.Flag) {
 		switch f.Name {
 		case "key":
-			err = cli.Usagef("a context has no cookie itself: write it to a file, and name that with --cookie-file")
+			err = cli.Usagef("a context cannot store a cookie: write the cookie to a file and use --cookie-file")
 		case "config", "context", "color":
 		case "cookie-file", "tls-ca", "tls-cert", "tls-key": // commands run in any folder
 			path, failed := filepath.Abs(f.Value.String())
@@ -83,7 +83,7 @@ func contextValues(flags *pflag.FlagSet) (map[string]string, error) {
 		}
 	})
 	if err == nil && len(values) == 0 {
-		err = cli.Usagef("say how to reach the node: --hostname, --port, --cookie-file")
+		err = cli.Usagef("no connection flags to save: set --hostname, --port or --cookie-file")
 	}
 	return values, err
 }
@@ -171,7 +171,7 @@ func (e *env) editConfig(edit func(*settings.Config) error) error {
 		return cli.Usagef("%w", err)
 	}
 	if c.Path == "" {
-		return cli.Usagef("there is no config directory: name a file with --config")
+		return cli.Usagef("no config directory: specify a file with --config")
 	}
 	data, err := c.Encode()
 	if err == nil {

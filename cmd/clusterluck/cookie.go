@@ -14,11 +14,11 @@ import (
 func newCookieCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cookie",
-		Short: "make, derive and replace cookies",
-		Long: `A cookie is the secret that makes a process a node of a cluster. These commands print one
-only where that is what they are for; otherwise a cookie goes by its id, which does not tell it.`,
+		Short: "generate, derive and rotate cookies",
+		Long: `A cookie is the shared secret that authenticates the nodes of a cluster. Only new and derive
+print a cookie. All other output identifies a cookie by its ID, which does not reveal it.`,
 		Args: cobra.NoArgs,
-		RunE: func(*cobra.Command, []string) error { return cli.Usagef("say what to do: new, derive or rotate") },
+		RunE: func(*cobra.Command, []string) error { return cli.Usagef("missing subcommand: new, derive or rotate") },
 	}
 	cmd.AddCommand(newCookieNewCommand(e), newCookieDeriveCommand(e), newCookieRotateCommand(e))
 	return cmd
@@ -28,12 +28,12 @@ func newCookieNewCommand(e *env) *cobra.Command {
 	file := ""
 	cmd := &cobra.Command{
 		Use:     "new",
-		Short:   "print a new cookie, or write it to a file that others cannot read",
+		Short:   "generate a cookie and print it, or write it to a private file",
 		Example: "  clusterluck cookie new --file cookie",
 		Args:    cobra.NoArgs,
 		RunE:    func(*cobra.Command, []string) error { return e.giveCookie(transport.NewCookie(), file) },
 	}
-	cmd.Flags().StringVar(&file, "file", "", "`file` to make; it must not exist yet")
+	cmd.Flags().StringVar(&file, "file", "", "`file` to create; it must not already exist")
 	return cmd
 }
 
@@ -41,10 +41,10 @@ func newCookieDeriveCommand(e *env) *cobra.Command {
 	file, role := "", ""
 	cmd := &cobra.Command{
 		Use:   "derive --role observer|admin",
-		Short: "print the cookie of a person or a tool, which makes no node",
-		Long: `derive makes, of the cookie of the nodes, one for those who operate them. An observer may only
-look; an admin may change the ring and talk to servers. Neither can run a node, and the cookie
-of the nodes does not follow from theirs. When that is rotated theirs must be derived anew.`,
+		Short: "derive an observer or admin cookie for a client",
+		Long: `derive creates a client cookie from the cluster's cookie. An observer has read-only access. An
+admin can also change the ring and call GenServers. A derived cookie cannot run a node, and does
+not reveal the cluster's cookie. Derive it again after rotating the cluster's cookie.`,
 		Example: "  clusterluck cookie derive --role observer --file observer.cookie",
 		Args:    cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
@@ -64,8 +64,8 @@ of the nodes does not follow from theirs. When that is rotated theirs must be de
 			return e.giveCookie(derived, file)
 		},
 	}
-	cmd.Flags().StringVar(&role, "role", "", "observer or admin")
-	cmd.Flags().StringVar(&file, "file", "", "`file` to make; it must not exist yet")
+	cmd.Flags().StringVar(&role, "role", "", "role of the derived cookie: observer or admin")
+	cmd.Flags().StringVar(&file, "file", "", "`file` to create; it must not already exist")
 	return cmd
 }
 
@@ -76,13 +76,13 @@ func (e *env) giveCookie(cookie, file string) error {
 		return err
 	}
 	if err := writeNew(file, cookie+"\n"); errors.Is(err, fs.ErrExist) {
-		return cli.Usagef("%s exists: a cookie that is in use would be lost; name another file", file)
+		return cli.Usagef("%s exists and may contain a cookie that is in use; specify another file", file)
 	} else if err != nil {
 		return fmt.Errorf("cookie: %w", err)
 	}
 	id, err := transport.CookieID(cookie)
 	if err == nil {
-		e.note("cookie %s is in %s", id, file)
+		e.note("wrote cookie %s to %s", id, file)
 	}
 	return err
 }

@@ -21,15 +21,15 @@ func newCookieRotateCommand(e *env) *cobra.Command {
 	format := new(cli.Format)
 	cmd := &cobra.Command{
 		Use:   "rotate [FILE|ID]",
-		Short: "replace the cookie of all members, or tell how far that is",
-		Long: `rotate brings all members to another cookie, while they run. Each must have been given it: add
-it as a line to the cookie file of each node, and have the node read that again. Then rotate
-has all use the new one, and after that drops those that were there before. A step that would
-keep a member out is refused, and the message says who is behind. It may be run again at any
-time, and goes on where it ended: with the new cookie in --cookie-file, as members may not take
-the old one any more. The cookie itself is never sent.
+		Short: "rotate the cluster's cookie, or show the progress of a rotation",
+		Long: `rotate switches all members to a new cookie without a restart. First add the new cookie as a
+line in every node's cookie file, and reload the file with SIGHUP. rotate then makes all members
+use the new cookie, and finally retires the old ones. It refuses any step that would lock a member
+out, and lists the members that are behind. To resume an interrupted rotation, run it again with
+the new cookie in --cookie-file, because members may already reject the old one. The cookie itself
+is never sent.
 
-Without an argument it prints the cookies that members know, by their ids.`,
+Without an argument, rotate lists the IDs of the cookies that the members have.`,
 		Example: "  clusterluck cookie new --file new.cookie\n  clusterluck cookie rotate new.cookie",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -114,13 +114,13 @@ func (r rotation) run(ctx context.Context, yes bool) error {
 	i := slices.IndexFunc(cookies, func(c membership.Cookie) bool { return c.ID == r.id })
 	switch {
 	case i < 0:
-		return cli.Errorf(cli.ExitNotFound, "no member has cookie %s: add it to the cookie file of each, and have them read it again", r.id)
+		return cli.Errorf(cli.ExitNotFound, "no member has cookie %s: add it to every member's cookie file, and reload with SIGHUP", r.id)
 	case cookies[i].Phase == membership.CookieDropped:
-		return cli.Errorf(cli.ExitFailed, "cookie %s was dropped: a cookie does not come back; make a new one", r.id)
+		return cli.Errorf(cli.ExitFailed, "cookie %s was retired and cannot be reused; generate a new one", r.id)
 	case cookies[i].Phase == membership.CookieAccepted && len(cookies[i].Behind) > 0:
-		return cli.Errorf(cli.ExitDegraded, "nothing was done: cookie %s is not accepted by %s yet", r.id, list(cookies[i].Behind))
+		return cli.Errorf(cli.ExitDegraded, "nothing was changed: cookie %s is not accepted by %s yet", r.id, list(cookies[i].Behind))
 	}
-	if err := r.confirm(ctx, yes, fmt.Sprintf("have all members use cookie %s, and drop all others", r.id)); err != nil {
+	if err := r.confirm(ctx, yes, fmt.Sprintf("switch all members to cookie %s and retire all other cookies", r.id)); err != nil {
 		return err
 	}
 	if cookies[i].Phase == membership.CookieAccepted {
@@ -144,9 +144,9 @@ func (r rotation) run(ctx context.Context, yes bool) error {
 		if err := r.follow(ctx, c.ID); err != nil {
 			return err
 		}
-		fmt.Fprintf(r.out, "cookie %s is accepted by nobody\n", c.ID)
+		fmt.Fprintf(r.out, "cookie %s is retired\n", c.ID)
 	}
-	r.note("put the new cookie in place of the old one in all cookie files, also in that of this machine")
+	r.note("replace the old cookie with the new one in all cookie files, including the one on this machine")
 	return nil
 }
 
@@ -175,7 +175,7 @@ func (r rotation) follow(ctx context.Context, id string) error {
 			err = cli.Wait(ctx, waitPause)
 		}
 		if err != nil && len(behind) > 0 {
-			return cli.Errorf(cli.ExitTimeout, "cookie %s: %s did not follow in time; run the command again, with the new cookie in --cookie-file", id, list(behind))
+			return cli.Errorf(cli.ExitTimeout, "cookie %s: timed out waiting for %s; run the command again with the new cookie in --cookie-file", id, list(behind))
 		}
 		if err != nil {
 			return err

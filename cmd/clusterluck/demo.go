@@ -28,16 +28,16 @@ func newDemoCommand(e *env) *cobra.Command {
 	var keep bool
 	cmd := &cobra.Command{
 		Use:   "demo",
-		Short: "see a cluster form, lose a node and get it back, in some seconds",
-		Long: `demo runs three nodes, each in a process of its own, on free ports of this machine. It calls
-them, kills one, and says how long each step takes. Nothing of it is left in the end.`,
+		Short: "run a short demo of cluster formation, failover and recovery",
+		Long: `demo starts three nodes as separate processes on free local ports. It sends them requests, kills
+one, restarts it, and prints the time that each step takes. It cleans up when it exits.`,
 		Example: "  clusterluck demo\n  clusterluck demo --keep",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return e.watched(cmd.Context(), func(ctx context.Context) error { return e.demo(ctx, keep) })
 		},
 	}
-	cmd.Flags().BoolVar(&keep, "keep", false, "go on until Ctrl-C, to look at the live page")
+	cmd.Flags().BoolVar(&keep, "keep", false, "keep the nodes running until Ctrl-C, to explore the live page")
 	return cmd
 }
 
@@ -82,7 +82,7 @@ func newStage() (*stage.Stage, func(), error) {
 	}
 	dir, err := os.MkdirTemp("", "clusterluck-")
 	if err != nil {
-		return nil, nil, fmt.Errorf("no folder for the nodes: %w: have TMPDIR name one", err)
+		return nil, nil, fmt.Errorf("cannot create a directory for the nodes: %w: set TMPDIR to a writable directory", err)
 	}
 	s := &stage.Stage{
 		Command: func(setup string) *exec.Cmd { return exec.Command(self, "stage-node", setup) },
@@ -116,7 +116,7 @@ func (e *env) demo(ctx context.Context, keep bool) error {
 	}
 	if !keep {
 		d.end()
-		d.say("\nAll have ended. With --keep they go on, to be seen on the live page.")
+		d.say("\nAll nodes have stopped. Use --keep to leave them running and explore the live page.")
 		return nil
 	}
 	cookie := filepath.Join(s.Dir, "cookie")
@@ -124,7 +124,7 @@ func (e *env) demo(ctx context.Context, keep bool) error {
 		return err
 	}
 	host, port, _ := strings.Cut(d.nodes[0].Addr, ":")
-	d.say("\nThey go on until you press Ctrl-C. Look at %s, or ask them from another terminal:\n  clusterluck -H %s -p %s --cookie-file %s status", d.nodes[0].Page, host, port, cookie)
+	d.say("\nThe nodes run until you press Ctrl-C. Open %s, or query them from another terminal:\n  clusterluck -H %s -p %s --cookie-file %s status", d.nodes[0].Page, host, port, cookie)
 	<-ctx.Done()
 	return nil
 }
@@ -156,7 +156,7 @@ func (d *show) end() {
 
 // start starts the nodes, and waits until all know each other.
 func (d *show) start(ctx context.Context) error {
-	d.say("Three nodes start, each a process of its own.")
+	d.say("Starting three nodes, each in its own process.")
 	began := time.Now()
 	var first []string
 	for _, id := range []string{"a", "b", "c"} {
@@ -181,7 +181,7 @@ func (d *show) start(ctx context.Context) error {
 	if err := d.agree(ctx); err != nil {
 		return err
 	}
-	d.say("  All are in one ring after %v. The live page is at %s", took(began), d.nodes[0].Page)
+	d.say("  All three joined one ring in %v. The live page is at %s", took(began), d.nodes[0].Page)
 	return nil
 }
 
@@ -234,7 +234,7 @@ func (d *show) share(ctx context.Context) error {
 	for _, n := range d.nodes {
 		parts = append(parts, fmt.Sprintf("%s %.0f %%", n.ID, 100*float64(owned[n.ID])/keys))
 	}
-	d.say("\nEach key belongs to one of them, the same whoever is asked. Of %d keys: %s.", keys, strings.Join(parts, ", "))
+	d.say("\nEach key has one owner, and all nodes agree on it. Distribution of %d keys: %s.", keys, strings.Join(parts, ", "))
 	return nil
 }
 
@@ -269,8 +269,8 @@ func (d *show) call(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.say("\n%d calls to a counter that runs on every node, each to the owner of a key, and on disk before the answer:", calls)
-	d.say("  %s answered; the median is %v.", d.tally(answered), median.Round(time.Microsecond))
+	d.say("\nSending %d calls, each to the owner of a key. Every node has its own counter, which it saves to disk before replying:", calls)
+	d.say("  %s answered; median latency %v.", d.tally(answered), median.Round(time.Microsecond))
 	return nil
 }
 
@@ -285,10 +285,10 @@ func (d *show) tally(answered map[string]int) string {
 // kill ends the last node, and waits until the others know.
 func (d *show) kill(ctx context.Context) error {
 	victim := d.nodes[len(d.nodes)-1]
-	d.say("\nProcess %d, node %s, is killed (SIGKILL).", victim.PID(), victim.ID)
+	d.say("\nKilling process %d, node %s, with SIGKILL.", victim.PID(), victim.ID)
 	began := time.Now()
 	victim.Kill()
-	err := until(ctx, "its death is not noticed", func(ctx context.Context) bool {
+	err := until(ctx, "the killed node was not detected as down", func(ctx context.Context) bool {
 		for _, n := range d.nodes[:len(d.nodes)-1] {
 			if s, err := d.at(n).State(ctx); err != nil || s.Down != 1 {
 				return false
@@ -299,19 +299,19 @@ func (d *show) kill(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.say("  Both others know after %v. It keeps its place in the ring: no failure moves a key.", took(began))
+	d.say("  Both other nodes detected the failure in %v. The node stays in the ring: a failure does not reassign keys.", took(began))
 	answered, _, err := d.count(ctx, 300)
 	if err != nil {
 		return err
 	}
-	d.say("  The same calls go on, its share to the nodes that have the copies: %s answered.", d.tally(answered))
+	d.say("  Calls for its keys fail over to the next node on the ring (routing only; data is not replicated): %s answered.", d.tally(answered))
 	return nil
 }
 
 // restart brings the node back.
 func (d *show) restart(ctx context.Context) error {
 	back := d.nodes[len(d.nodes)-1]
-	d.say("\nNode %s starts again with its disk.", back.ID)
+	d.say("\nRestarting node %s from its data directory.", back.ID)
 	began := time.Now()
 	if err := back.Start(); err != nil {
 		return err
@@ -323,6 +323,6 @@ func (d *show) restart(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.say("  All agree again after %v, and its counter goes on from %d.", took(began), total.Total)
+	d.say("  All nodes agreed again after %v, and its counter resumes from %d.", took(began), total.Total)
 	return nil
 }

@@ -48,25 +48,25 @@ func TestDemo(t *testing.T) {
 	if code := <-ended; code != 0 {
 		t.Fatalf("exits %d: %s", code, &stderr)
 	}
-	want := `Three nodes start, each a process of its own.
+	want := `Starting three nodes, each in its own process.
   a  at N, process N
   b  at N, process N
   c  at N, process N
-  All are in one ring after N. The live page is at http://N/ui
+  All three joined one ring in N. The live page is at http://N/ui
 
-Each key belongs to one of them, the same whoever is asked. Of N keys: a N %, b N %, c N %.
+Each key has one owner, and all nodes agree on it. Distribution of N keys: a N %, b N %, c N %.
 
-N calls to a counter that runs on every node, each to the owner of a key, and on disk before the answer:
-  a N, b N, c N answered; the median is N.
+Sending N calls, each to the owner of a key. Every node has its own counter, which it saves to disk before replying:
+  a N, b N, c N answered; median latency N.
 
-Process N, node c, is killed (SIGKILL).
-  Both others know after N. It keeps its place in the ring: no failure moves a key.
-  The same calls go on, its share to the nodes that have the copies: a N, b N, c 0 answered.
+Killing process N, node c, with SIGKILL.
+  Both other nodes detected the failure in N. The node stays in the ring: a failure does not reassign keys.
+  Calls for its keys fail over to the next node on the ring (routing only; data is not replicated): a N, b N, c 0 answered.
 
-Node c starts again with its disk.
-  All agree again after N, and its counter goes on from N.
+Restarting node c from its data directory.
+  All nodes agreed again after N, and its counter resumes from N.
 
-They go on until you press Ctrl-C. Look at http://N/ui, or ask them from another terminal:
+The nodes run until you press Ctrl-C. Open http://N/ui, or query them from another terminal:
   clusterluck -H N.N -p N --cookie-file FILE status
 `
 	got := regexp.MustCompile(`127\.0\.0\.1:[0-9]+`).ReplaceAllString(stdout.String(), "N")

@@ -19,10 +19,10 @@ func newEventsCommand(e *env) *cobra.Command {
 	format, follow := new(cli.Format), false
 	cmd := &cobra.Command{
 		Use:   "events",
-		Short: "print what a node learnt, and what it learns from now on",
-		Long: `events prints the last events of a node, oldest first; with -f it goes on until it is
-interrupted. Times are those of the node. docs/operations.md says what to do about them.
-With -f and -o json the events are not in an array: one follows the other.`,
+		Short: "show or follow a node's membership events",
+		Long: `events prints a node's recent events, oldest first. With -f, it then streams new events until
+interrupted. Timestamps come from the node's clock. docs/operations.md explains how to respond to
+each event. With -f and -o json, the output is a stream of objects instead of an array.`,
 		Example: "  clusterluck events\n  clusterluck events -f -o ndjson",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -46,7 +46,7 @@ With -f and -o json the events are not in an array: one follows the other.`,
 		},
 	}
 	format.Flag(cmd.Flags(), cli.Table)
-	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "go on with what happens")
+	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "stream new events until interrupted")
 	return cmd
 }
 

@@ -48,8 +48,8 @@ func TestEventsAreAll(t *testing.T) {
 	}
 	defer tool.Close()
 	c := &client.Client{Operator: membership.Operator{Kernel: slow{tool.Operator.Kernel}, Node: "a"}}
-	if err := e.pastEvents(t.Context(), c, cli.Table); err != nil || strings.Count(out.String(), " is in the ring") < len(nodes) {
-		t.Errorf("tells of %d nodes of %d, %v", strings.Count(out.String(), " is in the ring"), len(nodes), err)
+	if err := e.pastEvents(t.Context(), c, cli.Table); err != nil || strings.Count(out.String(), " entered the ring") < len(nodes) {
+		t.Errorf("tells of %d nodes of %d, %v", strings.Count(out.String(), " entered the ring"), len(nodes), err)
 	}
 }
 

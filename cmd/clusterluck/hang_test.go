@@ -31,7 +31,7 @@ func TestNoCommandHangs(t *testing.T) {
 		if args[0] == "wait" { // which has one of its own
 			line = append(line[:6:6], "wait", "--timeout", "100ms")
 		}
-		wantSays(t, cli.ExitTimeout, line, "no answer from "+l.Addr().String())
+		wantSays(t, cli.ExitTimeout, line, "no response from "+l.Addr().String())
 		if took := time.Since(began); took > 3*time.Second {
 			t.Errorf("%v takes %v", args, took)
 		}

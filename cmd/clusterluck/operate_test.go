@@ -79,14 +79,14 @@ func wantSays(t *testing.T, code int, args []string, says ...string) string {
 func TestStatusAndCheckTellWhoIsMissing(t *testing.T) {
 	nodes := formRing(t, "a", "b", "c")
 	a := to(nodes[0])
-	wantSays(t, cli.ExitOK, append(a, "status"), `ring "ring": all 3 members agree`, "asked it")
-	wantSays(t, cli.ExitOK, append(a, "check"), "3 of 3 members answered, and they agree")
+	wantSays(t, cli.ExitOK, append(a, "status"), `ring "ring": all 3 members agree`, "this node")
+	wantSays(t, cli.ExitOK, append(a, "check"), "3 of 3 members responded, and they agree")
 	kill(t, nodes[2], nodes[0])
-	wantSays(t, cli.ExitOK, append(a, "status"), "2 of 3 members answer, and they agree; down: c")
-	wantSays(t, cli.ExitDegraded, append(a, "check"), "no answer: c", "c does not answer: connection refused")
-	wantSays(t, cli.ExitUnreachable, append(a, "servers", "c"), "c is taken for dead: connection refused; see clusterluck why c")
+	wantSays(t, cli.ExitOK, append(a, "status"), "2 of 3 members are up, and they agree; down: c")
+	wantSays(t, cli.ExitDegraded, append(a, "check"), "no response: c", "c did not respond: connection refused")
+	wantSays(t, cli.ExitUnreachable, append(a, "servers", "c"), "c is down: connection refused; see clusterluck why c")
 	wantSays(t, cli.ExitOK, append(a, "status", "--color", "always"), "c     \x1b[31mdown\x1b[0m        3")
-	wantSays(t, cli.ExitDegraded, append(a, "check", "--color", "always"), "c     \x1b[31mno answer\x1b[0m        -")
+	wantSays(t, cli.ExitDegraded, append(a, "check", "--color", "always"), "c     \x1b[31mno response\x1b[0m        -")
 
 	var s statusReply
 	if err := json.Unmarshal([]byte(wantSays(t, cli.ExitOK, append(a, "status", "-o", "json"))), &s); err != nil {
@@ -128,7 +128,7 @@ func TestOwnersAreThoseOfTheNode(t *testing.T) {
 			t.Errorf("key %q hits point %s of %q, but belongs to %s", key, p.Point, owner, p.Owners[0])
 		}
 	}
-	wantSays(t, cli.ExitUsage, append(to(nodes[0]), "owners"), "name keys")
+	wantSays(t, cli.ExitUsage, append(to(nodes[0]), "owners"), "specify either keys")
 	wantSays(t, cli.ExitNotFound, append(to(nodes[0]), "owners", "--file", "no-such-file"), "no-such-file")
 }
 
@@ -139,17 +139,17 @@ func TestWhyTellsWhatWasDone(t *testing.T) {
 	}
 	converge(t, nodes[:2], 2)
 	a := to(nodes[0])
-	wantSays(t, cli.ExitOK, append(a, "why", "c"), "c is not in the ring", "b removed c", "c is not in the ring any more: removed by b")
-	wantSays(t, cli.ExitOK, append(a, "why", "b"), "b is in the ring, and answers, says a", "b came into the ring by meeting a member")
+	wantSays(t, cli.ExitOK, append(a, "why", "c"), "c is not in the ring", "b removed c", "c is no longer in the ring: removed by b")
+	wantSays(t, cli.ExitOK, append(a, "why", "b"), "b is in the ring and is up, according to a", "b joined the ring through a member")
 	converge(t, nodes[2:], 1)
-	wantSays(t, cli.ExitOK, append(to(nodes[2]), "status"), "c is alone: b took it out of its ring")
+	wantSays(t, cli.ExitOK, append(to(nodes[2]), "status"), "c is standalone: b removed it from the ring")
 	fresh := to(node(t, "new"))
-	wantSays(t, cli.ExitOK, append(fresh, "status"), "new is alone: it has met nobody since it started")
-	wantSays(t, cli.ExitOK, append(fresh, "check"), "new is alone: clusterluck status says why")
+	wantSays(t, cli.ExitOK, append(fresh, "status"), "new is standalone: it has not joined a cluster since it started")
+	wantSays(t, cli.ExitOK, append(fresh, "check"), "new is standalone: see clusterluck status for the reason")
 	wantSays(t, cli.ExitOK, append(fresh, "join", "shop"), "true")
-	wantSays(t, cli.ExitOK, append(fresh, "status"), `new is alone in ring "shop": it has met nobody`)
-	wantSays(t, cli.ExitNotFound, append(a, "why", "nobody"), `a has never heard of a node "nobody"`)
-	wantSays(t, cli.ExitOK, append(a, "events"), "c is not in the ring any more: removed by b")
+	wantSays(t, cli.ExitOK, append(fresh, "status"), `new is standalone in ring "shop": it has not joined a cluster`)
+	wantSays(t, cli.ExitNotFound, append(a, "why", "nobody"), `a has no record of node "nobody"`)
+	wantSays(t, cli.ExitOK, append(a, "events"), "c is no longer in the ring: removed by b")
 	out := wantSays(t, cli.ExitOK, append(a, "events", "-o", "ndjson"))
 	for line := range strings.Lines(out) {
 		var e event.Event
@@ -208,7 +208,7 @@ func TestPlansAreMadeWhenTheyAreCommitted(t *testing.T) {
 	at(cli.ExitNotFound, nobody, "no plan", "commit", "--yes")
 	at(cli.ExitOK, nobody, "Nothing has changed yet", "plan", "remove", "c")
 	at(cli.ExitUsage, nobody, "add --yes", "commit")
-	at(cli.ExitFailed, person{strings.NewReader("n\n")}, "nothing was done", "commit")
+	at(cli.ExitFailed, person{strings.NewReader("n\n")}, "nothing was changed", "commit")
 	if len(nodes[0].Members()) != 3 {
 		t.Fatal("the ring changed though nobody agreed")
 	}
@@ -218,7 +218,7 @@ func TestPlansAreMadeWhenTheyAreCommitted(t *testing.T) {
 	}
 	at(cli.ExitNotFound, nobody, "no plan", "commit", "--yes")
 
-	at(cli.ExitFailed, person{strings.NewReader("\n")}, "whose keys get other owners? [y/N]", "remove", "b", "127.0.0.1", "1")
+	at(cli.ExitFailed, person{strings.NewReader("\n")}, "and reassign their keys? [y/N]", "remove", "b", "127.0.0.1", "1")
 	if _, ok := nodes[0].Member("b"); !ok {
 		t.Error("b is removed though nobody agreed")
 	}
@@ -229,7 +229,7 @@ func TestPlansAreMadeWhenTheyAreCommitted(t *testing.T) {
 	at(cli.ExitFailed, nobody, "has changed since the plan was made", "commit", "--yes")
 	at(cli.ExitNotFound, nobody, `no member "nobody"`, "plan", "remove", "nobody")
 	at(cli.ExitNotFound, nobody, `no member "nobody"`, "plan", "update", "nobody", "9")
-	at(cli.ExitFailed, nobody, "a cannot remove itself: ask another member", "plan", "remove", "a")
+	at(cli.ExitFailed, nobody, "a cannot remove itself: connect to another member", "plan", "remove", "a")
 	at(cli.ExitUsage, nobody, "port", "plan", "insert", "y", "host", "port")
 	at(cli.ExitUsage, nobody, "weight", "plan", "update", "b", "heavy")
 	at(cli.ExitUsage, nobody, "insert, update or remove", "plan")
@@ -239,7 +239,7 @@ func TestPlansAreMadeWhenTheyAreCommitted(t *testing.T) {
 		t.Fatal(err)
 	}
 	at(cli.ExitFailed, nobody, "FROM", "plan", "remove", "b")
-	at(cli.ExitFailed, nobody, "is not kept for commit", "plan", "remove", "b")
+	at(cli.ExitFailed, nobody, "cannot save the plan for commit", "plan", "remove", "b")
 }
 
 func TestOwnersFailsOnNodeThatLeft(t *testing.T) {

@@ -33,13 +33,13 @@ func newOwnersCommand(e *env) *cobra.Command {
 	format, file, copies := new(cli.Format), "", 0
 	cmd := &cobra.Command{
 		Use:   "owners KEY...",
-		Short: "tell which members a key belongs to",
-		Long: `owners prints the members that keys belong to, the owner first, then those that have the
-copies. It asks the node for its ring once, and places the keys itself.`,
+		Short: "show the nodes that own each key",
+		Long: `owners prints each key's preference list: the owner first, then the nodes that would hold its
+replicas. It fetches the ring once and computes the placement locally.`,
 		Example: "  clusterluck owners user:42\n  clusterluck owners --file keys.txt -o ndjson",
 		RunE: func(cmd *cobra.Command, keys []string) error {
 			if copies < 0 || len(keys) == 0 && file == "" {
-				return cli.Usagef("name keys, or a --file with a key on each line; --copies is 1 or more")
+				return cli.Usagef("specify either keys or a --file with one key per line; --copies must be at least 1")
 			}
 			more, err := e.keys(cmd.Context(), file)
 			if err != nil {
@@ -63,8 +63,8 @@ copies. It asks the node for its ring once, and places the keys itself.`,
 		},
 	}
 	format.Flag(cmd.Flags(), cli.Table)
-	cmd.Flags().StringVar(&file, "file", "", "`file` with a key on each line; - for stdin")
-	cmd.Flags().IntVar(&copies, "copies", 0, "how many owners (default as many as the ring is meant to have, else 3)")
+	cmd.Flags().StringVar(&file, "file", "", "`file` with one key per line; - for stdin")
+	cmd.Flags().IntVar(&copies, "copies", 0, "number of owners per key (default the ring's replication factor, or 3 if it has none)")
 	return cmd
 }
 

@@ -22,13 +22,13 @@ func (e *env) plain(err error) error {
 	node = cli.Safe(node)
 	switch {
 	case errors.Is(err, transport.ErrDenied):
-		return cli.Errorf(cli.ExitRefused, "node %s denies that: the cookie is of a role that may only look", node)
+		return cli.Errorf(cli.ExitRefused, "node %s denied the request: the cookie's role is read-only", node)
 	case errors.Is(err, transport.ErrNodeDown):
-		return cli.Errorf(cli.ExitUnreachable, "the connection to node %s broke before it answered: it may have done what was asked", node)
+		return cli.Errorf(cli.ExitUnreachable, "the connection to node %s was lost before the reply: the request may have been executed", node)
 	case server != membership.EndpointName:
 		return err // it names the server
 	case errors.Is(err, context.DeadlineExceeded):
-		return cli.Errorf(cli.ExitTimeout, "no answer from node %s within %v: see --timeout", node, e.target.timeout)
+		return cli.Errorf(cli.ExitTimeout, "no reply from node %s within %v: see --timeout", node, e.target.timeout)
 	}
 	return said(err)
 }

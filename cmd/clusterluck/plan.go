@@ -62,7 +62,7 @@ func (p plan) changes() (x membership.Changes, err error) {
 		case "remove":
 			x.Remove = append(x.Remove, s.ID)
 		default:
-			return x, cli.Usagef("the plan has a step %q, which this clusterluck does not know: plan again", cli.Safe(s.Do))
+			return x, cli.Usagef("the plan has a step %q that this version does not support: run plan again", cli.Safe(s.Do))
 		}
 	}
 	return x, nil
@@ -78,29 +78,29 @@ type flow struct {
 func newPlanCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "plan",
-		Short: "tell which keys a change would move, and keep it for commit",
-		Long: `plan asks the node what a change of the ring would do. Nothing changes until commit, which
-makes the last plan and refuses if the ring is another by then.`,
+		Short: "preview the keys that a ring change would move, and save the plan",
+		Long: `plan previews a change to the ring and saves it. Nothing changes until you run commit, which
+applies the most recent plan, or fails if the ring has changed in the meantime.`,
 		Example: `  clusterluck plan remove ams-2
   clusterluck plan insert ams-4 10.0.0.9 7022 --weight 6
   clusterluck commit`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return cli.Usagef("say what to plan: insert, update or remove")
+			return cli.Usagef("missing subcommand: insert, update or remove")
 		},
 	}
 	weight := 0
-	insert := e.planCommand("insert ID HOST PORT...", "plan to put nodes into the ring", func(args []string) (x membership.Changes, err error) {
+	insert := e.planCommand("insert ID HOST PORT...", "plan to insert nodes into the ring", func(args []string) (x membership.Changes, err error) {
 		if len(args)%3 != 0 {
 			return x, cli.Usagef("%q: want ID HOST PORT for each node", strings.Join(args, " "))
 		}
 		x.Insert, err = nodesOf(args, weight)
 		return x, err
 	})
-	insert.Flags().IntVarP(&weight, "weight", "w", 0, "weight of the nodes (default the rfactor of the ring)")
-	update := e.planCommand("update ID [HOST PORT] WEIGHT", "plan to give a node another weight", planUpdate)
+	insert.Flags().IntVarP(&weight, "weight", "w", 0, "weight of the inserted nodes (default the ring's default weight, rfactor)")
+	update := e.planCommand("update ID [HOST PORT] WEIGHT", "plan to change a node's weight", planUpdate)
 	update.ValidArgsFunction = e.completeNode
-	remove := e.planCommand("remove ID...", "plan to take nodes out of the ring", func(ids []string) (x membership.Changes, err error) {
+	remove := e.planCommand("remove ID...", "plan to remove nodes from the ring", func(ids []string) (x membership.Changes, err error) {
 		x.Remove = ids
 		return x, nil
 	})
@@ -128,7 +128,7 @@ func (e *env) planCommand(use, short string, parse func([]string) (membership.Ch
 					return err
 				}
 				if unsaved == nil && *format == cli.Table {
-					_, err = fmt.Fprint(e.stdout, "\nNothing has changed yet: clusterluck commit does it.\n")
+					_, err = fmt.Fprint(e.stdout, "\nNothing has changed yet: run clusterluck commit to apply this plan.\n")
 					return err
 				}
 				return unsaved
@@ -176,7 +176,7 @@ func (e *env) plan(ctx context.Context, o membership.Operator, x membership.Chan
 		}
 		flows, err := o.Plan(ctx, x)
 		if errors.Is(err, membership.ErrSelf) {
-			return p, before, cli.Errorf(cli.ExitFailed, "%s cannot remove itself: ask another member with -H and -p, or have it leave", cli.Safe(o.Node))
+			return p, before, cli.Errorf(cli.ExitFailed, "%s cannot remove itself: connect to another member with -H and -p, or use leave", cli.Safe(o.Node))
 		}
 		if err != nil {
 			return p, before, err
@@ -189,7 +189,7 @@ func (e *env) plan(ctx context.Context, o membership.Operator, x membership.Chan
 			return e.newPlan(o.Node, x, before.State, flows), before, nil
 		}
 	}
-	return p, before, cli.Errorf(cli.ExitFailed, "the ring keeps changing: try again when it is calm")
+	return p, before, cli.Errorf(cli.ExitFailed, "the ring keeps changing: try again when it is stable")
 }
 
 func (e *env) newPlan(node string, x membership.Changes, s membership.State, flows []hashring.Flow) plan {

@@ -22,7 +22,7 @@ func (p *process) reload(t *testing.T) string {
 	if err := p.cmd.Process.Signal(syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
-	for !strings.Contains(p.text()[before:], "the cookies") {
+	for !strings.Contains(p.text()[before:], " cookies") {
 		select {
 		case <-p.ended:
 			t.Fatalf("the node ended: %s", p.text())
@@ -46,7 +46,7 @@ func TestCommentIsNeverACookie(t *testing.T) {
 	}
 	check("at the start")
 	for text, want := range map[string]string{
-		"\ufeff  " + comment + "\r\n" + cookie + "\r\n": "read the cookies again",
+		"\ufeff  " + comment + "\r\n" + cookie + "\r\n": "reloaded the cookies",
 		comment + "\n": "only comments",
 	} {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {

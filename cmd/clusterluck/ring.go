@@ -26,9 +26,9 @@ func newRingCommand(e *env) *cobra.Command {
 	format, file := new(cli.Format), ""
 	cmd := &cobra.Command{
 		Use:   "ring",
-		Short: "show who owns how much of the keys, also as a picture",
-		Long: `ring prints the share of all keys that each member owns, and what it would own if keys went
-exactly by weight. --svg writes a picture of the circle.`,
+		Short: "show each member's share of the keys, or draw the ring",
+		Long: `ring prints the share of the key space that each member owns, and its ideal share by weight.
+--svg writes a diagram of the ring.`,
 		Example: "  clusterluck ring --svg ring.svg",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -47,13 +47,13 @@ exactly by weight. --svg writes a picture of the circle.`,
 				if err := cli.WritePublicFile(file, func(w io.Writer) error { return circle.Draw(w, ringTitle(v.Ring), v.ring) }); err != nil {
 					return cli.Usagef("--svg: %w", err)
 				}
-				e.note("the picture is in %s", file)
+				e.note("wrote the diagram to %s", file)
 				return nil
 			})
 		},
 	}
 	format.Flag(cmd.Flags(), cli.Table)
-	cmd.Flags().StringVar(&file, "svg", "", "`file` to write a picture to; - for stdout")
+	cmd.Flags().StringVar(&file, "svg", "", "`file` to write an SVG diagram to; - for stdout")
 	return cmd
 }
 

@@ -86,12 +86,12 @@ func (e *env) note(format string, args ...any) {
 	fmt.Fprintf(e.stderr, "clusterluck: %s\n", cli.Message(fmt.Sprintf(format, args...)))
 }
 
-const rootLong = `clusterluck runs a node of a cluster, and tells nodes what to do.
+const rootLong = `clusterluck runs cluster nodes, and inspects and administers running clusters.
 
-Flags may also be set by the environment, as CLUSTERLUCK_<FLAG> with "_" for "-", and by
-a JSON config file: {"port": 7023, "serve": {"weight": 5}}. The first of these counts: the
-command line, the environment, the command's part of the file, the file, the context.
-See clusterluck config show --origin.
+Flags can also be set in the environment, as CLUSTERLUCK_<FLAG> with "_" for "-", or in a
+JSON config file: {"port": 7023, "serve": {"weight": 5}}. In order of precedence: the command
+line, the environment, the command's section of the file, the top level of the file, and the
+context. See clusterluck config show --origin.
 
 `
 
@@ -105,7 +105,7 @@ const rootExample = `  clusterluck demo
 func newRoot(e *env) *cobra.Command {
 	root := &cobra.Command{
 		Use:               "clusterluck",
-		Short:             "run a node of a cluster, and tell nodes what to do",
+		Short:             "run and administer cluster nodes",
 		Long:              rootLong + cli.ExitCodes,
 		Example:           rootExample,
 		Version:           buildinfo.String(),
@@ -120,12 +120,12 @@ func newRoot(e *env) *cobra.Command {
 	root.SetVersionTemplate("clusterluck {{.Version}}\n")
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return cli.Usagef("%w", err) })
 	flags := root.PersistentFlags()
-	flags.StringVar(&e.color, "color", "auto", "colour: auto, always or never")
+	flags.StringVar(&e.color, "color", "auto", "when to use color: auto, always or never")
 	flags.StringVar(&e.config, "config", "", "config `file`, in JSON (default clusterluck/config.json in the user's config directory)")
 	flags.StringVar(&e.context, "context", "", "`name` of the context to use")
 	e.target.flags(flags)
 	addGroup(root, "Nodes and clusters:", commands(e))
-	addGroup(root, "The ring, in the words of the JavaScript clusterluck:", newVerbs(e))
+	addGroup(root, "Ring commands compatible with the JavaScript clusterluck:", newVerbs(e))
 	e.guard(root)
 	explainArgs(root)
 	checkHelp(root)
@@ -169,7 +169,7 @@ func checkHelp(root *cobra.Command) {
 		show := cmd.Run
 		cmd.Run, cmd.RunE = nil, func(cmd *cobra.Command, args []string) error {
 			if about, _, err := root.Find(args); err != nil || about == root && len(args) > 0 {
-				return cli.Usagef("no command %q", strings.Join(args, " "))
+				return cli.Usagef("unknown command %q", strings.Join(args, " "))
 			}
 			show(cmd, args)
 			return nil
@@ -197,7 +197,7 @@ func (e *env) accept(cmd *cobra.Command) error {
 		return cli.Usagef("%w", err)
 	}
 	for _, key := range file.Unknown(cmd.Root()) {
-		e.note("%s: %q is neither a flag nor a command with an object of flags", file.Path, key)
+		e.note("%s: %q is neither a flag nor a command section", file.Path, key)
 	}
 	if err := errors.Join(e.checkColor(), e.target.settle(e.finder.Origins)); err != nil {
 		return err

@@ -78,7 +78,7 @@ func TestEachFailureHasItsCode(t *testing.T) {
 		{"a host that does not exist", []string{"-H", "no-such-host.invalid", "-a", cookie, "status"}, cli.ExitUnreachable, "no-such-host.invalid"},
 		{"a port that is none", []string{"-p", "abc", "status"}, cli.ExitUsage, "abc"},
 		{"a host with its port", []string{"-H", "127.0.0.1:7022", "status"}, cli.ExitUsage, "--hostname 127.0.0.1 --port 7022"},
-		{"something else listens", []string{"-p", port, "-a", cookie, "status"}, cli.ExitUnreachable, "is no node; see --port"},
+		{"something else listens", []string{"-p", port, "-a", cookie, "status"}, cli.ExitUnreachable, "is not a clusterluck node; see --port"},
 		{"an argument too many", []string{"status", "b"}, cli.ExitUsage, `got ["b"], want clusterluck status`},
 		{"an argument too few", []string{"why"}, cli.ExitUsage, "got no argument, want clusterluck why NODE"},
 		{"no such command", []string{"statsu"}, cli.ExitUsage, "statsu"},

@@ -16,7 +16,7 @@ func readCookies(path string) ([]string, error) {
 	data, err := os.ReadFile(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, cli.Errorf(cli.ExitNotFound, "no cookie: %w; run clusterluck serve here first, or name a --cookie-file", err)
+		return nil, cli.Errorf(cli.ExitNotFound, "no cookie: %w; run clusterluck serve on this machine first, or set --cookie-file", err)
 	case err != nil:
 		return nil, cli.Usagef("cookie: %w", err)
 	}
@@ -45,11 +45,11 @@ func readToken(path string) (string, error) {
 	lines, err := parseSecrets(string(data))
 	switch {
 	case err != nil:
-		return "", cli.Usagef("--http-token-file: %s %w; a token has at least %d characters", path, err, tokenMin)
+		return "", cli.Usagef("--http-token-file: %s %w; a token needs at least %d characters", path, err, tokenMin)
 	case len(lines) > 1 || strings.Trim(lines[0], tokenChars) != "":
-		return "", cli.Usagef("--http-token-file: %s has more than a token: use letters, digits and -._~+/=", path)
+		return "", cli.Usagef("--http-token-file: %s must contain a single token of letters, digits and -._~+/=", path)
 	case len(lines[0]) < tokenMin:
-		return "", cli.Usagef("--http-token-file: %s has %d characters: a token has at least %d", path, len(lines[0]), tokenMin)
+		return "", cli.Usagef("--http-token-file: %s has %d characters: a token needs at least %d", path, len(lines[0]), tokenMin)
 	}
 	return lines[0], nil
 }

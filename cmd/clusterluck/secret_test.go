@@ -101,7 +101,7 @@ func TestStretchingDoesNotCountAgainstTheTimeout(t *testing.T) {
 			args: append(args, "--key", "a typed cookie of some length", "--timeout", "3s"), now: time.Now,
 			stdin: strings.NewReader("ping\n"), stdout: io.Discard, getenv: func(string) string { return "" },
 			stderr: writeFunc(func(p []byte) {
-				if strings.Contains(string(p), "--key shows") {
+				if strings.Contains(string(p), "--key exposes") {
 					noted = time.Now()
 				}
 			}),
@@ -126,7 +126,7 @@ func TestDialFailuresAreExplained(t *testing.T) {
 		code int
 		says string
 	}{
-		{os.NewSyscallError("connectex", syscall.Errno(10061)), cli.ExitUnreachable, "no node listens"},
+		{os.NewSyscallError("connectex", syscall.Errno(10061)), cli.ExitUnreachable, "no node is listening"},
 		{transport.ErrRefused, cli.ExitRefused, "forwarder"},
 	} {
 		var stderr strings.Builder

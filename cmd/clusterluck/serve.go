@@ -38,9 +38,9 @@ type serveFlags struct {
 	leaveOnExit         bool
 }
 
-const serveLong = `serve runs a node until it is interrupted. Without flags it listens on 127.0.0.1:7022, has
-the name of this machine, and makes a cookie in the user's config directory that the other
-commands find there.
+const serveLong = `serve runs a node until it is interrupted. By default it listens on 127.0.0.1:7022, uses
+the host name as its ID, and generates a cookie in the user's config directory, where the
+other commands find it.
 
 A cookie file holds one cookie per line: the node dials with the first and accepts all.
 Lines that start with # are comments. SIGHUP reloads the cookie file and the TLS files.
@@ -49,7 +49,7 @@ resumes from its --data-dir. With --leave-on-exit it leaves the ring instead, an
 through --meet if it starts again.
 
 --http serves the live page at /ui, and /healthz, /readyz, /metrics and /api/v1. On an
-address that others can reach all but the first two need a token.`
+address other than loopback, all routes except /healthz and /readyz require a token.`
 
 func newServeCommand(e *env) *cobra.Command {
 	s := new(serveFlags)
@@ -64,24 +64,24 @@ func newServeCommand(e *env) *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error { return e.serve(cmd.Context(), s) },
 	}
 	f := cmd.Flags()
-	f.StringVar(&s.id, "id", "", "name of the node, unique in its cluster (default --instance, else the host name)")
-	f.StringVar(&s.host, "host", "", "address to listen on, and to be reached at (default --hostname)")
+	f.StringVar(&s.id, "id", "", "node ID, unique in its cluster (default --instance, or the host name)")
+	f.StringVar(&s.host, "host", "", "address to listen on (default --hostname)")
 	f.StringVar(&s.advertise, "advertise", "", "`host[:port]` that other nodes dial (default --host and --port; for a wildcard host, the address of the default route)")
-	f.StringVar(&s.ring, "ring", "", "name of the ring (default that of the first node it meets, else \"ring\")")
-	f.StringVar(&s.layout, "layout", "v1", "how keys are placed: v1, or clusterluck as the original does")
-	f.IntVar(&s.rfactor, "rfactor", 3, "weight of nodes that are given none")
-	f.IntVar(&s.pfactor, "pfactor", 2, "how many nodes a key belongs to")
-	f.IntVar(&s.weight, "weight", 0, "weight of this node (default --rfactor)")
-	f.StringSliceVar(&s.meet, "meet", nil, "`members` to meet: [ID@]host:port, a DNS name with a port, or dns+srv:NAME")
+	f.StringVar(&s.ring, "ring", "", "ring name (default the ring name of the first node it meets, or \"ring\")")
+	f.StringVar(&s.layout, "layout", "v1", "key placement: v1, or clusterluck to match the JavaScript library")
+	f.IntVar(&s.rfactor, "rfactor", 3, "default node weight (not the replication factor; see --pfactor)")
+	f.IntVar(&s.pfactor, "pfactor", 2, "replication factor: the number of nodes that own each key (routing only; data is not copied)")
+	f.IntVar(&s.weight, "weight", 0, "weight of this node (default --rfactor, the default weight)")
+	f.StringSliceVar(&s.meet, "meet", nil, "seed `members` to join: [ID@]host:port, a DNS name with a port, or dns+srv:NAME")
 	f.IntVar(&s.minMembers, "min-members", 0, "number of live members, including this node, below which it is not ready (default no minimum)")
-	f.StringVar(&s.dataDir, "data-dir", "", "`folder` that keeps the node's state over restarts")
-	f.StringVar(&s.zone, "zone", "", "what the node fails together with, such as a rack")
+	f.StringVar(&s.dataDir, "data-dir", "", "`directory` that stores the node's state across restarts")
+	f.StringVar(&s.zone, "zone", "", "failure domain of this node, such as a rack")
 	f.DurationVar(&s.evictAfter, "evict-after", 0, "time after which a majority removes members that are down or stopped (default never)")
 	f.BoolVar(&s.readmit, "readmit", false, "rejoin automatically after this node has been evicted")
 	f.BoolVar(&s.leaveOnExit, "leave-on-exit", false, "leave the ring on shutdown, so that this node's keys move to other members")
-	f.StringVar(&s.http, "http", defaultHTTP, "`address` of the live page, probes and metrics; \"off\" for none")
-	f.StringVar(&s.tokenFile, "http-token-file", "", "`file` with the token for --http (default: a new token at each start)")
-	f.StringVar(&s.logFormat, "log-format", "text", "text or json")
+	f.StringVar(&s.http, "http", defaultHTTP, "`address` of the live page, health checks and metrics; \"off\" disables them")
+	f.StringVar(&s.tokenFile, "http-token-file", "", "`file` containing the token for --http (default: a new token at each start)")
+	f.StringVar(&s.logFormat, "log-format", "text", "log format: text or json")
 	return cmd
 }
 
@@ -136,7 +136,7 @@ func (e *env) serve(ctx context.Context, s *serveFlags) error {
 			return web.end(node)
 		case <-c.Kernel().Done():
 			_ = web.end(c)
-			return cli.Errorf(cli.ExitFailed, "the node has ended by itself: its log says why")
+			return cli.Errorf(cli.ExitFailed, "the node stopped unexpectedly: see its log for the reason")
 		}
 	}
 }
@@ -145,17 +145,17 @@ func (e *env) serve(ctx context.Context, s *serveFlags) error {
 func (e *env) reread(ctx context.Context, c *membership.Cluster, log *slog.Logger) {
 	cookies, err := e.ownCookies()
 	if err == nil && len(cookies) == 0 {
-		log.Warn("there is no cookie to read again: this node uses none")
+		log.Warn("no cookie to reload: this node does not use one")
 		return
 	}
 	if err == nil {
 		err = c.SetCookies(ctx, cookies[0], cookies[1:]...)
 	}
 	if err != nil {
-		log.Error("the cookies stay as they were", "err", err)
+		log.Error("keeping the previous cookies", "err", err)
 		return
 	}
-	log.Info("read the cookies again", "cookies", len(cookies))
+	log.Info("reloaded the cookies", "cookies", len(cookies))
 }
 
 // explain says what to do about a node that did not start.
@@ -163,9 +163,9 @@ func explain(c membership.Config, err error) error {
 	var address *net.OpError
 	switch {
 	case cli.IsAddrInUse(err):
-		return cli.Usagef("%s is in use, perhaps by another node: name another --port", c.Addr)
+		return cli.Usagef("%s is in use, perhaps by another node: choose a different --port", c.Addr)
 	case errors.As(err, &address):
-		return cli.Usagef("%w: name an address of this machine with --host", err)
+		return cli.Usagef("%w: set --host to an address of this machine", err)
 	case errors.Is(err, fs.ErrPermission), errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR), errors.Is(err, syscall.EROFS):
 		return cli.Usagef("--data-dir: %w", err)
 	case errors.Is(err, membership.ErrConfig), errors.Is(err, transport.ErrConfig):
@@ -179,5 +179,5 @@ func explainCookie(err error) error {
 	if err == nil || !strings.Contains(err.Error(), "weak cookie") {
 		return err
 	}
-	return cli.Usagef("a cookie has fewer than 16 characters: make one with clusterluck cookie new, or take it with --allow-weak-cookie")
+	return cli.Usagef("a cookie has fewer than 16 characters: generate one with clusterluck cookie new, or set --allow-weak-cookie")
 }

@@ -45,7 +45,7 @@ func (e *env) listen(s *serveFlags) (*web, error) {
 		l, err = net.Listen("tcp", "127.0.0.1:0")
 	}
 	if err != nil {
-		return nil, cli.Usagef("--http: %w: name another address, or off", err)
+		return nil, cli.Usagef("--http: %w: choose a different address, or off", err)
 	}
 	w := &web{listener: l}
 	if s.tokenFile != "" {
@@ -68,7 +68,7 @@ func (e *env) listen(s *serveFlags) (*web, error) {
 func keepToken(dir, token string) (path string, err error) {
 	if dir == "" {
 		if dir, err = settings.Dir(); err != nil {
-			return "", cli.Usagef("--http: %w for the token: name a --http-token-file, or a --data-dir", err)
+			return "", cli.Usagef("--http: %w for the token: set --http-token-file or --data-dir", err)
 		}
 	}
 	path = filepath.Join(dir, "page-token")
@@ -79,7 +79,7 @@ func keepToken(dir, token string) (path string, err error) {
 		})
 	}
 	if err != nil {
-		return "", cli.Usagef("--http: token: %w: name a --http-token-file", err)
+		return "", cli.Usagef("--http: token: %w: set --http-token-file", err)
 	}
 	return path, nil
 }
@@ -91,10 +91,10 @@ func (w *web) tell(note func(string, ...any), s *serveFlags) {
 	case w.token == "":
 		note("the live page is at %s/ui", w.url())
 	case w.file != "":
-		note("the live page is at %s/ui?token=TOKEN, with that of %s", w.url(), w.file)
+		note("the live page is at %s/ui?token=TOKEN, where TOKEN is in %s", w.url(), w.file)
 	default:
 		note("the live page is at %s/ui?token=%s", w.url(), w.token)
-		note("who has this token sees all of the cluster; it travels unencrypted, and is another one at the next start")
+		note("this token grants read access to the whole cluster; it is sent unencrypted, and changes at each start")
 	}
 }
 
@@ -123,7 +123,7 @@ func (w *web) start(c *membership.Cluster, log *slog.Logger) {
 	}
 	go func() {
 		if err := w.server.Serve(w.listener); !errors.Is(err, http.ErrServerClosed) {
-			log.Error("the live page ended", "err", err)
+			log.Error("the HTTP server stopped", "err", err)
 		}
 	}()
 }

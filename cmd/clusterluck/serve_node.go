@@ -35,7 +35,7 @@ func (e *env) node(s *serveFlags) (c membership.Config, err error) {
 		}
 	}
 	if ip := net.ParseIP(s.host); e.target.insecure && ip != nil && !ip.IsLoopback() {
-		return c, cli.Usagef("--insecure: whoever reaches %s could do anything: give the node a cookie, or a loopback --host", s.host)
+		return c, cli.Usagef("--insecure would give full control to any client that can reach %s: use a cookie, or a loopback --host", s.host)
 	}
 	layout, err := hashring.ParseLayout(s.layout)
 	if err != nil {
@@ -60,7 +60,7 @@ func (e *env) node(s *serveFlags) (c membership.Config, err error) {
 		return c, err
 	}
 	if c.TLS != nil && len(c.TLS.Certificates) == 0 {
-		return c, cli.Usagef("--tls-ca: a node has a certificate of its own, too: name --tls-cert and --tls-key")
+		return c, cli.Usagef("--tls-ca: a node also needs its own certificate: set --tls-cert and --tls-key")
 	}
 	if c.Logger, err = e.logger(s.logFormat); err != nil {
 		return c, err
@@ -110,7 +110,7 @@ func (s *serveFlags) expect(ctx context.Context, c *membership.Cluster, log *slo
 	for _, text := range s.meet {
 		id, where := seed(text)
 		if _, ok := c.Member(id); id != "" && !ok {
-			log.Warn("the ring has no member of the id that --meet expects", "id", id, "addr", where)
+			log.Warn("the ring has no member with the ID given in --meet", "id", id, "addr", where)
 		}
 	}
 }
@@ -131,7 +131,7 @@ func (e *env) ownCookies() ([]string, error) {
 	cookies, err := e.findCookies()
 	for _, cookie := range cookies {
 		if strings.HasPrefix(cookie, "clk1-observer-") || strings.HasPrefix(cookie, "clk1-admin-") {
-			return nil, cli.Usagef("the cookie is one for people, that no node can run with: give it that of the other nodes")
+			return nil, cli.Usagef("a derived observer or admin cookie cannot run a node: use the same cookie as the other nodes")
 		}
 	}
 	return cookies, err
@@ -152,7 +152,7 @@ func (e *env) findCookies() ([]string, error) {
 	}
 	path, err := defaultCookieFile()
 	if err != nil {
-		return nil, cli.Usagef("%w: name a --cookie-file", err)
+		return nil, cli.Usagef("%w: set --cookie-file", err)
 	}
 	cookie := transport.NewCookie()
 	err = os.MkdirAll(filepath.Dir(path), 0o700)
@@ -163,9 +163,9 @@ func (e *env) findCookies() ([]string, error) {
 		return readCookies(path)
 	}
 	if err != nil {
-		return nil, cli.Usagef("no cookie could be made: %w: name a --cookie-file", err)
+		return nil, cli.Usagef("cannot generate a cookie: %w: set --cookie-file", err)
 	}
-	e.note("made a cookie in %s: give the other nodes the same", path)
+	e.note("generated a cookie in %s: copy it to the other nodes", path)
 	return []string{cookie}, nil
 }
 

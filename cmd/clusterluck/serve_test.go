@@ -91,9 +91,9 @@ func TestServeSaysWhatToDo(t *testing.T) {
 		code int
 		says string
 	}{
-		{"a port that is taken", []string{"--port", port}, cli.ExitUsage, taken + " is in use, perhaps by another node: name another --port"},
-		{"a page where somebody listens", []string{"--http", taken}, cli.ExitUsage, "name another address, or off"},
-		{"an address of another machine", []string{"--host", "192.0.2.1"}, cli.ExitUsage, "name an address of this machine with --host"},
+		{"a port that is taken", []string{"--port", port}, cli.ExitUsage, taken + " is in use, perhaps by another node: choose a different --port"},
+		{"a page where somebody listens", []string{"--http", taken}, cli.ExitUsage, "choose a different address, or off"},
+		{"an address of another machine", []string{"--host", "192.0.2.1"}, cli.ExitUsage, "set --host to an address of this machine"},
 		{"an advertised port out of range", []string{"--advertise", "127.0.0.1:70220"}, cli.ExitUsage, "want a host or host:port"},
 		{"an advertised URL", []string{"--advertise", "tcp://127.0.0.1:7022"}, cli.ExitUsage, "want a host or host:port"},
 		{"a negative minimum", []string{"--min-members", "-1"}, cli.ExitUsage, "MinMembers"},
@@ -101,13 +101,13 @@ func TestServeSaysWhatToDo(t *testing.T) {
 		{"no cookie file", []string{"--cookie-file", "/nowhere/cookie"}, cli.ExitNotFound, "/nowhere/cookie"},
 		{"an empty cookie file", []string{"--cookie-file", write("empty", "\n")}, cli.ExitUsage, "is empty"},
 		{"a weak cookie", []string{"--cookie-file", write("weak", "short")}, cli.ExitUsage, "--allow-weak-cookie"},
-		{"no cookie for all the world", []string{"--insecure", "--cookie-file", "", "--host", "0.0.0.0"}, cli.ExitUsage, "give the node a cookie"},
+		{"no cookie for all the world", []string{"--insecure", "--cookie-file", "", "--host", "0.0.0.0"}, cli.ExitUsage, "use a cookie, or a loopback --host"},
 		{"a layout that is none", []string{"--layout", "v7"}, cli.ExitUsage, "want v1 or clusterluck"},
 		{"a member without a port", []string{"--meet", "b@10.0.0.7"}, cli.ExitUsage, "want a host and a port"},
 		{"a short token", []string{"--http-token-file", write("token", "short")}, cli.ExitUsage, "at least 16"},
-		{"a token of two lines", []string{"--http-token-file", write("tokens", "0123456789abcdef\n0123456789abcdef\n")}, cli.ExitUsage, "more than a token"},
-		{"a certificate without its key", []string{"--tls-cert", cookie}, cli.ExitUsage, "need each other"},
-		{"nothing to show to others", []string{"--tls-ca", certificates(t, "a") + "/ca.pem"}, cli.ExitUsage, "name --tls-cert"},
+		{"a token of two lines", []string{"--http-token-file", write("tokens", "0123456789abcdef\n0123456789abcdef\n")}, cli.ExitUsage, "must contain a single token"},
+		{"a certificate without its key", []string{"--tls-cert", cookie}, cli.ExitUsage, "must be used together"},
+		{"nothing to show to others", []string{"--tls-ca", certificates(t, "a") + "/ca.pem"}, cli.ExitUsage, "set --tls-cert"},
 		{"a negative eviction time", []string{"--evict-after", "-1m"}, cli.ExitUsage, "invalid --evict-after -1m0s"},
 		{"a log that is none", []string{"--log-format", "xml"}, cli.ExitUsage, "use text or json"},
 	}

@@ -25,7 +25,7 @@ func TestServeReadsCookiesAgain(t *testing.T) {
 	if err := p.cmd.Process.Signal(syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
-	p.until(t, "read the cookies again")
+	p.until(t, "reloaded the cookies")
 	for _, path := range []string{path, old} {
 		if _, stderr, code := command(t, "", append(p.at(path), "status")...); code != 0 {
 			t.Errorf("status exits %d: %s", code, stderr)
@@ -52,7 +52,7 @@ func TestServeReadsNoCookiesForPeople(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.until(t, "cookies")
-	if !strings.Contains(p.text(), "the cookies stay as they were") {
+	if !strings.Contains(p.text(), "keeping the previous cookies") {
 		t.Errorf("the node says %s", p.text())
 	}
 }

@@ -17,9 +17,9 @@ func newServersCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "servers [NODE]",
 		Short: "list the GenServers of a node",
-		Long: `servers lists the GenServers of a node, those of the cluster itself included. WAITING is the
-length of the mailbox, FAILED counts requests that ended with an error, LOST those that no
-handler was run for.`,
+		Long: `servers lists a node's GenServers, including the cluster's internal ones. WAITING is the mailbox
+length, FAILED counts requests that returned an error, and LOST counts messages that were discarded
+without running a handler.`,
 		Example: "  clusterluck servers\n  clusterluck servers ams-2",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -26,9 +26,9 @@ func oneLine(root *cobra.Command, args []string) error {
 		return nil
 	}
 	if like := root.SuggestionsFor(args[0]); len(like) > 0 {
-		return cli.Usagef("no command %q: did you mean %s?", args[0], strings.Join(like, " or "))
+		return cli.Usagef("unknown command %q: did you mean %s?", args[0], strings.Join(like, " or "))
 	}
-	return cli.Usagef("no command %q", args[0])
+	return cli.Usagef("unknown command %q", args[0])
 }
 
 // session runs several command lines over one connection: those that a person types, or that
@@ -143,7 +143,7 @@ func (s *session) talk(ctx context.Context) error {
 	s.env.links.told, s.env.question = true, t.Read
 	if _, err := interruptible(ctx, s.env.links.dial(s.env)); err != nil {
 		s.env.note("%v", err)
-		s.env.note("each command tries again; help lists them, exit ends the session")
+		s.env.note("each command will try to reconnect; help lists the commands, exit ends the session")
 	} else {
 		fmt.Fprintln(s.env.stderr, "help lists the commands, exit ends the session")
 	}

@@ -39,7 +39,7 @@ func TestServeEndsWithItsTerminal(t *testing.T) {
 	if err := p.cmd.Process.Signal(syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
-	p.see("read the cookies again")
+	p.see("reloaded the cookies")
 	if err := p.keys.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -145,7 +145,7 @@ func TestShellOutlivesMistakesAndNodes(t *testing.T) {
 	p.line("get", "missing required argument")
 	p.line("help get", "get <id>")
 	p.line("help", "end the session")
-	p.line("get 'alpha", "is not closed")
+	p.line("get 'alpha", "unterminated")
 	p.line("-p 1 ping", "refused")
 	p.line("ping", "pong")
 	other, err := membership.Start(t.Context(), membership.Config{ID: "other", Addr: "127.0.0.1:0", Cookie: transport.NewCookie()})
@@ -172,7 +172,7 @@ func TestShellOutlivesMistakesAndNodes(t *testing.T) {
 	p.see("pong")
 	p.see("> ")
 	p.line("insert beta 10.0.0.2 7022", "> ")
-	p.line("events -f", "beta is in the ring")
+	p.line("events -f", "beta entered the ring")
 	p.write("\x03") // Ctrl-C ends the command, not the session
 	p.see("interrupted")
 	p.line("ping", "pong")
@@ -204,7 +204,7 @@ func TestShellConnectsForAsLongAsOneWants(t *testing.T) {
 	defer c.Close()
 	began := time.Now()
 	p.write("\x03")
-	p.see("each command tries again")
+	p.see("each command will try to reconnect")
 	if took := time.Since(began); took > 3*time.Second { // a handshake may take 5
 		t.Errorf("Ctrl-C takes %v", took)
 	}

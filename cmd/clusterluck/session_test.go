@@ -20,7 +20,7 @@ func TestSessionsKeepTheirConfigFile(t *testing.T) {
 		stdin string
 		args  []string
 	}{{"status\nstatus", []string{"--config", config}}, {"", []string{"--config", config, "status -o table"}}} {
-		if stdout, stderr, code := command(t, tt.stdin, tt.args...); code != 0 || !strings.Contains(stdout, "a is alone") {
+		if stdout, stderr, code := command(t, tt.stdin, tt.args...); code != 0 || !strings.Contains(stdout, "a is standalone") {
 			t.Errorf("%q exits %d and says %s%s", tt, code, stdout, stderr)
 		}
 	}
@@ -39,7 +39,7 @@ func TestScriptsStopAtTheFirstError(t *testing.T) {
 		{"lines as messages and pages have them", "clusterluck weight a -o table\nclusterluck\n", cli.ExitOK, "3\n", ""},
 		{"a reply that is an error", "ping -o table\nget b -o table\nping", cli.ExitNotFound, "pong\n", "stopped at line 2"},
 		{"no such command", "pong\nping", cli.ExitUsage, "", "stopped at line 1"},
-		{"a quote that is open", "ping -o table\nget 'b\nping", cli.ExitUsage, "pong\n", "line 2: a ' is not closed"},
+		{"a quote that is open", "ping -o table\nget 'b\nping", cli.ExitUsage, "pong\n", "line 2: unterminated ' quote"},
 		{"flags of one line are not those of the next", "weight a -o table\nweight a -o ndjson\nweight a -o table", cli.ExitOK, "3\n{\"ok\":true,\"data\":3}\n3\n", ""},
 		{"another node for one line", "-p 1 ping\nping", cli.ExitUnreachable, "", "refused"},
 	}

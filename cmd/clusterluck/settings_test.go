@@ -55,10 +55,10 @@ func TestContextsLeadToNodes(t *testing.T) {
 	h.says(cli.ExitOK, "", "context", "add", "other", "-H", "nowhere.invalid")
 	h.says(cli.ExitOK, "", "context", "use", "prod")
 	h.says(cli.ExitOK, "prod     yes", "context", "ls")
-	h.says(cli.ExitOK, "a is alone", "status")
+	h.says(cli.ExitOK, "a is standalone", "status")
 	h.says(cli.ExitUnreachable, "nowhere.invalid", "--context", "other", "--cookie-file", secret, "status")
 	h.says(cli.ExitUsage, "--cookie-file", "context", "add", "leak", "-a", cookie)
-	h.says(cli.ExitUsage, "how to reach", "context", "add", "empty")
+	h.says(cli.ExitUsage, "no connection flags to save", "context", "add", "empty")
 	h.says(cli.ExitNotFound, "no such context", "context", "use", "nobody")
 	h.env["CLUSTERLUCK_CONTEXT"] = "other"
 	h.says(cli.ExitUnreachable, "nowhere.invalid", "--cookie-file", secret, "status")
@@ -66,8 +66,8 @@ func TestContextsLeadToNodes(t *testing.T) {
 	h.says(cli.ExitUsage, "no context", "status")
 	delete(h.env, "CLUSTERLUCK_CONTEXT")
 	h.env["CLUSTERLUCK_KEY"] = "what is nearer to the command line counts"
-	h.says(cli.ExitOK, "a is alone", "--cookie-file", secret, "status")
-	h.says(cli.ExitUsage, "contradict", "--cookie-file", secret, "-a", cookie, "status")
+	h.says(cli.ExitOK, "a is standalone", "--cookie-file", secret, "status")
+	h.says(cli.ExitUsage, "mutually exclusive", "--cookie-file", secret, "-a", cookie, "status")
 	delete(h.env, "CLUSTERLUCK_KEY")
 	h.says(cli.ExitOK, "", "context", "rm", "prod")
 	h.says(cli.ExitOK, "other            --hostname", "context", "ls")
@@ -118,7 +118,7 @@ func TestConfigShowTellsOriginsAndNoSecrets(t *testing.T) {
 	home{t, h.dir, nil}.says(cli.ExitOK, filepath.Join(h.dir, "clusterluck", "cookie"), "config", "show")
 	h.env["CLUSTERLUCK_TIMEOUT"] = "1s" // of an answer, for which wait has no flag
 	h.says(cli.ExitOK, "1m0s", "config", "show", "wait")
-	h.says(cli.ExitUsage, "no command", "config", "show", "nothing")
+	h.says(cli.ExitUsage, "unknown command", "config", "show", "nothing")
 }
 
 // What config show says of a command is what that command does.
@@ -142,13 +142,13 @@ func TestCookiesAreMadeAndDerived(t *testing.T) {
 		t.Error("two new cookies are one")
 	}
 	file := filepath.Join(h.dir, "observer")
-	if out := h.says(cli.ExitOK, "is in "+file, append(to(a), "cookie", "derive", "--role", "observer", "--file", file)...); strings.Contains(out, "clk1") {
+	if out := h.says(cli.ExitOK, " to "+file, append(to(a), "cookie", "derive", "--role", "observer", "--file", file)...); strings.Contains(out, "clk1") {
 		t.Errorf("the cookie is in the file, and printed: %s", out)
 	}
 	h.says(cli.ExitUsage, "exists", "cookie", "new", "--file", file)
 	h.says(cli.ExitUsage, "observer or admin", "cookie", "derive", "--role", "king", "-a", cookie)
 	look := append(to(a)[:4:4], "--cookie-file", file)
-	h.says(cli.ExitOK, "a is alone", append(look, "status")...)
+	h.says(cli.ExitOK, "a is standalone", append(look, "status")...)
 	h.says(cli.ExitOK, "FROM", append(look, "plan", "insert", "x", "127.0.0.1", "1")...)
 	h.says(cli.ExitRefused, "role", append(look, "commit", "--yes")...)
 }
@@ -174,12 +174,12 @@ func TestCookiesAreRotated(t *testing.T) {
 	h.says(cli.ExitDegraded, "is not accepted by b yet", rotate...)
 	give(nodes[1])
 	h.says(cli.ExitUsage, "add --yes", append(a, "cookie", "rotate", file)...)
-	h.says(cli.ExitOK, "is accepted by nobody", rotate...)
+	h.says(cli.ExitOK, "is retired", rotate...)
 	h.says(cli.ExitRefused, "cookie", append(a, "status")...)
 	look := append(a[:4:4], "--cookie-file", file)
 	h.says(cli.ExitOK, "all 2 members agree", append(look, "status")...)
 	h.says(cli.ExitOK, "dropped", append(look, "cookie", "rotate")...)
-	h.says(cli.ExitOK, "is accepted by nobody", append(look, "cookie", "rotate", file, "--yes")...)
+	h.says(cli.ExitOK, "is retired", append(look, "cookie", "rotate", file, "--yes")...)
 	e := &env{
 		stdin: strings.NewReader(""), stdout: new(strings.Builder), stderr: io.Discard, now: time.Now, getenv: func(string) string { return "" },
 		args: append(look, "cookie", "rotate", file, "--yes", "-o", "json"),
@@ -211,5 +211,5 @@ func TestRotationsThatEndHalfWaySayHowToGoOn(t *testing.T) {
 	if err := nodes[1].SetCookies(t.Context(), cookie); err != nil {
 		t.Fatal(err)
 	}
-	h.says(cli.ExitTimeout, "run the command again, with the new cookie in --cookie-file", append(a, "--timeout", timeToConnect, "cookie", "rotate", id, "--yes")...)
+	h.says(cli.ExitTimeout, "run the command again with the new cookie in --cookie-file", append(a, "--timeout", timeToConnect, "cookie", "rotate", id, "--yes")...)
 }

@@ -18,14 +18,14 @@ func newSoakCommand(e *env) *cobra.Command {
 	format := new(cli.Format)
 	cmd := &cobra.Command{
 		Use:   "soak",
-		Short: "kill nodes again and again while they count, and see that nothing is lost",
-		Long: `soak runs nodes in processes of their own. Callers have them count, on disk before each
-answer, while one after the other is killed and started again. In the end each node must have
-every single increment that it acknowledged, and none that it was not asked for; no node may end
-by itself, no answer may be that to another call, no total may fall, and the memory of the last
-minute may be at most 1.1 times that of the second. It exits 1 if any of this does not hold.
+		Short: "repeatedly kill nodes under load, and check for lost writes and leaks",
+		Long: `soak runs nodes in separate processes. Clients increment a durable counter on each node while soak
+kills and restarts the nodes one at a time. It exits 1 if a node loses an acknowledged increment,
+applies one that was never sent, exits unexpectedly, returns the reply to a different call, or
+reports a lower total than before. It also fails if memory use in the last minute exceeds 1.1
+times the use in the second minute.
 
-It watches memory over a long time. For other faults than kills, see chaos.`,
+Use soak to find memory growth over long runs. For faults other than kills, see chaos.`,
 		Example: "  clusterluck soak\n  clusterluck soak --for 30s",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -33,16 +33,16 @@ It watches memory over a long time. For other faults than kills, see chaos.`,
 		},
 	}
 	f := cmd.Flags()
-	f.DurationVar(&c.For, "for", 10*time.Minute, "how long")
-	f.IntVar(&c.Nodes, "nodes", 5, "how many nodes")
-	f.DurationVar(&c.Every, "every", 3*time.Second, "time between two kills")
+	f.DurationVar(&c.For, "for", 10*time.Minute, "duration of the run")
+	f.IntVar(&c.Nodes, "nodes", 5, "number of nodes")
+	f.DurationVar(&c.Every, "every", 3*time.Second, "interval between kills")
 	format.Flag(f, cli.Table)
 	return cmd
 }
 
 func (e *env) soak(ctx context.Context, c soak.Config, format cli.Format) error {
 	if c.Nodes < 2 || c.Nodes > 64 || c.Every < 2*c.Away || c.For < c.Every {
-		return cli.Usagef("want 2 to 64 --nodes, --every at least %v, and --for at least as long", 2*c.Away)
+		return cli.Usagef("--nodes must be 2 to 64, --every at least %v, and --for at least --every", 2*c.Away)
 	}
 	s, remove, err := newStage()
 	if err != nil {
@@ -74,7 +74,7 @@ func tellReport(w io.Writer, nodes int, took time.Duration, r soak.Report) error
 	_, err := fmt.Fprintf(w, "%d nodes for %v: %d killed, %d increments acknowledged, %d lost, %d wrong answers; %d unanswered, %d refused\n",
 		nodes, took, r.Kills, r.Acknowledged, r.Lost, r.Wrong, r.Unanswered, r.Refused)
 	if r.RSSEarly > 0 && err == nil {
-		_, err = fmt.Fprintf(w, "memory of a node: %.1f MiB in the second minute, %.1f MiB in the last\n",
+		_, err = fmt.Fprintf(w, "memory per node: %.1f MiB in the second minute, %.1f MiB in the last\n",
 			float64(r.RSSEarly)/(1<<20), float64(r.RSSLate)/(1<<20))
 	}
 	return err

@@ -75,7 +75,7 @@ func TestSoakNoticesCrashes(t *testing.T) {
 	if err := started[1].Process.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	if report, err := r.Soak(t.Context()); err == nil || !strings.Contains(err.Error(), "n2 ended by itself: signal: killed") {
+	if report, err := r.Soak(t.Context()); err == nil || !strings.Contains(err.Error(), "n2 exited unexpectedly: signal: killed") {
 		t.Errorf("a node has crashed, and it reports %+v, %v", report, err)
 	}
 }

@@ -44,10 +44,10 @@ func newStatusCommand(e *env) *cobra.Command {
 	format := new(cli.Format)
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "tell how the members are, and whether they agree",
-		Long: `status asks one node how it sees the ring. The first line says whether the members that
-answer have the same ring. OWNS is the share of all keys, RTT a ping from that node,
-QUEUE what waits there for a connection. To ask every member, use check.`,
+		Short: "show the status of each member, and whether the ring has converged",
+		Long: `status shows one node's view of the cluster. The first line reports whether the live members
+have the same ring. OWNS is the member's share of the keys, RTT is the ping time from the connected
+node, and QUEUE is the number of casts queued for the member. To query every member, use check.`,
 		Example: "  clusterluck status\n  clusterluck -H 10.0.0.7 status -o json",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -104,12 +104,12 @@ func whyAlone(ctx context.Context, o membership.Operator) (string, error) {
 	for _, e := range slices.Backward(why.Evidence) {
 		switch e.Kind {
 		case membership.Ousted:
-			return fmt.Sprintf("%s took it out of its ring; have it meet a member if that was a mistake", cli.Safe(e.By)), err
+			return fmt.Sprintf("%s removed it from the ring; if that was a mistake, run meet on it to rejoin", cli.Safe(e.By)), err
 		case membership.Left:
 			return "it left its ring", err
 		}
 	}
-	return "it has met nobody since it started; if it was told to, its log says why it has not", err
+	return "it has not joined a cluster since it started; if it has seeds (--meet), see its log for the reason", err
 }
 
 // missed asks since when members are silent, some at a time.
@@ -160,7 +160,7 @@ func (e *env) writeStatus(w io.Writer, s statusReply) error {
 func (e *env) lastSeen(asked string, m memberStatus) string {
 	switch {
 	case m.ID == asked:
-		return "asked it"
+		return "this node"
 	case m.State == membership.StatusUnheard:
 		return "never"
 	case m.State != membership.StatusAlive:
@@ -168,9 +168,9 @@ func (e *env) lastSeen(asked string, m memberStatus) string {
 	case m.RoundTrip > 0:
 		return "now"
 	case m.Linked:
-		return "no ping back"
+		return "no ping reply"
 	}
-	return "by others" // a member of a large ring has links to some
+	return "indirectly" // a member of a large ring has links to some
 }
 
 // sentence says whether the members agree.
@@ -181,7 +181,7 @@ func (s statusReply) sentence() string {
 		if s.Ring != "" {
 			where = " in " + ring
 		}
-		return fmt.Sprintf("%s is alone%s: %s", cli.Safe(s.Node), where, s.Why)
+		return fmt.Sprintf("%s is standalone%s: %s", cli.Safe(s.Node), where, s.Why)
 	}
 	var quiet []string // "down: d, e"
 	silent := make(map[string]bool)
@@ -206,9 +206,9 @@ func (s statusReply) sentence() string {
 		text = fmt.Sprintf("%s: members may differ: the ring of %s is not confirmed by %s (see clusterluck check)",
 			ring, cli.Safe(s.Node), list(late))
 	case len(quiet) > 0 && n-len(silent) == 1:
-		text = fmt.Sprintf("%s: no other of %d members answers %s", ring, n, cli.Safe(s.Node))
+		text = fmt.Sprintf("%s: none of the %d members except %s is responding", ring, n, cli.Safe(s.Node))
 	case len(quiet) > 0:
-		text = fmt.Sprintf("%s: %d of %d members answer, and they agree", ring, n-len(silent), n)
+		text = fmt.Sprintf("%s: %d of %d members are up, and they agree", ring, n-len(silent), n)
 	}
 	return strings.Join(append([]string{text}, quiet...), "; ")
 }

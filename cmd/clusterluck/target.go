@@ -33,24 +33,24 @@ type target struct {
 }
 
 func (t *target) flags(f *pflag.FlagSet) {
-	f.StringVarP(&t.instance, "instance", "I", "", "id that the node is expected to have; it only warns if it has another")
+	f.StringVarP(&t.instance, "instance", "I", "", "expected ID of the node; a mismatch only prints a warning")
 	f.StringVarP(&t.hostname, "hostname", "H", "127.0.0.1", "host of the node")
 	f.IntVarP(&t.port, "port", "p", defaultPort, "port of the node")
-	f.StringVarP(&t.key, "key", "a", "", "cookie of the cluster; --cookie-file keeps it out of the process list")
-	f.StringVar(&t.cookieFile, "cookie-file", "", "`file` with the cookie (default clusterluck/cookie in the user's config directory)")
-	f.BoolVar(&t.weak, "allow-weak-cookie", false, "take a cookie of fewer than 16 characters")
-	f.BoolVar(&t.insecure, "insecure", false, "use no cookie: whoever reaches the node may do anything")
-	f.StringVar(&t.tls.ca, "tls-ca", "", "`file` with the certificates that sign those of nodes")
-	f.StringVar(&t.tls.cert, "tls-cert", "", "`file` with this side's certificate")
-	f.StringVar(&t.tls.key, "tls-key", "", "`file` with the key of --tls-cert")
-	f.DurationVar(&t.timeout, "timeout", 5*time.Second, "how long the node may take")
+	f.StringVarP(&t.key, "key", "a", "", "cluster cookie (shared secret); prefer --cookie-file, which keeps it out of the process list")
+	f.StringVar(&t.cookieFile, "cookie-file", "", "`file` containing the cookie (default clusterluck/cookie in the user's config directory)")
+	f.BoolVar(&t.weak, "allow-weak-cookie", false, "accept a cookie shorter than 16 characters")
+	f.BoolVar(&t.insecure, "insecure", false, "use no cookie, which gives full control to any client that can reach the node")
+	f.StringVar(&t.tls.ca, "tls-ca", "", "PEM `file` of the CA certificates that sign node certificates")
+	f.StringVar(&t.tls.cert, "tls-cert", "", "PEM `file` of the certificate to present")
+	f.StringVar(&t.tls.key, "tls-key", "", "PEM `file` of the private key for --tls-cert")
+	f.DurationVar(&t.timeout, "timeout", 5*time.Second, "maximum time to wait for the node")
 }
 
 // hostOf returns the value of a flag that takes a host. The port, which many write with it,
 // has a flag of its own.
 func hostOf(flag, text string) (string, error) {
 	if host, port, err := net.SplitHostPort(text); err == nil {
-		return "", cli.Usagef("--%s %s: the port has a flag of its own: --%s %s --port %s", flag, text, flag, host, port)
+		return "", cli.Usagef("--%s %s: pass the port separately: --%s %s --port %s", flag, text, flag, host, port)
 	}
 	return strings.Trim(text, "[]"), nil // of an IPv6 address
 }
@@ -75,7 +75,7 @@ func (t *target) settle(from map[string]settings.Origin) (err error) {
 		switch r := from[way.flag].Rank(); {
 		case !way.given:
 		case r == rank && r > 0:
-			return cli.Usagef("--%s and --%s contradict each other: leave one out", used, way.flag)
+			return cli.Usagef("--%s and --%s are mutually exclusive", used, way.flag)
 		case r > rank:
 			used, rank = way.flag, r
 		}
@@ -111,7 +111,7 @@ func (t *target) cookie() (string, error) {
 	if path == "" {
 		var err error
 		if path, err = defaultCookieFile(); err != nil {
-			return "", cli.Usagef("%w: name a --cookie-file", err)
+			return "", cli.Usagef("%w: set --cookie-file", err)
 		}
 	}
 	return readCookie(path)
@@ -174,7 +174,7 @@ func (e *env) tool(ctx context.Context) (t client.Tool, err error) {
 		return t, err
 	}
 	if e.target.key != "" && e.finder.Origins["key"] == settings.FromCommandLine {
-		e.note("--key shows the cookie in the process list: --cookie-file does not")
+		e.note("--key exposes the cookie in the process list: use --cookie-file instead")
 	}
 	tls, err := e.target.tls.config()
 	if err != nil {

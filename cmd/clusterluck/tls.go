@@ -29,12 +29,12 @@ func (f tlsFiles) config() (*tls.Config, error) {
 		}
 		c.RootCAs = x509.NewCertPool()
 		if !c.RootCAs.AppendCertsFromPEM(data) {
-			return nil, cli.Usagef("--tls-ca: %s has no certificate in PEM", f.ca)
+			return nil, cli.Usagef("--tls-ca: %s contains no PEM certificate", f.ca)
 		}
 		c.ClientCAs, c.ClientAuth = c.RootCAs, tls.RequireAndVerifyClientCert
 	}
 	if (f.cert == "") != (f.key == "") {
-		return nil, cli.Usagef("--tls-cert and --tls-key need each other")
+		return nil, cli.Usagef("--tls-cert and --tls-key must be used together")
 	}
 	if f.cert != "" {
 		cert, err := tls.LoadX509KeyPair(f.cert, f.key)

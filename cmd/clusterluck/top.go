@@ -19,11 +19,10 @@ func newTopCommand(e *env) *cobra.Command {
 	interval := time.Second
 	cmd := &cobra.Command{
 		Use:   "top [NODE]",
-		Short: "watch the links and servers of a node",
-		Long: `top shows what a node has to do with others, and what its GenServers have to do: rates are of
-the last --interval. On a terminal it goes on until it is interrupted, otherwise it prints one
-page and ends. RTT is a ping, which no handler answers: a mailbox that grows shows which of the
-servers is slow.`,
+		Short: "monitor a node's connections and GenServers",
+		Long: `top shows the activity of a node's connections and GenServers. Rates cover the last --interval.
+On a terminal, top refreshes until interrupted; otherwise it prints once and exits. RTT is a
+transport-level ping and excludes handler time. To find a slow server, look for a growing mailbox.`,
 		Example: "  clusterluck top\n  clusterluck top ams-2 --interval 5s | cat",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -38,7 +37,7 @@ servers is slow.`,
 		},
 		ValidArgsFunction: e.completeNode,
 	}
-	cmd.Flags().DurationVar(&interval, "interval", interval, "time between two pages")
+	cmd.Flags().DurationVar(&interval, "interval", interval, "refresh interval")
 	return cmd
 }
 

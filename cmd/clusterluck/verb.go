@@ -92,13 +92,13 @@ func newVerb(e *env, v verb) *cobra.Command {
 		Example: "  clusterluck " + v.try,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) < v.least || v.most == every && len(args)%3 != 0 {
-				return cli.Usagef("missing required argument: the command is %s", v.use)
+				return cli.Usagef("missing required argument: usage: %s", v.use)
 			}
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > v.most {
-				e.note("%s: ignored: %q", cmd.Name(), args[v.most:])
+				e.note("%s: ignoring extra arguments: %q", cmd.Name(), args[v.most:])
 				args = args[:v.most]
 			}
 			if r.args = args; v.names {
@@ -123,10 +123,10 @@ func newVerb(e *env, v verb) *cobra.Command {
 	}
 	format.Flag(cmd.Flags(), cli.JSON)
 	if v.force {
-		cmd.Flags().BoolP("force", "f", false, "accepted for scripts of the original; no change waits for streams here")
+		cmd.Flags().BoolP("force", "f", false, "ignored; accepted for compatibility with the JavaScript clusterluck")
 	}
 	if v.sized {
-		cmd.Flags().IntVarP(&r.weight, "weight", "w", 0, "weight of the nodes that are inserted (default the rfactor of the ring)")
+		cmd.Flags().IntVarP(&r.weight, "weight", "w", 0, "weight of the inserted nodes (default the ring's default weight, rfactor)")
 	}
 	return cmd
 }

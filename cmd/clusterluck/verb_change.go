@@ -17,44 +17,45 @@ import (
 func changingVerbs() []verb {
 	return []verb{
 		{
-			use: "join <ring>", short: "give a node that is in no ring the name of one",
+			use: "join <ring>", short: "set the ring name of a node that is not in a ring",
 			try: "join shop", least: 1, most: 1, do: join,
-			long: `join names the ring of a node that is in none. It meets nobody: see meet.`,
+			long: `join sets the ring name of a node that is not in a ring. It contacts no other node: to join a cluster, use meet.`,
 		},
 		{
-			use: "meet <id> <host> <port>", short: "bring the node and another into one ring",
+			use: "meet <id> <host> <port>", short: "join another node's cluster, or merge two clusters",
 			try: "meet ams-2 127.0.0.1 7023", least: 3, most: 3, names: true, do: meet,
-			long: `meet brings the node and the one at host and port into one ring, with all whom either has met.
-The id is there for people: who listens at that address counts. The reply says that the node
-took the command; the exit code and the message on stderr, whether the two have met.`,
+			long: `meet merges the rings of the connected node and the node at host and port, including all their
+members. The id is informational: the address alone selects the node. The JSON reply confirms only
+that the command was accepted. The exit code and stderr report whether the nodes met.`,
 		},
 		{
-			use: "leave", short: "take the node out of its ring",
+			use: "leave", short: "remove the connected node from its ring",
 			try: "leave", force: true, do: leave,
-			long: `leave takes the node that is asked out of its ring. It runs on, alone, and may meet again.`,
+			long: `leave removes the connected node from its ring. The node keeps running standalone, and can rejoin with meet.`,
 		},
 		{
-			use: "insert <id> <host> <port>", short: "put a node into the ring",
+			use: "insert <id> <host> <port>", short: "insert a node into the ring",
 			try: "insert ams-3 10.0.0.9 7022 --weight 6", least: 3, most: 3, names: true, force: true, sized: true, do: insert,
-			long: `insert puts a node into the ring, whether it runs or not. It does nothing if the id is there.`,
+			long: `insert adds a node to the ring, even if the node is not running. It does nothing if the id is already in the ring.`,
 		},
 		{
-			use: "minsert <id> <host> <port> [<id> <host> <port>...]", short: "put several nodes into the ring in one step",
+			use: "minsert <id> <host> <port> [<id> <host> <port>...]", short: "insert several nodes into the ring in one step",
 			try: "minsert ams-4 10.0.0.10 7022 ams-5 10.0.0.11 7022", least: 3, most: every, names: true, force: true, sized: true, do: insert,
 		},
 		{
 			use: "update <id> <host> <port> [weight]", short: "change the weight of a node",
 			try: "update ams-3 10.0.0.9 7022 9", least: 3, most: 4, names: true, force: true, do: update,
-			long: `update gives a node another weight, or 3 if there is none. It inserts a node that is not there.`,
+			long: `update sets a node's weight, to 3 if the weight is omitted. It inserts the node if it is not in the ring.`,
 		},
 		{
-			use: "remove <id> <host> <port>", short: "take a node out of the ring",
+			use: "remove <id> <host> <port>", short: "remove a node from the ring",
 			try: "remove ams-3 10.0.0.9 7022", least: 3, most: 3, names: true, force: true, do: remove,
-			long: `remove takes a node out of the ring. The id decides which. The node is told, also if it is away
-now. A node does not remove itself: see leave. By ids alone it is plan remove, and then commit.`,
+			long: `remove removes the node with the given id from the ring. The node learns of its removal, even if it
+is currently down. A node cannot remove itself: use leave. To remove a node without giving its
+address, use plan remove and then commit.`,
 		},
 		{
-			use: "mremove <id> <host> <port> [<id> <host> <port>...]", short: "take several nodes out of the ring in one step",
+			use: "mremove <id> <host> <port> [<id> <host> <port>...]", short: "remove several nodes from the ring in one step",
 			try: "mremove ams-4 10.0.0.10 7022 ams-5 10.0.0.11 7022", least: 3, most: every, names: true, force: true, do: remove,
 		},
 	}
@@ -74,7 +75,7 @@ func join(ctx context.Context, c *client.Client, r *request) (any, error) {
 
 func meet(ctx context.Context, c *client.Client, r *request) (any, error) {
 	if r.nodes[0].ID == c.Node {
-		r.note("%s is the node that was asked: there is nobody to meet", cli.Safe(c.Node))
+		r.note("%s is the connected node: a node cannot meet itself", cli.Safe(c.Node))
 		return nil, nil
 	}
 	if err := c.Meet(ctx, r.nodes[0].Addr); err != nil {
@@ -92,7 +93,7 @@ func unmet(addr string, err error) error {
 		return err
 	}
 	if strings.Contains(remote.Text, transport.ErrRefused.Error()) {
-		return cli.Errorf(cli.ExitRefused, "cannot meet %s: what listens there closed the connection; give both nodes the same cookie and version, and check any proxy or port forwarder between them", addr)
+		return cli.Errorf(cli.ExitRefused, "cannot meet %s: the peer closed the connection; give both nodes the same cookie and version, and check any proxy or port forwarder between them", addr)
 	}
 	words := strings.Split(remote.Text, ": ")
 	return cli.Errorf(cli.ExitUnreachable, "cannot meet %s: %s; start a node there that has the same cookie, or correct the address",
@@ -119,7 +120,7 @@ func leave(ctx context.Context, c *client.Client, r *request) (any, error) {
 			return nil, err
 		}
 	}
-	r.note("%s has left, and no member has confirmed it yet: they learn it when they hear of the node", cli.Safe(c.Node))
+	r.note("%s has left, but no member has confirmed it yet: they will learn of it on their next contact with the node", cli.Safe(c.Node))
 	return nil, nil
 }
 
@@ -134,7 +135,7 @@ func update(ctx context.Context, c *client.Client, r *request) (any, error) {
 		if n, err := strconv.Atoi(r.args[3]); err == nil && n > 0 {
 			node.Weight = n
 		} else {
-			r.note("weight %q is no number above 0: it is %d", r.args[3], node.Weight)
+			r.note("weight %q is not a positive number: using %d", r.args[3], node.Weight)
 		}
 	}
 	return nil, c.Apply(ctx, membership.Changes{Update: []membership.Node{node}})

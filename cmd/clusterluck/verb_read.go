@@ -16,11 +16,11 @@ import (
 func readingVerbs() []verb {
 	return []verb{
 		{
-			use: "inspect", short: "print the points of the ring and their nodes",
+			use: "inspect", short: "print the ring's points (virtual nodes) and their owners",
 			try: "inspect -o table", do: inspect,
-			long: `inspect prints the points of the node's ring in order, with the node that each belongs to.
-rfactor is the weight of nodes that are given none, pfactor how many nodes a key is meant to
-belong to. On layout v1 a key is a position in hex, on layout clusterluck the hash in base64.`,
+			long: `inspect prints the ring's points (virtual nodes) in order, each with its node. rfactor is the
+default weight, and pfactor is the replication factor. A point's key is its position in hex with
+layout v1, and its hash in base64 with layout clusterluck.`,
 		},
 		{
 			use: "nodes", short: "print the nodes of the ring",
@@ -28,7 +28,7 @@ belong to. On layout v1 a key is a position in hex, on layout clusterluck the ha
 			long: `nodes prints the nodes of the ring, in the order of their first points.`,
 		},
 		{
-			use: "ping", short: "ask the node for a sign of life",
+			use: "ping", short: "check that the node responds",
 			try: "ping", do: ping,
 		},
 		{
@@ -36,7 +36,7 @@ belong to. On layout v1 a key is a position in hex, on layout clusterluck the ha
 			try: "get ams-1", least: 1, most: 1, do: get,
 		},
 		{
-			use: "has <id>", short: "tell whether a node is in the ring",
+			use: "has <id>", short: "check whether a node is in the ring",
 			try: "has ams-2", least: 1, most: 1, do: has,
 		},
 		{

@@ -24,22 +24,22 @@ func newWaitCommand(e *env) *cobra.Command {
 	var patience time.Duration
 	cmd := &cobra.Command{
 		Use:   "wait",
-		Short: "wait until the members are there, and agree",
-		Long: `wait is for scripts that start or change a cluster. It returns once the node answers and
-knows enough members that answer, and they have one ring if --agree is given. The node may
-start meanwhile. After --timeout it exits 7 and says what was missing.`,
+		Short: "wait until enough members are up, and optionally until they agree",
+		Long: `wait is for scripts that start or change a cluster. It returns once the node responds and sees at
+least --nodes live members, which must also have the same ring if --agree is set. The node does not
+have to be running yet. After --timeout, wait prints the unmet condition and exits 7.`,
 		Example: "  clusterluck wait --nodes 3 --agree --timeout 30s",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if want.nodes < 0 || patience <= 0 {
-				return cli.Usagef("--nodes and --timeout are above 0")
+				return cli.Usagef("--nodes and --timeout must be positive")
 			}
 			return e.wait(cmd.Context(), want, patience)
 		},
 	}
-	cmd.Flags().IntVar(&want.nodes, "nodes", 0, "how many members must answer, at least")
-	cmd.Flags().BoolVar(&want.agree, "agree", false, "all members that answer must have the same ring")
-	cmd.Flags().DurationVar(&patience, "timeout", time.Minute, "how long to wait")
+	cmd.Flags().IntVar(&want.nodes, "nodes", 0, "minimum number of live members")
+	cmd.Flags().BoolVar(&want.agree, "agree", false, "also wait until all live members have the same ring")
+	cmd.Flags().DurationVar(&patience, "timeout", time.Minute, "maximum time to wait")
 	settings.Own(cmd.Flags(), "timeout")
 	return cmd
 }
@@ -59,7 +59,7 @@ func (e *env) wait(ctx context.Context, want wanted, patience time.Duration) err
 	end := time.Now().Add(patience)
 	all, cancel := context.WithDeadline(ctx, end)
 	defer cancel()
-	missing := "no answer from " + e.target.addr()
+	missing := "no response from " + e.target.addr()
 	for {
 		err := e.hold(all, func(ctx context.Context, c *client.Client) error {
 			for {
@@ -87,7 +87,7 @@ func (e *env) wait(ctx context.Context, want wanted, patience time.Duration) err
 		case code != cli.ExitUnreachable && code != cli.ExitTimeout && code != cli.ExitFailed:
 			return err // it will not be better in a moment
 		}
-		missing = "the node does not answer: " + plainError(err)
+		missing = "the node does not respond: " + plainError(err)
 		_ = cli.Wait(all, waitPause) // the end of all is seen above
 	}
 }
@@ -106,19 +106,16 @@ func (w wanted) look(ctx context.Context, o membership.Operator, patience time.D
 			alive++
 		}
 	}
-	found = cli.Count(alive, "member") + " answer"
-	if alive == 1 {
-		found += "s"
-	}
+	found = cli.Count(alive, "member") + " up"
 	if alive < w.nodes {
-		return "", fmt.Sprintf("%s, of %d that are wanted", found, w.nodes), nil
+		return "", fmt.Sprintf("%s, want %d", found, w.nodes), nil
 	}
 	if !w.agree {
 		return found, "", nil
 	}
 	late, err := behind(ctx, o, members)
 	if len(late) > 0 {
-		return "", "not all have the same ring: " + list(late), nil
+		return "", "the ring has not converged: " + list(late), nil
 	}
 	return found + ", and they agree", "", err
 }

@@ -32,9 +32,10 @@ func newWhyCommand(e *env) *cobra.Command {
 	format := new(cli.Format)
 	cmd := &cobra.Command{
 		Use:   "why NODE",
-		Short: "explain what a node believes of another",
-		Long: `why tells what was done to a node, by whom and when, which of it counts, and what the node
-that is asked heard of it last. Others may believe something else: ask them, with -H.`,
+		Short: "explain a member's status and ring entry",
+		Long: `why shows the ring changes that affect a node, with their authors and times, and which change won.
+It also shows the latest liveness evidence. This is the connected node's view; use -H to query
+another member.`,
 		Example: "  clusterluck why ams-2\n  clusterluck -H 10.0.0.7 why ams-2",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -44,7 +45,7 @@ that is asked heard of it last. Others may believe something else: ask them, wit
 					return err
 				}
 				if len(x.Operations) == 0 && x.Epoch == 0 && len(x.Evidence) == 0 && x.ID != c.Node {
-					return cli.Errorf(cli.ExitNotFound, "%s has never heard of a node %q", cli.Safe(c.Node), cli.Safe(x.ID))
+					return cli.Errorf(cli.ExitNotFound, "%s has no record of node %q", cli.Safe(c.Node), cli.Safe(x.ID))
 				}
 				r := whyReply{c.Node, x.ID, x.Present, x.Status, x.Epoch, x.Inc, append([]membership.Operation{}, x.Operations...), []event.Event{}}
 				for _, seen := range x.Evidence {
@@ -70,9 +71,9 @@ func (e *env) explain(asked string, x membership.Explanation) string {
 	if x.Present {
 		place = "is in the ring"
 	}
-	fmt.Fprintf(&b, "%s %s, and %s, says %s.\n", id, place, condition(x.Status), cli.Safe(asked))
+	fmt.Fprintf(&b, "%s %s and %s, according to %s.\n", id, place, condition(x.Status), cli.Safe(asked))
 	if len(x.Operations) > 0 {
-		b.WriteString("\nWhat was done to it:\n")
+		b.WriteString("\nRing changes:\n")
 	}
 	slices.SortFunc(x.Operations, func(a, b membership.Operation) int {
 		return cmp.Or(a.Time.Compare(b.Time), strings.Compare(a.By, b.By))
@@ -81,15 +82,15 @@ func (e *env) explain(asked string, x membership.Explanation) string {
 		fmt.Fprintf(&b, "  %s  %s", clock(op.Time), e.deed(x.ID, op))
 		if len(x.Operations) > 1 {
 			if op.Holds {
-				b.WriteString(": this counts")
+				b.WriteString(": this change wins")
 			} else {
-				b.WriteString(": this does not count, as who did it did not know of the other")
+				b.WriteString(": superseded by a concurrent change")
 			}
 		}
 		b.WriteString("\n")
 	}
 	if len(x.Evidence) > 0 {
-		fmt.Fprintf(&b, "\nWhat %s heard of it:\n", cli.Safe(asked))
+		fmt.Fprintf(&b, "\nLiveness evidence on %s:\n", cli.Safe(asked))
 	}
 	for _, seen := range x.Evidence {
 		fmt.Fprintf(&b, "  %s  %s\n", clock(seen.Time), event.Sentence(seen))
@@ -101,15 +102,15 @@ func (e *env) explain(asked string, x membership.Explanation) string {
 func condition(s membership.Status) string {
 	switch s {
 	case membership.StatusAlive:
-		return "answers"
+		return "is up"
 	case membership.StatusSuspect:
-		return "does not answer, but has some seconds to object"
+		return "is suspect, and will be declared down unless it refutes in time"
 	case membership.StatusDown:
-		return "is taken for dead"
+		return "is down"
 	case membership.StatusStopped:
-		return "said that it ends"
+		return "has shut down gracefully"
 	case membership.StatusUnheard:
-		return "was never heard of"
+		return "has never been seen"
 	}
 	return "is " + cli.Safe(string(s))
 }

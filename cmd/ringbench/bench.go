@@ -30,13 +30,13 @@ type benchFlags struct {
 // add defines the flags; groups are those of --only.
 func (b *benchFlags) add(cmd *cobra.Command, each time.Duration, groups string) {
 	flags := cmd.Flags()
-	flags.StringVar(&b.only, "only", "", "metrics: some of "+groups)
-	flags.IntVar(&b.count, "count", 10, "passes; each takes two samples of every time")
-	flags.DurationVar(&b.time, "time", each, "time for each configuration, over all passes")
-	flags.DurationVar(&b.patience, "patience", 5*time.Second, "how long to go on if the machine is busy")
-	flags.StringVar(&b.budget, "budget", "", "`file` of limits (JSON); exceeding one exits 8")
+	flags.StringVar(&b.only, "only", "", "metric groups to measure, from: "+groups)
+	flags.IntVar(&b.count, "count", 10, "number of passes; each takes two samples of every timing")
+	flags.DurationVar(&b.time, "time", each, "measuring time per configuration, across all passes")
+	flags.DurationVar(&b.patience, "patience", 5*time.Second, "maximum extra time for repeating passes when the machine is busy")
+	flags.StringVar(&b.budget, "budget", "", "JSON `file` of limits; exit 8 if one is exceeded")
 	flags.StringVarP(&b.out, "out", "o", "", "`file` to write the result to (JSON)")
-	flags.StringVar(&b.output, "output", "table", "what to print: table, json, csv, md or bench")
+	flags.StringVar(&b.output, "output", "table", "output format: table, json, csv, md or bench")
 	annotate(cmd, annotateOwn, "yes", "out")
 	checkRange(flags, "count", 1, 1000)
 	checkDuration(flags, "time", time.Millisecond)
@@ -58,7 +58,7 @@ func (e *env) bench(b *benchFlags, seed uint64, known budget.Known, measure func
 		}
 	}
 	if b.out == "-" {
-		return cli.Usagef("-o -: the report goes to stdout; --output json prints the result there instead")
+		return cli.Usagef("-o - is not supported because stdout carries the report; use --output json to print the result")
 	}
 	if b.out != "" {
 		if err := creatable(b.out); err != nil {
@@ -81,7 +81,7 @@ func (e *env) bench(b *benchFlags, seed uint64, known budget.Known, measure func
 	case err == nil:
 		return verdict
 	case verdict == nil:
-		e.note("%s: every limit holds", b.budget)
+		e.note("%s: all limits met", b.budget)
 	default:
 		e.note("%v", verdict)
 	}
@@ -157,5 +157,5 @@ func exceeded(path string, broken []string) error {
 	if len(broken) == 0 {
 		return nil
 	}
-	return cli.BudgetFailed("%s: %s broken:\n  %s", path, plural(len(broken), "limit"), strings.Join(broken, "\n  "))
+	return cli.BudgetFailed("%s: %s exceeded:\n  %s", path, plural(len(broken), "limit"), strings.Join(broken, "\n  "))
 }

@@ -13,22 +13,22 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/result"
 )
 
-const clockLong = `Clock measures vector clocks of a few sizes: the time to count an event, to
-compare, merge, clone, encode and decode, what each of these allocates, and the
-bytes of an entry in the encoding. ringbench list metrics explains every number.
+const clockLong = `Clock benchmarks vector clocks of several sizes. It reports the time and the
+allocations to increment, compare, merge, clone, encode and decode a clock, and the
+encoded size per entry. "ringbench list metrics" describes each metric.
 
-Actors are UUIDs, counts go up to a million, times lie within a day, all made from
---seed. An operation takes a few clocks in turn, which stay in the caches: in a
-program that does other things between, it takes longer. The loop around an
-operation takes a nanosecond or less, which is counted in. Clocks are compared and
-merged whose actors were compared before, as package vectorclock remembers; the
-first time costs about as much as comparing all names.
+The clocks are generated from --seed: actors are UUIDs, counters go up to a million,
+and timestamps fall within one day. Each benchmark cycles through a few clocks that
+stay in the CPU cache, so operations may be slower in a real program. Timings include
+up to a nanosecond of loop overhead. Compare and merge are measured warm: package
+vectorclock caches whether two clocks have the same actors, and the first comparison
+costs about as much as comparing all actor names.
 
-Times are taken as ringbench run takes them, and results are files of the same
-kind: compare, report and budgets work on them. A limit of a budget may name
-entries: {"limits": [{"metric": "clock-encode", "entries": 100, "max": 900},
-{"metric": "clock-compare-*-allocs", "max": 0}]}. In csv the size of a clock stands
-in the column entries.
+The timing method and the result format are the same as for ringbench run, so compare,
+report and budgets work with these results. A budget limit can select a clock size:
+{"limits": [{"metric": "clock-encode", "entries": 100, "max": 900},
+{"metric": "clock-compare-*-allocs", "max": 0}]}. In CSV output, the clock size is in
+the entries column.
 
 `
 
@@ -48,17 +48,17 @@ func newClockCommand(e *env) *cobra.Command {
 	c := &clockCommand{}
 	cmd := &cobra.Command{
 		Use:     "clock",
-		Short:   "measure vector clocks",
+		Short:   "benchmark vector clocks",
 		Long:    clockLong + cli.ExitCodes,
 		Example: clockExample,
 		Args:    cobra.NoArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return e.clock(cmd.Context(), c) },
 	}
 	flags := cmd.Flags()
-	flags.StringSliceVar(&c.entries, "entries", []string{"3", "10", "100", "1000"}, "numbers of entries of a clock")
-	flags.Uint64Var(&c.seed, "seed", 1, "seed of the clocks")
+	flags.StringSliceVar(&c.entries, "entries", []string{"3", "10", "100", "1000"}, "clock sizes, in entries")
+	flags.Uint64Var(&c.seed, "seed", 1, "random seed for generating the clocks")
 	c.benchFlags.add(cmd, time.Second, "increment,compare,merge,clone,encode,decode")
-	flags.Lookup("time").Usage = "time for each number of entries, over all passes"
+	flags.Lookup("time").Usage = "measuring time per clock size, across all passes"
 	annotate(cmd, annotateOwn, "yes", "only", "budget") // what is set for all is meant for run
 	checkNumbers(flags, "entries", measure.ClockEntriesMax)
 	return cmd

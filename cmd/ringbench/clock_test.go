@@ -24,8 +24,8 @@ func TestClockMeasuresAndWrites(t *testing.T) {
 	}
 	for _, want := range []string{
 		"(seed 7)\n", "\noperation ", "  3 entries", "  100 entries", "\nincrement ", "\ncompare-concurrent ", "\nmerge-others ", "\nclone-write ",
-		"\ndecode ", "\nbytes an entry ", "+-", "allocs", "At 100 entries the dearest operation is ", "From 3 to 100 entries, 33.3 times as many",
-		"Nothing is allocated by ", "In the encoding an entry takes ", "fewer than three samples",
+		"\ndecode ", "\nentry size (B) ", "+-", "allocs", "At 100 entries the slowest operation is ", "From 3 to 100 entries (33.3 times as many)",
+		"No allocations: ", "An encoded entry takes ", "fewer than three samples",
 	} {
 		if !strings.Contains(strings.Join(strings.Fields(stdout), " "), strings.Join(strings.Fields(want), " ")) {
 			t.Errorf("the report lacks %q:\n%s", want, stdout)
@@ -98,7 +98,7 @@ func TestClockBudget(t *testing.T) {
 		t.Error("the report of a run over its budget is lost")
 	}
 	for file, says := range map[string]string{
-		"impossible.json": "nothing can meet it",
+		"impossible.json": "cannot be met",
 		"other.json":      `does not measure metric "lookup"; it measures clock-compare-equal, `,
 		"size.json":       "does not measure 10 entries; it measures [1 8]",
 		"nodes.json":      "does not measure 8 nodes; clocks have no nodes: use entries",
@@ -120,10 +120,10 @@ func TestCompareOfOtherClocks(t *testing.T) {
 	expect(t, 0, line+" -o one.json")
 	expect(t, 0, line+" -o two.json --seed 2")
 	stdout, _ := expect(t, 0, "compare --all one.json two.json")
-	if n := strings.Count(stdout, "~ (other clocks)"); n != 3 || !strings.Contains(stdout, "The files are of different clocks") {
+	if n := strings.Count(stdout, "~ (other clocks)"); n != 3 || !strings.Contains(stdout, "The files used different clocks") {
 		t.Errorf("%d of 3 rows are of other clocks:\n%s", n, stdout)
 	}
-	if _, stderr := expect(t, 2, "compare one.json result_a.json"); !strings.Contains(stderr, "share no row") {
+	if _, stderr := expect(t, 2, "compare one.json result_a.json"); !strings.Contains(stderr, "no rows in common") {
 		t.Errorf("stderr %q", stderr)
 	}
 }
@@ -153,7 +153,7 @@ func TestSettingsOfClock(t *testing.T) {
 	if stdout, _ := expect(t, 0, line+" --entries 9"); !strings.Contains(stdout, "9 entries") || strings.Contains(stdout, "6 entries") {
 		t.Errorf("a flag does not beat the environment:\n%s", stdout)
 	}
-	if _, stderr := expect(t, 2, "clock --config bad.json"); !strings.Contains(stderr, `no metrics are called "memory"`) {
+	if _, stderr := expect(t, 2, "clock --config bad.json"); !strings.Contains(stderr, `unknown metric group "memory"`) {
 		t.Errorf("stderr %q", stderr)
 	}
 	t.Setenv("RINGBENCH_CLOCK_BUDGET", "run.json")
@@ -184,7 +184,7 @@ func TestInterruptedClockLeavesNoFile(t *testing.T) {
 func TestReportsOfClocks(t *testing.T) {
 	workFolder(t)
 	for name, want := range map[string]string{
-		"c.html": "<h3>Merge and clone</h3>", "c.md": "## Time of an operation", "c.csv": ",clock-encode,",
+		"c.html": "<h3>Merge and clone</h3>", "c.md": "## Time per operation", "c.csv": ",clock-encode,",
 		"c.bench": "BenchmarkClockEncode/", "c.json": `"clocks": {`,
 	} {
 		expect(t, 0, "report clock_a.json -o "+name)
@@ -198,7 +198,7 @@ func TestReportsOfClocks(t *testing.T) {
 		t.Errorf("the plot of clocks is not of clock-encode unless told:\n%.2000s", svg)
 	}
 	both, _ := expect(t, 0, "report clock_a.json result_a.json --output md")
-	if !strings.Contains(both, "## Time of an operation") || !strings.Contains(both, "## 100 nodes") {
+	if !strings.Contains(both, "## Time per operation") || !strings.Contains(both, "## 100 nodes") {
 		t.Errorf("a report of both kinds lacks one:\n%s", both)
 	}
 }

@@ -14,26 +14,26 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/report"
 )
 
-const compareLong = `Compare tells which numbers of two results of ringbench run, or of two of ringbench
-clock, differ. A time differs only if chance cannot explain it (Mann-Whitney,
-corrected by Holm for the number of rows) and if it differs by more than the same
-code differs from itself by, which every result records. Everything else is "~".
-Numbers that are exact differ if they are not the same.
+const compareLong = `Compare reports the differences between two results of ringbench run, or two results
+of ringbench clock. A timing differs only if the change is statistically significant
+(Mann-Whitney U test with Holm correction) and exceeds the noise between identical
+runs, which each result records. Other timings are marked "~". Exact numbers differ
+whenever they are unequal.
 
-It cannot see every difference. With --time 700ms, as internal/aatest measured on a
-shared host, lookups that do a tenth more work were shown in about half of the rows,
-and rarely for rings of 1000 nodes. A quieter machine may show more.
+Small regressions can go undetected. With --time 700ms on a shared host, 10% more work
+per lookup was detected in about half of the rows, and rarely for rings of 1000 nodes
+(measured by internal/aatest). A quieter machine may detect more.
 
-A time is shown and not judged if the machine was busy, if the processors differ,
-or if there are too few samples. If the keys differ, lookups are not judged, while
-the times to build, add and remove are; of the exact numbers only bytes are. No
-number is judged if the weights of the nodes differ, or the clocks. Of keys moved
-over the optimum neither less nor more is better: they are never judged; needless
-moves are.
+Some rows are shown but not judged better or worse:
+  - timings, if the machine was busy, the CPUs differ, or there are too few samples;
+  - lookup times and all exact numbers except bytes, if the keys differ (the times
+    to build, add and remove are still judged);
+  - all rows, if the node weights or the generated clocks differ;
+  - keys moved relative to the optimum, where neither direction is better (needless
+    moves are judged).
 
-With --fail-on 5% the command exits 8 if any row is worse by more than that. It
-exits 1 if no row could be judged, or none of the times: then it could not find
-out.
+With --fail-on 5%, compare exits 8 if any row is more than 5% worse. It exits 1 if the
+comparison is inconclusive because no row, or no timing, could be judged.
 
 `
 
@@ -53,16 +53,16 @@ func newCompareCommand(e *env) *cobra.Command {
 	c := &compareCommand{}
 	cmd := &cobra.Command{
 		Use:     "compare OLD NEW",
-		Short:   "which numbers of two results differ",
+		Short:   "compare two results and report significant differences",
 		Long:    compareLong + cli.ExitCodes,
 		Example: compareExample,
 		Args:    cobra.ExactArgs(2),
 		RunE:    func(_ *cobra.Command, args []string) error { return e.compare(c, args[0], args[1]) },
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&c.failOn, "fail-on", "", "exit 8 if a row is worse by more than this, such as 5% or 0.05")
-	flags.BoolVar(&c.all, "all", false, "list exact numbers that did not change, too")
-	flags.StringVar(&c.output, "output", "table", "what to print: table, json, csv or md")
+	flags.StringVar(&c.failOn, "fail-on", "", "exit 8 if any row is worse by more than this threshold, such as 5% or 0.05")
+	flags.BoolVar(&c.all, "all", false, "also list exact numbers that did not change")
+	flags.StringVar(&c.output, "output", "table", "output format: table, json, csv or md")
 	checkChoice(flags, "output", "table", "json", "csv", "md")
 	return cmd
 }
@@ -72,7 +72,7 @@ func share(text string) (float64, error) {
 	digits, percent := strings.CutSuffix(strings.TrimSpace(text), "%")
 	v, err := strconv.ParseFloat(strings.TrimSpace(digits), 64)
 	if err != nil || math.IsNaN(v) || math.IsInf(v, 0) || v < 0 {
-		return 0, fmt.Errorf("%q is no share; write 5%% or 0.05", text)
+		return 0, fmt.Errorf("invalid threshold %q; use a value such as 5%% or 0.05", text)
 	}
 	if percent {
 		v /= 100
@@ -131,7 +131,7 @@ func (e *env) unjudged(c *compareCommand, res *compare.Result) error {
 		none = plural(times, "time")
 	}
 	if none != "" {
-		return cli.Failedf("--fail-on %s: none of %s could be judged, so nothing is known of them", c.failOn, none)
+		return cli.Failedf("--fail-on %s: none of %s could be judged, so the comparison is inconclusive", c.failOn, none)
 	}
 	if blindTimes > 0 {
 		e.note("--fail-on %s: %d of %s could not be judged", c.failOn, blindTimes, plural(times, "time"))
@@ -168,12 +168,12 @@ func (e *env) printCompare(c *compareCommand, oldPath, newPath string, res *comp
 	switch c.output {
 	case "json":
 		return writeJSON(e.stdout, compareJSON{"compare", 1, oldPath, newPath, res, words, map[string]string{
-			"delta":   "fraction of old, 1 for a rise from 0; times at equal speed of the machine; the sign and better tell which way is good",
-			"p":       "probability of such a difference by chance, of the row alone",
-			"p_holm":  "the same, corrected for the number of rows",
-			"limit":   "what the logarithm of the ratio of two times must exceed",
+			"delta":   "change as a fraction of old, or 1 for an increase from 0; timings are adjusted for machine speed; better gives the good direction",
+			"p":       "p-value of this row alone",
+			"p_holm":  "p-value with Holm correction for the number of rows",
+			"limit":   "noise threshold for the logarithm of the ratio of two timings",
 			"verdict": "better, worse or ~",
-			"why":     "why a row is not judged; its verdict is ~ and says nothing",
+			"why":     "reason that a row is not judged; its verdict is then ~ and has no meaning",
 		}})
 	case "csv":
 		return e.compareCSV(res)
@@ -188,7 +188,7 @@ func (e *env) printCompare(c *compareCommand, oldPath, newPath string, res *comp
 	}
 	p := &printer{w: e.stdout}
 	if hidden > 0 {
-		words = append(words, fmt.Sprintf("%s did not change at all; --all lists them.", plural(hidden, "exact number")))
+		words = append(words, fmt.Sprintf("%s did not change; --all lists them.", plural(hidden, "exact number")))
 	}
 	for _, w := range append(words, res.Notes...) {
 		p.line("")
@@ -280,24 +280,24 @@ func compareWords(res *compare.Result) []string {
 		words = append(words, fmt.Sprintf("%d of %s could not be judged.", blind, plural(times, "time")))
 	}
 	if unjudged > 0 {
-		words = append(words, fmt.Sprintf("%s changed and cannot be called better or worse.", plural(unjudged, "exact number")))
+		words = append(words, fmt.Sprintf("%s changed but cannot be judged better or worse.", plural(unjudged, "exact number")))
 	}
 	rest := len(res.Rows) - blind - unjudged
 	switch {
 	case better+worse > 0:
-		words = append(words, fmt.Sprintf("Of %s %d are better and %d worse. The largest difference is %s, %s %s. A row that shows a difference without cause is to be expected in fewer than 1 of 100 comparisons.",
+		words = append(words, fmt.Sprintf("Of %s, %d are better and %d worse. The largest difference is %s, in %s %s. Fewer than 1 in 100 comparisons is expected to show a false positive.",
 			plural(len(res.Rows), "row"), better, worse, change(&largest), largest.Config, largest.Metric))
 	case rest == 0:
 	case len(words) > 0:
-		words = append(words, fmt.Sprintf("Of the rest nothing differs: %s, of which %d are times.", plural(rest, "row"), times-blind))
+		words = append(words, fmt.Sprintf("No other significant differences in %s, of which %d are timings.", plural(rest, "row"), times-blind))
 	default:
-		words = append(words, fmt.Sprintf("Nothing differs: %s, of which %d are times. What is left is within what chance and the same code explain.", plural(rest, "row"), times))
+		words = append(words, fmt.Sprintf("No significant differences in %s, of which %d are timings. All changes are within measurement noise.", plural(rest, "row"), times))
 	}
 	if len(words) > 1 {
 		words = []string{strings.Join(words, " ")}
 	}
 	if limits > 0.1 {
-		words = append(words, fmt.Sprintf("The least certain time would have to differ by %s to be called different.", percent(math.Expm1(limits))))
+		words = append(words, fmt.Sprintf("The noisiest timing would have to change by %s to be significant.", percent(math.Expm1(limits))))
 	}
 	return words
 }

@@ -63,12 +63,12 @@ func TestCompareThatJudgedNothing(t *testing.T) {
 		code        int
 		says, warns string
 	}{
-		{"all busy", "busy.json", 1, "26 of 26 times could not be judged. Of the rest nothing differs: 70 rows, of which 0 are times.", "none of 26 times could be judged"},
-		{"some busy", "partly.json", 0, "1 of 26 times could not be judged. Of the rest nothing differs: 95 rows, of which 25 are times.", "--fail-on 5%: 1 of 26 times could not be judged"},
-		{"some busy, one worse", "slower.json", 8, "1 of 26 times could not be judged. Of 96 rows 0 are better and 1 worse.", "jump nodes=10 lookup"},
+		{"all busy", "busy.json", 1, "26 of 26 times could not be judged. No other significant differences in 70 rows, of which 0 are timings.", "none of 26 times could be judged"},
+		{"some busy", "partly.json", 0, "1 of 26 times could not be judged. No other significant differences in 95 rows, of which 25 are timings.", "--fail-on 5%: 1 of 26 times could not be judged"},
+		{"some busy, one worse", "slower.json", 8, "1 of 26 times could not be judged. Of 96 rows, 0 are better and 1 worse.", "jump nodes=10 lookup"},
 		{"lookups of other keys", "keys.json", 0, "8 of 26 times could not be judged.", "8 of 26 times"},
-		{"all busy, exact numbers worse", "exact.json", 8, "26 of 26 times could not be judged. Of 96 rows 0 are better and 6 worse.", "6 rows worse"},
-		{"the same file", "result_a.json", 0, "Nothing differs: 96 rows, of which 26 are times.", ""},
+		{"all busy, exact numbers worse", "exact.json", 8, "26 of 26 times could not be judged. Of 96 rows, 0 are better and 6 worse.", "6 rows worse"},
+		{"the same file", "result_a.json", 0, "No significant differences in 96 rows, of which 26 are timings.", ""},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -107,7 +107,7 @@ func TestCompareOfExactNumbersThatJudgedNothing(t *testing.T) {
 		code        int
 		says        string
 	}{
-		{"other keys", "old.json new.json", 1, "--fail-on 5%: none of 18 rows could be judged, so nothing is known of them"},
+		{"other keys", "old.json new.json", 1, "--fail-on 5%: none of 18 rows could be judged, so the comparison is inconclusive"},
 		{"other keys, but memory needs none", "result_a.json bytes.json", 0, "--fail-on 5%: 6 of 12 exact numbers could not be judged"},
 		{"the same keys", "old.json same.json", 0, ""},
 	} {
@@ -132,7 +132,7 @@ func TestCompareDoesNotJudgeMovedKeys(t *testing.T) {
 	text := strings.Join(strings.Fields(stdout), " ")
 	for _, want := range []string{
 		"moved-add 0.29 1.00 +241.4 % exact ~ (1.00 is perfect, less is not better)",
-		"6 exact numbers changed and cannot be called better or worse. Of the rest nothing differs: 90 rows, of which 26 are times.",
+		"6 exact numbers changed but cannot be judged better or worse. No other significant differences in 90 rows, of which 26 are timings.",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("it does not say %q:\n%s", want, stdout)
@@ -151,7 +151,7 @@ func TestCompareNamesARiseFromZero(t *testing.T) {
 		r.Value = 5000
 	})
 	stdout, stderr := expect(t, 8, "compare --fail-on 100% result_a.json needless.json")
-	if want := "The largest difference is from 0 to 5,000, jump nodes=10 needless-add."; !strings.Contains(strings.Join(strings.Fields(stdout), " "), want) {
+	if want := "The largest difference is from 0 to 5,000, in jump nodes=10 needless-add."; !strings.Contains(strings.Join(strings.Fields(stdout), " "), want) {
 		t.Errorf("it does not say %q:\n%s", want, stdout)
 	}
 	if want := "jump nodes=10 needless-add: from 0 to 5,000"; !strings.Contains(stderr, want) {
@@ -167,10 +167,10 @@ func TestCompareSaysHowMuchTheLeastCertainTimeMustDiffer(t *testing.T) {
 	altered(t, "noisy.json", func(f *result.File) { f.Rows[0].Spread.Twins = math.Ln2 })
 	altered(t, "busy.json", func(f *result.File) { f.Rows[0].Spread.Twins, f.Rows[0].Busy = math.Ln2, true })
 	stdout, _ := expect(t, 0, "compare result_a.json noisy.json")
-	if want := "The least certain time would have to differ by 100.00 % to be called different."; !strings.Contains(strings.Join(strings.Fields(stdout), " "), want) {
+	if want := "The noisiest timing would have to change by 100.00 % to be significant."; !strings.Contains(strings.Join(strings.Fields(stdout), " "), want) {
 		t.Errorf("it does not say %q:\n%s", want, stdout)
 	}
-	if stdout, _ := expect(t, 0, "compare result_a.json busy.json"); strings.Contains(stdout, "would have to differ") {
+	if stdout, _ := expect(t, 0, "compare result_a.json busy.json"); strings.Contains(stdout, "would have to change") {
 		t.Errorf("a time that is not judged counts:\n%s", stdout)
 	}
 }

@@ -113,7 +113,7 @@ func (e *env) setGeneric(cmd *cobra.Command, f *pflag.Flag, file config, path st
 	if !usedElsewhere(cmd, f.Name, value) {
 		return err
 	}
-	e.note("%v; not used here", err)
+	e.note("%v; ignored for this command", err)
 	return nil
 }
 
@@ -173,7 +173,7 @@ func (e *env) readConfig(cmd *cobra.Command) (config, string, error) {
 		return nil, "", nil
 	}
 	if err == nil && info.Size() > configMax {
-		return nil, "", cli.Usagef("config %s: %d bytes; at most %d", path, info.Size(), configMax)
+		return nil, "", cli.Usagef("config %s: size of %d bytes exceeds the limit of %d", path, info.Size(), configMax)
 	}
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -186,7 +186,7 @@ func (e *env) readConfig(cmd *cobra.Command) (config, string, error) {
 		return nil, "", cli.Usagef("config %s: %w", path, err)
 	}
 	if _, err := dec.Token(); err != io.EOF {
-		return nil, "", cli.Usagef("config %s: text behind the JSON object; a file holds one", path)
+		return nil, "", cli.Usagef("config %s: unexpected data after the JSON object", path)
 	}
 	return file, path, nil
 }
@@ -217,15 +217,15 @@ func (c config) check(root *cobra.Command, path string) error {
 		sub := commands[name]
 		switch {
 		case isSection && sub == nil:
-			return cli.Usagef("config %s: no command is called %q", path, name)
+			return cli.Usagef("config %s: unknown command %q", path, name)
 		case !isSection && owned[name] && !known[name]:
-			return cli.Usagef("config %s: %q differs from command to command; put it in the section of one", path, name)
+			return cli.Usagef("config %s: %q has a different meaning in each command; move it to a command's section", path, name)
 		case !isSection && (!known[name] || !configurable(name)):
-			return cli.Usagef("config %s: no flag is called %q", path, name)
+			return cli.Usagef("config %s: unknown flag %q", path, name)
 		}
 		for flag := range section {
 			if !configurable(flag) || (sub.Flags().Lookup(flag) == nil && root.PersistentFlags().Lookup(flag) == nil) {
-				return cli.Usagef("config %s: %s has no flag called %q", path, name, flag)
+				return cli.Usagef("config %s: %s has no flag %q", path, name, flag)
 			}
 		}
 	}

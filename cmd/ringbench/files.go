@@ -53,7 +53,7 @@ func creatable(path string) error {
 	probe := func() error {
 		if info, err := os.Stat(path); err == nil {
 			if info.IsDir() {
-				return errors.New("it is a directory; name a file in it")
+				return errors.New("it is a directory; specify a file")
 			}
 			if !info.Mode().IsRegular() {
 				return nil // a device or a pipe, which opening would disturb

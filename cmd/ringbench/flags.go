@@ -178,7 +178,7 @@ func wholeNumber(text string) (string, error) {
 
 func duration(text string) (string, error) {
 	if _, err := time.ParseDuration(text); err != nil {
-		return "", errors.New("not a time; write 700ms, 5s or 2m")
+		return "", errors.New("invalid duration; use a value such as 700ms, 5s or 2m")
 	}
 	return text, nil
 }
@@ -197,7 +197,7 @@ func valueError(bad *pflag.InvalidValueError) error {
 	cause := bad.Unwrap()
 	var number *strconv.NumError
 	if errors.As(cause, &number) {
-		cause = fmt.Errorf("use a number that is not below 0 and not above %d", math.MaxInt)
+		cause = fmt.Errorf("use a number from 0 to %d", math.MaxInt)
 		if bad.GetFlag().Value.Type() == "uint64" {
 			cause = fmt.Errorf("use a whole number from 0 to %d", uint64(math.MaxUint64))
 		}
@@ -235,7 +235,7 @@ func (f *formatFlag) Set(format string) error {
 func addOutput(cmd *cobra.Command, formats ...string) {
 	flags := cmd.Flags()
 	choices := append([]string{"table"}, formats...)
-	flags.Var(&formatFlag{flags, "table"}, "output", "what to print: "+orList(choices))
+	flags.Var(&formatFlag{flags, "table"}, "output", "output format: "+orList(choices))
 	checkChoice(flags, "output", choices...)
 	all := append([]string{"output"}, formats...)
 	cmd.MarkFlagsMutuallyExclusive(all...)

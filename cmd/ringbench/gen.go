@@ -15,15 +15,15 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/keys"
 )
 
-const genLong = `Gen writes keys, one a line: those of a generator, or those that a format finds
-in a text. The same spec and seed give the same keys. Without --format, words,
-access and accesslog are written as the texts they are.
+const genLong = `Gen writes keys, one per line. It generates them, or extracts them from a text
+file. The same spec and seed always give the same keys. Without --format, the
+sources words, access and accesslog are written unparsed.
 
-A file is written whole or not at all; a name that ends in .gz is packed.
+The output file is written atomically, and compressed if its name ends in .gz.
 
-Sources of keys, for all commands; sizes may be 1000, 1e6, 10k or 2^20:
-  file:PATH                     a text, gzip or not; - is stdin; a name with a
-                                dot or a slash needs no file:
+Key sources, for all commands; sizes may be 1000, 1e6, 10k or 2^20:
+  file:PATH                     a text file, optionally gzipped; - is stdin; file:
+                                is optional if PATH contains a dot or a slash
   words                         104,334 English words
   access                        an access log of 45,000 lines
   uniform:n=,len=               random keys of len letters
@@ -31,15 +31,15 @@ Sources of keys, for all commands; sizes may be 1000, 1e6, 10k or 2^20:
   uuid:n=                       random UUIDs
   zipf:n=,s=,distinct=          popularity 1/rank^s, any s > 0
   hotspot:n=,hot=,share=,distinct=
-                                hot keys take a share of all
+                                hot keys receive the given share of requests
   accesslog:n=                  an access log of n lines
 
-Formats of a text:
-  lines                         a key a line
-  combined:path                 an access log; or uri, host, user, agent
-  json:.user.id                 a field of JSON, an object a line
-  csv:name or csv:2             a column by name, with a header, or by number
-Without a format, an access log is recognized, anything else is lines.
+Input formats:
+  lines                         one key per line
+  combined:path                 an access log field: path, uri, host, user or agent
+  json:.user.id                 a field of newline-delimited JSON
+  csv:name or csv:2             a column, by header name or by number
+By default, access logs are detected and any other input is read as lines.
 
 `
 
@@ -58,14 +58,14 @@ func newGenCommand(e *env) *cobra.Command {
 	g := &genCommand{}
 	cmd := &cobra.Command{
 		Use:     "gen --keys SPEC",
-		Short:   "write keys, one a line",
+		Short:   "generate or extract keys, one per line",
 		Long:    genLong + cli.ExitCodes,
 		Example: genExample,
 		Args:    cobra.NoArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return e.gen(cmd.Context(), g) },
 	}
 	g.keys.add(cmd.Flags(), "")
-	cmd.Flags().StringVarP(&g.out, "out", "o", "", "`file` to write; stdout by default, or if it is -")
+	cmd.Flags().StringVarP(&g.out, "out", "o", "", "output `file`; stdout if omitted or -")
 	annotate(cmd, annotateOwn, "yes", "out")
 	markRequired(cmd, "keys")
 	return cmd
@@ -147,7 +147,7 @@ func (g *genWriter) write(ctx context.Context, w io.Writer) error {
 	progress.Done()
 	g.env.explainRead(g.source, g.flags.format, skips)
 	if broken > 0 {
-		return cli.Failedf("%s: %s hold a line end and cannot be written one a line", g.source.Name(), plural(int(broken), "key"))
+		return cli.Failedf("%s: cannot write one key per line: found a line break in %s", g.source.Name(), plural(int(broken), "key"))
 	}
 	return nil
 }

@@ -23,15 +23,15 @@ type keyFlags struct {
 
 // add defines --keys, --format, --time-field and --seed.
 func (k *keyFlags) add(flags *pflag.FlagSet, spec string) {
-	flags.StringVar(&k.spec, "keys", spec, "where keys come from: "+keys.Sources+"; gen --help explains them")
+	flags.StringVar(&k.spec, "keys", spec, "key source: "+keys.Sources+"; see gen --help")
 	k.addReading(flags)
 }
 
 // addReading defines --format, --time-field and --seed.
 func (k *keyFlags) addReading(flags *pflag.FlagSet) {
-	flags.StringVar(&k.format, "format", "", "how a text holds keys: "+keys.Formats+"; auto finds out")
-	flags.StringVar(&k.time, "time-field", "", "the JSON `field` or CSV column that holds a record's time")
-	flags.Uint64Var(&k.seed, "seed", 1, "seed of generated keys")
+	flags.StringVar(&k.format, "format", "", "input format: "+keys.Formats+"; auto detects the format")
+	flags.StringVar(&k.time, "time-field", "", "JSON `field` or CSV column that contains each record's timestamp")
+	flags.Uint64Var(&k.seed, "seed", 1, "random seed for generated keys")
 }
 
 // keySource parses the flags without reading anything. A format that is meant
@@ -85,7 +85,7 @@ func (e *env) loadKeys(ctx context.Context, k keyFlags) (*keys.Set, error) {
 func (e *env) explainRead(source *keys.Source, format string, skips keys.Skips) {
 	skips.Explain(e.stderr, "ringbench: ", source.Name())
 	if format == "" && source.File() && source.Format() == "combined:path" {
-		e.note("%s looks like an access log: taking request paths; --format lines takes whole lines", source.Name())
+		e.note("%s looks like an access log: using request paths as keys; --format lines uses whole lines", source.Name())
 	}
 }
 
@@ -98,9 +98,9 @@ type ringFlags struct {
 
 // add defines --layout, --points and --probes.
 func (r *ringFlags) add(flags *pflag.FlagSet) {
-	flags.StringVar(&r.layout, "layout", "", "layout of a topology that does not state it: v1 or clusterluck (default v1)")
-	flags.IntVar(&r.points, "points", 0, "points per unit of weight of a topology that does not state them (default 160; for what clusterluck prints, 54)")
-	flags.IntVar(&r.probes, "probes", 0, "probes of a lookup of a topology that does not state them (default 1)")
+	flags.StringVar(&r.layout, "layout", "", "ring layout, if the topology does not specify it: v1 or clusterluck (default v1)")
+	flags.IntVar(&r.points, "points", 0, "points (virtual nodes) per unit of weight, if the topology does not specify them (default 160, or 54 for clusterluck output)")
+	flags.IntVar(&r.probes, "probes", 0, "probes per lookup, if the topology does not specify them (default 1)")
 }
 
 // loadTopology reads a topology, says on stderr what it had to assume, and
@@ -140,7 +140,7 @@ func onceStdin(inputs ...string) error {
 		}
 	}
 	if n > 1 {
-		return cli.Usagef("stdin can be read once; give the others as files")
+		return cli.Usagef("only one input can be stdin; pass the others as files")
 	}
 	return nil
 }

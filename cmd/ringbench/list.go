@@ -12,8 +12,8 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/report"
 )
 
-const listLong = `List shows the algorithms with when to use them and what they cannot do, the
-sources of keys, and the metrics with their units.
+const listLong = `List shows the algorithms with their uses and limitations, the key sources, and
+the metrics with their units.
 
 `
 
@@ -25,7 +25,7 @@ func newListCommand(e *env) *cobra.Command {
 	var output string
 	cmd := &cobra.Command{
 		Use:       "list [algorithms|keys|metrics]",
-		Short:     "algorithms, key sources, metrics",
+		Short:     "list the algorithms, key sources and metrics",
 		Long:      listLong + cli.ExitCodes,
 		Example:   listExample,
 		Args:      cobra.MatchAll(cobra.MaximumNArgs(1), cobra.OnlyValidArgs),
@@ -34,7 +34,7 @@ func newListCommand(e *env) *cobra.Command {
 			return e.list(strings.Join(args, ""), output)
 		},
 	}
-	cmd.Flags().StringVar(&output, "output", "table", "what to print: table or json")
+	cmd.Flags().StringVar(&output, "output", "table", "output format: table or json")
 	checkChoice(cmd.Flags(), "output", "table", "json")
 	return cmd
 }
@@ -127,7 +127,7 @@ func (e *env) printList(l listJSON) error {
 			p.line("  %s", k)
 		}
 		p.line("")
-		p.line("Formats of keys in a text (--format)")
+		p.line("Input formats (--format)")
 		for _, f := range l.Formats {
 			p.line("  %s", f)
 		}
@@ -139,8 +139,8 @@ func (e *env) printList(l listJSON) error {
 		return p.err
 	}
 	for i, part := range []struct{ of, head string }{
-		{"run", "Metrics (--only takes the group; less is better, but of moved: there 1.00 is perfect)"},
-		{"clock", "Metrics of ringbench clock (--only takes the group; less is better)"},
+		{"run", "Metrics (--only selects groups; lower is better, except for moved, where 1.00 is ideal)"},
+		{"clock", "Metrics of ringbench clock (--only selects groups; lower is better)"},
 	} {
 		if i > 0 {
 			p.line("")

@@ -16,18 +16,18 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-const planLong = `Plan tells what moves when one set of nodes takes the place of another: the
-exact share of all keys, the least that any placement must move for these
-weights, and who gives how much to whom. With --keys it counts how many of your
-keys move, checks that count against the exact share, and names the hot keys
-that are hit. With several probes a change of weights leaves only an estimate of
-the share, and no check.
+const planLong = `Plan shows which keys move when the topology changes. It reports the exact share
+of keys that move, the minimum that any placement must move for these weights, and
+the flows between nodes. With --keys, it also counts how many of your keys move,
+checks that count against the exact share, and lists the affected hot keys. If
+weights change on a ring with several probes, the share is an estimate and is not
+checked.
 
-A topology is text, "id [weight] [zone]" a line with # comments, or JSON:
-{"nodes": ["a", {"id": "b", "weight": 2}], "options": {"points": 160}}. What
-hashring encodes and what clusterluck inspect, nodes and weights print is read
-as it is. "-" is stdin. A cluster gives a node weight 3 and 54 points for each
-unit of weight: for a text of its nodes write "id 3" and add --points 54.
+A topology is a text file with "id [weight] [zone]" on each line and # comments, or
+JSON: {"nodes": ["a", {"id": "b", "weight": 2}], "options": {"points": 160}}. Plan
+also reads a ring encoded by hashring, and the output of clusterluck inspect, nodes
+and weights. "-" is stdin. A cluster defaults to weight 3 and 54 points (virtual
+nodes) per unit of weight: to model one, write "id 3" and add --points 54.
 
 `
 
@@ -49,7 +49,7 @@ func newPlanCommand(e *env) *cobra.Command {
 	p := &planCommand{}
 	cmd := &cobra.Command{
 		Use:     "plan --from FILE --to FILE",
-		Short:   "what moves when the nodes change, exactly and for your keys",
+		Short:   "show which keys move when the topology changes",
 		Long:    planLong + cli.ExitCodes,
 		Example: planExample,
 		Args:    cobra.NoArgs,
@@ -57,10 +57,10 @@ func newPlanCommand(e *env) *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&p.from, "from", "", "topology `file` before the change")
-	flags.StringVar(&p.to, "to", "", "topology `file` after it")
+	flags.StringVar(&p.to, "to", "", "topology `file` after the change")
 	p.keys.add(flags, "")
 	p.ring.add(flags)
-	flags.IntVar(&p.top, "top", 10, "how many flows and hot keys to list")
+	flags.IntVar(&p.top, "top", 10, "number of flows and hot keys to list")
 	flags.BoolVar(&p.json, "json", false, "print JSON: all nodes and flows, and the --top hot keys")
 	checkRange(flags, "top", 1, math.MaxInt)
 	addOutput(cmd, "json")
@@ -101,7 +101,7 @@ func (e *env) plan(cmd *cobra.Command, p *planCommand) error {
 	result, err := plan.Make(cmd.Context(), oldRing.Snapshot(), newRing.Snapshot(), from.Name, to.Name, set, p.top, progress.Add)
 	progress.Done()
 	if errors.Is(err, hashring.ErrOptions) {
-		return cli.Usagef("%s and %s place keys by different rules: %w; give both one layout and one number of probes, with --layout or --probes if the files leave it open",
+		return cli.Usagef("%s and %s use different placement rules: %w; both need the same layout and number of probes; set --layout or --probes if the files omit them",
 			from.Name, to.Name, err)
 	}
 	if err != nil {
@@ -123,13 +123,13 @@ type planJSON struct {
 
 func planUnits() map[string]string {
 	return map[string]string{
-		"moved_share":        "of all keys, 0 to 1; less is better",
-		"optimum_share":      "of all keys, 0 to 1; what moved_share is measured against",
-		"moved_over_optimum": "ratio; 1 is perfect; below 1 by the luck of uneven arcs; 0 if nothing must move",
-		"needless_share":     "of all keys, 0 to 1; must be 0; null with several probes",
+		"moved_share":        "fraction of all keys, 0 to 1; lower is better",
+		"optimum_share":      "fraction of all keys, 0 to 1; the baseline for moved_share",
+		"moved_over_optimum": "ratio; 1 is ideal; can be below 1 because arcs are uneven; 0 if no key has to move",
+		"needless_share":     "fraction of all keys, 0 to 1; must be 0; null with several probes",
 		"flows":              "shares of all keys, 0 to 1",
-		"nodes":              "shares of all keys, 0 to 1; weight 0 is an absent node",
-		"keys":               "counts of keys; shares of these keys, 0 to 1; null checks where moved_is_exact is false",
+		"nodes":              "shares of all keys, 0 to 1; weight 0 means that the node is absent",
+		"keys":               "key counts, and shares of these keys, 0 to 1; checks are null if moved_is_exact is false",
 	}
 }
 
@@ -149,10 +149,10 @@ func writePlan(w io.Writer, p *plan.Plan, top int, seed uint64) error {
 	if !p.Exact {
 		exact = "estimate: weights changed with several probes"
 	}
-	t.line("moved     %9s  of all keys (%s); less is better", percent(p.Moved), exact)
-	t.line("optimum   %9s  the least that any placement exactly even by weight must move", percent(p.Optimum))
+	t.line("moved     %9s  of all keys (%s); lower is better", percent(p.Moved), exact)
+	t.line("optimum   %9s  the minimum for a placement that exactly follows the weights", percent(p.Optimum))
 	if p.Optimum > 0 {
-		t.line("ratio     %9.2f  moved / optimum; 1.00 is perfect, below 1 is the luck of uneven arcs", p.Ratio)
+		t.line("ratio     %9.2f  moved / optimum; 1.00 is ideal, and uneven arcs can give less", p.Ratio)
 	}
 	if p.Needless != nil {
 		t.line("needless  %9s  between nodes that did not change; must be 0", percent(*p.Needless))
@@ -242,7 +242,7 @@ func planFlows(t *printer, p *plan.Plan, top int) {
 		table = append(table, []string{f.From, f.To, percent(f.Share)})
 	}
 	t.table(table, "llr")
-	t.more(len(p.Flows)-(len(table)-1), "flow", ", together "+percent(rest))
+	t.more(len(p.Flows)-(len(table)-1), "flow", ", totaling "+percent(rest))
 	t.line("")
 }
 
@@ -256,7 +256,7 @@ func planKeys(t *printer, p *plan.Plan, seed uint64) {
 	if k.Total != k.Distinct {
 		t.line("all moved       %s of %s = %s; %s", report.Group(k.MovedTotal), report.Group(k.Total), percent(ratio(k.MovedTotal, k.Total)), checkText(p, k.TotalCheck))
 		if p.Exact {
-			t.line("  popularity makes them as uneven as %s equally frequent keys, which widens that bound",
+			t.line("  skewed popularity widens that margin: the effective sample size is %s keys",
 				report.Group(k.Effective))
 		}
 	}
@@ -288,9 +288,9 @@ func checkText(p *plan.Plan, c *plan.Check) string {
 		return fmt.Sprintf("exact %s; too few keys to compare", percent(c.Exact))
 	}
 	if !c.Agrees {
-		verdict = "DISAGREES: the keys are no even sample"
+		verdict = "DISAGREES: the keys are not a uniform sample"
 	}
-	return fmt.Sprintf("exact %s +- %s by chance: %s", percent(c.Exact), percent(c.Bound), verdict)
+	return fmt.Sprintf("exact %s +- %s sampling error: %s", percent(c.Exact), percent(c.Bound), verdict)
 }
 
 // planVerdict says in words what follows.
@@ -298,9 +298,9 @@ func planVerdict(p *plan.Plan) string {
 	if p.Moved == 0 {
 		return "Nothing moves: both topologies give every key the same owner."
 	}
-	s := fmt.Sprintf("%s of all keys move, against %s for a perfectly even placement.", percent(p.Moved), percent(p.Optimum))
+	s := fmt.Sprintf("%s of all keys move, compared with %s for a perfectly even placement.", percent(p.Moved), percent(p.Optimum))
 	if p.Optimum == 0 {
-		s = fmt.Sprintf("%s of all keys move although the weights ask for none.", percent(p.Moved))
+		s = fmt.Sprintf("%s of all keys move, although the weights require no moves.", percent(p.Moved))
 	}
 	if p.Needless != nil && *p.Needless > 0 {
 		s += fmt.Sprintf(" %s move needlessly.", percent(*p.Needless))
@@ -323,7 +323,7 @@ func planVerdict(p *plan.Plan) string {
 	case 0:
 		return s + fmt.Sprintf(" Of the %s, none moves.", hottest)
 	case 1:
-		return s + fmt.Sprintf(" Of the %s, 1 moves, with %s of all requests.", hottest, percent(share))
+		return s + fmt.Sprintf(" Of the %s, 1 moves, accounting for %s of all requests.", hottest, percent(share))
 	}
-	return s + fmt.Sprintf(" Of the %s, %d move, with %s of all requests.", hottest, hit, percent(share))
+	return s + fmt.Sprintf(" Of the %s, %d move, accounting for %s of all requests.", hottest, hit, percent(share))
 }

@@ -45,7 +45,7 @@ func TestLongWorkTellsTheTimeLeft(t *testing.T) {
 	}{
 		{"keys of a file", "gen --keys long.txt", []string{"keys, ", "s left"}, nil, io.Discard},
 		{"a log that is made", "gen --keys accesslog:n=2e4", []string{"keys, ", "s left"}, nil, io.Discard},
-		{"stdin", "plan --from old.txt --to new.txt --keys -", []string{"keys, ", " so far, ", " a second"}, strings.NewReader(input), io.Discard},
+		{"stdin", "plan --from old.txt --to new.txt --keys -", []string{"keys, ", " so far, ", " per second"}, strings.NewReader(input), io.Discard},
 		{"keys on the same terminal", "gen --keys long.txt", nil, nil, &screen{}},
 	}
 	for _, tt := range tests {

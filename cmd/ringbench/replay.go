@@ -18,24 +18,24 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-const replayLong = `Replay sends a trace of keys through a ring, in order, and tells the load of
-every node over time: how uneven it is in each window, and what moves when a
-node comes, goes or changes weight.
+const replayLong = `Replay routes a trace of keys through a ring, in order, and shows each node's load
+over time: the imbalance in each window, and the keys that move when a node joins,
+leaves or changes weight.
 
-A churn file has one JSON object a line; "at" is a number of keys, a time, or a
+A churn file has one JSON object per line. "at" is a number of keys, a time, or a
 duration since the first key:
 
   {"at": 20000, "op": "add", "id": "d", "weight": 2}
   {"at": "2025-03-03T12:00:00Z", "op": "remove", "id": "a"}
   {"at": "90m", "op": "weight", "id": "b", "weight": 3}
 
-With --bounded C no node gets more than C times its fair share of the requests
-under way, rounded up to a whole request: a key whose owner is full goes to the
-next node that is not. A request is under way until --in-flight later ones have
-begun.
+--bounded C enables consistent hashing with bounded loads. Each node is limited to
+C times its fair share of the requests in flight, rounded up. If a key's owner is
+full, the request goes to the next node with capacity. A request stays in flight
+until --in-flight later requests have started.
 
-Load is compared with the fair load, which is what a node would get exactly by
-its weight; 1.00 is perfect.
+Load is reported relative to the node's fair share, which is proportional to its
+weight; 1.00 is ideal.
 
 `
 
@@ -66,24 +66,24 @@ func newReplayCommand(e *env) *cobra.Command {
 	r := &replayCommand{}
 	cmd := &cobra.Command{
 		Use:     "replay --trace KEYS --topology FILE",
-		Short:   "load per node over time, for a trace of your keys",
+		Short:   "replay a trace of keys and show each node's load over time",
 		Long:    replayLong + cli.ExitCodes,
 		Example: replayExample,
 		Args:    cobra.NoArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return e.replay(cmd, r) },
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&r.keys.spec, "trace", "", "the keys, in order: "+keys.Sources)
+	flags.StringVar(&r.keys.spec, "trace", "", "key source to replay, in order: "+keys.Sources)
 	r.keys.addReading(flags)
-	flags.StringVar(&r.topology, "topology", "", "topology `file` at the start; see plan --help")
-	flags.StringVar(&r.churn, "churn", "", "`file` of changes to the nodes")
-	flags.StringVar(&r.window, "window", "", "keys (5k) or time (15m) of a window (default: a tenth of the keys)")
-	flags.Float64Var(&r.bounded, "bounded", 0, "bound of a node's load over its fair load, such as 1.25; 0 is no bound")
-	flags.IntVar(&r.inFlight, "in-flight", 1000, "requests under way at once, with --bounded")
+	flags.StringVar(&r.topology, "topology", "", "initial topology `file`; see plan --help")
+	flags.StringVar(&r.churn, "churn", "", "`file` of topology changes")
+	flags.StringVar(&r.window, "window", "", "window size, in keys (5k) or as a duration (15m) (default: a tenth of the keys)")
+	flags.Float64Var(&r.bounded, "bounded", 0, "maximum load of a node relative to its fair share, such as 1.25; 0 means unbounded")
+	flags.IntVar(&r.inFlight, "in-flight", 1000, "number of concurrent requests, with --bounded")
 	r.ring.add(flags)
-	flags.IntVar(&r.top, "top", 20, "how many windows, nodes and events to list")
-	flags.BoolVar(&r.json, "json", false, "print JSON: everything, not only the top")
-	flags.BoolVar(&r.csv, "csv", false, "print CSV: a line for each window and node")
+	flags.IntVar(&r.top, "top", 20, "number of windows, nodes and events to list")
+	flags.BoolVar(&r.json, "json", false, "print the full result as JSON, ignoring --top")
+	flags.BoolVar(&r.csv, "csv", false, "print CSV, with one row per window and node")
 	checkRange(flags, "top", 1, math.MaxInt)
 	checkRange(flags, "in-flight", 1, 1e8)
 	checkFloat(flags, "bounded", "1 to 1e6, such as 1.25, or 0 for no bound", func(v float64) bool {
@@ -126,7 +126,7 @@ func (e *env) replay(cmd *cobra.Command, r *replayCommand) error {
 		return err
 	}
 	for _, late := range result.Late {
-		e.note("%s:%d: %s %q comes after the end of the trace and was not applied", r.churn, late.Line, late.Op, late.ID)
+		e.note("%s:%d: %s %q is after the end of the trace and was not applied", r.churn, late.Line, late.Op, late.ID)
 	}
 	switch {
 	case r.json:
@@ -160,7 +160,7 @@ func (r *replayCommand) config() (replay.Config, error) {
 	}
 	span, err := time.ParseDuration(r.window)
 	if err != nil || span <= 0 {
-		return c, cli.Usagef("--window %q: want a number of keys, such as 5k, or a time, such as 15m", r.window)
+		return c, cli.Usagef("--window %q: want a number of keys, such as 5k, or a duration, such as 15m", r.window)
 	}
 	c.Span = span
 	return c, nil
@@ -194,11 +194,11 @@ type replayJSON struct {
 
 func replayUnits() map[string]string {
 	return map[string]string{
-		"load":          "keys; nearer to fair is better",
-		"fair":          "keys a node would get exactly by its weight",
-		"over_fair":     "ratio of load to fair load; 1 is perfect, less is better",
-		"moved_share":   "of all keys, 0 to 1; less is better",
-		"diverted_keys": "keys; less is better",
+		"load":          "keys; closer to fair is better",
+		"fair":          "keys that a node would receive in exact proportion to its weight",
+		"over_fair":     "ratio of load to fair load; 1 is ideal, lower is better",
+		"moved_share":   "fraction of all keys, 0 to 1; lower is better",
+		"diverted_keys": "keys; lower is better",
 		"window_ns":     "nanoseconds",
 	}
 }

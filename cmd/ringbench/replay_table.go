@@ -12,7 +12,7 @@ import (
 // writeReplay prints a replay for a person.
 func writeReplay(t *printer, r *replay.Result, top int) {
 	if r.Bound > 0 {
-		t.line("bounded at %.2f with %s under way; %s of %s went past a full owner (%s)", r.Bound, plural(r.InFlight, "request"),
+		t.line("bounded at %.2f with %s in flight; %s of %s were diverted from a full owner (%s)", r.Bound, plural(r.InFlight, "request"),
 			report.Group(r.Diverted), plural(r.Keys, "key"), percent(float64(r.Diverted)/float64(max(r.Keys, 1))))
 	}
 	t.line("")
@@ -25,7 +25,7 @@ func writeReplay(t *printer, r *replay.Result, top int) {
 func replayWindows(t *printer, r *replay.Result, top int) {
 	header, align := []string{"window", "from", "keys", "busiest", "peak/fair", ""}, "rrrlrl"
 	if r.Bound > 0 {
-		header, align = []string{"window", "from", "keys", "busiest", "peak/fair", "unbounded", "past owner", ""}, "rrrlrrrl"
+		header, align = []string{"window", "from", "keys", "busiest", "peak/fair", "unbounded", "diverted", ""}, "rrrlrrrl"
 	}
 	most := 0.0
 	for _, w := range r.Windows {
@@ -55,7 +55,7 @@ func replayEvents(t *printer, r *replay.Result, top int) {
 	if len(r.Events) == 0 {
 		return
 	}
-	table := [][]string{{"at", "event", "moved", "of distinct keys", "of keys to come"}}
+	table := [][]string{{"at", "event", "moved", "of distinct keys", "of remaining keys"}}
 	for i, c := range r.Events {
 		if i >= top {
 			break
@@ -131,7 +131,7 @@ func replayVerdict(r *replay.Result) string {
 		for _, c := range r.Events {
 			moved += c.MovedShare
 		}
-		s += fmt.Sprintf(" The %s moved %s of all keys in sum.", plural(len(r.Events), "event"), percent(moved))
+		s += fmt.Sprintf(" The %s moved %s of all keys in total.", plural(len(r.Events), "event"), percent(moved))
 	}
 	return s
 }

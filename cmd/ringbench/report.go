@@ -11,13 +11,12 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/report"
 )
 
-const reportLong = `Report turns results of ringbench run or clock into a page, a table or data. The
-name of the file that -o names decides the format, unless --output does: .html is
-one page with plots and tables that needs no network, .md Markdown, .csv, .bench
-or .txt the benchmark format of Go that benchstat reads, .json, .svg and .png one
-plot, which --plot chooses.
+const reportLong = `Report converts results of ringbench run or clock to another format. Unless --output
+is set, the extension of the -o file selects the format: .html (a self-contained page
+with plots and tables), .md, .csv, .json, .bench or .txt (the Go benchmark format, for
+benchstat), or .svg or .png (a single plot, selected by --plot).
 
-An existing file is replaced whole; if writing fails it stays as it was.
+An existing file is replaced atomically, and is left unchanged if writing fails.
 
 `
 
@@ -38,19 +37,19 @@ func newReportCommand(e *env) *cobra.Command {
 	r := &reportCommand{}
 	cmd := &cobra.Command{
 		Use:     "report RESULT...",
-		Short:   "results as a page, a table or data",
+		Short:   "convert results to HTML, Markdown, CSV, benchstat input or a plot",
 		Long:    reportLong + cli.ExitCodes,
 		Example: reportExample,
 		Args:    cobra.MinimumNArgs(1),
 		RunE:    func(_ *cobra.Command, args []string) error { return e.report(r, args) },
 	}
 	flags := cmd.Flags()
-	flags.StringVarP(&r.out, "out", "o", "", "`file` to write; stdout by default, or if it is -")
+	flags.StringVarP(&r.out, "out", "o", "", "output `file`; stdout if omitted or -")
 	flags.StringVar(&r.output, "output", "", "format: "+strings.Join(reportFormats(), ", "))
 	annotate(cmd, annotateOwn, "yes", "out")
 	annotate(cmd, annotateInstead, "out", "output") // the name of a file says its format
 	checkChoice(flags, "output", reportFormats()...)
-	flags.StringVar(&r.plot, "plot", "", "what an svg or png shows: a metric of ringbench list metrics; lookup by default, or clock-encode")
+	flags.StringVar(&r.plot, "plot", "", "metric to plot in svg or png output; see ringbench list metrics (default lookup, or clock-encode)")
 	return cmd
 }
 
@@ -70,7 +69,7 @@ func (r *reportCommand) format() (string, error) {
 	}
 	format := byName[strings.ToLower(filepath.Ext(r.out))]
 	if format == "" {
-		return "", cli.Usagef("-o %s: the name tells no format; end it in .html, .md, .csv, .bench, .json, .svg or .png, or add --output", r.out)
+		return "", cli.Usagef("-o %s: cannot infer the format from the file name; use .html, .md, .csv, .bench, .json, .svg or .png, or set --output", r.out)
 	}
 	return format, nil
 }

@@ -109,17 +109,17 @@ func (e *env) progress(what string, total int64) *cli.Progress {
 	return cli.NewProgress(e.stderr, what, total)
 }
 
-const rootLong = `ringbench tells which placement of keys on nodes to use, with how many points,
-and what will move, measured on your own keys. It measures vector clocks as well.
+const rootLong = `ringbench benchmarks consistent hashing algorithms on your own keys. Use it to choose
+an algorithm and a number of points (virtual nodes), and to predict which keys a
+topology change will move. It also benchmarks vector clocks.
 
-Flags may also be set by the environment and by a JSON config file, for one
-command or for all. The first of these counts: the command line,
-RINGBENCH_<COMMAND>_<FLAG> with "_" for "-", the section of the command in the
-file, RINGBENCH_<FLAG>, the top of the file: {"seed": 7, "run": {"nodes": [10]}}.
-A value for all commands is left out where a command cannot use it. Files to
-write, verify --count, and --only and --budget of clock are never set for all. The
-file is named by --config or RINGBENCH_CONFIG, else it is ringbench/config.json in
-the user's config directory.
+Flags can also be set in the environment or in a JSON config file, for one command or
+for all. In order of precedence: the command line, RINGBENCH_<COMMAND>_<FLAG> (with
+"_" for "-"), the command's section of the file, RINGBENCH_<FLAG>, and the top level
+of the file, as in {"seed": 7, "run": {"nodes": [10]}}. A command ignores a global
+value that is invalid for it. Output files, verify --count, and clock's --only and
+--budget can be set only per command. The config file is --config, RINGBENCH_CONFIG,
+or ringbench/config.json in the user's config directory.
 
 `
 
@@ -132,7 +132,7 @@ const rootExample = `  ringbench run
 func newRoot(e *env) *cobra.Command {
 	root := &cobra.Command{
 		Use:               "ringbench",
-		Short:             "measure placements of keys on nodes, and vector clocks",
+		Short:             "benchmark consistent hashing algorithms and vector clocks",
 		Long:              rootLong + cli.ExitCodes,
 		Example:           rootExample,
 		Version:           buildinfo.String(),
@@ -145,7 +145,7 @@ func newRoot(e *env) *cobra.Command {
 	root.SetVersionTemplate("ringbench {{.Version}}\n")
 	root.SetFlagErrorFunc(flagError)
 	flags := root.PersistentFlags()
-	flags.StringVar(&e.color, "color", "auto", "colour and progress: auto, always or never")
+	flags.StringVar(&e.color, "color", "auto", "when to use color and show progress: auto, always or never")
 	flags.StringVar(&e.configPath, "config", "", "config `file` (JSON)")
 
 	checkChoice(flags, "color", "auto", "always", "never")
@@ -218,7 +218,7 @@ func needless(cmd *cobra.Command) error {
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		for _, with := range f.Annotations[annotateWith] {
 			if bad == nil && f.Changed && !cmd.Flags().Changed(with) {
-				bad = cli.Usagef("--%s goes with --%s: add that, or drop --%s", f.Name, with, f.Name)
+				bad = cli.Usagef("--%s requires --%s: add it, or remove --%s", f.Name, with, f.Name)
 			}
 		}
 	})

@@ -19,18 +19,18 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-const runLong = `Run measures placements on your keys: lookup time, evenness of load, what moves
-when nodes join, leave or change weight, build time, memory and replicas. It
-prints the seed first and says last, in words, what follows and how sure that is.
+const runLong = `Run benchmarks placement algorithms on your keys. It measures lookup time, load
+balance, the keys moved when nodes join, leave or change weight, build time, memory
+and replica selection. The output starts with the seed, and ends with a summary of
+the findings and their reliability.
 
-Times count only batches during which nothing else slowed the processor down. If
-there are too few of those, it measures longer, up to --patience. Even on a quiet
-machine timing takes twice --time for each placement: the 15 of a run with default
-flags take 12 seconds.
+Timings exclude batches that were disturbed by other load on the CPU. If too few
+batches remain, run keeps measuring for up to --patience. Even on a quiet machine,
+timing takes twice --time per placement: 12 seconds for the 15 default placements.
 
-A budget file holds limits: {"limits": [{"algo": "ring", "metric": "lookup",
-"max": 50}, {"metric": "needless-*", "max": 0}]}. Patterns take *, nodes, points
-and probes take numbers. The run exits 8 if a limit is broken.
+A budget file sets limits: {"limits": [{"algo": "ring", "metric": "lookup",
+"max": 50}, {"metric": "needless-*", "max": 0}]}. algo and metric accept * as a
+wildcard; nodes, points and probes are numbers. Run exits 8 if a limit is exceeded.
 
 `
 
@@ -58,23 +58,23 @@ func newRunCommand(e *env) *cobra.Command {
 	r := &runCommand{}
 	cmd := &cobra.Command{
 		Use:     "run",
-		Short:   "measure placements on your keys",
+		Short:   "benchmark placement algorithms on your keys",
 		Long:    runLong + cli.ExitCodes,
 		Example: runExample,
 		Args:    cobra.NoArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return e.runBenchmarks(cmd.Context(), r) },
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&r.algos, "algo", "ring,jump,rendezvous,maglev", "algorithms, or all; see ringbench list")
-	flags.StringSliceVar(&r.nodes, "nodes", []string{"10", "100", "1000"}, "numbers of nodes")
-	flags.StringSliceVar(&r.points, "points", []string{"160"}, "points per unit of weight, of rings")
-	flags.StringSliceVar(&r.probes, "probes", []string{"1", "2"}, "probes of a lookup, of rings")
+	flags.StringVar(&r.algos, "algo", "ring,jump,rendezvous,maglev", "algorithms to measure, or all; see ringbench list")
+	flags.StringSliceVar(&r.nodes, "nodes", []string{"10", "100", "1000"}, "cluster sizes, in nodes")
+	flags.StringSliceVar(&r.points, "points", []string{"160"}, "points (virtual nodes) per unit of weight, for rings")
+	flags.StringSliceVar(&r.probes, "probes", []string{"1", "2"}, "probes per lookup, for rings")
 	r.keys.add(flags, "words")
-	flags.IntVar(&r.replicas, "rf", 3, "nodes in a preference list")
-	flags.IntVar(&r.zones, "zones", 3, "zones that nodes are dealt to in turn")
-	flags.StringVar(&r.weights, "weights", "", "weights of nodes: "+topology.WeightsHelp)
+	flags.IntVar(&r.replicas, "rf", 3, "replication factor: the number of nodes in a preference list")
+	flags.IntVar(&r.zones, "zones", 3, "number of zones; nodes are assigned round-robin")
+	flags.StringVar(&r.weights, "weights", "", "node weights: "+topology.WeightsHelp)
 	r.benchFlags.add(cmd, 400*time.Millisecond, "lookup,balance,moved,build,memory,replicas")
-	flags.Float64Var(&r.slowdown, "slowdown", 1, "factor by which timed lookups do too much, to test compare")
+	flags.Float64Var(&r.slowdown, "slowdown", 1, "artificial slowdown factor for lookups, for testing compare")
 	_ = flags.MarkHidden("slowdown") // the flag is there
 	checkNumbers(flags, "nodes", hashring.MaxNodes)
 	checkNumbers(flags, "points", hashring.MaxWeight)

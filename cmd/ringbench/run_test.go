@@ -133,7 +133,7 @@ func TestBudget(t *testing.T) {
 	if !strings.Contains(stdout, "8 nodes") {
 		t.Error("the report of a run over its budget is lost")
 	}
-	if _, stderr := expect(t, 2, line+"impossible.json"); !strings.Contains(stderr, "nothing can meet it") {
+	if _, stderr := expect(t, 2, line+"impossible.json"); !strings.Contains(stderr, "cannot be met") {
 		t.Errorf("stderr %q", stderr)
 	}
 	stdout, stderr = expect(t, 2, line+"other.json")
@@ -181,7 +181,7 @@ func TestLateWriteErrorKeepsReportAndVerdict(t *testing.T) {
 		"kept.json":   `{"limits": [{"algo": "ring", "metric": "peak", "max": 9}]}`,
 		"broken.json": `{"limits": [{"algo": "ring", "metric": "peak", "max": 1.0001}]}`,
 	})
-	for limits, verdict := range map[string]string{"kept.json": "kept.json: every limit holds", "broken.json": "1 limit broken"} {
+	for limits, verdict := range map[string]string{"kept.json": "kept.json: all limits met", "broken.json": "1 limit exceeded"} {
 		if err := os.Mkdir("gone", 0o700); err != nil {
 			t.Fatal(err)
 		}
@@ -256,7 +256,7 @@ func TestTune(t *testing.T) {
 		}
 	}
 	stdout, stderr := expect(t, 8, "tune --nodes 6 --peak 1.0001 --keys uuid:n=300 --time 1ms --patience 0s --probes 1 --max-points 16")
-	if !strings.Contains(stdout, "too few or too uneven") || !strings.Contains(stderr, "no setting reaches a peak of 1.0001") {
+	if !strings.Contains(stdout, "too few or too skewed") || !strings.Contains(stderr, "no setting reaches a peak of 1.0001") {
 		t.Errorf("stdout %s\nstderr %s", stdout, stderr)
 	}
 }

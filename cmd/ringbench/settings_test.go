@@ -69,7 +69,7 @@ func TestSettingsForAllBreakNoCommand(t *testing.T) {
 		t.Run(tt.name+"="+tt.value+" "+tt.line, func(t *testing.T) {
 			t.Setenv("RINGBENCH_"+tt.name, tt.value)
 			stdout, stderr := expect(t, 0, tt.line)
-			if says := strings.Contains(stderr, "RINGBENCH_"+tt.name+": ") && strings.Contains(stderr, "not used here"); says != tt.notes {
+			if says := strings.Contains(stderr, "RINGBENCH_"+tt.name+": ") && strings.Contains(stderr, "ignored for this command"); says != tt.notes {
 				t.Errorf("stderr %q, want a note: %v", stderr, tt.notes)
 			}
 			if stdout == "" && !strings.Contains(stderr, "wrote page.html") {
@@ -98,12 +98,12 @@ func TestSettingsForAllBreakNoCommand(t *testing.T) {
 // be written as a size.
 func TestNumbersOfFlags(t *testing.T) {
 	bad := []struct{ line, says string }{
-		{"run --count 1.5", "--count 1.5: not a whole number; write 1000"},
-		{"run --count many", `--count "many": not a whole number; write 1000`},
+		{"run --count 1.5", "--count 1.5: not a whole number; use a form such as 1000"},
+		{"run --count many", `--count "many": not a whole number; use a form such as 1000`},
 		{"run --count 0", "--count 0: use 1 to 1000"},
 		{"run --seed -1", "--seed -1: use a whole number from 0 to 18446744073709551615"},
 		{"run --seed 99999999999999999999", "--seed 99999999999999999999: "},
-		{"run --time 5", "--time 5: not a time; write 700ms, 5s or 2m"},
+		{"run --time 5", "--time 5: invalid duration; use a value such as 700ms, 5s or 2m"},
 		{"run --rf 2000", "--rf 2000: use 1 to 1000"},
 		{"tune --nodes 3 --peak x", `--peak "x": not a number; use more than 1`},
 		{"tune --nodes 3 --peak NaN", `--peak "NaN": use more than 1`},
@@ -157,14 +157,14 @@ func TestBadConfig(t *testing.T) {
 		code             int
 	}{
 		{"no JSON", "seed: 1", "invalid character", 2},
-		{"unknown flag", `{"sead": 1}`, `no flag is called "sead"`, 2},
-		{"unknown command", `{"walk": {"seed": 1}}`, `no command is called "walk"`, 2},
-		{"flag of another command", `{"run": {"peak": 2}}`, `run has no flag called "peak"`, 2},
+		{"unknown flag", `{"sead": 1}`, `unknown flag "sead"`, 2},
+		{"unknown command", `{"walk": {"seed": 1}}`, `unknown command "walk"`, 2},
+		{"flag of another command", `{"run": {"peak": 2}}`, `run has no flag "peak"`, 2},
 		{"bad value", `{"run": {"count": "many"}}`, "config.json: --count", 2},
-		{"two objects", `{"seed": 1} {"seed": 2}`, "text behind the JSON object", 2},
-		{"junk at the end", `{"seed": 1} junk`, "text behind the JSON object", 2},
-		{"what differs by command", `{"out": "x"}`, `"out" differs from command to command`, 2},
-		{"itself", `{"config": "other.json"}`, `no flag is called "config"`, 2},
+		{"two objects", `{"seed": 1} {"seed": 2}`, "unexpected data after the JSON object", 2},
+		{"junk at the end", `{"seed": 1} junk`, "unexpected data after the JSON object", 2},
+		{"what differs by command", `{"out": "x"}`, `"out" has a different meaning in each command`, 2},
+		{"itself", `{"config": "other.json"}`, `unknown flag "config"`, 2},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -19,15 +19,15 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-const tuneLong = `Tune finds the cheapest ring with which no node has more than --peak times its
-share of your keys. For each number of probes it finds the fewest points, to
-within a tenth of them, that reach the target with five different sets of node
-names, then measures what they cost in memory and lookup time, and names the
+const tuneLong = `Tune finds the cheapest ring in which no node receives more than --peak times its
+fair share of your keys. For each number of probes, it finds the fewest points
+(virtual nodes), to within 10%, that meet the target for five different sets of node
+names. It then measures each candidate's memory and lookup time, and reports the
 cheapest.
 
-If no setting reaches the target it says why and exits 8: a target may be below
-what your keys allow, since a hot key cannot be divided and a few keys never fall
-evenly.
+If no setting meets the target, tune reports the reason and exits 8. Your keys may
+make a target unreachable: a hot key cannot be split, and a small set of keys is
+never distributed evenly.
 
 `
 
@@ -58,7 +58,7 @@ func newTuneCommand(e *env) *cobra.Command {
 	t := &tuneCommand{}
 	cmd := &cobra.Command{
 		Use:     "tune --nodes N --peak P",
-		Short:   "the cheapest ring that is as even as you ask",
+		Short:   "find the cheapest ring that meets a load balance target",
 		Long:    tuneLong + cli.ExitCodes,
 		Example: tuneExample,
 		Args:    cobra.NoArgs,
@@ -66,21 +66,21 @@ func newTuneCommand(e *env) *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&t.nodes, "nodes", "", "number of nodes")
-	flags.Float64Var(&t.peak, "peak", 0, "load of the fullest node over its share, at most; above 1")
+	flags.Float64Var(&t.peak, "peak", 0, "maximum load of any node relative to its fair share; must be above 1")
 	t.keys.add(flags, "words")
-	flags.StringVar(&t.weights, "weights", "", "weights of nodes: "+topology.WeightsHelp)
-	flags.StringVar(&t.points, "max-points", "4096", "points per unit of weight to try, at most; fewer if a ring would have over 2^23")
-	flags.StringSliceVar(&t.probes, "probes", []string{"1", "2", "3", "4"}, "probes of a lookup to try")
-	flags.StringVar(&t.prefer, "prefer", "time", "what makes a ring cheap: time or memory")
-	flags.DurationVar(&t.patience, "patience", 5*time.Second, "how long to go on measuring times if the machine is busy")
-	flags.DurationVar(&t.time, "time", 400*time.Millisecond, "time for each candidate, to test tune")
+	flags.StringVar(&t.weights, "weights", "", "node weights: "+topology.WeightsHelp)
+	flags.StringVar(&t.points, "max-points", "4096", "maximum points per unit of weight to try; lowered if a ring would exceed 2^23 points")
+	flags.StringSliceVar(&t.probes, "probes", []string{"1", "2", "3", "4"}, "numbers of probes per lookup to try")
+	flags.StringVar(&t.prefer, "prefer", "time", "cost to minimize: time or memory")
+	flags.DurationVar(&t.patience, "patience", 5*time.Second, "maximum extra measuring time when the machine is busy")
+	flags.DurationVar(&t.time, "time", 400*time.Millisecond, "measuring time per candidate, for testing tune")
 	_ = flags.MarkHidden("time") // the flag is there
 	annotate(cmd, annotateOwn, "yes", "time")
-	flags.StringVar(&t.output, "output", "table", "what to print: table or json")
+	flags.StringVar(&t.output, "output", "table", "output format: table or json")
 	checkNumber(flags, "nodes", hashring.MaxNodes)
 	checkNumber(flags, "max-points", hashring.MaxWeight)
 	checkNumbers(flags, "probes", hashring.MaxProbes)
-	checkFloat(flags, "peak", "more than 1; 1 is every node at exactly its share", func(v float64) bool { return v > 1 })
+	checkFloat(flags, "peak", "more than 1; 1 means that every node has exactly its fair share", func(v float64) bool { return v > 1 })
 	checkDuration(flags, "time", time.Millisecond)
 	checkDuration(flags, "patience", 0)
 	checkChoice(flags, "prefer", "time", "memory")
@@ -155,18 +155,18 @@ type tuneReport struct {
 
 func tuneUnits() map[string]string {
 	return map[string]string{
-		"peak":           "load of the fullest node over its share, at most; less is better",
-		"chance":         "the same of a placement that divides hashes evenly: what these keys allow",
-		"hottest":        "share of the most frequent key over that of the lightest node; less is better",
-		"peak_worst":     "the peak in the worst of five sets of node names; less is better",
-		"peak_median":    "the peak in the middle one; less is better",
+		"peak":           "target for the busiest node's load divided by its fair share; lower is better",
+		"chance":         "peak of a placement that divides the hash space evenly: the baseline for these keys",
+		"hottest":        "share of the most frequent key divided by the fair share of the lightest node; lower is better",
+		"peak_worst":     "highest peak across five sets of node names; lower is better",
+		"peak_median":    "median peak across five sets of node names; lower is better",
 		"points":         "points per unit of weight",
-		"probes":         "points tried for a key",
-		"bytes":          "bytes that lookups need; less is better",
-		"lookup_ns":      "nanoseconds of a lookup, median; less is better",
+		"probes":         "probes per lookup",
+		"bytes":          "bytes used by the lookup structures; lower is better",
+		"lookup_ns":      "median nanoseconds per lookup; lower is better",
 		"lookup_low_ns":  "nanoseconds, lower end of the confidence interval",
 		"lookup_high_ns": "nanoseconds, upper end of the confidence interval",
-		"lookup_busy":    "whether too few batches were undisturbed; then do not rely on the time",
+		"lookup_busy":    "true if too few batches were undisturbed, which makes the timing unreliable",
 	}
 }
 
@@ -282,26 +282,26 @@ func (rep *tuneReport) words(prefer string) []string {
 	var out []string
 	if b := rep.Best; b != nil {
 		out = append(out, fmt.Sprintf(
-			"Cheapest by %s: %s and %s. It takes %s and a lookup takes %s. The fullest node has %.3f times its share in the middle of five sets of node names and %.3f times in the worst.",
+			"Cheapest by %s: %s and %s. It uses %s and a lookup takes %s. Across five sets of node names, the busiest node has %.3f times its fair share at the median and %.3f times at worst.",
 			prefer, plural(b.Setting.Points, "point"), plural(b.Setting.Probes, "probe"),
 			report.Bytes(b.Bytes), report.Duration(b.Lookup), b.Median, b.Worst))
 	} else {
-		out = append(out, fmt.Sprintf("No setting that was tried keeps every node below %v times its share.", rep.Peak))
+		out = append(out, fmt.Sprintf("No tested setting keeps every node below %v times its fair share.", rep.Peak))
 	}
 	switch {
 	case rep.Hottest > rep.Peak:
 		out = append(out, fmt.Sprintf(
-			"The most frequent key alone is %.2f times the share of a node. A key cannot be divided: cache it, or bound the load of nodes (ringbench run --algo bounded).", rep.Hottest))
+			"The most frequent key alone is %.2f times a node's fair share. A key cannot be split: cache it, or use bounded loads (ringbench run --algo bounded).", rep.Hottest))
 	case rep.Best == nil && rep.Chance > rep.Peak:
 		out = append(out, fmt.Sprintf(
-			"These keys are too few or too uneven for that: even a placement that divides hashes exactly evenly puts %.3f times its share on a node. Ask for a peak above that, or bring more keys.", rep.Chance))
+			"These keys are too few or too skewed: even an exactly even division of the hash space gives a peak of %.3f. Raise --peak above that, or use more keys.", rep.Chance))
 	case rep.Best == nil:
 		larger := ""
 		if rep.more {
 			larger = "a larger --max-points or "
 		}
 		out = append(out, fmt.Sprintf(
-			"The keys allow it, since an exactly even placement has %.3f: try %smore --probes, or a placement that is even by itself (ringbench run --algo jump,maglev).", rep.Chance, larger))
+			"The target is feasible for these keys, since an exactly even placement has a peak of %.3f: try %smore --probes, or an inherently balanced algorithm (ringbench run --algo jump,maglev).", rep.Chance, larger))
 	}
 	busy := 0
 	for _, c := range rep.Candidates {
@@ -343,7 +343,7 @@ func (e *env) printTune(t *tuneCommand, rep *tuneReport) error {
 	}
 	p.table(rows, "lrrrrrrl")
 	p.line("")
-	p.line("-> the cheapest by %s; x the target is not reached with that many points. Less is better.", t.prefer)
+	p.line("-> marks the cheapest by %s; x marks a setting that misses the target. Lower is better.", t.prefer)
 	for _, words := range rep.Words {
 		p.line("")
 		for line := range strings.SplitSeq(report.Wrap(words, cli.Width(e.stdout, 100)), "\n") {

@@ -13,11 +13,10 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/report"
 )
 
-const verifyLong = `Verify checks that keys have the owners that a golden file says they had. A
-golden file holds the nodes, the options and the fingerprint of a ring, and for
-each key its hash and its owners: checking it needs nothing else. Run it after
-an upgrade, or on another machine; it exits 1 and lists the first differences
-if any key would go elsewhere.
+const verifyLong = `Verify checks that keys still have the owners recorded in a golden file. The file is
+self-contained: it has a ring's nodes, options and fingerprint, and each key's hash
+and owners. Run verify after an upgrade or on another machine. If any key has a
+different owner, it lists the first differences and exits 1.
 
 `
 
@@ -42,7 +41,7 @@ func newVerifyCommand(e *env) *cobra.Command {
 	v := &verifyCommand{}
 	cmd := &cobra.Command{
 		Use:     "verify GOLDEN | verify --write GOLDEN --keys SPEC --topology FILE",
-		Short:   "same keys, same owners, across versions and machines",
+		Short:   "check that keys keep their owners across versions and machines",
 		Long:    verifyLong + cli.ExitCodes,
 		Example: verifyExample,
 		Args:    cobra.MaximumNArgs(1),
@@ -54,13 +53,13 @@ func newVerifyCommand(e *env) *cobra.Command {
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&v.write, "write", "", "golden `file` to make")
+	flags.StringVar(&v.write, "write", "", "golden `file` to create")
 	flags.StringVar(&v.topology, "topology", "", "with --write: topology `file`; see plan --help")
 	v.keys.add(flags, "")
 	v.ring.add(flags)
-	flags.IntVar(&v.count, "count", 10_000, "with --write: how many distinct keys to take, evenly picked")
-	flags.IntVar(&v.replicas, "rf", 3, "with --write: owners of a key to write down")
-	flags.IntVar(&v.top, "top", 10, "how many differences to list")
+	flags.IntVar(&v.count, "count", 10_000, "with --write: number of distinct keys to record, sampled evenly")
+	flags.IntVar(&v.replicas, "rf", 3, "with --write: number of owners to record per key")
+	flags.IntVar(&v.top, "top", 10, "number of differences to list")
 	flags.BoolVar(&v.json, "json", false, "print JSON")
 	checkRange(flags, "count", 1, math.MaxInt)
 	checkRange(flags, "rf", 1, 1000)
@@ -75,11 +74,11 @@ func newVerifyCommand(e *env) *cobra.Command {
 func (e *env) verify(ctx context.Context, v *verifyCommand) error {
 	switch {
 	case v.file != "" && v.write != "":
-		return cli.Usagef("name a golden file to check, or --write one, not both")
+		return cli.Usagef("specify either a golden file to check or --write, not both")
 	case v.file == "" && v.write == "":
-		return cli.Usagef("no golden file; name one, or make one with --write")
+		return cli.Usagef("no golden file; specify one, or create one with --write")
 	case v.write == "-":
-		return cli.Usagef("--write -: name a file; stdout has what was written and how")
+		return cli.Usagef("--write - is not supported because stdout carries the summary; specify a file")
 	case v.write != "":
 		return e.writeGolden(ctx, v)
 	}
@@ -109,7 +108,7 @@ func (e *env) writeGolden(ctx context.Context, v *verifyCommand) error {
 		return err
 	}
 	if left := set.Distinct() - len(file.Keys); left > 0 {
-		e.note("took %s, evenly picked, and left out %s; --count takes more", plural(len(file.Keys), "key"), report.Group(left))
+		e.note("recorded %s, sampled evenly, and omitted %s; raise --count to record more", plural(len(file.Keys), "key"), report.Group(left))
 	}
 	if v.json {
 		return writeJSON(e.stdout, verifyJSON{Command: "verify", Version: 1, File: v.write, Written: true, Keys: len(file.Keys),
@@ -158,7 +157,7 @@ func (e *env) checkGolden(ctx context.Context, v *verifyCommand) error {
 		return err
 	}
 	if total > 0 {
-		return cli.Failedf("%s does not hold here: %s", v.file, plural(total, "difference"))
+		return cli.Failedf("%s does not match: %s", v.file, plural(total, "difference"))
 	}
 	return nil
 }
@@ -182,7 +181,7 @@ func (e *env) printCheck(v *verifyCommand, file *golden.File, first []golden.Dif
 		t.line("  ... and %s more", plural(total-len(first), "difference"))
 	}
 	if total == 0 {
-		t.line("All keys have the owners that the file says.")
+		t.line("All keys have the recorded owners.")
 	}
 	return t.err
 }

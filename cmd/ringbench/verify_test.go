@@ -19,7 +19,7 @@ func TestVerifyRefusesAFileWithoutOwners(t *testing.T) {
 	if err := os.WriteFile("empty.json", empty, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, stderr := expect(t, 2, "verify empty.json"); !strings.Contains(stderr, `empty.json: not a golden file: key 1, "key-0": 0 owners where every key has 2`) {
+	if _, stderr := expect(t, 2, "verify empty.json"); !strings.Contains(stderr, `empty.json: not a golden file: key 1, "key-0": got 0 owners, want 2`) {
 		t.Errorf("stderr %q", stderr)
 	}
 }

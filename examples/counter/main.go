@@ -97,6 +97,6 @@ func count(ctx context.Context, out io.Writer) error {
 		sum += r.Reply
 	}
 	slices.Sort(missing)
-	fmt.Fprintf(out, "together %d; no answer from %v\n", sum, missing)
+	fmt.Fprintf(out, "total %d; no reply from %v\n", sum, missing)
 	return nil
 }

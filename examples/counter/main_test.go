@@ -12,7 +12,7 @@ a adds 1 to counter@b: 1
 b adds 2 to counter: 3
 b adds 2 to counter@a: 4
 b adds 2 to counter@b: 5
-together 9; no answer from [counter@nowhere]
+total 9; no reply from [counter@nowhere]
 `
 	var out, errs bytes.Buffer
 	if code := run(t.Context(), &out, &errs); code != 0 {

@@ -42,7 +42,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 }
 
 // errExists is found by its code on the node of the caller, too.
-var errExists = genserver.NewError("exists", "a file of that name is there already")
+var errExists = genserver.NewError("exists", "the file already exists")
 
 // A receipt says what arrived.
 type receipt struct {
@@ -142,14 +142,14 @@ func send(ctx context.Context, out io.Writer, path string) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "there: %d bytes of %s arrived, sha256 %s\n", got.Bytes, name, got.Sum)
+	fmt.Fprintf(out, "uploaded %d bytes of %s, sha256 %s\n", got.Bytes, name, got.Sum)
 	again, err := os.Open(path) // the first has been read to its end
 	if err != nil {
 		return err
 	}
 	defer again.Close()
 	if _, err := genserver.CallReader[receipt](ctx, here, "files@there", "put", name, again); !errors.Is(err, errExists) {
-		return fmt.Errorf("a second put of %s ended with %v, not with %q", name, err, errExists)
+		return fmt.Errorf("second put of %s: got %v, want %q", name, err, errExists)
 	}
 
 	size, body, err := genserver.OpenStream[int64](ctx, here, genserver.Message{Ref: "files@there", Event: "get", Value: name})
@@ -162,8 +162,8 @@ func send(ctx context.Context, out io.Writer, path string) error {
 		return err
 	}
 	if back := hex.EncodeToString(sum.Sum(nil)); back != got.Sum {
-		return fmt.Errorf("%s came back with sha256 %s, not %s", name, back, got.Sum)
+		return fmt.Errorf("downloaded %s: got sha256 %s, want %s", name, back, got.Sum)
 	}
-	fmt.Fprintf(out, "here: %d bytes came back, the same\n", size)
+	fmt.Fprintf(out, "downloaded %d bytes, checksum matches\n", size)
 	return nil
 }

@@ -28,7 +28,7 @@ func TestFilesArriveWhole(t *testing.T) {
 		if code := run(t.Context(), []string{path}, &out, &errs); code != 0 {
 			t.Fatalf("exit %d: %s", code, errs.String())
 		}
-		want := fmt.Sprintf("there: %d bytes of data.bin arrived, sha256 %x\nhere: %d bytes came back, the same\n", size, sha256.Sum256(data), size)
+		want := fmt.Sprintf("uploaded %d bytes of data.bin, sha256 %x\ndownloaded %d bytes, checksum matches\n", size, sha256.Sum256(data), size)
 		if out.String() != want {
 			t.Errorf("printed\n%s\nwant\n%s", out.String(), want)
 		}

@@ -140,12 +140,12 @@ func work(ctx context.Context, out io.Writer, c *membership.Cluster, kill func()
 	}
 	for _, r := range records {
 		if r.By == "" {
-			fmt.Fprintf(out, "%5d: given up after %s had no result in time\n", r.Number, strings.Join(r.Tries, ", "))
+			fmt.Fprintf(out, "%5d: abandoned after timing out on %s\n", r.Number, strings.Join(r.Tries, ", "))
 			continue
 		}
 		fmt.Fprintf(out, "%5d: largest factor %d, by %s", r.Number, r.Factor, r.By)
 		if lost := r.Tries[:len(r.Tries)-1]; len(lost) > 0 {
-			fmt.Fprintf(out, " after %s had no result in time", strings.Join(lost, ", "))
+			fmt.Fprintf(out, " after timing out on %s", strings.Join(lost, ", "))
 		}
 		fmt.Fprintln(out)
 	}
@@ -156,7 +156,7 @@ func work(ctx context.Context, out io.Writer, c *membership.Cluster, kill func()
 		}
 		children, err := genserver.Call[[]genserver.ChildStatus](ctx, c.Kernel(), "supervisor@"+m.ID, "children", nil)
 		if err != nil {
-			fmt.Fprintf(out, "%s does not answer; status: %s\n", m.ID, m.Status)
+			fmt.Fprintf(out, "%s does not respond; status: %s\n", m.ID, m.Status)
 			continue
 		}
 		fmt.Fprintf(out, "restarts of the worker on %s: %d\n", m.ID, children[0].Restarts)

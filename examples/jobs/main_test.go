@@ -135,7 +135,7 @@ func TestRun(t *testing.T) {
 	if code := run(t.Context(), &out, &errs); code != 0 {
 		t.Fatalf("exit %d: %s", code, errs.String())
 	}
-	for _, want := range []string{"    1: given up after ", "65537: largest factor 65537, by ", "n2 does not answer; status: "} {
+	for _, want := range []string{"    1: abandoned after timing out on ", "65537: largest factor 65537, by ", "n2 does not respond; status: "} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("printed\n%s\nwant %q in it", out.String(), want)
 		}

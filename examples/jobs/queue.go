@@ -15,8 +15,8 @@ const (
 
 // Errors of the queue. They have codes, so that workers on other nodes know them.
 var (
-	errEmpty = genserver.NewError("empty", "no job waits")
-	errLate  = genserver.NewError("late", "the lease has ended")
+	errEmpty = genserver.NewError("empty", "the queue is empty")
+	errLate  = genserver.NewError("late", "the lease has expired")
 )
 
 // A lease gives a job to one worker for leaseTime.

@@ -121,7 +121,7 @@ func show(ctx context.Context, out io.Writer, config func(id string) membership.
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "a and b wrote, and neither had read the other's: %q\n", values)
+	fmt.Fprintf(out, "a and b wrote concurrently, creating siblings: %q\n", values)
 
 	a.node.Close()
 	if err := c.put(ctx, "cart", "eggs and milk", seen); err != nil {
@@ -131,14 +131,14 @@ func show(ctx context.Context, out io.Writer, config func(id string) membership.
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "c had read both, and wrote without a: %q\n", values)
+	fmt.Fprintf(out, "c read both siblings and replaced them while a was down: %q\n", values)
 
 	b.node.Close()
 	if err = c.put(ctx, "cart", "tea", seen); err == nil {
-		return errors.New("one owner alone took a write")
+		return errors.New("a write succeeded without a quorum")
 	} else if !errors.Is(err, errQuorum) {
 		return err
 	}
-	fmt.Fprintf(out, "c alone may not write: %v\n", errQuorum)
+	fmt.Fprintf(out, "c cannot write without a quorum: %v\n", errQuorum)
 	return nil
 }

@@ -12,9 +12,9 @@ import (
 
 // The program runs here over a network in memory.
 func TestShow(t *testing.T) {
-	const want = `a and b wrote, and neither had read the other's: ["eggs" "milk"]
-c had read both, and wrote without a: ["eggs and milk"]
-c alone may not write: too few owners of the key can be reached
+	const want = `a and b wrote concurrently, creating siblings: ["eggs" "milk"]
+c read both siblings and replaced them while a was down: ["eggs and milk"]
+c cannot write without a quorum: too few owners of the key are reachable
 `
 	synctest.Test(t, func(t *testing.T) {
 		network, cookie := transporttest.New(1), transport.NewCookie()
@@ -35,7 +35,7 @@ func TestRun(t *testing.T) {
 	if code := run(t.Context(), &out, &errs); code != 0 {
 		t.Fatalf("exit %d: %s", code, errs.String())
 	}
-	if last := "c alone may not write: "; !strings.Contains(out.String(), last) {
+	if last := "c cannot write without a quorum: "; !strings.Contains(out.String(), last) {
 		t.Errorf("printed\n%s\nwant %q in it", out.String(), last)
 	}
 }

@@ -26,8 +26,8 @@ const (
 // every node. A write that ends with errQuorum is not acknowledged, and may be there or not.
 var (
 	errBehind = genserver.NewError("kv-behind", "the node has not caught up with the ring")
-	errQuorum = genserver.NewError("kv-quorum", "too few owners of the key can be reached")
-	errLarge  = genserver.NewError("kv-large", "the key would be too long with all its values")
+	errQuorum = genserver.NewError("kv-quorum", "too few owners of the key are reachable")
+	errLarge  = genserver.NewError("kv-large", "the key's sibling values would exceed the size limit")
 )
 
 // siblings are the values of a key, each behind an "=". An empty one says that a client
@@ -116,7 +116,7 @@ func (st *store) save(r record) {
 	hangs := time.AfterFunc(10*patience, st.node.Kernel().Abort) // Close would write to the disk, too
 	err := st.disk.write(r)
 	if !hangs.Stop() && err == nil {
-		err = errors.New("the disk hung for so long that the node was cut off")
+		err = errors.New("the disk stalled until the node was cut off from the cluster")
 	}
 	if err != nil {
 		panic(err)
@@ -137,7 +137,7 @@ func (st *store) put(_ context.Context, from genserver.From, w write) (none stru
 		return none, err
 	}
 	if w.Key == "" || !utf8.ValidString(w.Key) {
-		return none, errors.New("the key is empty, or not UTF-8")
+		return none, errors.New("the key is empty or is not valid UTF-8")
 	}
 	_, owners := locate(st.node, w.Key)
 	if len(owners) < quorum {

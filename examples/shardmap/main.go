@@ -27,10 +27,10 @@ func main() { os.Exit(run(os.Args[1:], os.Stdin, os.Stdout, os.Stderr)) }
 func run(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	flags := flag.NewFlagSet("shardmap", flag.ContinueOnError)
 	flags.SetOutput(stderr)
-	nodes := flags.String("nodes", "ams-1,ams-2,fra-1,fra-2", "the nodes, separated by commas")
-	leave := flags.String("leave", "", "the node that leaves")
+	nodes := flags.String("nodes", "ams-1,ams-2,fra-1,fra-2", "comma-separated node IDs")
+	leave := flags.String("leave", "", "ID of the node to remove")
 	flags.Usage = func() {
-		fmt.Fprintln(stderr, "usage: shardmap [-nodes a,b,c] -leave a FILE    FILE has a key a line; - is standard input")
+		fmt.Fprintln(stderr, "usage: shardmap [-nodes a,b,c] -leave a FILE    FILE has one key per line; - is standard input")
 		flags.PrintDefaults()
 	}
 	if err := flags.Parse(args); errors.Is(err, flag.ErrHelp) {
@@ -93,7 +93,7 @@ func report(out io.Writer, keys, nodes []string, leave string) error {
 		return fmt.Errorf("node %q is not among %s", leave, strings.Join(nodes, ", "))
 	}
 	if ring.Len() == 0 {
-		return fmt.Errorf("node %q is the only one: no node would be left", leave)
+		return fmt.Errorf("cannot remove %q: it is the only node", leave)
 	}
 	after := ring.Snapshot()
 
@@ -122,7 +122,7 @@ func report(out io.Writer, keys, nodes []string, leave string) error {
 
 	fmt.Fprintf(out, "%d keys on %d nodes\n", len(keys), len(nodes))
 	for _, share := range before.Ownership() {
-		fmt.Fprintf(out, "  %-8s %4d keys, %4.1f %%; of all keys there are, %4.1f %%\n",
+		fmt.Fprintf(out, "  %-8s %4d keys, %4.1f %%; share of the key space: %4.1f %%\n",
 			share.ID, perNode[share.ID], percent(perNode[share.ID], len(keys)), 100*share.Fraction)
 	}
 	fmt.Fprintf(out, "%s leaves\n", leave)
@@ -130,8 +130,8 @@ func report(out io.Writer, keys, nodes []string, leave string) error {
 	for _, flow := range slices.SortedFunc(maps.Keys(flows), byCount) {
 		fmt.Fprintf(out, "  %s -> %s %4d keys\n", flow[0], flow[1], flows[flow])
 	}
-	fmt.Fprintf(out, "%d keys move, %.1f %%; of all keys there are, %.1f %%\n", moved, percent(moved, len(keys)), 100*delta.Moved)
-	fmt.Fprintf(out, "%d of them went to the node that had come second for them, %d were not %s's\n", toCopy, others, leave)
+	fmt.Fprintf(out, "%d keys move, %.1f %%; share of the key space: %.1f %%\n", moved, percent(moved, len(keys)), 100*delta.Moved)
+	fmt.Fprintf(out, "%d of them moved to their second owner; %d did not belong to %s\n", toCopy, others, leave)
 	return nil
 }
 

@@ -10,16 +10,16 @@ import (
 // and that must never change.
 func TestRun(t *testing.T) {
 	const want = `499 keys on 4 nodes
-  ams-1     150 keys, 30.1 %; of all keys there are, 27.5 %
-  ams-2     113 keys, 22.6 %; of all keys there are, 22.8 %
-  fra-1     140 keys, 28.1 %; of all keys there are, 27.5 %
-  fra-2      96 keys, 19.2 %; of all keys there are, 22.2 %
+  ams-1     150 keys, 30.1 %; share of the key space: 27.5 %
+  ams-2     113 keys, 22.6 %; share of the key space: 22.8 %
+  fra-1     140 keys, 28.1 %; share of the key space: 27.5 %
+  fra-2      96 keys, 19.2 %; share of the key space: 22.2 %
 fra-1 leaves
   fra-1 -> ams-2   52 keys
   fra-1 -> fra-2   46 keys
   fra-1 -> ams-1   42 keys
-140 keys move, 28.1 %; of all keys there are, 27.5 %
-140 of them went to the node that had come second for them, 0 were not fra-1's
+140 keys move, 28.1 %; share of the key space: 27.5 %
+140 of them moved to their second owner; 0 did not belong to fra-1
 `
 	var out, errs bytes.Buffer
 	if code := run([]string{"-leave", "fra-1", "keys.txt"}, nil, &out, &errs); code != 0 {
@@ -44,7 +44,7 @@ func TestRunRefuses(t *testing.T) {
 		{"a missing file", []string{"-leave", "a", "no.txt"}, "", 1, "no.txt"},
 		{"an empty file", []string{"-leave", "a", "-"}, "\n \n", 1, "no keys"},
 		{"an unknown node", []string{"-leave", "x", "-"}, "k\n", 1, `"x" is not among ams-1`},
-		{"the last node", []string{"-nodes", "a", "-leave", "a", "-"}, "k\n", 1, "no node would be left"},
+		{"the last node", []string{"-nodes", "a", "-leave", "a", "-"}, "k\n", 1, "it is the only node"},
 		{"a node given twice", []string{"-nodes", "a,a", "-leave", "a", "-"}, "k\n", 1, "duplicate id"},
 	}
 	for _, tt := range tests {

@@ -83,7 +83,7 @@ func work(ctx context.Context, out io.Writer, jobs ...string) error {
 		case err != nil:
 			return err
 		default:
-			fmt.Fprintf(out, "job %s: %d, by start %d of the worker\n", job, r.Square, r.Start)
+			fmt.Fprintf(out, "job %s: %d, from worker instance %d\n", job, r.Square, r.Start)
 		}
 	}
 
@@ -92,12 +92,12 @@ func work(ctx context.Context, out io.Writer, jobs ...string) error {
 		return err
 	}
 	for _, c := range children {
-		fmt.Fprintf(out, "%s runs: %v, restarts: %d\n", c.Name, c.Running, c.Restarts)
+		fmt.Fprintf(out, "%s running: %v, restarts: %d\n", c.Name, c.Running, c.Restarts)
 	}
 
 	for range 2 { // one crash too many
 		if _, err := genserver.Call[result](ctx, k, "worker", "square", "x"); err == nil {
-			return errors.New("a job that is no number was done")
+			return errors.New("a non-numeric job succeeded")
 		}
 	}
 	<-sup.Done()

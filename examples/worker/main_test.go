@@ -6,12 +6,12 @@ import (
 )
 
 func TestTheWorkerIsStartedAgain(t *testing.T) {
-	const want = `job 2: 4, by start 1 of the worker
-job 3: 9, by start 1 of the worker
+	const want = `job 2: 4, from worker instance 1
+job 3: 9, from worker instance 1
 job four crashed the worker
 monitor: worker is down
-job 5: 25, by start 2 of the worker
-worker runs: true, restarts: 1
+job 5: 25, from worker instance 2
+worker running: true, restarts: 1
 supervisor: supervisor exceeded its restart limit
 `
 	for range 20 { // whatever the scheduler does
@@ -30,8 +30,8 @@ func TestEachCrashIsSeen(t *testing.T) {
 monitor: worker is down
 job y crashed the worker
 monitor: worker is down
-job 4: 16, by start 3 of the worker
-worker runs: true, restarts: 2
+job 4: 16, from worker instance 3
+worker running: true, restarts: 2
 supervisor: supervisor exceeded its restart limit
 `
 	var out bytes.Buffer

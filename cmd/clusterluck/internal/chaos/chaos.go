@@ -178,7 +178,7 @@ func (r *Run) Storm(ctx context.Context) error {
 	r.settle(ctx, false)
 	for n := 1; (n == 1 || time.Since(began) < r.For) && ctx.Err() == nil; n++ { // a run without a storm shows nothing
 		storm := r.planner.storm(min(r.For, stormMax))
-		r.Say("%v of %v, %d faults, %d increments acknowledged; storm %d: %v", time.Since(began).Round(time.Second), r.For, r.count(), r.acknowledged.Load(), n, storm)
+		r.Say("%v of %v, %d faults, %d increments acknowledged; round %d: %v", time.Since(began).Round(time.Second), r.For, r.count(), r.acknowledged.Load(), n, storm)
 		if err := r.runStorm(ctx, storm); err != nil {
 			return err
 		}

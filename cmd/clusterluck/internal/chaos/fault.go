@@ -224,4 +224,4 @@ func (r *Run) command(o Order, c *history.Change) error {
 }
 
 // errUnasked reports a member that did not say what it knows, and was asked for nothing.
-var errUnasked = errors.New("the member does not answer")
+var errUnasked = errors.New("the member does not respond")

@@ -37,7 +37,7 @@ func Draw(to io.Writer, title string, ring *hashring.Snapshot) error {
 	}
 	barLeft := 2*wheelCenter + 20 + letter*longest
 	fmt.Fprintf(w, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" font-family="sans-serif" font-size="13">`+"\n", barLeft+barLength+70, height)
-	fmt.Fprintf(w, "<title>%s: who owns which keys</title>\n<rect width=\"100%%\" height=\"100%%\" fill=\"#fff\"/>\n", xmlText(title))
+	fmt.Fprintf(w, "<title>%s: key ownership</title>\n<rect width=\"100%%\" height=\"100%%\" fill=\"#fff\"/>\n", xmlText(title))
 	strokes := New(ring).strokes()
 	largest := 0.0
 	for _, s := range shares {

@@ -26,9 +26,9 @@ const (
 const ExitCodes = `Exit codes:
   0    ok
   1    failed
-  2    usage: a flag, an argument or a file that cannot be used
-  3    unreachable: nobody listens there, or the host is not known
-  4    refused: another cookie, another role, or TLS was not agreed on
+  2    usage: invalid flag, argument or file
+  3    unreachable: nothing is listening, or the host is unknown
+  4    refused: wrong cookie, insufficient role, or failed TLS handshake
   5    not found: the node, the server or the file does not exist
   6    degraded: members are down, or do not agree
   7    timed out

@@ -24,7 +24,7 @@ const (
 // Flag adds the flag -o for f to those of a command.
 func (f *Format) Flag(flags *pflag.FlagSet, fallback Format) {
 	*f = fallback
-	flags.VarP(f, "output", "o", "`format` of the answer: json, table or ndjson")
+	flags.VarP(f, "output", "o", "output `format`: json, table or ndjson")
 }
 
 // String returns the format's name.

@@ -8,7 +8,7 @@ import (
 )
 
 // ErrUnread is the cause of the end of a context of [WhileRead].
-var ErrUnread = errors.New("nobody reads the answer any more")
+var ErrUnread = errors.New("the output pipe was closed")
 
 // unreadPause is the time between two looks whether somebody reads.
 const unreadPause = 200 * time.Millisecond

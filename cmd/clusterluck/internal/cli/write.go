@@ -29,7 +29,7 @@ func writeFile(path string, mode fs.FileMode, write func(io.Writer) error) error
 	case err != nil:
 		err = replace(path, mode, write) // a new file
 	case info.IsDir():
-		err = errors.New("it is a directory; name a file in it")
+		err = errors.New("it is a directory; specify a file")
 	case !info.Mode().IsRegular():
 		err = writeDevice(path, write)
 	default:

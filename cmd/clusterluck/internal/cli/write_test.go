@@ -47,7 +47,7 @@ func TestFilesAreReplacedWhole(t *testing.T) {
 
 func TestWriteFileNamesWhatIsWrong(t *testing.T) {
 	dir := t.TempDir()
-	for path, why := range map[string]string{dir: "it is a directory; name a file in it", filepath.Join(dir, "none", "file"): ""} {
+	for path, why := range map[string]string{dir: "it is a directory; specify a file", filepath.Join(dir, "none", "file"): ""} {
 		err := cli.WriteFile(path, func(io.Writer) error { return nil })
 		if err == nil || !strings.HasPrefix(err.Error(), "write "+path+": "+why) || strings.Contains(err.Error(), ".tmp") {
 			t.Errorf("WriteFile(%s) = %v, want an error that names it, and no temporary file", path, err)

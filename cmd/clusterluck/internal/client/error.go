@@ -31,15 +31,15 @@ func (e *dialError) Error() string {
 	var timeout interface{ Timeout() bool }
 	switch {
 	case errors.Is(e.err, transport.ErrRefused):
-		return fmt.Sprintf("%s refuses the connection: it has another cookie (see --cookie-file) or version, or is a proxy or port forwarder that cannot reach the node", e.addr)
+		return fmt.Sprintf("%s rejected the connection: it has a different cookie (see --cookie-file) or version, or is a proxy or port forwarder that cannot reach the node", e.addr)
 	case cli.IsConnRefused(e.err):
-		return fmt.Sprintf("connection refused: no node listens at %s; see --hostname and --port", e.addr)
+		return fmt.Sprintf("connection refused: no node is listening at %s; see --hostname and --port", e.addr)
 	case errors.As(e.err, &dns):
 		return fmt.Sprintf("%s: %v", e.addr, dns)
 	case errors.Is(e.err, context.DeadlineExceeded), errors.As(e.err, &timeout) && timeout.Timeout():
-		return fmt.Sprintf("no answer from %s in time; see --timeout, and --port if something else listens there", e.addr)
+		return fmt.Sprintf("no response from %s in time; raise --timeout, or check that --port is the node's port", e.addr)
 	case errors.Is(e.err, wire.ErrMalformed):
-		return fmt.Sprintf("what listens at %s is no node; see --port", e.addr)
+		return fmt.Sprintf("the service at %s is not a clusterluck node; see --port", e.addr)
 	}
 	cause := e.err
 	for next := errors.Unwrap(cause); next != nil; next = errors.Unwrap(cause) { // who wrapped it names the address again

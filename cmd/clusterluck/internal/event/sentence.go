@@ -12,33 +12,33 @@ import (
 func Sentence(e membership.Event) string {
 	node, by := cli.Safe(e.Node), cli.Safe(e.By)
 	text := map[membership.EventKind]string{
-		membership.Entered:    node + " is in the ring",
-		membership.Reweighted: fmt.Sprintf("%s has the weight %d, not %d any more", node, e.Weight, e.Was),
-		membership.Exited:     node + " is not in the ring any more",
-		membership.Conflict:   "members decided about " + node + " without knowledge of each other, and this holds",
-		membership.Ousted:     "this node was taken out of the ring, and is alone",
-		membership.Left:       "this node left the ring, and is alone",
-		membership.Configured: "the members agreed on other settings",
-		membership.Up:         node + " answers",
-		membership.Suspected:  node + " does not answer",
-		membership.Down:       node + " is taken for dead, and keeps its place",
-		membership.Stopped:    node + " said that it ends, and keeps its place",
-		membership.Changed:    node + " has another address or other metadata",
-		membership.Foreign:    node + " was put into the ring, but is in another: meet it, or remove it",
-		membership.Crowded:    "the ring has room for few more ids",
-		membership.Clash:      "another process is node " + node,
-		membership.Rotated:    "the members changed their cookies",
-		membership.Drifted:    "the clock of " + node + " is wrong, or that of this node",
-		membership.InTime:     "the clock of " + node + " agrees again",
-		membership.Unsigned:   "what " + by + " did to " + node + " does not count: no operator signed it",
-		membership.Message:    fmt.Sprintf("%s sent %s about %q to all", node, cli.Count(len(e.Body), "byte"), cli.Safe(e.Topic)),
+		membership.Entered:    node + " entered the ring",
+		membership.Reweighted: fmt.Sprintf("%s now has weight %d (was %d)", node, e.Weight, e.Was),
+		membership.Exited:     node + " is no longer in the ring",
+		membership.Conflict:   "concurrent changes to " + node + " conflicted, and this change won",
+		membership.Ousted:     "this node was removed from the ring and is now standalone",
+		membership.Left:       "this node left the ring and is now standalone",
+		membership.Configured: "the cluster settings changed",
+		membership.Up:         node + " is up",
+		membership.Suspected:  node + " is not responding",
+		membership.Down:       node + " is taken for dead, and stays in the ring",
+		membership.Stopped:    node + " shut down gracefully, and stays in the ring",
+		membership.Changed:    node + " changed its address or metadata",
+		membership.Foreign:    node + " was inserted, but belongs to a different ring: meet it or remove it",
+		membership.Crowded:    "the ring's table of node IDs is three quarters full",
+		membership.Clash:      "duplicate node ID: another process is node " + node,
+		membership.Rotated:    "the cluster's cookies changed",
+		membership.Drifted:    "the clock of " + node + " differs too much from this node's clock",
+		membership.InTime:     "the clock of " + node + " is in sync again",
+		membership.Unsigned:   "ignored a change by " + by + " to " + node + ": it has no operator signature",
+		membership.Message:    fmt.Sprintf("%s broadcast %s on topic %q", node, cli.Count(len(e.Body), "byte"), cli.Safe(e.Topic)),
 		membership.Unsaved:    "the state cannot be written to disk",
 		membership.Saved:      "the state can be written again",
-		membership.Resync:     fmt.Sprintf("events %d to %d are gone: look at the members again", e.From, e.Seq),
+		membership.Resync:     fmt.Sprintf("missed events %d to %d: read the member list again", e.From, e.Seq),
 	}[e.Kind]
 	text = cmp.Or(text, cli.Safe(string(e.Kind))+" "+node) // of a node that is newer
 	if e.Kind == membership.Resync && e.Seq < e.From {
-		text = "this node was started again: look at the members again"
+		text = "this node restarted: read the member list again"
 	}
 	switch e.Kind {
 	case membership.Entered, membership.Exited, membership.Reweighted, membership.Conflict, membership.Ousted:
@@ -56,7 +56,7 @@ func how(reason, node, by string) string {
 	case reason == "":
 		return ""
 	case reason == "met":
-		return ": it met a member"
+		return ": it joined through a member"
 	case by == "" || by == cli.Safe(node):
 		return ": " + reason
 	}

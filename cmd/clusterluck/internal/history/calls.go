@@ -45,7 +45,7 @@ func (c *checker) checkCounter(node string, calls []event[*Call]) {
 			continue
 		}
 		if e.T.Echo != e.T.Token {
-			c.fail(e.to, OwnWord, "%s answered call %d with the answer to %d", node, e.T.Token, e.T.Echo)
+			c.fail(e.to, OwnWord, "%s answered call %d with the reply to call %d", node, e.T.Token, e.T.Echo)
 		}
 		least, most := before(told, e.from), before(asked, e.to)
 		if i, _ := slices.BinarySearchFunc(highest, e.from, func(t total, at time.Duration) int { return cmp.Compare(t.at, at) }); i > 0 {
@@ -54,15 +54,15 @@ func (c *checker) checkCounter(node string, calls []event[*Call]) {
 		if !e.T.Read {
 			least++ // itself
 			if seen[e.T.Total] {
-				c.fail(e.to, Counted, "%s told two callers that theirs was increment %d", node, e.T.Total)
+				c.fail(e.to, Counted, "%s acknowledged two increments with the same total %d", node, e.T.Total)
 			}
 			seen[e.T.Total] = true
 		}
 		if e.T.Total < least {
-			c.fail(e.to, Counted, "%s says %d, and must have counted %d", node, e.T.Total, least)
+			c.fail(e.to, Counted, "%s reports a total of %d, want at least %d", node, e.T.Total, least)
 		}
 		if e.T.Total > most {
-			c.fail(e.to, Once, "%s has counted %d, of %d that it was asked to", node, e.T.Total, most)
+			c.fail(e.to, Once, "%s reports a total of %d, but was sent only %d increments", node, e.T.Total, most)
 		}
 	}
 }
@@ -78,18 +78,18 @@ func (c *checker) checkAnswers() {
 	for _, node := range c.run.Nodes {
 		for _, e := range c.calls[node] {
 			if e.T.Outcome != Done && c.well(e.from, e.to, node) {
-				c.fail(e.to, Answered, "%s does not count: %s", node, e.T.Error)
+				c.fail(e.to, Answered, "%s failed to increment: %s", node, e.T.Error)
 			}
 		}
 		for _, e := range c.changes[node] {
 			if e.T.Outcome != Done && c.well(e.from, e.to, c.run.Nodes...) {
-				c.fail(e.to, Answered, "%s does not %s %s: %s", e.T.Via, e.T.Do, node, e.T.Error)
+				c.fail(e.to, Answered, "%s failed to %s %s: %s", e.T.Via, e.T.Do, node, e.T.Error)
 			}
 		}
 	}
 	for _, e := range c.views {
 		if e.T.Error != "" && c.well(e.from, e.to, e.T.Node) {
-			c.fail(e.to, Answered, "%s does not say what it knows: %s", e.T.Node, e.T.Error)
+			c.fail(e.to, Answered, "%s failed to report its view: %s", e.T.Node, e.T.Error)
 		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // ErrEmpty reports a history that does not say what ran.
-var ErrEmpty = errors.New("the history has no line that says what ran")
+var ErrEmpty = errors.New("the history has no line that describes the run")
 
 // violationsMax is how many violations of one promise are listed.
 const violationsMax = 10
@@ -117,9 +117,9 @@ func (c *checker) live(l Line) {
 	case Up:
 		c.lives[l.Life.Node] = append(c.lives[l.Life.Node], l.At+l.Took)
 	case Died:
-		c.fail(l.At, Lives, "%s ended by itself: %s", l.Life.Node, l.Life.Text)
+		c.fail(l.At, Lives, "%s exited unexpectedly: %s", l.Life.Node, l.Life.Text)
 	case Fails:
-		c.fail(l.At, Lives, "%s does not start: %s", l.Life.Node, l.Life.Text)
+		c.fail(l.At, Lives, "%s failed to start: %s", l.Life.Node, l.Life.Text)
 	}
 }
 

@@ -11,7 +11,7 @@ func (c *checker) checkStatus() {
 				continue
 			}
 			if status != "" && status != "suspect" && c.well(e.from, e.to, e.T.Node, node) {
-				c.fail(e.to, NoFalseDown, "%s says that %s is %s, and nothing was wrong with either for %v", e.T.Node, node, status, c.run.Settle)
+				c.fail(e.to, NoFalseDown, "%s reports %s as %s, although neither had a fault for %v", e.T.Node, node, status, c.run.Settle)
 			}
 			if status == "" || status == "suspect" {
 				c.checkAlive(e, node)
@@ -27,7 +27,7 @@ func (c *checker) checkAlive(e event[*View], node string) {
 		return d.node == node && d.from+c.run.Down < e.from && e.to < d.to && c.troubles[e.T.Node].last(e.to) < d.from
 	})
 	if i >= 0 {
-		c.fail(e.to, DeadIsDown, "%s does not say that %s is down, %.3f s after a %s", e.T.Node, node, (e.from - c.dead[i].from).Seconds(), c.dead[i].kind)
+		c.fail(e.to, DeadIsDown, "%s does not report %s as down %.3f s after a %s", e.T.Node, node, (e.from - c.dead[i].from).Seconds(), c.dead[i].kind)
 	}
 }
 
@@ -47,10 +47,10 @@ func (c *checker) checkUsage() {
 			continue
 		}
 		if u.Files > was.Files+filesMore {
-			c.fail(e.to, Bounded, "%s has %d files open, and had %d", u.Node, u.Files, was.Files)
+			c.fail(e.to, Bounded, "%s has %d open files, up from %d", u.Node, u.Files, was.Files)
 		}
 		if u.RSS > was.RSS+rssMore {
-			c.fail(e.to, Bounded, "%s takes %.1f MiB, and took %.1f", u.Node, float64(u.RSS)/(1<<20), float64(was.RSS)/(1<<20))
+			c.fail(e.to, Bounded, "%s uses %.1f MiB, up from %.1f", u.Node, float64(u.RSS)/(1<<20), float64(was.RSS)/(1<<20))
 		}
 	}
 }

@@ -11,20 +11,20 @@ type Promise struct{ ID, Text string }
 
 // The promises.
 var (
-	NoReturn    = Promise{"I3", "what was replaced does not come back"}
-	NothingLost = Promise{"I4", "what was confirmed is not lost"}
-	Expected    = Promise{"I5", "the ring is what follows from the operations: no failure moves a key"}
-	Fence       = Promise{"I7", "a removed node learns of it"}
-	DeadIsDown  = Promise{"I8", "a node that died is down for everybody soon"}
-	NoFalseDown = Promise{"I9", "a node that works is not taken for dead"}
-	Heals       = Promise{"I10", "all find together again without help, and agree"}
-	Bounded     = Promise{"I13", "what a node takes of memory and files does not grow by itself"}
-	Answered    = Promise{"I15", "what is asked of a node that works is done and answered"}
+	NoReturn    = Promise{"I3", "a superseded change never reappears"}
+	NothingLost = Promise{"I4", "a confirmed change is never lost"}
+	Expected    = Promise{"I5", "the ring reflects only the operations: no failure moves a key"}
+	Fence       = Promise{"I7", "a removed node learns of its removal"}
+	DeadIsDown  = Promise{"I8", "all members soon declare a dead node down"}
+	NoFalseDown = Promise{"I9", "a healthy node is never declared down"}
+	Heals       = Promise{"I10", "the cluster converges without intervention"}
+	Bounded     = Promise{"I13", "a node's memory and open files stay bounded"}
+	Answered    = Promise{"I15", "a healthy node executes and answers every request"}
 
 	Counted = Promise{"C1", "an acknowledged increment is not lost"}
-	Once    = Promise{"C2", "nothing is counted twice, or that nobody asked for"}
-	OwnWord = Promise{"C3", "an answer is that to its call"}
-	Lives   = Promise{"C4", "a process ends only if somebody ends it, and starts again with its disk"}
+	Once    = Promise{"C2", "no increment is applied twice or without a request"}
+	OwnWord = Promise{"C3", "every reply matches its call"}
+	Lives   = Promise{"C4", "a node never exits unexpectedly, and restarts from its saved state"}
 )
 
 // String returns what is promised, after its number.

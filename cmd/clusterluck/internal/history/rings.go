@@ -45,7 +45,7 @@ func (w *watch) compare(c *checker, e event[*View], since time.Duration) {
 		return
 	}
 	if first := w.digest.T; first != nil && w.since == since && first.Digest != e.T.Digest {
-		c.fail(e.to, Heals, "%s has the ring %x, and %s had %x %.3f s before", e.T.Node, e.T.Digest, first.Node, first.Digest, (e.to - w.digest.to).Seconds())
+		c.fail(e.to, Heals, "%s has ring %x, but %s had %x %.3f s earlier", e.T.Node, e.T.Digest, first.Node, first.Digest, (e.to - w.digest.to).Seconds())
 	} else if first == nil || w.since != since {
 		w.since, w.digest = since, e
 	}
@@ -56,7 +56,7 @@ func (w *watch) compare(c *checker, e event[*View], since time.Duration) {
 func (c *checker) checkRing(e event[*View], seen map[string]int) {
 	for _, node := range slices.Sorted(maps.Keys(e.T.Ring)) {
 		if !slices.Contains(c.run.Nodes, node) {
-			c.fail(e.to, Expected, "%s has %q in the ring, which nobody put there", e.T.Node, node)
+			c.fail(e.to, Expected, "%s has %q in its ring, but no operation added it", e.T.Node, node)
 		}
 	}
 	c.forget(e, seen)
@@ -75,9 +75,9 @@ func (c *checker) checkRing(e event[*View], seen map[string]int) {
 				c.checkRing(e, seen)
 				return
 			}
-			c.fail(e.to, NoReturn, "%s gives %s %s again, after %s", e.T.Node, node, place(weight), say(changes[from]))
+			c.fail(e.to, NoReturn, "%s lists %s with %s again, after %s", e.T.Node, node, place(weight), say(changes[from]))
 		} else {
-			c.fail(e.to, Expected, "%s gives %s %s, which nobody did", e.T.Node, node, place(weight))
+			c.fail(e.to, Expected, "%s lists %s with %s, which no operation set", e.T.Node, node, place(weight))
 		}
 	}
 }
@@ -116,9 +116,9 @@ func (c *checker) anew(e event[*View], seen map[string]int) bool {
 // place says what a weight in the ring is to people.
 func place(weight int) string {
 	if weight == 0 {
-		return "no place"
+		return "no ring entry"
 	}
-	return fmt.Sprint("the weight ", weight)
+	return fmt.Sprint("weight ", weight)
 }
 
 func say(e event[*Change]) string {
@@ -148,10 +148,10 @@ func (c *checker) checkSettled(e event[*View]) {
 	own := c.outcomes(v.Node, e.from)
 	switch out := slices.Contains(own, 0); {
 	case v.Alone && !out:
-		c.fail(e.to, NothingLost, "%s is alone, after %s", v.Node, say(c.latest(v.Node, e.from)))
+		c.fail(e.to, NothingLost, "%s is standalone after %s", v.Node, say(c.latest(v.Node, e.from)))
 		return
 	case !v.Alone && out && len(own) == 1:
-		c.fail(e.to, Fence, "%s does not know of %s", v.Node, say(c.latest(v.Node, e.from)))
+		c.fail(e.to, Fence, "%s has not learned of %s", v.Node, say(c.latest(v.Node, e.from)))
 		return
 	case v.Alone:
 		return
@@ -159,9 +159,9 @@ func (c *checker) checkSettled(e event[*View]) {
 	for _, node := range c.run.Nodes {
 		weight, status := v.Ring[node], v.Status[node]
 		if !slices.Contains(c.outcomes(node, e.from), weight) {
-			c.fail(e.to, NothingLost, "%s gives %s %s, after %s", v.Node, node, place(weight), say(c.latest(node, e.from)))
+			c.fail(e.to, NothingLost, "%s lists %s with %s, after %s", v.Node, node, place(weight), say(c.latest(node, e.from)))
 		} else if weight > 0 && status != "" {
-			c.fail(e.to, Heals, "%s says that %s is %s", v.Node, node, status)
+			c.fail(e.to, Heals, "%s reports %s as %s", v.Node, node, status)
 		}
 	}
 }

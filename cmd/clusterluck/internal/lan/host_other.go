@@ -11,7 +11,7 @@ import (
 // In that case why says what it lacks.
 func Open() (n Net, why error, err error) {
 	n, err = Loopback()
-	return n, errors.New("namespaces are those of Linux"), err
+	return n, errors.New("network namespaces require Linux"), err
 }
 
 // alone runs a function beside others. No process ends with its thread here.

@@ -42,7 +42,7 @@ func Loopback() (Net, error) {
 }
 
 // Kind implements [Net].
-func (*relay) Kind() string { return "loopback behind a relay that carries streams" }
+func (*relay) Kind() string { return "loopback with a TCP relay" }
 
 // Packets implements [Net].
 func (*relay) Packets() bool { return false }

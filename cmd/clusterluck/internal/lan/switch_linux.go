@@ -25,7 +25,7 @@ type port struct {
 }
 
 // Kind implements [Net].
-func (*netSwitch) Kind() string { return "network namespaces behind a switch that carries packets" }
+func (*netSwitch) Kind() string { return "network namespaces with a packet switch" }
 
 // Packets implements [Net].
 func (*netSwitch) Packets() bool { return true }

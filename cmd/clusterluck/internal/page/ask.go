@@ -29,7 +29,7 @@ func (s *Server) owners(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	n, err := number(q, "n", 3, ownersMax)
 	if err == nil && !q.Has("key") {
-		err = errors.New("no key: ask for /api/v1/owners?key=user:42")
+		err = errors.New("missing key: use /api/v1/owners?key=user:42")
 	}
 	if err != nil {
 		refuse(w, err)
@@ -99,9 +99,9 @@ func planned(q url.Values) (x changes, err error) {
 	}
 	switch n := len(x.insert) + len(x.update) + len(x.remove); {
 	case n == 0:
-		return x, errors.New("nothing to plan: ask for /api/v1/plan?insert=ID&weight=3, ?update=ID&weight=3 or ?remove=ID")
+		return x, errors.New("nothing to plan: use /api/v1/plan?insert=ID&weight=3, ?update=ID&weight=3 or ?remove=ID")
 	case n > plannedMax:
-		return x, fmt.Errorf("%d changes: at most %d are planned at once", n, plannedMax)
+		return x, fmt.Errorf("%d changes exceed the limit of %d per plan", n, plannedMax)
 	}
 	return x, nil
 }

@@ -32,7 +32,7 @@ func headers(next http.Handler) http.Handler {
 func (g *guard) api(next http.Handler) http.Handler {
 	return g.admit(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if from := r.Header.Get("Sec-Fetch-Site"); from != "" && from != "same-origin" && from != "none" {
-			answer(w, http.StatusForbidden, "asked by a page from elsewhere")
+			answer(w, http.StatusForbidden, "cross-origin request rejected")
 			return
 		}
 		next.ServeHTTP(w, r)
@@ -60,10 +60,10 @@ func (g *guard) admit(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case g.token == "" && !loopback(r.Host):
-			answer(w, http.StatusForbidden, "this address is for this machine alone: ask for it as localhost or 127.0.0.1")
+			answer(w, http.StatusForbidden, "this server accepts only local requests: use localhost or 127.0.0.1 as the host")
 		case g.token != "" && !g.knows(r):
 			w.Header().Set("WWW-Authenticate", "Bearer")
-			answer(w, http.StatusUnauthorized, "a token is needed: open the link that clusterluck serve printed, or send Authorization: Bearer TOKEN")
+			answer(w, http.StatusUnauthorized, "a token is required: open the link that clusterluck serve printed, or send Authorization: Bearer TOKEN")
 		default:
 			next.ServeHTTP(w, r)
 		}

@@ -292,7 +292,7 @@ func TestEventsOfAnotherProcess(t *testing.T) {
 	if _, data := first(id); !strings.Contains(data, `"seq":2,`) {
 		t.Errorf("after event %s comes %s", id, data)
 	}
-	if _, data := first("1-0123456789abcdef"); !strings.Contains(data, "this node was started again") {
+	if _, data := first("1-0123456789abcdef"); !strings.Contains(data, "this node restarted") {
 		t.Errorf("after the first event of another process comes %s", data)
 	}
 }

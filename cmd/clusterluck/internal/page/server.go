@@ -65,14 +65,14 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
 func (s *Server) unready(agree bool) string {
 	switch {
 	case s.draining.Load():
-		return "the node is ending"
+		return "the node is shutting down"
 	case s.cluster.Out():
 		s.patience.end()
-		return "the node is out of the ring"
+		return "the node is no longer in the ring"
 	case errors.Is(s.cluster.CheckRouting(), membership.ErrTooFewMembers):
 		return "too few live members"
 	case !s.patience.lasts(time.Now(), agree):
-		return "the node has met nobody yet, or members do not have the same ring"
+		return "the node has not joined a cluster yet, or the members have different rings"
 	}
 	return ""
 }

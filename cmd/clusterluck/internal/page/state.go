@@ -96,26 +96,26 @@ func (v *state) say(out bool) (sentence string, trouble bool) {
 	n := len(v.Members) - len(away)
 	switch {
 	case out && v.Alone:
-		return "This node is out of the ring.", true
+		return "This node is no longer in the ring.", true
 	case v.Alone && !v.Agree:
-		return "This node has met nobody yet.", true
+		return "This node has not joined a cluster yet.", true
 	case v.Alone:
-		return "This node is alone.", false
+		return "This node is standalone.", false
 	case len(away) == 0 && v.Agree && n == 2:
 		return "Both nodes agree.", false
 	case len(away) == 0 && v.Agree:
 		return fmt.Sprintf("All %d nodes agree.", n), false
 	case len(away) == 0:
-		return "Not all nodes have the same ring yet: waiting for " + cli.Safe(v.Waiting) + ".", true
+		return "The ring has not converged yet: waiting for " + cli.Safe(v.Waiting) + ".", true
 	case len(away) > 3:
-		away = []string{fmt.Sprintf("%d of %d nodes are away", len(away), len(v.Members))}
+		away = []string{fmt.Sprintf("%d of %d nodes are unavailable", len(away), len(v.Members))}
 	}
 	rest := fmt.Sprintf("the other %d agree", n)
 	switch {
 	case n == 1:
-		rest = "only this node is here"
+		rest = "only this node is up"
 	case !v.Agree:
-		rest = "of the others, not all have the same ring yet: waiting for " + cli.Safe(v.Waiting)
+		rest = "the others have not converged yet: waiting for " + cli.Safe(v.Waiting)
 	}
 	return strings.Join(away, ", ") + "; " + rest + ".", true
 }
@@ -124,9 +124,9 @@ func (v *state) say(out bool) (sentence string, trouble bool) {
 func words(s membership.Status) string {
 	switch s {
 	case membership.StatusSuspect:
-		return "not answering"
+		return "not responding"
 	case membership.StatusUnheard:
-		return "not heard of yet"
+		return "not seen yet"
 	}
 	return string(s)
 }

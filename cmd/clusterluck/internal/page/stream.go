@@ -74,7 +74,7 @@ func (s *Server) after(id string) (uint64, error) {
 	number, process, _ := strings.Cut(id, "-")
 	n, err := strconv.ParseUint(number, 10, 64)
 	if err != nil {
-		return 0, fmt.Errorf("after=%q: want the id of an event", id)
+		return 0, fmt.Errorf("after=%q: want an event ID", id)
 	}
 	if process != "" && process != s.process() {
 		return math.MaxUint64, nil

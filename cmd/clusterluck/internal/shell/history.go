@@ -41,7 +41,7 @@ func openHistory(line *liner.State, note func(format string, args ...any)) histo
 		}
 	}
 	if err != nil {
-		note("no history is kept: %v", err)
+		note("command history will not be saved: %v", err)
 		return history{}
 	}
 	return history{path, note}
@@ -63,7 +63,7 @@ func (t *Terminal) Remember(text string) {
 		err = errors.Join(err, f.Close())
 	}
 	if err != nil {
-		t.history.note("no history is kept: %v", err)
+		t.history.note("command history will not be saved: %v", err)
 		t.history.path = ""
 	}
 }

@@ -42,9 +42,9 @@ func Split(line string) ([]string, error) {
 	}
 	switch {
 	case quote != 0:
-		return nil, cli.Usagef("a %c is not closed", quote)
+		return nil, cli.Usagef("unterminated %c quote", quote)
 	case escape:
-		return nil, cli.Usagef(`a \ is the last character`)
+		return nil, cli.Usagef(`trailing \ at the end of the line`)
 	case inWord:
 		words = append(words, word.String())
 	}

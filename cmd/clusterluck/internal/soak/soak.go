@@ -52,9 +52,9 @@ func (r Report) Err() error {
 			errs = append(errs, fmt.Errorf("%d %s", n, what))
 		}
 	}
-	add(r.Lost, "acknowledged increments are lost")
-	add(r.Invented, "increments were counted that nobody made")
-	add(r.Wrong, "answers were wrong")
+	add(r.Lost, "acknowledged increments were lost")
+	add(r.Invented, "increments were applied without a request")
+	add(r.Wrong, "replies were wrong")
 	if r.RSSEarly > 0 && float64(r.RSSLate) > 1.1*float64(r.RSSEarly) {
 		errs = append(errs, fmt.Errorf("memory of a node grew from %.1f to %.1f MiB", float64(r.RSSEarly)/(1<<20), float64(r.RSSLate)/(1<<20)))
 	}
@@ -157,7 +157,7 @@ func (r *Run) kill(ctx context.Context) error {
 // alive returns an error if a node has ended though nobody ended it.
 func alive(n *stage.Node) error {
 	if last, died := n.Died(); died {
-		return fmt.Errorf("node %s ended by itself: %s", n.ID, last)
+		return fmt.Errorf("node %s exited unexpectedly: %s", n.ID, last)
 	}
 	return nil
 }

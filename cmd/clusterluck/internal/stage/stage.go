@@ -58,7 +58,7 @@ type Ready struct {
 	Page string `json:"page,omitempty"`
 }
 
-var errNoCookie = errors.New("this command is for demo, soak and chaos: they start it")
+var errNoCookie = errors.New("this command is internal to demo, soak and chaos")
 
 // A PageFunc serves the live page of a node, and returns its address.
 type PageFunc func(ctx context.Context, c *membership.Cluster) (url string, err error)
@@ -101,7 +101,7 @@ func Play(ctx context.Context, setup string, cookie string, in io.Reader, out io
 	}
 	<-c.Kernel().Done() // it ends with ctx, too
 	if ctx.Err() == nil {
-		return errors.New("the node has ended by itself")
+		return errors.New("the node stopped unexpectedly")
 	}
 	return nil
 }
@@ -186,7 +186,7 @@ func (n *Node) Start() error {
 	late := time.AfterFunc(readyMax, func() { _ = cmd.Process.Kill() })
 	line, err := bufio.NewReader(stdout).ReadString('\n')
 	if !late.Stop() {
-		err = fmt.Errorf("it does not listen after %v", readyMax)
+		err = fmt.Errorf("not listening after %v", readyMax)
 	}
 	go l.await()
 	n.mu.Lock()
@@ -198,7 +198,7 @@ func (n *Node) Start() error {
 	}
 	if err != nil {
 		n.Kill()
-		return fmt.Errorf("node %s does not start: %w%s", n.ID, err, l.said)
+		return fmt.Errorf("node %s failed to start: %w%s", n.ID, err, l.said)
 	}
 	if n.Addr == "" { // it stays the same, and others read it meanwhile
 		n.Addr, n.setup.Addr = r.Addr, r.Addr
@@ -283,5 +283,5 @@ func (t *tail) String() string {
 	if len(t.text) == 0 {
 		return ""
 	}
-	return "; it wrote: " + strings.TrimSpace(string(t.text))
+	return "; its output: " + strings.TrimSpace(string(t.text))
 }

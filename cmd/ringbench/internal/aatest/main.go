@@ -58,10 +58,10 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	x := &experiment{stdout: stdout, stderr: stderr}
 	flags := flag.NewFlagSet("aatest", flag.ContinueOnError)
 	flags.SetOutput(stderr)
-	flags.IntVar(&x.pairs, "pairs", 20, "pairs of equal code, and runs of slower code")
-	flags.Float64Var(&x.slowdown, "slowdown", 1.10, "how much more the slower code does")
-	flags.StringVar(&x.keep, "keep", "", "folder to keep the results in")
-	flags.StringVar(&x.from, "from", "", "folder of kept results to judge, without a run")
+	flags.IntVar(&x.pairs, "pairs", 20, "number of A/A pairs, and of runs of slower code")
+	flags.Float64Var(&x.slowdown, "slowdown", 1.10, "slowdown factor of the slower code")
+	flags.StringVar(&x.keep, "keep", "", "directory to save the results in")
+	flags.StringVar(&x.from, "from", "", "directory of saved results to evaluate instead of running")
 	if err := flags.Parse(args); err != nil {
 		return 2
 	}
@@ -265,7 +265,7 @@ func (x *experiment) report(t *tally) bool {
 		fmt.Fprintf(x.stdout, "  %-46s shown in %2d of %2d; its limit was %.1f to %.1f %%\n",
 			s.name, s.shown, s.rows, 100*math.Expm1(s.least), 100*math.Expm1(s.most))
 	}
-	fmt.Fprintf(x.stdout, "times of equal code that could not be judged, mostly because the machine was busy: %d\n", t.blind)
-	fmt.Fprintf(x.stdout, "rounds that were measured again, because that was so of most lookup rows: %d\n", t.repeated)
+	fmt.Fprintf(x.stdout, "timings of equal code that could not be judged, mostly because the machine was busy: %d\n", t.blind)
+	fmt.Fprintf(x.stdout, "rounds repeated because most lookup rows could not be judged: %d\n", t.repeated)
 	return t.falseOnes <= most && t.shown == t.rounds
 }

@@ -17,7 +17,7 @@ import (
 )
 
 // ErrCannot reports a change that an algorithm cannot make.
-var ErrCannot = errors.New("this algorithm cannot do that")
+var ErrCannot = errors.New("not supported by this algorithm")
 
 // A Setting is what may be tuned about an algorithm. Zero means that the
 // algorithm has no such setting.
@@ -144,7 +144,7 @@ func Parse(list string) ([]*Algorithm, error) {
 		name = strings.TrimSpace(name)
 		i := slices.IndexFunc(all, func(a *Algorithm) bool { return a.Name == name })
 		if i < 0 {
-			return nil, fmt.Errorf("no algorithm %q; use all or some of %s", name, names(all))
+			return nil, fmt.Errorf("unknown algorithm %q; use all, or any of %s", name, names(all))
 		}
 		if !slices.Contains(chosen, all[i]) {
 			chosen = append(chosen, all[i])

@@ -11,8 +11,8 @@ func jump() *Algorithm {
 	return &Algorithm{
 		Name:    "jump",
 		Title:   "jump hash (Lamping and Veach 2014)",
-		Use:     "shards that are numbered and only ever grow or shrink at the end: no memory, even load",
-		Limits:  "no weights, no replicas; only the last node can leave without moving other keys",
+		Use:     "numbered shards that are added and removed only at the end; needs no memory and balances evenly",
+		Limits:  "no weights, no replicas; removing any node except the last moves other nodes' keys",
 		Removal: RemoveLast, Moves: true,
 		make: func(nodes []hashring.Node, _ Setting) (Placement, error) {
 			return newIndexed(nodes, RemoveLast, false, func(nodes []hashring.Node) (*hashring.Jump, error) {
@@ -26,8 +26,8 @@ func rendezvous() *Algorithm {
 	return &Algorithm{
 		Name:    "rendezvous",
 		Title:   "rendezvous hash, highest random weight (Thaler and Ravishankar 1998)",
-		Use:     "up to a few dozen nodes, where even load and simple state matter more than speed",
-		Limits:  "a lookup scores every node, so it costs time in proportion to them",
+		Use:     "up to a few dozen nodes, when even load and simple state matter more than speed",
+		Limits:  "a lookup scores every node, so its time is linear in the number of nodes",
 		Weights: true, Removal: RemoveAny, Moves: true,
 		make: newRendezvous,
 	}
@@ -37,8 +37,8 @@ func weightedRendezvous() *Algorithm {
 	return &Algorithm{
 		Name:    "weighted-rendezvous",
 		Title:   "weighted rendezvous hash",
-		Use:     "a few nodes whose weights must be met almost exactly",
-		Limits:  "a lookup scores every node and takes a logarithm for each; equal weights become 1,2,3 in turn",
+		Use:     "a few nodes whose load must closely match their weights",
+		Limits:  "a lookup computes a score and a logarithm for every node; equal weights are replaced by 1,2,3 in rotation",
 		Weights: true, Unequal: true, Removal: RemoveAny, Moves: true,
 		make: func(nodes []hashring.Node, s Setting) (Placement, error) {
 			return newRendezvous(unequal(nodes), s)
@@ -70,8 +70,8 @@ func maglev() *Algorithm {
 	return &Algorithm{
 		Name:    "maglev",
 		Title:   "Maglev hash (Eisenbud et al. 2016)",
-		Use:     "load balancers: one table load a lookup and even load, where a few needless moves do no harm",
-		Limits:  "no replicas; any change rebuilds the table and moves some keys between nodes that stay",
+		Use:     "load balancers that tolerate a few needless moves; one table read per lookup, and even load",
+		Limits:  "no replicas; every change rebuilds the table and moves some keys between unchanged nodes",
 		Weights: true, Removal: RemoveAny, Moves: true,
 		make: func(nodes []hashring.Node, _ Setting) (Placement, error) {
 			return newIndexed(nodes, RemoveAny, true, func(nodes []hashring.Node) (*hashring.Maglev, error) {
@@ -88,8 +88,8 @@ func multiProbe() *Algorithm {
 	return &Algorithm{
 		Name:    "multiprobe",
 		Title:   "multi-probe hash (Appleton and O'Reilly 2015)",
-		Use:     "even load by name from one point for each unit of weight, where memory is short and lookups may take longer",
-		Limits:  "no replicas; a lookup searches once for each of its 21 probes",
+		Use:     "named nodes when memory matters more than lookup time; even load with one point per unit of weight",
+		Limits:  "no replicas; a lookup performs 21 searches, one per probe",
 		Weights: true, Removal: RemoveAny, Moves: true, fixed: Setting{Probes: multiProbes},
 		make: func(nodes []hashring.Node, _ Setting) (Placement, error) {
 			return newIndexed(nodes, RemoveAny, true, func(nodes []hashring.Node) (*hashring.MultiProbe, error) {
@@ -103,8 +103,8 @@ func bounded() *Algorithm {
 	return &Algorithm{
 		Name:   "bounded",
 		Title:  "ring with bounded loads, c = 1.25 (Mirrokni et al. 2016)",
-		Use:    "hot keys: a node takes no work that would bring it above 1.25 times its share of what is under way",
-		Limits: "where a key goes depends on the load, so it is no answer to where a key is stored",
+		Use:    "hot keys; limits each node to 1.25 times its fair share of the requests in flight",
+		Limits: "placement depends on the current load, so it cannot locate stored data",
 		Points: true, Probes: true, Weights: true, Removal: RemoveAny,
 		make: newBounded,
 	}
@@ -166,8 +166,8 @@ func anchor() *Algorithm {
 	return &Algorithm{
 		Name:    "anchor",
 		Title:   "AnchorHash (Mendelson et al. 2020)",
-		Use:     "numbered nodes that may leave in any order, with little memory and even load",
-		Limits:  "no weights, no replicas; its capacity is fixed, the last to leave returns first, and two agree only after the same changes",
+		Use:     "numbered nodes that can be removed in any order; little memory and even load",
+		Limits:  "no weights, no replicas; fixed capacity; nodes return in reverse order of removal; instances agree only after identical changes",
 		Removal: RemoveAny, Moves: true,
 		make: newAnchor,
 	}

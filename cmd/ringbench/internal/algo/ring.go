@@ -11,8 +11,8 @@ func ring() *Algorithm {
 	return &Algorithm{
 		Name:   "ring",
 		Title:  "hash ring, layout v1",
-		Use:    "nodes come and go in any order, carry weights or hold replicas: the default choice",
-		Limits: "balance costs memory: the spread of load falls with the square root of the points",
+		Use:    "the default choice; nodes can join and leave in any order, and have weights and replicas",
+		Limits: "balance costs memory: load deviation falls with the square root of the number of points (virtual nodes)",
 		Points: true, Probes: true, Weights: true, Replicas: true, Zones: true, Arcs: true,
 		Removal: RemoveAny, Moves: true,
 		make: func(nodes []hashring.Node, s Setting) (Placement, error) {
@@ -24,9 +24,9 @@ func ring() *Algorithm {
 func clusterluckRing() *Algorithm {
 	return &Algorithm{
 		Name:   "clusterluck",
-		Title:  "hash ring, layout of the original clusterluck (SHA-256)",
-		Use:    "a ring that must agree with nodes that run the original",
-		Limits: "one SHA-256 a key and one a point: lookups and builds are slower than layout v1",
+		Title:  "hash ring, layout of the JavaScript clusterluck (SHA-256)",
+		Use:    "a ring that must place keys exactly as the JavaScript library does",
+		Limits: "one SHA-256 per key and per point, so lookups and builds are slower than with layout v1",
 		Points: true, Weights: true, Replicas: true, Zones: true, Arcs: true,
 		Removal: RemoveAny, Moves: true, fixed: Setting{Probes: 1},
 		make: func(nodes []hashring.Node, s Setting) (Placement, error) {

@@ -22,7 +22,7 @@ import (
 const sizeMax = 1 << 20
 
 // ErrBudget reports a budget that is malformed or that nothing can meet.
-var ErrBudget = errors.New("bad budget")
+var ErrBudget = errors.New("invalid budget")
 
 // A Budget is a list of limits.
 type Budget struct {
@@ -79,7 +79,7 @@ func Parse(data []byte) (*Budget, error) {
 		return nil, fmt.Errorf("%w: %w", ErrBudget, err)
 	}
 	if _, err := dec.Token(); err != io.EOF {
-		return nil, fmt.Errorf("%w: text behind the JSON value", ErrBudget)
+		return nil, fmt.Errorf("%w: unexpected data after the JSON value", ErrBudget)
 	}
 	if len(b.Limits) == 0 {
 		return nil, fmt.Errorf(`%w: no limits; write {"limits": [{"metric": "lookup", "max": 50}]}`, ErrBudget)
@@ -100,11 +100,11 @@ func (l *Limit) validate() error {
 	}
 	switch {
 	case l.Metric == "":
-		return errors.New("it names no metric")
+		return errors.New("metric is missing")
 	case l.Max == nil && l.Min == nil:
 		return fmt.Errorf("%s has neither max nor min", l.Metric)
 	case l.Nodes < 0 || l.Entries < 0 || l.Points < 0 || l.Probes < 0:
-		return errors.New("a negative number of nodes, entries, points or probes")
+		return errors.New("nodes, entries, points and probes must not be negative")
 	case l.Max != nil && l.Min != nil && *l.Min > *l.Max:
 		return fmt.Errorf("min %v is above max %v", *l.Min, *l.Max)
 	}
@@ -119,11 +119,11 @@ func (l *Limit) possible(metric string) error {
 	m, _ := measure.Describe(metric)
 	switch {
 	case *l.Max < 1 && (metric == "peak" || metric == "arc-peak"): // some node has at least its fair share
-		return fmt.Errorf("max %v: %s is never below 1, so nothing can meet it", *l.Max, metric)
+		return fmt.Errorf("max %v cannot be met: %s is never below 1", *l.Max, metric)
 	case *l.Max <= 0 && (m.Timed || metric == "bytes" || metric == "clock-bytes"):
-		return fmt.Errorf("max %v: %s is always above 0, so nothing can meet it", *l.Max, metric)
+		return fmt.Errorf("max %v cannot be met: %s is always above 0", *l.Max, metric)
 	case *l.Max < 0:
-		return fmt.Errorf("max %v: %s is never below 0, so nothing can meet it", *l.Max, metric)
+		return fmt.Errorf("max %v cannot be met: %s is never below 0", *l.Max, metric)
 	}
 	return nil
 }
@@ -224,9 +224,9 @@ func (l *Limit) broken(r *result.Row) string {
 	}
 	switch {
 	case l.Max != nil && r.Value > *l.Max:
-		return fmt.Sprintf("%s: %.4g %s%s; the limit is at most %v, exceeded by %s%s", r.Name(), r.Value, r.Unit, sure, *l.Max, by(r.Value, *l.Max), doubt(r))
+		return fmt.Sprintf("%s: %.4g %s%s; the maximum is %v, exceeded by %s%s", r.Name(), r.Value, r.Unit, sure, *l.Max, by(r.Value, *l.Max), doubt(r))
 	case l.Min != nil && r.Value < *l.Min:
-		return fmt.Sprintf("%s: %.4g %s%s; the limit is at least %v, missed by %s%s", r.Name(), r.Value, r.Unit, sure, *l.Min, by(r.Value, *l.Min), doubt(r))
+		return fmt.Sprintf("%s: %.4g %s%s; the minimum is %v, missed by %s%s", r.Name(), r.Value, r.Unit, sure, *l.Min, by(r.Value, *l.Min), doubt(r))
 	}
 	return ""
 }
@@ -243,9 +243,9 @@ func by(value, limit float64) string {
 func doubt(r *result.Row) string {
 	switch {
 	case r.Few:
-		return "; it is of too few samples to be sure: use a larger --count"
+		return "; too few samples to be reliable: use a larger --count"
 	case r.Busy:
-		return "; the machine was too busy to be sure"
+		return "; the machine was too busy for a reliable result"
 	}
 	return ""
 }

@@ -20,8 +20,8 @@ const (
 const ExitCodes = `Exit codes:
   0    ok
   1    failed
-  2    usage: a flag, an argument or an input file that cannot be used
-  5    not found: a file that does not exist
+  2    usage: invalid flag, argument or input file
+  5    not found: a file does not exist
   8    a budget or a threshold was exceeded
   130  interrupted
 `

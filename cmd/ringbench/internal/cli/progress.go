@@ -91,7 +91,7 @@ func (p *Progress) long() bool {
 func (p *Progress) left() string {
 	elapsed := time.Since(p.start)
 	if p.total < 1 {
-		return fmt.Sprintf(", %d so far, %.0f a second", p.done, float64(p.done)/elapsed.Seconds())
+		return fmt.Sprintf(", %d so far, %.0f per second", p.done, float64(p.done)/elapsed.Seconds())
 	}
 	if p.done < 1 || p.done > p.total {
 		return ""

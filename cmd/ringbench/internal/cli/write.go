@@ -32,7 +32,7 @@ func writeFile(path string, write func(io.Writer) error) (err error) {
 	mode := fs.FileMode(0o644)
 	if info, err := os.Stat(path); err == nil {
 		if info.IsDir() {
-			return errors.New("it is a directory; name a file in it")
+			return errors.New("it is a directory; specify a file")
 		}
 		if !info.Mode().IsRegular() {
 			return writeDevice(path, write)

@@ -137,7 +137,7 @@ func Files(before, after *result.File) (*Result, error) {
 		c.out.Rows = append(c.out.Rows, row)
 	}
 	if len(c.out.Rows) == 0 {
-		return nil, fmt.Errorf("the files share no row: the old has %d, the new has %d", len(before.Rows), len(after.Rows))
+		return nil, fmt.Errorf("the files have no rows in common: the old file has %d, the new file has %d", len(before.Rows), len(after.Rows))
 	}
 	c.unmatched()
 	for k, p := range stats.Holm(ps) {

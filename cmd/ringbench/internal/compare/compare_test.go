@@ -150,10 +150,10 @@ func TestNotes(t *testing.T) {
 		says string
 	}{
 		{"other keys", func(a, b *result.File) { b.Keys.Digest = "e" }, "different keys"},
-		{"another processor", func(a, b *result.File) { b.Machine.CPU = "other" }, "different processors (test; other)"},
+		{"another processor", func(a, b *result.File) { b.Machine.CPU = "other" }, "different CPUs (test; other)"},
 		{"another speed", func(a, b *result.File) { b.Reference.Best = 1.8 }, "ran +20.0 % slower"},
 		{"rows of one file", func(a, b *result.File) { a.Rows = append(a.Rows, timed("build", 1)) }, "1 rows are in the old file only"},
-		{"few samples", func(a, b *result.File) { b.Rows[0].Samples = b.Rows[0].Samples[:1] }, "no difference of 1 times can be told from chance: run with a larger --count"},
+		{"few samples", func(a, b *result.File) { b.Rows[0].Samples = b.Rows[0].Samples[:1] }, "1 timings have too few samples for any difference to be significant: run with a larger --count"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -197,7 +197,7 @@ func TestOtherWeightsAreNotJudged(t *testing.T) {
 					t.Errorf("%s is called %s (%s)", r.Metric, r.Verdict, r.Why)
 				}
 			}
-			if notes := strings.Join(res.Notes, " "); strings.Contains(notes, "different weights") == tt.comparable {
+			if notes := strings.Join(res.Notes, " "); strings.Contains(notes, "different node weights") == tt.comparable {
 				t.Errorf("notes %q", notes)
 			}
 		})
@@ -221,7 +221,7 @@ func TestTimesThatCannotBeJudgedSayWhy(t *testing.T) {
 	}{
 		{"nothing wrong", func(a, b *result.File) {}, ""},
 		{"busy", func(a, b *result.File) { a.Rows[0].Busy = true }, "the machine was busy"},
-		{"other processor", func(a, b *result.File) { b.Machine.CPU = "other" }, "another processor"},
+		{"another processor", func(a, b *result.File) { b.Machine.CPU = "other" }, "another processor"},
 		{"other keys", func(a, b *result.File) { b.Keys.Digest = "e" }, "other keys"},
 		{"other zones", func(a, b *result.File) { b.Settings.Zones = 5 }, "other keys"},
 		{"few samples", func(a, b *result.File) { few(a, 3); few(b, 3) }, "too few samples"},

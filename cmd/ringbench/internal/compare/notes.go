@@ -21,21 +21,21 @@ func (c *comparer) notes() {
 	c.sameWeights = old.Settings.Weights == now.Settings.Weights && (!drawn(now.Settings.Weights) || old.Machine.Seed == now.Machine.Seed)
 	c.speed = 1
 	if !c.sameClocks && old.Clocks != nil && now.Clocks != nil {
-		c.note("The files are of different clocks: what depends on them is shown and not judged. Use the same --seed.")
+		c.note("The files used different clocks: the affected rows are shown but not judged. Use the same --seed.")
 	}
 	if !c.sameKeys {
-		c.note("The files are of different keys or zones: what depends on them, the time of a lookup too, is shown and not judged.")
+		c.note("The files used different keys or zones: the affected rows, including lookup times, are shown but not judged.")
 	}
 	if !c.sameWeights {
-		c.note("The files are of nodes of different weights: their numbers are shown and not judged. Use the same --weights and, if it draws them, the same --seed.")
+		c.note("The files used different node weights: the affected rows are shown but not judged. Use the same --weights and, for random weights, the same --seed.")
 	}
 	if !c.samePlace {
-		c.note("The files are of different processors (%s; %s): times are shown and not judged.", old.Machine.CPU, now.Machine.CPU)
+		c.note("The files were measured on different CPUs (%s; %s): timings are shown but not judged.", old.Machine.CPU, now.Machine.CPU)
 	}
 	if old.Reference.Best > 0 && now.Reference.Best > 0 {
 		c.speed = now.Reference.Best / old.Reference.Best
 		if off := math.Abs(math.Log(c.speed)); off > speedSlack {
-			c.note("The reference ran %+.1f %% slower in the new file: times are compared at equal speed, and must differ by that much more.", 100*(c.speed-1))
+			c.note("The reference workload ran %+.1f %% slower in the new file: timings are adjusted for this, and the noise threshold is raised by the same amount.", 100*(c.speed-1))
 		}
 	}
 }
@@ -88,6 +88,6 @@ func (c *comparer) power(tested []int) {
 		}
 	}
 	if few > 0 {
-		c.note("With so few samples no difference of %d times can be told from chance: run with a larger --count.", few)
+		c.note("%d timings have too few samples for any difference to be significant: run with a larger --count.", few)
 	}
 }

@@ -149,16 +149,16 @@ func Read(r io.Reader) (*File, error) {
 	line := 1 + bytes.Count(data[:min(int(dec.InputOffset()), len(data))], []byte("\n"))
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("line %d: %w: %w; ringbench verify --write makes one", line, ErrFormat, err)
+		return nil, fmt.Errorf("line %d: %w: %w; create one with ringbench verify --write", line, ErrFormat, err)
 	case f.Golden != "ringbench":
-		return nil, fmt.Errorf("%w; ringbench verify --write makes one", ErrFormat)
+		return nil, fmt.Errorf("%w; create one with ringbench verify --write", ErrFormat)
 	case f.Version != Version:
-		return nil, fmt.Errorf("%w of a version that this command reads: it has %d, this reads %d", ErrFormat, f.Version, Version)
+		return nil, fmt.Errorf("%w of a supported version: got version %d, want %d", ErrFormat, f.Version, Version)
 	case len(f.Keys) == 0:
-		return nil, fmt.Errorf("%w: it holds no keys", ErrFormat)
+		return nil, fmt.Errorf("%w: it contains no keys", ErrFormat)
 	}
 	if _, err := dec.Token(); err != io.EOF {
-		return nil, fmt.Errorf("line %d: %w: more after the end", line, ErrFormat)
+		return nil, fmt.Errorf("line %d: %w: unexpected data after the JSON object", line, ErrFormat)
 	}
 	if err := f.complete(); err != nil {
 		return nil, err
@@ -183,7 +183,7 @@ func (f *File) complete() error {
 			if k.Base64 != "" {
 				text = "base64:" + k.Base64
 			}
-			return fmt.Errorf("%w: key %d, %q: %d owners where every key has %d", ErrFormat, i+1, text, len(k.Owners), want)
+			return fmt.Errorf("%w: key %d, %q: got %d owners, want %d", ErrFormat, i+1, text, len(k.Owners), want)
 		}
 	}
 	return nil

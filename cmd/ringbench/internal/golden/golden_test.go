@@ -132,12 +132,12 @@ func TestFilesThatCannotBeUsed(t *testing.T) {
 		"text":         {"a\nb\n", "line 1: not a golden file"},
 		"another JSON": {`{"nodes":["a"]}`, "not a golden file"},
 		"cut":          {good[:len(good)/2], "not a golden file"},
-		"more":         {good + "{}", "more after the end"},
-		"no keys":      {good[:strings.Index(good, `"keys"`)] + `"keys":[]}`, "it holds no keys"},
-		"no owners":    {owners.ReplaceAllString(good, `"owners":[]`), `key 1, "key-0": 0 owners where every key has 3`},
-		"no owners, and it does not say how many": {owners.ReplaceAllString(strings.Replace(good, "  \"replicas\": 3,\n", "", 1), `"owners":[]`), `key 1, "key-0": 0 owners where every key has 1`},
-		"one short list": {good[:last[0]] + "]" + good[last[1]:], `key 1, "key-0": 2 owners where every key has 3`},
-		"later version":  {strings.Replace(good, `"version": 1`, `"version": 2`, 1), "it has 2, this reads 1"},
+		"more":         {good + "{}", "unexpected data after the JSON object"},
+		"no keys":      {good[:strings.Index(good, `"keys"`)] + `"keys":[]}`, "it contains no keys"},
+		"no owners":    {owners.ReplaceAllString(good, `"owners":[]`), `key 1, "key-0": got 0 owners, want 3`},
+		"no owners, and it does not say how many": {owners.ReplaceAllString(strings.Replace(good, "  \"replicas\": 3,\n", "", 1), `"owners":[]`), `key 1, "key-0": got 0 owners, want 1`},
+		"one short list": {good[:last[0]] + "]" + good[last[1]:], `key 1, "key-0": got 2 owners, want 3`},
+		"later version":  {strings.Replace(good, `"version": 1`, `"version": 2`, 1), "got version 2, want 1"},
 		"unknown field":  {strings.Replace(good, `"version"`, `"verzion"`, 1), "verzion"},
 	} {
 		if _, err := golden.Read(strings.NewReader(tt.text)); !errors.Is(err, golden.ErrFormat) || !strings.Contains(err.Error(), tt.want) {

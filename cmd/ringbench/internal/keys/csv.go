@@ -81,7 +81,7 @@ func (c *csvReader) header(source string) error {
 			return i, nil
 		}
 		return 0, &InputError{Source: source, Line: n, Err: fmt.Errorf(
-			"no column %q; the header has %q; name one of these, or give its number for a file without a header", name, fields)}
+			"no column %q; the header has %q; use one of these, or a column number if the file has no header", name, fields)}
 	}
 	if c.key, err = find(c.keyName); err != nil {
 		return err
@@ -101,7 +101,7 @@ func (c *csvReader) record(fields []string) (Record, *lineError) {
 		return Record{}, skip("empty key")
 	}
 	if len(key) > LineMax {
-		return Record{}, skipf("key too long", "%d bytes, at most %d", len(key), LineMax)
+		return Record{}, skipf("key too long", "%d bytes, limit %d", len(key), LineMax)
 	}
 	if c.at < 0 {
 		return Record{Key: []byte(key)}, nil
@@ -155,7 +155,7 @@ func (c *csvReader) span() (text []byte, used int, why *lineError, err error) {
 		}
 		broken := line.why != nil && line.why.reason != reasonEmpty
 		if !ok || broken || len(text)+len(line.text) > LineMax {
-			return nil, 0, skip("a quote that is never closed"), nil
+			return nil, 0, skip("unterminated quote"), nil
 		}
 		if used > 0 {
 			text = append(text, '\n')

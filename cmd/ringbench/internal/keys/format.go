@@ -71,13 +71,13 @@ func ParseFormat(format, timeField string) (Format, error) {
 	case "csv":
 		f.kind = kindCSV
 		if arg == "" {
-			return bad("no column; use csv:NAME with a header line, or csv:1 for the first column")
+			return bad("missing column; use csv:NAME for a file with a header line, or csv:1 for the first column")
 		}
 		if n, err := strconv.Atoi(arg); err == nil && n < 1 {
-			return bad("columns count from 1")
+			return bad("column numbers start at 1")
 		}
 	default:
-		return bad("unknown; use %s", Formats)
+		return bad("unknown format; use %s", Formats)
 	}
 	return f.withTime()
 }
@@ -99,10 +99,10 @@ func (f Format) withTime() (Format, error) {
 		f.times = path
 	case kindCSV:
 		if _, err := strconv.Atoi(f.time); (err == nil) != f.numbered() {
-			return bad(errors.New("name both columns, or number both"))
+			return bad(errors.New("specify the key and time columns both by name or both by number"))
 		}
 	default:
-		return bad(errors.New("only json and csv have one; a combined log has its own times, lines have none"))
+		return bad(errors.New("only json and csv take a time field; a combined log has its own timestamps, and lines have none"))
 	}
 	return f, nil
 }
@@ -133,12 +133,12 @@ func (f Format) String() string {
 // parsePath reads ".a.b" into its fields.
 func parsePath(s string) ([]string, error) {
 	if !strings.HasPrefix(s, ".") {
-		return nil, errors.New("a field starts with a dot, as in json:.user.id")
+		return nil, errors.New("a field must start with a dot, as in json:.user.id")
 	}
 	path := strings.Split(s[1:], ".")
 	for _, field := range path {
 		if field == "" {
-			return nil, errors.New("an empty field name; write .user.id")
+			return nil, errors.New("empty field name; use a path such as .user.id")
 		}
 	}
 	return path, nil
@@ -167,7 +167,7 @@ func (f Format) records() func(line []byte) (Record, *lineError) {
 func (f Format) jsonRecord(line []byte) (Record, *lineError) {
 	if !utf8.Valid(line) {
 		// Decoding would replace the bytes, and keys that differ would be one.
-		return Record{}, skip("not UTF-8, which JSON must be")
+		return Record{}, skip("invalid UTF-8 in JSON")
 	}
 	key, why := jsonField(line, f.path)
 	if why != nil {
@@ -216,7 +216,7 @@ func jsonField(line []byte, path []string) ([]byte, *lineError) {
 		}
 		return []byte(s), nil
 	case '{', '[', 'n':
-		return nil, skipf("JSON field is no string, number or boolean", ".%s", strings.Join(path, "."))
+		return nil, skipf("JSON field is not a string, number or boolean", ".%s", strings.Join(path, "."))
 	default:
 		return value, nil
 	}
@@ -239,7 +239,7 @@ func parseTime(s string) (time.Time, *lineError) {
 			return time.Unix(0, int64(f*1e9)).UTC(), nil
 		}
 	}
-	return time.Time{}, skipf("no time", "%q is neither RFC 3339 nor seconds since 1970", s)
+	return time.Time{}, skipf("no time", "%q is neither an RFC 3339 time nor Unix seconds", s)
 }
 
 // sane reports whether a time is one that a log may hold; a [Set] stores times

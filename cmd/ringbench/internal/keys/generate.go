@@ -77,7 +77,7 @@ func parseParams(s string) *params {
 	for part := range strings.SplitSeq(s, ",") {
 		name, value, ok := strings.Cut(part, "=")
 		if _, twice := p.values[name]; !ok || name == "" || twice {
-			p.fail(fmt.Errorf("%q: want name=value, each name once", part))
+			p.fail(fmt.Errorf("%q: want name=value, with no name repeated", part))
 			return p
 		}
 		p.values[name] = value
@@ -140,7 +140,7 @@ func (p *params) done() error {
 		return p.err
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.values)) {
-		return fmt.Errorf("no parameter %q; it has %s", name, strings.Join(p.known, ", "))
+		return fmt.Errorf("unknown parameter %q; use %s", name, strings.Join(p.known, ", "))
 	}
 	return nil
 }
@@ -186,10 +186,10 @@ func uniform(p *params) *generator {
 func sequence(p *params) *generator {
 	prefix := p.text("prefix", "key-")
 	if len(prefix) > prefixMax {
-		p.fail(fmt.Errorf("prefix: %d bytes; at most %d", len(prefix), prefixMax))
+		p.fail(fmt.Errorf("prefix: %d bytes exceeds the limit of %d", len(prefix), prefixMax))
 	}
 	if strings.ContainsAny(prefix, "\n\r\x00") {
-		p.fail(errors.New("prefix: holds a line end or a NUL byte"))
+		p.fail(errors.New("prefix: contains a line break or a NUL byte"))
 	}
 	return &generator{n: count(p), next: func(_ *rng, i int64, dst []byte) []byte {
 		return strconv.AppendInt(append(dst, prefix...), i, 10)

@@ -43,7 +43,7 @@ func (l *lineReader) next() (line []byte, why *lineError, err error) {
 		// The buffer is about to be reused; keep the start for the report.
 		start := bytes.Clone(line[:skipTextMax])
 		size, err := l.discard(int64(len(line)))
-		return start, skipf("line too long", "%d bytes, at most %d", size, LineMax), err
+		return start, skipf("line too long", "%d bytes, limit %d", size, LineMax), err
 	}
 	if err != nil {
 		return nil, nil, err
@@ -53,11 +53,11 @@ func (l *lineReader) next() (line []byte, why *lineError, err error) {
 	line = bytes.TrimSuffix(line, []byte("\r"))
 	switch {
 	case len(line) > LineMax:
-		return line, skipf("line too long", "%d bytes, at most %d", len(line), LineMax), nil
+		return line, skipf("line too long", "%d bytes, limit %d", len(line), LineMax), nil
 	case len(line) == 0:
 		return line, skip(reasonEmpty), nil
 	case bytes.IndexByte(line, 0) >= 0:
-		return line, skip("holds a NUL byte; is this a text file?"), nil
+		return line, skip("contains a NUL byte; is this a text file?"), nil
 	}
 	return line, nil, nil
 }

@@ -74,12 +74,12 @@ type loader struct {
 func (l *loader) add(r Record) error {
 	s := &l.set
 	if uint64(len(s.order)) >= min(uint64(l.limits.Keys), math.MaxUint32) {
-		return l.tooLarge(fmt.Errorf("more than %d keys: %w; take a part of them", l.limits.Keys, ErrTooLarge))
+		return l.tooLarge(fmt.Errorf("more than %d keys: %w; use a subset", l.limits.Keys, ErrTooLarge))
 	}
 	at, known := l.index[string(r.Key)]
 	if !known {
 		if l.bytes += int64(len(r.Key)) + keyOverhead; l.bytes > l.limits.Bytes {
-			return l.tooLarge(fmt.Errorf("the first %d distinct keys take more than %d bytes: %w; take a part of them",
+			return l.tooLarge(fmt.Errorf("the first %d distinct keys take more than %d bytes: %w; use a subset",
 				len(s.keys), l.limits.Bytes, ErrTooLarge))
 		}
 		at = uint32(len(s.keys))

@@ -44,7 +44,7 @@ func TestTimesAreRead(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if skips := set.Skips(); skips.Total != 1 || !strings.Contains(skips.First[0].Reason, "neither RFC 3339") {
+	if skips := set.Skips(); skips.Total != 1 || !strings.Contains(skips.First[0].Reason, "neither an RFC 3339") {
 		t.Errorf("skipped %+v, want the line without a time", skips)
 	}
 }
@@ -179,9 +179,9 @@ func TestSkipsExplainThemselves(t *testing.T) {
 >   line 1: empty line: ""
 >   line 3: empty line: ""
 >   line 4: empty line: ""
->   in all:
+>   totals:
 >        3  empty line
->        1  holds a NUL byte; is this a text file?
+>        1  contains a NUL byte; is this a text file?
 `
 	if b.String() != want {
 		t.Errorf("got\n%swant\n%s", b.String(), want)

@@ -9,7 +9,7 @@ import (
 )
 
 // errSize explains how a size is written.
-var errSize = errors.New("not a whole number; write 1000, 1_000, 1e6, 10k, 2M, 1G or 2^20")
+var errSize = errors.New("not a whole number; use a form such as 1000, 1_000, 1e6, 10k, 2M, 1G or 2^20")
 
 // ParseSize reads a count: digits, optionally with "_" between them, a decimal
 // exponent (1e6, 1.5e3), a suffix k, M or G for thousands, millions or

@@ -91,7 +91,7 @@ func (s Skips) Explain(w io.Writer, prefix, source string) {
 	if s.Total <= int64(len(s.First)) {
 		return
 	}
-	fmt.Fprintf(w, "%s  in all:\n", prefix)
+	fmt.Fprintf(w, "%s  totals:\n", prefix)
 	for _, reason := range s.Reasons() {
 		fmt.Fprintf(w, "%s  %6d  %s\n", prefix, reason.Lines, reason.Text)
 	}

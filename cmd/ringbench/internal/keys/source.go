@@ -57,7 +57,7 @@ func Parse(spec string, format Format) (*Source, error) {
 	case gen != nil && gen.text == nil:
 		s.gen = gen
 		if format.kind != kindAuto {
-			return bad(fmt.Errorf("%s makes keys, not text; drop the format %s", name, format))
+			return bad(fmt.Errorf("%s generates keys directly; remove the format %s", name, format))
 		}
 	case gen != nil:
 		s.gen = gen
@@ -75,10 +75,10 @@ func Parse(spec string, format Format) (*Source, error) {
 	case spec == "-" || strings.ContainsAny(name, "./\\") || drive(name, arg):
 		s.path = spec
 	default:
-		return bad(fmt.Errorf("no such source; use %s", Sources))
+		return bad(fmt.Errorf("unknown source; use %s", Sources))
 	}
 	if s.gen == nil && s.open == nil && s.path == "" {
-		return bad(errors.New("no file named; use file:PATH, or file:- for stdin"))
+		return bad(errors.New("missing file name; use file:PATH, or file:- for stdin"))
 	}
 	return s, nil
 }
@@ -329,7 +329,7 @@ func (s *Source) fail(ctx context.Context, line int64, packed bool, err error) e
 		err = path.Err // the message names the file already
 	}
 	if packed {
-		err = fmt.Errorf("the gzip data is damaged or cut off (%w); nothing behind this line could be read", err)
+		err = fmt.Errorf("the gzip data is corrupt or truncated (%w); the rest of the input could not be read", err)
 	}
 	return &InputError{Source: s.Name(), Line: line, Err: err}
 }
@@ -339,7 +339,7 @@ func (s *Source) nothing(skips *Skips, lines int64) error {
 	err := fmt.Errorf("%w: the input is empty", ErrNoKeys)
 	if skips.Total > 0 {
 		first := skips.First[0]
-		err = fmt.Errorf("%w: none of the %d lines is in the format %s; the first, line %d: %s; use --format %s",
+		err = fmt.Errorf("%w: none of the %d lines matches the format %s; first error, line %d: %s; use --format %s",
 			ErrNoKeys, lines, s.used, first.Line, first.Reason, Formats)
 	} else if lines > 0 {
 		err = fmt.Errorf("%w: there is only a header line", ErrNoKeys)

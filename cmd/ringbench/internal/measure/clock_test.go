@@ -306,7 +306,7 @@ func TestClockGroups(t *testing.T) {
 	if got, err := measure.ParseClockGroups("merge, clone"); err != nil || !slices.Equal(got, []measure.Group{measure.Merges, measure.Clones}) {
 		t.Errorf("ParseClockGroups = %v, %v", got, err)
 	}
-	if _, err := measure.ParseClockGroups("lookup"); err == nil || !strings.Contains(err.Error(), "use some of increment,compare,merge,clone,encode,decode") {
+	if _, err := measure.ParseClockGroups("lookup"); err == nil || !strings.Contains(err.Error(), "use any of increment,compare,merge,clone,encode,decode") {
 		t.Errorf("ParseClockGroups of a group of placements = %v", err)
 	}
 	if _, err := measure.ParseGroups("compare"); err == nil {

@@ -31,16 +31,16 @@ func others(p *clockPair) []byte { return p.others }
 // clockOps returns the operations in the order of the report.
 func clockOps() []clockOp {
 	return []clockOp{
-		{"increment", Increments, "time to count one event more of the actor that was counted last", 1, mine, nil, increments},
-		{"compare-equal", Compares, "time to compare clocks of the same actors, compared before, that have seen the same", 1, mine, mine, compares},
-		{"compare-ahead", Compares, "time to compare a clock with one of the same actors, compared before, that lacks one event of an actor in the middle", 1, newer, mine, compares},
-		{"compare-concurrent", Compares, "time to compare clocks of the same actors, compared before, of which each lacks one event of the other, a third and two thirds of the way", 2, left, right, compares},
-		{"merge-nothing", Merges, "time to merge a clock of the same actors, compared before, that has seen the same: nothing changes", 1, mine, mine, merges},
-		{"merge-others", Merges, "time to clone a clock and merge as many entries of other actors into the copy", 1, mine, others, mergesOfOthers},
+		{"increment", Increments, "time to increment the most recently incremented actor", 1, mine, nil, increments},
+		{"compare-equal", Compares, "time to compare two equal clocks (same actors, warm)", 1, mine, mine, compares},
+		{"compare-ahead", Compares, "time to compare clocks that differ by one event of the middle actor (same actors, warm)", 1, newer, mine, compares},
+		{"compare-concurrent", Compares, "time to compare concurrent clocks that differ one third and two thirds of the way through (same actors, warm)", 2, left, right, compares},
+		{"merge-nothing", Merges, "time to merge an equal clock, which changes nothing (same actors, warm)", 1, mine, mine, merges},
+		{"merge-others", Merges, "time to clone a clock and merge in an equally large clock of different actors", 1, mine, others, mergesOfOthers},
 		{"clone", Clones, "time to clone a clock", 1, mine, nil, clones},
-		{"clone-write", Clones, "time to clone a clock and count one event in the copy", 1, mine, nil, clonesAndWrites},
-		{"encode", Encodes, "time to append the binary encoding to a buffer that has room", 1, mine, nil, encodes},
-		{"decode", Decodes, "time to decode, by a Decoder that knows the actors", 1, mine, nil, decodes},
+		{"clone-write", Clones, "time to clone a clock and increment the copy", 1, mine, nil, clonesAndWrites},
+		{"encode", Encodes, "time to append the binary encoding to a preallocated buffer", 1, mine, nil, encodes},
+		{"decode", Decodes, "time to decode with a Decoder that has already seen the actors", 1, mine, nil, decodes},
 	}
 }
 

@@ -106,7 +106,7 @@ func (c *Config) subjects(out *Measured) ([]*subject, error) {
 			for _, setting := range settings {
 				if _, err := a.New(nodes, setting); err != nil {
 					last = err
-					out.Skipped = append(out.Skipped, fmt.Sprintf("%s with %d nodes is left out: %v", a.Name, n, err))
+					out.Skipped = append(out.Skipped, fmt.Sprintf("skipped %s with %d nodes: %v", a.Name, n, err))
 					continue
 				}
 				all = append(all, &subject{config: c, algo: a, setting: setting, nodes: nodes, weights: c.weightsOf(nodes, a)})

@@ -238,7 +238,7 @@ func TestImpossibleConfigurationsAreLeftOut(t *testing.T) {
 	c := config(t, "ring,jump", keystest.Generate(t, "seq:n=100"), measure.Memory)
 	c.Points = []int{hashring.MaxPoints}
 	m := run(t, c)
-	if len(m.Rows) != 1 || len(m.Skipped) != 1 || !strings.Contains(m.Skipped[0], "ring with 10 nodes is left out") {
+	if len(m.Rows) != 1 || len(m.Skipped) != 1 || !strings.Contains(m.Skipped[0], "skipped ring with 10 nodes") {
 		t.Errorf("%d rows, skipped %q", len(m.Rows), m.Skipped)
 	}
 	c = config(t, "ring", c.Keys, measure.Memory)

@@ -52,7 +52,7 @@ func parseGroups(list string, known []Group) ([]Group, error) {
 	for name := range strings.SplitSeq(list, ",") {
 		g := Group(strings.TrimSpace(name))
 		if !slices.Contains(known, g) {
-			return nil, fmt.Errorf("no metrics are called %q; use some of %s", name, joinGroups(known))
+			return nil, fmt.Errorf("unknown metric group %q; use any of %s", name, joinGroups(known))
 		}
 		groups = append(groups, g)
 	}
@@ -82,27 +82,27 @@ type Metric struct {
 // lists are counted on 200,000 distinct keys, evenly taken, if there are more.
 func Metrics() []Metric {
 	return []Metric{
-		{"lookup", Lookup, "ns/op", "lower", true, "time to find the owner of a key, key hashing included"},
-		{"lookup-allocs", Lookup, "allocs/op", "lower", false, "allocations of a lookup"},
+		{"lookup", Lookup, "ns/op", "lower", true, "time to find the owner of a key, including hashing the key"},
+		{"lookup-allocs", Lookup, "allocs/op", "lower", false, "allocations per lookup"},
 		{"topN", Replicas, "ns/op", "lower", true, "time to find the first N nodes of a key"},
-		{"topN-allocs", Replicas, "allocs/op", "lower", false, "allocations of that"},
-		{"replica-faults", Replicas, "keys", "lower", false, "keys whose list holds a node twice, is short, or repeats a zone while another is free; must be 0"},
-		{"peak", Balance, "x mean", "lower", false, "load of the fullest node over its fair share, by your keys"},
-		{"cv", Balance, "ratio", "lower", false, "standard deviation of load over fair share, by your keys"},
-		{"chi2", Balance, "x freedom", "lower", false, "chi-squared of distinct keys a node, over its degrees of freedom; 1 is what pure chance gives"},
-		{"arc-peak", Balance, "x mean", "lower", false, "share of all possible keys that the fullest node owns, over its fair share"},
-		{"arc-cv", Balance, "ratio", "lower", false, "standard deviation of those shares"},
-		{"weight-error", Balance, "ratio", "lower", false, "largest deviation of a node's load from what its weight asks for"},
-		{"moved-add", Moved, "x optimum", result.NearOne, false, "keys moved when a node joins, over its fair share, mean of 4 trials; 1.00 is perfect, less means that the node got less"},
-		{"needless-add", Moved, "keys", "lower", false, "of those, keys moved to another node than the new one, summed over the trials; must be 0"},
-		{"moved-remove", Moved, "x optimum", result.NearOne, false, "keys moved when a node leaves, over its fair share, mean of up to 4 trials; 1.00 is perfect"},
-		{"needless-remove", Moved, "keys", "lower", false, "of those, keys that the leaving node did not own, summed over the trials; must be 0"},
-		{"moved-weight", Moved, "x optimum", result.NearOne, false, "keys moved when a node's weight doubles, over what it gains by right, mean of up to 4 trials; 1.00 is perfect"},
-		{"needless-weight", Moved, "keys", "lower", false, "of those, keys moved to another node than that one, summed over the trials; must be 0"},
+		{"topN-allocs", Replicas, "allocs/op", "lower", false, "allocations per replica lookup"},
+		{"replica-faults", Replicas, "keys", "lower", false, "keys whose preference list repeats a node, is too short, or repeats a zone while another is unused; must be 0"},
+		{"peak", Balance, "x mean", "lower", false, "load of the busiest node divided by its fair share, for your keys"},
+		{"cv", Balance, "ratio", "lower", false, "standard deviation of load divided by fair share, for your keys"},
+		{"chi2", Balance, "x freedom", "lower", false, "chi-squared of distinct keys per node, divided by the degrees of freedom; random placement gives 1"},
+		{"arc-peak", Balance, "x mean", "lower", false, "largest share of the hash space owned by a node, divided by its fair share"},
+		{"arc-cv", Balance, "ratio", "lower", false, "standard deviation of hash space share divided by fair share"},
+		{"weight-error", Balance, "ratio", "lower", false, "largest deviation of a node's load from its fair share by weight"},
+		{"moved-add", Moved, "x optimum", result.NearOne, false, "keys moved when a node joins, divided by its fair share, mean of 4 trials; 1.00 is ideal, and lower means the node is underloaded"},
+		{"needless-add", Moved, "keys", "lower", false, "keys moved to a node other than the joining one, summed over the trials; must be 0"},
+		{"moved-remove", Moved, "x optimum", result.NearOne, false, "keys moved when a node leaves, divided by its fair share, mean of up to 4 trials; 1.00 is ideal"},
+		{"needless-remove", Moved, "keys", "lower", false, "moved keys that the leaving node did not own, summed over the trials; must be 0"},
+		{"moved-weight", Moved, "x optimum", result.NearOne, false, "keys moved when a node's weight doubles, divided by the gain in its fair share, mean of up to 4 trials; 1.00 is ideal"},
+		{"needless-weight", Moved, "keys", "lower", false, "keys moved to a node other than the reweighted one, summed over the trials; must be 0"},
 		{"build", Build, "ns/op", "lower", true, "time to build from a list of nodes"},
 		{"add", Build, "ns/op", "lower", true, "time to add one node"},
 		{"remove", Build, "ns/op", "lower", true, "time to remove one node"},
-		{"bytes", Memory, "B", "lower", false, "memory that lookups need"},
+		{"bytes", Memory, "B", "lower", false, "memory used by the lookup structures"},
 	}
 }
 
@@ -115,9 +115,9 @@ func ClockMetrics() []Metric {
 	for _, op := range clockOps() {
 		all = append(all,
 			Metric{op.metric(), op.group, "ns/op", "lower", true, op.means},
-			Metric{op.metric() + "-allocs", op.group, "allocs/op", "lower", false, "allocations of that"})
+			Metric{op.metric() + "-allocs", op.group, "allocs/op", "lower", false, "allocations per replica lookup"})
 		if op.group == Encodes {
-			all = append(all, Metric{clockBytes, op.group, "B/entry", "lower", false, "bytes of an entry in that encoding"})
+			all = append(all, Metric{clockBytes, op.group, "B/entry", "lower", false, "encoded size per entry"})
 		}
 	}
 	return all

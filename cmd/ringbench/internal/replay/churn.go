@@ -88,7 +88,7 @@ func ReadChurn(name string, r io.Reader) ([]Event, error) {
 	}
 	if err := scanner.Err(); err != nil {
 		if errors.Is(err, bufio.ErrTooLong) {
-			err = fmt.Errorf("a line longer than %d bytes; one JSON object a line", churnLineMax)
+			err = fmt.Errorf("line exceeds the limit of %d bytes; want one JSON object per line", churnLineMax)
 		}
 		var path *fs.PathError
 		if errors.As(err, &path) {
@@ -98,7 +98,7 @@ func ReadChurn(name string, r io.Reader) ([]Event, error) {
 	}
 	if len(events) == 0 {
 		return nil, &ChurnError{File: name, Line: 1, Err: errors.New(
-			`no events; one a line: {"at": 1000, "op": "add", "id": "d"}`)}
+			`no events; want one per line: {"at": 1000, "op": "add", "id": "d"}`)}
 	}
 	return events, nil
 }
@@ -114,7 +114,7 @@ func parseEvent(text []byte) (Event, error) {
 	dec := json.NewDecoder(bytes.NewReader(text))
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(&in); err != nil {
-		return Event{}, fmt.Errorf("not an event: %w", err)
+		return Event{}, fmt.Errorf("invalid event: %w", err)
 	}
 	if _, err := dec.Token(); err != io.EOF {
 		return Event{}, errors.New("more than one object on the line")
@@ -125,11 +125,11 @@ func parseEvent(text []byte) (Event, error) {
 	}
 	switch {
 	case in.ID == "":
-		return Event{}, errors.New("no id: which node?")
+		return Event{}, errors.New("missing field id")
 	case in.Op != "add" && in.Op != "remove" && in.Op != "weight":
 		return Event{}, fmt.Errorf("op %q: want add, remove or weight", in.Op)
 	case in.Weight != nil && (*in.Weight < 1 || *in.Weight > hashring.MaxWeight):
-		return Event{}, fmt.Errorf("weight %d: want 1 to %d: %w; op remove takes a node out", *in.Weight, hashring.MaxWeight, hashring.ErrWeight)
+		return Event{}, fmt.Errorf("weight %d: want 1 to %d: %w; use op remove to remove a node", *in.Weight, hashring.MaxWeight, hashring.ErrWeight)
 	case in.Op == "weight" && in.Weight == nil:
 		return Event{}, errors.New("op weight needs a weight")
 	case in.Op == "remove" && (in.Weight != nil || in.Zone != ""):
@@ -137,7 +137,7 @@ func parseEvent(text []byte) (Event, error) {
 	case in.Op == "weight" && in.Zone != "":
 		return Event{}, errors.New("op weight takes no zone")
 	case len(in.At) == 0:
-		return Event{}, errors.New("no at: when?")
+		return Event{}, errors.New("missing field at")
 	}
 	var err error
 	e.at, err = parseWhen(in.At)
@@ -170,7 +170,7 @@ func place(name string, events []Event, set *keys.Set) (placed, late []Event, er
 		if e.at.timed {
 			if !set.Timed() {
 				return nil, nil, &ChurnError{File: name, Line: e.Line, Err: errors.New(
-					"at is a time, but the trace has none; count keys, or name the --time-field of a JSON or CSV trace")}
+					"at is a time, but the trace has no timestamps; use a number of keys, or set --time-field for a JSON or CSV trace")}
 			}
 			e.at.keys = int64(firstAt(set, e.at))
 		}
@@ -211,7 +211,7 @@ func (e Event) apply(r *hashring.Ring) error {
 		return fmt.Errorf("remove %q: %w", e.ID, hashring.ErrUnknown)
 	}
 	if r.Len() == 1 {
-		return fmt.Errorf("remove %q: it is the last node; keys would have no owner", e.ID)
+		return fmt.Errorf("cannot remove %q: it is the last node", e.ID)
 	}
 	r.Remove(e.ID)
 	return nil

@@ -18,7 +18,7 @@ import (
 const WindowsMax = 10_000
 
 // ErrWindow reports windows that do not fit the trace.
-var ErrWindow = errors.New("bad window")
+var ErrWindow = errors.New("invalid window")
 
 // Config says how to replay.
 type Config struct {
@@ -139,7 +139,7 @@ func (s *state) windows() (n int, of func(i int) int, err error) {
 		size = max((total+9)/10, 1)
 	}
 	if n = (total + size - 1) / size; n > WindowsMax {
-		return 0, nil, fmt.Errorf("%w: %d keys make %d windows of %d; at most %d", ErrWindow, total, n, size, WindowsMax)
+		return 0, nil, fmt.Errorf("%w: %d keys give %d windows of %d; the limit is %d", ErrWindow, total, n, size, WindowsMax)
 	}
 	return n, func(i int) int { return i / size }, nil
 }
@@ -149,7 +149,7 @@ func (s *state) windows() (n int, of func(i int) int, err error) {
 func (s *state) timeWindows() (n int, of func(i int) int, err error) {
 	set, span := s.set, s.config.Span
 	if !set.Timed() {
-		return 0, nil, fmt.Errorf("%w: %v is a time, but the trace has none; count keys, or name the --time-field of a JSON or CSV trace",
+		return 0, nil, fmt.Errorf("%w: %v is a duration, but the trace has no timestamps; use a number of keys, or set --time-field for a JSON or CSV trace",
 			ErrWindow, span)
 	}
 	first, last := set.Time(0), set.Time(0)
@@ -162,7 +162,7 @@ func (s *state) timeWindows() (n int, of func(i int) int, err error) {
 	}
 	first = first.Truncate(span)
 	if windows := last.Sub(first) / span; windows >= WindowsMax {
-		return 0, nil, fmt.Errorf("%w: %v make more than %d windows of %v", ErrWindow, last.Sub(first), WindowsMax, span)
+		return 0, nil, fmt.Errorf("%w: a trace of %v gives more than %d windows of %v", ErrWindow, last.Sub(first), WindowsMax, span)
 	}
 	n = int(last.Sub(first)/span) + 1
 	s.start = func(w int) time.Time { return first.Add(time.Duration(w) * span) }

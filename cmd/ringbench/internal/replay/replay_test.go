@@ -248,13 +248,13 @@ func TestEventsComeAtTheirTime(t *testing.T) {
 func TestChurnThatCannotBeRead(t *testing.T) {
 	const good = `{"at":1,"op":"remove","id":"a"}` + "\n\n"
 	tests := map[string]string{
-		"":                                     `churn:1: no events; one a line`,
-		good + `{`:                             "churn:3: not an event",
-		good + `[]`:                            "churn:3: not an event",
+		"":                                     `churn:1: no events; want one per line`,
+		good + `{`:                             "churn:3: invalid event",
+		good + `[]`:                            "churn:3: invalid event",
 		good + `{} {}`:                         "churn:3: more than one object",
-		good + `{"at":1,"op":"remove"}`:        "churn:3: no id",
+		good + `{"at":1,"op":"remove"}`:        "churn:3: missing field id",
 		good + `{"at":1,"op":"x","id":"a"}`:    `churn:3: op "x": want add, remove or weight`,
-		good + `{"op":"add","id":"a"}`:         "churn:3: no at",
+		good + `{"op":"add","id":"a"}`:         "churn:3: missing field at",
 		good + `{"at":-1,"op":"add","id":"a"}`: "want a number of keys",
 		good + `{"at":"noon","op":"add","id":"a"}`:                     `at "noon": want a number of keys`,
 		good + `{"at":"-1m","op":"add","id":"a"}`:                      `at "-1m": want a number of keys`,
@@ -263,7 +263,7 @@ func TestChurnThatCannotBeRead(t *testing.T) {
 		good + `{"at":1,"op":"remove","id":"a","weight":2}`:            "op remove takes no weight",
 		good + `{"at":1,"op":"add","id":"a","wieght":2}`:               `unknown field "wieght"`,
 		good + `{"at":1,"op":"weight","id":"a","weight":0}`:            "churn:3: weight 0: want 1 to 65536",
-		good + strings.Repeat("x", 1<<16+1):                            "churn:3: a line longer than",
+		good + strings.Repeat("x", 1<<16+1):                            "churn:3: line exceeds the limit",
 	}
 	for text, want := range tests {
 		_, err := replay.ReadChurn("churn", strings.NewReader(text))
@@ -284,8 +284,8 @@ func TestChurnThatDoesNotFit(t *testing.T) {
 		{good + `{"at":8500,"op":"add","id":"b"}`, "churn:2: ", hashring.ErrDuplicate},
 		{good + `{"at":8500,"op":"remove","id":"x"}`, `churn:2: remove "x"`, hashring.ErrUnknown},
 		{good + `{"at":8500,"op":"weight","id":"x","weight":2}`, "churn:2: ", hashring.ErrUnknown},
-		{good + `{"at":8500,"op":"remove","id":"a"}` + "\n" + `{"at":8500,"op":"remove","id":"b"}`, "churn:3: remove \"b\": it is the last node", nil},
-		{good + `{"at":"1m","op":"remove","id":"a"}`, "churn:2: at is a time, but the trace has none", nil},
+		{good + `{"at":8500,"op":"remove","id":"a"}` + "\n" + `{"at":8500,"op":"remove","id":"b"}`, "churn:3: cannot remove \"b\": it is the last node", nil},
+		{good + `{"at":"1m","op":"remove","id":"a"}`, "churn:2: at is a time, but the trace has no timestamps", nil},
 	}
 	for _, tt := range tests {
 		done := int64(0)

@@ -42,7 +42,7 @@ func chartTitles(s *sheet) [][2]string {
 		titles = append(titles, [2]string{top, "First " + strings.TrimPrefix(top, "top") + " nodes of a key"})
 	}
 	return append(titles,
-		[2]string{"peak", "Fullest node"},
+		[2]string{"peak", "Busiest node"},
 		[2]string{"moved-add", "Keys moved when a node joins"},
 		[2]string{"bytes", "Memory"},
 		[2]string{"build", "Build"},
@@ -156,7 +156,7 @@ func (c *chart) describe() string {
 	if best == nil {
 		return what + "."
 	}
-	return fmt.Sprintf("%s. At %s %s the least is %s (%s) and the most %s (%s).", what, Group(nodes), c.sized,
+	return fmt.Sprintf("%s. At %s %s the lowest is %s (%s) and the highest is %s (%s).", what, Group(nodes), c.sized,
 		Value(best.value, c.unit), bestLabel, Value(worst.value, c.unit), worstLabel)
 }
 

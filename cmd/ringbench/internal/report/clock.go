@@ -17,7 +17,7 @@ func ofClocks(f *result.File) bool { return len(f.Rows) > 0 && f.Rows[0].Entries
 func operation(r *result.Row) string {
 	name := strings.TrimPrefix(strings.TrimSuffix(r.Metric, allocsOf), "clock-")
 	if name == "bytes" {
-		return "bytes an entry"
+		return "entry size (B)"
 	}
 	return name
 }
@@ -96,7 +96,7 @@ func (s *clockSheet) find(name string) *clockLine {
 func clockTable(w io.Writer, f *result.File, style Style) error {
 	s := newClockSheet(f)
 	for _, g := range s.grids(style.Width) {
-		if _, err := fmt.Fprintf(w, "\n%s\n", bold("by the number of entries of a clock", style)); err != nil {
+		if _, err := fmt.Fprintf(w, "\n%s\n", bold("by clock size, in entries", style)); err != nil {
 			return err
 		}
 		if err := g.Write(w); err != nil {
@@ -104,10 +104,10 @@ func clockTable(w io.Writer, f *result.File, style Style) error {
 		}
 	}
 	legend := []string{
-		"Times are medians. +-: what the least certain of a line may be off. allocs: allocations of one operation.",
-		"Bars are of the most entries, and grow by logarithm if times differ over 20 times.",
-		"ringbench list metrics says what each operation is.",
-		"Less is better in every column.",
+		"Times are medians. +-: the largest margin of error in the row. allocs: allocations per operation.",
+		"Bars show the largest clock, on a logarithmic scale if times differ by more than 20x.",
+		"ringbench list metrics describes each operation.",
+		"Lower is better in every column.",
 	}
 	if words := marks(f); words != "" {
 		legend = append(legend, words)
@@ -260,14 +260,14 @@ func (s *clockSheet) tables() []captioned {
 			out = append(out, captioned{caption, g})
 		}
 	}
-	add("Time of an operation", "operation", true, func(l *clockLine) map[int]*result.Row {
+	add("Time per operation", "operation", true, func(l *clockLine) map[int]*result.Row {
 		if l.timed {
 			return l.rows
 		}
 		return nil
 	})
-	add("Allocations of an operation", "operation", false, func(l *clockLine) map[int]*result.Row { return l.allocs })
-	add("Other numbers", "number", false, func(l *clockLine) map[int]*result.Row {
+	add("Allocations per operation", "operation", false, func(l *clockLine) map[int]*result.Row { return l.allocs })
+	add("Other metrics", "number", false, func(l *clockLine) map[int]*result.Row {
 		if !l.timed {
 			return l.rows
 		}
@@ -298,10 +298,10 @@ func clockCharts(f *result.File) []chart {
 		title, means string
 		names        []string
 	}{
-		{"Increment and compare", "time of an operation that makes no clock", []string{"increment", "compare-equal", "compare-ahead", "compare-concurrent"}},
-		{"Merge and clone", "time of an operation; merge-others and clone-write make a clock", []string{"merge-nothing", "merge-others", "clone", "clone-write"}},
-		{"Encode and decode", "time of an operation", []string{"encode", "decode"}},
-		{"Bytes an entry", "length of the encoding over the number of entries", []string{"bytes an entry"}},
+		{"Increment and compare", "time per operation; these operations create no clock", []string{"increment", "compare-equal", "compare-ahead", "compare-concurrent"}},
+		{"Merge and clone", "time per operation; merge-others and clone-write create a clock", []string{"merge-nothing", "merge-others", "clone", "clone-write"}},
+		{"Encode and decode", "time per operation", []string{"encode", "decode"}},
+		{"Bytes per entry", "encoded size divided by the number of entries", []string{"entry size (B)"}},
 	} {
 		c := chart{title: group.title, means: group.means, nodes: s.sizes, sized: "entries", thing: "operation"}
 		for _, l := range s.lines {

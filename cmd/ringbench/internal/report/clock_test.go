@@ -64,30 +64,30 @@ func TestClockWords(t *testing.T) {
 		f        *result.File
 		say, not string
 	}{
-		{"dearest and cheapest", sampleClocks(), "At 1,200 entries the dearest operation is merge-others (200 us), then encode (5.00 us); the cheapest is clone (2.00 ns).", ""},
-		{"what cannot be told apart", clocksOf(clocked(10, "encode", 50), clocked(10, "decode", 50.01)), "the dearest operation is decode (50.0 ns), not distinguishable from encode (50.0 ns).", "cheapest"},
+		{"dearest and cheapest", sampleClocks(), "At 1,200 entries the slowest operation is merge-others (200 us), then encode (5.00 us); the fastest is clone (2.00 ns).", ""},
+		{"what cannot be told apart", clocksOf(clocked(10, "encode", 50), clocked(10, "decode", 50.01)), "the slowest operation is decode (50.0 ns), not distinguishable from encode (50.0 ns).", "fastest"},
 		{"one operation is not ranked", clocksOf(clocked(10, "encode", 50)), "", "dearest"},
 		{"one size has no growth", clocksOf(clocked(10, "encode", 50), clocked(10, "decode", 90)), "", "grows"},
-		{"growth", sampleClocks(), "From 3 to 1,200 entries, 400 times as many, the time stays about the same for clone, increment; it is 100 times as long for encode, 667 times as long for merge-others. It grows faster than the entries for merge-others.", ""},
-		{"nothing grows", clocksOf(clocked(1, "clone", 2), clocked(10, "clone", 2)), "From 1 to 10 entries, 10.0 times as many, the time stays about the same for clone.", "grows"},
+		{"growth", sampleClocks(), "From 3 to 1,200 entries (400 times as many), the time stays about the same for clone, increment; it is 100 times as long for encode, 667 times as long for merge-others. It grows faster than linearly for merge-others.", ""},
+		{"nothing grows", clocksOf(clocked(1, "clone", 2), clocked(10, "clone", 2)), "From 1 to 10 entries (10.0 times as many), the time stays about the same for clone.", "grows"},
 		{"everything grows", clocksOf(clocked(1, "clone", 2), clocked(10, "clone", 8)), "the time is 4.00 times as long for clone.", "stays"},
-		{"growth within what times may be off", clocksOf(loose(1, 10), loose(10, 13)), "the time cannot be told apart for clone.", "as long"},
-		{"flat by the medians alone", clocksOf(loose(1, 10), loose(10, 10)), "the time cannot be told apart for clone.", "about the same"},
+		{"growth within what times may be off", clocksOf(loose(1, 10), loose(10, 13)), "the time shows no significant change for clone.", "as long"},
+		{"flat by the medians alone", clocksOf(loose(1, 10), loose(10, 10)), "the time shows no significant change for clone.", "about the same"},
 		{"perhaps faster than the entries", clocksOf(loose(1, 10), loose(2, 22)), "the time is 2.20 times as long for clone.", "grows faster"},
-		{"cheapest within what times may be off", clocksOf(clocked(10, "encode", 50), clocked(10, "clone", 2), clocked(10, "increment", 2.001)), "; the cheapest is clone (2.00 ns), which cannot be told apart from increment (2.00 ns).", ""},
-		{"what allocates", sampleClocks(), "Nothing is allocated by increment, encode. Allocations of one operation: merge-others 4 to 5.", ""},
-		{"all allocate", clocksOf(clocked(1, "clone", 2), counted(1, "clone-allocs", "allocs/op", 3)), "Allocations of one operation: clone 3.", "Nothing is allocated"},
-		{"bytes", sampleClocks(), "In the encoding an entry takes 39.9 bytes at 3 entries, 27.2 bytes at 1,200 entries. This is exact for these clocks.", ""},
-		{"bytes of one size", clocksOf(counted(1, "bytes", "B/entry", 50)), "an entry takes 50.0 bytes at 1 entry. This", ""},
+		{"cheapest within what times may be off", clocksOf(clocked(10, "encode", 50), clocked(10, "clone", 2), clocked(10, "increment", 2.001)), "; the fastest is clone (2.00 ns), not distinguishable from increment (2.00 ns).", ""},
+		{"what allocates", sampleClocks(), "No allocations: increment, encode. Allocations per operation: merge-others 4 to 5.", ""},
+		{"all allocate", clocksOf(clocked(1, "clone", 2), counted(1, "clone-allocs", "allocs/op", 3)), "Allocations per operation: clone 3.", "No allocations"},
+		{"bytes", sampleClocks(), "An encoded entry takes 39.9 bytes at 3 entries, 27.2 bytes at 1,200 entries. This is exact for these clocks.", ""},
+		{"bytes of one size", clocksOf(counted(1, "bytes", "B/entry", 50)), "An encoded entry takes 50.0 bytes at 1 entry. This", ""},
 		{"a quiet machine is not called noisy", sampleClocks(), "", "noisy"},
-		{"a noisy machine is", noisy, "something else slowed it down during 70 % of the batches", ""},
+		{"a noisy machine is", noisy, "noisy: 70 % of the batches", ""},
 		{"the spread is named", noisy, "20 % at worst (encode, 3 entries)", "nodes"},
-		{"few samples", clocksOf(few, clocked(30, "encode", 60), clocked(30, "clone", 5), clocked(3, "clone", 5)), "Of too few undisturbed samples to be sure: encode.", "All of this"},
-		{"few samples everywhere", clocksOf(few, clocked(30, "encode", 60)), "All of this is of too few undisturbed samples to be sure.", ""},
-		{"few samples are marked", clocksOf(few, clocked(30, "encode", 60)), "1 of the times come from fewer than three samples", ""},
-		{"too few to rank what is far apart", clocksOf(few, clocked(3, "decode", 60), clocked(3, "merge-others", 90)), "; the cheapest is encode (50.0 ns).", ""},
+		{"few samples", clocksOf(few, clocked(30, "encode", 60), clocked(30, "clone", 5), clocked(3, "clone", 5)), "Too few undisturbed samples to be reliable: encode.", "for these figures"},
+		{"few samples everywhere", clocksOf(few, clocked(30, "encode", 60)), "There are too few undisturbed samples for these figures to be reliable.", ""},
+		{"few samples are marked", clocksOf(few, clocked(30, "encode", 60)), "1 of the timings have fewer than three samples", ""},
+		{"too few to rank what is far apart", clocksOf(few, clocked(3, "decode", 60), clocked(3, "merge-others", 90)), "; the fastest is encode (50.0 ns).", ""},
 		{"busy rows are named", clocksOf(busy, clocked(30, "encode", 60)), "do not rely on them (encode at 3 entries).", ""},
-		{"busy rows are not ranked", clocksOf(busy, clocked(3, "decode", 60)), "decode (60.0 ns), then encode (50.0 ns; too few undisturbed samples to be sure)", "not distinguishable"},
+		{"busy rows are not ranked", clocksOf(busy, clocked(3, "decode", 60)), "decode (60.0 ns), then encode (50.0 ns; too few undisturbed samples to be reliable)", "not distinguishable"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -127,8 +127,8 @@ func TestClockTable(t *testing.T) {
 		"encode            50.0 ns        5.00 us  1.0 %       0  ########\n",
 		"merge-others       300 ns         200 us  1.0 %  4 to 5  ############\n",
 		"clone             2.00 ns        2.00 ns  1.0 %          #\n",
-		"bytes an entry       39.9           27.2\n",
-		"Less is better in every column.\n",
+		"entry size (B)       39.9           27.2\n",
+		"Lower is better in every column.\n",
 	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("the table lacks %q:\n%s", want, got)
@@ -137,7 +137,7 @@ func TestClockTable(t *testing.T) {
 	if strings.Contains(got, "nodes") || strings.Contains(got, "\x1b") || strings.Contains(got, "question mark") {
 		t.Errorf("the table speaks of nodes, of marks, or is coloured:\n%s", got)
 	}
-	if strings.Index(got, "\nbytes an entry") < strings.Index(got, "\nclone ") {
+	if strings.Index(got, "\nentry size (B)") < strings.Index(got, "\nclone ") {
 		t.Errorf("the bytes stand among the operations:\n%s", got)
 	}
 	narrow := table(t, f, report.Style{Width: 40})
@@ -156,7 +156,7 @@ func TestClockTable(t *testing.T) {
 	}
 	f.Rows[2].Busy, f.Rows[3].Few = true, true // increment and encode
 	if marked := table(t, f, report.Style{Width: 100, Color: true}); !strings.Contains(marked, "10.0 ns?") || !strings.Contains(marked, "50.0 ns!") ||
-		!strings.Contains(marked, "A question mark means") || !strings.Contains(marked, "\x1b[1mby the number of entries") {
+		!strings.Contains(marked, "A question mark means") || !strings.Contains(marked, "\x1b[1mby clock size") {
 		t.Errorf("marks or colours are missing:\n%s", marked)
 	}
 }
@@ -166,15 +166,15 @@ func TestClockFormats(t *testing.T) {
 	f := sampleClocks()
 	for format, wants := range map[string][]string{
 		"md": {
-			"- clocks: actors are UUIDs", "## Time of an operation", "| operation | 3 entries | 3 p99 | 1,200 entries | 1,200 p99 |",
+			"- clocks: actors are UUIDs", "## Time per operation", "| operation | 3 entries | 3 p99 | 1,200 entries | 1,200 p99 |",
 			"| encode | 50.0 ns +- 1.0 % | 150 ns | 5.00 us +- 1.0 % | 15.0 us |",
-			"## Allocations of an operation", "| merge-others | 4 | 5 |", "| bytes an entry | 39.9 | 27.2 |", "Nothing is allocated by",
+			"## Allocations per operation", "| merge-others | 4 | 5 |", "| entry size (B) | 39.9 | 27.2 |", "No allocations:",
 		},
 		"html": {
 			"<title>ringbench: clocks</title>", "<dt>Clocks</dt>", "<h3>Increment and compare</h3>", "<h3>Merge and clone</h3>",
-			"<h3>Encode and decode</h3>", "<h3>Bytes an entry</h3>", `<th scope="col">1,200 entries</th>`,
-			"Merge and clone for 2 operations at 3, 1,200 entries. At 1,200 entries the least is 2.00 ns (clone) and the most 200 us (merge-others).",
-			"<caption>Allocations of an operation</caption>", ">entries</text>",
+			"<h3>Encode and decode</h3>", "<h3>Bytes per entry</h3>", `<th scope="col">1,200 entries</th>`,
+			"Merge and clone for 2 operations at 3, 1,200 entries. At 1,200 entries the lowest is 2.00 ns (clone) and the highest is 200 us (merge-others).",
+			"<caption>Allocations per operation</caption>", ">entries</text>",
 		},
 		"bench": {
 			"pkg: github.com/clusterluck/clusterluck/vectorclock\n", "clocks: actors are", "Unit B/entry better=lower assume=exact\n",

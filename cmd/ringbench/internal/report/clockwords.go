@@ -37,7 +37,7 @@ func (s *clockSheet) dearest() string {
 	}
 	slices.SortStableFunc(lines, func(a, b *clockLine) int { return cmp.Compare(b.rows[last].Value, a.rows[last].Value) })
 	first, second := lines[0], lines[1]
-	words := fmt.Sprintf("At %s the dearest operation is %s (%s)", sizeText(last), first.name, Duration(first.rows[last].Value))
+	words := fmt.Sprintf("At %s the slowest operation is %s (%s)", sizeText(last), first.name, Duration(first.rows[last].Value))
 	words += next(second.name, second.rows[last], second.rows[last], first.rows[last])
 	if len(lines) > 2 {
 		words += "; " + cheapest(lines, last)
@@ -56,9 +56,9 @@ func cheapest(lines []*clockLine, n int) string {
 			tied = append(tied, text(l))
 		}
 	}
-	words := "the cheapest is " + text(least)
+	words := "the fastest is " + text(least)
 	if len(tied) > 0 {
-		words += ", which cannot be told apart from " + strings.Join(tied, ", ")
+		words += ", not distinguishable from " + strings.Join(tied, ", ")
 	}
 	return words
 }
@@ -93,12 +93,12 @@ func (s *clockSheet) growth() string {
 	}
 	slices.SortStableFunc(all, func(a, b growth) int { return cmp.Compare(a.times, b.times) })
 	more := float64(last) / float64(first)
-	words := fmt.Sprintf("From %s to %s, %s times as many, the time %s", Group(first), sizeText(last), digits(more), growthText(all, more))
+	words := fmt.Sprintf("From %s to %s (%s times as many), the time %s", Group(first), sizeText(last), digits(more), growthText(all, more))
 	switch {
 	case len(unsure) == len(all):
-		words += " All of this is of too few undisturbed samples to be sure."
+		words += " There are too few undisturbed samples for these figures to be reliable."
 	case len(unsure) > 0:
-		words += fmt.Sprintf(" Of too few undisturbed samples to be sure: %s.", strings.Join(unsure, ", "))
+		words += fmt.Sprintf(" Too few undisturbed samples to be reliable: %s.", strings.Join(unsure, ", "))
 	}
 	return words
 }
@@ -124,14 +124,14 @@ func growthText(all []growth, more float64) string {
 		parts = append(parts, "stays about the same for "+strings.Join(same, ", "))
 	}
 	if len(unclear) > 0 {
-		parts = append(parts, "cannot be told apart for "+strings.Join(unclear, ", "))
+		parts = append(parts, "shows no significant change for "+strings.Join(unclear, ", "))
 	}
 	if len(longer) > 0 {
 		parts = append(parts, "is "+strings.Join(longer, ", "))
 	}
 	words := strings.Join(parts, "; it ") + "."
 	if len(faster) > 0 {
-		words += fmt.Sprintf(" It grows faster than the entries for %s.", strings.Join(faster, ", "))
+		words += fmt.Sprintf(" It grows faster than linearly for %s.", strings.Join(faster, ", "))
 	}
 	return words
 }
@@ -150,10 +150,10 @@ func (s *clockSheet) allocated() string {
 	}
 	var words []string
 	if len(none) > 0 {
-		words = append(words, "Nothing is allocated by "+strings.Join(none, ", ")+".")
+		words = append(words, "No allocations: "+strings.Join(none, ", ")+".")
 	}
 	if len(some) > 0 {
-		words = append(words, "Allocations of one operation: "+strings.Join(some, ", ")+".")
+		words = append(words, "Allocations per operation: "+strings.Join(some, ", ")+".")
 	}
 	return strings.Join(words, " ")
 }
@@ -172,5 +172,5 @@ func (s *clockSheet) size() string {
 	if len(parts) == 0 {
 		return ""
 	}
-	return "In the encoding an entry takes " + strings.Join(parts, ", ") + ". This is exact for these clocks."
+	return "An encoded entry takes " + strings.Join(parts, ", ") + ". This is exact for these clocks."
 }

@@ -90,7 +90,7 @@ func writeMarkdown(w io.Writer, files []Named) error {
 			}
 		}
 		p.line("")
-		p.line("%s Times are medians, with what they may be off.", s.direction("column"))
+		p.line("%s Times are medians, with their margin of error.", s.direction("column"))
 		if s.timed {
 			p.line("%s", tailText)
 		}
@@ -125,7 +125,7 @@ func tables(f *result.File) []captioned {
 }
 
 // tailText explains the columns of p99.
-const tailText = "p99 is the time for each operation that 99 of 100 batches stay within, disturbed ones included; a batch is many operations, so single ones may take longer."
+const tailText = "p99 is the 99th percentile of the mean time per operation in a batch, including disturbed batches. Individual operations may take longer."
 
 // full lays out every metric of one number of nodes.
 func (s *sheet) full(nodes int) *Grid {

@@ -21,18 +21,18 @@ func TestTableNamesWhatItDoesNotShow(t *testing.T) {
 		row("chi2", "x freedom", 1), row("bytes", "B", 1), row("build", "ns/op", 1), row("peak", "x mean", 2),
 	}}
 	for width, want := range map[int]string{
-		120: "Not shown: chi2; --output md or ringbench report -o x.html has all.",
-		40:  "Not shown: chi2, bytes, build; --output md or ringbench report -o x.html has all.",
+		120: "Not shown: chi2; use --output md or ringbench report -o x.html to see all metrics.",
+		40:  "Not shown: chi2, bytes, build; use --output md or ringbench report -o x.html to see all metrics.",
 	} {
 		var b bytes.Buffer
 		if err := report.Write(&b, "table", []report.Named{{File: f}}, report.Style{Width: width}); err != nil {
 			t.Fatal(err)
 		}
 		text := strings.Join(strings.Fields(b.String()), " ")
-		if got := regexp.MustCompile(`Not shown:.*? has all\.`).FindString(text); got != want {
+		if got := regexp.MustCompile(`Not shown:.*? to see all metrics\.`).FindString(text); got != want {
 			t.Errorf("width %d: says %q, want %q in\n%s", width, got, want, b.String())
 		}
-		if !strings.Contains(text, "ring 160 x2") || !strings.Contains(text, "x2: 2 probes of a lookup") {
+		if !strings.Contains(text, "ring 160 x2") || !strings.Contains(text, "x2 means 2 probes per lookup") {
 			t.Errorf("width %d: x2 is not explained in\n%s", width, b.String())
 		}
 	}

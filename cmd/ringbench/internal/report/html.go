@@ -99,7 +99,7 @@ func newPageFile(f Named, i int) (*pageFile, error) {
 		{"Made", f.File.Created.Format("2006-01-02 15:04 MST") + " by ringbench " + f.File.Version + commit},
 	}
 	if f.File.Reference.Batches > 0 {
-		pf.Facts = append(pf.Facts, fact{"Disturbed", fmt.Sprintf("%.0f %% of %s batches were left out because something else slowed the processor down",
+		pf.Facts = append(pf.Facts, fact{"Disturbed", fmt.Sprintf("%.0f %% of %s batches were discarded because of other load on the CPU",
 			100*f.File.Reference.Busy(), Group(f.File.Reference.Batches))})
 	}
 	for _, c := range charts(f.File) {
@@ -113,7 +113,7 @@ func newPageFile(f Named, i int) (*pageFile, error) {
 		pf.Figures = append(pf.Figures, *fig)
 	}
 	s := newSheet(f.File)
-	pf.Reading = s.direction("plot and table") + " Times are medians; " + sign + " is what they may be off."
+	pf.Reading = s.direction("plot and table") + " Times are medians; " + sign + " is the margin of error."
 	if words := marks(f.File); words != "" {
 		pf.Reading += " " + words
 	}

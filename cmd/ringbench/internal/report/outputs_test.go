@@ -20,8 +20,8 @@ func moved(keys, trials, needless float64) *result.File {
 // with less, and only there.
 func TestOutputsSayWhichNumbersAreBetter(t *testing.T) {
 	for format, where := range map[string]string{"table": "column", "md": "column", "html": "plot and table"} {
-		plain := "Less is better in every " + where + "."
-		but := "Less is better in every " + where + " but those of keys moved: there 1.00 is perfect."
+		plain := "Lower is better in every " + where + "."
+		but := "Lower is better in every " + where + " except for keys moved, where 1.00 is ideal."
 		if got := write(t, format, sample()); !strings.Contains(got, plain) {
 			t.Errorf("%s of no moves does not say %q", format, plain)
 		}
@@ -81,7 +81,7 @@ func TestTailsOfBatches(t *testing.T) {
 		"html": {`<th scope="col">lookup p99</th>`, "<td>60.0 ns</td>"},
 	} {
 		got := write(t, format, f)
-		for _, want := range append(cells, "p99 is the time for each operation that 99 of 100 batches stay within") {
+		for _, want := range append(cells, "p99 is the 99th percentile of the mean time per operation in a batch") {
 			if !strings.Contains(got, want) {
 				t.Errorf("%s lacks %q", format, want)
 			}

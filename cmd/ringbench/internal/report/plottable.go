@@ -16,9 +16,9 @@ func CheckPlot(metric string, files []Named) error {
 	}
 	known := plottable(files)
 	if len(known) == 0 {
-		return errors.New("no result has a number to plot")
+		return errors.New("the results contain nothing to plot")
 	}
-	return fmt.Errorf("no result has a number of %q to plot; use %s", metric, strings.Join(known, ", "))
+	return fmt.Errorf("the results contain no metric %q to plot; use %s", metric, strings.Join(known, ", "))
 }
 
 // DefaultPlot returns the metric to plot if none is asked for: the lookups of

@@ -45,7 +45,7 @@ func Write(w io.Writer, format string, files []Named, style Style) error {
 	case "html":
 		err = writeHTML(b, files)
 	default:
-		err = fmt.Errorf("no report format %q", format)
+		err = fmt.Errorf("unknown report format %q", format)
 	}
 	if err != nil {
 		return err

@@ -91,7 +91,7 @@ func placedTable(w io.Writer, f *result.File, style Style) error {
 	}
 	hidden := slices.DeleteFunc(slices.Clone(s.metrics), func(m string) bool { return !missing[m] })
 	if len(hidden) > 0 {
-		note := "Not shown: " + strings.Join(hidden, ", ") + "; --output md or ringbench report -o x.html has all."
+		note := "Not shown: " + strings.Join(hidden, ", ") + "; use --output md or ringbench report -o x.html to see all metrics."
 		if _, err := fmt.Fprintln(w, Wrap(note, style.Width)); err != nil {
 			return err
 		}
@@ -282,10 +282,10 @@ func marks(f *result.File) string {
 	}
 	var parts []string
 	if has("?") {
-		parts = append(parts, "A question mark means that the machine was too busy to tell.")
+		parts = append(parts, "A question mark means that the machine was too busy for a reliable timing.")
 	}
 	if has("!") {
-		parts = append(parts, "An exclamation mark means fewer than three samples, from which nothing can be told: use a larger --count.")
+		parts = append(parts, "An exclamation mark means fewer than three samples, too few to be reliable: use a larger --count.")
 	}
 	return strings.Join(parts, " ")
 }
@@ -293,9 +293,9 @@ func marks(f *result.File) string {
 // direction says which numbers are better.
 func (s *sheet) direction(where string) string {
 	if slices.ContainsFunc(s.metrics, func(m string) bool { return strings.HasPrefix(m, "moved-") }) {
-		return "Less is better in every " + where + " but those of keys moved: there 1.00 is perfect."
+		return "Lower is better in every " + where + " except for keys moved, where 1.00 is ideal."
 	}
-	return "Less is better in every " + where + "."
+	return "Lower is better in every " + where + "."
 }
 
 // plusMinus is what a time may be off.
@@ -347,10 +347,10 @@ func barsOf(rows []*result.Row) func(r *result.Row) string {
 // legend explains the columns that are there.
 func legend(s *sheet, f *result.File) string {
 	text := map[string]string{
-		"lookup":       "lookup: median time of a lookup, with what it may be off (+-); bars grow by logarithm if times differ over 20 times.",
-		"peak":         "peak: load of the fullest node over its fair share. cv: deviation of load over the mean.",
-		"moved-add":    "moved: keys moved when a node joins, over its fair share; 1.00 is perfect.",
-		"needless-add": "needless: keys moved without need, summed over all trials.",
+		"lookup":       "lookup: median lookup time and its margin of error (+-); bars are logarithmic if times differ by more than 20x.",
+		"peak":         "peak: load of the busiest node divided by its fair share. cv: coefficient of variation of the load.",
+		"moved-add":    "moved: keys moved when a node joins, divided by its fair share; 1.00 is ideal.",
+		"needless-add": "needless: keys moved between unchanged nodes, summed over all trials.",
 	}
 	out := placements(f)
 	for _, m := range s.metrics {
@@ -373,7 +373,7 @@ func placements(f *result.File) []string {
 		return nil
 	}
 	if has(func(r result.Row) bool { return r.Probes > 1 }) {
-		return []string{"placement: with points per unit of weight; x2: 2 probes of a lookup."}
+		return []string{"placement: algorithm and points per unit of weight; x2 means 2 probes per lookup."}
 	}
-	return []string{"placement: with points per unit of weight."}
+	return []string{"placement: algorithm and points per unit of weight."}
 }

@@ -69,9 +69,9 @@ func next(name string, second, small, large *result.Row) string {
 	case enough:
 		return fmt.Sprintf(", not distinguishable from %s (%s)", name, Duration(second.Value))
 	case small.Few || large.Few:
-		return fmt.Sprintf(", then %s (%s; too few samples to be sure)", name, Duration(second.Value))
+		return fmt.Sprintf(", then %s (%s; too few samples to be reliable)", name, Duration(second.Value))
 	default:
-		return fmt.Sprintf(", then %s (%s; too few undisturbed samples to be sure)", name, Duration(second.Value))
+		return fmt.Sprintf(", then %s (%s; too few undisturbed samples to be reliable)", name, Duration(second.Value))
 	}
 }
 
@@ -101,18 +101,18 @@ func (s *sheet) evenest() string {
 	if f := lines[0].rows["peak"]; f.Weights != "" {
 		words = s.deaf(nodes)
 	}
-	words += fmt.Sprintf("Most even load of your keys over %s nodes: %s, whose fullest node has %.2f times its share",
+	words += fmt.Sprintf("Most even load for your keys on %s nodes: %s, whose busiest node has %.2f times its fair share",
 		Group(nodes), best.label, best.rows["peak"].Value)
 	if len(lines) > 1 {
 		words += fmt.Sprintf("; least even: %s with %.2f", worst.label, worst.rows["peak"].Value)
 	}
-	words += ". This is exact for these keys and these names of nodes."
+	words += ". This is exact for these keys and node names."
 	if chance := s.chance(nodes, best.rows["peak"]); chance > 1.1 {
-		words += fmt.Sprintf(" With so few keys a node, chance alone lifts the fullest to about %.2f.", chance)
+		words += fmt.Sprintf(" With so few keys per node, random variation alone gives a peak of about %.2f.", chance)
 	}
 	hottest := best.rows["peak"].Detail["hottest_key"] * float64(nodes)
 	if hottest > 0.5 {
-		words += fmt.Sprintf(" The hottest key alone is %.2f times the share of a node, which no placement can divide.", hottest)
+		words += fmt.Sprintf(" The hottest key alone is %.2f times a node's fair share, and no placement can split a key.", hottest)
 	}
 	return words
 }
@@ -130,7 +130,7 @@ func (s *sheet) deaf(nodes int) string {
 	if len(names) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("No weights are known to: %s; their load shows it. ", strings.Join(names, ", "))
+	return fmt.Sprintf("These algorithms ignore weights, which affects their balance: %s. ", strings.Join(names, ", "))
 }
 
 // chance estimates the load of the fullest of n nodes that draw their keys at
@@ -167,9 +167,9 @@ func (s *sheet) moves(f *result.File) string {
 	case len(bad) == 0 && len(good) == 0:
 		return ""
 	case len(bad) == 0:
-		return "No placement" + whose + " moved a key without need when nodes joined, left or changed weight. " + counted(f, sample, trials)
+		return "No placement" + whose + " moved keys needlessly when nodes joined, left or changed weight. " + counted(f, sample, trials)
 	default:
-		return "Keys were moved without need by " + strings.Join(bad, ", ") + "; by no other placement" + whose + ". " + counted(f, sample, trials)
+		return "Keys were moved needlessly by " + strings.Join(bad, ", ") + ", and by no other placement" + whose + ". " + counted(f, sample, trials)
 	}
 }
 
@@ -183,7 +183,7 @@ func counted(f *result.File, sample, trials float64) string {
 		of = fmt.Sprintf("on a sample of %s of the %s keys", Group(sample), Group(f.Keys.Count))
 	}
 	if trials > 1 {
-		return fmt.Sprintf("This was counted %s, in up to %s trials of each change, which are summed.", of, Group(trials))
+		return fmt.Sprintf("This was counted %s, summed over up to %s trials of each change.", of, Group(trials))
 	}
 	return fmt.Sprintf("This was counted %s, in one trial of each change.", of)
 }
@@ -199,7 +199,7 @@ func (s *sheet) faults(f *result.File) string {
 	if len(bad) == 0 {
 		return ""
 	}
-	return "Preference lists with a node twice, too few nodes or a zone twice: " + strings.Join(bad, ", ") + "."
+	return "Preference lists with a repeated node, too few nodes or a repeated zone: " + strings.Join(bad, ", ") + "."
 }
 
 // advice compares the settings of the ring, which is what most will use.
@@ -215,7 +215,7 @@ func (s *sheet) advice() string {
 	best, worst := rings[0], rings[len(rings)-1]
 	gain := worst.rows["peak"].Value - best.rows["peak"].Value
 	cost := best.rows["lookup"].Value / worst.rows["lookup"].Value
-	words := fmt.Sprintf("Of the rings with %s nodes, %s lowers the peak from %.2f to %.2f against %s",
+	words := fmt.Sprintf("Among rings with %s nodes, %s lowers the peak from %.2f to %.2f compared with %s",
 		Group(nodes), best.label, worst.rows["peak"].Value, best.rows["peak"].Value, worst.label)
 	switch {
 	case gain < 0.005:
@@ -223,9 +223,9 @@ func (s *sheet) advice() string {
 	case cost > 1.05:
 		words += fmt.Sprintf(", for %.1f times the lookup time", cost)
 	default:
-		words += ", at no cost in lookup time that shows"
+		words += ", with no measurable cost in lookup time"
 	}
-	return words + ". To find the cheapest setting for a peak that you choose, run ringbench tune."
+	return words + ". To find the cheapest setting for a target peak, run ringbench tune."
 }
 
 // noise says how far the times can be trusted.
@@ -257,25 +257,25 @@ func noise(f *result.File) string {
 	}
 	var words []string
 	if share := f.Reference.Busy(); share > busyNoisy {
-		line := fmt.Sprintf("The machine was noisy: something else slowed it down during %.0f %% of the batches, which were left out", 100*share)
+		line := fmt.Sprintf("The machine was noisy: %.0f %% of the batches were disturbed by other load and discarded", 100*share)
 		if f.Machine.LoadStart != nil && f.Machine.LoadEnd != nil {
 			line += fmt.Sprintf(" (load average %.1f to %.1f on %d cores)", *f.Machine.LoadStart, *f.Machine.LoadEnd, f.Machine.Cores)
 		}
 		words = append(words, line+".")
 	}
 	if len(spreads) > 0 {
-		words = append(words, fmt.Sprintf("Times: the same code differed from itself by %s in the middle and %s at worst (%s, %s %s); smaller differences mean nothing.",
+		words = append(words, fmt.Sprintf("Timing noise: identical code varied by %s at the median and %s at worst (%s, %s %s); smaller differences are not significant.",
 			Percent(stats.Median(spreads)), Percent(worst.Spread.Max()), named(worst), Group(float64(worst.Size())), worst.Sized()))
 		if worst.Spread.Max() > spreadNoisy {
-			words = append(words, "Use a quieter machine or a larger --time for closer answers.")
+			words = append(words, "Use a quieter machine or a larger --time for more precise results.")
 		}
 	}
 	if n := len(busy); n > 0 {
-		words = append(words, fmt.Sprintf("%d of the times had too few undisturbed batches and are marked with a question mark: do not rely on them (%s%s).",
+		words = append(words, fmt.Sprintf("%d of the timings had too few undisturbed batches and are marked with a question mark: do not rely on them (%s%s).",
 			n, strings.Join(busy[:min(n, 3)], ", "), more(n-3)))
 	}
 	if few > 0 {
-		words = append(words, fmt.Sprintf("%d of the times come from fewer than three samples and are marked with an exclamation mark: nothing tells what they may be off. Use a larger --count.", few))
+		words = append(words, fmt.Sprintf("%d of the timings have fewer than three samples and are marked with an exclamation mark: their margin of error is unknown. Use a larger --count.", few))
 	}
 	return strings.Join(words, " ")
 }

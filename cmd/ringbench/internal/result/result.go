@@ -33,7 +33,7 @@ const NearOne = "near 1"
 // Errors of Read and of its callers.
 var (
 	ErrCorrupt = errors.New("not a result of ringbench run or clock")
-	ErrSchema  = errors.New("a schema that this version does not know")
+	ErrSchema  = errors.New("unsupported schema")
 )
 
 // A File is the result of one run.

@@ -19,7 +19,7 @@ const (
 // comparison could not work with f.
 func (f *File) validate() error {
 	if c := f.Clocks; c != nil && !printable(c.Actors) {
-		return fmt.Errorf("actors of clocks %q: want text that can be printed", c.Actors)
+		return fmt.Errorf("clock actors %q: want printable text", c.Actors)
 	}
 	seen := make(map[string]bool, len(f.Rows))
 	for i := range f.Rows {
@@ -28,11 +28,11 @@ func (f *File) validate() error {
 			return fmt.Errorf("row %d: %w", i+1, err)
 		}
 		if (r.Entries > 0) != (f.Clocks != nil) {
-			return fmt.Errorf("row %d: it is of %s; a result with clocks has rows of entries alone, any other rows of nodes", i+1, r.Sized())
+			return fmt.Errorf("row %d: unexpected size in %s; clock results use entries, and other results use nodes", i+1, r.Sized())
 		}
 		name := r.Name()
 		if seen[name] {
-			return fmt.Errorf("row %q comes twice", name)
+			return fmt.Errorf("duplicate row %q", name)
 		}
 		seen[name] = true
 		if err := r.validateNumbers(); err != nil {
@@ -43,7 +43,7 @@ func (f *File) validate() error {
 		return nil
 	}
 	if f.Reference.Best == 0 {
-		return errors.New("times without the speed of the reference: best_ns of reference is 0")
+		return errors.New("timings have no reference speed: best_ns of reference is 0")
 	}
 	return within("best_ns of reference", f.Reference.Best, numberMin)
 }
@@ -58,25 +58,25 @@ func (r *Row) validateName() error {
 	case r.Unit == "":
 		return errors.New("unit is missing")
 	case !word(r.Algo):
-		return fmt.Errorf("algo %q: want lower case words with - between them", r.Algo)
+		return fmt.Errorf("algo %q: want lowercase words separated by hyphens", r.Algo)
 	case !word(r.Metric):
-		return fmt.Errorf("metric %q: want lower case words with - between them", r.Metric)
+		return fmt.Errorf("metric %q: want lowercase words separated by hyphens", r.Metric)
 	case !printable(r.Unit):
-		return fmt.Errorf("unit %q: want text that can be printed", r.Unit)
+		return fmt.Errorf("unit %q: want printable text", r.Unit)
 	case !printable(r.Weights):
-		return fmt.Errorf("weights %q: want text that can be printed", r.Weights)
+		return fmt.Errorf("weights %q: want printable text", r.Weights)
 	case r.Entries < 0:
-		return fmt.Errorf("entries is %d; a clock has 1 or more", r.Entries)
+		return fmt.Errorf("entries is %d; want 1 or more", r.Entries)
 	case r.Entries > 0 && (r.Nodes != 0 || r.Points != 0 || r.Probes != 0 || r.Weights != ""):
-		return fmt.Errorf("entries is %d beside nodes, points, probes or weights; a clock has none of these", r.Entries)
+		return fmt.Errorf("entries is %d, but a clock row cannot also have nodes, points, probes or weights", r.Entries)
 	case r.Entries == 0 && r.Nodes <= 0:
-		return fmt.Errorf("nodes is %d; a placement has 1 or more", r.Nodes)
+		return fmt.Errorf("nodes is %d; want 1 or more", r.Nodes)
 	case r.Points < 0:
 		return fmt.Errorf("points is %d; want 0 or more", r.Points)
 	case r.Probes < 0:
 		return fmt.Errorf("probes is %d; want 0 or more", r.Probes)
 	case r.Better != "lower" && r.Better != "higher" && r.Better != NearOne:
-		return fmt.Errorf("better is %q, not lower, higher or %s", r.Better, NearOne)
+		return fmt.Errorf("better is %q; want lower, higher or %s", r.Better, NearOne)
 	}
 	return nil
 }
@@ -150,7 +150,7 @@ func within(field string, v, least float64) error {
 	case v == 0 && least == 0, v >= numberMin && v <= numberMax:
 		return nil
 	case least > 0 && v <= 0:
-		return fmt.Errorf("%s is %v; a time is above 0", field, v)
+		return fmt.Errorf("%s is %v; want a time above 0", field, v)
 	}
 	return fmt.Errorf("%s is %v; want 0, or %v to %v", field, v, numberMin, numberMax)
 }

@@ -48,7 +48,7 @@ func (p *parser) broken(dec *json.Decoder, err error) error {
 		err = fmt.Errorf("field %q: want %s, not %s", kind.Field, kind.Type, kind.Value)
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		offset = len(p.data)
-		err = errors.New("the JSON ends too early; is the file whole?")
+		err = errors.New("unexpected end of JSON; is the file truncated?")
 	}
 	return p.at(offset, err)
 }
@@ -56,7 +56,7 @@ func (p *parser) broken(dec *json.Decoder, err error) error {
 // end refuses anything after the value.
 func (p *parser) end(dec *json.Decoder) error {
 	if _, err := dec.Token(); err != io.EOF {
-		return p.at(int(dec.InputOffset()), errors.New("more after the topology; one file holds one"))
+		return p.at(int(dec.InputOffset()), errors.New("unexpected data after the topology"))
 	}
 	return nil
 }
@@ -66,7 +66,7 @@ func (p *parser) ring() error {
 	p.top.Form = Ring
 	r, err := hashring.DecodeJSON(p.data, hashring.Limits{Bytes: sizeMax, Nodes: hashring.MaxNodes, Points: hashring.MaxPoints})
 	if errors.Is(err, hashring.ErrFingerprint) {
-		err = fmt.Errorf("%w; the nodes were edited: take out version, layout, points, probes and fingerprint, and keep {\"nodes\": ...}", err)
+		err = fmt.Errorf("%w; if you edited the nodes, remove version, layout, points, probes and fingerprint, and keep {\"nodes\": ...}", err)
 	}
 	if err != nil {
 		return &Error{File: p.name, Err: err}

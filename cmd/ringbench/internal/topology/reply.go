@@ -31,7 +31,7 @@ type vertex struct {
 	Value member `json:"value"`
 }
 
-var errReply = errors.New("this reply holds no topology; use the output of clusterluck inspect, nodes or weights")
+var errReply = errors.New("this reply contains no topology; use the output of clusterluck inspect, nodes or weights")
 
 // reply reads what a clusterluck command printed.
 func (p *parser) reply(keys map[string]json.RawMessage) error {
@@ -43,7 +43,7 @@ func (p *parser) reply(keys map[string]json.RawMessage) error {
 		if json.Unmarshal(keys["error"], &failed) != nil || failed.Message == "" {
 			return p.at(0, errReply)
 		}
-		return p.at(0, fmt.Errorf("this is the reply of a command that failed: %s", failed.Message))
+		return p.at(0, fmt.Errorf("the input is an error reply: %s", failed.Message))
 	}
 	data := bytes.TrimSpace(keys["data"])
 	if len(data) == 0 {
@@ -72,15 +72,15 @@ func (p *parser) members(data []byte) error {
 	}
 	for _, m := range list {
 		if line, twice := p.seen[m.ID]; twice && line == 0 {
-			p.note("node %q is listed twice, with another address; it counts once", m.ID)
+			p.note("node %q is listed twice with different addresses; counting it once", m.ID)
 			continue
 		}
 		if err := p.add(0, hashring.Node{ID: m.ID, Weight: rfactor}); err != nil {
 			return err
 		}
 	}
-	p.note("clusterluck nodes tells neither weights nor layout: taking weight %d for each, the default, under layout %v unless --layout says otherwise; "+
-		"clusterluck inspect tells both", rfactor, p.top.Options.Layout)
+	p.note("the output of clusterluck nodes has no weights or layout: assuming the default weight %d, and layout %v unless --layout is set; "+
+		"clusterluck inspect includes both", rfactor, p.top.Options.Layout)
 	return nil
 }
 
@@ -102,7 +102,7 @@ func (p *parser) weighed(fields map[string]json.RawMessage) error {
 			return err
 		}
 	}
-	p.note("clusterluck weights does not tell the layout: taking %v unless --layout says otherwise; clusterluck inspect tells it", p.top.Options.Layout)
+	p.note("the output of clusterluck weights has no layout: assuming %v unless --layout is set; clusterluck inspect includes it", p.top.Options.Layout)
 	return nil
 }
 
@@ -124,7 +124,7 @@ func (p *parser) tree(data []byte) error {
 		p.top.Options.Layout = hashring.Clusterluck
 		p.top.Stated = Stated{Layout: true, Points: true, Probes: true}
 	default:
-		return p.at(0, fmt.Errorf("key %.60q is a point of neither layout: v1 has 11 hex digits, clusterluck 44 of base64", points[0].Key))
+		return p.at(0, fmt.Errorf("key %.60q matches neither layout: v1 uses 11 hex digits, and clusterluck uses 44 base64 characters", points[0].Key))
 	}
 	weights := make(map[string]int)
 	var ids []string
@@ -148,7 +148,7 @@ func (p *parser) wholeUnits() {
 	if p.top.Options.Layout != hashring.V1 {
 		return
 	}
-	p.note("clusterluck inspect does not tell the number of probes: taking 1 unless --probes says otherwise")
+	p.note("the output of clusterluck inspect has no probe count: assuming 1 unless --probes is set")
 	for _, unit := range []int{memberPoints, hashring.DefaultPoints} {
 		if slices.ContainsFunc(p.top.Nodes, func(n hashring.Node) bool { return n.Weight%unit != 0 }) {
 			continue
@@ -177,12 +177,12 @@ func (p *parser) compare(points []vertex) error {
 	if len(wrong) == 0 {
 		return nil
 	}
-	first := fmt.Sprintf("%d of %d keys are not points that layout %v gives these nodes; the first: %s of node %q",
+	first := fmt.Sprintf("%d of %d keys do not match the points that layout %v computes for these nodes; first mismatch: %s of node %q",
 		len(wrong), len(points), p.top.Options.Layout, wrong[0].Key, wrong[0].Value.ID)
 	if len(wrong) == len(points) {
 		return p.at(0, errors.New(first))
 	}
-	p.note("%s: the answer holds for the layout's points, not for these", first)
+	p.note("%s: the result uses the computed points, not the listed ones", first)
 	return nil
 }
 

@@ -104,14 +104,14 @@ func Parse(name string, data []byte) (*Topology, error) {
 	p := &parser{name: name, data: data, seen: make(map[string]int)}
 	p.top.Name = name
 	if i := bytes.IndexByte(data, 0); i >= 0 {
-		return nil, p.at(i, errors.New("a NUL byte; a topology is JSON or text"))
+		return nil, p.at(i, errors.New("unexpected NUL byte; a topology must be JSON or text"))
 	}
 	var err error
 	switch start := bytes.TrimSpace(data); {
 	case len(start) > 0 && (start[0] == '{' || start[0] == '['):
 		// Decoding would replace the bytes, and the ids would be others.
 		if i := invalid(data); i >= 0 {
-			return nil, p.at(i, errors.New("not UTF-8, which JSON must be"))
+			return nil, p.at(i, errors.New("invalid UTF-8 in JSON"))
 		}
 		err = p.json()
 	default:
@@ -121,7 +121,7 @@ func Parse(name string, data []byte) (*Topology, error) {
 		return nil, err
 	}
 	if len(p.top.Nodes) == 0 {
-		return nil, &Error{File: name, Err: fmt.Errorf("%w; write one a line: id, weight, zone", ErrEmpty)}
+		return nil, &Error{File: name, Err: fmt.Errorf("%w; list one node per line: id, weight, zone", ErrEmpty)}
 	}
 	return &p.top, nil
 }
@@ -143,7 +143,7 @@ func invalid(data []byte) int {
 // that a cluster gives them. Override refuses to contradict the input.
 func (t *Topology) Override(layout *hashring.Layout, points, probes int) error {
 	contradicts := func(what string, stated, given any) error {
-		return &Error{File: t.Name, Err: fmt.Errorf("it states %s %v, which --%s %v contradicts: %w; drop the flag, or change the file",
+		return &Error{File: t.Name, Err: fmt.Errorf("the file specifies %s %v, which conflicts with --%s %v: %w; remove the flag, or change the file",
 			what, stated, what, given, hashring.ErrOptions)}
 	}
 	if layout != nil && t.Stated.Layout && *layout != t.Options.Layout {
@@ -209,7 +209,7 @@ func (p *parser) line(offset int) int {
 func (p *parser) add(line int, n hashring.Node) error {
 	err := check(n)
 	if first, twice := p.seen[n.ID]; err == nil && twice {
-		err = fmt.Errorf("node %q is on line %d already: %w; remove one", n.ID, first, hashring.ErrDuplicate)
+		err = fmt.Errorf("node %q is already on line %d: %w; remove one", n.ID, first, hashring.ErrDuplicate)
 	}
 	if err == nil && len(p.top.Nodes) == hashring.MaxNodes {
 		err = fmt.Errorf("%w: at most %d", hashring.ErrTooManyNodes, hashring.MaxNodes)
@@ -226,9 +226,9 @@ func (p *parser) add(line int, n hashring.Node) error {
 func check(n hashring.Node) error {
 	switch {
 	case n.ID == "":
-		return fmt.Errorf("a node without an id: %w", hashring.ErrID)
+		return fmt.Errorf("missing node id: %w", hashring.ErrID)
 	case len(n.ID) > hashring.MaxIDLen:
-		return fmt.Errorf("node id %.20q... of %d bytes: at most %d: %w", n.ID, len(n.ID), hashring.MaxIDLen, hashring.ErrID)
+		return fmt.Errorf("node id %.20q... of %d bytes exceeds the limit of %d: %w", n.ID, len(n.ID), hashring.MaxIDLen, hashring.ErrID)
 	case !utf8.ValidString(n.ID):
 		return fmt.Errorf("node id %q is not UTF-8: %w", n.ID, hashring.ErrID)
 	case n.Weight < 1 || n.Weight > hashring.MaxWeight:
@@ -261,7 +261,7 @@ func (p *parser) text() error {
 			w, err := strconv.Atoi(string(fields[1]))
 			if err != nil {
 				return &Error{File: p.name, Line: number, Err: fmt.Errorf(
-					"weight %q is no number; a line is id, weight, zone: %w", fields[1], hashring.ErrWeight)}
+					"weight %q is not a number; want id, weight, zone: %w", fields[1], hashring.ErrWeight)}
 			}
 			n.Weight = w
 		}

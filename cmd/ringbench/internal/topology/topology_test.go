@@ -120,7 +120,7 @@ func TestNodesOfTheOriginalSayWhatIsAssumed(t *testing.T) {
 	if want := []hashring.Node{{ID: "bar", Weight: 3}, {ID: "foo", Weight: 3}}; !slices.Equal(top.Nodes, want) {
 		t.Errorf("got nodes %+v, want %+v", top.Nodes, want)
 	}
-	if len(top.Notes) != 1 || !strings.Contains(top.Notes[0], "taking weight 3 for each") {
+	if len(top.Notes) != 1 || !strings.Contains(top.Notes[0], "assuming the default weight 3") {
 		t.Errorf("got notes %q, want one about the weights", top.Notes)
 	}
 	top = parse(t, `{"ok":true,"data":[{"id":"a","host":"x","port":1},{"id":"a","host":"y","port":2}]}`)
@@ -220,14 +220,14 @@ func TestInspectOfForeignPoints(t *testing.T) {
 		t.Fatal("the point to alter is not there")
 	}
 	top := parse(t, one)
-	if len(top.Notes) != 1 || !strings.Contains(top.Notes[0], "1 of 3 keys are not points that layout clusterluck gives") {
+	if len(top.Notes) != 1 || !strings.Contains(top.Notes[0], "1 of 3 keys do not match the points that layout clusterluck computes") {
 		t.Errorf("got notes %q, want one about the altered key", top.Notes)
 	}
 	if top := parse(t, text); len(top.Notes) != 0 {
 		t.Errorf("unaltered, yet noted: %q", top.Notes)
 	}
 	_, err := topology.Parse("f", []byte(strings.ReplaceAll(text, `"foo"`, `"bar"`)))
-	if err == nil || !strings.Contains(err.Error(), "3 of 3 keys are not points") {
+	if err == nil || !strings.Contains(err.Error(), "3 of 3 keys do not match the points") {
 		t.Errorf("no key is a point: got error %v", err)
 	}
 }
@@ -238,41 +238,41 @@ func TestTopologiesThatCannotBeUsed(t *testing.T) {
 		want       string
 		is         error
 	}{
-		{"empty", "", "f: no nodes; write one a line", topology.ErrEmpty},
+		{"empty", "", "f: no nodes; list one node per line", topology.ErrEmpty},
 		{"comments only", "# a\n", "f: no nodes", topology.ErrEmpty},
 		{"empty list", "[]", "f: no nodes", topology.ErrEmpty},
 		{"empty tree", `{"ok":true,"data":{"tree":[]}}`, "f: no nodes", topology.ErrEmpty},
-		{"NUL byte", "a\n\x00", "f:2: a NUL byte", nil},
+		{"NUL byte", "a\n\x00", "f:2: unexpected NUL byte", nil},
 		{"too many fields", "a\nb 1 eu x\n", "f:2: 4 fields; want id, weight, zone", nil},
-		{"weight is no number", "a eu\n", `f:1: weight "eu" is no number`, hashring.ErrWeight},
+		{"weight is no number", "a eu\n", `f:1: weight "eu" is not a number`, hashring.ErrWeight},
 		{"weight 0", "a\n\nb 0\n", `f:3: node "b": weight 0: want 1 to 65536`, hashring.ErrWeight},
 		{"weight too large", "a 65537", "f:1: node \"a\": weight 65537", hashring.ErrWeight},
-		{"duplicate", "a\nb\na\n", `f:3: node "a" is on line 1 already`, hashring.ErrDuplicate},
-		{"id too long", strings.Repeat("x", 1025), "of 1025 bytes: at most 1024", hashring.ErrID},
+		{"duplicate", "a\nb\na\n", `f:3: node "a" is already on line 1`, hashring.ErrDuplicate},
+		{"id too long", strings.Repeat("x", 1025), "of 1025 bytes exceeds the limit of 1024", hashring.ErrID},
 		{"id is not UTF-8", "a\nb\xff\n", "f:2: node id", hashring.ErrID},
 		{"zone too long", "a 1 " + strings.Repeat("x", 1025), "zone of 1025 bytes", hashring.ErrID},
 		{"no JSON", "{\n\"nodes\": [}\n", "f:2: invalid character", nil},
-		{"cut JSON", "{\n\"nodes\": [\"a\",\n", "f:3: the JSON ends too early", nil},
-		{"JSON that is not UTF-8", "[\n\"a\xff\"]", "f:2: not UTF-8", nil},
-		{"two values", "[\"a\"]\n[\"b\"]", "f:2: more after the topology", nil},
+		{"cut JSON", "{\n\"nodes\": [\"a\",\n", "f:3: unexpected end of JSON", nil},
+		{"JSON that is not UTF-8", "[\n\"a\xff\"]", "f:2: invalid UTF-8", nil},
+		{"two values", "[\"a\"]\n[\"b\"]", "f:2: unexpected data after the topology", nil},
 		{"unknown field", "{\"nodes\":[\"a\"],\n\"option\":{}}", `f:2: unknown field "option"`, nil},
 		{"misspelled weight", "[\n\"a\",\n{\"id\":\"b\",\"wieght\":2}]", `f:3: json: unknown field "wieght"`, nil},
 		{"JSON weight 0", "[\n{\"id\":\"b\",\"weight\":0}]", `f:2: node "b": weight 0`, hashring.ErrWeight},
 		{"JSON weight as text", "[\n{\"id\":\"b\",\"weight\":\"2\"}]", `f:2: field "weight": want int, not string`, nil},
-		{"JSON duplicate", "[\"a\",\n\"b\",\n\"a\"]", `f:3: node "a" is on line 1 already`, hashring.ErrDuplicate},
-		{"JSON without an id", "[\n{}]", "f:2: a node without an id", hashring.ErrID},
+		{"JSON duplicate", "[\"a\",\n\"b\",\n\"a\"]", `f:3: node "a" is already on line 1`, hashring.ErrDuplicate},
+		{"JSON without an id", "[\n{}]", "f:2: missing node id", hashring.ErrID},
 		{"nodes is no list", "{\n\"nodes\": 3}", "f:2: want nodes as a list", nil},
 		{"unknown option", "{\"nodes\":[\"a\"],\n\"options\":{\"point\":1}}", `f:2: json: unknown field "point"`, nil},
 		{"option out of range", "{\"nodes\":[\"a\"],\n\"options\":{\"points\":-1}}", "f:2: ", hashring.ErrOptions},
 		{"unknown layout", "{\"nodes\":[\"a\"],\n\"options\":{\"layout\":\"v9\"}}", "f:2: ", hashring.ErrOptions},
 		{"a reply that failed", `{"ok":false,"error":{"message":"'bar' is not defined in this ring.","_error":true}}`,
-			"a command that failed: 'bar' is not defined", nil},
-		{"a reply of another command", `{"ok":true,"data":"pong"}`, "holds no topology", nil},
-		{"a reply without data", `{"ok":true}`, "holds no topology", nil},
-		{"get prints one node", `{"ok":true,"data":{"id":"foo","host":"localhost","port":7022}}`, "holds no topology", nil},
-		{"keys of no layout", `{"ok":true,"data":{"tree":[{"key":"x","value":{"id":"a"}}]}}`, "a point of neither layout", nil},
+			"an error reply: 'bar' is not defined", nil},
+		{"a reply of another command", `{"ok":true,"data":"pong"}`, "contains no topology", nil},
+		{"a reply without data", `{"ok":true}`, "contains no topology", nil},
+		{"get prints one node", `{"ok":true,"data":{"id":"foo","host":"localhost","port":7022}}`, "contains no topology", nil},
+		{"keys of no layout", `{"ok":true,"data":{"tree":[{"key":"x","value":{"id":"a"}}]}}`, "matches neither layout", nil},
 		{"an edited ring", `{"version":1,"layout":"v1","points":160,"probes":1,"fingerprint":"00000000000000000000000000000000","nodes":[{"id":"a","weight":1}]}`,
-			"the nodes were edited", hashring.ErrFingerprint},
+			"if you edited the nodes", hashring.ErrFingerprint},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

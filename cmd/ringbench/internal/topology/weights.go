@@ -14,7 +14,7 @@ import (
 )
 
 // WeightsHelp is what [ParseWeights] accepts, for messages and help.
-const WeightsHelp = "2 (all), 1,2,4 (in turn), a=2,b=1,*=3 (by id, * the rest) or uniform:1-10"
+const WeightsHelp = "2 (all nodes), 1,2,4 (in rotation), a=2,b=1,*=3 (by id; * for the rest) or uniform:1-10"
 
 // Weights is a rule that gives nodes weights. The zero Weights leaves them as
 // they are.

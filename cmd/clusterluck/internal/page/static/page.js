@@ -3,7 +3,7 @@
 
 const $ = id => document.getElementById(id);
 const percent = share => (100 * share).toFixed(1) + ' %';
-const states = { alive: 'alive', suspect: 'not answering', down: 'down', stopped: 'stopped', unheard: 'not heard of yet' };
+const states = { alive: 'alive', suspect: 'not responding', down: 'down', stopped: 'stopped', unheard: 'not seen yet' };
 
 let now; // the last answer to /api/v1/state
 let ring; // that to /api/v1/ring
@@ -150,7 +150,7 @@ async function owners() {
   place = answer.position;
   const [owner, ...copies] = answer.owners;
   say($('owners'), `${key} is at ${percent(place / ring.circle)} of the circle and belongs to ${owner}` +
-    (copies.length ? `; copies go to ${copies.join(', then ')}.` : '.'));
+    (copies.length ? `; next in its preference list: ${copies.join(', then ')}.` : '.'));
   choose(owner);
 }
 
@@ -198,8 +198,8 @@ async function refresh() {
     if (stream.readyState === EventSource.CLOSED) listen();
   } catch (error) {
     document.body.classList.add('stale');
-    headline(error.message === 'token' ? 'The node wants another token: open the link that it printed when it started.'
-      : `No answer from this node since ${seen.toLocaleTimeString()}. Trying again.`, true);
+    headline(error.message === 'token' ? 'The node rejected the token: open the link that it printed at startup.'
+      : `No response from this node since ${seen.toLocaleTimeString()}. Retrying.`, true);
   }
   asking = false;
   if (again) setTimeout(refresh, 50);
