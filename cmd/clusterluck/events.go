@@ -11,8 +11,8 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/client"
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/event"
 	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/clusterhttp"
 )
 
 func newEventsCommand(e *env) *cobra.Command {
@@ -36,7 +36,7 @@ each event. With -f and -o json, the output is a stream of objects instead of an
 					if *format == cli.Table {
 						return writeEvent(e.stdout, x)
 					}
-					return format.WriteJSON(e.stdout, event.New(x))
+					return format.WriteJSON(e.stdout, clusterhttp.NewEvent(x))
 				})
 				if errors.Is(context.Cause(ctx), cli.ErrUnread) || cli.IsBrokenPipe(err) {
 					return nil
@@ -66,9 +66,9 @@ func (e *env) pastEvents(ctx context.Context, c *client.Client, format cli.Forma
 	if err != nil {
 		return err
 	}
-	list := make([]event.Event, len(found))
+	list := make([]clusterhttp.Event, len(found))
 	for i, x := range found {
-		list[i] = event.New(x)
+		list[i] = clusterhttp.NewEvent(x)
 	}
 	return format.Answer(e.stdout, list, func(w io.Writer) error {
 		for _, x := range found {
@@ -122,7 +122,7 @@ func eventsAfter(ctx context.Context, c *client.Client, last uint64, patience ti
 }
 
 func writeEvent(w io.Writer, x membership.Event) error {
-	_, err := fmt.Fprintf(w, "%s  %-10s  %s\n", clock(x.Time), cli.Safe(string(x.Kind)), event.Sentence(x))
+	_, err := fmt.Fprintf(w, "%s  %-10s  %s\n", clock(x.Time), cli.Safe(string(x.Kind)), clusterhttp.NewEvent(x).Meaning)
 	return err
 }
 

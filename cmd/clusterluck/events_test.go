@@ -11,8 +11,8 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/client"
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/event"
 	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/clusterhttp"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
@@ -54,7 +54,7 @@ func TestEventsAreAll(t *testing.T) {
 }
 
 func TestEventsAreAList(t *testing.T) {
-	var list []event.Event
+	var list []clusterhttp.Event
 	out := wantSays(t, cli.ExitOK, append(to(node(t, "a")), "events", "-o", "json"))
 	if err := json.Unmarshal([]byte(out), &list); err != nil {
 		t.Errorf("%v in %s", err, out)

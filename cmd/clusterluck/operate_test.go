@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/event"
 	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/clusterhttp"
 )
 
 // formRing starts nodes that are in one ring, and know it.
@@ -152,7 +152,7 @@ func TestWhyTellsWhatWasDone(t *testing.T) {
 	wantSays(t, cli.ExitOK, append(a, "events"), "c is no longer in the ring: removed by b")
 	out := wantSays(t, cli.ExitOK, append(a, "events", "-o", "ndjson"))
 	for line := range strings.Lines(out) {
-		var e event.Event
+		var e clusterhttp.Event
 		if err := json.Unmarshal([]byte(line), &e); err != nil || e.Seq == 0 || e.Meaning == "" {
 			t.Errorf("%s is read as %+v, error %v", line, e, err)
 		}

@@ -113,7 +113,9 @@ func (e *env) serve(ctx context.Context, s *serveFlags) error {
 		note = func(format string, args ...any) { config.Logger.Info(fmt.Sprintf(format, args...)) }
 	}
 	note("node %q listens at %s", c.ID(), c.Addr())
-	web.start(c, config.Logger)
+	if err := web.start(c, config.Logger); err != nil {
+		return errors.Join(err, c.Close())
+	}
 	web.tell(note, s)
 	go s.expect(life, c, config.Logger)
 	go e.tellEvents(life, c, config.Logger)

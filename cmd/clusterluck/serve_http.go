@@ -13,9 +13,10 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/page"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/metrics"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/settings"
 	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/clusterhttp"
 )
 
 const (
@@ -31,7 +32,7 @@ type web struct {
 	token    string
 	file     string // that has the token; empty if there is none
 	server   *http.Server
-	page     *page.Server
+	page     *clusterhttp.Handler
 }
 
 // listen opens the address of --http. Where the default is taken, as by another node of
@@ -112,11 +113,18 @@ func (w *web) url() string {
 }
 
 // start answers requests about a node.
-func (w *web) start(c *membership.Cluster, log *slog.Logger) {
+func (w *web) start(c *membership.Cluster, log *slog.Logger) (err error) {
 	if w == nil {
-		return
+		return nil
 	}
-	w.page = page.New(c, w.token)
+	w.page, err = clusterhttp.New(c, clusterhttp.Config{
+		Token: w.token, LoopbackOnly: w.token == "",
+		Metrics: metrics.Handler(c, func(ctx context.Context) error { return w.page.Ready(ctx) }),
+	})
+	if err != nil {
+		w.close()
+		return err
+	}
 	w.server = &http.Server{
 		Handler: w.page, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: time.Minute,
 		MaxHeaderBytes: 64 << 10, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
@@ -126,6 +134,7 @@ func (w *web) start(c *membership.Cluster, log *slog.Logger) {
 			log.Error("the HTTP server stopped", "err", err)
 		}
 	}()
+	return nil
 }
 
 // end ends a node, and this last, so that probes say meanwhile that it is not ready.
@@ -160,7 +169,9 @@ func livePage(ctx context.Context, c *membership.Cluster) (url string, err error
 		return "", err
 	}
 	w := &web{listener: l}
-	w.start(c, slog.New(slog.DiscardHandler))
+	if err := w.start(c, slog.New(slog.DiscardHandler)); err != nil {
+		return "", err
+	}
 	context.AfterFunc(ctx, w.close)
 	return w.url() + "/ui", nil
 }

@@ -4,8 +4,8 @@ import (
 	"context"
 	"log/slog"
 
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/event"
 	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/clusterhttp"
 )
 
 // levels are how loud the log is about what a node learns. What is not here is for info.
@@ -19,6 +19,6 @@ var levels = map[membership.EventKind]slog.Level{
 // tellEvents writes to the log what the node learns of its cluster, until ctx ends.
 func (e *env) tellEvents(ctx context.Context, c *membership.Cluster, log *slog.Logger) {
 	for x := range c.EventsSince(ctx, 0) {
-		log.Log(ctx, levels[x.Kind], event.Sentence(x), "event", x.Kind)
+		log.Log(ctx, levels[x.Kind], clusterhttp.NewEvent(x).Meaning, "event", x.Kind)
 	}
 }

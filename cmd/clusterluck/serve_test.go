@@ -135,7 +135,9 @@ func TestProbesFailBeforeTheNodeEnds(t *testing.T) {
 		t.Fatal(err)
 	}
 	w := &web{listener: l}
-	w.start(c, slog.New(slog.DiscardHandler))
+	if err := w.start(c, slog.New(slog.DiscardHandler)); err != nil {
+		t.Fatal(err)
+	}
 	ready := func() int {
 		t.Helper()
 		answer, err := http.Get(w.url() + "/readyz")

@@ -12,8 +12,8 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/client"
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/event"
 	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/clusterhttp"
 )
 
 // A whyReply is what why prints as JSON.
@@ -25,7 +25,7 @@ type whyReply struct {
 	Epoch       uint64                 `json:"epoch"`
 	Incarnation uint32                 `json:"incarnation"`
 	Operations  []membership.Operation `json:"operations"`
-	Evidence    []event.Event          `json:"evidence"`
+	Evidence    []clusterhttp.Event    `json:"evidence"`
 }
 
 func newWhyCommand(e *env) *cobra.Command {
@@ -47,9 +47,9 @@ another member.`,
 				if len(x.Operations) == 0 && x.Epoch == 0 && len(x.Evidence) == 0 && x.ID != c.Node {
 					return cli.Errorf(cli.ExitNotFound, "%s has no record of node %q", cli.Safe(c.Node), cli.Safe(x.ID))
 				}
-				r := whyReply{c.Node, x.ID, x.Present, x.Status, x.Epoch, x.Inc, append([]membership.Operation{}, x.Operations...), []event.Event{}}
+				r := whyReply{c.Node, x.ID, x.Present, x.Status, x.Epoch, x.Inc, append([]membership.Operation{}, x.Operations...), []clusterhttp.Event{}}
 				for _, seen := range x.Evidence {
-					r.Evidence = append(r.Evidence, event.New(seen))
+					r.Evidence = append(r.Evidence, clusterhttp.NewEvent(seen))
 				}
 				return format.Answer(e.stdout, r, func(w io.Writer) error {
 					_, err := io.WriteString(w, e.explain(c.Node, x))
@@ -93,7 +93,7 @@ func (e *env) explain(asked string, x membership.Explanation) string {
 		fmt.Fprintf(&b, "\nLiveness evidence on %s:\n", cli.Safe(asked))
 	}
 	for _, seen := range x.Evidence {
-		fmt.Fprintf(&b, "  %s  %s\n", clock(seen.Time), event.Sentence(seen))
+		fmt.Fprintf(&b, "  %s  %s\n", clock(seen.Time), clusterhttp.NewEvent(seen).Meaning)
 	}
 	return b.String()
 }

@@ -107,6 +107,10 @@ var packageRules = []packageRule{
 		},
 	},
 	{dir: "membership/clustertest", may: []string{"membership", "transport", "transport/genserver", "transport/transporttest"}},
+	{
+		dir: "membership/clusterhttp", may: []string{"membership", "hashring"},
+		testMay: []string{"transport"}, external: []string{},
+	},
 	pure("membership/internal/plant"),
 	hashes(pure("membership/internal/merkle")),
 	hashes(pure("membership/internal/placement", "membership/internal/merkle", "membership/internal/plant", "vectorclock")),
@@ -121,7 +125,7 @@ var packageRules = []packageRule{
 
 	{dir: "cmd/ringbench", may: []string{"cmd/ringbench/...", "internal/buildinfo", "internal/fsync", "hashring", "vectorclock"}},
 	{
-		dir: "cmd/clusterluck", may: []string{"cmd/clusterluck/...", "internal/buildinfo", "internal/fsync", "membership", "transport", "transport/genserver", "transport/wire", "hashring", "vectorclock"},
+		dir: "cmd/clusterluck", may: []string{"cmd/clusterluck/...", "internal/buildinfo", "internal/fsync", "membership", "membership/clusterhttp", "transport", "transport/genserver", "transport/wire", "hashring", "vectorclock"},
 		testMay: []string{"transport/transporttest"},
 	},
 	{dir: "fuzz", may: everyExported("fuzz/...")},
@@ -150,6 +154,6 @@ func everyExported(own string) []string {
 	return []string{
 		own, "hashring", "vectorclock", "vectorclock/vectorclocktest",
 		"transport", "transport/wire", "transport/genserver", "transport/transporttest",
-		"membership", "membership/clustertest",
+		"membership", "membership/clusterhttp", "membership/clustertest",
 	}
 }

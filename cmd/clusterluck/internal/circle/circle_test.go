@@ -9,6 +9,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/circle"
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/membership/clusterhttp"
 )
 
 // Each member must be as large as it is on rings of all sizes: in the numbers and, by the
@@ -20,7 +21,7 @@ func TestArcsAreAsLargeAsShares(t *testing.T) {
 			t.Fatal(err)
 		}
 		ring := r.Snapshot()
-		arcs, drawn := circle.New(ring), angles(t, ring)
+		arcs, drawn := clusterhttp.NewArcs(ring), angles(t, ring)
 		sums, all := make(map[string]uint64), uint64(0)
 		for _, a := range arcs.Arcs {
 			sums[arcs.Nodes[a[1]]] += a[0]

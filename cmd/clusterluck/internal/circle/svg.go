@@ -1,3 +1,4 @@
+// Package circle draws the ownership of a ring as SVG.
 package circle
 
 import (
@@ -11,10 +12,13 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/membership/clusterhttp"
 )
 
 // Measures of the picture, in its own units.
 const (
+	size = 1 << hashring.PositionBits
+
 	wheelCenter = 210
 	wheelOuter  = 200
 	wheelInner  = 130
@@ -38,7 +42,7 @@ func Draw(to io.Writer, title string, ring *hashring.Snapshot) error {
 	barLeft := 2*wheelCenter + 20 + letter*longest
 	fmt.Fprintf(w, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" font-family="sans-serif" font-size="13">`+"\n", barLeft+barLength+70, height)
 	fmt.Fprintf(w, "<title>%s: key ownership</title>\n<rect width=\"100%%\" height=\"100%%\" fill=\"#fff\"/>\n", xmlText(title))
-	strokes := New(ring).strokes()
+	strokes := strokesOf(clusterhttp.NewArcs(ring))
 	largest := 0.0
 	for _, s := range shares {
 		largest = max(largest, s.Fraction)
@@ -76,8 +80,8 @@ func xmlText(text string) string {
 // A stroke is an arc by where it begins and ends on the circle, 0 to 1.
 type stroke struct{ from, to float64 }
 
-// strokes returns the arcs of each node.
-func (a Arcs) strokes() [][]stroke {
+// strokesOf returns the arcs of each node.
+func strokesOf(a clusterhttp.Arcs) [][]stroke {
 	of, from := make([][]stroke, len(a.Nodes)), uint64(0)
 	for _, arc := range a.Arcs {
 		to, node := from+arc[0], arc[1]

@@ -1,4 +1,4 @@
-package page
+package clusterhttp
 
 import (
 	"errors"
@@ -25,7 +25,7 @@ type ownership struct {
 	Owners   []string `json:"owners"`   // the owner, then those that its copies belong to
 }
 
-func (s *Server) owners(w http.ResponseWriter, r *http.Request) {
+func (h *Handler) owners(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	n, err := number(q, "n", 3, ownersMax)
 	if err == nil && !q.Has("key") {
@@ -35,12 +35,12 @@ func (s *Server) owners(w http.ResponseWriter, r *http.Request) {
 		refuse(w, err)
 		return
 	}
-	if err := s.cluster.CheckRouting(); err != nil {
+	if err := h.cluster.CheckRouting(); err != nil {
 		replyError(w, http.StatusServiceUnavailable, err)
 		return
 	}
 	key := q.Get("key")
-	reply(w, ownership{key, s.cluster.Ring().Hash(key) >> (64 - hashring.PositionBits), s.cluster.Owners(key, n)})
+	reply(w, ownership{key, h.cluster.Ring().Hash(key) >> (64 - hashring.PositionBits), h.cluster.Owners(key, n)})
 }
 
 // A move is the answer to /api/v1/plan: which share of all keys would change its owner.
@@ -56,18 +56,18 @@ type flow struct {
 }
 
 // plan says what a change would do. It changes nothing.
-func (s *Server) plan(w http.ResponseWriter, r *http.Request) {
+func (h *Handler) plan(w http.ResponseWriter, r *http.Request) {
 	changes, err := planned(r.URL.Query())
 	if err != nil {
 		refuse(w, err)
 		return
 	}
-	s.planning.Lock()
-	defer s.planning.Unlock()
+	h.planning.Lock()
+	defer h.planning.Unlock()
 	if r.Context().Err() != nil {
 		return // gone while others were answered
 	}
-	before := s.cluster.Ring()
+	before := h.cluster.Ring()
 	after := before.Ring()
 	var delta *hashring.Delta
 	if err = after.Update(changes.play); err == nil {

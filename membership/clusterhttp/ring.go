@@ -1,22 +1,21 @@
-package page
+package clusterhttp
 
 import (
 	"encoding/hex"
 	"net/http"
 	"sync"
 
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/circle"
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
 // A picture is the answer to /api/v1/ring.
 type picture struct {
 	Fingerprint string `json:"fingerprint"`
-	circle.Arcs
+	Arcs
 }
 
-// A wheel remembers what was computed of the last ring, which seldom changes.
-type wheel struct {
+// A ringCache remembers what was computed of the last ring, which seldom changes.
+type ringCache struct {
 	mu      sync.Mutex
 	print   [16]byte
 	share   map[string]float64
@@ -24,7 +23,7 @@ type wheel struct {
 }
 
 // follow forgets what is of another ring.
-func (w *wheel) follow(ring *hashring.Snapshot) {
+func (w *ringCache) follow(ring *hashring.Snapshot) {
 	if print := ring.Fingerprint(); w.share == nil || print != w.print {
 		w.print, w.picture, w.share = print, nil, make(map[string]float64)
 		for _, s := range ring.Ownership() {
@@ -34,24 +33,24 @@ func (w *wheel) follow(ring *hashring.Snapshot) {
 }
 
 // shares returns the share of all keys that each node has. Nobody may change it.
-func (w *wheel) shares(ring *hashring.Snapshot) map[string]float64 {
+func (w *ringCache) shares(ring *hashring.Snapshot) map[string]float64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.follow(ring)
 	return w.share
 }
 
-func (s *Server) ring(w http.ResponseWriter, _ *http.Request) {
-	reply(w, s.wheel.draw(s.cluster.Ring()))
+func (h *Handler) ring(w http.ResponseWriter, _ *http.Request) {
+	reply(w, h.rings.draw(h.cluster.Ring()))
 }
 
-func (w *wheel) draw(ring *hashring.Snapshot) *picture {
+func (w *ringCache) draw(ring *hashring.Snapshot) *picture {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.follow(ring)
 	if w.picture == nil {
 		print := ring.Fingerprint()
-		w.picture = &picture{hex.EncodeToString(print[:]), circle.New(ring)}
+		w.picture = &picture{hex.EncodeToString(print[:]), NewArcs(ring)}
 	}
 	return w.picture
 }

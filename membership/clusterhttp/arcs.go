@@ -1,29 +1,33 @@
-// Package circle shows who owns which part of a ring: as numbers, and as a picture.
-package circle
+package clusterhttp
 
 import "github.com/clusterluck/clusterluck/hashring"
 
 const (
-	size    = 1 << hashring.PositionBits
-	arcsMax = 2048 // that are drawn
+	circleSize = 1 << hashring.PositionBits
+	arcsMax    = 2048 // that are drawn
 )
 
-// An Arc is a run of positions that belong to one node: its length, and the node's place in
-// the list of nodes. Positions have 44 bits, which JavaScript's numbers hold exactly.
+// An Arc is a run of positions that one node owns: its length, and the node's index in
+// Arcs.Nodes. Positions have 44 bits, so JavaScript numbers represent them exactly.
 type Arc [2]uint64
 
-// Arcs are the circle from position 0 on.
+// Arcs describes a ring for drawing. It is the reply to api/v1/ring, less the fingerprint.
 type Arcs struct {
-	Circle uint64   `json:"circle"` // the sum of all arcs
-	Exact  bool     `json:"exact"`  // false: each arc shows whose its middle is
-	Nodes  []string `json:"nodes"`
-	Arcs   []Arc    `json:"arcs"`
+	// Circle is the total length of the arcs.
+	Circle uint64 `json:"circle"`
+	// Exact is false if the ring has more than 2,048 arcs. It is then cut into 2,048 equal
+	// parts, and each is assigned to the owner of its midpoint.
+	Exact bool `json:"exact"`
+	// Nodes holds the node IDs.
+	Nodes []string `json:"nodes"`
+	// Arcs holds the arcs in order, from position 0.
+	Arcs []Arc `json:"arcs"`
 }
 
-// New returns the arcs of a ring. A key belongs to the node of the first point at or after
-// it, so that an arc ends with its point.
-func New(ring *hashring.Snapshot) Arcs {
-	p := Arcs{Circle: size, Exact: true, Nodes: []string{}, Arcs: []Arc{}}
+// NewArcs returns the arcs of a ring, in O(points) time. A key belongs to the first point
+// at or after it, so each arc ends at a point.
+func NewArcs(ring *hashring.Snapshot) Arcs {
+	p := Arcs{Circle: circleSize, Exact: true, Nodes: []string{}, Arcs: []Arc{}}
 	index := make(map[string]uint64)
 	for n := range ring.Nodes() {
 		index[n.ID] = uint64(len(p.Nodes))
@@ -42,8 +46,8 @@ func New(ring *hashring.Snapshot) Arcs {
 			next = point.Position + 1
 		}
 	}
-	if next < size {
-		p.Arcs = join(p.Arcs, Arc{size - next, first})
+	if next < circleSize {
+		p.Arcs = join(p.Arcs, Arc{circleSize - next, first})
 	}
 	if len(p.Arcs) > arcsMax {
 		p.Arcs, p.Exact = coarse(ring, index), false
@@ -63,8 +67,8 @@ func join(arcs []Arc, a Arc) []Arc {
 // coarse cuts the circle into equal parts, and gives each to the owner of its middle: so the
 // parts of a node are as large together as what it owns.
 func coarse(ring *hashring.Snapshot, index map[string]uint64) (parts []Arc) {
-	const part = size / arcsMax
-	for middle := uint64(part / 2); middle < size; middle += part {
+	const part = circleSize / arcsMax
+	for middle := uint64(part / 2); middle < circleSize; middle += part {
 		owner, _ := ring.OwnerHash(middle << (64 - hashring.PositionBits))
 		parts = join(parts, Arc{part, index[owner]})
 	}

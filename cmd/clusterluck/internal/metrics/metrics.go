@@ -1,8 +1,10 @@
-package page
+// Package metrics exports the metrics of a node to Prometheus.
+package metrics
 
 import (
 	"context"
 	"net/http"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
@@ -57,17 +59,18 @@ var metrics = [...]metric{
 	mQueued, mQueueBytes, mCalls, mWaiting, mHandled, mFailed, mUnrun, mCrashes,
 }
 
-// metrics returns the handler of /metrics.
-func (s *Server) metrics() http.Handler {
+// Handler serves the metrics of c. The ready function reports its readiness.
+func Handler(c *membership.Cluster, ready func(context.Context) error) http.Handler {
 	r := prometheus.NewRegistry()
-	r.MustRegister(s.collector(), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	r.MustRegister(collector{c, ready}, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return promhttp.HandlerFor(r, promhttp.HandlerOpts{MaxRequestsInFlight: 4})
 }
 
-func (s *Server) collector() prometheus.Collector { return collector{s} }
-
 // A collector reads the node when it is scraped.
-type collector struct{ s *Server }
+type collector struct {
+	cluster *membership.Cluster
+	ready   func(context.Context) error
+}
 
 // Describe names all metrics.
 func (c collector) Describe(to chan<- *prometheus.Desc) {
@@ -83,7 +86,7 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 	}
 	c.ring(put)
 	c.links(put)
-	for _, server := range c.s.cluster.Servers() {
+	for _, server := range c.cluster.Servers() {
 		put(mWaiting, float64(server.Waiting), server.Name)
 		put(mHandled, float64(server.Handled), server.Name)
 		put(mFailed, float64(server.Failed), server.Name)
@@ -98,20 +101,28 @@ func (c collector) ring(put putter) {
 	count := map[membership.Status]int{
 		membership.StatusAlive: 0, membership.StatusSuspect: 0, membership.StatusDown: 0, membership.StatusStopped: 0, membership.StatusUnheard: 0,
 	}
-	for _, m := range c.s.cluster.Members() {
+	for _, m := range c.cluster.Members() {
 		count[m.Status]++
 	}
 	for status, n := range count {
 		put(mMembers, float64(n), string(status))
 	}
-	agree := c.s.waiting(context.Background()) == ""
+	ctx, cancel := context.WithTimeout(context.Background(), 400*time.Millisecond)
+	defer cancel()
+	agree := c.cluster.WaitConverged(ctx) == nil
 	put(mAgree, truth(agree))
-	put(mReady, truth(c.s.unready(agree) == ""))
-	put(mShare, c.s.wheel.shares(c.s.cluster.Ring())[c.s.cluster.ID()])
+	put(mReady, truth(c.ready(context.Background()) == nil))
+	share := 0.0
+	for _, s := range c.cluster.Ring().Ownership() {
+		if s.ID == c.cluster.ID() {
+			share = s.Fraction
+		}
+	}
+	put(mShare, share)
 }
 
 func (c collector) links(put putter) {
-	stats := c.s.cluster.Kernel().Stats()
+	stats := c.cluster.Kernel().Stats()
 	put(mLinks, float64(stats.Links))
 	put(mLinksUp, float64(stats.LinksUp))
 	put(mThrottled, float64(stats.Throttled))

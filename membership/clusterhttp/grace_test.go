@@ -1,12 +1,12 @@
-package page
+package clusterhttp
 
 import (
 	"testing"
 	"time"
 )
 
-func TestPatience(t *testing.T) {
-	var p patience
+func TestGracePeriod(t *testing.T) {
+	var p gracePeriod
 	start := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	for _, step := range []struct {
 		name  string

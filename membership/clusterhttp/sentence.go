@@ -1,16 +1,18 @@
-package event
+package clusterhttp
 
 import (
 	"cmp"
 	"fmt"
+	"strings"
+	"unicode"
+	"unicode/utf8"
 
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/membership"
 )
 
-// Sentence says in words what an event tells.
-func Sentence(e membership.Event) string {
-	node, by := cli.Safe(e.Node), cli.Safe(e.By)
+// sentence describes an event in one printable line.
+func sentence(e membership.Event) string {
+	node, by := safeID(e.Node), safeID(e.By)
 	text := map[membership.EventKind]string{
 		membership.Entered:    node + " entered the ring",
 		membership.Reweighted: fmt.Sprintf("%s now has weight %d (was %d)", node, e.Weight, e.Was),
@@ -31,21 +33,21 @@ func Sentence(e membership.Event) string {
 		membership.Drifted:    "the clock of " + node + " differs too much from this node's clock",
 		membership.InTime:     "the clock of " + node + " is in sync again",
 		membership.Unsigned:   "ignored a change by " + by + " to " + node + ": it has no operator signature",
-		membership.Message:    fmt.Sprintf("%s broadcast %s on topic %q", node, cli.Count(len(e.Body), "byte"), cli.Safe(e.Topic)),
+		membership.Message:    fmt.Sprintf("%s broadcast %s on topic %q", node, byteCount(len(e.Body)), safeID(e.Topic)),
 		membership.Unsaved:    "the state cannot be written to disk",
 		membership.Saved:      "the state can be written again",
 		membership.Resync:     fmt.Sprintf("missed events %d to %d: read the member list again", e.From, e.Seq),
 	}[e.Kind]
-	text = cmp.Or(text, cli.Safe(string(e.Kind))+" "+node) // of a node that is newer
+	text = cmp.Or(text, safeID(string(e.Kind))+" "+node) // of a node that is newer
 	if e.Kind == membership.Resync && e.Seq < e.From {
 		text = "this node restarted: read the member list again"
 	}
 	switch e.Kind {
 	case membership.Entered, membership.Exited, membership.Reweighted, membership.Conflict, membership.Ousted:
-		text += how(cli.Safe(e.Reason), e.Node, by)
+		text += how(safeID(e.Reason), e.Node, by)
 	}
 	if e.Why != "" {
-		text += " (" + cli.Line(e.Why) + ")"
+		text += " (" + safeLine(e.Why) + ")"
 	}
 	return text
 }
@@ -57,8 +59,49 @@ func how(reason, node, by string) string {
 		return ""
 	case reason == "met":
 		return ": it joined through a member"
-	case by == "" || by == cli.Safe(node):
+	case by == "" || by == safeID(node):
 		return ": " + reason
 	}
 	return ": " + reason + " by " + by
+}
+
+func byteCount(n int) string {
+	if n == 1 {
+		return "1 byte"
+	}
+	return fmt.Sprintf("%d bytes", n)
+}
+
+// safeID escapes and shortens an untrusted name.
+func safeID(text string) string { return shorten(escape(text), 48) }
+
+// safeLine is safeID for an address or an error, which is rarely useful in part.
+func safeLine(text string) string { return shorten(escape(text), 400) }
+
+// escape replaces backslashes, invalid UTF-8 and unprintable characters, such as terminal
+// controls and bidirectional overrides, with escape sequences.
+func escape(text string) string {
+	var b strings.Builder
+	for len(text) > 0 {
+		r, n := utf8.DecodeRuneInString(text)
+		switch {
+		case n == 1 && (r == utf8.RuneError || !unicode.IsPrint(r)):
+			fmt.Fprintf(&b, `\x%02x`, text[0])
+		case r == '\\' || !unicode.IsPrint(r):
+			b.WriteString(strings.Trim(fmt.Sprintf("%+q", r), "'"))
+		default:
+			b.WriteRune(r)
+		}
+		text = text[n:]
+	}
+	return b.String()
+}
+
+// shorten limits text to n runes. It removes the middle, because IDs often share a prefix.
+func shorten(text string, n int) string {
+	runes, head := []rune(text), n*2/3
+	if len(runes) <= n {
+		return text
+	}
+	return string(runes[:head]) + "..." + string(runes[len(runes)-(n-head-3):])
 }

@@ -144,7 +144,7 @@ function choose(id) {
 async function owners() {
   const key = $('key').value;
   if (!key) return;
-  const answer = await ask('/api/v1/owners', { key, n: 3 });
+  const answer = await ask('api/v1/owners', { key, n: 3 });
   if (key !== $('key').value) return; // typed on meanwhile
   if (answer.error) return say($('owners'), answer.error);
   place = answer.position;
@@ -158,7 +158,7 @@ async function preview() {
   const what = $('what').value, who = $('who').value;
   const query = { [what]: who };
   if (what !== 'remove') query.weight = $('weight').value;
-  const answer = await fetch('/api/v1/plan?' + new URLSearchParams(query)).then(a => a.json());
+  const answer = await fetch('api/v1/plan?' + new URLSearchParams(query)).then(a => a.json());
   const flows = answer.flows ?? [];
   say($('moved'), answer.error ?? `${percent(answer.moved)} of all keys would move.`);
   $('flows').hidden = flows.length === 0;
@@ -168,7 +168,7 @@ async function preview() {
 let stream;
 let last = ''; // id of the newest event that is shown
 function listen() {
-  stream = new EventSource('/api/v1/events?' + new URLSearchParams({ after: last }));
+  stream = new EventSource('api/v1/events?' + new URLSearchParams({ after: last }));
   stream.onmessage = message => {
     last = message.lastEventId;
     const e = JSON.parse(message.data);
@@ -185,12 +185,12 @@ async function refresh() {
   if (asking) return;
   asking = true;
   try {
-    now = await ask('/api/v1/state');
+    now = await ask('api/v1/state');
     seen = new Date();
     document.body.classList.remove('stale');
     show();
     if (ring?.fingerprint !== now.fingerprint) {
-      ring = await ask('/api/v1/ring');
+      ring = await ask('api/v1/ring');
       draw();
       await owners();
     }

@@ -1,4 +1,4 @@
-package page
+package clusterhttp
 
 import (
 	"context"
@@ -7,12 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/membership"
 )
 
@@ -41,32 +39,32 @@ type member struct {
 	Share float64 `json:"share"`
 }
 
-func (s *Server) state(w http.ResponseWriter, r *http.Request) { reply(w, s.look(r.Context())) }
+func (h *Handler) state(w http.ResponseWriter, r *http.Request) { reply(w, h.look(r.Context())) }
 
 // look returns how the node is now.
-func (s *Server) look(ctx context.Context) state {
+func (h *Handler) look(ctx context.Context) state {
 	var links []membership.Link
 	var waiting string
 	var both sync.WaitGroup
 	both.Go(func() {
 		ctx, cancel := context.WithTimeout(ctx, answerTime)
 		defer cancel()
-		links = s.cluster.Links(ctx)
+		links = h.cluster.Links(ctx)
 	})
-	both.Go(func() { waiting = s.waiting(ctx) })
+	both.Go(func() { waiting = h.waiting(ctx) })
 	both.Wait()
-	ring := s.cluster.Ring()
-	shares, print := s.wheel.shares(ring), ring.Fingerprint()
-	now := s.cluster.State()
+	ring := h.cluster.Ring()
+	shares, print := h.rings.shares(ring), ring.Fingerprint()
+	now := h.cluster.State()
 	v := state{
 		Time: time.Now(), Node: now.ID, Addr: now.Addr, Ring: now.Ring, Alone: now.Alone,
 		Agree: waiting == "", Waiting: waiting, Layout: now.Layout, Fingerprint: hex.EncodeToString(print[:]),
-		Members: []member{}, Links: slices.Concat([]membership.Link{}, links), Servers: slices.Concat([]membership.Server{}, s.cluster.Servers()),
+		Members: []member{}, Links: append([]membership.Link{}, links...), Servers: append([]membership.Server{}, h.cluster.Servers()...),
 	}
-	for _, m := range s.cluster.Members() {
+	for _, m := range h.cluster.Members() {
 		v.Members = append(v.Members, member{m, shares[m.ID]})
 	}
-	v.Sentence, v.Trouble = v.say(s.cluster.Out())
+	v.Sentence, v.Trouble = v.say(h.cluster.Out())
 	return v
 }
 
@@ -74,10 +72,10 @@ func (s *Server) look(ctx context.Context) state {
 var errLate = errors.New("late")
 
 // waiting returns what keeps the members from agreeing, empty if they do.
-func (s *Server) waiting(ctx context.Context) string {
+func (h *Handler) waiting(ctx context.Context) string {
 	ctx, cancel := context.WithTimeoutCause(ctx, answerTime, errLate)
 	defer cancel()
-	err := s.cluster.WaitConverged(ctx)
+	err := h.cluster.WaitConverged(ctx)
 	if err == nil {
 		return ""
 	}
@@ -90,7 +88,7 @@ func (v *state) say(out bool) (sentence string, trouble bool) {
 	var away []string
 	for _, m := range v.Members {
 		if m.Status != membership.StatusAlive && m.ID != v.Node {
-			away = append(away, fmt.Sprintf("%s is %s", cli.Safe(m.ID), words(m.Status)))
+			away = append(away, fmt.Sprintf("%s is %s", safeID(m.ID), words(m.Status)))
 		}
 	}
 	n := len(v.Members) - len(away)
@@ -106,7 +104,7 @@ func (v *state) say(out bool) (sentence string, trouble bool) {
 	case len(away) == 0 && v.Agree:
 		return fmt.Sprintf("All %d nodes agree.", n), false
 	case len(away) == 0:
-		return "The ring has not converged yet: waiting for " + cli.Safe(v.Waiting) + ".", true
+		return "The ring has not converged yet: waiting for " + safeID(v.Waiting) + ".", true
 	case len(away) > 3:
 		away = []string{fmt.Sprintf("%d of %d nodes are unavailable", len(away), len(v.Members))}
 	}
@@ -115,7 +113,7 @@ func (v *state) say(out bool) (sentence string, trouble bool) {
 	case n == 1:
 		rest = "only this node is up"
 	case !v.Agree:
-		rest = "the others have not converged yet: waiting for " + cli.Safe(v.Waiting)
+		rest = "the others have not converged yet: waiting for " + safeID(v.Waiting)
 	}
 	return strings.Join(away, ", ") + "; " + rest + ".", true
 }

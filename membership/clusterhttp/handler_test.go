@@ -1,4 +1,4 @@
-package page_test
+package clusterhttp_test
 
 import (
 	"bufio"
@@ -13,10 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
-
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/page"
 	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/clusterhttp"
 	"github.com/clusterluck/clusterluck/transport"
 )
 
@@ -49,9 +47,12 @@ func cluster(t *testing.T, ids ...string) []*membership.Cluster {
 }
 
 // serve serves the page of a node.
-func serve(t *testing.T, c *membership.Cluster, token string) (*page.Server, string) {
+func serve(t *testing.T, c *membership.Cluster, token string) (*clusterhttp.Handler, string) {
 	t.Helper()
-	p := page.New(c, token)
+	p, err := clusterhttp.New(c, clusterhttp.Config{Token: token, LoopbackOnly: token == "", Metrics: http.NotFoundHandler()})
+	if err != nil {
+		t.Fatal(err)
+	}
 	s := httptest.NewServer(p)
 	t.Cleanup(s.Close)
 	return p, s.URL
@@ -176,7 +177,7 @@ func TestWhoMayLook(t *testing.T) {
 	const state, bearer = "/api/v1/state", "Bearer " + token
 	_, _, h := get(t, far+"/ui?token="+token)
 	cookie, _, _ := strings.Cut(h.Get("Set-Cookie"), ";")
-	if !strings.Contains(h.Get("Set-Cookie"), "HttpOnly; SameSite=Strict") || h.Get("Location") != "/ui" {
+	if !strings.Contains(h.Get("Set-Cookie"), "HttpOnly; SameSite=Lax") || h.Get("Location") != "ui" {
 		t.Errorf("the token is answered with %q", h)
 	}
 	tests := []struct {
@@ -299,9 +300,9 @@ func TestEventsOfAnotherProcess(t *testing.T) {
 
 // Tunnels to two nodes end at two ports of one machine, and may begin at the same one of each.
 func TestCookiesAreOfThePortInTheBrowser(t *testing.T) {
-	_, url := serve(t, cluster(t, "a")[0], "token")
+	_, url := serve(t, cluster(t, "a")[0], "0123456789abcdef")
 	for _, host := range []string{"localhost:7081", "localhost:7082"} {
-		_, _, h := get(t, url+"/ui?token=token", "Host", host)
+		_, _, h := get(t, url+"/ui?token=0123456789abcdef", "Host", host)
 		if cookie, port := h.Get("Set-Cookie"), host[len("localhost:"):]; !strings.HasPrefix(cookie, "clusterluck-"+port+"=") {
 			t.Errorf("at %s the cookie is %s", host, cookie)
 		}
@@ -333,20 +334,6 @@ func TestPlans(t *testing.T) {
 	}
 	if after := decode[state](t, url+"/api/v1/state"); len(after.Members) != 3 {
 		t.Errorf("a plan changed the ring: %+v", after)
-	}
-}
-
-func TestMetricsKeepToTheConventions(t *testing.T) {
-	_, url := serve(t, cluster(t, "a", evil)[1], "")
-	_, body, _ := get(t, url+"/metrics")
-	problems, err := promlint.New(strings.NewReader(body)).Lint()
-	if err != nil || len(problems) > 0 {
-		t.Errorf("%v, %v", problems, err)
-	}
-	for _, want := range []string{`clusterluck_members{status="alive"} 2`, "clusterluck_ready 1", "clusterluck_views_agree 1"} {
-		if !strings.Contains(body, want+"\n") {
-			t.Errorf("lacks %s:\n%s", want, body)
-		}
 	}
 }
 

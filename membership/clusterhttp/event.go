@@ -1,5 +1,4 @@
-// Package event says what a node learnt, for programs and for people.
-package event
+package clusterhttp
 
 import (
 	"time"
@@ -8,7 +7,8 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 )
 
-// An Event is one as JSON has it.
+// An Event is the JSON form of a [membership.Event], which documents the common fields.
+// The event stream omits Text and Data.
 type Event struct {
 	Seq     uint64               `json:"seq"`
 	Time    time.Time            `json:"time"`
@@ -20,17 +20,17 @@ type Event struct {
 	Was     int                  `json:"was,omitempty"`
 	Why     string               `json:"why,omitempty"`
 	Topic   string               `json:"topic,omitempty"`
-	Text    string               `json:"text,omitempty"` // of a message that is text
-	Data    []byte               `json:"data,omitempty"` // of another, in base64
+	Text    string               `json:"text,omitempty"` // the body of a broadcast, if it is UTF-8
+	Data    []byte               `json:"data,omitempty"` // any other body
 	From    uint64               `json:"from,omitempty"`
-	Meaning string               `json:"meaning"` // as [Sentence] has it
+	Meaning string               `json:"meaning"` // a printable description; its wording may change
 }
 
-// New returns what a node told as JSON has it.
-func New(e membership.Event) Event {
+// NewEvent returns the JSON form of e.
+func NewEvent(e membership.Event) Event {
 	x := Event{
 		Seq: e.Seq, Time: e.Time, Kind: e.Kind, Node: e.Node, By: e.By, Reason: e.Reason, Weight: e.Weight, Was: e.Was,
-		Why: e.Why, Topic: e.Topic, From: e.From, Meaning: Sentence(e),
+		Why: e.Why, Topic: e.Topic, From: e.From, Meaning: sentence(e),
 	}
 	if utf8.Valid(e.Body) {
 		x.Text = string(e.Body)

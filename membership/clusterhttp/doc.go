@@ -1,0 +1,36 @@
+// Package clusterhttp serves a node's live page, JSON state, event stream and probes over
+// HTTP. All routes are read-only.
+//
+//	h, err := clusterhttp.New(c, clusterhttp.Config{Token: token})
+//	if err != nil {
+//		return err
+//	}
+//	mux.Handle("/cluster/", h)
+//
+// The routes are relative to the mount point, which redirects to the page:
+//
+//	healthz          liveness probe
+//	readyz           readiness probe; see [Handler.Ready]
+//	ui               the live page
+//	metrics          Config.Metrics, if set
+//	api/v1/state     members, links and GenServers
+//	api/v1/ring      the arcs of the ring
+//	api/v1/owners    the owners of ?key=K
+//	api/v1/plan      the keys that ?insert=ID, ?update=ID or ?remove=ID would move
+//	api/v1/events    a server-sent event stream of [Event] values, from ?after=ID
+//	api/v1/history   the retained events after ?after=ID, as one JSON reply
+//
+// # Access
+//
+// The probes and the page's static files are open, and reveal nothing about the cluster.
+// For the other routes, [Config] must choose between a token, loopback clients only, and
+// the program's own access control.
+//
+// # Shutdown
+//
+// Call [Handler.Drain] to fail the readiness probe, give load balancers time to notice, and
+// then call [http.Server.Shutdown]. Event streams end when Shutdown begins, so they do not
+// delay it. They also end when the node is closed.
+//
+// The package adds no dependency to the membership module.
+package clusterhttp

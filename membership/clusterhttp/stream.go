@@ -1,0 +1,128 @@
+package clusterhttp
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"math"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership"
+)
+
+const (
+	beat        = 10 * time.Second      // between keep-alive comments on an idle stream
+	writeTime   = 10 * time.Second      // the deadline of one write
+	collectTime = 20 * time.Millisecond // spent collecting a history; the next request gets the rest
+)
+
+// events streams what happens as server-sent events: from the one after Last-Event-ID, as
+// a browser says that comes back, or after=ID; otherwise from the first that is kept.
+func (h *Handler) events(w http.ResponseWriter, r *http.Request) {
+	after, err := h.after(cmp.Or(r.Header.Get("Last-Event-ID"), r.URL.Query().Get("after"), "0"))
+	if err != nil {
+		refuse(w, err)
+		return
+	}
+	shutdown := h.shutdowns.of(r)
+	ctx, cancel := context.WithCancel(r.Context())
+	defer cancel()
+	found := make(chan membership.Event)
+	go func() {
+		defer close(found) // the node ended, or the reader did
+		for e := range h.cluster.EventsSince(ctx, after) {
+			select {
+			case found <- e:
+			case <-ctx.Done():
+				return
+			}
+		}
+	}()
+	w.Header().Set("Content-Type", "text/event-stream")
+	w.Header().Set("X-Accel-Buffering", "no") // nginx buffers responses by default
+	out := http.NewResponseController(w)
+	alive := time.NewTicker(beat)
+	defer alive.Stop()
+	text := "retry: 500\n\n"
+	for {
+		_ = out.SetWriteDeadline(time.Now().Add(writeTime)) // a recorder in a test has none
+		if _, err := w.Write([]byte(text)); err != nil || out.Flush() != nil {
+			return
+		}
+		select {
+		case e, ok := <-found:
+			if !ok {
+				return
+			}
+			text = h.line(e)
+		case <-shutdown:
+			return
+		case <-alive.C:
+			text = ":\n\n"
+		}
+	}
+}
+
+// process tells the events of this process from those of others, which count from 1 as well.
+func (h *Handler) process() string {
+	instance := h.cluster.Kernel().Instance()
+	return hex.EncodeToString(instance[:8])
+}
+
+// after returns the number that an id of [Handler.id] has, or one that this process never comes
+// to if the event is of another. A number alone is taken for one of this process.
+func (h *Handler) after(id string) (uint64, error) {
+	number, process, _ := strings.Cut(id, "-")
+	n, err := strconv.ParseUint(number, 10, 64)
+	if err != nil {
+		return 0, fmt.Errorf("after=%q: want an event ID", id)
+	}
+	if process != "" && process != h.process() {
+		return math.MaxUint64, nil
+	}
+	return n, nil
+}
+
+// line returns an event in the stream's format. JSON has no raw line breaks that could end
+// it early.
+func (h *Handler) line(e membership.Event) string {
+	data, _ := json.Marshal(withoutBody(e)) // strings, numbers and a time cannot fail
+	return fmt.Sprintf("id: %s\ndata: %s\n\n", h.id(e), data)
+}
+
+func (h *Handler) id(e membership.Event) string { return fmt.Sprintf("%d-%s", e.Seq, h.process()) }
+
+// withoutBody omits the body of a broadcast, which is application data.
+func withoutBody(e membership.Event) Event {
+	x := NewEvent(e)
+	x.Text, x.Data = "", nil
+	return x
+}
+
+// A history is the reply to api/v1/history.
+type history struct {
+	Events []Event `json:"events"` // oldest first
+	Last   string  `json:"last"`   // the value of "after" for the next request
+}
+
+// history returns the retained events after an ID. The page polls it instead of holding a
+// stream, because browsers allow only six HTTP/1.1 connections per host across all tabs.
+func (h *Handler) history(w http.ResponseWriter, r *http.Request) {
+	past := history{Events: []Event{}, Last: cmp.Or(r.URL.Query().Get("after"), "0")}
+	after, err := h.after(past.Last)
+	if err != nil {
+		refuse(w, err)
+		return
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), collectTime)
+	defer cancel()
+	for e := range h.cluster.EventsSince(ctx, after) {
+		past.Events, past.Last = append(past.Events, withoutBody(e)), h.id(e)
+	}
+	reply(w, past)
+}
