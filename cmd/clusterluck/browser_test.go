@@ -87,7 +87,8 @@ func open(t *testing.T, browser context.Context, page, scheme string, width int6
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	t.Cleanup(cancel)
 	b := &tab{T: t, ctx: ctx}
-	if err := chromedp.Listen(ctx, func(ev any) { b.see(ev, strings.TrimSuffix(page, "ui")) }); err != nil {
+	mount, _, _ := strings.Cut(page, "?")
+	if err := chromedp.Listen(ctx, func(ev any) { b.see(ev, strings.TrimSuffix(mount, "ui")) }); err != nil {
 		t.Fatal(err)
 	}
 	media := chromedp.Func(func(ctx context.Context, tab *chromedp.Target) error {
@@ -180,14 +181,14 @@ const evil = "<img src=http://127.0.0.1:9/x onerror=alert(1)>\u202e\"'"
 
 // ring starts three nodes, each a process, one of a name that would harm a page. The first
 // is that whose page is looked at.
-func ring(t *testing.T) (nodes []*process, cookie string) {
+func ring(t *testing.T, flags ...string) (nodes []*process, cookie string) {
 	cookie = cookieFile(t)
 	for _, id := range []string{"ams-1", "fra-1", evil} {
 		args := []string{"--id", id, "--port", "0", "--http", "127.0.0.1:0", "--cookie-file", cookie}
 		if len(nodes) > 0 {
 			args = append(args, "--meet", nodes[0].addr)
 		}
-		nodes = append(nodes, serve(t, args...))
+		nodes = append(nodes, serve(t, append(args, flags...)...))
 	}
 	return nodes, cookie
 }
@@ -213,9 +214,10 @@ const contrasts = `(() => {
   }).map(e => e.tagName + ' ' + e.textContent.slice(0, 30));
 })()`
 
-// tooWide lists what reaches beyond the window.
+// tooWide lists the elements that extend beyond the window or cut off their text.
 const tooWide = `[...document.querySelectorAll('body *')]
-  .filter(e => !e.closest('.scroll table') && e.getBoundingClientRect().right > innerWidth + 0.5)
+  .filter(e => !e.closest('thead') && (e.getBoundingClientRect().right > innerWidth + 0.5 ||
+    e.matches('.scroll, td, button') && e.scrollWidth > e.clientWidth + 1))
   .map(e => e.tagName + ' ' + e.textContent.trim().slice(0, 30)).slice(0, 8)`
 
 // The page must be readable on a telephone and on a wide screen, by day and by night, show
@@ -224,7 +226,7 @@ func TestBrowserPage(t *testing.T) {
 	nodes, _ := ring(t)
 	ctx := browser(t)
 	for _, scheme := range []string{"light", "dark"} {
-		for _, width := range []int64{320, 1300} {
+		for _, width := range []int64{320, 390, 1366} {
 			t.Run(fmt.Sprintf("%s/%d", scheme, width), func(t *testing.T) {
 				b := open(t, ctx, nodes[0].page, scheme, width)
 				b.until(agreed, 10*time.Second)
@@ -256,7 +258,7 @@ func TestBrowserPage(t *testing.T) {
 // All that the mouse can do, the keyboard can.
 func TestBrowserKeyboard(t *testing.T) {
 	nodes, _ := ring(t)
-	b := open(t, browser(t), nodes[0].page, "light", 1300)
+	b := open(t, browser(t), nodes[0].page, "light", 1366)
 	b.until(agreed, 10*time.Second)
 	reach := func(element string) {
 		t.Helper()
@@ -289,7 +291,7 @@ func TestBrowserKeyboard(t *testing.T) {
 // page again when its own node comes back.
 func TestBrowserSeesNodesDieAndReturn(t *testing.T) {
 	nodes, cookie := ring(t)
-	b := open(t, browser(t), nodes[0].page, "light", 1300)
+	b := open(t, browser(t), nodes[0].page, "light", 1366)
 	b.until(agreed, 10*time.Second)
 	start := time.Now()
 	nodes[1].kill()
@@ -316,18 +318,18 @@ func TestBrowserSeesNodesDieAndReturn(t *testing.T) {
 // A proxy says by itself that a node is away. Events that were shown are not shown again when it
 // is back.
 func TestBrowserBehindAProxy(t *testing.T) {
-	nodes, cookie := ring(t)
-	to, err := url.Parse(strings.TrimSuffix(nodes[0].page, "/ui"))
+	nodes, cookie := ring(t, "--http-token-file", tokenFile(t))
+	to, err := url.Parse(strings.Split(nodes[0].page, "/ui")[0])
 	if err != nil {
 		t.Fatal(err)
 	}
 	var away atomic.Bool
-	refused := make(chan struct{}, 1) // the stream of events
+	refused := make(chan struct{}, 1) // a poll
 	node := httputil.NewSingleHostReverseProxy(to)
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if away.Load() {
 			w.WriteHeader(http.StatusBadGateway)
-			if r.URL.Path == "/api/v1/events" {
+			if r.URL.Path == "/api/v1/state" {
 				select {
 				case refused <- struct{}{}:
 				default:
@@ -339,7 +341,7 @@ func TestBrowserBehindAProxy(t *testing.T) {
 	}))
 	defer proxy.Close()
 	defer proxy.CloseClientConnections()
-	b := open(t, browser(t), proxy.URL+"/ui", "light", 1300)
+	b := open(t, browser(t), proxy.URL+"/ui?token="+pageToken, "light", 1366)
 	b.until(agreed, 10*time.Second)
 	const entered = `[...document.querySelectorAll('#events tr')].filter(tr => tr.textContent.includes('fra-1 entered the ring')).length`
 	b.until(entered+` === 1`, 5*time.Second)

@@ -1,9 +1,19 @@
-// The live page. It asks its node once a second, and at once when something happens. All
-// that comes from the node is shown as text: ids are what somebody chose to call a node.
+// The live page. It polls its node once a second and holds no stream open, because a browser
+// has only six connections per host for all tabs. URLs are relative, so any prefix works.
+// Everything from the node is untrusted, and is shown only as text.
 
 const $ = id => document.getElementById(id);
 const percent = share => (100 * share).toFixed(1) + ' %';
 const states = { alive: 'alive', suspect: 'not responding', down: 'down', stopped: 'stopped', unheard: 'not seen yet' };
+
+// color returns the color of the i-th member. The hues leave out red and amber, which mark
+// failures, and neighbors also differ in lightness.
+function color(i) {
+  const round = Math.floor(i / 6), hue = [255, 155, 320, 205, 290, 130][i % 6] + 7 * (Math.floor(i / 18) % 4);
+  return `oklch(${[0.58, 0.76, 0.48][(i + round) % 3]} 0.15 ${hue})`;
+}
+const alarms = { down: 'var(--down)', suspect: 'var(--suspect)' };
+const colors = () => new Map(now.members.map((m, i) => [m.id, alarms[m.status] ?? color(i)]));
 
 let now; // the last answer to /api/v1/state
 let ring; // that to /api/v1/ring
@@ -40,23 +50,25 @@ function fill(table, rows) {
       tr.key = row.key;
     }
     if (tr.className !== (row.state ?? '')) tr.className = row.state ?? '';
+    if (row.color) tr.style.setProperty('--member', row.color);
     row.cells.forEach((text, j) => {
       const td = tr.cells[j] ?? tr.insertCell();
       if (typeof text === 'number') text = String(text);
-      if (table.tHead.rows[0].cells[j].className === 'n') td.className = 'n';
+      const th = table.tHead.rows[0].cells[j];
+      td.dataset.label = th.textContent;
+      if (th.className) td.className = th.className;
       if (row.choose && j === 0) {
         let button = td.querySelector('button');
         if (!button) {
           button = document.createElement('button');
           button.type = 'button';
-          button.addEventListener('click', () => choose(tr.key));
+          button.addEventListener('click', () => choose(tr.key === chosen ? undefined : tr.key));
           td.replaceChildren(button);
         }
         button.setAttribute('aria-pressed', String(row.key === chosen));
         say(button, text);
       } else {
         say(td, text);
-        td.title = text.length > 20 ? plain(text) : ''; // it may be cut off
       }
     });
   });
@@ -67,13 +79,19 @@ function show() {
   say($('node'), now.node);
   say($('ring'), now.ring || '(none)');
   headline(now.sentence, now.trouble);
+  const colorOf = colors();
+  $('sentence').dataset.worst = ['down', 'suspect'].find(s => now.members.some(m => m.status === s)) ?? '';
+  fill($('legend'), now.members.map(m => ({
+    key: m.id, state: m.status, choose: true, color: colorOf.get(m.id),
+    cells: [m.id, m.status === 'alive' ? '' : states[m.status] ?? m.status, percent(m.share)],
+  })));
   fill($('members'), now.members.map(m => ({
-    key: m.id, state: m.status, choose: true,
+    key: m.id, state: m.status, choose: true, color: colorOf.get(m.id),
     cells: [m.id, states[m.status] ?? m.status, percent(m.share), m.weight, m.addr, m.zone ?? ''],
   })));
   $('members').classList.toggle('zoneless', !now.members.some(m => m.zone));
   fill($('links'), now.links.map(l => ({
-    key: l.node,
+    key: l.node, state: l.error ? 'down' : '',
     cells: [l.node, l.connected ? 'connected' : l.error || 'not connected',
       l.round_trip ? (l.round_trip / 1e6).toFixed(2) + ' ms' : '', l.queued, l.calls, l.addr],
   })));
@@ -120,9 +138,12 @@ function draw() {
 // mark shows on the ring who is chosen, who is away, and where the key is.
 function mark() {
   const away = new Set(now.members.filter(m => m.status !== 'alive').map(m => m.id));
-  [...$('circle').querySelectorAll('path')].forEach((path, i) => {
+  const colorOf = colors();
+  $('circle').querySelectorAll('path').forEach(path => {
     const id = path.dataset.node;
-    path.setAttribute('class', 'arc' + i % 4 + (id === chosen ? ' chosen' : '') + (away.has(id) ? ' away' : ''));
+    path.style.stroke = colorOf.get(id) ?? '';
+    path.classList.toggle('chosen', id === chosen);
+    path.classList.toggle('away', away.has(id));
   });
   const line = $('circle').querySelector('line');
   if (place !== undefined && line) {
@@ -130,9 +151,10 @@ function mark() {
     for (const [name, value] of Object.entries({ x1, y1, x2, y2 })) line.setAttribute(name, value);
   }
   const share = now.members.find(m => m.id === chosen)?.share;
+  const count = ring.nodes.length + (ring.nodes.length === 1 ? ' node' : ' nodes');
   const text = $('circle').querySelector('text');
-  if (text) say(text, share === undefined ? '' : percent(share));
-  $('circle').setAttribute('aria-label', `the ring of ${ring.nodes.length} nodes` + (share === undefined ? '' : `; ${chosen} owns ${percent(share)}`));
+  if (text) say(text, share === undefined ? count : percent(share));
+  $('circle').setAttribute('aria-label', `the ring of ${count}` + (share === undefined ? '' : `; ${chosen} owns ${percent(share)}`));
 }
 
 function choose(id) {
@@ -165,23 +187,21 @@ async function preview() {
   fill($('flows'), flows.map(f => ({ key: f.from + '\n' + f.to, cells: [f.from || '(nobody)', f.to || '(nobody)', percent(f.share)] })));
 }
 
-let stream;
-let last = ''; // id of the newest event that is shown
-function listen() {
-  stream = new EventSource('api/v1/events?' + new URLSearchParams({ after: last }));
-  stream.onmessage = message => {
-    last = message.lastEventId;
-    const e = JSON.parse(message.data);
-    const tr = $('events').tBodies[0].insertRow(0);
-    for (const text of [new Date(e.time).toLocaleString(), e.node ?? '', e.meaning]) say(tr.insertCell(), text);
-    if ($('events').tBodies[0].rows.length > 200) $('events').tBodies[0].deleteRow(-1);
-    refresh();
-  };
+let last = ''; // ID of the newest event shown
+async function history() {
+  const past = await ask('api/v1/history', { after: last });
+  last = past.last;
+  const body = $('events').tBodies[0];
+  for (const e of past.events.slice(-200)) {
+    const tr = body.insertRow(0);
+    tr.dataset.kind = e.kind;
+    for (const text of [new Date(e.time).toLocaleString(), e.node ?? '', e.kind, e.meaning]) say(tr.insertCell(), text);
+    if (body.rows.length > 200) body.deleteRow(-1);
+  }
 }
 
-let asking = false, again = false;
+let asking = false;
 async function refresh() {
-  again = asking;
   if (asking) return;
   asking = true;
   try {
@@ -195,14 +215,13 @@ async function refresh() {
       await owners();
     }
     mark();
-    if (stream.readyState === EventSource.CLOSED) listen();
+    await history();
   } catch (error) {
     document.body.classList.add('stale');
-    headline(error.message === 'token' ? 'The node rejected the token: open the link that it printed at startup.'
+    headline(error.message === 'token' ? 'The node rejected the token: open this page again with ?token=TOKEN.'
       : `No response from this node since ${seen.toLocaleTimeString()}. Retrying.`, true);
   }
   asking = false;
-  if (again) setTimeout(refresh, 50);
 }
 
 const quietly = work => event => {
@@ -214,6 +233,7 @@ $('key').addEventListener('input', quietly(owners));
 $('plan').addEventListener('submit', quietly(preview));
 $('what').addEventListener('change', () => { $('heavy').hidden = $('what').value === 'remove'; });
 for (const id of ['wheel', 'whatif', 'happened']) $(id).hidden = false;
-listen();
+document.body.classList.add('live');
+document.addEventListener('visibilitychange', refresh); // timers are slow in a hidden tab
 refresh();
 setInterval(refresh, 1000);
