@@ -49,7 +49,8 @@ resumes from its --data-dir. With --leave-on-exit it leaves the ring instead, an
 through --meet if it starts again.
 
 --http serves the live page at /ui, and /healthz, /readyz, /metrics and /api/v1. On an
-address other than loopback, all routes except /healthz and /readyz require a token.`
+address other than loopback, all routes except /healthz and /readyz require a token.
+Behind a reverse proxy, set --http-token-file.`
 
 func newServeCommand(e *env) *cobra.Command {
 	s := new(serveFlags)
