@@ -62,11 +62,10 @@ func (in *inbox) forget() {
 
 // An inName is a name of this node that the peer gave an index.
 type inName struct {
-	name     string
-	services *map[string]Service // where service was looked up
-	service  Service
-	piece    *byte // where the last message to it was
-	part     int   // bytes of messages to it there
+	name    string
+	binding *binding // cached lookup of name; may be nil
+	piece   *byte    // where the last message to it was
+	part    int      // bytes of messages to it there
 }
 
 func (in *inbox) init(l *link) {
@@ -102,10 +101,12 @@ func (in *inbox) name(n wire.Name) (string, Service, error) {
 	}
 	in.sparse = in.piece != nil && e.part < sparseMax
 	e.part += in.frame
-	if now := in.link.k.registry.services.Load(); now != e.services {
-		e.services, e.service = now, (*now)[e.name]
+	s, ok := e.binding.load()
+	if !ok {
+		e.binding = in.link.k.registry.services.find(e.name)
+		s, _ = e.binding.load()
 	}
-	return e.name, e.service, nil
+	return e.name, s, nil
 }
 
 // delivery returns what a service gets of the request m whose name was looked up: a cast

@@ -192,7 +192,7 @@ func (l *link) tell() {
 // tellServices tells them that l is gone.
 func (l *link) tellServices() {
 	l.k.registry.unwatchLink(l)
-	for _, s := range *l.k.registry.services.Load() {
+	for _, s := range l.k.registry.services.all() {
 		s.LinkDown(LinkID{l})
 	}
 	l.peer.backlog.retry() // a service tells room by a link, and this one told of none

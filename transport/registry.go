@@ -2,26 +2,23 @@ package transport
 
 import (
 	"fmt"
-	"maps"
 	"sync"
-	"sync/atomic"
 	"unicode/utf8"
 
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// A registry holds the services of a node by name. Readers load a map that
-// does not change.
+// A registry holds the services of a node by name. Lookups do not take the lock.
 type registry struct {
 	mu       sync.Mutex
-	services atomic.Pointer[map[string]Service]
+	services directory
 	watchers map[string]map[CallRef]struct{} // monitors of other nodes
 	closed   bool
 }
 
 func newRegistry() *registry {
 	r := &registry{watchers: make(map[string]map[CallRef]struct{})}
-	r.services.Store(&map[string]Service{})
+	r.services.init()
 	return r
 }
 
@@ -41,6 +38,8 @@ func validName(name string) error {
 // Register makes s the receiver of requests sent to name on this node. The error
 // wraps [ErrNameTaken] if the name is already registered, [ErrName] if it is
 // invalid, or [ErrClosed] if the kernel is closed.
+//
+// Register and [Kernel.Unregister] take amortized constant time in the number of names.
 func (k *Kernel) Register(name string, s Service) error {
 	if err := validName(name); err != nil {
 		return fmt.Errorf("transport: register: %w", err)
@@ -48,16 +47,13 @@ func (k *Kernel) Register(name string, s Service) error {
 	r := k.registry
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	old := *r.services.Load()
 	switch {
 	case r.closed:
 		return fmt.Errorf("transport: register %q: %w", name, ErrClosed)
-	case old[name] != nil:
+	case r.services.get(name) != nil:
 		return fmt.Errorf("transport: register %q: %w", name, ErrNameTaken)
 	}
-	next := maps.Clone(old)
-	next[name] = s
-	r.services.Store(&next)
+	r.services.set(name, s)
 	return nil
 }
 
@@ -71,18 +67,15 @@ func (k *Kernel) Unregister(name string, s Service, reason error) {
 	}
 	r := k.registry
 	r.mu.Lock()
-	old := *r.services.Load()
-	if old[name] != s {
+	if r.services.get(name) != s {
 		r.mu.Unlock()
 		return
 	}
-	next := maps.Clone(old)
-	delete(next, name)
-	r.services.Store(&next)
+	r.services.remove(name)
 	watchers := r.takeWatchers(name)
 	r.mu.Unlock()
 	tellDown(watchers, reason)
-	for _, p := range k.peerList() { // also of nodes that are gone
+	for _, p := range k.backlogged() { // also of nodes that are gone
 		p.backlog.resume(name)
 	}
 }
@@ -98,7 +91,7 @@ func (k *Kernel) Down(name string, s Service, reason error) {
 	r := k.registry
 	r.mu.Lock()
 	var watchers map[CallRef]struct{}
-	if (*r.services.Load())[name] == s {
+	if r.services.get(name) == s {
 		watchers = r.takeWatchers(name)
 	}
 	r.mu.Unlock()
@@ -106,20 +99,36 @@ func (k *Kernel) Down(name string, s Service, reason error) {
 }
 
 // Lookup returns the service registered under name on this node, and reports
-// whether there is one.
+// whether there is one. It neither locks nor allocates.
 func (k *Kernel) Lookup(name string) (Service, bool) {
-	s, ok := (*k.registry.services.Load())[name]
-	return s, ok
+	return k.registry.services.find(name).load()
 }
 
 // Names returns the names registered on this node, in no particular order.
 func (k *Kernel) Names() []string {
-	services := *k.registry.services.Load()
-	names := make([]string, 0, len(services))
-	for name := range services {
+	names := []string{}
+	for name := range k.registry.services.all() {
 		names = append(names, name)
 	}
 	return names
+}
+
+// backlogged returns the peers that have buffered requests. Usually there are none, and
+// it does not allocate.
+func (k *Kernel) backlogged() (peers []*peer) {
+	k.mu.RLock()
+	defer k.mu.RUnlock()
+	for _, p := range k.peers {
+		if p.backlog.some.Load() {
+			peers = append(peers, p)
+		}
+	}
+	for _, p := range k.clients {
+		if p.backlog.some.Load() {
+			peers = append(peers, p)
+		}
+	}
+	return peers
 }
 
 // close takes no more names.

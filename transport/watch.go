@@ -23,7 +23,7 @@ func (r *registry) watch(name string, w CallRef) (bool, error) {
 		return false, protocolError("monitor %d already exists", w.corr)
 	case len(of.names) >= watchersMax:
 		return false, protocolError("more than %d monitors", watchersMax)
-	case (*r.services.Load())[name] == nil:
+	case r.services.get(name) == nil:
 		return false, nil
 	}
 	if of.names == nil {
