@@ -118,6 +118,11 @@ type Config struct {
 	// [GaveUp]. The default, 0, means no limit.
 	MaxRetries int
 
+	// RetryKept keeps the kernel dialing the nodes passed to [Kernel.Keep] beyond
+	// MaxRetries. Each time that many more dials have failed, it still drops their
+	// queued casts and reports [GaveUp]. By default it stops dialing them.
+	RetryKept bool
+
 	// PingEvery is the keepalive interval: a peer is pinged when nothing has been
 	// received from it for this long. The default is 5 s.
 	PingEvery time.Duration
@@ -182,6 +187,11 @@ type Config struct {
 	// events are pending, new ones are coalesced with them; see Event.Count and
 	// [Flapped].
 	OnEvent func(Event)
+
+	// EventTap, if not nil, is a second OnEvent with its own goroutine and queue, so
+	// neither can delay the other. It lets a library that depends on OnEvent pass
+	// the events on to its user.
+	EventTap func(Event)
 
 	// EncodeLocal makes genserver encode messages between servers on this node as
 	// if they were remote. Use it in tests to find code that depends on sharing

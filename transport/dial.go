@@ -139,6 +139,10 @@ func (p *peer) giveUp(addr string, err error) bool {
 	}
 	p.k.report(Event{Kind: GaveUp, Node: p.id, Addr: addr, Err: fmt.Errorf("%d attempts failed: %w", p.tries, err)})
 	p.dropQueue("gave-up")
+	if p.kept && p.k.config.RetryKept {
+		p.tries = 0 // p.attempts stays, so the backoff does not start again
+		return false
+	}
 	p.kept, p.attempts, p.tries = false, 0, 0
 	return true
 }

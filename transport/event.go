@@ -58,7 +58,8 @@ const (
 	DialFailed
 
 	// GaveUp reports that Config.MaxRetries attempts to connect to Node failed.
-	// The kernel stops redialing and drops the casts queued for the node.
+	// The kernel stops redialing and drops the casts queued for the node; but see
+	// Config.RetryKept.
 	GaveUp
 
 	// Dropped reports that Count casts from this node to Server on Node were

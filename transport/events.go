@@ -52,6 +52,7 @@ func (k *Kernel) reportOf(l *link, e Event) {
 	e.Time = time.Now()
 	k.counters.note(&e)
 	k.events.report(l, e)
+	k.tap.report(l, e)
 	k.logs.report(l, e)
 }
 

@@ -41,6 +41,7 @@ type Kernel struct {
 	gate     *session.Gate
 	registry *registry
 	events   events // for OnEvent
+	tap      events // the same, for EventTap
 	logs     events // the same, for the logger
 
 	omissions sync.Map // set of the reflect.Types that WarnOmitted has logged
@@ -104,6 +105,9 @@ func Start(ctx context.Context, c Config) (*Kernel, error) {
 	k.ctx, k.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	if c.OnEvent != nil {
 		k.events.begin(func(e *Event) { c.OnEvent(*e) })
+	}
+	if c.EventTap != nil {
+		k.tap.begin(func(e *Event) { c.EventTap(*e) })
 	}
 	if k.log.Enabled(ctx, slog.LevelError) {
 		k.logs.begin(k.logEvent)
@@ -299,6 +303,7 @@ func (k *Kernel) shut(end func(*link)) {
 	late, cancel := context.WithTimeout(context.Background(), k.config.DrainTimeout)
 	defer cancel()
 	wait.Go(func() { k.events.close(late.Done()) })
+	wait.Go(func() { k.tap.close(late.Done()) })
 	wait.Go(func() { k.logs.close(late.Done()) })
 	wait.Wait()
 }
