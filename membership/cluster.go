@@ -82,6 +82,7 @@ func Start(ctx context.Context, c Config) (*Cluster, error) {
 	cl.life = ctx
 	config := c.kernel()
 	config.OnEvent = cl.happened
+	config.EventTap = cl.eventTap()
 	config.Admit = cl.admit
 	config.AppFunc = cl.identities.handshake
 	config.Restrict = cl.restrict

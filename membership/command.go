@@ -316,18 +316,6 @@ func (c *Cluster) Leave(ctx context.Context) (confirmed int, err error) {
 	return d.Acks, nil
 }
 
-// SetMeta replaces this node's metadata, which is gossiped and appears in Member.Meta.
-// The other members emit a [Changed] event; this node does not. If the CBOR encoding of
-// meta exceeds 1,024 bytes, or a key or value is not valid UTF-8, nothing changes and
-// the error wraps [ErrConfig].
-func (c *Cluster) SetMeta(ctx context.Context, meta map[string]string) error {
-	data, err := marshalMeta(meta)
-	if err != nil {
-		return fmt.Errorf("membership: %w", err)
-	}
-	return c.doNow(ctx, func(g *gossip, now time.Time) { g.node.SetMeta(now, g.addr, g.cfg.Zone, data, &g.out) })
-}
-
 // MaxBroadcast is the maximum size in bytes of a broadcast's topic and body combined.
 const MaxBroadcast = 60 << 10
 

@@ -36,6 +36,10 @@ const (
 // MaxMeshLimit is the largest valid Config.MeshLimit.
 const MaxMeshLimit = 1024
 
+// MinBodyMax is the smallest valid Config.BodyMax. Gossip needs the space for the history
+// of a node that has left and rejoined thousands of times.
+const MinBodyMax = 1 << 20
+
 // A Profile selects the failure detector's probe interval to suit the latency of the
 // network. Gossip and connection timeouts are multiples of that interval. All nodes of
 // a cluster should use the same profile.
@@ -235,6 +239,17 @@ type Config struct {
 	// This field is unrelated to [Cluster.Join], which only sets the ring name.
 	Join []string
 
+	// Discover, if not nil, returns more seed addresses, each "host:port", for example
+	// from a service registry. It is treated like a DNS name in Join, which may be empty:
+	// it is called in the background, every 0.5 to 10 s while members are missing and
+	// about once a minute otherwise. Calls do not overlap. ctx ends after 15 s or when the
+	// node closes; [Cluster.Close] does not wait for Discover to return.
+	//
+	// An error is logged, and addresses returned with it are still used. An empty result
+	// counts as a failure, so list this node too: if only its own address is listed, it is
+	// the first node and [Cluster.WaitConverged] does not wait for others.
+	Discover func(ctx context.Context) ([]string, error)
+
 	// MinMembers is the number of live members, including this node, below which
 	// [CallKey] and [Cluster.CheckRouting] fail with [ErrTooFewMembers], and
 	// [Cluster.WaitConverged] blocks. It keeps a node that has not joined yet, or is cut
@@ -310,6 +325,42 @@ type Config struct {
 	// after a refusal. The default is none.
 	Interceptors []transport.Interceptor
 
+	// CallTimeout is the timeout of a call whose context has no deadline. It must be at
+	// least half the probe interval, which the node needs to detect duplicate IDs; use a
+	// context for a shorter timeout. The default is 5 s.
+	CallTimeout time.Duration
+
+	// BodyMax limits the size in bytes of request and reply bodies, including replies to
+	// an [Operator]. It must be at least [MinBodyMax], and should be the same on all
+	// nodes. The default is 16 MiB.
+	BodyMax int
+
+	// QueueLen limits the number of casts queued for each disconnected node. When the
+	// queue is full, the oldest are dropped. Gossip is never queued. The default is 1,024.
+	QueueLen int
+
+	// QueueBytes limits the total size of those casts. The default is 16 MiB.
+	QueueBytes int
+
+	// MaxRetries is the number of consecutive failed dials after which the casts queued
+	// for a node are dropped and [transport.GaveUp] is reported. Gossip keeps dialing the
+	// members that it needs, so the event may repeat. The default, 0, means no limit.
+	MaxRetries int
+
+	// EncodeLocal encodes messages between servers on this node as if they were remote.
+	// Use it in tests to find code that depends on sharing memory with the sender. By
+	// default local messages are not encoded.
+	EncodeLocal bool
+
+	// OnEvent, if not nil, receives the kernel's events about connections and lost casts,
+	// except losses of gossip messages. For membership events, see [Cluster.Events].
+	//
+	// It is called in order from one goroutine, possibly before [Start] returns. Gossip
+	// never waits for it: if it falls behind, events are coalesced as described in
+	// [transport.Config], and a panic is recovered and logged. [Cluster.Close] waits up
+	// to five probe intervals for it to finish the pending events.
+	OnEvent func(transport.Event)
+
 	// Logger receives the node's log output. By default nothing is logged.
 	Logger *slog.Logger
 }
@@ -339,6 +390,10 @@ func (c Config) validate() error {
 		return fmt.Errorf("membership: invalid MinMembers %d, want 0 or more: %w", c.MinMembers, ErrConfig)
 	case c.Profile > WAN:
 		return fmt.Errorf("membership: invalid Profile %d: %w", c.Profile, ErrConfig)
+	case c.CallTimeout != 0 && c.CallTimeout < c.Profile.period()/2:
+		return fmt.Errorf("membership: invalid CallTimeout %v, want 0 or at least %v, half the probe interval: %w", c.CallTimeout, c.Profile.period()/2, ErrConfig)
+	case c.BodyMax != 0 && c.BodyMax < MinBodyMax:
+		return fmt.Errorf("membership: invalid BodyMax %d, want 0 or at least %d, which gossip needs: %w", c.BodyMax, MinBodyMax, ErrConfig)
 	case c.MeshLimit < 0 || c.MeshLimit > MaxMeshLimit:
 		return fmt.Errorf("membership: invalid MeshLimit %d, want 0 to %d: %w", c.MeshLimit, MaxMeshLimit, ErrConfig)
 	case c.Weight < 0 || c.Weight > MaxWeight:
@@ -388,6 +443,8 @@ func (c Config) kernel() transport.Config {
 		ID: c.ID, Addr: c.Addr, Advertise: c.Advertise,
 		Cookie: c.Cookie, AcceptCookies: c.AcceptCookies, AllowWeakCookie: c.AllowWeakCookie,
 		Insecure: c.Insecure, InsecureAnywhere: c.InsecureAnywhere, TLS: c.TLS, Network: c.Network,
+		CallTimeout: c.CallTimeout, BodyMax: c.BodyMax, QueueLen: c.QueueLen, QueueBytes: c.QueueBytes,
+		MaxRetries: c.MaxRetries, RetryKept: true, EncodeLocal: c.EncodeLocal,
 		Backoff:   transport.Backoff{Min: period / 2, Max: 30 * period},
 		PingEvery: 5 * period, PingTimeout: 15 * period, QuietIdle: true,
 		DrainTimeout: 5 * period,

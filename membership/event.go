@@ -3,12 +3,14 @@ package membership
 import (
 	"context"
 	"iter"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/internal/core"
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
+	"github.com/clusterluck/clusterluck/transport"
 )
 
 // Limits of what a reader may be behind before it misses some.
@@ -49,7 +51,7 @@ const (
 	// stays in the ring.
 	Stopped EventKind = "stopped"
 	// Changed reports that the address or metadata of Node changed. A node does not
-	// emit it for its own [Cluster.SetMeta].
+	// emit it for its own [Cluster.SetMeta] or [Cluster.SetMetaKey].
 	Changed EventKind = "changed"
 	// Foreign reports that Node is listed in this ring but belongs to another
 	// cluster. Merge the two with [Cluster.Meet], or remove the node.
@@ -324,5 +326,24 @@ func (c *Cluster) EventsSince(ctx context.Context, seq uint64) iter.Seq[Event] {
 			case <-ctx.Done():
 			}
 		}
+	}
+}
+
+// eventTap returns the function that passes the kernel's events to Config.OnEvent, or nil
+// if that is not set.
+func (c *Cluster) eventTap() func(transport.Event) {
+	if c.cfg.OnEvent == nil {
+		return nil
+	}
+	return func(e transport.Event) {
+		if e.Server == gossipName { // such losses are routine, and gossip repairs them
+			return
+		}
+		defer func() {
+			if p := recover(); p != nil {
+				c.log.Error("Config.OnEvent panicked", "panic", p, "stack", string(debug.Stack()))
+			}
+		}()
+		c.cfg.OnEvent(e)
 	}
 }

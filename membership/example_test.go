@@ -50,3 +50,32 @@ func Example() {
 	// bob is alive
 	// bob is stopped and has its place: true
 }
+
+// This example follows the ring while a second node joins. A program that stores data by
+// key would pass before and after to hashring.Diff, and hand over the keys that moved.
+func ExampleCluster_RingChanges() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	cookie := transport.NewCookie()
+	ada, err := membership.Start(ctx, membership.Config{ID: "ada", Addr: "127.0.0.1:0", Cookie: cookie})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer ada.Close()
+	changes := ada.RingChanges(ctx) // from now on
+
+	bob, err := membership.Start(ctx, membership.Config{
+		ID: "bob", Addr: "127.0.0.1:0", Cookie: cookie, Join: []string{ada.Addr()},
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer bob.Close()
+	for before, after := range changes {
+		if after.Has("bob") {
+			fmt.Println("from", before.Len(), "member to", after.Len())
+			break
+		}
+	}
+	// Output: from 1 member to 2
+}

@@ -38,6 +38,8 @@ type gossip struct {
 	keys   *placement.Entry // which cookies the members use
 	long   atomic.Int32     // messages under way that are longer than a frame
 	taken  bool             // members turn this node away, for another process has its id
+
+	claimedKeys map[string]bool // metadata keys that SetMeta leaves alone
 }
 
 // An inbox holds what the node's own goroutines want done to the core.

@@ -2,7 +2,9 @@ package membership
 
 import (
 	"cmp"
+	"context"
 	"fmt"
+	"iter"
 	"sync"
 	"sync/atomic"
 
@@ -37,6 +39,38 @@ func (c *Cluster) Ring() *hashring.Snapshot {
 		return p.ring
 	}
 	return c.ring.follow(c, v)
+}
+
+// RingChanges returns an iterator over the changes to [Cluster.Ring] that occur after the
+// call. It yields the ring before and after each change, whatever the cause: members,
+// weights, zones, settings, or this node joining, leaving or being removed. A failure
+// changes no ring. Pass the two snapshots to [hashring.Diff] to find the keys that moved.
+//
+// A slow consumer never blocks the node. Changes that it missed are coalesced into one, or
+// into none if they cancel out, so before is always the previous after. The first before
+// is the ring at the time of the call. Iteration stops when ctx ends, or when the node is
+// closed and the last change has been yielded. The iterator is not safe for concurrent use.
+func (c *Cluster) RingChanges(ctx context.Context) iter.Seq2[*hashring.Snapshot, *hashring.Snapshot] {
+	last := c.Ring()
+	return func(yield func(before, after *hashring.Snapshot) bool) {
+		for closed := false; ctx.Err() == nil; {
+			replaced := c.view.Load().replaced // before the ring is read, so no change is missed
+			if before, after := last, c.Ring(); before != after && !before.Equal(after) {
+				if last = after; !yield(before, after) {
+					return
+				}
+			}
+			if closed {
+				return
+			}
+			select {
+			case <-replaced:
+			case <-c.server.Done():
+				closed = true
+			case <-ctx.Done():
+			}
+		}
+	}
 }
 
 // sameRing reports whether two views have the same members with the same weights.

@@ -24,12 +24,13 @@ const (
 	seedStagger = 50 * time.Millisecond
 )
 
-// finder returns the resolver of the seeds in c.Join, or nil if there are none.
+// finder returns the resolver of the seeds in c.Join and c.Discover, or nil if there
+// are none.
 func (c Config) finder(addr string) (*discovery.Finder, error) {
-	if len(c.Join) == 0 {
+	if len(c.Join) == 0 && c.Discover == nil {
 		return nil, nil
 	}
-	config := discovery.Config{Seeds: c.Join, Own: []string{c.Addr, addr}, Verbatim: c.Network != nil}
+	config := discovery.Config{Seeds: c.Join, Discover: c.Discover, Own: []string{c.Addr, addr}, Verbatim: c.Network != nil}
 	if host, _, _ := net.SplitHostPort(c.Advertise); host != "" && !net.ParseIP(host).IsUnspecified() {
 		config.Own, config.Advertised = []string{c.Addr}, addr
 	}

@@ -1,8 +1,6 @@
 package membership
 
 import (
-	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -12,7 +10,6 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 	"github.com/clusterluck/clusterluck/membership/internal/merkle"
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
-	"github.com/clusterluck/clusterluck/transport/wire"
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
@@ -28,7 +25,8 @@ type view struct {
 	keys     *placement.Entry // which cookies the members use; nil if they decided nothing
 	entries  merkle.Map[*placement.Entry]
 	recs     merkle.Map[*liveness.Rec]
-	live     atomic.Int32 // caches countLive; 0 until it is called
+	replaced chan struct{} // closed once a newer view is published
+	live     atomic.Int32  // caches countLive; 0 until it is called
 }
 
 // publish shows readers what the node knows now.
@@ -46,7 +44,11 @@ func (g *gossip) publish() {
 	g.view.Store(&view{
 		digest: digest, ring: g.node.Ring(), alone: g.node.Alone(), staysOut: g.node.StaysOut(), out: g.node.Out(), self: self,
 		settings: g.settings(g.node), keys: g.keys, entries: g.node.Entries().Clone(), recs: g.node.Records().Clone(),
+		replaced: make(chan struct{}),
 	})
+	if old != nil {
+		close(old.replaced)
+	}
 	if (old == nil || old.alone) && !g.node.Alone() {
 		g.warnIgnoredConfig()
 	}
@@ -88,7 +90,8 @@ type Member struct {
 	Status Status `json:"status"`
 	// Zone is the member's failure domain. Replicas are spread across zones.
 	Zone string `json:"zone,omitempty"`
-	// Meta is the metadata that the member set with Config.Meta or [Cluster.SetMeta].
+	// Meta is the metadata that the member set with Config.Meta, [Cluster.SetMeta] or
+	// [Cluster.SetMetaKey].
 	Meta map[string]string `json:"meta,omitempty"`
 }
 
@@ -165,32 +168,6 @@ func (v *view) alive(but string) (ids []string) {
 		}
 	}
 	return ids
-}
-
-func marshalMeta(meta map[string]string) ([]byte, error) {
-	if len(meta) == 0 {
-		return nil, nil
-	}
-	data, err := wire.AppendBody(nil, meta, nil)
-	if errors.Is(err, wire.ErrMalformed) {
-		return nil, fmt.Errorf("metadata has a key or value that is not valid UTF-8: %w", ErrConfig)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("metadata: %w: %w", err, ErrConfig)
-	}
-	if len(data) > liveness.MetaMax {
-		err = fmt.Errorf("encoded metadata of %d bytes exceeds the limit of %d: %w", len(data), liveness.MetaMax, ErrConfig)
-	}
-	return data, err
-}
-
-func unmarshalMeta(data []byte) (map[string]string, error) {
-	if len(data) == 0 {
-		return nil, nil
-	}
-	var meta map[string]string
-	err := wire.Unmarshal(data, &meta)
-	return meta, err
 }
 
 // RingName returns the name of the node's ring. It is empty if the node is standalone

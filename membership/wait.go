@@ -21,7 +21,7 @@ const hadEvent = "had"
 // during the wait, it waits for the new ring. It does not wait for members that are
 // down, stopped or in [StatusUnheard].
 //
-// If Config.Join is set, WaitConverged first waits for the node to join a cluster,
+// With Config.Join or Config.Discover, it first waits for the node to join a cluster,
 // unless all seeds resolve to the node itself, or the node has left or was removed. A
 // node that restored a ring with other members from Config.Dir likewise waits until it
 // reaches one of them, but only during its first 45 seconds, because they may be waiting
@@ -59,7 +59,7 @@ const rejoinGrace = 45 * time.Second
 // first time since it started. members is the size of the ring in v.
 func (c *Cluster) joining(v *view, members int) bool {
 	switch {
-	case len(c.cfg.Join) == 0 || v.staysOut || c.first.Load():
+	case c.finder == nil || v.staysOut || c.first.Load():
 		return false
 	case v.alone:
 		return true

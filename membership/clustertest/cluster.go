@@ -32,6 +32,10 @@ type Config struct {
 	// is 1.
 	Seed uint64
 
+	// EncodeLocal sets the field of that name in each node's configuration, so that calls
+	// within a node copy their values as remote calls do. The default is false.
+	EncodeLocal bool
+
 	// Node, if not nil, is called before each start or restart of a node to adjust its
 	// configuration, such as its weight, zone or seed addresses.
 	//
@@ -195,6 +199,7 @@ func (c *Cluster) Add(id string) *membership.Cluster {
 func (c *Cluster) start(n *node) *membership.Cluster {
 	c.t.Helper()
 	config := membership.Config{ID: n.id, Addr: n.id + ":7022", Cookie: c.cookie, Network: c.network.Host(n.id), Dir: n.dir}
+	config.EncodeLocal = c.config.EncodeLocal
 	if c.config.Node != nil {
 		c.config.Node(&config)
 	}

@@ -25,6 +25,9 @@ type Config struct {
 	//	srv:_db._tcp.example, _db._tcp.example    of another service
 	Seeds []string
 
+	// Discover, if not nil, is one more seed. The addresses that it returns are not resolved.
+	Discover func(context.Context) ([]string, error)
+
 	// Own are the addresses of this node. If one has no host, or an unspecified one
 	// such as 0.0.0.0, it stands for all addresses of this machine.
 	Own []string

@@ -3,6 +3,7 @@ package discovery
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
@@ -47,8 +48,8 @@ func (c *Config) parse() ([]seed, error) {
 			}})
 			continue
 		}
-		host, port, err := net.SplitHostPort(text)
-		if n, bad := strconv.ParseUint(port, 10, 16); err != nil || bad != nil || n == 0 || host == "" {
+		host, port, ok := splitAddr(text)
+		if !ok {
 			return nil, fmt.Errorf("seed %q: want a host and a port, such as %q", text, "db.example:7022")
 		}
 		ip, err := netip.ParseAddr(host)
@@ -66,7 +67,64 @@ func (c *Config) parse() ([]seed, error) {
 	if len(fixed) > 0 {
 		seeds = append(seeds, seed{"", func(context.Context, *rand.Rand, func([]string)) ([]string, error) { return slices.Clone(fixed), nil }})
 	}
+	if c.Discover != nil {
+		seeds = append(seeds, discoverSeed(c.Discover))
+	}
 	return seeds, nil
+}
+
+// splitAddr splits "host:port", and reports whether it can be dialed.
+func splitAddr(addr string) (host, port string, ok bool) {
+	host, port, err := net.SplitHostPort(addr)
+	n, bad := strconv.ParseUint(port, 10, 16)
+	return host, port, err == nil && bad == nil && n != 0 && host != ""
+}
+
+// discoverSeed returns a seed that calls discover. A call that outlasts its context fails
+// the lookup, and the next lookup waits for that call instead of starting another.
+func discoverSeed(discover func(context.Context) ([]string, error)) seed {
+	type result struct {
+		addrs []string
+		err   error
+	}
+	results, running := make(chan result, 1), false
+	return seed{"Config.Discover", func(ctx context.Context, _ *rand.Rand, _ func([]string)) ([]string, error) {
+		if !running {
+			running = true
+			go func() {
+				addrs, err := discover(ctx)
+				addrs, invalid := canonical(addrs)
+				if err = cmp.Or(err, invalid); err == nil && len(addrs) == 0 {
+					err = errors.New("no addresses")
+				}
+				results <- result{addrs, err}
+			}()
+		}
+		select {
+		case r := <-results:
+			running = false
+			return r.addrs, r.err
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}}
+}
+
+// canonical returns the valid addresses in a new slice, spelled as those of other seeds
+// are, and an error for the first invalid one.
+func canonical(addrs []string) (valid []string, err error) {
+	for _, addr := range addrs {
+		host, port, ok := splitAddr(addr)
+		if !ok {
+			err = cmp.Or(err, fmt.Errorf("invalid address %q, want a host and a port", addr))
+			continue
+		}
+		if ip, err := netip.ParseAddr(host); err == nil {
+			addr = join(ip, port)
+		}
+		valid = append(valid, addr)
+	}
+	return valid, err
 }
 
 // host returns the addresses of a name.

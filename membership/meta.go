@@ -1,0 +1,118 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/internal/liveness"
+	"github.com/clusterluck/clusterluck/transport/wire"
+)
+
+// ReservedMetaPrefix begins the metadata keys of libraries that run on a node. See
+// [Cluster.SetMetaKey].
+const ReservedMetaPrefix = "$clusterluck/"
+
+// SetMeta replaces this node's metadata, which is gossiped and appears in Member.Meta.
+// The other members emit a [Changed] event; this node does not. Keys that a library has
+// claimed with [Cluster.SetMetaKey] stay as they are, whether or not meta has them.
+//
+// If the CBOR encoding of the metadata, including those keys, would exceed 1,024 bytes, or
+// a key or value is not valid UTF-8, nothing changes and the error wraps [ErrConfig].
+func (c *Cluster) SetMeta(ctx context.Context, meta map[string]string) error {
+	if _, err := marshalMeta(meta); err != nil {
+		return fmt.Errorf("membership: %w", err)
+	}
+	meta = maps.Clone(meta) // the edit may run after ctx has ended
+	return c.editMeta(ctx, func(g *gossip, now time.Time, own map[string]string) error {
+		maps.DeleteFunc(own, func(key, _ string) bool { return !g.claimedKeys[key] })
+		for key, value := range meta {
+			if !g.claimedKeys[key] {
+				own[key] = value
+			}
+		}
+		return g.setMeta(now, own)
+	})
+}
+
+// SetMetaKey sets one key of this node's metadata, or deletes it if value is empty. It is
+// atomic with respect to [Cluster.SetMeta] and to other calls of SetMetaKey, and has the
+// same limits and errors as SetMeta.
+//
+// If key begins with [ReservedMetaPrefix], a successful call also claims it until the node
+// closes: from then on only SetMetaKey can change it, even after it was deleted. A library
+// should use a fixed set of such keys. Until it is claimed, a key with the prefix is an
+// ordinary key.
+//
+// No metadata survives a restart: a node always starts with Config.Meta.
+func (c *Cluster) SetMetaKey(ctx context.Context, key, value string) error {
+	return c.editMeta(ctx, func(g *gossip, now time.Time, own map[string]string) error {
+		if own[key] = value; value == "" {
+			delete(own, key)
+		}
+		err := g.setMeta(now, own)
+		if err == nil && strings.HasPrefix(key, ReservedMetaPrefix) {
+			if g.claimedKeys == nil {
+				g.claimedKeys = make(map[string]bool)
+			}
+			g.claimedKeys[key] = true
+		}
+		return err
+	})
+}
+
+// editMeta runs edit on the gossip server, with a copy of the node's current metadata.
+func (c *Cluster) editMeta(ctx context.Context, edit func(g *gossip, now time.Time, own map[string]string) error) error {
+	result := make(chan error, 1)
+	err := c.doNow(ctx, func(g *gossip, now time.Time) {
+		self, _ := g.node.Records().Get(g.cfg.ID)
+		own, _ := unmarshalMeta(self.Meta) // this process encoded it
+		if own == nil {
+			own = make(map[string]string)
+		}
+		result <- edit(g, now, own)
+	})
+	if err != nil {
+		return err
+	}
+	return <-result
+}
+
+// setMeta publishes meta, unless it is invalid.
+func (g *gossip) setMeta(now time.Time, meta map[string]string) error {
+	data, err := marshalMeta(meta)
+	if err != nil {
+		return fmt.Errorf("membership: %w", err)
+	}
+	g.node.SetMeta(now, g.addr, g.cfg.Zone, data, &g.out)
+	return nil
+}
+
+func marshalMeta(meta map[string]string) ([]byte, error) {
+	if len(meta) == 0 {
+		return nil, nil
+	}
+	data, err := wire.AppendBody(nil, meta, nil)
+	if errors.Is(err, wire.ErrMalformed) {
+		return nil, fmt.Errorf("metadata has a key or value that is not valid UTF-8: %w", ErrConfig)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("metadata: %w: %w", err, ErrConfig)
+	}
+	if len(data) > liveness.MetaMax {
+		err = fmt.Errorf("encoded metadata of %d bytes exceeds the limit of %d: %w", len(data), liveness.MetaMax, ErrConfig)
+	}
+	return data, err
+}
+
+func unmarshalMeta(data []byte) (map[string]string, error) {
+	if len(data) == 0 {
+		return nil, nil
+	}
+	var meta map[string]string
+	err := wire.Unmarshal(data, &meta)
+	return meta, err
+}

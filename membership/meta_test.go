@@ -1,0 +1,64 @@
+package membership_test
+
+import (
+	"errors"
+	"maps"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership"
+)
+
+func TestSetMetaKey(t *testing.T) {
+	type meta = map[string]string
+	const lib, legacy = membership.ReservedMetaPrefix + "lib", membership.ReservedMetaPrefix + "legacy"
+	ringOnDisk(t, 2, func(w *world) {
+		ctx, n := w.Context(), w.Node("n1")
+		check := func(step string, err error, want meta) {
+			w.Helper()
+			w.ok(step, err)
+			pass(10 * time.Second)
+			for _, at := range w.Nodes() {
+				if m, _ := at.Member("n1"); !maps.Equal(m.Meta, want) {
+					w.Errorf("%s: %s has %v, want %v", step, at.ID(), m.Meta, want)
+				}
+			}
+		}
+		check("an unclaimed key is ordinary", n.SetMeta(ctx, meta{legacy: "1"}), meta{legacy: "1"})
+		check("claim", n.SetMetaKey(ctx, lib, "x"), meta{legacy: "1", lib: "x"})
+		check("set an ordinary key", n.SetMetaKey(ctx, "a", "1"), meta{legacy: "1", lib: "x", "a": "1"})
+		check("replace", n.SetMeta(ctx, meta{"b": "", lib: "y"}), meta{lib: "x", "b": ""})
+		check("delete", n.SetMetaKey(ctx, lib, ""), meta{"b": ""})
+		check("write back a stale copy", n.SetMeta(ctx, meta{"b": "2", lib: "x"}), meta{"b": "2"})
+
+		long := strings.Repeat("x", 600)
+		w.ok("long value", n.SetMetaKey(ctx, lib, long))
+		for _, err := range []error{n.SetMeta(ctx, meta{"a": long}), n.SetMetaKey(ctx, legacy, long), n.SetMetaKey(ctx, "\xff", "1")} {
+			if !errors.Is(err, membership.ErrConfig) {
+				w.Errorf("got %v, want ErrConfig", err)
+			}
+		}
+		check("errors change nothing", nil, meta{"b": "2", lib: long})
+		check("a failed call claims nothing", n.SetMeta(ctx, meta{legacy: "2"}), meta{legacy: "2", lib: long})
+
+		n = w.Restart("n1")
+		check("restart", nil, nil)
+
+		want := meta{"a": "1"}
+		var running sync.WaitGroup
+		for i := range 20 {
+			key := lib + strconv.Itoa(i)
+			want[key] = "x"
+			running.Go(func() {
+				if err := errors.Join(n.SetMetaKey(ctx, key, "x"), n.SetMeta(ctx, meta{"a": "1"})); err != nil {
+					w.Error(err)
+				}
+			})
+		}
+		running.Wait()
+		check("concurrent calls", nil, want)
+	})
+}
