@@ -12,7 +12,6 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/transport"
-	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
 // An idleService is never sent a request.
@@ -109,38 +108,6 @@ func TestRegistryCostIsConstantPerName(t *testing.T) {
 	}
 	if kept := int64(after.HeapAlloc - before.HeapAlloc); kept > 100<<10 {
 		t.Errorf("%d bytes remain in use after all names are gone, want at most 100 KiB", kept)
-	}
-}
-
-// BenchmarkServers starts idle servers and then stops them. Its figures are per server.
-func BenchmarkServers(b *testing.B) {
-	for _, n := range []int{1000, 10_000, 100_000} {
-		b.Run(fmt.Sprintf("servers=%d", n), func(b *testing.B) {
-			k, servers := unlistening(b), make([]*genserver.Server, n)
-			before := memoryAfterGC()
-			var running runtime.MemStats
-			for b.Loop() {
-				for i := range servers {
-					var err error
-					if servers[i], err = genserver.Start(k, strconv.Itoa(i), func(context.Context, *genserver.Server) error { return nil }); err != nil {
-						b.Fatal(err)
-					}
-				}
-				b.StopTimer()
-				running = memoryAfterGC()
-				b.StartTimer()
-				for _, s := range servers {
-					if err := s.Stop(context.Background()); err != nil {
-						b.Fatal(err)
-					}
-				}
-				clear(servers)
-			}
-			total := float64(b.N * n)
-			b.ReportMetric(float64(b.Elapsed())/total, "ns/server")
-			b.ReportMetric(float64(memoryAfterGC().TotalAlloc-before.TotalAlloc)/total, "alloc-B/server")
-			b.ReportMetric(float64(int64(running.HeapAlloc+running.StackInuse-before.HeapAlloc-before.StackInuse))/float64(n), "live-B/server")
-		})
 	}
 }
 
