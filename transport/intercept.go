@@ -29,8 +29,10 @@ type Interceptor struct {
 	// For a call, done runs when the call ends: with the reply, which may be deferred
 	// with genserver.Later or genserver.Async, or with a timeout, a cancellation, a
 	// crash or the end of the server, even if the handler is still running. A remote
-	// caller may have the reply before done runs. For a cast, done runs when the
-	// handler, or the function that it passed to genserver.Async, returns or panics.
+	// caller may have the reply before done runs. It also cancels a call that times out,
+	// so done may receive [ErrCanceled] instead of [ErrTimeout]. For a cast, done runs
+	// when the handler, or the function that it passed to genserver.Async, returns or
+	// panics.
 	//
 	// The done function may run in any goroutine, including the kernel's. It must not
 	// block, make requests or stop the server. A panic in it is recovered and reported

@@ -235,3 +235,47 @@ func ExampleMonitor() {
 	fmt.Println(d.Ref, errors.Is(d.Err, transport.ErrStopped))
 	// Output: worker true
 }
+
+// This example logs the final result of each handler, and refuses one event.
+func Example_interceptor() {
+	ctx := context.Background()
+	logging := func(ctx context.Context, r transport.RequestInfo) (context.Context, func(error), error) {
+		return ctx, func(err error) { fmt.Printf("%s/%s: %v\n", r.Label, r.Event, err) }, nil
+	}
+	readOnly := func(ctx context.Context, r transport.RequestInfo) (context.Context, func(error), error) {
+		if r.Event == "clear" {
+			return nil, nil, errors.New("node is read-only")
+		}
+		return ctx, nil, nil
+	}
+	k, err := transport.Start(ctx, transport.Config{
+		ID: "a", Insecure: true,
+		Interceptors: []transport.Interceptor{{Incoming: logging}, {Incoming: readOnly}},
+	})
+	if err != nil {
+		panic(err)
+	}
+	defer k.Close()
+
+	s, err := genserver.Start(k, "$cart/42", func(_ context.Context, s *genserver.Server) error {
+		genserver.Handle(s, "total", func(ctx context.Context, from genserver.From, _ any) (int, error) {
+			return genserver.Async(ctx, from, func(context.Context) (int, error) { return 0, errors.New("database is down") })
+		})
+		genserver.Handle(s, "clear", func(context.Context, genserver.From, any) (int, error) { return 0, nil })
+		return nil
+	})
+	if err != nil {
+		panic(err)
+	}
+	defer s.Kill()
+
+	for _, event := range []string{"total", "clear"} {
+		_, err := genserver.Call[int](ctx, k, "$cart/42", event, nil)
+		fmt.Println("not delivered:", transport.NotDelivered(err))
+	}
+	// Output:
+	// $cart/total: database is down
+	// not delivered: false
+	// $cart/clear: refused by an interceptor: node is read-only
+	// not delivered: true
+}
