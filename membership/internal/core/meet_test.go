@@ -97,3 +97,20 @@ func TestMeetingThatChangesPolicyKeepsBothNodes(t *testing.T) {
 		w.agree("a:1 b:2 c:1", "a", "b", "c")
 	}
 }
+
+// A removed node that restarts from its disk searches its seeds at once. That meeting cannot
+// readmit it, so it must not make the node ignore the notice of its removal.
+func TestSearchDoesNotDelayNoticeOfRemoval(t *testing.T) {
+	w := newWorld(t, core.Config{Durable: true}, "a", "b")
+	w.meet("a", "b")
+	w.run(2 * time.Second)
+	w.kill("b")
+	w.remove("a", "b")
+	w.start("b", *w.nodes["b"].disk)
+	w.dial("b", w.nodes["b"].life, "a", false)
+	w.do("b", func(m *member, out *core.Output) { m.Rejoin(w.now, "a", out) })
+	w.run(2 * time.Millisecond) // one round trip
+	if !w.nodes["b"].StaysOut() {
+		t.Errorf("b still has the ring [%s]", w.ring("b"))
+	}
+}

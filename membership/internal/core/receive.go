@@ -2,6 +2,7 @@ package core
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
@@ -239,8 +240,14 @@ func (n *Node) handleOutRumor(now time.Time, from string, m *Rumor, out *Output)
 // entry says, once it knows what the other knows. If it is not, it says so: the
 // other has missed something.
 func (n *Node) handleNotMember(now time.Time, from string, m *NotMember, out *Output) {
-	if m.Entry == nil || m.Entry.Key() != n.id || !n.ring.sharesID(m.Ring) || n.meeting(from) {
-		return // a meeting makes good what the other refuses
+	if m.Entry == nil || m.Entry.Key() != n.id || !n.ring.sharesID(m.Ring) {
+		return
+	}
+	// A meeting supersedes the entry, unless it is automatic and the node was removed.
+	if slices.ContainsFunc(n.meets, func(o *meeting) bool {
+		return o.node == from && (!o.auto || exclusion(n.standing(nil, m.Entry)) == 0)
+	}) {
+		return
 	}
 	if !n.authorized(m.Entry) {
 		n.refuse(m.Entry, out)
