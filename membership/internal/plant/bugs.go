@@ -50,6 +50,9 @@ const (
 	DeliverAgain     Bug = "tell users of a broadcast each time that it comes"
 	KeepBroadcasts   Bug = "pass no broadcast on"
 	BringBackLeavers Bug = "let a search bring back who left"
+	TrustDeadAddress Bug = "skip a seed address that a dead member had"
+	TrustSavedRing   Bug = "take a node that knows members for one that reaches them"
+	CountStopped     Bug = "count stopped members as the other side of a partition"
 	OfferNone        Bug = "leave it to people to send a broadcast again that was missed"
 )
 
@@ -66,5 +69,6 @@ const (
 	AcceptAnybody   Bug = "hear as many accusations as somebody makes"
 	StayBelow       Bug = "leave one's id to a former self"
 	SpeakAtOnce     Bug = "have all members accuse a node at the same time"
+	SuppressForever Bug = "hold back suspicions until an ack arrives"
 	CountRoundAlone Bug = "choose whom to probe without the others"
 )

@@ -22,6 +22,7 @@ const (
 	givesUp // on a command that waits for others
 	judges  // a broadcast, by its number in place of that of a step
 	looks   // for members, by the number of the search
+	leases  // answers the question of a host, by its index, for the lease
 	moments
 )
 
@@ -34,6 +35,9 @@ func (r *Run) alarm(arg uint64) {
 	switch m {
 	case judges:
 		r.judge(i)
+		return
+	case leases: // no side holds it, so that only a decision without a second side may evict
+		r.world.Do(r.world.Hosts()[i], func(_ world.Process, now time.Time, out *core.Output) { r.views[i].node.Leased(now, false, out) })
 		return
 	case looks:
 		r.search(i)

@@ -9,5 +9,8 @@
 // each is an [Invariant]. A run that breaks one can be repeated by its number, printed,
 // and made smaller: see [Shrink].
 //
+// A plan is either a list of timed operations and faults ([DrawFaults]), or a deployment
+// that an orchestrator changes step by step ([DrawDeployment]).
+//
 //	go run ./membership/internal/sim/cmd -help
 package sim

@@ -16,10 +16,69 @@ import (
 // attempts grow to their longest, and what grows slowly has time to.
 const quiet = 2 * time.Hour
 
-// Draw makes the plan of a seed: up to three busy spells of less than a minute, and a
+// Draw makes the plan of a seed: that of [DrawDeployment] for a quarter of all seeds, and
+// that of [DrawFaults] for the others.
+func Draw(seed uint64) Plan {
+	if rand.New(rand.NewPCG(seed, 0x6b696e64)).IntN(4) == 0 {
+		return DrawDeployment(seed)
+	}
+	return DrawFaults(seed)
+}
+
+// DrawDeployment makes a plan in which a cluster forms through its seeds, and then goes
+// through up to six of the events that an orchestrator causes.
+func DrawDeployment(seed uint64) Plan {
+	d := drawer{rand.New(rand.NewPCG(seed, 0x6465706c6f79))}
+	p := Plan{Seed: seed, Slots: 2 + d.IntN(7)}
+	d.config(&p)
+	p.Core.RemoveDownAfter, p.Core.AutoReadmit = 0, true
+	if d.chance(50) {
+		p.Core.RemoveDownAfter = 3*time.Minute + d.upTo(time.Minute) // outlasts a restart
+		p.Core.SplitBrain = core.SplitBrain(d.IntN(5))
+		p.Core.Quorum = p.Slots/2 + 1
+	}
+	p.Rest = d.upTo(2 * quiet / time.Duration(p.Slots))
+	seeds := d.Perm(p.Slots) // a service name that resolves to all nodes
+	if d.chance(60) {
+		seeds = seeds[:1+d.IntN(2)]
+	}
+	add := func(count int, spare bool) {
+		for range count {
+			p.Hosts = append(p.Hosts, Host{
+				Node: fmt.Sprintf("n%02d", len(p.Hosts)), NoDisk: !p.Core.Durable, Skew: d.skew(), Join: seeds, Spare: spare,
+			})
+		}
+	}
+	add(p.Slots, false)
+	for i := range 1 + d.IntN(6) {
+		s := Step{Number: i, Do: Replace + Verb(d.IntN(int(verbs-Replace))), Host: d.IntN(p.Slots), N: d.IntN(16), For: d.upTo(12 * time.Second)}
+		s.Other = s.Host
+		switch s.Do {
+		case Replace:
+			add(1, true)
+		case ScaleDown:
+			s.Host = 1 + d.IntN(p.Slots-1)
+			s.Other = s.Host
+			add(p.Slots-s.Host, true)
+		case Reuse:
+			s.Other = len(p.Hosts)
+			foreign := Host{Node: p.Hosts[s.Host].Node, NoDisk: true, Spare: true, Foreign: true}
+			if d.chance(25) {
+				foreign.Node = "foreign"
+			}
+			p.Hosts = append(p.Hosts, foreign)
+		case Isolate:
+			s.Other = (s.Host + 1 + d.IntN(p.Slots-1)) % p.Slots
+		}
+		p.Steps = append(p.Steps, s)
+	}
+	return p
+}
+
+// DrawFaults makes a plan of timed steps: up to three busy spells of less than a minute, and a
 // quiet one after each. A busy spell has some of all operations and some of all faults,
 // so that in many of them one kind has room to do its worst.
-func Draw(seed uint64) Plan {
+func DrawFaults(seed uint64) Plan {
 	d := drawer{rand.New(rand.NewPCG(seed, 0x706c616e))}
 	p := Plan{Seed: seed}
 	members := 2 + d.IntN(6)

@@ -39,12 +39,12 @@ func TestHelpThatMakesMoreHelpNecessary(t *testing.T) {
 	}
 }
 
-// Seeds that found a fault, in the protocol or in the simulation. A change of [sim.Draw]
+// Seeds that found a fault, in the protocol or in the simulation. A change of [sim.DrawFaults]
 // makes other plans of them, which may find nothing.
 func TestSeedsThatFailedOnce(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	for _, seed := range []uint64{2323, 4285, 9893, 30909, 44692, 101371, 103476, 106810, 107280, 111767, 117146} {
-		if _, failure := sim.Play(sim.Draw(seed), nil); failure != nil {
+		if _, failure := sim.Play(sim.DrawFaults(seed), nil); failure != nil {
 			t.Errorf("%v\n\t%s", failure, failure.Replay())
 		}
 	}

@@ -20,6 +20,10 @@ type Plan struct {
 	Steps []Step // by At
 	End   time.Duration
 	Rest  time.Duration // how long nothing happens once all works again
+
+	// Slots is the size of a deployment, or 0 in a plan of timed steps. The first Slots hosts
+	// form a cluster through their seeds, and each step starts when the last has ended.
+	Slots int
 }
 
 // A Host is how a machine begins.
@@ -29,7 +33,9 @@ type Host struct {
 	NoDisk    bool
 	Ghost     bool  // nothing ever runs there, though members may be told that it does
 	Duplicate bool  // runs only where a step says so
-	Join      []int // hosts where its processes look for members by themselves
+	Join      []int // the slots whose addresses are its seeds; at first, slot i holds host i
+	Spare     bool  // runs only once a step of a deployment needs it
+	Foreign   bool  // a spare that belongs to a ring with another name
 }
 
 // A Step is one thing that somebody does, or that goes wrong for some time.
@@ -72,12 +78,20 @@ const (
 	FullDisk
 	Duplicate // a process with the id of Host runs on Other
 	Replay    // N old messages
+
+	// The steps of a deployment. Host is a slot, N is a [Manner], and discovery lags by For.
+	Replace   // the node of Host is replaced by one with a new ID
+	Relocate  // all nodes restart with other addresses
+	Reuse     // the foreign host Other takes the address of Host for For
+	ScaleDown // the nodes from Host on stop gracefully, and are later replaced
+	Isolate   // the link between Host and Other breaks for For; then all but Host die
 	verbs
 )
 
 var verbNames = [verbs]string{
 	"meet", "insert", "insert all", "update", "remove", "leave", "join", "set meta", "broadcast", "configure",
 	"crash", "stall", "cut", "split", "flap", "slow", "lag", "harsh", "full disk", "twin", "replay",
+	"replace", "relocate", "reuse", "scale down", "isolate",
 }
 
 // String returns the verb in lower case.
@@ -96,6 +110,17 @@ const (
 	EmptyDisk                      // it lost its disk
 	Elsewhere                      // it has another address
 	OtherTime                      // its clock was set anew
+)
+
+// A Manner is a set of flags that vary a step of a deployment.
+type Manner int
+
+// The variations.
+const (
+	PowerLoss   Manner = 1 << iota // machines stop without closing their connections
+	Graceful                       // processes announce that they stop; overrides PowerLoss in Replace and Relocate
+	SameAddress                    // a replacement inherits the address; relocated nodes take each other's
+	Forget                         // the operator removes a replaced node from the ring
 )
 
 // String describes the step.

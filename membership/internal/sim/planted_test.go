@@ -26,6 +26,7 @@ func TestPlantedBugsAreFound(t *testing.T) {
 		plant.LetInWhoAsks, plant.RepeatOldGossip, plant.KeepFirstAddress,
 		plant.IgnoreBreaks, plant.LeaveUnheard, plant.NeverCompare, plant.CompareAlways, plant.TellHalf, plant.EndTwice,
 		plant.DeliverAgain, plant.KeepBroadcasts, plant.OfferNone, plant.BringBackLeavers,
+		plant.SuppressForever, plant.TrustDeadAddress, plant.TrustSavedRing, plant.CountStopped,
 	} {
 		first := uint64(0)
 		if testing.Short() {
@@ -69,4 +70,20 @@ func TestPlantedBugIsShrunk(t *testing.T) {
 		return
 	}
 	t.Error("no plan to shrink")
+}
+
+// Each scenario must expose its bug by the invariant that was written for it.
+func TestPlantedBugsBreakScenarios(t *testing.T) {
+	defer plant.Set(plant.None)
+	for _, s := range scenarios {
+		plant.Set(s.bug)
+		found := s.bug == plant.None
+		for seed := uint64(0); seed < 20 && !found; seed++ {
+			_, failure := sim.Play(s.plan(seed), nil)
+			found = failure != nil && failure.Broke == s.breaks
+		}
+		if !found {
+			t.Errorf("%s: %q does not break %v", s.name, s.bug, s.breaks)
+		}
+	}
 }

@@ -32,6 +32,9 @@ type Run struct {
 	flapping     map[int]bool  // steps whose paths are cut now
 	calm         bool          // nothing is wrong any more, and everybody agrees
 	changed      time.Duration // when a placement table last changed
+	slots        []*world.Host // the current host of each slot
+	published    []string      // by slot of a deployment: the address that discovery returns
+	spares       []*world.Host // that no step has used yet
 	failure      *Failure
 }
 
@@ -50,19 +53,27 @@ func Play(p Plan, log io.Writer) (*Run, *Failure) {
 	}
 	c := p.World
 	c.Boot, c.After, c.Alarm, c.Log = r.boot, r.watch, r.alarm, log
+	phases := []func(){r.schedule, r.heal, r.rest, r.change, r.bury, r.isolateOne}
+	if p.Slots > 0 {
+		c.Screen = r.screen
+		phases = []func(){r.deploy, r.rest, r.change, r.bury}
+	}
 	r.world = world.New(p.Seed, c)
 	for _, h := range p.Hosts {
 		host := r.world.AddHost(h.Node)
 		host.Skew, host.Disk.None = h.Skew, h.NoDisk
-		if !h.Ghost && !h.Duplicate {
+		switch {
+		case h.Foreign:
+		case h.Spare:
+			r.spares = append(r.spares, host)
+		default:
+			r.slots = append(r.slots, host)
+		}
+		if !h.Ghost && !h.Duplicate && !h.Spare {
 			r.start(host)
 		}
 	}
-	for i, s := range p.Steps {
-		r.world.Wake(s.At, alarm(i, begins))
-	}
-	r.pass(p.End)
-	for _, phase := range [...]func(){r.heal, r.rest, r.change, r.bury} {
+	for _, phase := range phases {
 		if r.failure == nil {
 			phase()
 		}
@@ -73,6 +84,14 @@ func Play(p Plan, log io.Writer) (*Run, *Failure) {
 		r.Stats.Restarts += max(h.Boots()-1, 0)
 	}
 	return r, r.failure
+}
+
+// schedule carries out the timed steps of the plan.
+func (r *Run) schedule() {
+	for i, s := range r.plan.Steps {
+		r.world.Wake(s.At, alarm(i, begins))
+	}
+	r.pass(r.plan.End)
 }
 
 // Hash sums up all that happened.
@@ -109,6 +128,12 @@ func (r *Run) boot(h *world.Host, now time.Time, s core.State, rng *rand.Rand, o
 	c := r.plan.Core
 	c.Durable = !h.Disk.None
 	s.Rec.Addr = h.Addr
+	// Without a configured name, a node that has no disk joins whichever ring is at its seed.
+	if r.plan.Hosts[h.Index].Foreign {
+		s.Ring = "other"
+	} else if r.plan.Slots > 0 {
+		s.Ring = core.DefaultRing
+	}
 	return core.New(now, c, s, rng, out)
 }
 

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"cmp"
+	"math/rand/v2"
 	"runtime"
 	"runtime/debug"
 	"slices"
@@ -17,9 +18,14 @@ type Seeds struct {
 	Progress func(done uint64, failed *Failure) // called after each run, by one at a time; failed may be nil
 }
 
+// NewRange returns a random first seed. It is above the small seeds that tests use, and
+// exact as a JSON number.
+func NewRange() uint64 { return 1e9 + rand.Uint64N(1e12) }
+
 // Run carries out the plans of all seeds. Failures come in the order of their seeds.
 func (s *Seeds) Run() (stats Stats, failures []*Failure) {
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // a world is small, and leaves much behind
+	stats.FirstSeed = s.From
 	var mu sync.Mutex
 	var all sync.WaitGroup
 	next, done := s.From, uint64(0)

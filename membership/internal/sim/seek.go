@@ -11,59 +11,86 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/sim/world"
 )
 
-// Pauses between two looks of a node for members, as in package discovery: while it is
-// alone they double, and later they are all the same.
+// The pace of a seed search, as in packages discovery and membership.
 const (
-	lookMin   = second / 2
-	lookMax   = 10 * second
-	lookLater = 60 * second
+	lookMin     = second / 2  // the first pause between lookups while [core.Node.Searching] holds
+	lookMax     = 10 * second // up to which that pause doubles
+	lookLater   = 60 * second // the pause otherwise
+	seedStagger = 50 * time.Millisecond
 )
 
-// A search is what package membership does with the names in Config.Join: one process
-// asks one after the other of the hosts that they lead to, wherever those are now.
+// A search drives a node as package membership does for Config.Join. It supplies the
+// timers and the dials; the node decides when to hurry and which addresses to dial.
 type search struct {
-	rng    *rand.Rand
-	number int           // of the only alarm that counts; 0: the host looks for nobody
-	alone  bool          // when it was last called
-	pause  time.Duration // after the next look, while it is alone
-	due    time.Duration // when to look again
-	todo   []int         // hosts that are to be asked yet
-	dialed *world.Host   // there is to be a link to it, and then it is asked
-	ticket core.Ticket   // of the meeting that is under way
+	rng      *rand.Rand
+	number   int           // of the only alarm that counts; 0 if the host has no seeds
+	hurry    bool          // the last result of Searching
+	pause    time.Duration // after the next lookup, while in a hurry
+	due      time.Duration // of the next lookup
+	queue    []string      // addresses of the last lookup that are not dialed yet
+	attempts []*attempt
+	contacts map[string]core.Contact // by address
 }
 
-// seeks begins the search of a process that was started.
-func (r *Run) seeks(h *world.Host, v *view) {
-	old := &r.searches[h.Index]
-	if len(r.plan.Hosts[h.Index].Join) == 0 {
-		return
-	}
-	rng := rand.New(rand.NewPCG(r.plan.Seed, uint64(h.Index)<<32|uint64(h.Boots())))
-	*old = search{rng: rng, number: old.number, alone: v.node.Alone(), pause: lookMin}
-	r.wakeSearch(h, 0)
+// An attempt is a dial of a seed address, and the meeting that follows it.
+type attempt struct {
+	addr   string
+	to     *world.Host   // nil if the address is silent
+	until  time.Duration // when the dial times out
+	ticket core.Ticket   // of the meeting; 0 until there is a link
 }
 
-// wakeSearch has a search go on after some time, and not before.
-func (r *Run) wakeSearch(h *world.Host, after time.Duration) {
-	s := &r.searches[h.Index]
-	s.number++
-	r.world.Wake(r.world.Now()+after, alarm(s.number*len(r.plan.Hosts)+h.Index, looks))
+// asked reports whether t is a meeting that the search has in flight.
+func (s *search) asked(t core.Ticket) bool {
+	return t != 0 && slices.ContainsFunc(s.attempts, func(a *attempt) bool { return a.ticket == t })
 }
 
-// rested puts off the next look.
-func (s *search) rested(now time.Duration) {
+// postpone sets the time of the next lookup.
+func (s *search) postpone(now time.Duration) {
 	pause := lookLater
-	if s.alone {
+	if s.hurry {
 		pause = s.pause
 		s.pause = min(2*s.pause, lookMax)
 	}
 	s.due = now + pause/2 + time.Duration(s.rng.Int64N(int64(pause)))
 }
 
-// search goes on with the search of a host.
+// seeks begins the search of a process that was started.
+func (r *Run) seeks(h *world.Host, v *view) {
+	s := &r.searches[h.Index]
+	if len(r.plan.Hosts[h.Index].Join) == 0 {
+		return
+	}
+	rng := rand.New(rand.NewPCG(r.plan.Seed, uint64(h.Index)<<32|uint64(h.Boots())))
+	*s = search{rng: rng, number: s.number, hurry: v.node.Searching(), pause: lookMin, contacts: make(map[string]core.Contact)}
+	r.wakeSearch(h, 0)
+}
+
+// wakeSearch replaces the alarm of a search.
+func (r *Run) wakeSearch(h *world.Host, after time.Duration) {
+	s := &r.searches[h.Index]
+	s.number++
+	r.world.Wake(r.world.Now()+after, alarm(s.number*len(r.plan.Hosts)+h.Index, looks))
+}
+
+// lookUp returns the seed addresses of a host. In a deployment they may be outdated.
+func (r *Run) lookUp(h *world.Host) (addrs []string) {
+	for _, slot := range r.plan.Hosts[h.Index].Join {
+		addr := r.slots[slot].Addr
+		if r.published != nil {
+			addr = r.published[slot]
+		}
+		if addr != h.Addr {
+			addrs = append(addrs, addr)
+		}
+	}
+	return addrs
+}
+
+// search does what is due in the search of a host.
 func (r *Run) search(arg int) {
 	h := r.world.Hosts()[arg%len(r.plan.Hosts)]
-	s, v := &r.searches[h.Index], &r.views[h.Index]
+	s := &r.searches[h.Index]
 	if s.number != arg/len(r.plan.Hosts) || !h.Running() {
 		return
 	}
@@ -72,78 +99,87 @@ func (r *Run) search(arg int) {
 		return
 	}
 	now := r.world.Now()
-	if len(s.todo) == 0 && s.dialed == nil && now >= s.due {
-		s.todo = slices.Clone(r.plan.Hosts[h.Index].Join)
-		s.rng.Shuffle(len(s.todo), func(i, j int) { s.todo[i], s.todo[j] = s.todo[j], s.todo[i] })
-		s.rested(now)
+	if now >= s.due {
+		s.queue = r.lookUp(h)
+		s.rng.Shuffle(len(s.queue), func(i, j int) { s.queue[i], s.queue[j] = s.queue[j], s.queue[i] })
+		s.postpone(now)
 	}
-	if v.node.StaysOut() {
-		s.todo, s.dialed = nil, nil
+	s.attempts = slices.DeleteFunc(s.attempts, func(a *attempt) bool { return a.ticket == 0 && now >= a.until })
+	r.dialSeed(h, s)
+	for _, a := range slices.Clone(s.attempts) {
+		if v := &r.views[h.Index]; a.ticket == 0 && a.to != nil && v.links[a.to.Node] {
+			r.world.Do(h, func(_ world.Process, now time.Time, out *core.Output) {
+				r.world.Logf("%s looks for a ring at %s", h.Node, a.to.Node)
+				r.Stats.Searches++
+				a.ticket = v.node.Rejoin(now, a.to.Node, out)
+			})
+		}
 	}
-	if to := s.dialed; to != nil && v.links[to.Node] {
-		s.dialed = nil
-		r.world.Do(h, func(_ world.Process, now time.Time, out *core.Output) {
-			r.world.Logf("%s looks for a ring at %s", h.Node, to.Node)
-			r.Stats.Searches++
-			s.ticket = v.node.Rejoin(now, to.Node, out)
-		})
+	wait := max(s.due-now, 0)
+	if len(s.queue) > 0 {
+		wait = min(wait, seedStagger)
+	}
+	r.wakeSearch(h, wait)
+}
+
+// dialSeed dials the next queued address that the node considers worth it.
+func (r *Run) dialSeed(h *world.Host, s *search) {
+	if len(s.queue) == 0 {
 		return
 	}
-	s.dialed = nil
-	for len(s.todo) > 0 {
-		to := r.world.Hosts()[s.todo[0]]
-		s.todo = s.todo[1:]
-		if r.knows(v.node, to) {
+	filter := r.views[h.Index].node.SeedFilter()
+	for len(s.queue) > 0 {
+		addr := s.queue[0]
+		s.queue = s.queue[1:]
+		if !filter.WorthDialing(addr, s.contacts[addr]) || slices.ContainsFunc(s.attempts, func(a *attempt) bool { return a.addr == addr }) {
 			continue
 		}
-		s.dialed = to
-		if v.links[to.Node] {
-			r.wakeSearch(h, 0)
+		to, silent := r.world.At(h, addr)
+		if to == nil && !silent || to != nil && to.Node == h.Node {
+			continue // refused at once
+		}
+		s.attempts = append(s.attempts, &attempt{addr: addr, to: to, until: r.world.Now() + r.world.DialTimeout})
+		if to == nil {
 			return
 		}
-		r.wakeSearch(h, 6*second) // it may never hear what became of it
-		r.world.Connect(h, to)
+		// A link to a node of another ring never keeps out the member with that ID.
+		displaced := r.plan.Slots > 0 && !r.plan.Hosts[to.Index].Foreign && r.world.Displace(h, to)
+		if displaced || !r.views[h.Index].links[to.Node] {
+			r.world.Connect(h, to)
+		}
 		return
 	}
-	r.wakeSearch(h, max(s.due-now, 0))
 }
 
-// knows reports whether a node has a member at the address of a host.
-func (r *Run) knows(n *core.Node, to *world.Host) bool {
-	if n.Alone() {
-		return false
-	}
-	for rec := range n.Records().All() {
-		if e, _ := n.Entries().Get(rec.Node); rec.Addr == to.Addr && e.Present(n.Settings().Policy) {
-			return true
-		}
-	}
-	return false
-}
-
-// followSearch has a search go on when something happened that it waits for.
+// followSearch updates the search of a host after a step of its node.
 func (r *Run) followSearch(h *world.Host, v *view, c *world.Cause, done []core.Done) {
 	s := &r.searches[h.Index]
 	if s.number == 0 {
 		return
 	}
-	if alone := v.node.Alone(); alone != s.alone {
-		s.alone, s.pause = alone, lookMin
-		if s.due = r.world.Now(); !alone {
-			s.rested(s.due)
-		}
-		if s.ticket == 0 && s.dialed == nil && len(s.todo) == 0 {
-			r.wakeSearch(h, s.due-r.world.Now())
+	wake := false
+	if hurry := v.node.Searching(); hurry != s.hurry {
+		s.hurry, s.pause, s.due, wake = hurry, lookMin, r.world.Now(), true
+		if !hurry {
+			s.postpone(s.due)
 		}
 	}
-	if s.dialed != nil && c.Node == s.dialed.Node && (c.What == world.LinkUp || c.What == world.DialFailed) {
+	s.attempts = slices.DeleteFunc(s.attempts, func(a *attempt) bool {
+		if a.to != nil && a.ticket == 0 && c.Node == a.to.Node {
+			wake = wake || c.What == world.LinkUp
+			return c.What == world.DialFailed
+		}
+		i := slices.IndexFunc(done, func(d core.Done) bool { return d.Ticket == a.ticket })
+		if i < 0 {
+			return false
+		}
+		if rec, ok := v.node.Records().Get(a.to.Node); ok && done[i].Err == nil {
+			s.contacts[a.addr] = core.Contact{Node: rec.Node, Epoch: rec.Epoch}
+		}
+		return true
+	})
+	if wake {
 		r.wakeSearch(h, 0)
-	}
-	for _, d := range done {
-		if d.Ticket == s.ticket && s.ticket != 0 {
-			s.ticket = 0
-			r.wakeSearch(h, 0)
-		}
 	}
 }
 
@@ -159,7 +195,7 @@ func (r *Run) checkReturn(h *world.Host, c *world.Cause, w *written) {
 			return
 		}
 	case *core.Welcome:
-		if m.Ticket != r.searches[h.Index].ticket || m.Ticket == 0 {
+		if !r.searches[h.Index].asked(m.Ticket) {
 			return
 		}
 	default:

@@ -10,12 +10,16 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/sim"
 )
 
-var from = flag.Uint64("seed", 0, "first seed of the clusters to run")
+var from = flag.Uint64("seed", 0, "first seed of the clusters to run; with -long, 0 draws a new range")
 
 // Each seed is a cluster with its operators and its faults. What must hold is listed
 // with the type Invariant. The full size simulates 100,000 node-hours.
 func TestClustersKeepTheirPromises(t *testing.T) {
 	seeds := sim.Seeds{From: *from, N: testenv.Size[uint64](50, 1000, 48_000)}
+	if *from == 0 && testenv.Size(false, false, true) {
+		seeds.From = sim.NewRange()
+	}
+	t.Logf("repeat this range with -seed %d", seeds.From)
 	stats, failures := seeds.Run()
 	for i, f := range failures {
 		if i == 10 {
@@ -34,7 +38,11 @@ func TestClustersKeepTheirPromises(t *testing.T) {
 // proves nothing.
 func checkVariety(t *testing.T, s *sim.Stats) {
 	for verb, n := range s.Steps {
-		if n < s.Runs/10 {
+		least := s.Runs / 10
+		if sim.Verb(verb) >= sim.Replace {
+			least /= 4 // the share of deployments
+		}
+		if n < least {
 			t.Errorf("%v happened %d times in %d runs", sim.Verb(verb), n, s.Runs)
 		}
 	}

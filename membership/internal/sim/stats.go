@@ -12,6 +12,7 @@ import (
 
 // Stats sum up one run or many.
 type Stats struct {
+	FirstSeed  uint64 // of a range of runs
 	Runs       int
 	Violations int           // runs that broke a promise
 	Time       time.Duration // virtual time that processes ran, added up
@@ -48,6 +49,7 @@ var totals = [verbs]string{
 	"commands to join", "commands to set meta", "broadcasts", "commands to configure",
 	"crashes", "stalls", "one-way cuts", "partitions", "flapping links", "slow hosts", "lagging networks", "harsh networks", "full disks",
 	"twins", "replays",
+	"replacements", "relocations", "reused addresses", "scale-downs", "isolations",
 }
 
 // All yields each number with its name.
@@ -67,6 +69,9 @@ func (s *Stats) All() iter.Seq2[string, uint64] {
 		}{
 			{"seeds", s.Runs}, {"node hours", int(s.Time.Hours())}, {"violations", s.Violations}, {"operations", operations}, {"faults", faults},
 			{"restarts", s.Restarts}, {"clashes noticed", s.Clashes}, {"broadcasts heard by all", s.Calls}, {"searches", s.Searches}, {"commands ended", s.Answers}, {"commands refused", s.Refusals},
+		}
+		if !yield("first seed", s.FirstSeed) {
+			return
 		}
 		for _, l := range list {
 			if !yield(l.name, uint64(l.n)) {

@@ -129,6 +129,9 @@ func (r *Run) watch(h *world.Host, c *world.Cause, out *core.Output) {
 	for _, d := range out.Done {
 		r.ended(h, v, d)
 	}
+	if out.Lease {
+		r.world.Wake(r.world.Now(), alarm(h.Index, leases))
+	}
 	v.others = 0
 	if n.Entries().Sum() != v.placed || n.Records().Sum() != v.lived {
 		v.entries, v.recs = n.Entries().Clone(), n.Records().Clone()
@@ -198,7 +201,7 @@ func (r *Run) follow(h *world.Host, v *view, events []core.Event) {
 // ended notes how a command ended.
 func (r *Run) ended(h *world.Host, v *view, d core.Done) {
 	step, ok := v.waiting[d.Ticket]
-	if !ok && !r.plan.Core.AutoReadmit && d.Ticket != r.searches[h.Index].ticket { // which gives itself commands
+	if !ok && !r.plan.Core.AutoReadmit && !r.searches[h.Index].asked(d.Ticket) { // which gives itself commands
 		r.fail(Answered, "%s ended command %d, which it was not given or has ended before", h.Node, d.Ticket)
 	}
 	if ok && step.Do == Leave && d.Err == nil && d.Acks == 0 && v.others > 0 {

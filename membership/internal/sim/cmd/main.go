@@ -26,7 +26,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 	log := f.Bool("log", false, "with -seed: print all that happens")
 	steps := f.String("steps", "", "with -seed: carry out only these steps of the plan, such as 3,7,9")
 	shrink := f.Bool("shrink", false, "with -seed: find few steps that break the same promise")
-	from := f.Uint64("from", 0, "first seed")
+	from := f.Uint64("from", 0, "first seed of the range; random unless given")
 	n := f.Uint64("n", 1000, "number of seeds")
 	limit := f.Duration("for", time.Hour, "begin no further seeds after this time")
 	show := f.Int("show", 5, "failures to print of each kind")
@@ -44,6 +44,12 @@ func run(args []string, stdout, stderr io.Writer) int {
 	if *seed >= 0 {
 		return one(uint64(*seed), *steps, *log, *shrink, stdout, stderr)
 	}
+	given := false
+	f.Visit(func(f *flag.Flag) { given = given || f.Name == "from" })
+	if !given {
+		*from = sim.NewRange()
+	}
+	fmt.Fprintf(stdout, "repeat this range with -from %d -n %d\n", *from, *n)
 	began := time.Now()
 	all := sim.Seeds{From: *from, N: *n, Until: began.Add(*limit), Workers: *workers}
 	last, failures := began, 0

@@ -16,7 +16,8 @@ func TestCommand(t *testing.T) {
 		code int
 		want string // expression for the output and the errors together
 	}{
-		{"many seeds end with a table", "-n 3 -workers 1", 0, `(?s)^3 seeds in .*node hours.*messages sent`},
+		{"many seeds end with a table", "-from 0 -n 3 -workers 1", 0, `(?s)^repeat this range with -from 0 -n 3\n3 seeds in .*node hours.*messages sent`},
+		{"a range is drawn unless it is given", "-n 0", 0, `(?s)-from [1-9]\d{9,} -n 0.* [1-9]\d{9,}  first seed`},
 		{"one seed ends with its plan and its hash", "-seed 0", 0, `(?s)^h0 is n00.*  0 .*meet at.*run [0-9a-f]{16}\n$`},
 		{"some steps of a plan, and what came of them", "-seed 0 -steps 0 -log", 0, `(?s)meet at h1 h2.*event entered`},
 		{"one large cluster", "-nodes 20", 0, `^20 nodes for 1m0s: .* 5 crashes`},
@@ -40,7 +41,7 @@ func TestCommand(t *testing.T) {
 func TestTotalsAsJSON(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "totals.json")
 	var out strings.Builder
-	if code := run([]string{"-n", "3", "-json", file}, &out, &out); code != 0 {
+	if code := run([]string{"-from", "7", "-n", "3", "-json", file}, &out, &out); code != 0 {
 		t.Fatalf("exit %d: %s", code, out.String())
 	}
 	data, err := os.ReadFile(file)
@@ -56,10 +57,13 @@ func TestTotalsAsJSON(t *testing.T) {
 			t.Errorf("no %q in %s", key, data)
 		}
 	}
+	if totals["first_seed"] != 7 {
+		t.Errorf("got first seed %d, want 7", totals["first_seed"])
+	}
 	if totals["seeds"] != 3 || totals["messages_sent"] == 0 {
 		t.Errorf("%d seeds and %d messages, want 3 and some", totals["seeds"], totals["messages_sent"])
 	}
-	if code := run([]string{"-n", "1", "-json", filepath.Join(file, "x")}, &out, &out); code != 2 {
+	if code := run([]string{"-n", "0", "-json", filepath.Join(file, "x")}, &out, &out); code != 2 {
 		t.Errorf("exit %d though the file cannot be written, want 2", code)
 	}
 }

@@ -92,6 +92,17 @@ func (w *World) Connect(h, to *Host) {
 	w.steer(h, core.LinkOp{Op: core.Dial, Node: to.Node, Addr: to.Addr})
 }
 
+// Displace closes the link that h has to another process with the ID of to, and reports
+// whether there was one.
+func (w *World) Displace(h, to *Host) bool {
+	p := h.peer(to.name)
+	if p == nil || p.link == nil || p.link.ends[1-p.link.side(h)].host == to {
+		return false
+	}
+	w.hangUp(p.link, p.link.side(h), false)
+	return true
+}
+
 // Seeks returns a node that the host's process wants a link to and has none to, though
 // it runs where the process looks for it; empty if there is none.
 func (h *Host) Seeks() string {
@@ -159,11 +170,10 @@ func (w *World) answer(h *Host, attempt uint64) {
 		return
 	}
 	fail := event{at: w.now + w.between(w.Latency), kind: dialEnds, host: h, arg: attempt}
-	to := w.addrs[p.addr]
-	switch {
-	case to == nil || to.dark || to.stalled > 0 || w.isCut(h, to) || w.isCut(to, h):
+	switch to, silent := w.At(h, p.addr); {
+	case silent:
 		fail.at = p.began + int64(w.DialTimeout)
-	case to.process == nil || to.Addr != p.addr:
+	case to == nil:
 		fail.hard = true
 	case to.name != p.name || to == h: // somebody else lives there now
 	case !w.accept(to, h, p):

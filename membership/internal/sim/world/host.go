@@ -63,6 +63,27 @@ func (w *World) Move(h *Host) {
 	w.addrs[h.Addr] = h
 }
 
+// Assign gives a host an address, which may have been that of another. The address
+// that it had before stops answering, as that of a deleted pod does.
+func (w *World) Assign(h *Host, addr string) {
+	if w.addrs[h.Addr] == h {
+		delete(w.addrs, h.Addr)
+	}
+	h.Addr, w.addrs[addr] = addr, h
+}
+
+// At returns the host whose process answers a dial from another at addr. If there is
+// none, silent reports whether the dial times out instead of being refused.
+func (w *World) At(from *Host, addr string) (to *Host, silent bool) {
+	switch to = w.addrs[addr]; {
+	case to == nil || to.dark || to.stalled > 0 || w.isCut(from, to) || w.isCut(to, from):
+		return nil, true
+	case to.process == nil || to.Addr != addr:
+		return nil, false
+	}
+	return to, false
+}
+
 // Moved reports whether the host had another address before.
 func (h *Host) Moved() bool { return strings.HasSuffix(h.Addr, "'") }
 

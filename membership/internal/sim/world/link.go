@@ -35,7 +35,7 @@ func (l *link) side(h *Host) int {
 // send gives a message to the link to a node. Without one it is lost.
 func (w *World) send(h *Host, s *core.Send) {
 	p := h.find(w.names, s.To)
-	if p == nil || p.link == nil {
+	if p == nil || p.link == nil || w.Screen != nil && !w.Screen(h, p.link.ends[1-p.link.side(h)].host, s.Msg) {
 		w.Counts[Unsent]++
 		return
 	}

@@ -44,6 +44,9 @@ type Config struct {
 	// that is done. It may be nil.
 	After func(h *Host, c *Cause, out *core.Output)
 
+	// Screen reports whether a message may pass between two hosts. If it is nil, all may.
+	Screen func(from, to *Host, m core.Message) bool
+
 	// Alarm is called when a time comes that [World.Wake] asked for.
 	Alarm func(arg uint64)
 
