@@ -160,6 +160,10 @@ func (n *Node) StaysOut() bool { return n.Alone() && n.staysOut }
 // One that has no disk knows that after a restart once a member has said so.
 func (n *Node) Out() bool { return n.Alone() && (n.staysOut || n.past.Own.Len() > 0) }
 
+// Sparse reports whether the node links only to its neighbors. A ring that has grown above
+// Config.MeshLimit stays sparse until it shrinks to nine tenths of that.
+func (n *Node) Sparse() bool { return n.around.sparse }
+
 // Entries returns what is known of who is in the ring: an empty map if the node is
 // alone. The caller may keep a Clone.
 func (n *Node) Entries() *merkle.Map[*placement.Entry] { return &n.table.Map }

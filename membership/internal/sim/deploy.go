@@ -122,11 +122,7 @@ func (r *Run) reuse(s Step) {
 // screen discards messages between rings with different names, as package membership
 // does. The foreign node does not state its ring in the handshake, so it gets a link.
 func (r *Run) screen(from, to *world.Host, m core.Message) bool {
-	switch m.(type) {
-	case *core.Probe, *core.Sync, *core.Branches, *core.Broadcast, *core.Have, *core.Want:
-		return r.plan.Hosts[from.Index].Foreign == r.plan.Hosts[to.Index].Foreign
-	}
-	return true
+	return r.plan.Hosts[from.Index].Foreign == r.plan.Hosts[to.Index].Foreign || core.CrossesRings(m)
 }
 
 // scaleDown stops some nodes gracefully. Those that remain must evict them under every
@@ -175,8 +171,7 @@ func (r *Run) isolate(h, other *world.Host, s Step) {
 	others := slices.DeleteFunc(slices.Clone(r.world.Hosts()), func(o *world.Host) bool { return o == h || !o.Running() })
 	r.stop(Manner(s.N)&PowerLoss, others...)
 	n := r.views[h.Index].node
-	members := len(ringOf(n))
-	most := r.plan.Core.Liveness.IsolationBound(members, r.sparse(members))
+	most := r.plan.Core.Liveness.IsolationBound(len(ringOf(n)), n.Sparse())
 	alive := func(o *world.Host) bool { return o.Node != h.Node && r.believer([]*world.Host{h}, o) != nil }
 	if _, in := r.await(most, func() bool { return !slices.ContainsFunc(others, alive) }); !in {
 		r.fail(IsolatedKnows, "%s has reached nobody for %v, and %s is not down", h.Node, most, others[slices.IndexFunc(others, alive)].Node)
@@ -230,17 +225,11 @@ func (r *Run) publish(lag time.Duration) {
 	}
 }
 
-// sparse reports whether a ring of so many members is above the mesh limit.
-func (r *Run) sparse(members int) bool {
-	limit := r.plan.Core.MeshLimit
-	return limit > 0 && members > limit || members > 16
-}
-
 // hurried returns bound if the nodes that miss a member are certain to search in a hurry,
 // and mergesIn otherwise. Nodes without disks do not know whom they miss.
 func (r *Run) hurried(bound time.Duration) time.Duration {
 	for _, h := range r.slots {
-		if h.Disk.None || r.sparse(len(ringOf(r.views[h.Index].node))+1) {
+		if h.Disk.None || r.views[h.Index].node.Sparse() {
 			return mergesIn
 		}
 	}
