@@ -198,7 +198,11 @@ func (n *Node) unwant(now time.Time, id string) {
 	if p == nil || !p.wanted {
 		return
 	}
-	n.det.Unwatch(id)
+	// A neighbor that turned out to be in another ring is still probed, or nobody would
+	// ever declare it down.
+	if !slices.Contains(n.elsewhere, id) {
+		n.det.Unwatch(id)
+	}
 	p.wanted, p.since = false, now
 	n.peers.next = earlier(n.peers.next, now.Add(n.cfg.Period/4))
 	n.peers.forget(id)

@@ -147,6 +147,9 @@ func (n *Node) noteForeign(now time.Time, node, why string, out *Output) {
 func (n *Node) clearForeign(now time.Time, node string, out *Output) {
 	if i := slices.Index(n.elsewhere, node); i >= 0 {
 		n.elsewhere = slices.Delete(n.elsewhere, i, i+1)
+		if p := n.peers.get(node); p == nil || !p.wanted {
+			n.det.Unwatch(node)
+		}
 		if n.around.sparse {
 			n.consider(now, node, out)
 		}

@@ -52,3 +52,16 @@ func TestDeploymentScenarios(t *testing.T) {
 		})
 	}
 }
+
+// In a sparse mesh, a member that appears to be in another ring is replaced as a neighbor. It
+// must still be declared down (I20).
+func TestReusedAddressInSparseMesh(t *testing.T) {
+	s := scenario{slots: 8, step: sim.Step{Do: sim.Reuse, Other: 16, For: time.Second}}
+	for seed := range testenv.Size[uint64](5, 50, 500) {
+		plan := s.plan(seed)
+		plan.Core.MeshLimit = 4
+		if _, failure := sim.Play(plan, nil); failure != nil {
+			t.Error(failure)
+		}
+	}
+}
