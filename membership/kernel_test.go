@@ -80,9 +80,13 @@ func TestGossipSurvivesSmallLimitsAndBadOnEvent(t *testing.T) {
 		if release == nil {
 			release = make(chan struct{})
 		}
-		c.OnEvent = func(transport.Event) { <-release }
-		if c.ID == "n3" {
-			c.OnEvent = func(transport.Event) { panic("injected") }
+		panicked := false
+		c.OnEvent = func(transport.Event) { // blocks on all nodes, or one could inform the others
+			if !panicked {
+				panicked = true
+				panic("injected")
+			}
+			<-release
 		}
 	}}
 	bubble(t, config, 3, func(w *world) {
