@@ -80,8 +80,11 @@ func TestGossipSurvivesSmallLimitsAndBadOnEvent(t *testing.T) {
 		if release == nil {
 			release = make(chan struct{})
 		}
+		if c.ID == "n2" {
+			return // Kill would wait for a blocked OnEvent, long enough for probes to time out
+		}
 		panicked := false
-		c.OnEvent = func(transport.Event) { // blocks on all nodes, or one could inform the others
+		c.OnEvent = func(transport.Event) { // blocks on both survivors, or one could inform the other
 			if !panicked {
 				panicked = true
 				panic("injected")
