@@ -5,9 +5,9 @@ go 1.26.0
 require (
 	github.com/chromedp/cdproto v0.162.1
 	github.com/chromedp/chromedp v0.24.8
-	github.com/clusterluck/clusterluck v0.0.0-20261225231936-012916d037da
-	github.com/clusterluck/clusterluck/membership v0.0.0-20261225231936-012916d037da
-	github.com/clusterluck/clusterluck/transport v0.0.0-20261225231936-012916d037da
+	github.com/clusterluck/clusterluck v0.0.0-20261226005617-9bf8e7b20276
+	github.com/clusterluck/clusterluck/membership v0.0.0-20261226005617-9bf8e7b20276
+	github.com/clusterluck/clusterluck/transport v0.0.0-20261226005617-9bf8e7b20276
 	github.com/mattn/go-runewidth v0.0.33
 	github.com/peterh/liner v1.2.3
 	github.com/prometheus/client_golang v1.25.0
