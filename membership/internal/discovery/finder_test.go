@@ -26,12 +26,6 @@ type names struct {
 	busy    int // that are under way
 }
 
-func (n *names) set(name string, values ...string) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.records[name] = values
-}
-
 func (n *names) underWay() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
