@@ -155,7 +155,9 @@ func (g *gossip) carryOut(now time.Time) {
 		}
 		g.publish()
 		for _, e := range out.Events {
-			g.events.add(now, e)
+			if !g.aboutFormerMember(e) {
+				g.events.add(now, e)
+			}
 		}
 		for _, d := range out.Done {
 			if done, ok := g.waits[d.Ticket]; ok {
@@ -169,6 +171,17 @@ func (g *gossip) carryOut(now time.Time) {
 	}
 	g.trackContact()
 	g.arm(now)
+}
+
+// aboutFormerMember reports whether e announces the absence of a node that has left the
+// ring or was removed. Its liveness record outlives its membership, and is still gossiped.
+func (g *gossip) aboutFormerMember(e core.Event) bool {
+	if e.Kind != core.Departed && e.Kind != core.Down {
+		return false
+	}
+	v := g.view.Load()
+	_, known := v.entries.Get(e.Node)
+	return known && !v.has(e.Node)
 }
 
 // askLease has the program say whether it holds the lease, and tells the core.

@@ -175,3 +175,27 @@ func TestClosedNodesStartAgain(t *testing.T) {
 		}
 	})
 }
+
+// Stopped and Down mean that the node is still in the ring.
+func TestFormerMemberIsNotReportedStoppedOrDown(t *testing.T) {
+	ring(t, 4, func(w *world) {
+		_, err := w.Node("n3").Leave(w.Context())
+		w.ok("leave", err)
+		w.Kill("n4")
+		pass(time.Minute)
+		w.ok("remove", w.Node("n1").Remove(w.Context(), "n4"))
+		pass(time.Second)
+		w.Add("n5")
+		w.meet("n5", "n1")
+		pass(time.Minute)
+		for id, want := range map[string]string{"n1": "down n4;", "n2": "down n4;", "n5": ""} {
+			got := ""
+			for _, e := range events(w.Node(id), membership.Stopped, membership.Down) {
+				got += string(e.Kind) + " " + e.Node + ";"
+			}
+			if got != want {
+				t.Errorf("%s emitted %q, want %q", id, got, want)
+			}
+		}
+	})
+}
