@@ -16,6 +16,7 @@ require (
 
 require (
 	github.com/clusterluck/clusterluck/membership v0.0.0
+	github.com/clusterluck/clusterluck/observe v0.0.0
 	github.com/clusterluck/clusterluck/transport v0.0.0
 	github.com/dgryski/go-jump v0.0.0-20211018200510-ba001c3ffce0 // indirect
 	golang.org/x/sys v0.51.0 // indirect
@@ -26,3 +27,5 @@ replace github.com/clusterluck/clusterluck => ..
 replace github.com/clusterluck/clusterluck/transport => ../transport
 
 replace github.com/clusterluck/clusterluck/membership => ../membership
+
+replace github.com/clusterluck/clusterluck/observe => ../observe

@@ -12,11 +12,15 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/metrics"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/settings"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clusterhttp"
+	"github.com/clusterluck/clusterluck/observe"
 )
 
 const (
@@ -117,9 +121,14 @@ func (w *web) start(c *membership.Cluster, log *slog.Logger) (err error) {
 	if w == nil {
 		return nil
 	}
+	metrics := prometheus.NewRegistry()
+	metrics.MustRegister(
+		observe.NewCollectorWithProbe(c, func(ctx context.Context) error { return w.page.Ready(ctx) }),
+		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
+	)
 	w.page, err = clusterhttp.New(c, clusterhttp.Config{
 		Token: w.token, LoopbackOnly: w.token == "",
-		Metrics: metrics.Handler(c, func(ctx context.Context) error { return w.page.Ready(ctx) }),
+		Metrics: promhttp.HandlerFor(metrics, promhttp.HandlerOpts{MaxRequestsInFlight: 4}),
 	})
 	if err != nil {
 		w.close()

@@ -42,7 +42,7 @@ func ruleOf(dir string) (packageRule, bool) {
 	}
 	// The libraries list each of their packages, so that a new one is placed
 	// in the picture by hand. The commands and programs are trees.
-	lib := below(dir, "hashring") || below(dir, "vectorclock") || below(dir, "transport") || below(dir, "membership")
+	lib := below(dir, "hashring") || below(dir, "vectorclock") || below(dir, "transport") || below(dir, "membership") || below(dir, "observe")
 	return best, best.dir != "" && (!lib || best.dir == dir)
 }
 

@@ -41,10 +41,17 @@ var modules = []module{
 		},
 	},
 	{dir: "membership", goLine: "1.26", work: true, released: true, siblings: []string{".", "transport"}, direct: []string{"github.com/zeebo/xxh3"}},
+	{
+		dir: "observe", goLine: "1.26", work: true, released: true, siblings: []string{".", "transport", "membership"},
+		direct: []string{
+			"github.com/prometheus/client_golang",
+			"go.opentelemetry.io/otel", "go.opentelemetry.io/otel/sdk", "go.opentelemetry.io/otel/trace",
+		},
+	},
 	{dir: "cmd/ringbench", goLine: "1.26", work: true, released: true, siblings: []string{"."}},
-	{dir: "cmd/clusterluck", goLine: "1.26", work: true, released: true, siblings: []string{".", "transport", "membership"}},
+	{dir: "cmd/clusterluck", goLine: "1.26", work: true, released: true, siblings: []string{".", "transport", "membership", "observe"}},
 	{dir: "fuzz", goLine: "1.26", work: true, siblings: []string{".", "transport", "membership"}},
-	{dir: "examples", goLine: "1.26", work: true, siblings: []string{".", "transport", "membership"}},
+	{dir: "examples", goLine: "1.26", work: true, siblings: []string{".", "transport", "membership", "observe"}},
 	{dir: "bench", goLine: "1.26", siblings: []string{".", "transport", "membership"}},
 	{dir: "tools", goLine: "1.26", siblings: []string{}},
 }
@@ -123,9 +130,14 @@ var packageRules = []packageRule{
 	{dir: "membership/internal/sim/cmd", may: []string{"membership/internal/sim"}, external: []string{}},
 	{dir: "membership/internal/sim/world", may: []string{"membership/internal/core", "membership/internal/liveness"}, external: []string{}},
 
+	{
+		dir: "observe", may: []string{"membership", "membership/clusterhttp", "transport", "transport/genserver"},
+		testMay: []string{"membership/clustertest"},
+	},
+
 	{dir: "cmd/ringbench", may: []string{"cmd/ringbench/...", "internal/buildinfo", "internal/fsync", "hashring", "vectorclock"}},
 	{
-		dir: "cmd/clusterluck", may: []string{"cmd/clusterluck/...", "internal/buildinfo", "internal/fsync", "membership", "membership/clusterhttp", "transport", "transport/genserver", "transport/wire", "hashring", "vectorclock"},
+		dir: "cmd/clusterluck", may: []string{"cmd/clusterluck/...", "internal/buildinfo", "internal/fsync", "membership", "membership/clusterhttp", "observe", "transport", "transport/genserver", "transport/wire", "hashring", "vectorclock"},
 		testMay: []string{"transport/transporttest"},
 	},
 	{dir: "fuzz", may: everyExported("fuzz/...")},
@@ -154,6 +166,6 @@ func everyExported(own string) []string {
 	return []string{
 		own, "hashring", "vectorclock", "vectorclock/vectorclocktest",
 		"transport", "transport/wire", "transport/genserver", "transport/transporttest",
-		"membership", "membership/clusterhttp", "membership/clustertest",
+		"membership", "membership/clusterhttp", "membership/clustertest", "observe",
 	}
 }

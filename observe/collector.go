@@ -1,0 +1,229 @@
+package observe
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/clusterhttp"
+	"github.com/clusterluck/clusterluck/transport/genserver"
+)
+
+// NewCollector returns a collector of the metrics of the node c: its ring, its connections
+// and its servers. A scrape costs O(ring points + servers), and waits for up to 800 ms
+// while the members have different rings.
+//
+// The gauge clusterluck_ready follows the rules of [clusterhttp.Handler.Ready]. To make it
+// reflect [clusterhttp.Handler.Drain] or a probe of your own, use [NewCollectorWithProbe].
+//
+// To register several nodes in one registry, give each a constant label with
+// [prometheus.WrapRegistererWith].
+func NewCollector(c *membership.Cluster) prometheus.Collector {
+	probes, err := clusterhttp.New(c, clusterhttp.Config{LoopbackOnly: true}) // never served
+	if err != nil {
+		return invalidCollector(err)
+	}
+	return NewCollectorWithProbe(c, probes.Ready)
+}
+
+// NewCollectorWithProbe is like [NewCollector], but clusterluck_ready is 1 if ready returns
+// nil. Each scrape calls ready, which must be safe for concurrent use and should return
+// once its context is done. A nil ready selects the probe of NewCollector.
+func NewCollectorWithProbe(c *membership.Cluster, ready func(context.Context) error) prometheus.Collector {
+	if c == nil || ready == nil {
+		return NewCollector(c)
+	}
+	x := &collector{cluster: c, ready: ready, totals: make(map[string]serverCounts)}
+	// The node's own servers keep their labels, however many the program starts.
+	x.serverLabels.admit("gossip", maxServers)
+	x.serverLabels.admit(membership.EndpointName, maxServers)
+	return x
+}
+
+// invalidCollector returns a collector whose registration fails with err.
+func invalidCollector(err error) prometheus.Collector {
+	return prometheus.CollectorFunc(func(to chan<- prometheus.Metric) {
+		to <- prometheus.NewInvalidMetric(prometheus.NewInvalidDesc(err), err)
+	})
+}
+
+// probeTimeout limits each of the two waits of a scrape.
+const probeTimeout = 400 * time.Millisecond
+
+// A metric describes one metric family.
+type metric struct {
+	desc *prometheus.Desc
+	kind prometheus.ValueType
+}
+
+func gauge(name, help string, labels ...string) metric {
+	return metric{prometheus.NewDesc("clusterluck_"+name, help, labels, nil), prometheus.GaugeValue}
+}
+
+func counter(name, help string, labels ...string) metric {
+	return metric{prometheus.NewDesc("clusterluck_"+name+"_total", help, labels, nil), prometheus.CounterValue}
+}
+
+// No metric has a series per member: a ring may have thousands, and all are scraped.
+var (
+	mMembers = gauge("members", "Number of ring members, by status as seen by this node.", "status")
+	mAgree   = gauge("views_agree", "1 if all live members have the same ring.")
+	mReady   = gauge("ready", "1 if the node is ready for traffic, as reported by /readyz.")
+	mShare   = gauge("owned_ratio", "Fraction of the key space that this node owns.")
+
+	mLinks      = gauge("connections", "Open connections to other nodes and to admin or observer clients.")
+	mLinksUp    = counter("connections_opened", "Inbound and outbound connections opened.")
+	mLinksDown  = counter("connections_closed", "Connections closed, by reason.", "reason")
+	mDials      = counter("dials_failed", "Failed connection attempts, by reason.", "reason")
+	mRefused    = counter("peers_refused", "Peers rejected, by reason.", "reason")
+	mThrottled  = counter("peers_throttled", "Connections closed before the handshake because of earlier failures from the same address.")
+	mDropped    = counter("casts_dropped", "Outgoing casts dropped, by reason.", "reason")
+	mLost       = counter("casts_lost", "Incoming casts lost on this node, by reason.", "reason")
+	mQueued     = gauge("queued_casts", "Casts queued for a connection.")
+	mQueueBytes = gauge("queued_bytes", "Total size in bytes of the casts queued for a connection.")
+	mCalls      = gauge("calls_in_flight", "Calls awaiting a reply.")
+
+	mWaiting = gauge("server_mailbox_messages", "Messages queued in a GenServer's mailbox.", "server")
+	mHandled = counter("server_handled", "Messages handled by a GenServer.", "server")
+	mFailed  = counter("server_failed", "Messages whose handler returned an error.", "server")
+	mUnrun   = counter("server_lost", "Messages discarded without running a handler.", "server")
+	mCrashes = counter("server_crashes", "Crashes of a GenServer.", "server")
+)
+
+var metrics = [...]metric{
+	mMembers, mAgree, mReady, mShare, mLinks, mLinksUp, mLinksDown, mDials, mRefused, mThrottled, mDropped, mLost,
+	mQueued, mQueueBytes, mCalls, mWaiting, mHandled, mFailed, mUnrun, mCrashes,
+}
+
+// A collector reads the node when it is scraped.
+type collector struct {
+	cluster                    *membership.Cluster
+	ready                      func(context.Context) error
+	serverLabels, reasonLabels labelSet
+
+	mu     sync.Mutex
+	last   map[string]serverCounts // by server name, as of the previous scrape
+	totals map[string]serverCounts // by label
+}
+
+// Describe implements [prometheus.Collector].
+func (c *collector) Describe(to chan<- *prometheus.Desc) {
+	for _, m := range metrics {
+		to <- m.desc
+	}
+}
+
+// Collect implements [prometheus.Collector].
+func (c *collector) Collect(to chan<- prometheus.Metric) {
+	put := func(m metric, value float64, labels ...string) {
+		to <- prometheus.MustNewConstMetric(m.desc, m.kind, value, labels...)
+	}
+	c.ring(put)
+	c.links(put)
+	c.servers(put)
+}
+
+type putter func(m metric, value float64, labels ...string)
+
+func (c *collector) ring(put putter) {
+	count := map[membership.Status]int{
+		membership.StatusAlive: 0, membership.StatusSuspect: 0, membership.StatusDown: 0, membership.StatusStopped: 0, membership.StatusUnheard: 0,
+	}
+	for _, m := range c.cluster.Members() {
+		count[m.Status]++
+	}
+	for status, n := range count {
+		put(mMembers, float64(n), string(status))
+	}
+	put(mAgree, probe(c.cluster.WaitConverged))
+	put(mReady, probe(c.ready))
+	share := 0.0
+	for _, s := range c.cluster.Ring().Ownership() {
+		if s.ID == c.cluster.ID() {
+			share = s.Fraction
+		}
+	}
+	put(mShare, share)
+}
+
+func (c *collector) links(put putter) {
+	stats := c.cluster.Kernel().Stats()
+	put(mLinks, float64(stats.Links))
+	put(mLinksUp, float64(stats.LinksUp))
+	put(mThrottled, float64(stats.Throttled))
+	put(mQueued, float64(stats.QueuedCasts))
+	put(mQueueBytes, float64(stats.QueuedBytes))
+	put(mCalls, float64(stats.CallsInFlight))
+	for _, by := range []struct {
+		metric
+		counts map[string]uint64
+	}{
+		{mLinksDown, stats.LinksDown}, {mDials, stats.DialsFailed}, {mRefused, stats.Refused},
+		{mDropped, stats.Dropped}, {mLost, stats.Lost},
+	} {
+		sums := map[string]uint64{other: 0} // so that the family exists before its first event
+		for reason, n := range by.counts {
+			sums[c.reasonLabels.admit(reason, maxReasons)] += n
+		}
+		for reason, n := range sums {
+			put(by.metric, float64(n), reason)
+		}
+	}
+}
+
+// servers reports the servers by label. Servers that share a label start and stop, so the
+// sum of their counters can fall, which Prometheus would read as a reset followed by a
+// burst. Each scrape therefore adds the increments to running totals.
+func (c *collector) servers(put putter) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	k := c.cluster.Kernel()
+	current, waiting := make(map[string]serverCounts, len(c.last)), make(map[string]int)
+	for _, name := range k.Names() {
+		s, ok := genserver.StatsOf(k, name)
+		if !ok {
+			continue
+		}
+		label := c.serverLabels.admit(genserver.Label(name), maxServers)
+		counts := serverCounts{s.Handled, s.Failed, s.Overloads + s.Dropped + s.Expired + s.Unhandled, s.Crashes}
+		current[name] = counts
+		waiting[label] += s.Waiting
+		c.totals[label] = c.totals[label].add(c.last[name], counts)
+	}
+	c.last = current
+	for label, total := range c.totals {
+		put(mWaiting, float64(waiting[label]), label)
+		for i, m := range [...]metric{mHandled, mFailed, mUnrun, mCrashes} {
+			put(m, float64(total[i]), label)
+		}
+	}
+}
+
+// serverCounts holds the counts of handled, failed and lost messages, and of crashes.
+type serverCounts [4]uint64
+
+// add returns s plus the increase from before to after.
+func (s serverCounts) add(before, after serverCounts) serverCounts {
+	for i := range s {
+		if after[i] < before[i] { // a new server has taken the name
+			return s.add(serverCounts{}, after)
+		}
+	}
+	for i := range s {
+		s[i] += after[i] - before[i]
+	}
+	return s
+}
+
+// probe returns 1 if check succeeds in time, and otherwise 0.
+func probe(check func(context.Context) error) float64 {
+	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
+	defer cancel()
+	if check(ctx) != nil {
+		return 0
+	}
+	return 1
+}

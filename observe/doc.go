@@ -1,0 +1,29 @@
+// Package observe exports the metrics of a node to Prometheus, and traces its calls and
+// casts with OpenTelemetry. It is a module of its own, so a program that does not import
+// it requires neither library.
+//
+//	latency := observe.NewLatency()
+//	config.Interceptors = []transport.Interceptor{observe.Tracing(nil), latency.Interceptor()}
+//	node, err := membership.Start(ctx, config)
+//	if err != nil {
+//		return err
+//	}
+//	prometheus.MustRegister(observe.NewCollector(node), latency)
+//
+// [NewCollector] provides the metrics that "clusterluck serve" exports and that
+// deploy/alerts.yaml uses. Everything in this package is safe for concurrent use.
+//
+// # Cardinality
+//
+// Programs and peers choose server names, event names and error codes freely, so each
+// collector and interceptor admits only the first distinct values that it sees:
+//
+//	server  100; all servers named "$kind/key" count as "$kind"
+//	event   32 per server
+//	code    32, in addition to the codes of package transport
+//	reason  100
+//
+// Any further value is reported as "_OTHER", as is one that exceeds 255 bytes or is not
+// valid UTF-8. An admitted value is never evicted. Incoming and outgoing requests have
+// separate limits on servers and events.
+package observe
