@@ -6,7 +6,7 @@ require (
 	github.com/chromedp/cdproto v0.162.1
 	github.com/chromedp/chromedp v0.24.8
 	github.com/clusterluck/clusterluck v0.0.0-20261226005617-9bf8e7b20276
-	github.com/clusterluck/clusterluck/membership v0.0.0-20261226005617-9bf8e7b20276
+	github.com/clusterluck/clusterluck/membership v0.0.0-20261226010547-6d870bda2cf4
 	github.com/clusterluck/clusterluck/transport v0.0.0-20261226005617-9bf8e7b20276
 	github.com/mattn/go-runewidth v0.0.33
 	github.com/peterh/liner v1.2.3
@@ -21,7 +21,7 @@ require (
 	github.com/beorn7/perks v1.0.1 // indirect
 	github.com/cespare/xxhash/v2 v2.3.0 // indirect
 	github.com/clipperhouse/uax29/v2 v2.7.0 // indirect
-	github.com/clusterluck/clusterluck/observe v0.0.0
+	github.com/clusterluck/clusterluck/observe v0.0.0-20261226010547-6d870bda2cf4
 	github.com/dgryski/go-jump v0.0.0-20211018200510-ba001c3ffce0 // indirect
 	github.com/flynn/noise v1.1.0 // indirect
 	github.com/fxamacker/cbor/v2 v2.10.0 // indirect
@@ -36,4 +36,14 @@ require (
 	github.com/zeebo/xxh3 v1.2.1 // indirect
 	golang.org/x/crypto v0.62.0 // indirect
 	google.golang.org/protobuf v1.36.12 // indirect
+)
+
+require (
+	github.com/go-logr/logr v1.4.4 // indirect
+	github.com/go-logr/stdr v1.2.2 // indirect
+	go.opentelemetry.io/auto/sdk v1.2.2 // indirect
+	go.opentelemetry.io/otel v1.48.0 // indirect
+	go.opentelemetry.io/otel/log v1.48.0 // indirect
+	go.opentelemetry.io/otel/metric v1.48.0 // indirect
+	go.opentelemetry.io/otel/trace v1.48.0 // indirect
 )
