@@ -17,7 +17,7 @@ import (
 
 const (
 	beat        = 10 * time.Second      // between keep-alive comments on an idle stream
-	writeTime   = 10 * time.Second      // the deadline of one write
+	writeTime   = 10 * time.Second      // the least time that one write may take
 	collectTime = 20 * time.Millisecond // spent collecting a history; the next request gets the rest
 )
 
@@ -50,7 +50,8 @@ func (h *Handler) events(w http.ResponseWriter, r *http.Request) {
 	defer alive.Stop()
 	text := "retry: 500\n\n"
 	for {
-		_ = out.SetWriteDeadline(time.Now().Add(writeTime)) // a recorder in a test has none
+		// HTTP/2 resets even an idle stream at its deadline, so that must outlast the next beat.
+		_ = out.SetWriteDeadline(time.Now().Add(beat + writeTime)) // a recorder in a test has none
 		if _, err := w.Write([]byte(text)); err != nil || out.Flush() != nil {
 			return
 		}
