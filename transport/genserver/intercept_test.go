@@ -106,6 +106,10 @@ func TestInterceptorsSeeFinalResultOnce(t *testing.T) {
 		{"Async reply", async(slowly(succeeds)), nil, 0},
 		{"Async error", async(slowly(fails)), errDatabase, 1},
 		{"Async panic", async(slowly(panics)), transport.ErrCrashed, 1},
+		{"error before Async returns", func(ctx context.Context, from genserver.From, _ any) (any, error) {
+			async(func(context.Context, genserver.From, any) (any, error) { time.Sleep(2 * workTime); return succeeds() })(ctx, from, nil)
+			return slowly(fails)(ctx, from, nil)
+		}, errDatabase, 1},
 	} {
 		for _, isCall := range []bool{true, false} {
 			t.Run(fmt.Sprintf("%s/call=%t", tt.name, isCall), func(t *testing.T) {
