@@ -169,12 +169,13 @@ func (e *env) judge(path string, format cli.Format) error {
 		e.note("%v", v)
 	}
 	if count > 0 {
-		return fmt.Errorf("found %d violations of %d invariants; the times above are relative to the start of the run", count, promises(found))
+		return fmt.Errorf("found %s of %s; the times above are relative to the start of the run",
+			cli.Count(count, "violation"), cli.Count(promises(found), "invariant"))
 	}
 	return nil
 }
 
-// promises returns how many were broken.
+// promises returns the number of distinct invariants that were violated.
 func promises(found []history.Violation) int {
 	broken := make(map[history.Promise]bool)
 	for _, v := range found {

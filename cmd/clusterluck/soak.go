@@ -19,11 +19,13 @@ func newSoakCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "soak",
 		Short: "repeatedly kill nodes under load, and check for lost writes and leaks",
-		Long: `soak runs nodes in separate processes. Clients increment a durable counter on each node while soak
-kills and restarts the nodes one at a time. It exits 1 if a node loses an acknowledged increment,
-applies one that was never sent, exits unexpectedly, returns the reply to a different call, or
-reports a lower total than before. It also fails if memory use in the last minute exceeds 1.1
-times the use in the second minute.
+		Long: `soak runs nodes in separate processes, and kills and restarts them one at a time. Meanwhile,
+clients increment a durable counter on each node. soak exits 1 if:
+
+  - an acknowledged increment is lost, or an increment is applied without a request;
+  - a reply is wrong: it belongs to another call, or reports a lower total than before;
+  - a node exits unexpectedly;
+  - memory use in the last minute is more than 10% higher than in the second minute.
 
 Use soak to find memory growth over long runs. For faults other than kills, see chaos.`,
 		Example: "  clusterluck soak\n  clusterluck soak --for 30s",
@@ -71,7 +73,7 @@ func (e *env) soak(ctx context.Context, c soak.Config, format cli.Format) error 
 }
 
 func tellReport(w io.Writer, nodes int, took time.Duration, r soak.Report) error {
-	_, err := fmt.Fprintf(w, "%d nodes for %v: %d killed, %d increments acknowledged, %d lost, %d wrong answers; %d unanswered, %d refused\n",
+	_, err := fmt.Fprintf(w, "%d nodes for %v: %d killed, %d increments acknowledged, %d lost, %d wrong replies; %d unanswered, %d refused\n",
 		nodes, took, r.Kills, r.Acknowledged, r.Lost, r.Wrong, r.Unanswered, r.Refused)
 	if r.RSSEarly > 0 && err == nil {
 		_, err = fmt.Fprintf(w, "memory per node: %.1f MiB in the second minute, %.1f MiB in the last\n",
@@ -80,7 +82,7 @@ func tellReport(w io.Writer, nodes int, took time.Duration, r soak.Report) error
 	return err
 }
 
-// tellSoak says now and then that it goes on.
+// tellSoak prints progress every 15 seconds.
 func (e *env) tellSoak(run *soak.Run, began time.Time, done <-chan struct{}) {
 	t := time.NewTicker(15 * time.Second)
 	defer t.Stop()
@@ -88,7 +90,7 @@ func (e *env) tellSoak(run *soak.Run, began time.Time, done <-chan struct{}) {
 		select {
 		case <-t.C:
 			r := run.Now()
-			e.note("%v of %v: %d killed, %d increments acknowledged, %d unanswered, %d wrong answers",
+			e.note("%v of %v: %d killed, %d increments acknowledged, %d unanswered, %d wrong replies",
 				time.Since(began).Round(time.Second), run.For, r.Kills, r.Acknowledged, r.Unanswered, r.Wrong)
 		case <-done:
 			return

@@ -19,7 +19,7 @@ import (
 func TestSoakOfSomeSeconds(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	stdout, stderr, code := command(t, "", "soak", "--nodes", "3", "--for", testenv.Size("2s", "4s", "4s"), "--every", "1500ms")
-	if code != 0 || !strings.Contains(stdout, " 0 lost, 0 wrong answers") || strings.Contains(stdout, ": 0 killed, ") {
+	if code != 0 || !strings.Contains(stdout, " 0 lost, 0 wrong replies") || strings.Contains(stdout, ": 0 killed, ") {
 		t.Errorf("exits %d and says %s%s", code, stdout, stderr)
 	}
 }

@@ -289,9 +289,9 @@ func compareWords(res *compare.Result) []string {
 			plural(len(res.Rows), "row"), better, worse, change(&largest), largest.Config, largest.Metric))
 	case rest == 0:
 	case len(words) > 0:
-		words = append(words, fmt.Sprintf("No other significant differences in %s, of which %d are timings.", plural(rest, "row"), times-blind))
+		words = append(words, fmt.Sprintf("No other significant differences in %s, including %s.", plural(rest, "row"), plural(times-blind, "timing")))
 	default:
-		words = append(words, fmt.Sprintf("No significant differences in %s, of which %d are timings. All changes are within measurement noise.", plural(rest, "row"), times))
+		words = append(words, fmt.Sprintf("No significant differences in %s, including %s. All changes are within measurement noise.", plural(rest, "row"), plural(times, "timing")))
 	}
 	if len(words) > 1 {
 		words = []string{strings.Join(words, " ")}

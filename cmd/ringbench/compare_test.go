@@ -63,12 +63,12 @@ func TestCompareThatJudgedNothing(t *testing.T) {
 		code        int
 		says, warns string
 	}{
-		{"all busy", "busy.json", 1, "26 of 26 times could not be judged. No other significant differences in 70 rows, of which 0 are timings.", "none of 26 times could be judged"},
-		{"some busy", "partly.json", 0, "1 of 26 times could not be judged. No other significant differences in 95 rows, of which 25 are timings.", "--fail-on 5%: 1 of 26 times could not be judged"},
+		{"all busy", "busy.json", 1, "26 of 26 times could not be judged. No other significant differences in 70 rows, including 0 timings.", "none of 26 times could be judged"},
+		{"some busy", "partly.json", 0, "1 of 26 times could not be judged. No other significant differences in 95 rows, including 25 timings.", "--fail-on 5%: 1 of 26 times could not be judged"},
 		{"some busy, one worse", "slower.json", 8, "1 of 26 times could not be judged. Of 96 rows, 0 are better and 1 worse.", "jump nodes=10 lookup"},
 		{"lookups of other keys", "keys.json", 0, "8 of 26 times could not be judged.", "8 of 26 times"},
 		{"all busy, exact numbers worse", "exact.json", 8, "26 of 26 times could not be judged. Of 96 rows, 0 are better and 6 worse.", "6 rows worse"},
-		{"the same file", "result_a.json", 0, "No significant differences in 96 rows, of which 26 are timings.", ""},
+		{"the same file", "result_a.json", 0, "No significant differences in 96 rows, including 26 timings.", ""},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -132,7 +132,7 @@ func TestCompareDoesNotJudgeMovedKeys(t *testing.T) {
 	text := strings.Join(strings.Fields(stdout), " ")
 	for _, want := range []string{
 		"moved-add 0.29 1.00 +241.4 % exact ~ (1.00 is perfect, less is not better)",
-		"6 exact numbers changed but cannot be judged better or worse. No other significant differences in 90 rows, of which 26 are timings.",
+		"6 exact numbers changed but cannot be judged better or worse. No other significant differences in 90 rows, including 26 timings.",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("it does not say %q:\n%s", want, stdout)

@@ -285,12 +285,12 @@ func checkText(p *plan.Plan, c *plan.Check) string {
 	}
 	verdict := "agrees"
 	if c.Bound >= max(c.Exact, 1-c.Exact) {
-		return fmt.Sprintf("exact %s; too few keys to compare", percent(c.Exact))
+		return fmt.Sprintf("expected %s; too few keys to check against it", percent(c.Exact))
 	}
 	if !c.Agrees {
 		verdict = "DISAGREES: the keys are not a uniform sample"
 	}
-	return fmt.Sprintf("exact %s +- %s sampling error: %s", percent(c.Exact), percent(c.Bound), verdict)
+	return fmt.Sprintf("expected %s +- %s sampling error: %s", percent(c.Exact), percent(c.Bound), verdict)
 }
 
 // planVerdict says in words what follows.

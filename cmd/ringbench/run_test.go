@@ -256,7 +256,7 @@ func TestTune(t *testing.T) {
 		}
 	}
 	stdout, stderr := expect(t, 8, "tune --nodes 6 --peak 1.0001 --keys uuid:n=300 --time 1ms --patience 0s --probes 1 --max-points 16")
-	if !strings.Contains(stdout, "too few or too skewed") || !strings.Contains(stderr, "no setting reaches a peak of 1.0001") {
+	if !strings.Contains(stdout, "too few or too skewed") || !strings.Contains(stderr, "no tested setting keeps the peak load at or below 1.0001") {
 		t.Errorf("stdout %s\nstderr %s", stdout, stderr)
 	}
 }

@@ -205,7 +205,7 @@ func (e *env) tune(ctx context.Context, t *tuneCommand) error {
 		err = e.printTune(t, rep)
 	}
 	if err == nil && rep.Best == nil {
-		return cli.BudgetFailed("no setting reaches a peak of %v", t.peak)
+		return cli.BudgetFailed("no tested setting keeps the peak load at or below %v", t.peak)
 	}
 	return err
 }

@@ -119,7 +119,7 @@ func (h *Host) Do(f func()) {
 // Dial connects to an address, as a process on the host would.
 func (h *Host) Dial(ctx context.Context, addr string) (net.Conn, error) { return h.dial(ctx, addr) }
 
-var errNoListener = errors.New("this host has no listener")
+var errNoListener = errors.New("a simulated host can only dial, not listen")
 
 // Listen returns an error: it makes the host a network that a kernel can dial with.
 func (h *Host) Listen(string) (net.Listener, error) { return nil, errNoListener }

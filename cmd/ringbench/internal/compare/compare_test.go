@@ -152,8 +152,8 @@ func TestNotes(t *testing.T) {
 		{"other keys", func(a, b *result.File) { b.Keys.Digest = "e" }, "different keys"},
 		{"another processor", func(a, b *result.File) { b.Machine.CPU = "other" }, "different CPUs (test; other)"},
 		{"another speed", func(a, b *result.File) { b.Reference.Best = 1.8 }, "ran +20.0 % slower"},
-		{"rows of one file", func(a, b *result.File) { a.Rows = append(a.Rows, timed("build", 1)) }, "1 rows are in the old file only"},
-		{"few samples", func(a, b *result.File) { b.Rows[0].Samples = b.Rows[0].Samples[:1] }, "1 timings have too few samples for any difference to be significant: run with a larger --count"},
+		{"rows of one file", func(a, b *result.File) { a.Rows = append(a.Rows, timed("build", 1)) }, "Rows that are only in the old file: 1."},
+		{"few samples", func(a, b *result.File) { b.Rows[0].Samples = b.Rows[0].Samples[:1] }, "Timings with too few samples for any difference to be significant: 1. Run with a larger --count"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -64,7 +64,7 @@ func (c *comparer) unmatched() {
 			}
 		}
 		if n > 0 {
-			c.note("%d rows are in the %s file only.", n, side.name)
+			c.note("Rows that are only in the %s file: %d.", side.name, n)
 		}
 	}
 }
@@ -88,6 +88,6 @@ func (c *comparer) power(tested []int) {
 		}
 	}
 	if few > 0 {
-		c.note("%d timings have too few samples for any difference to be significant: run with a larger --count.", few)
+		c.note("Timings with too few samples for any difference to be significant: %d. Run with a larger --count.", few)
 	}
 }
