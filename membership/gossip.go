@@ -304,7 +304,7 @@ func (g *gossip) encode(bodies [][]byte, m core.Message) [][]byte {
 }
 
 // repeated returns the length of what each part of a message has again: the sender's own entry,
-// and the marks of its ring.
+// and its ring IDs.
 func repeated(m core.Message) int {
 	const ringIDLen = 9 // in CBOR
 	switch m := m.(type) {

@@ -13,7 +13,7 @@ type check struct {
 var checks = []check{
 	{name: "simulation", what: "Simulated clusters keep their invariants under crashes, disk loss and partitions",
 		command: "go run ./membership/internal/sim/cmd -n 48000 -for 3h -json /dev/stdout",
-		shown:   "first seed, seeds, node hours, messages sent, crashes, restarts, partitions, one way cuts, full disks, twins, operations, violations"},
+		shown:   "first seed, seeds, node hours, messages sent, crashes, restarts, partitions, one way cuts, full disks, duplicate processes, operations, violations"},
 	{name: "search", what: "No explored interleaving of a three-node model violates the membership rules",
 		command: "go test -count=1 -v -timeout 3h -run RulesHold ./membership/internal/exhaust -long"},
 	{name: "nodes", what: "In-process clusters converge after faults, and keep every confirmed change",

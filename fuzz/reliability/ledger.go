@@ -69,8 +69,8 @@ This page records the latest long run of each check. ` + "`go run ./fuzz/reliabi
 ` + "`-only NAME`" + ` updates one row. A single violation marks a row as failed. [The CI tiers](docs/testing.md#tiers) run shorter versions of
 these checks, except for sabotage and the [mutation tests](docs/testing.md#testing-the-tests).
 
-In the counts, a twin is a second process with a member's ID, and an invented increment is one recorded without a request. Memory is
-in bytes per node, early and late in the run.
+In the counts, a duplicate process has the ID of a running member, and an invented increment is one recorded without a request. Memory
+is in bytes per node, early and late in the run.
 
 | check | claim | counts | commit |
 |---|---|---|---|

@@ -51,7 +51,7 @@ func (n *Node) found(now time.Time, out *Output, then func(time.Time, error, *Ou
 }
 
 // begin writes the first entry that a node has of itself in a ring: in one that has
-// marks, or in a new one. The marks are saved with it: a node that came back with the
+// ring IDs, or in a new one. The ring IDs are saved with it: a node that came back with the
 // entry alone would be in a ring that nobody else is in.
 func (n *Node) begin(now time.Time, name string, ringIDs []*placement.Entry, o operation, out *Output, then func(time.Time, error, *Output)) {
 	n.ring.Name = cmp.Or(n.ring.Name, name, DefaultRing)

@@ -74,7 +74,7 @@ func (n *Node) foreign(name string) bool {
 	return n.ring.Name != "" && name != "" && name != n.ring.Name
 }
 
-// foundation returns the operations that a ring begins with: its mark, and how its
+// foundation returns the operations that a ring begins with: its ring ID, and how its
 // entries are to be read.
 func (n *Node) foundation() []operation {
 	return []operation{
@@ -94,7 +94,7 @@ func ringIDsOf(t *placement.Table) (ringIDs []*placement.Entry) {
 	return ringIDs
 }
 
-// with returns the identity with further marks.
+// with returns the identity with further ring IDs.
 func (i Identity) with(ringIDs []*placement.Entry) Identity {
 	known := slices.Clone(i.RingIDs)
 	for _, e := range ringIDs {
@@ -115,7 +115,7 @@ func (n *Node) noteRingIDs(ringIDs []*placement.Entry) {
 	n.moved = n.moved || len(n.ring.RingIDs) > before
 }
 
-// joined takes note of the marks of a member, whose entries may come later.
+// joined takes note of the ring IDs of a member, whose entries may come later.
 func (n *Node) joined(o Identity) {
 	for _, m := range o.RingIDs {
 		if i, ok := slices.BinarySearch(n.ring.RingIDs, m); !ok {
@@ -126,7 +126,7 @@ func (n *Node) joined(o Identity) {
 }
 
 // greetStrangers tells who was in another ring that this node is in theirs, perhaps,
-// since it has marks that it had not. If it was in that ring before, it adds to its own
+// since it has ring IDs that it had not. If it was in that ring before, it adds to its own
 // entry how it came out of it: else what it was there before that would count again.
 func (n *Node) greetStrangers(now time.Time, out *Output) {
 	if !n.moved {
@@ -180,12 +180,12 @@ func (n *Node) knowsAll(r Roster) bool {
 }
 
 // A Past is what a node remembers of the rings that it was in and is out of: what its
-// own entry said there, and their marks. Members that missed it are told, and nothing
+// own entry said there, and their ring IDs. Members that missed it are told, and nothing
 // but a meeting that somebody asks for brings the node back.
 type Past struct {
 	Own     *placement.Entry
 	RingIDs []*placement.Entry
-	ring    Identity // that the marks make
+	ring    Identity // that the ring IDs make
 }
 
 // exit returns the past with one ring more.

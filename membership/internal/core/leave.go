@@ -44,7 +44,7 @@ func (n *Node) Leave(now time.Time, out *Output) Ticket {
 	case n.Alone():
 		entering := len(n.writes.staged) > 0 // it is about to come into a ring, and the disk may have that
 		n.abandon(ErrOut, out)
-		n.ring, n.ringIDs, n.staysOut = Identity{}, nil, true // who was asked to meet may have begun a ring with the marks
+		n.ring, n.ringIDs, n.staysOut = Identity{}, nil, true // who was asked to meet may have begun a ring with the ring IDs
 		if entering {
 			n.author = n.nextAuthor()
 			n.leave = &leaving{ticket: t} // until that is overwritten it begins no ring, and meets nobody

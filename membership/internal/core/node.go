@@ -84,7 +84,7 @@ type Node struct {
 	placed     map[string]life // members that somebody gave an address when they had last said this
 	broadcasts broadcasts
 	tickets    Ticket
-	moved      bool     // the node has new marks, and has not told strangers yet
+	moved      bool     // the node has new ring IDs, and has not told strangers yet
 	refusals   []uint64 // hashes of entries that do not count
 	ousted     bool     // the node's entry says that it is out, and that was not acted upon yet
 	weight     uint16   // that it had until then, and comes back with if it was evicted; 0: Config.Weight

@@ -48,7 +48,7 @@ func (n *Node) known(id string) *placement.Entry {
 	return e
 }
 
-// write writes operations in the name of this node, all at once and with marks of others
+// write writes operations in the name of this node, all at once and with ring IDs of others
 // that belong to them, and then goes on: at once, or when they are on disk if the node
 // has one.
 func (n *Node) write(now time.Time, ops []operation, ringIDs []*placement.Entry, then func(time.Time, error, *Output), out *Output) {

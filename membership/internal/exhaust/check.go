@@ -8,16 +8,16 @@ func (w *world) outside(m message) {
 	mine := w.s.node[m.to].table[m.from]
 	for _, id := range w.s.records[:w.s.nrecords] {
 		if w.records[id].reason >= placement.Removed && w.shows(mine, id) && !w.covers(m.self, id) && !w.dull(m) {
-			w.flaw("%s takes the word of %s, which is out: %s", keyName(m.to), keyName(m.from), w.showRecord(w.records[id]))
+			w.flaw("%s accepted a change from %s, which is out of the ring: %s", keyName(m.to), keyName(m.from), w.showRecord(w.records[id]))
 		}
 	}
 }
 
-// unique holds that no two operations have one dot.
+// unique holds that no two operations have the same dot.
 func (w *world) unique(r record) {
 	for _, id := range w.s.records[:w.s.nrecords] {
 		if o := w.records[id]; o.node == r.node && o.life == r.life && o.count == r.count {
-			w.flaw("two operations have one dot: %s", w.showRecord(r))
+			w.flaw("two operations have the same dot: %s", w.showRecord(r))
 		}
 	}
 }
@@ -53,16 +53,16 @@ func (w *world) judge(i, k uint8) {
 		}
 		switch shows := w.shows(e, id); {
 		case shows && replaced:
-			w.flaw("%s has an operation again that another came in place of: %s", keyName(i), w.showRecord(w.records[id]))
+			w.flaw("%s restored a superseded operation: %s", keyName(i), w.showRecord(w.records[id]))
 		case !shows && !replaced:
-			w.flaw("%s lost an operation that nothing came in place of: %s", keyName(i), w.showRecord(w.records[id]))
+			w.flaw("%s lost an operation that was not superseded: %s", keyName(i), w.showRecord(w.records[id]))
 		case shows:
 			shown++
 			w.judgeMeeting(e, id)
 		}
 	}
 	if shown != w.facts[e].ops {
-		w.flaw("%s has an operation that nobody did: %s", keyName(i), w.showEntry(e))
+		w.flaw("%s has an operation that no node performed: %s", keyName(i), w.showEntry(e))
 	}
 }
 
@@ -74,7 +74,7 @@ func (w *world) judgeMeeting(e eid, removal rid) {
 	}
 	for _, id := range w.s.records[:w.s.nrecords] {
 		if w.shows(e, id) && w.covers(w.records[id].told, removal) {
-			w.flaw("a removal stands beside a meeting whose other side knew of it: %s", w.showRecord(w.records[removal]))
+			w.flaw("a removal is concurrent with a meeting whose peer had seen it: %s", w.showRecord(w.records[removal]))
 		}
 	}
 }
@@ -98,7 +98,7 @@ func (w *world) rest() {
 		}
 		switch {
 		case w.changed && round == roundsMax:
-			w.flaw("the nodes never come to rest")
+			w.flaw("the nodes never become quiescent")
 		case w.changed:
 			continue
 		}
@@ -146,7 +146,7 @@ func (w *world) exchange(i, j uint8) {
 // it.
 func (w *world) agree() {
 	if w.scope.Apart && (w.lists(1, 2) || w.lists(2, 1)) {
-		w.flaw("b and c are in one ring, and nobody asked for that")
+		w.flaw("the rings of b and c merged without a request")
 	}
 	for i := range uint8(nodes) {
 		n := &w.s.node[i]
@@ -154,21 +154,21 @@ func (w *world) agree() {
 			continue
 		}
 		if !w.lists(i, i) {
-			w.flaw("%s is a member, and out by its own entry", keyName(i))
+			w.flaw("%s is a member, but its own entry shows it as out", keyName(i))
 		}
 		if n.left&n.ringIDs != 0 && w.merge(n.table[i], n.past) != n.table[i] {
-			w.flaw("%s is in a ring again where nobody knows that it was out", keyName(i))
+			w.flaw("%s is back in a ring that has no record of its departure", keyName(i))
 		}
 		for j := range uint8(nodes) {
 			o := &w.s.node[j]
 			switch {
 			case !w.lists(i, j):
 			case w.alone(j):
-				w.flaw("%s lists %s, which is alone", keyName(i), keyName(j))
+				w.flaw("%s lists %s, which is standalone", keyName(i), keyName(j))
 			case n.ringIDs&o.ringIDs == 0 && (n.ringIDs&o.left != 0 || n.left&o.ringIDs != 0 || w.removed(j, i) || n.met&(1<<j) == 0):
 				// Rightly in two rings: one is out of the other's, or never was in it.
 			case n.table != o.table:
-				w.flaw("%s lists %s, which has another table", keyName(i), keyName(j))
+				w.flaw("%s lists %s, which has a different table", keyName(i), keyName(j))
 			}
 		}
 	}
@@ -194,6 +194,6 @@ next:
 				continue next
 			}
 		}
-		w.flaw("an operation is forgotten: %s", w.showRecord(r))
+		w.flaw("an operation was lost from all tables: %s", w.showRecord(r))
 	}
 }

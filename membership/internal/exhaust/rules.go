@@ -175,7 +175,7 @@ func (w *world) listed(m message) {
 	w.take(m.to, m.self)
 }
 
-// join takes over the marks of a ring. If it is one that the node was out of, what the
+// join takes over the ring IDs of a ring. If it is one that the node was out of, what the
 // node knows of that counts again: nobody else may remember it.
 func (w *world) join(i uint8, ringIDs uint16) {
 	n := &w.s.node[i]
@@ -269,7 +269,7 @@ func (w *world) enter(m message) {
 		own = 0
 	}
 	alone := w.alone(m.to)
-	if alone || m.self != 0 { // the mark of a node that is alone is of a ring that never was
+	if alone || m.self != 0 { // the ring ID of a node that is alone is of a ring that never was
 		w.join(m.to, m.ringIDs)
 	}
 	if alone || !w.present(own) {
@@ -285,7 +285,7 @@ func (w *world) found(i uint8) {
 	}
 }
 
-// newRingID returns a mark that no ring has.
+// newRingID returns a ring ID that no ring has.
 func (w *world) newRingID() uint16 {
 	if w.s.rings == ringsMax {
 		panic("exhaust: the scope is too large: too many rings")

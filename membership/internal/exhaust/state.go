@@ -33,7 +33,7 @@ type node struct {
 	disk    memory
 	count   uint8  // operations of its author
 	asks    uint8  // nodes that it asks for a meeting, as bits
-	fresh   uint16 // the mark of the ring that begins if a meeting needs one
+	fresh   uint16 // the ring ID of the ring that begins if a meeting needs one
 	leaving bool
 	heard   uint16 // operations that it ever heard of as a member, as bits
 }

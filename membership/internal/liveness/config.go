@@ -6,7 +6,7 @@ import "time"
 // stand beside them.
 type Config struct {
 	Period time.Duration // between two probes, and the unit of all other times; at least 1 ms; 1 s
-	Alpha  float64       // least time that a doubted node has to object: Alpha * max(1, log10 members) Periods; 1
+	Alpha  float64       // least time that a suspect has to refute: Alpha * max(1, log10 members) Periods; 1
 }
 
 func (c Config) withDefaults() Config {

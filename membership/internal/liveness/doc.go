@@ -1,7 +1,7 @@
 // Package liveness decides which members of a cluster answer, and which are dead.
 //
 // Every node has one record, a [Rec], of which the node itself is the only author:
-// where it is and that it is alive. Others may add that they doubt it, or that it is
+// where it is and that it is alive. Others may add that they suspect it, or that it is
 // down; the node refutes that with a new incarnation. Records of one node have a
 // total order and the greatest wins, so that members who heard the same agree, in
 // whatever order they heard it.
@@ -12,7 +12,7 @@
 //   - A link that ended, and a machine that refuses the next one, are hard evidence.
 //     Where a quorum of members has it, the node is down at once.
 //   - Where links only fall silent, members probe each other in turn, directly and
-//     through others, doubt in public, and give the doubted time to object.
+//     through others, gossip their suspicions, and give suspects time to refute them.
 //   - A member that was itself held up knows it by its own timers. It does not count
 //     that time, and accuses nobody for a while.
 //

@@ -49,8 +49,8 @@ func (d *Detector) learn(r *Rec, why string, out *Output) (novel bool) {
 }
 
 // learnDown takes over that a node is down, but not at once if this member had no
-// doubts. They who say it may have been cut off themselves, and the node may just
-// hear of it; it gets the time to object.
+// suspicion of its own. The reporters may have been partitioned themselves, so the node
+// gets time to refute the report.
 func (d *Detector) learnDown(r, old *Rec, why string, out *Output) (novel bool) {
 	p, s := d.peers.byNode[r.Node], d.suspicions[r.Node]
 	lost := p != nil && (p.broke || p.refused)

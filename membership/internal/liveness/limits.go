@@ -10,7 +10,7 @@ type quotas struct {
 }
 
 // accepts counts an accusation of a member, and reports whether it is to be heard. It is
-// not if the member is unknown, or doubted itself: its own network may be broken. Nor
+// not if the member is unknown, or suspected itself: its own network may be broken. Nor
 // is it if the member has accused a sixteenth of all in this Period, or a few.
 func (d *Detector) accepts(from string) bool {
 	if r, ok := d.recs.Get(from); !ok || r.Status != Alive {

@@ -9,7 +9,7 @@ type Ping struct {
 	Seq   uint32
 	Round uint32 // how far the sender has counted the time that members count together
 	For   string // whom the answer is for, if the sender asks for another member
-	Recs  []*Rec // what the receiver should know of itself: that it is doubted
+	Recs  []*Rec // what the receiver should know of itself: that it is suspected
 }
 
 // Ack answers a [Ping], or a [PingReq] once the target has answered.
@@ -52,7 +52,7 @@ func (a *Accusation) about(r *Rec) bool {
 
 // An Output collects what a [Detector] wants done. Each call appends to it.
 type Output struct {
-	Sends       []Send       // to be sent before the rest, so that a node hears first that it is doubted
+	Sends       []Send       // to be sent before the rest, so that a node hears first that it is suspected
 	Recs        []*Rec       // to be told to everybody: news that this member makes
 	Accusations []Accusation // likewise
 	Dials       []string     // nodes that a link is wanted to now, be it for a moment

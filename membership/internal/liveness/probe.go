@@ -26,7 +26,7 @@ type probe struct {
 	end   instant // when to give up
 	asked int     // others that were asked; -1 before that
 	heard int     // and answered, be it that they got no answer either
-	round bool    // the node was probed in its turn, not because it is doubted
+	round bool    // the node was probed in its turn, not because it is suspected
 }
 
 // nextTurn probes the next of those that are watched, unless the last did not answer
@@ -41,7 +41,7 @@ func (d *Detector) nextTurn(out *Output) {
 	if slices.ContainsFunc(d.probes, func(p probe) bool { return p.round }) {
 		return
 	}
-	// The turn of a doubted node is taken over, for nobody else may: of many that fall
+	// The turn of a suspect is taken over, for nobody else may: of many that fall
 	// silent at once most would be found late.
 	for times := range turnMax {
 		p := d.peers.next(d.place, d.count()/steps, times+1)
@@ -67,7 +67,7 @@ func (d *Detector) probe(node string, round bool, out *Output) {
 		return
 	}
 	d.seq += 2
-	// Who came back from doubt again and again is slow, not dead.
+	// A node that has repeatedly refuted suspicions is slow, not dead.
 	slack := time.Duration(1 + min(math.Round(d.penalty(node)), slackMax))
 	patience := slack * d.scaled(d.cfg.Period*31/32) // so that it is over before the next turn
 	d.probes = append(d.probes, probe{

@@ -34,7 +34,7 @@ type confirmation struct {
 
 // suspect marks a node as suspect, unless it is, and returns what is held against
 // it. A few members look at once whether they reach it, and the node hears so that
-// it is doubted; others follow while that is not settled.
+// it is suspected; others follow while that is not settled.
 func (d *Detector) suspect(r *Rec, why string, out *Output) *suspicion {
 	r = r.as(Suspect)
 	if old, ok := d.recs.Get(r.Node); !ok || r.Newer(old) {
@@ -49,7 +49,7 @@ func (d *Detector) suspect(r *Rec, why string, out *Output) *suspicion {
 	return s
 }
 
-// hold begins a doubt.
+// hold begins a suspicion.
 func (d *Detector) hold(node string) *suspicion {
 	if d.suspicions == nil {
 		d.suspicions = make(map[string]*suspicion)
@@ -112,7 +112,7 @@ func (d *Detector) suspicionTimeout(s *suspicion) time.Duration {
 	return time.Duration(most - (most-least)*math.Log(float64(more+1))/math.Log(float64(enough+1)))
 }
 
-// expired is called when a doubted node has had its time.
+// expired is called when a suspect has had its time.
 func (d *Detector) expired(node string, out *Output) {
 	s := d.suspicions[node]
 	if s == nil || s.due > d.now {

@@ -13,8 +13,8 @@ const never instant = 1<<63 - 1
 type task uint8
 
 const (
-	look   task = iota // it is this member's turn to see for itself whether a doubted node answers
-	expire             // the time that a doubted node has to object
+	look   task = iota // it is this member's turn to see for itself whether a suspect answers
+	expire             // the time that a suspect has to refute
 	redial             // a node whose link ended hard
 	speak              // the member's turn to say that it has hard evidence
 )

@@ -9,7 +9,7 @@ import (
 )
 
 // free reports whether an operation on an id counts without an operator: what a node
-// says of itself, and marks, which say nothing of anybody.
+// says of itself, and ring IDs, which describe no node.
 func (op Op) free(id string) bool {
 	if !IsNode(id) {
 		return id != Config && id != Keys

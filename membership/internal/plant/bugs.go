@@ -58,15 +58,15 @@ const (
 
 // Bugs in what a member holds of others: in package liveness.
 const (
-	NeverObject     Bug = "let others doubt one without a word"
+	NeverObject     Bug = "never refute a suspicion"
 	ConvictAlone    Bug = "take the word of one member for hard evidence"
 	CountTwice      Bug = "count an accuser again"
-	SuspectForever  Bug = "go on with a doubt that was refuted"
+	SuspectForever  Bug = "keep a suspicion after it is refuted"
 	IgnoreStalls    Bug = "judge others by time that one stood still"
 	ReviveLeft      Bug = "let an incarnation win over a farewell"
 	BelieveDown     Bug = "believe at once that a node is down"
 	AskNobody       Bug = "probe without the help of others"
-	AcceptAnybody   Bug = "hear as many accusations as somebody makes"
+	AcceptAnybody   Bug = "accept unlimited suspicions from one reporter"
 	StayBelow       Bug = "leave one's id to a former self"
 	SpeakAtOnce     Bug = "have all members accuse a node at the same time"
 	SuppressForever Bug = "hold back suspicions until an ack arrives"

@@ -68,7 +68,7 @@ func (r *Run) linked(a, b *world.Host) bool {
 func (r *Run) hear(h *world.Host, v *view, e core.Event) {
 	n := binary.BigEndian.Uint64(e.Body)
 	if v.heard[n] {
-		r.fail(Delivered, "%s hears broadcast %d of %s again", h.Node, n, e.Node)
+		r.fail(Delivered, "%s received broadcast %d of %s twice", h.Node, n, e.Node)
 	}
 	v.heard[n] = true
 }
@@ -86,7 +86,7 @@ func (r *Run) judge(n int) {
 	r.Stats.Calls++
 	for _, l := range c.to {
 		if v := &r.views[l.host]; !v.heard[uint64(n)] {
-			r.fail(Delivered, "%s did not hear broadcast %d of %s in %v", r.world.Hosts()[l.host].Node, n, r.world.Hosts()[c.from.host].Node, c.within)
+			r.fail(Delivered, "%s did not receive broadcast %d of %s within %v", r.world.Hosts()[l.host].Node, n, r.world.Hosts()[c.from.host].Node, c.within)
 		}
 	}
 }

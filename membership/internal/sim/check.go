@@ -11,7 +11,7 @@ import (
 func (r *Run) checkTable(h *world.Host, v *view) {
 	for old, cur := range changed(&v.entries, v.node.Entries()) {
 		if cur == nil {
-			r.fail(NothingLost, "%s forgot the entry of %s", h.Node, old.Key())
+			r.fail(NothingLost, "%s lost the entry of %s", h.Node, old.Key())
 			return
 		}
 		r.note(h, cur, true)
@@ -44,7 +44,7 @@ func (r *Run) checkSaid(h *world.Host, s core.Send) {
 		}
 	}
 	if n > gossipMax*len(r.plan.Hosts) {
-		r.fail(Bounded, "%s tells %s of %d entries at once, in a world of %d nodes", h.Node, s.To, n, len(r.plan.Hosts))
+		r.fail(Bounded, "%s sent %s %d entries in one message, in a simulation of %d nodes", h.Node, s.To, n, len(r.plan.Hosts))
 	}
 }
 
@@ -82,7 +82,7 @@ func (r *Run) checkAsked(h *world.Host, w *written) {
 	switch w.op.Reason {
 	case placement.Inserted, placement.Updated, placement.Removed, placement.Left:
 		if !r.orders[order{h.Index, w.op.Reason, w.key}] {
-			r.fail(Authorship, "%s wrote %v, which nobody asked for", h.Node, w)
+			r.fail(Authorship, "%s wrote operation %v, which no command requested", h.Node, w)
 		}
 	}
 }
@@ -93,11 +93,11 @@ func (r *Run) checkAsked(h *world.Host, w *written) {
 func (r *Run) checkStep(h *world.Host, old, cur *placement.Entry) {
 	seen := old.Context()
 	if !cur.Context().Descends(seen) {
-		r.fail(NothingLost, "%s forgets what it knew of %s: %v, now %v", h.Node, cur.Key(), seen, cur.Context())
+		r.fail(NothingLost, "%s lost causal history in the entry of %s: had %v, now has %v", h.Node, cur.Key(), seen, cur.Context())
 	}
 	for dot := range cur.Ops() {
 		if seen.Covers(dot) && !visible(old, dot) {
-			r.fail(NoReturn, "%s takes back %v, which it saw replaced", h.Node, r.ledger.byDot[dot])
+			r.fail(NoReturn, "%s restored operation %v after seeing it superseded", h.Node, r.ledger.byDot[dot])
 		}
 	}
 }
@@ -150,7 +150,7 @@ func (r *Run) checkSave(h *world.Host, v *view, s *core.Save) {
 	}
 	for old, cur := range changed(v.node.Entries(), &s.State.Entries) {
 		if cur == nil || !cur.Context().Descends(old.Context()) {
-			r.fail(NothingLost, "%s saves less than it knows of %s", h.Node, old.Key())
+			r.fail(NothingLost, "%s saved an outdated entry for %s", h.Node, old.Key())
 			return
 		}
 		r.note(h, cur, false) // it may be there after a crash, though nobody was told
@@ -165,7 +165,7 @@ func (r *Run) checkRestored(h *world.Host, n *core.Node) {
 		return
 	}
 	if rec, _ := n.Records().Get(h.Node); rec.Epoch <= state.Rec.Epoch || rec.Status != liveness.Alive {
-		r.fail(Authorship, "%s begins anew as %s, after %s", h.Node, sayRec(rec), sayRec(&state.Rec))
+		r.fail(Authorship, "%s restarted as %s, after %s", h.Node, sayRec(rec), sayRec(&state.Rec))
 	}
 	if n.Entries().Sum() == state.Entries.Sum() {
 		return
@@ -173,7 +173,7 @@ func (r *Run) checkRestored(h *world.Host, n *core.Node) {
 	own, _ := state.Entries.Get(h.Node)
 	cfg, _ := state.Entries.Get(placement.Config)
 	if _, op := cfg.Winner(placement.Latest); op.Settings != nil && own.Present(op.Settings.Policy) || op.Settings == nil && own.Present(placement.Latest) || n.Entries().Len() > 0 {
-		r.fail(NothingLost, "%s does not go on with the ring that is on its disk", h.Node)
+		r.fail(NothingLost, "%s did not resume the ring saved on its disk", h.Node)
 	}
 }
 
@@ -189,7 +189,7 @@ func (r *Run) checkOut(h *world.Host, v *view, e core.Event) {
 	seen.Merge(e.Entry.Context())
 	ops := r.ledger.lasting(h.Node, func(w *written) bool { return seen.Covers(w.dot) })
 	if len(ops) == 0 || winner(ops, v.policy).op.Kind == placement.Present {
-		r.fail(Fence, "%s gives up its ring, though of all that it has seen %v holds", h.Node, ops)
+		r.fail(Fence, "%s discarded its ring, although the winning operation that it has seen is %v", h.Node, ops)
 	}
 }
 
@@ -200,7 +200,7 @@ func (r *Run) checkFence(h *world.Host, v *view, c *world.Cause) {
 	if m, ok := c.Msg.(*core.Rumor); ok && m.Out {
 		for _, e := range changed(&v.entries, v.node.Entries()) {
 			if e != nil && e.Key() != c.Node {
-				r.fail(Fence, "%s takes over %s from %s, which is out", h.Node, sayEntry(e), c.Node)
+				r.fail(Fence, "%s accepted %s from %s, which is out of the ring", h.Node, sayEntry(e), c.Node)
 			}
 		}
 		return
@@ -213,7 +213,7 @@ func (r *Run) checkFence(h *world.Host, v *view, c *world.Cause) {
 	knows := self.Context()
 	for dot, op := range mine.Ops() {
 		if op.Kind == placement.Tomb && !knows.Covers(dot) {
-			r.fail(Fence, "%s takes over what %s says, who does not know of %v", h.Node, c.Node, r.ledger.byDot[dot])
+			r.fail(Fence, "%s accepted a change from %s, which has not seen %v", h.Node, c.Node, r.ledger.byDot[dot])
 		}
 	}
 }
@@ -232,11 +232,11 @@ type incarnation struct {
 func (r *Run) checkRecords(h *world.Host, v *view) {
 	for old, cur := range changed(&v.recs, v.node.Records()) {
 		if cur == nil {
-			r.fail(Authorship, "%s forgot the record of %s", h.Node, old.Node)
+			r.fail(Authorship, "%s lost the liveness record of %s", h.Node, old.Node)
 			return
 		}
 		if old != nil && !cur.Newer(old) {
-			r.fail(Authorship, "%s goes back from %s to %s", h.Node, sayRec(old), sayRec(cur))
+			r.fail(Authorship, "%s regressed from record %s to %s", h.Node, sayRec(old), sayRec(cur))
 		}
 		id := incarnation{cur.Node, cur.UID, cur.Epoch, cur.Inc}
 		if !r.incarnations[id] {
@@ -253,7 +253,7 @@ func (r *Run) checkRecords(h *world.Host, v *view) {
 const patienceMax = 30 * second
 
 // checkDown sees that a member that says of a running process that it is down has a reason
-// (I9): one of the two was in trouble lately, or a twin had others look elsewhere. Who hears
+// (I9): one of the two was in trouble lately, or a duplicate had others look elsewhere. Who hears
 // of it for the first time, as it has just come, says what was true when it was found out.
 func (r *Run) checkDown(h *world.Host, e core.Event) {
 	if _, known := r.views[h.Index].recs.Get(e.Node); !known || !r.sound(h) {
@@ -265,7 +265,7 @@ func (r *Run) checkDown(h *world.Host, e core.Event) {
 		}
 		self, _ := r.views[o.Index].node.Records().Get(o.Node) // not alive: of another process, for this one has left
 		if self.Status == liveness.Alive && self.UID == e.Rec.UID && self.Epoch == e.Rec.Epoch {
-			r.fail(NoFalseDown, "%s takes %s for dead: %s", h.Node, e.Node, e.Why)
+			r.fail(NoFalseDown, "%s declared %s down: %s", h.Node, e.Node, e.Why)
 		}
 	}
 }

@@ -174,7 +174,7 @@ func (r *Run) isolate(h, other *world.Host, s Step) {
 	most := r.plan.Core.Liveness.IsolationBound(len(ringOf(n)), n.Sparse())
 	alive := func(o *world.Host) bool { return o.Node != h.Node && r.believer([]*world.Host{h}, o) != nil }
 	if _, in := r.await(most, func() bool { return !slices.ContainsFunc(others, alive) }); !in {
-		r.fail(IsolatedKnows, "%s has reached nobody for %v, and %s is not down", h.Node, most, others[slices.IndexFunc(others, alive)].Node)
+		r.fail(IsolatedKnows, "%s has been isolated for %v, but has not declared %s down", h.Node, most, others[slices.IndexFunc(others, alive)].Node)
 	}
 	cut(false)
 }

@@ -241,7 +241,7 @@ func (d drawer) faults(p *Plan, members int, busy spell) {
 	for range 1 + d.IntN(12) {
 		s := Step{At: from + d.upTo(busy.until-from), Do: kinds[d.IntN(len(kinds))], Host: d.IntN(members), Other: d.IntN(members)}
 		s.For = min(d.upTo([...]time.Duration{time.Second, 5 * time.Second, 30 * time.Second}[d.IntN(3)]), busy.until-s.At)
-		// Members turn a twin away, which this world does not. A network that lags by seconds
+		// Members turn a duplicate away, which this world does not. A network that lags by seconds
 		// for minutes has them accuse each other all that time.
 		if d.chance(10) && s.Do != Flap && s.Do != Duplicate && s.Do != Lag {
 			s.For = d.upTo(p.End - s.At)

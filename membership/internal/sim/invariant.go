@@ -25,7 +25,7 @@ const (
 	Heals                   // I10: after a partition, however long, everybody finds together again without help
 	Authorship              // I11: each operation and each incarnation has one author and one number, also after a disk was lost or restored
 	Codec                   // I12: an entry survives its encoding
-	Bounded                 // I13: an idle cluster says little, and what is kept does not grow by itself
+	Bounded                 // I13: an idle cluster sends few messages, and what is kept does not grow by itself
 	Events                  // I14: who applies the events to what was before has what is now
 	Answered                // I15: every command ends, and does so once
 	Delivered               // I16: a broadcast reaches all members that can be reached, once
@@ -38,23 +38,23 @@ const (
 
 var invariantNames = [invariants][2]string{
 	None:          {"", "nothing is wrong"},
-	SameData:      {"I1", "members that heard of the same operations have the same data"},
+	SameData:      {"I1", "members that received the same operations have the same state"},
 	AgreeSoon:     {"I2", "members agree soon after a change"},
-	NoReturn:      {"I3", "what was replaced does not come back"},
-	NothingLost:   {"I4", "what was confirmed is not lost"},
-	Expected:      {"I5", "the ring is what follows from the operations"},
-	CauseFirst:    {"I6", "a later operation wins over those that its author knew"},
-	Fence:         {"I7", "a removed node learns of it, and changes nothing"},
-	DeadIsDown:    {"I8", "a node that died is down for everybody soon"},
-	NoFalseDown:   {"I9", "a node that works is not taken for dead"},
+	NoReturn:      {"I3", "a superseded operation never reappears"},
+	NothingLost:   {"I4", "a confirmed change is never lost"},
+	Expected:      {"I5", "the ring reflects only the operations"},
+	CauseFirst:    {"I6", "an operation supersedes those that its author had seen"},
+	Fence:         {"I7", "a removed node learns of its removal, and changes nothing"},
+	DeadIsDown:    {"I8", "all members soon declare a dead node down"},
+	NoFalseDown:   {"I9", "a healthy node is never declared down"},
 	Heals:         {"I10", "partitions heal by themselves"},
-	Authorship:    {"I11", "numbers of operations and incarnations are used once"},
-	Codec:         {"I12", "entries survive their encoding"},
-	Bounded:       {"I13", "an idle cluster says little"},
-	Events:        {"I14", "events tell the whole story"},
-	Answered:      {"I15", "every command ends, once"},
-	Delivered:     {"I16", "a broadcast is heard by all members, once"},
-	IsolatedKnows: {"I17", "a node that reaches nobody has all others down soon"},
+	Authorship:    {"I11", "operation and incarnation numbers are never reused"},
+	Codec:         {"I12", "entries are unchanged by encoding and decoding"},
+	Bounded:       {"I13", "an idle cluster sends few messages"},
+	Events:        {"I14", "events report every change"},
+	Answered:      {"I15", "every command completes exactly once"},
+	Delivered:     {"I16", "a broadcast reaches every member exactly once"},
+	IsolatedKnows: {"I17", "an isolated node soon declares all others down"},
 	Discovers:     {"I18", "nodes find each other through their seeds soon"},
 	Evicts:        {"I19", "members that stopped gracefully are evicted"},
 	RingsApart:    {"I20", "rings with different names stay apart"},

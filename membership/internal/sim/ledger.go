@@ -165,24 +165,24 @@ func (l *ledger) check(e *placement.Entry) (Invariant, string) {
 	if other := l.same[id]; other == nil {
 		l.same[id] = e
 	} else if other.Hash() != e.Hash() {
-		return SameData, fmt.Sprintf("two entries of %s have seen the same and hold %s and %s", e.Key(), sayEntry(other), sayEntry(e))
+		return SameData, fmt.Sprintf("two entries of %s have the same causal history but hold %s and %s", e.Key(), sayEntry(other), sayEntry(e))
 	}
 	want := l.lasting(e.Key(), func(w *written) bool { return context.Covers(w.dot) })
 	for _, w := range want {
 		if !visible(e, w.dot) {
-			return NothingLost, fmt.Sprintf("the entry of %s holds %s; %s is gone, though nothing replaced it", e.Key(), sayEntry(e), w)
+			return NothingLost, fmt.Sprintf("the entry of %s holds %s; %s is missing, although nothing superseded it", e.Key(), sayEntry(e), w)
 		}
 	}
 	if e.Len() > len(want) {
-		return NoReturn, fmt.Sprintf("the entry of %s holds %s, of which all but %v were replaced", e.Key(), sayEntry(e), want)
+		return NoReturn, fmt.Sprintf("the entry of %s holds %s, of which all except %v were superseded", e.Key(), sayEntry(e), want)
 	}
 	for _, p := range [...]placement.Policy{placement.Latest, placement.AddWins, placement.RemoveWins} {
 		if dot, _ := e.Winner(p); dot != winner(want, p).dot {
-			return Expected, fmt.Sprintf("of %s wins %v, want %s", sayEntry(e), dot, winner(want, p))
+			return Expected, fmt.Sprintf("the winning operation of %s is %v, want %s", sayEntry(e), dot, winner(want, p))
 		}
 	}
 	if parsed, err := placement.ParseEntry(placement.AppendEntry(nil, e)); err != nil || parsed.Hash() != e.Hash() {
-		return Codec, fmt.Sprintf("%s is something else once it was encoded: %v", sayEntry(e), err)
+		return Codec, fmt.Sprintf("%s changed after encoding and decoding: %v", sayEntry(e), err)
 	}
 	return None, ""
 }

@@ -27,7 +27,7 @@ func (r *Run) heal() {
 		}
 	}
 	r.endClashes()
-	r.pass(r.world.Now() + second) // those who had links to a twin notice that it is gone
+	r.pass(r.world.Now() + second) // those who had links to a duplicate notice that it is gone
 	r.await(15*second, func() bool { return !r.waiting() })
 	r.endClashes() // of which somebody heard only now; what they are asked for next would be lost
 	helped := make(map[pair]bool)
@@ -55,8 +55,8 @@ func (r *Run) heal() {
 	}
 }
 
-// endClashes has processes start anew that heard of a twin, as their operators do once
-// the twin is gone: it may have made them fall silent.
+// endClashes has processes start anew that heard of a duplicate, as their operators do once
+// the duplicate is gone: it may have made them fall silent.
 func (r *Run) endClashes() {
 	for _, h := range r.world.Hosts() {
 		if r.views[h.Index].clashed && h.Running() && !h.Stalled() {
@@ -71,7 +71,7 @@ type pair struct{ from, to *world.Host }
 
 // lost returns nodes that moved, each with one that still looks for it where it was,
 // unless they know themselves where those are: only their operators can bring them
-// together. A twin makes others look elsewhere as a move does.
+// together. A duplicate makes others look elsewhere as a move does.
 func (r *Run) lost() (pairs []pair) {
 	for _, h := range r.world.Hosts() {
 		if !h.Running() || !h.Moved() && !r.hadDuplicate(h) {
@@ -103,7 +103,7 @@ func (r *Run) rest() {
 	if sent, most := r.traffic(); sent > most && !r.haunted() {
 		r.pass(r.world.Now() + healsIn) // rings that know of each other may have met meanwhile
 		if sent, most = r.traffic(); sent > most && !r.haunted() {
-			r.fail(Bounded, "%d members that have nothing to say send %d messages, not %d", len(r.members()), sent, most)
+			r.fail(Bounded, "%d idle members sent %d messages, want at most %d", len(r.members()), sent, most)
 		}
 	}
 	for _, h := range r.world.Hosts() {
@@ -114,7 +114,7 @@ func (r *Run) rest() {
 		}
 	}
 	if why := r.differ(); why != "" {
-		r.fail(Heals, "in a cluster in which nothing happens %s", why)
+		r.fail(Heals, "in an idle cluster, %s", why)
 	}
 }
 
@@ -245,7 +245,7 @@ func (r *Run) succeed(h *world.Host, s Step) {
 	r.command(h, s)
 	v := &r.views[h.Index]
 	if _, in := r.await(15*second, func() bool { return len(v.waiting) == 0 }); !in || v.last.Err != nil {
-		r.fail(Answered, "though nothing is wrong, %v ends with %v", s, v.last.Err)
+		r.fail(Answered, "in a healthy cluster, %v failed with %v", s, v.last.Err)
 	}
 }
 
@@ -275,7 +275,7 @@ func (r *Run) expel(by, dead *world.Host) {
 		_, in := r.await(healsIn, v.node.Alone)
 		most := 2*r.world.Latency.Max + time.Millisecond // to say who it is, and to hear what others know of it
 		if took := v.exited - v.greeted; !in || took > most {
-			r.fail(Fence, "%s was removed while it was away, and learnt of it %v after it heard of a member", dead.Node, took)
+			r.fail(Fence, "%s was removed while it was down, and learned of it only %v after contact with a member", dead.Node, took)
 		}
 	}
 	r.succeed(dead, Step{Do: Meet, Other: by.Index})

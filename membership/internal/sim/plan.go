@@ -90,7 +90,7 @@ const (
 
 var verbNames = [verbs]string{
 	"meet", "insert", "insert all", "update", "remove", "leave", "join", "set meta", "broadcast", "configure",
-	"crash", "stall", "cut", "split", "flap", "slow", "lag", "harsh", "full disk", "twin", "replay",
+	"crash", "stall", "cut", "split", "flap", "slow", "lag", "harsh", "full disk", "duplicate", "replay",
 	"replace", "relocate", "reuse", "scale down", "isolate",
 }
 

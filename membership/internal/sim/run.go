@@ -211,9 +211,9 @@ func (r *Run) differ() string {
 			rec, _ := n.Records().Get(b.Node)
 			switch {
 			case !o.Alone() && !r.sameRing(a, b) || o.Ring() != "" && o.Ring() != n.Ring():
-			case o.Alone() && r.hadDuplicate(b): // it may have been the twin that they have
+			case o.Alone() && r.hadDuplicate(b): // it may have been the duplicate that they have
 			case o.Alone():
-				return fmt.Sprintf("%s has %s in its ring, which is alone", a.Node, b.Node)
+				return fmt.Sprintf("%s has the standalone node %s in its ring", a.Node, b.Node)
 			case o.Digest().Placement != digest.Placement || o.Digest().Liveness != digest.Liveness:
 				return fmt.Sprintf("%s and %s differ: %x and %x", a.Node, b.Node, digest, o.Digest())
 			case rec == nil || rec.Status != liveness.Alive:
@@ -225,7 +225,7 @@ func (r *Run) differ() string {
 }
 
 // sameRing reports whether two members are in one ring. They are if their tables have the
-// mark of a ring in common: a node that is in another ring stays there, whoever lists
+// ring ID of a ring in common: a node that is in another ring stays there, whoever lists
 // it, until the two rings meet.
 func (r *Run) sameRing(a, b *world.Host) bool {
 	theirs := r.views[b.Index].node.Entries()

@@ -207,7 +207,7 @@ func (r *Run) checkReturn(h *world.Host, c *world.Cause, w *written) {
 			return
 		}
 	}
-	r.fail(Fence, "%s comes back by a search, though it knows of %v", h.Node, last)
+	r.fail(Fence, "%s rejoined through a seed, although it has seen %v", h.Node, last)
 }
 
 // expelled reports whether an operation puts a node out that must not come back by itself.
@@ -229,7 +229,7 @@ func (r *Run) astray() string {
 				continue
 			}
 			if o := r.views[i].node; o.Ring() == "" || v.node.Ring() == "" || o.Ring() == v.node.Ring() {
-				return fmt.Sprintf("%s is alone, though it looks for %s", h.Node, to.Node)
+				return fmt.Sprintf("%s is standalone, although it has the seed %s", h.Node, to.Node)
 			}
 		}
 	}

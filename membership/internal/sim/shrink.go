@@ -33,7 +33,7 @@ func (p Plan) String() string {
 		for _, also := range [...]struct {
 			is   bool
 			what string
-		}{{h.NoDisk, "no disk"}, {h.Ghost, "never runs"}, {h.Spare, "a spare"}, {h.Foreign, "of another ring"}, {h.Duplicate, "a twin"}, {h.Skew.Offset != 0, h.Skew.Offset.String() + " ahead"}} {
+		}{{h.NoDisk, "no disk"}, {h.Ghost, "never runs"}, {h.Spare, "a spare"}, {h.Foreign, "of another ring"}, {h.Duplicate, "a duplicate"}, {h.Skew.Offset != 0, h.Skew.Offset.String() + " ahead"}} {
 			if also.is {
 				b.WriteString(", " + also.what)
 			}

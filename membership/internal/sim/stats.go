@@ -21,7 +21,7 @@ type Stats struct {
 	World      world.Counts
 	Answers    int // commands that ended
 	Refusals   int // and how many with an error
-	Clashes    int // processes that heard of a twin
+	Clashes    int // processes that heard of a duplicate
 	Calls      int // broadcasts that had to reach all members, and did
 	Searches   int // meetings that nodes asked for by themselves
 }
@@ -48,7 +48,7 @@ var totals = [verbs]string{
 	"commands to meet", "commands to insert", "commands to insert all", "commands to update", "commands to remove", "commands to leave",
 	"commands to join", "commands to set meta", "broadcasts", "commands to configure",
 	"crashes", "stalls", "one-way cuts", "partitions", "flapping links", "slow hosts", "lagging networks", "harsh networks", "full disks",
-	"twins", "replays",
+	"duplicate processes", "replays",
 	"replacements", "relocations", "reused addresses", "scale-downs", "isolations",
 }
 

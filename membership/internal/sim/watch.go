@@ -25,7 +25,7 @@ type view struct {
 	waiting map[core.Ticket]Step
 	last    core.Done // of its commands
 	policy  placement.Policy
-	clashed bool          // it heard of a twin
+	clashed bool          // it heard of a duplicate
 	others  int           // members that it leaves behind in this step
 	exits   int           // how often it came out of a ring
 	exited  time.Duration // when it last did
@@ -194,7 +194,7 @@ func (r *Run) follow(h *world.Host, v *view, events []core.Event) {
 		return // nothing is said of the ring, and it is as it was
 	}
 	if want := ringOf(v.node); !maps.Equal(v.ring, want) {
-		r.fail(Events, "%s was told of the ring %v and has %v", h.Node, v.ring, want)
+		r.fail(Events, "the events of %s describe the ring %v, but it has %v", h.Node, v.ring, want)
 	}
 }
 
@@ -202,7 +202,7 @@ func (r *Run) follow(h *world.Host, v *view, events []core.Event) {
 func (r *Run) ended(h *world.Host, v *view, d core.Done) {
 	step, ok := v.waiting[d.Ticket]
 	if !ok && !r.plan.Core.AutoReadmit && !r.searches[h.Index].asked(d.Ticket) { // which gives itself commands
-		r.fail(Answered, "%s ended command %d, which it was not given or has ended before", h.Node, d.Ticket)
+		r.fail(Answered, "%s completed command %d, which is unknown or already complete", h.Node, d.Ticket)
 	}
 	if ok && step.Do == Leave && d.Err == nil && d.Acks == 0 && v.others > 0 {
 		r.fail(NothingLost, "%s left, and none of %d others has confirmed that", h.Node, v.others)

@@ -22,18 +22,18 @@ func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
 func run(args []string, stdout, stderr io.Writer) int {
 	f := flag.NewFlagSet("sim", flag.ContinueOnError)
 	f.SetOutput(stderr)
-	seed := f.Int64("seed", -1, "run this seed alone")
-	log := f.Bool("log", false, "with -seed: print all that happens")
-	steps := f.String("steps", "", "with -seed: carry out only these steps of the plan, such as 3,7,9")
-	shrink := f.Bool("shrink", false, "with -seed: find few steps that break the same promise")
+	seed := f.Int64("seed", -1, "single seed to run")
+	log := f.Bool("log", false, "with -seed: log every event")
+	steps := f.String("steps", "", "with -seed: run only these steps of the plan, such as 3,7,9")
+	shrink := f.Bool("shrink", false, "with -seed: minimize the steps that violate the same invariant")
 	from := f.Uint64("from", 0, "first seed of the range; random unless given")
 	n := f.Uint64("n", 1000, "number of seeds")
-	limit := f.Duration("for", time.Hour, "begin no further seeds after this time")
+	limit := f.Duration("for", time.Hour, "time after which no further seeds are started")
 	show := f.Int("show", 5, "failures to print of each kind")
-	nodes := f.Int("nodes", 0, "run one cluster of so many nodes for a minute instead, and report what a node costs")
+	nodes := f.Int("nodes", 0, "simulate one cluster of this size for a minute instead, and report the cost per node")
 	apart := f.Bool("apart", false, "with -nodes: share no memory between nodes at the start")
-	file := f.String("json", "", "write the totals to this file, too")
-	workers := f.Int("workers", 0, "worlds that run at once; 0: one for each processor")
+	file := f.String("json", "", "file to also write the totals to")
+	workers := f.Int("workers", 0, "number of concurrent simulations; 0 means one per processor")
 	if err := f.Parse(args); err != nil {
 		return 2
 	}

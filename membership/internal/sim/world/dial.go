@@ -199,7 +199,7 @@ func (w *World) accept(to, from *Host, dialer *peer) bool {
 	} else if p.dialing && to.name < from.name && w.addrs[p.addr] == from && from.Addr == p.addr {
 		return false // its own attempt is about to arrive
 	}
-	if l := p.link; l != nil { // to an earlier start of the node, or to a twin of it
+	if l := p.link; l != nil { // to an earlier start of the node, or to a duplicate of it
 		w.part(l, l.side(to), true)
 		w.fall(l, uint8(l.side(to)), false)
 	}

@@ -207,7 +207,7 @@ func (e *event) target() *Host {
 // call tells a process something, by f, and does what it wants done.
 func (w *World) call(h *Host, c Cause, f func(now time.Time, out *core.Output)) {
 	if w.busy {
-		panic("world: a process is told something while it is being told something")
+		panic("world: reentrant delivery to a process")
 	}
 	w.busy = true
 	out := &w.out // field by field: this is half of what a quiet world does
