@@ -1,18 +1,16 @@
-// Package bench holds benchmarks of this project beside its rivals. Run them
-// with
+// Package bench compares this project with other libraries. Run a comparison with
 //
 //	go -C bench run ./cmd/compare -only ring
 //
-// which measures goals, or with go -C bench test -bench . ./... for single ones.
-// What goes from one process to another is measured against a second process of
-// the same program. With -tags apart, systems take part that cannot be linked
-// with the others; see package system.
+// or run individual benchmarks with go -C bench test -bench . ./... . Benchmarks that
+// need two processes start a second copy of the same program. The build tag apart
+// selects the systems that cannot be linked with the others; see package system.
 //
-// The goals are in internal/ring, clock, transport and membership. To add a rival,
-// write an adapter and name it in All there: in internal/peer for rings, in
-// internal/system for what goes between processes. Clusters have one rival, which
-// internal/member runs.
+// The measurements and their goals are in internal/ring, clock, transport and
+// membership. To add a library, write an adapter and list it in All: in internal/peer
+// for rings, or in internal/system for messaging. Clusters are compared only with
+// memberlist, which internal/member runs.
 //
-// The module is apart from the others and from the workspace, so that the rivals
-// raise nobody's versions.
+// This module is outside the workspace, so that the compared libraries do not raise the
+// dependency versions of the other modules.
 package bench

@@ -21,8 +21,8 @@ func (s *Snapshot) AppendOwners(dst []string, key string, n int) []string {
 }
 
 // AppendOwnersHash is like [Snapshot.AppendOwners] for a hash h returned by
-// [Snapshot.Hash]. The caveat of [Snapshot.OwnerHash] about the [Clusterluck] layout
-// applies.
+// [Snapshot.Hash]. With the [Clusterluck] layout, the result can differ from that of
+// AppendOwners in rare cases; see [Snapshot.OwnerHash].
 func (s *Snapshot) AppendOwnersHash(dst []string, h uint64, n int) []string {
 	n = min(n, s.Len())
 	bucket, lane, ok := s.laneOf(h)

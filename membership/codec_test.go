@@ -150,7 +150,7 @@ func TestKeysAreNumbers(t *testing.T) {
 	}
 }
 
-// What is encoded by hand must be what the library makes, and be read alike.
+// The custom encoder must match the CBOR library, and both must decode alike.
 func TestProbesAreEncodedAsByTheLibrary(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	number := func() uint64 { return rng.Uint64() >> rng.IntN(65) }

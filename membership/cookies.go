@@ -46,7 +46,7 @@ var cookiePhases = map[CookiePhase]placement.Phase{
 type Cookie struct {
 	// ID identifies the cookie, as returned by [transport.CookieID].
 	ID string `json:"id"`
-	// Phase is the cookie's cluster-wide phase.
+	// Phase is the step of the rotation that the cluster has set for this cookie.
 	Phase CookiePhase `json:"phase"`
 	// Behind lists the members that have not reached Phase: they lack the cookie, dial
 	// with another, or still accept a dropped one. It includes members that did not

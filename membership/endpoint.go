@@ -273,8 +273,8 @@ func (o Operator) Leave(ctx context.Context) (confirmed int, err error) {
 	return genserver.Call[int](ctx, o.Kernel, o.ref(), cmdLeave, struct{}{})
 }
 
-// Apply applies x to the remote node's ring atomically. It returns, and fails, as
-// [Cluster.Insert] and [Cluster.Remove] do.
+// Apply applies x to the remote node's ring atomically. It has the same guarantees and
+// errors as [Cluster.Insert] and [Cluster.Remove].
 func (o Operator) Apply(ctx context.Context, x Changes) error {
 	_, err := genserver.Call[struct{}](ctx, o.Kernel, o.ref(), cmdApply, x)
 	return err

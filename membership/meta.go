@@ -12,8 +12,8 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// ReservedMetaPrefix begins the metadata keys of libraries that run on a node. See
-// [Cluster.SetMetaKey].
+// ReservedMetaPrefix is the prefix of the metadata keys that are reserved for libraries.
+// Once such a key is set with [Cluster.SetMetaKey], [Cluster.SetMeta] does not change it.
 const ReservedMetaPrefix = "$clusterluck/"
 
 // SetMeta replaces this node's metadata, which is gossiped and appears in Member.Meta.

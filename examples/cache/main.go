@@ -1,17 +1,20 @@
-// Command cache spreads a cache over nodes, and counts its hits while a node joins,
-// one leaves and one dies.
+// Command cache shards a cache across a cluster, and counts cache hits while one node
+// joins, one leaves and one dies.
 //
 //	go run ./examples/cache
 //
-// Each key is on the node that owns it, where [membership.CallKey] finds it. When the
-// ring changes, package hashring tells each node which of its keys are another's now.
-// Those alone are handed over: see cache.go. What a dead node had is loaded anew, by
-// the node that comes next for the key. That is the one that owns it once the dead node
-// is removed, so that the removal costs nothing.
+// Each value is cached on its key's owner, to which [membership.CallKey] routes requests.
+// When the ring changes, each node uses package hashring to find the keys that it no
+// longer owns, and hands only those to their new owners; see cache.go.
 //
-// The four nodes are in one process here, on loopback and without a secret. In processes
-// of their own each needs a Cookie in place of Insecure, and a fixed Addr, at which those
-// that start later Meet it.
+// When a node dies, requests for its keys fail over to the next node in each key's
+// preference list, which reloads the values. That node becomes the owner when the dead
+// node is removed, so the removal causes no further misses.
+//
+// The four nodes run in one process and connect over loopback without a cookie (the
+// shared cluster secret). To run them as separate processes, set Cookie instead of
+// Insecure, and give each node a fixed Addr that later nodes pass to Meet to join the
+// cluster.
 package main
 
 import (
@@ -144,7 +147,7 @@ func report(ctx context.Context, out io.Writer, c *membership.Cluster, when stri
 
 // join puts a node into the ring of another, and returns how many keys the members have
 // handed over since they started.
-// The movers do that by themselves when they hear of the new node. They are called here
+// The movers do that by themselves when they learn of the new node. They are called here
 // to wait until they have.
 func join(ctx context.Context, c, member *membership.Cluster) (moved int, err error) {
 	if err := c.Meet(ctx, member.Addr()); err != nil {

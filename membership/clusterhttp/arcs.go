@@ -7,16 +7,18 @@ const (
 	arcsMax    = 2048 // that are drawn
 )
 
-// An Arc is a run of positions that one node owns: its length, and the node's index in
-// Arcs.Nodes. Positions have 44 bits, so JavaScript numbers represent them exactly.
+// An Arc is a contiguous range of ring positions that one node owns. Element 0 is its
+// length, and element 1 is the owner's index in Arcs.Nodes. Positions have 44 bits, so
+// JavaScript numbers represent them exactly.
 type Arc [2]uint64
 
-// Arcs describes a ring for drawing. It is the reply to api/v1/ring, less the fingerprint.
+// Arcs describes a ring as a list of arcs, for drawing it. The route api/v1/ring replies
+// with these fields and the ring's fingerprint.
 type Arcs struct {
 	// Circle is the total length of the arcs.
 	Circle uint64 `json:"circle"`
-	// Exact is false if the ring has more than 2,048 arcs. It is then cut into 2,048 equal
-	// parts, and each is assigned to the owner of its midpoint.
+	// Exact is false if the ring has more than 2,048 arcs. Arcs then approximates it with
+	// 2,048 equal parts, each assigned to the owner of its midpoint.
 	Exact bool `json:"exact"`
 	// Nodes holds the node IDs.
 	Nodes []string `json:"nodes"`

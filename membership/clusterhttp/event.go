@@ -7,23 +7,27 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 )
 
-// An Event is the JSON form of a [membership.Event], which documents the common fields.
-// The event stream omits Text and Data.
+// An Event is the JSON form of a [membership.Event]. Fields without a comment have the
+// same meaning as in that type. A [Handler] omits Text and Data from the events that it
+// serves.
 type Event struct {
-	Seq     uint64               `json:"seq"`
-	Time    time.Time            `json:"time"`
-	Kind    membership.EventKind `json:"kind"`
-	Node    string               `json:"node,omitempty"`
-	By      string               `json:"by,omitempty"`
-	Reason  string               `json:"reason,omitempty"`
-	Weight  int                  `json:"weight,omitempty"`
-	Was     int                  `json:"was,omitempty"`
-	Why     string               `json:"why,omitempty"`
-	Topic   string               `json:"topic,omitempty"`
-	Text    string               `json:"text,omitempty"` // the body of a broadcast, if it is UTF-8
-	Data    []byte               `json:"data,omitempty"` // any other body
-	From    uint64               `json:"from,omitempty"`
-	Meaning string               `json:"meaning"` // a printable description; its wording may change
+	Seq    uint64               `json:"seq"`
+	Time   time.Time            `json:"time"`
+	Kind   membership.EventKind `json:"kind"`
+	Node   string               `json:"node,omitempty"`
+	By     string               `json:"by,omitempty"`
+	Reason string               `json:"reason,omitempty"`
+	Weight int                  `json:"weight,omitempty"`
+	Was    int                  `json:"was,omitempty"`
+	Why    string               `json:"why,omitempty"`
+	Topic  string               `json:"topic,omitempty"`
+	// Text is the body of a broadcast, if the body is valid UTF-8.
+	Text string `json:"text,omitempty"`
+	// Data is the body of a broadcast, if the body is not valid UTF-8.
+	Data []byte `json:"data,omitempty"`
+	From uint64 `json:"from,omitempty"`
+	// Meaning is a human-readable description of the event. Its wording may change.
+	Meaning string `json:"meaning"`
 }
 
 // NewEvent returns the JSON form of e.

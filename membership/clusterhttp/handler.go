@@ -21,23 +21,23 @@ const answerTime = 400 * time.Millisecond
 // must be set.
 type Config struct {
 	// Token is the secret that clients must present, in the header "Authorization: Bearer
-	// TOKEN". A browser opens ui?token=TOKEN once, and receives a cookie. The token has at
-	// least 16 characters, from letters, digits and "-._~+/="; [crypto/rand.Text] returns
-	// a suitable one.
+	// TOKEN". A browser can instead open ui?token=TOKEN once, which sets an HTTP cookie.
+	// The token must have at least 16 characters, all of them letters, digits or one of
+	// "-._~+/="; [crypto/rand.Text] returns a suitable one.
 	Token string
 
-	// LoopbackOnly admits, without a token, clients that connect from a loopback address
-	// and request a loopback host. It rejects the requests that it recognizes as proxied,
-	// but it cannot recognize all of them: use Token behind a reverse proxy.
+	// LoopbackOnly accepts requests without a token if both the client's address and the
+	// Host header are loopback addresses. It rejects requests that it recognizes as
+	// proxied, but cannot recognize all of them: use Token behind a reverse proxy.
 	LoopbackOnly bool
 
-	// GuardedByCaller states that the program authorizes requests before they reach the
-	// handler, which then admits every client.
+	// GuardedByCaller turns off the handler's access control. Set it only if your program
+	// authorizes each request before it reaches the handler.
 	GuardedByCaller bool
 
-	// Prefix is the path at which the handler is mounted, such as "/cluster". It is needed
-	// only with a router that neither sets [http.Request.Pattern], as [http.ServeMux] does,
-	// nor strips the prefix.
+	// Prefix is the path at which the handler is mounted, such as "/cluster". Leave it
+	// empty if the router strips the prefix or sets [http.Request.Pattern], as
+	// [http.ServeMux] does.
 	Prefix string
 
 	// Metrics serves the route "metrics", with the same access control as the JSON API.
@@ -66,7 +66,7 @@ func (c Config) validate() error {
 }
 
 // A Handler serves HTTP requests about one node. Create one with [New]. It is safe for
-// concurrent use, and needs no closing.
+// concurrent use, and does not need to be closed.
 type Handler struct {
 	cluster   *membership.Cluster
 	prefix    string
@@ -78,8 +78,8 @@ type Handler struct {
 	shutdowns shutdowns
 }
 
-// New returns a handler for the node c. It returns an error if config is invalid, as the
-// zero Config is.
+// New returns a handler for the node c. It returns an error if config is invalid. The
+// zero Config is invalid, because it selects no access control.
 func New(c *membership.Cluster, config Config) (*Handler, error) {
 	if c == nil {
 		return nil, errors.New("clusterhttp: nil cluster")
@@ -126,11 +126,12 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// Drain makes the node unready, permanently. The other routes keep working.
+// Drain makes the readiness probe fail from now on, so that load balancers stop sending
+// traffic before a shutdown. It cannot be undone. The other routes keep working.
 func (h *Handler) Drain() { h.draining.Store(true) }
 
-// Ready returns nil if the node is ready for traffic, and otherwise the reason that the
-// readiness probe reports. A node is ready if it is open and not draining,
+// Ready returns nil if the node is ready for traffic, and otherwise the error that the
+// readiness probe reports. A node is ready if it is running and not draining,
 // [membership.Cluster.CheckRouting] succeeds, and the live members have had the same ring
 // within the last 30 seconds. Ready blocks for at most 400 ms.
 //

@@ -39,10 +39,10 @@ type Config struct {
 	// Node, if not nil, is called before each start or restart of a node to adjust its
 	// configuration, such as its weight, zone or seed addresses.
 	//
-	// Dir is preset to a temporary directory that serves as the node's disk. Clear it
-	// to run the node without persistent state. If Node points Dir outside that
-	// directory, the test must manage it: a killed node may still write there, and
-	// [Cluster.Wipe] fails the test.
+	// The configuration's Dir is preset to a temporary directory that serves as the
+	// node's disk. Clear Dir to run the node without persistent state. If you set it to
+	// a path outside the temporary directory, you must manage that path yourself: a
+	// killed node may still write to it, and calling [Cluster.Wipe] fails the test.
 	Node func(*membership.Config)
 }
 

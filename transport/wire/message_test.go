@@ -26,7 +26,7 @@ func many(f func(m *wire.Msg)) {
 	}
 }
 
-// The envelope is written by hand for speed. It must be what the library
+// The envelope has its own encoder for speed. It must be what the library
 // writes of the same array.
 func TestAppendWritesWhatTheLibraryWrites(t *testing.T) {
 	many(func(m *wire.Msg) {

@@ -1,10 +1,9 @@
 // Package clock compares package vectorclock with other ways to hold a clock.
 //
-// No Go library of vector clocks could be had as a module where this was
-// written, so the rivals are the two clocks that one writes by hand: a map, and a
-// sorted slice. Both hold counts alone, where ours has two times for each as
-// well. They keep the laws of package vectorclocktest, which a test holds them
-// to; a library that breaks them would be no rival.
+// No third-party library is measured. The baselines are our own implementations of
+// the two usual designs: a map and a sorted slice. Both store only counts, whereas
+// package vectorclock also stores two timestamps per entry. A test checks both against
+// the laws of package vectorclocktest.
 //
 // Every operation is called through the dictionary of a generic loop, which costs
 // a few nanoseconds, alike for all. It makes the ratio of what takes us as

@@ -11,8 +11,8 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 )
 
-// The methods of the service, which is written by hand as protoc would write
-// it. A message is a google.protobuf.BytesValue.
+// The methods of the service, which is not generated but matches the output of
+// protoc. A message is a google.protobuf.BytesValue.
 const (
 	grpcService = "bench.Bench"
 	grpcEcho    = "/" + grpcService + "/Echo"
