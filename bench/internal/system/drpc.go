@@ -16,7 +16,7 @@ import (
 // drpcPool is drpc. Its connections carry one call at a time, so that it has a
 // pool of them.
 func drpcPool() []System {
-	return twins(System{
+	return withTLS(System{
 		Name: "drpc",
 		Note: "BytesValue; a connection for each outstanding call, from its pool; casts go into a stream on one more, flushed one by one as by default",
 	}, serveDRPC, dialDRPC)

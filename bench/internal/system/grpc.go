@@ -23,7 +23,7 @@ const (
 // grpcUnary is gRPC with a stream of HTTP/2 for each call, as nearly all of its
 // users have it.
 func grpcUnary() []System {
-	return twins(System{
+	return withTLS(System{
 		Name: "grpc unary",
 		Note: "BytesValue; casts go into a client stream",
 	}, serveGRPC, func(w *wire, addr string) (Client, error) { return dialGRPC(w, addr) })
@@ -32,7 +32,7 @@ func grpcUnary() []System {
 // grpcStream is gRPC with all calls in one bidirectional stream, answered in
 // order.
 func grpcStream() []System {
-	return twins(System{
+	return withTLS(System{
 		Name: "grpc stream",
 		Note: "BytesValue; all calls in one bidirectional stream, answered in order",
 	}, serveGRPC, func(w *wire, addr string) (Client, error) {

@@ -11,7 +11,7 @@ import (
 // natsServer is NATS: the broker and the service share the serving process, and
 // the service is connected to the broker by loopback, as everyone is.
 func natsServer() []System {
-	return twins(System{
+	return withTLS(System{
 		Name: "nats",
 		Note: "the broker and the service share a process and talk over loopback",
 	}, serveNATS, func(w *wire, addr string) (Client, error) {

@@ -7,7 +7,7 @@ import (
 
 // netRPC is the standard library's net/rpc with gob.
 func netRPC() []System {
-	return twins(System{
+	return withTLS(System{
 		Name: "net/rpc",
 		Note: "gob; it has no casts: calls without a result, 1024 outstanding",
 	}, serveNetRPC, func(w *wire, addr string) (Client, error) {

@@ -18,7 +18,7 @@ func actors() []System { return protoActor() }
 // protoActor is Proto.Actor for Go. Each side listens and dials the other; a
 // request is a BytesValue and a cast an Any.
 func protoActor() []System {
-	return twins(System{
+	return withTLS(System{
 		Name:  "protoactor",
 		Note:  "a connection in each direction; sending returns before the message leaves",
 		Local: localProtoActor,

@@ -14,7 +14,7 @@ const (
 	// Rival is a system that goals are set against. It encrypts if it can.
 	Rival Kind = "rival"
 	// Plain is a rival that could encrypt and does not. It is shown beside its
-	// encrypted twin and counts only for what stays within a process.
+	// encrypted variant and counts only for what stays within a process.
 	Plain Kind = "plain"
 	// Apart is a system that is shown and counts for no goal.
 	Apart Kind = "apart"
@@ -28,8 +28,8 @@ type System struct {
 	Name string
 	Kind Kind
 	Note string
-	// Twin is the name of the same system with encryption, if this one is Plain.
-	Twin string
+	// Encrypted is the name of the same system with encryption, if this one is Plain.
+	Encrypted string
 	// CallsMax is the largest number of calls that may be outstanding. 0 means
 	// that there is no limit.
 	CallsMax int

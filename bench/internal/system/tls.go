@@ -114,16 +114,16 @@ func (w *wire) dial(addr string) (net.Conn, error) {
 	return tls.Dial("tcp", addr, w.client())
 }
 
-// twins returns a rival that can encrypt as two systems: the encrypted one, which
+// withTLS returns a rival that can encrypt as two systems: the encrypted one, which
 // counts, and the plain one, which is shown. What it does within a process is the
 // plain one's.
-func twins(s System, serve func(*wire, *Sink) (*Server, error), dial func(*wire, string) (Client, error)) []System {
+func withTLS(s System, serve func(*wire, *Sink) (*Server, error), dial func(*wire, string) (Client, error)) []System {
 	plain, sealed := s, s
-	plain.Kind, plain.Twin = Plain, s.Name+" tls"
+	plain.Kind, plain.Encrypted = Plain, s.Name+" tls"
 	plain.Serve = func(sink *Sink) (*Server, error) { return serve(nil, sink) }
 	plain.Dial = func(addr string) (Client, error) { return dial(nil, addr) }
 
-	sealed.Name, sealed.Kind, sealed.Local = plain.Twin, Rival, nil
+	sealed.Name, sealed.Kind, sealed.Local = plain.Encrypted, Rival, nil
 	sealed.Note += "; TLS 1.3 with AES-GCM"
 	sealed.Serve = func(sink *Sink) (*Server, error) {
 		w, err := newWire()

@@ -84,21 +84,21 @@ func serve(t *testing.T, s system.System, sink *system.Sink) string {
 // failures by silence, so that nothing can stand between its processes.
 const protoActor = "protoactor"
 
-// encrypted runs a test for each plain system and its twin, but protoActor.
-func encrypted(t *testing.T, run func(t *testing.T, plain, twin system.System)) {
+// encrypted runs a test for each plain system and its encrypted variant, but protoActor.
+func encrypted(t *testing.T, run func(t *testing.T, plain, sealed system.System)) {
 	n := 0
 	for _, s := range system.All() {
-		if s.Twin == "" || s.Name == protoActor {
+		if s.Encrypted == "" || s.Name == protoActor {
 			continue
 		}
 		n++
 		t.Run(s.Name, func(t *testing.T) {
 			t.Parallel()
-			twin, err := system.ByName(s.Twin)
-			if err != nil || s.Kind != system.Plain || twin.Kind != system.Rival {
-				t.Fatalf("a %s and a %s system, %v, want plain and rival", s.Kind, twin.Kind, err)
+			sealed, err := system.ByName(s.Encrypted)
+			if err != nil || s.Kind != system.Plain || sealed.Kind != system.Rival {
+				t.Fatalf("a %s and a %s system, %v, want plain and rival", s.Kind, sealed.Kind, err)
 			}
-			run(t, s, twin)
+			run(t, s, sealed)
 		})
 	}
 	if n < 6 {
@@ -107,11 +107,11 @@ func encrypted(t *testing.T, run func(t *testing.T, plain, twin system.System)) 
 }
 
 // What counts as encrypted must not show its messages to whoever listens; that
-// the plain twin shows them proves that somebody listened.
+// the plain variant shows them proves that somebody listened.
 func TestTwinsHideWhatTheySend(t *testing.T) {
 	body := []byte("a body that is sent by nobody else and cannot come about by chance")
-	encrypted(t, func(t *testing.T, plain, twin system.System) {
-		for _, s := range []system.System{plain, twin} {
+	encrypted(t, func(t *testing.T, plain, sealed system.System) {
+		for _, s := range []system.System{plain, sealed} {
 			var sink system.Sink
 			addr := serve(t, s, &sink)
 			r, by := before(t, hostPort.FindString(addr))
@@ -144,11 +144,11 @@ func TestTwinsHideWhatTheySend(t *testing.T) {
 // Who has another certificate must not be talked to, or encryption costs less
 // than it should.
 func TestTwinsRefuseAnotherCertificate(t *testing.T) {
-	encrypted(t, func(t *testing.T, _, twin system.System) {
+	encrypted(t, func(t *testing.T, _, sealed system.System) {
 		var sink system.Sink
-		addr, _, _ := strings.Cut(serve(t, twin, &sink), "#")
-		_, foreign, _ := strings.Cut(serve(t, twin, &sink), "#")
-		c, err := twin.Dial(addr + "#" + foreign)
+		addr, _, _ := strings.Cut(serve(t, sealed, &sink), "#")
+		_, foreign, _ := strings.Cut(serve(t, sealed, &sink), "#")
+		c, err := sealed.Dial(addr + "#" + foreign)
 		if err == nil {
 			_, err = c.Call(nil, []byte("x"))
 			c.Close()
@@ -157,7 +157,7 @@ func TestTwinsRefuseAnotherCertificate(t *testing.T) {
 			t.Error("a call was answered")
 		}
 		for _, bad := range []string{addr, addr + "#x", addr + "#AA.AA"} {
-			if _, err := twin.Dial(bad); err == nil || !strings.Contains(err.Error(), "certificate") {
+			if _, err := sealed.Dial(bad); err == nil || !strings.Contains(err.Error(), "certificate") {
 				t.Errorf("dialed %s: %v, want an error about the certificate", bad, err)
 			}
 		}

@@ -11,7 +11,7 @@ import (
 
 // ttrpcConn is containerd's ttrpc, over TCP.
 func ttrpcConn() []System {
-	return twins(System{
+	return withTLS(System{
 		Name: "ttrpc",
 		Note: "BytesValue; casts go into a client stream",
 	}, serveTTRPC, dialTTRPC)

@@ -48,7 +48,7 @@ func (p goPair) PIDs() []int { return []int{p.PID()} }
 type rig struct {
 	name, note string
 	kind       system.Kind
-	twin       *rig // the same with encryption, of a plain one
+	withTLS    *rig // the same with encryption, of a plain one
 	callsMax   int
 	start      func() (loader, error) // nil: it does not go to other processes
 	local      func() (localLoader, error)
@@ -81,8 +81,8 @@ func rigs() []*rig {
 				return goLocal{l}, nil
 			}
 		}
-		if i := slices.IndexFunc(all, func(o *rig) bool { return o.name == s.Twin }); i >= 0 {
-			r.twin = all[i] // it stands before
+		if i := slices.IndexFunc(all, func(o *rig) bool { return o.name == s.Encrypted }); i >= 0 {
+			r.withTLS = all[i] // it stands before
 		}
 		all = append(all, r)
 	}

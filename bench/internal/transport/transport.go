@@ -174,7 +174,7 @@ func fill(work, unit string, results []*result, n int, floor string, counts func
 			t.floor = s
 		case counts(r.rig):
 			t.rivals = append(t.rivals, s)
-		case r.rig.twin != nil && counts(r.rig.twin):
+		case r.rig.withTLS != nil && counts(r.rig.withTLS):
 			t.plain = append(t.plain, s)
 		}
 	}

@@ -222,8 +222,8 @@ func TestRigThatHangsIsKilled(t *testing.T) {
 func TestPlainTwinsAreNotedAndDoNotCount(t *testing.T) {
 	sealed := &rig{name: "nats tls", kind: system.Rival}
 	rigs := []*rig{
-		{name: "genserver", kind: system.Ours}, sealed, {name: "nats", kind: system.Plain, twin: sealed},
-		{name: "drpc", kind: system.Plain, twin: &rig{name: "drpc tls", kind: system.Rival}},
+		{name: "genserver", kind: system.Ours}, sealed, {name: "nats", kind: system.Plain, withTLS: sealed},
+		{name: "drpc", kind: system.Plain, withTLS: &rig{name: "drpc tls", kind: system.Rival}},
 	}
 	values := map[string]float64{"genserver": 30, "nats tls": 10, "nats": 20, "drpc": 60}
 	b := &bench{env: env(1)}
@@ -251,7 +251,7 @@ func TestPlainTwinsAreNotedAndDoNotCount(t *testing.T) {
 	}
 }
 
-// A plain system that has lost its twin would be missed in the notes.
+// A plain system that has lost its encrypted variant would be missed in the notes.
 func TestEveryPlainRigHasItsTwin(t *testing.T) {
 	plain := 0
 	for _, r := range rigs() {
@@ -259,8 +259,8 @@ func TestEveryPlainRigHasItsTwin(t *testing.T) {
 			continue
 		}
 		plain++
-		if r.twin == nil || r.twin.kind != system.Rival || r.twin.name != r.name+" tls" {
-			t.Errorf("%s has twin %+v", r.name, r.twin)
+		if r.withTLS == nil || r.withTLS.kind != system.Rival || r.withTLS.name != r.name+" tls" {
+			t.Errorf("%s has the encrypted variant %+v", r.name, r.withTLS)
 		}
 	}
 	if plain < 6 {

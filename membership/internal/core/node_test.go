@@ -304,20 +304,20 @@ func TestBroadcastsAreOfferedUntilTheyAreThere(t *testing.T) {
 func TestOldBroadcastsAreNoNews(t *testing.T) {
 	w := newWorld(t, core.Config{}, "a", "b")
 	w.meet("a", "b")
-	hear := func(seq uint64) int {
+	receive := func(seq uint64) int {
 		w.do("a", func(m *member, out *core.Output) {
 			m.Receive(w.now, "b", &core.Broadcast{From: "x", UID: liveness.UID{1}, Seq: seq, Topic: "topic"}, out)
 		})
 		return w.count("a", core.Heard, "x")
 	}
-	if hear(7) != 1 || hear(8) != 2 {
+	if receive(7) != 1 || receive(8) != 2 {
 		t.Error("a does not hear a new broadcast")
 	}
 	w.run(10 * time.Minute)
-	if n := hear(7); n != 2 {
+	if n := receive(7); n != 2 {
 		t.Error("a hears a broadcast again after ten minutes")
 	}
-	if n := hear(9); n != 3 {
+	if n := receive(9); n != 3 {
 		t.Error("a does not hear the next broadcast after ten minutes")
 	}
 }

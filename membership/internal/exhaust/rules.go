@@ -10,7 +10,7 @@ import (
 // A world is a state in which something happens, by the rules of the protocol. They
 // are those of package core, without what only saves time or bytes:
 //
-//	receive, hear    core's admit, refused, met, welcomed and recalled
+//	receive, handleGossip    core's admit, refused, met, welcomed and recalled
 //	reunite, listed  core's functions of that name
 //	enter, found     core's functions of that name, with begin
 //	settle, reset    core's functions of that name, with AutoReadmit
@@ -63,7 +63,7 @@ func (w *world) receive(m message) {
 		case w.alone(m.to):
 			w.listed(m)
 		case sameRing:
-			w.hear(m)
+			w.handleGossip(m)
 		default:
 			w.reunite(m)
 		}
@@ -102,8 +102,8 @@ func (w *world) receive(m message) {
 	w.settle(m.to)
 }
 
-// hear is what a member does with the word of another of its ring.
-func (w *world) hear(m message) {
+// handleGossip processes a message from another member of the same ring.
+func (w *world) handleGossip(m message) {
 	n := &w.s.node[m.to]
 	if w.fenced(n.table[m.from], m.self) {
 		if !plant.On(plant.RefuseInSilence) {

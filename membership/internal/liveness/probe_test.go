@@ -199,17 +199,17 @@ func TestWhoseTurnItIs(t *testing.T) {
 // A member that counts wildly must not stop others from probing, nor send them back.
 func TestCountGoesRound(t *testing.T) {
 	r := newRig(t, "a", "b", "c")
-	hear := func(count uint32) uint32 {
+	receive := func(count uint32) uint32 {
 		r.d.Receive(r.now, "a", &liveness.Ping{Round: count}, &r.out)
 		return r.out.Sends[len(r.out.Sends)-1].Msg.(*liveness.Ack).Round
 	}
-	count := hear(0)
+	count := receive(0)
 	for range 1000 {
 		ahead := count + 1<<30
-		if got := hear(ahead); got != ahead {
+		if got := receive(ahead); got != ahead {
 			t.Fatalf("counts %d after it heard %d, and %d before", got, ahead, count)
 		}
-		if got := hear(count); got != ahead {
+		if got := receive(count); got != ahead {
 			t.Fatalf("goes from %d to %d, for somebody was behind", ahead, got)
 		}
 		count = ahead

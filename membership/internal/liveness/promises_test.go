@@ -37,7 +37,7 @@ var promises = []promise{
 	{"members far from each other say no more", 1, farAway},
 	{"a member that is cut off finds itself alone", 3, cutOff},
 	{"a node that comes and goes is followed, and remembered for it", 3, flapping},
-	{"of two processes with one id the later yields", 10, twins},
+	{"of two processes with one id the later yields", 10, duplicates},
 	{"clocks may be an hour apart", 5, clocks},
 	{"a node may begin anew with a disk of long ago", 5, staleDisk},
 	{"links that work one way only are worked around", 3, oneWay},
@@ -331,7 +331,7 @@ func flapping(seed uint64) string {
 
 // Each process hears of the other and goes above it, and so each learns that the
 // other lives. Half of the members have links to one of them, half to the other.
-func twins(seed uint64) string {
+func duplicates(seed uint64) string {
 	w := newWorld(seed)
 	w.converged(16)
 	first := w.procs[0]

@@ -500,14 +500,14 @@ func (p *process) receive(now time.Time, e event) {
 			}
 		}
 	case *news:
-		p.hear(now, e.from, m)
+		p.handleGossip(now, e.from, m)
 	case *table:
 		p.compare(now, e.from, m)
 	}
 }
 
 // hear takes news, and passes on what is news here too.
-func (p *process) hear(now time.Time, from *process, m *news) {
+func (p *process) handleGossip(now time.Time, from *process, m *news) {
 	fresh := news{few: m.few}
 	for _, r := range m.recs {
 		if p.d.Learn(now, r, &p.out) {

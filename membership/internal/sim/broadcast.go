@@ -64,8 +64,8 @@ func (r *Run) linked(a, b *world.Host) bool {
 	return r.views[a.Index].links[b.Node] && r.views[b.Index].links[a.Node] && r.lists(a, b) && r.lists(b, a) && r.sameRing(a, b)
 }
 
-// hear notes that a node told its user of a broadcast, which it must do once (I16).
-func (r *Run) hear(h *world.Host, v *view, e core.Event) {
+// recordDelivery notes that a node told its user of a broadcast, which it must do once (I16).
+func (r *Run) recordDelivery(h *world.Host, v *view, e core.Event) {
 	n := binary.BigEndian.Uint64(e.Body)
 	if v.heard[n] {
 		r.fail(Delivered, "%s received broadcast %d of %s twice", h.Node, n, e.Node)

@@ -184,7 +184,7 @@ func (r *Run) follow(h *world.Host, v *view, events []core.Event) {
 				r.checkDown(h, e)
 			}
 		case core.Heard:
-			r.hear(h, v, e)
+			r.recordDelivery(h, v, e)
 		case core.Clash:
 			v.clashed = true
 			r.Stats.Clashes++
