@@ -10,11 +10,11 @@ import (
 // A world is a state in which something happens, by the rules of the protocol. They
 // are those of package core, without what only saves time or bytes:
 //
-//	receive, handleGossip    core's admit, refused, met, welcomed and recalled
+//	receive          with handleGossip, core's message handlers
 //	reunite, listed  core's functions of that name
 //	enter, found     core's functions of that name, with begin
 //	settle, reset    core's functions of that name, with AutoReadmit
-//	join             core's marked and greetStrangers
+//	join             core's handling of new ring IDs, and greetStrangers
 //
 // Where core asks whether a meeting is still under way that nobody asked for, an answer
 // counts here at any time: that allows more than core does. Not looked at are what core
