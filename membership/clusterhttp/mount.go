@@ -32,7 +32,7 @@ func (h *Handler) route(r *http.Request) string {
 			break
 		}
 		first, below, _ := strings.Cut(rest, "/")
-		if first != segment && segment[0] != '{' {
+		if literal, err := url.PathUnescape(segment); first != segment && (err != nil || first != literal) && segment[0] != '{' {
 			return rest
 		}
 		rest = below

@@ -41,6 +41,7 @@ func TestMounting(t *testing.T) {
 		{"root", "", "", func(h http.Handler) http.Handler { return h }},
 		{"subtree", "/a/b", "", func(h http.Handler) http.Handler { return mux("GET /a/b/", h) }},
 		{"wildcards", "/a/b", "", func(h http.Handler) http.Handler { return mux("/a/{x}/{rest...}", h) }},
+		{"escaped", "/a%20b", "", func(h http.Handler) http.Handler { return mux("/a%20b/", h) }},
 		{"named like a route", "/ui", "", func(h http.Handler) http.Handler { return mux("/ui/", h) }},
 		{"stripped", "/ui", "", func(h http.Handler) http.Handler { return mux("/ui/", http.StripPrefix("/ui", h)) }},
 		{"stripped with the slash", "/a", "", func(h http.Handler) http.Handler { return mux("/a/", http.StripPrefix("/a/", h)) }},
