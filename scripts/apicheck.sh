@@ -10,7 +10,9 @@ export LC_ALL=C
 
 # libraries TREE prints the top-level directories that contain public packages.
 libraries() {
-	go -C "$1" list -f '{{if ne .Name "main"}}{{.ImportPath}}{{end}}' ./... ./transport/... ./membership/... |
+	local patterns=(./... ./transport/... ./membership/...)
+	[ ! -d "$1/observe" ] || patterns+=(./observe/...)
+	go -C "$1" list -f '{{if ne .Name "main"}}{{.ImportPath}}{{end}}' "${patterns[@]}" |
 		grep -Ev '/internal(/|$)' | cut -d/ -f4 | sort -u
 }
 
