@@ -16,6 +16,9 @@ import (
 // and its servers. A scrape costs O(ring points + servers), and waits for up to 800 ms
 // while the members have different rings.
 //
+// The counters of a server remain after it stops, with the values of the last scrape that
+// saw it. For an exact count of the requests to short-lived servers, use [Latency].
+//
 // The gauge clusterluck_ready follows the rules of [clusterhttp.Handler.Ready]. To make it
 // reflect [clusterhttp.Handler.Drain] or a probe of your own, use [NewCollectorWithProbe].
 //
