@@ -116,7 +116,7 @@ var packageRules = []packageRule{
 	{dir: "membership/clustertest", may: []string{"membership", "transport", "transport/genserver", "transport/transporttest"}},
 	{
 		dir: "membership/clusterhttp", may: []string{"membership", "hashring"},
-		testMay: []string{"transport"}, external: []string{},
+		testMay: []string{"transport", "membership/clustertest"}, external: []string{},
 	},
 	pure("membership/internal/plant"),
 	hashes(pure("membership/internal/merkle")),

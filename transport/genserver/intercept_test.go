@@ -107,7 +107,7 @@ func TestInterceptorsSeeFinalResultOnce(t *testing.T) {
 		{"Async error", async(slowly(fails)), errDatabase, 1},
 		{"Async panic", async(slowly(panics)), transport.ErrCrashed, 1},
 		{"error before Async returns", func(ctx context.Context, from genserver.From, _ any) (any, error) {
-			async(func(context.Context, genserver.From, any) (any, error) { time.Sleep(2 * workTime); return succeeds() })(ctx, from, nil)
+			async(func(context.Context, genserver.From, any) (any, error) { pass(2 * workTime); return succeeds() })(ctx, from, nil)
 			return slowly(fails)(ctx, from, nil)
 		}, errDatabase, 1},
 	} {
