@@ -89,7 +89,7 @@ func (a *addrChecker) dialMembers(ctx context.Context) {
 		}
 		id, err := a.kernel.Connect(ctx, r.Addr)
 		if err == nil && id != p.ID {
-			err = fmt.Errorf("node %q listens there", id)
+			err = fmt.Errorf("the address belongs to node %q", id)
 		}
 		switch n++; {
 		case ctx.Err() != nil:

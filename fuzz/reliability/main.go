@@ -27,9 +27,9 @@ func main() {
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	f := flag.NewFlagSet("reliability", flag.ContinueOnError)
 	f.SetOutput(stderr)
-	only := f.String("only", "", "run these checks alone, such as power,fuzz")
+	only := f.String("only", "", "comma-separated checks to run, such as power,fuzz")
 	list := f.Bool("list", false, "list the checks")
-	again := f.Bool("page", false, "run nothing, and write the page from the ledger")
+	again := f.Bool("page", false, "regenerate the page from the recorded results without running any check")
 	if err := f.Parse(args); errors.Is(err, flag.ErrHelp) {
 		return 0
 	} else if err != nil {
@@ -43,7 +43,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	}
 	chosen, err := choose(*only)
 	if f.NArg() > 0 {
-		err = fmt.Errorf("argument %q: checks are chosen with -only", f.Arg(0))
+		err = fmt.Errorf("unexpected argument %q: use -only to select checks", f.Arg(0))
 	}
 	if err != nil {
 		fmt.Fprintln(stderr, "reliability:", err)
@@ -60,7 +60,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 func update(ctx context.Context, chosen []check, pageOnly bool, stderr io.Writer) error {
 	top, err := output("git", "rev-parse", "--show-toplevel")
 	if err != nil {
-		return fmt.Errorf("run it in a clone of the repository: %w", err)
+		return fmt.Errorf("this command must run in a clone of the repository: %w", err)
 	}
 	if pageOnly {
 		return writeAgain(top)
@@ -95,7 +95,7 @@ func choose(names string) ([]check, error) {
 	for name := range strings.SplitSeq(names, ",") {
 		i := slices.IndexFunc(checks, func(c check) bool { return c.name == name })
 		if i < 0 {
-			return nil, fmt.Errorf("no check %q: -list shows them", name)
+			return nil, fmt.Errorf("unknown check %q: see -list", name)
 		}
 		chosen = append(chosen, checks[i])
 	}
@@ -118,13 +118,13 @@ func commitOf(top string, but ...string) (string, error) {
 		return "", err
 	}
 	if changed != "" {
-		return "", fmt.Errorf("the ledger names a commit, and these files differ from it: commit them first\n%s", changed)
+		return "", fmt.Errorf("results are recorded by commit; commit these changed files first:\n%s", changed)
 	}
 	return output("git", append([]string{"-C", top, "log", "-1", "--format=%h", "--abbrev=7"}, files...)...)
 }
 
 // errUnfit reports a run that says nothing of the claim.
-var errUnfit = errors.New("no row is written")
+var errUnfit = errors.New("result not recorded")
 
 // renew runs a check and writes ledger and page. An error says that the check failed, or
 // could not be run. What was interrupted is not written, nor what is not of one commit.
@@ -143,7 +143,7 @@ func renew(ctx context.Context, c check, top string, stderr io.Writer) error {
 	}
 	after, err := commitOf(top, ":!/*/testdata/fuzz/*") // where a fuzz target writes what made it fail
 	if err == nil && after != commit {
-		err = fmt.Errorf("%s was committed after %s", after, commit)
+		err = fmt.Errorf("HEAD moved to %s from %s", after, commit)
 	}
 	if err != nil {
 		return errors.Join(failure, fmt.Errorf("%w, since the files changed during the run: %w", errUnfit, err))
@@ -210,7 +210,7 @@ func (c check) run(ctx context.Context, top string, stderr io.Writer) (counts, e
 	})
 	fmt.Fprintf(stderr, "%s: its output is in %s\n", c.name, log.Name())
 	if err == nil && !fit && c.needs != "" {
-		err = fmt.Errorf("%w: the output does not say %q", errUnfit, c.needs)
+		err = fmt.Errorf("%w: the output does not contain %q", errUnfit, c.needs)
 	}
 	return found, err
 }

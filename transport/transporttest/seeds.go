@@ -34,7 +34,7 @@ func Seeds(t *testing.T, first uint64, n int) {
 		})
 	}
 	if ran >= 20 && (sum.Lost == 0 || sum.Reordered == 0 || sum.Duplicated == 0 || sum.Corrupted == 0 || sum.Vanished == 0 || sum.Resets == 0) {
-		t.Errorf("some faults never happened: %+v", sum)
+		t.Errorf("some kinds of fault were never injected: %+v", sum)
 	}
 	t.Logf("%+v", sum)
 }

@@ -27,7 +27,7 @@ func testOrder(s *suite) {
 	}
 	senders.Wait()
 	for name, server := range servers {
-		s.await("all have arrived", func() bool { return server.count() >= 2*n })
+		s.await("all messages have arrived", func() bool { return server.count() >= 2*n })
 		lanes := map[bool][]transport.Delivery{}
 		for _, d := range server.messages() {
 			lanes[d.Urgent] = append(lanes[d.Urgent], d)
@@ -87,7 +87,7 @@ func testOrderWhenFull(s *suite) {
 			server.resume()
 		}
 	}
-	s.await("all have arrived", func() bool {
+	s.await("all messages have arrived", func() bool {
 		server.resume()
 		return server.count() >= n
 	})
@@ -189,7 +189,7 @@ func (s *suite) call(a *node, i uint64) {
 		}
 	case 2:
 		if !errors.As(err, &remote) || remote.Code != "own-code" || remote.Text != "text" || string(remote.Data) != "data" {
-			s.Errorf("call %d that fails: %v", i, err)
+			s.Errorf("call %d: got %v, want the handler's error", i, err)
 		}
 	default:
 		want := transport.ErrTimeout
@@ -253,28 +253,28 @@ func testBodies(s *suite) {
 		before := box.count()
 		got, err := a.Call(context.Background(), "b", "box", transport.Message{Body: body})
 		if err != nil || !bytes.Equal(got.Body, body) {
-			s.Errorf("a call of %d bytes: %d came back, %v", size, len(got.Body), err)
+			s.Errorf("echo call of %d bytes returned %d bytes and error %v", size, len(got.Body), err)
 		}
 		a.cast("b", "box", transport.Message{Body: body})
 		s.await("the cast has arrived", func() bool { return box.count() == before+2 })
 		if last := box.messages()[before+1]; !bytes.Equal(last.Body, body) || !last.Call.IsZero() {
-			s.Errorf("a cast of %d bytes arrives as %d", size, len(last.Body))
+			s.Errorf("a cast of %d bytes arrived with %d bytes", size, len(last.Body))
 		}
 	}
 	before := box.count()
 	_, err := a.Call(context.Background(), "b", "box", transport.Message{Body: make([]byte, bodyMax+1)})
 	if !errors.Is(err, transport.ErrTooLarge) || !transport.NotDelivered(err) {
-		s.Errorf("a call over the limit: %v", err)
+		s.Errorf("oversized call: got %v, want ErrTooLarge with NotDelivered true", err)
 	}
 	err = a.Cast(context.Background(), "b", "box", transport.Message{Body: make([]byte, bodyMax+1)})
 	if !errors.Is(err, transport.ErrTooLarge) {
-		s.Errorf("a cast over the limit: %v", err)
+		s.Errorf("oversized cast: got %v, want ErrTooLarge", err)
 	}
 	_, err = a.Call(context.Background(), "b", "long", transport.Message{})
 	if !errors.Is(err, transport.ErrTooLarge) {
-		s.Errorf("a reply over the limit: %v", err)
+		s.Errorf("oversized reply: got %v, want ErrTooLarge", err)
 	}
 	if long.count() != 1 || box.count() != before {
-		s.Errorf("%d and %d messages arrived", long.count(), box.count()-before)
+		s.Errorf("got %d calls for an oversized reply and %d oversized requests, want 1 and 0", long.count(), box.count()-before)
 	}
 }

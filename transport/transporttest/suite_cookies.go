@@ -33,9 +33,9 @@ func testWrongCookie(s *suite) {
 		s.Error("a node with the wrong cookie got a reply")
 	}
 	if _, err := a.Connect(context.Background(), s.fabric.Addr("unauthenticated")); err == nil {
-		s.Error("a connected to a node with the wrong cookie")
+		s.Error("node a connected to a node with the wrong cookie")
 	}
-	s.await("the attempts are reported", func() bool { return len(b.seen(transport.Refused)) >= 3 })
+	s.await("b has reported the rejected connections", func() bool { return len(b.seen(transport.Refused)) >= 3 })
 	if n := box.count(); n != 0 {
 		s.Errorf("%d messages arrived from a node with the wrong cookie", n)
 	}
@@ -153,7 +153,7 @@ func (s *suite) visit(name, cookie string, welcome bool) {
 		s.Errorf("%s rejected a node that has only the cookie %s...: %v", name, cookie[:10], err)
 	case welcome:
 		if _, err := v.Call(context.Background(), name, "box", transport.Message{}); err != nil {
-			s.Errorf("the visitor calls %s: %v", name, err)
+			s.Errorf("call to %s from a node with an accepted cookie: %v", name, err)
 		}
 	}
 }

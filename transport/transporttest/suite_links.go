@@ -39,7 +39,7 @@ func testDuplicates(s *suite) {
 			})
 		}
 		dials.Wait()
-		s.await("both are connected", func() bool { return a.isConnected("b") && b.isConnected("a") })
+		s.await("a and b are connected", func() bool { return a.isConnected("b") && b.isConnected("a") })
 		since := func() [2]time.Time {
 			x, _ := a.Peer("b")
 			y, _ := b.Peer("a")
@@ -55,7 +55,7 @@ func testDuplicates(s *suite) {
 			}
 		}
 		if x, y := a.Stats().Links, b.Stats().Links; x != 1 || y != 1 {
-			s.Errorf("round %d: %d and %d connections", round, x, y)
+			s.Errorf("round %d: a has %d connections and b has %d, want 1 each", round, x, y)
 		}
 		for _, n := range []*node{a, b} {
 			s.await(n.ID()+" has reported one more LinkUp than LinkDown", func() bool {
@@ -63,7 +63,7 @@ func testDuplicates(s *suite) {
 			})
 		}
 		if now := since(); now != settled {
-			s.Errorf("round %d: the connection changes from %v to %v", round, settled, now)
+			s.Errorf("round %d: the settled connection was replaced: its start time changed from %v to %v", round, settled, now)
 		}
 		a.Abort()
 		b.Abort()
@@ -121,7 +121,7 @@ func testLeftovers(s *suite) {
 	box := b.serve("box", &service{answer: echo})
 	s.connect(a, "b")
 	a.Drop("b", true)
-	s.await("b has noticed", func() bool { return !b.isConnected("a") })
+	s.await("b has disconnected from a", func() bool { return !b.isConnected("a") })
 	before := inUse()
 	for i := range connects {
 		s.connect(a, "b")
@@ -152,7 +152,7 @@ func testLeftovers(s *suite) {
 		a.Drop("b", true)
 	}
 	s.settled("restarts", before)
-	s.await("a has forgotten b", func() bool { return len(a.Peers()) == 0 })
+	s.await("a no longer lists b as a peer", func() bool { return len(a.Peers()) == 0 })
 }
 
 // usage is what is left when something leaks.

@@ -45,7 +45,7 @@ func testKilled(s *suite) {
 	}
 	s.start("b", nil).serve("box", &service{answer: echo})
 	if _, err := a.Call(context.Background(), "b", "box", transport.Message{Wait: true}); err != nil {
-		s.Errorf("a call that waits for the node: %v", err)
+		s.Errorf("call with Wait set failed after the node restarted: %v", err)
 	}
 }
 
@@ -60,7 +60,7 @@ func testQueued(s *suite) {
 	s.await("the first casts have arrived", func() bool { return box.count() == before })
 	s.fabric.Kill("b")
 	b.Abort()
-	s.await("the break is noticed", func() bool { return len(a.seen(transport.LinkDown)) == 1 })
+	s.await("a has reported LinkDown", func() bool { return len(a.seen(transport.LinkDown)) == 1 })
 
 	for i := range uint64(queued) {
 		size := 8
@@ -104,11 +104,11 @@ func testOverflowByCount(s *suite) {
 	}
 	for _, e := range a.seen(transport.Dropped) {
 		if e.Node != "b" || e.Reason != "queue" {
-			s.Errorf("reported as %+v", e)
+			s.Errorf("got Dropped event %+v, want node b and reason queue", e)
 		}
 	}
 	box, hot := b()
-	s.await("the rest has arrived", func() bool { return box.count()+hot.count() == room })
+	s.await("the remaining casts have arrived", func() bool { return box.count()+hot.count() == room })
 	if err := inOrder(box.messages(), normal+urgent-room, room-urgent); err != nil {
 		s.Error(err)
 	}
@@ -141,7 +141,7 @@ func testOverflowByBytes(s *suite) {
 		s.Errorf("%d casts of %d bytes are queued", st.QueuedCasts, st.QueuedBytes)
 	}
 	box, _ := b()
-	s.await("the rest has arrived", func() bool { return box.count() >= most })
+	s.await("the remaining casts have arrived", func() bool { return box.count() >= most })
 	if err := inOrder(box.messages(), sent-most, most); err != nil {
 		s.Error(err)
 	}
@@ -154,7 +154,7 @@ func (s *suite) down(a *node) (start func() (box, hot *service)) {
 	s.connect(a, "b")
 	s.fabric.Kill("b")
 	b.Abort()
-	s.await("the break is noticed", func() bool { return len(a.seen(transport.LinkDown)) == 1 })
+	s.await("a has reported LinkDown", func() bool { return len(a.seen(transport.LinkDown)) == 1 })
 	return func() (box, hot *service) {
 		b := s.start("b", nil)
 		return b.serve("box", &service{}), b.serve("hot", &service{})
@@ -180,7 +180,7 @@ func testDrain(s *suite) {
 			a.cast("b", "box", numbered(i, size))
 		}
 		leave(a)
-		s.await(name+": all have arrived", func() bool {
+		s.await(name+": all messages have arrived", func() bool {
 			box.resume()
 			return box.count() >= n
 		})
@@ -213,16 +213,16 @@ func testForce(s *suite) {
 		_, err := a.Call(ctx, "b", "box", transport.Message{})
 		ended <- err
 	}()
-	s.await("the call waits", func() bool { return a.Stats().CallsInFlight == 1 })
+	s.await("the call is in flight", func() bool { return a.Stats().CallsInFlight == 1 })
 	start := time.Now()
 	a.Drop("b", true)
 	if err := <-ended; !errors.Is(err, transport.ErrNodeDown) {
-		s.Errorf("the call ends with %v", err)
+		s.Errorf("call during a forced Drop: got %v, want ErrNodeDown", err)
 	}
 	if took := time.Since(start); took > time.Second {
 		s.Errorf("forced Drop took %v", took)
 	}
-	s.await("b has noticed", func() bool { return !b.isConnected("a") })
+	s.await("b has disconnected from a", func() bool { return !b.isConnected("a") })
 	if err := a.Cast(context.Background(), "b", "box", transport.Message{}); !errors.Is(err, transport.ErrUnknownNode) {
 		s.Errorf("a cast to the dropped node: %v", err)
 	}

@@ -62,7 +62,7 @@ func CrossesRings(m Message) bool {
 // OtherRing reports that a node of another ring answered at the address of a member.
 func (n *Node) OtherRing(now time.Time, node string, out *Output) {
 	if n.peers.get(node) != nil {
-		n.noteForeign(now, node, "a node of another ring has its ID and address", out)
+		n.noteForeign(now, node, "its ID and address are in use by a node of another ring", out)
 	}
 }
 

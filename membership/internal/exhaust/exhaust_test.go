@@ -80,8 +80,8 @@ func TestSearchTellsTheShortestWay(t *testing.T) {
 	}
 	r := exhaust.Search(sc, 1_000_000, nil)
 	for _, want := range []string{
-		"at first\n      a: ring 1: a[met a0:1 {a0:1}] b[met b0:1 {b0:1}]\n", "\n1. a begins to leave\n", "\n2. a has left\n",
-		"\n3. a is to meet b\n", "\n4. a is to meet c\n", "\nat rest\n", "\nfault: the rings of b and c merged without a request\n",
+		"initial state\n      a: ring 1: a[met a0:1 {a0:1}] b[met b0:1 {b0:1}]\n", "\n1. a begins to leave\n", "\n2. a has left\n",
+		"\n3. a is told to meet b\n", "\n4. a is told to meet c\n", "\nquiescent state\n", "\nfault: the rings of b and c merged without a request\n",
 	} {
 		if !strings.Contains(r.Trace, want) {
 			t.Errorf("the trace lacks %q:\n%s", want, r.Trace)

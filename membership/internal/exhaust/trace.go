@@ -15,7 +15,7 @@ func (x *search) trace() string {
 	}
 	slices.Reverse(way)
 	x.s, x.calm = &x.root, false
-	out := x.showState("at first")
+	out := x.showState("initial state")
 	for i, step := range way {
 		text := fmt.Sprintf("%d. %s", i+1, x.showStep(step))
 		x.do(step)
@@ -23,7 +23,7 @@ func (x *search) trace() string {
 	}
 	x.fault = ""
 	x.rest()
-	return out + x.showState("at rest") + "fault: " + fault + "\n"
+	return out + x.showState("quiescent state") + "fault: " + fault + "\n"
 }
 
 func (w *world) showState(what string) string {
@@ -42,10 +42,10 @@ func (w *world) showState(what string) string {
 			}
 		}
 		if n.past != 0 {
-			out += fmt.Sprintf("; was out of %b: %s", n.left, w.showEntry(n.past))
+			out += fmt.Sprintf("; previously left ring %b: %s", n.left, w.showEntry(n.past))
 		}
 		if n.asks != 0 {
-			out += "; asks " + nodeNames(n.asks)
+			out += "; asked to meet " + nodeNames(n.asks)
 		}
 		if n.leaving {
 			out += "; is leaving"
@@ -83,8 +83,8 @@ func (w *world) showRecord(r record) string {
 
 // said says what a message is, from whom to whom.
 var said = [kindsCount]string{
-	gossip: "tells", refusal: "refuses", asking: "asks for a meeting", welcome: "welcomes", rejoining: "wants to rejoin",
-	rejoined: "is joined again with", farewell: "is out, and tells",
+	gossip: "gossips to", refusal: "rejects", asking: "asks to meet", welcome: "welcomes", rejoining: "asks to rejoin",
+	rejoined: "has rejoined", farewell: "announces its departure to",
 }
 
 func (w *world) showStep(x Step) string {
@@ -97,12 +97,12 @@ func (w *world) showStep(x Step) string {
 		} else {
 			m = w.told(x)
 		}
-		return fmt.Sprintf("%s %s %s: itself %s of ring %b; %s", keyName(m.from), said[m.kind], keyName(m.to), w.showEntry(m.self), m.ringIDs, w.showEntry(m.entry))
+		return fmt.Sprintf("%s %s %s: own entry %s, ring %b; payload %s", keyName(m.from), said[m.kind], keyName(m.to), w.showEntry(m.self), m.ringIDs, w.showEntry(m.entry))
 	case Leave, Depart, Save, Restart, Restore, Forget:
 		return a + " " + [...]string{
 			Leave: "begins to leave", Depart: "has left", Save: "writes to its disk", Restart: "restarts", Restore: "restarts from an older disk",
 			Forget: "restarts without its disk",
 		}[x.Do]
 	}
-	return a + " " + [...]string{Insert: "inserts", Update: "updates", Remove: "removes", Evict: "evicts", Meet: "is to meet"}[x.Do] + " " + b
+	return a + " " + [...]string{Insert: "inserts", Update: "updates", Remove: "removes", Evict: "evicts", Meet: "is told to meet"}[x.Do] + " " + b
 }

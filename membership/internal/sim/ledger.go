@@ -70,13 +70,13 @@ func (l *ledger) note(e *placement.Entry, host, boot int, done bool) (fresh []*w
 	for dot, op := range e.Ops() {
 		if old := l.byDot[dot]; old != nil {
 			if old.key != e.Key() || old.op.At != op.At || old.op.Kind != op.Kind || old.op.Weight != op.Weight || old.op.By != op.By {
-				return nil, Authorship, fmt.Sprintf("%v is an operation on %s, %v, and one on %s, %v", dot, old.key, old.op, e.Key(), op)
+				return nil, Authorship, fmt.Sprintf("dot %v identifies two operations: on %s (%v) and on %s (%v)", dot, old.key, old.op, e.Key(), op)
 			}
 			old.done = old.done || done
 			continue
 		}
 		if c := l.counted[e.Key()]; c != nil && c.Covers(dot) {
-			return nil, Authorship, fmt.Sprintf("an entry of %s counted operation %v before it was written", e.Key(), dot)
+			return nil, Authorship, fmt.Sprintf("the causal history of an entry of %s includes operation %v, which has not been written yet", e.Key(), dot)
 		}
 		w := &written{dot: dot, op: op, key: e.Key(), index: len(l.byKey[e.Key()]), host: host, boot: boot, done: done}
 		context := e.Context()

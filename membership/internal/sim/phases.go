@@ -17,7 +17,7 @@ const healsIn = 2*30*second + 15*second
 
 // heal lets everything work again, and waits until all agree (I10).
 func (r *Run) heal() {
-	r.world.Logf("all works again")
+	r.world.Logf("all faults are healed")
 	for i, h := range r.world.Hosts() {
 		if host := r.plan.Hosts[i]; host.Ghost || host.Duplicate {
 			continue
@@ -46,7 +46,7 @@ func (r *Run) heal() {
 		// Who was brought into a ring may have taken over an old address from it.
 		more := slices.ContainsFunc(r.lost(), func(p pair) bool { return !helped[p] })
 		if !in && !more {
-			r.fail(Heals, "after %v %s", healsIn, cmp.Or(r.differ(), r.astray()))
+			r.fail(Heals, "not converged after %v: %s", healsIn, cmp.Or(r.differ(), r.astray()))
 		}
 		r.pass(r.world.Now() + second)
 		if len(lost) == 0 && !more || r.differ() == "" {
@@ -109,7 +109,7 @@ func (r *Run) rest() {
 	for _, h := range r.world.Hosts() {
 		for ticket, step := range r.views[h.Index].waiting {
 			if h.Running() {
-				r.fail(Answered, "command %d of h%d has not ended: %v", ticket, h.Index, step)
+				r.fail(Answered, "command %d on h%d never completed: %v", ticket, h.Index, step)
 			}
 		}
 	}
@@ -194,7 +194,7 @@ func (r *Run) change() {
 	most := time.Duration((math.Log(float64(len(members)))/math.Log(3) + 6) * float64(second))
 	r.pass(r.world.Now() + second/10)
 	if _, in := r.await(most, func() bool { return r.differ() == "" }); !in {
-		r.fail(AgreeSoon, "%v after three changes %s", most, r.differ())
+		r.fail(AgreeSoon, "not converged %v after three changes: %s", most, r.differ())
 	}
 }
 
@@ -223,7 +223,7 @@ func (r *Run) bury() {
 	}
 	took, in := r.await(most, func() bool { return r.believer(others, dead) == nil })
 	if !in {
-		r.fail(DeadIsDown, "%s does not know after %v that %s is dead", r.believer(others, dead).Node, took, dead.Node)
+		r.fail(DeadIsDown, "%s has not detected within %v that %s is dead", r.believer(others, dead).Node, took, dead.Node)
 	}
 	others = slices.DeleteFunc(others, func(h *world.Host) bool { return !r.lists(h, dead) })
 	switch {
@@ -235,7 +235,7 @@ func (r *Run) bury() {
 	}
 	r.start(dead)
 	if _, in := r.await(healsIn, func() bool { return r.differ() == "" }); !in {
-		r.fail(Heals, "%v after %s came back %s", healsIn, dead.Node, r.differ())
+		r.fail(Heals, "not converged %v after %s restarted: %s", healsIn, dead.Node, r.differ())
 	}
 }
 
@@ -259,7 +259,7 @@ func (r *Run) part(h, dead *world.Host) {
 	r.await(healsIn, func() bool { return r.differ() == "" })
 	r.pass(r.world.Now() + 3*second)
 	if !v.node.Alone() || v.exits > exits {
-		r.fail(NoReturn, "%s left, and came back when %s did", h.Node, dead.Node)
+		r.fail(NoReturn, "%s left the ring, but rejoined when %s restarted", h.Node, dead.Node)
 	}
 }
 

@@ -115,7 +115,7 @@ const (
 // failed reports whether a promise was broken, also that messages do not breed (I13).
 func (r *Run) failed() bool {
 	if most := messagesMax + messagesRate*uint64(r.world.Now()/second); r.world.Counts[world.Sent] > most*uint64(len(r.plan.Hosts)) {
-		r.fail(Bounded, "%d hosts have sent %d messages", len(r.plan.Hosts), r.world.Counts[world.Sent])
+		r.fail(Bounded, "too many messages: %d hosts sent %d", len(r.plan.Hosts), r.world.Counts[world.Sent])
 	}
 	return r.failure != nil
 }
@@ -217,7 +217,7 @@ func (r *Run) differ() string {
 			case o.Digest().Placement != digest.Placement || o.Digest().Liveness != digest.Liveness:
 				return fmt.Sprintf("%s and %s differ: %x and %x", a.Node, b.Node, digest, o.Digest())
 			case rec == nil || rec.Status != liveness.Alive:
-				return fmt.Sprintf("%s does not know that %s is alive", a.Node, b.Node)
+				return fmt.Sprintf("%s does not see %s as alive", a.Node, b.Node)
 			}
 		}
 	}

@@ -175,8 +175,8 @@ func alive() uint64 {
 func (r ScaleResult) String() string {
 	perNode := func(bytes uint64) float64 { return float64(bytes) / float64(r.nodes) / 1024 }
 	seconds := r.virtual.Seconds() * float64(r.nodes)
-	return fmt.Sprintf("%d nodes for %v: %v to make them, %v to run them; %.1f us, %.1f events and %.1f messages a node a second; "+
-		"%.1f KiB a node at first, %.1f in the end; %d links; %d crashes, known to all in %v at most, unknown to %d; %d taken for dead falsely",
+	return fmt.Sprintf("%d nodes for %v: setup %v, run %v; %.1f us, %.1f events and %.1f messages per node per second; "+
+		"%.1f KiB per node at the start, %.1f at the end; %d links; %d crashes, slowest detection %v, %d missed detections; %d false positives",
 		r.nodes, r.virtual, r.Setup.Round(time.Millisecond), r.Run.Round(time.Millisecond),
 		r.Run.Seconds()*1e6/seconds, float64(r.Counts[world.Events])/seconds, float64(r.Counts[world.Sent])/seconds,
 		perNode(r.Began), perNode(r.Ended), r.Links, r.deaths, r.Slowest.Round(time.Millisecond), r.Unaware, r.Mistaken)

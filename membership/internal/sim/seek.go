@@ -109,7 +109,7 @@ func (r *Run) search(arg int) {
 	for _, a := range slices.Clone(s.attempts) {
 		if v := &r.views[h.Index]; a.ticket == 0 && a.to != nil && v.links[a.to.Node] {
 			r.world.Do(h, func(_ world.Process, now time.Time, out *core.Output) {
-				r.world.Logf("%s looks for a ring at %s", h.Node, a.to.Node)
+				r.world.Logf("%s tries to join through seed %s", h.Node, a.to.Node)
 				r.Stats.Searches++
 				a.ticket = v.node.Rejoin(now, a.to.Node, out)
 			})

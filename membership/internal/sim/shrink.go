@@ -18,7 +18,7 @@ func (p Plan) Keep(list string) (Plan, error) {
 	for _, word := range strings.Split(list, ",") {
 		i, err := strconv.Atoi(word)
 		if err != nil || i < 0 || i >= len(all) {
-			return p, fmt.Errorf("no step %q in a plan of %d", word, len(all))
+			return p, fmt.Errorf("invalid step %q: the plan has %d steps", word, len(all))
 		}
 		p.Steps = append(p.Steps, all[i])
 	}

@@ -205,7 +205,7 @@ func (r *Run) ended(h *world.Host, v *view, d core.Done) {
 		r.fail(Answered, "%s completed command %d, which is unknown or already complete", h.Node, d.Ticket)
 	}
 	if ok && step.Do == Leave && d.Err == nil && d.Acks == 0 && v.others > 0 {
-		r.fail(NothingLost, "%s left, and none of %d others has confirmed that", h.Node, v.others)
+		r.fail(NothingLost, "%s left, but none of the %d other members acknowledged it", h.Node, v.others)
 	}
 	if ok {
 		v.last = d

@@ -258,7 +258,7 @@ func (x *experiment) judge(t *tally, i int, r round) {
 // report prints the outcome and reports whether both claims hold.
 func (x *experiment) report(t *tally) bool {
 	most := t.rounds / 20 // one in twenty
-	fmt.Fprintf(x.stdout, "\nequal code:  %d of %d pairs show a row other than ~ (at most %d)\n", t.falseOnes, t.rounds, most)
+	fmt.Fprintf(x.stdout, "\nequal code:  %d of %d pairs have a false positive (limit %d)\n", t.falseOnes, t.rounds, most)
 	fmt.Fprintf(x.stdout, "slower code: shown in %d of %d (a round counts if most lookup rows are worse and none better); %d of %d rows\n",
 		t.shown, t.rounds, t.slowShown, t.slowRows)
 	for _, s := range t.settings {

@@ -41,7 +41,7 @@ func parseCombined(line string) (Combined, *lineError) {
 	}
 	stamp, rest, ok := strings.Cut(strings.TrimPrefix(rest, "["), "] ")
 	if !ok {
-		return c, skip("no time in brackets")
+		return c, skip("missing [timestamp] field")
 	}
 	at, err := time.Parse(combinedTime, stamp)
 	if err != nil || !sane(at) {
@@ -50,7 +50,7 @@ func parseCombined(line string) (Combined, *lineError) {
 	c.Time = at
 	request, rest, ok := cutQuoted(rest)
 	if !ok {
-		return c, skip("no request in quotes")
+		return c, skip("missing quoted request")
 	}
 	if why := c.parseRequest(request); why != nil {
 		return c, why
@@ -92,10 +92,10 @@ func (c *Combined) parseReply(s string) *lineError {
 		return nil
 	}
 	if c.Referer, s, ok = cutQuoted(s); !ok {
-		return skip("no referer in quotes")
+		return skip("missing quoted referer")
 	}
 	if c.Agent, _, ok = cutQuoted(s); !ok {
-		return skip("no agent in quotes")
+		return skip("missing quoted user agent")
 	}
 	return nil
 }

@@ -94,7 +94,7 @@ func (c *csvReader) header(source string) error {
 
 func (c *csvReader) record(fields []string) (Record, *lineError) {
 	if c.key >= len(fields) {
-		return Record{}, skipf("too few columns", "%d, the key is in column %d", len(fields), c.key+1)
+		return Record{}, skipf("too few columns", "got %d, but the key is in column %d", len(fields), c.key+1)
 	}
 	key := fields[c.key]
 	if key == "" {
@@ -107,7 +107,7 @@ func (c *csvReader) record(fields []string) (Record, *lineError) {
 		return Record{Key: []byte(key)}, nil
 	}
 	if c.at >= len(fields) {
-		return Record{}, skipf("too few columns", "%d, the time is in column %d", len(fields), c.at+1)
+		return Record{}, skipf("too few columns", "got %d, but the time is in column %d", len(fields), c.at+1)
 	}
 	var at time.Time
 	at, why := parseTime(strings.TrimSpace(fields[c.at]))

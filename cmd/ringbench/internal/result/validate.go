@@ -43,9 +43,9 @@ func (f *File) validate() error {
 		return nil
 	}
 	if f.Reference.Best == 0 {
-		return errors.New("timings have no reference speed: best_ns of reference is 0")
+		return errors.New("timings have no reference speed: reference.best_ns is 0")
 	}
-	return within("best_ns of reference", f.Reference.Best, numberMin)
+	return within("reference.best_ns", f.Reference.Best, numberMin)
 }
 
 // validateName checks what names a row and says how to read its number.
@@ -105,18 +105,18 @@ func printable(s string) bool {
 // validateNumbers checks the numbers of a row.
 func (r *Row) validateNumbers() error {
 	if len(r.Passes) != len(r.Samples) {
-		return fmt.Errorf("%d samples of %d passes", len(r.Samples), len(r.Passes))
+		return fmt.Errorf("got %d samples but %d passes; want equal numbers", len(r.Samples), len(r.Passes))
 	}
 	if !r.Timed() {
 		return within("value", r.Value, 0)
 	}
 	switch {
 	case r.Batch == nil:
-		return errors.New("samples without batch")
+		return errors.New("has samples, but field batch is missing")
 	case r.Spread == nil:
-		return errors.New("samples without spread")
+		return errors.New("has samples, but field spread is missing")
 	case r.Batch.Count < 1 || r.Batch.Quiet < 0 || r.Batch.Quiet > r.Batch.Count:
-		return fmt.Errorf("batch: %d quiet of %d", r.Batch.Quiet, r.Batch.Count)
+		return fmt.Errorf("invalid batch counts: quiet is %d, count is %d", r.Batch.Quiet, r.Batch.Count)
 	case !(r.Confidence >= 0 && r.Confidence <= 1):
 		return fmt.Errorf("confidence is %v; want 0 to 1", r.Confidence)
 	case r.Low > r.Value || r.High < r.Value:
@@ -128,8 +128,8 @@ func (r *Row) validateNumbers() error {
 		least float64
 	}{
 		{"value", r.Value, numberMin}, {"low", r.Low, numberMin}, {"high", r.High, numberMin},
-		{"twins of spread", r.Spread.Twins, 0}, {"halves of spread", r.Spread.Halves, 0}, {"error of spread", r.Spread.Error, 0},
-		{"p99 of batch", r.Batch.P99, 0},
+		{"spread.twins", r.Spread.Twins, 0}, {"spread.halves", r.Spread.Halves, 0}, {"spread.error", r.Spread.Error, 0},
+		{"batch.p99", r.Batch.P99, 0},
 	} {
 		if err := within(n.field, n.value, n.least); err != nil {
 			return err

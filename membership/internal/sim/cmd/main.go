@@ -29,10 +29,10 @@ func run(args []string, stdout, stderr io.Writer) int {
 	from := f.Uint64("from", 0, "first seed of the range; random unless given")
 	n := f.Uint64("n", 1000, "number of seeds")
 	limit := f.Duration("for", time.Hour, "time after which no further seeds are started")
-	show := f.Int("show", 5, "failures to print of each kind")
+	show := f.Int("show", 5, "number of failures to print per invariant")
 	nodes := f.Int("nodes", 0, "simulate one cluster of this size for a minute instead, and report the cost per node")
 	apart := f.Bool("apart", false, "with -nodes: share no memory between nodes at the start")
-	file := f.String("json", "", "file to also write the totals to")
+	file := f.String("json", "", "file to write the totals to, as JSON")
 	workers := f.Int("workers", 0, "number of concurrent simulations; 0 means one per processor")
 	if err := f.Parse(args); err != nil {
 		return 2
@@ -62,7 +62,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 			last = now
 			rate := float64(done) / now.Sub(began).Seconds()
 			eta := min(time.Duration(float64(*n-done)/rate*float64(time.Second)), time.Until(all.Until))
-			fmt.Fprintf(stderr, "sim: %d of %d seeds, %.0f a second, %d failed, %v left\n", done, *n, rate, failures, eta.Round(time.Second))
+			fmt.Fprintf(stderr, "sim: %d of %d seeds, %.0f per second, %d failed, %v left\n", done, *n, rate, failures, eta.Round(time.Second))
 		}
 	}
 	stats, broken := all.Run()

@@ -21,7 +21,7 @@ func TestCommand(t *testing.T) {
 		{"one seed ends with its plan and its hash", "-seed 0", 0, `(?s)^h0 is n00.*  0 .*meet at.*run [0-9a-f]{16}\n$`},
 		{"some steps of a plan, and what came of them", "-seed 0 -steps 0 -log", 0, `(?s)meet at h1 h2.*event entered`},
 		{"one large cluster", "-nodes 20", 0, `^20 nodes for 1m0s: .* 5 crashes`},
-		{"a step that is not there", "-seed 0 -steps 999", 2, `^sim: no step "999"`},
+		{"a step that is not there", "-seed 0 -steps 999", 2, `^sim: invalid step "999"`},
 		{"a flag that is not there", "-x", 2, `flag provided but not defined`},
 	}
 	for _, tt := range tests {
