@@ -76,3 +76,31 @@ func TestLinksAreThoseThatThereAreToBe(t *testing.T) {
 		}
 	})
 }
+
+// A caller that retries on NotDelivered must not run the request twice, whichever
+// attempt of a failover reached a handler.
+func TestFailoverThatReachedAHandlerIsDelivered(t *testing.T) {
+	results := []error{genserver.Later, errors.New("failed"), transport.ErrOverload} // the first times out
+	bubble(t, clustertest.Config{Node: noDisk}, 3, func(w *world) {
+		n1 := w.Node("n1")
+		for i := range 9 { // n1 is the owner of some keys, and the replica of others
+			k := membership.KeyCall{Key: fmt.Sprint(i), Server: fmt.Sprint("slow", i), Event: "ask", Value: 0, Copies: 2}
+			if _, err := membership.CallKey[int](w.Context(), n1, k); !transport.NotDelivered(err) {
+				t.Errorf("no member has the server, but NotDelivered(%v) is false", err)
+			}
+			replica := w.Node(n1.Owners(k.Key, 2)[1])
+			s, err := genserver.Start(replica.Kernel(), k.Server, func(_ context.Context, s *genserver.Server) error {
+				genserver.Handle(s, "ask", func(_ context.Context, _ genserver.From, n int) (int, error) { return 0, results[n] })
+				return nil
+			})
+			w.ok("start a server", err)
+			for n := range results {
+				k.Value = n
+				if _, err := membership.CallKey[int](w.Context(), n1, k); err == nil || transport.NotDelivered(err) {
+					t.Errorf("the replica's handler ran: got %v, want an error for which NotDelivered is false", err)
+				}
+			}
+			s.Kill()
+		}
+	})
+}

@@ -206,6 +206,10 @@ func (e *RequestError) Error() string {
 // Unwrap returns the cause, such as [ErrNodeDown] or a [RemoteError].
 func (e *RequestError) Unwrap() error { return e.Err }
 
+// NotDelivered reports whether this request definitely did not reach a handler.
+// Use the function [NotDelivered] for an error that may be wrapped or joined.
+func (e *RequestError) NotDelivered() bool { return NotDelivered(e) }
+
 // address writes a server of a node as people read it.
 func address(server, node string) string {
 	if server == "" {
@@ -217,9 +221,10 @@ func address(server, node string) string {
 // NotDelivered reports whether a request that failed with err definitely did not
 // reach a handler. Such a request can be retried, on the same node or another,
 // with no risk of running twice. If NotDelivered returns false, the handler may
-// or may not have run.
+// or may not have run. If err joins the errors of several attempts, NotDelivered
+// returns true only if none of them can have reached a handler.
 func NotDelivered(err error) bool {
-	if err == nil {
+	if err == nil || joinsDelivered(err) {
 		return false
 	}
 	var remote *RemoteError
@@ -233,6 +238,25 @@ func NotDelivered(err error) bool {
 	for _, s := range sentinels() {
 		if s.(*coded).undone && errors.Is(err, s) {
 			return true
+		}
+	}
+	return false
+}
+
+// An attempt is the error of one request: a RequestError of this package or of genserver.
+type attempt interface{ NotDelivered() bool }
+
+// joinsDelivered reports whether err joins the errors of several attempts, at
+// least one of which may have reached a handler.
+func joinsDelivered(err error) bool {
+	for ; err != nil; err = errors.Unwrap(err) {
+		switch e := err.(type) {
+		case attempt:
+			return false // the errors below it are its causes
+		case interface{ Unwrap() []error }:
+			return slices.ContainsFunc(e.Unwrap(), func(part error) bool {
+				return errors.As(part, new(attempt)) && !NotDelivered(part)
+			})
 		}
 	}
 	return false

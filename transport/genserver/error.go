@@ -114,6 +114,10 @@ func (e *RequestError) Error() string {
 // Unwrap returns the cause.
 func (e *RequestError) Unwrap() error { return e.Err }
 
+// NotDelivered reports whether this request definitely did not reach a handler.
+// Use [transport.NotDelivered] for an error that may be wrapped or joined.
+func (e *RequestError) NotDelivered() bool { return transport.NotDelivered(e) }
+
 // Is reports whether target is an [*Error] with the same code as the cause. It also
 // matches a timeout to [context.DeadlineExceeded], and a cancellation to
 // [context.Canceled].
