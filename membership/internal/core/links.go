@@ -378,6 +378,7 @@ func (n *Node) statusChanged(now time.Time, c liveness.Change, out *Output) {
 	if c.New.Status == liveness.Left || c.Old != nil && c.Old.Status == liveness.Left {
 		n.saveLater(now, 0) // eviction depends on which members are stopped, also after a crash
 	}
+	n.watchForeign(id)
 	isDown := c.New.Status >= liveness.Down
 	if c.Old == nil && !isDown && n.around.sparse {
 		n.consider(now, id, out)

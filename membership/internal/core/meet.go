@@ -136,10 +136,19 @@ func (n *Node) noteForeign(now time.Time, node, why string, out *Output) {
 	}
 	if !slices.Contains(n.elsewhere, node) {
 		n.elsewhere = append(n.elsewhere, node)
+		n.watchForeign(node)
 		n.absent.next = earlier(n.absent.next, now.Add(n.cfg.Period))
 		if n.around.sparse {
 			n.rearrange(now, node, out)
 		}
+	}
+}
+
+// watchForeign probes a member that appears to be in another ring, unless it is down. In a
+// sparse mesh it is never chosen as a neighbor, so it would otherwise stay alive.
+func (n *Node) watchForeign(node string) {
+	if r, ok := n.det.Records().Get(node); ok && r.Status < liveness.Down && n.around.sparse && slices.Contains(n.elsewhere, node) {
+		n.det.Watch(node)
 	}
 }
 

@@ -65,3 +65,12 @@ func TestReusedAddressInSparseMesh(t *testing.T) {
 		}
 	}
 }
+
+// In this run a member of a sparse mesh is declared down, and its ID then answers from another
+// ring. It must be probed although it is no neighbor, or an isolated node keeps it alive (I17).
+func TestForeignMemberIsProbedInSparseMesh(t *testing.T) {
+	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
+	if _, failure := sim.Play(sim.Draw(197800939825), nil); failure != nil {
+		t.Error(failure)
+	}
+}
