@@ -3,8 +3,8 @@ module github.com/clusterluck/clusterluck/membership
 go 1.26.0
 
 require (
-	github.com/clusterluck/clusterluck v0.0.0-20261226005235-c4525c0c4890
-	github.com/clusterluck/clusterluck/transport v0.0.0-20261226005235-c4525c0c4890
+	github.com/clusterluck/clusterluck v0.0.0-20261226011507-8def5ce893e8
+	github.com/clusterluck/clusterluck/transport v0.0.0-20261226011507-8def5ce893e8
 	github.com/zeebo/xxh3 v1.2.1
 )
 
