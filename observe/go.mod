@@ -3,22 +3,25 @@ module github.com/clusterluck/clusterluck/observe
 go 1.26.0
 
 require (
-	github.com/clusterluck/clusterluck/membership v0.0.0-20261226010450-56e298988282
-	github.com/clusterluck/clusterluck/transport v0.0.0-20261226005617-9bf8e7b20276
+	github.com/clusterluck/clusterluck/membership v0.0.0-20261226011511-9fa04baee0d1
+	github.com/clusterluck/clusterluck/transport v0.0.0-20261226011511-9fa04baee0d1
 	github.com/prometheus/client_golang v1.25.0
 	go.opentelemetry.io/otel v1.48.0
+	go.opentelemetry.io/otel/sdk v1.48.0
 	go.opentelemetry.io/otel/trace v1.48.0
 )
 
 require (
 	github.com/beorn7/perks v1.0.1 // indirect
 	github.com/cespare/xxhash/v2 v2.3.0 // indirect
-	github.com/clusterluck/clusterluck v0.0.0-20261226005617-9bf8e7b20276 // indirect
+	github.com/clusterluck/clusterluck v0.0.0-20261226011511-9fa04baee0d1 // indirect
 	github.com/dgryski/go-jump v0.0.0-20211018200510-ba001c3ffce0 // indirect
 	github.com/flynn/noise v1.1.0 // indirect
 	github.com/fxamacker/cbor/v2 v2.10.0 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect
+	github.com/google/uuid v1.6.0 // indirect
+	github.com/kylelemons/godebug v1.1.0 // indirect
 	github.com/munnerz/goautoneg v0.0.0-20191010083416-a7dc8b61c822 // indirect
 	github.com/prometheus/client_model v0.6.3 // indirect
 	github.com/prometheus/common v0.72.0 // indirect
