@@ -6,7 +6,7 @@ require (
 	github.com/aclements/go-moremath v0.0.0-20210112150236-f10218a38794
 	github.com/chromedp/cdproto v0.162.1
 	github.com/chromedp/chromedp v0.24.8
-	github.com/clusterluck/clusterluck v0.0.0-20261226005615-2b88406cd11a
+	github.com/clusterluck/clusterluck v0.0.0-20261226011516-65fb13f93d13
 	github.com/go-analyze/charts v0.6.4
 	github.com/schollz/progressbar/v3 v3.19.1
 	github.com/spf13/cobra v1.10.2
