@@ -40,7 +40,7 @@ func TestNoCommandHangs(t *testing.T) {
 
 // Ctrl-C must end what waits for a line, such as of a terminal.
 func TestReadersOfStdinEndWhenInterrupted(t *testing.T) {
-	for _, args := range [][]string{nil, {"owners", "--file", "-"}} {
+	for _, args := range [][]string{{}, {"owners", "--file", "-"}} { // not nil, which makes cobra read os.Args
 		stdin, typist := io.Pipe()
 		ctx, stop := context.WithCancel(t.Context())
 		time.AfterFunc(10*time.Millisecond, stop)
