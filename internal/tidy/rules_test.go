@@ -118,6 +118,12 @@ var packageRules = []packageRule{
 		dir: "membership/clusterhttp", may: []string{"membership", "hashring"},
 		testMay: []string{"transport", "membership/clustertest"}, external: []string{},
 	},
+	{
+		dir: "membership/entity", may: []string{"membership", "hashring", "transport", "transport/genserver", "transport/wire", "membership/entity/internal/..."},
+		testMay: []string{"membership/clustertest", "membership/entity/storetest", "transport/transporttest"},
+	},
+	{dir: "membership/entity/storetest", may: []string{"membership/entity"}, external: []string{}},
+	{dir: "membership/entity/pgstore", may: []string{"membership/entity"}, external: []string{}},
 	pure("membership/internal/plant"),
 	hashes(pure("membership/internal/merkle")),
 	hashes(pure("membership/internal/placement", "membership/internal/merkle", "membership/internal/plant", "vectorclock")),
@@ -167,5 +173,6 @@ func everyExported(own string) []string {
 		own, "hashring", "vectorclock", "vectorclock/vectorclocktest",
 		"transport", "transport/wire", "transport/genserver", "transport/transporttest",
 		"membership", "membership/clusterhttp", "membership/clustertest", "observe",
+		"membership/entity", "membership/entity/storetest", "membership/entity/pgstore",
 	}
 }
