@@ -268,3 +268,31 @@ func TestTurnedAwayWithoutAYes(t *testing.T) {
 		t.Errorf("the first message is %v %q, %v, want GOAWAY", m.Kind, m.Code, err)
 	}
 }
+
+// A seed search relies on this when a node has moved.
+func TestConnectDoesNotWaitForADialOfTheFormerAddress(t *testing.T) {
+	bubble(t, func(w *world) {
+		a := w.start("a", nil)
+		b := w.start("b", nil)
+		b.Register("echo", &echo{})
+		w.net.Host("former")
+		w.net.Cut("a", "former")
+		a.Know("b", "former:1")
+		called := make(chan error, 1)
+		go func() {
+			_, err := a.Call(w.t.Context(), "b", "echo", body("x"))
+			called <- err
+		}()
+		pass(time.Second)
+		if len(called) > 0 {
+			t.Fatalf("the dial of the former address has ended: %v", <-called)
+		}
+		start := time.Now()
+		if id, err := a.Connect(w.t.Context(), "b:1"); id != "b" || err != nil || time.Since(start) > time.Second {
+			t.Fatalf("Connect = %q, %v after %v", id, err, time.Since(start))
+		}
+		if err := <-called; err != nil {
+			t.Errorf("the waiting call failed: %v", err)
+		}
+	})
+}

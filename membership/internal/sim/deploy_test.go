@@ -74,3 +74,11 @@ func TestForeignMemberIsProbedInSparseMesh(t *testing.T) {
 		t.Error(failure)
 	}
 }
+
+// In this run all nodes move, and one of them is still dialing the former address of the only
+// seed when discovery returns the new one. It must join all the same (I18).
+func TestSeedIsFoundWhileItsFormerAddressIsDialed(t *testing.T) {
+	if _, failure := sim.Play(sim.Draw(45865775348), nil); failure != nil {
+		t.Error(failure)
+	}
+}

@@ -1,6 +1,7 @@
 package world
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -15,6 +16,7 @@ type peer struct {
 	dialing bool // an attempt is under way
 	again   bool // and the next one is not to wait
 	addr    string
+	asked   string // the address given to Connect; the next attempt goes there instead of addr
 	link    *link
 	try     uint32 // number of the last attempt; what belongs to earlier ones is void
 	failed  int    // attempts since there was a link
@@ -72,7 +74,7 @@ func (w *World) steer(h *Host, op core.LinkOp) {
 		p.kept = p.kept || op.Op == core.Keep
 		w.connect(h, p, true)
 	case core.Drop:
-		p.kept, p.dialing, p.addr, p.failed = false, false, "", 0
+		p.kept, p.dialing, p.addr, p.asked, p.failed = false, false, "", "", 0
 		p.try++
 		if p.link != nil {
 			w.hangUp(p.link, p.link.side(h), false)
@@ -82,11 +84,14 @@ func (w *World) steer(h *Host, op core.LinkOp) {
 
 // Connect has a process reach another host at once, as a command does that names an
 // address. Neither a link whose other end is gone keeps it from that, nor an attempt that
-// began when nothing got through.
+// began when nothing got through, nor another address that the process has for the node.
 func (w *World) Connect(h, to *Host) {
 	p := h.know(to.name)
 	if l := p.link; l != nil && !l.ends[1-l.side(h)].open {
 		w.hangUp(l, l.side(h), true)
+	}
+	if p.link == nil {
+		p.asked = to.Addr
 	}
 	p.again = p.dialing
 	w.steer(h, core.LinkOp{Op: core.Dial, Node: to.Node, Addr: to.Addr})
@@ -170,7 +175,9 @@ func (w *World) answer(h *Host, attempt uint64) {
 		return
 	}
 	fail := event{at: w.now + w.between(w.Latency), kind: dialEnds, host: h, arg: attempt}
-	switch to, silent := w.At(h, p.addr); {
+	addr := cmp.Or(p.asked, p.addr)
+	p.asked = ""
+	switch to, silent := w.At(h, addr); {
 	case silent:
 		fail.at = p.began + int64(w.DialTimeout)
 	case to == nil:
@@ -210,7 +217,7 @@ func (w *World) accept(to, from *Host, dialer *peer) bool {
 	l := &link{try: dialer.try}
 	l.ends[0] = end{host: from, open: true}
 	l.ends[1] = end{host: to, open: true, up: true}
-	p.link, p.failed, p.addr = l, 0, from.Addr
+	p.link, p.failed, p.addr, p.asked = l, 0, from.Addr, ""
 	w.transmit(l, 0, event{kind: linkUp})
 	if w.paths != nil { // it may never get there
 		w.queue.push(event{at: dialer.began + int64(w.DialTimeout), kind: dialEnds, host: from, arg: dialer.attempt()})
@@ -234,7 +241,7 @@ func (w *World) agree(l *link) {
 		return
 	}
 	end.up = true
-	p.link, p.failed = l, 0
+	p.link, p.failed, p.asked = l, 0, ""
 	if !p.kept {
 		w.queue.push(event{at: w.now + int64(w.Idle), kind: idle, link: l})
 	}

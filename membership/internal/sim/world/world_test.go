@@ -469,3 +469,26 @@ func TestConnectIsNotHeldUp(t *testing.T) {
 	w.Run(w.Now()+150*time.Millisecond, nil)
 	wantTold(t, a, "down b false", "up b")
 }
+
+// Connect reaches the address that it is given, as transport.Kernel.Connect does, even if
+// the process goes on dialing the node's former address.
+func TestConnectIsNotRedirected(t *testing.T) {
+	w := count(1, 2, nil)
+	a, b := w.Hosts()[0], w.Hosts()[1]
+	former := a.Addr
+	w.Kill(a, false)
+	w.Assign(a, "elsewhere")
+	w.Start(a)
+	w.Run(time.Second, nil)
+	if of(b).linked["a"] {
+		t.Fatal("b found the new address by itself")
+	}
+	w.Connect(b, a)
+	w.Do(b, func(_ world.Process, _ time.Time, out *core.Output) {
+		out.Links = append(out.Links, core.LinkOp{Op: core.Dial, Node: "a", Addr: former})
+	})
+	w.Run(2*time.Second+w.DialTimeout, nil)
+	if !of(b).linked["a"] {
+		t.Errorf("b has no link to a; it was told %q", of(b).told)
+	}
+}
