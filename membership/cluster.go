@@ -42,6 +42,7 @@ type Cluster struct {
 	holders holders
 
 	identities identities
+	entities   entityReports
 
 	addr    string          // where others find the node
 	ready   chan struct{}   // closed once the node has started, or failed to

@@ -24,6 +24,7 @@ const (
 	cmdPlan     = "plan"
 	cmdLinks    = "links"
 	cmdServers  = "servers"
+	cmdEntities = "entities"
 	cmdSettings = "settings"
 
 	cmdMeet      = "meet"
@@ -59,6 +60,9 @@ type State struct {
 	Digest uint64 `json:"digest"`
 	// Out reports whether the node has left the ring or was removed. See [Cluster.Out].
 	Out bool `json:"out,omitempty"`
+	// EntityKinds is the number of kinds of entity that the node hosts. See
+	// [Cluster.Entities].
+	EntityKinds int `json:"entity_kinds,omitempty"`
 }
 
 // State returns a summary of this node's view of the cluster.
@@ -68,6 +72,7 @@ func (c *Cluster) State() State {
 	s := State{
 		ID: c.cfg.ID, Addr: c.Addr(), Ring: v.ring, Alone: v.alone, Out: v.out, Members: 1,
 		Layout: o.Layout.String(), Points: max(o.Points, 1), Digest: v.digest.Placement,
+		EntityKinds: len(c.entities.load()),
 	}
 	if v.alone {
 		return s
@@ -101,7 +106,7 @@ type message struct {
 
 // endpoint is the init function of the server that takes commands.
 func (c *Cluster) endpoint(_ context.Context, s *genserver.Server) error {
-	s.AllowObservers(cmdStatus, cmdMembers, cmdOwners, cmdWhy, cmdClock, cmdEvents, cmdPlan, cmdLinks, cmdServers, cmdSettings)
+	s.AllowObservers(cmdStatus, cmdMembers, cmdOwners, cmdWhy, cmdClock, cmdEvents, cmdPlan, cmdLinks, cmdServers, cmdEntities, cmdSettings)
 	none := struct{}{}
 	answer(s, cmdStatus, func(context.Context, struct{}) (State, error) { return c.State(), nil })
 	answer(s, cmdMembers, func(context.Context, struct{}) ([]Member, error) { return c.Members(), nil })
@@ -125,6 +130,7 @@ func (c *Cluster) endpoint(_ context.Context, s *genserver.Server) error {
 	})
 	answer(s, cmdLinks, func(ctx context.Context, _ struct{}) ([]Link, error) { return c.Links(ctx), nil })
 	answer(s, cmdServers, func(context.Context, struct{}) ([]Server, error) { return c.Servers(), nil })
+	answer(s, cmdEntities, func(context.Context, struct{}) ([]EntityStats, error) { return c.Entities(), nil })
 	answer(s, cmdPlan, func(_ context.Context, x Changes) ([]hashring.Flow, error) {
 		p, err := c.Plan(x)
 		if err != nil {
