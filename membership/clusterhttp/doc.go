@@ -13,7 +13,7 @@
 //	readyz           readiness probe; see [Handler.Ready]
 //	ui               the live page
 //	metrics          Config.Metrics, if set
-//	api/v1/state     members, links and GenServers
+//	api/v1/state     members, links, GenServers and entity counts
 //	api/v1/ring      the arcs of the ring
 //	api/v1/owners    the owners of ?key=K
 //	api/v1/plan      the keys that ?insert=ID, ?update=ID or ?remove=ID would move

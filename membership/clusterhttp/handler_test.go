@@ -365,3 +365,29 @@ func TestLargeRingsAreDrawnCoarsely(t *testing.T) {
 		}
 	}
 }
+
+func TestEntitiesAppearOnlyWhileHosted(t *testing.T) {
+	c := cluster(t, "a")[0]
+	_, url := serve(t, c, "")
+	check := func(wantJSON, wantHTML string) {
+		t.Helper()
+		if _, body, _ := get(t, url+"/api/v1/state"); !strings.Contains(body, wantJSON) {
+			t.Errorf("no %s in %s", wantJSON, body)
+		}
+		if _, body, _ := get(t, url+"/ui"); !strings.Contains(strings.ReplaceAll(body, `</td><td class="n">`, " "), wantHTML) {
+			t.Errorf("no %s in %s", wantHTML, body)
+		}
+	}
+	const none, hidden = `"entities":[]`, `"h-entities" hidden>`
+	check(none, hidden)
+	cancel := c.ReportEntities(func() membership.EntityStats {
+		return membership.EntityStats{
+			Kind: "cart", Active: 1, Dormant: 2, Moving: 3, MovedIn: 4, MovedOut: 5, Merged: 6, Discarded: 7, Expired: 8, Conflicts: 9, Refused: 10,
+		}
+	})
+	check(`"entities":[{"kind":"cart","active":1,"dormant":2,"moving":3,"moved_in":4,"moved_out":5,"merged":6,"discarded":7,"expired":8,"conflicts":9,"refused":10}]`,
+		"<td>cart 1 2 3 4 5 6 7 8 9 10</td>")
+	check(`"kind":"cart"`, `class="wide" aria-labelledby="h-entities">`)
+	cancel()
+	check(none, hidden)
+}

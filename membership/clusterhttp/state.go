@@ -26,11 +26,12 @@ type state struct {
 	Sentence string    `json:"sentence"`          // for people: the above, and who is down
 	Trouble  bool      `json:"trouble"`           // the sentence is no good news
 
-	Layout      string              `json:"layout"`
-	Fingerprint string              `json:"fingerprint"` // of the ring: /api/v1/ring has changed if this has
-	Members     []member            `json:"members"`
-	Links       []membership.Link   `json:"links"`
-	Servers     []membership.Server `json:"servers"`
+	Layout      string                   `json:"layout"`
+	Fingerprint string                   `json:"fingerprint"` // of the ring: /api/v1/ring has changed if this has
+	Members     []member                 `json:"members"`
+	Links       []membership.Link        `json:"links"`
+	Servers     []membership.Server      `json:"servers"`
+	Entities    []membership.EntityStats `json:"entities"`
 }
 
 // A member is one of the ring, with its share of all keys.
@@ -60,6 +61,7 @@ func (h *Handler) look(ctx context.Context) state {
 		Time: time.Now(), Node: now.ID, Addr: now.Addr, Ring: now.Ring, Alone: now.Alone,
 		Agree: waiting == "", Waiting: waiting, Layout: now.Layout, Fingerprint: hex.EncodeToString(print[:]),
 		Members: []member{}, Links: append([]membership.Link{}, links...), Servers: append([]membership.Server{}, h.cluster.Servers()...),
+		Entities: append([]membership.EntityStats{}, h.cluster.Entities()...),
 	}
 	for _, m := range h.cluster.Members() {
 		v.Members = append(v.Members, member{m, shares[m.ID]})

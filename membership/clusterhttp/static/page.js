@@ -96,6 +96,11 @@ function show() {
       l.round_trip ? (l.round_trip / 1e6).toFixed(2) + ' ms' : '', l.queued, l.calls, l.addr],
   })));
   fill($('servers'), now.servers.map(s => ({ key: s.name, cells: [s.name, s.waiting, s.handled, s.failed, s.lost, s.crashes] })));
+  $('hosted').hidden = now.entities.length === 0;
+  fill($('entities'), now.entities.map(e => ({
+    key: e.kind,
+    cells: [e.kind, e.active, e.dormant, e.moving, e.moved_in, e.moved_out, e.merged, e.discarded, e.expired, e.conflicts, e.refused],
+  })));
   const ids = now.members.map(m => m.id);
   if (ids.join('\n') !== [...$('ids').children].map(o => o.value).join('\n')) {
     $('ids').replaceChildren(...ids.map(id => Object.assign(document.createElement('option'), { value: id })));
