@@ -12,9 +12,9 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// NewCollector returns a collector of the metrics of the node c: its ring, its connections
-// and its servers. A scrape costs O(ring points + servers), and waits for up to 800 ms
-// while the members have different rings.
+// NewCollector returns a collector of the metrics of the node c: its ring, connections,
+// servers and entities. A scrape costs O(ring points + servers + active entities), and waits
+// for up to 800 ms while the members have different rings.
 //
 // The counters of a server remain after it stops, with the values of the last scrape that
 // saw it. For an exact count of the requests to short-lived servers, use [Latency].
@@ -94,18 +94,27 @@ var (
 	mFailed  = counter("server_failed", "Messages whose handler returned an error.", "server")
 	mUnrun   = counter("server_lost", "Messages discarded without running a handler.", "server")
 	mCrashes = counter("server_crashes", "Crashes of a GenServer.", "server")
+
+	mEntities  = gauge("entities", "Entities on this node, by state: active, dormant or moving.", "kind", "state")
+	mMoved     = counter("entities_moved", "Entity states received from (in) or handed off to (out) other hosts.", "kind", "direction")
+	mMerged    = counter("entities_merged", "Entity states that arrived for a key that already had one.", "kind")
+	mDiscarded = counter("entities_discarded", "Entity states lost on this node.", "kind")
+	mExpired   = counter("entities_expired", "Entity states dropped because they were unused for too long.", "kind")
+	mConflicts = counter("entity_conflicts", "Writes in store mode that lost a compare-and-swap.", "kind")
+	mOverLimit = counter("entity_calls_refused", "Calls rejected because they exceeded a limit of the kind.", "kind")
 )
 
 var metrics = [...]metric{
 	mMembers, mAgree, mReady, mShare, mLinks, mLinksUp, mLinksDown, mDials, mRefused, mThrottled, mDropped, mLost,
 	mQueued, mQueueBytes, mCalls, mWaiting, mHandled, mFailed, mUnrun, mCrashes,
+	mEntities, mMoved, mMerged, mDiscarded, mExpired, mConflicts, mOverLimit,
 }
 
 // A collector reads the node when it is scraped.
 type collector struct {
-	cluster                    *membership.Cluster
-	ready                      func(context.Context) error
-	serverLabels, reasonLabels labelSet
+	cluster                                *membership.Cluster
+	ready                                  func(context.Context) error
+	serverLabels, reasonLabels, kindLabels labelSet
 
 	mu     sync.Mutex
 	last   map[string]serverCounts // by server name, as of the previous scrape
@@ -127,6 +136,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	c.ring(put)
 	c.links(put)
 	c.servers(put)
+	c.entities(put)
 }
 
 type putter func(m metric, value float64, labels ...string)
@@ -173,6 +183,35 @@ func (c *collector) links(put putter) {
 		}
 		for reason, n := range sums {
 			put(by.metric, float64(n), reason)
+		}
+	}
+}
+
+func (c *collector) entities(put putter) {
+	type series struct {
+		metric
+		kind, second string // the value of the second label, if the metric has one
+	}
+	// The families that the alerts use exist on every node.
+	sums := map[series]float64{{mMerged, other, ""}: 0, {mDiscarded, other, ""}: 0}
+	for _, e := range c.cluster.Entities() {
+		kind := c.kindLabels.admit(e.Kind, maxKinds)
+		sums[series{mEntities, kind, "active"}] += float64(e.Active)
+		sums[series{mEntities, kind, "dormant"}] += float64(e.Dormant)
+		sums[series{mEntities, kind, "moving"}] += float64(e.Moving)
+		sums[series{mMoved, kind, "in"}] += float64(e.MovedIn)
+		sums[series{mMoved, kind, "out"}] += float64(e.MovedOut)
+		sums[series{mMerged, kind, ""}] += float64(e.Merged)
+		sums[series{mDiscarded, kind, ""}] += float64(e.Discarded)
+		sums[series{mExpired, kind, ""}] += float64(e.Expired)
+		sums[series{mConflicts, kind, ""}] += float64(e.Conflicts)
+		sums[series{mOverLimit, kind, ""}] += float64(e.Refused)
+	}
+	for s, n := range sums {
+		if s.second == "" {
+			put(s.metric, n, s.kind)
+		} else {
+			put(s.metric, n, s.kind, s.second)
 		}
 	}
 }

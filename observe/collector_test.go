@@ -156,3 +156,25 @@ func TestSharedServerCountersNeverFall(t *testing.T) {
 		scrape(t, c).check(t, samples{handled: 6})
 	})
 }
+
+func TestCollectorReportsEntitiesByKind(t *testing.T) {
+	withCluster(t, func(t *testing.T, n1, _ *membership.Cluster) {
+		report := func(s membership.EntityStats) { n1.ReportEntities(func() membership.EntityStats { return s }) }
+		report(membership.EntityStats{
+			Kind: "cart", Active: 1, Dormant: 2, Moving: 3, MovedIn: 4, MovedOut: 5, Merged: 6, Discarded: 7, Expired: 8, Conflicts: 9, Refused: 10,
+		})
+		report(membership.EntityStats{Kind: "bad\xff", Discarded: 1})
+		for i := range 120 {
+			report(membership.EntityStats{Kind: fmt.Sprint("k", i), Discarded: 1})
+		}
+		c := observe.NewCollector(n1)
+		lint(t, c)
+		scrape(t, c).check(t, samples{
+			"entities{kind=cart,state=active}": 1, "entities{kind=cart,state=dormant}": 2, "entities{kind=cart,state=moving}": 3,
+			"entities_moved_total{direction=in,kind=cart}": 4, "entities_moved_total{direction=out,kind=cart}": 5,
+			"entities_merged_total{kind=cart}": 6, "entities_discarded_total{kind=cart}": 7, "entities_expired_total{kind=cart}": 8,
+			"entity_conflicts_total{kind=cart}": 9, "entity_calls_refused_total{kind=cart}": 10,
+			"entities_discarded_total{kind=_OTHER}": 1 + 120 - 99,
+		})
+	})
+}

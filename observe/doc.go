@@ -1,6 +1,6 @@
 // Package observe exports the metrics of a node to Prometheus, and traces its calls and
-// casts with OpenTelemetry. It is a module of its own, so a program that does not import
-// it requires neither library.
+// casts with OpenTelemetry. It is a module of its own, so programs that do not import
+// it depend on neither library.
 //
 //	latency := observe.NewLatency()
 //	config.Interceptors = []transport.Interceptor{observe.Tracing(nil), latency.Interceptor()}
@@ -22,8 +22,12 @@
 //	event   32 per server
 //	code    32, in addition to the codes of package transport
 //	reason  100
+//	kind    100 kinds of entity
 //
-// Any further value is reported as "_OTHER", as is one that exceeds 255 bytes or is not
-// valid UTF-8. An admitted value is never evicted. Incoming and outgoing requests have
-// separate limits on servers and events.
+// Further values, values longer than 255 bytes and invalid UTF-8 are reported as "_OTHER".
+// An admitted value is never evicted. Incoming and outgoing requests have separate limits
+// on servers and events.
+//
+// The key of an entity never becomes a label value or a span name. It does appear in the
+// span attribute clusterluck.server, and may appear in a failed span's status description.
 package observe

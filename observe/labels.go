@@ -17,6 +17,7 @@ const (
 	maxEvents     = 32 // per server
 	maxCodes      = 32
 	maxReasons    = 100
+	maxKinds      = 100 // of entities
 	maxLabelBytes = 255
 )
 

@@ -27,8 +27,8 @@ const (
 )
 
 // Tracing returns an interceptor that creates a span for each outgoing and incoming
-// request, local or remote. If tp is nil it uses the global provider, even one that is
-// set later. It never refuses a request.
+// request, local or remote. If tp is nil it uses the global provider, even if the program
+// sets it later. It never refuses a request.
 //
 // A call has a client span, and a server span as its child, which lasts until the reply
 // even if that is deferred. A cast has a producer span. Its consumer span starts a new
@@ -38,7 +38,7 @@ const (
 // Spans are named "server/event", within the limits that the package documentation lists,
 // and otherwise "clusterluck". They have the attributes of the RPC semantic conventions:
 // rpc.system.name, rpc.method, rpc.method_original if the method is "_OTHER",
-// rpc.response.status_code, and error.type on failure. The codes are those of [Latency].
+// rpc.response.status_code, and error.type on failure. [Latency] documents the codes.
 // In addition, clusterluck.server is the server's full name, and clusterluck.peer is the ID
 // of the node at the other end.
 //
