@@ -39,6 +39,18 @@ groups:
           or (clusterluck_casts_lost_total > 0 unless last_over_time(clusterluck_casts_lost_total[1d] offset 10m))
         annotations:
           summary: "{{ $labels.instance }} discarded casts without notifying their senders ({{ $labels.reason }})."
+      - alert: ClusterluckEntitiesDiscarded
+        expr: |
+          increase(clusterluck_entities_discarded_total[10m]) > 0
+          or (clusterluck_entities_discarded_total > 0 unless last_over_time(clusterluck_entities_discarded_total[1d] offset 10m))
+        annotations:
+          summary: "{{ $labels.instance }} lost states of the entity kind {{ $labels.kind }}. Its log has the cause."
+      - alert: ClusterluckEntitiesMerged
+        expr: |
+          increase(clusterluck_entities_merged_total[10m]) > 0
+          or (clusterluck_entities_merged_total > 0 unless last_over_time(clusterluck_entities_merged_total[1d] offset 10m))
+        annotations:
+          summary: "{{ $labels.instance }} merged duplicate states of the entity kind {{ $labels.kind }}: some keys ran on two hosts, as in a partition."
 
       # A job counts if it is named clusterluck, or has recently served clusterluck's metrics.
       - alert: ClusterluckUnseen

@@ -14,10 +14,13 @@ import (
 func TestPromtoolAlertRules(t *testing.T) {
 	type series = map[string]string
 	const (
-		stopped = `clusterluck_members{job="p",instance="a",status="stopped"}`
-		server  = `clusterluck_server_lost_total{job="p",instance="a",server="s"}`
-		dropped = `clusterluck_casts_dropped_total{job="p",instance="a",reason="queue"}`
-		lost    = `clusterluck_casts_lost_total{job="p",instance="a",reason="closed"}`
+		stopped   = `clusterluck_members{job="p",instance="a",status="stopped"}`
+		server    = `clusterluck_server_lost_total{job="p",instance="a",server="s"}`
+		dropped   = `clusterluck_casts_dropped_total{job="p",instance="a",reason="queue"}`
+		lost      = `clusterluck_casts_lost_total{job="p",instance="a",reason="closed"}`
+		discarded = `clusterluck_entities_discarded_total{job="p",instance="a",kind="cart"}`
+		merged    = `clusterluck_entities_merged_total{job="p",instance="a",kind="cart"}`
+		moved     = `clusterluck_entities_moved_total{job="p",instance="a",kind="cart",direction="out"}`
 	)
 	for _, tt := range []struct {
 		name       string
@@ -38,6 +41,11 @@ func TestPromtoolAlertRules(t *testing.T) {
 		{"casts are dropped steadily", series{dropped: "0+5x60"}, "CastsDropped", "p"},
 		{"the first drop creates the series", series{dropped: "_x20 7x39"}, "CastsDropped", "p"},
 		{"the first loss creates the series", series{lost: "_x20 7x39"}, "CastsLost", "p"},
+		{"entity states are discarded", series{discarded: "0x20 3x39", merged: "0x60"}, "EntitiesDiscarded", "p"},
+		{"a new host discards states", series{discarded: "_x20 3x39"}, "EntitiesDiscarded", "p"},
+		{"duplicate entities are merged", series{discarded: "0x60", merged: "0x20 3x39"}, "EntitiesMerged", "p"},
+		{"a new host merges states", series{merged: "_x20 3x39"}, "EntitiesMerged", "p"},
+		{"entities move and nothing is lost", series{moved: "0+50x60", discarded: "0x60", merged: "0x60"}, "", ""},
 		{"the default job was never scraped", series{`up{job="clusterluck",instance="a"}`: "0x60"}, "Unseen", "clusterluck"},
 		{"a job of another name stops answering", series{
 			`up{job="p",instance="a"}`: "1x5 0x54", `clusterluck_views_agree{job="p",instance="a"}`: "1x5",
@@ -50,7 +58,7 @@ func TestPromtoolAlertRules(t *testing.T) {
 	}
 	t.Run("old losses resolve, also across a gap in the scrapes", func(t *testing.T) {
 		old := "0 9x29 _x20 9x9"
-		checkAlerts(t, series{server: old, dropped: old, lost: old}, `count_over_time(ALERTS[40m])`, "", "")
+		checkAlerts(t, series{server: old, dropped: old, lost: old, discarded: old, merged: old}, `count_over_time(ALERTS[40m])`, "", "")
 	})
 }
 

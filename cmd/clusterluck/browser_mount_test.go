@@ -107,3 +107,25 @@ window.fetch = async (...a) => new Response((await (await real(...a)).text()).re
 		}
 	}
 }
+
+func TestBrowserShowsEntitiesWhileHosted(t *testing.T) {
+	n, chromium := node(t, "a"), browser(t)
+	page, err := livePage(t.Context(), n)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const hidden = `!document.getElementById('hosted').checkVisibility()`
+	for _, width := range []int64{1280, 390} {
+		b := open(t, chromium, page, "light", width)
+		b.until(`document.querySelector('#circle path') && `+hidden, 10*time.Second)
+		cancel := n.ReportEntities(cartStats)
+		b.until(`!`+hidden+` && [...document.querySelectorAll('#entities td')].map(td => td.textContent).join(' ') === 'cart 1 2 3 4 5 6 7 8 9 10'`, 10*time.Second)
+		if evaluate[bool](b, `document.documentElement.scrollWidth > innerWidth`) {
+			t.Errorf("the page overflows a width of %d", width)
+		}
+		b.picture(fmt.Sprint("entities-", width))
+		cancel()
+		b.until(hidden, 10*time.Second)
+		b.quiet()
+	}
+}

@@ -17,6 +17,7 @@ func commands(e *env) []*cobra.Command {
 		newContextCommand(e),
 		newCookieCommand(e),
 		nodeless(newDemoCommand(e)),
+		newEntitiesCommand(e),
 		newEventsCommand(e),
 		newOwnersCommand(e),
 		newPlanCommand(e),

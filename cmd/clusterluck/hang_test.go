@@ -23,7 +23,7 @@ func TestNoCommandHangs(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, args := range [][]string{
-		{"status"}, {"check"}, {"owners", "k"}, {"why", "a"}, {"plan", "remove", "a"}, {"wait"}, {"events", "-f"}, {"top"}, {"servers"},
+		{"status"}, {"check"}, {"owners", "k"}, {"why", "a"}, {"plan", "remove", "a"}, {"wait"}, {"events", "-f"}, {"top"}, {"servers"}, {"entities"},
 		{"call", "s", "e"}, {"cast", "s", "e"}, {"cookie", "rotate"}, {"ring"}, {"nodes"},
 	} {
 		began := time.Now()

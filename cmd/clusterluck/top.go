@@ -19,10 +19,11 @@ func newTopCommand(e *env) *cobra.Command {
 	interval := time.Second
 	cmd := &cobra.Command{
 		Use:   "top [NODE]",
-		Short: "monitor a node's connections and GenServers",
-		Long: `top shows the activity of a node's connections and GenServers. Rates cover the last --interval.
-On a terminal, top refreshes until interrupted; otherwise it prints once and exits. RTT is a
-transport-level ping and excludes handler time. To find a slow server, look for a growing mailbox.`,
+		Short: "monitor a node's connections, GenServers and entities",
+		Long: `top shows the activity of a node's connections and GenServers, and its entity counts if it hosts
+any. Rates cover the last --interval. On a terminal, top refreshes until interrupted; otherwise it
+prints once and exits. RTT is a transport-level ping and excludes handler time. To find a slow
+server, look for a growing mailbox.`,
 		Example: "  clusterluck top\n  clusterluck top ams-2 --interval 5s | cat",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -43,10 +44,11 @@ transport-level ping and excludes handler time. To find a slow server, look for 
 
 // A sample is what a node had to do at one moment.
 type sample struct {
-	at      time.Time
-	state   membership.State
-	links   []membership.Link
-	servers []membership.Server
+	at       time.Time
+	state    membership.State
+	links    []membership.Link
+	servers  []membership.Server
+	entities []membership.EntityStats
 }
 
 func (e *env) sample(ctx context.Context, o membership.Operator) (s sample, err error) {
@@ -56,6 +58,9 @@ func (e *env) sample(ctx context.Context, o membership.Operator) (s sample, err 
 		return s, err
 	}
 	if s.links, err = o.Links(ctx); err != nil {
+		return s, err
+	}
+	if s.entities, err = entitiesOf(ctx, o, s.state); err != nil {
 		return s, err
 	}
 	s.servers, err = o.Servers(ctx)
@@ -155,4 +160,8 @@ func writeTop(w io.Writer, last, now sample) {
 		servers.Row(cli.Safe(s.Name), fmt.Sprint(s.Waiting), rate(s.Handled, was.Handled), rate(s.Failed, was.Failed), rate(s.Lost, was.Lost), fmt.Sprint(s.Crashes))
 	}
 	_, _ = servers.WriteTo(w)
+	if len(now.entities) > 0 {
+		fmt.Fprintln(w)
+		_ = writeEntities(w, now.entities)
+	}
 }
