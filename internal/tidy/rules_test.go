@@ -124,6 +124,7 @@ var packageRules = []packageRule{
 	},
 	{dir: "membership/entity/storetest", may: []string{"membership/entity"}, external: []string{}},
 	{dir: "membership/entity/pgstore", may: []string{"membership/entity"}, external: []string{}},
+	pure("membership/entity/internal/modelcheck"),
 	pure("membership/internal/plant"),
 	hashes(pure("membership/internal/merkle")),
 	hashes(pure("membership/internal/placement", "membership/internal/merkle", "membership/internal/plant", "vectorclock")),

@@ -1,0 +1,28 @@
+// Package modelcheck searches every reachable state of a model of the handoff
+// protocol that package entity uses in memory mode.
+//
+// It checks a model of the rules, not the code of package entity, which it
+// does not import. A change to the protocol must be made in both places. The
+// seeded schedules in the tests of package entity exercise the code.
+//
+// # The model
+//
+// Three hosts share one key. The invariant is that the key has exactly one
+// state from its creation to its deletion, and none otherwise.
+//
+//   - Views are arbitrary: any host may assign the key to any host at any time,
+//     except that a draining host never assigns it to itself. Two views count as
+//     equal if they name the same owner, so hosts agree more often than real
+//     view IDs allow.
+//   - A batch may arrive late, repeatedly or never, and so may its answer.
+//   - Hosts drain, stop, and start again as new instances with empty memory. This
+//     also covers leaving and joining.
+//
+// The number of view changes, batches and restarts is unlimited. The model is
+// finite because it records only the outcome of comparing generations,
+// instances and batch numbers, and not their values.
+//
+// The model assumes, as the guarantee does, that hosts do not crash, and that
+// no host regards a running host as down or stopped. It does not check
+// progress.
+package modelcheck

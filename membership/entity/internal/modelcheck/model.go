@@ -1,0 +1,329 @@
+package modelcheck
+
+const hosts = 3
+
+// A Fault breaks one rule of the protocol, to show that the rule is needed and
+// that the search detects its absence.
+type Fault int
+
+// The faults.
+const (
+	NoFault           Fault = iota
+	AskOnce                 // settle after the first round of answers
+	IgnoreViews             // accept an answer from a host with another view
+	IgnoreSealed            // answer "holds nothing" while the key is sealed
+	SettleWhileSealed       // settle while the host's own batch is open
+	KeepSettled             // keep the settled ranges when the view changes
+	UnsealOnTimeout         // unseal the key without an answer
+	NoBatchNumbers          // treat a repeated batch as a new one
+	IgnoreInstance          // accept a batch that was meant for an earlier instance
+	StopWhileHolding        // finish draining before the state has moved
+	StopWithOpenBatch       // finish draining while a peer awaits an answer
+	MissShortLife           // keep settling after a host that had no server has drained
+	SkipRestarted           // do not ask a running host, because it was stopped earlier
+)
+
+// A Model selects the behaviors to search.
+type Model struct {
+	// Restarting is the number of hosts that may drain, stop and start, from 0 to 3.
+	Restarting int
+
+	// Fault is the rule to break. The default is none.
+	Fault Fault
+}
+
+// A state is one configuration of the whole system. In the zero state all hosts
+// run, assign the key to host 0, and have settled nothing.
+type state struct {
+	host   [hosts]host
+	exists bool // the key was created and has not been deleted
+}
+
+type host struct {
+	phase   phase
+	owner   uint8 // of the key, in this host's view
+	holds   bool  // the key is active or dormant here
+	settled bool  // the key is in the settled ranges
+	late    bool  // a closed batch may still arrive, and would be treated as new
+	batch   batch
+	asked   [hosts]progress // of settling or draining, for each peer
+}
+
+type phase uint8
+
+const (
+	running phase = iota
+	draining
+	stopped // or running without a host server
+)
+
+// A batch is a host's open batch. The key is sealed while it is open.
+type batch struct {
+	open   bool
+	to     uint8
+	gone   bool   // the instance that it is addressed to has stopped
+	answer answer // the receiver's, which the sender has not received yet
+}
+
+type answer uint8
+
+const (
+	unanswered answer = iota
+	taken
+	refused
+)
+
+type progress uint8
+
+const (
+	unasked   progress = iota
+	absent             // had no host server in the first round
+	answered           // answered the first round, and has kept its generation since
+	confirmed          // needs no further question
+)
+
+// copies counts the states of the key. A sealed state that the receiver has
+// taken is not counted, because the sender must delete it.
+func (s *state) copies() int {
+	n := 0
+	for _, h := range s.host {
+		if h.holds {
+			n++
+		}
+		if h.batch.open && h.batch.answer != taken {
+			n++
+		}
+	}
+	return n
+}
+
+// A rule is one atomic step of host i, which may involve host j. It reports
+// whether the step is enabled, and may leave s in any state if it is not.
+type rule struct {
+	name  string
+	pair  bool // j is used
+	apply func(m Model, s *state, i, j uint8) bool
+}
+
+var rules = []rule{
+	{"assigns the key to", true, Model.changeView},
+	{"creates the state", false, Model.create},
+	{"deletes the state", false, Model.remove},
+	{"seals the key and sends it", false, Model.send},
+	{"has its batch delivered", false, Model.deliver},
+	{"receives the answer to its batch", false, Model.receiveAnswer},
+	{"unseals without an answer", false, Model.abandon},
+	{"takes a late batch", false, Model.takeLate},
+	{"asks, in the first round,", true, Model.askFirst},
+	{"asks, in the second round,", true, Model.askAgain},
+	{"settles", false, Model.settle},
+	{"starts to drain, and assigns the key to", true, Model.drain},
+	{"finds no batch open to it at", true, Model.askDrained},
+	{"stops", false, Model.stop},
+	{"starts, and assigns the key to", true, Model.start},
+}
+
+func (m Model) changeView(s *state, i, j uint8) bool {
+	h := &s.host[i]
+	if h.phase == stopped || h.owner == j || h.phase == draining && j == i {
+		return false
+	}
+	h.owner = j
+	h.settled = h.settled && m.Fault == KeepSettled
+	s.nextGeneration(i)
+	return true
+}
+
+// nextGeneration ends every attempt to settle that will notice the new
+// generation of host i. Such an attempt can only fail, and failing has no effect.
+func (s *state) nextGeneration(i uint8) {
+	for j := range s.host {
+		if h := &s.host[j]; h.phase == running && (j == int(i) || h.asked[i] == answered) {
+			h.asked = [hosts]progress{}
+		}
+	}
+}
+
+func (m Model) create(s *state, i, _ uint8) bool {
+	h := &s.host[i]
+	if !h.owns(i) || !h.settled || h.holds || h.batch.open {
+		return false
+	}
+	h.holds, s.exists = true, true
+	return true
+}
+
+func (h *host) owns(i uint8) bool { return h.phase == running && h.owner == i }
+
+// remove models Entity.Delete and expiry.
+func (m Model) remove(s *state, i, _ uint8) bool {
+	if !s.host[i].holds {
+		return false
+	}
+	s.host[i].holds, s.exists = false, false
+	return true
+}
+
+func (m Model) send(s *state, i, _ uint8) bool {
+	h := &s.host[i]
+	if !h.holds || h.owner == i {
+		return false
+	}
+	h.holds = false
+	h.batch = batch{open: true, to: h.owner, gone: s.host[h.owner].phase == stopped}
+	return true
+}
+
+// deliver is the first arrival of the open batch of host i. Later arrivals
+// have no effect, because the receiver remembers the batch number.
+func (m Model) deliver(s *state, i, _ uint8) bool {
+	b := &s.host[i].batch
+	to := &s.host[b.to]
+	if !b.open || b.answer != unanswered || to.phase == stopped || b.gone && m.Fault != IgnoreInstance {
+		return false
+	}
+	b.answer = refused
+	if to.take(b.to) {
+		b.answer = taken
+	}
+	to.late = to.late || m.Fault == NoBatchNumbers
+	return true
+}
+
+// take offers the key to h, which is host i, and reports whether it accepted.
+func (h *host) take(i uint8) bool {
+	if !h.owns(i) || h.batch.open {
+		return false
+	}
+	h.holds = true
+	return true
+}
+
+func (m Model) receiveAnswer(s *state, i, _ uint8) bool {
+	h := &s.host[i]
+	if h.batch.answer == unanswered {
+		return false
+	}
+	h.holds, h.batch = h.batch.answer == refused, batch{}
+	return true
+}
+
+// abandon closes a batch whose receiver has stopped. A batch that was never
+// delivered and never will be is equivalent to one that was not sent.
+func (m Model) abandon(s *state, i, _ uint8) bool {
+	h := &s.host[i]
+	if !h.batch.open || !h.batch.gone && m.Fault != UnsealOnTimeout {
+		return false
+	}
+	if !h.batch.gone && h.batch.answer == unanswered {
+		s.host[h.batch.to].late = true
+	}
+	h.holds, h.batch = true, batch{}
+	return true
+}
+
+func (m Model) takeLate(s *state, i, _ uint8) bool {
+	return s.host[i].late && s.host[i].take(i)
+}
+
+// askFirst is enabled only if the answer lets host i proceed. After any other
+// answer the host starts over, which is equivalent to not having asked.
+func (m Model) askFirst(s *state, i, j uint8) bool {
+	h, peer := &s.host[i], &s.host[j]
+	if i == j || !h.owns(i) || h.settled || h.asked[j] != unasked || h.batch.open && m.Fault != SettleWhileSealed {
+		return false
+	}
+	switch {
+	case m.skips(peer, j):
+		h.asked[j] = absent
+	case peer.owner != i && m.Fault != IgnoreViews, peer.holds, peer.batch.open && m.Fault != IgnoreSealed:
+		return false
+	default:
+		h.asked[j] = answered
+	}
+	if m.Fault == AskOnce {
+		h.asked[j] = confirmed
+	}
+	return true
+}
+
+// skips reports whether peer, which is host j, counts as holding nothing
+// without an answer.
+func (m Model) skips(peer *host, j uint8) bool {
+	return peer.phase == stopped || m.Fault == SkipRestarted && int(j) < m.Restarting
+}
+
+func (m Model) askAgain(s *state, i, j uint8) bool {
+	h := &s.host[i]
+	if i == j || h.phase != running || !h.reached(i, absent) || h.asked[j] == confirmed {
+		return false
+	}
+	if h.asked[j] == absent && !m.skips(&s.host[j], j) {
+		return false
+	}
+	h.asked[j] = confirmed
+	return true
+}
+
+// reached reports whether h, which is host i, has made progress p with all peers.
+func (h *host) reached(i uint8, p progress) bool {
+	return h.asked[(i+1)%hosts] >= p && h.asked[(i+2)%hosts] >= p
+}
+
+func (m Model) settle(s *state, i, _ uint8) bool {
+	h := &s.host[i]
+	if h.phase != running || !h.reached(i, confirmed) {
+		return false
+	}
+	h.settled, h.asked = true, [hosts]progress{}
+	return true
+}
+
+func (m Model) drain(s *state, i, j uint8) bool {
+	h := &s.host[i]
+	if int(i) >= m.Restarting || h.phase != running || i == j {
+		return false
+	}
+	s.nextGeneration(i)
+	h.phase, h.owner, h.settled = draining, j, false
+	return true
+}
+
+// askDrained does not compare views. Drain does, so that no caller is still
+// routed to the host, but the invariant does not depend on it.
+func (m Model) askDrained(s *state, i, j uint8) bool {
+	h, b := &s.host[i], s.host[j].batch
+	if i == j || h.phase != draining || h.asked[j] == confirmed || b.open && b.to == i && m.Fault != StopWithOpenBatch {
+		return false
+	}
+	// A host can start, carry the state from one peer to another, and stop
+	// between the two rounds of host j. Only this question reveals it.
+	if peer := &s.host[j]; peer.asked[i] == absent && m.Fault != MissShortLife {
+		peer.asked = [hosts]progress{}
+	}
+	h.asked[j] = confirmed
+	return true
+}
+
+func (m Model) stop(s *state, i, _ uint8) bool {
+	h := &s.host[i]
+	if h.phase != draining || !h.reached(i, confirmed) || (h.holds || h.batch.open) && m.Fault != StopWhileHolding {
+		return false
+	}
+	*h = host{phase: stopped}
+	s.nextGeneration(i)
+	for j := range s.host {
+		if b := &s.host[j].batch; b.open && b.to == i {
+			b.gone = true
+		}
+	}
+	return true
+}
+
+func (m Model) start(s *state, i, j uint8) bool {
+	if s.host[i].phase != stopped {
+		return false
+	}
+	s.host[i] = host{owner: j}
+	return true
+}
