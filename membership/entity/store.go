@@ -1,3 +1,4 @@
+// Package entity runs one server per key at the key's owner.
 package entity
 
 import (

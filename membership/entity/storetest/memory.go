@@ -1,4 +1,3 @@
-// Package storetest provides an in-memory [entity.Store] for tests.
 package storetest
 
 import (

@@ -1,0 +1,12 @@
+// Package storetest supports tests of entities in store mode. [NewMemory]
+// returns an in-memory [entity.Store] for testing programs, and [Conformance]
+// checks an implementation of that interface.
+//
+// # Writing a store
+//
+// A store needs linearizable reads and a durable compare-and-swap. In etcd, for
+// example, the version is the key's modification revision, Swap is a transaction
+// that compares it, and an empty state is written as an empty value, so that the
+// revision survives. A database whose failover can lose acknowledged writes, or
+// that reads from followers, is not suitable.
+package storetest
