@@ -1,0 +1,11 @@
+// Package stores tests entities in store mode, and package pgstore. The tests
+// are in this unreleased module because they need a linearizability checker
+// (porcupine) and a PostgreSQL driver (pgx).
+//
+//	go test ./fuzz/stores                                 on the in-memory store
+//	go test -tags postgres -run Postgres ./fuzz/stores    on PostgreSQL
+//
+// The second command needs Linux and PostgreSQL's server programs, on the PATH
+// or where Debian installs them. It starts its own servers on loopback, in
+// temporary directories.
+package stores

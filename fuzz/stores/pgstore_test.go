@@ -1,0 +1,228 @@
+//go:build postgres && linux
+
+package stores_test
+
+import (
+	"bytes"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	_ "github.com/clusterluck/clusterluck/internal/testenv" // the -long flag
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/pgstore"
+	"github.com/clusterluck/clusterluck/membership/entity/storetest"
+	"github.com/jackc/pgx/v5"
+)
+
+func TestPostgresConformance(t *testing.T) {
+	s := newServer(t)
+	for name, adjust := range map[string]func(*pgx.ConnConfig){
+		"default":         func(*pgx.ConnConfig) {},
+		"repeatable read": setting("default_transaction_isolation", "repeatable read"),
+		"serializable":    setting("default_transaction_isolation", "serializable"),
+		// Connection poolers often need this mode.
+		"simple protocol": func(c *pgx.ConnConfig) { c.DefaultQueryExecMode = pgx.QueryExecModeSimpleProtocol },
+	} {
+		t.Run(name, func(t *testing.T) {
+			db := s.open(t, adjust)
+			storetest.Conformance(t, func(t *testing.T) entity.Store { return newStore(t, db) })
+		})
+	}
+}
+
+func TestPostgresTables(t *testing.T) {
+	s := newServer(t)
+	db := s.open(t)
+	t.Run("concurrent creation", func(t *testing.T) {
+		for round := range 20 {
+			var wg sync.WaitGroup
+			for node := range 8 {
+				table := fmt.Sprint([]string{"", "public."}[node%2], "race", round) // two names for one table
+				wg.Go(func() {
+					if _, err := pgstore.New(t.Context(), db, pgstore.Config{Table: table}); err != nil {
+						t.Error(err)
+					}
+				})
+			}
+			wg.Wait()
+		}
+	})
+	t.Run("names select separate tables", func(t *testing.T) {
+		execute(t, db, `CREATE SCHEMA app`)
+		for _, table := range []string{"", "select", "one", "app.one", strings.Repeat("a", 63)} {
+			store, err := pgstore.New(t.Context(), db, pgstore.Config{Table: table})
+			must(t, err)
+			swap(t, store, 0, "in "+table)
+			wantState(t, store, "in "+table, 1)
+		}
+	})
+	t.Run("documented schema and privileges", func(t *testing.T) {
+		execute(t, db, `CREATE TABLE manual (id bytea PRIMARY KEY, kind bytea NOT NULL, key bytea NOT NULL, version bigint NOT NULL, state bytea NOT NULL);
+			INSERT INTO manual VALUES (sha256(int8send(4) || 'kindkey'), 'kind', 'key', 7, 'stored');
+			CREATE ROLE app; GRANT SELECT, INSERT, UPDATE ON manual TO app; REVOKE CREATE ON SCHEMA public FROM PUBLIC`)
+		store, err := pgstore.New(t.Context(), s.open(t, setting("role", "app")), pgstore.Config{Table: "manual"})
+		must(t, err)
+		wantState(t, store, "stored", 7)
+		swap(t, store, 7, "updated")
+		_, err = store.Swap(t.Context(), "kind", "new", 0, nil)
+		must(t, err)
+	})
+	t.Run("unusable tables", func(t *testing.T) {
+		execute(t, db, `CREATE TABLE users (id bigint)`)
+		for table, want := range map[string]string{"users": `column "kind" does not exist`, "missing.t": `schema "missing" does not exist`} {
+			_, err := pgstore.New(t.Context(), db, pgstore.Config{Table: table})
+			wantError(t, err, want)
+		}
+	})
+}
+
+func TestPostgresFailures(t *testing.T) {
+	s := newServer(t)
+	t.Run("lost reply", func(t *testing.T) {
+		var link lossyLink
+		store := newStore(t, s.open(t, link.install))
+		for old := range uint64(3) {
+			link.lose.Add(1)
+			if _, err := store.Swap(t.Context(), "kind", "key", old, []byte("written")); err == nil || errors.Is(err, entity.ErrConflict) {
+				t.Fatalf("got error %v, want an unknown outcome", err)
+			}
+			wantState(t, store, "written", old+1)
+		}
+	})
+	t.Run("deadline while the row is locked", func(t *testing.T) {
+		db := s.open(t)
+		store, err := pgstore.New(t.Context(), db, pgstore.Config{Table: "locked"})
+		must(t, err)
+		swap(t, store, 0, "first")
+		tx, err := db.Begin()
+		must(t, err)
+		defer tx.Rollback()
+		_, err = tx.Exec(`SELECT FROM locked FOR UPDATE`)
+		must(t, err)
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		if _, err := store.Swap(ctx, "kind", "key", 1, nil); !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, entity.ErrConflict) {
+			t.Errorf("got error %v, want only DeadlineExceeded", err)
+		}
+	})
+	t.Run("crash", func(t *testing.T) {
+		store := newStore(t, s.open(t))
+		swap(t, store, 0, "first")
+		swap(t, store, 1, "acknowledged")
+		s.crash()
+		must(t, s.start())
+		store.Load(t.Context(), "kind", "key") // discards the broken connection
+		wantState(t, store, "acknowledged", 2)
+	})
+	t.Run("settings that lose commits", func(t *testing.T) {
+		_, err := pgstore.New(t.Context(), s.open(t, setting("synchronous_commit", "off")), pgstore.Config{})
+		wantError(t, err, "synchronous_commit is off")
+		s.crash()
+		must(t, s.start("-c", "fsync=off"))
+		_, err = pgstore.New(t.Context(), s.open(t), pgstore.Config{})
+		wantError(t, err, "fsync is off")
+		s.crash()
+		must(t, s.start())
+	})
+	t.Run("primary becomes a standby", func(t *testing.T) {
+		db := s.open(t)
+		db.SetMaxIdleConns(0)
+		store := newStore(t, db)
+		swap(t, store, 0, "possibly stale")
+		s.crash()
+		must(t, os.WriteFile(filepath.Join(s.dir, "data", "standby.signal"), nil, 0o666))
+		must(t, os.Chmod(filepath.Join(s.dir, "data", "standby.signal"), 0o666)) // whatever the umask
+		must(t, s.start())
+		for _, key := range []string{"key", "missing"} {
+			_, _, err := store.Load(t.Context(), "kind", key)
+			wantError(t, err, "standby")
+		}
+		_, err := store.Swap(t.Context(), "kind", "key", 1, nil)
+		wantError(t, err, "read-only")
+		_, err = pgstore.New(t.Context(), db, pgstore.Config{})
+		wantError(t, err, "standby")
+	})
+}
+
+// A lossyLink breaks connections to the server after a write has committed, and
+// before the client has read the reply.
+type lossyLink struct {
+	lose atomic.Int64 // replies still to lose
+	lost atomic.Int64
+}
+
+func (l *lossyLink) install(c *pgx.ConnConfig) {
+	dial := c.DialFunc
+	c.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := dial(ctx, network, addr)
+		if err != nil {
+			return nil, err
+		}
+		return lossyConn{conn, l}, nil
+	}
+}
+
+type lossyConn struct {
+	net.Conn
+	link *lossyLink
+}
+
+func (c lossyConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	// The tag of a command that changed one row, followed by ReadyForQuery.
+	committed := bytes.Contains(b[:n], []byte("UPDATE 1\x00Z")) || bytes.Contains(b[:n], []byte("INSERT 0 1\x00Z"))
+	if lose := c.link.lose.Load(); committed && lose > 0 && c.link.lose.CompareAndSwap(lose, lose-1) {
+		c.link.lost.Add(1)
+		c.Close()
+		return 0, io.ErrUnexpectedEOF
+	}
+	return n, err
+}
+
+var tables atomic.Int64
+
+// newStore returns a store in a new table.
+func newStore(t *testing.T, db *sql.DB) *pgstore.Store {
+	t.Helper()
+	store, err := pgstore.New(t.Context(), db, pgstore.Config{Table: fmt.Sprint("entities", tables.Add(1))})
+	must(t, err)
+	return store
+}
+
+func execute(t *testing.T, db *sql.DB, statements string) {
+	t.Helper()
+	_, err := db.Exec(statements)
+	must(t, err)
+}
+
+func swap(t *testing.T, s entity.Store, old uint64, state string) {
+	t.Helper()
+	_, err := s.Swap(t.Context(), "kind", "key", old, []byte(state))
+	must(t, err)
+}
+
+func wantState(t *testing.T, s entity.Store, want string, wantVersion uint64) {
+	t.Helper()
+	state, version, err := s.Load(t.Context(), "kind", "key")
+	if err != nil || string(state) != want || version != wantVersion {
+		t.Errorf("Load = %q, %d, %v, want %q, %d, nil", state, version, err, want, wantVersion)
+	}
+}
+
+func wantError(t *testing.T, err error, want string) {
+	t.Helper()
+	if err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got error %v, want %q", err, want)
+	}
+}

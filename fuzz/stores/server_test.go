@@ -1,0 +1,158 @@
+//go:build postgres && linux
+
+package stores_test
+
+import (
+	"context"
+	"crypto/rand"
+	"database/sql"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"os/user"
+	"path/filepath"
+	"strconv"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/stdlib"
+)
+
+// A server is a PostgreSQL server that belongs to one test.
+type server struct {
+	bin, dir, password string
+	port               int
+	owner              *syscall.Credential // nil unless the test runs as root
+	process            *os.Process
+	exited             chan struct{}
+}
+
+// newServer creates a database cluster in a temporary directory, and starts it on loopback.
+func newServer(t *testing.T) *server {
+	t.Helper()
+	// Not t.TempDir, whose parent an unprivileged user may be unable to enter.
+	dir, err := os.MkdirTemp("", "pgstore")
+	must(t, err)
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	s := &server{bin: findPostgres(t), dir: dir, password: rand.Text()}
+	if os.Geteuid() == 0 { // PostgreSQL refuses to run as root
+		nobody, err := user.Lookup("nobody")
+		must(t, err)
+		uid, _ := strconv.Atoi(nobody.Uid)
+		gid, _ := strconv.Atoi(nobody.Gid)
+		must(t, os.Chown(dir, uid, gid))
+		s.owner = &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}
+	}
+	must(t, os.WriteFile(filepath.Join(dir, "password"), []byte(s.password), 0o644)) // dir is private
+	initdb := s.command("initdb", "-D", "data", "-U", "admin", "--auth=scram-sha-256", "--pwfile=password",
+		"--encoding=UTF8", "--no-locale", "--no-sync")
+	if out, err := initdb.CombinedOutput(); err != nil {
+		t.Fatalf("initdb: %v\n%s", err, out)
+	}
+
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	s.port = l.Addr().(*net.TCPAddr).Port
+	l.Close()
+	t.Cleanup(s.crash)
+	must(t, s.start())
+	return s
+}
+
+// findPostgres returns the directory of the server programs.
+func findPostgres(t *testing.T) string {
+	t.Helper()
+	if path, err := exec.LookPath("initdb"); err == nil {
+		return filepath.Dir(path)
+	}
+	paths, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb")
+	if len(paths) == 0 {
+		t.Fatal("initdb is missing: install the Debian package postgresql")
+	}
+	return filepath.Dir(paths[len(paths)-1])
+}
+
+func (s *server) command(name string, args ...string) *exec.Cmd {
+	cmd := exec.Command(filepath.Join(s.bin, name), args...)
+	cmd.Dir = s.dir
+	// Pdeathsig stops the server if the test binary dies without cleaning up.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: s.owner, Pdeathsig: syscall.SIGQUIT}
+	return cmd
+}
+
+// start runs the server with the given options, and waits until it accepts connections.
+func (s *server) start(options ...string) error {
+	log, err := os.Create(filepath.Join(s.dir, "log"))
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	cmd := s.command("postgres", append([]string{"-D", "data", "-h", "127.0.0.1", "-p", strconv.Itoa(s.port), "-k", ""}, options...)...)
+	cmd.Stdout, cmd.Stderr = log, log
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	exited := make(chan struct{})
+	s.process, s.exited = cmd.Process, exited
+	go func() {
+		cmd.Wait()
+		close(exited)
+	}()
+
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	for {
+		conn, err := pgx.Connect(ctx, s.url())
+		if err == nil {
+			return conn.Close(ctx)
+		}
+		select {
+		case <-time.After(20 * time.Millisecond):
+			continue
+		case <-exited:
+		case <-ctx.Done():
+		}
+		out, _ := os.ReadFile(log.Name())
+		return fmt.Errorf("postgres did not start: %w\n%s", err, out)
+	}
+}
+
+// crash stops the server without a checkpoint, so that the next start replays the log.
+func (s *server) crash() {
+	if s.process != nil {
+		s.process.Signal(syscall.SIGQUIT)
+		<-s.exited
+	}
+}
+
+func (s *server) url() string {
+	return fmt.Sprintf("postgres://admin:%s@127.0.0.1:%d/postgres?sslmode=disable", s.password, s.port)
+}
+
+// open returns a new connection pool. The functions adjust its configuration.
+func (s *server) open(t *testing.T, adjust ...func(*pgx.ConnConfig)) *sql.DB {
+	t.Helper()
+	config, err := pgx.ParseConfig(s.url())
+	must(t, err)
+	for _, f := range adjust {
+		f(config)
+	}
+	db := stdlib.OpenDB(*config)
+	db.SetMaxIdleConns(16)
+	t.Cleanup(func() { db.Close() })
+	return db
+}
+
+func setting(name, value string) func(*pgx.ConnConfig) {
+	return func(c *pgx.ConnConfig) { c.RuntimeParams[name] = value }
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,0 +1,67 @@
+package pgstore
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"encoding/hex"
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/clusterluck/clusterluck/membership/entity"
+)
+
+// The tests that need a server are in fuzz/stores, so that this module requires no driver.
+
+func TestNewValidatesTableName(t *testing.T) {
+	longest := strings.Repeat("a", 63)
+	for table, valid := range map[string]bool{
+		"": true, "_a1": true, "app.states": true, longest + "." + longest: true,
+		longest + "a": false, // the server would truncate it
+		"States":      false, // the server would fold it in unquoted queries
+		"1a":          false, "a.": false, ".a": false, "a.b.c": false, "a b": false, "a\n": false, `a"; --`: false,
+	} {
+		want := map[bool]string{true: "nil database", false: "invalid Config.Table"}[valid]
+		if _, err := New(t.Context(), nil, Config{Table: table}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("table %q: got error %v, want %q", table, err, want)
+		}
+	}
+}
+
+// Existing rows are found by this hash, so it must never change.
+func TestRowIDIsStable(t *testing.T) {
+	const want = "c9ac8264157149387f94096d4aaab13ac833cfc27ae7fa6536abd4cf56f94eed" // printf '\0\0\0\0\0\0\0\4cartuser:42' | sha256sum
+	if got := hex.EncodeToString(rowID("cart", "user:42")); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestSwapDoesNotRepeatAWrite(t *testing.T) {
+	for old := range uint64(2) {
+		conn := new(lossyConn)
+		db := sql.OpenDB(conn)
+		defer db.Close()
+		_, err := (&Store{db: db}).Swap(t.Context(), "kind", "key", old, []byte("state"))
+		if !errors.Is(err, driver.ErrBadConn) || errors.Is(err, entity.ErrConflict) || conn.writes != 1 {
+			t.Errorf("version %d: got error %v after %d writes, want ErrBadConn after 1", old, err, conn.writes)
+		}
+	}
+}
+
+// A lossyConn commits its first write but reports a bad connection. Later writes match no row.
+type lossyConn struct {
+	driver.Conn
+	writes int
+}
+
+func (c *lossyConn) Connect(context.Context) (driver.Conn, error) { return c, nil }
+func (c *lossyConn) Driver() driver.Driver                        { return nil }
+func (c *lossyConn) Close() error                                 { return nil }
+
+func (c *lossyConn) ExecContext(context.Context, string, []driver.NamedValue) (driver.Result, error) {
+	if c.writes++; c.writes == 1 {
+		return nil, driver.ErrBadConn
+	}
+	return driver.RowsAffected(0), nil
+}
