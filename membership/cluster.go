@@ -238,6 +238,10 @@ func (c *Cluster) Close() error {
 // servers on this node.
 func (c *Cluster) Kernel() *transport.Kernel { return c.kernel }
 
+// Logger returns Config.Logger with the node's ID as an attribute, or a logger that
+// discards its output if none is configured.
+func (c *Cluster) Logger() *slog.Logger { return c.log }
+
 // ID returns the node's ID.
 func (c *Cluster) ID() string { return c.cfg.ID }
 

@@ -170,6 +170,13 @@ func (v *view) alive(but string) (ids []string) {
 	return ids
 }
 
+// Updated returns a channel that is closed at the next change to [Cluster.Members],
+// [Cluster.Ring], [Cluster.Alone] or [Cluster.Out], including a change to this node's
+// own metadata. It may also be closed when none of them has changed, and is not closed
+// when the node closes. Updated returns the same channel until then, and costs one
+// atomic load, so a cache can compare channels to find out whether it is current.
+func (c *Cluster) Updated() <-chan struct{} { return c.view.Load().replaced }
+
 // RingName returns the name of the node's ring. It is empty if the node is standalone
 // and has not been given a ring name.
 func (c *Cluster) RingName() string { return c.view.Load().ring }

@@ -3,12 +3,13 @@ package entity
 
 import (
 	"context"
-	"errors"
+
+	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
 // ErrConflict reports that a key's version in the [Store] was not the expected
 // one. The write had no effect, and the caller may repeat the update.
-var ErrConflict = errors.New("version conflict")
+var ErrConflict = genserver.NewError("entity-conflict", "version conflict")
 
 // A Store keeps the states of entities durably, each with a version. It must be
 // safe for concurrent use, and linearizable per key across all hosts. Package

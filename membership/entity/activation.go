@@ -1,0 +1,277 @@
+package entity
+
+import (
+	"container/heap"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/genserver"
+	"github.com/clusterluck/clusterluck/transport/wire"
+)
+
+// stuckAfter is how long a handler may delay the move or merge of its entity.
+const stuckAfter = 5 * time.Second
+
+// An activation has exclusive use of a record's state, to run its server or to merge it.
+type activation struct {
+	host   *Host
+	record *record
+	ready  chan struct{} // closed when Kind.Init has returned
+	err    error         // the result of starting; valid once ready is closed
+	done   chan struct{} // closed when the state is back in the record
+
+	stopping atomic.Bool   // calls are turned back with errRetry
+	lastCall atomic.Uint64 // Host.calls at the last call
+
+	// Guarded by Host.mu.
+	server       *genserver.Server
+	limited      bool          // counts toward maxActive
+	index        int           // in Host.lru, or -1
+	rank         uint64        // lastCall when the position in Host.lru was last fixed
+	first        uint64        // lastCall before any call
+	sampled      uint64        // lastCall at the last idle check
+	sampledAt    time.Duration // when sampled last changed
+	idle, killer *time.Timer
+
+	mu      sync.Mutex
+	saved   []byte // the state after the last update; written only by the activation
+	revoked bool   // the host has taken saved back
+}
+
+// touch records a call.
+func (a *activation) touch() { a.lastCall.Store(a.host.calls.Add(1)) }
+
+// commit makes state the saved one. It reports false if the activation was killed.
+func (a *activation) commit(state []byte) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if !a.revoked {
+		a.saved = state
+	}
+	return !a.revoked
+}
+
+func (h *Host) handleActivate(ctx context.Context, from genserver.From, key []byte) (activateReply, error) {
+	if err := checkKey(string(key)); err != nil {
+		return activateReply{}, err
+	}
+	if h.waiting.Load() >= int64(h.maxQueue) {
+		h.count(&h.stats.Refused)
+		return activateReply{Code: codeOf(transport.ErrOverload), Text: fmt.Sprintf("calls waiting for activation exceed the limit of %d", h.maxQueue)}, nil
+	}
+	h.waiting.Add(1)
+	return genserver.Async(ctx, from, func(ctx context.Context) (activateReply, error) {
+		defer h.waiting.Add(-1)
+		a, err := h.activate(ctx, string(key))
+		switch {
+		case err == nil:
+			return activateReply{}, nil
+		case a != nil:
+			return activateReply{Code: codeOf(ErrActivation), Text: wire.Cut(err.Error(), wire.TextMax), Cause: wire.Cut(codeOf(err), wire.CodeMax)}, nil
+		}
+		return activateReply{Code: codeOf(err), Text: err.Error()}, nil
+	})
+}
+
+// activate waits until the entity of key runs. It returns the activation together with an
+// error if the entity failed to start, and errRetry if the host does not own the key or
+// ctx is done.
+func (h *Host) activate(ctx context.Context, key string) (*activation, error) {
+	for b := backoff(0); ctx.Err() == nil; {
+		h.lock()
+		a, wait, err := h.tryActivate(key)
+		h.unlock()
+		switch {
+		case err != nil:
+			return nil, err
+		case a == nil:
+			b.wait(ctx, pollMax, wait)
+			continue
+		}
+		select {
+		case <-a.ready:
+			if a.err != errRetry {
+				return a, a.err
+			}
+		case <-wait:
+		case <-ctx.Done():
+		}
+	}
+	return nil, errRetry
+}
+
+// tryActivate returns the starting or running activation of key, if there can be one now,
+// and a channel that is closed when another attempt is worthwhile. h.mu must be held.
+func (h *Host) tryActivate(key string) (a *activation, wait <-chan struct{}, err error) {
+	if h.view.owner(key) != h.self || h.life.Err() != nil || h.cluster.CheckRouting() != nil {
+		return nil, nil, errRetry
+	}
+	r, now, pinned := h.records[key], h.now(), h.pinned[key]
+	if r != nil && h.dropIfExpired(r, now) {
+		r = nil
+	}
+	switch {
+	case r != nil && r.active != nil && r.active.stopping.Load():
+		return nil, r.active.done, nil
+	case r != nil && r.active != nil:
+		return r.active, h.changed, nil
+	case r != nil && r.sealed, r == nil && h.store == nil && !h.mayCreate(key):
+		return nil, h.changed, nil
+	case r == nil && h.store == nil && !pinned && len(h.records) >= h.maxKeys:
+		h.stats.Refused++
+		return nil, nil, fmt.Errorf("%w: host %s has reached the limit of %d", ErrTooManyKeys, h.self, h.maxKeys)
+	case !pinned && h.servers >= h.maxActive:
+		return nil, h.evict(now), nil
+	case r == nil:
+		r = h.add(key, "", now)
+	}
+	a = h.newActivation(r)
+	if !pinned {
+		h.servers++
+		a.limited = true
+		heap.Push(&h.lru, a)
+		a.idle = time.AfterFunc(h.idleInterval(), func() { h.checkIdle(a) })
+	}
+	go h.serve(a)
+	return a, h.changed, nil
+}
+
+// newActivation moves the state of r into an activation. h.mu must be held.
+func (h *Host) newActivation(r *record) *activation {
+	a := &activation{
+		host: h, record: r, ready: make(chan struct{}), done: make(chan struct{}),
+		index: -1, first: h.calls.Add(1), sampledAt: h.now(), saved: []byte(r.state),
+	}
+	a.rank, a.sampled = a.first, a.first
+	a.lastCall.Store(a.first)
+	r.active, r.state = a, ""
+	h.stats.Active++
+	return a
+}
+
+// serve starts the server of an activation.
+func (h *Host) serve(a *activation) {
+	defer close(a.ready)
+	name := serverName(h.name, a.record.key, "")
+	_, a.err = genserver.Start(h.cluster.Kernel(), name, func(ctx context.Context, s *genserver.Server) error {
+		h.lock()
+		a.server = s
+		h.unlock()
+		if a.stopping.Load() {
+			return errRetry
+		}
+		s.OnStop(func(reason error) {
+			if crash, ok := errors.AsType[*genserver.CrashError](reason); ok {
+				h.log.Error("entity crashed", "err", crash, "stack", string(crash.Stack))
+			}
+			a.stopping.Store(true)
+			go func() {
+				<-s.Done() // the name must be free before the next activation
+				h.finish(a)
+			}()
+		})
+		if err := s.SetMailbox(genserver.Mailbox{Len: h.maxQueue, Policy: genserver.Reject}); err != nil {
+			return err
+		}
+		return h.initEntity(ctx, s, a)
+	})
+	if a.err == nil {
+		return
+	}
+	h.lock()
+	if a.killer != nil || errors.Is(a.err, errRetry) { // the key moved during Init
+		a.err = errRetry
+	} else {
+		a.err = errors.Unwrap(a.err)
+	}
+	h.unlock()
+	h.finish(a)
+}
+
+// stop lets the running handler finish, and then makes the entity dormant. Queued calls
+// are turned back, so a long queue cannot delay it. h.mu must be held.
+func (h *Host) stop(a *activation) {
+	if a.index >= 0 {
+		heap.Remove(&h.lru, a.index)
+	}
+	if !a.stopping.Swap(true) && a.server != nil {
+		go a.server.Stop(context.Background())
+	}
+}
+
+// evacuate is like stop, but kills a handler that is stuck. h.mu must be held.
+func (h *Host) evacuate(a *activation) {
+	h.stop(a)
+	if a.killer == nil {
+		a.killer = time.AfterFunc(stuckAfter, func() {
+			h.log.Warn("killing a stuck entity; its state is that of its last update", "key", a.record.key, "after", stuckAfter)
+			h.kill(a)
+		})
+	}
+}
+
+// kill ends a stopping activation without waiting for its handler, which can no longer
+// commit.
+func (h *Host) kill(a *activation) {
+	h.lock()
+	s := a.server
+	h.unlock()
+	if s != nil {
+		s.Kill()
+	}
+	h.finish(a)
+}
+
+// finish returns the state of an activation to its record. Further calls do nothing.
+func (h *Host) finish(a *activation) {
+	h.lock()
+	defer h.unlock()
+	r := a.record
+	if r.active != a {
+		return
+	}
+	a.stopping.Store(true)
+	h.stop(a)
+	for _, t := range []*time.Timer{a.idle, a.killer} {
+		if t != nil {
+			t.Stop()
+		}
+	}
+	a.mu.Lock()
+	a.revoked, r.state = true, string(a.saved)
+	a.mu.Unlock()
+	h.sample(a)
+	r.active = nil
+	h.stats.Active--
+	if a.limited {
+		h.servers--
+	}
+	h.place(r)
+	close(a.done)
+}
+
+// keepActive keeps a pinned key active whenever the host owns it, until the host closes.
+func (h *Host) keepActive(key string) {
+	for b := backoff(0); ; {
+		h.lock()
+		wake := h.viewCtx.Done()
+		h.unlock()
+		began := h.now()
+		if a, err := h.activate(h.life, key); err == nil {
+			<-a.done
+			if h.now()-began > time.Second {
+				b = 0
+			}
+		} else if err != errRetry {
+			h.log.Error("failed to activate a pinned entity", "key", key, "err", err)
+		}
+		if !b.wait(h.life, time.Second, wake) {
+			return
+		}
+	}
+}

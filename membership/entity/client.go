@@ -1,0 +1,191 @@
+package entity
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/genserver"
+)
+
+// A Client calls the entities of one kind. It is safe for concurrent use, and runs no
+// goroutine between calls.
+type Client struct {
+	life    context.Context
+	cluster *membership.Cluster
+	kind    string
+	invalid error // the fault in kind, if any
+
+	routes atomic.Pointer[routes]
+	mu     sync.Mutex // held while routes is recomputed
+}
+
+// routes is a view with the suffix of a server reference for each host: "@id", or "" for
+// the local node.
+type routes struct {
+	*view
+	suffix map[string]string
+}
+
+// NewClient returns a client for the entities of a kind. The node need not host any.
+//
+// The context governs the client's whole lifetime: once it is done, new calls fail with
+// [transport.ErrClosed]. If kind is not a valid name, calls fail with [ErrConfig].
+func NewClient(ctx context.Context, c *membership.Cluster, kind string) *Client {
+	return &Client{life: ctx, cluster: c, kind: kind, invalid: checkKind(kind)}
+}
+
+// Call sends a request to the entity of key and waits for the reply. It starts the entity
+// at its owner if necessary. A call to an active entity is one [genserver.Call], and has
+// the same rules for values and errors. The handler runs at most once.
+//
+// While the entity moves, its owner is unreachable or no host is ready, Call waits until
+// ctx is done, or for the node's CallTimeout if ctx has no deadline. It fails at once if
+// [membership.Cluster.CheckRouting] does. If [transport.NotDelivered] is true for the
+// error, no handler ran.
+func Call[Rep any](ctx context.Context, c *Client, key, event string, req any) (rep Rep, err error) {
+	if err := c.check(key); err != nil {
+		return rep, c.undelivered(key, event, err)
+	}
+	r := c.current()
+	if owner := r.owner(key); owner != "" {
+		rep, err = genserver.Call[Rep](ctx, c.cluster.Kernel(), serverName(c.kind, key, r.suffix[owner]), event, req)
+		if err == nil || !retryable(err) {
+			return rep, err
+		}
+	}
+	return activateAndCall[Rep](ctx, c, key, event, req)
+}
+
+func activateAndCall[Rep any](ctx context.Context, c *Client, key, event string, req any) (rep Rep, err error) {
+	kernel := c.cluster.Kernel()
+	if _, ok := ctx.Deadline(); !ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, kernel.CallTimeout())
+		defer cancel()
+	}
+	for {
+		suffix, err := c.activate(ctx, key)
+		if err != nil {
+			return rep, c.undelivered(key, event, err)
+		}
+		rep, err = genserver.Call[Rep](ctx, kernel, serverName(c.kind, key, suffix), event, req)
+		if err == nil || !retryable(err) {
+			return rep, err
+		}
+	}
+}
+
+// retryable reports whether a call to an entity ran no handler, and may succeed after an
+// activation.
+func retryable(err error) bool {
+	if !transport.NotDelivered(err) {
+		return errors.Is(err, errRetry)
+	}
+	return errors.Is(err, transport.ErrNoServer) || unreachable(err)
+}
+
+func unreachable(err error) bool {
+	return errors.Is(err, transport.ErrNotConnected) || errors.Is(err, transport.ErrUnknownNode) || errors.Is(err, transport.ErrNodeDown)
+}
+
+func (c *Client) check(key string) error {
+	switch {
+	case c.invalid != nil:
+		return c.invalid
+	case c.life.Err() != nil:
+		return fmt.Errorf("context of the client ended: %w", transport.ErrClosed)
+	}
+	if err := checkKey(key); err != nil {
+		return err
+	}
+	return c.cluster.CheckRouting()
+}
+
+// undelivered returns the error of a call that failed before it was sent to its entity.
+func (c *Client) undelivered(key, event string, cause error) error {
+	name := serverName(c.kind, key, "")
+	return &genserver.RequestError{Ref: name, Event: event, Err: &transport.RequestError{Server: name, Err: cause}}
+}
+
+// current returns the routes for the node's present membership.
+func (c *Client) current() *routes {
+	if r := c.routes.Load(); r != nil && r.outdated == c.cluster.Updated() {
+		return r
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var last *view
+	if r := c.routes.Load(); r != nil && r.outdated == c.cluster.Updated() {
+		return r
+	} else if r != nil {
+		last = r.view
+	}
+	r := &routes{newView(c.cluster, c.kind, last), make(map[string]string)}
+	for n := range r.ring.Nodes() {
+		if n.ID != c.cluster.ID() {
+			r.suffix[n.ID] = "@" + n.ID
+		}
+	}
+	c.routes.Store(r)
+	return r
+}
+
+// activate waits until the entity of key runs, and returns the suffix of its host.
+func (c *Client) activate(ctx context.Context, key string) (suffix string, err error) {
+	for b := backoff(0); ; {
+		select {
+		case <-c.cluster.Kernel().Done():
+			return "", transport.ErrClosed
+		default:
+		}
+		if err := c.cluster.CheckRouting(); err != nil {
+			return "", err
+		}
+		r, waiting := c.current(), ErrNoHost
+		if owner := r.owner(key); owner != "" {
+			// Activation is idempotent, so it is repeated even if it may have been delivered.
+			rep, err := c.askOwner(ctx, r, owner, key)
+			switch {
+			case err == nil && rep.Code != codeOf(errRetry):
+				return r.suffix[owner], rep.err()
+			case err == nil || ctx.Err() != nil || errors.Is(err, transport.ErrTimeout):
+				waiting = fmt.Errorf("waiting for host %s to activate the entity", owner)
+			case retryable(err) || unreachable(err) || errors.Is(err, transport.ErrStopped) || c.current().owner(key) != owner:
+				waiting = fmt.Errorf("waiting for host %s: %v", owner, err)
+			case errors.Is(err, transport.ErrCanceled): // the owner changed, and changed back
+				continue
+			default:
+				return "", errors.Unwrap(err)
+			}
+		}
+		if !b.wait(ctx, pollMax, r.outdated) {
+			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+				return "", fmt.Errorf("%w: %w", transport.ErrTimeout, waiting)
+			}
+			return "", fmt.Errorf("%w: %w", transport.ErrCanceled, waiting)
+		}
+	}
+}
+
+// askOwner asks a host to activate key. It gives up when the key gets another owner,
+// because the host may have failed silently.
+func (c *Client) askOwner(ctx context.Context, r *routes, owner, key string) (activateReply, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func(r *routes) {
+		defer cancel()
+		for ; r.owner(key) == owner; r = c.current() {
+			select {
+			case <-r.outdated:
+			case <-ctx.Done():
+				return
+			}
+		}
+	}(r)
+	return genserver.Call[activateReply](ctx, c.cluster.Kernel(), hostName(c.kind)+r.suffix[owner], activateEvent, []byte(key))
+}

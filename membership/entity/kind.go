@@ -1,0 +1,160 @@
+package entity
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/transport/wire"
+)
+
+const (
+	// MaxKeyLen is the maximum length of a key in bytes.
+	MaxKeyLen = 512
+
+	// MaxStateSize is the maximum size of an encoded state: 1 MiB less 1 KiB, so that a
+	// state and its key fit in the smallest message that a cluster can be limited to.
+	MaxStateSize = membership.MinBodyMax - 1<<10
+
+	maxKindLen = 64
+)
+
+// A Kind describes a family of entities whose state has type S. Name and Init are
+// required. Every host of a kind must use the same mode, and limits apply per host.
+type Kind[S any] struct {
+	// Name identifies the kind in the cluster, in metrics and in the Store. It consists
+	// of 1 to 64 ASCII letters, digits, ".", "_" and "-".
+	Name string
+
+	// Init registers the entity's handlers and timers. It runs at each activation, so
+	// again after the entity was dormant or has moved. A new entity's state is the zero
+	// S. If Init fails, the waiting calls fail with [ErrActivation] and the state is kept.
+	Init func(ctx context.Context, e *Entity[S]) error
+
+	// Idle is the time without a call after which an entity's server stops, up to a
+	// quarter later. Timers do not count as calls. The default is 2 minutes.
+	Idle time.Duration
+
+	// Expire is the time without a call after which a state is dropped from memory, up
+	// to a quarter later. It never deletes from a Store. The default, 0, means never.
+	Expire time.Duration
+
+	// MaxActive limits the number of running servers, not counting pinned keys. At the
+	// limit, the least recently used server stops. The default is 10,000.
+	MaxActive int
+
+	// MaxKeys is the number of states in memory mode at which new keys are refused with
+	// [ErrTooManyKeys]. States that arrive from other hosts are never refused. The
+	// default is 1,000,000.
+	MaxKeys int
+
+	// MaxState limits the size of an encoded state in bytes; see [ErrStateTooLarge]. The
+	// default, and the largest valid value, is [MaxStateSize].
+	MaxState int
+
+	// MaxQueue limits the calls that are queued for one entity, and the calls that wait
+	// on a host for their entities to start or arrive. Further calls fail with
+	// transport.ErrOverload. The default is 16,384.
+	MaxQueue int
+
+	// Pinned lists keys that their owner keeps active without any call, and that never
+	// expire. A pinned key with a timer is a singleton. The default is none.
+	Pinned []string
+
+	// Merge combines two states of one key in memory mode, as exist after a partition.
+	// It must tolerate seeing a state twice, and may run concurrently for different keys.
+	// If it panics or its result cannot be saved, the arrived state is discarded. The
+	// default keeps here, the state at the key's owner.
+	Merge func(here *S, arrived S)
+
+	// Store, if not nil, selects store mode. The default is memory mode.
+	Store Store
+
+	// DormantAfterCall stops an entity's server after every call. Use it in tests to find
+	// state that does not survive a move, such as unexported fields and variables of Init.
+	// The default is false.
+	DormantAfterCall bool
+}
+
+// options holds the settings of a Kind that do not depend on S, with defaults applied.
+type options struct {
+	name                                   string
+	idle, expire                           time.Duration
+	maxActive, maxKeys, maxState, maxQueue int
+	pinned                                 map[string]bool
+	store                                  Store
+	dormantAfterCall                       bool
+}
+
+func (k Kind[S]) options() (options, error) {
+	o := options{
+		name: k.Name, idle: cmp.Or(k.Idle, 2*time.Minute), expire: k.Expire,
+		maxActive: cmp.Or(k.MaxActive, 10_000), maxKeys: cmp.Or(k.MaxKeys, 1_000_000),
+		maxState: cmp.Or(k.MaxState, MaxStateSize), maxQueue: cmp.Or(k.MaxQueue, 16_384),
+		pinned: make(map[string]bool), store: k.Store, dormantAfterCall: k.DormantAfterCall,
+	}
+	switch {
+	case k.Init == nil:
+		return o, fmt.Errorf("%w: Init is nil", ErrConfig)
+	case min(k.Idle, k.Expire) < 0:
+		return o, fmt.Errorf("%w: Idle or Expire is negative", ErrConfig)
+	case min(k.MaxActive, k.MaxKeys, k.MaxState, k.MaxQueue) < 0:
+		return o, fmt.Errorf("%w: MaxActive, MaxKeys, MaxState or MaxQueue is negative", ErrConfig)
+	case k.MaxState > MaxStateSize:
+		return o, fmt.Errorf("%w: MaxState of %d exceeds the limit of %d", ErrConfig, k.MaxState, MaxStateSize)
+	}
+	for _, key := range k.Pinned {
+		if err := checkKey(key); err != nil {
+			return o, fmt.Errorf("%w: Pinned: %w", ErrConfig, err)
+		}
+		o.pinned[key] = true
+	}
+	if o.expire > 0 {
+		o.idle = min(o.idle, o.expire)
+	}
+	return o, checkKind(k.Name)
+}
+
+func checkKind(name string) error {
+	const allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
+	if name == "" || len(name) > maxKindLen || strings.Trim(name, allowed) != "" {
+		return fmt.Errorf("%w: got kind name %q, want 1 to %d ASCII letters, digits, '.', '_' and '-'", ErrConfig, name, maxKindLen)
+	}
+	return nil
+}
+
+func checkKey(key string) error {
+	if key == "" || len(key) > MaxKeyLen {
+		return fmt.Errorf("%w: got %d bytes, want 1 to %d", ErrKey, len(key), MaxKeyLen)
+	}
+	return nil
+}
+
+// metaKey returns the metadata key under which a ready host publishes its instance.
+func metaKey(kind string) string { return membership.ReservedMetaPrefix + "entity/" + kind }
+
+// hostName returns the name of a kind's host server.
+func hostName(kind string) string { return "$" + kind + ":host" }
+
+// serverName returns the name of an active entity's server, followed by suffix. Distinct
+// keys have distinct names, and genserver.Label reduces them all to "$kind".
+func serverName(kind, key, suffix string) string {
+	name, plain := key, true
+	for i := 0; i < len(key) && plain; i++ {
+		plain = key[i] != '@' && key[i] != '%' && key[i] < utf8.RuneSelf
+	}
+	if !plain {
+		name = strings.ReplaceAll(strings.ReplaceAll(key, "%", "%25"), "@", "%40")
+	}
+	if len(kind)+len(name)+2 > wire.NameMax || !plain && !utf8.ValidString(name) {
+		sum := sha256.Sum256([]byte(key))
+		name = "%#" + hex.EncodeToString(sum[:])
+	}
+	return "$" + kind + "/" + name + suffix
+}
