@@ -18,7 +18,6 @@ import (
 	"testing"
 	"time"
 
-	_ "github.com/clusterluck/clusterluck/internal/testenv" // the -long flag
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/membership/entity/pgstore"
 	"github.com/clusterluck/clusterluck/membership/entity/storetest"

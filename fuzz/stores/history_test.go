@@ -1,0 +1,168 @@
+package stores_test
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/anishathalye/porcupine"
+)
+
+// The entity's state is a list of the IDs of the operations that appended to it.
+// Each reply carries the list as the handler found it, so a lost, repeated or
+// reordered update contradicts a later reply.
+const (
+	opAppend = "append" // Update: appends the operation's ID
+	opRead   = "read"   // Read
+	opRefuse = "refuse" // Update: appends, and then fails, which must undo the change
+	opDelete = "delete" // Update: calls Delete
+	opFence  = "fence"  // Update: calls Fence
+)
+
+type outcome int
+
+const (
+	unknown  outcome = iota // may take effect at any later time, or never
+	answered                // the caller got the handler's reply or refusal
+	noEffect                // the error promises that the state did not change
+)
+
+type operation struct {
+	id           int
+	key, event   string
+	call, result int64 // logical times
+	runs         int   // executions of the handler
+	outcome      outcome
+	reply        reply
+}
+
+type reply struct {
+	List  string // the state before the operation
+	Token uint64 // of opFence
+}
+
+// entry returns the list entry of an operation.
+func entry(id int) string { return fmt.Sprintf("[%d]", id) }
+
+// A history records operations. It is safe for concurrent use.
+type history struct {
+	mu    sync.Mutex
+	clock int64 // not the fake clock, on which ordered events can coincide
+	ops   []*operation
+}
+
+func (h *history) begin(key, event string) (id int) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.clock++
+	h.ops = append(h.ops, &operation{id: len(h.ops), key: key, event: event, call: h.clock})
+	return len(h.ops) - 1
+}
+
+func (h *history) handled(id int) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.ops[id].runs++
+}
+
+func (h *history) end(id int, o outcome, r reply) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.clock++
+	op := h.ops[id]
+	op.result, op.outcome, op.reply = h.clock, o, r
+}
+
+var errNotLinearizable = errors.New("not linearizable")
+
+// check verifies that no handler ran twice, and that each key's history is linearizable.
+func (h *history) check() error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	byKey := map[string][]*operation{}
+	for _, op := range h.ops {
+		if op.runs > 1 {
+			return fmt.Errorf("the handler of %s %d ran %d times", op.event, op.id, op.runs)
+		}
+		byKey[op.key] = append(byKey[op.key], op)
+	}
+	for _, key := range slices.Sorted(maps.Keys(byKey)) {
+		ops := effective(byKey[key])
+		switch result, info := porcupine.CheckOperationsVerbose(model, ops, time.Minute); result {
+		case porcupine.Unknown:
+			return fmt.Errorf("key %s: the check of %d operations timed out", key, len(ops))
+		case porcupine.Illegal:
+			return fmt.Errorf("key %s: %w:\n%s", key, errNotLinearizable, explain(ops, info))
+		}
+	}
+	return nil
+}
+
+// effective returns the operations that the checker must order. The search is
+// exponential in the number of unknown outcomes, so it omits those that no reply
+// can depend on. It also omits those without effect: a reply that shows one is a violation.
+func effective(ops []*operation) []porcupine.Operation {
+	var seen strings.Builder
+	for _, op := range ops {
+		seen.WriteString(op.reply.List)
+	}
+	var list []porcupine.Operation
+	for _, op := range ops {
+		p := porcupine.Operation{Input: op, Call: op.call, Return: op.result}
+		switch {
+		case op.outcome == answered:
+		case op.outcome == unknown && op.event == opDelete && op.runs > 0,
+			op.outcome == unknown && op.event == opAppend && strings.Contains(seen.String(), entry(op.id)):
+			p.Return = math.MaxInt64
+		default:
+			continue
+		}
+		list = append(list, p)
+	}
+	return list
+}
+
+// model specifies one entity. Its state is the list and the latest token.
+var model = porcupine.Model{
+	Init: func() any { return reply{} },
+	Step: func(state, input, _ any) (bool, any) {
+		s, op := state.(reply), input.(*operation)
+		ok := op.outcome == unknown || op.reply.List == s.List
+		switch op.event {
+		case opAppend:
+			s.List += entry(op.id)
+		case opDelete:
+			s.List = ""
+		case opFence:
+			ok = ok && op.reply.Token > s.Token
+			s.Token = op.reply.Token
+		}
+		return ok, s
+	},
+}
+
+// explain lists the end of the longest linearization, and the next operations, which do not fit.
+func explain(ops []porcupine.Operation, info porcupine.LinearizationInfo) string {
+	var longest []int
+	for _, order := range info.PartialLinearizations()[0] {
+		if len(order) > len(longest) {
+			longest = order
+		}
+	}
+	var b strings.Builder
+	for _, i := range longest[max(0, len(longest)-4):] {
+		fmt.Fprintf(&b, "ordered: %+v\n", *ops[i].Input.(*operation))
+	}
+	for i, shown := 0, 0; i < len(ops) && shown < 4; i++ {
+		if !slices.Contains(longest, i) {
+			fmt.Fprintf(&b, "left:    %+v\n", *ops[i].Input.(*operation))
+			shown++
+		}
+	}
+	return b.String()
+}

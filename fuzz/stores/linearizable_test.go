@@ -1,0 +1,119 @@
+package stores_test
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"testing"
+
+	"github.com/clusterluck/clusterluck/internal/testenv"
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/storetest"
+)
+
+var seed = flag.Uint64("seed", 1, "first seed of the linearizability checks")
+
+func TestStoreModeIsLinearizable(t *testing.T) {
+	checkSeeds(t, testenv.Size(1, 30, 500), func(_ *testing.T, w *workload) { w.store = storetest.NewMemory() })
+}
+
+// checkSeeds runs n workloads, each completed by prepare. It also fails if they
+// were too quiet to prove anything: each count in extra must average at least 1.
+func checkSeeds(t *testing.T, n int, prepare func(*testing.T, *workload), extra ...string) {
+	var total counts
+	ran := 0 // fewer than n under -run
+	for i := range uint64(n) {
+		t.Run(fmt.Sprint("seed=", *seed+i), func(t *testing.T) {
+			ran++
+			w := &workload{seed: *seed + i, counts: &total}
+			prepare(t, w)
+			if err := w.run(t); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	got := total.snapshot()
+	for _, name := range slices.Sorted(maps.Keys(got)) {
+		t.Attr(name, strconv.Itoa(got[name]))
+	}
+	// Per seed: the planned kills and partitions, and about a sixth of the other averages.
+	minimums := map[string]int{
+		"answered-append": 200, "answered-read": 150, "answered-refuse": 80, "answered-fence": 30, "answered-delete": 40,
+		"kills": 2, "partitions": 3, "conflicts": 30,
+		"lost-commit-replies": 10, "lost-requests": 5, "late-commits": 3, "failed-loads": 5,
+	}
+	for _, name := range extra {
+		minimums[name] = 1
+	}
+	for name, least := range minimums {
+		if got[name] < least*ran {
+			t.Errorf("%s: got %d in %d runs, want at least %d", name, got[name], ran, least*ran)
+		}
+	}
+}
+
+func TestCheckRejectsBrokenStores(t *testing.T) {
+	testenv.SkipUnderRace(t, "TestStoreModeIsLinearizable runs the same workload")
+	for name, store := range map[string]entity.Store{
+		"ignores versions":              ignoresVersions{storetest.NewMemory()},
+		"repeats writes":                repeatsWrites{storetest.NewMemory()},
+		"restarts versions on deletion": &restartsVersions{Store: storetest.NewMemory()},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := &workload{seed: *seed, store: store, counts: new(counts)}
+			err := w.run(t)
+			if !errors.Is(err, errNotLinearizable) {
+				t.Errorf("got error %v, want %v", err, errNotLinearizable)
+			}
+			t.Log(err)
+		})
+	}
+}
+
+// ignoresVersions lets the last writer win.
+type ignoresVersions struct{ entity.Store }
+
+func (s ignoresVersions) Swap(ctx context.Context, kind, key string, _ uint64, state []byte) (version uint64, err error) {
+	for err = entity.ErrConflict; errors.Is(err, entity.ErrConflict); {
+		if _, version, err = s.Load(ctx, kind, key); err == nil {
+			version, err = s.Store.Swap(ctx, kind, key, version, state)
+		}
+	}
+	return version, err
+}
+
+// repeatsWrites sends some writes twice, and so reports a conflict for a write that committed.
+type repeatsWrites struct{ entity.Store }
+
+func (s repeatsWrites) Swap(ctx context.Context, kind, key string, old uint64, state []byte) (uint64, error) {
+	if old%20 == 19 {
+		s.Store.Swap(ctx, kind, key, old, state)
+	}
+	return s.Store.Swap(ctx, kind, key, old, state)
+}
+
+// restartsVersions forgets deleted keys, so that fencing tokens repeat.
+type restartsVersions struct {
+	entity.Store
+	deletions counts // by key
+}
+
+func (s *restartsVersions) name(key string) string {
+	return fmt.Sprint(key, "/", s.deletions.snapshot()[key])
+}
+
+func (s *restartsVersions) Load(ctx context.Context, kind, key string) ([]byte, uint64, error) {
+	return s.Store.Load(ctx, kind, s.name(key))
+}
+
+func (s *restartsVersions) Swap(ctx context.Context, kind, key string, old uint64, state []byte) (uint64, error) {
+	version, err := s.Store.Swap(ctx, kind, s.name(key), old, state)
+	if err == nil && len(state) == 0 {
+		s.deletions.add(key, 1)
+	}
+	return version, err
+}

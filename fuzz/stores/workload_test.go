@@ -1,0 +1,187 @@
+package stores_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/clustertest"
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/genserver"
+)
+
+const (
+	hosts          = 4
+	clientsPerHost = 2
+	keys           = 3
+	kindName       = "list"
+)
+
+var errRefused = genserver.NewError("test-refused", "refused")
+
+// A workload is one seeded run: clients on every host call a few entities while
+// hosts are killed and partitioned. The seed fixes the plan of faults and each
+// client's operations, but not the scheduling of goroutines.
+type workload struct {
+	seed   uint64
+	store  entity.Store
+	counts *counts
+	during func() // if not nil, injects a further fault in each round
+
+	history  history
+	refusals sync.Map // the reply of each refused operation, by ID
+	running  sync.WaitGroup
+	starts   uint64
+	stop     map[string]context.CancelFunc // ends a host's clients and its link to the store
+}
+
+// run executes the workload on a fake clock, and returns the result of checking its history.
+func (w *workload) run(t *testing.T) error {
+	synctest.Test(t, func(t *testing.T) {
+		w.stop = map[string]context.CancelFunc{}
+		c := clustertest.Config{Seed: w.seed}.New(t, hosts, func(node *membership.Cluster) (*genserver.Server, error) {
+			return w.startHost(t.Context(), node)
+		})
+		r := rand.New(rand.NewPCG(w.seed, 0))
+		for _, fault := range r.Perm(4) {
+			w.inject(c, r, fault)
+		}
+		w.readAll(t, c.Nodes()[0])
+		for _, stop := range w.stop {
+			stop()
+		}
+		w.running.Wait()
+	})
+	return w.history.check()
+}
+
+// inject runs one round: a fault, and the recovery from it.
+func (w *workload) inject(c *clustertest.Cluster, r *rand.Rand, fault int) {
+	wait := func(least, most time.Duration) {
+		pause(context.Background(), least+time.Duration(r.Int64N(int64(most-least))))
+	}
+	wait(2*time.Second, 4*time.Second)
+	if w.during != nil {
+		w.during()
+	}
+	// The victim owns a key, so that every fault moves an entity.
+	victim := c.Nodes()[0].Owner(fmt.Sprint(r.IntN(keys)))
+	side := []string{victim}
+	if other := fmt.Sprint("n", 1+r.IntN(hosts)); fault == 1 && other != victim {
+		side = append(side, other)
+	}
+	partition, kill := fault != 2, fault >= 2 // both: peers see only silence
+	if partition {
+		c.Partition(side...)
+		w.counts.add("partitions", 1)
+	}
+	if kill {
+		w.stop[victim]()
+		c.Kill(victim)
+		w.counts.add("kills", 1)
+		wait(time.Second, 10*time.Second)
+	} else {
+		wait(15*time.Second, 25*time.Second) // long enough for both sides to run the same keys
+	}
+	c.Heal()
+	if kill {
+		c.Restart(victim)
+	}
+	c.WaitAgree()
+}
+
+func (w *workload) startHost(ctx context.Context, node *membership.Cluster) (*genserver.Server, error) {
+	random := func() *rand.Rand {
+		w.starts++
+		return rand.New(rand.NewPCG(w.seed, w.starts))
+	}
+	life, stop := context.WithCancel(ctx)
+	w.stop[node.ID()] = stop
+	store := &faultyStore{store: w.store, life: life, counts: w.counts, late: &w.running, rand: random()}
+	host, err := entity.Start(ctx, node, entity.Kind[string]{Name: kindName, Init: w.init, Store: store})
+	if err != nil {
+		return nil, err
+	}
+	for range clientsPerHost {
+		r := random()
+		w.running.Go(func() {
+			for pause(life, time.Duration(r.IntN(200))*time.Millisecond) {
+				w.call(life, host.Client(), fmt.Sprint(r.IntN(keys)), mix[r.IntN(len(mix))])
+			}
+		})
+	}
+	return host.Server(), nil
+}
+
+var mix = []string{opAppend, opAppend, opAppend, opAppend, opAppend, opRead, opRead, opRead, opRefuse, opRefuse, opFence, opDelete}
+
+func (w *workload) init(_ context.Context, e *entity.Entity[string]) error {
+	for _, event := range []string{opAppend, opRead, opRefuse, opDelete, opFence} {
+		register := entity.Update[string, int, reply]
+		if event == opRead {
+			register = entity.Read
+		}
+		register(e, event, func(ctx context.Context, list *string, id int) (r reply, err error) {
+			w.history.handled(id)
+			r.List = *list
+			switch event {
+			case opAppend:
+				*list += entry(id)
+			case opRefuse:
+				*list += entry(id)
+				w.refusals.Store(id, r)
+				err = errRefused
+			case opDelete:
+				e.Delete()
+			case opFence:
+				r.Token, err = e.Fence(ctx)
+			}
+			return r, err
+		})
+	}
+	return nil
+}
+
+// call runs and records one operation.
+func (w *workload) call(ctx context.Context, c *entity.Client, key, event string) outcome {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	id := w.history.begin(key, event)
+	r, err := entity.Call[reply](ctx, c, key, event, id)
+	o, name := unknown, "unknown"
+	switch {
+	case err == nil:
+		o, name = answered, "answered-"+event
+	case errors.Is(err, errRefused):
+		basis, _ := w.refusals.Load(id)
+		o, name, r = answered, "answered-"+event, basis.(reply)
+	case errors.Is(err, entity.ErrConflict):
+		o, name = noEffect, "conflicts"
+	case errors.Is(err, entity.ErrStore), transport.NotDelivered(err):
+		o, name = noEffect, "not-executed"
+	}
+	w.history.end(id, o, r)
+	w.counts.add(name, 1)
+	w.counts.add("operations", 1)
+	return o
+}
+
+// readAll checks that every key is available again after the faults.
+func (w *workload) readAll(t *testing.T, node *membership.Cluster) {
+	client := entity.NewClient(t.Context(), node, kindName)
+	for key := range keys {
+		for attempt := 1; w.call(t.Context(), client, fmt.Sprint(key), opRead) != answered; attempt++ {
+			if attempt == 20 { // the store still fails a few calls
+				t.Errorf("key %d is unavailable after the faults", key)
+				break
+			}
+		}
+	}
+}
