@@ -1,4 +1,3 @@
-// Package entity runs one server per key at the key's owner.
 package entity
 
 import (
