@@ -1,112 +1,116 @@
 package main
 
 import (
-	"errors"
 	"fmt"
+	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
-	"github.com/clusterluck/clusterluck/transport/genserver"
+	"github.com/clusterluck/clusterluck/membership/entity"
 )
 
-// count returns how many of the keys a node owns.
-func count(c *membership.Cluster, id string) int {
-	n := 0
-	for i := range keys {
-		if c.Owner(fmt.Sprintf("user:%d", i)) == id {
-			n++
-		}
-	}
-	return n
-}
-
-// Nothing is loaded again but what was on the node that died, and that once.
-func TestOnlyTheKeysOfADeadNodeAreLoadedAgain(t *testing.T) {
-	const want = `empty:                            0 hits, 600 loaded
-full:                             600 hits, 0 loaded
-n4 joined and got 187 keys:       600 hits, 0 loaded
-while n3 leaves:                  600 hits, 0 loaded
-n3 left and gave away 146 keys:   600 hits, 0 loaded
-n2 died:                          413 hits, 187 loaded
-once more:                        600 hits, 0 loaded
-n2 was removed:                   600 hits, 0 loaded
+// wantOutput has no miss after the first pass, except for the keys of the crashed node.
+const wantOutput = `empty:        0 hits, 600 loaded
+full:       600 hits,   0 loaded
+n4 joined:  600 hits,   0 loaded
+n3 left:    600 hits,   0 loaded
+n2 crashed: 413 hits, 187 loaded
+once more:  600 hits,   0 loaded
 `
+
+func TestOnlyTheKeysOfADeadNodeAreLoadedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := clustertest.New(t, 3, startCache, startMover)
-		n1, n4 := c.Node("n1"), c.Add("n4")
+		c := clustertest.New(t, 1)
+		nodes := []*membership.Cluster{c.Node("n1"), c.Add("n2"), c.Add("n3"), c.Add("n4")}
 		var out strings.Builder
-		err := show(t.Context(), &out, n1, c.Node("n3"), n4, func() {
-			if n := count(n1, "n2"); n != 187 {
-				t.Errorf("the node that dies owns %d keys, want the 187 that are loaded again", n)
+		err := show(t.Context(), &out, nodes, func() {
+			owned := 0
+			for i := range keys {
+				if nodes[0].Owner("user:"+strconv.Itoa(i)) == "n2" {
+					owned++
+				}
+			}
+			if owned != 187 {
+				t.Errorf("the node that crashes owns %d keys, want the 187 that are loaded again", owned)
 			}
 			c.Kill("n2")
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if out.String() != want {
-			t.Errorf("printed\n%s\nwant\n%s", out.String(), want)
+		if out.String() != wantOutput {
+			t.Errorf("printed\n%s\nwant\n%s", out.String(), wantOutput)
 		}
 	})
 }
 
-// When a node joins, the others hear of it and hand over its keys, though nobody asks
-// them to. Each value is on its owner then, and nowhere else.
-func TestValuesFollowTheRing(t *testing.T) {
+// Each key has one writer, so a lost or repeated put shows as a wrong version. Every host
+// is replaced twice while the writers run on a member that hosts nothing.
+func TestAcknowledgedUpdatesSurviveJoinsAndLeaves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := clustertest.New(t, 3, startCache, startMover)
-		n1 := c.Node("n1")
-		var out strings.Builder
-		if err := report(t.Context(), &out, n1, "empty"); err != nil {
-			t.Fatal(err)
-		}
-		if err := c.Add("n4").Meet(t.Context(), n1.Addr()); err != nil {
-			t.Fatal(err)
-		}
-		c.WaitAgree()
-		time.Sleep(time.Second)
-		for _, node := range c.Nodes() {
-			values, err := genserver.Call[map[string]string](t.Context(), node.Kernel(), "cache", "all", nil)
+		ctx := t.Context()
+		c := clustertest.Config{EncodeLocal: true}.New(t, 1)
+		seed := c.Node("n1")
+		var nodes []*membership.Cluster
+		var hosts []*entity.Host
+		add := func() {
+			node := c.Add(fmt.Sprint("host", len(nodes)))
+			host, err := join(ctx, node, seed)
 			if err != nil {
 				t.Fatal(err)
 			}
-			for key := range values {
-				if owner := n1.Owner(key); owner != node.ID() {
-					t.Errorf("%s has %s, which is %s's", node.ID(), key, owner)
-				}
-			}
-			if want := count(n1, node.ID()); len(values) != want {
-				t.Errorf("%s has %d values, want %d", node.ID(), len(values), want)
+			nodes, hosts = append(nodes, node), append(hosts, host)
+		}
+		add()
+		add()
+
+		client := entity.NewClient(ctx, seed, cache.Name)
+		var stop atomic.Bool
+		var writers sync.WaitGroup
+		defer writers.Wait()
+		defer stop.Store(true)
+		for i := range 32 {
+			writers.Go(func() { write(t, client, "user:"+strconv.Itoa(i), &stop) })
+		}
+		for i := range 4 {
+			time.Sleep(50 * time.Millisecond)
+			add()
+			time.Sleep(50 * time.Millisecond)
+			if err := leave(ctx, nodes[i], hosts[i]); err != nil {
+				t.Fatal(err)
 			}
 		}
 	})
 }
 
-// A node that leaves says so if its values are too large to be handed over.
-func TestTooLargeIsReported(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n1 := clustertest.New(t, 2, startCache, startMover).Node("n1")
-		large := map[string]string{"user:0": strings.Repeat("x", 16<<20)}
-		if _, err := genserver.Call[struct{}](t.Context(), n1.Kernel(), "cache", "take", large); err != nil {
-			t.Fatal(err)
+// write puts values until stop is set, and then reads back the last one.
+func write(t *testing.T, c *entity.Client, key string, stop *atomic.Bool) {
+	var want entry
+	for tick := time.Tick(10 * time.Millisecond); !stop.Load(); <-tick {
+		want = entry{Value: fmt.Sprint(key, "=", want.Version), Version: want.Version + 1}
+		if got, err := put(t.Context(), c, key, want.Value); got != want.Version || err != nil {
+			t.Errorf("put(%s) = %d, %v, want version %d", key, got, err, want.Version)
+			return
 		}
-		if _, err := genserver.Call[int](t.Context(), n1.Kernel(), "mover", "prepare", nil); !errors.Is(err, genserver.ErrNested) {
-			t.Errorf("handing over more than a message holds: %v, want %v", err, genserver.ErrNested)
-		}
-	})
+	}
+	if got, err := get(t.Context(), c, key); got != (answer{want, true}) || err != nil {
+		t.Errorf("get(%s) = %v, %v, want a hit with %v", key, got, err, want)
+	}
 }
 
 // The program runs as it is started by hand, on loopback.
 func TestRun(t *testing.T) {
-	var out, errs strings.Builder
-	if code := run(t.Context(), &out, &errs); code != 0 {
-		t.Fatalf("exit %d: %s", code, errs.String())
+	var out strings.Builder
+	if err := run(t.Context(), &out); err != nil {
+		t.Fatal(err)
 	}
-	if last := "n2 was removed: "; !strings.Contains(out.String(), last) {
-		t.Errorf("printed\n%s\nwant %q in it", out.String(), last)
+	if out.String() != wantOutput {
+		t.Errorf("printed\n%s\nwant\n%s", out.String(), wantOutput)
 	}
 }
