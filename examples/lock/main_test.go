@@ -1,0 +1,199 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"regexp"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/clustertest"
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/storetest"
+)
+
+// cluster starts three hosts that share a store, and returns a client on each.
+func cluster(t *testing.T, store entity.Store) (*clustertest.Cluster, []*entity.Client) {
+	t.Helper()
+	c := clustertest.Config{EncodeLocal: true}.New(t, 3)
+	var clients []*entity.Client
+	for _, node := range c.Nodes() {
+		if _, err := entity.Start(t.Context(), node, semaphores(store)); err != nil {
+			t.Fatal(err)
+		}
+		clients = append(clients, entity.NewClient(t.Context(), node, kindName))
+	}
+	c.WaitAgree()
+	return c, clients
+}
+
+// tryAcquire waits up to a second for a slot.
+func tryAcquire(t *testing.T, s semaphore) (lease, error) {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Second+backoff/2)
+	defer cancel()
+	return s.acquire(ctx)
+}
+
+func mustAcquire(t *testing.T, s semaphore) lease {
+	t.Helper()
+	l, err := tryAcquire(t, s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return l
+}
+
+func wantFull(t *testing.T, s semaphore, when string) {
+	t.Helper()
+	if l, err := tryAcquire(t, s); !errors.Is(err, errFull) {
+		t.Fatalf("acquire %s = %v, %v, want %v", when, l, err, errFull)
+	}
+}
+
+func TestPausedHolderIsFenced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, clients := cluster(t, storetest.NewMemory())
+		a, b := semaphore{clients[0], "l", 1, time.Minute}, semaphore{clients[1], "l", 1, time.Minute}
+		var r resource
+		paused := mustAcquire(t, a)
+		time.Sleep(50 * time.Second)
+		if _, err := a.renew(t.Context(), paused); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(50 * time.Second)
+		wantFull(t, b, "after a renewal")
+
+		time.Sleep(10 * time.Second)
+		if err := r.write(mustAcquire(t, b), "b"); err != nil {
+			t.Fatal(err)
+		}
+		if err := r.write(paused, "a"); !errors.Is(err, errStale) || r.read(0) != "b" {
+			t.Errorf("the paused holder's write: %v, and the value is %q; want %v and b", err, r.read(0), errStale)
+		}
+		if _, err := a.renew(t.Context(), paused); !errors.Is(err, errExpired) {
+			t.Errorf("the paused holder's renewal: %v, want %v", err, errExpired)
+		}
+		if err := a.release(t.Context(), paused); err != nil {
+			t.Fatal(err)
+		}
+		wantFull(t, a, "after the paused holder's release")
+	})
+}
+
+// Each node in turn is cut off, so that two hosts run the lock at once. Then one crashes.
+func TestLeaseSurvivesPartitionsAndCrashes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, clients := cluster(t, storetest.NewMemory())
+		lock := func(i int) semaphore { return semaphore{clients[i%3], "l", 1, time.Hour} }
+		held := mustAcquire(t, lock(0))
+		for i, node := range c.Nodes() {
+			c.Partition(node.ID())
+			c.WaitAgree()
+			wantFull(t, lock(i), "on the minority side")
+			wantFull(t, lock(i+1), "on the majority side")
+			if err := lock(i).release(t.Context(), held); err != nil {
+				t.Fatal(err)
+			}
+			next := mustAcquire(t, lock(i+1))
+			if next.Token <= held.Token {
+				t.Errorf("token %d follows %d", next.Token, held.Token)
+			}
+			held = next
+			wantFull(t, lock(i), "with a stale cached state")
+			c.Heal()
+			c.WaitAgree()
+		}
+		c.Kill("n2", "n3")
+		c.WaitAgree()
+		wantFull(t, lock(0), "after two crashes")
+	})
+}
+
+// lossyStore loses the reply to every fifth write.
+type lossyStore struct {
+	entity.Store
+	writes atomic.Int64
+}
+
+func (s *lossyStore) Swap(ctx context.Context, kind, key string, old uint64, state []byte) (uint64, error) {
+	version, err := s.Store.Swap(ctx, kind, key, old, state)
+	if s.writes.Add(1)%5 == 0 {
+		return 0, errors.New("reply lost")
+	}
+	return version, err
+}
+
+// No lease expires here, so a slot that a retry leaked would stay held.
+func TestSemaphoreAdmitsOneHolderPerSlot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, clients := cluster(t, &lossyStore{Store: storetest.NewMemory()})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		var r resource
+		var busy [3]atomic.Bool
+		var workers sync.WaitGroup
+		for i := range 12 {
+			workers.Go(func() {
+				s := semaphore{clients[i%3], "s", len(busy), time.Hour}
+				l, err := s.acquire(ctx)
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				if busy[l.Slot].Swap(true) {
+					t.Errorf("slot %d has two holders", l.Slot)
+				}
+				time.Sleep(time.Second)
+				busy[l.Slot].Store(false)
+				if err := errors.Join(r.write(l, "x"), s.release(ctx, l)); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		workers.Wait()
+		s := semaphore{clients[0], "s", len(busy), time.Hour}
+		for range busy {
+			mustAcquire(t, s)
+		}
+		wantFull(t, s, "of a fourth slot")
+	})
+}
+
+func TestInvalidSemaphoreIsRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, clients := cluster(t, storetest.NewMemory())
+		c := clients[0]
+		mustAcquire(t, semaphore{c, "two", 2, time.Hour})
+		for _, s := range []semaphore{{c, "two", 3, time.Hour}, {c, "x", 0, time.Hour}, {c, "x", maxSlots + 1, time.Hour}, {c, "x", 1, 0}} {
+			if _, err := tryAcquire(t, s); !errors.Is(err, errInvalid) {
+				t.Errorf("%s with %d slots and a TTL of %v: %v, want %v", s.name, s.slots, s.ttl, err, errInvalid)
+			}
+		}
+	})
+}
+
+// The program runs as it is started by hand, on loopback. A conflict while the nodes
+// join can use up a token, so their values are not fixed.
+func TestRun(t *testing.T) {
+	want := regexp.MustCompile(`^a holds the lock with token \d+, and is paused
+b holds the lock with token \d+, and writes
+a resumes and writes: stale fencing token: got \d+, want at least \d+
+a cannot renew its lease
+the report is "written by b"
+worker 1 holds slot 0
+worker 2 holds slot 1
+worker 1 releases slot 0
+worker 3 holds slot 0
+$`)
+	var out strings.Builder
+	if err := run(t.Context(), &out); err != nil {
+		t.Fatal(err)
+	}
+	if !want.MatchString(out.String()) {
+		t.Errorf("printed\n%s\nwant\n%s", out.String(), want)
+	}
+}
