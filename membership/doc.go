@@ -37,11 +37,10 @@
 //
 // # Moving data
 //
-// This package assigns keys to nodes. It does not store, replicate or move data. After
-// an [Entered], [Exited], [Reweighted], [Configured] or [Resync] event, pass the
-// previous and the current [Cluster.Ring] to [hashring.Diff] to find the keys that
-// changed owner. A node should hand off unreplicated data before it calls
-// [Cluster.Leave]. The programs examples/cache and examples/kv show two approaches.
+// This package assigns keys to nodes. Package entity builds on it to keep state at each
+// key's owner, and moves that state when nodes join, drain or change weight. For data that
+// you keep elsewhere, pass the snapshots from [Cluster.RingChanges] to [hashring.Diff] to
+// find the keys that changed owner. Nothing is replicated; examples/kv shows how to do that.
 //
 // # Persistent state
 //

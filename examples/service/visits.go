@@ -41,8 +41,8 @@ func forwardVisit(node *membership.Cluster) http.HandlerFunc {
 // countVisits returns the init function of the GenServer. Its handler never forwards, so a
 // request takes at most one hop, even while two nodes disagree about the owner.
 //
-// The counts are in memory, and start from zero when a key moves to another node. The
-// examples cache and kv show handoff and replication.
+// The counts are in memory, and start from zero when a key moves to another node. Package
+// entity moves such state, as examples/ratelimit shows; examples/kv replicates it.
 func countVisits(id string) func(context.Context, *genserver.Server) error {
 	return func(_ context.Context, s *genserver.Server) error {
 		visits := make(map[string]int)
