@@ -35,6 +35,7 @@ type EntityStats struct {
 	// Conflicts is the number of writes in store mode that lost a compare-and-swap.
 	Conflicts uint64 `json:"conflicts"`
 	// Refused is the number of calls rejected because they exceeded a limit of the kind.
+	// It excludes calls rejected by the full mailbox of an active entity.
 	Refused uint64 `json:"refused"`
 }
 

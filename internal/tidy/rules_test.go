@@ -139,12 +139,12 @@ var packageRules = []packageRule{
 
 	{
 		dir: "observe", may: []string{"membership", "membership/clusterhttp", "transport", "transport/genserver"},
-		testMay: []string{"membership/clustertest"},
+		testMay: []string{"membership/clustertest", "membership/entity"},
 	},
 
 	{dir: "cmd/ringbench", may: []string{"cmd/ringbench/...", "internal/buildinfo", "internal/fsync", "hashring", "vectorclock"}},
 	{
-		dir: "cmd/clusterluck", may: []string{"cmd/clusterluck/...", "internal/buildinfo", "internal/fsync", "membership", "membership/clusterhttp", "observe", "transport", "transport/genserver", "transport/wire", "hashring", "vectorclock"},
+		dir: "cmd/clusterluck", may: []string{"cmd/clusterluck/...", "internal/buildinfo", "internal/fsync", "membership", "membership/clusterhttp", "membership/entity", "observe", "transport", "transport/genserver", "transport/wire", "hashring", "vectorclock"},
 		testMay: []string{"transport/transporttest"},
 	},
 	{dir: "fuzz", may: everyExported("fuzz/...")},
