@@ -28,9 +28,10 @@ func newDemoCommand(e *env) *cobra.Command {
 	var keep bool
 	cmd := &cobra.Command{
 		Use:   "demo",
-		Short: "run a short demo of cluster formation, failover and recovery",
+		Short: "run a short demo of cluster formation, failover and moving state",
 		Long: `demo starts three nodes as separate processes on free local ports. It sends them requests, kills
-one, restarts it, and prints the time that each step takes. It cleans up when it exits.`,
+one, and restarts it. Then it checks that entity counters keep their values while a fourth node joins
+and another drains. It prints the time that each step takes, and cleans up when it exits.`,
 		Example: "  clusterluck demo\n  clusterluck demo --keep",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -109,7 +110,7 @@ func (e *env) demo(ctx context.Context, keep bool) error {
 	defer remove()
 	d := &show{env: e, stage: s}
 	defer d.end()
-	for _, step := range []func(context.Context) error{d.start, d.share, d.call, d.kill, d.restart} {
+	for _, step := range []func(context.Context) error{d.start, d.share, d.call, d.kill, d.restart, d.entities} {
 		if err := step(ctx); err != nil {
 			return err
 		}

@@ -3,11 +3,13 @@ package main
 import (
 	"bufio"
 	"context"
+	"errors"
 	"io"
 	"os"
 	"os/exec"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -42,6 +44,9 @@ func TestDemo(t *testing.T) {
 			if status, errs, _ := command(t, "", strings.Fields(line)...); !strings.Contains(status, "all 3 members agree") {
 				t.Errorf("%s says %s%s", line, status, errs)
 			}
+			if table, errs, _ := command(t, "", strings.Fields(strings.TrimSuffix(line, "status")+"entities d")...); !strings.Contains(table, "\nvisits ") {
+				t.Errorf("entities prints %s%s, want a row for the counters", table, errs)
+			}
 			stop()
 		}
 	}
@@ -65,6 +70,12 @@ Killing process N, node c, with SIGKILL.
 
 Restarting node c from its data directory.
   All nodes agreed again after N, and its counter resumes from N.
+
+Starting N entities: in-memory counters, one per key, that follow their key's owner.
+  Counters per node: a N, b N, c N. Calls keep incrementing them during the next two steps.
+  Node d joined and received its share in N: a N, b N, c N, d N.
+  Node b drained and left in N: a N, c N, d N.
+  All N calls succeeded, and every counter went from N to N without losing or repeating a value.
 
 The nodes run until you press Ctrl-C. Open http://N/ui, or query them from another terminal:
   clusterluck -H N.N -p N --cookie-file FILE status
@@ -101,5 +112,37 @@ func TestDemoEndsWithItsReader(t *testing.T) {
 	_ = cmd.Wait() // it fails
 	if left, err := os.ReadDir(os.Getenv("TMPDIR")); err != nil || len(left) > 0 {
 		t.Errorf("leaves %v, %v", left, err)
+	}
+}
+
+// The demo claims that no value is lost or repeated, so it must fail if one is.
+func TestDemoChecksEveryCounter(t *testing.T) {
+	errFault := errors.New("fault")
+	for _, tt := range []struct {
+		name          string
+		skew          int // added to one counter by the step
+		call, stepErr error
+		want          string
+	}{
+		{name: "lost update", skew: -1, want: "counter page:7: got "},
+		{name: "repeated update", skew: 1, want: "counter page:7: got "},
+		{name: "failed call", call: errFault, want: "counter page:7: fault"},
+		{name: "failed step", stepErr: errFault, want: "fault"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			var stepped atomic.Bool
+			counters := make(map[string]int)
+			load := visitLoad{add: func(_ context.Context, key string) (int, error) {
+				counters[key]++
+				if key == entityKey(7) && stepped.Load() {
+					return counters[key] + tt.skew, tt.call
+				}
+				return counters[key], nil
+			}}
+			err := load.during(t.Context(), func(context.Context) error { stepped.Store(true); return tt.stepErr })
+			if err == nil || !strings.HasPrefix(err.Error(), tt.want) {
+				t.Errorf("got the error %v, want %q", err, tt.want)
+			}
+		})
 	}
 }

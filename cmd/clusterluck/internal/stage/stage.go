@@ -19,6 +19,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/counter"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/lan"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/visits"
 	"github.com/clusterluck/clusterluck/membership"
 )
 
@@ -32,6 +33,8 @@ type Setup struct {
 	Dir  string   `json:"dir"`
 	Join []string `json:"join,omitempty"`
 	Page bool     `json:"page,omitempty"` // serve the live page too
+
+	Visits bool `json:"visits,omitempty"` // run the gateway of package visits
 
 	Profile membership.Profile `json:"profile,omitempty"`
 	Relay   string             `json:"relay,omitempty"` // to dial through: see [lan.Through]
@@ -90,6 +93,11 @@ func Play(ctx context.Context, setup string, cookie string, in io.Reader, out io
 	if err := counter.Start(c.Kernel(), s.Dir); err != nil {
 		return err
 	}
+	if s.Visits {
+		if err := visits.Start(ctx, c); err != nil {
+			return err
+		}
+	}
 	r := Ready{Addr: c.Addr()}
 	if s.Page && page != nil {
 		if r.Page, err = page(ctx, c); err != nil {
@@ -136,9 +144,10 @@ type life struct {
 // readyMax is how long a process may take to listen.
 const readyMax = 20 * time.Second
 
-// Start starts a node that meets some others.
-func (s *Stage) Start(id string, page bool, join ...string) (*Node, error) {
-	return s.StartOn(nil, Setup{ID: id, Addr: "127.0.0.1:0", Join: join, Page: page})
+// Start starts a node with the given seeds. A demo node also serves the live page and the
+// gateway of package visits.
+func (s *Stage) Start(id string, demo bool, join ...string) (*Node, error) {
+	return s.StartOn(nil, Setup{ID: id, Addr: "127.0.0.1:0", Join: join, Page: demo, Visits: demo})
 }
 
 // Folder returns where a node has its disk.
