@@ -36,6 +36,7 @@ type activation struct {
 	first        uint64        // lastCall before any call
 	sampled      uint64        // lastCall at the last idle check
 	sampledAt    time.Duration // when sampled last changed
+	overloads    uint64        // calls refused by the mailbox that are in Host.stats
 	idle, killer *time.Timer
 
 	mu      sync.Mutex
@@ -208,6 +209,7 @@ func (h *Host) stop(a *activation) {
 func (h *Host) evacuate(a *activation) {
 	h.stop(a)
 	if a.killer == nil {
+		h.evacuating[a] = h.now()
 		a.killer = time.AfterFunc(stuckAfter, func() {
 			h.log.Warn("killing a stuck entity; its state is that of its last update", "key", a.record.key, "after", stuckAfter)
 			h.kill(a)
@@ -246,6 +248,7 @@ func (h *Host) finish(a *activation) {
 	a.revoked, r.state = true, string(a.saved)
 	a.mu.Unlock()
 	h.sample(a)
+	delete(h.evacuating, a)
 	r.active = nil
 	h.stats.Active--
 	if a.limited {

@@ -52,8 +52,10 @@ type Host struct {
 	changed    chan struct{} // closed and replaced when a waiting activation may proceed
 
 	records    map[string]*record
-	held       map[string]int      // the number of records, by owner in view
-	duplicates map[string][]string // arrived states that are not merged yet, by key
+	held       map[string]int                // the number of records, by owner in view
+	duplicates map[string][]string           // arrived states that are not merged yet, by key
+	evacuating map[*activation]time.Duration // since when each has been told to stop
+	abandoned  int                           // states discarded since the node has been out
 	lru        lru
 	servers    int // activations that count toward maxActive
 
@@ -64,7 +66,9 @@ type Host struct {
 	// settled holds the ring at the last settlement and every ring since. The host may
 	// create a key that it owns in all of them. See settle.go.
 	settled []*hashring.Snapshot
-	drained map[string]string // the last instance of each node that has drained
+	// unsettled, if not nil, holds the only keys that the host may not create in this view.
+	unsettled map[string]bool
+	drained   map[string]string // the last instance of each node that has drained
 }
 
 // Start makes the node a host of kind k. It waits for [membership.Cluster.WaitConverged]
@@ -84,7 +88,8 @@ func Start[S any](ctx context.Context, c *membership.Cluster, k Kind[S]) (*Host,
 		instance: strconv.FormatUint(rand.Uint64(), 36), log: c.Logger().With("kind", k.Name), started: time.Now(),
 		closed: make(chan struct{}), changed: make(chan struct{}), stats: Stats{Kind: k.Name}, published: Stats{Kind: k.Name},
 		records: make(map[string]*record), held: make(map[string]int), duplicates: make(map[string][]string),
-		outboxes: make(map[string]*outbox), receipts: make(map[string]*receipt), drained: make(map[string]string),
+		evacuating: make(map[*activation]time.Duration),
+		outboxes:   make(map[string]*outbox), receipts: make(map[string]*receipt), drained: make(map[string]string),
 	}
 	h.initEntity = func(ctx context.Context, s *genserver.Server, a *activation) error {
 		return initEntity(ctx, s, a, k.Init)
@@ -177,7 +182,8 @@ func (h *Host) run(end, unreport func()) {
 //
 // If ctx ends first, the error counts the remaining states, and the handoff continues in
 // the background. The last host of a kind has no receiver for its states: it waits for
-// another host to start, and its error also wraps [ErrNoHost].
+// another host to start, and its error also wraps [ErrNoHost]. If the node has left or
+// was removed while it held states, they are lost and the error wraps [membership.ErrOut].
 func (h *Host) Drain(ctx context.Context) error {
 	err := transport.ErrClosed
 	if h.life.Err() == nil {
@@ -185,10 +191,12 @@ func (h *Host) Drain(ctx context.Context) error {
 	}
 	for b := backoff(0); err == nil; {
 		h.lock()
-		v, viewCtx, changed, empty := h.view, h.viewCtx, h.changed, len(h.records) == 0
+		v, viewCtx, changed, empty, abandoned := h.view, h.viewCtx, h.changed, len(h.records) == 0, h.abandoned
 		h.unlock()
 		if h.life.Err() != nil {
 			err = transport.ErrClosed
+		} else if empty && abandoned > 0 {
+			return fmt.Errorf("entity: drain %q: %d states were discarded: %w", h.name, abandoned, membership.ErrOut)
 		} else if empty && !v.ring.Has(h.self) && h.released(ctx, viewCtx, v) {
 			return nil
 		} else if !b.wait(ctx, pollMax, changed) {
@@ -238,6 +246,9 @@ func (h *Host) lock() {
 	h.endView()
 	h.viewCtx, h.endView = context.WithCancel(h.life)
 	h.shrinkSettled(old)
+	if !v.out {
+		h.abandoned = 0
+	}
 	if v.ring != old.ring || v.out {
 		h.replan()
 	}

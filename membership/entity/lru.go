@@ -60,9 +60,14 @@ func (h *Host) evict(now time.Duration) <-chan struct{} {
 // from reading the clock.
 func (h *Host) idleInterval() time.Duration { return max(h.idle/8, time.Millisecond) }
 
-// sample updates the time of last use if a was called since the previous sample. h.mu must
-// be held.
+// sample updates the time of last use if a was called since the previous sample, and
+// collects the count of refused calls. h.mu must be held.
 func (h *Host) sample(a *activation) {
+	if a.server != nil {
+		overloads := a.server.Stats().Overloads
+		h.stats.Refused += overloads - a.overloads
+		a.overloads = overloads
+	}
 	if last := a.lastCall.Load(); last != a.sampled {
 		a.sampled, a.sampledAt = last, h.now()
 		a.record.used = a.sampledAt

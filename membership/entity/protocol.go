@@ -60,6 +60,10 @@ type status struct {
 	Generation uint64   `cbor:"3,keyasint"`
 	Holds      bool     `cbor:"4,keyasint,omitempty"` // it holds a key that the asker owns
 	Sending    bool     `cbor:"5,keyasint,omitempty"` // it has a batch open to the asker
+
+	// Busy, if not empty, lists all the keys that Holds refers to. Each is held up by a
+	// handler that has not returned.
+	Busy [][]byte `cbor:"6,keyasint,omitempty"`
 }
 
 // A handoffReply lists the states that the receiver took, as one bit per state, least

@@ -46,6 +46,7 @@ func (h *Host) place(r *record) {
 	case r.state == "":
 		h.remove(r)
 	case h.view.out || h.life.Err() != nil:
+		h.abandoned++
 		h.stats.Discarded += uint64(1 + len(duplicates))
 		h.remove(r)
 	case len(duplicates) > 0:

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/clusterluck/clusterluck/hashring"
 	"github.com/clusterluck/clusterluck/membership"
@@ -20,9 +21,18 @@ import (
 // keys wait for the next one.
 const maxUnsettledRings = 32
 
-// mayCreate reports whether the host has owned key ever since it last settled. h.mu must be
-// held.
+// A host lists up to maxBusy keys in status.Busy, once they have been stopping for busyAfter.
+const (
+	maxBusy   = 1024
+	busyAfter = 100 * time.Millisecond
+)
+
+// mayCreate reports whether no other host can hold key, which this one owns: it has owned
+// the key ever since it last settled. h.mu must be held.
 func (h *Host) mayCreate(key string) bool {
+	if h.unsettled != nil && !h.unsettled[key] {
+		return true
+	}
 	for _, ring := range h.settled {
 		if owner, _ := ring.Owner(key); owner != h.self {
 			return false
@@ -34,6 +44,7 @@ func (h *Host) mayCreate(key string) bool {
 // shrinkSettled restricts the settled keys to those that the host owns in its new view.
 // h.mu must be held.
 func (h *Host) shrinkSettled(old *view) {
+	h.unsettled = nil
 	switch ring := h.view.ring; {
 	case len(h.settled) == 0:
 	case old.alone && !h.view.alone || !ring.Has(h.self) || len(h.settled) == maxUnsettledRings:
@@ -62,6 +73,7 @@ func (h *Host) keepSettled() {
 	for b := backoff(0); h.life.Err() == nil; {
 		h.lock()
 		v, generation, ctx, changed := h.view, h.generation, h.viewCtx, h.changed
+		partial := h.unsettled == nil
 		due := len(h.settled) != 1 && v.ring.Has(h.self)
 		for _, o := range h.outboxes {
 			due = due && !o.returning // its receiver may take the key after it has answered
@@ -73,7 +85,7 @@ func (h *Host) keepSettled() {
 			case <-changed:
 			case <-h.life.Done():
 			}
-		} else if !h.settle(ctx, v, generation) {
+		} else if !h.settle(ctx, v, generation, partial) {
 			b.wait(ctx, pollMax, nil)
 		}
 	}
@@ -82,8 +94,11 @@ func (h *Host) keepSettled() {
 // settle makes one attempt to settle view v, and reports whether it succeeded. One round of
 // questions is not enough: a state could move from a member that has not answered yet to
 // one that has. It cannot without a change of view, which the second round detects.
-func (h *Host) settle(ctx context.Context, v *view, generation uint64) bool {
-	holdsNothing := func(s status) bool { return !s.Holds }
+//
+// The argument holds for each key separately. If partial is set, settle therefore accepts
+// busy keys and settles all others, because a busy handler may be waiting for one of them.
+func (h *Host) settle(ctx context.Context, v *view, generation uint64, partial bool) bool {
+	holdsNothing := func(s status) bool { return !s.Holds || partial && len(s.Busy) > 0 }
 	first, ok := h.survey(ctx, v, question{}, holdsNothing)
 	if !ok {
 		return false
@@ -92,12 +107,22 @@ func (h *Host) settle(ctx context.Context, v *view, generation uint64) bool {
 	if !ok || !maps.EqualFunc(first, second, func(a, b status) bool { return a.Instance == b.Instance && a.Generation == b.Generation }) {
 		return false
 	}
+	busy := make(map[string]bool)
+	for id := range first {
+		for _, key := range slices.Concat(first[id].Busy, second[id].Busy) {
+			busy[string(key)] = true
+		}
+	}
 	h.lock()
 	defer h.unlock()
-	if h.generation != generation {
+	switch {
+	case h.generation != generation:
 		return false
+	case len(busy) > 0:
+		h.unsettled = busy
+	default:
+		h.settled, h.unsettled = []*hashring.Snapshot{v.ring}, nil
 	}
-	h.settled = []*hashring.Snapshot{v.ring}
 	h.broadcast()
 	return true
 }
@@ -175,6 +200,24 @@ func (h *Host) handleStatus(_ context.Context, from genserver.From, q question) 
 	o := h.outboxes[from.Node()]
 	return status{
 		View: h.view.id, Instance: h.instance, Generation: h.generation,
-		Holds: h.held[from.Node()] > 0, Sending: o != nil && len(o.open) > 0,
+		Holds: h.held[from.Node()] > 0, Sending: o != nil && len(o.open) > 0, Busy: h.busyKeys(from.Node()),
 	}, nil
+}
+
+// busyKeys returns the keys that the host holds for owner, if all of them are busy. h.mu must
+// be held.
+func (h *Host) busyKeys(owner string) (keys [][]byte) {
+	held, now := h.held[owner], h.now()
+	if held == 0 || held > min(maxBusy, len(h.evacuating)) {
+		return nil
+	}
+	for a, since := range h.evacuating {
+		if now-since >= busyAfter && h.view.owner(a.record.key) == owner {
+			keys = append(keys, []byte(a.record.key))
+		}
+	}
+	if len(keys) != held {
+		return nil
+	}
+	return keys
 }

@@ -1,0 +1,93 @@
+package entity_test
+
+import (
+	"context"
+	"fmt"
+	"log"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/storetest"
+	"github.com/clusterluck/clusterluck/transport"
+)
+
+// A counter keeps its value when its host drains and closes.
+func Example() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	counters := entity.Kind[int]{
+		Name: "counter",
+		Init: func(_ context.Context, e *entity.Entity[int]) error {
+			entity.Update(e, "add", func(_ context.Context, n *int, delta int) (int, error) {
+				*n += delta
+				return *n, nil
+			})
+			return nil
+		},
+	}
+	cookie := transport.NewCookie()
+	start := func(id string, seeds ...string) (*membership.Cluster, *entity.Host) {
+		node, err := membership.Start(ctx, membership.Config{ID: id, Addr: "127.0.0.1:0", Cookie: cookie, Join: seeds})
+		if err != nil {
+			log.Fatal(err)
+		}
+		host, err := entity.Start(ctx, node, counters)
+		if err != nil {
+			log.Fatal(err)
+		}
+		return node, host
+	}
+
+	a, hostA := start("a")
+	fmt.Println(entity.Call[int](ctx, hostA.Client(), "visits", "add", 1))
+
+	b, hostB := start("b", a.Addr())
+	defer b.Close()
+	if err := hostA.Drain(ctx); err != nil {
+		log.Fatal(err)
+	}
+	a.Close()
+
+	fmt.Println(entity.Call[int](ctx, hostB.Client(), "visits", "add", 1))
+	// Output:
+	// 1 <nil>
+	// 2 <nil>
+}
+
+// A singleton is a pinned key with a timer. In store mode it can get a fencing token, with
+// which a resource refuses the writes of an earlier leader.
+func ExampleEntity_Fence() {
+	ctx := context.Background()
+	node, err := membership.Start(ctx, membership.Config{ID: "a", Addr: "127.0.0.1:0", Cookie: transport.NewCookie()})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer node.Close()
+
+	type job struct{ Runs int }
+	ran := make(chan string, 1)
+	_, err = entity.Start(ctx, node, entity.Kind[job]{
+		Name:   "job",
+		Pinned: []string{"cleanup"},
+		Store:  storetest.NewMemory(), // use package pgstore in production
+		Init: func(ctx context.Context, e *entity.Entity[job]) error {
+			token, err := e.Fence(ctx)
+			if err != nil {
+				return err
+			}
+			e.Every(10*time.Millisecond, func(_ context.Context, j *job) error {
+				if j.Runs++; j.Runs == 1 {
+					ran <- fmt.Sprintf("%s runs with token %d", e.Key(), token)
+				}
+				return nil
+			})
+			return nil
+		},
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(<-ran)
+	// Output: cleanup runs with token 1
+}

@@ -1,0 +1,280 @@
+package entity_test
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/genserver"
+)
+
+func TestNoCallFailsDuringPlannedChanges(t *testing.T) {
+	withFixture(t, 3, entity.Kind[tally]{}, func(t *testing.T, f *fixture) {
+		client := entity.NewClient(t.Context(), f.member("client"), "tally")
+		f.WaitAgree()
+		var wg sync.WaitGroup
+		var done atomic.Bool
+		defer wg.Wait()
+		defer done.Store(true)
+		for k := range 12 {
+			wg.Go(func() {
+				for n := 1; !done.Load(); n++ {
+					if got, err := entity.Call[int](t.Context(), client, strconv.Itoa(k), "sleep", 20+k); got != n || err != nil {
+						t.Errorf("key %d = %d, %v, want %d", k, got, err, n)
+						return
+					}
+				}
+			})
+		}
+		check := func(err error) {
+			t.Helper()
+			if time.Sleep(200 * time.Millisecond); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for _, id := range []string{"n1", "n2", "n3"} {
+			f.drain(id)
+			check(f.Node(id).Close())
+			f.start(f.Restart(id))
+		}
+		f.start(f.member("n4"))
+		check(f.Node("n1").Update(t.Context(), membership.Node{ID: "n4", Weight: 9}))
+		settings := f.Node("n1").Settings()
+		settings.Layout.Rule = hashring.Clusterluck
+		check(f.Node("n1").Configure(t.Context(), settings))
+		f.drain("n2")
+		_, err := f.Node("n2").Leave(t.Context())
+		check(err)
+	})
+}
+
+func TestQueuedCallsFollowTheirEntity(t *testing.T) {
+	withFixture(t, 2, entity.Kind[tally]{}, func(t *testing.T, f *fixture) {
+		key := f.keysOf("n2", 1)[0]
+		f.want("n1", key, "inc", 1)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		var wg sync.WaitGroup
+		for range 20 {
+			wg.Go(func() {
+				if _, err := entity.Call[int](ctx, f.host("n1").Client(), key, "sleep", 1000); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		time.Sleep(500 * time.Millisecond)
+		began := time.Now()
+		f.drain("n2")
+		if took := time.Since(began); took > time.Second {
+			t.Errorf("Drain took %v, longer than the running handler", took)
+		}
+		f.Node("n2").Close()
+		wg.Wait()
+		f.want("n1", key, "read", 21)
+	})
+}
+
+func TestStuckHandlerIsKilledAndItsUpdateIsVoid(t *testing.T) {
+	withFixture(t, 2, entity.Kind[tally]{}, func(t *testing.T, f *fixture) {
+		keys := f.keysOf("n2", 2)
+		f.want("n1", keys[0], "inc", 1)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		var wg sync.WaitGroup
+		wg.Go(func() {
+			if _, err := entity.Call[int](ctx, f.host("n1").Client(), keys[0], "sleep", 20_000); !errors.Is(err, transport.ErrStopped) {
+				t.Errorf("got error %v, want ErrStopped", err)
+			}
+		})
+		time.Sleep(time.Second)
+		wg.Go(func() { f.drain("n2") })
+		time.Sleep(time.Second)
+		began := time.Now()
+		if f.want("n1", keys[1], "inc", 1); time.Since(began) > time.Second {
+			t.Errorf("a new key waited %v for the stuck one", time.Since(began))
+		}
+		f.want("n1", keys[0], "inc", 2)
+		wg.Wait()
+		time.Sleep(20 * time.Second)
+		f.want("n1", keys[0], "inc", 3)
+		f.wantStats("n2", entity.Stats{MovedOut: 1})
+	})
+}
+
+func TestMovingEntityCanCallANewKeyOfItsNextOwner(t *testing.T) {
+	var client *entity.Client
+	var other string
+	init := func(_ context.Context, e *entity.Entity[tally]) error {
+		entity.Update(e, "nest", func(ctx context.Context, _ *tally, _ int) (int, error) {
+			time.Sleep(time.Second)
+			return entity.Call[int](ctx, client, other, "inc", 0)
+		})
+		return nil
+	}
+	withFixture(t, 2, entity.Kind[tally]{Init: init}, func(t *testing.T, f *fixture) {
+		keys := f.keysOf("n2", 2)
+		client, other = f.host("n2").Client(), keys[1]
+		var wg sync.WaitGroup
+		wg.Go(func() { f.want("n1", keys[0], "nest", 1) })
+		time.Sleep(500 * time.Millisecond)
+		f.drain("n2")
+		wg.Wait()
+		f.wantErr("n1", other, "nest", 0, genserver.ErrNested)
+	})
+}
+
+func TestCallsWaitWhileNoHostIsReady(t *testing.T) {
+	withFixture(t, 1, entity.Kind[tally]{}, func(t *testing.T, f *fixture) {
+		f.want("n1", "a", "inc", 1)
+		next := f.member("n2")
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		err := f.host("n1").Drain(ctx)
+		if !errors.Is(err, entity.ErrNoHost) || !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "1 states remain") {
+			t.Errorf("Drain of the last host: got error %v", err)
+		}
+		var wg sync.WaitGroup
+		wg.Go(func() { f.want("n1", "a", "inc", 2) })
+		time.Sleep(time.Second)
+		f.start(next)
+		wg.Wait()
+		f.drain("n1")
+	})
+}
+
+func TestLargestStatesMoveInSeveralBatches(t *testing.T) {
+	withFixture(t, 2, entity.Kind[tally]{}, func(t *testing.T, f *fixture) {
+		keys := f.keysOf("n2", 3)
+		for _, key := range keys {
+			if _, err := f.call("n1", key, "pad", entity.MaxStateSize-13); err != nil {
+				t.Fatal(err)
+			}
+		}
+		f.wantErr("n1", keys[0], "pad", entity.MaxStateSize-12, entity.ErrStateTooLarge)
+		f.drain("n2")
+		f.wantStats("n1", entity.Stats{Dormant: 3, MovedIn: 3})
+		if all := f.Node("n1").Entities(); len(all) != 1 || all[0] != f.host("n1").Stats() {
+			t.Errorf("the node reports %+v", all)
+		}
+	})
+}
+
+func TestPartitionRunsAKeyTwiceAndMergeDecides(t *testing.T) {
+	tests := []struct {
+		name      string
+		merge     func(*tally, tally)
+		want      int
+		discarded uint64
+	}{
+		{"sum", func(here *tally, arrived tally) { here.N += arrived.N }, 3, 0},
+		{"nil keeps here", nil, 2, 0},
+		{"panic", func(here *tally, _ tally) { here.N = 0; panic("on purpose") }, 2, 1},
+		{"too large", func(here *tally, _ tally) { here.Pad = make([]byte, 1<<20) }, 2, 1},
+		{"stuck", func(here *tally, _ tally) { here.N = 0; time.Sleep(10 * time.Second) }, 2, 1},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			withFixture(t, 2, entity.Kind[tally]{Merge: tt.merge, Idle: time.Hour}, func(t *testing.T, f *fixture) {
+				key := f.keysOf("n2", 1)[0]
+				f.want("n1", key, "inc", 1)
+				f.Partition("n2")
+				f.WaitAgree()
+				f.want("n1", key, "inc", 1)
+				f.want("n2", key, "inc", 2)
+				f.Heal()
+				f.WaitAgree()
+				time.Sleep(15 * time.Second)
+				f.want("n1", key, "read", tt.want)
+				f.wantStats("n2", entity.Stats{Active: 1, MovedIn: 1, Merged: 1, Discarded: tt.discarded})
+			})
+		})
+	}
+}
+
+func TestCrashLosesOnlyThatHostsStates(t *testing.T) {
+	withFixture(t, 3, entity.Kind[tally]{}, func(t *testing.T, f *fixture) {
+		kept, lost := f.keysOf("n2", 2), f.keysOf("n3", 1)[0]
+		f.want("n1", kept[0], "inc", 1)
+		f.want("n1", lost, "inc", 1)
+		f.Kill("n3")
+		synctest.Wait()
+		f.want("n1", kept[0], "inc", 2)
+		f.want("n1", kept[1], "inc", 1)
+		f.want("n1", lost, "inc", 1)
+	})
+}
+
+func TestNodeThatIsOutHostsNothing(t *testing.T) {
+	withFixture(t, 2, entity.Kind[tally]{}, func(t *testing.T, f *fixture) {
+		key := f.keysOf("n2", 1)[0]
+		f.want("n1", key, "inc", 1)
+		if _, err := f.Node("n2").Leave(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		f.wantStats("n2", entity.Stats{Discarded: 1})
+		f.wantErr("n2", key, "inc", 0, membership.ErrOut)
+		f.want("n1", key, "inc", 1)
+		if err := f.host("n2").Drain(t.Context()); !errors.Is(err, membership.ErrOut) {
+			t.Errorf("Drain after Leave: got error %v, want ErrOut", err)
+		}
+	})
+}
+
+func TestKindRestartsAfterClose(t *testing.T) {
+	withFixture(t, 2, entity.Kind[tally]{}, func(t *testing.T, f *fixture) {
+		key := f.keysOf("n2", 1)[0]
+		f.want("n1", key, "inc", 1)
+		f.drain("n2")
+		f.host("n2").Close()
+		if err := f.host("n2").Drain(t.Context()); !errors.Is(err, transport.ErrClosed) {
+			t.Errorf("Drain after Close: got error %v, want ErrClosed", err)
+		}
+		f.start(f.Node("n2"))
+		f.WaitAgree()
+		f.want("n1", key, "inc", 2)
+		f.wantStats("n2", entity.Stats{Active: 1, MovedIn: 1})
+		f.host("n2").Close()
+		f.wantStats("n2", entity.Stats{MovedIn: 1, Discarded: 1})
+		f.want("n1", key, "inc", 1)
+	})
+}
+
+func TestPinnedKeyRunsOnOneHostWithoutCalls(t *testing.T) {
+	var ticks atomic.Int64
+	init := func(_ context.Context, e *entity.Entity[tally]) error {
+		e.Every(time.Second, func(_ context.Context, s *tally) error { s.N++; ticks.Add(1); return nil })
+		return nil
+	}
+	withFixture(t, 3, entity.Kind[tally]{Init: init, Pinned: []string{"pin"}, Idle: time.Second}, func(t *testing.T, f *fixture) {
+		ticksOnce := func(after string) {
+			t.Helper()
+			time.Sleep(2500 * time.Millisecond)
+			before := ticks.Load()
+			if time.Sleep(10 * time.Second); ticks.Load()-before < 9 || ticks.Load()-before > 11 {
+				t.Errorf("%d ticks in 10 s after %s, want 10", ticks.Load()-before, after)
+			}
+		}
+		ticksOnce("the start")
+		f.wantErr("n1", "pin", "panic", 0, transport.ErrCrashed)
+		ticksOnce("a panic")
+		f.drain(f.Node("n1").Owner("pin"))
+		ticksOnce("a drain")
+		for _, c := range f.Nodes() {
+			if f.host(c.ID()).Stats().Active == 1 {
+				f.Kill(c.ID())
+				break
+			}
+		}
+		ticksOnce("a crash")
+	})
+}

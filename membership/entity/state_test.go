@@ -1,0 +1,111 @@
+package entity_test
+
+import (
+	"context"
+	"errors"
+	"io"
+	"sync/atomic"
+	"testing"
+
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/storetest"
+	"github.com/clusterluck/clusterluck/transport/wire"
+)
+
+// A brokenStore fails after it has carried out an operation.
+type brokenStore struct {
+	entity.Store
+	loads, swaps atomic.Bool
+}
+
+func (s *brokenStore) Load(ctx context.Context, kind, key string) ([]byte, uint64, error) {
+	if s.loads.Load() {
+		return nil, 0, io.ErrUnexpectedEOF
+	}
+	return s.Store.Load(ctx, kind, key)
+}
+
+func (s *brokenStore) Swap(ctx context.Context, kind, key string, old uint64, state []byte) (uint64, error) {
+	version, err := s.Store.Swap(ctx, kind, key, old, state)
+	if s.swaps.Load() {
+		return 0, io.ErrUnexpectedEOF
+	}
+	return version, err
+}
+
+// overwrite replaces a stored state, as another activation of the key would.
+func (f *fixture) overwrite(key string, state any) {
+	f.t.Helper()
+	data, err1 := wire.AppendBody(nil, state, nil)
+	_, version, err2 := f.kind.Store.Load(f.t.Context(), "tally", key)
+	_, err3 := f.kind.Store.Swap(f.t.Context(), "tally", key, version, data)
+	if err := errors.Join(err1, err2, err3); err != nil {
+		f.t.Fatal(err)
+	}
+}
+
+func TestStaleCacheNeverDecidesACall(t *testing.T) {
+	init := func(_ context.Context, e *entity.Entity[tally]) error {
+		entity.Update(e, "careless", func(ctx context.Context, s *tally, _ int) (int, error) {
+			e.Fence(ctx)
+			e.Fence(ctx)
+			s.N++
+			return s.N, nil
+		})
+		return nil
+	}
+	withFixture(t, 2, entity.Kind[tally]{Store: storetest.NewMemory(), Init: init}, func(t *testing.T, f *fixture) {
+		key := f.keysOf("n2", 1)[0]
+		f.want("n1", key, "inc", 1)
+		f.overwrite(key, tally{N: 5})
+		f.want("n1", key, "peek", 1)
+		f.want("n1", key, "read", 5)
+		for i, event := range []string{"inc", "refuse", "fence", "careless", "delete"} {
+			f.overwrite(key, tally{N: 10 * i})
+			f.wantErr("n1", key, event, 0, entity.ErrConflict)
+			f.want("n1", key, "inc", 10*i+1)
+		}
+		f.wantStats("n2", entity.Stats{Active: 1, Conflicts: 5})
+	})
+}
+
+func TestStoreFailuresAreTyped(t *testing.T) {
+	store := &brokenStore{Store: storetest.NewMemory()}
+	withFixture(t, 2, entity.Kind[tally]{Store: store}, func(t *testing.T, f *fixture) {
+		key := f.keysOf("n2", 1)[0]
+		store.swaps.Store(true)
+		f.wantErr("n1", key, "inc", 0, entity.ErrUnknownOutcome)
+		store.swaps.Store(false)
+		f.want("n1", key, "inc", 2)
+		store.loads.Store(true)
+		f.wantErr("n1", key, "refuse", 0, entity.ErrStore)
+		f.wantErr("n1", key, "read", 0, entity.ErrStore)
+		store.loads.Store(false)
+		f.want("n1", key, "peek", 2)
+		f.overwrite(key, "not a tally")
+		f.wantErr("n1", key, "read", 0, entity.ErrBadState)
+		f.wantErr("n1", key, "inc", 0, entity.ErrBadState)
+	})
+}
+
+func TestStatesAndFencingTokensSurviveACrash(t *testing.T) {
+	fenceAtStart := func(ctx context.Context, e *entity.Entity[tally]) error { _, err := e.Fence(ctx); return err }
+	withFixture(t, 2, entity.Kind[tally]{Store: storetest.NewMemory(), Init: fenceAtStart}, func(t *testing.T, f *fixture) {
+		key, last := f.keysOf("n2", 1)[0], 0
+		fence := func() {
+			t.Helper()
+			token, err := f.call("n1", key, "fence", 0)
+			if err != nil || token <= last {
+				t.Errorf("token = %d, %v, want more than %d", token, err, last)
+			}
+			last = token
+		}
+		f.want("n1", key, "inc", 1)
+		fence()
+		f.Kill("n2")
+		f.WaitAgree()
+		fence()
+		f.want("n1", key, "delete", 2)
+		fence()
+	})
+}
