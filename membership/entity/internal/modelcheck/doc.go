@@ -12,17 +12,19 @@
 //
 //   - Views are arbitrary: any host may assign the key to any host at any time,
 //     except that a draining host never assigns it to itself. Two views count as
-//     equal if they name the same owner, so hosts agree more often than real
-//     view IDs allow.
+//     equal if they name the same owner and omit the same running members, so
+//     hosts agree more often than real view IDs allow.
 //   - A batch may arrive late, repeatedly or never, and so may its answer.
 //   - Hosts drain, stop, and start again as new instances with empty memory. This
-//     also covers leaving and joining.
+//     also covers leaving and joining. The others may learn of a restart
+//     arbitrarily late.
 //
 // The number of view changes, batches and restarts is unlimited. The model is
 // finite because it records only the outcome of comparing generations,
 // instances and batch numbers, and not their values.
 //
-// The model assumes, as the guarantee does, that hosts do not crash, and that
-// no host regards a running host as down or stopped. It does not check
+// The model assumes that hosts do not crash, that no running host is declared
+// down, that a host knows which members are running when it starts, and that a
+// receiver remembers batch numbers for as long as it runs. It does not check
 // progress.
 package modelcheck

@@ -20,7 +20,7 @@ const (
 	StopWhileHolding        // finish draining before the state has moved
 	StopWithOpenBatch       // finish draining while a peer awaits an answer
 	MissShortLife           // keep settling after a host that had no server has drained
-	SkipRestarted           // do not ask a running host, because it was stopped earlier
+	IgnoreMembers           // leave the set of running members out of the view ID
 )
 
 // A Model selects the behaviors to search.
@@ -47,6 +47,7 @@ type host struct {
 	late    bool  // a closed batch may still arrive, and would be treated as new
 	batch   batch
 	asked   [hosts]progress // of settling or draining, for each peer
+	unaware [hosts]bool     // the peer has restarted, but this host still regards it as stopped
 }
 
 type phase uint8
@@ -120,7 +121,9 @@ var rules = []rule{
 	{"starts to drain, and assigns the key to", true, Model.drain},
 	{"finds no batch open to it at", true, Model.askDrained},
 	{"stops", false, Model.stop},
-	{"starts, and assigns the key to", true, Model.start},
+	{"starts to host, and assigns the key to", true, Model.start},
+	{"restarts its node, and assigns the key to", true, Model.restart},
+	{"learns of the restart of", true, Model.learn},
 }
 
 func (m Model) changeView(s *state, i, j uint8) bool {
@@ -134,11 +137,11 @@ func (m Model) changeView(s *state, i, j uint8) bool {
 	return true
 }
 
-// nextGeneration ends every attempt to settle that will notice the new
-// generation of host i. Such an attempt can only fail, and failing has no effect.
+// nextGeneration restarts the questions of host i, and every attempt to settle that
+// will notice its new generation. Such an attempt can only fail, which has no effect.
 func (s *state) nextGeneration(i uint8) {
 	for j := range s.host {
-		if h := &s.host[j]; h.phase == running && (j == int(i) || h.asked[i] == answered) {
+		if h := &s.host[j]; j == int(i) || h.asked[i] == answered {
 			h.asked = [hosts]progress{}
 		}
 	}
@@ -170,7 +173,7 @@ func (m Model) send(s *state, i, _ uint8) bool {
 		return false
 	}
 	h.holds = false
-	h.batch = batch{open: true, to: h.owner, gone: s.host[h.owner].phase == stopped}
+	h.batch = batch{open: true, to: h.owner, gone: s.skips(i, h.owner)}
 	return true
 }
 
@@ -234,9 +237,11 @@ func (m Model) askFirst(s *state, i, j uint8) bool {
 		return false
 	}
 	switch {
-	case m.skips(peer, j):
+	case s.skips(i, j):
 		h.asked[j] = absent
-	case peer.owner != i && m.Fault != IgnoreViews, peer.holds, peer.batch.open && m.Fault != IgnoreSealed:
+	case (peer.owner != i || !m.sameMembers(h, peer)) && m.Fault != IgnoreViews:
+		return false
+	case peer.holds, peer.batch.open && m.Fault != IgnoreSealed:
 		return false
 	default:
 		h.asked[j] = answered
@@ -247,10 +252,11 @@ func (m Model) askFirst(s *state, i, j uint8) bool {
 	return true
 }
 
-// skips reports whether peer, which is host j, counts as holding nothing
-// without an answer.
-func (m Model) skips(peer *host, j uint8) bool {
-	return peer.phase == stopped || m.Fault == SkipRestarted && int(j) < m.Restarting
+// skips reports whether host i counts host j as holding nothing, without an answer.
+func (s *state) skips(i, j uint8) bool { return s.host[j].phase == stopped || s.host[i].unaware[j] }
+
+func (m Model) sameMembers(a, b *host) bool {
+	return a.unaware == b.unaware || m.Fault == IgnoreMembers
 }
 
 func (m Model) askAgain(s *state, i, j uint8) bool {
@@ -258,7 +264,7 @@ func (m Model) askAgain(s *state, i, j uint8) bool {
 	if i == j || h.phase != running || !h.reached(i, absent) || h.asked[j] == confirmed {
 		return false
 	}
-	if h.asked[j] == absent && !m.skips(&s.host[j], j) {
+	if h.asked[j] == absent && !s.skips(i, j) {
 		return false
 	}
 	h.asked[j] = confirmed
@@ -289,20 +295,24 @@ func (m Model) drain(s *state, i, j uint8) bool {
 	return true
 }
 
-// askDrained does not compare views. Drain does, so that no caller is still
+// askDrained does not compare owners. Drain does, so that no caller is still
 // routed to the host, but the invariant does not depend on it.
 func (m Model) askDrained(s *state, i, j uint8) bool {
-	h, b := &s.host[i], s.host[j].batch
-	if i == j || h.phase != draining || h.asked[j] == confirmed || b.open && b.to == i && m.Fault != StopWithOpenBatch {
+	h, peer := &s.host[i], &s.host[j]
+	if i == j || h.phase != draining || h.asked[j] == confirmed {
 		return false
+	}
+	h.asked[j] = confirmed
+	if s.skips(i, j) {
+		return true
 	}
 	// A host can start, carry the state from one peer to another, and stop
 	// between the two rounds of host j. Only this question reveals it.
-	if peer := &s.host[j]; peer.asked[i] == absent && m.Fault != MissShortLife {
+	if peer.asked[i] == absent && m.Fault != MissShortLife {
 		peer.asked = [hosts]progress{}
 	}
-	h.asked[j] = confirmed
-	return true
+	sending := peer.batch.open && peer.batch.to == i
+	return m.sameMembers(h, peer) && (!sending || m.Fault == StopWithOpenBatch)
 }
 
 func (m Model) stop(s *state, i, _ uint8) bool {
@@ -313,6 +323,7 @@ func (m Model) stop(s *state, i, _ uint8) bool {
 	*h = host{phase: stopped}
 	s.nextGeneration(i)
 	for j := range s.host {
+		s.host[j].unaware[i] = false
 		if b := &s.host[j].batch; b.open && b.to == i {
 			b.gone = true
 		}
@@ -320,10 +331,30 @@ func (m Model) stop(s *state, i, _ uint8) bool {
 	return true
 }
 
+// start starts a host on a node that all members know to be running.
 func (m Model) start(s *state, i, j uint8) bool {
 	if s.host[i].phase != stopped {
 		return false
 	}
 	s.host[i] = host{owner: j}
+	return true
+}
+
+// restart is like start, but the other members learn of the node later.
+func (m Model) restart(s *state, i, j uint8) bool {
+	ok := m.start(s, i, j)
+	for k := range s.host {
+		s.host[k].unaware[i] = k != int(i) && s.host[k].phase != stopped
+	}
+	return ok
+}
+
+func (m Model) learn(s *state, i, j uint8) bool {
+	h := &s.host[i]
+	if !h.unaware[j] {
+		return false
+	}
+	h.unaware[j] = false
+	s.nextGeneration(i)
 	return true
 }

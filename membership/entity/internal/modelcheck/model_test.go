@@ -10,7 +10,7 @@ import (
 
 func TestNoStateIsDuplicatedOrLost(t *testing.T) {
 	testenv.SkipUnderRace(t, "the search starts no goroutines")
-	r := Model{Restarting: hosts}.Search()
+	r := Model{Restarting: testenv.Size(2, hosts, hosts)}.Search()
 	t.Logf("%d states", r.States)
 	if r.Violation != "" {
 		t.Fatalf("%s after:\n%s", r.Violation, strings.Join(r.Trace, "\n"))
@@ -40,7 +40,7 @@ func TestSearchDetectsEachFault(t *testing.T) {
 		{"stopping with a state", Model{Restarting: 1, Fault: StopWhileHolding}, lost},
 		{"stopping with a batch open", Model{Restarting: 1, Fault: StopWithOpenBatch}, duplicate},
 		{"missing a short-lived host", Model{Restarting: 1, Fault: MissShortLife}, duplicate},
-		{"skipping a restarted host", Model{Restarting: 1, Fault: SkipRestarted}, duplicate},
+		{"ignoring the running members", Model{Restarting: 1, Fault: IgnoreMembers}, duplicate},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
