@@ -1,0 +1,363 @@
+package entity_test
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/clusterluck/clusterluck/internal/testenv"
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/clustertest"
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/transport/transporttest"
+)
+
+var scheduleSeed = flag.Uint64("schedule", 0, "seed of the only schedule to run; 0 runs seeds 1 to n")
+
+const (
+	scheduleChanges  = 8           // random changes per schedule
+	scheduleKeys     = 16          // keys that exist before the first change
+	scheduleMaxHosts = 5           // above which no host joins
+	scheduleTimeout  = time.Minute // of a call or a change, in fake time
+)
+
+// Counters under load go through overlapping planned changes. Every call must
+// succeed, and the calls to each key must return 1, 2, 3 and so on, each once.
+//
+// The seed determines the configuration and the random choices, but not the
+// order in which goroutines run, so repeat a failed seed with -count.
+func TestSchedulesOfPlannedChangesLoseNothing(t *testing.T) {
+	first, last := uint64(1), testenv.Size[uint64](10, 1000, 1000)
+	if *scheduleSeed != 0 {
+		first, last = *scheduleSeed, *scheduleSeed
+	}
+	var calls, moves, overlaps int
+	for seed := first; seed <= last; seed++ {
+		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newSchedule(t, seed)
+				s.run()
+				calls, moves, overlaps = calls+s.calls, moves+s.moves, overlaps+s.overlaps
+			})
+		})
+	}
+	t.Logf("%d calls, %d observed moves, %d changes that began during another", calls, moves, overlaps)
+}
+
+// A scheduleCounter is the state of an entity, and the reply to each call.
+type scheduleCounter struct {
+	N     int
+	Host  string // that handled the last call
+	Moved bool   // another host handled the call before
+}
+
+// A scheduleNode is one process. While it is busy, it belongs to the goroutine
+// that runs its change.
+type scheduleNode struct {
+	c        *membership.Cluster
+	host     *entity.Host
+	stopLoad func()
+
+	// The schedule's mutex guards these fields.
+	serving bool // it has started to host, and not to drain
+	busy    bool
+	closed  bool // and waiting for its restart
+}
+
+type schedule struct {
+	t       *testing.T
+	rand    *rand.Rand // only for the test's goroutine
+	cluster *clustertest.Cluster
+	client  *membership.Cluster // hosts nothing, and never stops
+	kind    entity.Kind[scheduleCounter]
+	pace    time.Duration // the longest pause between changes
+	began   time.Time
+	nodes   []*scheduleNode
+	changes sync.WaitGroup
+
+	mu                     sync.Mutex
+	log                    []string
+	values                 map[string][]int // that the calls to each key returned
+	calls, moves, overlaps int
+}
+
+func newSchedule(t *testing.T, seed uint64) *schedule {
+	const ms = time.Millisecond
+	r := rand.New(rand.NewPCG(seed, 0))
+	s := &schedule{t: t, rand: r, values: map[string][]int{}}
+	s.pace = []time.Duration{5 * ms, 100 * ms, 600 * ms}[r.IntN(3)]
+	s.kind = entity.Kind[scheduleCounter]{
+		Name:      "counter",
+		Idle:      []time.Duration{0, 10 * ms, 200 * ms}[r.IntN(3)],
+		MaxActive: []int{0, 1, 3}[r.IntN(3)],
+	}
+	delay, disks := []time.Duration{0, 5 * ms, 60 * ms}[r.IntN(3)], r.IntN(4) == 0
+	s.cluster = clustertest.Config{Seed: seed, Node: func(c *membership.Config) {
+		c.Join = []string{"n1:7022"}
+		if !disks {
+			c.Dir = ""
+		}
+	}}.New(t, 1)
+	s.client, s.began = s.cluster.Node("n1"), time.Now()
+	s.cluster.Network().Set(transporttest.Any, transporttest.Any, transporttest.Faults{DelayMax: delay})
+	s.logf("pace %v, Idle %v, MaxActive %d, delay %v, disks %t", s.pace, s.kind.Idle, s.kind.MaxActive, delay, disks)
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("%s\nreplay: go test ./membership/entity -run Schedules -schedule %d -count 20", strings.Join(s.log, "\n"), seed)
+		}
+	})
+	return s
+}
+
+func (s *schedule) run() {
+	for range 2 + s.rand.IntN(2) {
+		s.join()
+	}
+	s.finishChanges()
+	s.overlaps = 0
+	client := entity.NewClient(s.t.Context(), s.client, s.kind.Name)
+	for i := range scheduleKeys {
+		s.call(client, fmt.Sprint("k", i))
+	}
+	stopLoad := s.load(client, 3, s.rand.Uint64())
+	for i := 0; i < scheduleChanges && !s.t.Failed(); i++ {
+		s.stallLink()
+		s.change()
+		time.Sleep(s.upTo(s.pace))
+		s.restartClosed()
+	}
+	s.finishChanges()
+
+	// Replacing all hosts at once moves every state that the changes left in place.
+	old := s.idleHosts()
+	last := s.join()
+	s.finishChanges()
+	for _, n := range old {
+		s.leave(n)
+	}
+	s.finishChanges()
+	stopLoad()
+	last.stopLoad()
+	if !s.t.Failed() {
+		s.check(client, last)
+	}
+}
+
+// check calls every key once more, which reveals a lost last update.
+func (s *schedule) check(client *entity.Client, last *scheduleNode) {
+	for key := range s.values {
+		if got := s.call(client, key).Host; got != last.c.ID() {
+			s.t.Errorf("key %s is on host %q, want %q", key, got, last.c.ID())
+		}
+		for i, v := range slices.Sorted(slices.Values(s.values[key])) {
+			if v != i+1 {
+				s.t.Errorf("key %s skipped a value: %v", key, s.values[key])
+				break
+			}
+		}
+	}
+	if s.moves < scheduleKeys {
+		s.t.Errorf("observed %d moves, want at least %d", s.moves, scheduleKeys)
+	}
+	s.checkStats(last)
+}
+
+func (s *schedule) checkStats(n *scheduleNode) {
+	if st := n.host.Stats(); st.Merged != 0 || st.Discarded != 0 {
+		s.t.Errorf("%s merged %d states and discarded %d, want none", n.c.ID(), st.Merged, st.Discarded)
+	}
+}
+
+// change starts a random change. At least one host always remains.
+func (s *schedule) change() {
+	idle := s.idleHosts()
+	serving := len(s.selectNodes(func(n *scheduleNode) bool { return n.serving }))
+	op, pick, weight := s.rand.IntN(6), s.rand.Uint(), 1+s.rand.IntN(8)
+	if len(idle) == 0 || op == 0 {
+		if len(s.cluster.Nodes()) <= scheduleMaxHosts {
+			s.join()
+		}
+		return
+	}
+	switch n := idle[pick%uint(len(idle))]; {
+	case op == 1 && serving > 1:
+		s.leave(n)
+	case op <= 3 && serving > 1:
+		s.stop(n, "close", func(context.Context) error {
+			s.update(func() { n.closed = true })
+			return nil
+		})
+	default:
+		s.begin(n, fmt.Sprint("reweight to ", weight), func(ctx context.Context) error {
+			return n.c.Update(ctx, membership.Node{ID: n.c.ID(), Weight: weight})
+		})
+	}
+}
+
+// begin runs a change of n in the background.
+func (s *schedule) begin(n *scheduleNode, name string, change func(context.Context) error) {
+	if len(s.selectNodes(func(n *scheduleNode) bool { return n.busy })) > 0 {
+		s.overlaps++
+	}
+	s.update(func() { n.busy = true })
+	s.logf("%s: %s", n.c.ID(), name)
+	s.changes.Go(func() {
+		ctx, cancel := context.WithTimeout(s.t.Context(), scheduleTimeout)
+		defer cancel()
+		if err := change(ctx); err != nil {
+			s.t.Errorf("%s: %s: %v", n.c.ID(), name, err)
+		}
+		s.logf("%s: %s: done", n.c.ID(), name)
+		s.update(func() { n.busy = false })
+	})
+}
+
+func (s *schedule) join() *scheduleNode {
+	return s.start(s.cluster.Add(fmt.Sprint("h", len(s.nodes)+1)), "join")
+}
+
+// start makes c a host, and then a caller as well.
+func (s *schedule) start(c *membership.Cluster, name string) *scheduleNode {
+	n := &scheduleNode{c: c, stopLoad: func() {}}
+	s.nodes = append(s.nodes, n)
+	kind, seed := s.kind, s.rand.Uint64()
+	kind.Init = func(_ context.Context, e *entity.Entity[scheduleCounter]) error {
+		entity.Update(e, "add", func(_ context.Context, st *scheduleCounter, work time.Duration) (scheduleCounter, error) {
+			time.Sleep(work) // so that views change while a handler runs
+			*st = scheduleCounter{N: st.N + 1, Host: c.ID(), Moved: st.N > 0 && st.Host != c.ID()}
+			return *st, nil
+		})
+		return nil
+	}
+	s.begin(n, name, func(context.Context) (err error) {
+		if n.host, err = entity.Start(s.t.Context(), c, kind); err == nil {
+			n.stopLoad = s.load(entity.NewClient(s.t.Context(), c, kind.Name), 1, seed)
+			s.update(func() { n.serving = true })
+		}
+		return err
+	})
+	return n
+}
+
+// stop drains n, calls then, and closes the node. The node's own callers finish
+// first, because only a client that stays up is guaranteed an answer.
+func (s *schedule) stop(n *scheduleNode, name string, then func(context.Context) error) {
+	s.update(func() { n.serving = false })
+	s.begin(n, "drain and "+name, func(ctx context.Context) error {
+		defer n.c.Close()
+		err := n.host.Drain(ctx)
+		n.stopLoad()
+		s.checkStats(n)
+		if err != nil {
+			return err
+		}
+		return then(ctx)
+	})
+}
+
+func (s *schedule) leave(n *scheduleNode) {
+	s.stop(n, "leave", func(ctx context.Context) error {
+		_, err := n.c.Leave(ctx)
+		return err
+	})
+}
+
+func (s *schedule) restartClosed() {
+	for _, n := range s.selectNodes(func(n *scheduleNode) bool { return n.closed && !n.busy }) {
+		s.update(func() { n.closed = false })
+		s.start(s.cluster.Restart(n.c.ID()), "restart")
+	}
+}
+
+func (s *schedule) finishChanges() {
+	s.changes.Wait()
+	s.restartClosed()
+	s.changes.Wait()
+}
+
+// stallLink delays the traffic between two nodes, so that their views differ for
+// longer. The delay is too short for either to be declared down.
+func (s *schedule) stallLink() {
+	nodes, network := s.cluster.Nodes(), s.cluster.Network()
+	a, b := nodes[s.rand.IntN(len(nodes))].ID(), nodes[s.rand.IntN(len(nodes))].ID()
+	if d := s.upTo(800 * time.Millisecond); a != b {
+		s.logf("%s-%s: stall for %v", a, b, d)
+		network.Hold(a, b)
+		s.changes.Go(func() {
+			time.Sleep(d)
+			network.Heal(a, b)
+		})
+	}
+}
+
+// load starts callers, and returns a function that stops them and waits for
+// their last calls. New keys keep appearing, so hosts create states throughout.
+func (s *schedule) load(client *entity.Client, callers int, seed uint64) (stop func()) {
+	ctx, cancel := context.WithCancel(s.t.Context())
+	var wg sync.WaitGroup
+	for i := range callers {
+		r := rand.New(rand.NewPCG(seed, uint64(i)))
+		wg.Go(func() {
+			for n := 0; ctx.Err() == nil && !s.t.Failed(); n++ {
+				s.call(client, fmt.Sprint("k", r.IntN(scheduleKeys+n/4)))
+				time.Sleep(time.Duration(r.IntN(60)) * time.Millisecond)
+			}
+		})
+	}
+	return func() {
+		cancel()
+		wg.Wait()
+	}
+}
+
+func (s *schedule) call(client *entity.Client, key string) scheduleCounter {
+	ctx, cancel := context.WithTimeout(s.t.Context(), scheduleTimeout)
+	defer cancel()
+	got, err := entity.Call[scheduleCounter](ctx, client, key, "add", time.Millisecond)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err != nil {
+		s.t.Errorf("%v: call to %s: %v", time.Since(s.began), key, err)
+		return got
+	}
+	if slices.Contains(s.values[key], got.N) {
+		s.t.Errorf("%v: key %s on %s returned %d twice", time.Since(s.began), key, got.Host, got.N)
+	}
+	s.values[key] = append(s.values[key], got.N)
+	s.calls++
+	if got.Moved {
+		s.moves++
+	}
+	return got
+}
+
+func (s *schedule) idleHosts() []*scheduleNode {
+	return s.selectNodes(func(n *scheduleNode) bool { return n.serving && !n.busy })
+}
+
+func (s *schedule) selectNodes(keep func(*scheduleNode) bool) []*scheduleNode {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(s.nodes), func(n *scheduleNode) bool { return !keep(n) })
+}
+
+func (s *schedule) update(f func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f()
+}
+
+func (s *schedule) upTo(d time.Duration) time.Duration { return time.Duration(s.rand.Int64N(int64(d))) }
+
+func (s *schedule) logf(format string, args ...any) {
+	s.update(func() {
+		s.log = append(s.log, fmt.Sprintf("%v: %s", time.Since(s.began), fmt.Sprintf(format, args...)))
+	})
+}
