@@ -124,10 +124,11 @@ func (s *schedule) run() {
 	s.overlaps = 0
 	client := entity.NewClient(s.t.Context(), s.client, s.kind.Name)
 	for i := range scheduleKeys {
-		s.call(client, fmt.Sprint("k", i))
+		s.call(client, fmt.Sprint("k", i), 0)
 	}
 	stopLoad := s.load(client, 3, s.rand.Uint64())
 	for i := 0; i < scheduleChanges && !s.t.Failed(); i++ {
+		s.stallLink()
 		s.stallLink()
 		s.change()
 		time.Sleep(s.upTo(s.pace))
@@ -153,7 +154,7 @@ func (s *schedule) run() {
 // check calls every key once more, which reveals a lost last update.
 func (s *schedule) check(client *entity.Client, last *scheduleNode) {
 	for key := range s.values {
-		if got := s.call(client, key).Host; got != last.c.ID() {
+		if got := s.call(client, key, 0).Host; got != last.c.ID() {
 			s.t.Errorf("key %s is on host %q, want %q", key, got, last.c.ID())
 		}
 		for i, v := range slices.Sorted(slices.Values(s.values[key])) {
@@ -195,10 +196,19 @@ func (s *schedule) change() {
 			return nil
 		})
 	default:
-		s.begin(n, fmt.Sprint("reweight to ", weight), func(ctx context.Context) error {
-			return n.c.Update(ctx, membership.Node{ID: n.c.ID(), Weight: weight})
-		})
+		s.reweight(n, []*membership.Cluster{n.c, s.client}[op%2], weight)
 	}
+}
+
+// reweight has node by change the weight of n. If that is another node, n stays busy
+// until it knows of the change, which could otherwise undo its leaving.
+func (s *schedule) reweight(n *scheduleNode, by *membership.Cluster, weight int) {
+	s.begin(n, fmt.Sprintf("reweight to %d by %s", weight, by.ID()), func(ctx context.Context) error {
+		if err := by.Update(ctx, membership.Node{ID: n.c.ID(), Weight: weight}); err != nil || by == n.c {
+			return err
+		}
+		return by.WaitConverged(ctx)
+	})
 }
 
 // begin runs a change of n in the background.
@@ -230,7 +240,7 @@ func (s *schedule) start(c *membership.Cluster, name string) *scheduleNode {
 	kind, seed := s.kind, s.rand.Uint64()
 	kind.Init = func(_ context.Context, e *entity.Entity[scheduleCounter]) error {
 		entity.Update(e, "add", func(_ context.Context, st *scheduleCounter, work time.Duration) (scheduleCounter, error) {
-			time.Sleep(work) // so that views change while a handler runs
+			time.Sleep(work)
 			*st = scheduleCounter{N: st.N + 1, Host: c.ID(), Moved: st.N > 0 && st.Host != c.ID()}
 			return *st, nil
 		})
@@ -306,7 +316,11 @@ func (s *schedule) load(client *entity.Client, callers int, seed uint64) (stop f
 		r := rand.New(rand.NewPCG(seed, uint64(i)))
 		wg.Go(func() {
 			for n := 0; ctx.Err() == nil && !s.t.Failed(); n++ {
-				s.call(client, fmt.Sprint("k", r.IntN(scheduleKeys+n/4)))
+				work := time.Millisecond
+				if r.IntN(12) == 0 { // a slow handler delays the move of its state
+					work *= time.Duration(r.IntN(400))
+				}
+				s.call(client, fmt.Sprint("k", r.IntN(scheduleKeys+n/4)), work)
 				time.Sleep(time.Duration(r.IntN(60)) * time.Millisecond)
 			}
 		})
@@ -317,10 +331,10 @@ func (s *schedule) load(client *entity.Client, callers int, seed uint64) (stop f
 	}
 }
 
-func (s *schedule) call(client *entity.Client, key string) scheduleCounter {
+func (s *schedule) call(client *entity.Client, key string, work time.Duration) scheduleCounter {
 	ctx, cancel := context.WithTimeout(s.t.Context(), scheduleTimeout)
 	defer cancel()
-	got, err := entity.Call[scheduleCounter](ctx, client, key, "add", time.Millisecond)
+	got, err := entity.Call[scheduleCounter](ctx, client, key, "add", work)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err != nil {
