@@ -109,12 +109,13 @@ func (h *Host) deliver(to string, body []byte) handoffReply {
 		ctx, cancel := context.WithTimeout(viewCtx, timeout)
 		reply, err := genserver.Call[handoffReply](ctx, kernel, hostName(h.name)+"@"+to, handoffEvent, body)
 		cancel()
+		if err == nil {
+			return reply
+		}
+		h.warnFailure(to, err)
 		delivered = delivered || !transport.NotDelivered(err)
 		switch {
-		case err == nil:
-			return reply
 		case !delivered || errors.Is(err, transport.ErrNoServer):
-			h.log.Debug("failed to hand off entities", "to", to, "err", err)
 			return handoffReply{}
 		case errors.Is(err, transport.ErrTimeout):
 			timeout = min(2*timeout, time.Minute) // the link may be slow

@@ -16,6 +16,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
+	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
 func TestNoCallFailsDuringPlannedChanges(t *testing.T) {
@@ -149,6 +150,45 @@ func TestCallsWaitWhileNoHostIsReady(t *testing.T) {
 		f.start(next)
 		wg.Wait()
 		f.drain("n1")
+	})
+}
+
+func TestStatesArriveOnceWhenTheReplyToABatchIsLate(t *testing.T) {
+	withFixture(t, 3, entity.Kind[tally]{}, func(t *testing.T, f *fixture) {
+		keys := f.keysOf("n2", 20)
+		for _, key := range keys {
+			f.want("n1", key, "inc", 1)
+		}
+		// n2 and n1 still reach each other through the indirect probes of n3.
+		f.Network().Change("n1", "n2", func(x *transporttest.Faults) { x.Hold = true })
+		var wg sync.WaitGroup
+		wg.Go(func() { f.drain("n2") })
+		time.Sleep(2 * time.Second)
+		for _, key := range keys {
+			f.want("n3", key, "inc", 2)
+		}
+		time.Sleep(6 * time.Second)
+		if s := f.host("n2").Stats(); s.Moving == 0 {
+			t.Errorf("no batch is open: %+v", s)
+		}
+		f.Network().Change("n1", "n2", func(x *transporttest.Faults) { x.Hold = false })
+		wg.Wait()
+		f.wantStats("n2", entity.Stats{MovedOut: 20})
+		if a, b := f.host("n1").Stats(), f.host("n3").Stats(); a.MovedIn+b.MovedIn != 20 || a.Merged+b.Merged != 0 {
+			t.Errorf("the receivers have %+v and %+v, want 20 arrivals and no merge", a, b)
+		}
+	})
+}
+
+func TestUnreachedMemberDoesNotDelayNewKeys(t *testing.T) {
+	withFixture(t, 2, entity.Kind[tally]{}, func(t *testing.T, f *fixture) {
+		key := f.keysOf("n2", 1)[0]
+		f.Network().Host("absent")
+		if err := f.Node("n1").Insert(t.Context(), membership.Node{ID: "absent", Addr: "absent:7022"}); err != nil {
+			t.Fatal(err)
+		}
+		f.drain("n2")
+		f.want("n1", key, "inc", 1)
 	})
 }
 

@@ -2,6 +2,7 @@ package entity
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -37,8 +38,9 @@ type Host struct {
 	initEntity  func(ctx context.Context, s *genserver.Server, a *activation) error
 	mergeStates func(here, arrived []byte) ([]byte, error) // nil without Kind.Merge
 
-	calls   atomic.Uint64 // a logical clock that orders activations by last use
-	waiting atomic.Int64  // calls in handleActivate
+	calls       atomic.Uint64 // a logical clock that orders activations by last use
+	nextWarning atomic.Int64  // the time before which warnFailure is silent
+	waiting     atomic.Int64  // calls in handleActivate
 
 	statsMu   sync.Mutex
 	published Stats
@@ -167,7 +169,9 @@ func (h *Host) run(end, unreport func()) {
 	for _, a := range running {
 		h.kill(a)
 	}
-	if m, _ := h.cluster.Member(h.self); m.Meta[metaKey(h.name)] == h.instance {
+	// The announcement may still be on its way if Start was canceled.
+	m, _ := h.cluster.Member(h.self)
+	if announced := m.Meta[metaKey(h.name)]; announced == h.instance || announced == "" {
 		ctx, cancel := context.WithTimeout(context.Background(), h.cluster.Kernel().CallTimeout())
 		defer cancel()
 		_ = h.cluster.SetMetaKey(ctx, metaKey(h.name), "") // fails only if the node is closing
@@ -273,6 +277,18 @@ func (h *Host) count(counter *uint64) {
 	h.lock()
 	defer h.unlock()
 	*counter++
+}
+
+// warnFailure logs the failure of a call to another host, at most once a minute. It omits
+// the failures that are normal while members come and go.
+func (h *Host) warnFailure(peer string, err error) {
+	if retryable(err) || unreachable(err) || errors.Is(err, transport.ErrCanceled) || errors.Is(err, transport.ErrClosed) {
+		return
+	}
+	now, next := h.now(), h.nextWarning.Load()
+	if int64(now) >= next && h.nextWarning.CompareAndSwap(next, int64(now+time.Minute)) {
+		h.log.Warn("call to another entity host failed; moves and new keys wait for it", "peer", peer, "err", err)
+	}
 }
 
 // broadcast wakes the goroutines that wait for h.changed. h.mu must be held.

@@ -97,7 +97,7 @@ func (h *Host) dropIfExpired(r *record, now time.Duration) bool {
 // keepExpiring frees expired states until the host closes. It locks h.mu itself. An
 // activation checks for expiry too, so the interval only bounds memory.
 func (h *Host) keepExpiring() {
-	ticker := time.NewTicker(max(h.expire/4, 100*time.Millisecond))
+	ticker := time.NewTicker(max(h.expire/8, 100*time.Millisecond))
 	defer ticker.Stop()
 	for {
 		select {

@@ -150,6 +150,7 @@ func (h *Host) survey(ctx context.Context, v *view, q question, accept func(stat
 	ask := func(id string) bool {
 		s, err := genserver.Call[status](ctx, h.cluster.Kernel(), hostName(h.name)+"@"+id, statusEvent, q)
 		if err != nil {
+			h.warnFailure(id, err)
 			unheard := h.client.current().peers[id] == membership.StatusUnheard
 			return errors.Is(err, transport.ErrNoServer) ||
 				unheard && transport.NotDelivered(err) && ctx.Err() == nil && !errors.Is(err, transport.ErrDenied)
