@@ -35,7 +35,7 @@ type EntityStats struct {
 	// Conflicts is the number of writes in store mode that lost a compare-and-swap.
 	Conflicts uint64 `json:"conflicts"`
 	// Refused is the number of calls rejected because they exceeded a limit of the kind.
-	// It excludes calls rejected by the full mailbox of an active entity.
+	// Calls rejected by an entity's full mailbox are added within an eighth of Kind.Idle.
 	Refused uint64 `json:"refused"`
 }
 

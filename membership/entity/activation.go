@@ -136,8 +136,8 @@ func (h *Host) tryActivate(key string) (a *activation, wait <-chan struct{}, err
 		h.servers++
 		a.limited = true
 		heap.Push(&h.lru, a)
-		a.idle = time.AfterFunc(h.idleInterval(), func() { h.checkIdle(a) })
 	}
+	a.idle = time.AfterFunc(h.idleInterval(), func() { h.checkIdle(a) })
 	go h.serve(a)
 	return a, h.changed, nil
 }

@@ -27,7 +27,7 @@
 //   - A crash loses that host's states. Its keys start empty elsewhere once it is down.
 //   - A partition or a long pause can run a key twice, once on each side. Afterward one
 //     state arrives at the other's host, and Kind.Merge decides.
-//   - A host that leaves or is removed without draining discards its states.
+//   - A host that leaves or is removed without draining discards the states that it holds.
 //
 // Merges and discarded states are logged and counted in [Stats]. Memory mode suits
 // sessions, rooms, rate limits and caches, and never money.

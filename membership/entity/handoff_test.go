@@ -155,28 +155,29 @@ func TestCallsWaitWhileNoHostIsReady(t *testing.T) {
 
 func TestStatesArriveOnceWhenTheReplyToABatchIsLate(t *testing.T) {
 	withFixture(t, 3, entity.Kind[tally]{}, func(t *testing.T, f *fixture) {
-		keys := f.keysOf("n2", 20)
-		for _, key := range keys {
-			f.want("n1", key, "inc", 1)
+		var key string // moves from n2 to n1
+		for _, k := range f.keysOf("n2", 20) {
+			if f.Node("n1").Owners(k, 2)[1] == "n1" {
+				key = k
+			}
 		}
+		// The handler delays the batch until n1 knows of the drain.
+		var wg sync.WaitGroup
+		wg.Go(func() { f.call("n3", key, "sleep", 500) })
+		time.Sleep(100 * time.Millisecond)
 		// n2 and n1 still reach each other through the indirect probes of n3.
 		f.Network().Change("n1", "n2", func(x *transporttest.Faults) { x.Hold = true })
-		var wg sync.WaitGroup
 		wg.Go(func() { f.drain("n2") })
 		time.Sleep(2 * time.Second)
-		for _, key := range keys {
-			f.want("n3", key, "inc", 2)
-		}
+		f.want("n3", key, "inc", 2)
 		time.Sleep(6 * time.Second)
 		if s := f.host("n2").Stats(); s.Moving == 0 {
 			t.Errorf("no batch is open: %+v", s)
 		}
 		f.Network().Change("n1", "n2", func(x *transporttest.Faults) { x.Hold = false })
 		wg.Wait()
-		f.wantStats("n2", entity.Stats{MovedOut: 20})
-		if a, b := f.host("n1").Stats(), f.host("n3").Stats(); a.MovedIn+b.MovedIn != 20 || a.Merged+b.Merged != 0 {
-			t.Errorf("the receivers have %+v and %+v, want 20 arrivals and no merge", a, b)
-		}
+		f.wantStats("n2", entity.Stats{MovedOut: 1})
+		f.wantStats("n1", entity.Stats{Active: 1, MovedIn: 1})
 	})
 }
 
@@ -258,14 +259,15 @@ func TestNodeThatIsOutHostsNothing(t *testing.T) {
 	withFixture(t, 2, entity.Kind[tally]{}, func(t *testing.T, f *fixture) {
 		key := f.keysOf("n2", 1)[0]
 		f.want("n1", key, "inc", 1)
-		if _, err := f.Node("n2").Leave(t.Context()); err != nil {
+		if err := f.Node("n1").Remove(t.Context(), "n2"); err != nil {
 			t.Fatal(err)
 		}
+		f.WaitAgree()
 		f.wantStats("n2", entity.Stats{Discarded: 1})
 		f.wantErr("n2", key, "inc", 0, membership.ErrOut)
 		f.want("n1", key, "inc", 1)
 		if err := f.host("n2").Drain(t.Context()); !errors.Is(err, membership.ErrOut) {
-			t.Errorf("Drain after Leave: got error %v, want ErrOut", err)
+			t.Errorf("Drain after the removal: got error %v, want ErrOut", err)
 		}
 	})
 }

@@ -74,6 +74,7 @@ func (h *Host) sample(a *activation) {
 	}
 }
 
+// checkIdle samples a, and stops it if it is idle and not pinned.
 func (h *Host) checkIdle(a *activation) {
 	h.lock()
 	defer h.unlock()
@@ -82,7 +83,7 @@ func (h *Host) checkIdle(a *activation) {
 	}
 	h.sample(a)
 	quiet := h.now() - a.sampledAt
-	if quiet >= h.idle && (a.sampled != a.first || quiet >= firstCallGrace) {
+	if a.limited && quiet >= h.idle && (a.sampled != a.first || quiet >= firstCallGrace) {
 		h.stop(a)
 	} else {
 		a.idle.Reset(h.idleInterval())
