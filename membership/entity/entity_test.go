@@ -123,14 +123,14 @@ func TestIdleEntityBecomesDormantAndThenExpires(t *testing.T) {
 		f.want("n1", "never updated", "read", 0)
 		for i := range 3 {
 			f.want("n1", "a", "inc", i+1)
-			time.Sleep(59 * time.Second)
+			elapse(59 * time.Second)
 		}
 		f.wantStats("n1", entity.Stats{Active: 2})
-		time.Sleep(16 * time.Second)
+		elapse(16 * time.Second)
 		f.wantStats("n1", entity.Stats{Active: 1, Dormant: 1})
-		time.Sleep(58 * time.Minute)
+		elapse(58 * time.Minute)
 		f.want("n1", "a", "inc", 4)
-		time.Sleep(76 * time.Minute)
+		elapse(76 * time.Minute)
 		f.wantStats("n1", entity.Stats{Active: 1, Expired: 1})
 		f.want("n1", "a", "inc", 1)
 		f.want("n1", "pin", "inc", 2)
@@ -141,10 +141,10 @@ func TestExpiryMovesWithTheState(t *testing.T) {
 	withFixture(t, 2, entity.Kind[tally]{Expire: time.Minute}, func(t *testing.T, f *fixture) {
 		key := f.keysOf("n2", 1)[0]
 		f.want("n1", key, "inc", 1)
-		time.Sleep(50 * time.Second)
+		elapse(50 * time.Second)
 		f.drain("n2")
 		f.wantStats("n1", entity.Stats{Dormant: 1, MovedIn: 1})
-		time.Sleep(20 * time.Second)
+		elapse(20 * time.Second)
 		f.want("n1", key, "read", 0)
 	})
 }
@@ -192,7 +192,7 @@ func TestMaxKeysRefusesNewKeysButNotArrivingOnes(t *testing.T) {
 }
 
 func TestFullQueuesRefuseCalls(t *testing.T) {
-	slowInit := func(context.Context, *entity.Entity[tally]) error { time.Sleep(time.Second); return nil }
+	slowInit := func(context.Context, *entity.Entity[tally]) error { elapse(time.Second); return nil }
 	withFixture(t, 1, entity.Kind[tally]{MaxQueue: 2, Init: slowInit}, func(t *testing.T, f *fixture) {
 		var wg sync.WaitGroup
 		overload := func(event string, accepted ...string) {
@@ -212,7 +212,7 @@ func TestFullQueuesRefuseCalls(t *testing.T) {
 		f.wantErr("n1", "a", "inc", 0, transport.ErrOverload)
 		wg.Wait()
 		f.want("n1", "a", "read", 4)
-		time.Sleep(20 * time.Second)
+		elapse(20 * time.Second)
 		f.wantStats("n1", entity.Stats{Active: 2, Refused: 2})
 	})
 }
@@ -232,7 +232,7 @@ func TestTimersRunAsUpdatesAndDoNotPreventIdling(t *testing.T) {
 	inBothModes(t, entity.Kind[tally]{Init: init, Idle: 10 * time.Second}, func(t *testing.T, f *fixture, key string) {
 		f.want("n1", key, "read", 0)
 		f.wantErr("n1", key, "$timer", 2, transport.ErrDenied)
-		time.Sleep(13 * time.Second)
+		elapse(13 * time.Second)
 		if n := f.host("n2").Stats().Active; n != 0 {
 			t.Errorf("%d entities are active, want 0", n)
 		}

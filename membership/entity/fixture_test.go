@@ -51,7 +51,7 @@ func withFixture(t *testing.T, n int, k entity.Kind[tally], test func(t *testing
 			f.start(c)
 		}
 		f.WaitAgree()
-		time.Sleep(time.Second)
+		elapse(time.Second)
 		test(t, f)
 	})
 }
@@ -70,7 +70,7 @@ func (f *fixture) register(e *entity.Entity[tally]) {
 	update("panic", func(context.Context, *tally, int) error { panic("on purpose") })
 	update("delete", func(context.Context, *tally, int) error { e.Delete(); return nil })
 	update("sleep", func(_ context.Context, _ *tally, ms int) error {
-		time.Sleep(time.Duration(ms) * time.Millisecond)
+		elapse(time.Duration(ms) * time.Millisecond)
 		return nil
 	})
 	entity.Update(e, "fence", func(ctx context.Context, _ *tally, _ int) (uint64, error) { return e.Fence(ctx) })
@@ -154,3 +154,6 @@ func (f *fixture) wantStats(id string, want entity.Stats) {
 		f.t.Errorf("stats of %s:\n got %+v\nwant %+v", id, f.host(id).Stats(), want)
 	}
 }
+
+// elapse waits for d on the fake clock of a synctest bubble.
+func elapse(d time.Duration) { <-time.After(d) }

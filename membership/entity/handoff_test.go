@@ -39,7 +39,7 @@ func TestNoCallFailsDuringPlannedChanges(t *testing.T) {
 		}
 		check := func(err error) {
 			t.Helper()
-			if time.Sleep(200 * time.Millisecond); err != nil {
+			if elapse(200 * time.Millisecond); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -73,7 +73,7 @@ func TestQueuedCallsFollowTheirEntity(t *testing.T) {
 				}
 			})
 		}
-		time.Sleep(500 * time.Millisecond)
+		elapse(500 * time.Millisecond)
 		began := time.Now()
 		f.drain("n2")
 		if took := time.Since(began); took > time.Second {
@@ -97,16 +97,16 @@ func TestStuckHandlerIsKilledAndItsUpdateIsVoid(t *testing.T) {
 				t.Errorf("got error %v, want ErrStopped", err)
 			}
 		})
-		time.Sleep(time.Second)
+		elapse(time.Second)
 		wg.Go(func() { f.drain("n2") })
-		time.Sleep(time.Second)
+		elapse(time.Second)
 		began := time.Now()
 		if f.want("n1", keys[1], "inc", 1); time.Since(began) > time.Second {
 			t.Errorf("a new key waited %v for the stuck one", time.Since(began))
 		}
 		f.want("n1", keys[0], "inc", 2)
 		wg.Wait()
-		time.Sleep(20 * time.Second)
+		elapse(20 * time.Second)
 		f.want("n1", keys[0], "inc", 3)
 		f.wantStats("n2", entity.Stats{MovedOut: 1})
 	})
@@ -117,7 +117,7 @@ func TestMovingEntityCanCallANewKeyOfItsNextOwner(t *testing.T) {
 	var other string
 	init := func(_ context.Context, e *entity.Entity[tally]) error {
 		entity.Update(e, "nest", func(ctx context.Context, _ *tally, _ int) (int, error) {
-			time.Sleep(time.Second)
+			elapse(time.Second)
 			return entity.Call[int](ctx, client, other, "inc", 0)
 		})
 		return nil
@@ -127,7 +127,7 @@ func TestMovingEntityCanCallANewKeyOfItsNextOwner(t *testing.T) {
 		client, other = f.host("n2").Client(), keys[1]
 		var wg sync.WaitGroup
 		wg.Go(func() { f.want("n1", keys[0], "nest", 1) })
-		time.Sleep(500 * time.Millisecond)
+		elapse(500 * time.Millisecond)
 		f.drain("n2")
 		wg.Wait()
 		f.wantErr("n1", other, "nest", 0, genserver.ErrNested)
@@ -146,7 +146,7 @@ func TestCallsWaitWhileNoHostIsReady(t *testing.T) {
 		}
 		var wg sync.WaitGroup
 		wg.Go(func() { f.want("n1", "a", "inc", 2) })
-		time.Sleep(time.Second)
+		elapse(time.Second)
 		f.start(next)
 		wg.Wait()
 		f.drain("n1")
@@ -164,13 +164,13 @@ func TestStatesArriveOnceWhenTheReplyToABatchIsLate(t *testing.T) {
 		// The handler delays the batch until n1 knows of the drain.
 		var wg sync.WaitGroup
 		wg.Go(func() { f.call("n3", key, "sleep", 500) })
-		time.Sleep(100 * time.Millisecond)
+		elapse(100 * time.Millisecond)
 		// n2 and n1 still reach each other through the indirect probes of n3.
 		f.Network().Change("n1", "n2", func(x *transporttest.Faults) { x.Hold = true })
 		wg.Go(func() { f.drain("n2") })
-		time.Sleep(2 * time.Second)
+		elapse(2 * time.Second)
 		f.want("n3", key, "inc", 2)
-		time.Sleep(6 * time.Second)
+		elapse(6 * time.Second)
 		if s := f.host("n2").Stats(); s.Moving == 0 {
 			t.Errorf("no batch is open: %+v", s)
 		}
@@ -221,7 +221,7 @@ func TestPartitionRunsAKeyTwiceAndMergeDecides(t *testing.T) {
 		{"nil keeps here", nil, 2, 0},
 		{"panic", func(here *tally, _ tally) { here.N = 0; panic("on purpose") }, 2, 1},
 		{"too large", func(here *tally, _ tally) { here.Pad = make([]byte, 1<<20) }, 2, 1},
-		{"stuck", func(here *tally, _ tally) { here.N = 0; time.Sleep(10 * time.Second) }, 2, 1},
+		{"stuck", func(here *tally, _ tally) { here.N = 0; elapse(10 * time.Second) }, 2, 1},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -234,7 +234,7 @@ func TestPartitionRunsAKeyTwiceAndMergeDecides(t *testing.T) {
 				f.want("n2", key, "inc", 2)
 				f.Heal()
 				f.WaitAgree()
-				time.Sleep(15 * time.Second)
+				elapse(15 * time.Second)
 				f.want("n1", key, "read", tt.want)
 				f.wantStats("n2", entity.Stats{Active: 1, MovedIn: 1, Merged: 1, Discarded: tt.discarded})
 			})
@@ -300,9 +300,9 @@ func TestPinnedKeyRunsOnOneHostWithoutCalls(t *testing.T) {
 	withFixture(t, 3, entity.Kind[tally]{Init: init, Pinned: []string{"pin"}, Idle: time.Second}, func(t *testing.T, f *fixture) {
 		ticksOnce := func(after string) {
 			t.Helper()
-			time.Sleep(2500 * time.Millisecond)
+			elapse(2500 * time.Millisecond)
 			before := ticks.Load()
-			if time.Sleep(10 * time.Second); ticks.Load()-before < 9 || ticks.Load()-before > 11 {
+			if elapse(10 * time.Second); ticks.Load()-before < 9 || ticks.Load()-before > 11 {
 				t.Errorf("%d ticks in 10 s after %s, want 10", ticks.Load()-before, after)
 			}
 		}

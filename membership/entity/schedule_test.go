@@ -131,7 +131,7 @@ func (s *schedule) run() {
 		s.stallLink()
 		s.stallLink()
 		s.change()
-		time.Sleep(s.upTo(s.pace))
+		elapse(s.upTo(s.pace))
 		s.restartClosed()
 	}
 	s.finishChanges()
@@ -240,7 +240,7 @@ func (s *schedule) start(c *membership.Cluster, name string) *scheduleNode {
 	kind, seed := s.kind, s.rand.Uint64()
 	kind.Init = func(_ context.Context, e *entity.Entity[scheduleCounter]) error {
 		entity.Update(e, "add", func(_ context.Context, st *scheduleCounter, work time.Duration) (scheduleCounter, error) {
-			time.Sleep(work)
+			elapse(work)
 			*st = scheduleCounter{N: st.N + 1, Host: c.ID(), Moved: st.N > 0 && st.Host != c.ID()}
 			return *st, nil
 		})
@@ -301,7 +301,7 @@ func (s *schedule) stallLink() {
 		s.logf("%s-%s: stall for %v", a, b, d)
 		network.Hold(a, b)
 		s.changes.Go(func() {
-			time.Sleep(d)
+			elapse(d)
 			network.Heal(a, b)
 		})
 	}
@@ -321,7 +321,7 @@ func (s *schedule) load(client *entity.Client, callers int, seed uint64) (stop f
 					work *= time.Duration(r.IntN(400))
 				}
 				s.call(client, fmt.Sprint("k", r.IntN(scheduleKeys+n/4)), work)
-				time.Sleep(time.Duration(r.IntN(60)) * time.Millisecond)
+				elapse(time.Duration(r.IntN(60)) * time.Millisecond)
 			}
 		})
 	}
