@@ -72,6 +72,7 @@ func main() {
 	if err := run(config, addrs[0], addrs[1:]); err != nil {
 		log.Fatal(err)
 	}
+	log.Printf("process %s has stopped", config.ID)
 }
 
 // run serves HTTP on addr until a signal arrives, and starts a process for each of others.
@@ -104,7 +105,6 @@ func run(config membership.Config, addr string, others []string) error {
 	go server.Serve(listener)
 	log.Printf("process %s serves http://%s", node.ID(), listener.Addr())
 	<-signaled.Done()
-	defer log.Printf("process %s has stopped", node.ID())
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	if err := errors.Join(server.Shutdown(ctx), host.Drain(ctx)); !errors.Is(err, entity.ErrNoHost) {
