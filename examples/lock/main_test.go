@@ -173,6 +173,9 @@ func TestInvalidSemaphoreIsRefused(t *testing.T) {
 				t.Errorf("%s with %d slots and a TTL of %v: %v, want %v", s.name, s.slots, s.ttl, err, errInvalid)
 			}
 		}
+		if _, err := tryAcquire(t, semaphore{c, "", 1, time.Hour}); !errors.Is(err, entity.ErrKey) || errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("an empty name: %v, want %v without retries", err, entity.ErrKey)
+		}
 	})
 }
 

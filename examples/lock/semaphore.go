@@ -25,6 +25,9 @@ var (
 	errInvalid = &transport.RemoteError{Code: "semaphore-invalid", Text: "invalid number of slots or TTL"}
 )
 
+// permanent lists the errors that another attempt cannot fix.
+var permanent = []error{errExpired, errInvalid, entity.ErrKey, entity.ErrNoStore, transport.ErrClosed}
+
 // A lease is the right to use one slot of a semaphore until it expires.
 type lease struct {
 	Slot    int       `cbor:"slot"`
@@ -140,7 +143,7 @@ func (s semaphore) release(ctx context.Context, l lease) error {
 func (s semaphore) call(ctx context.Context, event, holder string) (lease, error) {
 	for {
 		l, err := entity.Call[lease](ctx, s.client, s.name, event, request{holder, s.slots, s.ttl})
-		if err == nil || errors.Is(err, errExpired) || errors.Is(err, errInvalid) {
+		if err == nil || slices.ContainsFunc(permanent, func(p error) bool { return errors.Is(err, p) }) {
 			return l, err
 		}
 		select {
