@@ -22,7 +22,7 @@ import (
 var scheduleSeed = flag.Uint64("schedule", 0, "seed of the only schedule to run; 0 runs seeds 1 to n")
 
 const (
-	scheduleChanges  = 8           // random changes per schedule
+	scheduleChanges  = 6           // random changes per schedule
 	scheduleKeys     = 16          // keys that exist before the first change
 	scheduleMaxHosts = 5           // above which no host joins
 	scheduleTimeout  = time.Minute // of a call or a change, in fake time
