@@ -8,10 +8,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/plan"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/report"
+	"github.com/clusterluck/clusterluck/internal/escape"
 )
 
 // keyWidth is the widest that a key is shown in a table.
@@ -25,25 +25,8 @@ type printer struct {
 
 func (p *printer) line(format string, args ...any) {
 	if p.err == nil {
-		_, p.err = fmt.Fprintln(p.w, safe(strings.TrimRight(fmt.Sprintf(format, args...), " ")))
+		_, p.err = fmt.Fprintln(p.w, escape.Lines(strings.TrimRight(fmt.Sprintf(format, args...), " ")))
 	}
-}
-
-// safe escapes what would steer a terminal, line ends excepted.
-func safe(s string) string {
-	if printable(s) {
-		return s
-	}
-	var b strings.Builder
-	for _, r := range s {
-		if r == '\n' || (strconv.IsPrint(r) && r != utf8.RuneError) {
-			b.WriteRune(r)
-			continue
-		}
-		quoted := strconv.QuoteRune(r)
-		b.WriteString(quoted[1 : len(quoted)-1])
-	}
-	return b.String()
 }
 
 // table writes rows under aligned columns; align has an l or an r for each. An
@@ -51,7 +34,7 @@ func safe(s string) string {
 func (p *printer) table(rows [][]string, align string) {
 	for _, row := range rows {
 		for i, cell := range row {
-			if cell != "" && !printable(cell) {
+			if !escape.Printable(cell) {
 				row[i] = strconv.Quote(cell)
 			}
 		}
@@ -95,22 +78,13 @@ func plural(n int, noun string) string {
 
 // keyText shortens a key and makes it safe for a terminal.
 func keyText(key string) string {
-	if !printable(key) {
+	if key == "" || !escape.Printable(key) {
 		key = strconv.Quote(key)
 	}
 	if runes := []rune(key); len(runes) > keyWidth {
 		return string(runes[:keyWidth-3]) + "..."
 	}
 	return key
-}
-
-func printable(s string) bool {
-	for _, r := range s {
-		if !strconv.IsPrint(r) || r == utf8.RuneError {
-			return false
-		}
-	}
-	return s != ""
 }
 
 // describeKeys says what the keys are; seed is nil unless they depend on it.

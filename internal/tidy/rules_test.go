@@ -96,6 +96,7 @@ var packageRules = []packageRule{
 	{dir: "vectorclock/vectorclocktest", may: []string{"vectorclock"}, external: []string{}},
 	{dir: "internal/tidy", external: []string{}},
 	{dir: "internal/buildinfo", external: []string{}},
+	{dir: "internal/escape", external: []string{}},
 	{dir: "internal/fsync", external: []string{}},
 	{dir: "internal/testenv", external: []string{}},
 
@@ -142,9 +143,9 @@ var packageRules = []packageRule{
 		testMay: []string{"membership/clustertest", "membership/entity"},
 	},
 
-	{dir: "cmd/ringbench", may: []string{"cmd/ringbench/...", "internal/buildinfo", "internal/fsync", "hashring", "vectorclock"}},
+	{dir: "cmd/ringbench", may: []string{"cmd/ringbench/...", "internal/buildinfo", "internal/escape", "internal/fsync", "hashring", "vectorclock"}},
 	{
-		dir: "cmd/clusterluck", may: []string{"cmd/clusterluck/...", "internal/buildinfo", "internal/fsync", "membership", "membership/clusterhttp", "membership/entity", "observe", "transport", "transport/genserver", "transport/wire", "hashring", "vectorclock"},
+		dir: "cmd/clusterluck", may: []string{"cmd/clusterluck/...", "internal/buildinfo", "internal/escape", "internal/fsync", "membership", "membership/clusterhttp", "membership/entity", "observe", "transport", "transport/genserver", "transport/wire", "hashring", "vectorclock"},
 		testMay: []string{"transport/transporttest"},
 	},
 	{dir: "fuzz", may: everyExported("fuzz/...")},
