@@ -49,7 +49,7 @@ func newClockCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "clock",
 		Short:   "benchmark vector clocks",
-		Long:    clockLong + cli.ExitCodes,
+		Long:    clockLong,
 		Example: clockExample,
 		Args:    cobra.NoArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return e.clock(cmd.Context(), c) },

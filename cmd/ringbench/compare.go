@@ -54,7 +54,7 @@ func newCompareCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "compare OLD NEW",
 		Short:   "compare two results and report significant differences",
-		Long:    compareLong + cli.ExitCodes,
+		Long:    compareLong,
 		Example: compareExample,
 		Args:    cobra.ExactArgs(2),
 		RunE:    func(_ *cobra.Command, args []string) error { return e.compare(c, args[0], args[1]) },

@@ -37,8 +37,15 @@ func TestHelpShowsExamplesThatRun(t *testing.T) {
 	sh := &shell{exits: exitsOf(), measured: make(map[string]bool)}
 	for _, command := range []string{"", "run", "clock", "compare", "tune", "plan", "replay", "gen", "report", "verify", "list"} {
 		help, _ := expect(t, 0, strings.TrimSpace(command+" --help"))
-		if !strings.Contains(help, "Exit codes:") {
-			t.Errorf("%s --help lacks the exit codes", command)
+		parts := strings.Split(help, "\n\n")
+		if !strings.HasPrefix(parts[1], "Examples:\n") {
+			t.Errorf("%s --help does not start with the purpose and examples", command)
+		}
+		if !strings.Contains(strings.ToLower(parts[len(parts)-1]), "exit codes") {
+			t.Errorf("%s --help does not end with the exit codes", command)
+		}
+		if listed := strings.Contains(help, "Exit codes:"); listed != (command == "") {
+			t.Errorf("%s --help lists the exit codes: %v", command, listed)
 		}
 		_, examples, _ := strings.Cut(help, "Examples:\n")
 		examples, _, _ = strings.Cut(examples, "\n\n")

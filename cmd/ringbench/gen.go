@@ -59,7 +59,7 @@ func newGenCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "gen --keys SPEC",
 		Short:   "generate or extract keys, one per line",
-		Long:    genLong + cli.ExitCodes,
+		Long:    genLong,
 		Example: genExample,
 		Args:    cobra.NoArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return e.gen(cmd.Context(), g) },

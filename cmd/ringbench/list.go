@@ -26,7 +26,7 @@ func newListCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:       "list [algorithms|keys|metrics]",
 		Short:     "list the algorithms, key sources and metrics",
-		Long:      listLong + cli.ExitCodes,
+		Long:      listLong,
 		Example:   listExample,
 		Args:      cobra.MatchAll(cobra.MaximumNArgs(1), cobra.OnlyValidArgs),
 		ValidArgs: []string{"algorithms", "keys", "metrics"},

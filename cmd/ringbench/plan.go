@@ -50,7 +50,7 @@ func newPlanCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "plan --from FILE --to FILE",
 		Short:   "show which keys move when the topology changes",
-		Long:    planLong + cli.ExitCodes,
+		Long:    planLong,
 		Example: planExample,
 		Args:    cobra.NoArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return e.plan(cmd, p) },

@@ -67,7 +67,7 @@ func newReplayCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "replay --trace KEYS --topology FILE",
 		Short:   "replay a trace of keys and show each node's load over time",
-		Long:    replayLong + cli.ExitCodes,
+		Long:    replayLong,
 		Example: replayExample,
 		Args:    cobra.NoArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return e.replay(cmd, r) },

@@ -38,7 +38,7 @@ func newReportCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "report RESULT...",
 		Short:   "convert results to HTML, Markdown, CSV, benchstat input or a plot",
-		Long:    reportLong + cli.ExitCodes,
+		Long:    reportLong,
 		Example: reportExample,
 		Args:    cobra.MinimumNArgs(1),
 		RunE:    func(_ *cobra.Command, args []string) error { return e.report(r, args) },

@@ -111,17 +111,7 @@ func (e *env) progress(what string, total int64) *cli.Progress {
 
 const rootLong = `ringbench benchmarks consistent hashing algorithms on your own keys. Use it to choose
 an algorithm and a number of points (virtual nodes), and to predict which keys a
-topology change will move. It also benchmarks vector clocks.
-
-Flags can also be set in the environment or in a JSON config file, for one command or
-for all. In order of precedence: the command line, RINGBENCH_<COMMAND>_<FLAG> (with
-"_" for "-"), the command's section of the file, RINGBENCH_<FLAG>, and the top level
-of the file, as in {"seed": 7, "run": {"nodes": [10]}}. A command ignores a global
-value that is invalid for it. Output files, verify --count, and clock's --only and
---budget can be set only per command. The config file is --config, RINGBENCH_CONFIG,
-or ringbench/config.json in the user's config directory.
-
-`
+topology change will move. It also benchmarks vector clocks.`
 
 const rootExample = `  ringbench run
   ringbench run --algo ring,jump,maglev --nodes 10,100 --keys zipf:n=1e5,s=0.99
@@ -133,7 +123,7 @@ func newRoot(e *env) *cobra.Command {
 	root := &cobra.Command{
 		Use:               "ringbench",
 		Short:             "benchmark consistent hashing algorithms and vector clocks",
-		Long:              rootLong + cli.ExitCodes,
+		Long:              rootLong,
 		Example:           rootExample,
 		Version:           buildinfo.String(),
 		SilenceErrors:     true,
@@ -143,6 +133,7 @@ func newRoot(e *env) *cobra.Command {
 		Args:              cobra.NoArgs,
 	}
 	root.SetVersionTemplate("ringbench {{.Version}}\n")
+	root.SetHelpFunc(help)
 	root.SetFlagErrorFunc(flagError)
 	flags := root.PersistentFlags()
 	flags.StringVar(&e.color, "color", "auto", "when to use color and show progress: auto, always or never")

@@ -59,7 +59,7 @@ func newRunCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "run",
 		Short:   "benchmark placement algorithms on your keys",
-		Long:    runLong + cli.ExitCodes,
+		Long:    runLong,
 		Example: runExample,
 		Args:    cobra.NoArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return e.runBenchmarks(cmd.Context(), r) },

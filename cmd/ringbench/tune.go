@@ -59,7 +59,7 @@ func newTuneCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "tune --nodes N --peak P",
 		Short:   "find the cheapest ring that meets a load balance target",
-		Long:    tuneLong + cli.ExitCodes,
+		Long:    tuneLong,
 		Example: tuneExample,
 		Args:    cobra.NoArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return e.tune(cmd.Context(), t) },

@@ -42,7 +42,7 @@ func newVerifyCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "verify GOLDEN | verify --write GOLDEN --keys SPEC --topology FILE",
 		Short:   "check that keys keep their owners across versions and machines",
-		Long:    verifyLong + cli.ExitCodes,
+		Long:    verifyLong,
 		Example: verifyExample,
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
