@@ -99,6 +99,7 @@ var packageRules = []packageRule{
 	{dir: "internal/escape", external: []string{}},
 	{dir: "internal/fsync", external: []string{}},
 	{dir: "internal/testenv", external: []string{}},
+	{dir: "internal/textfile", external: []string{}},
 
 	{dir: "transport", may: []string{"transport/wire", "transport/internal/session"}, testMay: []string{"transport/transporttest"}},
 	{dir: "transport/wire", external: []string{"github.com/fxamacker/cbor/v2"}, deny: []string{"net/...", "os/...", "log/..."}, noClock: true},

@@ -1,0 +1,140 @@
+package textfile_test
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/iotest"
+	"unicode/utf16"
+	"unicode/utf8"
+
+	"github.com/clusterluck/clusterluck/internal/textfile"
+)
+
+func encode(order binary.AppendByteOrder, text string) (data []byte) {
+	for _, unit := range utf16.Encode([]rune(text)) {
+		data = order.AppendUint16(data, unit)
+	}
+	return data
+}
+
+// FuzzReader checks that every supported encoding of a text decodes to that
+// text, however it is split into reads, and that all three line ends are equal.
+func FuzzReader(f *testing.F) {
+	for _, seed := range []string{"", "a\n", "a\r\nb\r\rc\n\n", "\u00e9\U0001f600\ufffd\r", "\xff\xfea", "a\x00b\x00", "\xfe\xff\xd8\x00\x00a"} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		if _, err := textfile.Decode([]byte(text)); err != nil && !errors.Is(err, textfile.ErrEncoding) {
+			t.Fatalf("Decode(%q): %v, want ErrEncoding", text, err)
+		}
+		if !utf8.ValidString(text) || strings.HasPrefix(text, "\x00") {
+			return // a BOM and a NUL in UTF-16 are the BOM of UTF-32
+		}
+		want := strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text), "\n")
+		if want[len(want)-1] == "" {
+			want = want[:len(want)-1]
+		}
+		marked := "\ufeff" + text
+		for _, data := range [][]byte{[]byte(marked), encode(binary.LittleEndian, marked), encode(binary.BigEndian, marked)} {
+			if got, err := textfile.Read(bytes.NewReader(data), int64(len(data))); string(got) != text || err != nil {
+				t.Fatalf("Read(%q) = %q, %v, want %q", data, got, err, text)
+			}
+			lines := bufio.NewScanner(textfile.NewReader(iotest.OneByteReader(bytes.NewReader(data))))
+			lines.Buffer(nil, len(text)+2)
+			lines.Split(textfile.ScanLines)
+			var got []string
+			for lines.Scan() {
+				got = append(got, lines.Text())
+			}
+			if !slices.Equal(got, want) || lines.Err() != nil {
+				t.Fatalf("lines of %q = %q, %v, want %q", data, got, lines.Err(), want)
+			}
+		}
+	})
+}
+
+func TestReadNamesUnsupportedEncodings(t *testing.T) {
+	for data, want := range map[string]string{
+		"\xff\xfe\x00\x00a\x00\x00\x00": "UTF-32",
+		"\x00\x00\xfe\xff":              "UTF-32",
+		"a\x00\x00\x00":                 "UTF-32",
+		"a\x00\n\x00":                   "without a byte order mark",
+		"\x00{\x00}":                    "without a byte order mark",
+		"\xff\xfea\x00b":                "truncated UTF-16 character at byte 4",
+		"\xfe\xff\xd8\x00\x00a":         "invalid UTF-16 at byte 2",
+	} {
+		if _, err := textfile.Read(strings.NewReader(data), 99); !errors.Is(err, textfile.ErrEncoding) || !strings.Contains(err.Error(), want) {
+			t.Errorf("Read(%q): %v, want %q", data, err, want)
+		}
+	}
+}
+
+func TestReaderDoesNotWaitBeyondALine(t *testing.T) {
+	r := textfile.NewReader(io.MultiReader(strings.NewReader("a\n"), readFunc(func([]byte) (int, error) {
+		t.Error("read beyond the first line")
+		return 0, io.EOF
+	})))
+	if line, err := bufio.NewReader(r).ReadString('\n'); line != "a\n" || err != nil {
+		t.Errorf("got %q, %v, want the line", line, err)
+	}
+}
+
+type readFunc func([]byte) (int, error)
+
+func (f readFunc) Read(p []byte) (int, error) { return f(p) }
+
+func TestLimit(t *testing.T) {
+	endless := readFunc(func(p []byte) (int, error) { return len(p), nil })
+	if _, err := textfile.Read(endless, 1<<20); err == nil || err.Error() != "size exceeds the limit of 1 MiB" {
+		t.Errorf("endless input: %v, want the limit", err)
+	}
+	path, text := filepath.Join(t.TempDir(), "file"), strings.Repeat("abc", 9000)
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := textfile.Read(iotest.DataErrReader(strings.NewReader(text)), 27000); string(got) != text {
+		t.Errorf("stream at the limit: %d bytes, %v", len(got), err)
+	}
+	if got, err := textfile.ReadFile(path, 27000); string(got) != text {
+		t.Errorf("file at the limit: %d bytes, %v", len(got), err)
+	}
+	if _, err := textfile.ReadFile(path, 26999); !errors.As(err, new(*textfile.LimitError)) || !strings.Contains(err.Error(), path) {
+		t.Errorf("file above the limit: %v, want a LimitError with the path", err)
+	}
+}
+
+func TestJSONError(t *testing.T) {
+	for text, want := range map[string]string{
+		"{\n \"a\": 1,\n}":        "line 3, column 1: ",
+		"{\r\n\"\u00e9\": 1,\r }": "line 3, column 2: ",
+		"{\"\u00e9\": x}":         "line 1, column 7: ",
+		"{\n\"a\": 1":             "line 2, column 7: ",
+		"{\n\"a\": \"\"}":         "line 2, column 7: ",
+		"":                        "line 1, column 1: ",
+	} {
+		var v map[string]int
+		for _, err := range []error{json.Unmarshal([]byte(text), &v), json.NewDecoder(strings.NewReader(text)).Decode(&v)} {
+			if got := textfile.JSONError([]byte(text), err); !errors.Is(got, err) || !strings.HasPrefix(got.Error(), want) {
+				t.Errorf("%q: %v, want %q", text, got, want)
+			}
+		}
+	}
+}
+
+func TestExcerpt(t *testing.T) {
+	long := strings.Repeat("\u00e9", 60)
+	for s, want := range map[string]string{"a\x1b": `"a\x1b"`, long: `"` + long + `"`, long + "x": `"` + long + `"...`} {
+		if got := textfile.Excerpt(s); got != want {
+			t.Errorf("Excerpt(%q) = %s, want %s", s, got, want)
+		}
+	}
+}
