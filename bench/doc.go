@@ -6,7 +6,7 @@
 // need two processes start a second copy of the same program. The build tag apart
 // selects the systems that cannot be linked with the others; see package system.
 //
-// The measurements and their goals are in internal/ring, clock, transport and
+// The measurements and their goals are in internal/ring, clock, transport, entity and
 // membership. To add a library, write an adapter and list it in All: in internal/peer
 // for rings, or in internal/system for messaging. Clusters are compared only with
 // memberlist, which internal/member runs.

@@ -32,6 +32,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/bench/internal/clock"
 	"github.com/clusterluck/clusterluck/bench/internal/crowd"
+	"github.com/clusterluck/clusterluck/bench/internal/entity"
 	"github.com/clusterluck/clusterluck/bench/internal/flood"
 	"github.com/clusterluck/clusterluck/bench/internal/membership"
 	"github.com/clusterluck/clusterluck/bench/internal/pair"
@@ -80,6 +81,7 @@ func groups() []report.Group {
 		clock.Group(),
 		transport.Group(),
 		membership.Group(),
+		entity.Group(),
 	}
 }
 

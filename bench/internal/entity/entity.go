@@ -1,0 +1,72 @@
+// Package entity measures package entity: calls, dormant states, draining and settling.
+//
+// All nodes run in this process, and are connected by TCP on loopback.
+package entity
+
+import (
+	"time"
+
+	"github.com/clusterluck/clusterluck/bench/internal/measure"
+	"github.com/clusterluck/clusterluck/bench/internal/report"
+)
+
+// Group returns the measurements of entities.
+func Group() report.Group {
+	return report.Group{Name: "entity", Works: works, Caveats: caveats}
+}
+
+const caveats = `Caveats:
+
+- All nodes run in one process on a shared virtual machine, and are connected by TCP on loopback. CPU time is the total of all nodes.
+- Ratios are medians over rounds in which the contenders ran in turn. The garbage collector runs as usual.
+- Calls echo 64 bytes, and all handlers except Read increment a counter. Calls are made one at a time, to 256 active entities,
+  servers or virtual actors in turn. "Floor" is a plain genserver.Call, or the stream for a drain.
+- Proto.Actor runs without TLS, with its distributed-hash identity lookup and an in-memory cluster provider. clusterluck always encrypts.
+- Memory is the growth of the live heap. It includes the key, of 12 bytes.
+- A drain moves every state to one other host. The stream sends as many bytes over the same connection, and its receiver discards them.
+- Settling is timed from the start of a host, or from the drain of a leaving one, until every host that gained keys has created an
+  entity in a gained range. The hosts hold almost no states, and only the connections that gossip keeps are open at the start.
+  Calls are those between nodes, without gossip. Bytes include gossip and handshakes, but not TCP and IP headers.
+`
+
+// stepTimeout bounds every step, so that a malfunction ends the run.
+const stepTimeout = 10 * time.Minute
+
+func works(env report.Env) []report.Work {
+	dormantKeys, drainKeys, sizes := 1_000_000, 100_000, []int{8, 32, 128}
+	if env.Quick {
+		env.Count = 1
+		dormantKeys, drainKeys, sizes = 10_000, 5_000, []int{8}
+	}
+	all := []report.Work{callWork(env, 1.2), memoryWork(dormantKeys, 200), drainWork(env, drainKeys, 3)}
+	for _, n := range sizes {
+		all = append(all, settleWork(env, n))
+	}
+	return all
+}
+
+// timings holds a contender's wall time and CPU time in nanoseconds, one sample per round.
+type timings struct{ wall, cpu measure.Series }
+
+func newTimings(name string) *timings {
+	return &timings{measure.Series{Name: name}, measure.Series{Name: name}}
+}
+
+// sample runs f, which performs n operations, and records the times of one operation.
+func (t *timings) sample(n int, f func() error) error {
+	start, cpu := time.Now(), measure.Process.Now()
+	err := f()
+	t.cpu.Samples = append(t.cpu.Samples, float64(measure.Process.Now()-cpu)/float64(n))
+	t.wall.Samples = append(t.wall.Samples, float64(time.Since(start))/float64(n))
+	return err
+}
+
+// ratioRow returns a row in which ours may take at most limit times as long as base.
+func ratioRow(work, unit string, limit float64, ours, base measure.Series) report.Row {
+	r := report.NewRow(work, unit)
+	r.Add("ours", "", ours)
+	r.Add("floor", "", base)
+	r.SetFloor(base)
+	r.AtMost(limit, base.Name, ours, base)
+	return r
+}

@@ -1,0 +1,160 @@
+package entity
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/clusterluck/clusterluck/bench/internal/measure"
+	"github.com/clusterluck/clusterluck/bench/internal/report"
+	"github.com/clusterluck/clusterluck/membership/entity"
+)
+
+// settleWork measures the cost of settling when the last of size hosts joins, and when it
+// leaves. The process needs about size*size file descriptors.
+func settleWork(env report.Env, size int) report.Work {
+	name := fmt.Sprintf("settle, %d members", size)
+	run := func() ([]report.Row, error) {
+		c := newCluster()
+		defer c.close()
+		c.meter = new(meter)
+		var ids []string
+		for i := range size - 1 {
+			ids = append(ids, fmt.Sprintf("n%03d", i))
+		}
+		if err := c.startHosts(newKind(), ids...); err != nil {
+			return nil, err
+		}
+		if err := each(c.nodes, func(n *node) error { return c.create(n, n.ownedKeys(1)[0]) }); err != nil {
+			return nil, err
+		}
+		join, leave := newCosts(), newCosts()
+		for round := range min(env.Count, 3) {
+			if err := c.settleRound(fmt.Sprint("extra", round), join, leave); err != nil {
+				return nil, err
+			}
+		}
+		return slices.Concat(join.rows(fmt.Sprintf("settle after a join, %d members", size)),
+			leave.rows(fmt.Sprintf("settle after a leave, %d members", size))), nil
+	}
+	return report.Work{Name: name, Run: run}
+}
+
+// settleRound adds a host and removes it again.
+func (c *cluster) settleRound(id string, join, leave *costs) error {
+	stay := slices.Clone(c.nodes)
+	before := stay[0].Ring()
+	extra, err := c.join(id)
+	if err != nil {
+		return err
+	}
+	// Choose a new key in a range that extra gains, and one for each host that gains from extra.
+	ring, gained := extra.Ring(), make(map[string]string)
+	var first string
+	for i := range 1000 * len(stay) {
+		key := fmt.Sprint(id, ":", i)
+		if owner, _ := ring.Owner(key); owner == id && first == "" {
+			first = key
+		} else if owner == id {
+			next, _ := before.Owner(key)
+			gained[next] = key
+		}
+	}
+	err = c.sample(join, func() (err error) {
+		if extra.host, err = entity.Start(c.ctx, extra.Cluster, newKind()); err != nil {
+			return err
+		}
+		return c.create(extra, first)
+	})
+	if err != nil {
+		return err
+	}
+	err = c.sample(leave, func() error {
+		if err := extra.host.Drain(c.ctx); err != nil {
+			return err
+		}
+		if _, err := extra.Leave(c.ctx); err != nil {
+			return err
+		}
+		return each(stay, func(n *node) error {
+			if key, ok := gained[n.ID()]; ok {
+				return c.create(n, key)
+			}
+			return nil
+		})
+	})
+	c.nodes = stay
+	return errors.Join(err, extra.Close())
+}
+
+// create calls a new key from n, which succeeds once the key's owner has settled its range.
+func (c *cluster) create(n *node, key string) error { return c.fill(n, []string{key}, 0, 1) }
+
+// costs holds the samples of one kind of change.
+type costs struct {
+	*timings
+	calls, kilobytes, links measure.Series
+}
+
+func newCosts() *costs { return &costs{timings: newTimings("entity")} }
+
+// sample measures change, starting from an idle cluster. The counts include the traffic that
+// follows the change until the cluster is idle again.
+func (c *cluster) sample(into *costs, change func() error) error {
+	c.quiesce()
+	if err := c.closeSpareLinks(); err != nil {
+		return err
+	}
+	calls, bytes, dials := c.meter.calls.Load(), c.meter.bytes.Load(), c.meter.dials.Load()
+	if err := into.sample(1, change); err != nil {
+		return err
+	}
+	c.quiesce()
+	into.calls.Samples = append(into.calls.Samples, float64(c.meter.calls.Load()-calls))
+	into.kilobytes.Samples = append(into.kilobytes.Samples, float64(c.meter.bytes.Load()-bytes)/1000)
+	into.links.Samples = append(into.links.Samples, float64(c.meter.dials.Load()-dials))
+	return nil
+}
+
+// quiesce waits for half a second without calls.
+func (c *cluster) quiesce() {
+	for last := int64(-1); last != c.meter.calls.Load() && c.ctx.Err() == nil; {
+		last = c.meter.calls.Load()
+		time.Sleep(500 * time.Millisecond)
+	}
+}
+
+// closeSpareLinks closes the connections that gossip does not keep, as their idle timeout
+// would after 30 seconds.
+func (c *cluster) closeSpareLinks() error {
+	for i, a := range c.nodes {
+		for _, b := range c.nodes[:i] {
+			ab, _ := a.Kernel().Peer(b.ID())
+			ba, _ := b.Kernel().Peer(a.ID())
+			if !ab.Connected || ab.Kept || ba.Kept {
+				continue
+			}
+			a.Kernel().Drop(b.ID(), false)
+			if err := a.Kernel().Know(b.ID(), b.Addr()); err != nil {
+				return err
+			}
+		}
+	}
+	c.quiesce()
+	return nil
+}
+
+func (c *costs) rows(work string) []report.Row {
+	row := func(what, unit string, s measure.Series) report.Row {
+		r := report.NewRow(work+": "+what, unit)
+		s.Name = "entity"
+		r.SetOurs(s)
+		r.Add("ours", "", s)
+		return r
+	}
+	return []report.Row{
+		row("time", "ms", c.wall), row("CPU", "ms", c.cpu),
+		row("calls", "", c.calls), row("traffic", "kB", c.kilobytes), row("connections opened", "", c.links),
+	}
+}
