@@ -66,7 +66,7 @@ func (c *cluster) close() {
 	c.cancel()
 }
 
-// join starts a node that hosts nothing, and waits until it is a member.
+// join starts a node that hosts nothing. It joins the cluster in the background.
 func (c *cluster) join(id string) (*node, error) {
 	config := membership.Config{ID: id, Addr: "127.0.0.1:0", Cookie: c.cookie}
 	if len(c.nodes) > 0 {
@@ -82,7 +82,7 @@ func (c *cluster) join(id string) (*node, error) {
 	}
 	n := &node{Cluster: m, client: entity.NewClient(c.ctx, m, kindName)}
 	c.nodes = append(c.nodes, n)
-	return n, m.WaitConverged(c.ctx)
+	return n, nil
 }
 
 // startHosts adds a member for each ID, and then makes all of them hosts of k.
@@ -92,9 +92,23 @@ func (c *cluster) startHosts(k entity.Kind[state], ids ...string) error {
 			return err
 		}
 	}
+	if err := c.converge(); err != nil {
+		return err
+	}
 	return each(c.nodes[len(c.nodes)-len(ids):], func(n *node) (err error) {
 		n.host, err = entity.Start(c.ctx, n.Cluster, k)
 		return err
+	})
+}
+
+// converge waits until every node knows all the others.
+func (c *cluster) converge() error {
+	return c.await("all nodes to join", func() bool {
+		return !slices.ContainsFunc(c.nodes, func(n *node) bool {
+			return n.Ring().Len() != len(c.nodes) || slices.ContainsFunc(n.Members(), func(m membership.Member) bool {
+				return m.Status != membership.StatusAlive
+			})
+		})
 	})
 }
 

@@ -37,7 +37,8 @@ func drainWork(env report.Env, count int, limit float64) report.Work {
 		var rows []report.Row
 		for _, active := range []int{0, count / 10} {
 			drain, stream := newTimings("entity"), newTimings("stream")
-			for range env.Count {
+			for round := range min(env.Count, 3) {
+				env.Logf("  %d active, round %d", active, round+1)
 				if err := c.drainRound(keys, active, drain, stream); err != nil {
 					return nil, err
 				}

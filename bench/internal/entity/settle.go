@@ -31,6 +31,7 @@ func settleWork(env report.Env, size int) report.Work {
 		}
 		join, leave := newCosts(), newCosts()
 		for round := range min(env.Count, 3) {
+			env.Logf("  round %d, after %d calls", round+1, c.meter.calls.Load())
 			if err := c.settleRound(fmt.Sprint("extra", round), join, leave); err != nil {
 				return nil, err
 			}
@@ -44,8 +45,14 @@ func settleWork(env report.Env, size int) report.Work {
 // settleRound adds a host and removes it again.
 func (c *cluster) settleRound(id string, join, leave *costs) error {
 	stay := slices.Clone(c.nodes)
+	if err := c.converge(); err != nil {
+		return err
+	}
 	before := stay[0].Ring()
 	extra, err := c.join(id)
+	if err == nil {
+		err = c.converge()
+	}
 	if err != nil {
 		return err
 	}
