@@ -13,8 +13,9 @@ import (
 )
 
 const (
-	// batchBytes limits the entries of a batch, except that one entry always fits.
-	batchBytes = MaxStateSize
+	// batchBytes limits the entries of a batch, except that one entry always fits. The
+	// transport receives a body of up to 256 KiB without growing its buffer or waiting for credit.
+	batchBytes = 255 << 10
 
 	// receiptTTL is how long a receiver remembers a sender that is silent. A sender repeats
 	// an open batch far more often, or declares the receiver down.
