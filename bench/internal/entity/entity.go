@@ -30,7 +30,7 @@ const caveats = `Caveats:
 `
 
 // stepTimeout bounds every step, so that a malfunction ends the run.
-const stepTimeout = 10 * time.Minute
+const stepTimeout = 5 * time.Minute
 
 func works(env report.Env) []report.Work {
 	dormantKeys, drainKeys, sizes := 1_000_000, 100_000, []int{8, 32, 128}

@@ -23,15 +23,21 @@ func settleWork(env report.Env, size int) report.Work {
 		for i := range size - 1 {
 			ids = append(ids, fmt.Sprintf("n%03d", i))
 		}
-		if err := c.startHosts(newKind(), ids...); err != nil {
-			return nil, err
-		}
-		if err := each(c.nodes, func(n *node) error { return c.create(n, n.ownedKeys(1)[0]) }); err != nil {
-			return nil, err
+		// Every change of view restarts the surveys of all unsettled hosts, so starting
+		// them all at once would take far longer on a few cores.
+		for wave := range slices.Chunk(ids, 8) {
+			if err := c.startHosts(newKind(), wave...); err != nil {
+				return nil, err
+			}
+			added := c.nodes[len(c.nodes)-len(wave):]
+			if err := each(added, func(n *node) error { return c.create(n, n.ID()) }); err != nil {
+				return nil, err
+			}
+			env.Logf("  %d hosts", len(c.nodes))
 		}
 		join, leave := newCosts(), newCosts()
 		for round := range min(env.Count, 3) {
-			env.Logf("  round %d, after %d calls", round+1, c.meter.calls.Load())
+			env.Logf("  round %d", round+1)
 			if err := c.settleRound(fmt.Sprint("extra", round), join, leave); err != nil {
 				return nil, err
 			}
