@@ -22,9 +22,11 @@ import (
 const maxUnsettledRings = 32
 
 // A host lists up to maxBusy keys in status.Busy, once they have been stopping for busyAfter.
+// While only such keys are unsettled, their owner asks again at least every busyPollMax.
 const (
-	maxBusy   = 1024
-	busyAfter = 100 * time.Millisecond
+	maxBusy     = 1024
+	busyAfter   = 100 * time.Millisecond
+	busyPollMax = 500 * time.Millisecond
 )
 
 // mayCreate reports whether no other host can hold key, which this one owns: it has owned
@@ -73,8 +75,11 @@ func (h *Host) keepSettled() {
 	for b := backoff(0); h.life.Err() == nil; {
 		h.lock()
 		v, generation, ctx, changed := h.view, h.generation, h.viewCtx, h.changed
-		partial := h.unsettled == nil
 		due := len(h.settled) != 1 && v.ring.Has(h.self)
+		limit := pollMax
+		if h.unsettled != nil {
+			limit = busyPollMax
+		}
 		for _, o := range h.outboxes {
 			due = due && !o.returning // its receiver may take the key after it has answered
 		}
@@ -85,20 +90,21 @@ func (h *Host) keepSettled() {
 			case <-changed:
 			case <-h.life.Done():
 			}
-		} else if !h.settle(ctx, v, generation, partial) {
-			b.wait(ctx, pollMax, nil)
+		} else if !h.settle(ctx, v, generation) {
+			b.wait(ctx, limit, nil)
 		}
 	}
 }
 
-// settle makes one attempt to settle view v, and reports whether it succeeded. One round of
-// questions is not enough: a state could move from a member that has not answered yet to
-// one that has. It cannot without a change of view, which the second round detects.
+// settle makes one attempt to settle view v, and reports whether it settled all keys. One
+// round of questions is not enough: a state could move from a member that has not answered
+// yet to one that has. It cannot without a change of view, which the second round detects.
 //
-// The argument holds for each key separately. If partial is set, settle therefore accepts
-// busy keys and settles all others, because a busy handler may be waiting for one of them.
-func (h *Host) settle(ctx context.Context, v *view, generation uint64, partial bool) bool {
-	holdsNothing := func(s status) bool { return !s.Holds || partial && len(s.Busy) > 0 }
+// The argument holds for each key separately. So settle accepts busy keys and settles all
+// others, because a busy handler may be waiting for one of them. That includes a key that
+// was busy in an earlier attempt, and had no state to send.
+func (h *Host) settle(ctx context.Context, v *view, generation uint64) bool {
+	holdsNothing := func(s status) bool { return !s.Holds || len(s.Busy) > 0 }
 	first, ok := h.survey(ctx, v, question{}, holdsNothing)
 	if !ok {
 		return false
@@ -124,7 +130,7 @@ func (h *Host) settle(ctx context.Context, v *view, generation uint64, partial b
 		h.settled, h.unsettled = []*hashring.Snapshot{v.ring}, nil
 	}
 	h.broadcast()
-	return true
+	return len(busy) == 0
 }
 
 // released reports whether all other hosts have view v and no batch open to this one. It
