@@ -41,7 +41,7 @@ type activation struct {
 
 	mu      sync.Mutex
 	saved   []byte // the state after the last update; written only by the activation
-	revoked bool   // the host has taken saved back
+	revoked bool   // saved may no longer change
 }
 
 // touch records a call.
@@ -223,6 +223,9 @@ func (h *Host) kill(a *activation) {
 	h.lock()
 	s := a.server
 	h.unlock()
+	a.mu.Lock()
+	a.revoked = true // before the handler sees its context end
+	a.mu.Unlock()
 	if s != nil {
 		s.Kill()
 	}

@@ -53,8 +53,9 @@
 // losses.
 //
 // An update that fails or panics is rolled back. A handler that delays a move for 5
-// seconds is killed: its context is canceled, its update is void, and the entity moves
-// with its previous state.
+// seconds is killed: its context is canceled, its call fails with transport.ErrStopped, and
+// the entity moves with its previous state. In store mode, a write that it has already
+// begun may still take effect.
 //
 // # Singletons
 //

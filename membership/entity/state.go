@@ -58,7 +58,9 @@ func (e *Entity[S]) commit(ctx context.Context, result error) error {
 	}
 	next := e.spare[:0]
 	if result == nil && !e.deleted {
-		next, result = e.host.appendState(next, &e.state)
+		if next, result = e.host.appendState(next, &e.state); errors.Is(result, ErrStateTooLarge) {
+			e.host.count(&e.host.stats.Refused)
+		}
 	}
 	switch {
 	case result != nil:
@@ -81,9 +83,6 @@ func (e *Entity[S]) commit(ctx context.Context, result error) error {
 // a stale cache, so it stands only if the version is still current.
 func (e *Entity[S]) rollBack(ctx context.Context, result error) error {
 	e.stale = true
-	if errors.Is(result, ErrStateTooLarge) {
-		e.host.count(&e.host.stats.Refused)
-	}
 	if e.host.store == nil {
 		return result
 	}
