@@ -41,7 +41,8 @@ func NewClient(ctx context.Context, c *membership.Cluster, kind string) *Client 
 
 // Call sends a request to the entity of key and waits for the reply. It starts the entity
 // at its owner if necessary. A call to an active entity is one [genserver.Call], and has
-// the same rules for values and errors. The handler runs at most once.
+// the same rules for errors and for encoding values, but shares no memory with the entity.
+// The handler runs at most once.
 //
 // While the entity moves, its owner is unreachable or no host is ready, Call waits until
 // ctx is done, or for the node's CallTimeout if ctx has no deadline. It fails at once if

@@ -92,10 +92,11 @@ func (e *Entity[S]) handleTimer(ctx context.Context, from genserver.From, id int
 // If the cache was out of date, the call fails with [ErrConflict], even if fn returned an
 // error of its own.
 //
-// A local caller may receive the reply without a copy, so the reply must not share maps,
-// slices or pointers with the state. The handler must answer before it returns.
+// The state may keep parts of the request, and the reply may include parts of the state: a
+// value with maps, slices or pointers is copied through its encoding, even for a local
+// caller. The handler must answer before it returns.
 func Update[S, Req, Rep any](e *Entity[S], event string, fn func(context.Context, *S, Req) (Rep, error)) {
-	genserver.Handle(e.server, event, func(ctx context.Context, _ genserver.From, req Req) (rep Rep, err error) {
+	handle(e, event, func(ctx context.Context, _ genserver.From, req Req) (rep Rep, err error) {
 		if err = e.begin(ctx, false); err == nil {
 			e.active.touch()
 			rep, err = fn(ctx, &e.state, req)
@@ -120,7 +121,7 @@ func Peek[S, Req, Rep any](e *Entity[S], event string, fn func(context.Context, 
 var errDeleteInQuery = errors.New("entity: Delete called from a Read or Peek handler")
 
 func handleQuery[S, Req, Rep any](e *Entity[S], event string, reload bool, fn func(context.Context, *S, Req) (Rep, error)) {
-	genserver.Handle(e.server, event, func(ctx context.Context, _ genserver.From, req Req) (rep Rep, err error) {
+	handle(e, event, func(ctx context.Context, _ genserver.From, req Req) (rep Rep, err error) {
 		if err = e.begin(ctx, reload); err == nil {
 			e.active.touch()
 			if rep, err = fn(ctx, &e.state, req); e.deleted {
