@@ -17,7 +17,7 @@ var (
 	ErrKey = genserver.NewError("entity-key", "invalid key")
 
 	// ErrNoHost reports that no member was ready to host the kind. It accompanies the
-	// error of a context that ended during the wait for one.
+	// error of a context that ended during the wait for one; see also [Host.Drain].
 	ErrNoHost = genserver.NewError("entity-no-host", "no host is ready")
 
 	// ErrTooManyKeys reports that a new key was refused because its owner already holds

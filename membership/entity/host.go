@@ -185,9 +185,10 @@ func (h *Host) run(end, unreport func()) {
 // handoff open to it. The node can still call entities afterward.
 //
 // If ctx ends first, the error counts the remaining states, and the handoff continues in
-// the background. The last host of a kind has no receiver for its states: it waits for
-// another host to start, and its error also wraps [ErrNoHost]. If the node has left or
-// was removed while it held states, they are lost and the error wraps [membership.ErrOut].
+// the background. If no other host is ready, as when all hosts drain at once, Drain waits
+// for one to start, and its error also wraps [ErrNoHost]; a standalone node returns that
+// error without waiting. If the node has left or was removed while it held states, they
+// are lost and the error wraps [membership.ErrOut].
 func (h *Host) Drain(ctx context.Context) error {
 	err := transport.ErrClosed
 	if h.life.Err() == nil {
@@ -196,9 +197,12 @@ func (h *Host) Drain(ctx context.Context) error {
 	for b := backoff(0); err == nil; {
 		h.lock()
 		v, viewCtx, changed, empty, abandoned := h.view, h.viewCtx, h.changed, len(h.records) == 0, h.abandoned
+		stranded := v.alone && !empty && h.stats.Active+h.stats.Moving == 0
 		h.unlock()
 		if h.life.Err() != nil {
 			err = transport.ErrClosed
+		} else if stranded {
+			err = errors.New("the node is standalone")
 		} else if empty && abandoned > 0 {
 			return fmt.Errorf("entity: drain %q: %d states were discarded: %w", h.name, abandoned, membership.ErrOut)
 		} else if empty && !v.ring.Has(h.self) && h.released(ctx, viewCtx, v) {

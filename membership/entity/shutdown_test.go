@@ -1,0 +1,61 @@
+package entity_test
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/storetest"
+)
+
+func TestStandaloneHostDoesNotWaitForAReceiver(t *testing.T) {
+	for want, k := range map[error]entity.Kind[tally]{entity.ErrNoHost: {}, nil: {Store: storetest.NewMemory()}} {
+		withFixture(t, 0, k, func(t *testing.T, f *fixture) {
+			f.start(f.Add("n1"))
+			f.want("n1", "a", "inc", 1)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			if err := f.host("n1").Drain(ctx); !errors.Is(err, want) || ctx.Err() != nil {
+				t.Errorf("got error %v, want %v before the deadline", err, want)
+			}
+		})
+	}
+}
+
+func TestAllHostsDrainAtOnce(t *testing.T) {
+	for want, k := range map[error]entity.Kind[tally]{entity.ErrNoHost: {}, nil: {Store: storetest.NewMemory()}} {
+		withFixture(t, 3, k, func(t *testing.T, f *fixture) {
+			for _, c := range f.Nodes() {
+				f.want("n1", f.keysOf(c.ID(), 1)[0], "inc", 1)
+			}
+			var wg sync.WaitGroup
+			errs := make([]error, 3)
+			for i, c := range f.Nodes() {
+				wg.Go(func() {
+					ctx, cancel := context.WithTimeout(t.Context(), time.Duration(i+1)*time.Second)
+					defer cancel()
+					if errs[i] = errors.Join(f.host(c.ID()).Drain(ctx), c.Close()); errs[i] != nil && !errors.Is(errs[i], want) {
+						t.Errorf("%s: got error %v, want none or %v", c.ID(), errs[i], want)
+					}
+				})
+			}
+			if wg.Wait(); !errors.Is(errors.Join(errs...), want) {
+				t.Errorf("got errors %v, want %v", errs, want)
+			}
+		})
+	}
+}
+
+func TestCrashedHostThatRestartsWithoutTheKindOwnsNothing(t *testing.T) {
+	withFixture(t, 2, entity.Kind[tally]{}, func(t *testing.T, f *fixture) {
+		key := f.keysOf("n2", 1)[0]
+		f.want("n1", key, "inc", 1)
+		f.Kill("n2")
+		f.Restart("n2")
+		f.WaitAgree()
+		f.want("n1", key, "inc", 1)
+	})
+}
