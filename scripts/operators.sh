@@ -94,7 +94,7 @@ steady() {
 go build -o "$work/clusterluck" ./cmd/clusterluck
 network
 clusterluck cookie new --file "$work/cookie" 2>/dev/null
-clusterluck context add lab -H "$(address a)" --cookie-file "$work/cookie"
+clusterluck context add lab -H "$(address a):7022" --cookie-file "$work/cookie"
 clusterluck context use lab
 began=$(date +%s)
 for i in "${!nodes[@]}"; do
@@ -113,19 +113,19 @@ show killed owners user:1 user:3
 cut_off e
 sleep 17
 show cut status
-show cut -H "$(address e)" status
+show cut -H "$(address e):7022" status
 
 show removed plan remove d
 show removed commit --yes
 sleep 2.5
 show differ check
 show differ why d
-show differ -H "$(address e)" why d
+show differ -H "$(address e):7022" why d
 
 mend e
 show mended wait --nodes 4 --agree
 show mended check
-show mended -H "$(address e)" why d
+show mended -H "$(address e):7022" why d
 
 for file in "$work"/*.txt; do # without the empty line at the end
 	sed -i '$d' "$file"

@@ -39,11 +39,12 @@ func newChaosCommand(e *env) *cobra.Command {
 	var loopback bool
 	var format cli.Format
 	cmd := &cobra.Command{
-		Use:     "chaos",
-		Short:   "inject process, disk and network faults, and check the invariants",
-		Long:    chaosLong,
-		Example: "  clusterluck chaos\n  clusterluck chaos --for 30s --seed 7 -o json\n  clusterluck chaos --for 30s --history run.ndjson\n  clusterluck chaos check run.ndjson",
-		Args:    cobra.NoArgs,
+		Use:         "chaos",
+		Short:       "inject process, disk and network faults, and check the invariants",
+		Long:        chaosLong,
+		Annotations: map[string]string{otherForm: "chaos check FILE"},
+		Example:     "  clusterluck chaos\n  clusterluck chaos --for 30s --seed 7 -o json\n  clusterluck chaos --for 30s --history run.ndjson\n  clusterluck chaos check run.ndjson",
+		Args:        cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return e.watched(cmd.Context(), func(ctx context.Context) error { return e.chaos(ctx, c, path, loopback, format) })
 		},

@@ -1,46 +1,32 @@
 package main
 
-import (
-	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
-)
+import "github.com/spf13/cobra"
 
-// commands is the table of commands: register one by adding its line.
-func commands(e *env) []*cobra.Command {
-	return []*cobra.Command{
-		newCallCommand(e),
-		newCastCommand(e),
-		nodeless(newChaosCommand(e)),
-		newCheckCommand(e),
-		newCommitCommand(e),
-		newConfigCommand(e),
-		newContextCommand(e),
-		newCookieCommand(e),
-		nodeless(newDemoCommand(e)),
-		newEntitiesCommand(e),
-		newEventsCommand(e),
-		newOwnersCommand(e),
-		newPlanCommand(e),
-		newRingCommand(e),
-		newServeCommand(e),
-		newServersCommand(e),
-		nodeless(newSoakCommand(e)),
-		newStageCommand(e),
-		newStatusCommand(e),
-		newTopCommand(e),
-		nodeless(newVersionCommand(e)),
-		newWaitCommand(e),
-		newWhyCommand(e),
+// addCommands adds all commands to root, grouped by task as help lists them.
+func addCommands(e *env, root *cobra.Command) {
+	group := func(title string, commands ...*cobra.Command) {
+		root.AddGroup(&cobra.Group{ID: title, Title: title})
+		for _, cmd := range commands {
+			cmd.GroupID = title
+		}
+		root.AddCommand(commands...)
 	}
-}
+	group("Get started:", nodeless(newDemoCommand(e)), newServeCommand(e))
+	group("Inspect a cluster:",
+		newCheckCommand(e), newEventsCommand(e), newMembersCommand(e), newOwnersCommand(e), newRingCommand(e),
+		newStatusCommand(e), newTopCommand(e), newWhyCommand(e))
+	group("Change the ring:", append(newVerbs(e, changingVerbs()), newCommitCommand(e), newPlanCommand(e))...)
+	group("Work with servers and entities:", newCallCommand(e), newCastCommand(e), newEntitiesCommand(e), newServersCommand(e))
+	group("Query from scripts:", append(newVerbs(e, readingVerbs()), newWaitCommand(e))...)
+	group("Configure access:", newConfigCommand(e), newContextCommand(e), newCookieCommand(e))
+	group("Testing:", nodeless(newChaosCommand(e)), nodeless(newSoakCommand(e)))
 
-// nodeless leaves out of a command's help how to reach a node, since it asks none.
-func nodeless(cmd *cobra.Command) *cobra.Command {
-	cmd.SetHelpFunc(func(cmd *cobra.Command, args []string) {
-		var reach pflag.FlagSet
-		new(target).flags(&reach)
-		cmd.InheritedFlags().VisitAll(func(f *pflag.Flag) { f.Hidden = f.Hidden || reach.Lookup(f.Name) != nil })
-		cmd.Root().HelpFunc()(cmd, args)
-	})
-	return cmd
+	const other = "Other commands:"
+	rest := []*cobra.Command{newStageCommand(e), nodeless(newVersionCommand(e))}
+	if e.links != nil {
+		rest = append(rest, nodeless(newExitCommand(e)))
+	}
+	group(other, rest...)
+	root.SetHelpCommandGroupID(other)
+	root.SetCompletionCommandGroupID(other)
 }

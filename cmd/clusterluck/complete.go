@@ -2,7 +2,9 @@ package main
 
 import (
 	"context"
+	"net"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -11,6 +13,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/client"
+	"github.com/clusterluck/clusterluck/membership"
 )
 
 // completionTime is what looking for ids may take while somebody waits with a finger on Tab.
@@ -19,6 +22,11 @@ const completionTime = 500 * time.Millisecond
 // glance asks the node something for a completion. There is nobody to tell why there is no
 // answer.
 func (e *env) glance(f func(context.Context, *client.Client) error) {
+	// Cobra parses the flags of the line to complete after fill has run.
+	if host, port, err := net.SplitHostPort(e.target.hostname); err == nil {
+		e.target.hostname = host
+		e.target.port, _ = strconv.Atoi(port) // an invalid port completes nothing
+	}
 	e.target.timeout = min(e.target.timeout, completionTime)
 	_ = e.ask(context.Background(), f)
 }
@@ -43,6 +51,63 @@ func (e *env) completeNodes(_ *cobra.Command, args []string, _ string) (ids []st
 		return err
 	})
 	return ids, cobra.ShellCompDirectiveNoFileComp
+}
+
+// completeMembers completes the words that pick selects from the members.
+func (e *env) completeMembers(pick func(m membership.Member, self bool) string) (words []string, _ cobra.ShellCompDirective) {
+	e.glance(func(ctx context.Context, c *client.Client) error {
+		members, err := c.Members(ctx)
+		for _, m := range members {
+			if word := pick(m, m.ID == c.Node); word != "" && word == cli.Line(word) {
+				words = append(words, word)
+			}
+		}
+		return err
+	})
+	return words, cobra.ShellCompDirectiveNoFileComp
+}
+
+// completeAddress completes the arguments of a verb that names nodes: IDs, addresses and weights.
+// A host that has been begun continues in the form ID HOST PORT.
+func (e *env) completeAddress(cmd *cobra.Command, args []string, begun string) ([]string, cobra.ShellCompDirective) {
+	verb, n := cmd.Name(), len(args)
+	switch {
+	case n == 0 && verb == "meet":
+		return e.completeMembers(func(m membership.Member, self bool) string {
+			if begun != "" && strings.HasPrefix(m.ID, begun) {
+				return m.ID
+			}
+			return when(!self, m.Addr)
+		})
+	case n == 0, verb == "minsert" && hasPort(args[n-1]):
+		return e.completeNodes(cmd, args, begun)
+	}
+	words, directive := e.completeMembers(func(m membership.Member, _ bool) string {
+		a := addressOf(m)
+		switch {
+		case n > 1 && args[n-2] == m.ID && args[n-1] == a.Host:
+			return strconv.Itoa(a.Port)
+		case args[n-1] != m.ID:
+			return ""
+		case verb == "remove", begun != "" && strings.HasPrefix(a.Host, begun):
+			return a.Host
+		case verb == "update":
+			return strconv.Itoa(m.Weight)
+		}
+		return when(verb != "mremove", m.Addr)
+	})
+	if len(words) == 0 && (verb == "mremove" || verb == "minsert" && n%3 == 0) {
+		return e.completeNodes(cmd, args, begun)
+	}
+	return words, directive
+}
+
+// when returns word if ok, and otherwise the empty string.
+func when(ok bool, word string) string {
+	if ok {
+		return word
+	}
+	return ""
 }
 
 // completeServer completes SERVER[@NODE], of the node that is asked up to the @.

@@ -21,6 +21,7 @@ func newConfigCommand(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               "config",
 		Short:             "inspect the effective configuration",
+		Example:           "  clusterluck config show --origin",
 		Args:              cobra.NoArgs,
 		PersistentPreRunE: e.unfilled,
 		RunE:              func(*cobra.Command, []string) error { return cli.Usagef("missing subcommand: show") },
@@ -75,8 +76,8 @@ func (e *env) settingsOf(cmd *cobra.Command) (lines []settingLine, err error) {
 	flags.AddFlagSet(cmd.LocalFlags())
 	flags.AddFlagSet(cmd.InheritedFlags())
 	finder := e.finderOf(cmd, file)
-	if err := finder.Fill(flags); err != nil {
-		return nil, cli.Usagef("%w", err)
+	if err := fill(&finder, flags); err != nil {
+		return nil, err
 	}
 	flags.VisitAll(func(f *pflag.Flag) {
 		value, from := f.Value.String(), finder.Origins[f.Name]

@@ -31,7 +31,7 @@ func newContextCommand(e *env) *cobra.Command {
 		Long: `A context is a named set of connection flags: host, port, cookie file and TLS files. The current
 context supplies the defaults for all commands. Contexts are stored in the config file, which
 records the path of a cookie file but never the cookie.`,
-		Example: `  clusterluck context add prod -H 10.0.0.7 --cookie-file prod.cookie
+		Example: `  clusterluck context add prod -H 10.0.0.7:7022 --cookie-file prod.cookie
   clusterluck context use prod
   clusterluck --context test status`,
 		Args:              cobra.NoArgs,
@@ -41,6 +41,7 @@ records the path of a cookie file but never the cookie.`,
 	cmd.AddCommand(
 		&cobra.Command{
 			Use: "add NAME [flags]", Short: "save the given connection flags as a context", Args: cobra.ExactArgs(1),
+			Example: "  clusterluck context add prod -H 10.0.0.7:7022 --cookie-file prod.cookie",
 			RunE: func(cmd *cobra.Command, args []string) error {
 				values, err := contextValues(cmd.Flags())
 				if err != nil {
@@ -51,12 +52,14 @@ records the path of a cookie file but never the cookie.`,
 		},
 		&cobra.Command{
 			Use: "use NAME", Short: "set the current context", Args: cobra.ExactArgs(1), ValidArgsFunction: e.completeContext,
+			Example: "  clusterluck context use prod",
 			RunE: func(_ *cobra.Command, args []string) error {
 				return e.editConfig(func(c *settings.Config) error { return c.UseContext(args[0]) })
 			},
 		},
 		&cobra.Command{
 			Use: "rm NAME", Short: "delete a context", Args: cobra.ExactArgs(1), ValidArgsFunction: e.completeContext,
+			Example: "  clusterluck context rm prod",
 			RunE: func(_ *cobra.Command, args []string) error {
 				return e.editConfig(func(c *settings.Config) error { return c.RemoveContext(args[0]) })
 			},
@@ -67,8 +70,12 @@ records the path of a cookie file but never the cookie.`,
 
 // contextValues returns the flags that a context remembers.
 func contextValues(flags *pflag.FlagSet) (map[string]string, error) {
+	commandLine := settings.Finder{Getenv: func(string) string { return "" }, Config: new(settings.Config)}
+	err := fill(&commandLine, flags)
+	if err != nil {
+		return nil, err
+	}
 	values := make(map[string]string)
-	var err error
 	flags.Visit(func(f *pflag.Flag) {
 		switch f.Name {
 		case "key":
@@ -99,6 +106,7 @@ func newContextListCommand(e *env) *cobra.Command {
 	format := new(cli.Format)
 	cmd := &cobra.Command{
 		Use: "ls", Short: "list the contexts", Args: cobra.NoArgs,
+		Example: "  clusterluck context ls",
 		RunE: func(*cobra.Command, []string) error {
 			c, err := e.readConfig()
 			if err != nil {

@@ -17,8 +17,9 @@ func newCookieCommand(e *env) *cobra.Command {
 		Short: "generate, derive and rotate cookies",
 		Long: `A cookie is the shared secret that authenticates the nodes of a cluster. Only new and derive
 print a cookie. All other output identifies a cookie by its ID, which does not reveal it.`,
-		Args: cobra.NoArgs,
-		RunE: func(*cobra.Command, []string) error { return cli.Usagef("missing subcommand: new, derive or rotate") },
+		Example: "  clusterluck cookie new --file cookie\n  clusterluck cookie derive --role observer --file observer.cookie",
+		Args:    cobra.NoArgs,
+		RunE:    func(*cobra.Command, []string) error { return cli.Usagef("missing subcommand: new, derive or rotate") },
 	}
 	cmd.AddCommand(newCookieNewCommand(e), newCookieDeriveCommand(e), newCookieRotateCommand(e))
 	return cmd

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -82,25 +80,29 @@ func newPlanCommand(e *env) *cobra.Command {
 		Long: `plan previews a change to the ring and saves it. Nothing changes until you run commit, which
 applies the most recent plan, or fails if the ring has changed in the meantime.`,
 		Example: `  clusterluck plan remove ams-2
-  clusterluck plan insert ams-4 10.0.0.9 7022 --weight 6
+  clusterluck plan insert ams-4 10.0.0.9:7022 --weight 6
   clusterluck commit`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return cli.Usagef("missing subcommand: insert, update or remove")
 		},
 	}
-	weight := 0
-	insert := e.planCommand("insert ID HOST PORT...", "plan to insert nodes into the ring", func(args []string) (x membership.Changes, err error) {
-		if len(args)%3 != 0 {
-			return x, cli.Usagef("%q: want ID HOST PORT for each node", strings.Join(args, " "))
-		}
-		x.Insert, err = nodesOf(args, weight)
-		return x, err
-	})
-	insert.Flags().IntVarP(&weight, "weight", "w", 0, "weight of the inserted nodes (default the ring's default weight, rfactor)")
-	update := e.planCommand("update ID [HOST PORT] WEIGHT", "plan to change a node's weight", planUpdate)
+	r := request{note: e.note}
+	insert := e.planCommand("insert ID HOST:PORT [ID HOST:PORT]...", "plan to insert nodes into the ring", "insert ams-4 10.0.0.9:7022 --weight 6",
+		func(args []string) (membership.Changes, error) {
+			err := r.parseNodes(args)
+			return membership.Changes{Insert: r.nodes}, err
+		})
+	insert.Annotations = map[string]string{otherForm: "plan insert ID HOST PORT [ID HOST PORT]..."}
+	insert.Flags().IntVarP(&r.weight, "weight", "w", 0, "weight of the inserted nodes (default the ring's default weight)")
+	update := e.planCommand("update ID [HOST:PORT] WEIGHT", "plan to change a node's weight", "update ams-2 6",
+		func(args []string) (membership.Changes, error) {
+			err := r.parseWeighted(args)
+			return membership.Changes{Update: r.nodes}, err
+		})
+	update.Annotations = map[string]string{otherForm: "plan update ID HOST PORT WEIGHT"}
 	update.ValidArgsFunction = e.completeNode
-	remove := e.planCommand("remove ID...", "plan to remove nodes from the ring", func(ids []string) (x membership.Changes, err error) {
+	remove := e.planCommand("remove ID...", "plan to remove nodes from the ring", "remove ams-2", func(ids []string) (x membership.Changes, err error) {
 		x.Remove = ids
 		return x, nil
 	})
@@ -109,10 +111,11 @@ applies the most recent plan, or fails if the ring has changed in the meantime.`
 	return cmd
 }
 
-func (e *env) planCommand(use, short string, parse func([]string) (membership.Changes, error)) *cobra.Command {
+func (e *env) planCommand(use, short, example string, parse func([]string) (membership.Changes, error)) *cobra.Command {
 	format := new(cli.Format)
 	cmd := &cobra.Command{
 		Use: use, Short: short, Args: cobra.MinimumNArgs(1),
+		Example: "  clusterluck plan " + example + "\n  clusterluck commit",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			changes, err := parse(args)
 			if err != nil {
@@ -139,24 +142,6 @@ func (e *env) planCommand(use, short string, parse func([]string) (membership.Ch
 	return cmd
 }
 
-func planUpdate(args []string) (x membership.Changes, err error) {
-	node := membership.Node{ID: args[0]}
-	last := args[len(args)-1]
-	switch weight, err := strconv.Atoi(last); {
-	case len(args) != 2 && len(args) != 4:
-		return x, cli.Usagef("want ID WEIGHT, or ID HOST PORT WEIGHT")
-	case err != nil || weight < 1:
-		return x, cli.Usagef("weight %q: want a number of 1 or more", last)
-	default:
-		node.Weight = weight
-	}
-	if len(args) == 4 {
-		nodes, err := nodesOf(args[:3], node.Weight)
-		return membership.Changes{Update: nodes}, err
-	}
-	return membership.Changes{Update: []membership.Node{node}}, nil
-}
-
 // plan asks the node what changes would do to the ring that it has.
 func (e *env) plan(ctx context.Context, o membership.Operator, x membership.Changes) (p plan, before view, err error) {
 	for range looks {
@@ -176,7 +161,7 @@ func (e *env) plan(ctx context.Context, o membership.Operator, x membership.Chan
 		}
 		flows, err := o.Plan(ctx, x)
 		if errors.Is(err, membership.ErrSelf) {
-			return p, before, cli.Errorf(cli.ExitFailed, "%s cannot remove itself: connect to another member with -H and -p, or use leave", cli.Safe(o.Node))
+			return p, before, cli.Errorf(cli.ExitFailed, "%s cannot remove itself: connect to another member with -H HOST:PORT, or use leave", cli.Safe(o.Node))
 		}
 		if err != nil {
 			return p, before, err

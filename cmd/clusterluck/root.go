@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/settings"
@@ -86,27 +87,22 @@ func (e *env) note(format string, args ...any) {
 	fmt.Fprintf(e.stderr, "clusterluck: %s\n", cli.Message(fmt.Sprintf(format, args...)))
 }
 
-const rootLong = `clusterluck runs cluster nodes, and inspects and administers running clusters.
+const rootLong = `Without a command, clusterluck opens an interactive shell, or runs the commands on standard input.
+For the examples and flags of a command, run clusterluck help COMMAND.`
 
-Flags can also be set in the environment, as CLUSTERLUCK_<FLAG> with "_" for "-", or in a
-JSON config file: {"port": 7023, "serve": {"weight": 5}}. In order of precedence: the command
-line, the environment, the command's section of the file, the top level of the file, and the
-context. See clusterluck config show --origin.
-
-`
-
-const rootExample = `  clusterluck demo
-  clusterluck serve
-  clusterluck nodes
-  clusterluck -H 10.0.0.7 status`
+const rootExample = `  clusterluck demo                                             # watch a cluster survive a crash
+  clusterluck serve --id a                                     # run a node
+  clusterluck serve --id b --port 7023 --meet 127.0.0.1:7022   # run a second one that joins it
+  clusterluck members                                          # list the members
+  clusterluck -H 10.0.0.7:7022 status                          # query a node on another machine`
 
 // newRoot returns the command tree. A tree serves one command line: one that is used
 // again remembers its flags.
 func newRoot(e *env) *cobra.Command {
 	root := &cobra.Command{
 		Use:               "clusterluck",
-		Short:             "run and administer cluster nodes",
-		Long:              rootLong + cli.ExitCodes,
+		Short:             "run cluster nodes, and inspect and administer running clusters",
+		Long:              rootLong,
 		Example:           rootExample,
 		Version:           buildinfo.String(),
 		SilenceErrors:     true,
@@ -124,16 +120,13 @@ func newRoot(e *env) *cobra.Command {
 	flags.StringVar(&e.config, "config", "", "config `file`, in JSON (default clusterluck/config.json in the user's config directory)")
 	flags.StringVar(&e.context, "context", "", "`name` of the context to use")
 	e.target.flags(flags)
-	addGroup(root, "Nodes and clusters:", commands(e))
-	addGroup(root, "Ring commands compatible with the JavaScript clusterluck:", newVerbs(e))
+	root.SetHelpFunc(help)
+	addCommands(e, root)
 	e.guard(root)
 	explainArgs(root)
 	checkHelp(root)
 	e.completeFlags(root)
 	root.CompletionOptions.SetDefaultShellCompDirective(cobra.ShellCompDirectiveNoFileComp)
-	if e.links != nil {
-		root.AddCommand(newExitCommand(e))
-	}
 	return root
 }
 
@@ -159,33 +152,6 @@ func explainArgs(cmd *cobra.Command) {
 	}
 }
 
-// checkHelp makes help for a command that does not exist an error.
-func checkHelp(root *cobra.Command) {
-	root.InitDefaultHelpCmd()
-	for _, cmd := range root.Commands() {
-		if cmd.Name() != "help" {
-			continue
-		}
-		show := cmd.Run
-		cmd.Run, cmd.RunE = nil, func(cmd *cobra.Command, args []string) error {
-			if about, _, err := root.Find(args); err != nil || about == root && len(args) > 0 {
-				return cli.Usagef("unknown command %q", strings.Join(args, " "))
-			}
-			show(cmd, args)
-			return nil
-		}
-	}
-}
-
-// addGroup adds commands that help lists under a title.
-func addGroup(root *cobra.Command, title string, commands []*cobra.Command) {
-	root.AddGroup(&cobra.Group{ID: title, Title: title})
-	for _, cmd := range commands {
-		cmd.GroupID = title
-	}
-	root.AddCommand(commands...)
-}
-
 // accept fills the flags that the command line left out.
 func (e *env) accept(cmd *cobra.Command) error {
 	file, err := e.readConfig()
@@ -193,8 +159,8 @@ func (e *env) accept(cmd *cobra.Command) error {
 		return err
 	}
 	e.finder = e.finderOf(cmd, file)
-	if err := e.finder.Fill(cmd.Flags()); err != nil {
-		return cli.Usagef("%w", err)
+	if err := fill(&e.finder, cmd.Flags()); err != nil {
+		return err
 	}
 	for _, key := range file.Unknown(cmd.Root()) {
 		e.note("%s: %q is neither a flag nor a command section", file.Path, key)
@@ -203,6 +169,19 @@ func (e *env) accept(cmd *cobra.Command) error {
 		return err
 	}
 	e.started = true
+	return nil
+}
+
+// fill sets the flags that the command line left out, and reconciles the flags that overlap.
+func fill(f *settings.Finder, flags *pflag.FlagSet) error {
+	err := f.Fill(flags)
+	if err == nil {
+		err = cmp.Or(f.SplitPort(flags, "hostname"), f.SplitPort(flags, "host"),
+			f.Alias(flags, "replicas", "pfactor"), f.Alias(flags, "default-weight", "rfactor"))
+	}
+	if err != nil {
+		return cli.Usagef("%w", err)
+	}
 	return nil
 }
 
@@ -224,9 +203,10 @@ func (e *env) checkColor() error {
 
 func newVersionCommand(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use:   "version",
-		Short: "print the version, the Go version and the platform",
-		Args:  cobra.NoArgs,
+		Use:     "version",
+		Short:   "print the version, the Go version and the platform",
+		Example: "  clusterluck version",
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			_, err := fmt.Fprintf(e.stdout, "clusterluck %s\n", buildinfo.Describe(cmd.Context()))
 			return err

@@ -77,7 +77,7 @@ func TestEachFailureHasItsCode(t *testing.T) {
 		{"nobody listens", []string{"-p", "1", "-a", cookie, "status"}, cli.ExitUnreachable, "refused"},
 		{"a host that does not exist", []string{"-H", "no-such-host.invalid", "-a", cookie, "status"}, cli.ExitUnreachable, "no-such-host.invalid"},
 		{"a port that is none", []string{"-p", "abc", "status"}, cli.ExitUsage, "abc"},
-		{"a host with its port", []string{"-H", "127.0.0.1:7022", "status"}, cli.ExitUsage, "--hostname 127.0.0.1 --port 7022"},
+		{"two ports", []string{"-H", "127.0.0.1:1", "-p", "2", "status"}, cli.ExitUsage, "--hostname 127.0.0.1:1 conflicts with --port 2"},
 		{"something else listens", []string{"-p", port, "-a", cookie, "status"}, cli.ExitUnreachable, "is not a clusterluck node; see --port"},
 		{"an argument too many", []string{"status", "b"}, cli.ExitUsage, `got ["b"], want clusterluck status`},
 		{"an argument too few", []string{"why"}, cli.ExitUsage, "got no argument, want clusterluck why NODE"},

@@ -25,7 +25,8 @@ import (
 type serveFlags struct {
 	id, host, advertise string
 	ring, layout        string
-	rfactor, pfactor    int
+	replicas            int
+	defaultWeight       int
 	weight              int
 	minMembers          int
 	meet                []string
@@ -60,19 +61,21 @@ func newServeCommand(e *env) *cobra.Command {
 		Long:  serveLong,
 		Example: `  clusterluck serve
   clusterluck serve --id b --port 7023 --meet 127.0.0.1:7022
-  clusterluck serve --host 10.0.0.7 --data-dir /var/lib/clusterluck --meet dns+srv:db.example`,
+  clusterluck serve --host 10.0.0.7:7022 --data-dir /var/lib/clusterluck --meet dns+srv:db.example`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return e.serve(cmd.Context(), s) },
 	}
 	f := cmd.Flags()
 	f.StringVar(&s.id, "id", "", "node ID, unique in its cluster (default --instance, or the host name)")
-	f.StringVar(&s.host, "host", "", "address to listen on (default --hostname)")
+	f.StringVar(&s.host, "host", "", "`host[:port]` to listen on (default --hostname and --port)")
 	f.StringVar(&s.advertise, "advertise", "", "`host[:port]` that other nodes dial (default --host and --port; for a wildcard host, the address of the default route)")
 	f.StringVar(&s.ring, "ring", "", "ring name (default the ring name of the first node it meets, or \"ring\")")
 	f.StringVar(&s.layout, "layout", "v1", "key placement: v1, or clusterluck to match the JavaScript library")
-	f.IntVar(&s.rfactor, "rfactor", 3, "default node weight (not the replication factor; see --pfactor)")
-	f.IntVar(&s.pfactor, "pfactor", 2, "replication factor: the number of nodes that own each key (routing only; data is not copied)")
-	f.IntVar(&s.weight, "weight", 0, "weight of this node (default --rfactor, the default weight)")
+	f.IntVar(&s.replicas, "replicas", 2, "replication factor: the number of nodes that own each key (routing only; data is not copied)")
+	f.IntVar(&s.defaultWeight, "default-weight", 3, "weight of nodes that are not given one")
+	f.Int("pfactor", s.replicas, "alias of --replicas")
+	f.Int("rfactor", s.defaultWeight, "alias of --default-weight")
+	f.IntVar(&s.weight, "weight", 0, "weight of this node (default --default-weight)")
 	f.StringSliceVar(&s.meet, "meet", nil, "seed `members` to join: [ID@]host:port, a DNS name with a port, or dns+srv:NAME")
 	f.IntVar(&s.minMembers, "min-members", 0, "number of live members, including this node, below which it is not ready (default no minimum)")
 	f.StringVar(&s.dataDir, "data-dir", "", "`directory` that stores the node's state across restarts")

@@ -22,9 +22,7 @@ import (
 
 // node returns the configuration of the node that the flags describe.
 func (e *env) node(s *serveFlags) (c membership.Config, err error) {
-	if s.host, err = hostOf("host", cmp.Or(s.host, e.target.hostname)); err != nil {
-		return c, err
-	}
+	s.host = strings.Trim(cmp.Or(s.host, e.target.hostname), "[]")
 	advertise, err := advertiseAddr(s.advertise)
 	if err != nil {
 		return c, err
@@ -49,7 +47,7 @@ func (e *env) node(s *serveFlags) (c membership.Config, err error) {
 		Advertise: advertise, MinMembers: s.minMembers,
 		AllowWeakCookie: e.target.weak, Insecure: e.target.insecure,
 		Ring: s.ring, Dir: s.dataDir, Zone: s.zone, Weight: s.weight,
-		Layout:   membership.Layout{Rule: layout, Copies: s.pfactor, Weight: s.rfactor},
+		Layout:   membership.Layout{Rule: layout, Copies: s.replicas, Weight: s.defaultWeight},
 		Eviction: membership.Eviction{After: s.evictAfter, Readmit: s.readmit},
 	}
 	for _, text := range s.meet {

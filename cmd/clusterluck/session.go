@@ -75,8 +75,14 @@ func givenFlags(e *env, cmd *cobra.Command) (flags []*pflag.Flag) {
 // something else to the command of the line.
 func (s *session) with(words []string) (args []string) {
 	e := *s.env
-	cmd, _, err := newRoot(&e).Find(words)
+	cmd, rest, err := newRoot(&e).Find(words)
+	if err == nil {
+		_ = cmd.ParseFlags(rest) // errors are reported when the line runs
+	}
 	for _, f := range s.flags {
+		if f.Name == "port" && hasPort(e.target.hostname) {
+			continue // the line's -H HOST:PORT replaces it
+		}
 		if err != nil || !settings.Owns(cmd.Flags(), f.Name) {
 			args = append(args, "--"+f.Name+"="+f.Value.String())
 		}
@@ -183,6 +189,7 @@ func newExitCommand(e *env) *cobra.Command {
 		Use:     "exit",
 		Aliases: []string{"quit"},
 		Short:   "end the session",
+		Example: "  exit",
 		RunE: func(*cobra.Command, []string) error {
 			e.links.over = true
 			return nil

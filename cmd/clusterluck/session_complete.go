@@ -11,9 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/client"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/shell"
-	"github.com/clusterluck/clusterluck/membership"
 )
 
 // complete returns what the word before the cursor can go on as. It asks the command tree as
@@ -50,21 +48,4 @@ func (s *session) complete(line string, pos int) (head string, candidates []stri
 		candidates[0] += " "
 	}
 	return head, candidates, tail
-}
-
-// completeAddress completes <id> <host> <port>: after the id of a member, its address.
-func (e *env) completeAddress(cmd *cobra.Command, args []string, begun string) ([]string, cobra.ShellCompDirective) {
-	if len(args)%3 == 0 {
-		return e.completeNodes(cmd, args, begun)
-	}
-	var found []string
-	e.glance(func(ctx context.Context, c *client.Client) error {
-		members, err := c.Members(ctx)
-		id := args[len(args)/3*3]
-		if i := slices.IndexFunc(members, func(m membership.Member) bool { return m.ID == id }); i >= 0 {
-			found = append(found, addressOf(members[i]).cells()[len(args)%3])
-		}
-		return err
-	})
-	return found, cobra.ShellCompDirectiveNoFileComp
 }

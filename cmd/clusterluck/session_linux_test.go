@@ -143,7 +143,7 @@ func TestShellOutlivesMistakesAndNodes(t *testing.T) {
 	p := openShell(t, a, t.TempDir())
 	p.line("statsu", "did you mean status?")
 	p.line("get", "missing required argument")
-	p.line("help get", "get <id>")
+	p.line("help get", "get ID")
 	p.line("help", "end the session")
 	p.line("get 'alpha", "unterminated")
 	p.line("-p 1 ping", "refused")

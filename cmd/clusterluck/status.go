@@ -48,7 +48,7 @@ func newStatusCommand(e *env) *cobra.Command {
 		Long: `status shows one node's view of the cluster. The first line reports whether the live members
 have the same ring. OWNS is the member's share of the keys, RTT is the ping time from the connected
 node, and QUEUE is the number of casts queued for the member. To query every member, use check.`,
-		Example: "  clusterluck status\n  clusterluck -H 10.0.0.7 status -o json",
+		Example: "  clusterluck status\n  clusterluck -H 10.0.0.7:7022 status -o json",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return e.ask(cmd.Context(), func(ctx context.Context, c *client.Client) error {
@@ -147,11 +147,7 @@ func (e *env) writeStatus(w io.Writer, s statusReply) error {
 		if m.RoundTrip > 0 {
 			rtt = fmt.Sprintf("%.1f ms", m.RoundTrip)
 		}
-		state := cli.Safe(string(m.State))
-		if m.State != membership.StatusAlive {
-			state = e.red(state)
-		}
-		grid.Row(cli.Safe(m.ID), state, fmt.Sprint(m.Weight), cli.Percent(m.Owns), rtt, fmt.Sprint(m.Queued), e.lastSeen(s.Node, m), cli.Line(m.Addr))
+		grid.Row(cli.Safe(m.ID), e.state(m.State), fmt.Sprint(m.Weight), cli.Percent(m.Owns), rtt, fmt.Sprint(m.Queued), e.lastSeen(s.Node, m), cli.Line(m.Addr))
 	}
 	_, err := grid.WriteTo(w)
 	return err

@@ -34,8 +34,8 @@ type target struct {
 
 func (t *target) flags(f *pflag.FlagSet) {
 	f.StringVarP(&t.instance, "instance", "I", "", "expected ID of the node; a mismatch only prints a warning")
-	f.StringVarP(&t.hostname, "hostname", "H", "127.0.0.1", "host of the node")
-	f.IntVarP(&t.port, "port", "p", defaultPort, "port of the node")
+	f.StringVarP(&t.hostname, "hostname", "H", "127.0.0.1", "node's `host[:port]`, such as 10.0.0.7:7022 or [::1]:7022")
+	f.IntVarP(&t.port, "port", "p", defaultPort, "port of the node, if --hostname has none")
 	f.StringVarP(&t.key, "key", "a", "", "cluster cookie (shared secret); prefer --cookie-file, which keeps it out of the process list")
 	f.StringVar(&t.cookieFile, "cookie-file", "", "`file` containing the cookie (default clusterluck/cookie in the user's config directory)")
 	f.BoolVar(&t.weak, "allow-weak-cookie", false, "accept a cookie shorter than 16 characters")
@@ -46,21 +46,10 @@ func (t *target) flags(f *pflag.FlagSet) {
 	f.DurationVar(&t.timeout, "timeout", 5*time.Second, "maximum time to wait for the node")
 }
 
-// hostOf returns the value of a flag that takes a host. The port, which many write with it,
-// has a flag of its own.
-func hostOf(flag, text string) (string, error) {
-	if host, port, err := net.SplitHostPort(text); err == nil {
-		return "", cli.Usagef("--%s %s: pass the port separately: --%s %s --port %s", flag, text, flag, host, port)
-	}
-	return strings.Trim(text, "[]"), nil // of an IPv6 address
-}
-
 // settle refuses values that cannot be, and decides which cookie is used where several are
 // given, by where they are from. Two that count as much contradict each other.
-func (t *target) settle(from map[string]settings.Origin) (err error) {
-	if t.hostname, err = hostOf("hostname", t.hostname); err != nil {
-		return err
-	}
+func (t *target) settle(from map[string]settings.Origin) error {
+	t.hostname = strings.Trim(t.hostname, "[]") // of an IPv6 address
 	if t.port < 0 || t.port > 65535 {
 		return cli.Usagef("--port %d: want 0 to 65535", t.port)
 	}

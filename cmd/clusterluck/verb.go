@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,18 +18,19 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// A verb is a command that the JavaScript clusterluck has, too. Its words, the order of
-// its arguments and its replies are those of the original: scripts depend on them.
+// A verb is a command that the JavaScript clusterluck has, too. It accepts the same
+// arguments and prints the same replies, because scripts depend on them.
 type verb struct {
 	use   string // with its arguments, of which the optional ones stand in brackets
+	other string // the JavaScript form, if use differs from it
 	short string
 	long  string
-	try   string // an example, without the name of the program
-	least int    // how many arguments it needs
-	most  int    // how many it reads; more are ignored, as by the original
-	names bool   // the arguments are <id> <host> <port>, each time
-	force bool   // has --force
-	sized bool   // has --weight
+	try   string                         // examples, one per line, without the name of the program
+	least int                            // how many arguments it needs
+	most  int                            // how many it reads; more are ignored, as by the original
+	force bool                           // has --force
+	sized bool                           // has --weight
+	parse func(*request, []string) error // sets request.nodes; nil if the arguments name no nodes
 	do    func(context.Context, *client.Client, *request) (data any, err error)
 }
 
@@ -70,9 +70,8 @@ type takenError struct{ error }
 // Unwrap returns the cause.
 func (e *takenError) Unwrap() error { return e.error }
 
-// newVerbs returns the commands of the original.
-func newVerbs(e *env) []*cobra.Command {
-	verbs := append(readingVerbs(), changingVerbs()...)
+// newVerbs returns a command for each verb.
+func newVerbs(e *env, verbs []verb) []*cobra.Command {
 	commands := make([]*cobra.Command, len(verbs))
 	for i, v := range verbs {
 		commands[i] = newVerb(e, v)
@@ -86,12 +85,13 @@ func newVerb(e *env, v verb) *cobra.Command {
 		r      = request{note: e.note}
 	)
 	cmd := &cobra.Command{
-		Use:     v.use,
-		Short:   v.short,
-		Long:    v.long,
-		Example: "  clusterluck " + v.try,
+		Use:         v.use,
+		Short:       v.short,
+		Long:        v.long,
+		Example:     "  clusterluck " + strings.ReplaceAll(v.try, "\n", "\n  clusterluck "),
+		Annotations: map[string]string{otherForm: v.other},
 		Args: func(_ *cobra.Command, args []string) error {
-			if len(args) < v.least || v.most == every && len(args)%3 != 0 {
+			if len(args) < v.least {
 				return cli.Usagef("missing required argument: usage: %s", v.use)
 			}
 			return nil
@@ -101,9 +101,8 @@ func newVerb(e *env, v verb) *cobra.Command {
 				e.note("%s: ignoring extra arguments: %q", cmd.Name(), args[v.most:])
 				args = args[:v.most]
 			}
-			if r.args = args; v.names {
-				var err error
-				if r.nodes, err = nodesOf(args, r.weight); err != nil {
+			if r.args = args; v.parse != nil {
+				if err := v.parse(&r, args); err != nil {
 					return err
 				}
 			}
@@ -114,9 +113,9 @@ func newVerb(e *env, v verb) *cobra.Command {
 		},
 	}
 	switch {
-	case v.names:
+	case v.parse != nil:
 		cmd.ValidArgsFunction = e.completeAddress
-	case v.least == 1 && v.use != "join <ring>":
+	case v.least == 1 && v.use != "join RING":
 		cmd.ValidArgsFunction = e.completeNode
 	default:
 		cmd.ValidArgsFunction = cobra.NoFileCompletions
@@ -126,21 +125,9 @@ func newVerb(e *env, v verb) *cobra.Command {
 		cmd.Flags().BoolP("force", "f", false, "ignored; accepted for compatibility with the JavaScript clusterluck")
 	}
 	if v.sized {
-		cmd.Flags().IntVarP(&r.weight, "weight", "w", 0, "weight of the inserted nodes (default the ring's default weight, rfactor)")
+		cmd.Flags().IntVarP(&r.weight, "weight", "w", 0, "weight of the inserted nodes (default the ring's default weight)")
 	}
 	return cmd
-}
-
-// nodesOf reads nodes that are given as id, host and port each.
-func nodesOf(args []string, weight int) ([]membership.Node, error) {
-	nodes := make([]membership.Node, 0, len(args)/3)
-	for ; len(args) >= 3; args = args[3:] {
-		if port, err := strconv.ParseUint(args[2], 10, 16); err != nil || port == 0 {
-			return nil, cli.Usagef("node %q: port %q: want 1 to 65535", args[0], args[2])
-		}
-		nodes = append(nodes, membership.Node{ID: args[0], Addr: net.JoinHostPort(args[1], args[2]), Weight: weight})
-	}
-	return nodes, nil
 }
 
 // said returns an error that a node answered as the node worded it, with its exit code. It

@@ -3,7 +3,7 @@ package main
 import (
 	"context"
 	"errors"
-	"strconv"
+	"net"
 	"strings"
 	"time"
 
@@ -17,15 +17,15 @@ import (
 func changingVerbs() []verb {
 	return []verb{
 		{
-			use: "join <ring>", short: "set the ring name of a node that is not in a ring",
+			use: "join RING", short: "set the ring name of a node that is not in a ring",
 			try: "join shop", least: 1, most: 1, do: join,
 			long: `join sets the ring name of a node that is not in a ring. It contacts no other node: to join a cluster, use meet.`,
 		},
 		{
-			use: "meet <id> <host> <port>", short: "join another node's cluster, or merge two clusters",
-			try: "meet ams-2 127.0.0.1 7023", least: 3, most: 3, names: true, do: meet,
-			long: `meet merges the rings of the connected node and the node at host and port, including all their
-members. The id is informational: the address alone selects the node. The JSON reply confirms only
+			use: "meet [ID@]HOST:PORT", other: "meet ID HOST PORT", short: "join another node's cluster, or merge two clusters",
+			try: "meet 127.0.0.1:7023", least: 1, most: 3, parse: (*request).parseMeet, do: meet,
+			long: `meet merges the rings of the connected node and the node at HOST:PORT, including all their
+members. The ID is informational: the address alone selects the node. The JSON reply confirms only
 that the command was accepted. The exit code and stderr report whether the nodes met.`,
 		},
 		{
@@ -34,29 +34,37 @@ that the command was accepted. The exit code and stderr report whether the nodes
 			long: `leave removes the connected node from its ring. The node keeps running standalone, and can rejoin with meet.`,
 		},
 		{
-			use: "insert <id> <host> <port>", short: "insert a node into the ring",
-			try: "insert ams-3 10.0.0.9 7022 --weight 6", least: 3, most: 3, names: true, force: true, sized: true, do: insert,
-			long: `insert adds a node to the ring, even if the node is not running. It does nothing if the id is already in the ring.`,
+			use: "insert ID HOST:PORT", other: "insert ID HOST PORT", short: "insert a node into the ring",
+			try: "insert ams-3 10.0.0.9:7022 --weight 6", least: 2, most: 3, force: true, sized: true, parse: (*request).parseNodes, do: insert,
+			long: `insert adds a node to the ring, even if the node is not running. It does nothing if the ID is
+already in the ring.`,
 		},
 		{
-			use: "minsert <id> <host> <port> [<id> <host> <port>...]", short: "insert several nodes into the ring in one step",
-			try: "minsert ams-4 10.0.0.10 7022 ams-5 10.0.0.11 7022", least: 3, most: every, names: true, force: true, sized: true, do: insert,
+			use: "minsert ID HOST:PORT [ID HOST:PORT]...", other: "minsert ID HOST PORT [ID HOST PORT]...",
+			short: "insert several nodes into the ring in one step",
+			try:   "minsert ams-4 10.0.0.10:7022 ams-5 10.0.0.11:7022", least: 2, most: every, force: true, sized: true,
+			parse: (*request).parseNodes, do: insert,
 		},
 		{
-			use: "update <id> <host> <port> [weight]", short: "change the weight of a node",
-			try: "update ams-3 10.0.0.9 7022 9", least: 3, most: 4, names: true, force: true, do: update,
-			long: `update sets a node's weight, to 3 if the weight is omitted. It inserts the node if it is not in the ring.`,
+			use: "update ID [HOST:PORT] WEIGHT", other: "update ID HOST PORT [WEIGHT]", short: "change the weight of a node",
+			try: "update ams-3 9", least: 2, most: 4, force: true, parse: (*request).parseUpdate, do: update,
+			long: `update sets a node's weight. A node that is not in the ring is inserted if you give its address,
+and is an error otherwise. In the second form, the weight defaults to 3. To preview the keys that
+would move, use plan update.`,
 		},
 		{
-			use: "remove <id> <host> <port>", short: "remove a node from the ring",
-			try: "remove ams-3 10.0.0.9 7022", least: 3, most: 3, names: true, force: true, do: remove,
-			long: `remove removes the node with the given id from the ring. The node learns of its removal, even if it
-is currently down. A node cannot remove itself: use leave. To remove a node without giving its
-address, use plan remove and then commit.`,
+			use: "remove ID", other: "remove ID HOST PORT", short: "remove a node from the ring",
+			try: "remove ams-3", least: 1, most: 3, force: true, parse: (*request).parseRemove, do: remove,
+			long: `remove removes a node from the ring. The node learns of its removal, even if it is currently down.
+A node cannot remove itself: use leave. An ID that is not in the ring is an error, unless an address
+follows it. The address is not used. To preview the keys that would move, use plan remove.`,
 		},
 		{
-			use: "mremove <id> <host> <port> [<id> <host> <port>...]", short: "remove several nodes from the ring in one step",
-			try: "mremove ams-4 10.0.0.10 7022 ams-5 10.0.0.11 7022", least: 3, most: every, names: true, force: true, do: remove,
+			use: "mremove ID...", other: "mremove ID HOST PORT [ID HOST PORT]...", short: "remove several nodes from the ring in one step",
+			try: "mremove ams-4 ams-5", least: 1, most: every, force: true, parse: (*request).parseRemoveAll, do: remove,
+			long: `mremove is remove for several nodes. If an ID without an address is not in the ring, it removes
+nothing. Arguments that fit the second form, such as 1 2 3, are read in that form: to remove nodes
+with numeric IDs, use plan remove.`,
 		},
 	}
 }
@@ -74,7 +82,7 @@ func join(ctx context.Context, c *client.Client, r *request) (any, error) {
 }
 
 func meet(ctx context.Context, c *client.Client, r *request) (any, error) {
-	if r.nodes[0].ID == c.Node {
+	if n := r.nodes[0]; n.ID == c.Node || n.ID == "" && n.Addr == c.Addr {
 		r.note("%s is the connected node: a node cannot meet itself", cli.Safe(c.Node))
 		return nil, nil
 	}
@@ -129,19 +137,38 @@ func insert(ctx context.Context, c *client.Client, r *request) (any, error) {
 }
 
 func update(ctx context.Context, c *client.Client, r *request) (any, error) {
-	node := r.nodes[0]
-	node.Weight = membership.DefaultWeight
-	if len(r.args) > 3 {
-		if n, err := strconv.Atoi(r.args[3]); err == nil && n > 0 {
-			node.Weight = n
-		} else {
-			r.note("weight %q is not a positive number: using %d", r.args[3], node.Weight)
+	if err := r.checkIDs(ctx, c); err != nil {
+		return nil, err
+	}
+	return nil, c.Apply(ctx, membership.Changes{Update: r.nodes})
+}
+
+// checkIDs fails if a node that is named without an address is not a member. It warns if a host
+// and a port are both member IDs, because the arguments were then probably meant as a list of IDs.
+func (r *request) checkIDs(ctx context.Context, c *client.Client) error {
+	members, err := c.Members(ctx)
+	if err != nil {
+		return err
+	}
+	known := make(map[string]bool, len(members))
+	for _, m := range members {
+		known[m.ID] = true
+	}
+	for _, n := range r.nodes {
+		if n.Addr == "" && !known[n.ID] {
+			return notMember(n.ID)
+		}
+		if host, port, _ := net.SplitHostPort(n.Addr); known[host] && known[port] {
+			r.note("reading %q and %q as the host and port of %q, not as IDs", host, port, n.ID)
 		}
 	}
-	return nil, c.Apply(ctx, membership.Changes{Update: []membership.Node{node}})
+	return nil
 }
 
 func remove(ctx context.Context, c *client.Client, r *request) (any, error) {
+	if err := r.checkIDs(ctx, c); err != nil {
+		return nil, err
+	}
 	var x membership.Changes
 	for _, n := range r.nodes {
 		x.Remove = append(x.Remove, n.ID)

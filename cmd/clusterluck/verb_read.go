@@ -23,24 +23,25 @@ default weight, and pfactor is the replication factor. A point's key is its posi
 layout v1, and its hash in base64 with layout clusterluck.`,
 		},
 		{
-			use: "nodes", short: "print the nodes of the ring",
+			use: "nodes", short: "print the IDs, hosts and ports of all nodes",
 			try: "nodes", do: nodes,
-			long: `nodes prints the nodes of the ring, in the order of their first points.`,
+			long: `nodes prints the nodes of the ring, in the order of their first points. For a table with states
+and weights, use members.`,
 		},
 		{
 			use: "ping", short: "check that the node responds",
 			try: "ping", do: ping,
 		},
 		{
-			use: "get <id>", short: "print the host and port of a node",
+			use: "get ID", short: "print the host and port of a node",
 			try: "get ams-1", least: 1, most: 1, do: get,
 		},
 		{
-			use: "has <id>", short: "check whether a node is in the ring",
+			use: "has ID", short: "check whether a node is in the ring",
 			try: "has ams-2", least: 1, most: 1, do: has,
 		},
 		{
-			use: "weight <id>", short: "print the weight of a node",
+			use: "weight ID", short: "print the weight of a node",
 			try: "weight ams-1", least: 1, most: 1, do: weight,
 		},
 		{
@@ -165,7 +166,11 @@ func member(ctx context.Context, c *client.Client, id string) (membership.Member
 			return m, nil
 		}
 	}
-	return membership.Member{}, cli.Errorf(cli.ExitNotFound, "'%s' is not defined in this ring.", id)
+	return membership.Member{}, notMember(id)
+}
+
+func notMember(id string) error {
+	return cli.Errorf(cli.ExitNotFound, "'%s' is not defined in this ring.", id)
 }
 
 func weights(ctx context.Context, c *client.Client, _ *request) (any, error) {

@@ -29,7 +29,7 @@ func TestVerbsExitWithWhatBecameOfThem(t *testing.T) {
 		{"a weight that is too large", "insert b 127.0.0.1 1 -w 70000", cli.ExitUsage, "weight 70000", ""},
 		{"a node twice", "minsert b 127.0.0.1 1 b 127.0.0.1 2", cli.ExitUsage, "twice", ""},
 		{"a port that is none", "insert b 127.0.0.1 99999", cli.ExitUsage, "", "want 1 to 65535"},
-		{"one argument too few", "update b 127.0.0.1", cli.ExitUsage, "", "update <id> <host> <port> [weight]"},
+		{"one argument too few", "update b 127.0.0.1", cli.ExitUsage, "", "ID [HOST:PORT] WEIGHT"},
 		{"one argument too many", "weight a b", cli.ExitOK, `"data": 3`, `ignoring extra arguments: ["b"]`},
 		{"a weight that is none", "update a 127.0.0.1 1 heavy", cli.ExitOK, `"ok": true`, `"heavy" is not a positive number: using 3`},
 		{"a whole line as one argument", "'get nobody'", cli.ExitNotFound, `"ok": false`, ""},

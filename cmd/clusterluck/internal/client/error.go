@@ -33,7 +33,7 @@ func (e *dialError) Error() string {
 	case errors.Is(e.err, transport.ErrRefused):
 		return fmt.Sprintf("%s rejected the connection: it has a different cookie (see --cookie-file) or version, or is a proxy or port forwarder that cannot reach the node", e.addr)
 	case cli.IsConnRefused(e.err):
-		return fmt.Sprintf("connection refused: no node is listening at %s; see --hostname and --port", e.addr)
+		return fmt.Sprintf("connection refused: no node is listening at %s; see -H HOST:PORT", e.addr)
 	case errors.As(e.err, &dns):
 		return fmt.Sprintf("%s: %v", e.addr, dns)
 	case errors.Is(e.err, context.DeadlineExceeded), errors.As(e.err, &timeout) && timeout.Timeout():

@@ -134,6 +134,8 @@ type Finder struct {
 	Section string // the command: its values come before those for all
 	Here    bool   // the command is for this machine, which contexts say nothing about
 	Origins map[string]Origin
+
+	levels map[string]int // the precedence of each flag's value
 }
 
 // EnvName returns the variable that sets a flag.
@@ -147,6 +149,7 @@ func (f *Finder) Fill(flags *pflag.FlagSet) error {
 	if f.Origins == nil {
 		f.Origins = make(map[string]Origin)
 	}
+	f.levels = make(map[string]int)
 	section, err := f.Config.section(f.Section)
 	if err != nil {
 		return fmt.Errorf("config file %s: %w", f.Config.Path, err)
@@ -160,7 +163,7 @@ func (f *Finder) Fill(flags *pflag.FlagSet) error {
 			return
 		}
 		if flag.Changed {
-			f.Origins[flag.Name] = FromCommandLine
+			f.Origins[flag.Name], f.levels[flag.Name] = FromCommandLine, levelCommandLine
 			return
 		}
 		if flag.Name == "config" { // the file was read already
@@ -170,20 +173,21 @@ func (f *Finder) Fill(flags *pflag.FlagSet) error {
 		path := Origin(f.Config.Path)
 		if Owns(flags, flag.Name) {
 			if raw, ok := section[flag.Name]; ok {
-				err = f.set(flags, flag, plain(raw), path)
+				err = f.set(flags, flag, plain(raw), path, levelSection)
 			}
 			return
 		}
 		if value := f.Getenv(EnvName(flag.Name)); value != "" {
-			err = f.set(flags, flag, value, Origin(EnvName(flag.Name)))
+			err = f.set(flags, flag, value, Origin(EnvName(flag.Name)), levelEnvironment)
 			return
 		}
 		for _, from := range []struct {
 			object
 			origin Origin
-		}{{section, path}, {f.Config.top, path}, {context, "a context in " + path}} {
+			level  int
+		}{{section, path, levelSection}, {f.Config.top, path, levelFile}, {context, "a context in " + path, levelContext}} {
 			if raw, ok := from.object[flag.Name]; ok && flag.Name != contextKey && !isObject(raw) {
-				err = f.set(flags, flag, plain(raw), from.origin)
+				err = f.set(flags, flag, plain(raw), from.origin, from.level)
 				return
 			}
 		}
@@ -191,11 +195,11 @@ func (f *Finder) Fill(flags *pflag.FlagSet) error {
 	return err
 }
 
-func (f *Finder) set(flags *pflag.FlagSet, flag *pflag.Flag, value string, from Origin) error {
+func (f *Finder) set(flags *pflag.FlagSet, flag *pflag.Flag, value string, from Origin, level int) error {
 	if err := flags.Set(flag.Name, value); err != nil {
 		return fmt.Errorf("%s: %w", from, err)
 	}
-	f.Origins[flag.Name] = from
+	f.Origins[flag.Name], f.levels[flag.Name] = from, level
 	return nil
 }
 
