@@ -59,3 +59,17 @@ func TestCrashedHostThatRestartsWithoutTheKindOwnsNothing(t *testing.T) {
 		f.want("n1", key, "inc", 1)
 	})
 }
+
+// A program that drains its kinds in turn may have spent the deadline on an earlier one.
+func TestDrainWithAnEndedContextStillStartsTheHandoff(t *testing.T) {
+	withFixture(t, 2, entity.Kind[tally]{}, func(t *testing.T, f *fixture) {
+		f.want("n1", f.keysOf("n2", 1)[0], "inc", 1)
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		if err := f.host("n2").Drain(ctx); !errors.Is(err, context.Canceled) {
+			t.Errorf("got error %v, want context.Canceled", err)
+		}
+		elapse(time.Second)
+		f.wantStats("n2", entity.Stats{MovedOut: 1})
+	})
+}
