@@ -182,7 +182,8 @@ func (h *Host) run(end, unreport func()) {
 // Drain hands all entities over to the other hosts, and keeps this host from getting new
 // ones. Call it before [membership.Cluster.Close] or [membership.Cluster.Leave]. It
 // returns once the host holds nothing, and the other hosts have the same view and no
-// handoff open to it. The node can still call entities afterward.
+// handoff open to it. The node can still call entities afterward. A node that hosts several
+// kinds should drain them concurrently.
 //
 // If ctx ends first, the error counts the remaining states, and the handoff continues in
 // the background. If no other host is ready, as when all hosts drain at once, Drain waits
