@@ -49,6 +49,20 @@ func Lines(s string) string {
 	return strings.Join(lines, "\n")
 }
 
+// Message is like [Lines], but also removes the middle of each line that exceeds
+// 1,000 bytes, so that an error cannot echo large input.
+func Message(s string) string {
+	const head, tail = 600, 400
+	lines := strings.Split(s, "\n")
+	for i, line := range lines {
+		if len(line) > head+tail {
+			line = strings.ToValidUTF8(line[:head-len("...")]+"..."+line[len(line)-tail:], "")
+		}
+		lines[i] = Terminal(line)
+	}
+	return strings.Join(lines, "\n")
+}
+
 var (
 	number = regexp.MustCompile(`^[-+]?(\d+\.?\d*|\.\d+)([eE][-+]?\d+)?$`)
 	// A formula can also start after a semicolon, which is the field separator

@@ -27,6 +27,13 @@ func TestTerminal(t *testing.T) {
 	check(t, escape.Lines, map[string]string{"a\r\nb\n": "a\\r\nb\n"})
 }
 
+func TestMessageIsShort(t *testing.T) {
+	got := escape.Message("start\x1b" + strings.Repeat("\u00e9", 5000) + " end\nnext")
+	if len(got) > 1010 || !strings.HasPrefix(got, `start\x1b`) || !strings.HasSuffix(got, " end\nnext") {
+		t.Errorf("got %d bytes: %s", len(got), got)
+	}
+}
+
 func TestCell(t *testing.T) {
 	check(t, escape.Cell, map[string]string{
 		"": "", "node-1": "node-1", "a=b": "a=b", "-1": "-1", "+0.5": "+0.5", "-1.5e-07": "-1.5e-07",

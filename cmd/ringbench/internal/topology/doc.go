@@ -1,10 +1,11 @@
-// Package topology reads which nodes a ring has: from JSON, from text, and from
-// what the commands `clusterluck inspect`, `clusterluck nodes` and `clusterluck
-// weights` print.
+// Package topology reads the nodes of a ring from plain text, CSV, aligned
+// tables such as kubectl's, JSON, and the output of clusterluck inspect, nodes
+// and weights.
 //
-// [Read] tells the forms apart by themselves. A [Topology] says which options
-// the input stated and what had to be assumed; [Topology.Ring] builds the ring.
-// [ParseWeights] reads a rule that gives nodes weights.
+// [Read] detects the format. A [Topology] records which options the input
+// specifies and which assumptions were made; [Topology.Ring] builds the ring,
+// and [Size] estimates its memory beforehand. [ParseWeights] parses a rule that
+// assigns weights to nodes.
 //
 // Every error in an input is an [Error] that names the file and the line. The
 // package keeps no state.

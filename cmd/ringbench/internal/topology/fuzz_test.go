@@ -20,6 +20,9 @@ func FuzzParse(f *testing.F) {
 	f.Add([]byte("a\nb 2 eu # comment\n"))
 	f.Add([]byte(`{"nodes":["a",{"id":"b","weight":2,"zone":"z"}],"options":{"points":3,"probes":2,"layout":"v1"}}`))
 	f.Add([]byte(`["a","a"]`))
+	for _, list := range lists {
+		f.Add([]byte(list.text))
+	}
 	f.Add([]byte(`{"ok":true,"data":{"a":3,"b":0}}`))
 	f.Add([]byte(`{"version":1,"layout":"v1","points":1,"probes":1,"fingerprint":"","nodes":[]}`))
 	for _, name := range []string{"inspect_one.json", "nodes_two.json", "weights_one.json"} {

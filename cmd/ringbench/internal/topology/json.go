@@ -43,7 +43,15 @@ func (p *parser) broken(dec *json.Decoder, err error) error {
 	var kind *json.UnmarshalTypeError
 	switch {
 	case errors.As(err, &syntax):
-		offset = max(offset, int(syntax.Offset))
+		// Decoder.Token does not count every byte, so scan the text again.
+		_ = errors.As(json.Unmarshal(p.data, new(json.RawMessage)), &syntax)
+		offset = int(syntax.Offset) - 1
+		if syntax.Error() == "unexpected end of JSON input" {
+			offset++
+		}
+		if len(p.top.Nodes) == 0 && p.top.Form == JSON {
+			err = fmt.Errorf("%w; a file that starts with [ is read as JSON, unless its first line is an IPv6 address or a # comment", err)
+		}
 	case errors.As(err, &kind):
 		err = fmt.Errorf("field %q: want %s, not %s", kind.Field, kind.Type, kind.Value)
 	case errors.Is(err, io.ErrUnexpectedEOF):
@@ -55,8 +63,9 @@ func (p *parser) broken(dec *json.Decoder, err error) error {
 
 // end refuses anything after the value.
 func (p *parser) end(dec *json.Decoder) error {
+	at := p.next(dec)
 	if _, err := dec.Token(); err != io.EOF {
-		return p.at(int(dec.InputOffset()), errors.New("unexpected data after the topology"))
+		return p.at(at, errors.New("unexpected data after the topology"))
 	}
 	return nil
 }
@@ -64,6 +73,15 @@ func (p *parser) end(dec *json.Decoder) error {
 // ring reads what hashring encoded, fingerprint and all.
 func (p *parser) ring() error {
 	p.top.Form = Ring
+	// Decoding builds the ring. It also reports any error that this pass meets.
+	var size struct {
+		Points int
+		Nodes  []hashring.Node
+	}
+	_ = json.Unmarshal(p.data, &size)
+	if err := SizeOf(hashring.Options{Points: size.Points}, size.Nodes).Check(0); err != nil {
+		return p.onLine(0, err)
+	}
 	r, err := hashring.DecodeJSON(p.data, hashring.Limits{Bytes: sizeMax, Nodes: hashring.MaxNodes, Points: hashring.MaxPoints})
 	if errors.Is(err, hashring.ErrFingerprint) {
 		err = fmt.Errorf("%w; if you edited the nodes, remove version, layout, points, probes and fingerprint, and keep {\"nodes\": ...}", err)
@@ -143,6 +161,7 @@ func (p *parser) nodes(dec *json.Decoder) error {
 	}
 	for dec.More() {
 		at := p.next(dec)
+		p.lines, p.counted = p.lines+bytes.Count(p.data[p.counted:at], []byte("\n")), at
 		n := hashring.Node{Weight: 1}
 		if at < len(p.data) && p.data[at] == '"' {
 			if err := dec.Decode(&n.ID); err != nil {
@@ -151,8 +170,8 @@ func (p *parser) nodes(dec *json.Decoder) error {
 		} else if err := p.strict(dec, &n); err != nil {
 			return err
 		}
-		if err := p.add(p.line(at), n); err != nil {
-			return err
+		if err := p.add(p.lines+1, n); err != nil {
+			return p.at(at, errors.Unwrap(err))
 		}
 	}
 	if _, err := dec.Token(); err != nil {

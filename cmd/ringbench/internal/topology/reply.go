@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/escape"
 )
 
 // rfactor is the number of points that the original gives a node unless told
@@ -43,7 +44,7 @@ func (p *parser) reply(keys map[string]json.RawMessage) error {
 		if json.Unmarshal(keys["error"], &failed) != nil || failed.Message == "" {
 			return p.at(0, errReply)
 		}
-		return p.at(0, fmt.Errorf("the input is an error reply: %s", failed.Message))
+		return p.at(0, fmt.Errorf("the input is an error reply: %s", escape.Terminal(failed.Message)))
 	}
 	data := bytes.TrimSpace(keys["data"])
 	if len(data) == 0 {
@@ -186,6 +187,12 @@ func (p *parser) compare(points []vertex) error {
 	return nil
 }
 
+// maxNotes keeps a remark about every row from flooding the terminal.
+const maxNotes = 20
+
 func (p *parser) note(format string, args ...any) {
-	p.top.Notes = append(p.top.Notes, fmt.Sprintf(format, args...))
+	if len(p.top.Notes) == maxNotes {
+		return
+	}
+	p.top.Notes = append(p.top.Notes, escape.Message(fmt.Sprintf(format, args...)))
 }

@@ -7,11 +7,14 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"slices"
+	"regexp"
 	"strconv"
 	"unicode/utf8"
 
+	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/memory"
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/escape"
+	"github.com/clusterluck/clusterluck/internal/textfile"
 )
 
 // sizeMax is the length of the longest topology, in bytes.
@@ -20,18 +23,23 @@ const sizeMax = 256 << 20
 // ErrEmpty reports a topology without a node.
 var ErrEmpty = errors.New("no nodes")
 
-// An Error says what is wrong with a topology, and where.
+// An Error describes a fault in a topology and its position.
 type Error struct {
-	File string // as the user named it
-	Line int    // from 1; 0 if no line is to blame
-	Err  error
+	File   string // as the user named it
+	Line   int    // from 1; 0 if unknown
+	Column int    // from 1, in characters; 0 if unknown
+	Err    error
 }
 
 func (e *Error) Error() string {
-	if e.Line > 0 {
-		return fmt.Sprintf("%s:%d: %v", e.File, e.Line, e.Err)
+	cause := escape.Message(e.Err.Error())
+	switch {
+	case e.Column > 0:
+		return fmt.Sprintf("%s:%d: %s (column %d)", e.File, e.Line, cause, e.Column)
+	case e.Line > 0:
+		return fmt.Sprintf("%s:%d: %s", e.File, e.Line, cause)
 	}
-	return fmt.Sprintf("%s: %v", e.File, e.Err)
+	return fmt.Sprintf("%s: %s", e.File, cause)
 }
 
 // Unwrap returns the cause, such as [ErrEmpty] or [hashring.ErrDuplicate].
@@ -45,6 +53,7 @@ const (
 	Ring    Form = "ring"    // JSON of hashring's MarshalJSON
 	JSON    Form = "json"    // {"nodes": [...], "options": {...}} or [...]
 	Text    Form = "text"    // a node a line: id, weight, zone
+	Table   Form = "table"   // CSV or aligned columns
 	Inspect Form = "inspect" // what clusterluck inspect prints
 	Nodes   Form = "nodes"   // what clusterluck nodes prints
 	Weighed Form = "weights" // what clusterluck weights prints
@@ -84,7 +93,7 @@ func Load(path string, stdin io.Reader) (*Topology, error) {
 
 // Read reads a topology; name is what errors call it.
 func Read(name string, r io.Reader) (*Topology, error) {
-	data, err := io.ReadAll(io.LimitReader(r, sizeMax+1))
+	data, err := textfile.Read(r, sizeMax)
 	if err != nil {
 		var path *fs.PathError
 		if errors.As(err, &path) {
@@ -92,30 +101,48 @@ func Read(name string, r io.Reader) (*Topology, error) {
 		}
 		return nil, &Error{File: name, Err: err}
 	}
-	if len(data) > sizeMax {
-		return nil, &Error{File: name, Err: fmt.Errorf("more than %d bytes; is this a topology?", sizeMax)}
-	}
-	return Parse(name, data)
+	return parse(name, data)
 }
 
 // Parse reads a topology from memory.
 func Parse(name string, data []byte) (*Topology, error) {
-	data = bytes.TrimPrefix(data, []byte("\xef\xbb\xbf"))
-	p := &parser{name: name, data: data, seen: make(map[string]int)}
+	return Read(name, bytes.NewReader(data))
+}
+
+// bracketed matches an IPv6 address in brackets, which is never valid JSON.
+var bracketed = regexp.MustCompile(`^\[[[:xdigit:].]*:[[:xdigit:]:.]*(%[^]\s]+)?\]`)
+
+// parse reads a topology from decoded text.
+func parse(name string, data []byte) (*Topology, error) {
+	p := &parser{name: name, seen: make(map[string]int)}
 	p.top.Name = name
-	if i := bytes.IndexByte(data, 0); i >= 0 {
-		return nil, p.at(i, errors.New("unexpected NUL byte; a topology must be JSON or text"))
+	if err := refuseBinary(data); err != nil {
+		return nil, p.onLine(0, err)
 	}
-	var err error
+	if bytes.IndexByte(data, '\r') >= 0 {
+		data = bytes.ReplaceAll(bytes.ReplaceAll(data, []byte("\r\n"), []byte("\n")), []byte("\r"), []byte("\n"))
+	}
+	p.data = data
+	if i := bytes.IndexByte(data, 0); i >= 0 {
+		return nil, p.at(i, errors.New("unexpected NUL byte in a binary file; a topology must be text, CSV or JSON"))
+	}
+	// The decoders allocate for every field, however short it is.
+	fields := 0
+	for _, separator := range []byte(separators) {
+		fields += bytes.Count(data, []byte{separator})
+	}
+	err := memory.Check(3*float64(len(data)) + 100*float64(fields))
 	switch start := bytes.TrimSpace(data); {
-	case len(start) > 0 && (start[0] == '{' || start[0] == '['):
-		// Decoding would replace the bytes, and the ids would be others.
+	case err != nil:
+		err = p.onLine(0, err)
+	case len(start) > 0 && (start[0] == '{' || start[0] == '[' && !bracketed.Match(start[:min(len(start), 100)])):
+		// Decoding would replace the bytes, and so change the IDs.
 		if i := invalid(data); i >= 0 {
-			return nil, p.at(i, errors.New("invalid UTF-8 in JSON"))
+			return nil, p.at(i, errors.New("invalid UTF-8 in JSON; save the file as UTF-8"))
 		}
 		err = p.json()
 	default:
-		err = p.text()
+		err = p.list()
 	}
 	if err != nil {
 		return nil, err
@@ -124,6 +151,31 @@ func Parse(name string, data []byte) (*Topology, error) {
 		return nil, &Error{File: name, Err: fmt.Errorf("%w; list one node per line: id, weight, zone", ErrEmpty)}
 	}
 	return &p.top, nil
+}
+
+// refuseBinary names the format of a compressed or binary file.
+func refuseBinary(data []byte) error {
+	const decompress, export = "; decompress it, or pipe it to stdin (-)", "; export the nodes as CSV"
+	for _, format := range [][2]string{
+		{"\x1f\x8b", "a gzip file" + decompress},
+		{"\x28\xb5\x2f\xfd", "a zstd file" + decompress},
+		{"\xfd7zXZ\x00", "an xz file" + decompress},
+		{"\x04\x22\x4d\x18", "an LZ4 file" + decompress},
+		{"7z\xbc\xaf", "a 7z archive" + decompress},
+		{"PK\x03\x04", "a ZIP archive or an .xlsx or .ods spreadsheet" + export},
+		{"\xd0\xcf\x11\xe0", "an Office file, such as an .xls spreadsheet" + export},
+		{"SQLite format 3\x00", "an SQLite database" + export},
+		{"PAR1\x15", "a Parquet file" + export},
+		{"%PDF-", "a PDF file" + export},
+	} {
+		if bytes.HasPrefix(data, []byte(format[0])) {
+			return errors.New("the input is " + format[1])
+		}
+	}
+	if len(data) > 4 && string(data[:3]) == "BZh" && bytes.HasPrefix(data[4:], []byte("1AY&SY")) {
+		return errors.New("the input is a bzip2 file" + decompress)
+	}
+	return nil
 }
 
 // invalid returns the offset of the first byte that is not UTF-8, or -1.
@@ -179,6 +231,9 @@ func (t *Topology) Ring() (*hashring.Ring, error) {
 	return r, nil
 }
 
+// Size returns the dimensions of the ring without building it.
+func (t *Topology) Size() Size { return SizeOf(t.Options, t.Nodes) }
+
 // Numbered returns n nodes node-1 to node-n, each of weight 1.
 func Numbered(n int) []hashring.Node {
 	nodes := make([]hashring.Node, n)
@@ -194,28 +249,34 @@ type parser struct {
 	data []byte
 	top  Topology
 	seen map[string]int // the line of each id
+
+	// lines is the number of line ends before the offset counted. Each is
+	// counted once, which keeps JSON linear.
+	lines, counted int
 }
 
 // at returns an error at an offset of the input.
 func (p *parser) at(offset int, err error) error {
-	return &Error{File: p.name, Line: p.line(offset), Err: err}
+	line, column := textfile.Position(p.data, int64(offset))
+	return &Error{File: p.name, Line: line, Column: column, Err: err}
 }
 
-func (p *parser) line(offset int) int {
-	return 1 + bytes.Count(p.data[:min(max(offset, 0), len(p.data))], []byte("\n"))
+// onLine returns an error on a line, or in the whole input if line is 0.
+func (p *parser) onLine(line int, err error) error {
+	return &Error{File: p.name, Line: line, Err: err}
 }
 
 // add checks a node and appends it.
 func (p *parser) add(line int, n hashring.Node) error {
 	err := check(n)
 	if first, twice := p.seen[n.ID]; err == nil && twice {
-		err = fmt.Errorf("node %q is already on line %d: %w; remove one", n.ID, first, hashring.ErrDuplicate)
+		err = fmt.Errorf("node %s is already on line %d: %w; remove one", textfile.Excerpt(n.ID), first, hashring.ErrDuplicate)
 	}
 	if err == nil && len(p.top.Nodes) == hashring.MaxNodes {
 		err = fmt.Errorf("%w: at most %d", hashring.ErrTooManyNodes, hashring.MaxNodes)
 	}
 	if err != nil {
-		return &Error{File: p.name, Line: line, Err: err}
+		return p.onLine(line, err)
 	}
 	p.seen[n.ID] = line
 	p.top.Nodes = append(p.top.Nodes, n)
@@ -230,47 +291,11 @@ func check(n hashring.Node) error {
 	case len(n.ID) > hashring.MaxIDLen:
 		return fmt.Errorf("node id %.20q... of %d bytes exceeds the limit of %d: %w", n.ID, len(n.ID), hashring.MaxIDLen, hashring.ErrID)
 	case !utf8.ValidString(n.ID):
-		return fmt.Errorf("node id %q is not UTF-8: %w", n.ID, hashring.ErrID)
+		return fmt.Errorf("node id %s is not UTF-8: %w; save the file as UTF-8", textfile.Excerpt(n.ID), hashring.ErrID)
 	case n.Weight < 1 || n.Weight > hashring.MaxWeight:
 		return fmt.Errorf("node %q: weight %d: want 1 to %d: %w", n.ID, n.Weight, hashring.MaxWeight, hashring.ErrWeight)
 	case len(n.Zone) > hashring.MaxIDLen || !utf8.ValidString(n.Zone):
 		return fmt.Errorf("node %q: zone of %d bytes: want UTF-8 of at most %d: %w", n.ID, len(n.Zone), hashring.MaxIDLen, hashring.ErrID)
-	}
-	return nil
-}
-
-// text reads a node a line: id, weight, zone. A field that starts with "#"
-// starts a comment.
-func (p *parser) text() error {
-	p.top.Form = Text
-	number := 0
-	for line := range bytes.Lines(p.data) {
-		number++
-		fields := bytes.Fields(line)
-		if i := slices.IndexFunc(fields, func(f []byte) bool { return f[0] == '#' }); i >= 0 {
-			fields = fields[:i]
-		}
-		if len(fields) == 0 {
-			continue
-		}
-		n := hashring.Node{ID: string(fields[0]), Weight: 1}
-		if len(fields) > 3 {
-			return &Error{File: p.name, Line: number, Err: fmt.Errorf("%d fields; want id, weight, zone", len(fields))}
-		}
-		if len(fields) > 1 {
-			w, err := strconv.Atoi(string(fields[1]))
-			if err != nil {
-				return &Error{File: p.name, Line: number, Err: fmt.Errorf(
-					"weight %q is not a number; want id, weight, zone: %w", fields[1], hashring.ErrWeight)}
-			}
-			n.Weight = w
-		}
-		if len(fields) > 2 {
-			n.Zone = string(fields[2])
-		}
-		if err := p.add(number, n); err != nil {
-			return err
-		}
 	}
 	return nil
 }

@@ -1,0 +1,156 @@
+package topology
+
+import (
+	"errors"
+	"fmt"
+	"iter"
+	"regexp"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/textfile"
+)
+
+const (
+	maxLine   = 1 << 20 // bytes in a line of a list
+	headLines = 20      // lines that are searched for a header, comments excluded
+)
+
+// headerAdvice resolves most errors in a list.
+const headerAdvice = `for a table, start with a header line such as "id,weight,zone"`
+
+// A line is a line of a list that is not blank, without its line end.
+type line struct {
+	number int // from 1
+	offset int // in bytes
+	text   string
+}
+
+// lines yields the lines of text that are not blank.
+func lines(text string) iter.Seq[line] {
+	return func(yield func(line) bool) {
+		number, offset := 0, 0
+		for s := range strings.Lines(text) {
+			number++
+			if strings.TrimSpace(s) != "" && !yield(line{number, offset, strings.TrimSuffix(s, "\n")}) {
+				return
+			}
+			offset += len(s)
+		}
+	}
+}
+
+// uncommented removes a comment, which starts at a field that starts with "#".
+func uncommented(text string) string {
+	previous := ' '
+	for i, r := range text {
+		if r == '#' && unicode.IsSpace(previous) {
+			return text[:i]
+		}
+		previous = r
+	}
+	return text
+}
+
+// list detects the form of a list that is not JSON, and reads it.
+func (p *parser) list() error {
+	text := string(p.data)
+	var head []line
+	for l := range lines(text) {
+		if len(l.text) > maxLine {
+			return p.onLine(l.number, fmt.Errorf("line exceeds the limit of %d bytes; want one node per line", maxLine))
+		}
+		comment := strings.TrimSpace(uncommented(l.text)) == "" && !strings.HasPrefix(l.text, "#,") && !strings.HasPrefix(l.text, "#;")
+		if len(head) < headLines && !comment && strings.Trim(l.text, separators+` "`) != "" {
+			head = append(head, l)
+		}
+	}
+	if h := findHeader(head); h != nil {
+		return p.table(text, h, head)
+	}
+	if separator := findSeparator(head); separator != 0 {
+		return p.table(text, &header{separator: separator, names: []string{"id", "weight", "zone"}, weight: 1, zone: 2}, nil)
+	}
+	return p.plain(text)
+}
+
+// findSeparator returns the separator of CSV without a header, or 0. It takes
+// a weight in the second column, or a quoted ID, as evidence.
+func findSeparator(head []line) rune {
+	quoted := len(head) > 0
+	for _, l := range head {
+		text := strings.TrimSpace(uncommented(l.text))
+		quoted = quoted && len(text) > 2 && text[0] == '"' && text[len(text)-1] == '"' && strings.Count(text, `"`) == 2
+		fields := strings.Fields(text)
+		if len(fields) > 1 && integer(fields[1]) && strings.TrimRight(fields[0], separators) == fields[0] {
+			return 0 // an ID and its weight, whatever the ID contains
+		}
+		for _, separator := range separators {
+			if cells := splitCSV(text, separator); len(cells) > 1 {
+				if _, err := parseWeight(cells[1]); err == nil || cells[1] == "" && separator != '|' {
+					return separator
+				}
+			}
+		}
+	}
+	if quoted {
+		return ','
+	}
+	return 0
+}
+
+// plain reads one node per line: id, weight, zone.
+func (p *parser) plain(text string) error {
+	p.top.Form = Text
+	for l := range lines(text) {
+		fields := strings.Fields(uncommented(l.text))
+		if len(fields) == 0 {
+			continue
+		}
+		n := hashring.Node{ID: fields[0], Weight: 1}
+		var err error
+		switch {
+		case len(fields) > 3:
+			err = fmt.Errorf("%d fields; want id, weight, zone", len(fields))
+		case len(fields) > 1:
+			n.Weight, err = parseWeight(fields[1])
+		case len(p.top.Notes) == 0 && strings.ContainsAny(n.ID, separators):
+			p.note(`warning: line %d looks like CSV but is read as the single ID %s; %s; to confirm the ID, add a space and its weight`,
+				l.number, textfile.Excerpt(n.ID), headerAdvice)
+		}
+		if err != nil {
+			return p.onLine(l.number, fmt.Errorf("%w; %s", err, headerAdvice))
+		}
+		if len(fields) > 2 {
+			n.Zone = fields[2]
+		}
+		if err := p.add(l.number, n); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+var (
+	zeroDecimals = regexp.MustCompile(`^(\d+)[.,]0+$`)
+	grouped      = regexp.MustCompile(`^[1-9]\d{0,2}[.,]\d{3}$`)
+)
+
+// parseWeight parses a whole number. Spreadsheets may write it as 2.0 or 2,00.
+func parseWeight(text string) (int, error) {
+	weight, err := strconv.Atoi(text)
+	switch {
+	case err == nil:
+		return weight, nil
+	case grouped.MatchString(text):
+		return 0, fmt.Errorf("weight %q is ambiguous; write it without a decimal or thousands separator: %w", text, hashring.ErrWeight)
+	case zeroDecimals.MatchString(text):
+		return parseWeight(text[:strings.IndexAny(text, ".,")])
+	}
+	if _, err := strconv.ParseFloat(strings.Replace(text, ",", ".", 1), 64); err == nil || errors.Is(err, strconv.ErrRange) {
+		return 0, fmt.Errorf("weight %s: want a whole number from 1 to %d: %w", textfile.Excerpt(text), hashring.MaxWeight, hashring.ErrWeight)
+	}
+	return 0, fmt.Errorf("weight %s is not a number: %w", textfile.Excerpt(text), hashring.ErrWeight)
+}

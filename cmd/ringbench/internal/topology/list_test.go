@@ -1,0 +1,165 @@
+package topology_test
+
+import (
+	"encoding/csv"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/topology"
+	"github.com/clusterluck/clusterluck/hashring"
+)
+
+// lists holds node lists, their nodes as id/weight/zone, and a part of the notes.
+var lists = []struct{ name, text, nodes, note string }{
+	{"CSV", "id,weight,zone\nb,2,eu\na,,\n", "b/2/eu a/1/", `CSV with a header on line 1: IDs from "id", weights from "weight", zones from "zone"`},
+	{"any order", "Zone;Owner;Weight (x);Host Name\neu;x, y;2,0;b\n", "b/2/eu", "semicolon"},
+	{"tabs", "zone\tname\tweight\n\tb\t2\n", "b/2/", "tab-separated"},
+	{"quotes", "\"id\", \"weight\",note\n\"b,c\", \"2\",\"two\nlines\"\na,1,5\" disk\nd,1,\n", "b,c/2/ a/1/ d/1/", "another column"},
+	{"title and empty rows", "Node list,,\n,,\nid,weight,zone\n\n# old\nb,2,eu\n,,\n", "b/2/eu", "skipped the title"},
+	{"separator hint", "sep=;\nid;weight\nb;2\n", "b/2/", "line 2"},
+	{"row numbers", "#,host,weight\n1,b,2\n", "b/2/", `IDs from "host"`},
+	{"totals and a repeated header", "id,weight\nb,2\nid,weight\na,1\nTotal,3\n", "b/2/ a/1/", "line 5 as a row of totals"},
+	{"Markdown", "| id | weight |\n|---|--:|\n| b | 2 |\n", "b/2/", "bar-separated"},
+	{"no header", "b,2,eu\na,1\n", "b/2/eu a/1/", "without a header"},
+	{"no header, with spaces", "b, 2, eu\n", "b/2/eu", "without a header"},
+	{"quoted IDs", "\"b\"\n\"a\"\n", "b/1/ a/1/", "without a header"},
+	{"one column", "NAME\nb\na\n", "b/1/ a/1/", "if it is a node"},
+	{"one column below a title", "Node list\n\nNode ID\nb\n", "b/1/", "skipped the title"},
+	{"header with spaces", "id weight zone\nb 2 eu # new\na\n", "b/2/eu a/1/", "aligned"},
+	{"unaligned rows", "id    weight zone\nb 2 eu\nlong-name  3\n", "b/2/eu long-name/3/", "aligned"},
+	{"kubectl get nodes", `NAME   STATUS                     ROLES    AGE   VERSION   ZONE
+b      Ready,SchedulingDisabled   node     5d    v1.31.0   eu
+a      Ready                      <none>   5d    v1.31.0
+`, "b/1/eu a/1/", `IDs from "NAME", weight 1 for all nodes`},
+	{"kubectl get pods -o wide", `NAME   READY   RESTARTS     IP         NODE   NOMINATED NODE
+b      1/1     2 (3h ago)   10.0.0.1   n1     <none>
+a      1/1     0            10.0.0.2   n1     <none>
+`, "b/1/ a/1/", `IDs from "NAME"`},
+	{"docker ps", `CONTAINER ID   COMMAND    STATUS       PORTS            NAMES
+0123456789ab   "sh -c` + "\u2026" + `"   Up 2 hours                    b
+ba9876543210   "run"      Up 1 hour    80/tcp, 81/tcp   a
+`, "b/1/ a/1/", `IDs from "NAMES"`},
+	{"docker node ls", "ID     HOSTNAME   MANAGER STATUS\nx1 *   b          Leader\nx2     a\n", "x1/1/ x2/1/", `IDs from "ID"`},
+	{"IPv6", "[2001:db8::1]:7000 2\n[fe80::1%eth0]:7000\n", "[2001:db8::1]:7000/2/ [fe80::1%eth0]:7000/1/", ""},
+	{"IPv6 in JSON", `["[::1]:1"]`, "[::1]:1/1/", ""},
+	{"a node named like a column", "host 2\nname\nnode\nb\n", "host/2/ name/1/ node/1/ b/1/", ""},
+	{"the only node", "node\n", "node/1/", ""},
+	{"column names in a comment", "# id,weight\nb 2 # id,name\na\n", "b/2/ a/1/", ""},
+	{"plain with tabs", "b\t2\tnode\na\t1\n", "b/2/node a/1/", ""},
+	{"a comma in a weighted ID", "b,1 2\n", "b,1/2/", ""},
+	{"a comma in a bare ID", "b,eu\na,us\n", "b,eu/1/ a,us/1/", "warning: line 1 looks like CSV"},
+}
+
+func TestListsInEveryEncoding(t *testing.T) {
+	utf16 := func(text string) string {
+		data := []byte{0xff, 0xfe}
+		for _, r := range text {
+			data = append(data, byte(r), byte(r>>8))
+		}
+		return string(data)
+	}
+	for _, tt := range lists {
+		t.Run(tt.name, func(t *testing.T) {
+			crlf := strings.ReplaceAll(tt.text, "\n", "\r\n")
+			for _, text := range []string{tt.text, "\ufeff" + crlf, strings.ReplaceAll(tt.text, "\n", "\r"), utf16(crlf)} {
+				top := parse(t, text)
+				var nodes []string
+				for _, n := range top.Nodes {
+					nodes = append(nodes, fmt.Sprintf("%s/%d/%s", n.ID, n.Weight, n.Zone))
+				}
+				notes := strings.Join(top.Notes, "\n")
+				if strings.Join(nodes, " ") != tt.nodes || !strings.Contains(notes, tt.note) || tt.note == "" && notes != "" {
+					t.Fatalf("%q gives %v with notes %q, want %s with %q", text, nodes, notes, tt.nodes, tt.note)
+				}
+			}
+		})
+	}
+}
+
+func TestListErrorsNameTheCause(t *testing.T) {
+	long := strings.Repeat("x", 500_000)
+	for text, want := range map[string]string{
+		"title\nid,weight\n\na,1\nb,x\n":       `f:5: weight "x" is not a number`,
+		"id;weight\na;1,000\n":                 "f:2: weight \"1,000\" is ambiguous",
+		"id,weight\na,1.5\n":                   "want a whole number",
+		"id,weight\na,1,5\n":                   "f:2: 3 fields, want at most 2",
+		"id,weight\n,1\n":                      "f:2: missing node id",
+		"id,weight,Weight\na,1,2\n":            "f:1: two columns",
+		"id,note\na,\"x\nb,y\n":                "f:2: unbalanced quote",
+		"id,weight\na,1\nExported on Monday\n": "f:3: \"Exported on Monday\" does not look like a row",
+		"Rechner;Gewicht\na;1\n":               "start with a header line",
+		"a   Ready   node   5d   v1\nb\n":      "start with a header line",
+		"Node list\na 2\n":                     `f:1: weight "list"`,
+		"[web]\na\n":                           "read as JSON",
+		"[\"a\",\n \"b\",\r\n \"c\" \"d\"]":    "(column 6)",
+		"[\"a\",\r  \"a\"]":                    "f:2: node \"a\" is already on line 1",
+		"{\"nodes\":\n [\"a\",]}":              "(column 7)",
+		"\x1f\x8b\x08\x00":                     "gzip",
+		"\x28\xb5\x2f\xfd":                     "zstd",
+		"BZh91AY&SY":                           "bzip2",
+		"\xfd7zXZ\x00":                         "xz",
+		"PK\x03\x04":                           ".xlsx",
+		"a\x00b\x00":                           "UTF-16",
+		"a " + long:                            "is not a number",
+		long + long + long:                     "line exceeds the limit",
+		`{"` + long + `":1}`:                   "unknown field",
+		`[{"` + long + `":1}]`:                 "unknown field",
+	} {
+		_, err := topology.Parse("f", []byte(text))
+		if err == nil || !strings.Contains(err.Error(), want) || len(err.Error()) > 1100 {
+			t.Errorf("%.50q: got error %.300v, want a short one with %q", text, err, want)
+		}
+	}
+}
+
+// FuzzTable checks that nodes written as CSV are read back, in order.
+func FuzzTable(f *testing.F) {
+	f.Add(`a "b", c`, "eu;1", uint16(1), uint8(0))
+	f.Add("host", "weight", uint16(65535), uint8(2))
+	special := regexp.MustCompile(`(?i)[\r\n\x00]|total|sum|^$`)
+	f.Fuzz(func(t *testing.T, id, zone string, weight uint16, separator uint8) {
+		want := []hashring.Node{{ID: id, Weight: int(weight) + 1, Zone: zone}, {ID: id + "2", Weight: 1}}
+		for _, s := range []string{id, zone} {
+			if special.MatchString(s) || len(s) > 100 || strings.TrimSpace(strings.ToValidUTF8(s, "")) != s {
+				return
+			}
+		}
+		var text strings.Builder
+		w := csv.NewWriter(&text)
+		w.Comma = rune(",;\t"[separator%3])
+		rows := [][]string{{"weight", "zone", "id"}}
+		for _, n := range want {
+			rows = append(rows, []string{strconv.Itoa(n.Weight), n.Zone, n.ID})
+		}
+		if err := w.WriteAll(rows); err != nil {
+			t.Fatal(err)
+		}
+		if got := parse(t, text.String()).Nodes; !slices.Equal(got, want) {
+			t.Fatalf("%q gives %+v, want %+v", text.String(), got, want)
+		}
+	})
+}
+
+func BenchmarkParse(b *testing.B) {
+	for _, form := range [][4]string{{"json", "[", "{\"id\":\"n%d\"},\n", `"a"]`}, {"csv", "id,weight\n", "n%d,1\n", ""}} {
+		for _, nodes := range []int{20_000, 200_000} {
+			b.Run(fmt.Sprintf("form=%s/nodes=%d", form[0], nodes), func(b *testing.B) {
+				data := []byte(form[1])
+				for i := range nodes {
+					data = fmt.Appendf(data, form[2], i)
+				}
+				data = append(data, form[3]...)
+				b.ReportAllocs()
+				for b.Loop() {
+					if _, err := topology.Parse("f", data); err != nil {
+						b.Fatal(err)
+					}
+				}
+			})
+		}
+	}
+}
