@@ -101,6 +101,7 @@ for i in "${!nodes[@]}"; do
 	start "${nodes[i]}"
 	clusterluck wait --nodes $((i + 1)) --agree >/dev/null
 done
+show well members
 show well status
 show well check
 
