@@ -16,7 +16,9 @@ import (
 	"github.com/clusterluck/clusterluck/internal/buildinfo"
 )
 
-// A benchFlags is the flags that run and clock share.
+const verboseHelp = "also show every metric, the legend and notes on the method"
+
+// A benchFlags holds the flags that run and clock share.
 type benchFlags struct {
 	only     string
 	count    int
@@ -25,6 +27,7 @@ type benchFlags struct {
 	budget   string
 	out      string
 	output   string
+	verbose  bool
 }
 
 // add defines the flags; groups are those of --only.
@@ -37,6 +40,7 @@ func (b *benchFlags) add(cmd *cobra.Command, each time.Duration, groups string) 
 	flags.StringVar(&b.budget, "budget", "", "JSON `file` of limits; exit 8 if one is exceeded")
 	flags.StringVarP(&b.out, "out", "o", "", "`file` to write the result to (JSON)")
 	flags.StringVar(&b.output, "output", "table", "output format: table, json, csv, md or bench")
+	flags.BoolVar(&b.verbose, "verbose", false, verboseHelp)
 	annotate(cmd, annotateOwn, "yes", "out")
 	checkRange(flags, "count", 1, 1000)
 	checkDuration(flags, "time", time.Millisecond)
@@ -44,8 +48,8 @@ func (b *benchFlags) add(cmd *cobra.Command, each time.Duration, groups string) 
 	checkChoice(flags, "output", report.Formats()...)
 }
 
-// bench checks what can be checked before, measures, publishes the result and
-// holds it against the budget.
+// bench validates the budget and the output file, measures, publishes the result,
+// and checks it against the budget.
 func (e *env) bench(b *benchFlags, seed uint64, known budget.Known, measure func() (*result.File, error)) error {
 	var limits *budget.Budget
 	var err error
@@ -62,7 +66,7 @@ func (e *env) bench(b *benchFlags, seed uint64, known budget.Known, measure func
 	}
 	if b.out != "" {
 		if err := creatable(b.out); err != nil {
-			return err // now, not when the samples are there
+			return err // fail before the long measurement
 		}
 	}
 	if err := e.announce(b.output, seed); err != nil {
@@ -85,11 +89,11 @@ func (e *env) bench(b *benchFlags, seed uint64, known budget.Known, measure func
 	default:
 		e.note("%v", verdict)
 	}
-	return err // a result that is lost weighs more than the verdict, which is not
+	return err // a lost result takes precedence; the verdict has been printed
 }
 
-// announce prints the seed before anything else: on stdout if a person reads
-// it, else on stderr.
+// announce prints the seed before anything else: on stdout for a table, and
+// otherwise on stderr.
 func (e *env) announce(output string, seed uint64) error {
 	if output != "table" {
 		e.note("seed %d", seed)
@@ -99,7 +103,7 @@ func (e *env) announce(output string, seed uint64) error {
 	return err
 }
 
-// fill measures and completes a file that says what is measured and how.
+// fill runs the measurement and stores its rows and environment in f.
 func (e *env) fill(ctx context.Context, f *result.File, seed uint64,
 	run func(begin func(what string, steps int64), step func(steps int64)) (*measure.Measured, error)) error {
 	started := e.now()
@@ -132,7 +136,7 @@ func (e *env) fill(ctx context.Context, f *result.File, seed uint64,
 }
 
 // publish writes the file, then prints. If the file cannot be written the
-// report is printed all the same, since the run cannot be had again.
+// report is still printed, so that the measurements are not lost.
 func (e *env) publish(f *result.File, b *benchFlags) error {
 	var failed error
 	if b.out != "" {
@@ -141,7 +145,7 @@ func (e *env) publish(f *result.File, b *benchFlags) error {
 		}
 	}
 	err := report.Write(e.stdout, b.output, []report.Named{{Name: b.out, File: f}}, report.Style{
-		Width: cli.Width(e.stdout, 100), Color: cli.Color(e.stdout, e.color, e.getenv),
+		Width: cli.Width(e.stdout, 100), Color: cli.Color(e.stdout, e.color, e.getenv), Verbose: b.verbose,
 	})
 	if failed != nil {
 		return failed
@@ -152,7 +156,7 @@ func (e *env) publish(f *result.File, b *benchFlags) error {
 	return err
 }
 
-// exceeded turns broken limits into the error of the command.
+// exceeded turns exceeded limits into the command's error.
 func exceeded(path string, broken []string) error {
 	if len(broken) == 0 {
 		return nil

@@ -37,7 +37,7 @@ const clockExample = `  ringbench clock
   ringbench clock -o old.json
   ringbench clock --output bench > clock.bench`
 
-// A clockCommand is the flags of clock.
+// A clockCommand holds the flags of clock.
 type clockCommand struct {
 	entries []string
 	seed    uint64
@@ -59,7 +59,7 @@ func newClockCommand(e *env) *cobra.Command {
 	flags.Uint64Var(&c.seed, "seed", 1, "random seed for generating the clocks")
 	c.benchFlags.add(cmd, time.Second, "increment,compare,merge,clone,encode,decode")
 	flags.Lookup("time").Usage = "measuring time per clock size, across all passes"
-	annotate(cmd, annotateOwn, "yes", "only", "budget") // what is set for all is meant for run
+	annotate(cmd, annotateOwn, "yes", "only", "budget") // global values of these flags apply to run
 	checkNumbers(flags, "entries", measure.ClockEntriesMax)
 	return cmd
 }
@@ -97,7 +97,7 @@ func (e *env) clock(ctx context.Context, c *clockCommand) error {
 	})
 }
 
-// knownOfClocks lists what clock measures.
+// knownOfClocks lists the sizes and metrics of a clock run, for validating a budget.
 func knownOfClocks(c measure.ClockConfig) budget.Known {
 	k := budget.Known{Algos: []string{measure.ClockAlgo}, Entries: c.Entries}
 	for _, m := range measure.ClockMetrics() {

@@ -24,8 +24,8 @@ func TestClockMeasuresAndWrites(t *testing.T) {
 	}
 	for _, want := range []string{
 		"(seed 7)\n", "\noperation ", "  3 entries", "  100 entries", "\nincrement ", "\ncompare-concurrent ", "\nmerge-others ", "\nclone-write ",
-		"\ndecode ", "\nentry size (B) ", "+-", "allocs", "At 100 entries the slowest operation is ", "From 3 to 100 entries (33.3 times as many)",
-		"No allocations: ", "An encoded entry takes ", "fewer than three samples",
+		"\ndecode ", "\nentry size (B) ", "allocations", "Summary for 100 entries", "Slowest operation: ", "Growth from 3 entries: ",
+		"Encoded size: ", "Recommendation: ", "too few samples",
 	} {
 		if !strings.Contains(strings.Join(strings.Fields(stdout), " "), strings.Join(strings.Fields(want), " ")) {
 			t.Errorf("the report lacks %q:\n%s", want, stdout)
@@ -51,7 +51,7 @@ func TestClockMeasuresAndWrites(t *testing.T) {
 		t.Errorf("settings %+v, words %q, %d rows", f.Settings, f.Words, len(f.Rows))
 	}
 	// What was written is what compare and report work on.
-	if stdout, _ := expect(t, 0, "compare --all out.json out.json"); !strings.Contains(stdout, "vectorclock entries=100 clock-encode ") || strings.Contains(stdout, "worse") {
+	if stdout, _ := expect(t, 0, "compare --all out.json out.json"); !strings.Contains(stdout, "vectorclock entries=100 clock-encode ") || !strings.Contains(stdout, "0 better, 0 worse") {
 		t.Errorf("compared with itself:\n%s", stdout)
 	}
 	if stdout, _ := expect(t, 0, "report out.json --output bench"); !strings.Contains(stdout, "BenchmarkClockEncode/algo=vectorclock/entries=100 ") {
@@ -119,8 +119,8 @@ func TestCompareOfOtherClocks(t *testing.T) {
 	line := "clock --entries 4 --only encode" + quick
 	expect(t, 0, line+" -o one.json")
 	expect(t, 0, line+" -o two.json --seed 2")
-	stdout, _ := expect(t, 0, "compare --all one.json two.json")
-	if n := strings.Count(stdout, "~ (other clocks)"); n != 3 || !strings.Contains(stdout, "The files used different clocks") {
+	stdout, _ := expect(t, 0, "compare --all --verbose one.json two.json")
+	if n := strings.Count(stdout, "  other clocks\n"); n != 3 || !strings.Contains(stdout, "The files used different clocks") {
 		t.Errorf("%d of 3 rows are of other clocks:\n%s", n, stdout)
 	}
 	if _, stderr := expect(t, 2, "compare one.json result_a.json"); !strings.Contains(stderr, "no rows in common") {
@@ -143,7 +143,7 @@ func TestSettingsOfClock(t *testing.T) {
 	t.Setenv("RINGBENCH_NODES", "3")
 	line := "clock --config config.json" + quick
 	stdout, stderr := expect(t, 0, line)
-	if stderr != "" || !strings.Contains(stdout, "5 entries  7 entries") || !strings.Contains(stdout, "\nclone ") || !strings.Contains(stdout, "\nencode ") || strings.Contains(stdout, "\nincrement ") {
+	if stderr != "" || !strings.Contains(strings.Join(strings.Fields(stdout), " "), "5 entries 7 entries") || !strings.Contains(stdout, "\nclone ") || !strings.Contains(stdout, "\nencode ") || strings.Contains(stdout, "\nincrement ") {
 		t.Errorf("stderr %q, printed\n%s", stderr, stdout)
 	}
 	t.Setenv("RINGBENCH_CLOCK_ENTRIES", "6")

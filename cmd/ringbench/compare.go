@@ -12,13 +12,16 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/compare"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/report"
+	"github.com/clusterluck/clusterluck/internal/escape"
 )
 
 const compareLong = `Compare reports the differences between two results of ringbench run, or two results
-of ringbench clock. A timing differs only if the change is statistically significant
-(Mann-Whitney U test with Holm correction) and exceeds the noise between identical
-runs, which each result records. Other timings are marked "~". Exact numbers differ
-whenever they are unequal.
+of ringbench clock.
+
+A timing differs only if the change is statistically significant (Mann-Whitney U test
+with Holm correction) and exceeds the noise between identical runs, which each result
+records. Fewer than 1 in 100 comparisons is expected to show a false positive. Exact
+numbers differ whenever they are unequal. The table marks the better value with *.
 
 Small regressions can go undetected. With --time 700ms on a shared host, 10% more work
 per lookup was detected in about half of the rows, and rarely for rings of 1000 nodes
@@ -42,11 +45,12 @@ const compareExample = `  ringbench run -o old.json
   ringbench compare old.json new.json
   ringbench compare --fail-on 5% old.json new.json`
 
-// A compareCommand is the flags of compare.
+// A compareCommand holds the flags of compare.
 type compareCommand struct {
-	failOn string
-	all    bool
-	output string
+	failOn  string
+	all     bool
+	verbose bool
+	output  string
 }
 
 func newCompareCommand(e *env) *cobra.Command {
@@ -61,7 +65,8 @@ func newCompareCommand(e *env) *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&c.failOn, "fail-on", "", "exit 8 if any row is worse by more than this threshold, such as 5% or 0.05")
-	flags.BoolVar(&c.all, "all", false, "also list exact numbers that did not change")
+	flags.BoolVar(&c.all, "all", false, "also list the rows that did not change")
+	flags.BoolVar(&c.verbose, "verbose", false, "also show every timing, confidence intervals, p-values and notes")
 	flags.StringVar(&c.output, "output", "table", "output format: table, json, csv or md")
 	checkChoice(flags, "output", "table", "json", "csv", "md")
 	return cmd
@@ -115,8 +120,8 @@ func (e *env) compare(c *compareCommand, oldPath, newPath string) error {
 	return cli.BudgetFailed("%s worse by more than %s:\n  %s", plural(len(worse), "row"), c.failOn, strings.Join(lines, "\n  "))
 }
 
-// unjudged returns an error if --fail-on asks for a verdict and there is none on any
-// row, or on any time. If there is one on some, it says so on stderr.
+// unjudged returns an error if --fail-on is set and no row, or no timing, could be
+// judged. If only some could not, it prints a note on stderr.
 func (e *env) unjudged(c *compareCommand, res *compare.Result) error {
 	if c.failOn == "" {
 		return nil
@@ -145,7 +150,7 @@ func (e *env) unjudged(c *compareCommand, res *compare.Result) error {
 // delta formats a relative difference with its sign.
 func delta(d float64) string { return fmt.Sprintf("%+.1f %%", 100*d) }
 
-// change says how a row changed: by what fraction, or from 0 to what.
+// change formats the relative change of a row, or its new value if the old one was 0.
 func change(r *compare.Row) string {
 	if r.Old == 0 && r.New != 0 {
 		return "from 0 to " + report.Value(r.New, r.Unit)
@@ -164,7 +169,10 @@ type compareJSON struct {
 }
 
 func (e *env) printCompare(c *compareCommand, oldPath, newPath string, res *compare.Result) error {
-	words := compareWords(res)
+	words := compareSummary(res)
+	if warning := compareWarning(res); warning != "" {
+		words = append([]string{warning}, words...)
+	}
 	switch c.output {
 	case "json":
 		return writeJSON(e.stdout, compareJSON{"compare", 1, oldPath, newPath, res, words, map[string]string{
@@ -178,63 +186,7 @@ func (e *env) printCompare(c *compareCommand, oldPath, newPath string, res *comp
 	case "csv":
 		return e.compareCSV(res)
 	}
-	grid, hidden := compareGrid(res, c.all)
-	write := grid.Write
-	if c.output == "md" {
-		write = grid.Markdown
-	}
-	if err := write(e.stdout); err != nil {
-		return err
-	}
-	p := &printer{w: e.stdout}
-	if hidden > 0 {
-		words = append(words, fmt.Sprintf("%s did not change; --all lists them.", plural(hidden, "exact number")))
-	}
-	for _, w := range append(words, res.Notes...) {
-		p.line("")
-		if c.output == "table" {
-			w = report.Wrap(w, cli.Width(e.stdout, 100))
-		}
-		for line := range strings.SplitSeq(w, "\n") {
-			p.line("%s", line)
-		}
-	}
-	return p.err
-}
-
-// compareGrid lays the rows out, without exact numbers that are the same unless
-// all is set.
-func compareGrid(res *compare.Result, all bool) (grid *report.Grid, hidden int) {
-	grid = &report.Grid{Align: "lrrrlll"}
-	grid.Add("row", "old", "new", "delta", "95 % interval", "p (Holm)", "verdict")
-	for _, row := range res.Rows {
-		if row.Exact && row.Delta == 0 && !all {
-			hidden++
-			continue
-		}
-		change, interval, p, verdict := delta(row.Delta), delta(row.Low)+" to "+delta(row.High), pText(row.Holm), string(row.Verdict)
-		if row.Exact {
-			interval, p = "exact", ""
-			if row.Delta == 0 {
-				change = "0"
-			} else if row.Old == 0 {
-				change = "from 0"
-			}
-		}
-		if row.Why != "" {
-			verdict += " (" + row.Why + ")"
-			p = ""
-		}
-		grid.Add(row.Config+" "+row.Metric, report.Value(row.Old, row.Unit), report.Value(row.New, row.Unit), change, interval, p, verdict)
-	}
-	return grid, hidden
-}
-
-func pText(p float64) string {
-	if p < 0.001 {
-		return "<0.001"
-	}
-	return strconv.FormatFloat(p, 'f', 3, 64)
+	return e.compareTable(c, res)
 }
 
 func (e *env) compareCSV(res *compare.Result) error {
@@ -243,61 +195,11 @@ func (e *env) compareCSV(res *compare.Result) error {
 	// The writer keeps its first error for Error.
 	_ = w.Write([]string{"config", "metric", "unit", "better", "old", "new", "delta", "low", "high", "p", "p_holm", "limit", "exact", "verdict", "why"})
 	for _, r := range res.Rows {
-		_ = w.Write([]string{
+		_ = w.Write(escape.Record([]string{
 			r.Config, r.Metric, r.Unit, r.Better, number(r.Old), number(r.New), number(r.Delta), number(r.Low), number(r.High),
 			number(r.P), number(r.Holm), number(r.Limit), strconv.FormatBool(r.Exact), string(r.Verdict), r.Why,
-		})
+		}))
 	}
 	w.Flush()
 	return w.Error()
-}
-
-// compareWords says what follows from a comparison.
-func compareWords(res *compare.Result) []string {
-	var better, worse, unjudged int
-	var largest compare.Row
-	limits := 0.0
-	for _, r := range res.Rows {
-		switch r.Verdict {
-		case compare.Better:
-			better++
-		case compare.Worse:
-			worse++
-		}
-		if r.Verdict != compare.Same && r.Change() > largest.Change() {
-			largest = r
-		}
-		if r.Exact && r.Why != "" && r.Delta != 0 {
-			unjudged++
-		}
-		if !r.Exact && r.Why == "" {
-			limits = max(limits, r.Limit)
-		}
-	}
-	times, blind := res.Times()
-	var words []string
-	if blind > 0 {
-		words = append(words, fmt.Sprintf("%d of %s could not be judged.", blind, plural(times, "time")))
-	}
-	if unjudged > 0 {
-		words = append(words, fmt.Sprintf("%s changed but cannot be judged better or worse.", plural(unjudged, "exact number")))
-	}
-	rest := len(res.Rows) - blind - unjudged
-	switch {
-	case better+worse > 0:
-		words = append(words, fmt.Sprintf("Of %s, %d are better and %d worse. The largest difference is %s, in %s %s. Fewer than 1 in 100 comparisons is expected to show a false positive.",
-			plural(len(res.Rows), "row"), better, worse, change(&largest), largest.Config, largest.Metric))
-	case rest == 0:
-	case len(words) > 0:
-		words = append(words, fmt.Sprintf("No other significant differences in %s, including %s.", plural(rest, "row"), plural(times-blind, "timing")))
-	default:
-		words = append(words, fmt.Sprintf("No significant differences in %s, including %s. All changes are within measurement noise.", plural(rest, "row"), plural(times, "timing")))
-	}
-	if len(words) > 1 {
-		words = []string{strings.Join(words, " ")}
-	}
-	if limits > 0.1 {
-		words = append(words, fmt.Sprintf("The noisiest timing would have to change by %s to be significant.", percent(math.Expm1(limits))))
-	}
-	return words
 }

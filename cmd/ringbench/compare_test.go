@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/result"
+	"github.com/clusterluck/clusterluck/internal/escape"
 )
 
 // altered writes result_a.json with changes to a new file.
@@ -63,12 +64,12 @@ func TestCompareThatJudgedNothing(t *testing.T) {
 		code        int
 		says, warns string
 	}{
-		{"all busy", "busy.json", 1, "26 of 26 times could not be judged. No other significant differences in 70 rows, including 0 timings.", "none of 26 times could be judged"},
-		{"some busy", "partly.json", 0, "1 of 26 times could not be judged. No other significant differences in 95 rows, including 25 timings.", "--fail-on 5%: 1 of 26 times could not be judged"},
-		{"some busy, one worse", "slower.json", 8, "1 of 26 times could not be judged. Of 96 rows, 0 are better and 1 worse.", "jump nodes=10 lookup"},
-		{"lookups of other keys", "keys.json", 0, "8 of 26 times could not be judged.", "8 of 26 times"},
-		{"all busy, exact numbers worse", "exact.json", 8, "26 of 26 times could not be judged. Of 96 rows, 0 are better and 6 worse.", "6 rows worse"},
-		{"the same file", "result_a.json", 0, "No significant differences in 96 rows, including 26 timings.", ""},
+		{"all busy", "busy.json", 1, "70 unchanged, 26 not judged. Recommendation: measure both versions again", "none of 26 times could be judged"},
+		{"some busy", "partly.json", 0, "Warning: 1 of 26 timings could not be judged: the machine was busy.", "--fail-on 5%: 1 of 26 times could not be judged"},
+		{"some busy, one worse", "slower.json", 8, "96 rows: 0 better, 1 worse, 94 unchanged, 1 not judged.", "jump nodes=10 lookup"},
+		{"lookups of other keys", "keys.json", 0, "Warning: 8 of 26 timings and ", "8 of 26 times"},
+		{"all busy, exact numbers worse", "exact.json", 8, "96 rows: 0 better, 6 worse, 64 unchanged, 26 not judged.", "6 rows worse"},
+		{"the same file", "result_a.json", 0, "96 rows: 0 better, 0 worse, 96 unchanged. Recommendation: either version", ""},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -128,11 +129,11 @@ func TestCompareDoesNotJudgeMovedKeys(t *testing.T) {
 			}
 		}
 	})
-	stdout, _ := expect(t, 0, "compare --fail-on 5% result_a.json moved.json")
+	stdout, _ := expect(t, 0, "compare --verbose --fail-on 5% result_a.json moved.json")
 	text := strings.Join(strings.Fields(stdout), " ")
 	for _, want := range []string{
-		"moved-add 0.29 1.00 +241.4 % exact ~ (1.00 is perfect, less is not better)",
-		"6 exact numbers changed but cannot be judged better or worse. No other significant differences in 90 rows, including 26 timings.",
+		"moved-add 0.29 1.00 +241.4 % not judged exact 1.00 is perfect, less is not better",
+		"96 rows: 0 better, 0 worse, 90 unchanged, 6 not judged.",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("it does not say %q:\n%s", want, stdout)
@@ -151,7 +152,7 @@ func TestCompareNamesARiseFromZero(t *testing.T) {
 		r.Value = 5000
 	})
 	stdout, stderr := expect(t, 8, "compare --fail-on 100% result_a.json needless.json")
-	if want := "The largest difference is from 0 to 5,000, in jump nodes=10 needless-add."; !strings.Contains(strings.Join(strings.Fields(stdout), " "), want) {
+	if want := "Largest regression: jump nodes=10 needless-add, from 0 to 5,000."; !strings.Contains(strings.Join(strings.Fields(stdout), " "), want) {
 		t.Errorf("it does not say %q:\n%s", want, stdout)
 	}
 	if want := "jump nodes=10 needless-add: from 0 to 5,000"; !strings.Contains(stderr, want) {
@@ -166,11 +167,34 @@ func TestCompareSaysHowMuchTheLeastCertainTimeMustDiffer(t *testing.T) {
 	workFolder(t)
 	altered(t, "noisy.json", func(f *result.File) { f.Rows[0].Spread.Twins = math.Ln2 })
 	altered(t, "busy.json", func(f *result.File) { f.Rows[0].Spread.Twins, f.Rows[0].Busy = math.Ln2, true })
-	stdout, _ := expect(t, 0, "compare result_a.json noisy.json")
+	stdout, _ := expect(t, 0, "compare --verbose result_a.json noisy.json")
 	if want := "The noisiest timing would have to change by 100.00 % to be significant."; !strings.Contains(strings.Join(strings.Fields(stdout), " "), want) {
 		t.Errorf("it does not say %q:\n%s", want, stdout)
 	}
-	if stdout, _ := expect(t, 0, "compare result_a.json busy.json"); strings.Contains(stdout, "would have to change") {
+	if stdout, _ := expect(t, 0, "compare --verbose result_a.json busy.json"); strings.Contains(stdout, "would have to change") {
 		t.Errorf("a time that is not judged counts:\n%s", stdout)
+	}
+}
+
+func TestCompareEscapesResultText(t *testing.T) {
+	workFolder(t)
+	for name, factor := range map[string]float64{"old.json": 1, "new.json": 2} {
+		altered(t, name, func(f *result.File) {
+			f.Machine.CPU = name + "\x1b[2J\r[a](http://example.com)"
+			for i := range f.Rows {
+				if r := &f.Rows[i]; r.Metric == "bytes" {
+					r.Weights, r.Unit, r.Value = "[a](http://example.com)", "=cmd()", factor*r.Value
+				}
+			}
+		})
+	}
+	for output, bad := range map[string]string{"table": "\x1b", "md": "[a](", "csv": ",=cmd"} {
+		stdout, _ := expect(t, 0, "compare --verbose old.json new.json --output "+output)
+		if !strings.Contains(stdout, "example.com") || strings.Contains(stdout, bad) || !escape.Printable(strings.ReplaceAll(stdout, "\n", "")) {
+			t.Errorf("--output %s does not escape the files' text:\n%q", output, stdout)
+		}
+	}
+	if _, stderr := expect(t, 5, "compare old.json \x1b[2J.json"); strings.Contains(stderr, "\x1b") {
+		t.Errorf("the error does not escape the file name: %q", stderr)
 	}
 }

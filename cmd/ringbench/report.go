@@ -26,11 +26,12 @@ const reportExample = `  ringbench run -o results.json
   ringbench report results.json --output bench > results.bench
   ringbench report results.json --plot peak -o peak.svg`
 
-// A reportCommand is the flags of report.
+// A reportCommand holds the flags of report.
 type reportCommand struct {
-	out    string
-	output string
-	plot   string
+	out     string
+	output  string
+	plot    string
+	verbose bool
 }
 
 func newReportCommand(e *env) *cobra.Command {
@@ -46,8 +47,9 @@ func newReportCommand(e *env) *cobra.Command {
 	flags := cmd.Flags()
 	flags.StringVarP(&r.out, "out", "o", "", "output `file`; stdout if omitted or -")
 	flags.StringVar(&r.output, "output", "", "format: "+strings.Join(reportFormats(), ", "))
+	flags.BoolVar(&r.verbose, "verbose", false, verboseHelp)
 	annotate(cmd, annotateOwn, "yes", "out")
-	annotate(cmd, annotateInstead, "out", "output") // the name of a file says its format
+	annotate(cmd, annotateInstead, "out", "output") // the file extension selects the format
 	checkChoice(flags, "output", reportFormats()...)
 	flags.StringVar(&r.plot, "plot", "", "metric to plot in svg or png output; see ringbench list metrics (default lookup, or clock-encode)")
 	return cmd
@@ -94,6 +96,7 @@ func (e *env) report(r *reportCommand, paths []string) error {
 		}
 		return report.Write(w, format, files, report.Style{
 			Width: cli.Width(e.stdout, 100), Color: (r.out == "" || r.out == "-") && cli.Color(e.stdout, e.color, e.getenv),
+			Verbose: r.verbose,
 		})
 	}
 	if format == "svg" || format == "png" {

@@ -15,13 +15,14 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/cli"
 	"github.com/clusterluck/clusterluck/internal/buildinfo"
+	"github.com/clusterluck/clusterluck/internal/escape"
 )
 
 // interruptMax is how long a command may take to end after Ctrl-C. A command
 // stuck in a read that nothing can interrupt is left behind after that.
 const interruptMax = 300 * time.Millisecond
 
-// An env is what a command may touch of the world outside.
+// An env holds the streams, environment and clock that commands use.
 type env struct {
 	stdin          io.Reader
 	stdout, stderr io.Writer
@@ -50,7 +51,7 @@ func (e *env) run(ctx context.Context) int {
 	root.SetIn(e.stdin)
 	root.SetOut(e.stdout)
 	root.SetErr(e.stderr)
-	checkCompletion(root) // last: cobra remembers where it will write
+	checkCompletion(root) // last: the completion commands capture the output stream
 
 	type outcome struct {
 		cmd *cobra.Command
@@ -87,7 +88,7 @@ func (e *env) finish(ctx context.Context, cmd *cobra.Command, err error) int {
 	if !e.started && cli.Code(err) == cli.ExitFailed {
 		err = cli.Usagef("%w", err)
 	}
-	fmt.Fprintf(e.stderr, "ringbench: %s\n", strings.TrimSpace(err.Error()))
+	fmt.Fprintf(e.stderr, "ringbench: %s\n", escape.Lines(strings.TrimSpace(err.Error())))
 	code := cli.Code(err)
 	if code == cli.ExitUsage {
 		fmt.Fprintf(e.stderr, "ringbench: see %s --help\n", cmd.CommandPath())
@@ -95,13 +96,13 @@ func (e *env) finish(ctx context.Context, cmd *cobra.Command, err error) int {
 	return code
 }
 
-// note writes a remark for a person on stderr, where no program reads it.
+// note prints a diagnostic on stderr.
 func (e *env) note(format string, args ...any) {
-	fmt.Fprintf(e.stderr, "ringbench: "+format+"\n", args...)
+	fmt.Fprintf(e.stderr, "ringbench: %s\n", escape.Lines(fmt.Sprintf(format, args...)))
 }
 
 // progress returns a progress on stderr. It draws nothing unless stderr is a
-// terminal and colour is on.
+// terminal and color is on.
 func (e *env) progress(what string, total int64) *cli.Progress {
 	if !cli.Color(e.stderr, e.color, e.getenv) {
 		return cli.NewProgress(nil, what, total)
@@ -152,7 +153,7 @@ func newRoot(e *env) *cobra.Command {
 	return root
 }
 
-// explainArgs has a command that is given other arguments than it takes say which these are.
+// explainArgs makes the error for wrong arguments show the expected ones.
 func explainArgs(cmd *cobra.Command) {
 	accept := cmd.Args
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
@@ -203,7 +204,7 @@ func checkCompletion(root *cobra.Command) {
 	}
 }
 
-// needless refuses a flag of the command line that would do nothing.
+// needless rejects a command-line flag that has no effect without another flag.
 func needless(cmd *cobra.Command) error {
 	var bad error
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {

@@ -21,8 +21,13 @@ import (
 
 const runLong = `Run benchmarks placement algorithms on your keys. It measures lookup time, load
 balance, the keys moved when nodes join, leave or change weight, build time, memory
-and replica selection. The output starts with the seed, and ends with a summary of
-the findings and their reliability.
+and replica selection.
+
+The table marks the best value of each column with *, along with any value within noise
+of it. Peak load is the busiest node's load divided by its fair share. Needless moves
+are keys that moved between unchanged nodes. The recommendation skips algorithms that
+have a limit, such as removing only the last node or moving keys needlessly. Among the
+rest, doubling the lookup time must lower the peak load by 5%.
 
 Timings exclude batches that were disturbed by other load on the CPU. If too few
 batches remain, run keeps measuring for up to --patience. Even on a quiet machine,
@@ -40,7 +45,7 @@ const runExample = `  ringbench run
   zcat -f /var/log/access.log* | ringbench run --keys file:-
   ringbench run -o new.json && ringbench compare old.json new.json`
 
-// A runCommand is the flags of run.
+// A runCommand holds the flags of run.
 type runCommand struct {
 	algos    string
 	nodes    []string
@@ -75,7 +80,7 @@ func newRunCommand(e *env) *cobra.Command {
 	flags.StringVar(&r.weights, "weights", "", "node weights: "+topology.WeightsHelp)
 	r.benchFlags.add(cmd, 400*time.Millisecond, "lookup,balance,moved,build,memory,replicas")
 	flags.Float64Var(&r.slowdown, "slowdown", 1, "artificial slowdown factor for lookups, for testing compare")
-	_ = flags.MarkHidden("slowdown") // the flag is there
+	_ = flags.MarkHidden("slowdown") // the flag exists
 	checkNumbers(flags, "nodes", hashring.MaxNodes)
 	checkNumbers(flags, "points", hashring.MaxWeight)
 	checkNumbers(flags, "probes", hashring.MaxProbes)
@@ -155,7 +160,7 @@ func (e *env) runBenchmarks(ctx context.Context, r *runCommand) error {
 	})
 }
 
-// measure runs the benchmarks and fills in what the file says of them.
+// measure runs the benchmarks and returns their result file.
 func (e *env) measure(ctx context.Context, c measure.Config) (*result.File, error) {
 	f := &result.File{
 		Settings: result.Settings{Passes: c.Passes, Time: c.Time, Replicas: c.Replicas, Zones: c.Zones, Weights: c.Weights.String()},
@@ -170,7 +175,7 @@ func (e *env) measure(ctx context.Context, c measure.Config) (*result.File, erro
 	})
 }
 
-// known lists what a run measures.
+// known lists the configurations and metrics of a run, for validating a budget.
 func known(c measure.Config) budget.Known {
 	k := budget.Known{Nodes: c.Nodes, Points: c.Points, Probes: c.Probes}
 	for _, a := range c.Algorithms {

@@ -61,7 +61,7 @@ func TestRunMeasuresAndWrites(t *testing.T) {
 	if !strings.HasPrefix(stdout, "seed      7\n") {
 		t.Errorf("the seed is not printed first:\n%s", stdout)
 	}
-	for _, want := range []string{"\n4 nodes\n", "\n8 nodes\n", "\nring 160 x2 ", "\njump ", "lookup", "+-", "needless", "Fastest lookup: "} {
+	for _, want := range []string{"\n4 nodes\n", "\n8 nodes\n", "\nring (160 points, 2 probes) ", "\njump ", "lookup", "needless moves", "Fastest lookup: ", "\nRecommendation: "} {
 		if !strings.Contains(stdout, want) {
 			t.Errorf("the report lacks %q:\n%s", want, stdout)
 		}
@@ -202,7 +202,7 @@ func TestLateWriteErrorKeepsReportAndVerdict(t *testing.T) {
 		if code := e.run(t.Context()); code != 1 {
 			t.Errorf("%s: exit %d, want 1", limits, code)
 		}
-		for text, in := range map[string]string{"ring 160": stdout.String(), verdict: stderr.String(), "write gone/out.json: no such file": stderr.String()} {
+		for text, in := range map[string]string{"ring (160 points)": stdout.String(), verdict: stderr.String(), "write gone/out.json: no such file": stderr.String()} {
 			if !strings.Contains(in, text) {
 				t.Errorf("%s: %q is lost; printed %q", limits, text, in)
 			}

@@ -112,6 +112,9 @@ type Row struct {
 type Result struct {
 	Rows  []Row    `json:"rows"`
 	Notes []string `json:"notes"`
+
+	// Unmatched is the number of rows that are in only one of the files.
+	Unmatched int `json:"-"`
 }
 
 // Files compares two files. It returns an error if they share no row.

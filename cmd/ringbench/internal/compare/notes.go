@@ -12,7 +12,7 @@ func (c *comparer) note(format string, args ...any) {
 	c.out.Notes = append(c.out.Notes, fmt.Sprintf(format, args...))
 }
 
-// notes says what about the files as a whole limits the comparison.
+// notes records the differences between the files that limit the comparison.
 func (c *comparer) notes() {
 	old, now := c.before, c.after
 	c.sameKeys = old.Keys.Digest == now.Keys.Digest && old.Settings.Zones == now.Settings.Zones
@@ -63,14 +63,15 @@ func (c *comparer) unmatched() {
 				n++
 			}
 		}
+		c.out.Unmatched += n
 		if n > 0 {
 			c.note("Rows that are only in the %s file: %d.", side.name, n)
 		}
 	}
 }
 
-// power marks the times that have too few samples for any difference to be told
-// from chance, those of the rows that were tested together included.
+// power marks the timings that have too few samples for any difference to be
+// significant after the Holm correction.
 func (c *comparer) power(tested []int) {
 	least := 1.0
 	for _, k := range tested {

@@ -17,8 +17,8 @@ type chart struct {
 	means  string
 	unit   string
 	nodes  []int  // or entries
-	sized  string // what nodes counts: nodes or entries
-	thing  string // what a series is of
+	sized  string // "nodes" or "entries"
+	thing  string // the noun for a series
 	series []series
 }
 
@@ -28,7 +28,7 @@ type series struct {
 	points []dot
 }
 
-// A dot is one number with what it may be off.
+// A dot is one value with its confidence interval.
 type dot struct {
 	nodes            int
 	value, low, high float64
@@ -42,7 +42,7 @@ func chartTitles(s *sheet) [][2]string {
 		titles = append(titles, [2]string{top, "First " + strings.TrimPrefix(top, "top") + " nodes of a key"})
 	}
 	return append(titles,
-		[2]string{"peak", "Busiest node"},
+		[2]string{"peak", "Peak load"},
 		[2]string{"moved-add", "Keys moved when a node joins"},
 		[2]string{"bytes", "Memory"},
 		[2]string{"build", "Build"},
@@ -68,7 +68,7 @@ func charts(f *result.File) []chart {
 
 // chart returns the plot of a metric, nil if no row has it.
 func (s *sheet) chart(metric, title string) *chart {
-	c := &chart{metric: metric, title: title, means: means(metric), sized: s.sized, thing: "placement"}
+	c := &chart{metric: metric, title: title, means: means(metric), sized: s.sized, thing: "algorithm"}
 	if s.sized == "entries" {
 		c.thing = "clock"
 	}
@@ -115,8 +115,7 @@ func (c *chart) drawable() bool {
 	return false
 }
 
-// logarithmic reports whether the values span so much that a plot must show
-// them by logarithm.
+// logarithmic reports whether the values need a logarithmic scale.
 func (c *chart) logarithmic() bool {
 	low, high := c.span()
 	return low > 0 && high > 10*low
@@ -133,7 +132,7 @@ func (c *chart) span() (low, high float64) {
 	return low, high
 }
 
-// describe says in one sentence what a plot shows, for those who cannot see it.
+// describe returns the alternative text of a plot.
 func (c *chart) describe() string {
 	nodes := c.nodes[len(c.nodes)-1]
 	var best, worst *dot
@@ -168,7 +167,7 @@ func joinCounts(nodes []int) string {
 	return strings.Join(parts, ", ")
 }
 
-// means returns what a metric means.
+// means returns the description of a metric.
 func means(metric string) string {
 	m, _ := measure.Describe(metric)
 	return m.Means

@@ -1,16 +1,15 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/result"
 )
 
-// ofClocks reports whether a result is of clocks. A result is of one kind.
+// ofClocks reports whether f is a result of ringbench clock.
 func ofClocks(f *result.File) bool { return len(f.Rows) > 0 && f.Rows[0].Entries > 0 }
 
 // operation names the operation of a row of clocks: "encode".
@@ -32,7 +31,7 @@ type clockSheet struct {
 	lines []*clockLine
 }
 
-// A clockLine is one operation, or another number.
+// A clockLine is one operation, or the encoded size.
 type clockLine struct {
 	name   string
 	timed  bool
@@ -61,7 +60,7 @@ func newClockSheet(f *result.File) *clockSheet {
 		l.timed = l.timed || r.Timed()
 	}
 	slices.Sort(s.sizes)
-	// Numbers that are no times come last.
+	// Exact values come after the timings.
 	slices.SortStableFunc(s.lines, func(a, b *clockLine) int { return rank(a) - rank(b) })
 	return s
 }
@@ -73,7 +72,7 @@ func rank(l *clockLine) int {
 	return 1
 }
 
-// line returns the line of a name, which it makes if there is none.
+// line returns the named line, creating it if necessary.
 func (s *clockSheet) line(name string) *clockLine {
 	if l := s.find(name); l != nil {
 		return l
@@ -91,128 +90,126 @@ func (s *clockSheet) find(name string) *clockLine {
 	return s.lines[i]
 }
 
-// clockTable writes a result of clocks for a terminal: as many columns beside each
-// other as fit, and the others below.
-func clockTable(w io.Writer, f *result.File, style Style) error {
-	s := newClockSheet(f)
-	for _, g := range s.grids(style.Width) {
-		if _, err := fmt.Fprintf(w, "\n%s\n", bold("by clock size, in entries", style)); err != nil {
-			return err
-		}
-		if err := g.Write(w); err != nil {
-			return err
-		}
-	}
-	legend := []string{
-		"Times are medians. +-: the largest margin of error in the row. allocs: allocations per operation.",
-		"Bars show the largest clock, on a logarithmic scale if times differ by more than 20x.",
-		"ringbench list metrics describes each operation.",
-		"Lower is better in every column.",
-	}
-	if words := marks(f); words != "" {
-		legend = append(legend, words)
-	}
-	for i := range legend {
-		legend[i] = Wrap(legend[i], style.Width)
-	}
-	_, err := fmt.Fprintf(w, "\n%s\n", strings.Join(legend, "\n"))
-	return err
-}
-
-// grids lays the lines out within a width.
-func (s *clockSheet) grids(width int) []*Grid {
-	if width < 40 {
-		width = 100
-	}
-	names := []string{"operation"}
+// view returns the table of operations by clock size.
+func (s *clockSheet) view() view {
+	v := view{caption: "Time per operation", labels: []string{"operation"}}
+	margins, allocs := column{title: "error"}, column{title: "allocations"}
 	for _, l := range s.lines {
-		names = append(names, l.name)
-	}
-	var all []*Grid
-	var g *Grid
-	used := 0
-	for _, c := range s.columns() {
-		wide := 0
-		for _, text := range c.cells {
-			wide = max(wide, utf8.RuneCountInString(text))
-		}
-		if strings.Join(c.cells[1:], "") == "" || c.optional && used+2+wide > width {
-			continue
-		}
-		if g == nil || used+2+wide > width {
-			g = &Grid{Align: "l"}
-			all = append(all, g)
-			used = 0
-			for _, name := range names {
-				g.Add(name)
-				used = max(used, utf8.RuneCountInString(name))
+		v.labels = append(v.labels, l.name)
+		var worst *result.Row
+		for _, n := range s.sizes {
+			if r := l.rows[n]; r != nil && (worst == nil || margin(r) > margin(worst)) {
+				worst = r
 			}
 		}
-		used += 2 + wide
-		g.Align += c.align
-		for i := range g.Rows {
-			g.Rows[i] = append(g.Rows[i], c.cells[i])
-		}
-	}
-	return all
-}
-
-// A clockColumn is a column of the table of a terminal, its title first.
-type clockColumn struct {
-	align    string
-	cells    []string
-	optional bool // left out where there is no room
-}
-
-func (s *clockSheet) columns() []clockColumn {
-	var cols []clockColumn
-	add := func(align, title string, optional bool, cell func(l *clockLine) string) {
-		c := clockColumn{align, []string{title}, optional}
-		for _, l := range s.lines {
-			c.cells = append(c.cells, cell(l))
-		}
-		cols = append(cols, c)
+		margins.cells = append(margins.cells, marginText(worst))
+		allocs.cells = append(allocs.cells, l.allocations())
 	}
 	for _, n := range s.sizes {
-		add("r", sizeText(n), false, func(l *clockLine) string {
-			if r := l.rows[n]; r != nil {
-				return Value(r.Value, r.Unit) + mark(r)
+		c := column{title: sizeText(n)}
+		timings := make([]*result.Row, len(s.lines))
+		for i, l := range s.lines {
+			c.cells = append(c.cells, valueText(l.rows[n]))
+			if l.timed {
+				timings[i] = l.rows[n]
 			}
-			return ""
-		})
+		}
+		c.best = best(timings)
+		v.add(true, c)
 	}
-	add("r", "+-", false, func(l *clockLine) string {
-		most := 0.0
-		for _, r := range l.rows {
-			most = max(most, off(r))
-		}
-		if most == 0 {
-			return ""
-		}
-		return Percent(most)
-	})
-	last := s.sizes[len(s.sizes)-1]
-	var times []*result.Row
-	for _, l := range s.lines {
-		if r := l.rows[last]; r != nil && r.Timed() {
-			times = append(times, r)
-		}
-	}
-	bar := barsOf(times)
-	add("r", "allocs", false, (*clockLine).allocations)
-	add("l", "", true, func(l *clockLine) string { return bar(l.rows[last]) })
-	return cols
+	v.add(true, margins, allocs)
+	return v
 }
 
-func sizeText(n int) string {
-	if n == 1 {
-		return "1 entry"
-	}
-	return Group(n) + " entries"
+// clockBudget is the time per operation, in nanoseconds, that the recommendation
+// aims for. It is small next to a network round trip.
+const clockBudget = 10_000
+
+func (s *clockSheet) summary() summary {
+	last := s.sizes[len(s.sizes)-1]
+	return summary{"Summary for " + sizeText(last), nonEmpty(s.slowest(last), s.growth(), s.size(last), s.recommendation())}
 }
+
+// timings returns the timings of one clock size, slowest first.
+func (s *clockSheet) timings(entries int) []*result.Row {
+	var rows []*result.Row
+	for _, l := range s.lines {
+		if r := l.rows[entries]; r != nil && r.Timed() {
+			rows = append(rows, r)
+		}
+	}
+	slices.SortStableFunc(rows, func(a, b *result.Row) int { return cmp.Compare(b.Value, a.Value) })
+	return rows
+}
+
+// slowest names the slowest operation and compares it with the next.
+func (s *clockSheet) slowest(entries int) string {
+	rows := s.timings(entries)
+	if len(rows) < 2 {
+		return ""
+	}
+	head := fmt.Sprintf("Slowest operation: %s at %s", operation(rows[0]), valueText(rows[0]))
+	if !beats(rows[1], rows[0]) {
+		return sentence(head, ", within noise of "+operation(rows[1]))
+	}
+	return sentence(head, fmt.Sprintf(", %sx slower than %s", digits(rows[0].Value/rows[1].Value), operation(rows[1])))
+}
+
+// growth names the operation whose time grows the most with the clock size.
+func (s *clockSheet) growth() string {
+	first, last := s.sizes[0], s.sizes[len(s.sizes)-1]
+	var text string
+	most := 0.0
+	for _, l := range s.lines {
+		from, to := l.rows[first], l.rows[last]
+		if first == last || from == nil || to == nil || !l.timed {
+			continue
+		}
+		text = cmp.Or(text, "no operation is significantly slower")
+		if ratio := to.Value / from.Value; beats(from, to) && ratio > most {
+			most, text = ratio, fmt.Sprintf("up to %sx the time (%s)", digits(ratio), l.name)
+		}
+	}
+	if text == "" {
+		return ""
+	}
+	return fmt.Sprintf("Growth from %s: %s for %sx the entries.", sizeText(first), text, digits(float64(last)/float64(first)))
+}
+
+// size states the encoded size of a clock.
+func (s *clockSheet) size(entries int) string {
+	for _, l := range s.lines {
+		if r := l.rows[entries]; r != nil && r.Metric == "clock-bytes" {
+			return fmt.Sprintf("Encoded size: %s, or %s bytes per entry.", Bytes(r.Value*float64(entries)), digits(r.Value))
+		}
+	}
+	return ""
+}
+
+// recommendation names the largest clock size that stays within [clockBudget].
+func (s *clockSheet) recommendation() string {
+	within, budget := 0, fmt.Sprintf("%d us", clockBudget/1000)
+	for _, n := range s.sizes {
+		switch rows := s.timings(n); {
+		case len(rows) == 0:
+		case rows[0].Value <= clockBudget:
+			within = n
+		case within == 0:
+			return fmt.Sprintf("Recommendation: measure smaller clocks; %s exceeds %s at %s.", operation(rows[0]), budget, sizeText(n))
+		default:
+			return fmt.Sprintf("Recommendation: trim clocks to %s to keep these operations under %s.", sizeText(within), budget)
+		}
+	}
+	if within == 0 {
+		return ""
+	}
+	return fmt.Sprintf("Recommendation: no trimming for speed; up to %s, these operations take under %s.", sizeText(within), budget)
+}
+
+func sizeText(n int) string { return count(n, "entry", "entries") }
 
 // allocations returns the allocations of an operation: "1", or "1 to 2" if they
-// differ with the entries.
+// depend on the clock size.
 func (l *clockLine) allocations() string {
 	var counts []float64
 	for _, r := range l.allocs {
@@ -274,20 +271,6 @@ func (s *clockSheet) tables() []captioned {
 		return nil
 	})
 	return out
-}
-
-// cellsOf returns the number of a row with what it may be off, and the 99th
-// percentile of its batches.
-func cellsOf(r *result.Row) (value, tail string) {
-	if r == nil {
-		return "", ""
-	}
-	value = Value(r.Value, r.Unit) + mark(r)
-	if r.Timed() {
-		value += " +- " + plusMinus(r)
-		tail = Value(r.Batch.P99, r.Unit)
-	}
-	return value, tail
 }
 
 // clockCharts returns the plots of a result of clocks.

@@ -50,61 +50,6 @@ func sampleClocks() *result.File {
 	)
 }
 
-// The closing lines must follow the numbers: each case names what must be said
-// and what must not.
-func TestClockWords(t *testing.T) {
-	few, busy := clocked(3, "encode", 50), clocked(3, "encode", 50)
-	few.Few, few.Samples, few.Passes = true, few.Samples[:2], few.Passes[:2]
-	busy.Busy = true
-	noisy := sampleClocks()
-	noisy.Reference.Quiet = 60
-	noisy.Rows[3].Spread.Halves = 0.2 // of encode
-	tests := []struct {
-		name     string
-		f        *result.File
-		say, not string
-	}{
-		{"dearest and cheapest", sampleClocks(), "At 1,200 entries the slowest operation is merge-others (200 us), then encode (5.00 us); the fastest is clone (2.00 ns).", ""},
-		{"what cannot be told apart", clocksOf(clocked(10, "encode", 50), clocked(10, "decode", 50.01)), "the slowest operation is decode (50.0 ns), not distinguishable from encode (50.0 ns).", "fastest"},
-		{"one operation is not ranked", clocksOf(clocked(10, "encode", 50)), "", "dearest"},
-		{"one size has no growth", clocksOf(clocked(10, "encode", 50), clocked(10, "decode", 90)), "", "grows"},
-		{"growth", sampleClocks(), "From 3 to 1,200 entries (400 times as many), the time stays about the same for clone, increment; it is 100 times as long for encode, 667 times as long for merge-others. It grows faster than linearly for merge-others.", ""},
-		{"nothing grows", clocksOf(clocked(1, "clone", 2), clocked(10, "clone", 2)), "From 1 to 10 entries (10.0 times as many), the time stays about the same for clone.", "grows"},
-		{"everything grows", clocksOf(clocked(1, "clone", 2), clocked(10, "clone", 8)), "the time is 4.00 times as long for clone.", "stays"},
-		{"growth within what times may be off", clocksOf(loose(1, 10), loose(10, 13)), "the time shows no significant change for clone.", "as long"},
-		{"flat by the medians alone", clocksOf(loose(1, 10), loose(10, 10)), "the time shows no significant change for clone.", "about the same"},
-		{"perhaps faster than the entries", clocksOf(loose(1, 10), loose(2, 22)), "the time is 2.20 times as long for clone.", "grows faster"},
-		{"cheapest within what times may be off", clocksOf(clocked(10, "encode", 50), clocked(10, "clone", 2), clocked(10, "increment", 2.001)), "; the fastest is clone (2.00 ns), not distinguishable from increment (2.00 ns).", ""},
-		{"what allocates", sampleClocks(), "No allocations: increment, encode. Allocations per operation: merge-others 4 to 5.", ""},
-		{"all allocate", clocksOf(clocked(1, "clone", 2), counted(1, "clone-allocs", "allocs/op", 3)), "Allocations per operation: clone 3.", "No allocations"},
-		{"bytes", sampleClocks(), "An encoded entry takes 39.9 bytes at 3 entries, 27.2 bytes at 1,200 entries. This is exact for these clocks.", ""},
-		{"bytes of one size", clocksOf(counted(1, "bytes", "B/entry", 50)), "An encoded entry takes 50.0 bytes at 1 entry. This", ""},
-		{"a quiet machine is not called noisy", sampleClocks(), "", "noisy"},
-		{"a noisy machine is", noisy, "noisy: 70 % of the batches", ""},
-		{"the spread is named", noisy, "20 % at worst (encode, 3 entries)", "nodes"},
-		{"few samples", clocksOf(few, clocked(30, "encode", 60), clocked(30, "clone", 5), clocked(3, "clone", 5)), "Too few undisturbed samples to be reliable: encode.", "for these figures"},
-		{"few samples everywhere", clocksOf(few, clocked(30, "encode", 60)), "There are too few undisturbed samples for these figures to be reliable.", ""},
-		{"few samples are marked", clocksOf(few, clocked(30, "encode", 60)), "1 of the timings have fewer than three samples", ""},
-		{"too few to rank what is far apart", clocksOf(few, clocked(3, "decode", 60), clocked(3, "merge-others", 90)), "; the fastest is encode (50.0 ns).", ""},
-		{"busy rows are named", clocksOf(busy, clocked(30, "encode", 60)), "do not rely on them (encode at 3 entries).", ""},
-		{"busy rows are not ranked", clocksOf(busy, clocked(3, "decode", 60)), "decode (60.0 ns), then encode (50.0 ns; too few undisturbed samples to be reliable)", "not distinguishable"},
-	}
-	for _, tt := range tests {
-		t.Run(tt.name, func(t *testing.T) {
-			got := strings.Join(report.Words(tt.f), "\n")
-			if !strings.Contains(got, tt.say) {
-				t.Errorf("it does not say %q:\n%s", tt.say, got)
-			}
-			if tt.not != "" && strings.Contains(got, tt.not) {
-				t.Errorf("it says %q:\n%s", tt.not, got)
-			}
-			if strings.Contains(got, "placement") || strings.Contains(got, "lookup") {
-				t.Errorf("it speaks of placements:\n%s", got)
-			}
-		})
-	}
-}
-
 // table writes a table of a width.
 func table(t *testing.T, f *result.File, style report.Style) string {
 	t.Helper()
@@ -122,19 +67,17 @@ func TestClockTable(t *testing.T) {
 	got := table(t, f, report.Style{Width: 100})
 	for _, want := range []string{
 		"clocks    actors are UUIDs, counts up to 1,000,000, times within 24 hours (seed 5)\n",
-		"operation       3 entries  1,200 entries     +-  allocs\n",
-		"increment         10.0 ns        11.0 ns  1.0 %       0  ###\n",
-		"encode            50.0 ns        5.00 us  1.0 %       0  ########\n",
-		"merge-others       300 ns         200 us  1.0 %  4 to 5  ############\n",
-		"clone             2.00 ns        2.00 ns  1.0 %          #\n",
-		"entry size (B)       39.9           27.2\n",
-		"Lower is better in every column.\n",
+		"operation       3 entries  1,200 entries   error  allocations\n",
+		"increment       10.0 ns        11.0 ns    \u00b11.0 %            0\n",
+		"merge-others     300 ns         200 us    \u00b11.0 %       4 to 5\n",
+		"clone           2.00 ns *      2.00 ns *  \u00b11.0 %\n",
+		"entry size (B)     39.9           27.2\n",
 	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("the table lacks %q:\n%s", want, got)
 		}
 	}
-	if strings.Contains(got, "nodes") || strings.Contains(got, "\x1b") || strings.Contains(got, "question mark") {
+	if strings.Contains(got, "nodes") || strings.Contains(got, "\x1b") || strings.Contains(got, "~") {
 		t.Errorf("the table speaks of nodes, of marks, or is coloured:\n%s", got)
 	}
 	if strings.Index(got, "\nentry size (B)") < strings.Index(got, "\nclone ") {
@@ -142,21 +85,18 @@ func TestClockTable(t *testing.T) {
 	}
 	narrow := table(t, f, report.Style{Width: 40})
 	for line := range strings.Lines(narrow) {
-		if len(strings.TrimRight(line, "\n")) > 40 && !strings.HasPrefix(line, "clocks ") && !strings.HasPrefix(line, "machine ") {
+		if len([]rune(strings.TrimRight(line, "\n"))) > 40 && !strings.HasPrefix(line, "clocks ") && !strings.HasPrefix(line, "machine ") {
 			t.Errorf("the line %q is too long", line)
 		}
 	}
-	if strings.Contains(narrow, "#") {
-		t.Errorf("bars take the room of a table of their own:\n%s", narrow)
-	}
-	for _, want := range []string{"3 entries", "1,200 entries", "+-", "allocs", "200 us", "4 to 5", "27.2"} {
+	for _, want := range []string{"3 entries", "1,200 entries", "error", "allocations", "200 us", "4 to 5", "27.2"} {
 		if !strings.Contains(narrow, want) {
 			t.Errorf("the narrow table lacks %q:\n%s", want, narrow)
 		}
 	}
 	f.Rows[2].Busy, f.Rows[3].Few = true, true // increment and encode
-	if marked := table(t, f, report.Style{Width: 100, Color: true}); !strings.Contains(marked, "10.0 ns?") || !strings.Contains(marked, "50.0 ns!") ||
-		!strings.Contains(marked, "A question mark means") || !strings.Contains(marked, "\x1b[1mby clock size") {
+	if marked := table(t, f, report.Style{Width: 100, Color: true}); !strings.Contains(marked, "~10.0 ns") || !strings.Contains(marked, "~50.0 ns") ||
+		!strings.Contains(marked, "(marked ~)") || !strings.Contains(marked, "\x1b[1mTime per operation") {
 		t.Errorf("marks or colours are missing:\n%s", marked)
 	}
 }
@@ -167,8 +107,8 @@ func TestClockFormats(t *testing.T) {
 	for format, wants := range map[string][]string{
 		"md": {
 			"- clocks: actors are UUIDs", "## Time per operation", "| operation | 3 entries | 3 p99 | 1,200 entries | 1,200 p99 |",
-			"| encode | 50.0 ns +- 1.0 % | 150 ns | 5.00 us +- 1.0 % | 15.0 us |",
-			"## Allocations per operation", "| merge-others | 4 | 5 |", "| entry size (B) | 39.9 | 27.2 |", "No allocations:",
+			"| encode | 50.0 ns \u00b11.0 % | 150 ns | 5.00 us \u00b11.0 % | 15.0 us |",
+			"## Allocations per operation", "| merge-others | 4 | 5 |", "| entry size (B) | 39.9 | 27.2 |", "- Recommendation: ",
 		},
 		"html": {
 			"<title>ringbench: clocks</title>", "<dt>Clocks</dt>", "<h3>Increment and compare</h3>", "<h3>Merge and clone</h3>",
@@ -241,7 +181,7 @@ func TestSeveralKindsOfClocks(t *testing.T) {
 	other.Algo = "other-clock"
 	f := clocksOf(clocked(3, "clone", 2), other)
 	got := table(t, f, report.Style{Width: 100})
-	for _, want := range []string{"vectorclock clone    2.00 ns", "other-clock clone    7.00 ns"} {
+	for _, want := range []string{"vectorclock clone  2.00 ns *", "other-clock clone  7.00 ns"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("the table lacks %q:\n%s", want, got)
 		}

@@ -5,12 +5,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"path"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/result"
+	"github.com/clusterluck/clusterluck/internal/escape"
 )
 
 // writeJSON writes one file as it is stored, several as an array of them.
@@ -51,61 +51,18 @@ func writeCSV(w io.Writer, files []Named) error {
 				low, high, confidence, spread = number(r.Low), number(r.High), number(r.Confidence), number(r.Spread.Max())
 				p99 = number(r.Batch.P99)
 			}
-			_ = out.Write([]string{
+			_ = out.Write(escape.Record([]string{
 				f.Name, r.Algo, count(r.Nodes), count(r.Points), count(r.Probes), r.Weights, r.Metric,
 				number(r.Value), r.Unit, r.Better, low, high, confidence, count(len(r.Samples)), spread,
 				strconv.FormatBool(r.Busy), strconv.FormatBool(r.Exact), strconv.FormatBool(r.Few), p99, count(r.Entries),
-			})
+			}))
 		}
 	}
 	out.Flush()
 	return out.Error()
 }
 
-// writeMarkdown writes a table for each number of nodes and the closing lines.
-func writeMarkdown(w io.Writer, files []Named) error {
-	p := &printer{w: w}
-	for i, f := range files {
-		if i > 0 {
-			p.line("")
-		}
-		title := "ringbench"
-		if f.Name != "" {
-			title = path.Base(f.Name)
-		}
-		p.line("# %s", markdown(title))
-		p.line("")
-		name, text := subjectText(f.File)
-		p.line("- %s: %s", name, markdown(text))
-		p.line("- machine: %s", markdown(machineText(f.File)))
-		p.line("- command: `%s`", strings.NewReplacer("`", "'", "\n", " ").Replace(strings.Join(f.File.Machine.Command, " ")))
-		p.line("- seed: %d", f.File.Machine.Seed)
-		s := newSheet(f.File)
-		for _, t := range tables(f.File) {
-			p.line("")
-			p.line("## %s", t.caption)
-			p.line("")
-			if p.err == nil {
-				p.err = t.grid.Markdown(w)
-			}
-		}
-		p.line("")
-		p.line("%s Times are medians, with their margin of error.", s.direction("column"))
-		if s.timed {
-			p.line("%s", tailText)
-		}
-		if words := marks(f.File); words != "" {
-			p.line("%s", words)
-		}
-		for _, words := range f.File.Words {
-			p.line("")
-			p.line("%s", markdown(words))
-		}
-	}
-	return p.err
-}
-
-// A captioned is a table and what it is called.
+// A captioned is a table with a caption.
 type captioned struct {
 	caption string
 	grid    *Grid
@@ -119,18 +76,24 @@ func tables(f *result.File) []captioned {
 	s := newSheet(f)
 	var out []captioned
 	for _, nodes := range s.nodes {
-		out = append(out, captioned{Group(nodes) + " nodes", s.full(nodes)})
+		out = append(out, captioned{count(nodes, "node", "nodes"), s.full(nodes)})
 	}
 	return out
 }
 
-// tailText explains the columns of p99.
-const tailText = "p99 is the 99th percentile of the mean time per operation in a batch, including disturbed batches. Individual operations may take longer."
+// fullNotes returns the notes that accompany [tables].
+func fullNotes(f *result.File) []string {
+	out := notes(f)
+	if noiseOf(f).timings > 0 {
+		out = append(out, "p99 is the 99th percentile of the mean time per operation in a batch, including disturbed batches. Individual operations may take longer.")
+	}
+	return out
+}
 
 // full lays out every metric of one number of nodes.
 func (s *sheet) full(nodes int) *Grid {
 	g := &Grid{Align: "l"}
-	head := []string{"placement"}
+	head := []string{"algorithm"}
 	type field struct {
 		metric string
 		tail   bool // the 99th percentile of batches
@@ -160,16 +123,9 @@ func (s *sheet) full(nodes int) *Grid {
 	for _, l := range s.lines[nodes] {
 		row := []string{l.label}
 		for _, f := range fields {
-			cell := ""
-			switch r := l.rows[f.metric]; {
-			case r == nil:
-			case f.tail && r.Timed():
-				cell = Value(r.Batch.P99, r.Unit)
-			case !f.tail:
-				cell = Value(r.Value, r.Unit) + mark(r)
-				if r.Timed() {
-					cell += " +- " + plusMinus(r)
-				}
+			cell, tail := cellsOf(l.rows[f.metric])
+			if f.tail {
+				cell = tail
 			}
 			row = append(row, cell)
 		}
@@ -178,50 +134,37 @@ func (s *sheet) full(nodes int) *Grid {
 	return g
 }
 
-// Markdown writes the rows as a table of Markdown, whatever is in the cells.
-func (g *Grid) Markdown(w io.Writer) error {
-	p := &printer{w: w}
-	for i, row := range g.Rows {
-		cells := make([]string, len(row))
-		for j, cell := range row {
-			cells[j] = markdown(cell)
-		}
-		p.line("| %s |", strings.Join(cells, " | "))
-		if i == 0 {
-			p.line("|%s", strings.NewReplacer("l", "---|", "r", "---:|").Replace(g.Align))
-		}
+// cellsOf returns the value of a row with its margin of error, and the 99th
+// percentile of its batches.
+func cellsOf(r *result.Row) (value, tail string) {
+	if r != nil && r.Timed() {
+		tail = Value(r.Batch.P99, r.Unit)
 	}
-	return p.err
+	return strings.TrimSpace(valueText(r) + " " + marginText(r)), tail
 }
 
-// markdown takes the meaning off characters that Markdown or HTML would read.
-func markdown(s string) string {
-	return strings.NewReplacer("|", "\\|", "<", "&lt;", "*", "\\*", "_", "\\_", "\n", " ").Replace(s)
-}
-
-// writeBench writes the benchmark format of Go: a line for each sample of a
-// time, one for every other number. Several files follow each other, told apart
-// by the key "file".
+// writeBench writes the Go benchmark format: one line per sample of a timing, and
+// one per exact value. The configuration key "file" distinguishes several files.
 func writeBench(w io.Writer, files []Named) error {
 	p := &printer{w: w}
 	units := map[string]bool{}
 	for _, f := range files {
 		m := f.File.Machine
-		p.line("goos: %s", m.OS)
-		p.line("goarch: %s", m.Arch)
-		p.line("cpu: %s", m.CPU)
+		p.text("goos: %s", m.OS)
+		p.text("goarch: %s", m.Arch)
+		p.text("cpu: %s", m.CPU)
 		name, text := subjectText(f.File)
 		p.line("pkg: github.com/clusterluck/clusterluck/%s", measuredPackage(f.File))
-		p.line("%s: %s", name, text)
+		p.text("%s: %s", name, text)
 		if len(files) > 1 {
-			p.line("file: %s", f.Name) // in one file alone, it would keep benchstat from comparing two
+			p.text("file: %s", f.Name) // for a single file, this would stop benchstat from comparing two outputs
 		}
 		for i := range f.File.Rows {
 			r := &f.File.Rows[i]
 			unit := benchUnit(r)
 			if r.Exact && !units[unit] {
-				if r.Better == result.NearOne || strings.HasPrefix(r.Metric, "moved-") {
-					p.line("Unit %s assume=exact", unit) // benchstat knows no such direction
+				if nearOne(r) {
+					p.line("Unit %s assume=exact", unit) // benchstat supports only lower and higher
 				} else {
 					p.line("Unit %s better=%s assume=exact", unit, r.Better)
 				}
@@ -283,6 +226,17 @@ func benchUnit(r *result.Row) string {
 type printer struct {
 	w   io.Writer
 	err error
+}
+
+// text writes a line that contains untrusted text.
+func (p *printer) text(format string, args ...any) {
+	p.line("%s", escape.Terminal(fmt.Sprintf(format, args...)))
+}
+
+func (p *printer) do(write func(io.Writer) error) {
+	if p.err == nil {
+		p.err = write(p.w)
+	}
 }
 
 func (p *printer) line(format string, args ...any) {

@@ -1,7 +1,6 @@
 package report
 
 import (
-	"fmt"
 	"math"
 	"slices"
 	"strconv"
@@ -49,8 +48,7 @@ func Bytes(v float64) string {
 	return strconv.FormatFloat(v, 'f', 0, 64) + " B"
 }
 
-// Value formats a number of a unit, with the unit where it is one of time or
-// memory.
+// Value formats a measurement. Only times and sizes include their unit.
 func Value(v float64, unit string) string {
 	switch unit {
 	case "ns/op":
@@ -95,9 +93,7 @@ func Percent(v float64) string {
 
 // Wrap breaks a text into lines of at most width columns.
 func Wrap(text string, width int) string {
-	if width < 40 {
-		width = 100
-	}
+	width = usable(width)
 	var b strings.Builder
 	used := 0
 	for i, word := range strings.Fields(text) {
@@ -117,32 +113,52 @@ func Wrap(text string, width int) string {
 	return b.String()
 }
 
-// label names a configuration in few letters.
+// usable returns width, or the default width if it is unknown or too small.
+func usable(width int) int {
+	if width < 40 {
+		return lineWidth
+	}
+	return width
+}
+
+// count formats n with a noun.
+func count(n int, singular, plural string) string {
+	if n == 1 {
+		return "1 " + singular
+	}
+	return Group(n) + " " + plural
+}
+
+// label names a configuration: "ring (160 points, 2 probes)".
 func label(r *result.Row) string {
-	s := r.Algo
+	var settings []string
 	if r.Points > 0 {
-		s += " " + strconv.Itoa(r.Points)
+		settings = append(settings, count(r.Points, "point", "points"))
 	}
 	if r.Probes > 1 {
-		s += fmt.Sprintf(" x%d", r.Probes)
+		settings = append(settings, count(r.Probes, "probe", "probes"))
 	}
-	return s
+	if len(settings) == 0 {
+		return r.Algo
+	}
+	return r.Algo + " (" + strings.Join(settings, ", ") + ")"
 }
 
 // A sheet is a result as tables: one for each number of nodes, with a line for
 // each configuration and a column for each metric.
 type sheet struct {
 	nodes   []int  // or entries
-	sized   string // what nodes counts: nodes or entries
+	sized   string // "nodes" or "entries"
 	metrics []string
-	timed   bool // any row is a time
 	lines   map[int][]*line
 }
 
 // A line is one configuration.
 type line struct {
-	label string
-	rows  map[string]*result.Row // by metric
+	label    string
+	algo     string
+	weighted bool                   // the nodes have different weights
+	rows     map[string]*result.Row // by metric
 }
 
 func newSheet(f *result.File) *sheet {
@@ -159,12 +175,11 @@ func newSheet(f *result.File) *sheet {
 		}
 		l := byConfig[r.Config()]
 		if l == nil {
-			l = &line{label: label(r), rows: make(map[string]*result.Row)}
+			l = &line{label: label(r), algo: r.Algo, weighted: unequal(r.Weights), rows: make(map[string]*result.Row)}
 			byConfig[r.Config()] = l
 			s.lines[r.Size()] = append(s.lines[r.Size()], l)
 		}
 		l.rows[r.Metric] = r
-		s.timed = s.timed || r.Timed()
 	}
 	slices.Sort(s.nodes)
 	return s
@@ -181,37 +196,35 @@ func (s *sheet) find(nodes int, metric string) []*line {
 	return out
 }
 
-// A needless is the needless moves of a line over all changes and trials.
-type needless struct {
-	sum    float64
-	asked  float64 // keys that were looked at, times trials; 0 if the file does not say
-	sample float64 // keys that were looked at in a trial
-	trials float64 // of the change that had the most
+// unequal reports whether a --weights rule can give nodes different weights.
+func unequal(rule string) bool {
+	return strings.ContainsAny(rule, ":=") || len(slices.Compact(strings.Split(rule, ","))) > 1
 }
 
-// needless adds the needless moves of a line up, and reports whether any were
-// counted. How many keys were looked at stands beside the keys moved.
-func (l *line) needless() (n needless, ok bool) {
+// top returns the metric of replica lookups, such as "top3", or "".
+func (s *sheet) top() string {
+	for _, m := range s.metrics {
+		if strings.HasPrefix(m, "top") && !strings.HasSuffix(m, allocsOf) {
+			return m
+		}
+	}
+	return ""
+}
+
+// allNeedless is the prefix of the metrics that count needless moves.
+const allNeedless = "needless-"
+
+// needless returns the sum of the needless moves over all changes, or nil if none
+// were counted.
+func (l *line) needless() *result.Row {
+	var sum *result.Row
 	for metric, r := range l.rows {
-		kind, found := strings.CutPrefix(metric, "needless-")
-		if !found {
-			continue
-		}
-		n.sum, ok = n.sum+r.Value, true
-		if moved := l.rows["moved-"+kind]; moved != nil {
-			n.asked += moved.Detail["keys"] * moved.Detail["trials"]
-			n.sample = max(n.sample, moved.Detail["keys"])
-			n.trials = max(n.trials, moved.Detail["trials"])
+		if strings.HasPrefix(metric, allNeedless) {
+			if sum == nil {
+				sum = &result.Row{Unit: "keys"}
+			}
+			sum.Value += r.Value
 		}
 	}
-	return n, ok
-}
-
-// share is the share of the keys that could have moved, behind a comma, "" if
-// the file does not say.
-func (n needless) share() string {
-	if n.asked <= 0 {
-		return ""
-	}
-	return ", " + Percent(n.sum/n.asked)
+	return sum
 }

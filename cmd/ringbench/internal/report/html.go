@@ -7,12 +7,14 @@ import (
 	"io"
 	"path"
 	"strings"
+
+	"github.com/clusterluck/clusterluck/internal/escape"
 )
 
 //go:embed page.html
 var pageText string
 
-// A page is what the template of the HTML report shows.
+// A page is the data of the HTML template.
 type page struct {
 	Title  string
 	Colors []string
@@ -20,14 +22,17 @@ type page struct {
 }
 
 type pageFile struct {
-	Name    string
-	Anchor  string
-	Facts   []fact
-	Words   []string
-	Reading string // how to read the numbers
-	Figures []figure
-	Tables  []pageTable
-	Tail    string // what p99 is, "" without times
+	Name     string
+	Anchor   string
+	Facts    []fact
+	Warning  string
+	Overview *pageTable
+	BestKey  string
+	Heading  string
+	Summary  []string
+	Figures  []figure
+	Tables   []pageTable
+	Notes    []string
 }
 
 type fact struct{ Name, Text string }
@@ -44,7 +49,7 @@ type pageTable struct {
 	Caption string
 	Head    []string
 	Rows    []pageRow
-	Named   bool // rows begin with the mark of their series
+	Named   bool // a heading names the table, so its caption is hidden
 }
 
 type pageRow struct {
@@ -52,12 +57,12 @@ type pageRow struct {
 	Cells []cell
 }
 
-type cell struct{ Text, Small string }
+type cell struct {
+	Text, Small string
+	Best        bool
+}
 
-// sign stands before what a number may be off.
-const sign = "\u00b1"
-
-// writeHTML writes one page that needs nothing else.
+// writeHTML writes a self-contained page.
 func writeHTML(w io.Writer, files []Named) error {
 	tmpl, err := template.New("page").Parse(pageText)
 	if err != nil {
@@ -75,7 +80,7 @@ func writeHTML(w io.Writer, files []Named) error {
 		p.Files = append(p.Files, *pf)
 	}
 	if len(files) == 1 {
-		p.Title = "ringbench: " + files[0].File.Keys.Source
+		p.Title = "ringbench: " + escape.Terminal(files[0].File.Keys.Source)
 		if ofClocks(files[0].File) {
 			p.Title = "ringbench: clocks"
 		}
@@ -84,7 +89,7 @@ func writeHTML(w io.Writer, files []Named) error {
 }
 
 func newPageFile(f Named, i int) (*pageFile, error) {
-	pf := &pageFile{Name: path.Base(f.Name), Anchor: fmt.Sprintf("result-%d", i+1), Words: f.File.Words}
+	pf := &pageFile{Name: escape.Terminal(path.Base(f.Name)), Anchor: fmt.Sprintf("result-%d", i+1), Warning: warning(f.File), BestKey: bestKey}
 	m := f.File.Machine
 	commit := ""
 	if m.Commit != "" {
@@ -98,9 +103,8 @@ func newPageFile(f Named, i int) (*pageFile, error) {
 		{"Seed", fmt.Sprint(m.Seed)},
 		{"Made", f.File.Created.Format("2006-01-02 15:04 MST") + " by ringbench " + f.File.Version + commit},
 	}
-	if f.File.Reference.Batches > 0 {
-		pf.Facts = append(pf.Facts, fact{"Disturbed", fmt.Sprintf("%.0f %% of %s batches were discarded because of other load on the CPU",
-			100*f.File.Reference.Busy(), Group(f.File.Reference.Batches))})
+	for i := range pf.Facts {
+		pf.Facts[i].Text = escape.Terminal(pf.Facts[i].Text)
 	}
 	for _, c := range charts(f.File) {
 		if !c.drawable() {
@@ -112,13 +116,17 @@ func newPageFile(f Named, i int) (*pageFile, error) {
 		}
 		pf.Figures = append(pf.Figures, *fig)
 	}
-	s := newSheet(f.File)
-	pf.Reading = s.direction("plot and table") + " Times are medians; " + sign + " is the margin of error."
-	if words := marks(f.File); words != "" {
-		pf.Reading += " " + words
+	all := views(f.File)
+	if len(all) > 0 {
+		v := all[len(all)-1] // the size that the summary describes
+		t := newPageTable(v.caption, v.grid(v.shown(false)))
+		t.Named = true
+		pf.Overview = &t
 	}
-	if s.timed {
-		pf.Tail = tailText
+	s := summarize(f.File)
+	pf.Heading, pf.Summary = s.title, s.lines
+	for _, text := range append(legend(all), fullNotes(f.File)...) {
+		pf.Notes = append(pf.Notes, escape.Terminal(text))
 	}
 	for _, t := range tables(f.File) {
 		pf.Tables = append(pf.Tables, newPageTable(t.caption, t.grid))
@@ -159,10 +167,7 @@ func (c *chart) table() pageTable {
 			var cl cell
 			for _, d := range s.points {
 				if d.nodes == n {
-					cl.Text = Value(d.value, c.unit) + mark(d.row)
-					if d.row.Timed() {
-						cl.Small = sign + plusMinus(d.row)
-					}
+					cl.Text, cl.Small = valueText(d.row), marginText(d.row)
 				}
 			}
 			row.Cells = append(row.Cells, cl)
@@ -174,21 +179,21 @@ func (c *chart) table() pageTable {
 
 func newPageTable(caption string, g *Grid) pageTable {
 	t := pageTable{Caption: caption, Head: g.Rows[0]}
-	for _, cells := range g.Rows[1:] {
+	for i, cells := range g.Rows[1:] {
 		var row pageRow
-		for _, text := range cells {
-			value, small, _ := strings.Cut(text, " +- ")
+		for j, text := range cells {
+			value, small, _ := strings.Cut(text, " "+sign)
 			if small != "" {
 				small = sign + small
 			}
-			row.Cells = append(row.Cells, cell{value, small})
+			row.Cells = append(row.Cells, cell{value, small, g.marked[[2]int{i + 1, j}]})
 		}
 		t.Rows = append(t.Rows, row)
 	}
 	return t
 }
 
-// glyph is the mark of a series as it is in the plot, for tables.
+// glyph returns the plot marker of a series, for use in tables.
 func glyph(i int) template.HTML {
 	forms := [shapes]string{
 		`<circle cx="6" cy="6" r="4" class="f"/>`,

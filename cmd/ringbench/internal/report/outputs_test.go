@@ -19,9 +19,9 @@ func moved(keys, trials, needless float64) *result.File {
 // What is best of moved keys is said wherever the others are said to be better
 // with less, and only there.
 func TestOutputsSayWhichNumbersAreBetter(t *testing.T) {
-	for format, where := range map[string]string{"table": "column", "md": "column", "html": "plot and table"} {
-		plain := "Lower is better in every " + where + "."
-		but := "Lower is better in every " + where + " except for keys moved, where 1.00 is ideal."
+	for _, format := range []string{"md", "html"} {
+		const plain = "Lower is better in every column."
+		const but = "Lower is better in every column except for keys moved, where 1.00 is ideal."
 		if got := write(t, format, sample()); !strings.Contains(got, plain) {
 			t.Errorf("%s of no moves does not say %q", format, plain)
 		}
@@ -34,25 +34,25 @@ func TestOutputsSayWhichNumbersAreBetter(t *testing.T) {
 	}
 }
 
-// A mark is explained where there is one, and nowhere else.
-func TestMarksAreExplained(t *testing.T) {
+func TestNotesStateTheSampleOfMoves(t *testing.T) {
+	for want, f := range map[string]*result.File{
+		"on all 1,000 keys, in up to 4 trials":                    moved(1000, 4, 0),
+		"on a sample of 200 of the 1,000 keys, in up to 1 trial ": moved(200, 1, 0),
+	} {
+		if got := write(t, "md", f); !strings.Contains(got, want) {
+			t.Errorf("the notes lack %q:\n%s", want, got)
+		}
+	}
+}
+
+func TestUnreliableTimingsAreMarkedAndExplained(t *testing.T) {
 	few, busy := timed("ring", 10, "lookup", 20), timed("ring", 10, "lookup", 20)
 	few.Few, busy.Busy = true, true
 	for _, format := range []string{"table", "md", "html"} {
-		for _, tt := range []struct {
-			row  result.Row
-			cell string
-			says []bool // of the mark of few, of that of busy
-		}{
-			{timed("ring", 10, "lookup", 20), "20.0 ns", []bool{false, false}},
-			{few, "20.0 ns!", []bool{true, false}},
-			{busy, "20.0 ns?", []bool{false, true}},
-		} {
-			got := write(t, format, file(tt.row))
-			for i, words := range []string{"An exclamation mark means fewer than three samples", "A question mark means that the machine was too busy"} {
-				if strings.Contains(got, words) != tt.says[i] || !strings.Contains(got, tt.cell) {
-					t.Errorf("%s: want the cell %q, and %q: %v, in\n%s", format, tt.cell, words, tt.says[i], got)
-				}
+		for _, row := range []result.Row{timed("ring", 10, "lookup", 20), few, busy} {
+			got, want := write(t, format, file(row)), row.Few || row.Busy
+			if strings.Contains(got, "~20.0 ns") != want || strings.Contains(got, "are unreliable") != want {
+				t.Errorf("%s: want a mark and a warning: %v, in\n%s", format, want, got)
 			}
 		}
 	}
@@ -77,7 +77,7 @@ func TestTailsOfBatches(t *testing.T) {
 		t.Errorf("CSV has no p99 of 60 for a time and none for a count: %q", rows)
 	}
 	for format, cells := range map[string][]string{
-		"md":   {"| lookup | lookup p99 | peak", "| 20.0 ns +- 1.0 % | 60.0 ns | 1.20 |"},
+		"md":   {"| lookup | lookup p99 | peak", "| 20.0 ns \u00b11.0 % | 60.0 ns | 1.20 |"},
 		"html": {`<th scope="col">lookup p99</th>`, "<td>60.0 ns</td>"},
 	} {
 		got := write(t, format, f)

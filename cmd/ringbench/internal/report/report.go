@@ -8,19 +8,20 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/result"
 )
 
-// A Named is a result and the name of the file it is from, "" for none.
+// A Named is a result and its file name, which may be empty.
 type Named struct {
 	Name string
 	File *result.File
 }
 
-// A Style says how a table may look.
+// A Style configures the table format.
 type Style struct {
-	Width int // columns; 0 means 100
-	Color bool
+	Width   int  // terminal columns; 0 means 100
+	Color   bool // use ANSI colors
+	Verbose bool // add every metric, the legend and the notes
 }
 
-// Formats returns the formats that [Write] knows.
+// Formats returns the formats that [Write] can print to a terminal; it also accepts "html".
 func Formats() []string { return []string{"table", "json", "csv", "md", "bench"} }
 
 // Write writes files in a format. JSON holds one file; several are an array.
@@ -29,7 +30,10 @@ func Write(w io.Writer, format string, files []Named, style Style) error {
 	var err error
 	switch format {
 	case "table":
-		for _, f := range files {
+		for i, f := range files {
+			if i > 0 {
+				_ = b.WriteByte('\n') // Flush reports the error
+			}
 			if err = table(b, f, style); err != nil {
 				return err
 			}

@@ -104,84 +104,6 @@ func TestWrapKeepsWordsAndWidth(t *testing.T) {
 	}
 }
 
-// The closing lines must follow the numbers: each case names what must be said
-// and what must not.
-func TestWords(t *testing.T) {
-	busy := timed("ring", 10, "lookup", 20)
-	busy.Busy = true
-	brief := timed("ring", 10, "lookup", 20)
-	brief.Few, brief.Samples, brief.Passes = true, brief.Samples[:2], brief.Passes[:2]
-	noisy := sample()
-	noisy.Reference.Quiet = 60
-	load := 3.5
-	noisy.Machine.LoadStart, noisy.Machine.LoadEnd = &load, &load
-	noisy.Rows[0].Spread.Halves = 0.2
-	weighted := exact("jump", 10, "peak", "x mean", 2)
-	weighted.Weights = "1,2"
-	few := exact("ring", 100, "peak", "x mean", 1.5)
-	few.Detail = map[string]float64{"effective": 1000, "hottest_key": 0.02}
-	tests := []struct {
-		name     string
-		f        *result.File
-		say, not string
-	}{
-		{"fastest and by how much", sample(), `at 100 nodes maglev (12.0 ns), then ring (22.0 ns); jump takes 5 times as long`, ""},
-		{"what cannot be told apart", sample(), `at 10 nodes ring (20.0 ns), not distinguishable from maglev`, ""},
-		{"evenest", sample(), "on 100 nodes: jump, whose busiest node has 1.10 times its fair share; least even: ring with 1.30", ""},
-		{"needless moves are named", sample(), "needlessly by maglev (12 keys at 10 nodes)", "No placement moved"},
-		{"no needless moves", file(exact("ring", 10, "needless-add", "keys", 0)), "No placement moved keys needlessly", "by no other"},
-		{"moves that were not counted", file(exact("ring", 10, "needless-add", "keys", 0), exact("bounded", 10, "peak", "x mean", 1)), "No placement whose moves were counted moved keys", ""},
-		{"nor beside needless ones", file(exact("maglev", 10, "needless-add", "keys", 3), exact("bounded", 10, "peak", "x mean", 1)), "by no other placement whose moves were counted.", ""},
-		{"faults are named", file(exact("ring", 10, "replica-faults", "keys", 3)), "ring at 10 nodes (3 keys)", ""},
-		{"a quiet machine is not called noisy", sample(), "", "noisy"},
-		{"a noisy machine is", noisy, "noisy: 70 % of the batches were disturbed by other load and discarded (load average 3.5 to 3.5 on 2 cores)", ""},
-		{"the spread is named", noisy, "20 % at worst (ring lookup, 10 nodes)", ""},
-		{"busy rows are named", file(busy, timed("jump", 10, "lookup", 40)), "1 of the timings had too few undisturbed batches", ""},
-		{"busy rows are not ranked", file(busy, timed("jump", 10, "lookup", 40)), "too few undisturbed samples to be reliable", "not distinguishable"},
-		{"few samples are not blamed on the machine", file(brief, timed("jump", 10, "lookup", 40)), "1 of the timings have fewer than three samples and are marked with an exclamation mark", "undisturbed"},
-		{"times of few samples are not ranked", file(brief, timed("jump", 10, "lookup", 40)), "(40.0 ns; too few samples to be reliable)", "not distinguishable"},
-		{"all keys were counted", moved(1000, 4, 0), "This was counted on all 1,000 keys, summed over up to 4 trials of each change.", "sample"},
-		{"one trial", moved(1000, 1, 0), "on all 1,000 keys, in one trial of each change.", "summed"},
-		{"a sample is called one", moved(200, 4, 0), "This was counted on a sample of 200 of the 1,000 keys", "all"},
-		{"needless moves with their share", moved(200, 4, 80), "ring (80 keys at 10 nodes, 10 %)", ""},
-		{"deaf to weights", file(weighted), "These algorithms ignore weights, which affects their balance: jump", ""},
-		{"few keys", file(few), "random variation alone gives a peak of about 1.96", ""},
-		{"a hot key", file(few), "The hottest key alone is 2.00 times a node's fair share", ""},
-	}
-	for _, tt := range tests {
-		t.Run(tt.name, func(t *testing.T) {
-			got := strings.Join(report.Words(tt.f), "\n")
-			if !strings.Contains(got, tt.say) {
-				t.Errorf("the words\n%s\ndo not say %q", got, tt.say)
-			}
-			if tt.not != "" && strings.Contains(got, tt.not) {
-				t.Errorf("the words\n%s\nsay %q", got, tt.not)
-			}
-		})
-	}
-}
-
-// What does not fit the terminal is left out, and never breaks a line.
-func TestTableFitsItsWidth(t *testing.T) {
-	f := sample()
-	for _, width := range []int{44, 60, 120} {
-		var b bytes.Buffer
-		if err := report.Write(&b, "table", []report.Named{{File: f}}, report.Style{Width: width}); err != nil {
-			t.Fatal(err)
-		}
-		_, table, _ := strings.Cut(b.String(), "nodes\n")
-		table, _, _ = strings.Cut(table, "\n\n")
-		for line := range strings.Lines(table) {
-			if n := len(strings.TrimRight(line, "\n")); n > width {
-				t.Errorf("width %d: %q has %d columns", width, line, n)
-			}
-		}
-		if !strings.Contains(table, "lookup") {
-			t.Errorf("width %d: no lookup column in\n%s", width, table)
-		}
-	}
-}
-
 func TestColorOnlyWhereAsked(t *testing.T) {
 	for _, color := range []bool{false, true} {
 		var b bytes.Buffer
@@ -296,8 +218,7 @@ func TestSVGsAreWellFormed(t *testing.T) {
 
 func TestMarkdownEscapes(t *testing.T) {
 	md := write(t, "md", hostile())
-	code := regexp.MustCompile("`[^`\n]*`") // what is code is text to every reader
-	if strings.Contains(code.ReplaceAllString(md, ""), "<script") {
+	if strings.Contains(md, "<script") {
 		t.Error("Markdown holds HTML")
 	}
 	for line := range strings.Lines(md) {

@@ -3,122 +3,251 @@ package report
 import (
 	"fmt"
 	"io"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/result"
+	"github.com/clusterluck/clusterluck/internal/escape"
 )
 
-// A Grid is rows under aligned columns. Align has an l or an r for each column.
-type Grid struct {
-	Align string
-	Rows  [][]string
+const (
+	// lineWidth is the width that tables and summaries are laid out for.
+	lineWidth = 100
+
+	// sign precedes a margin of error.
+	sign = "\u00b1"
+
+	// bestKey explains the mark of the best values.
+	bestKey = "best in its column, or within noise of the best"
+)
+
+// A view is a table that has not been fitted to a width yet.
+type view struct {
+	caption string
+	labels  []string // the first column, starting with its title
+	columns []column // in order of importance
 }
 
-// Add adds a row.
-func (g *Grid) Add(cells ...string) { g.Rows = append(g.Rows, cells) }
+// A column is one column of a view.
+type column struct {
+	title  string
+	metric string // the metric that the legend describes, if any
+	cells  []string
+	best   []bool // nil if the cells are not compared
+	main   bool   // shown without --verbose
+}
 
-// Write writes the rows with two spaces between columns.
-func (g *Grid) Write(w io.Writer) error {
-	widths := make([]int, len(g.Align))
-	for _, row := range g.Rows {
-		for i, cell := range row {
-			widths[i] = max(widths[i], utf8.RuneCountInString(cell))
+// views returns the tables of a result.
+func views(f *result.File) []view {
+	if ofClocks(f) {
+		return []view{newClockSheet(f).view()}
+	}
+	s := newSheet(f)
+	var out []view
+	for _, nodes := range s.nodes {
+		out = append(out, s.view(nodes))
+	}
+	return out
+}
+
+// rowColumn returns a column that shows rows, which may be nil.
+func rowColumn(title, metric string, rows []*result.Row) column {
+	c := column{title: title, metric: metric, best: best(rows)}
+	for _, r := range rows {
+		c.cells = append(c.cells, valueText(r))
+	}
+	return c
+}
+
+// view returns the table of one cluster size.
+func (s *sheet) view(nodes int) view {
+	v := view{caption: count(nodes, "node", "nodes"), labels: []string{"algorithm"}}
+	lines := s.lines[nodes]
+	margins := column{title: "error"}
+	var moves []*result.Row
+	for _, l := range lines {
+		v.labels = append(v.labels, l.label)
+		margins.cells = append(margins.cells, marginText(l.rows["lookup"]))
+		moves = append(moves, l.needless())
+	}
+	seen := make(map[string]bool)
+	column := func(title, metric string) column {
+		seen[metric] = true
+		var rows []*result.Row
+		for _, l := range lines {
+			rows = append(rows, l.rows[metric])
+		}
+		return rowColumn(title, metric, rows)
+	}
+	v.add(true, column("lookup", "lookup"), margins, column("peak load", "peak"), rowColumn("needless moves", allNeedless, moves),
+		column("memory", "bytes"), column("build", "build"))
+	// A run of a few metric groups has space for their other columns.
+	v.add(len(v.columns) <= 3, column(strings.TrimPrefix(s.top(), "top")+" replicas", s.top()), column("load stddev", "cv"),
+		column("moved on join", "moved-add"), column("add node", "add"), column("remove node", "remove"))
+	for _, metric := range s.metrics {
+		if !seen[metric] {
+			v.add(false, column(metric, metric))
 		}
 	}
-	for _, row := range g.Rows {
-		var b strings.Builder
-		for i, cell := range row {
-			if i > 0 {
-				b.WriteString("  ")
-			}
-			pad := strings.Repeat(" ", widths[i]-utf8.RuneCountInString(cell))
-			if g.Align[i] == 'r' {
-				cell = pad + cell
-			} else {
-				cell += pad
-			}
-			b.WriteString(cell)
-		}
-		if _, err := fmt.Fprintln(w, strings.TrimRight(b.String(), " ")); err != nil {
-			return err
+	return v
+}
+
+// add appends the columns that are not empty.
+func (v *view) add(main bool, columns ...column) {
+	for _, c := range columns {
+		if strings.Join(c.cells, "") != "" {
+			c.main = main
+			v.columns = append(v.columns, c)
 		}
 	}
-	return nil
+}
+
+// shown returns the main columns, or all of them if verbose is set or there are no
+// main columns.
+func (v *view) shown(verbose bool) []column {
+	main := slices.DeleteFunc(slices.Clone(v.columns), func(c column) bool { return !c.main })
+	if verbose || len(main) == 0 {
+		return v.columns
+	}
+	return main
+}
+
+// grid lays out columns next to the labels.
+func (v *view) grid(columns []column) *Grid {
+	g := &Grid{Align: "l" + strings.Repeat("r", len(columns))}
+	for _, label := range v.labels {
+		g.Add(label)
+	}
+	for j, c := range columns {
+		g.Rows[0] = append(g.Rows[0], c.title)
+		for i, text := range c.cells {
+			g.Rows[i+1] = append(g.Rows[i+1], text)
+			if c.best != nil && c.best[i] {
+				g.Mark(i+1, j+1)
+			}
+		}
+	}
+	return g
+}
+
+// grids splits columns over as many grids as the width requires.
+func (v *view) grids(columns []column, width int) []*Grid {
+	var out []*Grid
+	for len(columns) > 0 {
+		n := 1
+		for n < len(columns) && v.grid(columns[:n+1]).width() <= width {
+			n++
+		}
+		out, columns = append(out, v.grid(columns[:n])), columns[n:]
+	}
+	return out
 }
 
 // table writes a result for a terminal.
 func table(w io.Writer, f Named, style Style) error {
-	if err := header(w, f); err != nil {
-		return err
+	p := &printer{w: w}
+	wrapped := func(text string) { p.line("%s", Wrap(escape.Terminal(text), style.Width)) }
+	if text := warning(f.File); text != "" {
+		p.line("%s", style.paint("1;33", text))
 	}
-	placed := placedTable
-	if ofClocks(f.File) {
-		placed = clockTable
-	}
-	if err := placed(w, f.File, style); err != nil {
-		return err
-	}
-	for _, words := range f.File.Words {
-		if _, err := fmt.Fprintf(w, "\n%s\n", Wrap(words, style.Width)); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// placedTable writes a result of placements: a table for each number of nodes.
-func placedTable(w io.Writer, f *result.File, style Style) error {
-	s := newSheet(f)
-	missing := make(map[string]bool)
-	for _, nodes := range s.nodes {
-		if _, err := fmt.Fprintf(w, "\n%s\n", bold(fmt.Sprintf("%s nodes", Group(nodes)), style)); err != nil {
-			return err
-		}
-		g, shown := s.grid(nodes, style.Width)
-		for _, m := range s.metrics {
-			missing[m] = missing[m] || len(s.find(nodes, m)) > 0 && !shown[m]
-		}
-		if err := g.Write(w); err != nil {
-			return err
-		}
-	}
-	if _, err := fmt.Fprintf(w, "\n%s\n", legend(s, f)); err != nil {
-		return err
-	}
-	hidden := slices.DeleteFunc(slices.Clone(s.metrics), func(m string) bool { return !missing[m] })
-	if len(hidden) > 0 {
-		note := "Not shown: " + strings.Join(hidden, ", ") + "; use --output md or ringbench report -o x.html to see all metrics."
-		if _, err := fmt.Fprintln(w, Wrap(note, style.Width)); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func bold(s string, style Style) string {
-	if !style.Color {
-		return s
-	}
-	return "\x1b[1m" + s + "\x1b[0m"
-}
-
-// header says what was measured on what.
-func header(w io.Writer, f Named) error {
-	g := &Grid{Align: "ll"}
 	if f.Name != "" {
-		g.Add("result  ", f.Name)
+		p.text("result    %s", f.Name)
 	}
 	name, text := subjectText(f.File)
-	g.Add(fmt.Sprintf("%-8s", name), text)
-	g.Add("machine ", machineText(f.File))
-	return g.Write(w)
+	p.text("%-9s %s", name, text)
+	p.text("machine   %s", machineText(f.File))
+	all, width := views(f.File), usable(style.Width)
+	var marked, hidden bool
+	for _, v := range all {
+		columns := v.shown(style.Verbose)
+		grids := v.grids(columns, width)
+		hidden = hidden || len(columns) < len(v.columns)
+		if len(grids) > 1 && !style.Verbose && !ofClocks(f.File) { // every clock size is essential
+			grids, hidden = grids[:1], true
+		}
+		p.line("\n%s", style.paint("1", v.caption))
+		for i, g := range grids {
+			if i > 0 {
+				p.line("")
+			}
+			g.Color, marked = style.Color, marked || len(g.marked) > 0
+			p.do(g.Write)
+		}
+	}
+	var key []string
+	if marked {
+		key = append(key, "* "+bestKey+".")
+	}
+	if hidden {
+		key = append(key, "--verbose shows more columns and a legend.")
+	}
+	if len(key) > 0 {
+		wrapped(strings.Join(key, " "))
+	}
+	if style.Verbose {
+		p.line("")
+		for _, text := range append(legend(all), notes(f.File)...) {
+			wrapped(text)
+		}
+	}
+	s := summarize(f.File)
+	if len(s.lines) > 0 {
+		p.line("\n%s", style.paint("1", s.title))
+	}
+	for _, text := range s.lines {
+		wrapped(text)
+	}
+	return p.err
 }
 
-// subjectText says what was measured on, and what to call that.
+// paint applies an SGR code to text if color is on.
+func (s Style) paint(code, text string) string {
+	if !s.Color {
+		return text
+	}
+	return "\x1b[" + code + "m" + text + "\x1b[0m"
+}
+
+// legend describes the columns of views.
+func legend(views []view) []string {
+	var out []string
+	seen := make(map[string]bool)
+	for _, v := range views {
+		for _, c := range v.columns {
+			text := means(c.metric)
+			if c.metric == allNeedless {
+				text = "keys moved between unchanged nodes, summed over all changes and trials"
+			}
+			if text != "" && !seen[c.title] {
+				seen[c.title] = true
+				out = append(out, c.title+": "+text+".")
+			}
+		}
+	}
+	return out
+}
+
+// valueText formats the value of a row, with a tilde if it is unreliable.
+func valueText(r *result.Row) string {
+	switch {
+	case r == nil:
+		return ""
+	case unreliable(r):
+		return "~" + Value(r.Value, r.Unit)
+	}
+	return Value(r.Value, r.Unit)
+}
+
+// marginText formats the margin of error of a timing, if it is known.
+func marginText(r *result.Row) string {
+	if r == nil || !r.Timed() || r.Few {
+		return ""
+	}
+	return sign + Percent(margin(r))
+}
+
+// subjectText describes the input of a run: its keys or its clocks.
 func subjectText(f *result.File) (name, text string) {
 	if c := f.Clocks; c != nil {
 		return "clocks", fmt.Sprintf("actors are %ss, counts up to %s, times within %s hours (seed %d)",
@@ -147,233 +276,4 @@ func machineText(f *result.File) string {
 		s += fmt.Sprintf(", load %.1f to %.1f", *m.LoadStart, *m.LoadEnd)
 	}
 	return s
-}
-
-const barWidth = 12
-
-// grid lays out the configurations of one number of nodes. What does not fit
-// the width is left to the other formats, last columns first. It returns the
-// metrics that are in it.
-func (s *sheet) grid(nodes, width int) (g *Grid, shown map[string]bool) {
-	g, shown = &Grid{Align: "l"}, make(map[string]bool)
-	lines := s.lines[nodes]
-	cells := make([][]string, len(lines)+1)
-	cells[0] = []string{"placement"}
-	for i, l := range lines {
-		cells[i+1] = []string{l.label}
-	}
-	used := widest(cells, 0)
-	if width < 40 {
-		width = 100
-	}
-	for _, c := range s.columns(nodes) {
-		column := make([]string, len(lines)+1)
-		column[0] = c.title
-		wide := len(c.title)
-		for i, l := range lines {
-			column[i+1] = c.cell(l)
-			wide = max(wide, utf8.RuneCountInString(column[i+1]))
-		}
-		if strings.Join(column[1:], "") == "" {
-			continue
-		}
-		if used+2+wide > width {
-			break
-		}
-		used += 2 + wide
-		for _, m := range s.metrics {
-			if m == c.metric || c.metric == allNeedless && strings.HasPrefix(m, allNeedless) {
-				shown[m] = true
-			}
-		}
-		g.Align += c.align
-		for i := range cells {
-			cells[i] = append(cells[i], column[i])
-		}
-	}
-	g.Rows = cells
-	return g, shown
-}
-
-func widest(rows [][]string, column int) int {
-	wide := 0
-	for _, row := range rows {
-		wide = max(wide, utf8.RuneCountInString(row[column]))
-	}
-	return wide
-}
-
-// A column is one column of the table of a terminal.
-type column struct {
-	title  string
-	align  string
-	metric string // what it shows; "" for an addition to another column
-	cell   func(l *line) string
-}
-
-// allNeedless begins the metrics that one column adds up.
-const allNeedless = "needless-"
-
-// columns returns the columns in order of importance.
-func (s *sheet) columns(nodes int) []column {
-	value := func(metric string) func(l *line) string {
-		return func(l *line) string {
-			r := l.rows[metric]
-			if r == nil {
-				return ""
-			}
-			return Value(r.Value, r.Unit) + mark(r)
-		}
-	}
-	cols := []column{
-		{"lookup", "r", "lookup", value("lookup")},
-		{"+-", "r", "", func(l *line) string { return plusMinus(l.rows["lookup"]) }},
-		{"", "l", "", s.bars(nodes, "lookup")},
-		{"peak", "r", "peak", value("peak")},
-		{"cv", "r", "cv", value("cv")},
-		{"moved", "r", "moved-add", value("moved-add")},
-		{"needless", "r", allNeedless, func(l *line) string {
-			if n, ok := l.needless(); ok {
-				return Group(n.sum)
-			}
-			return ""
-		}},
-	}
-	if top := s.top(); top != "" {
-		cols = append(cols, column{top, "r", top, value(top)})
-	}
-	return append(cols,
-		column{"memory", "r", "bytes", value("bytes")},
-		column{"build", "r", "build", value("build")},
-		column{"add", "r", "add", value("add")},
-		column{"remove", "r", "remove", value("remove")},
-		column{"faults", "r", "replica-faults", value("replica-faults")},
-		column{"allocs", "r", "lookup-allocs", value("lookup-allocs")},
-	)
-}
-
-// top returns the metric of preference lists, "" if there is none.
-func (s *sheet) top() string {
-	i := slices.IndexFunc(s.metrics, func(m string) bool {
-		return strings.HasPrefix(m, "top") && !strings.HasSuffix(m, "-allocs")
-	})
-	if i < 0 {
-		return ""
-	}
-	return s.metrics[i]
-}
-
-// mark marks a time that says little: "?" if it was measured on a busy machine
-// only, "!" if it is of too few samples.
-func mark(r *result.Row) string {
-	switch {
-	case r.Few:
-		return "!"
-	case r.Busy:
-		return "?"
-	}
-	return ""
-}
-
-// marks explains the marks of a result, "" if there are none.
-func marks(f *result.File) string {
-	has := func(mine string) bool {
-		return slices.ContainsFunc(f.Rows, func(r result.Row) bool { return mark(&r) == mine })
-	}
-	var parts []string
-	if has("?") {
-		parts = append(parts, "A question mark means that the machine was too busy for a reliable timing.")
-	}
-	if has("!") {
-		parts = append(parts, "An exclamation mark means fewer than three samples, too few to be reliable: use a larger --count.")
-	}
-	return strings.Join(parts, " ")
-}
-
-// direction says which numbers are better.
-func (s *sheet) direction(where string) string {
-	if slices.ContainsFunc(s.metrics, func(m string) bool { return strings.HasPrefix(m, "moved-") }) {
-		return "Lower is better in every " + where + " except for keys moved, where 1.00 is ideal."
-	}
-	return "Lower is better in every " + where + "."
-}
-
-// plusMinus is what a time may be off.
-func plusMinus(r *result.Row) string {
-	if r == nil || r.Value == 0 {
-		return ""
-	}
-	return Percent(off(r))
-}
-
-// off is half the confidence interval, or what the same code differs from itself
-// by if that is more. It is 0 for what is no time.
-func off(r *result.Row) float64 {
-	if r.Value == 0 {
-		return 0
-	}
-	return max((r.High-r.Low)/2/r.Value, r.Spread.Max())
-}
-
-// bars draws a metric as bars from the fewest to the most, by logarithm if the
-// most is over twenty times the fewest.
-func (s *sheet) bars(nodes int, metric string) func(l *line) string {
-	var rows []*result.Row
-	for _, l := range s.find(nodes, metric) {
-		rows = append(rows, l.rows[metric])
-	}
-	bar := barsOf(rows)
-	return func(l *line) string { return bar(l.rows[metric]) }
-}
-
-// barsOf draws the rows of one number, or nothing for another.
-func barsOf(rows []*result.Row) func(r *result.Row) string {
-	most, fewest := 0.0, math.Inf(1)
-	for _, r := range rows {
-		most, fewest = max(most, r.Value), min(fewest, r.Value)
-	}
-	return func(r *result.Row) string {
-		if r == nil || !slices.Contains(rows, r) || most <= 0 || fewest <= 0 {
-			return ""
-		}
-		part := r.Value / most
-		if most > 20*fewest {
-			part = (1 + math.Log(r.Value/fewest)) / (1 + math.Log(most/fewest))
-		}
-		return strings.Repeat("#", max(1, int(math.Round(part*barWidth))))
-	}
-}
-
-// legend explains the columns that are there.
-func legend(s *sheet, f *result.File) string {
-	text := map[string]string{
-		"lookup":       "lookup: median lookup time and its margin of error (+-); bars are logarithmic if times differ by more than 20x.",
-		"peak":         "peak: load of the busiest node divided by its fair share. cv: coefficient of variation of the load.",
-		"moved-add":    "moved: keys moved when a node joins, divided by its fair share; 1.00 is ideal.",
-		"needless-add": "needless: keys moved between unchanged nodes, summed over all trials.",
-	}
-	out := placements(f)
-	for _, m := range s.metrics {
-		if text[m] != "" {
-			out = append(out, text[m])
-		}
-	}
-	if words := marks(f); words != "" {
-		out = append(out, words)
-	}
-	out = append(out, s.direction("column"))
-	return strings.Join(out, "\n")
-}
-
-// placements explains the numbers behind the names of placements, if there are
-// any.
-func placements(f *result.File) []string {
-	has := func(is func(r result.Row) bool) bool { return slices.ContainsFunc(f.Rows, is) }
-	if !has(func(r result.Row) bool { return r.Points > 0 }) {
-		return nil
-	}
-	if has(func(r result.Row) bool { return r.Probes > 1 }) {
-		return []string{"placement: algorithm and points per unit of weight; x2 means 2 probes per lookup."}
-	}
-	return []string{"placement: algorithm and points per unit of weight."}
 }

@@ -1,0 +1,165 @@
+package report
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/algo"
+)
+
+// peakPerDoubling is the factor by which a configuration must lower the peak load
+// to make up for doubling the lookup time. Peak load decides the capacity of every
+// node, whereas a lookup is a small part of a request.
+const peakPerDoubling = 1.05
+
+// limit returns the reason why a configuration is no general-purpose choice, or "".
+// Known limits apply even if the run did not measure them.
+func limit(l *line) string {
+	a := algorithm(l)
+	faults, needless := l.rows["replica-faults"], l.needless()
+	switch {
+	case faults != nil && faults.Value > 0:
+		return "returns faulty replica lists"
+	case a != nil && !a.Moves:
+		return "cannot locate stored data"
+	case a != nil && !a.Weights && l.weighted:
+		return "ignores weights"
+	case a != nil && a.Removal == algo.RemoveLast:
+		return "can remove only its last node"
+	case l.algo == "anchor":
+		return "depends on the order of changes"
+	case l.algo == "maglev", needless != nil && needless.Value > 0:
+		return "moves keys needlessly"
+	}
+	return ""
+}
+
+// algorithm returns the algorithm of a configuration, or nil if it is unknown.
+func algorithm(l *line) *algo.Algorithm {
+	for _, a := range algo.All() {
+		if a.Name == l.algo {
+			return a
+		}
+	}
+	return nil
+}
+
+// offer names a recommended configuration. Many uses need no replicas, so their
+// absence is a caveat and not a limit.
+func offer(l *line) string {
+	if a := algorithm(l); a != nil && !a.Replicas {
+		return l.label + " (no replicas)"
+	}
+	return l.label
+}
+
+// limits lists the algorithms that have a limit.
+func (s *sheet) limits(nodes int) string {
+	var all []string
+	for _, l := range s.lines[nodes] {
+		if why := limit(l); why != "" && !slices.Contains(all, l.algo+" "+why) {
+			all = append(all, l.algo+" "+why)
+		}
+	}
+	for n := len(all); n > 0; n-- {
+		text := "Limits: " + strings.Join(all[:n], "; ")
+		if n < len(all) {
+			text += fmt.Sprintf("; %d more in ringbench list", len(all)-n)
+		}
+		if len(text) < lineWidth || n == 1 {
+			return text + "."
+		}
+	}
+	return ""
+}
+
+// choose returns the configuration with the best trade-off between peak load and
+// lookup time, and the candidates that it was chosen from. Configurations with a
+// limit are candidates only if all have one. It returns nil if neither metric was
+// measured.
+func (s *sheet) choose(nodes int) (choice *line, candidates []*line) {
+	peaks, lookups := len(s.find(nodes, "peak")) > 0, len(s.find(nodes, "lookup")) > 0
+	measured := slices.DeleteFunc(slices.Clone(s.lines[nodes]), func(l *line) bool {
+		return peaks != (l.rows["peak"] != nil) || lookups != (l.rows["lookup"] != nil)
+	})
+	if !peaks && !lookups || len(measured) == 0 {
+		return nil, nil
+	}
+	candidates = slices.DeleteFunc(slices.Clone(measured), func(l *line) bool { return limit(l) != "" })
+	if len(candidates) == 0 {
+		candidates = measured
+	}
+	score := func(l *line) float64 {
+		v := 1.0
+		if peaks {
+			v *= l.rows["peak"].Value
+		}
+		if lookups {
+			v *= math.Pow(peakPerDoubling, math.Log2(l.rows["lookup"].Value))
+		}
+		return v
+	}
+	return slices.MinFunc(candidates, func(a, b *line) int { return cmp.Compare(score(a), score(b)) }), candidates
+}
+
+// recommendation names the configuration to use and the reason, and the choice for
+// a smaller cluster if it differs.
+func (s *sheet) recommendation(nodes int) string {
+	choice, candidates := s.choose(nodes)
+	switch {
+	case choice == nil:
+		return "Recommendation: measure lookup and balance too; they decide the choice."
+	case len(s.lines[nodes]) == 1:
+		return "Recommendation: add algorithms with --algo; only one configuration was measured."
+	case limit(choice) != "":
+		return sentence("Recommendation: "+choice.label+" if its limit is acceptable", "; otherwise measure --algo ring")
+	}
+	head := "Recommendation: " + offer(choice) + ", " + reason(choice, candidates, len(candidates) < len(s.lines[nodes]))
+	switch {
+	case choice.rows["peak"] == nil:
+		return sentence(head, "; balance was not measured")
+	case choice.rows["lookup"] == nil:
+		return sentence(head, "; speed was not measured")
+	}
+	for _, n := range s.nodes {
+		if other, _ := s.choose(n); other != nil && other.label != choice.label && limit(other) == "" {
+			smaller := fmt.Sprintf("; at %s, %s", count(n, "node", "nodes"), offer(other))
+			if len(head+smaller) >= lineWidth {
+				head = "Recommendation: " + offer(choice)
+			}
+			return sentence(head, smaller)
+		}
+	}
+	return sentence(head)
+}
+
+// reason states the advantage of choice over the other candidates.
+func reason(choice *line, candidates []*line, excluded bool) string {
+	if len(candidates) == 1 {
+		return "the only one without such limits"
+	}
+	leads := func(metric string) bool {
+		lines, tied := ranked(candidates, metric)
+		return tied == 1 && lines[0] == choice
+	}
+	var text string
+	switch fast, even := leads("lookup"), leads("peak"); {
+	case fast && even:
+		text = "fastest and most even"
+	case even:
+		text = "most even"
+	case fast:
+		text = "fastest"
+	case choice.rows["peak"] == nil || choice.rows["lookup"] == nil:
+		text = "tied for best"
+	default:
+		return "best mix of load and speed"
+	}
+	if excluded {
+		text += " of the rest"
+	}
+	return text
+}

@@ -1,0 +1,123 @@
+package report
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/result"
+)
+
+// A summary is a title and at most four lines, of which the last is a
+// recommendation. It describes the largest cluster or clock of a result.
+type summary struct {
+	title string
+	lines []string
+}
+
+// Words returns the noise warning, if there is one, and the summary of a result.
+func Words(f *result.File) []string {
+	s := summarize(f)
+	return nonEmpty(append([]string{warning(f), s.title}, s.lines...)...)
+}
+
+func summarize(f *result.File) summary {
+	if len(f.Rows) == 0 {
+		return summary{}
+	}
+	if ofClocks(f) {
+		return newClockSheet(f).summary()
+	}
+	s := newSheet(f)
+	nodes := s.nodes[len(s.nodes)-1]
+	return summary{
+		title: "Summary for " + count(nodes, "node", "nodes"),
+		lines: nonEmpty(s.fastest(nodes), s.evenest(nodes), s.limits(nodes), s.recommendation(nodes)),
+	}
+}
+
+func nonEmpty(lines ...string) []string {
+	return slices.DeleteFunc(lines, func(s string) bool { return s == "" })
+}
+
+// sentence joins head and as many of the clauses as fit on one line.
+func sentence(head string, clauses ...string) string {
+	for _, c := range clauses {
+		if len(head)+len(c) < lineWidth {
+			head += c
+		}
+	}
+	return head + "."
+}
+
+// ranked sorts the lines that have a metric, best first, and returns the number of
+// lines that tie for first place. Those lines come first.
+func ranked(lines []*line, metric string) (sorted []*line, tied int) {
+	sorted = slices.DeleteFunc(slices.Clone(lines), func(l *line) bool { return l.rows[metric] == nil })
+	slices.SortStableFunc(sorted, func(a, b *line) int { return cmp.Compare(cost(a.rows[metric]), cost(b.rows[metric])) })
+	var first, rest []*line
+	for _, l := range sorted {
+		if beats(sorted[0].rows[metric], l.rows[metric]) {
+			rest = append(rest, l)
+		} else {
+			first = append(first, l)
+		}
+	}
+	return append(first, rest...), len(first)
+}
+
+// ties names the lines that tie with the best one, or counts them if head leaves
+// no space for their names.
+func ties(head, relation string, others []*line) string {
+	var names []string
+	for _, l := range others {
+		names = append(names, l.label)
+	}
+	if text := head + relation + strings.Join(names, " and "); len(others) <= 2 && len(text) < lineWidth {
+		return text
+	}
+	return head + relation + count(len(others), "other", "others")
+}
+
+// fastest names the fastest lookup and compares it with the runner-up.
+func (s *sheet) fastest(nodes int) string {
+	lines, tied := ranked(s.lines[nodes], "lookup")
+	if len(lines) < 2 {
+		return ""
+	}
+	first, second := lines[0].rows["lookup"], lines[1].rows["lookup"]
+	head := fmt.Sprintf("Fastest lookup: %s at %s", lines[0].label, valueText(first))
+	if tied > 1 {
+		return sentence(ties(head, ", within noise of ", lines[1:tied]))
+	}
+	return sentence(head, fmt.Sprintf(", %sx faster than %s", digits(second.Value/first.Value), lines[1].label))
+}
+
+// evenest names the lowest peak load, and the share of it that the keys cause.
+func (s *sheet) evenest(nodes int) string {
+	lines, tied := ranked(s.lines[nodes], "peak")
+	if len(lines) == 0 {
+		return ""
+	}
+	r := lines[0].rows["peak"]
+	head := fmt.Sprintf("Lowest peak load: %s at %.2fx the fair share", lines[0].label, r.Value)
+	if hottest := r.Detail["hottest_key"] * float64(nodes); hottest > 0.5 {
+		head = fmt.Sprintf("Lowest peak load: %s at %.2fx", lines[0].label, r.Value)
+		if tied > 1 {
+			head += " (tied)"
+		}
+		return sentence(head, fmt.Sprintf("; the hottest key alone is %.2fx", hottest), " the fair share")
+	}
+	if tied > 1 {
+		head = ties(head, ", tied with ", lines[1:tied])
+	}
+	if each := r.Detail["effective"] / float64(nodes); each > 0 && nodes > 1 {
+		// The expected maximum of n normal deviates is about sqrt(2 ln n).
+		if chance := 1 + math.Sqrt(2*math.Log(float64(nodes))/each); chance > 1.1 {
+			return sentence(head, fmt.Sprintf("; chance alone gives %.2fx", chance), " with so few keys")
+		}
+	}
+	return sentence(head)
+}
