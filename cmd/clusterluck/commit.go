@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -17,6 +16,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/client"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/settings"
+	"github.com/clusterluck/clusterluck/internal/textfile"
 	"github.com/clusterluck/clusterluck/membership"
 )
 
@@ -113,13 +113,19 @@ func (e *env) savePlan(p plan) error {
 	return nil
 }
 
+// planFileMax limits the size of a saved plan, in bytes.
+const planFileMax = 256 << 20
+
 func readPlan(path string) (p plan, err error) {
-	data, err := os.ReadFile(path)
+	data, err := textfile.ReadFile(path, planFileMax)
 	if errors.Is(err, fs.ErrNotExist) {
 		return p, cli.Errorf(cli.ExitNotFound, "no plan: create one with clusterluck plan")
 	}
 	if err == nil {
-		err = json.Unmarshal(data, &p)
+		err = textfile.Unmarshal(data, &p, nil)
+	}
+	if file := (*fs.PathError)(nil); errors.As(err, &file) {
+		err = file.Err // the message names the file
 	}
 	if err != nil {
 		return p, cli.Usagef("plan in %s: %w: run plan again", path, err)

@@ -1,7 +1,7 @@
 package main
 
 import (
-	"bufio"
+	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -14,6 +14,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/client"
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/textfile"
 	"github.com/clusterluck/clusterluck/membership"
 )
 
@@ -68,13 +69,20 @@ replicas. It fetches the ring once and computes the placement locally.`,
 	return cmd
 }
 
-// keys returns the lines of a file.
+// Limits of owners --file. The keys and their owners are held in memory.
+const (
+	keyFileMax = 64 << 20 // bytes
+	keysMax    = 2_000_000
+)
+
+// keys returns the nonempty lines of a file.
 func (e *env) keys(ctx context.Context, path string) (keys []string, err error) {
 	from := cli.Until(ctx, e.stdin)
 	switch path {
 	case "":
 		return nil, nil
 	case "-":
+		path = "stdin"
 	default:
 		f, err := os.Open(path)
 		if err != nil {
@@ -83,15 +91,35 @@ func (e *env) keys(ctx context.Context, path string) (keys []string, err error) 
 		defer f.Close()
 		from = f
 	}
-	lines := bufio.NewScanner(from)
-	lines.Buffer(nil, 1<<20)
-	for lines.Scan() {
-		keys = append(keys, lines.Text())
+	data, err := textfile.Read(from, keyFileMax)
+	if err != nil {
+		return nil, cli.Usagef("keys in %s: %w", path, err)
 	}
-	if err := lines.Err(); err != nil {
-		return nil, cli.Usagef("keys in %s: line %d: %w", path, len(keys)+1, err)
+	if format := compression(data); format != "" {
+		return nil, cli.Usagef("keys in %s: compressed with %s; decompress it into --file -", path, format)
+	}
+	for key := range strings.FieldsFuncSeq(string(data), func(r rune) bool { return r == '\n' || r == '\r' }) {
+		if len(keys) == keysMax {
+			return nil, cli.Usagef("keys in %s: input exceeds the limit of %d keys; split it", path, keysMax)
+		}
+		keys = append(keys, key)
 	}
 	return keys, nil
+}
+
+// compression returns the name of the format that data is compressed with, if any.
+func compression(data []byte) string {
+	for magic, name := range map[string]string{
+		"\x1f\x8b": "gzip", "\x28\xb5\x2f\xfd": "zstd", "\xfd7zXZ\x00": "xz", "PK\x03\x04": "zip",
+	} {
+		if bytes.HasPrefix(data, []byte(magic)) {
+			return name
+		}
+	}
+	if len(data) >= 10 && string(data[:3]) == "BZh" && string(data[4:10]) == "1AY&SY" {
+		return "bzip2"
+	}
+	return ""
 }
 
 func copiesOf(ctx context.Context, o membership.Operator, asked int) (int, error) {

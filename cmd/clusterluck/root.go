@@ -18,6 +18,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/settings"
 	"github.com/clusterluck/clusterluck/internal/buildinfo"
+	"github.com/clusterluck/clusterluck/internal/textfile"
 	"github.com/clusterluck/clusterluck/transport"
 )
 
@@ -75,7 +76,7 @@ func (e *env) finish(ctx context.Context, cmd *cobra.Command, err error) int {
 	case !e.started && code == cli.ExitFailed:
 		code = cli.ExitUsage // cobra's own errors are about the command line
 	}
-	fmt.Fprintf(e.stderr, "clusterluck: %s\n", cli.Message(strings.TrimSpace(err.Error())))
+	fmt.Fprintf(e.stderr, "clusterluck: %s\n", cli.Message(textfile.Shorten(strings.TrimSpace(err.Error()))))
 	if code == cli.ExitUsage {
 		fmt.Fprintf(e.stderr, "clusterluck: see %s --help\n", cmd.CommandPath())
 	}
@@ -84,7 +85,7 @@ func (e *env) finish(ctx context.Context, cmd *cobra.Command, err error) int {
 
 // note writes a remark for a person on stderr, where no program reads it.
 func (e *env) note(format string, args ...any) {
-	fmt.Fprintf(e.stderr, "clusterluck: %s\n", cli.Message(fmt.Sprintf(format, args...)))
+	fmt.Fprintf(e.stderr, "clusterluck: %s\n", cli.Message(textfile.Shorten(fmt.Sprintf(format, args...))))
 }
 
 const rootLong = `Without a command, clusterluck opens an interactive shell, or runs the commands on standard input.

@@ -2,18 +2,22 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
-	"os"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
+	"github.com/clusterluck/clusterluck/internal/textfile"
 )
+
+// secretFileMax limits the size of a cookie or token file, in bytes.
+const secretFileMax = 1 << 20
 
 // readCookies returns the cookies in a file. There is at least one.
 func readCookies(path string) ([]string, error) {
-	data, err := os.ReadFile(path)
+	data, err := textfile.ReadRawFile(path, secretFileMax)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, cli.Errorf(cli.ExitNotFound, "no cookie: %w; run clusterluck serve on this machine first, or set --cookie-file", err)
@@ -38,7 +42,7 @@ func readCookie(path string) (string, error) {
 
 // readToken returns the HTTP bearer token in a file.
 func readToken(path string) (string, error) {
-	data, err := os.ReadFile(path)
+	data, err := textfile.ReadRawFile(path, secretFileMax)
 	if err != nil {
 		return "", cli.Usagef("--http-token-file: %w", err)
 	}
@@ -57,10 +61,24 @@ func readToken(path string) (string, error) {
 // parseSecrets returns the trimmed lines of a cookie or token file, except blank lines and
 // comments. If there are none, the error completes a sentence that starts with the file's name.
 func parseSecrets(text string) (secrets []string, err error) {
-	// Read as bytes, a comment in UTF-16 would not start with '#'.
-	if strings.HasPrefix(text, "\xff\xfe") || strings.HasPrefix(text, "\xfe\xff") {
-		return nil, errors.New("is encoded in UTF-16: save it as UTF-8")
+	if !strings.HasPrefix(text, "\xff\xfe") && !strings.HasPrefix(text, "\xfe\xff") {
+		return splitSecrets(text)
 	}
+	decoded, err := textfile.Decode([]byte(text))
+	if err != nil {
+		return nil, fmt.Errorf("cannot be decoded: %w", err)
+	}
+	// A cookie of random bytes can start like UTF-16. Decoding it would silently yield
+	// another secret.
+	secrets, err = splitSecrets(string(decoded))
+	if strings.ContainsFunc(strings.Join(secrets, ""), func(r rune) bool { return r > unicode.MaxASCII }) {
+		return nil, errors.New("is encoded in UTF-16 and has a secret that is not ASCII: save it as UTF-8")
+	}
+	return secrets, err
+}
+
+// splitSecrets is parseSecrets for text that needs no decoding.
+func splitSecrets(text string) (secrets []string, err error) {
 	if utf8.ValidString(text) { // in a cookie of random bytes, a CR is data
 		text = strings.ReplaceAll(text, "\r", "\n")
 	}

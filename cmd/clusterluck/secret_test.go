@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
+	"github.com/clusterluck/clusterluck/internal/textfile"
 	"github.com/clusterluck/clusterluck/transport"
 )
 
@@ -62,8 +63,9 @@ func TestUnusableSecretFilesNameTheCause(t *testing.T) {
 	for text, want := range map[string]string{
 		"\ufeff" + comment + "\r\n\r\n": "only comments",
 		"\ufeff\n":                      "is empty",
-		"\xff\xfe" + utf16:              "UTF-16",
-		"\xfe\xff\x00" + utf16:          "UTF-16",
+		"\xff\xfe" + utf16:              "only comments",
+		"\xfe\xff\x00" + utf16:          "truncated UTF-16",
+		"\xff\xfe\x9c\x41\x07\x88":      "not ASCII", // random bytes
 	} {
 		path := secretFile(t, text)
 		_, tokenErr := readToken(path)
@@ -151,6 +153,9 @@ func FuzzParseSecrets(f *testing.F) {
 		secrets, err := parseSecrets(text)
 		if (err == nil) != (len(secrets) > 0) {
 			t.Fatalf("secrets %q with error %v", secrets, err)
+		}
+		if decoded, err := textfile.Decode([]byte(text)); err == nil {
+			text = string(decoded)
 		}
 		for _, s := range secrets {
 			if s == "" || s[0] == '#' || s != strings.TrimSpace(s) || strings.HasPrefix(s, "\ufeff") ||

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +16,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/settings"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/shell"
+	"github.com/clusterluck/clusterluck/internal/textfile"
 )
 
 // oneLine accepts no arguments, or one that is a whole command line, which scripts of the
@@ -115,13 +115,21 @@ func (s *session) line(ctx context.Context, text string) error {
 	return nil
 }
 
+// scriptLineMax limits the length of a line of a script, in bytes.
+const scriptLineMax = 1 << 20
+
 // script runs the lines of stdin up to the first that fails, and returns how many it has
 // read. Lines that begin with # count for nothing.
 func (s *session) script(ctx context.Context) (n int, err error) {
-	lines := bufio.NewScanner(cli.Until(ctx, s.env.stdin))
-	for !s.env.links.over && lines.Scan() {
+	for text, err := range textfile.Lines(cli.Until(ctx, s.env.stdin), scriptLineMax) {
+		if errors.As(err, new(*textfile.LimitError)) || errors.Is(err, textfile.ErrEncoding) {
+			return n + 1, cli.Usagef("line %d: %w", n+1, err)
+		}
+		if err != nil {
+			return n, err
+		}
 		n++
-		text := strings.TrimSpace(lines.Text())
+		text = strings.TrimSpace(text)
 		if strings.HasPrefix(text, "#") {
 			continue
 		}
@@ -132,8 +140,11 @@ func (s *session) script(ctx context.Context) (n int, err error) {
 			}
 			return n, cli.Usagef("line %d: %w", n, err)
 		}
+		if s.env.links.over {
+			break
+		}
 	}
-	return n, lines.Err()
+	return n, nil
 }
 
 // talk runs the lines that a person types, until they end it. Signals are for a line, and not

@@ -5,11 +5,12 @@ import (
 	"crypto/x509"
 	"fmt"
 	"log/slog"
-	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
+	"github.com/clusterluck/clusterluck/internal/textfile"
 	"github.com/clusterluck/clusterluck/transport"
 )
 
@@ -23,7 +24,7 @@ func (f tlsFiles) config() (*tls.Config, error) {
 	}
 	c := &tls.Config{MinVersion: tls.VersionTLS13}
 	if f.ca != "" {
-		data, err := os.ReadFile(f.ca)
+		data, err := readPEM(f.ca)
 		if err != nil {
 			return nil, cli.Usagef("--tls-ca: %w", err)
 		}
@@ -37,7 +38,7 @@ func (f tlsFiles) config() (*tls.Config, error) {
 		return nil, cli.Usagef("--tls-cert and --tls-key must be used together")
 	}
 	if f.cert != "" {
-		cert, err := tls.LoadX509KeyPair(f.cert, f.key)
+		cert, err := f.keyPair()
 		if err != nil {
 			return nil, cli.Usagef("--tls-cert and --tls-key: %w", err)
 		}
@@ -47,6 +48,28 @@ func (f tlsFiles) config() (*tls.Config, error) {
 		c.Certificates = []tls.Certificate{cert}
 	}
 	return c, nil
+}
+
+func (f tlsFiles) keyPair() (tls.Certificate, error) {
+	cert, err := readPEM(f.cert)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	key, err := readPEM(f.key)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	return tls.X509KeyPair(cert, key)
+}
+
+// pemFileMax limits the size of a CA, certificate or key file, in bytes.
+const pemFileMax = 16 << 20
+
+// readPEM returns a PEM file with LF line ends and without byte order marks. Concatenating
+// files leaves such marks before later blocks, which encoding/pem would silently skip.
+func readPEM(path string) ([]byte, error) {
+	data, err := textfile.ReadFile(path, pemFileMax)
+	return []byte(strings.NewReplacer("\r\n", "\n", "\r", "\n", "\ufeff", "").Replace(string(data))), err
 }
 
 // A tlsReloader replaces the TLS configuration of a running node.

@@ -1,11 +1,9 @@
 package main
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -17,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/cli"
+	"github.com/clusterluck/clusterluck/internal/textfile"
 )
 
 // configMax bounds the config file: it holds a few flags, not data.
@@ -168,25 +167,17 @@ func (e *env) readConfig(cmd *cobra.Command) (config, string, error) {
 		}
 		path = filepath.Join(dir, "ringbench", "config.json")
 	}
-	info, err := os.Stat(path)
+	data, err := textfile.ReadFile(path, configMax)
 	if errors.Is(err, fs.ErrNotExist) && !named {
 		return nil, "", nil
 	}
-	if err == nil && info.Size() > configMax {
-		return nil, "", cli.Usagef("config %s: size of %d bytes exceeds the limit of %d", path, info.Size(), configMax)
-	}
-	data, err := os.ReadFile(path)
 	if err != nil {
 		return nil, "", unreadable("config "+path, err)
 	}
 	var file config
-	dec := json.NewDecoder(bytes.NewReader(data))
-	dec.UseNumber() // 1000000 must not become 1e+06
-	if err := dec.Decode(&file); err != nil {
+	// Without UseNumber, 1000000 would become 1e+06.
+	if err := textfile.Unmarshal(data, &file, (*json.Decoder).UseNumber); err != nil {
 		return nil, "", cli.Usagef("config %s: %w", path, err)
-	}
-	if _, err := dec.Token(); err != io.EOF {
-		return nil, "", cli.Usagef("config %s: unexpected data after the JSON object", path)
 	}
 	return file, path, nil
 }

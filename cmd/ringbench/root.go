@@ -16,6 +16,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/cli"
 	"github.com/clusterluck/clusterluck/internal/buildinfo"
 	"github.com/clusterluck/clusterluck/internal/escape"
+	"github.com/clusterluck/clusterluck/internal/textfile"
 )
 
 // interruptMax is how long a command may take to end after Ctrl-C. A command
@@ -88,7 +89,7 @@ func (e *env) finish(ctx context.Context, cmd *cobra.Command, err error) int {
 	if !e.started && cli.Code(err) == cli.ExitFailed {
 		err = cli.Usagef("%w", err)
 	}
-	fmt.Fprintf(e.stderr, "ringbench: %s\n", escape.Lines(strings.TrimSpace(err.Error())))
+	fmt.Fprintf(e.stderr, "ringbench: %s\n", escape.Lines(textfile.Shorten(strings.TrimSpace(err.Error()))))
 	code := cli.Code(err)
 	if code == cli.ExitUsage {
 		fmt.Fprintf(e.stderr, "ringbench: see %s --help\n", cmd.CommandPath())
@@ -98,7 +99,7 @@ func (e *env) finish(ctx context.Context, cmd *cobra.Command, err error) int {
 
 // note prints a diagnostic on stderr.
 func (e *env) note(format string, args ...any) {
-	fmt.Fprintf(e.stderr, "ringbench: %s\n", escape.Lines(fmt.Sprintf(format, args...)))
+	fmt.Fprintf(e.stderr, "ringbench: %s\n", escape.Lines(textfile.Shorten(fmt.Sprintf(format, args...))))
 }
 
 // progress returns a progress on stderr. It draws nothing unless stderr is a

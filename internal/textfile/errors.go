@@ -2,11 +2,14 @@ package textfile
 
 import (
 	"bytes"
+	"encoding"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"reflect"
 	"strconv"
+	"strings"
 	"unicode/utf8"
 )
 
@@ -34,6 +37,72 @@ func JSONError(data []byte, err error) error {
 	default:
 		return err
 	}
+	return at(data, offset, err)
+}
+
+// Unmarshal is like [json.Unmarshal], but its errors have a line and a column,
+// and use the names of JSON types. If configure is not nil, it sets options of
+// the decoder, such as [json.Decoder.UseNumber].
+func Unmarshal(data []byte, v any, configure func(*json.Decoder)) error {
+	var (
+		syntax *json.SyntaxError
+		kind   *json.UnmarshalTypeError
+		err    error
+	)
+	if configure == nil || !json.Valid(data) { // a Decoder would copy data
+		err = json.Unmarshal(data, v)
+	} else {
+		dec := json.NewDecoder(bytes.NewReader(data))
+		configure(dec)
+		err = dec.Decode(v)
+	}
+	switch {
+	case err == nil:
+		return nil
+	case errors.As(err, &syntax) && strings.HasSuffix(syntax.Error(), "after top-level value"):
+		return at(data, syntax.Offset-1, errors.New("unexpected data after the JSON value"))
+	case errors.As(err, &kind):
+		return at(data, kind.Offset-1, typeError(kind))
+	}
+	// The decoder does not locate an unknown field, but a unique name does.
+	if name, ok := strings.CutPrefix(err.Error(), "json: unknown field "); ok && bytes.Count(data, []byte(name)) == 1 {
+		return at(data, int64(bytes.Index(data, []byte(name))), errors.New("unknown field "+name))
+	}
+	return JSONError(data, err)
+}
+
+// typeError restates e without the names of Go types.
+func typeError(e *json.UnmarshalTypeError) error {
+	got, want := e.Value, "an integer in the range of "+e.Type.Kind().String()
+	switch got {
+	case "array", "object":
+		got = "an " + got
+	case "string", "number", "bool":
+		got = "a " + got
+	}
+	switch e.Type.Kind() {
+	case reflect.Map, reflect.Struct:
+		want = "an object"
+	case reflect.Slice, reflect.Array:
+		want = "an array"
+	case reflect.String, reflect.Bool:
+		want = "a " + e.Type.Kind().String()
+	case reflect.Float32, reflect.Float64:
+		want = "a number in the range of " + e.Type.Kind().String()
+	case reflect.Int:
+		want = "an integer"
+	}
+	if reflect.PointerTo(e.Type).Implements(reflect.TypeFor[encoding.TextUnmarshaler]()) ||
+		e.Type.Implements(reflect.TypeFor[encoding.TextUnmarshaler]()) {
+		want = "a string"
+	}
+	if e.Field != "" {
+		return fmt.Errorf("%s: got %s, want %s", e.Field, got, want)
+	}
+	return fmt.Errorf("got %s, want %s", got, want)
+}
+
+func at(data []byte, offset int64, err error) error {
 	line, column := Position(data, offset)
 	return fmt.Errorf("line %d, column %d: %w", line, column, err)
 }
@@ -44,6 +113,31 @@ func Position(data []byte, offset int64) (line, column int) {
 	data = data[:min(max(offset, 0), int64(len(data)))]
 	line = 1 + bytes.Count(data, []byte("\n")) + bytes.Count(data, []byte("\r")) - bytes.Count(data, []byte("\r\n"))
 	return line, 1 + utf8.RuneCount(data[bytes.LastIndexAny(data, "\r\n")+1:])
+}
+
+// Shorten limits a message to 2,000 bytes. It replaces the quoted strings in a
+// longer one with excerpts, and removes its middle if that is not enough. It bounds
+// errors from other packages, such as pflag and strconv, that quote their input.
+func Shorten(message string) string {
+	const limit, kept = 2000, 300
+	if len(message) <= limit {
+		return message
+	}
+	var short strings.Builder
+	for i := strings.IndexByte(message, '"'); i >= 0; i = strings.IndexByte(message, '"') {
+		quoted, err := strconv.QuotedPrefix(message[i:])
+		if err != nil {
+			break
+		}
+		text, _ := strconv.Unquote(quoted) // QuotedPrefix has checked it
+		short.WriteString(message[:i] + Excerpt(text))
+		message = message[i+len(quoted):]
+	}
+	if message = short.String() + message; len(message) <= limit {
+		return message
+	}
+	head, tail := strings.ToValidUTF8(message[:kept], ""), strings.ToValidUTF8(message[len(message)-kept:], "")
+	return fmt.Sprintf("%s[%d bytes omitted]%s", head, len(message)-len(head)-len(tail), tail)
 }
 
 // Excerpt quotes s for an error message, like %q. If s is longer than 60

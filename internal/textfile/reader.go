@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"unicode/utf16"
 	"unicode/utf8"
 )
@@ -130,6 +131,33 @@ func (u *utf16Reader) next() (rune, error) {
 	u.offset += int64(len(b))
 	_, err = u.source.Discard(len(b))
 	return c, err
+}
+
+// Lines yields the lines of r, decoded as by [NewReader] and split as by
+// [ScanLines]. It ends after the first error, which is a [*LimitError] for a line
+// of more than limit bytes. It never yields a line that an error cut short.
+func Lines(r io.Reader, limit int) iter.Seq2[string, error] {
+	return func(yield func(string, error) bool) {
+		lines := bufio.NewScanner(NewReader(r))
+		lines.Buffer(nil, limit+len("\r\n"))
+		lines.Split(func(data []byte, atEOF bool) (int, []byte, error) {
+			advance, line, err := ScanLines(data, atEOF && lines.Err() == nil)
+			if len(line) > limit {
+				return 0, nil, bufio.ErrTooLong
+			}
+			return advance, line, err
+		})
+		for lines.Scan() {
+			if !yield(lines.Text(), nil) {
+				return
+			}
+		}
+		if err := lines.Err(); err == bufio.ErrTooLong {
+			yield("", &LimitError{int64(limit)})
+		} else if err != nil {
+			yield("", err)
+		}
+	}
 }
 
 // ScanLines is like [bufio.ScanLines], but a line ends with LF, CRLF or CR.

@@ -13,17 +13,14 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
-	"unicode/utf16"
 	"unicode/utf8"
 
 	"github.com/clusterluck/clusterluck/internal/textfile"
+	"github.com/clusterluck/clusterluck/internal/textfile/textfiletest"
 )
 
-func encode(order binary.AppendByteOrder, text string) (data []byte) {
-	for _, unit := range utf16.Encode([]rune(text)) {
-		data = order.AppendUint16(data, unit)
-	}
-	return data
+func encode(order binary.AppendByteOrder, text string) []byte {
+	return []byte(textfiletest.UTF16(order, text))
 }
 
 // FuzzReader checks that every supported encoding of a text decodes to that
@@ -48,15 +45,14 @@ func FuzzReader(f *testing.F) {
 			if got, err := textfile.Read(bytes.NewReader(data), int64(len(data))); string(got) != text || err != nil {
 				t.Fatalf("Read(%q) = %q, %v, want %q", data, got, err, text)
 			}
-			lines := bufio.NewScanner(textfile.NewReader(iotest.OneByteReader(bytes.NewReader(data))))
-			lines.Buffer(nil, len(text)+2)
-			lines.Split(textfile.ScanLines)
 			var got []string
-			for lines.Scan() {
-				got = append(got, lines.Text())
+			for line, err := range textfile.Lines(iotest.OneByteReader(bytes.NewReader(data)), len(text)) {
+				if got = append(got, line); err != nil {
+					t.Fatalf("Lines(%q): %v", data, err)
+				}
 			}
-			if !slices.Equal(got, want) || lines.Err() != nil {
-				t.Fatalf("lines of %q = %q, %v, want %q", data, got, lines.Err(), want)
+			if !slices.Equal(got, want) {
+				t.Fatalf("Lines(%q) = %q, want %q", data, got, want)
 			}
 		}
 	})
@@ -126,6 +122,35 @@ func TestJSONError(t *testing.T) {
 			if got := textfile.JSONError([]byte(text), err); !errors.Is(got, err) || !strings.HasPrefix(got.Error(), want) {
 				t.Errorf("%q: %v, want %q", text, got, want)
 			}
+		}
+	}
+}
+
+func TestUnmarshal(t *testing.T) {
+	for text, want := range map[string]string{
+		"":               "line 1, column 1: unexpected end of JSON input",
+		"{} x":           "line 1, column 4: unexpected data after the JSON value",
+		"{\n\"n\": 1.5}": "line 2, column 8: n: got number 1.5, want an integer",
+		"{\n \"m\": 1}":  `line 2, column 2: unknown field "m"`,
+	} {
+		var v struct {
+			N int `json:"n"`
+		}
+		if err := textfile.Unmarshal([]byte(text), &v, (*json.Decoder).DisallowUnknownFields); err == nil || err.Error() != want {
+			t.Errorf("%q: got %v, want %q", text, err, want)
+		}
+	}
+}
+
+func TestShorten(t *testing.T) {
+	long := strings.Repeat("x", 3000)
+	for message, want := range map[string]string{
+		`"` + long[:99] + `"`:        `"` + long[:99] + `"`,
+		`bad "` + long + `" for "f"`: `bad "` + long[:60] + `"... for "f"`,
+		long:                         long[:300] + "[2400 bytes omitted]" + long[:300],
+	} {
+		if got := textfile.Shorten(message); got != want {
+			t.Errorf("got %s, want %s", got, want)
 		}
 	}
 }

@@ -99,7 +99,7 @@ var packageRules = []packageRule{
 	{dir: "internal/escape", external: []string{}},
 	{dir: "internal/fsync", external: []string{}},
 	{dir: "internal/testenv", external: []string{}},
-	{dir: "internal/textfile", external: []string{}},
+	{dir: "internal/textfile", testMay: []string{"internal/textfile/..."}, external: []string{}},
 
 	{dir: "transport", may: []string{"transport/wire", "transport/internal/session"}, testMay: []string{"transport/transporttest"}},
 	{dir: "transport/wire", external: []string{"github.com/fxamacker/cbor/v2"}, deny: []string{"net/...", "os/...", "log/..."}, noClock: true},
@@ -144,9 +144,9 @@ var packageRules = []packageRule{
 		testMay: []string{"membership/clustertest", "membership/entity"},
 	},
 
-	{dir: "cmd/ringbench", may: []string{"cmd/ringbench/...", "internal/buildinfo", "internal/escape", "internal/fsync", "internal/textfile", "hashring", "vectorclock"}},
+	{dir: "cmd/ringbench", may: []string{"cmd/ringbench/...", "internal/buildinfo", "internal/escape", "internal/fsync", "internal/textfile/...", "hashring", "vectorclock"}},
 	{
-		dir: "cmd/clusterluck", may: []string{"cmd/clusterluck/...", "internal/buildinfo", "internal/escape", "internal/fsync", "internal/textfile", "membership", "membership/clusterhttp", "membership/entity", "observe", "transport", "transport/genserver", "transport/wire", "hashring", "vectorclock"},
+		dir: "cmd/clusterluck", may: []string{"cmd/clusterluck/...", "internal/buildinfo", "internal/escape", "internal/fsync", "internal/textfile/...", "membership", "membership/clusterhttp", "membership/entity", "observe", "transport", "transport/genserver", "transport/wire", "hashring", "vectorclock"},
 		testMay: []string{"transport/transporttest"},
 	},
 	{dir: "fuzz", may: everyExported("fuzz/...")},

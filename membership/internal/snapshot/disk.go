@@ -14,6 +14,7 @@ import (
 // package os.
 type Disk interface {
 	Mkdir(dir string) error
+	// ReadFile returns a state file, or enough of it for [ParseFile] to reject it.
 	ReadFile(name string) ([]byte, error)
 	// Create makes an empty file, also in place of one that is there.
 	Create(name string) (File, error)
@@ -39,8 +40,25 @@ type OS struct{}
 // Mkdir is [Disk.Mkdir].
 func (OS) Mkdir(dir string) error { return os.Mkdir(dir, 0o700) }
 
-// ReadFile is [Disk.ReadFile].
-func (OS) ReadFile(name string) ([]byte, error) { return os.ReadFile(name) }
+// ReadFile is [Disk.ReadFile]. It reads at most trailingMax bytes beyond the length
+// that the header declares, so a damaged file of any size takes little memory.
+func (OS) ReadFile(name string) ([]byte, error) {
+	header, err := readPrefix(name, headerLen)
+	if err != nil {
+		return nil, err
+	}
+	return readPrefix(name, headerLen+declaredLen(header)+trailingMax)
+}
+
+// readPrefix returns the first n bytes of a file, or all of a shorter file.
+func readPrefix(name string, n int64) ([]byte, error) {
+	f, err := os.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close() // nothing was written
+	return io.ReadAll(io.LimitReader(f, n))
+}
 
 // Create is [Disk.Create].
 func (OS) Create(name string) (File, error) {
@@ -75,7 +93,7 @@ func (OS) SyncDir(dir string) error {
 func (OS) Lock(name string) (io.Closer, error) {
 	f, err := lock(name)
 	if errors.Is(err, ErrHeld) {
-		if who, err := os.ReadFile(name); err == nil && len(who) > 0 {
+		if who, err := readPrefix(name, 512); err == nil && len(who) > 0 {
 			return nil, fmt.Errorf("%w by %s", ErrHeld, strings.TrimSpace(string(who)))
 		}
 	}

@@ -3,6 +3,7 @@ package snapshot
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"hash/crc32"
 )
@@ -20,6 +21,9 @@ const (
 	magic     = "cluckmem"
 	headerLen = 36
 )
+
+// trailingMax limits how many bytes after the state are read and counted.
+const trailingMax = 4096
 
 // Version is the version of the files that this package writes, the encoding of
 // the state included, and the only one that it reads.
@@ -73,12 +77,24 @@ func ParseFile(file []byte) (seq uint64, state []byte, err error) {
 	switch want := binary.BigEndian.Uint64(file[20:]); {
 	case uint64(len(state)) < want:
 		return seq, nil, &DamageError{int64(len(file)), fmt.Sprintf("truncated by %d bytes", want-uint64(len(state)))}
+	case uint64(len(state))-want >= trailingMax:
+		return seq, nil, &DamageError{headerLen + int64(want), fmt.Sprintf("at least %d trailing bytes", trailingMax)}
 	case uint64(len(state)) > want:
 		return seq, nil, &DamageError{headerLen + int64(want), fmt.Sprintf("%d trailing bytes", uint64(len(state))-want)}
 	case sum(state) != binary.BigEndian.Uint32(file[28:]):
 		return seq, nil, &DamageError{headerLen, "state checksum mismatch"}
 	}
 	return seq, state, nil
+}
+
+// declaredLen returns the length of the state that follows header, or 0 if
+// ParseFile would reject the header itself.
+func declaredLen(header []byte) int64 {
+	_, _, err := ParseFile(header)
+	if damage := (*DamageError)(nil); !errors.As(err, &damage) || damage.Offset < headerLen {
+		return 0
+	}
+	return int64(min(binary.BigEndian.Uint64(header[20:]), 1<<62))
 }
 
 // common returns how many bytes file and text begin with alike.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/clusterluck/clusterluck/membership/internal/snapshot"
@@ -86,6 +87,36 @@ func TestOpenBelowAFile(t *testing.T) {
 		var e *snapshot.Error
 		if !errors.As(err, &e) || e.Help == "" {
 			t.Errorf("open %s: %v, want an Error", dir, err)
+		}
+	}
+}
+
+// The header bounds how much of a file is read, so a huge damaged file cannot
+// exhaust memory, and a state of any size still loads.
+func TestReadFileStopsAfterTheState(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "state.a")
+	whole := snapshot.AppendFile(nil, 7, make([]byte, 1<<20))
+	for _, tt := range []struct {
+		file []byte
+		size int64
+		want string
+	}{
+		{whole, int64(len(whole)), "<nil>"},
+		{whole, 64 << 20, "at least 4096 trailing bytes"},
+		{whole, 100, "truncated by"},
+		{whole[:24], 64 << 20, "header checksum mismatch"},
+		{nil, 64 << 20, "not a node state file"},
+		{whole, 10, "truncated header"},
+	} {
+		if err := errors.Join(os.WriteFile(path, tt.file, 0o600), os.Truncate(path, tt.size)); err != nil {
+			t.Fatal(err)
+		}
+		data, err := snapshot.OS{}.ReadFile(path)
+		if err != nil || len(data) > 2<<20 {
+			t.Fatalf("%s: read %d bytes, error %v", tt.want, len(data), err)
+		}
+		if _, _, err := snapshot.ParseFile(data); !strings.Contains(fmt.Sprint(err), tt.want) {
+			t.Errorf("got %v, want %q", err, tt.want)
 		}
 	}
 }

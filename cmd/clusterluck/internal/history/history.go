@@ -5,12 +5,15 @@ package history
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"sync"
 	"time"
+
+	"github.com/clusterluck/clusterluck/internal/textfile"
 )
 
 // A Line is one thing that happened. One of its pointers is set.
@@ -154,18 +157,38 @@ func (w *Writer) Flush() error {
 	return errors.Join(w.err, w.out.Flush())
 }
 
+// recordMax limits the size of one record, in bytes. A whole history has no limit, because
+// it grows with the duration of the run.
+const recordMax = 4 << 20
+
 // Read returns the lines of a history. If the last was cut off, as when the run was
 // killed, it is left out.
 func Read(r io.Reader) ([]Line, error) {
-	var lines []Line
-	for d := json.NewDecoder(r); ; {
+	var (
+		lines   []Line
+		pending bytes.Buffer // the input after the last record
+		breaks  int          // line ends before pending
+	)
+	limited := &io.LimitedReader{R: io.TeeReader(textfile.NewReader(r), &pending)}
+	for d := json.NewDecoder(limited); ; {
 		var l Line
-		switch err := d.Decode(&l); {
-		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+		start := d.InputOffset()
+		limited.N = recordMax + 1 - int64(pending.Len())
+		err := d.Decode(&l)
+		switch ended := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF); {
+		case ended && limited.N <= 0:
+			return nil, fmt.Errorf("record %d: %w", len(lines)+1, &textfile.LimitError{Limit: recordMax})
+		case ended:
 			return lines, nil
+		case errors.As(err, new(*json.SyntaxError)), errors.As(err, new(*json.UnmarshalTypeError)):
+			// Decode the record again on its own line, to get its position in the file.
+			text := append(bytes.Repeat([]byte("\n"), breaks), pending.Bytes()...)
+			return nil, textfile.JSONError(text, json.NewDecoder(bytes.NewReader(text)).Decode(&l))
 		case err != nil:
-			return nil, fmt.Errorf("line %d: %w", len(lines)+1, err)
+			return nil, err
 		}
-		lines = append(lines, l)
+		size := d.InputOffset() - start
+		line, _ := textfile.Position(pending.Next(int(size)), size)
+		lines, breaks = append(lines, l), breaks+line-1
 	}
 }

@@ -19,6 +19,8 @@ import (
 	"strings"
 
 	"github.com/spf13/pflag"
+
+	"github.com/clusterluck/clusterluck/internal/textfile"
 )
 
 // Keys of a config file that are no flags.
@@ -26,6 +28,9 @@ const (
 	contextKey  = "context"
 	contextsKey = "contexts"
 )
+
+// sizeMax limits the size of a config file, in bytes.
+const sizeMax = 4 << 20
 
 // A Config is a config file that was read.
 type Config struct {
@@ -48,14 +53,17 @@ func Dir() (string, error) {
 // enter, as the home of another, is empty, unless it must be there.
 func Read(path string, must bool) (*Config, error) {
 	c := &Config{Path: path, top: make(object)}
-	data, err := os.ReadFile(path)
+	data, err := textfile.ReadFile(path, sizeMax)
 	if err != nil && !must {
 		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
 			return c, nil
 		}
 	}
 	if err == nil {
-		err = json.Unmarshal(data, &c.top)
+		err = textfile.Unmarshal(data, &c.top, nil)
+	}
+	if file := (*fs.PathError)(nil); errors.As(err, &file) {
+		err = file.Err // the message names the file
 	}
 	if err != nil {
 		return nil, fmt.Errorf("config file %s: %w", path, err)
@@ -71,7 +79,7 @@ func (o object) object(key string) (object, error) {
 	in := make(object)
 	if raw, ok := o[key]; ok && string(raw) != "null" {
 		if err := json.Unmarshal(raw, &in); err != nil {
-			return nil, fmt.Errorf("%q: want an object: %w", key, err)
+			return nil, fmt.Errorf("%q: got %s, want an object", key, textfile.Excerpt(plain(raw)))
 		}
 	}
 	return in, nil

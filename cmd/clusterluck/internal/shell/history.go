@@ -13,7 +13,11 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/settings"
+	"github.com/clusterluck/clusterluck/internal/textfile"
 )
+
+// historyMax limits the size of the history file, in bytes. Every session trims the file.
+const historyMax = 16 << 20
 
 // A history keeps lines in a file that only this user can read. Sessions that run at once add
 // to the same one.
@@ -29,8 +33,9 @@ func openHistory(line *liner.State, note func(format string, args ...any)) histo
 		return history{}
 	}
 	path := filepath.Join(dir, "history")
-	data, err := os.ReadFile(path)
+	data, err := textfile.ReadFile(path, historyMax)
 	if err == nil {
+		data = []byte(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(data)))
 		lines := bytes.SplitAfter(data, []byte("\n"))
 		data = bytes.Join(lines[max(0, len(lines)-1-liner.HistoryLimit):], nil)
 		_, err = line.ReadHistory(bytes.NewReader(data))

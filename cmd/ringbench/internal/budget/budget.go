@@ -3,19 +3,17 @@
 package budget
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"math"
-	"os"
 	"path"
 	"slices"
 	"strings"
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/measure"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/result"
+	"github.com/clusterluck/clusterluck/internal/textfile"
 )
 
 // sizeMax bounds a budget file, in bytes.
@@ -55,17 +53,12 @@ type Known struct {
 
 // Load reads the budget at path. The error wraps [ErrBudget] if it is malformed.
 func Load(path string) (*Budget, error) {
-	f, err := os.Open(path)
+	data, err := textfile.ReadFile(path, sizeMax)
+	if errors.As(err, new(*textfile.LimitError)) || errors.Is(err, textfile.ErrEncoding) {
+		return nil, fmt.Errorf("%w: %w", ErrBudget, errors.Unwrap(err))
+	}
 	if err != nil {
 		return nil, err
-	}
-	defer f.Close() // nothing was written
-	data, err := io.ReadAll(io.LimitReader(f, sizeMax+1))
-	if err != nil {
-		return nil, err
-	}
-	if len(data) > sizeMax {
-		return nil, fmt.Errorf("%w: more than %d bytes", ErrBudget, sizeMax)
 	}
 	return Parse(data)
 }
@@ -73,13 +66,9 @@ func Load(path string) (*Budget, error) {
 // Parse reads a budget. The error wraps [ErrBudget].
 func Parse(data []byte) (*Budget, error) {
 	b := &Budget{}
-	dec := json.NewDecoder(bytes.NewReader(data))
-	dec.DisallowUnknownFields() // a misspelled field would be a limit that never bites
-	if err := dec.Decode(b); err != nil {
+	// A misspelled field would be a limit that never applies.
+	if err := textfile.Unmarshal(data, b, (*json.Decoder).DisallowUnknownFields); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrBudget, err)
-	}
-	if _, err := dec.Token(); err != io.EOF {
-		return nil, fmt.Errorf("%w: unexpected data after the JSON value", ErrBudget)
 	}
 	if len(b.Limits) == 0 {
 		return nil, fmt.Errorf(`%w: no limits; write {"limits": [{"metric": "lookup", "max": 50}]}`, ErrBudget)

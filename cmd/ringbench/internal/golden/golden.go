@@ -19,6 +19,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/keys"
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/textfile"
 )
 
 // Version is the version of the files that this package writes and reads.
@@ -135,30 +136,23 @@ func (f *File) Write(w io.Writer) error {
 // Read reads a golden file. The error wraps [ErrFormat] if it is none, or if a
 // key has too few owners to check.
 func Read(r io.Reader) (*File, error) {
-	data, err := io.ReadAll(io.LimitReader(r, sizeMax+1))
+	data, err := textfile.Read(r, sizeMax)
+	if errors.As(err, new(*textfile.LimitError)) || errors.Is(err, textfile.ErrEncoding) {
+		return nil, fmt.Errorf("%w: %w", ErrFormat, err)
+	}
 	if err != nil {
 		return nil, err
 	}
-	if len(data) > sizeMax {
-		return nil, fmt.Errorf("%w: more than %d bytes", ErrFormat, sizeMax)
-	}
 	var f File
-	dec := json.NewDecoder(bytes.NewReader(data))
-	dec.DisallowUnknownFields()
-	err = dec.Decode(&f)
-	line := 1 + bytes.Count(data[:min(int(dec.InputOffset()), len(data))], []byte("\n"))
-	switch {
+	switch err := textfile.Unmarshal(data, &f, (*json.Decoder).DisallowUnknownFields); {
 	case err != nil:
-		return nil, fmt.Errorf("line %d: %w: %w; create one with ringbench verify --write", line, ErrFormat, err)
+		return nil, fmt.Errorf("%w: %w; create one with ringbench verify --write", ErrFormat, err)
 	case f.Golden != "ringbench":
 		return nil, fmt.Errorf("%w; create one with ringbench verify --write", ErrFormat)
 	case f.Version != Version:
 		return nil, fmt.Errorf("%w of a supported version: got version %d, want %d", ErrFormat, f.Version, Version)
 	case len(f.Keys) == 0:
 		return nil, fmt.Errorf("%w: it contains no keys", ErrFormat)
-	}
-	if _, err := dec.Token(); err != io.EOF {
-		return nil, fmt.Errorf("line %d: %w: unexpected data after the JSON object", line, ErrFormat)
 	}
 	if err := f.complete(); err != nil {
 		return nil, err
@@ -183,7 +177,7 @@ func (f *File) complete() error {
 			if k.Base64 != "" {
 				text = "base64:" + k.Base64
 			}
-			return fmt.Errorf("%w: key %d, %q: got %d owners, want %d", ErrFormat, i+1, text, len(k.Owners), want)
+			return fmt.Errorf("%w: key %d, %s: got %d owners, want %d", ErrFormat, i+1, textfile.Excerpt(text), len(k.Owners), want)
 		}
 	}
 	return nil

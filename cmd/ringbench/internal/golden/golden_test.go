@@ -129,10 +129,10 @@ func TestFilesThatCannotBeUsed(t *testing.T) {
 	last := regexp.MustCompile(`,"[abc]"\]`).FindStringIndex(good) // owner of the first key
 	for name, tt := range map[string]struct{ text, want string }{
 		"empty":        {"", "not a golden file"},
-		"text":         {"a\nb\n", "line 1: not a golden file"},
+		"text":         {"a\nb\n", "not a golden file: line 1, column 1"},
 		"another JSON": {`{"nodes":["a"]}`, "not a golden file"},
 		"cut":          {good[:len(good)/2], "not a golden file"},
-		"more":         {good + "{}", "unexpected data after the JSON object"},
+		"more":         {good + "{}", "unexpected data after the JSON value"},
 		"no keys":      {good[:strings.Index(good, `"keys"`)] + `"keys":[]}`, "it contains no keys"},
 		"no owners":    {owners.ReplaceAllString(good, `"owners":[]`), `key 1, "key-0": got 0 owners, want 3`},
 		"no owners, and it does not say how many": {owners.ReplaceAllString(strings.Replace(good, "  \"replicas\": 3,\n", "", 1), `"owners":[]`), `key 1, "key-0": got 0 owners, want 1`},

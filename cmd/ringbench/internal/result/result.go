@@ -17,6 +17,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/clusterluck/clusterluck/internal/textfile"
 )
 
 // Schema is the schema of files written by this version. The number behind the
@@ -243,28 +245,28 @@ func Load(path string) (*File, error) {
 // Read reads a file. The error wraps [ErrCorrupt] if it is not the output of
 // ringbench run or clock, and [ErrSchema] if it is that of another major version.
 func Read(r io.Reader) (*File, error) {
-	data, err := io.ReadAll(io.LimitReader(r, SizeMax+1))
+	data, err := textfile.Read(r, SizeMax)
+	if errors.As(err, new(*textfile.LimitError)) || errors.Is(err, textfile.ErrEncoding) {
+		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
+	}
 	if err != nil {
 		return nil, err
-	}
-	if len(data) > SizeMax {
-		return nil, fmt.Errorf("more than %d bytes: %w", SizeMax, ErrCorrupt)
 	}
 	var head struct {
 		Schema string `json:"schema"`
 	}
-	if err := json.Unmarshal(data, &head); err != nil {
+	if err := textfile.Unmarshal(data, &head, nil); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
 	kind, number, _ := strings.Cut(head.Schema, "/")
 	if kind != "ringbench-result" {
-		return nil, fmt.Errorf("schema %q: %w", head.Schema, ErrCorrupt)
+		return nil, fmt.Errorf("schema %s: %w", textfile.Excerpt(head.Schema), ErrCorrupt)
 	}
 	if major, _, _ := strings.Cut(number, "."); major != "1" {
-		return nil, fmt.Errorf("schema %q, this version reads %s: %w", head.Schema, Schema, ErrSchema)
+		return nil, fmt.Errorf("schema %s, this version reads %s: %w", textfile.Excerpt(head.Schema), Schema, ErrSchema)
 	}
 	f := &File{}
-	if err := json.Unmarshal(data, f); err != nil {
+	if err := textfile.Unmarshal(data, f, nil); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
 	if err := f.validate(); err != nil {

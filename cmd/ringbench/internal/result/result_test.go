@@ -103,7 +103,7 @@ func TestReadRefuses(t *testing.T) {
 		{"half a file", func(t *testing.T) string { return written(t, file())[:200] }, result.ErrCorrupt, "unexpected end"},
 		{"another JSON", verbatim(`{"nodes": []}`), result.ErrCorrupt, `schema ""`},
 		{"a later major version", edit(func(f *result.File) { f.Schema = "ringbench-result/2.0" }), result.ErrSchema, "this version reads ringbench-result/1.1"},
-		{"a text for a number", verbatim(`{"schema": "ringbench-result/1.0", "rows": [{"value": "x"}]}`), result.ErrCorrupt, "cannot unmarshal"},
+		{"a text for a number", verbatim(`{"schema": "ringbench-result/1.0", "rows": [{"value": "x"}]}`), result.ErrCorrupt, "got a string, want a number"},
 		{"the same row twice", edit(func(f *result.File) { f.Rows[1] = f.Rows[0] }), result.ErrCorrupt, "duplicate row"},
 		{"a row without a unit", edit(func(f *result.File) { f.Rows[0].Unit = "" }), result.ErrCorrupt, "row 1: unit is missing"},
 		{"no direction", edit(func(f *result.File) { f.Rows[1].Better = "up" }), result.ErrCorrupt, `better is "up"`},
@@ -136,7 +136,7 @@ func TestReadRefuses(t *testing.T) {
 		{"a negative number", edit(func(f *result.File) { f.Rows[1].Value = -1 }), result.ErrCorrupt, "value is -1"},
 		{"infinity", func(t *testing.T) string {
 			return strings.Replace(written(t, file()), `"value": 1.1`, `"value": 1e999`, 1)
-		}, result.ErrCorrupt, "cannot unmarshal number 1e999"},
+		}, result.ErrCorrupt, "got number 1e999"},
 		{"times without a reference", edit(func(f *result.File) { f.Reference.Best = 0 }), result.ErrCorrupt, "reference"},
 	}
 	for _, tt := range tests {

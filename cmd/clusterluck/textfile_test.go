@@ -1,0 +1,131 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
+	"github.com/clusterluck/clusterluck/internal/textfile/textfiletest"
+)
+
+func TestInputsInEveryEncoding(t *testing.T) {
+	a := node(t, "a")
+	file := func(text string) string { return textfiletest.File(t, text) }
+	for _, tt := range []struct {
+		name, text string
+		args       func(text string) []string
+	}{
+		{"config", fmt.Sprintf("{\n\"port\": %s,\n\"key\": %q}\n", to(a)[3], cookie), func(s string) []string { return []string{"ping", "--config", file(s)} }},
+		{"cookie", "# caf\u00e9\n" + cookie + "\n", func(s string) []string { return []string{"ping", "-p", to(a)[3], "--cookie-file", file(s)} }},
+		{"keys", "k\u00e9y\n\nb\n", func(s string) []string { return append(to(a), "owners", "--file", file(s)) }},
+		{"keys on stdin", "a\nb\n", func(string) []string { return append(to(a), "owners", "--file", "-") }},
+		{"script", "# weights\nping\nweight a\n", func(string) []string { return to(a) }},
+	} {
+		want, stderr, code := command(t, tt.text, tt.args(tt.text)...)
+		if code != 0 {
+			t.Fatalf("%s: exit %d: %s", tt.name, code, stderr)
+		}
+		for variant, text := range textfiletest.Variants(tt.text) {
+			if got, stderr, code := command(t, text, tt.args(text)...); got != want || code != 0 {
+				t.Errorf("%s, %s: exit %d, got %q and %q, want %q", tt.name, variant, code, got, stderr, want)
+			}
+		}
+	}
+	want, _, _ := command(t, "", append(to(a), "owners", "x", "y")...)
+	if got, _, _ := command(t, "x\n\ny\n\n", append(to(a), "owners", "--file", "-")...); got != want {
+		t.Errorf("with empty lines: got %q, want %q", got, want)
+	}
+}
+
+func TestPlanAndTokenInEveryEncoding(t *testing.T) {
+	for variant, text := range textfiletest.Variants("{\n\"node\": \"\u00e9\"\n}\n") {
+		if p, err := readPlan(textfiletest.File(t, text)); p.Node != "\u00e9" {
+			t.Errorf("%s: plan %+v, %v", variant, p, err)
+		}
+	}
+	for variant, text := range textfiletest.Variants("# comment\n0123456789abcdef\n") {
+		if token, err := readToken(textfiletest.File(t, text)); token != "0123456789abcdef" {
+			t.Errorf("%s: token %q, %v", variant, token, err)
+		}
+	}
+}
+
+func TestPEMInEveryEncoding(t *testing.T) {
+	dir := certificates(t, "a")
+	read := func(name string) string {
+		data, err := os.ReadFile(filepath.Join(dir, name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(data)
+	}
+	ca, cert, key := read("ca.pem"), read("a.pem"), read("a.key")
+	want, err := tlsFiles{textfiletest.File(t, ca+cert), textfiletest.File(t, cert), textfiletest.File(t, key)}.config()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for variant := range textfiletest.Variants("") {
+		file := func(text string) string { return textfiletest.File(t, textfiletest.Variants(text)[variant]) }
+		// Concatenating files leaves a byte order mark before the second certificate.
+		got, err := tlsFiles{file(ca + "\ufeff" + cert), file(cert), file(key)}.config()
+		if err != nil || !got.RootCAs.Equal(want.RootCAs) || !reflect.DeepEqual(got.Certificates[0].Certificate, want.Certificates[0].Certificate) {
+			t.Errorf("%s: different certificates, error %v", variant, err)
+		}
+	}
+}
+
+func TestEditedConfigStaysValid(t *testing.T) {
+	h := home{t, t.TempDir(), nil}
+	for variant, text := range textfiletest.Variants("{\n\"contexts\": {\"\u00e9\": {}}\n}\n") {
+		path := textfiletest.File(t, text)
+		h.says(0, "", "context", "use", "\u00e9", "--config", path)
+		var config struct{ Context string }
+		if data, err := os.ReadFile(path); err != nil || json.Unmarshal(data, &config) != nil || config.Context != "\u00e9" {
+			t.Errorf("%s: wrote %q, error %v", variant, data, err)
+		}
+	}
+}
+
+func TestUnusableInputsNameTheCause(t *testing.T) {
+	a := node(t, "a")
+	file := func(text string) string { return textfiletest.File(t, text) }
+	huge, long := textfiletest.Sparse(t, 256<<20+1), strings.Repeat("x", 900_000)
+	for _, tt := range []struct {
+		want, stdin string
+		args        []string
+	}{
+		{"limit of 4 MiB", "", []string{"ping", "--config", huge}},
+		{"limit of 1 MiB", "", []string{"ping", "--cookie-file", huge}},
+		{"limit of 16 MiB", "", append(to(a), "ping", "--tls-ca", huge)},
+		{"limit of 16 MiB", "", append(to(a), "ping", "--tls-cert", huge, "--tls-key", huge)},
+		{"limit of 64 MiB", "", append(to(a), "owners", "--file", huge)},
+		{"limit of 2000000 keys", strings.Repeat("k\n", 2_000_001), append(to(a), "owners", "--file", "-")},
+		{"gzip", "\x1f\x8b\x08\x00", append(to(a), "owners", "--file", "-")},
+		{"line 2: size exceeds the limit of 1 MiB", "#\n" + long + long, to(a)},
+		{"line 1: truncated UTF-16", "\xff\xfep\x00i\x00n\x00g\x00s", to(a)}, // must not run ping
+		{"line 3, column 1", "", []string{"ping", "--config", file("{\n\"port\": 1,\n}")}},
+		{"line 1, column 1: got an array, want an object", "", []string{"ping", "--config", file("[]")}},
+		{"without a byte order mark", "", []string{"ping", "--config", file("{\x00}\x00")}},
+		{"line 1, column 7", "", append(to(a), "call", "s", "e", `{"n": x}`)},
+		{"--port", "", []string{"ping", "--config", file(`{"port": "` + long + `"}`)}},
+		{"stopped at line 1", long, to(a)},
+	} {
+		stdout, stderr, code := command(t, tt.stdin, tt.args...)
+		if code != cli.ExitUsage || !strings.Contains(stderr, tt.want) || len(stderr) > 5000 || stdout != "" {
+			t.Errorf("exit %d, stdout %.99q, %d bytes on stderr: %.300q, want %q", code, stdout, len(stderr), stderr, tt.want)
+		}
+	}
+	if _, err := readToken(huge); !strings.Contains(fmt.Sprint(err), "limit of 1 MiB") {
+		t.Errorf("token: %v, want the limit", err)
+	}
+	for path, want := range map[string]string{huge: "limit of 256 MiB", file("{\n\"node\": 1}"): "line 2, column 9"} {
+		if _, err := readPlan(path); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("plan: %v, want %q", err, want)
+		}
+	}
+}
