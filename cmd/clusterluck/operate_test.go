@@ -105,7 +105,7 @@ func TestStatusAndCheckTellWhoIsMissing(t *testing.T) {
 func TestOwnersAreThoseOfTheNode(t *testing.T) {
 	nodes := formRing(t, "a", "b", "c")
 	keys := []string{"", "user:1", "user:2", "\x1b[31m", "d", "e", "f"}
-	out, stderr, code := command(t, strings.Join(keys, "\n"), append(to(nodes[0]), "owners", "--file", "-", "--copies", "2", "-o", "ndjson")...)
+	out, stderr, code := command(t, strings.Join(keys[1:], "\n"), append(to(nodes[0]), "owners", keys[0], "--file", "-", "--copies", "2", "-o", "ndjson")...)
 	if code != cli.ExitOK {
 		t.Fatalf("exits %d: %s", code, stderr)
 	}

@@ -104,6 +104,9 @@ func (e *env) keys(ctx context.Context, path string) (keys []string, err error) 
 		}
 		keys = append(keys, key)
 	}
+	if i := slices.IndexFunc(keys, func(key string) bool { return key != strings.TrimSpace(key) }); i >= 0 {
+		e.note("keys in %s: leading and trailing white space is part of a key, as in %s", path, textfile.Excerpt(keys[i]))
+	}
 	return keys, nil
 }
 

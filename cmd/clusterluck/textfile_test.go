@@ -40,6 +40,9 @@ func TestInputsInEveryEncoding(t *testing.T) {
 	if got, _, _ := command(t, "x\n\ny\n\n", append(to(a), "owners", "--file", "-")...); got != want {
 		t.Errorf("with empty lines: got %q, want %q", got, want)
 	}
+	if _, stderr, _ := command(t, "x\ny \n", append(to(a), "owners", "--file", "-")...); !strings.Contains(stderr, `white space is part of a key, as in "y "`) {
+		t.Errorf("with a trailing space: got %q, want a warning", stderr)
+	}
 }
 
 func TestPlanAndTokenInEveryEncoding(t *testing.T) {

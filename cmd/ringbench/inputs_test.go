@@ -96,8 +96,8 @@ func TestBadInputs(t *testing.T) {
 
 		{"verify", 2, "no golden file; specify one, or create one with --write"},
 		{"verify nosuch.json", 5, "nosuch.json: no such file"},
-		{"verify old.txt", 2, "old.txt: line 1: not a golden file"},
-		{"verify three.json", 2, "three.json: line 1: not a golden file"},
+		{"verify old.txt", 2, "old.txt: not a golden file: line 1"},
+		{"verify three.json", 2, "three.json: not a golden file: line 1"},
 		{"verify wrong.json --write x.json", 2, "not both"},
 		{"verify wrong.json --keys words", 2, "--keys requires --write: add it, or remove --keys"},
 		{"verify wrong.json --layout clusterluck", 2, "--layout requires --write"},

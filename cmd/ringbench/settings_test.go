@@ -161,8 +161,8 @@ func TestBadConfig(t *testing.T) {
 		{"unknown command", `{"walk": {"seed": 1}}`, `unknown command "walk"`, 2},
 		{"flag of another command", `{"run": {"peak": 2}}`, `run has no flag "peak"`, 2},
 		{"bad value", `{"run": {"count": "many"}}`, "config.json: --count", 2},
-		{"two objects", `{"seed": 1} {"seed": 2}`, "unexpected data after the JSON object", 2},
-		{"junk at the end", `{"seed": 1} junk`, "unexpected data after the JSON object", 2},
+		{"two objects", `{"seed": 1} {"seed": 2}`, "unexpected data after the JSON value", 2},
+		{"junk at the end", `{"seed": 1} junk`, "unexpected data after the JSON value", 2},
 		{"what differs by command", `{"out": "x"}`, `"out" has a different meaning in each command`, 2},
 		{"itself", `{"config": "other.json"}`, `unknown flag "config"`, 2},
 	}
