@@ -15,6 +15,8 @@
 //     equal if they name the same owner and omit the same running members, so
 //     hosts agree more often than real view IDs allow.
 //   - A batch may arrive late, repeatedly or never, and so may its answer.
+//   - A handler may run for any time, so a host that holds the key unsealed may
+//     list it as busy. The asker then settles only its other keys.
 //   - Hosts drain, stop, and start again as new instances with empty memory. This
 //     also covers leaving and joining. The others may learn of a restart
 //     arbitrarily late.

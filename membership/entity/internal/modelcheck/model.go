@@ -21,6 +21,7 @@ const (
 	StopWithOpenBatch       // finish draining while a peer awaits an answer
 	MissShortLife           // keep settling after a host that had no server has drained
 	IgnoreMembers           // leave the set of running members out of the view ID
+	SettleBusy              // also settle a key that an answer lists as busy
 )
 
 // A Model selects the behaviors to search.
@@ -45,6 +46,7 @@ type host struct {
 	holds   bool  // the key is active or dormant here
 	settled bool  // the key is in the settled ranges
 	late    bool  // a closed batch may still arrive, and would be treated as new
+	listed  bool  // an answer in this attempt to settle has listed the key as busy
 	batch   batch
 	asked   [hosts]progress // of settling or draining, for each peer
 	unaware [hosts]bool     // the peer has restarted, but this host still regards it as stopped
@@ -142,10 +144,12 @@ func (m Model) changeView(s *state, i, j uint8) bool {
 func (s *state) nextGeneration(i uint8) {
 	for j := range s.host {
 		if h := &s.host[j]; j == int(i) || h.asked[i] == answered {
-			h.asked = [hosts]progress{}
+			h.startOver()
 		}
 	}
 }
+
+func (h *host) startOver() { h.asked, h.listed = [hosts]progress{}, false }
 
 func (m Model) create(s *state, i, _ uint8) bool {
 	h := &s.host[i]
@@ -241,10 +245,10 @@ func (m Model) askFirst(s *state, i, j uint8) bool {
 		h.asked[j] = absent
 	case (peer.owner != i || !m.sameMembers(h, peer)) && m.Fault != IgnoreViews:
 		return false
-	case peer.holds, peer.batch.open && m.Fault != IgnoreSealed:
+	case peer.batch.open && m.Fault != IgnoreSealed:
 		return false
 	default:
-		h.asked[j] = answered
+		h.asked[j], h.listed = answered, h.listed || peer.holds
 	}
 	if m.Fault == AskOnce {
 		h.asked[j] = confirmed
@@ -281,7 +285,8 @@ func (m Model) settle(s *state, i, _ uint8) bool {
 	if h.phase != running || !h.reached(i, confirmed) {
 		return false
 	}
-	h.settled, h.asked = true, [hosts]progress{}
+	h.settled = !h.listed || m.Fault == SettleBusy
+	h.startOver()
 	return true
 }
 
@@ -309,7 +314,7 @@ func (m Model) askDrained(s *state, i, j uint8) bool {
 	// A host can start, carry the state from one peer to another, and stop
 	// between the two rounds of host j. Only this question reveals it.
 	if peer.asked[i] == absent && m.Fault != MissShortLife {
-		peer.asked = [hosts]progress{}
+		peer.startOver()
 	}
 	sending := peer.batch.open && peer.batch.to == i
 	return m.sameMembers(h, peer) && (!sending || m.Fault == StopWithOpenBatch)

@@ -34,6 +34,7 @@ func TestSearchDetectsEachFault(t *testing.T) {
 		{"not counting sealed keys", Model{Fault: IgnoreSealed}, duplicate},
 		{"settling with an own batch open", Model{Fault: SettleWhileSealed}, duplicate},
 		{"keeping settled ranges", Model{Fault: KeepSettled}, duplicate},
+		{"settling a busy key", Model{Fault: SettleBusy}, duplicate},
 		{"unsealing on a timeout", Model{Fault: UnsealOnTimeout}, duplicate},
 		{"no batch numbers", Model{Fault: NoBatchNumbers}, duplicate},
 		{"ignoring the instance", Model{Restarting: 1, Fault: IgnoreInstance}, duplicate},
