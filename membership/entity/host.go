@@ -271,10 +271,18 @@ func (h *Host) unlock() {
 	discarded := h.stats.Discarded - h.published.Discarded
 	h.published = h.stats
 	h.statsMu.Unlock()
+	out := h.view.out
 	h.mu.Unlock()
-	if discarded > 0 {
-		h.log.Warn("discarded entity states", "count", discarded)
+	if discarded == 0 {
+		return
 	}
+	cause := "Merge failed"
+	if out {
+		cause = "the node left or was removed without draining"
+	} else if h.life.Err() != nil {
+		cause = "the host closed without draining"
+	}
+	h.log.Warn("discarded entity states", "count", discarded, "cause", cause)
 }
 
 // count increments a counter of h.stats.

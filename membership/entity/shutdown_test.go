@@ -1,12 +1,18 @@
 package entity_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"log/slog"
+	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 )
@@ -72,4 +78,27 @@ func TestDrainWithAnEndedContextStillStartsTheHandoff(t *testing.T) {
 		elapse(time.Second)
 		f.wantStats("n2", entity.Stats{MovedOut: 1})
 	})
+}
+
+func TestDiscardedStatesAreLoggedWithTheCause(t *testing.T) {
+	for cause, discard := range map[string]func(*entity.Host, *membership.Cluster){
+		"closed without draining": func(*entity.Host, *membership.Cluster) {},
+		"left or was removed":     func(_ *entity.Host, c *membership.Cluster) { c.Leave(context.Background()) },
+	} {
+		var log bytes.Buffer
+		logger := slog.New(slog.NewTextHandler(&log, nil))
+		synctest.Test(t, func(t *testing.T) {
+			f := &fixture{t: t, hosts: make(map[string]*entity.Host)}
+			f.kind = entity.Kind[tally]{Name: "tally", Init: func(_ context.Context, e *entity.Entity[tally]) error { f.register(e); return nil }}
+			f.Cluster = clustertest.Config{Node: func(c *membership.Config) { c.Logger = logger }}.New(t, 2)
+			f.start(f.Node("n1"))
+			f.want("n1", "a", "inc", 1)
+			discard(f.host("n1"), f.Node("n1"))
+			synctest.Wait()
+			f.host("n1").Close()
+		})
+		if !strings.Contains(log.String(), cause) {
+			t.Errorf("the log lacks %q:\n%s", cause, &log)
+		}
+	}
 }
