@@ -1,6 +1,7 @@
 package entity
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"reflect"
@@ -39,6 +40,10 @@ func handle[S, Req, Rep any](e *Entity[S], event string, fn func(context.Context
 
 // deepCopy encodes v and decodes it into a new value of the same dynamic type.
 func deepCopy[T any](h *Host, v T) (zero T, err error) {
+	if b, ok := any(&v).(*[]byte); ok {
+		*b = bytes.Clone(*b)
+		return v, nil
+	}
 	t := reflect.TypeOf(v)
 	if t == nil {
 		return zero, nil
