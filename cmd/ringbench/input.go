@@ -103,32 +103,54 @@ func (r *ringFlags) add(flags *pflag.FlagSet) {
 	flags.IntVar(&r.probes, "probes", 0, "probes per lookup, if the topology does not specify them (default 1)")
 }
 
-// loadTopology reads a topology, says on stderr what it had to assume, and
-// builds its ring.
+// loadTopology reads a topology and builds its ring, if that fits in memory.
 func (e *env) loadTopology(path string, r ringFlags) (*topology.Topology, *hashring.Ring, error) {
+	t, err := e.readTopology(path, r)
+	if err != nil {
+		return nil, nil, err
+	}
+	ring, err := e.buildRing(t)
+	return t, ring, err
+}
+
+// slowPoints is the size from which a ring takes seconds to build.
+const slowPoints = 1 << 24
+
+// buildRing builds the ring of a topology, if that fits in memory.
+func (e *env) buildRing(t *topology.Topology) (*hashring.Ring, error) {
+	size := t.Size()
+	if err := size.Check(0); err != nil {
+		return nil, cli.Usagef("%s: %w", t.Name, err)
+	}
+	if size.Points() >= slowPoints {
+		e.note("%s: building a ring of %.0f points; smaller weights or fewer points are faster", t.Name, size.Points())
+	}
+	ring, err := t.Ring()
+	return ring, inputError(t.Name, err)
+}
+
+// readTopology reads a topology and reports its format and any assumptions on
+// stderr. The nodes are in the order of the file.
+func (e *env) readTopology(path string, r ringFlags) (*topology.Topology, error) {
 	t, err := topology.Load(path, e.stdin)
 	if err != nil {
-		return nil, nil, inputError(path, err)
+		return nil, inputError(path, err)
 	}
 	var layout *hashring.Layout
 	if r.layout != "" {
 		parsed, err := hashring.ParseLayout(r.layout)
 		if err != nil {
-			return nil, nil, cli.Usagef("--layout: %w", err)
+			return nil, cli.Usagef("--layout: %w", err)
 		}
 		layout = &parsed
 	}
 	if err := t.Override(layout, r.points, r.probes); err != nil {
-		return nil, nil, inputError(path, err)
-	}
-	ring, err := t.Ring()
-	if err != nil {
-		return nil, nil, inputError(path, err)
+		return nil, inputError(path, err)
 	}
 	for _, note := range t.Notes {
 		e.note("%s: %s", t.Name, note)
 	}
-	return t, ring, nil
+	return t, nil
 }
 
 // onceStdin refuses to read standard input for two things at once.

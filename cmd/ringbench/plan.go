@@ -1,6 +1,8 @@
 package main
 
 import (
+	"bufio"
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,6 +16,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/plan"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/report"
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/escape"
 )
 
 const planLong = `Plan shows which keys move when the topology changes. It reports the exact share
@@ -23,11 +26,15 @@ checks that count against the exact share, and lists the affected hot keys. If
 weights change on a ring with several probes, the share is an estimate and is not
 checked.
 
-A topology is a text file with "id [weight] [zone]" on each line and # comments, or
-JSON: {"nodes": ["a", {"id": "b", "weight": 2}], "options": {"points": 160}}. Plan
-also reads a ring encoded by hashring, and the output of clusterluck inspect, nodes
-and weights. "-" is stdin. A cluster defaults to weight 3 and 54 points (virtual
-nodes) per unit of weight: to model one, write "id 3" and add --points 54.
+A topology is a text file with "id [weight] [zone]" on each line and # comments; CSV
+or an aligned table, such as kubectl's or docker's, whose header has a column id, name
+or host, and optionally weight and zone; or JSON: {"nodes": ["a", {"id": "b",
+"weight": 2}], "options": {"points": 160}}. Plan also reads a ring encoded by hashring,
+and the output of clusterluck inspect, nodes and weights. The format is detected, and
+"-" is stdin.
+
+A cluster defaults to weight 3 and 54 points (virtual nodes) per unit of weight: to
+model one, write "id 3" and add --points 54.
 
 `
 
@@ -79,11 +86,11 @@ func (e *env) plan(cmd *cobra.Command, p *planCommand) error {
 	if err := onceStdin(p.from, p.to, p.keys.spec); err != nil {
 		return err
 	}
-	from, oldRing, err := e.loadTopology(p.from, p.ring)
+	from, err := e.readTopology(p.from, p.ring)
 	if err != nil {
 		return err
 	}
-	to, newRing, err := e.loadTopology(p.to, p.ring)
+	to, err := e.readTopology(p.to, p.ring)
 	if err != nil {
 		return err
 	}
@@ -92,6 +99,17 @@ func (e *env) plan(cmd *cobra.Command, p *planCommand) error {
 		if set, err = e.loadKeys(cmd.Context(), p.keys); err != nil {
 			return err
 		}
+	}
+	if err := plan.Fits(from, to, p.json); err != nil {
+		return cli.Usagef("%w", err)
+	}
+	oldRing, err := e.buildRing(from)
+	if err != nil {
+		return err
+	}
+	newRing, err := e.buildRing(to)
+	if err != nil {
+		return err
 	}
 	steps := int64(0)
 	if set != nil {
@@ -134,10 +152,23 @@ func planUnits() map[string]string {
 }
 
 func writeJSON(w io.Writer, v any) error {
-	enc := json.NewEncoder(w)
+	enc := json.NewEncoder(escapedJSON{w})
 	enc.SetEscapeHTML(false)
 	enc.SetIndent("", "  ")
 	return enc.Encode(v)
+}
+
+// escapedJSON escapes the terminal controls that encoding/json leaves in strings.
+// It relies on the encoder writing each value in one call.
+type escapedJSON struct{ w io.Writer }
+
+func (e escapedJSON) Write(text []byte) (int, error) {
+	// Escaping line by line avoids another copy of a large result.
+	b := bufio.NewWriter(e.w)
+	for line := range bytes.Lines(text) {
+		_, _ = b.Write(escape.JSON(line)) // Flush reports the error
+	}
+	return len(text), b.Flush()
 }
 
 // writePlan prints a plan for a person.

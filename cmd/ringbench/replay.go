@@ -16,6 +16,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/plan"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/replay"
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/escape"
 )
 
 const replayLong = `Replay routes a trace of keys through a ring, in order, and shows each node's load
@@ -105,11 +106,18 @@ func (e *env) replay(cmd *cobra.Command, r *replayCommand) error {
 	if config.Events, err = e.loadChurn(r.churn); err != nil {
 		return err
 	}
-	nodes, ring, err := e.loadTopology(r.topology, r.ring)
+	nodes, err := e.readTopology(r.topology, r.ring)
 	if err != nil {
 		return err
 	}
 	set, err := e.loadKeys(cmd.Context(), r.keys)
+	if err != nil {
+		return err
+	}
+	if err := replay.Check(nodes, set, config, r.json, r.csv); err != nil {
+		return cli.Usagef("%w", err)
+	}
+	ring, err := e.buildRing(nodes)
 	if err != nil {
 		return err
 	}
@@ -205,7 +213,7 @@ func replayUnits() map[string]string {
 
 // writeReplayCSV prints a line for each window and node.
 func writeReplayCSV(w io.Writer, r *replay.Result) error {
-	out := csv.NewWriter(w)
+	out, nodes := csv.NewWriter(w), escape.Record(r.Nodes)
 	// The writer keeps its first error, which Flush and Error report.
 	_ = out.Write([]string{"window", "start_key", "start_time", "node", "load_keys", "fair_keys", "load_over_fair", "load_by_owner_keys"})
 	for i, window := range r.Windows {
@@ -228,7 +236,7 @@ func writeReplayCSV(w io.Writer, r *replay.Result) error {
 				}
 			}
 			_ = out.Write([]string{
-				strconv.Itoa(i + 1), strconv.Itoa(window.Start), at, r.Nodes[slot], strconv.Itoa(load),
+				strconv.Itoa(i + 1), strconv.Itoa(window.Start), at, nodes[slot], strconv.Itoa(load),
 				strconv.FormatFloat(fair, 'f', 2, 64), ratio, owners,
 			})
 		}

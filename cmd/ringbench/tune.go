@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"strconv"
@@ -13,6 +14,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/algo"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/measure"
+	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/memory"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/report"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/topology"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/tune"
@@ -187,7 +189,7 @@ func (e *env) tune(ctx context.Context, t *tuneCommand) error {
 	found, err := tune.Search(ctx, c)
 	progress.Done()
 	if err != nil {
-		return err
+		return tooLarge(err)
 	}
 	rep := &tuneReport{
 		Command: "tune", Version: 1, Seed: t.keys.seed, Nodes: len(c.Nodes), Peak: t.peak,
@@ -196,7 +198,7 @@ func (e *env) tune(ctx context.Context, t *tuneCommand) error {
 		more: c.Points < mostPoints(c.Nodes),
 	}
 	if err := e.price(ctx, t, c, rule, found, rep); err != nil {
-		return err
+		return tooLarge(err)
 	}
 	rep.choose(t.prefer)
 	if t.output == "json" {
@@ -210,8 +212,20 @@ func (e *env) tune(ctx context.Context, t *tuneCommand) error {
 	return err
 }
 
+// tooLarge makes a lack of memory a usage error, as it is in the other commands.
+func tooLarge(err error) error {
+	if errors.Is(err, memory.ErrLimit) {
+		return cli.Usagef("%w", err)
+	}
+	return err
+}
+
 // price measures what the candidates cost, side by side.
 func (e *env) price(ctx context.Context, t *tuneCommand, c tune.Config, rule topology.Weights, found *tune.Result, rep *tuneReport) error {
+	if len(found.Candidates) == 0 {
+		rep.Candidates = []tuned{}
+		return nil
+	}
 	mc := measure.Config{
 		Nodes: []int{len(c.Nodes)}, Keys: c.Keys, Groups: []measure.Group{measure.Lookup, measure.Memory},
 		Replicas: 3, Zones: 1, Passes: 5, Time: t.time, Patience: t.patience, Seed: t.keys.seed, Weights: rule,
@@ -341,9 +355,13 @@ func (e *env) printTune(t *tuneCommand, rep *tuneReport) error {
 			report.Duration(c.Lookup) + busy, report.Duration(c.Low) + " to " + report.Duration(c.High),
 		})
 	}
-	p.table(rows, "lrrrrrrl")
-	p.line("")
-	p.line("-> marks the cheapest by %s; x marks a setting that misses the target. Lower is better.", t.prefer)
+	if len(rep.Candidates) == 0 {
+		p.line("The search was skipped because no ring can meet the target.")
+	} else {
+		p.table(rows, "lrrrrrrl")
+		p.line("")
+		p.line("-> marks the cheapest by %s; x marks a setting that misses the target. Lower is better.", t.prefer)
+	}
 	for _, words := range rep.Words {
 		p.line("")
 		for line := range strings.SplitSeq(report.Wrap(words, cli.Width(e.stdout, 100)), "\n") {

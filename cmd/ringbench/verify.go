@@ -10,7 +10,11 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/golden"
+	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/memory"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/report"
+	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/topology"
+	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/escape"
 )
 
 const verifyLong = `Verify checks that keys still have the owners recorded in a golden file. The file is
@@ -100,6 +104,11 @@ func (e *env) writeGolden(ctx context.Context, v *verifyCommand) error {
 	if err != nil {
 		return err
 	}
+	// A recorded key holds its text, its hash and the IDs of its owners.
+	recorded := min(v.count, set.Distinct())
+	if err := memory.Check(float64(recorded) * float64(160+32*min(v.replicas, ring.Len()))); err != nil {
+		return cli.Usagef("recording %s: %w; lower --count or --rf", plural(recorded, "key"), err)
+	}
 	file, err := golden.Make(ctx, ring.Snapshot(), set, v.count, v.replicas)
 	if err != nil {
 		return err
@@ -114,7 +123,7 @@ func (e *env) writeGolden(ctx context.Context, v *verifyCommand) error {
 		return writeJSON(e.stdout, verifyJSON{Command: "verify", Version: 1, File: v.write, Written: true, Keys: len(file.Keys),
 			Nodes: len(file.Nodes), Fingerprint: file.Fingerprint, Differences: []golden.Difference{}})
 	}
-	_, err = fmt.Fprintf(e.stdout, "%s: wrote the owners of %s on %s\n%s\n", v.write,
+	_, err = fmt.Fprintf(e.stdout, "%s: wrote the owners of %s on %s\n%s\n", escape.Terminal(v.write),
 		plural(len(file.Keys), "key"), plural(len(file.Nodes), "node"), describeGolden(file))
 	return err
 }
@@ -145,6 +154,13 @@ func (e *env) checkGolden(ctx context.Context, v *verifyCommand) error {
 	file, err := golden.Read(in)
 	if err != nil {
 		return cli.Usagef("%s: %w", v.file, plainCause(err))
+	}
+	nodes := make([]hashring.Node, len(file.Nodes))
+	for i, n := range file.Nodes {
+		nodes[i] = n.Node
+	}
+	if err := topology.SizeOf(hashring.Options{Layout: file.Layout, Points: file.Points}, nodes).Check(0); err != nil {
+		return cli.Usagef("%s: %w", v.file, err)
 	}
 	first, total, err := file.Check(ctx, v.top)
 	if err != nil && !errors.Is(err, context.Canceled) {

@@ -1,14 +1,16 @@
 // Package escape keeps untrusted text, such as node IDs and keys, from being
 // interpreted by a terminal, a spreadsheet or a Markdown renderer.
 //
-// The escapes are for display and are not reversible; JSON output carries the
-// exact text. All functions are safe for concurrent use.
+// Except for [JSON], the escapes are for display and are not reversible.
+// All functions are safe for concurrent use.
 package escape
 
 import (
+	"fmt"
 	"regexp"
 	"strconv"
 	"strings"
+	"unicode/utf16"
 	"unicode/utf8"
 )
 
@@ -61,6 +63,24 @@ func Message(s string) string {
 		lines[i] = Terminal(line)
 	}
 	return strings.Join(lines, "\n")
+}
+
+// JSON replaces the unprintable characters in the output of encoding/json with
+// \u escapes. The result decodes to the same value.
+func JSON(text []byte) []byte {
+	safe := make([]byte, 0, len(text))
+	for _, r := range string(text) {
+		switch {
+		case r == '\n' || strconv.IsPrint(r):
+			safe = utf8.AppendRune(safe, r)
+		case r > 0xffff:
+			high, low := utf16.EncodeRune(r)
+			safe = fmt.Appendf(safe, `\u%04x\u%04x`, high, low)
+		default:
+			safe = fmt.Appendf(safe, `\u%04x`, r)
+		}
+	}
+	return safe
 }
 
 var (

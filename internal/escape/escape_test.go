@@ -34,6 +34,12 @@ func TestMessageIsShort(t *testing.T) {
 	}
 }
 
+func TestJSON(t *testing.T) {
+	check(t, func(s string) string { return string(escape.JSON([]byte(s))) }, map[string]string{
+		"\"\u00e9\u009b\u202e\U000e0001\"\n": "\"\u00e9" + `\u009b\u202e\udb40\udc01"` + "\n",
+	})
+}
+
 func TestCell(t *testing.T) {
 	check(t, escape.Cell, map[string]string{
 		"": "", "node-1": "node-1", "a=b": "a=b", "-1": "-1", "+0.5": "+0.5", "-1.5e-07": "-1.5e-07",

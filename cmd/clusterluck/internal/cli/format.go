@@ -5,10 +5,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"unicode"
-	"unicode/utf16"
 
 	"github.com/spf13/pflag"
+
+	"github.com/clusterluck/clusterluck/internal/escape"
 )
 
 // A Format is the form in which a command prints its answer. It is a flag's value.
@@ -55,24 +55,6 @@ func (f Format) WriteJSON(w io.Writer, value any) error {
 	if err := e.Encode(value); err != nil {
 		return err
 	}
-	_, err := w.Write(escape(b.Bytes()))
+	_, err := w.Write(escape.JSON(b.Bytes()))
 	return err
-}
-
-// escape replaces what does not print. Outside of strings JSON has none of it but the
-// ends of lines.
-func escape(text []byte) []byte {
-	safe := make([]byte, 0, len(text))
-	for _, r := range string(text) {
-		switch {
-		case r == '\n' || unicode.IsPrint(r):
-			safe = append(safe, string(r)...)
-		case r > 0xffff:
-			high, low := utf16.EncodeRune(r)
-			safe = fmt.Appendf(safe, `\u%04x\u%04x`, high, low)
-		default:
-			safe = fmt.Appendf(safe, `\u%04x`, r)
-		}
-	}
-	return safe
 }

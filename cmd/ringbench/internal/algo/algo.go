@@ -52,6 +52,9 @@ type Algorithm struct {
 	Removal  Removal // which nodes it can lose
 	Moves    bool    // the owner of a key depends on the nodes alone
 
+	linear      bool    // a lookup is O(nodes)
+	weightBytes float64 // memory per unit of weight, if there is no Points setting
+
 	fixed Setting // settings the user cannot change
 	make  func(nodes []hashring.Node, s Setting) (Placement, error)
 }
@@ -97,8 +100,28 @@ type Arcer interface {
 	Ownership() []hashring.Share
 }
 
+// maxLinear limits the nodes of algorithms with O(nodes) lookups. Measuring
+// more would take hours.
+const maxLinear = 100_000
+
+// Estimate returns the approximate peak memory, in bytes, of building one
+// placement of n nodes with the given total weight.
+func (a *Algorithm) Estimate(n int, weight int64, s Setting) float64 {
+	points, perPoint := float64(weight), a.weightBytes
+	if a.Points {
+		points, perPoint = points*float64(s.Points), 16
+	}
+	if points > hashring.MaxPoints {
+		points = 0 // rejected without allocating
+	}
+	return 128*float64(n) + perPoint*points
+}
+
 // New makes a placement of nodes.
 func (a *Algorithm) New(nodes []hashring.Node, s Setting) (Placement, error) {
+	if a.linear && len(nodes) > maxLinear {
+		return nil, fmt.Errorf("%s: a lookup scores every node, so it is measured only up to the limit of %d nodes", a.Name, maxLinear)
+	}
 	p, err := a.make(nodes, s)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", a.Name, err)

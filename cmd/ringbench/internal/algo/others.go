@@ -28,7 +28,7 @@ func rendezvous() *Algorithm {
 		Title:   "rendezvous hash, highest random weight (Thaler and Ravishankar 1998)",
 		Use:     "up to a few dozen nodes, when even load and simple state matter more than speed",
 		Limits:  "a lookup scores every node, so its time is linear in the number of nodes",
-		Weights: true, Removal: RemoveAny, Moves: true,
+		Weights: true, Removal: RemoveAny, Moves: true, linear: true,
 		make: newRendezvous,
 	}
 }
@@ -39,7 +39,7 @@ func weightedRendezvous() *Algorithm {
 		Title:   "weighted rendezvous hash",
 		Use:     "a few nodes whose load must closely match their weights",
 		Limits:  "a lookup computes a score and a logarithm for every node; equal weights are replaced by 1,2,3 in rotation",
-		Weights: true, Unequal: true, Removal: RemoveAny, Moves: true,
+		Weights: true, Unequal: true, Removal: RemoveAny, Moves: true, linear: true,
 		make: func(nodes []hashring.Node, s Setting) (Placement, error) {
 			return newRendezvous(unequal(nodes), s)
 		},
@@ -90,7 +90,7 @@ func multiProbe() *Algorithm {
 		Title:   "multi-probe hash (Appleton and O'Reilly 2015)",
 		Use:     "named nodes when memory matters more than lookup time; even load with one point per unit of weight",
 		Limits:  "no replicas; a lookup performs 21 searches, one per probe",
-		Weights: true, Removal: RemoveAny, Moves: true, fixed: Setting{Probes: multiProbes},
+		Weights: true, Removal: RemoveAny, Moves: true, fixed: Setting{Probes: multiProbes}, weightBytes: 40,
 		make: func(nodes []hashring.Node, _ Setting) (Placement, error) {
 			return newIndexed(nodes, RemoveAny, true, func(nodes []hashring.Node) (*hashring.MultiProbe, error) {
 				return hashring.NewMultiProbe(nodes, multiProbes)

@@ -43,8 +43,12 @@ type clockSubject struct {
 	pairs   []clockPair
 }
 
-// Clocks measures vector clocks. It returns an error if ctx ends.
+// Clocks measures vector clocks. It returns an error if they do not fit in
+// memory, or if ctx ends.
 func Clocks(ctx context.Context, c ClockConfig) (*Measured, error) {
+	if err := c.fits(); err != nil {
+		return nil, err
+	}
 	p := &pace{passes: c.Passes, time: c.Time, patience: c.Patience, seed: c.Seed, told: c.Begin, stepped: c.Step}
 	out := &Measured{}
 	var rows []*row

@@ -71,9 +71,12 @@ func (s *subject) title() string { return fmt.Sprintf("%s with %d nodes", s.algo
 // exact returns a row of a number that is the same in every run.
 func (s *subject) exact(metric string, value float64) result.Row { return exactly(s, metric, value) }
 
-// Run measures every configuration. It returns an error if none can be made or
-// if ctx ends.
+// Run measures every configuration. It returns an error if none can be made, if
+// they do not fit in memory, or if ctx ends.
 func Run(ctx context.Context, c Config) (*Measured, error) {
+	if err := c.fits(); err != nil {
+		return nil, err
+	}
 	out := &Measured{}
 	subjects, err := c.subjects(out)
 	if err != nil {
@@ -99,11 +102,7 @@ func (c *Config) subjects(out *Measured) ([]*subject, error) {
 			return nil, err
 		}
 		for _, a := range c.Algorithms {
-			settings := c.Settings
-			if settings == nil {
-				settings = a.Settings(c.Points, c.Probes)
-			}
-			for _, setting := range settings {
+			for _, setting := range c.settings(a) {
 				if _, err := a.New(nodes, setting); err != nil {
 					last = err
 					out.Skipped = append(out.Skipped, fmt.Sprintf("skipped %s with %d nodes: %v", a.Name, n, err))

@@ -9,10 +9,12 @@ import (
 	"io"
 	"io/fs"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/keys"
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/textfile"
 )
 
 // churnLineMax and churnMax bound a churn file.
@@ -62,18 +64,15 @@ type when struct {
 // A number counts the keys before the event. A time or a duration since the
 // first key needs a trace with times.
 func ReadChurn(name string, r io.Reader) ([]Event, error) {
-	scanner := bufio.NewScanner(r)
+	scanner := bufio.NewScanner(textfile.NewReader(r))
+	scanner.Split(textfile.ScanLines)
 	scanner.Buffer(nil, churnLineMax)
 	var events []Event
 	line := 0
 	for scanner.Scan() {
 		line++
 		text := scanner.Bytes()
-		if line == 1 {
-			text = bytes.TrimPrefix(text, []byte("\xef\xbb\xbf"))
-		}
-		text = bytes.TrimSpace(text)
-		if len(text) == 0 {
+		if len(bytes.TrimSpace(text)) == 0 {
 			continue
 		}
 		event, err := parseEvent(text)
@@ -114,7 +113,8 @@ func parseEvent(text []byte) (Event, error) {
 	dec := json.NewDecoder(bytes.NewReader(text))
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(&in); err != nil {
-		return Event{}, fmt.Errorf("invalid event: %w", err)
+		// The caller knows the line, so keep only the column.
+		return Event{}, fmt.Errorf("invalid event: %s", strings.TrimPrefix(textfile.JSONError(text, err).Error(), "line 1, "))
 	}
 	if _, err := dec.Token(); err != io.EOF {
 		return Event{}, errors.New("more than one object on the line")
@@ -166,13 +166,17 @@ func parseWhen(raw json.RawMessage) (when, error) {
 // events in that order; equals stay in the order of the file. Events behind the
 // end of the trace come back as late.
 func place(name string, events []Event, set *keys.Set) (placed, late []Event, err error) {
+	var records []int
 	for _, e := range events {
 		if e.at.timed {
 			if !set.Timed() {
 				return nil, nil, &ChurnError{File: name, Line: e.Line, Err: errors.New(
 					"at is a time, but the trace has no timestamps; use a number of keys, or set --time-field for a JSON or CSV trace")}
 			}
-			e.at.keys = int64(firstAt(set, e.at))
+			if records == nil {
+				records = latest(set)
+			}
+			e.at.keys = int64(firstAt(set, records, e.at))
 		}
 		if e.at.keys > int64(set.Len()) {
 			late = append(late, e)
@@ -184,17 +188,27 @@ func place(name string, events []Event, set *keys.Set) (placed, late []Event, er
 	return placed, late, nil
 }
 
+// latest returns the indexes of the keys that are later than all keys before
+// them. Their times ascend even if the trace is out of order.
+func latest(set *keys.Set) []int {
+	var records []int
+	for i := range set.Len() {
+		if i == 0 || set.Time(i).After(set.Time(records[len(records)-1])) {
+			records = append(records, i)
+		}
+	}
+	return records
+}
+
 // firstAt returns the number of keys before the first one at or after a time,
-// one more than all keys if there is none.
-func firstAt(set *keys.Set, w when) int {
+// one more than all keys if there is none. Records is the result of latest.
+func firstAt(set *keys.Set, records []int, w when) int {
 	at := w.time
 	if at.IsZero() {
 		at = set.Time(0).Add(w.after)
 	}
-	for i := range set.Len() {
-		if !set.Time(i).Before(at) {
-			return i
-		}
+	if i, _ := slices.BinarySearchFunc(records, at, func(i int, at time.Time) int { return set.Time(i).Compare(at) }); i < len(records) {
+		return records[i]
 	}
 	return set.Len() + 1
 }

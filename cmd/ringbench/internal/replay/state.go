@@ -43,8 +43,8 @@ func (s *state) prepare() error {
 		if s.bounded, err = hashring.NewBounded(s.ring, s.config.Bound); err != nil {
 			return err
 		}
-		s.flight = make([]hashring.Lease, max(s.config.InFlight, 1))
-		s.result.InFlight = len(s.flight)
+		s.flight = make([]hashring.Lease, max(min(s.config.InFlight, s.set.Len()), 1))
+		s.result.InFlight = max(s.config.InFlight, 1)
 	}
 	for node := range s.ring.Nodes() {
 		s.slot(node.ID)
@@ -114,7 +114,10 @@ func (s *state) request(i int) {
 	number := s.window(i)
 	w := &s.result.Windows[number]
 	if w.Keys == 0 {
-		w.Start = i
+		w.Start, w.Load = i, make([]int, 0, len(s.result.Nodes))
+		if s.bounded != nil {
+			w.Owners = make([]int, 0, len(s.result.Nodes))
+		}
 	}
 	w.Keys++
 	s.pending[number]++
@@ -175,9 +178,11 @@ func (s *state) change(e Event, i int) error {
 // settle credits every node with its fair part of the keys since the last
 // event, while the weights were what they are.
 func (s *state) settle() {
-	total := 0
-	for _, weight := range s.ring.Weights() {
-		total += weight
+	total, last := 0, 0
+	weights := make([]int, len(s.result.Nodes))
+	for id, weight := range s.ring.Weights() {
+		slot := s.slots[id]
+		weights[slot], total, last = weight, total+weight, max(last, slot)
 	}
 	for number, n := range s.pending {
 		if n == 0 {
@@ -185,11 +190,10 @@ func (s *state) settle() {
 		}
 		s.pending[number] = 0
 		w := &s.result.Windows[number]
-		for id, weight := range s.ring.Weights() {
-			slot := s.slots[id]
-			if missing := slot + 1 - len(w.Fair); missing > 0 {
-				w.Fair = append(w.Fair, make([]float64, missing)...)
-			}
+		if missing := last + 1 - len(w.Fair); missing > 0 {
+			w.Fair = append(w.Fair, make([]float64, missing)...)
+		}
+		for slot, weight := range weights[:last+1] {
 			w.Fair[slot] += float64(n) * float64(weight) / float64(total)
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/algo"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/keys"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/stats"
+	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/topology"
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
@@ -40,6 +41,10 @@ type Config struct {
 // them to a twentieth, with one for rounding.
 const narrowMax = 5
 
+// largeWeight is the total weight above which a search that cannot succeed is
+// skipped. Smaller searches are quick, and show how close each setting gets.
+const largeWeight = 1 << 13
+
 // Rings returns how many rings [Search] tries at most.
 func (c Config) Rings() int64 {
 	return int64(len(c.Probes)) * c.ringsOfProbes()
@@ -62,7 +67,7 @@ type Candidate struct {
 
 // A Result is what was found.
 type Result struct {
-	Candidates []Candidate `json:"candidates"` // one for each number of probes
+	Candidates []Candidate `json:"candidates"` // one for each number of probes; none if the search was skipped
 	Chance     float64     `json:"chance"`     // the peak of a placement that divides evenly, on these keys
 	Hottest    float64     `json:"hottest"`    // share of the most frequent key over that of the lightest node
 }
@@ -76,14 +81,23 @@ func Search(ctx context.Context, c Config) (*Result, error) {
 		s.weight += n.Weight
 	}
 	out := &Result{Chance: s.chance()}
-	hottest, lightest := 0, s.weight
+	hottest, lightest, heaviest := 0, s.weight, 0
 	for i := range c.Keys.Distinct() {
 		hottest = max(hottest, c.Keys.Count(i))
 	}
 	for _, n := range c.Nodes {
-		lightest = min(lightest, n.Weight)
+		lightest, heaviest = min(lightest, n.Weight), max(heaviest, n.Weight)
 	}
 	out.Hottest = float64(hottest) / float64(c.Keys.Len()) * float64(s.weight) / float64(lightest)
+	if s.weight > largeWeight && s.over(hottest, heaviest) > c.Peak {
+		s.step(c.Rings())
+		return out, nil
+	}
+	// The largest ring tried, and the previous one, which may not be collected yet.
+	size := topology.SizeOf(hashring.Options{Points: c.Points}, c.Nodes)
+	if err := size.Check(size.Bytes()); err != nil {
+		return nil, err
+	}
 	for _, probes := range c.Probes {
 		s.tried = 0
 		cand, err := s.fewest(ctx, probes)

@@ -1,0 +1,47 @@
+package plan
+
+import (
+	"fmt"
+	"math"
+
+	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/topology"
+)
+
+// Fits returns an error if building both rings and calling [Make] would exceed
+// the available memory. AsJSON includes the memory for encoding the plan.
+func Fits(from, to *topology.Topology, asJSON bool) error {
+	a, b := from.Size(), to.Size()
+	perRecord := 250.0 // a flow or a node, with the maps and slices that collect them
+	if asJSON {
+		perRecord += 750
+	}
+	records := float64(max(a.Nodes, b.Nodes))
+	if a.Probes == 1 {
+		records += flows(from, to)
+	}
+	name := from.Name
+	if a.Bytes() < b.Bytes() {
+		name, a, b = to.Name, b, a
+	}
+	if err := a.Check(b.Bytes() + a.DiffBytes() + b.DiffBytes() + perRecord*records); err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	return nil
+}
+
+// flows returns an upper bound on the number of flows. Each point that a node
+// gains or loses starts at most one, and a node has at most one for each peer.
+func flows(from, to *topology.Topology) float64 {
+	points := make(map[string]float64)
+	for sign, t := range map[float64]*topology.Topology{-1: from, 1: to} {
+		perWeight := sign * float64(t.Size().PerWeight)
+		for _, n := range t.Nodes {
+			points[n.ID] += perWeight * float64(n.Weight)
+		}
+	}
+	sum := 0.0
+	for _, change := range points {
+		sum += min(math.Abs(change), float64(len(points)))
+	}
+	return sum
+}
