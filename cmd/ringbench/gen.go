@@ -81,7 +81,11 @@ func (e *env) gen(ctx context.Context, g *genCommand) error {
 	}
 	w := &genWriter{env: e, flags: g.keys, source: source, toTerminal: g.out == "" && cli.IsTerminal(e.stdout)}
 	if g.out == "" {
-		b := bufio.NewWriterSize(e.stdout, 1<<16)
+		out := e.stdout
+		if w.toTerminal {
+			out = &escapedLines{w: out}
+		}
+		b := bufio.NewWriterSize(out, 1<<16)
 		if err := w.write(ctx, b); err != nil {
 			return err
 		}

@@ -1,14 +1,9 @@
 package main
 
 import (
-	"context"
 	"fmt"
-	"os/exec"
-	"path/filepath"
-	"runtime"
 	"strings"
 	"testing"
-	"time"
 )
 
 // repeated returns format applied to the numbers 1 to n.
@@ -18,51 +13,6 @@ func repeated(format string, n int) string {
 		fmt.Fprintf(&b, format, i+1)
 	}
 	return b.String()
-}
-
-// Running out of memory cannot be recovered from, so this test uses a subprocess.
-func TestWorkThatExceedsMemoryIsRefused(t *testing.T) {
-	if runtime.GOOS != "linux" {
-		t.Skip("memory limits are detected only on Linux")
-	}
-	program := filepath.Join(t.TempDir(), "ringbench")
-	if out, err := exec.Command("go", "build", "-buildvcs=false", "-o", program, ".").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	t.Chdir(t.TempDir())
-	const ring = `"version":1,"layout":"v1","points":4000,"probes":1,"fingerprint":"00000000000000000000000000000000","nodes":[{"id":"a","weight":65536}]`
-	writeFiles(t, map[string]string{
-		"one": "a\n", "six": repeated("n%d 65536\n", 6), "heavy": repeated("n%d 65536\n", 25),
-		"many": repeated("n%d\n", 2000), "old": repeated("a%d\n", 50_000), "new": repeated("b%d\n", 50_000),
-		"churn":  repeated(`{"at":1,"op":"add","id":"n%d","weight":65536}`+"\n", 25),
-		"ring":   "{" + ring + "}",
-		"golden": `{"golden":"ringbench",` + ring + `,"keys":[{"key":"k","hash":"0","owners":["a"]}]}`,
-	})
-	for _, line := range []string{
-		"plan --from six --to six",
-		"plan --from one --to six --probes 2",
-		"plan --from old --to new", // the flows
-		"plan --from ring --to one",
-		"replay --topology heavy --trace seq:n=9",
-		"replay --topology one --trace seq:n=9 --churn churn",
-		"replay --topology many --trace seq:n=1e4 --window 1 --json",
-		"verify --write out --topology heavy --keys seq:n=9",
-		"verify --write out --topology many --keys seq:n=2e5 --count 200000 --rf 1000",
-		"replay --topology old --trace seq:n=1e4 --window 1",
-		"verify golden",
-		"tune --nodes 4000 --weights 65536 --peak 100 --keys seq:n=1000",
-		"run --nodes 1000 --points 65536 --keys seq:n=9",
-		"run --nodes 1000 --weights 65536 --algo multiprobe --keys seq:n=9",
-		"clock --entries " + repeated("9999%d,", 9) + "1",
-	} {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		cmd := exec.CommandContext(ctx, "sh", "-c", `ulimit -v 3000000 && exec "$0" `+line, program)
-		out, _ := cmd.CombinedOutput()
-		cancel()
-		if cmd.ProcessState.ExitCode() != 2 || !strings.Contains(string(out), "not enough memory") {
-			t.Errorf("%s: %v, want exit 2 for lack of memory:\n%.400s", line, cmd.ProcessState, out)
-		}
-	}
 }
 
 func TestWorkThatWouldTakeHoursIsRefused(t *testing.T) {
@@ -96,5 +46,16 @@ func TestIDsStayText(t *testing.T) {
 	}
 	if _, stderr := expect(t, 2, replay+" --window "+strings.Repeat("x", 5000)); len(stderr) > 1200 {
 		t.Errorf("the error has %d bytes", len(stderr))
+	}
+}
+
+func TestKeysAreEscapedForATerminal(t *testing.T) {
+	var got strings.Builder
+	w := &escapedLines{w: &got}
+	for _, part := range []string{"\x1b[2J\n\xc3", "\xa9\n"} { // splits a character
+		fmt.Fprint(w, part)
+	}
+	if want := "\\x1b[2J\n\u00e9\n"; got.String() != want {
+		t.Errorf("got %q, want %q", got.String(), want)
 	}
 }

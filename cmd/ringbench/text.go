@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"io"
@@ -116,4 +117,19 @@ func flowEnds(flows []plan.Flow) (froms, tos []string) {
 	slices.Sort(froms)
 	slices.Sort(tos)
 	return slices.Compact(froms), slices.Compact(tos)
+}
+
+// escapedLines escapes lines for a terminal. It holds back an unfinished line,
+// because a write may end within a character.
+type escapedLines struct {
+	w       io.Writer
+	pending []byte
+}
+
+func (e *escapedLines) Write(text []byte) (int, error) {
+	e.pending = append(e.pending, text...)
+	end := bytes.LastIndexByte(e.pending, '\n') + 1
+	_, err := io.WriteString(e.w, escape.Lines(string(e.pending[:end])))
+	e.pending = slices.Delete(e.pending, 0, end)
+	return len(text), err
 }

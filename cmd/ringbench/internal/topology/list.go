@@ -1,9 +1,9 @@
 package topology
 
 import (
-	"errors"
 	"fmt"
 	"iter"
+	"math"
 	"regexp"
 	"strconv"
 	"strings"
@@ -18,6 +18,9 @@ const (
 	headLines = 20      // lines that are searched for a header, comments excluded
 )
 
+// fence encloses a list that was copied from a Markdown document.
+const fence = "```"
+
 // headerAdvice resolves most errors in a list.
 const headerAdvice = `for a table, start with a header line such as "id,weight,zone"`
 
@@ -28,13 +31,13 @@ type line struct {
 	text   string
 }
 
-// lines yields the lines of text that are not blank.
+// lines yields the lines of text, except for blank ones and Markdown fences.
 func lines(text string) iter.Seq[line] {
 	return func(yield func(line) bool) {
 		number, offset := 0, 0
 		for s := range strings.Lines(text) {
 			number++
-			if strings.TrimSpace(s) != "" && !yield(line{number, offset, strings.TrimSuffix(s, "\n")}) {
+			if strings.TrimSpace(s) != "" && !strings.HasPrefix(s, fence) && !yield(line{number, offset, strings.TrimSuffix(s, "\n")}) {
 				return
 			}
 			offset += len(s)
@@ -69,6 +72,13 @@ func (p *parser) list() error {
 	}
 	if h := findHeader(head); h != nil {
 		return p.table(text, h, head)
+	}
+	if len(head) > 0 {
+		for _, separator := range ",;|" { // with tabs, the line may be a plain node
+			if h := newHeader(separator, splitCSV(uncommented(head[0].text), separator)); len(h.names) > 1 && h.id < 0 && h.weight >= 0 {
+				return p.onLine(head[0].number, fmt.Errorf("the header has no column of IDs; name one id, name or host: %w", hashring.ErrID))
+			}
+		}
 	}
 	if separator := findSeparator(head); separator != 0 {
 		return p.table(text, &header{separator: separator, names: []string{"id", "weight", "zone"}, weight: 1, zone: 2}, nil)
@@ -134,11 +144,12 @@ func (p *parser) plain(text string) error {
 }
 
 var (
-	zeroDecimals = regexp.MustCompile(`^(\d+)[.,]0+$`)
-	grouped      = regexp.MustCompile(`^[1-9]\d{0,2}[.,]\d{3}$`)
+	decimal = regexp.MustCompile(`^[-+]?\d+([.,]\d+)?([eE][-+]?\d+)?$`)
+	grouped = regexp.MustCompile(`^[1-9]\d{0,2}[.,]\d{3}$`)
 )
 
-// parseWeight parses a whole number. Spreadsheets may write it as 2.0 or 2,00.
+// parseWeight parses a whole number. Spreadsheets may write it as 2.0, 2,00 or
+// 2.00E+00.
 func parseWeight(text string) (int, error) {
 	weight, err := strconv.Atoi(text)
 	switch {
@@ -146,11 +157,12 @@ func parseWeight(text string) (int, error) {
 		return weight, nil
 	case grouped.MatchString(text):
 		return 0, fmt.Errorf("weight %q is ambiguous; write it without a decimal or thousands separator: %w", text, hashring.ErrWeight)
-	case zeroDecimals.MatchString(text):
-		return parseWeight(text[:strings.IndexAny(text, ".,")])
+	case !decimal.MatchString(text):
+		return 0, fmt.Errorf("weight %s is not a number: %w", textfile.Excerpt(text), hashring.ErrWeight)
 	}
-	if _, err := strconv.ParseFloat(strings.Replace(text, ",", ".", 1), 64); err == nil || errors.Is(err, strconv.ErrRange) {
+	f, _ := strconv.ParseFloat(strings.Replace(text, ",", ".", 1), 64) // infinite if out of range
+	if f != math.Trunc(f) || math.Abs(f) > hashring.MaxWeight {
 		return 0, fmt.Errorf("weight %s: want a whole number from 1 to %d: %w", textfile.Excerpt(text), hashring.MaxWeight, hashring.ErrWeight)
 	}
-	return 0, fmt.Errorf("weight %s is not a number: %w", textfile.Excerpt(text), hashring.ErrWeight)
+	return int(f), nil
 }

@@ -250,6 +250,8 @@ type parser struct {
 	top  Topology
 	seen map[string]int // the line of each id
 
+	invisible bool // an unprintable ID was reported
+
 	// lines is the number of line ends before the offset counted. Each is
 	// counted once, which keeps JSON linear.
 	lines, counted int
@@ -277,6 +279,10 @@ func (p *parser) add(line int, n hashring.Node) error {
 	}
 	if err != nil {
 		return p.onLine(line, err)
+	}
+	if !p.invisible && !escape.Printable(n.ID) {
+		p.invisible = true
+		p.note("warning: node ID %s contains control or invisible characters, which affect its placement", textfile.Excerpt(n.ID))
 	}
 	p.seen[n.ID] = line
 	p.top.Nodes = append(p.top.Nodes, n)

@@ -1,0 +1,53 @@
+package main
+
+import (
+	"context"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+// Running out of memory cannot be recovered from, so this test uses a subprocess.
+// Memory limits are detected only on Linux.
+func TestWorkThatExceedsMemoryIsRefused(t *testing.T) {
+	program := filepath.Join(t.TempDir(), "ringbench")
+	if out, err := exec.Command("go", "build", "-buildvcs=false", "-o", program, ".").CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	t.Chdir(t.TempDir())
+	const ring = `"version":1,"layout":"v1","points":4000,"probes":1,"fingerprint":"00000000000000000000000000000000","nodes":[{"id":"a","weight":65536}]`
+	writeFiles(t, map[string]string{
+		"one": "a\n", "six": repeated("n%d 65536\n", 6), "heavy": repeated("n%d 65536\n", 25),
+		"many": repeated("n%d\n", 2000), "old": repeated("a%d\n", 50_000), "new": repeated("b%d\n", 50_000),
+		"churn":  repeated(`{"at":1,"op":"add","id":"n%d","weight":65536}`+"\n", 25),
+		"ring":   "{" + ring + "}",
+		"golden": `{"golden":"ringbench",` + ring + `,"keys":[{"key":"k","hash":"0","owners":["a"]}]}`,
+	})
+	for _, line := range []string{
+		"plan --from six --to six",
+		"plan --from one --to six --probes 2",
+		"plan --from old --to new", // the flows
+		"plan --from ring --to one",
+		"replay --topology heavy --trace seq:n=9",
+		"replay --topology one --trace seq:n=9 --churn churn",
+		"replay --topology many --trace seq:n=1e4 --window 1 --json",
+		"verify --write out --topology heavy --keys seq:n=9",
+		"verify --write out --topology many --keys seq:n=2e5 --count 200000 --rf 1000",
+		"replay --topology old --trace seq:n=1e4 --window 1",
+		"verify golden",
+		"tune --nodes 4000 --weights 65536 --peak 100 --keys seq:n=1000",
+		"run --nodes 1000 --points 65536 --keys seq:n=9",
+		"run --nodes 1000 --weights 65536 --algo multiprobe --keys seq:n=9",
+		"clock --entries " + repeated("9999%d,", 9) + "1",
+	} {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		cmd := exec.CommandContext(ctx, "sh", "-c", `ulimit -v 3000000 && exec "$0" `+line, program)
+		out, _ := cmd.CombinedOutput()
+		cancel()
+		if cmd.ProcessState.ExitCode() != 2 || !strings.Contains(string(out), "not enough memory") {
+			t.Errorf("%s: %v, want exit 2 for lack of memory:\n%.400s", line, cmd.ProcessState, out)
+		}
+	}
+}
