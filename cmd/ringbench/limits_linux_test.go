@@ -25,6 +25,13 @@ func TestWorkThatExceedsMemoryIsRefused(t *testing.T) {
 		"ring":   "{" + ring + "}",
 		"golden": `{"golden":"ringbench",` + ring + `,"keys":[{"key":"k","hash":"0","owners":["a"]}]}`,
 	})
+	limited := func(line string) (output string, code int) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		cmd := exec.CommandContext(ctx, "sh", "-c", `ulimit -v 3000000 && exec "$0" `+line, program)
+		out, _ := cmd.CombinedOutput()
+		return string(out), cmd.ProcessState.ExitCode()
+	}
 	for _, line := range []string{
 		"plan --from six --to six",
 		"plan --from one --to six --probes 2",
@@ -42,12 +49,12 @@ func TestWorkThatExceedsMemoryIsRefused(t *testing.T) {
 		"run --nodes 1000 --weights 65536 --algo multiprobe --keys seq:n=9",
 		"clock --entries " + repeated("9999%d,", 9) + "1",
 	} {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		cmd := exec.CommandContext(ctx, "sh", "-c", `ulimit -v 3000000 && exec "$0" `+line, program)
-		out, _ := cmd.CombinedOutput()
-		cancel()
-		if cmd.ProcessState.ExitCode() != 2 || !strings.Contains(string(out), "not enough memory") {
-			t.Errorf("%s: %v, want exit 2 for lack of memory:\n%.400s", line, cmd.ProcessState, out)
+		if out, code := limited(line); code != 2 || !strings.Contains(out, "not enough memory") {
+			t.Errorf("%s: exit %d, want 2 for lack of memory:\n%.400s", line, code, out)
 		}
+	}
+	// Changes of an anchor are so fast that a batch would hold hundreds of copies.
+	if out, code := limited("run --algo anchor --nodes 40000 --only build --keys seq:n=9" + quick); code != 0 {
+		t.Errorf("a run that fits: exit %d:\n%.400s", code, out)
 	}
 }

@@ -51,20 +51,6 @@ func Lines(s string) string {
 	return strings.Join(lines, "\n")
 }
 
-// Message is like [Lines], but also removes the middle of each line that exceeds
-// 1,000 bytes, so that an error cannot echo large input.
-func Message(s string) string {
-	const head, tail = 600, 400
-	lines := strings.Split(s, "\n")
-	for i, line := range lines {
-		if len(line) > head+tail {
-			line = strings.ToValidUTF8(line[:head-len("...")]+"..."+line[len(line)-tail:], "")
-		}
-		lines[i] = Terminal(line)
-	}
-	return strings.Join(lines, "\n")
-}
-
 // JSON replaces the unprintable characters in the output of encoding/json with
 // \u escapes. The result decodes to the same value.
 func JSON(text []byte) []byte {

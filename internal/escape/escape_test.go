@@ -27,13 +27,6 @@ func TestTerminal(t *testing.T) {
 	check(t, escape.Lines, map[string]string{"a\r\nb\n": "a\\r\nb\n"})
 }
 
-func TestMessageIsShort(t *testing.T) {
-	got := escape.Message("start\x1b" + strings.Repeat("\u00e9", 5000) + " end\nnext")
-	if len(got) > 1010 || !strings.HasPrefix(got, `start\x1b`) || !strings.HasSuffix(got, " end\nnext") {
-		t.Errorf("got %d bytes: %s", len(got), got)
-	}
-}
-
 func TestJSON(t *testing.T) {
 	check(t, func(s string) string { return string(escape.JSON([]byte(s))) }, map[string]string{
 		"\"\u00e9\u009b\u202e\U000e0001\"\n": "\"\u00e9" + `\u009b\u202e\udb40\udc01"` + "\n",

@@ -31,6 +31,9 @@ func (c *Config) fits() error {
 				if c.wants(Moved) || c.wants(Build) {
 					bytes *= 3
 				}
+				if c.wants(Build) {
+					bytes += 256 * float64(min(n*changeMax, copiedNodes))
+				}
 				if a.Arcs && (c.wants(Balance) || c.wants(Moved)) {
 					bytes += size.DiffBytes() / 2 // Ownership needs less than Diff
 				}

@@ -14,6 +14,7 @@ const (
 	lookupMax   = 1 << 14                // lookups of a batch, at most
 	buildMax    = 4096                   // builds of a batch, at most
 	changeMax   = 512                    // additions or removals of a batch, at most: each needs a copy
+	copiedNodes = 1 << 19                // nodes in all of those copies, at most
 	keysInArena = 1 << 18
 )
 
@@ -32,9 +33,10 @@ func (c *Config) rows(subjects []*subject) []*row {
 		}
 		if c.wants(Build) {
 			add(s, "build", changing, buildMax, 2)
-			add(s, "add", changing, changeMax, 1)
+			copies := min(max(copiedNodes/len(s.nodes), 1), changeMax)
+			add(s, "add", changing, copies, 1)
 			if len(s.nodes) > 1 {
-				add(s, "remove", changing, changeMax, 1)
+				add(s, "remove", changing, copies, 1)
 			}
 		}
 	}

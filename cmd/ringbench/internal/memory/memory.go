@@ -29,9 +29,8 @@ const small = 32 << 20
 // Check returns an error wrapping [ErrLimit] if the process cannot allocate
 // another need bytes. The size is a float so that estimates cannot overflow.
 //
-// If the work would use much of the available memory, Check lowers the
-// runtime's soft limit, so that garbage is collected before the hard limit is
-// reached.
+// Check also lowers the runtime's soft limit to the available memory, so that
+// garbage is collected before the hard limit is reached.
 func Check(need float64) error {
 	if need < small {
 		return nil
@@ -43,9 +42,7 @@ func Check(need float64) error {
 	if need > free {
 		return fmt.Errorf("%w: needs about %.0f MiB, but %s leaves %.0f MiB", ErrLimit, need/(1<<20), source, free/(1<<20))
 	}
-	if need > free/4 {
-		debug.SetMemoryLimit(min(debug.SetMemoryLimit(-1), int64(free)+int64(m.HeapInuse)))
-	}
+	debug.SetMemoryLimit(min(debug.SetMemoryLimit(-1), int64(free)+int64(m.HeapInuse)))
 	return nil
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/hashring"
 	"github.com/clusterluck/clusterluck/internal/escape"
+	"github.com/clusterluck/clusterluck/internal/textfile"
 )
 
 // rfactor is the number of points that the original gives a node unless told
@@ -194,5 +195,5 @@ func (p *parser) note(format string, args ...any) {
 	if len(p.top.Notes) == maxNotes {
 		return
 	}
-	p.top.Notes = append(p.top.Notes, escape.Message(fmt.Sprintf(format, args...)))
+	p.top.Notes = append(p.top.Notes, textfile.Shorten(fmt.Sprintf(format, args...)))
 }

@@ -43,7 +43,7 @@ func (s Size) Bytes() float64 { return 16*s.Points() + 256*float64(s.Nodes) }
 // excluding flows. It also covers [hashring.Snapshot.Ownership].
 func (s Size) DiffBytes() float64 {
 	if s.Probes > 1 {
-		return 144 * s.Points()
+		return 176 * s.Points()
 	}
 	return 8 * s.Points()
 }

@@ -32,7 +32,7 @@ type Error struct {
 }
 
 func (e *Error) Error() string {
-	cause := escape.Message(e.Err.Error())
+	cause := escape.Lines(textfile.Shorten(e.Err.Error()))
 	switch {
 	case e.Column > 0:
 		return fmt.Sprintf("%s:%d: %s (column %d)", e.File, e.Line, cause, e.Column)
