@@ -69,7 +69,7 @@ func (p *parser) records(text string, first int, h *header) error {
 
 // row adds the node of one row. It skips empty rows, rules, fences and repeated headers.
 func (p *parser) row(number int, cells []string, h *header) error {
-	if strings.Trim(strings.Join(cells, ""), "-=+: "+fence) == "" || h.line > 0 && slices.Equal(cells, h.names) {
+	if strings.Trim(strings.Join(cells, ""), "-=+: `") == "" || h.line > 0 && slices.Equal(cells, h.names) {
 		return nil
 	}
 	cell := func(i int) string {
