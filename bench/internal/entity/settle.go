@@ -33,6 +33,10 @@ func settleWork(env report.Env, size int) report.Work {
 			if err := each(added, func(n *node) error { return c.create(n, n.ID()) }); err != nil {
 				return nil, err
 			}
+			// The next hosts call WaitConverged, which polls over every open connection.
+			if err := c.closeSpareLinks(); err != nil {
+				return nil, err
+			}
 			env.Logf("  %d hosts", len(c.nodes))
 		}
 		join, leave := newCosts(), newCosts()
