@@ -20,22 +20,27 @@ import (
 // often miss their owner: 30 to 40% of them with 10 nodes and c = 1.25. Use a Bounded
 // only where any node can serve any key.
 //
-// A Bounded tracks changes to its ring automatically. It is safe for concurrent use,
-// and acquiring a lease takes a lock only after the ring has changed.
+// A Bounded tracks changes to its ring automatically, and skips the nodes that
+// [Bounded.SetHealthy] has marked unhealthy. It is safe for concurrent use, and
+// acquiring a lease takes a lock only after the ring has changed.
 type Bounded struct {
 	ring  *Ring
 	c     float64
 	total *padded
 	state atomic.Pointer[boundedState]
 
-	mu    sync.Mutex
-	loads map[string]*padded // of nodes in the ring, and of others while loaded
+	mu        sync.Mutex
+	loads     map[string]*padded // of nodes in the ring, and of others while loaded
+	unhealthy map[string]bool
 }
 
-// A boundedState is the counters of one snapshot's nodes, by slot.
+// A boundedState holds the counters and the health of one snapshot's nodes, by slot.
+// It is immutable once published, except for the values of the counters.
 type boundedState struct {
-	snap  *Snapshot
-	loads []*padded
+	snap      *Snapshot
+	loads     []*padded
+	unhealthy []bool
+	weight    int64 // of the healthy nodes
 }
 
 // A padded counter has a cache line of its own, so that counting on one node
@@ -50,16 +55,17 @@ type padded struct {
 //
 //	ceil(c * totalLoad * nodeWeight / totalWeight)
 //
-// where totalLoad includes the new lease. Leases are never revoked, so a node can
-// exceed its capacity after other leases are released or the ring changes. A larger c
-// keeps more keys on their owners; 1.25 is typical.
+// where totalLoad includes the new lease and totalWeight counts only healthy nodes.
+// Leases are never revoked, so a node can exceed its capacity after other leases are
+// released, or the ring or the health of a node changes. A larger c keeps more keys on
+// their owners; 1.25 is typical.
 //
 // The error wraps [ErrBound] unless c is finite and at least 1.
 func NewBounded(r *Ring, c float64) (*Bounded, error) {
 	if !(c >= 1) || math.IsInf(c, 1) {
 		return nil, fmt.Errorf("hashring: got c = %v, want a finite number of at least 1, such as 1.25: %w", c, ErrBound)
 	}
-	return &Bounded{ring: r, c: c, total: new(padded), loads: make(map[string]*padded)}, nil
+	return &Bounded{ring: r, c: c, total: new(padded), loads: make(map[string]*padded), unhealthy: make(map[string]bool)}, nil
 }
 
 // A Lease represents one unit of load on a node, such as a request in flight. The zero
@@ -80,18 +86,18 @@ func (l Lease) Release() {
 	}
 }
 
-// Acquire selects a node for key and adds one unit of load to it; ok is false if the
-// ring is empty. The caller must release the lease. The capacities add up to more than
-// the current load, so some node is always available. When several goroutines race for
-// the last free capacity, a node can exceed its capacity by at most the number of those
-// goroutines.
+// Acquire selects a node for key and adds one unit of load to it; ok is false only if
+// the ring has no healthy node. The caller must release the lease. The capacities add up
+// to more than the current load, so some healthy node is always available. When several
+// goroutines race for the last free capacity, a node can exceed its capacity by at most
+// the number of those goroutines.
 //
 // If the owner is below its capacity, Acquire costs one lookup and two atomic
 // additions. Otherwise it adds an atomic load for each point that it skips, O(points)
 // in the worst case. It allocates no more than [Snapshot.Owner] does.
 func (b *Bounded) Acquire(key string) (lease Lease, ok bool) {
 	st := b.current()
-	if st.snap.t.n == 0 {
+	if st.weight == 0 {
 		return Lease{}, false
 	}
 	lease = b.take(st, key, b.total.Add(1))
@@ -110,8 +116,8 @@ func (b *Bounded) settle(st *boundedState, lease *Lease) {
 func (b *Bounded) take(st *boundedState, key string, total int64) Lease {
 	s := st.snap
 	h := xxh3.HashString(key)
-	if slot := s.slotOf(h); slot < len(st.loads) {
-		if load := st.loads[slot]; load.tryAdd(b.bound(s, slot, total)) {
+	if slot := s.slotOf(h); slot < len(st.loads) && !st.unhealthy[slot] {
+		if load := st.loads[slot]; load.tryAdd(b.bound(st, slot, total)) {
 			return Lease{s.m.ids[slot], b.total, load}
 		}
 	}
@@ -134,16 +140,19 @@ func (b *Bounded) recount(l *Lease) {
 }
 
 // overflow finds room clockwise from the key. If racers took all there was, the
-// owner gets the load.
+// first healthy node gets the load.
 func (b *Bounded) overflow(st *boundedState, k hashedKey, total int64) Lease {
 	s := st.snap
 	c, _ := s.find(k)
+	for st.unhealthy[s.t.point(c).slot()] {
+		c = s.t.next(c)
+	}
 	owner, full := int(s.t.point(c).slot()), -1
 	// Twice around: a unit released meanwhile makes room that this call has
 	// passed. A full node is as quickly asked again as remembered.
 	for range 2 * s.t.n {
 		slot := int(s.t.point(c).slot())
-		load, bound := st.loads[slot], b.bound(s, slot, total)
+		load, bound := st.loads[slot], b.bound(st, slot, total)
 		if slot != full && float64(load.Load()) < bound && load.tryAdd(bound) {
 			return Lease{s.m.ids[slot], b.total, load}
 		}
@@ -165,8 +174,11 @@ func (p *padded) tryAdd(bound float64) bool {
 
 // bound returns what the load of a slot must be below for one unit more, when
 // the whole load is total: load < x is load + 1 <= ceil(x) for whole loads.
-func (b *Bounded) bound(s *Snapshot, slot int, total int64) float64 {
-	return b.c * float64(total) * float64(s.m.weights[slot]) / float64(s.m.weight)
+func (b *Bounded) bound(st *boundedState, slot int, total int64) float64 {
+	if st.unhealthy[slot] {
+		return 0
+	}
+	return b.c * float64(total) * float64(st.snap.m.weights[slot]) / float64(st.weight)
 }
 
 // current returns the counters for the ring as it is now.
@@ -186,13 +198,22 @@ func (b *Bounded) follow() *boundedState {
 	if st := b.state.Load(); st != nil && st.snap == snap {
 		return st
 	}
-	st := &boundedState{snap: snap, loads: make([]*padded, len(snap.m.ids))}
+	return b.publish(snap)
+}
+
+// publish builds and stores the state for snap. The caller holds b.mu.
+func (b *Bounded) publish(snap *Snapshot) *boundedState {
+	slots := len(snap.m.ids)
+	st := &boundedState{snap: snap, loads: make([]*padded, slots), unhealthy: make([]bool, slots)}
 	for _, slot := range snap.m.order {
 		id := snap.m.ids[slot]
 		if b.loads[id] == nil {
 			b.loads[id] = new(padded)
 		}
-		st.loads[slot] = b.loads[id]
+		st.loads[slot], st.unhealthy[slot] = b.loads[id], b.unhealthy[id]
+		if !st.unhealthy[slot] {
+			st.weight += int64(snap.m.weights[slot])
+		}
 	}
 	b.state.Store(st)
 	// Only now: whoever counts on a counter that goes here sees the new state,
@@ -203,6 +224,36 @@ func (b *Bounded) follow() *boundedState {
 		}
 	}
 	return st
+}
+
+// SetHealthy marks a node healthy or unhealthy without changing the ring. Nodes are
+// healthy by default. [Bounded.Acquire] skips an unhealthy node, so its keys go to the
+// next healthy nodes clockwise, whose capacities grow to absorb them. Other keys keep
+// their owners, and existing leases remain valid.
+//
+// The mark belongs to the ID, whether or not it is in the ring, and lasts until the ID
+// is marked healthy. Do that after removing an unhealthy node permanently, to free the
+// mark. SetHealthy takes O(nodes) time if the health changes, and O(1) time otherwise.
+func (b *Bounded) SetHealthy(id string, healthy bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	switch {
+	case healthy == !b.unhealthy[id]:
+		return
+	case healthy:
+		delete(b.unhealthy, id)
+	default:
+		b.unhealthy[id] = true
+	}
+	b.publish(b.ring.load())
+}
+
+// Healthy reports whether a node is in the ring and is not marked unhealthy. It takes
+// O(log nodes) time.
+func (b *Bounded) Healthy(id string) bool {
+	st := b.current()
+	slot, ok := st.snap.m.slot(id)
+	return ok && !st.unhealthy[slot]
 }
 
 // Load returns the number of unreleased leases on a node, even if the node has been
@@ -225,14 +276,14 @@ func (b *Bounded) Load(id string) int64 {
 func (b *Bounded) Total() int64 { return b.total.Load() }
 
 // Capacity returns the load limit that the next [Bounded.Acquire] would apply to a
-// node, or 0 if the node is not in the ring.
+// node, or 0 if the node is unhealthy or not in the ring.
 func (b *Bounded) Capacity(id string) int64 {
 	st := b.current()
 	slot, ok := st.snap.m.slot(id)
 	if !ok {
 		return 0
 	}
-	bound := math.Ceil(b.bound(st.snap, int(slot), b.total.Load()+1))
+	bound := math.Ceil(b.bound(st, int(slot), b.total.Load()+1))
 	if bound >= math.MaxInt64 {
 		return math.MaxInt64
 	}

@@ -8,20 +8,22 @@
 //
 // # Common tasks
 //
+//   - Create a ring with [FromIDs], or with [New] to set options, weights or zones.
 //   - Look up a key with [Ring.Owner] or [Ring.OwnerBytes]. Format a numeric key as a
 //     string first.
 //   - Choose the replicas of a key with [Ring.AppendOwners], or with
 //     [Ring.AppendZoneOwners] to spread them over failure domains. The ring only
 //     selects nodes; it does not store or copy data.
 //   - Change one node with [Ring.Add], [Ring.Set] or [Ring.Remove], or several
-//     atomically with [Ring.Update]. A [Node] has weight 1 by default.
+//     atomically with [Ring.Update]. [Ring.Replace] sets the whole node list.
 //   - Find out which keys a change moves with [Diff].
 //   - Iterate over all nodes with [Ring.Nodes], or over a key's failover order with
 //     [Ring.Successors].
 //   - Serialize a ring with [encoding/json], or more compactly with
 //     [Ring.MarshalBinary]. [Decode] and [DecodeJSON] parse untrusted input within
 //     [Limits].
-//   - Keep a hot key from overloading its owner with [NewBounded].
+//   - Keep a hot key from overloading its owner with [NewBounded], and route around
+//     failed nodes with [Bounded.SetHealthy].
 //
 // # Guarantees
 //

@@ -19,6 +19,58 @@ func Example() {
 	// Output: ams-1 true
 }
 
+func ExampleFromIDs() {
+	ring, err := hashring.FromIDs("ams-1", "fra-1", "nyc-1")
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(ring.Owner("user:42"))
+	// Output: ams-1 true
+}
+
+// Replace applies a list from service discovery. Repeating a list changes nothing.
+func ExampleRing_Replace() {
+	var ring hashring.Ring
+	for _, ids := range [][]string{{"ams-1", "fra-1"}, {"fra-1", "ams-1"}, {"fra-1", "nyc-1"}} {
+		before := ring.Snapshot()
+		if err := ring.Replace(hashring.NodesOf(ids...)...); err != nil {
+			log.Fatal(err)
+		}
+		fmt.Println(ids, "changed:", ring.Snapshot() != before)
+	}
+	// Output:
+	// [ams-1 fra-1] changed: true
+	// [fra-1 ams-1] changed: false
+	// [fra-1 nyc-1] changed: true
+}
+
+// A key fails over while its owner is unhealthy. Acquire fails only if no node is healthy.
+func ExampleBounded_SetHealthy() {
+	ring, err := hashring.FromIDs("ams-1", "fra-1")
+	if err != nil {
+		log.Fatal(err)
+	}
+	bounded, err := hashring.NewBounded(ring, 1.25)
+	if err != nil {
+		log.Fatal(err)
+	}
+	request := func() {
+		lease, ok := bounded.Acquire("user:42")
+		defer lease.Release()
+		fmt.Printf("%q %v\n", lease.Node, ok)
+	}
+	bounded.SetHealthy("ams-1", false)
+	request()
+	bounded.SetHealthy("fra-1", false)
+	request()
+	bounded.SetHealthy("ams-1", true)
+	request()
+	// Output:
+	// "fra-1" true
+	// "" false
+	// "ams-1" true
+}
+
 // Nodes yields the nodes sorted by ID. The default weight is 1.
 func ExampleRing_Nodes() {
 	ring, err := hashring.New(hashring.Options{}, hashring.Node{ID: "fra-1", Zone: "fra"}, hashring.Node{ID: "ams-1", Zone: "ams", Weight: 2})

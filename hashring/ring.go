@@ -45,6 +45,21 @@ func New(opts Options, nodes ...Node) (*Ring, error) {
 	return r, nil
 }
 
+// FromIDs returns a ring with the default [Options] and a node of weight 1 for each ID.
+// It is shorthand for New(Options{}, NodesOf(ids...)...), and fails as [New] does.
+func FromIDs(ids ...string) (*Ring, error) { return New(Options{}, NodesOf(ids...)...) }
+
+// NodesOf returns a node of weight 1 for each ID, in the same order, for use with
+// functions such as [New], [Ring.Replace] and [NewRendezvous]. It does not validate the
+// IDs; those functions do.
+func NodesOf(ids ...string) []Node {
+	nodes := make([]Node, len(ids))
+	for i, id := range ids {
+		nodes[i] = Node{ID: id, Weight: 1}
+	}
+	return nodes
+}
+
 // newSnapshot checks the nodes, which may be in any order, and lays them out.
 func newSnapshot(opts Options, nodes []Node) (*Snapshot, error) {
 	opts = opts.withDefaults()

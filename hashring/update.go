@@ -86,6 +86,48 @@ func (r *Ring) SetWeight(id string, weight int) error {
 	return r.Update(func(tx *Tx) error { return tx.SetWeight(id, weight) })
 }
 
+// Replace atomically makes nodes the ring's entire node list, for example after a
+// service discovery update. The order of nodes does not matter, and an empty list
+// empties the ring. If the ring already has exactly these nodes, it keeps its current
+// [Snapshot]. Replace takes O(n log n) time for n nodes, plus the cost of a
+// [Ring.Update] of the nodes that differ.
+//
+// The error wraps [ErrID], [ErrDuplicate], [ErrWeight], [ErrMeta], [ErrTooManyNodes] or
+// [ErrTooManyPoints]. The ring is unchanged on error.
+func (r *Ring) Replace(nodes ...Node) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	s := r.load()
+	sorted, err := checkNodes(s.opts, nodes)
+	if err != nil {
+		return fmt.Errorf("hashring: %w", err)
+	}
+	r.snap.Store(s.apply(s.m.changesTo(sorted)))
+	return nil
+}
+
+// changesTo returns the changes that turn m into nodes, which are sorted by ID.
+func (m *members) changesTo(nodes []Node) map[string]change {
+	changes := make(map[string]change)
+	old := m.order
+	for _, n := range nodes {
+		for ; len(old) > 0 && m.ids[old[0]] < n.ID; old = old[1:] {
+			changes[m.ids[old[0]]] = change{gone: true}
+		}
+		var was Node
+		if len(old) > 0 && m.ids[old[0]] == n.ID {
+			was, old = m.node(old[0]), old[1:]
+		}
+		if was != n {
+			changes[n.ID] = change{node: n}
+		}
+	}
+	for _, slot := range old {
+		changes[m.ids[slot]] = change{gone: true}
+	}
+	return changes
+}
+
 // Set adds or replaces a node as part of the transaction. See [Ring.Set].
 func (tx *Tx) Set(n Node) error {
 	if err := tx.set(n.withDefaults()); err != nil {
