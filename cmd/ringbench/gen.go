@@ -22,7 +22,7 @@ sources words, access and accesslog are written unparsed.
 The output file is written atomically, and compressed if its name ends in .gz.
 
 Key sources, for all commands; sizes may be 1000, 1e6, 10k or 2^20:
-  file:PATH                     a text file, optionally gzipped; - is stdin; file:
+  file:PATH                     a text file, may be compressed; - is stdin; file:
                                 is optional if PATH contains a dot or a slash
   words                         104,334 English words
   access                        an access log of 45,000 lines
@@ -36,11 +36,14 @@ Key sources, for all commands; sizes may be 1000, 1e6, 10k or 2^20:
 
 Input formats:
   lines                         one key per line
-  combined:path                 an access log field: path, uri, host, user or agent
+  combined:path                 a field of a text or JSON access log: path, uri,
+                                host, user or agent
+  redis                         the keys of the commands in MONITOR output
   json:.user.id                 a field of newline-delimited JSON
-  csv:name or csv:2             a column, by header name or by number
-By default, access logs are detected and any other input is read as lines.
-
+  csv:name or csv:2             a column, by header name or by number; csv-comma,
+                                csv-semicolon, csv-tab and csv-bar fix the delimiter
+By default, access logs and MONITOR output are detected, and any other input is
+read as lines. Files may be compressed with gzip, zstd, bzip2 or xz.
 `
 
 const genExample = `  ringbench gen --keys zipf:n=1e6,s=0.99 | sort | uniq -c | sort -rn | head
@@ -149,7 +152,7 @@ func (g *genWriter) write(ctx context.Context, w io.Writer) error {
 		return inputError(g.source.Name(), err)
 	}
 	progress.Done()
-	g.env.explainRead(g.source, g.flags.format, skips)
+	g.env.explainRead(g.source, skips)
 	if broken > 0 {
 		return cli.Failedf("%s: cannot write one key per line: found a line break in %s", g.source.Name(), plural(int(broken), "key"))
 	}

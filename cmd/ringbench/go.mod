@@ -8,9 +8,11 @@ require (
 	github.com/chromedp/chromedp v0.24.8
 	github.com/clusterluck/clusterluck v0.0.0-20261226011516-65fb13f93d13
 	github.com/go-analyze/charts v0.6.4
+	github.com/klauspost/compress v1.21.0
 	github.com/schollz/progressbar/v3 v3.19.1
 	github.com/spf13/cobra v1.10.2
 	github.com/spf13/pflag v1.0.9 // 1.1 appends [=true|false] to every boolean flag in the help
+	github.com/ulikunitz/xz v0.5.18
 	golang.org/x/term v0.49.0
 )
 

@@ -30,7 +30,7 @@ func (k *keyFlags) add(flags *pflag.FlagSet, spec string) {
 // addReading defines --format, --time-field and --seed.
 func (k *keyFlags) addReading(flags *pflag.FlagSet) {
 	flags.StringVar(&k.format, "format", "", "input format: "+keys.Formats+"; auto detects the format")
-	flags.StringVar(&k.time, "time-field", "", "JSON `field` or CSV column that contains each record's timestamp")
+	flags.StringVar(&k.time, "time-field", "", "JSON `field` or CSV column that contains each record's timestamp; append :dmy or :mdy for dates such as 01/02/2025")
 	flags.Uint64Var(&k.seed, "seed", 1, "random seed for generated keys")
 }
 
@@ -76,16 +76,18 @@ func (e *env) loadKeys(ctx context.Context, k keyFlags) (*keys.Set, error) {
 		return nil, inputError(source.Name(), err)
 	}
 	progress.Done()
-	e.explainRead(source, k.format, set.Skips())
+	e.explainRead(source, set.Skips())
 	return set, nil
 }
 
-// explainRead says on stderr what was skipped, and in which format a file was
-// read if the user named none.
-func (e *env) explainRead(source *keys.Source, format string, skips keys.Skips) {
-	skips.Explain(e.stderr, "ringbench: ", source.Name())
-	if format == "" && source.File() && source.Format() == "combined:path" {
-		e.note("%s looks like an access log: using request paths as keys; --format lines uses whole lines", source.Name())
+// explainRead reports the detected format, warnings and skipped lines on stderr.
+func (e *env) explainRead(source *keys.Source, skips keys.Skips) {
+	for _, note := range source.Notes() {
+		e.note("%s", note)
+	}
+	// The bundled and generated logs contain a few damaged lines by design.
+	if source.File() || skips.Total > max(skips.Lines/100, 1) {
+		skips.Explain(e.stderr, "ringbench: ", source.Name())
 	}
 }
 

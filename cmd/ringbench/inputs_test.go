@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -294,11 +295,10 @@ func TestReadmeCountsTheDamagedLines(t *testing.T) {
 		t.Fatal(err)
 	}
 	workFolder(t)
-	_, stderr := expect(t, 0, "gen --keys access --format combined:path")
-	_, rest, _ := strings.Cut(stderr, "skipped ")
-	damaged, _, ok := strings.Cut(rest, " of 45000 lines")
-	if !ok || !strings.Contains(string(readme), damaged+" damaged lines among its 45,000") {
-		t.Errorf("stderr %q; the README does not say %q", stderr, damaged)
+	stdout, stderr := expect(t, 0, "gen --keys access --format combined:path")
+	damaged := strconv.Itoa(45_000 - strings.Count(stdout, "\n"))
+	if stderr != "" || !strings.Contains(string(readme), damaged+" damaged lines among its 45,000") {
+		t.Errorf("got stderr %q, want none, and %s damaged lines in the README", stderr, damaged)
 	}
 }
 

@@ -1,11 +1,12 @@
 package keys
 
 import (
-	"bytes"
 	"net/url"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/clusterluck/clusterluck/internal/textfile"
 )
 
 // combinedTime is the time of an access log, between its brackets.
@@ -45,7 +46,7 @@ func parseCombined(line string) (Combined, *lineError) {
 	}
 	at, err := time.Parse(combinedTime, stamp)
 	if err != nil || !sane(at) {
-		return c, skipf("bad time", "%q; want 10/Oct/2000:13:55:36 -0700", stamp)
+		return c, skipf("bad time", "%s; want 10/Oct/2000:13:55:36 -0700", textfile.Excerpt(stamp))
 	}
 	c.Time = at
 	request, rest, ok := cutQuoted(rest)
@@ -81,11 +82,11 @@ func (c *Combined) parseRequest(s string) *lineError {
 func (c *Combined) parseReply(s string) *lineError {
 	var ok bool
 	if c.Status, s, ok = strings.Cut(s, " "); !ok || len(c.Status) != 3 || !digits(c.Status) {
-		return skipf("no status", "%q", c.Status)
+		return skipf("no status", "%s", textfile.Excerpt(c.Status))
 	}
 	c.Bytes, s, ok = strings.Cut(s, " ")
 	if c.Bytes != "-" && !digits(c.Bytes) {
-		return skipf("no size", "%q", c.Bytes)
+		return skipf("no size", "%s", textfile.Excerpt(c.Bytes))
 	}
 	if !ok {
 		c.Common = true
@@ -130,16 +131,16 @@ func cutQuoted(s string) (text, rest string, ok bool) {
 func (c Combined) Path() string {
 	path := c.URI
 	if !strings.HasPrefix(path, "/") {
-		u, err := url.Parse(path)
+		// Only the scheme and the host must be valid: clients send paths such as /100%.
+		scheme, rest, _ := strings.Cut(path, "://")
+		end := strings.IndexAny(rest+"/", "/?#")
+		u, err := url.Parse(scheme + "://" + rest[:end])
 		if err != nil || u.Host == "" {
 			return ""
 		}
-		path = path[strings.Index(path, "://")+3:]
-		slash := strings.IndexByte(path, '/')
-		if slash < 0 {
+		if path = rest[end:]; !strings.HasPrefix(path, "/") {
 			return "/"
 		}
-		path = path[slash:]
 	}
 	if i := strings.IndexAny(path, "?#"); i >= 0 {
 		path = path[:i]
@@ -147,12 +148,26 @@ func (c Combined) Path() string {
 	return path
 }
 
-// combinedRecord returns the parser that takes one field as the key.
-func combinedRecord(field string) func(line []byte) (Record, *lineError) {
-	return func(line []byte) (Record, *lineError) {
-		c, why := parseCombined(string(bytes.TrimSpace(line)))
+// parseLog reads a line of an access log. Unless the log has a custom format, a
+// line that starts in the combined format must also end in it, so that a
+// truncated line is skipped.
+func parseLog(line string, custom bool) (Combined, *lineError) {
+	line = strings.TrimSpace(line)
+	c, why := parseCombined(line)
+	if why != nil && (custom || c.URI == "") {
+		if c, ok := parseCustom(line); ok {
+			return c, nil
+		}
+	}
+	return c, why
+}
+
+// combinedRecords returns the parser that takes one field as the key.
+func combinedRecords(field string, custom bool) parser {
+	return func(dst []Record, line []byte) ([]Record, *lineError) {
+		c, why := parseLog(string(line), custom)
 		if why != nil {
-			return Record{}, why
+			return dst, why
 		}
 		key := ""
 		switch field {
@@ -167,12 +182,12 @@ func combinedRecord(field string) func(line []byte) (Record, *lineError) {
 		case "agent":
 			key = c.Agent
 			if c.Common {
-				return Record{}, skip("no agent: the line is in the common format")
+				return dst, skip("no agent: the line is in the common format")
 			}
 		}
 		if key == "" || (key == "-" && field != "uri") {
-			return Record{}, skipf("no "+field, "%q", key)
+			return dst, skipf("no "+field, "%q", key)
 		}
-		return Record{Key: []byte(key), Time: c.Time}, nil
+		return append(dst, Record{Key: []byte(key), Time: c.Time}), nil
 	}
 }

@@ -2,204 +2,329 @@ package keys
 
 import (
 	"bytes"
+	"cmp"
 	"context"
-	"encoding/csv"
-	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
+
+	"github.com/clusterluck/clusterluck/internal/textfile"
 )
 
-// A csvReader reads records that may span lines. A quote that never closes
-// costs the line it is on, not the rest of the file.
-type csvReader struct {
-	lines   *lineReader
-	pending []csvLine // read, not yet used
-	end     error     // what ended the input; io.EOF is the ordinary end
-	skips   *Skips
-	key, at int // columns from 0; at < 0: no time
-	keyName string
-	atName  string // empty: no time
+// delimiters are the CSV delimiters that are detected.
+const delimiters = ",;\t|"
+
+// delimiterNames has the suffix of the format csv-NAME for each delimiter.
+var delimiterNames = map[byte]string{',': "comma", ';': "semicolon", '\t': "tab", '|': "bar"}
+
+// A row is the state of splitting one CSV record, line by line. Unlike
+// encoding/csv, it can recover from a stray quote without losing later lines.
+type row struct {
+	delimiter byte
+	fields    []string
+	open      bool            // a quoted field continues on the next line
+	quoted    strings.Builder // that field so far
 }
 
-type csvLine struct {
-	n    int64
-	text []byte
-	why  *lineError
-}
-
-// eachCSV calls yield for every record of a CSV text. With a named column the first
-// record is the header.
-func (f Format) eachCSV(ctx context.Context, source string, lines *lineReader, skips *Skips, yield func(Record) error) error {
-	c := &csvReader{lines: lines, skips: skips, at: -1, keyName: f.key, atName: f.time}
-	if f.numbered() {
-		n, _ := strconv.Atoi(f.key) // checked by ParseFormat
-		c.key = n - 1
-		if n, err := strconv.Atoi(f.time); err == nil {
-			c.at = n - 1
+// add splits the next line of the record. A quote is literal unless it encloses
+// a whole field. add reports false if a field from an earlier line turns out not
+// to be enclosed.
+func (r *row) add(line string) bool {
+	for more := true; more; {
+		continued := r.open
+		if body, ok := strings.CutPrefix(strings.TrimLeft(line, " "), `"`); ok || continued {
+			if continued {
+				body = line
+				r.quoted.WriteByte('\n')
+			} else {
+				r.quoted.Reset()
+			}
+			rest, closed := r.unquote(body)
+			if r.open = !closed; r.open {
+				return true
+			}
+			if rest = strings.TrimLeft(rest, " "); rest == "" || rest[0] == r.delimiter {
+				r.fields = append(r.fields, r.quoted.String())
+				line, more = rest[min(1, len(rest)):], rest != ""
+				continue
+			}
+			if continued {
+				return false
+			}
 		}
-	} else if err := c.header(source); err != nil {
-		return err
+		var field string
+		field, line, more = strings.Cut(line, string(r.delimiter))
+		r.fields = append(r.fields, field)
 	}
+	return true
+}
+
+// unquote appends s up to its closing quote to the quoted field.
+func (r *row) unquote(s string) (rest string, closed bool) {
 	for {
-		if err := ctx.Err(); err != nil {
-			return err
+		text, rest, found := strings.Cut(s, `"`)
+		r.quoted.WriteString(text)
+		if !found || !strings.HasPrefix(rest, `"`) {
+			return rest, found
 		}
-		fields, n, text, err := c.next()
-		if err != nil {
-			return err
+		r.quoted.WriteByte('"')
+		s = rest[1:]
+	}
+}
+
+// split returns the complete fields of one line.
+func split(line string, delimiter byte) []string {
+	r := row{delimiter: delimiter}
+	r.add(line)
+	return r.fields
+}
+
+// A csvReader reads records that may span lines.
+type csvReader struct {
+	*reading
+	delimiter byte
+	key, at   int      // columns from 0; at < 0: no time
+	header    []string // nil if the columns are numbered
+	trim      bool     // the header is padded with spaces, so the values are too
+	noSpan    int64    // no record that starts before this line spans lines
+}
+
+// eachCSV calls yield for every record of a CSV text.
+func (r *reading) eachCSV(ctx context.Context, f Format, yield func(Record) error) error {
+	c := &csvReader{reading: r, delimiter: f.delimiter, at: -1}
+	if first, ok := r.lines.peek(0); ok { // Excel's declaration of the delimiter
+		if d, ok := sepLine(string(first.text)); ok {
+			c.delimiter = cmp.Or(c.delimiter, d)
+			r.lines.drop(1)
 		}
-		if fields == nil {
-			return nil
+	}
+	if f.numbered() {
+		c.startNumbered(f)
+	} else if err := c.startNamed(f); err != nil {
+		return err
+	}
+	for ctx.Err() == nil {
+		first, ok := r.lines.peek(0)
+		if !ok {
+			return r.lines.err
 		}
-		r, why := c.record(fields)
+		fields, used, why := c.next(first)
+		var record Record
+		if why == nil {
+			record, why = c.record(first.n, fields)
+		}
 		if why != nil {
-			skips.add(n, why, text)
-			continue
-		}
-		r.Line = n
-		if err := yield(r); err != nil {
+			r.skips.add(first.n, why, first.text)
+		} else if err := yield(record); err != nil {
 			return err
 		}
+		r.lines.drop(used)
 	}
+	return ctx.Err()
 }
 
-// header reads the first record and finds the columns in it.
-func (c *csvReader) header(source string) error {
-	fields, n, _, err := c.next()
-	if err != nil {
-		return err
+// sepLine returns the delimiter that a line such as sep=; declares.
+func sepLine(line string) (byte, bool) {
+	d, ok := strings.CutPrefix(strings.ToLower(strings.Trim(line, `"`)), "sep=")
+	if !ok || len(d) != 1 || d[0] >= 0x80 {
+		return 0, false
 	}
-	if fields == nil {
-		return nil // empty input, which the caller reports
+	return d[0], true
+}
+
+// candidates returns the delimiters to try.
+func (c *csvReader) candidates() []byte {
+	if c.delimiter != 0 {
+		return []byte{c.delimiter}
 	}
-	find := func(name string) (int, error) {
-		if i := slices.Index(fields, name); i >= 0 {
-			return i, nil
+	return []byte(delimiters)
+}
+
+// startNamed finds the header: the first line that has the key's column among
+// others or, failing that, alone.
+func (c *csvReader) startNamed(f Format) error {
+	sample := c.lines.sample()
+	if len(sample) == 0 {
+		return nil // no keys, which the caller reports
+	}
+	best, line, candidates := 0, 0, c.candidates()
+	for i := 0; best < 2; i++ {
+		l, ok := c.lines.peek(i)
+		if !ok || i == sampleLines {
+			break
 		}
-		return 0, &InputError{Source: source, Line: n, Err: fmt.Errorf(
-			"no column %q; the header has %q; use one of these, or a column number if the file has no header", name, fields)}
+		for _, d := range candidates {
+			fields := split(string(l.text), d)
+			// A lone name is a title only if a wider header follows closely.
+			if rank := min(len(fields), 2); l.why == nil && column(fields, f.key) >= 0 && rank > best && (best == 0 || i <= line+3) {
+				best, line, c.delimiter, c.header = rank, i, d, fields
+			}
+		}
 	}
-	if c.key, err = find(c.keyName); err != nil {
-		return err
+	if c.header == nil {
+		d, width, _ := guessDelimiter(sample, candidates)
+		line = max(slices.IndexFunc(sample, func(s string) bool { return len(split(s, d)) == width }), 0)
+		return c.noColumn(f.key, split(sample[line], d), c.lines.find(sample[line]))
 	}
-	if c.atName != "" {
-		c.at, err = find(c.atName)
+	c.skipTitle(line)
+	header, _ := c.lines.peek(0)
+	c.key = column(c.header, f.key)
+	if f.time != "" {
+		if c.at = column(c.header, f.time); c.at < 0 {
+			return c.noColumn(f.time, c.header, header.n)
+		}
 	}
-	return err
+	if name := c.header[c.key]; slices.Contains(c.header[c.key+1:], name) {
+		c.warn("the header has several columns named %s; using the first; --format csv:N selects one by number", textfile.Excerpt(name))
+	}
+	c.trim = c.header[c.key] != f.key && strings.TrimSpace(c.header[c.key]) != c.header[c.key]
+	_, used, _ := c.next(header)
+	c.lines.drop(used)
+	return nil
 }
 
-func (c *csvReader) record(fields []string) (Record, *lineError) {
-	if c.key >= len(fields) {
+// column returns the index of a name in a header, or -1. Case and surrounding
+// spaces matter only if they distinguish columns.
+func column(header []string, name string) int {
+	if i := slices.Index(header, name); i >= 0 {
+		return i
+	}
+	return slices.IndexFunc(header, func(s string) bool { return strings.EqualFold(strings.TrimSpace(s), name) })
+}
+
+func (c *csvReader) noColumn(name string, header []string, line int64) error {
+	return &InputError{Source: c.name, Line: line, Err: fmt.Errorf(
+		"no column %s; the header has %s; use one of these, or a column number if the file has no header", textfile.Excerpt(name), excerpts(header))}
+}
+
+// startNumbered chooses the delimiter of a file without a header.
+func (c *csvReader) startNumbered(f Format) {
+	n, _ := strconv.Atoi(f.key) // checked by ParseFormat
+	c.key = n - 1
+	if n, err := strconv.Atoi(f.time); err == nil {
+		c.at = n - 1
+	}
+	sample := c.lines.sample()
+	d, width, rival := guessDelimiter(sample, c.candidates())
+	if rival != 0 {
+		c.warn("the delimiter may be a %s or a %s; using the %[1]s; choose with --format csv-%[1]s:%[3]d or csv-%[2]s:%[3]d",
+			delimiterNames[d], delimiterNames[rival], n)
+	} else if d != ',' && c.delimiter == 0 {
+		c.warn("splitting at each %s; --format csv-comma:%d splits at commas", delimiterNames[d], n)
+	}
+	c.delimiter = d
+	for i, line := range sample {
+		fields := split(line, d)
+		if len(fields) == 1 && width > 1 || len(fields) > 2 && strings.Join(fields[1:], "") == "" {
+			continue // a title
+		}
+		if first, _ := c.lines.peek(0); i > 0 && len(split(sample[0], d)) == 1 {
+			c.skipTitle(int(c.lines.find(line) - first.n))
+		}
+		if c.key < len(fields) && keyColumn(fields) >= 0 {
+			c.warn("line %d looks like a header but is read as data; select the column by name, as in --format %q",
+				c.lines.find(line), "csv:"+clip(fields[c.key]))
+		}
+		break
+	}
+}
+
+// guessDelimiter returns the candidate that splits the most lines into the same
+// number of fields, that number, and a candidate that fits equally well or 0.
+// Without a fit for most lines, it returns the first candidate and a width of 1.
+func guessDelimiter(lines []string, candidates []byte) (delimiter byte, width int, rival byte) {
+	delimiter, width = candidates[0], 1
+	best := 0
+	for _, d := range candidates {
+		counts := make(map[int]int)
+		modal, several := 0, 0
+		for _, line := range lines {
+			if n := len(split(line, d)); n > 1 {
+				several++
+				if counts[n]++; counts[n] > counts[modal] {
+					modal = n
+				}
+			}
+		}
+		switch n := counts[modal]; {
+		case 2*several <= len(lines), n < best:
+		case n > best:
+			delimiter, width, rival, best = d, modal, 0, n
+		case d == '\t', d == ';' && modal > width: // values contain commas more often than these
+			delimiter, width, rival = d, modal, delimiter
+		default:
+			rival = d
+		}
+	}
+	return delimiter, width, rival
+}
+
+// skipTitle skips the next n lines, which precede the table.
+func (c *csvReader) skipTitle(n int) {
+	for range n {
+		line, _ := c.lines.peek(0)
+		c.skips.add(line.n, cmp.Or(line.why, skip("line before the table")), line.text)
+		c.lines.drop(1)
+	}
+}
+
+// next returns the fields of the record that starts with first, and the number
+// of its lines. A quote that never closes affects only its own line.
+func (c *csvReader) next(first line) (fields []string, used int, why *lineError) {
+	if first.why != nil {
+		return nil, 1, first.why
+	}
+	r := row{delimiter: c.delimiter}
+	r.add(string(first.text))
+	complete, size, rows := len(r.fields), len(first.text), 0
+	for used = 1; r.open; used++ {
+		l, ok := c.lines.peek(used)
+		size += len(l.text) + 1
+		if !ok || first.n < c.noSpan || l.why != nil && l.why != emptyLine || size > LineMax || !r.add(string(l.text)) {
+			c.noSpan = max(c.noSpan, first.n+int64(used)) // scanning these lines again would take quadratic time
+			if max(c.key, c.at) >= complete {
+				return nil, 1, skip("unterminated quote")
+			}
+			return r.fields[:complete], 1, nil
+		}
+		if complete > 0 && bytes.Count(l.text, []byte{c.delimiter}) >= complete {
+			rows++
+		}
+	}
+	if rows > 0 && rows == used-1 {
+		c.warnOnce("span", "lines %d to %d are one quoted record but look like separate rows; check for a stray quote", first.n, first.n+int64(rows))
+	}
+	return r.fields, used, nil
+}
+
+func (c *csvReader) record(line int64, fields []string) (Record, *lineError) {
+	blank := func(fields []string) bool {
+		return !slices.ContainsFunc(fields, func(s string) bool { return strings.TrimSpace(s) != "" })
+	}
+	switch {
+	case len(fields) > 1 && blank(fields):
+		return Record{}, skip("empty row")
+	case len(fields) > 1 && slices.Equal(fields, c.header):
+		return Record{}, skip("repeated header")
+	case c.key >= len(fields):
 		return Record{}, skipf("too few columns", "got %d, but the key is in column %d", len(fields), c.key+1)
+	case c.at >= len(fields):
+		return Record{}, skipf("too few columns", "got %d, but the time is in column %d", len(fields), c.at+1)
+	case c.header != nil && !blank(fields[min(len(c.header), len(fields)):]):
+		c.warnOnce("wide", "line %d has %d fields, but the header has %d; check for an unquoted delimiter", line, len(fields), len(c.header))
 	}
 	key := fields[c.key]
+	if c.trim {
+		key = strings.TrimSpace(key)
+	}
 	if key == "" {
 		return Record{}, skip("empty key")
 	}
-	if len(key) > LineMax {
-		return Record{}, skipf("key too long", "%d bytes, limit %d", len(key), LineMax)
+	r := Record{Key: []byte(key), Line: line}
+	var why *lineError
+	if c.at >= 0 {
+		r.Time, why = c.times.parse(strings.TrimSpace(fields[c.at]))
 	}
-	if c.at < 0 {
-		return Record{Key: []byte(key)}, nil
-	}
-	if c.at >= len(fields) {
-		return Record{}, skipf("too few columns", "got %d, but the time is in column %d", len(fields), c.at+1)
-	}
-	var at time.Time
-	at, why := parseTime(strings.TrimSpace(fields[c.at]))
-	return Record{Key: []byte(key), Time: at}, why
-}
-
-// next returns the fields of the next good record, the number of its first
-// line and its text. At the end of the input fields is nil.
-func (c *csvReader) next() (fields []string, n int64, text []byte, err error) {
-	for {
-		first, ok, err := c.line(0)
-		if err != nil || !ok {
-			return nil, 0, nil, err
-		}
-		if first.why != nil {
-			c.skip(1, first.why)
-			continue
-		}
-		text, used, why, err := c.span()
-		if err != nil {
-			return nil, 0, nil, err
-		}
-		if why != nil {
-			c.skip(1, why)
-			continue
-		}
-		r := csv.NewReader(bytes.NewReader(text))
-		r.FieldsPerRecord = -1
-		fields, err := r.Read()
-		if err != nil {
-			c.skip(used, skipf("not CSV", "%v", csvCause(err)))
-			continue
-		}
-		c.pending = c.pending[used:]
-		return fields, first.n, text, nil
-	}
-}
-
-// span joins lines until all quotes are closed.
-func (c *csvReader) span() (text []byte, used int, why *lineError, err error) {
-	for quotes := 0; ; {
-		line, ok, err := c.line(used)
-		if err != nil {
-			return nil, 0, nil, err
-		}
-		broken := line.why != nil && line.why.reason != reasonEmpty
-		if !ok || broken || len(text)+len(line.text) > LineMax {
-			return nil, 0, skip("unterminated quote"), nil
-		}
-		if used > 0 {
-			text = append(text, '\n')
-		}
-		text = append(text, line.text...)
-		used++
-		if quotes += bytes.Count(line.text, []byte(`"`)); quotes%2 == 0 {
-			return text, used, nil, nil
-		}
-	}
-}
-
-// line returns the i-th line not yet used.
-func (c *csvReader) line(i int) (csvLine, bool, error) {
-	for len(c.pending) <= i && c.end == nil {
-		text, why, err := c.lines.next()
-		if err != nil {
-			c.end = err
-			break
-		}
-		c.pending = append(c.pending, csvLine{n: c.lines.n, text: bytes.Clone(text), why: why})
-	}
-	if i < len(c.pending) {
-		return c.pending[i], true, nil
-	}
-	if c.end == io.EOF {
-		return csvLine{}, false, nil
-	}
-	return csvLine{}, false, c.end
-}
-
-// skip drops the first n pending lines as one skipped record a line.
-func (c *csvReader) skip(n int, why *lineError) {
-	for _, line := range c.pending[:n] {
-		c.skips.add(line.n, why, line.text)
-	}
-	c.pending = c.pending[n:]
-}
-
-// csvCause drops the line and column of the one-record text that was parsed.
-func csvCause(err error) error {
-	var parse *csv.ParseError
-	if errors.As(err, &parse) {
-		return parse.Err
-	}
-	return err
+	return r, why
 }

@@ -7,6 +7,9 @@
 // [Source.Load] holds them as a [Set], a multiset in input order: a key that
 // comes a thousand times is stored once and counts a thousand times.
 //
+// Files are decompressed and decoded to UTF-8 first. Without a [Format], logs are
+// detected; [Source.Notes] reports the choice and any ambiguity.
+//
 // A line that holds no key is skipped, counted and explained in [Skips]. Input
 // without a single key is an error.
 //

@@ -1,28 +1,26 @@
 package keys
 
 import (
-	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
 )
 
 // Formats is what [ParseFormat] accepts, for messages and help.
-const Formats = "auto, lines, combined[:path|uri|host|user|agent], json:.FIELD[.FIELD], csv:COLUMN"
+const Formats = "auto, lines, combined[:path|uri|host|user|agent], json:.FIELD[.FIELD], csv:COLUMN, redis"
 
-// A Format tells how to find the key, and the time if there is one, in the
-// lines of a text. The zero Format finds out by looking: a combined access log
-// or else plain lines.
+// A Format locates the key, and the time if there is one, in the lines of a
+// text. The zero Format detects access logs and Redis MONITOR output, and reads
+// any other text as lines.
 type Format struct {
-	kind  kind
-	key   string // the combined field or the CSV column
-	path  []string
-	time  string // the time field, as given
-	times []string
+	kind      kind
+	key       string // the combined field, the JSON path or the CSV column
+	time      string // the JSON path or the CSV column
+	order     string // see timeParser
+	delimiter byte   // of CSV; 0 to detect it
 }
 
 type kind uint8
@@ -33,6 +31,7 @@ const (
 	kindCombined
 	kindJSON
 	kindCSV
+	kindRedis
 )
 
 // ParseFormat reads a format. For JSON and CSV, timeField names the field or
@@ -46,14 +45,20 @@ func ParseFormat(format, timeField string) (Format, error) {
 	}
 	name, arg, _ := strings.Cut(format, ":")
 	f := Format{key: arg, time: timeField}
+	if name == "tsv" {
+		name = "csv-tab"
+	}
+	for d, suffix := range delimiterNames {
+		if name == "csv-"+suffix {
+			name, f.delimiter = "csv", d
+		}
+	}
 	switch name {
-	case "", "auto", "lines":
+	case "", "auto", "lines", "redis":
 		if arg != "" {
 			return bad("%s takes no field; use %s", name, Formats)
 		}
-		if name == "lines" {
-			f.kind = kindLines
-		}
+		f.kind = map[string]kind{"lines": kindLines, "redis": kindRedis}[name]
 	case "combined":
 		f.kind = kindCombined
 		if arg == "" {
@@ -64,8 +69,7 @@ func ParseFormat(format, timeField string) (Format, error) {
 		}
 	case "json":
 		f.kind = kindJSON
-		var err error
-		if f.path, err = parsePath(arg); err != nil {
+		if err := checkPath(arg); err != nil {
 			return bad("%w", err)
 		}
 	case "csv":
@@ -90,19 +94,24 @@ func (f Format) withTime() (Format, error) {
 	bad := func(err error) (Format, error) {
 		return Format{}, &SpecError{What: "time field", Spec: f.time, Err: err}
 	}
+	if i := strings.LastIndexByte(f.time, ':'); i > 0 && (f.time[i+1:] == "dmy" || f.time[i+1:] == "mdy") {
+		f.time, f.order = f.time[:i], f.time[i+1:]
+	}
 	switch f.kind {
 	case kindJSON:
-		path, err := parsePath(f.time)
-		if err != nil {
+		if err := checkPath(f.time); err != nil {
 			return bad(err)
 		}
-		f.times = path
 	case kindCSV:
-		if _, err := strconv.Atoi(f.time); (err == nil) != f.numbered() {
+		n, err := strconv.Atoi(f.time)
+		if (err == nil) != f.numbered() {
 			return bad(errors.New("specify the key and time columns both by name or both by number"))
 		}
+		if err == nil && n < 1 {
+			return bad(errors.New("column numbers start at 1"))
+		}
 	default:
-		return bad(errors.New("only json and csv take a time field; a combined log has its own timestamps, and lines have none"))
+		return bad(errors.New("only json and csv take a time field; add --format json:.FIELD or csv:COLUMN, or omit it for a log, whose times are detected"))
 	}
 	return f, nil
 }
@@ -120,9 +129,14 @@ func (f Format) String() string {
 	case kindCombined:
 		return "combined:" + f.key
 	case kindJSON:
-		return "json:." + strings.Join(f.path, ".")
+		return "json:" + f.key
 	case kindCSV:
+		if f.delimiter != 0 {
+			return "csv-" + delimiterNames[f.delimiter] + ":" + f.key
+		}
 		return "csv:" + f.key
+	case kindRedis:
+		return "redis"
 	case kindLines:
 		return "lines"
 	default:
@@ -130,18 +144,15 @@ func (f Format) String() string {
 	}
 }
 
-// parsePath reads ".a.b" into its fields.
-func parsePath(s string) ([]string, error) {
+// checkPath validates a JSON path such as ".a.b".
+func checkPath(s string) error {
 	if !strings.HasPrefix(s, ".") {
-		return nil, errors.New("a field must start with a dot, as in json:.user.id")
+		return errors.New("a field must start with a dot, as in json:.user.id")
 	}
-	path := strings.Split(s[1:], ".")
-	for _, field := range path {
-		if field == "" {
-			return nil, errors.New("empty field name; use a path such as .user.id")
-		}
+	if slices.Contains(strings.Split(s[1:], "."), "") {
+		return errors.New("empty field name; use a path such as .user.id")
 	}
-	return path, nil
+	return nil
 }
 
 // A Record is one key of the input. Its Key is valid until the next record.
@@ -150,98 +161,3 @@ type Record struct {
 	Line int64     // where the record starts, from 1; its number if generated
 	Time time.Time // zero if the input has no times
 }
-
-// records returns the function that turns a line into a record, for the
-// formats whose records are lines.
-func (f Format) records() func(line []byte) (Record, *lineError) {
-	switch f.kind {
-	case kindCombined:
-		return combinedRecord(f.key)
-	case kindJSON:
-		return f.jsonRecord
-	default:
-		return func(line []byte) (Record, *lineError) { return Record{Key: line}, nil }
-	}
-}
-
-func (f Format) jsonRecord(line []byte) (Record, *lineError) {
-	if !utf8.Valid(line) {
-		// Decoding would replace the bytes, and keys that differ would be one.
-		return Record{}, skip("invalid UTF-8 in JSON")
-	}
-	key, why := jsonField(line, f.path)
-	if why != nil {
-		return Record{}, why
-	}
-	if len(key) == 0 {
-		return Record{}, skip("empty key")
-	}
-	if len(f.times) == 0 {
-		return Record{Key: key}, nil
-	}
-	text, why := jsonField(line, f.times)
-	if why != nil {
-		return Record{}, why
-	}
-	if len(text) == 0 {
-		return Record{}, skipf("no time", ".%s is empty", strings.Join(f.times, "."))
-	}
-	at, why := parseTime(string(text))
-	return Record{Key: key, Time: at}, why
-}
-
-// jsonField returns the text of a string, or the literal of a number or a
-// boolean, at a path.
-func jsonField(line []byte, path []string) ([]byte, *lineError) {
-	value := json.RawMessage(line)
-	for i, field := range path {
-		var object map[string]json.RawMessage
-		if err := json.Unmarshal(value, &object); err != nil {
-			if i == 0 {
-				return nil, skipf("not a JSON object", "%v", err)
-			}
-			return nil, skipf("no such JSON field", ".%s is not an object", strings.Join(path[:i], "."))
-		}
-		inner, ok := object[field]
-		if !ok {
-			return nil, skipf("no such JSON field", ".%s", strings.Join(path[:i+1], "."))
-		}
-		value = inner
-	}
-	switch value = bytes.TrimSpace(value); value[0] {
-	case '"':
-		var s string
-		if err := json.Unmarshal(value, &s); err != nil {
-			return nil, skipf("not a JSON object", "%v", err)
-		}
-		return []byte(s), nil
-	case '{', '[', 'n':
-		return nil, skipf("JSON field is not a string, number or boolean", ".%s", strings.Join(path, "."))
-	default:
-		return value, nil
-	}
-}
-
-// parseTime reads RFC 3339, or seconds or milliseconds since 1970.
-func parseTime(s string) (time.Time, *lineError) {
-	if at, err := time.Parse(time.RFC3339Nano, s); err == nil && sane(at) {
-		return at, nil
-	}
-	const (
-		millis = 1e11 // as seconds, the year 5138
-		end    = 7e9  // in seconds, the year 2191: see sane
-	)
-	if f, err := strconv.ParseFloat(s, 64); err == nil {
-		if f >= millis {
-			f /= 1000
-		}
-		if f >= 0 && f < end {
-			return time.Unix(0, int64(f*1e9)).UTC(), nil
-		}
-	}
-	return time.Time{}, skipf("no time", "%q is neither an RFC 3339 time nor Unix seconds", s)
-}
-
-// sane reports whether a time is one that a log may hold; a [Set] stores times
-// as nanoseconds since 1970, which overflow in the year 2262.
-func sane(at time.Time) bool { return at.Year() >= 1900 && at.Year() < 2200 }

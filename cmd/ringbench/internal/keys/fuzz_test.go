@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/keys"
 )
@@ -68,8 +69,8 @@ func FuzzText(f *testing.F) {
 
 	f.Fuzz(func(t *testing.T, text string, choice uint8) {
 		format := formats[int(choice)%len(formats)]
-		if strings.HasPrefix(text, "\x1f\x8b") {
-			return // gzip, whose lines are not these
+		if !utf8.ValidString(text) || strings.HasPrefix(text, "BZh") || strings.Contains(text, `] "`) && format == "" && !strings.Contains(text, "HTTP/") {
+			return // compressed, UTF-16 or MONITOR input, whose records are not these lines
 		}
 		good, last := int64(0), int64(0)
 		skips, err := source(t, "-", format, "").Each(t.Context(), keys.Config{Stdin: strings.NewReader(text)}, func(r keys.Record) error {
@@ -86,6 +87,7 @@ func FuzzText(f *testing.F) {
 		if err != nil {
 			t.Fatalf("%d keys, then: %v", good, err)
 		}
+		text = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text)
 		lines := int64(strings.Count(text, "\n"))
 		if text != "" && !strings.HasSuffix(text, "\n") && text != "\xef\xbb\xbf" {
 			lines++

@@ -28,7 +28,17 @@ type generator struct {
 	n    int64
 	next func(r *rng, i int64, dst []byte) []byte // appends key i to dst
 	text func(w io.Writer, seed uint64) error
+
+	// These estimate the memory of a [Set] before any key is generated.
+	distinct float64 // expected number of distinct keys
+	length   int     // typical bytes of a distinct key, rounded down
 }
+
+// expectedDistinct returns how many of m equally likely keys occur in n draws.
+func expectedDistinct(n, m float64) float64 { return -m * math.Expm1(-n/m) }
+
+// typicalDigits returns a lower bound for the mean length of the numbers below n.
+func typicalDigits(n int64) int { return len(strconv.FormatInt(n/10, 10)) }
 
 // each calls yield for every key.
 func (g *generator) each(ctx context.Context, seed uint64, yield func(Record) error) error {
@@ -168,7 +178,9 @@ func count(p *params) int64 { return p.size("n", 1e6, 1, generateMax) }
 func uniform(p *params) *generator {
 	const letters = "0123456789abcdefghijklmnopqrstuvwxyz"
 	length := int(p.size("len", 16, 1, uniformMax))
-	return &generator{n: count(p), next: func(r *rng, _ int64, dst []byte) []byte {
+	n := count(p)
+	distinct := expectedDistinct(float64(n), math.Pow(float64(len(letters)), float64(min(length, 16))))
+	return &generator{n: n, distinct: distinct, length: length, next: func(r *rng, _ int64, dst []byte) []byte {
 		for left := length; left > 0; {
 			// Ten letters use 52 of the 64 bits of a draw.
 			u := r.pcg.Uint64()
@@ -191,14 +203,16 @@ func sequence(p *params) *generator {
 	if strings.ContainsAny(prefix, "\n\r\x00") {
 		p.fail(errors.New("prefix: contains a line break or a NUL byte"))
 	}
-	return &generator{n: count(p), next: func(_ *rng, i int64, dst []byte) []byte {
+	n := count(p)
+	return &generator{n: n, distinct: float64(n), length: len(prefix) + typicalDigits(n), next: func(_ *rng, i int64, dst []byte) []byte {
 		return strconv.AppendInt(append(dst, prefix...), i, 10)
 	}}
 }
 
 // uuid makes random (version 4) UUIDs.
 func uuid(p *params) *generator {
-	return &generator{n: count(p), next: func(r *rng, _ int64, dst []byte) []byte {
+	n := count(p)
+	return &generator{n: n, distinct: float64(n), length: 36, next: func(r *rng, _ int64, dst []byte) []byte {
 		var raw [16]byte
 		hi, lo := r.pcg.Uint64(), r.pcg.Uint64()
 		for i := range 8 {
@@ -225,7 +239,7 @@ func zipfKeys(p *params) *generator {
 	n := count(p)
 	s := p.float("s", 0.99, 0, 100)
 	z := newZipf(p.size("distinct", distinctOf(n), 1, generateMax), s)
-	return &generator{n: n, next: func(r *rng, _ int64, dst []byte) []byte {
+	return &generator{n: n, distinct: z.distinct(float64(n)), length: len("key-") + typicalDigits(int64(z.n)/10), next: func(r *rng, _ int64, dst []byte) []byte {
 		return strconv.AppendInt(append(dst, "key-"...), z.next(r), 10)
 	}}
 }
@@ -236,7 +250,8 @@ func hotspot(p *params) *generator {
 	hot := p.size("hot", 10, 1, generateMax)
 	share := p.float("share", 0.5, 0, 1)
 	cold := p.size("distinct", distinctOf(n), 1, generateMax)
-	return &generator{n: n, next: func(r *rng, _ int64, dst []byte) []byte {
+	distinct := expectedDistinct(share*float64(n), float64(hot)) + expectedDistinct((1-share)*float64(n), float64(cold))
+	return &generator{n: n, distinct: distinct, length: len("key-") + typicalDigits(int64(distinct)), next: func(r *rng, _ int64, dst []byte) []byte {
 		if r.float() < share {
 			return strconv.AppendInt(append(dst, "hot-"...), r.below(hot)+1, 10)
 		}

@@ -42,7 +42,7 @@ func mustLoad(t *testing.T, text, format string) *keys.Set {
 	return set
 }
 
-func pack(t *testing.T, text string) string {
+func pack(t testing.TB, text string) string {
 	t.Helper()
 	var b bytes.Buffer
 	z := gzip.NewWriter(&b)
@@ -67,7 +67,7 @@ func TestFormatsFindTheKey(t *testing.T) {
 		{"windows line ends", "a\r\nb\r\n", "lines", []string{"a", "b"}},
 		{"byte order mark", "\xef\xbb\xbfa\n", "lines", []string{"a"}},
 		{"spaces belong to a key", " a b \n", "lines", []string{" a b "}},
-		{"bytes that are not UTF-8", "\xff\xfe\n", "lines", []string{"\xff\xfe"}},
+		{"bytes that are not UTF-8", "\xff\xfd\n", "lines", []string{"\xff\xfd"}},
 		{"path by default", logLine, "combined", []string{"/a/b"}},
 		{"path", logLine, "combined:path", []string{"/a/b"}},
 		{"uri keeps the query", logLine, "combined:uri", []string{"/a/b?q=1"}},
@@ -142,7 +142,6 @@ func TestLinesWithoutAKeyAreExplained(t *testing.T) {
 		{"CSV with too few columns", "a,b\n1,2\n3\n", "csv:b", 3, "too few columns: got 1, but the key is in column 2"},
 		{"CSV with an empty field", "a,b\n1,2\n3,\n", "csv:b", 3, "empty key"},
 		{"CSV quote never closed", "a,b\n1,2\n3,\"x\n4,5\n", "csv:b", 3, "unterminated quote"},
-		{"CSV quote in the wrong place", "a,b\n1,2\n3,x\"y\"\n", "csv:b", 3, "not CSV"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -4,78 +4,130 @@ import (
 	"bufio"
 	"bytes"
 	"context"
-	"errors"
+	"fmt"
 	"io"
+	"slices"
+
+	"github.com/clusterluck/clusterluck/internal/textfile"
 )
 
 // LineMax is the length of the longest line that is read, in bytes. A longer
 // one is skipped.
 const LineMax = 1 << 16
 
-// reasonEmpty is why an empty line is skipped. A quoted CSV field may hold one.
-const reasonEmpty = "empty line"
+const (
+	skipMax     = 64 << 20 // bytes of the longest line that is skipped; a longer one is an error
+	sampleLines = 100      // lines examined to detect a format
+)
 
-// A lineReader splits a stream into lines. It holds one line at most.
+// emptyLine is why an empty line is skipped. A quoted CSV field may hold one.
+var emptyLine = skip("empty line")
+
+// A line is a line of input without its ending.
+type line struct {
+	n    int64 // from 1
+	text []byte
+	why  *lineError // not nil if the line must be skipped
+}
+
+// A lineReader splits a stream into lines and can look ahead.
 type lineReader struct {
-	r *bufio.Reader
-	n int64 // lines returned so far
+	scanner *bufio.Scanner
+	pending []line // read ahead
+	n       int64  // lines read so far, including the pending ones
+	err     error  // the failure that ended the input
+
+	long  int    // bytes discarded of the current line
+	start []byte // the first of them
 }
 
 func newLineReader(r io.Reader) *lineReader {
-	b := bufio.NewReaderSize(r, LineMax+2) // room for a whole line and "\r\n"
-	// A byte order mark is no part of the first key.
-	if mark, err := b.Peek(3); err == nil && string(mark) == "\xef\xbb\xbf" {
-		_, _ = b.Discard(3) // cannot fail: the bytes are in the buffer
-	}
-	return &lineReader{r: b}
+	l := &lineReader{scanner: bufio.NewScanner(r)}
+	l.scanner.Buffer(make([]byte, 2*LineMax), 2*LineMax)
+	l.scanner.Split(l.split)
+	return l
 }
 
-// next returns the next line without its ending. The line is valid until the
-// next call. A why says that the line must be skipped. At the end of the input
-// err is io.EOF.
-func (l *lineReader) next() (line []byte, why *lineError, err error) {
-	line, err = l.r.ReadSlice('\n')
-	if err == io.EOF && len(line) > 0 {
-		err = nil
+// split is [textfile.ScanLines], but discards the start of a line that is too long.
+func (l *lineReader) split(data []byte, atEOF bool) (int, []byte, error) {
+	// After a failed read, the last line is incomplete.
+	advance, text, _ := textfile.ScanLines(data, atEOF && l.scanner.Err() == nil)
+	if advance > 0 || len(data) <= LineMax+1 {
+		return advance, text, nil
 	}
-	if errors.Is(err, bufio.ErrBufferFull) {
-		l.n++
-		// The buffer is about to be reused; keep the start for the report.
-		start := bytes.Clone(line[:skipTextMax])
-		size, err := l.discard(int64(len(line)))
-		return start, skipf("line too long", "%d bytes, limit %d", size, LineMax), err
+	if l.long == 0 {
+		l.start = bytes.Clone(data[:skipTextMax])
 	}
-	if err != nil {
-		return nil, nil, err
+	if l.long += len(data) - 1; l.long > skipMax {
+		return 0, nil, fmt.Errorf("%w: no line break in %d MiB; the limit for a line is %d bytes", ErrTooLarge, skipMax>>20, LineMax)
 	}
-	l.n++
-	line = bytes.TrimSuffix(line, []byte("\n"))
-	line = bytes.TrimSuffix(line, []byte("\r"))
-	switch {
-	case len(line) > LineMax:
-		return line, skipf("line too long", "%d bytes, limit %d", len(line), LineMax), nil
-	case len(line) == 0:
-		return line, skip(reasonEmpty), nil
-	case bytes.IndexByte(line, 0) >= 0:
-		return line, skip("contains a NUL byte; is this a text file?"), nil
-	}
-	return line, nil, nil
+	return len(data) - 1, nil, nil // the last byte may be a CR
 }
 
-// discard drops the rest of a line and returns the length of the whole line,
-// given what was read of it so far.
-func (l *lineReader) discard(size int64) (int64, error) {
-	for {
-		rest, err := l.r.ReadSlice('\n')
-		size += int64(len(bytes.TrimSuffix(rest, []byte("\n"))))
-		switch {
-		case errors.Is(err, bufio.ErrBufferFull):
-		case err == io.EOF:
-			return size, nil
-		default:
-			return size, err
+// next returns the next line, which is valid until the next call. At the end of
+// the input it reports false, and err is set if reading failed.
+func (l *lineReader) next() (line, bool) {
+	if len(l.pending) == 0 {
+		return l.scan()
+	}
+	first := l.pending[0]
+	l.drop(1)
+	return first, true
+}
+
+// peek returns the line i places ahead without consuming it.
+func (l *lineReader) peek(i int) (line, bool) {
+	for len(l.pending) <= i {
+		next, ok := l.scan()
+		if !ok {
+			return line{}, false
+		}
+		next.text = bytes.Clone(next.text)
+		l.pending = append(l.pending, next)
+	}
+	return l.pending[i], true
+}
+
+// drop consumes n lines that peek has returned.
+func (l *lineReader) drop(n int) { l.pending = l.pending[n:] }
+
+// sample returns the usable lines among the next few without consuming them.
+func (l *lineReader) sample() (texts []string) {
+	for i := 0; len(texts) < sampleLines && i < 10*sampleLines; i++ {
+		next, ok := l.peek(i)
+		if !ok {
+			break
+		}
+		if next.why == nil {
+			texts = append(texts, string(next.text))
 		}
 	}
+	return texts
+}
+
+// find returns the number of the first pending line with a text from sample.
+func (l *lineReader) find(text string) int64 {
+	return l.pending[slices.IndexFunc(l.pending, func(p line) bool { return string(p.text) == text })].n
+}
+
+func (l *lineReader) scan() (line, bool) {
+	if l.err != nil || !l.scanner.Scan() {
+		l.err = l.scanner.Err()
+		return line{}, false
+	}
+	l.n++
+	next := line{n: l.n, text: l.scanner.Bytes()}
+	switch size := l.long + len(next.text); {
+	case size > LineMax:
+		if next.why = skipf("line too long", "%d bytes, limit %d", size, LineMax); l.long > 0 {
+			next.text, l.long = l.start, 0
+		}
+	case size == 0:
+		next.why = emptyLine
+	case bytes.IndexByte(next.text, 0) >= 0:
+		next.why = skip("contains a NUL byte; is this a text file?")
+	}
+	return next, true
 }
 
 // A ctxReader ends a read as soon as its context is done, even while the read

@@ -36,11 +36,30 @@ type Set struct {
 	format string
 	made   bool // by a generator
 	skips  Skips
-	keys   []string // distinct, in order of first appearance
-	counts []uint32 // of each distinct key
-	order  []uint32 // for each record, the index of its key
-	times  []int64  // for each record, nanoseconds since 1970; nil without times
+	keys   []string     // distinct, in order of first appearance
+	counts []uint32     // of each distinct key
+	order  list[uint32] // for each record, the index of its key
+	times  list[int64]  // for each record, nanoseconds since 1970; empty without times
 }
+
+// A list is an append-only sequence in chunks. Unlike a slice, it grows without
+// copying, so its peak memory is its size.
+type list[T any] struct {
+	chunks [][]T
+	len    int
+}
+
+const chunkLen = 1 << 14
+
+func (l *list[T]) add(v T) {
+	if l.len%chunkLen == 0 {
+		l.chunks = append(l.chunks, make([]T, chunkLen))
+	}
+	l.chunks[l.len/chunkLen][l.len%chunkLen] = v
+	l.len++
+}
+
+func (l *list[T]) at(i int) T { return l.chunks[i/chunkLen][i%chunkLen] }
 
 // Load reads the whole source into a set. The errors are those of
 // [Source.Each], and one wrapping [ErrTooLarge] if the set would break its
@@ -48,6 +67,15 @@ type Set struct {
 func (s *Source) Load(ctx context.Context, c Config) (*Set, error) {
 	l := &loader{limits: c.Limits.withDefaults(), source: s.Name(), index: make(map[string]uint32), timed: true}
 	l.set.source, l.set.made = s.spec, s.gen != nil
+	if g := s.gen; g != nil {
+		if g.n > int64(l.limits.Keys) {
+			return nil, l.tooLarge(fmt.Errorf("%w: %d keys exceed the limit of %d; use a smaller n", ErrTooLarge, g.n, l.limits.Keys))
+		}
+		if need := g.distinct * float64(g.length+keyOverhead); need > float64(l.limits.Bytes) {
+			return nil, l.tooLarge(fmt.Errorf("%w: about %.0f distinct keys need %.0f MiB, which exceeds the limit of %d MiB; use a smaller n",
+				ErrTooLarge, g.distinct, math.Ceil(need/(1<<20)), l.limits.Bytes>>20))
+		}
+	}
 	skips, err := s.Each(ctx, c, l.add)
 	if err != nil {
 		return nil, err
@@ -57,7 +85,7 @@ func (s *Source) Load(ctx context.Context, c Config) (*Set, error) {
 	}
 	l.set.skips = skips
 	if !l.timed {
-		l.set.times = nil
+		l.set.times = list[int64]{}
 	}
 	return &l.set, nil
 }
@@ -73,7 +101,7 @@ type loader struct {
 
 func (l *loader) add(r Record) error {
 	s := &l.set
-	if uint64(len(s.order)) >= min(uint64(l.limits.Keys), math.MaxUint32) {
+	if uint64(s.order.len) >= min(uint64(l.limits.Keys), math.MaxUint32) {
 		return l.tooLarge(fmt.Errorf("more than %d keys: %w; use a subset", l.limits.Keys, ErrTooLarge))
 	}
 	at, known := l.index[string(r.Key)]
@@ -89,9 +117,9 @@ func (l *loader) add(r Record) error {
 		l.index[key] = at
 	}
 	s.counts[at]++
-	s.order = append(s.order, at)
+	s.order.add(at)
 	if l.timed = l.timed && !r.Time.IsZero(); l.timed {
-		s.times = append(s.times, r.Time.UnixNano())
+		s.times.add(r.Time.UnixNano())
 	}
 	return nil
 }
@@ -112,19 +140,19 @@ func (s *Set) Generated() bool { return s.made }
 func (s *Set) Skips() Skips { return s.skips }
 
 // Len returns the number of keys, repeated ones included.
-func (s *Set) Len() int { return len(s.order) }
+func (s *Set) Len() int { return s.order.len }
 
 // At returns the i-th key in input order.
-func (s *Set) At(i int) string { return s.keys[s.order[i]] }
+func (s *Set) At(i int) string { return s.keys[s.order.at(i)] }
 
 // Index returns which distinct key the i-th key is.
-func (s *Set) Index(i int) int { return int(s.order[i]) }
+func (s *Set) Index(i int) int { return int(s.order.at(i)) }
 
 // All returns the keys in input order.
 func (s *Set) All() iter.Seq[string] {
 	return func(yield func(string) bool) {
-		for _, at := range s.order {
-			if !yield(s.keys[at]) {
+		for i := range s.order.len {
+			if !yield(s.At(i)) {
 				return
 			}
 		}
@@ -141,11 +169,11 @@ func (s *Set) Key(i int) string { return s.keys[i] }
 func (s *Set) Count(i int) int { return int(s.counts[i]) }
 
 // Timed reports whether every key has a time.
-func (s *Set) Timed() bool { return s.times != nil }
+func (s *Set) Timed() bool { return s.times.len > 0 }
 
 // Time returns the time of the i-th key. It must not be called unless the set
 // is timed.
-func (s *Set) Time(i int) time.Time { return time.Unix(0, s.times[i]).UTC() }
+func (s *Set) Time(i int) time.Time { return time.Unix(0, s.times.at(i)).UTC() }
 
 // Top returns the indexes of the n most frequent distinct keys, the most
 // frequent first; equals come in order of first appearance. It costs
@@ -171,6 +199,6 @@ func (s *Set) Effective() float64 {
 	if squares == 0 {
 		return 0
 	}
-	n := float64(len(s.order))
+	n := float64(s.order.len)
 	return n * n / squares
 }

@@ -163,7 +163,7 @@ func TestCancelEndsAHangingRead(t *testing.T) {
 func TestCancelEndsAGenerator(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	for _, spec := range []string{"seq:n=1e12", "accesslog:n=1e8"} {
+	for _, spec := range []string{"seq:n=1e7", "accesslog:n=1e8"} {
 		if _, err := source(t, spec, "", "").Load(ctx, keys.Config{}); !errors.Is(err, context.Canceled) {
 			t.Errorf("%s: got error %v, want context.Canceled", spec, err)
 		}

@@ -19,6 +19,8 @@ type Skips struct {
 	Total int64            // lines skipped
 	First []Skip           // the first few
 	Why   map[string]int64 // how many for each reason
+
+	time Skip // the first line without a valid time
 }
 
 // A Skip is one skipped line.
@@ -54,7 +56,9 @@ func (s *Skips) add(line int64, why *lineError, text []byte) {
 	if s.Why == nil {
 		s.Why = make(map[string]int64)
 	}
-	s.Why[why.reason]++
+	if s.Why[why.reason]++; why.reason == reasonTime && s.time.Line == 0 {
+		s.time = Skip{Line: line, Reason: why.detail}
+	}
 	if len(s.First) < skipsShown {
 		s.First = append(s.First, Skip{Line: line, Reason: why.Error(), Text: string(text[:min(len(text), skipTextMax)])})
 	}
@@ -82,6 +86,10 @@ func (s Skips) Reasons() []Reason {
 // the prefix, and nothing if nothing was skipped.
 func (s Skips) Explain(w io.Writer, prefix, source string) {
 	if s.Total == 0 {
+		return
+	}
+	if reason := s.Reasons()[0]; reason.Lines == s.Total && (reason.Text == reasonKeyless || reason.Text == emptyLine.reason) {
+		fmt.Fprintf(w, "%sskipped %d of %d lines of %s: %s\n", prefix, s.Total, s.Lines, source, reason.Text)
 		return
 	}
 	fmt.Fprintf(w, "%sskipped %d of %d lines of %s\n", prefix, s.Total, s.Lines, source)

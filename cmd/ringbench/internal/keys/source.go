@@ -1,16 +1,12 @@
 package keys
 
 import (
-	"bufio"
 	"bytes"
-	"compress/gzip"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
-	"slices"
 	"strings"
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/data"
@@ -28,11 +24,12 @@ type Source struct {
 	gen    *generator // nil for text
 	open   func() (io.Reader, error)
 	used   Format // what the last Each read the text as
+	notes  []string
 }
 
 // Parse reads a spec:
 //
-//	file:PATH   a text, one record a line; gzip is unpacked; "-" is stdin.
+//	file:PATH   a text file, optionally compressed; "-" is stdin.
 //	            A name with a dot or a slash in it needs no "file:".
 //	words       the word list that ships
 //	access      the access log that ships
@@ -111,6 +108,10 @@ func (s *Source) File() bool { return s.path != "" }
 
 // Format returns what the last [Source.Each] read the text as.
 func (s *Source) Format() string { return s.used.String() }
+
+// Notes returns the messages of the last [Source.Each] for the user, one line
+// each: the detected format, and warnings about ambiguous input.
+func (s *Source) Notes() []string { return s.notes }
 
 // Size returns how many steps reading the source takes, as [Config.Progress]
 // counts them: the bytes of a file, the keys or lines of a generator. It is 0 if
@@ -197,7 +198,7 @@ func (s *Source) Each(ctx context.Context, c Config, yield func(Record) error) (
 		return Skips{}, err
 	}
 	defer closeText()
-	return s.eachLine(ctx, newCtxReader(ctx, text), yield)
+	return s.read(ctx, newCtxReader(ctx, text), yield)
 }
 
 // Text reports whether the source is a text of its own, which [Source.WriteText]
@@ -252,138 +253,4 @@ func (s *Source) openText(c Config) (io.Reader, func(), error) {
 		return nil, nil, err
 	}
 	return f, func() { f.Close() }, nil
-}
-
-// eachLine unpacks the text, finds its format and reads its records.
-func (s *Source) eachLine(ctx context.Context, text io.Reader, yield func(Record) error) (skips Skips, err error) {
-	text, packed, err := unpack(text)
-	if err != nil {
-		return skips, s.fail(ctx, 0, packed, err)
-	}
-	lines := newLineReader(text)
-	s.used = s.format
-	if s.used.kind == kindAuto {
-		s.used = detect(lines.r)
-	}
-	defer func() { skips.Lines = lines.n }()
-	stopped := false
-	good := int64(0)
-	counted := func(r Record) error {
-		good++
-		err := yield(r)
-		stopped = err != nil
-		return err
-	}
-	if s.used.kind == kindCSV {
-		err = s.used.eachCSV(ctx, s.Name(), lines, &skips, counted)
-	} else {
-		err = s.used.eachLine(ctx, lines, &skips, counted)
-	}
-	var input *InputError
-	switch {
-	case stopped || errors.As(err, &input):
-		return skips, err
-	case err != nil:
-		return skips, s.fail(ctx, lines.n+1, packed, err)
-	case good == 0:
-		return skips, s.nothing(&skips, lines.n)
-	}
-	return skips, nil
-}
-
-func (f Format) eachLine(ctx context.Context, lines *lineReader, skips *Skips, yield func(Record) error) error {
-	record := f.records()
-	for {
-		line, why, err := lines.next()
-		if err == io.EOF {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		if lines.n&0xff == 0 && ctx.Err() != nil {
-			return ctx.Err()
-		}
-		var r Record
-		if why == nil {
-			r, why = record(line)
-		}
-		if why != nil {
-			skips.add(lines.n, why, line)
-			continue
-		}
-		r.Line = lines.n
-		if err := yield(r); err != nil {
-			return err
-		}
-	}
-}
-
-// fail names the file and the line of a failed read.
-func (s *Source) fail(ctx context.Context, line int64, packed bool, err error) error {
-	if ctx.Err() != nil {
-		return ctx.Err()
-	}
-	var path *fs.PathError
-	if errors.As(err, &path) {
-		err = path.Err // the message names the file already
-	}
-	if packed {
-		err = fmt.Errorf("the gzip data is corrupt or truncated (%w); the rest of the input could not be read", err)
-	}
-	return &InputError{Source: s.Name(), Line: line, Err: err}
-}
-
-// nothing explains input without a single key.
-func (s *Source) nothing(skips *Skips, lines int64) error {
-	err := fmt.Errorf("%w: the input is empty", ErrNoKeys)
-	if skips.Total > 0 {
-		first := skips.First[0]
-		err = fmt.Errorf("%w: none of the %d lines matches the format %s; first error, line %d: %s; use --format %s",
-			ErrNoKeys, lines, s.used, first.Line, first.Reason, Formats)
-	} else if lines > 0 {
-		err = fmt.Errorf("%w: there is only a header line", ErrNoKeys)
-	}
-	return &InputError{Source: s.Name(), Err: err}
-}
-
-// unpack returns the text of gzip data, which it knows by the first two bytes,
-// and any other text as it is.
-func unpack(r io.Reader) (text io.Reader, packed bool, err error) {
-	b := bufio.NewReaderSize(r, 1<<16)
-	magic, err := b.Peek(2)
-	if err != nil && err != io.EOF {
-		return nil, false, err
-	}
-	if !slices.Equal(magic, []byte{0x1f, 0x8b}) {
-		return b, false, nil
-	}
-	z, err := gzip.NewReader(b)
-	return z, true, err
-}
-
-// detect looks at the first lines: a text is an access log if more than half of
-// them are lines of one.
-func detect(r *bufio.Reader) Format {
-	const looked = 20
-	// Peek fills the buffer as far as the input goes; a short read is no error
-	// here, and a failed one comes back when the line is read.
-	_, _ = r.Peek(1)
-	start, _ := r.Peek(min(r.Buffered(), LineMax))
-	lines, combined := 0, 0
-	for line := range strings.SplitSeq(string(start), "\n") {
-		if line = strings.TrimSpace(line); line == "" {
-			continue
-		}
-		if lines++; lines > looked {
-			break
-		}
-		if _, why := parseCombined(line); why == nil {
-			combined++
-		}
-	}
-	if 2*combined > lines {
-		return Format{kind: kindCombined, key: "path"}
-	}
-	return Format{kind: kindLines}
 }

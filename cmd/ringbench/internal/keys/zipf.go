@@ -33,6 +33,18 @@ func (z *zipf) next(r *rng) int64 {
 	}
 }
 
+// distinct estimates how many ranks occur in n draws. It treats ranks within 10%
+// of each other as equally likely.
+func (z *zipf) distinct(n float64) (sum float64) {
+	for from := 1.0; from <= z.n; {
+		to := min(math.Ceil(from*1.1), z.n+1)
+		share := (z.integral(to-0.5) - z.integral(from-0.5)) / (z.last - z.integral(0.5))
+		sum += expectedDistinct(n*share, to-from)
+		from = to
+	}
+	return sum
+}
+
 func (z *zipf) density(x float64) float64 { return math.Exp(-z.s * math.Log(x)) }
 
 // integral is the integral of the density, (x^(1-s) - 1) / (1-s), in a form

@@ -1,0 +1,140 @@
+package keys
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+)
+
+// A token is a field of a log line.
+type token struct {
+	text string
+	open byte // '"' or '[' if the field was enclosed
+}
+
+// tokensMax bounds the fields that are examined in one log line.
+const tokensMax = 64
+
+// tokenize splits a log line at spaces, tabs and bars that are not enclosed in
+// quotes or brackets. It drops the name of a name=value field.
+func tokenize(line string) (tokens []token) {
+	const separators = " \t|"
+	for len(tokens) < tokensMax {
+		if line = strings.TrimLeft(line, separators); line == "" {
+			break
+		}
+		if i := strings.IndexAny(line, separators+`="[`); i > 0 && line[i] == '=' {
+			line = line[i+1:]
+		}
+		if text, rest, ok := cutQuoted(line); ok {
+			tokens, line = append(tokens, token{text, '"'}), rest
+		} else if text, rest, ok := strings.Cut(line, "]"); ok && line[0] == '[' && !strings.HasPrefix(rest, ":") {
+			tokens, line = append(tokens, token{text[1:], '['}), rest
+		} else {
+			end := strings.IndexAny(line, separators)
+			if end < 0 {
+				end = len(line)
+			}
+			tokens, line = append(tokens, token{text: line[:end]}), line[end:]
+		}
+	}
+	return tokens
+}
+
+// parseCustom reads an access log line with any order of fields, provided that
+// it has a time and a quoted request line. This covers custom Apache and nginx
+// formats, AWS load balancers and S3, Envoy, and HAProxy.
+func parseCustom(line string) (c Combined, ok bool) {
+	tokens := tokenize(line)
+	request := slices.IndexFunc(tokens, func(t token) bool { return t.open == '"' && c.parseRequest(t.text) == nil })
+	if request < 0 {
+		return c, false
+	}
+	var stamp int
+	if c.Time, stamp = findTime(tokens); stamp < 0 {
+		return c, false
+	}
+	var quoted []string // after the request
+	for _, t := range tokens[request+1:] {
+		if t.open == '"' {
+			quoted = append(quoted, t.text)
+		}
+	}
+	c.Host = firstAddress(tokens[:request])
+	agent := 1 // after the referer
+	switch {
+	case stamp >= 3 && stamp < request && tokens[stamp-2].text == "-": // host ident user [time]
+		host := stamp - 3
+		for host > 0 && strings.HasSuffix(tokens[host-1].text, ",") { // an X-Forwarded-For list starts with the client
+			host--
+		}
+		c.Host, _, _ = strings.Cut(tokens[host].text, ",")
+		c.User = tokens[stamp-1].text
+	case request == stamp+1 && tokens[stamp].open == '[' && c.Host == "" && len(quoted) >= 5:
+		// Envoy's last quoted fields are X-Forwarded-For, agent, request ID, authority and upstream.
+		c.Host, _, _ = strings.Cut(quoted[len(quoted)-5], ",")
+		agent = len(quoted) - 4
+	case request+1 < len(tokens) && tokens[request+1].open == '"' && stamp <= 1: // AWS load balancers
+		agent = 0
+	}
+	if agent < len(quoted) {
+		c.Agent = quoted[agent]
+	}
+	return c, true
+}
+
+// findTime returns the time of a log line and the index of its token, or -1. It
+// prefers a bracketed time, because a collector may prefix its own.
+func findTime(tokens []token) (time.Time, int) {
+	for _, bracketed := range []bool{true, false} {
+		for i, t := range tokens {
+			if (t.open == '[') != bracketed {
+				continue
+			}
+			if seconds, _, ok := strings.Cut(t.text, "."); ok && len(seconds) == 10 && digits(seconds) { // nginx's $msec
+				if at, ok := (&timeParser{numeric: true}).number(t.text); ok {
+					return at, i
+				}
+			}
+			if len(t.text) < len(time.DateOnly) || !strings.ContainsAny(t.text, "-/") || t.open != '[' && !digits(t.text[:2]) {
+				continue
+			}
+			// The time of day and the zone may be separate tokens.
+			text := t.text
+			for _, next := range tokens[i+1 : min(i+3, len(tokens))] {
+				clock := text == t.text && !strings.Contains(text, ":") && strings.Count(next.text, ":") >= 2
+				zone := len(next.text) == 5 && strings.ContainsAny(next.text[:1], "+-")
+				if t.open != 0 || !clock && !zone {
+					break
+				}
+				text += " " + next.text
+			}
+			if at, why := new(timeParser).date(text); why == nil && sane(at) {
+				return at, i
+			}
+		}
+	}
+	return time.Time{}, -1
+}
+
+// firstAddress returns the first IP address among the tokens, without its port.
+func firstAddress(tokens []token) string {
+	for _, t := range tokens {
+		if host, ok := address(t.text); ok {
+			return host
+		}
+	}
+	return ""
+}
+
+// address returns the first entry of a comma-separated list, without the port
+// if it is an IP address, and whether it is one.
+func address(list string) (string, bool) {
+	s, _, _ := strings.Cut(list, ",")
+	if a, err := netip.ParseAddrPort(s); err == nil {
+		return a.Addr().String(), true
+	}
+	_, err := netip.ParseAddr(s)
+	return s, err == nil
+}

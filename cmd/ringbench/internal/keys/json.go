@@ -1,0 +1,176 @@
+package keys
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+)
+
+// An object is a JSON object whose values are not decoded yet.
+type object map[string]json.RawMessage
+
+func parseObject(line []byte) (object, *lineError) {
+	if !utf8.Valid(line) {
+		// Decoding would replace the bytes, and keys that differ would be one.
+		return nil, skip("invalid UTF-8 in JSON")
+	}
+	const reason = "not a JSON object"
+	switch line = bytes.TrimSpace(line); {
+	case bytes.HasPrefix(line, []byte("[")), string(line) == "{":
+		return nil, skipf(reason, "want one object per line; convert an array with jq -c '.[]', or indented objects with jq -c .")
+	case !bytes.HasPrefix(line, []byte("{")):
+		return nil, skip(reason)
+	}
+	var o object
+	if err := json.Unmarshal(line, &o); err != nil {
+		if syntax := new(json.SyntaxError); errors.As(err, &syntax) {
+			return nil, skipf(reason, "column %d: %v", utf8.RuneCount(line[:syntax.Offset]), err)
+		}
+		return nil, skipf(reason, "%v", err)
+	}
+	return o, nil
+}
+
+// field returns the text of a string, or the literal of a number or a boolean,
+// at a path such as "user.id". A member's name may itself contain dots.
+func (o object) field(path string) (string, *lineError) {
+	const missing = "no such JSON field"
+	var value json.RawMessage
+	for rest := path; ; {
+		name, tail, nested := strings.Cut(rest, ".")
+		inner, ok := o[name]
+		if flat, found := o[rest]; found && (!ok || !nested || inner[0] != '{') {
+			value = flat
+			break
+		}
+		walked := strings.TrimSuffix(path[:len(path)-len(tail)], ".")
+		if !ok {
+			return "", skipf(missing, ".%s", walked)
+		}
+		if o, rest = nil, tail; json.Unmarshal(inner, &o) != nil {
+			return "", skipf(missing, ".%s is not an object", walked)
+		}
+	}
+	switch value[0] {
+	case '"':
+		var s string
+		_ = json.Unmarshal(value, &s) // validated with the line
+		return s, nil
+	case '{', '[', 'n':
+		return "", skipf("JSON field is not a string, number or boolean", ".%s", path)
+	}
+	return string(value), nil
+}
+
+// time returns the timestamp at a path.
+func (o object) time(path string, p *timeParser) (time.Time, *lineError) {
+	text, why := o.field(path)
+	switch {
+	case why != nil:
+		return time.Time{}, skipf(reasonTime, "%v", why)
+	case text == "":
+		return time.Time{}, skipf(reasonTime, ".%s is empty", path)
+	}
+	return p.parse(strings.TrimSpace(text))
+}
+
+// jsonRecords returns the parser that takes the key, and the time unless at is
+// "", from fields of an object. If convert is not nil, it makes the key of its
+// field's text.
+func jsonRecords(key, at string, times *timeParser, convert func(string) string) parser {
+	return func(dst []Record, line []byte) ([]Record, *lineError) {
+		o, why := parseObject(line)
+		if why != nil {
+			return dst, why
+		}
+		text, why := o.field(key)
+		if why != nil {
+			return dst, why
+		}
+		if convert != nil {
+			text = convert(text)
+		}
+		if text == "" {
+			return dst, skip("empty key")
+		}
+		r := Record{Key: []byte(text)}
+		if at != "" {
+			r.Time, why = o.time(at, times)
+		}
+		return append(dst, r), why
+	}
+}
+
+// The fields of JSON access logs, in order of preference: Caddy, Traefik, Google
+// Cloud, Cloudflare, the usual nginx and Envoy names, and logging libraries.
+var (
+	// These names alone identify an access log.
+	logURIs = []string{"request.uri", "RequestPath", "httpRequest.requestUrl", "ClientRequestURI", "request_uri", "req.url", "request"}
+	// These names do so only together with a method or a status.
+	logPaths    = []string{"uri", "path", "url", "url.original", "url.path", "http.url", "request.path", "request.url", "request_path"}
+	logEvidence = []string{"method", "status", "request_method", "response_code", "status_code", "request.method", "http.method", "http.request.method"}
+
+	logTimes  = []string{"ts", "StartUTC", "StartLocal", "EdgeStartTimestamp", "start_time", "time_iso8601", "time_local", "msec", "@timestamp", "timestamp", "time"}
+	logFields = map[string][]string{
+		"host": {"request.client_ip", "request.remote_ip", "request.remote_addr", "ClientHost", "httpRequest.remoteIp", "ClientIP",
+			"remote_addr", "downstream_remote_address", "x_forwarded_for", "client_ip", "remote_ip", "req.remoteAddress"},
+		"user":  {"user_id", "ClientUsername", "remote_user"},
+		"agent": {"request_User-Agent", "httpRequest.userAgent", "ClientRequestUserAgent", "http_user_agent", "user_agent"},
+	}
+)
+
+// A jsonLog names the fields of a JSON access log.
+type jsonLog struct{ uri, time string }
+
+// findJSONLog returns the fields of the first access log entry among the lines.
+// Servers mix other messages into such a log.
+func findJSONLog(lines []string) (log jsonLog, entry object) {
+	for _, line := range lines {
+		o, why := parseObject([]byte(line))
+		if why != nil {
+			continue
+		}
+		candidates := logURIs
+		if o.first(logEvidence, nil) != "" {
+			candidates = slices.Concat(logURIs, logPaths)
+		}
+		if log.uri = o.first(candidates, func(s string) bool { return logKey("path", s) != "" }); log.uri != "" {
+			log.time = o.first(logTimes, func(s string) bool { _, why := new(timeParser).parse(s); return why == nil })
+			return log, o
+		}
+	}
+	return jsonLog{}, nil
+}
+
+// first returns the first of the paths that has a value, valid if valid is not nil.
+func (o object) first(paths []string, valid func(string) bool) string {
+	for _, path := range paths {
+		if text, why := o.field(path); why == nil && (valid == nil || valid(text)) {
+			return path
+		}
+	}
+	return ""
+}
+
+// logKey converts the text of a JSON log's field to the key for a combined field.
+func logKey(field, text string) string {
+	c := Combined{URI: text}
+	if !strings.HasPrefix(text, "/") {
+		_ = c.parseRequest(text) // a whole request line, or else a URL
+	}
+	switch {
+	case field == "path":
+		return c.Path()
+	case field == "uri":
+		return c.URI
+	case text == "-":
+		return ""
+	case field == "host":
+		text, _ = address(text)
+	}
+	return text
+}

@@ -1,0 +1,161 @@
+package keys
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"strings"
+)
+
+// A parser appends the records of one line to dst, or reports why the line must
+// be skipped.
+type parser func(dst []Record, line []byte) ([]Record, *lineError)
+
+// A reading is the state of one pass over a text.
+type reading struct {
+	name   string // of the source
+	lines  *lineReader
+	times  timeParser
+	skips  Skips
+	notes  []string
+	warned map[string]bool
+}
+
+func (r *reading) notef(format string, args ...any) {
+	r.notes = append(r.notes, fmt.Sprintf(format, args...))
+}
+
+func (r *reading) warn(format string, args ...any) {
+	r.notef("warning: %s: %s", r.name, fmt.Sprintf(format, args...))
+}
+
+// warnOnce warns only of the first fault of a kind.
+func (r *reading) warnOnce(kind, format string, args ...any) {
+	if !r.warned[kind] {
+		r.warned[kind] = true
+		r.warn(format, args...)
+	}
+}
+
+// read decodes the text, detects its format if necessary and reads its records.
+func (s *Source) read(ctx context.Context, text io.Reader, yield func(Record) error) (Skips, error) {
+	text, err := decode(text, s.format.kind == kindLines)
+	if err != nil {
+		return Skips{}, s.fail(ctx, 0, err)
+	}
+	r := &reading{name: s.Name(), lines: newLineReader(text), times: timeParser{order: s.format.order}, warned: map[string]bool{}}
+	if s.used = s.format; s.used.kind == kindAuto && s.File() {
+		s.used = r.detect()
+	} else if s.used.kind == kindAuto {
+		s.used.kind = kindLines
+	}
+	stopped, good := false, false
+	counted := func(record Record) error {
+		err := yield(record)
+		stopped, good = err != nil, true
+		return err
+	}
+	if s.used.kind == kindCSV {
+		err = r.eachCSV(ctx, s.used, counted)
+	} else {
+		err = r.eachLine(ctx, s.used, counted)
+	}
+	if r.times.serial {
+		r.warn("the times are read as seconds; if they are spreadsheet dates, export them in ISO 8601")
+	}
+	r.skips.Lines, s.notes = r.lines.n, r.notes
+	switch {
+	case stopped:
+	case r.lines.err != nil: // it also explains a missing header
+		err = s.fail(ctx, r.lines.n+1, r.lines.err)
+	case err == nil && !good:
+		err = s.nothing(&r.skips)
+	}
+	return r.skips, err
+}
+
+// eachLine calls yield for every record of a format whose records do not span lines.
+func (r *reading) eachLine(ctx context.Context, f Format, yield func(Record) error) error {
+	parse, err := r.parser(f)
+	if err != nil {
+		return err
+	}
+	var records []Record
+	for {
+		line, ok := r.lines.next()
+		if !ok {
+			return r.lines.err
+		}
+		if line.n&0xff == 0 && ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if line.why == nil {
+			records, line.why = parse(records[:0], line.text)
+		}
+		if line.why != nil {
+			r.skips.add(line.n, line.why, line.text)
+			continue
+		}
+		for _, record := range records {
+			record.Line = line.n
+			if err := yield(record); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+func (r *reading) parser(f Format) (parser, error) {
+	switch f.kind {
+	case kindRedis:
+		return redisRecords, nil
+	case kindJSON:
+		return jsonRecords(f.key[1:], strings.TrimPrefix(f.time, "."), &r.times, nil), nil
+	case kindLines:
+		return func(dst []Record, line []byte) ([]Record, *lineError) { return append(dst, Record{Key: line}), nil }, nil
+	}
+	sample := r.lines.sample()
+	log, entry := findJSONLog(sample)
+	if entry == nil || !most(sample, func(s string) bool { return strings.HasPrefix(strings.TrimSpace(s), "{") }) {
+		standard := func(s string) bool { _, why := parseCombined(strings.TrimSpace(s)); return why == nil }
+		custom := func(s string) bool { _, ok := parseCustom(s); return ok && !standard(s) }
+		return combinedRecords(f.key, most(sample, custom)), nil
+	}
+	key := log.uri
+	if paths, ok := logFields[f.key]; ok {
+		if key = entry.first(paths, nil); key == "" {
+			return nil, &InputError{Source: r.name, Err: fmt.Errorf("no known %s field in this JSON access log; use --format json:.FIELD", f.key)}
+		}
+	}
+	return jsonRecords(key, log.time, &r.times, func(s string) string { return logKey(f.key, s) }), nil
+}
+
+// fail names the file and the line of a failed read.
+func (s *Source) fail(ctx context.Context, line int64, err error) error {
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	var path *fs.PathError
+	if errors.As(err, &path) {
+		err = path.Err // the message names the file already
+	}
+	return &InputError{Source: s.Name(), Line: line, Err: err}
+}
+
+// nothing explains input without a single key.
+func (s *Source) nothing(skips *Skips) error {
+	err := fmt.Errorf("%w: the input is empty", ErrNoKeys)
+	switch {
+	case skips.Why[reasonTime] > 0:
+		err = fmt.Errorf("%w: no record has a valid time; line %d: %s; correct or omit --time-field", ErrNoKeys, skips.time.Line, skips.time.Reason)
+	case skips.Total > 0:
+		first := skips.First[0]
+		err = fmt.Errorf("%w: none of the %d lines matches the format %s; first error, line %d: %s; use --format %s",
+			ErrNoKeys, skips.Lines, s.used, first.Line, first.Reason, Formats)
+	case skips.Lines > 0:
+		err = fmt.Errorf("%w: there is only a header line", ErrNoKeys)
+	}
+	return &InputError{Source: s.Name(), Err: err}
+}

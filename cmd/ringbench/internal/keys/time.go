@@ -1,0 +1,133 @@
+package keys
+
+import (
+	"cmp"
+	"math"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/clusterluck/clusterluck/internal/textfile"
+)
+
+const reasonTime = "no time"
+
+// dateLayouts are the unambiguous date forms. Each may be followed by a time
+// of day and a zone.
+var dateLayouts = []string{
+	"2006-1-2", "2/Jan/2006", "2006/1/2", "2.1.2006", "2006.1.2", "2-Jan-2006", "2-Jan-06",
+	"2 Jan 2006", "2 January 2006", "Jan 2, 2006", "January 2, 2006", "Mon, 2 Jan 2006",
+}
+
+var (
+	// clockPattern splits a timestamp into date, hour, minute, second, fraction, AM or PM, and zone.
+	clockPattern = regexp.MustCompile(`(?i)^(.+?)(?:(?:T|:|,? )(\d\d?):(\d\d)(?::(\d\d)([.,]\d+)?)? ?([AP]M)? ?(?:UTC|GMT|Z|([+-]\d\d):?(\d\d)?(?: [A-Z]{3,5})?)?)?$`)
+	slashDate    = regexp.MustCompile(`^\d\d?[/-]\d\d?[/-]\d\d(\d\d)?$`)
+)
+
+// A timeParser reads the timestamps of one column or field. Times without a zone
+// are UTC.
+type timeParser struct {
+	order   string // of a date such as 01/02/2025: "dmy", "mdy" or "" for unknown
+	numeric bool   // a number has been read
+	compact bool   // that first number was a date such as 20250303
+	serial  bool   // that first number may be a spreadsheet's count of days
+}
+
+func (p *timeParser) parse(s string) (time.Time, *lineError) {
+	at, ok := p.number(s)
+	if !ok {
+		var why *lineError
+		if at, why = p.date(s); why != nil {
+			return time.Time{}, why
+		}
+	}
+	if !sane(at) {
+		return time.Time{}, skipf(reasonTime, "%s is outside the years 1900 to 2199", textfile.Excerpt(s))
+	}
+	return at, nil
+}
+
+// number reads a compact date or a Unix time. The first number decides between
+// them, so that a counter that passes 20250303 stays a counter.
+func (p *timeParser) number(s string) (time.Time, bool) {
+	f, err := strconv.ParseFloat(s, 64)
+	if err != nil || !(f >= 0) {
+		return time.Time{}, false
+	}
+	if !p.numeric || p.compact {
+		const layout = "20060102150405"
+		whole, _, _ := strings.Cut(s, ".")
+		n := len(whole)
+		at, err := time.Parse(layout[:min(n, len(layout))], s)
+		ok := (n == 8 || n == 12 || n == 14) && err == nil && at.Year() >= 1970 && at.Year() < 2100
+		if !p.numeric {
+			p.numeric, p.compact, p.serial = true, ok, f >= 36526 && f < 73051 // the years 2000 to 2099
+		}
+		if p.compact {
+			return at, ok
+		}
+	}
+	// The magnitude gives the unit: 1e11 seconds would be the year 5138.
+	unit := int64(time.Second)
+	for limit := 1e11; f >= limit && unit > 1; limit *= 1000 {
+		unit /= 1000
+	}
+	if f*float64(unit) >= 7e18 { // the year 2191
+		return time.Time{}, false
+	}
+	if n, err := strconv.ParseInt(s, 10, 64); err == nil {
+		return time.Unix(0, n*unit).UTC(), true
+	}
+	whole, fraction := math.Modf(f) // a float64 resolves today's times to microseconds
+	return time.Unix(0, int64(whole)*unit+int64(math.Round(fraction*float64(unit)/1000))*1000).UTC(), true
+}
+
+// date reads a timestamp that is not a plain number.
+func (p *timeParser) date(s string) (time.Time, *lineError) {
+	s = strings.Trim(s, "[]")
+	if len(s) > 64 {
+		return time.Time{}, badTime(s)
+	}
+	for _, layout := range []string{time.RFC3339, combinedTime, time.DateTime, "20060102T150405Z0700", "20060102T150405", "20060102 150405", time.ANSIC} {
+		if at, err := time.Parse(layout, s); err == nil {
+			return at, nil
+		}
+	}
+	m := clockPattern.FindStringSubmatch(s)
+	if m == nil {
+		return time.Time{}, badTime(s)
+	}
+	date, layouts := m[1], dateLayouts
+	if slashDate.MatchString(date) {
+		date, layouts = strings.ReplaceAll(date, "-", "/"), []string{"1/2/2006", "1/2/06"}
+		switch p.order {
+		case "":
+			return time.Time{}, skipf(reasonTime, "the order of day and month in %q is ambiguous; use --time-field NAME:dmy or NAME:mdy", s)
+		case "dmy":
+			layouts = []string{"2/1/2006", "2/1/06"}
+		}
+	} else if m[2] != "" {
+		layouts = slices.Concat(layouts, []string{"20060102"})
+	}
+	clock, form := " "+cmp.Or(m[2], "0")+":"+cmp.Or(m[3], "00")+":"+cmp.Or(m[4], "00")+m[5], " 15:04:05"
+	if m[6] != "" {
+		clock, form = clock+strings.ToUpper(m[6]), " 3:04:05PM"
+	}
+	for _, layout := range layouts {
+		if at, err := time.Parse(layout+form+"-0700", date+clock+cmp.Or(m[7], "+00")+cmp.Or(m[8], "00")); err == nil {
+			return at, nil
+		}
+	}
+	return time.Time{}, badTime(s)
+}
+
+func badTime(s string) *lineError {
+	return skipf(reasonTime, "%s is neither an RFC 3339, SQL, nginx or compact time nor a Unix time", textfile.Excerpt(s))
+}
+
+// sane reports whether a time is one that a log may hold; a [Set] stores times
+// as nanoseconds since 1970, which overflow in the year 2262.
+func sane(at time.Time) bool { return at.Year() >= 1900 && at.Year() < 2200 }
