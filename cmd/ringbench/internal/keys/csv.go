@@ -315,8 +315,10 @@ func (c *csvReader) record(line int64, fields []string) (Record, *lineError) {
 		c.warnOnce("wide", "line %d has %d fields, but the header has %d; check for an unquoted delimiter", line, len(fields), len(c.header))
 	}
 	key := fields[c.key]
-	if c.trim {
-		key = strings.TrimSpace(key)
+	if trimmed := strings.TrimSpace(key); c.trim {
+		key = trimmed
+	} else if trimmed != key {
+		c.warnOnce("space", "the key on line %d starts or ends with a space, which counts as part of it", line)
 	}
 	if key == "" {
 		return Record{}, skip("empty key")

@@ -150,6 +150,7 @@ type decompressor struct {
 	source       io.Reader
 	text         io.Reader // nil before the first Read
 	in           int64     // compressed bytes read
+	tail         string    // the last two of them that are not padding
 	bytes, lines int64     // decompressed
 }
 
@@ -161,6 +162,10 @@ func (d *decompressor) Read(p []byte) (n int, err error) {
 	}
 	if err == nil {
 		n, err = d.text.Read(p)
+	}
+	// The xz decoder accepts a stream that is cut between blocks.
+	if err == io.EOF && d.name == "xz" && d.tail != "YZ" {
+		err = io.ErrUnexpectedEOF
 	}
 	d.bytes += int64(n)
 	d.lines += int64(max(bytes.Count(p[:n], []byte("\n")), bytes.Count(p[:n], []byte("\r"))))
@@ -176,8 +181,17 @@ func (d *decompressor) Read(p []byte) (n int, err error) {
 	return n, err
 }
 
+// Write observes the compressed input.
+func (d *decompressor) Write(p []byte) (int, error) {
+	d.in += int64(len(p))
+	data := bytes.TrimRight(p, "\x00")
+	d.tail += string(data[max(len(data)-2, 0):])
+	d.tail = d.tail[max(len(d.tail)-2, 0):]
+	return len(p), nil
+}
+
 func (d *decompressor) open() (io.Reader, error) {
-	r := bufio.NewReader(&stepReader{Reader: d.source, step: func(n int64) { d.in += n }})
+	r := bufio.NewReader(io.TeeReader(d.source, d))
 	switch d.name {
 	case "gzip":
 		return gzip.NewReader(r)

@@ -134,6 +134,7 @@ func TestCSVDialects(t *testing.T) {
 		{"key,note\na,\"open\nb,x\nc,\"y\"", "csv:key", "a|b|c", 0, ""},
 		{"key,note\na,\"open\nb,x\nc,5\"\nd,x", "csv:key", "a|d", 0, "lines 2 to 4"},
 		{"note,key\nx,y,a", "csv:key", "y", 0, "unquoted delimiter"},
+		{"key,n\n a,1", "csv:key", " a", 0, "with a space"},
 		{"key,key\na,b", "csv:key", "a", 0, "several columns"},
 		{"Report\na;1\nb;2\nc;3", "csv:1", "a|b|c", 1, "each semicolon"},
 		{"key,size\na,1", "csv:1", "key|a", 0, "looks like a header"},
