@@ -158,6 +158,9 @@ func parseLog(line string, custom bool) (Combined, *lineError) {
 		if c, ok := parseCustom(line); ok {
 			return c, nil
 		}
+		if _, stamp := findTime(tokenize(line)); stamp >= 0 && c.Time.IsZero() {
+			why = skip("no valid quoted request") // the time is only in another position
+		}
 	}
 	return c, why
 }

@@ -122,6 +122,7 @@ func TestLinesWithoutAKeyAreExplained(t *testing.T) {
 		{"time out of range", logLine + `h - - [03/Mar/9999:12:00:01 +0000] "GET / HTTP/1.1" 200 1`, "combined", 2, "bad time"},
 		{"no request", logLine + `h - - [03/Mar/2025:12:00:01 +0000] GET`, "combined", 2, "missing quoted request"},
 		{"request cut off", logLine + `h - - [03/Mar/2025:12:00:01 +0000] "GET /a`, "combined", 2, "missing quoted request"},
+		{"custom line without a request", logLine + `v:443 h - - [03/Mar/2025:12:00:01 +0000] "-" 408 0`, "combined", 2, "no valid quoted request"},
 		{"tls on a plain port", logLine + `h - - [03/Mar/2025:12:00:01 +0000] "\x16\x03" 400 0 "-" "-"`, "combined", 2, "request without a method"},
 		{"no protocol", logLine + `h - - [03/Mar/2025:12:00:01 +0000] "GET /a" 400 0 "-" "-"`, "combined", 2, "request without a protocol"},
 		{"no status", logLine + `h - - [03/Mar/2025:12:00:01 +0000] "GET /a HTTP/1.1" 20 0 "-" "-"`, "combined", 2, "no status"},
