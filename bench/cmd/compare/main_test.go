@@ -108,7 +108,7 @@ func TestListNamesEveryGoal(t *testing.T) {
 		"ring: allocations of a lookup: ours <= 0",
 		"clock: compare, equal, 1000 entries: rival/ours >= 15x\n",
 		"clock: clone, 1000 entries: rival/ours >= 1000x\n",
-		"clock: bytes of an entry, 1000 entries: ours <= 27 B\n",
+		"clock: encoded size per entry, 1000 entries: ours <= 27 B\n",
 		"transport: local: call: ours/channel <= 1.3x; cast: rival/ours >= 3x",
 		"transport: call, 1 outstanding: p50: rival/ours >= 1x; p50: ours/floor <= 1.3x\n",
 		"transport: calls, 64 outstanding: ours/rival >= 3x\n",

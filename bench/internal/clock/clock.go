@@ -1,13 +1,13 @@
-// Package clock compares package vectorclock with other ways to hold a clock.
+// Package clock compares package vectorclock with other clock representations.
 //
 // No third-party library is measured. The baselines are our own implementations of
-// the two usual designs: a map and a sorted slice. Both store only counts, whereas
-// package vectorclock also stores two timestamps per entry. A test checks both against
-// the laws of package vectorclocktest.
+// the usual designs: a map, a slice sorted by name, and a slice sorted by integer ID.
+// They store only counts, whereas package vectorclock also stores two timestamps per
+// entry. Tests check each against the laws of package vectorclocktest.
 //
-// Every operation is called through the dictionary of a generic loop, which costs
-// a few nanoseconds, alike for all. It makes the ratio of what takes us as
-// little, such as a clone, look smaller than it is.
+// Every operation is called through the dictionary of a generic loop, which adds a
+// few nanoseconds for all contenders. That moves the ratios of the cheapest
+// operations toward 1.
 package clock
 
 import (
@@ -17,22 +17,30 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zeebo/xxh3"
+
 	"github.com/clusterluck/clusterluck/vectorclock"
 	"github.com/clusterluck/clusterluck/vectorclock/vectorclocktest"
 )
 
 const seed = 1
 
-// An entry is what a clock is loaded with.
+// An actor has a name and, for the integer baseline, an ID.
+type actor struct {
+	name string
+	id   uint64
+}
+
+// An entry is the input from which a clock is loaded.
 type entry struct {
-	actor             string
+	actor
 	count             uint64
 	inserted, updated int64
 }
 
-// entries returns n entries of actors that are UUIDs, ascending, with counts up
-// to ten thousand, that were inserted within a day and updated within its last
-// hour.
+// entries returns n entries in ascending order of both name and ID. Names are
+// UUIDs and counts are at most 10,000. The entries were inserted within a day and
+// updated within its last hour.
 func entries(n int, rng *rand.Rand) []entry {
 	const hour, day = 3600e6, 24 * 3600e6
 	now := time.Date(2026, 1, 2, 0, 0, 0, 0, time.UTC).UnixMicro()
@@ -41,67 +49,68 @@ func entries(n int, rng *rand.Rand) []entry {
 		a, b := rng.Uint64(), rng.Uint64()
 		updated := now - rng.Int64N(hour)
 		out[i] = entry{
-			actor: fmt.Sprintf("%08x-%04x-4%03x-8%03x-%012x", uint32(a), uint16(a>>32), uint16(a>>52), uint16(b>>52), b&(1<<48-1)),
+			actor: actor{fmt.Sprintf("%08x-%04x-4%03x-8%03x-%012x", a>>32, uint16(a>>16), uint16(a)>>4, b>>52, b&(1<<48-1)), a},
 			count: 1 + rng.Uint64N(1e4), inserted: updated - rng.Int64N(day), updated: updated,
 		}
 	}
-	slices.SortFunc(out, func(x, y entry) int {
-		if x.actor < y.actor {
-			return -1
-		}
-		return 1
-	})
+	slices.SortFunc(out, func(x, y entry) int { return strings.Compare(x.name, y.name) })
 	return out
 }
 
-// apart returns entries whose names are the same and lie elsewhere, as those of
-// a clock that came over a wire.
+// apart returns a copy of es that shares no memory with it, like a clock received
+// from the network.
 func apart(es []entry) []entry {
 	out := slices.Clone(es)
 	for i := range out {
-		out[i].actor = strings.Clone(out[i].actor)
+		out[i].name = strings.Clone(out[i].name)
 	}
 	return out
 }
 
-// calls is a type of clock behind the calls that are timed. Increment and Merge
-// change the clock, or return another.
+// calls adapts a clock type to the timed operations. The increment and merge methods
+// may modify their first argument.
 type calls[C any] interface {
 	load(es []entry) C
 	clone(c C) C
-	increment(c C, actor string, now int64) C
+	increment(c C, a actor, now int64) C
 	merge(a, b C) (C, bool)
 	compare(a, b C) vectorclock.Ordering
-	count(c C, actor string) uint64
+	count(c C, a actor) uint64
 	appendTo(dst []byte, c C) []byte
+	// decode may keep state between calls; unmarshal has no decoder of its own.
 	decode(data []byte) (C, error)
+	unmarshal(data []byte) (C, error)
 }
 
-// A contender is a type of clock.
+// A contender is a clock type.
 type contender struct {
 	name, kind, note string
-	// loop returns what does a work once for each key that it is given.
+	// loop returns a function that performs a workload once per key.
 	loop func(work string, n int) func(keys []string) int
-	// laws puts the type to the laws of clocks.
+	// laws checks the type against the laws of vector clocks.
 	laws func(t vectorclocktest.Failer, programs int)
 }
 
+// The kinds of contender. Goals are relative to the fastest baseline.
 const (
-	ours  = "ours"
-	rival = "rival"
+	ours     = "ours"
+	baseline = "baseline"
+	other    = "other"
 )
 
 func contenders() []contender {
 	return []contender{
 		contend("vectorclock", ours, "", &oursCalls{}, false),
-		contend("map", rival, "map[string]uint64; JSON", mapCalls{}, true),
-		contend("sorted slice", rival, "of name and count; lengths and counts as varints", sliceCalls{}, true),
+		contend("map", baseline, "map[string]uint64; JSON", mapCalls{}, true),
+		contend("sorted slice", baseline, "names and counts; varints", sliceCalls{}, true),
+		contend("integer IDs", other, "sorted slice of 64-bit IDs and counts; no names", integerCalls{}, true),
 	}
 }
 
-// contend makes a contender of a type. loose says that its decoder is not meant
-// to refuse what its encoder cannot have written.
+// contend returns the contender for a clock type. If loose is set, its decoder may
+// accept input that its encoder cannot produce.
 func contend[C any, P calls[C]](name, kind, note string, p P, loose bool) contender {
+	named := func(name string) actor { return actor{name, xxh3.HashString(name)} }
 	return contender{
 		name: name, kind: kind, note: note,
 		loop: func(work string, n int) func([]string) int { return loop[C](p, work, n) },
@@ -109,124 +118,14 @@ func contend[C any, P calls[C]](name, kind, note string, p P, loose bool) conten
 			vectorclocktest.Check(t, vectorclocktest.Implementation[C]{
 				New:       func() C { return p.load(nil) },
 				Clone:     p.clone,
-				Increment: p.increment,
+				Increment: func(c C, name string, now int64) C { return p.increment(c, named(name), now) },
 				Merge:     func(a, b C) (C, bool) { return p.merge(p.clone(a), b) },
 				Compare:   p.compare,
-				Count:     p.count,
+				Count:     func(c C, name string) uint64 { return p.count(c, named(name)) },
 				Encode:    func(c C) ([]byte, error) { return p.appendTo(nil, c), nil },
 				Decode:    p.decode,
 				Loose:     loose,
 			}, seed, programs)
 		},
-	}
-}
-
-// The works, as rows of the table name them.
-const (
-	compareEqual      = "compare, equal"
-	compareAhead      = "compare, one ahead"
-	compareConcurrent = "compare, concurrent"
-	incrementOwn      = "increment own actor"
-	mergeNothing      = "merge, nothing new"
-	mergeOthers       = "clone and merge other actors"
-	cloneOnly         = "clone"
-	cloneWrite        = "clone and one write"
-	encode            = "encode"
-	decode            = "decode"
-)
-
-// loop returns what does a work, on clocks of n entries, once for each key.
-func loop[C any, P calls[C]](p P, work string, n int) func(keys []string) int {
-	rng := rand.New(rand.NewPCG(seed, uint64(n)))
-	es := entries(n, rng)
-	a, b := p.load(es), p.load(apart(es))
-	own := es[n/2].actor
-	switch work {
-	case compareAhead:
-		a = p.increment(a, own, es[n/2].updated)
-	case compareConcurrent:
-		a = p.increment(a, es[n/3].actor, es[n/3].updated)
-		b = p.increment(b, es[2*n/3].actor, es[2*n/3].updated)
-	case mergeOthers:
-		b = p.load(entries(n, rng))
-	}
-	switch work {
-	case compareEqual, compareAhead, compareConcurrent:
-		return func(keys []string) (sum int) {
-			for range keys {
-				sum += int(p.compare(a, b))
-			}
-			return sum
-		}
-	case incrementOwn:
-		return func(keys []string) int {
-			for i := range keys {
-				a = p.increment(a, own, int64(i))
-			}
-			return int(p.count(a, own))
-		}
-	case mergeNothing:
-		return func(keys []string) (sum int) {
-			for range keys {
-				var changed bool
-				if a, changed = p.merge(a, b); changed {
-					sum++
-				}
-			}
-			return sum
-		}
-	case mergeOthers, cloneOnly, cloneWrite:
-		return cloneLoop[C](p, work, a, b, own)
-	case encode:
-		var dst []byte
-		return func(keys []string) (sum int) {
-			for range keys {
-				dst = p.appendTo(dst[:0], a)
-				sum += len(dst)
-			}
-			return sum
-		}
-	}
-	data := p.appendTo(nil, a)
-	return func(keys []string) (sum int) {
-		for range keys {
-			c, err := p.decode(data)
-			if err != nil {
-				panic(err) // what was encoded is decoded: a test sees to it
-			}
-			a = c
-			sum++
-		}
-		return sum
-	}
-}
-
-// cloneLoop is loop of works that begin with a clone.
-func cloneLoop[C any, P calls[C]](p P, work string, a, b C, own string) func(keys []string) int {
-	kept := p.clone(a)
-	switch work {
-	case mergeOthers:
-		return func(keys []string) (sum int) {
-			for range keys {
-				var changed bool
-				if kept, changed = p.merge(p.clone(a), b); changed {
-					sum++
-				}
-			}
-			return sum
-		}
-	case cloneWrite:
-		return func(keys []string) int {
-			for i := range keys {
-				kept = p.increment(p.clone(a), own, int64(i))
-			}
-			return int(p.count(kept, own))
-		}
-	}
-	return func(keys []string) int {
-		for range keys {
-			kept = p.clone(a)
-		}
-		return int(p.count(kept, own))
 	}
 }

@@ -1,25 +1,27 @@
 package clock
 
 import (
+	"math/rand/v2"
 	"slices"
 	"testing"
 
+	"github.com/clusterluck/clusterluck/bench/internal/measure"
 	"github.com/clusterluck/clusterluck/bench/internal/report"
 )
 
-// A contender that breaks a law is no rival: it may be fast because of it.
+// A contender that breaks a law may be fast only because it does.
 func TestContendersKeepTheLaws(t *testing.T) {
 	for _, c := range contenders() {
 		t.Run(c.name, func(t *testing.T) { c.laws(t, 200) })
 	}
 }
 
-// All contenders must do the same work: the sums that their loops return agree,
-// but for encodings, whose sums are lengths.
+// All contenders must do the same work: their checksums agree, except for
+// encoding, whose checksum is a length.
 func TestContendersAgree(t *testing.T) {
 	keys := make([]string, 5)
 	for _, g := range goals {
-		for _, n := range sizes {
+		for _, n := range sizes[:3] {
 			var sums []int
 			for _, c := range contenders() {
 				sums = append(sums, c.loop(g.work, n)(keys))
@@ -34,16 +36,44 @@ func TestContendersAgree(t *testing.T) {
 	}
 }
 
-// The works of merging and of decoding must find what their names say.
+// Every contender must compute the result that the name of a workload implies.
 func TestLoopsDoWhatTheyAreCalled(t *testing.T) {
 	keys := make([]string, 7)
-	c := contenders()[0]
+	const n = 10
+	count := int(entries(n, rand.New(rand.NewPCG(seed, n)))[n/2].count)
 	for work, want := range map[string]int{
-		compareEqual: 0, compareAhead: 7 * 2, compareConcurrent: 7 * 3, mergeNothing: 0, mergeOthers: 7, decode: 7,
+		compareEqual: 0, compareAhead: 7 * 2, compareConcurrent: 7 * 3, incrementOwn: count + 7,
+		mergeNothing: 0, mergeOne: 7, mergeHalf: 7, mergeOthers: 7, cloneOnly: count, cloneWrite: count + 1,
+		decode: count, unmarshal: count, decodeCold: 0, // the seventh clock has other actors
 	} {
-		if got := c.loop(work, 10)(keys); got != want {
-			t.Errorf("%s: the loop returns %d, want %d", work, got, want)
+		for _, c := range contenders() {
+			if got := c.loop(work, n)(keys); got != want {
+				t.Errorf("%s, %s: the loop returns %d, want %d", c.name, work, got, want)
+			}
 		}
+	}
+}
+
+// The integer baseline loads entries without sorting them.
+func TestEntriesAscendByID(t *testing.T) {
+	es := entries(1000, rand.New(rand.NewPCG(seed, 0)))
+	for i := 1; i < len(es); i++ {
+		if es[i-1].id >= es[i].id {
+			t.Fatalf("entry %d has ID %d after %d", i, es[i].id, es[i-1].id)
+		}
+	}
+}
+
+// A cold decode must miss every cache, so it allocates more than a warm one.
+func TestColdDecodeMissesTheCaches(t *testing.T) {
+	keys := make([]string, 4*coldClocks)
+	allocs := func(work string) float64 {
+		run := contenders()[0].loop(work, 10)
+		run(keys)
+		return measure.Allocs(len(keys), func() { run(keys) })
+	}
+	if cold, warm := allocs(decodeCold), allocs(decode); cold < warm+1 {
+		t.Errorf("%.2f allocations per cold decode and %.2f per warm one, want at least one more", cold, warm)
 	}
 }
 

@@ -4,13 +4,13 @@ import (
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
-// oursCalls is package vectorclock, with a decoder that has seen the actors
-// before, as a process has that hears from its peers.
+// oursCalls adapts package vectorclock. Its decoder lives as long as the adapter, as
+// in a long-running process.
 type oursCalls struct{ decoder vectorclock.Decoder }
 
 func (*oursCalls) load(es []entry) (c vectorclock.Clock) {
 	for _, e := range es {
-		if _, err := c.Set(e.actor, e.count, e.updated, e.inserted); err != nil {
+		if _, err := c.Set(e.name, e.count, e.updated, e.inserted); err != nil {
 			panic(err) // entries are valid
 		}
 	}
@@ -19,8 +19,8 @@ func (*oursCalls) load(es []entry) (c vectorclock.Clock) {
 
 func (*oursCalls) clone(c vectorclock.Clock) vectorclock.Clock { return c.Clone() }
 
-func (*oursCalls) increment(c vectorclock.Clock, actor string, now int64) vectorclock.Clock {
-	if _, err := c.Increment(actor, now); err != nil {
+func (*oursCalls) increment(c vectorclock.Clock, a actor, now int64) vectorclock.Clock {
+	if _, err := c.Increment(a.name, now); err != nil {
 		panic(err)
 	}
 	return c
@@ -33,7 +33,7 @@ func (*oursCalls) merge(a, b vectorclock.Clock) (vectorclock.Clock, bool) {
 
 func (*oursCalls) compare(a, b vectorclock.Clock) vectorclock.Ordering { return a.Compare(&b) }
 
-func (*oursCalls) count(c vectorclock.Clock, actor string) uint64 { return c.Count(actor) }
+func (*oursCalls) count(c vectorclock.Clock, a actor) uint64 { return c.Count(a.name) }
 
 func (*oursCalls) appendTo(dst []byte, c vectorclock.Clock) []byte {
 	dst, err := c.AppendBinary(dst)
@@ -44,3 +44,8 @@ func (*oursCalls) appendTo(dst []byte, c vectorclock.Clock) []byte {
 }
 
 func (o *oursCalls) decode(data []byte) (vectorclock.Clock, error) { return o.decoder.Decode(data) }
+
+func (*oursCalls) unmarshal(data []byte) (c vectorclock.Clock, err error) {
+	err = c.UnmarshalBinary(data)
+	return c, err
+}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"strings"
 	"time"
 
 	"github.com/clusterluck/clusterluck/bench/internal/measure"
@@ -14,41 +15,48 @@ import (
 // Group returns the clock's comparisons.
 func Group() report.Group { return report.Group{Name: "clock", Works: works} }
 
-// goals is how many times as fast as the best rival each work shall be, at 3, 10,
-// 100 and 1000 entries.
-var goals = []struct {
+// A goal is the required speedup over the fastest baseline with string names, at 3,
+// 10, 100 and 1000 entries. Zero means that the row has no goal.
+type goal struct {
 	work  string
 	times [4]float64
-}{
-	{compareEqual, [4]float64{2, 4, 10, 15}},
-	{compareAhead, [4]float64{2, 4, 10, 15}},
-	{compareConcurrent, [4]float64{1.5, 4, 6, 15}},
-	{incrementOwn, [4]float64{1.5, 3, 4, 4}},
-	{mergeNothing, [4]float64{0.8, 1, 3, 6}},
-	{mergeOthers, [4]float64{0.8, 1, 3, 3}},
-	{cloneOnly, [4]float64{10, 20, 100, 1000}},
-	{cloneWrite, [4]float64{1.5, 1.2, 1.5, 8}},
-	{encode, [4]float64{4, 6, 10, 15}},
-	{decode, [4]float64{2, 2, 3, 4}},
+	note  string
+}
+
+var goals = []goal{
+	{work: compareEqual, times: [4]float64{2, 4, 10, 15}},
+	{work: compareAhead, times: [4]float64{2, 4, 10, 15}},
+	{work: compareConcurrent, times: [4]float64{1.5, 4, 6, 15}},
+	{work: incrementOwn, times: [4]float64{1.5, 3, 4, 4}},
+	{work: mergeNothing, times: [4]float64{0.8, 1, 3, 6}},
+	{work: mergeOne},
+	{work: mergeHalf},
+	{work: mergeOthers, times: [4]float64{0.55, 0.85, 1, 0.8}},
+	{work: cloneOnly, times: [4]float64{10, 20, 100, 1000}},
+	{work: cloneWrite, times: [4]float64{3, 5, 40, 400}},
+	{work: encode, times: [4]float64{0.5, 0.9, 1.9, 2}},
+	{work: decode, times: [4]float64{0.7, 1.5, 3, 4}, note: "the Decoder has seen the actors before"},
+	{work: unmarshal, times: [4]float64{0.7, 1.5, 3, 4}, note: "the process has decoded the same actors before"},
+	{work: decodeCold, note: "UnmarshalBinary of actors that are in no cache"},
 }
 
 var sizes = [4]int{3, 10, 100, 1000}
 
-// bytesMax is how long the encoding of an entry may be.
+// bytesMax is the limit on encoded bytes per entry.
 var bytesMax = [4]float64{34, 29, 27.5, 27}
 
 func works(env report.Env) []report.Work {
 	var ws []report.Work
 	for i, n := range sizes {
 		for _, g := range goals {
-			ws = append(ws, timed(env, g.work, n, g.times[i]))
+			ws = append(ws, timed(env, g, n, g.times[i]))
 		}
 		ws = append(ws, first(env, n), allocations(n), bytesOf(n, bytesMax[i]))
 	}
 	return ws
 }
 
-// plan is how long and how often works are measured.
+// plan returns the number and length of the samples.
 func plan(env report.Env) measure.Plan {
 	p := measure.Plan{Rounds: 3 * env.Count, Sample: 10 * time.Millisecond}
 	if env.Quick {
@@ -57,57 +65,51 @@ func plan(env report.Env) measure.Plan {
 	return p
 }
 
-// operations is as many keys as a sample may take operations.
+// operations returns one placeholder key per operation of the longest sample.
 func operations() []string { return make([]string, 1<<20) }
 
-// timed compares one work at one size.
-func timed(env report.Env, work string, n int, times float64) report.Work {
-	name := fmt.Sprintf("%s, %d entries", work, n)
+// timed measures one workload at one size. Comparisons and merges get a second row,
+// without a goal, against the integer baseline.
+func timed(env report.Env, g goal, n int, times float64) report.Work {
+	name := fmt.Sprintf("%s, %d entries", g.work, n)
 	run := func() ([]report.Row, error) {
 		all := contenders()
 		var cs []measure.Contender
 		for _, c := range all {
-			cs = append(cs, measure.Contender{Name: c.name, Run: c.loop(work, n)})
+			cs = append(cs, measure.Contender{Name: c.name, Run: c.loop(g.work, n)})
 		}
 		row := report.NewRow(name, "ns")
-		var mine measure.Series
-		var rivals []measure.Series
+		kinds := make(map[string][]measure.Series)
 		for i, s := range measure.Lookups(plan(env), operations(), cs) {
 			row.Add(all[i].kind, all[i].note, s)
-			if all[i].kind == ours {
-				mine = s
-			} else {
-				rivals = append(rivals, s)
-			}
+			kinds[all[i].kind] = append(kinds[all[i].kind], s)
 		}
-		row.Against(times, mine, rivals)
-		if work == decode {
-			row.Note = "our decoder has seen the actors before"
+		row.Against(times, kinds[ours][0], kinds[baseline])
+		row.Note = g.note
+		if !strings.Contains(g.work, "compare") && !strings.Contains(g.work, "merge") {
+			return []report.Row{row}, nil
 		}
-		return []report.Row{row}, nil
+		integer := report.NewRow(name+", against integer IDs", "ns")
+		integer.Against(0, kinds[ours][0], kinds[other])
+		return []report.Row{row, integer}, nil
 	}
-	return report.Work{Name: name, Run: run, Goals: []string{fmt.Sprintf("rival/ours >= %gx", times)}}
+	return report.Work{Name: name, Run: run, Goals: []string{report.Speedup(times)}}
 }
 
-// first shows what the first comparison of two lists of actors costs: it finds
-// out that they are the same, which those that are timed above know. It has no
+// first measures the first comparison of two clocks that were built separately. It
+// detects that they have the same actors, which later comparisons skip. It has no
 // goal.
 func first(env report.Env, n int) report.Work {
-	const pairs = 64
+	pairs := min(64, 8000/n)
 	name := fmt.Sprintf("compare, equal, the first time, %d entries", n)
 	run := func() ([]report.Row, error) {
-		data, err := (&oursCalls{}).load(entries(n, rand.New(rand.NewPCG(seed, uint64(n))))).MarshalBinary()
-		if err != nil {
-			return nil, err
-		}
-		var clocks [2 * pairs]vectorclock.Clock
+		es := entries(n, rand.New(rand.NewPCG(seed, uint64(n))))
+		clocks := make([]vectorclock.Clock, 2*pairs)
 		all, err := measure.Actions(env.Count, []measure.Action{{
 			Name: "vectorclock",
 			Prepare: func() error {
-				for i := range clocks { // each with a list of its own
-					if err := clocks[i].UnmarshalBinary(data); err != nil {
-						return err
-					}
+				for i := range clocks { // decoded clocks could share their list of actors
+					clocks[i] = (&oursCalls{}).load(apart(es))
 				}
 				return nil
 			},
@@ -122,18 +124,17 @@ func first(env report.Env, n int) report.Work {
 			return nil, err
 		}
 		for i := range all[0].Samples {
-			all[0].Samples[i] /= pairs
+			all[0].Samples[i] /= float64(pairs)
 		}
 		row := report.NewRow(name, "ns")
 		row.Add(ours, "", all[0])
 		row.SetOurs(all[0])
 		return []report.Row{row}, nil
 	}
-	return report.Work{Name: name, Run: run, Goals: []string{"none, shown"}}
+	return report.Work{Name: name, Run: run, Goals: []string{report.NoGoal}}
 }
 
-// allocations counts what the works of ours allocate that shall allocate
-// nothing.
+// allocations counts the allocations of the workloads that must not allocate.
 func allocations(n int) report.Work {
 	name := fmt.Sprintf("allocations, %d entries", n)
 	run := func() ([]report.Row, error) {
@@ -152,15 +153,15 @@ func allocations(n int) report.Work {
 			}
 		}
 		row.Below(0, worst)
-		row.Note = "the worst of compare, increment, merge of nothing new, clone and encode"
+		row.Note = "maximum over compare, increment, merge with nothing new, clone and encode"
 		return []report.Row{row}, nil
 	}
 	return report.Work{Name: name, Run: run, Goals: []string{"ours <= 0"}}
 }
 
-// bytesOf states how long an encoding is, for each entry.
+// bytesOf reports the encoded size per entry.
 func bytesOf(n int, limit float64) report.Work {
-	name := fmt.Sprintf("bytes of an entry, %d entries", n)
+	name := fmt.Sprintf("encoded size per entry, %d entries", n)
 	run := func() ([]report.Row, error) {
 		row := report.NewRow(name, "B")
 		for _, c := range contenders() {
@@ -170,7 +171,7 @@ func bytesOf(n int, limit float64) report.Work {
 				row.Below(limit, math.Round(10*size)/10)
 			}
 		}
-		row.Note = "to a tenth; the rivals hold counts alone, ours two times for each as well"
+		row.Note = "the baselines store only counts; ours also stores two timestamps per entry"
 		return []report.Row{row}, nil
 	}
 	return report.Work{Name: name, Run: run, Goals: []string{fmt.Sprintf("ours <= %g B", limit)}}

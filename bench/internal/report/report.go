@@ -161,11 +161,25 @@ func (r *Row) AddExact(name, kind, note string, v float64) {
 	r.Peers = append(r.Peers, Value{name, kind, Num(v), None(), None(), note})
 }
 
-// Against compares ours with the best of the rivals, which must be at least
-// times as slow. Without a rival the row is not measured.
+// NoGoal is the goal that -list shows for a workload that has none.
+const NoGoal = "none"
+
+// Speedup formats the goal that [Row.Against] checks.
+func Speedup(times float64) string {
+	if times == 0 {
+		return NoGoal
+	}
+	return fmt.Sprintf("rival/ours >= %gx", times)
+}
+
+// Against compares ours with the fastest alternative, which must take at least times
+// as long. If times is 0, the row has no goal. Without an alternative the row is
+// skipped.
 func (r *Row) Against(times float64, ours measure.Series, rivals []measure.Series) {
 	r.SetOurs(ours)
-	r.Goal = fmt.Sprintf("rival/ours >= %gx", times)
+	if times > 0 {
+		r.Goal = Speedup(times)
+	}
 	best, ok := measure.Best(rivals)
 	if !ok || len(ours.Samples) == 0 {
 		r.Status = Skipped
@@ -173,7 +187,9 @@ func (r *Row) Against(times float64, ours measure.Series, rivals []measure.Serie
 	}
 	r.Rival, r.RivalValue = best.Name, Num(best.Median()/unit(r.Unit))
 	r.SetRatio("rival/ours", best.Ratio(ours))
-	r.Judge(float64(r.Ratio) >= times)
+	if times > 0 {
+		r.Judge(float64(r.Ratio) >= times)
+	}
 }
 
 // AtMost compares ours with a base that it may exceed times at most. Without

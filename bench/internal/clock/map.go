@@ -1,0 +1,79 @@
+package clock
+
+import (
+	"encoding/json"
+	"maps"
+
+	"github.com/clusterluck/clusterluck/vectorclock"
+)
+
+// mapCalls is the map baseline, the design of most vector clock libraries.
+type mapCalls struct{}
+
+type mapClock map[string]uint64
+
+func (mapCalls) load(es []entry) mapClock {
+	c := make(mapClock, len(es))
+	for _, e := range es {
+		c[e.name] = e.count
+	}
+	return c
+}
+
+func (mapCalls) clone(c mapClock) mapClock { return maps.Clone(c) }
+
+func (mapCalls) increment(c mapClock, a actor, _ int64) mapClock {
+	c[a.name]++
+	return c
+}
+
+func (mapCalls) merge(a, b mapClock) (_ mapClock, changed bool) {
+	for name, n := range b {
+		if a[name] < n {
+			a[name], changed = n, true
+		}
+	}
+	return a, changed
+}
+
+func (mapCalls) compare(a, b mapClock) vectorclock.Ordering {
+	ahead, behind := false, false
+	for name, n := range a {
+		switch m := b[name]; {
+		case n > m:
+			ahead = true
+		case n < m:
+			behind = true
+		}
+		if ahead && behind {
+			return vectorclock.Concurrent
+		}
+	}
+	if len(b) == len(a) && !ahead && !behind {
+		return vectorclock.Equal // no count is zero, so b has exactly the actors of a
+	}
+	for name, m := range b {
+		if a[name] < m {
+			behind = true
+			break
+		}
+	}
+	return vectorclock.OrderingOf(ahead, behind)
+}
+
+func (mapCalls) count(c mapClock, a actor) uint64 { return c[a.name] }
+
+func (mapCalls) appendTo(dst []byte, c mapClock) []byte {
+	data, err := json.Marshal(c)
+	if err != nil {
+		panic(err) // a map of numbers
+	}
+	return append(dst, data...)
+}
+
+func (mapCalls) decode(data []byte) (c mapClock, err error) {
+	err = json.Unmarshal(data, &c)
+	return c, err
+}
+
+func (m mapCalls) unmarshal(data []byte) (mapClock, error) { return m.decode(data) }
