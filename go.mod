@@ -3,6 +3,7 @@ module github.com/clusterluck/clusterluck
 go 1.24
 
 require (
+	github.com/cespare/xxhash/v2 v2.3.0
 	github.com/dgryski/go-jump v0.0.0-20211018200510-ba001c3ffce0
 	github.com/zeebo/xxh3 v1.2.1
 )

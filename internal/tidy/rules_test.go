@@ -28,8 +28,8 @@ var modules = []module{
 	{
 		dir: ".", goLine: "1.24", work: true, released: true,
 		siblings: []string{},
-		direct:   []string{"github.com/zeebo/xxh3", "github.com/dgryski/go-jump"},
-		linked:   ringLinked,
+		direct:   []string{"github.com/zeebo/xxh3", "github.com/dgryski/go-jump", "github.com/cespare/xxhash/v2"},
+		linked:   append([]string{"github.com/cespare/xxhash/v2"}, ringLinked...),
 	},
 	{
 		dir: "transport", goLine: "1.26", work: true, released: true,
@@ -66,6 +66,7 @@ var ringLinked = []string{
 // the root, beside itself and the root. The README repeats it. x/sys stays at
 // the version that xxh3 requires: current versions need a newer Go than 1.24.
 var ringListed = []string{
+	"github.com/cespare/xxhash/v2 v2.3.0",
 	"github.com/dgryski/go-jump v0.0.0-20211018200510-ba001c3ffce0",
 	"github.com/zeebo/xxh3 v1.2.1",
 	"golang.org/x/sys v0.30.0",
@@ -89,6 +90,7 @@ var packageRules = []packageRule{
 		dir: "hashring", external: []string{"github.com/zeebo/xxh3", "github.com/dgryski/go-jump"},
 		deny: []string{"net/...", "os/...", "log/...", "unsafe"}, noClock: true,
 	},
+	{dir: "hashring/compat", may: []string{"hashring"}, external: []string{"github.com/cespare/xxhash/v2"}, deny: []string{"os/...", "log/..."}, noClock: true},
 	{
 		dir: "vectorclock", external: []string{}, testMay: []string{"vectorclock/vectorclocktest"},
 		deny: []string{"net/...", "os/...", "log/...", "sync", "unsafe"}, noClock: true,
@@ -144,7 +146,7 @@ var packageRules = []packageRule{
 		testMay: []string{"membership/clustertest", "membership/entity"},
 	},
 
-	{dir: "cmd/ringbench", may: []string{"cmd/ringbench/...", "internal/buildinfo", "internal/escape", "internal/fsync", "internal/textfile/...", "hashring", "vectorclock"}},
+	{dir: "cmd/ringbench", may: []string{"cmd/ringbench/...", "internal/buildinfo", "internal/escape", "internal/fsync", "internal/textfile/...", "hashring", "hashring/compat", "vectorclock"}},
 	{
 		dir: "cmd/clusterluck", may: []string{"cmd/clusterluck/...", "internal/buildinfo", "internal/escape", "internal/fsync", "internal/textfile/...", "membership", "membership/clusterhttp", "membership/entity", "observe", "transport", "transport/genserver", "transport/wire", "hashring", "vectorclock"},
 		testMay: []string{"transport/transporttest"},
@@ -173,7 +175,7 @@ func hashes(r packageRule) packageRule {
 // each package that a stranger could import too.
 func everyExported(own string) []string {
 	return []string{
-		own, "hashring", "vectorclock", "vectorclock/vectorclocktest",
+		own, "hashring", "hashring/compat", "vectorclock", "vectorclock/vectorclocktest",
 		"transport", "transport/wire", "transport/genserver", "transport/transporttest",
 		"membership", "membership/clusterhttp", "membership/clustertest", "observe",
 		"membership/entity", "membership/entity/storetest", "membership/entity/pgstore",

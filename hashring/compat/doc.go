@@ -1,0 +1,16 @@
+// Package compat places keys exactly as other systems do: libmemcached,
+// spymemcached, twemproxy, nginx, gRPC's ring_hash, groupcache, stathat/consistent
+// and go-redis. A Go program can use it to share servers with those systems, or to
+// find a key's old owner during a migration to a [hashring.Ring].
+//
+// [New] builds a [Table] for one [Scheme]. [Shards] and [Selector] plug a Table or
+// a Ring into go-redis and gomemcache, without importing either client.
+//
+// A Table gives the same answers on every platform and in every version of this
+// package. It lacks two guarantees of a Ring, because the original systems do: the
+// order of the nodes can matter, and adding a node can move keys between the other
+// nodes. It has no list of replicas, because these systems disagree about which
+// server comes next after a failure. See docs/switching.md.
+//
+// The package imports the standard library, hashring and cespare/xxhash.
+package compat

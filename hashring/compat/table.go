@@ -1,0 +1,109 @@
+package compat
+
+import (
+	"fmt"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/clusterluck/clusterluck/hashring"
+)
+
+// A Picker maps a key to the ID of its owner. [*Table], [*hashring.Ring] and
+// [*hashring.Snapshot] implement it.
+type Picker interface {
+	// Owner returns the ID of the node that owns key; ok is false if no node does.
+	Owner(key string) (id string, ok bool)
+}
+
+// A Table maps keys to nodes as another system does. It is immutable and safe for
+// concurrent use. Build a new Table when the nodes change, including when the other
+// system ejects a failed server. The zero Table has no nodes.
+type Table struct {
+	opts   Options
+	ids    []string
+	circle circle     // every scheme except GoRedis
+	shards rendezvous // GoRedis
+	ties   int
+}
+
+// New returns the Table of the given nodes, which must be in the order of the other
+// system's configuration. Each [Scheme] describes how to spell a node's ID. Zone and
+// Meta do not affect placement and are not kept. New takes O(p log p) time for p
+// points, and the Table uses at most 24 bytes per point.
+//
+// The error wraps [hashring.ErrOptions] for an option or a weight that the scheme does
+// not support. Otherwise it wraps [hashring.ErrID], [hashring.ErrDuplicate],
+// [hashring.ErrWeight], [hashring.ErrTooManyNodes] or [hashring.ErrTooManyPoints].
+func New(o Options, nodes ...hashring.Node) (*Table, error) {
+	o = o.withDefaults()
+	if err := o.validate(); err != nil {
+		return nil, fmt.Errorf("compat: %w", err)
+	}
+	servers, err := o.servers(nodes)
+	if err != nil {
+		return nil, fmt.Errorf("compat: %w", err)
+	}
+	t := &Table{opts: o, ids: make([]string, len(nodes))}
+	for i, n := range nodes {
+		t.ids[i] = n.ID
+	}
+	switch {
+	case len(nodes) == 0:
+	case o.Scheme == GoRedis:
+		t.shards, t.ties = newRendezvous(servers)
+	default:
+		points, err := o.points(servers)
+		if err != nil {
+			return nil, fmt.Errorf("compat: %w", err)
+		}
+		laterWins := o.Scheme == Spymemcached || o.Scheme == Groupcache || o.Scheme == Stathat
+		t.circle, t.ties = newCircle(points, laterWins)
+	}
+	return t, nil
+}
+
+// Owner returns the ID of the node that owns key, as it was passed to [New]. ok is
+// false if there are no nodes, and for the empty key under [Nginx].
+//
+// Owner does not allocate. It takes O(1) expected time after hashing the key, or
+// O(nodes) under [GoRedis].
+func (t *Table) Owner(key string) (id string, ok bool) {
+	if len(t.ids) == 0 {
+		return "", false
+	}
+	var pos uint64
+	switch t.opts.Scheme {
+	case Libmemcached, Spymemcached:
+		pos = widen(md5Word(key))
+	case LibmemcachedPlain:
+		pos = widen(oneAtATime(key))
+	case Twemproxy:
+		pos = widen(twemproxyHash(key, t.opts.Hash, t.opts.Tag))
+	case Nginx:
+		if key == "" {
+			return "", false
+		}
+		pos = widen(crc(key))
+	case RingHash:
+		pos = xxhash.Sum64String(key)
+	case Groupcache:
+		pos = widen(crc(key))
+	case Stathat:
+		pos = widen(crc(key)) + 1 // the first point strictly after the key
+	case GoRedis:
+		return t.ids[t.shards.owner(HashTag(key))], true
+	}
+	return t.ids[t.circle.owner(pos)], true
+}
+
+// Len returns the number of nodes.
+func (t *Table) Len() int { return len(t.ids) }
+
+// Ties returns the number of positions that two or more nodes share. If it is zero,
+// the order of the nodes does not matter.
+//
+// The node listed later wins a tie under [Spymemcached], [Groupcache] and [Stathat],
+// and the one listed earlier under the other schemes. Twemproxy, nginx, gRPC and
+// go-redis leave the winner unspecified, so they may disagree with the Table about the
+// keys of a shared position.
+func (t *Table) Ties() int { return t.ties }
