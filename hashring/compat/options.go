@@ -85,6 +85,7 @@ func (o Options) validate() error {
 
 // A server is a validated node.
 type server struct {
+	id     string
 	name   string // the part of the ID that is hashed
 	weight int
 }
@@ -97,7 +98,7 @@ func (o Options) servers(nodes []hashring.Node) ([]server, error) {
 	servers := make([]server, len(nodes))
 	ids := make(map[string]string, len(nodes)) // by name
 	for i, n := range nodes {
-		s := server{name: n.ID, weight: cmp.Or(n.Weight, 1)}
+		s := server{id: n.ID, name: n.ID, weight: cmp.Or(n.Weight, 1)}
 		if o.Scheme == Libmemcached || o.Scheme == LibmemcachedPlain || o.Scheme == Twemproxy {
 			s.name = strings.TrimSuffix(s.name, ":11211")
 		}

@@ -31,8 +31,10 @@ const (
 	Spymemcached
 
 	// Twemproxy is twemproxy (nutcracker) with "distribution: ketama". An ID is the
-	// server's alias if it has one, and otherwise the same as for [Libmemcached]. A
-	// trailing ":11211" is not hashed in either case. See Options.Hash and Options.Tag.
+	// server's alias if it has one, and otherwise the same as for [Libmemcached], or
+	// "path:" for a Unix socket. [New] removes one trailing ":11211" from every ID, but
+	// twemproxy hashes an alias whole, so write the alias "a:11211" as "a:11211:11211".
+	// See Options.Hash and Options.Tag.
 	Twemproxy
 
 	// Nginx is nginx's "hash KEY consistent". An ID is the address exactly as written

@@ -1,7 +1,9 @@
 package compat
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -43,9 +45,15 @@ func New(o Options, nodes ...hashring.Node) (*Table, error) {
 	if err != nil {
 		return nil, fmt.Errorf("compat: %w", err)
 	}
-	t := &Table{opts: o, ids: make([]string, len(nodes))}
-	for i, n := range nodes {
-		t.ids[i] = n.ID
+	if o.Scheme == Twemproxy {
+		// Twemproxy sorts its servers this way, which decides ties.
+		slices.SortFunc(servers, func(a, b server) int {
+			return cmp.Or(cmp.Compare(len(a.name), len(b.name)), cmp.Compare(a.name, b.name))
+		})
+	}
+	t := &Table{opts: o, ids: make([]string, len(servers))}
+	for i, s := range servers {
+		t.ids[i] = s.id
 	}
 	switch {
 	case len(nodes) == 0:
@@ -102,8 +110,9 @@ func (t *Table) Len() int { return len(t.ids) }
 // Ties returns the number of positions that two or more nodes share. If it is zero,
 // the order of the nodes does not matter.
 //
-// The node listed later wins a tie under [Spymemcached], [Groupcache] and [Stathat],
-// and the one listed earlier under the other schemes. Twemproxy, nginx, gRPC and
-// go-redis leave the winner unspecified, so they may disagree with the Table about the
-// keys of a shared position.
+// The node listed later wins a tie under [Spymemcached], [Groupcache] and [Stathat].
+// Under [Twemproxy] the shorter name wins, and then the bytewise smaller one. Under the
+// other schemes the node listed earlier wins. Twemproxy, nginx, gRPC and go-redis do not
+// guarantee a winner, so some builds may disagree with the Table about the keys of a
+// shared position.
 func (t *Table) Ties() int { return t.ties }
