@@ -90,7 +90,7 @@ var packageRules = []packageRule{
 		dir: "hashring", external: []string{"github.com/zeebo/xxh3", "github.com/dgryski/go-jump"},
 		deny: []string{"net/...", "os/...", "log/...", "unsafe"}, noClock: true,
 	},
-	{dir: "hashring/compat", may: []string{"hashring"}, external: []string{"github.com/cespare/xxhash/v2"}, deny: []string{"os/...", "log/..."}, noClock: true},
+	{dir: "hashring/compat", may: []string{"hashring"}, testMay: []string{"internal/golden"}, external: []string{"github.com/cespare/xxhash/v2"}, deny: []string{"os/...", "log/..."}, noClock: true},
 	{
 		dir: "vectorclock", external: []string{}, testMay: []string{"vectorclock/vectorclocktest"},
 		deny: []string{"net/...", "os/...", "log/...", "sync", "unsafe"}, noClock: true,
@@ -100,6 +100,7 @@ var packageRules = []packageRule{
 	{dir: "internal/buildinfo", external: []string{}},
 	{dir: "internal/escape", external: []string{}},
 	{dir: "internal/fsync", external: []string{}},
+	{dir: "internal/golden", external: []string{}},
 	{dir: "internal/testenv", external: []string{}},
 	{dir: "internal/textfile", testMay: []string{"internal/textfile/..."}, external: []string{}},
 
@@ -153,7 +154,9 @@ var packageRules = []packageRule{
 	},
 	{dir: "fuzz", may: everyExported("fuzz/...")},
 	{dir: "examples", may: everyExported("examples/...")},
-	{dir: "bench", may: everyExported("bench/...")},
+	{dir: "bench", may: append(everyExported("bench/..."), "internal/golden")},
+	// The golden files must come from the real programs, never from hashring/compat.
+	{dir: "bench/cmd/record", may: []string{"internal/golden"}},
 }
 
 // pure is the rule of a package that computes and does nothing else: what it
