@@ -37,7 +37,7 @@ func works(env report.Env) []report.Work {
 	if !env.Quick {
 		ws = append(ws, b.owner(10_000, 6), b.anatomy(10_000), b.top(10_000, 3))
 	}
-	return ws
+	return append(ws, b.schemes()...)
 }
 
 // bench is what the works share.
