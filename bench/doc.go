@@ -11,6 +11,8 @@
 // for rings, or in internal/system for messaging. Clusters are compared only with
 // memberlist, which internal/member runs.
 //
+// Command cmd/record and package clients test hashring/compat against other programs.
+//
 // This module is outside the workspace, so that the compared libraries do not raise the
 // dependency versions of the other modules.
 package bench

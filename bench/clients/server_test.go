@@ -1,0 +1,78 @@
+//go:build servers && linux
+
+package clients_test
+
+import (
+	"bytes"
+	"fmt"
+	"net"
+	"os/exec"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// A server is a redis-server or memcached process that ends with the test.
+type server struct {
+	addr string
+	kill func() // waits for the process to exit
+}
+
+// start runs a program and waits until it accepts connections at addr.
+func start(t *testing.T, network, addr, program string, args ...string) server {
+	t.Helper()
+	var log bytes.Buffer
+	cmd := exec.Command(program, args...)
+	cmd.Dir, cmd.Stdout, cmd.Stderr = t.TempDir(), &log, &log
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	s := server{addr, sync.OnceFunc(func() { cmd.Process.Kill(); cmd.Wait() })}
+	t.Cleanup(s.kill)
+	listens := eventually(func() bool {
+		conn, err := net.Dial(network, addr)
+		if err == nil {
+			conn.Close()
+		}
+		return err == nil
+	})
+	if !listens {
+		s.kill()
+		t.Fatalf("%s does not listen at %s:\n%s", program, addr, &log)
+	}
+	return s
+}
+
+// freePort returns a loopback address that was free a moment ago.
+func freePort(t *testing.T) (addr, port string) {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	return l.Addr().String(), fmt.Sprint(l.Addr().(*net.TCPAddr).Port)
+}
+
+// eventually polls done for up to 30 seconds, and reports whether it became true.
+func eventually(done func() bool) bool {
+	tick, deadline := time.Tick(10*time.Millisecond), time.After(30*time.Second)
+	for !done() {
+		select {
+		case <-tick:
+		case <-deadline:
+			return false
+		}
+	}
+	return true
+}
+
+func addresses(servers map[string]server) map[string]string {
+	addrs := map[string]string{}
+	for id, s := range servers {
+		addrs[id] = s.addr
+	}
+	return addrs
+}
