@@ -1,22 +1,22 @@
-// Command compare runs this project and its rivals side by side and says for each
-// goal whether it is met. What goes from one process to another is served by a
-// second process of this command, which ends with the first.
+// Command compare benchmarks this project against other libraries and reports whether
+// each goal is met. Benchmarks between processes start a second copy of this command,
+// which exits with the first.
 //
 //	go -C bench run ./cmd/compare [flags]
 //
-//	-only NAMES  the groups to run, such as ring; all by default
-//	-run REGEXP  only works whose name matches
-//	-count N     rounds (default 5); lookups get three times as many
-//	-quick       two minutes instead of 20: short samples, no 10,000 nodes, one
-//	             round between two processes, clusters of 8
+//	-only NAMES  groups to run, such as ring; all by default
+//	-run REGEXP  pattern for the names of the benchmarks to run
+//	-count N     number of rounds (default 5); lookups get three times as many
+//	-quick       short run: short samples, no 10,000 nodes, one round between two
+//	             processes, clusters of 8
 //	-json        write JSON instead of a table
 //	-md FILE     also write the results, without the goals, into a Markdown file
-//	-list        list works and goals, measure nothing
+//	-list        list the benchmarks and their goals without running them
 //
-// The table goes to standard output, progress to standard error. The exit status
-// is 0 if every goal that was measured is met, 8 if one was missed, 2 on bad
-// usage, 1 if something else failed: also if ours ends, answers a stranger or loses
-// messages in silence, which is no matter of speed.
+// The table goes to standard output, and progress to standard error. The exit status
+// is 0 if every measured goal is met, 8 if one is missed, 2 for bad usage, and 1 for
+// any other failure. That includes a malfunction of clusterluck: a node exits, replies
+// to an unauthenticated client, or silently loses messages.
 package main
 
 import (
@@ -125,11 +125,11 @@ func parse(args []string, stderr io.Writer) (c config, err error) {
 	f := flag.NewFlagSet("compare", flag.ContinueOnError)
 	f.SetOutput(stderr)
 	only := f.String("only", "", "groups to run, separated by commas: "+strings.Join(names(groups()), ", "))
-	match := f.String("run", "", "only works whose name matches this regular expression")
+	match := f.String("run", "", "regular expression for the names of the benchmarks to run")
 	f.IntVar(&c.count, "count", 5, "rounds; lookups get three times as many")
 	f.BoolVar(&c.quick, "quick", false, "short samples, no 10,000 nodes, one round between two processes, clusters of 8")
 	f.BoolVar(&c.json, "json", false, "write JSON instead of a table")
-	f.BoolVar(&c.list, "list", false, "list works and goals, measure nothing")
+	f.BoolVar(&c.list, "list", false, "list the benchmarks and their goals without running them")
 	f.StringVar(&c.md, "md", "", "also write the tables into this Markdown file, between markers")
 	if err := f.Parse(args); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
@@ -143,7 +143,7 @@ func parse(args []string, stderr io.Writer) (c config, err error) {
 	case c.count < 1 || c.count > 1000:
 		return c, fmt.Errorf("-count %d: want 1 to 1000", c.count)
 	case c.md != "" && (*match != "" || c.quick):
-		return c, errors.New("-md wants the whole measurement: leave out -run and -quick")
+		return c, errors.New("-md needs a full run: omit -run and -quick")
 	}
 	if c.match, err = regexp.Compile(*match); err != nil {
 		return c, fmt.Errorf("-run: %w", err)

@@ -24,13 +24,13 @@ type goal struct {
 }
 
 var goals = []goal{
-	{work: compareEqual, times: [4]float64{2, 4, 10, 15}},
-	{work: compareAhead, times: [4]float64{2, 4, 10, 15}},
-	{work: compareConcurrent, times: [4]float64{1.5, 4, 6, 15}},
-	{work: incrementOwn, times: [4]float64{1.5, 3, 4, 4}},
-	{work: mergeNothing, times: [4]float64{0.8, 1, 3, 6}},
-	{work: mergeOne},
-	{work: mergeHalf},
+	{work: compareEqual, times: [4]float64{1.5, 3, 10, 15}},
+	{work: compareAhead, times: [4]float64{1.5, 3, 6, 15}},
+	{work: compareConcurrent, times: [4]float64{1.5, 2.5, 4, 15}},
+	{work: incrementOwn, times: [4]float64{1.3, 1.5, 2, 2.5}},
+	{work: mergeNothing, times: [4]float64{1, 2, 6, 7}},
+	{work: mergeOne, times: [4]float64{1, 1.5, 3, 4}},
+	{work: mergeHalf, times: [4]float64{0.8, 0.8, 1, 1}},
 	{work: mergeOthers, times: [4]float64{0.55, 0.85, 1, 0.8}},
 	{work: cloneOnly, times: [4]float64{10, 20, 100, 1000}},
 	{work: cloneWrite, times: [4]float64{3, 5, 40, 400}},

@@ -129,7 +129,7 @@ func (c caller) run(n int) error {
 func callRow(work string, limit float64, times []*timings, clock func(*timings) measure.Series) report.Row {
 	r := ratioRow(work, "us", limit, clock(times[0]), clock(times[1]))
 	for _, t := range times[2:] {
-		r.Add("rival", "", clock(t))
+		r.Add("alternative", "", clock(t))
 		if v := r.Peers[len(r.Peers)-1].Value; r.Rival == "" || v < r.RivalValue {
 			r.Rival, r.RivalValue = t.wall.Name, v
 		}

@@ -20,7 +20,7 @@ const caveats = `Caveats:
 - All nodes run in one process on a shared virtual machine, and are connected by TCP on loopback. CPU time is the total of all nodes.
 - Ratios are medians over rounds in which the contenders ran in turn. The garbage collector runs as usual.
 - Calls echo 64 bytes, and all handlers except Read increment a counter. Calls are made one at a time, to 256 active entities,
-  servers or virtual actors in turn. "Floor" is a plain genserver.Call, or the stream for a drain.
+  servers or virtual actors in turn. "Lower bound" is a plain genserver.Call, or the stream for a drain.
 - Proto.Actor runs without TLS, with its distributed-hash identity lookup and an in-memory cluster provider. clusterluck always encrypts.
 - Memory is the growth of the live heap. It includes the key, of 12 bytes.
 - A drain moves every state to one other host. The stream sends as many bytes over the same connection, and its receiver discards them.
@@ -65,7 +65,7 @@ func (t *timings) sample(n int, f func() error) error {
 func ratioRow(work, unit string, limit float64, ours, base measure.Series) report.Row {
 	r := report.NewRow(work, unit)
 	r.Add("ours", "", ours)
-	r.Add("floor", "", base)
+	r.Add("lower bound", "", base)
 	r.SetFloor(base)
 	r.AtMost(limit, base.Name, ours, base)
 	return r

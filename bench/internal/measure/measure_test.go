@@ -40,11 +40,11 @@ func TestLookupsDropWhatIsTooSlow(t *testing.T) {
 		return n
 	}
 	s := measure.Lookups(measure.Plan{Rounds: 1, Sample: time.Millisecond, CostMax: time.Microsecond}, ks,
-		[]measure.Contender{{Name: "floor", Run: f.Owners}, {Name: "slow", Run: slow}})
+		[]measure.Contender{{Name: "lower bound", Run: f.Owners}, {Name: "slow", Run: slow}})
 	if len(s[0].Samples) != 1 || len(s[1].Samples) != 0 {
 		t.Errorf("floor has %d samples and the slow one %d, want 1 and 0", len(s[0].Samples), len(s[1].Samples))
 	}
-	if best, ok := measure.Best(s); !ok || best.Name != "floor" {
+	if best, ok := measure.Best(s); !ok || best.Name != "lower bound" {
 		t.Errorf("best is %q, want floor", best.Name)
 	}
 }
@@ -71,7 +71,7 @@ func TestOfProcessIsThatOfTheProcess(t *testing.T) {
 		t.Errorf("%v, want a little less than %v", at, own)
 	}
 	if runtime.GOOS == "linux" && !ok {
-		t.Error("linux does not tell")
+		t.Error("linux does not report")
 	}
 }
 

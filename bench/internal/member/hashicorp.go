@@ -15,7 +15,7 @@ import (
 func hashicorp() System {
 	return System{
 		Name: "memberlist", Start: startHashicorp,
-		Note: "hashicorp/memberlist, DefaultLANConfig: SWIM with Lifeguard over UDP, plain; broadcasts are passed on as Serf does",
+		Note: "hashicorp/memberlist, DefaultLANConfig: SWIM with Lifeguard over UDP, plain; broadcasts are relayed as in Serf",
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 func ours() System {
 	return System{
 		Name: "membership", Ours: true, Start: startOurs,
-		Note: "this project, default settings: a ring, authenticated and encrypted TCP connections, up to 16 members one to each",
+		Note: "this project, default settings: a ring, authenticated and encrypted TCP connections, a full mesh up to 16 members",
 	}
 }
 

@@ -45,7 +45,7 @@ func (e *apartError) Error() string { return e.system.Name + ": " + e.err.Error(
 func (e *apartError) Unwrap() error { return e.err }
 
 // errLate reports nodes that are all there, and too slow.
-var errLate = errors.New("did not find together")
+var errLate = errors.New("did not converge")
 
 // meetMax returns how long all nodes may take to see each other.
 func (b *bench) meetMax() time.Duration {

@@ -77,9 +77,9 @@ func (b *bench) deaths(g deathGoals) report.Work {
 		}
 		return rows, nil
 	}
-	return b.work("deaths", run,
+	return b.work("failure detection", run,
 		fmt.Sprintf("process killed: slowest <= %g ms, memberlist/ours >= %gx", g.killed, g.times),
-		fmt.Sprintf("silent: ours/memberlist <= %gx", g.silent))
+		fmt.Sprintf("unresponsive node: ours/memberlist <= %gx", g.silent))
 }
 
 // dying is a cluster whose nodes die one after the other.
@@ -96,7 +96,7 @@ func (d *dying) note(what string, node int, begun int64) error {
 	took, err := d.missed(node, begun, deathMax)
 	d.found.took(d.system, what, orLimit(took, deathMax))
 	if took == 0 || took > time.Second {
-		d.logf("  %s, %d nodes: %s: known to all after %v", d.cluster.system.Name, d.cluster.size, what, orLimit(took, deathMax).Round(time.Millisecond))
+		d.logf("  %s, %d nodes: %s: detected by all after %v", d.cluster.system.Name, d.cluster.size, what, orLimit(took, deathMax).Round(time.Millisecond))
 	}
 	time.Sleep(breath)
 	return err
@@ -151,7 +151,7 @@ func (b *bench) deathRows(n int, g deathGoals, s *samples) []report.Row {
 	times := s.row(at("process killed"), "ms", "killed")
 	times.Against(g.times, s.median(ours, "killed"), []measure.Series{s.median(rival, "killed")})
 	broken := s.below(s.row(at("sockets broken, slowest"), "ms", "broken"), g.killed, "broken")
-	silent := s.row(at("silent"), "s", "frozen")
+	silent := s.row(at("unresponsive node"), "s", "frozen")
 	silent.AtMost(g.silent, "memberlist", s.median(ours, "frozen"), s.median(rival, "frozen"))
 	if b.env.Quick {
 		silent.Note = quickNote

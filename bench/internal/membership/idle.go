@@ -26,11 +26,11 @@ func (b *bench) idle(n int, g idleGoals) report.Work {
 		if err := b.rest(n, b.rounds(), s); err != nil {
 			return nil, err
 		}
-		at := func(what string) string { return fmt.Sprintf("idle: %s a node, %d nodes", what, n) }
-		cpu := s.atMost(s.row(at("CPU of a second"), "ms", "cpu"), g.cpu, "cpu")
-		garbage := s.atMost(s.row(at("garbage of a second"), "kB", "garbage"), g.garbage, "garbage")
-		sent := s.atMost(s.row(at("payload of a second"), "B", "sent"), g.sent, "sent")
-		sent.Note = fmt.Sprintf("without what memberlist exchanges over TCP, %s B a second more in these seconds; ours compares all it knows with each message",
+		at := func(what string) string { return fmt.Sprintf("idle: %s per node, %d nodes", what, n) }
+		cpu := s.atMost(s.row(at("CPU per second"), "ms", "cpu"), g.cpu, "cpu")
+		garbage := s.atMost(s.row(at("garbage per second"), "kB", "garbage"), g.garbage, "garbage")
+		sent := s.atMost(s.row(at("payload per second"), "B", "sent"), g.sent, "sent")
+		sent.Note = fmt.Sprintf("excludes memberlist's TCP state sync, which added %s B/s in this interval; ours compares a digest of its state with each message",
 			report.Number(report.Num(s.of(rival, "brief").Median())))
 		return append([]report.Row{cpu, garbage, sent}, memoryRows(n, g, s)...), nil
 	}
@@ -39,7 +39,7 @@ func (b *bench) idle(n int, g idleGoals) report.Work {
 		fmt.Sprintf("payload: ours/memberlist <= %gx", g.sent),
 	}
 	if n <= meshMax {
-		goals = append(goals, fmt.Sprintf("memory of a connection: ours <= %g B", g.link))
+		goals = append(goals, fmt.Sprintf("memory per connection: ours <= %g B", g.link))
 	}
 	if n == memoryAt {
 		goals = append(goals, fmt.Sprintf("memory: ours/memberlist <= %gx", g.memory))
@@ -51,7 +51,7 @@ func (b *bench) idle(n int, g idleGoals) report.Work {
 const memoryAt = 128
 
 func memoryRows(n int, g idleGoals, s *samples) []report.Row {
-	at := func(what string) string { return fmt.Sprintf("memory of a node: %s, %d nodes", what, n) }
+	at := func(what string) string { return fmt.Sprintf("memory per node: %s, %d nodes", what, n) }
 	heap, resident := s.row(at("heap and stack"), "kB", "memory"), s.row(at("resident"), "kB", "resident")
 	if n == memoryAt {
 		heap, resident = s.atMost(heap, g.memory, "memory"), s.atMost(resident, g.memory, "resident")
@@ -59,7 +59,7 @@ func memoryRows(n int, g idleGoals, s *samples) []report.Row {
 	if n > meshMax {
 		return []report.Row{heap, resident}
 	}
-	link := s.row(fmt.Sprintf("memory of a connection, both ends, %d nodes", n), "B", "link")
+	link := s.row(fmt.Sprintf("memory per connection, both ends, %d nodes", n), "B", "link")
 	link.Below(g.link, float64(link.Ours))
 	return []report.Row{heap, resident, link}
 }

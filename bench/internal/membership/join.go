@@ -52,10 +52,10 @@ func (b *bench) join(system, n int, s *samples) error {
 	defer c.stop()
 	s.took(system, "all", orLimit(took, c.limit))
 	if took == 0 {
-		b.env.Logf("  %s: not all see each other after %v", c.system.Name, c.limit)
+		b.env.Logf("  %s: not converged after %v", c.system.Name, c.limit)
 		return nil
 	}
-	b.env.Logf("  %s: all see each other after %v", c.system.Name, took.Round(time.Millisecond))
+	b.env.Logf("  %s: converged after %v", c.system.Name, took.Round(time.Millisecond))
 	if err := c.calm(); err != nil {
 		return err
 	}
@@ -108,8 +108,8 @@ func joinRows(n int, g joinGoals, s *samples) []report.Row {
 	slowest.Ours = report.Num(own.High() / 1e6)
 	slowest.Goal = fmt.Sprintf("ours <= %g x its median", g.spread)
 	slowest.Judge(own.High() <= g.spread*own.Median())
-	one := s.row(at("one joins"), "ms", "one")
+	one := s.row(at("one node joins"), "ms", "one")
 	one.Below(g.one, float64(one.Ours))
-	leave := s.below(s.row(at("one leaves, slowest"), "ms", "leave"), g.leave, "leave")
+	leave := s.below(s.row(at("one node leaves, slowest"), "ms", "leave"), g.leave, "leave")
 	return []report.Row{all, slowest, one, leave, s.row(at("the call to leave returns"), "ms", "call")}
 }

@@ -130,7 +130,7 @@ func (s *samples) median(system int, what string) measure.Series {
 func (s *samples) row(work, unit, what string) report.Row {
 	r := report.NewRow(work, unit)
 	for i, system := range member.Systems() {
-		x, kind := s.of(i, what), "rival"
+		x, kind := s.of(i, what), "alternative"
 		if i == ours {
 			kind = "ours"
 		}

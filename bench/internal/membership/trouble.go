@@ -12,7 +12,7 @@ import (
 // troubled is how many nodes a cluster has that is put to the test.
 const troubled = 64
 
-const quickNote = "not measured: a quick run has no time for it"
+const quickNote = "not measured: skipped in a quick run"
 
 // size returns how many nodes a cluster has that is put to the test.
 func (b *bench) size() int {
@@ -124,25 +124,25 @@ func (b *bench) losses() report.Work {
 			return nil, err
 		}
 		at := func(what string, p float64) string {
-			return fmt.Sprintf("%s, %d nodes, %.0f %% lost", what, b.size(), 100*p)
+			return fmt.Sprintf("%s, %d nodes, %.0f%% packet loss", what, b.size(), 100*p)
 		}
-		falls := s.row(at("healthy nodes taken for dead", loss), "", "falls")
+		falls := s.row(at("false positives", loss), "", "falls")
 		falls.Below(0, float64(falls.Ours))
-		falls.Note = fmt.Sprintf("in %v, by all nodes together", lasts)
+		falls.Note = fmt.Sprintf("in %v, summed over all nodes", lasts)
 		return []report.Row{
-			falls, s.row(at("payload of a second, a node", loss), "B", "sent"),
+			falls, s.row(at("payload per second per node", loss), "B", "sent"),
 			s.reached(at("broadcasts of 100 that reach all", more)), s.row(at("a broadcast reaches all", more), "ms", "took"),
 		}, nil
 	}
-	return b.work("losses", run,
-		fmt.Sprintf("healthy nodes taken for dead at %.0f %%: ours <= 0", 100*loss), fmt.Sprintf("broadcasts of 100 that reach all at %.0f %%: ours = 100", 100*more))
+	return b.work("packet loss", run,
+		fmt.Sprintf("false positives at %.0f %%: ours <= 0", 100*loss), fmt.Sprintf("broadcasts of 100 that reach all at %.0f %%: ours = 100", 100*more))
 }
 
 // stalls measures what is held of healthy nodes while others stand still for 8
 // seconds, go on for one, and so on.
 func (b *bench) stalls(part float64) report.Work {
 	const slow, times, still, goes = 8, 5, 8 * time.Second, time.Second
-	name := fmt.Sprintf("%d of %d nodes stand still for %v at a time", slow, troubled, still)
+	name := fmt.Sprintf("%d of %d nodes stall for %v at a time", slow, troubled, still)
 	run := func() ([]report.Row, error) {
 		if b.env.Quick {
 			return []report.Row{b.later(name)}, nil
@@ -167,7 +167,7 @@ func (b *bench) stalls(part float64) report.Work {
 		return s.blamed(name, part), nil
 	}
 	return b.work("stalls", run,
-		fmt.Sprintf("healthy nodes taken for dead: ours/memberlist <= %gx; by healthy ones: ours <= 0", part))
+		fmt.Sprintf("false positives: ours/memberlist <= %gx; at healthy nodes: ours <= 0", part))
 }
 
 // blame counts how often a healthy node was taken for dead: lone nodes were not
@@ -190,13 +190,13 @@ func (c *cluster) blame(system int, s *samples) error {
 
 // blamed returns the rows of what blame counted.
 func (s *samples) blamed(name string, part float64) []report.Row {
-	all := s.row(name+": healthy nodes taken for dead", "", "all")
+	all := s.row(name+": false positives", "", "all")
 	all.Goal = fmt.Sprintf("ours/memberlist <= %gx", part)
 	all.Judge(float64(all.Ours) <= part*float64(all.RivalValue))
 	if all.Ours == 0 && all.RivalValue == 0 {
-		all.Status, all.Note = report.Skipped, "no verdict: neither took any for dead"
+		all.Status, all.Note = report.Skipped, "inconclusive: neither had a false positive"
 	}
-	healthy := s.row(name+": healthy nodes taken for dead by healthy ones", "", "healthy")
+	healthy := s.row(name+": false positives at healthy nodes", "", "healthy")
 	healthy.Below(0, float64(healthy.Ours))
 	return []report.Row{all, healthy}
 }
@@ -206,7 +206,7 @@ func (s *samples) blamed(name string, part float64) []report.Row {
 func (b *bench) partition(limit float64) report.Work {
 	const nodes, lasts = 32, 45 * time.Second
 	healMax := [2]time.Duration{ours: 50 * time.Second, rival: 15 * time.Second} // memberlist does not try any more
-	name := fmt.Sprintf("two halves of %d nodes meet after %v apart", nodes, lasts)
+	name := fmt.Sprintf("two halves of %d nodes reconverge after a partition of %v", nodes, lasts)
 	run := func() ([]report.Row, error) {
 		if b.env.Quick {
 			return []report.Row{b.later(name)}, nil
@@ -236,10 +236,10 @@ func (b *bench) partition(limit float64) report.Work {
 		after.Below(limit, float64(after.Ours))
 		heal := s.row(name, "s", "heal")
 		if len(s.of(rival, "heal").Samples) == 0 {
-			heal.Note = fmt.Sprintf("memberlist did not within %v", healMax[rival])
+			heal.Note = fmt.Sprintf("memberlist did not converge within %v", healMax[rival])
 		}
 		return []report.Row{after, heal}, nil
 	}
 	return b.work("partition", run,
-		fmt.Sprintf("from the first connection until all see all: ours <= %g s", limit))
+		fmt.Sprintf("from the first connection until convergence: ours <= %g s", limit))
 }

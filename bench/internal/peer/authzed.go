@@ -36,7 +36,7 @@ func (a *authzed) Owner(key string) string {
 
 func (a *authzed) Owners(keys []string) (n int) {
 	for _, k := range keys {
-		ids, err := a.r.FindN([]byte(k), 1)
+		ids, err := a.r.FindN(view(k), 1)
 		if err == nil {
 			n += len(ids[0].Key())
 		}
@@ -55,7 +55,7 @@ func (a *authzed) Top(key string, n int) []string {
 
 func (a *authzed) Tops(keys []string, n int) (sum int) {
 	for _, k := range keys {
-		ids, _ := a.r.FindN([]byte(k), uint8(n))
+		ids, _ := a.r.FindN(view(k), uint8(n))
 		sum += len(ids)
 	}
 	return sum

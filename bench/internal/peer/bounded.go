@@ -2,6 +2,7 @@ package peer
 
 import (
 	"fmt"
+	"math/big"
 
 	"github.com/buraksezer/consistent"
 	lafikl "github.com/lafikl/consistent"
@@ -14,7 +15,7 @@ import (
 func lafiklPeer() Peer {
 	return Peer{
 		Name: "lafikl", Module: "github.com/lafikl/consistent", Kind: Other,
-		Note: "10 points a node, fixed; hash BLAKE2b, fixed; sorts the whole ring for each node added",
+		Note: "10 points per node, fixed; hash BLAKE2b, fixed; sorts the whole ring for each node added",
 		New: func(nodes []string, _ int, c Clock) (Placement, error) {
 			r := lafikl.New()
 			err := c.each(nodes, func(id string) error {
@@ -73,14 +74,12 @@ func (l *lafiklRing) Rounds(keys []string) {
 
 // buraksezer: keys fall into a fixed number of partitions by modulo, and only
 // partitions are placed on a ring, with bounded loads. A lookup is a hash and
-// one lookup in a map. With as many partitions as a ring has points it takes
-// about their memory. Its ring gets the 20 replicas that are its default, since
-// it sorts all of them for every node it is given.
+// one lookup in a map. It keeps its default of 20 replicas.
 func buraksezerPeer() Peer {
 	return Peer{
 		Name: "buraksezer", Module: "github.com/buraksezer/consistent", Kind: Other, Bulk: true, NodesMax: 1000,
-		Note: "partitions, as many as our ring has points; hash xxh3; 20 replicas, load 1.25",
-		New: func(nodes []string, points int, _ Clock) (p Placement, err error) {
+		Note: "271 partitions (its default), 2,711 with 1000 nodes; hash xxh3; 20 replicas, load 1.25",
+		New: func(nodes []string, _ int, _ Clock) (p Placement, err error) {
 			members := make([]consistent.Member, len(nodes))
 			for i, id := range nodes {
 				members[i] = member(id)
@@ -92,12 +91,26 @@ func buraksezerPeer() Peer {
 			}()
 			return &buraksezer{consistent.New(members, consistent.Config{
 				Hasher:            xxh3Hasher{},
-				PartitionCount:    len(nodes) * points,
+				PartitionCount:    partitions(len(nodes)),
 				ReplicationFactor: consistent.DefaultReplicationFactor,
 				Load:              consistent.DefaultLoad,
 			})}, nil
 		},
 	}
+}
+
+// partitions returns the default partition count of buraksezer if it is enough for the
+// nodes. The library panics with fewer partitions than nodes, so a larger cluster gets
+// the first prime that gives each node as many as the default gives each of 100.
+func partitions(nodes int) int {
+	n := consistent.DefaultPartitionCount
+	if nodes > n {
+		n = nodes * n / 100
+	}
+	for !big.NewInt(int64(n)).ProbablyPrime(0) {
+		n++
+	}
+	return n
 }
 
 type xxh3Hasher struct{}
@@ -110,7 +123,7 @@ func (b *buraksezer) Owner(key string) string { return b.r.LocateKey([]byte(key)
 
 func (b *buraksezer) Owners(keys []string) (n int) {
 	for _, k := range keys {
-		n += len(b.r.LocateKey([]byte(k)).String())
+		n += len(b.r.LocateKey(view(k)).String())
 	}
 	return n
 }
@@ -126,7 +139,7 @@ func (b *buraksezer) Top(key string, n int) []string {
 
 func (b *buraksezer) Tops(keys []string, n int) (sum int) {
 	for _, k := range keys {
-		ids, _ := b.r.GetClosestN([]byte(k), n)
+		ids, _ := b.r.GetClosestN(view(k), n)
 		sum += len(ids)
 	}
 	return sum

@@ -17,7 +17,7 @@ func groupcachePeer() Peer {
 	return Peer{
 		Name: "groupcache", Module: "github.com/golang/groupcache",
 		Kind: Ring, Array: true, Bulk: true,
-		Note: "hash xxh3, 32 bits of it; no Remove; not safe beside a writer",
+		Note: "hash xxh3, low 32 bits; no Remove; not safe for concurrent updates",
 		New: func(nodes []string, points int, _ Clock) (Placement, error) {
 			m := group.New(points, xxh3Low)
 			m.Add(nodes...)
@@ -49,7 +49,7 @@ func galaxycachePeer() Peer {
 	return Peer{
 		Name: "galaxycache", Module: "github.com/vimeo/galaxycache",
 		Kind: Ring, Array: true, Bulk: true,
-		Note: "hash xxh3, 32 bits of it; no Remove; not safe beside a writer",
+		Note: "hash xxh3, low 32 bits; no Remove; not safe for concurrent updates",
 		New: func(nodes []string, points int, _ Clock) (Placement, error) {
 			m := galaxy.New(points, xxh3Low)
 			m.Add(nodes...)

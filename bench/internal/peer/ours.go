@@ -2,9 +2,11 @@ package peer
 
 import "github.com/clusterluck/clusterluck/hashring"
 
+const ourModule = "github.com/clusterluck/clusterluck"
+
 func clusterluckPeer() Peer {
 	return Peer{
-		Name: "hashring", Module: "github.com/clusterluck/clusterluck",
+		Name: OurRing, Module: ourModule,
 		Kind: Ours, Bulk: true,
 		Note: "this project, package hashring, default layout",
 		New: func(nodes []string, points int, _ Clock) (Placement, error) {
@@ -21,15 +23,20 @@ type Hashring struct {
 
 // NewHashring builds the ring of nodes of weight 1.
 func NewHashring(nodes []string, o hashring.Options) (*Hashring, error) {
-	all := make([]hashring.Node, len(nodes))
-	for i, id := range nodes {
-		all[i] = hashring.Node{ID: id}
-	}
-	r, err := hashring.New(o, all...)
+	r, err := hashring.New(o, ourNodes(nodes)...)
 	if err != nil {
 		return nil, err
 	}
 	return &Hashring{R: r}, nil
+}
+
+// ourNodes returns nodes of weight 1.
+func ourNodes(ids []string) []hashring.Node {
+	nodes := make([]hashring.Node, len(ids))
+	for i, id := range ids {
+		nodes[i] = hashring.Node{ID: id}
+	}
+	return nodes
 }
 
 // Owner returns the node of a key.

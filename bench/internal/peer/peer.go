@@ -1,22 +1,32 @@
-// Package peer puts this project's ring and every rival behind one interface,
-// so that all run the same work in one process.
+// Package peer puts this project's ring and every compared library behind one
+// interface, so that all run the same workloads in one process.
 //
-// Rules of the adapters:
+// The adapters follow these rules:
 //   - The timed loops Owners and Tops are written out in each adapter and call
-//     the rival's concrete type, as its user would: no interface call is timed.
-//   - A rival that takes a hash function gets xxh3, the fastest at hand and the
-//     one that this project's ring uses. A rival with its own hash keeps it.
-//   - Keys are given as strings, as everywhere in Go. A rival that wants bytes
-//     gets a conversion, which the compiler makes free where it can.
-//   - A loop adds up what the lookups return, so that none is dead code.
-//   - A rival is built through its bulk call where it has one.
+//     the library's concrete type, so no interface call is timed.
+//   - A library that accepts a hash function gets xxh3, which our ring uses.
+//   - A library whose API takes bytes gets the bytes of the key without a copy.
+//   - A library that is not a ring keeps its usual table size.
+//   - A loop sums the results of its lookups, so that none is dead code.
+//   - A library is built through its bulk call if it has one.
 package peer
 
 import (
 	"fmt"
 	"time"
+	"unsafe"
 
 	"github.com/clusterluck/clusterluck/bench/internal/measure"
+)
+
+// Names of the contenders that have a row of their own.
+const (
+	OurRing          = "hashring"
+	OurMaglev        = "hashring.Maglev"
+	GoMaglev         = "go-maglev"
+	OurRendezvous    = "hashring.Rendezvous"
+	GoRendezvous     = "go-rendezvous"
+	ScalarRendezvous = "scalar rendezvous"
 )
 
 // A Kind says whether a contender counts as a rival of the ring.
@@ -127,7 +137,11 @@ func All() []Peer {
 		groupcachePeer(), galaxycachePeer(), serialxPeer(), ringpopPeer(),
 		authzedPeer(), stathatPeer(), goZeroPeer(),
 		textbookPeer(), lafiklPeer(), buraksezerPeer(),
-		mpchashPeer(), maglevPeer(), kkdaiPeer(),
-		jumpPeer(), doublejumpPeer(), rendezvousPeer(), hrwPeer(),
+		mpchashPeer(), ourMaglevPeer(), maglevPeer(), kkdaiPeer(),
+		jumpPeer(), doublejumpPeer(),
+		ourRendezvousPeer(), scalarRendezvousPeer(), rendezvousPeer(), hrwPeer(),
 	}
 }
+
+// view returns the bytes of key without copying them. They must not be modified.
+func view(key string) []byte { return unsafe.Slice(unsafe.StringData(key), len(key)) }

@@ -176,6 +176,37 @@ func TestOursAllocatesNothing(t *testing.T) {
 	}
 }
 
+func named(t *testing.T, name string, nodes int) peer.Placement {
+	t.Helper()
+	all := peer.All()
+	return build(t, all[slices.IndexFunc(all, func(p peer.Peer) bool { return p.Name == name })], keys.Nodes(nodes))
+}
+
+// The baseline of the Rendezvous goal must do the same work, so it must give the same
+// answers.
+func TestScalarRendezvousAgreesWithOurs(t *testing.T) {
+	for _, n := range []int{10, 100} {
+		ours, scalar := named(t, peer.OurRendezvous, n), named(t, peer.ScalarRendezvous, n)
+		for _, k := range keys.Mixed(2000, 1) {
+			if got, want := scalar.Owner(k), ours.Owner(k); got != want {
+				t.Fatalf("%d nodes: key %q belongs to %q, want %q", n, k, got, want)
+			}
+		}
+	}
+}
+
+// An adapter must not charge a library for a copy of each key. The larger cluster
+// needs more than the default number of partitions.
+func TestBuraksezerIsNotChargedForCopies(t *testing.T) {
+	ks := keys.Mixed(1000, 1)
+	for _, n := range []int{100, 272} {
+		pl := named(t, "buraksezer", n)
+		if got := measure.Allocs(len(ks), func() { measure.Keep(pl.Owners(ks)) }); got != 0 {
+			t.Errorf("%d nodes: %v allocations per key, want 0", n, got)
+		}
+	}
+}
+
 // A build that is over time must stop and say how far it came.
 func TestSlowBuildsStop(t *testing.T) {
 	for _, p := range peer.All() {

@@ -1,8 +1,6 @@
 package peer
 
 import (
-	"unsafe"
-
 	"github.com/dgryski/go-jump"
 	"github.com/dgryski/go-maglev"
 	"github.com/dgryski/go-mpchash"
@@ -11,6 +9,8 @@ import (
 	kkdai "github.com/kkdai/maglev"
 	"github.com/nspcc-dev/hrw/v2"
 	"github.com/zeebo/xxh3"
+
+	"github.com/clusterluck/clusterluck/hashring"
 )
 
 // What follows is not a ring: no points, and other costs when nodes come and
@@ -21,7 +21,7 @@ import (
 func mpchashPeer() Peer {
 	return Peer{
 		Name: "mpchash", Module: "github.com/dgryski/go-mpchash", Kind: Other, Bulk: true,
-		Note: "multi-probe: 1 point a node, 21 probes; cannot change",
+		Note: "multi-probe: 1 point per node, 21 probes; immutable",
 		New: func(nodes []string, _ int, _ Clock) (Placement, error) {
 			return &mpcHash{mpchash.New(nodes, xxh3.HashSeed, [2]uint64{1, 2}, 21)}, nil
 		},
@@ -39,13 +39,38 @@ func (m *mpcHash) Owners(keys []string) (n int) {
 	return n
 }
 
-// go-maglev: a table of 655,373 entries for any number of nodes.
+func ourMaglevPeer() Peer {
+	return Peer{
+		Name: OurMaglev, Module: ourModule, Kind: Other, Bulk: true,
+		Note: "this project; table of 65,537 entries; a change moves more keys than necessary",
+		New: func(nodes []string, _ int, _ Clock) (Placement, error) {
+			m, err := hashring.NewMaglev(ourNodes(nodes), maglev.SmallM)
+			return &ourMaglev{m, nodes}, err
+		},
+	}
+}
+
+type ourMaglev struct {
+	m   *hashring.Maglev
+	ids []string
+}
+
+func (m *ourMaglev) Owner(key string) string { return m.ids[m.m.Locate(xxh3.HashString(key))] }
+
+func (m *ourMaglev) Owners(keys []string) (n int) {
+	for _, k := range keys {
+		n += len(m.ids[m.m.Locate(xxh3.HashString(k))])
+	}
+	return n
+}
+
+// go-maglev: the usual table of 65,537 entries, for any number of nodes.
 func maglevPeer() Peer {
 	return Peer{
-		Name: "go-maglev", Module: "github.com/dgryski/go-maglev", Kind: Other, Bulk: true,
-		Note: "table of 655,373 entries; a change moves some keys needlessly",
+		Name: GoMaglev, Module: "github.com/dgryski/go-maglev", Kind: Other, Bulk: true,
+		Note: "table of 65,537 entries; a change moves more keys than necessary",
 		New: func(nodes []string, _ int, _ Clock) (Placement, error) {
-			return &goMaglev{maglev.New(nodes, maglev.BigM), nodes}, nil
+			return &goMaglev{maglev.New(nodes, maglev.SmallM), nodes}, nil
 		},
 	}
 }
@@ -69,7 +94,7 @@ func (m *goMaglev) Owners(keys []string) (n int) {
 func kkdaiPeer() Peer {
 	return Peer{
 		Name: "kkdai/maglev", Module: "github.com/kkdai/maglev", Kind: Other, Bulk: true, NodesMax: 100,
-		Note: "table of 65,537 entries, SipHash; 524 KB a node, so not built for more than 100",
+		Note: "table of 65,537 entries, SipHash; 524 KB per node, so not built for more than 100",
 		New: func(nodes []string, _ int, _ Clock) (Placement, error) {
 			m, err := kkdai.NewMaglev(nodes, 65537)
 			return &kkdaiMaglev{m}, err
@@ -120,7 +145,7 @@ func (j *goJump) Owners(keys []string) (n int) {
 func doublejumpPeer() Peer {
 	return Peer{
 		Name: "doublejump", Module: "github.com/edwingeng/doublejump/v2", Kind: Other,
-		Note: "go-jump twice, so that any node can leave; a change moves some keys needlessly",
+		Note: "go-jump twice, so that any node can leave; a change moves more keys than necessary",
 		New: func(nodes []string, _ int, c Clock) (Placement, error) {
 			d := &doubleJump{doublejump.NewHash[string]()}
 			return d, c.each(nodes, d.Add)
@@ -157,8 +182,8 @@ func (d *doubleJump) Remove(id string) error {
 // panics, so that it is not offered.
 func rendezvousPeer() Peer {
 	return Peer{
-		Name: "go-rendezvous", Module: "github.com/dgryski/go-rendezvous", Kind: Other, Bulk: true,
-		Note: "O(nodes) a lookup; its Remove panics",
+		Name: GoRendezvous, Module: "github.com/dgryski/go-rendezvous", Kind: Other, Bulk: true,
+		Note: "O(nodes) per lookup; its Remove panics",
 		New: func(nodes []string, _ int, _ Clock) (Placement, error) {
 			return &goRendezvous{rendezvous.New(nodes, xxh3.HashString)}, nil
 		},
@@ -206,7 +231,7 @@ func (h *hrwSort) Owner(key string) string {
 
 func (h *hrwSort) Owners(keys []string) (n int) {
 	for _, k := range keys {
-		hrw.Sort(h.nodes, hrw.WrapBytes(unsafe.Slice(unsafe.StringData(k), len(k))))
+		hrw.Sort(h.nodes, hrw.WrapBytes(view(k)))
 		n += len(h.nodes[0])
 	}
 	return n

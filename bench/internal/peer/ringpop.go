@@ -12,7 +12,7 @@ func ringpopPeer() Peer {
 	return Peer{
 		Name: "ringpop", Module: "github.com/uber/ringpop-go",
 		Kind: Ring, Bulk: true,
-		Note: "red-black tree under a lock, hash xxh3, 32 bits of it; two checksums of the whole tree at each change",
+		Note: "red-black tree under a lock, hash xxh3, low 32 bits; two checksums of the whole tree at each change",
 		New: func(nodes []string, points int, _ Clock) (Placement, error) {
 			r := hashring.New(xxh3Low, points)
 			members := make([]membership.Member, len(nodes))

@@ -15,7 +15,7 @@ import (
 func textbookPeer() Peer {
 	return Peer{
 		Name: "textbook", Kind: Other, Bulk: true,
-		Note: "no module: sorted array, parallel owners, slices.BinarySearch, xxh3, written for this comparison",
+		Note: "our own baseline: sorted array, parallel owners, slices.BinarySearch, xxh3",
 		New: func(nodes []string, points int, _ Clock) (Placement, error) {
 			return newTextbook(nodes, points), nil
 		},

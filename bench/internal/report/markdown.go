@@ -48,7 +48,7 @@ func (r Report) Markdown(group string) string {
 		m.CPU, m.Cores, m.System, m.Go, m.Commit, m.LoadBefore, m.LoadAfter)
 	fmt.Fprintf(&b, "Command: `%s`\n\n", r.Command)
 	b.WriteString(r.caveatsOf(group))
-	b.WriteString("\n| work | best rival | ours | ratio (range) | ratio of | floor |\n|---|---|---|---|---|---|\n")
+	b.WriteString("\n| benchmark | best alternative | ours | ratio (range) | ratio of | lower bound |\n|---|---|---|---|---|---|\n")
 	for _, row := range r.Rows {
 		if row.Group == group {
 			fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s |\n",
@@ -65,16 +65,16 @@ const caveats = `Caveats:
 - The machine is virtual and shared, so absolute values vary by tens of percent between runs. Ratios vary less: each is the
   median over rounds in which all contenders ran in turn. The range is the lowest and the highest round.
 - Single-goroutine work is measured in CPU time. Work in several goroutines, or with a concurrent writer, is measured in wall time.
-- "Best rival" is the comparable library with the lowest median.
+- "Best alternative" is the comparable library or baseline with the lowest median.
 - The garbage collector is off during a sample, which favors contenders that allocate.
 `
 
 // Caveats that only some groups need.
 const (
-	caveatOther = `- Contenders of kind "other" solve a different problem, or cannot use as many points (virtual nodes). They appear only in the
-  second table.
+	caveatOther = `- Contenders of kind "other" solve a different problem, or cannot use as many points (virtual nodes). They count as the best
+  alternative only in rows dedicated to them.
 `
-	caveatFloor = `- "Floor" is a lower bound: the cost of hashing the key and loading one word from a table the size of our lookup index.
+	caveatFloor = `- "Lower bound" is the cost of hashing the key and loading one word from a table the size of our lookup index.
 `
 )
 
@@ -115,7 +115,7 @@ func (r Report) notes(b *strings.Builder, group string) {
 // contenders writes the second table: every contender of every row.
 func (r Report) contenders(b *strings.Builder, group string) {
 	b.WriteString("\nEvery contender, median and range over the rounds:\n\n")
-	b.WriteString("| work | contender | kind | value | range | remark |\n|---|---|---|---|---|---|\n")
+	b.WriteString("| benchmark | contender | kind | value | range | remark |\n|---|---|---|---|---|---|\n")
 	for _, row := range r.Rows {
 		if row.Group != group {
 			continue

@@ -169,7 +169,7 @@ func Speedup(times float64) string {
 	if times == 0 {
 		return NoGoal
 	}
-	return fmt.Sprintf("rival/ours >= %gx", times)
+	return fmt.Sprintf("alternative/ours >= %gx", times)
 }
 
 // Against compares ours with the fastest alternative, which must take at least times
@@ -186,7 +186,7 @@ func (r *Row) Against(times float64, ours measure.Series, rivals []measure.Serie
 		return
 	}
 	r.Rival, r.RivalValue = best.Name, Num(best.Median()/unit(r.Unit))
-	r.SetRatio("rival/ours", best.Ratio(ours))
+	r.SetRatio("alternative/ours", best.Ratio(ours))
 	if times > 0 {
 		r.Judge(float64(r.Ratio) >= times)
 	}

@@ -36,10 +36,10 @@ func TestRowVerdicts(t *testing.T) {
 			r.Against(8, ours, []measure.Series{series("a", 70, 140, 70)})
 		}, report.Missed},
 		{"no rival, no verdict", func(r *report.Row) { r.Against(7, ours, []measure.Series{series("a")}) }, report.Skipped},
-		{"at the limit of the floor", func(r *report.Row) { r.AtMost(2, "floor", ours, series("floor", 5, 10, 5)) }, report.Met},
-		{"above the floor", func(r *report.Row) { r.AtMost(1.9, "floor", ours, series("floor", 5, 10, 5)) }, report.Missed},
-		{"no base, no verdict", func(r *report.Row) { r.AtMost(2, "floor", ours, series("floor")) }, report.Skipped},
-		{"none of ours, no verdict", func(r *report.Row) { r.AtMost(2, "floor", series("ours"), ours) }, report.Skipped},
+		{"at the limit of the floor", func(r *report.Row) { r.AtMost(2, "lower bound", ours, series("lower bound", 5, 10, 5)) }, report.Met},
+		{"above the floor", func(r *report.Row) { r.AtMost(1.9, "lower bound", ours, series("lower bound", 5, 10, 5)) }, report.Missed},
+		{"no base, no verdict", func(r *report.Row) { r.AtMost(2, "lower bound", ours, series("lower bound")) }, report.Skipped},
+		{"none of ours, no verdict", func(r *report.Row) { r.AtMost(2, "lower bound", series("ours"), ours) }, report.Skipped},
 		{"value at its limit", func(r *report.Row) { r.Below(15, 15) }, report.Met},
 		{"value above", func(r *report.Row) { r.Below(15, 15.01) }, report.Missed},
 	}
@@ -68,7 +68,7 @@ func TestAgainstTakesTheBestRival(t *testing.T) {
 func TestOneRatioHasNoRange(t *testing.T) {
 	for want, rival := range map[string][]float64{"4x  ": {4}, "5x (4-6)": {4, 6}} {
 		r := report.NewRow("w", "ns")
-		r.Against(2, series("ours", slices.Repeat([]float64{1}, len(rival))...), []measure.Series{series("rival", rival...)})
+		r.Against(2, series("ours", slices.Repeat([]float64{1}, len(rival))...), []measure.Series{series("alternative", rival...)})
 		var out strings.Builder
 		if err := (report.Report{Rows: []report.Row{r}}).Text(&out); err != nil || !strings.Contains(out.String(), want) {
 			t.Errorf("printed\n%s\nand ended with %v; want %q in it", out.String(), err, want)
@@ -80,7 +80,7 @@ func sample() report.Report {
 	met, missed := report.NewRow("owner", "ns"), report.NewRow("top", "ns")
 	met.Group, missed.Group = "ring", "ring"
 	met.Below(15, 14.25)
-	met.Add("ring", "its note", series("rival", 3, 1, 2))
+	met.Add("ring", "its note", series("alternative", 3, 1, 2))
 	missed.Below(15, 16)
 	missed.Note = "why"
 	part := report.NewRow("build", "ns")
@@ -132,7 +132,7 @@ func TestMarkdownShowsResultsAndNoGoals(t *testing.T) {
 	row.Group = "ring"
 	row.Against(7, series("ours", 1, 1), []measure.Series{series("fast", 4, 6)})
 	text := report.Report{Rows: []report.Row{row}}.Markdown("ring")
-	if want := "| owner | fast 5 ns | 1 ns | 5x (4-6) | rival/ours | - |\n"; !strings.Contains(text, want) {
+	if want := "| owner | fast 5 ns | 1 ns | 5x (4-6) | alternative/ours | - |\n"; !strings.Contains(text, want) {
 		t.Errorf("page lacks %q:\n%s", want, text)
 	}
 	for _, unwanted := range []string{"goal", row.Goal, string(row.Status)} {
@@ -155,7 +155,7 @@ func TestSpliceKeepsWhatIsOutsideTheMarkers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"# Title\n\nBy hand.\n", "\nProfile, by hand.\n", "another reason", "| rival | ring | 2 ns | 1-3 | its note |"} {
+	for _, want := range []string{"# Title\n\nBy hand.\n", "\nProfile, by hand.\n", "another reason", "| alternative | ring | 2 ns | 1-3 | its note |"} {
 		if !strings.Contains(again, want) {
 			t.Errorf("document lacks %q:\n%s", want, again)
 		}
@@ -190,7 +190,7 @@ func TestCaveatsAreThoseOfTheGroup(t *testing.T) {
 	r := report.Report{Rows: []report.Row{floor, other}}
 	for group, want := range map[string][2]bool{"floors": {true, false}, "others": {false, true}} {
 		text := r.Markdown(group)
-		if got := [2]bool{strings.Contains(text, `- "Floor" is`), strings.Contains(text, `of kind "other"`)}; got != want {
+		if got := [2]bool{strings.Contains(text, `- "Lower bound" is`), strings.Contains(text, `of kind "other"`)}; got != want {
 			t.Errorf("%s: of floors and of others it says %v, want %v", group, got, want)
 		}
 	}

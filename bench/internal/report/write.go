@@ -91,7 +91,7 @@ func (r Row) cells() []string {
 	return []string{r.Work, r.rival(), r.value(r.Ours), r.ratio(), r.value(r.Floor), cmp.Or(r.Goal, "-"), string(r.Status)}
 }
 
-var header = [...]string{"work", "best rival", "ours", "ratio (range)", "floor", "goal", "status"}
+var header = [...]string{"benchmark", "best alternative", "ours", "ratio (range)", "lower bound", "goal", "status"}
 
 // Text writes the table for people.
 func (r Report) Text(w io.Writer) error {
@@ -121,7 +121,7 @@ func (r Report) Text(w io.Writer) error {
 	}
 	in := ""
 	if part > 0 {
-		in = fmt.Sprintf(", %d in part: not all rivals were built", part)
+		in = fmt.Sprintf(", %d in part: some alternatives were not measured", part)
 	}
 	_, err := fmt.Fprintf(w, "%d of %d goals met%s\n", met, goals, in)
 	return err

@@ -17,7 +17,7 @@ import (
 // large as those of the ring. It has no goal: it explains the distance between
 // ours and the floor.
 func (b *bench) anatomy(n int) report.Work {
-	name := fmt.Sprintf("where a lookup's time goes, %s nodes", size(n))
+	name := fmt.Sprintf("lookup cost by step, %s nodes", size(n))
 	run := func() ([]report.Row, error) {
 		f, err := b.of(n)
 		if err != nil {
@@ -29,10 +29,10 @@ func (b *bench) anatomy(n int) report.Work {
 			run        func([]string) int
 		}{
 			{"hash", "xxh3 of the key", hashes},
-			{"load", "and one word of a line of a flat table: the floor", measure.NewFloor(len(t.flat) * line).Owners},
-			{"slot", "and the rank in the line, the slot of the node", t.slots},
-			{"id", "and the id of the node", t.withIDs},
-			{"ring", "Ring.Owner: and whether the line settles it, a call, and the exact points if not", f.ours().Owners},
+			{"load", "plus one word loaded from a flat table: the lower bound", measure.NewFloor(len(t.flat) * line).Owners},
+			{"slot", "plus the rank within the cache line and the node's slot", t.slots},
+			{"id", "plus the node's ID", t.withIDs},
+			{"ring", "Ring.Owner: plus the call, the ambiguity check and the fallback to the exact points", f.ours().Owners},
 		}
 		cs := make([]measure.Contender, len(steps))
 		for i, s := range steps {
@@ -47,7 +47,7 @@ func (b *bench) anatomy(n int) report.Work {
 		row.SetFloor(all[1])
 		return []report.Row{row}, nil
 	}
-	return report.Work{Name: name, Run: run, Goals: []string{"none, shown"}}
+	return report.Work{Name: name, Run: run, Goals: []string{"none"}}
 }
 
 const (

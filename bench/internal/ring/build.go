@@ -2,7 +2,6 @@ package ring
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/clusterluck/clusterluck/bench/internal/measure"
 	"github.com/clusterluck/clusterluck/bench/internal/peer"
@@ -21,7 +20,7 @@ func (b *bench) build(times float64) report.Work {
 		var as []measure.Action
 		var of []*member
 		for _, m := range f.members {
-			if m.pl != nil && m.Bulk && (m.Kind != peer.Other || m.Module == "") {
+			if m.pl != nil && m.Bulk && (m.Kind != peer.Other || m.Name == "textbook") {
 				as, of = append(as, measure.Action{Name: m.Name, Run: func() error {
 					_, err := m.New(f.nodes, points, peer.Clock{})
 					return err
@@ -37,13 +36,13 @@ func (b *bench) build(times float64) report.Work {
 		row.Against(times, o.ours, o.rivals)
 		return []report.Row{row}, nil
 	}
-	return report.Work{Name: name, Run: run, Goals: []string{fmt.Sprintf("rival/ours >= %gx", times)}}
+	return report.Work{Name: name, Run: run, Goals: []string{fmt.Sprintf("alternative/ours >= %gx", times)}}
 }
 
 // nodewise compares our bulk build with the rivals that can only be built node
 // by node. Each of those is built once, since it takes up to a minute.
 func (b *bench) nodewise(times float64) report.Work {
-	const name, n = "build, rivals node by node, 1000 nodes", 1000
+	const name, n = "build, alternatives node by node, 1000 nodes", 1000
 	run := func() ([]report.Row, error) {
 		f, err := b.of(n)
 		if err != nil {
@@ -68,7 +67,7 @@ func (b *bench) nodewise(times float64) report.Work {
 			note := "measured once"
 			if stopped {
 				guessed[m.Name] = true
-				note = m.why + "; extrapolated linearly, which is too low"
+				note = m.why + "; extrapolated linearly, an underestimate"
 			}
 			// The same sample stands for every round.
 			s := measure.Series{Name: m.Name}
@@ -79,21 +78,22 @@ func (b *bench) nodewise(times float64) report.Work {
 			rivals = append(rivals, s)
 		}
 		row.Against(times, ours[0], rivals)
-		row.Note = "rivals that have a bulk call are not counted; a rival is built once"
+		row.Note = "libraries with a bulk call are excluded; each of the others is built once"
 		if row.Status == report.Missed && guessed[row.Rival] {
 			// The guess is a lower bound: it can show that the goal is met, not
 			// that it is missed.
 			row.Status = report.Skipped
-			row.Note += "; the best was stopped early, and what is known of it does not reach the goal"
+			row.Note += "; the fastest was stopped early, so the ratio is only a lower bound"
 		}
 		return []report.Row{row}, nil
 	}
-	return report.Work{Name: name, Run: run, Goals: []string{fmt.Sprintf("rival/ours >= %gx", times)}}
+	return report.Work{Name: name, Run: run, Goals: []string{fmt.Sprintf("alternative/ours >= %gx", times)}}
 }
 
-// decode times reading a ring of 1000 nodes and the first lookup in it.
+// decode measures decoding a ring of 1000 nodes, and its first lookup. Decoding lays
+// out the points, so the goal is relative to a bulk build.
 func (b *bench) decode() report.Work {
-	const name, n, limit = "decode and first lookup, 1000 nodes", 1000, 5
+	const name, n, times = "decode and first lookup, 1000 nodes", 1000, 1.1
 	run := func() ([]report.Row, error) {
 		f, err := b.of(n)
 		if err != nil {
@@ -114,15 +114,19 @@ func (b *bench) decode() report.Work {
 				return fmt.Errorf("key %q belongs to %q after decoding, was %q", key, got, want)
 			}
 			return nil
+		}}, {Name: "bulk build", Run: func() error {
+			_, err := peer.NewHashring(f.nodes, hashring.Options{Points: points})
+			return err
 		}}})
 		if err != nil {
 			return nil, err
 		}
 		row := report.NewRow(name, "ms")
 		row.Add("ours", "", all[0])
-		row.Below(limit, all[0].Median()/float64(time.Millisecond))
-		row.Note = fmt.Sprintf("%d bytes; no rival writes its ring down", len(data))
+		row.Add("ours", "", all[1])
+		row.AtMost(times, "bulk build", all[0], all[1])
+		row.Note = fmt.Sprintf("%d bytes; no alternative can serialize its ring", len(data))
 		return []report.Row{row}, nil
 	}
-	return report.Work{Name: name, Run: run, Goals: []string{fmt.Sprintf("ours <= %d ms", limit)}}
+	return report.Work{Name: name, Run: run, Goals: []string{fmt.Sprintf("ours/bulk build <= %gx", times)}}
 }

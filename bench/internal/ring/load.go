@@ -40,14 +40,14 @@ func (b *bench) bounded() report.Work {
 			r := report.NewRow(work, "ns")
 			r.Add("ours", "the plain lookup", all[0])
 			r.Add("ours", "", all[i])
-			r.Add("other", "10 points a node", all[i+1])
+			r.Add("other", "10 points per node", all[i+1])
 			r.AtMost(times, "Owner", all[i], all[0])
 			r.Rival, r.RivalValue = all[i+1].Name, report.Num(all[i+1].Median())
 			return r
 		}
 		idle, busy := row(name, 1), row(name+", 1000 leases held", 3)
 		busy.Goal, busy.Status = "", report.Shown
-		busy.Note = fmt.Sprintf("bound %g: ten leases a node, of which it may have 13", bound)
+		busy.Note = fmt.Sprintf("bound %g: a mean of 10 leases per node, and a capacity of 13", bound)
 		return []report.Row{idle, busy}, nil
 	}
 	return report.Work{Name: name, Run: run, Goals: []string{fmt.Sprintf("ours/Owner <= %dx", times)}}
@@ -79,14 +79,14 @@ func (b *bench) balance() report.Work {
 				}
 				s.Samples = append(s.Samples, most)
 			}
-			row.Add("ours", fmt.Sprintf("exact, %d sets of ids", sets), s)
+			row.Add("ours", fmt.Sprintf("exact, %d sets of IDs", sets), s)
 			last = s
 		}
 		if !b.env.Quick {
 			b.counted(f, &row)
 		}
 		row.Below(limit, last.Median())
-		row.Note = fmt.Sprintf("median over %d sets of ids, from Ownership, %s to %s; the rivals' is of one set, counted over 2^20 keys, by which chance adds some 0.02",
+		row.Note = fmt.Sprintf("median over %d sets of IDs, from Ownership, %s to %s; alternatives use one set and 2^20 keys, so sampling error adds about 0.02",
 			sets, report.Number(report.Num(last.Low())), report.Number(report.Num(last.High())))
 		return []report.Row{row}, nil
 	}
@@ -97,7 +97,7 @@ func (b *bench) balance() report.Work {
 func (b *bench) counted(f *fleet, row *report.Row) {
 	least := report.None()
 	for _, m := range f.members {
-		if m.pl == nil || m.Kind == peer.Other && m.Module != "" {
+		if m.pl == nil || m.Kind == peer.Other && m.Name != "textbook" {
 			continue
 		}
 		b.env.Logf("counting the load of %s", m.Name)

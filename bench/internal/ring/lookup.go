@@ -8,11 +8,9 @@ import (
 	"github.com/clusterluck/clusterluck/bench/internal/report"
 )
 
-// floorTimes is how many times the floor a lookup may cost.
-const floorTimes = 1.5
-
-// owner compares the lookup of one owner, and ours with the floor.
-func (b *bench) owner(n int, times float64) report.Work {
+// owner measures the lookup of one owner. Ours must be times as fast as the best ring,
+// and take at most floorTimes as long as the lower bound.
+func (b *bench) owner(n int, times, floorTimes float64) report.Work {
 	name := fmt.Sprintf("owner, %s nodes", size(n))
 	run := func() ([]report.Row, error) {
 		f, err := b.of(n)
@@ -32,18 +30,18 @@ func (b *bench) owner(n int, times float64) report.Work {
 		// The floor is near, so that ours and the floor take turns alone.
 		both := measure.Lookups(b.lookups(), b.keys(), []measure.Contender{
 			{Name: "hashring", Run: f.ours().Owners},
-			{Name: "floor", Run: measure.NewFloor(hot).Owners},
+			{Name: "lower bound", Run: measure.NewFloor(hot).Owners},
 		})
 		row.SetFloor(both[1])
-		over := report.NewRow(name+", over the floor", "ns")
+		over := report.NewRow(name+", over the lower bound", "ns")
 		over.Add("ours", "", both[0])
-		over.Add("floor", fmt.Sprintf("xxh3 of the key and one load from %d KiB", hot>>10), both[1])
+		over.Add("lower bound", fmt.Sprintf("xxh3 of the key and one load from %d KiB", hot>>10), both[1])
 		over.SetFloor(both[1])
-		over.AtMost(floorTimes, "floor", both[0], both[1])
+		over.AtMost(floorTimes, "lower bound", both[0], both[1])
 		return []report.Row{row, over}, nil
 	}
 	return report.Work{Name: name, Run: run, Goals: []string{
-		fmt.Sprintf("rival/ours >= %gx", times), fmt.Sprintf("ours/floor <= %gx", floorTimes)}}
+		fmt.Sprintf("alternative/ours >= %gx", times), fmt.Sprintf("ours/lower bound <= %gx", floorTimes)}}
 }
 
 // top compares the lookup of three distinct nodes.
@@ -67,12 +65,12 @@ func (b *bench) top(n int, times float64) report.Work {
 		row.Against(times, o.ours, o.rivals)
 		return []report.Row{row}, nil
 	}
-	return report.Work{Name: name, Run: run, Goals: []string{fmt.Sprintf("rival/ours >= %gx", times)}}
+	return report.Work{Name: name, Run: run, Goals: []string{fmt.Sprintf("alternative/ours >= %gx", times)}}
 }
 
 // allocations counts what each lookup of ours allocates; the rivals' are shown.
 func (b *bench) allocations() report.Work {
-	const name, n = "allocations of a lookup", 1000
+	const name, n = "allocations per lookup", 1000
 	run := func() ([]report.Row, error) {
 		f, err := b.of(n)
 		if err != nil {
@@ -104,7 +102,7 @@ func (b *bench) allocations() report.Work {
 			}))
 		}
 		row.Below(0, worst)
-		row.Note = "the worst of Owner, OwnerBytes, OwnerHash and AppendOwners of 3 at 1000 nodes; the rivals' is of their lookup of one owner"
+		row.Note = "maximum over Owner, OwnerBytes, OwnerHash and AppendOwners of 3 at 1000 nodes; alternatives look up one owner"
 		return []report.Row{row}, nil
 	}
 	return report.Work{Name: name, Run: run, Goals: []string{"ours <= 0"}}

@@ -36,7 +36,7 @@ func HotBytes(s *hashring.Snapshot) (int, error) {
 // memory compares the heap that a built ring holds, for each point, and states
 // how much of ours lookups touch.
 func (b *bench) memory() report.Work {
-	const name, n, limit, hotLimit = "memory of a point, 1000 nodes", 1000, 15, 7
+	const name, n, limit, hotLimit = "memory per point, 1000 nodes", 1000, 15, 7
 	run := func() ([]report.Row, error) {
 		f, err := b.of(n)
 		if err != nil {
@@ -58,16 +58,16 @@ func (b *bench) memory() report.Work {
 				row.Rival, row.RivalValue, least = m.Name, v, v
 			}
 		}
-		row.Note = fmt.Sprintf("live heap after building less before, two collections each, ids not counted; Snapshot.MemoryBytes says %.1f B",
+		row.Note = fmt.Sprintf("growth of the live heap during the build, excluding IDs; Snapshot.MemoryBytes reports %.1f B",
 			float64(snap.MemoryBytes())/float64(snap.Points()))
 
 		hot, err := HotBytes(snap)
 		if err != nil {
 			return nil, err
 		}
-		part := report.NewRow("hot memory of a point, 1000 nodes", "B")
+		part := report.NewRow("hot memory per point, 1000 nodes", "B")
 		part.Below(hotLimit, float64(hot)/float64(snap.Points()))
-		part.Note = "what a lookup may touch besides the node ids"
+		part.Note = "the lookup index, excluding node IDs"
 		return []report.Row{row, part}, nil
 	}
 	return report.Work{Name: name, Run: run, Goals: []string{

@@ -47,10 +47,10 @@ func (b *bench) parallel(times float64) report.Work {
 		row := report.NewRow(name, "ns")
 		o := judge(&row, of, measure.Lookups(b.lookups(), b.keys(), cs))
 		row.Against(times, o.ours, o.rivals)
-		row.Note = "wall time over the keys of both"
+		row.Note = "wall time divided by the keys of both"
 		return []report.Row{row}, nil
 	}
-	return report.Work{Name: name, Run: run, Goals: []string{fmt.Sprintf("rival/ours >= %gx", times)}}
+	return report.Work{Name: name, Run: run, Goals: []string{fmt.Sprintf("alternative/ours >= %gx", times)}}
 }
 
 // writerTimes is how much slower a reader may get beside a writer.
@@ -60,7 +60,7 @@ const writerTimes = 1.1
 // and for two; the floor, which shares nothing, shows what the machine itself
 // loses when two goroutines run.
 func (b *bench) writer() report.Work {
-	const name, n, rate = "owner beside a writer, 100 nodes", 100, 100
+	const name, n, rate = "owner with a concurrent writer, 100 nodes", 100, 100
 	run := func() ([]report.Row, error) {
 		f, err := b.of(n)
 		if err != nil {
@@ -88,11 +88,11 @@ func (b *bench) writer() report.Work {
 		}
 		all, err := measure.Actions(2*b.env.Count, []measure.Action{
 			action("1 reader", ours.Owners, false),
-			action("1 reader beside a writer", ours.Owners, true),
+			action("1 reader with a concurrent writer", ours.Owners, true),
 			action("2 readers", halves(ours.Owners), false),
-			action("2 readers beside a writer", halves(ours.Owners), true),
-			action("floor, 1 goroutine", floor.Owners, false),
-			action("floor, 2 goroutines", halves(floor.Owners), false),
+			action("2 readers with a concurrent writer", halves(ours.Owners), true),
+			action("lower bound, 1 goroutine", floor.Owners, false),
+			action("lower bound, 2 goroutines", halves(floor.Owners), false),
 		})
 		if err != nil {
 			return nil, err
@@ -104,14 +104,14 @@ func (b *bench) writer() report.Work {
 			}
 			kind := "ours"
 			if i >= 4 {
-				kind = "floor"
+				kind = "lower bound"
 			}
-			row.Add(kind, "wall time over all keys", all[i])
+			row.Add(kind, "wall time divided by all keys", all[i])
 		}
 		row.AtMost(writerTimes, "serial", all[1], all[0])
-		two := report.NewRow("owner, 2 goroutines beside a writer, 100 nodes", "ns")
+		two := report.NewRow("owner, 2 goroutines with a concurrent writer, 100 nodes", "ns")
 		two.AtMost(writerTimes, "2 goroutines alone", all[3], all[2])
-		two.Note = fmt.Sprintf("2 goroutines take %.2f of the wall time of one; the floor, which shares nothing, %.2f",
+		two.Note = fmt.Sprintf("2 goroutines take %.2f of the wall time of one; the lower bound, which shares nothing, %.2f",
 			all[2].Ratio(all[0]).Median(), all[5].Ratio(all[4]).Median())
 		return []report.Row{row, two}, nil
 	}

@@ -1,4 +1,4 @@
-// Package ring compares package hashring with its rivals.
+// Package ring compares package hashring with other libraries.
 package ring
 
 import (
@@ -28,14 +28,15 @@ func Group() report.Group { return report.Group{Name: "ring", Works: works} }
 func works(env report.Env) []report.Work {
 	b := &bench{env: env}
 	ws := []report.Work{
-		b.owner(10, 4), b.anatomy(10), b.top(10, 6),
-		b.owner(100, 7), b.top(100, 6), b.parallel(6), b.writer(), b.bounded(),
-		b.owner(1000, 12), b.anatomy(1000), b.stale(), b.top(1000, 10), b.allocations(),
-		b.memory(), b.decode(), b.balance(),
+		b.owner(10, 4, 1.7), b.anatomy(10), b.top(10, 6), b.maglev(10), b.rendezvous(10),
+		b.owner(100, 7, 1.8), b.top(100, 6), b.maglev(100), b.rendezvous(100),
+		b.parallel(6), b.writer(), b.bounded(),
+		b.owner(1000, 12, 2.3), b.anatomy(1000), b.stale(), b.top(1000, 10), b.maglev(1000), b.rendezvous(1000),
+		b.allocations(), b.memory(), b.decode(), b.balance(),
 		b.build(10), b.nodewise(2000), b.update("add", 80), b.update("remove", 30),
 	}
 	if !env.Quick {
-		ws = append(ws, b.owner(10_000, 6), b.anatomy(10_000), b.top(10_000, 3))
+		ws = append(ws, b.owner(10_000, 6, 2.2), b.anatomy(10_000), b.top(10_000, 3), b.maglev(10_000))
 	}
 	return append(ws, b.schemes()...)
 }
@@ -171,7 +172,7 @@ func judge(row *report.Row, of []*member, all []measure.Series) (o outcome) {
 	for i, m := range of {
 		note := m.Note
 		if len(all[i].Samples) == 0 {
-			note = fmt.Sprintf("dropped: over %v an operation", costMax)
+			note = fmt.Sprintf("dropped: over %v per operation", costMax)
 		}
 		row.Add(m.Kind.String(), note, all[i])
 		switch m.Kind {

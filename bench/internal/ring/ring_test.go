@@ -80,6 +80,14 @@ func TestUpdatesAreUndone(t *testing.T) {
 	}
 }
 
+// The AVX-512 goal applies only to a CPU that has it, and only from 100 nodes.
+func TestRendezvousGoalFollowsTheCPU(t *testing.T) {
+	got := [3]float64{rendezvousGoal(100, true), rendezvousGoal(100, false), rendezvousGoal(10, true)}
+	if want := [3]float64{6, 1.2, 1.2}; got != want {
+		t.Errorf("goals are %v, want %v", got, want)
+	}
+}
+
 // Every work must have a name and goals, and names tell works apart.
 func TestWorksAreListed(t *testing.T) {
 	seen := make(map[string]bool)

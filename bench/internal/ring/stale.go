@@ -37,8 +37,8 @@ func (b *bench) stale() report.Work {
 		last := all[len(all)-1]
 		row.SetOurs(last)
 		row.SetRatio("7 added/none", last.Ratio(all[0]))
-		row.Note = "an eighth node would make all lines new again"
+		row.Note = "an eighth node would rebuild the whole lookup index"
 		return []report.Row{row}, nil
 	}
-	return report.Work{Name: name, Run: run, Goals: []string{"none, shown"}}
+	return report.Work{Name: name, Run: run, Goals: []string{"none"}}
 }

@@ -52,10 +52,10 @@ func (b *bench) update(what string, times float64) report.Work {
 			}
 		}
 		row.Against(times, o.ours, arrays)
-		row.Note = "counted are the rivals that keep points in an array; ringpop's tree is in the table of contenders"
+		row.Note = "only libraries that keep their points in an array count; ringpop, which uses a tree, is in the second table"
 		return []report.Row{row}, nil
 	}
-	return report.Work{Name: name, Run: run, Goals: []string{fmt.Sprintf("array rival/ours >= %gx", times)}}
+	return report.Work{Name: name, Run: run, Goals: []string{fmt.Sprintf("array alternative/ours >= %gx", times)}}
 }
 
 // change returns the action of adding or removing nodes beyond those of the

@@ -21,7 +21,7 @@ import (
 func ergoNodes() System {
 	return System{
 		Name: "ergo", Kind: Apart,
-		Note:  "version 2; mailboxes of 65535, since it drops what the default of 100 cannot hold",
+		Note:  "version 2; mailboxes of 65535, because it drops messages beyond the default of 100",
 		Serve: serveErgo,
 		Dial:  dialErgo,
 		Local: localErgo,

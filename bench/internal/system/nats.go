@@ -13,7 +13,7 @@ import (
 func natsServer() []System {
 	return withTLS(System{
 		Name: "nats",
-		Note: "the broker and the service share a process and talk over loopback",
+		Note: "the broker and the service share a process and connect over loopback",
 	}, serveNATS, func(w *wire, addr string) (Client, error) {
 		c, err := natsConnect(w, addr)
 		if err != nil {

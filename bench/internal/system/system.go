@@ -12,7 +12,7 @@ const (
 	// Ours is this project.
 	Ours Kind = "ours"
 	// Rival is a system that goals are set against. It encrypts if it can.
-	Rival Kind = "rival"
+	Rival Kind = "alternative"
 	// Plain is a rival that could encrypt and does not. It is shown beside its
 	// encrypted variant and counts only for what stays within a process.
 	Plain Kind = "plain"
@@ -20,7 +20,7 @@ const (
 	Apart Kind = "apart"
 	// Floor is the least that a message can cost: bytes on a socket, or a
 	// channel.
-	Floor Kind = "floor"
+	Floor Kind = "lower bound"
 )
 
 // A System is a way for two processes, or two goroutines, to talk.

@@ -41,7 +41,7 @@ func pingPong() System {
 func multiplexed() System {
 	return System{
 		Name: "tcp multiplexed", Kind: Floor,
-		Note:  "ids on a socket, a slot for each call, a goroutine that reads; who finds nobody writing writes for all",
+		Note:  "request IDs on one socket, a slot per call and a reader goroutine; one caller at a time flushes all pending writes",
 		Serve: serveRaw,
 		Dial:  func(addr string) (Client, error) { return dialRaw(addr) },
 	}

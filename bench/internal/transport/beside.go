@@ -17,7 +17,7 @@ const (
 // beside measures calls while bytes are transferred on the same pair. Rivals are
 // shown and count for nothing, so that the plain ones are left out.
 func (b *bench) beside() report.Work {
-	const name = "call beside a transfer of 64 MiB"
+	const name = "call during a 64 MiB transfer"
 	run := func() ([]report.Row, error) {
 		rigs := slices.DeleteFunc(b.remote(2), func(r *rig) bool { return r.kind == system.Plain })
 		results, err := b.turns(rigs, func(r *rig) (xs []float64, err error) {
@@ -45,7 +45,7 @@ func (b *bench) beside() report.Work {
 		}
 		rows := []report.Row{b.done(p50), b.done(p99)}
 		for i, what := range []struct{ name, unit string }{
-			{name + ", p50 over idle", "x"}, {name + ", p99 over idle", "x"}, {"bytes of that transfer", "MB/s"},
+			{name + ", p50 over idle", "x"}, {name + ", p99 over idle", "x"}, {"throughput of that transfer", "MB/s"},
 		} {
 			rows = append(rows, b.done(fill(what.name, what.unit, results, 2+i, floorName, none)))
 		}

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	cpuOf      = ", CPU of both sides for a "
+	cpuOf      = ", client and server CPU per "
 	floorName  = "tcp multiplexed"
 	floorTimes = 1.3 // how much longer than the floor a call may take
 )
@@ -31,14 +31,14 @@ func (b *bench) latency() report.Work {
 		}
 		p50 := fill(name+", p50", "us", results, 0, floorName, rivals)
 		p50.sooner(1)
-		over := &table{row: report.NewRow(name+", p50, over the floor", "us")}
+		over := &table{row: report.NewRow(name+", p50, over the lower bound", "us")}
 		over.row.SetFloor(p50.floor)
-		over.row.AtMost(floorTimes, "floor", p50.ours, p50.floor)
+		over.row.AtMost(floorTimes, "lower bound", p50.ours, p50.floor)
 		p99 := fill(name+", p99", "us", results, 1, floorName, rivals)
 		return []report.Row{b.done(p50), b.done(over), b.done(p99)}, nil
 	}
 	return report.Work{Name: name, Run: run, Goals: []string{
-		"p50: rival/ours >= 1x", fmt.Sprintf("p50: ours/floor <= %gx", floorTimes)}}
+		"p50: alternative/ours >= 1x", fmt.Sprintf("p50: ours/lower bound <= %gx", floorTimes)}}
 }
 
 // rate compares how many calls are answered in a second while so many are
@@ -65,5 +65,5 @@ func (b *bench) rate(outstanding int, times float64) report.Work {
 		t.faster(times)
 		return []report.Row{b.done(t), b.done(fill(name+cpuOf+"call", "us", results, 1, floorName, none))}, nil
 	}
-	return report.Work{Name: name, Run: run, Goals: []string{fmt.Sprintf("ours/rival >= %gx", times)}}
+	return report.Work{Name: name, Run: run, Goals: []string{fmt.Sprintf("ours/alternative >= %gx", times)}}
 }

@@ -68,14 +68,14 @@ func (s *floods) add(c flood.Count, came float64) {
 // hole returns an error if a stranger got an answer.
 func (s *floods) hole() error {
 	if s.Answered > 0 {
-		return fmt.Errorf("%d of %d strangers were answered", s.Answered, s.Came())
+		return fmt.Errorf("%d of %d unauthenticated clients got a reply", s.Answered, s.Came())
 	}
 	return nil
 }
 
 // flood measures our calls while strangers knock with a wrong cookie.
 func (b *bench) flood() report.Work {
-	name := fmt.Sprintf("call under %d wrong cookies a second", knocks)
+	name := fmt.Sprintf("call under %d wrong cookies per second", knocks)
 	run := func() ([]report.Row, error) {
 		hello, err := flood.Hello()
 		if err != nil {
@@ -126,14 +126,14 @@ func (b *bench) under(p goPair, f *flood.Flooder, addr string, hello []byte) (lo
 
 // floodRows makes rows of what was sampled.
 func (b *bench) floodRows(name string, results []*result, sum floods) []report.Row {
-	s := besiege(name, "knock", results)
-	addNote(&s.p99.row, fmt.Sprintf("%.0f attempts a second came through in the round that had fewest; %d of %d were left out, since too many were open",
+	s := besiege(name, results)
+	addNote(&s.p99.row, fmt.Sprintf("%.0f attempts per second arrived in the slowest round; %d of %d were skipped because too many were open",
 		sum.least, sum.Skipped, sum.Skipped+sum.Tried))
 	answered := report.NewRow(name+", answered", "")
 	answered.Below(0, float64(sum.Answered))
-	answered.Note = fmt.Sprintf("of %d attempts %d were closed without a byte, %d were still open after 6 s, %d could not connect",
+	answered.Note = fmt.Sprintf("of %d attempts %d were closed without a reply, %d were still open after 6 s, %d could not connect",
 		sum.Tried, sum.Closed, sum.Open, sum.Failed)
-	unlessEnough(sum.least, knocks, "attempts a second", &s.p99.row, &answered, &s.memory.row)
+	unlessEnough(sum.least, knocks, "attempts per second", &s.p99.row, &answered, &s.memory.row)
 	return []report.Row{b.done(s.p50), b.done(s.p99), b.done(s.elsewhere), answered, b.done(s.memory)}
 }
 
@@ -143,15 +143,15 @@ type siege struct {
 	p50, p99, elsewhere, memory *table
 }
 
-// besiege makes rows of samples that begin with the times beside the strangers, the
-// times without them, the slowest while they do the same elsewhere, and the growth in MiB.
-func besiege(name, do string, results []*result) siege {
+// besiege makes rows from samples that start with the latencies under the flood, those
+// without it, the p99 of the control, and the memory growth in MiB.
+func besiege(name string, results []*result) siege {
 	s := siege{at: func(what, unit string, n int) *table { return fill(name+what, unit, results, n, "", none) }}
 	s.p50, s.p99, s.memory = s.at(", p50", "us", 0), s.at(", p99", "us", 1), s.at(", memory", "MiB", 5)
 	s.p50.row.SetRatio("ours/idle", s.p50.ours.Ratio(s.at("", "us", 2).ours))
 	s.p99.row.AtMost(floodOver, "idle", s.p99.ours, s.at("", "us", 3).ours)
-	s.elsewhere = s.slowest(", p99, while they "+do+" elsewhere", 4)
-	s.elsewhere.row.Note = "as many connections to a listener of another process: what the strangers cost a machine that they share"
+	s.elsewhere = s.slowest(", p99, control", 4)
+	s.elsewhere.row.Note = "the same connections go to another process, which isolates the cost of sharing the machine with the clients"
 	s.memory.grewAtMost(floodMemory)
 	return s
 }
@@ -171,7 +171,7 @@ func unlessEnough(came, want float64, what string, rows ...*report.Row) {
 	}
 	for _, r := range rows {
 		if never := r.Unit == ""; !never || r.Status != report.Missed {
-			unjudged(r, fmt.Sprintf("only %.0f of %.0f %s came through", came, want, what))
+			unjudged(r, fmt.Sprintf("only %.0f of %.0f %s arrived", came, want, what))
 		}
 	}
 }

@@ -14,7 +14,7 @@ const sockets = 5000
 
 // idle measures our calls while strangers hold connections that send nothing.
 func (b *bench) idle() report.Work {
-	name := fmt.Sprintf("call beside %d idle sockets", sockets)
+	name := fmt.Sprintf("call with %d idle sockets", sockets)
 	run := func() ([]report.Row, error) {
 		var sum floods
 		results, err := b.harass(func(p goPair, f *flood.Flooder) ([]float64, error) { return b.crowded(p, f, &sum) })
@@ -78,16 +78,16 @@ func (b *bench) opening(p goPair, f *flood.Flooder, addr string) (load.Times, er
 
 // idleRows makes rows of what was sampled.
 func (b *bench) idleRows(name string, results []*result, sum floods) []report.Row {
-	s := besiege(name, "are opened", results)
-	addNote(&s.p99.row, fmt.Sprintf("in all rounds %d sockets were opened, of which %d were still open when the calls had been made: the node closes the oldest of too many at once",
+	s := besiege(name, results)
+	addNote(&s.p99.row, fmt.Sprintf("%d sockets were opened in all rounds, and %d were still open after the calls: above its limit, the node closes the oldest",
 		sum.Came(), sum.Held))
-	opening := s.slowest(", p99, while they are opened", 6)
+	opening := s.slowest(", p99, while the sockets are opened", 6)
 	open := report.NewRow(name+", open after 6 s", "")
 	open.Below(0, float64(sum.Open))
-	open.Note = fmt.Sprintf("of %d that were opened %d were closed without a byte and %d were answered; %d could not be opened",
+	open.Note = fmt.Sprintf("of %d that were opened %d were closed without a reply and %d were answered; %d could not be opened",
 		sum.Came(), sum.Closed, sum.Answered, sum.Failed)
 	if b.env.Quick {
-		unjudged(&open, "a quick run does not wait for their end")
+		unjudged(&open, "a quick run does not wait for them to close")
 	}
 	unlessEnough(sum.least, sockets, "sockets", &s.p99.row, &open, &s.memory.row)
 	return []report.Row{b.done(s.p50), b.done(s.p99), b.done(opening), b.done(s.elsewhere), open, b.done(s.memory)}

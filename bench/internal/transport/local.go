@@ -88,7 +88,7 @@ func (b *bench) local() report.Work {
 	}
 	return report.Work{Name: name, Run: run, Goals: []string{
 		fmt.Sprintf("call: ours/%s <= %gx", localFloor, localTimes),
-		fmt.Sprintf("cast: rival/ours >= %gx", float64(castTimes)),
+		fmt.Sprintf("cast: alternative/ours >= %gx", float64(castTimes)),
 		"allocations of a call: ours <= 0", "allocations of a cast: ours <= 0"}}
 }
 
@@ -137,8 +137,8 @@ func allocations(rigs []*rig, up map[*rig]localLoader) []report.Row {
 				size.Ours = report.Num(bytes)
 			}
 		}
-		count.Note = "to a tenth, of both sides; what is allocated for many at once counts with its share, so that a chunk for 64 is 0 here and shows in the bytes"
-		size.Note = "of both sides; what is allocated for many at once counts with its share"
+		count.Note = "caller and server together, amortized and rounded to a tenth, so one chunk per 64 messages shows only in the bytes"
+		size.Note = "caller and server together, amortized"
 		rows = append(rows, count, size)
 	}
 	return rows

@@ -56,8 +56,8 @@ func processFile(pid int, name string) string {
 func (t *table) grewAtMost(limit float64) {
 	high := t.ours.High()
 	t.row.Below(limit, high)
-	addNote(&t.row, "the most that the serving process grew by in a round, at its peak")
+	addNote(&t.row, "the largest growth of the server's peak memory in a round")
 	if math.IsNaN(high) {
-		unjudged(&t.row, "the system does not tell the peak of a process")
+		unjudged(&t.row, "the system does not report peak memory")
 	}
 }

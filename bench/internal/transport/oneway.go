@@ -44,17 +44,17 @@ func (b *bench) oneWay(label string, size int, times float64) report.Work {
 		t := fill(name, "k/s", results, 0, floorName, rivals)
 		t.faster(times)
 		addNote(&t.row, lossNotes(flows)...)
-		lost := fill(name+", lost in silence", "", results, 1, "", rivals)
+		lost := fill(name+", silently lost", "", results, 1, "", rivals)
 		if most := lost.ours.High(); len(lost.ours.Samples) > 0 {
 			lost.row.Below(0, most)
 			if most > 0 {
-				err = fmt.Errorf("ours lost %.0f messages of a round in silence", most)
+				err = fmt.Errorf("ours silently lost %.0f messages in a round", most)
 			}
 		}
 		return []report.Row{b.done(t), b.done(fill(name+cpuOf+"message", "us", results, 2, floorName, none)), b.done(lost)}, err
 	}
 	return report.Work{Name: name, Run: run, Goals: []string{
-		fmt.Sprintf("ours/rival >= %gx", times), "lost in silence: ours <= 0"}}
+		fmt.Sprintf("ours/alternative >= %gx", times), "silently lost: ours <= 0"}}
 }
 
 // casts returns how many casts of a size take about the time of a sample. It is

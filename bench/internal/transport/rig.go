@@ -93,7 +93,7 @@ func rigs() []*rig {
 func erlangRig() *rig {
 	r := &rig{
 		name: erlangName, kind: system.Rival, counts: make(map[int]int),
-		note: "gen_server:call and cast between two nodes of Erlang/OTP, without encryption; the load is made in Erlang too",
+		note: "gen_server:call and cast between two nodes of Erlang/OTP, without encryption; the load generator is also written in Erlang",
 	}
 	r.start = func() (loader, error) {
 		n, err := erlang.Start()

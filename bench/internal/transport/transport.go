@@ -35,13 +35,13 @@ const caveats = `Caveats:
 - The machine is virtual and shared, so absolute values vary by tens of percent between runs. Ratios vary less: each is the
   median over rounds in which all contenders ran in turn. The range is the lowest and the highest round.
 - Times are wall time. Client and server share one machine, which favors systems that use less CPU.
-- clusterluck encrypts with AES-256-GCM. Rivals named "tls" use TLS 1.3 with AES-128-GCM, and Erlang is unencrypted. Where Erlang
-  is the best rival, a note gives the ratio to the best encrypted one.
-- Contenders of kind "plain" are the same rivals without encryption. Notes give the ratio to the best of them.
-- "Best rival" is the contender of kind "rival" with the best median. Within one process nothing is encrypted, so "plain"
-  contenders qualify too. Those of kind "floor" and "apart" never do.
-- "Floor" is a lower bound: calls multiplexed over one TCP connection, without encryption, encoding or names. For local work it is a
-  goroutine behind a channel.
+- clusterluck encrypts with AES-256-GCM. Alternatives named "tls" use TLS 1.3 with AES-128-GCM, and Erlang is unencrypted. Where
+  Erlang is the best alternative, a note gives the ratio to the best encrypted one.
+- Contenders of kind "plain" are the same alternatives without encryption. Notes give the ratio to the best of them.
+- "Best alternative" is the contender of kind "alternative" with the best median. Within one process nothing is encrypted, so
+  "plain" contenders qualify too. Contenders of kind "lower bound" and "apart" never do.
+- "Lower bound" is the cost of calls multiplexed over one TCP connection, without encryption, encoding or names. For local work it
+  is a goroutine behind a channel.
 - Cast rates count only delivered messages.
 - CPU is the sum of client and server, and excludes other processes. It varies less than the rates.
 `
@@ -113,7 +113,7 @@ func (b *bench) turns(rigs []*rig, take func(*rig) ([]float64, error)) ([]*resul
 			xs, err := take(res.rig)
 			if err != nil {
 				res.err = err
-				b.env.Logf("  %s is out: %v", res.rig.name, err)
+				b.env.Logf("  %s failed: %v", res.rig.name, err)
 				if res.rig.kind == system.Ours {
 					return nil, err
 				}
@@ -191,20 +191,20 @@ func fill(work, unit string, results []*result, n int, floor string, counts func
 // faster judges rates, of which the higher are better: ours must be at least
 // times the best of the rivals.
 func (t *table) faster(times float64) {
-	t.row.Goal = fmt.Sprintf("ours/rival >= %gx", times)
+	t.row.Goal = fmt.Sprintf("ours/alternative >= %gx", times)
 	best, ok := highest(t.rivals)
 	if !ok || len(t.ours.Samples) == 0 {
 		t.row.Status = report.Skipped
 		return
 	}
 	t.row.Rival, t.row.RivalValue = best.Name, report.Num(best.Median())
-	t.row.SetRatio("ours/rival", t.ours.Ratio(best))
+	t.row.SetRatio("ours/alternative", t.ours.Ratio(best))
 	t.row.Judge(float64(t.row.Ratio) >= times)
 	if best, ok := highest(t.encrypted()); ok {
-		t.note(erlangPlain, "ours/rival", best, t.ours.Ratio(best))
+		t.note(erlangPlain, "ours/alternative", best, t.ours.Ratio(best))
 	}
 	if best, ok := highest(t.plain); ok {
-		t.note(bestPlain, "ours/rival", best, t.ours.Ratio(best))
+		t.note(bestPlain, "ours/alternative", best, t.ours.Ratio(best))
 	}
 }
 
@@ -213,10 +213,10 @@ func (t *table) faster(times float64) {
 func (t *table) sooner(times float64) {
 	t.row.Against(times, t.ours, t.rivals)
 	if best, ok := measure.Best(t.encrypted()); ok {
-		t.note(erlangPlain, "rival/ours", best, best.Ratio(t.ours))
+		t.note(erlangPlain, "alternative/ours", best, best.Ratio(t.ours))
 	}
 	if best, ok := measure.Best(t.plain); ok {
-		t.note(bestPlain, "rival/ours", best, best.Ratio(t.ours))
+		t.note(bestPlain, "alternative/ours", best, best.Ratio(t.ours))
 	}
 }
 
@@ -230,8 +230,8 @@ func (t *table) encrypted() []measure.Series {
 
 // What the notes say of the best of other rivals.
 const (
-	erlangPlain = "erlang does not encrypt; of %s, the best that does"
-	bestPlain   = "of plain %s, the best of those that could encrypt"
+	erlangPlain = "erlang does not encrypt; against %s, the best encrypted alternative"
+	bestPlain   = "against %s, the best alternative with TLS turned off"
 )
 
 // note notes how ours stands to another rival than that of the row.

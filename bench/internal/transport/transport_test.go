@@ -161,7 +161,7 @@ func TestErlangCounts(t *testing.T) {
 	}
 	rate, latency := fill("work", "k/s", results, 0, "", rivals), fill("work", "us", results, 0, "", rivals)
 	rate.faster(1)
-	if r := rate.row; r.Rival != erlangName || r.Ratio != 0.25 || !strings.Contains(r.Note, "erlang does not encrypt; of drpc tls, the best that does, ours/rival is 0.50x") {
+	if r := rate.row; r.Rival != erlangName || r.Ratio != 0.25 || !strings.Contains(r.Note, "erlang does not encrypt; against drpc tls, the best encrypted alternative, ours/alternative is 0.50x") {
 		t.Errorf("row is %+v, want 0.25x of erlang, and a note of drpc tls", r)
 	}
 	latency.sooner(1)
@@ -235,8 +235,8 @@ func TestPlainTwinsAreNotedAndDoNotCount(t *testing.T) {
 		counts func(*rig) bool
 		note   string
 	}{
-		{rivals, "of plain drpc, the best of those that could encrypt, ours/rival is 0.50x"},
-		{named("nats tls"), "of plain nats, the best of those that could encrypt, ours/rival is 1.50x"},
+		{rivals, "against drpc, the best alternative with TLS turned off, ours/alternative is 0.50x"},
+		{named("nats tls"), "against nats, the best alternative with TLS turned off, ours/alternative is 1.50x"},
 	} {
 		row := fill("work", "k/s", results, 0, "", tt.counts)
 		row.faster(3)
@@ -246,7 +246,7 @@ func TestPlainTwinsAreNotedAndDoNotCount(t *testing.T) {
 	}
 	times := fill("work", "us", results, 0, "", rivals)
 	times.sooner(1)
-	if r := times.row; r.Rival != "nats tls" || r.Status != report.Missed || !strings.Contains(r.Note, "of plain nats, the best of those that could encrypt, rival/ours is 0.67x") {
+	if r := times.row; r.Rival != "nats tls" || r.Status != report.Missed || !strings.Contains(r.Note, "against nats, the best alternative with TLS turned off, alternative/ours is 0.67x") {
 		t.Errorf("row is %+v, want that nats tls is best of those that count, and plain nats of the others", r)
 	}
 }
