@@ -32,6 +32,24 @@ func BenchmarkRingOwner(b *testing.B) {
 	}
 }
 
+// BenchmarkRingOwnerBatch reports the time per key, as BenchmarkRingOwner does.
+func BenchmarkRingOwnerBatch(b *testing.B) {
+	keys := benchKeys()
+	for _, nodes := range []int{10, 100, 1000, 10_000} {
+		for _, size := range []int{8, 256} {
+			b.Run(fmt.Sprintf("nodes=%d/keys=%d", nodes, size), func(b *testing.B) {
+				r := newRing(b, hashring.Options{}, benchNodes(nodes)...)
+				dst := make([]string, 0, size)
+				b.ReportAllocs()
+				for i := 0; b.Loop(); i = (i + size) % len(keys) {
+					dst = r.AppendOwnerBatch(dst[:0], keys[i:i+size])
+				}
+				b.ReportMetric(float64(b.Elapsed())/float64(b.N)/float64(size), "ns/key")
+			})
+		}
+	}
+}
+
 // BenchmarkByPoints tells which share of the keys the lines of a new ring leave to its
 // exact points.
 func BenchmarkByPoints(b *testing.B) {

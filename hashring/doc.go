@@ -9,8 +9,8 @@
 // # Common tasks
 //
 //   - Create a ring with [FromIDs], or with [New] to set options, weights or zones.
-//   - Look up a key with [Ring.Owner] or [Ring.OwnerBytes]. Format a numeric key as a
-//     string first.
+//   - Look up a key with [Ring.Owner] or [Ring.OwnerBytes], or many keys with
+//     [Ring.AppendOwnerBatch]. Format a numeric key as a string first.
 //   - Choose the replicas of a key with [Ring.AppendOwners], or with
 //     [Ring.AppendZoneOwners] to spread them over failure domains. The ring only
 //     selects nodes; it does not store or copy data.
@@ -43,5 +43,5 @@
 // [Jump], [Rendezvous], [Maglev], [MultiProbe] and [Anchor] are alternatives to the
 // ring. They implement [Placement], whose documentation explains when to choose each.
 //
-// The package imports only the standard library, xxh3 and go-jump.
+// The package imports only the standard library, xxh3, go-jump and x/sys/cpu.
 package hashring

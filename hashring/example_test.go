@@ -28,6 +28,15 @@ func ExampleFromIDs() {
 	// Output: ams-1 true
 }
 
+func ExampleRing_AppendOwnerBatch() {
+	ring, err := hashring.FromIDs("ams-1", "fra-1", "nyc-1")
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(ring.AppendOwnerBatch(nil, []string{"user:1", "user:2", "user:3"}))
+	// Output: [nyc-1 fra-1 ams-1]
+}
+
 // Replace applies a list from service discovery. Repeating a list changes nothing.
 func ExampleRing_Replace() {
 	var ring hashring.Ring

@@ -43,9 +43,10 @@ func newLineSet(t *table) lineSet {
 	return s
 }
 
-// isStale reports whether the line of a bucket is stale.
+// isStale reports whether the line of a bucket is stale. The count spares most lookups
+// a load from the bit set.
 func (s *lineSet) isStale(bucket uint64) bool {
-	return s.stale[bucket/32]>>(bucket%32)&1 != 0
+	return s.stales != 0 && s.stale[bucket/32]>>(bucket%32)&1 != 0
 }
 
 // change returns the lines for table t, which differs in these buckets from the

@@ -42,7 +42,7 @@ func (s *Snapshot) Owner(key string) (id string, ok bool) {
 			return s.m.ids[slot], true
 		}
 	}
-	return s.ownerOf(hashedKey{hash: h})
+	return s.m.ids[s.t.point(s.t.seek(h)).slot()], true
 }
 
 // ownerIndirect is Owner for tables whose lines do not answer by themselves.

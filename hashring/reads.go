@@ -22,6 +22,12 @@ func (r *Ring) OwnerBytes(key []byte) (id string, ok bool) { return r.snap.Load(
 // [Snapshot.OwnerHash].
 func (r *Ring) OwnerHash(h uint64) (id string, ok bool) { return r.load().OwnerHash(h) }
 
+// AppendOwnerBatch appends the ID of the owner of each key to dst, looking all of them
+// up in one snapshot. See [Snapshot.AppendOwnerBatch].
+func (r *Ring) AppendOwnerBatch(dst, keys []string) []string {
+	return r.load().AppendOwnerBatch(dst, keys)
+}
+
 // AppendOwners appends the replica set of key to dst: the IDs of the first n distinct
 // nodes clockwise from the key, starting with its owner. See [Snapshot.AppendOwners].
 func (r *Ring) AppendOwners(dst []string, key string, n int) []string {
