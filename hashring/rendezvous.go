@@ -13,9 +13,10 @@ import (
 // to the weights. Adding, removing or reweighting a node moves only the keys that this
 // node gains or loses.
 //
-// A lookup examines every node, at about 2 ns per node, or up to twice that if the
-// weights differ. A Rendezvous uses 12 bytes per node, or 24 bytes per node plus 2 KiB
-// if the weights differ.
+// A lookup examines every node, at 1 to 2 ns per node in pure Go, or up to twice that
+// if the weights differ. With equal weights it uses AVX-512 if the CPU has it, with
+// identical results; the build tag purego disables that. A Rendezvous uses 12 bytes per
+// node, or 24 bytes per node plus 2 KiB if the weights differ.
 //
 // A Rendezvous is immutable and safe for concurrent use; create a new one to change the
 // nodes. The zero Rendezvous has no nodes.
@@ -36,7 +37,7 @@ import (
 // source specifies it in portable integer arithmetic. Floating point is used only to
 // rule out nodes that cannot win.
 type Rendezvous struct {
-	seeds   []uint64  // by id
+	seeds   []uint64  // by ID, after mixStart
 	indexes []int32   // in the caller's list
 	weights []uint32  // nil if even
 	parts   []uint64  // floor((2^64 - 1) / weight)
@@ -54,7 +55,7 @@ func NewRendezvous(nodes []Node) (*Rendezvous, error) {
 	}
 	r := &Rendezvous{seeds: make([]uint64, len(sorted)), indexes: make([]int32, len(sorted))}
 	for i, n := range sorted {
-		r.seeds[i], r.indexes[i] = mix64(n.seed), n.index
+		r.seeds[i], r.indexes[i] = mixStart(mix64(n.seed)), n.index
 	}
 	if evenWeights(sorted) {
 		return r, nil
@@ -67,9 +68,9 @@ func NewRendezvous(nodes []Node) (*Rendezvous, error) {
 	return r, nil
 }
 
-// rendezvousFew is the number of nodes up to which a lookup does without
-// branches on draws. Among few nodes a new least is not predicted, and costs
-// more than the two instructions that avoid it; among many it is rare.
+// rendezvousFew is the number of nodes that a lookup scans without branching on
+// draws. Among the first nodes a new minimum is frequent, so a branch would often
+// be mispredicted; later it is rare.
 const rendezvousFew = 64
 
 // Locate returns the owner of the key with the given hash, as an index into the slice
@@ -79,21 +80,50 @@ func (r *Rendezvous) Locate(hash uint64) int {
 	case len(r.seeds) == 0:
 		return -1
 	case r.weights != nil:
-		return int(r.indexes[r.locateWeighted(hash)])
+		return int(r.indexes[r.locateWeighted(mixStart(hash))])
 	}
-	// The draw is kept above the node, so that the least number is both.
-	best, few := uint64(math.MaxUint64), min(len(r.seeds), rendezvousFew)
-	for i, seed := range r.seeds[:few] {
-		draw := mix64(hash^seed)&^slotMask | uint64(i)
-		_, less := bits.Sub64(draw, best, 0)
-		best ^= (best ^ draw) & -less
+	return int(r.indexes[leastDraw(r.seeds, mixStart(hash))&slotMask])
+}
+
+// mixStart is the first step of mix64. It distributes over XOR, so it is applied to
+// each seed in advance and to the hash once:
+//
+//	mix64(hash^seed) == mixFinish(mixStart(hash) ^ mixStart(seed))
+func mixStart(x uint64) uint64 { return x ^ x>>30 }
+
+// mixFinish is the rest of mix64.
+func mixFinish(x uint64) uint64 {
+	x *= mixFactors[0]
+	x = (x ^ x>>27) * mixFactors[1]
+	return x ^ x>>31
+}
+
+// mixFactors are the multipliers of mix64. As variables they stay in registers during a
+// loop, whereas the compiler reloads constants in every iteration.
+var mixFactors = [2]uint64{0xbf58476d1ce4e5b9, 0x94d049bb133111eb}
+
+// leastDrawGo returns the least draw in the top 44 bits and the index of its seed in the
+// low 20, so that the lowest index wins a tie. The seeds and the hash have been through
+// mixStart.
+func leastDrawGo(seeds []uint64, hash uint64) uint64 {
+	m1, m2 := mixFactors[0], mixFactors[1]
+	best, few := uint64(math.MaxUint64), min(len(seeds), rendezvousFew)
+	for i, seed := range seeds[:few] {
+		x := (hash ^ seed) * m1
+		x = (x ^ x>>27) * m2
+		best = min(best, (x^x>>31)&^slotMask|uint64(i))
 	}
-	for i, seed := range r.seeds[few:] {
-		if draw := mix64(hash ^ seed); draw < best {
-			best = min(best, draw&^slotMask|uint64(few+i))
+	// The last step of mix64 changes only the low 33 bits, so most nodes lose without it.
+	const low = 1<<33 - 1
+	limit := best | low
+	for i := few; i < len(seeds); i++ {
+		x := (hash ^ seeds[i]) * m1
+		if x = (x ^ x>>27) * m2; x <= limit {
+			best = min(best, (x^x>>31)&^slotMask|uint64(i))
+			limit = best | low
 		}
 	}
-	return int(r.indexes[best&slotMask])
+	return best
 }
 
 // Len returns the number of nodes.
@@ -102,7 +132,7 @@ func (r *Rendezvous) Len() int { return len(r.seeds) }
 // locateWeighted returns the node with the least score. E(x)*ln(2) is x/2^44
 // and a little more, so x/weight is a bound of the score that costs one
 // multiplication. With few nodes the one of the least bound is the answer if its
-// score is below the next bound.
+// score is below the next bound. The hash has been through mixStart.
 func (r *Rendezvous) locateWeighted(hash uint64) int {
 	if len(r.seeds) > rendezvousFew {
 		return r.searchWeighted(hash)
@@ -110,7 +140,7 @@ func (r *Rendezvous) locateWeighted(hash uint64) int {
 	first, second := uint64(math.MaxUint64), uint64(math.MaxUint64)
 	parts := r.parts[:len(r.seeds)]
 	for i, seed := range r.seeds {
-		bound, _ := bits.Mul64(mix64(hash^seed)&^slotMask, parts[i])
+		bound, _ := bits.Mul64(mixFinish(hash^seed)&^slotMask, parts[i])
 		bound = bound&^slotMask | uint64(i)
 		_, less := bits.Sub64(bound, first, 0)
 		swap := (first ^ bound) & -less
@@ -119,7 +149,7 @@ func (r *Rendezvous) locateWeighted(hash uint64) int {
 		second ^= (second ^ bound) & -less
 	}
 	node := int(first & slotMask)
-	score := r.estimate(mix64(hash^r.seeds[node])>>slotBits) / float64(r.weights[node])
+	score := r.estimate(mixFinish(hash^r.seeds[node])>>slotBits) / float64(r.weights[node])
 	if second&^slotMask > rendezvousLimit(score) {
 		return node
 	}
@@ -148,7 +178,7 @@ func (r *Rendezvous) searchWeighted(hash uint64) int {
 	limit := uint64(math.MaxUint64)
 	parts := r.parts[:len(r.seeds)]
 	for i, seed := range r.seeds {
-		draw := mix64(hash ^ seed)
+		draw := mixFinish(hash ^ seed)
 		if bound, _ := bits.Mul64(draw&^slotMask, parts[i]); bound > limit {
 			continue
 		}

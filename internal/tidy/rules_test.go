@@ -28,7 +28,7 @@ var modules = []module{
 	{
 		dir: ".", goLine: "1.24", work: true, released: true,
 		siblings: []string{},
-		direct:   []string{"github.com/zeebo/xxh3", "github.com/dgryski/go-jump", "github.com/cespare/xxhash/v2"},
+		direct:   []string{"github.com/zeebo/xxh3", "github.com/dgryski/go-jump", "github.com/cespare/xxhash/v2", "golang.org/x/sys"},
 		linked:   append([]string{"github.com/cespare/xxhash/v2"}, ringLinked...),
 	},
 	{
@@ -56,7 +56,7 @@ var modules = []module{
 	{dir: "tools", goLine: "1.26", siblings: []string{}},
 }
 
-// ringLinked is what hashring is built from, tests included. xxh3 uses
+// ringLinked is what hashring is built from, tests included. It and xxh3 use
 // x/sys to detect CPU features on amd64.
 var ringLinked = []string{
 	"github.com/zeebo/xxh3", "github.com/dgryski/go-jump", "golang.org/x/sys",
@@ -87,7 +87,7 @@ type packageRule struct {
 // package lists the packages below it.
 var packageRules = []packageRule{
 	{
-		dir: "hashring", external: []string{"github.com/zeebo/xxh3", "github.com/dgryski/go-jump"},
+		dir: "hashring", external: []string{"github.com/zeebo/xxh3", "github.com/dgryski/go-jump", "golang.org/x/sys"},
 		deny: []string{"net/...", "os/...", "log/...", "unsafe"}, noClock: true,
 	},
 	{dir: "hashring/compat", may: []string{"hashring"}, testMay: []string{"internal/golden"}, external: []string{"github.com/cespare/xxhash/v2"}, deny: []string{"os/...", "log/..."}, noClock: true},
