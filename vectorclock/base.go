@@ -14,10 +14,9 @@ import "fmt"
 // If c does not descend from base, the error wraps [ErrBase] and c is unchanged.
 // Compact takes O(entries) time.
 func (c *Clock) Compact(base *Clock) error {
-	b := c.read()
 	var places []int
 	i := 0
-	for d := range differences(b, base.read()) {
+	for d := range differences(c, base) {
 		switch {
 		case d.a.Count < d.b.Count:
 			return fmt.Errorf("vectorclock: compact: actor %q has count %d, less than %d in the base: %w", d.actor, d.a.Count, d.b.Count, ErrBase)
@@ -39,11 +38,10 @@ func (c *Clock) Compact(base *Clock) error {
 // the compacted clock therefore returns with its value in base. Expand takes O(entries)
 // time.
 func (c *Clock) Expand(base *Clock) {
-	b := c.read()
 	var names []string
-	full := newBody(nil, 0, max(len(b.counts), base.Len()))
-	full.lost = b.lost
-	for d := range differences(b, base.read()) {
+	full := newBody(nil, 0, max(c.Len(), base.Len()))
+	full.lost = *c.summary()
+	for d := range differences(c, base) {
 		if d.a.Count < d.b.Count || !d.inA { // Insert may have made an entry meanwhile
 			d.a = d.b
 			full.back(d.b)
@@ -51,6 +49,6 @@ func (c *Clock) Expand(base *Clock) {
 		names = append(names, d.actor)
 		full.append(d.a)
 	}
-	full.actors = rosterOf(names, b.actors, base.read().actors)
-	c.b = full
+	full.actors = rosterOf(names, c.actors(), base.actors())
+	*c = Clock{b: full}
 }

@@ -128,6 +128,17 @@ func BenchmarkDecode(b *testing.B) {
 	})
 }
 
+func BenchmarkUnmarshalBinary(b *testing.B) {
+	perSize(b, func(b *testing.B, n int) {
+		data := must(benchClock(b, n, "00").MarshalBinary())
+		for b.Loop() {
+			if err := kept.UnmarshalBinary(data); err != nil {
+				b.Fatal(err)
+			}
+		}
+	})
+}
+
 func BenchmarkSiblings(b *testing.B) {
 	var s siblings
 	for i := range 5 {

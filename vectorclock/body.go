@@ -2,15 +2,15 @@ package vectorclock
 
 import "sync/atomic"
 
-// A body holds the entries of a clock, in columns in the order of the roster.
-// Once shared it never changes again.
+// A body holds the entries of a clock as columns, in the order of the roster. It is
+// immutable once shared. A Clock may override one entry; see pending.
 type body struct {
 	shared   atomic.Bool
 	actors   *roster
 	counts   []int64 // 0 to MaxCount
 	updated  []int64
 	inserted []int64
-	hint     int // the place that was written last
+	hint     int // the index of the most recently written entry
 	lost
 }
 
@@ -21,15 +21,14 @@ var empty = func() *body {
 	return b
 }()
 
-// A sized body lies in one piece of memory with room for few entries, of which a
-// third is unused at most, from four entries on. Room is an array.
+// A sized body is allocated together with its columns. Room is an array type. From
+// four entries on, at most a third of it is unused.
 type sized[Room any] struct {
 	body
 	room Room
 }
 
-// newBody returns a body of actors with columns of n zeros, and with room for
-// more entries.
+// newBody returns a body with n zero entries and capacity for more.
 func newBody(actors *roster, n, more int) *body {
 	var b *body
 	var room []int64
@@ -73,7 +72,7 @@ func newBody(actors *roster, n, more int) *body {
 	return b
 }
 
-// clone returns a body of its own, with room for so many more entries.
+// clone returns an unshared copy of b with capacity for more entries.
 func (b *body) clone(more int) *body {
 	c := newBody(b.actors, len(b.counts), more)
 	copy(c.counts, b.counts)
@@ -89,7 +88,7 @@ func (b *body) set(i int, e Entry) {
 	b.counts[i], b.inserted[i], b.updated[i] = int64(e.Count), e.Inserted, e.Updated
 }
 
-// append adds an entry behind the others. The roster is for the caller to make.
+// append adds an entry at the end. The caller must set the roster.
 func (b *body) append(e Entry) {
 	b.counts = append(b.counts, int64(e.Count))
 	b.updated = append(b.updated, e.Updated)

@@ -49,8 +49,8 @@ func appendInt(dst []byte, v int64) []byte {
 // as fxamacker/cbor call this method automatically; this package does not depend on
 // one.
 func (c Clock) MarshalCBOR() ([]byte, error) {
-	b := c.read()
-	n := len(b.counts)
+	actors, b := c.actors(), c.summary()
+	n := len(actors.names)
 	out := make([]byte, 0, 16+64*n)
 	if b.trimmed {
 		out = appendHead(out, cborArray, 3)
@@ -58,8 +58,8 @@ func (c Clock) MarshalCBOR() ([]byte, error) {
 		out = appendHead(out, cborArray, 1)
 	}
 	out = appendHead(out, cborMap, uint64(n))
-	for _, i := range b.byLength() {
-		name, e := b.actors.names[i], b.entry(i)
+	for _, i := range actors.byLength() {
+		name, e := actors.names[i], c.entry(i)
 		out = append(appendHead(out, cborText, uint64(len(name))), name...)
 		out = appendHead(out, cborArray, 3)
 		out = appendHead(out, cborUint, e.Count)
@@ -76,12 +76,12 @@ func (c Clock) MarshalCBOR() ([]byte, error) {
 	return out, nil
 }
 
-// byLength returns the places of actors in the order of their CBOR: shorter ones
-// first, as the length comes first.
-func (b *body) byLength() []int {
+// byLength returns the indexes of the names in deterministic CBOR order: by length,
+// then bytewise.
+func (r *roster) byLength() []int {
 	lengths := make(map[int]int)
 	longest := 0
-	for _, name := range b.actors.names {
+	for _, name := range r.names {
 		lengths[len(name)]++
 		longest = max(longest, len(name))
 	}
@@ -90,8 +90,8 @@ func (b *body) byLength() []int {
 		start[n] = sum
 		sum += lengths[n]
 	}
-	places := make([]int, len(b.actors.names))
-	for i, name := range b.actors.names {
+	places := make([]int, len(r.names))
+	for i, name := range r.names {
 		places[start[len(name)]] = i
 		start[len(name)]++
 	}
@@ -104,7 +104,7 @@ func (b *body) byLength() []int {
 func (c *Clock) UnmarshalCBOR(data []byte) error {
 	decoded, err := new(Decoder).DecodeCBOR(data)
 	if err == nil {
-		c.b = decoded.b
+		*c = decoded
 	}
 	return err
 }

@@ -30,8 +30,8 @@ type Entry struct {
 	Updated int64
 }
 
-// less orders entries by count, time of update, time of insertion: of two
-// entries for an actor, Merge keeps the larger whole.
+// less orders entries by Count, then Updated, then Inserted. Merge keeps the
+// greater of two entries.
 func (e Entry) less(o Entry) bool {
 	switch {
 	case e.Count != o.Count:
@@ -50,55 +50,41 @@ func (e Entry) less(o Entry) bool {
 // exclusive access. Use Clone to copy a Clock. A copy made by assignment shares storage
 // with the original, so writing to one may or may not change the other.
 type Clock struct {
-	_ [0]func() // clocks are compared by Compare, not by ==
-	b *body
-}
-
-func (c *Clock) read() *body {
-	if c.b == nil {
-		return empty
-	}
-	return c.b
-}
-
-// write returns the body for a change in place.
-func (c *Clock) write() *body {
-	if c.b == nil || c.b.shared.Load() {
-		c.b = c.read().clone(0)
-	}
-	return c.b
+	_       [0]func() // clocks are compared by Compare, not by ==
+	b       *body
+	pending pending // nonzero only if b is shared
 }
 
 // Clone returns an independent copy of c. It takes O(1) time and does not allocate; the
-// entries are copied on the first write to either clock.
+// entries are copied when either clock is written. Incrementing a single actor that
+// already has events does not copy them.
 func (c *Clock) Clone() Clock {
 	if c.b != nil && !c.b.shared.Load() {
 		c.b.shared.Store(true)
 	}
-	return Clock{b: c.b}
+	return Clock{b: c.b, pending: c.pending}
 }
 
 // String returns the counters sorted by actor name, in the form {a:3 b:1}.
 func (c Clock) String() string {
 	out := []byte{'{'}
-	b := c.read()
-	for i, actor := range b.actors.names {
+	for i, actor := range c.actors().names {
 		if i > 0 {
 			out = append(out, ' ')
 		}
 		out = append(append(out, actor...), ':')
-		out = strconv.AppendInt(out, b.counts[i], 10)
+		out = strconv.AppendUint(out, c.entry(i).Count, 10)
 	}
 	return string(append(out, '}'))
 }
 
 // Len returns the number of entries, including those with a count of zero.
-func (c *Clock) Len() int { return len(c.read().counts) }
+func (c *Clock) Len() int { return len(c.actors().names) }
 
 // Has reports whether c has an entry for actor, even if its count is zero. It takes
 // O(log entries) time.
 func (c *Clock) Has(actor string) bool {
-	_, ok := c.read().actors.search(actor)
+	_, ok := c.actors().search(actor)
 	return ok
 }
 
@@ -110,12 +96,11 @@ func (c *Clock) Count(actor string) uint64 {
 
 // Entry returns the entry for actor, and reports whether there is one.
 func (c *Clock) Entry(actor string) (Entry, bool) {
-	b := c.read()
-	i, ok := b.actors.search(actor)
+	i, ok := c.actors().search(actor)
 	if !ok {
 		return Entry{}, false
 	}
-	return b.entry(i), true
+	return c.entry(i), true
 }
 
 // Covers reports whether c has seen the event d, that is, whether its counter for
@@ -126,28 +111,22 @@ func (c *Clock) Covers(d Dot) bool { return c.Count(d.Actor) >= d.Count }
 // name.
 //
 // The iterator reads a snapshot, so the loop body may modify c. As after [Clock.Clone],
-// the next write to c copies its entries. The same applies to [Clock.Dots] and
+// the next write to c may copy its entries. The same applies to [Clock.Dots] and
 // [Clock.Explain].
 func (c *Clock) All() iter.Seq2[string, Entry] {
 	return func(yield func(string, Entry) bool) {
-		b := c.share()
-		for i, actor := range b.actors.names {
-			if !yield(actor, b.entry(i)) {
+		snapshot := c.Clone()
+		for i, actor := range snapshot.actors().names {
+			if !yield(actor, snapshot.entry(i)) {
 				return
 			}
 		}
 	}
 }
 
-// share returns the body as it is now, for a loop in which the clock may change.
-func (c *Clock) share() *body {
-	d := c.Clone()
-	return d.read()
-}
-
 // Actors returns an iterator over the names of the actors that have an entry, sorted
 // bytewise.
-func (c *Clock) Actors() iter.Seq[string] { return slices.Values(c.read().actors.names) }
+func (c *Clock) Actors() iter.Seq[string] { return slices.Values(c.actors().names) }
 
 // Dots returns an iterator over the latest event seen from each actor, sorted bytewise
 // by actor name. It skips entries with a count of zero.

@@ -16,15 +16,57 @@ import (
 // per entry, because it must also compare the names, unless the clocks are clones or
 // come from the same [Decoder].
 func (c *Clock) Compare(o *Clock) Ordering {
-	a, b := c.read(), o.read()
-	if a == b {
+	a, b := c.stale(), o.stale()
+	switch {
+	case !a.actors.knownSame(b.actors) && !a.actors.same(b.actors):
+		return c.compareOther(o)
+	case c.pending.slot|o.pending.slot != 0:
+		return c.comparePending(o)
+	case a == b:
 		return Equal
+	case len(a.counts) < blockLen:
+		return OrderingOf(compareBlock(a.counts, b.counts))
 	}
-	if a.actors.same(b.actors) {
-		return OrderingOf(compareCounts(a.counts, b.counts))
+	return OrderingOf(compareCounts(a.counts, b.counts))
+}
+
+// comparePending compares clocks with the same actors and at least one pending write.
+func (c *Clock) comparePending(o *Clock) Ordering {
+	a, b := c.b.counts, o.b.counts[:len(c.b.counts)]
+	p, q := c.pending.index(), o.pending.index()
+	if len(a) < blockLen/2 { // one loop is cheaper than splitting the column
+		var more, less int64
+		for i, x := range a {
+			y := b[i]
+			if i == p {
+				x = c.pending.count
+			}
+			if i == q {
+				y = o.pending.count
+			}
+			more, less = more|(y-x), less|(x-y)
+		}
+		return OrderingOf(more < 0, less < 0)
 	}
+	ahead, behind, from := false, false, 0
+	for _, to := range [...]int{min(p, q), max(p, q), len(a)} {
+		if from < to && c.b != o.b && !(ahead && behind) {
+			more, less := compareCounts(a[from:to], b[from:to])
+			ahead, behind = ahead || more, behind || less
+		}
+		if 0 <= to && to < len(a) {
+			x, y := c.entry(to).Count, o.entry(to).Count
+			ahead, behind = ahead || x > y, behind || x < y
+		}
+		from = to + 1
+	}
+	return OrderingOf(ahead, behind)
+}
+
+// compareOther compares clocks with different actors.
+func (c *Clock) compareOther(o *Clock) Ordering {
 	ahead, behind := false, false
-	for d := range differences(a, b) {
+	for d := range differences(c, o) {
 		if d.a.Count > d.b.Count {
 			ahead = true
 		} else if d.a.Count < d.b.Count {
@@ -37,11 +79,11 @@ func (c *Clock) Compare(o *Clock) Ordering {
 	return OrderingOf(ahead, behind)
 }
 
-// blockLen is the number of values that are compared as one piece of memory.
+// blockLen is the number of values that are compared as one block of memory.
 const blockLen = 64
 
-// compareCounts reports whether some count of a is larger than that of b, and
-// whether some is smaller. Once both are known it stops.
+// compareCounts reports whether any count in a is greater than its counterpart in b,
+// and whether any is less. It stops once both are true.
 func compareCounts(a, b []int64) (ahead, behind bool) {
 	b = b[:len(a)]
 	for len(a) >= blockLen {
@@ -60,30 +102,29 @@ func compareCounts(a, b []int64) (ahead, behind bool) {
 // sameBlock reports whether the first blockLen values are the same.
 func sameBlock(a, b []int64) bool { return *(*[blockLen]int64)(a) == *(*[blockLen]int64)(b) }
 
-// compareBlock is compareCounts for few counts. It has no branch on them: which
-// clock is ahead is for the processor to guess.
+// compareBlock is compareCounts for short columns. It does not branch on the counts,
+// because such branches are unpredictable.
 func compareBlock(a, b []int64) (ahead, behind bool) {
 	var more, less int64
 	for i, x := range a[:len(b)] {
 		y := b[i]
-		more |= y - x // counts are not negative: the difference is, if x > y
+		more |= y - x // negative if x > y; counts are nonnegative, so this cannot overflow
 		less |= x - y
 	}
 	return more < 0, less < 0
 }
 
-// A difference is what two clocks have for one actor; zero where they have
-// nothing.
+// A difference holds the entries of two clocks for one actor. A missing entry is zero.
 type difference struct {
 	actor    string
 	a, b     Entry
 	inA, inB bool
 }
 
-// differences yields the actors of either body in ascending order.
-func differences(a, b *body) iter.Seq[difference] {
+// differences yields the actors of either clock in ascending order.
+func differences(a, b *Clock) iter.Seq[difference] {
 	return func(yield func(difference) bool) {
-		as, bs := a.actors.names, b.actors.names
+		as, bs := a.actors().names, b.actors().names
 		for i, j := 0, 0; i < len(as) || j < len(bs); {
 			order := 0
 			switch {
@@ -124,9 +165,21 @@ func (c *Clock) Equal(o *Clock) bool { return c.Compare(o) == Equal }
 // Identical reports whether c and o have exactly the same state: the same entries,
 // including timestamps and zero counts, and the same summary of trimmed entries.
 func (c *Clock) Identical(o *Clock) bool {
-	a, b := c.read(), o.read()
-	return a == b || a.lost == b.lost && a.actors.same(b.actors) && slices.Equal(a.counts, b.counts) &&
-		slices.Equal(a.updated, b.updated) && slices.Equal(a.inserted, b.inserted)
+	if c.aliases(o) {
+		return true
+	}
+	if *c.summary() != *o.summary() || !c.actors().same(o.actors()) {
+		return false
+	}
+	if a, b := c.stale(), o.stale(); c.pending.slot|o.pending.slot == 0 {
+		return slices.Equal(a.counts, b.counts) && slices.Equal(a.updated, b.updated) && slices.Equal(a.inserted, b.inserted)
+	}
+	for i := range c.Len() {
+		if c.entry(i) != o.entry(i) {
+			return false
+		}
+	}
+	return true
 }
 
 // Explain returns an iterator over the actors whose counters differ between c and o,
@@ -134,7 +187,8 @@ func (c *Clock) Identical(o *Clock) bool {
 // which shows why the clocks are concurrent or why one is newer.
 func (c *Clock) Explain(o *Clock) iter.Seq2[string, [2]uint64] {
 	return func(yield func(string, [2]uint64) bool) {
-		for d := range differences(c.share(), o.share()) {
+		a, b := c.Clone(), o.Clone()
+		for d := range differences(&a, &b) {
 			if d.a.Count != d.b.Count && !yield(d.actor, [2]uint64{d.a.Count, d.b.Count}) {
 				return
 			}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"sync"
 )
 
 // A Decoder decodes clocks within configurable limits. It caches the actor names of
@@ -33,11 +34,30 @@ func (d *Decoder) limits() (maxBytes, maxEntries int) {
 	return maxBytes, maxEntries
 }
 
+// decoders lets calls of UnmarshalBinary share rosters. A Decoder caches four rosters,
+// which are validated copies of the input, and the garbage collector frees idle ones.
+var decoders = sync.Pool{New: func() any { return new(Decoder) }}
+
+// maxPooledInput is the length of the longest input that a pooled Decoder is used for.
+// It bounds the memory that untrusted input can leave in the pool.
+const maxPooledInput = 64 << 10
+
 // UnmarshalBinary sets c to the clock that [Clock.AppendBinary] encoded in data,
 // applying the default limits of a [Decoder]. It returns the same errors as
-// [Decoder.Decode], and leaves c unchanged on error.
+// [Decoder.Decode], and leaves c unchanged on error. It does not retain data.
+//
+// For inputs of up to 64 KiB, it caches the actor names of recent clocks as a Decoder
+// does. Different clocks may be unmarshaled concurrently.
 func (c *Clock) UnmarshalBinary(data []byte) error {
-	decoded, err := new(Decoder).Decode(data)
+	var decoded Clock
+	var err error
+	if len(data) > maxPooledInput {
+		decoded, err = new(Decoder).Decode(data)
+	} else {
+		d := decoders.Get().(*Decoder)
+		decoded, err = d.Decode(data)
+		decoders.Put(d)
+	}
 	if err != nil {
 		return err
 	}
@@ -125,8 +145,7 @@ func (r *reader) section(flags byte, n int) []byte {
 	return r.bytes(r.int())
 }
 
-// roster returns the roster of an actor section, one of the recent if it is the
-// same.
+// roster decodes an actor section, or returns the cached roster for it.
 func (d *Decoder) roster(section []byte, flags byte, n int) (*roster, error) {
 	if n == 0 {
 		if flags != 0 {

@@ -9,8 +9,8 @@ import (
 //
 //	"D" version:1 base:8 clock
 //
-// where base is the hash of the clock that it is of, and clock the encoding of a
-// clock of the entries that differ.
+// where base is the hash of the base clock, and clock is the binary encoding of the
+// entries that differ from it.
 const deltaMagic = "D"
 
 // Hash returns a non-cryptographic hash of the clock's entire state, including
@@ -18,12 +18,12 @@ const deltaMagic = "D"
 // Hash takes O(entries) time. It allocates only on the first call for a set of actors
 // that clocks share, such as clones.
 func (c *Clock) Hash() uint64 {
-	b := c.read()
-	sum := mix(uint64(len(b.counts)) + 1)
-	for i, actor := range b.actors.hash() {
-		h := receipt(actor, uint64(b.counts[i]))
-		sum += mix(h ^ mix(uint64(b.updated[i])) + mix(uint64(b.inserted[i]))<<1)
+	sum := mix(uint64(c.Len()) + 1)
+	for i, actor := range c.actors().hash() {
+		e := c.entry(i)
+		sum += mix(receipt(actor, e.Count) ^ mix(uint64(e.Updated)) + mix(uint64(e.Inserted))<<1)
 	}
+	b := c.summary()
 	if b.trimmed {
 		sum = mix(sum + mix(uint64(b.horizon)+1) + mix(b.receipt+2))
 	}
@@ -41,11 +41,10 @@ func (c *Clock) Hash() uint64 {
 // returns dst unchanged and an error that wraps [ErrBase]; send the whole clock
 // instead.
 func (c *Clock) AppendDelta(dst []byte, base *Clock) ([]byte, error) {
-	a, b := base.read(), c.read()
 	d := newBody(nil, 0, 0)
-	d.lost = b.lost
+	d.lost = *c.summary()
 	var names []string
-	for diff := range differences(a, b) {
+	for diff := range differences(base, c) {
 		switch {
 		case !diff.inB:
 			return dst, fmt.Errorf("vectorclock: delta: actor %q is in the base but not in the clock: %w", diff.actor, ErrBase)
@@ -83,11 +82,10 @@ func (c *Clock) ApplyDelta(data []byte) error {
 	if err != nil {
 		return fmt.Errorf("vectorclock: delta: %w", err)
 	}
-	b := c.read()
-	made := newBody(nil, 0, len(b.counts)+len(d.counts))
+	made := newBody(nil, 0, c.Len()+len(d.counts))
 	made.lost = d.lost
-	names := make([]string, 0, len(b.counts)+len(d.counts))
-	for diff := range differences(b, d) {
+	names := make([]string, 0, c.Len()+len(d.counts))
+	for diff := range differences(c, &Clock{b: d}) {
 		e := diff.a
 		if diff.inB {
 			if diff.inA && diff.a == diff.b {
@@ -98,7 +96,7 @@ func (c *Clock) ApplyDelta(data []byte) error {
 		names = append(names, diff.actor)
 		made.append(e)
 	}
-	made.actors = rosterOf(names, b.actors, d.actors)
-	c.b = made
+	made.actors = rosterOf(names, c.actors(), d.actors)
+	*c = Clock{b: made}
 	return nil
 }

@@ -41,7 +41,7 @@ type lostJSON struct {
 //
 // A trimmed clock stores the summary of its trimmed entries under the empty name.
 func (c Clock) MarshalJSON() ([]byte, error) {
-	b := c.read()
+	b := c.summary()
 	out := []byte{'{'}
 	if b.trimmed {
 		out = append(out, `"":{"horizon":`...)
@@ -52,7 +52,7 @@ func (c Clock) MarshalJSON() ([]byte, error) {
 			out = fmt.Appendf(out, `,"receipt":"%016x"}`, b.receipt)
 		}
 	}
-	for i, actor := range b.actors.names {
+	for i, actor := range c.actors().names {
 		if len(out) > 1 {
 			out = append(out, ',')
 		}
@@ -60,7 +60,7 @@ func (c Clock) MarshalJSON() ([]byte, error) {
 		if err != nil {
 			return nil, fmt.Errorf("vectorclock: %w", err)
 		}
-		e := b.entry(i)
+		e := c.entry(i)
 		out = append(append(out, name...), `:{"count":`...)
 		out = strconv.AppendUint(out, e.Count, 10)
 		out = append(out, `,"insert":`...)
@@ -83,7 +83,7 @@ func (c *Clock) UnmarshalJSON(data []byte) error {
 	}
 	decoded, err := new(Decoder).DecodeJSON(data)
 	if err == nil {
-		c.b = decoded.b
+		*c = decoded
 	}
 	return err
 }

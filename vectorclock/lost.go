@@ -125,18 +125,18 @@ func (h *hidden) accounts(a, b *lost) bool {
 //   - No dot is issued twice. An actor whose own entry was trimmed restarts at 1, so
 //     protect the entry with Keep in [Policy], or use a [Ticker] with a floor.
 func (c *Clock) CompareTrimmed(o *Clock) (order Ordering, exact bool) {
-	a, b := c.read(), o.read()
+	a, b := c.summary(), o.summary()
 	if !a.trimmed && !b.trimmed {
 		return c.Compare(o), true
 	}
-	if a == b {
+	if c.aliases(o) {
 		return Equal, !a.tainted
 	}
 	var h hidden
 	ahead, behind := false, false
-	for d := range differences(a, b) {
+	for d := range differences(c, o) {
 		switch {
-		case h.hide(d, &a.lost, &b.lost):
+		case h.hide(d, a, b):
 		case d.a.Count > d.b.Count:
 			ahead = true
 		case d.a.Count < d.b.Count:
@@ -144,25 +144,24 @@ func (c *Clock) CompareTrimmed(o *Clock) (order Ordering, exact bool) {
 		}
 	}
 	order = OrderingOf(ahead, behind)
-	return order, order == Concurrent || h.accounts(&a.lost, &b.lost)
+	return order, order == Concurrent || h.accounts(a, b)
 }
 
-// mergeLost returns what the merge of two clocks remembers.
-func (b *body) mergeLost(o *body) lost {
-	if !b.trimmed && !o.trimmed {
-		return lost{}
-	}
+// mergeLost returns the summary of trimmed entries for the merge of two clocks, at
+// least one of which is trimmed.
+func (c *Clock) mergeLost(other *Clock) lost {
+	b, o := c.summary(), other.summary()
 	var h hidden
-	for d := range differences(b, o) {
-		h.hide(d, &b.lost, &o.lost)
+	for d := range differences(c, other) {
+		h.hide(d, b, o)
 	}
-	m := lost{trimmed: true, horizon: b.later(&o.lost)}
+	m := lost{trimmed: true, horizon: b.later(o)}
 	switch {
 	case b.tainted || o.tainted:
 		m.taint()
-	case h.accounts(&b.lost, &o.lost):
-		m.receipt = b.receipt ^ h.b // without what the other shows
-	case !h.any && !b.trimmed: // it has lost nothing, so it never saw what the other lost
+	case h.accounts(b, o):
+		m.receipt = b.receipt ^ h.b // minus the entries that the other clock restores
+	case !h.any && !b.trimmed: // c is untrimmed, so it never had the entries that the other trimmed
 		m.receipt = o.receipt
 	case !h.any && !o.trimmed:
 		m.receipt = b.receipt

@@ -1,9 +1,6 @@
 package vectorclock
 
-import (
-	"slices"
-	"strings"
-)
+import "strings"
 
 // Merge merges o into c, so that c has seen the events of both, and reports whether c
 // changed. For each actor it keeps the greater entry, comparing Count, then Updated,
@@ -19,154 +16,184 @@ import (
 // Merge takes O(entries) time. It allocates only if c changes and either shares its
 // storage with a clone or has different actors than o.
 func (c *Clock) Merge(o *Clock) (changed bool) {
-	a, b := c.read(), o.read()
-	if a == b || len(b.counts) == 0 && !b.trimmed {
+	a, b := c.stale(), o.stale()
+	switch {
+	case a.trimmed || b.trimmed:
+		return c.mergeTrimmed(o)
+	case len(a.counts) < blockLen && c.pending.slot|o.pending.slot == 0 && a.actors.knownSame(b.actors):
+		// Small clocks take a single pass, or two if the body must be copied.
+		n := len(a.counts)
+		i, changed := a.raise(b, 0, n)
+		if i < n {
+			_, changed = c.write().raise(b, i, n)
+		}
+		return changed
+	}
+	return c.mergeEntries(o)
+}
+
+// mergeTrimmed merges the entries and the summaries of trimmed entries.
+func (c *Clock) mergeTrimmed(o *Clock) (changed bool) {
+	if c.aliases(o) || o.Len() == 0 && !o.summary().trimmed {
 		return false
 	}
-	memory := a.mergeLost(b)
-	if a.actors.same(b.actors) {
-		changed = c.mergeSame(b)
-	} else {
-		changed = c.mergeOther(b)
-	}
-	if memory != c.read().lost {
-		c.write().lost = memory
+	summary := c.mergeLost(o)
+	changed = c.mergeEntries(o)
+	if summary != *c.summary() {
+		c.write().lost = summary
 		changed = true
 	}
 	return changed
 }
 
-// mergeSame is Merge of entries of the same actors.
-func (c *Clock) mergeSame(o *body) (changed bool) {
-	b := c.read()
-	i := b.firstLess(o)
-	if i < 0 {
-		return false
+// mergeEntries merges the entries. It may reset the summary of trimmed entries.
+func (c *Clock) mergeEntries(o *Clock) (changed bool) {
+	b := o.stale()
+	if !c.actors().same(b.actors) {
+		return c.mergeOther(o)
 	}
-	b = c.write()
-	for ; i < len(b.counts); i++ {
-		if e := o.entry(i); b.entry(i).less(e) {
-			b.set(i, e)
-		}
+	// A pending write only raises an entry, so it can be merged after the columns.
+	changed = c.stale() != b && c.mergeColumns(b)
+	if i := o.pending.index(); i >= 0 && c.entry(i).less(o.entry(i)) {
+		c.write().set(i, o.entry(i))
+		changed = true
 	}
-	return true
+	return changed
 }
 
-// firstLess returns the first place at which a body has a smaller entry than
-// another of the same actors, or -1.
-func (b *body) firstLess(o *body) int {
-	i, n := 0, len(b.counts)
-	for ; n-i >= blockLen; i += blockLen {
-		if sameBlock(b.counts[i:], o.counts[i:]) && sameBlock(b.updated[i:], o.updated[i:]) && sameBlock(b.inserted[i:], o.inserted[i:]) {
+// mergeColumns merges a body with the same actors into c, skipping equal blocks.
+func (c *Clock) mergeColumns(o *body) (changed bool) {
+	for i, n := 0, len(o.counts); i < n; {
+		b, end := c.stale(), min(i+blockLen, n)
+		if end-i == blockLen && sameBlock(b.counts[i:], o.counts[i:]) && sameBlock(b.updated[i:], o.updated[i:]) && sameBlock(b.inserted[i:], o.inserted[i:]) {
+			i = end
 			continue
 		}
-		if k := b.firstLessOf(o, i, i+blockLen); k >= 0 {
-			return k
+		var raised bool
+		i, raised = b.raise(o, i, end)
+		switch {
+		case i == end:
+			changed = changed || raised
+		case c.entry(i).less(o.entry(i)):
+			c.unshare(0)
+		default: // the pending write of c supersedes this entry
+			i++
 		}
 	}
-	return b.firstLessOf(o, i, n)
+	return changed
 }
 
-// firstLessOf is firstLess of the places from i to n.
-func (b *body) firstLessOf(o *body, i, n int) int {
-	bc, bu, bi := b.counts[i:n], b.updated[i:n], b.inserted[i:n]
-	oc, ou, oi := o.counts[i:n], o.updated[i:n], o.inserted[i:n]
-	for k, x := range bc {
-		if y := oc[k]; x > y {
+// raise replaces each entry of b in [from, to) with the entry of o if that is greater,
+// and returns to. If b is shared, it returns the index of the first such entry instead.
+func (b *body) raise(o *body, from, to int) (stop int, changed bool) {
+	bc, bu, bi := b.counts[:to], b.updated[:to], b.inserted[:to]
+	oc, ou, oi := o.counts[:to], o.updated[:to], o.inserted[:to]
+	for i := uint(from); i < uint(len(bc)); i++ {
+		if x, y := bc[i], oc[i]; x > y || x == y && (bu[i] > ou[i] || bu[i] == ou[i] && bi[i] >= oi[i]) {
 			continue
-		} else if x < y || bu[k] < ou[k] || bu[k] == ou[k] && bi[k] < oi[k] {
-			return i + k
 		}
+		if b.shared.Load() {
+			return int(i), false
+		}
+		bc[i], bu[i], bi[i], changed = oc[i], ou[i], oi[i], true
 	}
-	return -1
+	return to, changed
 }
 
-// mergeOther is Merge of entries of other actors.
-func (c *Clock) mergeOther(o *body) (changed bool) {
-	b := c.read()
-	if !b.behind(o) {
+// mergeOther merges the entries of a clock with different actors.
+func (c *Clock) mergeOther(o *Clock) (changed bool) {
+	if !c.behind(o) {
 		return false
 	}
-	var few [64]byte
-	names, from := unite(few[:0], b.actors.names, o.actors.names)
-	merged := newBody(rosterOf(names, b.actors, o.actors), len(names), 0)
+	var buf [64]byte
+	actors, sources := unite(buf[:0], c.actors(), o.actors())
+	merged := newBody(actors, len(sources), 0)
+	counts, updated, inserted := merged.counts[:len(sources)], merged.updated[:len(sources)], merged.inserted[:len(sources)]
 	i, j := 0, 0
-	for k, whose := range from {
-		var e Entry
-		switch whose {
-		case ofFirst:
-			e = b.entry(i)
-			i++
-		case ofSecond:
-			e = o.entry(j)
-			j++
-		default:
-			if e = b.entry(i); e.less(o.entry(j)) {
-				e = o.entry(j)
-			}
-			i++
-			j++
+	for k, source := range sources {
+		from, at := c, i
+		if source == inSecond || source == inBoth && c.entry(i).less(o.entry(j)) {
+			from, at = o, j
 		}
-		merged.set(k, e)
+		e := from.entry(at)
+		counts[k], updated[k], inserted[k] = int64(e.Count), e.Updated, e.Inserted
+		i, j = i+int(source&inFirst), j+int(source/inSecond)
 	}
-	c.b = merged
+	*c = Clock{b: merged}
 	return true
 }
 
-// behind reports whether another body has an actor more, or a larger entry.
-func (b *body) behind(o *body) bool {
-	names := b.actors.names
-	if len(o.actors.names) > len(names) {
+// behind reports whether o has an actor that c lacks, or a greater entry.
+func (c *Clock) behind(o *Clock) bool {
+	names := c.actors().names
+	if o.Len() > len(names) {
 		return true
 	}
 	i := 0
-	for j, actor := range o.actors.names {
-		for i < len(names) && names[i] < actor {
+	for j, actor := range o.actors().names {
+		for i < len(names) && names[i] != actor {
+			if names[i] > actor {
+				return true
+			}
 			i++
 		}
-		if i == len(names) || names[i] != actor || b.entry(i).less(o.entry(j)) {
+		if i == len(names) || c.entry(i).less(o.entry(j)) {
 			return true
 		}
+		i++
 	}
 	return false
 }
 
-// Whose a name is, of two lists of names.
+// The source of a name in the union of two rosters.
 const (
-	ofFirst byte = iota
-	ofSecond
-	ofBoth
+	inFirst  byte = 1
+	inSecond byte = 2
+	inBoth        = inFirst | inSecond
 )
 
-// unite returns the names of two ascending lists, ascending, and appends whose
-// they are.
-func unite(from []byte, a, b []string) ([]string, []byte) {
-	names, from := make([]string, 0, len(a)+len(b)), slices.Grow(from, len(a)+len(b))
-	for len(a) > 0 && len(b) > 0 {
-		switch order := strings.Compare(a[0], b[0]); {
-		case order < 0:
-			names, from, a = append(names, a[0]), append(from, ofFirst), a[1:]
-		case order > 0:
-			names, from, b = append(names, b[0]), append(from, ofSecond), b[1:]
-		default:
-			names, from, a, b = append(names, a[0]), append(from, ofBoth), a[1:], b[1:]
+// unite returns the union of two rosters, which is one of them if possible, and the
+// source of each of its names. It stores the sources in buf if they fit.
+func unite(buf []byte, first, second *roster) (_ *roster, sources []byte) {
+	a, b := first.names, second.names
+	if sources = buf; cap(buf) < len(a)+len(b) {
+		sources = make([]byte, 0, len(a)+len(b))
+	}
+	for i, j := 0, 0; i < len(a) || j < len(b); {
+		source := inFirst
+		if i == len(a) {
+			source = inSecond
+		} else if j < len(b) {
+			if p, q := prefix(a[i]), prefix(b[j]); p == q {
+				source = [...]byte{inFirst, inBoth, inSecond}[1+strings.Compare(a[i], b[j])]
+			} else if p > q {
+				source = inSecond
+			}
 		}
+		sources = append(sources, source)
+		i, j = i+int(source&inFirst), j+int(source/inSecond)
 	}
-	for range a {
-		from = append(from, ofFirst)
+	switch len(sources) {
+	case len(a):
+		return first, sources
+	case len(b):
+		return second, sources
 	}
-	for range b {
-		from = append(from, ofSecond)
+	names := make([]string, len(sources))
+	i, j := 0, 0
+	for k, source := range sources {
+		if source == inSecond {
+			names[k] = b[j]
+		} else {
+			names[k] = a[i]
+		}
+		i, j = i+int(source&inFirst), j+int(source/inSecond)
 	}
-	names = append(append(names, a...), b...)
-	if len(names) < cap(names)*3/4 { // a roster lives long
-		names = slices.Clone(names)
-	}
-	return names, from
+	return &roster{names: names}, sources
 }
 
-// rosterOf returns a roster of names that ascend, one of the given if it has as
-// many: names hold all of theirs.
+// rosterOf returns a roster of the sorted names. It reuses a known roster of the same
+// length, so each known roster must be a subset or a superset of names.
 func rosterOf(names []string, known ...*roster) *roster {
 	for _, r := range known {
 		if len(r.names) == len(names) {
@@ -185,19 +212,19 @@ func rosterOf(names []string, known ...*roster) *roster {
 // summary of trimmed entries, it invalidates the checksum in c, and
 // [Clock.CompareTrimmed] can no longer use it to report an exact result.
 func (c *Clock) Meet(o *Clock) (changed bool) {
-	a, b := c.read(), o.read()
-	if a == b {
+	if c.aliases(o) {
 		return false
 	}
-	met := newBody(nil, 0, min(len(a.counts), len(b.counts)))
-	met.lost = a.lost
-	if b.trimmed && !a.trimmed || a.trimmed && a.lost != b.lost {
-		met.trimmed, met.horizon = true, a.later(&b.lost)
+	a, b := c.summary(), o.summary()
+	met := newBody(nil, 0, min(c.Len(), o.Len()))
+	met.lost = *a
+	if b.trimmed && !a.trimmed || a.trimmed && *a != *b {
+		met.trimmed, met.horizon = true, a.later(b)
 		met.taint()
-		changed = met.lost != a.lost
+		changed = met.lost != *a
 	}
 	var names []string
-	for d := range differences(a, b) {
+	for d := range differences(c, o) {
 		switch {
 		case !d.inA:
 			continue
@@ -212,11 +239,8 @@ func (c *Clock) Meet(o *Clock) (changed bool) {
 		met.append(d.a)
 	}
 	if changed {
-		if len(names) == len(a.actors.names) {
-			names = a.actors.names
-		}
-		met.actors = rosterOf(names, a.actors)
-		c.b = met
+		met.actors = rosterOf(names, c.actors())
+		*c = Clock{b: met}
 	}
 	return changed
 }

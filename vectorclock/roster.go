@@ -1,49 +1,47 @@
 package vectorclock
 
 import (
+	"encoding/binary"
 	"slices"
-	"strings"
 	"sync/atomic"
 )
 
-// A roster is the actors of clocks, ascending and distinct. It never changes, so
-// that clocks of the same actors share one and are compared without looking at
-// names.
+// A roster is a sorted list of distinct actor names. It is immutable, so clocks with
+// the same actors can share one and be compared without comparing names.
 type roster struct {
 	names []string
-	// known is shared by rosters that were found to have the same names, when
-	// clocks were compared. It is no roster, lest one keeps all others alive.
+	// known is shared by rosters that were found to have the same names. It does not
+	// point to a roster, because a chain of rosters would keep all of them alive.
 	known atomic.Pointer[identity]
-	// hashes are those of the names, made when first asked for.
+	// hashes caches the hashes of the names.
 	hashes atomic.Pointer[[]uint64]
-	// wire is the actor section of the binary encoding, made when first asked
-	// for.
+	// wire caches the actor section of the binary encoding.
 	wire atomic.Pointer[rosterWire]
 }
 
 // noActors is the roster of the zero Clock.
 var noActors = new(roster)
 
-// An identity stands for a list of names. Its address is all that it is.
+// An identity represents a list of names by its address.
 type identity struct{ _ byte }
 
-// same reports whether two rosters have the same names, and remembers it if so.
-// It costs O(1) if that is known, or if their numbers of names differ, and else
-// O(names).
-func (r *roster) same(o *roster) bool {
-	if r == o {
-		return true
-	}
-	if len(r.names) != len(o.names) {
-		return false
-	}
+// knownSame reports whether r and o are already known to have the same names. It is
+// the part of same that can be inlined.
+func (r *roster) knownSame(o *roster) bool {
 	known := r.known.Load()
-	if known != nil && known == o.known.Load() {
+	return r == o || known != nil && known == o.known.Load()
+}
+
+// same reports whether r and o have the same names, and caches a positive result. It
+// takes O(1) time if the result is cached or the lengths differ, and O(names) otherwise.
+func (r *roster) same(o *roster) bool {
+	if r.knownSame(o) {
 		return true
 	}
 	if !slices.Equal(r.names, o.names) {
 		return false
 	}
+	known := r.known.Load()
 	if known == nil {
 		if known = o.known.Load(); known == nil {
 			known = new(identity)
@@ -67,21 +65,50 @@ func (r *roster) hash() []uint64 {
 	return made
 }
 
-// search returns the place of an actor and whether it is there. It costs O(log
-// names).
+// search returns the index of actor, or the index at which to insert it, and reports
+// whether it was found. It takes O(log names) time.
 func (r *roster) search(actor string) (int, bool) {
-	return slices.BinarySearchFunc(r.names, actor, strings.Compare)
+	names, key := r.names, prefix(actor)
+	lo, hi := 0, len(names)
+	for lo < hi {
+		mid := int(uint(lo+hi) >> 1)
+		p := prefix(names[mid])
+		less := p < key
+		if p == key {
+			if names[mid] == actor {
+				return mid, true
+			}
+			less = names[mid] < actor
+		}
+		if less {
+			lo = mid + 1
+		} else {
+			hi = mid
+		}
+	}
+	return lo, false
 }
 
-// with returns a roster that has an actor more, at place i.
+// prefix returns the leading bytes of a name as an integer. Names with different
+// prefixes sort as their prefixes do, which saves most string comparisons.
+func prefix(name string) (p uint64) {
+	if len(name) >= 8 {
+		return binary.BigEndian.Uint64([]byte(name[:8]))
+	}
+	for i := range len(name) {
+		p |= uint64(name[i]) << ((56 - 8*i) & 63)
+	}
+	return p
+}
+
+// with returns a copy of r with actor inserted at index i.
 func (r *roster) with(i int, actor string) *roster {
 	names := make([]string, 0, len(r.names)+1)
 	names = append(append(append(names, r.names[:i]...), actor), r.names[i:]...)
 	return &roster{names: names}
 }
 
-// without returns a roster that lacks the actors at the given places, which
-// ascend.
+// without returns a copy of r without the actors at the given ascending indexes.
 func (r *roster) without(places []int) *roster {
 	names := make([]string, 0, len(r.names)-len(places))
 	from := 0

@@ -60,21 +60,22 @@ type Removed struct {
 // An actor whose entry was pruned restarts at 1 and so reuses dots. To prevent that,
 // set p.Keep to the actor that increments this clock.
 func (c *Clock) Trim(now int64, p Policy) []Removed {
-	b := c.read()
-	n := len(b.counts)
+	n := c.Len()
 	if n <= p.Lower {
 		return nil
 	}
 	order := make([]int, 0, n)
-	for i, actor := range b.actors.names {
+	for i, actor := range c.actors().names {
 		if actor != p.Keep {
 			order = append(order, i)
 		}
 	}
-	slices.SortFunc(order, func(i, j int) int { return cmp.Or(cmp.Compare(b.updated[i], b.updated[j]), cmp.Compare(i, j)) })
+	slices.SortFunc(order, func(i, j int) int {
+		return cmp.Or(cmp.Compare(c.entry(i).Updated, c.entry(j).Updated), cmp.Compare(i, j))
+	})
 	gone := 0
 	for ; gone < len(order) && n-gone > p.Lower; gone++ {
-		age := since(now, b.updated[order[gone]])
+		age := since(now, c.entry(order[gone]).Updated)
 		if age <= p.Young || n-gone <= p.Upper && age <= p.Old {
 			break
 		}
@@ -83,19 +84,19 @@ func (c *Clock) Trim(now int64, p Policy) []Removed {
 		return nil
 	}
 	removed := make([]Removed, gone)
-	memory := b.lost
+	summary := *c.summary()
 	for k, i := range order[:gone] {
-		removed[k] = Removed{b.actors.names[i], b.entry(i)}
-		memory.add(removed[k].Actor, removed[k].Entry)
+		removed[k] = Removed{c.actors().names[i], c.entry(i)}
+		summary.add(removed[k].Actor, removed[k].Entry)
 	}
 	places := order[:gone]
 	slices.Sort(places)
 	c.drop(places)
-	c.b.lost = memory
+	c.write().lost = summary
 	return removed
 }
 
-// since returns how long ago a time was, as far as an int64 reaches.
+// since returns now - at, saturating on overflow.
 func since(now, at int64) int64 {
 	if now < at {
 		return -since(at, now)

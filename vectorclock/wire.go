@@ -48,7 +48,7 @@ const (
 // not allocate if dst has capacity for the worst case: the names, 24 bytes per entry
 // and 55 more. A buffer that is reused across calls has that capacity.
 func (c Clock) AppendBinary(dst []byte) ([]byte, error) {
-	b := c.read()
+	b := c.stale()
 	n := len(b.counts)
 	actors, flags := b.actors.encode()
 	if b.trimmed {
@@ -65,10 +65,11 @@ func (c Clock) AppendBinary(dst []byte) ([]byte, error) {
 		}
 		dst = append(dst, actors...)
 		dst = slices.Grow(dst, 3*(columnMax+8*n)+16)
-		var least int64
-		dst, _ = appendColumn(dst, b.counts, 0)
-		dst, least = appendColumn(dst, b.updated, 0)
-		dst, _ = appendColumn(dst, b.inserted, least)
+		buf, p := dst[:cap(dst)], c.pending
+		end, _ := putColumn(buf, len(dst), b.counts, 0, p.index(), p.count)
+		end, least := putColumn(buf, end, b.updated, 0, p.index(), p.updated)
+		end, _ = putColumn(buf, end, b.inserted, least, -1, 0)
+		dst = buf[:end]
 	}
 	if b.trimmed {
 		dst = binary.LittleEndian.AppendUint64(dst, uint64(b.horizon))
@@ -80,34 +81,78 @@ func (c Clock) AppendBinary(dst []byte) ([]byte, error) {
 // MarshalBinary returns the binary encoding of the clock; see [Clock.AppendBinary].
 func (c Clock) MarshalBinary() ([]byte, error) { return c.AppendBinary(nil) }
 
-// appendColumn appends values, of which there is one or more, to dst, which has
-// room. It returns the least of them.
-func appendColumn(dst []byte, values []int64, from int64) (_ []byte, least int64) {
-	least, most := values[0], values[0]
-	for _, v := range values {
-		least, most = min(least, v), max(most, v)
+// putColumn encodes a nonempty column at buf[at:], which must have columnMax bytes plus
+// 8 per value. If i is not negative, v replaces values[i]. It returns the end of the
+// column and its minimum.
+func putColumn(buf []byte, at int, values []int64, from int64, i int, v int64) (end int, least int64) {
+	var most int64
+	switch {
+	case i >= 0:
+		least, most = extend(v, v, values[:i])
+		least, most = extend(least, most, values[i+1:])
+	case len(values) >= unrollMin:
+		least, most = extend(values[0], values[0], values)
+	default:
+		least, most = values[0], values[0]
+		for _, x := range values[1:] {
+			least, most = min(least, x), max(most, x)
+		}
 	}
 	width, base := widthOf(uint64(most)-uint64(least)), zigzag(least-from)
 	head := widthOf(base)
-	at := len(dst)
-	end := at + 1 + head + width*len(values)
-	dst = slices.Grow(dst, end-at+8)[:end+8] // a word may be written behind the last value
-	dst[at] = byte(width | head<<4)
-	binary.LittleEndian.PutUint64(dst[at+1:], base)
-	pack(dst[at+1+head:], values, width, least)
-	return dst[:end], least
-}
-
-// pack writes what values are above the least, each a word that the next one
-// overwrites.
-func pack(to []byte, values []int64, width int, least int64) {
-	for _, v := range values {
-		binary.LittleEndian.PutUint64(to, uint64(v)-uint64(least))
-		to = to[width:]
+	buf[at] = byte(width | head<<4)
+	binary.LittleEndian.PutUint64(buf[at+1:at+columnMax], base)
+	at += 1 + head
+	end = at
+	if len(values) >= unrollMin {
+		n := pack(buf[at:], values, width, least)
+		values, end = values[n:], at+n*width
 	}
+	for _, x := range values { // each word overwrites the excess bytes of the previous one
+		binary.LittleEndian.PutUint64(buf[end:end+8], uint64(x-least))
+		end += width
+	}
+	if i >= 0 {
+		for k := range width {
+			buf[at+i*width+k] = byte((v - least) >> (8 * k))
+		}
+	}
+	return end, least
 }
 
-// zigzag returns a number with its sign in the lowest bit; zagzig undoes that.
+// unrollMin is the length of a column from which the unrolled loops are faster.
+const unrollMin = 24
+
+// extend widens the range [least, most] to include values.
+func extend(least, most int64, values []int64) (_, _ int64) {
+	for ; len(values) > 4; values = values[4:] {
+		// Few values widen the range, so this branch is cheaper than min and max.
+		a, b, c, d := values[0], values[1], values[2], values[3]
+		if w := uint64(most - least); uint64(a-least) > w || uint64(b-least) > w || uint64(c-least) > w || uint64(d-least) > w {
+			least, most = min(least, a, b, c, d), max(most, a, b, c, d)
+		}
+	}
+	for _, v := range values {
+		least, most = min(least, v), max(most, v)
+	}
+	return least, most
+}
+
+// pack writes the offsets of values from least, width bytes each, with one bounds check
+// for four values. It returns the number that it wrote; the caller writes the rest.
+func pack(buf []byte, values []int64, width int, least int64) (n int) {
+	w := uint(width) & 15 // the mask proves the offsets below to be in bounds
+	for at := uint(0); n+4 <= len(values) && at+64 <= uint(len(buf)); n, at = n+4, at+4*w {
+		to, from := (*[64]byte)(buf[at:at+64]), (*[4]int64)(values[n:n+4])
+		binary.LittleEndian.PutUint64(to[:], uint64(from[0]-least))
+		binary.LittleEndian.PutUint64(to[w:], uint64(from[1]-least))
+		binary.LittleEndian.PutUint64(to[2*w:], uint64(from[2]-least))
+		binary.LittleEndian.PutUint64(to[3*w:], uint64(from[3]-least))
+	}
+	return n
+}
+
+// zigzag moves the sign of v to the lowest bit; zagzig is its inverse.
 func zigzag(v int64) uint64 { return uint64(v<<1) ^ uint64(v>>63) }
 
 func zagzig(u uint64) int64 { return int64(u>>1) ^ -int64(u&1) }

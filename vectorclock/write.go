@@ -47,22 +47,33 @@ func (c *Clock) Insert(actor string, now int64) error {
 // to avoid reusing dots.
 //
 // Increment takes O(log entries) time, and less for the most recently written actor. It
-// takes O(entries) time for a new actor, and for the first write after [Clock.Clone].
+// takes O(entries) time for a new actor. After [Clock.Clone], one actor that already has
+// events can be incremented without allocating; the first write to a second actor takes
+// O(entries) time to copy the entries.
 //
 // The error wraps [ErrActor] if the name is invalid, and [ErrCount] if the counter is
 // already at [MaxCount]. The clock is unchanged on error.
 func (c *Clock) Increment(actor string, now int64) (Dot, error) {
-	b := c.b
-	// The fast way is for the actor written last, in a body that is ours. The last
-	// condition holds for a count of 0, which may hide a lost entry, and for
-	// MaxCount: both are IncrementFrom's.
-	if b == nil || b.shared.Load() || b.hint >= len(b.counts) || b.actors.names[b.hint] != actor || uint64(b.counts[b.hint]-1) >= MaxCount-1 {
-		return c.IncrementFrom(actor, 0, now)
+	// The fast paths leave MaxCount to IncrementFrom, and also a count of 0, which may
+	// hide a trimmed entry.
+	switch b, p := c.stale(), &c.pending; {
+	case !b.shared.Load():
+		if i := b.hint; i < len(b.counts) && b.actors.names[i] == actor && uint64(b.counts[i]-1) < MaxCount-1 {
+			b.counts[i]++
+			b.updated[i] = max(b.updated[i], now)
+			return Dot{actor, uint64(b.counts[i])}, nil
+		}
+	case p.slot == 0:
+		if i, ok := b.actors.search(actor); ok && uint64(b.counts[i]-1) < MaxCount-1 {
+			*p = pending{i + 1, b.counts[i] + 1, max(b.updated[i], now)}
+			return Dot{actor, uint64(p.count)}, nil
+		}
+	case b.actors.names[p.index()] == actor && p.count < MaxCount:
+		p.count++
+		p.updated = max(p.updated, now)
+		return Dot{actor, uint64(p.count)}, nil
 	}
-	i := b.hint
-	b.counts[i]++
-	b.updated[i] = max(b.updated[i], now)
-	return Dot{actor, uint64(b.counts[i])}, nil
+	return c.IncrementFrom(actor, 0, now)
 }
 
 // IncrementFrom is like [Clock.Increment], but sets the counter to max(count, floor) +
@@ -79,21 +90,12 @@ func (c *Clock) IncrementFrom(actor string, floor uint64, now int64) (Dot, error
 		}
 		return Dot{actor, floor + 1}, nil
 	}
-	floor = max(floor, uint64(c.b.counts[i]))
-	if err := checkFloor(actor, floor); err != nil {
-		return Dot{}, fmt.Errorf("vectorclock: %w", err)
+	e := c.entry(i)
+	if floor = max(floor, e.Count); floor >= MaxCount {
+		return Dot{}, fmt.Errorf("vectorclock: %w", checkFloor(actor, floor))
 	}
-	b := c.write()
-	b.count(i, floor+1, now)
+	c.advance(i, e, floor+1, now)
 	return Dot{actor, floor + 1}, nil
-}
-
-// count makes a count larger.
-func (b *body) count(i int, to uint64, at int64) {
-	if b.counts[i] == 0 {
-		b.back(Entry{to, b.inserted[i], at})
-	}
-	b.counts[i], b.updated[i], b.hint = int64(to), max(b.updated[i], at), i
 }
 
 func checkFloor(actor string, floor uint64) error {
@@ -103,13 +105,16 @@ func checkFloor(actor string, floor uint64) error {
 	return nil
 }
 
-// find returns the place of an actor, looking first at the one written last.
+// find is like roster.search, but tries the most recently written actor first.
 func (c *Clock) find(actor string) (int, bool) {
-	b := c.read()
-	if b.hint < len(b.actors.names) && b.actors.names[b.hint] == actor {
-		return b.hint, true
+	r, i := c.actors(), c.pending.index()
+	if i < 0 {
+		i = c.stale().hint
 	}
-	return b.actors.search(actor)
+	if i < len(r.names) && r.names[i] == actor {
+		return i, true
+	}
+	return r.search(actor)
 }
 
 // Witness records that c has seen the event d, and therefore all earlier events of the
@@ -128,14 +133,15 @@ func (c *Clock) Witness(d Dot, at int64) (news bool, err error) {
 	case !ok:
 		err := c.put(d.Actor, Entry{d.Count, at, at})
 		return err == nil, err
-	case uint64(c.b.counts[i]) >= d.Count:
+	}
+	e := c.entry(i)
+	if e.Count >= d.Count {
 		return false, nil
 	}
-	b := c.write()
-	if b.counts[i] == 0 {
-		b.updated[i] = at // that of Insert is of no event
+	if e.Count == 0 {
+		e.Updated = at // the time that Insert recorded belongs to no event
 	}
-	b.count(i, d.Count, at)
+	c.advance(i, e, d.Count, at)
 	return true, nil
 }
 
@@ -163,7 +169,7 @@ func (c *Clock) Set(actor string, count uint64, updated, now int64) (back bool, 
 	return back, nil
 }
 
-// put writes the entry of an actor, with or without one before.
+// put creates or overwrites the entry for actor.
 func (c *Clock) put(actor string, e Entry) error {
 	i, ok := c.find(actor)
 	if !ok {
@@ -171,7 +177,7 @@ func (c *Clock) put(actor string, e Entry) error {
 			return fmt.Errorf("vectorclock: %w", err)
 		}
 		c.insert(i, actor)
-		c.b.back(e)
+		c.write().back(e)
 	}
 	b := c.write()
 	b.set(i, e)
@@ -179,17 +185,16 @@ func (c *Clock) put(actor string, e Entry) error {
 	return nil
 }
 
-// insert makes room for an actor at place i.
+// insert adds a zero entry for actor at index i.
 func (c *Clock) insert(i int, actor string) {
-	b := c.read()
-	if b.shared.Load() {
-		b = b.clone(1)
+	if c.stale().shared.Load() {
+		c.unshare(1)
 	}
+	b := c.write()
 	b.actors = b.actors.with(i, actor)
 	b.counts = slices.Insert(b.counts, i, 0)
 	b.updated = slices.Insert(b.updated, i, 0)
 	b.inserted = slices.Insert(b.inserted, i, 0)
-	c.b = b
 }
 
 // Remove deletes the entry for actor, and reports whether there was one. Unlike
@@ -202,7 +207,7 @@ func (c *Clock) Remove(actor string) bool {
 	return ok
 }
 
-// drop removes the entries at places that ascend.
+// drop removes the entries at the given ascending indexes.
 func (c *Clock) drop(places []int) {
 	b := c.write()
 	b.actors = b.actors.without(places)
@@ -212,7 +217,7 @@ func (c *Clock) drop(places []int) {
 	b.hint = 0
 }
 
-// without removes the values at places that ascend, in place.
+// without removes the values at the given ascending indexes, in place.
 func without[T any](s []T, places []int) []T {
 	kept := s[:places[0]]
 	for k, i := range places {

@@ -93,7 +93,7 @@ var packageRules = []packageRule{
 	{dir: "hashring/compat", may: []string{"hashring"}, testMay: []string{"internal/golden"}, external: []string{"github.com/cespare/xxhash/v2"}, deny: []string{"os/...", "log/..."}, noClock: true},
 	{
 		dir: "vectorclock", external: []string{}, testMay: []string{"vectorclock/vectorclocktest"},
-		deny: []string{"net/...", "os/...", "log/...", "sync", "unsafe"}, noClock: true,
+		deny: []string{"net/...", "os/...", "log/...", "unsafe"}, noClock: true,
 	},
 	{dir: "vectorclock/vectorclocktest", may: []string{"vectorclock"}, external: []string{}},
 	{dir: "internal/tidy", external: []string{}},

@@ -67,13 +67,14 @@ func newClockWork(op *clockOp, pairs []clockPair) (*clockWork, error) {
 	for i := range pairs {
 		p, t := &pairs[i], &w.turns[i]
 		t.own, t.data = p.own, append([]byte(nil), op.a(p)...)
-		if err := t.a.UnmarshalBinary(t.data); err != nil {
+		var err error
+		if t.a, err = new(vectorclock.Decoder).Decode(t.data); err != nil {
 			return nil, err
 		}
 		if op.b == nil {
 			continue
 		}
-		if err := t.b.UnmarshalBinary(op.b(p)); err != nil {
+		if t.b, err = new(vectorclock.Decoder).Decode(op.b(p)); err != nil {
 			return nil, err
 		}
 	}
