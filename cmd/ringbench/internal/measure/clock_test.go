@@ -224,7 +224,7 @@ func TestClockExactNumbers(t *testing.T) {
 		op, isAllocs := strings.CutSuffix(r.Metric, "-allocs")
 		switch {
 		case isAllocs:
-			most := map[string]float64{"clock-merge-others": 20, "clock-clone-write": 2, "clock-decode": 2}[op]
+			most := map[string]float64{"clock-merge-others": 20, "clock-decode": 2}[op]
 			if r.Value > most || most > 0 && r.Value < 1 {
 				t.Errorf("%s = %v, want %v at most", r.Name(), r.Value, most)
 			}
