@@ -76,7 +76,7 @@ type metricJSON struct {
 func (e *env) list(what, output string) error {
 	l := listJSON{Command: "list", Version: 1}
 	if what == "" || what == "algorithms" {
-		for _, a := range algo.All() {
+		for _, a := range algo.Known() {
 			l.Algorithms = append(l.Algorithms, algorithmJSON{
 				a.Name, a.Title, a.Use, a.Limits, a.Weights, a.Replicas, a.Zones, string(a.Removal), a.Points, a.Probes,
 			})

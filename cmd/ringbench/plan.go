@@ -36,20 +36,29 @@ and the output of clusterluck inspect, nodes and weights. The format is detected
 A cluster defaults to weight 3 and 54 points (virtual nodes) per unit of weight: to
 model one, write "id 3" and add --points 54.
 
+--from-scheme and --to-scheme select the placement of another system for one side:
+libmemcached, libmemcached-plain, spymemcached, twemproxy, nginx, ringhash, groupcache,
+stathat or goredis. List the servers with that system's names and in its order. Options
+follow a colon: twemproxy:hash=md5,tag={}; spymemcached:weighted; groupcache:points=N;
+stathat:points=N; ringhash:min-size=N,max-size=N. The result is then a sample, counted
+on --keys, or on the bundled words by default.
+
 `
 
 const planExample = `  printf 'a\nb\nc\n' > old.txt && printf 'a\nb\nc\nd\n' > new.txt
   ringbench plan --from old.txt --to new.txt
   ringbench plan --from old.txt --to new.txt --keys access
+  ringbench plan --from old.txt --to old.txt --from-scheme twemproxy:hash=md5
   cat old.txt | ringbench plan --from - --to new.txt --layout clusterluck --points 3`
 
 // A planCommand is the flags of plan.
 type planCommand struct {
-	from, to string
-	keys     keyFlags
-	ring     ringFlags
-	top      int
-	json     bool
+	from, to             string
+	fromScheme, toScheme string
+	keys                 keyFlags
+	ring                 ringFlags
+	top                  int
+	json                 bool
 }
 
 func newPlanCommand(e *env) *cobra.Command {
@@ -65,6 +74,9 @@ func newPlanCommand(e *env) *cobra.Command {
 	flags := cmd.Flags()
 	flags.StringVar(&p.from, "from", "", "topology `file` before the change")
 	flags.StringVar(&p.to, "to", "", "topology `file` after the change")
+	flags.StringVar(&p.fromScheme, "from-scheme", "ring", "placement `scheme` before the change")
+	flags.StringVar(&p.toScheme, "to-scheme", "ring", "placement `scheme` after the change")
+	checkScheme(flags, "from-scheme", "to-scheme")
 	p.keys.add(flags, "")
 	p.ring.add(flags)
 	flags.IntVar(&p.top, "top", 10, "number of flows and hot keys to list")
@@ -85,6 +97,9 @@ func markRequired(cmd *cobra.Command, names ...string) {
 func (e *env) plan(cmd *cobra.Command, p *planCommand) error {
 	if err := onceStdin(p.from, p.to, p.keys.spec); err != nil {
 		return err
+	}
+	if p.fromScheme != "ring" || p.toScheme != "ring" {
+		return e.planSchemes(cmd, p)
 	}
 	from, err := e.readTopology(p.from, p.ring)
 	if err != nil {
@@ -199,6 +214,9 @@ func writePlan(w io.Writer, p *plan.Plan, top int, seed uint64) error {
 }
 
 func describeSide(s plan.Side) string {
+	if s.Scheme != "" {
+		return fmt.Sprintf("%s (%s, scheme %s)", s.Name, plural(s.Nodes, "node"), s.Scheme)
+	}
 	probes := ""
 	if s.Probes > 1 {
 		probes = fmt.Sprintf(" and %d probes", s.Probes)
@@ -295,6 +313,11 @@ func planKeys(t *printer, p *plan.Plan, seed uint64) {
 		t.line("needless        %s between nodes that did not change; must be 0", plural(k.Needless, "key"))
 	}
 	t.line("")
+	planHot(t, k)
+}
+
+// planHot lists the most frequent keys and their owners.
+func planHot(t *printer, k *plan.Keys) {
 	if len(k.Hot) == 0 {
 		return
 	}

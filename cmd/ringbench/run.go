@@ -41,6 +41,7 @@ wildcard; nodes, points and probes are numbers. Run exits 8 if a limit is exceed
 
 const runExample = `  ringbench run
   ringbench run --algo ring,jump --nodes 12 --keys access --format combined:host
+  ringbench run --algo ring,libmemcached,nginx --nodes 25 --only balance,moved
   ringbench run --algo ring --points 40,160,512 --only balance,memory
   zcat -f /var/log/access.log* | ringbench run --keys file:-
   ringbench run -o new.json && ringbench compare old.json new.json`
@@ -70,7 +71,7 @@ func newRunCommand(e *env) *cobra.Command {
 		RunE:    func(cmd *cobra.Command, _ []string) error { return e.runBenchmarks(cmd.Context(), r) },
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&r.algos, "algo", "ring,jump,rendezvous,maglev", "algorithms to measure, or all; see ringbench list")
+	flags.StringVar(&r.algos, "algo", "ring,jump,rendezvous,maglev", "algorithms to measure; all omits the schemes of other systems; see ringbench list")
 	flags.StringSliceVar(&r.nodes, "nodes", []string{"10", "100", "1000"}, "cluster sizes, in nodes")
 	flags.StringSliceVar(&r.points, "points", []string{"160"}, "points (virtual nodes) per unit of weight, for rings")
 	flags.StringSliceVar(&r.probes, "probes", []string{"1", "2"}, "probes per lookup, for rings")

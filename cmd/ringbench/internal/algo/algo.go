@@ -3,8 +3,8 @@
 // placements that all answer the same questions, so that they can be measured
 // side by side.
 //
-// All algorithms come from package hashring. A [Placement] may be read by many
-// goroutines at once, and changed by one while no other uses it.
+// All algorithms come from hashring and hashring/compat. A [Placement] may be read
+// by many goroutines at once, and changed by one while no other uses it.
 package algo
 
 import (
@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/hashring/compat"
 )
 
 // ErrCannot reports a change that an algorithm cannot make.
@@ -41,6 +42,8 @@ type Algorithm struct {
 	Title  string
 	Use    string // when to use it
 	Limits string // what it cannot do
+
+	Scheme compat.Scheme // zero unless the algorithm reproduces another system
 
 	Points   bool // takes Setting.Points
 	Probes   bool // takes Setting.Probes
@@ -107,6 +110,9 @@ const maxLinear = 100_000
 // Estimate returns the approximate peak memory, in bytes, of building one
 // placement of n nodes with the given total weight.
 func (a *Algorithm) Estimate(n int, weight int64, s Setting) float64 {
+	if a.Scheme != 0 {
+		return TableBytes(compat.Options{Scheme: a.Scheme}, n, weight)
+	}
 	points, perPoint := float64(weight), a.weightBytes
 	if a.Points {
 		points, perPoint = points*float64(s.Points), 16
@@ -147,7 +153,7 @@ func (a *Algorithm) Settings(points, probes []int) []Setting {
 	return all
 }
 
-// All returns every algorithm, in the order in which they are listed.
+// All returns the algorithms of hashring, in the order in which they are listed.
 func All() []*Algorithm {
 	return []*Algorithm{
 		ring(), clusterluckRing(), jump(), rendezvous(), weightedRendezvous(),
@@ -155,13 +161,16 @@ func All() []*Algorithm {
 	}
 }
 
-// Parse returns the algorithms of a list of names separated by commas, or all
-// of them for "all". The error names the known ones.
+// Known returns [All] followed by [Schemes].
+func Known() []*Algorithm { return append(All(), Schemes()...) }
+
+// Parse returns the algorithms of a list of names separated by commas, or [All]
+// for "all". The error names the known ones.
 func Parse(list string) ([]*Algorithm, error) {
-	all := All()
 	if list == "all" {
-		return all, nil
+		return All(), nil
 	}
+	all := Known()
 	var chosen []*Algorithm
 	for name := range strings.SplitSeq(list, ",") {
 		name = strings.TrimSpace(name)

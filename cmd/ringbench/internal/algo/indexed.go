@@ -82,9 +82,9 @@ func (x *indexed) Add(n hashring.Node) error {
 }
 
 func (x *indexed) Remove(id string) error {
-	i := x.index(id)
-	if i < 0 {
-		return fmt.Errorf("node %q: %w", id, hashring.ErrUnknown)
+	i, err := indexOf(x.nodes, id)
+	if err != nil {
+		return err
 	}
 	if x.removal == RemoveLast && i != len(x.nodes)-1 {
 		return fmt.Errorf("remove node %q, which is not the last: %w", id, ErrCannot)
@@ -96,17 +96,21 @@ func (x *indexed) Reweight(id string, weight int) error {
 	if !x.weights {
 		return fmt.Errorf("weight of node %q: %w", id, ErrCannot)
 	}
-	i := x.index(id)
-	if i < 0 {
-		return fmt.Errorf("node %q: %w", id, hashring.ErrUnknown)
+	i, err := indexOf(x.nodes, id)
+	if err != nil {
+		return err
 	}
 	nodes := slices.Clone(x.nodes)
 	nodes[i].Weight = weight
 	return x.build(nodes)
 }
 
-func (x *indexed) index(id string) int {
-	return slices.IndexFunc(x.nodes, func(n hashring.Node) bool { return n.ID == id })
+func indexOf(nodes []hashring.Node, id string) (int, error) {
+	i := slices.IndexFunc(nodes, func(n hashring.Node) bool { return n.ID == id })
+	if i < 0 {
+		return 0, fmt.Errorf("node %q: %w", id, hashring.ErrUnknown)
+	}
+	return i, nil
 }
 
 func (x *indexed) Bytes() int { return deepSize(x.place) }

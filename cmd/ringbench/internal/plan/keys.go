@@ -5,7 +5,7 @@ import (
 	"math"
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/keys"
-	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/hashring/compat"
 )
 
 // standardErrors is how far a sample may be from the exact share before the two
@@ -54,7 +54,8 @@ type Hot struct {
 	Moves bool    `json:"moves"`
 }
 
-func count(ctx context.Context, from, to *hashring.Snapshot, set *keys.Set, hot int, c changes, progress func(n int64)) (*Keys, error) {
+// count places every distinct key twice, and passes both owners to visit unless it is nil.
+func count(ctx context.Context, from, to compat.Picker, set *keys.Set, hot int, c changes, progress func(n int64), visit func(was, now string)) (*Keys, error) {
 	k := &Keys{
 		Source: set.Source(), Format: set.Format(), Seeded: set.Generated(), Skipped: set.Skips().Total,
 		Total: set.Len(), Distinct: set.Distinct(), Effective: set.Effective(), Hot: []Hot{},
@@ -71,6 +72,9 @@ func count(ctx context.Context, from, to *hashring.Snapshot, set *keys.Set, hot 
 		// An empty ring owns nothing: both ids are then "", which is no move.
 		was, _ := from.Owner(set.Key(i))
 		now, _ := to.Owner(set.Key(i))
+		if visit != nil {
+			visit(was, now)
+		}
 		if was == now {
 			continue
 		}

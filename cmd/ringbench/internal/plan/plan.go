@@ -21,6 +21,8 @@ type Plan struct {
 	// Moved is what hashring.Diff computes.
 	Moved float64 `json:"moved_share"`
 	Exact bool    `json:"moved_is_exact"`
+	// Sampled is set by [Sample]: every share is then a share of the distinct Keys.
+	Sampled bool `json:"sampled,omitempty"`
 	// Optimum is the least that a placement must move which gives every node
 	// exactly its share by weight, before and after.
 	Optimum float64 `json:"optimum_share"`
@@ -42,6 +44,11 @@ type Side struct {
 	Points      int    `json:"points_per_weight"`
 	Probes      int    `json:"probes"`
 	Fingerprint string `json:"fingerprint"`
+
+	// Scheme is set for the table of another system, which has no layout, points,
+	// probes or fingerprint. Ties is the number of positions that its nodes share.
+	Scheme string `json:"scheme,omitempty"`
+	Ties   int    `json:"ties,omitempty"`
 }
 
 // A Flow is the share that moves from one node to another.
@@ -84,16 +91,7 @@ func Make(ctx context.Context, from, to *hashring.Snapshot, fromName, toName str
 	}
 	p := &Plan{From: DescribeRing(fromName, from), To: DescribeRing(toName, to), Moved: delta.Moved, Exact: delta.Exact}
 	p.Nodes = compare(from, to)
-	for _, n := range p.Nodes {
-		p.Optimum += max(0, n.shareByTo-n.shareByFrom)
-	}
-	// The sum of many shares is off by rounding; nothing to move is exactly 0.
-	if p.Optimum < 1e-12 {
-		p.Optimum = 0
-	}
-	if p.Optimum > 0 {
-		p.Ratio = p.Moved / p.Optimum
-	}
+	p.setOptimum()
 	changes := changesOf(p.Nodes)
 	if from.Options().Probes == 1 {
 		needless := 0.0
@@ -106,7 +104,7 @@ func Make(ctx context.Context, from, to *hashring.Snapshot, fromName, toName str
 		p.Needless = &needless
 	}
 	if set != nil {
-		if p.Keys, err = count(ctx, from, to, set, hot, changes, progress); err != nil {
+		if p.Keys, err = count(ctx, from, to, set, hot, changes, progress, nil); err != nil {
 			return nil, err
 		}
 		if p.Exact {
@@ -114,6 +112,20 @@ func Make(ctx context.Context, from, to *hashring.Snapshot, fromName, toName str
 		}
 	}
 	return p, nil
+}
+
+// setOptimum computes Optimum and Ratio from Nodes and Moved.
+func (p *Plan) setOptimum() {
+	for _, n := range p.Nodes {
+		p.Optimum += max(0, n.shareByTo-n.shareByFrom)
+	}
+	// The sum of many shares is off by rounding; nothing to move is exactly 0.
+	if p.Optimum < 1e-12 {
+		p.Optimum = 0
+	}
+	if p.Optimum > 0 {
+		p.Ratio = p.Moved / p.Optimum
+	}
 }
 
 // compare lists the nodes of both sides in id order, by a merge of the two

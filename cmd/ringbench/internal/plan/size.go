@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/keys"
+	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/memory"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/topology"
 )
 
@@ -11,10 +13,6 @@ import (
 // the available memory. AsJSON includes the memory for encoding the plan.
 func Fits(from, to *topology.Topology, asJSON bool) error {
 	a, b := from.Size(), to.Size()
-	perRecord := 250.0 // a flow or a node, with the maps and slices that collect them
-	if asJSON {
-		perRecord += 750
-	}
 	records := float64(max(a.Nodes, b.Nodes))
 	if a.Probes == 1 {
 		records += flows(from, to)
@@ -23,10 +21,29 @@ func Fits(from, to *topology.Topology, asJSON bool) error {
 	if a.Bytes() < b.Bytes() {
 		name, a, b = to.Name, b, a
 	}
-	if err := a.Check(b.Bytes() + a.DiffBytes() + b.DiffBytes() + perRecord*records); err != nil {
+	if err := a.Check(b.Bytes() + a.DiffBytes() + b.DiffBytes() + recordBytes(asJSON)*records); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	return nil
+}
+
+// SampleFits is like [Fits] for [Sample], whose placements and keys are already in memory.
+func SampleFits(from, to Placement, set *keys.Set, asJSON bool) error {
+	a, b := float64(len(from.Nodes)), float64(len(to.Nodes))
+	flows := min(a*b, float64(set.Distinct()))
+	if err := memory.Check(recordBytes(asJSON) * (a + b + flows)); err != nil {
+		return fmt.Errorf("up to %.0f flows between nodes: %w; use fewer keys", flows, err)
+	}
+	return nil
+}
+
+// recordBytes returns the memory of a flow or a node, with the maps and slices that
+// collect them.
+func recordBytes(asJSON bool) float64 {
+	if asJSON {
+		return 1000
+	}
+	return 250
 }
 
 // flows returns an upper bound on the number of flows. Each point that a node

@@ -33,13 +33,15 @@ func limit(l *line) string {
 		return "depends on the order of changes"
 	case l.algo == "maglev", needless != nil && needless.Value > 0:
 		return "moves keys needlessly"
+	case a != nil && a.Scheme != 0:
+		return "is for compatibility only"
 	}
 	return ""
 }
 
 // algorithm returns the algorithm of a configuration, or nil if it is unknown.
 func algorithm(l *line) *algo.Algorithm {
-	for _, a := range algo.All() {
+	for _, a := range algo.Known() {
 		if a.Name == l.algo {
 			return a
 		}

@@ -92,6 +92,10 @@ func TestRecommendation(t *testing.T) {
 		return with(run(ring, measured("jump", 10, 5, 1)), func(r *result.Row) { r.Weights = rule })
 	}
 	checkSummaries(t, []summaryCase{
+		{
+			"scheme of another system", run(measured("ring", 10, 20, 1.2), measured("nginx", 10, 10, 1.1)),
+			"Limits: nginx is for compatibility only.\nRecommendation: ring",
+		},
 		{"winners with limits are skipped", sample(), "Recommendation: ring, the only one without such limits."},
 		{"bounded", run(ring, measured("bounded", 10, 5, 1)), "bounded cannot locate stored data.\nRecommendation: ring,"},
 		{"anchor", run(ring, measured("anchor", 10, 5, 1)), "anchor depends on the order of changes.\nRecommendation: ring,"},

@@ -1,0 +1,136 @@
+package algo
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/hashring/compat"
+)
+
+// Schemes returns the placements of other systems, with those systems' default
+// options. They are measured only when named: "all" does not include them.
+func Schemes() []*Algorithm {
+	const ketama = "some changes move keys between unchanged nodes"
+	var all []*Algorithm
+	for _, s := range []struct {
+		scheme        compat.Scheme
+		title, limits string
+		weights       bool
+	}{
+		{compat.Libmemcached, "libmemcached with KETAMA_WEIGHTED", ketama, true},
+		{compat.LibmemcachedPlain, "libmemcached with KETAMA", "the first weight above 1 moves most keys", true},
+		{compat.Spymemcached, "spymemcached's KetamaNodeLocator", "with weights, " + ketama, true},
+		{compat.Twemproxy, "twemproxy with ketama and fnv1a_64", ketama, true},
+		{compat.Nginx, "nginx's consistent hash", "every change rebuilds the table", true},
+		{compat.RingHash, "gRPC's ring_hash", "at most 4,096 points in all; most changes move keys between unchanged nodes", true},
+		{compat.Groupcache, "groupcache's consistenthash", "no weights; 50 CRC-32 points per node balance unevenly", false},
+		{compat.Stathat, "stathat/consistent", "no weights; 20 CRC-32 points per node balance unevenly", false},
+		{compat.GoRedis, "go-redis's Ring", "no weights; a lookup scores every node", false},
+	} {
+		all = append(all, &Algorithm{
+			Name: s.scheme.String(), Title: "the placement of " + s.title,
+			Use: "sharing servers with that system, or comparing it with the ring", Limits: "no replicas; " + s.limits,
+			Scheme: s.scheme, Weights: s.weights, Removal: RemoveAny, Moves: true, linear: s.scheme == compat.GoRedis,
+			make: func(nodes []hashring.Node, _ Setting) (Placement, error) {
+				p := &schemePlacement{scheme: s.scheme, weights: s.weights}
+				return p, p.build(slices.Clone(nodes))
+			},
+		})
+	}
+	return all
+}
+
+// TableBytes estimates the peak memory of building a [compat.Table] of n nodes with the
+// given total weight.
+func TableBytes(o compat.Options, n int, weight int64) float64 {
+	var points float64
+	switch o.Scheme {
+	case compat.GoRedis:
+	case compat.Nginx:
+		points = 160 * float64(weight)
+	case compat.RingHash:
+		points = float64(max(o.MaxSize, 4096))
+	case compat.Groupcache, compat.Stathat:
+		points = float64(max(o.Points, 50)) * float64(n)
+	default:
+		points = 160 * float64(n)
+	}
+	if points > hashring.MaxPoints {
+		points = 0 // rejected without allocating
+	}
+	return 256*float64(n) + 24*points
+}
+
+// A schemePlacement builds a new table for every change, as the other systems do.
+type schemePlacement struct {
+	scheme  compat.Scheme
+	weights bool
+	nodes   []hashring.Node // never modified in place, so clones can share it
+	table   *compat.Table
+}
+
+// build replaces the nodes and the table, or neither.
+func (p *schemePlacement) build(nodes []hashring.Node) error {
+	o, given := compat.Options{Scheme: p.scheme}, slices.Clone(nodes)
+	for i, n := range nodes {
+		if !p.weights {
+			given[i].Weight = 1 // like the other algorithms that have no weights
+		}
+		o.Weighted = o.Weighted || p.scheme == compat.Spymemcached && n.Weight > 1
+	}
+	table, err := compat.New(o, given...)
+	if err != nil {
+		return err
+	}
+	p.nodes, p.table = nodes, table
+	return nil
+}
+
+func (p *schemePlacement) Owner(key string) string {
+	id, _ := p.table.Owner(key)
+	return id
+}
+
+func (p *schemePlacement) Lookup(keys []string) int {
+	table, sum := p.table, 0
+	for _, key := range keys {
+		id, _ := table.Owner(key)
+		sum += len(id)
+	}
+	return sum
+}
+
+func (p *schemePlacement) Nodes() []hashring.Node { return slices.Clone(p.nodes) }
+
+func (p *schemePlacement) Clone() (Placement, error) {
+	c := *p
+	return &c, nil
+}
+
+func (p *schemePlacement) Add(n hashring.Node) error {
+	return p.build(append(slices.Clip(p.nodes), n))
+}
+
+func (p *schemePlacement) Remove(id string) error {
+	i, err := indexOf(p.nodes, id)
+	if err != nil {
+		return err
+	}
+	return p.build(slices.Delete(slices.Clone(p.nodes), i, i+1))
+}
+
+func (p *schemePlacement) Reweight(id string, weight int) error {
+	if !p.weights {
+		return fmt.Errorf("weight of node %q: %w", id, ErrCannot)
+	}
+	i, err := indexOf(p.nodes, id)
+	if err != nil {
+		return err
+	}
+	nodes := slices.Clone(p.nodes)
+	nodes[i].Weight = weight
+	return p.build(nodes)
+}
+
+func (p *schemePlacement) Bytes() int { return deepSize(p.table) }

@@ -1,0 +1,127 @@
+package main
+
+import (
+	"cmp"
+	"io"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/algo"
+	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/cli"
+	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/memory"
+	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/plan"
+	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/report"
+	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/topology"
+	"github.com/clusterluck/clusterluck/hashring/compat"
+)
+
+// checkScheme validates flags that hold a scheme and its options.
+func checkScheme(flags *pflag.FlagSet, names ...string) {
+	for _, name := range names {
+		check(flags, name, func(spec string) (string, error) {
+			_, err := plan.ParseScheme(spec)
+			return spec, err
+		})
+	}
+}
+
+// planSchemes is the plan command when at least one side is not the ring.
+func (e *env) planSchemes(cmd *cobra.Command, p *planCommand) error {
+	for _, name := range []string{"layout", "points", "probes"} {
+		if p.fromScheme != "ring" && p.toScheme != "ring" && cmd.Flags().Changed(name) && !e.generic[name] {
+			return cli.Usagef("--%s applies only to the ring, and neither side uses it; options of a scheme follow its name, as in groupcache:points=100", name)
+		}
+	}
+	from, err := e.placement(p.from, p.fromScheme, p.ring)
+	if err != nil {
+		return err
+	}
+	to, err := e.placement(p.to, p.toScheme, p.ring)
+	if err != nil {
+		return err
+	}
+	p.keys.spec = cmp.Or(p.keys.spec, "words")
+	set, err := e.loadKeys(cmd.Context(), p.keys)
+	if err != nil {
+		return err
+	}
+	if err := plan.SampleFits(from, to, set, p.json); err != nil {
+		return cli.Usagef("%w", err)
+	}
+	progress := e.progress("plan", int64(set.Distinct()))
+	result, err := plan.Sample(cmd.Context(), from, to, set, p.top, progress.Add)
+	progress.Done()
+	if err != nil {
+		return err
+	}
+	if !p.json {
+		return writeSample(e.stdout, result, p.top, p.keys.seed)
+	}
+	units := planUnits()
+	for _, name := range []string{"moved_share", "needless_share", "flows"} {
+		units[name] = "fraction of the sample's distinct keys, 0 to 1"
+	}
+	units["nodes"] = "shares of the sample's distinct keys, 0 to 1; weight 0 means that the node is absent"
+	return writeJSON(e.stdout, planJSON{Command: "plan", Version: 1, Seed: p.keys.seed, Plan: result, Units: units})
+}
+
+// placement reads a topology and builds its ring, or its table under another scheme.
+func (e *env) placement(path, scheme string, flags ringFlags) (plan.Placement, error) {
+	o, err := plan.ParseScheme(scheme)
+	if err != nil {
+		return plan.Placement{}, cli.Usagef("%w", err)
+	}
+	if o.Scheme == 0 {
+		t, ring, err := e.loadTopology(path, flags)
+		if err != nil {
+			return plan.Placement{}, err
+		}
+		return plan.Placement{Side: plan.DescribeRing(t.Name, ring.Snapshot()), Nodes: t.Nodes, Picker: ring.Snapshot()}, nil
+	}
+	t, err := e.readTopology(path, ringFlags{})
+	if err != nil {
+		return plan.Placement{}, err
+	}
+	if t.Stated != (topology.Stated{}) {
+		e.note("%s: the file's ring options do not apply to scheme %v", t.Name, o.Scheme)
+	}
+	if err := memory.Check(algo.TableBytes(o, len(t.Nodes), t.Size().Weight)); err != nil {
+		return plan.Placement{}, cli.Usagef("%s: scheme %s: %w", t.Name, scheme, err)
+	}
+	table, err := compat.New(o, t.Nodes...)
+	if err != nil {
+		return plan.Placement{}, cli.Usagef("%s: %w", t.Name, err)
+	}
+	side := plan.Side{Name: t.Name, Nodes: table.Len(), Scheme: scheme, Ties: table.Ties()}
+	return plan.Placement{Side: side, Nodes: t.Nodes, Picker: table}, nil
+}
+
+// writeSample prints a sampled plan.
+func writeSample(w io.Writer, p *plan.Plan, top int, seed uint64) error {
+	k, seeded := p.Keys, &seed
+	if !k.Seeded {
+		seeded = nil
+	}
+	t := &printer{w: w}
+	t.line("%s -> %s", describeSide(p.From), describeSide(p.To))
+	t.line("sample: %s", describeKeys(k.Source, k.Format, seeded, k.Total, k.Distinct))
+	t.line("")
+	t.line("moved     %9s  of the sample's distinct keys; lower is better", percent(p.Moved))
+	if k.Total != k.Distinct {
+		t.line("requests  %9s  of the sample's keys, counting repetitions", percent(ratio(k.MovedTotal, k.Total)))
+	}
+	t.line("optimum   %9s  the minimum for a placement that exactly follows the weights", percent(p.Optimum))
+	t.line("needless  %9s  between nodes whose weights did not change", percent(*p.Needless))
+	t.line("")
+	planNodes(t, p, top)
+	planFlows(t, p, top)
+	planHot(t, k)
+	for _, s := range []plan.Side{p.From, p.To} {
+		if s.Ties > 0 {
+			t.line("%s: nodes share %s under %s, so their order matters.", s.Name, plural(s.Ties, "position"), s.Scheme)
+		}
+	}
+	t.line("Keys that move: %s of %s. This is a sample; other keys give other shares.", report.Group(k.Moved), report.Group(k.Distinct))
+	return t.err
+}
