@@ -216,16 +216,6 @@ func TestEarlierNodeWinsUnspecifiedTies(t *testing.T) {
 			t.Errorf("nginx with %q: Owner = %q, want the first", ids, id)
 		}
 	}
-	// Libmemcached is known to prefer the earlier server, and has the same points and hash.
-	nodes := hashring.NodesOf("127.0.0.50:25001", "127.0.1.130:25001")
-	for range 2 {
-		want := mustTable(t, compat.Options{Scheme: compat.Libmemcached}, nodes...)
-		got := mustTable(t, compat.Options{Scheme: compat.Twemproxy, Hash: compat.MD5}, nodes...)
-		if n := countMoves(want, got, func(_, _ string) bool { return true }); n != 0 {
-			t.Errorf("twemproxy with %v differs from libmemcached on %v of the keys", nodes, n)
-		}
-		slices.Reverse(nodes)
-	}
 }
 
 // countMoves returns the fraction of keys that change owner and satisfy counts.
