@@ -43,5 +43,8 @@
 // [Jump], [Rendezvous], [Maglev], [MultiProbe] and [Anchor] are alternatives to the
 // ring. They implement [Placement], whose documentation explains when to choose each.
 //
+// The compat subpackage places keys as other systems do, such as memcached clients and
+// nginx.
+//
 // The package imports only the standard library, xxh3, go-jump and x/sys/cpu.
 package hashring
