@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/transport/internal/session"
-	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
 // errClosing tells a sender that the link takes no more requests: it goes by the
@@ -198,199 +197,18 @@ func (l *link) tellServices() {
 	l.peer.backlog.retry() // a service tells room by a link, and this one told of none
 }
 
-// wakeWriter hands the writing to the writer's goroutine, and starts that one if need
-// be. The caller is the writer.
-func (l *link) wakeWriter() {
-	if l.out.wake == nil {
-		wake := make(chan struct{}, 1)
-		if !l.k.spawn(func() { l.writeLoop(wake) }) {
-			return // the kernel closes, and ends the link too
-		}
-		l.out.wake = wake
-	}
-	l.out.woken = true
-	l.out.wake <- struct{}{}
-}
+// isAlive reports whether l may still carry something.
+func (l *link) isAlive() bool { return !l.isGone() && !l.leaves.Load() }
 
-// writeLoop writes when somebody found the outbox idle and did not want to
-// write, or could not finish, until wake is closed.
-func (l *link) writeLoop(wake <-chan struct{}) {
-	for {
-		select {
-		case _, ok := <-wake:
-			if !ok {
-				return
-			}
-		case <-l.gone:
-			return
-		}
-		if err := l.writeAll(); err != nil {
-			l.fail(err)
-			return
-		}
-	}
-}
-
-// writeAll writes until nothing is left. The caller is the writer.
-func (l *link) writeAll() error {
-	if len(l.out.rest) > 0 {
-		if err := l.write(l.out.rest); err != nil {
-			return err
-		}
-		l.out.rest = nil
-	}
-	var b *batch
-	for {
-		if b = l.out.take(b); b == nil {
-			return nil
-		}
-		if err := l.seal(b); err != nil {
-			return err
-		}
-		if err := l.write(b.sealed); err != nil {
-			return err
-		}
-	}
-}
-
-// seal turns the frames of b into records.
-func (l *link) seal(b *batch) error {
-	b.sealed = b.sealed[:0]
-	for _, lane := range b.lanes {
-		if len(lane) == 0 {
-			continue
-		}
-		var err error
-		if b.sealed, err = l.sess.Seal(b.sealed, lane); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// write writes in pieces. While the peer takes them it is not silent: a ping may wait
-// behind the rest.
-func (l *link) write(sealed []byte) error {
-	for {
-		n, err := l.sess.Write(sealed[:min(len(sealed), laneMax)])
-		l.bytesOut.Add(uint64(n))
-		if sealed = sealed[n:]; err != nil || len(sealed) == 0 {
-			return err
-		}
-		if pinged := l.pinged.Load(); pinged != 0 {
-			l.pinged.CompareAndSwap(pinged, l.k.now())
-		}
-	}
-}
-
-// flushSoon lets the writer's goroutine write, if nobody writes. What comes first on a
-// link that was idle is written by the caller: often nothing follows, and the goroutine
-// would be started in vain. It is called with the outbox locked, and unlocks it.
-func (l *link) flushSoon() {
-	first, alone := l.out.start(), l.try != nil && !l.out.awake
-	l.out.awake = true
-	l.out.mu.Unlock()
-	switch {
-	case !first:
-	case alone:
-		l.writeOnce()
+func (l *link) isGone() bool {
+	select {
+	case <-l.gone:
+		return true
 	default:
-		l.wakeWriter()
+		return false
 	}
 }
 
-// control appends a frame that waits for nothing: append to b and return it.
-func (l *link) control(frame func(b []byte) []byte) {
-	if lane := l.lockForControl(); lane != nil {
-		*lane = frame(*lane)
-		l.flushSoon()
-	}
-}
-
-// controlNow does so, and writes it from the caller's goroutine, if nobody writes and the
-// socket takes it.
-func (l *link) controlNow(frame func(b []byte) []byte) {
-	if lane := l.lockForControl(); lane != nil {
-		*lane = frame(*lane)
-		l.flushNow(false)
-	}
-}
-
-// lane returns where a request goes.
-func lane(urgent bool) (int, wire.Lane) {
-	if urgent {
-		return laneUrgent, wire.LaneUrgent
-	}
-	return laneNormal, wire.LaneNormal
-}
-
-// sendCast sends a cast whose body fits into a frame. It waits until there is
-// room.
-func (l *link) sendCast(ctx context.Context, name string, m *Message) error {
-	at, wireLane := lane(m.Urgent)
-	if err := l.out.lockForRequest(ctx, time.Time{}, at); err != nil {
-		return err
-	}
-	to := l.out.name(name)
-	b := &l.out.filling().lanes[at]
-	was := len(*b)
-	*b = wire.AppendCast(*b, to, wireLane, m.Hdr, m.Body)
-	l.out.request(at, len(*b)-was, name, true)
-	l.out.owed = l.out.owed || !m.NoQueue
-	if m.Urgent {
-		l.flushNow(false) // it waits for nobody, a goroutine included
-	} else {
-		l.flushSoon()
-	}
-	return nil
-}
-
-// sendMulti sends one cast to several servers.
-func (l *link) sendMulti(ctx context.Context, names []string, m *Message) error {
-	at, wireLane := lane(m.Urgent)
-	if err := l.out.lockForRequest(ctx, time.Time{}, at); err != nil {
-		return err
-	}
-	msg := wire.Msg{Kind: wire.KindMulti, Lane: wireLane, Hdr: m.Hdr, Body: m.Body}
-	for _, name := range names {
-		msg.Dsts = append(msg.Dsts, l.out.name(name))
-	}
-	b := &l.out.filling().lanes[at]
-	was := len(*b)
-	*b = wire.Append(*b, &msg)
-	for i, name := range names {
-		n := 0
-		if i == 0 {
-			n = len(*b) - was
-		}
-		l.out.request(at, n, name, true)
-	}
-	l.out.owed = l.out.owed || !m.NoQueue
-	l.flushSoon()
-	return nil
-}
-
-// sendCall sends a call whose body fits into a frame.
-func (l *link) sendCall(ctx context.Context, name string, m *Message, p *pending) error {
-	at, wireLane := lane(m.Urgent)
-	if err := l.out.lockForRequest(ctx, p.deadline, at); err != nil {
-		return err
-	}
-	to := l.out.name(name)
-	b := &l.out.filling().lanes[at]
-	was := len(*b)
-	*b = wire.AppendCall(*b, p.corr, to, millis(time.Until(p.deadline)), wireLane, m.Hdr, m.Body)
-	l.out.request(at, len(*b)-was, name, false)
-	l.flushNow(true)
-	return nil
-}
-
-// millis returns what is left of a call's time as the wire counts it. A call
-// that is sent has at least one.
-func millis(d time.Duration) uint32 {
-	ms := d / time.Millisecond
-	if d%time.Millisecond > 0 {
-		ms++
-	}
-	return uint32(min(max(ms, 1), 1<<32-1))
+func (l *link) log(msg string, args ...any) {
+	l.k.log.Debug(msg, append([]any{"node", l.about.ID, "remote", l.about.Remote}, args...)...)
 }

@@ -43,18 +43,6 @@ func (l *link) notePeerClosing() {
 	f.once.Do(func() { close(f.peerClosing) })
 }
 
-// isAlive reports whether l may still carry something.
-func (l *link) isAlive() bool { return !l.isGone() && !l.leaves.Load() }
-
-func (l *link) isGone() bool {
-	select {
-	case <-l.gone:
-		return true
-	default:
-		return false
-	}
-}
-
 // GOAWAY codes. A node that closes answers no calls any more; in the other
 // cases each side first has the answers to its own, and streams come to their ends.
 const (
@@ -209,8 +197,4 @@ func (l *link) onEnd() {
 	l.peer.detach(l)
 	l.refuseRequests()
 	l.finishWriting()
-}
-
-func (l *link) log(msg string, args ...any) {
-	l.k.log.Debug(msg, append([]any{"node", l.about.ID, "remote", l.about.Remote}, args...)...)
 }

@@ -37,49 +37,6 @@ func codeOf(err error) (code, text string) {
 	return wire.Cut(code, wire.CodeMax), wire.Cut(err.Error(), wire.TextMax)
 }
 
-// lockForAnswer locks the outbox to append the answer to a call. An answer does not
-// wait: what it answers was admitted by the window. If too many are there, the call
-// has failed instead when lockForAnswer returns. A peer that lets even such failures
-// pile up is cut off.
-func (l *link) lockForAnswer(corr uint64) (*[]byte, error) {
-	l.use()
-	l.out.mu.Lock()
-	if l.out.err != nil {
-		l.out.mu.Unlock()
-		return nil, l.out.err
-	}
-	b := &l.out.filling().lanes[laneNormal]
-	switch n := len(*b); {
-	case n <= answersMax:
-		return b, nil
-	case n > answersMax+refusalsMax:
-		l.out.mu.Unlock()
-		l.failSoon(errSlowPeer)
-		return nil, errSlowPeer
-	}
-	*b = wire.AppendError(*b, corr, codeRepliesFull, errRepliesFull.Error(), nil)
-	l.flushAnswer()
-	return nil, errRepliesFull
-}
-
-// lockForControl locks the outbox to append what waits for no room. It returns
-// nil, and has locked nothing, if the link is gone. A peer that makes this node
-// say much and takes nothing of it is cut off.
-func (l *link) lockForControl() *[]byte {
-	l.out.mu.Lock()
-	if l.out.err != nil {
-		l.out.mu.Unlock()
-		return nil
-	}
-	b := &l.out.filling().lanes[laneControl]
-	if len(*b) > controlMax {
-		l.out.mu.Unlock()
-		l.failSoon(errSlowPeer)
-		return nil
-	}
-	return b
-}
-
 // reply answers a call of the peer.
 func (l *link) reply(corr uint64, body []byte, stream io.Reader) error {
 	if len(body) > l.k.config.BodyMax || stream != nil && len(body) > wire.BodyMax {
@@ -172,23 +129,6 @@ func (l *link) answerError(corr uint64, code, text string, data []byte) error {
 	return nil
 }
 
-// flushAnswer writes an answer from the goroutine that gave it if it is the last
-// that the peer waits for. While there are more to come, the writer's goroutine
-// writes: it takes those along that are there by then, where a write for each
-// would cost more than the work of most handlers. It is called with the outbox
-// locked, and unlocks it.
-func (l *link) flushAnswer() {
-	n := l.closeCall()
-	switch {
-	case l.out.held:
-		l.out.mu.Unlock()
-	case n > 0:
-		l.flushSoon()
-	default:
-		l.flushNow(false)
-	}
-}
-
 // closeCall counts a call of the peer off, and returns how many are left.
 func (l *link) closeCall() int64 {
 	n := l.open.Add(-1)
@@ -214,18 +154,4 @@ func (l *link) dropped(name string, n uint64, code string) {
 // down tells a monitor of the peer that what it watches ended.
 func (l *link) down(corr uint64, code, text string) {
 	l.control(func(b []byte) []byte { return wire.AppendDown(b, corr, code, text) })
-}
-
-// cancel tells the peer that the caller of a call gave up. It stands behind the
-// call in the lane of requests.
-func (l *link) cancel(corr uint64, name string) {
-	l.out.mu.Lock()
-	if l.out.err != nil {
-		l.out.mu.Unlock()
-		return
-	}
-	to := l.out.name(name)
-	b := &l.out.filling().lanes[laneNormal]
-	*b = wire.AppendCancel(*b, corr, to)
-	l.flushSoon()
 }
