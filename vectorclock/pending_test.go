@@ -224,13 +224,15 @@ func TestPendingWritesDoNotAllocate(t *testing.T) {
 		for i := range n {
 			must(origin.Increment(fmt.Sprint(i), 1))
 		}
+		between := origin.Clone() // ahead of the columns of kept, behind its pending write
+		must(between.Set("1", 2, 2, 2))
 		var dst []byte
 		got := testing.AllocsPerRun(10, func() {
 			c := origin.Clone()
 			must(c.Increment("1", 2))
 			kept = c.Clone()
 			must(kept.Increment("1", 3))
-			if kept.Compare(&c) != vectorclock.After || kept.Merge(origin) || kept.Merge(&c) || kept.Hash() == c.Hash() {
+			if kept.Compare(&c) != vectorclock.After || kept.Merge(&between) || kept.Merge(&c) || kept.Hash() == c.Hash() {
 				t.Errorf("%d entries: the second increment is lost", n)
 			}
 			dst = must(kept.AppendBinary(dst[:0]))
