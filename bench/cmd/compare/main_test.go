@@ -106,6 +106,7 @@ func TestListNamesEveryGoal(t *testing.T) {
 		"ring: max/mean load, 1000 nodes, 2 probes: ours <= 1.17",
 		"ring: decode and first lookup, 1000 nodes: ours/bulk build <= 1.1x",
 		"ring: Rendezvous, 10 nodes: alternative/ours >= 1.2x\n",
+		"ring: batch of 256, per key, 10,000 nodes: alternative/ours >= 2.3x\n",
 		"ring: Maglev, 100 nodes: none\n",
 		"clock: clone and one write, 1000 entries: alternative/ours >= 400x\n",
 		"clock: decode, UnmarshalBinary, 10 entries: alternative/ours >= 1.5x\n",

@@ -80,6 +80,20 @@ func TestUpdatesAreUndone(t *testing.T) {
 	}
 }
 
+// Both sides of the batch row must look up every key, including a last, short batch.
+func TestBatchLoopsLookEveryKeyUp(t *testing.T) {
+	h, err := peer.NewHashring([]string{"a", "bbbb", "cccccccccccccccc"}, hashring.Options{Points: points})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ks := keys.Mixed(2*batchKeys+7, 1)
+	for _, c := range batchContenders(h.R) {
+		if got, want := c.Run(ks), h.Owners(ks); got != want {
+			t.Errorf("%s adds up to %d, want %d", c.Name, got, want)
+		}
+	}
+}
+
 // The AVX-512 goal applies only to a CPU that has it, and only from 100 nodes.
 func TestRendezvousGoalFollowsTheCPU(t *testing.T) {
 	got := [3]float64{rendezvousGoal(100, true), rendezvousGoal(100, false), rendezvousGoal(10, true)}
