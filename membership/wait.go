@@ -97,6 +97,8 @@ type holders struct {
 	by    []byte          // a bit for each of them
 	until time.Time       // somebody waits, here or elsewhere
 	round <-chan struct{} // closed when neighbours have answered; nil if they are not asked
+
+	polling map[string]bool // the members with a poll in flight
 }
 
 // A hadAsk asks a member who has had a ring, as far as it knows.
@@ -199,7 +201,9 @@ func (h *holders) ask(c *Cluster) {
 	}()
 }
 
-// askOnce asks the members that there are links to.
+// askOnce polls the connected members, and waits up to a quarter of a probe interval for
+// their replies. A later reply still counts, and its sender is not polled again meanwhile,
+// so slow members delay convergence but cannot prevent it.
 func (h *holders) askOnce(c *Cluster) {
 	period := c.cfg.Profile.period()
 	linked := make(map[string]bool)
@@ -207,34 +211,45 @@ func (h *holders) askOnce(c *Cluster) {
 		linked[p.ID] = p.Connected && p.Role == transport.RoleNode
 	}
 	h.mu.Lock()
-	ring, until := h.view.digest.Placement, h.until
-	var neighbours []string
-	for _, id := range h.ids {
-		if linked[id] {
-			neighbours = append(neighbours, id)
-		}
-	}
 	var ask hadAsk
 	for _, id := range h.missing(c) {
 		if !linked[id] { // less for each who passes it on, or it would go round for ever
-			ask.Wait = max(time.Until(until)-period/20, 0)
+			ask.Wait = max(time.Until(h.until)-period/20, 0)
+		}
+	}
+	if h.polling == nil {
+		h.polling = make(map[string]bool)
+	}
+	polls, done := 0, make(chan struct{}, len(h.ids))
+	for _, id := range h.ids {
+		if linked[id] && !h.polling[id] {
+			h.polling[id] = true
+			polls++
+			go func() {
+				h.poll(c, id, ask)
+				done <- struct{}{}
+			}()
 		}
 	}
 	h.mu.Unlock()
-	ctx, cancel := context.WithTimeout(c.life, period/4)
-	defer cancel()
-	for _, r := range genserver.MultiCall[hadReply](ctx, c.kernel, genserver.Refs(gossipName, neighbours...), hadEvent, ask) {
-		if r.Err == nil && r.Reply.Ring == ring {
-			h.add(r.Reply)
+	for timeout := time.After(period / 4); polls > 0; polls-- {
+		select {
+		case <-done:
+		case <-timeout:
+			return
 		}
 	}
 }
 
-// add takes over what another knows.
-func (h *holders) add(r hadReply) {
+// poll asks member id for the holders that it knows, and adds them.
+func (h *holders) poll(c *Cluster, id string, ask hadAsk) {
+	ctx, cancel := context.WithTimeout(c.life, 2*c.cfg.Profile.period())
+	defer cancel()
+	r, err := genserver.Call[hadReply](ctx, c.kernel, gossipName+"@"+id, hadEvent, ask)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if r.Ring != h.view.digest.Placement || len(r.By) != len(h.by) {
+	delete(h.polling, id)
+	if err != nil || r.Ring != h.view.digest.Placement || len(r.By) != len(h.by) {
 		return
 	}
 	for i, bits := range r.By {

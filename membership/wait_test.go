@@ -8,6 +8,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
+	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
 func TestWaitConvergedSaysWhoIsMissing(t *testing.T) {
@@ -104,4 +105,24 @@ func TestWaitConvergedWaitsForNobodyUnheardOf(t *testing.T) {
 		defer cancel()
 		w.ok("wait", w.Node("n1").WaitConverged(ctx))
 	})
+}
+
+// A round of polling lasts a quarter of a probe interval. Members that take longer to
+// answer, because of distance or load, are still alive.
+func TestWaitConvergedAcceptsSlowReplies(t *testing.T) {
+	for _, size := range []int{3, 20} { // with and without a full mesh
+		ring(t, size, func(w *world) {
+			pass(time.Minute)
+			w.Network().Set(transporttest.Any, transporttest.Any, transporttest.Faults{DelayMin: 150 * time.Millisecond, DelayMax: 150 * time.Millisecond})
+			ctx, cancel := context.WithTimeout(w.Context(), 10*time.Second)
+			defer cancel()
+			w.ok("insert", w.Node("n1").Insert(ctx, node("x", 0)))
+			w.ok("wait", w.Node("n1").WaitConverged(ctx))
+			for _, c := range w.Nodes() {
+				if _, in := c.Member("x"); !in {
+					t.Errorf("%s lacks the inserted node", c.ID())
+				}
+			}
+		})
+	}
 }
