@@ -73,8 +73,9 @@ func (c *cluster) join(id string) (*node, error) {
 		config.Join = []string{c.nodes[0].Addr()}
 	}
 	if c.meter != nil {
-		config.Network = c.meter
-		config.Interceptors = []transport.Interceptor{{Outgoing: c.meter.countCall}}
+		config.Network, config.Addr = c.meter.Host(id), id+":7022"
+		config.CallTimeout = stepTimeout // includes the wait for the meter
+		config.Interceptors = []transport.Interceptor{{Outgoing: c.meter.intercept}}
 	}
 	m, err := membership.Start(c.ctx, config)
 	if err != nil {

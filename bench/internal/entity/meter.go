@@ -2,51 +2,50 @@ package entity
 
 import (
 	"context"
-	"net"
 	"sync/atomic"
 
 	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
-// A meter is a TCP network that counts the traffic between the nodes that share it.
-type meter struct{ calls, bytes, dials atomic.Int64 }
+// maxSurveyCalls limits the status calls in flight among all nodes. Thousands of concurrent
+// handshakes on a few cores would time out and starve the failure detector.
+const maxSurveyCalls = 16
 
-func (m *meter) Listen(addr string) (net.Listener, error) { return net.Listen("tcp", addr) }
+// A meter is an in-memory network that counts and paces the calls between its nodes. Over
+// TCP, a full mesh of n nodes would need n*n file descriptors or more.
+type meter struct {
+	*transporttest.Network
+	calls atomic.Int64
+	slots chan struct{}
 
-func (m *meter) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	c, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
-	if err != nil {
-		return nil, err
-	}
-	m.dials.Add(1)
-	return meteredConn{c, c.(*net.TCPConn), m}, nil
+	// skipSurveys makes hosts settle without a call, as if no other member were a host.
+	// That is correct only while no states exist.
+	skipSurveys atomic.Bool
 }
 
-// countCall is an interceptor of outgoing requests.
-func (m *meter) countCall(ctx context.Context, r transport.RequestInfo) (context.Context, func(error), error) {
+func newMeter() *meter {
+	return &meter{Network: transporttest.New(1), slots: make(chan struct{}, maxSurveyCalls)}
+}
+
+// total returns the statistics of all links.
+func (m *meter) total() transporttest.Stats { return m.Stats(transporttest.Any, transporttest.Any) }
+
+// intercept is the interceptor of outgoing requests.
+func (m *meter) intercept(ctx context.Context, r transport.RequestInfo) (_ context.Context, done func(error), _ error) {
+	if r.Event == "status" {
+		if m.skipSurveys.Load() {
+			return ctx, nil, transport.ErrNoServer
+		}
+		select {
+		case m.slots <- struct{}{}:
+			done = func(error) { <-m.slots }
+		case <-ctx.Done():
+			return ctx, nil, transport.ErrCanceled
+		}
+	}
 	if !r.Local {
 		m.calls.Add(1)
 	}
-	return ctx, nil, nil
-}
-
-// A meteredConn counts the bytes of both directions at the dialing end.
-type meteredConn struct {
-	net.Conn
-	halfCloser
-	meter *meter
-}
-
-type halfCloser interface{ CloseWrite() error }
-
-func (c meteredConn) Read(p []byte) (int, error) {
-	n, err := c.Conn.Read(p)
-	c.meter.bytes.Add(int64(n))
-	return n, err
-}
-
-func (c meteredConn) Write(p []byte) (int, error) {
-	n, err := c.Conn.Write(p)
-	c.meter.bytes.Add(int64(n))
-	return n, err
+	return ctx, done, nil
 }

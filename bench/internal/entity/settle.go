@@ -8,39 +8,28 @@ import (
 
 	"github.com/clusterluck/clusterluck/bench/internal/measure"
 	"github.com/clusterluck/clusterluck/bench/internal/report"
+	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
 )
 
 // settleWork measures the cost of settling when the last of size hosts joins, and when it
-// leaves. The process needs about size*size file descriptors.
+// leaves.
 func settleWork(env report.Env, size int) report.Work {
 	name := fmt.Sprintf("settle, %d members", size)
 	run := func() ([]report.Row, error) {
 		c := newCluster()
 		defer c.close()
-		c.meter = new(meter)
-		var ids []string
-		for i := range size - 1 {
-			ids = append(ids, fmt.Sprintf("n%03d", i))
+		c.meter = newMeter()
+		if err := c.startSettled(size - 1); err != nil {
+			return nil, err
 		}
-		// Every change of view restarts the surveys of all unsettled hosts, so starting
-		// them all at once would take far longer on a few cores.
-		for wave := range slices.Chunk(ids, 8) {
-			if err := c.startHosts(newKind(), wave...); err != nil {
-				return nil, err
-			}
-			added := c.nodes[len(c.nodes)-len(wave):]
-			if err := each(added, func(n *node) error { return c.create(n, n.ID()) }); err != nil {
-				return nil, err
-			}
-			// The next hosts call WaitConverged, which polls over every open connection.
-			if err := c.closeSpareLinks(); err != nil {
-				return nil, err
-			}
-			env.Logf("  %d hosts", len(c.nodes))
+		env.Logf("  %d hosts", len(c.nodes))
+		rounds := min(env.Count, 3)
+		if size > 32 {
+			rounds = 1
 		}
 		join, leave := newCosts(), newCosts()
-		for round := range min(env.Count, 3) {
+		for round := range rounds {
 			env.Logf("  round %d", round+1)
 			if err := c.settleRound(fmt.Sprint("extra", round), join, leave); err != nil {
 				return nil, err
@@ -50,6 +39,29 @@ func settleWork(env report.Env, size int) report.Work {
 			leave.rows(fmt.Sprintf("settle after a leave, %d members", size))), nil
 	}
 	return report.Work{Name: name, Run: run}
+}
+
+// startSettled starts n hosts, and waits until all have settled. It skips their surveys,
+// which would restart at each of the n changes of view.
+func (c *cluster) startSettled(n int) error {
+	c.meter.skipSurveys.Store(true)
+	defer c.meter.skipSurveys.Store(false)
+	var ids []string
+	for i := range n {
+		ids = append(ids, fmt.Sprintf("n%03d", i))
+	}
+	if err := c.startHosts(newKind(), ids...); err != nil {
+		return err
+	}
+	err := c.await("all hosts to be announced", func() bool {
+		return !slices.ContainsFunc(c.nodes, func(n *node) bool {
+			return slices.ContainsFunc(n.Members(), func(m membership.Member) bool { return len(m.Meta) == 0 })
+		})
+	})
+	if err != nil {
+		return err
+	}
+	return each(c.nodes, func(n *node) error { return c.create(n, n.ownedKeys(1)[0]) })
 }
 
 // settleRound adds a host and removes it again.
@@ -91,15 +103,18 @@ func (c *cluster) settleRound(id string, join, leave *costs) error {
 		if err := extra.host.Drain(c.ctx); err != nil {
 			return err
 		}
-		if _, err := extra.Leave(c.ctx); err != nil {
-			return err
-		}
-		return each(stay, func(n *node) error {
+		// Leaving changes the view again. If it did so during the surveys, they would
+		// restart, and the counts would depend on timing.
+		err := each(stay, func(n *node) error {
 			if key, ok := gained[n.ID()]; ok {
 				return c.create(n, key)
 			}
 			return nil
 		})
+		if err == nil {
+			_, err = extra.Leave(c.ctx)
+		}
+		return err
 	})
 	c.nodes = stay
 	return errors.Join(err, extra.Close())
@@ -123,22 +138,22 @@ func (c *cluster) sample(into *costs, change func() error) error {
 	if err := c.closeSpareLinks(); err != nil {
 		return err
 	}
-	calls, bytes, dials := c.meter.calls.Load(), c.meter.bytes.Load(), c.meter.dials.Load()
+	calls, before := c.meter.calls.Load(), c.meter.total()
 	if err := into.sample(1, change); err != nil {
 		return err
 	}
 	c.quiesce()
 	into.calls.Samples = append(into.calls.Samples, float64(c.meter.calls.Load()-calls))
-	into.kilobytes.Samples = append(into.kilobytes.Samples, float64(c.meter.bytes.Load()-bytes)/1000)
-	into.links.Samples = append(into.links.Samples, float64(c.meter.dials.Load()-dials))
+	into.kilobytes.Samples = append(into.kilobytes.Samples, float64(c.meter.total().Bytes-before.Bytes)/1000)
+	into.links.Samples = append(into.links.Samples, float64(c.meter.total().Dials-before.Dials))
 	return nil
 }
 
-// quiesce waits for half a second without calls.
+// quiesce waits for 200 ms without calls.
 func (c *cluster) quiesce() {
 	for last := int64(-1); last != c.meter.calls.Load() && c.ctx.Err() == nil; {
 		last = c.meter.calls.Load()
-		time.Sleep(500 * time.Millisecond)
+		time.Sleep(200 * time.Millisecond)
 	}
 }
 
@@ -158,7 +173,7 @@ func (c *cluster) closeSpareLinks() error {
 			}
 		}
 	}
-	c.quiesce()
+	time.Sleep(500 * time.Millisecond) // the minimum interval between two dials of one peer
 	return nil
 }
 
