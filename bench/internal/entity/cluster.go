@@ -37,7 +37,7 @@ func newKind() entity.Kind[state] {
 	}}
 }
 
-// A cluster is a set of nodes with the default configuration. Its context ends after
+// A cluster is a set of nodes that share a configuration. Its context ends after
 // stepTimeout.
 type cluster struct {
 	ctx    context.Context
@@ -45,6 +45,8 @@ type cluster struct {
 	cookie string
 	nodes  []*node
 	meter  *meter // nil unless traffic is counted
+
+	profile membership.Profile
 }
 
 // A node is a member, which may host entities.
@@ -68,10 +70,15 @@ func (c *cluster) close() {
 
 // join starts a node that hosts nothing. It joins the cluster in the background.
 func (c *cluster) join(id string) (*node, error) {
-	config := membership.Config{ID: id, Addr: "127.0.0.1:0", Cookie: c.cookie}
-	if len(c.nodes) > 0 {
-		config.Join = []string{c.nodes[0].Addr()}
+	if len(c.nodes) == 0 {
+		return c.start(id)
 	}
+	return c.start(id, c.nodes[0].Addr())
+}
+
+// start starts a node with the given seeds.
+func (c *cluster) start(id string, seeds ...string) (*node, error) {
+	config := membership.Config{ID: id, Addr: "127.0.0.1:0", Cookie: c.cookie, Profile: c.profile, Join: seeds}
 	if c.meter != nil {
 		config.Network, config.Addr = c.meter.Host(id), id+":7022"
 		config.CallTimeout = stepTimeout // includes the wait for the meter
@@ -93,10 +100,15 @@ func (c *cluster) startHosts(k entity.Kind[state], ids ...string) error {
 			return err
 		}
 	}
+	return c.host(k, c.nodes[len(c.nodes)-len(ids):])
+}
+
+// host waits for the cluster to converge, and then makes nodes hosts of k.
+func (c *cluster) host(k entity.Kind[state], nodes []*node) error {
 	if err := c.converge(); err != nil {
 		return err
 	}
-	return each(c.nodes[len(c.nodes)-len(ids):], func(n *node) (err error) {
+	return each(nodes, func(n *node) (err error) {
 		n.host, err = entity.Start(c.ctx, n.Cluster, k)
 		return err
 	})
@@ -134,7 +146,7 @@ func (c *cluster) fill(n *node, keys []string, was, size int) error {
 func (c *cluster) await(what string, done func() bool) error {
 	for !done() {
 		select {
-		case <-time.After(10 * time.Millisecond):
+		case <-time.After(time.Duration(max(10, len(c.nodes))) * time.Millisecond):
 		case <-c.ctx.Done():
 			return fmt.Errorf("waiting for %s: %w", what, c.ctx.Err())
 		}

@@ -20,14 +20,15 @@ func settleWork(env report.Env, size int) report.Work {
 		c := newCluster()
 		defer c.close()
 		c.meter = newMeter()
+		rounds := min(env.Count, 3)
+		if size > 32 {
+			// The longer probe interval keeps a busy machine from causing false suspicions.
+			rounds, c.profile = 1, membership.WAN
+		}
 		if err := c.startSettled(size - 1); err != nil {
 			return nil, err
 		}
 		env.Logf("  %d hosts", len(c.nodes))
-		rounds := min(env.Count, 3)
-		if size > 32 {
-			rounds = 1
-		}
 		join, leave := newCosts(), newCosts()
 		for round := range rounds {
 			env.Logf("  round %d", round+1)
@@ -46,11 +47,29 @@ func settleWork(env report.Env, size int) report.Work {
 func (c *cluster) startSettled(n int) error {
 	c.meter.skipSurveys.Store(true)
 	defer c.meter.skipSurveys.Store(false)
-	var ids []string
+	var members []membership.Node
 	for i := range n {
-		ids = append(ids, fmt.Sprintf("n%03d", i))
+		m, err := c.start(fmt.Sprintf("n%03d", i))
+		if err != nil {
+			return err
+		}
+		members = append(members, membership.Node{ID: m.ID(), Addr: m.Addr()})
 	}
-	if err := c.startHosts(newKind(), ids...); err != nil {
+	// One change of the ring is far cheaper than n joins, each of which changes neighbors.
+	if err := c.nodes[0].Join(c.ctx, "bench"); err != nil {
+		return err
+	}
+	// Each node rebuilds its ring of hosts at every announcement, so start with a small one.
+	settings := c.nodes[0].Settings()
+	small := settings
+	small.Layout.Points = 1
+	if err := c.nodes[0].Configure(c.ctx, small); err != nil {
+		return err
+	}
+	if err := c.nodes[0].Insert(c.ctx, members[1:]...); err != nil {
+		return err
+	}
+	if err := c.host(newKind(), c.nodes); err != nil {
 		return err
 	}
 	err := c.await("all hosts to be announced", func() bool {
@@ -59,6 +78,12 @@ func (c *cluster) startSettled(n int) error {
 		})
 	})
 	if err != nil {
+		return err
+	}
+	if err := c.nodes[0].Configure(c.ctx, settings); err != nil {
+		return err
+	}
+	if err := c.nodes[0].WaitConverged(c.ctx); err != nil {
 		return err
 	}
 	return each(c.nodes, func(n *node) error { return c.create(n, n.ownedKeys(1)[0]) })
@@ -158,7 +183,7 @@ func (c *cluster) quiesce() {
 }
 
 // closeSpareLinks closes the connections that gossip does not keep, as their idle timeout
-// would after 30 seconds.
+// would after 30 probe intervals.
 func (c *cluster) closeSpareLinks() error {
 	for i, a := range c.nodes {
 		for _, b := range c.nodes[:i] {
@@ -173,7 +198,11 @@ func (c *cluster) closeSpareLinks() error {
 			}
 		}
 	}
-	time.Sleep(500 * time.Millisecond) // the minimum interval between two dials of one peer
+	pause := 500 * time.Millisecond // between two dials of one peer: half a probe interval
+	if c.profile == membership.WAN {
+		pause *= 5
+	}
+	time.Sleep(pause)
 	return nil
 }
 
