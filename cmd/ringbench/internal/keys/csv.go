@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +18,10 @@ const delimiters = ",;\t|"
 
 // delimiterNames has the suffix of the format csv-NAME for each delimiter.
 var delimiterNames = map[byte]string{',': "comma", ';': "semicolon", '\t': "tab", '|': "bar"}
+
+// decoration matches the rule below the header of a psql or Markdown table, and
+// psql's row count.
+var decoration = regexp.MustCompile(`^[-: ]*([+|][-: ]*)+$|^\(\d+ rows?\)$`)
 
 // A row is the state of splitting one CSV record, line by line. Unlike
 // encoding/csv, it can recover from a stray quote without losing later lines.
@@ -111,8 +116,14 @@ func (r *reading) eachCSV(ctx context.Context, f Format, yield func(Record) erro
 		}
 		fields, used, why := c.next(first)
 		var record Record
+		if why == nil && c.delimiter == '|' && bytes.ContainsAny(first.text, "-(") && decoration.Match(first.text) {
+			why = skip("table rule or row count")
+		}
 		if why == nil {
 			record, why = c.record(first.n, fields)
+		}
+		if why == nil && len(c.header) > 1 && len(fields) == 1 && bytes.IndexByte(first.text, c.delimiter) < 0 {
+			c.warnOnce("narrow", "line %d has 1 field, but the header has %d; using it as a key", first.n, len(c.header))
 		}
 		if why != nil {
 			r.skips.add(first.n, why, first.text)
@@ -207,6 +218,9 @@ func (c *csvReader) startNumbered(f Format) {
 	}
 	sample := c.lines.sample()
 	d, width, rival := guessDelimiter(sample, c.candidates())
+	if d == '|' && n == 1 && c.delimiter == 0 { // it may be one column of keys such as auth0|123
+		d, width, rival = ',', 1, d
+	}
 	if rival != 0 {
 		c.warn("the delimiter may be a %s or a %s; using the %[1]s; choose with --format csv-%[1]s:%[3]d or csv-%[2]s:%[3]d",
 			delimiterNames[d], delimiterNames[rival], n)

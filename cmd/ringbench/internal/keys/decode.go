@@ -40,14 +40,6 @@ type signature struct {
 	magic  []string
 }
 
-var compressions = []signature{
-	{"gzip", 0, []string{"\x1f\x8b"}},
-	{"zstd", 0, []string{"\x28\xb5\x2f\xfd"}},
-	{"zstd", 1, []string{"\x2a\x4d\x18"}}, // a skippable frame, as pzstd writes
-	{"xz", 0, []string{"\xfd7zXZ\x00"}},
-	{"bzip2", 4, []string{"1AY&SY", "\x17\x72\x45\x38\x50\x90"}}, // after "BZh9": a block, or the end
-}
-
 var binaries = []signature{
 	{"a zip archive or an Excel workbook (xlsx)", 0, []string{"PK\x03\x04", "PK\x05\x06"}},
 	{"an Office document (xls, doc)", 0, []string{"\xd0\xcf\x11\xe0"}},
@@ -74,12 +66,11 @@ var binaries = []signature{
 	{"an executable", 0, []string{"\x7fELF", "\xcf\xfa\xed\xfe", "MZ\x90\x00"}},
 }
 
-// identify returns the name of the first signature that head matches, or "".
-func identify(signatures []signature, head []byte) string {
-	for _, s := range signatures {
+// identify returns the name of the binary format that head matches, or "".
+func identify(head []byte) string {
+	for _, s := range binaries {
 		for _, magic := range s.magic {
-			if bytes.HasPrefix(head[min(s.offset, len(head)):], []byte(magic)) &&
-				(s.name != "bzip2" || bytes.HasPrefix(head, []byte("BZh"))) {
+			if bytes.HasPrefix(head[min(s.offset, len(head)):], []byte(magic)) {
 				return s.name
 			}
 		}
@@ -91,16 +82,16 @@ func identify(signatures []signature, head []byte) string {
 // formats that it can name and, unless anyBytes is set, other binary data.
 func decode(r io.Reader, anyBytes bool) (io.Reader, error) {
 	r, head, err := peek(r)
-	if name := identify(compressions, head); err == nil && name != "" {
-		if r, head, err = peek(&decompressor{name: name, source: r}); err == nil && identify(compressions, head) != "" {
-			err = fmt.Errorf("%s data inside %s data; decompress it first", identify(compressions, head), name)
+	if name := textfile.Compression(head); err == nil && name != "" {
+		if r, head, err = peek(&decompressor{name: name, source: r}); err == nil && textfile.Compression(head) != "" {
+			err = fmt.Errorf("%s data inside %s data; decompress it first", textfile.Compression(head), name)
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
 	// A key may start like a signature, so the data must not look like text either.
-	if name := identify(binaries, head); name != "" && (controls(head) > 0 || !validPrefix(head)) {
+	if name := identify(head); name != "" && (controls(head) > 0 || !validPrefix(head)) {
 		return nil, fmt.Errorf("this is %s, not text; extract or export the keys as lines, CSV or JSON Lines", name)
 	}
 	if r, head, err = peek(textfile.NewReader(r)); err != nil {

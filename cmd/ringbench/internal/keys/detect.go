@@ -13,9 +13,11 @@ import (
 
 // recordPattern matches lines that have several fields without being CSV or
 // JSON: logfmt, and fields separated by spaces with a time, an address, a count,
-// an HTTP method or a log level among the first.
+// an HTTP method or a log level among the first. It also matches a word with a
+// count, numbered redis-cli replies, and the output of memcached -vv.
 var recordPattern = regexp.MustCompile(`^[\w.]+=("[^"]*"|\S*) +[\w.]+=|\d\d:\d\d:\d\d\S* +\S+ |^\[?\d{4}[-/]\d\d[-/]\d\d\S* +\S|` +
-	`^\d+(\.\d+){3}\S* +\S|^\d{10}[\d.]* +\S|^ +\d+ \S|^(GET|POST|PUT|HEAD|DELETE|INFO|WARN|ERROR|DEBUG) +\S| HTTP/\d`)
+	`^\d+(\.\d+){3}\S* +\S|^\d{10}[\d.]* +\S|^ +\d+ \S|^(GET|POST|PUT|HEAD|DELETE|INFO|WARN|ERROR|DEBUG) +\S| HTTP/\d|` +
+	`^\S+ +\d+$|^\d+ +\S+$|^ *\d+\) "|^[<>]\d+ `)
 
 // most reports whether more than half of the lines match.
 func most(lines []string, match func(string) bool) bool {
@@ -72,8 +74,11 @@ func (r *reading) describeLines(sample []string) {
 	case named >= 0 && (width > 1 || len(sample) > 1):
 		r.lookalike("CSV with the header "+excerpts(fields), fmt.Sprintf("--format csv:%s selects a column", strings.TrimSpace(fields[named])))
 	case width > 1 && (d == '\t' || !most(sample, recordPattern.MatchString)), most(sample, quoted):
-		// Suggest the first column that is neither a number nor a time.
-		i := slices.IndexFunc(fields, func(s string) bool { _, why := new(timeParser).parse(s); return why != nil && s != "" })
+		// Suggest a path, or else the first column that is neither a number nor a time.
+		i := slices.IndexFunc(fields, func(s string) bool { return strings.HasPrefix(s, "/") })
+		if i < 0 {
+			i = slices.IndexFunc(fields, func(s string) bool { _, why := new(timeParser).parse(s); return why != nil && s != "" })
+		}
 		r.lookalike("CSV that starts with "+excerpts(fields), "--format csv:"+strconv.Itoa(max(i, 0)+1)+" selects a column by number, csv:NAME by header")
 	case most(sample, recordPattern.MatchString):
 		r.lookalike("a log or a table in an unknown format", "extract the key with a tool such as awk")

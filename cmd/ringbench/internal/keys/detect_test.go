@@ -90,6 +90,10 @@ func TestLinesThatLookLikeRecordsGetAWarning(t *testing.T) {
 		"https://e.example/a?b=1&c=2\n/b,c": "",
 		"user:1:name\nuser:2:name":          "",
 		"New York\nSan Jose\nOK":            "",
+		"1) \"a\"\n2) \"b\"":                "unknown format",
+		"user:1 15\nuser:2 7":               "unknown format",
+		"<28 get a\n>28 END":                "unknown format",
+		"2025-03-03\t12:00:00\tGET\t/a":     "--format csv:4",
 		"OK":                                "",
 		"20250303\n192.0.2.1":               "",
 	} {
@@ -141,12 +145,25 @@ func TestCSVDialects(t *testing.T) {
 		{"a;1,5\nb;2,5", "csv:1", "a;1|b;2", 0, "csv-semicolon:1"},
 		{"a;1,5\nb;2,5", "csv-semicolon:1", "a|b", 0, ""},
 		{"a,b\t1", "tsv:1", "a,b", 0, ""},
+		{"1|a\n2|b", "csv:2", "a|b", 0, "each bar"},
+		{" key | n\n-----+---\n a   | 1\n(1 row)", "csv:key", "a", 2, ""},
+		{"| key | n |\n|:--|--:|\n| a | 1 |", "csv:key", "a", 1, ""},
+		{"key,n\n---,1\na,2\nExported today", "csv:key", "---|a|Exported today", 0, "line 4 has 1 field"},
 	} {
 		set, note := notes(t, tt.text, tt.format)
 		wantKeys(t, set, strings.Split(tt.want, "|")...)
 		if set.Skips().Total != tt.skipped || (note == "") != (tt.warning == "") || !strings.Contains(note, tt.warning) {
 			t.Errorf("%q: skipped %d with note %q, want %d and %q", tt.text, set.Skips().Total, note, tt.skipped, tt.warning)
 		}
+	}
+}
+
+// Keys such as auth0|123 are common, and a file of one column has no commas.
+func TestBarsStayInTheFirstColumn(t *testing.T) {
+	set, note := notes(t, "auth0|1\nauth0|2", "csv:1")
+	wantKeys(t, set, "auth0|1", "auth0|2")
+	if !strings.Contains(note, "csv-bar:1") {
+		t.Errorf("got note %q, want advice to use csv-bar:1", note)
 	}
 }
 

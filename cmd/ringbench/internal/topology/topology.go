@@ -157,9 +157,6 @@ func parse(name string, data []byte) (*Topology, error) {
 func refuseBinary(data []byte) error {
 	const decompress, export = "; decompress it, or pipe it to stdin (-)", "; export the nodes as CSV"
 	for _, format := range [][2]string{
-		{"\x1f\x8b", "a gzip file" + decompress},
-		{"\x28\xb5\x2f\xfd", "a zstd file" + decompress},
-		{"\xfd7zXZ\x00", "an xz file" + decompress},
 		{"\x04\x22\x4d\x18", "an LZ4 file" + decompress},
 		{"7z\xbc\xaf", "a 7z archive" + decompress},
 		{"PK\x03\x04", "a ZIP archive or an .xlsx or .ods spreadsheet" + export},
@@ -172,8 +169,8 @@ func refuseBinary(data []byte) error {
 			return errors.New("the input is " + format[1])
 		}
 	}
-	if len(data) > 4 && string(data[:3]) == "BZh" && bytes.HasPrefix(data[4:], []byte("1AY&SY")) {
-		return errors.New("the input is a bzip2 file" + decompress)
+	if format := textfile.Compression(data); format != "" {
+		return errors.New("the input is compressed with " + format + decompress)
 	}
 	return nil
 }
