@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"strings"
 	"time"
 
@@ -69,8 +68,8 @@ func (e *env) bench(b *benchFlags, seed uint64, known budget.Known, measure func
 			return err // fail before the long measurement
 		}
 	}
-	if err := e.announce(b.output, seed); err != nil {
-		return err
+	if b.output != "table" { // the table has its own line for the seed
+		e.note("seed %d", seed)
 	}
 	f, err := measure()
 	if err != nil {
@@ -90,17 +89,6 @@ func (e *env) bench(b *benchFlags, seed uint64, known budget.Known, measure func
 		e.note("%v", verdict)
 	}
 	return err // a lost result takes precedence; the verdict has been printed
-}
-
-// announce prints the seed before anything else: on stdout for a table, and
-// otherwise on stderr.
-func (e *env) announce(output string, seed uint64) error {
-	if output != "table" {
-		e.note("seed %d", seed)
-		return nil
-	}
-	_, err := fmt.Fprintf(e.stdout, "seed      %d\n", seed)
-	return err
 }
 
 // fill runs the measurement and stores its rows and environment in f.

@@ -19,7 +19,7 @@ func TestClockMeasuresAndWrites(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow; the tests of run cover the same goroutines")
 	workFolder(t)
 	stdout, stderr := expect(t, 0, "clock --entries 3,1e2 --seed 7 -o out.json"+quick)
-	if !strings.HasPrefix(stdout, "seed      7\n") {
+	if !strings.HasPrefix(afterWarning(stdout), "seed      7\n") {
 		t.Errorf("the seed is not printed first:\n%s", stdout)
 	}
 	for _, want := range []string{

@@ -151,6 +151,7 @@ func configurable(flag string) bool {
 }
 
 // A config maps a flag to its value, or a command to a map of its flags.
+// A null value leaves the flag unset.
 type config map[string]any
 
 func (e *env) readConfig(cmd *cobra.Command) (config, string, error) {
@@ -227,8 +228,8 @@ func (c config) check(root *cobra.Command, path string) error {
 // commas, as on the command line.
 func (c config) own(command, flag string) (string, bool) {
 	section, _ := c[command].(map[string]any)
-	v, ok := section[flag]
-	if !ok {
+	v := section[flag]
+	if v == nil {
 		return "", false
 	}
 	return configText(v), true
@@ -236,8 +237,8 @@ func (c config) own(command, flag string) (string, bool) {
 
 // top returns what the file says of a flag of all commands.
 func (c config) top(flag string) (string, bool) {
-	v, ok := c[flag]
-	if _, section := v.(map[string]any); !ok || section {
+	v := c[flag]
+	if _, section := v.(map[string]any); v == nil || section {
 		return "", false
 	}
 	return configText(v), true

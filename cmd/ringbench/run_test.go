@@ -53,12 +53,28 @@ func TestRunPrintsTheSameNumbersEverywhere(t *testing.T) {
 	}
 }
 
+// afterWarning returns a report without the noise warning on its first line.
+func afterWarning(report string) string {
+	if first, rest, _ := strings.Cut(report, "\n"); strings.HasPrefix(first, "Warning") {
+		return rest
+	}
+	return report
+}
+
+func TestNoiseWarningComesFirst(t *testing.T) {
+	workFolder(t)
+	stdout, _ := expect(t, 0, "run --algo jump --nodes 3 --only lookup --keys seq:n=9 --count 1 --time 1ms --patience 0")
+	if rest := afterWarning(stdout); rest == stdout || !strings.HasPrefix(rest, "seed      1\n") {
+		t.Errorf("want a warning about too few samples, then the seed:\n%s", stdout)
+	}
+}
+
 // A whole run, timed: the seed first, a row of the table for each placement, the
 // closing words last, and a file that says what was measured on what.
 func TestRunMeasuresAndWrites(t *testing.T) {
 	workFolder(t)
 	stdout, stderr := expect(t, 0, "run --algo ring,jump --nodes 4,8 --keys log.txt --seed 7 -o out.json"+quick+" --keys file:log.txt")
-	if !strings.HasPrefix(stdout, "seed      7\n") {
+	if !strings.HasPrefix(afterWarning(stdout), "seed      7\n") {
 		t.Errorf("the seed is not printed first:\n%s", stdout)
 	}
 	for _, want := range []string{"\n4 nodes\n", "\n8 nodes\n", "\nring (160 points, 2 probes) ", "\njump ", "lookup", "needless moves", "Fastest lookup: ", "\nRecommendation: "} {
@@ -239,7 +255,7 @@ func TestFailedReportKeepsTheOldOne(t *testing.T) {
 func TestTune(t *testing.T) {
 	workFolder(t)
 	stdout, _ := expect(t, 0, "tune --nodes 6 --peak 1.3 --keys uuid:n=5000 --probes 1,2 --time 1ms --patience 0s")
-	if !strings.HasPrefix(stdout, "seed      1\n") || !strings.Contains(stdout, "\n->  ") || !strings.Contains(stdout, "Cheapest by time: ") {
+	if !strings.HasPrefix(afterWarning(stdout), "seed      1\n") || !strings.Contains(stdout, "\n->  ") || !strings.Contains(stdout, "Cheapest by time: ") {
 		t.Errorf("printed\n%s", stdout)
 	}
 	var rep tuneReport

@@ -182,3 +182,12 @@ func TestBadConfig(t *testing.T) {
 		t.Errorf("stderr %q does not name the variable", stderr)
 	}
 }
+
+func TestNullInConfigKeepsTheDefault(t *testing.T) {
+	workFolder(t)
+	writeFiles(t, map[string]string{"config.json": `{"color": null, "seed": 7, "run": {"seed": null, "out": null}}`})
+	stdout, stderr := expect(t, 0, "run --config config.json --algo jump --nodes 3 --only balance --keys seq:n=9")
+	if !strings.HasPrefix(stdout, "seed      7\n") || stderr != "" {
+		t.Errorf("got %q and %q, want seed 7 and no output file", stdout, stderr)
+	}
+}

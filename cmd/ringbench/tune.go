@@ -178,7 +178,9 @@ func (e *env) tune(ctx context.Context, t *tuneCommand) error {
 	if err != nil {
 		return err
 	}
-	if err := e.announce(t.output, t.keys.seed); err != nil {
+	if t.output != "table" {
+		e.note("seed %d", t.keys.seed)
+	} else if _, err := fmt.Fprintf(e.stdout, "seed      %d\n", t.keys.seed); err != nil {
 		return err
 	}
 	if c.Keys, err = e.loadKeys(ctx, t.keys); err != nil {

@@ -151,6 +151,7 @@ func table(w io.Writer, f Named, style Style) error {
 	if text := warning(f.File); text != "" {
 		p.line("%s", style.paint("1;33", text))
 	}
+	p.text("seed      %d", f.File.Machine.Seed)
 	if f.Name != "" {
 		p.text("result    %s", f.Name)
 	}
