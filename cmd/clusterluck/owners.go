@@ -1,7 +1,7 @@
 package main
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -42,25 +42,7 @@ replicas. It fetches the ring once and computes the placement locally.`,
 			if copies < 0 || len(keys) == 0 && file == "" {
 				return cli.Usagef("specify either keys or a --file with one key per line; --copies must be at least 1")
 			}
-			more, err := e.keys(cmd.Context(), file)
-			if err != nil {
-				return err
-			}
-			return e.ask(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				v, err := look(ctx, c.Operator)
-				if err != nil {
-					return err
-				}
-				if v.Out {
-					return cli.Errorf(cli.ExitFailed, "node %s is no longer in the ring: ask a member", cli.Safe(v.ID))
-				}
-				n, err := copiesOf(ctx, c.Operator, copies)
-				if err != nil {
-					return err
-				}
-				places := place(v.ring, append(keys, more...), n)
-				return format.Answer(e.stdout, places, func(w io.Writer) error { return writeOwners(w, places, v.members) })
-			})
+			return e.owners(cmd.Context(), keys, file, copies, *format)
 		},
 	}
 	format.Flag(cmd.Flags(), cli.Table)
@@ -69,60 +51,126 @@ replicas. It fetches the ring once and computes the placement locally.`,
 	return cmd
 }
 
-// Limits of owners --file. The keys and their owners are held in memory.
+// owners --file streams its keys in batches, so only a line's length is limited.
 const (
-	keyFileMax = 64 << 20 // bytes
-	keysMax    = 2_000_000
+	keyLineMax  = 1 << 20 // bytes
+	ownersBatch = 1 << 20 // bytes of keys, counting keyCost more for each
+	keyCost     = 64
 )
 
-// keys returns the nonempty lines of a file.
-func (e *env) keys(ctx context.Context, path string) (keys []string, err error) {
+// owners prints the owners of keys, and then of the keys in a file.
+func (e *env) owners(ctx context.Context, keys []string, path string, copies int, format cli.Format) error {
+	out := &ownersWriter{w: e.stdout, format: format}
+	size := 0
+	flush := func(last bool) error {
+		if out.ring == nil { // so that a fault at the start of the file is reported without a node
+			if err := e.ask(ctx, func(ctx context.Context, c *client.Client) error { return out.fetch(ctx, c, copies) }); err != nil {
+				return err
+			}
+		}
+		err := out.write(keys, last)
+		keys, size = nil, 0
+		return cmp.Or(err, ctx.Err())
+	}
+	err := e.eachKey(ctx, path, func(key string) (err error) {
+		if size+len(key)+keyCost > ownersBatch && len(keys) > 0 {
+			err = flush(false)
+		}
+		keys, size = append(keys, key), size+len(key)+keyCost
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return flush(true)
+}
+
+// eachKey calls yield for each nonempty line of a file.
+func (e *env) eachKey(ctx context.Context, path string, yield func(string) error) error {
 	from := cli.Until(ctx, e.stdin)
 	switch path {
 	case "":
-		return nil, nil
+		return nil
 	case "-":
 		path = "stdin"
 	default:
 		f, err := os.Open(path)
 		if err != nil {
-			return nil, cli.Errorf(cli.ExitNotFound, "keys: %w", err)
+			return cli.Errorf(cli.ExitNotFound, "keys: %w", err)
 		}
 		defer f.Close()
 		from = f
 	}
-	data, err := textfile.Read(from, keyFileMax)
-	if err != nil {
-		return nil, cli.Usagef("keys in %s: %w", path, err)
-	}
-	if format := compression(data); format != "" {
-		return nil, cli.Usagef("keys in %s: compressed with %s; decompress it into --file -", path, format)
-	}
-	for key := range strings.FieldsFuncSeq(string(data), func(r rune) bool { return r == '\n' || r == '\r' }) {
-		if len(keys) == keysMax {
-			return nil, cli.Usagef("keys in %s: input exceeds the limit of %d keys; split it", path, keysMax)
+	line, warned := 0, false
+	for key, err := range textfile.Lines(from, keyLineMax) {
+		if line++; err != nil {
+			return cli.Usagef("keys in %s: line %d: %w", path, line, err)
 		}
-		keys = append(keys, key)
+		if line == 1 {
+			format := textfile.Compression([]byte(key))
+			if strings.HasPrefix(key, "PK\x03\x04") {
+				format = "zip"
+			}
+			if format != "" {
+				return cli.Usagef("keys in %s: compressed with %s; decompress it into --file -", path, format)
+			}
+		}
+		if key == "" {
+			continue
+		}
+		if !warned && key != strings.TrimSpace(key) {
+			warned = true
+			e.note("keys in %s: leading and trailing white space is part of a key, as in %s", path, textfile.Excerpt(key))
+		}
+		if err := yield(key); err != nil {
+			return err
+		}
 	}
-	if i := slices.IndexFunc(keys, func(key string) bool { return key != strings.TrimSpace(key) }); i >= 0 {
-		e.note("keys in %s: leading and trailing white space is part of a key, as in %s", path, textfile.Excerpt(keys[i]))
-	}
-	return keys, nil
+	return nil
 }
 
-// compression returns the name of the format that data is compressed with, if any.
-func compression(data []byte) string {
-	for magic, name := range map[string]string{
-		"\x1f\x8b": "gzip", "\x28\xb5\x2f\xfd": "zstd", "\xfd7zXZ\x00": "xz", "PK\x03\x04": "zip",
-	} {
-		if bytes.HasPrefix(data, []byte(magic)) {
-			return name
-		}
+// An ownersWriter prints batches of keys as one table or one JSON array.
+type ownersWriter struct {
+	w       io.Writer
+	format  cli.Format
+	ring    *hashring.Snapshot
+	points  []hashring.Point
+	members []membership.Member
+	copies  int
+	started bool // a batch has been written
+}
+
+// fetch reads the ring from a node.
+func (o *ownersWriter) fetch(ctx context.Context, c *client.Client, copies int) error {
+	v, err := look(ctx, c.Operator)
+	if err != nil {
+		return err
 	}
-	if len(data) >= 10 && string(data[:3]) == "BZh" && string(data[4:10]) == "1AY&SY" {
-		return "bzip2"
+	if v.Out {
+		return cli.Errorf(cli.ExitFailed, "node %s is no longer in the ring: ask a member", cli.Safe(v.ID))
 	}
-	return ""
+	o.ring, o.points, o.members = v.ring, slices.Collect(v.ring.All()), v.members
+	o.copies, err = copiesOf(ctx, c.Operator, copies)
+	return err
+}
+
+// write prints a batch, which may be empty only if it is the only one.
+func (o *ownersWriter) write(keys []string, last bool) error {
+	var b strings.Builder
+	places := place(o.ring, o.points, keys, o.copies)
+	if err := o.format.Answer(&b, places, func(w io.Writer) error { return writeOwners(w, places, o.members) }); err != nil {
+		return err
+	}
+	text := b.String()
+	if o.started && o.format != cli.NDJSON {
+		_, text, _ = strings.Cut(text, "\n") // the header, or the opening bracket
+	}
+	if !last && o.format == cli.JSON {
+		text = strings.TrimSuffix(text, "\n]\n") + ",\n"
+	}
+	o.started = true
+	_, err := io.WriteString(o.w, text)
+	return err
 }
 
 func copiesOf(ctx context.Context, o membership.Operator, asked int) (int, error) {
@@ -137,8 +185,7 @@ func copiesOf(ctx context.Context, o membership.Operator, asked int) (int, error
 }
 
 // place finds the owners of keys.
-func place(ring *hashring.Snapshot, keys []string, copies int) []keyOwners {
-	points := slices.Collect(ring.All())
+func place(ring *hashring.Snapshot, points []hashring.Point, keys []string, copies int) []keyOwners {
 	places := make([]keyOwners, len(keys))
 	for i, key := range keys {
 		hash := ring.Hash(key)

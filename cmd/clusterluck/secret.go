@@ -15,25 +15,44 @@ import (
 // secretFileMax limits the size of a cookie or token file, in bytes.
 const secretFileMax = 1 << 20
 
-// readCookies returns the cookies in a file. There is at least one.
-func readCookies(path string) ([]string, error) {
+// nodeCookies returns the cookies that a node accepts. The initial version did not decode the
+// file, so a byte order mark was part of its cookie. The node also accepts that form of the
+// first line, which lets peers that are not upgraded yet connect to it.
+func (e *env) nodeCookies(path string) ([]string, error) {
+	cookies, data, err := readCookies(path)
+	if err != nil {
+		return nil, err
+	}
+	raw, _, _ := strings.Cut(string(data), "\n")
+	raw = strings.TrimSpace(raw)
+	text := strings.NewReplacer("\ufeff", "", "\xff\xfe", "", "\xfe\xff", "", "\x00", "").Replace(raw)
+	if raw == cookies[0] || strings.TrimSpace(text) != cookies[0] {
+		return cookies, nil
+	}
+	e.note("%s has a byte order mark, which the initial version took as part of the cookie: such nodes can connect to this one, "+
+		"but refuse its connections; when all nodes are upgraded, save the file as UTF-8 without the mark", path)
+	return append(cookies, raw), nil
+}
+
+// readCookies returns the cookies in a file, at least one, and its undecoded contents.
+func readCookies(path string) ([]string, []byte, error) {
 	data, err := textfile.ReadRawFile(path, secretFileMax)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, cli.Errorf(cli.ExitNotFound, "no cookie: %w; run clusterluck serve on this machine first, or set --cookie-file", err)
+		return nil, nil, cli.Errorf(cli.ExitNotFound, "no cookie: %w; run clusterluck serve on this machine first, or set --cookie-file", err)
 	case err != nil:
-		return nil, cli.Usagef("cookie: %w", err)
+		return nil, nil, cli.Usagef("cookie: %w", err)
 	}
 	cookies, err := parseSecrets(string(data))
 	if err != nil {
-		return nil, cli.Usagef("cookie: %s %w; clusterluck cookie new generates a cookie", path, err)
+		return nil, nil, cli.Usagef("cookie: %s %w; clusterluck cookie new generates a cookie", path, err)
 	}
-	return cookies, nil
+	return cookies, data, nil
 }
 
 // readCookie returns the first cookie in a file, which is the one to dial with.
 func readCookie(path string) (string, error) {
-	cookies, err := readCookies(path)
+	cookies, _, err := readCookies(path)
 	if err != nil {
 		return "", err
 	}

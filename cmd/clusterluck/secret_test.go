@@ -2,11 +2,13 @@ package main
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"io"
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -14,6 +16,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/internal/textfile"
+	"github.com/clusterluck/clusterluck/internal/textfile/textfiletest"
 	"github.com/clusterluck/clusterluck/transport"
 )
 
@@ -43,7 +46,7 @@ func TestSecretFilesSkipComments(t *testing.T) {
 		"comment in Latin-1":    "# g\xe9n\xe9r\xe9 par les op\xe9rateurs\n" + secret,
 	} {
 		path := secretFile(t, text)
-		if got, err := readCookies(path); err != nil || len(got) != 1 || got[0] != secret {
+		if got, _, err := readCookies(path); err != nil || len(got) != 1 || got[0] != secret {
 			t.Errorf("%s: cookies %q, error %v", name, got, err)
 		}
 		if got, err := readToken(path); err != nil || got != secret {
@@ -164,4 +167,31 @@ func FuzzParseSecrets(f *testing.F) {
 			}
 		}
 	})
+}
+
+// The initial version took a byte order mark, and the bytes of UTF-16, as part of the cookie.
+func TestNodesAcceptTheUndecodedCookie(t *testing.T) {
+	for _, tt := range []struct{ text, old string }{
+		{"\ufeff" + cookie + "\r\n", "\ufeff" + cookie},
+		{textfiletest.UTF16(binary.LittleEndian, "\ufeff"+cookie+"\r\n"), textfiletest.UTF16(binary.LittleEndian, "\ufeff"+cookie+"\r")},
+		{textfiletest.UTF16(binary.BigEndian, "\ufeff"+cookie+"\n"), textfiletest.UTF16(binary.BigEndian, "\ufeff"+cookie) + "\x00"},
+		{cookie + "\r\n", ""},
+		// A comment or a blank line must never become a secret.
+		{"\ufeff" + comment + "\n" + cookie, ""},
+		{"\ufeff# " + cookie + "\n" + cookie, ""},
+		{"\ufeff\n" + cookie, ""},
+		{textfiletest.UTF16(binary.LittleEndian, "\ufeff"+comment+"\n"+cookie), ""},
+	} {
+		var stderr strings.Builder
+		e := &env{stderr: &stderr}
+		e.target.cookieFile = secretFile(t, tt.text)
+		want := []string{cookie}
+		if tt.old != "" {
+			want = append(want, tt.old)
+		}
+		got, err := e.ownCookies()
+		if err != nil || !slices.Equal(got, want) || strings.Contains(stderr.String(), "byte order mark") != (tt.old != "") {
+			t.Errorf("%q: got %q, error %v and note %q, want %q", tt.text, got, err, &stderr, want)
+		}
+	}
 }

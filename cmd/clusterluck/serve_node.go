@@ -146,7 +146,7 @@ func (e *env) findCookies() ([]string, error) {
 		return []string{cookie}, err
 	}
 	if path != "" {
-		return readCookies(path)
+		return e.nodeCookies(path)
 	}
 	path, err := defaultCookieFile()
 	if err != nil {
@@ -158,7 +158,7 @@ func (e *env) findCookies() ([]string, error) {
 		err = writeNew(path, cookie+"\n")
 	}
 	if errors.Is(err, fs.ErrExist) {
-		return readCookies(path)
+		return e.nodeCookies(path)
 	}
 	if err != nil {
 		return nil, cli.Usagef("cannot generate a cookie: %w: set --cookie-file", err)

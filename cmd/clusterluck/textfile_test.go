@@ -45,6 +45,32 @@ func TestInputsInEveryEncoding(t *testing.T) {
 	}
 }
 
+func TestOwnersStreamsAFile(t *testing.T) {
+	owners := append(to(node(t, "a")), "owners", "--file", "-", "-o")
+	const batch = ownersBatch / (keyCost + 1024) // keys
+	for _, n := range []int{0, 2 * batch, 2*batch + 1} {
+		key := "user:" + strings.Repeat("k", 1019) // a table shortens it
+		for _, format := range []string{"table", "ndjson", "json"} {
+			stdout, stderr, code := command(t, strings.Repeat(key+"\n", n), append(owners, format)...)
+			if got := strings.Count(stdout, "user:"); code != 0 || got != n {
+				t.Fatalf("%s: exit %d with %d keys, want %d: %s", format, code, got, n, stderr)
+			}
+			switch format {
+			case "table":
+				if got := strings.Count(stdout, "KEY"); got != 1 {
+					t.Errorf("%d keys: got %d headers, want 1", n, got)
+				}
+			case "json":
+				places := []keyOwners{}
+				var want strings.Builder
+				if err := json.Unmarshal([]byte(stdout), &places); err != nil || cli.JSON.WriteJSON(&want, places) != nil || stdout != want.String() {
+					t.Errorf("%d keys: the output is not one indented array: %v", n, err)
+				}
+			}
+		}
+	}
+}
+
 func TestPlanAndTokenInEveryEncoding(t *testing.T) {
 	for variant, text := range textfiletest.Variants("{\n\"node\": \"\u00e9\"\n}\n") {
 		if p, err := readPlan(textfiletest.File(t, text)); p.Node != "\u00e9" {
@@ -106,8 +132,7 @@ func TestUnusableInputsNameTheCause(t *testing.T) {
 		{"limit of 1 MiB", "", []string{"ping", "--cookie-file", huge}},
 		{"limit of 16 MiB", "", append(to(a), "ping", "--tls-ca", huge)},
 		{"limit of 16 MiB", "", append(to(a), "ping", "--tls-cert", huge, "--tls-key", huge)},
-		{"limit of 64 MiB", "", append(to(a), "owners", "--file", huge)},
-		{"limit of 2000000 keys", strings.Repeat("k\n", 2_000_001), append(to(a), "owners", "--file", "-")},
+		{"line 1: size exceeds the limit of 1 MiB", "", append(to(a), "owners", "--file", huge)},
 		{"gzip", "\x1f\x8b\x08\x00", append(to(a), "owners", "--file", "-")},
 		{"line 2: size exceeds the limit of 1 MiB", "#\n" + long + long, to(a)},
 		{"line 1: truncated UTF-16", "\xff\xfep\x00i\x00n\x00g\x00s", to(a)}, // must not run ping
