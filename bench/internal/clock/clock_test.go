@@ -43,7 +43,8 @@ func TestLoopsDoWhatTheyAreCalled(t *testing.T) {
 	count := int(entries(n, rand.New(rand.NewPCG(seed, n)))[n/2].count)
 	for work, want := range map[string]int{
 		compareEqual: 0, compareAhead: 7 * 2, compareConcurrent: 7 * 3, incrementOwn: count + 7,
-		mergeNothing: 0, mergeOne: 7, mergeHalf: 7, mergeOthers: 7, cloneOnly: count, cloneWrite: count + 1,
+		mergeNothing: 0, mergeOne: 7, mergeHalf: 7, mergeOthers: 7, cloneOnly: count,
+		cloneWrite: 1, cloneWriteTwo: 2,
 		decode: count, unmarshal: count, decodeCold: 0, // the seventh clock has other actors
 	} {
 		for _, c := range contenders() {
@@ -51,6 +52,27 @@ func TestLoopsDoWhatTheyAreCalled(t *testing.T) {
 				t.Errorf("%s, %s: the loop returns %d, want %d", c.name, work, got, want)
 			}
 		}
+	}
+}
+
+// writerLog records the actors that are incremented.
+type writerLog struct {
+	sliceCalls
+	seen map[actor]int
+}
+
+func (w writerLog) increment(c []counter, a actor, now int64) []counter {
+	w.seen[a]++
+	return w.sliceCalls.increment(c, a, now)
+}
+
+// A fixed writer would favor a search that probes its position first.
+func TestCloneAndWriteRotatesOverActors(t *testing.T) {
+	const n = 10
+	w := writerLog{seen: make(map[actor]int)}
+	loop[[]counter](w, cloneWrite, n)(make([]string, n))
+	if len(w.seen) != n {
+		t.Errorf("%d writes went to %d actors, want %d", n, len(w.seen), n)
 	}
 }
 

@@ -14,6 +14,7 @@ const (
 	mergeOthers       = "clone and merge other actors"
 	cloneOnly         = "clone"
 	cloneWrite        = "clone and one write"
+	cloneWriteTwo     = "clone and writes by two actors"
 	encode            = "encode"
 	decode            = "decode, Decoder"
 	unmarshal         = "decode, UnmarshalBinary"
@@ -64,8 +65,11 @@ func loop[C any, P calls[C]](p P, work string, n int) func(keys []string) int {
 		}
 	case incrementOwn, mergeNothing, mergeOne:
 		return updateLoop[C](p, work, a, b, own)
-	case mergeHalf, mergeOthers, cloneOnly, cloneWrite:
+	case mergeHalf, mergeOthers, cloneOnly:
 		return cloneLoop[C](p, work, a, b, own.actor)
+	case cloneWrite, cloneWriteTwo:
+		rng.Shuffle(n, func(i, j int) { es[i], es[j] = es[j], es[i] })
+		return cloneWriteLoop[C](p, work == cloneWriteTwo, a, es)
 	case encode:
 		var dst []byte
 		return func(keys []string) (sum int) {
@@ -116,11 +120,10 @@ func updateLoop[C any, P calls[C]](p P, work string, a, b C, own entry) func(key
 	}
 }
 
-// cloneLoop implements the workloads that start with a clone.
+// cloneLoop implements a clone, alone or followed by a merge.
 func cloneLoop[C any, P calls[C]](p P, work string, a, b C, own actor) func(keys []string) int {
 	kept := p.clone(a)
-	switch work {
-	case mergeHalf, mergeOthers:
+	if work != cloneOnly {
 		return func(keys []string) (sum int) {
 			for range keys {
 				var changed bool
@@ -130,19 +133,34 @@ func cloneLoop[C any, P calls[C]](p P, work string, a, b C, own actor) func(keys
 			}
 			return sum
 		}
-	case cloneWrite:
-		return func(keys []string) int {
-			for i := range keys {
-				kept = p.increment(p.clone(a), own, int64(i))
-			}
-			return int(p.count(kept, own))
-		}
 	}
 	return func(keys []string) int {
 		for range keys {
 			kept = p.clone(a)
 		}
 		return int(p.count(kept, own))
+	}
+}
+
+// cloneWriteLoop clones a and increments one or two actors of the clone. It rotates over
+// the writers, so that no search is favored by the position of an actor. Its checksum is
+// the number of events that the last clone has gained.
+func cloneWriteLoop[C any, P calls[C]](p P, two bool, a C, writers []entry) func(keys []string) int {
+	kept, next := p.clone(a), 0
+	return func(keys []string) (gained int) {
+		var first actor
+		for i := range keys {
+			first = writers[next].actor
+			if next++; next == len(writers) {
+				next = 0
+			}
+			kept = p.increment(p.clone(a), first, int64(i))
+			if two {
+				kept = p.increment(kept, writers[next].actor, int64(i))
+			}
+		}
+		second := writers[next].actor
+		return int(p.count(kept, first) + p.count(kept, second) - p.count(a, first) - p.count(a, second))
 	}
 }
 
