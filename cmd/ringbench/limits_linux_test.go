@@ -4,6 +4,8 @@ import (
 	"context"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -54,7 +56,16 @@ func TestWorkThatExceedsMemoryIsRefused(t *testing.T) {
 		}
 	}
 	// Changes of an anchor are so fast that a batch would hold hundreds of copies.
-	if out, code := limited("run --algo anchor --nodes 40000 --only build --keys seq:n=9" + quick); code != 0 {
+	t.Setenv("GODEBUG", "gctrace=1")
+	out, code := limited("run --algo anchor --nodes 40000 --only build --keys seq:n=9" + quick)
+	// The collector is off during timing. Garbage must not grow to the memory limit,
+	// because a collection that starts there can finish too late.
+	for _, m := range regexp.MustCompile(`(\d+)->\d+->\d+ MB`).FindAllStringSubmatch(out, -1) {
+		if heap, _ := strconv.Atoi(m[1]); heap > 512 {
+			t.Errorf("the heap grew to %d MB, want at most 512", heap)
+		}
+	}
+	if code != 0 {
 		t.Errorf("a run that fits: exit %d:\n%.400s", code, out)
 	}
 }

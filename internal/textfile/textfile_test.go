@@ -163,3 +163,16 @@ func TestExcerpt(t *testing.T) {
 		}
 	}
 }
+
+func TestLinesDropsALineThatAnErrorCutShort(t *testing.T) {
+	var got []string
+	var last error
+	for line, err := range textfile.Lines(strings.NewReader("\xff\xfea\x00\n\x00b\x00c"), 10) {
+		if last = err; err == nil {
+			got = append(got, line)
+		}
+	}
+	if len(got) != 1 || got[0] != "a" || !errors.Is(last, textfile.ErrEncoding) {
+		t.Errorf("got %q and error %v, want only the first line and ErrEncoding", got, last)
+	}
+}

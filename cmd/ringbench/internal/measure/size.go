@@ -27,6 +27,7 @@ func (t *timer) fastest(in *instance, n int) (time.Duration, error) {
 	least := time.Duration(math.MaxInt64)
 	calm := 0
 	for range sizeTries {
+		t.collect(pool)
 		seen, before := switches(), t.reference.run()
 		took, err := in.run(n)
 		if err != nil {

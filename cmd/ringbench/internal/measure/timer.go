@@ -28,6 +28,7 @@ type timer struct {
 	reference *reference
 	sum       int // keeps lookups from being left out
 	passes    int
+	collected uint64 // bytes allocated up to the last collection
 }
 
 // time measures every timed row of the subjects.
@@ -54,7 +55,7 @@ func (t *timer) time(ctx context.Context, out *Measured) error {
 	// A goroutine that changed threads would change processors with them.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	// The collector runs between visits, never within one.
+	// The collector runs between visits, and between batches only if garbage piles up.
 	defer debug.SetGCPercent(debug.SetGCPercent(100))
 	for start := time.Now(); time.Since(start) < spinUp; {
 		t.reference.run()
@@ -163,11 +164,11 @@ func (t *timer) pass(ctx context.Context) error {
 	t.rng.Shuffle(len(instances), func(i, j int) { instances[i], instances[j] = instances[j], instances[i] })
 	mapMemory()
 	debug.SetGCPercent(-1)
+	t.collected = allocated()
 	visits, err := t.plan(instances)
 	if err != nil {
 		return err
 	}
-	last := allocated()
 	for _, in := range visits {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -175,13 +176,22 @@ func (t *timer) pass(ctx context.Context) error {
 		if err := t.visit(in); err != nil {
 			return err
 		}
-		if now := allocated(); now-last > garbageMax {
-			runtime.GC()
-			last = now
-		}
+		t.collect(garbageMax)
 	}
 	t.passes++
 	return nil
+}
+
+// collect runs the collector if more than limit bytes were allocated since it
+// last ran, and reports whether it did.
+func (t *timer) collect(limit uint64) bool {
+	now := allocated()
+	if now-t.collected <= limit {
+		return false
+	}
+	runtime.GC()
+	t.collected = now
+	return true
 }
 
 // plan sizes the batches of rows that are new and lists the visits of a pass in
@@ -226,7 +236,7 @@ func (t *timer) visit(in *instance) error {
 	disturbed := true
 	var before float64
 	for range r.batches {
-		if disturbed {
+		if r.kind == changing && t.collect(pool) || disturbed {
 			if err := t.warm(in); err != nil {
 				return err
 			}
