@@ -121,6 +121,30 @@ func (c Calls) Rate() float64 { return float64(c.Calls) / c.Took.Seconds() }
 // Rate keeps that many calls outstanding, each made by a goroutine that waits for
 // its reply.
 func Rate(p Pair, outstanding int, d time.Duration) (Calls, error) {
+	return rate(outstanding, d, func(id int) func() error { return newCaller(p, id).call })
+}
+
+// StructRate is like [Rate], but the request and the reply are a [system.Order].
+func StructRate(p Pair, outstanding int, d time.Duration) (Calls, error) {
+	c, ok := unwrap(p).(system.StructCaller)
+	if !ok {
+		return Calls{}, errors.New("the client cannot send structs")
+	}
+	return rate(outstanding, d, func(id int) func() error {
+		req := system.NewOrder(uint64(id) << 40)
+		return func() error {
+			req.ID++
+			rep, err := c.CallStruct(req)
+			if err == nil && !rep.Equal(&req) {
+				err = fmt.Errorf("got reply %v, want %v", rep, req)
+			}
+			return err
+		}
+	})
+}
+
+// rate runs that many goroutines. Each repeats the call that newCall returns for its ID.
+func rate(outstanding int, d time.Duration, newCall func(id int) func() error) (Calls, error) {
 	var (
 		ready, done sync.WaitGroup
 		begin       = make(chan struct{})
@@ -129,15 +153,15 @@ func Rate(p Pair, outstanding int, d time.Duration) (Calls, error) {
 		failed      = make(chan error, outstanding)
 	)
 	for i := range outstanding {
-		c := newCaller(p, i+1)
+		call := newCall(i + 1)
 		ready.Add(1)
 		done.Go(func() {
-			err := c.call()
+			err := call()
 			ready.Done()
 			<-begin
 			n := 0
 			for err == nil && !stop.Load() {
-				err = c.call()
+				err = call()
 				n++
 			}
 			calls.Add(int64(n))

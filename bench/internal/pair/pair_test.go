@@ -4,11 +4,13 @@ import (
 	"fmt"
 	"os"
 	"runtime"
+	"slices"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/clusterluck/clusterluck/bench/internal/load"
+	"github.com/clusterluck/clusterluck/bench/internal/measure"
 	"github.com/clusterluck/clusterluck/bench/internal/pair"
 	"github.com/clusterluck/clusterluck/bench/internal/system"
 )
@@ -51,6 +53,9 @@ func TestEverySystemAnswersAndDelivers(t *testing.T) {
 			}
 			if _, err := load.Rate(p, outstanding, 20*time.Millisecond); err != nil {
 				t.Errorf("calls: %v", err)
+			}
+			if _, err := load.StructRate(p, outstanding, 20*time.Millisecond); (err == nil) != (s.Codec != "") {
+				t.Errorf("struct calls with codec %q: got error %v", s.Codec, err)
 			}
 			if s.CallsMax == 1 {
 				return
@@ -98,9 +103,9 @@ func TestServingProcessEnds(t *testing.T) {
 	p.Close()
 }
 
-// each runs a benchmark against every system that serves other processes.
-func each(b *testing.B, outstanding int, run func(b *testing.B, p *pair.Pair)) {
-	for _, s := range remote() {
+// each runs a benchmark against each of the systems that allows that many outstanding calls.
+func each(b *testing.B, systems []system.System, outstanding int, run func(b *testing.B, p *pair.Pair)) {
+	for _, s := range systems {
 		if s.CallsMax > 0 && s.CallsMax < outstanding {
 			continue
 		}
@@ -121,7 +126,7 @@ func each(b *testing.B, outstanding int, run func(b *testing.B, p *pair.Pair)) {
 func BenchmarkCall(b *testing.B) {
 	for _, outstanding := range []int{1, 64, 1024} {
 		b.Run(fmt.Sprintf("outstanding=%d", outstanding), func(b *testing.B) {
-			each(b, outstanding, func(b *testing.B, p *pair.Pair) {
+			each(b, remote(), outstanding, func(b *testing.B, p *pair.Pair) {
 				req := make([]byte, load.Small)
 				b.SetParallelism((outstanding + runtime.GOMAXPROCS(0) - 1) / runtime.GOMAXPROCS(0))
 				if outstanding == 1 {
@@ -145,12 +150,33 @@ func BenchmarkCall(b *testing.B) {
 	}
 }
 
+// BenchmarkStructCall times calls with a struct, 64 at a time, for a fixed duration.
+// It reports the CPU time of both processes, which depends less on other load than the
+// rate does.
+func BenchmarkStructCall(b *testing.B) {
+	const outstanding = 64
+	systems := slices.DeleteFunc(remote(), func(s system.System) bool { return s.Codec == "" })
+	each(b, systems, outstanding, func(b *testing.B, p *pair.Pair) {
+		cpu := func() time.Duration {
+			server, _ := measure.OfProcess(p.PID())
+			return server + measure.Process.Now()
+		}
+		before := cpu()
+		calls, err := load.StructRate(p, outstanding, time.Second)
+		if err != nil {
+			b.Fatal(err)
+		}
+		b.ReportMetric(float64(cpu()-before)/float64(calls.Calls+calls.Warm), "cpu-ns/call")
+		b.ReportMetric(calls.Rate(), "calls/s")
+	})
+}
+
 // BenchmarkCast times casts from one process to another, until the last has
 // arrived.
 func BenchmarkCast(b *testing.B) {
 	for _, size := range []int{64, 1 << 10, 64 << 10} {
 		b.Run(fmt.Sprintf("size=%d", size), func(b *testing.B) {
-			each(b, 2, func(b *testing.B, p *pair.Pair) {
+			each(b, remote(), 2, func(b *testing.B, p *pair.Pair) {
 				b.SetBytes(int64(size))
 				f, err := load.OneWay(p, size, b.N)
 				if err != nil {

@@ -11,20 +11,24 @@ import (
 	"storj.io/drpc/drpcmux"
 	"storj.io/drpc/drpcpool"
 	"storj.io/drpc/drpcserver"
+
+	"github.com/clusterluck/clusterluck/bench/internal/system/orderpb"
 )
 
 // drpcPool is drpc. Its connections carry one call at a time, so that it has a
 // pool of them.
 func drpcPool() []System {
 	return withTLS(System{
-		Name: "drpc",
-		Note: "BytesValue; a connection for each outstanding call, from its pool; casts go into a stream on one more, flushed one by one as by default",
+		Name:  "drpc",
+		Note:  "BytesValue; a connection for each outstanding call, from its pool; casts go into a stream on one more, flushed one by one as by default",
+		Codec: "protobuf",
 	}, serveDRPC, dialDRPC)
 }
 
 const (
-	drpcEcho = "/bench.Bench/Echo"
-	drpcTake = "/bench.Bench/Take"
+	drpcEcho  = "/bench.Bench/Echo"
+	drpcTake  = "/bench.Bench/Take"
+	drpcOrder = "/bench.Bench/Order"
 )
 
 // drpcEncoding is what its generator writes for protobuf.
@@ -45,6 +49,10 @@ func (s *drpcServer) echo(_ context.Context, m *wrapperspb.BytesValue) (*wrapper
 	return m, nil
 }
 
+func (s *drpcServer) order(_ context.Context, m *orderpb.Order) (*orderpb.Order, error) {
+	return m, nil
+}
+
 func (s *drpcServer) take(stream drpc.Stream) error {
 	var m wrapperspb.BytesValue
 	for {
@@ -56,14 +64,19 @@ func (s *drpcServer) take(stream drpc.Stream) error {
 }
 
 // NumMethods and Method are drpc's description of a service.
-func (s *drpcServer) NumMethods() int { return 2 }
+func (s *drpcServer) NumMethods() int { return 3 }
 
 // Method returns the n-th method.
 func (s *drpcServer) Method(n int) (string, drpc.Encoding, drpc.Receiver, any, bool) {
-	if n == 0 {
+	switch n {
+	case 0:
 		return drpcEcho, drpcEncoding{}, func(srv any, ctx context.Context, in, _ any) (drpc.Message, error) {
 			return srv.(*drpcServer).echo(ctx, in.(*wrapperspb.BytesValue))
 		}, (*drpcServer).echo, true
+	case 1:
+		return drpcOrder, drpcEncoding{}, func(srv any, ctx context.Context, in, _ any) (drpc.Message, error) {
+			return srv.(*drpcServer).order(ctx, in.(*orderpb.Order))
+		}, (*drpcServer).order, true
 	}
 	return drpcTake, drpcEncoding{}, func(srv any, _ context.Context, in, _ any) (drpc.Message, error) {
 		return nil, srv.(*drpcServer).take(in.(drpc.Stream))
@@ -115,6 +128,12 @@ func (c *drpcClient) Call(_, req []byte) ([]byte, error) {
 	var out wrapperspb.BytesValue
 	err := c.calls.Invoke(context.Background(), drpcEcho, drpcEncoding{}, &wrapperspb.BytesValue{Value: req}, &out)
 	return out.Value, err
+}
+
+func (c *drpcClient) CallStruct(req Order) (Order, error) {
+	var out orderpb.Order
+	err := c.calls.Invoke(context.Background(), drpcOrder, drpcEncoding{}, toProto(req), &out)
+	return fromProto(&out), err
 }
 
 func (c *drpcClient) Cast(body []byte) error {

@@ -4,40 +4,40 @@ import "sync"
 
 // A fifo is the calls that wait for replies which come in order. The zero value
 // is ready.
-type fifo struct {
+type fifo[T any] struct {
 	mu      sync.Mutex
-	waiting []chan answer
+	waiting []chan answer[T]
 	err     error
 	spare   sync.Pool // of chan answer
 }
 
-type answer struct {
-	body []byte
+type answer[T any] struct {
+	body T
 	err  error
 }
 
 // call takes a place, sends under the lock, which orders the requests, and
 // waits.
-func (f *fifo) call(order *sync.Mutex, send func() error) ([]byte, error) {
-	c, ok := f.spare.Get().(chan answer)
+func (f *fifo[T]) call(order *sync.Mutex, send func() error) (body T, err error) {
+	c, ok := f.spare.Get().(chan answer[T])
 	if !ok {
-		c = make(chan answer, 1)
+		c = make(chan answer[T], 1)
 	}
 	order.Lock()
-	err := f.join(c)
+	err = f.join(c)
 	if err == nil {
 		err = send()
 	}
 	order.Unlock()
 	if err != nil {
-		return nil, err
+		return body, err
 	}
 	a := <-c
 	f.spare.Put(c)
 	return a.body, a.err
 }
 
-func (f *fifo) join(c chan answer) error {
+func (f *fifo[T]) join(c chan answer[T]) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.waiting = append(f.waiting, c)
@@ -45,7 +45,7 @@ func (f *fifo) join(c chan answer) error {
 }
 
 // answer ends the call that has waited longest; with an error, all.
-func (f *fifo) answer(body []byte, err error) {
+func (f *fifo[T]) answer(body T, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	n := min(1, len(f.waiting))
@@ -53,7 +53,7 @@ func (f *fifo) answer(body []byte, err error) {
 		f.err, n = err, len(f.waiting)
 	}
 	for _, c := range f.waiting[:n] {
-		c <- answer{body, err}
+		c <- answer[T]{body, err}
 	}
 	f.waiting = f.waiting[n:]
 }

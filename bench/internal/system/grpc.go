@@ -2,6 +2,7 @@ package system
 
 import (
 	"context"
+	"errors"
 	"sync"
 
 	"google.golang.org/grpc"
@@ -9,23 +10,28 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/protobuf/types/known/emptypb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"github.com/clusterluck/clusterluck/bench/internal/system/orderpb"
 )
 
 // The methods of the service, which is not generated but matches the output of
-// protoc. A message is a google.protobuf.BytesValue.
+// protoc. A message is a google.protobuf.BytesValue or an orderpb.Order.
 const (
 	grpcService = "bench.Bench"
 	grpcEcho    = "/" + grpcService + "/Echo"
 	grpcPipe    = "/" + grpcService + "/Pipe"
 	grpcTake    = "/" + grpcService + "/Take"
+	grpcOrder   = "/" + grpcService + "/Order"
+	grpcOrders  = "/" + grpcService + "/Orders"
 )
 
 // grpcUnary is gRPC with a stream of HTTP/2 for each call, as nearly all of its
 // users have it.
 func grpcUnary() []System {
 	return withTLS(System{
-		Name: "grpc unary",
-		Note: "BytesValue; casts go into a client stream",
+		Name:  "grpc unary",
+		Note:  "BytesValue; casts go into a client stream",
+		Codec: "protobuf",
 	}, serveGRPC, func(w *wire, addr string) (Client, error) { return dialGRPC(w, addr) })
 }
 
@@ -33,20 +39,19 @@ func grpcUnary() []System {
 // order.
 func grpcStream() []System {
 	return withTLS(System{
-		Name: "grpc stream",
-		Note: "BytesValue; all calls in one bidirectional stream, answered in order",
+		Name:  "grpc stream",
+		Note:  "BytesValue; all calls in one bidirectional stream, answered in order",
+		Codec: "protobuf",
 	}, serveGRPC, func(w *wire, addr string) (Client, error) {
 		c, err := dialGRPC(w, addr)
 		if err != nil {
 			return nil, err
 		}
 		p := &grpcPiper{grpcClient: c}
-		p.pipe, err = c.conn.NewStream(context.Background(), &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, grpcPipe)
-		if err != nil {
+		if err := errors.Join(p.bytes.open(c.conn, grpcPipe), p.orders.open(c.conn, grpcOrders)); err != nil {
 			c.Close()
 			return nil, err
 		}
-		go p.read()
 		return p, nil
 	})
 }
@@ -78,9 +83,13 @@ func serveGRPC(w *wire, sink *Sink) (*Server, error) {
 	s.RegisterService(&grpc.ServiceDesc{
 		ServiceName: grpcService,
 		HandlerType: (*any)(nil),
-		Methods:     []grpc.MethodDesc{{MethodName: "Echo", Handler: grpcServeEcho}},
+		Methods: []grpc.MethodDesc{
+			{MethodName: "Echo", Handler: grpcServeEcho[wrapperspb.BytesValue]},
+			{MethodName: "Order", Handler: grpcServeEcho[orderpb.Order]},
+		},
 		Streams: []grpc.StreamDesc{
-			{StreamName: "Pipe", Handler: grpcServePipe, ClientStreams: true, ServerStreams: true},
+			{StreamName: "Pipe", Handler: grpcServePipe[wrapperspb.BytesValue], ClientStreams: true, ServerStreams: true},
+			{StreamName: "Orders", Handler: grpcServePipe[orderpb.Order], ClientStreams: true, ServerStreams: true},
 			{StreamName: "Take", Handler: grpcServeTake, ClientStreams: true},
 		},
 	}, &grpcServer{sink})
@@ -88,17 +97,17 @@ func serveGRPC(w *wire, sink *Sink) (*Server, error) {
 	return &Server{Addr: l.Addr().String(), Close: s.Stop}, nil
 }
 
-func grpcServeEcho(_ any, _ context.Context, decode func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {
-	m := new(wrapperspb.BytesValue)
+func grpcServeEcho[M any](_ any, _ context.Context, decode func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {
+	m := new(M)
 	if err := decode(m); err != nil {
 		return nil, err
 	}
 	return m, nil
 }
 
-func grpcServePipe(_ any, s grpc.ServerStream) error {
+func grpcServePipe[M any](_ any, s grpc.ServerStream) error {
 	for {
-		m := new(wrapperspb.BytesValue)
+		m := new(M)
 		if err := s.RecvMsg(m); err != nil {
 			return err
 		}
@@ -143,6 +152,12 @@ func (c *grpcClient) Call(_, req []byte) ([]byte, error) {
 	return out.Value, err
 }
 
+func (c *grpcClient) CallStruct(req Order) (Order, error) {
+	var out orderpb.Order
+	err := c.conn.Invoke(context.Background(), grpcOrder, toProto(req), &out)
+	return fromProto(&out), err
+}
+
 func (c *grpcClient) Cast(body []byte) error {
 	return c.take.SendMsg(&wrapperspb.BytesValue{Value: body})
 }
@@ -150,24 +165,47 @@ func (c *grpcClient) Cast(body []byte) error {
 func (c *grpcClient) Flush() error { return nil }
 func (c *grpcClient) Close() error { return c.conn.Close() }
 
-// grpcPiper calls through one stream. The n-th reply answers the n-th request.
+// grpcPiper calls through one stream for each message type.
 type grpcPiper struct {
 	*grpcClient
-	pipe grpc.ClientStream
-
-	mu      sync.Mutex // over sending, so that waiting has the order of the requests
-	waiting fifo
+	bytes  grpcPipeOf[wrapperspb.BytesValue]
+	orders grpcPipeOf[orderpb.Order]
 }
 
 func (p *grpcPiper) Call(_, req []byte) ([]byte, error) {
-	return p.waiting.call(&p.mu, func() error { return p.pipe.SendMsg(&wrapperspb.BytesValue{Value: req}) })
+	rep, err := p.bytes.call(&wrapperspb.BytesValue{Value: req})
+	return rep.GetValue(), err
 }
 
-func (p *grpcPiper) read() {
+func (p *grpcPiper) CallStruct(req Order) (Order, error) {
+	rep, err := p.orders.call(toProto(req))
+	return fromProto(rep), err
+}
+
+// A grpcPipeOf is a bidirectional stream in which the n-th reply answers the n-th request.
+type grpcPipeOf[M any] struct {
+	stream  grpc.ClientStream
+	mu      sync.Mutex // held while sending, so that waiting has the order of the requests
+	waiting fifo[*M]
+}
+
+func (p *grpcPipeOf[M]) open(conn *grpc.ClientConn, method string) (err error) {
+	p.stream, err = conn.NewStream(context.Background(), &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, method)
+	if err == nil {
+		go p.read()
+	}
+	return err
+}
+
+func (p *grpcPipeOf[M]) call(req *M) (*M, error) {
+	return p.waiting.call(&p.mu, func() error { return p.stream.SendMsg(req) })
+}
+
+func (p *grpcPipeOf[M]) read() {
 	for {
-		var m wrapperspb.BytesValue
-		err := p.pipe.RecvMsg(&m)
-		p.waiting.answer(m.Value, err)
+		m := new(M)
+		err := p.stream.RecvMsg(m)
+		p.waiting.answer(m, err)
 		if err != nil {
 			return
 		}

@@ -6,14 +6,18 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/clusterluck/clusterluck/bench/internal/system/orderpb"
 )
 
 // natsServer is NATS: the broker and the service share the serving process, and
 // the service is connected to the broker by loopback, as everyone is.
 func natsServer() []System {
 	return withTLS(System{
-		Name: "nats",
-		Note: "the broker and the service share a process and connect over loopback",
+		Name:  "nats",
+		Note:  "the broker and the service share a process and connect over loopback",
+		Codec: "protobuf", // NATS carries bytes and has no codec of its own
 	}, serveNATS, func(w *wire, addr string) (Client, error) {
 		c, err := natsConnect(w, addr)
 		if err != nil {
@@ -32,8 +36,9 @@ func natsConnect(w *wire, addr string) (*nats.Conn, error) {
 }
 
 const (
-	natsEcho = "bench.echo"
-	natsTake = "bench.take"
+	natsEcho  = "bench.echo"
+	natsTake  = "bench.take"
+	natsOrder = "bench.order"
 )
 
 func serveNATS(w *wire, sink *Sink) (*Server, error) {
@@ -55,6 +60,9 @@ func serveNATS(w *wire, sink *Sink) (*Server, error) {
 		_, err = service.Subscribe(natsTake, func(m *nats.Msg) { sink.Take(m.Data) })
 	}
 	if err == nil {
+		_, err = service.Subscribe(natsOrder, natsServeOrder)
+	}
+	if err == nil {
 		err = service.Flush()
 	}
 	if err != nil {
@@ -62,6 +70,16 @@ func serveNATS(w *wire, sink *Sink) (*Server, error) {
 		return nil, err
 	}
 	return s, nil
+}
+
+// natsServeOrder replies with an empty message on error, which the caller detects.
+func natsServeOrder(m *nats.Msg) {
+	var order orderpb.Order
+	var rep []byte
+	if proto.Unmarshal(m.Data, &order) == nil {
+		rep, _ = proto.Marshal(&order)
+	}
+	m.Respond(rep)
 }
 
 type natsClient struct{ conn *nats.Conn }
@@ -72,6 +90,20 @@ func (c natsClient) Call(_, req []byte) ([]byte, error) {
 		return nil, err
 	}
 	return m.Data, nil
+}
+
+func (c natsClient) CallStruct(req Order) (Order, error) {
+	b, err := proto.Marshal(toProto(req))
+	if err != nil {
+		return Order{}, err
+	}
+	m, err := c.conn.Request(natsOrder, b, replyMax)
+	if err != nil {
+		return Order{}, err
+	}
+	var out orderpb.Order
+	err = proto.Unmarshal(m.Data, &out)
+	return fromProto(&out), err
 }
 
 func (c natsClient) Cast(body []byte) error { return c.conn.Publish(natsTake, body) }

@@ -8,8 +8,9 @@ import (
 // netRPC is the standard library's net/rpc with gob.
 func netRPC() []System {
 	return withTLS(System{
-		Name: "net/rpc",
-		Note: "gob; it has no casts: calls without a result, 1024 outstanding",
+		Name:  "net/rpc",
+		Note:  "gob; it has no casts: calls without a result, 1024 outstanding",
+		Codec: "gob",
 	}, serveNetRPC, func(w *wire, addr string) (Client, error) {
 		c, err := w.dial(addr)
 		if err != nil {
@@ -27,6 +28,12 @@ type netRPCServer struct{ sink *Sink }
 
 // Echo answers a call.
 func (s *netRPCServer) Echo(req *[]byte, rep *[]byte) error {
+	*rep = *req
+	return nil
+}
+
+// Order answers a call with a struct.
+func (s *netRPCServer) Order(req, rep *Order) error {
 	*rep = *req
 	return nil
 }
@@ -67,6 +74,11 @@ type netRPCClient struct {
 func (c *netRPCClient) Call(rep, req []byte) ([]byte, error) {
 	rep = rep[:0]
 	err := c.Client.Call("Bench.Echo", &req, &rep)
+	return rep, err
+}
+
+func (c *netRPCClient) CallStruct(req Order) (rep Order, err error) {
+	err = c.Client.Call("Bench.Order", &req, &rep)
 	return rep, err
 }
 

@@ -19,6 +19,7 @@ func genServer() System {
 	return System{
 		Name: "genserver", Kind: Ours,
 		Note:  "this project, default settings: AES-GCM, a cookie, a deadline for each call",
+		Codec: "CBOR",
 		Serve: serveOurs,
 		Dial:  dialOurs,
 		Local: localOurs,
@@ -41,6 +42,7 @@ func serveOurs(sink *Sink) (*Server, error) {
 	}
 	_, err = genserver.Start(k, oursEcho, func(_ context.Context, s *genserver.Server) error {
 		genserver.Handle(s, "echo", func(_ context.Context, _ genserver.From, req []byte) ([]byte, error) { return req, nil })
+		genserver.Handle(s, "order", func(_ context.Context, _ genserver.From, req Order) (Order, error) { return req, nil })
 		genserver.Handle(s, "take", func(_ context.Context, _ genserver.From, body []byte) (struct{}, error) {
 			sink.Take(body)
 			return struct{}{}, nil
@@ -84,6 +86,10 @@ func dialOurs(addr string) (Client, error) {
 
 func (c *oursClient) Call(_, req []byte) ([]byte, error) {
 	return genserver.Call[[]byte](context.Background(), c.kernel, c.echo, "echo", req)
+}
+
+func (c *oursClient) CallStruct(req Order) (Order, error) {
+	return genserver.Call[Order](context.Background(), c.kernel, c.echo, "order", req)
 }
 
 func (c *oursClient) Cast(body []byte) error {

@@ -10,6 +10,8 @@ import (
 	"github.com/asynkron/protoactor-go/remote"
 	"google.golang.org/protobuf/types/known/anypb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"github.com/clusterluck/clusterluck/bench/internal/system/orderpb"
 )
 
 // actors returns the systems of actors.
@@ -21,6 +23,7 @@ func protoActor() []System {
 	return withTLS(System{
 		Name:  "protoactor",
 		Note:  "a connection in each direction; sending returns before the message leaves",
+		Codec: "protobuf",
 		Local: localProtoActor,
 	}, serveProtoActor, dialProtoActor)
 }
@@ -44,7 +47,7 @@ func serveProtoActor(w *wire, sink *Sink) (*Server, error) {
 	s, r := protoSystem(w)
 	props := actor.PropsFromFunc(func(c actor.Context) {
 		switch m := c.Message().(type) {
-		case *wrapperspb.BytesValue:
+		case *wrapperspb.BytesValue, *orderpb.Order:
 			c.Respond(m)
 		case *anypb.Any:
 			sink.Take(m.Value)
@@ -77,6 +80,18 @@ func (c *protoClient) Call(_, req []byte) ([]byte, error) {
 		return nil, fmt.Errorf("protoactor: reply of type %T", rep)
 	}
 	return m.Value, nil
+}
+
+func (c *protoClient) CallStruct(req Order) (Order, error) {
+	rep, err := c.RequestFuture(c.to, toProto(req), replyMax).Result()
+	if err != nil {
+		return Order{}, err
+	}
+	m, ok := rep.(*orderpb.Order)
+	if !ok {
+		return Order{}, fmt.Errorf("protoactor: reply of type %T", rep)
+	}
+	return fromProto(m), nil
 }
 
 func (c *protoClient) Cast(body []byte) error {

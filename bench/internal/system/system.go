@@ -3,6 +3,8 @@ package system
 import (
 	"fmt"
 	"slices"
+
+	"github.com/clusterluck/clusterluck/bench/internal/system/orderpb"
 )
 
 // A Kind says what a system is to the goals.
@@ -11,6 +13,8 @@ type Kind string
 const (
 	// Ours is this project.
 	Ours Kind = "ours"
+	// Variant is this project with an opt-in feature.
+	Variant Kind = "ours, opt-in"
 	// Rival is a system that goals are set against. It encrypts if it can.
 	Rival Kind = "alternative"
 	// Plain is a rival that could encrypt and does not. It is shown beside its
@@ -23,6 +27,14 @@ const (
 	Floor Kind = "lower bound"
 )
 
+// The names of the variants that have goals. A variant is measured once [All] returns
+// it, in the benchmarks for which it sets Serve and Dial, or Local.
+const (
+	ResolvedHandle   = "resolved handle"
+	BorrowingHandler = "borrowing handler"
+	InlineServer     = "inline server"
+)
+
 // A System is a way for two processes, or two goroutines, to talk.
 type System struct {
 	Name string
@@ -33,6 +45,9 @@ type System struct {
 	// CallsMax is the largest number of calls that may be outstanding. 0 means
 	// that there is no limit.
 	CallsMax int
+	// Codec names the encoding of an [Order]. It is set if and only if the client
+	// is a [StructCaller].
+	Codec string
 	// Serve starts the serving side. It is nil for a system that is measured
 	// within a process only.
 	Serve func(*Sink) (*Server, error)
@@ -89,6 +104,7 @@ type Local interface {
 
 // All returns the systems that are written in Go, ours first.
 func All() []System {
+	orderpb.Register()
 	return slices.Concat(
 		[]System{genServer(), channel(), pingPong(), multiplexed()},
 		netRPC(), grpcUnary(), grpcStream(), drpcPool(), ttrpcConn(), natsServer(), actors(),

@@ -7,13 +7,16 @@ import (
 	"github.com/containerd/ttrpc"
 	"google.golang.org/protobuf/types/known/emptypb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"github.com/clusterluck/clusterluck/bench/internal/system/orderpb"
 )
 
 // ttrpcConn is containerd's ttrpc, over TCP.
 func ttrpcConn() []System {
 	return withTLS(System{
-		Name: "ttrpc",
-		Note: "BytesValue; casts go into a client stream",
+		Name:  "ttrpc",
+		Note:  "BytesValue; casts go into a client stream",
+		Codec: "protobuf",
 	}, serveTTRPC, dialTTRPC)
 }
 
@@ -32,6 +35,10 @@ func serveTTRPC(w *wire, sink *Sink) (*Server, error) {
 		Methods: map[string]ttrpc.Method{
 			"Echo": func(_ context.Context, decode func(any) error) (any, error) {
 				m := new(wrapperspb.BytesValue)
+				return m, decode(m)
+			},
+			"Order": func(_ context.Context, decode func(any) error) (any, error) {
+				m := new(orderpb.Order)
 				return m, decode(m)
 			},
 		},
@@ -73,6 +80,12 @@ func (c *ttrpcClient) Call(_, req []byte) ([]byte, error) {
 	var out wrapperspb.BytesValue
 	err := c.Client.Call(context.Background(), ttrpcService, "Echo", &wrapperspb.BytesValue{Value: req}, &out)
 	return out.Value, err
+}
+
+func (c *ttrpcClient) CallStruct(req Order) (Order, error) {
+	var out orderpb.Order
+	err := c.Client.Call(context.Background(), ttrpcService, "Order", toProto(req), &out)
+	return fromProto(&out), err
 }
 
 func (c *ttrpcClient) Cast(body []byte) error {

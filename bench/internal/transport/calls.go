@@ -2,6 +2,7 @@ package transport
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/clusterluck/clusterluck/bench/internal/load"
@@ -9,9 +10,8 @@ import (
 )
 
 const (
-	cpuOf      = ", client and server CPU per "
-	floorName  = "tcp multiplexed"
-	floorTimes = 1.3 // how much longer than the floor a call may take
+	cpuOf     = ", client and server CPU per "
+	floorName = "tcp multiplexed"
 )
 
 // latency compares the time of a call while there is no other.
@@ -29,29 +29,47 @@ func (b *bench) latency() report.Work {
 		if err != nil {
 			return nil, err
 		}
-		p50 := fill(name+", p50", "us", results, 0, floorName, rivals)
-		p50.sooner(1)
+		p50 := fill(name+", p50", "us", results, 0, floorName, latencyGoal.counts)
 		over := &table{row: report.NewRow(name+", p50, over the lower bound", "us")}
 		over.row.SetFloor(p50.floor)
 		over.row.AtMost(floorTimes, "lower bound", p50.ours, p50.floor)
-		p99 := fill(name+", p99", "us", results, 1, floorName, rivals)
-		return []report.Row{b.done(p50), b.done(over), b.done(p99)}, nil
+		p99 := fill(name+", p99", "us", results, 1, floorName, latencyGoal.counts)
+		return append(b.judge(p50, latencyGoal, (*table).sooner), b.done(over), b.done(p99)), nil
 	}
-	return report.Work{Name: name, Run: run, Goals: []string{
-		"p50: alternative/ours >= 1x", fmt.Sprintf("p50: ours/lower bound <= %gx", floorTimes)}}
+	return report.Work{Name: name, Run: run, Goals: append(
+		latencyGoal.lines("p50: alternative/ours >= %gx"), fmt.Sprintf("p50: ours/lower bound <= %gx", floorTimes))}
 }
 
 // rate compares how many calls are answered in a second while so many are
 // outstanding.
-func (b *bench) rate(outstanding int, times float64) report.Work {
-	name := fmt.Sprintf("calls, %d outstanding", outstanding)
+func (b *bench) rate(outstanding int, g goal) report.Work {
+	return b.calls(fmt.Sprintf("calls, %d outstanding", outstanding), "", g,
+		func() []*rig { return b.remote(outstanding) },
+		func(l loader) (load.Calls, error) { return l.Rate(outstanding, b.sample()) })
+}
+
+// structRate is like rate, but the request and the reply are structs.
+func (b *bench) structRate() report.Work {
+	const (
+		outstanding = 64
+		note        = "64 outstanding; clusterluck uses CBOR, net/rpc gob, and the others generated protobuf code; Erlang is not measured"
+	)
+	return b.calls("calls with a seven-field struct", note, structGoal,
+		func() []*rig {
+			return slices.DeleteFunc(b.remote(outstanding), func(r *rig) bool { return r.codec == "" })
+		},
+		func(l loader) (load.Calls, error) { return load.StructRate(l.(goPair).Pair, outstanding, b.sample()) })
+}
+
+// calls compares the rate and the CPU time of the calls that sample makes.
+func (b *bench) calls(name, note string, g goal, rigs func() []*rig, sample func(loader) (load.Calls, error)) report.Work {
 	run := func() ([]report.Row, error) {
-		results, err := b.turns(b.remote(outstanding), func(r *rig) ([]float64, error) {
+		results, err := b.turns(rigs(), func(r *rig) ([]float64, error) {
 			var calls load.Calls
 			var busy time.Duration
 			err := r.use(func(l loader) (err error) {
 				busy, err = cpu(l, func() (err error) {
-					calls, err = l.Rate(outstanding, b.sample())
+					calls, err = sample(l)
 					return err
 				})
 				return err
@@ -61,9 +79,11 @@ func (b *bench) rate(outstanding int, times float64) report.Work {
 		if err != nil {
 			return nil, err
 		}
-		t := fill(name, "k/s", results, 0, floorName, rivals)
-		t.faster(times)
-		return []report.Row{b.done(t), b.done(fill(name+cpuOf+"call", "us", results, 1, floorName, none))}, nil
+		t := fill(name, "k/s", results, 0, floorName, g.counts)
+		if note != "" {
+			addNote(&t.row, note)
+		}
+		return append(b.judge(t, g, (*table).faster), b.done(fill(name+cpuOf+"call", "us", results, 1, floorName, none))), nil
 	}
-	return report.Work{Name: name, Run: run, Goals: []string{fmt.Sprintf("ours/alternative >= %gx", times)}}
+	return report.Work{Name: name, Run: run, Goals: g.lines(fasterGoal)}
 }

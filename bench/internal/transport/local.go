@@ -1,8 +1,8 @@
 package transport
 
 import (
-	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/clusterluck/clusterluck/bench/internal/erlang"
@@ -11,11 +11,7 @@ import (
 	"github.com/clusterluck/clusterluck/bench/internal/system"
 )
 
-const (
-	localFloor = "channel"
-	localTimes = 1.3
-	castTimes  = 3
-)
+const localFloor = "channel"
 
 // A localLoader calls and casts within a process, and says how long it took.
 type localLoader interface {
@@ -79,17 +75,16 @@ func (b *bench) local() report.Work {
 		if err != nil {
 			return nil, err
 		}
-		calls := fill("local call", "ns", results, 0, localFloor, none)
-		calls.row.AtMost(localTimes, localFloor, calls.ours, calls.floor)
-		casts := fill("local cast", "ns", results, 1, localFloor, within)
-		casts.row.Against(castTimes, casts.ours, casts.rivals)
-		rows := []report.Row{b.done(calls), b.done(casts)}
-		return append(rows, allocations(rigs, up)...), nil
+		calls := b.judge(fill("local call", "ns", results, 0, localFloor, localCallGoal.counts), localCallGoal,
+			func(t *table, times float64) { t.row.AtMost(times, localFloor, t.ours, t.floor) })
+		casts := b.judge(fill("local cast", "ns", results, 1, localFloor, localCastGoal.counts), localCastGoal,
+			func(t *table, times float64) { t.row.Against(times, t.ours, t.rivals) })
+		return slices.Concat(calls, casts, allocations(rigs, up)), nil
 	}
-	return report.Work{Name: name, Run: run, Goals: []string{
-		fmt.Sprintf("call: ours/%s <= %gx", localFloor, localTimes),
-		fmt.Sprintf("cast: alternative/ours >= %gx", float64(castTimes)),
-		"allocations of a call: ours <= 0", "allocations of a cast: ours <= 0"}}
+	return report.Work{Name: name, Run: run, Goals: slices.Concat(
+		localCallGoal.lines("call: ours/"+localFloor+" <= %gx"),
+		localCastGoal.lines("cast: alternative/ours >= %gx"),
+		[]string{"allocations of a call: ours <= 0", "allocations of a cast: ours <= 0"})}
 }
 
 // cost returns the nanoseconds of an operation, over about half the time of a

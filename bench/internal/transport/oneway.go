@@ -17,7 +17,7 @@ const (
 
 // oneWay compares how many casts arrive in a second, and counts those that do
 // not.
-func (b *bench) oneWay(label string, size int, times float64) report.Work {
+func (b *bench) oneWay(label string, size int, g goal) report.Work {
 	name := "one way, " + label
 	run := func() ([]report.Row, error) {
 		var flows []*flowSum
@@ -41,9 +41,9 @@ func (b *bench) oneWay(label string, size int, times float64) report.Work {
 		if err != nil {
 			return nil, err
 		}
-		t := fill(name, "k/s", results, 0, floorName, rivals)
-		t.faster(times)
+		t := fill(name, "k/s", results, 0, floorName, g.counts)
 		addNote(&t.row, lossNotes(flows)...)
+		rows := b.judge(t, g, (*table).faster)
 		lost := fill(name+", silently lost", "", results, 1, "", rivals)
 		if most := lost.ours.High(); len(lost.ours.Samples) > 0 {
 			lost.row.Below(0, most)
@@ -51,10 +51,9 @@ func (b *bench) oneWay(label string, size int, times float64) report.Work {
 				err = fmt.Errorf("ours silently lost %.0f messages in a round", most)
 			}
 		}
-		return []report.Row{b.done(t), b.done(fill(name+cpuOf+"message", "us", results, 2, floorName, none)), b.done(lost)}, err
+		return append(rows, b.done(fill(name+cpuOf+"message", "us", results, 2, floorName, none)), b.done(lost)), err
 	}
-	return report.Work{Name: name, Run: run, Goals: []string{
-		fmt.Sprintf("ours/alternative >= %gx", times), "silently lost: ours <= 0"}}
+	return report.Work{Name: name, Run: run, Goals: append(g.lines(fasterGoal), "silently lost: ours <= 0")}
 }
 
 // casts returns how many casts of a size take about the time of a sample. It is

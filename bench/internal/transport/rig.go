@@ -48,7 +48,8 @@ func (p goPair) PIDs() []int { return []int{p.PID()} }
 type rig struct {
 	name, note string
 	kind       system.Kind
-	withTLS    *rig // the same with encryption, of a plain one
+	codec      string // empty if it cannot send structs
+	withTLS    *rig   // the same with encryption, of a plain one
 	callsMax   int
 	start      func() (loader, error) // nil: it does not go to other processes
 	local      func() (localLoader, error)
@@ -62,7 +63,7 @@ type rig struct {
 func rigs() []*rig {
 	var all []*rig
 	for _, s := range system.All() {
-		r := &rig{name: s.Name, kind: s.Kind, note: s.Note, callsMax: s.CallsMax, counts: make(map[int]int)}
+		r := &rig{name: s.Name, kind: s.Kind, note: s.Note, codec: s.Codec, callsMax: s.CallsMax, counts: make(map[int]int)}
 		if s.Serve != nil {
 			r.start = func() (loader, error) {
 				p, err := pair.Start(s)

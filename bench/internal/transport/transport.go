@@ -35,8 +35,10 @@ const caveats = `Caveats:
 - The machine is virtual and shared, so absolute values vary by tens of percent between runs. Ratios vary less: each is the
   median over rounds in which all contenders ran in turn. The range is the lowest and the highest round.
 - Times are wall time. Client and server share one machine, which favors systems that use less CPU.
-- clusterluck encrypts with AES-256-GCM. Alternatives named "tls" use TLS 1.3 with AES-128-GCM, and Erlang is unencrypted. Where
-  Erlang is the best alternative, a note gives the ratio to the best encrypted one.
+- clusterluck encrypts with AES-256-GCM. Alternatives named "tls" use TLS 1.3 with AES-128-GCM, and Erlang is unencrypted. Goals
+  for calls refer to the best encrypted alternative, and the goal for 64 KiB to drpc with TLS. Where Erlang is the best alternative
+  of another row, a note gives the ratio to the best encrypted one.
+- Contenders of kind "ours, opt-in" are clusterluck with a feature that is off by default.
 - Contenders of kind "plain" are the same alternatives without encryption. Notes give the ratio to the best of them.
 - "Best alternative" is the contender of kind "alternative" with the best median. Within one process nothing is encrypted, so
   "plain" contenders qualify too. Contenders of kind "lower bound" and "apart" never do.
@@ -57,10 +59,10 @@ func (b *bench) works(env report.Env) []report.Work {
 	return []report.Work{
 		b.local(),
 		b.latency(),
-		b.rate(64, 3), b.rate(1024, 5),
-		b.oneWay("64 B", 64, 2.5), b.oneWay("1 KiB", 1<<10, 1),
+		b.rate(64, calls64Goal), b.rate(1024, calls1024Goal), b.structRate(),
+		b.oneWay("64 B", 64, smallCastGoal), b.oneWay("1 KiB", 1<<10, midCastGoal),
 		b.beside(), b.flood(), b.idle(),
-		b.oneWay("64 KiB", 64<<10, 1),
+		b.oneWay("64 KiB", 64<<10, largeCastGoal),
 	}
 }
 
@@ -114,7 +116,7 @@ func (b *bench) turns(rigs []*rig, take func(*rig) ([]float64, error)) ([]*resul
 			if err != nil {
 				res.err = err
 				b.env.Logf("  %s failed: %v", res.rig.name, err)
-				if res.rig.kind == system.Ours {
+				if res.rig.kind == system.Ours || res.rig.kind == system.Variant {
 					return nil, err
 				}
 				continue
@@ -151,6 +153,8 @@ type table struct {
 	floor  measure.Series
 	rivals []measure.Series
 	plain  []measure.Series // of the same rivals without encryption
+
+	variants []measure.Series // of ours
 }
 
 // fill adds the n-th number of each result to a new row. counts says which rivals
@@ -170,6 +174,8 @@ func fill(work, unit string, results []*result, n int, floor string, counts func
 		switch {
 		case r.rig.kind == system.Ours:
 			t.ours = s
+		case r.rig.kind == system.Variant:
+			t.variants = append(t.variants, s)
 		case r.rig.name == floor:
 			t.floor = s
 		case counts(r.rig):
@@ -188,10 +194,12 @@ func fill(work, unit string, results []*result, n int, floor string, counts func
 	return t
 }
 
+const fasterGoal = "ours/alternative >= %gx"
+
 // faster judges rates, of which the higher are better: ours must be at least
 // times the best of the rivals.
 func (t *table) faster(times float64) {
-	t.row.Goal = fmt.Sprintf("ours/alternative >= %gx", times)
+	t.row.Goal = fmt.Sprintf(fasterGoal, times)
 	best, ok := highest(t.rivals)
 	if !ok || len(t.ours.Samples) == 0 {
 		t.row.Status = report.Skipped
@@ -270,12 +278,3 @@ func (b *bench) done(t *table) report.Row {
 	}
 	return t.row
 }
-
-// rivals says that every rival counts.
-func rivals(r *rig) bool { return r.kind == system.Rival }
-
-// none says that no rival counts.
-func none(*rig) bool { return false }
-
-// within says that every rival counts, also a plain one: nothing is encrypted within a process.
-func within(r *rig) bool { return r.kind == system.Rival || r.kind == system.Plain }

@@ -136,7 +136,7 @@ func TestSilentLossFails(t *testing.T) {
 			for kind, l := range map[system.Kind]lossy{system.Ours: tt.ours, system.Rival: tt.rival} {
 				b.rigs = append(b.rigs, &rig{name: string(kind), kind: kind, counts: make(map[int]int), start: func() (loader, error) { return l, nil }})
 			}
-			rows, err := b.oneWay("64 B", 64, 1).Run()
+			rows, err := b.oneWay("64 B", 64, smallCastGoal).Run()
 			if len(rows) != 3 || (err != nil) != tt.fails {
 				t.Errorf("%d rows, error %v, want 3, and an error: %v", len(rows), err, tt.fails)
 			}
@@ -167,6 +167,31 @@ func TestErlangCounts(t *testing.T) {
 	latency.sooner(1)
 	if r := latency.row; r.Rival != "drpc tls" || r.Note != "" {
 		t.Errorf("row is %+v, want drpc tls, and no note", r)
+	}
+}
+
+// A variant gets its own row and goal, and Erlang is listed but does not set the goal
+// for large messages.
+func TestVariantHasItsOwnRow(t *testing.T) {
+	rates := map[string]float64{"genserver": 12, system.BorrowingHandler: 15, system.InlineServer: 1, "drpc tls": 10, erlangName: 40}
+	b := &bench{env: env(1)}
+	results, err := b.turns([]*rig{
+		{name: "genserver", kind: system.Ours},
+		{name: system.BorrowingHandler, kind: system.Variant}, {name: system.InlineServer, kind: system.Variant},
+		{name: "drpc tls", kind: system.Rival}, {name: erlangName, kind: system.Rival},
+	}, func(r *rig) ([]float64, error) { return []float64{rates[r.name]}, nil })
+	if err != nil {
+		t.Fatal(err)
+	}
+	rows := b.judge(fill("work", "k/s", results, 0, "", largeCastGoal.counts), largeCastGoal, (*table).faster)
+	if len(rows) != 2 {
+		t.Fatalf("got %d rows, want 2", len(rows))
+	}
+	if r := rows[0]; r.Rival != "drpc tls" || r.Ratio != 1.2 || r.Status != report.Met || len(r.Peers) != len(rates) {
+		t.Errorf("got %+v, want 1.2x of drpc tls, met, and every contender", r)
+	}
+	if r := rows[1]; r.Work != "work, borrowing handler" || r.Ours != 15 || r.Ratio != 1.5 || r.Status != report.Missed {
+		t.Errorf("got %+v, want 1.5x for the borrowing handler, missed", r)
 	}
 }
 
