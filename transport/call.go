@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"time"
 
 	"github.com/clusterluck/clusterluck/transport/wire"
@@ -44,22 +45,42 @@ func (k *Kernel) Call(ctx context.Context, node, name string, m Message) (Answer
 		l.use()
 		call, err := l.calls.add(name, deadline)
 		if err == nil {
-			err = l.send(ctx, name, &m, call)
-			if err != nil && !l.withdraw(call) {
-				err = l.ended(call, err) // while it waited to be sent
+			if m.Stream == nil && len(m.Body) <= wire.BodyMax {
+				err = l.out.sendCall(ctx, name, &m, call.id(), deadline)
+			} else {
+				err = l.sendLongCall(ctx, name, &m, call.id(), deadline)
 			}
-		} else {
-			err = fmt.Errorf("%w: %w", errLink, err)
+			if err == nil {
+				o := l.calls.wait(ctx, call)
+				if o.err != nil {
+					return Answer{}, &RequestError{Node: node, Server: name, Err: o.err, Sent: true}
+				}
+				return Answer{Body: o.body, Stream: o.stream}, nil
+			}
+			err = l.calls.withdraw(call, err)
 		}
-		switch {
-		case err == nil:
-			return l.await(ctx, call, node, name)
-		case unsent(err):
-			p.detach(l)
-		default:
+		if !unsent(err) {
 			return Answer{}, &RequestError{Node: node, Server: name, Err: err}
 		}
+		p.detach(l) // and retry on the next link
 	}
+}
+
+// An outcome is how a call ended.
+type outcome struct {
+	body   []byte
+	stream io.ReadCloser
+	err    error
+}
+
+// millis returns what is left of a call's time as the wire counts it. A call
+// that is sent has at least one.
+func millis(d time.Duration) uint32 {
+	ms := d / time.Millisecond
+	if d%time.Millisecond > 0 {
+		ms++
+	}
+	return uint32(min(max(ms, 1), 1<<32-1))
 }
 
 // awaitLink returns a link, for a call that has a deadline.
@@ -69,70 +90,17 @@ func (k *Kernel) awaitLink(ctx context.Context, deadline time.Time, node, name s
 	return k.linkTo(ctx, node, []string{name}, persist)
 }
 
-// withdraw forgets a call that was not sent. It reports false if it has ended.
-func (l *link) withdraw(call *pending) bool {
-	if l.calls.take(call.corr) == nil {
-		return false
-	}
-	l.calls.release(call)
-	return true
-}
-
-// ended returns how a call ended that was not sent, for the reason why. If its link is
-// gone with it, that is no end: the call may be sent on the next.
-func (l *link) ended(call *pending, why error) error {
-	o := <-call.done
-	l.calls.release(call)
-	if unsent(why) && errors.Is(o.err, ErrNodeDown) {
-		return why
-	}
-	if o.err == nil { // an answer to what was not sent whole
-		o.err = ErrCanceled
-	}
-	if o.stream != nil {
-		o.stream.Close()
-	}
-	return o.err
-}
-
-// await waits for the answer to a call that was sent.
-func (l *link) await(ctx context.Context, call *pending, node, name string) (Answer, error) {
-	var o outcome
-	if done := ctx.Done(); done == nil { // a select costs twice what a receive does
-		o = <-call.done
-	} else {
-		select {
-		case o = <-call.done:
-		case <-done:
-			if l.calls.take(call.corr) != nil {
-				l.cancel(call.corr, name)
-				o.err = ctxError(ctx)
-			} else {
-				o = <-call.done
-			}
-		}
-	}
-	l.calls.release(call)
-	if o.err != nil {
-		return Answer{}, &RequestError{Node: node, Server: name, Err: o.err, Sent: true}
-	}
-	return Answer{Body: o.body, Stream: o.stream}, nil
-}
-
 // send sends a call, in chunks if its body is long, and begins its stream.
-func (l *link) send(ctx context.Context, name string, m *Message, call *pending) error {
-	if m.Stream == nil && len(m.Body) <= wire.BodyMax {
-		return l.sendCall(ctx, name, m, call)
-	}
-	ctx, cancel := context.WithDeadlineCause(ctx, call.deadline, ErrTimeout)
+func (l *link) sendLongCall(ctx context.Context, name string, m *Message, corr uint64, deadline time.Time) error {
+	ctx, cancel := context.WithDeadlineCause(ctx, deadline, ErrTimeout)
 	defer cancel()
-	open := wire.Msg{Kind: wire.KindOpen, Corr: call.corr, TTL: millis(time.Until(call.deadline)), Hdr: m.Hdr}
+	open := wire.Msg{Kind: wire.KindOpen, Corr: corr, TTL: millis(time.Until(deadline)), Hdr: m.Hdr}
 	if m.Stream != nil {
 		open.Mode, open.Body = wire.ModeCallStream, m.Body
 	} else {
 		open.Mode, open.HasSize, open.Size = wire.ModeCall, true, uint64(len(m.Body))
 	}
-	o, err := l.sendOpen(ctx, name, m.Urgent, &open)
+	o, err := l.out.sendOpen(ctx, name, m.Urgent, &open)
 	if err != nil {
 		return err
 	}
@@ -156,53 +124,17 @@ func notWhole(err error) error {
 	return err
 }
 
-// sendOpen begins a stream that belongs to a request.
-func (l *link) sendOpen(ctx context.Context, name string, urgent bool, m *wire.Msg) (*outStream, error) {
-	castTo := ""
-	if m.Mode == wire.ModeCast {
-		castTo = name
-	}
-	at, wireLane := lane(urgent)
-	var o *outStream
-	for o == nil { // there must be room for it in the window, and for a stream
-		if err := l.out.lockForRequest(ctx, time.Time{}, at); err != nil {
-			return nil, err
-		}
-		var fewer <-chan struct{}
-		var err error
-		if o, fewer, err = l.outs.open(false, castTo, 0); o != nil {
-			break
-		}
-		l.out.mu.Unlock()
-		if err != nil {
-			return nil, err
-		}
-		select {
-		case <-fewer:
-		case <-ctx.Done():
-			return nil, ctxError(ctx)
-		}
-	}
-	m.Sid, m.Lane, m.Dst = o.sid, wireLane, l.out.name(name)
-	b := &l.out.filling().lanes[at]
-	was := len(*b)
-	*b = wire.Append(*b, m)
-	l.out.request(at, len(*b)-was+ahead(m), name, false) // the stream tells when a cast arrived
-	l.flushSoon()
-	return o, nil
-}
-
 // cast sends a cast to a server, or a short one to several.
 func (l *link) cast(ctx context.Context, names []string, m *Message) error {
 	l.use()
 	switch {
 	case len(names) > 1:
-		return l.sendMulti(ctx, names, m)
+		return l.out.sendMulti(ctx, names, m)
 	case len(m.Body) <= wire.BodyMax:
-		return l.sendCast(ctx, names[0], m)
+		return l.out.sendCast(ctx, names[0], m)
 	}
 	open := wire.Msg{Kind: wire.KindOpen, Mode: wire.ModeCast, Hdr: m.Hdr, HasSize: true, Size: uint64(len(m.Body))}
-	o, err := l.sendOpen(ctx, names[0], m.Urgent, &open)
+	o, err := l.out.sendOpen(ctx, names[0], m.Urgent, &open)
 	if err != nil {
 		return err
 	}
@@ -221,7 +153,7 @@ func (k *Kernel) Cast(ctx context.Context, node, name string, m Message) error {
 	p, err := k.target(node, name, &m)
 	if err == nil {
 		if l := p.direct.Load(); l != nil && len(m.Body) <= wire.BodyMax {
-			if err = l.sendCast(ctx, name, &m); err == nil {
+			if err = l.out.sendCast(ctx, name, &m); err == nil {
 				l.use()
 				return nil
 			}

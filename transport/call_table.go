@@ -1,55 +1,58 @@
 package transport
 
 import (
-	"io"
+	"context"
+	"errors"
+	"fmt"
 	"sync"
 	"time"
 )
 
-// An outcome is how a call ended.
-type outcome struct {
-	body   []byte
-	stream io.ReadCloser
-	err    error
-}
-
-// A pending call waits for its outcome. It is used again for later calls; the
-// generation in its number keeps late answers from those.
-type pending struct {
-	corr     uint64 // index in the slots, and generation above 32 bits
+// A pendingCall is a call that waits for its outcome. It is reused for later calls. The
+// generation in corr keeps a late reply from matching those.
+type pendingCall struct {
+	corr     uint64 // slot index in the low 32 bits, generation in the high 32 bits
 	server   string
 	deadline time.Time
-	done     chan outcome // holds one
+	done     chan outcome // buffered; receives exactly one outcome
 }
 
-// calls are the calls of a link that wait for an answer.
-type calls struct {
+// id returns the correlation ID that the request and its reply carry.
+func (p *pendingCall) id() uint64 { return p.corr }
+
+// A callTable holds the outgoing calls of a link, and enforces their deadlines with one
+// timer. A caller calls add, sends the request, and then calls either wait or, if the
+// send failed, withdraw. The reader calls complete. It is safe for concurrent use.
+type callTable struct {
+	out *outbox // for CANCEL frames; not used with mu held
+
 	mu    sync.Mutex
-	slots []*pending // by index; nil: free
-	free  []*pending // to be used again; each has its index
-	err   error      // the link is gone
-	open  int
-	empty cond   // tells that no call waits
-	first uint64 // generation of a new slot
+	slots []*pendingCall // by index; nil if the slot has no waiting call
+	free  []*pendingCall // ready for reuse; each keeps its index
+	err   error          // non-nil once the link has failed
+	open  int            // number of waiting calls
+	empty cond           // signaled when open is 0
+	first uint64         // generation of a new slot
 	timer *time.Timer
-	next  time.Time // when timer fires; zero: it does not
-	late  func(corr uint64, server string)
+	next  time.Time // when timer fires; zero if it is not armed
 }
+
+func (c *callTable) init(out *outbox) { c.out = out }
 
 // add returns a pending call that fails at the deadline.
-func (c *calls) add(server string, deadline time.Time) (*pending, error) {
+func (c *callTable) add(server string, deadline time.Time) (*pendingCall, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.err != nil {
-		return nil, c.err
+		return nil, fmt.Errorf("%w: %w", errLink, c.err)
 	}
-	var p *pending
+	var p *pendingCall
 	if n := len(c.free); n > 0 {
 		p, c.free = c.free[n-1], c.free[:n-1]
 		p.corr += 1 << 32
 		c.slots[uint32(p.corr)] = p
 	} else {
-		p = &pending{corr: c.first<<32 | uint64(len(c.slots)), done: make(chan outcome, 1)}
+		p = &pendingCall{corr: c.first<<32 | uint64(len(c.slots)), done: make(chan outcome, 1)}
 		c.slots = append(c.slots, p)
 	}
 	c.open++
@@ -60,8 +63,49 @@ func (c *calls) add(server string, deadline time.Time) (*pending, error) {
 	return p, nil
 }
 
+// wait returns the outcome of a call that was sent, and releases p. If ctx is done
+// first, it cancels the call.
+func (c *callTable) wait(ctx context.Context, p *pendingCall) (o outcome) {
+	if done := ctx.Done(); done == nil { // a select costs twice as much as a receive
+		o = <-p.done
+	} else {
+		select {
+		case o = <-p.done:
+		case <-done:
+			if c.take(p.corr) != nil {
+				c.out.sendCancel(p.corr, p.server)
+				o.err = ctxError(ctx)
+			} else {
+				o = <-p.done
+			}
+		}
+	}
+	c.release(p)
+	return o
+}
+
+// withdraw releases a call whose send failed with sendErr, and returns the call's error.
+// That is sendErr, unless the call ended for another reason while it waited to be sent.
+func (c *callTable) withdraw(p *pendingCall, sendErr error) error {
+	defer c.release(p)
+	if c.take(p.corr) != nil {
+		return sendErr
+	}
+	o := <-p.done
+	if o.stream != nil {
+		o.stream.Close()
+	}
+	switch {
+	case unsent(sendErr) && errors.Is(o.err, ErrNodeDown): // the next link can carry it
+		return sendErr
+	case o.err == nil: // a reply to a request that was not sent completely
+		return ErrCanceled
+	}
+	return o.err
+}
+
 // arm lets the timer fire at a time. c is locked.
-func (c *calls) arm(at time.Time) {
+func (c *callTable) arm(at time.Time) {
 	c.next = at
 	if c.timer == nil {
 		c.timer = time.AfterFunc(time.Until(at), c.expire)
@@ -71,13 +115,13 @@ func (c *calls) arm(at time.Time) {
 }
 
 // take removes a call that still waits.
-func (c *calls) take(corr uint64) *pending {
+func (c *callTable) take(corr uint64) *pendingCall {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.takeLocked(corr)
 }
 
-func (c *calls) takeLocked(corr uint64) *pending {
+func (c *callTable) takeLocked(corr uint64) *pendingCall {
 	p := c.find(corr)
 	if p != nil {
 		c.slots[uint32(corr)] = nil
@@ -88,7 +132,7 @@ func (c *calls) takeLocked(corr uint64) *pending {
 }
 
 // find returns a call that still waits, nil if it does not. c is locked.
-func (c *calls) find(corr uint64) *pending {
+func (c *callTable) find(corr uint64) *pendingCall {
 	i := uint32(corr)
 	if uint64(i) >= uint64(len(c.slots)) || c.slots[i] == nil || c.slots[i].corr != corr {
 		return nil
@@ -97,14 +141,14 @@ func (c *calls) find(corr uint64) *pending {
 }
 
 // waits reports whether a call still waits for its answer.
-func (c *calls) waits(corr uint64) bool {
+func (c *callTable) waits(corr uint64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.find(corr) != nil
 }
 
 // complete ends a call, if it still waits. It reports whether it did.
-func (c *calls) complete(corr uint64, o outcome) bool {
+func (c *callTable) complete(corr uint64, o outcome) bool {
 	p := c.take(corr)
 	if p == nil {
 		return false
@@ -114,7 +158,7 @@ func (c *calls) complete(corr uint64, o outcome) bool {
 }
 
 // release lets a pending call whose outcome was received be used again.
-func (c *calls) release(p *pending) {
+func (c *callTable) release(p *pendingCall) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.err == nil {
@@ -127,7 +171,7 @@ func (c *calls) release(p *pending) {
 const scanPause = 100 * time.Nanosecond
 
 // expire fails the calls whose time is over, and arms the timer for the next.
-func (c *calls) expire() {
+func (c *callTable) expire() {
 	now := time.Now()
 	type lateCall struct {
 		corr   uint64
@@ -155,13 +199,13 @@ func (c *calls) expire() {
 	}
 	c.mu.Unlock()
 	for _, l := range late {
-		c.late(l.corr, l.server)
+		c.out.sendCancel(l.corr, l.server)
 	}
 }
 
 // trim gives back the memory of calls, if none is under way. Later ones are of a later
 // generation than all of them.
-func (c *calls) trim() {
+func (c *callTable) trim() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.free) < len(c.slots) { // or about to be released
@@ -177,7 +221,7 @@ func (c *calls) trim() {
 }
 
 // fail ends all calls.
-func (c *calls) fail(err error) {
+func (c *callTable) fail(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.err = err
@@ -195,14 +239,14 @@ func (c *calls) fail(err error) {
 }
 
 // signalEmpty tells those who asked that no call waits. c is locked.
-func (c *calls) signalEmpty() {
+func (c *callTable) signalEmpty() {
 	if c.open == 0 {
 		c.empty.broadcast()
 	}
 }
 
 // ended returns a channel that is closed once no call waits.
-func (c *calls) ended() <-chan struct{} {
+func (c *callTable) ended() <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	empty := c.empty.wait()
@@ -211,7 +255,7 @@ func (c *calls) ended() <-chan struct{} {
 }
 
 // len returns how many calls wait.
-func (c *calls) len() int {
+func (c *callTable) len() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.open

@@ -16,11 +16,16 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// Locks are taken in this order: Kernel.mu, peer.mu, outbox.mu, outStreams.mu; and
-// backlog.mu before inStreams.mu. All others are taken last, but for that of a monitor,
-// which is taken first. Two peers are locked at once only under Kernel.mu. No lock is
-// held while a Service, a monitor's function or OnEvent is called. Config.Find may be
-// called with its peer locked.
+// Lock order, from first to last:
+//
+//  1. the mutex of one call to [Kernel.Monitor]
+//  2. Kernel.mu
+//  3. peer.mu; two peers are locked together only under Kernel.mu
+//  4. outbox.mu, then outStreams.mu; or backlog.mu, then inStreams.mu
+//  5. any one other lock, such as callTable.mu
+//
+// No lock is held while a Service, a monitor's callback or OnEvent runs. Config.Find and
+// Config.Restrict may run with the peer locked.
 
 // A Kernel is the local node: an RPC endpoint that accepts connections, keeps at
 // most one connection to each other node, and dispatches incoming requests to

@@ -15,75 +15,58 @@ import (
 	"github.com/clusterluck/clusterluck/transport/internal/session"
 )
 
-// errClosing tells a sender that the link takes no more requests: it goes by the
-// peer's queue.
-var errClosing = errors.New("the connection is closing")
-
-// errLink marks errors of a link that is gone, before the request was sent.
-var errLink = errors.New("connection lost")
-
-// A link is one authenticated connection to another node. Its reader runs in a
-// goroutine of its own; its writer is whoever finds the outbox idle, or a second
-// goroutine.
+// A link is one authenticated connection to another node. It owns the life cycle, and
+// delegates the traffic to three types: outbox (the write path), inbox (the read path)
+// and callTable. One goroutine reads. A second one, for writing, runs only on demand.
 type link struct {
 	k     *Kernel
 	peer  *peer
-	about Peer // what the handshake told of it
+	about Peer // the remote end, from the handshake
 	sess  *session.Session
-	try   *tryWriter // nil: only the writer goroutine writes
 	since time.Time
 
-	out   outbox
-	calls calls
-	in    inbox
-	ins   inStreams
-	outs  outStreams
+	out      outbox
+	calls    callTable
+	in       inbox
+	ins      inStreams
+	outs     outStreams
+	pings    pings
+	monitors monitors // this node's monitors of the peer's servers
+	watched  watched  // the peer's monitors of this node's servers
 
-	lastRead    atomic.Int64  // nanoseconds since the kernel's start
-	used        atomic.Bool   // by a request or an answer, since the last check
-	usedAt      int64         // when check last found it used or busy; this and the next two are for check alone
-	relieved    int64         // lastRead when its reader was relieved
-	stillAt     int64         // lastRead when there was nothing more to be done for it
-	calledUntil atomic.Int64  // when the last call of the peer is over at the latest, on the kernel's clock
-	pumps       atomic.Int32  // streams and long bodies that this node is writing
-	beside      atomic.Uint32 // requests and answers since there are any
-	pinged      atomic.Int64  // when a ping was sent that has no answer yet, or could not be sent yet; 0: none
-	bytesIn     atomic.Uint64
-	bytesOut    atomic.Uint64
-	pings       pings
-	monitors    monitors
+	// Keepalive state. Times are values of Kernel.now. Only check uses the last three.
+	used     atomic.Bool  // a request or reply passed since the last check
+	lastRead atomic.Int64 // when data last arrived
+	pinged   atomic.Int64 // when the unanswered keepalive ping was sent; 0 if there is none
+	usedAt   int64        // when check last found the link in use
+	relieved int64        // lastRead when the reader goroutine was last replaced
+	stillAt  int64        // lastRead when check found nothing left to do
 
-	restriction atomic.Pointer[Restriction] // nil: none; written with the peer locked
+	pumps  atomic.Int32  // number of streams and long bodies being written
+	beside atomic.Uint32 // counts requests and replies while pumps is positive
 
-	dialed   string          // the address that this node dialed; empty if the other node dialed
-	dial     context.Context // of the attempt that made it; nil: the other node dialed
-	attached atomic.Bool     // it is, or was, the link of its peer
-	told     bool            // OnEvent was told that it is not any more; the peer is locked
-	agreed   chan struct{}   // closed when the other node said yes to it; of a link that this node dialed
-	before   chan struct{}   // closed when the link before was read to its end; nil: never attached
-	after    chan struct{}   // closed when this one was; nil: never attached
+	restriction atomic.Pointer[Restriction] // nil if unrestricted; written with the peer locked
 
-	once    sync.Once
-	torn    map[string]int                // long casts, by server, that were not known to have arrived; set before they are reported
-	cause   error                         // why the link is gone; set before gone is closed
-	gone    chan struct{}                 // closed when the link carries nothing any more
-	leaves  atomic.Bool                   // a GOAWAY was sent or received: the end is not a failure
-	open    atomic.Int64                  // calls of the peer without an answer, and those that were given up without a word
-	ending  atomic.Pointer[gracefulClose] // nil: it does not leave
-	watched watched                       // monitors of the peer
+	dialed   string          // the address that this node dialed; empty for an accepted link
+	dial     context.Context // the dial attempt, until the peer confirms the link
+	agreed   chan struct{}   // closed when the peer confirms a link that this node dialed
+	attached atomic.Bool     // this is or was the current link of its peer
+	told     bool            // LinkDown was reported; guarded by peer.mu
+	before   chan struct{}   // closed when the previous link has been read to its end; nil until attached
+	after    chan struct{}   // closed when this link has been read to its end; nil until attached
+
+	leaves atomic.Bool                   // a GOAWAY was sent or received, so the end is not a failure
+	ending atomic.Pointer[gracefulClose] // nil unless the link is closing gracefully
+	once   sync.Once                     // runs fail
+	cause  error                         // why the link ended; set before gone is closed
+	gone   chan struct{}                 // closed when the link has ended
 }
 
 func newLink(k *Kernel, p *peer, s *session.Session, c net.Conn) *link {
-	about := s.Peer()
-	l := &link{
-		k: k, peer: p, about: about, sess: s, since: time.Now(),
-		out: outbox{window: int64(about.Window)}, gone: make(chan struct{}),
-	}
-	if k.config.TLS == nil {
-		l.try = newTryWriter(c)
-	}
+	l := &link{k: k, peer: p, about: s.Peer(), sess: s, since: time.Now(), gone: make(chan struct{})}
+	l.out.init(l, c)
 	l.in.init(l)
-	l.calls.late = l.cancel
+	l.calls.init(&l.out)
 	l.usedAt = k.now()
 	l.lastRead.Store(l.usedAt)
 	return l
@@ -101,7 +84,7 @@ func (l *link) read() {
 	if l.before != nil {
 		<-l.before
 	}
-	err := l.readAll()
+	err := l.in.run()
 	if err == errRelieved {
 		if l.k.spawn(l.read) {
 			return
@@ -117,7 +100,7 @@ func (l *link) readEnd(err error) {
 		close(l.after)
 	}
 	if errors.Is(err, io.EOF) { // the peer is done: so is this side, once it has said all
-		l.onEnd()
+		l.handleEOF()
 	}
 	l.fail(err)
 }
@@ -136,7 +119,7 @@ func (l *link) fail(err error) {
 		l.endNow()
 		l.calls.fail(fmt.Errorf("%w: %w", ErrNodeDown, err))
 		l.ins.fail(fmt.Errorf("%w: %w", ErrNodeDown, err))
-		l.torn = l.outs.fail(fmt.Errorf("%w: %w", ErrNodeDown, err))
+		longCasts := l.outs.fail(fmt.Errorf("%w: %w", ErrNodeDown, err))
 		l.pings.fail(fmt.Errorf("%w: %w", ErrNodeDown, err))
 		down := func() { l.monitors.fail(fmt.Errorf("%w: %w", ErrNodeDown, err)) }
 		if !l.k.spawn(down) { // who is told may end links, this one too
@@ -144,13 +127,22 @@ func (l *link) fail(err error) {
 		}
 		l.peer.backlog.drop(l)
 		l.peer.detach(l)
-		l.tell()
+		l.reportEnd(longCasts)
 		if l.attached.Load() && !l.k.spawn(l.tellServices) { // apart: l may fail in the midst of what a service does
 			l.tellServices()
 		}
 		l.peer.part(l)
 		l.k.forget(l.peer)
 	})
+}
+
+// failSoon ends the link from another goroutine. Services answer wherever they
+// like, also under locks of their own, and the end of a link may deliver to them
+// what waits.
+func (l *link) failSoon(err error) {
+	if !l.k.spawn(func() { l.fail(err) }) {
+		go l.fail(err) // the kernel closes, and ends it too
+	}
 }
 
 // tellDown reports, once, that l is not the link of its peer any more. Nobody heard of a
@@ -170,17 +162,15 @@ func (l *link) tellDown() {
 }
 
 // tell reports that l is gone, and what may be lost with it.
-func (l *link) tell() {
+func (l *link) reportEnd(longCasts map[string]int) {
 	if !l.attached.Load() {
 		return
 	}
 	l.peer.mu.Lock()
 	l.tellDown()
 	l.peer.mu.Unlock()
-	l.out.mu.Lock()
-	lost := l.out.casts()
-	l.out.mu.Unlock()
-	for server, n := range l.torn {
+	lost := l.out.unconfirmed()
+	for server, n := range longCasts {
 		lost[server] += n
 	}
 	for _, server := range slices.Sorted(maps.Keys(lost)) {

@@ -64,14 +64,14 @@ func (l *link) leave(code, text string) {
 	}
 	l.endSoon()
 	l.peer.detach(l)
-	l.refuseRequests()
+	l.out.refuseRequests()
 	timer := time.NewTimer(l.k.config.DrainTimeout)
 	defer timer.Stop()
 	l.finishWork(code, timer)
 	l.until(l.out.drained(), timer)
-	l.control(func(b []byte) []byte {
+	l.out.control(func(b []byte) []byte {
 		if l.attached.Load() { // else an ACK would say that the link is wanted
-			b = wire.AppendAck(b, l.in.accepted.Load())
+			b = l.in.appendAck(b)
 		}
 		return wire.AppendGoAway(b, code, text, nil)
 	})
@@ -122,50 +122,21 @@ func (l *link) until(done <-chan struct{}, timer *time.Timer) {
 	}
 }
 
-// refuseRequests lets requests go elsewhere from now on.
-func (l *link) refuseRequests() {
-	l.out.mu.Lock()
-	defer l.out.mu.Unlock()
-	l.out.closing = true
-	l.out.capacity.broadcast()
-}
-
 // finishWriting sends what there is and the end of the stream. The first call does
 // so, and others wait for it. A peer that takes nothing holds it up until the link
 // is gone: see endSoon.
 func (l *link) finishWriting() {
 	f := l.gracefulClose()
 	if f.finishing.CompareAndSwap(false, true) {
-		l.writeEnd()
+		l.out.closeWrite()
 		close(f.finished)
 	}
 	<-f.finished
 }
 
-func (l *link) writeEnd() {
-	for {
-		select {
-		case <-l.out.drained():
-		case <-l.gone:
-			return
-		}
-		l.out.mu.Lock()
-		mine := l.out.err == nil && (l.out.fill == nil || l.out.fill.isEmpty()) && l.out.start()
-		failed := l.out.err != nil
-		l.out.mu.Unlock()
-		if failed {
-			return
-		}
-		if mine { // and stays: nothing may follow the end
-			_ = l.sess.CloseWrite() // a failure shows as the end of the link
-			return
-		}
-	}
-}
-
-// onGoAway takes the peer's GOAWAY: no more requests go to it, what is there
+// handleGoAway takes the peer's GOAWAY: no more requests go to it, what is there
 // is sent, and the stream ends on this side.
-func (l *link) onGoAway(m *wire.Msg) {
+func (l *link) handleGoAway(m *wire.Msg) {
 	code := string(m.Code)
 	l.log("peer is closing the connection", "code", code, "text", string(m.Text))
 	first := l.leaves.CompareAndSwap(false, true)
@@ -175,26 +146,25 @@ func (l *link) onGoAway(m *wire.Msg) {
 	}
 	l.endSoon()
 	l.peer.detach(l)
-	l.refuseRequests()
+	l.out.refuseRequests()
 	l.k.spawn(func() {
 		if code != codeClosing {
 			timer := time.NewTimer(l.k.config.DrainTimeout)
 			defer timer.Stop()
 			l.finishWork(code, timer)
 		}
-		accepted := l.in.accepted.Load()
-		l.control(func(b []byte) []byte { return wire.AppendAck(b, accepted) })
+		l.out.control(l.in.appendAck)
 		l.finishWriting()
 	})
 }
 
-// onEnd takes the end of the peer's stream. This side ends too, once it has said
+// handleEOF takes the end of the peer's stream. This side ends too, once it has said
 // all.
-func (l *link) onEnd() {
+func (l *link) handleEOF() {
 	l.leaves.Store(true)
 	l.endSoon()
 	l.notePeerClosing()
 	l.peer.detach(l)
-	l.refuseRequests()
+	l.out.refuseRequests()
 	l.finishWriting()
 }

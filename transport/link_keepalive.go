@@ -57,7 +57,7 @@ func (l *link) check(now int64) {
 	c := &l.k.config
 	closes := c.IdleTimeout > 0 && l.about.Initiator
 	busy := (closes || c.QuietIdle) && l.isBusy(now)
-	watched := !c.QuietIdle || busy || l.out.isOwed()
+	watched := !c.QuietIdle || busy || l.out.awaitsAck()
 	if !l.checkSilence(now, time.Duration(now-read), watched) {
 		return
 	}
@@ -88,10 +88,24 @@ func (l *link) checkSilence(now int64, silent time.Duration, watched bool) bool 
 	case watched:
 		l.pinged.Store(now)
 		l.ping(0)
-	case l.in.accepted.Load()-l.in.told.Load() >= ackIdle:
-		l.controlNow(func(b []byte) []byte { return wire.AppendAck(b, l.in.count()) })
+	case l.in.unacknowledged() >= ackIdle:
+		l.out.controlNow(l.in.appendAck)
 	}
 	return true
+}
+
+// noteRead records that data arrived, which counts as a reply to a keepalive ping.
+func (l *link) noteRead(now time.Time) {
+	l.lastRead.Store(l.k.since(now))
+	l.pinged.Store(0)
+}
+
+// noteWrite restarts the ping timeout when the peer has read part of a long write. The
+// ping may still be queued behind the remainder.
+func (l *link) noteWrite() {
+	if pinged := l.pinged.Load(); pinged != 0 {
+		l.pinged.CompareAndSwap(pinged, l.k.now())
+	}
 }
 
 // use notes that a request or an answer was sent or came. It costs next to
@@ -105,19 +119,10 @@ func (l *link) use() {
 	}
 }
 
-// writeOff is how long after its deadline a call of the peer is taken for one that its
-// service will neither answer nor forget. Earlier, the answer that comes late would be
-// taken for that to another call, and the link for idle under that one.
-const writeOff = time.Minute
-
-// isBusy reports whether something is under way that needs the link: a call of
-// either side, a stream, a monitor.
+// isBusy reports whether a call, stream or monitor of either side is using the link.
 func (l *link) isBusy(now int64) bool {
-	open, until := l.open.Load(), l.calledUntil.Load()
-	if open != 0 && now > until+int64(writeOff) {
-		l.open.CompareAndSwap(open, 0)
-	}
-	return l.calls.len() > 0 || open > 0 && now <= until || l.ins.len() > 0 || l.outs.len() > 0 || l.monitors.len() > 0 || l.k.registry.watchedBy(l) > 0
+	return l.in.hasCalls(now) || l.calls.len() > 0 || l.ins.len() > 0 || l.outs.len() > 0 ||
+		l.monitors.len() > 0 || l.k.registry.watchedBy(l) > 0
 }
 
 // restAfter is how long a link was idle when it lets go of what it does not need: longer
@@ -220,7 +225,7 @@ func (k *Kernel) Ping(ctx context.Context, node string) (time.Duration, error) {
 // ping sends a ping. It is written from the caller's goroutine, if that can be: an idle
 // link has no other.
 func (l *link) ping(seq uint64) {
-	l.controlNow(func(b []byte) []byte { return wire.AppendPing(b, seq, l.in.count()) })
+	l.out.controlNow(func(b []byte) []byte { return wire.AppendPing(b, seq, l.in.acknowledge()) })
 }
 
 // probeTimeout is what the peer of a doubtful connection has to answer a ping.

@@ -2,127 +2,425 @@ package transport
 
 import (
 	"context"
+	"errors"
+	"math"
+	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// Lanes of an outbox, in the order in which a write takes them. Frames of one
-// lane leave in the order in which they came.
+var (
+	// errClosing tells a sender that the link accepts no more requests. The sender
+	// retries through the peer.
+	errClosing = errors.New("the connection is closing")
+
+	// errLink marks a request that was not sent because its link had failed.
+	errLink = errors.New("connection lost")
+
+	// errSlowPeer ends a link whose peer does not read.
+	errSlowPeer = errors.New("peer is not reading: send buffer limit exceeded")
+)
+
+// The lanes of an outbox, in the order in which they are written. Each lane is FIFO.
 const (
-	laneControl = iota // what keeps the connection going; never waits for room
+	laneControl = iota // control frames, which never wait for capacity
 	laneUrgent
 	laneNormal
 	laneBulk // chunks of long bodies and streams
 	laneCount
 )
 
-// Bounds of an outbox, in bytes.
+// Limits on the unwritten bytes in an outbox.
 const (
-	laneMax     = 256 << 10 // of requests that wait to be written, before senders wait
-	bulkMax     = 47 << 10  // of chunks that wait to be written, before streams wait; with one more they fit into a record
-	answersMax  = 64 << 20  // of answers that wait to be written, before further calls fail
-	refusalsMax = 4 << 20   // of such failures that wait behind them, before the peer is cut off
-	controlMax  = 16 << 20  // of what is said beside requests and answers and waits to be written, before the peer is cut off
+	laneMax     = 256 << 10 // requests in one lane; senders then block
+	bulkMax     = 47 << 10  // chunks; streams then block. With one more chunk they fit in a record
+	answersMax  = 64 << 20  // replies; further calls then fail
+	refusalsMax = 4 << 20   // error replies to those calls; the link then fails
+	controlMax  = 16 << 20  // control frames; the link then fails
 )
 
-// A batch is what one write takes: frames by lane, and room to seal them.
-type batch struct {
-	lanes    [laneCount][]byte
-	requests [laneCount][]sentRequest // in lanes
-	ends     int                      // of streams, in the lane of chunks: a stream that is opened next comes before them
-	sealed   []byte
-}
-
-// batches are shared by all links, so that an idle link holds none.
-var batches = sync.Pool{New: func() any { return new(batch) }}
-
-// batchKept is the capacity that a buffer keeps when its batch is written.
-const batchKept = 2 * (laneMax + wire.FrameMax)
-
-func (b *batch) reset() {
-	for i := range b.lanes {
-		b.lanes[i] = emptied(b.lanes[i])
-		clear(b.requests[i])
-		b.requests[i] = b.requests[i][:0]
-	}
-	b.sealed, b.ends = emptied(b.sealed), 0
-}
-
-// recycle lets other links use b. It is emptied first: what a link that failed
-// did not write must not leave on another.
-func (b *batch) recycle() {
-	if b != nil {
-		b.reset()
-		batches.Put(b)
-	}
-}
-
-// emptied returns b without its content, or nothing if it grew too large to be
-// kept.
-func emptied(b []byte) []byte {
-	if cap(b) > batchKept {
-		return nil
-	}
-	return b[:0]
-}
-
-// An outbox collects the frames of a link until they are written. Whoever finds
-// it idle becomes its writer; the others append and go on.
+// An outbox is the write path of a link. Senders append frames to the current batch. A
+// sender that finds the outbox idle becomes the writer, or wakes the writer goroutine;
+// the others return at once. The writer encrypts the whole batch into as few records
+// as possible, which amortizes the cost of the cipher and the system call.
 //
-// One write takes everything that is there and seals it into as few records as
-// it can: sealing once a write, not once a frame, makes encryption cheap.
+// This file appends frames, and link_write.go writes them. No other file uses the
+// fields, or the methods that need o.mu held or return with it held. The remaining
+// methods are safe for concurrent use.
 type outbox struct {
-	mu       sync.Mutex
-	err      error         // the link is gone
-	closing  bool          // the link drains: no new requests
-	writing  bool          // somebody writes, or was woken to
-	held     bool          // answers wait for the reader, which writes them soon
-	awake    bool          // something was sent since the link was idle
-	fill     *batch        // what is to be written; nil if nothing is
-	rest     []byte        // sealed bytes that a writer could not write without blocking
-	wake     chan struct{} // tells the writer's goroutine that there is work; nil: there is none, as the link is idle. Whoever writes may use it
-	woken    bool          // the writer's goroutine was needed lately
-	capacity cond          // tells waiting senders to look again
-	empty    cond          // tells that all is written
+	link    *link
+	try     *tryWriter    // nil if only the writer goroutine can write
+	written atomic.Uint64 // bytes, including encryption overhead
 
-	names   nameTable
-	window  int64 // bytes of requests that the peer has room for
-	unacked unacked
-	owed    bool // casts were sent of which somebody wants to know whether they arrived
+	// The current writer owns these fields. While there is none, mu guards them.
+	rest  []byte        // encrypted bytes that a non-blocking write left over
+	wake  chan struct{} // wakes the writer goroutine; nil if it is not running
+	woken bool          // the writer goroutine was used since the last stopIdleWriter
+
+	mu       sync.Mutex
+	err      error  // non-nil once the link has failed
+	closing  bool   // new requests are rejected
+	writing  bool   // there is a writer
+	held     bool   // replies are not flushed until release
+	awake    bool   // something was sent since the last trim
+	owed     bool   // casts whose loss must be reported are unacknowledged
+	fill     *batch // the batch that frames are appended to; may be nil
+	capacity cond   // signaled when blocked senders should check again
+	empty    cond   // signaled when everything has been written
+	names    nameTable
+	window   int64 // request bytes that the peer's flow-control window still allows
+	unacked  unacked
 }
 
-// lockForRequest waits until there is room for a request in a lane, and returns
-// with o locked. It gives up when ctx ends, and at a time unless that is zero.
-// After an error o is not locked.
-func (o *outbox) lockForRequest(ctx context.Context, until time.Time, lane int) error {
+func (o *outbox) init(l *link, c net.Conn) {
+	o.link, o.window = l, int64(l.about.Window)
+	if l.k.config.TLS == nil {
+		o.try = newTryWriter(c)
+	}
+}
+
+// sendCall sends a call whose body fits in one frame. It blocks until there is capacity.
+func (o *outbox) sendCall(ctx context.Context, name string, m *Message, corr uint64, deadline time.Time) error {
+	at, wireLane := lane(m.Urgent)
+	if err := o.lockForRequest(ctx, deadline, at); err != nil {
+		return err
+	}
+	to, b := o.name(name), &o.fill.lanes[at]
+	was := len(*b)
+	*b = wire.AppendCall(*b, corr, to, millis(time.Until(deadline)), wireLane, m.Hdr, m.Body)
+	o.countRequest(at, len(*b)-was, name, false)
+	o.flushNow(true)
+	return nil
+}
+
+// sendCast sends a cast whose body fits in one frame. It blocks until there is capacity.
+func (o *outbox) sendCast(ctx context.Context, name string, m *Message) error {
+	at, wireLane := lane(m.Urgent)
+	if err := o.lockForRequest(ctx, time.Time{}, at); err != nil {
+		return err
+	}
+	to, b := o.name(name), &o.fill.lanes[at]
+	was := len(*b)
+	*b = wire.AppendCast(*b, to, wireLane, m.Hdr, m.Body)
+	o.countRequest(at, len(*b)-was, name, true)
+	o.owed = o.owed || !m.NoQueue
+	if m.Urgent {
+		o.flushNow(false) // do not wait for the writer goroutine to be scheduled
+	} else {
+		o.flushSoon()
+	}
+	return nil
+}
+
+// sendMulti is like sendCast, but addresses one frame to several servers.
+func (o *outbox) sendMulti(ctx context.Context, names []string, m *Message) error {
+	at, wireLane := lane(m.Urgent)
+	if err := o.lockForRequest(ctx, time.Time{}, at); err != nil {
+		return err
+	}
+	msg := wire.Msg{Kind: wire.KindMulti, Lane: wireLane, Hdr: m.Hdr, Body: m.Body}
+	for _, name := range names {
+		msg.Dsts = append(msg.Dsts, o.name(name))
+	}
+	b := &o.fill.lanes[at]
+	was := len(*b)
+	*b = wire.Append(*b, &msg)
+	n := len(*b) - was
+	for _, name := range names {
+		o.countRequest(at, n, name, true)
+		n = 0 // the frame is charged to the window once
+	}
+	o.owed = o.owed || !m.NoQueue
+	o.flushSoon()
+	return nil
+}
+
+// sendOpen opens the stream of a request and sends m, its OPEN frame. It blocks until
+// both the window and the stream limit allow that.
+func (o *outbox) sendOpen(ctx context.Context, name string, urgent bool, m *wire.Msg) (*outStream, error) {
+	castTo := ""
+	if m.Mode == wire.ModeCast {
+		castTo = name
+	}
+	at, wireLane := lane(urgent)
 	for {
-		o.mu.Lock()
-		switch {
-		case o.err != nil:
-			o.mu.Unlock()
-			return o.err
-		case o.closing:
-			o.mu.Unlock()
-			return errClosing
-		case o.window > 0 && !o.unacked.isFull() && len(o.filling().lanes[lane]) < laneMax:
+		if err := o.lockForRequest(ctx, time.Time{}, at); err != nil {
+			return nil, err
+		}
+		s, fewer, err := o.link.outs.open(false, castTo, 0)
+		if s != nil {
+			m.Sid, m.Lane, m.Dst = s.sid, wireLane, o.name(name)
+			b := &o.fill.lanes[at]
+			was := len(*b)
+			*b = wire.Append(*b, m)
+			o.countRequest(at, len(*b)-was+ahead(m), name, false) // a long cast is confirmed through its stream
+			o.flushSoon()
+			return s, nil
+		}
+		o.mu.Unlock()
+		if err != nil {
+			return nil, err
+		}
+		select {
+		case <-fewer:
+		case <-ctx.Done():
+			return nil, ctxError(ctx)
+		}
+	}
+}
+
+// sendCancel tells the peer that a call was canceled. The frame uses the normal lane,
+// so that it cannot overtake the call.
+func (o *outbox) sendCancel(corr uint64, name string) {
+	if o.lock() != nil {
+		return
+	}
+	to, b := o.name(name), &o.fill.lanes[laneNormal]
+	*b = wire.AppendCancel(*b, corr, to)
+	o.flushSoon()
+}
+
+// sendReply sends the frame that answers the peer's call corr: a REPLY, an ERROR or the
+// OPEN of a long reply. The function frame appends it, with o locked.
+//
+// It never blocks, because the window has already admitted the call. If too many
+// replies are unwritten, it fails the call instead and returns errRepliesFull. If those
+// failures accumulate too, it ends the link.
+func (o *outbox) sendReply(corr uint64, frame func(b []byte) []byte) error {
+	o.link.use()
+	err := o.lock()
+	if err != nil {
+		return err
+	}
+	switch b := &o.fill.lanes[laneNormal]; {
+	case len(*b) <= answersMax:
+		*b = frame(*b)
+	case len(*b) <= answersMax+refusalsMax:
+		err = errRepliesFull
+		*b = wire.AppendError(*b, corr, codeRepliesFull, err.Error(), nil)
+	default:
+		o.mu.Unlock()
+		o.link.failSoon(errSlowPeer)
+		return errSlowPeer
+	}
+	switch open := o.link.in.closeCall(); {
+	case o.held:
+		o.mu.Unlock()
+	case open > 0: // more replies will follow, and a write costs more than most handlers
+		o.flushSoon()
+	default:
+		o.flushNow(false)
+	}
+	return err
+}
+
+// sendData sends a chunk of a stream. It blocks while the bulk lane is full.
+func (o *outbox) sendData(ctx context.Context, sid uint64, chunk []byte) error {
+	for {
+		if err := o.lock(); err != nil {
+			return err
+		}
+		if b := &o.fill.lanes[laneBulk]; len(*b) < bulkMax {
+			*b = wire.AppendData(*b, sid, chunk)
+			o.flushSoon()
 			return nil
 		}
-		if err := o.waitCapacity(ctx, until); err != nil {
+		if err := o.waitCapacity(ctx, time.Time{}); err != nil {
 			return err
 		}
 	}
 }
 
-// waitCapacity waits until senders should look again. It is called with o locked,
-// and returns with o unlocked.
-func (o *outbox) waitCapacity(ctx context.Context, until time.Time) error {
+// sendEnd ends a stream after its chunks. A non-nil cause marks the stream as aborted.
+// An error means that the link failed first, so the peer discards the stream.
+func (o *outbox) sendEnd(s *outStream, cause error) error {
+	m := wire.Msg{Kind: wire.KindEnd, Sid: s.sid}
+	if cause != nil {
+		code, text := codeOf(cause)
+		m.Code, m.Text = []byte(code), []byte(text)
+	}
+	for {
+		if err := o.lock(); err != nil {
+			return err
+		}
+		if b := o.fill; b.ends < outEndsMax {
+			b.ends++
+			b.lanes[laneBulk] = wire.Append(b.lanes[laneBulk], &m)
+			s.whole.Store(cause == nil) // under o.mu: link.fail fails the outbox before it counts complete streams
+			o.flushSoon()
+			return nil
+		}
+		if err := o.waitCapacity(context.Background(), time.Time{}); err != nil {
+			return err
+		}
+	}
+}
+
+// control sends a control frame without blocking. The function frame appends it, with o
+// locked, and is not called if the link has failed.
+func (o *outbox) control(frame func(b []byte) []byte) {
+	if b := o.lockForControl(); b != nil {
+		*b = frame(*b)
+		o.flushSoon()
+	}
+}
+
+// controlNow is like control, but writes from the calling goroutine if it can.
+func (o *outbox) controlNow(frame func(b []byte) []byte) {
+	if b := o.lockForControl(); b != nil {
+		*b = frame(*b)
+		o.flushNow(false)
+	}
+}
+
+// controlNamed is like control, for a frame that names a server. It reports false if the
+// link has failed.
+func (o *outbox) controlNamed(name string, frame func(b []byte, to wire.Name) []byte) bool {
+	b := o.lockForControl()
+	if b == nil {
+		return false
+	}
+	to := o.name(name) // may append to *b
+	*b = frame(*b, to)
+	o.flushSoon()
+	return true
+}
+
+// handleAck records that the peer has accepted the first n requests.
+func (o *outbox) handleAck(n uint64) error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	full := o.unacked.isFull()
+	if !o.unacked.ack(n) {
+		return protocolError("%d requests acknowledged, but only %d sent", n, o.unacked.sent)
+	}
+	if o.unacked.acked == o.unacked.sent && !o.writing {
+		o.owed = false
+	}
+	if full {
+		o.capacity.broadcast()
+	}
+	return nil
+}
+
+// handleCredit returns n bytes to the flow-control window.
+func (o *outbox) handleCredit(n uint64) error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if limit := o.link.about.Window; n > math.MaxInt32 || o.window+int64(n) > int64(limit) {
+		return protocolError("credit of %d bytes plus the remaining %d exceeds the window of %d", n, o.window, limit)
+	}
+	o.window += int64(n)
+	o.capacity.broadcast()
+	return nil
+}
+
+// awaitsAck reports whether casts are unacknowledged. It ignores NoQueue casts, which
+// later casts supersede.
+func (o *outbox) awaitsAck() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.owed
+}
+
+// trim frees the memory of acknowledged requests, and lets the next sender write from
+// its own goroutine.
+func (o *outbox) trim() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.awake = o.writing
+	if o.unacked.acked == o.unacked.sent {
+		o.unacked.ring = nil
+	}
+}
+
+// refuseRequests makes blocked and future requests fail with errClosing.
+func (o *outbox) refuseRequests() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.closing = true
+	o.capacity.broadcast()
+}
+
+// fail makes blocked and future sends fail with err.
+func (o *outbox) fail(err error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.err = err
+	o.capacity.broadcast()
+	o.empty.broadcast()
+}
+
+// unconfirmed returns the number of unacknowledged casts to each server, including
+// unwritten casts. It must be called after fail.
+func (o *outbox) unconfirmed() map[string]int {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.fill != nil {
+		o.unacked.pushAll(o.fill)
+		o.fill = nil
+	}
+	return o.unacked.casts()
+}
+
+// lock locks o for appending, and ensures that o.fill is not nil. If the link has
+// failed, it returns the cause and leaves o unlocked.
+func (o *outbox) lock() error {
+	o.mu.Lock()
+	if err := o.err; err != nil {
+		o.mu.Unlock()
+		return err
+	}
+	if o.fill == nil {
+		o.fill = batches.Get().(*batch)
+	}
+	return nil
+}
+
+// lockForRequest is like lock, but first waits until the lane has capacity for a
+// request. It fails when ctx is done, or at the deadline unless that is zero.
+func (o *outbox) lockForRequest(ctx context.Context, deadline time.Time, lane int) error {
+	for {
+		switch err := o.lock(); {
+		case err != nil:
+			return err
+		case o.closing:
+			o.mu.Unlock()
+			return errClosing
+		case o.window > 0 && !o.unacked.isFull() && len(o.fill.lanes[lane]) < laneMax:
+			return nil
+		}
+		if err := o.waitCapacity(ctx, deadline); err != nil {
+			return err
+		}
+	}
+}
+
+// lockForControl locks o and returns the control lane. It returns nil and leaves o
+// unlocked if the link has failed, or if the lane is full, which ends the link.
+func (o *outbox) lockForControl() *[]byte {
+	if o.lock() != nil {
+		return nil
+	}
+	b := &o.fill.lanes[laneControl]
+	if len(*b) > controlMax {
+		o.mu.Unlock()
+		o.link.failSoon(errSlowPeer)
+		return nil
+	}
+	return b
+}
+
+// waitCapacity unlocks o and waits until capacity may be available.
+func (o *outbox) waitCapacity(ctx context.Context, deadline time.Time) error {
 	capacity := o.capacity.wait()
 	o.mu.Unlock()
 	var late <-chan time.Time
-	if !until.IsZero() {
-		timer := time.NewTimer(time.Until(until))
+	if !deadline.IsZero() {
+		timer := time.NewTimer(time.Until(deadline))
 		defer timer.Stop()
 		late = timer.C
 	}
@@ -136,8 +434,8 @@ func (o *outbox) waitCapacity(ctx context.Context, until time.Time) error {
 	}
 }
 
-// name returns how a name is written on this link. The first use of a name
-// announces its index in the control lane, which is written first. o is locked.
+// name returns the wire form of a server name. The first use of a name binds it to an
+// index in the control lane, which is written first. o is locked for appending.
 func (o *outbox) name(name string) wire.Name {
 	if i, ok := o.names.find(name); ok {
 		return wire.Name{Index: i}
@@ -145,10 +443,25 @@ func (o *outbox) name(name string) wire.Name {
 	if o.names.len >= wire.NamesMax {
 		return wire.Name{Text: []byte(name)}
 	}
-	i := o.names.add(name)
-	control := &o.filling().lanes[laneControl]
-	*control = wire.AppendBind(*control, i, name)
+	i, b := o.names.add(name), &o.fill.lanes[laneControl]
+	*b = wire.AppendBind(*b, i, name)
 	return wire.Name{Index: i}
+}
+
+// countRequest charges a request of n bytes to the window, and records it for loss
+// reporting. o is locked for appending.
+func (o *outbox) countRequest(lane, n int, name string, cast bool) {
+	o.window -= int64(n)
+	requests := &o.fill.requests[lane]
+	*requests = append(*requests, sentRequest{name, cast})
+}
+
+// lane returns the outbox lane and the wire lane of a request.
+func lane(urgent bool) (int, wire.Lane) {
+	if urgent {
+		return laneUrgent, wire.LaneUrgent
+	}
+	return laneNormal, wire.LaneNormal
 }
 
 // A nameTable gives names their indexes. Most links know few, and take little for them.
@@ -186,128 +499,6 @@ func (t *nameTable) add(name string) uint32 {
 	}
 	t.all[name] = i
 	return i
-}
-
-// request counts a request of n bytes that was appended to a lane. o is locked.
-func (o *outbox) request(lane, n int, name string, cast bool) {
-	o.window -= int64(n)
-	requests := &o.filling().requests[lane]
-	*requests = append(*requests, sentRequest{name, cast})
-}
-
-// casts returns how many casts to each server were not acknowledged. o is
-// locked.
-func (o *outbox) casts() map[string]int {
-	if o.fill != nil {
-		o.unacked.pushAll(o.fill)
-		o.fill = nil
-	}
-	return o.unacked.casts()
-}
-
-// start makes the caller the writer, if there is none. o is locked.
-func (o *outbox) start() bool {
-	if o.writing {
-		return false
-	}
-	o.writing = true
-	return true
-}
-
-// isOwed reports whether the peer should say that casts arrived. Of those that are not
-// queued it need not: they are news that others follow.
-func (o *outbox) isOwed() bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.owed
-}
-
-// stopIdleWriter ends the writer's goroutine if nobody has needed it since the last call.
-func (o *outbox) stopIdleWriter() {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.writing {
-		return
-	}
-	if o.wake != nil && !o.woken {
-		close(o.wake)
-		o.wake = nil
-	}
-	o.woken = false
-}
-
-// trim gives back the memory of requests that arrived, and leaves what is sent next to
-// its sender.
-func (o *outbox) trim() {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.awake = o.writing
-	if o.unacked.acked == o.unacked.sent {
-		o.unacked.ring = nil
-	}
-}
-
-// filling returns the batch that frames are appended to. o is locked.
-func (o *outbox) filling() *batch {
-	if o.fill == nil {
-		o.fill = batches.Get().(*batch)
-	}
-	return o.fill
-}
-
-// take returns what is to be written next, and takes back what was written
-// before, nil at first. It returns nil, and ends the writing, if there is
-// nothing.
-func (o *outbox) take(done *batch) *batch {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	next := o.fill
-	if o.err != nil || next == nil || next.isEmpty() {
-		done.recycle()
-		if o.err == nil { // else what was not written is to be reported
-			next.recycle()
-			o.fill = nil
-		}
-		o.writing = o.err != nil // nobody writes to a link that failed
-		o.empty.broadcast()
-		return nil
-	}
-	o.unacked.pushAll(next)
-	if o.fill = done; done != nil {
-		done.reset()
-	}
-	o.capacity.broadcast()
-	return next
-}
-
-func (b *batch) isEmpty() bool {
-	for i := range b.lanes {
-		if len(b.lanes[i]) > 0 {
-			return false
-		}
-	}
-	return true
-}
-
-// fail ends o: senders get err.
-func (o *outbox) fail(err error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.err = err
-	o.capacity.broadcast()
-	o.empty.broadcast()
-}
-
-// drained returns a channel that is closed when everything was written, or the
-// link failed.
-func (o *outbox) drained() <-chan struct{} {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	empty := o.empty.wait()
-	if held := o.fill != nil && !o.fill.isEmpty(); o.err != nil || !o.writing && !held { // the reader writes what it holds back
-		o.empty.broadcast()
-	}
-	return empty
 }
 
 // An unacked list remembers which requests were sent and not yet known to have
@@ -388,22 +579,4 @@ func (u *unacked) casts() map[string]int {
 		}
 	}
 	return lost
-}
-
-// finish takes back a written batch. It ends the writing, unless there is more
-// to write.
-func (o *outbox) finish(b *batch) bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	b.recycle()
-	if o.err == nil && (len(o.rest) > 0 || o.fill != nil && !o.fill.isEmpty()) {
-		return true
-	}
-	if o.err == nil { // else what was not written is to be reported
-		o.fill.recycle()
-		o.fill = nil
-	}
-	o.writing = o.err != nil
-	o.empty.broadcast()
-	return false
 }

@@ -1,291 +1,317 @@
 package transport
 
 import (
-	"context"
 	"net"
 	"runtime"
+	"sync"
 	"syscall"
-	"time"
 
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// wakeWriter hands the writing to the writer's goroutine, and starts that one if need
-// be. The caller is the writer.
-func (l *link) wakeWriter() {
-	if l.out.wake == nil {
-		wake := make(chan struct{}, 1)
-		if !l.k.spawn(func() { l.writeLoop(wake) }) {
-			return // the kernel closes, and ends the link too
+// flushNow unlocks o and, unless there is a writer already, writes from the calling
+// goroutine, which avoids the latency of waking another. It never blocks on the socket.
+//
+// If yield is set, it first yields the processor so that other senders can append. That
+// doubles the throughput with 64 outstanding calls.
+func (o *outbox) flushNow(yield bool) {
+	first := o.claim()
+	o.mu.Unlock()
+	switch {
+	case !first:
+	case o.try == nil:
+		o.wakeWriter()
+	default:
+		if yield {
+			runtime.Gosched()
 		}
-		l.out.wake = wake
+		o.writeOnce()
 	}
-	l.out.woken = true
-	l.out.wake <- struct{}{}
 }
 
-// writeLoop writes when somebody found the outbox idle and did not want to
-// write, or could not finish, until wake is closed.
-func (l *link) writeLoop(wake <-chan struct{}) {
+// flushSoon unlocks o and, unless there is a writer already, wakes the writer goroutine.
+// The first frame after an idle period is written by the caller instead, because it is
+// often the only one.
+func (o *outbox) flushSoon() {
+	first, alone := o.claim(), o.try != nil && !o.awake
+	o.awake = true
+	o.mu.Unlock()
+	switch {
+	case !first:
+	case alone:
+		o.writeOnce()
+	default:
+		o.wakeWriter()
+	}
+}
+
+// hold stops replies from being flushed until release. The reader holds the outbox while
+// it delivers the calls of one record, so that immediate replies share a write.
+func (o *outbox) hold() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.held = true
+}
+
+// release ends hold and flushes.
+func (o *outbox) release() {
+	o.mu.Lock()
+	o.held = false
+	if o.err != nil || o.fill.isEmpty() {
+		o.mu.Unlock()
+		return
+	}
+	o.flushNow(false)
+}
+
+// drained returns a channel that is closed when everything has been written or the link
+// has failed.
+func (o *outbox) drained() <-chan struct{} {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	empty := o.empty.wait()
+	if o.err != nil || !o.writing && o.fill.isEmpty() { // held replies have no writer until release
+		o.empty.broadcast()
+	}
+	return empty
+}
+
+// closeWrite waits until everything has been written, and then closes the sending side
+// of the session. It returns early if the link fails.
+func (o *outbox) closeWrite() {
+	for {
+		<-o.drained()
+		o.mu.Lock()
+		failed := o.err != nil
+		claimed := !failed && o.fill.isEmpty() && o.claim()
+		o.mu.Unlock()
+		if failed {
+			return
+		}
+		if claimed { // the claim is permanent: nothing may be written after this
+			_ = o.link.sess.CloseWrite() // the reader sees a failure too
+			return
+		}
+	}
+}
+
+// stopIdleWriter stops the writer goroutine if it has not been used since the last call.
+func (o *outbox) stopIdleWriter() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.writing {
+		return
+	}
+	if o.wake != nil && !o.woken {
+		close(o.wake)
+		o.wake = nil
+	}
+	o.woken = false
+}
+
+// bytesWritten returns the number of bytes sent, including encryption overhead.
+func (o *outbox) bytesWritten() uint64 { return o.written.Load() }
+
+// claim makes the caller the writer, and reports false if there is one already. o is
+// locked.
+func (o *outbox) claim() bool {
+	if o.writing {
+		return false
+	}
+	o.writing = true
+	return true
+}
+
+// resign ends the caller's turn as the writer. o is locked.
+func (o *outbox) resign() {
+	if o.err == nil { // after a failure, unconfirmed needs the batch, and the claim is permanent
+		o.fill.recycle()
+		o.fill, o.writing = nil, false
+	}
+	o.empty.broadcast()
+}
+
+// writeOnce writes as much of one batch as the socket accepts without blocking, and
+// leaves any remaining work to the writer goroutine. The caller is the writer.
+func (o *outbox) writeOnce() {
+	b := o.take(nil)
+	if b == nil {
+		return
+	}
+	n, err := 0, o.seal(b)
+	if err == nil {
+		n, err = o.try.write(b.sealed)
+	}
+	if err != nil {
+		o.link.failSoon(err)
+		return
+	}
+	o.written.Add(uint64(n))
+	if n < len(b.sealed) {
+		o.rest = append(o.rest, b.sealed[n:]...)
+	}
+	o.mu.Lock()
+	b.recycle()
+	more := o.err == nil && (len(o.rest) > 0 || !o.fill.isEmpty())
+	if !more {
+		o.resign()
+	}
+	o.mu.Unlock()
+	if more {
+		o.wakeWriter()
+	}
+}
+
+// wakeWriter passes the caller's claim to the writer goroutine, and starts that
+// goroutine if necessary.
+func (o *outbox) wakeWriter() {
+	if o.wake == nil {
+		wake := make(chan struct{}, 1)
+		if !o.link.k.spawn(func() { o.writeLoop(wake) }) {
+			return // the kernel is closing, and will end the link
+		}
+		o.wake = wake
+	}
+	o.woken = true
+	o.wake <- struct{}{}
+}
+
+// writeLoop is the writer goroutine. It runs until wake is closed or the link fails.
+func (o *outbox) writeLoop(wake <-chan struct{}) {
 	for {
 		select {
 		case _, ok := <-wake:
 			if !ok {
 				return
 			}
-		case <-l.gone:
+		case <-o.link.gone:
 			return
 		}
-		if err := l.writeAll(); err != nil {
-			l.fail(err)
+		if err := o.writeAll(); err != nil {
+			o.link.fail(err)
 			return
 		}
 	}
 }
 
-// writeAll writes until nothing is left. The caller is the writer.
-func (l *link) writeAll() error {
-	if len(l.out.rest) > 0 {
-		if err := l.write(l.out.rest); err != nil {
+// writeAll writes, blocking as necessary, until the outbox is empty. The caller is the
+// writer.
+func (o *outbox) writeAll() error {
+	if len(o.rest) > 0 {
+		if err := o.write(o.rest); err != nil {
 			return err
 		}
-		l.out.rest = nil
+		o.rest = nil
 	}
-	var b *batch
-	for {
-		if b = l.out.take(b); b == nil {
-			return nil
-		}
-		if err := l.seal(b); err != nil {
+	for b := o.take(nil); b != nil; b = o.take(b) {
+		if err := o.seal(b); err != nil {
 			return err
 		}
-		if err := l.write(b.sealed); err != nil {
+		if err := o.write(b.sealed); err != nil {
 			return err
 		}
 	}
+	return nil
 }
 
-// seal turns the frames of b into records.
-func (l *link) seal(b *batch) error {
+// take exchanges done, which has been written and may be nil, for the next batch to
+// write. If there is none, it resigns and returns nil. The caller is the writer.
+func (o *outbox) take(done *batch) *batch {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	next := o.fill
+	if o.err != nil || next.isEmpty() {
+		done.recycle()
+		o.resign()
+		return nil
+	}
+	o.unacked.pushAll(next)
+	if o.fill = done; done != nil {
+		done.reset()
+	}
+	o.capacity.broadcast()
+	return next
+}
+
+// seal encrypts the frames of b into b.sealed.
+func (o *outbox) seal(b *batch) error {
 	b.sealed = b.sealed[:0]
 	for _, lane := range b.lanes {
 		if len(lane) == 0 {
 			continue
 		}
 		var err error
-		if b.sealed, err = l.sess.Seal(b.sealed, lane); err != nil {
+		if b.sealed, err = o.link.sess.Seal(b.sealed, lane); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// write writes in pieces. While the peer takes them it is not silent: a ping may wait
-// behind the rest.
-func (l *link) write(sealed []byte) error {
+// write writes sealed in pieces, so that the keepalive check sees its progress.
+func (o *outbox) write(sealed []byte) error {
 	for {
-		n, err := l.sess.Write(sealed[:min(len(sealed), laneMax)])
-		l.bytesOut.Add(uint64(n))
+		n, err := o.link.sess.Write(sealed[:min(len(sealed), laneMax)])
+		o.written.Add(uint64(n))
 		if sealed = sealed[n:]; err != nil || len(sealed) == 0 {
 			return err
 		}
-		if pinged := l.pinged.Load(); pinged != 0 {
-			l.pinged.CompareAndSwap(pinged, l.k.now())
-		}
+		o.link.noteWrite()
 	}
 }
 
-// flushSoon lets the writer's goroutine write, if nobody writes. What comes first on a
-// link that was idle is written by the caller: often nothing follows, and the goroutine
-// would be started in vain. It is called with the outbox locked, and unlocks it.
-func (l *link) flushSoon() {
-	first, alone := l.out.start(), l.try != nil && !l.out.awake
-	l.out.awake = true
-	l.out.mu.Unlock()
-	switch {
-	case !first:
-	case alone:
-		l.writeOnce()
-	default:
-		l.wakeWriter()
+// A batch is what one write takes: frames by lane, and room to seal them.
+type batch struct {
+	lanes    [laneCount][]byte
+	requests [laneCount][]sentRequest // in lanes
+	ends     int                      // of streams, in the lane of chunks: a stream that is opened next comes before them
+	sealed   []byte
+}
+
+// batches are shared by all links, so that an idle link holds none.
+var batches = sync.Pool{New: func() any { return new(batch) }}
+
+// batchKept is the capacity that a buffer keeps when its batch is written.
+const batchKept = 2 * (laneMax + wire.FrameMax)
+
+func (b *batch) reset() {
+	for i := range b.lanes {
+		b.lanes[i] = emptied(b.lanes[i])
+		clear(b.requests[i])
+		b.requests[i] = b.requests[i][:0]
+	}
+	b.sealed, b.ends = emptied(b.sealed), 0
+}
+
+// recycle lets other links use b. It is emptied first: what a link that failed
+// did not write must not leave on another.
+func (b *batch) recycle() {
+	if b != nil {
+		b.reset()
+		batches.Put(b)
 	}
 }
 
-// control appends a frame that waits for nothing: append to b and return it.
-func (l *link) control(frame func(b []byte) []byte) {
-	if lane := l.lockForControl(); lane != nil {
-		*lane = frame(*lane)
-		l.flushSoon()
+// emptied returns b without its content, or nothing if it grew too large to be
+// kept.
+func emptied(b []byte) []byte {
+	if cap(b) > batchKept {
+		return nil
 	}
+	return b[:0]
 }
 
-// controlNow does so, and writes it from the caller's goroutine, if nobody writes and the
-// socket takes it.
-func (l *link) controlNow(frame func(b []byte) []byte) {
-	if lane := l.lockForControl(); lane != nil {
-		*lane = frame(*lane)
-		l.flushNow(false)
-	}
-}
-
-// lane returns where a request goes.
-func lane(urgent bool) (int, wire.Lane) {
-	if urgent {
-		return laneUrgent, wire.LaneUrgent
-	}
-	return laneNormal, wire.LaneNormal
-}
-
-// sendCast sends a cast whose body fits into a frame. It waits until there is
-// room.
-func (l *link) sendCast(ctx context.Context, name string, m *Message) error {
-	at, wireLane := lane(m.Urgent)
-	if err := l.out.lockForRequest(ctx, time.Time{}, at); err != nil {
-		return err
-	}
-	to := l.out.name(name)
-	b := &l.out.filling().lanes[at]
-	was := len(*b)
-	*b = wire.AppendCast(*b, to, wireLane, m.Hdr, m.Body)
-	l.out.request(at, len(*b)-was, name, true)
-	l.out.owed = l.out.owed || !m.NoQueue
-	if m.Urgent {
-		l.flushNow(false) // it waits for nobody, a goroutine included
-	} else {
-		l.flushSoon()
-	}
-	return nil
-}
-
-// sendMulti sends one cast to several servers.
-func (l *link) sendMulti(ctx context.Context, names []string, m *Message) error {
-	at, wireLane := lane(m.Urgent)
-	if err := l.out.lockForRequest(ctx, time.Time{}, at); err != nil {
-		return err
-	}
-	msg := wire.Msg{Kind: wire.KindMulti, Lane: wireLane, Hdr: m.Hdr, Body: m.Body}
-	for _, name := range names {
-		msg.Dsts = append(msg.Dsts, l.out.name(name))
-	}
-	b := &l.out.filling().lanes[at]
-	was := len(*b)
-	*b = wire.Append(*b, &msg)
-	for i, name := range names {
-		n := 0
-		if i == 0 {
-			n = len(*b) - was
-		}
-		l.out.request(at, n, name, true)
-	}
-	l.out.owed = l.out.owed || !m.NoQueue
-	l.flushSoon()
-	return nil
-}
-
-// sendCall sends a call whose body fits into a frame.
-func (l *link) sendCall(ctx context.Context, name string, m *Message, p *pending) error {
-	at, wireLane := lane(m.Urgent)
-	if err := l.out.lockForRequest(ctx, p.deadline, at); err != nil {
-		return err
-	}
-	to := l.out.name(name)
-	b := &l.out.filling().lanes[at]
-	was := len(*b)
-	*b = wire.AppendCall(*b, p.corr, to, millis(time.Until(p.deadline)), wireLane, m.Hdr, m.Body)
-	l.out.request(at, len(*b)-was, name, false)
-	l.flushNow(true)
-	return nil
-}
-
-// millis returns what is left of a call's time as the wire counts it. A call
-// that is sent has at least one.
-func millis(d time.Duration) uint32 {
-	ms := d / time.Millisecond
-	if d%time.Millisecond > 0 {
-		ms++
-	}
-	return uint32(min(max(ms, 1), 1<<32-1))
-}
-
-// flushNow writes from the caller's goroutine, if nobody writes and the socket
-// takes it without blocking; else the writer's goroutine does. A call is not
-// left waiting for a goroutine to wake up that way. It is called with the outbox
-// locked, and unlocks it.
-//
-// Yielding once before the write lets others append first, if there may be any, so
-// that one write takes the calls of all: it doubles what a connection carries with
-// 64 calls outstanding.
-func (l *link) flushNow(others bool) {
-	first := l.out.start()
-	l.out.mu.Unlock()
-	switch {
-	case !first:
-	case l.try == nil:
-		l.wakeWriter()
-	default:
-		if others {
-			runtime.Gosched()
-		}
-		l.writeOnce()
-	}
-}
-
-// hold keeps answers back while the reader hands out the calls of its input, some
-// of which are answered at once: one write then takes them all.
-func (l *link) hold() {
-	l.in.holds = true
-	l.out.mu.Lock()
-	defer l.out.mu.Unlock()
-	l.out.held = true
-}
-
-// letGo writes what was kept back.
-func (l *link) letGo() {
-	if !l.in.holds {
-		return
-	}
-	l.in.holds = false
-	l.out.mu.Lock()
-	l.out.held = false
-	if l.out.err != nil || l.out.fill == nil || l.out.fill.isEmpty() {
-		l.out.mu.Unlock()
-		return
-	}
-	l.flushNow(false)
-}
-
-// writeOnce writes one batch as far as the socket takes it, and leaves the rest
-// to the writer's goroutine. The caller is the writer.
-func (l *link) writeOnce() {
-	b := l.out.take(nil)
+// isEmpty reports whether b, which may be nil, has no frames.
+func (b *batch) isEmpty() bool {
 	if b == nil {
-		return
+		return true
 	}
-	if err := l.seal(b); err != nil {
-		l.failSoon(err)
-		return
+	for i := range b.lanes {
+		if len(b.lanes[i]) > 0 {
+			return false
+		}
 	}
-	n, err := l.try.write(b.sealed)
-	if err != nil {
-		l.failSoon(err)
-		return
-	}
-	l.bytesOut.Add(uint64(n))
-	if n < len(b.sealed) {
-		l.out.rest = append(l.out.rest, b.sealed[n:]...)
-	}
-	if l.out.finish(b) {
-		l.wakeWriter()
-	}
-}
-
-// failSoon ends the link from another goroutine. Services answer wherever they
-// like, also under locks of their own, and the end of a link may deliver to them
-// what waits.
-func (l *link) failSoon(err error) {
-	if !l.k.spawn(func() { l.fail(err) }) {
-		go l.fail(err) // the kernel closes, and ends it too
-	}
+	return true
 }
 
 // A tryWriter writes to a socket what it takes at once.
@@ -324,78 +350,4 @@ func (w *tryWriter) write(b []byte) (int, error) {
 		return 0, err
 	}
 	return w.n, w.err
-}
-
-// lockForAnswer locks the outbox to append the answer to a call. An answer does not
-// wait: what it answers was admitted by the window. If too many are there, the call
-// has failed instead when lockForAnswer returns. A peer that lets even such failures
-// pile up is cut off.
-func (l *link) lockForAnswer(corr uint64) (*[]byte, error) {
-	l.use()
-	l.out.mu.Lock()
-	if l.out.err != nil {
-		l.out.mu.Unlock()
-		return nil, l.out.err
-	}
-	b := &l.out.filling().lanes[laneNormal]
-	switch n := len(*b); {
-	case n <= answersMax:
-		return b, nil
-	case n > answersMax+refusalsMax:
-		l.out.mu.Unlock()
-		l.failSoon(errSlowPeer)
-		return nil, errSlowPeer
-	}
-	*b = wire.AppendError(*b, corr, codeRepliesFull, errRepliesFull.Error(), nil)
-	l.flushAnswer()
-	return nil, errRepliesFull
-}
-
-// lockForControl locks the outbox to append what waits for no room. It returns
-// nil, and has locked nothing, if the link is gone. A peer that makes this node
-// say much and takes nothing of it is cut off.
-func (l *link) lockForControl() *[]byte {
-	l.out.mu.Lock()
-	if l.out.err != nil {
-		l.out.mu.Unlock()
-		return nil
-	}
-	b := &l.out.filling().lanes[laneControl]
-	if len(*b) > controlMax {
-		l.out.mu.Unlock()
-		l.failSoon(errSlowPeer)
-		return nil
-	}
-	return b
-}
-
-// flushAnswer writes an answer from the goroutine that gave it if it is the last
-// that the peer waits for. While there are more to come, the writer's goroutine
-// writes: it takes those along that are there by then, where a write for each
-// would cost more than the work of most handlers. It is called with the outbox
-// locked, and unlocks it.
-func (l *link) flushAnswer() {
-	n := l.closeCall()
-	switch {
-	case l.out.held:
-		l.out.mu.Unlock()
-	case n > 0:
-		l.flushSoon()
-	default:
-		l.flushNow(false)
-	}
-}
-
-// cancel tells the peer that the caller of a call gave up. It stands behind the
-// call in the lane of requests.
-func (l *link) cancel(corr uint64, name string) {
-	l.out.mu.Lock()
-	if l.out.err != nil {
-		l.out.mu.Unlock()
-		return
-	}
-	to := l.out.name(name)
-	b := &l.out.filling().lanes[laneNormal]
-	*b = wire.AppendCancel(*b, corr, to)
-	l.flushSoon()
 }

@@ -111,10 +111,11 @@ func (k *Kernel) Monitor(node, name string, down func(error)) (stop func()) {
 		if err != nil {
 			return err
 		}
-		l.watch(corr, name)
+		l.use()
+		l.out.controlNamed(name, func(b []byte, to wire.Name) []byte { return wire.AppendMonitor(b, corr, to) })
 		demonitor = func() {
 			if l.monitors.silence(corr) {
-				l.control(func(b []byte) []byte { return wire.AppendDemonitor(b, corr) })
+				l.out.control(func(b []byte) []byte { return wire.AppendDemonitor(b, corr) })
 				l.monitors.take(corr) // the next may have its place now: it comes behind
 			}
 		}
@@ -146,16 +147,6 @@ func (k *Kernel) Monitor(node, name string, down func(error)) (stop func()) {
 		if demonitor != nil {
 			demonitor()
 		}
-	}
-}
-
-// watch asks the peer to tell when a server ends.
-func (l *link) watch(corr uint64, name string) {
-	l.use()
-	if b := l.lockForControl(); b != nil {
-		to := l.out.name(name)
-		*b = wire.AppendMonitor(*b, corr, to)
-		l.flushSoon()
 	}
 }
 

@@ -243,10 +243,10 @@ func (p *backlog) block(m *backlogEntry) {
 // deliverBacklogged hands a message to its service, nil if there is none, and reports
 // false if that has no room.
 func deliverBacklogged(name string, d *Delivery) (Service, bool) {
-	in := &d.Link.link.in
-	s, _ := in.link.k.Lookup(name)
+	l := d.Link.link
+	s, _ := l.k.Lookup(name)
 	if s == nil {
-		in.refuse(name, d, ErrNoServer)
+		l.in.refuse(name, d, ErrNoServer)
 		return nil, true
 	}
 	return s, s.Deliver(d)

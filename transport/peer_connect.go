@@ -453,7 +453,7 @@ func (p *peer) attach(l *link, refuse func() bool) bool {
 	}
 	p.k.reportOf(l, Event{Kind: LinkUp, Node: p.id, Addr: l.about.Remote, Peer: l.about})
 	if !l.about.Initiator {
-		l.control(func(b []byte) []byte { return wire.AppendAck(b, 0) })
+		l.out.control(func(b []byte) []byte { return wire.AppendAck(b, 0) })
 	}
 	p.open()
 	return true

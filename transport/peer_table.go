@@ -84,7 +84,7 @@ func (p *peer) info() PeerInfo {
 	}
 	if l := p.link; l != nil {
 		info.Connected, info.Role, info.Since, info.Remote = true, l.about.Role, l.since, l.about.Remote
-		info.Calls, info.BytesIn, info.BytesOut = l.calls.len(), l.bytesIn.Load(), l.bytesOut.Load()
+		info.Calls, info.BytesIn, info.BytesOut = l.calls.len(), l.in.bytesRead(), l.out.bytesWritten()
 	}
 	return info
 }

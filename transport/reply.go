@@ -11,9 +11,6 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// errSlowPeer ends a link whose peer takes nothing.
-var errSlowPeer = errors.New("peer is not reading: send buffer limit exceeded")
-
 // errRepliesFull is what a call ends with whose answer would be one too many.
 var errRepliesFull = fmt.Errorf("too many replies are waiting to be sent: %w", ErrOverload)
 
@@ -48,13 +45,7 @@ func (l *link) reply(corr uint64, body []byte, stream io.Reader) error {
 	if stream != nil || len(body) > wire.BodyMax {
 		return l.replyLong(corr, body, stream)
 	}
-	b, err := l.lockForAnswer(corr)
-	if err != nil {
-		return err
-	}
-	*b = wire.AppendReply(*b, corr, body)
-	l.flushAnswer()
-	return nil
+	return l.out.sendReply(corr, func(b []byte) []byte { return wire.AppendReply(b, corr, body) })
 }
 
 // replyLong answers with a stream, or with a body that goes in chunks.
@@ -94,13 +85,10 @@ func (l *link) sendLong(corr uint64, body []byte, stream io.Reader) error {
 	} else {
 		m.Mode, m.HasSize, m.Size = wire.ModeReply, true, uint64(len(body))
 	}
-	b, err := l.lockForAnswer(corr)
-	if err != nil {
+	if err := l.out.sendReply(corr, func(b []byte) []byte { return wire.Append(b, &m) }); err != nil {
 		l.outs.remove(o.sid)
 		return err
 	}
-	*b = wire.Append(*b, &m)
-	l.flushAnswer()
 	if stream != nil {
 		l.pump(ctx, o, stream)
 		return nil
@@ -120,38 +108,19 @@ func (l *link) answerError(corr uint64, code, text string, data []byte) error {
 	if len(data) > wire.BodyMax {
 		data, text = nil, wire.Cut(text, wire.TextMax-40)+" (error data too large to send)"
 	}
-	b, err := l.lockForAnswer(corr)
-	if err != nil {
-		return err
-	}
-	*b = wire.AppendError(*b, corr, code, text, data)
-	l.flushAnswer()
-	return nil
+	return l.out.sendReply(corr, func(b []byte) []byte { return wire.AppendError(b, corr, code, text, data) })
 }
 
-// closeCall counts a call of the peer off, and returns how many are left.
-func (l *link) closeCall() int64 {
-	n := l.open.Add(-1)
-	if n < 0 { // it was answered twice, or written off
-		l.open.CompareAndSwap(n, 0)
-	}
-	return n
-}
-
-// dropped tells the peer that casts of it were thrown away. When it cannot be
-// told any more, this node is.
+// dropped tells the peer that n of its casts were discarded. If the link has failed, it
+// reports a Lost event on this node instead.
 func (l *link) dropped(name string, n uint64, code string) {
-	b := l.lockForControl()
-	if b == nil {
+	frame := func(b []byte, to wire.Name) []byte { return wire.AppendDropped(b, to, n, code, "") }
+	if !l.out.controlNamed(name, frame) {
 		l.k.lost(l.about.ID, name, n, code)
-		return
 	}
-	to := l.out.name(name)
-	*b = wire.AppendDropped(*b, to, n, code, "")
-	l.flushSoon()
 }
 
 // down tells a monitor of the peer that what it watches ended.
 func (l *link) down(corr uint64, code, text string) {
-	l.control(func(b []byte) []byte { return wire.AppendDown(b, corr, code, text) })
+	l.out.control(func(b []byte) []byte { return wire.AppendDown(b, corr, code, text) })
 }

@@ -164,7 +164,7 @@ func (r CallRef) Fail(code, text string, data []byte) error {
 // Forget releases a canceled call that the service will not reply to. Otherwise
 // the connection counts as busy until the call's deadline, which delays
 // Config.IdleTimeout and Config.QuietIdle.
-func (r CallRef) Forget() { r.link.closeCall() }
+func (r CallRef) Forget() { r.link.in.closeCall() }
 
 // A Role is the access level of a peer, proved by the cookie that it connected
 // with; see [DeriveCookie]. Its underlying type is byte, and its values are

@@ -486,3 +486,14 @@ func (b *bodies) grants() []grant {
 	}
 	return out
 }
+
+// credit lets the peer send more of a stream.
+func (l *link) credit(sid uint64, n int) {
+	l.out.control(func(b []byte) []byte { return wire.AppendCredit(b, sid, uint64(n)) })
+}
+
+// stopStream tells the peer that nobody reads its stream, and forgets it.
+func (l *link) stopStream(sid uint64) {
+	l.ins.remove(sid)
+	l.out.control(func(b []byte) []byte { return wire.AppendStop(b, sid) })
+}

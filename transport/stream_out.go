@@ -8,7 +8,6 @@ import (
 	"math"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
@@ -115,15 +114,15 @@ func (l *link) writeBody(ctx context.Context, o *outStream, body []byte) (err er
 	for len(body) > 0 {
 		n, err := o.spend(ctx, l, min(len(body), wire.ChunkMax), len(body))
 		if err == nil {
-			err = l.sendData(ctx, o.sid, body[:n])
+			err = l.out.sendData(ctx, o.sid, body[:n])
 		}
 		if err != nil {
-			l.endStream(o, err)
+			l.out.sendEnd(o, err)
 			return err
 		}
 		body = body[n:]
 	}
-	return l.endStream(o, nil)
+	return l.out.sendEnd(o, nil)
 }
 
 // pump sends what r yields, and closes r if it can be closed.
@@ -136,23 +135,23 @@ func (l *link) pump(ctx context.Context, o *outStream, r io.Reader) {
 	for {
 		n, err := o.spend(ctx, l, len(buf), math.MaxInt)
 		if err != nil {
-			l.endStream(o, err)
+			l.out.sendEnd(o, err)
 			return
 		}
 		got, readErr := r.Read(buf[:n])
 		o.unspend(n - got)
 		if got > 0 {
-			if err := l.sendData(ctx, o.sid, buf[:got]); err != nil {
-				l.endStream(o, err)
+			if err := l.out.sendData(ctx, o.sid, buf[:got]); err != nil {
+				l.out.sendEnd(o, err)
 				return
 			}
 		}
 		switch {
 		case errors.Is(readErr, io.EOF):
-			l.endStream(o, nil)
+			l.out.sendEnd(o, nil)
 			return
 		case readErr != nil:
-			l.endStream(o, readErr)
+			l.out.sendEnd(o, readErr)
 			return
 		}
 	}
@@ -163,66 +162,6 @@ func (o *outStream) unspend(n int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.credit += int64(n)
-}
-
-// sendData appends a chunk, once the chunks before it are on their way.
-func (l *link) sendData(ctx context.Context, sid uint64, chunk []byte) error {
-	o := &l.out
-	for {
-		o.mu.Lock()
-		if o.err != nil {
-			o.mu.Unlock()
-			return o.err
-		}
-		if bulk := &o.filling().lanes[laneBulk]; len(*bulk) < bulkMax {
-			*bulk = wire.AppendData(*bulk, sid, chunk)
-			l.flushSoon()
-			return nil
-		}
-		if err := o.waitCapacity(ctx, time.Time{}); err != nil {
-			return err
-		}
-	}
-}
-
-// endStream says that a stream ends, and why if it was broken off. It stands in
-// the lane of the chunks, behind them. If the link is gone before, so that the peer
-// drops what came, endStream returns why.
-func (l *link) endStream(o *outStream, err error) error {
-	m := wire.Msg{Kind: wire.KindEnd, Sid: o.sid}
-	if err != nil {
-		code, text := codeOf(err)
-		m.Code, m.Text = []byte(code), []byte(text)
-	}
-	for {
-		l.out.mu.Lock()
-		if l.out.err != nil {
-			l.out.mu.Unlock()
-			return l.out.err
-		}
-		b := l.out.filling()
-		if b.ends < outEndsMax {
-			b.ends++
-			b.lanes[laneBulk] = wire.Append(b.lanes[laneBulk], &m)
-			o.whole.Store(err == nil) // with the outbox locked: a link fails that first, and then counts what is whole
-			l.flushSoon()
-			return nil
-		}
-		if err := l.out.waitCapacity(context.Background(), time.Time{}); err != nil {
-			return err
-		}
-	}
-}
-
-// credit lets the peer send more of a stream.
-func (l *link) credit(sid uint64, n int) {
-	l.control(func(b []byte) []byte { return wire.AppendCredit(b, sid, uint64(n)) })
-}
-
-// stopStream tells the peer that nobody reads its stream, and forgets it.
-func (l *link) stopStream(sid uint64) {
-	l.ins.remove(sid)
-	l.control(func(b []byte) []byte { return wire.AppendStop(b, sid) })
 }
 
 // outStreams are the streams that this node writes on a link.

@@ -9,7 +9,7 @@
 //   - imports: the arrows of docs/ARCHITECTURE.md, the packages that must not
 //     touch the network, the clock or a lock, and what the Go command links;
 //   - sources: sizes, doc comments, no init, no skipped or sleeping test,
-//     ASCII;
+//     ASCII, struct fields that are private to a group of files;
 //   - documents: links, anchors, commands, code blocks and paths resolve.
 //
 // A check is a function from a file tree to findings. Each is run over the

@@ -184,3 +184,16 @@ func everyExported(own string) []string {
 		"membership/entity", "membership/entity/storetest", "membership/entity/pgstore",
 	}
 }
+
+// A component is a group of files in one package. The fields of the structs that they
+// declare are private to them: the rest of the package uses methods.
+type component struct {
+	name, dir string
+	files     []string
+}
+
+var components = []component{
+	{"the write path", "transport", []string{"link_outbox.go", "link_write.go"}},
+	{"the read path", "transport", []string{"link_inbox.go", "link_read.go"}},
+	{"the call table", "transport", []string{"call_table.go"}},
+}

@@ -47,6 +47,7 @@ var treeRules = []struct {
 	{"Go code is ASCII", checkASCII},
 	{"packages and exported names have doc comments", checkDocs},
 	{"no init functions", checkInit},
+	{"fields of a component are private to its files", checkFields},
 	{"no test skips or sleeps", checkTests},
 	{"links in documents resolve", checkLinks},
 	{"every page is reached from the index", checkIndex},

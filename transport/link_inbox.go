@@ -1,0 +1,302 @@
+package transport
+
+import (
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/clusterluck/clusterluck/transport/wire"
+)
+
+// An inbox is the read path of a link. link_read.go decrypts records and dispatches
+// their frames. This file resolves server names, enforces the flow-control window and
+// delivers requests. No other file uses the fields.
+//
+// An inbox has no lock. Its methods run on the reader goroutine, except where noted.
+type inbox struct {
+	link   *link
+	names  []inName // by the index that the peer bound
+	credit int64    // request bytes that the peer may still send, not counting granted
+
+	// State of the record being handled.
+	handled *handled  // nil between reads
+	now     time.Time // when it was read
+	piece   *byte     // identifies its slab; nil if the frame has its own buffer
+	frame   int       // length of the current frame
+	holds   bool      // the outbox is held until flush
+	kept    bool      // a receiver may retain part of it
+	called  bool      // it contained a call
+	sparse  bool      // see [Delivery]
+
+	// Counters shared with other goroutines.
+	read        atomic.Uint64 // decrypted bytes
+	granted     atomic.Int64  // credit sent to the peer and not yet added to credit
+	freed       atomic.Int64  // request bytes consumed and not yet granted again
+	accepted    atomic.Uint64 // requests accepted
+	acked       atomic.Uint64 // requests acknowledged
+	open        atomic.Int64  // calls from the peer that are neither answered nor forgotten
+	calledUntil atomic.Int64  // latest deadline of the peer's calls, as a value of Kernel.now
+}
+
+// What is handled is a message, and what a service gets of it.
+type handled struct {
+	msg wire.Msg
+	d   Delivery
+}
+
+// handleds are shared by all links, so that an idle link holds none.
+var handleds = sync.Pool{New: func() any { return new(handled) }}
+
+// begin returns room for the messages of an input.
+func (in *inbox) begin() *handled {
+	if in.handled == nil {
+		in.handled = handleds.Get().(*handled)
+		d, l := &in.handled.d, in.link
+		d.From, d.Role, d.Link = l.about.ID, l.about.Role, LinkID{l}
+	}
+	return in.handled
+}
+
+// forget lets go of what the last message referred to.
+func (in *inbox) forget() {
+	if h := in.handled; h != nil {
+		clear(h.msg.Dsts)
+		*h = handled{msg: wire.Msg{Dsts: h.msg.Dsts[:0]}}
+		handleds.Put(h)
+		in.handled = nil
+	}
+}
+
+// An inName is a name of this node that the peer gave an index.
+type inName struct {
+	name    string
+	binding *binding // cached lookup of name; may be nil
+	piece   *byte    // where the last message to it was
+	part    int      // bytes of messages to it there
+}
+
+func (in *inbox) init(l *link) {
+	in.link = l
+	in.credit = int64(l.k.config.Window)
+}
+
+// ackEvery is how many requests are accepted before the peer is told, and ackIdle how
+// many while nothing else comes: the peer remembers them until then.
+const (
+	ackEvery = 64
+	ackIdle  = 8
+)
+
+// protocolError says what a peer did against the protocol. It ends the link.
+func protocolError(format string, args ...any) error {
+	return fmt.Errorf("protocol violation by the peer: %w", fmt.Errorf(format, args...))
+}
+
+// name returns the name that n stands for, with what serves it now.
+func (in *inbox) name(n wire.Name) (string, Service, error) {
+	if n.Text != nil {
+		in.sparse = in.piece != nil // nobody counts
+		s, _ := in.link.k.Lookup(string(n.Text))
+		return string(n.Text), s, nil
+	}
+	if uint64(n.Index) >= uint64(len(in.names)) {
+		return "", nil, protocolError("undefined name index %d", n.Index)
+	}
+	e := &in.names[n.Index]
+	if e.piece != in.piece {
+		e.piece, e.part = in.piece, 0
+	}
+	in.sparse = in.piece != nil && e.part < sparseMax
+	e.part += in.frame
+	s, ok := e.binding.load()
+	if !ok {
+		e.binding = in.link.k.registry.services.find(e.name)
+		s, _ = e.binding.load()
+	}
+	return e.name, s, nil
+}
+
+// delivery returns what a service gets of the request m whose name was looked up: a cast
+// without a stream, until the caller adds to it.
+func (in *inbox) delivery(m *wire.Msg) *Delivery {
+	d := &in.handled.d
+	d.Hdr, d.Body, d.Stream, d.Urgent = m.Hdr, m.Body, nil, m.Lane == wire.LaneUrgent
+	d.Call, d.Deadline, d.Sparse = CallRef{}, time.Time{}, in.sparse
+	return d
+}
+
+// sparseMax is how much of a slab must have gone to a service before what follows may
+// keep all of it.
+const sparseMax = slabSize / 8
+
+// announce gives a name an index. Indexes are announced in order.
+func (in *inbox) announce(index uint32, name []byte) error {
+	if uint64(index) != uint64(len(in.names)) || index >= wire.NamesMax {
+		return protocolError("invalid name index %d after %d names", index, len(in.names))
+	}
+	in.names = append(in.names, inName{name: string(name)})
+	return nil
+}
+
+// charge takes a request of n bytes off the window. A peer that sends beyond it
+// is cut off: the window is what bounds the memory of this node.
+func (in *inbox) charge(n int) error {
+	if in.credit <= 0 {
+		if in.credit += in.granted.Swap(0); in.credit <= 0 {
+			return protocolError("request exceeds the flow-control window of %d bytes", in.link.k.config.Window)
+		}
+	}
+	in.credit -= int64(n)
+	return nil
+}
+
+// accept counts a request that was taken over, of n bytes.
+func (in *inbox) accept(n int) {
+	in.accepted.Add(1)
+	in.free(n)
+}
+
+// free lets the peer send n more bytes of requests, once it is worth a message.
+func (in *inbox) free(n int) {
+	l := in.link
+	if in.freed.Add(int64(n)) < int64(l.k.config.Window)/4 {
+		return
+	}
+	if grant := in.freed.Swap(0); grant > 0 {
+		in.granted.Add(grant) // first: the peer may use it at once
+		l.out.control(func(b []byte) []byte { return wire.AppendCredit(b, 0, uint64(grant)) })
+	}
+}
+
+// ackIfDue sends an ACK if at least ackEvery requests are unacknowledged.
+func (in *inbox) ackIfDue() {
+	if in.unacknowledged() >= ackEvery {
+		in.link.out.control(in.appendAck)
+	}
+}
+
+// unacknowledged returns the number of accepted requests that have not been
+// acknowledged. Any goroutine may call it.
+func (in *inbox) unacknowledged() uint64 { return in.accepted.Load() - in.acked.Load() }
+
+// appendAck appends an ACK frame for all accepted requests. Any goroutine may call it.
+func (in *inbox) appendAck(b []byte) []byte { return wire.AppendAck(b, in.acknowledge()) }
+
+// acknowledge returns the number of accepted requests, which the caller must send to the
+// peer. Any goroutine may call it.
+func (in *inbox) acknowledge() uint64 {
+	accepted := in.accepted.Load()
+	in.acked.Store(accepted)
+	return accepted
+}
+
+// deliver hands a request to a service, or keeps it until it is complete and the
+// service has room. It is called by the reader alone.
+func (in *inbox) deliver(name string, s Service, d *Delivery, bytes int, body *assembly) error {
+	if r := in.link.restriction.Load(); r != nil && r.refuses(name, d.Call.IsZero()) {
+		in.reject(name, d, ErrDenied, r.Reason)
+		in.stop(body)
+		in.accept(bytes)
+		return nil
+	}
+	backlog := &in.link.peer.backlog
+	key := backlogKey{name, d.Urgent}
+	if !backlog.holds(key) {
+		if s == nil {
+			in.refuse(name, d, ErrNoServer)
+			in.stop(body)
+			in.accept(bytes)
+			return nil
+		}
+		if body == nil && s.Deliver(d) {
+			in.accept(bytes)
+			return nil
+		}
+	}
+	if backlog.isFull() {
+		in.refuse(name, d, ErrOverload)
+		in.stop(body)
+		in.accept(bytes)
+		return nil
+	}
+	if body != nil {
+		if err := in.link.ins.add(body.sid, body); err != nil {
+			return err
+		}
+	}
+	in.accepted.Add(1)
+	backlog.add(key, &backlogEntry{d: *d, bytes: bytes, body: body})
+	return nil
+}
+
+// stop tells the peer that the body of a request that was refused is not wanted.
+func (in *inbox) stop(body *assembly) {
+	if body != nil {
+		in.link.stopStream(body.sid)
+	}
+}
+
+// refuse answers a request that goes to no service: why is ErrNoServer or ErrOverload.
+func (in *inbox) refuse(name string, d *Delivery, why error) {
+	text := ""
+	switch {
+	case d.Call.IsZero(): // a cast is reported by its code alone
+	case why == ErrOverload:
+		text = "receive backlog is full for " + address(name, in.link.k.config.ID)
+	default:
+		text = "no server " + address(name, in.link.k.config.ID)
+	}
+	in.reject(name, d, why, text)
+}
+
+// reject answers a request with the code of why, and a call with text too.
+func (in *inbox) reject(name string, d *Delivery, why error, text string) {
+	if d.Stream != nil {
+		d.Stream.Close()
+	}
+	if d.Call.IsZero() {
+		in.link.dropped(name, 1, code(why))
+		return
+	}
+	in.link.answerError(d.Call.corr, code(why), text, nil)
+}
+
+// openCall notes a call of the peer, and until when it may be under way.
+func (in *inbox) openCall(d *Delivery, m *wire.Msg) {
+	l := in.link
+	d.Call, d.Deadline = CallRef{l, m.Corr}, in.now.Add(time.Duration(m.TTL)*time.Millisecond)
+	if until := l.k.since(d.Deadline); until > in.calledUntil.Load() {
+		in.calledUntil.Store(until)
+	}
+	in.open.Add(1)
+}
+
+// closeCall records that a call from the peer was answered or forgotten, and returns the
+// number of calls that remain open. Any goroutine may call it.
+func (in *inbox) closeCall() int64 {
+	n := in.open.Add(-1)
+	if n < 0 { // the call was answered twice, or written off
+		in.open.CompareAndSwap(n, 0)
+	}
+	return n
+}
+
+// writeOff is how long after their deadline open calls are assumed to be abandoned by
+// their service. If they were written off sooner, a late reply would be counted against
+// a newer call, and the link would look idle while that call is in flight.
+const writeOff = time.Minute
+
+// hasCalls reports whether the peer may still be waiting for a reply. Any goroutine may
+// call it.
+func (in *inbox) hasCalls(now int64) bool {
+	open, until := in.open.Load(), in.calledUntil.Load()
+	if open != 0 && now > until+int64(writeOff) {
+		in.open.CompareAndSwap(open, 0)
+	}
+	return open > 0 && now <= until
+}
+
+// bytesRead returns the number of bytes received, excluding encryption overhead. Any
+// goroutine may call it.
+func (in *inbox) bytesRead() uint64 { return in.read.Load() }
