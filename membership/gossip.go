@@ -353,7 +353,7 @@ func (c *Cluster) happened(e transport.Event) {
 	case transport.LinkDown:
 		if e.Peer.Role == transport.RoleNode {
 			c.identities.forgetClosed(e.Node)
-			hard := e.Reason == "eof" || e.Reason == "reset"
+			hard := e.Reason == transport.ReasonEOF || e.Reason == transport.ReasonReset
 			c.do(func(g *gossip, now time.Time) {
 				delete(g.links, e.Node)
 				g.node.LinkDown(now, e.Node, hard, &g.out)
@@ -365,7 +365,7 @@ func (c *Cluster) happened(e transport.Event) {
 		if e.Node != "" {
 			c.do(func(g *gossip, now time.Time) {
 				g.turnedAway(now, e.Node, e.Err)
-				g.node.DialFailed(now, e.Node, e.Reason == "refused", &g.out)
+				g.node.DialFailed(now, e.Node, e.Reason == transport.ReasonRefused, &g.out)
 				if rejectedAs(e.Err, codeOtherRing) {
 					g.node.OtherRing(now, e.Node, &g.out)
 				}

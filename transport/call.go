@@ -27,7 +27,7 @@ func (k *Kernel) Call(ctx context.Context, node, name string, m Message) (Answer
 		return Answer{}, &RequestError{Node: node, Server: name, Err: ctxError(ctx)}
 	case !ok:
 		deadline = now.Add(k.config.CallTimeout)
-	case !deadline.After(now): // ctx may not know yet
+	case !deadline.After(now): // ctx may not be done yet
 		return Answer{}, &RequestError{Node: node, Server: name, Err: ErrTimeout}
 	}
 	p, err := k.target(node, name, &m)
@@ -66,15 +66,14 @@ func (k *Kernel) Call(ctx context.Context, node, name string, m Message) (Answer
 	}
 }
 
-// An outcome is how a call ended.
+// An outcome is the result of a call.
 type outcome struct {
 	body   []byte
 	stream io.ReadCloser
 	err    error
 }
 
-// millis returns what is left of a call's time as the wire counts it. A call
-// that is sent has at least one.
+// millis converts the remaining time of a call to a TTL, rounding up to at least 1 ms.
 func millis(d time.Duration) uint32 {
 	ms := d / time.Millisecond
 	if d%time.Millisecond > 0 {
@@ -83,14 +82,14 @@ func millis(d time.Duration) uint32 {
 	return uint32(min(max(ms, 1), 1<<32-1))
 }
 
-// awaitLink returns a link, for a call that has a deadline.
+// awaitLink waits until the deadline for a link that may carry the call.
 func (k *Kernel) awaitLink(ctx context.Context, deadline time.Time, node, name string, persist bool) (*link, error) {
 	ctx, cancel := context.WithDeadlineCause(ctx, deadline, ErrTimeout)
 	defer cancel()
 	return k.linkTo(ctx, node, []string{name}, persist)
 }
 
-// send sends a call, in chunks if its body is long, and begins its stream.
+// sendLongCall sends a call that has a stream, or a body too long for one frame.
 func (l *link) sendLongCall(ctx context.Context, name string, m *Message, corr uint64, deadline time.Time) error {
 	ctx, cancel := context.WithDeadlineCause(ctx, deadline, ErrTimeout)
 	defer cancel()
@@ -109,22 +108,22 @@ func (l *link) sendLongCall(ctx context.Context, name string, m *Message, corr u
 		l.k.spawnLoose(func() { l.pump(context.Background(), o, stream) })
 		return nil
 	}
-	if err = notWhole(l.writeBody(ctx, o, m.Body)); unsent(err) { // a call that was begun ends with its connection
+	if err = notWhole(l.writeBody(ctx, o, m.Body)); unsent(err) { // a partly sent call is not retried
 		return fmt.Errorf("%w: %v", ErrNodeDown, err)
 	}
 	return err
 }
 
-// notWhole is why a long request did not leave whole. Its receiver drops what
-// came; nothing of the kind is handled.
+// notWhole returns the error of an incomplete long request, which the receiver
+// discards. It returns nil if the receiver stopped the stream.
 func notWhole(err error) error {
 	if err == errUnread {
-		return nil // the answer says why
+		return nil // the reply carries the reason
 	}
 	return err
 }
 
-// cast sends a cast to a server, or a short one to several.
+// cast sends a cast to one server, or a single-frame cast to several.
 func (l *link) cast(ctx context.Context, names []string, m *Message) error {
 	l.use()
 	switch {
@@ -203,8 +202,8 @@ func (k *Kernel) CastMulti(ctx context.Context, node string, names []string, m M
 	return errors.Join(errs...)
 }
 
-// frameDsts returns how many of the names fit into a frame beside a body, each
-// written out.
+// frameDsts returns how many of the names fit in a frame with a body of the maximum
+// size, if none of them is bound to an index.
 func frameDsts(names []string) int {
 	bytes := wire.BodyMax + wire.HdrMax + 64
 	for i, name := range names {
@@ -215,7 +214,7 @@ func frameDsts(names []string) int {
 	return len(names)
 }
 
-// cast does what [peer.cast] does, for a node that nobody holds.
+// cast holds the node's peer and calls [peer.cast].
 func (k *Kernel) cast(ctx context.Context, node string, names []string, m *Message) error {
 	p := k.holdKnown(node)
 	if p == nil {
@@ -225,8 +224,8 @@ func (k *Kernel) cast(ctx context.Context, node string, names []string, m *Messa
 	return p.cast(ctx, names, m)
 }
 
-// target returns the node that a request goes to, if the request can be sent. Nobody
-// holds it: it may serve to find its link, and no more.
+// target validates a request and returns the peer of its destination. The peer is not
+// held, so the caller may only use it to find the current link.
 func (k *Kernel) target(node, name string, m *Message) (*peer, error) {
 	if err := validName(name); err != nil {
 		return nil, err

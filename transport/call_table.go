@@ -39,7 +39,7 @@ type callTable struct {
 
 func (c *callTable) init(out *outbox) { c.out = out }
 
-// add returns a pending call that fails at the deadline.
+// add registers a call, which fails with ErrTimeout at the deadline.
 func (c *callTable) add(server string, deadline time.Time) (*pendingCall, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -104,7 +104,7 @@ func (c *callTable) withdraw(p *pendingCall, sendErr error) error {
 	return o.err
 }
 
-// arm lets the timer fire at a time. c is locked.
+// arm sets the timer. c is locked.
 func (c *callTable) arm(at time.Time) {
 	c.next = at
 	if c.timer == nil {
@@ -114,7 +114,7 @@ func (c *callTable) arm(at time.Time) {
 	c.timer.Reset(time.Until(at))
 }
 
-// take removes a call that still waits.
+// take removes and returns a waiting call, or returns nil if it has ended.
 func (c *callTable) take(corr uint64) *pendingCall {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -131,7 +131,7 @@ func (c *callTable) takeLocked(corr uint64) *pendingCall {
 	return p
 }
 
-// find returns a call that still waits, nil if it does not. c is locked.
+// find returns a waiting call, or nil if it has ended. c is locked.
 func (c *callTable) find(corr uint64) *pendingCall {
 	i := uint32(corr)
 	if uint64(i) >= uint64(len(c.slots)) || c.slots[i] == nil || c.slots[i].corr != corr {
@@ -140,14 +140,14 @@ func (c *callTable) find(corr uint64) *pendingCall {
 	return c.slots[i]
 }
 
-// waits reports whether a call still waits for its answer.
+// waits reports whether a call is waiting for its reply.
 func (c *callTable) waits(corr uint64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.find(corr) != nil
 }
 
-// complete ends a call, if it still waits. It reports whether it did.
+// complete ends a call, and reports false if it had already ended.
 func (c *callTable) complete(corr uint64, o outcome) bool {
 	p := c.take(corr)
 	if p == nil {
@@ -157,7 +157,7 @@ func (c *callTable) complete(corr uint64, o outcome) bool {
 	return true
 }
 
-// release lets a pending call whose outcome was received be used again.
+// release makes p available for reuse.
 func (c *callTable) release(p *pendingCall) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -166,11 +166,12 @@ func (c *callTable) release(p *pendingCall) {
 	}
 }
 
-// scanPause is how long expire pauses for each slot that it looked at. With 100,000
-// calls under way one ends up to 10 ms late, and looking for late ones costs little.
+// scanPause is the minimum delay between two scans by expire, per slot. It bounds the
+// cost of scanning: with 100,000 calls in flight, a call times out up to 10 ms late.
 const scanPause = 100 * time.Nanosecond
 
-// expire fails the calls whose time is over, and arms the timer for the next.
+// expire fails the calls whose deadline has passed, and arms the timer for the next
+// one.
 func (c *callTable) expire() {
 	now := time.Now()
 	type lateCall struct {
@@ -203,12 +204,11 @@ func (c *callTable) expire() {
 	}
 }
 
-// trim gives back the memory of calls, if none is under way. Later ones are of a later
-// generation than all of them.
+// trim frees the slots if no call is in flight. New slots start at a later generation.
 func (c *callTable) trim() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.free) < len(c.slots) { // or about to be released
+	if len(c.free) < len(c.slots) { // a call is waiting, or has not been released yet
 		return
 	}
 	for _, p := range c.free {
@@ -220,7 +220,7 @@ func (c *callTable) trim() {
 	}
 }
 
-// fail ends all calls.
+// fail ends all waiting calls with err, and rejects new ones.
 func (c *callTable) fail(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -238,14 +238,14 @@ func (c *callTable) fail(err error) {
 	c.signalEmpty()
 }
 
-// signalEmpty tells those who asked that no call waits. c is locked.
+// signalEmpty closes the channel of ended if no call is waiting. c is locked.
 func (c *callTable) signalEmpty() {
 	if c.open == 0 {
 		c.empty.broadcast()
 	}
 }
 
-// ended returns a channel that is closed once no call waits.
+// ended returns a channel that is closed once no call is waiting.
 func (c *callTable) ended() <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -254,7 +254,7 @@ func (c *callTable) ended() <-chan struct{} {
 	return empty
 }
 
-// len returns how many calls wait.
+// len returns the number of waiting calls.
 func (c *callTable) len() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()

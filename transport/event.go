@@ -99,6 +99,19 @@ func (k EventKind) String() string {
 	return "event " + strconv.Itoa(int(k))
 }
 
+// The values of Event.Reason that suggest that the remote process has exited.
+const (
+	// ReasonEOF is the Reason of a LinkDown event if the remote end closed the
+	// connection without a graceful shutdown.
+	ReasonEOF = "eof"
+
+	// ReasonReset is the Reason of a LinkDown event if the connection was reset.
+	ReasonReset = "reset"
+
+	// ReasonRefused is the Reason of a DialFailed event if the connection was refused.
+	ReasonRefused = "refused"
+)
+
 // An Event reports a change in a connection or a loss of casts to Config.OnEvent.
 // Fields that do not apply to its Kind are zero.
 type Event struct {
@@ -143,13 +156,13 @@ type Event struct {
 	Err error
 }
 
-// logEvent writes an event to the logger. Drops are at debug: a flood of them is
-// counted elsewhere. Of strangers that were refused the gate tells.
+// logEvent logs an event. Drops are logged at debug level, because they can be frequent
+// and Stats counts them. The gate logs unauthenticated clients.
 func (k *Kernel) logEvent(e *Event) {
 	level := slog.LevelDebug
 	switch e.Kind {
 	case LinkUp, LinkDown:
-		if e.Peer.Role == RoleNode { // and no tool of an operator, which comes and goes
+		if e.Peer.Role == RoleNode { // clients connect and disconnect routinely
 			level = slog.LevelInfo
 		}
 	case GaveUp, Unconfirmed:
@@ -179,10 +192,10 @@ func (k *Kernel) logEvent(e *Event) {
 	}
 	r := slog.NewRecord(e.Time, level, e.Kind.String(), 0)
 	r.Add(args...)
-	_ = k.log.Handler().Handle(context.Background(), r) // there is nobody to be told
+	_ = k.log.Handler().Handle(context.Background(), r) // a logging error cannot be reported
 }
 
-// reasonDown says in a word why a link ended.
+// reasonDown returns the Reason of a LinkDown event.
 func reasonDown(err error) string {
 	switch {
 	case errors.Is(err, errLeft):
@@ -190,18 +203,18 @@ func reasonDown(err error) string {
 	case errors.Is(err, errSilent), isTimeout(err):
 		return "timeout"
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		return "eof"
+		return ReasonEOF
 	case isReset(err):
-		return "reset"
+		return ReasonReset
 	}
 	return "error"
 }
 
-// reasonStatus is the reason when a peer knows the cookie and was refused, or this
-// node was.
+// reasonStatus is the Reason when authentication succeeded but one side rejected the
+// other.
 const reasonStatus = "status"
 
-// reasonDial says in a word why a node could not be reached.
+// reasonDial returns the Reason of a DialFailed or Refused event.
 func reasonDial(err error) string {
 	var status *StatusError
 	switch {
@@ -210,7 +223,7 @@ func reasonDial(err error) string {
 	case errors.As(err, &status), errors.Is(err, session.ErrWrongNode), errors.Is(err, session.ErrSelf), errors.Is(err, session.ErrRejected):
 		return reasonStatus
 	case isRefused(err):
-		return "refused"
+		return ReasonRefused
 	case isTimeout(err):
 		return "timeout"
 	}
@@ -222,47 +235,47 @@ func isTimeout(err error) bool {
 	return errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, ErrTimeout) || errors.As(err, &timeout) && timeout.Timeout()
 }
 
-// waitingMax is how many events may wait before further ones are merged with those
-// that do. Beyond it there is one at most for each connection that is there, or that
-// OnEvent takes to be there, and for each node that cannot be reached.
+// waitingMax is the queue length at which new events are coalesced with queued ones.
+// Beyond it, the queue grows by at most one event for each open connection, each
+// connection that OnEvent still considers open, and each unreachable node.
 const waitingMax = 1024
 
-// others is the reason of what was too much to be told apart.
+// others is the Reason of losses that were coalesced across servers.
 const others = "others"
 
-// events hands events to OnEvent or to the logger, in order, on one goroutine. Both are
-// the program's and may use the node, so that nothing is locked when they are called.
+// events is a queue that passes events to a callback, in order, on one goroutine. No
+// lock is held during the callback, so it may use the kernel.
 type events struct {
 	tell func(*Event)
-	told chan struct{} // closed when it was told everything; nil: nobody is to be told
-	late atomic.Bool   // nobody waits for it any more: the next event is not told
+	told chan struct{} // closed when all events are delivered; nil if there is no callback
+	late atomic.Bool   // close has timed out, so the remaining events are discarded
 
 	mu     sync.Mutex
-	queue  *list.List              // of *Event; nil: empty
-	topics map[topic]*list.Element // of queue: what later events may be merged with
-	losses int                     // in topics
+	queue  *list.List              // of *Event; nil if empty
+	topics map[topic]*list.Element // the queued events that later ones can be coalesced with
+	losses int                     // number of loss events in topics
 	wake   chan struct{}
 	closed bool
 }
 
-// A topic is what events have in common that are merged. That of a LinkUp is its link
-// alone, so that the end of the link finds it.
+// A topic is the key by which events are coalesced. The topic of a LinkUp is only its
+// link, so that the LinkDown can find it.
 type topic struct {
 	kind                 EventKind
 	node, server, reason string
 	link                 *link
 }
 
-// begin starts telling.
+// begin starts delivering events to tell.
 func (q *events) begin(tell func(*Event)) {
 	q.tell, q.told, q.wake = tell, make(chan struct{}), make(chan struct{}, 1)
 	go q.deliver()
 }
 
-// report counts an event and sees that it is told.
+// report counts an event and queues it for OnEvent, EventTap and the logger.
 func (k *Kernel) report(e Event) { k.reportOf(nil, e) }
 
-// reportOf does so for an event of a link.
+// reportOf is like report, for an event about l.
 func (k *Kernel) reportOf(l *link, e Event) {
 	e.Time = time.Now()
 	k.counters.note(&e)
@@ -282,13 +295,13 @@ func (q *events) report(l *link, e Event) {
 	}
 }
 
-// lost reports casts that another node sent and cannot be told about.
+// lost reports discarded casts whose sender cannot be notified.
 func (k *Kernel) lost(node, server string, n uint64, reason string) {
 	k.report(Event{Kind: Lost, Node: node, Server: server, Count: n, Reason: reason})
 }
 
-// add appends an event, or merges it with what waits, so that neither a flood of
-// losses nor a node that comes and goes piles up. q is locked.
+// add queues an event or coalesces it with a queued one, so that neither a flood of
+// losses nor a flapping node grows the queue without bound. q is locked.
 func (q *events) add(l *link, e *Event) {
 	if q.queue == nil {
 		q.queue, q.topics, q.losses = list.New(), make(map[topic]*list.Element), 0
@@ -297,13 +310,13 @@ func (q *events) add(l *link, e *Event) {
 	of := topic{kind: e.Kind, node: e.Node}
 	switch e.Kind {
 	case Refused:
-		if full { // strangers decide how many there are
+		if full { // unauthenticated clients control their number
 			return
 		}
 	case LinkUp:
 		of = topic{link: l}
 	case LinkDown:
-		if full && q.remove(topic{link: l}) != nil { // nobody was told that there was such a link
+		if full && q.remove(topic{link: l}) != nil { // its LinkUp was still queued
 			q.addLoss(&Event{Kind: Flapped, Time: e.Time, Node: e.Node, Count: 1})
 			return
 		}
@@ -321,9 +334,9 @@ func (q *events) add(l *link, e *Event) {
 	q.push(of, e)
 }
 
-// addLoss merges a loss with one of its kind that waits, or appends it. A peer can
-// make up servers, reasons and even nodes: if there are too many, losses go without
-// their names. q is locked.
+// addLoss coalesces a loss with a queued one of the same topic, or queues it. Peers
+// control the server, reason and node, so those are cleared when there are too many
+// topics. q is locked.
 func (q *events) addLoss(e *Event) {
 	of := topic{kind: e.Kind, node: e.Node, server: e.Server, reason: e.Reason}
 	if q.topics[of] == nil && q.losses >= waitingMax {
@@ -343,14 +356,13 @@ func (q *events) addLoss(e *Event) {
 	q.push(of, e)
 }
 
-// push appends an event that later ones of its topic may find. q is locked.
+// push queues an event under a topic. q is locked.
 func (q *events) push(of topic, e *Event) {
 	q.topics[of] = q.queue.PushBack(e)
 	q.rouse()
 }
 
-// remove takes back the last event of a topic that waits, nil if none does. q is
-// locked.
+// remove removes and returns the last queued event of a topic, or nil. q is locked.
 func (q *events) remove(of topic) *Event {
 	waits := q.topics[of]
 	if waits == nil {
@@ -360,7 +372,7 @@ func (q *events) remove(of topic) *Event {
 	return q.queue.Remove(waits).(*Event)
 }
 
-// take returns what waits, nil if nothing does, and whether nothing more will come.
+// take removes and returns the queued events, or nil, and reports whether q is closed.
 func (q *events) take() (*list.List, bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -369,7 +381,7 @@ func (q *events) take() (*list.List, bool) {
 	return batch, q.closed
 }
 
-// deliver tells until q is closed and all was told.
+// deliver runs the callback until q is closed and empty.
 func (q *events) deliver() {
 	defer close(q.told)
 	for range q.wake {
@@ -393,7 +405,7 @@ func (q *events) rouse() {
 	}
 }
 
-// close waits until all was told, or late is closed.
+// close waits until all events have been delivered, or late is closed.
 func (q *events) close(late <-chan struct{}) {
 	if q.told == nil {
 		return

@@ -46,17 +46,17 @@ type Kernel struct {
 	gate     *session.Gate
 	registry *registry
 	events   events // for OnEvent
-	tap      events // the same, for EventTap
-	logs     events // the same, for the logger
+	tap      events // for EventTap
+	logs     events // for the logger
 
 	omissions sync.Map // set of the reflect.Types that WarnOmitted has logged
 	counters  counters
 
 	mu      sync.RWMutex
 	peers   map[string]*peer
-	clients map[client]*peer // that dialed this node in a lesser role than a node's
+	clients map[client]*peer // connected admins and observers
 
-	unnamed    []*peer // that nobody here named and that are gone, oldest first; some may be back
+	unnamed    []*peer // disconnected peers with learned addresses, oldest first; some may have reconnected
 	unnamedMax int
 
 	closing atomic.Bool
@@ -122,13 +122,13 @@ func Start(ctx context.Context, c Config) (*Kernel, error) {
 		k.spawn(k.accept)
 	}
 	k.spawn(k.tick)
-	stop := context.AfterFunc(ctx, func() { k.Close() }) // at once, if ctx has ended: all must be there
+	stop := context.AfterFunc(ctx, func() { k.Close() }) // last, because it runs immediately if ctx is done
 	context.AfterFunc(k.ctx, func() { stop() })
 	return k, nil
 }
 
-// advertised returns the address that others dial: what the Config says, with the port that
-// was taken if it has 0, or else where the node listens.
+// advertised returns the address that other nodes dial: addr, with port 0 replaced by
+// the listener's port, or the listener's address if addr is empty.
 func advertised(addr, listens string) string {
 	host, port, err := net.SplitHostPort(addr)
 	switch {
@@ -152,8 +152,8 @@ func withZone(listens, configured string) string {
 	return netip.AddrPortFrom(got.Addr().WithZone(want.Addr().Zone()), got.Port()).String()
 }
 
-// spawn runs f in a goroutine that Close waits for. It reports false if the
-// kernel closes.
+// spawn runs f in a goroutine that Close waits for. It reports false, without running
+// f, if the kernel has shut down.
 func (k *Kernel) spawn(f func()) bool {
 	t := &k.tasks
 	t.mu.Lock()
@@ -169,14 +169,14 @@ func (k *Kernel) spawn(f func()) bool {
 	return true
 }
 
-// spawnLoose runs f, which may wait for something that only the user can end, in
-// a goroutine that Close does not wait for.
+// spawnLoose runs f in a goroutine that Close does not wait for, because f may block in
+// the program's own code.
 func (k *Kernel) spawnLoose(f func()) { go f() }
 
 // now returns nanoseconds since the kernel started.
 func (k *Kernel) now() int64 { return k.since(time.Now()) }
 
-// since returns the same for another time; it is never 0.
+// since converts t to the scale of now. The result is never 0.
 func (k *Kernel) since(t time.Time) int64 { return int64(t.Sub(k.started)) + 1 }
 
 // SetCookies replaces the node's cookies. The node dials with use, and accepts
@@ -231,7 +231,7 @@ func (k *Kernel) CallTimeout() time.Duration { return k.config.CallTimeout }
 // Done returns a channel that is closed when the kernel begins to close.
 func (k *Kernel) Done() <-chan struct{} { return k.ctx.Done() }
 
-// links returns the links that are not gone.
+// links returns the open links.
 func (k *Kernel) links() []*link {
 	var links []*link
 	for _, p := range k.peerList() {

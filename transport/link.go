@@ -72,14 +72,15 @@ func newLink(k *Kernel, p *peer, s *session.Session, c net.Conn) *link {
 	return l
 }
 
-// start lets l read.
+// start starts the reader goroutine.
 func (l *link) start() {
 	if !l.k.spawn(l.read) {
 		l.readEnd(fmt.Errorf("%w: %w", errLeft, ErrClosed))
 	}
 }
 
-// read reads until the link ends, or another goroutine does so.
+// read is the reader goroutine. It waits until the peer's previous link has been read
+// to its end, which preserves the order of requests across links.
 func (l *link) read() {
 	if l.before != nil {
 		<-l.before
@@ -94,19 +95,20 @@ func (l *link) read() {
 	l.readEnd(err)
 }
 
-// readEnd ends a link that nobody reads any more.
+// readEnd ends the link after its reader has stopped.
 func (l *link) readEnd(err error) {
 	if l.after != nil {
 		close(l.after)
 	}
-	if errors.Is(err, io.EOF) { // the peer is done: so is this side, once it has said all
+	if errors.Is(err, io.EOF) { // the peer has closed its side: flush, and close this side
 		l.handleEOF()
 	}
 	l.fail(err)
 }
 
-// fail ends the link once: calls fail, streams break, services and the peer
-// learn it. It returns when that is done, whoever does it.
+// fail ends the link: it fails calls, streams and monitors, and notifies the peer and
+// the services. Only the first call has an effect; every call returns after it has
+// finished.
 func (l *link) fail(err error) {
 	l.once.Do(func() {
 		if l.leaves.Load() && !errors.Is(err, errLeft) {
@@ -122,13 +124,13 @@ func (l *link) fail(err error) {
 		longCasts := l.outs.fail(fmt.Errorf("%w: %w", ErrNodeDown, err))
 		l.pings.fail(fmt.Errorf("%w: %w", ErrNodeDown, err))
 		down := func() { l.monitors.fail(fmt.Errorf("%w: %w", ErrNodeDown, err)) }
-		if !l.k.spawn(down) { // who is told may end links, this one too
+		if !l.k.spawn(down) { // a callback may end links, including this one
 			l.k.spawnLoose(down)
 		}
 		l.peer.backlog.drop(l)
 		l.peer.detach(l)
 		l.reportEnd(longCasts)
-		if l.attached.Load() && !l.k.spawn(l.tellServices) { // apart: l may fail in the midst of what a service does
+		if l.attached.Load() && !l.k.spawn(l.tellServices) { // a service may be the caller of fail
 			l.tellServices()
 		}
 		l.peer.part(l)
@@ -136,17 +138,16 @@ func (l *link) fail(err error) {
 	})
 }
 
-// failSoon ends the link from another goroutine. Services answer wherever they
-// like, also under locks of their own, and the end of a link may deliver to them
-// what waits.
+// failSoon calls fail in a new goroutine. A service may hold its own locks while it
+// replies, and fail may deliver backlogged requests to that service.
 func (l *link) failSoon(err error) {
 	if !l.k.spawn(func() { l.fail(err) }) {
 		go l.fail(err) // the kernel closes, and ends it too
 	}
 }
 
-// tellDown reports, once, that l is not the link of its peer any more. Nobody heard of a
-// link that was turned away. The peer is locked, so that its links are told of in turn.
+// tellDown reports LinkDown once, if l was ever attached. The peer is locked, which
+// orders the events of its links.
 func (l *link) tellDown() {
 	if !l.attached.Load() || l.told {
 		return
@@ -156,12 +157,12 @@ func (l *link) tellDown() {
 	select {
 	case <-l.gone:
 		err = l.cause
-	default: // it leaves
+	default: // l is still closing gracefully
 	}
 	l.k.reportOf(l, Event{Kind: LinkDown, Node: l.about.ID, Reason: reasonDown(err), Addr: l.about.Remote, Peer: l.about, Err: err})
 }
 
-// tell reports that l is gone, and what may be lost with it.
+// reportEnd reports LinkDown and the unconfirmed casts, including longCasts.
 func (l *link) reportEnd(longCasts map[string]int) {
 	if !l.attached.Load() {
 		return
@@ -178,16 +179,16 @@ func (l *link) reportEnd(longCasts map[string]int) {
 	}
 }
 
-// tellServices tells them that l is gone.
+// tellServices notifies the services that l has ended.
 func (l *link) tellServices() {
 	l.k.registry.unwatchLink(l)
 	for _, s := range l.k.registry.services.all() {
 		s.LinkDown(LinkID{l})
 	}
-	l.peer.backlog.retry() // a service tells room by a link, and this one told of none
+	l.peer.backlog.retry() // a service may have been about to call Resume through this link
 }
 
-// isAlive reports whether l may still carry something.
+// isAlive reports whether l has neither ended nor begun to close.
 func (l *link) isAlive() bool { return !l.isGone() && !l.leaves.Load() }
 
 func (l *link) isGone() bool {

@@ -11,19 +11,19 @@ import (
 )
 
 var (
-	// errLeft ends a link that one side closed in order.
+	// errLeft ends a link that either side closed gracefully.
 	errLeft = errors.New("the connection was closed")
-	// errSilent ends a link that carries nothing any more.
+	// errSilent ends a link whose peer is unresponsive.
 	errSilent = errors.New("node is unresponsive")
-	// errReplaced ends a link to an earlier start of the node.
+	// errReplaced ends a link to an earlier instance of the node.
 	errReplaced = errors.New("node restarted")
 )
 
 // A gracefulClose is the state of a link that is closing gracefully.
 type gracefulClose struct {
-	peerClosing chan struct{} // closed when the peer has said its own
+	peerClosing chan struct{} // closed when the peer's GOAWAY or EOF arrives
 	once        sync.Once
-	finished    chan struct{} // closed when nothing is written any more
+	finished    chan struct{} // closed when the sending side is closed
 	finishing   atomic.Bool
 	deadline    atomic.Pointer[time.Timer] // ends the link
 }
@@ -43,23 +43,23 @@ func (l *link) notePeerClosing() {
 	f.once.Do(func() { close(f.peerClosing) })
 }
 
-// GOAWAY codes. A node that closes answers no calls any more; in the other
-// cases each side first has the answers to its own, and streams come to their ends.
+// GOAWAY codes. A node that is shutting down answers no more calls. In the other
+// cases, each side first waits for its calls and streams to finish.
 const (
 	codeClosing = "closing"
 	codeIdle    = "idle"
 	codeDropped = "dropped"
 )
 
-// leave closes l in order. Calls that wait first have their answers and streams
-// their ends, unless the node closes. Then what was accepted is sent, then the
-// reason, and when the peer is done too, the end. It takes at most the drain timeout
-// twice, and returns when l is gone, also if it ends already for another reason.
+// leave closes l gracefully. Unless the node is shutting down, it first waits for calls
+// and streams to finish. It then flushes, exchanges GOAWAY frames, and closes the
+// sending side. It returns when l has ended, for any reason, after at most twice
+// Config.DrainTimeout.
 func (l *link) leave(code, text string) {
 	left := fmt.Errorf("%w: %s", errLeft, text)
 	if l.leaves.Swap(true) {
 		<-l.gone
-		l.fail(left) // it is told then, too
+		l.fail(left) // waits until the end has been reported
 		return
 	}
 	l.endSoon()
@@ -70,7 +70,7 @@ func (l *link) leave(code, text string) {
 	l.finishWork(code, timer)
 	l.until(l.out.drained(), timer)
 	l.out.control(func(b []byte) []byte {
-		if l.attached.Load() { // else an ACK would say that the link is wanted
+		if l.attached.Load() { // otherwise an ACK would accept the link
 			b = l.in.appendAck(b)
 		}
 		return wire.AppendGoAway(b, code, text, nil)
@@ -81,9 +81,8 @@ func (l *link) leave(code, text string) {
 	l.fail(left)
 }
 
-// endSoon sees that a link which is about to end is gone after the drain timeout
-// twice, whatever the peer does: half of it is for what is under way, half for
-// the GOAWAY exchange.
+// endSoon ends a closing link after twice Config.DrainTimeout, whatever the peer does.
+// Half of that is for work in flight, and half for the GOAWAY exchange.
 func (l *link) endSoon() {
 	late := fmt.Errorf("%w: graceful close timed out", errLeft)
 	timer := time.AfterFunc(2*l.k.config.DrainTimeout, func() { l.fail(late) })
@@ -92,7 +91,7 @@ func (l *link) endSoon() {
 	}
 }
 
-// endNow stops the timer of a link that is gone.
+// endNow stops the timer of endSoon.
 func (l *link) endNow() {
 	if f := l.ending.Load(); f != nil {
 		if timer := f.deadline.Load(); timer != nil {
@@ -101,8 +100,8 @@ func (l *link) endNow() {
 	}
 }
 
-// finishWork waits until calls have their answers and streams their ends, or, if a
-// node closes, until the long casts that were sent have arrived.
+// finishWork waits until the long casts that were sent have arrived. Unless a node is
+// shutting down, it also waits for calls and streams to finish.
 func (l *link) finishWork(code string, timer *time.Timer) {
 	if code != codeClosing {
 		l.until(l.calls.ended(), timer)
@@ -112,19 +111,18 @@ func (l *link) finishWork(code string, timer *time.Timer) {
 	l.until(l.outs.arrived(), timer)
 }
 
-// until waits for something, for the link to be gone, or for the timer.
+// until waits until done is closed, the link ends, or the timer fires.
 func (l *link) until(done <-chan struct{}, timer *time.Timer) {
 	select {
 	case <-done:
 	case <-l.gone:
 	case <-timer.C:
-		timer.Reset(0) // what comes next is late too
+		timer.Reset(0) // later waits time out too
 	}
 }
 
-// finishWriting sends what there is and the end of the stream. The first call does
-// so, and others wait for it. A peer that takes nothing holds it up until the link
-// is gone: see endSoon.
+// finishWriting flushes the outbox and closes the sending side. Concurrent calls wait
+// for the first. If the peer does not read, it blocks until endSoon ends the link.
 func (l *link) finishWriting() {
 	f := l.gracefulClose()
 	if f.finishing.CompareAndSwap(false, true) {
@@ -134,15 +132,15 @@ func (l *link) finishWriting() {
 	<-f.finished
 }
 
-// handleGoAway takes the peer's GOAWAY: no more requests go to it, what is there
-// is sent, and the stream ends on this side.
+// handleGoAway handles the peer's GOAWAY. It stops new requests, and then flushes and
+// closes the sending side in the background.
 func (l *link) handleGoAway(m *wire.Msg) {
 	code := string(m.Code)
 	l.log("peer is closing the connection", "code", code, "text", string(m.Text))
 	first := l.leaves.CompareAndSwap(false, true)
 	l.notePeerClosing()
 	if !first {
-		return // both leave at once
+		return // this side is closing already
 	}
 	l.endSoon()
 	l.peer.detach(l)
@@ -158,8 +156,8 @@ func (l *link) handleGoAway(m *wire.Msg) {
 	})
 }
 
-// handleEOF takes the end of the peer's stream. This side ends too, once it has said
-// all.
+// handleEOF handles the peer's closing of its sending side. It flushes and closes this
+// side too.
 func (l *link) handleEOF() {
 	l.leaves.Store(true)
 	l.endSoon()

@@ -39,16 +39,16 @@ type inbox struct {
 	calledUntil atomic.Int64  // latest deadline of the peer's calls, as a value of Kernel.now
 }
 
-// What is handled is a message, and what a service gets of it.
+// A handled holds the current message and its Delivery.
 type handled struct {
 	msg wire.Msg
 	d   Delivery
 }
 
-// handleds are shared by all links, so that an idle link holds none.
+// handleds is shared by all links, so that an idle link holds none.
 var handleds = sync.Pool{New: func() any { return new(handled) }}
 
-// begin returns room for the messages of an input.
+// begin returns the storage for the messages of a record.
 func (in *inbox) begin() *handled {
 	if in.handled == nil {
 		in.handled = handleds.Get().(*handled)
@@ -58,7 +58,7 @@ func (in *inbox) begin() *handled {
 	return in.handled
 }
 
-// forget lets go of what the last message referred to.
+// forget returns that storage to the pool, and drops its references to the read buffer.
 func (in *inbox) forget() {
 	if h := in.handled; h != nil {
 		clear(h.msg.Dsts)
@@ -68,12 +68,12 @@ func (in *inbox) forget() {
 	}
 }
 
-// An inName is a name of this node that the peer gave an index.
+// An inName is a local server name that the peer has bound to an index.
 type inName struct {
 	name    string
 	binding *binding // cached lookup of name; may be nil
-	piece   *byte    // where the last message to it was
-	part    int      // bytes of messages to it there
+	piece   *byte    // the slab of the last message to name
+	part    int      // bytes of the messages to name in that slab
 }
 
 func (in *inbox) init(l *link) {
@@ -81,22 +81,23 @@ func (in *inbox) init(l *link) {
 	in.credit = int64(l.k.config.Window)
 }
 
-// ackEvery is how many requests are accepted before the peer is told, and ackIdle how
-// many while nothing else comes: the peer remembers them until then.
+// ackEvery and ackIdle are the numbers of unacknowledged requests that trigger an ACK on
+// a busy link and on a silent one. The peer keeps a record of each until then.
 const (
 	ackEvery = 64
 	ackIdle  = 8
 )
 
-// protocolError says what a peer did against the protocol. It ends the link.
+// protocolError returns the error for a protocol violation by the peer, which ends the
+// link.
 func protocolError(format string, args ...any) error {
 	return fmt.Errorf("protocol violation by the peer: %w", fmt.Errorf(format, args...))
 }
 
-// name returns the name that n stands for, with what serves it now.
+// name resolves n to a server name and its service, which is nil if none is registered.
 func (in *inbox) name(n wire.Name) (string, Service, error) {
 	if n.Text != nil {
-		in.sparse = in.piece != nil // nobody counts
+		in.sparse = in.piece != nil // bytes are counted only for bound names
 		s, _ := in.link.k.Lookup(string(n.Text))
 		return string(n.Text), s, nil
 	}
@@ -117,8 +118,8 @@ func (in *inbox) name(n wire.Name) (string, Service, error) {
 	return e.name, s, nil
 }
 
-// delivery returns what a service gets of the request m whose name was looked up: a cast
-// without a stream, until the caller adds to it.
+// delivery returns the Delivery for the request m, whose name has just been resolved.
+// It describes a cast without a stream; the caller fills in the rest.
 func (in *inbox) delivery(m *wire.Msg) *Delivery {
 	d := &in.handled.d
 	d.Hdr, d.Body, d.Stream, d.Urgent = m.Hdr, m.Body, nil, m.Lane == wire.LaneUrgent
@@ -126,11 +127,11 @@ func (in *inbox) delivery(m *wire.Msg) *Delivery {
 	return d
 }
 
-// sparseMax is how much of a slab must have gone to a service before what follows may
-// keep all of it.
+// sparseMax is the number of bytes of a slab that a service must receive before its
+// deliveries are no longer marked Sparse.
 const sparseMax = slabSize / 8
 
-// announce gives a name an index. Indexes are announced in order.
+// announce binds a name to an index. The peer must bind indexes in order.
 func (in *inbox) announce(index uint32, name []byte) error {
 	if uint64(index) != uint64(len(in.names)) || index >= wire.NamesMax {
 		return protocolError("invalid name index %d after %d names", index, len(in.names))
@@ -139,8 +140,8 @@ func (in *inbox) announce(index uint32, name []byte) error {
 	return nil
 }
 
-// charge takes a request of n bytes off the window. A peer that sends beyond it
-// is cut off: the window is what bounds the memory of this node.
+// charge deducts a request of n bytes from the window. Exceeding the window is a
+// protocol violation, because the window bounds this node's memory.
 func (in *inbox) charge(n int) error {
 	if in.credit <= 0 {
 		if in.credit += in.granted.Swap(0); in.credit <= 0 {
@@ -151,20 +152,21 @@ func (in *inbox) charge(n int) error {
 	return nil
 }
 
-// accept counts a request that was taken over, of n bytes.
+// accept counts a request of n bytes as accepted, and frees its share of the window.
 func (in *inbox) accept(n int) {
 	in.accepted.Add(1)
 	in.free(n)
 }
 
-// free lets the peer send n more bytes of requests, once it is worth a message.
+// free returns n bytes to the window, and sends a CREDIT once a quarter of the window
+// has accumulated. Any goroutine may call it.
 func (in *inbox) free(n int) {
 	l := in.link
 	if in.freed.Add(int64(n)) < int64(l.k.config.Window)/4 {
 		return
 	}
 	if grant := in.freed.Swap(0); grant > 0 {
-		in.granted.Add(grant) // first: the peer may use it at once
+		in.granted.Add(grant) // before sending: the peer may use the credit immediately
 		l.out.control(func(b []byte) []byte { return wire.AppendCredit(b, 0, uint64(grant)) })
 	}
 }
@@ -191,8 +193,8 @@ func (in *inbox) acknowledge() uint64 {
 	return accepted
 }
 
-// deliver hands a request to a service, or keeps it until it is complete and the
-// service has room. It is called by the reader alone.
+// deliver passes a request to its service. It adds the request to the backlog instead
+// if the body is incomplete, the service is full, or earlier requests are waiting.
 func (in *inbox) deliver(name string, s Service, d *Delivery, bytes int, body *assembly) error {
 	if r := in.link.restriction.Load(); r != nil && r.refuses(name, d.Call.IsZero()) {
 		in.reject(name, d, ErrDenied, r.Reason)
@@ -230,14 +232,14 @@ func (in *inbox) deliver(name string, s Service, d *Delivery, bytes int, body *a
 	return nil
 }
 
-// stop tells the peer that the body of a request that was refused is not wanted.
+// stop tells the peer to stop sending the body, if any, of a rejected request.
 func (in *inbox) stop(body *assembly) {
 	if body != nil {
 		in.link.stopStream(body.sid)
 	}
 }
 
-// refuse answers a request that goes to no service: why is ErrNoServer or ErrOverload.
+// refuse rejects a request with ErrNoServer or ErrOverload. Any goroutine may call it.
 func (in *inbox) refuse(name string, d *Delivery, why error) {
 	text := ""
 	switch {
@@ -250,7 +252,7 @@ func (in *inbox) refuse(name string, d *Delivery, why error) {
 	in.reject(name, d, why, text)
 }
 
-// reject answers a request with the code of why, and a call with text too.
+// reject fails a call with why and text, or reports a cast as dropped.
 func (in *inbox) reject(name string, d *Delivery, why error, text string) {
 	if d.Stream != nil {
 		d.Stream.Close()
@@ -262,7 +264,7 @@ func (in *inbox) reject(name string, d *Delivery, why error, text string) {
 	in.link.answerError(d.Call.corr, code(why), text, nil)
 }
 
-// openCall notes a call of the peer, and until when it may be under way.
+// openCall counts a call from the peer as open, and sets the Call and Deadline of d.
 func (in *inbox) openCall(d *Delivery, m *wire.Msg) {
 	l := in.link
 	d.Call, d.Deadline = CallRef{l, m.Corr}, in.now.Add(time.Duration(m.TTL)*time.Millisecond)

@@ -10,7 +10,8 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// tick looks after silent and idle connections. An idle node makes no garbage by it.
+// tick checks all links periodically for silence and idleness. It does not allocate on
+// an idle node.
 func (k *Kernel) tick() {
 	every := min(max(k.config.PingEvery/4, 10*time.Millisecond), time.Second)
 	if idle := k.config.IdleTimeout; idle > 0 {
@@ -28,7 +29,7 @@ func (k *Kernel) tick() {
 		}
 		now := k.now()
 		late = !late && time.Duration(now-last) > 3*every
-		if last = now; late { // this process stood still, and not the others: what they said is still to be read
+		if last = now; late { // this process was paused: let the readers catch up before judging silence
 			continue
 		}
 		peers = k.appendPeers(peers[:0])
@@ -44,9 +45,9 @@ func (k *Kernel) tick() {
 	}
 }
 
-// check pings a link that is silent, and ends one that stays so. One that was dialed on
-// demand and is idle is closed; others let go of what they do not need. Nothing is said
-// on a link before the nodes agreed on it.
+// check pings a silent link, and ends it if it stays silent. It closes an idle link
+// that was dialed on demand, and frees the memory of other idle links. It ignores a
+// link that is not attached.
 func (l *link) check(now int64) {
 	read := l.lastRead.Load()
 	if !l.attached.Load() || read == l.stillAt && !l.used.Load() {
@@ -70,13 +71,13 @@ func (l *link) check(now int64) {
 		l.k.spawn(func() { l.leave(codeIdle, "idle timeout") })
 	case idle >= restAfter:
 		if l.rest(read, time.Duration(now-read)) && !watched && !closes {
-			l.stillAt = read // there is nothing to do until it is used, or something comes
+			l.stillAt = read // skip the checks until the link is used or data arrives
 		}
 	}
 }
 
-// checkSilence pings a node that says nothing, if it is watched, and reports false if it
-// has not answered in time, which ends the link.
+// checkSilence pings a silent peer if watched is set. If a ping has timed out, it ends
+// the link and reports false.
 func (l *link) checkSilence(now int64, silent time.Duration, watched bool) bool {
 	c := &l.k.config
 	pinged := l.pinged.Load()
@@ -108,8 +109,8 @@ func (l *link) noteWrite() {
 	}
 }
 
-// use notes that a request or an answer was sent or came. It costs next to
-// nothing: the clock is read by check.
+// use records that a request or reply was sent or received. It does not read the clock;
+// check does.
 func (l *link) use() {
 	if !l.used.Load() {
 		l.used.Store(true)
@@ -125,13 +126,13 @@ func (l *link) isBusy(now int64) bool {
 		l.monitors.len() > 0 || l.k.registry.watchedBy(l) > 0
 }
 
-// restAfter is how long a link was idle when it lets go of what it does not need: longer
-// than a ping takes to tell what arrived, by default.
+// restAfter is the idle time after which a link frees memory. With the default
+// configuration, a ping has acknowledged all requests by then.
 const restAfter = 8 * time.Second
 
-// rest gives back what an idle link needs again when it is used: the memory of calls and
-// requests that are over, and, if nothing at all comes, the reader's stack, which once
-// grown stays larger than what waiting takes. It reports whether that is done.
+// rest frees the memory of finished calls and acknowledged requests. If the link is
+// also silent, it replaces the reader goroutine, whose stack has grown, and reports
+// true.
 func (l *link) rest(read int64, silent time.Duration) bool {
 	l.out.trim()
 	l.calls.trim()
@@ -145,10 +146,10 @@ func (l *link) rest(read int64, silent time.Duration) bool {
 	return true
 }
 
-// errRelieved ends a reader that was woken for nothing but that.
+// errRelieved stops a reader goroutine that rest is replacing.
 var errRelieved = errors.New("reader replaced by a new goroutine")
 
-// pings are the pings of a link that somebody waits for.
+// pings holds the pings of a link that have a waiting caller.
 type pings struct {
 	mu      sync.Mutex
 	last    uint64
@@ -156,7 +157,7 @@ type pings struct {
 	err     error
 }
 
-// add returns the number of a ping and where its answer comes.
+// add returns the sequence number of a new ping and the channel for its result.
 func (p *pings) add() (uint64, chan error, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -172,7 +173,7 @@ func (p *pings) add() (uint64, chan error, error) {
 	return p.last, done, nil
 }
 
-// end gives a ping its answer.
+// end delivers the result of a ping.
 func (p *pings) end(seq uint64, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -222,17 +223,16 @@ func (k *Kernel) Ping(ctx context.Context, node string) (time.Duration, error) {
 	return time.Since(start), nil
 }
 
-// ping sends a ping. It is written from the caller's goroutine, if that can be: an idle
-// link has no other.
+// ping sends a ping, from the calling goroutine if possible: an idle link has no writer
+// goroutine.
 func (l *link) ping(seq uint64) {
 	l.out.controlNow(func(b []byte) []byte { return wire.AppendPing(b, seq, l.in.acknowledge()) })
 }
 
-// probeTimeout is what the peer of a doubtful connection has to answer a ping.
+// probeTimeout is the time that the peer of a possibly dead link has to answer a ping.
 const probeTimeout = time.Second
 
-// answers reports whether the peer answers a ping. If it does not, the link is
-// ended.
+// answers pings the peer and reports whether it replied. It ends the link on a timeout.
 func (l *link) answers() bool {
 	timer := time.NewTimer(min(probeTimeout, l.k.config.PingTimeout))
 	defer timer.Stop()

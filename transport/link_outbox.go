@@ -464,14 +464,15 @@ func lane(urgent bool) (int, wire.Lane) {
 	return laneNormal, wire.LaneNormal
 }
 
-// A nameTable gives names their indexes. Most links know few, and take little for them.
+// A nameTable maps server names to indexes. It avoids a map for the few names that most
+// links use.
 type nameTable struct {
-	few []string // by index; nil if there are more
+	few []string // by index; nil once there are more than namesFew
 	all map[string]uint32
 	len uint32
 }
 
-// namesFew is up to how many names looking at each is quicker than a map.
+// namesFew is the number of names up to which a linear search is faster than a map.
 const namesFew = 4
 
 func (t *nameTable) find(name string) (uint32, bool) {
@@ -501,13 +502,13 @@ func (t *nameTable) add(name string) uint32 {
 	return i
 }
 
-// An unacked list remembers which requests were sent and not yet known to have
-// arrived, in order, so that a break can say what it may have lost.
+// An unacked is the queue of requests that were sent but not acknowledged. When a link
+// fails, it determines which casts may have been lost.
 type unacked struct {
 	sent  uint64 // requests sent so far
-	acked uint64 // of which this many arrived
+	acked uint64 // requests acknowledged so far
 	ring  []sentRequest
-	head  int // of ring: the oldest
+	head  int // index of the oldest request in ring
 }
 
 type sentRequest struct {
@@ -515,11 +516,11 @@ type sentRequest struct {
 	cast   bool
 }
 
-// unackedMax is how many requests may be under way, before senders wait. A peer
-// tells at least every 64 what it has.
+// unackedMax is the number of unacknowledged requests at which senders block. A peer
+// acknowledges after every ackEvery requests.
 const unackedMax = 1 << 18
 
-// isFull reports whether senders must wait until the peer tells what it has.
+// isFull reports whether senders must wait for an acknowledgment.
 func (u *unacked) isFull() bool { return u.sent-u.acked >= unackedMax }
 
 // pushAll adds the requests of a batch, in the order in which its lanes are
@@ -550,8 +551,7 @@ func (u *unacked) grow() {
 	u.ring, u.head = next, 0
 }
 
-// ack notes that the first n requests arrived. It reports false if not so many
-// were sent.
+// ack records that the first n requests arrived. It reports false if fewer were sent.
 func (u *unacked) ack(n uint64) bool {
 	if n > u.sent {
 		return false

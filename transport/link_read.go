@@ -12,32 +12,33 @@ import (
 )
 
 const (
-	// slabSize is the memory that input is read into. What arrived stays in it, so
-	// that a body is not copied; only the free end is used again.
+	// slabSize is the size of a read buffer. Bodies point into it and are not copied,
+	// so only its unused end is reused.
 	slabSize = 64 << 10
 
-	// ownMin is the length from which on a frame that does not come in one piece
-	// has memory of its own. It keeps no slab, and no slab keeps it.
+	// ownMin is the length from which a frame that spans records gets its own buffer.
+	// Such a frame does not keep a slab alive.
 	ownMin = 16 << 10
 )
 
-// A slab is memory that is read into.
+// A slab is a buffer that records are decrypted into.
 type slab struct {
-	free  []byte // its free end
-	piece *byte  // tells it from others, and does not keep it
+	free  []byte // the unused end
+	piece *byte  // identifies the buffer without keeping it alive
 }
 
-// slabs are shared by all links, so that an idle link holds none.
+// slabs is shared by all links, so that an idle link holds no slab.
 var slabs = sync.Pool{New: func() any { return new(slab) }}
 
-// An input is what the reader of a link has read and not yet handled.
+// A readBuffer holds the bytes that were read but do not form a complete frame yet.
 type readBuffer struct {
-	slab *slab  // nil: none
-	part []byte // the beginning of a frame: it ends where the free end of slab begins, or is alone
-	own  bool   // it is alone, in memory of the length of its frame
+	slab *slab  // may be nil
+	part []byte // the incomplete frame; directly precedes slab.free unless own is set
+	own  bool   // part has its own buffer, whose capacity is the frame's length
 }
 
-// run reads frames until the link ends, and returns why it did.
+// run reads and handles frames until the link ends, and returns the cause. It returns
+// errRelieved if reading should continue in a new goroutine.
 func (in *inbox) run() error {
 	var r readBuffer
 	for {
@@ -46,7 +47,7 @@ func (in *inbox) run() error {
 			in.forget()
 		}
 		in.ackIfDue()
-		if in.called { // let the server answer before more is read, which may be long
+		if in.called { // let the server reply first: the next read may take long
 			in.called = false
 			runtime.Gosched()
 		}
@@ -63,7 +64,7 @@ func (in *inbox) run() error {
 	}
 }
 
-// next reads a record of n bytes and handles the frames that are whole by it.
+// next reads a record of n bytes and handles the frames that it completes.
 func (r *readBuffer) next(in *inbox, n int) error {
 	if r.own && len(r.part)+n <= cap(r.part) {
 		b, err := in.link.sess.Read(r.part)
@@ -108,19 +109,19 @@ func (r *readBuffer) next(in *inbox, n int) error {
 	return nil
 }
 
-// releaseSlab gives back the slab, if nothing in it waits for more.
+// releaseSlab returns the slab to the pool, unless it holds an incomplete frame.
 func (r *readBuffer) releaseSlab() {
 	if r.slab == nil || len(r.part) > 0 && !r.own {
 		return
 	}
 	slabs.Put(r.slab)
 	if r.slab = nil; !r.own {
-		r.part = nil // it would keep the slab, empty as it is
+		r.part = nil // even an empty slice keeps the slab alive
 	}
 }
 
-// reserve returns b, the beginning of a frame, with room for n bytes behind it: in
-// the free end of the slab where b ends, or in a new one.
+// reserve returns b, an incomplete frame, with capacity for n more bytes. It moves b to
+// a new buffer if the slab is too full.
 func (r *readBuffer) reserve(b []byte, n int) []byte {
 	if r.slab == nil {
 		r.slab = slabs.Get().(*slab)
@@ -137,7 +138,7 @@ func (r *readBuffer) reserve(b []byte, n int) []byte {
 	return b
 }
 
-// finish handles the frame that has memory of its own, if it is whole.
+// finish handles the frame that has its own buffer, if it is complete.
 func (r *readBuffer) finish(in *inbox) error {
 	if len(r.part) < cap(r.part) {
 		return nil
@@ -148,8 +149,8 @@ func (r *readBuffer) finish(in *inbox) error {
 	return err
 }
 
-// keep keeps the beginning of a frame: in memory of its own if the frame is long,
-// else in the slab, which is free from the given point on.
+// keep saves an incomplete frame: in its own buffer if the frame is long, and otherwise
+// at the start of free, the unused end of the slab.
 func (r *readBuffer) keep(part, free []byte) {
 	if len(part) >= wire.FrameHeaderLen {
 		if n := wire.FrameHeaderLen + int(binary.BigEndian.Uint32(part)); n >= ownMin {
@@ -162,8 +163,8 @@ func (r *readBuffer) keep(part, free []byte) {
 	r.slab.free = r.part[len(r.part):]
 }
 
-// keeps reports whether what a message refers to may be kept when it has been
-// handled: a body is, and chunks and names are copied.
+// keeps reports whether the receiver of a message of kind k may retain its bytes.
+// Bodies are retained; chunks and names are copied.
 func keeps(k wire.Kind) bool {
 	switch k {
 	case wire.KindCall, wire.KindCast, wire.KindReply, wire.KindError, wire.KindMulti, wire.KindOpen, wire.KindGoAway:
@@ -172,8 +173,7 @@ func keeps(k wire.Kind) bool {
 	return false
 }
 
-// frames handles the frames in b and returns the beginning of the one that is
-// not complete.
+// handleFrames handles the complete frames in b and returns the remaining bytes.
 func (in *inbox) handleFrames(b []byte) ([]byte, error) {
 	defer in.flush()
 	m := &in.begin().msg
@@ -221,7 +221,7 @@ func (in *inbox) noteRead(n int) {
 	in.link.noteRead(in.now)
 }
 
-// handleFirst takes the answer to whether the other node wants the link.
+// handleFirst handles the first message on a dialed link, which accepts or rejects it.
 func (in *inbox) handleFirst(m *wire.Msg) error {
 	l := in.link
 	switch m.Kind {
@@ -233,8 +233,8 @@ func (in *inbox) handleFirst(m *wire.Msg) error {
 	return protocolError("unexpected %v before the connection was confirmed", m.Kind)
 }
 
-// handleRejected takes what comes on a link that this node did not want. Nothing but a
-// GOAWAY is expected there.
+// handleRejected handles a message on a link that this node rejected. Only a GOAWAY is
+// expected.
 func (in *inbox) handleRejected(m *wire.Msg) error {
 	switch m.Kind {
 	case wire.KindGoAway:
@@ -246,7 +246,7 @@ func (in *inbox) handleRejected(m *wire.Msg) error {
 	return nil
 }
 
-// handle does what a message says. n is the length of its frame.
+// handle dispatches a message whose frame is n bytes long.
 func (in *inbox) handle(m *wire.Msg, n int) error {
 	l := in.link
 	switch m.Kind {
@@ -278,7 +278,7 @@ func (in *inbox) handle(m *wire.Msg, n int) error {
 	case wire.KindData, wire.KindEnd, wire.KindStop, wire.KindCredit:
 		return in.handleStream(m)
 	case wire.KindDown:
-		in.flush() // what is called may take long
+		in.flush() // the callback may be slow
 		if down := l.monitors.take(m.Corr); down != nil {
 			down(&RemoteError{Code: string(m.Code), Text: string(m.Text)})
 		}
@@ -295,10 +295,10 @@ func (in *inbox) handle(m *wire.Msg, n int) error {
 	case wire.KindGoAway:
 		l.handleGoAway(m)
 	}
-	return nil // a kind of a later version
+	return nil // unknown kinds come from later versions, and are ignored
 }
 
-// handleRequest takes a call or a cast.
+// handleRequest handles a call or a cast.
 func (in *inbox) handleRequest(m *wire.Msg, n int) error {
 	name, s, err := in.name(m.Dst)
 	if err != nil {
@@ -316,7 +316,7 @@ func (in *inbox) handleRequest(m *wire.Msg, n int) error {
 	return in.deliver(name, s, d, n, nil)
 }
 
-// handleMulti takes a cast to several servers.
+// handleMulti handles a cast to several servers.
 func (in *inbox) handleMulti(m *wire.Msg, n int) error {
 	for i := range m.Dsts {
 		name, s, err := in.name(m.Dsts[i])
@@ -324,7 +324,7 @@ func (in *inbox) handleMulti(m *wire.Msg, n int) error {
 			return err
 		}
 		d := in.delivery(m)
-		if i < len(m.Dsts)-1 { // each service has a body of its own, which it may change at once
+		if i < len(m.Dsts)-1 { // each service may modify its body immediately
 			d.Body = bytes.Clone(m.Body)
 		}
 		if err := in.deliver(name, s, d, n, nil); err != nil {
@@ -335,7 +335,7 @@ func (in *inbox) handleMulti(m *wire.Msg, n int) error {
 	return nil
 }
 
-// handleNamed handles what concerns a server but is no request to it.
+// handleNamed handles the messages that name a server but are not requests.
 func (in *inbox) handleNamed(m *wire.Msg) error {
 	l := in.link
 	name, s, err := in.name(m.Dst)
@@ -346,7 +346,7 @@ func (in *inbox) handleNamed(m *wire.Msg) error {
 		if call := (CallRef{l, m.Corr}); !l.peer.backlog.cancel(name, call) && s != nil {
 			s.Cancel(call)
 		}
-	case m.Kind == wire.KindMonitor && l.about.Role == RoleObserver: // why a server ends may say much
+	case m.Kind == wire.KindMonitor && l.about.Role == RoleObserver: // an exit reason may be sensitive
 		l.down(m.Corr, code(ErrDenied), ErrDenied.Error())
 	case m.Kind == wire.KindMonitor && r != nil && r.refuses(name, false):
 		l.down(m.Corr, code(ErrDenied), r.Reason)
@@ -364,8 +364,8 @@ func (in *inbox) handleNamed(m *wire.Msg) error {
 	return nil
 }
 
-// handleStream handles what concerns an open stream. A stream that is gone on this
-// side may still be written by the peer.
+// handleStream handles a message for an open stream. It ignores unknown streams: the
+// peer may not have learned yet that this side closed them.
 func (in *inbox) handleStream(m *wire.Msg) error {
 	l := in.link
 	switch m.Kind {
@@ -398,7 +398,7 @@ func (in *inbox) handleStream(m *wire.Msg) error {
 	return nil
 }
 
-// handleOpen begins a stream, and takes the request or the answer that it belongs to.
+// handleOpen opens a stream, and handles the request or reply that it belongs to.
 func (in *inbox) handleOpen(m *wire.Msg, n int) error {
 	l := in.link
 	l.use()
@@ -430,7 +430,7 @@ func (in *inbox) handleOpen(m *wire.Msg, n int) error {
 		return nil
 	}
 	if !l.calls.waits(m.Corr) {
-		l.stopStream(m.Sid) // it is late, or answers nothing
+		l.stopStream(m.Sid) // the call has ended, or never existed
 		return nil
 	}
 	corr, a := m.Corr, newAssembly(l, m)
@@ -444,7 +444,7 @@ func (in *inbox) handleOpen(m *wire.Msg, n int) error {
 	return l.ins.add(m.Sid, a)
 }
 
-// handleOpenRequest takes a request with a stream, or the head of a long one.
+// handleOpenRequest handles a request that has a stream or a chunked body.
 func (in *inbox) handleOpenRequest(m *wire.Msg, n int) error {
 	l := in.link
 	name, s, err := in.name(m.Dst)
@@ -483,7 +483,7 @@ func (in *inbox) handleOpenRequest(m *wire.Msg, n int) error {
 	a.done = func() {
 		l.resume(name)
 		if _, state := a.result(); state == assembled && cast {
-			l.stopStream(a.sid) // the sender learns that all of it is here
+			l.stopStream(a.sid) // confirms the cast to its sender
 		}
 	}
 	return in.deliver(name, s, d, n, a)

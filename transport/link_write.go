@@ -260,18 +260,18 @@ func (o *outbox) write(sealed []byte) error {
 	}
 }
 
-// A batch is what one write takes: frames by lane, and room to seal them.
+// A batch holds the frames of one write.
 type batch struct {
 	lanes    [laneCount][]byte
-	requests [laneCount][]sentRequest // in lanes
-	ends     int                      // of streams, in the lane of chunks: a stream that is opened next comes before them
+	requests [laneCount][]sentRequest // the requests in each lane
+	ends     int                      // END frames in the bulk lane, which the OPEN of a new stream overtakes
 	sealed   []byte
 }
 
-// batches are shared by all links, so that an idle link holds none.
+// batches is shared by all links, so that an idle link holds no batch.
 var batches = sync.Pool{New: func() any { return new(batch) }}
 
-// batchKept is the capacity that a buffer keeps when its batch is written.
+// batchKept is the largest buffer capacity that a batch retains for reuse.
 const batchKept = 2 * (laneMax + wire.FrameMax)
 
 func (b *batch) reset() {
@@ -283,8 +283,8 @@ func (b *batch) reset() {
 	b.sealed, b.ends = emptied(b.sealed), 0
 }
 
-// recycle lets other links use b. It is emptied first: what a link that failed
-// did not write must not leave on another.
+// recycle returns b, which may be nil, to the pool. It empties b first, so that
+// unwritten frames cannot be sent on another link.
 func (b *batch) recycle() {
 	if b != nil {
 		b.reset()
@@ -292,8 +292,7 @@ func (b *batch) recycle() {
 	}
 }
 
-// emptied returns b without its content, or nothing if it grew too large to be
-// kept.
+// emptied returns b[:0], or nil if b is too large to retain.
 func emptied(b []byte) []byte {
 	if cap(b) > batchKept {
 		return nil
@@ -314,7 +313,7 @@ func (b *batch) isEmpty() bool {
 	return true
 }
 
-// A tryWriter writes to a socket what it takes at once.
+// A tryWriter writes to a socket without blocking.
 type tryWriter struct {
 	raw syscall.RawConn
 	b   []byte
@@ -323,7 +322,7 @@ type tryWriter struct {
 	do  func(fd uintptr) bool
 }
 
-// newTryWriter returns nil if c is no socket of its own.
+// newTryWriter returns nil unless c is a TCP socket on a supported platform.
 func newTryWriter(c net.Conn) *tryWriter {
 	t, ok := c.(*net.TCPConn)
 	if !ok || !canTry {
@@ -341,7 +340,8 @@ func newTryWriter(c net.Conn) *tryWriter {
 	return w
 }
 
-// write returns how much of b the socket took: 0 if its buffer is full.
+// write returns the number of bytes that the socket accepted, which is 0 if its buffer
+// is full.
 func (w *tryWriter) write(b []byte) (int, error) {
 	w.b = b
 	err := w.raw.Write(w.do)

@@ -9,7 +9,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// monitors are what this node watches over a link.
+// monitors holds this node's monitors on a link.
 type monitors struct {
 	mu   sync.Mutex
 	last uint64
@@ -17,7 +17,7 @@ type monitors struct {
 	err  error
 }
 
-// add returns the number of a new monitor, or ErrOverload if the peer bears no more.
+// add returns the ID of a new monitor. It fails with ErrOverload at the peer's limit.
 func (m *monitors) add(down func(error)) (uint64, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -35,7 +35,7 @@ func (m *monitors) add(down func(error)) (uint64, error) {
 	return m.last, nil
 }
 
-// take ends a monitor, nil if it ended before.
+// take removes a monitor and returns its callback, or nil if it has ended.
 func (m *monitors) take(corr uint64) func(error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -44,8 +44,8 @@ func (m *monitors) take(corr uint64) func(error) {
 	return down
 }
 
-// silence keeps a monitor from being told, but leaves it its place. It reports false if
-// it ended before.
+// silence disables the callback of a monitor, which still counts toward the limit. It
+// reports false if the monitor has ended.
 func (m *monitors) silence(corr uint64) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -56,7 +56,7 @@ func (m *monitors) silence(corr uint64) bool {
 	return true
 }
 
-// len returns how many there are.
+// len returns the number of monitors.
 func (m *monitors) len() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -99,7 +99,7 @@ func (k *Kernel) Monitor(node, name string, down func(error)) (stop func()) {
 			down(&RequestError{Node: node, Server: name, Err: err, Sent: sent})
 		}
 	}
-	var mu sync.Mutex // held from asking whether it is over until demonitor is there
+	var mu sync.Mutex // held from checking over until demonitor is set
 	var demonitor func()
 	begin := func(l *link) error {
 		mu.Lock()
@@ -116,7 +116,7 @@ func (k *Kernel) Monitor(node, name string, down func(error)) (stop func()) {
 		demonitor = func() {
 			if l.monitors.silence(corr) {
 				l.out.control(func(b []byte) []byte { return wire.AppendDemonitor(b, corr) })
-				l.monitors.take(corr) // the next may have its place now: it comes behind
+				l.monitors.take(corr) // a new MONITOR now follows the DEMONITOR, within the limit
 			}
 		}
 		return nil
@@ -150,25 +150,25 @@ func (k *Kernel) Monitor(node, name string, down func(error)) (stop func()) {
 	}
 }
 
-// watchersMax is how many monitors a peer may have, and this node at a peer.
+// watchersMax limits the monitors on a link, in each direction.
 const watchersMax = 1 << 16
 
-// watched are the monitors that the peer of a link has, by number, with the names
-// that they watch. The registry's lock guards them.
+// watched maps the IDs of the peer's monitors to server names. The registry's lock
+// guards it.
 type watched struct {
 	names map[uint64]string
-	over  bool // the link is gone, and has none any more
+	over  bool // the link has ended
 }
 
-// watch lets a monitor of another node know when name ends. It reports false if
-// nobody serves the name. An error is the peer's fault.
+// watch adds a remote monitor of name. It reports false if no such service is
+// registered. An error is a protocol violation.
 func (r *registry) watch(name string, w CallRef) (bool, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	of := &w.link.watched
 	switch _, twice := of.names[w.corr]; {
 	case of.over:
-		return true, nil // nobody is there to be told
+		return true, nil // there is no peer to notify
 	case twice:
 		return false, protocolError("monitor %d already exists", w.corr)
 	case len(of.names) >= watchersMax:
@@ -204,7 +204,7 @@ func (r *registry) watchedBy(l *link) int {
 	return len(l.watched.names)
 }
 
-// unwatchLink ends the monitors of a link that is gone. It has none from then on.
+// unwatchLink removes the monitors of a link that has ended, and ignores new ones.
 func (r *registry) unwatchLink(l *link) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -232,7 +232,7 @@ func (r *registry) takeWatchers(name string) map[CallRef]struct{} {
 	return watchers
 }
 
-// tellDown tells monitors why what they watch ended.
+// tellDown sends the exit reason of a server to its monitors.
 func tellDown(watchers map[CallRef]struct{}, reason error) {
 	code, text := codeOf(reason)
 	for w := range watchers {

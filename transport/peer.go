@@ -11,41 +11,43 @@ import (
 	"time"
 )
 
-// A peer is another node: where it is, the link to it, and what waits for one.
+// A peer holds the state for one remote node: its address, its link, and the casts
+// queued while there is no link.
 type peer struct {
 	k      *Kernel
 	id     string
-	client *client // nil: a node
+	client *client // nil for a node
 
-	// direct is the link when requests may be sent on it: nothing older is queued.
+	// direct is the current link if requests may use it without locking the peer: it is
+	// unrestricted, and no older casts are queued.
 	direct atomic.Pointer[link]
 
 	backlog backlog
-	holders atomic.Int64 // that are about to make it worth keeping
+	holders atomic.Int64 // references that keep the peer from being forgotten
 
 	mu       sync.Mutex
 	addr     string
-	named    bool          // by this node's program; else the node came by itself
-	listed   bool          // among the kernel's unnamed; k is locked too
-	kept     bool          // connected without a request, and again after a break
-	placed   bool          // addr was given to Keep, with a host, if the node is kept
-	link     *link         // that works, or drains its queue first; nil if there is none
-	links    []*link       // all that are not gone: those that end and those not agreed on too
-	reader   chan struct{} // closed when the links before that one are read to their ends
-	pending  int           // handshakes of this side that the other has not answered for good
+	named    bool          // the program supplied the node, rather than the kernel learning of it
+	listed   bool          // it is in Kernel.unnamed; also guarded by Kernel.mu
+	kept     bool          // the connection is persistent; see [Kernel.Keep]
+	placed   bool          // addr has a host and was given to Keep; valid if kept
+	link     *link         // the current link, or nil
+	links    []*link       // all open links, including closing and unconfirmed ones
+	reader   chan struct{} // closed when all attached links have been read to their ends
+	pending  int           // outgoing handshakes that the peer has not confirmed or rejected
 	queue    queue
-	draining bool // a goroutine of drain runs
-	changed  cond // tells that the state below or above changed
+	draining bool // drain is running
+	changed  cond // signaled when the link, the queue or the dial state changes
 
-	dialing  bool                    // a goroutine of connect runs
-	redial   chan struct{}           // ends its pause; nil if none ever ran
-	stopDial context.CancelCauseFunc // of the attempt that runs; nil: none does
-	waiting  int                     // those who wait for a link
-	patient  int                     // of these, those who wait though attempts fail
-	attempts int                     // that failed since the last link
-	tries    int                     // of these, those that MaxRetries bounds
+	dialing  bool                    // dialLoop is running
+	redial   chan struct{}           // interrupts its backoff; nil if it has never run
+	stopDial context.CancelCauseFunc // cancels the current attempt; nil if there is none
+	waiting  int                     // goroutines waiting for a link
+	patient  int                     // those among them that keep waiting after a failed attempt
+	attempts int                     // failed attempts since the last link
+	tries    int                     // those among them that count toward MaxRetries
 	tried    time.Time               // when the last attempt began
-	failed   error                   // why the last attempt failed; nil after a link
+	failed   error                   // error of the last attempt; reset by a new link
 	failedAt time.Time
 }
 
@@ -61,7 +63,7 @@ func (p *peer) isKept() bool {
 	return p.kept
 }
 
-// join notes a link that is about to start, and part one that is gone.
+// join adds a link that is about to start, and part removes one that has ended.
 func (p *peer) join(l *link) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -74,7 +76,7 @@ func (p *peer) part(l *link) {
 	p.links = slices.DeleteFunc(p.links, func(other *link) bool { return other == l })
 }
 
-// all returns the links that are not gone.
+// all returns the open links.
 func (p *peer) all() []*link { return p.appendLinks(nil) }
 
 func (p *peer) appendLinks(dst []*link) []*link {
@@ -83,9 +85,9 @@ func (p *peer) appendLinks(dst []*link) []*link {
 	return append(dst, p.links...)
 }
 
-// drain sends what was queued, and lets requests go directly after that. At most
-// one runs for a peer, also while links change: what it holds and could not send
-// goes back to its place before anything else is sent.
+// drain sends the queued casts, and then sets p.direct. At most one drain runs per
+// peer, even across links, so a cast that it fails to send keeps its place in the
+// queue.
 func (p *peer) drain() {
 	for {
 		p.mu.Lock()
@@ -118,8 +120,7 @@ func (p *peer) drain() {
 	}
 }
 
-// detach forgets a link that takes no more requests, and sees that there is
-// another if one is wanted.
+// detach stops using l for new requests, and redials if necessary.
 func (p *peer) detach(l *link) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -132,12 +133,12 @@ func (p *peer) detach(l *link) {
 	p.tend()
 }
 
-// tend sees that there is a link if one is wanted. p is locked.
+// tend dials if a link is needed and there is none. p is locked.
 func (p *peer) tend() {
 	switch {
 	case p.link != nil:
 	case p.addr == "" || p.k.ctx.Err() != nil:
-		p.dropQueue("closed") // nobody can say where to send it
+		p.dropQueue("closed") // there is no address, or the kernel is closing
 	case p.kept || p.queue.len > 0:
 		p.connect()
 	}
@@ -159,7 +160,7 @@ func (p *peer) cast(ctx context.Context, names []string, m *Message) error {
 		}
 		select {
 		case <-wait:
-			continue // also if ctx has ended: what can go at once does
+			continue // retry even if ctx is done, since that needs no waiting
 		default:
 		}
 		select {
@@ -174,8 +175,8 @@ func (p *peer) cast(ctx context.Context, names []string, m *Message) error {
 // gone.
 func unsent(err error) bool { return errors.Is(err, errLink) || errors.Is(err, errClosing) }
 
-// enqueue keeps a cast until the node is connected. If there is a link, it returns
-// that instead, or a channel on which the caller must wait before it tries again.
+// enqueue queues a cast until the node is connected. If there is a link, it returns
+// that instead, or a channel that the caller must wait on before it retries.
 func (p *peer) enqueue(names []string, m *Message) (l *link, wait <-chan struct{}, err error) {
 	if l := p.direct.Load(); l != nil {
 		return l, nil, nil
@@ -204,7 +205,7 @@ func (p *peer) enqueue(names []string, m *Message) (l *link, wait <-chan struct{
 	return nil, nil, nil
 }
 
-// dropped reports requests that were thrown away.
+// dropped reports casts that were discarded.
 func (p *peer) dropped(list []queued, reason string) {
 	for i := range list {
 		for _, name := range list[i].names {
@@ -213,14 +214,14 @@ func (p *peer) dropped(list []queued, reason string) {
 	}
 }
 
-// dropQueue throws the queue away and reports it. p is locked.
+// dropQueue discards and reports all queued casts. p is locked.
 func (p *peer) dropQueue(reason string) {
 	for e, ok := p.queue.pop(); ok; e, ok = p.queue.pop() {
 		p.dropped([]queued{e}, reason)
 	}
 }
 
-// because says why the last attempt to connect failed.
+// because returns the last dial error as a message suffix, or an empty string.
 func (p *peer) because() string {
 	if p.failed == nil {
 		return ""
@@ -228,9 +229,8 @@ func (p *peer) because() string {
 	return ": " + p.failed.Error()
 }
 
-// linkTo returns a link that may carry requests to the servers. It connects if need be,
-// and fails as soon as an attempt to connect does, unless persist is set: then
-// only when ctx ends.
+// linkTo returns a link that may carry requests to the servers, dialing if necessary.
+// It fails when ctx is done and, unless persist is set, when a dial fails.
 func (p *peer) linkTo(ctx context.Context, servers []string, persist bool) (*link, error) {
 	patient := 0
 	if persist {
@@ -264,8 +264,8 @@ func (p *peer) linkTo(ctx context.Context, servers []string, persist bool) (*lin
 	}
 }
 
-// linkNow returns a link if there is one, and an error if nobody need wait for
-// one. Else it sees that somebody connects. p is locked.
+// linkNow returns a usable link, or an error if waiting is pointless. If it returns
+// neither, the caller should wait for p.changed. p is locked.
 func (p *peer) linkNow(asked time.Time, servers []string, persist bool) (*link, error) {
 	if p.link != nil {
 		l, err := p.usable(servers, false)
@@ -287,7 +287,7 @@ func (p *peer) linkNow(asked time.Time, servers []string, persist bool) (*link, 
 	return nil, nil
 }
 
-// ctxError returns why ctx ended, as this package says it.
+// ctxError converts the cause of ctx to an error of this package.
 func ctxError(ctx context.Context) error {
 	cause := context.Cause(ctx)
 	switch {
@@ -307,7 +307,7 @@ var closedChan = func() chan struct{} {
 	return c
 }()
 
-// A queued request waits for its node to be connected.
+// A queued is a cast that waits for a connection.
 type queued struct {
 	names []string
 	m     Message
@@ -321,15 +321,15 @@ func (q *queued) bytes() int {
 	return n
 }
 
-// A queue holds requests in order, urgent ones apart. When it is full the oldest
-// of those that are not urgent make room.
+// A queue holds casts in FIFO order, urgent ones separately. When it is full, it drops
+// the oldest casts, non-urgent ones first.
 type queue struct {
 	lanes [2][]queued // urgent, normal
 	len   int
 	bytes int
 }
 
-// push adds a request and returns what it drops for it.
+// push adds a cast and returns the casts that were dropped as a result.
 func (q *queue) push(names []string, m *Message, lenMax, bytesMax int) []queued {
 	lane := 1
 	if m.Urgent {
@@ -363,7 +363,7 @@ func (q *queue) take(lane int) queued {
 	return e
 }
 
-// pop removes what is to be sent next.
+// pop removes and returns the next cast to send.
 func (q *queue) pop() (queued, bool) {
 	for lane := range q.lanes {
 		if len(q.lanes[lane]) > 0 {
@@ -373,7 +373,7 @@ func (q *queue) pop() (queued, bool) {
 	return queued{}, false
 }
 
-// unpop puts back what pop returned.
+// unpop undoes pop.
 func (q *queue) unpop(e queued) {
 	lane := 1
 	if e.m.Urgent {
@@ -384,8 +384,8 @@ func (q *queue) unpop(e queued) {
 	q.bytes += e.bytes()
 }
 
-// close ends links that came while the kernel closed, reports what the queue
-// still holds, and wakes who waits.
+// close ends the links that were added while the kernel was closing, reports the queued
+// casts as dropped, and wakes all waiters.
 func (p *peer) close() {
 	for _, l := range p.all() {
 		l.fail(fmt.Errorf("%w: %w", errLeft, ErrClosed))

@@ -7,24 +7,24 @@ import (
 	"sync/atomic"
 )
 
-// A backlog holds the messages of a peer that services have no room for, or that
-// are not complete. It outlives a link, so that what comes over the next one
-// stays behind them.
+// A backlog is the receive backlog of a peer: the requests whose service is full or
+// whose body is incomplete. It outlives a link, so that requests on the next link stay
+// in order behind them.
 //
-// The lock is never held while a message is delivered or refused: either may
-// find a link broken, and a link that ends comes back here.
+// The lock is never held while a request is delivered or rejected. Either can fail the
+// link, which calls back into the backlog.
 type backlog struct {
 	k    *Kernel
 	peer *peer
-	some atomic.Bool // there are queues
+	some atomic.Bool // queues is not empty
 
 	mu     sync.Mutex
 	queues map[backlogKey]*backlogQueue
-	held   int // bytes of memory that messages take
+	held   int // total size of the entries
 	closed bool
 
-	bodies atomic.Int64 // bytes of long bodies that are whole and wait
-	firsts atomic.Int64 // of which services had no room for so many
+	bodies atomic.Int64 // bytes of complete long bodies that are waiting
+	firsts atomic.Int64 // the part of bodies that full services have declined
 }
 
 // Messages stay in order by service and lane.
@@ -37,37 +37,35 @@ type backlogKey struct {
 type backlogQueue struct {
 	entries []*backlogEntry
 	busy    bool // a goroutine delivers from the queue
-	again   bool // there is news for it: it tries once more before it stops
-	full    bool // the service had no room, and will say when it has
+	again   bool // the state changed meanwhile, so that goroutine must retry
+	full    bool // the service is full, and will call Resume
 }
 
-// A backlogEntry waits for its turn.
+// A backlogEntry is a request in the backlog.
 type backlogEntry struct {
 	name  string // of the service
 	d     Delivery
-	bytes int       // of window that the message holds
-	size  int       // bytes of memory that count for it
+	bytes int       // share of the flow-control window
+	size  int       // bytes counted in backlog.held
 	body  *assembly // the body, if it is long
-	first int       // bytes of the body, if the service had no room for it
-	lost  bool      // it will never be complete, or its caller is gone
-	taken bool      // the service has it, or it was refused
+	first int       // bytes counted in backlog.firsts
+	lost  bool      // the body was aborted, or the call was canceled
+	taken bool      // it was delivered or rejected
 }
 
-// backlogMax is how many windows the messages of a peer may take. Those of one link
-// that are taken off its window take one; the others are of links that broke, or
-// copies of casts to several servers.
+// backlogMax is the size limit of a backlog, in windows. The current link accounts for
+// one window. The rest is for requests from failed links, and for the copies of casts
+// to several servers.
 const backlogMax = 4
 
-// copyCost is what a copy takes beside its bytes. Like those, that is not taken off
-// the window.
+// copyCost is the overhead of one such copy. Copies are not charged to the window.
 const copyCost = 256
 
-// copyMax is the length up to which a part of a message is copied when it enters
-// the backlog. It may be a small part of the memory that was read into, and must not
-// keep all of that.
+// copyMax is the length up to which a header or body is copied into the backlog, so
+// that it does not keep a whole slab alive.
 const copyMax = 32 << 10
 
-// unshare returns b in memory of its own, or of which it is the greater part.
+// unshare returns a copy of b, or b itself if it is longer than copyMax.
 func unshare(b []byte) []byte {
 	if len(b) > copyMax {
 		return b
@@ -75,7 +73,7 @@ func unshare(b []byte) []byte {
 	return bytes.Clone(b)
 }
 
-// ready reports whether m waits for no more of its body.
+// ready reports whether the body of m is complete or aborted.
 func (m *backlogEntry) ready() bool {
 	if m.body == nil || m.lost {
 		return true
@@ -85,15 +83,15 @@ func (m *backlogEntry) ready() bool {
 	return state != assembling
 }
 
-// bears reports whether a long body may go on beside what waits. What waits for one
-// that is the first of its queue must not hold that one up: all would wait for ever.
+// bears reports whether a long body may get more credit. A body at the head of its
+// queue is not held back by the bodies behind it, which would deadlock.
 func (p *backlog) bears(first bool) bool {
 	window := int64(p.k.config.Window)
 	return p.bodies.Load() <= window || first && p.firsts.Load() <= window
 }
 
-// holds reports whether messages wait that a new one must stay behind. Only the
-// reader of a link adds some, so that for it the answer no stays true.
+// holds reports whether a queue has entries. Only the reader adds entries, so a false
+// result stays valid for the reader.
 func (p *backlog) holds(key backlogKey) bool {
 	if !p.some.Load() {
 		return false
@@ -103,15 +101,14 @@ func (p *backlog) holds(key backlogKey) bool {
 	return p.queues[key] != nil
 }
 
-// isFull reports whether breaks and copies have left so much that no more is kept.
+// isFull reports whether the backlog is closed or has reached backlogMax.
 func (p *backlog) isFull() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.closed || p.held >= backlogMax*p.k.config.Window
 }
 
-// add keeps a message behind those of its queue, and delivers what can be
-// delivered.
+// add appends a request to its queue, and delivers as many as possible.
 func (p *backlog) add(key backlogKey, m *backlogEntry) {
 	m.d.Hdr, m.d.Body = unshare(m.d.Hdr), unshare(m.d.Body)
 	m.d.Sparse = false
@@ -143,7 +140,7 @@ func (p *backlog) add(key backlogKey, m *backlogEntry) {
 	}
 }
 
-// resume delivers what waits for the service name.
+// resume retries the queues of the named service.
 func (p *backlog) resume(name string) {
 	if p.some.Load() {
 		p.advance(backlogKey{name, true})
@@ -151,7 +148,7 @@ func (p *backlog) resume(name string) {
 	}
 }
 
-// retry delivers what waits for any service.
+// retry retries all queues.
 func (p *backlog) retry() {
 	p.mu.Lock()
 	var keys []backlogKey
@@ -164,9 +161,9 @@ func (p *backlog) retry() {
 	}
 }
 
-// advance delivers what can be delivered of a queue. If another goroutine does so
-// already, that one tries again instead. A peer that is gone may be forgotten when
-// nothing of it waits any more.
+// advance delivers as many requests from a queue as possible. If another goroutine is
+// already delivering, that one retries instead. An unused peer is forgotten once its
+// backlog is empty.
 func (p *backlog) advance(key backlogKey) {
 	if p.deliver(key) && p.peer.isUnused() {
 		p.k.forget(p.peer)
@@ -197,8 +194,8 @@ func (p *backlog) deliver(key backlogKey) bool {
 	return len(p.queues) == 0
 }
 
-// tryFirst delivers the oldest message of a queue, and reports whether that one
-// is done with. p is locked, and is not while it delivers.
+// tryFirst tries to deliver the oldest request of a queue, and reports whether it
+// removed it. p is locked, but is unlocked during the delivery.
 func (p *backlog) tryFirst(name string, q *backlogQueue) bool {
 	m := q.entries[0]
 	if !m.ready() {
@@ -225,14 +222,14 @@ func (p *backlog) tryFirst(name string, q *backlogQueue) bool {
 	q.entries = q.entries[1:]
 	p.mu.Unlock()
 	if m.lost && m.taken && s != nil && !m.d.Call.IsZero() {
-		s.Cancel(m.d.Call) // it was given up while it was delivered
+		s.Cancel(m.d.Call) // it was canceled during the delivery
 	}
 	m.release()
 	p.mu.Lock()
 	return true
 }
 
-// block counts the long body of a message that a service has no room for.
+// block counts the long body of a request that a full service declined.
 func (p *backlog) block(m *backlogEntry) {
 	if m.body != nil && m.first == 0 {
 		m.first = len(m.d.Body)
@@ -240,8 +237,8 @@ func (p *backlog) block(m *backlogEntry) {
 	}
 }
 
-// deliverBacklogged hands a message to its service, nil if there is none, and reports
-// false if that has no room.
+// deliverBacklogged passes a request to its service, or rejects it if there is none. It
+// returns the service, and false if the service is full.
 func deliverBacklogged(name string, d *Delivery) (Service, bool) {
 	l := d.Link.link
 	s, _ := l.k.Lookup(name)
@@ -252,9 +249,9 @@ func deliverBacklogged(name string, d *Delivery) (Service, bool) {
 	return s, s.Deliver(d)
 }
 
-// release gives back what m took of its link. If no service has it, nobody else will
-// close its stream, forget its call, or report it if it is a cast: those wait until the
-// node closes.
+// release frees the window and the body of m. If m was not delivered, it also closes
+// its stream, and forgets the call or reports the cast as lost. Casts are discarded
+// only when the kernel closes.
 func (m *backlogEntry) release() {
 	if !m.taken {
 		if m.d.Stream != nil {
@@ -273,7 +270,7 @@ func (m *backlogEntry) release() {
 	m.d.Link.link.in.free(m.bytes)
 }
 
-// isWhole reports whether all of m has come.
+// isWhole reports whether the body of m is complete.
 func (m *backlogEntry) isWhole() bool {
 	if m.body == nil {
 		return true
@@ -316,8 +313,7 @@ func (p *backlog) take(drop func(*backlogEntry) bool) (taken []*backlogEntry) {
 	return taken
 }
 
-// cancel forgets a call that waits for the service name, and reports false if none
-// does.
+// cancel discards a backlogged call, and reports whether it found it.
 func (p *backlog) cancel(name string, call CallRef) bool {
 	if !p.some.Load() {
 		return false
@@ -337,9 +333,8 @@ func (p *backlog) cancel(name string, call CallRef) bool {
 	return false
 }
 
-// strike takes a call out of a queue. One that is the first, or not complete, is
-// only marked. Who gives up has mostly waited longest, so that the search ends
-// where it begins.
+// strike removes a call from a queue. It only marks a call that is at the head or has a
+// long body. Canceled calls are usually the oldest, so the search is short.
 func (p *backlog) strike(key backlogKey, call CallRef) (m *backlogEntry, taken bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -361,15 +356,14 @@ func (p *backlog) strike(key backlogKey, call CallRef) (m *backlogEntry, taken b
 	return m, true
 }
 
-// drop forgets the calls whose callers are gone with a link. Casts that were
-// accepted still wait for their services.
+// drop discards the calls that arrived on a failed link. Accepted casts remain.
 func (p *backlog) drop(l *link) {
 	for _, m := range p.take(func(m *backlogEntry) bool { return m.d.Call.link == l }) {
 		m.release()
 	}
 }
 
-// close forgets everything, and reports the casts.
+// close discards all requests, and reports the casts as lost.
 func (p *backlog) close() {
 	p.mu.Lock()
 	p.closed = true
@@ -379,5 +373,5 @@ func (p *backlog) close() {
 	}
 }
 
-// resume delivers what waits for the service name.
+// resume retries the peer's backlog queues for the named service.
 func (l *link) resume(name string) { l.peer.backlog.resume(name) }

@@ -16,11 +16,11 @@ import (
 // dialTimeout bounds one attempt to connect, handshake included.
 const dialTimeout = 5 * time.Second
 
-// codeDuplicate tells a node that there is a connection already, or is about to
-// be one.
+// codeDuplicate rejects a connection because another one exists or is being
+// established.
 const codeDuplicate = "duplicate"
 
-// connect sees that somebody tries to reach the node. p is locked.
+// connect starts dialLoop unless it is running. p is locked.
 func (p *peer) connect() {
 	if p.dialing || p.addr == "" {
 		return
@@ -31,8 +31,8 @@ func (p *peer) connect() {
 	p.dialing = p.k.spawn(p.dialLoop)
 }
 
-// connectNow does the same, and ends the pause before the next attempt if cut is
-// set. p is locked.
+// connectNow is like connect, but also interrupts the backoff if cut is set. p is
+// locked.
 func (p *peer) connectNow(cut bool) {
 	p.connect()
 	if cut {
@@ -43,11 +43,11 @@ func (p *peer) connectNow(cut bool) {
 	}
 }
 
-// dialLoop tries to reach the node until there is a link, nobody wants one, or
-// MaxRetries attempts failed.
+// dialLoop dials until there is a link, none is needed, or MaxRetries attempts have
+// failed.
 func (p *peer) dialLoop() {
 	defer p.k.forget(p)
-	least := p.k.config.Backoff.Min // between two attempts: a node that hangs up is not dialed in a tight loop
+	least := p.k.config.Backoff.Min // between attempts, in case the node closes every connection
 	for {
 		p.mu.Lock()
 		if p.link != nil || p.k.ctx.Err() != nil || p.addr == "" {
@@ -77,7 +77,7 @@ func (p *peer) dialLoop() {
 		least = p.k.config.Backoff.Min
 		select {
 		case <-timer.C:
-		case <-p.redial: // somebody knows more, such as that the node is about to end
+		case <-p.redial: // see connectNow
 			least /= 20
 			timer.Stop()
 		case <-p.k.ctx.Done():
@@ -86,18 +86,18 @@ func (p *peer) dialLoop() {
 	}
 }
 
-// endDialing notes that nobody tries to reach the node any more. Who waits for that
-// begins anew. p is locked.
+// endDialing records that dialLoop is exiting, and wakes the waiters, which may restart
+// it. p is locked.
 func (p *peer) endDialing() {
 	p.dialing = false
 	p.changed.broadcast()
 }
 
-// errNodeDropped ends a dial to a node that is dropped meanwhile.
+// errNodeDropped cancels a dial when [Kernel.Drop] is called.
 var errNodeDropped = errors.New("node was dropped")
 
-// afterDial notes how an attempt ended, and returns how long to pause before the
-// next; less than 0 means that there is none.
+// afterDial records the result of an attempt and returns the delay before the next. A
+// negative delay means that dialing stops.
 func (p *peer) afterDial(addr string, err error) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -111,10 +111,10 @@ func (p *peer) afterDial(addr string, err error) time.Duration {
 		return -1
 	case err == nil: // the link broke at once
 		return p.k.config.Backoff.Min / 2
-	case errors.Is(err, errNodeDropped): // and may be wanted again
+	case errors.Is(err, errNodeDropped): // the node may have been added again
 		return 0
 	case errors.As(err, &status) && status.Code == codeDuplicate:
-		return p.k.config.Backoff.Min / 2 // its connection is about to be there, or to break
+		return p.k.config.Backoff.Min / 2 // the other connection will soon be attached or fail
 	}
 	p.attempts++
 	p.failed, p.failedAt = err, time.Now()
@@ -130,9 +130,9 @@ func (p *peer) afterDial(addr string, err error) time.Duration {
 	return p.k.config.Backoff.pause(max(p.attempts, 1))
 }
 
-// giveUp counts an attempt to reach a node that is kept or for which something is
-// queued, and reports whether it was the last: then nothing of that is left. A call
-// tries for itself. p is locked.
+// giveUp counts a failed attempt for a node that is kept or has queued casts. At
+// MaxRetries it drops the queue and, unless RetryKept applies, clears p.kept and
+// reports true. Waiting calls are not affected. p is locked.
 func (p *peer) giveUp(addr string, err error) bool {
 	most := p.k.config.MaxRetries
 	if p.tries++; most == 0 || p.tries < most {
@@ -148,7 +148,8 @@ func (p *peer) giveUp(addr string, err error) bool {
 	return true
 }
 
-// pause returns how long to wait after so many attempts that failed.
+// pause returns the backoff delay, with jitter, after the given number of failed
+// attempts.
 func (b Backoff) pause(attempts int) time.Duration {
 	d := b.Max
 	if shift := attempts - 1; shift < 30 && b.Min<<shift>>shift == b.Min {
@@ -157,8 +158,8 @@ func (b Backoff) pause(attempts int) time.Duration {
 	return d/2 + rand.N(d/2+1)
 }
 
-// dial connects to an address, proves who is there, and makes that the link to
-// the node. An empty id is any node.
+// dial connects to addr, authenticates the node, and attaches the link to its peer. An
+// empty id accepts any node.
 func (k *Kernel) dial(ctx context.Context, addr, id string) (p *peer, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, dialTimeout, ErrTimeout)
 	defer cancel()
@@ -167,7 +168,7 @@ func (k *Kernel) dial(ctx context.Context, addr, id string) (p *peer, err error)
 		return nil, err
 	}
 	local := k.handshakeConfig()
-	local.Host, _, _ = net.SplitHostPort(addr) // on a network of its own it may have another form
+	local.Host, _, _ = net.SplitHostPort(addr) // a custom Network may use another address format
 	local.Admit = func(about Peer) error {
 		err := k.judge(about)
 		if err == nil {
@@ -238,8 +239,8 @@ func (k *Kernel) connect(ctx context.Context, addr string) (string, error) {
 	}
 }
 
-// meet names a node that is connected and listens at addr, and waits until requests may
-// be sent to it.
+// meet marks a connected node as named, with addr as its default address, and waits
+// until its link accepts requests.
 func (k *Kernel) meet(ctx context.Context, id, addr string) error {
 	if p := k.holdKnown(id); p != nil {
 		defer p.release()
@@ -279,10 +280,10 @@ func (k *Kernel) peerAt(addr string) *peer {
 	return nil
 }
 
-// codeSameID tells a node that another one has its id.
+// codeSameID rejects a peer whose ID is already in use.
 const codeSameID = "same-id"
 
-// accept takes the connections that other nodes make.
+// accept serves the listener.
 func (k *Kernel) accept() {
 	err := k.gate.Serve(k.ctx, k.listener, k.welcome)
 	if err != nil && k.ctx.Err() == nil {
@@ -290,7 +291,7 @@ func (k *Kernel) accept() {
 	}
 }
 
-// welcome runs the handshake of a connection that another node made.
+// welcome runs the handshake of an incoming connection.
 func (k *Kernel) welcome(ctx context.Context, c net.Conn) error {
 	local := k.handshakeConfig()
 	s, err := session.Respond(ctx, c, &local)
@@ -304,7 +305,7 @@ func (k *Kernel) welcome(ctx context.Context, c net.Conn) error {
 	return nil
 }
 
-// admit judges a peer that dials this node and whose key was verified.
+// admit decides whether to accept an authenticated incoming connection.
 func (k *Kernel) admit(peer Peer) error {
 	if err := k.judge(peer); err != nil {
 		return err
@@ -319,7 +320,7 @@ func (k *Kernel) admit(peer Peer) error {
 	return p.admit(peer)
 }
 
-// judge decides whether this node wants to be connected with a peer.
+// judge applies Config.Admit, and rejects a peer that has this node's ID.
 func (k *Kernel) judge(peer Peer) error {
 	if k.config.Admit != nil { // first: its reason is the more specific one
 		if err := k.config.Admit(peer); err != nil {
@@ -332,9 +333,8 @@ func (k *Kernel) judge(peer Peer) error {
 	return nil
 }
 
-// admit lets a node connect, unless this node is about to connect to it: of two
-// that dial each other the one with the smaller id succeeds. It changes nothing,
-// for what it answers may be a recording.
+// admit breaks the tie when two nodes dial each other: the dial of the smaller ID
+// succeeds. It changes no state, because the handshake message may be a replay.
 func (p *peer) admit(about Peer) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -344,16 +344,15 @@ func (p *peer) admit(about Peer) error {
 	return nil
 }
 
-// Two nodes have at most one connection, also when both dial at once. Whoever was
-// dialed decides: it says yes by an ACK, the first message on the connection, and
-// no by a GOAWAY. It says no while it has a connection to this start of the
-// other node that answers a ping, or, if its own id is the smaller, while it has a
-// handshake of its own under way. The node that dialed sends nothing before the
-// yes, so that what is turned away carried no request, and order never depends on
-// two connections.
+// Two nodes share at most one connection, even if both dial at once. The dialed node
+// decides with its first message: an ACK accepts the connection, and a GOAWAY rejects it.
+// It rejects if it has a connection to the same instance that answers a ping, or if it
+// has the smaller ID and its own handshake is in progress. The dialer sends nothing before
+// the ACK, so a rejected connection carries no requests, and ordering never depends on two
+// connections.
 
-// expect notes that this side is about to finish a handshake, and refuses if
-// there is a connection by now.
+// expect records that an outgoing handshake is about to finish. It fails if the node
+// has been connected in the meantime.
 func (k *Kernel) expect(about Peer) (*peer, error) {
 	p := k.hold(about.ID)
 	p.mu.Lock()
@@ -370,7 +369,7 @@ func (k *Kernel) expect(about Peer) (*peer, error) {
 	return p, nil
 }
 
-// A linkedError names the node that there is a connection to.
+// A linkedError identifies the node that is already connected.
 type linkedError struct {
 	id string
 	error
@@ -378,7 +377,7 @@ type linkedError struct {
 
 func (e *linkedError) Unwrap() error { return e.error }
 
-// unexpect takes back what expect noted.
+// unexpect undoes expect.
 func (p *peer) unexpect() {
 	p.mu.Lock()
 	p.pending--
@@ -390,13 +389,13 @@ func errDuplicate() error {
 	return &StatusError{Code: codeDuplicate, Text: "already connected"}
 }
 
-// accept makes l, which the node dialed, the link of p, or turns it away.
+// accept attaches an incoming link, or rejects it.
 func (p *peer) accept(l *link) {
-	p.join(l) // first: what attach writes may find it broken, and nobody would part it
+	p.join(l) // before attach, whose write may fail l, which calls part
 	dialing := func() bool { return p.pending > 0 && p.k.config.ID < p.id }
 	ok := p.attach(l, dialing)
 	if old := p.current(); !ok && old != nil && !old.answers() {
-		// The node would not have dialed if it knew of the old connection.
+		// The old link was dead, which is why the node dialed again.
 		ok = p.attach(l, dialing)
 	}
 	l.start()
@@ -415,8 +414,8 @@ func (p *peer) current() *link {
 	return p.link
 }
 
-// agree makes l, which this node dialed, the link of p: the other node wants it.
-// The reader of l calls it, and reads on once it returns.
+// agree attaches a dialed link that the peer has accepted. The reader of l calls it. It
+// blocks until the previous link has been read to its end.
 func (p *peer) agree(l *link) error {
 	if !p.attach(l, func() bool { return l.dial.Err() != nil }) { // the node may have been dropped meanwhile
 		return errDuplicate()
@@ -427,8 +426,8 @@ func (p *peer) agree(l *link) error {
 	return nil
 }
 
-// attach makes l the link of p, unless there is one to the same start of the
-// node, or refuse returns true. A link to an earlier start is dead.
+// attach makes l the current link of p, unless there is a live link to the same
+// instance or refuse returns true. It ends any links to other instances.
 func (p *peer) attach(l *link, refuse func() bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -440,7 +439,7 @@ func (p *peer) attach(l *link, refuse func() bool) bool {
 	if p.k.ctx.Err() != nil || p.link != nil && p.link.isAlive() || refuse() {
 		return false
 	}
-	for _, old := range p.links { // that end, and may take their time
+	for _, old := range p.links { // closing links may take a while to end
 		old.tellDown()
 	}
 	p.restrict(l)
@@ -468,13 +467,13 @@ func (p *peer) open() {
 	case p.queue.len == 0:
 		p.direct.Store(p.link)
 	default:
-		p.draining = p.k.spawn(p.drain) // else the kernel closes, and reports the queue
+		p.draining = p.k.spawn(p.drain) // fails only if the kernel is closing, which reports the queue
 	}
 	p.changed.broadcast()
 }
 
-// earlier returns a link to another start of the node than l, also one that was
-// about to end. p is locked.
+// earlier returns an attached link, possibly closing, to an instance other than that of
+// l. p is locked.
 func (p *peer) earlier(l *link) *link {
 	for _, old := range p.links {
 		if old.attached.Load() && old.about.Instance != l.about.Instance {
@@ -484,12 +483,12 @@ func (p *peer) earlier(l *link) *link {
 	return nil
 }
 
-// isPlaced reports whether the program says where the node is, whatever the node says.
-// p is locked.
+// isPlaced reports whether the address given to Keep overrides the advertised one. p is
+// locked.
 func (p *peer) isPlaced() bool { return p.kept && p.placed }
 
-// reachable returns the address that a node says it listens at. A node that
-// listens everywhere is where its connection came from.
+// reachable returns the address at which to dial a node that advertises addr. It
+// replaces an unspecified host with the host of remote.
 func reachable(addr, remote string) string {
 	host, _, err := net.SplitHostPort(remote)
 	if err != nil || !isEverywhere(addr) {

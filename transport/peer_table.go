@@ -119,7 +119,8 @@ func (k *Kernel) Keep(id, addr string) error {
 	})
 }
 
-// know notes the address of a node and calls then, with the peer locked, if there is one.
+// know records the address of a node. If the node then has an address, it calls then
+// with the peer locked.
 func (k *Kernel) know(op, id, addr string, then func(*peer)) error {
 	if err := validName(id); err != nil {
 		return fmt.Errorf("transport: %s: %w", op, err)
@@ -189,7 +190,7 @@ func (p *peer) drop(force bool) {
 		p.stopDial(errNodeDropped)
 	}
 	l := p.link
-	if l == nil || force { // else the link takes it along
+	if l == nil || force { // otherwise the link sends the queue, or detach drops it
 		p.dropQueue("closed")
 	}
 	p.changed.broadcast()
@@ -205,7 +206,7 @@ func (p *peer) drop(force bool) {
 	}
 }
 
-// linkTo returns a link to a node, and makes one if need be; see [peer.linkTo].
+// linkTo returns a link to a node, dialing if necessary; see [peer.linkTo].
 func (k *Kernel) linkTo(ctx context.Context, node string, servers []string, persist bool) (*link, error) {
 	p := k.holdKnown(node)
 	if p == nil && k.find(node) {
@@ -218,27 +219,27 @@ func (k *Kernel) linkTo(ctx context.Context, node string, servers []string, pers
 	return p.linkTo(ctx, servers, persist)
 }
 
-// A client is a peer that dialed this node as an admin or an observer. Many may share
-// the cookie of such a role, so that the id says little: each start is a peer of
-// its own. It is answered, and no request goes to it by its id. What it
-// says of itself therefore changes nothing for the nodes.
+// A client identifies a peer that dialed this node as an admin or observer. Many
+// processes may share such a cookie, so each instance is a separate peer. A client gets
+// replies but cannot be addressed by its ID, so the ID that it claims cannot affect
+// nodes.
 type client struct {
 	id       string
 	instance [16]byte
 }
 
-// isClient reports whether a peer that was authenticated is one.
+// isClient reports whether an authenticated peer is a client.
 func isClient(about Peer) bool { return !about.Initiator && about.Role != RoleNode }
 
-// peer returns what is known of a node, nil if nothing is.
+// peer returns the peer for a node, or nil if the node is unknown.
 func (k *Kernel) peer(id string) *peer {
 	k.mu.RLock()
 	defer k.mu.RUnlock()
 	return k.peers[id]
 }
 
-// hold returns what is known of a node, if only that it exists. It is not
-// forgotten until p.release.
+// hold returns the peer for a node, creating it if necessary. The peer is not forgotten
+// until p.release is called.
 func (k *Kernel) hold(id string) *peer {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -251,9 +252,8 @@ func (k *Kernel) hold(id string) *peer {
 	return p
 }
 
-// holdKnown holds a node of which something is known, and returns nil if nothing is.
-// Who waits for a node, or queues something for it, must hold it: on a peer that was
-// forgotten meanwhile both would be in vain.
+// holdKnown is like hold, but returns nil for an unknown node. Code that waits for a
+// link or queues a cast must hold the peer, because a forgotten peer never connects.
 func (k *Kernel) holdKnown(id string) *peer {
 	k.mu.RLock()
 	defer k.mu.RUnlock()
@@ -264,7 +264,7 @@ func (k *Kernel) holdKnown(id string) *peer {
 	return p
 }
 
-// holdDialer holds the peer that a connection came from.
+// holdDialer is like hold, for the peer of an incoming connection.
 func (k *Kernel) holdDialer(about Peer) *peer {
 	if !isClient(about) {
 		return k.hold(about.ID)
@@ -282,15 +282,15 @@ func (k *Kernel) holdDialer(about Peer) *peer {
 	return p
 }
 
-// release ends what hold, holdKnown and holdDialer began.
+// release undoes hold, holdKnown or holdDialer.
 func (p *peer) release() {
 	if p.holders.Add(-1) == 0 && p.isUnused() {
 		p.k.forget(p)
 	}
 }
 
-// forget drops what is known of a node that is gone and cannot be dialed. One
-// that can, and that nobody here named, is remembered until too many others are.
+// forget removes an unused peer that has no address. An unused peer with a learned
+// address is kept until there are more than unnamedMax of those.
 func (k *Kernel) forget(p *peer) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -309,8 +309,9 @@ func (k *Kernel) forget(p *peer) {
 	}
 }
 
-// forgetUnnamed drops the oldest of the nodes that nobody here named. If it is
-// back, it is among them again when it goes. k is locked, and p, the youngest.
+// forgetUnnamed evicts the oldest entry of k.unnamed. If that peer is in use, it stays
+// known, and is listed again when it becomes unused. k and p, the newest entry, are
+// locked.
 func (k *Kernel) forgetUnnamed(p *peer) {
 	oldest := k.unnamed[0]
 	k.unnamed[0] = nil
@@ -325,15 +326,15 @@ func (k *Kernel) forgetUnnamed(p *peer) {
 	}
 }
 
-// isUnused does what isUnusedLocked does, for who has not locked p.
+// isUnused is like isUnusedLocked, but locks p.
 func (p *peer) isUnused() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.isUnusedLocked()
 }
 
-// isUnusedLocked reports whether nothing is connected with a peer, or about to be. p is
-// locked.
+// isUnusedLocked reports whether p has no holders, links, dials or waiting requests. p
+// is locked.
 func (p *peer) isUnusedLocked() bool {
 	return p.holders.Load() == 0 && len(p.links) == 0 && p.queue.len == 0 && !p.draining && !p.dialing && !p.backlog.some.Load()
 }
@@ -363,22 +364,21 @@ func (k *Kernel) appendPeers(dst []*peer) []*peer {
 	return dst
 }
 
-// find makes a node known that Config.Find has an address of, and reports whether it
-// has. Nobody here named the node, so that it is forgotten as others are.
+// find looks up a node with Config.Find, and reports whether it has an address. The
+// peer is not marked as named, so it can be evicted.
 func (k *Kernel) find(id string) bool {
 	if k.config.Find == nil || k.config.Find(id) == "" {
 		return false
 	}
 	p := k.hold(id)
-	defer p.release() // which forgets it, had it no address
+	defer p.release() // forgets p if it has no address
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.locate()
 }
 
-// locate reports whether there is an address to dial the node at. Config.Find is asked
-// anew each time, since nodes move; but who has the node kept says where it is. p is
-// locked.
+// locate reports whether the node has an address. It calls Config.Find every time,
+// because nodes move, except while the node is kept or being dialed. p is locked.
 func (p *peer) locate() bool {
 	if find := p.k.config.Find; find != nil && !p.kept && !p.dialing {
 		p.addr = cmp.Or(find(p.id), p.addr)

@@ -11,17 +11,18 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// errRepliesFull is what a call ends with whose answer would be one too many.
+// errRepliesFull fails a call when too many replies are waiting to be sent.
 var errRepliesFull = fmt.Errorf("too many replies are waiting to be sent: %w", ErrOverload)
 
-// codeRepliesFull says the same on the wire. The handler ran: it is no plain overload.
+// codeRepliesFull is the wire code of errRepliesFull. It differs from the code of
+// ErrOverload because the handler has run.
 var codeRepliesFull = CodeOfHandler + code(ErrOverload)
 
-// answersHeld is how many longest bodies the long answers may be that a peer has
-// not taken, if that is more than answersMax.
+// answersHeld limits the unsent long replies of a link to this many times
+// Config.BodyMax, or to answersMax if that is greater.
 const answersHeld = 16
 
-// codeOf returns how an error is written on the wire.
+// codeOf returns the wire code and text of an error.
 func codeOf(err error) (code, text string) {
 	var remote *RemoteError
 	if errors.As(err, &remote) {
@@ -34,7 +35,7 @@ func codeOf(err error) (code, text string) {
 	return wire.Cut(code, wire.CodeMax), wire.Cut(err.Error(), wire.TextMax)
 }
 
-// reply answers a call of the peer.
+// reply answers a call from the peer.
 func (l *link) reply(corr uint64, body []byte, stream io.Reader) error {
 	if len(body) > l.k.config.BodyMax || stream != nil && len(body) > wire.BodyMax {
 		err := fmt.Errorf("reply of %d bytes: %w", len(body), ErrTooLarge)
@@ -48,7 +49,7 @@ func (l *link) reply(corr uint64, body []byte, stream io.Reader) error {
 	return l.out.sendReply(corr, func(b []byte) []byte { return wire.AppendReply(b, corr, body) })
 }
 
-// replyLong answers with a stream, or with a body that goes in chunks.
+// replyLong sends, in the background, a reply that has a stream or a chunked body.
 func (l *link) replyLong(corr uint64, body []byte, stream io.Reader) error {
 	if !l.outs.owe(owedFor(body, stream), max(min(l.k.config.BodyMax, math.MaxInt/answersHeld)*answersHeld, answersMax)) {
 		l.answerError(corr, codeRepliesFull, errRepliesFull.Error(), nil)
@@ -63,8 +64,7 @@ func (l *link) replyLong(corr uint64, body []byte, stream io.Reader) error {
 	return nil
 }
 
-// owedFor returns how many bytes this node keeps for an answer that goes in chunks,
-// about.
+// owedFor estimates the memory that a long reply occupies until it has been sent.
 func owedFor(body []byte, stream io.Reader) int {
 	if stream != nil {
 		return len(body) + 4<<10
@@ -72,7 +72,8 @@ func owedFor(body []byte, stream io.Reader) int {
 	return len(body)
 }
 
-// sendLong sends an answer as a stream, once there is room for one more.
+// sendLong waits until the stream limit allows another reply stream, and sends the
+// reply.
 func (l *link) sendLong(corr uint64, body []byte, stream io.Reader) error {
 	ctx := context.Background()
 	o, err := l.outs.openAnswer(owedFor(body, stream))
@@ -96,14 +97,14 @@ func (l *link) sendLong(corr uint64, body []byte, stream io.Reader) error {
 	return l.writeBody(ctx, o, body)
 }
 
-// closeReader closes r if it can be closed.
+// closeReader closes r if it is an [io.Closer].
 func closeReader(r io.Reader) {
 	if c, ok := r.(io.Closer); ok {
 		c.Close()
 	}
 }
 
-// answerError answers a call of the peer with an error.
+// answerError fails a call from the peer.
 func (l *link) answerError(corr uint64, code, text string, data []byte) error {
 	if len(data) > wire.BodyMax {
 		data, text = nil, wire.Cut(text, wire.TextMax-40)+" (error data too large to send)"
@@ -120,7 +121,7 @@ func (l *link) dropped(name string, n uint64, code string) {
 	}
 }
 
-// down tells a monitor of the peer that what it watches ended.
+// down tells one of the peer's monitors that its server has terminated.
 func (l *link) down(corr uint64, code, text string) {
 	l.out.control(func(b []byte) []byte { return wire.AppendDown(b, corr, code, text) })
 }

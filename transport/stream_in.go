@@ -13,9 +13,9 @@ import (
 // Bounds of streams.
 const (
 	streamCredit = 256 << 10 // bytes that a writer may be ahead of its reader
-	grantMin     = 16 << 10  // bytes that were read before the writer is granted as many
+	grantMin     = 16 << 10  // smallest grant of credit, in bytes
 	streamsMax   = 1024      // streams that a peer may have open at once
-	unreadMax    = 72        // windows of memory for what is left unread, also of streams that have ended: by default enough for streamsMax
+	unreadMax    = 72        // limit on unread data in windows, including ended streams; by default enough for streamsMax
 
 	streamMax = streamCredit + wire.ChunkMax // bytes that an open stream may have unread
 )
@@ -27,14 +27,14 @@ type inStreams struct {
 	requests bodies
 	answers  bodies
 	err      error
-	none     cond // tells that no stream is open
+	none     cond // signaled when no stream is open
 
-	promised atomic.Int64 // bytes of memory for readers of streams: streamMax for an open one, and what is left of one that has ended
+	promised atomic.Int64 // reserved bytes: streamMax for each open stream, and the unread chunks of ended ones
 }
 
-// promise reports whether there is memory for one more stream that is read, and sets it
-// aside. A peer that is refused one has done nothing wrong: it cannot know how far behind
-// the readers of its streams are.
+// promise reserves memory for one more streamReader, and reports whether it could. A
+// failure is not a protocol violation: the peer cannot know how far behind the readers
+// are.
 func (s *inStreams) promise(window int) bool {
 	if s.promised.Add(streamMax) > unreadMax*int64(window) {
 		s.promised.Add(-streamMax)
@@ -43,10 +43,10 @@ func (s *inStreams) promise(window int) bool {
 	return true
 }
 
-// An inStream takes the chunks of one stream.
+// An inStream receives the chunks of one stream.
 type inStream interface {
 	data(chunk []byte) error
-	end(err error) // nil: complete
+	end(err error) // err is nil if the stream is complete
 }
 
 // add begins a stream.
@@ -71,7 +71,7 @@ func (s *inStreams) add(sid uint64, in inStream) error {
 	return nil
 }
 
-// get returns a stream, nil if it is not open: its reader stopped.
+// get returns an open stream, or nil.
 func (s *inStreams) get(sid uint64) inStream {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -86,7 +86,7 @@ func (s *inStreams) remove(sid uint64) {
 	s.signalNone()
 }
 
-// signalNone tells those who asked that no stream is open. s is locked.
+// signalNone signals none if no stream is open. s is locked.
 func (s *inStreams) signalNone() {
 	if len(s.byID) == 0 {
 		s.none.broadcast()
@@ -121,7 +121,7 @@ func (s *inStreams) fail(err error) {
 	}
 }
 
-// A streamReader lets one goroutine read what the peer streams.
+// A streamReader is the reading end of a stream. Only one goroutine may read from it.
 type streamReader struct {
 	link *link
 	sid  uint64
@@ -133,18 +133,18 @@ type streamReader struct {
 	read   int // bytes read and not yet granted again
 	err    error
 	closed bool
-	over   bool // only what is left of it takes memory
+	over   bool // settle has released the reservation
 }
 
-// newStreamReader returns the reader of a stream for which memory was promised.
+// newStreamReader returns a reader for a stream whose memory was reserved by promise.
 func newStreamReader(l *link, sid uint64) *streamReader {
 	r := &streamReader{link: l, sid: sid}
 	r.more.L = &r.mu
 	return r
 }
 
-// Read waits for data. After the last byte it returns io.EOF if the writer
-// reached its end, and otherwise why it did not.
+// Read blocks until data is available. After the last byte it returns io.EOF, or the
+// writer's error if the stream was aborted.
 func (r *streamReader) Read(p []byte) (int, error) {
 	r.mu.Lock()
 	for len(r.chunks) == 0 && r.err == nil && !r.closed && len(p) > 0 {
@@ -180,7 +180,7 @@ func (r *streamReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Close tells the writer that nobody reads on.
+// Close discards unread data and tells the writer to stop.
 func (r *streamReader) Close() error {
 	r.mu.Lock()
 	stop := !r.closed && r.err == nil
@@ -212,30 +212,29 @@ func (r *streamReader) data(chunk []byte) error {
 	return nil
 }
 
-// A chunk holds what a stream brought and nobody has read: of b, from r to w.
+// A chunk holds the unread stream data b[r:w].
 type chunk struct {
 	r, w int
 	b    []byte
 }
 
-// Chunks are as long as a power of two, from 512 bytes to what a frame brings.
+// Chunk sizes are powers of two, from 512 bytes to the payload of one frame.
 const (
 	chunkBits = 9
 	chunkLens = 6
 )
 
-// chunks are shared by all streams, by length. What comes is copied into them, which
-// costs less than new memory for the input that it would otherwise keep.
+// chunks holds one pool for each size. Copying data into chunks is cheaper than
+// replacing the slabs that it would otherwise keep alive.
 var chunks [chunkLens]sync.Pool
 
-// chunkLen returns which length of chunks has room for n bytes. If none has, it is
-// the greatest.
+// chunkLen returns the smallest size class that fits n bytes, or else the largest.
 func chunkLen(n int) int {
 	return min(max(bits.Len(uint(n-1))-chunkBits, 0), chunkLens-1)
 }
 
-// add appends data. Each chunk is twice as long as the one before, so that a stream
-// that brings little takes little. r is locked.
+// add appends data. Chunk sizes double, so that a short stream uses little memory. r is
+// locked.
 func (r *streamReader) add(data []byte) {
 	for len(data) > 0 {
 		last := len(r.chunks) - 1
@@ -254,7 +253,7 @@ func (r *streamReader) add(data []byte) {
 	}
 }
 
-// newChunk returns a chunk for n bytes, or as long as chunks get.
+// newChunk returns a chunk of the size class for n bytes.
 func newChunk(n int) *chunk {
 	i := chunkLen(n)
 	c, _ := chunks[i].Get().(*chunk)
@@ -265,7 +264,7 @@ func newChunk(n int) *chunk {
 	return c
 }
 
-// recycle ends what newChunk began. r is locked.
+// recycle returns c to its pool. r is locked.
 func (r *streamReader) recycle(c *chunk) {
 	if r.over {
 		r.link.ins.promised.Add(-int64(len(c.b)))
@@ -273,8 +272,8 @@ func (r *streamReader) recycle(c *chunk) {
 	chunks[chunkLen(len(c.b))].Put(c)
 }
 
-// settle counts, once nothing more comes, what is there in place of what was promised. r
-// is locked.
+// settle replaces the reservation of an ended stream with the size of its unread
+// chunks. r is locked.
 func (r *streamReader) settle() {
 	if r.over {
 		return
@@ -300,9 +299,9 @@ func (r *streamReader) end(err error) {
 	r.more.Broadcast()
 }
 
-// bodies are those of one kind that a peer is sending.
+// bodies holds the incomplete chunked bodies of either requests or replies.
 type bodies struct {
-	open []*assembly // that are not complete, oldest first
+	open []*assembly // oldest first
 	held int         // bytes in open
 }
 
@@ -313,22 +312,24 @@ const (
 	broken
 )
 
-// An assembly collects a body that comes in chunks. The oldest of a link may
-// always go on; the others only while all together stay within bounds. While too
-// much of requests waits, only those bodies go on that others wait for; and none
-// while too much waits for services that are busy. Answers never wait for those, as
-// such a service may wait for an answer itself.
+// An assembly collects a chunked body. The oldest assembly of its kind is always within
+// the memory limit; the others get credit only while the total is.
+//
+// Request bodies are also subject to the backlog. While it holds too many complete
+// bodies, only those at the head of a queue get credit, and none does while too many
+// wait for full services. Replies are exempt, because a full service may itself be
+// waiting for a reply.
 type assembly struct {
 	link    *link
 	sid     uint64
 	size    int    // as announced
 	request bool   // it is the body of a request
-	done    func() // called once, when the body is complete or will never be
+	done    func() // called once, when the body is complete or aborted
 	buf     []byte
 	credit  int // bytes that the peer may still send
 	state   int
-	over    bool // nobody wants the body any more
-	first   bool // nothing stands before its request
+	over    bool // the body was delivered or discarded
+	first   bool // its request is at the head of its backlog queue
 	err     error
 }
 
@@ -336,8 +337,8 @@ func newAssembly(l *link, m *wire.Msg) *assembly {
 	return &assembly{link: l, sid: m.Sid, size: int(m.Size), request: m.Mode.Request(), credit: ahead(m)}
 }
 
-// ahead returns how much of a body its writer may send at once. For a request
-// that is taken off the window, with the frame of the OPEN.
+// ahead returns how many bytes of a body may be sent without waiting for credit. For a
+// request, they are charged to the window together with the OPEN frame.
 func ahead(m *wire.Msg) int {
 	if m.Mode.Streams() {
 		return 0
@@ -353,7 +354,7 @@ func (a *assembly) kind() *bodies {
 	return &a.link.ins.answers
 }
 
-// result returns the body, if it is complete, and whether it is.
+// result returns the state of a, and the body if it is complete.
 func (a *assembly) result() ([]byte, int) {
 	s := &a.link.ins
 	s.mu.Lock()
@@ -376,7 +377,7 @@ func (a *assembly) data(chunk []byte) error {
 		return protocolError("stream %d exceeds its declared size of %d bytes or its credit", a.sid, a.size)
 	}
 	if a.buf == nil {
-		a.buf = make([]byte, 0, min(a.size, streamCredit)) // the size is only what the peer says
+		a.buf = make([]byte, 0, min(a.size, streamCredit)) // do not trust the declared size
 	}
 	a.buf = append(a.buf, chunk...)
 	a.credit -= len(chunk)
@@ -420,8 +421,8 @@ func (a *assembly) end(err error) {
 	a.done()
 }
 
-// release says that the body of a request was delivered, or is not wanted any
-// more. Others may go on.
+// release frees a request body that was delivered or discarded, and grants credit to
+// others.
 func (a *assembly) release() {
 	l := a.link
 	l.ins.mu.Lock()
@@ -437,7 +438,7 @@ func (a *assembly) release() {
 	}
 }
 
-// lead says that nothing stands before the request of a body.
+// lead records that the body's request has reached the head of its backlog queue.
 func (a *assembly) lead() {
 	a.link.ins.mu.Lock()
 	was := a.first
@@ -448,7 +449,7 @@ func (a *assembly) lead() {
 	}
 }
 
-// grantBodies lets bodies of requests go on that waited for others.
+// grantBodies grants credit to the request bodies that may now continue.
 func (l *link) grantBodies() {
 	l.ins.mu.Lock()
 	grants := l.ins.requests.grants()
@@ -467,8 +468,7 @@ func (l *link) grant(grants []grant) {
 	}
 }
 
-// grants returns what the writers of bodies may send on top. The streams are
-// locked.
+// grants computes the additional credit for each body. The streams are locked.
 func (b *bodies) grants() []grant {
 	var out []grant
 	for i, a := range b.open {
@@ -487,12 +487,12 @@ func (b *bodies) grants() []grant {
 	return out
 }
 
-// credit lets the peer send more of a stream.
+// credit grants the peer n more bytes on a stream.
 func (l *link) credit(sid uint64, n int) {
 	l.out.control(func(b []byte) []byte { return wire.AppendCredit(b, sid, uint64(n)) })
 }
 
-// stopStream tells the peer that nobody reads its stream, and forgets it.
+// stopStream removes a stream and tells the peer to stop writing it.
 func (l *link) stopStream(sid uint64) {
 	l.ins.remove(sid)
 	l.out.control(func(b []byte) []byte { return wire.AppendStop(b, sid) })

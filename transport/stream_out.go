@@ -17,17 +17,17 @@ type outStream struct {
 	sid    uint64
 	answer bool
 	castTo string      // the server, if it is the body of a cast
-	whole  atomic.Bool // all of it is on its way, its end too
-	owed   int64       // bytes of its body that this node keeps
+	whole  atomic.Bool // all chunks and the END are in the outbox
+	owed   int64       // bytes of the body that this node retains
 	mu     sync.Mutex
 	credit int64
-	seen   uint32 // of the requests and answers beside it
-	polite int    // bytes for which it leaves room for those
+	seen   uint32 // link.beside at the last check
+	polite int    // bytes left to send at the reduced credit
 	err    error  // the reader stopped, or the link is gone
-	more   cond   // tells the writer to look again
+	more   cond   // signaled when credit or err changes
 }
 
-// errUnread reports that the reader of a stream wants no more.
+// errUnread reports that the reader closed the stream.
 var errUnread = errors.New("stream closed by its reader")
 
 // grant lets the writer send n more bytes.
@@ -42,7 +42,7 @@ func (o *outStream) grant(n uint64) error {
 	return nil
 }
 
-// stop ends the writing.
+// stop makes the writer fail with err.
 func (o *outStream) stop(err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -52,8 +52,8 @@ func (o *outStream) stop(err error) {
 	o.more.broadcast()
 }
 
-// spend waits for credit and takes at most n bytes of it, of left that are still
-// to be sent.
+// spend waits for credit and takes at most n bytes of it. The stream has left bytes to
+// send.
 func (o *outStream) spend(ctx context.Context, l *link, n, left int) (int, error) {
 	for {
 		o.mu.Lock()
@@ -78,17 +78,18 @@ func (o *outStream) spend(ctx context.Context, l *link, n, left int) (int, error
 	}
 }
 
-// besideMax is how many bytes of a stream are on their way while there are other
-// requests and answers on the link, which must come through behind them. A reader
-// that has had so many grants more.
+// besideMax limits the bytes of a stream in flight while the link also carries requests
+// and replies, which queue behind them. It is enough to make a reader grant more
+// credit.
 const besideMax = 48 << 10
 
-// politeFor is for how many bytes a stream makes way after it saw others.
+// politeFor is the number of bytes for which besideMax applies after other traffic is
+// seen.
 const politeFor = 1 << 20
 
-// reserve returns how much of the credit o leaves unused for the sake of others.
-// Once the credit is enough for all that is left, no more may be granted. o is
-// locked.
+// reserve returns the credit that o must leave unused in favor of other traffic. It is
+// 0 once the credit covers the remaining bytes, because no more may be granted then. o
+// is locked.
 func (o *outStream) reserve(l *link, left int) int64 {
 	if seen := l.beside.Load(); seen != o.seen {
 		o.seen, o.polite = seen, politeFor
@@ -99,10 +100,9 @@ func (o *outStream) reserve(l *link, left int) int64 {
 	return streamCredit - besideMax
 }
 
-// writeBody sends a body in chunks. It waits until the peer took them.
+// writeBody sends a body in chunks, blocking for credit.
 //
-// The stream of a cast stays open until the peer stops it, which tells that the
-// peer has it whole.
+// The stream of a cast stays open until the peer stops it, which confirms the cast.
 func (l *link) writeBody(ctx context.Context, o *outStream, body []byte) (err error) {
 	defer func() {
 		if err != nil || o.castTo == "" {
@@ -125,7 +125,7 @@ func (l *link) writeBody(ctx context.Context, o *outStream, body []byte) (err er
 	return l.out.sendEnd(o, nil)
 }
 
-// pump sends what r yields, and closes r if it can be closed.
+// pump streams the contents of r, and then closes r if it is an [io.Closer].
 func (l *link) pump(ctx context.Context, o *outStream, r io.Reader) {
 	defer l.outs.remove(o.sid)
 	defer closeReader(r)
@@ -157,7 +157,7 @@ func (l *link) pump(ctx context.Context, o *outStream, r io.Reader) {
 	}
 }
 
-// unspend gives credit back that was not used.
+// unspend returns unused credit.
 func (o *outStream) unspend(n int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -169,27 +169,27 @@ type outStreams struct {
 	mu      sync.Mutex
 	byID    map[uint64]*outStream
 	last    uint64
-	answers int   // of byID
-	owed    int64 // bytes of bodies in byID that this node keeps for them
+	answers int   // number of reply streams in byID
+	owed    int64 // bytes that this node retains for long replies
 	err     error
-	done    cond // tells that no cast is under way
-	none    cond // tells that no stream is open
-	fewer   cond // tells that there may be room for another
+	done    cond // signaled when no long cast is in flight
+	none    cond // signaled when no stream is open
+	fewer   cond // signaled when a stream is removed
 }
 
-// How many streams a node has open on a link, for requests and for answers, and
-// how many more that have ended may wait to be written: together what the peer
-// bears. Answers have their own, or they might wait for requests that wait for them.
+// Limits on the request streams, the reply streams and the unwritten END frames of a
+// link. They add up to the peer's limit. Replies have a separate limit, because
+// otherwise they could deadlock with the requests that wait for them.
 const (
 	outRequestsMax = streamsMax * 3 / 8
 	outAnswersMax  = streamsMax / 8
 	outEndsMax     = streamsMax / 2
 )
 
-// open begins a stream of a request or an answer: the body of a cast to a server,
-// or another if castTo is empty. Of its body this node owes so many bytes until the
-// stream is removed. If too many are open it returns none, and a channel that is
-// closed when it is worth trying again.
+// open opens a stream for a request or a reply. castTo is the server if the stream is
+// the body of a cast. The owed bytes, counted by owe, are released when the stream is
+// removed. At the stream limit, open returns a nil stream and a channel that is closed
+// when the caller should retry.
 func (s *outStreams) open(answer bool, castTo string, owed int) (o *outStream, fewer <-chan struct{}, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -211,7 +211,7 @@ func (s *outStreams) open(answer bool, castTo string, owed int) (o *outStream, f
 	return o, nil, nil
 }
 
-// openAnswer opens the stream of an answer, and waits while there are too many.
+// openAnswer opens a reply stream, and blocks while the limit is reached.
 func (s *outStreams) openAnswer(owed int) (*outStream, error) {
 	for {
 		o, fewer, err := s.open(true, "", owed)
@@ -241,8 +241,8 @@ func (s *outStreams) remove(sid uint64) {
 	s.signalDone()
 }
 
-// owe counts n bytes that this node keeps until the peer takes them. It reports false,
-// and counts nothing, if they would be more than most.
+// owe counts n bytes as retained until they are sent. It reports false and counts
+// nothing if the total would exceed most.
 func (s *outStreams) owe(n, most int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -253,14 +253,14 @@ func (s *outStreams) owe(n, most int) bool {
 	return true
 }
 
-// signalDone tells those who asked that no cast is under way, or no stream, and
-// those who wait that one fewer is open. s is locked.
+// signalDone signals fewer, and signals none and done if their conditions hold. s is
+// locked.
 func (s *outStreams) signalDone() {
 	s.fewer.broadcast()
 	if len(s.byID) == 0 {
 		s.none.broadcast()
 	}
-	if s.done.next == nil { // spare the search
+	if s.done.next == nil { // no waiter, so skip the search
 		return
 	}
 	for _, o := range s.byID {
@@ -271,8 +271,8 @@ func (s *outStreams) signalDone() {
 	s.done.broadcast()
 }
 
-// arrived returns a channel that is closed once the peer has all long casts
-// whole, or there is no link any more.
+// arrived returns a channel that is closed once the peer has confirmed all long casts,
+// or the link has failed.
 func (s *outStreams) arrived() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -297,8 +297,8 @@ func (s *outStreams) len() int {
 	return len(s.byID)
 }
 
-// fail breaks all streams, and returns how many casts to each server were sent
-// whole and are not known to have arrived. Of the others their senders learn it.
+// fail aborts all streams. It returns the number of casts to each server that were sent
+// completely but not confirmed. The senders of incomplete casts get an error instead.
 func (s *outStreams) fail(err error) map[string]int {
 	s.mu.Lock()
 	open := s.byID
