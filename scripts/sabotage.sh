@@ -39,14 +39,19 @@ fault() {
 }
 
 core=membership/internal/core
-fault planted 'a planted bug does no harm: in the simulation' '"wait for silence when a link breaks" is not found' \
-	"sed -i 's/plant.On(plant.IgnoreBreaks)/(& \&\& false)/' $core/links.go"
-fault planted 'a planted bug does no harm: in the search' 'TestPlantedBugsAreFound/begin_a_ring_after_a_reset' \
-	"sed -i 's/plant.On(plant.KeepRingOnReset)/(& \&\& false)/' membership/internal/exhaust/rules.go"
-fault planted 'a planted bug does no harm: in the detector' '"count an accuser again" breaks no promise' \
-	"sed -i 's/plant.On(plant.CountTwice)/(& \&\& false)/' membership/internal/liveness/suspicion.go"
-fault planted 'a bug is named and never planted' 'Forgotten is planted by no test' \
-	"printf '\nconst (\n\tForgotten Bug = \"be forgotten\"\n)\n' >>membership/internal/plant/bugs.go"
+bugs=membership/internal/plant/bugs_test.go
+# only NAME keeps a single bug, because each one needs its own build.
+only() { echo "sed -i 's/^var bugs = \(.*\)/var bugs = slices.DeleteFunc(\1, func(b bug) bool { return b.name != \"$1\" })/' $bugs"; }
+fault planted 'a planted bug does no harm: in the simulation' '3000 seeds violate no invariant' \
+	"$(only 'wait for silence when a link breaks'); sed -i '/n.det.Broke/s/&& false/\&\& true/' $bugs"
+fault planted 'a planted bug does no harm: in the search' 'no counterexample' \
+	"$(only 'begin a ring after a reset'); sed -i 's/; n.ringIDs = n.left; [^\"]*//' $bugs"
+fault planted 'a planted bug does no harm: in the detector' 'no property is violated' \
+	"$(only 'count an accuser again'); sed -i 's/ return -1;//' $bugs"
+fault planted 'a bug has no check' '"count an accuser again" needs at least one check' \
+	"$(only 'count an accuser again'); sed -i '/\"count an accuser again\", /s/{detector}/{}/' $bugs"
+fault planted 'a patch no longer applies' 'got 0 matches in core/links.go' \
+	"$(only 'wait for silence when a link breaks'); sed -i 's/n.det.Broke(now, node, hard/n.det.Broke(now, node, (hard)/' $core/links.go"
 
 fault docs 'the README runs a program that is gone' 'README.md:[0-9]+: cmd/demo: no such package' \
 	"sed -i 's|go run ./cmd/clusterluck demo|go run ./cmd/demo|' README.md"

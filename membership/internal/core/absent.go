@@ -7,7 +7,6 @@ import (
 
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
-	"github.com/clusterluck/clusterluck/membership/internal/plant"
 )
 
 // A SplitBrain says on which side of a partition members that are down for long may
@@ -187,9 +186,6 @@ func (n *Node) ahead() (ahead int) {
 // unreachable returns the number of absent members that did not stop gracefully, and so may be
 // running on the other side of a partition.
 func (n *Node) unreachable() (count int) {
-	if plant.On(plant.CountStopped) {
-		return len(n.absent.list)
-	}
 	for _, a := range n.absent.list {
 		if r, ok := n.det.Records().Get(a.id); !ok || r.Status != liveness.Left {
 			count++
@@ -208,7 +204,7 @@ func (n *Node) mayEvict() bool {
 	heard := 0
 	for e := range n.table.All() {
 		r, ok := n.det.Records().Get(e.Key())
-		if !ok || r.Status == liveness.Left && !plant.On(plant.CountStopped) || !e.Member(n.settings.Policy) {
+		if !ok || r.Status == liveness.Left || !e.Member(n.settings.Policy) {
 			continue
 		}
 		heard++

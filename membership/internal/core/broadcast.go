@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
-	"github.com/clusterluck/clusterluck/membership/internal/plant"
 )
 
 // Broadcasts are kept for recentFor, so that members who missed one can ask for it,
@@ -123,11 +122,11 @@ func (n *Node) Broadcast(now time.Time, topic string, body []byte, out *Output) 
 
 // handleBroadcast takes a broadcast, and passes it on if it is new.
 func (n *Node) handleBroadcast(now time.Time, from string, m *Broadcast, out *Output) {
-	if n.Alone() || !n.broadcasts.add(now, m) && !plant.On(plant.DeliverAgain) {
+	if n.Alone() || !n.broadcasts.add(now, m) {
 		return
 	}
 	out.Events = append(out.Events, Event{Kind: Heard, Node: m.From, By: m.From, Topic: m.Topic, Body: m.Body})
-	if (m.Pass != PassNone || n.around.sparse) && !plant.On(plant.KeepBroadcasts) {
+	if m.Pass != PassNone || n.around.sparse {
 		n.tellAll(m, m.Pass, from, out)
 	}
 }
@@ -138,9 +137,6 @@ func (n *Node) handleBroadcast(now time.Time, from string, m *Broadcast, out *Ou
 // nobody missed anything, but not for longer than broadcasts are kept.
 func (n *Node) offerBroadcasts(to string, out *Output) {
 	recent := n.broadcasts.recent
-	if plant.On(plant.OfferNone) {
-		return
-	}
 	for len(recent) > 0 {
 		part := recent[:min(broadcastIDs, len(recent))]
 		recent = recent[len(part):]

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
-	"github.com/clusterluck/clusterluck/membership/internal/plant"
 )
 
 // enter makes sure that the node is in the ring before it goes on with then. If it
@@ -14,9 +13,6 @@ import (
 // does not undo the meeting.
 func (n *Node) enter(now time.Time, ring string, ringIDs []*placement.Entry, told *placement.Entry, out *Output, then func(time.Time, error, *Output)) {
 	known, policy := n.standing(ringIDs, told)
-	if plant.On(plant.AuthorThenPull) {
-		known = nil
-	}
 	if !n.Alone() && known.Present(n.settings.Policy) && known.Present(policy) && n.known(n.id).Present(policy) {
 		if len(n.writes.staged) > 0 {
 			n.write(now, nil, ringIDs, then, out) // after what makes the node a member, perhaps

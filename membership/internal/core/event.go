@@ -3,7 +3,6 @@ package core
 import (
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
-	"github.com/clusterluck/clusterluck/membership/internal/plant"
 )
 
 // Errors that commands end with.
@@ -92,9 +91,6 @@ func (n *Node) announce(old, cur *placement.Entry, was, is bool, out *Output) {
 		e.Kind = Entered
 	case was && !is:
 		e.Kind = Exited
-		if plant.On(plant.TellHalf) {
-			return
-		}
 	case is:
 		if old == nil {
 			return

@@ -6,7 +6,6 @@ import (
 
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
-	"github.com/clusterluck/clusterluck/membership/internal/plant"
 )
 
 // leaving is a farewell that is under way.
@@ -60,9 +59,6 @@ func (n *Node) Leave(now time.Time, out *Output) Ticket {
 	}
 	others := n.members - 1
 	n.leave = &leaving{ticket: t, need: min(others, max(2, (n.members+2)/2))}
-	if plant.On(plant.LeaveUnheard) {
-		n.leave.need = 0
-	}
 	if n.around.sparse {
 		n.leave.need = min(n.leave.need, max(n.peers.up, 1))
 	}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
-	"github.com/clusterluck/clusterluck/membership/internal/plant"
 )
 
 // openingMax is how many links a node opens at a time, so that a node that joins a
@@ -127,7 +126,7 @@ func (n *Node) LinkDown(now time.Time, node string, hard bool, out *Output) {
 	}
 	p.up, p.told = false, false
 	n.peers.up--
-	n.det.Broke(now, node, hard && !plant.On(plant.IgnoreBreaks), &n.live)
+	n.det.Broke(now, node, hard, &n.live)
 	n.absorb(now, out)
 	n.peers.forget(node)
 }
@@ -238,7 +237,7 @@ type life struct {
 // who put it into the ring, if that is newer. A node that was out of the ring may have
 // moved meanwhile, and nobody else knows where to.
 func (n *Node) addrOf(id string) string {
-	if r, ok := n.det.Records().Get(id); ok && r.Addr != "" && !plant.On(plant.KeepFirstAddress) {
+	if r, ok := n.det.Records().Get(id); ok && r.Addr != "" {
 		if at, ok := n.placed[id]; !ok || at != (life{r.Epoch, r.Inc}) {
 			return r.Addr
 		}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
-	"github.com/clusterluck/clusterluck/membership/internal/plant"
 )
 
 // meetTries is how many periods a meeting goes on asking a node that is silent.
@@ -192,7 +191,7 @@ func (n *Node) handleMeet(now time.Time, from string, m *Meet, out *Output) {
 	case m.Auto && !sameRing && n.past.ring.sharesID(ring):
 		reject(Outside)
 		return
-	case m.Auto && n.StaysOut() && !plant.On(plant.BringBackLeavers):
+	case m.Auto && n.StaysOut():
 		reject(Apart)
 		return
 	case m.Auto && exclusion(n.standing(ringIDs, m.Peer)) != 0:
@@ -216,9 +215,6 @@ func (n *Node) handleMeet(now time.Time, from string, m *Meet, out *Output) {
 			if mine := n.entry(from); !placement.Fenced(mine, m.Self) {
 				n.take(now, m.Self, PassAll, from, out)
 			}
-		}
-		if plant.On(plant.LetInWhoAsks) {
-			n.Insert(now, []Member{{ID: from}}, out)
 		}
 		n.welcome(from, m.Ticket, out)
 	})
@@ -345,9 +341,6 @@ func (n *Node) endMeeting(now time.Time, m *meeting, err error, out *Output) {
 		}
 		if !m.silent {
 			n.done(m.ticket, err, out)
-			if plant.On(plant.EndTwice) {
-				n.done(m.ticket, err, out)
-			}
 		}
 	}
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
-	"github.com/clusterluck/clusterluck/membership/internal/plant"
 )
 
 // settingsOf returns the settings that an entry holds, or none.
@@ -28,7 +27,7 @@ func (n *Node) merge(now time.Time, e *placement.Entry, out *Output) bool {
 		return false
 	}
 	old, cur, changed := n.table.Merge(e)
-	if !changed || plant.On(plant.NewestRingWins) && old != nil && e.Latest() < n.author.Last() {
+	if !changed {
 		return false
 	}
 	n.saveLater(now, n.cfg.Period)
@@ -225,9 +224,6 @@ func (n *Node) nextAuthor() placement.Author {
 // what it did before. Links are closed, but for one that is still of use.
 func (n *Node) reset(now time.Time, why error, host string, out *Output) {
 	old := n.past.exit(n.entry(n.id), ringIDsOf(&n.table))
-	if plant.On(plant.ForgetOwnExit) {
-		old = Past{}
-	}
 	n.abandon(why, out)
 	var open peers
 	for _, p := range n.peers.list {

@@ -8,7 +8,6 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 	"github.com/clusterluck/clusterluck/membership/internal/merkle"
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
-	"github.com/clusterluck/clusterluck/membership/internal/plant"
 )
 
 // DefaultRing is the name of a ring that nobody gave one.
@@ -96,9 +95,6 @@ type Node struct {
 func New(now time.Time, c Config, s State, rng *rand.Rand, out *Output) *Node {
 	n := &Node{cfg: c.withDefaults(), id: s.Rec.Node, rng: rng, ring: Identity{Name: s.Ring}}
 	n.author = placement.NewAuthor(rng)
-	if plant.On(plant.ReuseAuthors) {
-		n.author = placement.NewAuthor(rand.New(rand.NewPCG(merkle.Place(n.id), 0)))
-	}
 	n.author.Key = n.cfg.Sign
 	n.det = liveness.New(now, n.cfg.Liveness, liveness.Boot(now, s.Rec, rng), rng)
 	n.table = n.onlyAuthorized(placement.Table{Map: s.Entries.Clone()}, out)

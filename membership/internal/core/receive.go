@@ -7,7 +7,6 @@ import (
 
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
-	"github.com/clusterluck/clusterluck/membership/internal/plant"
 )
 
 // Receive takes a message from a node that proved its id.
@@ -142,9 +141,6 @@ func (n *Node) admit(now time.Time, from string, ring Identity, self *placement.
 	mine := n.entry(from)
 	same := mine != nil && mine.Hash() == self.Hash() // as nearly always
 	if !same && placement.Fenced(mine, self) {
-		if plant.On(plant.RefuseInSilence) {
-			return false
-		}
 		n.send(from, &NotMember{Entry: mine, Ring: n.ring}, out)
 		return false
 	}
@@ -160,7 +156,7 @@ func (n *Node) admit(now time.Time, from string, ring Identity, self *placement.
 
 // take merges an entry and, if it is news, passes it on as its sender wished.
 func (n *Node) take(now time.Time, e *placement.Entry, pass Pass, from string, out *Output) {
-	if !n.merge(now, e, out) && !plant.On(plant.RepeatOldGossip) {
+	if !n.merge(now, e, out) {
 		return
 	}
 	if n.ousted && n.peers.herald == "" {
@@ -230,7 +226,7 @@ func (n *Node) handleOutRumor(now time.Time, from string, m *Rumor, out *Output)
 	if p := n.peers.get(from); p != nil {
 		p.stranger = true
 	}
-	if n.present(from) && !plant.On(plant.RefuseFarewells) || !placement.Fenced(n.entry(from), m.Self) {
+	if n.present(from) || !placement.Fenced(n.entry(from), m.Self) {
 		n.take(now, m.Self, m.Pass, from, out)
 	}
 	n.welcomeIfListed(from, out) // others did more than it knew of
@@ -254,7 +250,6 @@ func (n *Node) handleNotMember(now time.Time, from string, m *NotMember, out *Ou
 		return // to object would only have the other say it again
 	}
 	n.take(now, m.Entry, PassFew, from, out)
-	n.ousted = n.ousted || plant.On(plant.ResetOnRefusal)
 	if l := n.leave; l != nil && l.own != nil {
 		n.confirmLeave(now, from, l.ticket, out) // who refuses this node knows that it is out
 		return

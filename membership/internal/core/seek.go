@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
-	"github.com/clusterluck/clusterluck/membership/internal/plant"
 )
 
 // Isolated reports whether the node reaches no other member: it has no link to a node
@@ -12,9 +11,6 @@ import (
 // is isolated, and so is one that has just restored its ring from disk, whatever its
 // saved records claim.
 func (n *Node) Isolated() bool {
-	if plant.On(plant.TrustSavedRing) {
-		return n.Alone()
-	}
 	return !slices.ContainsFunc(n.peers.list, func(p *peer) bool {
 		if !p.up || p.stranger || !n.present(p.id) {
 			return false
@@ -29,9 +25,6 @@ func (n *Node) Isolated() bool {
 // have moved or been replaced. In a ring above Config.MeshLimit some member is always
 // down, so there it takes half of them; one side of every split meets that condition.
 func (n *Node) Searching() bool {
-	if plant.On(plant.TrustSavedRing) {
-		return n.Alone()
-	}
 	missing := len(n.absent.list)
 	switch {
 	case n.StaysOut():
@@ -60,13 +53,6 @@ type SeedFilter struct {
 // SeedFilter returns the filter for the node's current state. It costs O(known IDs).
 func (n *Node) SeedFilter() SeedFilter {
 	f := SeedFilter{staysOut: n.StaysOut()}
-	if plant.On(plant.TrustDeadAddress) {
-		f.addrs = make(map[string]bool)
-		for r := range n.det.Records().All() {
-			f.addrs[r.Addr] = f.addrs[r.Addr] || n.present(r.Node)
-		}
-		return f
-	}
 	if n.Isolated() {
 		return f // no record is evidence of who is at an address now
 	}

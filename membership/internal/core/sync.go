@@ -6,7 +6,6 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 	"github.com/clusterluck/clusterluck/membership/internal/merkle"
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
-	"github.com/clusterluck/clusterluck/membership/internal/plant"
 )
 
 // itemsMax is how many entries or records one message has at most, but for those of
@@ -36,10 +35,7 @@ func (n *Node) told(now time.Time, from string, d Digest, out *Output) {
 	if d.Broadcasts != mine.Broadcasts {
 		n.offerBroadcasts(from, out)
 	}
-	if plant.On(plant.NeverCompare) {
-		return
-	}
-	if plant.On(plant.CompareAlways) || d.Placement != mine.Placement || d.Liveness != mine.Liveness {
+	if d.Placement != mine.Placement || d.Liveness != mine.Liveness {
 		n.syncAt = earlier(n.syncAt, now.Add(n.cfg.Period/50+time.Duration(n.rng.Int64N(int64(n.cfg.Period)/25))))
 	}
 }
@@ -61,7 +57,7 @@ func (n *Node) remind(now time.Time, p *peer, alone bool, out *Output) {
 // differs reports whether a peer knew something else when it last said a digest.
 func (n *Node) differs(p *peer) bool {
 	d := n.Digest()
-	return p.up && p.told && !p.stranger && (plant.On(plant.CompareAlways) || p.digest.Placement != d.Placement || p.digest.Liveness != d.Liveness)
+	return p.up && p.told && !p.stranger && (p.digest.Placement != d.Placement || p.digest.Liveness != d.Liveness)
 }
 
 // tickSync compares tables with one of those that differ, by chance, so that not

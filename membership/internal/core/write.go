@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
-	"github.com/clusterluck/clusterluck/membership/internal/plant"
 )
 
 // writes are what this node did that is not on disk yet. Nobody sees any of it
@@ -70,7 +69,7 @@ func (n *Node) write(now time.Time, ops []operation, ringIDs []*placement.Entry,
 			s.entries = append(s.entries, e)
 		}
 	}
-	if !n.cfg.Durable || plant.On(plant.TellBeforeSaved) {
+	if !n.cfg.Durable {
 		n.commit(now, s, out)
 		return
 	}
@@ -96,9 +95,6 @@ func (n *Node) save(out *Output) {
 	table := placement.Table{Map: n.table.Clone()}
 	for _, s := range n.writes.staged {
 		for _, e := range s.entries {
-			if plant.On(plant.SaveTooLittle) {
-				continue
-			}
 			table.Merge(e)
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/internal/merkle"
-	"github.com/clusterluck/clusterluck/membership/internal/plant"
 )
 
 const (
@@ -199,7 +198,7 @@ func (d *Detector) wake(now time.Time) {
 		d.slow = t
 		d.ail(1) // it gets too little of its machine, and others may answer in time all the same
 	}
-	if late > d.cfg.Period/4 && !plant.On(plant.IgnoreStalls) {
+	if late > d.cfg.Period/4 {
 		gap := t - d.now
 		resume := d.now
 		if d.stalls == stallsMax {
@@ -228,7 +227,7 @@ func (d *Detector) count() uint32 { return uint32((d.now + d.ahead) / (d.cfg.Per
 // which the other has begun before. So nobody gets ahead of the first, and all count as
 // that one does.
 func (d *Detector) align(count uint32) {
-	if by := int32(count - d.count()); by > 0 && !plant.On(plant.CountRoundAlone) {
+	if by := int32(count - d.count()); by > 0 {
 		step := d.cfg.Period / steps
 		d.ahead = (d.ahead + time.Duration(by)*step - (d.now+d.ahead)%step) % (step << 32)
 	}
@@ -261,9 +260,6 @@ func (d *Detector) witnesses() int {
 // quorum returns how many members must have hard evidence against a node: three, but
 // a majority of those that can have it where these are few.
 func (d *Detector) quorum() int {
-	if plant.On(plant.ConvictAlone) {
-		return 1
-	}
 	return min(quorumMax, d.witnesses()/2+1)
 }
 
@@ -273,9 +269,7 @@ func (d *Detector) set(r *Rec, why string, out *Output) {
 	old, known := d.recs.Get(r.Node)
 	d.recs.Set(r)
 	s := d.suspicions[r.Node]
-	if !plant.On(plant.SuspectForever) {
-		delete(d.suspicions, r.Node)
-	}
+	delete(d.suspicions, r.Node)
 	if r.Status != Suspect {
 		d.probes = slices.DeleteFunc(d.probes, func(p probe) bool { return p.node == r.Node }) // that is settled
 	}

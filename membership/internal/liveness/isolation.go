@@ -3,8 +3,6 @@ package liveness
 import (
 	"math"
 	"time"
-
-	"github.com/clusterluck/clusterluck/membership/internal/plant"
 )
 
 // A member that has reason to distrust its own observations holds back its suspicions. These
@@ -48,9 +46,6 @@ func (c Config) minTimeout(members int) float64 {
 
 // elapsed reports whether a number of probe intervals have passed since t.
 func (d *Detector) elapsed(t instant, periods int) bool {
-	if plant.On(plant.SuppressForever) {
-		return false
-	}
 	return d.now-t >= time.Duration(periods)*d.cfg.Period
 }
 

@@ -1,10 +1,6 @@
 package liveness
 
-import (
-	"time"
-
-	"github.com/clusterluck/clusterluck/membership/internal/plant"
-)
+import "time"
 
 // Learn takes a record that another member has, and reports whether it is news that
 // others may need too.
@@ -54,7 +50,7 @@ func (d *Detector) learn(r *Rec, why string, out *Output) (novel bool) {
 func (d *Detector) learnDown(r, old *Rec, why string, out *Output) (novel bool) {
 	p, s := d.peers.byNode[r.Node], d.suspicions[r.Node]
 	lost := p != nil && (p.broke || p.refused)
-	if lost || plant.On(plant.BelieveDown) || s != nil && d.now-s.began >= d.cfg.Period/2 && d.now >= d.muted {
+	if lost || s != nil && d.now-s.began >= d.cfg.Period/2 && d.now >= d.muted {
 		d.set(r, why, out)
 		return true
 	}

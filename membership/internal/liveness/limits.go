@@ -1,7 +1,5 @@
 package liveness
 
-import "github.com/clusterluck/clusterluck/membership/internal/plant"
-
 // quotas bound how much one member can accuse others: one that is ill, or lies,
 // cannot bring down many.
 type quotas struct {
@@ -20,7 +18,7 @@ func (d *Detector) accepts(from string) bool {
 	if q.used == nil || d.now-q.since >= d.cfg.Period {
 		q.used, q.since = make(map[string]int), d.now
 	}
-	if q.used[from] >= max(3, d.members/16) && !plant.On(plant.AcceptAnybody) {
+	if q.used[from] >= max(3, d.members/16) {
 		return false
 	}
 	q.used[from]++

@@ -1,10 +1,6 @@
 package liveness
 
-import (
-	"time"
-
-	"github.com/clusterluck/clusterluck/membership/internal/plant"
-)
+import "time"
 
 // redialsMax is how often a node is dialed again whose link ended hard, and that then
 // neither answered nor refused: a process that is about to end may still take a
@@ -75,7 +71,7 @@ func (d *Detector) Unreachable(now time.Time, node string, refused bool, out *Ou
 	}
 	p.broke, p.refused = false, true
 	// The first few speak at once, others in turn and only if it is needed.
-	if turn := time.Duration(d.rank(node)/d.quorum()) * (d.cfg.Period / 40); turn > 0 && !plant.On(plant.SpeakAtOnce) {
+	if turn := time.Duration(d.rank(node)/d.quorum()) * (d.cfg.Period / 40); turn > 0 {
 		d.timers.add(d.now+turn, speak, node)
 	} else {
 		d.speak(node, out)

@@ -2,33 +2,13 @@
 
 package liveness_test
 
-import (
-	"fmt"
-	"testing"
+import "testing"
 
-	"github.com/clusterluck/clusterluck/membership/internal/plant"
-)
+// Package plant runs this file with an injected bug. Without one, it fails.
 
-// Each bug must break a promise that holds without it.
-func TestPlantedBugsAreFound(t *testing.T) {
-	defer plant.Set(plant.None)
-	for _, bug := range []plant.Bug{
-		plant.NeverObject, plant.ConvictAlone, plant.CountTwice, plant.SuspectForever, plant.IgnoreStalls, plant.ReviveLeft,
-		plant.BelieveDown, plant.AskNobody, plant.AcceptAnybody, plant.StayBelow, plant.SpeakAtOnce, plant.CountRoundAlone,
-	} {
-		plant.Set(bug)
-		if broken := firstBroken(); broken != "" {
-			t.Logf("%q: %s", bug, broken)
-			t.Attr("found-by-the-promises-of-the-detector", "1")
-		} else {
-			t.Errorf("%q breaks no promise", bug)
-		}
-	}
-}
-
-// firstBroken tries the first seed of every promise before the second of any: most
-// bugs need one seed of the right promise.
-func firstBroken() string {
+// The injected bug must violate a property. Most bugs need one seed of the right
+// property, so the first seed of each is tried before the second of any.
+func TestPlantedBugIsFound(t *testing.T) {
 	for seed, left := uint64(0), true; left; seed++ {
 		left = false
 		for _, p := range promises {
@@ -37,9 +17,10 @@ func firstBroken() string {
 			}
 			left = true
 			if broken := p.broken(seed); broken != "" {
-				return fmt.Sprintf("%s: seed %d: %s", p.name, seed, broken)
+				t.Logf("%s: seed %d: %s", p.name, seed, broken)
+				return
 			}
 		}
 	}
-	return ""
+	t.Error("no property is violated")
 }

@@ -4,8 +4,6 @@ import (
 	"math"
 	"slices"
 	"time"
-
-	"github.com/clusterluck/clusterluck/membership/internal/plant"
 )
 
 const (
@@ -167,9 +165,6 @@ func (d *Detector) ask(p *probe, out *Output) int {
 		asked++
 	}
 	n := len(d.peers.turns)
-	if plant.On(plant.AskNobody) {
-		n = 0
-	}
 	from := d.rng.IntN(max(n, 1))
 	for i := 0; i < min(n, 8*helpersMax) && asked < helpersMax; i++ {
 		helper := d.peers.turns[(from+i)%n]

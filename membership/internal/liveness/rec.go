@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/clusterluck/clusterluck/membership/internal/plant"
 	"github.com/zeebo/xxh3"
 )
 
@@ -81,7 +80,7 @@ func (r *Rec) Newer(o *Rec) bool {
 		return r.Epoch > o.Epoch
 	case r.UID != o.UID:
 		return string(r.UID[:]) > string(o.UID[:])
-	case (r.Status == Left) != (o.Status == Left) && !plant.On(plant.ReviveLeft):
+	case (r.Status == Left) != (o.Status == Left):
 		return r.Status == Left
 	case r.Inc != o.Inc:
 		return r.Inc > o.Inc

@@ -5,8 +5,6 @@ import (
 	"math"
 	"slices"
 	"time"
-
-	"github.com/clusterluck/clusterluck/membership/internal/plant"
 )
 
 // A duplicate is another process that has this node's id, as far as one was heard of.
@@ -28,7 +26,7 @@ func (d *Detector) Yields() bool { return d.duplicate.yields }
 // learnOfSelf takes a record of this member's own id. If it holds against what the
 // member says of itself, the member objects.
 func (d *Detector) learnOfSelf(r *Rec, out *Output) (novel bool) {
-	if !r.Newer(d.self) || plant.On(plant.NeverObject) {
+	if !r.Newer(d.self) {
 		return false
 	}
 	if d.ended() {
@@ -44,7 +42,7 @@ func (d *Detector) learnOfSelf(r *Rec, out *Output) (novel bool) {
 		d.renew(r.Inc, *d.self, out)
 		return false
 	}
-	if r.Epoch >= epochMax || plant.On(plant.StayBelow) {
+	if r.Epoch >= epochMax {
 		return false
 	}
 	if !own && d.clashed(r, out) {
@@ -79,7 +77,7 @@ func (d *Detector) clashed(r *Rec, out *Output) bool {
 // refute raises the incarnation number in response to an accusation, unless the
 // accusation is outdated or other members would ignore it too.
 func (d *Detector) refute(a Accusation, out *Output) {
-	if a.about(d.self) && !d.ended() && d.accepts(a.From) && !plant.On(plant.NeverObject) {
+	if a.about(d.self) && !d.ended() && d.accepts(a.From) {
 		d.ail(1)
 		d.renew(a.Inc, *d.self, out)
 	}

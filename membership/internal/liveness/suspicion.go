@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/internal/merkle"
-	"github.com/clusterluck/clusterluck/membership/internal/plant"
 )
 
 const (
@@ -186,9 +185,6 @@ func (s *suspicion) lacks(a Accusation) bool {
 
 // said returns the place of a member among the accusers, -1 if it is none.
 func (s *suspicion) said(member string) int {
-	if plant.On(plant.CountTwice) {
-		return -1
-	}
 	return slices.IndexFunc(s.confirmations, func(v confirmation) bool { return v.from == member })
 }
 

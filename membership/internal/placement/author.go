@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/clusterluck/clusterluck/membership/internal/plant"
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
@@ -51,11 +50,6 @@ func (a *Author) Write(now time.Time, e *Entry, id string, op Op) *Entry {
 	}
 
 	context := e.Context()
-	if plant.On(plant.OverclaimContext) {
-		for dot := range e.Context().Dots() {
-			context.Witness(vectorclock.Dot{Actor: dot.Actor, Count: dot.Count + 1}, 0)
-		}
-	}
 	a.Count = max(a.Count, context.Count(a.Actor))
 	if a.Count >= vectorclock.MaxCount { // somebody claims that it wrote so many
 		a.Actor, a.Count = newActor(a.rng), 0

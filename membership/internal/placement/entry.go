@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"iter"
 
-	"github.com/clusterluck/clusterluck/membership/internal/plant"
 	"github.com/clusterluck/clusterluck/vectorclock"
 	"github.com/zeebo/xxh3"
 )
@@ -111,9 +110,6 @@ func (e *Entry) Member(p Policy) bool { return e.Present(p) && IsNode(e.id) }
 // what the node says of placement, by the entry that the node has of itself: it
 // was removed and does not know it yet.
 func Fenced(mine, self *Entry) bool {
-	if plant.On(plant.AcceptRemoved) {
-		return false
-	}
 	if mine == nil || mine.sole == Present {
 		return false
 	}
@@ -134,8 +130,6 @@ func Merge(a, b *Entry) *Entry {
 		return a
 	case a == nil:
 		return b
-	case plant.On(plant.NewestEntryWins):
-		return newest(a, b)
 	case a.forked(b):
 		return a.mend(b)
 	}
@@ -147,15 +141,6 @@ func Merge(a, b *Entry) *Entry {
 		return b
 	}
 	return newEntry(a.id, ops)
-}
-
-// newest is what Merge must not be: it lets clocks decide.
-func newest(a, b *Entry) *Entry {
-	_, mine := a.Winner(Latest)
-	if _, its := b.Winner(Latest); its.At > mine.At || its.At == mine.At && b.hash > a.hash {
-		return b
-	}
-	return a
 }
 
 // forked reports whether two entries hold different operations under one dot. That

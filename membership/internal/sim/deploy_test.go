@@ -7,27 +7,25 @@ import (
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/internal/core"
-	"github.com/clusterluck/clusterluck/membership/internal/plant"
 	"github.com/clusterluck/clusterluck/membership/internal/sim"
 )
 
-// A scenario is one step of a deployment, with the injected bug that it must expose and
-// the invariant that then fails.
+// A scenario is one step of a deployment, with the invariant that fails if package plant
+// injects the corresponding bug.
 type scenario struct {
 	name   string
 	slots  int
 	step   sim.Step
 	evict  time.Duration
-	bug    plant.Bug
 	breaks sim.Invariant
 }
 
 var scenarios = []scenario{
-	{"one link breaks, then all peers die", 3, sim.Step{Do: sim.Isolate, Other: 1, For: 8 * time.Second, N: int(sim.PowerLoss)}, 0, plant.SuppressForever, sim.IsolatedKnows},
-	{"the only seed gets a new ID", 3, sim.Step{Do: sim.Replace, N: int(sim.SameAddress)}, 0, plant.TrustDeadAddress, sim.Discovers},
-	{"all nodes move while discovery lags", 3, sim.Step{Do: sim.Relocate, For: time.Second}, 0, plant.TrustSavedRing, sim.Discovers},
-	{"six nodes scale down to three", 6, sim.Step{Do: sim.ScaleDown, Host: 3, Other: 3}, time.Minute, plant.CountStopped, sim.Evicts},
-	{"another ring reuses an address and its ID", 3, sim.Step{Do: sim.Reuse, Other: 6, For: time.Second}, 0, plant.None, sim.None},
+	{"one link breaks, then all peers die", 3, sim.Step{Do: sim.Isolate, Other: 1, For: 8 * time.Second, N: int(sim.PowerLoss)}, 0, sim.IsolatedKnows},
+	{"the only seed gets a new ID", 3, sim.Step{Do: sim.Replace, N: int(sim.SameAddress)}, 0, sim.Discovers},
+	{"all nodes move while discovery lags", 3, sim.Step{Do: sim.Relocate, For: time.Second}, 0, sim.Discovers},
+	{"six nodes scale down to three", 6, sim.Step{Do: sim.ScaleDown, Host: 3, Other: 3}, time.Minute, sim.Evicts},
+	{"another ring reuses an address and its ID", 3, sim.Step{Do: sim.Reuse, Other: 6, For: time.Second}, 0, sim.None},
 }
 
 // plan returns a deployment with disks whose only seed is slot 0. It has a spare for each

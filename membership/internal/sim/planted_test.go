@@ -5,58 +5,26 @@ package sim_test
 import (
 	"testing"
 
-	"github.com/clusterluck/clusterluck/membership/internal/plant"
 	"github.com/clusterluck/clusterluck/membership/internal/sim"
 )
 
-// rare has a seed that finds a bug, of those that few seeds find. With -short the
-// search begins there, and goes on from there if the seed finds it no more.
-var rare = map[plant.Bug]uint64{
-	plant.OverclaimContext: 935, plant.BringBackLeavers: 481, plant.OfferNone: 169, plant.AcceptRemoved: 122,
-}
+// Package plant runs this file with an injected bug. Without one, it fails.
 
-// Each bug must be found by some seed. Bugs that do their harm in package exhaust
-// alone, or in liveness, are planted there.
-func TestPlantedBugsAreFound(t *testing.T) {
-	const most = 3000 // seeds
-	defer plant.Set(plant.None)
-	for _, bug := range []plant.Bug{
-		plant.AcceptRemoved, plant.RefuseInSilence, plant.OverclaimContext, plant.NewestEntryWins, plant.NewestRingWins,
-		plant.ReuseAuthors, plant.ResetOnRefusal, plant.AuthorThenPull, plant.ForgetOwnExit, plant.TellBeforeSaved, plant.SaveTooLittle,
-		plant.LetInWhoAsks, plant.RepeatOldGossip, plant.KeepFirstAddress,
-		plant.IgnoreBreaks, plant.LeaveUnheard, plant.NeverCompare, plant.CompareAlways, plant.TellHalf, plant.EndTwice,
-		plant.DeliverAgain, plant.KeepBroadcasts, plant.OfferNone, plant.BringBackLeavers,
-		plant.SuppressForever, plant.TrustDeadAddress, plant.TrustSavedRing, plant.CountStopped,
-	} {
-		first := uint64(0)
-		if testing.Short() {
-			first = rare[bug]
-		}
-		seed := first
-		var failure *sim.Failure
-		for ; seed < first+most && failure == nil; seed++ {
-			plant.Set(bug)
-			if _, failure = sim.Play(sim.Draw(seed), nil); failure != nil {
-				plant.Set(plant.None)
-				if _, anyway := sim.Play(sim.Draw(seed), nil); anyway != nil {
-					failure = nil // it proves nothing about the bug
-				}
-			}
-		}
-		if failure == nil {
-			t.Errorf("%q is not found by %d seeds", bug, most)
-		} else {
-			t.Logf("%-60s found after %4d seeds: %v", bug, seed-first, failure)
-			t.Attr("found-by-simulated-clusters", "1")
+// Some seed must find the injected bug. Package plant reads that seed from the log, and
+// verifies that it passes without the bug.
+func TestPlantedBugIsFound(t *testing.T) {
+	const seeds = 3000
+	for seed := *from; seed < *from+seeds; seed++ {
+		if _, failure := sim.Play(sim.Draw(seed), nil); failure != nil {
+			t.Logf("found by seed %d: %v", seed, failure)
+			return
 		}
 	}
+	t.Errorf("%d seeds violate no invariant", seeds)
 }
 
-// What is left of a plan must break the same promise, and no step must be in it that
-// it takes no part in.
+// A shrunk plan must violate the same invariant with at most half of the steps.
 func TestPlantedBugIsShrunk(t *testing.T) {
-	defer plant.Set(plant.None)
-	plant.Set(plant.ResetOnRefusal)
 	for seed := range uint64(1000) {
 		plan := sim.Draw(seed)
 		_, failure := sim.Play(plan, nil)
@@ -72,18 +40,18 @@ func TestPlantedBugIsShrunk(t *testing.T) {
 	t.Error("no plan to shrink")
 }
 
-// Each scenario must expose its bug by the invariant that was written for it.
-func TestPlantedBugsBreakScenarios(t *testing.T) {
-	defer plant.Set(plant.None)
+// A scenario must expose its bug through the invariant that was written for it. Package
+// plant selects the subtest.
+func TestPlantedBugBreaksScenario(t *testing.T) {
 	for _, s := range scenarios {
-		plant.Set(s.bug)
-		found := s.bug == plant.None
-		for seed := uint64(0); seed < 20 && !found; seed++ {
-			_, failure := sim.Play(s.plan(seed), nil)
-			found = failure != nil && failure.Broke == s.breaks
-		}
-		if !found {
-			t.Errorf("%s: %q does not break %v", s.name, s.bug, s.breaks)
-		}
+		t.Run(s.name, func(t *testing.T) {
+			for seed := range uint64(20) {
+				if _, failure := sim.Play(s.plan(seed), nil); failure != nil && failure.Broke == s.breaks {
+					t.Log(failure)
+					return
+				}
+			}
+			t.Errorf("no seed violates %v", s.breaks)
+		})
 	}
 }

@@ -1,4 +1,4 @@
-package exhaust
+package modelcheck
 
 import (
 	"encoding/binary"
@@ -171,7 +171,7 @@ func put(list []uint16, count *uint8, id uint16) (at int, added bool) {
 		return at, false
 	}
 	if int(*count) == len(list) {
-		panic("exhaust: the scope is too large")
+		panic("modelcheck: the scope is too large")
 	}
 	copy(list[at+1:*count+1], list[at:*count])
 	list[at] = id

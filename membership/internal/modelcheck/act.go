@@ -1,9 +1,6 @@
-package exhaust
+package modelcheck
 
-import (
-	"github.com/clusterluck/clusterluck/membership/internal/placement"
-	"github.com/clusterluck/clusterluck/membership/internal/plant"
-)
+import "github.com/clusterluck/clusterluck/membership/internal/placement"
 
 // A Step is one thing that happens. A and B are a node and a key, each a small number:
 // 0, 1, 2 are the nodes a, b and c; 3 and 4 are ids that no node has.
@@ -54,7 +51,6 @@ func (w *world) do(x Step) bool {
 		w.command(x.Do, i, k)
 	}
 	if w.changed && !w.calm {
-		w.collect()
 		if w.s.falls == 0 {
 			for i := range w.s.node {
 				w.s.node[i].disk = memory{} // nobody will read it
@@ -134,13 +130,7 @@ func (w *world) crash(how Do, i uint8) {
 		n.past, n.left = w.merge(n.past, own), n.left|n.ringIDs
 		n.table, n.ringIDs, n.met = table{}, 0, 0
 	}
-	if plant.On(plant.ForgetOnRestart) && !w.alone(i) {
-		n.past, n.left = 0, 0
-	}
 	w.reborn(i)
-	if plant.On(plant.ReuseAuthors) && how == Restore {
-		n.life = n.disk.life + 1
-	}
 	n.heard = w.knows(&n.memory)
 	w.s.falls--
 	w.changed = true

@@ -1,4 +1,4 @@
-package exhaust
+package modelcheck
 
 import (
 	"fmt"

@@ -1,4 +1,4 @@
-package exhaust
+package modelcheck
 
 import (
 	"math/rand/v2"
@@ -84,7 +84,7 @@ func number[K comparable](known map[K]uint16, all *[]K, k K) uint16 {
 
 func short(n int) uint16 {
 	if n > 1<<16-1 {
-		panic("exhaust: the scope is too large")
+		panic("modelcheck: the scope is too large")
 	}
 	return uint16(n)
 }

@@ -1,4 +1,4 @@
-package exhaust_test
+package modelcheck_test
 
 import (
 	"flag"
@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
-	"github.com/clusterluck/clusterluck/membership/internal/exhaust"
+	"github.com/clusterluck/clusterluck/membership/internal/modelcheck"
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
 
@@ -25,19 +25,19 @@ var seed = flag.Uint64("seed", 1, "seed of the walks by chance")
 // and prints progress to standard error once a second.
 func TestRulesHold(t *testing.T) {
 	transitions := testenv.Size(5000, 100_000, 1_000_000)
-	for _, sc := range exhaust.Scopes() {
+	for _, sc := range modelcheck.Scopes() {
 		t.Run(sc.Name, func(t *testing.T) {
-			var progress func(exhaust.Result)
+			var progress func(modelcheck.Result)
 			if testenv.Long() {
 				last := time.Now()
-				progress = func(r exhaust.Result) {
+				progress = func(r modelcheck.Result) {
 					if time.Since(last) > time.Second {
 						last = time.Now()
 						fmt.Fprintf(os.Stderr, "%s: %d states, %d transitions, %d states to go\n", sc.Name, r.States, r.Transitions, r.Left)
 					}
 				}
 			}
-			r := exhaust.Search(sc, transitions, progress)
+			r := modelcheck.Search(sc, transitions, progress)
 			t.Logf("%d states, %d transitions, %d states to go", r.States, r.Transitions, r.Left)
 			t.Attr("transitions", strconv.Itoa(r.Transitions))
 			if r.Trace != "" {
@@ -54,12 +54,12 @@ func TestRulesHold(t *testing.T) {
 // operation and a crash more, and under each policy.
 func TestRulesHoldFarOut(t *testing.T) {
 	transitions := testenv.Size(1000, 5000, 200_000)
-	for i, sc := range exhaust.Scopes() {
+	for i, sc := range modelcheck.Scopes() {
 		sc.Ops, sc.Policy = sc.Ops+1, placement.Policy(i%3)
 		if sc.Crash > 0 {
 			sc.Crash++
 		}
-		r := exhaust.Walk(sc, rand.New(rand.NewPCG(*seed, uint64(i))), transitions)
+		r := modelcheck.Walk(sc, rand.New(rand.NewPCG(*seed, uint64(i))), transitions)
 		t.Attr("transitions", strconv.Itoa(r.Transitions))
 		if r.Trace != "" {
 			t.Errorf("%s, policy %d, seed %d: a rule does not hold:\n%s", sc.Name, sc.Policy, *seed, r.Trace)
@@ -73,12 +73,12 @@ func TestRulesHoldFarOut(t *testing.T) {
 // A fault must be told with the shortest way to it. Here a node leaves and then meets
 // both of the others, who were to stay apart.
 func TestSearchTellsTheShortestWay(t *testing.T) {
-	sc := exhaust.Scope{
-		Begin: []exhaust.Step{{Do: exhaust.Meet, A: 0, B: 1}},
-		May:   []exhaust.Step{{Do: exhaust.Leave}, {Do: exhaust.Meet, A: 0, B: 1}, {Do: exhaust.Meet, A: 0, B: 2}},
+	sc := modelcheck.Scope{
+		Begin: []modelcheck.Step{{Do: modelcheck.Meet, A: 0, B: 1}},
+		May:   []modelcheck.Step{{Do: modelcheck.Leave}, {Do: modelcheck.Meet, A: 0, B: 1}, {Do: modelcheck.Meet, A: 0, B: 2}},
 		Ops:   3, Apart: true,
 	}
-	r := exhaust.Search(sc, 1_000_000, nil)
+	r := modelcheck.Search(sc, 1_000_000, nil)
 	for _, want := range []string{
 		"initial state\n      a: ring 1: a[met a0:1 {a0:1}] b[met b0:1 {b0:1}]\n", "\n1. a begins to leave\n", "\n2. a has left\n",
 		"\n3. a is told to meet b\n", "\n4. a is told to meet c\n", "\nquiescent state\n", "\nfault: the rings of b and c merged without a request\n",
@@ -90,15 +90,15 @@ func TestSearchTellsTheShortestWay(t *testing.T) {
 	if strings.Contains(r.Trace, "\n5. ") || r.Done {
 		t.Errorf("the trace has more than the four steps that it takes:\n%s", r.Trace)
 	}
-	if again := exhaust.Search(sc, 1_000_000, nil); again != r {
+	if again := modelcheck.Search(sc, 1_000_000, nil); again != r {
 		t.Errorf("another search of the same scope tells something else:\n%s", again.Trace)
 	}
 }
 
 // Where nothing can happen there is one state, and the search says that this was all.
 func TestSearchComesToAnEnd(t *testing.T) {
-	r := exhaust.Search(exhaust.Scope{Begin: []exhaust.Step{{Do: exhaust.Meet, A: 0, B: 1}}}, 1000, nil)
-	if want := (exhaust.Result{States: 1, Done: true}); r != want {
+	r := modelcheck.Search(modelcheck.Scope{Begin: []modelcheck.Step{{Do: modelcheck.Meet, A: 0, B: 1}}}, 1000, nil)
+	if want := (modelcheck.Result{States: 1, Done: true}); r != want {
 		t.Errorf("a search where nothing can happen: %+v, want %+v", r, want)
 	}
 }

@@ -1,4 +1,4 @@
-package exhaust
+package modelcheck
 
 import (
 	"github.com/clusterluck/clusterluck/membership/internal/placement"

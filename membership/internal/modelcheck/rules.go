@@ -1,10 +1,9 @@
-package exhaust
+package modelcheck
 
 import (
 	"fmt"
 
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
-	"github.com/clusterluck/clusterluck/membership/internal/plant"
 )
 
 // A world is a state in which something happens, by the rules of the protocol. They
@@ -68,9 +67,7 @@ func (w *world) receive(m message) {
 			w.reunite(m)
 		}
 	case refusal:
-		if plant.On(plant.ResetOnRefusal) && !w.alone(m.to) {
-			w.reset(m.to)
-		} else if sameRing && n.asks&(1<<m.from) == 0 { // a meeting makes good what the other refuses
+		if sameRing && n.asks&(1<<m.from) == 0 { // a meeting makes good what the other refuses
 			w.take(m.to, m.entry)
 		}
 	case asking, rejoining:
@@ -95,7 +92,7 @@ func (w *world) receive(m message) {
 			w.take(m.to, m.self)
 		}
 	case farewell:
-		if sameRing && (w.lists(m.to, m.from) && !plant.On(plant.RefuseFarewells) || !w.fenced(n.table[m.from], m.entry)) {
+		if sameRing && (w.lists(m.to, m.from) || !w.fenced(n.table[m.from], m.entry)) {
 			w.take(m.to, m.entry)
 		}
 	}
@@ -106,9 +103,7 @@ func (w *world) receive(m message) {
 func (w *world) handleGossip(m message) {
 	n := &w.s.node[m.to]
 	if w.fenced(n.table[m.from], m.self) {
-		if !plant.On(plant.RefuseInSilence) {
-			w.send(message{refusal, m.to, m.from, n.ringIDs, 0, n.table[m.from]})
-		}
+		w.send(message{refusal, m.to, m.from, n.ringIDs, 0, n.table[m.from]})
 		return
 	}
 	w.outside(m)
@@ -140,7 +135,7 @@ func (w *world) reunite(m message) {
 	n := &w.s.node[m.to]
 	if n.left&m.ringIDs != 0 {
 		w.recall(m)
-	} else if !n.leaving && w.lists(m.to, m.from) && n.met&(1<<m.from) != 0 && !plant.On(plant.StayApart) {
+	} else if !n.leaving && w.lists(m.to, m.from) && n.met&(1<<m.from) != 0 {
 		w.send(message{rejoining, m.to, m.from, n.ringIDs, n.table[m.to], n.table[m.from]})
 	}
 }
@@ -165,7 +160,7 @@ func (w *world) listed(m message) {
 	}
 	n := &w.s.node[m.to]
 	missed := w.merge(m.entry, n.past) != m.entry
-	if missed && (n.left&m.ringIDs != 0 || w.merge(n.past, m.entry) == n.past) && !plant.On(plant.ComeWhenListed) {
+	if missed && (n.left&m.ringIDs != 0 || w.merge(n.past, m.entry) == n.past) {
 		w.recall(m)
 		return
 	}
@@ -185,24 +180,21 @@ func (w *world) join(i uint8, ringIDs uint16) {
 	back := n.left &^ n.ringIDs & ringIDs
 	n.ringIDs |= ringIDs
 	w.changed = true
-	if back != 0 && !w.alone(i) && !plant.On(plant.ForgetOnRejoin) {
+	if back != 0 && !w.alone(i) {
 		w.take(i, n.past)
 	}
 }
 
 // take merges an entry into a node's table. Who is out by it is told.
 func (w *world) take(i uint8, e eid) {
-	if e == 0 || plant.On(plant.SealAuthors) && w.sealed(i, e) {
+	if e == 0 {
 		return
 	}
 	k := w.facts[e].key
 	n := &w.s.node[i]
 	old := n.table[k]
 	cur := w.merge(old, e)
-	if plant.On(plant.NewestRingWins) {
-		cur = w.newest(i, old, e)
-	}
-	if cur == old || plant.On(plant.RefuseWhenFull) && old == 0 && w.full(i) {
+	if cur == old {
 		return
 	}
 	n.table[k] = cur
@@ -239,15 +231,8 @@ func (w *world) reset(i uint8) {
 	n := &w.s.node[i]
 	n.past, n.left = w.merge(n.past, n.table[i]), n.left|n.ringIDs
 	n.table, n.ringIDs, n.met, n.asks, n.fresh, n.leaving, n.heard = table{}, 0, 0, 0, 0, false, 0
-	if plant.On(plant.ForgetOwnExit) {
-		n.past, n.left = 0, 0
-	}
 	w.reborn(i)
 	w.changed = true
-	if plant.On(plant.KeepRingOnReset) {
-		n.ringIDs = n.left
-		w.write(i, i, 0, 0, placement.Inserted)
-	}
 }
 
 // reborn gives a node a new author, unless its author has written nothing.
@@ -264,9 +249,6 @@ func (w *world) enter(m message) {
 	own := w.merge(n.table[m.to], m.entry)
 	if n.left&m.ringIDs != 0 {
 		own = w.merge(own, n.past)
-	}
-	if plant.On(plant.AuthorThenPull) {
-		own = 0
 	}
 	alone := w.alone(m.to)
 	if alone || m.self != 0 { // the ring ID of a node that is alone is of a ring that never was
@@ -288,7 +270,7 @@ func (w *world) found(i uint8) {
 // newRingID returns a ring ID that no ring has.
 func (w *world) newRingID() uint16 {
 	if w.s.rings == ringsMax {
-		panic("exhaust: the scope is too large: too many rings")
+		panic("modelcheck: the scope is too large: too many rings")
 	}
 	w.s.rings++
 	return 1 << (w.s.rings - 1)

@@ -1,0 +1,219 @@
+package plant_test
+
+import "slices"
+
+var bugs = slices.Concat(ruleBugs, coreBugs, detectorBugs)
+
+// ruleBugs break the rules for joining and leaving a ring. The model checker shares
+// only package placement with core, so other bugs need a patch for each of the two.
+var ruleBugs = []bug{
+	{"accept changes from removed nodes", []check{model, simulatorFrom(122)}, []patch{
+		{"placement/entry.go", "func Fenced(mine, self *Entry) bool {", "$0 return false;"},
+	}},
+	{"reject removed nodes without notifying them", []check{model, simulator}, []patch{
+		{"core/receive.go", "if !same && placement.Fenced(mine, self) {", "$0 return false;"},
+		{"modelcheck/rules.go", "w.send(message{refusal, m.to, m.from, n.ringIDs, 0, n.table[m.from]})", ""},
+	}},
+	{"add unseen events of other authors to the causal context", []check{model, simulatorFrom(935)}, []patch{
+		{"placement/author.go", "context := e.Context()", `$0
+			for dot := range e.Context().Dots() {
+				context.Witness(vectorclock.Dot{Actor: dot.Actor, Count: dot.Count + 1}, 0)
+			}`},
+	}},
+	{"merge two entries by keeping the one with the latest timestamp", []check{model, simulator}, []patch{
+		{"placement/entry.go", "case a.forked(b):", `case true:
+			_, mine := a.Winner(Latest)
+			if _, its := b.Winner(Latest); its.At > mine.At || its.At == mine.At && b.hash > a.hash {
+				return b
+			}
+			return a
+			$0`},
+	}},
+	{"merge two rings by keeping the one with the latest timestamp", []check{model, simulator}, []patch{
+		{"core/merge.go", "old, cur, changed := n.table.Merge(e)", "$0; if old != nil && e.Latest() < n.author.Last() { return false }"},
+		{"modelcheck/rules.go", "cur := w.merge(old, e)", "$0; if cur = old; old == 0 || w.facts[e].latest > w.latest(i) { cur = e }"},
+	}},
+	{"discard tombstones immediately", []check{model}, []patch{discardTombstones("true")}},
+	{"discard tombstones once every member has them", []check{model}, []patch{discardTombstones("false")}},
+	{"ignore operations from a node's previous author IDs", []check{model}, []patch{
+		{"modelcheck/rules.go", "k := w.facts[e].key\n\tn := &w.s.node[i]", `$0
+			all := w.s.records[:w.s.nrecords]
+			for at, id := range all {
+				if n.heard&(1<<at) != 0 || !w.shows(e, id) {
+					continue
+				}
+				for at, o := range all {
+					if r, later := w.records[id], w.records[o]; n.heard&(1<<at) != 0 && later.node == r.node && later.life > r.life {
+						return
+					}
+				}
+			}`},
+	}},
+	{"reuse an author ID after a restart", []check{model, simulator}, []patch{
+		{"core/node.go", "n.author = placement.NewAuthor(rng)", "$0; n.author = placement.NewAuthor(rand.New(rand.NewPCG(merkle.Place(n.id), 0)))"},
+		{"modelcheck/act.go", "n.heard = w.knows(&n.memory)", "if how == Restore { n.life = n.disk.life + 1 }; $0"},
+	}},
+	{"reset the node on every rejection", []check{model, simulator, shrinker}, []patch{
+		{"core/receive.go", "n.take(now, m.Entry, PassFew, from, out)", "$0; n.ousted = true"},
+		{"modelcheck/rules.go", "if sameRing && n.asks&(1<<m.from) == 0 {", "if !w.alone(m.to) { w.reset(m.to) } else $0"},
+	}},
+	{"write the node's own entry before fetching it from its peer", []check{model, simulator}, []patch{
+		{"core/enter.go", "known, policy := n.standing(ringIDs, told)", "$0; known = nil"},
+		{"modelcheck/rules.go", "alone := w.alone(m.to)", "own = 0; $0"},
+	}},
+	{"begin a ring after a reset", []check{model}, []patch{
+		{"modelcheck/rules.go", "w.reborn(i)\n\tw.changed = true", "$0; n.ringIDs = n.left; w.write(i, i, 0, 0, placement.Inserted)"},
+	}},
+	{"forget the node's own removal or departure", []check{model, simulator}, []patch{
+		{"core/merge.go", "old := n.past.exit(n.entry(n.id), ringIDsOf(&n.table))", "$0; old = Past{}"},
+		{"modelcheck/rules.go", "w.reborn(i)\n\tw.changed = true", "n.past, n.left = 0, 0; $0"},
+	}},
+	{"reject other members' entries when the table is full", []check{model}, []patch{
+		{"modelcheck/rules.go", "if cur == old", "$0 || old == 0 && w.full(i)"},
+	}},
+	{"never automatically rejoin members that lost their disks", []check{model}, []patch{
+		{"modelcheck/rules.go", "else if !n.leaving && w.lists(m.to, m.from)", "$0 && false"},
+	}},
+	{"forget departures from earlier rings when restarting in a new ring", []check{model}, []patch{
+		{"modelcheck/act.go", "w.reborn(i)", "if !w.alone(i) { n.past, n.left = 0, 0 }; $0"},
+	}},
+	{"forget the departure from a ring when merging with it again", []check{model}, []patch{
+		{"modelcheck/rules.go", "if back != 0", "$0 && false"},
+	}},
+	{"rejoin a member that missed this node's departure", []check{model}, []patch{
+		{"modelcheck/rules.go", "if missed", "$0 && false"},
+	}},
+	{"reject the leave announcement of a removed node", []check{model}, []patch{
+		{"modelcheck/rules.go", "if sameRing && (w.lists(m.to, m.from)", "$0 && false"},
+	}},
+}
+
+// discardTombstones deletes a tombstone once every member has it, or if the condition holds.
+func discardTombstones(condition string) patch {
+	return patch{"modelcheck/act.go", "if w.changed && !w.calm {", `$0
+		for i := range uint8(nodes) {
+			for k, e := range w.s.node[i].table {
+				if e == 0 || w.present(e) || int(i) == k {
+					continue
+				}
+				all := true
+				for j := range uint8(nodes) {
+					theirs := w.s.node[j].table[k]
+					all = all && (!w.lists(i, j) || theirs == e || theirs == 0)
+				}
+				if all || ` + condition + ` {
+					w.s.node[i].table[k] = 0
+				}
+			}
+		}`}
+}
+
+// coreBugs are in the parts of package core that the model omits.
+var coreBugs = []bug{
+	{"gossip a change before it is saved", []check{simulator}, []patch{
+		{"core/write.go", "if !n.cfg.Durable {\n\t\tn.commit(", "if true { n.commit("},
+	}},
+	{"omit pending changes from the saved state", []check{simulator}, []patch{
+		{"core/write.go", "\ttable.Merge(e)", "_ = e"},
+	}},
+	{"insert every node that requests a meeting", []check{simulator}, []patch{
+		{"core/meet.go", "n.welcome(from, m.Ticket, out)\n\t})", "n.Insert(now, []Member{{ID: from}}, out); $0"},
+	}},
+	{"forward updates that are already known", []check{simulator}, []patch{
+		{"core/receive.go", "if !n.merge(now, e, out)", "$0 && false"},
+	}},
+	{"keep dialing a node's original address after it moves", []check{simulator}, []patch{
+		{"core/links.go", `if r, ok := n.det.Records().Get(id); ok && r.Addr != ""`, "$0 && false"},
+	}},
+	{"wait for silence when a link breaks", []check{simulator}, []patch{
+		{"core/links.go", "n.det.Broke(now, node, hard", "$0 && false"},
+	}},
+	{"leave without waiting for acknowledgments", []check{simulator}, []patch{
+		{"core/leave.go", "need: min(others, max(2, (n.members+2)/2))", "$0 * 0"},
+	}},
+	{"never run anti-entropy", []check{simulator}, []patch{
+		{"core/sync.go", "if d.Placement != mine.Placement || d.Liveness != mine.Liveness", "if false"},
+	}},
+	{"run anti-entropy even when the digests match", []check{simulator}, []patch{
+		{"core/sync.go", "if d.Placement != mine.Placement", "$0 || true"},
+		{"core/sync.go", "!p.stranger && (p.digest.Placement != d.Placement", "$0 || true"},
+	}},
+	{"emit no event when a node exits the ring", []check{simulator}, []patch{
+		{"core/event.go", "e.Kind = Exited", "return"},
+	}},
+	{"complete a command twice", []check{simulator}, []patch{
+		{"core/meet.go", "n.done(m.ticket, err, out)", "$0; $0"},
+	}},
+	{"deliver duplicate broadcasts", []check{simulator}, []patch{
+		{"core/broadcast.go", "|| !n.broadcasts.add(now, m)", "$0 && false"},
+	}},
+	{"never forward broadcasts", []check{simulator}, []patch{
+		{"core/broadcast.go", "n.tellAll(m, m.Pass, from, out)", ""},
+	}},
+	{"never resend a missed broadcast", []check{simulatorFrom(169)}, []patch{
+		{"core/broadcast.go", "func (n *Node) offerBroadcasts(to string, out *Output) {", "$0 return;"},
+	}},
+	{"let seed discovery rejoin a node that left", []check{simulatorFrom(481)}, []patch{
+		{"core/meet.go", "case m.Auto && n.StaysOut()", "$0 && false"},
+	}},
+	{"skip a seed at the address of a dead member", []check{simulator, scenario("the only seed gets a new ID")}, []patch{
+		{"core/seek.go", "f := SeedFilter{staysOut: n.StaysOut()}", `$0
+			f.addrs = make(map[string]bool)
+			for r := range n.det.Records().All() {
+				f.addrs[r.Addr] = f.addrs[r.Addr] || n.present(r.Node)
+			}
+			return f`},
+	}},
+	{"assume that the members of a saved ring are reachable", []check{simulator, scenario("all nodes move while discovery lags")}, []patch{
+		{"core/seek.go", "func (n *Node) Isolated() bool {", "$0 return n.Alone();"},
+		{"core/seek.go", "func (n *Node) Searching() bool {", "$0 return n.Alone();"},
+	}},
+	{"count stopped members as the other side of a partition", []check{simulator, scenario("six nodes scale down to three")}, []patch{
+		{"core/absent.go", "func (n *Node) unreachable() (count int) {", "$0 return len(n.absent.list);"},
+		{"core/absent.go", "r.Status == liveness.Left || !e.Member(", "!e.Member("},
+	}},
+}
+
+// detectorBugs are in package liveness.
+var detectorBugs = []bug{
+	{"never refute a suspicion", []check{detector}, []patch{
+		{"liveness/self.go", "if !r.Newer(d.self)", "$0 || true"},
+		{"liveness/self.go", "!d.ended() && d.accepts(a.From)", "$0 && false"},
+	}},
+	{"accept hard evidence of a failure from a single member", []check{detector}, []patch{
+		{"liveness/detector.go", "func (d *Detector) quorum() int {", "$0 return 1;"},
+	}},
+	{"count an accuser again", []check{detector}, []patch{
+		{"liveness/suspicion.go", "func (s *suspicion) said(member string) int {", "$0 return -1;"},
+	}},
+	{"keep a suspicion after it is refuted", []check{detector}, []patch{
+		{"liveness/detector.go", "delete(d.suspicions, r.Node)", ""},
+	}},
+	{"count this node's own stalls toward other members' timeouts", []check{detector}, []patch{
+		{"liveness/detector.go", "if late > d.cfg.Period/4", "$0 && false"},
+	}},
+	{"let a higher incarnation override a leave announcement", []check{detector}, []patch{
+		{"liveness/rec.go", "case (r.Status == Left) != (o.Status == Left)", "$0 && false"},
+	}},
+	{"accept a down report without confirmation", []check{detector}, []patch{
+		{"liveness/learn.go", "if lost", "$0 || true"},
+	}},
+	{"never probe indirectly", []check{detector}, []patch{
+		{"liveness/probe.go", "from := d.rng.IntN(max(n, 1))", "n = 0; $0"},
+	}},
+	{"accept unlimited suspicions from one reporter", []check{detector}, []patch{
+		{"liveness/limits.go", "if q.used[from] >= max(3, d.members/16)", "$0 && false"},
+	}},
+	{"never supersede the record of the node's previous process", []check{detector}, []patch{
+		{"liveness/self.go", "if r.Epoch >= epochMax", "$0 || true"},
+	}},
+	{"let all members report a suspect at the same time", []check{detector}, []patch{
+		{"liveness/links.go", "; turn > 0", "$0 && false"},
+	}},
+	{"choose probe targets without synchronizing rounds with other members", []check{detector}, []patch{
+		{"liveness/detector.go", "if by := int32(count - d.count()); by > 0", "$0 && false"},
+	}},
+	{"hold back suspicions until an ack arrives", []check{simulator, scenario("one link breaks, then all peers die")}, []patch{
+		{"liveness/isolation.go", "func (d *Detector) elapsed(t instant, periods int) bool {", "$0 return false;"},
+	}},
+}
