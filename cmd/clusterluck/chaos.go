@@ -12,10 +12,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/chaos"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/history"
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/lan"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/harness/chaos"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/harness/history"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/harness/lan"
 )
 
 const chaosLong = `chaos runs nodes in separate processes and injects overlapping faults: kill -9, SIGSTOP, full

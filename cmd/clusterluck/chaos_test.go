@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/history"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/harness/history"
 	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/stage"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/harness/stage"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/visits"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )

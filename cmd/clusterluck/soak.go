@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/soak"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/harness/soak"
 )
 
 func newSoakCommand(e *env) *cobra.Command {

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/soak"
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/stage"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/harness/soak"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/harness/stage"
 	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 

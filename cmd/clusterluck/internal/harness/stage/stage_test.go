@@ -5,7 +5,7 @@ import (
 	"io"
 	"testing"
 
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/stage"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/harness/stage"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/transport"
 )

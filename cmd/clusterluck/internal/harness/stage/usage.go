@@ -6,7 +6,7 @@ import (
 	"os"
 	"strconv"
 
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/lan"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/harness/lan"
 )
 
 // Folder returns where the node has its disk, as it and its host see it.

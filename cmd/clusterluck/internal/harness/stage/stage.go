@@ -17,8 +17,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/counter"
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/lan"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/harness/counter"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/harness/lan"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/visits"
 	"github.com/clusterluck/clusterluck/membership"
 )

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/counter"
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/history"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/harness/counter"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/harness/history"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"

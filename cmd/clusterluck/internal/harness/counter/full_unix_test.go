@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/counter"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/harness/counter"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )

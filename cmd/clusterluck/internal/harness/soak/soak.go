@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/counter"
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/stage"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/harness/counter"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/harness/stage"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )

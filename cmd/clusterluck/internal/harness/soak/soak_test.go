@@ -3,7 +3,7 @@ package soak_test
 import (
 	"testing"
 
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/soak"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/harness/soak"
 )
 
 func TestReportSaysWhatIsWrong(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/stage"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/harness/stage"
 )
 
 // A memory is how much each process had, second by second.

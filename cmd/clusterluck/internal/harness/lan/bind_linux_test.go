@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/lan"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/harness/lan"
 )
 
 // A process must end with the one that started it also if it is stopped: it could not see

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/history"
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/lan"
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/stage"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/harness/history"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/harness/lan"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/harness/stage"
 	"github.com/clusterluck/clusterluck/membership"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/history"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/harness/history"
 	"github.com/clusterluck/clusterluck/internal/textfile/textfiletest"
 )
 

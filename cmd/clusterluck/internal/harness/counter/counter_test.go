@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/counter"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/harness/counter"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/lan"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/harness/lan"
 )
 
 // echo answers what it reads, on a host, until the test ends.

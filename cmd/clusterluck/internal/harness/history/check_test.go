@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/history"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/harness/history"
 )
 
 // at places a line in a history: seconds since it began, and how long it took.
