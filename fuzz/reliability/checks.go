@@ -25,6 +25,16 @@ var checks = []check{
 		needs: "nodes on network namespaces"}, // without root they are on loopback
 	{name: "soak", what: "Killing nodes loses no acknowledged write, and memory use does not grow",
 		command: "go run ./cmd/clusterluck soak --for 1h -o json", shown: "kills, acknowledged, unanswered, refused, wrong, lost, invented, memory early, memory late"},
+	{name: "entity-model", what: "No interleaving of a three-host model of the handoff rules duplicates or loses an entity's state",
+		command: "go test -count=1 -v -timeout 3h ./membership/entity/internal/modelcheck -long"},
+	{name: "entity-schedules", what: "Overlapping joins, leaves, restarts and weight changes fail no entity call, and lose or repeat no update",
+		command: "go test -count=1 -v -timeout 3h -run TestSchedules ./membership/entity -long"},
+	{name: "entity-rollout", what: "A rolling restart of real processes, followed by joins and leaves, fails no entity call, and loses or repeats no update",
+		command: "go test -count=1 -v -run TestProcessesKeepEveryUpdate ./membership/entity -long"},
+	{name: "entity-postgres", what: "Entities stored in PostgreSQL are linearizable under kills, partitions, server crashes and lost commit replies",
+		command: "go test -count=1 -v -timeout 3h -tags postgres -run TestPostgresIsLinearizable ./fuzz/stores -long",
+		shown:   "answered append, answered read, answered delete, kills, partitions, conflicts, lost commit replies, server crashes, connections broken after commit, seeds",
+		needs:   "server-crashes"}, // the test does not exist except on Linux
 	{name: "power", what: "Saved state survives power loss intact, with every acknowledged write",
 		command: "go test -count=1 -v -run TestPowerCuts ./membership/internal/snapshot -long"},
 	{name: "altered", what: "No modified handshake or record is accepted",

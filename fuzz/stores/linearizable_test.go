@@ -36,6 +36,7 @@ func checkSeeds(t *testing.T, n int, prepare func(*testing.T, *workload), extra 
 			}
 		})
 	}
+	t.Attr("seeds", strconv.Itoa(ran))
 	got := total.snapshot()
 	for _, name := range slices.Sorted(maps.Keys(got)) {
 		t.Attr(name, strconv.Itoa(got[name]))

@@ -82,8 +82,12 @@ func TestProcessesKeepEveryUpdate(t *testing.T) {
 	load.advance()
 	load.stop()
 	load.verify()
-	t.Logf("%d restarts, %d joins, %d leaves: %d updates of %d keys, %d states moved, slowest call %v",
-		hosts, changes, changes, load.calls.Load(), len(load.values), moved, load.slowest)
+	t.Logf("%d keys, slowest call %v", len(load.values), load.slowest)
+	t.Attr("restarts", fmt.Sprint(hosts))
+	t.Attr("joins", fmt.Sprint(changes))
+	t.Attr("leaves", fmt.Sprint(changes))
+	t.Attr("updates", fmt.Sprint(load.calls.Load()))
+	t.Attr("states-moved", fmt.Sprint(moved))
 }
 
 // runHostProcess hosts counters until it reads "close" or "leave". It then drains, and

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -38,17 +39,21 @@ func TestSchedulesOfPlannedChangesLoseNothing(t *testing.T) {
 	if *scheduleSeed != 0 {
 		first, last = *scheduleSeed, *scheduleSeed
 	}
-	var calls, moves, overlaps int
+	var schedules, calls, moves, overlaps int
 	for seed := first; seed <= last; seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := newSchedule(t, seed)
 				s.run()
+				schedules++
 				calls, moves, overlaps = calls+s.calls, moves+s.moves, overlaps+s.overlaps
 			})
 		})
 	}
-	t.Logf("%d calls, %d observed moves, %d changes that began during another", calls, moves, overlaps)
+	t.Attr("schedules", strconv.Itoa(schedules))
+	t.Attr("calls", strconv.Itoa(calls))
+	t.Attr("observed-moves", strconv.Itoa(moves))
+	t.Attr("overlapping-changes", strconv.Itoa(overlaps))
 }
 
 // A scheduleCounter is the state of an entity, and the reply to each call.

@@ -2,6 +2,7 @@ package modelcheck
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -11,7 +12,7 @@ import (
 func TestNoStateIsDuplicatedOrLost(t *testing.T) {
 	testenv.SkipUnderRace(t, "the search starts no goroutines")
 	r := Model{Restarting: testenv.Size(2, hosts, hosts)}.Search()
-	t.Logf("%d states", r.States)
+	t.Attr("states", strconv.Itoa(r.States))
 	if r.Violation != "" {
 		t.Fatalf("%s after:\n%s", r.Violation, strings.Join(r.Trace, "\n"))
 	}
@@ -48,6 +49,8 @@ func TestSearchDetectsEachFault(t *testing.T) {
 			r := tt.model.Search()
 			if r.Violation != tt.want {
 				t.Errorf("got violation %q, want %q", r.Violation, tt.want)
+			} else {
+				t.Attr("broken-rules-detected", "1")
 			}
 			t.Logf("%d states:\n%s", r.States, strings.Join(r.Trace, "\n"))
 		})
