@@ -32,7 +32,8 @@ func (c *Config) fits() error {
 					bytes *= 3
 				}
 				if c.wants(Build) {
-					bytes += 256 * float64(min(n*changeMax, copiedNodes))
+					// The copies of a warm-up are not collected until its batch has run.
+					bytes += 2 * 160 * float64(min(n*changeMax, copiedNodes))
 				}
 				if a.Arcs && (c.wants(Balance) || c.wants(Moved)) {
 					bytes += size.DiffBytes() / 2 // Ownership needs less than Diff

@@ -263,6 +263,9 @@ func (t *timer) visit(in *instance) error {
 // meanwhile.
 func (t *timer) warm(in *instance) error {
 	for range warmTries {
+		if in.row.kind == changing {
+			t.collect(pool)
+		}
 		seen := switches()
 		if err := in.warm(); err != nil {
 			return err
