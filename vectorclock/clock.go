@@ -49,6 +49,9 @@ func (e Entry) less(o Entry) bool {
 // A Clock is safe for concurrent reads, including [Clock.Clone], but a write requires
 // exclusive access. Use Clone to copy a Clock. A copy made by assignment shares storage
 // with the original, so writing to one may or may not change the other.
+//
+// Clocks with the same state can be stored differently, so compare them with
+// [Clock.Identical] or [Clock.Equal], not with reflect.DeepEqual.
 type Clock struct {
 	_       [0]func() // clocks are compared by Compare, not by ==
 	b       *body
