@@ -10,6 +10,8 @@ import (
 // The collector is off during a visit, and a busy machine makes the visit repeat its
 // warm-ups. The memory estimate allows for the garbage of one warm-up and one batch.
 func TestDisturbedVisitCollectsGarbage(t *testing.T) {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	timer := newTimer(&pace{}, nil)
 	timer.collected = allocated()
@@ -25,7 +27,7 @@ func TestDisturbedVisitCollectsGarbage(t *testing.T) {
 			t.Errorf("%d runs without a collection, want at most 2", runs)
 		}
 		runtime.KeepAlive(make([]byte, pool+1))
-		time.Sleep(time.Millisecond) // a context switch counts as a disturbance
+		runtime.Gosched() // parks the locked thread, which counts as a disturbance
 		return time.Millisecond, nil
 	}
 	if err := timer.visit(in); err != nil {
