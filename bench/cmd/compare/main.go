@@ -31,10 +31,10 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/bench/internal/clock"
-	"github.com/clusterluck/clusterluck/bench/internal/crowd"
 	"github.com/clusterluck/clusterluck/bench/internal/entity"
 	"github.com/clusterluck/clusterluck/bench/internal/flood"
 	"github.com/clusterluck/clusterluck/bench/internal/membership"
+	"github.com/clusterluck/clusterluck/bench/internal/nodehost"
 	"github.com/clusterluck/clusterluck/bench/internal/pair"
 	"github.com/clusterluck/clusterluck/bench/internal/report"
 	"github.com/clusterluck/clusterluck/bench/internal/ring"
@@ -65,8 +65,8 @@ func server(args []string) func(io.Reader, io.Writer) error {
 	switch {
 	case len(args) == 2 && args[0] == pair.Flag:
 		return func(in io.Reader, out io.Writer) error { return pair.Serve(args[1], in, out) }
-	case len(args) == 2 && args[0] == crowd.Flag:
-		return func(in io.Reader, out io.Writer) error { return crowd.Serve(args[1], in, out) }
+	case len(args) == 2 && args[0] == nodehost.Flag:
+		return func(in io.Reader, out io.Writer) error { return nodehost.Serve(args[1], in, out) }
 	case len(args) == 1 && args[0] == flood.Flag:
 		return flood.Serve
 	}

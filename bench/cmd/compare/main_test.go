@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/clusterluck/clusterluck/bench/internal/crowd"
 	"github.com/clusterluck/clusterluck/bench/internal/flood"
+	"github.com/clusterluck/clusterluck/bench/internal/nodehost"
 	"github.com/clusterluck/clusterluck/bench/internal/pair"
 )
 
@@ -172,12 +172,12 @@ func TestStatusFollowsFromTheRows(t *testing.T) {
 
 // Only the command lines that this command gives itself make it serve.
 func TestServersAreForItsOwnUse(t *testing.T) {
-	for _, args := range [][]string{{pair.Flag, "nats"}, {flood.Flag}, {crowd.Flag, "memberlist"}} {
+	for _, args := range [][]string{{pair.Flag, "nats"}, {flood.Flag}, {nodehost.Flag, "memberlist"}} {
 		if server(args) == nil {
 			t.Errorf("%q does not serve", args)
 		}
 	}
-	for _, args := range [][]string{nil, {"-list"}, {pair.Flag}, {flood.Flag, "x"}, {crowd.Flag}, {"-only", "transport"}} {
+	for _, args := range [][]string{nil, {"-list"}, {pair.Flag}, {flood.Flag, "x"}, {nodehost.Flag}, {"-only", "transport"}} {
 		if server(args) != nil {
 			t.Errorf("%q serves", args)
 		}

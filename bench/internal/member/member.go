@@ -11,13 +11,13 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/clusterluck/clusterluck/bench/internal/weather"
+	"github.com/clusterluck/clusterluck/bench/internal/packetloss"
 )
 
 // A Config says who a node is, and whom it tells what.
 type Config struct {
 	Index  int // names the node
-	Host   *weather.Host
+	Host   *packetloss.Host
 	Secret string // that all nodes of a cluster share, if they use one
 	// Saw is told when the node changes its mind of another: whether that is there, or
 	// taken for dead or known to have left, which memberlist does not tell apart. Heard

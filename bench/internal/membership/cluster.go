@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/clusterluck/clusterluck/bench/internal/crowd"
 	"github.com/clusterluck/clusterluck/bench/internal/member"
+	"github.com/clusterluck/clusterluck/bench/internal/nodehost"
 	"github.com/clusterluck/clusterluck/transport"
 )
 
@@ -24,13 +24,13 @@ type cluster struct {
 	secret string
 	seed   string // an address to meet
 	rough  bool
-	limit  time.Duration  // for all to see what happens
-	size   int            // nodes that were started, those that are gone included
-	here   int            // nodes that are there
-	most   *crowd.Crowd   // the first nodes
-	lone   []*crowd.Crowd // each of the others, in order
-	first  int            // index of the first of them
-	alone  int64          // bytes of memory that the first nodes took together before they met
+	limit  time.Duration       // for all to see what happens
+	size   int                 // nodes that were started, those that are gone included
+	here   int                 // nodes that are there
+	most   *nodehost.Process   // the first nodes
+	lone   []*nodehost.Process // each of the others, in order
+	first  int                 // index of the first of them
+	alone  int64               // bytes of memory that the first nodes took together before they met
 }
 
 // An apartError is a cluster whose nodes do not find together, or of which one ends.
@@ -113,19 +113,19 @@ func (b *bench) meet(s member.System, many, lone int, rough bool) (c *cluster, t
 			c, err = nil, &apartError{s, fmt.Errorf("%d nodes: %w", many+lone, err)}
 		}
 	}()
-	if c.most, err = crowd.Start(s.Name); err != nil {
+	if c.most, err = nodehost.Start(s.Name); err != nil {
 		return nil, 0, err
 	}
 	if err = c.start(c.most, many, many+lone+spare); err != nil {
 		return nil, 0, err
 	}
-	a, err := c.most.Do(crowd.Order{Memory: true})
+	a, err := c.most.Do(nodehost.Order{Memory: true})
 	if err != nil {
 		return nil, 0, err
 	}
 	c.alone = a.Heap + a.Stack
 	for range lone {
-		p, err := crowd.Start(s.Name)
+		p, err := nodehost.Start(s.Name)
 		if err != nil {
 			return nil, 0, err
 		}
@@ -135,11 +135,11 @@ func (b *bench) meet(s member.System, many, lone int, rough bool) (c *cluster, t
 		}
 	}
 	begun := time.Now().UnixNano()
-	a, err = c.all(func(p *crowd.Crowd, first, nodes int) (crowd.Answer, error) {
+	a, err = c.all(func(p *nodehost.Process, first, nodes int) (nodehost.Answer, error) {
 		if first == 0 {
 			first, nodes = 1, nodes-1
 		}
-		return p.Do(crowd.Order{Meet: nodes, First: first, Addr: c.seed, Limit: c.limit})
+		return p.Do(nodehost.Order{Meet: nodes, First: first, Addr: c.seed, Limit: c.limit})
 	})
 	if err != nil {
 		return nil, 0, err
@@ -151,8 +151,8 @@ func (b *bench) meet(s member.System, many, lone int, rough bool) (c *cluster, t
 	return c, took, err
 }
 
-func (c *cluster) start(p *crowd.Crowd, nodes, size int) error {
-	a, err := p.Do(crowd.Order{Start: nodes, First: c.size, Size: size, Secret: c.secret, Rough: c.rough})
+func (c *cluster) start(p *nodehost.Process, nodes, size int) error {
+	a, err := p.Do(nodehost.Order{Start: nodes, First: c.size, Size: size, Secret: c.secret, Rough: c.rough})
 	if err != nil {
 		return err
 	}
@@ -166,8 +166,8 @@ func (c *cluster) start(p *crowd.Crowd, nodes, size int) error {
 
 // all has every process do something at the same time. It returns the answer that
 // tells of the last event, or of one that did not happen.
-func (c *cluster) all(f func(p *crowd.Crowd, first, nodes int) (crowd.Answer, error)) (crowd.Answer, error) {
-	answers, errs := make([]crowd.Answer, 1+len(c.lone)), make([]error, 1+len(c.lone))
+func (c *cluster) all(f func(p *nodehost.Process, first, nodes int) (nodehost.Answer, error)) (nodehost.Answer, error) {
+	answers, errs := make([]nodehost.Answer, 1+len(c.lone)), make([]error, 1+len(c.lone))
 	var wait sync.WaitGroup
 	wait.Go(func() { answers[0], errs[0] = f(c.most, 0, c.first) })
 	for i, p := range c.lone {
@@ -193,16 +193,16 @@ func (c *cluster) all(f func(p *crowd.Crowd, first, nodes int) (crowd.Answer, er
 // together waits until all nodes see each other, and returns how long after begun
 // that was.
 func (c *cluster) together(begun int64) (time.Duration, error) {
-	a, err := c.all(func(p *crowd.Crowd, _, _ int) (crowd.Answer, error) {
-		return p.Do(crowd.Order{See: c.here - 1, Limit: c.limit})
+	a, err := c.all(func(p *nodehost.Process, _, _ int) (nodehost.Answer, error) {
+		return p.Do(nodehost.Order{See: c.here - 1, Limit: c.limit})
 	})
 	return since(begun, a.Ended), err
 }
 
 // missed waits until no other node sees one any more.
 func (c *cluster) missed(node int, begun int64, limit time.Duration) (time.Duration, error) {
-	a, err := c.all(func(p *crowd.Crowd, _, _ int) (crowd.Answer, error) {
-		return p.Do(crowd.Order{Miss: true, First: node, Limit: limit})
+	a, err := c.all(func(p *nodehost.Process, _, _ int) (nodehost.Answer, error) {
+		return p.Do(nodehost.Order{Miss: true, First: node, Limit: limit})
 	})
 	return since(begun, a.Ended), err
 }
@@ -220,7 +220,7 @@ func (c *cluster) calm() error {
 	const window, share = 250 * time.Millisecond, 0.004 // of a core, a node
 	quiet := 0
 	for end := time.Now().Add(calmMax); quiet < 2 && time.Now().Before(end); {
-		a, err := c.most.Do(crowd.Order{Idle: window})
+		a, err := c.most.Do(nodehost.Order{Idle: window})
 		if err != nil {
 			return err
 		}

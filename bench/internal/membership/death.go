@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/clusterluck/clusterluck/bench/internal/crowd"
 	"github.com/clusterluck/clusterluck/bench/internal/measure"
 	"github.com/clusterluck/clusterluck/bench/internal/member"
+	"github.com/clusterluck/clusterluck/bench/internal/nodehost"
 	"github.com/clusterluck/clusterluck/bench/internal/report"
 )
 
@@ -116,7 +116,7 @@ func (d *dying) kill(n int) error {
 // abort ends nodes that share a process with others.
 func (d *dying) abort(n int) error {
 	for i := range n {
-		a, err := d.most.Do(crowd.Order{Abort: true, First: i + 1})
+		a, err := d.most.Do(nodehost.Order{Abort: true, First: i + 1})
 		if err == nil {
 			err = d.note("broken", i+1, a.Begun)
 		}

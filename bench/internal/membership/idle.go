@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/clusterluck/clusterluck/bench/internal/crowd"
+	"github.com/clusterluck/clusterluck/bench/internal/nodehost"
 	"github.com/clusterluck/clusterluck/bench/internal/report"
 )
 
@@ -75,11 +75,11 @@ func (b *bench) rest(n, rounds int, s *samples) error {
 	if b.env.Quick {
 		sample = time.Second
 	}
-	var found [2][]crowd.Usage
+	var found [2][]nodehost.Usage
 	watch := func(i int) func() error {
 		return func() error {
 			for range rounds {
-				a, err := clusters[i].most.Do(crowd.Order{Idle: sample})
+				a, err := clusters[i].most.Do(nodehost.Order{Idle: sample})
 				if err != nil {
 					return err
 				}
@@ -99,7 +99,7 @@ func (b *bench) rest(n, rounds int, s *samples) error {
 			s.add(i, "sent", float64(u.Sent-u.Brief)/per)
 			s.add(i, "brief", float64(u.Brief)/per)
 		}
-		a, err := c.most.Do(crowd.Order{Memory: true})
+		a, err := c.most.Do(nodehost.Order{Memory: true})
 		if err != nil {
 			return err
 		}

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/clusterluck/clusterluck/bench/internal/crowd"
 	"github.com/clusterluck/clusterluck/bench/internal/member"
+	"github.com/clusterluck/clusterluck/bench/internal/nodehost"
 	"github.com/clusterluck/clusterluck/bench/internal/report"
 )
 
@@ -71,14 +71,14 @@ func (b *bench) join(system, n int, s *samples) error {
 // that a node of an old name has left.
 func (c *cluster) visit(system int, s *samples) error {
 	guest := c.size
-	do := func(o crowd.Order) (crowd.Answer, error) {
+	do := func(o nodehost.Order) (nodehost.Answer, error) {
 		o.First = guest
 		return c.most.Do(o)
 	}
 	if err := c.start(c.most, 1, 0); err != nil {
 		return err
 	}
-	a, err := do(crowd.Order{Meet: 1, Addr: c.seed})
+	a, err := do(nodehost.Order{Meet: 1, Addr: c.seed})
 	if err != nil {
 		return err
 	}
@@ -87,7 +87,7 @@ func (c *cluster) visit(system int, s *samples) error {
 		return err
 	}
 	s.took(system, "one", orLimit(took, c.limit))
-	if a, err = do(crowd.Order{Leave: true}); err != nil {
+	if a, err = do(nodehost.Order{Leave: true}); err != nil {
 		return err
 	}
 	s.took(system, "call", time.Duration(a.Done-a.Begun))
@@ -95,7 +95,7 @@ func (c *cluster) visit(system int, s *samples) error {
 		return err
 	}
 	s.took(system, "leave", orLimit(took, c.limit))
-	_, err = do(crowd.Order{Abort: true})
+	_, err = do(nodehost.Order{Abort: true})
 	c.here--
 	return err
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/clusterluck/clusterluck/bench/internal/crowd"
+	"github.com/clusterluck/clusterluck/bench/internal/nodehost"
 	"github.com/clusterluck/clusterluck/bench/internal/report"
 )
 
@@ -32,7 +32,7 @@ func (b *bench) both(many, lone int, rough bool, f func(system int, c *cluster) 
 	try := func(i int) func() error {
 		return func() error {
 			// What the beginning brought does not count.
-			if _, err := clusters[i].most.Do(crowd.Order{Falls: true}); err != nil {
+			if _, err := clusters[i].most.Do(nodehost.Order{Falls: true}); err != nil {
 				return err
 			}
 			return f(i, clusters[i])
@@ -42,8 +42,8 @@ func (b *bench) both(many, lone int, rough bool, f func(system int, c *cluster) 
 }
 
 // casts is how many messages are broadcast, and what lies between two.
-func (b *bench) casts(limit time.Duration) crowd.Order {
-	o := crowd.Order{Casts: 100, Gap: 50 * time.Millisecond, Limit: limit}
+func (b *bench) casts(limit time.Duration) nodehost.Order {
+	o := nodehost.Order{Casts: 100, Gap: 50 * time.Millisecond, Limit: limit}
 	if b.env.Quick {
 		o.Casts, o.Limit = 20, 1500*time.Millisecond
 	}
@@ -100,20 +100,20 @@ func (b *bench) losses() report.Work {
 	run := func() ([]report.Row, error) {
 		s := new(samples)
 		err := b.both(b.size(), 0, true, func(i int, c *cluster) error {
-			if _, err := c.most.Do(crowd.Order{Weather: &crowd.Weather{Loss: loss}}); err != nil {
+			if _, err := c.most.Do(nodehost.Order{Faults: &nodehost.Faults{Loss: loss}}); err != nil {
 				return err
 			}
-			idle, err := c.most.Do(crowd.Order{Idle: lasts})
+			idle, err := c.most.Do(nodehost.Order{Idle: lasts})
 			if err != nil {
 				return err
 			}
-			falls, err := c.most.Do(crowd.Order{Falls: true})
+			falls, err := c.most.Do(nodehost.Order{Falls: true})
 			if err != nil {
 				return err
 			}
 			s.add(i, "falls", float64(len(falls.Falls)))
 			s.add(i, "sent", float64(idle.Sent)/idle.Over.Seconds()/float64(c.here))
-			if _, err := c.most.Do(crowd.Order{Weather: &crowd.Weather{Loss: more}}); err != nil {
+			if _, err := c.most.Do(nodehost.Order{Faults: &nodehost.Faults{Loss: more}}); err != nil {
 				return err
 			}
 			a, err := c.most.Do(b.casts(20 * time.Second))
@@ -173,17 +173,17 @@ func (b *bench) stalls(part float64) report.Work {
 // blame counts how often a healthy node was taken for dead: lone nodes were not
 // healthy.
 func (c *cluster) blame(system int, s *samples) error {
-	var falls []crowd.Fall
-	for _, p := range append([]*crowd.Crowd{c.most}, c.lone...) {
-		a, err := p.Do(crowd.Order{Falls: true})
+	var falls []nodehost.Fall
+	for _, p := range append([]*nodehost.Process{c.most}, c.lone...) {
+		a, err := p.Do(nodehost.Order{Falls: true})
 		if err != nil {
 			return err
 		}
 		falls = append(falls, a.Falls...)
 	}
-	falls = slices.DeleteFunc(falls, func(f crowd.Fall) bool { return f.About >= c.first })
+	falls = slices.DeleteFunc(falls, func(f nodehost.Fall) bool { return f.About >= c.first })
 	s.add(system, "all", float64(len(falls)))
-	falls = slices.DeleteFunc(falls, func(f crowd.Fall) bool { return f.By >= c.first })
+	falls = slices.DeleteFunc(falls, func(f nodehost.Fall) bool { return f.By >= c.first })
 	s.add(system, "healthy", float64(len(falls)))
 	return nil
 }
@@ -213,15 +213,15 @@ func (b *bench) partition(limit float64) report.Work {
 		}
 		s := new(samples)
 		err := b.both(nodes, 0, true, func(i int, c *cluster) error {
-			if _, err := c.most.Do(crowd.Order{Weather: &crowd.Weather{Cut: true}}); err != nil {
+			if _, err := c.most.Do(nodehost.Order{Faults: &nodehost.Faults{Cut: true}}); err != nil {
 				return err
 			}
 			time.Sleep(lasts)
-			healed, err := c.most.Do(crowd.Order{Weather: new(crowd.Weather)})
+			healed, err := c.most.Do(nodehost.Order{Faults: new(nodehost.Faults)})
 			if err != nil {
 				return err
 			}
-			a, err := c.most.Do(crowd.Order{See: nodes - 1, Limit: healMax[i]})
+			a, err := c.most.Do(nodehost.Order{See: nodes - 1, Limit: healMax[i]})
 			if err != nil || a.Ended == 0 {
 				return err
 			}

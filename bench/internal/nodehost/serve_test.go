@@ -1,4 +1,4 @@
-package crowd_test
+package nodehost_test
 
 import (
 	"bufio"
@@ -7,17 +7,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/clusterluck/clusterluck/bench/internal/crowd"
 	"github.com/clusterluck/clusterluck/bench/internal/member"
+	"github.com/clusterluck/clusterluck/bench/internal/nodehost"
 	"github.com/clusterluck/clusterluck/transport"
 )
 
 // serve runs a process's side in this one, and returns what gives it orders.
-func serve(t *testing.T, system string) func(crowd.Order) crowd.Answer {
+func serve(t *testing.T, system string) func(nodehost.Order) nodehost.Answer {
 	in, orders := io.Pipe()
 	answers, out := io.Pipe()
 	ended := make(chan error, 1)
-	go func() { ended <- crowd.Serve(system, in, out) }()
+	go func() { ended <- nodehost.Serve(system, in, out) }()
 	t.Cleanup(func() {
 		orders.Close()
 		if err := <-ended; err != nil {
@@ -25,7 +25,7 @@ func serve(t *testing.T, system string) func(crowd.Order) crowd.Answer {
 		}
 	})
 	lines := bufio.NewScanner(answers)
-	return func(o crowd.Order) (a crowd.Answer) {
+	return func(o nodehost.Order) (a nodehost.Answer) {
 		t.Helper()
 		if err := json.NewEncoder(orders).Encode(o); err != nil {
 			t.Fatal(err)
@@ -47,34 +47,34 @@ func TestBothSystemsObey(t *testing.T) {
 			t.Parallel()
 			const limit = 50 * time.Second // memberlist repairs what got lost after half a minute
 			do := serve(t, s.Name)
-			start := do(crowd.Order{Start: 4, Size: 5, Secret: transport.NewCookie()})
+			start := do(nodehost.Order{Start: 4, Size: 5, Secret: transport.NewCookie()})
 			if len(start.Addrs) != 4 || start.Nodes != 4 {
 				t.Fatalf("4 nodes were started: %+v", start)
 			}
-			if a := do(crowd.Order{Meet: 3, First: 1, Addr: start.Addrs[0]}); a.Missed > 0 {
+			if a := do(nodehost.Order{Meet: 3, First: 1, Addr: start.Addrs[0]}); a.Missed > 0 {
 				t.Fatalf("%d of 3 did not meet the first", a.Missed)
 			}
-			if a := do(crowd.Order{See: 3, Limit: limit}); a.Ended < start.Done {
+			if a := do(nodehost.Order{See: 3, Limit: limit}); a.Ended < start.Done {
 				t.Errorf("each sees 3 others at %d, before they met at %d", a.Ended, start.Done)
 			}
-			if a := do(crowd.Order{Casts: 5, Gap: time.Millisecond, Limit: 2 * time.Second}); len(a.Took) != 5 || a.Share < 0.5 {
+			if a := do(nodehost.Order{Casts: 5, Gap: time.Millisecond, Limit: 2 * time.Second}); len(a.Took) != 5 || a.Share < 0.5 {
 				t.Errorf("5 broadcasts took %v and reached %.2f of the others", a.Took, a.Share)
 			}
-			if a := do(crowd.Order{Idle: time.Second}); a.CPU <= 0 || a.Sent <= 0 || a.Garbage == 0 || a.Over < time.Second {
+			if a := do(nodehost.Order{Idle: time.Second}); a.CPU <= 0 || a.Sent <= 0 || a.Garbage == 0 || a.Over < time.Second {
 				t.Errorf("a second of 4 nodes took %+v", a.Usage)
 			}
 			// Here both systems share a process: what the other gives back counts, too.
-			if a := do(crowd.Order{Memory: true}); a.Heap == 0 || a.Routines == 0 {
+			if a := do(nodehost.Order{Memory: true}); a.Heap == 0 || a.Routines == 0 {
 				t.Errorf("4 nodes have %+v", a.Memory)
 			}
-			leave := do(crowd.Order{Leave: true, First: 3})
-			if a := do(crowd.Order{Miss: true, First: 3, Limit: limit}); a.Ended < leave.Begun {
+			leave := do(nodehost.Order{Leave: true, First: 3})
+			if a := do(nodehost.Order{Miss: true, First: 3, Limit: limit}); a.Ended < leave.Begun {
 				t.Errorf("nobody sees the last since %d, it left at %d", a.Ended, leave.Begun)
 			}
-			if a := do(crowd.Order{Falls: true}); len(a.Falls) < 3 {
+			if a := do(nodehost.Order{Falls: true}); len(a.Falls) < 3 {
 				t.Errorf("3 lost sight of the one that left; falls are %+v", a.Falls)
 			}
-			if a := do(crowd.Order{Abort: true, First: 3}); a.Nodes != 3 {
+			if a := do(nodehost.Order{Abort: true, First: 3}); a.Nodes != 3 {
 				t.Errorf("%d nodes are there after one was ended, want 3", a.Nodes)
 			}
 		})

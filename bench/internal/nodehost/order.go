@@ -1,39 +1,39 @@
-// Package crowd runs many nodes of one system in a process of their own.
+// Package nodehost runs many nodes of one system in a process of their own.
 //
 // The process is the same program, started with [Flag]. It is given orders in
 // lines of JSON and ends with its standard input. All times are nanoseconds since
 // 1970, by the one clock of the machine, so that what processes saw can be put
 // together.
-package crowd
+package nodehost
 
 import "time"
 
 // An Order is a line to the process: what is to be done, and to whom. Exactly one
-// of Start, Meet, See, Miss, Leave, Abort, Idle, Memory, Casts, Weather and Falls
+// of Start, Meet, See, Miss, Leave, Abort, Idle, Memory, Casts, Faults and Falls
 // says what to do; the other fields go with it.
 type Order struct {
-	Start   int           `json:"start,omitempty"`   // nodes, from First on
-	First   int           `json:"first,omitempty"`   // the first of the nodes that it is about
-	Size    int           `json:"size,omitempty"`    // of Start: how many nodes all processes will have at most
-	Secret  string        `json:"secret,omitempty"`  // of Start
-	Rough   bool          `json:"rough,omitempty"`   // of Start: the network will lose something
-	Meet    int           `json:"meet,omitempty"`    // nodes that meet the one at Addr, all at once
-	Addr    string        `json:"addr,omitempty"`    // of Meet
-	See     int           `json:"see,omitempty"`     // wait until each node here sees so many others
-	Miss    bool          `json:"miss,omitempty"`    // wait until no other node here sees First
-	Leave   bool          `json:"leave,omitempty"`   // First leaves
-	Abort   bool          `json:"abort,omitempty"`   // First ends, as a process that is killed
-	Limit   time.Duration `json:"limit,omitempty"`   // of what waits
-	Idle    time.Duration `json:"idle,omitempty"`    // do nothing, and say what that took
-	Memory  bool          `json:"memory,omitempty"`  // say what the nodes have
-	Casts   int           `json:"casts,omitempty"`   // broadcast so many messages, and wait for Limit
-	Gap     time.Duration `json:"gap,omitempty"`     // of Casts: between two
-	Weather *Weather      `json:"weather,omitempty"` // change it
-	Falls   bool          `json:"falls,omitempty"`   // say who was taken for dead since Falls were last asked for
+	Start  int           `json:"start,omitempty"`  // nodes, from First on
+	First  int           `json:"first,omitempty"`  // the first of the nodes that it is about
+	Size   int           `json:"size,omitempty"`   // of Start: how many nodes all processes will have at most
+	Secret string        `json:"secret,omitempty"` // of Start
+	Rough  bool          `json:"rough,omitempty"`  // of Start: the network will lose something
+	Meet   int           `json:"meet,omitempty"`   // nodes that meet the one at Addr, all at once
+	Addr   string        `json:"addr,omitempty"`   // of Meet
+	See    int           `json:"see,omitempty"`    // wait until each node here sees so many others
+	Miss   bool          `json:"miss,omitempty"`   // wait until no other node here sees First
+	Leave  bool          `json:"leave,omitempty"`  // First leaves
+	Abort  bool          `json:"abort,omitempty"`  // First ends, as a process that is killed
+	Limit  time.Duration `json:"limit,omitempty"`  // of what waits
+	Idle   time.Duration `json:"idle,omitempty"`   // do nothing, and say what that took
+	Memory bool          `json:"memory,omitempty"` // say what the nodes have
+	Casts  int           `json:"casts,omitempty"`  // broadcast so many messages, and wait for Limit
+	Gap    time.Duration `json:"gap,omitempty"`    // of Casts: between two
+	Faults *Faults       `json:"faults,omitempty"` // replace the network's faults
+	Falls  bool          `json:"falls,omitempty"`  // say who was taken for dead since Falls were last asked for
 }
 
-// A Weather is what the network does.
-type Weather struct {
+// Faults describes the packet loss and the partition to inject.
+type Faults struct {
 	Loss float64 `json:"loss,omitempty"` // of packets and segments
 	Cut  bool    `json:"cut,omitempty"`  // between nodes of odd and of even index
 }

@@ -1,8 +1,8 @@
 //go:build !unix
 
-package crowd
+package nodehost
 
 import "errors"
 
 // Freeze stops the process where it is, or lets it go on.
-func (c *Crowd) Freeze(bool) error { return errors.ErrUnsupported }
+func (p *Process) Freeze(bool) error { return errors.ErrUnsupported }

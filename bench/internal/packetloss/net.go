@@ -1,4 +1,4 @@
-// Package weather gives nodes the sockets of this machine and, if asked to, loses
+// Package packetloss gives nodes the sockets of this machine and, if asked to, loses
 // what they send.
 //
 // Loopback loses nothing, and what root could do to it differs from system to
@@ -10,7 +10,7 @@
 //
 // All nodes of a [Net] are in one process. Without losses they have the sockets as
 // they are.
-package weather
+package packetloss
 
 import (
 	"math"

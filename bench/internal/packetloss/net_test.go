@@ -1,4 +1,4 @@
-package weather_test
+package packetloss_test
 
 import (
 	"bytes"
@@ -9,11 +9,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/clusterluck/clusterluck/bench/internal/weather"
+	"github.com/clusterluck/clusterluck/bench/internal/packetloss"
 )
 
 // pair connects node 0 with node 1.
-func pair(t *testing.T, n *weather.Net) (dialed, accepted net.Conn, addr string) {
+func pair(t *testing.T, n *packetloss.Net) (dialed, accepted net.Conn, addr string) {
 	t.Helper()
 	l, err := n.Host(1).Listen("127.0.0.1:0")
 	if err != nil {
@@ -34,7 +34,7 @@ func pair(t *testing.T, n *weather.Net) (dialed, accepted net.Conn, addr string)
 
 // A connection loses nothing, whatever the network does.
 func TestStreamsAreWhole(t *testing.T) {
-	n := weather.New(true)
+	n := packetloss.New(true)
 	a, b, _ := pair(t, n)
 	n.SetLoss(0.3)
 	var want []byte
@@ -58,7 +58,7 @@ func TestStreamsAreWhole(t *testing.T) {
 }
 
 func TestLostSegmentsAreSentAgain(t *testing.T) {
-	n := weather.New(true)
+	n := packetloss.New(true)
 	a, b, _ := pair(t, n)
 	n.SetLoss(1)
 	written := time.Now()
@@ -85,7 +85,7 @@ func TestLostSegmentsAreSentAgain(t *testing.T) {
 }
 
 func TestCutHoldsBackAndDialsWait(t *testing.T) {
-	n := weather.New(true)
+	n := packetloss.New(true)
 	a, b, addr := pair(t, n)
 	n.Cut(true)
 	if _, err := a.Write([]byte("late")); err != nil {
@@ -123,7 +123,7 @@ func TestCutHoldsBackAndDialsWait(t *testing.T) {
 
 // Packets are lost for good, and both protocols count what they send.
 func TestPacketsAreLost(t *testing.T) {
-	n := weather.New(true)
+	n := packetloss.New(true)
 	a, _, err := n.Host(0).Packets()
 	if err != nil {
 		t.Fatal(err)
@@ -152,7 +152,7 @@ func TestPacketsAreLost(t *testing.T) {
 
 // On a calm network a node has the system's own connection, which counts for itself.
 func TestCalmNetworkCounts(t *testing.T) {
-	n := weather.New(false)
+	n := packetloss.New(false)
 	a, b, _ := pair(t, n)
 	if _, ok := a.(*net.TCPConn); !ok {
 		t.Errorf("the connection is a %T", a)

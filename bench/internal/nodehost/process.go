@@ -1,4 +1,4 @@
-package crowd
+package nodehost
 
 import (
 	"encoding/json"
@@ -14,11 +14,11 @@ import (
 // spare is what a process may take to answer beyond what it was given.
 const spare = 40 * time.Second
 
-// A Crowd is a process that runs nodes. One goroutine uses it at a time.
-type Crowd struct{ child *child.Child }
+// A Process is a child process that hosts nodes. One goroutine uses it at a time.
+type Process struct{ child *child.Child }
 
 // Start starts a process that runs nodes of a system.
-func Start(system string) (*Crowd, error) {
+func Start(system string) (*Process, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
@@ -27,16 +27,16 @@ func Start(system string) (*Crowd, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Crowd{c}, nil
+	return &Process{c}, nil
 }
 
 // Do has the process carry out an order.
-func (c *Crowd) Do(o Order) (a Answer, err error) {
+func (p *Process) Do(o Order) (a Answer, err error) {
 	line, err := json.Marshal(o)
 	if err != nil {
 		return a, err
 	}
-	text, err := c.child.Ask(string(line), o.Limit+o.Idle+time.Duration(o.Casts)*o.Gap+spare)
+	text, err := p.child.Ask(string(line), o.Limit+o.Idle+time.Duration(o.Casts)*o.Gap+spare)
 	if err == nil {
 		err = json.Unmarshal([]byte(text), &a)
 	}
@@ -44,13 +44,13 @@ func (c *Crowd) Do(o Order) (a Answer, err error) {
 		err = errors.New(a.Err)
 	}
 	if err != nil {
-		return a, fmt.Errorf("crowd: %w", err)
+		return a, fmt.Errorf("nodehost: %w", err)
 	}
 	return a, nil
 }
 
 // PID returns the id of the process.
-func (c *Crowd) PID() int { return c.child.PID() }
+func (p *Process) PID() int { return p.child.PID() }
 
 // Kill ends the process at once, and waits until it is gone.
-func (c *Crowd) Kill() { c.child.Kill() }
+func (p *Process) Kill() { p.child.Kill() }

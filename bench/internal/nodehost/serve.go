@@ -1,4 +1,4 @@
-package crowd
+package nodehost
 
 import (
 	"bufio"
@@ -16,12 +16,12 @@ import (
 
 	"github.com/clusterluck/clusterluck/bench/internal/measure"
 	"github.com/clusterluck/clusterluck/bench/internal/member"
-	"github.com/clusterluck/clusterluck/bench/internal/weather"
+	"github.com/clusterluck/clusterluck/bench/internal/packetloss"
 )
 
 // Flag is the first argument of a process that runs nodes; the name of their system
 // is the second. It is for this program's own use.
-const Flag = "-crowd"
+const Flag = "-nodehost"
 
 // meetMax is how long a node may take to meet another.
 const meetMax = 20 * time.Second
@@ -29,7 +29,7 @@ const meetMax = 20 * time.Second
 // A process is what runs nodes.
 type process struct {
 	system member.System
-	net    *weather.Net
+	net    *packetloss.Net
 	book   *book
 	nodes  map[int]member.Node
 	empty  Memory // what the process had before the first node
@@ -87,9 +87,9 @@ func (p *process) obey(o Order) (a Answer, err error) {
 		a.Memory = p.memory()
 	case o.Casts > 0:
 		a.Took, a.Share, err = p.broadcast(o)
-	case o.Weather != nil:
-		p.net.SetLoss(o.Weather.Loss)
-		p.net.Cut(o.Weather.Cut)
+	case o.Faults != nil:
+		p.net.SetLoss(o.Faults.Loss)
+		p.net.Cut(o.Faults.Cut)
 	case o.Falls:
 		a.Falls = p.fallen()
 	}
@@ -109,7 +109,7 @@ func (p *process) here() []int {
 
 func (p *process) start(o Order) (addrs []string, err error) {
 	if p.book == nil {
-		p.net, p.book = weather.New(o.Rough), newBook(o.Size)
+		p.net, p.book = packetloss.New(o.Rough), newBook(o.Size)
 		p.empty = read()
 	}
 	for i := o.First; i < o.First+o.Start; i++ {
