@@ -12,7 +12,7 @@ import (
 
 // The library's option for UnmarshalText also applies to string types, which are
 // sent without MarshalText. So the containers that lead to a text value are walked
-// here, and the library decodes everything else.
+// here, and the library decodes everything else that is not decoded directly.
 
 // A valueDecoder decodes bodies with at most itemsMax elements in an array or map.
 type valueDecoder struct {
@@ -38,6 +38,10 @@ func (d *valueDecoder) root(data []byte, v any) (err error) {
 		return d.library.Unmarshal(data, v) // for its error
 	}
 	p := planOf(to.Type())
+	if d.match(p.elem, data, 0, 0) == len(data) {
+		p.elem.fill(to.Elem(), data)
+		return nil
+	}
 	if !p.custom {
 		return d.library.Unmarshal(data, v)
 	}

@@ -209,10 +209,6 @@ func (e *valueEncoder) array(p *plan, v reflect.Value, depth int) error {
 	return nil
 }
 
-// A mapEntry holds a copy of a map's key and value, so that iterating does not
-// allocate.
-type mapEntry struct{ key, value reflect.Value }
-
 func (e *valueEncoder) mapValue(p *plan, v reflect.Value, depth int) error {
 	if v.IsNil() {
 		return e.null()
@@ -223,10 +219,7 @@ func (e *valueEncoder) mapValue(p *plan, v reflect.Value, depth int) error {
 	if m, ok := reflect.TypeAssert[map[string]string](v); ok {
 		return e.stringMap(m)
 	}
-	entry, _ := p.entries.Get().(*mapEntry)
-	if entry == nil {
-		entry = &mapEntry{reflect.New(p.key.typ).Elem(), reflect.New(p.elem.typ).Elem()}
-	}
+	entry := p.entry()
 	first := len(e.pairs)
 	for it := v.MapRange(); it.Next(); {
 		entry.key.SetIterKey(it)
@@ -246,9 +239,7 @@ func (e *valueEncoder) mapValue(p *plan, v reflect.Value, depth int) error {
 		s.end = len(e.out)
 		e.pairs = append(e.pairs, s)
 	}
-	entry.key.SetZero()
-	entry.value.SetZero()
-	p.entries.Put(entry)
+	p.release(entry)
 	// Pointers decode to distinct keys even if they point to equal values.
 	return e.sortPairs(first, e.strict && p.key.typ.Kind() != reflect.Pointer)
 }

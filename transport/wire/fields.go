@@ -121,6 +121,7 @@ func (b planner) addFields(p *plan, e embedding, next []embedding, omitted []omi
 		if slices.Contains(options, "keyasint") {
 			n, err := strconv.Atoi(name)
 			f.key, valid = appendInt(nil, int64(n)), err == nil || p.toArray
+			p.oddInt = p.oddInt || strconv.Itoa(n) != name
 			if err != nil {
 				f.key = append(f.key, name...) // unused in an array, but must stay distinct
 			}

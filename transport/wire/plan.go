@@ -35,12 +35,16 @@ type plan struct {
 	form form
 	err  error // why the type is refused
 
+	op  op     // how it is decoded directly
+	max uint64 // largest value of an integer type
+
 	key, elem *plan     // of a map, slice, array or pointer
 	entries   sync.Pool // of *mapEntry, for a map
 
 	fields   []field   // of a struct, in the order of their encoding
 	toArray  bool      // the struct is encoded as an array
 	exposes  bool      // a field is reached through an unexported embedded field
+	oddInt   bool      // a tag spells an integer key unusually, as in "01"
 	hidden   [][]int   // omitted fields that the struct's own MarshalText covers
 	omission *Omission // omitted fields that nothing covers; nil if there are none
 
@@ -57,9 +61,15 @@ func planOf(t reflect.Type) *plan {
 	}
 	b := make(planner)
 	root := b.plan(t)
+	for _, p := range b {
+		p.chooseOp()
+	}
 	for changed := true; changed; { // types can be recursive, so iterate to a fixed point
 		changed = false
 		for _, p := range b {
+			if p.op != opNone && p.hasPart(func(q *plan) bool { return q.op == opNone }) {
+				p.op, changed = opNone, true
+			}
 			if !p.custom && p.form == formKind && p.hasPart(func(q *plan) bool { return q.custom }) {
 				p.custom, changed = true, true
 			}
@@ -83,6 +93,24 @@ func planOf(t reflect.Type) *plan {
 func (p *plan) hasPart(f func(*plan) bool) bool {
 	return p.key != nil && f(p.key) || p.elem != nil && f(p.elem) ||
 		slices.ContainsFunc(p.fields, func(x field) bool { return f(x.plan) })
+}
+
+// A mapEntry holds a copy of a map's key and value, so that iterating does not
+// allocate.
+type mapEntry struct{ key, value reflect.Value }
+
+// entry returns a zero entry for the map type p.
+func (p *plan) entry() *mapEntry {
+	if e, ok := p.entries.Get().(*mapEntry); ok {
+		return e
+	}
+	return &mapEntry{reflect.New(p.key.typ).Elem(), reflect.New(p.elem.typ).Elem()}
+}
+
+func (p *plan) release(e *mapEntry) {
+	e.key.SetZero()
+	e.value.SetZero()
+	p.entries.Put(e)
 }
 
 // refused reports whether p, or a type within it, cannot be encoded.

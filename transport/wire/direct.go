@@ -1,0 +1,319 @@
+package wire
+
+import (
+	"bytes"
+	"encoding"
+	"math"
+	"reflect"
+	"slices"
+	"time"
+	"unicode/utf8"
+
+	"github.com/fxamacker/cbor/v2"
+)
+
+// Most bodies are the deterministic encoding of the very type that receives them.
+// Such a body is decoded directly from the type's plan, in two passes: match checks it
+// without allocating or writing, and fill stores it and cannot fail. Any other body
+// goes to the general decoder with the target untouched, so every error comes from
+// there. FuzzDirect requires the same results as from the library.
+
+// An op is the way in which a type is decoded directly.
+type op uint8
+
+const (
+	opNone op = iota // the type, or a type within it, needs the general decoder
+	opBool
+	opInt
+	opUint
+	opFloat
+	opString
+	opTime
+	opBytes
+	opByteArray
+	opSlice
+	opArray
+	opMap
+	opStruct
+	opPointer
+)
+
+// mismatch is the position that match returns if it does not accept an item.
+const mismatch = -1
+
+// chooseOp sets p.op, without regard to the types within p.
+func (p *plan) chooseOp() {
+	t, kind := p.typ, p.typ.Kind()
+	switch {
+	case t == reflect.TypeFor[time.Time]():
+		p.op = opTime
+	case implements[cbor.Unmarshaler](t), implements[encoding.BinaryUnmarshaler](t), p.custom:
+	case p.form == formLibrary && (kind == reflect.Float32 || kind == reflect.Float64):
+		p.op = opFloat
+	case p.form != formKind:
+	case kind == reflect.Bool:
+		p.op = opBool
+	case reflect.Int <= kind && kind <= reflect.Int64:
+		p.op, p.max = opInt, math.MaxInt64>>(64-t.Bits())
+	case reflect.Uint <= kind && kind <= reflect.Uint64:
+		p.op, p.max = opUint, math.MaxUint64>>(64-t.Bits())
+	case kind == reflect.String:
+		p.op = opString
+	case kind == reflect.Slice && t.Elem().Kind() == reflect.Uint8:
+		p.op = opBytes
+	case kind == reflect.Array && t.Elem().Kind() == reflect.Uint8:
+		p.op = opByteArray
+	case kind == reflect.Slice:
+		p.op = opSlice
+	case kind == reflect.Array:
+		p.op = opArray
+	case kind == reflect.Map && hasUniqueEncoding(t.Key().Kind()):
+		p.op = opMap
+	case kind == reflect.Struct && !p.exposes && !p.oddKeys():
+		p.op = opStruct
+	case kind == reflect.Pointer && t.Elem().Kind() != reflect.Pointer:
+		p.op = opPointer
+	}
+}
+
+// hasUniqueEncoding reports whether match accepts only one encoding of each value of
+// the kind, so that distinct encoded map keys are distinct keys.
+func hasUniqueEncoding(k reflect.Kind) bool {
+	return k == reflect.String || reflect.Bool <= k && k <= reflect.Uint64
+}
+
+// oddKeys reports whether the library might select other fields of the struct than
+// the plan does. It compares integer keys by their spelling in the tag.
+func (p *plan) oddKeys() bool {
+	return p.oddInt || slices.ContainsFunc(p.fields, func(f field) bool {
+		return f.key[0]&majorMask != p.fields[0].key[0]&majorMask && f.key[0]&majorMask == majorText
+	})
+}
+
+// match checks that the item at position at, inside depth arrays and maps, is within
+// the limits and is an encoding of p's type that fill can store. It returns the position
+// after the item, or a negative one.
+func (d *valueDecoder) match(p *plan, r reader, at, depth int) (next int) {
+	if uint(at) >= uint(len(r)) {
+		return mismatch
+	}
+	if r[at] == itemNull && p.nullable() {
+		return at + 1
+	}
+	switch p.op {
+	case opBool:
+		if r[at] == simpleFalse || r[at] == simpleTrue {
+			return at + 1
+		}
+	case opInt:
+		_, next = r.number(at, r[at]&majorNegInt, p.max) // the sign bit selects majorUint or majorNegInt
+		return next
+	case opUint:
+		_, next = r.uint(at, p.max)
+		return next
+	case opFloat:
+		if r[at] >= itemFloat16 && (r[at] < itemFloat64 || p.typ.Kind() == reflect.Float64) {
+			if next = r.simple(at); next >= 0 && !math.IsNaN(floatOf(r[at:])) {
+				return next
+			}
+		}
+	case opString:
+		if s, next := r.string(at, majorText, plainMax); utf8.Valid(s) {
+			return next
+		}
+	case opTime:
+		s, next := r.string(at, majorText, plainMax)
+		if _, err := time.Parse(time.RFC3339, string(s)); err == nil {
+			return next
+		}
+	case opBytes:
+		_, next = r.bytes(at, plainMax)
+		return next
+	case opByteArray:
+		if s, next := r.bytes(at, plainMax); len(s) == p.typ.Len() {
+			return next
+		}
+	case opPointer:
+		return d.match(p.elem, r, at, depth)
+	case opSlice, opArray, opMap, opStruct:
+		if depth < NestMax {
+			return d.matchContainer(p, r, at, depth+1)
+		}
+	}
+	return mismatch
+}
+
+// nullable reports whether null is the encoding of a value of p's type.
+func (p *plan) nullable() bool {
+	const ops = 1<<opTime | 1<<opBytes | 1<<opSlice | 1<<opMap | 1<<opPointer
+	return uint32(ops)>>p.op&1 != 0
+}
+
+// matchContainer is match for an array or map whose elements are at the given depth.
+func (d *valueDecoder) matchContainer(p *plan, r reader, at, depth int) int {
+	major := byte(majorArray)
+	if p.op == opMap || p.op == opStruct && !p.toArray {
+		major = majorMap
+	}
+	count, at := r.number(at, major, uint64(d.itemsMax))
+	n := int(count)
+	switch {
+	case at < 0, p.op == opArray && n != p.typ.Len(), p.toArray && n != len(p.fields):
+		return mismatch
+	case p.op == opStruct:
+		// The keys must be a subsequence of the sorted fields, so none repeats.
+		for i := 0; i < len(p.fields) && n > 0 && at >= 0; i++ {
+			if value, ok := p.valueAt(&p.fields[i], r, at); ok {
+				at, n = d.match(p.fields[i].plan, r, value, depth), n-1
+			}
+		}
+	case p.op == opMap:
+		for last := []byte(nil); n > 0 && at >= 0; n-- {
+			value := d.match(p.key, r, at, depth)
+			if value < 0 || bytes.Compare(last, r[at:value]) >= 0 {
+				return mismatch
+			}
+			last, at = r[at:value], d.match(p.elem, r, value, depth)
+		}
+	default:
+		for ; n > 0 && at >= 0; n-- {
+			at = d.match(p.elem, r, at, depth)
+		}
+	}
+	if n > 0 {
+		return mismatch
+	}
+	return at
+}
+
+// valueAt reports whether the entry at position at belongs to the field f of p, and
+// returns the position of its value.
+func (p *plan) valueAt(f *field, r reader, at int) (value int, ok bool) {
+	if p.toArray {
+		return at, true
+	}
+	return at + len(f.key), bytes.HasPrefix(r[at:], f.key)
+}
+
+// fill stores the first item of data, which match has accepted, in v and returns the
+// bytes after it. Like the library, it keeps fields and map entries that the item
+// lacks, and reuses pointers and the capacity of slices other than byte slices.
+func (p *plan) fill(v reflect.Value, data []byte) []byte {
+	if data[0] == itemNull {
+		if p.op != opTime {
+			v.SetZero()
+		}
+		return data[1:]
+	}
+	major, n, rest := splitHead(data)
+	switch p.op {
+	case opBool:
+		v.SetBool(data[0] == simpleTrue)
+	case opInt:
+		if major == majorNegInt {
+			n = ^n
+		}
+		v.SetInt(int64(n))
+	case opUint:
+		v.SetUint(n)
+	case opFloat:
+		v.SetFloat(floatOf(data))
+	case opString:
+		v.SetString(string(rest[:n]))
+		return rest[n:]
+	case opTime:
+		t, _ := reflect.TypeAssert[*time.Time](v.Addr())
+		*t, _ = time.Parse(time.RFC3339, string(rest[:n]))
+		return rest[n:]
+	case opBytes:
+		s := rest[:n]
+		b := make([]byte, len(s))
+		copy(b, s)
+		v.SetBytes(b)
+		return rest[n:]
+	case opByteArray:
+		return rest[copy(v.Bytes(), rest):]
+	case opPointer:
+		if v.IsNil() {
+			v.Set(reflect.New(p.elem.typ))
+		}
+		return p.elem.fill(v.Elem(), data)
+	case opSlice, opArray:
+		return p.fillArray(v, int(n), rest)
+	case opMap:
+		return p.fillMap(v, int(n), rest)
+	case opStruct:
+		return p.fillStruct(v, int(n), rest)
+	}
+	return rest
+}
+
+func (p *plan) fillArray(v reflect.Value, n int, data []byte) []byte {
+	switch {
+	case p.op == opArray:
+	case n == 0:
+		v.Set(reflect.MakeSlice(p.typ, 0, 0))
+	case v.Cap() < n:
+		v.SetZero()
+		v.Grow(n) // unlike MakeSlice, it does not allocate a slice header
+		v.SetCap(n)
+		fallthrough
+	default:
+		v.SetLen(n)
+	}
+	for i := range n {
+		data = p.elem.fill(v.Index(i), data)
+	}
+	return data
+}
+
+func (p *plan) fillMap(v reflect.Value, n int, data []byte) []byte {
+	if v.IsNil() {
+		v.Set(reflect.MakeMapWithSize(p.typ, n))
+	}
+	entry := p.entry()
+	for range n {
+		data = p.elem.fill(entry.value, p.key.fill(entry.key, data))
+		v.SetMapIndex(entry.key, entry.value)
+		entry.value.SetZero()
+	}
+	p.release(entry)
+	return data
+}
+
+func (p *plan) fillStruct(v reflect.Value, n int, data []byte) []byte {
+	complete := n == len(p.fields) && !p.toArray
+	for i := 0; n > 0; i++ {
+		f := &p.fields[i]
+		value, ok := len(f.key), true
+		if !complete {
+			value, ok = p.valueAt(f, data, 0)
+		}
+		if !ok {
+			continue
+		}
+		to := v.Field(f.index[0])
+		if len(f.index) > 1 {
+			to = fieldAt(v, f.index, true)
+		}
+		data, n = f.plan.fill(to, data[value:]), n-1
+	}
+	return data
+}
+
+// floatOf returns the value of the float at the start of data.
+func floatOf(data []byte) float64 {
+	_, bits, _ := splitHead(data)
+	if data[0] == itemFloat64 {
+		return math.Float64frombits(bits)
+	}
+	if data[0] != itemFloat16 {
+		return float64(math.Float32frombits(uint32(bits)))
+	}
+	sign, magnitude := uint32(bits&0x8000)<<16, uint32(bits&0x7fff)<<13
+	if bits&0x7c00 == 0x7c00 { // infinity or NaN
+		magnitude |= 0xff << 23
+	}
+	// The exponent biases of the two formats differ by 112.
+	return float64(math.Float32frombits(sign|magnitude)) * 0x1p112
+}
