@@ -119,7 +119,7 @@ func TestListNamesEveryGoal(t *testing.T) {
 		"transport: call, 1 outstanding: p50: alternative/ours >= 1.1x; p50: ours/lower bound <= 1.8x\n",
 		"transport: calls, 64 outstanding: ours/alternative >= 2.2x\n",
 		"transport: calls, 1024 outstanding: ours/alternative >= 2.8x",
-		"transport: calls with a seven-field struct: ours/alternative >= 1.3x",
+		"transport: calls with a seven-field struct: ours/alternative >= 1.6x",
 		"transport: one way, 64 B: ours/alternative >= 2.5x",
 		"transport: one way, 1 KiB: ours/alternative >= 1x",
 		"transport: one way, 64 KiB: ours/alternative >= 1.1x",

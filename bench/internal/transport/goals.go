@@ -23,7 +23,7 @@ var (
 	latencyGoal   = goal{times: 1.1, counts: encrypted, variants: map[string]float64{system.InlineServer: 1.4}}
 	calls64Goal   = goal{times: 2.2, counts: encrypted}
 	calls1024Goal = goal{times: 2.8, counts: encrypted}
-	structGoal    = goal{times: 1.3, counts: encrypted}
+	structGoal    = goal{times: 1.6, counts: encrypted} // 1.3 times the first release, which reaches 1.2x
 	smallCastGoal = goal{times: 2.5, counts: rivals}
 	midCastGoal   = goal{times: 1, counts: rivals}
 	largeCastGoal = goal{times: 1.1, counts: drpcTLS, variants: map[string]float64{system.BorrowingHandler: 1.6}}
