@@ -118,12 +118,12 @@ func (d *valueDecoder) match(p *plan, r reader, at, depth int) (next int) {
 			}
 		}
 	case opString:
-		if s, next := r.string(at, majorText, plainMax); utf8.Valid(s) {
+		if s, next := r.string(at, majorText, plainMax); isASCII(s) || utf8.Valid(s) {
 			return next
 		}
 	case opTime:
 		s, next := r.string(at, majorText, plainMax)
-		if _, err := time.Parse(time.RFC3339, string(s)); err == nil {
+		if _, err := parseTime(s); err == nil {
 			return next
 		}
 	case opBytes:
@@ -163,8 +163,10 @@ func (d *valueDecoder) matchContainer(p *plan, r reader, at, depth int) int {
 	case p.op == opStruct:
 		// The keys must be a subsequence of the sorted fields, so none repeats.
 		for i := 0; i < len(p.fields) && n > 0 && at >= 0; i++ {
-			if value, ok := p.valueAt(&p.fields[i], r, at); ok {
-				at, n = d.match(p.fields[i].plan, r, value, depth), n-1
+			if f := &p.fields[i]; p.toArray {
+				at, n = d.match(f.plan, r, at, depth), n-1
+			} else if f.begins(r[at:]) {
+				at, n = d.match(f.plan, r, at+len(f.key), depth), n-1
 			}
 		}
 	case p.op == opMap:
@@ -184,15 +186,6 @@ func (d *valueDecoder) matchContainer(p *plan, r reader, at, depth int) int {
 		return mismatch
 	}
 	return at
-}
-
-// valueAt reports whether the entry at position at belongs to the field f of p, and
-// returns the position of its value.
-func (p *plan) valueAt(f *field, r reader, at int) (value int, ok bool) {
-	if p.toArray {
-		return at, true
-	}
-	return at + len(f.key), bytes.HasPrefix(r[at:], f.key)
 }
 
 // fill stores the first item of data, which match has accepted, in v and returns the
@@ -223,7 +216,7 @@ func (p *plan) fill(v reflect.Value, data []byte) []byte {
 		return rest[n:]
 	case opTime:
 		t, _ := reflect.TypeAssert[*time.Time](v.Addr())
-		*t, _ = time.Parse(time.RFC3339, string(rest[:n]))
+		*t, _ = parseTime(rest[:n])
 		return rest[n:]
 	case opBytes:
 		s := rest[:n]
@@ -282,24 +275,24 @@ func (p *plan) fillMap(v reflect.Value, n int, data []byte) []byte {
 }
 
 func (p *plan) fillStruct(v reflect.Value, n int, data []byte) []byte {
-	complete := n == len(p.fields) && !p.toArray
 	for i := 0; n > 0; i++ {
 		f := &p.fields[i]
-		value, ok := len(f.key), true
-		if !complete {
-			value, ok = p.valueAt(f, data, 0)
-		}
-		if !ok {
-			continue
+		if !p.toArray {
+			if !f.begins(data) {
+				continue
+			}
+			data = data[len(f.key):]
 		}
 		to := v.Field(f.index[0])
 		if len(f.index) > 1 {
 			to = fieldAt(v, f.index, true)
 		}
-		data, n = f.plan.fill(to, data[value:]), n-1
+		data, n = f.plan.fill(to, data), n-1
 	}
 	return data
 }
+
+func parseTime(s []byte) (time.Time, error) { return time.Parse(time.RFC3339, string(s)) }
 
 // floatOf returns the value of the float at the start of data.
 func floatOf(data []byte) float64 {

@@ -123,7 +123,7 @@ func needs64Bits(f float64) bool { return !math.IsNaN(f) && float64(float32(f)) 
 func (e *valueEncoder) kind(p *plan, v reflect.Value, depth int) error {
 	switch v.Kind() {
 	case reflect.Bool:
-		e.out, _ = AppendPlain(e.out, v.Bool())
+		e.out = appendBool(e.out, v.Bool())
 	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64:
 		e.out = appendInt(e.out, v.Int())
 	case reflect.String:
@@ -146,7 +146,7 @@ func (e *valueEncoder) null() error {
 }
 
 func (e *valueEncoder) string(s string) error {
-	if e.strict && !utf8.ValidString(s) {
+	if e.strict && !isASCII(s) && !utf8.ValidString(s) {
 		return errUTF8
 	}
 	e.out = append(appendHead(e.out, majorText, uint64(len(s))), s...)
@@ -202,7 +202,13 @@ func (e *valueEncoder) array(p *plan, v reflect.Value, depth int) error {
 		return err
 	}
 	for i := range v.Len() {
-		if err := e.value(p.elem, v.Index(i), depth+1); err != nil {
+		var err error
+		if p.elem.op == opString {
+			err = e.string(v.Index(i).String())
+		} else {
+			err = e.value(p.elem, v.Index(i), depth+1)
+		}
+		if err != nil {
 			return within(fmt.Sprintf("[%d]", i), err)
 		}
 	}
@@ -302,7 +308,7 @@ func (e *valueEncoder) structValue(p *plan, v reflect.Value, depth int) error {
 		start := len(e.out)
 		var err error
 		if f.simple {
-			e.out = append(e.out, f.key...)
+			e.out = f.appendKey(e.out)
 			err = e.kind(f.plan, v.Field(f.index[0]), depth+1)
 		} else {
 			err = e.field(f, fieldAt(v, f.index, false), p.toArray, depth+1)

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"cmp"
 	"encoding"
+	"encoding/binary"
 	"fmt"
+	"math"
 	"reflect"
 	"slices"
 	"strconv"
@@ -32,6 +34,10 @@ type field struct {
 	key   []byte // encoded map key
 	index []int
 	plan  *plan
+
+	// word holds a key of at most 8 bytes in little-endian order, and mask selects its
+	// bytes. Both are 0 for a longer key.
+	word, mask uint64
 
 	tagged, omitEmpty, omitZero bool
 	hasIsZero                   bool
@@ -129,6 +135,11 @@ func (b planner) addFields(p *plan, e embedding, next []embedding, omitted []omi
 		if !valid {
 			p.form, p.err = formInvalid, fmt.Errorf("type %v: invalid key %q of field %s", p.typ, name, f.name)
 		}
+		if len(f.key) <= 8 {
+			var padded [8]byte
+			copy(padded[:], f.key)
+			f.word, f.mask = binary.LittleEndian.Uint64(padded[:]), math.MaxUint64>>(64-8*len(f.key))
+		}
 		f.plan, f.tagged = b.plan(sf.Type), tag != ""
 		f.omitEmpty, f.omitZero = slices.Contains(options, "omitempty"), slices.Contains(options, "omitzero")
 		f.hasIsZero = implements[isZeroer](sf.Type) || sf.Type.Implements(reflect.TypeFor[isZeroer]())
@@ -203,6 +214,22 @@ func fieldAt(v reflect.Value, index []int, allocate bool) reflect.Value {
 		}
 	}
 	return v
+}
+
+// begins reports whether data begins with the key of f.
+func (f *field) begins(data []byte) bool {
+	if f.mask != 0 && len(data) >= 8 {
+		return binary.LittleEndian.Uint64(data)&f.mask == f.word
+	}
+	return bytes.HasPrefix(data, f.key)
+}
+
+// appendKey appends the key of f to dst.
+func (f *field) appendKey(dst []byte) []byte {
+	if f.mask != 0 && cap(dst)-len(dst) >= 8 {
+		return binary.LittleEndian.AppendUint64(dst, f.word)[:len(dst)+len(f.key)]
+	}
+	return append(dst, f.key...)
 }
 
 type isZeroer interface{ IsZero() bool }

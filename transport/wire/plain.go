@@ -34,10 +34,7 @@ func AppendPlain(dst []byte, v any) ([]byte, bool) {
 	case struct{}:
 		return append(dst, majorMap), true
 	case bool:
-		if v {
-			return append(dst, simpleTrue), true
-		}
-		return append(dst, simpleFalse), true
+		return appendBool(dst, v), true
 	}
 	return dst, false
 }
@@ -48,6 +45,26 @@ const (
 	simpleFalse = 0xf4
 	simpleTrue  = 0xf5
 )
+
+// isASCII is a shortcut for the UTF-8 check of short strings. It returns false for
+// long ones, which package utf8 checks faster.
+func isASCII[S string | []byte](s S) bool {
+	if len(s) > 16 {
+		return false
+	}
+	var all byte
+	for i := range len(s) {
+		all |= s[i]
+	}
+	return all < utf8.RuneSelf
+}
+
+func appendBool(dst []byte, b bool) []byte {
+	if b {
+		return append(dst, simpleTrue)
+	}
+	return append(dst, simpleFalse)
+}
 
 func appendInt(dst []byte, n int64) []byte {
 	if n < 0 {
