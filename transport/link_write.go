@@ -241,7 +241,7 @@ func (o *outbox) seal(b *batch) error {
 			continue
 		}
 		var err error
-		if b.sealed, err = o.link.sess.Seal(b.sealed, lane); err != nil {
+		if b.sealed, err = o.sealFrames(b.sealed, lane); err != nil {
 			return err
 		}
 	}

@@ -1,0 +1,53 @@
+package transport
+
+import (
+	"encoding/binary"
+
+	"github.com/clusterluck/clusterluck/transport/wire"
+)
+
+const (
+	// recordPlainMax is the number of plaintext bytes that fit in a record.
+	recordPlainMax = wire.RecordMax - wire.RecordTag
+
+	// splitMin is the length from which a frame is split. It exceeds ownMin and the longest
+	// DATA frame, whose chunk the receiver copies out of a reusable buffer.
+	splitMin = max(ownMin, wire.ChunkMax) + 64
+)
+
+// sealFrames encrypts complete frames, and appends the records to dst. The caller is the
+// writer.
+//
+// Short frames share records. A frame of at least splitMin bytes is split after its head,
+// which contains the length prefix, and the remainder gets a record to itself. The receiver
+// thus has the authenticated length first, and decrypts the remainder directly into the
+// frame's own buffer. The split is an optimization: any record boundaries are valid.
+func (o *outbox) sealFrames(dst, frames []byte) ([]byte, error) {
+	sess := o.link.sess
+	for {
+		head, end := nextSplit(frames)
+		if end == 0 {
+			return sess.Seal(dst, frames)
+		}
+		var err error
+		if dst, err = sess.Seal(dst, frames[:head]); err != nil {
+			return dst, err
+		}
+		if dst, err = sess.Seal(dst, frames[head:end]); err != nil {
+			return dst, err
+		}
+		frames = frames[end:]
+	}
+}
+
+// nextSplit returns the offsets at which the head of the first long frame ends, and at
+// which that frame ends. It returns zeros if there is no long frame.
+func nextSplit(frames []byte) (head, end int) {
+	for at := 0; len(frames)-at >= splitMin; at = end {
+		n := wire.FrameHeaderLen + int(binary.BigEndian.Uint32(frames[at:]))
+		if end = at + n; n >= splitMin {
+			return max(at+wire.FrameHeaderLen, end-recordPlainMax), end
+		}
+	}
+	return 0, 0
+}
