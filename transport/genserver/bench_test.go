@@ -66,6 +66,15 @@ func BenchmarkCall(b *testing.B) {
 			}
 		}
 	})
+	b.Run("value=pointer/target", func(b *testing.B) {
+		b.ReportAllocs()
+		to, req := genserver.Resolve(k, "counter"), &counter{1}
+		for b.Loop() {
+			if _, err := genserver.CallTarget[*counter](ctx, to, "add", req); err != nil {
+				b.Fatal(err)
+			}
+		}
+	})
 	b.Run("value=small", func(b *testing.B) {
 		b.ReportAllocs()
 		for b.Loop() {
@@ -129,6 +138,18 @@ func BenchmarkCast(b *testing.B) {
 			}
 		}
 		if _, err := genserver.Call[*counter](ctx, k, "counter", "add", req); err != nil {
+			b.Fatal(err)
+		}
+	})
+	b.Run("value=pointer/target", func(b *testing.B) {
+		b.ReportAllocs()
+		to, req := genserver.Resolve(k, "counter"), &counter{1}
+		for b.Loop() {
+			if err := to.Cast(ctx, "add", req); err != nil {
+				b.Fatal(err)
+			}
+		}
+		if _, err := genserver.CallTarget[*counter](ctx, to, "add", req); err != nil {
 			b.Fatal(err)
 		}
 	})

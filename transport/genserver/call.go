@@ -58,19 +58,20 @@ type Message struct {
 // A local call passes req and the reply without copying if both sides use the same
 // types. Neither side may then modify the data that they point to.
 func Call[Rep any](ctx context.Context, k Kernel, ref, event string, req any) (Rep, error) {
-	var value any
-	err := ctx.Err()
-	if err == nil {
-		if ep := local(k, ref); ep != nil && !ep.outgoing { // the short way: most calls are local and have no stream
-			if value, err = ep.call(ctx, event, req, nil, laneNormal); err == nil {
-				if rep, ok := as[Rep](value); ok {
-					return rep, nil
-				}
-			}
-			return replyOf[Rep](k, ref, event, value, err)
-		}
+	return callEndpoint[Rep](ctx, k, local(k, ref), ref, event, req)
+}
+
+// callEndpoint implements [Call] and [CallTarget]. If the caller has found the local
+// endpoint of ref, it passes it as ep, which saves building a Message.
+func callEndpoint[Rep any](ctx context.Context, k Kernel, ep *endpoint, ref, event string, req any) (Rep, error) {
+	if ep == nil || ep.outgoing || ctx.Err() != nil {
+		return Do[Rep](ctx, k, Message{Ref: ref, Event: event, Value: req})
 	}
-	return Do[Rep](ctx, k, Message{Ref: ref, Event: event, Value: req})
+	value, err := ep.call(ctx, event, req, nil, laneNormal)
+	if rep, ok := as[Rep](value); ok && err == nil {
+		return rep, nil
+	}
+	return replyOf[Rep](k, ref, event, value, err)
 }
 
 // CallReader is like [Call], but also streams body to the handler; see [HandleReader].

@@ -24,10 +24,7 @@ import (
 // full, or while the connection cannot accept more data.
 func Cast(ctx context.Context, k Kernel, ref, event string, req any) error {
 	if ep := local(k, ref); ep != nil && !ep.outgoing {
-		if err := ep.cast(ctx, event, req, laneNormal); err != nil {
-			return &RequestError{Ref: ref, Event: event, Err: err}
-		}
-		return nil
+		return failure(ref, event, ep.cast(ctx, event, req, laneNormal))
 	}
 	return Send(ctx, k, Message{Ref: ref, Event: event, Value: req})
 }
@@ -50,10 +47,15 @@ func send(ctx context.Context, k Kernel, m Message) error {
 	default:
 		err = sendRemote(ctx, k, node, name, m)
 	}
-	if err != nil {
-		return &RequestError{Ref: m.Ref, Event: m.Event, Err: err}
+	return failure(m.Ref, m.Event, err)
+}
+
+// failure wraps err in a RequestError, unless it is nil.
+func failure(ref, event string, err error) error {
+	if err == nil {
+		return nil
 	}
-	return nil
+	return &RequestError{Ref: ref, Event: event, Err: err}
 }
 
 // cast sends a cast to a server of this node.

@@ -50,7 +50,8 @@
 // deadline, the chain of waiting servers and the trace (see [WithTrace]).
 //
 // A local call costs two goroutine switches, and a 5 kB allocation once every 64 calls.
-// A local cast costs one mutex acquisition.
+// A local cast costs one mutex acquisition. Each also looks up the server's name, unless
+// it is sent through a [Target]; see [Resolve].
 //
 // The package imports only transport, transport/wire and the standard library. Its
 // message format is specified in docs/wire-format.md.

@@ -26,6 +26,7 @@ type endpoint struct {
 
 	outgoing, incoming bool // the kernel has such interceptors
 
+	stale       atomic.Bool // a copy of over, which a Target reads without the lock
 	observer    atomic.Pointer[func(Observation)]
 	failedLater atomic.Uint64 // the part of Stats.Failed whose handlers returned Later
 

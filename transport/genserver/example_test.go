@@ -49,6 +49,40 @@ func Example() {
 	// world, Al on a <nil>
 }
 
+// A Target looks its server up once, and again when another server has taken the name.
+func ExampleResolve() {
+	ctx := context.Background()
+	k := node("a")
+	defer k.Close()
+	counter := genserver.Resolve(k, "counter")
+
+	for range 2 {
+		s, err := genserver.Start(k, "counter", func(_ context.Context, s *genserver.Server) error {
+			sum := 0
+			genserver.Handle(s, "add", func(_ context.Context, _ genserver.From, n int) (int, error) {
+				sum += n
+				return sum, nil
+			})
+			return nil
+		})
+		if err != nil {
+			panic(err)
+		}
+		if err := counter.Cast(ctx, "add", 2); err != nil {
+			panic(err)
+		}
+		fmt.Println(genserver.CallTarget[int](ctx, counter, "add", 3))
+		if err := s.Stop(ctx); err != nil {
+			panic(err)
+		}
+	}
+	fmt.Println(errors.Is(counter.Cast(ctx, "add", 1), transport.ErrNoServer))
+	// Output:
+	// 5 <nil>
+	// 5 <nil>
+	// true
+}
+
 // The caller matches a handler's error with errors.Is. Errors are compared by code, so
 // this also works across nodes.
 func ExampleNewError() {

@@ -350,6 +350,9 @@ func TestInterceptorsCoverEveryEntryPoint(t *testing.T) {
 		genserver.OpenStream[int](ctx, k, m)
 		for range genserver.MultiCall[int](ctx, k, []string{ref, ref}, "do", nil) {
 		}
+		to := genserver.Resolve(k, ref)
+		genserver.CallTarget[int](ctx, to, "do", nil)
+		to.Cast(ctx, "do", nil)
 		genserver.Cast(ctx, k, ref, "do", nil)
 		genserver.Send(ctx, k, m)
 		genserver.Abcast(ctx, k, []string{ref, ref}, "do", nil)
@@ -357,9 +360,9 @@ func TestInterceptorsCoverEveryEntryPoint(t *testing.T) {
 		check := func(l *log[ending], node string, role transport.Role) {
 			t.Helper()
 			e := ending{RequestInfo: transport.RequestInfo{Server: name, Label: "$cart", Event: "do", Node: node, Role: role, Local: p.here == p.there}}
-			casts := slices.Repeat([]ending{e}, 4)
+			casts := slices.Repeat([]ending{e}, 5)
 			e.Call = true
-			if got, want := l.list(), append(slices.Repeat([]ending{e}, 6), casts...); !slices.Equal(got, want) {
+			if got, want := l.list(), append(slices.Repeat([]ending{e}, 7), casts...); !slices.Equal(got, want) {
 				t.Errorf("got %v, want %v", got, want)
 			}
 		}

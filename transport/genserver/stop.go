@@ -357,6 +357,7 @@ func (ep *endpoint) endLocked(reason error) {
 		return
 	}
 	ep.over, ep.draining, ep.reason = true, true, reason
+	ep.stale.Store(true)
 	if ep.timer != nil {
 		ep.timer.Stop()
 	}
