@@ -22,7 +22,22 @@ func genServer() System {
 		Codec: "CBOR",
 		Serve: serveOurs,
 		Dial:  dialOurs,
-		Local: localOurs,
+		Local: func() (Local, error) { return localOurs() },
+	}
+}
+
+// resolvedHandle is genServer with a name that is looked up once.
+func resolvedHandle() System {
+	return System{
+		Name: ResolvedHandle, Kind: Variant,
+		Note: "this project, through the Target that genserver.Resolve returns",
+		Local: func() (Local, error) {
+			l, err := localOurs()
+			if err != nil {
+				return nil, err
+			}
+			return &oursResolved{l, genserver.Resolve(l.kernel, oursEcho)}, nil
+		},
 	}
 }
 
@@ -134,7 +149,7 @@ type oursLocal struct {
 	tally  *tally
 }
 
-func localOurs() (Local, error) {
+func localOurs() (*oursLocal, error) {
 	k, err := transport.Start(context.Background(), transport.Config{ID: "local", Cookie: transport.NewCookie()})
 	if err != nil {
 		return nil, err
@@ -180,3 +195,34 @@ func (l *oursLocal) Casts(n int) error {
 }
 
 func (l *oursLocal) Close() { l.kernel.Close() }
+
+// oursResolved is an oursLocal that sends through a Target.
+type oursResolved struct {
+	*oursLocal
+	to *genserver.Target
+}
+
+func (l *oursResolved) Calls(n int) error {
+	m := &localCall{localBody()}
+	for range n {
+		rep, err := genserver.CallTarget[*localCall](context.Background(), l.to, "echo", m)
+		if err != nil {
+			return err
+		}
+		if err := same(rep.body, m.body); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (l *oursResolved) Casts(n int) error {
+	l.tally.expect(n)
+	m := &localCast{localBody()}
+	for range n {
+		if err := l.to.Cast(context.Background(), "take", m); err != nil {
+			return err
+		}
+	}
+	return l.tally.wait()
+}

@@ -106,7 +106,7 @@ type Local interface {
 func All() []System {
 	orderpb.Register()
 	return slices.Concat(
-		[]System{genServer(), channel(), pingPong(), multiplexed()},
+		[]System{genServer(), resolvedHandle(), channel(), pingPong(), multiplexed()},
 		netRPC(), grpcUnary(), grpcStream(), drpcPool(), ttrpcConn(), natsServer(), actors(),
 	)
 }

@@ -27,7 +27,7 @@ var (
 	smallCastGoal = goal{times: 2.5, counts: rivals}
 	midCastGoal   = goal{times: 1, counts: rivals}
 	largeCastGoal = goal{times: 1.1, counts: drpcTLS, variants: map[string]float64{system.BorrowingHandler: 1.6}}
-	localCallGoal = goal{times: 1.7, counts: none, variants: map[string]float64{system.InlineServer: 1}}
+	localCallGoal = goal{times: 1.7, counts: none, variants: map[string]float64{system.ResolvedHandle: 1.7, system.InlineServer: 1}}
 	localCastGoal = goal{counts: within, variants: map[string]float64{system.ResolvedHandle: 1.2}}
 )
 
