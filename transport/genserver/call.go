@@ -242,15 +242,15 @@ func (ep *endpoint) call(ctx context.Context, event string, value any, stream io
 	if o.via != nil || o.trace != nil || stream != nil || ep.incoming {
 		r.more = ep.newExtras(&o, stream)
 	}
-	it := item{event: event, value: value, req: r, size: size}
 	if ep.hasCapacity(size) && !ep.draining {
 		ep.open(r)
-		wake := ep.put(lane, it)
+		it, wake := ep.reserve(lane, size)
+		it.event, it.value, it.req = event, value, r
 		ep.mu.Unlock()
 		rouse(wake)
 	} else {
 		waiter = new(sender)
-		waits, err := ep.offer(lane, it, waiter)
+		waits, err := ep.offer(lane, item{event: event, value: value, req: r, size: size}, waiter)
 		if err != nil {
 			r.forget()
 			ep.slots.Put(slot)

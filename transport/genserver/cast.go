@@ -66,17 +66,24 @@ func (ep *endpoint) cast(ctx context.Context, event string, value any, lane int)
 	}
 	trace := traceOf(ctx)
 	ep.mu.Lock()
-	it := item{event: event, value: value, size: size}
+	var r *request
 	if trace != nil {
-		it.req = ep.newRequest(ofCast)
-		it.req.more = &extras{trace: trace}
+		r = ep.newRequest(ofCast)
+		r.more = &extras{trace: trace}
 	}
-	if ep.hasCapacity(size) && !ep.draining {
-		wake := ep.put(lane, it)
-		ep.mu.Unlock()
-		rouse(wake)
-		return nil
+	if ep.draining || !ep.hasCapacity(size) {
+		return ep.offerCast(ctx, lane, item{event: event, value: value, req: r, size: size})
 	}
+	it, wake := ep.reserve(lane, size)
+	it.event, it.value, it.req = event, value, r
+	ep.mu.Unlock()
+	rouse(wake)
+	return nil
+}
+
+// offerCast handles a cast to a mailbox that is full or draining. The caller has locked
+// ep, and offerCast unlocks it.
+func (ep *endpoint) offerCast(ctx context.Context, lane int, it item) error {
 	if o := originOf(ctx); !ep.draining && ep.box.Policy == Block && o.waits(ep.addr) {
 		ep.stats.Overloads++
 		ep.mu.Unlock()
@@ -88,7 +95,8 @@ func (ep *endpoint) cast(ctx context.Context, event string, value any, lane int)
 	if waits, err := ep.offer(lane, it, s); err != nil || !waits {
 		return err
 	}
-	if err = ep.waitForCapacity(ctx, s); err != nil {
+	err := ep.waitForCapacity(ctx, s)
+	if err != nil {
 		ep.observeLost(&s.item, err)
 	}
 	return err

@@ -96,7 +96,7 @@ func (s *Server) HandleAny(fn func(ctx context.Context, from From, event string,
 
 // A handler runs a message and returns what answers it.
 type handler interface {
-	serve(ctx context.Context, from From, it *item) (any, error)
+	serve(ctx context.Context, from *From, it *item) (any, error)
 }
 
 // handlers does not change once it is visible.
@@ -161,7 +161,7 @@ func (s *Server) changeHandlers(f func(h *handlers)) {
 }
 
 // dispatch runs the handler of a message.
-func (s *Server) dispatch(ctx context.Context, from From, it *item) (any, error) {
+func (s *Server) dispatch(ctx context.Context, from *From, it *item) (any, error) {
 	now := s.handlers.Load()
 	if !now.permits(from.role, it.event) {
 		return nil, transport.ErrDenied
@@ -173,7 +173,7 @@ func (s *Server) dispatch(ctx context.Context, from From, it *item) (any, error)
 			if now.fallback == nil {
 				return nil, transport.ErrNoHandler
 			}
-			value, err := now.fallback(ctx, from, strings.Clone(it.event), Payload{s.ep.k, kept(it.value)})
+			value, err := now.fallback(ctx, *from, strings.Clone(it.event), Payload{s.ep.k, kept(it.value)})
 			return value, ofHandler(err)
 		}
 		*l = lookup{now, it.event, h}
@@ -186,7 +186,7 @@ type typed[Req, Rep any] struct {
 	fn func(ctx context.Context, from From, req Req) (Rep, error)
 }
 
-func (h *typed[Req, Rep]) serve(ctx context.Context, from From, it *item) (any, error) {
+func (h *typed[Req, Rep]) serve(ctx context.Context, from *From, it *item) (any, error) {
 	req, ok := as[Req](it.value)
 	if !ok {
 		var err error
@@ -194,7 +194,7 @@ func (h *typed[Req, Rep]) serve(ctx context.Context, from From, it *item) (any, 
 			return nil, fmt.Errorf("%w: %w", transport.ErrBadRequest, err)
 		}
 	}
-	rep, err := h.fn(ctx, from, req)
+	rep, err := h.fn(ctx, *from, req)
 	switch {
 	case err != nil || from.call == nil:
 		return nil, ofHandler(err)
@@ -212,7 +212,7 @@ type streaming[Req, Rep any] struct {
 	fn func(ctx context.Context, from From, req Req, body io.Reader) (Rep, io.Reader, error)
 }
 
-func (h *streaming[Req, Rep]) serve(ctx context.Context, from From, it *item) (any, error) {
+func (h *streaming[Req, Rep]) serve(ctx context.Context, from *From, it *item) (any, error) {
 	req, err := convert[Req](from.to.ep.k, it.value)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", transport.ErrBadRequest, err)
@@ -221,7 +221,7 @@ func (h *streaming[Req, Rep]) serve(ctx context.Context, from From, it *item) (a
 	if r := it.req; r != nil && r.more != nil && r.more.stream != nil {
 		body = r.more.stream
 	}
-	rep, answer, err := h.fn(ctx, from, req, body)
+	rep, answer, err := h.fn(ctx, *from, req, body)
 	if answer == nil {
 		return rep, ofHandler(err)
 	}

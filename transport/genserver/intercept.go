@@ -69,7 +69,7 @@ func interceptOutgoing(ctx context.Context, k Kernel, m *Message, call bool, sen
 var errSenderPanicked = errors.New("genserver: the sender of the request panicked")
 
 // intercept is dispatch inside the incoming interceptors.
-func (s *Server) intercept(ctx context.Context, from From, it *item) (any, error) {
+func (s *Server) intercept(ctx context.Context, from *From, it *item) (any, error) {
 	if !s.ep.incoming || it.timer || !s.accepts(from, it.event) {
 		return s.dispatch(ctx, from, it)
 	}
@@ -85,12 +85,12 @@ func (s *Server) intercept(ctx context.Context, from From, it *item) (any, error
 }
 
 // accepts reports whether dispatch would run a handler for the event.
-func (s *Server) accepts(from From, event string) bool {
+func (s *Server) accepts(from *From, event string) bool {
 	h := s.handlers.Load()
 	return h.permits(from.role, event) && (h.byEvent[event] != nil || h.fallback != nil)
 }
 
-func (s *Server) dispatchIntercepted(ctx context.Context, from From, it *item, o *outcome) (any, error) {
+func (s *Server) dispatchIntercepted(ctx context.Context, from *From, it *item, o *outcome) (any, error) {
 	info := transport.RequestInfo{
 		Server: s.ep.name, Label: Label(s.ep.name), Event: it.event,
 		Node: from.node, Role: from.role, Call: from.call != nil, Local: it.from == nil,

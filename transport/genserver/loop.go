@@ -129,7 +129,8 @@ func (s *Server) handle(it *item) {
 		return
 	}
 	s.handled++
-	from := s.self
+	from := &s.sender
+	*from = s.self
 	ctx := s.root
 	if r != nil {
 		r.root, ctx = s.root, r

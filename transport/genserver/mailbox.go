@@ -179,7 +179,8 @@ func (ep *endpoint) hasCapacity(size uint32) bool {
 		return false // they came first
 	}
 	urgent, normal := &ep.lanes[laneUrgent], &ep.lanes[laneNormal]
-	if most := len(urgent.in) + len(urgent.out) + len(normal.in) + len(normal.out); most < ep.box.Len {
+	// An upper bound avoids reading the cursor, which the server writes for every message.
+	if most := len(urgent.in) + len(urgent.out) - urgent.at + len(normal.in) + len(normal.out) - normal.at; most < ep.box.Len {
 		if size == 0 || ep.bytes-ep.taken.Load()+int64(size) <= int64(ep.box.Bytes) {
 			return true
 		}
@@ -196,24 +197,30 @@ func (ep *endpoint) fits(size uint32) bool {
 // put appends an item to a lane. If the server sleeps, it returns the channel
 // that wakes it when it is sent to, after ep was unlocked. ep is locked.
 func (ep *endpoint) put(lane int, it item) (wake chan<- struct{}) {
+	queued, wake := ep.reserve(lane, it.size)
+	*queued = it
+	return wake
+}
+
+// reserve is like put, but appends an empty item, which the caller must fill in before
+// it unlocks ep. Copying an item that was just built stalls the processor's store
+// forwarding, which is a large part of the cost of a local cast.
+func (ep *endpoint) reserve(lane int, size uint32) (it *item, wake chan<- struct{}) {
 	ln := &ep.lanes[lane]
-	ln.in = append(ln.in, it)
+	ln.in = append(ln.in, item{})
+	it = &ln.in[len(ln.in)-1]
+	it.size = size
 	ep.filled |= 1 << lane
-	if it.size > 0 {
-		ep.bytes += int64(it.size)
-	}
-	if ep.asleep {
-		if ep.paused {
-			return nil
-		}
+	ep.bytes += int64(size)
+	switch {
+	case ep.asleep && !ep.paused:
 		ep.asleep = false
 		ep.inc.handed = ep.ready()
-		return ep.inc.wake
-	}
-	if lane != laneNormal && ep.cur != nil && ep.cur != ln {
+		wake = ep.inc.wake
+	case lane != laneNormal && !ep.asleep && ep.cur != nil && ep.cur != ln:
 		ep.inc.cursor.Or(interrupted)
 	}
-	return nil
+	return it, wake
 }
 
 // interrupt makes the server look at what changed before it runs another

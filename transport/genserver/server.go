@@ -52,6 +52,7 @@ type Server struct {
 	exit     error        // why the loop shall end, if it shall
 	fatal    error        // of what is being handled, which ends the goroutine
 	last     lookup
+	sender   From       // of the message being handled; passed by pointer, as copying it is slow
 	apart    []*request // to be answered later, since ep was last locked
 	finished []*request // of other nodes, answered since then
 	handled  uint64
