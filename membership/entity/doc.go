@@ -34,7 +34,7 @@
 //
 // Before a host creates a key in a range that it has just gained, it asks every live
 // member twice whether the key exists elsewhere. A member that is unreachable delays such
-// keys until it is declared down, and a leave costs up to 2n^2 calls among n members.
+// keys until it is declared down, and a leave costs about 4n^2 calls among n members.
 //
 // # Store mode
 //
