@@ -58,16 +58,29 @@ type Message struct {
 // A local call passes req and the reply without copying if both sides use the same
 // types. Neither side may then modify the data that they point to.
 func Call[Rep any](ctx context.Context, k Kernel, ref, event string, req any) (Rep, error) {
-	return callEndpoint[Rep](ctx, k, local(k, ref), ref, event, req)
+	return callRef[Rep](ctx, k, nil, ref, event, req)
 }
 
-// callEndpoint implements [Call] and [CallTarget]. If the caller has found the local
-// endpoint of ref, it passes it as ep, which saves building a Message.
-func callEndpoint[Rep any](ctx context.Context, k Kernel, ep *endpoint, ref, event string, req any) (Rep, error) {
+// callRef implements [Call], for which t is nil, and [CallTarget].
+//
+// After a goroutine switch the processor mispredicts the return from every stack frame.
+// A local call therefore waits in this frame, and both callers are small enough to inline.
+func callRef[Rep any](ctx context.Context, k Kernel, t *Target, ref, event string, req any) (Rep, error) {
+	var ep *endpoint
+	if t != nil {
+		k, ref, ep = t.k, t.ref, t.endpoint()
+	} else {
+		ep = local(k, ref)
+	}
 	if ep == nil || ep.outgoing || ctx.Err() != nil {
 		return Do[Rep](ctx, k, Message{Ref: ref, Event: event, Value: req})
 	}
-	value, err := ep.call(ctx, event, req, nil, laneNormal)
+	var value any
+	c, err := ep.beginCall(ctx, event, req, nil, laneNormal)
+	if err == nil {
+		c.wait(ctx)
+		value, err = c.result()
+	}
 	if rep, ok := as[Rep](value); ok && err == nil {
 		return rep, nil
 	}
@@ -191,7 +204,12 @@ func do(ctx context.Context, k Kernel, m Message) (answer, error) {
 	case ep == nil:
 		return doRemote(ctx, k, node, name, m)
 	}
-	value, err := ep.call(ctx, m.Event, m.Value, m.Stream, m.lane())
+	c, err := ep.beginCall(ctx, m.Event, m.Value, m.Stream, m.lane())
+	if err != nil {
+		return answer{}, err
+	}
+	c.wait(ctx)
+	value, err := c.result()
 	if s, ok := value.(*streamed); ok {
 		return answer{value: s.value, stream: s.body}, err
 	}
@@ -212,20 +230,31 @@ func endOf(ctx context.Context) error {
 	return fmt.Errorf("%w: %w", transport.ErrCanceled, cause)
 }
 
-// call makes a call to a server of this node.
-func (ep *endpoint) call(ctx context.Context, event string, value any, stream io.Reader, lane int) (any, error) {
-	o := originOf(ctx)
+// A localCall is the caller's side of a call to a server of this node.
+type localCall struct {
+	req    *request
+	slot   *slot
+	waiter *sender         // nil unless the mailbox was full
+	done   <-chan struct{} // of the caller's context
+}
+
+// beginCall sends a call. Unless it fails, the caller must call wait and then result.
+func (ep *endpoint) beginCall(ctx context.Context, event string, value any, stream io.Reader, lane int) (localCall, error) {
+	var o origin
+	if v := ctx.Value(originKey{}); v != nil { // originOf, without copying an empty origin
+		o = originIn(v)
+	}
 	if (o.up != nil || o.via != nil) && o.waits(ep.addr) {
-		return nil, transport.ErrCallCycle
+		return localCall{}, transport.ErrCallCycle
 	}
 	value, size, err := ep.pass(value)
 	if err != nil {
-		return nil, err
+		return localCall{}, err
 	}
 	deadline := int64(0)
 	if d, ok := ctx.Deadline(); ok {
 		if deadline = ep.deadlineOf(d); deadline <= ep.now() {
-			return nil, transport.ErrTimeout
+			return localCall{}, transport.ErrTimeout
 		}
 	}
 	slot := ep.slots.Get().(*slot)
@@ -254,32 +283,45 @@ func (ep *endpoint) call(ctx context.Context, event string, value any, stream io
 		if err != nil {
 			r.forget()
 			ep.slots.Put(slot)
-			return nil, err
+			return localCall{}, err
 		}
 		if !waits {
 			waiter = nil
 		}
 	}
+	return localCall{r, slot, waiter, ctx.Done()}, nil
+}
 
-	if done := ctx.Done(); done == nil {
-		<-slot.end
+// wait blocks until the call has ended.
+func (c localCall) wait(ctx context.Context) {
+	if c.done == nil {
+		<-c.slot.end
 	} else {
-		select {
-		case <-slot.end:
-		case <-done:
-			state, why := canceled, endOf(ctx)
-			if errors.Is(why, transport.ErrTimeout) {
-				state = expired
-			}
-			ep.settle(r, state, nil, why)
-			<-slot.end
-		}
+		c.waitOrCancel(ctx)
 	}
-	value, err = slot.value, slot.err
-	slot.value, slot.err = nil, nil
-	ep.slots.Put(slot)
-	if waiter != nil {
-		ep.dequeueSender(waiter)
+}
+
+// waitOrCancel is wait for a context that can be canceled.
+func (c localCall) waitOrCancel(ctx context.Context) {
+	select {
+	case <-c.slot.end:
+	case <-c.done:
+		state, why := canceled, endOf(ctx)
+		if errors.Is(why, transport.ErrTimeout) {
+			state = expired
+		}
+		c.req.ep.settle(c.req, state, nil, why)
+		<-c.slot.end
+	}
+}
+
+// result returns the result of a call that has ended, and releases its slot.
+func (c localCall) result() (any, error) {
+	value, err := c.slot.value, c.slot.err
+	c.slot.value, c.slot.err = nil, nil
+	c.req.ep.slots.Put(c.slot)
+	if c.waiter != nil {
+		c.req.ep.dequeueSender(c.waiter)
 	}
 	return value, err
 }

@@ -48,7 +48,7 @@ func (t *Target) Cast(ctx context.Context, event string, req any) error {
 // CallTarget is like [Call], for the server that t identifies. It is a function because
 // a method cannot have type parameters.
 func CallTarget[Rep any](ctx context.Context, t *Target, event string, req any) (Rep, error) {
-	return callEndpoint[Rep](ctx, t.k, t.endpoint(), t.ref, event, req)
+	return callRef[Rep](ctx, nil, t, "", event, req)
 }
 
 // endpoint returns the local endpoint that has t's name, or nil if there is none.
