@@ -46,7 +46,7 @@ func (k *Kernel) Call(ctx context.Context, node, name string, m Message) (Answer
 		call, err := l.calls.add(name, deadline)
 		if err == nil {
 			if m.Stream == nil && len(m.Body) <= wire.BodyMax {
-				err = l.out.sendCall(ctx, name, &m, call.id(), deadline)
+				err = l.out.sendCall(ctx, name, &m, call, deadline)
 			} else {
 				err = l.sendLongCall(ctx, name, &m, call.id(), deadline)
 			}

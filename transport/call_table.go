@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -15,14 +16,22 @@ type pendingCall struct {
 	server   string
 	deadline time.Time
 	done     chan outcome // buffered; receives exactly one outcome
+
+	waiting atomic.Uint64 // corr+1, once the caller is blocked on nothing but the outcome
+	woken   bool          // counted in callTable.woken
+	alone   bool          // no other call was in flight when it was added
 }
 
 // id returns the correlation ID that the request and its reply carry.
 func (p *pendingCall) id() uint64 { return p.corr }
 
+// isAlone reports whether p was the only call in flight when it was added.
+func (p *pendingCall) isAlone() bool { return p.alone }
+
 // A callTable holds the outgoing calls of a link, and enforces their deadlines with one
 // timer. A caller calls add, sends the request, and then calls either wait or, if the
-// send failed, withdraw. The reader calls complete. It is safe for concurrent use.
+// send failed, withdraw. The reader calls complete or completeAll. It is safe for
+// concurrent use.
 type callTable struct {
 	out *outbox // for CANCEL frames; not used with mu held
 
@@ -35,6 +44,10 @@ type callTable struct {
 	first uint64         // generation of a new slot
 	timer *time.Timer
 	next  time.Time // when timer fires; zero if it is not armed
+
+	woken    int32         // callers that have a reply and have not run yet
+	awaited  int32         // how many more of them gather waits for
+	gathered chan struct{} // wakes gather; buffered
 }
 
 func (c *callTable) init(out *outbox) { c.out = out }
@@ -56,7 +69,7 @@ func (c *callTable) add(server string, deadline time.Time) (*pendingCall, error)
 		c.slots = append(c.slots, p)
 	}
 	c.open++
-	p.server, p.deadline = server, deadline
+	p.server, p.deadline, p.alone = server, deadline, len(c.slots)-len(c.free) == 1
 	if c.next.IsZero() || deadline.Before(c.next) {
 		c.arm(deadline)
 	}
@@ -66,6 +79,7 @@ func (c *callTable) add(server string, deadline time.Time) (*pendingCall, error)
 // wait returns the outcome of a call that was sent, and releases p. If ctx is done
 // first, it cancels the call.
 func (c *callTable) wait(ctx context.Context, p *pendingCall) (o outcome) {
+	p.waiting.Store(p.corr + 1)
 	if done := ctx.Done(); done == nil { // a select costs twice as much as a receive
 		o = <-p.done
 	} else {
@@ -157,12 +171,83 @@ func (c *callTable) complete(corr uint64, o outcome) bool {
 	return true
 }
 
-// release makes p available for reuse.
+// A replyBatch holds consecutive replies of one record.
+type replyBatch struct{ replies []batchedReply }
+
+type batchedReply struct {
+	corr uint64
+	body []byte
+	call *pendingCall
+}
+
+func (b *replyBatch) add(corr uint64, body []byte) {
+	b.replies = append(b.replies, batchedReply{corr: corr, body: body})
+}
+
+func (b *replyBatch) isEmpty() bool { return len(b.replies) == 0 }
+
+// completeAll ends the calls that b answers, and empties b. It counts their callers for
+// gather before it wakes the first. A caller that is still sending is not counted,
+// because it may be the writer or be waiting for the writer.
+func (c *callTable) completeAll(b *replyBatch) {
+	c.mu.Lock()
+	for i := range b.replies {
+		r := &b.replies[i]
+		if r.call = c.takeLocked(r.corr); r.call != nil && r.call.waiting.Load() == r.corr+1 {
+			r.call.woken = true
+			c.woken++
+		}
+	}
+	c.mu.Unlock()
+	for _, r := range b.replies {
+		if r.call != nil {
+			r.call.done <- outcome{body: r.body}
+		}
+	}
+	clear(b.replies)
+	b.replies = b.replies[:0]
+}
+
+// gatherMax limits the callers that one write waits for, so that the peer has work while
+// the others run.
+const gatherMax = 256
+
+// gather waits until the callers that completeAll has woken have run, and reports false
+// if there are none. Many of them call again at once, and their requests can share a
+// write. They are all runnable, so gather waits only for the scheduler. The caller is
+// the writer.
+func (c *callTable) gather() bool {
+	c.mu.Lock()
+	if c.woken == 0 {
+		c.mu.Unlock()
+		return false
+	}
+	if c.gathered == nil {
+		c.gathered = make(chan struct{}, 1)
+	}
+	gathered := c.gathered
+	c.awaited = min(c.woken, gatherMax)
+	c.mu.Unlock()
+	<-gathered
+	return true
+}
+
+// release makes p available for reuse, and ends gather if it waits for no other caller.
 func (c *callTable) release(p *pendingCall) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.err == nil {
 		c.free = append(c.free, p)
+	}
+	if !p.woken {
+		return
+	}
+	p.woken = false
+	c.woken--
+	if c.awaited > 0 {
+		if c.awaited--; c.awaited == 0 {
+			c.gathered <- struct{}{}
+		}
 	}
 }
 
@@ -214,7 +299,7 @@ func (c *callTable) trim() {
 	for _, p := range c.free {
 		c.first = max(c.first, p.corr>>32+1)
 	}
-	c.slots, c.free = nil, nil
+	c.slots, c.free, c.gathered = nil, nil, nil
 	if c.next.IsZero() {
 		c.timer = nil
 	}

@@ -39,10 +39,12 @@ type inbox struct {
 	calledUntil atomic.Int64  // latest deadline of the peer's calls, as a value of Kernel.now
 }
 
-// A handled holds the current message and its Delivery.
+// A handled holds the current message, its Delivery, and the work that is deferred until
+// the end of the record.
 type handled struct {
-	msg wire.Msg
-	d   Delivery
+	msg     wire.Msg
+	d       Delivery
+	replies replyBatch
 }
 
 // handleds is shared by all links, so that an idle link holds none.
@@ -62,9 +64,16 @@ func (in *inbox) begin() *handled {
 func (in *inbox) forget() {
 	if h := in.handled; h != nil {
 		clear(h.msg.Dsts)
-		*h = handled{msg: wire.Msg{Dsts: h.msg.Dsts[:0]}}
+		*h = handled{msg: wire.Msg{Dsts: h.msg.Dsts[:0]}, replies: h.replies}
 		handleds.Put(h)
 		in.handled = nil
+	}
+}
+
+// completeReplies ends the calls whose replies have been collected.
+func (in *inbox) completeReplies() {
+	if b := &in.handled.replies; !b.isEmpty() {
+		in.link.calls.completeAll(b)
 	}
 }
 

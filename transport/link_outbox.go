@@ -83,16 +83,16 @@ func (o *outbox) init(l *link, c net.Conn) {
 }
 
 // sendCall sends a call whose body fits in one frame. It blocks until there is capacity.
-func (o *outbox) sendCall(ctx context.Context, name string, m *Message, corr uint64, deadline time.Time) error {
+func (o *outbox) sendCall(ctx context.Context, name string, m *Message, call *pendingCall, deadline time.Time) error {
 	at, wireLane := lane(m.Urgent)
 	if err := o.lockForRequest(ctx, deadline, at); err != nil {
 		return err
 	}
 	to, b := o.name(name), &o.fill.lanes[at]
 	was := len(*b)
-	*b = wire.AppendCall(*b, corr, to, millis(time.Until(deadline)), wireLane, m.Hdr, m.Body)
+	*b = wire.AppendCall(*b, call.id(), to, millis(time.Until(deadline)), wireLane, m.Hdr, m.Body)
 	o.countRequest(at, len(*b)-was, name, false)
-	o.flushNow(true)
+	o.flushNow(!call.isAlone())
 	return nil
 }
 

@@ -205,9 +205,11 @@ func (in *inbox) handleFrames(b []byte) ([]byte, error) {
 	}
 }
 
-// flush performs the work that was deferred while frames were handled: it writes the
-// held replies. It runs at the end of each record, and before code that may be slow.
+// flush performs the work that was deferred while frames were handled: it wakes callers
+// and writes the held replies. It runs at the end of each record, and before code that
+// may be slow.
 func (in *inbox) flush() {
+	in.completeReplies()
 	if in.holds {
 		in.holds = false
 		in.link.out.release()
@@ -249,6 +251,9 @@ func (in *inbox) handleRejected(m *wire.Msg) error {
 // handle dispatches a message whose frame is n bytes long.
 func (in *inbox) handle(m *wire.Msg, n int) error {
 	l := in.link
+	if m.Kind != wire.KindReply {
+		in.completeReplies() // m must not overtake them: the first reply to a call counts
+	}
 	switch m.Kind {
 	case wire.KindCall, wire.KindCast:
 		l.use()
@@ -258,7 +263,7 @@ func (in *inbox) handle(m *wire.Msg, n int) error {
 		return in.handleRequest(m, n)
 	case wire.KindReply:
 		l.use()
-		l.calls.complete(m.Corr, outcome{body: m.Body})
+		in.handled.replies.add(m.Corr, m.Body)
 	case wire.KindError:
 		l.use()
 		l.calls.complete(m.Corr, outcome{err: &RemoteError{Code: string(m.Code), Text: string(m.Text), Data: m.Data}})

@@ -12,9 +12,9 @@ import (
 // flushNow unlocks o and, unless there is a writer already, writes from the calling
 // goroutine, which avoids the latency of waking another. It never blocks on the socket.
 //
-// If yield is set, it first yields the processor so that other senders can append. That
-// doubles the throughput with 64 outstanding calls.
-func (o *outbox) flushNow(yield bool) {
+// If others is set, it first lets other senders append: it waits for the callers that
+// were just woken or, if there are none, yields the processor.
+func (o *outbox) flushNow(others bool) {
 	first := o.claim()
 	o.mu.Unlock()
 	switch {
@@ -22,7 +22,7 @@ func (o *outbox) flushNow(yield bool) {
 	case o.try == nil:
 		o.wakeWriter()
 	default:
-		if yield {
+		if others && !o.link.calls.gather() {
 			runtime.Gosched()
 		}
 		o.writeOnce()
@@ -203,7 +203,11 @@ func (o *outbox) writeAll() error {
 		}
 		o.rest = nil
 	}
-	for b := o.take(nil); b != nil; b = o.take(b) {
+	for b := (*batch)(nil); ; {
+		o.link.calls.gather()
+		if b = o.take(b); b == nil {
+			return nil
+		}
 		if err := o.seal(b); err != nil {
 			return err
 		}
@@ -211,7 +215,6 @@ func (o *outbox) writeAll() error {
 			return err
 		}
 	}
-	return nil
 }
 
 // take exchanges done, which has been written and may be nil, for the next batch to
