@@ -26,7 +26,7 @@ type inbox struct {
 	frame   int       // length of the current frame
 	holds   bool      // the outbox is held until flush
 	kept    bool      // a receiver may retain part of it
-	called  bool      // it contained a call
+	called  bool      // it contained a call, or woke a service
 	sparse  bool      // see [Delivery]
 
 	// Counters shared with other goroutines.
@@ -45,6 +45,17 @@ type handled struct {
 	msg     wire.Msg
 	d       Delivery
 	replies replyBatch
+	wakes   []chan<- struct{} // see [Delivery.Wake]
+}
+
+// deferWake adds c to the channels that flush sends on. It reports false unless d is the
+// reader's own Delivery: a copy may be delivered by any goroutine. h may be nil.
+func (h *handled) deferWake(d *Delivery, c chan<- struct{}) bool {
+	if h == nil || d != &h.d {
+		return false
+	}
+	h.wakes = append(h.wakes, c)
+	return true
 }
 
 // handleds is shared by all links, so that an idle link holds none.
@@ -55,7 +66,7 @@ func (in *inbox) begin() *handled {
 	if in.handled == nil {
 		in.handled = handleds.Get().(*handled)
 		d, l := &in.handled.d, in.link
-		d.From, d.Role, d.Link = l.about.ID, l.about.Role, LinkID{l}
+		d.From, d.Role, d.Link, d.record = l.about.ID, l.about.Role, LinkID{l}, in.handled
 	}
 	return in.handled
 }
@@ -64,7 +75,7 @@ func (in *inbox) begin() *handled {
 func (in *inbox) forget() {
 	if h := in.handled; h != nil {
 		clear(h.msg.Dsts)
-		*h = handled{msg: wire.Msg{Dsts: h.msg.Dsts[:0]}, replies: h.replies}
+		*h = handled{msg: wire.Msg{Dsts: h.msg.Dsts[:0]}, replies: h.replies, wakes: h.wakes}
 		handleds.Put(h)
 		in.handled = nil
 	}
@@ -75,6 +86,16 @@ func (in *inbox) completeReplies() {
 	if b := &in.handled.replies; !b.isEmpty() {
 		in.link.calls.completeAll(b)
 	}
+}
+
+// wakeServices wakes the goroutines that have received requests.
+func (in *inbox) wakeServices() {
+	h := in.handled
+	for i, c := range h.wakes {
+		c <- struct{}{}
+		h.wakes[i], in.called = nil, true
+	}
+	h.wakes = h.wakes[:0]
 }
 
 // An inName is a local server name that the peer has bound to an index.

@@ -206,10 +206,11 @@ func (in *inbox) handleFrames(b []byte) ([]byte, error) {
 }
 
 // flush performs the work that was deferred while frames were handled: it wakes callers
-// and writes the held replies. It runs at the end of each record, and before code that
-// may be slow.
+// and services, and writes the held replies. It runs at the end of each record, and before
+// code that may be slow.
 func (in *inbox) flush() {
 	in.completeReplies()
+	in.wakeServices()
 	if in.holds {
 		in.holds = false
 		in.link.out.release()

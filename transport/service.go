@@ -99,6 +99,18 @@ type Delivery struct {
 	// which belongs to this service. Retaining them keeps the whole buffer alive,
 	// so a service that holds many such requests should copy them.
 	Sparse bool
+
+	record *handled // contains the original Delivery; nil if the reader does not deliver it
+}
+
+// Wake sends one value on c after the kernel has delivered the other requests that
+// it read together with d. A service that wakes a worker goroutine this way lets
+// the worker find all of them at once. The send must not block, so c needs a free
+// buffer slot. Wake may be called only during Deliver.
+func (d *Delivery) Wake(c chan<- struct{}) {
+	if !d.record.deferWake(d, c) {
+		c <- struct{}{}
+	}
 }
 
 // A CallRef is a handle for replying to an incoming call. The caller receives the

@@ -37,7 +37,8 @@ func (ep *endpoint) Deliver(d *transport.Delivery) bool {
 		ep.refuse(d, transport.ErrTimeout)
 		return true
 	}
-	if !ep.draining && ep.box.Policy == Block && !ep.hasCapacity(size) && !(ep.hasTurn(d.Link) && ep.fits(size)) {
+	accept := !ep.draining && ep.hasCapacity(size)
+	if !accept && !ep.draining && ep.box.Policy == Block && !(ep.hasTurn(d.Link) && ep.fits(size)) {
 		ep.keep(d.Link, size)
 		return false
 	}
@@ -46,11 +47,30 @@ func (ep *endpoint) Deliver(d *transport.Delivery) bool {
 	}
 	it := item{event: ep.intern(event), from: ep.sourceOf(d), size: size}
 	ep.fill(&it, d, value, extras{via: via, trace: trace, stream: d.Stream})
-	if _, err := ep.offer(lane, it, nil); err != nil {
+	if accept {
+		ep.accept(d, lane, it)
+	} else if _, err := ep.offer(lane, it, nil); err != nil {
 		it.release()
 		ep.refuse(d, err)
 	}
 	return true
+}
+
+// accept queues a message for which the mailbox has capacity, and unlocks ep. A sleeping
+// server is woken at the end of the record, and then takes all of its messages in one run.
+func (ep *endpoint) accept(d *transport.Delivery, lane int, it item) {
+	var wake chan<- struct{}
+	if ep.asleep && !ep.paused {
+		wake, ep.asleep = ep.inc.wake, false // so that put does not begin a run of one message
+	}
+	ep.put(lane, it)
+	if it.req != nil && it.req.kind == ofCall {
+		ep.open(it.req)
+	}
+	ep.mu.Unlock()
+	if wake != nil {
+		d.Wake(wake)
+	}
 }
 
 // pairSize is about what memory a server in a header takes, or a pair of a trace, beside its
