@@ -201,9 +201,14 @@ func (in *inbox) free(n int) {
 	}
 }
 
-// ackIfDue sends an ACK if at least ackEvery requests are unacknowledged.
+// ackIfDue sends an ACK if at least ackEvery requests are unacknowledged. While calls are
+// open, the ACK shares a write with their replies.
 func (in *inbox) ackIfDue() {
-	if in.unacknowledged() >= ackEvery {
+	switch {
+	case in.unacknowledged() < ackEvery:
+	case in.openCalls() > 0:
+		in.link.out.controlLater(in.appendAck)
+	default:
 		in.link.out.control(in.appendAck)
 	}
 }
@@ -313,6 +318,10 @@ func (in *inbox) closeCall() int64 {
 	}
 	return n
 }
+
+// openCalls returns the number of the peer's calls that are neither answered nor
+// forgotten. Any goroutine may call it.
+func (in *inbox) openCalls() int64 { return in.open.Load() }
 
 // writeOff is how long after their deadline open calls are assumed to be abandoned by
 // their service. If they were written off sooner, a late reply would be counted against

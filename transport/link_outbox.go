@@ -61,15 +61,17 @@ type outbox struct {
 	woken bool          // the writer goroutine was used since the last stopIdleWriter
 
 	mu       sync.Mutex
-	err      error  // non-nil once the link has failed
-	closing  bool   // new requests are rejected
-	writing  bool   // there is a writer
-	held     bool   // replies are not flushed until release
-	awake    bool   // something was sent since the last trim
-	owed     bool   // casts whose loss must be reported are unacknowledged
-	fill     *batch // the batch that frames are appended to; may be nil
-	capacity cond   // signaled when blocked senders should check again
-	empty    cond   // signaled when everything has been written
+	err      error       // non-nil once the link has failed
+	closing  bool        // new requests are rejected
+	writing  bool        // there is a writer
+	held     bool        // replies are not flushed until release
+	awake    bool        // something was sent since the last trim
+	owed     bool        // casts whose loss must be reported are unacknowledged
+	armed    bool        // timer is running
+	timer    *time.Timer // of flushLater; may be nil
+	fill     *batch      // the batch that frames are appended to; may be nil
+	capacity cond        // signaled when blocked senders should check again
+	empty    cond        // signaled when everything has been written
 	names    nameTable
 	window   int64 // request bytes that the peer's flow-control window still allows
 	unacked  unacked
@@ -184,12 +186,13 @@ func (o *outbox) sendCancel(corr uint64, name string) {
 }
 
 // sendReply sends the frame that answers the peer's call corr: a REPLY, an ERROR or the
-// OPEN of a long reply. The function frame appends it, with o locked.
+// OPEN of a long reply. The function frame appends it, with o locked. If buffered is set,
+// the frame may wait for up to flushDelay.
 //
 // It never blocks, because the window has already admitted the call. If too many
 // replies are unwritten, it fails the call instead and returns errRepliesFull. If those
 // failures accumulate too, it ends the link.
-func (o *outbox) sendReply(corr uint64, frame func(b []byte) []byte) error {
+func (o *outbox) sendReply(corr uint64, buffered bool, frame func(b []byte) []byte) error {
 	o.link.use()
 	err := o.lock()
 	if err != nil {
@@ -206,13 +209,10 @@ func (o *outbox) sendReply(corr uint64, frame func(b []byte) []byte) error {
 		o.link.failSoon(errSlowPeer)
 		return errSlowPeer
 	}
-	switch open := o.link.in.closeCall(); {
-	case o.held:
-		o.mu.Unlock()
-	case open > 0: // more replies will follow, and a write costs more than most handlers
-		o.flushSoon()
-	default:
-		o.flushNow(false)
+	if open := o.link.in.closeCall(); buffered && open > 0 && len(o.fill.lanes[laneNormal]) < bufferedMax {
+		o.flushLater()
+	} else {
+		o.flushReplies(open)
 	}
 	return err
 }
@@ -276,6 +276,15 @@ func (o *outbox) controlNow(frame func(b []byte) []byte) {
 	}
 }
 
+// controlLater is like control, but lets the frame wait for another write for up to
+// flushDelay.
+func (o *outbox) controlLater(frame func(b []byte) []byte) {
+	if b := o.lockForControl(); b != nil {
+		*b = frame(*b)
+		o.flushLater()
+	}
+}
+
 // controlNamed is like control, for a frame that names a server. It reports false if the
 // link has failed.
 func (o *outbox) controlNamed(name string, frame func(b []byte, to wire.Name) []byte) bool {
@@ -332,6 +341,9 @@ func (o *outbox) trim() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.awake = o.writing
+	if !o.armed {
+		o.timer = nil
+	}
 	if o.unacked.acked == o.unacked.sent {
 		o.unacked.ring = nil
 	}

@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"sync"
 	"syscall"
+	"time"
 
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
@@ -45,6 +46,65 @@ func (o *outbox) flushSoon() {
 	}
 }
 
+// Limits on the frames that wait for a later write.
+const (
+	flushDelay  = time.Millisecond
+	bufferedMax = 32 << 10 // bytes in the normal lane
+)
+
+// flushLater unlocks o, and ensures that a write starts within flushDelay. An earlier
+// write does not stop the timer, so a busy link sets it only once per flushDelay.
+func (o *outbox) flushLater() {
+	defer o.mu.Unlock()
+	switch {
+	case o.armed:
+	case o.timer == nil:
+		o.timer = time.AfterFunc(flushDelay, o.flushDue)
+	default:
+		o.timer.Reset(flushDelay)
+	}
+	o.armed = true
+}
+
+// flushDue is the function of the timer.
+func (o *outbox) flushDue() {
+	o.mu.Lock()
+	o.armed = false
+	o.flushPending()
+}
+
+// flushPending is like flushNow, for an outbox that may be empty or have failed.
+func (o *outbox) flushPending() {
+	if o.err != nil || o.fill.isEmpty() {
+		o.mu.Unlock()
+		return
+	}
+	o.flushNow(false)
+}
+
+// flush starts writing the buffered replies, if there are any.
+func (o *outbox) flush() {
+	o.mu.Lock()
+	if o.err != nil || o.fill.isEmpty() {
+		o.mu.Unlock()
+		return
+	}
+	o.flushReplies(o.link.in.openCalls())
+}
+
+// flushReplies unlocks o and starts writing replies, unless o is held. The argument is
+// the number of the peer's calls that are still unanswered.
+func (o *outbox) flushReplies(open int64) {
+	switch {
+	case o.held:
+		o.mu.Unlock()
+	case open > 0: // more replies will follow, and a write costs more than most handlers
+		o.flushSoon()
+	default:
+		o.flushNow(false)
+	}
+}
+
 // hold stops replies from being flushed until release. The reader holds the outbox while
 // it delivers the calls of one record, so that immediate replies share a write.
 func (o *outbox) hold() {
@@ -57,11 +117,7 @@ func (o *outbox) hold() {
 func (o *outbox) release() {
 	o.mu.Lock()
 	o.held = false
-	if o.err != nil || o.fill.isEmpty() {
-		o.mu.Unlock()
-		return
-	}
-	o.flushNow(false)
+	o.flushPending()
 }
 
 // drained returns a channel that is closed when everything has been written or the link
@@ -70,7 +126,7 @@ func (o *outbox) drained() <-chan struct{} {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	empty := o.empty.wait()
-	if o.err != nil || !o.writing && o.fill.isEmpty() { // held replies have no writer until release
+	if o.err != nil || !o.writing && o.fill.isEmpty() { // held and buffered frames have no writer yet
 		o.empty.broadcast()
 	}
 	return empty

@@ -35,8 +35,8 @@ func codeOf(err error) (code, text string) {
 	return wire.Cut(code, wire.CodeMax), wire.Cut(err.Error(), wire.TextMax)
 }
 
-// reply answers a call from the peer.
-func (l *link) reply(corr uint64, body []byte, stream io.Reader) error {
+// reply answers a call from the peer. See [outbox.sendReply] for buffered.
+func (l *link) reply(corr uint64, body []byte, stream io.Reader, buffered bool) error {
 	if len(body) > l.k.config.BodyMax || stream != nil && len(body) > wire.BodyMax {
 		err := fmt.Errorf("reply of %d bytes: %w", len(body), ErrTooLarge)
 		code, text := codeOf(err)
@@ -46,7 +46,7 @@ func (l *link) reply(corr uint64, body []byte, stream io.Reader) error {
 	if stream != nil || len(body) > wire.BodyMax {
 		return l.replyLong(corr, body, stream)
 	}
-	return l.out.sendReply(corr, func(b []byte) []byte { return wire.AppendReply(b, corr, body) })
+	return l.out.sendReply(corr, buffered, func(b []byte) []byte { return wire.AppendReply(b, corr, body) })
 }
 
 // replyLong sends, in the background, a reply that has a stream or a chunked body.
@@ -86,7 +86,7 @@ func (l *link) sendLong(corr uint64, body []byte, stream io.Reader) error {
 	} else {
 		m.Mode, m.HasSize, m.Size = wire.ModeReply, true, uint64(len(body))
 	}
-	if err := l.out.sendReply(corr, func(b []byte) []byte { return wire.Append(b, &m) }); err != nil {
+	if err := l.out.sendReply(corr, false, func(b []byte) []byte { return wire.Append(b, &m) }); err != nil {
 		l.outs.remove(o.sid)
 		return err
 	}
@@ -109,7 +109,7 @@ func (l *link) answerError(corr uint64, code, text string, data []byte) error {
 	if len(data) > wire.BodyMax {
 		data, text = nil, wire.Cut(text, wire.TextMax-40)+" (error data too large to send)"
 	}
-	return l.out.sendReply(corr, func(b []byte) []byte { return wire.AppendError(b, corr, code, text, data) })
+	return l.out.sendReply(corr, false, func(b []byte) []byte { return wire.AppendError(b, corr, code, text, data) })
 }
 
 // dropped tells the peer that n of its casts were discarded. If the link has failed, it

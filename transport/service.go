@@ -138,6 +138,10 @@ func (l LinkID) Node() string { return l.link.about.ID }
 // delivering them.
 func (l LinkID) Resume(name string) { l.link.resume(name) }
 
+// Flush starts writing the replies that [CallRef.ReplyBuffered] has buffered. It does
+// not block.
+func (l LinkID) Flush() { l.link.out.flush() }
+
 // Dropped notifies the sender that the service registered as name accepted n of
 // its casts and then discarded them. The sender gets a [Dropped] event whose
 // Reason is code, for example "dropped". If the connection has ended, this node
@@ -155,14 +159,19 @@ func (l LinkID) Dropped(name string, n int, code string) {
 // waiting to be sent to that node. The limit is 64 MiB for single-frame replies;
 // for chunked replies it is 16 times Config.BodyMax or 64 MiB, whichever is
 // greater.
-func (r CallRef) Reply(body []byte) error { return r.link.reply(r.corr, body, nil) }
+func (r CallRef) Reply(body []byte) error { return r.link.reply(r.corr, body, nil, false) }
+
+// ReplyBuffered is like [CallRef.Reply], but lets the reply share a write with later
+// ones. The reply is written with the next message on the connection, by
+// [LinkID.Flush], or by a timer after 1 ms, whichever comes first.
+func (r CallRef) ReplyBuffered(body []byte) error { return r.link.reply(r.corr, body, nil, true) }
 
 // ReplyStream replies with body, of at most [wire.BodyMax] bytes, and a stream
 // for the caller to read. It does not block. A separate goroutine reads stream
 // until EOF or until the caller closes its end, and then closes stream if it is
 // an [io.Closer]. If ReplyStream returns an error, the service still owns stream.
 func (r CallRef) ReplyStream(body []byte, stream io.Reader) error {
-	return r.link.reply(r.corr, body, stream)
+	return r.link.reply(r.corr, body, stream, false)
 }
 
 // Fail replies with an error, which the caller receives as a [RemoteError]. The

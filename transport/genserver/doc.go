@@ -56,6 +56,9 @@
 // The package imports only transport, transport/wire and the standard library. Its
 // message format is specified in docs/wire-format.md.
 //
+// Replies to queued remote calls share a write. A reply waits for at most 1 ms if the
+// handler of a later message is slow.
+//
 // # Message types and limits
 //
 // A request or reply can consist of numbers, strings, byte slices, booleans, times, and

@@ -10,6 +10,7 @@ import (
 func (s *Server) loop() error {
 	for s.exit == nil && s.next() {
 		s.run()
+		s.flush()
 	}
 	return s.exit
 }
@@ -110,7 +111,28 @@ func (s *Server) run() {
 		if it.size > 0 {
 			s.ep.taken.Add(int64(it.size))
 		}
+		s.more = i+1 < s.until
 		s.handle(it)
+	}
+}
+
+// buffer decides whether the reply to a remote call is buffered, so that the replies of
+// one run share a write. The transport bounds the delay if a later handler is slow.
+func (s *Server) buffer(x *extras) {
+	if link := x.call.Link(); link != s.unflushed {
+		s.flush()
+		if s.more {
+			s.unflushed = link
+		}
+	}
+	x.buffered = s.more
+}
+
+// flush sends the buffered replies.
+func (s *Server) flush() {
+	if s.unflushed != (transport.LinkID{}) {
+		s.unflushed.Flush()
+		s.unflushed = transport.LinkID{}
 	}
 }
 
@@ -184,6 +206,9 @@ func (s *Server) conclude(it *item, value any, err error) {
 		}
 		return
 	case err == nil:
+		if r.more != nil && r.more.remote {
+			s.buffer(r.more)
+		}
 		if !r.finish(returned, value, nil) {
 			r.apart.Store(true)
 			if s, ok := value.(*streamed); ok { // its caller gave up meanwhile

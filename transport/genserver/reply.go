@@ -80,7 +80,7 @@ func (f From) endCast(err error) {
 
 // send answers a caller on another node. It returns the reason if a reply cannot be
 // sent.
-func (x *extras) send(k Kernel, value any, err error) error {
+func (x *extras) send(k Kernel, value any, err error, buffered bool) error {
 	call := x.call
 	if err != nil {
 		e := plain(err)
@@ -92,7 +92,7 @@ func (x *extras) send(k Kernel, value any, err error) error {
 		value, stream = s.value, s.body
 	}
 	if p, ok := value.(*payload); ok && stream == nil {
-		return call.Reply(*p)
+		return reply(call, *p, buffered)
 	}
 	buf := buffers.Get().(*[]byte)
 	b, err := appendValue(k, (*buf)[:0], value)
@@ -104,13 +104,20 @@ func (x *extras) send(k Kernel, value any, err error) error {
 	case stream != nil:
 		err = call.ReplyStream(b, given{stream})
 	default:
-		err = call.Reply(b) // if it cannot be sent, the caller learns so by itself
+		err = reply(call, b, buffered) // if it cannot be sent, the caller learns so by itself
 	}
 	if err != nil && stream != nil {
 		closeReader(stream)
 	}
 	putBuffer(buf, b)
 	return err
+}
+
+func reply(call transport.CallRef, body []byte, buffered bool) error {
+	if buffered {
+		return call.ReplyBuffered(body)
+	}
+	return call.Reply(body)
 }
 
 // badReply is why a caller gets no reply, though the handler made one.

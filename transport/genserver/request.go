@@ -77,11 +77,12 @@ const (
 
 // extras are fields that few local requests need.
 type extras struct {
-	via    []string          // servers on other nodes that wait for it
-	trace  map[string]string // see [WithTrace]
-	stream io.ReadCloser     // what the caller streams
-	remote bool              // call is a caller on another node
-	call   transport.CallRef
+	via      []string          // servers on other nodes that wait for it
+	trace    map[string]string // see [WithTrace]
+	stream   io.ReadCloser     // what the caller streams
+	remote   bool              // call is a caller on another node
+	buffered bool              // the handler's result may wait for a flush; used only by the server's goroutine
+	call     transport.CallRef
 
 	outcome *outcome // of a call; nil without incoming interceptors
 }
@@ -166,7 +167,7 @@ func (r *request) finish(state uint32, value any, err error) bool {
 		r.more.call.Forget()
 		r.record(result, transport.ErrCanceled)
 	default:
-		r.record(result, r.more.send(r.ep.k, value, err))
+		r.record(result, r.more.send(r.ep.k, value, err, state == returned && r.more.buffered))
 	}
 	return true
 }

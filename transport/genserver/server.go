@@ -62,6 +62,9 @@ type Server struct {
 	cast     *outcome // of the intercepted cast whose handler runs
 	reply    payload  // to the call that is handled
 
+	more      bool             // the current run has further messages
+	unflushed transport.LinkID // has buffered replies of the current run; may be zero
+
 	mu     sync.Mutex
 	onStop []func(error)
 	owned  map[stopper]struct{} // timers and monitors, which end with it
