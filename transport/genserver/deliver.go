@@ -156,7 +156,11 @@ const internMax = 256
 // intern returns the string of the bytes. It makes one for the first message of
 // an event, not for each. ep is locked.
 func (ep *endpoint) intern(event []byte) string {
+	if ep.event == string(event) {
+		return ep.event
+	}
 	if s, ok := ep.events[string(event)]; ok {
+		ep.event = s
 		return s
 	}
 	s := string(event)
@@ -188,8 +192,19 @@ func (ep *endpoint) refuse(d *transport.Delivery, why error) {
 }
 
 // Cancel ends a call whose caller gave up, for the kernel.
+//
+// Few calls are canceled, so the index of remote calls is built only here. It is then
+// maintained until the server is idle, so that many cancellations cost one scan.
 func (ep *endpoint) Cancel(call transport.CallRef) {
 	ep.mu.Lock()
+	if ep.remote == nil {
+		ep.remote = make(map[transport.CallRef]*request)
+		for r := range ep.calls {
+			if r.isRemote() {
+				ep.remote[r.more.call] = r
+			}
+		}
+	}
 	r := ep.remote[call]
 	ep.mu.Unlock()
 	if r != nil {
@@ -203,8 +218,8 @@ func (ep *endpoint) Cancel(call transport.CallRef) {
 func (ep *endpoint) LinkDown(link transport.LinkID) {
 	var calls []*request
 	ep.mu.Lock()
-	for ref, r := range ep.remote {
-		if ref.Link() == link {
+	for r := range ep.calls {
+		if r.isRemote() && r.more.call.Link() == link {
 			calls = append(calls, r)
 		}
 	}

@@ -51,11 +51,12 @@ type endpoint struct {
 	senders  []*sender
 	passedBy bool // by a newcomer, who got room before them
 
-	apart    map[*request]struct{} // calls that will be answered later
-	remote   map[transport.CallRef]*request
+	apart    map[*request]struct{}          // calls that will be answered later
+	remote   map[transport.CallRef]*request // open remote calls; nil unless one was canceled recently
 	spare    spares
 	from     *source           // of the last message of another node
 	events   map[string]string // names of events that came from other nodes
+	event    string            // the most recent of those
 	timer    *time.Timer
 	timerAt  int64 // when it fires; 0: it does not
 	due      int64 // when the first call is over; 0: none is open
@@ -134,10 +135,7 @@ func (ep *endpoint) tick(now int64) {
 // open sees to the deadline of a call, and to its being found by those who
 // cancel it. ep is locked.
 func (ep *endpoint) open(r *request) {
-	if r.more != nil && r.more.remote {
-		if ep.remote == nil {
-			ep.remote = make(map[transport.CallRef]*request)
-		}
+	if ep.remote != nil && r.isRemote() {
 		ep.remote[r.more.call] = r
 	}
 	if r.deadline != 0 && (ep.due == 0 || r.deadline < ep.due) {
@@ -158,7 +156,7 @@ func (ep *endpoint) putAside(r *request) {
 // forget drops a call that has ended. ep is locked.
 func (ep *endpoint) forget(r *request) {
 	delete(ep.apart, r)
-	if r.more != nil && r.more.remote {
+	if r.isRemote() {
 		delete(ep.remote, r.more.call)
 	}
 }
@@ -212,6 +210,9 @@ func (ep *endpoint) isAwaited() (open bool) {
 
 // isOpen reports whether r is a call that has not ended.
 func (r *request) isOpen() bool { return r != nil && r.kind == ofCall && r.state.Load() == pending }
+
+// isRemote reports whether r is a call from another node.
+func (r *request) isRemote() bool { return r.more != nil && r.more.remote }
 
 // wakeIfIdle lets a server end that waits only for its calls to be answered. ep
 // is locked.

@@ -45,6 +45,9 @@ func (s *Server) next() bool {
 			ep.mu.Unlock()
 			return false
 		}
+		if ep.remote != nil && len(ep.remote) == 0 && ep.filled == 0 {
+			ep.remote = nil // see Cancel
+		}
 		ep.asleep = true
 		ep.mu.Unlock()
 		<-s.wake
@@ -206,7 +209,7 @@ func (s *Server) conclude(it *item, value any, err error) {
 		}
 		return
 	case err == nil:
-		if r.more != nil && r.more.remote {
+		if r.isRemote() {
 			s.buffer(r.more)
 		}
 		if !r.finish(returned, value, nil) {
@@ -234,7 +237,7 @@ func (s *Server) conclude(it *item, value any, err error) {
 
 // finish notes that a call has ended.
 func (s *Server) finish(r *request) {
-	if r.kind == ofCall && r.more != nil && r.more.remote {
+	if r.isRemote() {
 		s.finished = append(s.finished, r)
 	}
 }
