@@ -8,8 +8,10 @@ import (
 // Unacked is the list of requests that may be lost, for a test against a model.
 type Unacked struct{ u unacked }
 
-// Push notes a request that was sent.
-func (u *Unacked) Push(server string, cast bool) { u.u.push(server, cast) }
+// Push notes n requests that were sent.
+func (u *Unacked) Push(server string, cast bool, n int) {
+	u.u.push(requestRun{server, cast, uint32(n)})
+}
 
 // Ack notes how many arrived.
 func (u *Unacked) Ack(n uint64) bool { return u.u.ack(n) }

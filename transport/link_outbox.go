@@ -465,7 +465,13 @@ func (o *outbox) name(name string) wire.Name {
 func (o *outbox) countRequest(lane, n int, name string, cast bool) {
 	o.window -= int64(n)
 	requests := &o.fill.requests[lane]
-	*requests = append(*requests, sentRequest{name, cast})
+	if n := len(*requests); n > 0 {
+		if last := &(*requests)[n-1]; last.cast == cast && last.server == name {
+			last.n++
+			return
+		}
+	}
+	*requests = append(*requests, requestRun{name, cast, 1})
 }
 
 // lane returns the outbox lane and the wire lane of a request.
@@ -519,13 +525,16 @@ func (t *nameTable) add(name string) uint32 {
 type unacked struct {
 	sent  uint64 // requests sent so far
 	acked uint64 // requests acknowledged so far
-	ring  []sentRequest
-	head  int // index of the oldest request in ring
+	ring  []requestRun
+	head  int // index of the oldest run in ring
+	runs  int // number of runs in ring
 }
 
-type sentRequest struct {
+// A requestRun describes n consecutive requests of the same kind to one server.
+type requestRun struct {
 	server string
 	cast   bool
+	n      uint32
 }
 
 // unackedMax is the number of unacknowledged requests at which senders block. A peer
@@ -540,23 +549,24 @@ func (u *unacked) isFull() bool { return u.sent-u.acked >= unackedMax }
 func (u *unacked) pushAll(b *batch) {
 	for lane := range b.requests {
 		for _, r := range b.requests[lane] {
-			u.push(r.server, r.cast)
+			u.push(r)
 		}
 	}
 }
 
-// push adds a request.
-func (u *unacked) push(server string, cast bool) {
-	if n := int(u.sent - u.acked); n == len(u.ring) {
+// push adds a run of requests.
+func (u *unacked) push(r requestRun) {
+	if u.runs == len(u.ring) {
 		u.grow()
 	}
-	u.ring[(u.head+int(u.sent-u.acked))%len(u.ring)] = sentRequest{server, cast}
-	u.sent++
+	u.ring[(u.head+u.runs)%len(u.ring)] = r
+	u.runs++
+	u.sent += uint64(r.n)
 }
 
 func (u *unacked) grow() {
 	n := len(u.ring)
-	next := make([]sentRequest, max(16, 2*n))
+	next := make([]requestRun, max(16, 2*n))
 	for i := range n {
 		next[i] = u.ring[(u.head+i)%n]
 	}
@@ -569,9 +579,14 @@ func (u *unacked) ack(n uint64) bool {
 		return false
 	}
 	for u.acked < n {
-		u.ring[u.head] = sentRequest{}
-		u.head = (u.head + 1) % len(u.ring)
-		u.acked++
+		r := &u.ring[u.head]
+		part := min(n-u.acked, uint64(r.n))
+		u.acked += part
+		if r.n -= uint32(part); r.n == 0 {
+			*r = requestRun{}
+			u.head = (u.head + 1) % len(u.ring)
+			u.runs--
+		}
 	}
 	if u.acked == u.sent {
 		u.head = 0
@@ -585,9 +600,9 @@ func (u *unacked) ack(n uint64) bool {
 // casts returns how many casts to each server may have been lost.
 func (u *unacked) casts() map[string]int {
 	lost := make(map[string]int)
-	for i := range int(u.sent - u.acked) {
+	for i := range u.runs {
 		if r := u.ring[(u.head+i)%len(u.ring)]; r.cast {
-			lost[r.server]++
+			lost[r.server] += int(r.n)
 		}
 	}
 	return lost

@@ -25,8 +25,11 @@ func TestUnackedAgreesWithAList(t *testing.T) {
 		for range r.IntN(3000) {
 			if r.IntN(100) > 0 {
 				q := request{fmt.Sprint(r.IntN(4)), r.IntN(3) > 0}
-				sent = append(sent, q)
-				u.Push(q.server, q.cast)
+				n := 1 + r.IntN(3)
+				for range n {
+					sent = append(sent, q)
+				}
+				u.Push(q.server, q.cast, n)
 				continue
 			}
 			acked += r.IntN(len(sent) - acked + 1)

@@ -322,8 +322,8 @@ func (o *outbox) write(sealed []byte) error {
 // A batch holds the frames of one write.
 type batch struct {
 	lanes    [laneCount][]byte
-	requests [laneCount][]sentRequest // the requests in each lane
-	ends     int                      // END frames in the bulk lane, which the OPEN of a new stream overtakes
+	requests [laneCount][]requestRun // the requests in each lane
+	ends     int                     // END frames in the bulk lane, which the OPEN of a new stream overtakes
 	sealed   []byte
 }
 
