@@ -64,3 +64,11 @@ func (k *Kernel) CastAtLinkUp(ctx context.Context, node, server string, m Messag
 	p.mu.Unlock()
 	return <-cast
 }
+
+// Unacknowledged returns the number of requests that node has not acknowledged.
+func (k *Kernel) Unacknowledged(node string) uint64 {
+	o := &k.peer(node).current().out
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.unacked.sent - o.unacked.acked
+}
