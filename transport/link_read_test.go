@@ -2,12 +2,17 @@ package transport_test
 
 import (
 	"bytes"
+	"encoding/binary"
+	"fmt"
 	"math/rand/v2"
 	"runtime"
+	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/internal/testenv"
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
@@ -85,4 +90,78 @@ func TestLongMessagesCostTheirLength(t *testing.T) {
 		victim.Unregister("keeper", k, nil)
 	}
 	t.Errorf("a body of %d bytes costs %d", size, least)
+}
+
+// A long frame arrives intact wherever a record ends in it, whether its last record is its
+// own or continues with the next frame.
+func TestRecordsEndAtEveryOffsetOfALongFrame(t *testing.T) {
+	const edge = 40 // covers the length prefix and every field
+	body := make([]byte, 17_000)
+	rand.NewChaCha8([32]byte{}).Read(body)
+	long := messages(named(wire.KindCast, "echo", wire.Msg{Body: body}))
+	short := messages(named(wire.KindCast, "echo", wire.Msg{Body: []byte("short")}))
+	victim := node(t, "victim", nil)
+	s := &echo{casts: make(chan string, 3)}
+	victim.Register("echo", s)
+	e := newEvil(t, victim)
+	step := testenv.Size(499, 31, 1)
+	for cut := 1; cut < len(long); cut++ {
+		if cut > edge && cut < len(long)-edge && cut%step != 0 {
+			continue
+		}
+		for _, joined := range []int{0, 2, len(short)} { // bytes of the next frame in the last record
+			e.say(slices.Concat(short, long[:cut]))
+			e.say(slices.Concat(long[cut:], short[:joined]))
+			e.say(short[joined:])
+			within(t, 20*time.Second, "delivery", func() {
+				for i, want := range []string{"short", string(body), "short"} {
+					if <-s.casts != want {
+						t.Errorf("cut at %d, %d bytes joined: body %d is not what was sent", cut, joined, i)
+					}
+				}
+			})
+		}
+	}
+}
+
+// A long frame is decrypted into the buffer that its service would receive. It must not be
+// delivered if either of its records was altered.
+func TestAlteredLongFrameIsNotDelivered(t *testing.T) {
+	const head, over = 100, wire.RecordHeaderLen + wire.RecordTag
+	long := messages(named(wire.KindCast, "hole", wire.Msg{Body: make([]byte, 64<<10)}))
+	end := len(long) + 2*over
+	for _, at := range []int{
+		0, wire.RecordHeaderLen + 2, head + over - 1, // the head: type, length prefix, tag
+		head + over, head + over + wire.RecordHeaderLen, end / 2, end - wire.RecordTag - 1, end - 1,
+	} {
+		t.Run(fmt.Sprint("byte=", at), func(t *testing.T) {
+			victim, h := node(t, "victim", nil), new(hole)
+			victim.Register("hole", h)
+			e := newEvil(t, victim)
+			var sealed []byte
+			for _, plain := range [][]byte{long[:head], long[head:], long[:head], long[head:]} {
+				var err error
+				if sealed, err = e.s.Seal(sealed, plain); err != nil {
+					t.Fatal(err)
+				}
+			}
+			sealed[end+at] ^= 1
+			e.conn.Write(sealed) // fails if the node has closed the connection already
+			if !e.isCutOff(20 * time.Second) {
+				t.Error("the connection stays open")
+			}
+			if got := h.taken.Load(); got != 1 {
+				t.Errorf("%d casts were delivered, want only the one before the altered frame", got)
+			}
+		})
+	}
+}
+
+// The length prefix alone makes the reader allocate, so it is checked against the limit first.
+func TestOverlongHeadEndsTheLink(t *testing.T) {
+	e := newEvil(t, node(t, "victim", nil))
+	e.say(binary.BigEndian.AppendUint32(nil, wire.FrameMax+1))
+	if !e.isCutOff(20 * time.Second) {
+		t.Error("the node waits for the rest of a frame that exceeds the limit")
+	}
 }

@@ -14,6 +14,8 @@ const (
 	GreetingMax  = greetingMax
 	HandshakeMax = handshakeMax
 	InboxIdle    = inboxIdle
+	SlabLen      = slabLen
+	LongSlabLen  = longSlabLen
 	PlainMax     = plainMax
 	AccountsMax  = accountsMax
 )

@@ -74,28 +74,41 @@ func (d *direction) turn() {
 	}
 }
 
+// The sizes of a session's read buffer, in bytes.
 const (
-	inboxIdle = 512      // bytes; what a session holds while nothing comes
-	slabLen   = 72 << 10 // a record and the beginning of the next
+	inboxIdle   = 512         // while little arrives
+	slabLen     = 72 << 10    // a record and the beginning of the next
+	longSlabLen = 4 * slabLen // while the peer sends faster than the session reads
 )
 
-type slab [slabLen]byte
+// A slab is a read buffer that belongs to a pool.
+type slab struct {
+	bytes []byte
+	pool  *sync.Pool
+}
 
-// slabs are shared by all sessions of the process. They hold ciphertext only. The
-// pool is a cache: no caller can tell whether a slab is new.
-var slabs = sync.Pool{New: func() any { return new(slab) }}
+// The pools are shared by all sessions of the process. Slabs hold only ciphertext, so
+// they are not cleared.
+var slabs, longSlabs = newSlabPool(slabLen), newSlabPool(longSlabLen)
 
-// An inbox holds what was received and not yet opened: in its small array while
-// little comes, in a slab of the pool while much does.
+func newSlabPool(size int) *sync.Pool {
+	pool := new(sync.Pool)
+	pool.New = func() any { return &slab{make([]byte, size), pool} }
+	return pool
+}
+
+// An inbox holds the bytes that were received and not yet decrypted. It moves from its
+// small array to a slab and then to a long slab as the traffic requires, and back to the
+// array whenever it is empty.
 type inbox struct {
-	r, w  int // what was received is from r to w
+	r, w  int // the unread bytes are buf()[r:w]
 	slab  *slab
 	small [inboxIdle]byte
 }
 
 func (b *inbox) buf() []byte {
 	if b.slab != nil {
-		return b.slab[:]
+		return b.slab.bytes
 	}
 	return b.small[:]
 }
@@ -131,18 +144,28 @@ func (b *inbox) settle() {
 func (b *inbox) release() {
 	b.r, b.w = 0, 0
 	if b.slab != nil {
-		slabs.Put(b.slab)
+		b.slab.pool.Put(b.slab)
 		b.slab = nil
 	}
 }
 
-// fill reads once. A slab is taken only once bytes are there that call for it: a
-// record longer than the small array, or as much as the array holds.
+// moveTo moves the unread bytes to the start of a slab from pool.
+func (b *inbox) moveTo(pool *sync.Pool) {
+	next := pool.Get().(*slab)
+	n := copy(next.bytes, b.buf()[b.r:b.w])
+	b.release()
+	b.w, b.slab = n, next
+}
+
+// fill reads once. It takes a slab only if the next record does not fit in the small array
+// or that array is full, and a long slab only if a slab is full. A long slab saves system
+// calls, and most moves of an incomplete record to the start of the buffer.
 func (b *inbox) fill(from io.Reader) error {
-	if b.slab == nil && b.len() > 0 && (b.next() > inboxIdle || b.w == inboxIdle) {
-		big := slabs.Get().(*slab)
-		b.w = copy(big[:], b.small[b.r:b.w])
-		b.r, b.slab = 0, big
+	switch {
+	case b.slab == nil && (b.next() > inboxIdle || b.w == inboxIdle):
+		b.moveTo(slabs)
+	case b.w == slabLen && len(b.buf()) == slabLen:
+		b.moveTo(longSlabs)
 	}
 	buf := b.buf()
 	if b.r > 0 && len(buf)-b.r < max(b.next(), wire.RecordHeaderLen) || b.w == len(buf) {

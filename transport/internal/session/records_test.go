@@ -207,3 +207,89 @@ func TestRecordsAllocateANonceEach(t *testing.T) {
 		t.Errorf("Read allocates %v times a record", n)
 	}
 }
+
+// A session that has fallen behind reads several records at once, and returns to its idle
+// buffer when it has caught up. One that keeps up never takes a long slab.
+func TestBacklogIsReadInLongSlabs(t *testing.T) {
+	const n = 40
+	s, plain := sender(0), noiseBytes(session.PlainMax)
+	var records [][]byte
+	for range n {
+		records = append(records, seal(t, s, plain))
+	}
+	tests := []struct {
+		name        string
+		pieces      [][]byte
+		reads, held int // at most
+	}{
+		{"all at once", [][]byte{bytes.Join(records, nil)}, 2 + n/4, session.LongSlabLen},
+		{"one by one", records, 2 * n, session.SlabLen},
+	}
+	for _, tt := range tests {
+		reads, held := 0, 0
+		c := &watched{tape: play(tt.pieces...), look: func(s *session.Session) { reads, held = reads+1, max(held, s.Held()) }}
+		c.s = session.NewRecords(c, keyIn, keyOut, 0)
+		for i := range n {
+			if got, err := c.s.Read(nil); err != nil || !bytes.Equal(got, plain) {
+				t.Fatalf("%s: record %d: got %d bytes, %v", tt.name, i, len(got), err)
+			}
+		}
+		if reads > tt.reads || held > tt.held {
+			t.Errorf("%s: %d reads into at most %d bytes, want at most %d and %d", tt.name, reads, held, tt.reads, tt.held)
+		}
+		if got := c.s.Held(); got != session.InboxIdle {
+			t.Errorf("%s: holds %d bytes after the last record, want %d", tt.name, got, session.InboxIdle)
+		}
+	}
+}
+
+// Each buffer may end at any offset of a record: in its header, its body or its tag.
+func TestBuffersEndAtEveryOffset(t *testing.T) {
+	const short, sealedShort = 13, 32 // a record's plaintext, and its length
+	plain := noiseBytes((2*session.SlabLen + session.LongSlabLen) / sealedShort * short)
+	for shift := range sealedShort {
+		// The second odd record follows the move to the long slab, which aligns the records again.
+		s, rest, sealed := sender(0), plain, []byte(nil)
+		for i := 0; len(rest) > 0; i++ {
+			n := short
+			if i == 0 || i == 2*session.SlabLen/sealedShort {
+				n += shift
+			}
+			n = min(n, len(rest))
+			sealed, rest = append(sealed, seal(t, s, rest[:n])...), rest[n:]
+		}
+		if got, err := readAll(receiver(0, append(sealed, closed(t, s)...))); err != io.EOF || !bytes.Equal(got, plain) {
+			t.Fatalf("shift %d: %d bytes arrive as %d, %v", shift, len(plain), len(got), err)
+		}
+	}
+}
+
+// An altered record ends the session wherever it lies in a long read. The records before it
+// arrive, and none of its plaintext is left in the caller's buffer.
+func TestAlteredRecordInALongRead(t *testing.T) {
+	const n = 8
+	plain := noiseBytes(session.PlainMax)
+	for bad := range n {
+		s, sealed := sender(0), []byte(nil)
+		for i := range n {
+			if sealed = append(sealed, seal(t, s, plain)...); i == bad {
+				sealed[len(sealed)-1] ^= 1
+			}
+		}
+		r := receiver(0, sealed)
+		for i := range bad {
+			if got, err := r.Read(nil); err != nil || !bytes.Equal(got, plain) {
+				t.Fatalf("record %d before the altered record %d: got %d bytes, %v", i, bad, len(got), err)
+			}
+		}
+		buf := make([]byte, len(plain))
+		for range 2 {
+			if got, err := r.Read(buf[:0]); len(got) > 0 || !errors.Is(err, session.ErrRecord) {
+				t.Fatalf("altered record %d: got %d bytes, %v, want ErrRecord", bad, len(got), err)
+			}
+		}
+		if bytes.Contains(buf, plain[:32]) || r.Held() != session.InboxIdle {
+			t.Errorf("altered record %d: its plaintext remains, or a slab (%d bytes held)", bad, r.Held())
+		}
+	}
+}
