@@ -307,10 +307,18 @@ func (o *outbox) seal(b *batch) error {
 	return nil
 }
 
+// tailMax is how far the last piece of a write may exceed laneMax. A full lane is often
+// slightly longer than laneMax, and that excess is not worth a system call.
+const tailMax = 4 << 10
+
 // write writes sealed in pieces, so that the keepalive check sees its progress.
 func (o *outbox) write(sealed []byte) error {
 	for {
-		n, err := o.link.sess.Write(sealed[:min(len(sealed), laneMax)])
+		piece := sealed
+		if len(piece) > laneMax+tailMax {
+			piece = piece[:laneMax]
+		}
+		n, err := o.link.sess.Write(piece)
 		o.written.Add(uint64(n))
 		if sealed = sealed[n:]; err != nil || len(sealed) == 0 {
 			return err
