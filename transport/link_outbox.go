@@ -44,12 +44,12 @@ const (
 
 // An outbox is the write path of a link. Senders append frames to the current batch. A
 // sender that finds the outbox idle becomes the writer, or wakes the writer goroutine;
-// the others return at once. The writer encrypts the whole batch into as few records
-// as possible, which amortizes the cost of the cipher and the system call.
+// the others return at once. The writer encrypts the whole batch at once, which
+// amortizes the cost of the cipher and the system call.
 //
-// This file appends frames, and link_write.go writes them. No other file uses the
-// fields, or the methods that need o.mu held or return with it held. The remaining
-// methods are safe for concurrent use.
+// This file appends frames, link_seal.go divides them into records, and link_write.go
+// writes those. No other file uses the fields, or the methods that need o.mu held or
+// return with it held. The remaining methods are safe for concurrent use.
 type outbox struct {
 	link    *link
 	try     *tryWriter    // nil if only the writer goroutine can write

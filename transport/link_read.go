@@ -17,7 +17,8 @@ const (
 	slabSize = 64 << 10
 
 	// ownMin is the length from which a frame that spans records gets its own buffer.
-	// Such a frame does not keep a slab alive.
+	// Such a frame does not keep a slab alive. Records that lie within it are decrypted
+	// directly into that buffer; see [outbox.sealFrames].
 	ownMin = 16 << 10
 )
 
