@@ -58,18 +58,21 @@ func (ep *endpoint) Deliver(d *transport.Delivery) bool {
 
 // accept queues a message for which the mailbox has capacity, and unlocks ep. A sleeping
 // server is woken at the end of the record, and then takes all of its messages in one run.
+// That applies only to the policy Block: the others would lose the messages of a record
+// that exceed the mailbox's capacity while the server is idle.
 func (ep *endpoint) accept(d *transport.Delivery, lane int, it item) {
-	var wake chan<- struct{}
-	if ep.asleep && !ep.paused {
-		wake, ep.asleep = ep.inc.wake, false // so that put does not begin a run of one message
+	var later chan<- struct{}
+	if ep.asleep && !ep.paused && ep.box.Policy == Block {
+		later, ep.asleep = ep.inc.wake, false // so that put does not begin a run of one message
 	}
-	ep.put(lane, it)
+	now := ep.put(lane, it)
 	if it.req != nil && it.req.kind == ofCall {
 		ep.open(it.req)
 	}
 	ep.mu.Unlock()
-	if wake != nil {
-		d.Wake(wake)
+	rouse(now)
+	if later != nil {
+		d.Wake(later)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 // loop handles messages until the server shall end.
 func (s *Server) loop() error {
+	defer s.flush() // a crash ends the run too
 	for s.exit == nil && s.next() {
 		s.run()
 		s.flush()

@@ -83,3 +83,61 @@ func TestCancelFindsEveryRemoteCall(t *testing.T) {
 		}
 	})
 }
+
+// A crash ends the run, so the replies before it wait neither for the timer nor for OnStop.
+func TestCrashWritesBufferedReplies(t *testing.T) {
+	for _, crash := range []func() (any, error){panics, exits} {
+		bubble(t, func(w *world) {
+			p := &place{w, w.nodes["a"], w.nodes["b"]}
+			p.start("other", sleeper)
+			go call[bool](p, "other", "never", nil) // the last open call's reply is not buffered
+			s := p.start("s", func(ctx context.Context, s *genserver.Server) error {
+				genserver.Handle(s, "crash", func(context.Context, genserver.From, any) (any, error) { return crash() })
+				return sleeper(ctx, s)
+			})
+			s.Pause()
+			done := make(chan error)
+			go func() {
+				_, err := call[bool](p, "s", "sleep", 0)
+				done <- err
+			}()
+			settle()
+			want(w.t, cast(p, "s", "crash", nil), nil)
+			settle()
+			start := time.Now()
+			s.Resume()
+			want(w.t, <-done, nil)
+			took(w.t, start, 0)
+		})
+	}
+}
+
+// A slowService stands for the time that the reader spends on the rest of a record.
+type slowService struct{}
+
+func (slowService) Deliver(*transport.Delivery) bool {
+	pass(time.Microsecond)
+	return true
+}
+func (slowService) Cancel(transport.CallRef)  {}
+func (slowService) LinkDown(transport.LinkID) {}
+
+// If a server slept until the end of the record, it would lose every message beyond the
+// capacity of its mailbox, however fast its handler is.
+func TestLossyMailboxDrainsDuringARecord(t *testing.T) {
+	for _, policy := range []genserver.Policy{genserver.Reject, genserver.DropOldest, genserver.DropNewest} {
+		bubble(t, func(w *world) {
+			a, b := w.nodes["a"], w.nodes["b"]
+			s := start(w, b, "s", answering(1))
+			want(w.t, s.SetMailbox(genserver.Mailbox{Len: 1, Policy: policy}), nil)
+			want(w.t, b.Register("slow", slowService{}), nil)
+			settle()
+			m := transport.Message{Body: []byte("\x82\x63get\xf6")}
+			want(w.t, a.CastMulti(w.t.Context(), "b", []string{"s", "slow", "s", "slow", "s"}, m), nil)
+			pass(time.Second)
+			if got := s.Stats().Handled; got != 3 {
+				w.t.Errorf("policy %d: handled %d casts, want 3", policy, got)
+			}
+		})
+	}
+}
