@@ -20,14 +20,12 @@ import (
 // m.Wait set, it keeps dialing until the deadline. Every error is a
 // [*RequestError].
 func (k *Kernel) Call(ctx context.Context, node, name string, m Message) (Answer, error) {
-	now := time.Now()
-	deadline, ok := ctx.Deadline()
+	limit := k.timeLimit(ctx)
+	deadline := limit.deadline
 	switch {
 	case ctx.Err() != nil:
 		return Answer{}, &RequestError{Node: node, Server: name, Err: ctxError(ctx)}
-	case !ok:
-		deadline = now.Add(k.config.CallTimeout)
-	case !deadline.After(now): // ctx may not be done yet
+	case limit.left <= 0: // ctx may not be done yet
 		return Answer{}, &RequestError{Node: node, Server: name, Err: ErrTimeout}
 	}
 	p, err := k.target(node, name, &m)
@@ -41,12 +39,13 @@ func (k *Kernel) Call(ctx context.Context, node, name string, m Message) (Answer
 				return Answer{}, &RequestError{Node: node, Server: name, Err: err}
 			}
 			p = l.peer
+			limit.refresh()
 		}
 		l.use()
 		call, err := l.calls.add(name, deadline)
 		if err == nil {
 			if m.Stream == nil && len(m.Body) <= wire.BodyMax {
-				err = l.out.sendCall(ctx, name, &m, call, deadline)
+				err = l.out.sendCall(ctx, name, &m, call, &limit)
 			} else {
 				err = l.sendLongCall(ctx, name, &m, call.id(), deadline)
 			}
@@ -63,8 +62,30 @@ func (k *Kernel) Call(ctx context.Context, node, name string, m Message) (Answer
 			return Answer{}, &RequestError{Node: node, Server: name, Err: err}
 		}
 		p.detach(l) // and retry on the next link
+		limit.refresh()
 	}
 }
+
+// A timeLimit is the deadline of a call. It caches the remaining time, so that a call
+// that is sent without waiting reads the clock only once.
+type timeLimit struct {
+	deadline time.Time // only its monotonic reading is meaningful
+	left     time.Duration
+}
+
+// timeLimit returns the time limit of a call that begins now.
+func (k *Kernel) timeLimit(ctx context.Context) timeLimit {
+	if deadline, ok := ctx.Deadline(); ok {
+		now := time.Now()
+		left := deadline.Sub(now)
+		return timeLimit{now.Add(left), left}
+	}
+	now := k.started.Add(time.Since(k.started)) // time.Now would also read the wall clock
+	return timeLimit{now.Add(k.config.CallTimeout), k.config.CallTimeout}
+}
+
+// refresh must be called after the call has waited.
+func (t *timeLimit) refresh() { t.left = time.Until(t.deadline) }
 
 // An outcome is the result of a call.
 type outcome struct {

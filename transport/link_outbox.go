@@ -85,14 +85,14 @@ func (o *outbox) init(l *link, c net.Conn) {
 }
 
 // sendCall sends a call whose body fits in one frame. It blocks until there is capacity.
-func (o *outbox) sendCall(ctx context.Context, name string, m *Message, call *pendingCall, deadline time.Time) error {
+func (o *outbox) sendCall(ctx context.Context, name string, m *Message, call *pendingCall, limit *timeLimit) error {
 	at, wireLane := lane(m.Urgent)
-	if err := o.lockForRequest(ctx, deadline, at); err != nil {
+	if err := o.lockForRequest(ctx, limit, at); err != nil {
 		return err
 	}
 	to, b := o.name(name), &o.fill.lanes[at]
 	was := len(*b)
-	*b = wire.AppendCall(*b, call.id(), to, millis(time.Until(deadline)), wireLane, m.Hdr, m.Body)
+	*b = wire.AppendCall(*b, call.id(), to, millis(limit.left), wireLane, m.Hdr, m.Body)
 	o.countRequest(at, len(*b)-was, name, false)
 	o.flushNow(!call.isAlone())
 	return nil
@@ -101,7 +101,7 @@ func (o *outbox) sendCall(ctx context.Context, name string, m *Message, call *pe
 // sendCast sends a cast whose body fits in one frame. It blocks until there is capacity.
 func (o *outbox) sendCast(ctx context.Context, name string, m *Message) error {
 	at, wireLane := lane(m.Urgent)
-	if err := o.lockForRequest(ctx, time.Time{}, at); err != nil {
+	if err := o.lockForRequest(ctx, nil, at); err != nil {
 		return err
 	}
 	to, b := o.name(name), &o.fill.lanes[at]
@@ -120,7 +120,7 @@ func (o *outbox) sendCast(ctx context.Context, name string, m *Message) error {
 // sendMulti is like sendCast, but addresses one frame to several servers.
 func (o *outbox) sendMulti(ctx context.Context, names []string, m *Message) error {
 	at, wireLane := lane(m.Urgent)
-	if err := o.lockForRequest(ctx, time.Time{}, at); err != nil {
+	if err := o.lockForRequest(ctx, nil, at); err != nil {
 		return err
 	}
 	msg := wire.Msg{Kind: wire.KindMulti, Lane: wireLane, Hdr: m.Hdr, Body: m.Body}
@@ -149,7 +149,7 @@ func (o *outbox) sendOpen(ctx context.Context, name string, urgent bool, m *wire
 	}
 	at, wireLane := lane(urgent)
 	for {
-		if err := o.lockForRequest(ctx, time.Time{}, at); err != nil {
+		if err := o.lockForRequest(ctx, nil, at); err != nil {
 			return nil, err
 		}
 		s, fewer, err := o.link.outs.open(false, castTo, 0)
@@ -228,7 +228,7 @@ func (o *outbox) sendData(ctx context.Context, sid uint64, chunk []byte) error {
 			o.flushSoon()
 			return nil
 		}
-		if err := o.waitCapacity(ctx, time.Time{}); err != nil {
+		if err := o.waitCapacity(ctx, nil); err != nil {
 			return err
 		}
 	}
@@ -253,7 +253,7 @@ func (o *outbox) sendEnd(s *outStream, cause error) error {
 			o.flushSoon()
 			return nil
 		}
-		if err := o.waitCapacity(context.Background(), time.Time{}); err != nil {
+		if err := o.waitCapacity(context.Background(), nil); err != nil {
 			return err
 		}
 	}
@@ -393,8 +393,8 @@ func (o *outbox) lock() error {
 }
 
 // lockForRequest is like lock, but first waits until the lane has capacity for a
-// request. It fails when ctx is done, or at the deadline unless that is zero.
-func (o *outbox) lockForRequest(ctx context.Context, deadline time.Time, lane int) error {
+// request. It fails when ctx is done, or at the time limit unless that is nil.
+func (o *outbox) lockForRequest(ctx context.Context, limit *timeLimit, lane int) error {
 	for {
 		switch err := o.lock(); {
 		case err != nil:
@@ -405,7 +405,7 @@ func (o *outbox) lockForRequest(ctx context.Context, deadline time.Time, lane in
 		case o.window > 0 && !o.unacked.isFull() && len(o.fill.lanes[lane]) < laneMax:
 			return nil
 		}
-		if err := o.waitCapacity(ctx, deadline); err != nil {
+		if err := o.waitCapacity(ctx, limit); err != nil {
 			return err
 		}
 	}
@@ -426,14 +426,16 @@ func (o *outbox) lockForControl() *[]byte {
 	return b
 }
 
-// waitCapacity unlocks o and waits until capacity may be available.
-func (o *outbox) waitCapacity(ctx context.Context, deadline time.Time) error {
+// waitCapacity unlocks o and waits until capacity may be available. It refreshes limit,
+// which may be nil.
+func (o *outbox) waitCapacity(ctx context.Context, limit *timeLimit) error {
 	capacity := o.capacity.wait()
 	o.mu.Unlock()
 	var late <-chan time.Time
-	if !deadline.IsZero() {
-		timer := time.NewTimer(time.Until(deadline))
+	if limit != nil {
+		timer := time.NewTimer(time.Until(limit.deadline))
 		defer timer.Stop()
+		defer limit.refresh()
 		late = timer.C
 	}
 	select {

@@ -99,3 +99,35 @@ func TestAckDoesNotWaitForASlowCall(t *testing.T) {
 		}
 	})
 }
+
+// The time that a call spends waiting to be sent is deducted from its TTL.
+func TestWaitingCallKeepsItsDeadline(t *testing.T) {
+	for _, waitFor := range []string{"the connection", "the window"} {
+		t.Run(waitFor, func(t *testing.T) {
+			bubble(t, func(w *world) {
+				a, b := w.start("a", nil), w.start("b", func(c *transport.Config) { c.Window = 256 << 10 })
+				var got time.Time
+				b.Register("hole", &hole{})
+				b.Register("s", &serviceFunc{deliver: func(d *transport.Delivery) {
+					got = d.Deadline
+					d.Call.Reply(nil)
+				}})
+				a.Know("b", b.Addr())
+				if waitFor == "the window" {
+					w.connect(a, "b")
+				}
+				w.net.Hold("a", "b")
+				if waitFor == "the window" {
+					for range 5 {
+						a.Cast(w.t.Context(), "b", "hole", transport.Message{Body: make([]byte, 60<<10)})
+					}
+				}
+				time.AfterFunc(time.Second, func() { w.net.Heal("a", "b") })
+				want := time.Now().Add(a.CallTimeout())
+				if _, err := a.Call(w.t.Context(), "b", "s", body("x")); err != nil || got.Sub(want).Abs() > 5*time.Millisecond {
+					w.t.Errorf("after waiting for %s: error %v, and the deadline moved by %v", waitFor, err, got.Sub(want))
+				}
+			})
+		})
+	}
+}
