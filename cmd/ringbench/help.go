@@ -43,7 +43,7 @@ func help(cmd *cobra.Command, _ []string) {
 	section("Usage:\n  ", usage)
 	section("Commands:\n", commands.String())
 	section("Flags:\n", cmd.LocalFlags().FlagUsagesWrapped(100))
-	section("Global flags:\n", cmd.InheritedFlags().FlagUsagesWrapped(100))
+	section("Global Flags:\n", cmd.InheritedFlags().FlagUsagesWrapped(100))
 	section("", details)
 	if cmd.HasParent() {
 		section("", `See "ringbench --help" for config files, environment variables and exit codes.`)
