@@ -30,9 +30,10 @@ type Cluster struct {
 	commands *genserver.Server // of operators
 	store    *snapshot.Store   // nil without a directory
 
-	finder  *discovery.Finder // resolves the seeds; nil if there are none
-	first   atomic.Bool       // all seeds lead to this node
-	reached atomic.Bool       // the node has reached another member since it started
+	finder  *discovery.Finder     // resolves the seeds; nil if there are none
+	first   atomic.Bool           // all seeds lead to this node
+	reached atomic.Bool           // the node has reached another member since it started
+	seedErr atomic.Pointer[error] // the latest failure of the seed search; may be nil
 	started time.Time
 
 	inbox   inbox
@@ -93,7 +94,7 @@ func Start(ctx context.Context, c Config) (*Cluster, error) {
 		cl.closing()
 		cl.release()
 		if errors.Is(err, transport.ErrConfig) {
-			err = fmt.Errorf("%w: %w", ErrConfig, err)
+			err = fmt.Errorf("%w%.0w", err, ErrConfig) // wraps ErrConfig without repeating its text
 		}
 		return nil, fmt.Errorf("membership: %w", err)
 	}

@@ -61,7 +61,7 @@ func TestConfigurationsAreChecked(t *testing.T) {
 			"Eviction.After -1s":     func(c *membership.Config) { c.Eviction.After = -time.Second },
 			"weak cookie":            func(c *membership.Config) { c.Cookie, c.Insecure = "abc", false },
 			"missing Addr":           func(c *membership.Config) { c.Addr = "" },
-			"cookie":                 func(c *membership.Config) { c.Insecure = false },
+			"missing Cookie":         func(c *membership.Config) { c.Insecure = false },
 			"Weight -1":              func(c *membership.Config) { c.Weight = -1 },
 			"Weight 70000":           func(c *membership.Config) { c.Weight = 70000 },
 			"MeshLimit -1":           func(c *membership.Config) { c.MeshLimit = -1 },
@@ -84,6 +84,8 @@ func TestConfigurationsAreChecked(t *testing.T) {
 				if err == nil {
 					w.ok("close", n.Close())
 				}
+			} else if strings.Count(err.Error(), "invalid configuration") > 1 {
+				t.Errorf("%q repeats itself", err)
 			}
 		}
 		n, err := membership.Start(w.Context(), good)

@@ -111,6 +111,7 @@ func (c *Cluster) seek(ctx context.Context) {
 // with many dead addresses does not delay the others.
 func (s *seeker) enqueue(a discovery.Answer) {
 	if a.Err != nil {
+		s.seedErr.Store(&a.Err)
 		s.log.Warn("seed lookup failed", "err", a.Err)
 	}
 	s.first.Store(a.Nobody)
@@ -172,6 +173,9 @@ func (s *seeker) finish(r seedResult) {
 		s.contacts[r.seedAddr] = core.Contact{Node: r.id, Epoch: rec.Epoch}
 	}
 	s.finder.Itself(r.addr, errors.Is(r.err, transport.ErrSelf))
+	if r.err != nil && !errors.Is(r.err, transport.ErrSelf) {
+		s.seedErr.Store(&r.err)
+	}
 	switch err := r.err; {
 	case errors.Is(err, transport.ErrSelf):
 		s.log.Debug("seed leads to this node", "addr", r.addr)

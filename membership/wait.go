@@ -27,7 +27,8 @@ const hadEvent = "had"
 // reaches one of them, but only during its first 45 seconds, because they may be waiting
 // for it to start. Unless the node has left or was removed, WaitConverged also waits
 // until Config.MinMembers members are live. If ctx ends first, the error lists the
-// members that are still behind.
+// members that are still behind, and includes the last error from a seed if the node has
+// not reached another member.
 //
 // WaitConverged opens no connections: each member polls its neighbors. In a large
 // cluster this adds messages for the duration of the wait, and their number does not
@@ -44,10 +45,13 @@ func (c *Cluster) WaitConverged(ctx context.Context) error {
 	case len(missing) > 0:
 		err = fmt.Errorf("waiting for %s: %w", strings.Join(missing, ", "), err)
 	}
-	if err != nil {
-		return fmt.Errorf("membership: not converged: %w", err)
+	if err == nil {
+		return nil
 	}
-	return nil
+	if seedErr := c.seedErr.Load(); seedErr != nil && !c.reached.Load() {
+		err = fmt.Errorf("%w (last seed error: %v)", err, *seedErr)
+	}
+	return fmt.Errorf("membership: not converged: %w", err)
 }
 
 // rejoinGrace is how long a restarted member that reaches no other counts as still

@@ -2,12 +2,14 @@ package membership_test
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
+	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
@@ -123,6 +125,38 @@ func TestWaitConvergedAcceptsSlowReplies(t *testing.T) {
 					t.Errorf("%s lacks the inserted node", c.ID())
 				}
 			}
+		})
+	}
+}
+
+func TestWaitConvergedReportsWhyTheJoinFails(t *testing.T) {
+	tests := []struct {
+		name, want string
+		change     func(*membership.Config)
+	}{
+		{"wrong cookie", "cookie", func(c *membership.Config) { c.Cookie = transport.NewCookie() }},
+		{"wrong cookie with MinMembers", "cookie", func(c *membership.Config) { c.Cookie, c.MinMembers = transport.NewCookie(), 2 }},
+		{"wrong address", "nobody:7022", func(c *membership.Config) { c.Join = []string{"nobody:7022"} }},
+		{"failed lookup", "registry is down", func(c *membership.Config) {
+			c.Join, c.Discover = nil, func(context.Context) ([]string, error) { return nil, errors.New("registry is down") }
+		}},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			config := clustertest.Config{Node: func(c *membership.Config) {
+				if c.ID == "late" {
+					c.Join = []string{"n1:7022"}
+					tt.change(c)
+				}
+			}}
+			bubble(t, config, 1, func(w *world) {
+				ctx, cancel := context.WithTimeout(w.Context(), 20*time.Second)
+				defer cancel()
+				err := w.Add("late").WaitConverged(ctx)
+				if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), tt.want) {
+					w.Errorf("WaitConverged = %v, want a deadline error that mentions %q", err, tt.want)
+				}
+			})
 		})
 	}
 }

@@ -285,6 +285,8 @@ func (c *Config) validate() error {
 		}
 	}
 	switch {
+	case c.Cookie == "" && !c.Insecure:
+		return fmt.Errorf("transport: %w: missing Cookie; generate one with NewCookie", ErrConfig)
 	case c.Backoff.Max < c.Backoff.Min:
 		return fmt.Errorf("transport: %w: Backoff.Max (%v) must not be less than Backoff.Min (%v); set both", ErrConfig, c.Backoff.Max, c.Backoff.Min)
 	case c.PingTimeout <= c.PingEvery:
