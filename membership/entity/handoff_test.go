@@ -141,7 +141,7 @@ func TestCallsWaitWhileNoHostIsReady(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		err := f.host("n1").Drain(ctx)
-		if !errors.Is(err, entity.ErrNoHost) || !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "1 states remain") {
+		if !errors.Is(err, entity.ErrNoHost) || !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "1 state left") {
 			t.Errorf("Drain of the last host: got error %v", err)
 		}
 		var wg sync.WaitGroup

@@ -205,7 +205,7 @@ func (h *Host) Drain(ctx context.Context) error {
 		} else if stranded {
 			err = errors.New("the node is standalone")
 		} else if empty && abandoned > 0 {
-			return fmt.Errorf("entity: drain %q: %d states were discarded: %w", h.name, abandoned, membership.ErrOut)
+			return fmt.Errorf("entity: drain %q: %s discarded: %w", h.name, countStates(abandoned), membership.ErrOut)
 		} else if empty && !v.ring.Has(h.self) && h.released(ctx, viewCtx, v) {
 			return nil
 		} else if !b.wait(ctx, pollMax, changed) {
@@ -217,7 +217,14 @@ func (h *Host) Drain(ctx context.Context) error {
 	if len(h.records) > 0 && h.view.ring.Len() == 0 {
 		err = fmt.Errorf("%w: %w", ErrNoHost, err)
 	}
-	return fmt.Errorf("entity: drain %q: %d states remain: %w", h.name, len(h.records), err)
+	return fmt.Errorf("entity: drain %q: %s left: %w", h.name, countStates(len(h.records)), err)
+}
+
+func countStates(n int) string {
+	if n == 1 {
+		return "1 state"
+	}
+	return fmt.Sprintf("%d states", n)
 }
 
 // Close stops the host without closing its node, which may then start the kind again. It
