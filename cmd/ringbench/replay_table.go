@@ -122,7 +122,7 @@ func replayVerdict(r *replay.Result) string {
 			worst = w
 		}
 	}
-	s := fmt.Sprintf("In the worst window %s had %.2f times its fair share.", worst.Peak.Node, worst.Peak.Ratio)
+	s := fmt.Sprintf("In the worst window, node %s had %.2f times its fair share.", worst.Peak.Node, worst.Peak.Ratio)
 	if r.Bound > 0 {
 		s += fmt.Sprintf(" Without the bound the worst would be %.2f.", worstByOwner(r))
 	}
