@@ -4,12 +4,14 @@ import (
 	"bytes"
 	"context"
 	"reflect"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 	"github.com/clusterluck/clusterluck/transport/wire"
+	"github.com/fxamacker/cbor/v2"
 )
 
 // seeds are bodies and headers with what each is.
@@ -22,6 +24,13 @@ var seeds = []struct{ hdr, body []byte }{
 	{[]byte{0xff}, []byte{0x82, 0x61, 'x', 0x9f, 0xff}},                                              // a list without an end
 	{nil, []byte{0x82, 0x61, 'x', 0x9b, 0x7f, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff}},             // a list that lies
 	{nil, nil},
+	{nil, nestedBody(wire.NestMax)},
+	{nil, nestedBody(wire.NestMax + 1)},
+}
+
+// nestedBody returns a body whose value is inside depth arrays.
+func nestedBody(depth int) []byte {
+	return slices.Concat([]byte{0x82, 0x61, 'x'}, bytes.Repeat([]byte{0x81}, depth), []byte{0})
 }
 
 // An arrival is what a handler was given.
@@ -90,14 +99,22 @@ func FuzzDeliver(f *testing.F) {
 	})
 }
 
-// decode reads a body in the plain way.
+// envelope splits a body into its event and value. The nesting limit applies to the
+// value, so it allows one more level for the enclosing array.
+var envelope, _ = cbor.DecOptions{
+	MaxNestedLevels: wire.NestMax + 1, IndefLength: cbor.IndefLengthForbidden, TagsMd: cbor.TagsForbidden,
+}.DecMode()
+
+// decode is the reference decoder for a body.
 func decode(body []byte) (event string, value any, ok bool) {
-	var both []any
-	if err := wire.Unmarshal(body, &both); err != nil || len(both) != 2 {
+	var both []cbor.RawMessage
+	var name any
+	if envelope.Unmarshal(body, &both) != nil || len(both) != 2 ||
+		wire.Unmarshal(both[0], &name) != nil || wire.Unmarshal(both[1], &value) != nil {
 		return "", nil, false
 	}
-	event, ok = both[0].(string)
-	return event, both[1], ok && event != "" && len(event) <= wire.NameMax
+	event, ok = name.(string)
+	return event, value, ok && event != "" && len(event) <= wire.NameMax
 }
 
 // decodeHeader reads a header in the plain way.
