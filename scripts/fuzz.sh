@@ -9,10 +9,10 @@ cache=$(go env GOCACHE)/fuzz
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
 
-# fuzz TARGET CORPUS always passes Go a count, and raises it until the time is
+# fuzz TARGET CORPUS always passes Go a count, and repeats until the time is
 # up, because an expiring -fuzztime can fail a sound target (go.dev/issue/75804).
 fuzz() {
-	local inputs=${fuzztime%x} end=0
+	local inputs=${fuzztime%x} end=0 began=$SECONDS fits
 	if [ "$inputs" = "$fuzztime" ]; then
 		inputs=1500
 		end=$((SECONDS + ${fuzztime%s}))
@@ -20,7 +20,8 @@ fuzz() {
 	while "$tmp/fuzz.test" -test.run '^$' -test.fuzz "^$1\$" -test.fuzztime "${inputs}x" \
 		-test.fuzzminimizetime 1000x -test.fuzzcachedir "$2"; do
 		((SECONDS < end)) || return 0
-		((inputs *= 4))
+		fits=$((inputs * (end - SECONDS + 1) / (SECONDS - began + 1) + 1)) began=$SECONDS
+		inputs=$((fits < 4 * inputs ? fits : 4 * inputs))
 	done
 	return 1
 }
