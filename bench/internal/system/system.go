@@ -27,13 +27,8 @@ const (
 	Floor Kind = "lower bound"
 )
 
-// The names of the variants that have goals. A variant is measured once [All] returns
-// it, in the benchmarks for which it sets Serve and Dial, or Local.
-const (
-	ResolvedHandle   = "resolved handle"
-	BorrowingHandler = "borrowing handler"
-	InlineServer     = "inline server"
-)
+// ResolvedHandle is the name of the variant that sends through a genserver.Target.
+const ResolvedHandle = "resolved handle"
 
 // A System is a way for two processes, or two goroutines, to talk.
 type System struct {

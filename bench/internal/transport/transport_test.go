@@ -173,25 +173,27 @@ func TestErlangCounts(t *testing.T) {
 // A variant gets its own row and goal, and Erlang is listed but does not set the goal
 // for large messages.
 func TestVariantHasItsOwnRow(t *testing.T) {
-	rates := map[string]float64{"genserver": 12, system.BorrowingHandler: 15, system.InlineServer: 1, "drpc tls": 10, erlangName: 40}
+	rates := map[string]float64{"genserver": 12, "with goal": 15, "without goal": 1, "drpc tls": 10, erlangName: 40}
 	b := &bench{env: env(1)}
 	results, err := b.turns([]*rig{
 		{name: "genserver", kind: system.Ours},
-		{name: system.BorrowingHandler, kind: system.Variant}, {name: system.InlineServer, kind: system.Variant},
+		{name: "with goal", kind: system.Variant}, {name: "without goal", kind: system.Variant},
 		{name: "drpc tls", kind: system.Rival}, {name: erlangName, kind: system.Rival},
 	}, func(r *rig) ([]float64, error) { return []float64{rates[r.name]}, nil })
 	if err != nil {
 		t.Fatal(err)
 	}
-	rows := b.judge(fill("work", "k/s", results, 0, "", largeCastGoal.counts), largeCastGoal, (*table).faster)
+	g := largeCastGoal
+	g.variants = map[string]float64{"with goal": 1.6}
+	rows := b.judge(fill("work", "k/s", results, 0, "", g.counts), g, (*table).faster)
 	if len(rows) != 2 {
 		t.Fatalf("got %d rows, want 2", len(rows))
 	}
 	if r := rows[0]; r.Rival != "drpc tls" || r.Ratio != 1.2 || r.Status != report.Met || len(r.Peers) != len(rates) {
 		t.Errorf("got %+v, want 1.2x of drpc tls, met, and every contender", r)
 	}
-	if r := rows[1]; r.Work != "work, borrowing handler" || r.Ours != 15 || r.Ratio != 1.5 || r.Status != report.Missed {
-		t.Errorf("got %+v, want 1.5x for the borrowing handler, missed", r)
+	if r := rows[1]; r.Work != "work, with goal" || r.Ours != 15 || r.Ratio != 1.5 || r.Status != report.Missed {
+		t.Errorf("got %+v, want 1.5x for the variant, missed", r)
 	}
 }
 
