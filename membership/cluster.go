@@ -43,7 +43,7 @@ type Cluster struct {
 	holders holders
 
 	identities identities
-	entities   entityReports
+	entities   entityHosts
 
 	addr    string          // where others find the node
 	ready   chan struct{}   // closed once the node has started, or failed to

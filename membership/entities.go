@@ -2,9 +2,11 @@ package membership
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
@@ -37,35 +39,115 @@ type EntityStats struct {
 	// Refused is the number of calls rejected because they exceeded a limit of the kind.
 	// Calls rejected by an entity's full mailbox are added within an eighth of Kind.Idle.
 	Refused uint64 `json:"refused"`
+	// Crashed is the number of handlers that panicked.
+	Crashed uint64 `json:"crashed,omitempty"`
+	// Killed is the number of hung handlers that were killed.
+	Killed uint64 `json:"killed,omitempty"`
+	// Commits is the number of updates that were committed.
+	Commits uint64 `json:"commits,omitempty"`
+
+	// Store reports whether the kind is in store mode, where no state is lost with a host.
+	// A host of an older release reports false in either mode.
+	Store bool `json:"store,omitempty"`
+	// Draining reports whether the host is draining or has drained, and so owns no keys.
+	Draining bool `json:"draining,omitempty"`
+
+	// Messages is the number of undelivered messages. In store mode, this field and the
+	// next three describe the whole kind, so every host reports the same values.
+	Messages int `json:"messages,omitempty"`
+	// OldestMessage is the age of the oldest undelivered message.
+	OldestMessage time.Duration `json:"oldest_message_ns,omitempty"`
+	// LateAlarms is the number of alarms that are overdue.
+	LateAlarms int `json:"late_alarms,omitempty"`
+	// OldestAlarm is the time by which the most overdue alarm is late.
+	OldestAlarm time.Duration `json:"oldest_alarm_ns,omitempty"`
 }
 
-// ReportEntities adds the result of stats to [Cluster.Entities] until cancel is called.
-// Package membership/entity calls it for each host, so programs do not need to.
+// plus returns s with the counters of t added to its own.
+func (s EntityStats) plus(t EntityStats) EntityStats {
+	s.MovedIn += t.MovedIn
+	s.MovedOut += t.MovedOut
+	s.Merged += t.Merged
+	s.Discarded += t.Discarded
+	s.Expired += t.Expired
+	s.Conflicts += t.Conflicts
+	s.Refused += t.Refused
+	s.Crashed += t.Crashed
+	s.Killed += t.Killed
+	s.Commits += t.Commits
+	return s
+}
+
+// An EntityHost is the host of one kind of entity, as its node sees it. The functions must
+// be safe for concurrent use.
+type EntityHost struct {
+	// Stats returns the host's statistics. It must be fast, and its Kind must be unique on
+	// the node.
+	Stats func() EntityStats
+	// Drain hands the host's states over to the other hosts, and keeps it from getting new
+	// ones. It returns an error if Resume is called meanwhile. It is nil if the host cannot
+	// be told to drain.
+	Drain func(context.Context) error
+	// Resume undoes Drain. It is nil if Drain is.
+	Resume func(context.Context) error
+}
+
+// RegisterEntityHost adds h to [Cluster.Entities], and lets operators drain it, until cancel
+// is called. Package membership/entity calls it for each host, so programs do not need to.
 //
-// The function stats must be fast and safe for concurrent use, and its Kind must be
-// unique on the node. A call of stats may still be in flight when cancel returns.
+// The function cancel calls h.Stats once more, for [Cluster.EntityTotals]. Calls of h's
+// functions may still be in flight when it returns.
+func (c *Cluster) RegisterEntityHost(h EntityHost) (cancel func()) {
+	c.entities.add(&h)
+	return sync.OnceFunc(func() { c.entities.remove(&h, h.Stats()) })
+}
+
+// ReportEntities is like [Cluster.RegisterEntityHost] for a host that cannot be told to
+// drain. The function cancel does not call stats, and the host's counters end with it.
 func (c *Cluster) ReportEntities(stats func() EntityStats) (cancel func()) {
-	r := &c.entities
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.sources = append(r.sources, &stats)
-	return func() {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		r.sources = slices.DeleteFunc(slices.Clone(r.sources), func(f *func() EntityStats) bool { return f == &stats })
+	h := &EntityHost{Stats: stats}
+	c.entities.add(h)
+	return func() { c.entities.remove(h, EntityStats{}) }
+}
+
+// ReportDiscarded publishes a [Discarded] event and logs a warning: this node lost count
+// states of a kind of entity. Package membership/entity calls it once for each loss. It
+// does nothing unless count is positive.
+func (c *Cluster) ReportDiscarded(kind string, count int, cause string) {
+	if count <= 0 {
+		return
 	}
+	c.log.Warn("discarded entity states", "kind", kind, "count", count, "cause", cause)
+	c.events.put(happening{at: time.Now().UnixNano(), kind: discarded, node: c.cfg.ID, why: cause, loss: &loss{kind, count}})
 }
 
 // Entities returns the statistics of each kind of entity that this node hosts, sorted
 // by kind.
 func (c *Cluster) Entities() []EntityStats {
 	var all []EntityStats
-	for _, stats := range c.entities.load() {
-		all = append(all, (*stats)())
+	for _, h := range c.entities.load() {
+		all = append(all, h.Stats())
 	}
-	slices.SortStableFunc(all, func(a, b EntityStats) int { return strings.Compare(a.Kind, b.Kind) })
+	slices.SortStableFunc(all, byKind)
 	return all
 }
+
+// EntityTotals is like [Cluster.Entities], but its counters start with the node: they
+// include the hosts that have closed. A kind that is no longer hosted has only counters.
+func (c *Cluster) EntityTotals() []EntityStats {
+	r := &c.entities
+	r.mu.Lock()
+	hosts, totals := r.hosts, make(map[string]EntityStats)
+	maps.Copy(totals, r.closed)
+	r.mu.Unlock()
+	for _, h := range hosts {
+		s := h.Stats()
+		totals[s.Kind] = s.plus(totals[s.Kind])
+	}
+	return slices.SortedFunc(maps.Values(totals), byKind)
+}
+
+func byKind(a, b EntityStats) int { return strings.Compare(a.Kind, b.Kind) }
 
 // Entities calls [Cluster.Entities] on the remote node. A node of a release without
 // entities rejects the request, so call it only if [State.EntityKinds] is positive.
@@ -73,14 +155,35 @@ func (o Operator) Entities(ctx context.Context) ([]EntityStats, error) {
 	return genserver.Call[[]EntityStats](ctx, o.Kernel, o.ref(), cmdEntities, struct{}{})
 }
 
-// entityReports holds the functions passed to [Cluster.ReportEntities].
-type entityReports struct {
-	mu      sync.Mutex
-	sources []*func() EntityStats // elements are never overwritten, so readers need no copy
+// entityHosts holds the registered hosts of a node.
+type entityHosts struct {
+	mu     sync.Mutex
+	hosts  []*EntityHost          // elements are never overwritten, so readers need no copy
+	closed map[string]EntityStats // the counters of the hosts that have closed, by kind
 }
 
-func (r *entityReports) load() []*func() EntityStats {
+func (r *entityHosts) load() []*EntityHost {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.sources
+	return r.hosts
+}
+
+func (r *entityHosts) add(h *EntityHost) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.hosts = append(r.hosts, h)
+}
+
+// remove unregisters h. It keeps the counters of last, if that names a kind.
+func (r *entityHosts) remove(h *EntityHost, last EntityStats) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.hosts = slices.DeleteFunc(slices.Clone(r.hosts), func(x *EntityHost) bool { return x == h })
+	if last.Kind == "" {
+		return
+	}
+	if r.closed == nil {
+		r.closed = make(map[string]EntityStats)
+	}
+	r.closed[last.Kind] = EntityStats{Kind: last.Kind}.plus(r.closed[last.Kind]).plus(last)
 }

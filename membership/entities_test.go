@@ -32,3 +32,41 @@ func TestObserversSeeEntitiesByKind(t *testing.T) {
 		check(cart)
 	})
 }
+
+func TestEntityTotalsOutliveTheirHosts(t *testing.T) {
+	bubble(t, clustertest.Config{}, 1, func(w *world) {
+		n := w.Node("n1")
+		stats := membership.EntityStats{Kind: "cart", Active: 5, Store: true, Commits: 7}
+		host := membership.EntityHost{Stats: func() membership.EntityStats { return stats }}
+		check := func(want membership.EntityStats) {
+			w.Helper()
+			if got := n.EntityTotals(); len(got) != 1 || got[0] != want {
+				w.Errorf("EntityTotals() = %+v, want %+v", got, want)
+			}
+		}
+		cancel := n.RegisterEntityHost(host)
+		check(stats)
+		stats.Discarded = 5
+		cancel()
+		cancel()
+		check(membership.EntityStats{Kind: "cart", Commits: 7, Discarded: 5})
+		if got := n.Entities(); len(got) != 0 {
+			w.Errorf("Entities() = %+v after the host closed", got)
+		}
+		n.RegisterEntityHost(host)
+		check(membership.EntityStats{Kind: "cart", Active: 5, Store: true, Commits: 14, Discarded: 10})
+	})
+}
+
+func TestLossIsOneEvent(t *testing.T) {
+	bubble(t, clustertest.Config{Node: func(c *membership.Config) { c.Cookie = cookie }}, 1, func(w *world) {
+		n := w.Node("n1")
+		n.ReportDiscarded("cart", 0, "no loss")
+		n.ReportDiscarded("cart", 70_000, "a cause")
+		all, err := operator(w.T, w.Network(), transport.RoleObserver, n).Events(w.Context(), 0)
+		got := slices.DeleteFunc(all, func(e membership.Event) bool { return e.Kind != membership.Discarded })
+		if err != nil || len(got) != 1 || got[0].Node != "n1" || got[0].EntityKind != "cart" || got[0].Count != 70_000 || got[0].Why != "a cause" {
+			w.Errorf("Events() = %+v, %v, want one loss of 70000 carts", got, err)
+		}
+	})
+}

@@ -80,6 +80,9 @@ const (
 	Unsaved EventKind = "unsaved"
 	// Saved reports the first successful save after Unsaved.
 	Saved EventKind = "saved"
+	// Discarded reports that this node lost Count states of the kind of entity EntityKind.
+	// Why gives the cause.
+	Discarded EventKind = "discarded"
 	// Resync reports that the events numbered From through Seq are lost, because the
 	// reader fell behind or the node restarted. Reread the current state, for example
 	// with [Cluster.Members].
@@ -115,6 +118,10 @@ type Event struct {
 	Body []byte `json:"body,omitempty"`
 	// From is the sequence number of the first lost event in a Resync event.
 	From uint64 `json:"from,omitempty"`
+	// EntityKind is the kind of entity in a Discarded event.
+	EntityKind string `json:"entity_kind,omitempty"`
+	// Count is the number of lost states in a Discarded event.
+	Count int `json:"count,omitempty"`
 }
 
 // An eventLog keeps the last events for readers that may be behind.
@@ -138,19 +145,27 @@ type happening struct {
 	at            int64 // unix ns
 	node, by, why string
 	cast          *message
+	loss          *loss
 	weight, was   uint16
 	kind          core.EventKind
 	reason        placement.Reason
+}
+
+// A loss holds the details of a Discarded event.
+type loss struct {
+	kind  string
+	count int
 }
 
 // Kinds of events that the core does not know.
 const (
 	unsaved core.EventKind = 255 - iota
 	saved
+	discarded
 )
 
 var kinds = map[core.EventKind]EventKind{
-	unsaved: Unsaved, saved: Saved,
+	unsaved: Unsaved, saved: Saved, discarded: Discarded,
 	core.Entered: Entered, core.Reweighted: Reweighted, core.Exited: Exited, core.Conflict: Conflict, core.Ousted: Ousted,
 	core.Left: Left, core.Configured: Configured, core.Up: Up, core.Suspected: Suspected, core.Down: Down,
 	core.Departed: Stopped, core.Changed: Changed, core.Foreign: Foreign, core.Clash: Clash, core.Crowded: Crowded, core.Heard: Message,
@@ -230,6 +245,9 @@ func (l *eventLog) event(seq uint64) Event {
 	}
 	if h.cast != nil {
 		e.Topic, e.Body = h.cast.Topic, h.cast.Body
+	}
+	if h.loss != nil {
+		e.EntityKind, e.Count = h.loss.kind, h.loss.count
 	}
 	return e
 }

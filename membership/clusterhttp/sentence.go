@@ -36,6 +36,7 @@ func sentence(e membership.Event) string {
 		membership.Message:    fmt.Sprintf("%s broadcast %s on topic %q", node, byteCount(len(e.Body)), safeID(e.Topic)),
 		membership.Unsaved:    "the state cannot be written to disk",
 		membership.Saved:      "the state can be written again",
+		membership.Discarded:  fmt.Sprintf("%s lost %d of its states of the entity kind %s", node, e.Count, safeID(e.EntityKind)),
 		membership.Resync:     fmt.Sprintf("missed events %d to %d: read the member list again", e.From, e.Seq),
 	}[e.Kind]
 	text = cmp.Or(text, safeID(string(e.Kind))+" "+node) // of a node that is newer
