@@ -12,8 +12,8 @@ var ErrConflict = genserver.NewError("entity-conflict", "version conflict")
 
 // A Store keeps the states of entities durably, each with a version. It must be
 // safe for concurrent use, and linearizable per key across all hosts. Package
-// storetest has a conformance suite, and package pgstore implements a Store on
-// PostgreSQL.
+// storetest has a conformance suite, and packages pgstore and sqlitestore
+// implement a Store on PostgreSQL and SQLite.
 //
 // Kinds and keys are arbitrary byte strings, and a state has up to 1 MiB. An
 // empty state with a version above 0 is a deleted key. A Store must keep that
@@ -32,9 +32,10 @@ type Store interface {
 	// state.
 	//
 	// If the version is not old, Swap returns an error wrapping [ErrConflict].
-	// It must do so only if this call has had no effect and never will, which
-	// matters when a client library retries writes. After any other error the
-	// outcome is unknown: the write may take effect once, even after Swap has
-	// returned.
+	// Any other failure that certainly had no effect, such as a write that was
+	// never sent, should wrap [ErrStore]. Swap must return these two errors only
+	// if this call has had no effect and never will, which matters when a client
+	// library retries writes. After any other error the outcome is unknown: the
+	// write may take effect once, even after Swap has returned.
 	Swap(ctx context.Context, kind, key string, old uint64, state []byte) (version uint64, err error)
 }

@@ -62,6 +62,11 @@ func TestConformanceRejectsBrokenStores(t *testing.T) {
 	}
 }
 
+type record struct {
+	state   []byte
+	version uint64
+}
+
 // broken is a store with one fault.
 type broken struct {
 	fault             string

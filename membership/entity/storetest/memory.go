@@ -2,55 +2,242 @@ package storetest
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 	"sync"
+	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
 )
 
-// Memory is an [entity.Store] that keeps states in the memory of one process.
-// Give the same Memory to every host of a test cluster. It is safe for
-// concurrent use.
+// Memory is an [entity.TxStore], [entity.Scanner] and [entity.QueueAdmin] in the
+// memory of one process. Give the same Memory to every host of a test cluster. It
+// is safe for concurrent use.
+//
+// It starts no goroutines, and follows the fake clock inside a testing/synctest
+// bubble. It is meant for tests: Claim, Backlog, Pending and Scan take time in
+// proportion to its size.
 type Memory struct {
 	mu      sync.Mutex
-	records map[name]record
+	records map[name]entity.Record
+	queue   map[string]*entity.Message // by ID
 }
 
 type name struct{ kind, key string }
 
-type record struct {
-	state   []byte
-	version uint64
-}
-
 // NewMemory returns an empty store.
 func NewMemory() *Memory {
-	return &Memory{records: make(map[name]record)}
+	return &Memory{records: make(map[name]entity.Record), queue: make(map[string]*entity.Message)}
 }
 
 // Load implements [entity.Store].
 func (m *Memory) Load(ctx context.Context, kind, key string) (state []byte, version uint64, err error) {
-	if err := ctx.Err(); err != nil {
-		return nil, 0, err
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	r := m.records[name{kind, key}]
-	return bytes.Clone(r.state), r.version, nil
+	r, err := m.Fetch(ctx, kind, key)
+	return r.State, r.Version, err
 }
 
 // Swap implements [entity.Store].
 func (m *Memory) Swap(ctx context.Context, kind, key string, old uint64, state []byte) (version uint64, err error) {
 	if err := ctx.Err(); err != nil {
-		return 0, err
+		return 0, storage.NoEffect(err)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	n := name{kind, key}
-	if got := m.records[n].version; got != old {
-		return 0, fmt.Errorf("storetest: got version %d, want %d: %w", got, old, entity.ErrConflict)
+	r := m.records[n]
+	if r.Version != old {
+		return 0, fmt.Errorf("storetest: got version %d, want %d: %w", r.Version, old, entity.ErrConflict)
 	}
-	m.records[n] = record{bytes.Clone(state), old + 1}
+	m.records[n] = entity.Record{State: bytes.Clone(state), Meta: r.Meta, Version: old + 1}
 	return old + 1, nil
 }
+
+// Fetch implements [entity.TxStore].
+func (m *Memory) Fetch(ctx context.Context, kind, key string) (entity.Record, error) {
+	if err := ctx.Err(); err != nil {
+		return entity.Record{}, err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	r := m.records[name{kind, key}]
+	return entity.Record{State: bytes.Clone(r.State), Meta: bytes.Clone(r.Meta), Version: r.Version}, nil
+}
+
+// Commit implements [entity.TxStore]. As in the other stores, the first version of
+// a key is the time in microseconds.
+func (m *Memory) Commit(ctx context.Context, c entity.Commit) (version uint64, err error) {
+	if err := ctx.Err(); err != nil {
+		return 0, storage.NoEffect(err)
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if err := m.check(&c); err != nil {
+		return 0, fmt.Errorf("storetest: commit: %w", err)
+	}
+	now := now()
+	if version = c.Old + 1; c.Old == 0 {
+		version = uint64(max(1, now.UnixMicro()))
+	}
+	m.records[name{c.Kind, c.Key}] = entity.Record{State: bytes.Clone(c.State), Meta: bytes.Clone(c.Meta), Version: version}
+	for _, id := range c.Consume {
+		delete(m.queue, id)
+	}
+	for _, row := range c.Send {
+		row.Body, row.Created, row.Due, row.Attempts = bytes.Clone(row.Body), now, now.Add(storage.SendDelay), 0
+		m.queue[row.ID] = &row
+	}
+	if c.SetAlarm {
+		id, at := storage.AlarmID(c.Kind, c.Key), storage.AlarmTime(c.Alarm)
+		if delete(m.queue, id); !c.Alarm.IsZero() {
+			m.queue[id] = &entity.Message{ID: id, Kind: c.Kind, Key: c.Key, Created: at, Due: at}
+		}
+	}
+	return version, nil
+}
+
+func (m *Memory) check(c *entity.Commit) error {
+	if err := storage.Check(c); err != nil {
+		return err
+	}
+	if m.records[name{c.Kind, c.Key}].Version != c.Old {
+		return storage.Conflict(c)
+	}
+	for _, id := range c.Consume {
+		if row := m.queue[id]; row == nil || row.Kind != c.Kind || row.Key != c.Key {
+			return storage.Conflict(c)
+		}
+	}
+	for _, row := range c.Send {
+		if m.queue[row.ID] != nil {
+			return storage.NoEffect(fmt.Errorf("duplicate message ID %s", row.ID))
+		}
+	}
+	return nil
+}
+
+// Claim implements [entity.TxStore].
+func (m *Memory) Claim(ctx context.Context, kind string, limit int) ([]entity.Message, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	now := now()
+	rows := m.reached(kind, limit, now, due)
+	for _, row := range rows {
+		row.Due = now.Add(min(time.Second<<min(row.Attempts, 12), storage.MaxBackoff))
+		row.Attempts++
+	}
+	return copies(rows), nil
+}
+
+// Backlog implements [entity.TxStore].
+func (m *Memory) Backlog(ctx context.Context, kind string) (b entity.Backlog, err error) {
+	if err := ctx.Err(); err != nil {
+		return b, err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	now := now()
+	for _, row := range m.reached(kind, len(m.queue), now, created) {
+		count, oldest := &b.Messages, &b.OldestMessage
+		if row.Method == "" {
+			count, oldest = &b.LateAlarms, &b.OldestAlarm
+		}
+		*count, *oldest = min(*count+1, storage.MaxCount), max(*oldest, now.Sub(row.Created))
+	}
+	return b, nil
+}
+
+// Pending implements [entity.QueueAdmin].
+func (m *Memory) Pending(ctx context.Context, kind string, limit int) ([]entity.Message, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return copies(m.reached(kind, limit, now(), created)), nil
+}
+
+// Retry implements [entity.QueueAdmin].
+func (m *Memory) Retry(ctx context.Context, id string) (found bool, err error) {
+	return m.edit(ctx, id, func(row *entity.Message) {
+		row.Due, row.Attempts = now(), 0
+		if row.Method == "" && row.Due.Before(row.Created) {
+			row.Due = row.Created
+		}
+	})
+}
+
+// Drop implements [entity.QueueAdmin].
+func (m *Memory) Drop(ctx context.Context, id string) (found bool, err error) {
+	return m.edit(ctx, id, func(*entity.Message) { delete(m.queue, id) })
+}
+
+func (m *Memory) edit(ctx context.Context, id string, f func(*entity.Message)) (found bool, err error) {
+	if err := ctx.Err(); err != nil {
+		return false, err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	row, found := m.queue[id]
+	if found {
+		f(row)
+	}
+	return found, nil
+}
+
+// Scan implements [entity.Scanner].
+func (m *Memory) Scan(ctx context.Context, kind, cursor string, limit int) (page []entity.Entry, next string, err error) {
+	if err := cmp.Or(ctx.Err(), storage.CheckLimit(limit)); err != nil {
+		return nil, "", fmt.Errorf("storetest: scan: %w", err)
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	var keys []string
+	for n, r := range m.records {
+		if n.kind == kind && n.key >= cursor && len(r.State) > 0 {
+			keys = append(keys, n.key)
+		}
+	}
+	slices.Sort(keys)
+	size := 0
+	for _, key := range keys {
+		if len(page) == limit || size >= storage.PageBytes {
+			return page, key, nil // not the first key, so not empty
+		}
+		state := m.records[name{kind, key}].State
+		page, size = append(page, entity.Entry{Key: key, State: bytes.Clone(state)}), size+len(key)+len(state)
+	}
+	return page, "", nil
+}
+
+// reached returns the first limit rows of a kind whose time, as selected by at, has come.
+func (m *Memory) reached(kind string, limit int, now time.Time, at func(*entity.Message) time.Time) []*entity.Message {
+	var rows []*entity.Message
+	for _, row := range m.queue {
+		if row.Kind == kind && !at(row).After(now) {
+			rows = append(rows, row)
+		}
+	}
+	slices.SortFunc(rows, func(a, b *entity.Message) int { return cmp.Or(at(a).Compare(at(b)), strings.Compare(a.ID, b.ID)) })
+	return rows[:max(0, min(limit, len(rows)))]
+}
+
+func due(row *entity.Message) time.Time     { return row.Due }
+func created(row *entity.Message) time.Time { return row.Created }
+
+func copies(rows []*entity.Message) []entity.Message {
+	var list []entity.Message
+	for i, row := range rows {
+		list = append(list, *row)
+		list[i].Body = bytes.Clone(row.Body)
+	}
+	return list
+}
+
+func now() time.Time { return time.UnixMicro(time.Now().UnixMicro()) }

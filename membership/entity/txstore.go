@@ -1,0 +1,171 @@
+package entity
+
+import (
+	"context"
+	"time"
+)
+
+// A TxStore is a [Store] that also keeps a queue of messages and alarms, and
+// changes the queue in the same transaction as a state. Kinds with methods need
+// one. Packages pgstore, sqlitestore and storetest implement it, and
+// storetest.Conformance checks an implementation.
+//
+// Load and Swap work on the same records as Fetch and Commit. Swap preserves the
+// key's Meta and its alarm.
+//
+// Times in the queue come from the store's clock, and have a resolution of a
+// microsecond. Kinds in the queue have at most 255 bytes.
+type TxStore interface {
+	Store
+
+	// Fetch returns the key's latest record, or the zero Record if the key was
+	// never written. The caller owns the returned slices.
+	Fetch(ctx context.Context, kind, key string) (Record, error)
+
+	// Commit applies all of c durably, or none of it, and returns the new version,
+	// which is greater than c.Old. It does not modify or retain the slices of c.
+	//
+	// The error wraps [ErrConflict] if the key's version is not c.Old, or if a
+	// message in c.Consume is missing. Errors otherwise mean what they mean for Swap.
+	Commit(ctx context.Context, c Commit) (version uint64, err error)
+
+	// Claim returns up to limit messages and alarms of a kind that are due,
+	// preferring the earliest, in no particular order. They stay in the queue.
+	// Claim postpones each to 1s<<Attempts from now, or an hour at most, and then
+	// increments Attempts. It returns the new values. Concurrent claims return
+	// different rows.
+	//
+	// The cost must not grow with the number of rows that are not yet due.
+	Claim(ctx context.Context, kind string, limit int) ([]Message, error)
+
+	// Backlog measures a kind's queue. Each host calls it about every 10 seconds,
+	// so its cost must not grow with the number of alarms that are not yet due.
+	Backlog(ctx context.Context, kind string) (Backlog, error)
+}
+
+// A Record is the stored form of one key.
+type Record struct {
+	// State is the encoded state. It is empty for a deleted key.
+	State []byte
+
+	// Meta holds the receipts of calls and other data of this package. It is opaque
+	// to the store, and outlives a deletion.
+	Meta []byte
+
+	// Version grows with every write, by any amount. It is 0 for a key that was
+	// never written.
+	Version uint64
+}
+
+// A Commit is one transaction on a key of a [TxStore].
+type Commit struct {
+	// Kind and Key identify the record.
+	Kind, Key string
+
+	// Old is the version that the record must have.
+	Old uint64
+
+	// State and Meta replace those of the record.
+	State, Meta []byte
+
+	// SetAlarm replaces the key's alarm with one that is due at Alarm and has no
+	// attempts. If it is false, the alarm is unchanged.
+	SetAlarm bool
+
+	// Alarm is the time of the new alarm. The zero time deletes the alarm. The store
+	// rounds any other up to a microsecond, and clamps it to the years 1970 to 9999.
+	Alarm time.Time
+
+	// Send lists the messages to add to the queue. Each needs a Method, and an ID
+	// that is not in the queue. The store sets Attempts to 0, Created to the current
+	// time, and Due to 2 seconds later, because the sender attempts delivery at once.
+	Send []Message
+
+	// Consume lists the IDs of the messages to remove from the queue. An ID counts
+	// as missing if it is repeated, belongs to an alarm, or belongs to a message
+	// for another kind or key.
+	Consume []string
+}
+
+// A Message is a row in the queue of a [TxStore]: a call of a method that has not
+// yet committed, or a key's alarm.
+type Message struct {
+	// ID identifies the row among those of all kinds. The sender of a message
+	// chooses 32 lowercase hexadecimal digits. The store derives the ID of an alarm
+	// from its kind and key.
+	ID string
+
+	// Kind and Key identify the receiver.
+	Kind, Key string
+
+	// Method is the name of the method to call. It is empty for an alarm.
+	Method string
+
+	// Body holds the request. It is opaque to the store, and empty for an alarm.
+	Body []byte
+
+	// Created is the time at which a message was sent, or for which an alarm is
+	// scheduled.
+	Created time.Time
+
+	// Due is the time from which Claim returns the row.
+	Due time.Time
+
+	// Attempts is the number of times that Claim has returned the row.
+	Attempts int
+}
+
+// A Backlog describes the unfinished work in one kind's queue. A store may cap the
+// counts, to bound the cost of counting. The stores of this module stop at 10,000.
+type Backlog struct {
+	// Messages is the number of messages to the kind, whether or not they are due.
+	Messages int
+
+	// LateAlarms is the number of alarms whose scheduled time has come, including
+	// those that Claim has postponed.
+	LateAlarms int
+
+	// OldestMessage is the age of the oldest message, or 0 if there is none.
+	OldestMessage time.Duration
+
+	// OldestAlarm is the time since the earliest late alarm was scheduled to run,
+	// or 0 if there is none.
+	OldestAlarm time.Duration
+}
+
+// A Scanner is a [Store] that can list its keys.
+type Scanner interface {
+	// Scan returns a page of at most limit keys of a kind, in no particular order,
+	// skipping deleted keys. The limit must be positive. Pass an empty cursor for the
+	// first page, and then each returned next, until that is empty. Cursors are
+	// otherwise opaque.
+	//
+	// A store also bounds the bytes and the work of one page, so any page can be
+	// short or empty. The pages are not a snapshot, but a key that exists throughout
+	// the scan appears exactly once. The caller owns the returned slices.
+	Scan(ctx context.Context, kind, cursor string, limit int) (page []Entry, next string, err error)
+}
+
+// An Entry is a key with its encoded state.
+type Entry struct {
+	// Key is the entity's key.
+	Key string
+
+	// State is the encoded state. It is never empty.
+	State []byte
+}
+
+// A QueueAdmin is a [TxStore] whose queue an operator can inspect and repair.
+type QueueAdmin interface {
+	// Pending returns up to limit messages and late alarms of a kind, in the order
+	// of Created. It changes nothing.
+	Pending(ctx context.Context, kind string, limit int) ([]Message, error)
+
+	// Retry makes a row due now and resets its Attempts, and reports whether the row
+	// exists. An alarm does not become due before its scheduled time.
+	Retry(ctx context.Context, id string) (found bool, err error)
+
+	// Drop deletes a row, and reports whether it existed. A message that Drop found
+	// never takes effect. A dropped alarm stays unscheduled until its time changes.
+	Drop(ctx context.Context, id string) (found bool, err error)
+}
