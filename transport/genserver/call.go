@@ -247,7 +247,7 @@ func (ep *endpoint) beginCall(ctx context.Context, event string, value any, stre
 	if (o.up != nil || o.via != nil) && o.waits(ep.addr) {
 		return localCall{}, transport.ErrCallCycle
 	}
-	value, size, err := ep.pass(value)
+	value, size, err := ep.pass(value, false)
 	if err != nil {
 		return localCall{}, err
 	}
@@ -349,9 +349,9 @@ func (m Message) lane() int {
 
 // pass returns a value as the handler will get it, and its size as far as it is
 // known.
-func (ep *endpoint) pass(value any) (any, uint32, error) {
+func (ep *endpoint) pass(value any, oneWay bool) (any, uint32, error) {
 	if ep.encode {
-		b, err := appendValue(ep.k, nil, value)
+		b, err := appendValue(ep.k, nil, value, oneWay)
 		if err != nil {
 			return nil, 0, fmt.Errorf("%w: %w", transport.ErrBadRequest, err)
 		}
@@ -382,7 +382,7 @@ func doRemote(ctx context.Context, k Kernel, node, name string, m Message) (answ
 		return answer{}, err
 	}
 	buf := buffers.Get().(*[]byte)
-	body, err := appendBody(k, (*buf)[:0], m.Event, m.Value)
+	body, err := appendBody(k, (*buf)[:0], m.Event, m.Value, false)
 	if err != nil {
 		putBuffer(buf, body)
 		return answer{}, err

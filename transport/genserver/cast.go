@@ -60,7 +60,7 @@ func failure(ref, event string, err error) error {
 
 // cast sends a cast to a server of this node.
 func (ep *endpoint) cast(ctx context.Context, event string, value any, lane int) error {
-	value, size, err := ep.pass(value)
+	value, size, err := ep.pass(value, true)
 	if err != nil {
 		return err
 	}
@@ -224,7 +224,7 @@ func withBody(ctx context.Context, k Kernel, m Message, send func(transport.Mess
 		return err
 	}
 	buf := buffers.Get().(*[]byte)
-	body, err := appendBody(k, (*buf)[:0], m.Event, m.Value)
+	body, err := appendBody(k, (*buf)[:0], m.Event, m.Value, true)
 	if err == nil {
 		err = send(transport.Message{Hdr: hdr, Body: body, Urgent: m.Urgent, NoQueue: m.NoQueue})
 	}

@@ -102,6 +102,17 @@
 //     struct or array in a map key of interface type.
 //   - A marshaler that fails or panics, and MarshalCBOR output that breaks these limits
 //     or has tags or indefinite lengths. A marshaler must detect its own cycles.
+//   - A value that would silently decode as a different one, because its type has
+//     MarshalBinary or MarshalCBOR but no unmarshaler. Add the unmarshaler, or send the
+//     marshaler's result.
+//
+// Some values can be encoded, but not decoded into their own type: a non-nil field of an
+// interface type with methods, a struct with only MarshalBinary, or a map with struct
+// keys inside an empty interface. The sender refuses a cast of such a value, because it
+// would not learn of the receiver's error. A call or reply succeeds if the receiver's type
+// can decode it, for example with a concrete type in place of the interface. Otherwise it
+// fails with the errors above, and a request does not reach the handler. The sender detects
+// these values by a trial decode, which values without such parts do not incur.
 //
 // A whole message is limited by BodyMax in [transport.Config], which defaults to
 // 16 MiB. Use a stream for anything larger.

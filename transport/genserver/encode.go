@@ -1,6 +1,7 @@
 package genserver
 
 import (
+	"errors"
 	"fmt"
 	"sync"
 
@@ -24,15 +25,23 @@ func putBuffer(buf *[]byte, b []byte) {
 // appendValue appends the encoding of a request or reply that k sends. The value may
 // be a payload, which is encoded already. Every value is encoded here, except the
 // replies that [wire.AppendPlain] accepts.
-func appendValue(k Kernel, dst []byte, value any) ([]byte, error) {
+//
+// A value that does not decode into its own type may still decode into the receiver's.
+// It is refused only if the message is oneWay, because the sender of a cast would not
+// get the receiver's error.
+func appendValue(k Kernel, dst []byte, value any, oneWay bool) ([]byte, error) {
 	if p, ok := value.(*payload); ok {
 		return append(dst, *p...), nil
 	}
-	return wire.AppendBody(dst, value, func(o *wire.Omission) {
+	b, err := wire.AppendBody(dst, value, func(o *wire.Omission) {
 		if w, ok := k.(interface{ WarnOmitted(*wire.Omission) }); ok {
 			w.WarnOmitted(o)
 		}
 	})
+	if err != nil && !oneWay && errors.Is(err, wire.ErrUndecodable) {
+		return wire.AppendValue(dst, value)
+	}
+	return b, err
 }
 
 // encoded returns the encoding of a value in memory of its own, or the bytes of a
@@ -42,7 +51,7 @@ func encoded(k Kernel, value any) ([]byte, error) {
 		return *p, nil
 	}
 	buf := buffers.Get().(*[]byte)
-	b, err := appendValue(k, (*buf)[:0], value)
+	b, err := appendValue(k, (*buf)[:0], value, false)
 	own := append([]byte(nil), b...)
 	putBuffer(buf, b)
 	return own, err
@@ -58,7 +67,7 @@ func encodeAnswer(k Kernel, value any, err error) (any, error) {
 	if isStream {
 		value = s.value
 	}
-	b, err := appendValue(k, nil, value)
+	b, err := appendValue(k, nil, value, false)
 	p := payload(b)
 	switch {
 	case err != nil && isStream:
@@ -73,7 +82,7 @@ func encodeAnswer(k Kernel, value any, err error) (any, error) {
 }
 
 // appendBody appends what crosses to another node: an array of event and value.
-func appendBody(k Kernel, dst []byte, event string, value any) ([]byte, error) {
+func appendBody(k Kernel, dst []byte, event string, value any, oneWay bool) ([]byte, error) {
 	if err := checkText(event); err != nil {
 		return dst, fmt.Errorf("event: %w", err)
 	}
@@ -83,7 +92,7 @@ func appendBody(k Kernel, dst []byte, event string, value any) ([]byte, error) {
 	} else {
 		b = append(b, 0x78, byte(n))
 	}
-	b, err := appendValue(k, append(b, event...), value)
+	b, err := appendValue(k, append(b, event...), value, oneWay)
 	if err != nil {
 		return dst, fmt.Errorf("%w: %w", transport.ErrBadRequest, err)
 	}

@@ -2,10 +2,13 @@ package genserver_test
 
 import (
 	"context"
+	"encoding/hex"
+	"fmt"
 	"log/slog"
 	"math/big"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
@@ -23,7 +26,7 @@ func unsendable() map[string]any {
 	cycle[0] = cycle
 	return map[string]any{
 		"cycle": cycle, "too long": make([]int, wire.ItemsMax+1), "binary string": "\xff",
-		"no exported field": counter{1}, "panic": panicsInText{},
+		"no exported field": counter{1}, "panic": panicsInText{}, "changed by its marshaler": hexBytes{1},
 	}
 }
 
@@ -142,5 +145,51 @@ func TestOmittedFieldsAreLoggedOncePerKernel(t *testing.T) {
 				w.t.Errorf("kernel %d logged %q, want one warning that names Hash", i, lines)
 			}
 		}
+	})
+}
+
+// A serial has a marshaler and no unmarshaler.
+type serial struct{ N byte }
+
+func (s serial) MarshalBinary() ([]byte, error) { return []byte{s.N}, nil }
+
+// hexBytes would decode as its hexadecimal digits.
+type hexBytes []byte
+
+func (h hexBytes) MarshalBinary() ([]byte, error) { return hex.AppendEncode(nil, h), nil }
+
+func TestValueThatDoesNotDecodeIntoItsOwnType(t *testing.T) {
+	type abstract struct {
+		Wait fmt.Stringer
+		ID   serial
+	}
+	type concrete struct {
+		Wait time.Duration
+		ID   []byte
+	}
+	v := abstract{time.Second, serial{7}}
+	everywhere(t, func(p *place) {
+		p.start("s", func(_ context.Context, s *genserver.Server) error {
+			genserver.Handle(s, "same", func(context.Context, genserver.From, abstract) (int, error) { return 0, nil })
+			genserver.Handle(s, "other", func(_ context.Context, _ genserver.From, c concrete) (abstract, error) {
+				return abstract{c.Wait, serial{c.ID[0]}}, nil
+			})
+			return nil
+		})
+		if got, err := call[concrete](p, "s", "other", v); err != nil || got.Wait != time.Second || string(got.ID) != "\x07" {
+			p.t.Errorf("with other types at the receivers: got %v, %v", got, err)
+		}
+		if p.here == p.there && !p.here.EncodeLocal() {
+			return
+		}
+		_, err := call[int](p, "s", "same", v)
+		want(p.t, err, transport.ErrBadRequest)
+		if !transport.NotDelivered(err) {
+			p.t.Errorf("NotDelivered(%v) = false", err)
+		}
+		_, err = call[abstract](p, "s", "other", v)
+		want(p.t, err, genserver.ErrBadReply)
+		want(p.t, cast(p, "s", "same", v), transport.ErrBadRequest)
+		want(p.t, genserver.Abcast(context.Background(), p.here, []string{p.ref("s")}, "same", v), transport.ErrBadRequest)
 	})
 }

@@ -95,7 +95,7 @@ func (x *extras) send(k Kernel, value any, err error, buffered bool) error {
 		return reply(call, *p, buffered)
 	}
 	buf := buffers.Get().(*[]byte)
-	b, err := appendValue(k, (*buf)[:0], value)
+	b, err := appendValue(k, (*buf)[:0], value, false)
 	switch {
 	case err != nil:
 		err = badReply(err)

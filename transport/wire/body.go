@@ -71,21 +71,37 @@ func AppendValue(dst []byte, v any) ([]byte, error) {
 	if extended, ok := AppendPlain(dst, v); ok {
 		return extended, nil
 	}
-	return appendValue(dst, v, false, nil)
+	return appendValue(dst, v, checkNone, nil)
 }
 
 // AppendBody is like [AppendValue], but refuses a value that [Unmarshal] would
 // reject. Use it for values that are sent to another node. The error wraps [ErrLimit]
 // if v exceeds [NestMax] or [ItemsMax], and [ErrMalformed] for invalid UTF-8 and
-// duplicate keys.
+// duplicate keys. If v has no other fault, but does not decode into its own type, the
+// error wraps [ErrUndecodable]. Examples are a non-nil field of type error, and a struct
+// with MarshalBinary but no UnmarshalBinary. AppendBody also refuses a value that would
+// decode as a different one because its type has only a marshaler. It finds these
+// faults by a trial decode, which only values with such parts incur.
 //
-// If it succeeds and omitted is not nil, AppendBody calls omitted for each struct
-// type in v that has fields which were not encoded.
+// If omitted is not nil, AppendBody calls it for each struct type in v that has fields
+// which were not encoded, unless it fails with an error other than ErrUndecodable.
 func AppendBody(dst []byte, v any, omitted func(*Omission)) ([]byte, error) {
 	if extended, ok := AppendPlain(dst, v); ok {
 		return extended, nil
 	}
-	return appendValue(dst, v, true, omitted)
+	return appendValue(dst, v, checkBody, omitted)
+}
+
+// AppendDecodable is like [AppendBody], but does not trust unmarshalers to accept the
+// output of their marshalers. Use it for values that are stored. If the type of v contains
+// an interface, a marshaler or an unmarshaler, it decodes the result into a new value of
+// that type, and returns an error that wraps [ErrUndecodable] if that fails. For other
+// types it costs the same as AppendBody.
+func AppendDecodable(dst []byte, v any, omitted func(*Omission)) ([]byte, error) {
+	if extended, ok := AppendPlain(dst, v); ok {
+		return extended, nil
+	}
+	return appendValue(dst, v, checkStored, omitted)
 }
 
 // Unmarshal decodes a message body into the value that v points to, as documented
@@ -109,9 +125,27 @@ func Unmarshal(data []byte, v any) error {
 	if ParsePlain(data, v) {
 		return nil
 	}
-	return bodyDecoder.unmarshal(data, v)
+	return bodyDecoder.unmarshal(data, v, false)
+}
+
+// UnmarshalStrict is like [Unmarshal], but returns an error if decoding drops data at any
+// depth: a struct field that the type of v lacks, or an element beyond the length of an
+// array, unless it is zero. It does not inspect a value whose type has MarshalCBOR or
+// UnmarshalCBOR. It costs the same as Unmarshal if data is an encoding of the same type,
+// and that type contains no interface or unmarshaler. Otherwise it adds one pass over data.
+//
+// The encoding has no types, so a dropped item is judged by its form. These are zero: null,
+// false, 0, an empty string or array, a byte string of zeros, and a map that could be a zero
+// struct, because it has only text or integer keys and zero values, none of them an empty map.
+// Thus map[string]int{"a": 0} and a pointer to 0 count as zero, but [2]int{} does not. A
+// field with the omitzero option is absent while it is zero, whatever its type.
+func UnmarshalStrict(data []byte, v any) error {
+	if ParsePlain(data, v) {
+		return nil
+	}
+	return bodyDecoder.unmarshal(data, v, true)
 }
 
 // UnmarshalOwn is like [Unmarshal], but does not apply the [ItemsMax] limit. Use
 // it only for trusted data that the program encoded itself, such as a state file.
-func UnmarshalOwn(data []byte, v any) error { return ownDecoder.unmarshal(data, v) }
+func UnmarshalOwn(data []byte, v any) error { return ownDecoder.unmarshal(data, v, false) }

@@ -1,11 +1,9 @@
 package wire
 
 import (
-	"bytes"
 	"encoding"
 	"fmt"
 	"reflect"
-	"slices"
 
 	"github.com/fxamacker/cbor/v2"
 )
@@ -20,14 +18,15 @@ type valueDecoder struct {
 	itemsMax int
 }
 
-func (d *valueDecoder) unmarshal(data []byte, v any) error {
-	if err := d.root(data, v); err != nil {
+func (d *valueDecoder) unmarshal(data []byte, v any, strict bool) error {
+	if err := d.root(data, v, strict); err != nil {
 		return fmt.Errorf("wire: decode body into %T: %w", v, err)
 	}
 	return nil
 }
 
-func (d *valueDecoder) root(data []byte, v any) (err error) {
+// root decodes data into *v. If strict is set, it fails if that drops data.
+func (d *valueDecoder) root(data []byte, v any, strict bool) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("panic while decoding: %v", p)
@@ -40,10 +39,18 @@ func (d *valueDecoder) root(data []byte, v any) (err error) {
 	p := planOf(to.Type())
 	if d.match(p.elem, data, 0, 0) == len(data) {
 		p.elem.fill(to.Elem(), data)
-		return nil
+		return nil // match accepts only items that fit
 	}
+	if err = d.general(p, to, data); err == nil && strict {
+		_, err = checkFit(p.elem, data)
+	}
+	return err
+}
+
+// general decodes any body into the value that the pointer to, of p's type, points to.
+func (d *valueDecoder) general(p *plan, to reflect.Value, data []byte) error {
 	if !p.custom {
-		return d.library.Unmarshal(data, v)
+		return d.library.Unmarshal(data, to.Interface())
 	}
 	if err := d.library.Wellformed(data); err != nil {
 		return err
@@ -152,7 +159,7 @@ func (d *valueDecoder) structFromMap(p *plan, v reflect.Value, content []byte) e
 		if major := key[0] & majorMask; major != majorText && major != majorUint && major != majorNegInt {
 			return fmt.Errorf("key of a field of %v is neither a string nor an integer", p.typ)
 		}
-		i, ok := slices.BinarySearchFunc(p.fields, canonicalKey(key), func(f field, key []byte) int { return bytes.Compare(f.key, key) })
+		i, ok := p.fieldIndex(key)
 		if !ok {
 			continue
 		}

@@ -16,8 +16,9 @@
 // reserved for later versions, provided that they are well-formed.
 //
 // [Marshal], [AppendBody] and [Unmarshal] encode and decode message bodies.
-// They use a cached plan for each type, and fxamacker/cbor with strict options for
-// the types and inputs that the plan does not cover.
+// [AppendDecodable] and [UnmarshalStrict] add checks for values that are stored. All
+// use a cached plan for each type, and fxamacker/cbor with strict options for the
+// types and inputs that the plan does not cover.
 //
 // All functions are safe for concurrent use, but a Msg is not. The package
 // imports only the standard library and fxamacker/cbor.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"math"
 	"reflect"
@@ -37,6 +38,8 @@ var (
 type valueEncoder struct {
 	out       []byte
 	strict    bool // enforce the limits of Unmarshal
+	foreign   bool // the current value is inside a call of foreignValue
+	suspect   bool // a part of the value might not decode
 	omissions []*Omission
 	pairs     []span       // of the maps being encoded, innermost last
 	buffer    bytes.Buffer // wraps out for the library
@@ -48,15 +51,17 @@ type span struct{ key, value, end int }
 var valueEncoders = sync.Pool{New: func() any { return new(valueEncoder) }}
 
 // appendValue appends the encoding of v to dst. On error it returns dst.
-func appendValue(dst []byte, v any, strict bool, omitted func(*Omission)) ([]byte, error) {
+func appendValue(dst []byte, v any, level checkLevel, omitted func(*Omission)) ([]byte, error) {
 	e := valueEncoders.Get().(*valueEncoder)
-	e.out, e.strict, e.omissions, e.pairs = dst, strict, e.omissions[:0], e.pairs[:0]
-	err := e.root(v)
+	e.out, e.strict, e.omissions, e.pairs = dst, level > checkNone, e.omissions[:0], e.pairs[:0]
+	e.foreign, e.suspect = false, false
+	err := e.root(v, level)
 	out := e.out
 	e.out, e.buffer = nil, bytes.Buffer{}
 	if err != nil {
 		out, err = dst, fmt.Errorf("wire: encode body of type %T: %w", v, err)
-	} else if omitted != nil {
+	}
+	if omitted != nil && (err == nil || errors.Is(err, ErrUndecodable)) {
 		for _, o := range e.omissions {
 			omitted(o)
 		}
@@ -65,7 +70,7 @@ func appendValue(dst []byte, v any, strict bool, omitted func(*Omission)) ([]byt
 	return out, err
 }
 
-func (e *valueEncoder) root(v any) (err error) {
+func (e *valueEncoder) root(v any, level checkLevel) (err error) {
 	if v == nil {
 		return e.null()
 	}
@@ -74,11 +79,19 @@ func (e *valueEncoder) root(v any) (err error) {
 			err = fmt.Errorf("panic while encoding: %v", p)
 		}
 	}()
-	return e.value(planOf(reflect.TypeOf(v)), reflect.ValueOf(v), 0)
+	p, start := planOf(reflect.TypeOf(v)), len(e.out)
+	if err := e.value(p, reflect.ValueOf(v), 0); err != nil {
+		return err
+	}
+	if e.strict && e.suspect || level == checkStored && p.dynamic {
+		return tryDecode(e.out[start:], p.typ)
+	}
+	return nil
 }
 
 // value encodes v, which is inside depth arrays and maps.
 func (e *valueEncoder) value(p *plan, v reflect.Value, depth int) error {
+	boxed := false
 	for n := 0; v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface; n++ {
 		if v.IsNil() {
 			return e.null()
@@ -86,9 +99,20 @@ func (e *valueEncoder) value(p *plan, v reflect.Value, depth int) error {
 		if n == indirectionsMax {
 			return errCycle
 		}
-		if v, p = v.Elem(), p.elem; p == nil {
-			p = planOf(v.Type())
+		if v.Kind() == reflect.Pointer {
+			v, p = v.Elem(), p.elem
+			continue
 		}
+		// Only an empty interface can be decoded, but all contents of one are decoded generically.
+		e.suspect = e.suspect || !e.foreign && !boxed && p.typ.NumMethod() > 0
+		v, boxed = v.Elem(), true
+		p = planOf(v.Type())
+	}
+	if (boxed || p.pairing != paired) && e.strict && !e.foreign {
+		if boxed {
+			return e.foreignValue(p, v, depth)
+		}
+		return e.unpairedValue(p, v, depth)
 	}
 	if p.omission != nil && !slices.Contains(e.omissions, p.omission) {
 		e.omissions = append(e.omissions, p.omission)
@@ -112,6 +136,7 @@ func (e *valueEncoder) value(p *plan, v reflect.Value, depth int) error {
 		if _, err := checkItem(e.out[start:], depth, ItemsMax); err != nil {
 			return fmt.Errorf("output of %v.MarshalCBOR: %w", p.typ, err)
 		}
+		e.suspect = e.suspect || e.foreign && isContainer(e.out[start]) // it can have any keys
 		return nil
 	}
 	return p.err
@@ -239,6 +264,7 @@ func (e *valueEncoder) mapValue(p *plan, v reflect.Value, depth int) error {
 			return within("[key]", err)
 		}
 		s.value = len(e.out)
+		e.suspect = e.suspect || e.suspectKey(p, e.out[s.key])
 		if err := e.value(p.elem, entry.value, depth+1); err != nil {
 			return within("[value]", err)
 		}

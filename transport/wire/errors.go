@@ -15,6 +15,10 @@ var (
 	// ErrLimit reports an element whose length or value exceeds its limit.
 	ErrLimit = errors.New("limit exceeded")
 
+	// ErrUndecodable reports a value whose encoding is valid, but cannot be decoded
+	// into the value's own type. It might decode into another type.
+	ErrUndecodable = errors.New("value cannot be decoded into its own type")
+
 	// ErrKind reports a message kind that is invalid in every version: 0, a kind
 	// below 32 that version 1 does not define, or a kind above 255.
 	ErrKind = errors.New("invalid message kind")

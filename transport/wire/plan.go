@@ -50,6 +50,11 @@ type plan struct {
 
 	// custom reports that the library cannot decode the type, or a type within it.
 	custom bool
+
+	// dynamic reports that the type, or a type within it, is an interface or has a
+	// marshaler or an unmarshaler. Whether a value decodes then depends on the value.
+	dynamic bool
+	pairing pairing
 }
 
 var plans sync.Map // reflect.Type -> *plan
@@ -63,6 +68,7 @@ func planOf(t reflect.Type) *plan {
 	root := b.plan(t)
 	for _, p := range b {
 		p.chooseOp()
+		p.analyze()
 	}
 	for changed := true; changed; { // types can be recursive, so iterate to a fixed point
 		changed = false
@@ -73,6 +79,9 @@ func planOf(t reflect.Type) *plan {
 			if !p.custom && p.form == formKind && p.hasPart(func(q *plan) bool { return q.custom }) {
 				p.custom, changed = true, true
 			}
+			if !p.dynamic && p.hasPart(func(q *plan) bool { return q.dynamic }) {
+				p.dynamic, changed = true, true
+			}
 		}
 	}
 	for _, p := range b {
@@ -80,7 +89,7 @@ func planOf(t reflect.Type) *plan {
 			f := &p.fields[i]
 			kind := f.plan.typ.Kind()
 			f.simple = len(f.index) == 1 && !p.toArray && !f.omitEmpty && !f.omitZero && f.plan.form == formKind &&
-				kind != reflect.Pointer && kind != reflect.Interface && kind != reflect.Struct
+				f.plan.pairing == paired && kind != reflect.Pointer && kind != reflect.Interface && kind != reflect.Struct
 		}
 	}
 	for t, p := range b {
@@ -232,6 +241,9 @@ func hasText(t reflect.Type) bool {
 func marshalCBOR(t reflect.Type) (reflect.Method, bool)   { return t.MethodByName("MarshalCBOR") }
 func marshalBinary(t reflect.Type) (reflect.Method, bool) { return t.MethodByName("MarshalBinary") }
 func marshalText(t reflect.Type) (reflect.Method, bool)   { return t.MethodByName("MarshalText") }
+
+func unmarshalCBOR(t reflect.Type) (reflect.Method, bool)   { return t.MethodByName("UnmarshalCBOR") }
+func unmarshalBinary(t reflect.Type) (reflect.Method, bool) { return t.MethodByName("UnmarshalBinary") }
 
 // promotedFrom returns the index of the embedded field from which t has the method
 // of I, or -1 if t declares the method itself.
