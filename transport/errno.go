@@ -19,6 +19,10 @@ const (
 	winConnectionRefused = syscall.Errno(1225)
 )
 
+// IsConnRefused reports whether err, such as PeerInfo.Err, shows that a dial reached the
+// machine and that no process listens at the address.
+func IsConnRefused(err error) bool { return isRefused(err) }
+
 // isRefused reports whether a dial failed because nothing listens at the address.
 func isRefused(err error) bool {
 	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, wsaConnRefused) ||

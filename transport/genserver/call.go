@@ -36,6 +36,10 @@ type Message struct {
 	// NoQueue drops a cast to a disconnected node. By default the cast is queued until
 	// the node is connected.
 	NoQueue bool
+
+	// Intercepted skips the outgoing interceptors for a call, because it is one attempt
+	// inside [Intercept]. The default is false.
+	Intercepted bool
 }
 
 // Call sends a request to a server and waits for the reply. The reference ref is "name"
@@ -128,7 +132,7 @@ func exchange[Rep any](ctx context.Context, k Kernel, m *Message) (rep Rep, stre
 		rep, err = replyTo[Rep](k, m, &a, err)
 		return err
 	}
-	if interceptsOutgoing(k) {
+	if !m.Intercepted && interceptsOutgoing(k) {
 		err = interceptOutgoing(ctx, k, m, true, call)
 	} else {
 		err = call(ctx)

@@ -71,6 +71,9 @@ func Detach(ctx context.Context) context.Context {
 	if o.up == nil {
 		return ctx
 	}
+	if o.delegated {
+		o.via, o.delegated = nil, false
+	}
 	if more := o.up.more; more != nil {
 		o.via = append(more.via[:len(more.via):len(more.via)], o.via...)
 	}

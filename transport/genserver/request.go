@@ -269,6 +269,8 @@ type origin struct {
 	up    *request
 	via   []string
 	trace map[string]string
+
+	delegated bool // via waits only for an init function; see OnBehalfOf
 }
 
 type originKey struct{}
