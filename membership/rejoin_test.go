@@ -222,8 +222,73 @@ func TestSilentSeedsAreDialedConcurrently(t *testing.T) {
 func TestFirstNodeIsReadyAtUndialableOwnAddress(t *testing.T) {
 	onSite(t, func(s *site) {
 		a := s.start("a", membership.Config{ID: "a", Advertise: "outside:7022", Join: []string{"outside:7022"}})
-		if !converges(a, time.Second) {
+		if !converges(a, 6*time.Second) {
 			t.Error("a node whose only seed is its advertised address is not ready")
 		}
 	})
+}
+
+// A sole seed without state cannot tell a restart from the cluster's first start. If it became
+// ready on its own, it would serve every key.
+func TestSoleSeedWithoutStateIsReadyOnlyInItsCluster(t *testing.T) {
+	for _, absence := range []time.Duration{3 * time.Second, 40 * time.Second, 3 * time.Minute} {
+		onSite(t, func(s *site) {
+			start := func(id string) *membership.Cluster {
+				return s.start(id, membership.Config{ID: id, Join: []string{"a:7022"}})
+			}
+			a, b, c := start("a"), start("b"), start("c")
+			if !converges(a, 3*time.Second) {
+				t.Error("the seed is not ready although members have contacted it")
+			}
+			s.wantAlive(10*time.Second, 3, a, b, c)
+			a.Close()
+			pass(absence)
+			if a = start("a"); !converges(a, 3*time.Second) || a.Alone() {
+				t.Errorf("after an absence of %v, the seed is ready alone or too late, with members %q", absence, ids(a))
+			}
+		})
+	}
+}
+
+func TestSeedWithoutJoinIsRedialedQuickly(t *testing.T) {
+	onSite(t, func(s *site) {
+		a := s.start("a", membership.Config{ID: "a"})
+		b := s.start("b", membership.Config{ID: "b"})
+		if err := b.Meet(s.Context(), a.Addr()); err != nil {
+			t.Fatal(err)
+		}
+		for range 10 {
+			a.Close()
+			pass(3 * time.Minute)
+			a = s.start("a", membership.Config{ID: "a"})
+			s.wantAlive(3*time.Second, 2, a, b)
+		}
+	})
+}
+
+// The two may meet each other first, and then lose against the record of their own departure.
+func TestNodesThatLeftRejoinTogether(t *testing.T) {
+	for trial := range 20 {
+		onSite(t, func(s *site) {
+			dirs := make(map[string]string)
+			if trial%2 == 1 {
+				dirs["b"], dirs["c"] = s.TempDir(), s.TempDir()
+			}
+			start := func(id string, seeds ...string) *membership.Cluster {
+				return s.start(id, membership.Config{ID: id, Dir: dirs[id], Join: append(seeds, "a:7022")})
+			}
+			a := start("a")
+			for _, n := range []*membership.Cluster{start("b"), start("c")} {
+				pass(5 * time.Second)
+				if _, err := n.Leave(s.Context()); err != nil {
+					s.Fatal(err)
+				}
+				n.Close()
+			}
+			pass(5 * time.Second)
+			b, c := start("b", "b:7022", "c:7022"), start("c", "b:7022", "c:7022")
+			pass(90 * time.Second)
+			s.wantAlive(0, 3, a, b, c)
+		})
+	}
 }

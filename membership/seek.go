@@ -181,7 +181,7 @@ func (s *seeker) finish(r seedResult) {
 		s.log.Debug("seed leads to this node", "addr", r.addr)
 	case errors.Is(err, ErrRemoved) && !v.alone:
 		s.log.Info("not joining seed: one of the two nodes was removed from the other's ring", "addr", r.addr)
-	case errors.Is(err, ErrRemoved):
+	case errors.Is(err, ErrRemoved) && v.staysOut:
 		s.log.Error("cannot rejoin the cluster; staying standalone", "err", err)
 	case errors.Is(err, transport.ErrRefused), errors.As(err, new(*transport.StatusError)):
 		s.log.Warn("seed rejected this node; check that the cookie matches, the node ID is unique, and any proxy can reach the seed", "err", err)

@@ -22,8 +22,9 @@ const hadEvent = "had"
 // down, stopped or in [StatusUnheard].
 //
 // With Config.Join or Config.Discover, it first waits for the node to join a cluster,
-// unless all seeds resolve to the node itself, or the node has left or was removed. A
-// node that restored a ring with other members from Config.Dir likewise waits until it
+// unless the node has left or was removed. If all seeds resolve to the node itself, it
+// waits to be contacted only during its first five probe intervals. A node
+// that restored a ring with other members from Config.Dir likewise waits until it
 // reaches one of them, but only during its first 45 seconds, because they may be waiting
 // for it to start. Unless the node has left or was removed, WaitConverged also waits
 // until Config.MinMembers members are live. If ctx ends first, the error lists the
@@ -59,12 +60,19 @@ func (c *Cluster) WaitConverged(ctx context.Context) error {
 // because the first pod of an ordered rollout must become ready before the next starts.
 const rejoinGrace = 45 * time.Second
 
+// seedGrace is the number of probe intervals for which a standalone node that is its own only
+// seed counts as still joining. It cannot tell the cluster's first start from a restart without
+// state, after which the members dial it.
+const seedGrace = 5
+
 // joining reports whether the seed search may yet connect the node to its cluster for the
 // first time since it started. members is the size of the ring in v.
 func (c *Cluster) joining(v *view, members int) bool {
 	switch {
-	case c.finder == nil || v.staysOut || c.first.Load():
+	case c.finder == nil || v.staysOut:
 		return false
+	case c.first.Load():
+		return v.alone && time.Since(c.started) < seedGrace*c.cfg.Profile.period()
 	case v.alone:
 		return true
 	}

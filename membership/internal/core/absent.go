@@ -101,9 +101,7 @@ func (n *Node) tickAbsent(now time.Time, out *Output) {
 		return
 	}
 	n.absent.next = now.Add(n.cfg.Period)
-	if n.around.sparse {
-		n.seek(now, out)
-	}
+	n.seek(now, out)
 	if n.mature(now, 0) {
 		n.evict(now, false, out)
 	}
@@ -111,7 +109,8 @@ func (n *Node) tickAbsent(now time.Time, out *Output) {
 
 // seek dials one of the members that are down, or in another ring, by chance, if it is
 // this node's turn. In a ring where everybody has links to few, nobody else would: on
-// both sides of a partition all neighbours are on the same side. Each of them is dialed
+// both sides of a partition all neighbours are on the same side. In a full mesh it cuts
+// short the redial backoff, which a node that restarts without state cannot wait for. Each of them is dialed
 // about few times a period by all together, however many they are.
 func (n *Node) seek(now time.Time, out *Output) {
 	down := len(n.absent.list)

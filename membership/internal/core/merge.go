@@ -203,7 +203,8 @@ func (n *Node) obey(now time.Time, out *Output) {
 	}
 	weight := n.weight
 	n.reset(now, ErrOut, host, out)
-	n.staysOut = op.Reason != placement.Evicted || !n.cfg.AutoReadmit
+	// Leave does not take this path. So a Left tombstone is from an earlier run, and the node may rejoin.
+	n.staysOut = op.Reason != placement.Left && (op.Reason != placement.Evicted || !n.cfg.AutoReadmit)
 	if host != "" {
 		n.weight = weight
 		n.Meet(now, host, out)
