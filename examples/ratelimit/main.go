@@ -83,8 +83,7 @@ func run(config membership.Config, addr string, others []string) error {
 	if err != nil {
 		return err
 	}
-	ctx := context.Background() // the node must outlive the signal in order to drain
-	node, err := membership.Start(ctx, config)
+	node, err := membership.Start(context.Background(), config) // the node must outlive the signal in order to drain
 	if err != nil {
 		return err
 	}
@@ -105,10 +104,19 @@ func run(config membership.Config, addr string, others []string) error {
 	go server.Serve(listener)
 	log.Printf("process %s serves http://%s", node.ID(), listener.Addr())
 	<-signaled.Done()
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
-	defer cancel()
-	if err := errors.Join(server.Shutdown(ctx), host.Drain(ctx)); !errors.Is(err, entity.ErrNoHost) {
+	if shutDown(server.Shutdown) != nil {
+		server.Close() // a client is slow or silent
+	}
+	if err := shutDown(host.Drain); !errors.Is(err, entity.ErrNoHost) {
 		return err
 	}
 	return nil // all processes are stopping, so none can take the counts
+}
+
+// shutDown runs one step of the shutdown. Each step has its own deadline, because one silent
+// connection makes Shutdown use up all of its time.
+func shutDown(step func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+	defer cancel()
+	return step(ctx)
 }

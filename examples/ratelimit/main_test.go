@@ -5,6 +5,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -34,6 +35,15 @@ func TestLimitIsSharedAndSurvivesAStop(t *testing.T) {
 			expect(t, url, key, fmt.Sprintf("200 %d left", limit-1-i))
 		}
 	}
+
+	// A connection that sends nothing makes Shutdown wait until its deadline.
+	silent, err := net.Dial("tcp", strings.TrimPrefix(p.urls[2], "http://"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+	http.DefaultClient.CloseIdleConnections()
+	expect(t, p.urls[2], keys, "200 4 left") // connections are accepted in order, so the silent one has been
 
 	if err := syscall.Kill(p.pids[2], syscall.SIGTERM); err != nil {
 		t.Fatal(err)
