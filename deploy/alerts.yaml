@@ -51,6 +51,30 @@ groups:
           or (clusterluck_entities_merged_total > 0 unless last_over_time(clusterluck_entities_merged_total[1d] offset 10m))
         annotations:
           summary: "{{ $labels.instance }} merged duplicate states of the entity kind {{ $labels.kind }}: some keys ran on two hosts, as in a partition."
+      - alert: ClusterluckEntitiesCrashed
+        expr: |
+          increase(clusterluck_entity_crashes_total[10m]) > 0
+          or (clusterluck_entity_crashes_total > 0 unless last_over_time(clusterluck_entity_crashes_total[1d] offset 10m))
+        annotations:
+          summary: "A handler of the entity kind {{ $labels.kind }} panicked at {{ $labels.instance }}. Its log has the stack."
+      - alert: ClusterluckEntitiesKilled
+        expr: |
+          increase(clusterluck_entity_kills_total[10m]) > 0
+          or (clusterluck_entity_kills_total > 0 unless last_over_time(clusterluck_entity_kills_total[1d] offset 10m))
+        annotations:
+          summary: "{{ $labels.instance }} killed a hung handler of the entity kind {{ $labels.kind }}."
+
+      # In store mode every host reports the backlog of the whole kind, so these fire once per kind.
+      - alert: ClusterluckEntityMessagesStuck
+        expr: max by (job, kind) (clusterluck_entity_oldest_message_seconds) > 300
+        for: 2m
+        annotations:
+          summary: "A message of the entity kind {{ $labels.kind }} has been undelivered for {{ $value | humanizeDuration }}."
+      - alert: ClusterluckEntityAlarmsLate
+        expr: max by (job, kind) (clusterluck_entity_oldest_alarm_seconds) > 60
+        for: 2m
+        annotations:
+          summary: "An alarm of the entity kind {{ $labels.kind }} is late by {{ $value | humanizeDuration }}."
 
       # A job counts if it is named clusterluck, or has recently served clusterluck's metrics.
       - alert: ClusterluckUnseen

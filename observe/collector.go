@@ -17,7 +17,8 @@ import (
 // for up to 800 ms while the members have different rings.
 //
 // The counters of a server remain after it stops, with the values of the last scrape that
-// saw it. For an exact count of the requests to short-lived servers, use [Latency].
+// saw it. For an exact count of the requests to short-lived servers, use [Latency]. The counters
+// of a kind of entity are exact, and include the hosts that have closed.
 //
 // The gauge clusterluck_ready follows the rules of [clusterhttp.Handler.Ready]. To make it
 // reflect [clusterhttp.Handler.Drain] or a probe of your own, use [NewCollectorWithProbe].
@@ -94,20 +95,13 @@ var (
 	mFailed  = counter("server_failed", "Messages whose handler returned an error.", "server")
 	mUnrun   = counter("server_lost", "Messages discarded without running a handler.", "server")
 	mCrashes = counter("server_crashes", "Crashes of a GenServer.", "server")
-
-	mEntities  = gauge("entities", "Entities on this node, by state: active, dormant or moving.", "kind", "state")
-	mMoved     = counter("entities_moved", "Entity states received from (in) or handed off to (out) other hosts.", "kind", "direction")
-	mMerged    = counter("entities_merged", "Entity states that arrived for a key that already had one.", "kind")
-	mDiscarded = counter("entities_discarded", "Entity states lost on this node.", "kind")
-	mExpired   = counter("entities_expired", "Entity states dropped because they were unused for too long.", "kind")
-	mConflicts = counter("entity_conflicts", "Writes in store mode that lost a compare-and-swap.", "kind")
-	mOverLimit = counter("entity_calls_refused", "Calls rejected because they exceeded a limit of the kind.", "kind")
 )
 
 var metrics = [...]metric{
 	mMembers, mAgree, mReady, mShare, mLinks, mLinksUp, mLinksDown, mDials, mRefused, mThrottled, mDropped, mLost,
 	mQueued, mQueueBytes, mCalls, mWaiting, mHandled, mFailed, mUnrun, mCrashes,
 	mEntities, mMoved, mMerged, mDiscarded, mExpired, mConflicts, mOverLimit,
+	mCommits, mCrashed, mKilled, mDraining, mMessages, mOldestMessage, mLateAlarms, mOldestAlarm,
 }
 
 // A collector reads the node when it is scraped.
@@ -135,8 +129,9 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	}
 	c.ring(put)
 	c.links(put)
-	c.servers(put)
-	c.entities(put)
+	kinds := c.cluster.EntityTotals()
+	c.servers(put, kinds)
+	c.entities(put, kinds)
 }
 
 type putter func(m metric, value float64, labels ...string)
@@ -187,39 +182,10 @@ func (c *collector) links(put putter) {
 	}
 }
 
-func (c *collector) entities(put putter) {
-	type series struct {
-		metric
-		kind, second string // the value of the second label, if the metric has one
-	}
-	// The families that the alerts use exist on every node.
-	sums := map[series]float64{{mMerged, other, ""}: 0, {mDiscarded, other, ""}: 0}
-	for _, e := range c.cluster.Entities() {
-		kind := c.kindLabels.admit(e.Kind, maxKinds)
-		sums[series{mEntities, kind, "active"}] += float64(e.Active)
-		sums[series{mEntities, kind, "dormant"}] += float64(e.Dormant)
-		sums[series{mEntities, kind, "moving"}] += float64(e.Moving)
-		sums[series{mMoved, kind, "in"}] += float64(e.MovedIn)
-		sums[series{mMoved, kind, "out"}] += float64(e.MovedOut)
-		sums[series{mMerged, kind, ""}] += float64(e.Merged)
-		sums[series{mDiscarded, kind, ""}] += float64(e.Discarded)
-		sums[series{mExpired, kind, ""}] += float64(e.Expired)
-		sums[series{mConflicts, kind, ""}] += float64(e.Conflicts)
-		sums[series{mOverLimit, kind, ""}] += float64(e.Refused)
-	}
-	for s, n := range sums {
-		if s.second == "" {
-			put(s.metric, n, s.kind)
-		} else {
-			put(s.metric, n, s.kind, s.second)
-		}
-	}
-}
-
 // servers reports the servers by label. Servers that share a label start and stop, so the
 // sum of their counters can fall, which Prometheus would read as a reset followed by a
 // burst. Each scrape therefore adds the increments to running totals.
-func (c *collector) servers(put putter) {
+func (c *collector) servers(put putter, kinds []membership.EntityStats) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	k := c.cluster.Kernel()
@@ -236,7 +202,17 @@ func (c *collector) servers(put putter) {
 		c.totals[label] = c.totals[label].add(c.last[name], counts)
 	}
 	c.last = current
+	// A crash ends an entity's server, so a scrape rarely sees one. The host counts them all.
+	crashed := make(map[string]uint64)
+	for _, e := range kinds {
+		label := c.serverLabels.admit("$"+e.Kind, maxServers)
+		crashed[label] += e.Crashed
+		if _, ok := c.totals[label]; !ok {
+			c.totals[label] = serverCounts{}
+		}
+	}
 	for label, total := range c.totals {
+		total[crashCount] = max(total[crashCount], crashed[label])
 		put(mWaiting, float64(waiting[label]), label)
 		for i, m := range [...]metric{mHandled, mFailed, mUnrun, mCrashes} {
 			put(m, float64(total[i]), label)
@@ -246,6 +222,9 @@ func (c *collector) servers(put putter) {
 
 // serverCounts holds the counts of handled, failed and lost messages, and of crashes.
 type serverCounts [4]uint64
+
+// crashCount is the index of the crashes in a serverCounts.
+const crashCount = 3
 
 // add returns s plus the increase from before to after.
 func (s serverCounts) add(before, after serverCounts) serverCounts {

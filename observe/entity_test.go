@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
@@ -152,6 +153,37 @@ func TestRemovedHostReportsItsDiscardedStates(t *testing.T) {
 		synctest.Wait()
 		scrape(t, observe.NewCollector(n2)).check(t, samples{
 			"entities_discarded_total{kind=cart}": cartKeys, "entities{kind=cart,state=active}": 0, "entities{kind=cart,state=dormant}": 0,
+		})
+	})
+}
+
+func TestClosedHostReportsItsDiscardedStates(t *testing.T) {
+	withCluster(t, func(t *testing.T, n1, _ *membership.Cluster) {
+		stats := membership.EntityStats{Kind: "cart", Active: 3}
+		collector := observe.NewCollector(n1)
+		for _, total := range []float64{3, 6} {
+			cancel := n1.RegisterEntityHost(membership.EntityHost{Stats: func() membership.EntityStats { return stats }})
+			stats.Discarded = 3
+			cancel()
+			scrape(t, collector).check(t, samples{"entities_discarded_total{kind=cart}": total, "entities{kind=cart,state=active}": 0})
+		}
+	})
+}
+
+func TestEveryEntityStatisticIsExported(t *testing.T) {
+	withCluster(t, func(t *testing.T, n1, _ *membership.Cluster) {
+		n1.ReportEntities(func() membership.EntityStats {
+			return membership.EntityStats{
+				Kind: "cart", Expired: 1, Conflicts: 2, Refused: 3, Commits: 4, Crashed: 5, Killed: 6, Draining: true,
+				Messages: 7, OldestMessage: 8500 * time.Millisecond, LateAlarms: 9, OldestAlarm: 10 * time.Second,
+			}
+		})
+		scrape(t, observe.NewCollector(n1)).check(t, samples{
+			"entities_expired_total{kind=cart}": 1, "entity_conflicts_total{kind=cart}": 2, "entity_calls_refused_total{kind=cart}": 3,
+			"entity_commits_total{kind=cart}": 4, "entity_crashes_total{kind=cart}": 5, "server_crashes_total{server=$cart}": 5,
+			"entity_kills_total{kind=cart}": 6, "entity_draining{kind=cart}": 1,
+			"entity_messages{kind=cart}": 7, "entity_oldest_message_seconds{kind=cart}": 8.5,
+			"entity_late_alarms{kind=cart}": 9, "entity_oldest_alarm_seconds{kind=cart}": 10,
 		})
 	})
 }

@@ -20,6 +20,10 @@ func TestPromtoolAlertRules(t *testing.T) {
 		lost      = `clusterluck_casts_lost_total{job="p",instance="a",reason="closed"}`
 		discarded = `clusterluck_entities_discarded_total{job="p",instance="a",kind="cart"}`
 		merged    = `clusterluck_entities_merged_total{job="p",instance="a",kind="cart"}`
+		crashed   = `clusterluck_entity_crashes_total{job="p",instance="a",kind="cart"}`
+		killed    = `clusterluck_entity_kills_total{job="p",instance="a",kind="cart"}`
+		message   = `clusterluck_entity_oldest_message_seconds{job="p",instance="a",kind="cart"}`
+		alarm     = `clusterluck_entity_oldest_alarm_seconds{job="p",instance="a",kind="cart"}`
 		moved     = `clusterluck_entities_moved_total{job="p",instance="a",kind="cart",direction="out"}`
 	)
 	for _, tt := range []struct {
@@ -46,6 +50,13 @@ func TestPromtoolAlertRules(t *testing.T) {
 		{"duplicate entities are merged", series{discarded: "0x60", merged: "0x20 3x39"}, "EntitiesMerged", "p"},
 		{"a new host merges states", series{merged: "_x20 3x39"}, "EntitiesMerged", "p"},
 		{"entities move and nothing is lost", series{moved: "0+50x60", discarded: "0x60", merged: "0x60"}, "", ""},
+		{"a handler panics", series{crashed: "0x20 1x39", killed: "0x60"}, "EntitiesCrashed", "p"},
+		{"a handler of a new host panics", series{crashed: "_x20 1x39"}, "EntitiesCrashed", "p"},
+		{"a hung handler is killed", series{crashed: "0x60", killed: "0x20 1x39"}, "EntitiesKilled", "p"},
+		{"a handler of a new host is killed", series{killed: "_x20 1x39"}, "EntitiesKilled", "p"},
+		{"a message is never delivered", series{message: "0x20 0+60x39", alarm: "0x60"}, "EntityMessagesStuck", "p"},
+		{"an alarm never runs", series{message: "0x60", alarm: "0x20 0+60x39"}, "EntityAlarmsLate", "p"},
+		{"a backlog clears after a failover", series{message: "2x20 60 120 180 2x36", alarm: "0x20 30 90 0x37"}, "", ""},
 		{"the default job was never scraped", series{`up{job="clusterluck",instance="a"}`: "0x60"}, "Unseen", "clusterluck"},
 		{"a job of another name stops answering", series{
 			`up{job="p",instance="a"}`: "1x5 0x54", `clusterluck_views_agree{job="p",instance="a"}`: "1x5",
@@ -58,7 +69,7 @@ func TestPromtoolAlertRules(t *testing.T) {
 	}
 	t.Run("old losses resolve, also across a gap in the scrapes", func(t *testing.T) {
 		old := "0 9x29 _x20 9x9"
-		checkAlerts(t, series{server: old, dropped: old, lost: old, discarded: old, merged: old}, `count_over_time(ALERTS[40m])`, "", "")
+		checkAlerts(t, series{server: old, dropped: old, lost: old, discarded: old, merged: old, crashed: old, killed: old}, `count_over_time(ALERTS[40m])`, "", "")
 	})
 }
 

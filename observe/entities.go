@@ -1,0 +1,68 @@
+package observe
+
+import "github.com/clusterluck/clusterluck/membership"
+
+var (
+	mEntities  = gauge("entities", "Entities on this node, by state: active, dormant or moving.", "kind", "state")
+	mMoved     = counter("entities_moved", "Entity states received from (in) or handed off to (out) other hosts.", "kind", "direction")
+	mMerged    = counter("entities_merged", "Entity states that arrived for a key that already had one.", "kind")
+	mDiscarded = counter("entities_discarded", "Entity states lost on this node.", "kind")
+	mExpired   = counter("entities_expired", "Entity states dropped because they were unused for too long.", "kind")
+	mConflicts = counter("entity_conflicts", "Writes in store mode that lost a compare-and-swap.", "kind")
+	mOverLimit = counter("entity_calls_refused", "Calls rejected because they exceeded a limit of the kind.", "kind")
+	mCommits   = counter("entity_commits", "Updates of entities that were committed.", "kind")
+	mCrashed   = counter("entity_crashes", "Entity handlers that panicked.", "kind")
+	mKilled    = counter("entity_kills", "Hung entity handlers that were killed.", "kind")
+	mDraining  = gauge("entity_draining", "1 if this node's host is draining or has drained.", "kind")
+
+	mMessages      = gauge("entity_messages", "Undelivered messages; in store mode, of the whole kind.", "kind")
+	mOldestMessage = gauge("entity_oldest_message_seconds", "Age of the oldest undelivered message.", "kind")
+	mLateAlarms    = gauge("entity_late_alarms", "Overdue alarms; in store mode, of the whole kind.", "kind")
+	mOldestAlarm   = gauge("entity_oldest_alarm_seconds", "Time by which the most overdue alarm is late.", "kind")
+)
+
+// entities reports the kinds by label.
+func (c *collector) entities(put putter, kinds []membership.EntityStats) {
+	type series struct {
+		metric
+		kind, second string // the value of the second label, if the metric has one
+	}
+	values := make(map[series]float64)
+	// The families that the alerts use exist on every node.
+	for _, m := range [...]metric{mMerged, mDiscarded, mCrashed, mKilled, mOldestMessage, mOldestAlarm} {
+		values[series{m, other, ""}] = 0
+	}
+	for _, e := range kinds {
+		kind := c.kindLabels.admit(e.Kind, maxKinds)
+		add := func(m metric, n uint64) { values[series{m, kind, ""}] += float64(n) }
+		raise := func(m metric, x float64) { values[series{m, kind, ""}] = max(values[series{m, kind, ""}], x) }
+		values[series{mEntities, kind, "active"}] += float64(e.Active)
+		values[series{mEntities, kind, "dormant"}] += float64(e.Dormant)
+		values[series{mEntities, kind, "moving"}] += float64(e.Moving)
+		values[series{mMoved, kind, "in"}] += float64(e.MovedIn)
+		values[series{mMoved, kind, "out"}] += float64(e.MovedOut)
+		add(mMerged, e.Merged)
+		add(mDiscarded, e.Discarded)
+		add(mExpired, e.Expired)
+		add(mConflicts, e.Conflicts)
+		add(mOverLimit, e.Refused)
+		add(mCommits, e.Commits)
+		add(mCrashed, e.Crashed)
+		add(mKilled, e.Killed)
+		add(mMessages, uint64(e.Messages))
+		add(mLateAlarms, uint64(e.LateAlarms))
+		raise(mOldestMessage, e.OldestMessage.Seconds())
+		raise(mOldestAlarm, e.OldestAlarm.Seconds())
+		raise(mDraining, 0)
+		if e.Draining {
+			raise(mDraining, 1)
+		}
+	}
+	for s, n := range values {
+		if s.second == "" {
+			put(s.metric, n, s.kind)
+		} else {
+			put(s.metric, n, s.kind, s.second)
+		}
+	}
+}
