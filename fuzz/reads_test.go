@@ -35,6 +35,7 @@ func TestOwnersAreDistinctAndGrow(t *testing.T) {
 	}{
 		{"AppendOwners", (*hashring.Ring).AppendOwners},
 		{"AppendZoneOwners", (*hashring.Ring).AppendZoneOwners},
+		{"AppendBalancedOwners", (*hashring.Ring).AppendBalancedOwners},
 		{"AppendPreceding", (*hashring.Ring).AppendPreceding},
 		{"AppendOwnersHash", func(r *hashring.Ring, dst []string, key string, n int) []string {
 			return r.AppendOwnersHash(dst, r.Hash(key), n)

@@ -116,7 +116,7 @@ func TestDiffOfOnePosition(t *testing.T) {
 func TestMemoryBytesCountsEveryPart(t *testing.T) {
 	const nodes, pages, word = 10, 100, strconv.IntSize / 8
 	r := newRing(t, hashring.Options{Points: pages * 88 / nodes}, numbered(nodes)...)
-	want := pages*(88*8+3*word+8*64) + (pages*8/32+1)*4 + nodes*(2*word+4+4)
+	want := pages*(88*8+3*word+8*64) + (pages*8/32+1)*4 + nodes*(2*word+4+4) + 4 // and the size of its one zone
 	if got := r.MemoryBytes(); got != want {
 		t.Errorf("a new ring has %d bytes, want %d", got, want)
 	}

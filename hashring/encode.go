@@ -120,7 +120,7 @@ func Decode(data []byte, limits Limits) (*Ring, error) {
 // replace makes s the current snapshot, unless there is an error.
 func (r *Ring) replace(s *Snapshot, err error) error {
 	if err != nil {
-		return fmt.Errorf("hashring: decode: %w", err)
+		return decodeError(err)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -128,17 +128,22 @@ func (r *Ring) replace(s *Snapshot, err error) error {
 	return nil
 }
 
+// decodeError adds the package's prefix to err, unless it is nil.
+func decodeError(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("hashring: decode: %w", err)
+}
+
 func decodeBinary(data []byte, limits Limits) (*Snapshot, error) {
 	limits = limits.withDefaults()
 	if len(data) > limits.Bytes {
 		return nil, fmt.Errorf("input of %d bytes exceeds the limit of %d: %w", len(data), limits.Bytes, ErrEncoding)
 	}
-	rd := reader{data: data}
-	if string(rd.bytes(len(magic))) != magic {
-		return nil, fmt.Errorf("missing %q prefix: %w", magic, ErrEncoding)
-	}
-	if v := rd.byte(); rd.err == nil && v != binaryVersion {
-		return nil, fmt.Errorf("got version %d, want %d: %w", v, binaryVersion, ErrVersion)
+	rd, err := newReader(data, magic)
+	if err != nil {
+		return nil, err
 	}
 	opts := Options{Layout: Layout(rd.byte())}
 	opts.Points, opts.Probes = rd.int(), rd.int()
@@ -151,7 +156,7 @@ func decodeBinary(data []byte, limits Limits) (*Snapshot, error) {
 	const least = 5 // bytes of a node: one of id and four numbers
 	nodes := make([]Node, 0, min(count, len(data)/least))
 	for range count {
-		n := Node{ID: rd.text(), Weight: rd.int(), Zone: rd.text(), Meta: rd.text()}
+		n := rd.node()
 		if rd.err != nil {
 			return nil, rd.err
 		}
@@ -203,6 +208,18 @@ type reader struct {
 	err  error
 }
 
+// newReader returns a reader that has read the prefix and the version of data.
+func newReader(data []byte, prefix string) (*reader, error) {
+	r := &reader{data: data}
+	if string(r.bytes(len(prefix))) != prefix {
+		return nil, fmt.Errorf("missing %q prefix: %w", prefix, ErrEncoding)
+	}
+	if v := r.byte(); r.err == nil && v != binaryVersion {
+		return nil, fmt.Errorf("got version %d, want %d: %w", v, binaryVersion, ErrVersion)
+	}
+	return r, nil
+}
+
 func (r *reader) fail(what string) {
 	if r.err == nil {
 		r.err = fmt.Errorf("byte %d: %s: %w", r.at, what, ErrEncoding)
@@ -245,3 +262,16 @@ func (r *reader) int() int {
 }
 
 func (r *reader) text() string { return string(r.bytes(r.int())) }
+
+func (r *reader) node() Node {
+	return Node{ID: r.text(), Weight: r.int(), Zone: r.text(), Meta: r.text()}
+}
+
+// rest reads numbers up to the end of the data.
+func (r *reader) rest() []int32 {
+	numbers := make([]int32, 0, len(r.data)-r.at)
+	for r.at < len(r.data) {
+		numbers = append(numbers, int32(r.int()))
+	}
+	return numbers
+}

@@ -27,6 +27,14 @@ type nodeJSON struct {
 	MetaBytes []byte `json:"meta_base64,omitempty"` // instead of meta, where that is not UTF-8
 }
 
+func newNodeJSON(n Node) nodeJSON {
+	j := nodeJSON{Node: n}
+	if !utf8.ValidString(n.Meta) {
+		j.Meta, j.MetaBytes = "", []byte(n.Meta)
+	}
+	return j
+}
+
 const jsonVersion = 1
 
 // MarshalJSON encodes the snapshot's options and nodes as JSON. The decoder recomputes
@@ -45,11 +53,7 @@ func (s *Snapshot) MarshalJSON() ([]byte, error) {
 		Fingerprint: hex.EncodeToString(fingerprint[:]), Nodes: make([]nodeJSON, 0, s.Len()),
 	}
 	for n := range s.Nodes() {
-		j := nodeJSON{Node: n}
-		if !utf8.ValidString(n.Meta) {
-			j.Meta, j.MetaBytes = "", []byte(n.Meta)
-		}
-		out.Nodes = append(out.Nodes, j)
+		out.Nodes = append(out.Nodes, newNodeJSON(n))
 	}
 	return json.Marshal(out)
 }
@@ -61,7 +65,7 @@ func (r *Ring) MarshalJSON() ([]byte, error) { return r.load().MarshalJSON() }
 // data, applying the default [Limits]. It returns the same errors as [DecodeJSON]. The
 // ring is unchanged on error, and if data is the JSON value null.
 func (r *Ring) UnmarshalJSON(data []byte) error {
-	if string(bytes.TrimSpace(data)) == "null" {
+	if isNull(data) {
 		return nil
 	}
 	return r.replace(decodeJSON(data, Limits{}))
@@ -84,6 +88,47 @@ func decodeJSON(data []byte, limits Limits) (*Snapshot, error) {
 	if len(data) > limits.Bytes {
 		return nil, fmt.Errorf("input of %d bytes exceeds the limit of %d: %w", len(data), limits.Bytes, ErrEncoding)
 	}
+	in, err := newJSONReader(data, "ring", limits)
+	if err != nil {
+		return nil, err
+	}
+	if err := in.ring(); err != nil {
+		return nil, err
+	}
+	layout, err := parseLayout(in.head.Layout)
+	if err != nil {
+		return nil, err
+	}
+	want, err := parseFingerprint(in.head.Fingerprint)
+	if err != nil {
+		return nil, err
+	}
+	opts := Options{Points: in.head.Points, Probes: in.head.Probes, Layout: layout}
+	return restore(opts, in.nodes, limits, want)
+}
+
+func parseFingerprint(text string) ([16]byte, error) {
+	b, err := hex.DecodeString(text)
+	if err != nil || len(b) != 16 {
+		return [16]byte{}, fmt.Errorf("fingerprint %.40q: want 32 hex digits: %w", text, ErrEncoding)
+	}
+	return [16]byte(b), nil
+}
+
+func isNull(data []byte) bool { return string(bytes.TrimSpace(data)) == "null" }
+
+// A jsonReader takes the fields of a ring one by one, and its nodes one by one,
+// so that the first bad node ends it before the others take memory.
+type jsonReader struct {
+	dec    *json.Decoder
+	limits Limits
+	head   ringJSON
+	nodes  []Node
+}
+
+// newJSONReader checks that data is one JSON value of a supported version. what names
+// that value in errors.
+func newJSONReader(data []byte, what string, limits Limits) (*jsonReader, error) {
 	if !utf8.Valid(data) {
 		return nil, fmt.Errorf("input is not UTF-8: %w", ErrEncoding)
 	}
@@ -93,34 +138,12 @@ func decodeJSON(data []byte, limits Limits) (*Snapshot, error) {
 		return nil, fmt.Errorf("byte %d: %w: %w", whole.InputOffset(), err, ErrEncoding)
 	}
 	if _, err := whole.Token(); !errors.Is(err, io.EOF) {
-		return nil, fmt.Errorf("byte %d: unexpected data after the ring: %w", whole.InputOffset(), ErrEncoding)
+		return nil, fmt.Errorf("byte %d: unexpected data after the %s: %w", whole.InputOffset(), what, ErrEncoding)
 	}
 	if head.Version != jsonVersion {
 		return nil, fmt.Errorf("got version %d, want %d: %w", head.Version, jsonVersion, ErrVersion)
 	}
-	in := jsonReader{limits: limits, dec: json.NewDecoder(bytes.NewReader(data))}
-	if err := in.ring(); err != nil {
-		return nil, err
-	}
-	layout, err := parseLayout(in.head.Layout)
-	if err != nil {
-		return nil, err
-	}
-	want, err := hex.DecodeString(in.head.Fingerprint)
-	if err != nil || len(want) != 16 {
-		return nil, fmt.Errorf("fingerprint %.40q: want 32 hex digits: %w", in.head.Fingerprint, ErrEncoding)
-	}
-	opts := Options{Points: in.head.Points, Probes: in.head.Probes, Layout: layout}
-	return restore(opts, in.nodes, limits, [16]byte(want))
-}
-
-// A jsonReader takes the fields of a ring one by one, and its nodes one by one,
-// so that the first bad node ends it before the others take memory.
-type jsonReader struct {
-	dec    *json.Decoder
-	limits Limits
-	head   ringJSON
-	nodes  []Node
+	return &jsonReader{limits: limits, dec: json.NewDecoder(bytes.NewReader(data))}, nil
 }
 
 // A jsonField is a field of an object: where its value goes, or what reads it.

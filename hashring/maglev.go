@@ -175,28 +175,28 @@ func (t *maglevTurns) next() int {
 	// one. So rounds fit beside 20 bits of node.
 	twice := 2 * uint64(t.sorted[node].weight)
 	round := ((2*t.taken[node]+1)*t.heaviest + twice - 1) / twice
-	t.sink(round<<slotBits | uint64(node))
+	replaceLeast(t.heap, round<<slotBits|uint64(node))
 	return node
 }
 
-// sink replaces the least turn of the heap.
-func (t *maglevTurns) sink(turn uint64) {
+// replaceLeast replaces the least element of a binary min-heap with x.
+func replaceLeast(heap []uint64, x uint64) {
 	at := 0
 	for {
 		child := 2*at + 1
-		if child >= len(t.heap) {
+		if child >= len(heap) {
 			break
 		}
-		if child+1 < len(t.heap) && t.heap[child+1] < t.heap[child] {
+		if child+1 < len(heap) && heap[child+1] < heap[child] {
 			child++
 		}
-		if turn <= t.heap[child] {
+		if x <= heap[child] {
 			break
 		}
-		t.heap[at] = t.heap[child]
+		heap[at] = heap[child]
 		at = child
 	}
-	t.heap[at] = turn
+	heap[at] = x
 }
 
 func isPrime(n int) bool {

@@ -2,6 +2,7 @@ package hashring
 
 import (
 	"cmp"
+	"maps"
 	"math/bits"
 	"slices"
 	"strings"
@@ -19,7 +20,7 @@ type members struct {
 	order   []uint32 // the used slots, by id
 	free    []uint32
 	weight  int64     // of all nodes
-	zones   int       // number of distinct zones
+	zones   []int32   // the number of nodes in each zone, in ascending order
 	sum     [2]uint64 // of the nodes' hashes: see fingerprint
 }
 
@@ -133,15 +134,15 @@ func (m *members) zone(slot uint32) string {
 func (m *members) points(o Options) int { return int(m.weight) * o.Points }
 
 func (m *members) countZones() {
-	m.zones = min(len(m.order), 1)
 	if m.extras == nil {
+		m.zones = []int32{int32(len(m.order))}[:min(len(m.order), 1)]
 		return
 	}
-	seen := make(map[string]struct{})
+	sizes := make(map[string]int32)
 	for _, slot := range m.order {
-		seen[m.extras[slot].zone] = struct{}{}
+		sizes[m.extras[slot].zone]++
 	}
-	m.zones = len(seen)
+	m.zones = slices.Sorted(maps.Values(sizes))
 }
 
 // orderTies puts runs of points that share a position, in points that are
@@ -225,5 +226,5 @@ func nodeHash(n Node) xxh3.Uint128 {
 // bytes returns the memory that the columns hold, without the text of ids.
 func (m *members) bytes() int {
 	const word = bits.UintSize / 8
-	return cap(m.ids)*2*word + cap(m.weights)*4 + cap(m.extras)*4*word + cap(m.order)*4 + cap(m.free)*4
+	return cap(m.ids)*2*word + cap(m.weights)*4 + cap(m.extras)*4*word + cap(m.order)*4 + cap(m.free)*4 + cap(m.zones)*4
 }

@@ -51,6 +51,7 @@ var (
 	_ Placement = (*Maglev)(nil)
 	_ Placement = (*MultiProbe)(nil)
 	_ Placement = (*Anchor)(nil)
+	_ Placement = (*PartitionTable)(nil)
 )
 
 // A placed node is what a placement by name needs of a [Node].

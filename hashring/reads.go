@@ -46,6 +46,12 @@ func (r *Ring) AppendZoneOwners(dst []string, key string, n int) []string {
 	return r.load().AppendZoneOwners(dst, key, n)
 }
 
+// AppendBalancedOwners is like [Ring.AppendOwners], but spreads the replicas evenly over
+// zones. See [Snapshot.AppendBalancedOwners].
+func (r *Ring) AppendBalancedOwners(dst []string, key string, n int) []string {
+	return r.load().AppendBalancedOwners(dst, key, n)
+}
+
 // AppendPreceding appends to dst the IDs of the first n distinct nodes counterclockwise
 // from key. See [Snapshot.AppendPreceding].
 func (r *Ring) AppendPreceding(dst []string, key string, n int) []string {

@@ -1,6 +1,7 @@
 package hashring
 
 import (
+	"cmp"
 	"iter"
 	"slices"
 
@@ -132,6 +133,9 @@ func (w *walk) see(slot uint32) bool {
 // node that it finds in each zone. If n exceeds the number of zones, it then appends
 // other nodes, also in clockwise order. All nodes without a zone count as one zone.
 //
+// Those other nodes can share a zone: with five replicas in three zones, one zone often
+// holds a majority. [Snapshot.AppendBalancedOwners] avoids that.
+//
 // The walk continues until it has found enough zones. It visits about n points if n is
 // well below the number of zones, and O(points) in the worst case, when a zone has very
 // few nodes. Each node visited is compared with those already chosen. The method
@@ -142,7 +146,7 @@ func (s *Snapshot) AppendZoneOwners(dst []string, key string, n int) []string {
 		return dst
 	}
 	n = min(n, s.Len())
-	start, zones := len(dst), min(n, s.m.zones)
+	start, zones := len(dst), min(n, len(s.m.zones))
 	var chosenRoom, passedRoom [seenRoom]uint32
 	chosen, passed := chosenRoom[:0], passedRoom[:0]
 	w := s.walk(c, s.Len(), (*table).next)
@@ -173,6 +177,47 @@ func (s *Snapshot) newZone(chosen []uint32, slot uint32) bool {
 		}
 	}
 	return true
+}
+
+// AppendBalancedOwners is like [Snapshot.AppendOwners], but spreads the replicas evenly
+// over zones. The numbers of replicas in any two zones differ by at most one, except
+// that a zone cannot hold more replicas than it has nodes. All nodes without a zone
+// count as one zone.
+//
+// It appends the first node of each zone, clockwise from the key, then the second node
+// of each zone, and so on. The list therefore starts with the key's owner, the list for
+// n is a prefix of the list for n+1, and up to the number of zones it equals that of
+// [Snapshot.AppendZoneOwners]. The cost is also that of AppendZoneOwners.
+func (s *Snapshot) AppendBalancedOwners(dst []string, key string, n int) []string {
+	c, ok := s.find(s.hashed(key))
+	if !ok || n < 1 {
+		return dst
+	}
+	n = min(n, s.Len())
+	rule := newZoneRule(s.m.zones, n)
+	type replica struct{ slot, round uint32 }
+	var room [seenRoom]replica
+	chosen := room[:0]
+	for w := s.walk(c, s.Len(), (*table).next); len(chosen) < n; {
+		slot, _ := w.next()
+		zone, round := s.m.zone(slot), 0
+		for _, r := range chosen {
+			if s.m.zone(r.slot) == zone {
+				round++
+			}
+		}
+		if round == rule.level && rule.spare > 0 {
+			rule.spare--
+		} else if round >= rule.level {
+			continue
+		}
+		chosen = append(chosen, replica{slot, uint32(round)})
+	}
+	slices.SortStableFunc(chosen, func(a, b replica) int { return cmp.Compare(a.round, b.round) })
+	for _, r := range chosen {
+		dst = append(dst, s.m.ids[r.slot])
+	}
+	return dst
 }
 
 // AppendPreceding appends to dst the IDs of the first n distinct nodes counterclockwise

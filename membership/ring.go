@@ -250,7 +250,16 @@ func (c *Cluster) FindOwners(key string, n int) []Member {
 // Owners returns the IDs of the n members that should hold the replicas of key,
 // starting with its owner. If the ring has fewer than n members, it returns them all.
 // The members are in distinct zones if there are enough zones; see
-// [hashring.Snapshot.AppendZoneOwners].
+// [hashring.Snapshot.AppendZoneOwners]. For more replicas than zones, prefer
+// [Cluster.BalancedOwners].
 func (c *Cluster) Owners(key string, n int) []string {
 	return c.Ring().AppendZoneOwners(nil, key, n)
+}
+
+// BalancedOwners is like [Cluster.Owners], but the numbers of replicas in any two zones
+// differ by at most one, as far as the zones have enough members. Five replicas in three
+// zones then keep their majority when any zone fails. The two methods agree if n is at
+// most the number of zones; see [hashring.Snapshot.AppendBalancedOwners].
+func (c *Cluster) BalancedOwners(key string, n int) []string {
+	return c.Ring().AppendBalancedOwners(nil, key, n)
 }

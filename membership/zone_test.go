@@ -35,6 +35,22 @@ func TestCopiesAreSpreadOverZones(t *testing.T) {
 	})
 }
 
+func TestBalancedOwnersSplitEvenlyBetweenZones(t *testing.T) {
+	bubble(t, clustertest.Config{Node: withZones}, 6, func(w *world) {
+		w.WaitAgree()
+		for i := range 200 {
+			key := fmt.Sprint("key ", i)
+			owners, counts := w.Node("n1").BalancedOwners(key, 4), make(map[string]int)
+			for _, id := range owners {
+				counts[zoneOf(id)]++
+			}
+			if counts["rack 1"] != 2 || counts["rack 2"] != 2 || !slices.Equal(owners[:2], w.Node("n2").Owners(key, 2)) {
+				t.Fatalf("%s belongs to %v, want two members of each rack, starting with those of Owners", key, owners)
+			}
+		}
+	})
+}
+
 // People know where a node is that they insert, and a node may be moved.
 func TestOperatorsSayWhereNodesAre(t *testing.T) {
 	bubble(t, clustertest.Config{Node: withZones}, 2, func(w *world) {

@@ -1,0 +1,262 @@
+package hashring
+
+import (
+	"fmt"
+	"math/bits"
+	"slices"
+
+	"github.com/zeebo/xxh3"
+)
+
+// Limits of a [PartitionTable].
+const (
+	// MaxPartitions is the maximum number of partitions in a table.
+	MaxPartitions = 1 << slotBits
+
+	// MaxReplicas is the maximum replication factor of a table.
+	MaxReplicas = 32
+)
+
+// A PartitionTable assigns a fixed number of partitions, also known as shards or slots,
+// evenly to nodes. It is a [Placement]: a key belongs to the partition that its hash
+// selects, and a lookup is a single table read. A program that numbers its own shards
+// can use [PartitionTable.AppendReplicas] and [PartitionTable.PartitionsOf] without keys.
+//
+// Each partition has its replicas on distinct nodes, and the first is its owner. The
+// tables of [NewPartitionTable] and [PartitionTable.Rebalance] guarantee the following:
+//
+//   - The numbers of a partition's replicas in any two zones differ by at most one,
+//     except that a zone cannot hold more replicas than it has nodes. With at least as
+//     many zones as replicas, the replicas are therefore in distinct zones. All nodes
+//     without a zone count as one zone.
+//   - Each node holds its weighted share of the replicas, rounded up or down. Distinct
+//     nodes and zones take precedence over weights: with three replicas and three zones,
+//     each zone holds every partition once, and weights apply within the zone.
+//   - Each node owns its weighted share of the partitions, rounded up or down. Where
+//     nodes or zones override the weights, an owner must still hold a replica, which in
+//     rare cases leaves the owners less even.
+//
+// A PartitionTable is immutable and safe for concurrent use, except that its Unmarshal
+// methods require exclusive access. It uses 4 bytes per replica, in addition to its
+// nodes. The zero PartitionTable has no partitions and no nodes.
+//
+// The assignment and the encodings are specified in docs/ring-format.md.
+type PartitionTable struct {
+	nodes      []Node // in the caller's order
+	partitions int
+	replicas   int
+	held       rows // indexes into nodes; min(replicas, len(nodes)) for each partition
+}
+
+// A PartitionMove is the move of one replica of a partition between two nodes.
+type PartitionMove struct {
+	// Partition is the number of the partition.
+	Partition int `json:"partition"`
+
+	// From is the ID of the node that no longer holds the partition. It is empty if the
+	// partition gains a replica, because there were fewer nodes than replicas.
+	From string `json:"from,omitempty"`
+
+	// To is the ID of the node that now holds the partition. It is empty if the
+	// partition loses a replica, because there are fewer nodes than replicas.
+	To string `json:"to,omitempty"`
+}
+
+// NewPartitionTable returns a table that assigns partitions 0 to partitions-1 to nodes.
+// Each partition has the given number of replicas, or one on every node if there are
+// fewer nodes; 0 selects the default of 1.
+//
+// The assignment depends only on the two numbers and on the IDs, weights and zones of
+// the nodes, so processes that know the same nodes agree without coordination. The price
+// is that a change of the nodes moves more replicas than necessary; docs/ring-format.md
+// has the figures. To move the minimum, keep the table and call
+// [PartitionTable.Rebalance].
+//
+// It takes O(partitions * replicas * nodes) time on average.
+//
+// The error wraps [ErrOptions] if partitions is not 1 to [MaxPartitions] or replicas is
+// not 0 to [MaxReplicas]. For invalid nodes it wraps [ErrID], [ErrDuplicate],
+// [ErrWeight], [ErrMeta] or [ErrTooManyNodes], as with [New].
+func NewPartitionTable(nodes []Node, partitions, replicas int) (*PartitionTable, error) {
+	if replicas == 0 {
+		replicas = 1
+	}
+	t, sorted, err := newPartitionTable(nodes, partitions, replicas)
+	if err != nil {
+		return nil, fmt.Errorf("hashring: partition table: %w", err)
+	}
+	t.fill(sorted, rows{})
+	return t, nil
+}
+
+// newPartitionTable checks its arguments, and returns a table that lacks only the
+// contents of its rows, and the nodes sorted by ID.
+func newPartitionTable(nodes []Node, partitions, replicas int) (*PartitionTable, []placedNode, error) {
+	switch {
+	case partitions < 1 || partitions > MaxPartitions:
+		return nil, nil, fmt.Errorf("got %d partitions, want 1 to %d: %w", partitions, MaxPartitions, ErrOptions)
+	case replicas < 1 || replicas > MaxReplicas:
+		return nil, nil, fmt.Errorf("got %d replicas, want 1 to %d: %w", replicas, MaxReplicas, ErrOptions)
+	}
+	sorted, err := placedNodes(nodes)
+	if err != nil {
+		return nil, nil, err
+	}
+	t := &PartitionTable{nodes: make([]Node, len(nodes)), partitions: partitions, replicas: replicas}
+	for i, n := range nodes {
+		t.nodes[i] = n.withDefaults()
+	}
+	t.held.width = min(replicas, len(nodes))
+	return t, sorted, nil
+}
+
+// fill assigns the partitions, keeping as many as possible of the replicas in was, whose
+// nodes are places in sorted.
+func (t *PartitionTable) fill(sorted []placedNode, was rows) {
+	if len(sorted) == 0 {
+		return
+	}
+	t.held = assign(sorted, func(i int) string { return t.nodes[sorted[i].index].Zone }, t.partitions, t.held.width, was)
+	for i, node := range t.held.nodes {
+		t.held.nodes[i] = sorted[node].index
+	}
+}
+
+// Rebalance returns a table with the same numbers of partitions and replicas over a new
+// list of nodes, and the moves that lead to it; see [PartitionTable.Moves]. No table
+// that follows the rules for zones and replica shares needs fewer new replicas. Given
+// those replicas, Rebalance also changes as few owners as possible. It does not change t.
+//
+// The result depends only on t and the set of nodes. Because it depends on t, it differs
+// from that of [NewPartitionTable]: compute it in one place and distribute it, or have
+// every process apply the same changes in the same order.
+//
+// Its cost and errors are those of NewPartitionTable.
+func (t *PartitionTable) Rebalance(nodes []Node) (*PartitionTable, []PartitionMove, error) {
+	next, sorted, err := newPartitionTable(nodes, t.partitions, t.replicas)
+	if err != nil {
+		return nil, nil, fmt.Errorf("hashring: rebalance: %w", err)
+	}
+	next.fill(sorted, t.renumbered(len(sorted), func(i int) string { return sorted[i].id }))
+	moves, err := t.Moves(next)
+	return next, moves, err
+}
+
+// renumbered returns the rows of t in terms of another list of n nodes, with noNode for
+// the nodes that this list lacks.
+func (t *PartitionTable) renumbered(n int, id func(int) string) rows {
+	places := make(map[string]int32, n)
+	for i := range n {
+		places[id(i)] = int32(i)
+	}
+	numbers := make([]int32, len(t.nodes))
+	for i, node := range t.nodes {
+		numbers[i] = noNode
+		if place, ok := places[node.ID]; ok {
+			numbers[i] = place
+		}
+	}
+	r := rows{make([]int32, len(t.held.nodes)), t.held.width}
+	for i, node := range t.held.nodes {
+		r.nodes[i] = numbers[node]
+	}
+	return r
+}
+
+// Moves returns the replicas that are on another node in next than in t, in ascending
+// order of partition. A change of owner between two nodes that hold the partition in
+// both tables copies no data and is not listed; [PartitionTable.AppendReplicas] shows it.
+//
+// The error wraps [ErrOptions] if the tables have different numbers of partitions.
+func (t *PartitionTable) Moves(next *PartitionTable) ([]PartitionMove, error) {
+	if t.partitions != next.partitions {
+		return nil, fmt.Errorf("hashring: moves: got a table of %d partitions, want %d: %w", next.partitions, t.partitions, ErrOptions)
+	}
+	was := t.renumbered(len(next.nodes), func(i int) string { return next.nodes[i].ID })
+	var moves []PartitionMove
+	for p := range t.partitions {
+		pair := len(moves)
+		for at, node := range was.row(p) {
+			if !slices.Contains(next.held.row(p), node) {
+				moves = append(moves, PartitionMove{Partition: p, From: t.nodes[t.held.row(p)[at]].ID})
+			}
+		}
+		for _, node := range next.held.row(p) {
+			if slices.Contains(was.row(p), node) {
+				continue
+			}
+			if pair == len(moves) {
+				moves = append(moves, PartitionMove{Partition: p})
+			}
+			moves[pair].To = next.nodes[node].ID
+			pair++
+		}
+	}
+	return moves, nil
+}
+
+// Locate returns the owner of the key with the given hash, as an index into
+// [PartitionTable.Nodes], or -1 if there are no nodes. The key is in partition
+// floor(hash * partitions / 2^64).
+func (t *PartitionTable) Locate(hash uint64) int {
+	if len(t.nodes) == 0 {
+		return -1
+	}
+	p, _ := bits.Mul64(hash, uint64(t.partitions))
+	return int(t.held.nodes[int(p)*t.held.width])
+}
+
+// Owner returns the ID of the node that owns the partition of key; ok is false if there
+// are no nodes. It does not allocate.
+func (t *PartitionTable) Owner(key string) (id string, ok bool) {
+	if i := t.Locate(xxh3.HashString(key)); i >= 0 {
+		return t.nodes[i].ID, true
+	}
+	return "", false
+}
+
+// Partition returns the partition of key, which depends only on xxh3(key) and the number
+// of partitions.
+func (t *PartitionTable) Partition(key string) int {
+	p, _ := bits.Mul64(xxh3.HashString(key), uint64(t.partitions))
+	return int(p)
+}
+
+// AppendReplicas appends the IDs of the nodes that hold a partition to dst, starting with
+// its owner, and returns the extended slice. It appends nothing if the table has no such
+// partition, and does not allocate if dst has enough capacity.
+func (t *PartitionTable) AppendReplicas(dst []string, partition int) []string {
+	if partition < 0 || partition >= t.partitions {
+		return dst
+	}
+	for _, node := range t.held.row(partition) {
+		dst = append(dst, t.nodes[node].ID)
+	}
+	return dst
+}
+
+// PartitionsOf returns the partitions of which node id holds a replica, as owner or not,
+// in ascending order. It takes O(partitions * replicas + nodes) time.
+func (t *PartitionTable) PartitionsOf(id string) []int {
+	node := slices.IndexFunc(t.nodes, func(n Node) bool { return n.ID == id })
+	var partitions []int
+	for i, holder := range t.held.nodes {
+		if int(holder) == node {
+			partitions = append(partitions, i/t.held.width)
+		}
+	}
+	return partitions
+}
+
+// Nodes returns a copy of the nodes, in the order in which they were passed to
+// [NewPartitionTable] or [PartitionTable.Rebalance]. Encoding preserves that order.
+func (t *PartitionTable) Nodes() []Node { return slices.Clone(t.nodes) }
+
+// Len returns the number of nodes.
+func (t *PartitionTable) Len() int { return len(t.nodes) }
+
+// Partitions returns the number of partitions.
+func (t *PartitionTable) Partitions() int { return t.partitions }
+
+// Replicas returns the replication factor, even if the table has fewer nodes.
+func (t *PartitionTable) Replicas() int { return t.replicas }

@@ -1,0 +1,147 @@
+package hashring
+
+import (
+	"cmp"
+	"slices"
+)
+
+// A zoneRule spreads the replicas of a key evenly over zones. Every zone holds level
+// replicas, or one per node if it has fewer nodes, and spare zones hold one more.
+type zoneRule struct{ level, spare int }
+
+// newZoneRule returns the rule for n replicas in zones of the given sizes, which are in
+// ascending order and add up to at least n.
+func newZoneRule(sizes []int32, n int) zoneRule {
+	level := 0
+	for i, size := range sizes {
+		zones := len(sizes) - i
+		if rounds := n / zones; rounds < int(size)-level {
+			return zoneRule{level + rounds, n % zones}
+		}
+		n -= (int(size) - level) * zones
+		level = int(size)
+	}
+	return zoneRule{level, 0}
+}
+
+// A quota is a node's share of the replicas in a partition table, rounded down and up.
+type quota struct {
+	lo, hi int32
+	group  int32 // the nodes of a group have shares that add up to a whole number
+}
+
+// shares divides the replicas of a partition table among its nodes.
+type shares struct {
+	rule   zoneRule
+	zones  []int32 // by node: the number of its zone
+	quotas []quota // by node
+	ceils  []int   // by group: the number of nodes whose share must be rounded up
+}
+
+// newShares returns shares that are as close to proportional to the weights as two
+// constraints allow: a node holds a partition at most once, and a zone holds it as often
+// as the zone rule says. zoneOf returns the zone of a node, by its place in nodes.
+//
+// It divides the replicas as if there were no zones, pins the zones on the side of the
+// rule that is violated more, and repeats with the other zones (Bitran and Hax, 1981).
+func newShares(nodes []placedNode, zoneOf func(int) string, partitions, replicas int) shares {
+	s := shares{zones: make([]int32, len(nodes)), quotas: make([]quota, len(nodes))}
+	numbers := make(map[string]int32)
+	var sizes []int32
+	free := make([]int32, len(nodes))
+	for i := range nodes {
+		zone, ok := numbers[zoneOf(i)]
+		if !ok {
+			zone = int32(len(sizes))
+			numbers[zoneOf(i)], sizes = zone, append(sizes, 0)
+		}
+		s.zones[i], free[i] = zone, int32(i)
+		sizes[zone]++
+	}
+	s.rule = newZoneRule(slices.Sorted(slices.Values(sizes)), replicas)
+	slices.SortStableFunc(free, func(a, b int32) int { return cmp.Compare(nodes[b].weight, nodes[a].weight) })
+	for {
+		pinned := s.violations(sizes, free, divide(nodes, free, replicas))
+		if len(pinned) == 0 {
+			s.addGroup(free, divide(nodes, free, replicas), partitions, replicas)
+			return s
+		}
+		for _, pin := range pinned {
+			inZone := func(node int32) bool { return s.zones[node] == pin.zone }
+			group := slices.DeleteFunc(slices.Clone(free), func(node int32) bool { return !inZone(node) })
+			s.addGroup(group, divide(nodes, group, pin.replicas), partitions, pin.replicas)
+			free, replicas = slices.DeleteFunc(free, inZone), replicas-pin.replicas
+		}
+	}
+}
+
+// A division gives each node of a list the fraction parts[i]/whole of the partitions.
+type division struct {
+	parts []int64
+	whole int64
+}
+
+// divide divides the replicas of one partition among the nodes of group, which are in
+// descending order of weight. No node gets more than one replica.
+func divide(nodes []placedNode, group []int32, replicas int) division {
+	weight, left := int64(0), int64(replicas)
+	for _, node := range group {
+		weight += int64(nodes[node].weight)
+	}
+	full := 0
+	for ; full < len(group) && int64(nodes[group[full]].weight)*left >= weight; full++ {
+		weight, left = weight-int64(nodes[group[full]].weight), left-1
+	}
+	d := division{parts: make([]int64, len(group)), whole: max(weight, 1)}
+	for i, node := range group {
+		d.parts[i] = d.whole
+		if i >= full {
+			d.parts[i] = int64(nodes[node].weight) * left
+		}
+	}
+	return d
+}
+
+// A zonePin fixes the number of replicas of each partition in a zone.
+type zonePin struct {
+	zone     int32
+	replicas int
+}
+
+// violations returns the zones to which d gives too many replicas, or those to which it
+// gives too few, whichever are further off in total.
+func (s *shares) violations(sizes, group []int32, d division) []zonePin {
+	totals, present := make([]int64, len(sizes)), make([]bool, len(sizes))
+	for i, node := range group {
+		totals[s.zones[node]] += d.parts[i]
+		present[s.zones[node]] = true
+	}
+	var over, under []zonePin
+	excess := int64(0)
+	for zone, total := range totals {
+		least, most := min(int(sizes[zone]), s.rule.level), s.rule.level+1
+		switch {
+		case !present[zone]:
+		case total > int64(most)*d.whole:
+			over, excess = append(over, zonePin{int32(zone), most}), excess+total-int64(most)*d.whole
+		case total < int64(least)*d.whole:
+			under, excess = append(under, zonePin{int32(zone), least}), excess+total-int64(least)*d.whole
+		}
+	}
+	if excess > 0 {
+		return over
+	}
+	return under
+}
+
+// addGroup sets the quotas of nodes that together hold replicas of every partition.
+func (s *shares) addGroup(group []int32, d division, partitions, replicas int) {
+	ceils := partitions * replicas
+	for i, node := range group {
+		share := d.parts[i] * int64(partitions) // below 2^36 * 2^20
+		q := quota{lo: int32(share / d.whole), hi: int32((share + d.whole - 1) / d.whole), group: int32(len(s.ceils))}
+		s.quotas[node] = q
+		ceils -= int(q.lo)
+	}
+	s.ceils = append(s.ceils, ceils)
+}
