@@ -1,28 +1,51 @@
 package core
 
 import (
+	"slices"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
 
-// few is how many others are told what came from a comparison of tables. Each of
-// them tells as many, if it is news there, which reaches everybody in log3 n steps.
+// few is the fanout, in a full mesh, of updates that were learned by anti-entropy. Each
+// receiver forwards them to as many, which reaches all members in log3 n steps.
 const few = 3
 
-// pendingGossip holds the updates that are waiting to be gossiped. They wait for the
-// next tick, so that a burst goes out as one message.
+// A priority determines whether an update may wait in a sparse mesh. There a flood costs
+// several messages per member, so the updates that overload itself causes, and those that
+// come in thousands, are rate-limited. Updates that wait are sent with the next flood.
+type priority uint8
+
+const (
+	soft   priority = iota // suspicions without hard evidence, and other members' refutations
+	joins                  // the first entry and the first record of a node that joined
+	urgent                 // all others, which never wait
+)
+
+// floodBursts is the number of floods of a priority that are sent without delay. After
+// that a node sends floodsPerPeriod, divided by 1 plus its local health multiplier.
+var floodBursts = [urgent]time.Duration{soft: 4, joins: 16}
+
+const floodsPerPeriod = 4
+
+// newcomerFor is the number of Periods for which a member that joined or returned receives
+// floods on any link. It covers the time that its links to its neighbors take to open.
+const newcomerFor = patienceMax + 2
+
+// pendingGossip holds the updates that are waiting to be gossiped. They wait at least for
+// the next tick, so that a burst goes out as one message.
 type pendingGossip struct {
 	entries     []*placement.Entry
 	recs        []*liveness.Rec
 	accusations []liveness.Accusation
-	pass        Pass   // the widest that any of it asks for
-	from        string // who told this node all of it; empty if it was not one node
+	has         [urgent + 1]bool // the priorities among them
+	pass        Pass             // the widest that any of them asks for
+	from        string           // the node that sent all of them; empty if there is none
 	due         time.Time
 }
 
-func (s *pendingGossip) add(at time.Time, pass Pass, from string) {
+func (s *pendingGossip) add(at time.Time, p priority, pass Pass, from string) {
 	if s.due.IsZero() {
 		s.from = from
 	}
@@ -30,53 +53,163 @@ func (s *pendingGossip) add(at time.Time, pass Pass, from string) {
 	if s.from != from {
 		s.from = ""
 	}
-	s.pass = max(s.pass, pass)
+	s.has[p], s.pass = true, max(s.pass, pass)
 }
 
-func (s *pendingGossip) addEntry(now time.Time, e *placement.Entry, pass Pass, from string) {
-	s.add(now, pass, from)
+// addEntry queues the entry e, which replaces old. That is nil if the ID is new.
+func (s *pendingGossip) addEntry(now time.Time, old, e *placement.Entry, pass Pass, from string) {
+	p := urgent
+	if _, op := e.Winner(placement.Latest); old == nil && op.Reason == placement.Met {
+		p = joins
+	}
+	s.add(now, p, pass, from)
 	s.entries = append(s.entries, e)
 }
 
-func (s *pendingGossip) addRec(now time.Time, r *liveness.Rec, pass Pass, from string) {
-	s.add(now, pass, from)
+// addRec queues the record r, which replaces old. That is nil if the node was unknown.
+func (s *pendingGossip) addRec(now time.Time, old, r *liveness.Rec, pass Pass, from string) {
+	p := urgent
+	switch {
+	case r.Status >= liveness.Down:
+	case old == nil:
+		p = joins
+	case r.Restates(old):
+		p = soft
+	}
+	s.add(now, p, pass, from)
 	s.recs = append(s.recs, r)
 }
 
 func (s *pendingGossip) addAccusation(at time.Time, a liveness.Accusation, pass Pass, from string) {
-	s.add(at, pass, from)
+	p := soft
+	if a.Hard {
+		p = urgent
+	}
+	s.add(at, p, pass, from)
 	s.accusations = append(s.accusations, a)
 }
 
-// tell sends the news that there are. If this node has a link to everybody, they go
-// once to each; if not, to all that it has links to, who do the same. Where they came
-// from a comparison of tables, they go to a few.
-func (n *Node) tell(now time.Time, out *Output) {
-	s := n.pending
-	if !due(s.due, now) {
-		return
+// addDetected queues a record that the detector has asked to gossip, given the changes that
+// it reported with it.
+func (n *Node) addDetected(now time.Time, r *liveness.Rec, changes []liveness.Change) {
+	old := r // the detector reports no change if only the incarnation grew
+	if i := slices.IndexFunc(changes, func(c liveness.Change) bool { return c.New == r }); i >= 0 {
+		old = changes[i].Old
 	}
-	n.pending = pendingGossip{}
-	if n.Alone() {
-		return
+	n.pending.addRec(now, old, r, PassAll, "")
+	if r.Node == n.id {
+		n.pending.has[urgent] = true
 	}
-	own := n.entry(n.id)
-	plain := &Rumor{Ring: n.ring, Self: own, Entries: s.entries, Recs: s.recs, Accusations: s.accusations}
-	n.tellAll(plain, s.pass, s.from, out)
 }
 
-// tellAll sends a message that others may have to pass on, but for the one that it
-// came from.
-func (n *Node) tellAll(m passed, pass Pass, from string, out *Output) {
-	to, linked := make([]*peer, 0, n.peers.up), 0
+// dropSuperseded removes the suspicions and records of incarnations that have ended.
+func (n *Node) dropSuperseded(s *pendingGossip) {
+	ended := func(node string, epoch uint64, inc uint32) bool {
+		r, ok := n.det.Records().Get(node)
+		return ok && r.Epoch == epoch && r.Inc > inc
+	}
+	s.accusations = slices.DeleteFunc(s.accusations, func(a liveness.Accusation) bool { return ended(a.Target, a.Epoch, a.Inc) })
+	s.recs = slices.DeleteFunc(s.recs, func(r *liveness.Rec) bool { return r.Status != liveness.Left && ended(r.Node, r.Epoch, r.Inc) })
+}
+
+// reserveFlood returns the time at which the pending updates may be sent. If that is now,
+// it counts the flood against the rate limit.
+func (n *Node) reserveFlood(now time.Time) (at time.Time) {
+	if !n.around.sparse || n.pending.has[urgent] {
+		return now
+	}
+	step := n.cfg.Period / floodsPerPeriod
+	for p, burst := range floodBursts {
+		if !n.pending.has[p] {
+			continue
+		}
+		if n.flooded[p].Before(now) {
+			n.flooded[p] = now
+		}
+		free := n.flooded[p].Add(-(burst - 1) * step)
+		if !free.After(now) {
+			n.flooded[p] = n.flooded[p].Add(step * time.Duration(1+n.det.Health()))
+			return now
+		}
+		at = earlier(at, free)
+	}
+	return at
+}
+
+// flooding reports whether updates of a rate-limited priority are being gossiped.
+func (n *Node) flooding(now time.Time, p priority) bool {
+	return now.Before(n.flooded[p].Add(n.cfg.Period))
+}
+
+// tell gossips the pending updates if they are due.
+func (n *Node) tell(now time.Time, out *Output) {
+	if !due(n.pending.due, now) {
+		return
+	}
+	if at := n.reserveFlood(now); at.After(now) {
+		n.pending.due = at
+		return
+	}
+	s := n.pending
+	n.pending = pendingGossip{}
+	if n.around.sparse {
+		n.dropSuperseded(&s)
+	}
+	if n.Alone() || len(s.entries)+len(s.recs)+len(s.accusations) == 0 {
+		return
+	}
+	m := &Rumor{Ring: n.ring, Self: n.entry(n.id), Entries: s.entries, Recs: s.recs, Accusations: s.accusations}
+	n.tellAll(m, n.floodLinks(now, !s.has[soft] && !s.has[urgent]), s.pass, s.from, out)
+}
+
+// floodLinks returns the peers to which a flood goes. In a sparse mesh it omits the links
+// that calls and indirect probes have opened, of which there may be one to every member,
+// unless half of the neighbors are not linked. If oneWay is set and all successors are
+// linked, it also omits the predecessors: every member still receives a copy on each circle.
+func (n *Node) floodLinks(now time.Time, oneWay bool) []*peer {
+	links := make([]*peer, 0, n.peers.up)
+	wanted, linked := 0, 0
 	for _, p := range n.peers.list {
+		if p.wanted {
+			wanted++
+		}
 		if !p.up || p.stranger {
 			continue
 		}
-		if linked++; p.id != from {
-			to = append(to, p)
+		if links = append(links, p); p.wanted {
+			linked++
 		}
 	}
+	if !n.around.sparse || 2*linked <= wanted {
+		return links
+	}
+	for _, id := range n.around.next {
+		p := n.peers.get(id)
+		oneWay = oneWay && p != nil && p.up && !p.stranger
+	}
+	return slices.DeleteFunc(links, func(p *peer) bool {
+		switch {
+		case now.Before(p.arrived.Add(newcomerFor * n.cfg.Period)):
+			return false
+		case oneWay:
+			return !slices.Contains(n.around.next[:], p.id)
+		}
+		return !p.wanted && !p.kept
+	})
+}
+
+// arrived notes that a member has joined or returned, if there is a link to it.
+func (n *Node) arrived(now time.Time, id string) {
+	if p := n.peers.get(id); p != nil && p.up {
+		p.arrived = now
+	}
+}
+
+// tellAll sends a message to the given peers, except the one that it came from. They forward
+// it unless they are all of the members.
+func (n *Node) tellAll(m passed, to []*peer, pass Pass, from string, out *Output) {
+	linked := len(to)
+	to = slices.DeleteFunc(to, func(p *peer) bool { return p.id == from })
 	onward := PassNone
 	switch {
 	case pass == PassFew && !n.around.sparse:

@@ -38,11 +38,12 @@ type peer struct {
 	kept     bool          // the link was asked for
 	opening  bool          // and neither came up nor failed yet
 	since    time.Time     // when it came to be wanted
+	arrived  time.Time     // when it joined or returned, if it was linked then
 	openAt   time.Time     // when to ask for the link, unless the other end did before
 	stranger bool          // it said that it is alone, or in another ring, or nothing yet
 	foreign  bool          // an event told that it is in another ring
 	heard    bool          // it said which ring it is in, since there is the link
-	told     bool          // digest is what it said last
+	told     bool          // its last digest, which is in digest, differed from this node's
 	greeted  time.Time     // when it was last told who this node is, though it is a stranger
 	patience time.Duration // until it is told again
 	digest   Digest
@@ -340,7 +341,7 @@ func (n *Node) absorb(now time.Time, out *Output) {
 	}
 	if !n.Alone() {
 		for _, r := range live.Recs {
-			n.pending.addRec(now, r, PassAll, "")
+			n.addDetected(now, r, live.Changes)
 		}
 		for _, a := range live.Accusations {
 			n.pending.addAccusation(now, a, PassAll, "")
@@ -389,6 +390,7 @@ func (n *Node) statusChanged(now time.Time, c liveness.Change, out *Output) {
 		n.lost(now, c.New)
 	} else {
 		n.absent.remove(id)
+		n.arrived(now, id)
 		n.absent.calm = n.lived(now)
 		n.redialAll(out)
 	}

@@ -82,6 +82,7 @@ func (n *Node) follow(now time.Time, old, cur *placement.Entry, was, is bool, ou
 // is down.
 func (n *Node) entered(now time.Time, e *placement.Entry, out *Output) {
 	n.place(e)
+	n.arrived(now, e.Key())
 	n.linkMember(now, e.Key(), out)
 	if r, known := n.det.Records().Get(e.Key()); known && r.Status >= liveness.Down {
 		n.lost(now, r)

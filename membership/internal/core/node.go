@@ -74,7 +74,9 @@ type Node struct {
 	peers      peers
 	around     neighbours
 	pending    pendingGossip
-	syncAt     time.Time // when to compare tables with one that said another digest; zero if nobody did
+	flooded    [urgent]time.Time // by priority: when the whole burst of floods is available again
+	syncAt     time.Time         // when to compare tables with a peer whose digest differs; zero if none does
+	synced     time.Time         // when the last Sync was sent
 	writes     writes
 	meets      []*meeting
 	leave      *leaving

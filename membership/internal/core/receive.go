@@ -11,6 +11,7 @@ import (
 
 // Receive takes a message from a node that proved its id.
 func (n *Node) Receive(now time.Time, from string, m Message, out *Output) {
+	n.det.Heard(from)
 	switch m := m.(type) {
 	case *Probe:
 		n.handleProbe(now, from, m, out)
@@ -156,6 +157,7 @@ func (n *Node) admit(now time.Time, from string, ring Identity, self *placement.
 
 // take merges an entry and, if it is news, passes it on as its sender wished.
 func (n *Node) take(now time.Time, e *placement.Entry, pass Pass, from string, out *Output) {
+	old := n.entry(e.Key())
 	if !n.merge(now, e, out) {
 		return
 	}
@@ -163,17 +165,17 @@ func (n *Node) take(now time.Time, e *placement.Entry, pass Pass, from string, o
 		n.peers.herald = from
 	}
 	if pass != PassNone || n.around.sparse {
-		cur := n.entry(e.Key())
-		n.pending.addEntry(now, cur, pass, from)
+		n.pending.addEntry(now, old, n.entry(e.Key()), pass, from)
 	}
 }
 
 // learn is take for a record.
 func (n *Node) learn(now time.Time, r *liveness.Rec, pass Pass, from string, out *Output) {
+	old, _ := n.det.Records().Get(r.Node)
 	novel := n.det.Learn(now, r, &n.live)
 	n.absorb(now, out)
 	if novel && (pass != PassNone || n.around.sparse) {
-		n.pending.addRec(now, r, pass, from)
+		n.pending.addRec(now, old, r, pass, from)
 	}
 }
 

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"slices"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
@@ -30,12 +31,12 @@ func (n *Node) told(now time.Time, from string, d Digest, out *Output) {
 		n.remind(now, p, d.Placement == 0, out)
 		return
 	}
-	p.told, p.digest = true, d
 	mine := n.Digest()
+	p.told, p.digest = d.Placement != mine.Placement || d.Liveness != mine.Liveness, d
 	if d.Broadcasts != mine.Broadcasts {
 		n.offerBroadcasts(from, out)
 	}
-	if d.Placement != mine.Placement || d.Liveness != mine.Liveness {
+	if p.told {
 		n.syncAt = earlier(n.syncAt, now.Add(n.cfg.Period/50+time.Duration(n.rng.Int64N(int64(n.cfg.Period)/25))))
 	}
 }
@@ -67,15 +68,33 @@ func (n *Node) tickSync(now time.Time, out *Output) {
 		return
 	}
 	n.syncAt = time.Time{}
+	if now.Before(n.synced.Add(n.syncPause(now))) {
+		n.syncAt = now.Add(n.cfg.Period / 4)
+		return
+	}
 	p := n.pick(n.differs)
 	if p == nil {
 		return
 	}
-	p.told = false
+	p.told, n.synced = false, now
 	n.send(p.id, &Sync{n.table.Sums(), n.det.Records().Sums()}, out)
 	if n.pick(n.differs) != nil {
 		n.syncAt = now.Add(n.cfg.Period / 4)
 	}
+}
+
+// syncPause returns the least time between two Syncs. In a sparse mesh digests differ for as
+// long as floods are in flight or messages are late, and comparing tables only adds to the load.
+func (n *Node) syncPause(now time.Time) time.Duration {
+	if !n.around.sparse {
+		return 0
+	}
+	periods := n.det.Health()
+	placement := func(p *peer) bool { return n.differs(p) && p.digest.Placement != n.table.Sum() }
+	if n.flooding(now, joins) || n.flooding(now, soft) && !slices.ContainsFunc(n.peers.list, placement) {
+		periods = max(periods, 2)
+	}
+	return time.Duration(periods) * n.cfg.Period
 }
 
 // handleSync answers a Sync: it looks where the sums differ.

@@ -82,9 +82,9 @@ func (n *Node) write(now time.Time, ops []operation, ringIDs []*placement.Entry,
 // commit makes written entries count, and tells everybody.
 func (n *Node) commit(now time.Time, s staged, out *Output) {
 	for _, e := range s.entries {
+		old := n.entry(e.Key())
 		if n.merge(now, e, out) && (n.leave == nil || e.Key() != n.id) { // a farewell asks for answers
-			cur := n.entry(e.Key())
-			n.pending.addEntry(now, cur, PassAll, "")
+			n.pending.addEntry(now, old, n.entry(e.Key()), PassAll, "")
 		}
 	}
 	s.then(now, nil, out)

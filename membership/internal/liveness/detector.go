@@ -233,6 +233,10 @@ func (d *Detector) align(count uint32) {
 	}
 }
 
+// Health returns Lifeguard's local health multiplier: 0 if the member's timers and probes are
+// on time, and up to 8 if they are not.
+func (d *Detector) Health() int { return d.health }
+
 // scaled returns a time that grows as the member's own health worsens.
 func (d *Detector) scaled(t time.Duration) time.Duration { return t * time.Duration(d.health+1) }
 
@@ -291,7 +295,7 @@ func (d *Detector) set(r *Rec, why string, out *Output) {
 	if r.Status == Alive && (old.Status == Down || s != nil && len(s.confirmations) > enoughConfirmations) {
 		d.flapped(r.Node)
 	}
-	if old.Status != r.Status || !r.sameLife(old) || !sameWords(old, r) {
+	if old.Status != r.Status || !r.Restates(old) {
 		out.Changes = append(out.Changes, Change{old, r, why})
 	}
 }

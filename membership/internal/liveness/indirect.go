@@ -23,14 +23,18 @@ func (d *Detector) handlePingReq(from string, m *PingReq, out *Output) {
 		out.Sends = append(out.Sends, Send{from, &Ack{Seq: m.Seq, Round: d.count(), Recs: []*Rec{d.self}, Reach: d.reaches(from)}})
 		return
 	}
-	if len(d.indirect) >= indirectMax || d.status(m.Target) == Left {
+	p := d.peers.byNode[m.Target]
+	// A handshake costs as much as dozens of messages. Under overload or loss most probes are
+	// late, and a new link for each of them would keep them late.
+	declined := p == nil && d.health > 0
+	if declined || len(d.indirect) >= indirectMax || d.status(m.Target) == Left {
 		out.Sends = append(out.Sends, Send{from, &Nack{m.Seq}})
 		return
 	}
 	d.seq++
 	f := indirectProbe{from: from, theirs: m.Seq, node: m.Target, mine: d.seq, due: d.now + d.cfg.Period*2/5}
 	d.indirect = append(d.indirect, f)
-	if p := d.peers.byNode[m.Target]; p != nil && p.linked {
+	if p != nil && p.linked {
 		d.pingIndirect(f, out)
 	} else {
 		out.Dials = append(out.Dials, m.Target)

@@ -24,6 +24,7 @@ type probe struct {
 	end   instant // when to give up
 	asked int     // others that were asked; -1 before that
 	heard int     // and answered, be it that they got no answer either
+	grace bool    // end was postponed, because a message of the node arrived
 	round bool    // the node was probed in its turn, not because it is suspected
 }
 
@@ -51,6 +52,17 @@ func (d *Detector) nextTurn(out *Output) {
 		}
 		if d.status(p.node) == Alive {
 			return
+		}
+	}
+}
+
+// Heard notes that a message of any kind arrived from a node. A probe of that node gets one
+// more Period, because the node runs and its ack may be queued or being retransmitted. It gets
+// that only once, or a node that sends but cannot receive would never be suspected.
+func (d *Detector) Heard(node string) {
+	for i := range d.probes {
+		if p := &d.probes[i]; p.node == node && !p.grace {
+			p.grace, p.end = true, p.end+d.cfg.Period
 		}
 	}
 }

@@ -577,3 +577,31 @@ func TestReach(t *testing.T) {
 		t.Error("does not notice that it reaches a again")
 	}
 }
+
+// A node whose messages arrive gets one more interval to answer, and no more than one.
+func TestProbeIsExtendedOnce(t *testing.T) {
+	usual := newRig(t, "a", "b", "c").patience("a")
+	r := newRig(t, "a", "b", "c")
+	began := r.now
+	r.d.Broke(r.now, "a", false, &r.out)
+	for len(r.out.Accusations) == 0 {
+		r.d.Heard("a")
+		r.pass(10*time.Millisecond, silentOnly("a"))
+	}
+	if got, want := r.now.Sub(began), usual+time.Second; got != want {
+		t.Errorf("a node that sends but does not answer is suspected after %v, want %v", got, want)
+	}
+}
+
+func TestLateMemberOpensNoLinksForIndirectProbes(t *testing.T) {
+	r := newRig(t, "a")
+	r.d.Receive(r.now, "a", &liveness.PingReq{Seq: 1, Target: "far"}, &r.out)
+	if len(r.out.Dials) != 1 {
+		t.Fatalf("a healthy member dials %v, want the target", r.out.Dials)
+	}
+	r.now, r.out = r.now.Add(2*time.Second), liveness.Output{}
+	r.d.Receive(r.now, "a", &liveness.PingReq{Seq: 2, Target: "far"}, &r.out)
+	if nacks := count[*liveness.Nack](r, "a"); len(r.out.Dials) != 0 || nacks != 1 {
+		t.Errorf("a late member dials %v and sends %d NACKs, want only a NACK", r.out.Dials, nacks)
+	}
+}

@@ -93,6 +93,10 @@ func (r *Rec) Newer(o *Rec) bool {
 // sameLife reports whether two records are of one process between two beginnings.
 func (r *Rec) sameLife(o *Rec) bool { return r.Epoch == o.Epoch && r.UID == o.UID }
 
+// Restates reports whether r differs from o at most in incarnation and status, as a suspicion
+// or a refutation does.
+func (r *Rec) Restates(o *Rec) bool { return r.sameLife(o) && sameWords(r, o) }
+
 // as returns the record with another status.
 func (r *Rec) as(s Status) *Rec {
 	c := *r

@@ -491,6 +491,7 @@ func (p *process) receive(now time.Time, e event) {
 			p.w.lonely = max(p.w.lonely, p.w.now-p.pinged)
 			p.pinged = p.w.now
 		}
+		p.d.Heard(e.from.id)
 		p.d.Receive(now, e.from.id, m, &p.out)
 		switch m.(type) {
 		case *liveness.Ping, *liveness.Ack:

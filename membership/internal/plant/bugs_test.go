@@ -132,11 +132,17 @@ var coreBugs = []bug{
 		{"core/leave.go", "need: min(others, max(2, (n.members+2)/2))", "$0 * 0"},
 	}},
 	{"never run anti-entropy", []check{simulator}, []patch{
-		{"core/sync.go", "if d.Placement != mine.Placement || d.Liveness != mine.Liveness", "if false"},
+		{"core/sync.go", "if p.told {", "if false {"},
 	}},
 	{"run anti-entropy even when the digests match", []check{simulator}, []patch{
-		{"core/sync.go", "if d.Placement != mine.Placement", "$0 || true"},
+		{"core/sync.go", "p.digest = d.Placement != mine.Placement", "$0 || true"},
 		{"core/sync.go", "!p.stranger && (p.digest.Placement != d.Placement", "$0 || true"},
+	}},
+	{"flood suspicions and joins without a rate limit", []check{stress("loss"), stress("overload")}, []patch{
+		{"core/gossip.go", "if !n.around.sparse || n.pending.has[urgent]", "$0 || true"},
+	}},
+	{"flood on the links of indirect probes", []check{stress("loss")}, []patch{
+		{"core/gossip.go", "if !n.around.sparse || 2*linked <= wanted", "$0 || true"},
 	}},
 	{"emit no event when a node exits the ring", []check{simulator}, []patch{
 		{"core/event.go", "e.Kind = Exited", "return"},
@@ -148,7 +154,7 @@ var coreBugs = []bug{
 		{"core/broadcast.go", "|| !n.broadcasts.add(now, m)", "$0 && false"},
 	}},
 	{"never forward broadcasts", []check{simulator}, []patch{
-		{"core/broadcast.go", "n.tellAll(m, m.Pass, from, out)", ""},
+		{"core/broadcast.go", "n.tellAll(m, n.floodLinks(now, false), m.Pass, from, out)", ""},
 	}},
 	{"never resend a missed broadcast", []check{simulatorFrom(169)}, []patch{
 		{"core/broadcast.go", "func (n *Node) offerBroadcasts(to string, out *Output) {", "$0 return;"},

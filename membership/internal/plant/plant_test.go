@@ -47,6 +47,10 @@ func scenario(name string) check {
 	return check{"deployment-scenarios", "sim", "TestPlantedBugBreaksScenario/" + strings.ReplaceAll(name, " ", "_"), nil}
 }
 
+func stress(name string) check {
+	return check{"stress-runs", "sim", "TestPlantedBugBreaksStress/" + name, nil}
+}
+
 func TestPatchesApply(t *testing.T) {
 	for _, b := range bugs {
 		if len(b.checks) == 0 || len(b.patches) == 0 {

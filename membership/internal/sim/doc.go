@@ -10,7 +10,8 @@
 // and made smaller: see [Shrink].
 //
 // A plan is either a list of timed operations and faults ([DrawFaults]), or a deployment
-// that an orchestrator changes step by step ([DrawDeployment]).
+// that an orchestrator changes step by step ([DrawDeployment]). [Scale] and [Stress] run one
+// large cluster, to measure its cost and its behavior under packet loss and overload.
 //
 //	go run ./membership/internal/sim/cmd -help
 package sim

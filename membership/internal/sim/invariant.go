@@ -33,6 +33,8 @@ const (
 	Discovers               // I18: nodes that can reach each other through their seeds form one cluster within a bound
 	Evicts                  // I19: with eviction on, members that stopped gracefully are evicted, however many they are
 	RingsApart              // I20: a node of a ring with another name neither stands in for a member nor joins its ring
+	BoundedInLoss           // I21: packet loss multiplies the traffic of a sparse mesh by a bounded factor; see [Stress]
+	Recovers                // I22: a cluster returns to idle after an overload; see [Stress]
 	invariants
 )
 
@@ -58,6 +60,8 @@ var invariantNames = [invariants][2]string{
 	Discovers:     {"I18", "nodes find each other through their seeds soon"},
 	Evicts:        {"I19", "members that stopped gracefully are evicted"},
 	RingsApart:    {"I20", "rings with different names stay apart"},
+	BoundedInLoss: {"I21", "traffic stays bounded under packet loss"},
+	Recovers:      {"I22", "a cluster returns to idle after an overload"},
 }
 
 // String returns the invariant's number and what it says.

@@ -55,3 +55,15 @@ func TestPlantedBugBreaksScenario(t *testing.T) {
 		})
 	}
 }
+
+// A load must expose its bug through its own invariant. Package plant selects the subtest.
+func TestPlantedBugBreaksStress(t *testing.T) {
+	for _, s := range stresses {
+		t.Run(s.name, func(t *testing.T) {
+			result, failure := s.Run()
+			if t.Log(result, failure); failure == nil || failure.Broke != s.breaks {
+				t.Errorf("the run does not violate %v", s.breaks)
+			}
+		})
+	}
+}

@@ -24,6 +24,7 @@ type Scale struct {
 	Apart   bool          // each node has tables of its own from the start; else they share what is equal
 	Time    time.Duration // virtual
 	Crashes int           // of processes, one after the other
+	Silent  bool          // their machines lose power, so that no connection is reset or refused
 }
 
 // A ScaleResult says how a Scale went. Memory is what the garbage collector finds to
@@ -34,6 +35,7 @@ type ScaleResult struct {
 	Counts        world.Counts
 	Links         uint64        // that are up in the end
 	Slowest       time.Duration // virtual time until everybody knew of a crash; the longest of all crashes
+	Mean          time.Duration // and the mean
 	Unaware       int           // pairs of a survivor and a dead node that it does not know to be dead
 	Mistaken      int           // nodes that somebody falsely holds to be down in the end
 	virtual       time.Duration
@@ -60,6 +62,27 @@ func (s Scale) Run() ScaleResult {
 		}
 	}
 	w = world.New(s.Seed, c)
+	s.start(w)
+	r.Setup, r.Began = time.Since(began), alive()
+	began = time.Now()
+	rng := rand.New(rand.NewPCG(s.Seed, 0x64656164))
+	order := rng.Perm(s.Nodes)[:s.Crashes]
+	for i, victim := range order {
+		// A third of the time is left to settle in, and a third to notice the last.
+		w.Run(s.Time/3+s.Time/3*time.Duration(i)/time.Duration(s.Crashes), nil)
+		h := w.Hosts()[victim]
+		down[h.Node] = &death{at: w.Now()}
+		w.Kill(h, s.Silent)
+	}
+	w.Run(s.Time, nil)
+	r.Run, r.Ended, r.Counts = time.Since(began), alive(), w.Counts
+	r.Links = (w.Counts[world.LinksUp] - w.Counts[world.LinksDown]) / 2
+	s.judge(&r, w, down)
+	return r
+}
+
+// start adds the hosts to a world, and starts them as a converged cluster.
+func (s Scale) start(w *world.World) {
 	state := s.converged(w)
 	for _, h := range w.Hosts() {
 		own, _ := state.Recs.Get(h.Node)
@@ -72,22 +95,6 @@ func (s Scale) Run() ScaleResult {
 		w.Start(h)
 		h.Disk.Wipe()
 	}
-	r.Setup, r.Began = time.Since(began), alive()
-	began = time.Now()
-	rng := rand.New(rand.NewPCG(s.Seed, 0x64656164))
-	order := rng.Perm(s.Nodes)[:s.Crashes]
-	for i, victim := range order {
-		// A third of the time is left to settle in, and a third to notice the last.
-		w.Run(s.Time/3+s.Time/3*time.Duration(i)/time.Duration(s.Crashes), nil)
-		h := w.Hosts()[victim]
-		down[h.Node] = &death{at: w.Now()}
-		w.Kill(h, false)
-	}
-	w.Run(s.Time, nil)
-	r.Run, r.Ended, r.Counts = time.Since(began), alive(), w.Counts
-	r.Links = (w.Counts[world.LinksUp] - w.Counts[world.LinksDown]) / 2
-	s.judge(&r, w, down)
-	return r
 }
 
 // A death is a crash, and who has noticed.
@@ -100,6 +107,7 @@ type death struct {
 func (s Scale) judge(r *ScaleResult, w *world.World, down map[string]*death) {
 	for _, d := range down {
 		r.Slowest = max(r.Slowest, d.last-d.at)
+		r.Mean += (d.last - d.at) / time.Duration(len(down))
 	}
 	wrong := make(map[string]bool)
 	unaware := make(map[uint64]int) // by the sum of what a node holds: most hold the same
@@ -176,8 +184,8 @@ func (r ScaleResult) String() string {
 	perNode := func(bytes uint64) float64 { return float64(bytes) / float64(r.nodes) / 1024 }
 	seconds := r.virtual.Seconds() * float64(r.nodes)
 	return fmt.Sprintf("%d nodes for %v: setup %v, run %v; %.1f us, %.1f events and %.1f messages per node per second; "+
-		"%.1f KiB per node at the start, %.1f at the end; %d links; %d crashes, slowest detection %v, %d missed detections; %d false positives",
+		"%.1f KiB per node at the start, %.1f at the end; %d links; %d crashes, detection after %v on average and %v at most, %d missed detections; %d false positives",
 		r.nodes, r.virtual, r.Setup.Round(time.Millisecond), r.Run.Round(time.Millisecond),
 		r.Run.Seconds()*1e6/seconds, float64(r.Counts[world.Events])/seconds, float64(r.Counts[world.Sent])/seconds,
-		perNode(r.Began), perNode(r.Ended), r.Links, r.deaths, r.Slowest.Round(time.Millisecond), r.Unaware, r.Mistaken)
+		perNode(r.Began), perNode(r.Ended), r.Links, r.deaths, r.Mean.Round(time.Millisecond), r.Slowest.Round(time.Millisecond), r.Unaware, r.Mistaken)
 }

@@ -32,10 +32,18 @@ func run(args []string, stdout, stderr io.Writer) int {
 	show := f.Int("show", 5, "number of failures to print per invariant")
 	nodes := f.Int("nodes", 0, "simulate one cluster of this size for a minute instead, and report the cost per node")
 	apart := f.Bool("apart", false, "with -nodes: share no memory between nodes at the start")
+	var stress sim.Stress
+	f.IntVar(&stress.Loss, "loss", 0, "with -nodes: segments per thousand that are retransmitted")
+	f.IntVar(&stress.Joins, "joins", 0, "with -nodes: number of nodes that join during the minute")
+	f.DurationVar(&stress.MessageCost, "cost", 0, "with -loss or -joins: time per message on one processor that all nodes share")
 	file := f.String("json", "", "file to write the totals to, as JSON")
 	workers := f.Int("workers", 0, "number of concurrent simulations; 0 means one per processor")
 	if err := f.Parse(args); err != nil {
 		return 2
+	}
+	if *nodes > 0 && stress.Loss+stress.Joins > 0 {
+		stress.Seed, stress.Nodes, stress.For = *from, *nodes, time.Minute
+		return stressed(stress, stdout)
 	}
 	if *nodes > 0 {
 		fmt.Fprintln(stdout, sim.Scale{Seed: *from, Nodes: *nodes, Apart: *apart, Time: time.Minute, Crashes: min(20, *nodes/4)}.Run())
@@ -79,6 +87,17 @@ func run(args []string, stdout, stderr io.Writer) int {
 		return 2
 	}
 	if len(broken) > 0 {
+		return 1
+	}
+	return 0
+}
+
+// stressed runs one cluster under load.
+func stressed(s sim.Stress, stdout io.Writer) int {
+	result, failure := s.Run()
+	fmt.Fprintln(stdout, result)
+	if failure != nil {
+		fmt.Fprintln(stdout, failure)
 		return 1
 	}
 	return 0

@@ -32,6 +32,7 @@ const (
 	dialArrives             // host: it gets to where peer arg should be
 	dialEnds                // host: it failed; hard if it was refused
 	written                 // host: a file is on disk; arg: process
+	serve                   // the shared processor is free
 )
 
 // A queue holds events by the time at which they happen, in a heap with four

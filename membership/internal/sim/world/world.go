@@ -47,6 +47,10 @@ type Config struct {
 	// Screen reports whether a message may pass between two hosts. If it is nil, all may.
 	Screen func(from, to *Host, m core.Message) bool
 
+	// Cost returns the processor time of one call of a process. If it is set, all hosts share
+	// one processor, and events wait for it in order of arrival.
+	Cost func(c *Cause) time.Duration
+
 	// Alarm is called when a time comes that [World.Wake] asked for.
 	Alarm func(arg uint64)
 
@@ -118,6 +122,7 @@ type World struct {
 	addrs map[string]*Host // who is reached there
 	paths []path           // from host to host; nil while all of them are good
 	old   []old            // messages to send again
+	cpu   processor
 	hash  uint64
 	out   core.Output
 	cause Cause
@@ -153,7 +158,11 @@ func (w *World) Run(until time.Duration, stop func() bool) {
 	for len(w.queue.heap) > 0 && w.queue.heap[0].at <= int64(until) {
 		e := w.queue.pop()
 		w.now = e.at
-		w.handle(&e)
+		if w.Cost != nil && e.target() != nil {
+			w.enqueue(e)
+		} else {
+			w.handle(&e)
+		}
 		if stop != nil && stop() {
 			return
 		}
@@ -193,6 +202,8 @@ func (w *World) handle(e *event) {
 		w.dialEnded(e.host, e.arg, e.hard)
 	case written:
 		w.written(e.host, e.arg)
+	case serve:
+		w.serve()
 	}
 }
 
@@ -227,6 +238,9 @@ func (w *World) finish(h *Host, now time.Time) {
 	w.mix(uint64(h.Index)<<8|uint64(w.cause.What), uint64(len(out.Sends)), uint64(len(out.Events)))
 	if w.After != nil {
 		w.After(h, &w.cause, out)
+	}
+	if w.Cost != nil {
+		w.charge(w.Cost(&w.cause))
 	}
 	for i := range out.Sends {
 		w.send(h, &out.Sends[i])

@@ -1,0 +1,105 @@
+package core_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/internal/core"
+	"github.com/clusterluck/clusterluck/membership/internal/liveness"
+)
+
+// sparseWorld returns an idle ring of 40 members, n00 to n39.
+func sparseWorld(t *testing.T) *world {
+	w := newWorld(t, core.Config{}, "n00")
+	for i := 1; i < 40; i++ {
+		w.join(fmt.Sprintf("n%02d", i))
+	}
+	w.run(20 * time.Second)
+	return w
+}
+
+// join starts a node, which meets the first.
+func (w *world) join(name string) {
+	w.t.Helper()
+	w.start(name, core.State{Rec: liveness.Rec{Node: name}})
+	if err := w.meet(name, w.names[0]); err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+// sent returns the number of messages of type M that are sent while f runs.
+func sent[M core.Message](w *world, f func()) (count int) {
+	w.loses = func(_ string, m core.Message) bool {
+		if _, ok := m.(M); ok {
+			count++
+		}
+		return false
+	}
+	f()
+	w.loses = nil
+	return count
+}
+
+// Calls between all members open a full mesh, which must not make a flood quadratic.
+func TestFloodsSkipLinksOpenedOnDemand(t *testing.T) {
+	w := sparseWorld(t)
+	for i, a := range w.names {
+		for _, b := range w.names[i+1:] {
+			w.dial(a, 1, b, false)
+		}
+	}
+	w.run(time.Second)
+	for _, tt := range []struct {
+		name      string
+		perMember int
+		change    func()
+	}{
+		{"update", 8, func() { _ = w.update("n03", "n04", 5) }},
+		{"join", 5, func() { w.join("new") }},
+	} {
+		got := sent[*core.Rumor](w, func() { tt.change(); w.run(50 * time.Millisecond) })
+		if want := tt.perMember * len(w.names); got > want {
+			t.Errorf("one %s took %d rumors, want at most %d", tt.name, got, want)
+		}
+		w.agree(w.ring("n00"), w.names...)
+	}
+}
+
+func TestOnlySoftUpdatesWait(t *testing.T) {
+	w := sparseWorld(t)
+	record := func(at, of string) *liveness.Rec {
+		r, _ := w.nodes[at].Records().Get(of)
+		return r
+	}
+	// Each false suspicion causes two floods, which soon use up the burst.
+	suspect := func() {
+		for i := range 20 {
+			target, by := w.names[i], w.names[i+20]
+			r := record(by, target)
+			m := &core.Rumor{Ring: w.nodes[by].Identity(), Pass: core.PassAll, Accusations: []liveness.Accusation{
+				{Target: target, UID: r.UID, Epoch: r.Epoch, Inc: r.Inc, From: by},
+			}}
+			m.Self, _ = w.nodes[by].Entries().Get(by)
+			w.do("n00", func(n *member, out *core.Output) { n.Receive(w.now, by, m, out) })
+			w.run(20 * time.Millisecond)
+		}
+	}
+	if got, want := sent[*core.Rumor](w, suspect), 8*8*len(w.names); got > want {
+		t.Errorf("20 suspicions took %d rumors, want at most %d", got, want)
+	}
+	everywhere := func(what string, has func(at string) bool) {
+		t.Helper()
+		w.run(40 * time.Millisecond)
+		if i := slices.IndexFunc(w.names, func(at string) bool { return w.running(at) != nil && !has(at) }); i >= 0 {
+			t.Errorf("%s has not reached %s after 40 ms", what, w.names[i])
+		}
+	}
+	w.do("n30", func(m *member, out *core.Output) { m.SetMeta(w.now, "n30:1", "", []byte("x"), out) })
+	everywhere("a change of metadata", func(at string) bool { return len(record(at, "n30").Meta) > 0 })
+	_ = w.update("n31", "n32", 7)
+	everywhere("a change of weight", func(at string) bool { return w.ring(at) == w.ring("n31") })
+	w.kill("n33")
+	everywhere("a crash", func(at string) bool { return record(at, "n33").Status == liveness.Down })
+}

@@ -1,0 +1,34 @@
+package sim_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/internal/testenv"
+	"github.com/clusterluck/clusterluck/membership/internal/sim"
+)
+
+var stresses = []struct {
+	name string
+	sim.Stress
+	breaks sim.Invariant
+}{
+	// With a quarter of all packets lost, about this many segments or their ACKs are.
+	{"loss", sim.Stress{Nodes: 64, For: 30 * time.Second, Loss: 400}, sim.BoundedInLoss},
+	// The idle cluster takes a tenth of the processor, and its joins several times all of it.
+	{"overload", sim.Stress{Nodes: 64, For: 6 * time.Second, Joins: 64, MessageCost: 400 * time.Microsecond}, sim.Recovers},
+}
+
+func TestLoadDoesNotFeedOnItself(t *testing.T) {
+	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
+	for _, s := range stresses {
+		t.Run(s.name, func(t *testing.T) {
+			for s.Seed = range testenv.Size[uint64](1, 10, 100) {
+				result, failure := s.Run()
+				if t.Log(result); failure != nil {
+					t.Error(failure)
+				}
+			}
+		})
+	}
+}
