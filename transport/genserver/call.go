@@ -257,16 +257,16 @@ func (ep *endpoint) beginCall(ctx context.Context, event string, value any, stre
 	}
 	deadline := int64(0)
 	if d, ok := ctx.Deadline(); ok {
-		if deadline = ep.deadlineOf(d); deadline <= ep.now() {
+		if deadline = ep.deadlines.fromTime(d); deadline <= ep.deadlines.now() {
 			return localCall{}, transport.ErrTimeout
 		}
 	}
 	slot := ep.slots.Get().(*slot)
-	var waiter *sender // if it has to wait for room
+	var waiter *sender // nil unless the mailbox is full
 
 	ep.mu.Lock()
 	if deadline == 0 {
-		deadline = ep.timeout()
+		deadline = ep.deadlines.byDefault()
 	}
 	r := ep.newRequest(ofCall)
 	if r.deadline, r.slot = deadline, slot; o.up != nil {
@@ -275,9 +275,9 @@ func (ep *endpoint) beginCall(ctx context.Context, event string, value any, stre
 	if o.via != nil || o.trace != nil || stream != nil || ep.incoming {
 		r.more = ep.newExtras(&o, stream)
 	}
-	if ep.hasCapacity(size) && !ep.draining {
+	if ep.box.hasCapacity(size) && !ep.draining {
 		ep.open(r)
-		it, wake := ep.reserve(lane, size)
+		it, wake := ep.box.reserve(lane, size)
 		it.event, it.value, it.req = event, value, r
 		ep.mu.Unlock()
 		rouse(wake)
@@ -330,8 +330,7 @@ func (c localCall) result() (any, error) {
 	return value, err
 }
 
-// dequeueSender sees to it that a call which ended before there was room for it does
-// not disappear unsaid.
+// dequeueSender counts and reports a blocked call that ended before it was admitted.
 func (ep *endpoint) dequeueSender(s *sender) {
 	ep.mu.Lock()
 	if !s.gone {

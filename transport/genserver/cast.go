@@ -71,10 +71,10 @@ func (ep *endpoint) cast(ctx context.Context, event string, value any, lane int)
 		r = ep.newRequest(ofCast)
 		r.more = &extras{trace: trace}
 	}
-	if ep.draining || !ep.hasCapacity(size) {
+	if ep.draining || !ep.box.hasCapacity(size) {
 		return ep.offerCast(ctx, lane, item{event: event, value: value, req: r, size: size})
 	}
-	it, wake := ep.reserve(lane, size)
+	it, wake := ep.box.reserve(lane, size)
 	it.event, it.value, it.req = event, value, r
 	ep.mu.Unlock()
 	rouse(wake)
@@ -84,7 +84,7 @@ func (ep *endpoint) cast(ctx context.Context, event string, value any, lane int)
 // offerCast handles a cast to a mailbox that is full or draining. The caller has locked
 // ep, and offerCast unlocks it.
 func (ep *endpoint) offerCast(ctx context.Context, lane int, it item) error {
-	if o := originOf(ctx); !ep.draining && ep.box.Policy == Block && o.waits(ep.addr) {
+	if o := originOf(ctx); !ep.draining && ep.box.limits.Policy == Block && o.waits(ep.addr) {
 		ep.stats.Overloads++
 		ep.mu.Unlock()
 		err := fmt.Errorf("%w: mailbox is full, and blocking would deadlock the server", transport.ErrOverload)
@@ -102,9 +102,9 @@ func (ep *endpoint) offerCast(ctx context.Context, lane int, it item) error {
 	return err
 }
 
-// waitForCapacity waits until a cast has been put.
+// waitForCapacity waits until a blocked cast is admitted, refused or times out.
 func (ep *endpoint) waitForCapacity(ctx context.Context, s *sender) error {
-	timer := time.NewTimer(time.Duration(ep.limit))
+	timer := time.NewTimer(time.Duration(ep.deadlines.limit))
 	defer timer.Stop()
 	var err error
 	select {
@@ -123,92 +123,6 @@ func (ep *endpoint) waitForCapacity(ctx context.Context, s *sender) error {
 	s.gone = true
 	ep.stats.Overloads++
 	return err
-}
-
-// offer puts an item, or does with it what the policy says. If it must wait for
-// room it does so as s, and offer reports true; s is nil if there is room. ep is
-// locked, and is not when offer returns.
-func (ep *endpoint) offer(lane int, it item, s *sender) (waits bool, err error) {
-	var lost []item
-	full := !ep.hasCapacity(it.size)
-	turn := it.from != nil && ep.hasTurn(it.from.link)
-	if full && turn { // those who wait behind it keep it from nothing
-		full = !ep.fits(it.size)
-	}
-	switch {
-	case ep.draining:
-		ep.mu.Unlock()
-		return false, transport.ErrNoServer
-	case full && ep.box.Policy == Reject:
-		ep.stats.Overloads++
-		err = transport.ErrOverload
-	case full && ep.box.Policy == DropNewest:
-		ep.stats.Dropped++
-		err = transport.ErrDropped
-	case full && ep.box.Policy == DropOldest:
-		ep.passedBy = ep.passedBy || !turn && len(ep.senders) > 0
-		for !ep.fits(it.size) {
-			old, ok := ep.evict()
-			if !ok {
-				break
-			}
-			if old.kind == toTick { // it has room in any mailbox
-				ep.put(laneOwn, old) // wakes nobody: a server with messages sleeps only if it is paused
-				continue
-			}
-			lost = append(lost, old)
-		}
-	}
-	if err != nil {
-		ep.mu.Unlock()
-		ep.observeLost(&it, err)
-		return false, err
-	}
-	var wake chan<- struct{}
-	if waits = full && ep.box.Policy == Block && s != nil; waits {
-		s.item, s.lane = it, lane
-		wake = ep.enqueueSender(s)
-	} else {
-		wake = ep.put(lane, it)
-	}
-	if it.req != nil && it.req.kind == ofCall {
-		ep.open(it.req)
-	}
-	ep.mu.Unlock()
-	rouse(wake)
-	for i := range lost {
-		ep.lose(&lost[i], transport.ErrDropped)
-	}
-	return waits, nil
-}
-
-// lose sees to it that a message that was in the mailbox does not disappear
-// unsaid. ep is not locked.
-func (ep *endpoint) lose(it *item, why error) {
-	r := it.req
-	ended := r != nil && r.kind == ofCall && !r.isOpen()
-	if ended {
-		why = r.why()
-	}
-	ep.mu.Lock()
-	switch {
-	case ended:
-		ep.stats.Expired++
-	case errors.Is(why, transport.ErrDropped):
-		ep.stats.Dropped++
-	default:
-		ep.stats.Unhandled++
-	}
-	ep.mu.Unlock()
-	switch {
-	case r != nil && r.kind == ofCall:
-		ep.settle(r, answered, nil, why)
-	case it.from != nil && it.from.link != transport.LinkID{}:
-		code, _, _ := describe(why)
-		it.from.link.Dropped(ep.name, 1, code)
-	}
-	ep.observeLost(it, why)
-	it.release()
 }
 
 // sendRemote sends a cast to a server of another node.

@@ -3,14 +3,12 @@ package genserver
 import (
 	"bytes"
 	"fmt"
-	"slices"
-	"time"
 	"unicode/utf8"
 
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// Deliver takes a message of another node, for the kernel.
+// Deliver implements [transport.Service].
 func (ep *endpoint) Deliver(d *transport.Delivery) bool {
 	event, value, err := parseBody(d.Body)
 	if err != nil {
@@ -32,20 +30,20 @@ func (ep *endpoint) Deliver(d *transport.Delivery) bool {
 	}
 	size := clampSize(len(value) + len(d.Hdr) + pairSize*(len(via)+len(trace)))
 	ep.mu.Lock()
-	if ep.isLate(d.Deadline) {
+	if ep.deadlines.hasPassed(d.Deadline) {
 		ep.mu.Unlock()
 		ep.refuse(d, transport.ErrTimeout)
 		return true
 	}
-	accept := !ep.draining && ep.hasCapacity(size)
-	if !accept && !ep.draining && ep.box.Policy == Block && !(ep.hasTurn(d.Link) && ep.fits(size)) {
-		ep.keep(d.Link, size)
+	accept := !ep.draining && ep.box.hasCapacity(size)
+	if !accept && !ep.draining && ep.box.limits.Policy == Block && !(ep.box.hasTurn(d.Link) && ep.box.fits(size)) {
+		ep.blockLink(d.Link, size)
 		return false
 	}
-	if d.Sparse && len(value) <= apartMax && len(ep.lanes[lane].in) >= apartFrom {
+	if d.Sparse && len(value) <= apartMax && ep.box.arrived(lane) >= apartFrom {
 		value = bytes.Clone(value)
 	}
-	it := item{event: ep.intern(event), from: ep.sourceOf(d), size: size}
+	it := item{event: ep.intake.intern(event), from: ep.intake.sourceOf(d), size: size}
 	ep.fill(&it, d, value, extras{via: via, trace: trace, stream: d.Stream})
 	if accept {
 		ep.accept(d, lane, it)
@@ -62,10 +60,10 @@ func (ep *endpoint) Deliver(d *transport.Delivery) bool {
 // that exceed the mailbox's capacity while the server is idle.
 func (ep *endpoint) accept(d *transport.Delivery, lane int, it item) {
 	var later chan<- struct{}
-	if ep.asleep && !ep.paused && ep.box.Policy == Block {
-		later, ep.asleep = ep.inc.wake, false // so that put does not begin a run of one message
+	if ep.box.limits.Policy == Block {
+		later = ep.box.claim()
 	}
-	now := ep.put(lane, it)
+	now := ep.box.put(lane, it)
 	if it.req != nil && it.req.kind == ofCall {
 		ep.open(it.req)
 	}
@@ -76,52 +74,32 @@ func (ep *endpoint) accept(d *transport.Delivery, lane int, it item) {
 	}
 }
 
-// pairSize is about what memory a server in a header takes, or a pair of a trace, beside its
-// text.
+// pairSize approximates the memory overhead of an entry in a header's call chain or trace.
 const pairSize = 64
 
-// A message that waits behind apartFrom others is copied if it is short and would keep
-// much more memory than its own: that of messages to quicker servers. In a mailbox that
-// fills from one busy connection, few are.
+// A short message that is queued behind apartFrom others is copied if its read buffer mostly
+// holds messages for other servers, which it would otherwise retain. If one busy connection
+// fills the mailbox, few messages are copied.
 const (
 	apartFrom = 64
-	apartMax  = 16 << 10 // from here on it keeps little else
+	apartMax  = 16 << 10 // a longer message retains little besides itself
 )
 
-// isLate reports whether a call comes too late: it may have waited long for room.
-// The clock is read only for the call that is due first, whose timer is set by it
-// anyway; the time of a later one is over only if that one's is. ep is locked.
-func (ep *endpoint) isLate(deadline time.Time) bool {
-	if deadline.IsZero() {
-		return false
-	}
-	at := ep.deadlineOf(deadline)
-	return (ep.due == 0 || at < ep.due) && at <= ep.now()
-}
-
-// sourceOf returns where a message comes from. ep is locked.
-func (ep *endpoint) sourceOf(d *transport.Delivery) *source {
-	if ep.from == nil || ep.from.link != d.Link || ep.from.node != d.From {
-		ep.from = &source{d.From, d.Role, d.Link}
-	}
-	return ep.from
-}
-
-// fill gives an item the value of a message of another node and, if it has more
-// than that, a request. ep is locked.
+// fill sets the value of a remote message's item, and its request if it needs one. ep is
+// locked.
 func (ep *endpoint) fill(it *item, d *transport.Delivery, value []byte, more extras) {
 	if !d.Call.IsZero() {
-		in := next(&ep.spare.inbounds)
+		in := next(&ep.intake.inbounds)
 		in.extras, in.body = more, value
 		in.remote, in.call, in.outcome = true, d.Call, ep.newOutcome()
 		in.ep, in.kind, in.more = ep, ofCall, &in.extras
 		if !d.Deadline.IsZero() {
-			in.deadline = ep.deadlineOf(d.Deadline)
+			in.deadline = ep.deadlines.fromTime(d.Deadline)
 		}
 		it.req, it.value = &in.request, &in.body
 		return
 	}
-	body := next(&ep.spare.bodies)
+	body := next(&ep.intake.bodies)
 	*body = value
 	it.value = body
 	if more.via != nil || more.trace != nil || more.stream != nil {
@@ -130,53 +108,18 @@ func (ep *endpoint) fill(it *item, d *transport.Delivery, value []byte, more ext
 	}
 }
 
-// keep lets a connection wait for room for its next message. ep is locked, and is not
-// when keep returns.
-func (ep *endpoint) keep(link transport.LinkID, size uint32) {
-	if ep.keeps(link) {
-		ep.mu.Unlock()
-		return
+// blockLink adds a connection to the blocked senders, unless it is among them. The caller
+// has locked ep, and blockLink unlocks it.
+func (ep *endpoint) blockLink(link transport.LinkID, size uint32) {
+	var wake chan<- struct{}
+	if !ep.box.blocks(link) {
+		wake = ep.box.block(&sender{link: link, item: item{size: size}})
 	}
-	wake := ep.enqueueSender(&sender{link: link, item: item{size: size}})
 	ep.mu.Unlock()
 	rouse(wake)
 }
 
-// keeps reports whether a connection waits for room. ep is locked.
-func (ep *endpoint) keeps(link transport.LinkID) bool {
-	return slices.ContainsFunc(ep.senders, func(s *sender) bool { return s.link == link })
-}
-
-// hasTurn reports whether a connection was the first of those who wait for room, and
-// is told of it now. ep is locked.
-func (ep *endpoint) hasTurn(link transport.LinkID) bool {
-	return ep.inc != nil && ep.inc.turn == link
-}
-
-// internMax is how many names of events an endpoint remembers.
-const internMax = 256
-
-// intern returns the string of the bytes. It makes one for the first message of
-// an event, not for each. ep is locked.
-func (ep *endpoint) intern(event []byte) string {
-	if ep.event == string(event) {
-		return ep.event
-	}
-	if s, ok := ep.events[string(event)]; ok {
-		ep.event = s
-		return s
-	}
-	s := string(event)
-	if ep.events == nil {
-		ep.events = make(map[string]string)
-	}
-	if len(ep.events) < internMax {
-		ep.events[s] = s
-	}
-	return s
-}
-
-// refuse answers a message that gets into no mailbox, or reports it.
+// refuse fails a remote call that does not enter the mailbox, or reports such a cast as dropped.
 func (ep *endpoint) refuse(d *transport.Delivery, why error) {
 	code, text, data := describe(why)
 	ep.mu.Lock()
@@ -194,38 +137,21 @@ func (ep *endpoint) refuse(d *transport.Delivery, why error) {
 	}
 }
 
-// Cancel ends a call whose caller gave up, for the kernel.
-//
-// Few calls are canceled, so the index of remote calls is built only here. It is then
-// maintained until the server is idle, so that many cancellations cost one scan.
+// Cancel implements [transport.Service].
 func (ep *endpoint) Cancel(call transport.CallRef) {
 	ep.mu.Lock()
-	if ep.remote == nil {
-		ep.remote = make(map[transport.CallRef]*request)
-		for r := range ep.calls {
-			if r.isRemote() {
-				ep.remote[r.more.call] = r
-			}
-		}
-	}
-	r := ep.remote[call]
+	r := ep.calls.find(call)
 	ep.mu.Unlock()
 	if r != nil {
 		ep.settle(r, canceled, nil, nil)
 	}
 }
 
-// LinkDown ends the calls that came over a connection, for the kernel. That casts
-// wait for room is told to the connection all the same when there is some: the
-// kernel keeps them, and has told their sender that they arrived.
+// LinkDown implements [transport.Service]. It cancels the connection's calls. The connection
+// stays among the blocked senders, because its backlog holds casts that were acknowledged.
 func (ep *endpoint) LinkDown(link transport.LinkID) {
-	var calls []*request
 	ep.mu.Lock()
-	for r := range ep.calls {
-		if r.isRemote() && r.more.call.Link() == link {
-			calls = append(calls, r)
-		}
-	}
+	calls := ep.calls.from(link)
 	ep.mu.Unlock()
 	for _, r := range calls {
 		ep.settle(r, canceled, nil, nil)

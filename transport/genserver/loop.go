@@ -6,7 +6,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// loop handles messages until the server shall end.
+// loop handles messages until the incarnation must end.
 func (s *Server) loop() error {
 	defer s.flush() // a crash ends the run too
 	for s.exit == nil && s.next() {
@@ -16,40 +16,41 @@ func (s *Server) loop() error {
 	return s.exit
 }
 
-// next readies messages to run, and sleeps while there are none. It returns
-// false when the server shall end.
+// next starts the next run, and sleeps while there are no messages. It returns false if the
+// incarnation must end.
 func (s *Server) next() bool {
-	ep := s.ep
+	ep, box := s.ep, &s.ep.box
 	ep.mu.Lock()
 	admitted := false
 	for {
-		if ep.inc != s || s.halting != nil && !ep.draining { // who is stopped leaves nothing to the next
+		if ep.inc != s || s.halting != nil && !ep.draining { // a server that is also stopping drains first
 			ep.mu.Unlock()
 			return false
 		}
-		s.sync()
-		if len(ep.senders) > 0 && !admitted {
-			if s.turn = ep.admit(); s.turn != (transport.LinkID{}) {
+		s.account()
+		box.endRun()
+		if box.hasBlocked() && !admitted {
+			if s.turn = box.admit(); s.turn != (transport.LinkID{}) {
 				ep.mu.Unlock()
 				s.turn.Resume(ep.name)
 				ep.mu.Lock()
-				admitted = ep.keeps(s.turn) // who finds no room must not keep the server from running
+				admitted = box.blocks(s.turn) // if it is blocked again, run messages before retrying
 				s.turn = transport.LinkID{}
 				continue
 			}
 		}
-		if ep.filled != 0 && !ep.paused && ep.ready() {
+		if box.filled != 0 && !box.paused && box.startRun() {
 			ep.mu.Unlock()
 			return true
 		}
-		if ep.draining && len(ep.apart) == 0 {
+		if ep.isDrained() {
 			ep.mu.Unlock()
 			return false
 		}
-		if ep.remote != nil && len(ep.remote) == 0 && ep.filled == 0 {
-			ep.remote = nil // see Cancel
+		if box.filled == 0 {
+			ep.calls.dropIndex()
 		}
-		ep.asleep = true
+		box.asleep = true
 		ep.mu.Unlock()
 		<-s.wake
 		if s.handed {
@@ -61,26 +62,10 @@ func (s *Server) next() bool {
 	}
 }
 
-// sync makes what the server did without a lock known. ep is locked.
-func (s *Server) sync() {
-	s.account()
-	ep := s.ep
-	ln := ep.cur
-	if ln == nil {
-		return
-	}
-	ln.at = ep.position()
-	clear(ln.out[ln.ran:ln.at])
-	if ln.ran = ln.at; ln.at >= len(ln.out) {
-		ln.out, ln.at, ln.ran = ln.out[:0], 0, 0
-	}
-	ep.cur = nil
-}
-
-// account is sync for all but the lanes. ep is locked.
+// account publishes the counters and the calls of the last run. ep is locked.
 func (s *Server) account() {
 	if len(s.apart)+len(s.finished) > 0 {
-		s.syncCalls()
+		s.accountCalls()
 	}
 	s.ep.stats.Handled += s.handled
 	s.ep.stats.Failed += s.failed
@@ -88,32 +73,31 @@ func (s *Server) account() {
 	s.handled, s.failed, s.expired = 0, 0, 0
 }
 
-// syncCalls makes known which calls ended, and which will be answered later. ep
-// is locked.
-func (s *Server) syncCalls() {
+// accountCalls records which calls were deferred, and which have ended. ep is locked.
+func (s *Server) accountCalls() {
 	for i, r := range s.apart {
 		if r.state.Load() == pending {
-			s.ep.putAside(r)
+			s.ep.calls.addDeferred(r)
 		}
 		s.apart[i] = nil
 	}
 	for i, r := range s.finished {
-		delete(s.ep.remote, r.more.call)
+		s.ep.calls.removeRemote(r)
 		s.finished[i] = nil
 	}
 	s.apart, s.finished = s.apart[:0], s.finished[:0]
 }
 
-// run handles the messages that are ready, until something changed.
+// run handles the messages of the current run, until it ends or is interrupted.
 func (s *Server) run() {
 	base := s.base
 	for i := s.from; i < s.until; i++ {
 		if c := base + uint64(i); !s.cursor.CompareAndSwap(c, c+1) {
 			return
 		}
-		it := &s.out[i] // nobody writes to it until the server is in sync
+		it := &s.out[i] // it is not written before endRun
 		if it.size > 0 {
-			s.ep.taken.Add(int64(it.size))
+			s.ep.box.taken.Add(int64(it.size))
 		}
 		s.more = i+1 < s.until
 		s.handle(it)
@@ -252,7 +236,7 @@ func (s *Server) do(f func()) bool {
 		ep.mu.Unlock()
 		return false
 	}
-	wake := ep.put(laneOwn, item{value: f, kind: toRun})
+	wake := ep.box.put(laneOwn, item{value: f, kind: toRun})
 	ep.mu.Unlock()
 	rouse(wake)
 	return true

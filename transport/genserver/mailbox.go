@@ -1,301 +1,384 @@
 package genserver
 
 import (
-	"fmt"
-	"math"
 	"math/bits"
+	"slices"
+	"sync/atomic"
 
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// A Mailbox configures the limits of a server's message queue; see [Server.SetMailbox].
-// The zero value selects the defaults.
+// A mailbox is the bounded queue of a server's messages, with the senders that are blocked
+// on it. The endpoint's lock guards it.
 //
-// The size of a remote message is its encoded length plus the memory for its trace. The
-// size of a local message is its encoded length if the kernel has EncodeLocal set, its
-// length if it is a string or byte slice, and otherwise zero.
+// The server does not lock for each message. Under the lock, startRun gives its consumer a
+// run of messages. It then claims them one at a time by advancing an atomic cursor, which
+// other goroutines use to interrupt the run or to drop a message. endRun records how far it got.
 //
-// Memory use can exceed Bytes, because a remote message keeps its read buffer alive.
-// Each of the first 64 queued messages can retain 64 KiB. Later messages usually retain
-// little more than their own size, and at worst nine times Bytes in total.
-type Mailbox struct {
-	// Len limits the number of queued messages; -1 means no limit. The default is
-	// 16,384.
-	Len int
+// A method that returns a wake channel has marked the consumer as awake. Its caller must pass
+// the channel to rouse after unlocking, or run the server itself; see inline.go.
+type mailbox struct {
+	consumer *consumer // nil between incarnations
+	asleep   bool      // the consumer waits on its wake channel
+	paused   bool
+	filled   uint8 // bit i is set if lanes[i] may have items
+	bypassed bool  // under DropOldest, a new message got in ahead of the blocked senders
+	limits   Mailbox
+	cur      *lane // lane of the current run; nil if there is none
+	lanes    [laneCount]lane
+	bytes    int64     // total size of the items ever queued
+	senders  []*sender // blocked, oldest first
 
-	// Bytes limits the total size of the queued messages; -1 means no limit. An empty
-	// mailbox accepts one message of any size. The default is 16 MiB.
-	Bytes int
-
-	// Policy selects the behavior when either limit is reached. The default is [Block].
-	Policy Policy
+	_     [64]byte     // keeps the consumer's writes off the senders' cache lines
+	taken atomic.Int64 // total size of the items ever removed
+	_     [64]byte
 }
 
-// A Policy determines what happens to a message that arrives at a full mailbox. Every
-// rejected or dropped message is counted in [Stats], and reported to the
-// [Server.Observe] callback and to the sending node's kernel. If the message is a call,
-// the caller receives an error.
-type Policy uint8
+// A consumer is one incarnation's end of a mailbox.
+type consumer struct {
+	wake chan struct{}    // has capacity 1
+	turn transport.LinkID // may now deliver ahead of the blocked senders; guarded by the endpoint's lock
 
-const (
-	// Block applies backpressure: the sender waits until the mailbox has space, its
-	// context is done or its call times out. A cast waits for at most the kernel's
-	// CallTimeout. Blocked senders are admitted in FIFO order. Messages from other
-	// nodes are buffered by the transport, whose flow control slows the remote senders.
-	// A server's cast to itself never blocks; it fails with [transport.ErrOverload].
-	Block Policy = iota
+	// cursor counts the items claimed, either to run or to drop them. The goroutine that
+	// increments it owns the next item. Each incarnation has its own, so an abandoned one
+	// cannot claim its successor's items.
+	cursor atomic.Uint64
 
-	// Reject rejects the new message with [transport.ErrOverload].
-	Reject
-
-	// DropOldest makes space by dropping the oldest queued messages with
-	// [transport.ErrDropped]. Urgent messages are dropped last. Timer messages from
-	// [Server.SendAfter] and [Server.Every] are never dropped.
-	DropOldest
-
-	// DropNewest drops the new message with [transport.ErrDropped].
-	DropNewest
-)
-
-const (
-	mailboxLen   = 1 << 14
-	mailboxBytes = 16 << 20
-)
-
-func (m Mailbox) withDefaults() Mailbox {
-	for _, n := range []struct {
-		field *int
-		value int
-	}{{&m.Len, mailboxLen}, {&m.Bytes, mailboxBytes}} {
-		switch *n.field {
-		case 0:
-			*n.field = n.value
-		case -1:
-			*n.field = math.MaxInt
-		}
-	}
-	return m
+	// The current run. It is set under the lock, while the consumer handles no message.
+	base        uint64 // value of cursor that corresponds to out[0]
+	out         []item
+	from, until int  // the run is out[from:until]
+	handed      bool // the goroutine that woke the consumer has started a run for it
 }
 
-// lowLen and lowBytes are what may wait when blocked senders are admitted: a
-// quarter is free.
-func (m Mailbox) lowLen() int     { return m.Len - max(1, m.Len/4) }
-func (m Mailbox) lowBytes() int64 { return int64(m.Bytes) - int64(m.Bytes)/4 }
+// interrupted is the bit of the cursor that ends the run after the current message.
+const interrupted = 1 << 63
 
-func (m Mailbox) validate() error {
-	if m.Len < -1 || m.Bytes < -1 {
-		return fmt.Errorf("%w: Mailbox.Len is %d and Mailbox.Bytes is %d, want each positive, 0 (default) or -1 (no limit)", transport.ErrConfig, m.Len, m.Bytes)
-	}
-	if m.Policy > DropNewest {
-		return fmt.Errorf("%w: unknown Mailbox.Policy %d", transport.ErrConfig, m.Policy)
-	}
-	return nil
-}
-
-// An item is a message that waits.
+// An item is a queued message.
 type item struct {
 	event string
-	value any      // what the handler gets; *payload if it is encoded
-	req   *request // nil for a cast that has no more than event and value
-	from  *source  // nil if it comes from this node
-	size  uint32   // bytes that it counts for
+	value any      // the request; a *payload if it is encoded
+	req   *request // nil for a cast that has only an event and a value
+	from  *source  // nil for a local message
+	size  uint32   // counts against Mailbox.Bytes
 	kind  itemKind
 	timer bool // from SendAfter or Every
 }
 
-// release forgets the encoded value, which is one of many that are allocated at
-// once, when the message is done with: the memory that it came in would else stay
-// until all of those are.
+// release drops the encoded value of a finished message. Payloads are allocated in chunks,
+// so it would otherwise retain its read buffer until the whole chunk is unreachable.
 func (it *item) release() {
 	if p, ok := it.value.(*payload); ok {
 		*p = nil
 	}
 }
 
-// An itemKind says what to do with an item.
+// An itemKind selects how the server runs an item.
 type itemKind uint8
 
 const (
 	toHandler itemKind = iota
-	toRun              // value is a func(): the server's own
+	toRun              // value is an internal func()
 	toTick             // value is a *ticker
 )
 
-// Lanes of a mailbox, in the order in which they are served.
+// The lanes of a mailbox, in order of priority.
 const (
-	laneOwn    = iota // what the server told itself; without a bound
-	laneUrgent        // from senders that said so
+	laneOwn = iota // internal messages, exempt from the limits
+	laneUrgent
 	laneNormal
 	laneCount
 )
 
-// A lane is a queue of items: what arrived, and what the server took over at
-// once to run it without a lock. Both change under the lock of the endpoint.
+// A lane is a double-buffered FIFO queue. Senders append to in, and runs are taken from
+// out. The two are swapped when out is exhausted.
 type lane struct {
 	in  []item
 	out []item
-	ran int // of out: the first that was not yet seen to have run
-	at  int // of out: the first that waits, as long as the lane is not current
-	few int // how often in a row little arrived, for the memory that out has
+	ran int // out[:ran] is finished and cleared
+	at  int // out[at:] is unclaimed; during a run of this lane, see position instead
+	few int // consecutive swaps that used little of the capacity
 }
 
-// A sender waits for room: a local one, or a connection whose messages the
-// kernel keeps.
+// A sender is blocked on a full mailbox. It is either a local goroutine with its message,
+// or a connection whose messages the kernel holds in its backlog.
 type sender struct {
 	item     item
 	lane     int
-	admitted chan struct{} // closed when item was taken, or will never be; nil for calls, which have deadlines
-	err      error         // of what was not taken
-	gone     bool          // does not wait any more
+	admitted chan struct{} // closed when a cast is queued or refused; nil for a call, which waits for its reply
+	err      error         // why the message was not queued
+	gone     bool          // it no longer waits
 	link     transport.LinkID
 }
 
-// interrupted is the bit of the cursor that keeps the server from its next
-// item until it looked at what changed.
-const interrupted = 1 << 63
+// isGone reports whether s has stopped waiting.
+func (s *sender) isGone() bool {
+	return s.gone || s.item.req != nil && s.item.req.state.Load() != pending
+}
 
-// position returns the first item of the current lane, which is not nil, that
-// waits. ep is locked.
-func (ep *endpoint) position() int { return int(ep.inc.cursor.Load()&^interrupted - ep.inc.base) }
+// attach makes c the consumer, and resets the settings of the previous one.
+func (b *mailbox) attach(c *consumer) {
+	b.consumer, b.cur, b.paused, b.limits = c, nil, false, Mailbox{}.withDefaults()
+}
 
-// waiting returns how many messages wait and how many bytes they have, counting
-// neither those that run nor the server's own. ep is locked.
-func (ep *endpoint) waiting() (n int, bytes int64) {
+// detach removes the consumer, and returns the open calls that it has claimed. The
+// unclaimed items stay queued.
+func (b *mailbox) detach() (calls []*request) {
+	if b.cur != nil {
+		b.cur.at = b.position()
+	}
+	for i := range b.lanes {
+		ln := &b.lanes[i]
+		for _, it := range ln.out[ln.ran:ln.at] {
+			if it.req.isOpen() {
+				calls = append(calls, it.req)
+			}
+		}
+		ln.out = append([]item(nil), ln.out[ln.at:]...) // an abandoned handler may still read the old array
+		ln.at, ln.ran = 0, 0
+	}
+	b.consumer, b.cur, b.asleep = nil, nil, false
+	return calls
+}
+
+// drain removes and returns all items. There must be no consumer.
+func (b *mailbox) drain() (items []item) {
+	for i := range b.lanes {
+		ln := &b.lanes[i]
+		items = append(items, ln.out[ln.at:]...)
+		items = append(items, ln.in...)
+		*ln = lane{}
+	}
+	b.filled, b.bytes = 0, 0
+	b.taken.Store(0)
+	return items
+}
+
+// requests yields the request of each item that is queued, blocked or in the current run.
+// Some are nil.
+func (b *mailbox) requests(yield func(*request) bool) {
+	for i := range b.lanes {
+		ln := &b.lanes[i]
+		for _, items := range [][]item{ln.out[ln.ran:], ln.in} {
+			for j := range items {
+				if !yield(items[j].req) {
+					return
+				}
+			}
+		}
+	}
+	for _, s := range b.senders {
+		if !yield(s.item.req) {
+			return
+		}
+	}
+}
+
+// position returns the index in b.cur.out of the first unclaimed item.
+func (b *mailbox) position() int {
+	return int(b.consumer.cursor.Load()&^interrupted - b.consumer.base)
+}
+
+// waiting returns the number and total size of the unclaimed messages, except those of laneOwn.
+func (b *mailbox) waiting() (n int, bytes int64) {
 	for i := laneUrgent; i < laneCount; i++ {
-		ln := &ep.lanes[i]
+		ln := &b.lanes[i]
 		n += len(ln.in) + len(ln.out)
-		if ln == ep.cur {
-			n -= ep.position()
+		if ln == b.cur {
+			n -= b.position()
 		} else {
 			n -= ln.at
 		}
 	}
-	return n, ep.bytes - ep.taken.Load()
+	return n, b.bytes - b.taken.Load()
 }
 
-// hasCapacity reports whether a message of so many bytes may be put. ep is locked.
-func (ep *endpoint) hasCapacity(size uint32) bool {
-	if len(ep.senders) > 0 {
-		return false // they came first
+// arrived returns the number of items added to a lane since its buffers were swapped.
+func (b *mailbox) arrived(lane int) int { return len(b.lanes[lane].in) }
+
+// hasCapacity reports whether a new message of the given size can be queued. Blocked
+// senders have priority over it.
+func (b *mailbox) hasCapacity(size uint32) bool {
+	if len(b.senders) > 0 {
+		return false
 	}
-	urgent, normal := &ep.lanes[laneUrgent], &ep.lanes[laneNormal]
+	urgent, normal := &b.lanes[laneUrgent], &b.lanes[laneNormal]
 	// An upper bound avoids reading the cursor, which the server writes for every message.
-	if most := len(urgent.in) + len(urgent.out) - urgent.at + len(normal.in) + len(normal.out) - normal.at; most < ep.box.Len {
-		if size == 0 || ep.bytes-ep.taken.Load()+int64(size) <= int64(ep.box.Bytes) {
+	if most := len(urgent.in) + len(urgent.out) - urgent.at + len(normal.in) + len(normal.out) - normal.at; most < b.limits.Len {
+		if size == 0 || b.bytes-b.taken.Load()+int64(size) <= int64(b.limits.Bytes) {
 			return true
 		}
 	}
-	return ep.fits(size)
+	return b.fits(size)
 }
 
-// fits is hasCapacity without regard to senders that wait. It looks closely.
-func (ep *endpoint) fits(size uint32) bool {
-	n, bytes := ep.waiting()
-	return n == 0 || n < ep.box.Len && bytes+int64(size) <= int64(ep.box.Bytes)
+// fits is like hasCapacity, but ignores blocked senders.
+func (b *mailbox) fits(size uint32) bool {
+	n, bytes := b.waiting()
+	return n == 0 || n < b.limits.Len && bytes+int64(size) <= int64(b.limits.Bytes)
 }
 
-// put appends an item to a lane. If the server sleeps, it returns the channel
-// that wakes it when it is sent to, after ep was unlocked. ep is locked.
-func (ep *endpoint) put(lane int, it item) (wake chan<- struct{}) {
-	queued, wake := ep.reserve(lane, it.size)
+// put appends an item to a lane, without checking the limits. If the consumer is asleep and
+// not paused, put starts a run for it.
+func (b *mailbox) put(lane int, it item) (wake chan<- struct{}) {
+	queued, wake := b.reserve(lane, it.size)
 	*queued = it
 	return wake
 }
 
 // reserve is like put, but appends an empty item, which the caller must fill in before
-// it unlocks ep. Copying an item that was just built stalls the processor's store
+// it unlocks. Copying an item that was just built stalls the processor's store
 // forwarding, which is a large part of the cost of a local cast.
-func (ep *endpoint) reserve(lane int, size uint32) (it *item, wake chan<- struct{}) {
-	ln := &ep.lanes[lane]
+func (b *mailbox) reserve(lane int, size uint32) (it *item, wake chan<- struct{}) {
+	ln := &b.lanes[lane]
 	ln.in = append(ln.in, item{})
 	it = &ln.in[len(ln.in)-1]
 	it.size = size
-	ep.filled |= 1 << lane
-	ep.bytes += int64(size)
+	b.filled |= 1 << lane
+	b.bytes += int64(size)
 	switch {
-	case ep.asleep && !ep.paused:
-		ep.asleep = false
-		ep.inc.handed = ep.ready()
-		wake = ep.inc.wake
-	case lane != laneNormal && !ep.asleep && ep.cur != nil && ep.cur != ln:
-		ep.inc.cursor.Or(interrupted)
+	case b.asleep && !b.paused:
+		b.asleep = false
+		b.consumer.handed = b.startRun()
+		wake = b.consumer.wake
+	case lane != laneNormal && !b.asleep && b.cur != nil && b.cur != ln:
+		b.consumer.cursor.Or(interrupted)
 	}
 	return it, wake
 }
 
-// interrupt makes the server look at what changed before it runs another
-// message. It returns what put does. ep is locked.
-func (ep *endpoint) interrupt() (wake chan<- struct{}) {
-	if ep.inc == nil {
+// claim marks an idle consumer as awake without starting a run, so that its next run
+// includes the items that are put before it is roused. It returns nil if the consumer is
+// busy or paused.
+func (b *mailbox) claim() (wake chan<- struct{}) {
+	if !b.asleep || b.paused {
 		return nil
 	}
-	ep.inc.cursor.Or(interrupted)
-	if !ep.asleep {
-		return nil
-	}
-	ep.asleep = false
-	return ep.inc.wake
+	b.asleep = false
+	return b.consumer.wake
 }
 
-// rouse wakes a server that put or interrupt found asleep.
+// interrupt makes the consumer reexamine the endpoint's state before it runs another message.
+func (b *mailbox) interrupt() (wake chan<- struct{}) {
+	if b.consumer == nil {
+		return nil
+	}
+	b.consumer.cursor.Or(interrupted)
+	if !b.asleep {
+		return nil
+	}
+	b.asleep = false
+	return b.consumer.wake
+}
+
+// rouse wakes a consumer, unless wake is nil.
 func rouse(wake chan<- struct{}) {
 	if wake != nil {
 		wake <- struct{}{}
 	}
 }
 
-// runMax is how many messages a server runs before it looks at what changed and
-// lets go of the memory of those that have run.
+// runMax limits the length of a run, and thus the number of finished messages that stay
+// in memory.
 const runMax = 256
 
-// ready hands the server the messages that it runs next, and reports whether
-// there are any. ep is locked, and the server does not run messages now.
-func (ep *endpoint) ready() bool {
-	ln := ep.pick()
-	if ep.cur = ln; ln == nil {
+// startRun gives the consumer its next run, and reports false if the mailbox is empty.
+func (b *mailbox) startRun() bool {
+	ln := b.pick()
+	if b.cur = ln; ln == nil {
 		return false
 	}
-	s := ep.inc
-	n := runMax
-	if len(ep.senders) > 0 {
-		n = ep.untilCapacity() // there may be room for them then
+	limit := runMax
+	if len(b.senders) > 0 { // stop at the low-water mark, to admit them
+		n, _ := b.waiting()
+		limit = min(max(n-b.limits.lowLen(), 1), runMax)
 	}
-	s.out, s.from, s.until = ln.out, ln.at, min(len(ln.out), ln.at+n)
-	c := s.cursor.Load()
-	if c&interrupted != 0 {
-		c = s.cursor.And(^uint64(interrupted)) &^ interrupted
+	c := b.consumer
+	c.out, c.from, c.until = ln.out, ln.at, min(len(ln.out), ln.at+limit)
+	cursor := c.cursor.Load()
+	if cursor&interrupted != 0 {
+		cursor = c.cursor.And(^uint64(interrupted)) &^ interrupted
 	}
-	s.base = c - uint64(ln.at)
+	c.base = cursor - uint64(ln.at)
 	return true
 }
 
-// untilCapacity returns how many messages to run before senders that wait are
-// thought of again. ep is locked.
-func (ep *endpoint) untilCapacity() int {
-	n, _ := ep.waiting()
-	return min(max(n-ep.box.lowLen(), 1), runMax)
+// endRun removes the items that the consumer has claimed in the current run, if there is one.
+func (b *mailbox) endRun() {
+	ln := b.cur
+	if ln == nil {
+		return
+	}
+	ln.at = b.position()
+	clear(ln.out[ln.ran:ln.at])
+	if ln.ran = ln.at; ln.at >= len(ln.out) {
+		ln.out, ln.at, ln.ran = ln.out[:0], 0, 0
+	}
+	b.cur = nil
 }
 
-// evict takes the message that waited longest out of the mailbox. ep is
-// locked.
-func (ep *endpoint) evict() (it item, ok bool) {
-	for i := laneNormal; i >= laneUrgent && !ok; i-- {
-		it, ok = ep.evictFrom(&ep.lanes[i])
+// A lane frees a buffer of more than outMax items after outFew consecutive swaps that used
+// little of it.
+const (
+	outMax = 1 << 10
+	outFew = 1 << 12
+)
+
+// pick returns the first lane that has items, with some of them in out, or nil if all
+// lanes are empty.
+func (b *mailbox) pick() *lane {
+	for b.filled != 0 {
+		i := bits.TrailingZeros8(b.filled)
+		ln := &b.lanes[i]
+		if ln.at < len(ln.out) {
+			return ln
+		}
+		if len(ln.in) == 0 {
+			b.filled &^= 1 << i
+			continue
+		}
+		spare := ln.out[:0]
+		if ln.few++; cap(spare) <= outMax || len(ln.in) > cap(spare)/8 {
+			ln.few = 0
+		} else if ln.few > outFew {
+			spare = nil
+		}
+		ln.in, ln.out, ln.at, ln.ran = spare, ln.in, 0, 0
+		return ln
 	}
-	if it.size > 0 {
-		ep.taken.Add(int64(it.size))
-	}
-	return it, ok
+	return nil
 }
 
-func (ep *endpoint) evictFrom(ln *lane) (it item, ok bool) {
-	if ln == ep.cur {
-		for { // the server takes its next item by moving the cursor; so does this
-			c, at := ep.inc.cursor.Load(), ep.position()
+// dropOldest removes and returns the oldest messages until one of the given size fits.
+// hasTurn reports whether its sender was the first of the blocked ones.
+func (b *mailbox) dropOldest(size uint32, hasTurn bool) (dropped []item) {
+	b.bypassed = b.bypassed || !hasTurn && len(b.senders) > 0
+	for !b.fits(size) {
+		old, ok := b.evict(&b.lanes[laneNormal])
+		if !ok {
+			if old, ok = b.evict(&b.lanes[laneUrgent]); !ok {
+				break
+			}
+		}
+		b.taken.Add(int64(old.size))
+		if old.kind == toTick { // timer messages are never dropped
+			b.put(laneOwn, old) // returns nil: a consumer with messages sleeps only while it is paused
+		} else {
+			dropped = append(dropped, old)
+		}
+	}
+	return dropped
+}
+
+// evict removes the oldest unclaimed item of a lane.
+func (b *mailbox) evict(ln *lane) (it item, ok bool) {
+	if ln == b.cur {
+		for { // compete with the consumer for the item
+			c, at := b.consumer.cursor.Load(), b.position()
 			if at >= len(ln.out) {
 				break
 			}
-			if ep.inc.cursor.CompareAndSwap(c, c+1) {
+			if b.consumer.cursor.CompareAndSwap(c, c+1) {
 				it, ln.out[at] = ln.out[at], item{}
 				return it, true
 			}
@@ -313,48 +396,84 @@ func (ep *endpoint) evictFrom(ln *lane) (it item, ok bool) {
 	return it, true
 }
 
-// A lane that has memory for more than outMax items gives it back when it used
-// little of it outFew times in a row.
-const (
-	outMax = 1 << 10
-	outFew = 1 << 12
-)
-
-// pick returns the lane that the server serves next, nil if all are empty. It
-// takes over what arrived in it. ep is locked.
-func (ep *endpoint) pick() *lane {
-	for ep.filled != 0 {
-		i := bits.TrailingZeros8(ep.filled)
-		ln := &ep.lanes[i]
-		if ln.at < len(ln.out) {
-			return ln
-		}
-		if len(ln.in) == 0 {
-			ep.filled &^= 1 << i
-			continue
-		}
-		spare := ln.out[:0]
-		if ln.few++; cap(spare) <= outMax || len(ln.in) > cap(spare)/8 {
-			ln.few = 0
-		} else if ln.few > outFew {
-			spare = nil
-		}
-		ln.in, ln.out, ln.at, ln.ran = spare, ln.in, 0, 0
-		return ln
+// block appends s to the blocked senders.
+func (b *mailbox) block(s *sender) (wake chan<- struct{}) {
+	if len(b.senders) == cap(b.senders) { // compact instead of growing
+		b.senders = slices.DeleteFunc(b.senders, (*sender).isGone)
 	}
-	return nil
+	b.senders = append(b.senders, s)
+	return b.interrupt()
 }
 
-// drain empties the lanes. ep is locked, and no incarnation runs.
-func (ep *endpoint) drain() (items []item) {
-	for i := range ep.lanes {
-		ln := &ep.lanes[i]
-		items = append(items, ln.out[ln.at:]...)
-		items = append(items, ln.in...)
-		*ln = lane{}
+// hasBlocked reports whether any sender is blocked.
+func (b *mailbox) hasBlocked() bool { return len(b.senders) > 0 }
+
+// blocks reports whether a connection is among the blocked senders.
+func (b *mailbox) blocks(link transport.LinkID) bool {
+	return slices.ContainsFunc(b.senders, func(s *sender) bool { return s.link == link })
+}
+
+// hasTurn reports whether link was the first blocked sender, and is being resumed.
+func (b *mailbox) hasTurn(link transport.LinkID) bool {
+	return b.consumer != nil && b.consumer.turn == link
+}
+
+// admit queues the messages of blocked senders while they fit. It waits for the low-water
+// mark, because admitting one at a time would cost a goroutine switch per message.
+//
+// It stops at the first connection and returns it, and the caller must resume that after
+// unlocking. If new messages have bypassed the blocked senders, the first one is admitted
+// even to a full mailbox, or it would starve.
+func (b *mailbox) admit() (turn transport.LinkID) {
+	n, bytes := b.waiting()
+	bypassed := b.bypassed
+	b.bypassed = false
+	if n > 0 && (n > b.limits.lowLen() || bytes > b.limits.lowBytes()) && !bypassed {
+		return turn
 	}
-	ep.filled = 0
-	ep.bytes = 0
-	ep.taken.Store(0)
-	return items
+	for len(b.senders) > 0 {
+		s := b.senders[0]
+		gone := s.isGone()
+		if !gone && !b.fits(s.item.size) {
+			if !bypassed {
+				return turn
+			}
+			bypassed = false
+		}
+		b.senders[0] = nil
+		b.senders = b.senders[1:]
+		switch {
+		case gone:
+		case s.link != transport.LinkID{}:
+			return s.link
+		default:
+			b.put(s.lane, s.item)
+			s.gone = true
+			if s.admitted != nil {
+				close(s.admitted)
+			}
+		}
+	}
+	b.senders = nil
+	return turn
+}
+
+// refuseSenders rejects all blocked senders. After unlocking, the caller must fail the
+// returned calls and resume the returned connections.
+func (b *mailbox) refuseSenders() (calls []*request, links []transport.LinkID) {
+	for _, s := range b.senders {
+		switch {
+		case s.gone:
+		case s.link != transport.LinkID{}:
+			links = append(links, s.link)
+		case s.admitted != nil:
+			s.gone, s.err = true, transport.ErrNoServer
+			close(s.admitted)
+		default:
+			s.gone, s.err = true, transport.ErrNoServer
+			calls = append(calls, s.item.req)
+		}
+	}
+	b.senders = nil
+	return calls, links
 }

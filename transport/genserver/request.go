@@ -30,7 +30,7 @@ type request struct {
 	ep       *endpoint
 	root     *request // of the incarnation that handles it, whose end ends a cast
 	more     *extras  // nil if the fields there are zero
-	deadline int64    // on the endpoint's clock; 0: none
+	deadline int64    // see deadlines; 0 if there is none
 
 	// up is the request whose handler made this one; nil if none did, or on another
 	// node. It is nil, too, once this one has ended: nobody waits for it then, and two
@@ -96,40 +96,18 @@ func (ep *endpoint) newExtras(o *origin, stream io.Reader) *extras {
 	return x
 }
 
-// A source is the connection that messages of another node come over.
-type source struct {
-	node string
-	role transport.Role
-	link transport.LinkID
-}
-
-// An inbound is what the server keeps of a call of another node.
-type inbound struct {
-	request
-	extras
-	body payload
-}
-
-// chunk is how many requests are allocated at once: one allocation a call would
-// cost a tenth of all that a local call does.
-const chunk = 64
-
-// next takes one of many that are allocated at once.
-func next[T any](spare *[]T) *T {
-	if len(*spare) == 0 {
-		*spare = make([]T, chunk)
-	}
-	t := &(*spare)[0]
-	*spare = (*spare)[1:]
-	return t
-}
-
 // newRequest returns a request to ep. ep is locked.
 func (ep *endpoint) newRequest(k kind) *request {
-	r := next(&ep.spare.requests)
+	r := next(&ep.intake.requests)
 	r.ep, r.kind = ep, k
 	return r
 }
+
+// isOpen reports whether r, which may be nil, is a call that has not ended.
+func (r *request) isOpen() bool { return r != nil && r.kind == ofCall && r.state.Load() == pending }
+
+// isRemote reports whether r is a call from another node.
+func (r *request) isRemote() bool { return r.more != nil && r.more.remote }
 
 // finish ends r, once: later attempts return false. It must be called without
 // the endpoint's lock.
@@ -253,7 +231,7 @@ func (r *request) Deadline() (time.Time, bool) {
 	if r.deadline == 0 {
 		return time.Time{}, false
 	}
-	return r.ep.base.Add(time.Duration(r.deadline - 1)), true
+	return r.ep.deadlines.toTime(r.deadline), true
 }
 
 // Value finds nothing but the request itself.

@@ -32,22 +32,9 @@ type Server struct {
 	root     *request // context of what the server does by itself
 	self     From     // of local casts
 
-	wake chan struct{}    // holds one
-	turn transport.LinkID // whose messages do not wait behind other senders now. Guarded by ep.mu
+	consumer
 
-	// cursor counts the items that were taken, by the server to run them or by
-	// others to throw them away; whoever moves it by one has the next. Each
-	// incarnation has its own, so that one that was given up for dead takes nothing
-	// any more.
-	cursor atomic.Uint64
-
-	// Set for the server's goroutine while it does not run messages.
-	base        uint64 // what cursor was, or would have been, at the first item of out
-	out         []item // of the current lane
-	from, until int    // of out: what it may run before it looks at what changed
-	handed      bool   // by who woke it
-
-	// Used by the server's goroutine alone.
+	// Used only by the goroutine that runs the server.
 	ready    chan<- error // nil once init has returned
 	exit     error        // why the loop shall end, if it shall
 	fatal    error        // of what is being handled, which ends the goroutine
@@ -118,7 +105,7 @@ func register(k Kernel, name string, o owner) (*endpoint, error) {
 func (ep *endpoint) start(ctx context.Context, init func(context.Context, *Server) error) (*Server, error) {
 	ready := make(chan error, 1)
 	s := &Server{
-		ep: ep, wake: make(chan struct{}, 1), ready: ready, gone: make(chan struct{}),
+		ep: ep, consumer: consumer{wake: make(chan struct{}, 1)}, ready: ready, gone: make(chan struct{}),
 		owned: make(map[stopper]struct{}), root: &request{ep: ep, kind: ofRoot},
 	}
 	s.self = From{node: ep.node, role: transport.RoleNode, to: s}
@@ -129,10 +116,10 @@ func (ep *endpoint) start(ctx context.Context, init func(context.Context, *Serve
 		ep.mu.Unlock()
 		return nil, transport.ErrStopped
 	}
-	ep.inc, ep.cur, ep.paused = s, nil, false
+	ep.inc = s
+	ep.box.attach(&s.consumer)
 	ep.starts++
 	s.start = ep.starts
-	ep.box = Mailbox{}.withDefaults()
 	ep.mu.Unlock()
 
 	go s.main(init)
@@ -219,7 +206,7 @@ func (s *Server) SetMailbox(m Mailbox) error {
 	if err := m.validate(); err != nil {
 		return fmt.Errorf("genserver: server %q: %w", s.ep.name, err)
 	}
-	s.change(func(ep *endpoint) { ep.box = m.withDefaults() })
+	s.change(func(ep *endpoint) { ep.box.limits = m.withDefaults() })
 	return nil
 }
 
@@ -227,11 +214,11 @@ func (s *Server) SetMailbox(m Mailbox) error {
 // [Server.Resume] is called. Messages, including timer messages, are queued subject to
 // the mailbox limits, and calls may time out. Pause has no effect on a server that is
 // already paused or is stopping.
-func (s *Server) Pause() { s.change(func(ep *endpoint) { ep.paused = !ep.draining }) }
+func (s *Server) Pause() { s.change(func(ep *endpoint) { ep.box.paused = !ep.draining }) }
 
 // Resume resumes message handling after [Server.Pause]. It has no effect on a server
 // that is not paused.
-func (s *Server) Resume() { s.change(func(ep *endpoint) { ep.paused = false }) }
+func (s *Server) Resume() { s.change(func(ep *endpoint) { ep.box.paused = false }) }
 
 // fail ends the server as a crash does, when what it runs now is done. It is
 // called by the server's goroutine.
@@ -250,7 +237,7 @@ func (s *Server) change(f func(ep *endpoint)) {
 		return
 	}
 	f(ep)
-	wake := ep.interrupt()
+	wake := ep.box.interrupt()
 	ep.mu.Unlock()
 	rouse(wake)
 }

@@ -67,9 +67,9 @@ func (ep *endpoint) count() Stats {
 	ep.mu.Lock()
 	defer ep.mu.Unlock()
 	stats := ep.stats
-	stats.Waiting, stats.Bytes = ep.waiting()
+	stats.Waiting, stats.Bytes = ep.box.waiting()
 	stats.Failed += ep.failedLater.Load()
-	stats.Apart = len(ep.apart)
+	stats.Apart = ep.calls.numDeferred()
 	return stats
 }
 

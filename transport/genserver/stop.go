@@ -3,7 +3,6 @@ package genserver
 import (
 	"context"
 	"fmt"
-	"maps"
 	"runtime/debug"
 	"time"
 
@@ -42,9 +41,9 @@ func (s *Server) Stop(ctx context.Context) error {
 		ep.mu.Unlock()
 		return nil
 	}
-	ep.draining, ep.paused = true, false
-	refused, links := ep.refuseSenders()
-	wake := ep.interrupt()
+	ep.draining, ep.box.paused = true, false
+	refused, links := ep.box.refuseSenders()
+	wake := ep.box.interrupt()
 	ep.mu.Unlock()
 	rouse(wake)
 	for _, r := range refused {
@@ -103,11 +102,8 @@ func (ep *endpoint) giveUp(s *Server, reason error, forGood bool) bool {
 		return false
 	}
 	ep.draining = ep.draining || forGood
-	wake := ep.interrupt()
+	wake := ep.box.interrupt()
 	s.why = reason
-	if ln := ep.cur; ln != nil {
-		ln.at = ep.position()
-	}
 	calls := ep.detach()
 	ep.mu.Unlock()
 	rouse(wake)
@@ -115,30 +111,12 @@ func (ep *endpoint) giveUp(s *Server, reason error, forGood bool) bool {
 	return true
 }
 
-// detach leaves the endpoint without an incarnation, and returns the calls that
-// it has begun to handle. The lanes know how far it came. ep is locked.
-func (ep *endpoint) detach() (calls []*request) {
-	for i := range ep.lanes {
-		ln := &ep.lanes[i]
-		for _, it := range ln.out[ln.ran:ln.at] {
-			if it.req.isOpen() {
-				calls = append(calls, it.req)
-			}
-		}
-		ln.out = append([]item(nil), ln.out[ln.at:]...) // the old goroutine may still read what it took
-		ln.at, ln.ran = 0, 0
-	}
-	for r := range ep.apart {
-		calls = append(calls, r)
-	}
-	for _, r := range calls {
-		ep.forget(r)
-	}
-	maps.DeleteFunc(ep.remote, func(_ transport.CallRef, r *request) bool { return !r.isOpen() })
-	ep.last = ep.inc
-	ep.inc, ep.cur, ep.asleep = nil, nil, false
-	ep.draining = ep.draining || ep.owner == nil // nobody starts another
-	return calls
+// detach removes the current incarnation, and returns the calls that it has started to
+// handle, which the caller must fail. ep is locked.
+func (ep *endpoint) detach() []*request {
+	ep.last, ep.inc = ep.inc, nil
+	ep.draining = ep.draining || ep.owner == nil // only a supervisor starts another
+	return ep.calls.takeStarted(ep.box.detach())
 }
 
 // failAll fails calls of an incarnation, and ends its context.
@@ -216,7 +194,7 @@ func (ep *endpoint) halt(ctx context.Context) {
 	}
 	halted := make(chan struct{})
 	s.halting = halted
-	wake := ep.interrupt()
+	wake := ep.box.interrupt()
 	ep.mu.Unlock()
 	rouse(wake)
 	select {
@@ -286,9 +264,6 @@ func (s *Server) retire(reason error) bool {
 	current := ep.inc == s
 	var calls []*request
 	if current {
-		if ln := ep.cur; ln != nil {
-			ln.at = ep.position()
-		}
 		s.account() // before the calls are collected that it left to be answered later
 		calls = ep.detach()
 		ep.countEnd(reason)
@@ -358,11 +333,9 @@ func (ep *endpoint) endLocked(reason error) {
 	}
 	ep.over, ep.draining, ep.reason = true, true, reason
 	ep.stale.Store(true)
-	if ep.timer != nil {
-		ep.timer.Stop()
-	}
-	items := ep.drain()
-	calls, links := ep.refuseSenders()
+	ep.deadlines.stop()
+	items := ep.box.drain()
+	calls, links := ep.box.refuseSenders()
 	ep.mu.Unlock()
 
 	ep.k.Unregister(ep.name, ep, reason)

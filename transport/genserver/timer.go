@@ -66,11 +66,11 @@ func (t *ticker) fire() {
 	}
 	ep := s.ep
 	ep.mu.Lock()
-	if ep.inc != s || ep.draining && !ep.isAwaited() {
+	if ep.inc != s || ep.draining && ep.calls.isEmpty() {
 		ep.mu.Unlock()
 		return
 	}
-	wake := ep.put(laneNormal, item{event: t.event, value: t, kind: toTick})
+	wake := ep.box.put(laneNormal, item{event: t.event, value: t, kind: toTick})
 	ep.mu.Unlock()
 	rouse(wake)
 }

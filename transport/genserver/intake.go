@@ -1,0 +1,74 @@
+package genserver
+
+import "github.com/clusterluck/clusterluck/transport"
+
+// An intake amortizes the allocations for an endpoint's incoming messages. The endpoint's
+// lock guards it.
+type intake struct {
+	// The unused parts of the current chunks.
+	requests []request
+	inbounds []inbound
+	bodies   []payload
+
+	from   *source           // of the most recent remote message
+	event  string            // of the most recent remote message
+	events map[string]string // interned event names
+}
+
+// A source describes the connection on which a remote message arrived.
+type source struct {
+	node string
+	role transport.Role
+	link transport.LinkID
+}
+
+// An inbound holds all the state of a remote call in one allocation.
+type inbound struct {
+	request
+	extras
+	body payload
+}
+
+// chunk is the number of values allocated at once. An allocation per call would cost a
+// tenth of a local call.
+const chunk = 64
+
+// next returns a zero value from a chunk, and starts a new chunk if that is used up.
+func next[T any](spare *[]T) *T {
+	if len(*spare) == 0 {
+		*spare = make([]T, chunk)
+	}
+	t := &(*spare)[0]
+	*spare = (*spare)[1:]
+	return t
+}
+
+// sourceOf returns the source of d, which consecutive messages share.
+func (in *intake) sourceOf(d *transport.Delivery) *source {
+	if in.from == nil || in.from.link != d.Link || in.from.node != d.From {
+		in.from = &source{node: d.From, role: d.Role, link: d.Link}
+	}
+	return in.from
+}
+
+// internMax limits the number of interned event names.
+const internMax = 256
+
+// intern converts an event name to a string, and allocates only for a new name.
+func (in *intake) intern(event []byte) string {
+	if in.event == string(event) {
+		return in.event
+	}
+	if s, ok := in.events[string(event)]; ok {
+		in.event = s
+		return s
+	}
+	s := string(event)
+	if in.events == nil {
+		in.events = make(map[string]string)
+	}
+	if len(in.events) < internMax {
+		in.events[s] = s
+	}
+	return s
+}
