@@ -14,14 +14,12 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// stuckAfter is how long a handler may delay the move or merge of its entity.
-const stuckAfter = 5 * time.Second
-
 // An activation has exclusive use of a record's state, to run its server or to merge it.
 type activation struct {
 	host   *Host
 	record *record
 	ready  chan struct{} // closed when Kind.Init has returned
+	killed chan struct{} // closed by the first kill, which does not wait for Kind.Init
 	err    error         // the result of starting; valid once ready is closed
 	done   chan struct{} // closed when the state is back in the record
 
@@ -29,23 +27,20 @@ type activation struct {
 	lastCall atomic.Uint64 // Host.calls at the last call
 
 	// Guarded by Host.mu.
-	server       *genserver.Server
-	limited      bool          // counts toward maxActive
-	index        int           // in Host.lru, or -1
-	rank         uint64        // lastCall when the position in Host.lru was last fixed
-	first        uint64        // lastCall before any call
-	sampled      uint64        // lastCall at the last idle check
-	sampledAt    time.Duration // when sampled last changed
-	overloads    uint64        // calls refused by the mailbox that are in Host.stats
-	idle, killer *time.Timer
+	watchdog
+	server  *genserver.Server
+	started bool        // Kind.Init has succeeded
+	limited bool        // counts toward maxActive
+	index   int         // in Host.lru, or -1
+	rank    uint64      // lastCall when the position in Host.lru was last fixed
+	first   uint64      // lastCall before any call
+	killer  *time.Timer // set by evacuate
 
 	mu      sync.Mutex
+	work    work
 	saved   []byte // the state after the last update; written only by the activation
 	revoked bool   // saved may no longer change
 }
-
-// touch records a call.
-func (a *activation) touch() { a.lastCall.Store(a.host.calls.Add(1)) }
 
 // commit makes state the saved one. It reports false if the activation was killed.
 func (a *activation) commit(state []byte) bool {
@@ -61,14 +56,14 @@ func (h *Host) handleActivate(ctx context.Context, from genserver.From, key []by
 	if err := checkKey(string(key)); err != nil {
 		return activateReply{}, err
 	}
-	if h.waiting.Load() >= int64(h.maxQueue) {
+	release, ok := h.waiting.admit(string(key), h.canActivate(string(key)), h.maxQueue)
+	if !ok {
 		h.count(&h.stats.Refused)
-		return activateReply{Code: codeOf(transport.ErrOverload), Text: fmt.Sprintf("calls waiting for activation exceed the limit of %d", h.maxQueue)}, nil
+		return activateReply{Code: codeOf(transport.ErrOverload), Text: fmt.Sprintf("calls waiting for activation exceed their share of the limit of %d", h.maxQueue)}, nil
 	}
-	h.waiting.Add(1)
 	return genserver.Async(ctx, from, func(ctx context.Context) (activateReply, error) {
-		defer h.waiting.Add(-1)
-		a, err := h.activate(ctx, string(key))
+		defer release()
+		a, err := h.activate(ctx, string(key), ctx)
 		switch {
 		case err == nil:
 			return activateReply{}, nil
@@ -79,13 +74,28 @@ func (h *Host) handleActivate(ctx context.Context, from genserver.From, key []by
 	})
 }
 
-// activate waits until the entity of key runs. It returns the activation together with an
-// error if the entity failed to start, and errRetry if the host does not own the key or
-// ctx is done.
-func (h *Host) activate(ctx context.Context, key string) (*activation, error) {
+// canActivate reports whether key can start without waiting for another host.
+func (h *Host) canActivate(key string) bool {
+	h.lock()
+	defer h.unlock()
+	return h.available(key, h.records[key])
+}
+
+// available implements canActivate. The record r is nil if the host has none. h.mu must be held.
+func (h *Host) available(key string, r *record) bool {
+	if r != nil {
+		return !r.sealed
+	}
+	return h.store != nil || h.settler.mayCreate(key)
+}
+
+// activate waits until the entity of key runs. If it starts the entity, Kind.Init runs on
+// behalf of caller, which may be nil. It returns the activation together with an error if the
+// entity failed to start, and errRetry if the host does not own the key or ctx is done.
+func (h *Host) activate(ctx context.Context, key string, caller context.Context) (*activation, error) {
 	for b := backoff(0); ctx.Err() == nil; {
 		h.lock()
-		a, wait, err := h.tryActivate(key)
+		a, wait, err := h.tryActivate(key, caller)
 		h.unlock()
 		switch {
 		case err != nil:
@@ -99,6 +109,7 @@ func (h *Host) activate(ctx context.Context, key string) (*activation, error) {
 			if a.err != errRetry {
 				return a, a.err
 			}
+		case <-a.killed:
 		case <-wait:
 		case <-ctx.Done():
 		}
@@ -108,20 +119,22 @@ func (h *Host) activate(ctx context.Context, key string) (*activation, error) {
 
 // tryActivate returns the starting or running activation of key, if there can be one now,
 // and a channel that is closed when another attempt is worthwhile. h.mu must be held.
-func (h *Host) tryActivate(key string) (a *activation, wait <-chan struct{}, err error) {
+func (h *Host) tryActivate(key string, caller context.Context) (a *activation, wait <-chan struct{}, err error) {
 	if h.view.owner(key) != h.self || h.life.Err() != nil || h.cluster.CheckRouting() != nil {
 		return nil, nil, errRetry
 	}
 	r, now, pinned := h.records[key], h.now(), h.pinned[key]
 	if r != nil && h.dropIfExpired(r, now) {
 		r = nil
+	} else if r != nil {
+		r.used = now // a state does not expire while a call waits for it
 	}
 	switch {
 	case r != nil && r.active != nil && r.active.stopping.Load():
 		return nil, r.active.done, nil
 	case r != nil && r.active != nil:
 		return r.active, h.changed, nil
-	case r != nil && r.sealed, r == nil && h.store == nil && !h.mayCreate(key):
+	case !h.available(key, r):
 		return nil, h.changed, nil
 	case r == nil && h.store == nil && !pinned && len(h.records) >= h.maxKeys:
 		h.stats.Refused++
@@ -129,7 +142,7 @@ func (h *Host) tryActivate(key string) (a *activation, wait <-chan struct{}, err
 	case !pinned && h.servers >= h.maxActive:
 		return nil, h.evict(now), nil
 	case r == nil:
-		r = h.add(key, "", now)
+		r = h.add(key, "", now, h.view.alone)
 	}
 	a = h.newActivation(r)
 	if !pinned {
@@ -137,18 +150,19 @@ func (h *Host) tryActivate(key string) (a *activation, wait <-chan struct{}, err
 		a.limited = true
 		heap.Push(&h.lru, a)
 	}
-	a.idle = time.AfterFunc(h.idleInterval(), func() { h.checkIdle(a) })
-	go h.serve(a)
+	a.timer = time.AfterFunc(h.checkInterval(a), func() { h.check(a) })
+	a.begin(caller)
+	go h.serve(a, caller)
 	return a, h.changed, nil
 }
 
 // newActivation moves the state of r into an activation. h.mu must be held.
 func (h *Host) newActivation(r *record) *activation {
 	a := &activation{
-		host: h, record: r, ready: make(chan struct{}), done: make(chan struct{}),
-		index: -1, first: h.calls.Add(1), sampledAt: h.now(), saved: []byte(r.state),
+		host: h, record: r, ready: make(chan struct{}), killed: make(chan struct{}), done: make(chan struct{}),
+		index: -1, first: h.calls.Add(1), saved: []byte(r.state),
 	}
-	a.rank, a.sampled = a.first, a.first
+	a.rank, a.sampled, a.sampledAt = a.first, a.first, h.now()
 	a.lastCall.Store(a.first)
 	r.active, r.state = a, ""
 	h.stats.Active++
@@ -156,10 +170,9 @@ func (h *Host) newActivation(r *record) *activation {
 }
 
 // serve starts the server of an activation.
-func (h *Host) serve(a *activation) {
-	defer close(a.ready)
+func (h *Host) serve(a *activation, caller context.Context) {
 	name := serverName(h.name, a.record.key, "")
-	_, a.err = genserver.Start(h.cluster.Kernel(), name, func(ctx context.Context, s *genserver.Server) error {
+	_, err := genserver.Start(h.cluster.Kernel(), name, func(ctx context.Context, s *genserver.Server) error {
 		h.lock()
 		a.server = s
 		h.unlock()
@@ -168,30 +181,46 @@ func (h *Host) serve(a *activation) {
 		}
 		s.OnStop(func(reason error) {
 			if crash, ok := errors.AsType[*genserver.CrashError](reason); ok {
-				h.log.Error("entity crashed", "err", crash, "stack", string(crash.Stack))
+				h.reportCrash(crash)
 			}
 			a.stopping.Store(true)
 			go func() {
 				<-s.Done() // the name must be free before the next activation
+				<-a.ready
 				h.finish(a)
 			}()
 		})
 		if err := s.SetMailbox(genserver.Mailbox{Len: h.maxQueue, Policy: genserver.Reject}); err != nil {
 			return err
 		}
-		return h.initEntity(ctx, s, a)
+		if caller != nil {
+			ctx = genserver.OnBehalfOf(ctx, caller)
+		}
+		if err := h.code.init(ctx, s, a); err != nil {
+			return err
+		}
+		h.lock()
+		defer h.unlock()
+		a.started, a.sampledAt = true, h.now()
+		a.end()
+		return nil
 	})
-	if a.err == nil {
-		return
-	}
 	h.lock()
-	if a.killer != nil || errors.Is(a.err, errRetry) { // the key moved during Init
+	if err != nil && (a.killer != nil || a.record.active != a || errors.Is(err, errRetry)) { // moved or killed during Init
 		a.err = errRetry
 	} else {
-		a.err = errors.Unwrap(a.err)
+		a.err = errors.Unwrap(err)
 	}
 	h.unlock()
-	h.finish(a)
+	if err != nil {
+		h.finish(a)
+	}
+	close(a.ready)
+}
+
+func (h *Host) reportCrash(crash *genserver.CrashError) {
+	h.log.Error("entity crashed", "err", crash, "stack", string(crash.Stack))
+	h.count(&h.stats.Crashed)
 }
 
 // stop lets the running handler finish, and then makes the entity dormant. Queued calls
@@ -210,22 +239,23 @@ func (h *Host) evacuate(a *activation) {
 	h.stop(a)
 	if a.killer == nil {
 		h.evacuating[a] = h.now()
-		a.killer = time.AfterFunc(stuckAfter, func() {
-			h.log.Warn("killing a stuck entity; its state is that of its last update", "key", a.record.key, "after", stuckAfter)
-			h.kill(a)
-		})
+		a.killer = time.AfterFunc(stuckAfter, func() { h.killStuck(a, stuckAfter) })
 	}
 }
 
-// kill ends a stopping activation without waiting for its handler, which can no longer
-// commit.
+// kill ends an activation without waiting for its handler, which can no longer commit.
 func (h *Host) kill(a *activation) {
 	h.lock()
 	s := a.server
 	h.unlock()
 	a.mu.Lock()
+	first := !a.revoked
 	a.revoked = true // before the handler sees its context end
 	a.mu.Unlock()
+	a.stopping.Store(true)
+	if first {
+		defer close(a.killed)
+	}
 	if s != nil {
 		s.Kill()
 	}
@@ -242,7 +272,7 @@ func (h *Host) finish(a *activation) {
 	}
 	a.stopping.Store(true)
 	h.stop(a)
-	for _, t := range []*time.Timer{a.idle, a.killer} {
+	for _, t := range []*time.Timer{a.timer, a.killer} {
 		if t != nil {
 			t.Stop()
 		}
@@ -268,7 +298,7 @@ func (h *Host) keepActive(key string) {
 		wake := h.viewCtx.Done()
 		h.unlock()
 		began := h.now()
-		if a, err := h.activate(h.life, key); err == nil {
+		if a, err := h.activate(h.life, key, nil); err == nil {
 			<-a.done
 			if h.now()-began > time.Second {
 				b = 0

@@ -20,6 +20,8 @@ type Client struct {
 	kind    string
 	invalid error // the fault in kind, if any
 
+	intercepts bool // the node has outgoing interceptors
+
 	routes atomic.Pointer[routes]
 	mu     sync.Mutex // held while routes is recomputed
 }
@@ -36,7 +38,7 @@ type routes struct {
 // The context governs the client's whole lifetime: once it is done, new calls fail with
 // [transport.ErrClosed]. If kind is not a valid name, calls fail with [ErrConfig].
 func NewClient(ctx context.Context, c *membership.Cluster, kind string) *Client {
-	return &Client{life: ctx, cluster: c, kind: kind, invalid: checkKind(kind)}
+	return &Client{life: ctx, cluster: c, kind: kind, invalid: checkKind(kind), intercepts: genserver.Intercepts(c.Kernel())}
 }
 
 // Call sends a request to the entity of key and waits for the reply. It starts the entity
@@ -46,16 +48,32 @@ func NewClient(ctx context.Context, c *membership.Cluster, kind string) *Client 
 //
 // While the entity moves, its owner is unreachable or no host is ready, Call waits until
 // ctx is done, or for the node's CallTimeout if ctx has no deadline. It fails at once if
-// [membership.Cluster.CheckRouting] does. If [transport.NotDelivered] is true for the
-// error, no handler ran.
+// [membership.Cluster.CheckRouting] does. Use [SafeToRetry] to decide whether to repeat a
+// call that failed.
 func Call[Rep any](ctx context.Context, c *Client, key, event string, req any) (rep Rep, err error) {
 	if err := c.check(key); err != nil {
 		return rep, c.undelivered(key, event, err)
 	}
+	if c.intercepts {
+		return intercept(ctx, c, key, event, func(ctx context.Context) (Rep, error) { return call[Rep](ctx, c, key, event, req) })
+	}
+	return call[Rep](ctx, c, key, event, req)
+}
+
+// intercept runs all attempts of a call inside the node's outgoing interceptors, once.
+func intercept[Rep any](ctx context.Context, c *Client, key, event string, call func(context.Context) (Rep, error)) (rep Rep, err error) {
+	r := c.current()
+	err = genserver.Intercept(ctx, c.cluster.Kernel(), serverName(c.kind, key, r.suffix[r.owner(key)]), event, func(ctx context.Context) (err error) {
+		rep, err = call(ctx)
+		return err
+	})
+	return rep, err
+}
+
+func call[Rep any](ctx context.Context, c *Client, key, event string, req any) (rep Rep, err error) {
 	r := c.current()
 	if owner := r.owner(key); owner != "" {
-		rep, err = genserver.Call[Rep](ctx, c.cluster.Kernel(), serverName(c.kind, key, r.suffix[owner]), event, req)
-		if err == nil || !retryable(err) {
+		if rep, err = attempt[Rep](ctx, c, key, r.suffix[owner], event, req); err == nil || !retryable(err) {
 			return rep, err
 		}
 	}
@@ -63,10 +81,9 @@ func Call[Rep any](ctx context.Context, c *Client, key, event string, req any) (
 }
 
 func activateAndCall[Rep any](ctx context.Context, c *Client, key, event string, req any) (rep Rep, err error) {
-	kernel := c.cluster.Kernel()
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, kernel.CallTimeout())
+		ctx, cancel = context.WithTimeout(ctx, c.cluster.Kernel().CallTimeout())
 		defer cancel()
 	}
 	for {
@@ -74,11 +91,24 @@ func activateAndCall[Rep any](ctx context.Context, c *Client, key, event string,
 		if err != nil {
 			return rep, c.undelivered(key, event, err)
 		}
-		rep, err = genserver.Call[Rep](ctx, kernel, serverName(c.kind, key, suffix), event, req)
-		if err == nil || !retryable(err) {
+		if rep, err = attempt[Rep](ctx, c, key, suffix, event, req); err == nil || !retryable(err) {
 			return rep, err
 		}
 	}
+}
+
+// attempt calls the server of key on the host with the given suffix.
+func attempt[Rep any](ctx context.Context, c *Client, key, suffix, event string, req any) (rep Rep, err error) {
+	ref := serverName(c.kind, key, suffix)
+	if c.intercepts {
+		rep, err = genserver.Do[Rep](ctx, c.cluster.Kernel(), genserver.Message{Ref: ref, Event: event, Value: req, Intercepted: true})
+	} else {
+		rep, err = genserver.Call[Rep](ctx, c.cluster.Kernel(), ref, event, req)
+	}
+	if err != nil && errors.Is(err, errShed) {
+		err = c.undelivered(key, event, fmt.Errorf("%w: the entity cannot handle the call in time", transport.ErrOverload))
+	}
+	return rep, err
 }
 
 // retryable reports whether a call to an entity ran no handler, and may succeed after an
@@ -138,6 +168,9 @@ func (c *Client) current() *routes {
 
 // activate waits until the entity of key runs, and returns the suffix of its host.
 func (c *Client) activate(ctx context.Context, key string) (suffix string, err error) {
+	if genserver.IsWaiting(ctx, serverName(c.kind, key, "")) { // it is moving, and its handler delays the move
+		return "", transport.ErrCallCycle
+	}
 	for b := backoff(0); ; {
 		select {
 		case <-c.cluster.Kernel().Done():

@@ -1,6 +1,7 @@
 package entity
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,9 @@ import (
 
 // timerEvent is the event of an entity's timer messages.
 const timerEvent = "$timer"
+
+// cacheAge is the time after which Peek and timers check the cached state against the store.
+const cacheAge = 2 * time.Second
 
 // An Entity is one activation of a key. Use it only from Kind.Init and from the entity's
 // handlers and timer functions, which run one at a time.
@@ -26,21 +30,25 @@ type Entity[S any] struct {
 	stale   bool   // state must be reloaded before the next handler
 	deleted bool   // the running handler has called Delete
 
-	version uint64 // of saved, in store mode
-	failed  error  // the failure of a write during the running handler
+	version uint64    // of saved, in store mode
+	checked time.Time // when version was last compared with the store's
+	failed  error     // the failure of a write during the running handler
+	started bool      // Init has returned
 
 	timers    map[int]func(context.Context, *S) error
 	lastTimer int
 }
 
-func initEntity[S any](ctx context.Context, s *genserver.Server, a *activation, init func(context.Context, *Entity[S]) error) error {
+func (p *program[S]) init(ctx context.Context, s *genserver.Server, a *activation) error {
 	e := &Entity[S]{host: a.host, active: a, server: s, saved: a.saved, stale: true}
 	if e.host.store == nil {
 		if err := e.load(ctx); err != nil {
 			return err
 		}
 	}
-	return init(ctx, e)
+	err := p.kind.Init(ctx, e)
+	e.started = true
+	return err
 }
 
 // Key returns the entity's key.
@@ -51,7 +59,8 @@ func (e *Entity[S]) Key() string { return e.active.record.key }
 func (e *Entity[S]) Delete() { e.deleted = true }
 
 // Every runs fn as an update at intervals of d, until stop is called or the entity stops.
-// An error rolls the update back and is logged. Timers do not keep an entity active, and do
+// An error rolls the update back and is logged. An unchanged state is not written to the Store,
+// so fn sees the state as [Peek] does. Timers do not keep an entity active, and do
 // not move with it: start them in Kind.Init, and list the key in Kind.Pinned if they must
 // run without calls.
 func (e *Entity[S]) Every(d time.Duration, fn func(ctx context.Context, state *S) error) (stop func()) {
@@ -74,9 +83,14 @@ func (e *Entity[S]) handleTimer(ctx context.Context, from genserver.From, id int
 	if fn == nil || from.IsCall() || from.Link() != (transport.LinkID{}) {
 		return struct{}{}, transport.ErrDenied
 	}
-	err := e.begin(ctx, false)
+	if e.active.stopping.Load() {
+		return struct{}{}, errRetry
+	}
+	e.active.begin(nil)
+	defer e.active.end()
+	err := e.prepare(ctx, recent)
 	if err == nil {
-		err = e.commit(ctx, fn(ctx, &e.state))
+		err = e.commit(ctx, fn(ctx, &e.state), true)
 	}
 	if err != nil && err != errRetry {
 		e.host.log.Warn("entity timer failed", "key", e.Key(), "err", err)
@@ -90,18 +104,19 @@ func (e *Entity[S]) handleTimer(ctx context.Context, from genserver.From, id int
 //
 // In store mode, fn runs on the cached state, and the result is written before the reply.
 // If the cache was out of date, the call fails with [ErrConflict], even if fn returned an
-// error of its own.
+// error of its own. While other calls are queued, a call that would miss its deadline is
+// refused with transport.ErrOverload before fn runs.
 //
 // The state may keep parts of the request, and the reply may include parts of the state: a
 // value with maps, slices or pointers is copied through its encoding, even for a local
 // caller. The handler must answer before it returns.
 func Update[S, Req, Rep any](e *Entity[S], event string, fn func(context.Context, *S, Req) (Rep, error)) {
+	var cost estimate
 	handle(e, event, func(ctx context.Context, _ genserver.From, req Req) (rep Rep, err error) {
-		if err = e.begin(ctx, false); err == nil {
-			e.active.touch()
+		err = e.serve(ctx, cached, &cost, func() (err error) {
 			rep, err = fn(ctx, &e.state, req)
-			err = e.end(e.commit(ctx, err))
-		}
+			return e.commit(ctx, err, false)
+		})
 		return rep, err
 	})
 }
@@ -109,50 +124,77 @@ func Update[S, Req, Rep any](e *Entity[S], event string, fn func(context.Context
 // Read registers fn as the handler of an event that must not change the state. In store
 // mode it loads the state first, and so observes every acknowledged update.
 func Read[S, Req, Rep any](e *Entity[S], event string, fn func(context.Context, *S, Req) (Rep, error)) {
-	handleQuery(e, event, e.host.store != nil, fn)
+	handleQuery(e, event, latest, fn)
 }
 
-// Peek is like [Read], but in store mode it uses the cached state, which may be out of date
-// while another host runs the key. In memory mode the two are the same.
+// Peek is like [Read], but in store mode it uses the cached state, which may lack the last 2
+// seconds of another host's updates, and more while the store fails. In memory mode the two
+// are the same.
 func Peek[S, Req, Rep any](e *Entity[S], event string, fn func(context.Context, *S, Req) (Rep, error)) {
-	handleQuery(e, event, false, fn)
+	handleQuery(e, event, recent, fn)
 }
 
-var errDeleteInQuery = errors.New("entity: Delete called from a Read or Peek handler")
+var (
+	errDeleteInQuery = errors.New("entity: Delete called from a Read or Peek handler")
+	errChangeInQuery = errors.New("entity: a read-only handler changed the state")
+)
 
-func handleQuery[S, Req, Rep any](e *Entity[S], event string, reload bool, fn func(context.Context, *S, Req) (Rep, error)) {
+func handleQuery[S, Req, Rep any](e *Entity[S], event string, need freshness, fn func(context.Context, *S, Req) (Rep, error)) {
+	var cost estimate
 	handle(e, event, func(ctx context.Context, _ genserver.From, req Req) (rep Rep, err error) {
-		if err = e.begin(ctx, reload); err == nil {
-			e.active.touch()
-			if rep, err = fn(ctx, &e.state, req); e.deleted {
-				err = errDeleteInQuery
-			}
-			err = e.end(err)
-		}
+		err = e.serve(ctx, need, &cost, func() error {
+			return e.readOnly(func() (err error) {
+				if rep, err = fn(ctx, &e.state, req); e.deleted {
+					return errDeleteInQuery
+				}
+				return err
+			})
+		})
 		return rep, err
 	})
 }
 
-// begin prepares the state for a handler.
-func (e *Entity[S]) begin(ctx context.Context, reload bool) error {
-	if e.active.stopping.Load() {
-		return errRetry
+// readOnly runs fn, which must not change the state. With Kind.DormantAfterCall it checks that.
+func (e *Entity[S]) readOnly(fn func() error) error {
+	if !e.host.dormantAfterCall {
+		return fn()
 	}
-	e.deleted, e.failed = false, nil
-	if e.stale || reload {
-		return e.load(ctx)
+	before, _ := e.host.appendState(nil, &e.state)
+	err := fn()
+	if after, _ := e.host.appendState(nil, &e.state); !bytes.Equal(before, after) {
+		return errChangeInQuery
 	}
-	return nil
+	return err
 }
 
-// end concludes a call whose handler ran, and returns the error for the caller.
-func (e *Entity[S]) end(err error) error {
-	if e.host.dormantAfterCall {
-		e.stop()
+// serve runs the handler of a call, and returns the error for the caller. In store mode, cost
+// is the time that calls of this event take.
+func (e *Entity[S]) serve(ctx context.Context, need freshness, cost *estimate, handler func() error) error {
+	h, a := e.host, e.active
+	if a.stopping.Load() {
+		return errRetry
 	}
-	if err != nil && (err == genserver.Later || errors.Is(err, errRetry)) { // neither may take effect
-		return fmt.Errorf("entity: invalid result of a handler: %v", err)
+	if h.store != nil {
+		// Under overload, every call would reach the head of the queue just before its deadline.
+		// The last call always runs, so a wrong estimate is corrected.
+		if cost.misses(ctx) && e.server.Stats().Waiting > 0 {
+			h.count(&h.stats.Refused)
+			return errShed
+		}
+		defer func(began time.Time) { cost.add(time.Since(began)) }(time.Now())
 	}
+	a.begin(ctx)
+	err := e.prepare(ctx, need)
+	if err == nil {
+		if err = handler(); err != nil && (err == genserver.Later || errors.Is(err, errRetry) || errors.Is(err, errShed)) {
+			err = fmt.Errorf("entity: invalid result of a handler: %v", err) // none of them may take effect
+		}
+		if h.dormantAfterCall {
+			e.stop()
+		}
+	}
+	a.touch()
+	a.end()
 	return err
 }
 

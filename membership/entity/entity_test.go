@@ -40,7 +40,7 @@ func TestFailedUpdateIsRolledBack(t *testing.T) {
 				f.want(from, key, "peek", 1)
 			}
 		}
-		f.wantStats("n2", entity.Stats{Active: 1, Refused: 2})
+		f.wantStats("n2", entity.Stats{Active: 1, Refused: 2, Crashed: 2})
 	})
 }
 
@@ -187,7 +187,7 @@ func TestMaxKeysRefusesNewKeysButNotArrivingOnes(t *testing.T) {
 		}
 		f.drain("n2")
 		f.want("n1", there[0], "inc", 2)
-		f.wantStats("n2", entity.Stats{MovedOut: 1, Refused: 1})
+		f.wantStats("n2", entity.Stats{MovedOut: 1, Refused: 1, Draining: true})
 	})
 }
 

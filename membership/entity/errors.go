@@ -2,7 +2,9 @@ package entity
 
 import (
 	"errors"
+	"slices"
 
+	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
@@ -29,16 +31,16 @@ var (
 	ErrStateTooLarge = genserver.NewError("entity-state-too-large", "state too large")
 
 	// ErrBadState reports that an update was rolled back because its state cannot be
-	// encoded, or that a saved state cannot be decoded. The saved state is kept.
+	// encoded and decoded again, or that a saved state cannot be decoded. The saved state is kept.
 	ErrBadState = genserver.NewError("entity-bad-state", "cannot encode or decode the state")
 
 	// ErrActivation reports that the entity did not start, because Kind.Init failed or
 	// the state cannot be decoded. The error also matches the cause, if that has a code.
 	ErrActivation = genserver.NewError("entity-activation", "activation failed")
 
-	// ErrStore reports that the [Store] failed to load the state. The call had no effect
-	// on the state.
-	ErrStore = genserver.NewError("entity-store", "cannot load the state")
+	// ErrStore reports that the [Store] failed to load the state, or failed a write that
+	// certainly had no effect. The call had no effect on the state.
+	ErrStore = genserver.NewError("entity-store", "store failed")
 
 	// ErrUnknownOutcome reports that the [Store] failed during a write. The update may
 	// have taken effect, or may still do so, at most once.
@@ -47,6 +49,30 @@ var (
 	// ErrNoStore reports a call to [Entity.Fence] in memory mode.
 	ErrNoStore = genserver.NewError("entity-no-store", "kind has no store")
 )
+
+// SafeToRetry reports whether a call that failed with err can be repeated without the risk of
+// applying it twice: it has not changed the entity's state, and never will. That is so if no
+// handler ran, and after [ErrConflict] and [ErrStore], although effects of the handler outside
+// the state may then be repeated. A retry need not succeed, for example after [ErrKey].
+//
+// SafeToRetry is false for a handler's own error, and whenever the outcome is unknown. Such a
+// call can take effect after its deadline, so reading the state back does not settle it.
+func SafeToRetry(err error) bool {
+	if joined, ok := err.(interface{ Unwrap() []error }); ok && len(joined.Unwrap()) > 0 {
+		calls := slices.DeleteFunc(slices.Clone(joined.Unwrap()), func(err error) bool {
+			return !errors.As(err, new(*genserver.RequestError))
+		})
+		return len(calls) > 0 && !slices.ContainsFunc(calls, func(err error) bool { return !SafeToRetry(err) })
+	}
+	if _, call := err.(*genserver.RequestError); !call && errors.As(err, new(*genserver.RequestError)) {
+		return SafeToRetry(errors.Unwrap(err))
+	}
+	return !errors.Is(err, ErrUnknownOutcome) && (transport.NotDelivered(err) || errors.Is(err, ErrConflict) || errors.Is(err, ErrStore))
+}
+
+// errShed reports that a queued call was refused before its handler ran. Clients report it as
+// transport.ErrOverload, which a handler cannot return without implying that it ran.
+var errShed = genserver.NewError("entity-shed", "entity is overloaded")
 
 // errRetry reports that no handler ran, because the entity is stopping or the host is not
 // its owner. [Call] tries again, and never returns it.

@@ -36,6 +36,11 @@ type fixture struct {
 // withFixture runs test on n hosts of kind k. The Init of k, if any, runs after the standard
 // handlers are registered.
 func withFixture(t *testing.T, n int, k entity.Kind[tally], test func(t *testing.T, f *fixture)) {
+	withCluster(t, clustertest.Config{}, n, k, test)
+}
+
+// withCluster is withFixture on a cluster with the given configuration.
+func withCluster(t *testing.T, c clustertest.Config, n int, k entity.Kind[tally], test func(t *testing.T, f *fixture)) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fixture{t: t, kind: k, hosts: make(map[string]*entity.Host)}
 		f.kind.Name = "tally"
@@ -46,7 +51,7 @@ func withFixture(t *testing.T, n int, k entity.Kind[tally], test func(t *testing
 			}
 			return nil
 		}
-		f.Cluster = clustertest.New(t, n)
+		f.Cluster = c.New(t, n)
 		for _, c := range f.Nodes() {
 			f.start(c)
 		}
@@ -73,6 +78,7 @@ func (f *fixture) register(e *entity.Entity[tally]) {
 		elapse(time.Duration(ms) * time.Millisecond)
 		return nil
 	})
+	update("hang", func(ctx context.Context, _ *tally, _ int) error { <-f.t.Context().Done(); return nil })
 	entity.Update(e, "fence", func(ctx context.Context, _ *tally, _ int) (uint64, error) { return e.Fence(ctx) })
 	get := func(_ context.Context, s *tally, _ int) (int, error) { return s.N, nil }
 	entity.Read(e, "read", get)
@@ -120,6 +126,13 @@ func (f *fixture) call(from, key, event string, arg int) (int, error) {
 	return entity.Call[int](f.t.Context(), f.host(from).Client(), key, event, arg)
 }
 
+// callWithin is call with a timeout.
+func (f *fixture) callWithin(d time.Duration, from, key, event string, arg int) (int, error) {
+	ctx, cancel := context.WithTimeout(f.t.Context(), d)
+	defer cancel()
+	return entity.Call[int](ctx, f.host(from).Client(), key, event, arg)
+}
+
 func (f *fixture) want(from, key, event string, want int) {
 	f.t.Helper()
 	if got, err := f.call(from, key, event, 0); got != want || err != nil {
@@ -150,8 +163,9 @@ func (f *fixture) keysOf(id string, n int) (keys []string) {
 func (f *fixture) wantStats(id string, want entity.Stats) {
 	f.t.Helper()
 	synctest.Wait()
-	if want.Kind = "tally"; f.host(id).Stats() != want {
-		f.t.Errorf("stats of %s:\n got %+v\nwant %+v", id, f.host(id).Stats(), want)
+	got := f.host(id).Stats()
+	if want.Kind, want.Store, want.Commits = "tally", f.kind.Store != nil, got.Commits; got != want {
+		f.t.Errorf("stats of %s:\n got %+v\nwant %+v", id, got, want)
 	}
 }
 

@@ -108,7 +108,7 @@ func TestStuckHandlerIsKilledAndItsUpdateIsVoid(t *testing.T) {
 		wg.Wait()
 		elapse(20 * time.Second)
 		f.want("n1", keys[0], "inc", 3)
-		f.wantStats("n2", entity.Stats{MovedOut: 1})
+		f.wantStats("n2", entity.Stats{MovedOut: 1, Killed: 1, Draining: true})
 	})
 }
 
@@ -176,7 +176,7 @@ func TestStatesArriveOnceWhenTheReplyToABatchIsLate(t *testing.T) {
 		}
 		f.Network().Change("n1", "n2", func(x *transporttest.Faults) { x.Hold = false })
 		wg.Wait()
-		f.wantStats("n2", entity.Stats{MovedOut: 1})
+		f.wantStats("n2", entity.Stats{MovedOut: 1, Draining: true})
 		f.wantStats("n1", entity.Stats{Active: 1, MovedIn: 1})
 	})
 }
@@ -218,7 +218,7 @@ func TestPartitionRunsAKeyTwiceAndMergeDecides(t *testing.T) {
 		discarded uint64
 	}{
 		{"sum", func(here *tally, arrived tally) { here.N += arrived.N }, 3, 0},
-		{"nil keeps here", nil, 2, 0},
+		{"nil keeps here", nil, 2, 1},
 		{"panic", func(here *tally, _ tally) { here.N = 0; panic("on purpose") }, 2, 1},
 		{"too large", func(here *tally, _ tally) { here.Pad = make([]byte, 1<<20) }, 2, 1},
 		{"stuck", func(here *tally, _ tally) { here.N = 0; elapse(10 * time.Second) }, 2, 1},
@@ -236,7 +236,11 @@ func TestPartitionRunsAKeyTwiceAndMergeDecides(t *testing.T) {
 				f.WaitAgree()
 				elapse(15 * time.Second)
 				f.want("n1", key, "read", tt.want)
-				f.wantStats("n2", entity.Stats{Active: 1, MovedIn: 1, Merged: 1, Discarded: tt.discarded})
+				want := entity.Stats{Active: 1, MovedIn: 1, Merged: 1, Discarded: tt.discarded}
+				if tt.name == "stuck" {
+					want.Killed = 1
+				}
+				f.wantStats("n2", want)
 			})
 		})
 	}

@@ -5,13 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/clusterluck/clusterluck/hashring"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
@@ -27,50 +24,53 @@ type Host struct {
 	cluster  *membership.Cluster
 	client   *Client
 	self     string
-	instance string // random; distinguishes this host from earlier ones on the same node ID
+	instance string // distinguishes this host from earlier ones on the same node ID; see newInstance
 	log      *slog.Logger
 	server   *genserver.Server
 	started  time.Time
 	life     context.Context
 	closed   chan struct{} // closed when the host has released its states
-
-	// These functions know the state's type, and run user code.
-	initEntity  func(ctx context.Context, s *genserver.Server, a *activation) error
-	mergeStates func(here, arrived []byte) ([]byte, error) // nil without Kind.Merge
+	code     code
 
 	calls       atomic.Uint64 // a logical clock that orders activations by last use
+	commits     atomic.Uint64 // for Stats
 	nextWarning atomic.Int64  // the time before which warnFailure is silent
-	waiting     atomic.Int64  // calls in handleActivate
+	waiting     waiters
+	announcing  sync.Mutex // held while the host's metadata key changes
 
 	statsMu   sync.Mutex
 	published Stats
 
-	mu         sync.Mutex // see lock and unlock
-	stats      Stats
-	view       *view
-	generation uint64          // counts the changes of view.id and of drained
-	viewCtx    context.Context // done when view.id changes
-	endView    context.CancelFunc
-	changed    chan struct{} // closed and replaced when a waiting activation may proceed
+	mu      sync.Mutex // see lock and unlock
+	stats   Stats
+	view    *view
+	viewCtx context.Context // done when view.id changes
+	endView context.CancelFunc
+	changed chan struct{} // closed and replaced when a waiting activation may proceed
+	resumes int           // counts the drains that were undone
 
-	records    map[string]*record
-	held       map[string]int                // the number of records, by owner in view
-	duplicates map[string][]string           // arrived states that are not merged yet, by key
-	evacuating map[*activation]time.Duration // since when each has been told to stop
-	abandoned  int                           // states discarded since the node has been out
-	lru        lru
-	servers    int // activations that count toward maxActive
+	table
+	mover     mover
+	settler   settler
+	failover  failover
+	migration migration
+	losses    losses
+}
 
-	outboxes map[string]*outbox  // by owner
-	receipts map[string]*receipt // by sender instance
-	batches  uint64              // the number of the last batch
+// code is the part of a host that knows the state's type. Its methods run user code, so
+// Host.mu must not be held.
+type code interface {
+	// init starts the entity of a.
+	init(ctx context.Context, s *genserver.Server, a *activation) error
 
-	// settled holds the ring at the last settlement and every ring since. The host may
-	// create a key that it owns in all of them. See settle.go.
-	settled []*hashring.Snapshot
-	// unsettled, if not nil, holds the only keys that the host may not create in this view.
-	unsettled map[string]bool
-	drained   map[string]string // the last instance of each node that has drained
+	// merge applies Kind.Merge to two encoded states. It returns nil without Kind.Merge.
+	merge(key string, here, arrived []byte) ([]byte, error)
+}
+
+// A program implements code for a kind whose state has type S.
+type program[S any] struct {
+	host *Host
+	kind Kind[S]
 }
 
 // Start makes the node a host of kind k. It waits for [membership.Cluster.WaitConverged]
@@ -78,8 +78,8 @@ type Host struct {
 // kind's name. The other hosts then hand over the entities that this one owns.
 //
 // The context limits only Start itself. The host runs until the node closes or
-// [Host.Close] is called. The error wraps [ErrConfig] if k is invalid, and
-// [transport.ErrNameTaken] if the node already hosts the kind.
+// [Host.Close] is called. The error wraps [transport.ErrNameTaken] if the node already hosts
+// the kind. It wraps [ErrConfig] if k is invalid, or lacks the Store that another host has.
 func Start[S any](ctx context.Context, c *membership.Cluster, k Kind[S]) (*Host, error) {
 	o, err := k.options()
 	if err != nil {
@@ -87,18 +87,14 @@ func Start[S any](ctx context.Context, c *membership.Cluster, k Kind[S]) (*Host,
 	}
 	h := &Host{
 		options: o, cluster: c, client: NewClient(context.Background(), c, k.Name), self: c.ID(),
-		instance: strconv.FormatUint(rand.Uint64(), 36), log: c.Logger().With("kind", k.Name), started: time.Now(),
-		closed: make(chan struct{}), changed: make(chan struct{}), stats: Stats{Kind: k.Name}, published: Stats{Kind: k.Name},
-		records: make(map[string]*record), held: make(map[string]int), duplicates: make(map[string][]string),
-		evacuating: make(map[*activation]time.Duration),
-		outboxes:   make(map[string]*outbox), receipts: make(map[string]*receipt), drained: make(map[string]string),
+		log: c.Logger().With("kind", k.Name), started: time.Now(),
+		closed: make(chan struct{}), changed: make(chan struct{}), table: newTable(),
 	}
-	h.initEntity = func(ctx context.Context, s *genserver.Server, a *activation) error {
-		return initEntity(ctx, s, a, k.Init)
-	}
-	if k.Merge != nil {
-		h.mergeStates = func(here, arrived []byte) ([]byte, error) { return mergeStates(h, k.Merge, here, arrived) }
-	}
+	h.stats = Stats{Kind: k.Name, Store: o.store != nil}
+	h.published = h.stats
+	h.code = &program[S]{host: h, kind: k}
+	h.mover, h.settler, h.failover = newMover(h), newSettler(h), newFailover(h)
+	h.migration, h.losses = migration{host: h, unmarked: make(map[string]bool)}, losses{host: h}
 	if err := h.start(ctx); err != nil {
 		return nil, fmt.Errorf("entity: start %q: %w", k.Name, err)
 	}
@@ -106,45 +102,59 @@ func Start[S any](ctx context.Context, c *membership.Cluster, k Kind[S]) (*Host,
 }
 
 func (h *Host) start(ctx context.Context) (err error) {
+	h.instance = newInstance(h.store != nil)
 	var end context.CancelFunc
 	h.life, end = context.WithCancel(context.Background())
 	h.view = h.client.current().view
 	h.viewCtx, h.endView = context.WithCancel(h.life)
 	h.server, err = genserver.Start(h.cluster.Kernel(), hostName(h.name), func(_ context.Context, s *genserver.Server) error {
 		genserver.Handle(s, activateEvent, h.handleActivate)
-		genserver.Handle(s, handoffEvent, h.handleHandoff)
-		genserver.Handle(s, statusEvent, h.handleStatus)
+		genserver.Handle(s, handoffEvent, h.mover.handleHandoff)
+		genserver.Handle(s, statusEvent, h.settler.handleStatus)
 		return nil
 	})
 	if err != nil {
 		end()
 		return err
 	}
-	go h.run(end, h.cluster.ReportEntities(h.Stats))
-	if err = h.cluster.WaitConverged(ctx); err == nil {
-		err = h.cluster.SetMetaKey(ctx, metaKey(h.name), h.instance)
-	}
-	if err != nil {
+	go h.run(end, h.cluster.RegisterEntityHost(membership.EntityHost{Stats: h.Stats, Drain: h.Drain, Resume: h.Resume}))
+	if err := h.join(ctx); err != nil {
 		h.Close()
 		return err
 	}
 	for key := range h.pinned {
 		go h.keepActive(key)
 	}
-	if h.store == nil {
-		go h.keepSettled()
-		if h.expire > 0 {
-			go h.keepExpiring()
-		}
+	go h.settler.run()
+	if h.store == nil && h.expire > 0 {
+		go h.keepExpiring()
 	}
 	return nil
 }
 
+// join announces the host once the node knows the cluster.
+func (h *Host) join(ctx context.Context) error {
+	if err := h.cluster.WaitConverged(ctx); err != nil {
+		return err
+	}
+	h.announcing.Lock()
+	defer h.announcing.Unlock()
+	h.lock()
+	err := h.migration.checkPeers()
+	h.failover.start()
+	draining := h.stats.Draining // an operator was quicker
+	h.unlock()
+	if err != nil || draining {
+		return err
+	}
+	return h.cluster.SetMetaKey(ctx, metaKey(h.name), h.instance)
+}
+
 // run follows the membership until the host server or the node ends, and then shuts the
 // host down.
-func (h *Host) run(end, unreport func()) {
+func (h *Host) run(end, unregister func()) {
 	defer close(h.closed)
-	defer unreport()
+	defer unregister()
 	for h.life.Err() == nil {
 		h.lock()
 		outdated := h.view.outdated
@@ -157,18 +167,10 @@ func (h *Host) run(end, unreport func()) {
 			end()
 		}
 	}
-	var running []*activation
-	h.lock()
-	h.replan()
-	for _, r := range h.records {
-		if r.active != nil {
-			running = append(running, r.active)
-		}
-	}
-	h.unlock()
-	for _, a := range running {
-		h.kill(a)
-	}
+	h.discardAll()
+
+	h.announcing.Lock()
+	defer h.announcing.Unlock()
 	// The announcement may still be on its way if Start was canceled.
 	m, _ := h.cluster.Member(h.self)
 	if announced := m.Meta[metaKey(h.name)]; announced == h.instance || announced == "" {
@@ -179,52 +181,24 @@ func (h *Host) run(end, unreport func()) {
 	h.server.Kill()
 }
 
-// Drain hands all entities over to the other hosts, and keeps this host from getting new
-// ones. Call it before [membership.Cluster.Close] or [membership.Cluster.Leave]. It
-// returns once the host holds nothing, and the other hosts have the same view and no
-// handoff open to it. The node can still call entities afterward. A node that hosts several
-// kinds should drain them concurrently.
-//
-// If ctx ends first, the error counts the remaining states, and the handoff continues in
-// the background. If no other host is ready, as when all hosts drain at once, Drain waits
-// for one to start, and its error also wraps [ErrNoHost]; a standalone node returns that
-// error without waiting. If the node has left or was removed while it held states, they
-// are lost and the error wraps [membership.ErrOut].
-func (h *Host) Drain(ctx context.Context) error {
-	err := transport.ErrClosed
-	if h.life.Err() == nil {
-		err = h.cluster.SetMetaKey(ctx, metaKey(h.name), "")
-	}
-	for b := backoff(0); err == nil; {
-		h.lock()
-		v, viewCtx, changed, empty, abandoned := h.view, h.viewCtx, h.changed, len(h.records) == 0, h.abandoned
-		stranded := v.alone && !empty && h.stats.Active+h.stats.Moving == 0
-		h.unlock()
-		if h.life.Err() != nil {
-			err = transport.ErrClosed
-		} else if stranded {
-			err = errors.New("the node is standalone")
-		} else if empty && abandoned > 0 {
-			return fmt.Errorf("entity: drain %q: %s discarded: %w", h.name, countStates(abandoned), membership.ErrOut)
-		} else if empty && !v.ring.Has(h.self) && h.released(ctx, viewCtx, v) {
-			return nil
-		} else if !b.wait(ctx, pollMax, changed) {
-			err = context.Cause(ctx)
-		}
+// discardAll kills the entities of a closing host, and reports the states that are lost.
+func (h *Host) discardAll() {
+	h.lock()
+	h.replan()
+	running := h.activations()
+	h.unlock()
+	for _, a := range running {
+		h.kill(a)
 	}
 	h.lock()
-	defer h.unlock()
-	if len(h.records) > 0 && h.view.ring.Len() == 0 {
-		err = fmt.Errorf("%w: %w", ErrNoHost, err)
+	for len(h.mover.outboxes) > 0 { // their calls are canceled
+		changed := h.changed
+		h.unlock()
+		<-changed
+		h.lock()
 	}
-	return fmt.Errorf("entity: drain %q: %s left: %w", h.name, countStates(len(h.records)), err)
-}
-
-func countStates(n int) string {
-	if n == 1 {
-		return "1 state"
-	}
-	return fmt.Sprintf("%d states", n)
+	h.unlock()
+	h.losses.report()
 }
 
 // Close stops the host without closing its node, which may then start the kind again. It
@@ -246,7 +220,9 @@ func (h *Host) Server() *genserver.Server { return h.server }
 func (h *Host) Stats() Stats {
 	h.statsMu.Lock()
 	defer h.statsMu.Unlock()
-	return h.published
+	s := h.published
+	s.Commits = h.commits.Load()
+	return s
 }
 
 // lock locks h.mu and brings the view up to date. Views that were current only between
@@ -254,16 +230,25 @@ func (h *Host) Stats() Stats {
 func (h *Host) lock() {
 	h.mu.Lock()
 	old, v := h.view, h.client.current().view
+	if v == old {
+		return
+	}
 	h.view = v
+	h.failover.follow(old)
+	if v.minority && !old.minority {
+		for _, a := range h.activations() {
+			h.evacuate(a)
+		}
+	}
 	if v.id == old.id && v.alone == old.alone && v.out == old.out {
 		return
 	}
-	h.generation++
 	h.endView()
 	h.viewCtx, h.endView = context.WithCancel(h.life)
-	h.shrinkSettled(old)
+	h.settler.follow(old)
+	h.migration.follow(old)
 	if !v.out {
-		h.abandoned = 0
+		h.losses.abandoned = 0
 	}
 	if v.ring != old.ring || v.out {
 		h.replan()
@@ -275,21 +260,9 @@ func (h *Host) lock() {
 func (h *Host) unlock() {
 	h.stats.Dormant = len(h.records) - h.stats.Active - h.stats.Moving
 	h.statsMu.Lock()
-	discarded := h.stats.Discarded - h.published.Discarded
 	h.published = h.stats
 	h.statsMu.Unlock()
-	out := h.view.out
 	h.mu.Unlock()
-	if discarded == 0 {
-		return
-	}
-	cause := "Merge failed"
-	if out {
-		cause = "the node left or was removed without draining"
-	} else if h.life.Err() != nil {
-		cause = "the host closed without draining"
-	}
-	h.log.Warn("discarded entity states", "count", discarded, "cause", cause)
 }
 
 // count increments a counter of h.stats.
@@ -305,10 +278,15 @@ func (h *Host) warnFailure(peer string, err error) {
 	if retryable(err) || unreachable(err) || errors.Is(err, transport.ErrCanceled) || errors.Is(err, transport.ErrClosed) {
 		return
 	}
-	now, next := h.now(), h.nextWarning.Load()
-	if int64(now) >= next && h.nextWarning.CompareAndSwap(next, int64(now+time.Minute)) {
+	if h.mayLog(&h.nextWarning, time.Minute) {
 		h.log.Warn("call to another entity host failed; moves and new keys wait for it", "peer", peer, "err", err)
 	}
+}
+
+// mayLog reports true at most once per interval. The time of the next such report is in next.
+func (h *Host) mayLog(next *atomic.Int64, interval time.Duration) bool {
+	now, at := h.now(), next.Load()
+	return int64(now) >= at && next.CompareAndSwap(at, int64(now+interval))
 }
 
 // broadcast wakes the goroutines that wait for h.changed. h.mu must be held.

@@ -26,7 +26,8 @@ const (
 )
 
 // A Kind describes a family of entities whose state has type S. Name and Init are
-// required. Every host of a kind must use the same mode, and limits apply per host.
+// required. Limits apply per host. All hosts of a kind use the same mode, except during a
+// rollout that adds a Store.
 type Kind[S any] struct {
 	// Name identifies the kind in the cluster, in metrics and in the Store. It consists
 	// of 1 to 64 ASCII letters, digits, ".", "_" and "-".
@@ -59,8 +60,8 @@ type Kind[S any] struct {
 	MaxState int
 
 	// MaxQueue limits the calls that are queued for one entity, and the calls that wait
-	// on a host for their entities to start or arrive. Further calls fail with
-	// transport.ErrOverload. The default is 16,384.
+	// on a host for their entities to start, or to arrive. One key gets at most half of the
+	// latter. Further calls fail with transport.ErrOverload. The default is 16,384.
 	MaxQueue int
 
 	// Pinned lists keys that their owner keeps active without any call, and that never
@@ -70,7 +71,8 @@ type Kind[S any] struct {
 	// Merge combines two states of one key in memory mode, as exist after a partition.
 	// It must tolerate seeing a state twice, and may run concurrently for different keys.
 	// If it panics or its result cannot be saved, the arrived state is discarded. The
-	// default keeps here, the state at the key's owner.
+	// default keeps here, the state at the key's owner, unless that was created on a
+	// standalone node and the other was not. It counts the other state as discarded.
 	Merge func(here *S, arrived S)
 
 	// Store, if not nil, selects store mode. The default is memory mode.
@@ -78,13 +80,27 @@ type Kind[S any] struct {
 
 	// DormantAfterCall stops an entity's server after every call. Use it in tests to find
 	// state that does not survive a move, such as unexported fields and variables of Init.
-	// The default is false.
+	// It also fails a read-only handler that changes the state. The default is false.
 	DormantAfterCall bool
+
+	// FailoverDelay is how long, in memory mode, the keys of a member that was declared down
+	// wait for it before they start empty elsewhere. A shorter pause or partition then loses
+	// no update. The delay ends early if the member refuses connections, as after a crash of
+	// its process, or if it restarts or is removed. A negative value disables the delay, which
+	// suits caches and rate limits. The default is no delay.
+	FailoverDelay time.Duration
+
+	// HangTimeout is how long a handler, a timer function or Init may run while no caller
+	// waits for it, up to a quarter longer. The entity is then killed: its context is canceled,
+	// its update is rolled back, and the next call starts it again. A negative value disables
+	// the limit. The default is 1 minute, and 30 minutes for the Init and timers of a pinned key.
+	HangTimeout time.Duration
 }
 
 // options holds the settings of a Kind that do not depend on S, with defaults applied.
 type options struct {
 	name                                   string
+	failoverDelay, hangTimeout             time.Duration
 	idle, expire                           time.Duration
 	maxActive, maxKeys, maxState, maxQueue int
 	pinned                                 map[string]bool
@@ -98,6 +114,7 @@ func (k Kind[S]) options() (options, error) {
 		maxActive: cmp.Or(k.MaxActive, 10_000), maxKeys: cmp.Or(k.MaxKeys, 1_000_000),
 		maxState: cmp.Or(k.MaxState, MaxStateSize), maxQueue: cmp.Or(k.MaxQueue, 16_384),
 		pinned: make(map[string]bool), store: k.Store, dormantAfterCall: k.DormantAfterCall,
+		failoverDelay: k.FailoverDelay, hangTimeout: k.HangTimeout,
 	}
 	switch {
 	case k.Init == nil:

@@ -1,12 +1,13 @@
 package entity
 
 import (
+	"cmp"
 	"container/heap"
 	"time"
 )
 
-// firstCallGrace is how long an activation is safe from eviction while the call that
-// caused it is on its way. Without it, two keys could evict each other indefinitely.
+// firstCallGrace is how long after Init an activation is safe from eviction while the call
+// that caused it is on its way. Without it, two keys could evict each other indefinitely.
 const firstCallGrace = time.Second
 
 // An lru is a min-heap of the activations that may be evicted, by rank. A call only stores
@@ -33,12 +34,14 @@ func (l *lru) Pop() any {
 	return a
 }
 
-// evict stops the least recently used server, and returns a channel that is closed when it
-// has stopped. It returns nil if none can be stopped now. h.mu must be held.
+// evictionCandidates is the number of activations among which evict looks for one that is not
+// busy. They are the top of the heap, and so roughly the least recently used.
+const evictionCandidates = 32
+
+// evict stops the least recently used server, or a more recent one if that is busy. It returns
+// a channel that is closed when the server has stopped, or nil if none can be stopped now.
+// h.mu must be held.
 func (h *Host) evict(now time.Duration) <-chan struct{} {
-	if len(h.lru) == 0 {
-		return nil
-	}
 	for range h.lru { // bounded, because calls keep changing the order
 		a := h.lru[0]
 		last := a.lastCall.Load()
@@ -48,44 +51,24 @@ func (h *Host) evict(now time.Duration) <-chan struct{} {
 		a.rank = last
 		heap.Fix(&h.lru, 0)
 	}
-	a := h.lru[0]
-	if a.lastCall.Load() == a.first && now-a.sampledAt < firstCallGrace {
+	var victim *activation
+	for _, a := range h.lru[:min(len(h.lru), evictionCandidates)] {
+		w := a.currentWork()
+		awaited := w.caller != nil && w.caller.Err() == nil
+		if a.lastCall.Load() == a.first && (now-a.sampledAt < firstCallGrace || awaited && !a.started) {
+			continue
+		}
+		if !w.running {
+			victim = a
+			break
+		}
+		victim = cmp.Or(victim, a)
+	}
+	if victim == nil {
 		return nil
 	}
-	h.stop(a)
-	return a.done
-}
-
-// idleInterval is the interval at which activations are sampled, which spares each call
-// from reading the clock.
-func (h *Host) idleInterval() time.Duration { return max(h.idle/8, time.Millisecond) }
-
-// sample updates the time of last use if a was called since the previous sample, and
-// collects the count of refused calls. h.mu must be held.
-func (h *Host) sample(a *activation) {
-	if a.server != nil {
-		overloads := a.server.Stats().Overloads
-		h.stats.Refused += overloads - a.overloads
-		a.overloads = overloads
-	}
-	if last := a.lastCall.Load(); last != a.sampled {
-		a.sampled, a.sampledAt = last, h.now()
-		a.record.used = a.sampledAt
-	}
-}
-
-// checkIdle samples a, and stops it if it is idle and not pinned.
-func (h *Host) checkIdle(a *activation) {
-	h.lock()
-	defer h.unlock()
-	if a.stopping.Load() {
-		return
-	}
-	h.sample(a)
-	quiet := h.now() - a.sampledAt
-	if a.limited && quiet >= h.idle && (a.sampled != a.first || quiet >= firstCallGrace) {
-		h.stop(a)
-	} else {
-		a.idle.Reset(h.idleInterval())
-	}
+	h.stop(victim)
+	victim.evicted = true
+	victim.timer.Reset(h.checkInterval(victim))
+	return victim.done
 }

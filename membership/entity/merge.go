@@ -5,12 +5,18 @@ import (
 	"time"
 )
 
+// A duplicate is a second state of a key.
+type duplicate struct {
+	state       string
+	provisional bool // see record
+}
+
 // addDuplicate schedules the merge of a second state into r. Kind.Merge is user code, so it
 // runs in an activation of its own, after the entity has stopped. h.mu must be held.
-func (h *Host) addDuplicate(r *record, state string, used time.Duration) {
+func (h *Host) addDuplicate(r *record, d duplicate, used time.Duration) {
 	h.stats.Merged++
 	r.used = max(r.used, used)
-	h.duplicates[r.key] = append(h.duplicates[r.key], state)
+	h.duplicates[r.key] = append(h.duplicates[r.key], d)
 	if r.active != nil {
 		h.evacuate(r.active)
 	} else {
@@ -18,33 +24,46 @@ func (h *Host) addDuplicate(r *record, state string, used time.Duration) {
 	}
 }
 
-// startMerge merges states into that of r in the background. h.mu must be held.
-func (h *Host) startMerge(r *record, states []string) {
-	a := h.newActivation(r)
+// startMerge merges duplicates into the state of r in the background. h.mu must be held.
+func (h *Host) startMerge(r *record, duplicates []duplicate) {
+	a, provisional := h.newActivation(r), r.provisional
 	h.evacuate(a)
+	for _, d := range duplicates {
+		r.provisional = r.provisional && d.provisional
+	}
 	go func() {
 		defer h.finish(a)
-		if h.mergeStates == nil {
-			return
-		}
-		for _, state := range states {
-			merged, err := h.mergeStates(a.saved, []byte(state))
-			if err == nil && !a.commit(merged) {
-				err = fmt.Errorf("no result after %v", stuckAfter)
+		for _, d := range duplicates {
+			merged, err := h.code.merge(r.key, a.saved, []byte(d.state))
+			lost := err != nil
+			if merged == nil && err == nil { // the default
+				if merged, lost = a.saved, string(a.saved) != d.state; provisional && !d.provisional {
+					merged = []byte(d.state)
+				}
 			}
-			if err != nil {
+			provisional = provisional && d.provisional
+			if err == nil && !a.commit(merged) {
+				lost, err = true, fmt.Errorf("no result after %v", stuckAfter)
+			}
+			if err != nil && h.mayLog(&h.nextWarning, time.Second) {
 				h.log.Error("failed to merge two states of one entity", "key", r.key, "err", err)
-				h.count(&h.stats.Discarded)
+			}
+			if lost {
+				h.lock()
+				h.losses.add(1, causeMerge)
+				h.unlock()
 			}
 		}
 	}()
 }
 
-// mergeStates applies merge to two encoded states.
-func mergeStates[S any](h *Host, merge func(*S, S), here, arrived []byte) (merged []byte, err error) {
+func (p *program[S]) merge(_ string, here, arrived []byte) (merged []byte, err error) {
+	if p.kind.Merge == nil {
+		return nil, nil
+	}
 	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("panic in Merge: %v", p)
+		if v := recover(); v != nil {
+			err = fmt.Errorf("panic in Merge: %v", v)
 		}
 	}()
 	var a, b S
@@ -54,6 +73,6 @@ func mergeStates[S any](h *Host, merge func(*S, S), here, arrived []byte) (merge
 	if err := decodeState(arrived, &b); err != nil {
 		return nil, err
 	}
-	merge(&a, b)
-	return h.appendState(nil, &a)
+	p.kind.Merge(&a, b)
+	return p.host.appendState(nil, &a)
 }

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/clusterluck/clusterluck/transport"
@@ -50,7 +52,8 @@ func codeOf(err error) string {
 
 // A question asks a host for its status.
 type question struct {
-	Drained string `cbor:"1,keyasint,omitempty"` // the asker's instance, if it is about to stop
+	Drained string `cbor:"1,keyasint,omitempty"` // identifies the asker's drain, if it is about to stop
+	Store   bool   `cbor:"2,keyasint,omitempty"` // the asker settles in store mode
 }
 
 // A status is a host's answer to another host that settles or drains.
@@ -72,6 +75,10 @@ type handoffReply struct {
 	Taken []byte `cbor:"1,keyasint,omitempty"`
 }
 
+func newHandoffReply(states int) handoffReply { return handoffReply{make([]byte, (states+7)/8)} }
+
+func (r handoffReply) take(i int) { r.Taken[i/8] |= 1 << (i % 8) }
+
 func (r handoffReply) took(i int) bool { return i/8 < len(r.Taken) && r.Taken[i/8]&(1<<(i%8)) != 0 }
 
 // A batch is a set of states on their way from one host instance to another.
@@ -79,10 +86,25 @@ func (r handoffReply) took(i int) bool { return i/8 < len(r.Taken) && r.Taken[i/
 // Its encoding is from, to and number, and then the key, age and state of each entry. An
 // integer is a uvarint, and a string is its length followed by its bytes.
 type batch struct {
-	from, to string // instances
+	from, to string // instances; from may have the suffixes of senderName
 	number   uint64 // increases with each batch of from
 	entries  []entry
 }
+
+// senderName returns the sender of a batch. A receiver allows each sender one open batch, so
+// every lane is a sender of its own. The first release treats the name as opaque.
+func senderName(instance string, lane int, provisional bool) string {
+	if lane > 0 {
+		instance += "/" + strconv.Itoa(lane)
+	}
+	if provisional {
+		instance += "?"
+	}
+	return instance
+}
+
+// provisional reports whether the states of b are provisional; see record.
+func (b batch) provisional() bool { return strings.HasSuffix(b.from, "?") }
 
 type entry struct {
 	key, state string

@@ -1,8 +1,6 @@
 package entity
 
 import (
-	"cmp"
-	"slices"
 	"time"
 )
 
@@ -20,11 +18,58 @@ type record struct {
 	used   time.Duration // Host.now at the last call, or somewhat later
 	active *activation
 	sealed bool
+
+	// provisional marks a state that was created on a standalone node, which may be a member
+	// that has restarted and not yet rejoined. It lasts until the key's owner has settled in a
+	// cluster, and decides the default merge.
+	provisional bool
+}
+
+// A table holds the keys of a host.
+type table struct {
+	records    map[string]*record
+	held       map[string]int                // the number of records, by owner in the view
+	duplicates map[string][]duplicate        // arrived states that are not merged yet, by key
+	evacuating map[*activation]time.Duration // since when each has been told to stop
+	lru        lru
+	servers    int // activations that count toward maxActive
+
+	anyProvisional bool // a record may be provisional
+}
+
+func newTable() table {
+	return table{
+		records: make(map[string]*record), held: make(map[string]int),
+		duplicates: make(map[string][]duplicate), evacuating: make(map[*activation]time.Duration),
+	}
+}
+
+// activations returns the running activations, in O(keys) time.
+func (t *table) activations() (running []*activation) {
+	for _, r := range t.records {
+		if r.active != nil {
+			running = append(running, r.active)
+		}
+	}
+	return running
+}
+
+// confirm ends the provisional status of the keys that the host owns.
+func (h *Host) confirm() {
+	if !h.anyProvisional {
+		return
+	}
+	h.anyProvisional = false
+	for _, r := range h.records {
+		r.provisional = r.provisional && (h.view.owner(r.key) != h.self || h.duplicates[r.key] != nil)
+		h.anyProvisional = h.anyProvisional || r.provisional
+	}
 }
 
 // add creates a record for a key that the host owns.
-func (h *Host) add(key, state string, used time.Duration) *record {
-	r := &record{key: key, state: state, used: used}
+func (h *Host) add(key, state string, used time.Duration, provisional bool) *record {
+	r := &record{key: key, state: state, used: used, provisional: provisional}
+	h.anyProvisional = h.anyProvisional || provisional
 	h.records[key] = r
 	h.held[h.self]++
 	return r
@@ -40,19 +85,22 @@ func (h *Host) place(r *record) {
 	duplicates := h.duplicates[r.key]
 	delete(h.duplicates, r.key)
 	if r.state == "" && len(duplicates) > 0 {
-		r.state, duplicates = duplicates[0], duplicates[1:]
+		r.state, r.provisional, duplicates = duplicates[0].state, duplicates[0].provisional, duplicates[1:]
 	}
 	switch owner := h.view.owner(r.key); {
 	case r.state == "":
 		h.remove(r)
-	case h.view.out || h.life.Err() != nil:
-		h.abandoned++
-		h.stats.Discarded += uint64(1 + len(duplicates))
+	case h.view.out:
 		h.remove(r)
+		h.losses.abandoned++
+		h.losses.add(1+len(duplicates), causeOut)
+	case h.life.Err() != nil:
+		h.remove(r)
+		h.losses.add(1+len(duplicates), causeClosed)
 	case len(duplicates) > 0:
 		h.startMerge(r, duplicates)
 	case owner != h.self && owner != "":
-		h.enqueue(owner, r)
+		h.mover.enqueue(owner, r)
 	}
 }
 
@@ -60,13 +108,7 @@ func (h *Host) place(r *record) {
 // holds h.mu for O(keys) time, which does not delay calls to active entities.
 func (h *Host) replan() {
 	clear(h.held)
-	for _, o := range h.outboxes {
-		h.stats.Moving -= len(o.queue)
-		o.queue, o.returning = nil, false
-		for _, r := range o.open {
-			o.returning = o.returning || h.view.owner(r.key) == h.self
-		}
-	}
+	h.mover.clearQueues()
 	closing := h.life.Err() != nil
 	for _, r := range h.records {
 		owner := h.view.owner(r.key)
@@ -79,9 +121,7 @@ func (h *Host) replan() {
 			h.place(r)
 		}
 	}
-	for _, o := range h.outboxes {
-		slices.SortFunc(o.queue, func(a, b *record) int { return cmp.Compare(a.used, b.used) })
-	}
+	h.mover.sortQueues()
 }
 
 // dropIfExpired removes r if it is dormant and has expired, and reports whether it did.

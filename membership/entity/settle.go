@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -14,10 +15,25 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// A host creates a missing state only after it has established that no other host holds
-// one. It does so for all the keys that it has gained at once, which is called settling.
+// A settler establishes that no other host holds a state, which a host must do before it
+// creates one. It does so for all the keys that the host has gained at once, which is called
+// settling. Its fields require Host.mu.
+type settler struct {
+	host       *Host
+	generation uint64            // counts the changes of view.id and of drained
+	drained    map[string]string // the last drain of each node
 
-// maxUnsettledRings bounds Host.settled. After so many changes without a settlement, all new
+	// settled holds the ring at the last settlement and every ring since. The host may
+	// create a key that it owns in all of them.
+	settled []*hashring.Snapshot
+
+	// unsettled, if not nil, holds the only keys that the host may not create in this view.
+	unsettled map[string]bool
+}
+
+func newSettler(h *Host) settler { return settler{host: h, drained: make(map[string]string)} }
+
+// maxUnsettledRings bounds settler.settled. After so many changes without a settlement, all new
 // keys wait for the next one.
 const maxUnsettledRings = 32
 
@@ -30,31 +46,33 @@ const (
 )
 
 // mayCreate reports whether no other host can hold key, which this one owns: it has owned
-// the key ever since it last settled. h.mu must be held.
-func (h *Host) mayCreate(key string) bool {
-	if h.unsettled != nil && !h.unsettled[key] {
+// the key ever since it last settled. Host.mu must be held.
+func (s *settler) mayCreate(key string) bool {
+	if s.unsettled != nil && !s.unsettled[key] {
 		return true
 	}
-	for _, ring := range h.settled {
-		if owner, _ := ring.Owner(key); owner != h.self {
+	for _, ring := range s.settled {
+		if owner, _ := ring.Owner(key); owner != s.host.self {
 			return false
 		}
 	}
-	return len(h.settled) > 0
+	return len(s.settled) > 0
 }
 
-// shrinkSettled restricts the settled keys to those that the host owns in its new view.
-// h.mu must be held.
-func (h *Host) shrinkSettled(old *view) {
-	h.unsettled = nil
+// follow restricts the settled keys to those that the host owns in its new view.
+// Host.mu must be held.
+func (s *settler) follow(old *view) {
+	h := s.host
+	s.generation++
+	s.unsettled = nil
 	switch ring := h.view.ring; {
-	case len(h.settled) == 0:
-	case old.alone && !h.view.alone || !ring.Has(h.self) || len(h.settled) == maxUnsettledRings:
-		h.settled = nil
-	case len(h.settled) == 1 && !gains(h.self, h.settled[0], ring):
-		h.settled[0] = ring
+	case len(s.settled) == 0:
+	case old.alone && !h.view.alone || !ring.Has(h.self) || len(s.settled) == maxUnsettledRings:
+		s.settled = nil
+	case len(s.settled) == 1 && !gains(h.self, s.settled[0], ring):
+		s.settled[0] = ring
 	case ring != old.ring:
-		h.settled = append(h.settled, ring)
+		s.settled = append(s.settled, ring)
 	}
 }
 
@@ -70,18 +88,18 @@ func gains(id string, before, after *hashring.Snapshot) bool {
 	return before.Options() != after.Options()
 }
 
-// keepSettled settles whenever the host has gained keys, until it closes.
-func (h *Host) keepSettled() {
+// run settles whenever the host has gained keys, until it closes.
+func (s *settler) run() {
+	h := s.host
 	for b := backoff(0); h.life.Err() == nil; {
 		h.lock()
-		v, generation, ctx, changed := h.view, h.generation, h.viewCtx, h.changed
-		due := len(h.settled) != 1 && v.ring.Has(h.self)
+		v, generation, ctx, changed := h.view, s.generation, h.viewCtx, h.changed
+		// The receiver of a returning key may take it after it has answered.
+		due := len(s.settled) != 1 && v.ring.Has(h.self) && !h.mover.returning() && !h.failover.waiting() &&
+			!h.migration.complete && (h.store != nil || !h.migration.exposed)
 		limit := pollMax
-		if h.unsettled != nil {
+		if s.unsettled != nil {
 			limit = busyPollMax
-		}
-		for _, o := range h.outboxes {
-			due = due && !o.returning // its receiver may take the key after it has answered
 		}
 		h.unlock()
 		if !due {
@@ -90,7 +108,7 @@ func (h *Host) keepSettled() {
 			case <-changed:
 			case <-h.life.Done():
 			}
-		} else if !h.settle(ctx, v, generation) {
+		} else if !s.settle(ctx, v, generation) {
 			b.wait(ctx, limit, nil)
 		}
 	}
@@ -103,18 +121,20 @@ func (h *Host) keepSettled() {
 // The argument holds for each key separately. So settle accepts busy keys and settles all
 // others, because a busy handler may be waiting for one of them. That includes a key that
 // was busy in an earlier attempt, and had no state to send.
-func (h *Host) settle(ctx context.Context, v *view, generation uint64) bool {
-	holdsNothing := func(s status) bool { return !s.Holds || len(s.Busy) > 0 }
-	first, ok := h.survey(ctx, v, question{}, holdsNothing)
+func (s *settler) settle(ctx context.Context, v *view, generation uint64) bool {
+	h := s.host
+	q, holdsNothing := question{Store: h.store != nil}, func(s status) bool { return !s.Holds || len(s.Busy) > 0 }
+	first, ok := s.survey(ctx, v, q, holdsNothing)
 	if !ok {
 		return false
 	}
-	second, ok := h.survey(ctx, v, question{}, holdsNothing)
+	second, ok := s.survey(ctx, v, q, holdsNothing)
 	if !ok || !maps.EqualFunc(first, second, func(a, b status) bool { return a.Instance == b.Instance && a.Generation == b.Generation }) {
 		return false
 	}
-	busy := make(map[string]bool)
+	busy, onlyStores := make(map[string]bool), h.store != nil
 	for id := range first {
+		onlyStores = onlyStores && hasStore(first[id].Instance)
 		for _, key := range slices.Concat(first[id].Busy, second[id].Busy) {
 			busy[string(key)] = true
 		}
@@ -122,12 +142,15 @@ func (h *Host) settle(ctx context.Context, v *view, generation uint64) bool {
 	h.lock()
 	defer h.unlock()
 	switch {
-	case h.generation != generation:
+	case s.generation != generation:
 		return false
 	case len(busy) > 0:
-		h.unsettled = busy
+		s.unsettled = busy
 	default:
-		h.settled, h.unsettled = []*hashring.Snapshot{v.ring}, nil
+		s.settled, s.unsettled = []*hashring.Snapshot{v.ring}, nil
+		if h.migration.complete = onlyStores; !v.alone {
+			h.confirm()
+		}
 	}
 	h.broadcast()
 	return len(busy) == 0
@@ -135,18 +158,19 @@ func (h *Host) settle(ctx context.Context, v *view, generation uint64) bool {
 
 // released reports whether all other hosts have view v and no batch open to this one. It
 // gives up when either context is done.
-func (h *Host) released(ctx, viewCtx context.Context, v *view) bool {
+func (s *settler) released(ctx, viewCtx context.Context, v *view, resumes int) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(viewCtx, cancel)()
-	_, ok := h.survey(ctx, v, question{Drained: h.instance}, func(s status) bool { return !s.Sending })
+	_, ok := s.survey(ctx, v, question{Drained: s.host.instance + "/" + strconv.Itoa(resumes)}, func(s status) bool { return !s.Sending })
 	return ok
 }
 
 // survey asks every peer in v for its status, concurrently, and returns those of the hosts.
 // It repeats the question to a host until that has view v and its status is accepted. It
 // reports false if ctx is done first.
-func (h *Host) survey(ctx context.Context, v *view, q question, accept func(status) bool) (map[string]status, bool) {
+func (s *settler) survey(ctx context.Context, v *view, q question, accept func(status) bool) (map[string]status, bool) {
+	h := s.host
 	var (
 		wg       sync.WaitGroup
 		mu       sync.Mutex
@@ -154,19 +178,19 @@ func (h *Host) survey(ctx context.Context, v *view, q question, accept func(stat
 		pending  []string
 	)
 	ask := func(id string) bool {
-		s, err := genserver.Call[status](ctx, h.cluster.Kernel(), hostName(h.name)+"@"+id, statusEvent, q)
+		answer, err := genserver.Call[status](ctx, h.cluster.Kernel(), hostName(h.name)+"@"+id, statusEvent, q)
 		if err != nil {
 			h.warnFailure(id, err)
 			unheard := h.client.current().peers[id] == membership.StatusUnheard
 			return errors.Is(err, transport.ErrNoServer) ||
 				unheard && transport.NotDelivered(err) && ctx.Err() == nil && !errors.Is(err, transport.ErrDenied)
 		}
-		if s.View != v.id || !accept(s) {
+		if answer.View != v.id || !accept(answer) {
 			return false
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		statuses[id] = s
+		statuses[id] = answer
 		return true
 	}
 	for id := range v.peers {
@@ -192,28 +216,35 @@ func (h *Host) survey(ctx context.Context, v *view, q question, accept func(stat
 	return statuses, true
 }
 
-func (h *Host) handleStatus(_ context.Context, from genserver.From, q question) (status, error) {
+func (s *settler) handleStatus(_ context.Context, from genserver.From, q question) (status, error) {
+	h := s.host
 	if from.Role() != transport.RoleNode {
 		return status{}, transport.ErrDenied
 	}
 	h.lock()
 	defer h.unlock()
-	if q.Drained != "" && q.Drained != h.drained[from.Node()] {
+	if q.Drained != "" && q.Drained != s.drained[from.Node()] {
 		// A host that starts after one round of questions and stops before the next would
 		// go unnoticed, although states may have passed through it.
-		h.drained[from.Node()] = q.Drained
-		h.generation++
+		s.drained[from.Node()] = q.Drained
+		s.generation++
 	}
-	o := h.outboxes[from.Node()]
-	return status{
-		View: h.view.id, Instance: h.instance, Generation: h.generation,
-		Holds: h.held[from.Node()] > 0, Sending: o != nil && len(o.open) > 0, Busy: h.busyKeys(from.Node()),
-	}, nil
+	answer := status{View: h.view.id, Instance: h.instance, Generation: s.generation, Sending: h.mover.sending(from.Node())}
+	switch {
+	case h.store != nil: // the store holds the states, which matters only to a host without it
+		answer.Holds = h.migration.exposed && !q.Store
+	case h.failover.waiting(): // on behalf of the silent member, for which the asker may not wait
+		answer.Holds, answer.Sending = true, true
+	default:
+		answer.Holds, answer.Busy = h.held[from.Node()] > 0, s.busyKeys(from.Node())
+	}
+	return answer, nil
 }
 
-// busyKeys returns the keys that the host holds for owner, if all of them are busy. h.mu must
+// busyKeys returns the keys that the host holds for owner, if all of them are busy. Host.mu must
 // be held.
-func (h *Host) busyKeys(owner string) (keys [][]byte) {
+func (s *settler) busyKeys(owner string) (keys [][]byte) {
+	h := s.host
 	held, now := h.held[owner], h.now()
 	if held == 0 || held > min(maxBusy, len(h.evacuating)) {
 		return nil

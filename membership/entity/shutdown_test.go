@@ -76,7 +76,7 @@ func TestDrainWithAnEndedContextStillStartsTheHandoff(t *testing.T) {
 			t.Errorf("got error %v, want context.Canceled", err)
 		}
 		elapse(time.Second)
-		f.wantStats("n2", entity.Stats{MovedOut: 1})
+		f.wantStats("n2", entity.Stats{MovedOut: 1, Draining: true})
 	})
 }
 

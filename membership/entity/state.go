@@ -1,9 +1,11 @@
 package entity
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/wire"
@@ -15,12 +17,13 @@ import (
 // which may still be running.
 //
 // The error wraps [ErrConflict] if another host has written the key, and [ErrNoStore] in
-// memory mode. After a failed write, the running update fails too.
+// memory mode. After a failed write, the running update fails too. In Init, Fence can be
+// called again.
 func (e *Entity[S]) Fence(ctx context.Context) (token uint64, err error) {
 	switch {
 	case e.host.store == nil:
 		return 0, ErrNoStore
-	case e.failed != nil:
+	case e.failed != nil && e.started:
 		return 0, e.failed
 	case e.stale: // only in Init
 		if err := e.load(ctx); err != nil {
@@ -33,13 +36,52 @@ func (e *Entity[S]) Fence(ctx context.Context) (token uint64, err error) {
 	return e.version, nil
 }
 
+// A freshness is the state that a handler needs in store mode.
+type freshness int
+
+const (
+	cached freshness = iota // any, because a write checks the version
+	recent                  // at most cacheAge old, if the store answers
+	latest
+)
+
+// prepare readies the state for a handler.
+func (e *Entity[S]) prepare(ctx context.Context, need freshness) error {
+	e.deleted, e.failed = false, nil
+	switch stored := e.host.store != nil; {
+	case e.stale || stored && need == latest:
+		return e.load(ctx)
+	case stored && need == recent && time.Since(e.checked) >= cacheAge:
+		return e.refresh(ctx)
+	}
+	return nil
+}
+
+// refresh updates the cached state, unless the store fails or is slow.
+func (e *Entity[S]) refresh(ctx context.Context) error {
+	timeout := cacheAge / 2
+	if deadline, ok := ctx.Deadline(); ok {
+		timeout = min(timeout, time.Until(deadline)/2)
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	r, err := e.host.read(ctx, e.Key())
+	if e.checked = time.Now(); err != nil || r.Version == e.version {
+		return nil
+	}
+	e.saved, e.version = r.State, r.Version
+	return e.restore()
+}
+
 // load resets the state to the saved one, which in store mode it fetches first.
-func (e *Entity[S]) load(ctx context.Context) (err error) {
+func (e *Entity[S]) load(ctx context.Context) error {
 	e.stale = true
 	if e.host.store != nil {
-		if e.saved, e.version, err = e.fetch(ctx); err != nil {
+		r, err := e.host.migration.fetch(ctx, e.active)
+		if err != nil {
 			return err
 		}
+		e.saved, e.version, e.checked = r.State, r.Version, time.Now()
 	}
 	return e.restore()
 }
@@ -51,8 +93,8 @@ func (e *Entity[S]) restore() error {
 }
 
 // commit saves the state if the handler's result is nil, and otherwise rolls it back. It
-// returns the result of the update.
-func (e *Entity[S]) commit(ctx context.Context, result error) error {
+// returns the result of the update. If onlyChanges is set, it skips an unchanged state.
+func (e *Entity[S]) commit(ctx context.Context, result error, onlyChanges bool) error {
 	if e.failed != nil {
 		return e.failed
 	}
@@ -65,6 +107,9 @@ func (e *Entity[S]) commit(ctx context.Context, result error) error {
 	switch {
 	case result != nil:
 		return e.rollBack(ctx, result)
+	case onlyChanges && e.host.store != nil && !e.deleted && e.unchanged(next):
+		e.spare = next
+		return nil
 	case e.host.store != nil:
 		if err := e.swap(ctx, next); err != nil {
 			return err
@@ -79,6 +124,15 @@ func (e *Entity[S]) commit(ctx context.Context, result error) error {
 	return nil
 }
 
+// unchanged reports whether state, an encoding, equals the saved state.
+func (e *Entity[S]) unchanged(state []byte) bool {
+	if len(e.saved) > 0 {
+		return bytes.Equal(state, e.saved)
+	}
+	zero, _ := e.host.appendState(nil, new(S))
+	return bytes.Equal(state, zero)
+}
+
 // rollBack undoes an update that failed with result. In store mode the failure may rest on
 // a stale cache, so it stands only if the version is still current.
 func (e *Entity[S]) rollBack(ctx context.Context, result error) error {
@@ -86,10 +140,10 @@ func (e *Entity[S]) rollBack(ctx context.Context, result error) error {
 	if e.host.store == nil {
 		return result
 	}
-	switch _, version, err := e.fetch(ctx); {
+	switch r, err := e.host.read(ctx, e.Key()); {
 	case err != nil:
 		return err
-	case version != e.version:
+	case r.Version != e.version:
 		e.host.count(&e.host.stats.Conflicts)
 		return ErrConflict
 	}
@@ -97,47 +151,23 @@ func (e *Entity[S]) rollBack(ctx context.Context, result error) error {
 	return result
 }
 
-// fetch loads the state from the store. Like swap, it does not wrap the store's error,
-// whose code would be mistaken for the call's.
-func (e *Entity[S]) fetch(ctx context.Context) (state []byte, version uint64, err error) {
-	ctx, cancel := e.host.storeContext(ctx)
-	defer cancel()
-	if state, version, err = e.host.store.Load(ctx, e.host.name, e.Key()); err != nil {
-		return nil, 0, fmt.Errorf("%w: %v", ErrStore, err)
-	}
-	return state, version, nil
-}
-
 // swap writes state over the cached version. A failure invalidates the cache.
 func (e *Entity[S]) swap(ctx context.Context, state []byte) error {
-	ctx, cancel := e.host.storeContext(ctx)
-	defer cancel()
-	version, err := e.host.store.Swap(ctx, e.host.name, e.Key(), e.version, state)
-	switch {
-	case err == nil:
-		e.version = version
+	version, err := e.host.write(ctx, Commit{Key: e.Key(), Old: e.version, State: state})
+	if err == nil {
+		e.version, e.checked = version, time.Now()
 		return nil
-	case errors.Is(err, ErrConflict):
+	}
+	if err == ErrConflict {
 		e.host.count(&e.host.stats.Conflicts)
-		e.failed = ErrConflict
-	default:
-		e.failed = fmt.Errorf("%w: %v", ErrUnknownOutcome, err)
 	}
-	e.stale = true
-	return e.failed
-}
-
-// storeContext gives a deadline to the context of a timer or of Init, which has none.
-func (h *Host) storeContext(ctx context.Context) (context.Context, context.CancelFunc) {
-	if _, ok := ctx.Deadline(); ok {
-		return ctx, func() {}
-	}
-	return context.WithTimeout(ctx, h.cluster.Kernel().CallTimeout())
+	e.failed, e.stale = err, true
+	return err
 }
 
 // appendState appends the encoding of the state that p points to. It is never empty.
 func (h *Host) appendState(dst []byte, p any) ([]byte, error) {
-	dst, err := wire.AppendBody(dst, p, h.cluster.Kernel().WarnOmitted)
+	dst, err := wire.AppendDecodable(dst, p, h.cluster.Kernel().WarnOmitted)
 	switch {
 	case errors.Is(err, wire.ErrLimit):
 		return nil, fmt.Errorf("%w: %v", ErrStateTooLarge, err)

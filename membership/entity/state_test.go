@@ -3,12 +3,16 @@ package entity_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
+	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/membership/entity/storetest"
+	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
@@ -16,6 +20,8 @@ import (
 type brokenStore struct {
 	entity.Store
 	loads, swaps atomic.Bool
+	unsent       atomic.Bool // Swap fails before it writes
+	writeTime    time.Duration
 }
 
 func (s *brokenStore) Load(ctx context.Context, kind, key string) ([]byte, uint64, error) {
@@ -26,6 +32,12 @@ func (s *brokenStore) Load(ctx context.Context, kind, key string) ([]byte, uint6
 }
 
 func (s *brokenStore) Swap(ctx context.Context, kind, key string, old uint64, state []byte) (uint64, error) {
+	if s.unsent.Load() {
+		return 0, entity.ErrStore
+	}
+	if s.writeTime > 0 {
+		elapse(s.writeTime)
+	}
 	version, err := s.Store.Swap(ctx, kind, key, old, state)
 	if s.swaps.Load() {
 		return 0, io.ErrUnexpectedEOF
@@ -74,7 +86,19 @@ func TestStoreFailuresAreTyped(t *testing.T) {
 	withFixture(t, 2, entity.Kind[tally]{Store: store}, func(t *testing.T, f *fixture) {
 		key := f.keysOf("n2", 1)[0]
 		store.swaps.Store(true)
-		f.wantErr("n1", key, "inc", 0, entity.ErrUnknownOutcome)
+		unknown := f.wantErr("n1", key, "inc", 0, entity.ErrUnknownOutcome)
+		store.unsent.Store(true)
+		unsent := f.wantErr("n1", key, "inc", 0, entity.ErrStore)
+		store.unsent.Store(false)
+		_, timeout := f.callWithin(time.Millisecond, "n1", "slow", "sleep", 10)
+		for i, err := range []error{
+			unsent, fmt.Errorf("wrapped: %w", unsent), errors.Join(unsent, unsent),
+			unknown, timeout, errors.Join(unsent, timeout), f.wantErr("n1", key, "refuse", 0, errTallyRefused), nil,
+		} {
+			if got := entity.SafeToRetry(err); got != (i < 3) {
+				t.Errorf("SafeToRetry(%v) = %t", err, got)
+			}
+		}
 		store.swaps.Store(false)
 		f.want("n1", key, "inc", 2)
 		store.loads.Store(true)
@@ -108,4 +132,65 @@ func TestStatesAndFencingTokensSurviveACrash(t *testing.T) {
 		f.want("n1", key, "delete", 2)
 		fence()
 	})
+}
+
+// The key can take 200 updates a second, and is offered 400.
+func TestOverloadedKeyShedsLoad(t *testing.T) {
+	store := &brokenStore{Store: storetest.NewMemory(), writeTime: 5 * time.Millisecond}
+	withFixture(t, 1, entity.Kind[tally]{Store: store}, func(t *testing.T, f *fixture) {
+		var wg sync.WaitGroup
+		var done, other atomic.Int64
+		for range 1200 {
+			elapse(time.Second / 400)
+			wg.Go(func() {
+				if _, err := f.callWithin(100*time.Millisecond, "n1", "hot", "inc", 0); err == nil {
+					done.Add(1)
+				} else if !errors.Is(err, transport.ErrOverload) || !entity.SafeToRetry(err) {
+					other.Add(1)
+				}
+			})
+		}
+		if wg.Wait(); done.Load() < 590 || other.Load() > 0 {
+			t.Errorf("%d calls succeeded and %d failed without being refused, want 600 and 0", done.Load(), other.Load())
+		}
+		f.want("n1", "hot", "read", int(done.Load()))
+	})
+}
+
+func TestCacheOfPeekAndTimersCatchesUp(t *testing.T) {
+	var seen atomic.Int64
+	init := func(_ context.Context, e *entity.Entity[tally]) error {
+		if e.Key() == "timer" {
+			e.Every(time.Second, func(_ context.Context, s *tally) error { seen.Store(int64(s.N)); return nil })
+		}
+		return nil
+	}
+	store := &brokenStore{Store: storetest.NewMemory()}
+	withFixture(t, 1, entity.Kind[tally]{Store: store, Init: init}, func(t *testing.T, f *fixture) {
+		for _, key := range []string{"peek", "timer"} {
+			f.want("n1", key, "peek", 0)
+			elapse(3 * time.Second)
+			f.overwrite(key, tally{N: 5})
+		}
+		elapse(3 * time.Second)
+		f.want("n1", "peek", "peek", 5)
+		if commits := f.host("n1").Stats().Commits; seen.Load() != 5 || commits != 0 {
+			t.Errorf("the timer saw %d and wrote %d times, want 5 and no write", seen.Load(), commits)
+		}
+		store.loads.Store(true)
+		elapse(3 * time.Second)
+		f.want("n1", "peek", "peek", 5)
+	})
+}
+
+func TestFenceInInitCanBeRepeated(t *testing.T) {
+	store := &brokenStore{Store: storetest.NewMemory()}
+	store.swaps.Store(true)
+	init := func(ctx context.Context, e *entity.Entity[tally]) error {
+		e.Fence(ctx)
+		store.swaps.Store(false)
+		_, err := e.Fence(ctx)
+		return err
+	}
+	withFixture(t, 1, entity.Kind[tally]{Store: store, Init: init}, func(t *testing.T, f *fixture) { f.want("n1", "a", "inc", 1) })
 }

@@ -3,6 +3,8 @@ package entity
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -23,7 +25,9 @@ type view struct {
 	id [32]byte
 
 	peers      map[string]membership.Status // the other members that are not down or stopped
+	down       map[string]string            // the members that are down, with the instance that each announced, if any
 	alone, out bool
+	minority   bool            // fewer than MinMembers are live
 	outdated   <-chan struct{} // the result of Cluster.Updated that the view belongs to
 }
 
@@ -31,9 +35,9 @@ type view struct {
 // hosts are the same, and then costs O(members).
 func newView(c *membership.Cluster, kind string, last *view) *view {
 	for {
-		v := &view{outdated: c.Updated(), peers: make(map[string]membership.Status)}
+		v := &view{outdated: c.Updated(), peers: make(map[string]membership.Status), down: make(map[string]string)}
 		full, members := c.Ring(), c.Members()
-		v.alone, v.out = c.Alone(), c.Out()
+		v.alone, v.out, v.minority = c.Alone(), c.Out(), errors.Is(c.CheckRouting(), membership.ErrTooFewMembers)
 		if c.Updated() != v.outdated {
 			continue // the reads may belong to different states
 		}
@@ -41,6 +45,9 @@ func newView(c *membership.Cluster, kind string, last *view) *view {
 		var live []byte
 		key := metaKey(kind)
 		for _, m := range members {
+			if m.Status == membership.StatusDown {
+				v.down[m.ID] = m.Meta[key]
+			}
 			if m.Status == membership.StatusDown || m.Status == membership.StatusStopped {
 				continue
 			}
@@ -69,6 +76,15 @@ func newView(c *membership.Cluster, kind string, last *view) *view {
 func (v *view) owner(key string) string {
 	id, _ := v.ring.Owner(key)
 	return id
+}
+
+// announced returns the instances of the hosts, including those that are down, by node ID.
+func (v *view) announced() map[string]string {
+	instances := maps.Clone(v.down)
+	for n := range v.ring.Nodes() {
+		instances[n.ID] = n.Meta
+	}
+	return instances
 }
 
 // A backoff is the current delay of an exponential backoff with jitter. The zero value

@@ -1,0 +1,222 @@
+package entity_test
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/storetest"
+	"github.com/clusterluck/clusterluck/transport/transporttest"
+)
+
+var delayed = entity.Kind[tally]{FailoverDelay: 15 * time.Second}
+
+// incAll increments the keys k0 to k(n-1) from a node, and checks that each then holds want.
+func (f *fixture) incAll(from string, n, want int) {
+	f.t.Helper()
+	var wg sync.WaitGroup
+	for i := range n {
+		wg.Go(func() {
+			if got, err := f.callWithin(time.Minute, from, "k"+strconv.Itoa(i), "inc", 0); got != want || err != nil {
+				f.t.Errorf("inc of key k%d from %s = %d, %v, want %d", i, from, got, err, want)
+			}
+		})
+	}
+	wg.Wait()
+}
+
+// waitDown waits until n1 has declared a member down.
+func (f *fixture) waitDown(id string) {
+	for m, _ := f.Node("n1").Member(id); m.Status != membership.StatusDown; m, _ = f.Node("n1").Member(id) {
+		elapse(10 * time.Millisecond)
+	}
+}
+
+func TestFailoverDelayOutlastsAPartition(t *testing.T) {
+	for name, meanwhile := range map[string]func(*fixture){
+		"calls":         func(*fixture) {},
+		"a drain":       func(f *fixture) { f.drain("n2") },
+		"a joined host": func(f *fixture) { f.start(f.member("n4")) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFixture(t, 3, delayed, func(t *testing.T, f *fixture) {
+				f.incAll("n1", 20, 1)
+				kept := f.keysOf("n1", 30)[29]
+				f.Network().Freeze("n3")
+				f.waitDown("n3")
+				f.want("n1", kept, "inc", 1) // a new key that has not changed its owner
+				var wg sync.WaitGroup
+				wg.Go(func() { meanwhile(f) })
+				wg.Go(func() { elapse(2 * time.Second); f.incAll("n1", 20, 2) })
+				elapse(10 * time.Second)
+				f.Network().Thaw("n3")
+				wg.Wait()
+				f.incAll("n3", 20, 3)
+			})
+		})
+	}
+}
+
+func TestFailoverDelayEnds(t *testing.T) {
+	for name, tt := range map[string]struct {
+		fail     func(*fixture)
+		min, max time.Duration
+	}{
+		"after the delay for a vanished machine": {func(f *fixture) { f.Partition("n3") }, 14 * time.Second, 16 * time.Second},
+		"at once for a killed process":           {func(f *fixture) { f.Kill("n3") }, 0, time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFixture(t, 3, delayed, func(t *testing.T, f *fixture) {
+				key := f.keysOf("n3", 1)[0]
+				f.want("n1", key, "inc", 1)
+				tt.fail(f)
+				f.waitDown("n3")
+				began := time.Now()
+				if n, err := f.callWithin(time.Minute, "n1", key, "inc", 0); n != 1 || err != nil || time.Since(began) < tt.min || time.Since(began) > tt.max {
+					t.Errorf("got %d, %v after %v, want 1 after %v to %v", n, err, time.Since(began), tt.min, tt.max)
+				}
+			})
+		})
+	}
+}
+
+func TestStateOfAStandaloneNodeYieldsToTheClusters(t *testing.T) {
+	withFixture(t, 2, entity.Kind[tally]{}, func(t *testing.T, f *fixture) {
+		f.incAll("n1", 30, 1)
+		f.incAll("n1", 30, 2)
+		c := f.Add("n3")
+		f.start(c)
+		f.incAll("n3", 30, 1)
+		if err := c.Meet(t.Context(), f.Node("n1").Addr()); err != nil {
+			t.Fatal(err)
+		}
+		elapse(5 * time.Second)
+		f.incAll("n3", 30, 3)
+	})
+}
+
+func TestStateOfAFirstNodeStopsYieldingOnceItHasSettled(t *testing.T) {
+	withFixture(t, 0, entity.Kind[tally]{}, func(t *testing.T, f *fixture) {
+		f.start(f.Add("n1"))
+		f.incAll("n1", 20, 1)
+		f.start(f.member("n2"))
+		f.incAll("n1", 20, 2)
+		f.WaitAgree()
+		elapse(time.Second)
+		key := f.keysOf("n1", 1)[0]
+		f.Partition("n2")
+		f.WaitAgree()
+		f.want("n2", key, "inc", 1)
+		f.Heal()
+		f.WaitAgree()
+		elapse(5 * time.Second)
+		f.want("n1", key, "inc", 3)
+	})
+}
+
+func TestRolloutToAStoreKeepsEveryState(t *testing.T) {
+	store := &brokenStore{Store: storetest.NewMemory()}
+	withFixture(t, 3, entity.Kind[tally]{}, func(t *testing.T, f *fixture) {
+		f.incAll("n1", 40, 1)
+		f.kind.Store = store
+		for i, id := range []string{"n1", "n2", "n3"} {
+			f.drain(id)
+			f.host(id).Close()
+			store.swaps.Store(true) // the first imports have an unknown outcome
+			f.start(f.Node(id))
+			elapse(50 * time.Millisecond)
+			store.swaps.Store(false)
+			f.incAll(id, 40, i+2)
+			if s := f.host(id).Stats(); s.Discarded != 0 {
+				t.Errorf("%s discarded %d states", id, s.Discarded)
+			}
+		}
+		f.kind.Store = nil
+		if _, err := entity.Start(t.Context(), f.member("n4"), f.kind); !errors.Is(err, entity.ErrConfig) {
+			t.Errorf("a host without the store: got error %v, want ErrConfig", err)
+		}
+	})
+}
+
+func TestKeysInTheStoreDoNotRestartInMemory(t *testing.T) {
+	withFixture(t, 1, entity.Kind[tally]{}, func(t *testing.T, f *fixture) {
+		f.incAll("n1", 20, 1)
+		f.kind.Store = storetest.NewMemory()
+		f.start(f.member("n2"))
+		f.incAll("n1", 20, 2)
+		f.drain("n2")
+		var wg sync.WaitGroup
+		wg.Go(func() { f.incAll("n1", 20, 3) })
+		elapse(10 * time.Second)
+		if err := f.host("n2").Resume(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		wg.Wait()
+	})
+}
+
+func TestResumeUndoesADrain(t *testing.T) {
+	withFixture(t, 2, entity.Kind[tally]{}, func(t *testing.T, f *fixture) {
+		f.incAll("n1", 20, 1)
+		f.drain("n1")
+		drained := make(chan error)
+		go func() { drained <- f.host("n2").Drain(t.Context()) }() // has no receiver
+		elapse(time.Second)
+		for _, id := range []string{"n2", "n1"} {
+			if err := f.host(id).Resume(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := <-drained; err == nil {
+			t.Error("a drain that was undone succeeded")
+		}
+		f.incAll("n1", 20, 2)
+		f.drain("n2")
+		f.incAll("n1", 20, 3)
+	})
+}
+
+func TestLossIsOneEvent(t *testing.T) {
+	withFixture(t, 1, entity.Kind[tally]{}, func(t *testing.T, f *fixture) {
+		f.incAll("n1", 50, 1)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		events := f.Node("n1").Events(ctx)
+		f.host("n1").Close()
+		var counts []int
+		for e := range events {
+			if e.Kind == membership.Discarded {
+				counts = append(counts, e.Count)
+			}
+		}
+		if totals := f.Node("n1").EntityTotals(); len(counts) != 1 || counts[0] != 50 || totals[0].Discarded != 50 {
+			t.Errorf("got events with the counts %v and the totals %+v, want one loss of 50", counts, totals)
+		}
+	})
+}
+
+// One batch per round trip would take 40 round trips.
+func TestHandoffFillsALongLink(t *testing.T) {
+	const states, oneWay = 40, 40 * time.Millisecond
+	withFixture(t, 2, entity.Kind[tally]{}, func(t *testing.T, f *fixture) {
+		for _, key := range f.keysOf("n2", states) {
+			if _, err := f.call("n2", key, "pad", 200<<10); err != nil {
+				t.Fatal(err)
+			}
+		}
+		f.Network().Set(transporttest.Any, transporttest.Any, transporttest.Faults{DelayMin: oneWay, DelayMax: oneWay})
+		began := time.Now()
+		f.drain("n2")
+		if trips := time.Since(began) / (2 * oneWay); trips > states/2 {
+			t.Errorf("the drain took %d round trips", trips)
+		}
+		synctest.Wait()
+		f.wantStats("n1", entity.Stats{Dormant: states, MovedIn: states})
+	})
+}

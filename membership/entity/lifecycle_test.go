@@ -1,0 +1,227 @@
+package entity_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/clustertest"
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/genserver"
+)
+
+func TestHungCodeIsKilled(t *testing.T) {
+	for _, tt := range []struct {
+		where  string
+		pinned []string
+		after  time.Duration
+	}{
+		{"handler", nil, time.Minute}, {"handler", []string{"k"}, time.Minute},
+		{"timer", nil, time.Minute}, {"timer", []string{"k"}, 30 * time.Minute},
+		{"init", nil, time.Minute}, {"init", []string{"k"}, 30 * time.Minute},
+	} {
+		t.Run(fmt.Sprint(tt.where, tt.pinned), func(t *testing.T) {
+			var hung, canceled atomic.Bool
+			hang := func(ctx context.Context, where string) {
+				if where == tt.where && !hung.Swap(true) {
+					<-ctx.Done()
+					canceled.Store(true)
+				}
+			}
+			init := func(ctx context.Context, e *entity.Entity[tally]) error {
+				hang(ctx, "init")
+				e.Every(time.Second, func(ctx context.Context, _ *tally) error { hang(ctx, "timer"); return nil })
+				return nil
+			}
+			withFixture(t, 1, entity.Kind[tally]{Init: init, Pinned: tt.pinned, Idle: time.Hour}, func(t *testing.T, f *fixture) {
+				f.call("n1", "k", map[bool]string{true: "hang", false: "read"}[tt.where == "handler"], 0)
+				elapse(tt.after - 10*time.Second)
+				if n := f.host("n1").Stats().Killed; n != 0 {
+					t.Fatalf("%d entities were killed before the timeout", n)
+				}
+				elapse(30 * time.Second)
+				f.want("n1", "k", "inc", 1)
+				f.wantStats("n1", entity.Stats{Active: 1, Killed: 1})
+				if hung.Load() != canceled.Load() {
+					t.Error("the context was not canceled")
+				}
+			})
+		})
+	}
+}
+
+func TestHandlerIsNotKilledWhileItsCallerWaits(t *testing.T) {
+	withFixture(t, 1, entity.Kind[tally]{Idle: time.Second, Expire: time.Second}, func(t *testing.T, f *fixture) {
+		var wg sync.WaitGroup
+		for i, event := range []string{"sleep", "inc"} {
+			wg.Go(func() {
+				if n, err := f.callWithin(time.Hour, "n1", "k", event, 300_000); n != i+1 || err != nil {
+					t.Errorf("%s = %d, %v, want %d", event, n, err, i+1)
+				}
+			})
+			synctest.Wait()
+		}
+		wg.Wait()
+	})
+}
+
+func TestHungKeyDoesNotStarveOthers(t *testing.T) {
+	t.Run("of servers", func(t *testing.T) {
+		for maxActive, patience := range map[int]time.Duration{1: 7 * time.Second, 2: time.Millisecond} {
+			withFixture(t, 1, entity.Kind[tally]{MaxActive: maxActive}, func(t *testing.T, f *fixture) {
+				f.call("n1", "hung", "hang", 0)
+				for _, key := range []string{"a", "b", "c"} {
+					if _, err := f.callWithin(patience, "n1", key, "inc", 0); err != nil {
+						t.Errorf("MaxActive %d: %v", maxActive, err)
+					}
+				}
+			})
+		}
+	})
+	t.Run("of the activation queue", func(t *testing.T) {
+		init := func(ctx context.Context, e *entity.Entity[tally]) error {
+			if e.Key() == "hung" {
+				<-ctx.Done()
+			}
+			return nil
+		}
+		withFixture(t, 1, entity.Kind[tally]{MaxQueue: 8, Init: init}, func(t *testing.T, f *fixture) {
+			var wg sync.WaitGroup
+			for range 20 {
+				wg.Go(func() { f.call("n1", "hung", "inc", 0) })
+			}
+			synctest.Wait()
+			f.want("n1", "other", "inc", 1)
+			wg.Wait()
+		})
+	})
+}
+
+func TestSlowInitIsNotIdleTime(t *testing.T) {
+	slow := func(context.Context, *entity.Entity[tally]) error { elapse(1500 * time.Millisecond); return nil }
+	withFixture(t, 1, entity.Kind[tally]{Init: slow, MaxActive: 10, Idle: time.Second}, func(t *testing.T, f *fixture) {
+		var wg sync.WaitGroup
+		for i := range 30 {
+			wg.Go(func() { f.want("n1", strconv.Itoa(i), "inc", 1) })
+		}
+		wg.Wait()
+	})
+}
+
+func TestEntitiesStopBelowMinMembers(t *testing.T) {
+	var ticks atomic.Int64
+	init := func(_ context.Context, e *entity.Entity[tally]) error {
+		e.Every(time.Second, func(context.Context, *tally) error { ticks.Add(1); return nil })
+		return nil
+	}
+	config := clustertest.Config{Node: func(c *membership.Config) { c.MinMembers = 2 }}
+	withCluster(t, config, 2, entity.Kind[tally]{Init: init, Pinned: []string{"pin"}, Idle: time.Hour}, func(t *testing.T, f *fixture) {
+		f.want("n1", "a", "inc", 1)
+		f.Partition("n2")
+		elapse(20 * time.Second)
+		ticks.Store(0)
+		if elapse(10 * time.Second); ticks.Load() != 0 {
+			t.Errorf("timers ran %d times with too few members", ticks.Load())
+		}
+		f.Heal()
+		if elapse(40 * time.Second); ticks.Load() == 0 {
+			t.Error("the singleton did not start again")
+		}
+		f.want("n1", "a", "inc", 2)
+	})
+}
+
+func TestCallCyclesFailAtOnce(t *testing.T) {
+	for _, through := range []string{"init", "move"} {
+		t.Run(through, func(t *testing.T) {
+			var f *fixture
+			var parent, child string
+			var kept context.Context
+			cycle := make(chan error, 1)
+			callParent := func(ctx context.Context) error {
+				_, err := entity.Call[int](ctx, f.host("n1").Client(), parent, "read", 0)
+				return err
+			}
+			init := func(ctx context.Context, e *entity.Entity[tally]) error {
+				entity.Read(e, "ask child", func(ctx context.Context, _ *tally, _ int) (int, error) {
+					elapse(time.Second)
+					return entity.Call[int](ctx, f.host("n2").Client(), child, "ask parent", 0)
+				})
+				entity.Read(e, "ask parent", func(ctx context.Context, _ *tally, _ int) (int, error) {
+					if through == "move" {
+						cycle <- callParent(ctx)
+					}
+					return 0, nil
+				})
+				if e.Key() == child && through == "init" {
+					kept = genserver.Detach(ctx)
+					cycle <- callParent(ctx)
+				}
+				return nil
+			}
+			withFixture(t, 2, entity.Kind[tally]{Init: init}, func(t *testing.T, fixture *fixture) {
+				f = fixture
+				parent, child = f.keysOf("n2", 1)[0], f.keysOf("n1", 1)[0]
+				var wg sync.WaitGroup
+				began := time.Now()
+				wg.Go(func() { f.want("n1", parent, "ask child", 0) })
+				if elapse(time.Millisecond); through == "move" {
+					f.drain("n2")
+				}
+				if err := <-cycle; !errors.Is(err, transport.ErrCallCycle) || time.Since(began) > 2*time.Second {
+					t.Errorf("got error %v after %v, want ErrCallCycle at once", err, time.Since(began))
+				}
+				if wg.Wait(); kept != nil && callParent(kept) != nil {
+					t.Error("the context of Init still belongs to its first caller")
+				}
+			})
+		})
+	}
+}
+
+func TestDormantAfterCallCatchesAReadThatWrites(t *testing.T) {
+	init := func(_ context.Context, e *entity.Entity[tally]) error {
+		entity.Read(e, "sneaky", func(_ context.Context, s *tally, _ int) (int, error) { s.N++; return s.N, nil })
+		return nil
+	}
+	inBothModes(t, entity.Kind[tally]{Init: init, DormantAfterCall: true}, func(t *testing.T, f *fixture, key string) {
+		if _, err := f.call("n1", key, "sneaky", 0); err == nil {
+			t.Error("a Read that changed the state succeeded")
+		}
+		f.want("n1", key, "read", 0)
+	})
+}
+
+func TestStateThatCannotBeDecodedIsRefused(t *testing.T) {
+	type state struct{ Err error }
+	synctest.Test(t, func(t *testing.T) {
+		h, err := entity.Start(t.Context(), clustertest.New(t, 1).Node("n1"), entity.Kind[state]{
+			Name: "k", DormantAfterCall: true, Init: func(_ context.Context, e *entity.Entity[state]) error {
+				entity.Update(e, "set", func(_ context.Context, s *state, fail bool) (bool, error) {
+					if fail {
+						s.Err = &genserver.Error{Text: "declined"}
+					}
+					return true, nil
+				})
+				return nil
+			},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := entity.Call[bool](t.Context(), h.Client(), "a", "set", true); !errors.Is(err, entity.ErrBadState) {
+			t.Errorf("got error %v, want ErrBadState", err)
+		}
+		if _, err := entity.Call[bool](t.Context(), h.Client(), "a", "set", false); err != nil {
+			t.Errorf("the key is unusable: %v", err)
+		}
+	})
+}

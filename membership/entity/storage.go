@@ -1,0 +1,69 @@
+package entity
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+)
+
+// storeTimeout limits a write, and a read for which no caller has set a deadline.
+const storeTimeout = 10 * time.Second
+
+// read returns the stored record of key. Its error wraps ErrStore, but not the store's error,
+// whose code would be mistaken for the call's.
+func (h *Host) read(ctx context.Context, key string) (r Record, err error) {
+	if _, ok := ctx.Deadline(); !ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, storeTimeout)
+		defer cancel()
+	}
+	if r.State, r.Version, err = h.store.Load(ctx, h.name, key); err != nil {
+		return Record{}, fmt.Errorf("%w: %v", ErrStore, err)
+	}
+	return r, nil
+}
+
+// write applies c to the store, unless ctx is done. Once it has begun, it outlasts ctx: giving
+// up would only make the outcome unknown, and the next update would have to load the state.
+// The error wraps one of ErrConflict, ErrStore and ErrUnknownOutcome.
+func (h *Host) write(ctx context.Context, c Commit) (version uint64, err error) {
+	if err := ctx.Err(); err != nil {
+		return 0, fmt.Errorf("%w: %v", ErrStore, err)
+	}
+	timeout := storeTimeout
+	if deadline, ok := ctx.Deadline(); ok {
+		timeout = max(timeout, time.Until(deadline))
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
+	defer cancel()
+	switch version, err = h.store.Swap(ctx, h.name, c.Key, c.Old, c.State); {
+	case err == nil:
+		h.commits.Add(1)
+		return version, nil
+	case errors.Is(err, ErrConflict):
+		return 0, ErrConflict
+	case errors.Is(err, ErrStore):
+		return 0, fmt.Errorf("%w: %v", ErrStore, err)
+	}
+	return 0, fmt.Errorf("%w: %v", ErrUnknownOutcome, err)
+}
+
+// An estimate is a moving average of the time that an operation takes. It is 0 until the
+// first sample.
+type estimate time.Duration
+
+func (e *estimate) add(d time.Duration) {
+	if *e == 0 {
+		*e = estimate(d)
+	}
+	*e += (estimate(d) - *e) / 4
+}
+
+// misses reports whether the operation, if it began now, would probably end after the deadline
+// of ctx.
+func (e estimate) misses(ctx context.Context) bool {
+	const marginMax = 250 * time.Millisecond
+	deadline, ok := ctx.Deadline()
+	return ok && time.Until(deadline) < time.Duration(e)+min(time.Duration(e), marginMax)
+}
