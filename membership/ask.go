@@ -20,7 +20,7 @@ func (c *Cluster) endpointAsks(s *genserver.Server) {
 	answer(s, cmdBehind, func(ctx context.Context, _ struct{}) ([]string, error) { return c.behind(ctx) })
 	decide(c, s, cmdCommit, func(ctx context.Context, x commitment) error {
 		only := &view{digest: core.Digest{Placement: x.Digest}, alone: x.Alone}
-		return c.apply(ctx, "commit", x.Changes, only)
+		return c.drainAndApply(ctx, cmdCommit, x.Changes, only, x.Discard)
 	})
 }
 
@@ -49,6 +49,7 @@ type commitment struct {
 	Changes Changes `cbor:"changes"`
 	Digest  uint64  `cbor:"digest"`
 	Alone   bool    `cbor:"alone"`
+	Discard bool    `cbor:"discard,omitempty"`
 }
 
 // Behind waits until every live member has received the remote node's current ring,
@@ -62,8 +63,10 @@ func (o Operator) Behind(ctx context.Context) ([]string, error) {
 
 // Commit applies x atomically, provided that the remote node's ring is unchanged since
 // [Operator.State] returned the state of. Otherwise it changes nothing, and the error
-// wraps [ErrChanged].
+// wraps [ErrChanged]. Like [Operator.Apply], it first drains the members that it removes.
 func (o Operator) Commit(ctx context.Context, x Changes, of State) error {
-	_, err := genserver.Call[struct{}](ctx, o.Kernel, o.ref(), cmdCommit, commitment{x, of.Digest, of.Alone})
-	return err
+	return o.guard(ctx, cmdCommit, x.Remove, func() error {
+		_, err := genserver.Call[struct{}](ctx, o.Kernel, o.ref(), cmdCommit, commitment{x, of.Digest, of.Alone, o.Discard})
+		return err
+	})
 }

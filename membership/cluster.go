@@ -44,6 +44,7 @@ type Cluster struct {
 
 	identities identities
 	entities   entityHosts
+	holds      holds
 
 	addr    string          // where others find the node
 	ready   chan struct{}   // closed once the node has started, or failed to

@@ -219,6 +219,8 @@ func (c *Cluster) Update(ctx context.Context, nodes ...Node) error {
 //
 // Remove returns when [Cluster.Insert] would. If ids includes this node, nothing is
 // removed and the error wraps [ErrSelf].
+//
+// A removed node discards the states of its entities. [Operator.Apply] drains it first.
 func (c *Cluster) Remove(ctx context.Context, ids ...string) error {
 	return c.apply(ctx, "remove", Changes{Remove: ids}, nil)
 }
@@ -298,7 +300,8 @@ func (c *Cluster) Join(ctx context.Context, ring string) error {
 
 // Leave removes this node from the ring, and returns the number of members that
 // acknowledged the departure. Afterward the node is standalone and keeps running. It
-// can join a cluster again with [Cluster.Meet].
+// can join a cluster again with [Cluster.Meet]. It discards the states of its entities, so
+// drain their hosts first, as [Operator.Leave] does.
 //
 // Leave waits up to five probe intervals for a majority of the members to acknowledge,
 // or for all that are not down if those are fewer. In a ring larger than

@@ -63,6 +63,9 @@ type State struct {
 	// EntityKinds is the number of kinds of entity that the node hosts. See
 	// [Cluster.Entities].
 	EntityKinds int `json:"entity_kinds,omitempty"`
+	// Drains reports whether the node's release can be told to drain its entities, and
+	// drains a member before it removes it for an [Operator].
+	Drains bool `json:"drains,omitempty"`
 }
 
 // State returns a summary of this node's view of the cluster.
@@ -72,7 +75,7 @@ func (c *Cluster) State() State {
 	s := State{
 		ID: c.cfg.ID, Addr: c.Addr(), Ring: v.ring, Alone: v.alone, Out: v.out, Members: 1,
 		Layout: o.Layout.String(), Points: max(o.Points, 1), Digest: v.digest.Placement,
-		EntityKinds: len(c.entities.load()),
+		EntityKinds: len(c.entities.load()), Drains: true,
 	}
 	if v.alone {
 		return s
@@ -142,12 +145,15 @@ func (c *Cluster) endpoint(_ context.Context, s *genserver.Server) error {
 	decide(c, s, cmdConfigure, c.Configure)
 	answer(s, cmdMeet, func(ctx context.Context, addr string) (struct{}, error) { return none, c.Meet(ctx, addr) })
 	answer(s, cmdJoin, func(ctx context.Context, ring string) (struct{}, error) { return none, c.Join(ctx, ring) })
-	answer(s, cmdLeave, func(ctx context.Context, _ struct{}) (int, error) { return c.Leave(ctx) })
-	decide(c, s, cmdApply, func(ctx context.Context, x Changes) error { return c.apply(ctx, "change", x, nil) })
+	answer(s, cmdLeave, c.drainAndLeave)
+	decide(c, s, cmdApply, func(ctx context.Context, q applyRequest) error {
+		return c.drainAndApply(ctx, "change", q.Changes, nil, q.Discard)
+	})
 	answer(s, cmdBroadcast, func(ctx context.Context, m message) (struct{}, error) { return none, c.Broadcast(ctx, m.Topic, m.Body) })
 	answer(s, cmdCookies, func(ctx context.Context, _ struct{}) ([]Cookie, error) { return c.Cookies(ctx) })
 	decide(c, s, cmdRotate, func(ctx context.Context, x cookieStep) error { return c.RotateCookie(ctx, x.ID, x.To) })
 	c.endpointAsks(s)
+	c.endpointDrains(s)
 	return nil
 }
 
@@ -211,12 +217,22 @@ func hideCookies(events []Event, from genserver.From) {
 // [transport.ErrDenied]. A node that has a signing key (Config.Sign) never signs for a
 // remote client, so Apply, Commit, Configure and RotateCookie fail on it with
 // [ErrUnsigned].
+//
+// Leave, Apply and Commit first drain the entities of each running member that they take out
+// of the ring, for up to three quarters of the time that ctx leaves. They change nothing, and
+// fail with [ErrStatesAtRisk], if that is not enough, if no other host can take the states,
+// if the member's release cannot be told to drain, or if a host neither replies nor has been
+// declared down. The drain is undone after a failure, and once the member is out. A program
+// gets the same protection from an Operator with the Kernel and ID of its own node.
 type Operator struct {
 	// Kernel is the local RPC endpoint that sends the requests. It must have the
 	// cluster's cookie, and may have any role.
 	Kernel genserver.Kernel
 	// Node is the ID of the remote node that executes the requests.
 	Node string
+	// Discard lets Leave, Apply and Commit proceed in place of failing with
+	// [ErrStatesAtRisk]. They still drain the states that they can. The default is false.
+	Discard bool
 }
 
 func (o Operator) ref() string { return EndpointName + "@" + o.Node }
@@ -274,16 +290,23 @@ func (o Operator) Join(ctx context.Context, ring string) error {
 	return err
 }
 
-// Leave calls [Cluster.Leave] on the remote node.
+// Leave drains the remote node, as described for [Operator], and calls [Cluster.Leave] on it.
 func (o Operator) Leave(ctx context.Context) (confirmed int, err error) {
-	return genserver.Call[int](ctx, o.Kernel, o.ref(), cmdLeave, struct{}{})
+	err = o.guard(ctx, cmdLeave, []string{o.Node}, func() error {
+		confirmed, err = genserver.Call[int](ctx, o.Kernel, o.ref(), cmdLeave, leaveRequest{o.Discard})
+		return err
+	})
+	return confirmed, err
 }
 
 // Apply applies x to the remote node's ring atomically. It has the same guarantees and
-// errors as [Cluster.Insert] and [Cluster.Remove].
+// errors as [Cluster.Insert] and [Cluster.Remove], but first drains the members that it
+// removes, as described for [Operator].
 func (o Operator) Apply(ctx context.Context, x Changes) error {
-	_, err := genserver.Call[struct{}](ctx, o.Kernel, o.ref(), cmdApply, x)
-	return err
+	return o.guard(ctx, "change", x.Remove, func() error {
+		_, err := genserver.Call[struct{}](ctx, o.Kernel, o.ref(), cmdApply, applyRequest{x, o.Discard})
+		return err
+	})
 }
 
 // Broadcast calls [Cluster.Broadcast] on the remote node.

@@ -85,7 +85,8 @@ func (p *Plan) play(tx *hashring.Tx) error {
 }
 
 // Commit applies the plan's changes atomically. If this node's ring has changed since
-// the plan was made, Commit changes nothing and the error wraps [ErrChanged].
+// the plan was made, Commit changes nothing and the error wraps [ErrChanged]. Unlike
+// [Operator.Commit], it does not drain the entities of the nodes that it removes.
 func (p *Plan) Commit(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("membership: commit: %w", err)
