@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -22,11 +23,12 @@ import (
 
 func newCommitCommand(e *env) *cobra.Command {
 	var yes *bool
+	var discard bool
 	cmd := &cobra.Command{
 		Use:   "commit",
 		Short: "apply the most recent plan",
 		Long: `commit applies the change saved by the most recent plan command, in one step. It fails if the
-ring has changed since the plan was made.`,
+ring has changed since the plan was made.` + drainHelp,
 		Example: "  clusterluck plan remove ams-2\n  clusterluck commit --yes",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -42,27 +44,38 @@ ring has changed since the plan was made.`,
 			if err := e.confirm(cmd.Context(), *yes, question); err != nil {
 				return err
 			}
-			return e.ask(cmd.Context(), func(ctx context.Context, c *client.Client) error { return e.commit(ctx, c, p, path) })
+			return e.ask(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+				if slices.ContainsFunc(p.Steps, func(s planStep) bool { return s.Do == "remove" }) {
+					if _, err := c.State(ctx); err != nil {
+						return err
+					}
+					var cancel context.CancelFunc
+					ctx, cancel = e.draining(cmd.Context())
+					defer cancel()
+				}
+				return explainRisk(e.commit(ctx, operator(c, discard), p, path))
+			})
 		},
 	}
 	yes = yesFlag(cmd.Flags())
+	discardFlag(cmd.Flags(), &discard)
 	return cmd
 }
 
 // commit makes a plan and forgets it.
-func (e *env) commit(ctx context.Context, c *client.Client, p plan, path string) error {
+func (e *env) commit(ctx context.Context, o membership.Operator, p plan, path string) error {
 	digest, err := strconv.ParseUint(p.Digest, 16, 64)
 	if err != nil {
 		return cli.Usagef("plan in %s: %w: run plan again", path, err)
 	}
-	if c.Node != p.Node {
-		return cli.Usagef("the plan was made on node %s, but this is node %s: connect to the same node, or run plan again", cli.Safe(p.Node), cli.Safe(c.Node))
+	if o.Node != p.Node {
+		return cli.Usagef("the plan was made on node %s, but this is node %s: connect to the same node, or run plan again", cli.Safe(p.Node), cli.Safe(o.Node))
 	}
 	changes, err := p.changes()
 	if err != nil {
 		return err
 	}
-	err = c.Commit(ctx, changes, membership.State{Digest: digest, Alone: p.Alone})
+	err = o.Commit(ctx, changes, membership.State{Digest: digest, Alone: p.Alone})
 	if errors.Is(err, membership.ErrChanged) {
 		return cli.Errorf(cli.ExitFailed, "the ring has changed since the plan was made: nothing was applied; run plan again")
 	}

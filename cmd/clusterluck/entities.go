@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -20,7 +22,8 @@ func newEntitiesCommand(e *env) *cobra.Command {
 		Long: `entities shows one row for each kind of entity that a node hosts. ACTIVE, DORMANT and MOVING are
 current counts; the other columns are totals since the host started. IN and OUT count states moved
 from and to other hosts. MERGED counts duplicate states and DISCARDED counts lost ones; both should
-be 0. CONFLICTS counts lost compare-and-swaps in store mode, and REFUSED counts calls over a limit.`,
+be 0. CONFLICTS counts lost compare-and-swaps in store mode, and REFUSED counts calls over a limit.
+Lines below the table report draining, crashed and killed handlers, undelivered messages and late alarms.`,
 		Example: "  clusterluck entities\n  clusterluck entities ams-2 -o json",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -71,6 +74,30 @@ func writeEntities(w io.Writer, kinds []membership.EntityStats) error {
 		grid.Row(cli.Safe(k.Kind), fmt.Sprint(k.Active), fmt.Sprint(k.Dormant), fmt.Sprint(k.Moving), fmt.Sprint(k.MovedIn), fmt.Sprint(k.MovedOut),
 			fmt.Sprint(k.Merged), fmt.Sprint(k.Discarded), fmt.Sprint(k.Expired), fmt.Sprint(k.Conflicts), fmt.Sprint(k.Refused))
 	}
-	_, err := grid.WriteTo(w)
-	return err
+	if _, err := grid.WriteTo(w); err != nil {
+		return err
+	}
+	for _, k := range kinds {
+		if notes := entityNotes(k); len(notes) > 0 {
+			if _, err := fmt.Fprintf(w, "%s: %s\n", cli.Safe(k.Kind), strings.Join(notes, "; ")); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// entityNotes describes the statistics that are normally zero, and have no column.
+func entityNotes(k membership.EntityStats) (notes []string) {
+	note := func(applies bool, format string, args ...any) {
+		if applies {
+			notes = append(notes, fmt.Sprintf(format, args...))
+		}
+	}
+	note(k.Draining, "draining or drained")
+	note(k.Crashed > 0, "crashed handlers: %d", k.Crashed)
+	note(k.Killed > 0, "killed handlers: %d", k.Killed)
+	note(k.Messages > 0, "undelivered messages: %d, the oldest for %v", k.Messages, k.OldestMessage.Round(time.Millisecond))
+	note(k.LateAlarms > 0, "late alarms: %d, by up to %v", k.LateAlarms, k.OldestAlarm.Round(time.Millisecond))
+	return notes
 }

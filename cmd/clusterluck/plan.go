@@ -26,6 +26,12 @@ type plan struct {
 	Steps  []planStep `json:"steps"`
 	Moved  float64    `json:"moved"` // share of all keys that get another owner, 0 to 1
 	Flows  []flow     `json:"flows"`
+
+	Entities []membership.Holding `json:"entities,omitempty"` // on the nodes that are removed or updated
+}
+
+func (p plan) removes(id string) bool {
+	return slices.Contains(p.Steps, planStep{Do: "remove", ID: id})
 }
 
 // A planStep is what is done to one node.
@@ -78,7 +84,8 @@ func newPlanCommand(e *env) *cobra.Command {
 		Use:   "plan",
 		Short: "preview the keys that a ring change would move, and save the plan",
 		Long: `plan previews a change to the ring and saves it. Nothing changes until you run commit, which
-applies the most recent plan, or fails if the ring has changed in the meantime.`,
+applies the most recent plan, or fails if the ring has changed in the meantime. It also counts the
+entities on the nodes that the change removes or updates.`,
 		Example: `  clusterluck plan remove ams-2
   clusterluck plan insert ams-4 10.0.0.9:7022 --weight 6
   clusterluck commit`,
@@ -126,8 +133,12 @@ func (e *env) planCommand(use, short, example string, parse func([]string) (memb
 				if err != nil {
 					return err
 				}
+				if p.Entities, err = holdings(ctx, c.Operator, changes); err != nil {
+					return err
+				}
 				unsaved := e.savePlan(p)
-				if err := format.Answer(e.stdout, p, func(w io.Writer) error { return writePlan(w, p, before) }); err != nil {
+				write := func(w io.Writer) error { return errors.Join(writePlan(w, p, before), writeHoldings(w, p)) }
+				if err := format.Answer(e.stdout, p, write); err != nil {
 					return err
 				}
 				if unsaved == nil && *format == cli.Table {
@@ -175,6 +186,24 @@ func (e *env) plan(ctx context.Context, o membership.Operator, x membership.Chan
 		}
 	}
 	return p, before, cli.Errorf(cli.ExitFailed, "the ring keeps changing: try again when it is stable")
+}
+
+// holdings returns the entities on the nodes that x removes or updates.
+func holdings(ctx context.Context, o membership.Operator, x membership.Changes) ([]membership.Holding, error) {
+	ids := slices.Clone(x.Remove)
+	for _, n := range x.Update {
+		ids = append(ids, n.ID)
+	}
+	if len(ids) == 0 {
+		return nil, nil
+	}
+	all, err := o.Holdings(ctx, ids...)
+	for i, h := range all {
+		if !slices.Contains(x.Remove, h.Node) {
+			all[i].Risk = ""
+		}
+	}
+	return all, err
 }
 
 func (e *env) newPlan(node string, x membership.Changes, s membership.State, flows []hashring.Flow) plan {

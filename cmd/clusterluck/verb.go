@@ -29,6 +29,7 @@ type verb struct {
 	least int                            // how many arguments it needs
 	most  int                            // how many it reads; more are ignored, as by the original
 	force bool                           // has --force
+	exits bool                           // takes nodes out of the ring, and has --discard
 	sized bool                           // has --weight
 	parse func(*request, []string) error // sets request.nodes; nil if the arguments name no nodes
 	do    func(context.Context, *client.Client, *request) (data any, err error)
@@ -43,6 +44,9 @@ type request struct {
 	nodes  []membership.Node // that args name, if they do
 	weight int               // 0: not given
 	note   func(format string, args ...any)
+
+	discard  bool
+	draining func() (context.Context, context.CancelFunc) // see [env.draining]
 }
 
 // A reply is what a verb prints.
@@ -106,9 +110,10 @@ func newVerb(e *env, v verb) *cobra.Command {
 					return err
 				}
 			}
+			r.draining = func() (context.Context, context.CancelFunc) { return e.draining(cmd.Context()) }
 			return e.ask(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				data, err := v.do(ctx, c, &r)
-				return e.reply(format, data, err)
+				return e.reply(format, data, explainRisk(err))
 			})
 		},
 	}
@@ -123,6 +128,10 @@ func newVerb(e *env, v verb) *cobra.Command {
 	format.Flag(cmd.Flags(), cli.JSON)
 	if v.force {
 		cmd.Flags().BoolP("force", "f", false, "ignored; accepted for compatibility with the JavaScript clusterluck")
+	}
+	if v.exits {
+		cmd.Long += drainHelp
+		discardFlag(cmd.Flags(), &r.discard)
 	}
 	if v.sized {
 		cmd.Flags().IntVarP(&r.weight, "weight", "w", 0, "weight of the inserted nodes (default the ring's default weight)")

@@ -30,7 +30,7 @@ that the command was accepted. The exit code and stderr report whether the nodes
 		},
 		{
 			use: "leave", short: "remove the connected node from its ring",
-			try: "leave", force: true, do: leave,
+			try: "leave", force: true, exits: true, do: leave,
 			long: `leave removes the connected node from its ring. The node keeps running standalone, and can rejoin with meet.`,
 		},
 		{
@@ -54,14 +54,14 @@ would move, use plan update.`,
 		},
 		{
 			use: "remove ID", other: "remove ID HOST PORT", short: "remove a node from the ring",
-			try: "remove ams-3", least: 1, most: 3, force: true, parse: (*request).parseRemove, do: remove,
+			try: "remove ams-3", least: 1, most: 3, force: true, exits: true, parse: (*request).parseRemove, do: remove,
 			long: `remove removes a node from the ring. The node learns of its removal, even if it is currently down.
 A node cannot remove itself: use leave. An ID that is not in the ring is an error, unless an address
 follows it. The address is not used. To preview the keys that would move, use plan remove.`,
 		},
 		{
 			use: "mremove ID...", other: "mremove ID HOST PORT [ID HOST PORT]...", short: "remove several nodes from the ring in one step",
-			try: "mremove ams-4 ams-5", least: 1, most: every, force: true, parse: (*request).parseRemoveAll, do: remove,
+			try: "mremove ams-4 ams-5", least: 1, most: every, force: true, exits: true, parse: (*request).parseRemoveAll, do: remove,
 			long: `mremove is remove for several nodes. If an ID without an address is not in the ring, it removes
 nothing. Arguments that fit the second form, such as 1 2 3, are read in that form: to remove nodes
 with numeric IDs, use plan remove.`,
@@ -108,15 +108,24 @@ func unmet(addr string, err error) error {
 		addr, words[len(words)-1])
 }
 
-// leave gives the members half of the time to confirm it: the node is out then, whether they
-// did or not.
+// leave makes the node leave. It reserves part of the time to find out whether the node is out,
+// in case no member confirms the departure.
 func leave(ctx context.Context, c *client.Client, r *request) (any, error) {
-	half, cancel := context.WithCancel(ctx)
-	if end, ok := ctx.Deadline(); ok {
-		half, cancel = context.WithTimeout(ctx, time.Until(end)/2)
+	state, err := c.State(ctx)
+	if err != nil {
+		return nil, err
 	}
+	reserved := 0.5
+	if state.EntityKinds > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = r.draining()
+		defer cancel()
+		reserved = 0.1
+	}
+	end, _ := ctx.Deadline()
+	leaving, cancel := context.WithDeadline(ctx, end.Add(-time.Duration(reserved*float64(time.Until(end)))))
 	defer cancel()
-	_, err := c.Leave(half)
+	_, err = operator(c, r.discard).Leave(leaving)
 	if !errors.Is(err, membership.ErrNoAnswer) && !errors.Is(err, context.DeadlineExceeded) {
 		return nil, err
 	}
@@ -173,7 +182,9 @@ func remove(ctx context.Context, c *client.Client, r *request) (any, error) {
 	for _, n := range r.nodes {
 		x.Remove = append(x.Remove, n.ID)
 	}
-	err := c.Apply(ctx, x)
+	ctx, cancel := r.draining()
+	defer cancel()
+	err := operator(c, r.discard).Apply(ctx, x)
 	if errors.Is(err, membership.ErrSelf) {
 		return nil, cli.Errorf(cli.ExitFailed, "'%s' cannot remove itself: tell it to leave", c.Node)
 	}
