@@ -30,6 +30,7 @@ type assignment struct {
 	partitions int
 	seeds      []uint64 // by node, after mixStart
 	weights    []uint64
+	unweighted bool    // every weight is 1
 	all        []int32 // every node
 	among      rows    // the nodes that may hold each partition; all of them if the width is 0
 	was, now   rows
@@ -70,6 +71,7 @@ func newAssignment(nodes []placedNode, zoneOf func(int) string, partitions, repl
 		shares: newShares(nodes, zoneOf, partitions, replicas), partitions: partitions,
 		seeds: make([]uint64, len(nodes)), weights: make([]uint64, len(nodes)), all: make([]int32, len(nodes)),
 		was: was, now: newRows(partitions, replicas), loads: make([]int32, len(nodes)),
+		unweighted: evenWeights(nodes) && nodes[0].weight == 1,
 	}
 	for i, n := range nodes {
 		a.seeds[i], a.weights[i], a.all[i] = mixStart(mix64(n.seed)), uint64(n.weight), int32(i)
@@ -139,6 +141,13 @@ func (a *assignment) greedy(pending func(p int) bool, limited bool, place func(p
 func (a *assignment) best(p int, limited bool, place func(p int, node int32) int) (best int32, least uint64) {
 	best, least = noNode, 1<<PositionBits
 	key, seeds := partitionKey(p), a.seeds
+	if a.unweighted && a.among.width == 0 {
+		// Most partitions get their first choice, which has a faster scan.
+		first := leastDraw(seeds, key)
+		if node := int32(first & slotMask); (!limited || a.open(node)) && place(p, node) >= 0 {
+			return node, first >> slotBits
+		}
+	}
 	weights := a.weights[:len(seeds)]
 	for _, node := range a.candidates(p) {
 		draw := mixFinish(key^seeds[node]) >> slotBits

@@ -1,7 +1,6 @@
 package hashring
 
 import (
-	"cmp"
 	"math"
 	"slices"
 )
@@ -139,11 +138,19 @@ func (s *shifter) sortHeld(node int32) {
 		return
 	}
 	s.sorted[node] = true
-	rank := func(p int32) uint64 {
+	held := s.held[node]
+	var others, owned []uint64 // ^score<<slotBits | partition
+	for _, p := range held {
+		key := ^s.score(int(p), node)<<slotBits | uint64(p)
 		if was := s.was.row(int(p)); len(was) > 0 && was[0] == node {
-			return s.score(int(p), node)
+			owned = append(owned, key)
+		} else {
+			others = append(others, key)
 		}
-		return s.score(int(p), node) | 1<<PositionBits
 	}
-	slices.SortFunc(s.held[node], func(p, q int32) int { return cmp.Or(cmp.Compare(rank(q), rank(p)), cmp.Compare(p, q)) })
+	slices.Sort(others)
+	slices.Sort(owned)
+	for i, key := range append(others, owned...) {
+		held[i] = int32(key & slotMask)
+	}
 }

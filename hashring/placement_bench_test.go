@@ -52,3 +52,29 @@ func BenchmarkPlacementNew(b *testing.B) {
 		}
 	}
 }
+
+// BenchmarkPartitionTable builds a table of 16,384 partitions on 100 nodes in four zones,
+// and rebalances it for one more node.
+func BenchmarkPartitionTable(b *testing.B) {
+	nodes := numbered(101)
+	for i := range nodes {
+		nodes[i].Zone = fmt.Sprint(i % 4)
+	}
+	for _, replicas := range []int{1, 3} {
+		table := partitionTable(b, nodes[:100], 16384, replicas)
+		b.Run(fmt.Sprintf("op=new/replicas=%d", replicas), func(b *testing.B) {
+			b.ReportAllocs()
+			for b.Loop() {
+				partitionTable(b, nodes[:100], 16384, replicas)
+			}
+		})
+		b.Run(fmt.Sprintf("op=rebalance/replicas=%d", replicas), func(b *testing.B) {
+			b.ReportAllocs()
+			for b.Loop() {
+				if _, _, err := table.Rebalance(nodes); err != nil {
+					b.Fatal(err)
+				}
+			}
+		})
+	}
+}
