@@ -42,8 +42,13 @@ Input formats:
   json:.user.id                 a field of newline-delimited JSON
   csv:name or csv:2             a column, by header name or by number; csv-comma,
                                 csv-semicolon, csv-tab and csv-bar fix the delimiter
-By default, access logs and MONITOR output are detected, and any other input is
-read as lines. Files may be compressed with gzip, zstd, bzip2 or xz.
+  fields:name or fields:2       a field of a line that is split at white space;
+                                names come from a header or a #Fields line
+  regex:'key=(\S+)'             the first group, or the group (?P<key>...), of a
+                                regular expression; (?P<time>...) is the time
+By default, access logs and MONITOR output are detected, also inside syslog or
+JSON lines, and any other input is read as lines. One line on stderr states how a
+file was read. Files may be compressed with gzip, zstd, bzip2 or xz.
 `
 
 const genExample = `  ringbench gen --keys zipf:n=1e6,s=0.99 | sort | uniq -c | sort -rn | head

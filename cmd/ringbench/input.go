@@ -80,14 +80,16 @@ func (e *env) loadKeys(ctx context.Context, k keyFlags) (*keys.Set, error) {
 	return set, nil
 }
 
-// explainRead reports the detected format, warnings and skipped lines on stderr.
+// explainRead reports on stderr how a file was read, any warnings, and why lines
+// were skipped.
 func (e *env) explainRead(source *keys.Source, skips keys.Skips) {
-	for _, note := range source.Notes() {
-		e.note("%s", note)
-	}
 	// The bundled and generated logs contain a few damaged lines by design.
 	if source.File() || skips.Total > max(skips.Lines/100, 1) {
-		skips.Explain(e.stderr, "ringbench: ", source.Name())
+		e.note("%s", source.Summary())
+		skips.Explain(e.stderr, "ringbench: ")
+	}
+	for _, note := range source.Notes() {
+		e.note("%s", note)
 	}
 }
 
@@ -131,28 +133,53 @@ func (e *env) buildRing(t *topology.Topology) (*hashring.Ring, error) {
 	return ring, inputError(t.Name, err)
 }
 
-// readTopology reads a topology and reports its format and any assumptions on
-// stderr. The nodes are in the order of the file.
+// readTopology reads a topology and reports on stderr how it was read, and any
+// assumptions. The nodes are in the order of the file.
 func (e *env) readTopology(path string, r ringFlags) (*topology.Topology, error) {
 	t, err := topology.Load(path, e.stdin)
 	if err != nil {
 		return nil, inputError(path, err)
 	}
+	return t, e.override(t, r)
+}
+
+// readSides is like readTopology for two topologies that are to be compared.
+func (e *env) readSides(fromPath, toPath string, r ringFlags) (from, to *topology.Topology, err error) {
+	if from, err = topology.Load(fromPath, e.stdin); err != nil {
+		return nil, nil, inputError(fromPath, err)
+	}
+	if toPath == fromPath {
+		return from, from, e.override(from, r)
+	}
+	if to, err = topology.Load(toPath, e.stdin); err != nil {
+		return nil, nil, inputError(toPath, err)
+	}
+	from.Follow(to)
+	to.Follow(from)
+	if err := e.override(from, r); err != nil {
+		return nil, nil, err
+	}
+	return from, to, e.override(to, r)
+}
+
+// override applies the flags to a topology, and reports how it was read.
+func (e *env) override(t *topology.Topology, r ringFlags) error {
 	var layout *hashring.Layout
 	if r.layout != "" {
 		parsed, err := hashring.ParseLayout(r.layout)
 		if err != nil {
-			return nil, cli.Usagef("--layout: %w", err)
+			return cli.Usagef("--layout: %w", err)
 		}
 		layout = &parsed
 	}
 	if err := t.Override(layout, r.points, r.probes); err != nil {
-		return nil, inputError(path, err)
+		return inputError(t.Name, err)
 	}
+	e.note("%s: %s", t.Name, t.Summary())
 	for _, note := range t.Notes {
 		e.note("%s: %s", t.Name, note)
 	}
-	return t, nil
+	return nil
 }
 
 // onceStdin refuses to read standard input for two things at once.

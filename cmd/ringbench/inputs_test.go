@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -172,7 +173,7 @@ func TestUnreadableFilesEndAlike(t *testing.T) {
 				code = 5
 			}
 			_, stderr, got := ringbench(t, strings.Replace(line, "FILE", file, 1))
-			first, _, _ := strings.Cut(stderr, "\n")
+			first, _, _ := strings.Cut(regexp.MustCompile(`.*: read \d+ nodes .*\n`).ReplaceAllString(stderr, ""), "\n")
 			if got != code || !strings.HasSuffix(first, ": "+why) || strings.Count(first, file) != 1 || strings.Contains(first, "open ") || strings.Contains(first, "read ") {
 				t.Errorf("%s: exit %d, want %d; said %q, want the name once and %q", strings.Replace(line, "FILE", file, 1), got, code, first, why)
 			}

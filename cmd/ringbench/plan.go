@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/keys"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/plan"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/report"
+	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/topology"
 	"github.com/clusterluck/clusterluck/hashring"
 	"github.com/clusterluck/clusterluck/internal/escape"
 )
@@ -30,8 +32,9 @@ A topology is a text file with "id [weight] [zone]" on each line and # comments;
 or an aligned table, such as kubectl's or docker's, whose header has a column id, name
 or host, and optionally weight and zone; or JSON: {"nodes": ["a", {"id": "b",
 "weight": 2}], "options": {"points": 160}}. Plan also reads a ring encoded by hashring,
-and the output of clusterluck inspect, nodes and weights. The format is detected, and
-"-" is stdin.
+the output of clusterluck members, status, check, ring, inspect, nodes and weights, an
+nginx upstream block, and twemproxy's configuration or host:port:weight lines. FILE#NAME
+selects one of several upstreams or pools. The format is detected, and "-" is stdin.
 
 A cluster defaults to weight 3 and 54 points (virtual nodes) per unit of weight: to
 model one, write "id 3" and add --points 54.
@@ -101,14 +104,11 @@ func (e *env) plan(cmd *cobra.Command, p *planCommand) error {
 	if p.fromScheme != "ring" || p.toScheme != "ring" {
 		return e.planSchemes(cmd, p)
 	}
-	from, err := e.readTopology(p.from, p.ring)
+	from, to, err := e.readSides(p.from, p.to, p.ring)
 	if err != nil {
 		return err
 	}
-	to, err := e.readTopology(p.to, p.ring)
-	if err != nil {
-		return err
-	}
+	e.checkSides(from, to)
 	var set *keys.Set
 	if p.keys.spec != "" {
 		if set, err = e.loadKeys(cmd.Context(), p.keys); err != nil {
@@ -144,6 +144,20 @@ func (e *env) plan(cmd *cobra.Command, p *planCommand) error {
 		return writeJSON(e.stdout, planJSON{Command: "plan", Version: 1, Seed: p.keys.seed, Plan: result, Units: planUnits()})
 	}
 	return writePlan(e.stdout, result, p.top, p.keys.seed)
+}
+
+// checkSides warns of two rings that are unlikely to model what the user means.
+func (e *env) checkSides(from, to *topology.Topology) {
+	for _, pair := range [][2]*topology.Topology{{from, to}, {to, from}} {
+		t, other := pair[0], pair[1]
+		if a, b := t.Size().PerWeight, other.Size().PerWeight; a != b && t.Options.Points == 0 && t.Options.Layout == other.Options.Layout {
+			e.note("warning: %s has %d points per unit of weight, but %s has the default of %d, which moves keys; add --points %[2]d to use it for both",
+				other.Name, b, t.Name, a)
+		}
+	}
+	if system := cmp.Or(from.System.Scheme, to.System.Scheme); system != 0 {
+		e.note("warning: placing the servers on the ring; for their current placement, add --from-scheme %v --to-scheme %[1]v", system)
+	}
 }
 
 type planJSON struct {

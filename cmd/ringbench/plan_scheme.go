@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -86,6 +87,9 @@ func (e *env) placement(path, scheme string, flags ringFlags) (plan.Placement, e
 	if t.Stated != (topology.Stated{}) {
 		e.note("%s: the file's ring options do not apply to scheme %v", t.Name, o.Scheme)
 	}
+	if t.System.Scheme == o.Scheme {
+		o, scheme = e.configured(t, o, scheme)
+	}
 	if err := memory.Check(algo.TableBytes(o, len(t.Nodes), t.Size().Weight)); err != nil {
 		return plan.Placement{}, cli.Usagef("%s: scheme %s: %w", t.Name, scheme, err)
 	}
@@ -95,6 +99,32 @@ func (e *env) placement(path, scheme string, flags ringFlags) (plan.Placement, e
 	}
 	side := plan.Side{Name: t.Name, Nodes: table.Len(), Scheme: scheme, Ties: table.Ties()}
 	return plan.Placement{Side: side, Nodes: t.Nodes, Picker: table}, nil
+}
+
+// configured returns the options of a scheme whose own configuration file t was read
+// from, and their spec. Options on the command line take precedence.
+func (e *env) configured(t *topology.Topology, o compat.Options, spec string) (compat.Options, string) {
+	if t.Unlike != "" {
+		e.note("%s: warning: scheme %v does not reproduce this configuration: %s", t.Name, o.Scheme, t.Unlike)
+	}
+	inherit := func(option, value string) bool {
+		if strings.Contains(spec, option+"=") {
+			return false
+		}
+		separator := ":"
+		if strings.Contains(spec, ":") {
+			separator = ","
+		}
+		spec += separator + option + "=" + value
+		return true
+	}
+	if t.System.Hash != o.Hash && inherit("hash", t.System.Hash.String()) {
+		o.Hash = t.System.Hash
+	}
+	if t.System.Tag != o.Tag && inherit("tag", t.System.Tag) {
+		o.Tag = t.System.Tag
+	}
+	return o, spec
 }
 
 // writeSample prints a sampled plan.

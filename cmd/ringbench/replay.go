@@ -187,6 +187,7 @@ func (e *env) loadChurn(path string) ([]replay.Event, error) {
 	if err != nil {
 		return nil, cli.Usagef("%w", err)
 	}
+	e.note("%s: read %s from JSON Lines; first event: %v; skipped 0 lines", name, plural(len(events), "event"), events[0])
 	return events, nil
 }
 

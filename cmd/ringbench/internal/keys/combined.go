@@ -81,7 +81,7 @@ func (c *Combined) parseRequest(s string) *lineError {
 // of their own.
 func (c *Combined) parseReply(s string) *lineError {
 	var ok bool
-	if c.Status, s, ok = strings.Cut(s, " "); !ok || len(c.Status) != 3 || !digits(c.Status) {
+	if c.Status, s, ok = strings.Cut(s, " "); !ok || (len(c.Status) != 3 || !digits(c.Status)) && c.Status != "-" && c.Status != "0" { // Traefik's aborted requests
 		return skipf("no status", "%s", textfile.Excerpt(c.Status))
 	}
 	c.Bytes, s, ok = strings.Cut(s, " ")
@@ -92,13 +92,21 @@ func (c *Combined) parseReply(s string) *lineError {
 		c.Common = true
 		return nil
 	}
-	if c.Referer, s, ok = cutQuoted(s); !ok {
+	if c.Referer, s, ok = cutOptional(s); !ok {
 		return skip("missing quoted referer")
 	}
-	if c.Agent, _, ok = cutQuoted(s); !ok {
+	if c.Agent, _, ok = cutOptional(s); !ok {
 		return skip("missing quoted user agent")
 	}
 	return nil
+}
+
+// cutOptional is like cutQuoted, but also accepts a bare "-" for an absent value.
+func cutOptional(s string) (text, rest string, ok bool) {
+	if text, rest, _ = strings.Cut(s, " "); text == "-" {
+		return text, rest, true
+	}
+	return cutQuoted(s)
 }
 
 func digits(s string) bool { return s != "" && strings.Trim(s, "0123456789") == "" }
@@ -149,12 +157,11 @@ func (c Combined) Path() string {
 }
 
 // parseLog reads a line of an access log. Unless the log has a custom format, a
-// line that starts in the combined format must also end in it, so that a
-// truncated line is skipped.
+// line that starts in the combined format and ends early is skipped as truncated.
 func parseLog(line string, custom bool) (Combined, *lineError) {
 	line = strings.TrimSpace(line)
 	c, why := parseCombined(line)
-	if why != nil && (custom || c.URI == "") {
+	if why != nil && (custom || c.URI == "" || strings.HasPrefix(why.reason, "missing quoted") && complete(line)) {
 		if c, ok := parseCustom(line); ok {
 			return c, nil
 		}
@@ -163,6 +170,14 @@ func parseLog(line string, custom bool) (Combined, *lineError) {
 		}
 	}
 	return c, why
+}
+
+// complete reports whether a line has closed its quotes and has at least as many
+// fields as the combined format.
+func complete(line string) bool {
+	const combinedFields = 9
+	tokens := tokenize(line)
+	return len(tokens) >= combinedFields && !slices.ContainsFunc(tokens, func(t token) bool { return t.open == 0 && strings.HasPrefix(t.text, `"`) })
 }
 
 // combinedRecords returns the parser that takes one field as the key.

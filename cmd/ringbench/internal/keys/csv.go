@@ -16,6 +16,9 @@ import (
 // delimiters are the CSV delimiters that are detected.
 const delimiters = ",;\t|"
 
+// space as a delimiter stands for any run of spaces and tabs.
+const space = ' '
+
 // delimiterNames has the suffix of the format csv-NAME for each delimiter.
 var delimiterNames = map[byte]string{',': "comma", ';': "semicolon", '\t': "tab", '|': "bar"}
 
@@ -36,6 +39,10 @@ type row struct {
 // a whole field. add reports false if a field from an earlier line turns out not
 // to be enclosed.
 func (r *row) add(line string) bool {
+	if r.delimiter == space {
+		r.fields = splitSpace(line)
+		return true
+	}
 	for more := true; more; {
 		continued := r.open
 		if body, ok := strings.CutPrefix(strings.TrimLeft(line, " "), `"`); ok || continued {
@@ -63,6 +70,24 @@ func (r *row) add(line string) bool {
 		r.fields = append(r.fields, field)
 	}
 	return true
+}
+
+// splitSpace splits a line at white space that is not enclosed in double quotes.
+func splitSpace(line string) (fields []string) {
+	for {
+		if line = strings.TrimLeft(line, " \t"); line == "" {
+			return fields
+		}
+		field, rest, ok := cutQuoted(line)
+		if !ok {
+			end := strings.IndexAny(line, " \t")
+			if end < 0 {
+				end = len(line)
+			}
+			field, rest = line[:end], line[end:]
+		}
+		fields, line = append(fields, field), rest
+	}
 }
 
 // unquote appends s up to its closing quote to the quoted field.
@@ -119,6 +144,9 @@ func (r *reading) eachCSV(ctx context.Context, f Format, yield func(Record) erro
 		if why == nil && c.delimiter == '|' && bytes.ContainsAny(first.text, "-(") && decoration.Match(first.text) {
 			why = skip("table rule or row count")
 		}
+		if why == nil && c.delimiter == space && first.text[0] == '#' {
+			why = skip(reasonComment)
+		}
 		if why == nil {
 			record, why = c.record(first.n, fields)
 		}
@@ -167,6 +195,9 @@ func (c *csvReader) startNamed(f Format) error {
 		}
 		for _, d := range candidates {
 			fields := split(string(l.text), d)
+			if d == space { // a header is often a comment
+				fields = split(strings.TrimLeft(string(l.text), "#"), d)
+			}
 			// A lone name is a title only if a wider header follows closely.
 			if rank := min(len(fields), 2); l.why == nil && column(fields, f.key) >= 0 && rank > best && (best == 0 || i <= line+3) {
 				best, line, c.delimiter, c.header = rank, i, d, fields
@@ -195,13 +226,13 @@ func (c *csvReader) startNamed(f Format) error {
 	return nil
 }
 
-// column returns the index of a name in a header, or -1. Case and surrounding
-// spaces matter only if they distinguish columns.
+// column returns the index of a name in a header, or -1. Case, surrounding
+// spaces and a leading "#" matter only if they distinguish columns.
 func column(header []string, name string) int {
 	if i := slices.Index(header, name); i >= 0 {
 		return i
 	}
-	return slices.IndexFunc(header, func(s string) bool { return strings.EqualFold(strings.TrimSpace(s), name) })
+	return slices.IndexFunc(header, func(s string) bool { return strings.EqualFold(strings.TrimSpace(strings.TrimPrefix(s, "#")), name) })
 }
 
 func (c *csvReader) noColumn(name string, header []string, line int64) error {
@@ -230,15 +261,16 @@ func (c *csvReader) startNumbered(f Format) {
 	c.delimiter = d
 	for i, line := range sample {
 		fields := split(line, d)
-		if len(fields) == 1 && width > 1 || len(fields) > 2 && strings.Join(fields[1:], "") == "" {
+		if len(fields) == 1 && width > 1 || len(fields) > 2 && strings.Join(fields[1:], "") == "" || d == space && line[0] == '#' {
 			continue // a title
 		}
 		if first, _ := c.lines.peek(0); i > 0 && len(split(sample[0], d)) == 1 {
 			c.skipTitle(int(c.lines.find(line) - first.n))
 		}
-		if c.key < len(fields) && keyColumn(fields) >= 0 {
+		if c.key < len(fields) && hasHeader(table(sample[i:], d, len(fields))) {
+			name, _, _ := strings.Cut(f.String(), ":")
 			c.warn("line %d looks like a header but is read as data; select the column by name, as in --format %q",
-				c.lines.find(line), "csv:"+clip(fields[c.key]))
+				c.lines.find(line), name+":"+clip(fields[c.key]))
 		}
 		break
 	}

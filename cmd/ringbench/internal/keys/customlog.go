@@ -42,12 +42,21 @@ func tokenize(line string) (tokens []token) {
 	return tokens
 }
 
+var methods = []string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "CONNECT", "PURGE"}
+
 // parseCustom reads an access log line with any order of fields, provided that
-// it has a time and a quoted request line. This covers custom Apache and nginx
-// formats, AWS load balancers and S3, Envoy, and HAProxy.
+// it has a time, and either a quoted request line or a method followed by its
+// target. This covers custom Apache and nginx formats, AWS load balancers and S3,
+// Envoy, HAProxy and Squid.
 func parseCustom(line string) (c Combined, ok bool) {
 	tokens := tokenize(line)
 	request := slices.IndexFunc(tokens, func(t token) bool { return t.open == '"' && c.parseRequest(t.text) == nil })
+	for i := 1; request < 0 && i < len(tokens); i++ {
+		method, target := tokens[i-1].text, tokens[i].text
+		if slices.Contains(methods, method) && (strings.HasPrefix(target, "/") || strings.Contains(target, "://") || method == "CONNECT") {
+			c.Method, c.URI, request = method, target, i
+		}
+	}
 	if request < 0 {
 		return c, false
 	}
@@ -136,5 +145,10 @@ func address(list string) (string, bool) {
 		return a.Addr().String(), true
 	}
 	_, err := netip.ParseAddr(s)
+	if i := strings.LastIndexByte(s, ':'); err != nil && i > 0 && digits(s[i+1:]) { // HAProxy omits the brackets of IPv6
+		if _, err := netip.ParseAddr(s[:i]); err == nil {
+			return s[:i], true
+		}
+	}
 	return s, err == nil
 }

@@ -1,7 +1,6 @@
 package keys
 
 import (
-	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -19,86 +18,152 @@ var recordPattern = regexp.MustCompile(`^[\w.]+=("[^"]*"|\S*) +[\w.]+=|\d\d:\d\d
 	`^\d+(\.\d+){3}\S* +\S|^\d{10}[\d.]* +\S|^ +\d+ \S|^(GET|POST|PUT|HEAD|DELETE|INFO|WARN|ERROR|DEBUG) +\S| HTTP/\d|` +
 	`^\S+ +\d+$|^\d+ +\S+$|^ *\d+\) "|^[<>]\d+ `)
 
-// most reports whether more than half of the lines match.
-func most(lines []string, match func(string) bool) bool {
-	n := 0
+// operationPattern matches the operations of cache and storage traces.
+var operationPattern = regexp.MustCompile(`(?i)^(get|gets|set|add|put|post|head|del|delete|read|write|insert|update|scan|hit|miss|r|w)$`)
+
+// matching returns the number of lines that match.
+func matching(lines []string, match func(string) bool) (n int) {
 	for _, line := range lines {
 		if match(line) {
 			n++
 		}
 	}
-	return 2*n > len(lines)
+	return n
 }
 
-// detect chooses the format from the first lines and notes the choice. It
-// chooses lines unless the input is a log whose key is evident.
-func (r *reading) detect() Format {
-	sample := r.lines.sample()
-	const other = "; --format lines uses whole lines"
-	isLog := func(s string) bool { _, why := parseLog(s, true); return why == nil }
-	isMonitor := func(s string) bool { _, _, why := parseMonitor(s); return why == nil || s == "OK" }
-	isObject := func(s string) bool { _, why := parseObject([]byte(s)); return why == nil }
+// most reports whether more than half of the lines match.
+func most(lines []string, match func(string) bool) bool { return 2*matching(lines, match) > len(lines) }
+
+func isLog(s string) bool     { _, why := parseLog(s, true); return why == nil }
+func isMonitor(s string) bool { _, _, why := parseMonitor(s); return why == nil }
+func isObject(s string) bool  { _, why := parseObject([]byte(s)); return why == nil }
+
+// isValue reports whether a field is a number or a time, and so not a column's name.
+func isValue(s string) bool {
+	s = strings.TrimSpace(s)
+	if !strings.ContainsAny(s, "0123456789") {
+		return false
+	}
+	_, notFloat := strconv.ParseFloat(s, 64)
+	_, notInt := strconv.ParseUint(s, 0, 64) // such as 0x1f
+	_, notTime := new(timeParser).date(s)
+	return notFloat == nil || notInt == nil || notTime == nil
+}
+
+// recognize returns the format of a log whose key is evident, or else lines.
+func recognize(sample []string) Format {
+	paths := Format{kind: kindCombined, key: "path"}
 	switch log, _ := findJSONLog(sample); {
-	case log.uri != "" && most(sample, isObject):
-		r.notef("%s looks like a JSON access log: using request paths from .%s as keys; --format json:.FIELD uses another field", r.name, log.uri)
-		return Format{kind: kindCombined, key: "path"}
+	case firstColumn(directiveNames(sample), directiveColumns["path"]) >= 0, log.uri != "" && most(sample, isObject):
+		return paths
 	case most(sample, isObject):
-		o, _ := parseObject([]byte(sample[slices.IndexFunc(sample, isObject)]))
-		fields := slices.Sorted(maps.Keys(o))
-		r.lookalike("JSON Lines with the fields "+excerpts(fields), "--format json:.FIELD selects one")
-	case most(sample, isMonitor) && slices.ContainsFunc(sample, func(s string) bool { return s != "OK" && isMonitor(s) }):
-		r.notef("%s looks like Redis MONITOR output: using the keys of its commands"+other, r.name)
+	case most(sample, func(s string) bool { return s == "OK" || isMonitor(s) }) && slices.ContainsFunc(sample, isMonitor):
 		return Format{kind: kindRedis}
 	case most(sample, isLog), most(sample[:min(len(sample), 20)], isLog):
-		r.notef("%s looks like an access log: using request paths as keys"+other, r.name)
-		return Format{kind: kindCombined, key: "path"}
-	case len(sample) > 0:
-		r.describeLines(sample)
+		return paths
 	}
 	return Format{kind: kindLines}
 }
 
-// describeLines notes that whole lines are the keys, with a warning if they look
-// like records.
-func (r *reading) describeLines(sample []string) {
+// detect chooses the format from the first lines. It warns if whole lines become
+// the keys although they look like records.
+func (r *reading) detect() Format {
+	sample := r.lines.sample()
+	f := recognize(sample)
+	if f.kind != kindLines || len(sample) == 0 {
+		return f
+	}
+	if what, advice := lookalike(sample); what != "" {
+		r.warn("using whole lines as keys, but this looks like %s; %s, and --format lines silences this warning", what, advice)
+	}
+	return f
+}
+
+// lookalike names the kind of records that the lines resemble, if any, and the
+// format that reads them.
+func lookalike(sample []string) (what, advice string) {
 	first := strings.TrimSpace(sample[0])
 	d, width, _ := guessDelimiter(sample, []byte(delimiters))
 	if declared, ok := sepLine(first); ok && len(sample) > 1 {
 		sample, d, width = sample[1:], declared, len(split(sample[1], declared))
 	}
-	fields := split(sample[max(slices.IndexFunc(sample, func(s string) bool { return len(split(s, d)) == width }), 0)], d)
+	rows := table(sample, d, width)
 	quoted := func(s string) bool { return len(s) > 1 && s[0] == '"' && s[len(s)-1] == '"' }
-	switch named := keyColumn(fields); {
+	switch {
+	case directiveNames(sample) != nil:
+		return "a log with the columns " + excerpts(directiveNames(sample)), "--format fields:NAME selects one"
+	case slices.ContainsFunc(sample, func(s string) bool { return isLog(string(unwrap([]byte(s)))) }):
+		return "an access log among other lines", "--format combined:path skips those"
+	case most(sample, isObject):
+		o, _ := parseObject([]byte(sample[slices.IndexFunc(sample, isObject)]))
+		return "JSON Lines with the fields " + excerpts(slices.Sorted(maps.Keys(o))), "--format json:.FIELD selects one"
 	case first == "[", first == "{", strings.HasPrefix(first, `[{`), strings.HasPrefix(first, `["`):
-		r.lookalike("a JSON document", "convert it to one object per line with jq -c '.[]' and use --format json:.FIELD")
-	case named >= 0 && (width > 1 || len(sample) > 1):
-		r.lookalike("CSV with the header "+excerpts(fields), fmt.Sprintf("--format csv:%s selects a column", strings.TrimSpace(fields[named])))
-	case width > 1 && (d == '\t' || !most(sample, recordPattern.MatchString)), most(sample, quoted):
-		// Suggest a path, or else the first column that is neither a number nor a time.
-		i := slices.IndexFunc(fields, func(s string) bool { return strings.HasPrefix(s, "/") })
-		if i < 0 {
-			i = slices.IndexFunc(fields, func(s string) bool { _, why := new(timeParser).parse(s); return why != nil && s != "" })
-		}
-		r.lookalike("CSV that starts with "+excerpts(fields), "--format csv:"+strconv.Itoa(max(i, 0)+1)+" selects a column by number, csv:NAME by header")
-	case most(sample, recordPattern.MatchString):
-		r.lookalike("a log or a table in an unknown format", "extract the key with a tool such as awk")
-	default:
-		r.notef("%s: using each line as a key (--format lines)", r.name)
+		return "a JSON document", "convert it to one object per line with jq -c '.[]' and use --format json:.FIELD"
+	case len(rows) > 0 && keyColumn(rows[0]) >= 0 && (width > 1 || len(sample) > 1),
+		width > 1 && (d == '\t' || hasHeader(rows) || !most(sample, recordPattern.MatchString)), len(rows) > 0 && most(sample, quoted):
+		return describeTable("CSV", "csv", rows)
 	}
+	data := slices.DeleteFunc(slices.Clone(sample), func(s string) bool { return strings.HasPrefix(s, "#") })
+	_, width, _ = guessDelimiter(data, []byte{space})
+	rows = table(data, space, width)
+	record := func(s string) bool {
+		fields := strings.Fields(s)
+		return recordPattern.MatchString(s) || len(fields) > 1 && (slices.ContainsFunc(fields, isValue) || operationPattern.MatchString(fields[0]))
+	}
+	switch regular := width > 1 && 10*len(rows) >= 9*len(data); {
+	case regular && (most(data, record) || width > 2 && len(rows) > 1 || keyColumn(rows[0]) >= 0):
+		what, advice = describeTable("records separated by white space", "fields", rows)
+		return what, advice + ", regex:PATTERN any part of a line"
+	case most(data, record):
+		return "records in an unknown format", "--format fields:N selects a field by number, regex:PATTERN any part of a line"
+	}
+	return "", ""
 }
 
-func (r *reading) lookalike(what, advice string) {
-	r.warn("using whole lines as keys, but this looks like %s; %s, and --format lines silences this warning", what, advice)
+// table returns the fields of the lines that have width fields.
+func table(lines []string, delimiter byte, width int) (rows [][]string) {
+	for _, line := range lines {
+		if fields := split(line, delimiter); len(fields) == width {
+			rows = append(rows, fields)
+		}
+	}
+	return rows
+}
+
+// hasHeader reports whether the first row names the columns: it has a usual name,
+// or only text above a row with a number or a time.
+func hasHeader(rows [][]string) bool {
+	return len(rows) > 0 && (keyColumn(rows[0]) >= 0 ||
+		len(rows) > 1 && !slices.ContainsFunc(rows[0], isValue) && slices.ContainsFunc(rows[1], isValue))
+}
+
+// describeTable describes rows and the format that selects a column. It names a
+// column only if that is evidently the key, because users follow the advice.
+func describeTable(kind, format string, rows [][]string) (what, advice string) {
+	first := rows[0]
+	if hasHeader(rows) {
+		name := "NAME"
+		if i := keyColumn(first); i >= 0 {
+			name = strings.TrimSpace(first[i])
+		}
+		return kind + " with the header " + excerpts(first), "--format " + format + ":" + name + " selects a column"
+	}
+	text := func(s string) bool { return s != "" && !isValue(s) && !operationPattern.MatchString(s) }
+	i := slices.IndexFunc(first, func(s string) bool { return strings.HasPrefix(s, "/") })
+	if only := slices.IndexFunc(first, text); i < 0 && format == "csv" && matching(first, text) == 1 &&
+		(len(rows) == 1 || slices.ContainsFunc(rows, func(row []string) bool { return row[only] != first[only] })) {
+		i = only
+	}
+	number := "N"
+	if i >= 0 {
+		number = strconv.Itoa(i + 1)
+	}
+	return kind + " with the first row " + excerpts(first), "--format " + format + ":" + number + " selects a column by number"
 }
 
 // keyColumn returns the index of a field that is a usual header of keys, or -1.
 func keyColumn(fields []string) int {
-	for _, name := range []string{"key", "keys", "cache_key", "path", "uri", "url", "id", "user_id", "name"} {
-		if i := column(fields, name); i >= 0 {
-			return i
-		}
-	}
-	return -1
+	return firstColumn(fields, []string{"key", "keys", "cache_key", "path", "uri", "url", "id", "user_id", "name"})
 }
 
 // excerpts formats the first few values for a message.

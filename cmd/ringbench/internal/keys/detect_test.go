@@ -3,6 +3,7 @@ package keys_test
 import (
 	"encoding/csv"
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -39,6 +40,13 @@ var logs = []struct{ name, line, agent string }{
 	{"Traefik", `{"ClientHost":"192.0.2.1","RequestPath":"/a?q=1","StartUTC":"2025-03-03T12:00:00Z","time":"2025-03-03T12:00:09Z"}`, ""},
 	{"nginx JSON", `{"time_local":"03/Mar/2025:13:00:00 +0100","remote_addr":"192.0.2.1","request":` + request + `,"http_user_agent":"curl/8"}`, "curl/8"},
 	{"Envoy JSON", `{"start_time":"2025-03-03T12:00:00.000Z","method":"GET","path":"/a?q=1","downstream_remote_address":"192.0.2.1:5","user_agent":"curl/8"}`, "curl/8"},
+	{"HAProxy behind a syslog address", `<134>Mar  3 12:00:01 10.0.0.9 haproxy[14]: 192.0.2.1:333 [03/Mar/2025:12:00:00.000] in web/s1 1/0/3/6/10 200 5 ` + request, ""},
+	{"RFC 5424", `<134>1 2025-03-04T00:00:00Z 10.0.0.9 lb 7 - [a b="\]"] 192.0.2.1:333 [03/Mar/2025:12:00:00.000] ` + request, ""},
+	{"CRI", `2025-03-04T00:00:00.1Z stdout F {"ts":1741003200.0,"request":{"remote_ip":"192.0.2.1","uri":"/a"}}`, ""},
+	{"Docker", `{"log":` + strconv.Quote(`192.0.2.1 - -`+stamp+request+reply+"\n") + `,"time":"2025-03-04T00:00:00Z"}`, "curl/8"},
+	{"Caddy in Docker", `{"log":` + strconv.Quote(`{"ts":1741003200.0,"msg":"handled","request":{"remote_ip":"192.0.2.1","uri":"/a"}}`) + `}`, ""},
+	{"bare referer", `192.0.2.1 - -` + stamp + request + ` 200 5 - "curl/8" 1 "front" 3ms`, "curl/8"},
+	{"Squid", `1741003200.000     20 192.0.2.1 TCP_MISS/200 900 GET http://shop.example/a - HIER_DIRECT/10.0.0.1 text/html`, ""},
 	{"dotted names", `{"@timestamp":1741003200000,"http.method":"GET","http.url":"http://shop.example/a","client_ip":"192.0.2.1"}`, ""},
 }
 
@@ -58,7 +66,7 @@ func TestAccessLogsAreDetected(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			set, note := notes(t, tt.line, "")
 			wantKeys(t, set, "/a")
-			if !strings.Contains(note, "access log") || !set.Timed() || !set.Time(0).Equal(noon) {
+			if note != "" || set.Format() != "combined:path" || !set.Timed() || !set.Time(0).Equal(noon) {
 				t.Errorf("note %q, timed %v; want an access log with a request at noon", note, set.Timed())
 			}
 			wantKeys(t, mustLoad(t, tt.line, "combined:host"), "192.0.2.1")
@@ -84,25 +92,91 @@ func TestLinesThatLookLikeRecordsGetAWarning(t *testing.T) {
 		"\"a\"\n\"b\"":                      "--format csv:1",
 		`{"path":"/a","size":1}`:            `fields ["path" "size"]; --format json:`,
 		"[\n\"a\",\n\"b\"\n]":               "jq",
-		"level=info key=a":                  "unknown format",
-		"2025-03-03 12:00:00,123 INFO a":    "unknown format",
-		"      7 a\n      2 b":              "unknown format",
+		"level=info key=a":                  "--format fields:N",
+		"2025-03-03 12:00:00,123 INFO a":    "--format fields:N",
+		"      7 a\n      2 b":              "--format fields:N",
 		"https://e.example/a?b=1&c=2\n/b,c": "",
 		"user:1:name\nuser:2:name":          "",
 		"New York\nSan Jose\nOK":            "",
-		"1) \"a\"\n2) \"b\"":                "unknown format",
-		"user:1 15\nuser:2 7":               "unknown format",
-		"<28 get a\n>28 END":                "unknown format",
-		"2025-03-03\t12:00:00\tGET\t/a":     "--format csv:4",
+		"1) \"a\"\n2) \"b\"":                "--format fields:N",
+		"user:1 15\nuser:2 7":               "--format fields:N",
+		"<28 get a\n>28 END":                "--format fields:N",
+		"2025-03-03\t12:00:00\tHIT\t/a":     "--format csv:4",
+		"100 7 512\n103 7 512":              "--format fields:N",
+		"get a\nset b x":                    "--format fields:N",
+		"op_time,block\n1700000000,b-17":    "--format csv:NAME",
+		"1,hm,Read,9\n2,hm,Write,7":         "--format csv:N ",
+		"#Fields: ts block\n1 a":            "--format fields:NAME",
 		"OK":                                "",
 		"20250303\n192.0.2.1":               "",
 	} {
 		set, note := notes(t, text, "")
 		wantKeys(t, set, strings.Split(text, "\n")...)
-		if strings.HasPrefix(note, "warning") != (want != "") || !strings.Contains(note, want) || !strings.Contains(note, "--format lines") {
+		if strings.HasPrefix(note, "warning") != (want != "") || !strings.Contains(note, want) || want != "" && !strings.Contains(note, "--format lines") {
 			t.Errorf("%q: got note %q, want warning %q", text, note, want)
 		}
 	}
+}
+
+func TestFieldsAndPatterns(t *testing.T) {
+	const iis = "#Version: 1.0\n#Fields: date time cs-uri-stem cs-uri-query c-ip\n2025-03-03 12:00:00 /a q=1 192.0.2.1\n" +
+		"#Fields: c-ip cs-uri-stem\n192.0.2.2 /b\n192.0.2.3\n"
+	for _, tt := range []struct {
+		text, format, time, want string // want: the keys, separated by bars
+		timed                    bool
+	}{
+		{"# trace\n1741003200  7 512\n\t1741003201\t9 64", "fields:2", "1", "7|9", true},
+		{"# time key\n1741003200 \"a b\"\n1741003201 c", "fields:key", "time", "a b|c", true},
+		{"#time,key\n1741003200,a", "csv:key", "time", "a", true},
+		{`{"log":"1 a\n"}`, "fields:2", "", "a", false},
+		{iis, "", "", "/a|/b", false},
+		{iis, "combined:uri", "", "/a?q=1|/b", false},
+		{iis, "combined:host", "", "192.0.2.1|192.0.2.2", false},
+		{iis, "fields:cs-uri-query", "", "q=1", true},
+		{"#Fields: date time agent cs-uri-stem\n2025-03-03\t12:00:00\ta b\t/a", "", "", "/a", true},
+		{"#separator \\x09\n#fields\tts\turi\treferrer\n#types\ttime\n1741003200.0\t/a\t/r\n1\t-\t/r\n#close", "csv:uri", "", "/a", true},
+		{"#fields\tts\turi\n1741003200.0\t/a", "tsv:2", "", "/a", true},
+		{"op=get key=a\nstarted\nop=set key=b", `regex:key=(\S+)`, "", "a|b", false},
+		{"at 1741003200 a", `regex:(?P<time>\d+) (\w)`, "", "a", true},
+		{"get a 03/03/2025 12:00", `regex:(\w+) (?P<key>\w) (?P<at>.*)`, "at:dmy", "a", true},
+		{"x user:1 y", `regex:user:\d+`, "", "user:1", false},
+		{`Mar  3 12:00:01 host app[1]: {"k":"a","msg":"hit"}`, "json:.k", "", "a", false},
+		{`{"log":"{\"k\":\"a\"}\n"}`, "json:.k", "", "a", false},
+		{`{"msg":"{\"msg\":\"a\"}"}`, "json:.msg", "", `{"msg":"a"}`, false},
+		{`Mar  3 12:00:01 lb haproxy[1]: 2001:db8::1:40000 [03/Mar/2025:12:00:00.000] ` + request, "combined:host", "", "2001:db8::1", true},
+	} {
+		set, err := load(t, tt.text, tt.format, tt.time)
+		if err != nil {
+			t.Errorf("%q as %s: %v", tt.text, tt.format, err)
+			continue
+		}
+		wantKeys(t, set, strings.Split(tt.want, "|")...)
+		if set.Timed() != tt.timed || tt.timed && !set.Time(0).Equal(noon) {
+			t.Errorf("%q as %s: timed %v, want %v, starting at noon", tt.text, tt.format, set.Timed(), tt.timed)
+		}
+	}
+}
+
+// FuzzFields checks that a field survives any white space, envelope and following line.
+func FuzzFields(f *testing.F) {
+	f.Add("a", "#Fields: key")
+	f.Add("/b", `<1>1 - - - - - - {"log":"\""}`)
+	f.Fuzz(func(t *testing.T, key, next string) {
+		if !regexp.MustCompile(`^[\w/:.]{1,99}$`).MatchString(key) || len(next) > 1000 {
+			return
+		}
+		padding := strings.Repeat("p", 600)
+		for text, format := range map[string]string{
+			padding + " \t" + key + "  x\n" + next:                   "fields:2",
+			"#Fields: pad key\n" + padding + " " + key + "\n" + next: "csv:key",
+			`{"log":"` + padding + " " + key + `\n"}` + "\n" + next:  "fields:2",
+		} {
+			if got := mustLoad(t, text, format).At(0); got != key {
+				t.Fatalf("%q as %s: got key %q", text, format, got)
+			}
+			_, _ = load(t, next+"\n"+text, "", "") // detection must not panic
+		}
+	})
 }
 
 func TestRedisMonitor(t *testing.T) {

@@ -8,7 +8,7 @@
 // comes a thousand times is stored once and counts a thousand times.
 //
 // Files are decompressed and decoded to UTF-8 first. Without a [Format], logs are
-// detected; [Source.Notes] reports the choice and any ambiguity.
+// detected; [Source.Summary] reports the choice, and [Source.Notes] any ambiguity.
 //
 // A line that holds no key is skipped, counted and explained in [Skips]. Input
 // without a single key is an error.

@@ -3,6 +3,7 @@ package keys
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -10,17 +11,17 @@ import (
 )
 
 // Formats is what [ParseFormat] accepts, for messages and help.
-const Formats = "auto, lines, combined[:path|uri|host|user|agent], json:.FIELD[.FIELD], csv:COLUMN, redis"
+const Formats = "auto, lines, combined[:path|uri|host|user|agent], json:.FIELD[.FIELD], csv:COLUMN, fields:COLUMN, regex:PATTERN, redis"
 
 // A Format locates the key, and the time if there is one, in the lines of a
 // text. The zero Format detects access logs and Redis MONITOR output, and reads
 // any other text as lines.
 type Format struct {
 	kind      kind
-	key       string // the combined field, the JSON path or the CSV column
-	time      string // the JSON path or the CSV column
+	key       string // the combined field, the JSON path, the column or the regular expression
+	time      string // the JSON path, the column or the group
 	order     string // see timeParser
-	delimiter byte   // of CSV; 0 to detect it
+	delimiter byte   // of CSV, or space; 0 to detect it
 }
 
 type kind uint8
@@ -32,10 +33,11 @@ const (
 	kindJSON
 	kindCSV
 	kindRedis
+	kindRegexp
 )
 
-// ParseFormat reads a format. For JSON and CSV, timeField names the field or
-// column that holds the time of a record; "" means none. A combined log always
+// ParseFormat reads a format. TimeField names the JSON field, column or
+// group that holds the time of a record; "" means none. A combined log always
 // has times, plain lines never do.
 //
 // The error is a [SpecError].
@@ -47,6 +49,9 @@ func ParseFormat(format, timeField string) (Format, error) {
 	f := Format{key: arg, time: timeField}
 	if name == "tsv" {
 		name = "csv-tab"
+	}
+	if name == "fields" {
+		f.delimiter = space
 	}
 	for d, suffix := range delimiterNames {
 		if name == "csv-"+suffix {
@@ -72,10 +77,18 @@ func ParseFormat(format, timeField string) (Format, error) {
 		if err := checkPath(arg); err != nil {
 			return bad("%w", err)
 		}
-	case "csv":
+	case "regex":
+		f.kind = kindRegexp
+		if arg == "" {
+			return bad(`missing pattern; its first group is the key, as in regex:'key=(\S+)'`)
+		}
+		if _, err := regexp.Compile(arg); err != nil {
+			return bad("%w", err)
+		}
+	case "csv", "fields":
 		f.kind = kindCSV
 		if arg == "" {
-			return bad("missing column; use csv:NAME for a file with a header line, or csv:1 for the first column")
+			return bad("missing column; use %s:NAME for a file with a header line, or %[1]s:1 for the first column", name)
 		}
 		if n, err := strconv.Atoi(arg); err == nil && n < 1 {
 			return bad("column numbers start at 1")
@@ -110,8 +123,12 @@ func (f Format) withTime() (Format, error) {
 		if err == nil && n < 1 {
 			return bad(errors.New("column numbers start at 1"))
 		}
+	case kindRegexp:
+		if regexp.MustCompile(f.key).SubexpIndex(f.time) < 0 {
+			return bad(fmt.Errorf("the pattern has no group (?P<%s>...)", f.time))
+		}
 	default:
-		return bad(errors.New("only json and csv take a time field; add --format json:.FIELD or csv:COLUMN, or omit it for a log, whose times are detected"))
+		return bad(errors.New("only json, csv, fields and regex take a time field; add --format json:.FIELD or csv:COLUMN, or omit it for a log, whose times are detected"))
 	}
 	return f, nil
 }
@@ -130,7 +147,12 @@ func (f Format) String() string {
 		return "combined:" + f.key
 	case kindJSON:
 		return "json:" + f.key
+	case kindRegexp:
+		return "regex:" + f.key
 	case kindCSV:
+		if f.delimiter == space {
+			return "fields:" + f.key
+		}
 		if f.delimiter != 0 {
 			return "csv-" + delimiterNames[f.delimiter] + ":" + f.key
 		}
@@ -142,6 +164,19 @@ func (f Format) String() string {
 	default:
 		return "auto"
 	}
+}
+
+// describe states in words which part of the input f takes as keys.
+func (f Format) describe() string {
+	switch {
+	case f.kind == kindCombined:
+		return "the " + f.key + " field of an access log"
+	case f.kind == kindCSV && f.delimiter == space:
+		return "fields separated by white space"
+	}
+	return map[kind]string{
+		kindLines: "whole lines", kindJSON: "JSON Lines", kindCSV: "CSV", kindRedis: "Redis MONITOR output", kindRegexp: "matches of a pattern",
+	}[f.kind]
 }
 
 // checkPath validates a JSON path such as ".a.b".

@@ -134,16 +134,26 @@ func findJSONLog(lines []string) (log jsonLog, entry object) {
 		if why != nil {
 			continue
 		}
-		candidates := logURIs
-		if o.first(logEvidence, nil) != "" {
-			candidates = slices.Concat(logURIs, logPaths)
-		}
-		if log.uri = o.first(candidates, func(s string) bool { return logKey("path", s) != "" }); log.uri != "" {
+		if log.uri = o.uri(); log.uri != "" {
 			log.time = o.first(logTimes, func(s string) bool { _, why := new(timeParser).parse(s); return why == nil })
 			return log, o
 		}
 	}
 	return jsonLog{}, nil
+}
+
+// uri returns the path of the request's URI, or "" if o is not an access log entry.
+func (o object) uri() string {
+	candidates := logURIs
+	if o.first(logEvidence, nil) != "" {
+		candidates = slices.Concat(logURIs, logPaths)
+	}
+	return o.first(candidates, func(s string) bool { return logKey("path", s) != "" })
+}
+
+func isJSONLog(line string) bool {
+	o, _ := parseObject([]byte(line)) // nil has no fields
+	return o.uri() != ""
 }
 
 // first returns the first of the paths that has a value, valid if valid is not nil.

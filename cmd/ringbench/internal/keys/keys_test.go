@@ -238,7 +238,7 @@ func TestSpecsThatCannotBeUsed(t *testing.T) {
 		{"-", "json:.a..b", "", "empty field name"},
 		{"-", "csv:", "", "missing column"},
 		{"-", "csv:0", "", "column numbers start at 1"},
-		{"-", "lines", ".t", "only json and csv"},
+		{"-", "lines", ".t", "only json, csv, fields and regex"},
 		{"-", "json:.k", "t", "must start with a dot"},
 		{"-", "csv:k", "2", "specify the key and time columns both by name or both by number"},
 		{"-", "csv:1", "t", "specify the key and time columns both by name or both by number"},

@@ -30,12 +30,24 @@ type line struct {
 	why  *lineError // not nil if the line must be skipped
 }
 
+// unwrap replaces the text of a usable line with the text inside its envelope.
+func (l *line) unwrap(open func([]byte) []byte) {
+	if l.why != nil {
+		return
+	}
+	if l.text = open(l.text); len(l.text) == 0 {
+		l.why = emptyLine
+	}
+}
+
 // A lineReader splits a stream into lines and can look ahead.
 type lineReader struct {
 	scanner *bufio.Scanner
 	pending []line // read ahead
 	n       int64  // lines read so far, including the pending ones
 	err     error  // the failure that ended the input
+
+	open func([]byte) []byte // removes a log collector's envelope; may be nil
 
 	long  int    // bytes discarded of the current line
 	start []byte // the first of them
@@ -126,6 +138,9 @@ func (l *lineReader) scan() (line, bool) {
 		next.why = emptyLine
 	case bytes.IndexByte(next.text, 0) >= 0:
 		next.why = skip("contains a NUL byte; is this a text file?")
+	}
+	if l.open != nil {
+		next.unwrap(l.open)
 	}
 	return next, true
 }

@@ -1,12 +1,15 @@
 package keys
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"strings"
+
+	"github.com/clusterluck/clusterluck/internal/textfile"
 )
 
 // A parser appends the records of one line to dst, or reports why the line must
@@ -16,6 +19,7 @@ type parser func(dst []Record, line []byte) ([]Record, *lineError)
 // A reading is the state of one pass over a text.
 type reading struct {
 	name   string // of the source
+	how    string // describes the input, if the format does not
 	lines  *lineReader
 	times  timeParser
 	skips  Skips
@@ -23,12 +27,8 @@ type reading struct {
 	warned map[string]bool
 }
 
-func (r *reading) notef(format string, args ...any) {
-	r.notes = append(r.notes, fmt.Sprintf(format, args...))
-}
-
 func (r *reading) warn(format string, args ...any) {
-	r.notef("warning: %s: %s", r.name, fmt.Sprintf(format, args...))
+	r.notes = append(r.notes, fmt.Sprintf("warning: %s: %s", r.name, fmt.Sprintf(format, args...)))
 }
 
 // warnOnce warns only of the first fault of a kind.
@@ -46,18 +46,24 @@ func (s *Source) read(ctx context.Context, text io.Reader, yield func(Record) er
 		return Skips{}, s.fail(ctx, 0, err)
 	}
 	r := &reading{name: s.Name(), lines: newLineReader(text), times: timeParser{order: s.format.order}, warned: map[string]bool{}}
+	if s.File() {
+		r.openEnvelope(s.format)
+	}
 	if s.used = s.format; s.used.kind == kindAuto && s.File() {
 		s.used = r.detect()
 	} else if s.used.kind == kindAuto {
 		s.used.kind = kindLines
 	}
-	stopped, good := false, false
+	stopped, records, first := false, int64(0), ""
 	counted := func(record Record) error {
+		if records++; records == 1 {
+			first = textfile.Excerpt(string(record.Key))
+		}
 		err := yield(record)
-		stopped, good = err != nil, true
+		stopped = err != nil
 		return err
 	}
-	if s.used.kind == kindCSV {
+	if s.used.kind == kindCSV && directiveNames(r.lines.sample()) == nil {
 		err = r.eachCSV(ctx, s.used, counted)
 	} else {
 		err = r.eachLine(ctx, s.used, counted)
@@ -66,14 +72,28 @@ func (s *Source) read(ctx context.Context, text io.Reader, yield func(Record) er
 		r.warn("the times are read as seconds; if they are spreadsheet dates, export them in ISO 8601")
 	}
 	r.skips.Lines, s.notes = r.lines.n, r.notes
+	s.summary = r.summary(s.used, records, first)
 	switch {
 	case stopped:
 	case r.lines.err != nil: // it also explains a missing header
 		err = s.fail(ctx, r.lines.n+1, r.lines.err)
-	case err == nil && !good:
+	case err == nil && records == 0:
 		err = s.nothing(&r.skips)
 	}
 	return r.skips, err
+}
+
+// summary states in one line how the input was read.
+func (r *reading) summary(f Format, records int64, first string) string {
+	how, noun := cmp.Or(r.how, f.describe()), "keys"
+	if r.lines.open != nil {
+		how += " inside a log collector's lines"
+	}
+	if records == 1 {
+		noun = "key"
+	}
+	return fmt.Sprintf("%s: read %d %s from %s (--format %s); first key %s; skipped %d of %d lines",
+		r.name, records, noun, how, f, first, r.skips.Total, r.skips.Lines)
 }
 
 // eachLine calls yield for every record of a format whose records do not span lines.
@@ -111,12 +131,17 @@ func (r *reading) parser(f Format) (parser, error) {
 	switch f.kind {
 	case kindRedis:
 		return redisRecords, nil
+	case kindRegexp:
+		return regexpRecords(f, &r.times), nil
 	case kindJSON:
 		return jsonRecords(f.key[1:], strings.TrimPrefix(f.time, "."), &r.times, nil), nil
 	case kindLines:
 		return func(dst []Record, line []byte) ([]Record, *lineError) { return append(dst, Record{Key: line}), nil }, nil
 	}
 	sample := r.lines.sample()
+	if names := directiveNames(sample); names != nil {
+		return r.directiveRecords(f, names)
+	}
 	log, entry := findJSONLog(sample)
 	if entry == nil || !most(sample, func(s string) bool { return strings.HasPrefix(strings.TrimSpace(s), "{") }) {
 		standard := func(s string) bool { _, why := parseCombined(strings.TrimSpace(s)); return why == nil }
@@ -129,6 +154,7 @@ func (r *reading) parser(f Format) (parser, error) {
 			return nil, &InputError{Source: r.name, Err: fmt.Errorf("no known %s field in this JSON access log; use --format json:.FIELD", f.key)}
 		}
 	}
+	r.how = "field ." + key + " of a JSON access log"
 	return jsonRecords(key, log.time, &r.times, func(s string) string { return logKey(f.key, s) }), nil
 }
 

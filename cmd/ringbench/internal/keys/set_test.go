@@ -174,9 +174,8 @@ func TestSkipsExplainThemselves(t *testing.T) {
 	set := mustLoad(t, "\na\n\n\n\x00\n", "lines")
 	var b bytes.Buffer
 	skips := set.Skips()
-	skips.Explain(&b, "> ", "f")
-	want := `> skipped 4 of 5 lines of f
->   line 1: empty line: ""
+	skips.Explain(&b, "> ")
+	want := `>   line 1: empty line: ""
 >   line 3: empty line: ""
 >   line 4: empty line: ""
 >   totals:

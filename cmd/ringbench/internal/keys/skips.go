@@ -82,17 +82,16 @@ func (s Skips) Reasons() []Reason {
 	return reasons
 }
 
-// Explain writes what was skipped and why for a person to read, each line with
-// the prefix, and nothing if nothing was skipped.
-func (s Skips) Explain(w io.Writer, prefix, source string) {
+// Explain writes why lines were skipped, each line with the prefix. It writes
+// nothing if no line was skipped.
+func (s Skips) Explain(w io.Writer, prefix string) {
 	if s.Total == 0 {
 		return
 	}
-	if reason := s.Reasons()[0]; reason.Lines == s.Total && (reason.Text == reasonKeyless || reason.Text == emptyLine.reason) {
-		fmt.Fprintf(w, "%sskipped %d of %d lines of %s: %s\n", prefix, s.Total, s.Lines, source, reason.Text)
+	if s.Why[reasonKeyless]+s.Why[reasonComment]+s.Why[emptyLine.reason] == s.Total { // these are not faults
+		s.totals(w, prefix)
 		return
 	}
-	fmt.Fprintf(w, "%sskipped %d of %d lines of %s\n", prefix, s.Total, s.Lines, source)
 	for _, skip := range s.First {
 		fmt.Fprintf(w, "%s  line %d: %s: %q\n", prefix, skip.Line, skip.Reason, skip.Text)
 	}
@@ -100,6 +99,10 @@ func (s Skips) Explain(w io.Writer, prefix, source string) {
 		return
 	}
 	fmt.Fprintf(w, "%s  totals:\n", prefix)
+	s.totals(w, prefix)
+}
+
+func (s Skips) totals(w io.Writer, prefix string) {
 	for _, reason := range s.Reasons() {
 		fmt.Fprintf(w, "%s  %6d  %s\n", prefix, reason.Lines, reason.Text)
 	}

@@ -18,13 +18,14 @@ const Sources = "file:PATH (- is stdin), words, access, uniform, seq, uuid, zipf
 // A Source is where keys come from: a file, standard input, the data that
 // ships, or a generator.
 type Source struct {
-	spec   string
-	format Format
-	path   string     // of a file; "-" is standard input
-	gen    *generator // nil for text
-	open   func() (io.Reader, error)
-	used   Format // what the last Each read the text as
-	notes  []string
+	spec    string
+	format  Format
+	path    string     // of a file; "-" is standard input
+	gen     *generator // nil for text
+	open    func() (io.Reader, error)
+	used    Format // what the last Each read the text as
+	notes   []string
+	summary string
 }
 
 // Parse reads a spec:
@@ -109,8 +110,12 @@ func (s *Source) File() bool { return s.path != "" }
 // Format returns what the last [Source.Each] read the text as.
 func (s *Source) Format() string { return s.used.String() }
 
-// Notes returns the messages of the last [Source.Each] for the user, one line
-// each: the detected format, and warnings about ambiguous input.
+// Summary states in one line how the last [Source.Each] read the text: the format,
+// the first key and the number of skipped lines.
+func (s *Source) Summary() string { return s.summary }
+
+// Notes returns the warnings of the last [Source.Each] about ambiguous input, one
+// line each.
 func (s *Source) Notes() []string { return s.notes }
 
 // Size returns how many steps reading the source takes, as [Config.Progress]

@@ -50,6 +50,13 @@ func (p *timeParser) parse(s string) (time.Time, *lineError) {
 	return at, nil
 }
 
+// ParseTime parses a time in any form that a trace's times may have, except dates
+// whose order of day and month is ambiguous.
+func ParseTime(s string) (time.Time, bool) {
+	at, why := new(timeParser).parse(strings.TrimSpace(s))
+	return at, why == nil
+}
+
 // number reads a compact date or a Unix time. The first number decides between
 // them, so that a counter that passes 20250303 stays a counter.
 func (p *timeParser) number(s string) (time.Time, bool) {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/keys"
+	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/topology"
 	"github.com/clusterluck/clusterluck/hashring"
 	"github.com/clusterluck/clusterluck/internal/textfile"
 )
@@ -43,6 +44,18 @@ type Event struct {
 	Weight int
 	Zone   string
 	at     when
+}
+
+// String describes the event and its position in the trace.
+func (e Event) String() string {
+	text := fmt.Sprintf("%s %s ", e.Op, textfile.Excerpt(e.ID))
+	switch {
+	case !e.at.timed:
+		return text + fmt.Sprintf("after %d keys", e.at.keys)
+	case e.at.time.IsZero():
+		return text + "after " + e.at.after.String()
+	}
+	return text + "at " + e.at.time.Format(time.RFC3339)
 }
 
 // when is a point of the trace: after a number of keys, at a time, or some time
@@ -107,7 +120,7 @@ func parseEvent(text []byte) (Event, error) {
 		At     json.RawMessage `json:"at"`
 		Op     string          `json:"op"`
 		ID     string          `json:"id"`
-		Weight *int            `json:"weight"`
+		Weight json.RawMessage `json:"weight"`
 		Zone   string          `json:"zone"`
 	}
 	dec := json.NewDecoder(bytes.NewReader(text))
@@ -119,17 +132,21 @@ func parseEvent(text []byte) (Event, error) {
 	if _, err := dec.Token(); err != io.EOF {
 		return Event{}, errors.New("more than one object on the line")
 	}
-	e := Event{Op: in.Op, ID: in.ID, Zone: in.Zone, Weight: 1}
-	if in.Weight != nil {
-		e.Weight = *in.Weight
+	e := Event{Op: in.Op, ID: in.ID, Zone: in.Zone}
+	var err error
+	if e.Weight, err = topology.JSONWeight(in.Weight); err != nil {
+		return Event{}, fmt.Errorf("invalid event: %w", err)
+	}
+	if string(in.Weight) == "null" {
+		in.Weight = nil
 	}
 	switch {
 	case in.ID == "":
 		return Event{}, errors.New("missing field id")
 	case in.Op != "add" && in.Op != "remove" && in.Op != "weight":
 		return Event{}, fmt.Errorf("op %q: want add, remove or weight", in.Op)
-	case in.Weight != nil && (*in.Weight < 1 || *in.Weight > hashring.MaxWeight):
-		return Event{}, fmt.Errorf("weight %d: want 1 to %d: %w; use op remove to remove a node", *in.Weight, hashring.MaxWeight, hashring.ErrWeight)
+	case e.Weight < 1 || e.Weight > hashring.MaxWeight:
+		return Event{}, fmt.Errorf("weight %d: want 1 to %d: %w; use op remove to remove a node", e.Weight, hashring.MaxWeight, hashring.ErrWeight)
 	case in.Op == "weight" && in.Weight == nil:
 		return Event{}, errors.New("op weight needs a weight")
 	case in.Op == "remove" && (in.Weight != nil || in.Zone != ""):
@@ -139,7 +156,6 @@ func parseEvent(text []byte) (Event, error) {
 	case len(in.At) == 0:
 		return Event{}, errors.New("missing field at")
 	}
-	var err error
 	e.at, err = parseWhen(in.At)
 	return e, err
 }
@@ -153,9 +169,17 @@ func parseWhen(raw json.RawMessage) (when, error) {
 		if after, err := time.ParseDuration(text); err == nil && after >= 0 {
 			return when{after: after, timed: true}, nil
 		}
+		// A short number in quotes is more likely a count of keys than a time in 1970.
+		if at, ok := keys.ParseTime(text); ok && at.Year() > 1970 {
+			return when{time: at, timed: true}, nil
+		}
 		return when{}, fmt.Errorf("at %q: want a number of keys, a time (RFC 3339) or a duration since the first key", text)
 	}
 	n, err := keys.ParseSize(string(raw))
+	// No trace has this many keys, so it is a Unix time.
+	if at, ok := keys.ParseTime(string(raw)); ok && at.Year() > 2001 && (err != nil || n > 1e9) {
+		return when{time: at, timed: true}, nil
+	}
 	if err != nil {
 		return when{}, fmt.Errorf("at %s: want a number of keys, a time (RFC 3339) or a duration since the first key", raw)
 	}

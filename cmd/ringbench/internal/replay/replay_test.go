@@ -45,6 +45,15 @@ func mustRun(t *testing.T, r *hashring.Ring, set *keys.Set, c replay.Config) *re
 }
 
 // The dumb twin: look every key up in a ring of the moment, and count.
+func TestChurnTakesTheTimesOfATrace(t *testing.T) {
+	for _, at := range []string{`"2025-03-03 12:00:00"`, `"03/Mar/2025:12:00:00 +0000"`, `"20250303120000"`, `"1741003200"`, `1741003200`, `1741003200000`} {
+		events, err := replay.ReadChurn("f", strings.NewReader(`{"at":`+at+`,"op":"add","id":"d","weight":2.0}`))
+		if err != nil || events[0].String() != `add "d" at 2025-03-03T12:00:00Z` || events[0].Weight != 2 {
+			t.Errorf("at %s: got %v, %v", at, events, err)
+		}
+	}
+}
+
 func TestReplayCountsAsTheTwinDoes(t *testing.T) {
 	set := keystest.Generate(t, "zipf:n=6000,s=0.9,distinct=500")
 	start := []hashring.Node{node("a", 1), node("b", 2), node("c", 1)}

@@ -47,7 +47,12 @@ func findHeader(head []line) *header {
 		if len(l.text) > 1 && l.text[0] == '#' && strings.Contains(separators, l.text[1:2]) && l.text[1] != '\t' {
 			text = l.text // a column of row numbers
 		}
-		for _, h := range candidates(text) {
+		all := candidates(text)
+		// A header further down belongs to another table.
+		if best != nil && len(best.names) > 1 && len(all) == 0 && filled(best.cells(text)) > 1 && len(best.cells(text)) == len(best.names) {
+			break
+		}
+		for _, h := range all {
 			// A single word such as "host" is also a valid node.
 			if len(h.names) == 1 && (!titles || i == len(head)-1 || text != l.text) {
 				continue
@@ -80,7 +85,7 @@ func candidates(text string) []*header {
 	h := alignedHeader(text, phrase)
 	add(h, len(h.names) > 1 && (upper || h.id == 0 || h.roles() > 1))
 	h = alignedHeader(text, word)
-	add(h, len(h.names) == 1 || upper || h.roles() > 1)
+	add(h, len(h.names) == 1 || upper || h.roles() > 1 || h.id == 0 && h.port() >= 0)
 	h = newHeader(',', splitCSV(text, ',')) // one column: "Node ID", or in quotes
 	add(h, len(h.names) == 1)
 	return all
@@ -123,9 +128,22 @@ func normalize(name string) string {
 	return strings.Join(words, "")
 }
 
+// port returns the index of the column of ports, or -1.
+func (h *header) port() int {
+	return slices.IndexFunc(h.names, func(name string) bool { return normalize(name) == "port" })
+}
+
 // roles returns the number of recognized columns.
 func (h *header) roles() int {
 	return 1 + min(h.weight+1, 1) + min(h.zone+1, 1)
+}
+
+// cells returns the cells of one line.
+func (h *header) cells(text string) []string {
+	if h.separator == ' ' {
+		return h.split(text)
+	}
+	return splitCSV(text, h.separator)
 }
 
 // split cuts a row of an aligned table into cells. Cells may be empty or

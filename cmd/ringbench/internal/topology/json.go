@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
+	"strings"
 
 	"github.com/clusterluck/clusterluck/hashring"
 )
@@ -13,8 +15,8 @@ import (
 // json reads any of the JSON forms.
 func (p *parser) json() error {
 	dec := json.NewDecoder(bytes.NewReader(p.data))
+	p.top.Form, p.top.how = JSON, "JSON"
 	if bytes.TrimSpace(p.data)[0] == '[' {
-		p.top.Form = JSON
 		if err := p.nodes(dec); err != nil {
 			return err
 		}
@@ -23,6 +25,9 @@ func (p *parser) json() error {
 	var keys map[string]json.RawMessage
 	if err := dec.Decode(&keys); err != nil {
 		return p.broken(dec, err)
+	}
+	if keys["id"] != nil {
+		return p.jsonLines()
 	}
 	if err := p.end(dec); err != nil {
 		return err
@@ -33,7 +38,19 @@ func (p *parser) json() error {
 	case keys["fingerprint"] != nil:
 		return p.ring()
 	}
-	return p.object()
+	return p.object(keys["agree"] != nil)
+}
+
+// jsonLines reads one node per JSON value.
+func (p *parser) jsonLines() error {
+	p.top.how = "JSON Lines"
+	dec := json.NewDecoder(bytes.NewReader(p.data))
+	for dec.More() {
+		if err := p.node(dec); err != nil {
+			return err
+		}
+	}
+	return p.end(dec)
 }
 
 // broken names the line at which JSON went wrong.
@@ -49,7 +66,7 @@ func (p *parser) broken(dec *json.Decoder, err error) error {
 		if syntax.Error() == "unexpected end of JSON input" {
 			offset++
 		}
-		if len(p.top.Nodes) == 0 && p.top.Form == JSON {
+		if len(p.top.Nodes) == 0 && bytes.TrimSpace(p.data)[0] == '[' {
 			err = fmt.Errorf("%w; a file that starts with [ is read as JSON, unless its first line is an IPv6 address or a # comment", err)
 		}
 	case errors.As(err, &kind):
@@ -72,7 +89,7 @@ func (p *parser) end(dec *json.Decoder) error {
 
 // ring reads what hashring encoded, fingerprint and all.
 func (p *parser) ring() error {
-	p.top.Form = Ring
+	p.top.Form, p.top.how = Ring, "an encoded ring"
 	// Decoding builds the ring. It also reports any error that this pass meets.
 	var size struct {
 		Points int
@@ -97,9 +114,9 @@ func (p *parser) ring() error {
 	return nil
 }
 
-// object reads {"nodes": [...], "options": {...}}.
-func (p *parser) object() error {
-	p.top.Form = JSON
+// object reads {"nodes": [...], "options": {...}}, or the report of clusterluck status or check.
+func (p *parser) object(report bool) error {
+	p.report = report
 	dec := json.NewDecoder(bytes.NewReader(p.data))
 	if _, err := dec.Token(); err != nil {
 		return p.broken(dec, err)
@@ -109,10 +126,12 @@ func (p *parser) object() error {
 		if err != nil {
 			return p.broken(dec, err)
 		}
-		switch name {
-		case "nodes":
+		switch {
+		case name == "nodes", report && name == "members":
 			err = p.nodes(dec)
-		case "options":
+		case report:
+			err = dec.Decode(new(json.RawMessage))
+		case name == "options":
 			err = p.options(dec)
 		default:
 			err = p.at(int(dec.InputOffset()), fmt.Errorf("unknown field %q; a topology has nodes and options", name))
@@ -121,7 +140,15 @@ func (p *parser) object() error {
 			return err
 		}
 	}
-	return nil
+	if !report {
+		return nil
+	}
+	var c placement
+	if err := json.Unmarshal(p.data, &c); err != nil {
+		return p.onLine(0, err)
+	}
+	p.top.how = "the JSON of clusterluck"
+	return p.fromCluster(c)
 }
 
 func (p *parser) options(dec *json.Decoder) error {
@@ -160,24 +187,80 @@ func (p *parser) nodes(dec *json.Decoder) error {
 		return p.at(start, errors.New(`want nodes as a list, such as ["a", {"id": "b", "weight": 2, "zone": "eu"}]`))
 	}
 	for dec.More() {
-		at := p.next(dec)
-		p.lines, p.counted = p.lines+bytes.Count(p.data[p.counted:at], []byte("\n")), at
-		n := hashring.Node{Weight: 1}
-		if at < len(p.data) && p.data[at] == '"' {
-			if err := dec.Decode(&n.ID); err != nil {
-				return p.broken(dec, err)
-			}
-		} else if err := p.strict(dec, &n); err != nil {
+		if err := p.node(dec); err != nil {
 			return err
-		}
-		if err := p.add(p.lines+1, n); err != nil {
-			return p.at(at, errors.Unwrap(err))
 		}
 	}
 	if _, err := dec.Token(); err != nil {
 		return p.broken(dec, err)
 	}
 	return nil
+}
+
+// node reads an ID or an object.
+func (p *parser) node(dec *json.Decoder) error {
+	at := p.next(dec)
+	p.lines, p.counted = p.lines+bytes.Count(p.data[p.counted:at], []byte("\n")), at
+	var raw json.RawMessage
+	if err := dec.Decode(&raw); err != nil {
+		return p.broken(dec, err)
+	}
+	n, err := p.decodeNode(raw)
+	if err != nil {
+		return p.at(at, err)
+	}
+	if err := p.add(p.lines+1, n); err != nil {
+		return p.at(at, errors.Unwrap(err))
+	}
+	return nil
+}
+
+func (p *parser) decodeNode(raw []byte) (n hashring.Node, err error) {
+	if n.Weight = 1; raw[0] == '"' {
+		return n, json.Unmarshal(raw, &n.ID)
+	}
+	var in struct {
+		hashring.Node
+		Weight json.RawMessage `json:"weight"`
+	}
+	if err = decodeStrict(raw, &in); err != nil {
+		// The objects that clusterluck prints have more fields, and may gain others.
+		var m struct {
+			placement
+			ID, Zone, Addr, Status string
+			Weight                 json.RawMessage
+			Points                 int
+			Owns                   *float64
+		}
+		if json.Unmarshal(raw, &m) != nil || !p.report && m.Owns == nil && (m.Addr == "" || m.Status == "") {
+			return n, err
+		}
+		if m.Weight == nil {
+			return n, errors.New("missing weight; use the output of clusterluck members")
+		}
+		in.Node, in.Weight, p.top.how = hashring.Node{ID: m.ID, Zone: m.Zone}, m.Weight, "the JSON of clusterluck"
+		if !p.top.Cluster {
+			if err := p.fromCluster(m.placement); err != nil {
+				return n, errors.Unwrap(err)
+			}
+		}
+	}
+	n = in.Node
+	n.Weight, err = JSONWeight(in.Weight)
+	return n, err
+}
+
+// JSONWeight parses the value of a field "weight": a whole number, which may be written
+// as 2.0. A missing value and null give 1. It does not check the range.
+func JSONWeight(value json.RawMessage) (int, error) {
+	weight := 1.0
+	if kind := new(json.UnmarshalTypeError); value != nil && errors.As(json.Unmarshal(value, &weight), &kind) {
+		return 0, fmt.Errorf(`field "weight": want int, not %s`, kind.Value)
+	}
+	if weight != math.Trunc(weight) || math.Abs(weight) > math.MaxInt32 {
+		return 0, fmt.Errorf("weight %v: want a whole number from 1 to %d: %w", weight, hashring.MaxWeight, hashring.ErrWeight)
+	}
+	return int(weight), nil
 }
 
 // next returns the offset at which the next value starts.
@@ -197,14 +280,18 @@ func (p *parser) strict(dec *json.Decoder, v any) error {
 	if err := dec.Decode(&raw); err != nil {
 		return p.broken(dec, err)
 	}
-	inner := json.NewDecoder(bytes.NewReader(raw))
-	inner.DisallowUnknownFields()
-	if err := inner.Decode(v); err != nil {
-		var kind *json.UnmarshalTypeError
-		if errors.As(err, &kind) {
-			err = fmt.Errorf("field %q: want %s, not %s", kind.Field, kind.Type, kind.Value)
-		}
+	if err := decodeStrict(raw, v); err != nil {
 		return p.at(at, err)
 	}
 	return nil
+}
+
+func decodeStrict(raw []byte, v any) error {
+	dec := json.NewDecoder(bytes.NewReader(raw))
+	dec.DisallowUnknownFields()
+	err := dec.Decode(v)
+	if kind := new(json.UnmarshalTypeError); errors.As(err, &kind) {
+		return fmt.Errorf("field %q: want %s, not %s", strings.TrimPrefix(kind.Field, "Node."), kind.Type, kind.Value)
+	}
+	return err
 }

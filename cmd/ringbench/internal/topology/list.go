@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"iter"
 	"math"
+	"net"
 	"regexp"
 	"strconv"
 	"strings"
@@ -70,6 +71,25 @@ func (p *parser) list() error {
 			head = append(head, l)
 		}
 	}
+	for i := range head {
+		if command := clusterCommand(head, i); command != "" && i <= 1 { // a sentence may precede the table
+			return p.clusterTable(text, command, head[i])
+		}
+	}
+	switch {
+	case len(head) == 0:
+	case (strings.Contains(text, "upstream") || strings.Contains(text, "server ")) && strings.Contains(text, ";") && nginxPattern.MatchString(text):
+		return p.nginx(text)
+	case strings.Contains(text, "servers:") && poolPattern.MatchString(text):
+		return p.twemproxy()
+	case isServerList(head):
+		return p.serverList(text)
+	}
+	for _, l := range head {
+		if iniSection.MatchString(l.text) {
+			return p.onLine(l.number, notANode(l.text))
+		}
+	}
 	if h := findHeader(head); h != nil {
 		return p.table(text, h, head)
 	}
@@ -113,11 +133,15 @@ func findSeparator(head []line) rune {
 
 // plain reads one node per line: id, weight, zone.
 func (p *parser) plain(text string) error {
-	p.top.Form = Text
+	p.top.Form, p.top.how = Text, "lines of id [weight] [zone]"
 	for l := range lines(text) {
 		fields := strings.Fields(uncommented(l.text))
 		if len(fields) == 0 {
+			p.top.Skipped++
 			continue
+		}
+		if err := notANode(l.text); err != nil {
+			return p.onLine(l.number, err)
 		}
 		n := hashring.Node{ID: fields[0], Weight: 1}
 		var err error
@@ -126,8 +150,12 @@ func (p *parser) plain(text string) error {
 			err = fmt.Errorf("%d fields; want id, weight, zone", len(fields))
 		case len(fields) > 1:
 			n.Weight, err = parseWeight(fields[1])
-		case len(p.top.Notes) == 0 && strings.ContainsAny(n.ID, separators):
-			p.note(`warning: line %d looks like CSV but is read as the single ID %s; %s; to confirm the ID, add a space and its weight`,
+			p.checkPort(l.number, n)
+		case strings.Contains(n.ID, "=") || strings.Contains(n.ID, `"`) || strings.HasSuffix(n.ID, "]") && !strings.HasPrefix(n.ID, "["):
+			p.warn("line %d looks like a setting or a pattern but is read as the single ID %s; to confirm the ID, add a space and its weight",
+				l.number, textfile.Excerpt(n.ID))
+		case strings.ContainsAny(n.ID, separators):
+			p.warn(`line %d looks like CSV but is read as the single ID %s; %s; to confirm the ID, add a space and its weight`,
 				l.number, textfile.Excerpt(n.ID), headerAdvice)
 		}
 		if err != nil {
@@ -136,11 +164,45 @@ func (p *parser) plain(text string) error {
 		if len(fields) > 2 {
 			n.Zone = fields[2]
 		}
+		if serverPattern.MatchString(n.ID) {
+			p.warn("line %d looks like twemproxy's host:port:weight but is read as the ID %s", l.number, textfile.Excerpt(n.ID))
+		}
 		if err := p.add(l.number, n); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+var (
+	// iniSection matches a line such as [cache] that is neither JSON nor an IPv6 address.
+	iniSection = regexp.MustCompile(`^\s*\[([A-Za-z_][\w. -]*(:vars|:children)?)\][ \t]*([#;].*)?(\n|$)`)
+	// yamlLine matches a list item, a key, or the start of a document.
+	yamlLine = regexp.MustCompile(`^(- +\S|[\w.-]+:$|[\w.-]+: +[^\d\s]|---$)`)
+	// heading matches a rule, or a title between such characters.
+	heading = regexp.MustCompile(`^[-=*_]{2,}( .* [-=*_]{2,})?$`)
+)
+
+// notANode returns an error if a line gives a file a structure that a list lacks.
+func notANode(text string) error {
+	const advice = "; list only the nodes, one per line, or add a space and a weight if this is an ID"
+	switch text = strings.TrimSpace(uncommented(text)); {
+	case iniSection.MatchString(text):
+		return fmt.Errorf("%s starts a group, as in an INI file or an Ansible inventory"+advice, textfile.Excerpt(text))
+	case yamlLine.MatchString(text):
+		return fmt.Errorf("%s looks like YAML or the title of a section"+advice, textfile.Excerpt(text))
+	case heading.MatchString(text):
+		return fmt.Errorf("%s looks like the heading of a section"+advice, textfile.Excerpt(text))
+	}
+	return nil
+}
+
+// checkPort warns if a weight without a column name may be the port of a host.
+func (p *parser) checkPort(line int, n hashring.Node) {
+	if _, _, err := net.SplitHostPort(n.ID); err != nil && (n.Weight == 80 || n.Weight == 443 || n.Weight > 1024 && n.Weight < 1<<16) {
+		p.warn("the weight %d on line %d looks like a port; if it is one, write %s; if not, add the header line \"id weight\"",
+			n.Weight, line, textfile.Excerpt(net.JoinHostPort(n.ID, strconv.Itoa(n.Weight))))
+	}
 }
 
 var (

@@ -53,6 +53,48 @@ ba9876543210   "run"      Up 1 hour    80/tcp, 81/tcp   a
 	{"column names in a comment", "# id,weight\nb 2 # id,name\na\n", "b/2/ a/1/", ""},
 	{"plain with tabs", "b\t2\tnode\na\t1\n", "b/2/node a/1/", ""},
 	{"a comma in a weighted ID", "b,1 2\n", "b,1/2/", ""},
+	{"nodetool status", `Datacenter: east
+================
+|/ State=Normal/Leaving
+--  Address   Load    Host ID  Rack
+UN  10.0.0.1  1 MiB   u1       r1
+
+Datacenter: west
+================
+--  Address      Load     Host ID  Rack
+DN  10.0.100.2   12 MiB   u2       r2
+
+Note: effective ownership information is meaningless
+`, "10.0.0.1/1/r1 10.0.100.2/1/r2", `first node "10.0.0.1" of weight 1 in zone "r1"; skipped 6 lines`},
+	{"values that name columns", "name,role\nweb,server\ndb,node\n", "web/1/ db/1/", "skipped 0 lines"},
+	{"a title among the rows", "id,weight\na,1\n\nSpare\nb,2\n", "a/1/ Spare/1/ b/2/", "warning: line 4 may be the title"},
+	{"host and port", "a 11211\n", "a/11211/", "looks like a port"},
+	{"host and port in CSV", "a,6379\n", "a/6379/", "looks like a port"},
+	{"a column of ports", "host port\na 6379\n", "a/1/", `do not include the column "port"`},
+	{"a large weight", "a:11211 4096\n", "a:11211/4096/", ""},
+	{"settings", "node1=a\n", "node1=a/1/", "looks like a setting"},
+	{"twemproxy servers", "# pool\n - a:11211:2\n - \"b:11211:1 two\"\n/run/mc.sock:3\nc:11211:1 c:11211\n",
+		"a:11211/2/ two/1/ /run/mc.sock:/3/ c:11211:11211/1/", "host:port:weight"},
+	{"a twemproxy server as an ID", "a:11211:2 1\n", "a:11211:2/1/", "is read as the ID"},
+	{"IPv6 without brackets", "fe80::11:2\n", "fe80::11:2/1/", ""},
+	{"twemproxy pool", "alpha:\n  hash: md5\n  servers: [a:11211:2, \"b:11211:1 two\"]\n", "a:11211/2/ two/1/", "twemproxy pool alpha"},
+	{"nginx", `http {
+  log_format main '{"a": "$uri"; }';
+  upstream cache { # server old;
+    hash ${scheme}$uri consistent;
+    server a:80 max_fails=2
+      weight=3; server "unix:/run/b";
+    server c down;
+  }
+  server { listen 80; }
+}
+`, "a:80/3/ unix:/run/b/1/", "skipped server c on line 7"},
+	{"an included nginx file", "server a:80 weight=2;\nserver b:80;\n", "a:80/2/ b:80/1/", "nginx upstream"},
+	{"clusterluck members", "NODE  STATE  WEIGHT  ZONE  ADDRESS\na     down       12  -     h:1\nb     alive       3  eu    h:2\n", "a/12/ b/3/eu", "--points 54"},
+	{"clusterluck ring", "NODE  WEIGHT  POINTS    OWNS    FAIR  ZONE  LAYOUT\na          3      21  50.1 %  50.0 %        clusterluck/7\n", "a/3/", "--layout clusterluck --points 7"},
+	{"a table like that of clusterluck weights", "NODE  WEIGHT\na     3\n", "a/3/", "an aligned table"},
+	{"clusterluck members as JSON Lines", `{"id":"a","addr":"h:1","weight":2,"status":"alive","meta":{"k":"v"}}` + "\n" + `{"id":"b"}`, "a/2/ b/1/", "--points 54"},
+	{"decimal weights in JSON", `[{"id":"a","weight":2.0},{"id":"b","weight":1e1}]`, "a/2/ b/10/", ""},
 	{"a comma in a bare ID", "b,eu\na,us\n", "b,eu/1/ a,us/1/", "warning: line 1 looks like CSV"},
 }
 
@@ -74,6 +116,9 @@ func TestListsInEveryEncoding(t *testing.T) {
 					nodes = append(nodes, fmt.Sprintf("%s/%d/%s", n.ID, n.Weight, n.Zone))
 				}
 				notes := strings.Join(top.Notes, "\n")
+				if tt.note != "" {
+					notes += top.Summary()
+				}
 				if strings.Join(nodes, " ") != tt.nodes || !strings.Contains(notes, tt.note) || tt.note == "" && notes != "" {
 					t.Fatalf("%q gives %v with notes %q, want %s with %q", text, nodes, notes, tt.nodes, tt.note)
 				}
@@ -97,7 +142,8 @@ func TestListErrorsNameTheCause(t *testing.T) {
 		"Rechner;Gewicht\na;1\n":               "start with a header line",
 		"a   Ready   node   5d   v1\nb\n":      "start with a header line",
 		"Node list\na 2\n":                     `f:1: weight "list"`,
-		"[web]\na\n":                           "read as JSON",
+		"[web]\na\n":                           "INI file",
+		"[web, db]\n":                          "read as JSON",
 		"[\"a\",\n \"b\",\r\n \"c\" \"d\"]":    "(column 6)",
 		"[\"a\",\r  \"a\"]":                    "f:2: node \"a\" is already on line 1",
 		"{\"nodes\":\n [\"a\",]}":              "(column 7)",
@@ -107,10 +153,27 @@ func TestListErrorsNameTheCause(t *testing.T) {
 		"\xfd7zXZ\x00":                         "xz",
 		"PK\x03\x04":                           ".xlsx",
 		"a\x00b\x00":                           "UTF-16",
-		"a " + long:                            "is not a number",
-		long + long + long:                     "line exceeds the limit",
-		`{"` + long + `":1}`:                   "unknown field",
-		`[{"` + long + `":1}]`:                 "unknown field",
+		"NAME  READY\na     1/1\n\nNAME  TYPE  PORT(S)\nb     x     1\n": "f:4: a second table",
+		"NAME  AGE\na     1d\n\nVOLUME  SIZE\nb       1\n":               "f:4: a second table",
+		"name,zone\na,eu\n\nid,weight,zone\nb,1,eu\n":                    "f:4: a second table",
+		"# tier\n[web]\nhost\na\n":                                       `f:2: "[web]" starts a group`,
+		"a\n\nspare:\nb\n":                                               "f:3: \"spare:\" looks like YAML or the title",
+		"host\na\nspare:\nb\n":                                           "f:3: \"spare:\" looks like YAML or the title",
+		"- a\n- b\n":                                                     "YAML",
+		"a\n=====\nb\n":                                                  "heading",
+		"a:11211:1\nb:11211\n":                                           "f:2: invalid twemproxy server",
+		"p:\n  servers: [a:11:1]\nq:\n  servers: [b:11:1]\n":             `twemproxy pools ["p" "q"]; select one`,
+		"spec:\n  servers: 3\n":                                          "not a twemproxy configuration",
+		"upstream p { server a; }\nupstream q { server b; }":             `nginx upstream blocks ["p" "q"]; select one`,
+		"upstream p {\n server a\n server b;\n}":                         "f:2: missing semicolon",
+		"upstream p {\n server a;\n include more;\n}":                    "f:3: the nginx upstream includes",
+		"upstream p {\n server a;\n":                                     "truncated",
+		`[{"id":"a","weight":1.5}]`:                                      "want a whole number",
+		"NODE  STATE  WEIGHT  ZONE  ADDRESS\na\\x1b  alive  3  -  h:1\n": "-o json",
+		"a " + long:            "is not a number",
+		long + long + long:     "line exceeds the limit",
+		`{"` + long + `":1}`:   "unknown field",
+		`[{"` + long + `":1}]`: "unknown field",
 	} {
 		_, err := topology.Parse("f", []byte(text))
 		if err == nil || !strings.Contains(err.Error(), want) || len(err.Error()) > 1100 {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/clusterluck/clusterluck/hashring"
@@ -61,13 +62,13 @@ func (p *parser) reply(keys map[string]json.RawMessage) error {
 	if fields["tree"] != nil {
 		return p.tree(fields["tree"])
 	}
-	return p.weighed(fields)
+	return p.weighed(data, fields)
 }
 
-// members reads clusterluck nodes.
+// members reads clusterluck nodes. The reply has neither weights nor a layout, but it
+// lists the nodes in the order of their first points, which tests an assumption.
 func (p *parser) members(data []byte) error {
-	p.top.Form = Nodes
-	p.top.Options.Layout = hashring.Clusterluck
+	p.top.Form, p.top.how, p.top.assumed = Nodes, "the reply of clusterluck nodes", true
 	var list []member
 	if err := json.Unmarshal(data, &list); err != nil {
 		return p.at(0, fmt.Errorf("data: %w", err))
@@ -81,21 +82,45 @@ func (p *parser) members(data []byte) error {
 			return err
 		}
 	}
-	p.note("the output of clusterluck nodes has no weights or layout: assuming the default weight %d, and layout %v unless --layout is set; "+
-		"clusterluck inspect includes both", rfactor, p.top.Options.Layout)
-	return nil
+	const advice = "clusterluck members has both"
+	switch {
+	case p.ordered(hashring.Options{Points: memberPoints}):
+	case p.ordered(hashring.Options{Layout: hashring.Clusterluck}):
+		p.top.Options.Layout = hashring.Clusterluck
+	default:
+		p.warn("this reply has no weights or layout, and unless it was edited, its order shows that the default weight %d or the layout is wrong; %s",
+			rfactor, advice)
+		return p.fromCluster(placement{})
+	}
+	p.note("this reply has no weights or layout: assuming the default weight %d; %s", rfactor, advice)
+	return p.fromCluster(placement{})
 }
 
-// weighed reads clusterluck weights.
-func (p *parser) weighed(fields map[string]json.RawMessage) error {
-	p.top.Form = Weighed
-	p.top.Options.Layout = hashring.Clusterluck
-	ids := make([]string, 0, len(fields))
-	for id := range fields {
-		ids = append(ids, id)
+// ordered reports whether the nodes are in the order of their first points under o. It
+// examines only the first few.
+func (p *parser) ordered(o hashring.Options) bool {
+	nodes := p.top.Nodes[:min(len(p.top.Nodes), 100)]
+	r, err := hashring.New(o, nodes...)
+	if err != nil {
+		return false
 	}
-	slices.Sort(ids)
-	for _, id := range ids {
+	seen := make(map[string]bool)
+	for point := range r.All() {
+		if !seen[point.Node] && nodes[len(seen)].ID != point.Node {
+			return false
+		}
+		seen[point.Node] = true
+	}
+	return true
+}
+
+// weighed reads clusterluck weights, which sorts the IDs. The JavaScript library, which
+// has only its own layout, does not.
+func (p *parser) weighed(data []byte, fields map[string]json.RawMessage) error {
+	p.top.Form, p.top.how, p.top.assumed = Weighed, "the reply of clusterluck weights", true
+	dec := json.NewDecoder(bytes.NewReader(data))
+	_, _ = dec.Token() // the caller has decoded this object, so nothing fails
+	for _, id := range slices.Sorted(maps.Keys(fields)) {
 		weight := 0
 		if json.Unmarshal(fields[id], &weight) != nil {
 			return p.at(0, errReply)
@@ -103,19 +128,29 @@ func (p *parser) weighed(fields map[string]json.RawMessage) error {
 		if err := p.add(0, hashring.Node{ID: id, Weight: weight}); err != nil {
 			return err
 		}
+		if listed, _ := dec.Token(); listed != id {
+			p.top.Options.Layout = hashring.Clusterluck
+		}
+		_ = dec.Decode(new(json.RawMessage))
 	}
-	p.note("the output of clusterluck weights has no layout: assuming %v unless --layout is set; clusterluck inspect includes it", p.top.Options.Layout)
-	return nil
+	p.note("this reply has no layout, so it is assumed; clusterluck members has it")
+	return p.fromCluster(placement{})
 }
 
 // tree reads clusterluck inspect: every point of the ring.
 func (p *parser) tree(data []byte) error {
-	p.top.Form = Inspect
-	p.top.Options = hashring.Options{Points: 1}
+	p.top.how = "the reply of clusterluck inspect"
 	var points []vertex
 	if err := json.Unmarshal(data, &points); err != nil {
 		return p.at(0, fmt.Errorf("data.tree: %w", err))
 	}
+	return p.points(points)
+}
+
+// points derives the nodes and the options from every point of a ring.
+func (p *parser) points(points []vertex) error {
+	p.top.Form = Inspect
+	p.top.Options = hashring.Options{Points: 1}
 	if len(points) == 0 {
 		return nil // no nodes, which Parse reports
 	}
@@ -190,6 +225,14 @@ func (p *parser) compare(points []vertex) error {
 
 // maxNotes keeps a remark about every row from flooding the terminal.
 const maxNotes = 20
+
+// warn notes the first fault with this format.
+func (p *parser) warn(format string, args ...any) {
+	if !p.warned[format] {
+		p.warned[format] = true
+		p.note("warning: "+format, args...)
+	}
+}
 
 func (p *parser) note(format string, args ...any) {
 	if len(p.top.Notes) == maxNotes {

@@ -19,10 +19,13 @@ func (p *parser) table(text string, h *header, head []line) error {
 			return p.onLine(h.line, fmt.Errorf("two columns are named %s; rename one", textfile.Excerpt(h.names[i])))
 		}
 	}
-	p.note("%s", h.describe())
+	p.describe(h)
 	if i := slices.IndexFunc(head, func(l line) bool { return l.number == h.line }); i >= 0 {
 		if i > 0 {
 			p.note("skipped the title above line %d, starting with %s", h.line, textfile.Excerpt(head[0].text))
+		}
+		for range lines(text[:head[i].offset]) {
+			p.top.Skipped++
 		}
 		text = text[head[i].offset+len(head[i].text):] // starts with the header's line end
 	}
@@ -30,8 +33,35 @@ func (p *parser) table(text string, h *header, head []line) error {
 	if h.separator != ' ' {
 		return p.records(text, first, h)
 	}
-	for l := range lines(text) {
-		if err := p.row(first+l.number-1, h.split(uncommented(l.text)), h); err != nil {
+	return p.aligned(text, first, h)
+}
+
+// aligned reads the rows of an aligned table that starts on line first. The table may
+// continue below a title and the same header, as nodetool's does for each data center.
+func (p *parser) aligned(text string, first int, h *header) error {
+	const titleLines = 5
+	all := slices.Collect(lines(text))
+	repeats := func(l line) bool {
+		return slices.Equal(strings.Fields(l.text), strings.Fields(strings.Join(h.names, " ")))
+	}
+	isRow := func(l line) bool { return len(h.split(uncommented(l.text))) == len(h.names) }
+	for i := 0; i < len(all); i++ {
+		l := all[i]
+		number, gap := first+l.number-1, i > 0 && l.number > all[i-1].number+1
+		next := all[i:min(i+titleLines+1, len(all))]
+		if n := slices.IndexFunc(next, repeats); n == 0 || n > 0 && gap && len(h.names) > 2 && !slices.ContainsFunc(next[:n], isRow) {
+			i, p.top.Skipped = i+n, p.top.Skipped+n
+			if again := alignedHeader(all[i].text, phrase); len(again.names) == len(h.names) {
+				h.starts = again.starts
+			}
+			p.note("the header is repeated on line %d; reading the nodes of both tables", first+all[i].number-1)
+			continue
+		}
+		if gap && len(h.names) > 2 && strings.HasPrefix(l.text, "Note: ") {
+			p.top.Skipped++
+			continue
+		}
+		if err := p.row(number, h.split(uncommented(l.text)), h, gap); err != nil {
 			return err
 		}
 	}
@@ -42,7 +72,12 @@ func (p *parser) table(text string, h *header, head []line) error {
 func (p *parser) records(text string, first int, h *header) error {
 	r := newCSVReader(text, h.separator)
 	r.Comment = '#'
-	for {
+	for l := range lines(text) {
+		if l.text[0] == '#' {
+			p.top.Skipped++
+		}
+	}
+	for gap := false; ; {
 		start := r.InputOffset()
 		cells, err := r.Read()
 		if err == io.EOF {
@@ -61,16 +96,29 @@ func (p *parser) records(text string, first int, h *header) error {
 				return p.onLine(number, errors.New("unbalanced quote; close it or remove it"))
 			}
 		}
-		if err := p.row(number, trimmed(cells), h); err != nil {
+		gap = gap || start > 0 && text[start] == '\n'
+		if err := p.row(number, trimmed(cells), h, gap); err != nil {
 			return err
 		}
+		gap = filled(cells) == 0
 	}
 }
 
 // row adds the node of one row. It skips empty rows, rules, fences and repeated headers.
-func (p *parser) row(number int, cells []string, h *header) error {
+// Gap reports that an empty row precedes it.
+func (p *parser) row(number int, cells []string, h *header, gap bool) error {
 	if strings.Trim(strings.Join(cells, ""), "-=+: `") == "" || h.line > 0 && slices.Equal(cells, h.names) {
+		p.top.Skipped++
 		return nil
+	}
+	if h.startsAnother(cells, gap) {
+		return p.onLine(number, fmt.Errorf("a second table with other columns starts here, with %s; keep only the table of nodes",
+			textfile.Excerpt(strings.Join(cells, " "))))
+	}
+	if filled(cells) == 1 {
+		if err := notANode(strings.Join(cells, "")); err != nil {
+			return p.onLine(number, err)
+		}
 	}
 	cell := func(i int) string {
 		if i < 0 || i >= len(cells) {
@@ -88,6 +136,7 @@ func (p *parser) row(number int, cells []string, h *header) error {
 	var err error
 	switch label := strings.ToLower(strings.TrimSuffix(n.ID, ":")); {
 	case label == "total" || label == "grand total" || label == "sum":
+		p.top.Skipped++
 		p.note("skipped line %d as a row of totals; use JSON if %q is a node", number, n.ID)
 		return nil
 	case len(cells) > len(h.names) && filled(cells[len(h.names):]) > 0:
@@ -105,21 +154,42 @@ func (p *parser) row(number int, cells []string, h *header) error {
 	if err != nil {
 		return p.onLine(number, err)
 	}
+	if h.line == 0 {
+		p.checkPort(number, n)
+	}
+	if gap && filled(cells) == 1 && len(h.names) > 1 {
+		p.warn("line %d may be the title of a section but is read as the node %s", number, textfile.Excerpt(n.ID))
+	}
 	return p.add(number, n)
 }
 
-// describe states how a table is read, and how to have it read differently.
-func (h *header) describe() string {
-	form := map[rune]string{
+// startsAnother reports whether a row is the header of another table. Such a row has
+// no digits, and names its columns as headers do.
+func (h *header) startsAnother(cells []string, gap bool) bool {
+	text := strings.Join(cells, " ")
+	if filled(cells) < 2 || strings.ContainsAny(text, "0123456789") {
+		return false
+	}
+	other := newHeader(h.separator, cells)
+	upper := text == strings.ToUpper(text) && text != strings.ToLower(text)
+	sameID := other.id >= 0 && normalize(cells[other.id]) == normalize(h.names[h.id])
+	return sameID || other.id >= 0 && other.roles() > 1 || gap && (other.id == 0 || upper || len(cells) > len(h.names))
+}
+
+// describe records how a table is read, and notes how to have it read differently.
+func (p *parser) describe(h *header) {
+	text := map[rune]string{
 		',': "CSV", ';': "semicolon-separated CSV", '\t': "tab-separated values", '|': "bar-separated values", ' ': "an aligned table",
 	}[h.separator]
 	switch {
 	case h.line == 0:
-		return "reading " + form + " without a header as id, weight, zone; add a header line for other columns, or use JSON if these lines are IDs"
+		p.top.how = text + " without a header, as id, weight, zone (add a header line for other columns, or use JSON if these lines are IDs)"
+		return
 	case len(h.names) == 1:
-		return fmt.Sprintf("reading %s on line %d as a header; if it is a node, add a space and its weight", textfile.Excerpt(h.names[0]), h.line)
+		p.top.how = fmt.Sprintf("a list with the header %s on line %d (if it is a node, add a space and its weight)", textfile.Excerpt(h.names[0]), h.line)
+		return
 	}
-	text := fmt.Sprintf("reading %s with a header on line %d: IDs from %s", form, h.line, textfile.Excerpt(h.names[h.id]))
+	text += fmt.Sprintf(" with a header on line %d: IDs from %s", h.line, textfile.Excerpt(h.names[h.id]))
 	if h.weight >= 0 {
 		text += ", weights from " + textfile.Excerpt(h.names[h.weight])
 	} else {
@@ -129,7 +199,10 @@ func (h *header) describe() string {
 		text += ", zones from " + textfile.Excerpt(h.names[h.zone])
 	}
 	if filled(h.names) > h.roles() {
-		text += "; to use another column, name it id, weight or zone"
+		text += " (to use another column, name it id, weight or zone)"
 	}
-	return text
+	p.top.how = text
+	if h.port() >= 0 && slices.Contains([]string{"host", "hostname", "server", "address", "addr", "ip", "ipaddress"}, normalize(h.names[h.id])) {
+		p.warn("the IDs do not include the column %s; if your nodes are named host:port, write them so", textfile.Excerpt(h.names[h.port()]))
+	}
 }

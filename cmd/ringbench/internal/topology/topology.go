@@ -6,13 +6,17 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"regexp"
+	"slices"
 	"strconv"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/memory"
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/hashring/compat"
 	"github.com/clusterluck/clusterluck/internal/escape"
 	"github.com/clusterluck/clusterluck/internal/textfile"
 )
@@ -54,6 +58,7 @@ const (
 	JSON    Form = "json"    // {"nodes": [...], "options": {...}} or [...]
 	Text    Form = "text"    // a node a line: id, weight, zone
 	Table   Form = "table"   // CSV or aligned columns
+	Config  Form = "config"  // nginx or twemproxy
 	Inspect Form = "inspect" // what clusterluck inspect prints
 	Nodes   Form = "nodes"   // what clusterluck nodes prints
 	Weighed Form = "weights" // what clusterluck weights prints
@@ -68,12 +73,53 @@ type Topology struct {
 	Nodes   []hashring.Node // in input order
 	// Notes tell the user what the input left open and what was assumed.
 	Notes []string
+
+	// Cluster reports that the nodes are the members of a cluster, whose default
+	// number of points differs from hashring's.
+	Cluster bool
+	// System holds the options of the system whose configuration was read, if any.
+	System compat.Options
+	// Unlike is the reason why System does not reproduce that configuration, or "".
+	Unlike string
+	// Skipped is the number of lines that are not blank, a header or a node.
+	Skipped int
+
+	how     string // describes the input
+	assumed bool   // the input has a layout, but does not state it
+}
+
+// Follow gives t the layout of other, if that of t is only an assumption about a cluster.
+func (t *Topology) Follow(other *Topology) {
+	if t.assumed && (!other.assumed || t.Options.Layout == hashring.V1) && (other.Cluster || other.Stated.Layout) && t.Options.Layout != other.Options.Layout {
+		t.Options.Layout, t.Options.Points = other.Options.Layout, map[hashring.Layout]int{hashring.V1: memberPoints}[other.Options.Layout]
+	}
+}
+
+// Summary states in one line how the input was read.
+func (t *Topology) Summary() string {
+	first, nodes, lines := t.Nodes[0], "nodes", "lines"
+	if len(t.Nodes) == 1 {
+		nodes = "node"
+	}
+	if t.Skipped == 1 {
+		lines = "line"
+	}
+	text := fmt.Sprintf("read %d %s from %s", len(t.Nodes), nodes, t.how)
+	if t.Cluster {
+		text += fmt.Sprintf(", with --layout %v --points %d", t.Options.Layout, t.Size().PerWeight)
+	}
+	text += fmt.Sprintf("; first node %s of weight %d", textfile.Excerpt(first.ID), first.Weight)
+	if first.Zone != "" {
+		text += " in zone " + textfile.Excerpt(first.Zone)
+	}
+	return text + fmt.Sprintf("; skipped %d %s", t.Skipped, lines)
 }
 
 // Stated says which options the input fixes; the others are defaults.
 type Stated struct{ Layout, Points, Probes bool }
 
-// Load reads the topology at a path. "-" is standard input. The error wraps
+// Load reads the topology at a path. "-" is standard input, and PATH#NAME selects an
+// nginx upstream or a twemproxy pool. The error wraps
 // fs.ErrNotExist if there is no such file, and is an [Error] if what it holds
 // is no topology.
 func Load(path string, stdin io.Reader) (*Topology, error) {
@@ -84,15 +130,22 @@ func Load(path string, stdin io.Reader) (*Topology, error) {
 		return Read("stdin", stdin)
 	}
 	f, err := os.Open(path)
+	section := ""
+	if i := strings.LastIndexByte(path, '#'); i > 0 && errors.Is(err, fs.ErrNotExist) {
+		section = path[i+1:]
+		f, err = os.Open(path[:i])
+	}
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	return Read(path, f)
+	return read(path, section, f)
 }
 
 // Read reads a topology; name is what errors call it.
-func Read(name string, r io.Reader) (*Topology, error) {
+func Read(name string, r io.Reader) (*Topology, error) { return read(name, "", r) }
+
+func read(name, section string, r io.Reader) (*Topology, error) {
 	data, err := textfile.Read(r, sizeMax)
 	if err != nil {
 		var path *fs.PathError
@@ -101,7 +154,7 @@ func Read(name string, r io.Reader) (*Topology, error) {
 		}
 		return nil, &Error{File: name, Err: err}
 	}
-	return parse(name, data)
+	return parse(name, section, data)
 }
 
 // Parse reads a topology from memory.
@@ -113,8 +166,8 @@ func Parse(name string, data []byte) (*Topology, error) {
 var bracketed = regexp.MustCompile(`^\[[[:xdigit:].]*:[[:xdigit:]:.]*(%[^]\s]+)?\]`)
 
 // parse reads a topology from decoded text.
-func parse(name string, data []byte) (*Topology, error) {
-	p := &parser{name: name, seen: make(map[string]int)}
+func parse(name, section string, data []byte) (*Topology, error) {
+	p := &parser{name: name, section: section, seen: make(map[string]int), warned: make(map[string]bool)}
 	p.top.Name = name
 	if err := refuseBinary(data); err != nil {
 		return nil, p.onLine(0, err)
@@ -135,7 +188,7 @@ func parse(name string, data []byte) (*Topology, error) {
 	switch start := bytes.TrimSpace(data); {
 	case err != nil:
 		err = p.onLine(0, err)
-	case len(start) > 0 && (start[0] == '{' || start[0] == '[' && !bracketed.Match(start[:min(len(start), 100)])):
+	case len(start) > 0 && (start[0] == '{' || start[0] == '[' && !bracketed.Match(start[:min(len(start), 100)]) && !iniSection.Match(start)):
 		// Decoding would replace the bytes, and so change the IDs.
 		if i := invalid(data); i >= 0 {
 			return nil, p.at(i, errors.New("invalid UTF-8 in JSON; save the file as UTF-8"))
@@ -147,10 +200,26 @@ func parse(name string, data []byte) (*Topology, error) {
 	if err != nil {
 		return nil, err
 	}
+	if section != "" && p.top.Form != Config {
+		return nil, p.onLine(0, errors.New("#NAME selects only an nginx upstream or a twemproxy pool"))
+	}
 	if len(p.top.Nodes) == 0 {
 		return nil, &Error{File: name, Err: fmt.Errorf("%w; list one node per line: id, weight, zone", ErrEmpty)}
 	}
 	return &p.top, nil
+}
+
+// choose returns the only section of a configuration, or the one that the path names.
+func choose[T any](p *parser, what string, sections map[string]T) (name string, section T, err error) {
+	names := slices.Sorted(maps.Keys(sections))
+	if name = p.section; name == "" && len(names) == 1 {
+		name = names[0]
+	}
+	section, ok := sections[name]
+	if !ok {
+		err = p.onLine(0, fmt.Errorf("the file has the %s %q; select one by appending #NAME to its path", what, names))
+	}
+	return name, section, err
 }
 
 // refuseBinary names the format of a compressed or binary file.
@@ -204,14 +273,13 @@ func (t *Topology) Override(layout *hashring.Layout, points, probes int) error {
 	if probes != 0 && t.Stated.Probes && probes != t.Options.Probes {
 		return contradicts("probes", t.Options.Probes, probes)
 	}
-	if layout != nil {
-		t.Options.Layout = *layout
+	if layout != nil && *layout != t.Options.Layout {
+		if t.Options.Layout = *layout; t.Cluster {
+			t.Options.Points = map[hashring.Layout]int{hashring.V1: memberPoints}[*layout]
+		}
 	}
-	switch {
-	case points != 0:
+	if points != 0 {
 		t.Options.Points = points
-	case t.Options.Layout == hashring.V1 && (t.Form == Nodes || t.Form == Weighed):
-		t.Options.Points = memberPoints
 	}
 	if probes != 0 {
 		t.Options.Probes = probes
@@ -242,12 +310,14 @@ func Numbered(n int) []hashring.Node {
 
 // A parser reads one input.
 type parser struct {
-	name string
-	data []byte
-	top  Topology
-	seen map[string]int // the line of each id
+	name    string
+	section string // the upstream or pool to read; "" for the only one
+	data    []byte
+	top     Topology
+	seen    map[string]int // the line of each id
 
-	invisible bool // an unprintable ID was reported
+	report bool            // the input is a JSON report of clusterluck
+	warned map[string]bool // by format
 
 	// lines is the number of line ends before the offset counted. Each is
 	// counted once, which keeps JSON linear.
@@ -277,9 +347,8 @@ func (p *parser) add(line int, n hashring.Node) error {
 	if err != nil {
 		return p.onLine(line, err)
 	}
-	if !p.invisible && !escape.Printable(n.ID) {
-		p.invisible = true
-		p.note("warning: node ID %s contains control or invisible characters, which affect its placement", textfile.Excerpt(n.ID))
+	if !escape.Printable(n.ID) {
+		p.warn("node ID %s contains control or invisible characters, which affect its placement", textfile.Excerpt(n.ID))
 	}
 	p.seen[n.ID] = line
 	p.top.Nodes = append(p.top.Nodes, n)

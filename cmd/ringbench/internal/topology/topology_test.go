@@ -129,6 +129,30 @@ func TestNodesOfTheOriginalSayWhatIsAssumed(t *testing.T) {
 	}
 }
 
+// The reply of nodes states no layout, but its order reveals the layout.
+func TestOrderOfNodesRevealsTheLayout(t *testing.T) {
+	for o, warning := range map[hashring.Options]bool{{Points: 54}: false, {Layout: hashring.Clusterluck, Points: 1}: false, {Points: 7}: true} {
+		nodes := topology.Numbered(8)
+		for i := range nodes {
+			nodes[i].Weight = 3
+		}
+		ring, err := hashring.New(o, nodes...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var list []string
+		for p := range ring.All() {
+			if entry := fmt.Sprintf(`{"id":%q}`, p.Node); !slices.Contains(list, entry) {
+				list = append(list, entry)
+			}
+		}
+		top := parse(t, `{"ok":true,"data":[`+strings.Join(list, ",")+`]}`)
+		if top.Options.Layout != o.Layout || strings.HasPrefix(top.Notes[0], "warning") != warning {
+			t.Errorf("%+v: got layout %v and notes %q", o, top.Options.Layout, top.Notes)
+		}
+	}
+}
+
 // inspect prints a ring as clusterluck inspect does.
 func inspect(t *testing.T, o hashring.Options, nodes ...hashring.Node) string {
 	t.Helper()

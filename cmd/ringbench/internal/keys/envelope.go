@@ -1,0 +1,81 @@
+package keys
+
+import (
+	"bytes"
+	"regexp"
+	"strings"
+)
+
+const isoTime = `\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\S*`
+
+// prefixPattern matches the text that a log collector puts before a line.
+var prefixPattern = regexp.MustCompile(`^(?:` +
+	`<\d+>1 (?:\S+ ){5}(?:-|(?:\[(?:[^]\\]|\\.)*\])+) \x{feff}?` + // syslog, RFC 5424
+	`|(?:<\d+>)?(?:[A-Z][a-z]{2} +\d+ (?:\d{4} )?\d\d:\d\d:\d\d\S*|` + isoTime + `) (?:\S+ ){0,2}?[\w./@-]+(?:\[\d+\])?: +` + // RFC 3164, journalctl
+	`|` + isoTime + ` std(?:out|err) [FP] ` + // the Container Runtime Interface
+	`|[\w.-]+[-_]\d+ +\| ` + // docker compose logs
+	`|\[pod/\S+\] ` + // kubectl logs --prefix
+	`)`)
+
+// messageFields hold the original line in the JSON of Docker, Fluentd, journald,
+// Logstash, Google Cloud Logging and Loki.
+var messageFields = []string{"log", "message", "MESSAGE", "msg", "textPayload", "line"}
+
+// unwrap returns the line that a log collector has wrapped in JSON, a prefix, or
+// both. It returns any other line unchanged.
+func unwrap(line []byte) []byte {
+	line = unprefix(line)
+	if !bytes.HasPrefix(line, []byte("{")) {
+		return line
+	}
+	o, _ := parseObject(line) // nil has no fields
+	path := o.first(messageFields, nil)
+	if path == "" || o.uri() != "" {
+		return line
+	}
+	text, _ := o.field(path)
+	return unprefix([]byte(strings.TrimRight(text, "\r\n")))
+}
+
+// unprefix is like unwrap, but leaves JSON intact.
+func unprefix(line []byte) []byte { return line[len(prefixPattern.Find(line)):] }
+
+// openEnvelope makes the reader unwrap every line if f fits the wrapped lines
+// better than the whole ones. Formats that fit any text read lines as they are.
+func (r *reading) openEnvelope(f Format) {
+	fits := func(s string) bool { return isLog(s) || isMonitor(s) || isJSONLog(s) || isDirective(s) }
+	switch f.kind {
+	case kindLines, kindRegexp:
+		return
+	case kindJSON:
+		fits = func(s string) bool {
+			o, _ := parseObject([]byte(s))
+			_, why := o.field(f.key[1:])
+			return why == nil
+		}
+	case kindCSV:
+		fits = func(s string) bool { return !isObject(s) }
+	}
+	sample := r.lines.sample()
+	best := matching(sample, fits)
+	for _, open := range []func([]byte) []byte{unprefix, unwrap} {
+		var inner []string
+		changed := 0
+		for _, s := range sample {
+			text := string(open([]byte(s)))
+			if inner = append(inner, text); text != s && fits(text) {
+				changed++
+			}
+		}
+		// An access log also parses with its prefix, but the prefix has a host and a time of its own.
+		tie := changed > 0 && r.lines.open == nil && (f.kind == kindAuto || f.kind == kindCombined)
+		if n := matching(inner, fits); (n > best || n == best && tie) && (f.kind != kindAuto || recognize(inner).kind != kindLines) {
+			best, r.lines.open = n, open
+		}
+	}
+	if r.lines.open != nil {
+		for i := range r.lines.pending {
+			r.lines.pending[i].unwrap(r.lines.open)
+		}
+	}
+}
