@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,6 +23,7 @@ import (
 type witness struct {
 	ID      string            `json:"id"`
 	Addr    string            `json:"addr"`
+	Weight  int               `json:"weight"`          // as the first member that lists it reports
 	Error   string            `json:"error,omitempty"` // why it says nothing
 	Digest  string            `json:"digest,omitempty"`
 	Members int               `json:"members"`
@@ -45,6 +47,7 @@ type checkReply struct {
 	Agree    bool       `json:"agree"` // all that answer have the same ring
 	Degraded bool       `json:"degraded"`
 	Nodes    []*witness `json:"nodes"`
+	placement
 }
 
 func newCheckCommand(e *env) *cobra.Command {
@@ -81,7 +84,7 @@ func (e *env) check(ctx context.Context, c *client.Client) (r checkReply, err er
 	if err := first.testify(ctx); err != nil {
 		return r, err
 	}
-	r.Ring = first.state.Ring
+	r.Ring, r.placement = first.state.Ring, placementOf(first.state)
 	known := map[string]*witness{first.ID: first}
 	for next := []*witness{first}; len(next) > 0; {
 		var more []*witness
@@ -91,6 +94,7 @@ func (e *env) check(ctx context.Context, c *client.Client) (r checkReply, err er
 					known[m.ID] = newWitness(m.ID, m.Addr)
 					more = append(more, known[m.ID])
 				}
+				known[m.ID].Weight = cmp.Or(known[m.ID].Weight, m.Weight)
 			}
 		}
 		interrogate(ctx, c, more, e.target.timeout/3)
@@ -221,7 +225,9 @@ func (r checkReply) sentence() string {
 func (e *env) writeCheck(w io.Writer, r checkReply) error {
 	grid := cli.NewGrid("NODE", "RING", ">MEMBERS", ">CHANGES SEEN", "CANNOT REACH", "ADDRESS")
 	var notes strings.Builder
+	var weights []int
 	for _, m := range r.Nodes {
+		weights = append(weights, m.Weight)
 		if m.Error != "" {
 			grid.Row(cli.Safe(m.ID), e.red("no response"), "-", "-", "-", cli.Line(m.Addr))
 			fmt.Fprintf(&notes, "%s did not respond: %s\n", cli.Safe(m.ID), cli.Line(m.Error))
@@ -243,7 +249,8 @@ func (e *env) writeCheck(w io.Writer, r checkReply) error {
 	if _, err := fmt.Fprintf(w, "%s\n\n", r.sentence()); err != nil {
 		return err
 	}
-	if _, err := grid.WriteTo(w); err != nil || notes.Len() == 0 {
+	addWeights(grid, weights)
+	if _, err := r.extend(grid).WriteTo(w); err != nil || notes.Len() == 0 {
 		return err
 	}
 	_, err := fmt.Fprintf(w, "\n%s", notes.String())

@@ -13,6 +13,12 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 )
 
+// A memberRow is a member in JSON output.
+type memberRow struct {
+	membership.Member
+	placement
+}
+
 func newMembersCommand(e *env) *cobra.Command {
 	format := new(cli.Format)
 	cmd := &cobra.Command{
@@ -24,11 +30,15 @@ them. JSON output adds each member's metadata. For key shares and convergence, u
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return e.ask(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				members, err := c.Members(ctx)
+				members, p, err := listMembers(ctx, c)
 				if err != nil {
 					return err
 				}
-				return format.Answer(e.stdout, members, func(w io.Writer) error { return e.writeMembers(w, members) })
+				rows := make([]memberRow, len(members))
+				for i, m := range members {
+					rows[i] = memberRow{m, p}
+				}
+				return format.Answer(e.stdout, rows, func(w io.Writer) error { return e.writeMembers(w, members, p) })
 			})
 		},
 	}
@@ -36,12 +46,22 @@ them. JSON output adds each member's metadata. For key shares and convergence, u
 	return cmd
 }
 
-func (e *env) writeMembers(w io.Writer, members []membership.Member) error {
+// listMembers returns the members and the placement, without building the ring.
+func listMembers(ctx context.Context, c *client.Client) ([]membership.Member, placement, error) {
+	state, err := c.State(ctx)
+	if err != nil {
+		return nil, placement{}, err
+	}
+	members, err := c.Members(ctx)
+	return members, placementOf(state), err
+}
+
+func (e *env) writeMembers(w io.Writer, members []membership.Member, p placement) error {
 	grid := cli.NewGrid("NODE", "STATE", ">WEIGHT", "ZONE", "ADDRESS")
 	for _, m := range members {
 		grid.Row(cli.Safe(m.ID), e.state(m.Status), strconv.Itoa(m.Weight), cli.Safe(cmp.Or(m.Zone, "-")), cli.Line(m.Addr))
 	}
-	_, err := grid.WriteTo(w)
+	_, err := p.extend(grid).WriteTo(w)
 	return err
 }
 

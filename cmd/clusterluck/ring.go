@@ -20,6 +20,7 @@ type ringShare struct {
 	Points int     `json:"points"`
 	Owns   float64 `json:"owns"` // of all keys, 0 to 1
 	Fair   float64 `json:"fair"` // what it would own if keys went by weight exactly
+	placement
 }
 
 func newRingCommand(e *env) *cobra.Command {
@@ -40,7 +41,7 @@ func newRingCommand(e *env) *cobra.Command {
 				shares := v.ringShares()
 				switch file {
 				case "":
-					return format.Answer(e.stdout, shares, func(w io.Writer) error { return writeRing(w, shares) })
+					return format.Answer(e.stdout, shares, func(w io.Writer) error { return writeRing(w, shares, placementOf(v.State)) })
 				case "-", "/dev/stdout": // which may be a file to append to
 					return circle.Draw(e.stdout, ringTitle(v.Ring), v.ring)
 				}
@@ -68,16 +69,16 @@ func (v view) ringShares() []ringShare {
 	owns := v.shares()
 	shares := make([]ringShare, len(v.members))
 	for i, m := range v.members {
-		shares[i] = ringShare{m.ID, m.Weight, m.Zone, points[m.ID], owns[m.ID], float64(m.Weight) / float64(weight)}
+		shares[i] = ringShare{m.ID, m.Weight, m.Zone, points[m.ID], owns[m.ID], float64(m.Weight) / float64(weight), placementOf(v.State)}
 	}
 	return shares
 }
 
-func writeRing(w io.Writer, shares []ringShare) error {
+func writeRing(w io.Writer, shares []ringShare, p placement) error {
 	grid := cli.NewGrid("NODE", ">WEIGHT", ">POINTS", ">OWNS", ">FAIR", "ZONE")
 	for _, s := range shares {
 		grid.Row(cli.Safe(s.ID), fmt.Sprint(s.Weight), fmt.Sprint(s.Points), cli.Percent(s.Owns), cli.Percent(s.Fair), cli.Safe(s.Zone))
 	}
-	_, err := grid.WriteTo(w)
+	_, err := p.extend(grid).WriteTo(w)
 	return err
 }

@@ -38,6 +38,7 @@ type statusReply struct {
 	Agree   bool           `json:"agree"`         // all members that answer have the same ring
 	Behind  []string       `json:"behind"`
 	Members []memberStatus `json:"members"`
+	placement
 }
 
 func newStatusCommand(e *env) *cobra.Command {
@@ -73,7 +74,7 @@ func status(ctx context.Context, o membership.Operator) (s statusReply, err erro
 	if err != nil {
 		return s, err
 	}
-	s = statusReply{Node: o.Node, Ring: v.Ring, Alone: v.Alone, Behind: []string{}}
+	s = statusReply{Node: o.Node, Ring: v.Ring, Alone: v.Alone, Behind: []string{}, placement: placementOf(v.State)}
 	if v.Alone {
 		if s.Why, err = whyAlone(ctx, o); err != nil {
 			return s, err
@@ -149,7 +150,7 @@ func (e *env) writeStatus(w io.Writer, s statusReply) error {
 		}
 		grid.Row(cli.Safe(m.ID), e.state(m.State), fmt.Sprint(m.Weight), cli.Percent(m.Owns), rtt, fmt.Sprint(m.Queued), e.lastSeen(s.Node, m), cli.Line(m.Addr))
 	}
-	_, err := grid.WriteTo(w)
+	_, err := s.extend(grid).WriteTo(w)
 	return err
 }
 

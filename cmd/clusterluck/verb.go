@@ -167,6 +167,9 @@ func (e *env) reply(format cli.Format, data any, err error) error {
 		return err
 	}
 	r := reply{OK: !failed, Data: data}
+	if l, ok := data.(listing); ok {
+		r.Data = l.data
+	}
 	if failed {
 		r.Error = &problem{Message: err.Error(), IsError: true}
 		err = &printedError{err}
@@ -191,6 +194,10 @@ func (e *env) print(data any) error {
 func grid(data any) *cli.Grid {
 	var g *cli.Grid
 	switch data := data.(type) {
+	case listing:
+		g = grid(data.data)
+		addWeights(g, data.weights)
+		data.extend(g)
 	case tree:
 		g = cli.NewGrid("KEY", "NODE", "HOST", ">PORT")
 		for _, p := range data.Tree {

@@ -89,16 +89,15 @@ func inspect(ctx context.Context, c *client.Client, _ *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	points, err := points(ctx, c)
-	return tree{cmp.Or(settings.Layout.Weight, membership.DefaultWeight), settings.Layout.Copies, points}, err
-}
-
-// points returns the points of the node's ring.
-func points(ctx context.Context, c *client.Client) ([]point, error) {
 	v, err := look(ctx, c.Operator)
 	if err != nil {
 		return nil, err
 	}
+	return tree{cmp.Or(settings.Layout.Weight, membership.DefaultWeight), settings.Layout.Copies, v.points()}, nil
+}
+
+// points returns the points of the node's ring.
+func (v view) points() []point {
 	addresses := make(map[string]address, len(v.members))
 	for _, m := range v.members {
 		addresses[m.ID] = addressOf(m)
@@ -107,23 +106,26 @@ func points(ctx context.Context, c *client.Client) ([]point, error) {
 	for p := range v.ring.All() {
 		all = append(all, point{p.Label, addresses[p.Node]})
 	}
-	return all, nil
+	return all
 }
 
 func nodes(ctx context.Context, c *client.Client, _ *request) (any, error) {
-	points, err := points(ctx, c)
+	v, err := look(ctx, c.Operator)
 	if err != nil {
 		return nil, err
 	}
 	var list []address
+	var weights []int
 	seen := make(map[string]bool)
-	for _, p := range points {
+	for _, p := range v.points() {
 		if !seen[p.Value.ID] {
 			seen[p.Value.ID] = true
 			list = append(list, p.Value)
+			n, _ := v.ring.Get(p.Value.ID) // every point has a node
+			weights = append(weights, n.Weight)
 		}
 	}
-	return list, nil
+	return listing{list, placementOf(v.State), weights}, nil
 }
 
 func ping(ctx context.Context, c *client.Client, _ *request) (any, error) {
@@ -174,10 +176,13 @@ func notMember(id string) error {
 }
 
 func weights(ctx context.Context, c *client.Client, _ *request) (any, error) {
-	members, err := c.Members(ctx)
+	members, p, err := listMembers(ctx, c)
+	if err != nil {
+		return nil, err
+	}
 	all := make(map[string]int, len(members))
 	for _, m := range members {
 		all[m.ID] = m.Weight
 	}
-	return all, err
+	return listing{data: all, placement: p}, nil
 }

@@ -27,6 +27,15 @@ func NewGrid(heads ...string) *Grid {
 // Row adds a row. Cells that are left out are empty.
 func (t *Grid) Row(cells ...string) { t.rows = append(t.rows, cells) }
 
+// Column adds a column to the right of the existing rows. Its heading is as for [NewGrid].
+func (t *Grid) Column(head string, cell func(row int) string) {
+	for i, row := range t.rows {
+		t.rows[i] = append(append(row, make([]string, len(t.heads)-len(row))...), cell(i))
+	}
+	text, right := strings.CutPrefix(head, ">")
+	t.heads, t.right = append(t.heads, text), append(t.right, right)
+}
+
 // WriteTo writes the table. Columns are two spaces apart, and no line ends in spaces.
 func (t *Grid) WriteTo(w io.Writer) (int64, error) {
 	widths := make([]int, len(t.heads))
