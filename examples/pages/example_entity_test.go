@@ -2,16 +2,13 @@ package pages_test
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"log"
-	"os"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/pgstore"
 	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 )
 
@@ -136,19 +133,4 @@ func Example_singleton() {
 	first, second := <-tokens, <-tokens
 	fmt.Println(first < second)
 	// Output: true
-}
-
-// This example, shown in docs/entities.md, needs a database, so it is only compiled.
-func Example_postgres() {
-	ctx := context.Background()
-
-	db, err := sql.Open("pgx", os.Getenv("DATABASE_URL")) // import _ "github.com/jackc/pgx/v5/stdlib"
-	if err != nil {
-		log.Fatal(err)
-	}
-	carts.Store, err = pgstore.New(ctx, db, pgstore.Config{}) // creates its table
-
-	if err != nil {
-		log.Fatal(err)
-	}
 }

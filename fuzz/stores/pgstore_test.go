@@ -34,8 +34,11 @@ func TestPostgresConformance(t *testing.T) {
 		"simple protocol": func(c *pgx.ConnConfig) { c.DefaultQueryExecMode = pgx.QueryExecModeSimpleProtocol },
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			db := s.open(t, adjust)
-			storetest.Conformance(t, func(t *testing.T) entity.Store { return newStore(t, db) })
+			eachStore(t, func(t *testing.T, open opener) {
+				storetest.Conformance(t, func(t *testing.T) entity.Store { return open(t, db, newTable()) })
+			})
 		})
 	}
 }
@@ -191,37 +194,31 @@ func (c lossyConn) Read(b []byte) (int, error) {
 
 var tables atomic.Int64
 
+func newTable() pgstore.Config { return pgstore.Config{Table: fmt.Sprint("entities", tables.Add(1))} }
+
 // newStore returns a store in a new table.
-func newStore(t *testing.T, db *sql.DB) *pgstore.Store {
+func newStore(t *testing.T, db *sql.DB) entity.Store { return openPlain(t, db, newTable()) }
+
+type opener func(*testing.T, *sql.DB, pgstore.Config) entity.Store
+
+// eachStore runs f with both constructors, whose stores write with different statements.
+func eachStore(t *testing.T, f func(*testing.T, opener)) {
+	t.Run("New", func(t *testing.T) { f(t, openPlain) })
+	t.Run("NewTx", func(t *testing.T) {
+		f(t, func(t *testing.T, db *sql.DB, c pgstore.Config) entity.Store { return openTx(t, db, c) })
+	})
+}
+
+func openPlain(t *testing.T, db *sql.DB, c pgstore.Config) entity.Store {
 	t.Helper()
-	store, err := pgstore.New(t.Context(), db, pgstore.Config{Table: fmt.Sprint("entities", tables.Add(1))})
+	store, err := pgstore.New(t.Context(), db, c)
 	must(t, err)
 	return store
 }
 
-func execute(t *testing.T, db *sql.DB, statements string) {
+func openTx(t *testing.T, db *sql.DB, c pgstore.Config) *pgstore.TxStore {
 	t.Helper()
-	_, err := db.Exec(statements)
+	store, err := pgstore.NewTx(t.Context(), db, c)
 	must(t, err)
-}
-
-func swap(t *testing.T, s entity.Store, old uint64, state string) {
-	t.Helper()
-	_, err := s.Swap(t.Context(), "kind", "key", old, []byte(state))
-	must(t, err)
-}
-
-func wantState(t *testing.T, s entity.Store, want string, wantVersion uint64) {
-	t.Helper()
-	state, version, err := s.Load(t.Context(), "kind", "key")
-	if err != nil || string(state) != want || version != wantVersion {
-		t.Errorf("Load = %q, %d, %v, want %q, %d, nil", state, version, err, want, wantVersion)
-	}
-}
-
-func wantError(t *testing.T, err error, want string) {
-	t.Helper()
-	if err == nil || !strings.Contains(err.Error(), want) {
-		t.Errorf("got error %v, want %q", err, want)
-	}
+	return store
 }

@@ -149,10 +149,3 @@ func (s *server) open(t *testing.T, adjust ...func(*pgx.ConnConfig)) *sql.DB {
 func setting(name, value string) func(*pgx.ConnConfig) {
 	return func(c *pgx.ConnConfig) { c.RuntimeParams[name] = value }
 }
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}

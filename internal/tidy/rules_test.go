@@ -129,6 +129,7 @@ var packageRules = []packageRule{
 	},
 	{dir: "membership/entity/storetest", may: []string{"membership/entity", "membership/entity/internal/storage"}, external: []string{}},
 	{dir: "membership/entity/pgstore", may: []string{"membership/entity", "membership/entity/internal/storage"}, external: []string{}},
+	{dir: "membership/entity/sqlitestore", may: []string{"membership/entity", "membership/entity/internal/storage"}, external: []string{}},
 	{dir: "membership/entity/internal/storage", may: []string{"membership/entity"}, external: []string{}},
 	pure("membership/entity/internal/modelcheck"),
 	{dir: "membership/internal/plant", testMay: []string{"membership/internal/sim"}, external: []string{}},
@@ -182,7 +183,7 @@ func everyExported(own string) []string {
 		own, "hashring", "hashring/compat", "vectorclock", "vectorclock/vectorclocktest",
 		"transport", "transport/wire", "transport/genserver", "transport/transporttest",
 		"membership", "membership/clusterhttp", "membership/clustertest", "observe",
-		"membership/entity", "membership/entity/storetest", "membership/entity/pgstore",
+		"membership/entity", "membership/entity/storetest", "membership/entity/pgstore", "membership/entity/sqlitestore",
 	}
 }
 

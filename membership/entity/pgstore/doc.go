@@ -1,50 +1,37 @@
-// Package pgstore keeps the states of entities in PostgreSQL.
+// Package pgstore keeps the states of entities in PostgreSQL. [NewTx] returns a store
+// for every kind, and needs PostgreSQL 12 or later. [New] returns one for kinds without
+// methods, and needs only a table.
 //
 // It uses database/sql and imports no driver. It is tested with
 // github.com/jackc/pgx/v5/stdlib:
 //
 //	db, err := sql.Open("pgx", os.Getenv("DATABASE_URL"))
 //	...
-//	store, err := pgstore.New(ctx, db, pgstore.Config{})
+//	db.SetMaxIdleConns(16) // Config.MaxConns, or connections are reopened under load
+//	store, err := pgstore.NewTx(ctx, db, pgstore.Config{})
 //
-// Each load or swap is one statement. Every entity with a call in progress can
-// use a connection, so limit the pool with [sql.DB.SetMaxOpenConns]. Raise
-// [sql.DB.SetMaxIdleConns] to the same number, or connections are reopened
-// constantly under load.
+// Each read is one statement. The writes that arrive while a statement is in flight
+// share the next one, and its fsync.
 //
 // # Requirements
 //
 // Entities are linearizable only if the database never loses an acknowledged
 // commit and never serves a stale read:
 //
-//   - Keep fsync and synchronous_commit enabled, as they are by default. [New]
-//     fails if either is off.
-//   - Connect only to the primary. New and [Store.Load] fail on a standby.
+//   - Keep fsync and synchronous_commit enabled, as they are by default, and the
+//     tables logged. New and NewTx fail otherwise.
+//   - Connect only to the primary. New, NewTx and the reads of a key fail on a standby.
 //   - If a standby can be promoted, replicate to it synchronously, and stop the
-//     old primary first.
-//   - Do not put a proxy in between that caches reads or repeats writes.
+//     old primary first. New and NewTx then refuse synchronous_commit=local.
+//   - Do not cancel a write that waits for a standby, as pg_cancel_backend does.
+//     The server then acknowledges a commit that the standby lacks.
+//   - Do not put a proxy in between that caches reads, or repeats or cancels writes.
 //
-// Restoring a backup moves versions backward, so fencing tokens repeat. Stop all
-// hosts first, and raise every version above the highest token issued.
+// One limit remains. If the primary restarts, or a session is terminated, while a
+// commit waits for the standby, that commit becomes visible unreplicated. A read can
+// return it, and a failover before the standby has caught up loses it. Acknowledged
+// updates and fencing tokens are not affected.
 //
-// # Table
-//
-// New creates this table unless it exists. If you create it yourself, the role
-// needs only the SELECT, INSERT and UPDATE privileges on it.
-//
-//	CREATE TABLE clusterluck_entities (
-//		id      bytea PRIMARY KEY,
-//		kind    bytea NOT NULL,
-//		key     bytea NOT NULL,
-//		version bigint NOT NULL,
-//		state   bytea NOT NULL
-//	)
-//
-// An index entry is limited to about 2,700 bytes and a key is not, so id is a
-// SHA-256 hash: of the kind's length as 8 big-endian bytes, the kind and the key.
-// The kind and key columns are for inspection. Clusters that use the same kind
-// names need separate tables.
-//
-// A deleted entity keeps its row, with an empty state, so that its version
-// continues to grow. Delete such a row only if its key will never be used again.
+// The file schema.sql in this directory defines the tables. See docs/stores.md for
+// privileges, search_path, PgBouncer, backups and maintenance.
 package pgstore

@@ -3,193 +3,135 @@ package pgstore
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"database/sql"
-	"encoding/binary"
+	"encoding/hex"
 	"errors"
 	"fmt"
-	"math"
-	"regexp"
-	"strings"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
 )
 
-// A Config customizes a [Store]. The zero value selects the defaults.
+// A Config customizes a [Store] or a [TxStore]. The zero value selects the defaults.
 type Config struct {
 	// Table is the name of the table, as "name" or "schema.name". Each part has 1 to
 	// 63 lowercase ASCII letters, digits and underscores, and does not start with a
-	// digit. The schema must exist. The default is "clusterluck_entities".
+	// digit. For [NewTx], the name has at most 53. The schema must exist; without one,
+	// the name is resolved once, through the search_path. The default is
+	// "clusterluck_entities".
 	Table string
+
+	// MaxConns limits the connections that the store uses at the same time. A quarter
+	// of them, and at least one, are for writes. It must be at least 2. The default
+	// is 16.
+	MaxConns int
 }
 
-// A Store is an [entity.Store] in one PostgreSQL table. Any number of kinds and
-// processes can share the table. A Store is safe for concurrent use.
+// A Store is an [entity.Store] and [entity.Scanner] in one PostgreSQL table. Any
+// number of kinds and processes can share the table. A Store is safe for concurrent use.
 type Store struct {
-	db                   *sql.DB
-	load, insert, update string // statements
+	pool   *storage.Pool
+	writes *storage.Batcher
+	sql    *statements
 }
 
-var (
-	tableName  = regexp.MustCompile(`^([a-z_][a-z0-9_]{0,62}\.)?[a-z_][a-z0-9_]{0,62}$`)
-	errStandby = errors.New("the server is a standby, want the primary")
-)
+var errStandby = errors.New("the server is a standby, want the primary")
 
-// New checks the server's settings, creates the table unless it exists, and
-// returns a store that uses it. Several processes may call New at the same time.
-// The caller closes db, after the hosts that use the store have stopped.
+// New checks the server's settings and the role's privileges, creates the table
+// unless it exists, and returns a store that uses it. It never alters an existing
+// table. Several processes may call New at the same time. The caller closes db, after
+// the hosts that use the store have stopped.
+//
+// Kinds with methods need [NewTx] instead.
 func New(ctx context.Context, db *sql.DB, c Config) (*Store, error) {
-	name := cmp.Or(c.Table, "clusterluck_entities")
-	if !tableName.MatchString(name) {
-		return nil, fmt.Errorf("pgstore: invalid Config.Table %q: want name or schema.name, "+
-			"each of 1 to 63 lowercase letters, digits and underscores, not starting with a digit", name)
+	t, err := openTable(ctx, db, c, maxName)
+	if err != nil {
+		return nil, fmt.Errorf("pgstore: %w", err)
 	}
-	if db == nil {
-		return nil, errors.New("pgstore: nil database")
+	s := newStore(db, c, t, (*statements).swap)
+	// An empty batch needs the same columns, index and privileges as any other.
+	if _, err := s.pool.Exec(ctx, s.sql.swapMany, swapArgs(nil)...); err != nil {
+		return nil, fmt.Errorf("pgstore: check table %s: %w", t, err)
 	}
-	if err := checkServer(ctx, db); err != nil {
-		return nil, fmt.Errorf("pgstore: check server: %w", err)
-	}
-	table := `"` + strings.ReplaceAll(name, ".", `"."`) + `"` // quoted, because it may be a keyword
-	if err := createTable(ctx, db, table); err != nil {
-		return nil, fmt.Errorf("pgstore: create table %s: %w", name, err)
-	}
-	if _, err := db.ExecContext(ctx, `SELECT id, kind, key, version, state FROM `+table+` LIMIT 0`); err != nil {
-		return nil, fmt.Errorf("pgstore: check table %s: %w", name, err)
-	}
-	return &Store{
-		db: db,
-		// The join yields a row for a missing key too, which a standby may not have received yet.
-		load: `SELECT pg_is_in_recovery(), state, coalesce(version, 0)
-			FROM (SELECT 1) AS one LEFT JOIN ` + table + ` AS entities ON id = $1`,
-		insert: `INSERT INTO ` + table + ` (id, state, kind, key, version) VALUES ($1, $2, $3, $4, 1)
-			ON CONFLICT (id) DO NOTHING`,
-		update: `UPDATE ` + table + ` SET state = $2, version = version + 1 WHERE id = $1 AND version = $3`,
-	}, nil
+	return s, nil
+}
+
+func newStore(db *sql.DB, c Config, t table, write writeFunc) *Store {
+	conns := cmp.Or(c.MaxConns, 16)
+	writers := max(1, conns/4)
+	s := &Store{pool: storage.NewPool(db, conns-writers, lostRace), sql: newStatements(t)}
+	s.writes = storage.NewBatcher(writers, sender{db, s.sql, write}.open)
+	return s
 }
 
 // Load implements [entity.Store].
 func (s *Store) Load(ctx context.Context, kind, key string) (state []byte, version uint64, err error) {
-	var standby bool
-	err = s.db.QueryRowContext(ctx, s.load, rowID(kind, key)).Scan(&standby, &state, &version)
-	if err == nil && standby {
-		err = errStandby
-	}
-	if err != nil {
-		return nil, 0, failure(ctx, "load", err)
+	if err := s.read(ctx, s.sql.load, kind, key, &state, &version); err != nil {
+		return nil, 0, wrap("load", err)
 	}
 	return state, version, nil
 }
 
-// Swap implements [entity.Store]. It sends the write at most once. If the
-// connection breaks, the outcome is unknown, and the error does not wrap
-// [entity.ErrConflict].
+func (s *Store) read(ctx context.Context, query, kind, key string, dest ...any) error {
+	var standby bool
+	err := s.pool.Row(ctx, query, []any{storage.RowID(kind, key)}, append(dest, &standby)...)
+	if err == nil && standby {
+		return errStandby
+	}
+	return err
+}
+
+// Swap implements [entity.Store]. Concurrent writes share a statement, in which each
+// has its own result.
+//
+// A write that was sent is never canceled, and is sent again only if the server rolled
+// it back. If the connection breaks, ctx ends or 30 seconds pass before its result
+// arrives, the outcome is unknown.
 func (s *Store) Swap(ctx context.Context, kind, key string, old uint64, state []byte) (version uint64, err error) {
-	if state == nil {
-		state = []byte{} // nil would be NULL
-	}
-	var written bool
-	switch {
-	case old == 0:
-		written, err = s.write(ctx, s.insert, rowID(kind, key), state, []byte(kind), []byte(key))
-	case old <= math.MaxInt64: // no row has a greater version
-		written, err = s.write(ctx, s.update, rowID(kind, key), state, int64(old))
-	}
-	if err == nil && !written {
-		return 0, fmt.Errorf("pgstore: swap at version %d: %w", old, entity.ErrConflict)
-	}
-	if err != nil {
-		return 0, failure(ctx, "swap", err)
-	}
-	return old + 1, nil
+	version, err = s.writes.Swap(ctx, kind, key, old, state)
+	return version, wrap("swap", err)
 }
 
-// write executes a statement once, and reports whether it changed a row.
-func (s *Store) write(ctx context.Context, statement string, args ...any) (bool, error) {
-	// DB.ExecContext repeats a statement after driver.ErrBadConn. If the first attempt had
-	// committed, the second would match no row and look like a conflict. A Conn never repeats.
-	conn, err := s.db.Conn(ctx)
-	if err != nil {
-		return false, err
+// Scan implements [entity.Scanner]. The table has no index on kinds, so a complete scan
+// reads the rows of every kind. One page examines at most 4,096 rows, and ends at 4 MiB.
+func (s *Store) Scan(ctx context.Context, kind, cursor string, limit int) (page []entity.Entry, next string, err error) {
+	after, err := hex.DecodeString(cursor)
+	if err != nil || len(after) != 0 && len(after) != idLen {
+		return nil, "", fmt.Errorf("pgstore: scan: invalid cursor %.80q", cursor)
 	}
-	defer conn.Close()
-	result, err := conn.ExecContext(ctx, statement, args...)
-	if e, ok := errors.AsType[sqlError](err); ok && e.SQLState() == serializationFailure {
-		return false, nil
+	if err := storage.CheckLimit(limit); err != nil {
+		return nil, "", wrap("scan", err)
 	}
-	if err != nil {
-		return false, err
+	type row struct {
+		id, key, state []byte
+		last           bool // of the examined rows, although the table may have more
 	}
-	rows, err := result.RowsAffected()
-	return rows > 0, err
+	rows, err := storage.Query(ctx, s.pool, func(rows *sql.Rows, r *row) error {
+		return rows.Scan(&r.id, &r.key, &r.state, &r.last)
+	}, s.sql.scan, blob(after), blob([]byte(kind)), limit, storage.PageBytes)
+	size := 0
+	for _, r := range rows {
+		if len(r.state) > 0 {
+			page, size = append(page, entity.Entry{Key: string(r.key), State: r.state}), size+len(r.key)+len(r.state)
+		}
+		if r.last || len(page) == limit || size >= storage.PageBytes {
+			next = hex.EncodeToString(r.id)
+		}
+	}
+	return page, next, wrap("scan", err)
 }
 
-// An sqlError is an error from the server, as a driver reports it.
-type sqlError interface {
-	error
-	SQLState() string
+// blob returns b as an argument that is not NULL.
+func blob(b []byte) []byte {
+	if b == nil {
+		return []byte{}
+	}
+	return b
 }
 
-// serializationFailure is the SQLSTATE with which the loser of a race is rolled
-// back if the default isolation level is stricter than read committed.
-const serializationFailure = "40001"
-
-// failure wraps err, and the context's error too: some drivers return only the
-// server's response to the cancellation.
-func failure(ctx context.Context, op string, err error) error {
-	if done := ctx.Err(); done != nil && !errors.Is(err, done) {
-		return fmt.Errorf("pgstore: %s: %w: %w", op, done, err)
+func wrap(op string, err error) error {
+	if err == nil {
+		return nil
 	}
 	return fmt.Errorf("pgstore: %s: %w", op, err)
-}
-
-// rowID returns the primary key of an entity's row. It is part of the stored format.
-func rowID(kind, key string) []byte {
-	b := binary.BigEndian.AppendUint64(make([]byte, 0, 8+len(kind)+len(key)), uint64(len(kind)))
-	sum := sha256.Sum256(append(append(b, kind...), key...))
-	return sum[:]
-}
-
-func checkServer(ctx context.Context, db *sql.DB) error {
-	const query = `SELECT pg_is_in_recovery(), current_setting('fsync'), current_setting('synchronous_commit')`
-	var standby bool
-	var fsync, commit string
-	switch err := db.QueryRowContext(ctx, query).Scan(&standby, &fsync, &commit); {
-	case err != nil:
-		return err
-	case standby:
-		return errStandby
-	case fsync == "off":
-		return errors.New("fsync is off, so a crash could lose acknowledged updates")
-	case commit == "off":
-		return errors.New("synchronous_commit is off, so a crash could lose acknowledged updates")
-	}
-	return nil
-}
-
-func createTable(ctx context.Context, db *sql.DB, table string) error {
-	// CREATE TABLE IF NOT EXISTS needs the CREATE privilege even if the table exists.
-	var exists bool
-	if err := db.QueryRowContext(ctx, `SELECT to_regclass($1) IS NOT NULL`, table).Scan(&exists); err != nil || exists {
-		return err
-	}
-	tx, err := db.BeginTx(ctx, nil)
-	if err != nil {
-		return err
-	}
-	defer tx.Rollback()
-	// It also fails if it races with itself. The lock's key is "clustluk" in ASCII.
-	if _, err := tx.ExecContext(ctx, `SELECT pg_advisory_xact_lock(x'636c7573746c756b'::bigint)`); err != nil {
-		return err
-	}
-	if _, err := tx.ExecContext(ctx, `CREATE TABLE IF NOT EXISTS `+table+` (
-		id      bytea PRIMARY KEY,
-		kind    bytea NOT NULL,
-		key     bytea NOT NULL,
-		version bigint NOT NULL,
-		state   bytea NOT NULL
-	)`); err != nil {
-		return err
-	}
-	return tx.Commit()
 }

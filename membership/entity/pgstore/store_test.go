@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
-	"encoding/hex"
 	"errors"
 	"strings"
 	"testing"
@@ -29,11 +28,17 @@ func TestNewValidatesTableName(t *testing.T) {
 	}
 }
 
-// Existing rows are found by this hash, so it must never change.
-func TestRowIDIsStable(t *testing.T) {
-	const want = "c9ac8264157149387f94096d4aaab13ac833cfc27ae7fa6536abd4cf56f94eed" // printf '\0\0\0\0\0\0\0\4cartuser:42' | sha256sum
-	if got := hex.EncodeToString(rowID("cart", "user:42")); got != want {
-		t.Errorf("got %s, want %s", got, want)
+func TestNewValidatesLimits(t *testing.T) {
+	for c, want := range map[Config]string{
+		{Table: "app." + strings.Repeat("a", 53)}: "nil database",
+		{Table: strings.Repeat("a", 54)}:          "exceeds the limit of 53", // the server would truncate the queue's names
+		{MaxConns: 2}:                             "nil database",
+		{MaxConns: 1}:                             "invalid Config.MaxConns",
+		{MaxConns: -1}:                            "invalid Config.MaxConns",
+	} {
+		if _, err := NewTx(t.Context(), nil, c); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%+v: got error %v, want %q", c, err, want)
+		}
 	}
 }
 
@@ -42,8 +47,8 @@ func TestSwapDoesNotRepeatAWrite(t *testing.T) {
 		conn := new(lossyConn)
 		db := sql.OpenDB(conn)
 		defer db.Close()
-		_, err := (&Store{db: db}).Swap(t.Context(), "kind", "key", old, []byte("state"))
-		if !errors.Is(err, driver.ErrBadConn) || errors.Is(err, entity.ErrConflict) || conn.writes != 1 {
+		_, err := newStore(db, Config{}, table{}, (*statements).swap).Swap(t.Context(), "kind", "key", old, []byte("state"))
+		if !errors.Is(err, driver.ErrBadConn) || errors.Is(err, entity.ErrConflict) || errors.Is(err, entity.ErrStore) || conn.writes != 1 {
 			t.Errorf("version %d: got error %v after %d writes, want ErrBadConn after 1", old, err, conn.writes)
 		}
 	}

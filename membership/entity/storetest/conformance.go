@@ -15,9 +15,11 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity"
 )
 
-// Conformance checks that a store keeps the contract of [entity.Store]. Each
-// subtest calls open, which must return an empty store. The suite makes about
-// a thousand writes, from up to 8 goroutines.
+// Conformance checks that a store keeps the contract of [entity.Store], and those
+// of [entity.TxStore], [entity.Scanner] and [entity.QueueAdmin] if it implements
+// them. Each subtest calls open, which must return an empty store. The suite makes
+// about two thousand writes, from up to 8 goroutines. For a TxStore it also waits
+// 2 seconds, until a message is due.
 //
 // It injects no faults, so it cannot show that writes survive a crash, or that
 // a write whose reply was lost is never reported as a conflict. Test those
@@ -25,7 +27,10 @@ import (
 func Conformance(t *testing.T, open func(t *testing.T) entity.Store) {
 	for _, c := range checks {
 		t.Run(c.name, func(t *testing.T) {
-			if err := c.run(t.Context(), open(t)); err != nil {
+			switch err := c.run(t.Context(), open(t)); {
+			case errors.Is(err, errNotImplemented):
+				t.Skip(err)
+			case err != nil:
 				t.Error(err)
 			}
 		})
@@ -44,6 +49,28 @@ var checks = []struct {
 	{"Contexts", checkContexts},
 	{"ConcurrentSwaps", checkConcurrentSwaps},
 	{"ConcurrentIncrements", checkConcurrentIncrements},
+	{"Records", optional(checkRecords)},
+	{"Atomicity", optional(checkAtomicity)},
+	{"InvalidCommits", optional(checkInvalidCommits)},
+	{"Alarms", optional(checkAlarms)},
+	{"Delivery", optional(checkDelivery)},
+	{"Backlog", optional(checkBacklog)},
+	{"ConcurrentCommits", optional(checkConcurrentCommits)},
+	{"ConcurrentClaims", optional(checkConcurrentClaims)},
+	{"QueueAdmin", optional(checkQueueAdmin)},
+	{"Scan", optional(checkScan)},
+}
+
+var errNotImplemented = errors.New("the store does not implement this optional interface")
+
+// optional adapts a check that applies only to stores of type S.
+func optional[S any](check func(context.Context, S) error) func(context.Context, entity.Store) error {
+	return func(ctx context.Context, s entity.Store) error {
+		if s, ok := s.(S); ok {
+			return check(ctx, s)
+		}
+		return errNotImplemented
+	}
 }
 
 const (

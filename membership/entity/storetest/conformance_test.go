@@ -14,6 +14,7 @@ import (
 )
 
 func TestMemoryConforms(t *testing.T) {
+	t.Parallel()
 	Conformance(t, func(*testing.T) entity.Store { return NewMemory() })
 }
 
@@ -49,7 +50,7 @@ func TestConformanceRejectsBrokenStores(t *testing.T) {
 					}
 					s := &broken{fault: fault, records: map[name]record{}, previous: map[name]record{}}
 					s.pause = func() { time.Sleep(time.Millisecond) }
-					if err := c.run(t.Context(), s); err != nil {
+					if err := c.run(t.Context(), s); err != nil && !errors.Is(err, errNotImplemented) {
 						t.Logf("%s: %v", c.name, err)
 						rejected = true
 					}

@@ -1,6 +1,6 @@
 // Package storetest supports tests of entities in store mode. [NewMemory]
-// returns an in-memory [entity.Store] for testing programs, and [Conformance]
-// checks an implementation of that interface.
+// returns an in-memory [entity.TxStore] for testing programs, and [Conformance]
+// checks an implementation of [entity.Store] and its optional interfaces.
 //
 // # Writing a store
 //

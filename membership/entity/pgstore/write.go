@@ -1,0 +1,256 @@
+package pgstore
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+)
+
+const idLen = 32
+
+// A writeFunc sends a batch as one statement, and sets the versions of the writes that committed.
+//
+// It takes no context, because a sent write must never be canceled. A cancellation ends the
+// server's wait for a synchronous standby, and exposes a commit that a failover would lose.
+//
+// It takes a Conn, because a DB repeats a statement after driver.ErrBadConn. If the first attempt
+// had committed, the second would match no row and look like a conflict.
+type writeFunc func(*statements, *sql.Conn, []*storage.Write) error
+
+// A sender connects a [storage.Batcher] to the server.
+type sender struct {
+	db    *sql.DB
+	sql   *statements
+	write writeFunc
+}
+
+func (s sender) open(ctx context.Context, stalled bool) (storage.SendFunc, error) {
+	conn, err := s.db.Conn(ctx)
+	if err != nil {
+		return nil, err
+	}
+	// If the server has vanished, a write would occupy its worker until TCP gives up. A ping can be canceled.
+	if stalled {
+		if err := conn.PingContext(ctx); err != nil {
+			conn.Close()
+			return nil, err
+		}
+	}
+	return func(batch []*storage.Write) {
+		defer conn.Close()
+		if len(batch) == 0 {
+			return
+		}
+		if err := s.write(s.sql, conn, batch); err != nil {
+			fail(batch, err)
+		}
+	}, nil
+}
+
+// fail decides the fate of each write in a statement that failed with err.
+func fail(batch []*storage.Write, err error) {
+	code := sqlState(err)
+	for _, w := range batch {
+		switch {
+		case !rolledBack(code):
+			w.Err = err
+		case lostRace(err):
+			w.Repeat(err, w.Attempts >= 2)
+		case len(batch) > 1, code == lockNotAvailable: // one row must not fail the others
+			w.Repeat(err, true)
+		default:
+			w.Err = storage.NoEffect(err)
+		}
+	}
+}
+
+// swap is the writeFunc of a Store.
+func (s *statements) swap(conn *sql.Conn, batch []*storage.Write) error {
+	if len(batch) > 1 {
+		return query(conn, batch, s.swapMany, swapArgs(batch))
+	}
+	w := batch[0]
+	statement, args := s.update, []any{w.ID[:], blob(w.State), int64(w.Old)}
+	if w.Old == 0 {
+		statement, args = s.insert, append(args[:2], blob([]byte(w.Kind)), blob([]byte(w.Key)))
+	}
+	result, err := conn.ExecContext(context.Background(), statement, args...)
+	if err != nil {
+		return err
+	}
+	n, err := result.RowsAffected()
+	if err == nil && n > 0 {
+		w.Version = w.Old + 1
+	}
+	return err
+}
+
+func swapArgs(batch []*storage.Write) []any {
+	r, keys := newRows(batch), array(nil)
+	for _, w := range batch {
+		var kind, key string
+		if w.Old == 0 {
+			kind, key = w.Kind, w.Key
+		}
+		r.add(w, len(kind))
+		r.data, keys = append(append(r.data, kind...), key...), keys.add(len(key))
+	}
+	return append(r.args(), keys.String())
+}
+
+// commit is the writeFunc of a TxStore. schema.sql describes the arguments.
+func (s *statements) commit(conn *sql.Conn, batch []*storage.Write) error {
+	r := newRows(batch)
+	var fresh, consumed, sent, alarms objects
+	for i, w := range batch {
+		n := i + 1
+		if w.Swap {
+			r.add(w, -1)
+		} else {
+			r.add(w, len(w.Meta))
+			r.data = append(r.data, w.Meta...)
+		}
+		if w.Old == 0 {
+			fresh.add(n, w.Kind, w.Key, ``)
+		}
+		for _, id := range w.Consume {
+			consumed.add(n, w.Kind, w.Key, `,"id":"%s"`, id)
+		}
+		for _, m := range w.Send {
+			sent.add(n, m.Kind, m.Key, `,"id":"%s","method":"\\x%x","body":"\\x%x"`, m.ID, m.Method, m.Body)
+		}
+		if w.SetAlarm && w.Alarm.IsZero() {
+			alarms.add(n, "", "", `,"id":"%x"`, w.ID[:])
+		} else if w.SetAlarm {
+			alarms.add(n, w.Kind, w.Key, `,"id":"%x","due":"%s"`, w.ID[:], storage.AlarmTime(w.Alarm).UTC().Format(time.RFC3339Nano))
+		}
+	}
+	return query(conn, batch, s.commitMany, append(r.args(), fresh.arg(), consumed.arg(), sent.arg(), alarms.arg()))
+}
+
+// query runs a statement that returns the concatenated IDs of the rows that it wrote, and the
+// version at which Commit starts a row.
+func query(conn *sql.Conn, batch []*storage.Write, statement string, args []any) error {
+	result, err := conn.QueryContext(context.Background(), statement, args...)
+	if err != nil {
+		return err
+	}
+	defer result.Close()
+	var written []byte
+	var first uint64
+	for result.Next() {
+		if err := result.Scan(&written, &first); err != nil {
+			return err
+		}
+	}
+	// The result precedes the commit, which can still fail.
+	if err := cmp.Or(result.Err(), result.Close()); err != nil {
+		return err
+	}
+	if first == 0 {
+		return errors.New("the statement returned no result")
+	}
+	for id := range slices.Chunk(written, idLen) {
+		if i, ok := slices.BinarySearchFunc(batch, id, func(w *storage.Write, id []byte) int { return bytes.Compare(w.ID[:], id) }); ok {
+			w := batch[i]
+			if w.Version = w.Old + 1; w.Old == 0 && !w.Swap {
+				w.Version = first
+			}
+		}
+	}
+	return nil
+}
+
+// rows encodes the arguments that both batch statements start with. For each write, data has
+// the ID, the state, and then whatever the statement's encoder appends.
+type rows struct {
+	data                        []byte
+	olds, starts, states, extra array
+}
+
+func newRows(batch []*storage.Write) *rows {
+	size := 0
+	for _, w := range batch {
+		size += idLen + len(w.State) + len(w.Meta)
+	}
+	return &rows{data: make([]byte, 0, size)}
+}
+
+func (r *rows) add(w *storage.Write, extra int) {
+	r.olds = strconv.AppendUint(append(r.olds, ','), w.Old, 10)
+	r.starts, r.states, r.extra = r.starts.add(len(r.data)+1), r.states.add(len(w.State)), r.extra.add(extra)
+	r.data = append(append(r.data, w.ID[:]...), w.State...)
+}
+
+func (r *rows) args() []any {
+	return []any{blob(r.data), r.olds.String(), r.starts.String(), r.states.String(), r.extra.String()}
+}
+
+// An array is the text of an array of integers, with a comma before each.
+type array []byte
+
+func (a array) add(n int) array { return strconv.AppendInt(append(a, ','), int64(n), 10) }
+func (a array) String() string  { return "{" + string(a[min(1, len(a)):]) + "}" }
+
+// objects is the text of a JSON array of objects, with a comma before each. Their strings are
+// hexadecimal digits and times, which need no escaping.
+type objects []byte
+
+func (o *objects) add(n int, kind, key, format string, args ...any) {
+	*o = fmt.Appendf(*o, `,{"n":%d,"kind":"\\x%x","key":"\\x%x"`, n, kind, key)
+	*o = append(fmt.Appendf(*o, format, args...), '}')
+}
+
+// arg returns the array, or NULL if it is empty.
+func (o *objects) arg() any {
+	if len(*o) == 0 {
+		return nil
+	}
+	return "[" + string((*o)[1:]) + "]"
+}
+
+// SQLSTATE codes.
+const (
+	readOnlyTransaction  = "25006"
+	serializationFailure = "40001"
+	deadlockDetected     = "40P01"
+	lockNotAvailable     = "55P03"
+	queryCanceled        = "57014"
+)
+
+// sqlState returns the code of an error from the server, or "" for any other error.
+func sqlState(err error) string {
+	if e, ok := errors.AsType[interface {
+		error
+		SQLState() string
+	}](err); ok {
+		return e.SQLState()
+	}
+	return ""
+}
+
+// lostRace reports whether a concurrent transaction rolled the statement back. That says
+// nothing about the version: above read committed, it happens between distinct keys too.
+func lostRace(err error) bool {
+	code := sqlState(err)
+	return code == serializationFailure || code == deadlockDetected
+}
+
+// rolledBack reports whether an SQLSTATE proves that the statement had no effect. Others, such as
+// a shutdown or a full disk, can also arrive after the commit record was written.
+func rolledBack(code string) bool {
+	switch code {
+	case readOnlyTransaction, serializationFailure, deadlockDetected, queryCanceled:
+		return true
+	}
+	// The classes of errors in the statement, its data, the schema, privileges, limits, locks and triggers.
+	return len(code) == 5 && slices.Contains([]string{"0A", "21", "22", "23", "26", "3F", "42", "54", "55", "P0"}, code[:2])
+}

@@ -1,0 +1,21 @@
+// Package sqlitestore keeps the states, messages and alarms of entities in an SQLite
+// file, which the processes of one machine share.
+//
+// It uses database/sql and imports no driver. It needs SQLite 3.35 or later, and is
+// tested with modernc.org/sqlite, which needs no cgo:
+//
+//	db, err := sql.Open("sqlite", "entities.db")
+//	...
+//	store, err := sqlitestore.New(ctx, db, sqlitestore.Config{})
+//
+// Every host of a kind must open the same file, on a local file system. Hosts on
+// several machines need package pgstore, which has the same semantics.
+//
+// [New] switches the file to write-ahead logging. The synchronous pragma must be FULL,
+// which is SQLite's default, or EXTRA. It applies per connection, so the store checks it
+// before every batch of writes. No busy timeout is needed, because the store repeats a
+// statement that finds the database locked.
+//
+// The writes that arrive during a transaction share the next one, and its fsync. See
+// docs/stores.md for the tables and their maintenance.
+package sqlitestore

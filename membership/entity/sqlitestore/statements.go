@@ -1,0 +1,64 @@
+package sqlitestore
+
+import "strings"
+
+// statements holds the SQL of a store, with the name of its table filled in.
+type statements struct {
+	schema                                       []string
+	fetch, scan, insert, commit, swap            string
+	holds, send, setAlarm                        string
+	anyDue, claim, backlog, pending, retry, drop string
+}
+
+func newStatements(table string) *statements {
+	fill := strings.NewReplacer(
+		"{table}", `"`+table+`"`, "{queue}", `"`+table+`_queue"`, "{due}", `"`+table+`_queue_due"`, "{age}", `"`+table+`_queue_age"`,
+		"{message}", "id, key, method, body, created, due, attempts",
+		// Some drivers bind an empty slice as NULL.
+		"{kind}", "ifnull(?1, x'')", "{key}", "ifnull(?2, x'')",
+	).Replace
+	// oldest selects the first ?3 messages or late alarms of a kind at the time ?2.
+	oldest := func(columns, alarms string) string {
+		return `(SELECT ` + columns + ` FROM {queue} INDEXED BY {age}
+			WHERE kind = {kind} AND (method = x'') = ` + alarms + ` AND created <= ?2 ORDER BY created LIMIT ?3)`
+	}
+	const count = `SELECT count(*), ifnull(?2 - min(created), 0) FROM `
+	return &statements{
+		// The columns mean what they mean in package pgstore. Times are microseconds since 1970.
+		schema: []string{
+			fill(`CREATE TABLE IF NOT EXISTS {table} (kind BLOB NOT NULL, key BLOB NOT NULL, version INTEGER NOT NULL,
+				deleted INTEGER, state BLOB NOT NULL, meta BLOB, PRIMARY KEY (kind, key))`),
+			fill(`CREATE TABLE IF NOT EXISTS {queue} (id TEXT NOT NULL PRIMARY KEY, kind BLOB NOT NULL, key BLOB NOT NULL,
+				method BLOB NOT NULL, created INTEGER NOT NULL, due INTEGER NOT NULL, attempts INTEGER NOT NULL DEFAULT 0, body BLOB NOT NULL)`),
+			// These two fail if another table has the name.
+			fill(`SELECT kind, key, version, deleted, state, meta FROM {table} LIMIT 0`),
+			fill(`SELECT kind, {message} FROM {queue} LIMIT 0`),
+			fill(`CREATE INDEX IF NOT EXISTS {due} ON {queue} (kind, due)`),
+			fill(`CREATE INDEX IF NOT EXISTS {age} ON {queue} (kind, method = x'', created)`),
+		},
+
+		fetch: fill(`SELECT state, meta, version FROM {table} WHERE kind = {kind} AND key = {key}`),
+		scan:  fill(`SELECT key, state FROM {table} WHERE kind = {kind} AND key >= {key} ORDER BY key`),
+		insert: fill(`INSERT INTO {table} (kind, key, version, state, meta, deleted)
+			VALUES ({kind}, {key}, ?3, ifnull(?4, x''), ?5, ?6) ON CONFLICT (kind, key) DO NOTHING`),
+		commit: fill(`UPDATE {table} SET version = version + 1, state = ifnull(?4, x''), meta = ?5, deleted = ?6
+			WHERE kind = {kind} AND key = {key} AND version = ?3`),
+		swap: fill(`UPDATE {table} SET version = version + 1, state = ifnull(?4, x''), deleted = NULL
+			WHERE kind = {kind} AND key = {key} AND version = ?3`),
+
+		holds: fill(`SELECT ifnull((SELECT kind = {kind} AND key = {key} FROM {queue} WHERE id = ?3), 0)`),
+		send: fill(`INSERT INTO {queue} (kind, key, id, method, body, created, due)
+			VALUES ({kind}, {key}, ?3, ?4, ifnull(?5, x''), ?6, ?7)`),
+		setAlarm: fill(`REPLACE INTO {queue} (kind, key, id, method, body, created, due) VALUES ({kind}, {key}, ?3, x'', x'', ?4, ?4)`),
+
+		anyDue: fill(`SELECT EXISTS (SELECT 1 FROM {queue} INDEXED BY {due} WHERE kind = {kind} AND due <= ?2)`),
+		claim: fill(`UPDATE {queue} SET due = ?2 + 1000000 * min(1 << min(attempts, 12), 3600), attempts = attempts + 1
+			WHERE rowid IN (SELECT rowid FROM {queue} INDEXED BY {due} WHERE kind = {kind} AND due <= ?2 ORDER BY due LIMIT ?3)
+			RETURNING {message}`),
+		backlog: fill(`SELECT * FROM (` + count + oldest("created", "0") + `), (` + count + oldest("created", "1") + `)`),
+		pending: fill(`SELECT * FROM ` + oldest("{message}", "0") + ` UNION ALL SELECT * FROM ` + oldest("{message}", "1") +
+			` ORDER BY created LIMIT ?3`),
+		retry: fill(`UPDATE {queue} SET due = CASE method WHEN x'' THEN max(?2, created) ELSE ?2 END, attempts = 0 WHERE id = ?1`),
+		drop:  fill(`DELETE FROM {queue} WHERE id = ?1`),
+	}
+}

@@ -1,0 +1,198 @@
+package sqlitestore
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+)
+
+// A Config customizes a [Store]. The zero value selects the defaults.
+type Config struct {
+	// Table is the name of the table of states, and the prefix of the queue's name. It has
+	// 1 to 53 lowercase ASCII letters, digits and underscores, and does not start with a
+	// digit. The default is "clusterluck_entities".
+	Table string
+}
+
+// A Store is an [entity.TxStore], [entity.Scanner] and [entity.QueueAdmin] in an SQLite
+// file. Any number of kinds and processes can share the file. A Store uses at most five
+// connections at the same time, and is safe for concurrent use.
+type Store struct {
+	db     *sql.DB
+	pool   *storage.Pool
+	writes *storage.Batcher
+	sql    *statements
+}
+
+var tableName = regexp.MustCompile(`^[a-z_][a-z0-9_]{0,52}$`)
+
+// New switches the database to write-ahead logging, creates the tables unless they exist,
+// and returns a store that uses them. Several processes may call New at the same time.
+// The caller closes db, after the hosts that use the store have stopped.
+func New(ctx context.Context, db *sql.DB, c Config) (*Store, error) {
+	name := cmp.Or(c.Table, "clusterluck_entities")
+	if !tableName.MatchString(name) {
+		return nil, fmt.Errorf("sqlitestore: invalid Config.Table %q: "+
+			"want 1 to 53 lowercase letters, digits and underscores, not starting with a digit", name)
+	}
+	if db == nil {
+		return nil, errors.New("sqlitestore: nil database")
+	}
+	s := &Store{db: db, pool: storage.NewPool(db, 4, locked), sql: newStatements(name)}
+	s.writes = storage.NewBatcher(1, s.open)
+
+	var mode string
+	if err := s.pool.Row(ctx, `PRAGMA journal_mode = WAL`, nil, &mode); err != nil {
+		return nil, wrap("enable write-ahead logging", err)
+	}
+	if mode != "wal" {
+		return nil, fmt.Errorf("sqlitestore: got journal mode %q, want wal: the database must be a file on a local file system", mode)
+	}
+	if err := s.createTables(ctx); err != nil {
+		return nil, wrap("open table "+name, err)
+	}
+	return s, nil
+}
+
+func (s *Store) createTables(ctx context.Context) error {
+	tx, err := s.begin(ctx)
+	if err != nil {
+		return err
+	}
+	defer tx.close()
+	for _, statement := range s.sql.schema {
+		if _, err := tx.exec(statement); err != nil {
+			return err
+		}
+	}
+	return tx.commit()
+}
+
+// Load implements [entity.Store].
+func (s *Store) Load(ctx context.Context, kind, key string) (state []byte, version uint64, err error) {
+	r, err := s.Fetch(ctx, kind, key)
+	return r.State, r.Version, err
+}
+
+// Fetch implements [entity.TxStore].
+func (s *Store) Fetch(ctx context.Context, kind, key string) (r entity.Record, err error) {
+	err = s.pool.Row(ctx, s.sql.fetch, []any{[]byte(kind), []byte(key)}, &r.State, &r.Meta, &r.Version)
+	if err != nil && !errors.Is(err, sql.ErrNoRows) {
+		return entity.Record{}, wrap("fetch", err)
+	}
+	return r, nil
+}
+
+// Swap implements [entity.Store]. It batches and fails as [Store.Commit] does.
+func (s *Store) Swap(ctx context.Context, kind, key string, old uint64, state []byte) (version uint64, err error) {
+	version, err = s.writes.Swap(ctx, kind, key, old, state)
+	return version, wrap("swap", err)
+}
+
+// Commit implements [entity.TxStore]. Concurrent writes share a transaction, in which each
+// has its own result. If another connection keeps the database locked for 5 seconds, the
+// error wraps [entity.ErrStore].
+func (s *Store) Commit(ctx context.Context, c entity.Commit) (version uint64, err error) {
+	version, err = s.writes.Commit(ctx, c)
+	return version, wrap("commit", err)
+}
+
+// Claim implements [entity.TxStore]. It takes the write lock only if a row is due.
+func (s *Store) Claim(ctx context.Context, kind string, limit int) (list []entity.Message, err error) {
+	var due bool
+	if err = s.pool.Row(ctx, s.sql.anyDue, []any{[]byte(kind), now()}, &due); err == nil && due {
+		list, err = s.messages(ctx, s.sql.claim, kind, limit)
+	}
+	return list, wrap("claim", err)
+}
+
+// Backlog implements [entity.TxStore].
+func (s *Store) Backlog(ctx context.Context, kind string) (b entity.Backlog, err error) {
+	err = s.pool.Row(ctx, s.sql.backlog, []any{[]byte(kind), now(), storage.MaxCount},
+		&b.Messages, &b.OldestMessage, &b.LateAlarms, &b.OldestAlarm)
+	b.OldestMessage *= time.Microsecond
+	b.OldestAlarm *= time.Microsecond
+	return b, wrap("backlog", err)
+}
+
+// Pending implements [entity.QueueAdmin].
+func (s *Store) Pending(ctx context.Context, kind string, limit int) ([]entity.Message, error) {
+	list, err := s.messages(ctx, s.sql.pending, kind, limit)
+	return list, wrap("pending", err)
+}
+
+// Retry implements [entity.QueueAdmin].
+func (s *Store) Retry(ctx context.Context, id string) (found bool, err error) {
+	found, err = s.pool.Exec(ctx, s.sql.retry, id, now())
+	return found, wrap("retry", err)
+}
+
+// Drop implements [entity.QueueAdmin].
+func (s *Store) Drop(ctx context.Context, id string) (found bool, err error) {
+	found, err = s.pool.Exec(ctx, s.sql.drop, id)
+	return found, wrap("drop", err)
+}
+
+// Scan implements [entity.Scanner]. One page examines at most 4,096 keys, and ends at 4 MiB.
+func (s *Store) Scan(ctx context.Context, kind, cursor string, limit int) (page []entity.Entry, next string, err error) {
+	if err := storage.CheckLimit(limit); err != nil {
+		return nil, "", wrap("scan", err)
+	}
+	err = s.pool.Do(ctx, func() error {
+		page, next = nil, ""
+		rows, err := s.db.QueryContext(ctx, s.sql.scan, []byte(kind), []byte(cursor))
+		if err != nil {
+			return err
+		}
+		defer rows.Close()
+		for examined, size := 0, 0; rows.Next(); examined++ {
+			var key, state []byte
+			if err := rows.Scan(&key, &state); err != nil {
+				return err
+			}
+			if len(page) == limit || size >= storage.PageBytes || examined == 4096 {
+				next = string(key) // not the first key, so not empty
+				break
+			}
+			if len(state) > 0 {
+				page, size = append(page, entity.Entry{Key: string(key), State: state}), size+len(key)+len(state)
+			}
+		}
+		return rows.Err()
+	})
+	if err != nil {
+		return nil, "", wrap("scan", err)
+	}
+	return page, next, nil
+}
+
+func (s *Store) messages(ctx context.Context, query, kind string, limit int) ([]entity.Message, error) {
+	return storage.Query(ctx, s.pool, func(rows *sql.Rows, m *entity.Message) error {
+		var key, method []byte
+		var created, due int64
+		err := rows.Scan(&m.ID, &key, &method, &m.Body, &created, &due, &m.Attempts)
+		m.Kind, m.Key, m.Method, m.Created, m.Due = kind, string(key), string(method), time.UnixMicro(created), time.UnixMicro(due)
+		return err
+	}, query, []byte(kind), now(), max(limit, 0))
+}
+
+// now returns the time as the tables hold it. The processes that share a file share a clock.
+func now() int64 { return time.Now().UnixMicro() }
+
+// locked reports SQLITE_BUSY. Drivers have no error type in common, but all include SQLite's text.
+func locked(err error) bool { return strings.Contains(err.Error(), "database is locked") }
+
+func wrap(op string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("sqlitestore: %s: %w", op, err)
+}

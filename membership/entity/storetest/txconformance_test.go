@@ -1,0 +1,125 @@
+package storetest
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity"
+)
+
+func TestConformanceRejectsBrokenTxStores(t *testing.T) {
+	for fault, want := range map[string]string{
+		"":                          "", // the control, which also shows that Memory implements every interface
+		"swap erases meta":          "Records",
+		"consumes missing messages": "Atomicity",
+		"sends despite a conflict":  "Atomicity",
+		"hides certain failures":    "InvalidCommits",
+		"always replaces the alarm": "Alarms",
+		"loses bodies":              "Delivery",
+		"counts only due rows":      "Backlog",
+		"ignores versions":          "ConcurrentCommits",
+		"claims without postponing": "ConcurrentClaims",
+		"only pretends to drop":     "QueueAdmin",
+		"ends a scan after a page":  "Scan",
+	} {
+		t.Run(fault, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				for _, c := range checks {
+					if want != "" && c.name != want {
+						continue
+					}
+					if err := c.run(t.Context(), brokenTx{NewMemory(), fault}); (err != nil) != (want != "") || errors.Is(err, errNotImplemented) {
+						t.Errorf("%s: got error %v", c.name, err)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestMemoryBacksOffToAnHour(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScript(t.Context(), NewMemory())
+		s.alarm("key", past)
+		for want := time.Second; time.Since(time.Date(2000, 1, 4, 0, 0, 0, 0, time.UTC)) < 0; want = min(2*want, time.Hour) {
+			due := s.claim("when due", 1, "key")[0].Due
+			if !s.want(time.Until(due) == want, "postponed by %v, want %v", time.Until(due), want) {
+				t.Fatal(s.err)
+			}
+			time.Sleep(want)
+		}
+	})
+}
+
+// brokenTx is a TxStore with one fault.
+type brokenTx struct {
+	*Memory
+	fault string
+}
+
+func (b brokenTx) Swap(ctx context.Context, kind, key string, old uint64, state []byte) (uint64, error) {
+	if b.fault == "swap erases meta" {
+		return b.Memory.Commit(ctx, entity.Commit{Kind: kind, Key: key, Old: old, State: state})
+	}
+	return b.Memory.Swap(ctx, kind, key, old, state)
+}
+
+func (b brokenTx) Commit(ctx context.Context, c entity.Commit) (uint64, error) {
+	switch b.fault {
+	case "consumes missing messages":
+		c.Consume = slices.DeleteFunc(slices.Clone(c.Consume), func(id string) bool { return b.queue[id] == nil })
+	case "always replaces the alarm":
+		c.SetAlarm = true
+	case "ignores versions":
+		r, _ := b.Fetch(ctx, c.Kind, c.Key)
+		c.Old, c.Consume = r.Version, nil
+	}
+	version, err := b.Memory.Commit(ctx, c)
+	switch {
+	case b.fault == "sends despite a conflict" && errors.Is(err, entity.ErrConflict):
+		b.Memory.Commit(ctx, entity.Commit{Send: c.Send})
+	case b.fault == "hides certain failures" && errors.Is(err, entity.ErrStore):
+		err = errors.New("failed")
+	}
+	return version, err
+}
+
+func (b brokenTx) Claim(ctx context.Context, kind string, limit int) ([]entity.Message, error) {
+	if b.fault == "claims without postponing" {
+		return b.Pending(ctx, kind, limit)
+	}
+	rows, err := b.Memory.Claim(ctx, kind, limit)
+	for i := range rows {
+		if b.fault == "loses bodies" {
+			rows[i].Body = nil
+		}
+	}
+	return rows, err
+}
+
+func (b brokenTx) Backlog(ctx context.Context, kind string) (entity.Backlog, error) {
+	backlog, err := b.Memory.Backlog(ctx, kind)
+	if b.fault == "counts only due rows" {
+		backlog.LateAlarms = len(b.reached(kind, 100, now(), due))
+	}
+	return backlog, err
+}
+
+func (b brokenTx) Drop(ctx context.Context, id string) (bool, error) {
+	if b.fault == "only pretends to drop" {
+		return b.Retry(ctx, id)
+	}
+	return b.Memory.Drop(ctx, id)
+}
+
+func (b brokenTx) Scan(ctx context.Context, kind, cursor string, limit int) ([]entity.Entry, string, error) {
+	page, next, err := b.Memory.Scan(ctx, kind, cursor, limit)
+	if b.fault == "ends a scan after a page" {
+		next = ""
+	}
+	return page, next, err
+}
