@@ -63,8 +63,8 @@ func TestWirePageExamples(t *testing.T) {
 			t.Errorf("%s is written as %x", row[2], again)
 		}
 	}
-	if len(kinds) != 20 {
-		t.Errorf("the page shows %d kinds of 20", len(kinds))
+	if len(kinds) != 22 {
+		t.Errorf("the page shows %d kinds of 22", len(kinds))
 	}
 }
 

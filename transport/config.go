@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"crypto/fips140"
 	"crypto/tls"
@@ -102,12 +103,20 @@ type Config struct {
 	// ([wire.BodyMax]) is always accepted. The default is 16 MiB.
 	BodyMax int
 
-	// Window is the flow-control window of each connection: the number of request
-	// bytes a peer may send that no service on this node has accepted yet. When it
-	// is used up, the peer's senders block. One large body, up to BodyMax, may be
-	// buffered in addition. Window must be at least twice [wire.FrameMax]. The
-	// default is 4 MiB.
+	// Window is the initial flow-control window of each connection: the number of
+	// request bytes a peer may send that no service on this node has accepted yet.
+	// When it is used up, the peer's senders block. One large body, up to BodyMax,
+	// may be buffered in addition. Window must be at least twice [wire.FrameMax].
+	// The default is 4 MiB.
 	Window int
+
+	// WindowMax limits the size in bytes to which that window, and the 256 KiB window
+	// of each incoming stream, grow to fill a long network path. A window grows only
+	// while this node consumes the data quickly enough. The total growth is limited to
+	// twice WindowMax per connection, and to eight times WindowMax per node. WindowMax
+	// must be at least Window. The default is Window if that is set, and otherwise
+	// 32 MiB.
+	WindowMax int
 
 	// Backoff sets the delay between attempts to dial a node. By default it grows
 	// from 100 ms to 5 s.
@@ -242,6 +251,7 @@ func (c Config) withDefaults() Config {
 	count(&c.QueueLen, 1024)
 	count(&c.QueueBytes, 16<<20)
 	count(&c.BodyMax, 16<<20)
+	count(&c.WindowMax, cmp.Or(c.Window, 32<<20))
 	count(&c.Window, 4<<20)
 	if c.Role == 0 {
 		c.Role = RoleNode
@@ -278,7 +288,10 @@ func (c *Config) validate() error {
 	counts := []struct {
 		name  string
 		value int
-	}{{"QueueLen", c.QueueLen}, {"QueueBytes", c.QueueBytes}, {"BodyMax", c.BodyMax}, {"Window", c.Window}, {"MaxRetries", c.MaxRetries}}
+	}{
+		{"QueueLen", c.QueueLen}, {"QueueBytes", c.QueueBytes}, {"BodyMax", c.BodyMax}, {"Window", c.Window},
+		{"WindowMax", c.WindowMax}, {"MaxRetries", c.MaxRetries},
+	}
 	for _, n := range counts {
 		if n.value < 0 || n.value > 1<<30 {
 			return fmt.Errorf("transport: %w: %s is %d; it must be between 0 (the default) and %d", ErrConfig, n.name, n.value, 1<<30)
@@ -293,6 +306,8 @@ func (c *Config) validate() error {
 		return fmt.Errorf("transport: %w: PingTimeout (%v) must be greater than PingEvery (%v); set both", ErrConfig, c.PingTimeout, c.PingEvery)
 	case c.Window < 2*wire.FrameMax:
 		return fmt.Errorf("transport: %w: Window is %d; it must be at least %d", ErrConfig, c.Window, 2*wire.FrameMax)
+	case c.WindowMax < c.Window:
+		return fmt.Errorf("transport: %w: WindowMax (%d) must not be less than Window (%d)", ErrConfig, c.WindowMax, c.Window)
 	case len(c.App) > appMax:
 		return fmt.Errorf("transport: %w: App of %d bytes exceeds the limit of %d", ErrConfig, len(c.App), appMax)
 	}

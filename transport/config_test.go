@@ -88,3 +88,12 @@ func TestLongestDurations(t *testing.T) {
 		}
 	})
 }
+
+func TestInvalidWindowMax(t *testing.T) {
+	for _, c := range []transport.Config{{WindowMax: -1}, {WindowMax: 1 << 20}, {Window: 8 << 20, WindowMax: 4 << 20}, {WindowMax: 1<<30 + 1}} {
+		c.ID, c.Cookie = "a", cookie
+		if _, err := transport.Start(t.Context(), c); !errors.Is(err, transport.ErrConfig) || !strings.Contains(err.Error(), "WindowMax") {
+			t.Errorf("Window %d, WindowMax %d: got %v, want an ErrConfig that names WindowMax", c.Window, c.WindowMax, err)
+		}
+	}
+}

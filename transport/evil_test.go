@@ -128,7 +128,11 @@ func TestEvilMembers(t *testing.T) {
 		{"an array of 2^32 elements", frame(0x9a, 0xff, 0xff, 0xff, 0xff, 0x01), true},
 		{"a body of 2^63 bytes", frame(0x83, 0x02, 0x01, 0x5b, 0x7f, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff), true},
 		{"an unassigned kind", frame(0x81, 0x1f), true},
-		{"a kind of the future", frame(0x82, 0x18, 0x20, 0x01), false},
+		{"a kind of the future", frame(0x82, 0x18, 0xff, 0x01), false},
+		{"BLOCKED without cause", flood(1000, func(int) wire.Msg { return wire.Msg{Kind: wire.KindBlocked} }), false},
+		{"RELEASE of a window that has not grown", messages(wire.Msg{Kind: wire.KindRelease, Count: 1}), true},
+		{"PONGs for probes and marks that were not sent", messages(
+			wire.Msg{Kind: wire.KindPong, Seq: 1 << 62}, wire.Msg{Kind: wire.KindPong, Seq: 1<<64 - 1}), false},
 		{"a name that was not announced", messages(wire.Msg{Kind: wire.KindCast, Dst: wire.Name{Index: 7}, Body: []byte{1}}), true},
 		{"a name out of order", wire.AppendBind(nil, 1, "x"), true},
 		{"a name announced twice", wire.AppendBind(wire.AppendBind(nil, 0, "x"), 0, "y"), true},

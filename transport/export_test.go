@@ -72,3 +72,18 @@ func (k *Kernel) Unacknowledged(node string) uint64 {
 	defer o.mu.Unlock()
 	return o.unacked.sent - o.unacked.acked
 }
+
+// Growth returns the number of bytes by which the node's receive windows have grown.
+func (k *Kernel) Growth() int {
+	k.growth.mu.Lock()
+	defer k.growth.mu.Unlock()
+	return int(k.growth.used)
+}
+
+// HasPathState reports whether the link to node holds a path or a pacer.
+func (k *Kernel) HasPathState(node string) bool {
+	l := k.peer(node).current()
+	l.out.mu.Lock()
+	defer l.out.mu.Unlock()
+	return l.out.pacer != nil || l.measured.Load() != nil
+}

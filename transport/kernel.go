@@ -51,6 +51,7 @@ type Kernel struct {
 
 	omissions sync.Map // set of the reflect.Types that WarnOmitted has logged
 	counters  counters
+	growth    growthBudget
 
 	mu      sync.RWMutex
 	peers   map[string]*peer

@@ -45,6 +45,9 @@ type link struct {
 	pumps  atomic.Int32  // number of streams and long bodies being written
 	beside atomic.Uint32 // counts requests and replies while pumps is positive
 
+	measured atomic.Pointer[path] // nil until a transfer needs it
+	grown    int64                // bytes taken from Kernel.growth, whose mutex guards it
+
 	restriction atomic.Pointer[Restriction] // nil if unrestricted; written with the peer locked
 
 	dialed   string          // the address that this node dialed; empty for an accepted link
@@ -104,6 +107,7 @@ func (l *link) readEnd(err error) {
 		l.handleEOF()
 	}
 	l.fail(err)
+	l.in.closeWindow() // the window may have grown while another goroutine ended l
 }
 
 // fail ends the link: it fails calls, streams and monitors, and notifies the peer and
@@ -128,6 +132,7 @@ func (l *link) fail(err error) {
 			l.k.spawnLoose(down)
 		}
 		l.peer.backlog.drop(l)
+		l.in.closeWindow()
 		l.peer.detach(l)
 		l.reportEnd(longCasts)
 		if l.attached.Load() && !l.k.spawn(l.tellServices) { // a service may be the caller of fail

@@ -10,14 +10,14 @@ import (
 )
 
 // An inbox is the read path of a link. link_read.go decrypts records and dispatches
-// their frames. This file resolves server names, enforces the flow-control window and
-// delivers requests. No other file uses the fields.
+// their frames. This file resolves server names and delivers requests. No other file uses
+// the fields.
 //
 // An inbox has no lock. Its methods run on the reader goroutine, except where noted.
 type inbox struct {
 	link   *link
 	names  []inName // by the index that the peer bound
-	credit int64    // request bytes that the peer may still send, not counting granted
+	window receiveWindow
 
 	// State of the record being handled.
 	handled *handled  // nil between reads
@@ -31,8 +31,6 @@ type inbox struct {
 
 	// Counters shared with other goroutines.
 	read        atomic.Uint64 // decrypted bytes
-	granted     atomic.Int64  // credit sent to the peer and not yet added to credit
-	freed       atomic.Int64  // request bytes consumed and not yet granted again
 	accepted    atomic.Uint64 // requests accepted
 	acked       atomic.Uint64 // requests acknowledged
 	open        atomic.Int64  // calls from the peer that are neither answered nor forgotten
@@ -108,7 +106,7 @@ type inName struct {
 
 func (in *inbox) init(l *link) {
 	in.link = l
-	in.credit = int64(l.k.config.Window)
+	in.window.credit = int64(l.k.config.Window)
 }
 
 // ackEvery and ackIdle are the numbers of unacknowledged requests that trigger an ACK on
@@ -170,36 +168,23 @@ func (in *inbox) announce(index uint32, name []byte) error {
 	return nil
 }
 
-// charge deducts a request of n bytes from the window. Exceeding the window is a
-// protocol violation, because the window bounds this node's memory.
-func (in *inbox) charge(n int) error {
-	if in.credit <= 0 {
-		if in.credit += in.granted.Swap(0); in.credit <= 0 {
-			return protocolError("request exceeds the flow-control window of %d bytes", in.link.k.config.Window)
-		}
-	}
-	in.credit -= int64(n)
-	return nil
-}
-
 // accept counts a request of n bytes as accepted, and frees its share of the window.
 func (in *inbox) accept(n int) {
 	in.accepted.Add(1)
-	in.free(n)
+	in.window.free(in.link, n)
 }
 
-// free returns n bytes to the window, and sends a CREDIT once a quarter of the window
-// has accumulated. Any goroutine may call it.
+// free returns the n bytes of a request that has left the backlog to the window. Any
+// goroutine may call it.
 func (in *inbox) free(n int) {
-	l := in.link
-	if in.freed.Add(int64(n)) < int64(l.k.config.Window)/4 {
-		return
-	}
-	if grant := in.freed.Swap(0); grant > 0 {
-		in.granted.Add(grant) // before sending: the peer may use the credit immediately
-		l.out.control(func(b []byte) []byte { return wire.AppendCredit(b, 0, uint64(grant)) })
+	in.window.free(in.link, n)
+	if in.window.waiting.Add(-int64(n)) == 0 {
+		in.closeWindow()
 	}
 }
+
+// closeWindow calls [receiveWindow.close]. Any goroutine may call it.
+func (in *inbox) closeWindow() { in.window.close(in.link) }
 
 // ackIfDue sends an ACK if at least ackEvery requests are unacknowledged. While calls are
 // open, the ACK shares a write with their replies.
@@ -263,6 +248,7 @@ func (in *inbox) deliver(name string, s Service, d *Delivery, bytes int, body *a
 		}
 	}
 	in.accepted.Add(1)
+	in.window.waiting.Add(int64(bytes))
 	backlog.add(key, &backlogEntry{d: *d, bytes: bytes, body: body})
 	return nil
 }

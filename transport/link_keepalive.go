@@ -55,6 +55,7 @@ func (l *link) check(now int64) {
 	}
 	l.stillAt = 0
 	l.out.stopIdleWriter()
+	l.out.releaseWindow(now)
 	c := &l.k.config
 	closes := c.IdleTimeout > 0 && l.about.Initiator
 	busy := (closes || c.QuietIdle) && l.isBusy(now)
@@ -130,12 +131,13 @@ func (l *link) isBusy(now int64) bool {
 // configuration, a ping has acknowledged all requests by then.
 const restAfter = 8 * time.Second
 
-// rest frees the memory of finished calls and acknowledged requests. If the link is
-// also silent, it replaces the reader goroutine, whose stack has grown, and reports
-// true.
+// rest frees the memory of finished calls, transfers and acknowledged requests. If the
+// link is also silent, it replaces the reader goroutine, whose stack has grown, and
+// reports true.
 func (l *link) rest(read int64, silent time.Duration) bool {
 	l.out.trim()
 	l.calls.trim()
+	l.trimPath()
 	if silent < restAfter {
 		return false
 	}

@@ -3,7 +3,6 @@ package transport
 import (
 	"context"
 	"errors"
-	"math"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -35,8 +34,7 @@ const (
 
 // Limits on the unwritten bytes in an outbox.
 const (
-	laneMax     = 256 << 10 // requests in one lane; senders then block
-	bulkMax     = 47 << 10  // chunks; streams then block. With one more chunk they fit in a record
+	laneMax     = 256 << 10 // requests or chunks in one lane; senders then block
 	answersMax  = 64 << 20  // replies; further calls then fail
 	refusalsMax = 4 << 20   // error replies to those calls; the link then fails
 	controlMax  = 16 << 20  // control frames; the link then fails
@@ -47,9 +45,9 @@ const (
 // the others return at once. The writer encrypts the whole batch at once, which
 // amortizes the cost of the cipher and the system call.
 //
-// This file appends frames, link_seal.go divides them into records, and link_write.go
-// writes those. No other file uses the fields, or the methods that need o.mu held or
-// return with it held. The remaining methods are safe for concurrent use.
+// This file and link_bulk.go append frames, link_seal.go divides them into records, and
+// link_write.go writes those. No other file uses the fields, or the methods that need
+// o.mu held or return with it held. The remaining methods are safe for concurrent use.
 type outbox struct {
 	link    *link
 	try     *tryWriter    // nil if only the writer goroutine can write
@@ -73,12 +71,13 @@ type outbox struct {
 	capacity cond        // signaled when blocked senders should check again
 	empty    cond        // signaled when everything has been written
 	names    nameTable
-	window   int64 // request bytes that the peer's flow-control window still allows
+	window   sendWindow
+	pacer    *pacer // nil until a stream needs it
 	unacked  unacked
 }
 
 func (o *outbox) init(l *link, c net.Conn) {
-	o.link, o.window = l, int64(l.about.Window)
+	o.link, o.window.left = l, int64(l.about.Window)
 	if l.k.config.TLS == nil {
 		o.try = newTryWriter(c)
 	}
@@ -217,48 +216,6 @@ func (o *outbox) sendReply(corr uint64, buffered bool, frame func(b []byte) []by
 	return err
 }
 
-// sendData sends a chunk of a stream. It blocks while the bulk lane is full.
-func (o *outbox) sendData(ctx context.Context, sid uint64, chunk []byte) error {
-	for {
-		if err := o.lock(); err != nil {
-			return err
-		}
-		if b := &o.fill.lanes[laneBulk]; len(*b) < bulkMax {
-			*b = wire.AppendData(*b, sid, chunk)
-			o.flushSoon()
-			return nil
-		}
-		if err := o.waitCapacity(ctx, nil); err != nil {
-			return err
-		}
-	}
-}
-
-// sendEnd ends a stream after its chunks. A non-nil cause marks the stream as aborted.
-// An error means that the link failed first, so the peer discards the stream.
-func (o *outbox) sendEnd(s *outStream, cause error) error {
-	m := wire.Msg{Kind: wire.KindEnd, Sid: s.sid}
-	if cause != nil {
-		code, text := codeOf(cause)
-		m.Code, m.Text = []byte(code), []byte(text)
-	}
-	for {
-		if err := o.lock(); err != nil {
-			return err
-		}
-		if b := o.fill; b.ends < outEndsMax {
-			b.ends++
-			b.lanes[laneBulk] = wire.Append(b.lanes[laneBulk], &m)
-			s.whole.Store(cause == nil) // under o.mu: link.fail fails the outbox before it counts complete streams
-			o.flushSoon()
-			return nil
-		}
-		if err := o.waitCapacity(context.Background(), nil); err != nil {
-			return err
-		}
-	}
-}
-
 // control sends a control frame without blocking. The function frame appends it, with o
 // locked, and is not called if the link has failed.
 func (o *outbox) control(frame func(b []byte) []byte) {
@@ -319,12 +276,20 @@ func (o *outbox) handleAck(n uint64) error {
 func (o *outbox) handleCredit(n uint64) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if limit := o.link.about.Window; n > math.MaxInt32 || o.window+int64(n) > int64(limit) {
-		return protocolError("credit of %d bytes plus the remaining %d exceeds the window of %d", n, o.window, limit)
-	}
-	o.window += int64(n)
 	o.capacity.broadcast()
-	return nil
+	return o.window.add(n, o.link.about.Window)
+}
+
+// releaseWindow gives up the growth of the peer's window that is no longer needed, so that
+// the peer can use the memory for other connections.
+func (o *outbox) releaseWindow(now int64) {
+	o.mu.Lock()
+	n := o.window.surplus(o.link.about.Window, now)
+	o.window.left -= n
+	o.mu.Unlock()
+	if n > 0 {
+		o.control(func(b []byte) []byte { return wire.AppendRelease(b, uint64(n)) })
+	}
 }
 
 // awaitsAck reports whether casts are unacknowledged. It ignores NoQueue casts, which
@@ -335,8 +300,8 @@ func (o *outbox) awaitsAck() bool {
 	return o.owed
 }
 
-// trim frees the memory of acknowledged requests, and lets the next sender write from
-// its own goroutine.
+// trim frees the memory of acknowledged requests and finished streams, and lets the next
+// sender write from its own goroutine.
 func (o *outbox) trim() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -346,6 +311,9 @@ func (o *outbox) trim() {
 	}
 	if o.unacked.acked == o.unacked.sent {
 		o.unacked.ring = nil
+	}
+	if o.pacer != nil && len(o.pacer.marks) == 0 && o.link.pumps.Load() == 0 {
+		o.pacer = nil
 	}
 }
 
@@ -402,8 +370,13 @@ func (o *outbox) lockForRequest(ctx context.Context, limit *timeLimit, lane int)
 		case o.closing:
 			o.mu.Unlock()
 			return errClosing
-		case o.window > 0 && !o.unacked.isFull() && len(o.fill.lanes[lane]) < laneMax:
+		case o.window.left > 0 && !o.unacked.isFull() && len(o.fill.lanes[lane]) < laneMax:
 			return nil
+		case o.window.left <= 0 && !o.window.reported:
+			b := &o.fill.lanes[laneControl]
+			*b = o.window.appendBlocked(*b, o.link.k.now())
+			o.flushSoon()
+			continue
 		}
 		if err := o.waitCapacity(ctx, limit); err != nil {
 			return err
@@ -465,7 +438,7 @@ func (o *outbox) name(name string) wire.Name {
 // countRequest charges a request of n bytes to the window, and records it for loss
 // reporting. o is locked for appending.
 func (o *outbox) countRequest(lane, n int, name string, cast bool) {
-	o.window -= int64(n)
+	o.window.left -= int64(n)
 	requests := &o.fill.requests[lane]
 	if n := len(*requests); n > 0 {
 		if last := &(*requests)[n-1]; last.cast == cast && last.server == name {

@@ -259,7 +259,7 @@ func (in *inbox) handle(m *wire.Msg, n int) error {
 	switch m.Kind {
 	case wire.KindCall, wire.KindCast:
 		l.use()
-		if err := in.charge(n); err != nil {
+		if err := in.window.charge(l, n); err != nil {
 			return err
 		}
 		return in.handleRequest(m, n)
@@ -271,7 +271,7 @@ func (in *inbox) handle(m *wire.Msg, n int) error {
 		l.calls.complete(m.Corr, outcome{err: &RemoteError{Code: string(m.Code), Text: string(m.Text), Data: m.Data}})
 	case wire.KindMulti:
 		l.use()
-		if err := in.charge(n); err != nil {
+		if err := in.window.charge(l, n); err != nil {
 			return err
 		}
 		return in.handleMulti(m, n)
@@ -284,6 +284,10 @@ func (in *inbox) handle(m *wire.Msg, n int) error {
 		return in.announce(m.Dst.Index, m.Dst.Text)
 	case wire.KindData, wire.KindEnd, wire.KindStop, wire.KindCredit:
 		return in.handleStream(m)
+	case wire.KindBlocked:
+		in.window.handleBlocked(l, in.now)
+	case wire.KindRelease:
+		return in.window.handleRelease(l, m.Count)
 	case wire.KindDown:
 		in.flush() // the callback may be slow
 		if down := l.monitors.take(m.Corr); down != nil {
@@ -295,7 +299,7 @@ func (in *inbox) handle(m *wire.Msg, n int) error {
 		l.out.controlNow(func(b []byte) []byte { return wire.AppendPong(b, m.Seq, in.acknowledge()) })
 		return l.out.handleAck(m.Count)
 	case wire.KindPong:
-		l.pings.end(m.Seq, nil)
+		l.handlePong(m.Seq, in.now)
 		return l.out.handleAck(m.Count)
 	case wire.KindAck:
 		return l.out.handleAck(m.Count)
@@ -377,8 +381,8 @@ func (in *inbox) handleStream(m *wire.Msg) error {
 	l := in.link
 	switch m.Kind {
 	case wire.KindData:
-		if in := l.ins.get(m.Sid); in != nil {
-			return in.data(m.Body)
+		if s := l.ins.get(m.Sid); s != nil {
+			return s.data(m.Body, in.now)
 		}
 	case wire.KindEnd:
 		if in := l.ins.get(m.Sid); in != nil {
@@ -411,7 +415,7 @@ func (in *inbox) handleOpen(m *wire.Msg, n int) error {
 	l.use()
 	if m.Mode.Request() {
 		n += ahead(m)
-		if err := in.charge(n); err != nil {
+		if err := in.window.charge(l, n); err != nil {
 			return err
 		}
 		return in.handleOpenRequest(m, n)

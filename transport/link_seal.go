@@ -40,11 +40,28 @@ func (o *outbox) sealFrames(dst, frames []byte) ([]byte, error) {
 	}
 }
 
+// sealChunks is like sealFrames for the bulk lane. It ends records between frames, because
+// the receiver would allocate a buffer for a DATA frame that spans two.
+func (o *outbox) sealChunks(dst, frames []byte) (_ []byte, err error) {
+	for len(frames) > 0 && err == nil {
+		end := 0
+		for end < len(frames) && end+frameLen(frames[end:]) <= recordPlainMax {
+			end += frameLen(frames[end:])
+		}
+		dst, err = o.link.sess.Seal(dst, frames[:end])
+		frames = frames[end:]
+	}
+	return dst, err
+}
+
+// frameLen returns the length of the first frame in b, including its prefix.
+func frameLen(b []byte) int { return wire.FrameHeaderLen + int(binary.BigEndian.Uint32(b)) }
+
 // nextSplit returns the offsets at which the head of the first long frame ends, and at
 // which that frame ends. It returns zeros if there is no long frame.
 func nextSplit(frames []byte) (head, end int) {
 	for at := 0; len(frames)-at >= splitMin; at = end {
-		n := wire.FrameHeaderLen + int(binary.BigEndian.Uint32(frames[at:]))
+		n := frameLen(frames[at:])
 		if end = at + n; n >= splitMin {
 			return max(at+wire.FrameHeaderLen, end-recordPlainMax), end
 		}

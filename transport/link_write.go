@@ -295,12 +295,16 @@ func (o *outbox) take(done *batch) *batch {
 // seal encrypts the frames of b into b.sealed.
 func (o *outbox) seal(b *batch) error {
 	b.sealed = b.sealed[:0]
-	for _, lane := range b.lanes {
-		if len(lane) == 0 {
-			continue
-		}
+	for i, lane := range b.lanes {
 		var err error
-		if b.sealed, err = o.sealFrames(b.sealed, lane); err != nil {
+		switch {
+		case len(lane) == 0:
+		case i == laneBulk:
+			b.sealed, err = o.sealChunks(b.sealed, lane)
+		default:
+			b.sealed, err = o.sealFrames(b.sealed, lane)
+		}
+		if err != nil {
 			return err
 		}
 	}

@@ -25,6 +25,7 @@ type backlog struct {
 
 	bodies atomic.Int64 // bytes of complete long bodies that are waiting
 	firsts atomic.Int64 // the part of bodies that full services have declined
+	extra  atomic.Int64 // bytes by which the windows of the peer's links have grown
 }
 
 // Messages stay in order by service and lane.
@@ -53,9 +54,9 @@ type backlogEntry struct {
 	taken bool      // it was delivered or rejected
 }
 
-// backlogMax is the size limit of a backlog, in windows. The current link accounts for
-// one window. The rest is for requests from failed links, and for the copies of casts
-// to several servers.
+// backlogMax is the size limit of a backlog, in initial windows, not counting their
+// growth. The current link accounts for one window. The rest is for requests from failed
+// links, and for the copies of casts to several servers.
 const backlogMax = 4
 
 // copyCost is the overhead of one such copy. Copies are not charged to the window.
@@ -105,7 +106,7 @@ func (p *backlog) holds(key backlogKey) bool {
 func (p *backlog) isFull() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.closed || p.held >= backlogMax*p.k.config.Window
+	return p.closed || p.held >= backlogMax*p.k.config.Window+int(p.extra.Load())
 }
 
 // add appends a request to its queue, and delivers as many as possible.

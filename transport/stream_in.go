@@ -1,23 +1,24 @@
 package transport
 
 import (
-	"fmt"
 	"io"
 	"math/bits"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
 // Bounds of streams.
 const (
-	streamCredit = 256 << 10 // bytes that a writer may be ahead of its reader
+	streamCredit = 256 << 10 // initial window: bytes that a writer may be ahead of its reader
+	creditMax    = 1 << 30   // largest credit that a writer accepts
 	grantMin     = 16 << 10  // smallest grant of credit, in bytes
 	streamsMax   = 1024      // streams that a peer may have open at once
 	unreadMax    = 72        // limit on unread data in windows, including ended streams; by default enough for streamsMax
 
-	streamMax = streamCredit + wire.ChunkMax // bytes that an open stream may have unread
+	streamMax = streamCredit + wire.ChunkMax // bytes that an open stream may have unread, unless its window has grown
 )
 
 // inStreams are the streams that the peer writes on a link.
@@ -26,6 +27,7 @@ type inStreams struct {
 	byID     map[uint64]inStream
 	requests bodies
 	answers  bodies
+	window   int // credit that the bodies of one kind need in total to fill the path
 	err      error
 	none     cond // signaled when no stream is open
 
@@ -45,7 +47,7 @@ func (s *inStreams) promise(window int) bool {
 
 // An inStream receives the chunks of one stream.
 type inStream interface {
-	data(chunk []byte) error
+	data(chunk []byte, now time.Time) error
 	end(err error) // err is nil if the stream is complete
 }
 
@@ -125,12 +127,14 @@ func (s *inStreams) fail(err error) {
 type streamReader struct {
 	link *link
 	sid  uint64
+	rate meter // only Read uses it
 
 	mu     sync.Mutex
 	more   sync.Cond
 	chunks []*chunk
 	held   int // bytes in chunks
 	read   int // bytes read and not yet granted again
+	extra  int // bytes by which the window exceeds streamCredit
 	err    error
 	closed bool
 	over   bool // settle has released the reservation
@@ -169,15 +173,62 @@ func (r *streamReader) Read(p []byte) (int, error) {
 	}
 	r.held -= n
 	r.read += n
-	grant := 0
-	if r.read >= grantMin && r.err == nil {
-		grant, r.read = r.read, 0
+	consumed := 0
+	switch {
+	case r.err != nil:
+		r.trim()
+	case r.read >= grantStep(r.extra):
+		consumed = r.read
 	}
 	r.mu.Unlock()
-	if grant > 0 {
-		r.link.credit(r.sid, grant)
+	if consumed > 0 {
+		r.grant(consumed)
 	}
 	return n, err
+}
+
+// grantStep returns the smallest grant for a window that has grown by extra bytes. It
+// leaves the writer more than 208 KiB once all data is consumed, as the wire format
+// requires.
+func grantStep(extra int) int { return grantMin + extra/8 }
+
+// grant returns n consumed bytes to the writer, and adapts the window to the reader's rate.
+// A window shrinks when less is returned. A new stream starts with its share of the window
+// that the last stream needed.
+func (r *streamReader) grant(n int) {
+	l, now := r.link, time.Now()
+	p := l.path()
+	if r.rate.since.IsZero() {
+		r.rate.size = int64(p.streamSize() / max(l.ins.len(), 1))
+	}
+	size := p.measure(&r.rate, n, now, &l.k.config)
+	p.setStreamSize(size)
+	r.mu.Lock()
+	if r.over {
+		r.mu.Unlock()
+		return
+	}
+	change := max(size-streamCredit-r.extra, -r.extra, -n)
+	if change > 0 {
+		change = l.grow(change)
+	} else {
+		l.shrink(-change)
+	}
+	r.extra += change
+	r.read -= n
+	r.mu.Unlock()
+	l.probe(now)
+	if n+change > 0 {
+		l.credit(r.sid, n+change)
+	}
+}
+
+// trim returns the growth that an ended stream does not need for its unread data. r is
+// locked.
+func (r *streamReader) trim() {
+	keep := min(r.extra, r.held)
+	r.link.shrink(r.extra - keep)
+	r.extra = keep
 }
 
 // Close discards unread data and tells the writer to stop.
@@ -189,6 +240,7 @@ func (r *streamReader) Close() error {
 		r.recycle(c)
 	}
 	r.closed, r.chunks, r.held = true, nil, 0
+	r.trim()
 	r.more.Broadcast()
 	r.mu.Unlock()
 	if stop {
@@ -197,14 +249,14 @@ func (r *streamReader) Close() error {
 	return nil
 }
 
-func (r *streamReader) data(chunk []byte) error {
+func (r *streamReader) data(chunk []byte, _ time.Time) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.closed {
 		return nil
 	}
-	if r.held+r.read+len(chunk) > streamMax {
-		return protocolError("stream %d exceeds its credit by %d bytes", r.sid, r.held+r.read+len(chunk)-streamCredit)
+	if r.held+r.read+len(chunk) > streamMax+r.extra {
+		return protocolError("stream %d exceeds its credit by %d bytes", r.sid, r.held+r.read+len(chunk)-streamCredit-r.extra)
 	}
 	r.held += len(chunk)
 	r.add(chunk)
@@ -296,198 +348,11 @@ func (r *streamReader) end(err error) {
 		r.err = err
 	}
 	r.settle()
+	r.trim()
 	r.more.Broadcast()
 }
 
-// bodies holds the incomplete chunked bodies of either requests or replies.
-type bodies struct {
-	open []*assembly // oldest first
-	held int         // bytes in open
-}
-
-// States of an assembly.
-const (
-	assembling = iota
-	assembled
-	broken
-)
-
-// An assembly collects a chunked body. The oldest assembly of its kind is always within
-// the memory limit; the others get credit only while the total is.
-//
-// Request bodies are also subject to the backlog. While it holds too many complete
-// bodies, only those at the head of a queue get credit, and none does while too many
-// wait for full services. Replies are exempt, because a full service may itself be
-// waiting for a reply.
-type assembly struct {
-	link    *link
-	sid     uint64
-	size    int    // as announced
-	request bool   // it is the body of a request
-	done    func() // called once, when the body is complete or aborted
-	buf     []byte
-	credit  int // bytes that the peer may still send
-	state   int
-	over    bool // the body was delivered or discarded
-	first   bool // its request is at the head of its backlog queue
-	err     error
-}
-
-func newAssembly(l *link, m *wire.Msg) *assembly {
-	return &assembly{link: l, sid: m.Sid, size: int(m.Size), request: m.Mode.Request(), credit: ahead(m)}
-}
-
-// ahead returns how many bytes of a body may be sent without waiting for credit. For a
-// request, they are charged to the window together with the OPEN frame.
-func ahead(m *wire.Msg) int {
-	if m.Mode.Streams() {
-		return 0
-	}
-	return int(min(m.Size, streamCredit))
-}
-
-// kind returns the bodies to which a belongs. The streams are locked.
-func (a *assembly) kind() *bodies {
-	if a.request {
-		return &a.link.ins.requests
-	}
-	return &a.link.ins.answers
-}
-
-// result returns the state of a, and the body if it is complete.
-func (a *assembly) result() ([]byte, int) {
-	s := &a.link.ins
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if a.state == assembled {
-		return a.buf, assembled
-	}
-	return nil, a.state
-}
-
-func (a *assembly) data(chunk []byte) error {
-	s := &a.link.ins
-	s.mu.Lock()
-	if a.state != assembling {
-		s.mu.Unlock()
-		return nil
-	}
-	if len(chunk) > a.credit || len(a.buf)+len(chunk) > a.size {
-		s.mu.Unlock()
-		return protocolError("stream %d exceeds its declared size of %d bytes or its credit", a.sid, a.size)
-	}
-	if a.buf == nil {
-		a.buf = make([]byte, 0, min(a.size, streamCredit)) // do not trust the declared size
-	}
-	a.buf = append(a.buf, chunk...)
-	a.credit -= len(chunk)
-	a.kind().held += len(chunk)
-	grants := a.kind().grants()
-	s.mu.Unlock()
-	a.link.grant(grants)
-	return nil
-}
-
-func (a *assembly) end(err error) {
-	s := &a.link.ins
-	s.mu.Lock()
-	if a.state != assembling {
-		s.mu.Unlock()
-		return
-	}
-	if err == nil && len(a.buf) != a.size {
-		err = fmt.Errorf("got %d bytes, want %d: %w", len(a.buf), a.size, io.ErrUnexpectedEOF)
-	}
-	kind := a.kind()
-	kind.held -= len(a.buf)
-	for i, b := range kind.open {
-		if b == a {
-			kind.open = append(kind.open[:i], kind.open[i+1:]...)
-			break
-		}
-	}
-	a.state, a.err = assembled, err
-	switch {
-	case err != nil:
-		a.state, a.buf = broken, nil
-	case a.over:
-		a.buf = nil
-	case a.request:
-		a.link.peer.backlog.bodies.Add(int64(len(a.buf)))
-	}
-	grants := kind.grants()
-	s.mu.Unlock()
-	a.link.grant(grants)
-	a.done()
-}
-
-// release frees a request body that was delivered or discarded, and grants credit to
-// others.
-func (a *assembly) release() {
-	l := a.link
-	l.ins.mu.Lock()
-	if !a.over && a.state == assembled {
-		l.peer.backlog.bodies.Add(-int64(len(a.buf)))
-		a.buf = nil
-	}
-	a.over = true
-	l.ins.mu.Unlock()
-	l.grantBodies()
-	if now := l.peer.current(); now != nil && now != l {
-		now.grantBodies()
-	}
-}
-
-// lead records that the body's request has reached the head of its backlog queue.
-func (a *assembly) lead() {
-	a.link.ins.mu.Lock()
-	was := a.first
-	a.first = true
-	a.link.ins.mu.Unlock()
-	if !was {
-		a.link.grantBodies()
-	}
-}
-
-// grantBodies grants credit to the request bodies that may now continue.
-func (l *link) grantBodies() {
-	l.ins.mu.Lock()
-	grants := l.ins.requests.grants()
-	l.ins.mu.Unlock()
-	l.grant(grants)
-}
-
-type grant struct {
-	sid uint64
-	n   int
-}
-
-func (l *link) grant(grants []grant) {
-	for _, g := range grants {
-		l.credit(g.sid, g.n)
-	}
-}
-
-// grants computes the additional credit for each body. The streams are locked.
-func (b *bodies) grants() []grant {
-	var out []grant
-	for i, a := range b.open {
-		if i > 0 && b.held > 4*a.link.k.config.BodyMax {
-			break
-		}
-		if a.request && !a.link.peer.backlog.bears(a.first) {
-			continue
-		}
-		left := a.size - len(a.buf)
-		if n := min(streamCredit, left) - a.credit; n >= grantMin || n > 0 && left <= streamCredit {
-			a.credit += n
-			out = append(out, grant{a.sid, n})
-		}
-	}
-	return out
-}
-
-// credit grants the peer n more bytes on a stream.
+// credit grants the peer n more bytes on a stream, or for requests if sid is 0.
 func (l *link) credit(sid uint64, n int) {
 	l.out.control(func(b []byte) []byte { return wire.AppendCredit(b, sid, uint64(n)) })
 }

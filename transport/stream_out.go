@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
@@ -21,10 +21,8 @@ type outStream struct {
 	owed   int64       // bytes of the body that this node retains
 	mu     sync.Mutex
 	credit int64
-	seen   uint32 // link.beside at the last check
-	polite int    // bytes left to send at the reduced credit
-	err    error  // the reader stopped, or the link is gone
-	more   cond   // signaled when credit or err changes
+	err    error // the reader stopped, or the link is gone
+	more   cond  // signaled when credit or err changes
 }
 
 // errUnread reports that the reader closed the stream.
@@ -34,7 +32,7 @@ var errUnread = errors.New("stream closed by its reader")
 func (o *outStream) grant(n uint64) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if n > 1<<30 || o.credit+int64(n) > 1<<30 {
+	if n > creditMax || o.credit+int64(n) > creditMax {
 		return protocolError("stream %d: credit of %d bytes exceeds the limit", o.sid, n)
 	}
 	o.credit += int64(n)
@@ -52,19 +50,17 @@ func (o *outStream) stop(err error) {
 	o.more.broadcast()
 }
 
-// spend waits for credit and takes at most n bytes of it. The stream has left bytes to
-// send.
-func (o *outStream) spend(ctx context.Context, l *link, n, left int) (int, error) {
+// spend waits for credit and takes at most n bytes of it.
+func (o *outStream) spend(ctx context.Context, n int) (int, error) {
 	for {
 		o.mu.Lock()
-		switch reserve := o.reserve(l, left); {
+		switch {
 		case o.err != nil:
 			o.mu.Unlock()
 			return 0, o.err
-		case o.credit > reserve:
+		case o.credit > 0:
 			n = int(min(int64(n), o.credit))
 			o.credit -= int64(n)
-			o.polite = max(o.polite-n, 0)
 			o.mu.Unlock()
 			return n, nil
 		}
@@ -78,26 +74,13 @@ func (o *outStream) spend(ctx context.Context, l *link, n, left int) (int, error
 	}
 }
 
-// besideMax limits the bytes of a stream in flight while the link also carries requests
-// and replies, which queue behind them. It is enough to make a reader grant more
-// credit.
-const besideMax = 48 << 10
-
-// politeFor is the number of bytes for which besideMax applies after other traffic is
-// seen.
-const politeFor = 1 << 20
-
-// reserve returns the credit that o must leave unused in favor of other traffic. It is
-// 0 once the credit covers the remaining bytes, because no more may be granted then. o
-// is locked.
-func (o *outStream) reserve(l *link, left int) int64 {
-	if seen := l.beside.Load(); seen != o.seen {
-		o.seen, o.polite = seen, politeFor
+// beginStream prepares for writing a stream. The caller decrements l.pumps afterward.
+func (l *link) beginStream() {
+	l.pumps.Add(1)
+	if l.calls.len() > 1 || l.in.openCalls() > 0 { // other calls are in flight already
+		l.beside.Add(1)
 	}
-	if o.polite == 0 || o.credit >= int64(left) {
-		return 0
-	}
-	return streamCredit - besideMax
+	l.probe(time.Now())
 }
 
 // writeBody sends a body in chunks, blocking for credit.
@@ -109,10 +92,10 @@ func (l *link) writeBody(ctx context.Context, o *outStream, body []byte) (err er
 			l.outs.remove(o.sid)
 		}
 	}()
-	l.pumps.Add(1)
+	l.beginStream()
 	defer l.pumps.Add(-1)
 	for len(body) > 0 {
-		n, err := o.spend(ctx, l, min(len(body), wire.ChunkMax), len(body))
+		n, err := o.spend(ctx, min(len(body), pieceMax))
 		if err == nil {
 			err = l.out.sendData(ctx, o.sid, body[:n])
 		}
@@ -129,11 +112,11 @@ func (l *link) writeBody(ctx context.Context, o *outStream, body []byte) (err er
 func (l *link) pump(ctx context.Context, o *outStream, r io.Reader) {
 	defer l.outs.remove(o.sid)
 	defer closeReader(r)
-	l.pumps.Add(1)
+	l.beginStream()
 	defer l.pumps.Add(-1)
 	buf := make([]byte, wire.ChunkMax)
 	for {
-		n, err := o.spend(ctx, l, len(buf), math.MaxInt)
+		n, err := o.spend(ctx, len(buf))
 		if err != nil {
 			l.out.sendEnd(o, err)
 			return
@@ -153,6 +136,8 @@ func (l *link) pump(ctx context.Context, o *outStream, r io.Reader) {
 		case readErr != nil:
 			l.out.sendEnd(o, readErr)
 			return
+		case got == len(buf) && got < pieceMax: // a short or slow stream keeps the small buffer
+			buf = make([]byte, pieceMax)
 		}
 	}
 }

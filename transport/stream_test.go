@@ -57,65 +57,64 @@ func TestMoreStreamsThanAPeerBears(t *testing.T) {
 	wait.Wait()
 }
 
-// chunksUntilQuiet reads until nothing comes for a while, and returns how many bytes
-// of chunks came. For as many as are due it waits long: a busy machine is quiet too.
-func (e *evil) chunksUntilQuiet(due int) (n int) {
+// frames returns the messages that the node sends, until it is silent for 10 s.
+func (e *evil) frames(yield func(*wire.Msg) bool) {
 	var b []byte
 	for {
-		quiet := 200 * time.Millisecond
-		if n < due {
-			quiet = 5 * time.Second
-		}
-		e.conn.SetReadDeadline(time.Now().Add(quiet))
+		e.conn.SetReadDeadline(time.Now().Add(10 * time.Second))
 		var err error
 		if b, err = e.s.Read(b); err != nil {
-			return n
+			return
 		}
 		for {
 			body, rest, ok, err := wire.ParseFrame(b, wire.FrameMax)
-			if err != nil {
-				e.t.Fatal(err)
-			}
-			if !ok {
+			if err != nil || !ok {
 				break
 			}
 			var m wire.Msg
-			if err := wire.Parse(body, &m); err != nil {
-				e.t.Fatal(err)
-			}
-			if m.Kind == wire.KindData {
-				n += len(m.Body)
+			if wire.Parse(body, &m) == nil && !yield(&m) {
+				return
 			}
 			b = rest
 		}
 	}
 }
 
-// A long answer uses its whole credit when it is alone, and a part of it when there
-// are calls beside it, which would wait behind it.
-func TestStreamsMakeWay(t *testing.T) {
-	for _, calls := range []int{0, 1} {
-		k := node(t, "node", nil)
-		for name, s := range map[string]transport.Service{"talker": talker(2 << 20), "echo": &echo{}} {
-			if err := k.Register(name, s); err != nil {
-				t.Fatal(err)
+// Earlier releases leave 208 KiB of a stream's credit unused while there are calls, and
+// close the connection if the window for requests exceeds its initial size.
+func TestWindowsSuitEarlierWriters(t *testing.T) {
+	const reserve, size, window = 208 << 10, 8 << 20, 256 << 10
+	k, s := node(t, "node", func(c *transport.Config) { c.Window, c.WindowMax = window, 32<<20 }), new(sink)
+	k.Register("sink", s)
+	e := newEvil(t, k)
+	open := messages(named(wire.KindOpen, "sink", wire.Msg{Mode: wire.ModeCallStream, Sid: 1, Corr: 1, TTL: 60_000, Body: []byte{}}))
+	cast := messages(named(wire.KindCast, "sink", wire.Msg{Body: make([]byte, wire.ChunkMax)}))
+	e.say(open)
+	credit, sent := map[uint64]int{0: window - len(open), 1: 256 << 10}, 0
+	for m := range e.frames {
+		switch m.Kind {
+		case wire.KindPing:
+			pass(10 * time.Millisecond) // a long path, so that windows could grow
+			e.say(wire.AppendPong(nil, m.Seq, 0))
+		case wire.KindCredit:
+			credit[m.Sid] += int(m.Count)
+		}
+		if credit[0] > window {
+			t.Fatalf("the window for requests grew to %d bytes", credit[0])
+		}
+		for ; credit[1] > reserve && sent < size; sent += wire.ChunkMax {
+			e.say(wire.AppendData(nil, 1, make([]byte, wire.ChunkMax)))
+			credit[1] -= wire.ChunkMax
+			if credit[0] > 0 {
+				e.say(cast)
+				credit[0] -= len(cast)
 			}
 		}
-		e := newEvil(t, k)
-		awaitLinks(t, k, 1)
-		e.say(messages(named(wire.KindCall, "talker", wire.Msg{Corr: 1, TTL: 60_000})))
-		if got := e.chunksUntilQuiet(256 << 10); got != 256<<10 {
-			t.Fatalf("%d bytes came on a new stream, want its credit", got)
-		}
-		for i := range calls {
-			e.say(messages(named(wire.KindCall, "echo", wire.Msg{Corr: uint64(2 + i), TTL: 60_000})))
-		}
-		e.say(messages(wire.Msg{Kind: wire.KindCredit, Sid: 1, Count: 256 << 10}))
-		want := []int{256 << 10, 48 << 10}[calls]
-		if got := e.chunksUntilQuiet(want); got != want {
-			t.Errorf("%d bytes came beside %d calls, want %d", got, calls, want)
+		if sent == size {
+			return
 		}
 	}
+	t.Errorf("the stream stalled after %d bytes, with %d bytes of credit", sent, credit[1])
 }
 
 // What makes way for calls must come to its end all the same, however long it is.
@@ -165,22 +164,9 @@ func TestStreamsBesideCallsEnd(t *testing.T) {
 
 // answerPings shows that the connection is alive, until it ends.
 func (e *evil) answerPings() {
-	var b []byte
-	for {
-		var err error
-		if b, err = e.s.Read(b); err != nil {
-			return
-		}
-		for {
-			body, rest, ok, err := wire.ParseFrame(b, wire.FrameMax)
-			if err != nil || !ok {
-				break
-			}
-			var m wire.Msg
-			if wire.Parse(body, &m) == nil && m.Kind == wire.KindPing {
-				e.say(messages(wire.Msg{Kind: wire.KindPong, Seq: m.Seq}))
-			}
-			b = rest
+	for m := range e.frames {
+		if m.Kind == wire.KindPing {
+			e.say(messages(wire.Msg{Kind: wire.KindPong, Seq: m.Seq}))
 		}
 	}
 }

@@ -195,7 +195,7 @@ type component struct {
 }
 
 var components = []component{
-	{"the write path", "transport", []string{"link_outbox.go", "link_seal.go", "link_write.go"}},
+	{"the write path", "transport", []string{"link_outbox.go", "link_bulk.go", "link_seal.go", "link_write.go"}},
 	{"the read path", "transport", []string{"link_inbox.go", "link_read.go"}},
 	{"the call table", "transport", []string{"call_table.go"}},
 }

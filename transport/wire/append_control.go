@@ -45,6 +45,23 @@ func AppendCredit(dst []byte, sid, bytes uint64) []byte {
 	return appendTwo(dst, KindCredit, sid, bytes)
 }
 
+// AppendBlocked appends a BLOCKED frame to dst, which tells the peer that requests
+// are waiting for its flow-control window, and permits it to enlarge the window.
+func AppendBlocked(dst []byte) []byte {
+	return EndFrame(beginOptional(dst, 1, KindBlocked), len(dst))
+}
+
+// AppendRelease appends a RELEASE frame to dst, which gives up the given number of
+// bytes of an enlarged flow-control window.
+func AppendRelease(dst []byte, bytes uint64) []byte {
+	return EndFrame(appendUint(beginOptional(dst, 2, KindRelease), bytes), len(dst))
+}
+
+// beginOptional is like begin for a kind of at least kindFree, which takes two bytes.
+func beginOptional(dst []byte, elements int, k Kind) []byte {
+	return append(dst, 0, 0, 0, 0, majorArray|byte(elements), majorUint|24, byte(k))
+}
+
 // AppendStop appends a STOP frame to dst, which tells the writer of stream sid
 // that the reader wants no more data.
 func AppendStop(dst []byte, sid uint64) []byte {

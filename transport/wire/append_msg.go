@@ -42,6 +42,10 @@ func Append(dst []byte, m *Msg) []byte {
 		return AppendMulti(dst, m.Dsts, m.Lane, m.Hdr, m.Body)
 	case KindStop:
 		return AppendStop(dst, m.Sid)
+	case KindBlocked:
+		return AppendBlocked(dst)
+	case KindRelease:
+		return AppendRelease(dst, m.Count)
 	case KindAck:
 		return AppendAck(dst, m.Count)
 	}

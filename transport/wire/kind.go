@@ -28,15 +28,18 @@ const (
 	KindName      Kind = 18 // binds an index to a server name
 	KindAck       Kind = 19 // acknowledges accepted requests
 	KindDropped   Kind = 20 // reports discarded casts
+	KindBlocked   Kind = 32 // asks for a larger window for requests
+	KindRelease   Kind = 33 // gives up credit for requests
 )
 
-// kindFree is the first kind that a later version may define. Messages of such
-// kinds are ignored by those who do not know them.
+// kindFree is the first kind that a receiver ignores if it does not know it.
 const kindFree = 32
 
 // Known reports whether version 1 defines k. [Parse] also accepts the kinds
 // reserved for later versions; the caller must ignore those messages.
-func (k Kind) Known() bool { return k >= KindCall && k <= KindDropped }
+func (k Kind) Known() bool {
+	return k >= KindCall && k <= KindDropped || k == KindBlocked || k == KindRelease
+}
 
 // String returns the name of the kind as in docs/wire-format.md, such as "CALL",
 // or "kind N" if it is unknown.
@@ -82,6 +85,10 @@ func (k Kind) String() string {
 		return "ACK"
 	case KindDropped:
 		return "DROPPED"
+	case KindBlocked:
+		return "BLOCKED"
+	case KindRelease:
+		return "RELEASE"
 	}
 	return "kind " + strconv.Itoa(int(k))
 }

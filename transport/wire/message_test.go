@@ -77,6 +77,10 @@ func appendEach(dst []byte, m *wire.Msg) []byte {
 		return wire.AppendStop(dst, m.Sid)
 	case wire.KindName:
 		return wire.AppendBind(dst, m.Dst.Index, string(m.Dst.Text))
+	case wire.KindBlocked:
+		return wire.AppendBlocked(dst)
+	case wire.KindRelease:
+		return wire.AppendRelease(dst, m.Count)
 	case wire.KindAck:
 		return wire.AppendAck(dst, m.Count)
 	case wire.KindDropped:

@@ -45,6 +45,7 @@ type Msg struct {
 
 	// Count depends on Kind:
 	//   - CREDIT: the number of bytes granted.
+	//   - RELEASE: the number of bytes given up.
 	//   - PING, PONG, ACK: the total number of requests accepted from the peer.
 	//   - DROPPED: the number of casts discarded.
 	Count uint64

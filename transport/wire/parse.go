@@ -49,9 +49,9 @@ func (m *Msg) reset() {
 }
 
 // readKind reads the head of the array and the kind, which are a byte each in
-// every message that version 1 writes.
+// all frequent messages.
 func (m *Msg) readKind(r reader) (elements, next int) {
-	if len(r) >= 2 && r[0]-majorArray < 24 && Kind(r[1]).Known() {
+	if len(r) >= 2 && r[0]-majorArray < 24 && Kind(r[1]) >= KindCall && Kind(r[1]) <= KindDropped {
 		m.Kind = Kind(r[1])
 		return int(r[0] - majorArray), 2
 	}
@@ -112,7 +112,7 @@ func (m *Msg) read(r reader, p int) (least, next int) {
 	case KindStop:
 		m.Sid, p = r.uint(p, math.MaxUint64)
 		return 1, p
-	case KindAck:
+	case KindAck, KindRelease:
 		m.Count, p = r.uint(p, math.MaxUint64)
 		return 1, p
 	}

@@ -16,7 +16,7 @@ import (
 // An x is left to the code of acceptable.
 var schema = map[uint64]string{
 	1: "un4HB", 2: "uB", 3: "uctE", 4: "nHB", 5: "un", 6: "uxuxxxxx", 7: "uC", 8: "uu", 9: "uxx", 10: "un", 11: "uct",
-	12: "u", 13: "uu", 14: "uu", 15: "ctE", 16: "DHB", 17: "u", 18: "is", 19: "u", 20: "nuct",
+	12: "u", 13: "uu", 14: "uu", 15: "ctE", 16: "DHB", 17: "u", 18: "is", 19: "u", 20: "nuct", 32: "", 33: "u",
 }
 
 // A judge says what Parse must take, by the library and the table: slowly, and

@@ -282,7 +282,7 @@ func TestParseSkipsTheUnknown(t *testing.T) {
 		refused(t, library(t, append(v, deepMap(wire.NestMax))), wire.ErrLimit, "too deep, of maps")
 		refused(t, append(library(t, append(v, 1)), 1), wire.ErrMalformed, "a byte behind them")
 	}
-	for _, kind := range []any{uint64(32), uint64(255)} {
+	for _, kind := range []any{uint64(34), uint64(255)} {
 		for n := range more {
 			var got wire.Msg
 			if err := wire.Parse(library(t, append([]any{kind}, more[:n]...)), &got); err != nil || got.Kind.Known() || uint64(got.Kind) != kind {

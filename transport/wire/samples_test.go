@@ -61,6 +61,8 @@ func samples() []wire.Msg {
 		{Kind: wire.KindStop, Sid: 3},
 		{Kind: wire.KindName, Dst: wire.Name{Index: 0, Text: []byte("counter")}},
 		{Kind: wire.KindAck, Count: 4294967295},
+		{Kind: wire.KindBlocked},
+		{Kind: wire.KindRelease, Count: 12 << 20},
 		{Kind: wire.KindDropped, Dst: long, Count: 12, Code: []byte("overload"), Text: []byte{}},
 	}
 	return all
@@ -191,7 +193,9 @@ func elements(m *wire.Msg) []any {
 		all = []any{k, m.Sid}
 	case wire.KindName:
 		all = []any{k, uint64(m.Dst.Index), string(m.Dst.Text)}
-	case wire.KindAck:
+	case wire.KindBlocked:
+		all = []any{k}
+	case wire.KindAck, wire.KindRelease:
 		all = []any{k, m.Count}
 	case wire.KindDropped:
 		all = []any{k, dst(m.Dst), m.Count, code, text}

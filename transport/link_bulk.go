@@ -1,0 +1,111 @@
+package transport
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/clusterluck/clusterluck/transport/wire"
+)
+
+// pieceMax is the number of bytes that a stream sends in one turn. Its chunks fit in one
+// record.
+const pieceMax = 3 * wire.ChunkMax
+
+// sendData sends up to pieceMax bytes of a stream. It blocks while the pacer or the bulk
+// lane has no capacity.
+func (o *outbox) sendData(ctx context.Context, sid uint64, data []byte) error {
+	o.mu.Lock()
+	if o.pacer == nil {
+		o.pacer = newPacer()
+	}
+	p := o.pacer
+	o.mu.Unlock()
+	if !p.awaitTurn(ctx) {
+		return ctxError(ctx)
+	}
+	defer p.endTurn()
+	for len(data) > 0 {
+		n, now, err := o.lockForData(ctx, p)
+		if err != nil {
+			return err
+		}
+		n = min(n, len(data))
+		b := &o.fill.lanes[laneBulk]
+		for chunk := range slices.Chunk(data[:n], wire.ChunkMax) {
+			*b = wire.AppendData(*b, sid, chunk)
+		}
+		if p.add(n, now) {
+			*b = o.link.appendMark(*b, p.mark(now))
+		}
+		data = data[n:]
+		o.flushSoon()
+	}
+	return nil
+}
+
+// lockForData is like lock, but first waits until chunks may be sent. It returns the number
+// of bytes and the current time.
+func (o *outbox) lockForData(ctx context.Context, p *pacer) (int, time.Time, error) {
+	for {
+		if err := o.lock(); err != nil {
+			return 0, time.Time{}, err
+		}
+		now, b := time.Now(), &o.fill.lanes[laneBulk]
+		p.observe(o.link.beside.Load(), now)
+		var limit *timeLimit
+		switch n, wait := p.allow(now); {
+		case len(*b) > laneMax-pieceMax:
+		case n > 0:
+			return n, now, nil
+		case wait > 0:
+			limit = &timeLimit{deadline: now.Add(wait)}
+		case len(p.marks) == 0: // the limit has dropped below the bytes that have no mark
+			*b = o.link.appendMark(*b, p.mark(now))
+			o.flushSoon()
+			continue
+		}
+		if err := o.waitCapacity(ctx, limit); err != nil && ctx.Err() != nil {
+			return 0, now, ctxError(ctx)
+		}
+	}
+}
+
+// handleMark handles the PONG for the mark at offset.
+func (o *outbox) handleMark(offset uint64, now time.Time) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.pacer == nil {
+		return
+	}
+	if m, ok := o.pacer.confirm(offset); ok {
+		rtt := now.Sub(m.at)
+		o.pacer.adjust(m, rtt, o.link.path().sample(rtt, now))
+		o.capacity.broadcast()
+	}
+}
+
+// sendEnd ends a stream after its chunks. A non-nil cause marks the stream as aborted.
+// An error means that the link failed first, so the peer discards the stream.
+func (o *outbox) sendEnd(s *outStream, cause error) error {
+	m := wire.Msg{Kind: wire.KindEnd, Sid: s.sid}
+	if cause != nil {
+		code, text := codeOf(cause)
+		m.Code, m.Text = []byte(code), []byte(text)
+	}
+	for {
+		if err := o.lock(); err != nil {
+			return err
+		}
+		if b := o.fill; b.ends < outEndsMax {
+			b.ends++
+			b.lanes[laneBulk] = wire.Append(b.lanes[laneBulk], &m)
+			s.whole.Store(cause == nil) // under o.mu: link.fail fails the outbox before it counts complete streams
+			o.flushSoon()
+			return nil
+		}
+		if err := o.waitCapacity(context.Background(), nil); err != nil {
+			return err
+		}
+	}
+}

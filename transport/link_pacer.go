@@ -1,0 +1,185 @@
+package transport
+
+import (
+	"context"
+	"time"
+
+	"github.com/clusterluck/clusterluck/transport/wire"
+)
+
+// A pacer bounds the queueing delay that the streams of a link add to its other traffic.
+// Priorities in the outbox cannot do that, because the queue forms in socket buffers and
+// at the bottleneck of the path.
+//
+// The pacer follows chunks with pings, called marks. Each PONG confirms the chunks before
+// it, and gives a sample of the round-trip time and the bandwidth. The window is the
+// amount that this bandwidth delivers within the base round-trip time plus [queueDelay].
+// While there is no queue, that exceeds the amount in flight, so the window grows.
+//
+// The outbox's mutex guards a pacer, except for its turn.
+type pacer struct {
+	turn chan struct{} // held by the stream that sends next; streams wait for it in order
+
+	sent, marked, acked uint64 // offsets in the chunks of all streams
+	marks               []mark // unanswered, oldest first
+
+	window int64         // limit on sent - acked
+	base   time.Duration // round-trip time without queueing; 0 if unknown
+	filled bool          // a queue has formed, so the window is near the capacity of the path
+	next   time.Time     // when the chunks sent so far are due at the paced rate
+
+	// The current round, which ends when a mark beyond roundEnd is answered.
+	roundEnd uint64
+	needed   int64 // the largest window that a sample has justified
+	prompt   bool  // a sample was within the delay target
+
+	seen        uint32    // link.beside at the last check
+	sharedUntil time.Time // other traffic is assumed to use the link until then
+}
+
+// A mark is a ping that follows chunks.
+type mark struct {
+	offset uint64
+	flight int64 // unconfirmed bytes when it was sent
+	at     time.Time
+}
+
+// Limits of a pacer's window, in bytes.
+const (
+	pacerInitial = 128 << 10
+	pacerMin     = 2 * wire.ChunkMax
+	pacerAlone   = streamCredit // the minimum while the link carries nothing else
+)
+
+const markEvery = 200 * time.Microsecond
+
+// sharedFor is how long a link counts as shared after a request or reply.
+const sharedFor = time.Second
+
+func newPacer() *pacer { return &pacer{turn: make(chan struct{}, 1), window: pacerInitial} }
+
+// queueDelay returns the delay that transfers may add to a round trip of base. It is half
+// of base on a long path. A short path needs more to absorb scheduling delays.
+func queueDelay(base time.Duration) time.Duration {
+	return max(base/2, min(2*base, 5*time.Millisecond), 200*time.Microsecond)
+}
+
+// awaitTurn waits for the streams that are ahead of the caller. It reports false if ctx
+// ends while it waits.
+func (p *pacer) awaitTurn(ctx context.Context) bool {
+	select {
+	case p.turn <- struct{}{}:
+		return true
+	default:
+	}
+	select {
+	case p.turn <- struct{}{}:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// endTurn lets the next stream send.
+func (p *pacer) endTurn() { <-p.turn }
+
+// observe takes the link's count of requests and replies.
+func (p *pacer) observe(beside uint32, now time.Time) {
+	if beside != p.seen {
+		p.seen, p.sharedUntil = beside, now.Add(sharedFor)
+	}
+}
+
+// limit returns the number of bytes that may be in flight.
+//
+// For about two round trips at the start of each epoch, it is a quarter of the
+// bandwidth-delay product. The queue then drains, and the base can be measured again.
+func (p *pacer) limit(now time.Time) int64 {
+	target := p.base + queueDelay(p.base)
+	switch {
+	case p.filled && time.Duration(now.UnixNano())%epochLen < target*3/2:
+		return max(scale(p.window/4, p.base, target), wire.ChunkMax)
+	case now.After(p.sharedUntil):
+		return max(p.window, pacerAlone)
+	}
+	return p.window
+}
+
+// allow returns how many bytes may be sent now. If that is 0, the caller waits for the
+// returned time, or for a PONG if that is 0 too.
+func (p *pacer) allow(now time.Time) (int, time.Duration) {
+	limit := p.limit(now)
+	room := limit - int64(p.sent-p.acked)
+	if room <= 0 {
+		return 0, 0
+	}
+	if early := p.next.Sub(now); early > 0 {
+		return 0, early
+	}
+	return int(max(min(room, p.spacing(limit)), wire.ChunkMax)), 0
+}
+
+// spacing returns the number of bytes between marks. Frequent marks keep bursts short, but
+// each costs the peer a write, so they are about markEvery apart at least.
+func (p *pacer) spacing(limit int64) int64 {
+	if p.base == 0 {
+		return wire.ChunkMax
+	}
+	return min(limit/2, max(limit/16, scale(limit, markEvery, p.base+queueDelay(p.base))))
+}
+
+// add records n bytes as sent. It reports whether a mark must follow them.
+//
+// Once the path has been filled, a window is spread over one round trip. Sent at once after
+// a pause, all of it would queue at the bottleneck. Short bursts absorb timer delays.
+func (p *pacer) add(n int, now time.Time) bool {
+	p.sent += uint64(n)
+	limit := p.limit(now)
+	if p.filled && p.base > time.Millisecond {
+		if earliest := now.Add(-queueDelay(p.base) / 3); p.next.Before(earliest) {
+			p.next = earliest
+		}
+		p.next = p.next.Add(p.base * time.Duration(n) / time.Duration(max(limit, p.window)))
+	}
+	return int64(p.sent-p.marked) >= p.spacing(limit)
+}
+
+// mark records a mark behind the bytes sent so far, and returns its offset.
+func (p *pacer) mark(now time.Time) uint64 {
+	p.marked = p.sent
+	p.marks = append(p.marks, mark{p.sent, int64(p.sent - p.acked), now})
+	return p.sent
+}
+
+// confirm removes the mark at offset. It reports false unless that is the oldest mark.
+func (p *pacer) confirm(offset uint64) (mark, bool) {
+	if len(p.marks) == 0 || p.marks[0].offset != offset {
+		return mark{}, false
+	}
+	m := p.marks[0]
+	p.marks, p.acked = p.marks[1:], offset
+	return m, true
+}
+
+// adjust sizes the window from a mark that was answered after rtt. The window grows at
+// once. It shrinks only if every sample of a round exceeds the target, and at most by
+// half, so that a paused process does not count as a slow path.
+func (p *pacer) adjust(m mark, rtt, base time.Duration) {
+	p.base = base
+	delay := queueDelay(base)
+	target := base + delay
+	p.filled = p.filled || rtt > base+delay/2
+	p.prompt = p.prompt || rtt <= target
+	needed := scale(m.flight, target, max(rtt, 1))
+	if !p.filled && rtt < base+delay/8 {
+		needed = max(needed, min(2*m.flight, creditMax))
+	}
+	p.needed = max(p.needed, needed)
+	p.window = max(p.window, needed)
+	if m.offset > p.roundEnd {
+		if !p.prompt {
+			p.window = max(p.needed, p.window/2, pacerMin)
+		}
+		p.roundEnd, p.needed, p.prompt = p.sent, 0, false
+	}
+}

@@ -1,0 +1,185 @@
+package transport
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/clusterluck/clusterluck/transport/wire"
+)
+
+// Limits on the total growth of receive windows, in multiples of Config.WindowMax.
+const (
+	linkGrowthMax = 2
+	nodeGrowthMax = 8
+)
+
+// A growthBudget bounds the bytes by which the receive windows of a node exceed their
+// initial sizes. When it is used up, windows keep the sizes that they have.
+type growthBudget struct {
+	mu   sync.Mutex // also guards link.grown
+	used int64
+}
+
+// growthClosed is the value of link.grown after [receiveWindow.close].
+const growthClosed = -1
+
+// grow takes up to n bytes from the budgets of l and its node, and returns how many.
+func (l *link) grow(n int) int {
+	b, most := &l.k.growth, int64(l.k.config.WindowMax)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if l.grown == growthClosed {
+		return 0
+	}
+	got := min(int64(n), linkGrowthMax*most-l.grown, nodeGrowthMax*most-b.used)
+	l.grown += got
+	b.used += got
+	return int(got)
+}
+
+// shrink returns n bytes that grow took.
+func (l *link) shrink(n int) {
+	if n == 0 {
+		return
+	}
+	b := &l.k.growth
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if l.grown != growthClosed {
+		l.grown -= int64(n)
+		b.used -= int64(n)
+	}
+}
+
+// A receiveWindow is the flow-control window for the peer's requests. It grows beyond
+// Config.Window only after the peer has sent BLOCKED, and shrinks when the peer sends
+// RELEASE.
+type receiveWindow struct {
+	credit  int64        // bytes that the peer may still send, not counting granted; only the reader uses it
+	granted atomic.Int64 // credit sent to the peer and not yet added to credit
+	freed   atomic.Int64 // bytes consumed and not yet granted again
+	waiting atomic.Int64 // bytes in the backlog
+	extra   atomic.Int32 // bytes beyond Config.Window
+	blocked atomic.Bool  // the peer has sent BLOCKED since the window last grew
+}
+
+// charge deducts a request of n bytes. Exceeding the window is a protocol violation,
+// because the window bounds this node's memory.
+func (w *receiveWindow) charge(l *link, n int) error {
+	if w.credit <= 0 {
+		if w.credit += w.granted.Swap(0); w.credit <= 0 {
+			return protocolError("request exceeds the flow-control window of %d bytes", l.k.config.Window+int(w.extra.Load()))
+		}
+	}
+	w.credit -= int64(n)
+	return nil
+}
+
+// free returns n consumed bytes, and sends a CREDIT once a quarter of the initial window
+// has accumulated. Any goroutine may call it.
+func (w *receiveWindow) free(l *link, n int) {
+	c := &l.k.config
+	if w.freed.Add(int64(n)) < int64(c.Window)/4 {
+		return
+	}
+	grant := w.freed.Swap(0)
+	if grant == 0 {
+		return
+	}
+	if p := l.measured.Load(); p != nil {
+		more := p.measure(&p.requests, int(grant), time.Now(), c) - c.Window - int(w.extra.Load())
+		if more > 0 && w.blocked.Swap(false) {
+			grant += int64(w.resize(l, more))
+		}
+	}
+	w.granted.Add(grant) // before sending: the peer may use the credit immediately
+	l.credit(0, int(grant))
+}
+
+// resize changes the size of the window by up to n bytes, and returns the change. The size
+// stays between Config.Window and Config.WindowMax. Any goroutine may call it.
+func (w *receiveWindow) resize(l *link, n int) int {
+	for c := &l.k.config; ; {
+		extra := int(w.extra.Load())
+		change := max(min(n, c.WindowMax-c.Window-extra), -extra)
+		if change > 0 {
+			change = l.grow(change)
+		}
+		if w.extra.CompareAndSwap(int32(extra), int32(extra+change)) {
+			l.shrink(max(-change, 0))
+			l.peer.backlog.extra.Add(int64(change))
+			return change
+		}
+		l.shrink(max(change, 0))
+	}
+}
+
+// handleBlocked lets the window grow, if requests are consumed fast enough.
+func (w *receiveWindow) handleBlocked(l *link, now time.Time) {
+	w.blocked.Store(true)
+	l.probe(now)
+}
+
+// handleRelease takes back n bytes of credit. The peer needs no more than it has left, so
+// the credit that is due to it shrinks the window too.
+func (w *receiveWindow) handleRelease(l *link, n uint64) error {
+	if extra := w.extra.Load(); n > uint64(extra) {
+		return protocolError("release of %d bytes exceeds the %d by which the window has grown", n, extra)
+	}
+	w.blocked.Store(false)
+	w.credit -= int64(n)
+	due := w.freed.Swap(0) + int64(n)
+	w.free(l, int(due)+w.resize(l, -int(due)))
+	return nil
+}
+
+// close returns all that l has taken from the budget, if l has ended and none of its
+// requests is left in the backlog. Any goroutine may call it.
+func (w *receiveWindow) close(l *link) {
+	if w.waiting.Load() > 0 || !l.isGone() {
+		return
+	}
+	w.resize(l, -creditMax)
+	b := &l.k.growth
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.used -= max(l.grown, 0)
+	l.grown = growthClosed
+}
+
+// A sendWindow is the peer's flow-control window for this node's requests. The outbox's
+// mutex guards it.
+type sendWindow struct {
+	left      int64 // bytes that may still be sent
+	blockedAt int64 // when BLOCKED was last sent, as a value of Kernel.now; 0 if never
+	reported  bool  // BLOCKED was sent since the last credit
+}
+
+// add adds the bytes of a CREDIT. The window may exceed its initial size only after BLOCKED.
+func (w *sendWindow) add(n uint64, initial uint32) error {
+	limit := int64(initial)
+	if w.blockedAt != 0 {
+		limit = max(limit, creditMax)
+	}
+	if n > uint64(limit-w.left) {
+		return protocolError("credit of %d bytes plus the remaining %d exceeds the window of %d", n, w.left, limit)
+	}
+	w.left += int64(n)
+	w.reported = false
+	return nil
+}
+
+// appendBlocked appends a BLOCKED frame.
+func (w *sendWindow) appendBlocked(b []byte, now int64) []byte {
+	w.blockedAt, w.reported = now, true
+	return wire.AppendBlocked(b)
+}
+
+// surplus returns the credit beyond the initial size, if no sender was blocked recently.
+func (w *sendWindow) surplus(initial uint32, now int64) int64 {
+	if time.Duration(now-w.blockedAt) < restAfter {
+		return 0
+	}
+	return max(w.left-int64(initial), 0)
+}

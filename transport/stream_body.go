@@ -1,0 +1,221 @@
+package transport
+
+import (
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/clusterluck/clusterluck/transport/wire"
+)
+
+// bodies holds the incomplete chunked bodies of either requests or replies.
+type bodies struct {
+	open []*assembly // oldest first
+	held int         // bytes in open
+}
+
+// States of an assembly.
+const (
+	assembling = iota
+	assembled
+	broken
+)
+
+// An assembly collects a chunked body. The oldest assembly of its kind is always within
+// the memory limit; the others get credit only while the total is.
+//
+// Request bodies are also subject to the backlog. While it holds too many complete
+// bodies, only those at the head of a queue get credit, and none does while too many
+// wait for full services. Replies are exempt, because a full service may itself be
+// waiting for a reply.
+type assembly struct {
+	link    *link
+	sid     uint64
+	size    int    // as announced
+	request bool   // it is the body of a request
+	done    func() // called once, when the body is complete or aborted
+	buf     []byte
+	credit  int // bytes that the peer may still send
+	extra   int // the most by which credit has exceeded streamCredit
+	state   int
+	over    bool // the body was delivered or discarded
+	first   bool // its request is at the head of its backlog queue
+	err     error
+}
+
+func newAssembly(l *link, m *wire.Msg) *assembly {
+	return &assembly{link: l, sid: m.Sid, size: int(m.Size), request: m.Mode.Request(), credit: ahead(m)}
+}
+
+// ahead returns how many bytes of a body may be sent without waiting for credit. For a
+// request, they are charged to the window together with the OPEN frame.
+func ahead(m *wire.Msg) int {
+	if m.Mode.Streams() {
+		return 0
+	}
+	return int(min(m.Size, streamCredit))
+}
+
+// kind returns the bodies to which a belongs. The streams are locked.
+func (a *assembly) kind() *bodies {
+	if a.request {
+		return &a.link.ins.requests
+	}
+	return &a.link.ins.answers
+}
+
+// result returns the state of a, and the body if it is complete.
+func (a *assembly) result() ([]byte, int) {
+	s := &a.link.ins
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if a.state == assembled {
+		return a.buf, assembled
+	}
+	return nil, a.state
+}
+
+func (a *assembly) data(chunk []byte, now time.Time) error {
+	l := a.link
+	p, s := l.path(), &l.ins
+	window := p.measure(&p.bodies, len(chunk), now, &l.k.config)
+	l.probe(now)
+	s.mu.Lock()
+	s.window = window
+	if a.state != assembling {
+		s.mu.Unlock()
+		return nil
+	}
+	if len(chunk) > a.credit || len(a.buf)+len(chunk) > a.size {
+		s.mu.Unlock()
+		return protocolError("stream %d exceeds its declared size of %d bytes or its credit", a.sid, a.size)
+	}
+	if cap(a.buf)-len(a.buf) < len(chunk) { // do not trust the declared size
+		a.buf = append(make([]byte, 0, min(a.size, max(2*cap(a.buf), streamCredit))), a.buf...)
+	}
+	a.buf = append(a.buf, chunk...)
+	a.credit -= len(chunk)
+	a.kind().held += len(chunk)
+	grants := a.kind().grants()
+	s.mu.Unlock()
+	a.link.grant(grants)
+	return nil
+}
+
+func (a *assembly) end(err error) {
+	s := &a.link.ins
+	s.mu.Lock()
+	if a.state != assembling {
+		s.mu.Unlock()
+		return
+	}
+	if err == nil && len(a.buf) != a.size {
+		err = fmt.Errorf("got %d bytes, want %d: %w", len(a.buf), a.size, io.ErrUnexpectedEOF)
+	}
+	kind := a.kind()
+	kind.held -= len(a.buf)
+	for i, b := range kind.open {
+		if b == a {
+			kind.open = append(kind.open[:i], kind.open[i+1:]...)
+			break
+		}
+	}
+	a.state, a.err = assembled, err
+	switch {
+	case err != nil:
+		a.state, a.buf = broken, nil
+	case a.over:
+		a.buf = nil
+	case a.request:
+		a.link.peer.backlog.bodies.Add(int64(len(a.buf)))
+	}
+	a.trim()
+	grants := kind.grants()
+	s.mu.Unlock()
+	a.link.grant(grants)
+	a.done()
+}
+
+// release frees a request body that was delivered or discarded, and grants credit to
+// others.
+func (a *assembly) release() {
+	l := a.link
+	l.ins.mu.Lock()
+	if !a.over && a.state == assembled {
+		l.peer.backlog.bodies.Add(-int64(len(a.buf)))
+		a.buf = nil
+	}
+	a.over = true
+	a.trim()
+	l.ins.mu.Unlock()
+	l.grantBodies()
+	if now := l.peer.current(); now != nil && now != l {
+		now.grantBodies()
+	}
+}
+
+// trim returns the growth of a's window, unless its body is incomplete or waits in the
+// backlog. The streams are locked.
+func (a *assembly) trim() {
+	if a.state == broken || a.state == assembled && (a.over || !a.request) {
+		a.link.shrink(a.extra)
+		a.extra = 0
+	}
+}
+
+// lead records that the body's request has reached the head of its backlog queue.
+func (a *assembly) lead() {
+	a.link.ins.mu.Lock()
+	was := a.first
+	a.first = true
+	a.link.ins.mu.Unlock()
+	if !was {
+		a.link.grantBodies()
+	}
+}
+
+// grantBodies grants credit to the request bodies that may now continue.
+func (l *link) grantBodies() {
+	l.ins.mu.Lock()
+	grants := l.ins.requests.grants()
+	l.ins.mu.Unlock()
+	l.grant(grants)
+}
+
+type grant struct {
+	sid uint64
+	n   int
+}
+
+func (l *link) grant(grants []grant) {
+	for _, g := range grants {
+		l.credit(g.sid, g.n)
+	}
+}
+
+// grants computes the additional credit for each body. Each may have streamCredit, and
+// the oldest ones share the larger window that the path needs. The streams are locked.
+func (b *bodies) grants() []grant {
+	var out []grant
+	shared := 0
+	for i, a := range b.open {
+		if i > 0 && b.held > 4*a.link.k.config.BodyMax {
+			break
+		}
+		if a.request && !a.link.peer.backlog.bears(a.first) {
+			continue
+		}
+		left := a.size - len(a.buf)
+		window := min(max(a.link.ins.window-shared, streamCredit), left)
+		if more := window - streamCredit - a.extra; more > 0 {
+			a.extra += a.link.grow(more)
+			window = min(window, streamCredit+a.extra)
+		}
+		shared += window
+		if n := window - a.credit; n >= grantStep(max(window-streamCredit, 0)) || n > 0 && window == left {
+			a.credit += n
+			out = append(out, grant{a.sid, n})
+		}
+	}
+	return out
+}
