@@ -80,6 +80,7 @@ func groups() []report.Group {
 		ring.Group(),
 		clock.Group(),
 		transport.Group(),
+		transport.DistanceGroup(),
 		membership.Group(),
 		entity.Group(),
 	}

@@ -283,6 +283,25 @@ func Transfer(p Pair, n int) (lost int, err error) {
 	return f.Lost() * chunk, err
 }
 
+// Transfers repeats a transfer of n bytes until the time is over, and returns the
+// bytes per second.
+func Transfers(p Pair, n int, d time.Duration) (float64, error) {
+	moved := 0
+	for start := time.Now(); ; {
+		lost, err := Transfer(p, n)
+		if err != nil {
+			return 0, err
+		}
+		if lost > 0 {
+			return 0, fmt.Errorf("%d of %d bytes of the transfer were lost", lost, n)
+		}
+		moved += n
+		if took := time.Since(start); took >= d {
+			return float64(moved) / took.Seconds(), nil
+		}
+	}
+}
+
 // Beside makes calls one after the other while bytes are transferred on the same
 // pair, again and again until the time is over. It returns the times of the calls
 // and the bytes a second of the transfers.
@@ -291,28 +310,17 @@ func Beside(p Pair, n int, d time.Duration) (t Times, rate float64, err error) {
 		return t, 0, err
 	}
 	var over atomic.Bool
-	type result struct {
-		moved int
-		took  time.Duration
-		err   error
-	}
-	results := make(chan result, 1)
+	failed := make(chan error, 1)
+	var moved float64
 	go func() {
 		defer over.Store(true)
-		var r result
-		for start := time.Now(); r.took < d && r.err == nil; r.took = time.Since(start) {
-			var lost int
-			lost, r.err = Transfer(p, n)
-			r.moved += n - lost
-			if lost > 0 && r.err == nil {
-				r.err = fmt.Errorf("%d of %d bytes of the transfer were lost", lost, n)
-			}
-		}
-		results <- r
+		var err error
+		moved, err = Transfers(p, n, d)
+		failed <- err
 	}()
 	t, err = latency(newCaller(p, 1), over.Load)
-	r := <-results
-	return t, float64(r.moved) / r.took.Seconds(), errors.Join(err, r.err)
+	err = errors.Join(err, <-failed)
+	return t, moved, err
 }
 
 // unwrap returns the client of a pair.

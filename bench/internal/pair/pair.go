@@ -12,8 +12,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"os/exec"
+	"regexp"
+	"strings"
 	"time"
 
 	"github.com/clusterluck/clusterluck/bench/internal/child"
@@ -32,6 +35,7 @@ type Pair struct {
 	system.Client
 	Addr  string // where the server listens
 	child *child.Child
+	proxy net.Listener // nil on plain loopback
 }
 
 // question is a line to the serving process.
@@ -86,7 +90,13 @@ func Serve(name string, in io.Reader, out io.Writer) error {
 }
 
 // Start starts the serving process of a system and connects to it.
-func Start(s system.System) (*Pair, error) {
+func Start(s system.System) (*Pair, error) { return StartOver(s, Path{}) }
+
+// hostPort finds the socket address in the address of a server.
+var hostPort = regexp.MustCompile(`127\.0\.0\.1:\d+`)
+
+// StartOver is like [Start], but connects over an emulated path.
+func StartOver(s system.System, path Path) (*Pair, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
@@ -101,7 +111,15 @@ func Start(s system.System) (*Pair, error) {
 		return nil, err
 	}
 	p.Addr = a.Addr
+	if path != (Path{}) {
+		server := hostPort.FindString(a.Addr)
+		if p.proxy, err = path.proxy(server); err != nil {
+			return nil, errors.Join(err, c.Stop())
+		}
+		a.Addr = strings.Replace(a.Addr, server, p.proxy.Addr().String(), 1)
+	}
 	if p.Client, err = s.Dial(a.Addr); err != nil {
+		p.closeProxy()
 		return nil, errors.Join(err, c.Stop())
 	}
 	return p, nil
@@ -129,6 +147,7 @@ func (p *Pair) Kill() { p.child.Kill() }
 
 // Close ends the client and the serving process.
 func (p *Pair) Close() error {
+	defer p.closeProxy()
 	closed := make(chan struct{})
 	go func() {
 		defer close(closed)
@@ -140,6 +159,12 @@ func (p *Pair) Close() error {
 	case <-time.After(time.Second): // a client that waits for its server is left to itself
 	}
 	return err
+}
+
+func (p *Pair) closeProxy() {
+	if p.proxy != nil {
+		p.proxy.Close()
+	}
 }
 
 func (p *Pair) put(q question, limit time.Duration) (answer, error) {

@@ -195,3 +195,28 @@ func TestUnknownSystemIsAnError(t *testing.T) {
 		}
 	}
 }
+
+// A path must cost at least its delay and its transmission time, or the rows that use it
+// measure loopback.
+func TestPathDelaysAndLimits(t *testing.T) {
+	path := pair.Path{RTT: 10 * time.Millisecond, Rate: 10_000_000}
+	for _, name := range []string{"genserver", "grpc unary tls"} {
+		t.Run(name, func(t *testing.T) {
+			s, err := system.ByName(name)
+			if err != nil {
+				t.Fatal(err)
+			}
+			p, err := pair.StartOver(s, path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer p.Close()
+			if got, err := load.Latency(p, 0); err != nil || time.Duration(got.P50) < path.RTT {
+				t.Errorf("a call took %v, want at least %v: %v", time.Duration(got.P50), path.RTT, err)
+			}
+			if got, err := load.Transfers(p, 2<<20, 0); err != nil || got > float64(path.Rate) {
+				t.Errorf("got %.0f B/s, want at most %d: %v", got, path.Rate, err)
+			}
+		})
+	}
+}

@@ -3,6 +3,7 @@ package system
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 
 	"google.golang.org/grpc"
@@ -21,6 +22,7 @@ const (
 	grpcEcho    = "/" + grpcService + "/Echo"
 	grpcPipe    = "/" + grpcService + "/Pipe"
 	grpcTake    = "/" + grpcService + "/Take"
+	grpcRead    = "/" + grpcService + "/Read"
 	grpcOrder   = "/" + grpcService + "/Order"
 	grpcOrders  = "/" + grpcService + "/Orders"
 )
@@ -91,6 +93,7 @@ func serveGRPC(w *wire, sink *Sink) (*Server, error) {
 			{StreamName: "Pipe", Handler: grpcServePipe[wrapperspb.BytesValue], ClientStreams: true, ServerStreams: true},
 			{StreamName: "Orders", Handler: grpcServePipe[orderpb.Order], ClientStreams: true, ServerStreams: true},
 			{StreamName: "Take", Handler: grpcServeTake, ClientStreams: true},
+			{StreamName: "Read", Handler: grpcServeRead, ClientStreams: true},
 		},
 	}, &grpcServer{sink})
 	go s.Serve(l)
@@ -127,6 +130,15 @@ func grpcServeTake(srv any, s grpc.ServerStream) error {
 	}
 }
 
+// grpcServeRead discards a stream, and replies with its length.
+func grpcServeRead(_ any, s grpc.ServerStream) error {
+	var n int64
+	for m := new(wrapperspb.BytesValue); s.RecvMsg(m) == nil; {
+		n += int64(len(m.Value))
+	}
+	return s.SendMsg(wrapperspb.Int64(n))
+}
+
 // grpcClient calls unary and casts into a stream that it keeps open.
 type grpcClient struct {
 	conn *grpc.ClientConn
@@ -160,6 +172,24 @@ func (c *grpcClient) CallStruct(req Order) (Order, error) {
 
 func (c *grpcClient) Cast(body []byte) error {
 	return c.take.SendMsg(&wrapperspb.BytesValue{Value: body})
+}
+
+// Stream sends n bytes in a new client stream, in messages of 64 KiB.
+func (c *grpcClient) Stream(n int) error {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	s, err := c.conn.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true}, grpcRead)
+	for left := n; left > 0 && err == nil; left -= len(manyLetters) {
+		err = s.SendMsg(wrapperspb.Bytes(manyLetters[:min(left, len(manyLetters))]))
+	}
+	if err != nil {
+		return err
+	}
+	var got wrapperspb.Int64Value
+	if err = errors.Join(s.CloseSend(), s.RecvMsg(&got)); err == nil && got.Value != int64(n) {
+		err = fmt.Errorf("%d of %d bytes were read", got.Value, n)
+	}
+	return err
 }
 
 func (c *grpcClient) Flush() error { return nil }

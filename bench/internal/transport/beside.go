@@ -14,8 +14,8 @@ const (
 	besideOver = 3        // how much longer than idle the slowest calls may take
 )
 
-// beside measures calls while bytes are transferred on the same pair. Rivals are
-// shown and count for nothing, so that the plain ones are left out.
+// beside measures calls while bytes are transferred on the same pair. Alternatives
+// count only for the throughput, and the plain ones are left out.
 func (b *bench) beside() report.Work {
 	const name = "call during a 64 MiB transfer"
 	run := func() ([]report.Row, error) {
@@ -45,11 +45,14 @@ func (b *bench) beside() report.Work {
 		}
 		rows := []report.Row{b.done(p50), b.done(p99)}
 		for i, what := range []struct{ name, unit string }{
-			{name + ", p50 over idle", "x"}, {name + ", p99 over idle", "x"}, {"throughput of that transfer", "MB/s"},
+			{name + ", p50 over idle", "x"}, {name + ", p99 over idle", "x"},
 		} {
 			rows = append(rows, b.done(fill(what.name, what.unit, results, 2+i, floorName, none)))
 		}
-		return rows, nil
+		rate := fill("throughput of that transfer", "MB/s", results, 4, floorName, encrypted)
+		rate.faster(1)
+		return append(rows, b.done(rate)), nil
 	}
-	return report.Work{Name: name, Run: run, Goals: []string{fmt.Sprintf("p99: ours/idle <= %gx", float64(besideOver))}}
+	goals := []string{fmt.Sprintf("p99: ours/idle <= %gx", float64(besideOver)), "throughput: " + fmt.Sprintf(fasterGoal, 1.0)}
+	return report.Work{Name: name, Run: run, Goals: goals}
 }

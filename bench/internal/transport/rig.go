@@ -65,13 +65,7 @@ func rigs() []*rig {
 	for _, s := range system.All() {
 		r := &rig{name: s.Name, kind: s.Kind, note: s.Note, codec: s.Codec, callsMax: s.CallsMax, counts: make(map[int]int)}
 		if s.Serve != nil {
-			r.start = func() (loader, error) {
-				p, err := pair.Start(s)
-				if err != nil {
-					return nil, err
-				}
-				return goPair{p}, nil
-			}
+			r.start = startPair(s, pair.Path{})
 		}
 		if s.Local != nil {
 			r.local = func() (localLoader, error) {
@@ -88,6 +82,17 @@ func rigs() []*rig {
 		all = append(all, r)
 	}
 	return append(all, erlangRig())
+}
+
+// startPair returns the start function of a system that is written in Go.
+func startPair(s system.System, path pair.Path) func() (loader, error) {
+	return func() (loader, error) {
+		p, err := pair.StartOver(s, path)
+		if err != nil {
+			return nil, err
+		}
+		return goPair{p}, nil
+	}
 }
 
 // erlangRig is the contender that is not written in Go.
