@@ -70,13 +70,12 @@ func (d *show) join(ctx context.Context) error {
 	return nil
 }
 
-// drain moves the counters off the second node, and removes it.
+// drain makes the second node leave, which first moves its counters to the others.
 func (d *show) drain(ctx context.Context) error {
 	began, n := time.Now(), d.nodes[1]
-	if _, err := d.gateway(ctx, n, visits.Drain, ""); err != nil {
-		return err
-	}
-	if _, err := d.at(n).Leave(ctx); err != nil {
+	leaving, cancel := context.WithTimeout(ctx, drainTimeout)
+	defer cancel()
+	if _, err := d.at(n).Leave(leaving); err != nil {
 		return err
 	}
 	n.Stop()

@@ -4,8 +4,6 @@ package visits
 
 import (
 	"context"
-	"errors"
-	"sync/atomic"
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
@@ -17,9 +15,8 @@ const Gateway = "visits-gateway"
 
 // Events of the gateway. Each takes a string and replies with an int.
 const (
-	Host  = "host"  // starts hosting counters on the node
-	Add   = "add"   // increments the counter of the given key, and replies with its new value
-	Drain = "drain" // hands the node's counters to the other hosts
+	Host = "host" // starts hosting counters on the node
+	Add  = "add"  // increments the counter of the given key, and replies with its new value
 )
 
 const kind = "visits"
@@ -28,7 +25,7 @@ const kind = "visits"
 func Start(ctx context.Context, c *membership.Cluster) error {
 	g := &gateway{cluster: c, client: entity.NewClient(ctx, c, kind)}
 	_, err := genserver.Start(c.Kernel(), Gateway, func(_ context.Context, s *genserver.Server) error {
-		for event, f := range map[string]func(context.Context, string) (int, error){Host: g.startHost, Add: g.add, Drain: g.drain} {
+		for event, f := range map[string]func(context.Context, string) (int, error){Host: g.startHost, Add: g.add} {
 			genserver.Handle(s, event, func(ctx context.Context, from genserver.From, key string) (int, error) {
 				return genserver.Async(ctx, from, func(ctx context.Context) (int, error) { return f(ctx, key) })
 			})
@@ -41,11 +38,10 @@ func Start(ctx context.Context, c *membership.Cluster) error {
 type gateway struct {
 	cluster *membership.Cluster
 	client  *entity.Client
-	host    atomic.Pointer[entity.Host]
 }
 
 func (g *gateway) startHost(ctx context.Context, _ string) (int, error) {
-	host, err := entity.Start(ctx, g.cluster, entity.Kind[int]{
+	_, err := entity.Start(ctx, g.cluster, entity.Kind[int]{
 		Name: kind,
 		Init: func(_ context.Context, e *entity.Entity[int]) error {
 			entity.Update(e, Add, func(_ context.Context, n *int, _ struct{}) (int, error) {
@@ -55,20 +51,9 @@ func (g *gateway) startHost(ctx context.Context, _ string) (int, error) {
 			return nil
 		},
 	})
-	if err == nil {
-		g.host.Store(host)
-	}
 	return 0, err
 }
 
 func (g *gateway) add(ctx context.Context, key string) (int, error) {
 	return entity.Call[int](ctx, g.client, key, Add, struct{}{})
-}
-
-func (g *gateway) drain(ctx context.Context, _ string) (int, error) {
-	host := g.host.Load()
-	if host == nil {
-		return 0, errors.New("visits: the node is not a host")
-	}
-	return 0, host.Drain(ctx)
 }
