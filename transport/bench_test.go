@@ -3,8 +3,10 @@ package transport_test
 import (
 	"context"
 	"fmt"
+	"io"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/clusterluck/clusterluck/transport"
 )
@@ -92,4 +94,19 @@ func benchmarkCalls(b *testing.B, x *transport.Kernel, server string, n int) {
 			call()
 		}
 	})
+}
+
+// BenchmarkStream measures one stream on loopback, in units of 1 MiB.
+func BenchmarkStream(b *testing.B) {
+	x, y := node(b, "a", nil), node(b, "b", nil)
+	y.Register("sink", new(sink))
+	x.Connect(b.Context(), y.Addr())
+	ctx, cancel := context.WithTimeout(b.Context(), time.Hour)
+	defer cancel()
+	b.ReportAllocs()
+	b.SetBytes(1 << 20)
+	b.ResetTimer()
+	if _, err := x.Call(ctx, "b", "sink", transport.Message{Stream: io.LimitReader(endless{}, int64(b.N)<<20)}); err != nil {
+		b.Fatal(err)
+	}
 }
