@@ -1,15 +1,19 @@
 package transport_test
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
+	"math/rand/v2"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/internal/testenv"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
@@ -425,4 +429,62 @@ func TestExplicitWindowDoesNotGrow(t *testing.T) {
 			w.t.Errorf("the window grew by %d bytes after %d", b.Growth(), s.bytes.Load())
 		}
 	})
+}
+
+// Random transfers run over a path with jitter, are canceled, and lose their connection.
+// Whatever completes must be intact, no peer may violate the protocol, and the budget must
+// be whole in the end.
+func TestWindowsUnderFaults(t *testing.T) {
+	small := func(c *transport.Config) { c.Window, c.WindowMax = 256<<10, 1<<20 }
+	data := make([]byte, 2<<20)
+	rand.NewChaCha8([32]byte{}).Read(data)
+	for seed := range uint64(testenv.Size(2, 20, 300)) {
+		distant(t, 0, 0, small, func(w *world, a, b *transport.Kernel, _ *sink) {
+			b.Register("reads", reads{})
+			f := transporttest.Faults{DelayMin: 5 * time.Millisecond, DelayMax: 30 * time.Millisecond, Rate: 30_000_000, Buffer: 8 << 20, Split: 0.2}
+			w.net.Set(transporttest.Any, transporttest.Any, f)
+			var wait sync.WaitGroup
+			var intact atomic.Int64
+			for worker := range uint64(4) {
+				wait.Go(func() {
+					r := rand.New(rand.NewPCG(seed, worker))
+					for range 8 {
+						if sent := data[:r.IntN(len(data))]; r.IntN(16) == 0 {
+							w.net.Reset("a", "b")
+						} else if got, err := exchange(w, r, a, sent); err == nil && bytes.Equal(got, sent) {
+							intact.Add(1)
+						} else if err == nil {
+							w.t.Errorf("seed %d: %d bytes came back as %d other bytes", seed, len(sent), len(got))
+						}
+					}
+				})
+			}
+			wait.Wait()
+			pass(20 * time.Second)
+			for _, e := range append(w.seen("a", transport.LinkDown), w.seen("b", transport.LinkDown)...) {
+				if strings.Contains(e.Err.Error(), "protocol violation") {
+					w.t.Errorf("seed %d: %v", seed, e.Err)
+				}
+			}
+			if intact.Load() == 0 || a.Growth() != 0 || b.Growth() != 0 {
+				w.t.Errorf("seed %d: %d transfers completed, and the budgets miss %d and %d bytes", seed, intact.Load(), a.Growth(), b.Growth())
+			}
+		})
+	}
+}
+
+// exchange sends data to node b and back, as a body or as a stream, with a random timeout.
+func exchange(w *world, r *rand.Rand, a *transport.Kernel, data []byte) ([]byte, error) {
+	ctx, cancel := contextFor(w, time.Duration(r.Int64N(int64(3*time.Second))))
+	defer cancel()
+	if r.IntN(2) == 0 {
+		got, err := a.Call(ctx, "b", "echo", transport.Message{Body: data, Wait: true})
+		return got.Body, err
+	}
+	got, err := a.Call(ctx, "b", "reads", transport.Message{Stream: bytes.NewReader(data), Wait: true})
+	if err != nil {
+		return nil, err
+	}
+	defer got.Stream.Close()
+	return io.ReadAll(got.Stream)
 }
