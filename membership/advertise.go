@@ -61,8 +61,9 @@ func (a *addrChecker) findShared() {
 		return
 	}
 	shared := make(map[string]bool)
-	for r := range v.recs.All() {
-		if r.Addr != a.addr || r.Node == a.cfg.ID || r.Status != liveness.Alive || !v.has(r.Node) {
+	for e := range v.members {
+		r, ok := v.recs.Get(e.Key())
+		if !ok || r.Addr != a.addr || r.Node == a.cfg.ID || r.Status != liveness.Alive {
 			continue
 		}
 		if shared[r.Node] = true; !a.shared[r.Node] {

@@ -81,7 +81,7 @@ func (c *Cluster) State() State {
 		return s
 	}
 	s.Members = 0
-	for e := range v.entries.All() {
+	for e := range v.members {
 		if n, ok := v.node(e); ok {
 			s.Members++
 			if v.down(n.ID) {

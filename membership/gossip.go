@@ -169,6 +169,7 @@ func (g *gossip) carryOut(now time.Time) {
 		clear(out.Events)
 		g.spare = core.Output{Sends: again(out.Sends), Links: again(out.Links), Events: again(out.Events), Done: again(out.Done)}
 	}
+	g.publish() // not every change has an event
 	g.trackContact()
 	g.arm(now)
 }

@@ -67,8 +67,8 @@ func (c *Cluster) waitMinMembers(ctx context.Context) error {
 func (v *view) countLive() int {
 	live := v.live.Load()
 	if live == 0 {
-		for r := range v.recs.All() {
-			if v.has(r.Node) && !v.down(r.Node) {
+		for e := range v.members {
+			if _, heard := v.recs.Get(e.Key()); heard && !v.down(e.Key()) {
 				live++
 			}
 		}

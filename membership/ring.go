@@ -146,11 +146,9 @@ func (c *Cluster) weigh(n *core.Node) (weight int) {
 		return c.cfg.weight()
 	}
 	policy := n.Settings().Policy
-	for e := range n.Entries().All() {
-		if e.Member(policy) {
-			_, op := e.Winner(policy)
-			weight += int(op.Weight)
-		}
+	for e := range n.Members() {
+		_, op := e.Winner(policy)
+		weight += int(op.Weight)
 	}
 	return weight
 }
@@ -160,7 +158,7 @@ func (v *view) nodes(c Config) (nodes []hashring.Node) {
 	if v.alone {
 		return []hashring.Node{{ID: c.ID, Weight: c.weight(), Zone: c.Zone}}
 	}
-	for e := range v.entries.All() {
+	for e := range v.members {
 		if n, ok := v.node(e); ok {
 			nodes = append(nodes, n)
 		}

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"iter"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -20,20 +21,23 @@ type view struct {
 	alone    bool
 	staysOut bool // it left, or was removed, and comes back only if somebody says so
 	out      bool // it left, or was removed
+	loading  bool // the ring may still lack members
 	self     *liveness.Rec
 	settings placement.Settings
 	keys     *placement.Entry // which cookies the members use; nil if they decided nothing
 	entries  merkle.Map[*placement.Entry]
 	recs     merkle.Map[*liveness.Rec]
-	replaced chan struct{} // closed once a newer view is published
-	live     atomic.Int32  // caches countLive; 0 until it is called
+	members  iter.Seq[*placement.Entry] // those of entries that are in the ring, in table order
+	replaced chan struct{}              // closed once a newer view is published
+	live     atomic.Int32               // caches countLive; 0 until it is called
 }
 
 // publish shows readers what the node knows now.
 func (g *gossip) publish() {
 	old := g.view.Load()
 	digest := g.node.Digest()
-	if old != nil && old.digest == digest && old.ring == g.node.Ring() && old.alone == g.node.Alone() && old.staysOut == g.node.StaysOut() && old.out == g.node.Out() {
+	if old != nil && old.digest == digest && old.ring == g.node.Ring() && old.alone == g.node.Alone() && old.staysOut == g.node.StaysOut() && old.out == g.node.Out() &&
+		old.loading == g.node.Loading() {
 		return
 	}
 	if keys := entryOf(g.node, placement.Keys); keys != g.keys {
@@ -44,7 +48,7 @@ func (g *gossip) publish() {
 	g.view.Store(&view{
 		digest: digest, ring: g.node.Ring(), alone: g.node.Alone(), staysOut: g.node.StaysOut(), out: g.node.Out(), self: self,
 		settings: g.settings(g.node), keys: g.keys, entries: g.node.Entries().Clone(), recs: g.node.Records().Clone(),
-		replaced: make(chan struct{}),
+		members: g.node.Members(), loading: g.node.Loading(), replaced: make(chan struct{}),
 	})
 	if old != nil {
 		close(old.replaced)
@@ -103,7 +107,7 @@ func (c *Cluster) Members() []Member {
 		return []Member{v.only(c.cfg)}
 	}
 	var members []Member
-	for e := range v.entries.All() {
+	for e := range v.members {
 		if m, ok := v.member(e); ok {
 			members = append(members, m)
 		}
@@ -162,7 +166,7 @@ func (v *view) down(id string) bool {
 
 // alive returns the members that are not taken for dead, but for one.
 func (v *view) alive(but string) (ids []string) {
-	for e := range v.entries.All() {
+	for e := range v.members {
 		if n, ok := v.node(e); ok && n.ID != but && !v.down(n.ID) {
 			ids = append(ids, n.ID)
 		}
@@ -193,7 +197,8 @@ func (c *Cluster) Out() bool { return c.view.Load().out }
 // Clock returns the ring's vector clock. For each process that has changed the ring,
 // the clock holds the number of the newest change that this node has seen. Equal clocks
 // do not prove equal rings, because a member may still lack an older change; compare
-// State.Digest for that. Clock costs O(members).
+// State.Digest for that. Clock costs O(n log n) for n IDs, including those of
+// former members.
 func (c *Cluster) Clock() *vectorclock.Clock {
 	v := c.view.Load()
 	table := placement.Table{Map: v.entries}

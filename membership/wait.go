@@ -19,7 +19,8 @@ const hadEvent = "had"
 // WaitConverged blocks until every live member has received this node's current ring,
 // so that none of them routes keys by an older one. If the ring changes on this node
 // during the wait, it waits for the new ring. It does not wait for members that are
-// down, stopped or in [StatusUnheard].
+// down, stopped or in [StatusUnheard]. On a node that has just joined, it first waits
+// until the whole ring has arrived.
 //
 // With Config.Join or Config.Discover, it first waits for the node to join a cluster,
 // unless the node has left or was removed. If all seeds resolve to the node itself, it
@@ -65,10 +66,13 @@ const rejoinGrace = 45 * time.Second
 // state, after which the members dial it.
 const seedGrace = 5
 
-// joining reports whether the seed search may yet connect the node to its cluster for the
-// first time since it started. members is the size of the ring in v.
+// joining reports whether the node is still receiving its cluster's ring, or the seed search
+// may yet connect it to that cluster for the first time since it started. members is the
+// size of the ring in v.
 func (c *Cluster) joining(v *view, members int) bool {
 	switch {
+	case v.loading:
+		return true
 	case c.finder == nil || v.staysOut:
 		return false
 	case c.first.Load():
@@ -150,7 +154,7 @@ func (h *holders) look(c *Cluster, now time.Time) {
 	}
 	h.view, h.ids = v, nil
 	if !v.alone {
-		for e := range v.entries.All() {
+		for e := range v.members {
 			if n, ok := v.node(e); ok {
 				h.ids = append(h.ids, n.ID)
 			}

@@ -3,6 +3,7 @@ package membership_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -159,4 +160,30 @@ func TestWaitConvergedReportsWhyTheJoinFails(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A table of more than 256 entries does not fit into the reply to a Meet.
+func TestWaitConvergedAfterMeetingAnOldCluster(t *testing.T) {
+	const members = 5
+	ring(t, members, func(w *world) {
+		var former []membership.Node
+		var formerIDs []string
+		for i := range 300 {
+			id := fmt.Sprint("former", i)
+			former, formerIDs = append(former, membership.Node{ID: id, Addr: "n1:1"}), append(formerIDs, id)
+		}
+		w.ok("insert", w.Node("n1").Insert(w.Context(), former...))
+		w.ok("remove", w.Node("n1").Remove(w.Context(), formerIDs...))
+		w.WaitAgree()
+		w.Network().Set(transporttest.Any, transporttest.Any, transporttest.Faults{DelayMin: 20 * time.Millisecond, DelayMax: 20 * time.Millisecond})
+		c := w.Add("new")
+		w.meet("new", "n1")
+		if got := len(c.Members()); got != members+1 {
+			t.Errorf("after Meet the node has %d members, want %d", got, members+1)
+		}
+		w.ok("wait", c.WaitConverged(w.Context()))
+		if got, want := c.State().Digest, w.Node("n2").State().Digest; got != want {
+			t.Errorf("after WaitConverged the node has the table %x, want %x", got, want)
+		}
+	})
 }

@@ -174,8 +174,8 @@ func (n *Node) turns(members int) time.Duration { return time.Duration(2*members
 
 // ahead returns how many living members have a lesser id.
 func (n *Node) ahead() (ahead int) {
-	for r := range n.det.Records().All() {
-		if r.Node < n.id && r.Status < liveness.Down && n.present(r.Node) {
+	for e := range n.Members() {
+		if r, ok := n.det.Records().Get(e.Key()); ok && r.Node < n.id && r.Status < liveness.Down {
 			ahead++
 		}
 	}
@@ -201,9 +201,9 @@ func (n *Node) unreachable() (count int) {
 func (n *Node) mayEvict() bool {
 	var oldest *liveness.Rec
 	heard := 0
-	for e := range n.table.All() {
+	for e := range n.Members() {
 		r, ok := n.det.Records().Get(e.Key())
-		if !ok || r.Status == liveness.Left || !e.Member(n.settings.Policy) {
+		if !ok || r.Status == liveness.Left {
 			continue
 		}
 		heard++

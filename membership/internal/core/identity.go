@@ -159,11 +159,9 @@ func (n *Node) roster() (r Roster) {
 	if n.ring.Name != DefaultRing {
 		return nil
 	}
-	for e := range n.table.All() {
-		if e.Member(n.settings.Policy) {
-			if r = append(r, uint32(merkle.Place(e.Key()))); len(r) == rosterMax {
-				break
-			}
+	for e := range n.Members() {
+		if r = append(r, uint32(merkle.Place(e.Key()))); len(r) == rosterMax {
+			break
 		}
 	}
 	return r

@@ -127,6 +127,9 @@ func (n *Node) LinkDown(now time.Time, node string, hard bool, out *Output) {
 	}
 	p.up, p.told = false, false
 	n.peers.up--
+	if n.transfer.peer == node {
+		n.transfer = transfer{}
+	}
 	n.det.Broke(now, node, hard, &n.live)
 	n.absorb(now, out)
 	n.peers.forget(node)

@@ -19,7 +19,7 @@ type meeting struct {
 	auto   bool      // no person asked for it, so that it brings back nobody who was removed
 	silent bool      // nobody is told of its end
 	joined bool      // the other answered; what it is yet to confirm is this node's own entry
-	had    *Welcome  // that answer, if it says all that the other knew
+	had    *Welcome  // that answer, if it has entries
 	again  time.Time // when to repeat what was said last
 	until  time.Time
 }
@@ -220,15 +220,27 @@ func (n *Node) handleMeet(now time.Time, from string, m *Meet, out *Output) {
 	})
 }
 
-// welcome tells a node that this one is in the ring, and what it knows of it. A node
-// that is alone also gets the first of the members, so that it can begin at once.
+// welcome tells a node that this one is in the ring. A node that is not yet in it also gets
+// the tables or, if they are large, the first members.
 func (n *Node) welcome(to string, t Ticket, out *Output) {
 	own := n.entry(n.id)
 	peer := n.entry(to)
 	m := &Welcome{Ticket: t, Ring: n.ring.Name, Self: own, Peer: peer, RingIDs: ringIDsOf(&n.table)}
-	if p := n.peers.get(to); n.table.Len() <= itemsMax && (p == nil || p.stranger) {
+	switch p := n.peers.get(to); {
+	case p != nil && !p.stranger:
+	case n.table.Len() <= itemsMax:
 		m.Entries = slices.Collect(n.table.All())
 		m.Recs = slices.Collect(n.det.Records().All())
+	default:
+		m.Recs = []*liveness.Rec{n.det.Self()}
+		for e := range n.Members() {
+			if r, ok := n.det.Records().Get(e.Key()); ok && r.Node != n.id {
+				m.Recs = append(m.Recs, r)
+			}
+			if m.Entries = append(m.Entries, e); len(m.Entries) == itemsMax {
+				break
+			}
+		}
 	}
 	n.send(to, m, out)
 }
@@ -305,18 +317,11 @@ func (n *Node) adopt(now time.Time, from string, m *Welcome, out *Output) {
 	if p := n.peers.get(from); p != nil {
 		p.stranger = false
 	}
+	n.load, n.transfer = load{from: from, fresh: n.members <= 1}, transfer{}
 	n.take(now, m.Self, PassAll, from, out)
-	for _, e := range m.Entries {
-		n.take(now, e, PassFew, from, out)
-	}
-	for _, r := range m.Recs {
-		n.learn(now, r, PassFew, from, out)
-	}
-	n.syncAt = earlier(n.syncAt, now)
+	n.mergeItems(now, from, &Items{Entries: m.Entries, Recs: m.Recs}, out)
+	n.syncAt, n.synced = now, time.Time{}
 	n.saveLater(now, 0)
-	if p := n.peers.get(from); p != nil {
-		p.told, p.digest = true, Digest{}
-	}
 }
 
 func (n *Node) meetingWith(node string, t Ticket) *meeting {
@@ -345,11 +350,14 @@ func (n *Node) endMeeting(now time.Time, m *meeting, err error, out *Output) {
 	}
 }
 
-// handleGot takes a confirmation: of this node's own entry after a meeting, or of its
-// farewell.
+// handleGot takes an acknowledgment: of this node's own entry after a meeting, of a page of a
+// transfer, or of its leave announcement.
 func (n *Node) handleGot(now time.Time, from string, m *Got, out *Output) {
 	if meeting := n.meetingWith(from, Ticket(m.Ack)); meeting != nil && meeting.joined {
 		n.endMeeting(now, meeting, nil, out)
+	}
+	if t := &n.transfer; t.peer == from && t.ack == Ticket(m.Ack) {
+		n.nextPage(now, out)
 	}
 	n.confirmLeave(now, from, Ticket(m.Ack), out)
 }

@@ -51,6 +51,7 @@ func (n *Node) merge(now time.Time, e *placement.Entry, out *Output) bool {
 
 // follow does what it takes when an entry has changed.
 func (n *Node) follow(now time.Time, old, cur *placement.Entry, was, is bool, out *Output) {
+	n.reindex(cur, is)
 	n.announce(old, cur, was, is, out)
 	if is != was {
 		n.peers.calm = now
@@ -154,6 +155,7 @@ func (n *Node) configured(now time.Time, after placement.Settings, out *Output) 
 	if before.Policy == after.Policy {
 		return
 	}
+	n.index = nil
 	if own := n.entry(n.id); own.Present(before.Policy) && !own.Present(after.Policy) {
 		// This node is about to forget all. Members that it has links to may hear of the
 		// settings from nobody else, and would take it in again by the old ones.

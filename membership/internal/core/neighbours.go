@@ -84,8 +84,8 @@ func (n *Node) invite(now time.Time, out *Output) {
 	if n.table.Len()-others <= n.det.Records().Len() {
 		return // as nearly always: each has a record
 	}
-	for e := range n.table.All() {
-		if id := e.Key(); id != n.id && e.Member(n.settings.Policy) && !n.seen(id) && n.near(id) {
+	for e := range n.Members() {
+		if id := e.Key(); id != n.id && !n.seen(id) && n.near(id) {
 			n.want(now, id, out)
 		}
 	}
@@ -163,9 +163,9 @@ func (n *Node) rearrange(now time.Time, id string, out *Output) {
 	}
 	before := n.around
 	n.around = neighbours{sparse: true}
-	at, policy := n.positions(), n.settings.Policy
-	for e := range n.table.All() {
-		if key := e.Key(); key != n.id && e.Member(policy) {
+	at := n.positions()
+	for e := range n.Members() {
+		if key := e.Key(); key != n.id {
 			n.offer(at, key)
 		}
 	}
@@ -175,8 +175,8 @@ func (n *Node) rearrange(now time.Time, id string, out *Output) {
 
 // wantAll has a link opened to every member.
 func (n *Node) wantAll(now time.Time, out *Output) {
-	for e := range n.table.All() {
-		if e.Key() != n.id && e.Member(n.settings.Policy) {
+	for e := range n.Members() {
+		if e.Key() != n.id {
 			n.want(now, e.Key(), out)
 		}
 	}

@@ -66,6 +66,7 @@ type Node struct {
 	ringIDs  []*placement.Entry // of the ring that the node begins by its first meeting, while it is alone
 	author   placement.Author
 	members  int                // that are in the ring, this one included
+	index    []*placement.Entry // their entries in table order; nil until [Node.Members] needs it
 	settings placement.Settings // what they agreed on
 	det      *liveness.Detector
 	live     liveness.Output // of the last call to det
@@ -77,6 +78,8 @@ type Node struct {
 	flooded    [urgent]time.Time // by priority: when the whole burst of floods is available again
 	syncAt     time.Time         // when to compare tables with a peer whose digest differs; zero if none does
 	synced     time.Time         // when the last Sync was sent
+	transfer   transfer
+	load       load
 	writes     writes
 	meets      []*meeting
 	leave      *leaving

@@ -22,9 +22,9 @@ func (n *Node) Receive(now time.Time, from string, m Message, out *Output) {
 	case *Got:
 		n.handleGot(now, from, m, out)
 	case *Sync:
-		n.handleSync(from, m, out)
+		n.handleSync(now, from, m, out)
 	case *Branches:
-		n.handleBranches(from, m, out)
+		n.handleBranches(now, from, m, out)
 	case *Items:
 		n.handleItems(now, from, m, out)
 	case *Meet:

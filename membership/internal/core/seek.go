@@ -50,15 +50,15 @@ type SeedFilter struct {
 	live     map[Contact]bool // the current runs of those members
 }
 
-// SeedFilter returns the filter for the node's current state. It costs O(known IDs).
+// SeedFilter returns the filter for the node's current state. It costs O(members).
 func (n *Node) SeedFilter() SeedFilter {
 	f := SeedFilter{staysOut: n.StaysOut()}
 	if n.Isolated() {
 		return f // no record is evidence of who is at an address now
 	}
 	f.addrs, f.live = make(map[string]bool), make(map[Contact]bool)
-	for r := range n.det.Records().All() {
-		if r.Status == liveness.Alive && r.Node != n.id && n.present(r.Node) {
+	for e := range n.Members() {
+		if r, ok := n.det.Records().Get(e.Key()); ok && r.Status == liveness.Alive && r.Node != n.id {
 			f.addrs[r.Addr], f.live[Contact{r.Node, r.Epoch}] = true, true
 		}
 	}

@@ -68,8 +68,12 @@ func (n *Node) tickSync(now time.Time, out *Output) {
 		return
 	}
 	n.syncAt = time.Time{}
-	if now.Before(n.synced.Add(n.syncPause(now))) {
+	if n.transfer.active(now) || now.Before(n.synced.Add(n.syncPause(now))) {
 		n.syncAt = now.Add(n.cfg.Period / 4)
+		return
+	}
+	if n.Loading() {
+		n.tickLoad(now, out)
 		return
 	}
 	p := n.pick(n.differs)
@@ -97,9 +101,10 @@ func (n *Node) syncPause(now time.Time) time.Duration {
 	return time.Duration(periods) * n.cfg.Period
 }
 
-// handleSync answers a Sync: it looks where the sums differ.
-func (n *Node) handleSync(from string, m *Sync, out *Output) {
-	if n.Alone() {
+// handleSync replies with the branches that differ. A node that is loading the tables from
+// one peer ignores the others, which would send it the same items.
+func (n *Node) handleSync(now time.Time, from string, m *Sync, out *Output) {
+	if n.Alone() || n.transfer.active(now) && from != n.transfer.peer && n.Loading() {
 		return
 	}
 	answer := &Branches{
@@ -118,88 +123,6 @@ func differing[V merkle.Item](m *merkle.Map[V], theirs merkle.Sums) (branches []
 		}
 	}
 	return branches
-}
-
-// handleBranches answers Branches: it sends what it has in the buckets that differ.
-func (n *Node) handleBranches(from string, m *Branches, out *Output) {
-	if n.Alone() {
-		return
-	}
-	own := n.entry(n.id)
-	fresh := func() *Items { return &Items{Ring: n.ring, Self: own, Want: true} }
-	answer := fresh()
-	flush := func(least int) {
-		if len(answer.Placement)+len(answer.Liveness) > 0 && len(answer.Entries)+len(answer.Recs) >= least {
-			n.send(from, answer, out)
-			answer = fresh()
-		}
-	}
-	for at := range buckets(&n.table.Map, m.Placement) {
-		answer.Placement = append(answer.Placement, at)
-		answer.Entries = append(answer.Entries, n.table.Bucket(at)...)
-		flush(itemsMax)
-	}
-	for at := range buckets(n.det.Records(), m.Liveness) {
-		answer.Liveness = append(answer.Liveness, at)
-		answer.Recs = append(answer.Recs, n.det.Records().Bucket(at)...)
-		flush(itemsMax)
-	}
-	flush(0)
-}
-
-// buckets yields the buckets whose sums are not those that another member has.
-func buckets[V merkle.Item](m *merkle.Map[V], theirs []Branch) func(func(uint8) bool) {
-	return func(yield func(uint8) bool) {
-		for _, b := range theirs {
-			if b.Index >= merkle.Fanout {
-				continue
-			}
-			for i, sum := range m.Branch(int(b.Index)) {
-				if sum != b.Sums[i] && !yield(b.Index*merkle.Fanout+uint8(i)) {
-					return
-				}
-			}
-		}
-	}
-}
-
-// handleItems takes over what another has in some buckets, and sends back what it lacks.
-func (n *Node) handleItems(now time.Time, from string, m *Items, out *Output) {
-	if !n.admit(now, from, m.Ring, m.Self, PassFew, out) {
-		return
-	}
-	var answer *Items
-	if m.Want {
-		answer = &Items{Ring: n.ring}
-		answer.Entries = lacking(&n.table.Map, m.Placement, m.Entries)
-		answer.Recs = lacking(n.det.Records(), m.Liveness, m.Recs)
-	}
-	for _, e := range m.Entries {
-		n.take(now, e, PassFew, from, out)
-	}
-	for _, r := range m.Recs {
-		n.learn(now, r, PassFew, from, out)
-	}
-	if answer != nil && len(answer.Entries)+len(answer.Recs) > 0 {
-		answer.Self = n.entry(n.id)
-		n.send(from, answer, out)
-	}
-}
-
-// lacking returns the items of some buckets that are not among those given.
-func lacking[V merkle.Item](m *merkle.Map[V], at []uint8, given []V) (items []V) {
-	there := make(map[uint64]bool, len(given))
-	for _, v := range given {
-		there[v.Hash()] = true
-	}
-	for _, i := range at {
-		for _, v := range m.Bucket(i) {
-			if !there[v.Hash()] {
-				items = append(items, v)
-			}
-		}
-	}
-	return items
 }
 
 var (

@@ -15,6 +15,7 @@
 package merkle
 
 import (
+	"cmp"
 	"iter"
 	"slices"
 	"strings"
@@ -66,6 +67,11 @@ func Mix(x uint64) uint64 {
 
 // BucketOf returns the bucket that a key falls into.
 func BucketOf(key string) uint8 { return uint8(Place(key) >> 56) }
+
+// Compare orders items as [Map.All] yields them.
+func Compare[V Item](a, b V) int {
+	return cmp.Or(cmp.Compare(BucketOf(a.Key()), BucketOf(b.Key())), strings.Compare(a.Key(), b.Key()))
+}
 
 // Clone returns a map that is equal now and changes on its own. It costs nothing.
 func (m *Map[V]) Clone() Map[V] { return *m }

@@ -48,12 +48,24 @@ func (t *Table) Room(limit, more int) error {
 // IsNode reports whether an id is one that a node can have.
 func IsNode(id string) bool { return id != "" && !strings.HasPrefix(id, "$") }
 
-// VClock returns the vector clock of the ring: of each author the operations that
-// were seen. It costs O(entries).
+// VClock returns the vector clock of the ring: for each author, the number of its
+// operations that were seen. It costs O(n log n) for n entries.
 func (t *Table) VClock() *vectorclock.Clock {
-	clock := new(vectorclock.Clock)
+	// Merging into one clock would copy it once per entry, so merge clocks of equal rank.
+	var ranks [64]*vectorclock.Clock
 	for e := range t.All() {
-		clock.Merge(e.Context())
+		clock, i := e.Context(), 0
+		for ; ranks[i] != nil; i++ {
+			clock.Merge(ranks[i])
+			ranks[i] = nil
+		}
+		ranks[i] = clock
 	}
-	return clock
+	all := new(vectorclock.Clock)
+	for _, clock := range ranks {
+		if clock != nil {
+			all.Merge(clock)
+		}
+	}
+	return all
 }

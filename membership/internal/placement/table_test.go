@@ -68,3 +68,35 @@ func TestTableRoom(t *testing.T) {
 		t.Error("there is room beyond the default limit")
 	}
 }
+
+// oldTable returns a table in which n nodes joined, and one member removed them all.
+func oldTable(n int) (table placement.Table) {
+	rng := rand.New(rand.NewPCG(1, 1))
+	remover := placement.NewAuthor(rng)
+	for i := range n {
+		id, author := fmt.Sprint("n", i), placement.NewAuthor(rng)
+		joined := author.Write(start, nil, id, placement.Op{Reason: placement.Met})
+		table.Merge(remover.Write(start, joined, id, placement.Op{Kind: placement.Tomb, Reason: placement.Removed}))
+	}
+	return table
+}
+
+func TestVClockMergesAllEntries(t *testing.T) {
+	for n := range 20 {
+		table, want := oldTable(n), new(vectorclock.Clock)
+		for e := range table.All() {
+			want.Merge(e.Context())
+		}
+		if got := table.VClock(); !got.Equal(want) {
+			t.Errorf("the clock of %d entries is %v, want %v", n, got, want)
+		}
+	}
+}
+
+func BenchmarkVClock(b *testing.B) {
+	table := oldTable(10_000)
+	b.ReportAllocs()
+	for b.Loop() {
+		table.VClock()
+	}
+}

@@ -176,7 +176,7 @@ var coreBugs = []bug{
 	}},
 	{"count stopped members as the other side of a partition", []check{simulator, scenario("six nodes scale down to three")}, []patch{
 		{"core/absent.go", "func (n *Node) unreachable() (count int) {", "$0 return len(n.absent.list);"},
-		{"core/absent.go", "r.Status == liveness.Left || !e.Member(", "!e.Member("},
+		{"core/absent.go", "if !ok || r.Status == liveness.Left {", "if !ok {"},
 	}},
 }
 
