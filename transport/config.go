@@ -184,6 +184,11 @@ type Config struct {
 	// held, so it must be fast and must not call the kernel.
 	Find func(id string) (addr string)
 
+	// Relay, if not nil, lets the node reach others through a third node, and relay
+	// for them. It reserves the service name "$relay". By default the node does
+	// neither, but accepts relayed connections; Admit can reject them by Peer.Via.
+	Relay *Relay
+
 	// Interceptors run around the calls, casts and handlers of package genserver on
 	// this node, the first one outermost. The default is none, which adds no
 	// allocation to a request.
@@ -310,6 +315,9 @@ func (c *Config) validate() error {
 		return fmt.Errorf("transport: %w: WindowMax (%d) must not be less than Window (%d)", ErrConfig, c.WindowMax, c.Window)
 	case len(c.App) > appMax:
 		return fmt.Errorf("transport: %w: App of %d bytes exceeds the limit of %d", ErrConfig, len(c.App), appMax)
+	}
+	if err := c.Relay.validate(); err != nil {
+		return err
 	}
 	return c.validateInsecure()
 }

@@ -52,6 +52,18 @@ func TestConformanceOverTLS(t *testing.T) {
 	transporttest.Conformance(t, transporttest.Harness{Fabric: transporttest.Loopback, TLS: mutualTLS(t, "127.0.0.1")})
 }
 
+func TestConformanceThroughARelay(t *testing.T) {
+	t.Run("memory", func(t *testing.T) {
+		if !testenv.Long() {
+			t.Skip("repeats the suite over TLS; run with -long")
+		}
+		transporttest.Conformance(t, transporttest.Harness{Fabric: memory, Bubble: true, Relayed: true})
+	})
+	t.Run("TLS", func(t *testing.T) {
+		transporttest.Conformance(t, transporttest.Harness{Fabric: transporttest.Loopback, TLS: mutualTLS(t, "127.0.0.1"), Relayed: true})
+	})
+}
+
 // A certificate names the host by which others dial the node, which need not be an
 // address.
 func TestCertificateNamesTheDialedHost(t *testing.T) {

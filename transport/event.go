@@ -29,6 +29,7 @@ import (
 //	Window    uint32   // the peer's flow-control window, in bytes
 //	Initiator bool     // true if the local node dialed the connection
 //	Version   byte     // the negotiated protocol version
+//	Via       string   // the ID of the relay, as stated by the dialer; empty if direct
 type Peer = session.Peer
 
 // A StatusError explains why an authenticated peer was rejected. Config.Admit can
@@ -52,7 +53,8 @@ const (
 	LinkUp EventKind = iota + 1
 
 	// LinkDown reports that the connection to Node ended. Reason is "eof",
-	// "reset", "timeout", "closed" or "error".
+	// "reset", "timeout", "closed", "error" or "relay" (a relayed connection broke,
+	// which is no evidence that Node has exited).
 	LinkDown
 
 	// DialFailed reports a failed attempt to connect to Node at Addr. Reason is
@@ -183,6 +185,7 @@ func (k *Kernel) logEvent(e *Event) {
 	}
 	add("server", e.Server)
 	add("addr", e.Addr)
+	add("via", e.Peer.Via)
 	add("reason", e.Reason)
 	if e.Count > 0 {
 		args = append(args, "count", e.Count)
@@ -210,16 +213,19 @@ func reasonDown(err error) string {
 	return "error"
 }
 
-// reasonStatus is the Reason when authentication succeeded but one side rejected the
-// other.
-const reasonStatus = "status"
+// Further values of Event.Reason.
+const (
+	reasonAuth   = "auth"   // the handshake failed before authentication
+	reasonStatus = "status" // authentication succeeded, but one side rejected the other
+	reasonRelay  = "relay"  // replaces ReasonEOF and ReasonReset, which the relay may have caused
+)
 
 // reasonDial returns the Reason of a DialFailed or Refused event.
 func reasonDial(err error) string {
 	var status *StatusError
 	switch {
 	case errors.Is(err, session.ErrRefused), errors.Is(err, session.ErrAuth), errors.Is(err, session.ErrVersion), errors.Is(err, session.ErrCookie), errors.Is(err, session.ErrTLS):
-		return "auth"
+		return reasonAuth
 	case errors.As(err, &status), errors.Is(err, session.ErrWrongNode), errors.Is(err, session.ErrSelf), errors.Is(err, session.ErrRejected):
 		return reasonStatus
 	case isRefused(err):
@@ -278,6 +284,9 @@ func (k *Kernel) report(e Event) { k.reportOf(nil, e) }
 // reportOf is like report, for an event about l.
 func (k *Kernel) reportOf(l *link, e Event) {
 	e.Time = time.Now()
+	if e.Peer.Via != "" && (e.Reason == ReasonEOF || e.Reason == ReasonReset) {
+		e.Reason = reasonRelay
+	}
 	k.counters.note(&e)
 	k.events.report(l, e)
 	k.tap.report(l, e)

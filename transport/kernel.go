@@ -45,6 +45,7 @@ type Kernel struct {
 	listener net.Listener
 	gate     *session.Gate
 	registry *registry
+	relay    *relay // nil without Config.Relay
 	events   events // for OnEvent
 	tap      events // for EventTap
 	logs     events // for the logger
@@ -109,6 +110,7 @@ func Start(ctx context.Context, c Config) (*Kernel, error) {
 		return nil, fmt.Errorf("transport: %w: %w", ErrConfig, err)
 	}
 	k.ctx, k.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	k.startRelay()
 	if c.OnEvent != nil {
 		k.events.begin(func(e *Event) { c.OnEvent(*e) })
 	}
@@ -245,7 +247,8 @@ func (k *Kernel) links() []*link {
 // sending new requests, flushes the messages already buffered for connected
 // nodes, and notifies each of those nodes. Casts queued for disconnected nodes
 // are reported as [Dropped]. Close takes at most twice Config.DrainTimeout, plus
-// one more DrainTimeout if OnEvent or the Logger still has events to process.
+// one more DrainTimeout if OnEvent or the Logger still has events to process, and
+// another if a relayed connection is slow to close.
 //
 // When Close returns, all of the kernel's goroutines have exited, except those
 // blocked in the program's own code: the Read method of an outgoing stream,
@@ -287,16 +290,7 @@ func (k *Kernel) shut(end func(*link)) {
 	if k.listener != nil {
 		k.listener.Close()
 	}
-	var wait sync.WaitGroup
-	for _, p := range k.peerList() {
-		p.mu.Lock()
-		p.kept = false
-		p.mu.Unlock()
-		for _, l := range p.all() {
-			wait.Go(func() { end(l) })
-		}
-	}
-	wait.Wait()
+	k.endLinks(end)
 	k.tasks.mu.Lock()
 	k.tasks.closed = true
 	k.tasks.mu.Unlock()
@@ -308,9 +302,37 @@ func (k *Kernel) shut(end func(*link)) {
 	k.registry.close()
 	late, cancel := context.WithTimeout(context.Background(), k.config.DrainTimeout)
 	defer cancel()
+	var wait sync.WaitGroup
 	wait.Go(func() { k.events.close(late.Done()) })
 	wait.Go(func() { k.tap.close(late.Done()) })
 	wait.Go(func() { k.logs.close(late.Done()) })
+	wait.Wait()
+}
+
+// endLinks ends all links in parallel. A link to a relay first waits, for at most
+// Config.DrainTimeout, until the links that it carries have ended.
+func (k *Kernel) endLinks(end func(*link)) {
+	for _, p := range k.peerList() {
+		p.mu.Lock()
+		p.kept = false
+		p.mu.Unlock()
+	}
+	links, carried := k.links(), make(map[string][]*link)
+	for _, l := range links {
+		if l.isRelayed() && l.about.Initiator {
+			carried[l.about.Via] = append(carried[l.about.Via], l)
+		}
+	}
+	deadline := time.Now().Add(k.config.DrainTimeout)
+	var wait sync.WaitGroup
+	for _, l := range links {
+		wait.Go(func() {
+			for _, inner := range carried[l.about.ID] {
+				closedWithin(inner.gone, time.Until(deadline))
+			}
+			end(l)
+		})
+	}
 	wait.Wait()
 }
 

@@ -42,6 +42,8 @@ type link struct {
 	relieved int64        // lastRead when the reader goroutine was last replaced
 	stillAt  int64        // lastRead when check found nothing left to do
 
+	suspected atomic.Bool // investigate is running
+
 	pumps  atomic.Int32  // number of streams and long bodies being written
 	beside atomic.Uint32 // counts requests and replies while pumps is positive
 

@@ -39,6 +39,7 @@ func (k *Kernel) tick() {
 		}
 		for _, l := range links {
 			l.check(now)
+			l.checkPath(now)
 		}
 		clear(peers)
 		clear(links)

@@ -37,7 +37,9 @@ type peer struct {
 	pending  int           // outgoing handshakes that the peer has not confirmed or rejected
 	queue    queue
 	draining bool // drain is running
+	paused   bool // requests wait while the link moves to another path; see pause
 	changed  cond // signaled when the link, the queue or the dial state changes
+	detached cond // signaled when the current link stops being current
 
 	dialing  bool                    // dialLoop is running
 	redial   chan struct{}           // interrupts its backoff; nil if it has never run
@@ -49,6 +51,7 @@ type peer struct {
 	tried    time.Time               // when the last attempt began
 	failed   error                   // error of the last attempt; reset by a new link
 	failedAt time.Time
+	detour   string // the relay that the next attempt tries at once, because the last link went silent
 }
 
 func newPeer(k *Kernel, id string) *peer {
@@ -130,6 +133,7 @@ func (p *peer) detach(l *link) {
 	p.link = nil
 	p.direct.Store(nil)
 	p.changed.broadcast()
+	p.detached.broadcast()
 	p.tend()
 }
 
@@ -196,6 +200,9 @@ func (p *peer) enqueue(names []string, m *Message) (l *link, wait <-chan struct{
 		return nil, nil, fmt.Errorf("%w%s", ErrNotConnected, p.because())
 	case !p.locate():
 		return nil, nil, ErrUnknownNode
+	case p.paused:
+		p.connect()
+		return nil, p.changed.wait(), nil
 	case (&queued{names: names, m: *m}).bytes() > p.k.config.QueueBytes:
 		return nil, nil, fmt.Errorf("cast exceeds the QueueBytes limit of %d: %w", p.k.config.QueueBytes, ErrTooLarge)
 	}
@@ -221,12 +228,17 @@ func (p *peer) dropQueue(reason string) {
 	}
 }
 
-// because returns the last dial error as a message suffix, or an empty string.
-func (p *peer) because() string {
-	if p.failed == nil {
-		return ""
+// because returns the reason why there is no link as a message suffix, or an empty string.
+// It names both nodes, because the error may be returned to a third one, unless this node
+// is only a client. p is locked.
+func (p *peer) because() (suffix string) {
+	if p.link == nil && (p.failed != nil || p.dialing) && p.k.listener != nil {
+		suffix = fmt.Sprintf(": %q cannot reach %q", p.k.config.ID, p.id)
 	}
-	return ": " + p.failed.Error()
+	if p.failed != nil {
+		suffix += ": " + p.failed.Error()
+	}
+	return suffix
 }
 
 // linkTo returns a link that may carry requests to the servers, dialing if necessary.
@@ -259,7 +271,7 @@ func (p *peer) linkTo(ctx context.Context, servers []string, persist bool) (*lin
 		}
 		p.mu.Lock()
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("%w%s", err, p.because())
 		}
 	}
 }

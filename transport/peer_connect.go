@@ -65,9 +65,9 @@ func (p *peer) dialLoop() {
 		}
 		p.mu.Unlock()
 		if ctx != nil {
-			_, err := p.k.dial(ctx, addr, p.id)
-			if context.Cause(ctx) == errNodeDropped {
-				err = errNodeDropped
+			err := p.dialAny(ctx, addr)
+			if context.Cause(ctx) == errDialObsolete {
+				err = errDialObsolete
 			}
 			if pause = p.afterDial(addr, err); pause < 0 {
 				return
@@ -93,8 +93,9 @@ func (p *peer) endDialing() {
 	p.changed.broadcast()
 }
 
-// errNodeDropped cancels a dial when [Kernel.Drop] is called.
-var errNodeDropped = errors.New("node was dropped")
+// errDialObsolete cancels a dial when [Kernel.Drop] is called, or when the node has
+// connected through a relay.
+var errDialObsolete = errors.New("dial is no longer needed")
 
 // afterDial records the result of an attempt and returns the delay before the next. A
 // negative delay means that dialing stops.
@@ -104,16 +105,15 @@ func (p *peer) afterDial(addr string, err error) time.Duration {
 	p.stopDial(nil)
 	p.stopDial = nil
 	kept := p.kept || p.queue.len > 0
-	var status *StatusError
 	switch {
 	case p.link != nil, err == nil && !kept && p.waiting == 0:
 		p.endDialing()
 		return -1
 	case err == nil: // the link broke at once
 		return p.k.config.Backoff.Min / 2
-	case errors.Is(err, errNodeDropped): // the node may have been added again
+	case errors.Is(err, errDialObsolete): // a link may be needed again by now
 		return 0
-	case errors.As(err, &status) && status.Code == codeDuplicate:
+	case isDuplicate(err):
 		return p.k.config.Backoff.Min / 2 // the other connection will soon be attached or fail
 	}
 	p.attempts++
@@ -158,17 +158,15 @@ func (b Backoff) pause(attempts int) time.Duration {
 	return d/2 + rand.N(d/2+1)
 }
 
-// dial connects to addr, authenticates the node, and attaches the link to its peer. An
-// empty id accepts any node.
-func (k *Kernel) dial(ctx context.Context, addr, id string) (p *peer, err error) {
+// dial connects along r, authenticates the node, and attaches the link to its peer.
+func (k *Kernel) dial(ctx context.Context, r route) (p *peer, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, dialTimeout, ErrTimeout)
 	defer cancel()
-	c, err := k.config.Network.Dial(ctx, addr)
+	c, err := k.open(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	local := k.handshakeConfig()
-	local.Host, _, _ = net.SplitHostPort(addr) // a custom Network may use another address format
+	local := k.dialConfig(r)
 	local.Admit = func(about Peer) error {
 		err := k.judge(about)
 		if err == nil {
@@ -176,7 +174,7 @@ func (k *Kernel) dial(ctx context.Context, addr, id string) (p *peer, err error)
 		}
 		return err
 	}
-	s, err := session.Initiate(ctx, c, &local, id)
+	s, err := session.Initiate(ctx, c, &local, r.id)
 	if p != nil {
 		defer p.unexpect()
 	}
@@ -184,11 +182,14 @@ func (k *Kernel) dial(ctx context.Context, addr, id string) (p *peer, err error)
 		return nil, err
 	}
 	l := newLink(k, p, s, c)
-	l.dialed, l.dial, l.agreed = addr, ctx, make(chan struct{})
+	l.dialed, l.dial, l.agreed = r.addr, ctx, make(chan struct{})
 	p.join(l)
 	l.start()
 	select {
 	case <-l.agreed:
+		if r.carrier != nil {
+			k.spawn(func() { l.tendRelayed(r.carrier) })
+		}
 		return p, nil
 	case <-l.gone:
 		return nil, l.cause
@@ -198,10 +199,18 @@ func (k *Kernel) dial(ctx context.Context, addr, id string) (p *peer, err error)
 	}
 }
 
+// dialConfig returns this node's side of a handshake along r.
+func (k *Kernel) dialConfig(r route) session.Local {
+	local := k.handshakeConfig()
+	local.Host, _, _ = net.SplitHostPort(r.addr) // a custom Network may use another address format
+	local.Via = r.via()
+	return local
+}
+
 // Connect dials addr and returns the ID of the node that listens there. Requests
 // can then be sent to that ID. If the node is already connected, the existing
-// connection is kept. Connect does not retry a failed dial. If the kernel closes
-// in the meantime, the error wraps [ErrClosed].
+// connection is kept. Connect does not retry a failed dial, and uses no relay. If
+// the kernel closes in the meantime, the error wraps [ErrClosed].
 func (k *Kernel) Connect(ctx context.Context, addr string) (id string, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -219,15 +228,14 @@ func (k *Kernel) Connect(ctx context.Context, addr string) (id string, err error
 // connect does the work of Connect.
 func (k *Kernel) connect(ctx context.Context, addr string) (string, error) {
 	for attempt := 0; ; attempt++ {
-		p, err := k.dial(ctx, addr, "")
-		var status *StatusError
+		p, err := k.dial(ctx, route{addr: addr})
 		var linked *linkedError
 		switch {
 		case err == nil:
 			return p.id, k.meet(ctx, p.id, addr)
 		case errors.As(err, &linked):
 			return linked.id, k.meet(ctx, linked.id, addr)
-		case errors.As(err, &status) && status.Code == codeDuplicate:
+		case isDuplicate(err):
 			if p := k.peerAt(addr); p != nil {
 				return p.id, k.meet(ctx, p.id, addr)
 			}
@@ -334,11 +342,15 @@ func (k *Kernel) judge(peer Peer) error {
 }
 
 // admit breaks the tie when two nodes dial each other: the dial of the smaller ID
-// succeeds. It changes no state, because the handshake message may be a replay.
+// succeeds. A relayed dial is exempt, because this node's own dial is then likely to hang.
+// It changes no state, because the handshake message may be a replay.
 func (p *peer) admit(about Peer) error {
+	if l := p.current(); l != nil && (about.Via != "" || l.isRelayed()) {
+		l.reassure()
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.link == nil && p.dialing && p.k.config.ID < about.ID && time.Since(p.tried) < dialTimeout && p.failed == nil {
+	if about.Via == "" && p.link == nil && p.dialing && p.k.config.ID < about.ID && time.Since(p.tried) < dialTimeout && p.failed == nil {
 		return errDuplicate()
 	}
 	return nil
@@ -446,9 +458,13 @@ func (p *peer) attach(l *link, refuse func() bool) bool {
 	l.attached.Store(true)
 	l.before, l.after = p.reader, make(chan struct{})
 	p.reader = l.after
-	p.link, p.attempts, p.tries, p.failed = l, 0, 0, nil
+	p.detached.broadcast()
+	p.link, p.attempts, p.tries, p.failed, p.detour = l, 0, 0, nil, ""
 	if proven := p.addr != "" && (l.about.Initiator || p.isPlaced()); !proven && p.client == nil {
-		p.addr = cmp.Or(reachable(l.about.Addr, l.about.Remote), p.addr)
+		p.addr = cmp.Or(l.advertised(), p.addr)
+	}
+	if l.isRelayed() && !l.about.Initiator && p.stopDial != nil {
+		p.stopDial(errDialObsolete) // it would hang, and hold up the next attempt
 	}
 	p.k.reportOf(l, Event{Kind: LinkUp, Node: p.id, Addr: l.about.Remote, Peer: l.about})
 	if !l.about.Initiator {
@@ -486,6 +502,14 @@ func (p *peer) earlier(l *link) *link {
 // isPlaced reports whether the address given to Keep overrides the advertised one. p is
 // locked.
 func (p *peer) isPlaced() bool { return p.kept && p.placed }
+
+// advertised returns the address at which to dial the peer of l, or "" if it is unknown.
+func (l *link) advertised() string {
+	if l.isRelayed() && !l.about.Initiator && isEverywhere(l.about.Addr) {
+		return "" // the remote host is the relay's
+	}
+	return reachable(l.about.Addr, l.about.Remote)
+}
 
 // reachable returns the address at which to dial a node that advertises addr. It
 // replaces an unspecified host with the host of remote.

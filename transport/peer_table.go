@@ -9,8 +9,8 @@ import (
 )
 
 // A PeerInfo is a snapshot of the kernel's state for one remote node. Role,
-// Since, Remote, Calls, BytesIn and BytesOut describe the current connection, and
-// are zero if there is none.
+// Since, Remote, Via, Calls, BytesIn and BytesOut describe the current connection,
+// and are zero if there is none.
 type PeerInfo struct {
 	// ID is the node's ID.
 	ID string
@@ -32,6 +32,9 @@ type PeerInfo struct {
 
 	// Remote is the remote address of the socket.
 	Remote string
+
+	// Via is the ID of the relay, or empty if the connection is direct. See [Relay].
+	Via string
 
 	// Queued is the number of casts waiting for a connection.
 	Queued int
@@ -84,6 +87,7 @@ func (p *peer) info() PeerInfo {
 	}
 	if l := p.link; l != nil {
 		info.Connected, info.Role, info.Since, info.Remote = true, l.about.Role, l.since, l.about.Remote
+		info.Via = l.about.Via
 		info.Calls, info.BytesIn, info.BytesOut = l.calls.len(), l.in.bytesRead(), l.out.bytesWritten()
 	}
 	return info
@@ -187,7 +191,7 @@ func (p *peer) drop(force bool) {
 	p.mu.Lock()
 	p.named, p.kept, p.addr, p.tries = false, false, "", 0
 	if p.stopDial != nil {
-		p.stopDial(errNodeDropped)
+		p.stopDial(errDialObsolete)
 	}
 	l := p.link
 	if l == nil || force { // otherwise the link sends the queue, or detach drops it

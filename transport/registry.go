@@ -108,7 +108,9 @@ func (k *Kernel) Lookup(name string) (Service, bool) {
 func (k *Kernel) Names() []string {
 	names := []string{}
 	for name := range k.registry.services.all() {
-		names = append(names, name)
+		if name != relayName || k.relay == nil {
+			names = append(names, name)
+		}
 	}
 	return names
 }

@@ -117,7 +117,7 @@ func (p *peer) usable(servers []string, cast bool) (*link, error) {
 // to be at another address. It reports whether it did. p is locked.
 func (p *peer) vacate() bool {
 	l := p.link
-	if l == nil || p.addr == l.dialed || p.addr == reachable(l.about.Addr, l.about.Remote) {
+	if l == nil || p.addr == l.dialed || p.addr == l.advertised() {
 		return false
 	}
 	r := l.restriction.Load()

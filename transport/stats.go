@@ -13,6 +13,10 @@ type Stats struct {
 	// Peers is the number of known peers, and Links the number that are connected.
 	Peers, Links int
 
+	// Relayed is the number of those links that pass through a relay, and Relaying the
+	// number of connections that this node relays for others. See [Relay].
+	Relayed, Relaying int
+
 	// LinksUp counts established connections.
 	LinksUp uint64
 
@@ -127,10 +131,14 @@ func (k *Kernel) Stats() Stats {
 		s.Accepted, s.Authenticated, s.AcceptErrors = g.Accepted, g.Authenticated, g.AcceptErrors
 		s.Throttled, s.Evicted, s.Expired = g.Throttled, g.Evicted, g.Expired
 	}
+	s.Relaying = k.relay.len()
 	for _, p := range k.Peers() {
 		s.Peers++
 		if p.Connected {
 			s.Links++
+		}
+		if p.Via != "" {
+			s.Relayed++
 		}
 		s.QueuedCasts += p.Queued
 		s.QueuedBytes += p.QueuedBytes

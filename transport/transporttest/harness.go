@@ -22,6 +22,11 @@ type Harness struct {
 
 	// TLS is the TLS configuration of every node. By default TLS is not used.
 	TLS *tls.Config
+
+	// Relayed keeps the nodes of each test from dialing each other, so that their
+	// connections pass through an additional node; see [transport.Relay]. By default
+	// they connect directly.
+	Relayed bool
 }
 
 // A Fabric is the network that connects the nodes of one conformance test.

@@ -17,26 +17,34 @@ import (
 // Seeds runs a randomized test for each of n consecutive seeds, starting at
 // first. In each test, three nodes exchange calls and casts over links that lose,
 // reorder, duplicate, corrupt and delay segments, and that are cut, held and
-// reset. The test fails if a call overruns its deadline, completes twice or is
-// handled twice; if a cast arrives altered, twice or out of order; or if a cast
-// is lost and its sender is not notified.
+// reset. In half of the tests the nodes relay for each other. The test fails if a
+// call overruns its deadline, completes twice or is handled twice; if a cast arrives
+// altered, twice or out of order; or if a cast is lost and its sender is not notified.
 //
 // Each seed is a subtest with a name such as "seed=17". Running it again gives
 // the same faults and workload, but goroutine scheduling may differ.
 func Seeds(t *testing.T, first uint64, n int) {
 	var sum Stats
+	relayed := 0
 	ran := 0 // fewer than n if they were chosen by their names
 	for seed := first; seed < first+uint64(n); seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			ran++
 			cryptotest.SetGlobalRandom(t, seed)
-			synctest.Test(t, func(t *testing.T) { sum.add(runProgram(t, seed)) })
+			synctest.Test(t, func(t *testing.T) {
+				st, links := runProgram(t, seed)
+				sum.add(st)
+				relayed += links
+			})
 		})
 	}
 	if ran >= 20 && (sum.Lost == 0 || sum.Reordered == 0 || sum.Duplicated == 0 || sum.Corrupted == 0 || sum.Vanished == 0 || sum.Resets == 0) {
 		t.Errorf("some kinds of fault were never injected: %+v", sum)
 	}
-	t.Logf("%+v", sum)
+	if ran >= 20 && relayed == 0 {
+		t.Error("no connection was ever relayed")
+	}
+	t.Logf("%+v, %d relayed connections", sum, relayed)
 }
 
 // What a program does.
@@ -77,8 +85,9 @@ func (p *program) dice(parts ...any) *rand.Rand {
 	return rand.New(rand.NewPCG(p.seed, h))
 }
 
-// runProgram runs the program of one seed. It must be called in a bubble.
-func runProgram(t *testing.T, seed uint64) Stats {
+// runProgram runs the program of one seed, and returns its faults and the number of
+// relayed connections. It must be called in a bubble.
+func runProgram(t *testing.T, seed uint64) (st Stats, relayed int) {
 	p := &program{
 		T: t, seed: seed, net: New(seed), nodes: map[string]*node{}, ledger: newLedger(), done: make(chan struct{}),
 	}
@@ -87,6 +96,12 @@ func runProgram(t *testing.T, seed uint64) Stats {
 	for _, name := range nodeNames() {
 		p.nodes[name] = s.start(name, func(c *transport.Config) {
 			c.PingEvery, c.PingTimeout, c.QueueLen, c.CallTimeout = 500*time.Millisecond, 2*time.Second, 60, callTimeout
+			if seed%2 == 1 {
+				c.Relay = s.relayConfig(200*time.Millisecond, nodeNames()...)
+			}
+			if seed%4 == 1 && name != "c" { // a and b never connect directly
+				c.Network = onlyTo{c.Network, s.fabric.Addr("c")}
+			}
 		})
 		for _, server := range serverNames() {
 			p.serve(name, server)
@@ -117,10 +132,17 @@ func runProgram(t *testing.T, seed uint64) Stats {
 	load.Wait()
 	close(p.done)
 	upkeep.Wait()
-	st := p.net.Stats(Any, Any)
+	st = p.net.Stats(Any, Any)
 	p.settle()
 	p.check()
-	return st
+	for _, n := range p.nodes {
+		for _, e := range n.seen(transport.LinkUp) {
+			if e.Peer.Via != "" && e.Peer.Initiator {
+				relayed++
+			}
+		}
+	}
+	return st, relayed
 }
 
 // each calls f for each ordered pair of nodes.

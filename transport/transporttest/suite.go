@@ -17,7 +17,11 @@ func Conformance(t *testing.T, h Harness) {
 	for _, tt := range conformanceTests() {
 		t.Run(tt.name, func(t *testing.T) {
 			h.run(t, func(t *testing.T, f Fabric) {
-				tt.test(&suite{T: t, fabric: f, harness: h})
+				s := &suite{T: t, fabric: f, harness: h}
+				if h.Relayed {
+					s.startRelay()
+				}
+				tt.test(s)
 			})
 		})
 	}
@@ -54,6 +58,7 @@ type suite struct {
 	*testing.T
 	fabric  Fabric
 	harness Harness
+	relay   *node // nil unless the harness is relayed
 }
 
 // cookie1 and cookie2 are cookies of the generated form.
@@ -79,11 +84,17 @@ func (s *suite) start(id string, change func(*transport.Config)) *node {
 		OnEvent: func(e transport.Event) {
 			n.mu.Lock()
 			defer n.mu.Unlock()
-			n.events = append(n.events, e)
+			if e.Node != relayID {
+				n.events = append(n.events, e)
+			}
 		},
 	}
 	if change != nil {
 		change(&c)
+	}
+	relayed := s.relay != nil && c.Addr != "" && c.Cookie == cookie1 // the others only test authentication
+	if relayed {
+		s.useRelay(&c)
 	}
 	k, err := transport.Start(context.Background(), c)
 	if err != nil {
@@ -91,6 +102,9 @@ func (s *suite) start(id string, change func(*transport.Config)) *node {
 	}
 	n.Kernel = k
 	s.Cleanup(k.Abort)
+	if relayed {
+		s.connect(n, relayID)
+	}
 	return n
 }
 
@@ -106,6 +120,10 @@ func (s *suite) connect(from *node, to string) {
 	s.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
+	if s.relay != nil && to != relayID {
+		s.connectRelayed(ctx, from, to)
+		return
+	}
 	if id, err := from.Connect(ctx, s.fabric.Addr(to)); err != nil || id != to {
 		s.Fatalf("connect to %s: %q, %v", to, id, err)
 	}
@@ -162,6 +180,15 @@ func (n *node) cast(to, server string, m transport.Message) {
 func (n *node) isConnected(to string) bool {
 	p, ok := n.Peer(to)
 	return ok && p.Connected
+}
+
+// links returns the number of connections of n, except the one to the relay.
+func (n *node) links() int {
+	links := n.Stats().Links
+	if n.isConnected(relayID) {
+		links--
+	}
+	return links
 }
 
 // A service keeps what it is given. It answers calls with what answer returns,

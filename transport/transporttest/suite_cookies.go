@@ -88,7 +88,7 @@ func testRotation(s *suite) {
 		}
 	}
 	s.await("all are connected", func() bool {
-		return nodes["a"].Stats().Links == 2 && nodes["b"].Stats().Links == 2 && nodes["c"].Stats().Links == 2
+		return nodes["a"].links() == 2 && nodes["b"].links() == 2 && nodes["c"].links() == 2
 	})
 	for _, step := range []struct {
 		use      string

@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"runtime"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -54,7 +55,7 @@ func testDuplicates(s *suite) {
 				s.Errorf("round %d: %v", round, err)
 			}
 		}
-		if x, y := a.Stats().Links, b.Stats().Links; x != 1 || y != 1 {
+		if x, y := a.links(), b.links(); x != 1 || y != 1 {
 			s.Errorf("round %d: a has %d connections and b has %d, want 1 each", round, x, y)
 		}
 		for _, n := range []*node{a, b} {
@@ -152,7 +153,9 @@ func testLeftovers(s *suite) {
 		a.Drop("b", true)
 	}
 	s.settled("restarts", before)
-	s.await("a no longer lists b as a peer", func() bool { return len(a.Peers()) == 0 })
+	s.await("a no longer lists b as a peer", func() bool {
+		return !slices.ContainsFunc(a.Peers(), func(p transport.PeerInfo) bool { return p.ID != relayID })
+	})
 }
 
 // usage is what is left when something leaks.

@@ -83,7 +83,7 @@ func (l *Local) initiate(conn, raw net.Conn, binding []byte, to string) (*Sessio
 		return nil, fmt.Errorf("peer supports versions %d to %d: %w", theirs.Min, theirs.Max, ErrVersion)
 	}
 	peer := answer.peer()
-	peer.Remote, peer.Initiator, peer.Version = raw.RemoteAddr().String(), true, version
+	peer.Remote, peer.Initiator, peer.Version, peer.Via = raw.RemoteAddr().String(), true, version, l.Via
 	peer.Role = max(l.Role, Role(theirs.Role)) // the greater number is the lesser role
 	verdict := l.judgeAnswer(&answer, peer, to)
 	if verdict != nil && answer.Code == "" {

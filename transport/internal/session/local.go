@@ -40,6 +40,10 @@ type Local struct {
 	TLS  *tls.Config
 	Host string
 
+	// Via is the ID of the relay through which this node dials, if any. It is omitted
+	// from the handshake if the payload would be too long.
+	Via string
+
 	random     io.Reader // ephemeral keys in tests; nil: the system's
 	rekeyEvery uint64    // records; 0: rekeyRecords
 }
@@ -79,6 +83,7 @@ type Peer struct {
 	App       []byte
 	Caps      uint64 // reserved; 0 in version 1
 	Window    uint32
-	Initiator bool // this node dialed
-	Version   byte // of the wire, agreed
+	Initiator bool   // this node dialed
+	Version   byte   // of the wire, agreed
+	Via       string // the relay, as stated by the end that dialed; empty for a direct connection
 }

@@ -29,6 +29,8 @@ type payload struct {
 	// The answer's status: no code means admitted.
 	Code string `cbor:"10,keyasint,omitempty"`
 	Text string `cbor:"11,keyasint,omitempty"`
+
+	Via string `cbor:"12,keyasint,omitempty"` // the relay; first message only
 }
 
 // payload returns what both messages say of this node.
@@ -36,14 +38,19 @@ func (l *Local) payload() payload {
 	return payload{From: l.ID, Instance: l.Instance[:], Addr: l.Addr, Caps: l.Caps, Window: l.Window, App: l.App}
 }
 
-// encode returns p as CBOR, with the data of AppFunc if that fits.
+// encode returns p as CBOR, with the data of AppFunc and then Via, as far as they fit.
 func (l *Local) encode(p payload) ([]byte, error) {
 	if l.AppFunc != nil && p.Code == "" {
 		p.App = l.AppFunc()
-		if b, err := p.encode(); err == nil && len(p.App) <= appMax {
+		if _, err := p.encode(); err != nil || len(p.App) > appMax {
+			p.App = nil
+		}
+	}
+	if p.Via = l.Via; p.Via != "" {
+		if b, err := p.encode(); err == nil {
 			return b, nil
 		}
-		p.App = nil
+		p.Via = ""
 	}
 	return p.encode()
 }
@@ -101,5 +108,5 @@ func decodePayload(b []byte) (p payload, err error) {
 
 // peer returns what p says of its sender.
 func (p *payload) peer() Peer {
-	return Peer{ID: p.From, Instance: [16]byte(p.Instance), Addr: p.Addr, App: p.App, Caps: p.Caps, Window: p.Window}
+	return Peer{ID: p.From, Instance: [16]byte(p.Instance), Addr: p.Addr, App: p.App, Caps: p.Caps, Window: p.Window, Via: p.Via}
 }

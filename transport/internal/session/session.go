@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"sync/atomic"
 	"time"
 
 	"github.com/clusterluck/clusterluck/transport/wire"
@@ -29,6 +30,7 @@ type Session struct {
 	inErr   error // why nothing can be read any more
 	fillErr error // found by Wait, for Read to return
 	pending inbox
+	reads   atomic.Uint64 // incremented before and after each read from conn, so odd during one
 }
 
 func newSession(conn, raw net.Conn, peer Peer, send, receive *noise.CipherState, every uint64) *Session {
@@ -148,9 +150,18 @@ func (s *Session) Wait() int {
 		if s.inErr != nil || s.fillErr != nil {
 			return 0
 		}
+		s.reads.Add(1)
 		s.fillErr = s.pending.fill(s.conn)
+		s.reads.Add(1)
 	}
 	return max(0, s.Buffered()-recordOver)
+}
+
+// Watch returns a function that reports whether the connection has been silent since the
+// call of Watch: the reader has been waiting for it throughout, and no byte has arrived.
+func (s *Session) Watch() (silent func() bool) {
+	reads := s.reads.Load()
+	return func() bool { return reads%2 == 1 && s.reads.Load() == reads }
 }
 
 // Wake makes a Wait that waits return 0, if the connection has deadlines; see Woken. It

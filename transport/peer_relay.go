@@ -1,0 +1,252 @@
+package transport
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+)
+
+// A route is one way to reach a node.
+type route struct {
+	id, addr string // an empty id accepts any node
+	carrier  *link  // the link to the relay; nil for the direct path
+
+	connected *atomic.Bool // if not nil, set when the handshake begins
+}
+
+// via returns the ID of the relay, or "" for the direct path.
+func (r route) via() string {
+	if r.carrier == nil {
+		return ""
+	}
+	return r.carrier.about.ID
+}
+
+// isRelayed reports whether l passes through a relay. The end that accepted l knows that
+// only from the dialer's handshake.
+func (l *link) isRelayed() bool { return l.about.Via != "" }
+
+// open returns an unauthenticated connection along r.
+func (k *Kernel) open(ctx context.Context, r route) (c net.Conn, err error) {
+	if r.carrier == nil {
+		c, err = k.config.Network.Dial(ctx, r.addr)
+	} else {
+		c, err = k.openRelayed(ctx, r)
+	}
+	if err == nil && r.connected != nil {
+		r.connected.Store(true)
+	}
+	return c, err
+}
+
+// openRelayed asks the relay of r for a connection, which is a pair of streams.
+func (k *Kernel) openRelayed(ctx context.Context, r route) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, k.relay.After)
+	defer cancel()
+	near, far := net.Pipe()
+	out := struct{ io.Reader }{far} // hides Close: replies may be unread when this direction ends
+	answer, err := k.Call(ctx, r.via(), relayName, Message{Body: []byte(r.id), Stream: out, Urgent: true})
+	if err != nil || answer.Stream == nil {
+		near.Close()
+		if err == nil {
+			return nil, errors.New("reply has no stream")
+		}
+		return nil, errors.Unwrap(err) // without the RequestError, which is not about the caller's request
+	}
+	end := func() {
+		far.Close()
+		answer.Stream.Close()
+	}
+	if !k.spawn(func() { defer end(); _, _ = io.Copy(far, answer.Stream) }) { // the session detects a failure
+		end()
+		return nil, ErrClosed
+	}
+	return relayedConn{near, targetAddr(r.addr)}, nil
+}
+
+// A relayedConn is a connection through a relay. Its remote address is the target's.
+type relayedConn struct {
+	net.Conn
+	remote targetAddr
+}
+
+func (c relayedConn) RemoteAddr() net.Addr { return c.remote }
+
+type targetAddr string
+
+func (a targetAddr) Network() string { return "relay" }
+func (a targetAddr) String() string  { return string(a) }
+
+// dialAny makes one attempt to connect to p, directly or through a relay.
+func (p *peer) dialAny(ctx context.Context, addr string) error {
+	dial := func(ctx context.Context, r route) error {
+		_, err := p.k.dial(ctx, r)
+		return err
+	}
+	if p.k.relay == nil {
+		return dial(ctx, route{id: p.id, addr: addr})
+	}
+	p.mu.Lock()
+	s := search{k: p.k, id: p.id, addr: addr, try: dial, previous: p.failed, first: p.detour, headStart: p.detour == ""}
+	p.detour = ""
+	p.mu.Unlock()
+	return s.run(ctx)
+}
+
+// relaysTried limits the relays that one search tries.
+const relaysTried = 16
+
+// A search tries the direct path to a node and, in parallel, one relay after another.
+type search struct {
+	k        *Kernel
+	id, addr string
+	try      func(context.Context, route) error
+
+	headStart    bool   // relays wait until the direct path has failed or is slow
+	previous     error  // the result of the previous search; may be nil
+	first, avoid string // a relay to try first, and one not to try; may be empty
+
+	decided atomic.Bool // the direct path has given a result that no relay can improve
+}
+
+// run returns the answer of the node on any path. If there is none, the error wraps that
+// of the direct path.
+func (s *search) run(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	var direct error
+	var connected atomic.Bool
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		direct = s.try(ctx, route{id: s.id, addr: s.addr, connected: &connected})
+		if s.isFinal(direct) {
+			s.decided.Store(true)
+			if !isDuplicate(direct) { // the other connection may be the relayed one
+				cancel()
+			}
+		}
+	}()
+	defer func() {
+		cancel()
+		<-done
+	}()
+	// A slow handshake is more often a busy node than a broken path, and a second
+	// handshake would add to its load.
+	if after := s.k.relay.After; s.headStart && !closedWithin(done, after/2) && connected.Load() {
+		closedWithin(done, after*3/2)
+	}
+	reached, err := s.tryRelays(ctx)
+	if reached && !(isDuplicate(err) && connected.Load()) { // the other connection may be the direct one
+		return err
+	}
+	<-done
+	switch {
+	case err == nil, s.decided.Load():
+		return direct
+	case reached:
+		return err
+	}
+	return fmt.Errorf("%w; %v", direct, err)
+}
+
+// isFinal reports whether the result of the direct path makes relays pointless.
+func (s *search) isFinal(direct error) bool {
+	if direct == nil {
+		return true
+	}
+	switch reason := reasonDial(direct); reason {
+	case reasonStatus:
+		return true
+	case ReasonRefused, reasonAuth:
+		// The first such failure may be evidence of a crash, and must not be delayed. If it
+		// persists, it may come from a firewall or a proxy.
+		return s.previous == nil || reasonDial(s.previous) != reason
+	}
+	return false
+}
+
+// tryRelays tries relays until one reaches the node, and then returns the node's answer.
+// Otherwise the error lists the failures, and is nil if no relay was tried.
+func (s *search) tryRelays(ctx context.Context) (reached bool, err error) {
+	if s.decided.Load() || ctx.Err() != nil {
+		return false, nil
+	}
+	after := s.k.relay.After
+	ctx, cancel := context.WithTimeout(ctx, max(dialTimeout-after/2, 2*after))
+	defer cancel()
+	var failures []string
+	for _, carrier := range s.carriers() {
+		r := route{id: s.id, addr: s.addr, carrier: carrier}
+		err := s.try(ctx, r)
+		if err == nil || reasonDial(err) == reasonStatus {
+			return true, err
+		}
+		failures = append(failures, fmt.Sprintf("via %q: %v", r.via(), err))
+		// The node would count a wrong cookie against the address of every relay.
+		if reasonDial(err) == reasonAuth || s.decided.Load() || ctx.Err() != nil {
+			break
+		}
+	}
+	const shown = 3
+	if n := len(failures); n > shown {
+		failures = append(failures[:shown], fmt.Sprintf("%d more relays failed", n-shown))
+	}
+	if len(failures) > 0 {
+		err = errors.New(strings.Join(failures, "; "))
+	}
+	return false, err
+}
+
+// carriers returns the links to the relays, in the order in which to try them.
+func (s *search) carriers() (links []*link) {
+	ids := s.k.relay.Via(s.id)
+	if s.first != "" && slices.Contains(ids, s.first) {
+		ids = append([]string{s.first}, ids...)
+	}
+	for _, id := range ids {
+		p := s.k.peer(id)
+		if p == nil || id == s.id || id == s.avoid {
+			continue
+		}
+		if l := p.direct.Load(); l != nil && !l.isRelayed() && !slices.Contains(links, l) {
+			if links = append(links, l); len(links) == relaysTried {
+				break
+			}
+		}
+	}
+	return links
+}
+
+// closedWithin waits at most d for c to be closed, and reports whether it was.
+func closedWithin(c <-chan struct{}, d time.Duration) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-c:
+		return true
+	case <-timer.C:
+		return false
+	}
+}
+
+// isDuplicate reports whether a handshake reached a node that is already connected.
+func isDuplicate(err error) bool {
+	status, ok := errors.AsType[*StatusError](err)
+	return ok && status.Code == codeDuplicate
+}
+
+// untilDetached returns a channel that is closed once l is no longer the link of p.
+func (p *peer) untilDetached(l *link) <-chan struct{} {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.link != l {
+		return closedChan
+	}
+	return p.detached.wait()
+}

@@ -1,0 +1,259 @@
+package transport
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/clusterluck/clusterluck/transport/wire"
+)
+
+// A Relay lets a kernel reach a node through a third one while the direct path is
+// broken, and do the same for others. The relay opens an ordinary connection to the
+// target and copies bytes, so the handshake and the encryption are end to end, and the
+// target needs no Relay of its own. All fields are required.
+//
+// A dial tries relays if the direct path has not connected within After/2. A connection
+// that is silent for After while a request waits is replaced if the node answers on
+// another path; its calls fail with [ErrNodeDown]. A relayed connection tries the direct
+// path every ten times After, and moves there once no call, stream or monitor would be
+// interrupted.
+//
+// A kernel relays at most 256 connections, and 64 for one node. A relayed connection
+// never carries another one.
+type Relay struct {
+	// After is how long a path may be silent before another is tried. It should be
+	// several round trips.
+	After time.Duration
+
+	// Via returns the nodes to try as relays to the node id, in order. Nodes without a
+	// direct connection to this one are skipped. Via may be called concurrently, and may
+	// call the kernel.
+	Via func(id string) []string
+
+	// Addr returns the address of the node to, if this node should relay to it for the
+	// node from, and otherwise "". It may be called concurrently, and must not block.
+	Addr func(from, to string) string
+}
+
+// validate checks r, which may be nil.
+func (r *Relay) validate() error {
+	switch {
+	case r == nil:
+	case r.After <= 0 || r.After > time.Hour:
+		return fmt.Errorf("transport: %w: Relay.After is %v; it must be positive and at most 1h", ErrConfig, r.After)
+	case r.Via == nil || r.Addr == nil:
+		return fmt.Errorf("transport: %w: Relay requires both Via and Addr", ErrConfig)
+	}
+	return nil
+}
+
+// relayName is the name of the relay service. docs/wire-format.md specifies its calls.
+const relayName = "$relay"
+
+// Limits on the connections that a node relays.
+const (
+	relayedMax        = 256
+	relayedPerNodeMax = 64
+)
+
+// A relay is the service that connects other nodes to each other. peer_relay.go has the
+// dialing side, and peer_path.go moves links between paths.
+type relay struct {
+	Relay
+	k *Kernel
+
+	mu     sync.Mutex
+	total  int            // connections being dialed or relayed
+	byNode map[string]int // the same, by caller
+}
+
+// startRelay registers the relay service, if Config.Relay is set.
+func (k *Kernel) startRelay() {
+	if k.config.Relay != nil {
+		k.relay = &relay{Relay: *k.config.Relay, k: k, byNode: make(map[string]int)}
+		_ = k.Register(relayName, k.relay) // the registry is empty
+	}
+}
+
+// Deliver implements [Service].
+func (r *relay) Deliver(d *Delivery) bool {
+	l, call, in := d.Link.link, d.Call, d.Stream
+	switch {
+	case call.IsZero():
+		d.Link.Dropped(relayName, 1, code(ErrDenied))
+	case d.Role != RoleNode:
+		refuseRelay(call, in, ErrDenied, "only nodes may use a relay")
+	case in == nil && l.isRelayed():
+		l.peer.pause(l)
+		_ = call.Reply(nil) // fails only if the link has ended
+	case in == nil:
+		refuseRelay(call, in, ErrBadRequest, "missing stream")
+	case l.isRelayed():
+		refuseRelay(call, in, ErrDenied, "a relayed connection cannot carry another")
+	default:
+		r.open(l, call, in, string(d.Body))
+	}
+	return true
+}
+
+// Cancel implements [Service]. A call is answered as soon as its dial ends.
+func (r *relay) Cancel(CallRef) {}
+
+// LinkDown implements [Service]. Each relayed connection watches its own link.
+func (r *relay) LinkDown(LinkID) {}
+
+// refuseRelay fails a call and closes its stream, which may be nil.
+func refuseRelay(call CallRef, in io.ReadCloser, why error, text string) {
+	if in != nil {
+		in.Close()
+	}
+	_ = call.Fail(code(why), wire.Cut(text, wire.TextMax), nil) // fails only if the link has ended
+}
+
+// open starts to relay a connection from the peer of carrier to the node to, or refuses.
+func (r *relay) open(carrier *link, call CallRef, in io.ReadCloser, to string) {
+	from, addr := carrier.about.ID, ""
+	if validName(to) == nil && to != from && to != r.k.config.ID {
+		addr = r.Addr(from, to)
+	}
+	switch {
+	case addr == "":
+		refuseRelay(call, in, ErrDenied, "does not relay between these nodes")
+	case !r.count(from, 1):
+		refuseRelay(call, in, ErrOverload, "too many relayed connections")
+	default:
+		serve := func() {
+			defer r.count(from, -1)
+			r.serve(carrier, call, in, addr)
+		}
+		if !r.k.spawn(serve) {
+			r.count(from, -1)
+			refuseRelay(call, in, ErrClosed, "node is shutting down")
+		}
+	}
+}
+
+// count adds n to the connections of a node. It reports false, and changes nothing, if
+// that would exceed a limit.
+func (r *relay) count(node string, n int) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.total+n > relayedMax || r.byNode[node]+n > relayedPerNodeMax {
+		return false
+	}
+	r.total += n
+	if r.byNode[node] += n; r.byNode[node] == 0 {
+		delete(r.byNode, node)
+	}
+	return true
+}
+
+// len returns the number of connections that r relays. r may be nil.
+func (r *relay) len() int {
+	if r == nil {
+		return 0
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.total
+}
+
+// serve dials addr, and copies bytes until either end closes. It bypasses the kernel's
+// own links, whose dials could recruit further relays.
+func (r *relay) serve(carrier *link, call CallRef, in io.ReadCloser, addr string) {
+	k := r.k
+	dialing, cancel := context.WithTimeout(k.ctx, r.After*9/10) // so that the caller learns the cause
+	c, err := k.config.Network.Dial(dialing, addr)
+	cancel()
+	if err != nil {
+		refuseRelay(call, in, ErrNotConnected, err.Error())
+		return
+	}
+	ctx, end := context.WithCancel(k.ctx)
+	defer end()
+	detached := carrier.peer.untilDetached(carrier)
+	var closer sync.WaitGroup
+	defer closer.Wait()
+	closer.Go(func() {
+		select {
+		case <-ctx.Done():
+		case <-detached: // the streams would hold up its graceful close, and the next link
+		}
+		c.Close()
+		in.Close()
+	})
+	secure := k.config.TLS != nil
+	if call.ReplyStream(nil, readCloser{&handshakeReader{r: c, tls: secure}, end}) == nil {
+		// The two ends detect a failure for themselves.
+		_, _ = io.Copy(timedWriter{c, k.config.PingTimeout}, &handshakeReader{r: in, tls: secure})
+	}
+	end()
+}
+
+// A readCloser is a reader whose Close calls a function.
+type readCloser struct {
+	io.Reader
+	close func()
+}
+
+func (r readCloser) Close() error {
+	r.close()
+	return nil
+}
+
+// A timedWriter limits the time of each write, so that a target that stops reading does
+// not occupy the relay permanently.
+type timedWriter struct {
+	c     net.Conn
+	limit time.Duration
+}
+
+func (w timedWriter) Write(b []byte) (int, error) {
+	_ = w.c.SetWriteDeadline(time.Now().Add(w.limit)) // a custom Network may have no deadlines
+	return w.c.Write(b)
+}
+
+var errNoHandshake = errors.New("relayed stream does not start with a handshake")
+
+// A handshakeReader passes on a stream only if it starts like a connection between two
+// nodes. A member can advertise any address, so a relay could otherwise be used as a proxy
+// to other services.
+type handshakeReader struct {
+	r       io.Reader
+	tls     bool
+	checked bool
+}
+
+func (h *handshakeReader) Read(p []byte) (int, error) {
+	if !h.checked {
+		head := make([]byte, wire.PreambleLen)
+		if h.tls {
+			head = head[:2] // an alert is shorter than a preamble
+		}
+		if _, err := io.ReadFull(h.r, head); err != nil {
+			return 0, err
+		}
+		if !startsHandshake(head, h.tls) {
+			return 0, errNoHandshake
+		}
+		h.r, h.checked = io.MultiReader(bytes.NewReader(head), h.r), true
+	}
+	return h.r.Read(p)
+}
+
+// startsHandshake reports whether head is a preamble or, with TLS, the start of a
+// handshake or alert record.
+func startsHandshake(head []byte, tls bool) bool {
+	const alert, handshake, major = 21, 22, 3
+	if tls {
+		return (head[0] == handshake || head[0] == alert) && head[1] == major
+	}
+	_, err := wire.ParsePreamble(head)
+	return err == nil
+}
