@@ -18,6 +18,16 @@ groups:
         for: 2m
         annotations:
           summary: "The members of {{ $labels.job }} disagree about the ring. clusterluck check shows which ones differ."
+      - alert: ClusterluckLinkRelayed
+        expr: clusterluck_connections_relayed > 0
+        for: 5m
+        annotations:
+          summary: "{{ $labels.instance }} reaches {{ $value }} members only through a relay. clusterluck status names them. Repair the network between them."
+      - alert: ClusterluckMemberUnreachable
+        expr: clusterluck_members_unreachable > 0
+        for: 1m
+        annotations:
+          summary: "{{ $labels.instance }} cannot connect to {{ $value }} live members, and its calls to them fail. clusterluck status names them."
 
       # The loss alerts have no delay, so that one burst fires them. A counter's series can
       # first appear with its first loss, which increase misses and the second line catches.

@@ -82,6 +82,9 @@ func (a *addrChecker) dialMembers(ctx context.Context) {
 		if !ok || !p.Connected || p.Role != transport.RoleNode || r.Status != liveness.Alive || r.Addr == a.addr || !v.has(p.ID) {
 			continue
 		}
+		if p.Via != "" { // already reported as relayed
+			continue
+		}
 		claim := advertised{p.ID, r.Addr}
 		n := a.failures[claim]
 		if n == addrCheckTries || p.Remote == r.Addr {

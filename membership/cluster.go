@@ -43,6 +43,7 @@ type Cluster struct {
 	holders holders
 
 	identities identities
+	paths      paths
 	entities   entityHosts
 	holds      holds
 
@@ -90,6 +91,7 @@ func Start(ctx context.Context, c Config) (*Cluster, error) {
 	config.AppFunc = cl.identities.handshake
 	config.Restrict = cl.restrict
 	config.Find = cl.addrOf
+	config.Relay = cl.relay()
 	// The kernel outlives ctx for as long as it takes to say farewell.
 	if cl.kernel, err = transport.Start(context.WithoutCancel(ctx), config); err != nil {
 		cl.closing()

@@ -300,6 +300,12 @@ type Config struct {
 	// docs/operations.md for the cost of a connection. The default is 16.
 	MeshLimit int
 
+	// NoRelay restricts the node to direct connections: it neither dials nor accepts
+	// connections through other members, and does not relay for them. Set it where a
+	// firewall separates members on purpose. By default two live members that cannot
+	// reach each other connect through a third; see docs/protocol.md.
+	NoRelay bool
+
 	// Operators lists the public keys that are authorized to change the ring. All nodes
 	// must have the same list. By default it is empty, and any node may make any
 	// change.

@@ -27,6 +27,9 @@ func (c *Cluster) admit(p transport.Peer) error {
 	if p.Role != transport.RoleNode {
 		return nil
 	}
+	if p.Via != "" && c.cfg.NoRelay {
+		return &transport.StatusError{Code: codeNoRelay, Text: "relayed connections are disabled"}
+	}
 	<-c.ready
 	rel := c.identities.ofHandshake(p)
 	listed, _ := c.lists(p.ID)

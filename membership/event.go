@@ -83,6 +83,15 @@ const (
 	// Discarded reports that this node lost Count states of the kind of entity EntityKind.
 	// Why gives the cause.
 	Discarded EventKind = "discarded"
+	// Relayed reports that the connection to Node now passes through the member By,
+	// because the direct path is broken. See Config.NoRelay.
+	Relayed EventKind = "relayed"
+	// Unreachable reports that Node is alive, but that this node has failed to connect
+	// to it for ten probe intervals, directly and through other members. Why is the
+	// last error.
+	Unreachable EventKind = "unreachable"
+	// Direct reports a direct connection to Node after Relayed or Unreachable.
+	Direct EventKind = "direct"
 	// Resync reports that the events numbered From through Seq are lost, because the
 	// reader fell behind or the node restarted. Reread the current state, for example
 	// with [Cluster.Members].
@@ -101,7 +110,7 @@ type Event struct {
 	Kind EventKind `json:"kind"`
 	// Node is the ID of the node that the event is about.
 	Node string `json:"node,omitempty"`
-	// By is the ID of the member that made the change.
+	// By is the ID of the member that made the change, or of the relay.
 	By string `json:"by,omitempty"`
 	// Reason is the cause of a ring change, with the values of Operation.Reason.
 	Reason string `json:"reason,omitempty"`
@@ -161,11 +170,14 @@ type loss struct {
 const (
 	unsaved core.EventKind = 255 - iota
 	saved
+	relayed
+	unreachable
+	direct
 	discarded
 )
 
 var kinds = map[core.EventKind]EventKind{
-	unsaved: Unsaved, saved: Saved, discarded: Discarded,
+	unsaved: Unsaved, saved: Saved, relayed: Relayed, unreachable: Unreachable, direct: Direct, discarded: Discarded,
 	core.Entered: Entered, core.Reweighted: Reweighted, core.Exited: Exited, core.Conflict: Conflict, core.Ousted: Ousted,
 	core.Left: Left, core.Configured: Configured, core.Up: Up, core.Suspected: Suspected, core.Down: Down,
 	core.Departed: Stopped, core.Changed: Changed, core.Foreign: Foreign, core.Clash: Clash, core.Crowded: Crowded, core.Heard: Message,

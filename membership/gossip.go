@@ -337,6 +337,7 @@ func (g *gossip) steer(now time.Time, l core.LinkOp) {
 			err = g.kernel.Know(l.Node, l.Addr)
 		}
 		g.kernel.DialNow(l.Node)
+		g.kernel.Suspect(l.Node) // the core dials a linked node if only others get its replies
 	}
 	if err != nil {
 		g.log.Warn("failed to dial node", "node", l.Node, "err", err)
@@ -346,6 +347,7 @@ func (g *gossip) steer(now time.Time, l core.LinkOp) {
 
 // happened is told of the kernel's events.
 func (c *Cluster) happened(e transport.Event) {
+	defer c.trackPath(e)
 	switch e.Kind {
 	case transport.LinkUp:
 		if e.Peer.Role == transport.RoleNode {

@@ -20,6 +20,10 @@ type Link struct {
 	Addr string `json:"addr"`
 	// Connected reports whether the connection is established.
 	Connected bool `json:"connected"`
+	// Via is the ID of the member that relays the connection, or empty if it is direct.
+	Via string `json:"via,omitempty"`
+	// Unreachable reports whether [Cluster.Unreachable] lists the peer.
+	Unreachable bool `json:"unreachable,omitempty"`
 	// Since is when the connection was established.
 	Since time.Time `json:"since,omitzero"`
 	// RoundTrip is the round-trip time of the ping that [Cluster.Links] sent, or 0 if
@@ -44,6 +48,7 @@ func (c *Cluster) Links(ctx context.Context) []Link {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Profile.period())
 	defer cancel()
 	var links []Link
+	unreachable := c.Unreachable()
 	for _, p := range c.kernel.Peers() {
 		if p.Connected && p.Role != transport.RoleNode {
 			continue // an operator's tool, such as the one that asks
@@ -52,11 +57,11 @@ func (c *Cluster) Links(ctx context.Context) []Link {
 			continue // a link that was idle, and is closed
 		}
 		l := Link{
-			Node: p.ID, Addr: p.Addr, Connected: p.Connected, Since: p.Since,
+			Node: p.ID, Addr: p.Addr, Connected: p.Connected, Since: p.Since, Via: p.Via,
 			Queued: p.Queued, Calls: p.Calls, BytesIn: p.BytesIn, BytesOut: p.BytesOut,
 		}
 		if p.Err != nil && !p.Connected {
-			l.Error = p.Err.Error()
+			l.Error, l.Unreachable = p.Err.Error(), slices.Contains(unreachable, p.ID)
 		}
 		links = append(links, l)
 	}

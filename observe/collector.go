@@ -78,17 +78,20 @@ var (
 	mReady   = gauge("ready", "1 if the node is ready for traffic, as reported by /readyz.")
 	mShare   = gauge("owned_ratio", "Fraction of the key space that this node owns.")
 
-	mLinks      = gauge("connections", "Open connections to other nodes and to admin or observer clients.")
-	mLinksUp    = counter("connections_opened", "Inbound and outbound connections opened.")
-	mLinksDown  = counter("connections_closed", "Connections closed, by reason.", "reason")
-	mDials      = counter("dials_failed", "Failed connection attempts, by reason.", "reason")
-	mRefused    = counter("peers_refused", "Peers rejected, by reason.", "reason")
-	mThrottled  = counter("peers_throttled", "Connections closed before the handshake because of earlier failures from the same address.")
-	mDropped    = counter("casts_dropped", "Outgoing casts dropped, by reason.", "reason")
-	mLost       = counter("casts_lost", "Incoming casts lost on this node, by reason.", "reason")
-	mQueued     = gauge("queued_casts", "Casts queued for a connection.")
-	mQueueBytes = gauge("queued_bytes", "Total size in bytes of the casts queued for a connection.")
-	mCalls      = gauge("calls_in_flight", "Calls awaiting a reply.")
+	mLinks       = gauge("connections", "Open connections to other nodes and to admin or observer clients.")
+	mRelayed     = gauge("connections_relayed", "Open connections of this node that pass through another member.")
+	mRelaying    = gauge("relaying_connections", "Connections between other members that this node relays.")
+	mUnreachable = gauge("members_unreachable", "Live members to which this node cannot connect, even through a relay.")
+	mLinksUp     = counter("connections_opened", "Inbound and outbound connections opened.")
+	mLinksDown   = counter("connections_closed", "Connections closed, by reason.", "reason")
+	mDials       = counter("dials_failed", "Failed connection attempts, by reason.", "reason")
+	mRefused     = counter("peers_refused", "Peers rejected, by reason.", "reason")
+	mThrottled   = counter("peers_throttled", "Connections closed before the handshake because of earlier failures from the same address.")
+	mDropped     = counter("casts_dropped", "Outgoing casts dropped, by reason.", "reason")
+	mLost        = counter("casts_lost", "Incoming casts lost on this node, by reason.", "reason")
+	mQueued      = gauge("queued_casts", "Casts queued for a connection.")
+	mQueueBytes  = gauge("queued_bytes", "Total size in bytes of the casts queued for a connection.")
+	mCalls       = gauge("calls_in_flight", "Calls awaiting a reply.")
 
 	mWaiting = gauge("server_mailbox_messages", "Messages queued in a GenServer's mailbox.", "server")
 	mHandled = counter("server_handled", "Messages handled by a GenServer.", "server")
@@ -99,6 +102,7 @@ var (
 
 var metrics = [...]metric{
 	mMembers, mAgree, mReady, mShare, mLinks, mLinksUp, mLinksDown, mDials, mRefused, mThrottled, mDropped, mLost,
+	mRelayed, mRelaying, mUnreachable,
 	mQueued, mQueueBytes, mCalls, mWaiting, mHandled, mFailed, mUnrun, mCrashes,
 	mEntities, mMoved, mMerged, mDiscarded, mExpired, mConflicts, mOverLimit,
 	mCommits, mCrashed, mKilled, mDraining, mMessages, mOldestMessage, mLateAlarms, mOldestAlarm,
@@ -160,6 +164,9 @@ func (c *collector) ring(put putter) {
 func (c *collector) links(put putter) {
 	stats := c.cluster.Kernel().Stats()
 	put(mLinks, float64(stats.Links))
+	put(mRelayed, float64(stats.Relayed))
+	put(mRelaying, float64(stats.Relaying))
+	put(mUnreachable, float64(len(c.cluster.Unreachable())))
 	put(mLinksUp, float64(stats.LinksUp))
 	put(mThrottled, float64(stats.Throttled))
 	put(mQueued, float64(stats.QueuedCasts))

@@ -8,11 +8,14 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/observe"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
@@ -88,6 +91,18 @@ func TestCollectorReportsTheNode(t *testing.T) {
 			t.Fatal(err)
 		}
 		scrape(t, c).check(t, samples{"ready{}": 0})
+	})
+}
+
+func TestCollectorReportsBrokenPaths(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := clustertest.Config{Node: func(c *membership.Config) { c.NoRelay = c.ID == "n4" }}.New(t, 4)
+		c.Network().Cut("n1", "n2")
+		c.Network().Cut("n1", "n4")
+		c.Network().Reset("n1", "n4")
+		time.Sleep(time.Minute)
+		scrape(t, observe.NewCollector(c.Node("n1"))).check(t, samples{"connections_relayed{}": 1, "members_unreachable{}": 1})
+		scrape(t, observe.NewCollector(c.Node("n3"))).check(t, samples{"connections_relayed{}": 0, "relaying_connections{}": 1})
 	})
 }
 

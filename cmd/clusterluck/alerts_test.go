@@ -39,6 +39,9 @@ func TestPromtoolAlertRules(t *testing.T) {
 		{"one of two clusters disagrees", series{
 			`clusterluck_views_agree{job="p",instance="a"}`: "1x60", `clusterluck_views_agree{job="q",instance="b"}`: "0x60",
 		}, "ViewsDiffer", "q"},
+		{"a link stays relayed", series{`clusterluck_connections_relayed{job="p",instance="a"}`: "0x5 1x54"}, "LinkRelayed", "p"},
+		{"a link is relayed briefly", series{`clusterluck_connections_relayed{job="p",instance="a"}`: "0x5 1x2 0x51"}, "", ""},
+		{"no relay helps", series{`clusterluck_members_unreachable{job="p",instance="a"}`: "0x5 1x54"}, "MemberUnreachable", "p"},
 		{"a server loses a burst", series{server: "0x20 40x39"}, "MessagesLost", "p"},
 		{"a new server loses a burst", series{server: "_x20 40x39"}, "MessagesLost", "p"},
 		{"a node restarts and loses nothing", series{server: "0x20 _x3 0x36"}, "", ""},

@@ -37,6 +37,7 @@ type serveFlags struct {
 	evictAfter          time.Duration
 	readmit             bool
 	leaveOnExit         bool
+	noRelay             bool
 }
 
 const serveLong = `serve runs a node until it is interrupted. By default it listens on 127.0.0.1:7022, uses
@@ -83,6 +84,7 @@ func newServeCommand(e *env) *cobra.Command {
 	f.DurationVar(&s.evictAfter, "evict-after", 0, "time after which a majority removes members that are down or stopped (default never)")
 	f.BoolVar(&s.readmit, "readmit", false, "rejoin automatically after this node has been evicted")
 	f.BoolVar(&s.leaveOnExit, "leave-on-exit", false, "leave the ring on shutdown, so that this node's keys move to other members")
+	f.BoolVar(&s.noRelay, "no-relay", false, "use only direct connections, and do not relay for other members")
 	f.StringVar(&s.http, "http", defaultHTTP, "`address` of the live page, health checks and metrics; \"off\" disables them")
 	f.StringVar(&s.tokenFile, "http-token-file", "", "`file` containing the token for --http (default: a new token at each start)")
 	f.StringVar(&s.logFormat, "log-format", "text", "log format: text or json")

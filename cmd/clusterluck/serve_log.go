@@ -11,6 +11,7 @@ import (
 // levels are how loud the log is about what a node learns. What is not here is for info.
 var levels = map[membership.EventKind]slog.Level{
 	membership.Suspected: slog.LevelDebug, membership.Message: slog.LevelDebug,
+	membership.Relayed: slog.LevelDebug, membership.Unreachable: slog.LevelDebug, membership.Direct: slog.LevelDebug, // the node logs these
 	membership.Down: slog.LevelWarn, membership.Ousted: slog.LevelWarn, membership.Conflict: slog.LevelWarn,
 	membership.Foreign: slog.LevelWarn, membership.Crowded: slog.LevelWarn, membership.Drifted: slog.LevelWarn,
 	membership.Clash: slog.LevelError, membership.Unsaved: slog.LevelError,

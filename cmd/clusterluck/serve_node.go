@@ -44,7 +44,7 @@ func (e *env) node(s *serveFlags) (c membership.Config, err error) {
 	}
 	c = membership.Config{
 		ID: s.id, Addr: net.JoinHostPort(s.host, strconv.Itoa(e.target.port)),
-		Advertise: advertise, MinMembers: s.minMembers,
+		Advertise: advertise, MinMembers: s.minMembers, NoRelay: s.noRelay,
 		AllowWeakCookie: e.target.weak, Insecure: e.target.insecure,
 		Ring: s.ring, Dir: s.dataDir, Zone: s.zone, Weight: s.weight,
 		Layout:   membership.Layout{Rule: layout, Copies: s.replicas, Weight: s.defaultWeight},

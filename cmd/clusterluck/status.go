@@ -18,15 +18,17 @@ import (
 
 // A memberStatus is a line of status.
 type memberStatus struct {
-	ID        string            `json:"id"`
-	Addr      string            `json:"addr"`
-	State     membership.Status `json:"state"`
-	Weight    int               `json:"weight"`
-	Owns      float64           `json:"owns"`                    // of all keys, 0 to 1
-	RoundTrip float64           `json:"round_trip_ms,omitempty"` // from the node that was asked
-	Queued    int               `json:"queued"`                  // casts that wait for a connection
-	Silent    time.Time         `json:"silent_since,omitzero"`   // if it does not answer
-	Linked    bool              `json:"linked"`                  // to the node that was asked
+	ID          string            `json:"id"`
+	Addr        string            `json:"addr"`
+	State       membership.Status `json:"state"`
+	Weight      int               `json:"weight"`
+	Owns        float64           `json:"owns"`                    // of all keys, 0 to 1
+	RoundTrip   float64           `json:"round_trip_ms,omitempty"` // from the node that was asked
+	Queued      int               `json:"queued"`                  // casts that wait for a connection
+	Silent      time.Time         `json:"silent_since,omitzero"`   // if it does not answer
+	Linked      bool              `json:"linked"`                  // to the node that was asked
+	Via         string            `json:"via,omitempty"`           // the member that relays that link
+	Unreachable bool              `json:"unreachable,omitempty"`   // it is alive, but the node that was asked cannot connect to it
 }
 
 // A statusReply is what status prints.
@@ -48,7 +50,8 @@ func newStatusCommand(e *env) *cobra.Command {
 		Short: "show the status of each member, and whether the ring has converged",
 		Long: `status shows one node's view of the cluster. The first line reports whether the live members
 have the same ring. OWNS is the member's share of the keys, RTT is the ping time from the connected
-node, and QUEUE is the number of casts queued for the member. To query every member, use check.`,
+node, and QUEUE is the number of casts queued for the member. LAST SEEN names the relay if the
+direct path to a member is broken. To query every member, use check.`,
 		Example: "  clusterluck status\n  clusterluck -H 10.0.0.7:7022 status -o json",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -92,6 +95,7 @@ func status(ctx context.Context, o membership.Operator) (s statusReply, err erro
 		row := memberStatus{ID: m.ID, Addr: m.Addr, State: m.Status, Weight: m.Weight, Owns: shares[m.ID], Linked: m.ID == o.Node}
 		if i := slices.IndexFunc(links, func(l membership.Link) bool { return l.Node == m.ID }); i >= 0 {
 			row.Linked, row.Queued = links[i].Connected, links[i].Queued
+			row.Via, row.Unreachable = links[i].Via, links[i].Unreachable
 			row.RoundTrip = float64(links[i].RoundTrip) / float64(time.Millisecond)
 		}
 		s.Members = append(s.Members, row)
@@ -162,8 +166,12 @@ func (e *env) lastSeen(asked string, m memberStatus) string {
 		return "never"
 	case m.State != membership.StatusAlive:
 		return e.ago(m.Silent)
+	case m.RoundTrip > 0 && m.Via != "":
+		return "now, via " + cli.Safe(m.Via)
 	case m.RoundTrip > 0:
 		return "now"
+	case m.Unreachable:
+		return "unreachable"
 	case m.Linked:
 		return "no ping reply"
 	}
@@ -207,5 +215,25 @@ func (s statusReply) sentence() string {
 	case len(quiet) > 0:
 		text = fmt.Sprintf("%s: %d of %d members are up, and they agree", ring, n-len(silent), n)
 	}
-	return strings.Join(append([]string{text}, quiet...), "; ")
+	return strings.Join(slices.Concat([]string{text}, quiet, s.brokenPaths()), "; ")
+}
+
+// brokenPaths lists the members that the node cannot reach directly, as in "relayed: b, c".
+func (s statusReply) brokenPaths() (parts []string) {
+	var relayed, unreachable []string
+	for _, m := range s.Members {
+		switch {
+		case m.Via != "":
+			relayed = append(relayed, m.ID)
+		case m.Unreachable:
+			unreachable = append(unreachable, m.ID)
+		}
+	}
+	if len(relayed) > 0 {
+		parts = append(parts, "relayed: "+list(relayed))
+	}
+	if len(unreachable) > 0 {
+		parts = append(parts, "unreachable: "+list(unreachable))
+	}
+	return parts
 }

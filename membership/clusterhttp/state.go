@@ -67,7 +67,31 @@ func (h *Handler) look(ctx context.Context) state {
 		v.Members = append(v.Members, member{m, shares[m.ID]})
 	}
 	v.Sentence, v.Trouble = v.say(h.cluster.Out())
+	if broken := v.brokenPaths(); broken != "" {
+		v.Sentence, v.Trouble = v.Sentence+" "+broken, true
+	}
 	return v
+}
+
+// brokenPaths returns a sentence about the live members that the node cannot reach
+// directly, or "" if there are none.
+func (v *state) brokenPaths() string {
+	var parts []string
+	for _, l := range v.Links {
+		switch {
+		case l.Via != "":
+			parts = append(parts, fmt.Sprintf("reaches %s only through %s", safeID(l.Node), safeID(l.Via)))
+		case l.Unreachable:
+			parts = append(parts, "cannot reach "+safeID(l.Node))
+		}
+	}
+	switch {
+	case len(parts) == 0:
+		return ""
+	case len(parts) > 2:
+		return fmt.Sprintf("This node cannot reach %d members directly.", len(parts))
+	}
+	return "This node " + strings.Join(parts, " and ") + "."
 }
 
 // errLate ends the wait for members that do not have the ring.

@@ -165,7 +165,9 @@ func TestStatesArriveOnceWhenTheReplyToABatchIsLate(t *testing.T) {
 		var wg sync.WaitGroup
 		wg.Go(func() { f.call("n3", key, "sleep", 500) })
 		elapse(100 * time.Millisecond)
-		// n2 and n1 still reach each other through the indirect probes of n3.
+		// n2 and n1 still reach each other through the indirect probes of n3, which
+		// cannot relay for them without a new connection.
+		f.Network().Refuse(transporttest.Any)
 		f.Network().Change("n1", "n2", func(x *transporttest.Faults) { x.Hold = true })
 		wg.Go(func() { f.drain("n2") })
 		elapse(2 * time.Second)

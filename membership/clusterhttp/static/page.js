@@ -91,8 +91,8 @@ function show() {
   })));
   $('members').classList.toggle('zoneless', !now.members.some(m => m.zone));
   fill($('links'), now.links.map(l => ({
-    key: l.node, state: l.error ? 'down' : '',
-    cells: [l.node, l.connected ? 'connected' : l.error || 'not connected',
+    key: l.node, state: l.error ? 'down' : l.via ? 'suspect' : '',
+    cells: [l.node, l.via ? 'relayed by ' + l.via : l.connected ? 'connected' : l.error || 'not connected',
       l.round_trip ? (l.round_trip / 1e6).toFixed(2) + ' ms' : '', l.queued, l.calls, l.addr],
   })));
   fill($('servers'), now.servers.map(s => ({ key: s.name, cells: [s.name, s.waiting, s.handled, s.failed, s.lost, s.crashes] })));

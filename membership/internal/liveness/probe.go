@@ -262,6 +262,9 @@ func (d *Detector) handleAck(from string, m *Ack, out *Output) {
 		}
 	} else if peer != nil {
 		peer.astray, peer.strayed, peer.failures = min(peer.astray+1, 100), d.now, 0
+		if peer.linked {
+			out.Dials = append(out.Dials, p.node) // the link may be dead
+		}
 	}
 	d.learnAll(m.Recs, out)
 }

@@ -5,6 +5,8 @@ package stage
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -39,6 +41,7 @@ type Setup struct {
 	Profile membership.Profile `json:"profile,omitempty"`
 	Relay   string             `json:"relay,omitempty"` // to dial through: see [lan.Through]
 	Log     string             `json:"log,omitempty"`   // file that the node's log is added to
+	TLS     string             `json:"tls,omitempty"`   // directory with ca.pem, node.pem and node.key
 }
 
 // config returns the configuration of the node.
@@ -47,12 +50,29 @@ func (s Setup) config(cookie string) (membership.Config, error) {
 		ID: s.ID, Addr: s.Addr, Dir: s.Dir, Join: s.Join, Cookie: cookie, Profile: s.Profile,
 		Network: lan.Through(s.Relay, s.ID),
 	}
+	if s.TLS != "" {
+		var err error
+		if c.TLS, err = loadTLS(s.TLS); err != nil {
+			return c, err
+		}
+	}
 	if s.Log == "" {
 		return c, nil
 	}
 	f, err := os.OpenFile(s.Log, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
 	c.Logger = slog.New(slog.NewTextHandler(f, nil)) // the file is open as long as the process is there
 	return c, err
+}
+
+// loadTLS returns the mutual TLS configuration for Setup.TLS.
+func loadTLS(dir string) (*tls.Config, error) {
+	cert, certErr := tls.LoadX509KeyPair(filepath.Join(dir, "node.pem"), filepath.Join(dir, "node.key"))
+	ca, caErr := os.ReadFile(filepath.Join(dir, "ca.pem"))
+	pool := x509.NewCertPool()
+	pool.AppendCertsFromPEM(ca) // without a certificate, every handshake fails
+	return &tls.Config{
+		Certificates: []tls.Certificate{cert}, RootCAs: pool, ClientCAs: pool, ClientAuth: tls.RequireAndVerifyClientCert,
+	}, errors.Join(certErr, caErr)
 }
 
 // A Ready is what a process says when its node listens.

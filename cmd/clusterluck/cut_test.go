@@ -1,0 +1,180 @@
+package main
+
+import (
+	"context"
+	"crypto/x509"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/client"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/harness/lan"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/harness/stage"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/visits"
+	"github.com/clusterluck/clusterluck/internal/testenv"
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/transport/genserver"
+)
+
+// Three processes run with the default profile, and the packets between a and b are lost.
+func TestProcessesRelayAroundACutLink(t *testing.T) {
+	if !testenv.Long() {
+		t.Skip("takes a minute of real time; run with -long")
+	}
+	aToB := lan.Trouble{From: []string{"a"}, To: []string{"b"}, Cut: true}
+	bToA := lan.Trouble{From: []string{"b"}, To: []string{"a"}, Cut: true}
+	for name, cuts := range map[string][]lan.Trouble{"cut": {aToB, bToA}, "outbound cut": {aToB}, "inbound cut": {bToA}} {
+		for _, secure := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s/TLS=%v", name, secure), func(t *testing.T) {
+				t.Parallel()
+				startTriangle(t, secure).testCut(cuts)
+			})
+		}
+	}
+}
+
+// A triangle is the processes a, b and c, which host the entities of package visits.
+type triangle struct {
+	*testing.T
+	net   lan.Net
+	nodes map[string]*stage.Node
+	admin map[string]*client.Client
+}
+
+func startTriangle(t *testing.T, secure bool) *triangle {
+	network, why, err := lan.Open()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(network.Close)
+	if t.Log(network.Kind()); why != nil {
+		t.Log("no namespaces:", why)
+	}
+	s, remove, err := newStage()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(remove)
+	g := &triangle{T: t, net: network, nodes: map[string]*stage.Node{}, admin: map[string]*client.Client{}}
+	ids, hosts := []string{"a", "b", "c"}, map[string]*lan.Host{}
+	var ips []net.IP
+	for _, id := range append(ids, "admin") {
+		g.ok(os.MkdirAll(s.Folder(id), 0o700))
+		hosts[id], err = network.Add(id, s.Folder(id))
+		g.ok(err)
+		ip, _, _ := net.SplitHostPort(hosts[id].Addr)
+		ips = append(ips, net.ParseIP(ip))
+	}
+	setup, config := stage.Setup{Visits: true}, client.Config{Cookie: s.Cookie, Network: hosts["admin"]}
+	if secure {
+		setup.TLS = issue(t, func(c *x509.Certificate) { c.IPAddresses = ips }, "node")
+		in := func(name string) string { return filepath.Join(setup.TLS, name) }
+		config.TLS, err = tlsFiles{in("ca.pem"), in("node.pem"), in("node.key")}.config()
+		g.ok(err)
+	}
+	for _, id := range ids {
+		setup.ID = id
+		n, err := s.StartOn(hosts[id], setup)
+		t.Cleanup(n.Kill)
+		g.ok(err)
+		g.nodes[id], setup.Join, config.Addr = n, []string{n.Addr}, n.Addr
+		g.admin[id], err = client.Dial(t.Context(), config)
+		g.ok(err)
+		t.Cleanup(g.admin[id].Abort)
+	}
+	for _, id := range ids {
+		g.awaitStatus(id, "all 3 members agree")
+	}
+	for _, id := range ids {
+		_, err := g.call(id, visits.Host, "")
+		g.ok(err)
+	}
+	return g
+}
+
+func (g *triangle) testCut(cuts []lan.Trouble) {
+	const keys, limit = 200, 5 * time.Second
+	visitAll := func(from string, want int) {
+		g.Helper()
+		for i := range keys {
+			if got, err := g.call(from, visits.Add, fmt.Sprint("key", i)); err != nil || got != want {
+				g.Fatalf("key %d through %s: got %d, %v, want %d", i, from, got, err, want)
+			}
+		}
+	}
+	visitAll("a", 1)
+	ofB := g.keyOf("b")
+	var heals []func()
+	for _, cut := range cuts {
+		heals = append(heals, g.net.Disturb(cut))
+	}
+	began := time.Now()
+	for _, err := g.call("a", visits.Add, ofB); err != nil; _, err = g.call("a", visits.Add, ofB) {
+		if time.Since(began) > limit {
+			g.Fatalf("calls from a to b still fail %v after the cut: %v", time.Since(began), err)
+		}
+	}
+	took := time.Since(began)
+	if g.Logf("calls succeed again after %v", took); took > limit {
+		g.Errorf("calls succeed again after %v, want at most %v", took, limit)
+	}
+	visitAll("b", 2)
+	g.awaitStatus("a", "relayed: b")
+	g.awaitStatus("b", "via c")
+
+	_, err := g.call("a", visits.Drain, "")
+	g.ok(err)
+	for _, heal := range heals {
+		heal()
+	}
+	g.awaitStatus("a", "all 3 members agree\n")
+	g.nodes["a"].Kill()
+	visitAll("c", 3)
+}
+
+func (g *triangle) ok(err error) {
+	g.Helper()
+	if err != nil {
+		g.Fatal(err)
+	}
+}
+
+// call sends an event to the gateway of a node.
+func (g *triangle) call(id, event, key string) (int, error) {
+	ctx, cancel := context.WithTimeout(g.Context(), time.Minute)
+	defer cancel()
+	return genserver.Call[int](ctx, g.admin[id].Kernel, visits.Gateway+"@"+id, event, key)
+}
+
+// keyOf returns a key that belongs to the node.
+func (g *triangle) keyOf(id string) string {
+	for i := 0; ; i++ {
+		key := fmt.Sprint("probe", i)
+		owners, err := g.admin[id].Owners(g.Context(), key, 1)
+		if g.ok(err); owners[0] == id {
+			return key
+		}
+	}
+}
+
+// awaitStatus waits until the output of the status command for a node contains want.
+func (g *triangle) awaitStatus(id, want string) {
+	g.Helper()
+	for deadline := time.Now().Add(time.Minute); ; <-time.After(100 * time.Millisecond) {
+		var out strings.Builder
+		s, err := status(g.Context(), membership.Operator{Kernel: g.admin[id].Kernel, Node: id})
+		if err == nil {
+			err = (&env{now: time.Now, stdout: &out, getenv: func(string) string { return "" }}).writeStatus(&out, s)
+		}
+		if strings.Contains(out.String(), want) {
+			return
+		}
+		if time.Now().After(deadline) {
+			g.Fatalf("the status of %s lacks %q: %v\n%s", id, want, err, &out)
+		}
+	}
+}

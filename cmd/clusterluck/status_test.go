@@ -1,0 +1,28 @@
+package main
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership"
+)
+
+func TestStatusShowsBrokenPaths(t *testing.T) {
+	s := statusReply{Node: "a", Ring: "ring", Agree: true, Members: []memberStatus{
+		{ID: "a", State: membership.StatusAlive, Linked: true},
+		{ID: "b", State: membership.StatusAlive, Linked: true, RoundTrip: 1, Via: "c"},
+		{ID: "c", State: membership.StatusAlive, Linked: true, RoundTrip: 1},
+		{ID: "d", State: membership.StatusAlive, Unreachable: true},
+	}}
+	var out strings.Builder
+	if err := (&env{now: time.Now, stdout: &out, getenv: func(string) string { return "" }}).writeStatus(&out, s); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{`agree; relayed: b; unreachable: d\n`, `\nb +alive .* now, via c`, `\nd +alive .* unreachable`} {
+		if !regexp.MustCompile(want).MatchString(out.String()) {
+			t.Errorf("the status lacks %q:\n%s", want, &out)
+		}
+	}
+}
