@@ -39,7 +39,7 @@ func (k *Kernel) tick() {
 		}
 		for _, l := range links {
 			l.check(now)
-			l.checkPath(now)
+			l.checkRoute(now)
 		}
 		clear(peers)
 		clear(links)

@@ -63,7 +63,7 @@ const (
 )
 
 // A relay is the service that connects other nodes to each other. peer_relay.go has the
-// dialing side, and peer_path.go moves links between paths.
+// dialing side, and peer_route.go moves links between paths.
 type relay struct {
 	Relay
 	k *Kernel

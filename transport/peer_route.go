@@ -26,9 +26,9 @@ func (k *Kernel) Suspect(id string) {
 	}
 }
 
-// checkPath suspects a link that is silent although a request or a ping waits for it. The
+// checkRoute suspects a link that is silent although a request or a ping waits for it. The
 // ticker calls it after check.
-func (l *link) checkPath(now int64) {
+func (l *link) checkRoute(now int64) {
 	r, read := l.k.relay, l.lastRead.Load()
 	if r == nil || read == l.stillAt || time.Duration(now-read) < r.After || !l.attached.Load() {
 		return
