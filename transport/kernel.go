@@ -158,19 +158,28 @@ func withZone(listens, configured string) string {
 // spawn runs f in a goroutine that Close waits for. It reports false, without running
 // f, if the kernel has shut down.
 func (k *Kernel) spawn(f func()) bool {
-	t := &k.tasks
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.closed {
+	if !k.beginTask() {
 		return false
 	}
-	t.wait.Add(1)
 	go func() {
-		defer t.wait.Done()
+		defer k.endTask()
 		f()
 	}()
 	return true
 }
+
+// beginTask makes Close wait for a call of endTask. It reports false if k is closed.
+func (k *Kernel) beginTask() bool {
+	t := &k.tasks
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !t.closed {
+		t.wait.Add(1)
+	}
+	return !t.closed
+}
+
+func (k *Kernel) endTask() { k.tasks.wait.Done() }
 
 // spawnLoose runs f in a goroutine that Close does not wait for, because f may block in
 // the program's own code.

@@ -79,9 +79,11 @@ func newLink(k *Kernel, p *peer, s *session.Session, c net.Conn) *link {
 
 // start starts the reader goroutine.
 func (l *link) start() {
-	if !l.k.spawn(l.read) {
+	if !l.k.beginTask() {
 		l.readEnd(fmt.Errorf("%w: %w", errLeft, ErrClosed))
+		return
 	}
+	go l.read()
 }
 
 // read is the reader goroutine. It waits until the peer's previous link has been read
@@ -90,14 +92,15 @@ func (l *link) read() {
 	if l.before != nil {
 		<-l.before
 	}
-	err := l.in.run()
-	if err == errRelieved {
-		if l.k.spawn(l.read) {
-			return
-		}
-		err = fmt.Errorf("%w: %w", errLeft, ErrClosed)
+	switch err := l.in.run(); err {
+	case errNotReader: // its successor has inherited the task, so Close does not wait for a service
+		return
+	case errRelieved:
+		l.start()
+	default:
+		l.readEnd(err)
 	}
-	l.readEnd(err)
+	l.k.endTask()
 }
 
 // readEnd ends the link after its reader has stopped.

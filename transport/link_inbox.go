@@ -19,6 +19,9 @@ type inbox struct {
 	names  []inName // by the index that the peer bound
 	window receiveWindow
 
+	unread   readBuffer
+	watchdog *inlineWatchdog // nil until a service runs on the reader
+
 	// State of the record being handled.
 	handled *handled  // nil between reads
 	now     time.Time // when it was read
@@ -44,6 +47,7 @@ type handled struct {
 	d       Delivery
 	replies replyBatch
 	wakes   []chan<- struct{} // see [Delivery.Wake]
+	run     func()            // see [Delivery.Run]
 }
 
 // deferWake adds c to the channels that flush sends on. It reports false unless d is the
@@ -151,7 +155,7 @@ func (in *inbox) name(n wire.Name) (string, Service, error) {
 func (in *inbox) delivery(m *wire.Msg) *Delivery {
 	d := &in.handled.d
 	d.Hdr, d.Body, d.Stream, d.Urgent = m.Hdr, m.Body, nil, m.Lane == wire.LaneUrgent
-	d.Call, d.Deadline, d.Sparse = CallRef{}, time.Time{}, in.sparse
+	d.Call, d.Deadline, d.Sparse, d.Buffer = CallRef{}, time.Time{}, in.sparse, nil
 	return d
 }
 
@@ -249,6 +253,9 @@ func (in *inbox) deliver(name string, s Service, d *Delivery, bytes int, body *a
 	}
 	in.accepted.Add(1)
 	in.window.waiting.Add(int64(bytes))
+	if len(d.Body) <= copyMax {
+		d.Buffer = nil // the backlog copies the body
+	}
 	backlog.add(key, &backlogEntry{d: *d, bytes: bytes, body: body})
 	return nil
 }

@@ -36,12 +36,14 @@ type readBuffer struct {
 	slab *slab  // may be nil
 	part []byte // the incomplete frame; directly precedes slab.free unless own is set
 	own  bool   // part has its own buffer, whose capacity is the frame's length
+
+	buffer *Buffer // that own buffer
 }
 
 // run reads and handles frames until the link ends, and returns the cause. It returns
-// errRelieved if reading should continue in a new goroutine.
+// errRelieved if reading should continue in a new goroutine, and errNotReader if it does.
 func (in *inbox) run() error {
-	var r readBuffer
+	r := &in.unread
 	for {
 		if in.link.sess.Buffered() == 0 {
 			r.releaseSlab()
@@ -60,7 +62,12 @@ func (in *inbox) run() error {
 			continue
 		}
 		if err := r.next(in, n); err != nil {
+			in.spawnInline()
+			*r = readBuffer{} // services can retain the link
 			return err
+		}
+		if !in.runInline() {
+			return errNotReader
 		}
 	}
 }
@@ -146,7 +153,7 @@ func (r *readBuffer) finish(in *inbox) error {
 	}
 	in.piece = nil
 	_, err := in.handleFrames(r.part)
-	r.part, r.own = nil, false
+	r.part, r.own, r.buffer = nil, false, nil
 	return err
 }
 
@@ -155,7 +162,8 @@ func (r *readBuffer) finish(in *inbox) error {
 func (r *readBuffer) keep(part, free []byte) {
 	if len(part) >= wire.FrameHeaderLen {
 		if n := wire.FrameHeaderLen + int(binary.BigEndian.Uint32(part)); n >= ownMin {
-			r.part, r.own = append(make([]byte, 0, n), part...), true
+			r.buffer = newBuffer(n)
+			r.part, r.own = append(r.buffer.b[:0:n], part...), true
 			r.slab.free = free
 			return
 		}
@@ -290,6 +298,7 @@ func (in *inbox) handle(m *wire.Msg, n int) error {
 		return in.window.handleRelease(l, m.Count)
 	case wire.KindDown:
 		in.flush() // the callback may be slow
+		in.spawnInline()
 		if down := l.monitors.take(m.Corr); down != nil {
 			down(&RemoteError{Code: string(m.Code), Text: string(m.Text)})
 		}
@@ -316,6 +325,7 @@ func (in *inbox) handleRequest(m *wire.Msg, n int) error {
 		return err
 	}
 	d := in.delivery(m)
+	d.Buffer = in.unread.buffer
 	if m.Kind == wire.KindCall {
 		in.called = true
 		if !in.holds {

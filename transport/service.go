@@ -100,6 +100,10 @@ type Delivery struct {
 	// so a service that holds many such requests should copy them.
 	Sparse bool
 
+	// Buffer, if not nil, is the memory of Hdr and Body, which they share with no other
+	// request. A service that has finished with both may release it for reuse.
+	Buffer *Buffer
+
 	record *handled // contains the original Delivery; nil if the reader does not deliver it
 }
 
@@ -112,6 +116,16 @@ func (d *Delivery) Wake(c chan<- struct{}) {
 		c <- struct{}{}
 	}
 }
+
+// Run is an alternative to [Delivery.Wake] that saves a goroutine switch. It schedules f
+// to run on the goroutine that reads the connection, after the kernel has delivered the
+// other requests that it read together with d. It reports false, and f does not run, if d
+// comes from the backlog or another function is already scheduled. Run may be called only
+// during Deliver.
+//
+// The connection is not read while f runs. If f takes more than 2 to 4 ms, a new goroutine
+// takes over the reading.
+func (d *Delivery) Run(f func()) bool { return d.record.deferRun(d, f) }
 
 // A CallRef is a handle for replying to an incoming call. The caller receives the
 // first reply and ignores any others. CallRefs are comparable.

@@ -2,6 +2,7 @@ package genserver_test
 
 import (
 	"context"
+	"fmt"
 	"testing"
 
 	"github.com/clusterluck/clusterluck/transport/genserver"
@@ -94,6 +95,27 @@ func BenchmarkCall(b *testing.B) {
 			}
 		})
 	})
+}
+
+func BenchmarkInlineCall(b *testing.B) {
+	cancelable, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	k := loopback(b, "a")
+	s := startCounter(b, k)
+	for _, ctx := range []context.Context{context.Background(), cancelable} {
+		for _, inline := range []bool{false, true} {
+			b.Run(fmt.Sprintf("cancelable=%t/inline=%t", ctx.Done() != nil, inline), func(b *testing.B) {
+				b.ReportAllocs()
+				s.SetInline(inline)
+				req := &counter{1}
+				for b.Loop() {
+					if _, err := genserver.Call[*counter](ctx, k, "counter", "add", req); err != nil {
+						b.Fatal(err)
+					}
+				}
+			})
+		}
+	}
 }
 
 // BenchmarkRemote is two nodes in one process, connected over loopback.

@@ -49,7 +49,8 @@ type Message struct {
 // The request reaches its handler at most once. Call returns the reply, or a
 // [*RequestError] that wraps the cause of the failure, no later than when ctx is done.
 // If ctx has no deadline, the kernel's CallTimeout applies; a local call may exceed it
-// by up to 1/64. These failures are reported without waiting for the deadline:
+// by up to 1/64, and waits for a handler that it runs itself (see [Server.SetInline]).
+// These failures are reported without waiting for the deadline:
 //
 //   - [transport.ErrNoServer]: no server has that name.
 //   - [transport.ErrNodeDown]: the connection to the server's node broke.
@@ -279,6 +280,9 @@ func (ep *endpoint) beginCall(ctx context.Context, event string, value any, stre
 		ep.open(r)
 		it, wake := ep.box.reserve(lane, size)
 		it.event, it.value, it.req = event, value, r
+		if ep.inline && wake != nil && stream == nil {
+			return ep.callInline(ctx, r), nil
+		}
 		ep.mu.Unlock()
 		rouse(wake)
 	} else {
@@ -310,13 +314,18 @@ func (c localCall) waitOrCancel(ctx context.Context) {
 	select {
 	case <-c.slot.end:
 	case <-c.done:
-		state, why := canceled, endOf(ctx)
-		if errors.Is(why, transport.ErrTimeout) {
-			state = expired
-		}
-		c.req.ep.settle(c.req, state, nil, why)
+		c.req.abandon(ctx)
 		<-c.slot.end
 	}
+}
+
+// abandon ends a local call because its caller's context is done.
+func (r *request) abandon(caller context.Context) {
+	state, why := canceled, endOf(caller)
+	if errors.Is(why, transport.ErrTimeout) {
+		state = expired
+	}
+	r.ep.settle(r, state, nil, why)
 }
 
 // result returns the result of a call that has ended, and releases its slot.

@@ -44,7 +44,7 @@ func (ep *endpoint) Deliver(d *transport.Delivery) bool {
 		value = bytes.Clone(value)
 	}
 	it := item{event: ep.intake.intern(event), from: ep.intake.sourceOf(d), size: size}
-	ep.fill(&it, d, value, extras{via: via, trace: trace, stream: d.Stream})
+	ep.fill(&it, d, value, via, trace)
 	if accept {
 		ep.accept(d, lane, it)
 	} else if _, err := ep.offer(lane, it, nil); err != nil {
@@ -55,7 +55,7 @@ func (ep *endpoint) Deliver(d *transport.Delivery) bool {
 }
 
 // accept queues a message for which the mailbox has capacity, and unlocks ep. A sleeping
-// server is woken at the end of the record, and then takes all of its messages in one run.
+// server is woken, or run inline, at the end of the record, and takes its messages in one run.
 // That applies only to the policy Block: the others would lose the messages of a record
 // that exceed the mailbox's capacity while the server is idle.
 func (ep *endpoint) accept(d *transport.Delivery, lane int, it item) {
@@ -63,13 +63,17 @@ func (ep *endpoint) accept(d *transport.Delivery, lane int, it item) {
 	if ep.box.limits.Policy == Block {
 		later = ep.box.claim()
 	}
+	var run func()
+	if later != nil && ep.inline && d.Stream == nil && !d.Call.IsZero() {
+		run = ep.inc.runClaimed
+	}
 	now := ep.box.put(lane, it)
 	if it.req != nil && it.req.kind == ofCall {
 		ep.open(it.req)
 	}
 	ep.mu.Unlock()
 	rouse(now)
-	if later != nil {
+	if later != nil && (run == nil || !d.Run(run)) {
 		d.Wake(later)
 	}
 }
@@ -87,10 +91,10 @@ const (
 
 // fill sets the value of a remote message's item, and its request if it needs one. ep is
 // locked.
-func (ep *endpoint) fill(it *item, d *transport.Delivery, value []byte, more extras) {
+func (ep *endpoint) fill(it *item, d *transport.Delivery, value []byte, via []string, trace map[string]string) {
 	if !d.Call.IsZero() {
 		in := next(&ep.intake.inbounds)
-		in.extras, in.body = more, value
+		in.via, in.trace, in.stream, in.body = via, trace, d.Stream, value
 		in.remote, in.call, in.outcome = true, d.Call, ep.newOutcome()
 		in.ep, in.kind, in.more = ep, ofCall, &in.extras
 		if !d.Deadline.IsZero() {
@@ -102,9 +106,9 @@ func (ep *endpoint) fill(it *item, d *transport.Delivery, value []byte, more ext
 	body := next(&ep.intake.bodies)
 	*body = value
 	it.value = body
-	if more.via != nil || more.trace != nil || more.stream != nil {
+	if via != nil || trace != nil || d.Stream != nil {
 		it.req = ep.newRequest(ofCast)
-		it.req.more = &extras{via: more.via, trace: more.trace, stream: more.stream}
+		it.req.more = &extras{via: via, trace: trace, stream: d.Stream}
 	}
 }
 

@@ -53,6 +53,9 @@
 // A local cast costs one mutex acquisition. Each also looks up the server's name, unless
 // it is sent through a [Target]; see [Resolve].
 //
+// Two opt-ins trade generality for speed. [Server.SetInline] handles a call in the
+// goroutine that delivers it, and [HandleBorrowed] reuses the memory of large requests.
+//
 // The package imports only transport, transport/wire and the standard library. Its
 // message format is specified in docs/wire-format.md.
 //

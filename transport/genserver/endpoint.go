@@ -36,6 +36,7 @@ type endpoint struct {
 
 	mu        sync.Mutex
 	draining  bool    // new messages are rejected, and the server ends once it is idle
+	inline    bool    // see Server.SetInline
 	over      bool    // no incarnation will run again
 	inc       *Server // the current incarnation; nil between two
 	box       mailbox

@@ -20,6 +20,8 @@ type source struct {
 	node string
 	role transport.Role
 	link transport.LinkID
+
+	buffer *transport.Buffer // of one long message; may be nil
 }
 
 // An inbound holds all the state of a remote call in one allocation.
@@ -43,8 +45,11 @@ func next[T any](spare *[]T) *T {
 	return t
 }
 
-// sourceOf returns the source of d, which consecutive messages share.
+// sourceOf returns the source of d, which consecutive short messages share.
 func (in *intake) sourceOf(d *transport.Delivery) *source {
+	if d.Buffer != nil {
+		return &source{d.From, d.Role, d.Link, d.Buffer}
+	}
 	if in.from == nil || in.from.link != d.Link || in.from.node != d.From {
 		in.from = &source{node: d.From, role: d.Role, link: d.Link}
 	}

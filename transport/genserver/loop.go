@@ -57,6 +57,9 @@ func (s *Server) next() bool {
 			s.handed = false
 			return true
 		}
+		if s.exit != nil { // an inline run crashed
+			return false
+		}
 		admitted = false
 		ep.mu.Lock()
 	}

@@ -84,6 +84,8 @@ type extras struct {
 	buffered bool              // the handler's result may wait for a flush; used only by the server's goroutine
 	call     transport.CallRef
 
+	caller atomic.Pointer[context.Context] // see request.inlineCaller
+
 	outcome *outcome // of a call; nil without incoming interceptors
 }
 
@@ -131,6 +133,9 @@ func (r *request) finish(state uint32, value any, err error) bool {
 	}
 	if r.more != nil && r.more.stream != nil {
 		r.more.stream.Close()
+	}
+	if !remote && r.more != nil {
+		r.more.caller.Store(nil) // r's chunk would retain it
 	}
 	switch {
 	case r.slot != nil:
@@ -199,6 +204,8 @@ func (r *request) Done() <-chan struct{} {
 	}
 	if r.state.Load() != pending { // finish may have looked before the swap
 		r.closeDone(&made)
+	} else if caller := r.inlineCaller(); caller != nil {
+		go r.watchCaller(caller, made)
 	}
 	return made
 }
@@ -207,6 +214,9 @@ func (r *request) Done() <-chan struct{} {
 func (r *request) Err() error {
 	if r.kind == ofCast && r.root != nil {
 		return r.root.Err()
+	}
+	if caller := r.inlineCaller(); caller != nil && caller.Err() != nil {
+		r.Done() // starts watchCaller; ending r here could deadlock, because the endpoint may be locked
 	}
 	switch r.state.Load() {
 	case pending:

@@ -36,9 +36,9 @@ type program struct {
 
 // Under breaks of the connection each call ends once and in time, casts arrive in
 // order and at most once, and none is stranded: what is lost is reported. A test of
-// one seed can be run again by its name.
+// one seed can be run again by its name. Odd seeds use inline servers.
 func TestServersUnderFaults(t *testing.T) {
-	n := testenv.Size[uint64](10, 100, 100)
+	n := testenv.Size[uint64](20, 200, 200)
 	calls, fine := 0, 0
 	for seed := range n {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
@@ -129,6 +129,7 @@ func (p *program) server(ref string) func(context.Context, *genserver.Server) er
 			work()
 			return id, nil
 		})
+		s.SetInline(p.seed%2 == 1)
 		return s.SetMailbox(genserver.Mailbox{Len: 1 + d.IntN(4)})
 	}
 }

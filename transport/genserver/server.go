@@ -33,6 +33,7 @@ type Server struct {
 	self     From     // of local casts
 
 	consumer
+	runClaimed func() // startInline, bound once by SetInline
 
 	// Used only by the goroutine that runs the server.
 	ready    chan<- error // nil once init has returned
@@ -116,7 +117,7 @@ func (ep *endpoint) start(ctx context.Context, init func(context.Context, *Serve
 		ep.mu.Unlock()
 		return nil, transport.ErrStopped
 	}
-	ep.inc = s
+	ep.inc, ep.inline = s, false
 	ep.box.attach(&s.consumer)
 	ep.starts++
 	s.start = ep.starts

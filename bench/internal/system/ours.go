@@ -20,9 +20,9 @@ func genServer() System {
 		Name: "genserver", Kind: Ours,
 		Note:  "this project, default settings: AES-GCM, a cookie, a deadline for each call",
 		Codec: "CBOR",
-		Serve: serveOurs,
+		Serve: func(sink *Sink) (*Server, error) { return serveOurs(sink, optIns{}) },
 		Dial:  dialOurs,
-		Local: func() (Local, error) { return localOurs() },
+		Local: func() (Local, error) { return localOurs(optIns{}) },
 	}
 }
 
@@ -32,12 +32,34 @@ func resolvedHandle() System {
 		Name: ResolvedHandle, Kind: Variant,
 		Note: "this project, through the Target that genserver.Resolve returns",
 		Local: func() (Local, error) {
-			l, err := localOurs()
+			l, err := localOurs(optIns{})
 			if err != nil {
 				return nil, err
 			}
 			return &oursResolved{l, genserver.Resolve(l.kernel, oursEcho)}, nil
 		},
+	}
+}
+
+// optIns selects the optional features of a server.
+type optIns struct{ inline, borrow bool }
+
+// inlineServer is genServer with a server that runs in the delivering goroutine.
+func inlineServer() System {
+	return System{
+		Name: Inline, Kind: Variant, Note: "this project, with Server.SetInline", Codec: "CBOR",
+		Serve: func(sink *Sink) (*Server, error) { return serveOurs(sink, optIns{inline: true}) },
+		Dial:  dialOurs,
+		Local: func() (Local, error) { return localOurs(optIns{inline: true}) },
+	}
+}
+
+// borrowingHandler is genServer with a handler that borrows the bodies of casts.
+func borrowingHandler() System {
+	return System{
+		Name: Borrowing, Kind: Variant, Note: "this project, with genserver.HandleBorrowed", Codec: "CBOR",
+		Serve: func(sink *Sink) (*Server, error) { return serveOurs(sink, optIns{borrow: true}) },
+		Dial:  dialOurs,
 	}
 }
 
@@ -49,7 +71,7 @@ const (
 )
 
 // serveOurs starts the serving node. Its address is followed by its cookie.
-func serveOurs(sink *Sink) (*Server, error) {
+func serveOurs(sink *Sink, opt optIns) (*Server, error) {
 	cookie := transport.NewCookie()
 	k, err := transport.Start(context.Background(), transport.Config{ID: oursNode, Addr: loopback + ":0", Cookie: cookie})
 	if err != nil {
@@ -58,7 +80,12 @@ func serveOurs(sink *Sink) (*Server, error) {
 	_, err = genserver.Start(k, oursEcho, func(_ context.Context, s *genserver.Server) error {
 		genserver.Handle(s, "echo", func(_ context.Context, _ genserver.From, req []byte) ([]byte, error) { return req, nil })
 		genserver.Handle(s, "order", func(_ context.Context, _ genserver.From, req Order) (Order, error) { return req, nil })
-		genserver.Handle(s, "take", func(_ context.Context, _ genserver.From, body []byte) (struct{}, error) {
+		handle := genserver.Handle[[]byte, struct{}]
+		if opt.borrow {
+			handle = genserver.HandleBorrowed[struct{}]
+		}
+		s.SetInline(opt.inline)
+		handle(s, "take", func(_ context.Context, _ genserver.From, body []byte) (struct{}, error) {
 			sink.Take(body)
 			return struct{}{}, nil
 		})
@@ -149,13 +176,14 @@ type oursLocal struct {
 	tally  *tally
 }
 
-func localOurs() (*oursLocal, error) {
+func localOurs(opt optIns) (*oursLocal, error) {
 	k, err := transport.Start(context.Background(), transport.Config{ID: "local", Cookie: transport.NewCookie()})
 	if err != nil {
 		return nil, err
 	}
 	l := &oursLocal{k, newTally()}
 	_, err = genserver.Start(k, oursEcho, func(_ context.Context, s *genserver.Server) error {
+		s.SetInline(opt.inline)
 		genserver.Handle(s, "echo", func(_ context.Context, _ genserver.From, req *localCall) (*localCall, error) { return req, nil })
 		genserver.Handle(s, "take", func(context.Context, genserver.From, *localCast) (struct{}, error) {
 			l.tally.take()

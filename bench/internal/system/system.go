@@ -27,8 +27,15 @@ const (
 	Floor Kind = "lower bound"
 )
 
-// ResolvedHandle is the name of the variant that sends through a genserver.Target.
-const ResolvedHandle = "resolved handle"
+// The names of the variants.
+const (
+	// ResolvedHandle sends through a genserver.Target.
+	ResolvedHandle = "resolved handle"
+	// Inline runs its server in the delivering goroutine.
+	Inline = "inline server"
+	// Borrowing has a handler that borrows the bodies of casts.
+	Borrowing = "borrowing handler"
+)
 
 // A System is a way for two processes, or two goroutines, to talk.
 type System struct {
@@ -101,7 +108,7 @@ type Local interface {
 func All() []System {
 	orderpb.Register()
 	return slices.Concat(
-		[]System{genServer(), resolvedHandle(), channel(), pingPong(), multiplexed()},
+		[]System{genServer(), resolvedHandle(), inlineServer(), borrowingHandler(), channel(), pingPong(), multiplexed()},
 		netRPC(), grpcUnary(), grpcStream(), drpcPool(), ttrpcConn(), natsServer(), actors(),
 	)
 }

@@ -1,0 +1,36 @@
+package transport
+
+import (
+	"sync"
+
+	"github.com/clusterluck/clusterluck/transport/wire"
+)
+
+// A Buffer is the memory that one long request was received in; see [Delivery].
+type Buffer struct{ b []byte }
+
+// bufferStep is the difference in capacity between the size classes of buffers.
+const bufferStep = 2 << 10
+
+// buffers holds the released buffers, by size class. It stays empty on a node whose
+// services release none.
+var buffers [(wire.FrameHeaderLen+wire.FrameMax)/bufferStep + 2]sync.Pool
+
+// newBuffer returns a buffer for a frame of n bytes, at most a prefix and [wire.FrameMax], with
+// arbitrary contents.
+func newBuffer(n int) *Buffer {
+	class := (n + bufferStep - 1) / bufferStep
+	if b, ok := buffers[class].Get().(*Buffer); ok {
+		return b
+	}
+	return &Buffer{make([]byte, class*bufferStep)}
+}
+
+// Release lets any kernel in the process reuse the memory for another message. The service
+// must not use the request's Hdr or Body afterward, and must call Release at most once. A
+// buffer that is not released is garbage collected. Release does nothing if b is nil.
+func (b *Buffer) Release() {
+	if b != nil && len(b.b) > 0 {
+		buffers[len(b.b)/bufferStep].Put(b)
+	}
+}

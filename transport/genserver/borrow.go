@@ -1,0 +1,54 @@
+package genserver
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/wire"
+)
+
+// HandleBorrowed is like [Handle] for a request of type []byte, but fn only borrows the body.
+// A remote body is not copied, and the memory of one between 16 and 65 KiB is reused for
+// later messages, which saves an allocation per message and the garbage collection that it
+// causes.
+//
+// The body is valid only until fn returns. It is then overwritten by other messages, possibly
+// those of other senders, so fn must copy any part that it keeps or passes to [Async], to
+// [From.Reply] of another call, or to a local [Cast]. The reply that fn returns may refer to
+// the body.
+func HandleBorrowed[Rep any](s *Server, event string, fn func(ctx context.Context, from From, body []byte) (Rep, error)) {
+	s.register(event, &borrowing[Rep]{typed[[]byte, Rep]{fn}})
+}
+
+// borrowing is the handler that HandleBorrowed registers.
+type borrowing[Rep any] struct{ typed[[]byte, Rep] }
+
+func (h *borrowing[Rep]) serve(ctx context.Context, from *From, it *item) (any, error) {
+	if it.from == nil {
+		return h.typed.serve(ctx, from, it)
+	}
+	encoded := *it.value.(*payload)
+	body, ok := wire.ParseBytes(encoded)
+	if !ok {
+		var err error
+		if body, err = decode[[]byte](encoded); err != nil {
+			return nil, fmt.Errorf("%w: %w", transport.ErrBadRequest, err)
+		}
+	}
+	rep, err := h.fn(ctx, *from, body)
+	if err != nil {
+		return nil, ofHandler(err) // the buffer is not reused, because the error may refer to it
+	}
+	defer it.from.buffer.Release()
+	if from.call == nil {
+		return nil, nil
+	}
+	s := from.to
+	if s.reply, ok = wire.AppendPlain(s.reply[:0], rep); !ok {
+		if s.reply, err = appendValue(s.ep.k, s.reply[:0], rep, false); err != nil {
+			return nil, badReply(err)
+		}
+	}
+	return &s.reply, nil
+}

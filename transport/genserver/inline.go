@@ -1,0 +1,126 @@
+package genserver
+
+import (
+	"context"
+	"runtime/debug"
+)
+
+// SetInline selects whether a call that finds the server idle is handled by the goroutine
+// that delivers it: the caller's for a local call, and the connection's reader for a remote
+// one. That saves the switch to the server's goroutine and back, which is most of the cost
+// of a local call. Use it for servers whose handlers are short and do not block. The default
+// is false, and a restart resets it, so a supervised server should call SetInline from init.
+//
+// Handlers still run one at a time and in order, the mailbox limits apply, and a panic
+// crashes only the server. Casts, calls that have a stream or find the server busy, and remote
+// calls under a [Policy] other than [Block] do not start an inline run. The differences are:
+//
+//   - A slow handler delays its local caller. The handler's context is done on time, but
+//     the call returns only once the handler has, even after an early [From.Reply], its
+//     deadline or [Server.Kill].
+//   - A slow handler of a remote call delays every other message on that connection, until a
+//     new goroutine takes over the reading after 2 to 4 ms.
+//   - Handlers run in various goroutines. They must not rely on [runtime.LockOSThread], and
+//     [runtime.Goexit] also ends a local caller's goroutine.
+func (s *Server) SetInline(inline bool) {
+	s.change(func(ep *endpoint) {
+		if ep.inline = inline; inline && s.runClaimed == nil {
+			s.runClaimed = s.startInline
+		}
+	})
+}
+
+// A goroutine that has marked the consumer as awake owns the server until it rouses the
+// server's goroutine or marks the consumer as asleep again. It runs at most one run, so a
+// busy server cannot keep it.
+
+// callInline handles the local call r, which is the only message of the current run. The
+// caller has locked ep, and callInline unlocks it.
+func (ep *endpoint) callInline(ctx context.Context, r *request) localCall {
+	s, c := ep.inc, localCall{req: r, slot: r.slot, done: ctx.Done()}
+	if c.done != nil {
+		if r.more == nil {
+			r.more = new(extras)
+		}
+		caller := ctx // only this copy escapes
+		r.more.caller.Store(&caller)
+	}
+	ep.mu.Unlock()
+	s.runInline()
+	if len(c.slot.end) > 0 {
+		c.done = nil // saves a select
+	}
+	return c
+}
+
+// inlineCaller returns the caller's context if it can be canceled, r is pending, and its
+// handler was started inline. That caller cannot watch its context while it runs the handler,
+// so r does when the handler asks.
+func (r *request) inlineCaller() context.Context {
+	if r.more != nil {
+		if caller := r.more.caller.Load(); caller != nil {
+			return *caller
+		}
+	}
+	return nil
+}
+
+// watchCaller ends r when caller is done. It returns when that happens or done is closed.
+func (r *request) watchCaller(caller context.Context, done <-chan struct{}) {
+	select {
+	case <-caller.Done():
+		r.abandon(caller)
+	case <-done:
+	}
+}
+
+// startInline starts a run of the messages that were put since [mailbox.claim], and runs it.
+func (s *Server) startInline() {
+	s.ep.mu.Lock()
+	started := s.isUndisturbed() && s.ep.box.startRun()
+	s.ep.mu.Unlock()
+	if started {
+		s.runInline()
+	} else {
+		rouse(s.wake)
+	}
+}
+
+// runInline handles the current run in the calling goroutine, and gives up the server.
+func (s *Server) runInline() {
+	returned := false
+	defer func() {
+		if !returned { // the server's goroutine carries out the crash
+			s.exit = &CrashError{Server: s.ep.name, Event: s.running, Value: recover(), Stack: debug.Stack()}
+		}
+		s.flush()
+		rouse(s.endInline())
+	}()
+	s.handed = false
+	s.run()
+	returned = true
+}
+
+// endInline marks the consumer as asleep, unless the server's goroutine has work to do.
+func (s *Server) endInline() (wake chan<- struct{}) {
+	ep := s.ep
+	ep.mu.Lock()
+	defer ep.mu.Unlock()
+	if s.exit != nil || !s.isUndisturbed() {
+		return s.wake
+	}
+	s.account()
+	if ep.box.endRun(); ep.box.pick() != nil {
+		return s.wake
+	}
+	ep.calls.dropIndex()
+	ep.box.asleep = true
+	return nil
+}
+
+// isUndisturbed reports whether [Server.next] would do nothing but start a run or sleep. ep is
+// locked.
+func (s *Server) isUndisturbed() bool {
+	ep := s.ep
+	return ep.inc == s && s.halting == nil && !ep.draining && !ep.box.paused && !ep.box.hasBlocked()
+}
