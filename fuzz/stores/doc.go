@@ -1,8 +1,8 @@
-// Package stores tests entities in store mode, and package pgstore. The tests
-// are in this unreleased module because they need a linearizability checker
-// (porcupine) and a PostgreSQL driver (pgx).
+// Package stores tests entities in store mode, and packages pgstore and sqlitestore.
+// The tests are in this unreleased module because they need a linearizability checker
+// (porcupine) and database drivers.
 //
-//	go test ./fuzz/stores                                 on the in-memory store
+//	go test ./fuzz/stores                                 in memory and on SQLite
 //	go test -tags postgres -run Postgres ./fuzz/stores    on PostgreSQL
 //
 // The second command needs Linux and PostgreSQL's server programs, on the PATH

@@ -54,7 +54,8 @@ func (f *faultyStore) intN(n int) int {
 
 // travel delays a request or a reply, and reports whether the host still waits for it.
 func (f *faultyStore) travel(ctx context.Context) bool {
-	return pause(ctx, time.Duration(f.intN(20))*time.Millisecond) && f.life.Err() == nil
+	// The context of a write outlives its host, and the bubble must not end with a write still paused.
+	return pause(f.life, time.Duration(f.intN(20))*time.Millisecond) && ctx.Err() == nil
 }
 
 func (f *faultyStore) Load(ctx context.Context, kind, key string) ([]byte, uint64, error) {

@@ -2,32 +2,33 @@ package stores_test
 
 import (
 	"database/sql"
+	"errors"
 	"strings"
 	"testing"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
 )
 
-func must(t *testing.T, err error) {
+func must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
 	}
 }
 
-func execute(t *testing.T, db *sql.DB, statements string) {
+func execute(t testing.TB, db *sql.DB, statements string) {
 	t.Helper()
 	_, err := db.Exec(statements)
 	must(t, err)
 }
 
-func swap(t *testing.T, s entity.Store, old uint64, state string) {
+func swap(t testing.TB, s entity.Store, old uint64, state string) {
 	t.Helper()
 	_, err := s.Swap(t.Context(), "kind", "key", old, []byte(state))
 	must(t, err)
 }
 
-func wantState(t *testing.T, s entity.Store, want string, wantVersion uint64) {
+func wantState(t testing.TB, s entity.Store, want string, wantVersion uint64) {
 	t.Helper()
 	state, version, err := s.Load(t.Context(), "kind", "key")
 	if err != nil || string(state) != want || version != wantVersion {
@@ -35,9 +36,36 @@ func wantState(t *testing.T, s entity.Store, want string, wantVersion uint64) {
 	}
 }
 
-func wantError(t *testing.T, err error, want string) {
+func wantError(t testing.TB, err error, want string) {
 	t.Helper()
 	if err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("got error %v, want %q", err, want)
 	}
+}
+
+// outcomeOf classifies the result of a write.
+func outcomeOf(err error) string {
+	switch {
+	case err == nil:
+		return "written"
+	case errors.Is(err, entity.ErrConflict):
+		return "conflict"
+	case errors.Is(err, entity.ErrStore):
+		return "failed"
+	}
+	return "unknown"
+}
+
+type fullStore interface {
+	entity.TxStore
+	entity.Scanner
+	entity.QueueAdmin
+}
+
+func commit(t testing.TB, s entity.TxStore, c entity.Commit) uint64 {
+	t.Helper()
+	c.Kind = "kind"
+	version, err := s.Commit(t.Context(), c)
+	must(t, err)
+	return version
 }

@@ -5,77 +5,46 @@ package stores_test
 import (
 	"context"
 	"testing"
+	"time"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
-	"github.com/clusterluck/clusterluck/membership/entity"
 )
 
-// In addition to the workload's faults, the server crashes once per seed, and
-// connections break between a commit and its reply.
+// In addition to the workload's faults, connections break between a commit and its reply.
+// Once per seed the server crashes, and once it loses its synchronous standby, accepts
+// writes that time out, and is then replaced by that standby.
 func TestPostgresIsLinearizable(t *testing.T) {
-	s := newServer(t)
+	p := newPair(t)
 	checkSeeds(t, testenv.Size(1, 5, 50), func(t *testing.T, w *workload) {
 		var link lossyLink
-		store := newOutside(t, newStore(t, s.open(t, link.install)))
+		db := p.primary.open(t, link.install)
+		store := newOutside(t, openTx(t, db, newTable()))
+		if w.seed%2 == 0 {
+			store.store = newStore(t, db)
+		}
+		operate := func(f func() error) {
+			store.do(func(context.Context) {
+				if err := f(); err != nil {
+					t.Error(err)
+				}
+			})
+		}
 		round := w.seed
 		w.store, w.during = store, func() {
-			link.lose.Add(5)
-			if round++; round%4 == 0 {
-				store.do(func() {
-					s.crash()
-					if err := s.start(); err != nil {
-						t.Error(err)
-					}
-				})
+			switch round++; round % 4 {
+			case 0:
+				operate(p.restartPrimary)
 				w.counts.add("server-crashes", 1)
+			case 2:
+				store.timeout.Store(int64(100 * time.Millisecond))
+				operate(func() error { p.standby.crash(); return nil })
+				pause(context.Background(), time.Second)
+				operate(p.failOver)
+				store.timeout.Store(0)
+				w.counts.add("failovers", 1)
 			}
+			link.lose.Add(5)
 		}
 		t.Cleanup(func() { w.counts.add("connections-broken-after-commit", int(link.lost.Load())) })
-	}, "server-crashes", "connections-broken-after-commit")
-}
-
-// An outside runs the calls of a synctest bubble on goroutines outside it, where
-// sockets and their deadlines use the real clock. The fake clock stands still
-// during a call, so the caller's deadline cannot pass.
-type outside struct {
-	store entity.Store
-	idle  chan worker
-}
-
-type worker struct {
-	work chan func()
-	done chan struct{}
-}
-
-func newOutside(t *testing.T, store entity.Store) *outside {
-	o := &outside{store, make(chan worker, 8)}
-	for range cap(o.idle) {
-		w := worker{make(chan func()), make(chan struct{})}
-		go func() {
-			for f := range w.work {
-				f()
-				w.done <- struct{}{}
-			}
-		}()
-		t.Cleanup(func() { close(w.work) })
-		o.idle <- w
-	}
-	return o
-}
-
-func (o *outside) do(f func()) {
-	w := <-o.idle
-	w.work <- f
-	<-w.done
-	o.idle <- w
-}
-
-func (o *outside) Load(_ context.Context, kind, key string) (state []byte, version uint64, err error) {
-	o.do(func() { state, version, err = o.store.Load(context.Background(), kind, key) })
-	return state, version, err
-}
-
-func (o *outside) Swap(_ context.Context, kind, key string, old uint64, state []byte) (version uint64, err error) {
-	o.do(func() { version, err = o.store.Swap(context.Background(), kind, key, old, state) })
-	return version, err
+	}, "server-crashes", "failovers", "connections-broken-after-commit")
 }

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"context"
 	"database/sql"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -52,7 +53,13 @@ func TestPostgresTables(t *testing.T) {
 			for node := range 8 {
 				table := fmt.Sprint([]string{"", "public."}[node%2], "race", round) // two names for one table
 				wg.Go(func() {
-					if _, err := pgstore.New(t.Context(), db, pgstore.Config{Table: table}); err != nil {
+					var err error
+					if node < 4 {
+						_, err = pgstore.New(t.Context(), db, pgstore.Config{Table: table})
+					} else {
+						_, err = pgstore.NewTx(t.Context(), db, pgstore.Config{Table: table})
+					}
+					if err != nil {
 						t.Error(err)
 					}
 				})
@@ -81,9 +88,17 @@ func TestPostgresTables(t *testing.T) {
 		must(t, err)
 	})
 	t.Run("unusable tables", func(t *testing.T) {
-		execute(t, db, `CREATE TABLE users (id bigint)`)
-		for table, want := range map[string]string{"users": `column "kind" does not exist`, "missing.t": `schema "missing" does not exist`} {
+		execute(t, db, `CREATE TABLE users (id bigint); CREATE TABLE unindexed (LIKE manual);
+			CREATE UNLOGGED TABLE volatile (LIKE manual INCLUDING ALL);
+			CREATE TABLE parted (LIKE manual INCLUDING ALL) PARTITION BY HASH (id);
+			CREATE UNLOGGED TABLE part PARTITION OF parted FOR VALUES WITH (MODULUS 1, REMAINDER 0)`)
+		for table, want := range map[string]string{
+			"users": `column "kind" does not exist`, "missing.t": `schema "missing" does not exist`,
+			"unindexed": "no unique or exclusion constraint", "volatile": "volatile is unlogged", "parted": "part is unlogged",
+		} {
 			_, err := pgstore.New(t.Context(), db, pgstore.Config{Table: table})
+			wantError(t, err, want)
+			_, err = pgstore.NewTx(t.Context(), db, pgstore.Config{Table: table})
 			wantError(t, err, want)
 		}
 	})
@@ -91,12 +106,12 @@ func TestPostgresTables(t *testing.T) {
 
 func TestPostgresFailures(t *testing.T) {
 	s := newServer(t)
-	t.Run("lost reply", func(t *testing.T) {
+	eachStore(t, func(t *testing.T, open opener) { // a lost reply
 		var link lossyLink
-		store := newStore(t, s.open(t, link.install))
+		store := open(t, s.open(t, link.install), newTable())
 		for old := range uint64(3) {
 			link.lose.Add(1)
-			if _, err := store.Swap(t.Context(), "kind", "key", old, []byte("written")); err == nil || errors.Is(err, entity.ErrConflict) {
+			if _, err := store.Swap(t.Context(), "kind", "key", old, []byte("written")); outcomeOf(err) != "unknown" {
 				t.Fatalf("got error %v, want an unknown outcome", err)
 			}
 			wantState(t, store, "written", old+1)
@@ -117,6 +132,16 @@ func TestPostgresFailures(t *testing.T) {
 		if _, err := store.Swap(ctx, "kind", "key", 1, nil); !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, entity.ErrConflict) {
 			t.Errorf("got error %v, want only DeadlineExceeded", err)
 		}
+	})
+	t.Run("server down", func(t *testing.T) {
+		db := s.open(t)
+		db.SetMaxIdleConns(0)
+		store := newStore(t, db)
+		s.crash()
+		if _, err := store.Swap(t.Context(), "kind", "key", 0, nil); !errors.Is(err, entity.ErrStore) {
+			t.Errorf("got error %v, want ErrStore", err)
+		}
+		must(t, s.start())
 	})
 	t.Run("crash", func(t *testing.T) {
 		store := newStore(t, s.open(t))
@@ -140,7 +165,7 @@ func TestPostgresFailures(t *testing.T) {
 	t.Run("primary becomes a standby", func(t *testing.T) {
 		db := s.open(t)
 		db.SetMaxIdleConns(0)
-		store := newStore(t, db)
+		store := openTx(t, db, newTable())
 		swap(t, store, 0, "possibly stale")
 		s.crash()
 		must(t, os.WriteFile(filepath.Join(s.dir, "data", "standby.signal"), nil, 0o666))
@@ -149,9 +174,13 @@ func TestPostgresFailures(t *testing.T) {
 		for _, key := range []string{"key", "missing"} {
 			_, _, err := store.Load(t.Context(), "kind", key)
 			wantError(t, err, "standby")
+			_, err = store.Fetch(t.Context(), "kind", key)
+			wantError(t, err, "standby")
 		}
 		_, err := store.Swap(t.Context(), "kind", "key", 1, nil)
-		wantError(t, err, "read-only")
+		if wantError(t, err, "read-only"); !errors.Is(err, entity.ErrStore) {
+			t.Errorf("got error %v, want ErrStore", err)
+		}
 		_, err = pgstore.New(t.Context(), db, pgstore.Config{})
 		wantError(t, err, "standby")
 	})
@@ -182,14 +211,32 @@ type lossyConn struct {
 
 func (c lossyConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	// The tag of a command that changed one row, followed by ReadyForQuery.
-	committed := bytes.Contains(b[:n], []byte("UPDATE 1\x00Z")) || bytes.Contains(b[:n], []byte("INSERT 0 1\x00Z"))
-	if lose := c.link.lose.Load(); committed && lose > 0 && c.link.lose.CompareAndSwap(lose, lose-1) {
+	if lose := c.link.lose.Load(); acknowledgesWrite(b[:n]) && lose > 0 && c.link.lose.CompareAndSwap(lose, lose-1) {
 		c.link.lost.Add(1)
 		c.Close()
 		return 0, io.ErrUnexpectedEOF
 	}
 	return n, err
+}
+
+// acknowledgesWrite reports whether b holds the whole reply to a write that changed a row.
+func acknowledgesWrite(b []byte) bool {
+	for wrote := false; len(b) >= 5; {
+		end := 1 + int(binary.BigEndian.Uint32(b[1:]))
+		if end < 5 || end > len(b) {
+			break
+		}
+		switch body := b[5:end]; b[0] {
+		case 'C': // the tag of a single write
+			wrote = wrote || string(body) == "UPDATE 1\x00" || string(body) == "INSERT 0 1\x00"
+		case 'D': // only a batch returns two columns, and the first lists IDs
+			wrote = len(body) > 32 && bytes.HasPrefix(body, []byte{0, 2})
+		case 'Z':
+			return wrote
+		}
+		b = b[end:]
+	}
+	return false
 }
 
 var tables atomic.Int64
@@ -216,7 +263,7 @@ func openPlain(t *testing.T, db *sql.DB, c pgstore.Config) entity.Store {
 	return store
 }
 
-func openTx(t *testing.T, db *sql.DB, c pgstore.Config) *pgstore.TxStore {
+func openTx(t testing.TB, db *sql.DB, c pgstore.Config) *pgstore.TxStore {
 	t.Helper()
 	store, err := pgstore.NewTx(t.Context(), db, c)
 	must(t, err)

@@ -24,6 +24,7 @@ import (
 // A server is a PostgreSQL server that belongs to one test.
 type server struct {
 	bin, dir, password string
+	data               string // the data directory, inside dir
 	port               int
 	owner              *syscall.Credential // nil unless the test runs as root
 	process            *os.Process
@@ -31,13 +32,13 @@ type server struct {
 }
 
 // newServer creates a database cluster in a temporary directory, and starts it on loopback.
-func newServer(t *testing.T) *server {
+func newServer(t testing.TB) *server {
 	t.Helper()
 	// Not t.TempDir, whose parent an unprivileged user may be unable to enter.
 	dir, err := os.MkdirTemp("", "pgstore")
 	must(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	s := &server{bin: findPostgres(t), dir: dir, password: rand.Text()}
+	s := &server{bin: findPostgres(t), dir: dir, data: "data", port: freePort(t), password: rand.Text()}
 	if os.Geteuid() == 0 { // PostgreSQL refuses to run as root
 		nobody, err := user.Lookup("nobody")
 		must(t, err)
@@ -47,25 +48,26 @@ func newServer(t *testing.T) *server {
 		s.owner = &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}
 	}
 	must(t, os.WriteFile(filepath.Join(dir, "password"), []byte(s.password), 0o644)) // dir is private
-	initdb := s.command("initdb", "-D", "data", "-U", "admin", "--auth=scram-sha-256", "--pwfile=password",
-		"--encoding=UTF8", "--no-locale", "--no-sync")
-	if out, err := initdb.CombinedOutput(); err != nil {
-		t.Fatalf("initdb: %v\n%s", err, out)
-	}
-
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	s.port = l.Addr().(*net.TCPAddr).Port
-	l.Close()
+	must(t, s.run("initdb", "-D", s.data, "-U", "admin", "--auth=scram-sha-256", "--pwfile=password",
+		"--encoding=UTF8", "--no-locale", "--no-sync"))
 	t.Cleanup(s.crash)
 	must(t, s.start())
 	return s
 }
 
+func freePort(t testing.TB) int {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	defer l.Close()
+	return l.Addr().(*net.TCPAddr).Port
+}
+
 // findPostgres returns the directory of the server programs.
-func findPostgres(t *testing.T) string {
+func findPostgres(t testing.TB) string {
 	t.Helper()
 	if path, err := exec.LookPath("initdb"); err == nil {
+		path, err = filepath.EvalSymlinks(path) // the PATH may have links to only some programs
+		must(t, err)
 		return filepath.Dir(path)
 	}
 	paths, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb")
@@ -83,14 +85,21 @@ func (s *server) command(name string, args ...string) *exec.Cmd {
 	return cmd
 }
 
+func (s *server) run(name string, args ...string) error {
+	if out, err := s.command(name, args...).CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w\n%s", name, err, out)
+	}
+	return nil
+}
+
 // start runs the server with the given options, and waits until it accepts connections.
 func (s *server) start(options ...string) error {
-	log, err := os.Create(filepath.Join(s.dir, "log"))
+	log, err := os.Create(filepath.Join(s.dir, s.data+".log"))
 	if err != nil {
 		return err
 	}
 	defer log.Close()
-	cmd := s.command("postgres", append([]string{"-D", "data", "-h", "127.0.0.1", "-p", strconv.Itoa(s.port), "-k", ""}, options...)...)
+	cmd := s.command("postgres", append([]string{"-D", s.data, "-h", "127.0.0.1", "-p", strconv.Itoa(s.port), "-k", ""}, options...)...)
 	cmd.Stdout, cmd.Stderr = log, log
 	if err := cmd.Start(); err != nil {
 		return err
@@ -133,7 +142,7 @@ func (s *server) url() string {
 }
 
 // open returns a new connection pool. The functions adjust its configuration.
-func (s *server) open(t *testing.T, adjust ...func(*pgx.ConnConfig)) *sql.DB {
+func (s *server) open(t testing.TB, adjust ...func(*pgx.ConnConfig)) *sql.DB {
 	t.Helper()
 	config, err := pgx.ParseConfig(s.url())
 	must(t, err)
@@ -148,4 +157,15 @@ func (s *server) open(t *testing.T, adjust ...func(*pgx.ConnConfig)) *sql.DB {
 
 func setting(name, value string) func(*pgx.ConnConfig) {
 	return func(c *pgx.ConnConfig) { c.RuntimeParams[name] = value }
+}
+
+// waitFor polls until a query returns true.
+func waitFor(t testing.TB, db *sql.DB, query string) {
+	t.Helper()
+	for ok, start := false, time.Now(); !ok; <-time.After(5 * time.Millisecond) {
+		must(t, db.QueryRow(query).Scan(&ok))
+		if !ok && time.Since(start) > time.Minute {
+			t.Fatalf("still false after a minute: %s", query)
+		}
+	}
 }

@@ -1,25 +1,127 @@
 package stores_test
 
 import (
+	"context"
 	"database/sql"
+	"errors"
+	"fmt"
+	"os"
 	"path/filepath"
+	"sync"
 	"testing"
+	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/membership/entity/sqlitestore"
-	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 	_ "modernc.org/sqlite"
 )
 
-func TestSQLiteConformance(t *testing.T) {
-	t.Parallel()
-	storetest.Conformance(t, func(t *testing.T) entity.Store {
-		store, _ := openSQLite(t, filepath.Join(t.TempDir(), "entities.db"))
+func TestSQLiteIsLinearizable(t *testing.T) {
+	testenv.SkipUnderRace(t, "TestStoreModeIsLinearizable runs the same workload")
+	checkSeeds(t, testenv.Size(1, 5, 50), func(t *testing.T, w *workload) {
+		store, _ := openSQLite(t, newFile(t))
+		w.store = newOutside(t, store)
+	})
+}
+
+func TestSQLiteMaintenance(t *testing.T) {
+	testenv.SkipUnderRace(t, "the driver is too slow for 15,000 rows")
+	store, db := openSQLite(t, newFile(t))
+	checkMaintenance(t, store, db, `deleted - 8*86400*1000000`,
+		`DELETE FROM clusterluck_entities WHERE state = x'' AND deleted < (unixepoch() - 7*86400) * 1000000`)
+}
+
+func TestSQLiteNew(t *testing.T) {
+	open := func(path, table string) error {
+		db, err := sql.Open("sqlite", path)
+		if err != nil {
+			return err
+		}
+		defer db.Close()
+		_, err = sqlitestore.New(t.Context(), db, sqlitestore.Config{Table: table})
+		return err
+	}
+	t.Run("concurrent creation", func(t *testing.T) {
+		for range 5 {
+			var all sync.WaitGroup
+			path := newFile(t)
+			for range 8 {
+				all.Go(func() {
+					if err := open(path, "select"); err != nil {
+						t.Error(err)
+					}
+				})
+			}
+			all.Wait()
+		}
+	})
+	t.Run("unusable databases", func(t *testing.T) {
+		path := newFile(t)
+		_, db := openSQLite(t, path)
+		execute(t, db, `CREATE TABLE users (id INTEGER)`)
+		wantError(t, open(path, "users"), "no such column")
+		wantError(t, open(path, `a"b`), "invalid Config.Table")
+		wantError(t, open(path+"?_pragma=synchronous(NORMAL)", ""), "synchronous pragma is 1")
+		wantError(t, open(":memory:", ""), "must be a file")
+		wantError(t, open("", ""), "must be a file")
+		path = newFile(t)
+		must(t, os.WriteFile(path, []byte("a text file, and not what SQLite expects"), 0o600))
+		wantError(t, open(path, ""), "not a database")
+	})
+}
+
+func TestSQLiteFailures(t *testing.T) {
+	path := newFile(t)
+	store, db := openSQLite(t, path)
+	db.SetMaxOpenConns(1)
+	swap(t, store, 0, "first")
+	t.Run("locked database", func(t *testing.T) {
+		_, other := openSQLite(t, path)
+		tx, err := other.Begin()
+		must(t, err)
+		defer tx.Rollback()
+		_, err = tx.Exec(`DELETE FROM clusterluck_entities`)
+		must(t, err)
+		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+		defer cancel()
+		if _, err := store.Swap(ctx, "kind", "key", 1, nil); !errors.Is(err, entity.ErrStore) || !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("got error %v, want ErrStore and DeadlineExceeded", err)
+		}
+		wantState(t, store, "first", 1)
+		poll(t, store)
+	})
+	t.Run("a connection's pragma changes", func(t *testing.T) {
+		swap(t, store, 1, "second")
+		execute(t, db, `PRAGMA synchronous = OFF`)
+		if _, err := store.Swap(t.Context(), "kind", "key", 2, nil); !errors.Is(err, entity.ErrStore) {
+			t.Errorf("got error %v, want ErrStore", err)
+		}
+		execute(t, db, `PRAGMA synchronous = FULL`)
+	})
+	t.Run("full database", func(t *testing.T) {
+		execute(t, db, `PRAGMA max_page_count = 20`)
+		if _, err := store.Swap(t.Context(), "kind", "key", 2, make([]byte, 1<<20)); !errors.Is(err, entity.ErrStore) {
+			t.Errorf("got error %v, want ErrStore", err)
+		}
+		swap(t, store, 2, "third")
+	})
+}
+
+func BenchmarkSQLiteIdlePoll(b *testing.B) {
+	benchmarkIdlePoll(b, func(b *testing.B, alarms int) entity.TxStore {
+		store, db := openSQLite(b, newFile(b))
+		execute(b, db, fmt.Sprintf(`WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < %d)
+			INSERT INTO clusterluck_entities_queue (id, kind, key, method, body, created, due)
+			SELECT printf('%%064x', i), CAST('kind' AS BLOB), CAST(i AS BLOB), x'', x'', %[2]d + i, %[2]d + i FROM n`,
+			alarms, time.Now().AddDate(1, 0, 0).UnixMicro()))
 		return store
 	})
 }
 
-func openSQLite(t *testing.T, path string) (*sqlitestore.Store, *sql.DB) {
+func newFile(t testing.TB) string { return filepath.Join(t.TempDir(), "entities.db") }
+
+func openSQLite(t testing.TB, path string) (*sqlitestore.Store, *sql.DB) {
 	t.Helper()
 	db, err := sql.Open("sqlite", path)
 	must(t, err)

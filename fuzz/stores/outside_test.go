@@ -1,0 +1,64 @@
+package stores_test
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity"
+)
+
+// An outside runs the calls of a synctest bubble on goroutines outside it, where
+// sockets and their deadlines use the real clock. The fake clock stands still
+// during a call, so the caller's deadline cannot pass.
+type outside struct {
+	store   entity.Store
+	idle    chan worker
+	timeout atomic.Int64 // if not 0, the deadline of each call on the real clock
+}
+
+type worker struct {
+	work chan func()
+	done chan struct{}
+}
+
+func newOutside(t *testing.T, store entity.Store) *outside {
+	o := &outside{store: store, idle: make(chan worker, 8)}
+	for range cap(o.idle) {
+		w := worker{make(chan func()), make(chan struct{})}
+		go func() {
+			for f := range w.work {
+				f()
+				w.done <- struct{}{}
+			}
+		}()
+		t.Cleanup(func() { close(w.work) })
+		o.idle <- w
+	}
+	return o
+}
+
+func (o *outside) do(f func(context.Context)) {
+	w := <-o.idle
+	w.work <- func() {
+		ctx, cancel := context.Background(), func() {}
+		if d := time.Duration(o.timeout.Load()); d > 0 {
+			ctx, cancel = context.WithTimeout(ctx, d)
+		}
+		defer cancel()
+		f(ctx)
+	}
+	<-w.done
+	o.idle <- w
+}
+
+func (o *outside) Load(_ context.Context, kind, key string) (state []byte, version uint64, err error) {
+	o.do(func(ctx context.Context) { state, version, err = o.store.Load(ctx, kind, key) })
+	return state, version, err
+}
+
+func (o *outside) Swap(_ context.Context, kind, key string, old uint64, state []byte) (version uint64, err error) {
+	o.do(func(ctx context.Context) { version, err = o.store.Swap(ctx, kind, key, old, state) })
+	return version, err
+}

@@ -1,0 +1,164 @@
+//go:build postgres && linux
+
+package stores_test
+
+import (
+	"database/sql"
+	"encoding/json"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/internal/testenv"
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/pgstore"
+)
+
+// manualSQL returns the SQL block of the manual that starts with prefix.
+func manualSQL(t *testing.T, prefix string) string {
+	page, err := os.ReadFile("../../docs/stores.md")
+	must(t, err)
+	_, rest, ok := strings.Cut(string(page), "```sql\n"+prefix)
+	if !ok {
+		t.Fatalf("the manual has no statement that starts with %s", prefix)
+	}
+	block, _, _ := strings.Cut(rest, "```")
+	return prefix + block
+}
+
+func TestPostgresSchema(t *testing.T) {
+	s := newServer(t)
+	db := s.open(t)
+	t.Run("the release's rows and statements survive", func(t *testing.T) {
+		// The statements of commit 2bd4d34, prepared before the table changes, as in a running host.
+		old := s.open(t)
+		old.SetMaxOpenConns(1)
+		execute(t, old, `CREATE TABLE released (id bytea PRIMARY KEY, kind bytea NOT NULL, key bytea NOT NULL, version bigint NOT NULL, state bytea NOT NULL);
+			PREPARE load AS SELECT pg_is_in_recovery(), state, coalesce(version, 0) FROM (SELECT 1) AS one LEFT JOIN released AS entities ON id = $1;
+			PREPARE ins AS INSERT INTO released (id, state, kind, key, version) VALUES ($1, $2, $3, $4, 1) ON CONFLICT (id) DO NOTHING;
+			PREPARE upd AS UPDATE released SET state = $2, version = version + 1 WHERE id = $1 AND version = $3;
+			EXECUTE ins(sha256(int8send(4) || 'kindkey'), 'old', 'kind', 'key')`)
+		store := openTx(t, db, pgstore.Config{Table: "released"})
+		wantState(t, store, "old", 1)
+		commit(t, store, entity.Commit{Key: "key", Old: 1, State: []byte("new"), Meta: []byte("meta")})
+		var standby bool
+		var state string
+		var version int
+		must(t, old.QueryRow(`EXECUTE load(sha256(int8send(4) || 'kindkey'))`).Scan(&standby, &state, &version))
+		execute(t, old, fmt.Sprintf(`EXECUTE upd(sha256(int8send(4) || 'kindkey'), '%s, old', %d);
+			EXECUTE ins(sha256(int8send(4) || 'kindother'), 'old', 'kind', 'other')`, state, version))
+		swap(t, openPlain(t, db, pgstore.Config{Table: "released"}), 3, "new, old, plain")
+		if r, err := store.Fetch(t.Context(), "kind", "key"); err != nil || state != "new" || string(r.Meta) != "meta" || r.Version != 4 {
+			t.Errorf("the release loaded %q; then Fetch = %+v, %v", state, r, err)
+		}
+	})
+	t.Run("restricted role", func(t *testing.T) {
+		execute(t, db, `CREATE ROLE app; REVOKE CREATE ON SCHEMA public FROM PUBLIC`)
+		ddl, err := os.ReadFile("../../membership/entity/pgstore/schema.sql")
+		must(t, err)
+		execute(t, db, string(ddl))
+		app, grant := s.open(t, setting("role", "app")), manualSQL(t, "GRANT")
+		for _, missing := range []string{
+			"SELECT ON clusterluck_entities", "INSERT ON clusterluck_entities", "UPDATE ON clusterluck_entities", "SELECT ON clusterluck_entities_queue",
+			"INSERT ON clusterluck_entities_queue", "UPDATE ON clusterluck_entities_queue", "DELETE ON clusterluck_entities_queue",
+		} {
+			execute(t, db, grant+"REVOKE "+missing+" FROM app")
+			_, err := pgstore.NewTx(t.Context(), app, pgstore.Config{})
+			wantError(t, err, "permission denied")
+			if _, err = pgstore.New(t.Context(), app, pgstore.Config{}); (err == nil) != strings.HasSuffix(missing, "queue") {
+				t.Errorf("without %s: got error %v from New", missing, err)
+			}
+		}
+		execute(t, db, grant)
+		checkMaintenance(t, openTx(t, app, pgstore.Config{}), db, `deleted - interval '8 days'`, manualSQL(t, "DELETE"))
+		execute(t, db, manualSQL(t, "SELECT"))
+
+		execute(t, db, `ALTER TABLE clusterluck_entities_queue SET UNLOGGED`)
+		_, err = pgstore.NewTx(t.Context(), app, pgstore.Config{})
+		wantError(t, err, "queue is unlogged")
+	})
+	t.Run("names", func(t *testing.T) {
+		execute(t, db, `CREATE SCHEMA "Odd ""one"""; CREATE SCHEMA app`)
+		odd := s.open(t, setting("search_path", `"Odd ""one"""`))
+		for i, table := range []string{"select", "app.select", "public.select", "data", strings.Repeat("a", 53)} {
+			store := openTx(t, odd, pgstore.Config{Table: table})
+			commit(t, store, entity.Commit{Key: "key", SetAlarm: true, Alarm: time.Unix(int64(i), 0)})
+			if rows, err := store.Claim(t.Context(), "kind", 9); err != nil || len(rows) != 1 || rows[0].Created.Unix() != int64(i) {
+				t.Errorf("table %s: Claim = %v, %v, want its own alarm", table, rows, err)
+			}
+		}
+	})
+	t.Run("a busy table is not blocked for long", func(t *testing.T) {
+		plain, extended := newTable(), newTable()
+		openPlain(t, db, plain)
+		openTx(t, db, extended)
+		tx, err := db.Begin()
+		must(t, err)
+		defer tx.Rollback()
+		_, err = tx.Exec(`SELECT FROM ` + plain.Table + `, ` + extended.Table)
+		must(t, err)
+		_, err = pgstore.NewTx(t.Context(), db, plain)
+		wantError(t, err, "lock timeout")
+		openTx(t, db, extended) // needs no lock
+	})
+}
+
+// fillPostgres adds n alarms that are due in a year.
+func fillPostgres(t testing.TB, db *sql.DB, n int) {
+	execute(t, db, fmt.Sprintf(`INSERT INTO clusterluck_entities_queue (id, kind, key, method, body, created, due)
+		SELECT lpad(to_hex(i), 64, '0'), 'kind', int8send(i), '', '', at, at
+		FROM generate_series(1, %d) AS i, LATERAL (SELECT now() + interval '1 year' + i * interval '1 s') AS a (at)`, n))
+}
+
+// The cost is counted in pages, on a connection whose plans date from an empty, analyzed queue.
+func TestPostgresIdleCostDoesNotGrow(t *testing.T) {
+	db := newServer(t).open(t)
+	db.SetMaxOpenConns(1)
+	store := openTx(t, db, pgstore.Config{})
+	execute(t, db, `ALTER TABLE clusterluck_entities_queue SET (autovacuum_enabled = off)`)
+	execute(t, db, `VACUUM ANALYZE`)
+	id := fmt.Sprintf("%032x", 1)
+	var version uint64
+	for range 10 {
+		version = commit(t, store, entity.Commit{Key: "key", Old: version, Send: []entity.Message{{ID: id, Kind: "kind", Key: "key", Method: "m"}}})
+		version = commit(t, store, entity.Commit{Key: "key", Old: version, Consume: []string{id}, SetAlarm: true})
+		poll(t, store)
+	}
+	n := testenv.Size(50_000, 1_000_000, 1_000_000)
+	fillPostgres(t, db, n)
+	for _, when := range []string{"stale", "fresh"} {
+		for name, call := range map[string]string{
+			"claim": `claim_v1('kind', 100)`, "count": `count_v1('kind', true, 10000)`,
+			"commit": `commit_v1('', '{}', '{}', '{}', '{}', NULL, '[{"n": 1, "id": "0"}]', NULL, '[{"n": 1, "id": "0"}]')`,
+		} {
+			var text []byte
+			for range 2 { // the first call may plan
+				must(t, db.QueryRow(`EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) SELECT * FROM clusterluck_entities_`+call).Scan(&text))
+			}
+			var plans []struct {
+				Plan struct {
+					Hit  int `json:"Shared Hit Blocks"`
+					Read int `json:"Shared Read Blocks"`
+				}
+			}
+			must(t, json.Unmarshal(text, &plans))
+			pages := plans[0].Plan.Hit + plans[0].Plan.Read
+			t.Logf("%s with %d alarms and %s statistics: %d pages", name, n, when, pages)
+			if pages == 0 || pages > 20 { // a few descents of an index
+				t.Errorf("%s read %d pages, want 1 to 20", name, pages)
+			}
+		}
+		execute(t, db, `ANALYZE`)
+	}
+}
+
+func BenchmarkPostgresIdlePoll(b *testing.B) {
+	benchmarkIdlePoll(b, func(b *testing.B, alarms int) entity.TxStore {
+		db := newServer(b).open(b)
+		store := openTx(b, db, pgstore.Config{})
+		fillPostgres(b, db, alarms)
+		return store
+	})
+}
