@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"go.opentelemetry.io/otel/codes"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 	"go.opentelemetry.io/otel/trace"
@@ -186,4 +188,46 @@ func TestEveryEntityStatisticIsExported(t *testing.T) {
 			"entity_late_alarms{kind=cart}": 9, "entity_oldest_alarm_seconds{kind=cart}": 10,
 		})
 	})
+}
+
+func TestEntityCallIsOneSpanAndOneSample(t *testing.T) {
+	spans, latency := tracetest.NewSpanRecorder(), observe.NewLatency()
+	provider := sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans))
+	withCluster(t, func(t *testing.T, n1, n2 *membership.Cluster) {
+		_, err := entity.Start(t.Context(), n2, entity.Kind[int]{Name: "cart", DormantAfterCall: true, Init: func(ctx context.Context, e *entity.Entity[int]) error {
+			_, span := provider.Tracer("test").Start(ctx, "init")
+			span.End()
+			entity.Update(e, "add", func(_ context.Context, items *int, n int) (int, error) { *items += n; return *items, nil })
+			return nil
+		}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		const calls = 10
+		ctx, root := provider.Tracer("test").Start(t.Context(), "root")
+		var wg sync.WaitGroup
+		for range calls {
+			wg.Go(func() { entity.Call[int](ctx, entity.NewClient(ctx, n1, "cart"), "k", "add", 1) })
+		}
+		wg.Wait()
+		synctest.Wait()
+		count := make(map[string]int)
+		for _, s := range spans.Ended() {
+			if s.SpanContext().TraceID() == root.SpanContext().TraceID() {
+				count[fmt.Sprint(s.SpanKind(), " ", s.Name())]++
+				if s.Status().Code == codes.Error {
+					t.Errorf("span %s has the error %s", s.Name(), s.Status().Description)
+				}
+			}
+		}
+		if count["client $cart/add"] != calls || count["internal init"] == 0 {
+			t.Errorf("the caller's trace has the spans %v, want %d calls and Init", count, calls)
+		}
+		for series, value := range scrape(t, latency) {
+			if strings.Contains(series, "_count") && strings.HasSuffix(series, "server=$cart}") && (value != calls || !strings.Contains(series, "code=ok")) {
+				t.Errorf("%s = %v, want only %d successes", series, value, calls)
+			}
+		}
+	}, observe.Tracing(provider), latency.Interceptor())
 }

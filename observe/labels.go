@@ -94,6 +94,10 @@ func (s *labelSet) admitCode(err error) string {
 	}
 }
 
+// redirected reports whether an entity that is stopping or moving has sent a call back to
+// its client, which tries again. No handler ran, and the call has not failed.
+func redirected(err error) bool { return err != nil && errorCode(err) == "entity-retry" }
+
 // errorCode returns the code that err has on the wire, or "" if it has none.
 func errorCode(err error) string {
 	var remote *transport.RemoteError

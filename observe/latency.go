@@ -74,7 +74,9 @@ func (l *Latency) measure(h *histogram) transport.InterceptFunc {
 			kind = "call"
 		}
 		return ctx, func(err error) {
-			h.vec.WithLabelValues(server, event, kind, l.codes.admitCode(err)).Observe(time.Since(start).Seconds())
+			if !redirected(err) {
+				h.vec.WithLabelValues(server, event, kind, l.codes.admitCode(err)).Observe(time.Since(start).Seconds())
+			}
 		}, nil
 	}
 }

@@ -112,7 +112,7 @@ func (t *tracer) start(ctx context.Context, r transport.RequestInfo, servers *la
 		if span.IsRecording() {
 			code := t.codes.admitCode(err)
 			span.SetAttributes(semconv.RPCResponseStatusCodeKey.String(code))
-			if err != nil {
+			if err != nil && !redirected(err) {
 				span.SetAttributes(semconv.ErrorTypeKey.String(code))
 				span.SetStatus(codes.Error, validUTF8(fmt.Sprint(err))) // fmt survives an Error method that panics
 			}

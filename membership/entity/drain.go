@@ -24,6 +24,12 @@ import (
 // Drain also waits for a running Kind.FailoverDelay. During a rollout from memory mode, the
 // last host with a Store keeps its keys until the hosts in memory mode have drained.
 func (h *Host) Drain(ctx context.Context) error {
+	h.stopping.Store(true)
+	return h.drain(ctx)
+}
+
+// drain implements Drain, for the program and for operators.
+func (h *Host) drain(ctx context.Context) error {
 	if err := h.migration.awaitSuccessor(ctx); err != nil {
 		return fmt.Errorf("entity: drain %q: %w", h.name, err)
 	}
@@ -62,7 +68,13 @@ func (h *Host) Drain(ctx context.Context) error {
 
 // Resume undoes [Host.Drain]: the host owns keys again, and the other hosts hand their
 // states back. A Drain in progress fails. Resume does nothing if the host is not draining.
+// An operator can undo only an operator's drain, because the program may be about to exit.
 func (h *Host) Resume(ctx context.Context) error {
+	h.stopping.Store(false)
+	return h.resume(ctx)
+}
+
+func (h *Host) resume(ctx context.Context) error {
 	if _, err := h.setDraining(ctx, false); err != nil {
 		return fmt.Errorf("entity: resume %q: %w", h.name, err)
 	}
@@ -75,6 +87,8 @@ func (h *Host) setDraining(ctx context.Context, draining bool) (resumes int, err
 	defer h.announcing.Unlock()
 	if h.life.Err() != nil {
 		return 0, transport.ErrClosed
+	} else if !draining && h.stopping.Load() {
+		return 0, errors.New("the node's own program has drained the host")
 	}
 	h.lock()
 	was := h.stats.Draining

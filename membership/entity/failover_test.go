@@ -178,6 +178,9 @@ func TestResumeUndoesADrain(t *testing.T) {
 		}
 		f.incAll("n1", 20, 2)
 		f.drain("n2")
+		if err := (membership.Operator{Kernel: f.Node("n1").Kernel(), Node: "n2"}).Resume(t.Context()); err == nil {
+			t.Error("an operator undid the program's drain")
+		}
 		f.incAll("n1", 20, 3)
 	})
 }
@@ -210,7 +213,7 @@ func TestHandoffFillsALongLink(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		f.Network().Set(transporttest.Any, transporttest.Any, transporttest.Faults{DelayMin: oneWay, DelayMax: oneWay})
+		f.Network().Set(transporttest.Any, transporttest.Any, transporttest.Faults{DelayMin: oneWay, DelayMax: oneWay, Buffer: 8 << 20})
 		began := time.Now()
 		f.drain("n2")
 		if trips := time.Since(began) / (2 * oneWay); trips > states/2 {

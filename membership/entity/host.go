@@ -36,7 +36,8 @@ type Host struct {
 	commits     atomic.Uint64 // for Stats
 	nextWarning atomic.Int64  // the time before which warnFailure is silent
 	waiting     waiters
-	announcing  sync.Mutex // held while the host's metadata key changes
+	stopping    atomic.Bool // the program has called Drain
+	announcing  sync.Mutex  // held while the host's metadata key changes
 
 	statsMu   sync.Mutex
 	published Stats
@@ -117,7 +118,7 @@ func (h *Host) start(ctx context.Context) (err error) {
 		end()
 		return err
 	}
-	go h.run(end, h.cluster.RegisterEntityHost(membership.EntityHost{Stats: h.Stats, Drain: h.Drain, Resume: h.Resume}))
+	go h.run(end, h.cluster.RegisterEntityHost(membership.EntityHost{Stats: h.Stats, Drain: h.drain, Resume: h.resume}))
 	if err := h.join(ctx); err != nil {
 		h.Close()
 		return err

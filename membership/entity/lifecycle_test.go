@@ -145,7 +145,7 @@ func TestCallCyclesFailAtOnce(t *testing.T) {
 			var f *fixture
 			var parent, child string
 			var kept context.Context
-			cycle := make(chan error, 1)
+			var cycle chan error
 			callParent := func(ctx context.Context) error {
 				_, err := entity.Call[int](ctx, f.host("n1").Client(), parent, "read", 0)
 				return err
@@ -168,7 +168,7 @@ func TestCallCyclesFailAtOnce(t *testing.T) {
 				return nil
 			}
 			withFixture(t, 2, entity.Kind[tally]{Init: init}, func(t *testing.T, fixture *fixture) {
-				f = fixture
+				f, cycle = fixture, make(chan error, 1)
 				parent, child = f.keysOf("n2", 1)[0], f.keysOf("n1", 1)[0]
 				var wg sync.WaitGroup
 				began := time.Now()

@@ -91,6 +91,7 @@ func TestStoreFailuresAreTyped(t *testing.T) {
 		unsent := f.wantErr("n1", key, "inc", 0, entity.ErrStore)
 		store.unsent.Store(false)
 		_, timeout := f.callWithin(time.Millisecond, "n1", "slow", "sleep", 10)
+		elapse(time.Second)
 		for i, err := range []error{
 			unsent, fmt.Errorf("wrapped: %w", unsent), errors.Join(unsent, unsent),
 			unknown, timeout, errors.Join(unsent, timeout), f.wantErr("n1", key, "refuse", 0, errTallyRefused), nil,
