@@ -4,6 +4,7 @@ package clients_test
 
 import (
 	"errors"
+	"maps"
 	"slices"
 	"testing"
 	"time"
@@ -78,6 +79,30 @@ func TestRingThroughGoRedis(t *testing.T) {
 	want := filter(func(key string) bool { return owner(key) != "b" })
 	if got := hits(t, client); !slices.Equal(got, want) {
 		t.Errorf("with a shard down, found %d keys, want exactly the %d of the other shards", len(got), len(want))
+	}
+}
+
+// The ring gains a node before the client does. Keys stay readable until SetAddrs.
+func TestGoRedisWithARingThatChanges(t *testing.T) {
+	addrs := addresses(startRedis(t))
+	r, known := must(hashring.FromIDs(ids[1:]...)), maps.Clone(addrs)
+	delete(known, ids[0])
+	client := redis.NewRing(&redis.RingOptions{
+		Addrs:             known,
+		NewConsistentHash: func(shards []string) redis.ConsistentHash { return compat.NewShards(r, shards) },
+	})
+	defer client.Close()
+	setAll(t, client)
+	if err := r.Add(hashring.Node{ID: ids[0]}); err != nil {
+		t.Fatal(err)
+	}
+	if got := hits(t, client); len(got) != len(keys) {
+		t.Errorf("before SetAddrs, found %d of %d keys", len(got), len(keys))
+	}
+	client.SetAddrs(addrs)
+	want := filter(func(key string) bool { id, _ := r.Owner(compat.HashTag(key)); return id != ids[0] })
+	if got := hits(t, client); !slices.Equal(got, want) {
+		t.Errorf("after SetAddrs, found %d keys, want exactly the %d that did not move", len(got), len(want))
 	}
 }
 

@@ -3,6 +3,8 @@ package compat
 import (
 	"errors"
 	"fmt"
+	"io"
+	"iter"
 	"maps"
 	"net"
 	"slices"
@@ -18,7 +20,51 @@ var ErrNoOwner = errors.New("no node owns the key")
 // RingOptions.NewConsistentHash. The client calls that function with the names of the
 // live shards in no fixed order, so sort them before passing them to [New]. It strips
 // hash tags before it calls Get.
+//
+// The client panics if Get returns a name that it does not know. Use [NewShards] unless
+// the Picker is immutable and was built from exactly those names.
 type Shards struct{ Picker }
+
+// NewShards returns Shards that select only the given names, which are the argument of
+// RingOptions.NewConsistentHash. The Picker may then be a ring that changes before or
+// after the client's SetAddrs, or that includes shards that the client has marked down.
+//
+// If the owner of a key is not among the names, a ring or snapshot selects the key's next
+// node that is, so the keys of a new node stay where they were until SetAddrs. With any
+// other Picker the key has no shard, and the client returns an error.
+func NewShards(p Picker, names []string) Shards {
+	live := &livePicker{p, make(map[string]bool, len(names))}
+	for _, name := range names {
+		live.names[name] = true
+	}
+	return Shards{live}
+}
+
+// A livePicker restricts a Picker to a set of names.
+type livePicker struct {
+	Picker
+	names map[string]bool
+}
+
+func (l *livePicker) Owner(key string) (string, bool) {
+	if id, ok := l.Picker.Owner(key); ok && l.names[id] {
+		return id, true
+	}
+	return l.successor(key)
+}
+
+func (l *livePicker) successor(key string) (string, bool) {
+	if ring, ok := l.Picker.(interface {
+		Successors(key string) iter.Seq[hashring.Node]
+	}); ok {
+		for n := range ring.Successors(key) {
+			if l.names[n.ID] {
+				return n.ID, true
+			}
+		}
+	}
+	return "", false
+}
 
 // Get returns the name of the shard that owns key, or "" if there is none.
 func (s Shards) Get(key string) string {
@@ -32,6 +78,7 @@ func (s Shards) Get(key string) string {
 // The default selector of gomemcache is CRC-32 modulo the number of servers, so
 // replacing it with any consistent placement moves most keys once.
 type Selector struct {
+	noEncoding
 	picker  Picker
 	byID    map[string]net.Addr
 	servers []net.Addr // distinct, in the order of their IDs
@@ -84,15 +131,69 @@ func (s *Selector) PickServer(key string) (net.Addr, error) {
 	return addr, nil
 }
 
-// Each calls f once for each distinct address passed to [NewSelector]. It stops at the
-// first error and returns it.
+// Each calls f once for each distinct address passed to [NewSelector]. The client uses it
+// for Ping and FlushAll.
+//
+// A server's failure, which is a network error or an error of gomemcache, does not keep
+// Each from visiting the other servers. Each returns the first such failure, but ignores
+// those of servers that are not currently nodes of the Picker. Any other error from f
+// ends the iteration and is returned. If a node has no address, and nothing else failed,
+// the error wraps [hashring.ErrUnknown].
+//
+// The nodes of a ring, snapshot, partition table or [Table] are known. With any other
+// Picker, every server counts as a node.
 func (s *Selector) Each(f func(net.Addr) error) error {
-	for _, addr := range s.servers {
-		if err := f(addr); err != nil {
-			return err
+	var failed, unknown error
+	inUse := make(map[net.Addr]bool)
+	for _, id := range s.nodes() {
+		if addr, ok := s.byID[id]; ok {
+			inUse[addr] = true
+		} else if unknown == nil {
+			unknown = fmt.Errorf("compat: node %q has no address: %w", id, hashring.ErrUnknown)
 		}
 	}
-	return nil
+	for _, addr := range s.servers {
+		switch err := f(addr); {
+		case err == nil:
+		case !serverFailure(err):
+			return err
+		case failed == nil && inUse[addr]:
+			failed = err
+		}
+	}
+	if failed != nil {
+		return failed
+	}
+	return unknown
+}
+
+// nodes returns the IDs of the Picker's current nodes.
+func (s *Selector) nodes() (ids []string) {
+	var nodes []hashring.Node
+	switch p := s.picker.(type) {
+	case *Table:
+		return p.ids
+	case interface {
+		Nodes() iter.Seq[hashring.Node]
+	}:
+		nodes = slices.Collect(p.Nodes())
+	case interface{ Nodes() []hashring.Node }:
+		nodes = p.Nodes()
+	default:
+		return slices.Collect(maps.Keys(s.byID))
+	}
+	for _, n := range nodes {
+		ids = append(ids, n.ID)
+	}
+	return ids
+}
+
+// serverFailure reports whether err comes from talking to a server. This package does not
+// import gomemcache, whose errors, such as its connect timeout, share only a prefix.
+func serverFailure(err error) bool {
+	var network net.Error
+	return errors.As(err, &network) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
+		strings.HasPrefix(err.Error(), "memcache: ")
 }
 
 // An address is a comparable net.Addr that holds an unresolved name.

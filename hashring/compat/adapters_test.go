@@ -1,8 +1,11 @@
 package compat_test
 
 import (
+	"encoding/json"
+	"encoding/xml"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"slices"
 	"testing"
@@ -73,5 +76,68 @@ func TestShardsFollowARing(t *testing.T) {
 	}
 	if got := fmt.Sprintf("%q, then %q", before, shards.Get("key")); got != `"", then "a"` {
 		t.Errorf(`Get = %s; want "", then "a"`, got)
+	}
+}
+
+func TestNewShardsSelectsOnlyKnownNames(t *testing.T) {
+	ring, _ := hashring.FromIDs("a", "b")
+	before, shards := ring.Snapshot(), compat.NewShards(ring, []string{"b", "a"})
+	if err := ring.Add(hashring.Node{ID: "new"}); err != nil {
+		t.Fatal(err)
+	}
+	for i := range 200 {
+		key := fmt.Sprint(i)
+		if want, _ := before.Owner(key); shards.Get(key) != want {
+			t.Fatalf("Get(%q) = %q, want the previous owner %q", key, shards.Get(key), want)
+		}
+	}
+	if got := compat.NewShards(ring, nil).Get("key"); got != "" {
+		t.Errorf("Get without live shards = %q", got)
+	}
+	if s := compat.NewShards(keyIsOwner{}, []string{"a"}); s.Get("a") != "a" || s.Get("b") != "" {
+		t.Errorf(`Get = %q and %q, want "a" and ""`, s.Get("a"), s.Get("b"))
+	}
+	ring.Remove("new")
+	if n := testing.AllocsPerRun(10, func() { shards.Get("key") }); n != 0 {
+		t.Errorf("Get allocates %v times, want 0", n)
+	}
+}
+
+func TestEachReachesEveryLiveServer(t *testing.T) {
+	nodes := hashring.NodesOf("b", "c")
+	ring, _ := hashring.New(hashring.Options{}, nodes...)
+	table, _ := compat.New(compat.Options{Scheme: compat.Nginx}, nodes...)
+	partitions, _ := hashring.NewPartitionTable(nodes, 8, 1)
+	failures := []error{&net.OpError{Op: "dial", Err: errors.New("refused")}, io.EOF, errors.New("memcache: connect timeout to b:1")}
+	for _, p := range []compat.Picker{ring, ring.Snapshot(), table, partitions} {
+		s, _ := compat.NewSelector(p, map[string]string{"a": "a:1", "b": "b:1", "c": "c:1"})
+		for _, failure := range failures {
+			for down, want := range map[string]error{"a:1": nil, "b:1": failure} {
+				visited := 0
+				err := s.Each(func(a net.Addr) error {
+					if visited++; a.String() == down {
+						return failure
+					}
+					return nil
+				})
+				if err != want || visited != 3 {
+					t.Errorf("%T with %s down: Each visits %d servers and returns %v, want 3 and %v", p, down, visited, err, want)
+				}
+			}
+		}
+		s, _ = compat.NewSelector(p, map[string]string{"b": "b:1"})
+		if err := s.Each(func(net.Addr) error { return nil }); !errors.Is(err, hashring.ErrUnknown) {
+			t.Errorf("%T with a node that has no address: Each = %v, want ErrUnknown", p, err)
+		}
+	}
+}
+
+func TestEncodersRejectTablesAndSelectors(t *testing.T) {
+	for _, v := range []any{compat.Table{}, new(compat.Selector)} {
+		for _, marshal := range []func(any) ([]byte, error){json.Marshal, xml.Marshal} {
+			if data, err := marshal(v); !errors.Is(err, errors.ErrUnsupported) {
+				t.Errorf("%T encodes as %q, %v; want ErrUnsupported", v, data, err)
+			}
+		}
 	}
 }

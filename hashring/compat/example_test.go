@@ -46,6 +46,17 @@ func ExampleShards() {
 	// Output: shard2
 }
 
+// A ring that changes needs NewShards, because the client panics on an unknown name.
+func ExampleNewShards() {
+	ring, err := hashring.FromIDs("shard1", "shard2")
+	if err != nil {
+		log.Fatal(err)
+	}
+	newHash := func(shards []string) compat.Shards { return compat.NewShards(ring, shards) }
+	fmt.Println(newHash([]string{"shard1"}).Get("user:42")) // shard2 is down, or not yet added
+	// Output: shard1
+}
+
 // For gomemcache, pass the selector to memcache.NewFromSelector.
 func ExampleNewSelector() {
 	ring, err := hashring.FromIDs("cache-1", "cache-2")

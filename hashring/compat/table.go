@@ -2,6 +2,7 @@ package compat
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -10,8 +11,8 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// A Picker maps a key to the ID of its owner. [*Table], [*hashring.Ring] and
-// [*hashring.Snapshot] implement it.
+// A Picker maps a key to the ID of its owner. [*Table], [*hashring.Ring],
+// [*hashring.Snapshot] and [*hashring.PartitionTable] implement it.
 type Picker interface {
 	// Owner returns the ID of the node that owns key; ok is false if no node does.
 	Owner(key string) (id string, ok bool)
@@ -21,6 +22,7 @@ type Picker interface {
 // concurrent use. Build a new Table when the nodes change, including when the other
 // system ejects a failed server. The zero Table has no nodes.
 type Table struct {
+	noEncoding
 	opts   Options
 	ids    []string
 	circle circle     // every scheme except GoRedis
@@ -116,3 +118,15 @@ func (t *Table) Len() int { return len(t.ids) }
 // guarantee a winner, so some builds may disagree with the Table about the keys of a
 // shared position.
 func (t *Table) Ties() int { return t.ties }
+
+// noEncoding makes the standard encoders fail for the type that embeds it.
+type noEncoding struct{}
+
+// MarshalText always returns an error that wraps [errors.ErrUnsupported], so that
+// encoding/json and encoding/xml do not silently write an empty value.
+func (noEncoding) MarshalText() ([]byte, error) {
+	return nil, fmt.Errorf("compat: type has no encoding: encode the arguments of its constructor instead: %w", errors.ErrUnsupported)
+}
+
+// MarshalBinary always returns the same error as MarshalText.
+func (n noEncoding) MarshalBinary() ([]byte, error) { return n.MarshalText() }
