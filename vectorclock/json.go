@@ -88,6 +88,18 @@ func (c *Clock) UnmarshalJSON(data []byte) error {
 	return err
 }
 
+// MarshalText returns the JSON encoding of the clock, for encoders that accept only text,
+// such as encoding/xml.
+func (c Clock) MarshalText() ([]byte, error) {
+	data, err := c.MarshalJSON()
+	// JSON allows these two characters, and XML does not.
+	data = bytes.ReplaceAll(data, []byte("\ufffe"), []byte(`\ufffe`))
+	return bytes.ReplaceAll(data, []byte("\uffff"), []byte(`\uffff`)), err
+}
+
+// UnmarshalText is [Clock.UnmarshalJSON].
+func (c *Clock) UnmarshalText(text []byte) error { return c.UnmarshalJSON(text) }
+
 // DecodeJSON is like [Clock.UnmarshalJSON], but applies the limits of d and returns a
 // new clock. It rejects the JSON value null.
 func (d *Decoder) DecodeJSON(data []byte) (Clock, error) {

@@ -126,6 +126,7 @@ func operations(actor string, count uint64, now int64) map[string]func(c, o *vec
 		"MarshalBinary":  func(c, _ clock) any { return all(c.MarshalBinary()) },
 		"MarshalCBOR":    func(c, _ clock) any { return all(c.MarshalCBOR()) },
 		"MarshalJSON":    func(c, _ clock) any { return all(c.MarshalJSON()) },
+		"MarshalText":    func(c, _ clock) any { return all(c.MarshalText()) },
 		"Meet":           func(c, o clock) any { return all(c.Meet(c), c.Meet(o)) },
 		"Merge":          func(c, o clock) any { return all(c.Merge(c), c.Merge(o), c.Merge(o)) },
 		"Remove":         func(c, _ clock) any { return c.Remove(actor) },
@@ -137,6 +138,7 @@ func operations(actor string, count uint64, now int64) map[string]func(c, o *vec
 		"UnmarshalBinary": func(c, o clock) any { return c.UnmarshalBinary(must(o.MarshalBinary())) },
 		"UnmarshalCBOR":   func(c, o clock) any { return c.UnmarshalCBOR(must(o.MarshalCBOR())) },
 		"UnmarshalJSON":   func(c, o clock) any { return c.UnmarshalJSON(must(o.MarshalJSON())) },
+		"UnmarshalText":   func(c, o clock) any { return c.UnmarshalText(must(o.MarshalText())) },
 		"ApplyDelta": func(c, o clock) any {
 			delta, _ := o.AppendDelta(nil, c) // after an error, ApplyDelta gets invalid input
 			return c.ApplyDelta(delta)

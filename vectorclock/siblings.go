@@ -41,7 +41,8 @@ type writer[V any] struct {
 //
 // An actor name must be used by only one replica at a time, and a replica that has lost
 // its state must switch to a new name. Otherwise two different writes can get the same
-// dot, and the replicas diverge without noticing.
+// dot, and the replicas diverge without noticing, unless they merge with
+// [Siblings.SyncValues].
 func (s *Siblings[V]) Put(context *Clock, actor string, value V) (Dot, error) {
 	if err := checkActor(actor); err != nil {
 		return Dot{}, fmt.Errorf("vectorclock: %w", err)
@@ -221,6 +222,15 @@ func (s *Siblings[V]) Reconcile(actor string, f func([]V) V) error {
 func (s Siblings[V]) MarshalJSON() ([]byte, error) {
 	return nil, errors.New("vectorclock: cannot marshal Siblings as JSON: use a SiblingsCodec")
 }
+
+// MarshalText always returns an error, so that encoders such as encoding/xml do not
+// silently lose the values. Use a [SiblingsCodec] instead.
+func (s Siblings[V]) MarshalText() ([]byte, error) {
+	return nil, errors.New("vectorclock: cannot marshal Siblings: use a SiblingsCodec")
+}
+
+// MarshalBinary always returns the same error as [Siblings.MarshalText].
+func (s Siblings[V]) MarshalBinary() ([]byte, error) { return s.MarshalText() }
 
 // Clone returns an independent copy of s. It takes O(1) time, because the two share
 // memory copy-on-write. The values themselves are not copied.

@@ -176,5 +176,6 @@ func (s *Siblings[V]) Hash() uint64 {
 }
 
 // Same reports whether s and o have seen the same writes and hold values for the same
-// dots, so that [Siblings.Sync] would change neither. It takes O(writers) time.
+// dots, so that [Siblings.Sync] would change neither. It takes O(writers) time. It does
+// not compare the values; see [Siblings.SyncValues].
 func (s *Siblings[V]) Same(o *Siblings[V]) bool { return !s.behind(o) && !o.behind(s) }
