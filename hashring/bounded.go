@@ -24,6 +24,7 @@ import (
 // [Bounded.SetHealthy] has marked unhealthy. It is safe for concurrent use, and
 // acquiring a lease takes a lock only after the ring has changed.
 type Bounded struct {
+	noEncoding
 	ring  *Ring
 	c     float64
 	total *padded

@@ -2,6 +2,7 @@ package hashring
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 )
@@ -87,7 +88,13 @@ func (d *Delta) byArcs() {
 // the circle comes last. Moves takes O(points) time.
 //
 // The error wraps [ErrProbes] if the rings have Probes > 1.
+//
+// An encoded Delta holds only the exported fields. For a Delta that [Diff] did not return,
+// the error wraps [errors.ErrUnsupported].
 func (d *Delta) Moves() ([]Move, error) {
+	if d.old == nil {
+		return nil, fmt.Errorf("hashring: cannot list moves of a Delta that Diff did not return: %w", errors.ErrUnsupported)
+	}
 	if d.old.Options().Probes > 1 {
 		return nil, fmt.Errorf("hashring: cannot list moves of a ring with %d probes: %w", d.old.opts.Probes, ErrProbes)
 	}

@@ -12,8 +12,9 @@
 //   - Look up a key with [Ring.Owner] or [Ring.OwnerBytes], or many keys with
 //     [Ring.AppendOwnerBatch]. Format a numeric key as a string first.
 //   - Choose the replicas of a key with [Ring.AppendOwners], or with
-//     [Ring.AppendZoneOwners] to spread them over failure domains. The ring only
-//     selects nodes; it does not store or copy data.
+//     [Ring.AppendBalancedOwners] to spread them evenly over failure domains. The ring
+//     only selects nodes; it does not store or copy data.
+//   - Assign a fixed number of shards evenly with [NewPartitionTable].
 //   - Change one node with [Ring.Add], [Ring.Set] or [Ring.Remove], or several
 //     atomically with [Ring.Update]. [Ring.Replace] sets the whole node list.
 //   - Find out which keys a change moves with [Diff].
@@ -40,8 +41,9 @@
 //
 // # Other algorithms
 //
-// [Jump], [Rendezvous], [Maglev], [MultiProbe] and [Anchor] are alternatives to the
-// ring. They implement [Placement], whose documentation explains when to choose each.
+// [PartitionTable], [Jump], [Rendezvous], [Maglev], [MultiProbe] and [Anchor] are
+// alternatives to the ring. They implement [Placement], whose documentation explains when
+// to choose each.
 //
 // The compat subpackage places keys as other systems do, such as memcached clients and
 // nginx.

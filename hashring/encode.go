@@ -81,7 +81,7 @@ func (s *Snapshot) AppendBinary(dst []byte) ([]byte, error) {
 
 // MarshalBinary returns the binary encoding of the snapshot; see
 // [Snapshot.AppendBinary].
-func (s *Snapshot) MarshalBinary() ([]byte, error) { return s.AppendBinary(nil) }
+func (s Snapshot) MarshalBinary() ([]byte, error) { return s.AppendBinary(nil) }
 
 // AppendBinary appends the binary encoding of the ring's current snapshot to dst; see
 // [Snapshot.AppendBinary].

@@ -45,8 +45,8 @@ const jsonVersion = 1
 //
 // Nodes are sorted by ID. Metadata that is not valid UTF-8 is stored under the key
 // "meta_base64" instead of "meta".
-func (s *Snapshot) MarshalJSON() ([]byte, error) {
-	s = s.whole()
+func (s Snapshot) MarshalJSON() ([]byte, error) {
+	s = *s.whole()
 	fingerprint := s.Fingerprint()
 	out := ringJSON{
 		Version: jsonVersion, Layout: s.opts.Layout.String(), Points: s.opts.Points, Probes: s.opts.Probes,

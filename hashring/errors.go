@@ -36,7 +36,7 @@ var (
 	// ring, nodes do not own contiguous ranges of the circle.
 	ErrProbes = errors.New("ranges are undefined with more than one probe")
 
-	// ErrEncoding reports input that is not a valid ring encoding, or is longer than
+	// ErrEncoding reports input that is not a valid encoding, or is longer than
 	// the [Limits] of the decoder allow.
 	ErrEncoding = errors.New("invalid encoding")
 

@@ -18,7 +18,7 @@ import (
 	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
-var updateGolden = flag.Bool("update", false, "write testdata/v1.json anew")
+var updateGolden = flag.Bool("update", false, "rewrite the golden files that the tests compute")
 
 // A v1Ring is a ring and what it answers, as testdata/v1.json has it.
 type v1Ring struct {

@@ -11,6 +11,10 @@ import (
 // evenly, and takes O(log n) steps per lookup. For a given hash, it returns the same
 // node as the algorithm in the paper.
 //
+// It also matches Guava's Hashing.consistentHash(long, int), if both are given the same
+// 64 bits. The exceptions are very rare hashes for which Guava departs from the paper,
+// because its generator overflows or its division rounds differently.
+//
 // Only the highest-numbered node can be added or removed. Growing from n to n+1 nodes
 // moves keys only to node n, and shrinking back moves only those keys.
 //

@@ -46,3 +46,21 @@ func TestJumpMovesKeysToTheNewNodeOnly(t *testing.T) {
 		}
 	}
 }
+
+// Guava's Hashing.consistentHash divides by a fraction, where the paper multiplies by its
+// inverse. The results must agree all the same.
+func TestJumpMatchesGuava(t *testing.T) {
+	for _, n := range []int{1, 11, 100, 100_001} {
+		j := must(hashring.NewJump(n))
+		for i := range uint64(5000) {
+			hash, want := splitMix(7, i), 0
+			for state, next := hash, 0.0; next >= 0 && next < float64(n); {
+				want, state = int(next), state*2862933555777941757+1
+				next = float64(want+1) / (float64(int32(state>>33)+1) / (1 << 31))
+			}
+			if got := j.Locate(hash); got != want {
+				t.Fatalf("%d nodes: Locate(%#x) = %d, want %d", n, hash, got, want)
+			}
+		}
+	}
+}

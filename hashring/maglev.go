@@ -38,6 +38,7 @@ const (
 // ceil((2k+1) * maxWeight / 2w). With equal weights, that is one turn per round, as in
 // the paper. A key with hash h belongs to the node in slot floor(h * size / 2^64).
 type Maglev struct {
+	noEncoding
 	narrow []uint16 // the table, if indexes fit, or nil
 	wide   []int32  // the table otherwise
 	n      int

@@ -34,6 +34,7 @@ const (
 // output i-1 of SplitMix64 seeded with 0, with its lowest bit set. Ties in distance are
 // broken by probe number and then by node ID.
 type MultiProbe struct {
+	noEncoding
 	points  []uint64 // sorted by position, then by id
 	owners  []int32  // of the points
 	starts  []uint32 // of each bucket of points: the first point in it or after

@@ -109,7 +109,8 @@ type Node struct {
 
 	// Meta is opaque application data of at most [MaxMetaLen] bytes, such as the node's
 	// address. It does not affect placement, but it is encoded with the ring and
-	// compared by [Ring.Equal]. The default is empty.
+	// compared by [Ring.Equal]. The encodings of a ring preserve any bytes, whereas JSON
+	// or XML of a bare Node preserves only valid text. The default is empty.
 	Meta string `json:"meta,omitempty"`
 }
 

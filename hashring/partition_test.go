@@ -1,16 +1,215 @@
 package hashring_test
 
 import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/zeebo/xxh3"
 )
+
+// The laws of partition tables are tested in the module fuzz.
 
 func partitionTable(t testing.TB, nodes []hashring.Node, partitions, replicas int) *hashring.PartitionTable {
 	t.Helper()
-	table, err := hashring.NewPartitionTable(nodes, partitions, replicas)
-	if err != nil {
-		t.Fatal(err)
+	return must(hashring.NewPartitionTable(nodes, partitions, replicas))
+}
+
+// zoned returns n nodes whose zones and weights repeat after the given numbers of nodes.
+func zoned(n, zones, weights int) []hashring.Node {
+	nodes := make([]hashring.Node, n)
+	for i := range nodes {
+		nodes[i] = hashring.Node{ID: fmt.Sprint("n", i), Weight: 1 + i%weights, Zone: fmt.Sprint("z", i%zones)}
 	}
-	return table
+	return nodes
+}
+
+func TestPartitionTableLookupsAgree(t *testing.T) {
+	nodes := zoned(12, 3, 2) // not sorted by ID
+	table, dst := partitionTable(t, nodes, 271, 3), make([]string, 0, 3)
+	for i := range 1000 {
+		key := fmt.Sprint("user:", i)
+		owner, ok := table.Owner(key)
+		replicas := table.AppendReplicas(nil, table.Partition(key))
+		if located := nodes[table.Locate(xxh3.HashString(key))].ID; !ok || owner != located || owner != replicas[0] {
+			t.Fatalf("key %q: Owner is %q, Locate %q, and the replicas are %v", key, owner, located, replicas)
+		}
+	}
+	if got := table.AppendReplicas(table.AppendReplicas(nil, -1), 271); got != nil || table.PartitionsOf("absent") != nil {
+		t.Errorf("a missing partition has replicas %v, and a missing node has partitions %v", got, table.PartitionsOf("absent"))
+	}
+	rendezvous, top := must(hashring.NewRendezvous(nodes)), make([]int, 0, 3)
+	if n := testing.AllocsPerRun(100, func() {
+		table.Owner("key")
+		table.AppendReplicas(dst, table.Partition("key"))
+		rendezvous.AppendTop(top, 1, 3)
+	}); n != 0 {
+		t.Errorf("lookups allocate %v times, want 0", n)
+	}
+}
+
+// A table keeps its replication factor while it has too few nodes, or none.
+func TestPartitionTableGrowsFromNothing(t *testing.T) {
+	table := partitionTable(t, nil, 2, 2)
+	if _, ok := table.Owner("key"); ok || table.Locate(1) != -1 || new(hashring.PartitionTable).Locate(1) != -1 {
+		t.Error("a table without nodes has an owner")
+	}
+	for _, step := range []struct{ ids, moves string }{
+		{"a", "[{0  a} {1  a}]"},
+		{"a b", "[{0  b} {1  b}]"},
+		{"c b", "[{0 a c} {1 a c}]"},
+		{"c", "[{0 b } {1 b }]"},
+		{"", "[{0 c } {1 c }]"},
+	} {
+		next, moves, err := table.Rebalance(hashring.NodesOf(strings.Fields(step.ids)...))
+		if err != nil || fmt.Sprint(moves) != step.moves {
+			t.Fatalf("Rebalance to %q = %v, %v; want %s", step.ids, moves, err, step.moves)
+		}
+		table = next
+	}
+}
+
+func TestPartitionTableRejectsInvalidArguments(t *testing.T) {
+	for _, c := range [][2]int{{0, 1}, {-1, 1}, {hashring.MaxPartitions + 1, 1}, {1, -1}, {1, hashring.MaxReplicas + 1}} {
+		if _, err := hashring.NewPartitionTable(nil, c[0], c[1]); !errors.Is(err, hashring.ErrOptions) {
+			t.Errorf("%d partitions of %d replicas: got %v, want ErrOptions", c[0], c[1], err)
+		}
+	}
+	table := partitionTable(t, nil, 4, 0)
+	if _, _, err := table.Rebalance(hashring.NodesOf("a", "a")); !errors.Is(err, hashring.ErrDuplicate) {
+		t.Errorf("Rebalance with a duplicate = %v, want ErrDuplicate", err)
+	}
+	if _, _, err := new(hashring.PartitionTable).Rebalance(nil); !errors.Is(err, hashring.ErrOptions) {
+		t.Errorf("Rebalance of the zero table = %v, want ErrOptions", err)
+	}
+	if _, err := table.Moves(partitionTable(t, nil, 5, 1)); !errors.Is(err, hashring.ErrOptions) {
+		t.Errorf("Moves to a table of another size = %v, want ErrOptions", err)
+	}
+}
+
+// goldenFile compares data with a file of testdata, or writes the file under -update.
+func goldenFile(t *testing.T, name string, data []byte) {
+	t.Helper()
+	if *updateGolden {
+		must(0, os.WriteFile("testdata/"+name, data, 0o644))
+	}
+	if want := must(os.ReadFile("testdata/" + name)); !bytes.Equal(data, want) {
+		t.Errorf("%s differs: got\n%q\nwant\n%q", name, data, want)
+	}
+}
+
+// The fingerprints pin whole assignments, including the cases that need the exact search.
+func TestPartitionGolden(t *testing.T) {
+	var out []byte
+	for _, c := range [][5]int{
+		{32, 1, 8, 1, 1}, {271, 1, 10, 1, 4}, {5, 1, 40, 1, 1}, {16384, 1, 100, 1, 1}, {271, 3, 4, 1, 1}, {271, 3, 10, 3, 1},
+		{271, 3, 13, 4, 3}, {1024, 5, 7, 3, 7}, {64, 2, 30, 5, 2}, {100, 4, 3, 2, 1}, {97, 7, 20, 6, 20},
+	} {
+		nodes := zoned(c[2]+2, c[3], c[4])
+		table := partitionTable(t, nodes[:c[2]], c[0], c[1])
+		next, moves, err := table.Rebalance(nodes[1:])
+		out = fmt.Appendf(out, "partitions=%d replicas=%d nodes=%d zones=%d weights=%d new=%x rebalanced=%x moves=%d\n",
+			c[0], c[1], c[2], c[3], c[4], table.Fingerprint(), must(next, err).Fingerprint(), len(moves))
+	}
+	goldenFile(t, "partitions_v1.txt", out)
+
+	nodes := zoned(11, 3, 2)
+	nodes[0].Meta, nodes[1].Meta = "10.0.0.1:7000", "\xff"
+	table := partitionTable(t, nodes, 16, 3)
+	goldenFile(t, "partitions_v1.bin", must(table.MarshalBinary()))
+	goldenFile(t, "partitions_v1.json", must(table.MarshalJSON()))
+	var fromBinary, fromJSON hashring.PartitionTable
+	must(0, fromBinary.UnmarshalBinary(must(os.ReadFile("testdata/partitions_v1.bin"))))
+	must(0, fromJSON.UnmarshalJSON(must(os.ReadFile("testdata/partitions_v1.json"))))
+	for _, got := range []hashring.PartitionTable{fromBinary, fromJSON} {
+		if got.Fingerprint() != table.Fingerprint() || !slices.Equal(got.Nodes(), nodes) {
+			t.Errorf("decoded %v, want %v", got, table)
+		}
+	}
+}
+
+func TestPartitionDecodersRejectDamage(t *testing.T) {
+	table := partitionTable(t, hashring.NodesOf("a", "b"), 2, 2)
+	data, text := must(table.MarshalBinary()), string(must(table.MarshalJSON()))
+	check := func(what string, err, want error) {
+		t.Helper()
+		if err == nil || sentinelOf(err) == nil || want != nil && !errors.Is(err, want) || !bytes.Equal(must(table.MarshalBinary()), data) {
+			t.Errorf("%s: got %v and %v, want %v and an unchanged table", what, err, table, want)
+		}
+	}
+	check("a byte behind", table.UnmarshalBinary(append(slices.Clone(data), 0)), hashring.ErrEncoding)
+	for i := range data {
+		check(fmt.Sprint("cut at ", i), table.UnmarshalBinary(data[:i]), hashring.ErrEncoding)
+		flipped := slices.Clone(data)
+		flipped[i] ^= 1
+		check(fmt.Sprint("flipped at ", i), table.UnmarshalBinary(flipped), nil)
+	}
+	for _, c := range []struct {
+		old, new string
+		want     error
+	}{
+		{`"version":1`, `"version":2`, hashring.ErrVersion},
+		{`"partitions":2`, `"partitions":3`, hashring.ErrEncoding},
+		{`"replicas":2`, `"replicas":0`, hashring.ErrEncoding},
+		{`"replicas":2`, `"replicas":33`, hashring.ErrOptions},
+		{`"id":"b"`, `"id":"a"`, hashring.ErrDuplicate},
+		{`[0,1]`, `[1,0]`, hashring.ErrFingerprint},
+		{`[0,1]`, `[0,0]`, hashring.ErrEncoding},
+		{`[0,1]`, `[0,2]`, hashring.ErrEncoding},
+		{`[0,1]`, `[0,-1]`, hashring.ErrEncoding},
+		{`[0,1]`, `[0],[1]`, hashring.ErrEncoding},
+	} {
+		check(c.new, table.UnmarshalJSON([]byte(strings.Replace(text, c.old, c.new, 1))), c.want)
+	}
+}
+
+// FuzzPartitionTable feeds arbitrary bytes to both decoders. An accepted table must
+// encode to the same binary form, and be usable. A rejected fingerprint is replaced by
+// the computed one, or nearly every input would fail for that.
+func FuzzPartitionTable(f *testing.F) {
+	for _, table := range []*hashring.PartitionTable{{}, partitionTable(f, nil, 3, 2), partitionTable(f, zoned(4, 2, 2), 5, 3)} {
+		f.Add(must(table.MarshalBinary()))
+		f.Add(must(table.MarshalJSON()))
+	}
+	f.Fuzz(func(t *testing.T, data []byte) {
+		var table, again hashring.PartitionTable
+		decode, isBinary := table.UnmarshalJSON, bytes.HasPrefix(data, []byte("CLPT"))
+		if isBinary {
+			decode = table.UnmarshalBinary
+		}
+		err := decode(data)
+		if errors.Is(err, hashring.ErrFingerprint) {
+			var computed, stored []byte
+			must(fmt.Sscanf(err.Error(), "hashring: decode: computed fingerprint %x, stored fingerprint %x", &computed, &stored))
+			if data = bytes.Replace(data, fmt.Appendf(nil, "%x", stored), fmt.Appendf(nil, "%x", computed), 1); isBinary {
+				data = slices.Concat(data[:5], computed, data[21:])
+			}
+			err = decode(data)
+		}
+		if err != nil {
+			if sentinelOf(err) == nil {
+				t.Fatalf("error %v wraps no error of the package", err)
+			}
+			return
+		}
+		encoded := must(table.MarshalBinary())
+		if isBinary && !bytes.Equal(encoded, data) {
+			t.Fatalf("encodes to %x, want %x", encoded, data)
+		}
+		if err := json.Unmarshal(must(json.Marshal(table)), &again); err != nil || !bytes.Equal(must(again.MarshalBinary()), encoded) {
+			t.Fatalf("JSON changes the table: %v", err)
+		}
+		if n := table.Partitions(); n > 0 && n < 1000 {
+			next, _, err := table.Rebalance(table.Nodes())
+			if _, moves, _ := must(next, err).Rebalance(table.Nodes()); len(moves) > 0 || table.Locate(1<<64-1) >= table.Len() {
+				t.Fatalf("a rebalanced table needs the moves %v, or Locate is out of range", moves)
+			}
+		}
+	})
 }

@@ -12,15 +12,17 @@ import (
 // distributed over all 64 bits. Use xxh3, for example, which [Ring.Hash] and
 // [Ring.HashBytes] compute with the [V1] layout.
 //
-// A [Ring] is the best default, because only it offers replicas, predecessors, zones,
-// ranges, exact diffs, and updates that are concurrent with lookups. A Placement only
-// finds owners, but each has an advantage:
+// A [Ring] is the best default, because only it offers predecessors, ranges, exact diffs,
+// and updates that are concurrent with lookups. Each Placement has an advantage:
 //
+//   - [PartitionTable] spreads a fixed number of partitions, and their replicas, over
+//     nodes and zones to within one partition. It suits data that moves in whole shards.
 //   - [Jump] needs no memory and balances evenly. Its nodes are numbered and
 //     unweighted, and only the last can be removed. It suits shards that never
 //     disappear, such as the partitions of a data set.
 //   - [Rendezvous] balances evenly, follows weights exactly, and allows any node to be
 //     removed. A lookup examines every node, so it suits up to a few dozen nodes.
+//     [Rendezvous.AppendTop] returns replicas.
 //   - [Maglev] has the fastest lookup, a single table read, and is balanced to within
 //     one table slot. Changing the nodes rebuilds the table and moves slightly more
 //     keys than necessary. It suits load balancers that track connections.
@@ -31,12 +33,16 @@ import (
 //     restored. Its nodes are numbered and unweighted, and its capacity is fixed. Two
 //     Anchors agree only if the same changes were applied in the same order.
 //
-// All except Maglev move the minimum number of keys: keys move only to a node that is
-// added, or from a node that is removed.
+// All except Maglev and PartitionTable move the minimum number of keys: keys move only to
+// a node that is added, or from a node that is removed. [PartitionTable.Rebalance] moves
+// the minimum that keeps the table even.
+//
+// PartitionTable, Jump and Anchor work with the standard encoders, such as encoding/json.
+// For the others, these encoders return an error.
 //
 // Results are part of the API. The same nodes, parameters and hash give the same owner
-// on every platform and in every version of this package. For Rendezvous, Maglev and
-// MultiProbe, the owner depends on the node IDs and not on their order in the slice.
+// on every platform and in every version of this package. Where nodes have IDs, the
+// owner depends on the IDs and not on their order in the slice.
 type Placement interface {
 	// Locate returns the index of the node that owns the key with the given hash, or -1
 	// if there are no nodes. It does not allocate, and concurrent calls are safe.

@@ -78,3 +78,25 @@ func BenchmarkPartitionTable(b *testing.B) {
 		})
 	}
 }
+
+// BenchmarkPartitionMovement reports how many replicas NewPartitionTable moves when a node
+// is added or removed, as a multiple of that node's replicas. Each iteration has new IDs.
+func BenchmarkPartitionMovement(b *testing.B) {
+	for _, size := range [][2]int{{32, 8}, {271, 10}, {1024, 16}, {16384, 100}, {256, 32}, {271, 50}, {1024, 100}} {
+		for _, c := range [][2]int{{1, 1}, {3, 3}, {3, 4}} {
+			b.Run(fmt.Sprintf("partitions=%d/nodes=%d/replicas=%d/zones=%d", size[0], size[1], c[0], c[1]), func(b *testing.B) {
+				moved, least := 0, 0
+				for i := 0; b.Loop(); i++ {
+					nodes := zoned(size[1]+1, c[1], 1)
+					for j := range nodes {
+						nodes[j].ID += fmt.Sprint("-", i)
+					}
+					with := partitionTable(b, nodes, size[0], c[0])
+					moved += len(must(partitionTable(b, nodes[:size[1]], size[0], c[0]).Moves(with)))
+					least += len(with.PartitionsOf(nodes[size[1]].ID))
+				}
+				b.ReportMetric(float64(moved)/float64(least), "x-minimum")
+			})
+		}
+	}
+}

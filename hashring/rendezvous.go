@@ -39,6 +39,7 @@ import (
 // source specifies it in portable integer arithmetic. Floating point is used only to
 // rule out nodes that cannot win.
 type Rendezvous struct {
+	noEncoding
 	seeds   []uint64  // by ID, after mixStart
 	indexes []int32   // in the caller's list
 	weights []uint32  // nil if even

@@ -141,3 +141,27 @@ func threeNodes() (*hashring.Ring, error) {
 	return hashring.New(hashring.Options{},
 		hashring.Node{ID: "ams-1"}, hashring.Node{ID: "ams-2"}, hashring.Node{ID: "fra-1", Weight: 2})
 }
+
+func Example_partitions() {
+	workers := hashring.NodesOf("w1", "w2", "w3", "w4")
+	table, err := hashring.NewPartitionTable(workers, 12, 1) // 12 shards, 1 replica each
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(table.PartitionsOf("w1")) // exactly 3 of them
+
+	table, moves, err := table.Rebalance(workers[1:]) // w1 leaves
+	if err != nil {
+		log.Fatal(err)
+	}
+	for _, m := range moves {
+		fmt.Printf("shard %d: %s -> %s\n", m.Partition, m.From, m.To)
+	}
+	fmt.Println(table.Owner("user:42"))
+	// Output:
+	// [3 5 6]
+	// shard 3: w1 -> w4
+	// shard 5: w1 -> w3
+	// shard 6: w1 -> w2
+	// w3 true
+}

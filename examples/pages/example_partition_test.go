@@ -1,0 +1,75 @@
+package pages_test
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/zeebo/xxh3"
+)
+
+// owners returns the owner of each partition of a table with one replica, as an
+// index into nodes, which are sorted by ID.
+func owners(nodes []hashring.Node, partitions int) []int {
+	type pair struct{ score, partition, node uint64 }
+	var pairs []pair
+	total, ceils := 0, partitions
+	for i, n := range nodes {
+		total += n.Weight
+		for p := range uint64(partitions) {
+			draw := mix(mix((p+1)*golden)^mix(xxh3.HashString(n.ID))) >> 20
+			pairs = append(pairs, pair{draw / uint64(n.Weight), p, uint64(i)})
+		}
+	}
+	for _, n := range nodes {
+		ceils -= partitions * n.Weight / total
+	}
+	slices.SortFunc(pairs, func(a, b pair) int {
+		return cmp.Or(cmp.Compare(a.score, b.score), cmp.Compare(a.partition, b.partition), cmp.Compare(a.node, b.node))
+	})
+	owners, loads := slices.Repeat([]int{-1}, partitions), make([]int, len(nodes))
+	for _, p := range pairs {
+		share, load := partitions*nodes[p.node].Weight, loads[p.node] // share/total is exact
+		roundsUp := load == share/total
+		if owners[p.partition] >= 0 || load*total >= share || roundsUp && ceils == 0 {
+			continue
+		}
+		if roundsUp {
+			ceils--
+		}
+		owners[p.partition] = int(p.node)
+		loads[p.node]++
+	}
+	return owners
+}
+
+// The rules and the encoding of docs/ring-format.md give the bytes of the package.
+func TestFormatPartitions(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 2))
+	for range 100 {
+		nodes, partitions, weights := make([]hashring.Node, 1+rng.IntN(20)), 1+rng.IntN(200), 1+rng.IntN(3)
+		body := binary.AppendUvarint(nil, uint64(partitions))
+		body = append(body, 1, byte(len(nodes)))
+		for i := range nodes {
+			nodes[i] = hashring.Node{ID: fmt.Sprintf("%02d-%d", i, rng.Uint32()), Weight: 1 + rng.IntN(weights)}
+			body = append(body, node(nodes[i].ID, nodes[i].Weight, "", "")...)
+		}
+		for _, owner := range owners(nodes, partitions) {
+			body = binary.AppendUvarint(body, uint64(owner))
+		}
+		sum := xxh3.Hash128(body).Bytes()
+		table, err := hashring.NewPartitionTable(nodes, partitions, 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, _ := table.MarshalBinary()
+		if want := slices.Concat([]byte("CLPT\x01"), sum[:], body); !bytes.Equal(got, want) {
+			t.Fatalf("%v encodes as %x, want %x", table, got, want)
+		}
+	}
+}

@@ -1,0 +1,167 @@
+package hashring_test
+
+import (
+	"bytes"
+	"encoding/gob"
+	"encoding/json"
+	"encoding/xml"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/clusterluck/clusterluck/hashring"
+)
+
+// through passes v, as a field of a struct, through every standard encoder, and gives
+// each result to check.
+func through[T any](v T, check func(encoder string, got T, err error)) {
+	type document = struct {
+		XMLName xml.Name `xml:"document"`
+		V       T
+	}
+	for _, e := range []struct {
+		name      string
+		marshal   func(any) ([]byte, error)
+		unmarshal func([]byte, any) error
+	}{
+		{"json", json.Marshal, json.Unmarshal},
+		{"xml", xml.Marshal, xml.Unmarshal},
+		{"gob", func(v any) ([]byte, error) {
+			var b bytes.Buffer
+			err := gob.NewEncoder(&b).Encode(v)
+			return b.Bytes(), err
+		}, func(data []byte, v any) error { return gob.NewDecoder(bytes.NewReader(data)).Decode(v) }},
+	} {
+		var got document
+		data, err := e.marshal(document{V: v})
+		if err == nil {
+			err = e.unmarshal(data, &got)
+		}
+		check(e.name, got.V, err)
+	}
+}
+
+func survives[T any](t *testing.T, v T) {
+	t.Helper()
+	through(v, func(encoder string, got T, err error) {
+		if err != nil || !bytes.Equal(must(json.Marshal(got)), must(json.Marshal(v))) || len(must(json.Marshal(v))) <= len("{}") {
+			t.Errorf("%s of %T: got %v, %v; want %v", encoder, v, got, err, v)
+		}
+	})
+}
+
+func isRejected[T any](t *testing.T, v T) {
+	t.Helper()
+	through(v, func(encoder string, _ T, err error) {
+		if !errors.Is(err, errors.ErrUnsupported) {
+			t.Errorf("%s of %T: got %v, want ErrUnsupported", encoder, v, err)
+		}
+	})
+}
+
+func TestStandardEncodersLoseNothing(t *testing.T) {
+	nodes := []hashring.Node{{ID: "b<&\x01\uffff", Weight: 2, Meta: "\xff"}, {ID: "a\ufffe", Zone: "z"}}
+	r, table, anchor := newRing(t, hashring.Options{Probes: 2}, nodes...), partitionTable(t, nodes, 8, 2), must(hashring.NewAnchor(8, 5))
+	must(0, anchor.Remove(1))
+	survives(t, r)
+	survives(t, r.Snapshot())
+	survives(t, *r.Snapshot())
+	survives(t, table)
+	survives(t, *table)
+	survives(t, new(hashring.PartitionTable))
+	survives(t, anchor)
+	survives(t, *anchor)
+	survives(t, new(hashring.Anchor))
+	survives(t, *must(hashring.NewJump(7)))
+	survives(t, hashring.Options{Layout: hashring.Clusterluck, Points: 3})
+	survives(t, hashring.Move{Range: hashring.Range{First: 1, Last: 2}, From: "a", To: "b"})
+	isRejected(t, *must(hashring.NewRendezvous(nodes)))
+	isRejected(t, *must(hashring.NewMaglev(nodes, 7)))
+	isRejected(t, *must(hashring.NewMultiProbe(nodes, 0)))
+	isRejected(t, must(hashring.NewBounded(r, 2)))
+
+	d := must(hashring.Diff(ring(t, 2, 1).Snapshot(), ring(t, 3, 1).Snapshot()))
+	through(d, func(encoder string, got *hashring.Delta, err error) {
+		if _, err := must(got, err).Moves(); !reflect.DeepEqual(got.Flows, d.Flows) || !errors.Is(err, errors.ErrUnsupported) {
+			t.Errorf("%s of a Delta: got the flows %v, and %v from Moves", encoder, got.Flows, err)
+		}
+	})
+	if err := json.Unmarshal(must(json.Marshal(r)), new(hashring.Ring).Snapshot()); !errors.Is(err, errors.ErrUnsupported) {
+		t.Errorf("decoding into a shared snapshot = %v, want ErrUnsupported", err)
+	}
+}
+
+// The encoding drops the part of the history that was undone, which must not matter.
+func TestDecodedAnchorContinuesAlike(t *testing.T) {
+	rng, a := rand.New(rand.NewPCG(1, 2)), must(hashring.NewAnchor(12, 7))
+	for range 1000 {
+		var b hashring.Anchor
+		must(0, b.UnmarshalJSON(must(a.MarshalJSON())))
+		if node := rng.IntN(12); a.Has(node) {
+			must(0, errors.Join(a.Remove(node), b.Remove(node)))
+		} else if x, y := must(a.Add()), must(b.Add()); x != y {
+			t.Fatalf("Add = %d after decoding, want %d", y, x)
+		}
+		for range 50 {
+			if h := rng.Uint64(); a.Locate(h) != b.Locate(h) {
+				t.Fatalf("%s: Locate(%#x) = %d after decoding, want %d", must(a.MarshalJSON()), h, b.Locate(h), a.Locate(h))
+			}
+		}
+	}
+}
+
+func TestNumberedEncodingsAreFrozen(t *testing.T) {
+	a := must(hashring.NewAnchor(8, 5))
+	must(0, errors.Join(a.Remove(1), a.Remove(3)))
+	const want = `[{"version":1,"capacity":8,"nodes":5,"removed":[1,3]},{"version":1,"nodes":7}]`
+	if got := must(json.Marshal([]any{a, must(hashring.NewJump(7))})); string(got) != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+// FuzzNumbered feeds arbitrary bytes to the decoders of Anchor and Jump. What they accept
+// must locate keys at nodes that are present, and encode stably.
+func FuzzNumbered(f *testing.F) {
+	f.Add([]byte(`{"version":1,"nodes":7}`))
+	for _, removed := range []string{"", "1,3", "1,1", "7", "-1", "null", "4,3,2,1,0"} {
+		f.Add([]byte(`{"version":1,"capacity":8,"nodes":5,"removed":[` + removed + `]}`))
+	}
+	f.Fuzz(func(t *testing.T, data []byte) {
+		for _, p := range []interface {
+			hashring.Placement
+			json.Marshaler
+			json.Unmarshaler
+		}{new(hashring.Anchor), new(hashring.Jump)} {
+			if err := p.UnmarshalJSON(data); err != nil && (sentinelOf(err) == nil || p.Len() != 0) {
+				t.Fatalf("%T: error %v wraps no error of the package, or changed the value", p, err)
+			}
+			node, encoded := p.Locate(1<<63), must(p.MarshalJSON())
+			if a, ok := p.(*hashring.Anchor); (node < 0) != (p.Len() == 0) || ok && node >= 0 && !a.Has(node) {
+				t.Fatalf("%s locates a key at node %d", encoded, node)
+			}
+			if err := p.UnmarshalJSON(encoded); err != nil || p.Locate(1<<63) != node || !bytes.Equal(must(p.MarshalJSON()), encoded) {
+				t.Fatalf("%s does not decode to itself: %v", encoded, err)
+			}
+		}
+	})
+}
+
+func TestPrintingShowsNodes(t *testing.T) {
+	nodes := []hashring.Node{{ID: "b", Weight: 2, Zone: "z", Meta: "secret"}, {ID: "a"}, {ID: "c\x1b"}}
+	for want, v := range map[string]any{
+		`ring of 0 nodes`: new(hashring.Ring),
+		`ring of 3 nodes: a, b (weight 2, zone z), "c\x1b"`:    newRing(t, hashring.Options{}, nodes...),
+		`ring (layout v1, points 3, probes 1) of 1 node: a`:    snapshotOf(t, hashring.Options{Points: 3}, nodes[1]),
+		`table (partitions 4, replicas 2) of 1 node: "a, (b)"`: partitionTable(t, hashring.NodesOf("a, (b)"), 4, 2),
+	} {
+		if got := fmt.Sprint(v); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+	if got := ring(t, 103, 1).String(); !strings.HasSuffix(got, ", and 3 more") || strings.Count(got, ",") != 100 {
+		t.Errorf("a ring of 103 nodes prints as %s", got)
+	}
+}
