@@ -30,6 +30,10 @@ type KeyCall struct {
 	// The default is 1.
 	Copies int
 
+	// Balanced selects the replicas with [Cluster.BalancedOwners]. Set it if that method
+	// placed the data. By default they are those of [Cluster.Owners].
+	Balanced bool
+
 	// Idempotent declares that the request is safe to handle more than once. CallKey
 	// then also fails over after a timeout, a handler crash or a lost connection, and
 	// divides the remaining time evenly among the remaining members. By default it
@@ -48,7 +52,11 @@ type KeyCall struct {
 // or [ErrTooFewMembers].
 func CallKey[Rep any](ctx context.Context, c *Cluster, k KeyCall) (Rep, error) {
 	var rep Rep
-	owners, err := c.route(k.Key, max(k.Copies, 1))
+	lookup := c.Owners
+	if k.Balanced {
+		lookup = c.BalancedOwners
+	}
+	owners, err := c.routeBy(lookup, k.Key, max(k.Copies, 1))
 	if err != nil {
 		return rep, err
 	}
@@ -83,11 +91,13 @@ func unencodable(err error) bool {
 
 // route is [Cluster.Owners] for a node that may route keys. It checks before and after
 // the lookup, because the node may join or be removed in between.
-func (c *Cluster) route(key string, n int) ([]string, error) {
+func (c *Cluster) route(key string, n int) ([]string, error) { return c.routeBy(c.Owners, key, n) }
+
+func (c *Cluster) routeBy(lookup func(key string, n int) []string, key string, n int) ([]string, error) {
 	if err := c.CheckRouting(); err != nil {
 		return nil, err
 	}
-	owners := c.Owners(key, n)
+	owners := lookup(key, n)
 	return owners, c.CheckRouting()
 }
 

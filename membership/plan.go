@@ -91,6 +91,9 @@ func (p *Plan) Commit(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("membership: commit: %w", err)
 	}
+	if p.cluster == nil { // such as a decoded Plan, which has only the exported fields
+		return fmt.Errorf("membership: commit: the plan was not created by Cluster.Plan: %w", errors.ErrUnsupported)
+	}
 	err := p.cluster.apply(ctx, "commit", p.Changes, p.base)
 	if err == nil || ctx.Err() != nil && errors.Is(err, context.Cause(ctx)) { // what is on its way to the disk is not called back
 		p.made.Store(true)

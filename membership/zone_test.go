@@ -1,12 +1,14 @@
 package membership_test
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"testing"
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
+	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
 // zoneOf is where the nodes of these tests are: three in each of two racks.
@@ -46,6 +48,29 @@ func TestBalancedOwnersSplitEvenlyBetweenZones(t *testing.T) {
 			}
 			if counts["rack 1"] != 2 || counts["rack 2"] != 2 || !slices.Equal(owners[:2], w.Node("n2").Owners(key, 2)) {
 				t.Fatalf("%s belongs to %v, want two members of each rack, starting with those of Owners", key, owners)
+			}
+		}
+	})
+}
+
+// Only the last replica has the server, so the call must try exactly that list.
+func TestBalancedCallsFailOverAlongBalancedOwners(t *testing.T) {
+	bubble(t, clustertest.Config{Node: withZones}, 6, func(w *world) {
+		w.WaitAgree()
+		n1 := w.Node("n1")
+		k := membership.KeyCall{Key: "k", Server: "store", Event: "get", Value: 0, Copies: 4}
+		for slices.Contains(n1.Owners(k.Key, 4), n1.BalancedOwners(k.Key, 4)[3]) {
+			k.Key += "k"
+		}
+		s, err := genserver.Start(w.Node(n1.BalancedOwners(k.Key, 4)[3]).Kernel(), k.Server, func(_ context.Context, s *genserver.Server) error {
+			genserver.Handle(s, "get", func(context.Context, genserver.From, int) (int, error) { return 1, nil })
+			return nil
+		})
+		w.ok("start a server", err)
+		defer s.Kill()
+		for _, k.Balanced = range []bool{false, true} {
+			if _, err := membership.CallKey[int](w.Context(), n1, k); (err == nil) != k.Balanced {
+				t.Errorf("with Balanced %t, CallKey = %v", k.Balanced, err)
 			}
 		}
 	})
