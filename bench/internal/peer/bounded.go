@@ -79,24 +79,29 @@ func buraksezerPeer() Peer {
 	return Peer{
 		Name: "buraksezer", Module: "github.com/buraksezer/consistent", Kind: Other, Bulk: true, NodesMax: 1000,
 		Note: "271 partitions (its default), 2,711 with 1000 nodes; hash xxh3; 20 replicas, load 1.25",
-		New: func(nodes []string, _ int, _ Clock) (p Placement, err error) {
-			members := make([]consistent.Member, len(nodes))
-			for i, id := range nodes {
-				members[i] = member(id)
-			}
-			defer func() {
-				if r := recover(); r != nil {
-					p, err = nil, fmt.Errorf("panic: %v", r)
-				}
-			}()
-			return &buraksezer{consistent.New(members, consistent.Config{
-				Hasher:            xxh3Hasher{},
-				PartitionCount:    partitions(len(nodes)),
-				ReplicationFactor: consistent.DefaultReplicationFactor,
-				Load:              consistent.DefaultLoad,
-			})}, nil
+		New: func(nodes []string, _ int, _ Clock) (Placement, error) {
+			return NewBuraksezer(nodes, partitions(len(nodes)))
 		},
 	}
+}
+
+// NewBuraksezer returns a table of buraksezer/consistent with the given number of partitions.
+func NewBuraksezer(nodes []string, partitions int) (p Placement, err error) {
+	members := make([]consistent.Member, len(nodes))
+	for i, id := range nodes {
+		members[i] = member(id)
+	}
+	defer func() {
+		if r := recover(); r != nil {
+			p, err = nil, fmt.Errorf("panic: %v", r)
+		}
+	}()
+	return &buraksezer{consistent.New(members, consistent.Config{
+		Hasher:            xxh3Hasher{},
+		PartitionCount:    partitions,
+		ReplicationFactor: consistent.DefaultReplicationFactor,
+		Load:              consistent.DefaultLoad,
+	})}, nil
 }
 
 // partitions returns the default partition count of buraksezer if it is enough for the

@@ -30,7 +30,7 @@ func works(env report.Env) []report.Work {
 	ws := []report.Work{
 		b.owner(10, 4, 1.7), b.anatomy(10), b.top(10, 6), b.batch(10, 1), b.maglev(10), b.rendezvous(10),
 		b.owner(100, 7, 1.8), b.top(100, 6), b.batch(100, 1), b.maglev(100), b.rendezvous(100),
-		b.parallel(6), b.writer(), b.bounded(),
+		b.partitionLookup(2), b.partitionBuild(1), b.parallel(6), b.writer(), b.bounded(),
 		b.owner(1000, 12, 2.3), b.anatomy(1000), b.stale(), b.top(1000, 10), b.batch(1000, 1),
 		b.maglev(1000), b.rendezvous(1000), b.allocations(), b.memory(), b.decode(), b.balance(),
 		b.build(10), b.nodewise(2000), b.update("add", 80), b.update("remove", 30),
