@@ -126,8 +126,9 @@ func (g *triangle) testCut(cuts []lan.Trouble) {
 	g.awaitStatus("a", "relayed: b")
 	g.awaitStatus("b", "via c")
 
-	_, err := g.call("a", visits.Drain, "")
-	g.ok(err)
+	ctx, cancel := context.WithTimeout(g.Context(), time.Minute)
+	defer cancel()
+	g.ok(g.admin["a"].Drain(ctx))
 	for _, heal := range heals {
 		heal()
 	}
