@@ -63,21 +63,27 @@ func (k *keyFlags) source() (*keys.Source, error) {
 	return source, nil
 }
 
-// loadKeys reads the keys and says on stderr what was skipped.
+// loadKeys reads the keys into memory and reports on stderr how they were read.
 func (e *env) loadKeys(ctx context.Context, k keyFlags) (*keys.Set, error) {
+	return readKeys(ctx, e, k, (*keys.Source).Load)
+}
+
+// readKeys passes the keys to read, and reports on stderr how they were read.
+func readKeys[T interface{ Skips() keys.Skips }](ctx context.Context, e *env, k keyFlags,
+	read func(*keys.Source, context.Context, keys.Config) (T, error),
+) (all T, err error) {
 	source, err := e.keySource(&k)
 	if err != nil {
-		return nil, err
+		return all, err
 	}
 	progress := e.progress("keys", source.Size())
 	defer progress.Done()
-	set, err := source.Load(ctx, keys.Config{Seed: k.seed, Stdin: e.stdin, Progress: progress.Add})
-	if err != nil {
-		return nil, inputError(source.Name(), err)
+	if all, err = read(source, ctx, keys.Config{Seed: k.seed, Stdin: e.stdin, Progress: progress.Add}); err != nil {
+		return all, inputError(source.Name(), err)
 	}
 	progress.Done()
-	e.explainRead(source, set.Skips())
-	return set, nil
+	e.explainRead(source, all.Skips())
+	return all, nil
 }
 
 // explainRead reports on stderr how a file was read, any warnings, and why lines

@@ -23,9 +23,10 @@ func TestWorkThatExceedsMemoryIsRefused(t *testing.T) {
 	writeFiles(t, map[string]string{
 		"one": "a\n", "six": repeated("n%d 65536\n", 6), "heavy": repeated("n%d 65536\n", 25),
 		"many": repeated("n%d\n", 2000), "old": repeated("a%d\n", 50_000), "new": repeated("b%d\n", 50_000),
-		"churn":  repeated(`{"at":1,"op":"add","id":"n%d","weight":65536}`+"\n", 25),
-		"ring":   "{" + ring + "}",
-		"golden": `{"golden":"ringbench",` + ring + `,"keys":[{"key":"k","hash":"0","owners":["a"]}]}`,
+		"churn":    repeated(`{"at":1,"op":"add","id":"n%d","weight":65536}`+"\n", 25),
+		"backward": "9999\n" + repeated("%d\n", 9998) + "1\n", // the first window ends last
+		"ring":     "{" + ring + "}",
+		"golden":   `{"golden":"ringbench",` + ring + `,"keys":[{"key":"k","hash":"0","owners":["a"]}]}`,
 	})
 	limited := func(line string) (output string, code int) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -41,10 +42,9 @@ func TestWorkThatExceedsMemoryIsRefused(t *testing.T) {
 		"plan --from ring --to one",
 		"replay --topology heavy --trace seq:n=9",
 		"replay --topology one --trace seq:n=9 --churn churn",
-		"replay --topology many --trace seq:n=1e4 --window 1 --json",
 		"verify --write out --topology heavy --keys seq:n=9",
 		"verify --write out --topology many --keys seq:n=2e5 --count 200000 --rf 1000",
-		"replay --topology old --trace seq:n=1e4 --window 1",
+		"replay --topology old --trace file:backward --format csv:1 --time-field 1 --window 1s",
 		"verify golden",
 		"tune --nodes 4000 --weights 65536 --peak 100 --keys seq:n=1000",
 		"run --nodes 1000 --points 65536 --keys seq:n=9",
@@ -55,17 +55,23 @@ func TestWorkThatExceedsMemoryIsRefused(t *testing.T) {
 			t.Errorf("%s: exit %d, want 2 for lack of memory:\n%.400s", line, code, out)
 		}
 	}
-	// Changes of an anchor are so fast that a batch would hold hundreds of copies.
 	t.Setenv("GODEBUG", "gctrace=1")
-	out, code := limited("run --algo anchor --nodes 40000 --only build --keys seq:n=9" + quick)
-	// The collector is off during timing. Garbage must not grow to the memory limit,
-	// because a collection that starts there can finish too late.
-	for _, m := range regexp.MustCompile(`(\d+)->\d+->\d+ MB`).FindAllStringSubmatch(out, -1) {
-		if heap, _ := strconv.Atoi(m[1]); heap > 512 {
-			t.Errorf("the heap grew to %d MB, want at most 512", heap)
+	for line, limit := range map[string]int{
+		// Changes of an anchor are so fast that a batch would hold hundreds of copies. The
+		// collector is off during timing. Garbage must not grow to the memory limit,
+		// because a collection that starts there can finish too late.
+		"run --algo anchor --nodes 40000 --only build --keys seq:n=9" + quick: 512,
+		// The loads of all windows together take 320 MB.
+		"replay --topology many --trace seq:n=1e4 --window 1": 160,
+	} {
+		out, code := limited(line)
+		for _, m := range regexp.MustCompile(`(\d+)->\d+->\d+ MB`).FindAllStringSubmatch(out, -1) {
+			if heap, _ := strconv.Atoi(m[1]); heap > limit {
+				t.Errorf("%s: the heap grew to %d MB, want at most %d", line, heap, limit)
+			}
 		}
-	}
-	if code != 0 {
-		t.Errorf("a run that fits: exit %d:\n%.400s", code, out)
+		if code != 0 {
+			t.Errorf("%s: exit %d, although it fits:\n%.400s", line, code, out)
+		}
 	}
 }

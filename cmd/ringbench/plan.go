@@ -109,12 +109,6 @@ func (e *env) plan(cmd *cobra.Command, p *planCommand) error {
 		return err
 	}
 	e.checkSides(from, to)
-	var set *keys.Set
-	if p.keys.spec != "" {
-		if set, err = e.loadKeys(cmd.Context(), p.keys); err != nil {
-			return err
-		}
-	}
 	if err := plan.Fits(from, to, p.json); err != nil {
 		return cli.Usagef("%w", err)
 	}
@@ -126,17 +120,25 @@ func (e *env) plan(cmd *cobra.Command, p *planCommand) error {
 	if err != nil {
 		return err
 	}
-	steps := int64(0)
-	if set != nil {
-		steps = int64(set.Distinct())
+	// An empty diff costs nothing, and finds incomparable rings before the keys are read.
+	emptyOld, _ := hashring.New(oldRing.Options())
+	emptyNew, _ := hashring.New(newRing.Options())
+	if _, err := hashring.Diff(emptyOld.Snapshot(), emptyNew.Snapshot()); errors.Is(err, hashring.ErrOptions) {
+		return cli.Usagef("%s and %s use different placement rules: %w; both need the same layout and number of probes; set --layout or --probes if the files omit them",
+			from.Name, to.Name, err)
+	}
+	var set *keys.Tally
+	var steps int64
+	if p.keys.spec != "" {
+		if set, err = readKeys(cmd.Context(), e, p.keys, (*keys.Source).Tally); err != nil {
+			return err
+		}
+		defer set.Close()
+		steps = int64(set.Len())
 	}
 	progress := e.progress("plan", steps)
 	result, err := plan.Make(cmd.Context(), oldRing.Snapshot(), newRing.Snapshot(), from.Name, to.Name, set, p.top, progress.Add)
 	progress.Done()
-	if errors.Is(err, hashring.ErrOptions) {
-		return cli.Usagef("%s and %s use different placement rules: %w; both need the same layout and number of probes; set --layout or --probes if the files omit them",
-			from.Name, to.Name, err)
-	}
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/algo"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/cli"
+	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/keys"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/memory"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/plan"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/report"
@@ -43,14 +44,15 @@ func (e *env) planSchemes(cmd *cobra.Command, p *planCommand) error {
 		return err
 	}
 	p.keys.spec = cmp.Or(p.keys.spec, "words")
-	set, err := e.loadKeys(cmd.Context(), p.keys)
+	set, err := readKeys(cmd.Context(), e, p.keys, (*keys.Source).Tally)
 	if err != nil {
 		return err
 	}
+	defer set.Close()
 	if err := plan.SampleFits(from, to, set, p.json); err != nil {
 		return cli.Usagef("%w", err)
 	}
-	progress := e.progress("plan", int64(set.Distinct()))
+	progress := e.progress("plan", int64(set.Len()))
 	result, err := plan.Sample(cmd.Context(), from, to, set, p.top, progress.Add)
 	progress.Done()
 	if err != nil {

@@ -3,9 +3,7 @@ package main
 import (
 	"encoding/csv"
 	"errors"
-	"io"
 	"math"
-	"strconv"
 	"strings"
 	"time"
 
@@ -16,7 +14,6 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/plan"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/replay"
 	"github.com/clusterluck/clusterluck/hashring"
-	"github.com/clusterluck/clusterluck/internal/escape"
 )
 
 const replayLong = `Replay routes a trace of keys through a ring, in order, and shows each node's load
@@ -114,7 +111,7 @@ func (e *env) replay(cmd *cobra.Command, r *replayCommand) error {
 	if err != nil {
 		return err
 	}
-	if err := replay.Check(nodes, set, config, r.json, r.csv); err != nil {
+	if err := replay.Check(nodes, set, config, r.csv); err != nil {
 		return cli.Usagef("%w", err)
 	}
 	ring, err := e.buildRing(nodes)
@@ -124,6 +121,15 @@ func (e *env) replay(cmd *cobra.Command, r *replayCommand) error {
 	start := describeSide(plan.DescribeRing(nodes.Name, ring.Snapshot()))
 	progress := e.progress("replay", int64(set.Len()))
 	config.Progress = progress.Add
+	asJSON := &replayJSON{"replay", 1, r.keys.seed, r.keys.spec, nodes.Name, e.stdout}
+	if r.json {
+		config.Window = asJSON.window
+	} else if r.csv {
+		config.Window = (&replayCSV{out: csv.NewWriter(e.stdout), bounded: r.bounded > 0}).window
+	}
+	if config.Window != nil && cli.IsTerminal(e.stdout) {
+		progress.Done() // a bar would stand between the rows
+	}
 	result, err := replay.Run(cmd.Context(), ring, set, config)
 	progress.Done()
 	var churn *replay.ChurnError
@@ -138,9 +144,9 @@ func (e *env) replay(cmd *cobra.Command, r *replayCommand) error {
 	}
 	switch {
 	case r.json:
-		return writeJSON(e.stdout, replayJSON{"replay", 1, r.keys.seed, r.keys.spec, nodes.Name, result, replayUnits()})
+		return asJSON.finish(result)
 	case r.csv:
-		return writeReplayCSV(e.stdout, result)
+		return nil
 	}
 	t := &printer{w: e.stdout}
 	seed := &r.keys.seed
@@ -189,61 +195,6 @@ func (e *env) loadChurn(path string) ([]replay.Event, error) {
 	}
 	e.note("%s: read %s from JSON Lines; first event: %v; skipped 0 lines", name, plural(len(events), "event"), events[0])
 	return events, nil
-}
-
-type replayJSON struct {
-	Command  string `json:"command"`
-	Version  int    `json:"version"`
-	Seed     uint64 `json:"seed"`
-	Trace    string `json:"trace"`
-	Topology string `json:"topology"`
-	*replay.Result
-	Units map[string]string `json:"units"`
-}
-
-func replayUnits() map[string]string {
-	return map[string]string{
-		"load":          "keys; closer to fair is better",
-		"fair":          "keys that a node would receive in exact proportion to its weight",
-		"over_fair":     "ratio of load to fair load; 1 is ideal, lower is better",
-		"moved_share":   "fraction of all keys, 0 to 1; lower is better",
-		"diverted_keys": "keys; lower is better",
-		"window_ns":     "nanoseconds",
-	}
-}
-
-// writeReplayCSV prints a line for each window and node.
-func writeReplayCSV(w io.Writer, r *replay.Result) error {
-	out, nodes := csv.NewWriter(w), escape.Record(r.Nodes)
-	// The writer keeps its first error, which Flush and Error report.
-	_ = out.Write([]string{"window", "start_key", "start_time", "node", "load_keys", "fair_keys", "load_over_fair", "load_by_owner_keys"})
-	for i, window := range r.Windows {
-		at := ""
-		if window.Time != nil {
-			at = window.Time.Format(time.RFC3339)
-		}
-		for slot, load := range window.Load {
-			fair, ratio, owners := 0.0, "", ""
-			if slot < len(window.Fair) {
-				fair = window.Fair[slot]
-			}
-			if fair > 0 {
-				ratio = strconv.FormatFloat(float64(load)/fair, 'f', 4, 64)
-			}
-			if r.Bound > 0 {
-				owners = "0"
-				if slot < len(window.Owners) {
-					owners = strconv.Itoa(window.Owners[slot])
-				}
-			}
-			_ = out.Write([]string{
-				strconv.Itoa(i + 1), strconv.Itoa(window.Start), at, nodes[slot], strconv.Itoa(load),
-				strconv.FormatFloat(fair, 'f', 2, 64), ratio, owners,
-			})
-		}
-	}
-	out.Flush()
-	return out.Error()
 }
 
 // bar draws a value on a scale that ends at most.

@@ -305,3 +305,27 @@ func TestCompletions(t *testing.T) {
 		t.Errorf("version printed %q", stdout)
 	}
 }
+
+// With 100 keys per node, luck hides the difference between a ring and jump hash. With
+// enough keys, jump is the more even.
+func TestNoiseIsNotRanked(t *testing.T) {
+	for keys, ringTies := range map[string]bool{"1e4": true, "3e5": false} {
+		stdout, _ := expect(t, 0, "run --algo ring,jump --nodes 100 --only balance --keys seq:n="+keys)
+		starred := func(algo string) bool {
+			return regexp.MustCompile(`(?m)^` + algo + `.*? +\d\.\d\d ?\*`).MatchString(stdout)
+		}
+		if !starred("jump") || starred("ring") != ringTies || strings.Contains(stdout, "too few keys to rank") != ringTies {
+			t.Errorf("%s keys: want a tie: %v, got\n%s", keys, ringTies, stdout)
+		}
+	}
+}
+
+func TestReplicasThatCrowdAZoneAreReported(t *testing.T) {
+	const run = "run --nodes 9 --only replicas --keys seq:n=2000" + quick
+	for flags, crowded := range map[string]bool{" --algo ring --rf 5": true, " --algo ring --rf 4": false, " --algo partition --rf 5": false} {
+		stdout, _ := expect(t, 0, run+flags)
+		if !strings.Contains(stdout, "zone crowding") || strings.Contains(stdout, "puts over 2 replicas in one zone") != crowded {
+			t.Errorf("%s: want crowding: %v, got\n%s", flags, crowded, stdout)
+		}
+	}
+}

@@ -25,6 +25,8 @@ var ErrCannot = errors.New("not supported by this algorithm")
 type Setting struct {
 	Points int `json:"points"` // points per unit of weight on the ring
 	Probes int `json:"probes"` // points tried for a key
+	// Replicas is the length of the preference lists that a partition table stores.
+	Replicas int `json:"-"`
 }
 
 // A Removal says which nodes an algorithm can lose without moving other keys.
@@ -57,6 +59,7 @@ type Algorithm struct {
 
 	linear      bool    // a lookup is O(nodes)
 	weightBytes float64 // memory per unit of weight, if there is no Points setting
+	tableBytes  float64 // memory that does not depend on the nodes
 
 	fixed Setting // settings the user cannot change
 	make  func(nodes []hashring.Node, s Setting) (Placement, error)
@@ -120,7 +123,7 @@ func (a *Algorithm) Estimate(n int, weight int64, s Setting) float64 {
 	if points > hashring.MaxPoints {
 		points = 0 // rejected without allocating
 	}
-	return 128*float64(n) + perPoint*points
+	return 128*float64(n) + perPoint*points + a.tableBytes
 }
 
 // New makes a placement of nodes.
@@ -157,7 +160,7 @@ func (a *Algorithm) Settings(points, probes []int) []Setting {
 func All() []*Algorithm {
 	return []*Algorithm{
 		ring(), clusterluckRing(), jump(), rendezvous(), weightedRendezvous(),
-		maglev(), multiProbe(), anchor(), bounded(),
+		maglev(), multiProbe(), anchor(), bounded(), partition(),
 	}
 }
 

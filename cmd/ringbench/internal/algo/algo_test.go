@@ -147,7 +147,7 @@ func TestCloneChangesApart(t *testing.T) {
 	})
 }
 
-// All except maglev and ringhash promise, at this size, that no key moves between nodes that stay.
+// All except maglev, partition and ringhash promise, at this size, that no key moves between nodes that stay.
 func TestChangesMoveNoKeyNeedlessly(t *testing.T) {
 	each(t, func(t *testing.T, a *algo.Algorithm, p algo.Placement) {
 		if !a.Moves {
@@ -181,7 +181,7 @@ func TestChangesMoveNoKeyNeedlessly(t *testing.T) {
 		if gained == 0 {
 			t.Error("the new node got no key")
 		}
-		if (needless > 0) != (a.Name == "maglev" || a.Name == "ringhash") {
+		if (needless > 0) != (a.Name == "maglev" || a.Name == "partition" || a.Name == "ringhash") {
 			t.Errorf("%d keys moved needlessly", needless)
 		}
 	})

@@ -232,7 +232,7 @@ func column(header []string, name string) int {
 	if i := slices.Index(header, name); i >= 0 {
 		return i
 	}
-	return slices.IndexFunc(header, func(s string) bool { return strings.EqualFold(strings.TrimSpace(strings.TrimPrefix(s, "#")), name) })
+	return slices.IndexFunc(header, func(s string) bool { return strings.EqualFold(strings.TrimPrefix(strings.TrimSpace(s), "#"), name) })
 }
 
 func (c *csvReader) noColumn(name string, header []string, line int64) error {

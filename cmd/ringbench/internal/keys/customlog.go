@@ -80,6 +80,8 @@ func parseCustom(line string) (c Combined, ok bool) {
 		}
 		c.Host, _, _ = strings.Cut(tokens[host].text, ",")
 		c.User = tokens[stamp-1].text
+	case stamp > 0 && stamp < request && tokens[stamp].open == '[' && firstAddress(tokens[stamp-1:stamp]) != "": // HAProxy
+		c.Host = firstAddress(tokens[stamp-1 : stamp])
 	case request == stamp+1 && tokens[stamp].open == '[' && c.Host == "" && len(quoted) >= 5:
 		// Envoy's last quoted fields are X-Forwarded-For, agent, request ID, authority and upstream.
 		c.Host, _, _ = strings.Cut(quoted[len(quoted)-5], ",")

@@ -108,7 +108,7 @@ func lookalike(sample []string) (what, advice string) {
 	rows = table(data, space, width)
 	record := func(s string) bool {
 		fields := strings.Fields(s)
-		return recordPattern.MatchString(s) || len(fields) > 1 && (slices.ContainsFunc(fields, isValue) || operationPattern.MatchString(fields[0]))
+		return recordPattern.MatchString(s) || len(fields) > 1 && (slices.ContainsFunc(fields, isValue) || slices.ContainsFunc(fields, operationPattern.MatchString))
 	}
 	switch regular := width > 1 && 10*len(rows) >= 9*len(data); {
 	case regular && (most(data, record) || width > 2 && len(rows) > 1 || keyColumn(rows[0]) >= 0):
@@ -116,6 +116,8 @@ func lookalike(sample []string) (what, advice string) {
 		return what, advice + ", regex:PATTERN any part of a line"
 	case most(data, record):
 		return "records in an unknown format", "--format fields:N selects a field by number, regex:PATTERN any part of a line"
+	case strings.HasPrefix(first, "# ") && len(data) > 0:
+		return "a list with comments", "--format fields:1 skips them"
 	}
 	return "", ""
 }

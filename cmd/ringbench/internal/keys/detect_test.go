@@ -45,6 +45,8 @@ var logs = []struct{ name, line, agent string }{
 	{"CRI", `2025-03-04T00:00:00.1Z stdout F {"ts":1741003200.0,"request":{"remote_ip":"192.0.2.1","uri":"/a"}}`, ""},
 	{"Docker", `{"log":` + strconv.Quote(`192.0.2.1 - -`+stamp+request+reply+"\n") + `,"time":"2025-03-04T00:00:00Z"}`, "curl/8"},
 	{"Caddy in Docker", `{"log":` + strconv.Quote(`{"ts":1741003200.0,"msg":"handled","request":{"remote_ip":"192.0.2.1","uri":"/a"}}`) + `}`, ""},
+	{"any JSON field", `{"data":{"raw":` + strconv.Quote(`192.0.2.1 - -`+stamp+request+reply) + `}}`, "curl/8"},
+	{"syslog without a tag", `Mar  3 12:00:01 10.0.0.9 192.0.2.1:333 [03/Mar/2025:12:00:00.000] ` + request, ""},
 	{"bare referer", `192.0.2.1 - -` + stamp + request + ` 200 5 - "curl/8" 1 "front" 3ms`, "curl/8"},
 	{"Squid", `1741003200.000     20 192.0.2.1 TCP_MISS/200 900 GET http://shop.example/a - HIER_DIRECT/10.0.0.1 text/html`, ""},
 	{"dotted names", `{"@timestamp":1741003200000,"http.method":"GET","http.url":"http://shop.example/a","client_ip":"192.0.2.1"}`, ""},

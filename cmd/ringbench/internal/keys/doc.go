@@ -6,6 +6,7 @@
 // returns a [Source]. [Source.Each] streams its records in constant memory;
 // [Source.Load] holds them as a [Set], a multiset in input order: a key that
 // comes a thousand times is stored once and counts a thousand times.
+// [Source.Tally] counts any number of distinct keys, without their order.
 //
 // Files are decompressed and decoded to UTF-8 first. Without a [Format], logs are
 // detected; [Source.Summary] reports the choice, and [Source.Notes] any ambiguity.

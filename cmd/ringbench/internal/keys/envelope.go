@@ -2,7 +2,9 @@ package keys
 
 import (
 	"bytes"
+	"maps"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -29,12 +31,31 @@ func unwrap(line []byte) []byte {
 		return line
 	}
 	o, _ := parseObject(line) // nil has no fields
-	path := o.first(messageFields, nil)
-	if path == "" || o.uri() != "" {
-		return line
+	if text := o.message(0); text != "" && o.uri() == "" {
+		return unprefix([]byte(strings.TrimRight(text, "\r\n")))
 	}
-	text, _ := o.field(path)
-	return unprefix([]byte(strings.TrimRight(text, "\r\n")))
+	return line
+}
+
+// message returns the value of a usual field for log lines, or else of any field that
+// holds a line of an access log, or "".
+func (o object) message(depth int) string {
+	if path := o.first(messageFields, nil); path != "" {
+		text, _ := o.field(path)
+		return text
+	}
+	for _, name := range slices.Sorted(maps.Keys(o)) {
+		if text, _ := o.field(name); isLog(text) {
+			return text
+		}
+		if o[name][0] == '{' && depth < 2 {
+			inner, _ := parseObject(o[name])
+			if text := inner.message(depth + 1); text != "" {
+				return text
+			}
+		}
+	}
+	return ""
 }
 
 // unprefix is like unwrap, but leaves JSON intact.

@@ -1,5 +1,10 @@
 package keys
 
+import (
+	"cmp"
+	"slices"
+)
+
 // ParseCombined is parseCombined with an error that can be nil.
 func ParseCombined(line string) (Combined, error) {
 	c, why := parseCombined(line)
@@ -7,4 +12,14 @@ func ParseCombined(line string) (Combined, error) {
 		return Combined{}, why
 	}
 	return c, nil
+}
+
+// Top returns the indexes of the n most frequent distinct keys, the most frequent first.
+func (s *Set) Top(n int) []int {
+	all := make([]int, len(s.keys))
+	for i := range all {
+		all[i] = i
+	}
+	slices.SortStableFunc(all, func(a, b int) int { return cmp.Compare(s.counts[b], s.counts[a]) })
+	return all[:min(n, len(all))]
 }

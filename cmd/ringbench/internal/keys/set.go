@@ -1,12 +1,12 @@
 package keys
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"math"
-	"slices"
+	"sync/atomic"
 	"time"
 )
 
@@ -26,16 +26,32 @@ func (l Limits) withDefaults() Limits {
 	return l
 }
 
+// readAhead bounds the bytes of a file that have been read but not yet parsed.
+const readAhead = 512 << 10
+
 // keyOverhead is what a distinct key costs besides its bytes: its string, its
 // count and its place in the index while loading.
 const keyOverhead = 64
 
-// A Set is a multiset of keys in input order. Each distinct key is stored once.
-type Set struct {
+// An origin describes where keys came from.
+type origin struct {
 	source string
 	format string
 	made   bool // by a generator
 	skips  Skips
+}
+
+func (s *Source) origin(skips Skips) origin {
+	o := origin{source: s.spec, made: s.gen != nil, skips: skips}
+	if s.gen == nil || s.gen.text != nil {
+		o.format = s.Format()
+	}
+	return o
+}
+
+// A Set is a multiset of keys in input order. Each distinct key is stored once.
+type Set struct {
+	origin
 	keys   []string     // distinct, in order of first appearance
 	counts []uint32     // of each distinct key
 	order  list[uint32] // for each record, the index of its key
@@ -66,28 +82,50 @@ func (l *list[T]) at(i int) T { return l.chunks[i/chunkLen][i%chunkLen] }
 // limits.
 func (s *Source) Load(ctx context.Context, c Config) (*Set, error) {
 	l := &loader{limits: c.Limits.withDefaults(), source: s.Name(), index: make(map[string]uint32), timed: true}
-	l.set.source, l.set.made = s.spec, s.gen != nil
+	if err := s.checkLength(l.limits); err != nil {
+		return nil, err
+	}
 	if g := s.gen; g != nil {
-		if g.n > int64(l.limits.Keys) {
-			return nil, l.tooLarge(fmt.Errorf("%w: %d keys exceed the limit of %d; use a smaller n", ErrTooLarge, g.n, l.limits.Keys))
-		}
 		if need := g.distinct * float64(g.length+keyOverhead); need > float64(l.limits.Bytes) {
 			return nil, l.tooLarge(fmt.Errorf("%w: about %.0f distinct keys need %.0f MiB, which exceeds the limit of %d MiB; use a smaller n",
 				ErrTooLarge, g.distinct, math.Ceil(need/(1<<20)), l.limits.Bytes>>20))
 		}
 	}
-	skips, err := s.Each(ctx, c, l.add)
+	// Once a file has used a small part of the limit, find out whether the rest can fit.
+	// The bytes read so far tell whether that is in doubt.
+	var read atomic.Int64
+	size, progress, surveyed := s.Size(), c.Progress, s.gen != nil || s.Size() == 0
+	c.Progress = func(n int64) {
+		if read.Add(n); progress != nil {
+			progress(n)
+		}
+	}
+	skips, err := s.Each(ctx, c, func(r Record) error {
+		if !surveyed && l.bytes > l.limits.Bytes/32 {
+			if surveyed = true; float64(l.bytes)*float64(size) > float64(l.limits.Bytes)*float64(read.Load()-readAhead) {
+				if err := s.survey(ctx, l.limits); errors.Is(err, ErrTooLarge) {
+					return l.tooLarge(err)
+				}
+			}
+		}
+		return l.add(r)
+	})
 	if err != nil {
 		return nil, err
 	}
-	if s.gen == nil || s.gen.text != nil {
-		l.set.format = s.Format()
-	}
-	l.set.skips = skips
+	l.set.origin = s.origin(skips)
 	if !l.timed {
 		l.set.times = list[int64]{}
 	}
 	return &l.set, nil
+}
+
+// checkLength refuses a generator of more keys than the limit.
+func (s *Source) checkLength(l Limits) error {
+	if s.gen != nil && s.gen.n > int64(l.Keys) {
+		return &InputError{Source: s.Name(), Err: fmt.Errorf("%w: %d keys exceed the limit of %d; use a smaller n", ErrTooLarge, s.gen.n, l.Keys)}
+	}
+	return nil
 }
 
 type loader struct {
@@ -126,18 +164,18 @@ func (l *loader) add(r Record) error {
 
 func (l *loader) tooLarge(err error) error { return &InputError{Source: l.source, Err: err} }
 
-// Source returns the spec that the set was loaded from.
-func (s *Set) Source() string { return s.source }
+// Source returns the spec that the keys were loaded from.
+func (o *origin) Source() string { return o.source }
 
 // Format returns how the text was read, or "" if the keys were generated.
-func (s *Set) Format() string { return s.format }
+func (o *origin) Format() string { return o.format }
 
 // Generated reports whether a generator made the keys, so that they depend on
 // the seed.
-func (s *Set) Generated() bool { return s.made }
+func (o *origin) Generated() bool { return o.made }
 
 // Skips returns which lines held no key.
-func (s *Set) Skips() Skips { return s.skips }
+func (o *origin) Skips() Skips { return o.skips }
 
 // Len returns the number of keys, repeated ones included.
 func (s *Set) Len() int { return s.order.len }
@@ -174,18 +212,6 @@ func (s *Set) Timed() bool { return s.times.len > 0 }
 // Time returns the time of the i-th key. It must not be called unless the set
 // is timed.
 func (s *Set) Time(i int) time.Time { return time.Unix(0, s.times.at(i)).UTC() }
-
-// Top returns the indexes of the n most frequent distinct keys, the most
-// frequent first; equals come in order of first appearance. It costs
-// O(d log d) on d distinct keys.
-func (s *Set) Top(n int) []int {
-	all := make([]int, len(s.keys))
-	for i := range all {
-		all[i] = i
-	}
-	slices.SortStableFunc(all, func(a, b int) int { return cmp.Compare(s.counts[b], s.counts[a]) })
-	return slices.Clip(all[:min(max(n, 0), len(all))])
-}
 
 // Effective returns the number of equally frequent keys that would spread as
 // unevenly by chance as these do: the square of the number of keys over the sum

@@ -59,9 +59,10 @@ const sampleMax = 200_000
 
 // A sample is some of the distinct keys, evenly taken, and how often each comes.
 type sample struct {
-	keys   []string
-	counts []int
-	total  int
+	keys    []string
+	counts  []int
+	total   int
+	squares float64 // of the counts
 }
 
 func sampleKeys(set *keys.Set) *sample {
@@ -71,6 +72,7 @@ func sampleKeys(set *keys.Set) *sample {
 		at := int(uint64(i) * uint64(set.Distinct()) / uint64(n)) // the product may not fit an int
 		s.keys[i], s.counts[i] = set.Key(at), set.Count(at)
 		s.total += s.counts[i]
+		s.squares += float64(s.counts[i]) * float64(s.counts[i])
 	}
 	return s
 }
@@ -158,13 +160,17 @@ func (s *subject) balance(p algo.Placement, set *keys.Set) []result.Row {
 	for i := range set.Distinct() {
 		hottest = max(hottest, set.Count(i))
 	}
+	// A node's load is a sum of independent keys, so its relative variance is the inverse
+	// of its expected number of keys. The lightest node varies the most.
+	variance, n := 1/(slices.Min(l.fair)*set.Effective()), float64(len(shares))
 	peak := s.exact("peak", slices.Max(shares))
 	peak.Detail = map[string]float64{
 		"hottest_key": float64(hottest) / float64(set.Len()),
 		"least":       slices.Min(shares),
 		"effective":   set.Effective(),
 	}
-	rows := []result.Row{peak, s.exact("cv", stats.Deviation(shares))}
+	cv := stats.Deviation(shares)
+	rows := []result.Row{sampled(peak, peakVariance(variance*peak.Value, min(variance/(cv*cv), 1), n)), sampled(s.exact("cv", cv), variance/n)}
 	if s.algo.Moves && len(l.nodes) > 1 {
 		expected := make([]float64, len(l.fair))
 		for i, f := range l.fair {
@@ -173,7 +179,7 @@ func (s *subject) balance(p algo.Placement, set *keys.Set) []result.Row {
 		sum, freedom, pValue := stats.ChiSquared(l.distinct, expected)
 		r := s.exact("chi2", sum/float64(max(freedom, 1)))
 		r.Detail = map[string]float64{"p": pValue, "freedom": float64(freedom), "sum": sum}
-		rows = append(rows, r)
+		rows = append(rows, sampled(r, 2*max(2*r.Value-1, 1)/(n-1))) // noncentral chi-squared
 	}
 	if a, ok := p.(algo.Arcer); ok && s.algo.Arcs {
 		arcs := s.arcs(a, l)
@@ -184,9 +190,27 @@ func (s *subject) balance(p algo.Placement, set *keys.Set) []result.Row {
 		for _, share := range shares {
 			worst = max(worst, math.Abs(share-1))
 		}
-		rows = append(rows, s.exact("weight-error", worst))
+		rows = append(rows, sampled(s.exact("weight-error", worst), variance))
 	}
 	return rows
+}
+
+// peakVariance approximates the variance of the largest of n loads, each of which has the
+// given variance. Luck is the share of their spread that is due to the keys. Without luck
+// the same node is always the busiest; with only luck the peak follows a Gumbel
+// distribution, which is narrower.
+func peakVariance(variance, luck, n float64) float64 {
+	gumbel := min(math.Pi*math.Pi/(12*math.Log(n)), 1)
+	return variance * (1 - luck + luck*gumbel)
+}
+
+// sampled records the variance that the choice of keys gives the value of a row.
+func sampled(r result.Row, variance float64) result.Row {
+	if r.Detail == nil {
+		r.Detail = make(map[string]float64)
+	}
+	r.Detail[result.SamplingError] = math.Sqrt(variance)
+	return r
 }
 
 // arcs returns the exact share of each node over its fair share.
@@ -232,7 +256,8 @@ func (s *subject) replicas(p algo.Placement, sample *sample, n, zones int, top s
 	for _, node := range s.nodes {
 		zoneOf[node.ID] = node.Zone
 	}
-	var double, short, sameZone, faults int
+	var double, short, sameZone, faults, crowded int
+	even := evenZoneCount(s.nodes, n)
 	var owners []string
 	for _, key := range sample.keys {
 		owners = r.AppendOwners(owners[:0], key, n)
@@ -246,6 +271,7 @@ func (s *subject) replicas(p algo.Placement, sample *sample, n, zones int, top s
 				owners[i] = zoneOf[owners[i]]
 			}
 			same = distinct(owners) < min(n, zones, len(s.nodes))
+			crowded += btoi(mostFrequent(owners) > even)
 		}
 		double, short, sameZone = double+btoi(d), short+btoi(f), sameZone+btoi(same)
 		faults += btoi(d || f || same)
@@ -257,7 +283,43 @@ func (s *subject) replicas(p algo.Placement, sample *sample, n, zones int, top s
 	}
 	// The list of a timed loop is made once for all its keys: one allocation
 	// for thousands of them is none.
-	return []result.Row{row, s.exact(top+"-allocs", allocations(sample.keys, func(keys []string) { r.Top(keys, n) }))}
+	rows := []result.Row{row, s.exact(top+"-allocs", allocations(sample.keys, func(keys []string) { r.Top(keys, n) }))}
+	if zoned && n > zones {
+		keys := float64(len(sample.keys))
+		share := float64(crowded) / keys
+		row := sampled(s.exact("zone-crowding", share), share*(1-share)/keys)
+		row.Detail["even"] = float64(even)
+		rows = append(rows, row)
+	}
+	return rows
+}
+
+// evenZoneCount returns the number of replicas in the fullest zone when n replicas are
+// spread as evenly as the sizes of the zones allow.
+func evenZoneCount(nodes []hashring.Node, n int) int {
+	sizes := make(map[string]int)
+	for _, node := range nodes {
+		sizes[node.Zone]++
+	}
+	rounds := 0
+	for left := min(n, len(nodes)); left > 0; rounds++ {
+		for _, size := range sizes {
+			left -= btoi(size > rounds)
+		}
+	}
+	return rounds
+}
+
+// mostFrequent returns the number of occurrences of the most frequent string. It sorts list.
+func mostFrequent(list []string) (most int) {
+	slices.Sort(list)
+	for i, start := 0, 0; i < len(list); i++ {
+		if list[i] != list[start] {
+			start = i
+		}
+		most = max(most, i-start+1)
+	}
+	return most
 }
 
 func btoi(b bool) int {

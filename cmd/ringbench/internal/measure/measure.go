@@ -103,6 +103,7 @@ func (c *Config) subjects(out *Measured) ([]*subject, error) {
 		}
 		for _, a := range c.Algorithms {
 			for _, setting := range c.settings(a) {
+				setting.Replicas = c.Replicas
 				if _, err := a.New(nodes, setting); err != nil {
 					last = err
 					out.Skipped = append(out.Skipped, fmt.Sprintf("skipped %s with %d nodes: %v", a.Name, n, err))

@@ -87,6 +87,7 @@ func Metrics() []Metric {
 		{"topN", Replicas, "ns/op", "lower", true, "time to find the first N nodes of a key"},
 		{"topN-allocs", Replicas, "allocs/op", "lower", false, "allocations per replica lookup"},
 		{"replica-faults", Replicas, "keys", "lower", false, "keys whose preference list repeats a node, is too short, or repeats a zone while another is unused; must be 0"},
+		{"zone-crowding", Replicas, "ratio", "lower", false, "share of keys for which AppendZoneOwners puts more replicas in one zone than necessary; measured if replicas outnumber zones"},
 		{"peak", Balance, "x mean", "lower", false, "load of the busiest node divided by its fair share, for your keys"},
 		{"cv", Balance, "ratio", "lower", false, "standard deviation of load divided by fair share, for your keys"},
 		{"chi2", Balance, "x freedom", "lower", false, "chi-squared of distinct keys per node, divided by the degrees of freedom; random placement gives 1"},

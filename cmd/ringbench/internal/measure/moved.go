@@ -65,7 +65,9 @@ func (s *subject) moved(ctx context.Context, p algo.Placement, sample *sample) (
 		needless.Detail = map[string]float64{
 			"share": needless.Value / float64(sample.total*trials), "trials": float64(trials), "keys": float64(sample.total),
 		}
-		rows = append(rows, r, needless)
+		// Each key moves independently, with a probability of about its share.
+		variance := max(float64(sum.moved), sum.optimum) * sample.squares / float64(sample.total) / (sum.optimum * sum.optimum)
+		rows = append(rows, sampled(r, variance), needless)
 	}
 	return rows, nil
 }

@@ -1,8 +1,10 @@
 package plan
 
 import (
+	"cmp"
 	"context"
 	"math"
+	"slices"
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/keys"
 	"github.com/clusterluck/clusterluck/hashring/compat"
@@ -55,46 +57,80 @@ type Hot struct {
 }
 
 // count places every distinct key twice, and passes both owners to visit unless it is nil.
-func count(ctx context.Context, from, to compat.Picker, set *keys.Set, hot int, c changes, progress func(n int64), visit func(was, now string)) (*Keys, error) {
-	k := &Keys{
-		Source: set.Source(), Format: set.Format(), Seeded: set.Generated(), Skipped: set.Skips().Total,
-		Total: set.Len(), Distinct: set.Distinct(), Effective: set.Effective(), Hot: []Hot{},
+func count(ctx context.Context, from, to compat.Picker, set *keys.Tally, hot int, c changes, progress func(n int64), visit func(was, now string)) (*Keys, error) {
+	k := &Keys{Source: set.Source(), Format: set.Format(), Seeded: set.Generated(), Skipped: set.Skips().Total, Total: set.Len(), Hot: []Hot{}}
+	top := hottest{n: hot}
+	var squares float64
+	var done int64
+	tell := func() {
+		if progress != nil {
+			progress(done)
+		}
+		done = 0
 	}
-	for i := range set.Distinct() {
-		if i&0xfff == 0 {
-			if ctx.Err() != nil {
-				return nil, ctx.Err()
-			}
-			if progress != nil {
-				progress(int64(min(0x1000, set.Distinct()-i)))
-			}
+	err := set.Each(ctx, func(key keys.Count) {
+		k.Distinct++
+		squares += float64(key.N) * float64(key.N)
+		top.add(key)
+		if done += int64(key.N); k.Distinct&0xfff == 0 {
+			tell()
 		}
 		// An empty ring owns nothing: both ids are then "", which is no move.
-		was, _ := from.Owner(set.Key(i))
-		now, _ := to.Owner(set.Key(i))
+		was, _ := from.Owner(key.Key)
+		now, _ := to.Owner(key.Key)
 		if visit != nil {
 			visit(was, now)
 		}
 		if was == now {
-			continue
+			return
 		}
 		k.Moved++
-		k.MovedTotal += set.Count(i)
+		k.MovedTotal += key.N
 		if !c.needed(was, now) {
 			k.Needless++
 		}
+	})
+	if err != nil {
+		return nil, err
 	}
+	tell()
+	k.Effective = float64(k.Total) * float64(k.Total) / squares
 	if k.Total == k.Distinct {
 		return k, nil // no key is hotter than another
 	}
-	for _, i := range set.Top(hot) {
-		h := Hot{Key: set.Key(i), Count: set.Count(i), Share: share(set.Count(i), k.Total)}
+	top.trim()
+	for _, key := range top.keys {
+		h := Hot{Key: key.Key, Count: key.N, Share: share(key.N, k.Total)}
 		h.From, _ = from.Owner(h.Key)
 		h.To, _ = to.Owner(h.Key)
 		h.Moves = h.From != h.To
 		k.Hot = append(k.Hot, h)
 	}
 	return k, nil
+}
+
+// hottest collects the n most frequent keys. Of equally frequent keys, it keeps the earliest.
+type hottest struct {
+	n     int
+	keys  []keys.Count
+	worst keys.Count // the hottest key that trim dropped; the zero value is colder than any key
+}
+
+func hotter(a, b keys.Count) int { return cmp.Or(cmp.Compare(b.N, a.N), cmp.Compare(a.First, b.First)) }
+
+func (h *hottest) add(key keys.Count) {
+	if hotter(key, h.worst) < 0 {
+		if h.keys = append(h.keys, key); len(h.keys)/2 > h.n {
+			h.trim()
+		}
+	}
+}
+
+// trim sorts the keys and keeps the first n.
+func (h *hottest) trim() {
+	if slices.SortFunc(h.keys, hotter); len(h.keys) > h.n {
+		h.keys, h.worst = h.keys[:h.n], h.keys[h.n]
+	}
 }
 
 // compare holds the shares that move against the exact share of all keys.

@@ -81,10 +81,10 @@ func DescribeRing(name string, s *hashring.Snapshot) Side {
 }
 
 // Make compares two rings. The set may be nil; hot is the number of its most
-// frequent keys to report. Progress, if not nil, is told of distinct keys that
+// frequent keys to report. Progress, if not nil, is told of the keys that
 // were placed. Make returns the error of hashring.Diff if the rings cannot be
 // compared, and that of ctx once it is done.
-func Make(ctx context.Context, from, to *hashring.Snapshot, fromName, toName string, set *keys.Set, hot int, progress func(n int64)) (*Plan, error) {
+func Make(ctx context.Context, from, to *hashring.Snapshot, fromName, toName string, set *keys.Tally, hot int, progress func(n int64)) (*Plan, error) {
 	delta, err := hashring.Diff(from, to)
 	if err != nil {
 		return nil, err

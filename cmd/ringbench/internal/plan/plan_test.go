@@ -27,7 +27,7 @@ func node(id string, weight int) hashring.Node { return hashring.Node{ID: id, We
 
 func mustMake(t *testing.T, from, to *hashring.Snapshot, set *keys.Set) *plan.Plan {
 	t.Helper()
-	p, err := plan.Make(t.Context(), from, to, "from", "to", set, 10, nil)
+	p, err := plan.Make(t.Context(), from, to, "from", "to", keystest.Tally(t, set), 10, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -227,7 +227,7 @@ func TestPlanStopsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	s := snapshot(t, hashring.Options{}, node("a", 1))
-	if _, err := plan.Make(ctx, s, s, "", "", keystest.Generate(t, "seq:n=10"), 1, nil); !errors.Is(err, context.Canceled) {
+	if _, err := plan.Make(ctx, s, s, "", "", keystest.Tally(t, keystest.Generate(t, "seq:n=10")), 1, nil); !errors.Is(err, context.Canceled) {
 		t.Errorf("got error %v, want context.Canceled", err)
 	}
 }
@@ -240,7 +240,7 @@ func TestMakeTellsOfEveryKey(t *testing.T) {
 	}
 	for _, spec := range []string{"seq:n=1", "seq:n=4096", "seq:n=10000"} {
 		set, told := keystest.Generate(t, spec), int64(0)
-		if _, err := plan.Make(t.Context(), r.Snapshot(), r.Snapshot(), "", "", set, 1, func(n int64) { told += n }); err != nil {
+		if _, err := plan.Make(t.Context(), r.Snapshot(), r.Snapshot(), "", "", keystest.Tally(t, set), 1, func(n int64) { told += n }); err != nil {
 			t.Fatal(err)
 		}
 		if told != int64(set.Distinct()) {

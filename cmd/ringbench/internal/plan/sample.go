@@ -22,7 +22,7 @@ type Placement struct {
 // of set. All shares in the plan are shares of those keys. A move is needless if the
 // weights of both nodes are unchanged. The other arguments and the errors are those of
 // [Make].
-func Sample(ctx context.Context, from, to Placement, set *keys.Set, hot int, progress func(n int64)) (*Plan, error) {
+func Sample(ctx context.Context, from, to Placement, set *keys.Tally, hot int, progress func(n int64)) (*Plan, error) {
 	p := &Plan{From: from.Side, To: to.Side, Sampled: true, Nodes: pair(from.Nodes, to.Nodes), Flows: []Flow{}}
 	before, after, flows := map[string]int{}, map[string]int{}, map[Flow]int{}
 	var err error

@@ -23,7 +23,7 @@ func TestSampleAgreesWithTheExactPlan(t *testing.T) {
 	newRing, to := side(node("d", 1), node("b", 1), node("a", 4))
 	set := keystest.Generate(t, "seq:n=40000")
 	want := mustMake(t, oldRing, newRing, set)
-	got, err := plan.Sample(t.Context(), from, to, set, 10, nil)
+	got, err := plan.Sample(t.Context(), from, to, keystest.Tally(t, set), 10, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,7 +46,7 @@ func TestSampleAgreesWithTheExactPlan(t *testing.T) {
 
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := plan.Sample(ctx, from, to, set, 10, nil); !errors.Is(err, context.Canceled) {
+	if _, err := plan.Sample(ctx, from, to, keystest.Tally(t, set), 10, nil); !errors.Is(err, context.Canceled) {
 		t.Errorf("Sample with a canceled context = %v", err)
 	}
 }

@@ -27,10 +27,10 @@ func Fits(from, to *topology.Topology, asJSON bool) error {
 	return nil
 }
 
-// SampleFits is like [Fits] for [Sample], whose placements and keys are already in memory.
-func SampleFits(from, to Placement, set *keys.Set, asJSON bool) error {
+// SampleFits is like [Fits] for [Sample], whose placements are already in memory.
+func SampleFits(from, to Placement, set *keys.Tally, asJSON bool) error {
 	a, b := float64(len(from.Nodes)), float64(len(to.Nodes))
-	flows := min(a*b, float64(set.Distinct()))
+	flows := min(a*b, float64(set.Len()))
 	if err := memory.Check(recordBytes(asJSON) * (a + b + flows)); err != nil {
 		return fmt.Errorf("up to %.0f flows between nodes: %w; use fewer keys", flows, err)
 	}

@@ -34,6 +34,9 @@ type Config struct {
 	ChurnName string // what errors call the churn file
 	Events    []Event
 	Progress  func(n int64) // nil, or called with the number of keys done
+	// Window, if not nil, receives each window in order as soon as it is complete, with the
+	// nodes so far. It is the only way to the loads of a window, which Run then drops.
+	Window func(i int, w Window, nodes []string) error
 }
 
 // A Result is the load of every node over time.
@@ -41,7 +44,7 @@ type Result struct {
 	Keys     int           `json:"keys"`
 	Distinct int           `json:"distinct_keys"`
 	Nodes    []string      `json:"nodes"` // in order of first appearance
-	Windows  []Window      `json:"windows"`
+	Windows  []Window      `json:"-"`     // without their lists
 	Events   []Change      `json:"events"`
 	Late     []Late        `json:"late_events"` // behind the end of the trace, not applied
 	Totals   []Total       `json:"totals"`      // of Nodes, in their order

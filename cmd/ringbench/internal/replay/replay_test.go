@@ -37,10 +37,19 @@ func churn(t *testing.T, lines string) []replay.Event {
 
 func mustRun(t *testing.T, r *hashring.Ring, set *keys.Set, c replay.Config) *replay.Result {
 	t.Helper()
+	var windows []replay.Window
+	c.Window = func(_ int, w replay.Window, _ []string) error {
+		windows = append(windows, w)
+		return nil
+	}
 	result, err := replay.Run(t.Context(), r, set, c)
 	if err != nil {
 		t.Fatal(err)
 	}
+	if len(result.Windows) != len(windows) || result.Windows[0].Load != nil {
+		t.Errorf("the result has %d of %d windows, or retains their loads", len(result.Windows), len(windows))
+	}
+	result.Windows = windows
 	return result
 }
 

@@ -14,9 +14,9 @@ const MaxRows = 50_000_000
 
 // Check estimates the size of a replay before its ring is built. It returns an
 // error wrapping [ErrWindow] or [memory.ErrLimit] if the replay is too large.
-// AsJSON and asCSV state how the result will be written.
-func Check(t *topology.Topology, set *keys.Set, c Config, asJSON, asCSV bool) error {
-	windows, _, err := (&state{set: set, config: c}).windows()
+// AsCSV states that the result will be written as CSV.
+func Check(t *topology.Topology, set *keys.Set, c Config, asCSV bool) error {
+	windows, of, err := (&state{set: set, config: c}).windows()
 	if err != nil {
 		return err
 	}
@@ -41,13 +41,30 @@ func Check(t *topology.Topology, set *keys.Set, c Config, asJSON, asCSV bool) er
 		perCell += 8
 		extra += 48 * float64(min(c.InFlight, set.Len()))
 	}
-	if asJSON {
-		perCell *= 10 // the encoder buffers the text twice, and its buffers double
-	}
-	if err := memory.Check(size.Bytes() + extra + perCell*cells); err != nil {
-		return fmt.Errorf("%d windows of %d nodes: %w; use a larger --window", windows, size.Nodes, err)
+	open := mostOpen(set.Len(), windows, of)
+	if err := memory.Check(size.Bytes() + extra + perCell*float64(open)*float64(size.Nodes)); err != nil {
+		return fmt.Errorf("%d open windows of %d nodes: %w; sort the trace by time, or use a larger --window", open, size.Nodes, err)
 	}
 	return nil
+}
+
+// mostOpen returns the greatest number of windows whose loads are in memory at
+// once. It is 1 for a trace in order.
+func mostOpen(keys, windows int, of func(i int) int) (most int) {
+	ends, started := windowEnds(keys, windows, of), make([]bool, windows)
+	open, closed := 0, 0
+	for i := range keys {
+		if w := of(i); !started[w] {
+			started[w], open = true, open+1
+			most = max(most, open)
+		}
+		for ; closed < windows && ends[closed] <= i+1; closed++ {
+			if started[closed] {
+				open--
+			}
+		}
+	}
+	return most
 }
 
 // largest returns the greatest total weight that the events lead to, and the

@@ -2,7 +2,6 @@ package replay
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/keys"
@@ -22,6 +21,11 @@ type state struct {
 	owners  []int32               // of each distinct key, now
 	left    []uint32              // how often each distinct key is still to come
 	pending []int                 // keys of each window since the last event
+	ends    []int                 // see windowEnds
+	closed  int                   // number of complete windows
+	width   int                   // length of Load in the last of them
+	weights []int                 // by slot, up to the last node on the ring
+	weight  int                   // of the whole ring
 
 	bounded *hashring.Bounded
 	flight  []hashring.Lease // a ring buffer of the requests under way
@@ -34,7 +38,7 @@ func (s *state) prepare() error {
 	}
 	s.window = of
 	s.result.Windows = make([]Window, n)
-	s.pending = make([]int, n)
+	s.pending, s.ends = make([]int, n), windowEnds(s.set.Len(), n, of)
 	s.left = make([]uint32, s.set.Distinct())
 	for i := range s.left {
 		s.left[i] = uint32(s.set.Count(i))
@@ -49,8 +53,22 @@ func (s *state) prepare() error {
 	for node := range s.ring.Nodes() {
 		s.slot(node.ID)
 	}
+	s.weigh()
 	s.owners = make([]int32, s.set.Distinct())
 	return s.place(func(int, int32) {})
+}
+
+// windowEnds returns for each of n windows the number of keys after which it and all
+// earlier windows are complete. A trace may be out of order.
+func windowEnds(keys, n int, of func(i int) int) []int {
+	ends := make([]int, n)
+	for i := range keys {
+		ends[of(i)] = i + 1
+	}
+	for w := 1; w < n; w++ {
+		ends[w] = max(ends[w], ends[w-1])
+	}
+	return ends
 }
 
 // slot returns the index of a node, which it appends if it is new.
@@ -60,6 +78,7 @@ func (s *state) slot(id string) int {
 		slot = len(s.result.Nodes)
 		s.slots[id] = slot
 		s.result.Nodes = append(s.result.Nodes, id)
+		s.result.Totals = append(s.result.Totals, Total{Node: id})
 	}
 	return slot
 }
@@ -99,13 +118,17 @@ func (s *state) replay(events []Event) error {
 			}
 		}
 		s.request(i)
+		for s.closed < len(s.ends) && s.ends[s.closed] <= i+1 {
+			if err := s.closeWindow(); err != nil {
+				return err
+			}
+		}
 	}
 	for _, e := range events { // those that come after the last key
 		if err := s.change(e, s.set.Len()); err != nil {
 			return err
 		}
 	}
-	s.settle()
 	return nil
 }
 
@@ -151,7 +174,9 @@ func count(loads []int, slot int) []int {
 
 // change applies an event before the i-th key and counts what it moves.
 func (s *state) change(e Event, i int) error {
-	s.settle()
+	for number := s.closed; number < len(s.pending); number++ {
+		s.settle(number)
+	}
 	before := s.ring.Snapshot()
 	if err := e.apply(s.ring); err != nil {
 		return &ChurnError{File: s.config.ChurnName, Line: e.Line, Err: err}
@@ -165,6 +190,7 @@ func (s *state) change(e Event, i int) error {
 		c.Weight = e.Weight
 		s.slot(e.ID)
 	}
+	s.weigh()
 	if err := s.place(func(key int, _ int32) {
 		c.Moved++
 		c.MovedLater += int(s.left[key])
@@ -175,71 +201,79 @@ func (s *state) change(e Event, i int) error {
 	return nil
 }
 
-// settle credits every node with its fair part of the keys since the last
-// event, while the weights were what they are.
-func (s *state) settle() {
-	total, last := 0, 0
-	weights := make([]int, len(s.result.Nodes))
+// weigh records the current weights.
+func (s *state) weigh() {
+	last := 0
+	s.weights, s.weight = make([]int, len(s.result.Nodes)), 0
 	for id, weight := range s.ring.Weights() {
 		slot := s.slots[id]
-		weights[slot], total, last = weight, total+weight, max(last, slot)
+		s.weights[slot], s.weight, last = weight, s.weight+weight, max(last, slot)
 	}
-	for number, n := range s.pending {
-		if n == 0 {
-			continue
-		}
-		s.pending[number] = 0
-		w := &s.result.Windows[number]
-		if missing := last + 1 - len(w.Fair); missing > 0 {
-			w.Fair = append(w.Fair, make([]float64, missing)...)
-		}
-		for slot, weight := range weights[:last+1] {
-			w.Fair[slot] += float64(n) * float64(weight) / float64(total)
-		}
+	s.weights = s.weights[:last+1]
+}
+
+// settle credits every node with its fair part of a window's keys since the last event.
+func (s *state) settle(number int) {
+	n := s.pending[number]
+	if n == 0 {
+		return
+	}
+	s.pending[number] = 0
+	w := &s.result.Windows[number]
+	if missing := len(s.weights) - len(w.Fair); missing > 0 {
+		w.Fair = append(w.Fair, make([]float64, missing)...)
+	}
+	for slot, weight := range s.weights {
+		w.Fair[slot] += float64(n) * float64(weight) / float64(s.weight)
 	}
 }
 
-// finish finds the peaks and the totals.
+// closeWindow finds the peaks of the first open window, adds it to the totals, passes it
+// on and drops its lists.
+func (s *state) closeWindow() (err error) {
+	r, i := s.result, s.closed
+	s.settle(i)
+	w := &r.Windows[i]
+	if s.start != nil {
+		at := s.start(i)
+		w.Time = &at
+	}
+	if w.Keys == 0 { // never the first; the nodes are those of the one before
+		last := &r.Windows[i-1]
+		w.Start = last.Start + last.Keys
+		w.Load, w.Fair = make([]int, s.width), make([]float64, s.width)
+	}
+	w.Load = append(w.Load, make([]int, len(w.Fair)-min(len(w.Load), len(w.Fair)))...)
+	w.Peak = s.peak(w.Load, w.Fair)
+	if s.bounded != nil {
+		p := s.peak(w.Owners, w.Fair)
+		w.ByOwner = &p
+	}
+	for slot, load := range w.Load {
+		r.Totals[slot].Load += load
+	}
+	for slot, fair := range w.Fair {
+		r.Totals[slot].Fair += fair
+	}
+	if s.config.Window != nil {
+		err = s.config.Window(i, *w, r.Nodes)
+	}
+	s.closed, s.width = i+1, len(w.Load)
+	w.Load, w.Fair, w.Owners = nil, nil, nil
+	return err
+}
+
+// finish records the final weights.
 func (s *state) finish() {
-	r := s.result
-	r.Totals = make([]Total, len(r.Nodes))
-	for i, id := range r.Nodes {
-		r.Totals[i].Node = id
-		if n, ok := s.ring.Get(id); ok {
-			r.Totals[i].Weight = n.Weight
-		}
+	for slot, weight := range s.weights {
+		s.result.Totals[slot].Weight = weight
 	}
-	for i := range r.Windows {
-		w := &r.Windows[i]
-		if s.start != nil {
-			at := s.start(i)
-			w.Time = &at
-		}
-		if w.Keys == 0 { // never the first; the nodes are those of the one before
-			last := &r.Windows[i-1]
-			w.Start = last.Start + last.Keys
-			w.Load, w.Fair = make([]int, len(last.Load)), make([]float64, len(last.Load))
-		}
-		w.Load = append(w.Load, make([]int, len(w.Fair)-min(len(w.Load), len(w.Fair)))...)
-		w.Peak = s.peak(w.Load, w.Fair)
-		if s.bounded != nil {
-			p := s.peak(w.Owners, w.Fair)
-			w.ByOwner = &p
-		}
-		for slot, load := range w.Load {
-			r.Totals[slot].Load += load
-		}
-		for slot, fair := range w.Fair {
-			r.Totals[slot].Fair += fair
-		}
-	}
-	r.Windows = slices.DeleteFunc(r.Windows, func(w Window) bool { return w.Keys == 0 && s.start == nil })
 }
 
 func (s *state) peak(loads []int, fair []float64) Peak {
 	var p Peak
 	for slot, load := range loads {
-		if slot < len(fair) && fair[slot] > 0 && float64(load)/fair[slot] > p.Ratio {
+		if load > 0 && slot < len(fair) && fair[slot] > 0 && float64(load)/fair[slot] > p.Ratio {
 			p = Peak{s.result.Nodes[slot], float64(load) / fair[slot]}
 		}
 	}

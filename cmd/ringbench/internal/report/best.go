@@ -17,6 +17,9 @@ const (
 	// unreliableFactor is the ratio by which timings must differ if one of them is
 	// unreliable. A busy sibling hyperthread can halve a core's speed.
 	unreliableFactor = 2
+
+	// standardErrors is the difference below which two values counted on keys tie.
+	standardErrors = 2
 )
 
 // best reports for each row whether it has the best value or ties with it. Rows may
@@ -51,14 +54,14 @@ func nearOne(r *result.Row) bool {
 	return r.Better == result.NearOne || strings.HasPrefix(r.Metric, "moved-")
 }
 
-// beats reports whether a is clearly better than b. Exact values must differ as
-// displayed. Timings must differ significantly, and by more than the noise.
+// beats reports whether a is clearly better than b. Counted values must differ as displayed,
+// and by more than their sampling error. Timings must differ significantly, and by more than the noise.
 func beats(a, b *result.Row) bool {
 	if cost(a) >= cost(b) || Value(a.Value, a.Unit) == Value(b.Value, b.Unit) {
 		return false
 	}
 	if !a.Timed() || !b.Timed() {
-		return true
+		return !withinSampling(a, b)
 	}
 	ratio := max(a.Value, b.Value) / min(a.Value, b.Value)
 	disjoint := a.High < b.Low || b.High < a.Low
@@ -71,6 +74,26 @@ func beats(a, b *result.Row) bool {
 		return disjoint // too few samples for the test
 	}
 	return stats.Differ(a.Samples, b.Samples) < significance
+}
+
+// withinSampling reports whether other keys could well reverse the order of a and b. An
+// algorithm that reacts to the load wins by design, not by luck.
+func withinSampling(a, b *result.Row) bool {
+	gap := math.Abs(a.Value - b.Value)
+	if nearOne(a) {
+		gap = math.Abs(math.Abs(a.Value-1) - math.Abs(b.Value-1))
+	}
+	return a.Algo != "bounded" && gap < standardErrors*math.Hypot(samplingError(a), samplingError(b))
+}
+
+// samplingError returns the standard error of a value counted on keys, or 0. Older
+// result files have only the effective number of keys behind a peak load.
+func samplingError(r *result.Row) float64 {
+	e, stored := r.Detail[result.SamplingError]
+	if effective := r.Detail["effective"]; !stored && r.Metric == "peak" && effective > 0 {
+		return math.Sqrt(r.Value * float64(r.Nodes) / effective)
+	}
+	return e
 }
 
 // unreliable reports whether r was timed on a busy machine or has too few samples.

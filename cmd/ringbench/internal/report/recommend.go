@@ -31,7 +31,7 @@ func limit(l *line) string {
 		return "can remove only its last node"
 	case l.algo == "anchor":
 		return "depends on the order of changes"
-	case l.algo == "maglev", needless != nil && needless.Value > 0:
+	case l.algo == "maglev", l.algo == "partition", needless != nil && needless.Value > 0:
 		return "moves keys needlessly"
 	case a != nil && a.Scheme != 0:
 		return "is for compatibility only"
@@ -94,10 +94,14 @@ func (s *sheet) choose(nodes int) (choice *line, candidates []*line) {
 	if len(candidates) == 0 {
 		candidates = measured
 	}
+	// Peaks that tie with the lowest count as the lowest, so that speed decides and not luck.
+	evenest, tied := ranked(candidates, "peak")
 	score := func(l *line) float64 {
 		v := 1.0
-		if peaks {
-			v *= l.rows["peak"].Value
+		if lookups && slices.Contains(evenest[:tied], l) {
+			v = evenest[0].rows["peak"].Value
+		} else if peaks {
+			v = l.rows["peak"].Value
 		}
 		if lookups {
 			v *= math.Pow(peakPerDoubling, math.Log2(l.rows["lookup"].Value))

@@ -10,7 +10,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/result"
 )
 
-// A summary is a title and at most four lines, of which the last is a
+// A summary is a title and at most five lines, of which the last is a
 // recommendation. It describes the largest cluster or clock of a result.
 type summary struct {
 	title string
@@ -34,7 +34,7 @@ func summarize(f *result.File) summary {
 	nodes := s.nodes[len(s.nodes)-1]
 	return summary{
 		title: "Summary for " + count(nodes, "node", "nodes"),
-		lines: nonEmpty(s.fastest(nodes), s.evenest(nodes), s.limits(nodes), s.recommendation(nodes)),
+		lines: nonEmpty(s.fastest(nodes), s.evenest(nodes), s.crowding(nodes), s.limits(nodes), s.recommendation(nodes)),
 	}
 }
 
@@ -95,6 +95,17 @@ func (s *sheet) fastest(nodes int) string {
 	return sentence(head, fmt.Sprintf(", %sx faster than %s", digits(second.Value/first.Value), lines[1].label))
 }
 
+// crowding reports the first configuration that puts too many replicas in one zone.
+func (s *sheet) crowding(nodes int) string {
+	for _, l := range s.lines[nodes] {
+		if r := l.rows["zone-crowding"]; r != nil && r.Value > 0 {
+			return sentence(fmt.Sprintf("Zones: %s puts over %s in one zone for %s of keys", l.algo, count(int(r.Detail["even"]), "replica", "replicas"), Percent(r.Value)),
+				"; use AppendBalancedOwners")
+		}
+	}
+	return ""
+}
+
 // evenest names the lowest peak load, and the share of it that the keys cause.
 func (s *sheet) evenest(nodes int) string {
 	lines, tied := ranked(s.lines[nodes], "peak")
@@ -110,14 +121,22 @@ func (s *sheet) evenest(nodes int) string {
 		}
 		return sentence(head, fmt.Sprintf("; the hottest key alone is %.2fx", hottest), " the fair share")
 	}
+	// The expected maximum of n normal deviates is about sqrt(2 ln n).
+	chance := ""
+	if each := r.Detail["effective"] / float64(nodes); each > 0 && nodes > 1 {
+		if peak := 1 + math.Sqrt(2*math.Log(float64(nodes))/each); peak > 1.1 {
+			chance = fmt.Sprintf("; chance alone gives %.2fx", peak)
+		}
+	}
+	// A tie with a visibly different value means that the keys are too few to decide.
+	if lines[tied-1].rows["peak"].Value-r.Value > 0.02 {
+		return sentence(fmt.Sprintf("Lowest peak load: %s at %.2fx (tied); too few keys to rank", lines[0].label, r.Value), chance)
+	}
 	if tied > 1 {
 		head = ties(head, ", tied with ", lines[1:tied])
 	}
-	if each := r.Detail["effective"] / float64(nodes); each > 0 && nodes > 1 {
-		// The expected maximum of n normal deviates is about sqrt(2 ln n).
-		if chance := 1 + math.Sqrt(2*math.Log(float64(nodes))/each); chance > 1.1 {
-			return sentence(head, fmt.Sprintf("; chance alone gives %.2fx", chance), " with so few keys")
-		}
+	if chance != "" && len(head+chance) < lineWidth {
+		return sentence(head+chance, " with so few keys")
 	}
 	return sentence(head)
 }

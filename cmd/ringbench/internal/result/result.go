@@ -113,6 +113,10 @@ func (r Reference) Busy() float64 {
 	return 1 - float64(r.Quiet)/float64(r.Batches)
 }
 
+// SamplingError is the key in Row.Detail of the standard error that the choice of keys
+// gives a value.
+const SamplingError = "sampling_error"
+
 // A Row is one number: a metric of a configuration. It is of a placement of nodes,
 // or of a clock of entries.
 type Row struct {

@@ -117,7 +117,7 @@ func (p *parser) clusterTable(text, command string, header line) error {
 
 // clusterRow returns the cells of a row by the names of their columns.
 func clusterRow(names, cells []string) (map[string]string, error) {
-	const idColumns = 48 // clusterluck replaces the middle of a wider ID with "..."
+	const idColumns = 48                                                              // clusterluck replaces the middle of a wider ID with "..."
 	optional := max(slices.Index(names, "ZONE"), slices.Index(names, "CANNOT REACH")) // no table has both
 	if optional >= 0 && len(cells) == len(names)-1 {
 		cells = slices.Insert(cells, optional, "-")

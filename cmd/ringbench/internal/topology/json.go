@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"strconv"
 	"strings"
 
 	"github.com/clusterluck/clusterluck/hashring"
@@ -151,10 +152,22 @@ func (p *parser) object(report bool) error {
 	return p.fromCluster(c)
 }
 
+// A whole is an integer that JSON may spell as 54.0.
+type whole int
+
+func (w *whole) UnmarshalJSON(data []byte) error {
+	f, err := strconv.ParseFloat(string(data), 64)
+	if err != nil || f != math.Trunc(f) || math.Abs(f) > math.MaxInt32 {
+		return fmt.Errorf("got %.40s, want a whole number", data)
+	}
+	*w = whole(f)
+	return nil
+}
+
 func (p *parser) options(dec *json.Decoder) error {
 	var in struct {
-		Points *int             `json:"points"`
-		Probes *int             `json:"probes"`
+		Points *whole           `json:"points"`
+		Probes *whole           `json:"probes"`
 		Layout *hashring.Layout `json:"layout"`
 	}
 	start := p.next(dec)
@@ -164,10 +177,10 @@ func (p *parser) options(dec *json.Decoder) error {
 	t := &p.top
 	t.Stated = Stated{Layout: in.Layout != nil, Points: in.Points != nil, Probes: in.Probes != nil}
 	if in.Points != nil {
-		t.Options.Points = *in.Points
+		t.Options.Points = int(*in.Points)
 	}
 	if in.Probes != nil {
-		t.Options.Probes = *in.Probes
+		t.Options.Probes = int(*in.Probes)
 	}
 	if in.Layout != nil {
 		t.Options.Layout = *in.Layout
@@ -235,7 +248,7 @@ func (p *parser) decodeNode(raw []byte) (n hashring.Node, err error) {
 		if json.Unmarshal(raw, &m) != nil || !p.report && m.Owns == nil && (m.Addr == "" || m.Status == "") {
 			return n, err
 		}
-		if m.Weight == nil {
+		if m.Weight == nil || string(m.Weight) == "null" {
 			return n, errors.New("missing weight; use the output of clusterluck members")
 		}
 		in.Node, in.Weight, p.top.how = hashring.Node{ID: m.ID, Zone: m.Zone}, m.Weight, "the JSON of clusterluck"

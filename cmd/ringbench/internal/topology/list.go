@@ -176,7 +176,7 @@ func (p *parser) plain(text string) error {
 
 var (
 	// iniSection matches a line such as [cache] that is neither JSON nor an IPv6 address.
-	iniSection = regexp.MustCompile(`^\s*\[([A-Za-z_][\w. -]*(:vars|:children)?)\][ \t]*([#;].*)?(\n|$)`)
+	iniSection = regexp.MustCompile(`^\s*\[(\w[\w. -]*(:vars|:children)?)\][ \t]*([#;].*)?(\n|$)`)
 	// yamlLine matches a list item, a key, or the start of a document.
 	yamlLine = regexp.MustCompile(`^(- +\S|[\w.-]+:$|[\w.-]+: +[^\d\s]|---$)`)
 	// heading matches a rule, or a title between such characters.
@@ -199,10 +199,15 @@ func notANode(text string) error {
 
 // checkPort warns if a weight without a column name may be the port of a host.
 func (p *parser) checkPort(line int, n hashring.Node) {
-	if _, _, err := net.SplitHostPort(n.ID); err != nil && (n.Weight == 80 || n.Weight == 443 || n.Weight > 1024 && n.Weight < 1<<16) {
+	if portLike(n) {
 		p.warn("the weight %d on line %d looks like a port; if it is one, write %s; if not, add the header line \"id weight\"",
 			n.Weight, line, textfile.Excerpt(net.JoinHostPort(n.ID, strconv.Itoa(n.Weight))))
 	}
+}
+
+func portLike(n hashring.Node) bool {
+	_, _, err := net.SplitHostPort(n.ID)
+	return err != nil && (n.Weight == 80 || n.Weight == 443 || n.Weight > 1024 && n.Weight < 1<<16)
 }
 
 var (

@@ -66,6 +66,7 @@ DN  10.0.100.2   12 MiB   u2       r2
 
 Note: effective ownership information is meaningless
 `, "10.0.0.1/1/r1 10.0.100.2/1/r2", `first node "10.0.0.1" of weight 1 in zone "r1"; skipped 6 lines`},
+	{"the settings of one pool", "servers:\n- a:11211:2\n", "a:11211/2/", "twemproxy pool"},
 	{"values that name columns", "name,role\nweb,server\ndb,node\n", "web/1/ db/1/", "skipped 0 lines"},
 	{"a title among the rows", "id,weight\na,1\n\nSpare\nb,2\n", "a/1/ Spare/1/ b/2/", "warning: line 4 may be the title"},
 	{"host and port", "a 11211\n", "a/11211/", "looks like a port"},
@@ -159,6 +160,10 @@ func TestListErrorsNameTheCause(t *testing.T) {
 		"# tier\n[web]\nhost\na\n":                                       `f:2: "[web]" starts a group`,
 		"a\n\nspare:\nb\n":                                               "f:3: \"spare:\" looks like YAML or the title",
 		"host\na\nspare:\nb\n":                                           "f:3: \"spare:\" looks like YAML or the title",
+		"NAME   AGE\npod/a  1d\n\nNAME   AGE\njob/a  1d\n":               "f:4: a second table",
+		"a 1\nb 2\n\nname,port\nc,80\n":                                  "f:4: a second table",
+		"-- Address Owns (effective) Host ID Rack\nUN a 50% u1 r1\n":     "cannot be matched",
+		"a 6379\na 6380\n":                                               "write host:port",
 		"- a\n- b\n":                                                     "YAML",
 		"a\n=====\nb\n":                                                  "heading",
 		"a:11211:1\nb:11211\n":                                           "f:2: invalid twemproxy server",

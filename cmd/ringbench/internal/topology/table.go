@@ -4,12 +4,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/clusterluck/clusterluck/hashring"
 	"github.com/clusterluck/clusterluck/internal/textfile"
 )
+
+// weighted matches a line that starts with an ID and a weight.
+var weighted = regexp.MustCompile(`^\s*[^\s,;]*[^\s,;:][\s,;]+\d+([\s,;]|$)`)
 
 // table reads the rows below h. Head holds the first lines, including h's.
 func (p *parser) table(text string, h *header, head []line) error {
@@ -21,6 +25,9 @@ func (p *parser) table(text string, h *header, head []line) error {
 	}
 	p.describe(h)
 	if i := slices.IndexFunc(head, func(l line) bool { return l.number == h.line }); i >= 0 {
+		if i > 1 && !slices.ContainsFunc(head[:2], func(l line) bool { return !weighted.MatchString(l.text) }) {
+			return p.onLine(h.line, errors.New("a second table starts here, below a list without a header; keep one"))
+		}
 		if i > 0 {
 			p.note("skipped the title above line %d, starting with %s", h.line, textfile.Excerpt(head[0].text))
 		}
@@ -49,10 +56,13 @@ func (p *parser) aligned(text string, first int, h *header) error {
 		l := all[i]
 		number, gap := first+l.number-1, i > 0 && l.number > all[i-1].number+1
 		next := all[i:min(i+titleLines+1, len(all))]
-		if n := slices.IndexFunc(next, repeats); n == 0 || n > 0 && gap && len(h.names) > 2 && !slices.ContainsFunc(next[:n], isRow) {
+		if n := slices.IndexFunc(next, repeats); n == 0 || n > 0 && (gap || strings.Contains(l.text, ": ")) && len(h.names) > 3 && !slices.ContainsFunc(next[:n], isRow) {
 			i, p.top.Skipped = i+n, p.top.Skipped+n
 			if again := alignedHeader(all[i].text, phrase); len(again.names) == len(h.names) {
 				h.starts = again.starts
+			}
+			if i+1 < len(all) && p.otherKind(h.split(all[i+1].text), h) {
+				return p.onLine(first+all[i].number-1, errors.New("a second table with another kind of resource starts here; keep only the table of nodes"))
 			}
 			p.note("the header is repeated on line %d; reading the nodes of both tables", first+all[i].number-1)
 			continue
@@ -66,6 +76,17 @@ func (p *parser) aligned(text string, first int, h *header) error {
 		}
 	}
 	return nil
+}
+
+// otherKind reports whether a row has another prefix than the last node, as kubectl's
+// pod/a and service/a do.
+func (p *parser) otherKind(cells []string, h *header) bool {
+	if len(p.top.Nodes) == 0 || h.id >= len(cells) {
+		return false
+	}
+	last, _, lastHas := strings.Cut(p.top.Nodes[len(p.top.Nodes)-1].ID, "/")
+	next, _, nextHas := strings.Cut(cells[h.id], "/")
+	return lastHas && nextHas && last != next
 }
 
 // records reads CSV that starts on line first.
@@ -145,6 +166,8 @@ func (p *parser) row(number int, cells []string, h *header, gap bool) error {
 		err = errors.New("line break in an ID or a zone; check the quotes")
 	case filled(cells) == 1 && len(h.names) > 1 && strings.Contains(n.ID, " "):
 		err = fmt.Errorf("%s does not look like a row of the table; remove it, start it with #, or give it a weight", textfile.Excerpt(n.ID))
+	case h.separator == ' ' && len(h.names) > 3 && len(cells) < len(h.names) && max(h.id, h.weight, h.zone) > 0:
+		err = fmt.Errorf("%d fields under %d column names, so the columns cannot be matched; align them two spaces apart, or use CSV", len(cells), len(h.names))
 	case cell(h.weight) != "":
 		n.Weight, err = parseWeight(cell(h.weight))
 	}

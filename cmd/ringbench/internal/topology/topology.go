@@ -340,6 +340,9 @@ func (p *parser) add(line int, n hashring.Node) error {
 	err := check(n)
 	if first, twice := p.seen[n.ID]; err == nil && twice {
 		err = fmt.Errorf("node %s is already on line %d: %w; remove one", textfile.Excerpt(n.ID), first, hashring.ErrDuplicate)
+		if portLike(n) {
+			err = fmt.Errorf("%w, or write host:port if %d is a port", err, n.Weight)
+		}
 	}
 	if err == nil && len(p.top.Nodes) == hashring.MaxNodes {
 		err = fmt.Errorf("%w: at most %d", hashring.ErrTooManyNodes, hashring.MaxNodes)

@@ -16,19 +16,30 @@ import (
 
 var (
 	// poolPattern matches the key that lists the servers of a twemproxy pool.
-	poolPattern = regexp.MustCompile(`(?m)^[ \t]+servers:`)
+	poolPattern = regexp.MustCompile(`(?m)^[ \t]*servers:`)
 	// serverPattern matches "host:port:weight" or "/socket:weight", and an optional alias.
 	serverPattern = regexp.MustCompile(`^((?:[^\s:/,;|]+|\[[^]\s]+\]):\d{2,5}|/[^\s:]+):(\d+)(?:\s+(\S+))?$`)
 )
 
-// twemproxy reads the servers of a pool in twemproxy's YAML configuration.
+// A pool holds the settings of a twemproxy pool that decide the placement.
+type pool struct {
+	Hash, Distribution string
+	Tag                string `yaml:"hash_tag"`
+	Servers            []yaml.Node
+}
+
+// twemproxy reads the servers of a pool in twemproxy's YAML configuration, or in the
+// settings of one pool.
 func (p *parser) twemproxy() error {
-	var pools map[string]struct {
-		Hash, Distribution string
-		Tag                string `yaml:"hash_tag"`
-		Servers            []yaml.Node
+	var only pool
+	pools := make(map[string]pool)
+	err := yaml.Unmarshal(p.data, &only)
+	if err == nil && only.Servers != nil {
+		pools[""] = only
+	} else if err = yaml.Unmarshal(p.data, &pools); errors.As(err, new(*yaml.TypeError)) {
+		err = errors.New("want pools that each have a list of servers")
 	}
-	if err := yaml.Unmarshal(p.data, &pools); err != nil {
+	if err != nil {
 		return p.onLine(0, fmt.Errorf("the input looks like YAML, but is not a twemproxy configuration: %w", err))
 	}
 	name, pool, err := choose(p, "twemproxy pools", pools)
@@ -36,7 +47,7 @@ func (p *parser) twemproxy() error {
 		return err
 	}
 	t := &p.top
-	t.Form, t.how, t.System = Config, "the twemproxy pool "+name, compat.Options{Scheme: compat.Twemproxy, Tag: pool.Tag}
+	t.Form, t.how, t.System = Config, strings.TrimSpace("the twemproxy pool "+name), compat.Options{Scheme: compat.Twemproxy, Tag: pool.Tag}
 	if pool.Hash != "" && t.System.Hash.UnmarshalText([]byte(pool.Hash)) != nil {
 		t.Unlike = "the pool has hash " + pool.Hash + ", not fnv1a_64 or md5"
 	}

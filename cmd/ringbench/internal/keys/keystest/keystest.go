@@ -2,6 +2,7 @@
 package keystest
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -19,6 +20,22 @@ func Generate(t testing.TB, spec string) *keys.Set {
 func Read(t testing.TB, text, format, timeField string) *keys.Set {
 	t.Helper()
 	return load(t, "-", text, format, timeField)
+}
+
+// Tally returns a tally of the keys of a set, or nil if set is nil.
+func Tally(t testing.TB, set *keys.Set) *keys.Tally {
+	t.Helper()
+	if set == nil {
+		return nil
+	}
+	lines, _ := keys.ParseFormat("lines", "")
+	source, _ := keys.Parse("-", lines)
+	tally, err := source.Tally(t.Context(), keys.Config{Stdin: strings.NewReader(strings.Join(slices.Collect(set.All()), "\n"))})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(tally.Close)
+	return tally
 }
 
 func load(t testing.TB, spec, text, format, timeField string) *keys.Set {
