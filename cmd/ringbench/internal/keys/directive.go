@@ -15,7 +15,7 @@ const reasonComment = "comment or directive"
 
 // directivePattern matches the start of the line that names the columns of a W3C
 // extended log (IIS, CloudFront) or a Zeek log.
-var directivePattern = regexp.MustCompile(`(?i)^# ?fields(:\s*|\t)`)
+var directivePattern = regexp.MustCompile(`(?i)^"?# ?fields(:\s*|"?[\t;,])`)
 
 // directiveColumns has the usual columns for each field of an access log, in order
 // of preference.
@@ -29,15 +29,11 @@ var directiveColumns = map[string][]string{
 
 func isDirective(line string) bool { return directivePattern.MatchString(line) }
 
-// directiveNames returns the column names in the first #Fields line among the
-// comments that the lines start with, or nil.
+// directiveNames returns the column names in the first #Fields line among lines, or nil.
 func directiveNames(lines []string) []string {
 	for _, line := range lines {
 		if start := directivePattern.FindString(line); start != "" {
-			return strings.FieldsFunc(line[len(start):], func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
-		}
-		if !strings.HasPrefix(line, "#") {
-			break
+			return strings.FieldsFunc(line[len(start):], func(r rune) bool { return strings.ContainsRune(`,;"`, r) || unicode.IsSpace(r) })
 		}
 	}
 	return nil
@@ -102,15 +98,15 @@ func (d *directiveLog) declare(names []string) {
 
 func (d *directiveLog) parse(dst []Record, text []byte) ([]Record, *lineError) {
 	line := string(text)
-	if strings.HasPrefix(line, "#") {
+	if strings.HasPrefix(strings.TrimPrefix(line, `"`), "#") {
 		if names := directiveNames([]string{line}); names != nil {
 			d.declare(names)
 		}
 		return dst, skip(reasonComment)
 	}
 	// The rows need not use the separator of the #Fields line.
-	fields := strings.Split(line, "\t")
-	for _, delimiter := range []byte{space, ','} {
+	fields := split(line, '\t')
+	for _, delimiter := range []byte{space, ',', ';'} {
 		if len(fields) != len(d.names) {
 			fields = split(line, delimiter)
 		}

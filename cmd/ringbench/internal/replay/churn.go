@@ -173,7 +173,7 @@ func parseWhen(raw json.RawMessage) (when, error) {
 		if at, ok := keys.ParseTime(text); ok && at.Year() > 1970 {
 			return when{time: at, timed: true}, nil
 		}
-		return when{}, fmt.Errorf("at %q: want a number of keys, a time (RFC 3339) or a duration since the first key", text)
+		return when{}, fmt.Errorf("at %q: want a number of keys, a time with an unambiguous date, such as 2025-03-31 12:00:00, or a duration since the first key", text)
 	}
 	n, err := keys.ParseSize(string(raw))
 	// No trace has this many keys, so it is a Unix time.
