@@ -10,8 +10,8 @@ import (
 )
 
 // An inbox is the read path of a link. link_read.go decrypts records and dispatches
-// their frames. This file resolves server names and delivers requests. No other file uses
-// the fields.
+// their frames, and link_inline.go runs services on the reader. This file resolves server
+// names and delivers requests. No other file uses the fields.
 //
 // An inbox has no lock. Its methods run on the reader goroutine, except where noted.
 type inbox struct {

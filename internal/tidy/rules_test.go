@@ -196,6 +196,9 @@ type component struct {
 
 var components = []component{
 	{"the write path", "transport", []string{"link_outbox.go", "link_bulk.go", "link_seal.go", "link_write.go"}},
-	{"the read path", "transport", []string{"link_inbox.go", "link_read.go"}},
+	{"the read path", "transport", []string{"link_inbox.go", "link_inline.go", "link_read.go"}},
 	{"the call table", "transport", []string{"call_table.go"}},
+	{"the mailbox", "transport/genserver", []string{"mailbox.go"}},
+	{"the deadlines", "transport/genserver", []string{"deadlines.go"}},
+	{"the open calls", "transport/genserver", []string{"open_calls.go"}},
 }

@@ -84,7 +84,7 @@ func (ep *endpoint) cast(ctx context.Context, event string, value any, lane int)
 // offerCast handles a cast to a mailbox that is full or draining. The caller has locked
 // ep, and offerCast unlocks it.
 func (ep *endpoint) offerCast(ctx context.Context, lane int, it item) error {
-	if o := originOf(ctx); !ep.draining && ep.box.limits.Policy == Block && o.waits(ep.addr) {
+	if o := originOf(ctx); !ep.draining && ep.box.policy() == Block && o.waits(ep.addr) {
 		ep.stats.Overloads++
 		ep.mu.Unlock()
 		err := fmt.Errorf("%w: mailbox is full, and blocking would deadlock the server", transport.ErrOverload)
@@ -104,7 +104,7 @@ func (ep *endpoint) offerCast(ctx context.Context, lane int, it item) error {
 
 // waitForCapacity waits until a blocked cast is admitted, refused or times out.
 func (ep *endpoint) waitForCapacity(ctx context.Context, s *sender) error {
-	timer := time.NewTimer(time.Duration(ep.deadlines.limit))
+	timer := time.NewTimer(ep.deadlines.timeout())
 	defer timer.Stop()
 	var err error
 	select {

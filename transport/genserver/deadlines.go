@@ -25,6 +25,13 @@ type deadlines struct {
 	timer   *time.Timer
 }
 
+func newDeadlines(timeout time.Duration, fire func()) deadlines {
+	return deadlines{base: time.Now(), limit: int64(timeout), fire: fire}
+}
+
+// timeout returns the timeout of a call that has no deadline.
+func (d *deadlines) timeout() time.Duration { return time.Duration(d.limit) }
+
 // now returns the current time.
 func (d *deadlines) now() int64 { return int64(time.Since(d.base)) + 1 }
 

@@ -36,7 +36,7 @@ func (ep *endpoint) Deliver(d *transport.Delivery) bool {
 		return true
 	}
 	accept := !ep.draining && ep.box.hasCapacity(size)
-	if !accept && !ep.draining && ep.box.limits.Policy == Block && !(ep.box.hasTurn(d.Link) && ep.box.fits(size)) {
+	if !accept && !ep.draining && ep.box.policy() == Block && !(ep.box.hasTurn(d.Link) && ep.box.fits(size)) {
 		ep.blockLink(d.Link, size)
 		return false
 	}
@@ -60,7 +60,7 @@ func (ep *endpoint) Deliver(d *transport.Delivery) bool {
 // that exceed the mailbox's capacity while the server is idle.
 func (ep *endpoint) accept(d *transport.Delivery, lane int, it item) {
 	var later chan<- struct{}
-	if ep.box.limits.Policy == Block {
+	if ep.box.policy() == Block {
 		later = ep.box.claim()
 	}
 	var run func()

@@ -67,8 +67,8 @@ func newEndpoint(k Kernel, name string) *endpoint {
 	}
 	ep := &endpoint{k: k, name: name, node: k.ID(), addr: name + "@" + k.ID(), encode: k.EncodeLocal(), done: make(chan struct{})}
 	ep.box.attach(nil)
-	ep.calls.box = &ep.box
-	ep.deadlines = deadlines{base: time.Now(), limit: int64(limit), fire: ep.expire}
+	ep.calls = newOpenCalls(&ep.box)
+	ep.deadlines = newDeadlines(limit, ep.expire)
 	ep.outgoing, ep.incoming = interceptsOutgoing(k), slices.ContainsFunc(interceptorsOf(k), hasIncoming)
 	ep.slots.New = func() any { return &slot{end: make(chan struct{}, 1)} }
 	return ep
@@ -116,7 +116,7 @@ func (ep *endpoint) expire() {
 func (ep *endpoint) offer(lane int, it item, s *sender) (waits bool, err error) {
 	var lost []item
 	box := &ep.box
-	policy, full := box.limits.Policy, !box.hasCapacity(it.size)
+	policy, full := box.policy(), !box.hasCapacity(it.size)
 	turn := it.from != nil && box.hasTurn(it.from.link)
 	if full && turn { // it is ahead of the blocked senders
 		full = !box.fits(it.size)

@@ -110,11 +110,11 @@ func (s *Server) endInline() (wake chan<- struct{}) {
 		return s.wake
 	}
 	s.account()
-	if ep.box.endRun(); ep.box.pick() != nil {
+	if ep.box.endRun(); !ep.box.isEmpty() {
 		return s.wake
 	}
 	ep.calls.dropIndex()
-	ep.box.asleep = true
+	ep.box.sleep()
 	return nil
 }
 
@@ -122,5 +122,5 @@ func (s *Server) endInline() (wake chan<- struct{}) {
 // locked.
 func (s *Server) isUndisturbed() bool {
 	ep := s.ep
-	return ep.inc == s && s.halting == nil && !ep.draining && !ep.box.paused && !ep.box.hasBlocked()
+	return ep.inc == s && s.halting == nil && !ep.draining && !ep.box.isPaused() && !ep.box.hasBlocked()
 }

@@ -1,10 +1,31 @@
 package genserver
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/clusterluck/clusterluck/transport"
 )
+
+// A consumer is one incarnation's end of a mailbox.
+type consumer struct {
+	wake chan struct{}    // has capacity 1
+	turn transport.LinkID // may now deliver ahead of the blocked senders; guarded by the endpoint's lock
+
+	// cursor counts the items claimed, either to run or to drop them. The goroutine that
+	// increments it owns the next item. Each incarnation has its own, so an abandoned one
+	// cannot claim its successor's items.
+	cursor atomic.Uint64
+
+	// The current run. It is set under the lock, while the consumer handles no message.
+	base        uint64 // value of cursor that corresponds to out[0]
+	out         []item
+	from, until int  // the run is out[from:until]
+	handed      bool // the goroutine that woke the consumer has started a run for it
+}
+
+// interrupted is the bit of the cursor that ends the run after the current message.
+const interrupted = 1 << 63
 
 // loop handles messages until the incarnation must end.
 func (s *Server) loop() error {
@@ -39,7 +60,7 @@ func (s *Server) next() bool {
 				continue
 			}
 		}
-		if box.filled != 0 && !box.paused && box.startRun() {
+		if !box.isPaused() && box.startRun() {
 			ep.mu.Unlock()
 			return true
 		}
@@ -47,10 +68,10 @@ func (s *Server) next() bool {
 			ep.mu.Unlock()
 			return false
 		}
-		if box.filled == 0 {
+		if !box.isPaused() {
 			ep.calls.dropIndex()
 		}
-		box.asleep = true
+		box.sleep()
 		ep.mu.Unlock()
 		<-s.wake
 		if s.handed {
@@ -99,9 +120,7 @@ func (s *Server) run() {
 			return
 		}
 		it := &s.out[i] // it is not written before endRun
-		if it.size > 0 {
-			s.ep.box.taken.Add(int64(it.size))
-		}
+		s.ep.box.noteTaken(it.size)
 		s.more = i+1 < s.until
 		s.handle(it)
 	}

@@ -34,54 +34,6 @@ type mailbox struct {
 	_     [64]byte
 }
 
-// A consumer is one incarnation's end of a mailbox.
-type consumer struct {
-	wake chan struct{}    // has capacity 1
-	turn transport.LinkID // may now deliver ahead of the blocked senders; guarded by the endpoint's lock
-
-	// cursor counts the items claimed, either to run or to drop them. The goroutine that
-	// increments it owns the next item. Each incarnation has its own, so an abandoned one
-	// cannot claim its successor's items.
-	cursor atomic.Uint64
-
-	// The current run. It is set under the lock, while the consumer handles no message.
-	base        uint64 // value of cursor that corresponds to out[0]
-	out         []item
-	from, until int  // the run is out[from:until]
-	handed      bool // the goroutine that woke the consumer has started a run for it
-}
-
-// interrupted is the bit of the cursor that ends the run after the current message.
-const interrupted = 1 << 63
-
-// An item is a queued message.
-type item struct {
-	event string
-	value any      // the request; a *payload if it is encoded
-	req   *request // nil for a cast that has only an event and a value
-	from  *source  // nil for a local message
-	size  uint32   // counts against Mailbox.Bytes
-	kind  itemKind
-	timer bool // from SendAfter or Every
-}
-
-// release drops the encoded value of a finished message. Payloads are allocated in chunks,
-// so it would otherwise retain its read buffer until the whole chunk is unreachable.
-func (it *item) release() {
-	if p, ok := it.value.(*payload); ok {
-		*p = nil
-	}
-}
-
-// An itemKind selects how the server runs an item.
-type itemKind uint8
-
-const (
-	toHandler itemKind = iota
-	toRun              // value is an internal func()
-	toTick             // value is a *ticker
-)
-
 // The lanes of a mailbox, in order of priority.
 const (
 	laneOwn = iota // internal messages, exempt from the limits
@@ -98,22 +50,6 @@ type lane struct {
 	ran int // out[:ran] is finished and cleared
 	at  int // out[at:] is unclaimed; during a run of this lane, see position instead
 	few int // consecutive swaps that used little of the capacity
-}
-
-// A sender is blocked on a full mailbox. It is either a local goroutine with its message,
-// or a connection whose messages the kernel holds in its backlog.
-type sender struct {
-	item     item
-	lane     int
-	admitted chan struct{} // closed when a cast is queued or refused; nil for a call, which waits for its reply
-	err      error         // why the message was not queued
-	gone     bool          // it no longer waits
-	link     transport.LinkID
-}
-
-// isGone reports whether s has stopped waiting.
-func (s *sender) isGone() bool {
-	return s.gone || s.item.req != nil && s.item.req.state.Load() != pending
 }
 
 // attach makes c the consumer, and resets the settings of the previous one.
@@ -152,6 +88,29 @@ func (b *mailbox) drain() (items []item) {
 	b.filled, b.bytes = 0, 0
 	b.taken.Store(0)
 	return items
+}
+
+// setLimits replaces the limits and the policy, whose defaults must be filled in.
+func (b *mailbox) setLimits(m Mailbox) { b.limits = m }
+
+func (b *mailbox) policy() Policy { return b.limits.Policy }
+
+// setPaused stops or resumes the starting of runs. The caller must interrupt the consumer.
+func (b *mailbox) setPaused(paused bool) { b.paused = paused }
+
+func (b *mailbox) isPaused() bool { return b.paused }
+
+// isEmpty reports whether no item is queued. There must be no current run.
+func (b *mailbox) isEmpty() bool { return b.pick() == nil }
+
+// sleep marks the consumer as waiting on its wake channel.
+func (b *mailbox) sleep() { b.asleep = true }
+
+// noteTaken frees the bytes of an item that the consumer has claimed. It needs no lock.
+func (b *mailbox) noteTaken(size uint32) {
+	if size > 0 {
+		b.taken.Add(int64(size))
+	}
 }
 
 // requests yields the request of each item that is queued, blocked or in the current run.
@@ -360,7 +319,7 @@ func (b *mailbox) dropOldest(size uint32, hasTurn bool) (dropped []item) {
 				break
 			}
 		}
-		b.taken.Add(int64(old.size))
+		b.noteTaken(old.size)
 		if old.kind == toTick { // timer messages are never dropped
 			b.put(laneOwn, old) // returns nil: a consumer with messages sleeps only while it is paused
 		} else {

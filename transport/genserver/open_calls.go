@@ -19,6 +19,8 @@ type openCalls struct {
 	remote map[transport.CallRef]*request
 }
 
+func newOpenCalls(box *mailbox) openCalls { return openCalls{box: box} }
+
 // add registers a call that enters the mailbox, or is blocked on it.
 func (c *openCalls) add(r *request) {
 	if c.remote != nil && r.isRemote() {

@@ -81,7 +81,7 @@ type extras struct {
 	trace    map[string]string // see [WithTrace]
 	stream   io.ReadCloser     // what the caller streams
 	remote   bool              // call is a caller on another node
-	buffered bool              // the handler's result may wait for a flush; used only by the server's goroutine
+	buffered bool              // the handler's result may wait for a flush; used only by the goroutine that runs the server
 	call     transport.CallRef
 
 	caller atomic.Pointer[context.Context] // see request.inlineCaller

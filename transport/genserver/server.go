@@ -207,7 +207,7 @@ func (s *Server) SetMailbox(m Mailbox) error {
 	if err := m.validate(); err != nil {
 		return fmt.Errorf("genserver: server %q: %w", s.ep.name, err)
 	}
-	s.change(func(ep *endpoint) { ep.box.limits = m.withDefaults() })
+	s.change(func(ep *endpoint) { ep.box.setLimits(m.withDefaults()) })
 	return nil
 }
 
@@ -215,11 +215,11 @@ func (s *Server) SetMailbox(m Mailbox) error {
 // [Server.Resume] is called. Messages, including timer messages, are queued subject to
 // the mailbox limits, and calls may time out. Pause has no effect on a server that is
 // already paused or is stopping.
-func (s *Server) Pause() { s.change(func(ep *endpoint) { ep.box.paused = !ep.draining }) }
+func (s *Server) Pause() { s.change(func(ep *endpoint) { ep.box.setPaused(!ep.draining) }) }
 
 // Resume resumes message handling after [Server.Pause]. It has no effect on a server
 // that is not paused.
-func (s *Server) Resume() { s.change(func(ep *endpoint) { ep.box.paused = false }) }
+func (s *Server) Resume() { s.change(func(ep *endpoint) { ep.box.setPaused(false) }) }
 
 // fail ends the server as a crash does, when what it runs now is done. It is
 // called by the server's goroutine.

@@ -41,7 +41,8 @@ func (s *Server) Stop(ctx context.Context) error {
 		ep.mu.Unlock()
 		return nil
 	}
-	ep.draining, ep.box.paused = true, false
+	ep.draining = true
+	ep.box.setPaused(false)
 	refused, links := ep.box.refuseSenders()
 	wake := ep.box.interrupt()
 	ep.mu.Unlock()
