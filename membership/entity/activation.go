@@ -25,10 +25,12 @@ type activation struct {
 
 	stopping atomic.Bool   // calls are turned back with errRetry
 	lastCall atomic.Uint64 // Host.calls at the last call
+	watchers watchers
 
 	// Guarded by Host.mu.
 	watchdog
 	server  *genserver.Server
+	created time.Duration
 	started bool        // Kind.Init has succeeded
 	limited bool        // counts toward maxActive
 	index   int         // in Host.lru, or -1
@@ -50,6 +52,13 @@ func (a *activation) commit(state []byte) bool {
 		a.saved = state
 	}
 	return !a.revoked
+}
+
+// savedState returns a copy of the state after the last update.
+func (a *activation) savedState() string {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return string(a.saved)
 }
 
 func (h *Host) handleActivate(ctx context.Context, from genserver.From, key []byte) (activateReply, error) {
@@ -160,7 +169,7 @@ func (h *Host) tryActivate(key string, caller context.Context) (a *activation, w
 func (h *Host) newActivation(r *record) *activation {
 	a := &activation{
 		host: h, record: r, ready: make(chan struct{}), killed: make(chan struct{}), done: make(chan struct{}),
-		index: -1, first: h.calls.Add(1), saved: []byte(r.state),
+		created: h.now(), index: -1, first: h.calls.Add(1), saved: []byte(r.state),
 	}
 	a.rank, a.sampled, a.sampledAt = a.first, a.first, h.now()
 	a.lastCall.Store(a.first)
@@ -187,6 +196,7 @@ func (h *Host) serve(a *activation, caller context.Context) {
 			go func() {
 				<-s.Done() // the name must be free before the next activation
 				<-a.ready
+				a.watchers.close()
 				h.finish(a)
 			}()
 		})
@@ -230,7 +240,10 @@ func (h *Host) stop(a *activation) {
 		heap.Remove(&h.lru, a.index)
 	}
 	if !a.stopping.Swap(true) && a.server != nil {
-		go a.server.Stop(context.Background())
+		go func(s *genserver.Server) {
+			a.watchers.close()
+			s.Stop(context.Background())
+		}(a.server)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/transport"
@@ -24,13 +25,26 @@ type Client struct {
 
 	routes atomic.Pointer[routes]
 	mu     sync.Mutex // held while routes is recomputed
+	open   openCalls  // of methods
 }
 
-// routes is a view with the suffix of a server reference for each host: "@id", or "" for
-// the local node.
+// routes is a view with the route to each host.
 type routes struct {
 	*view
-	suffix map[string]string
+	hosts map[string]route
+}
+
+// A route leads to a host.
+type route struct {
+	id     string
+	suffix string // of a server reference: "@id", or "" for the local node
+	stored bool   // the host is known to be in store mode
+}
+
+// route returns the route to the owner of key, if there are hosts.
+func (r *routes) route(key string) (to route, ok bool) {
+	to, ok = r.hosts[r.owner(key)]
+	return to, ok
 }
 
 // NewClient returns a client for the entities of a kind. The node need not host any.
@@ -38,7 +52,7 @@ type routes struct {
 // The context governs the client's whole lifetime: once it is done, new calls fail with
 // [transport.ErrClosed]. If kind is not a valid name, calls fail with [ErrConfig].
 func NewClient(ctx context.Context, c *membership.Cluster, kind string) *Client {
-	return &Client{life: ctx, cluster: c, kind: kind, invalid: checkKind(kind), intercepts: genserver.Intercepts(c.Kernel())}
+	return &Client{life: ctx, cluster: c, kind: kind, invalid: checkName("kind", kind), intercepts: genserver.Intercepts(c.Kernel())}
 }
 
 // Call sends a request to the entity of key and waits for the reply. It starts the entity
@@ -53,6 +67,8 @@ func NewClient(ctx context.Context, c *membership.Cluster, kind string) *Client 
 func Call[Rep any](ctx context.Context, c *Client, key, event string, req any) (rep Rep, err error) {
 	if err := c.check(key); err != nil {
 		return rep, c.undelivered(key, event, err)
+	} else if ctx.Value(txKey{}) != nil {
+		return rep, c.undelivered(key, event, ErrInTransaction)
 	}
 	if c.intercepts {
 		return intercept(ctx, c, key, event, func(ctx context.Context) (Rep, error) { return call[Rep](ctx, c, key, event, req) })
@@ -62,8 +78,8 @@ func Call[Rep any](ctx context.Context, c *Client, key, event string, req any) (
 
 // intercept runs all attempts of a call inside the node's outgoing interceptors, once.
 func intercept[Rep any](ctx context.Context, c *Client, key, event string, call func(context.Context) (Rep, error)) (rep Rep, err error) {
-	r := c.current()
-	err = genserver.Intercept(ctx, c.cluster.Kernel(), serverName(c.kind, key, r.suffix[r.owner(key)]), event, func(ctx context.Context) (err error) {
+	to, _ := c.current().route(key)
+	err = genserver.Intercept(ctx, c.cluster.Kernel(), serverName(c.kind, key, to.suffix), event, func(ctx context.Context) (err error) {
 		rep, err = call(ctx)
 		return err
 	})
@@ -71,9 +87,8 @@ func intercept[Rep any](ctx context.Context, c *Client, key, event string, call 
 }
 
 func call[Rep any](ctx context.Context, c *Client, key, event string, req any) (rep Rep, err error) {
-	r := c.current()
-	if owner := r.owner(key); owner != "" {
-		if rep, err = attempt[Rep](ctx, c, key, r.suffix[owner], event, req); err == nil || !retryable(err) {
+	if to, ok := c.current().route(key); ok {
+		if rep, err = attempt[Rep](ctx, c, key, to.suffix, event, req); err == nil || !retryable(err) {
 			return rep, err
 		}
 	}
@@ -87,11 +102,11 @@ func activateAndCall[Rep any](ctx context.Context, c *Client, key, event string,
 		defer cancel()
 	}
 	for {
-		suffix, err := c.activate(ctx, key)
+		to, err := c.activate(ctx, key)
 		if err != nil {
 			return rep, c.undelivered(key, event, err)
 		}
-		if rep, err = attempt[Rep](ctx, c, key, suffix, event, req); err == nil || !retryable(err) {
+		if rep, err = attempt[Rep](ctx, c, key, to.suffix, event, req); err == nil || !retryable(err) {
 			return rep, err
 		}
 	}
@@ -105,7 +120,7 @@ func attempt[Rep any](ctx context.Context, c *Client, key, suffix, event string,
 	} else {
 		rep, err = genserver.Call[Rep](ctx, c.cluster.Kernel(), ref, event, req)
 	}
-	if err != nil && errors.Is(err, errShed) {
+	if err != nil && errors.Is(err, errShed) && handlerError(err) == nil {
 		err = c.undelivered(key, event, fmt.Errorf("%w: the entity cannot handle the call in time", transport.ErrOverload))
 	}
 	return rep, err
@@ -156,37 +171,54 @@ func (c *Client) current() *routes {
 	} else if r != nil {
 		last = r.view
 	}
-	r := &routes{newView(c.cluster, c.kind, last), make(map[string]string)}
+	r := &routes{newView(c.cluster, c.kind, last), make(map[string]route)}
 	for n := range r.ring.Nodes() {
+		to := route{id: n.ID, stored: hasStore(n.Meta)}
 		if n.ID != c.cluster.ID() {
-			r.suffix[n.ID] = "@" + n.ID
+			to.suffix = "@" + n.ID
 		}
+		r.hosts[n.ID] = to
 	}
 	c.routes.Store(r)
 	return r
 }
 
-// activate waits until the entity of key runs, and returns the suffix of its host.
-func (c *Client) activate(ctx context.Context, key string) (suffix string, err error) {
+// activateWithin is like activate, but limits a context without a deadline to the node's
+// CallTimeout, and returns the error of an undelivered call.
+func (c *Client) activateWithin(ctx context.Context, key, event string) (route, error) {
+	if _, ok := ctx.Deadline(); !ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, c.cluster.Kernel().CallTimeout())
+		defer cancel()
+	}
+	to, err := c.activate(ctx, key)
+	if err != nil {
+		return to, c.undelivered(key, event, err)
+	}
+	return to, nil
+}
+
+// activate waits until the entity of key runs, and returns the route to its host.
+func (c *Client) activate(ctx context.Context, key string) (route, error) {
 	if genserver.IsWaiting(ctx, serverName(c.kind, key, "")) { // it is moving, and its handler delays the move
-		return "", transport.ErrCallCycle
+		return route{}, transport.ErrCallCycle
 	}
 	for b := backoff(0); ; {
 		select {
 		case <-c.cluster.Kernel().Done():
-			return "", transport.ErrClosed
+			return route{}, transport.ErrClosed
 		default:
 		}
 		if err := c.cluster.CheckRouting(); err != nil {
-			return "", err
+			return route{}, err
 		}
 		r, waiting := c.current(), ErrNoHost
 		if owner := r.owner(key); owner != "" {
 			// Activation is idempotent, so it is repeated even if it may have been delivered.
-			rep, err := c.askOwner(ctx, r, owner, key)
+			rep, err := c.askOwner(ctx, r.hosts[owner], key)
 			switch {
 			case err == nil && rep.Code != codeOf(errRetry):
-				return r.suffix[owner], rep.err()
+				return r.hosts[owner], rep.err()
 			case err == nil || ctx.Err() != nil || errors.Is(err, transport.ErrTimeout):
 				waiting = fmt.Errorf("waiting for host %s to activate the entity", owner)
 			case retryable(err) || unreachable(err) || errors.Is(err, transport.ErrStopped) || c.current().owner(key) != owner:
@@ -194,32 +226,42 @@ func (c *Client) activate(ctx context.Context, key string) (suffix string, err e
 			case errors.Is(err, transport.ErrCanceled): // the owner changed, and changed back
 				continue
 			default:
-				return "", errors.Unwrap(err)
+				return route{}, errors.Unwrap(err)
 			}
 		}
 		if !b.wait(ctx, pollMax, r.outdated) {
 			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-				return "", fmt.Errorf("%w: %w", transport.ErrTimeout, waiting)
+				return route{}, fmt.Errorf("%w: %w", transport.ErrTimeout, waiting)
 			}
-			return "", fmt.Errorf("%w: %w", transport.ErrCanceled, waiting)
+			return route{}, fmt.Errorf("%w: %w", transport.ErrCanceled, waiting)
 		}
 	}
 }
 
-// askOwner asks a host to activate key. It gives up when the key gets another owner,
-// because the host may have failed silently.
-func (c *Client) askOwner(ctx context.Context, r *routes, owner, key string) (activateReply, error) {
+// askOwner asks a host to activate key.
+func (c *Client) askOwner(ctx context.Context, to route, key string) (activateReply, error) {
+	ctx, stop := c.whileOwner(ctx, key, to.id, 0)
+	defer stop()
+	return genserver.Call[activateReply](ctx, c.cluster.Kernel(), hostName(c.kind)+to.suffix, activateEvent, []byte(key))
+}
+
+// whileOwner returns a context that is canceled when key has another owner, because a host that
+// has failed silently never answers. It starts to check after delay, so that a short call needs
+// no goroutine.
+func (c *Client) whileOwner(ctx context.Context, key, owner string, delay time.Duration) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	go func(r *routes) {
+	timer := time.AfterFunc(delay, func() {
 		defer cancel()
-		for ; r.owner(key) == owner; r = c.current() {
+		for r := c.current(); r.owner(key) == owner; r = c.current() {
 			select {
 			case <-r.outdated:
 			case <-ctx.Done():
 				return
 			}
 		}
-	}(r)
-	return genserver.Call[activateReply](ctx, c.cluster.Kernel(), hostName(c.kind)+r.suffix[owner], activateEvent, []byte(key))
+	})
+	return ctx, func() {
+		timer.Stop()
+		cancel()
+	}
 }

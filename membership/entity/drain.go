@@ -21,8 +21,9 @@ import (
 // error without waiting. If the node has left or was removed while it held states, they
 // are lost and the error wraps [membership.ErrOut].
 //
-// Drain also waits for a running Kind.FailoverDelay. During a rollout from memory mode, the
-// last host with a Store keeps its keys until the hosts in memory mode have drained.
+// Drain also waits for a running Kind.FailoverDelay, and for messages that exist only in the
+// host's memory. During a rollout from memory mode, the last host with a Store keeps its keys
+// until the hosts in memory mode have drained.
 func (h *Host) Drain(ctx context.Context) error {
 	h.stopping.Store(true)
 	return h.drain(ctx)
@@ -38,7 +39,7 @@ func (h *Host) drain(ctx context.Context) error {
 		h.lock()
 		v, viewCtx, changed, empty, abandoned := h.view, h.viewCtx, h.changed, len(h.records) == 0, h.losses.abandoned
 		stranded := v.alone && !empty && h.stats.Active+h.stats.Moving == 0
-		resumed, waiting := h.resumes != resumes, h.failover.waiting()
+		resumed, waiting := h.resumes != resumes, h.failover.waiting() || h.courier.pending() > 0
 		h.unlock()
 		switch {
 		case h.life.Err() != nil:
@@ -59,6 +60,9 @@ func (h *Host) drain(ctx context.Context) error {
 	defer h.unlock()
 	if len(h.records) > 0 && h.view.ring.Len() == 0 {
 		err = fmt.Errorf("%w: %w", ErrNoHost, err)
+	}
+	if n := h.courier.pending(); n > 0 {
+		err = fmt.Errorf("%d undelivered messages: %w", n, err)
 	}
 	if h.failover.waiting() {
 		err = fmt.Errorf("waiting for the failover delay of a member that is down: %w", err)

@@ -20,13 +20,16 @@ const cacheAge = 2 * time.Second
 // An Entity is one activation of a key. Use it only from Kind.Init and from the entity's
 // handlers and timer functions, which run one at a time.
 type Entity[S any] struct {
-	host   *Host
-	active *activation
-	server *genserver.Server
+	host    *Host
+	program *program[S]
+	active  *activation
+	gate    *gate // nil unless the kind has handlers and a store
+	server  *genserver.Server
 
 	state   S
 	saved   []byte // the encoding of state before the running handler; empty for no state
 	spare   []byte // the buffer for the next encoding
+	alarm   int64  // of saved; see alarmTime
 	stale   bool   // state must be reloaded before the next handler
 	deleted bool   // the running handler has called Delete
 
@@ -40,15 +43,23 @@ type Entity[S any] struct {
 }
 
 func (p *program[S]) init(ctx context.Context, s *genserver.Server, a *activation) error {
-	e := &Entity[S]{host: a.host, active: a, server: s, saved: a.saved, stale: true}
-	if e.host.store == nil {
+	h := a.host
+	e := &Entity[S]{host: h, program: p, active: a, server: s, saved: a.saved, stale: true}
+	if h.tx != nil {
+		e.gate = newGate(a)
+		s.OnStop(func(error) { e.gate.wait() }) // its callers may have given up
+	}
+	e.registerHandlers()
+	if h.store == nil || h.alarms != nil && h.pinned[e.Key()] { // loading schedules the alarm
 		if err := e.load(ctx); err != nil {
 			return err
 		}
 	}
-	err := p.kind.Init(ctx, e)
-	e.started = true
-	return err
+	defer func() { e.started = true }()
+	if p.kind.Init == nil {
+		return nil
+	}
+	return p.kind.Init(ctx, e)
 }
 
 // Key returns the entity's key.

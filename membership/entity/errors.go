@@ -31,7 +31,8 @@ var (
 	ErrStateTooLarge = genserver.NewError("entity-state-too-large", "state too large")
 
 	// ErrBadState reports that an update was rolled back because its state cannot be
-	// encoded and decoded again, or that a saved state cannot be decoded. The saved state is kept.
+	// encoded and decoded again, or that a saved state does not fit its type; see
+	// Kind.Upgrade. The saved state is kept.
 	ErrBadState = genserver.NewError("entity-bad-state", "cannot encode or decode the state")
 
 	// ErrActivation reports that the entity did not start, because Kind.Init failed or
@@ -42,9 +43,18 @@ var (
 	// certainly had no effect. The call had no effect on the state.
 	ErrStore = genserver.NewError("entity-store", "store failed")
 
-	// ErrUnknownOutcome reports that the [Store] failed during a write. The update may
-	// have taken effect, or may still do so, at most once.
+	// ErrUnknownOutcome reports that the [Store] failed during a write, or that a method's
+	// call ended without an answer. The update may have taken effect, or may still do so, at
+	// most once.
 	ErrUnknownOutcome = genserver.NewError("entity-unknown-outcome", "outcome of the write is unknown")
+
+	// ErrInTransaction reports a call that could change a state from the handler of a method,
+	// a view or an alarm, which may run more than once. Use [Method.Send] instead.
+	ErrInTransaction = genserver.NewError("entity-in-transaction", "cannot call a method or an event from a transaction; use Send")
+
+	// ErrMoving reports that [Kind.Scan] could not list every key in memory mode, because
+	// keys were moving between hosts. The scan can be repeated.
+	ErrMoving = genserver.NewError("entity-moving", "keys are moving between hosts")
 
 	// ErrNoStore reports a call to [Entity.Fence] in memory mode.
 	ErrNoStore = genserver.NewError("entity-no-store", "kind has no store")
@@ -67,8 +77,15 @@ func SafeToRetry(err error) bool {
 	if _, call := err.(*genserver.RequestError); !call && errors.As(err, new(*genserver.RequestError)) {
 		return SafeToRetry(errors.Unwrap(err))
 	}
-	return !errors.Is(err, ErrUnknownOutcome) && (transport.NotDelivered(err) || errors.Is(err, ErrConflict) || errors.Is(err, ErrStore))
+	return !errors.Is(err, ErrUnknownOutcome) && (transport.NotDelivered(err) || errors.Is(err, ErrConflict) || errors.Is(err, ErrStore) || errors.Is(err, errExpired))
 }
+
+// errExpired reports that a call is older than the receipts of its key. Its data is a start time
+// that the key accepts, as 8 bytes.
+var errExpired = genserver.NewError("entity-expired", "call is older than the key's receipts")
+
+// errOtherStore reports a message that its receiver could never consume.
+var errOtherStore = genserver.NewError("entity-other-store", "the receiver does not use the sender's Store")
 
 // errShed reports that a queued call was refused before its handler ran. Clients report it as
 // transport.ErrOverload, which a handler cannot return without implying that it ran.

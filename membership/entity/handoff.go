@@ -245,7 +245,11 @@ func (m *mover) handleHandoff(ctx context.Context, from genserver.From, body []b
 	if err != nil || b.to != h.instance {
 		return handoffReply{}, err
 	}
-	r, duplicates, err := m.receive(b)
+	alarms := make([]int64, len(b.entries))
+	for i := 0; i < len(alarms) && h.alarms != nil && h.store == nil; i++ {
+		alarms[i] = h.code.alarmOf(b.entries[i].key, []byte(b.entries[i].state))
+	}
+	r, duplicates, err := m.receive(b, alarms)
 	if len(duplicates) > 0 {
 		h.log.Warn("merging two states of one entity", "key", duplicates[0], "keys", len(duplicates), "from", from.Node())
 	}
@@ -259,7 +263,7 @@ func (m *mover) handleHandoff(ctx context.Context, from genserver.From, body []b
 
 // receive handles b, unless it has done so before. It also returns the keys that the host
 // already held.
-func (m *mover) receive(b batch) (r batchReceipt, duplicates []string, err error) {
+func (m *mover) receive(b batch, alarms []int64) (r batchReceipt, duplicates []string, err error) {
 	h := m.host
 	h.lock()
 	defer h.unlock()
@@ -282,14 +286,15 @@ func (m *mover) receive(b batch) (r batchReceipt, duplicates []string, err error
 			h.migration.unmarked[b.from] = true
 		}
 	} else {
-		r.reply, duplicates = m.take(b, now)
+		r.reply, duplicates = m.take(b, alarms, now)
 	}
 	m.received[b.from] = &r
 	return r, duplicates, nil
 }
 
-// take adds the states of b that the host owns and has not sealed. Host.mu must be held.
-func (m *mover) take(b batch, now time.Duration) (reply handoffReply, duplicates []string) {
+// take adds the states of b that the host owns and has not sealed, with their alarms.
+// Host.mu must be held.
+func (m *mover) take(b batch, alarms []int64, now time.Duration) (reply handoffReply, duplicates []string) {
 	h := m.host
 	reply = newHandoffReply(len(b.entries))
 	closing, provisional := h.life.Err() != nil, b.provisional()
@@ -300,9 +305,10 @@ func (m *mover) take(b batch, now time.Duration) (reply handoffReply, duplicates
 			continue
 		case r == nil:
 			h.add(e.key, e.state, now-e.age, provisional)
+			h.alarms.set(e.key, alarms[i], false)
 		default:
 			duplicates = append(duplicates, e.key)
-			h.addDuplicate(r, duplicate{e.state, provisional}, now-e.age)
+			h.addDuplicate(r, duplicate{e.state, alarms[i], provisional}, now-e.age)
 		}
 		reply.take(i)
 		h.stats.MovedIn++

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -31,6 +32,9 @@ type Host struct {
 	life     context.Context
 	closed   chan struct{} // closed when the host has released its states
 	code     code
+	storeID  string      // of tx
+	courier  *courier    // nil without handlers
+	alarms   *alarmQueue // nil without alarms
 
 	calls       atomic.Uint64 // a logical clock that orders activations by last use
 	commits     atomic.Uint64 // for Stats
@@ -66,12 +70,16 @@ type code interface {
 
 	// merge applies Kind.Merge to two encoded states. It returns nil without Kind.Merge.
 	merge(key string, here, arrived []byte) ([]byte, error)
+
+	// alarmOf returns the alarm of an encoded state; see alarmTime.
+	alarmOf(key string, state []byte) int64
 }
 
 // A program implements code for a kind whose state has type S.
 type program[S any] struct {
-	host *Host
-	kind Kind[S]
+	host   *Host
+	kind   Kind[S]
+	alarms []Handler[S] // those of kind.Handlers
 }
 
 // Start makes the node a host of kind k. It waits for [membership.Cluster.WaitConverged]
@@ -80,9 +88,15 @@ type program[S any] struct {
 //
 // The context limits only Start itself. The host runs until the node closes or
 // [Host.Close] is called. The error wraps [transport.ErrNameTaken] if the node already hosts
-// the kind. It wraps [ErrConfig] if k is invalid, or lacks the Store that another host has.
+// the kind. It wraps [ErrConfig] if k is invalid, or lacks the Store that another host has. Hosts
+// of a kind with Handlers check that they use the same one.
 func Start[S any](ctx context.Context, c *membership.Cluster, k Kind[S]) (*Host, error) {
+	k.Handlers = slices.Clone(k.Handlers)
+	p := &program[S]{kind: k}
 	o, err := k.options()
+	if err == nil {
+		p.alarms, err = checkHandlers(k.Name, k.Handlers)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("entity: start %q: %w", k.Name, err)
 	}
@@ -93,7 +107,13 @@ func Start[S any](ctx context.Context, c *membership.Cluster, k Kind[S]) (*Host,
 	}
 	h.stats = Stats{Kind: k.Name, Store: o.store != nil}
 	h.published = h.stats
-	h.code = &program[S]{host: h, kind: k}
+	h.code, p.host = p, h
+	if len(k.Handlers) > 0 {
+		h.courier = newCourier(h)
+	}
+	if len(p.alarms) > 0 {
+		h.alarms = newAlarmQueue(h.courier.wake)
+	}
 	h.mover, h.settler, h.failover = newMover(h), newSettler(h), newFailover(h)
 	h.migration, h.losses = migration{host: h, unmarked: make(map[string]bool)}, losses{host: h}
 	if err := h.start(ctx); err != nil {
@@ -103,7 +123,12 @@ func Start[S any](ctx context.Context, c *membership.Cluster, k Kind[S]) (*Host,
 }
 
 func (h *Host) start(ctx context.Context) (err error) {
-	h.instance = newInstance(h.store != nil)
+	if h.tx != nil {
+		if h.storeID, err = identify(ctx, h.tx); err != nil {
+			return err
+		}
+	}
+	h.instance = newInstance(h.store != nil, h.storeID)
 	var end context.CancelFunc
 	h.life, end = context.WithCancel(context.Background())
 	h.view = h.client.current().view
@@ -112,6 +137,7 @@ func (h *Host) start(ctx context.Context) (err error) {
 		genserver.Handle(s, activateEvent, h.handleActivate)
 		genserver.Handle(s, handoffEvent, h.mover.handleHandoff)
 		genserver.Handle(s, statusEvent, h.settler.handleStatus)
+		genserver.HandleStream(s, scanEvent, h.handleScan)
 		return nil
 	})
 	if err != nil {
@@ -127,6 +153,9 @@ func (h *Host) start(ctx context.Context) (err error) {
 		go h.keepActive(key)
 	}
 	go h.settler.run()
+	if h.courier != nil {
+		go h.courier.run()
+	}
 	if h.store == nil && h.expire > 0 {
 		go h.keepExpiring()
 	}
@@ -138,6 +167,19 @@ func (h *Host) join(ctx context.Context) error {
 	if err := h.cluster.WaitConverged(ctx); err != nil {
 		return err
 	}
+	if err := h.announce(ctx); err != nil || h.tx == nil {
+		return err
+	}
+	// A host with another store may have started at the same time.
+	if err := h.cluster.WaitConverged(ctx); err != nil {
+		return err
+	}
+	h.lock()
+	defer h.unlock()
+	return h.migration.checkPeers()
+}
+
+func (h *Host) announce(ctx context.Context) error {
 	h.announcing.Lock()
 	defer h.announcing.Unlock()
 	h.lock()
@@ -184,6 +226,9 @@ func (h *Host) run(end, unregister func()) {
 
 // discardAll kills the entities of a closing host, and reports the states that are lost.
 func (h *Host) discardAll() {
+	if n := h.courier.pending(); n > 0 {
+		h.log.Warn("discarded entity messages", "count", n, "cause", causeClosed)
+	}
 	h.lock()
 	h.replan()
 	running := h.activations()

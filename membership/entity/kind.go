@@ -25,17 +25,32 @@ const (
 	maxKindLen = 64
 )
 
-// A Kind describes a family of entities whose state has type S. Name and Init are
-// required. Limits apply per host. All hosts of a kind use the same mode, except during a
+// A Kind describes a family of entities whose state has type S. Name is required, and
+// so is Handlers or Init. Limits apply per host. All hosts of a kind use the same mode, except during a
 // rollout that adds a Store.
 type Kind[S any] struct {
 	// Name identifies the kind in the cluster, in metrics and in the Store. It consists
 	// of 1 to 64 ASCII letters, digits, ".", "_" and "-".
 	Name string
 
-	// Init registers the entity's handlers and timers. It runs at each activation, so
-	// again after the entity was dormant or has moved. A new entity's state is the zero
-	// S. If Init fails, the waiting calls fail with [ErrActivation] and the state is kept.
+	// Handlers lists the kind's methods, views and alarms. In store mode they need a
+	// [TxStore].
+	Handlers []Handler[S]
+
+	// Upgrade converts a state that does not fit S: it cannot be decoded, or has a nonzero
+	// field that S lacks, at any depth. The function decode stores the state in a pointer to
+	// an earlier type, and fails unless it fits that. The next update saves the result.
+	// Upgrade must depend only on its arguments, and may run concurrently for different keys.
+	//
+	// If Upgrade fails, calls fail with [ErrBadState] and the state is kept, so return the
+	// error of decode: the state may be that of a newer program. To repair a key, return a new
+	// state for that key only. The default refuses every state that does not fit if the kind
+	// has Handlers, and otherwise drops the unknown fields.
+	Upgrade func(key string, decode func(old any) error) (S, error)
+
+	// Init registers event handlers and timers that belong to one activation. It runs at
+	// each activation, so again after the entity was dormant or has moved. If Init fails,
+	// the waiting calls fail with [ErrActivation] and the state is kept.
 	Init func(ctx context.Context, e *Entity[S]) error
 
 	// Idle is the time without a call after which an entity's server stops, up to a
@@ -43,7 +58,8 @@ type Kind[S any] struct {
 	Idle time.Duration
 
 	// Expire is the time without a call after which a state is dropped from memory, up
-	// to a quarter later. It never deletes from a Store. The default, 0, means never.
+	// to a quarter later. It never deletes from a Store, nor a state with an alarm.
+	// The default, 0, means never.
 	Expire time.Duration
 
 	// MaxActive limits the number of running servers, not counting pinned keys. At the
@@ -61,11 +77,13 @@ type Kind[S any] struct {
 
 	// MaxQueue limits the calls that are queued for one entity, and the calls that wait
 	// on a host for their entities to start, or to arrive. One key gets at most half of the
-	// latter. Further calls fail with transport.ErrOverload. The default is 16,384.
+	// latter. Further calls fail with transport.ErrOverload. It also limits the replies
+	// that wait for a commit and the watches of one entity, and the undelivered messages of a
+	// host in memory mode. The default is 16,384.
 	MaxQueue int
 
 	// Pinned lists keys that their owner keeps active without any call, and that never
-	// expire. A pinned key with a timer is a singleton. The default is none.
+	// expire. A pinned key with an alarm or a timer is a singleton. The default is none.
 	Pinned []string
 
 	// Merge combines two states of one key in memory mode, as exist after a partition.
@@ -87,7 +105,8 @@ type Kind[S any] struct {
 	// wait for it before they start empty elsewhere. A shorter pause or partition then loses
 	// no update. The delay ends early if the member refuses connections, as after a crash of
 	// its process, or if it restarts or is removed. A negative value disables the delay, which
-	// suits caches and rate limits. The default is no delay.
+	// suits caches and rate limits. The default is 15 seconds for a kind with Handlers, and
+	// otherwise no delay.
 	FailoverDelay time.Duration
 
 	// HangTimeout is how long a handler, a timer function or Init may run while no caller
@@ -105,6 +124,7 @@ type options struct {
 	maxActive, maxKeys, maxState, maxQueue int
 	pinned                                 map[string]bool
 	store                                  Store
+	tx                                     TxStore // the store of a kind with handlers
 	dormantAfterCall                       bool
 }
 
@@ -116,9 +136,15 @@ func (k Kind[S]) options() (options, error) {
 		pinned: make(map[string]bool), store: k.Store, dormantAfterCall: k.DormantAfterCall,
 		failoverDelay: k.FailoverDelay, hangTimeout: k.HangTimeout,
 	}
+	if len(k.Handlers) > 0 {
+		o.tx, _ = k.Store.(TxStore)
+		o.failoverDelay = cmp.Or(k.FailoverDelay, 15*time.Second)
+	}
 	switch {
-	case k.Init == nil:
-		return o, fmt.Errorf("%w: Init is nil", ErrConfig)
+	case k.Init == nil && len(k.Handlers) == 0:
+		return o, fmt.Errorf("%w: Init is nil, and Handlers is empty", ErrConfig)
+	case len(k.Handlers) > 0 && k.Store != nil && o.tx == nil:
+		return o, fmt.Errorf("%w: Handlers need a TxStore, such as that of pgstore.NewTx, but Store is a %T", ErrConfig, k.Store)
 	case min(k.Idle, k.Expire) < 0:
 		return o, fmt.Errorf("%w: Idle or Expire is negative", ErrConfig)
 	case min(k.MaxActive, k.MaxKeys, k.MaxState, k.MaxQueue) < 0:
@@ -135,13 +161,14 @@ func (k Kind[S]) options() (options, error) {
 	if o.expire > 0 {
 		o.idle = min(o.idle, o.expire)
 	}
-	return o, checkKind(k.Name)
+	return o, checkName("kind", k.Name)
 }
 
-func checkKind(name string) error {
+// checkName validates the name of a kind, a method or a view.
+func checkName(of, name string) error {
 	const allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
 	if name == "" || len(name) > maxKindLen || strings.Trim(name, allowed) != "" {
-		return fmt.Errorf("%w: got kind name %q, want 1 to %d ASCII letters, digits, '.', '_' and '-'", ErrConfig, name, maxKindLen)
+		return fmt.Errorf("%w: got %s name %q, want 1 to %d ASCII letters, digits, '.', '_' and '-'", ErrConfig, of, name, maxKindLen)
 	}
 	return nil
 }

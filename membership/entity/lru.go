@@ -58,7 +58,11 @@ func (h *Host) evict(now time.Duration) <-chan struct{} {
 		if a.lastCall.Load() == a.first && (now-a.sampledAt < firstCallGrace || awaited && !a.started) {
 			continue
 		}
-		if !w.running {
+		watched := a.watchers.any.Load()
+		if watched && now-a.created < firstCallGrace { // or watches would evict each other without pause
+			continue
+		}
+		if !w.running && !watched {
 			victim = a
 			break
 		}

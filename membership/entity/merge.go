@@ -8,6 +8,7 @@ import (
 // A duplicate is a second state of a key.
 type duplicate struct {
 	state       string
+	alarm       int64
 	provisional bool // see record
 }
 
@@ -54,10 +55,11 @@ func (h *Host) startMerge(r *record, duplicates []duplicate) {
 				h.unlock()
 			}
 		}
+		a.schedule(h.code.alarmOf(r.key, a.saved), false)
 	}()
 }
 
-func (p *program[S]) merge(_ string, here, arrived []byte) (merged []byte, err error) {
+func (p *program[S]) merge(key string, here, arrived []byte) (merged []byte, err error) {
 	if p.kind.Merge == nil {
 		return nil, nil
 	}
@@ -67,10 +69,10 @@ func (p *program[S]) merge(_ string, here, arrived []byte) (merged []byte, err e
 		}
 	}()
 	var a, b S
-	if err := decodeState(here, &a); err != nil {
+	if err := p.decode(key, here, &a); err != nil {
 		return nil, err
 	}
-	if err := decodeState(arrived, &b); err != nil {
+	if err := p.decode(key, arrived, &b); err != nil {
 		return nil, err
 	}
 	p.kind.Merge(&a, b)

@@ -14,11 +14,12 @@ import (
 // importers is the number of concurrent writes for one batch of states.
 const importers = 64
 
-// newInstance returns a random host instance, followed by a mark of the host's mode. An
-// instance of the first release has no mark, and that release treats instances as opaque.
-func newInstance(store bool) string {
+// newInstance returns a random host instance, followed by a mark of the host's mode and the ID of
+// its store, if known. An instance of the first release has no mark, and that release treats
+// instances as opaque.
+func newInstance(store bool, storeID string) string {
 	if store {
-		return strconv.FormatUint(rand.Uint64(), 36) + ".s"
+		return strconv.FormatUint(rand.Uint64(), 36) + ".s" + storeID
 	}
 	return strconv.FormatUint(rand.Uint64(), 36) + ".m"
 }
@@ -51,8 +52,12 @@ type migration struct {
 func (m *migration) checkPeers() error {
 	h := m.host
 	for id, instance := range h.view.announced() {
-		if id != h.self && h.store == nil && hasStore(instance) {
+		switch _, storeID, stored := strings.Cut(instance, ".s"); {
+		case id == h.self || !stored:
+		case h.store == nil:
 			return fmt.Errorf("%w: host %s has a Store, and this host has none", ErrConfig, id)
+		case storeID != "" && h.storeID != "" && storeID != h.storeID:
+			return fmt.Errorf("%w: host %s uses another Store; all hosts must share one database", ErrConfig, id)
 		}
 	}
 	return nil
@@ -182,7 +187,12 @@ func (m *migration) importState(e entry, progress *uint8) error {
 		return nil
 	}
 	h := m.host
-	_, err := h.write(h.life, Commit{Key: e.key, State: []byte(e.state)})
+	c := Commit{Key: e.key, State: []byte(e.state)}
+	if m := (meta{alarm: h.code.alarmOf(e.key, c.State)}); m.alarm != 0 {
+		c.Meta, _ = m.appendTo(nil) // an integer can be encoded
+		c.SetAlarm, c.Alarm = true, timeOfAlarm(m.alarm)
+	}
+	_, err := h.write(h.life, c)
 	lost := false
 	switch {
 	case errors.Is(err, ErrUnknownOutcome):

@@ -1,6 +1,7 @@
 package entity
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 const (
 	activateEvent = "activate" // a key as a byte string; activateReply
 	handoffEvent  = "handoff"  // an encoded batch as a byte string; handoffReply
+	scanEvent     = "scan"     // the fingerprint of the ring; a stream, see readScan
 	statusEvent   = "status"   // question; status
 )
 
@@ -40,12 +42,16 @@ func (r activateReply) err() error {
 
 // codeOf returns the code by which errors.Is matches err on another node, or "".
 func codeOf(err error) string {
-	if remote, ok := errors.AsType[*genserver.Error](err); ok {
+	if remote, ok := errors.AsType[*genserver.Error](err); ok && remote != nil {
 		return remote.Code
 	}
 	var coded interface{ Code() string }
 	if errors.As(err, &coded) {
 		return coded.Code()
+	} else if errors.Is(err, context.DeadlineExceeded) {
+		return codeOf(transport.ErrTimeout)
+	} else if errors.Is(err, context.Canceled) {
+		return codeOf(transport.ErrCanceled)
 	}
 	return ""
 }

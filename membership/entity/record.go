@@ -77,6 +77,7 @@ func (h *Host) add(key, state string, used time.Duration, provisional bool) *rec
 
 func (h *Host) remove(r *record) {
 	delete(h.records, r.key)
+	h.alarms.set(r.key, 0, false)
 	h.held[h.view.owner(r.key)]--
 }
 
@@ -85,6 +86,7 @@ func (h *Host) place(r *record) {
 	duplicates := h.duplicates[r.key]
 	delete(h.duplicates, r.key)
 	if r.state == "" && len(duplicates) > 0 {
+		h.alarms.set(r.key, duplicates[0].alarm, false)
 		r.state, r.provisional, duplicates = duplicates[0].state, duplicates[0].provisional, duplicates[1:]
 	}
 	switch owner := h.view.owner(r.key); {
@@ -126,7 +128,7 @@ func (h *Host) replan() {
 
 // dropIfExpired removes r if it is dormant and has expired, and reports whether it did.
 func (h *Host) dropIfExpired(r *record, now time.Duration) bool {
-	if h.expire == 0 || now-r.used < h.expire || r.active != nil || r.sealed || h.pinned[r.key] || h.view.owner(r.key) != h.self {
+	if h.expire == 0 || now-r.used < h.expire || r.active != nil || r.sealed || h.pinned[r.key] || h.view.owner(r.key) != h.self || h.alarms.has(r.key) {
 		return false
 	}
 	h.remove(r)

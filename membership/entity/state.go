@@ -30,7 +30,7 @@ func (e *Entity[S]) Fence(ctx context.Context) (token uint64, err error) {
 			return 0, err
 		}
 	}
-	if err := e.swap(ctx, e.saved); err != nil {
+	if err := e.swap(ctx, e.saved, e.alarm); err != nil {
 		return 0, err
 	}
 	return e.version, nil
@@ -48,6 +48,10 @@ const (
 // prepare readies the state for a handler.
 func (e *Entity[S]) prepare(ctx context.Context, need freshness) error {
 	e.deleted, e.failed = false, nil
+	if e.gate != nil { // only methods may run on a state that is not durable yet
+		e.stale = !e.gate.wait() || e.stale
+		e.version = e.gate.version
+	}
 	switch stored := e.host.store != nil; {
 	case e.stale || stored && need == latest:
 		return e.load(ctx)
@@ -69,27 +73,69 @@ func (e *Entity[S]) refresh(ctx context.Context) error {
 	if e.checked = time.Now(); err != nil || r.Version == e.version {
 		return nil
 	}
-	e.saved, e.version = r.State, r.Version
-	return e.restore()
+	return e.adopt(ctx, r)
 }
 
 // load resets the state to the saved one, which in store mode it fetches first.
-func (e *Entity[S]) load(ctx context.Context) error {
+func (e *Entity[S]) load(ctx context.Context) (err error) {
 	e.stale = true
+	r := Record{State: e.saved}
 	if e.host.store != nil {
-		r, err := e.host.migration.fetch(ctx, e.active)
-		if err != nil {
+		if r, err = e.host.migration.fetch(ctx, e.active); err != nil {
 			return err
 		}
-		e.saved, e.version, e.checked = r.State, r.Version, time.Now()
 	}
-	return e.restore()
+	return e.adopt(ctx, r)
+}
+
+// adopt makes r the entity's state, and schedules its alarm. The stored alarm can differ from the
+// state's after a change to the program, or a write by a release without alarms.
+func (e *Entity[S]) adopt(ctx context.Context, r Record) error {
+	if e.gate != nil && r.Version != e.gate.version {
+		defer e.active.watchers.wake()
+	}
+	e.saved, e.version, e.checked, e.stale = r.State, r.Version, time.Now(), true
+	if e.gate != nil {
+		if err := e.gate.reset(r); err != nil {
+			return err
+		}
+		e.alarm = e.gate.alarm // kept by a program without alarms
+	}
+	if err := e.restore(); err != nil || e.host.alarms == nil {
+		return err
+	}
+	err := e.host.guard(e.Key(), func() error {
+		e.alarm = e.program.nextAlarm(e.Key(), &e.state, len(e.saved) > 0)
+		return nil
+	})
+	switch {
+	case err != nil:
+		err = fmt.Errorf("%w: %v", ErrBadState, err)
+	case e.gate == nil || e.alarm == e.gate.alarm:
+		e.active.schedule(e.alarm, false)
+	default:
+		if err = e.gate.write(ctx, e.saved, e.alarm); errors.Is(err, ErrUnknownOutcome) {
+			err = fmt.Errorf("%w: cannot schedule the alarm: %v", ErrStore, err) // the state is unchanged
+		}
+		e.version = e.gate.version
+	}
+	e.stale = err != nil
+	return err
 }
 
 func (e *Entity[S]) restore() error {
-	err := decodeState(e.saved, &e.state)
+	err := e.program.decode(e.Key(), e.saved, &e.state)
 	e.stale = err != nil
 	return err
+}
+
+// encode appends the encoding of the state.
+func (e *Entity[S]) encode(dst []byte) ([]byte, error) {
+	dst, err := e.host.appendState(dst, &e.state)
+	if err != nil && errors.Is(err, ErrStateTooLarge) {
+		e.host.count(&e.host.stats.Refused)
+	}
+	return dst, err
 }
 
 // commit saves the state if the handler's result is nil, and otherwise rolls it back. It
@@ -100,9 +146,14 @@ func (e *Entity[S]) commit(ctx context.Context, result error, onlyChanges bool) 
 	}
 	next := e.spare[:0]
 	if result == nil && !e.deleted {
-		if next, result = e.host.appendState(next, &e.state); errors.Is(result, ErrStateTooLarge) {
-			e.host.count(&e.host.stats.Refused)
+		next, result = e.encode(next)
+	}
+	alarm := e.alarm
+	if result == nil && e.host.alarms != nil {
+		if e.deleted {
+			e.state = *new(S)
 		}
+		alarm = e.program.nextAlarm(e.Key(), &e.state, !e.deleted)
 	}
 	switch {
 	case result != nil:
@@ -111,13 +162,15 @@ func (e *Entity[S]) commit(ctx context.Context, result error, onlyChanges bool) 
 		e.spare = next
 		return nil
 	case e.host.store != nil:
-		if err := e.swap(ctx, next); err != nil {
+		if err := e.swap(ctx, next, alarm); err != nil {
 			return err
 		}
 	case !e.active.commit(next):
 		return transport.ErrStopped
 	}
 	e.saved, e.spare = next, e.saved
+	e.setAlarm(alarm, false)
+	e.active.watchers.wake()
 	if e.deleted {
 		e.stop()
 	}
@@ -152,17 +205,20 @@ func (e *Entity[S]) rollBack(ctx context.Context, result error) error {
 }
 
 // swap writes state over the cached version. A failure invalidates the cache.
-func (e *Entity[S]) swap(ctx context.Context, state []byte) error {
-	version, err := e.host.write(ctx, Commit{Key: e.Key(), Old: e.version, State: state})
-	if err == nil {
-		e.version, e.checked = version, time.Now()
-		return nil
-	}
-	if err == ErrConflict {
+func (e *Entity[S]) swap(ctx context.Context, state []byte, alarm int64) (err error) {
+	var version uint64
+	if e.gate != nil {
+		err = e.gate.write(ctx, state, alarm)
+		version = e.gate.version
+	} else if version, err = e.host.write(ctx, Commit{Key: e.Key(), Old: e.version, State: state}); err == ErrConflict {
 		e.host.count(&e.host.stats.Conflicts)
 	}
-	e.failed, e.stale = err, true
-	return err
+	if err != nil {
+		e.failed, e.stale = err, true
+		return err
+	}
+	e.version, e.checked = version, time.Now()
+	return nil
 }
 
 // appendState appends the encoding of the state that p points to. It is never empty.
@@ -179,15 +235,35 @@ func (h *Host) appendState(dst []byte, p any) ([]byte, error) {
 	return dst, nil
 }
 
-// decodeState replaces *state with the value that data encodes, or the zero value if data is
-// empty.
-func decodeState[S any](data []byte, state *S) error {
+// decode replaces *state with the value that data encodes, or the zero value if data is empty.
+func (p *program[S]) decode(key string, data []byte, state *S) (err error) {
 	*state = *new(S)
-	if len(data) == 0 {
+	switch {
+	case len(data) == 0:
 		return nil
+	case len(p.kind.Handlers) == 0 && p.kind.Upgrade == nil:
+		err = wire.Unmarshal(data, state)
+	default:
+		err = wire.UnmarshalStrict(data, state)
 	}
-	if err := wire.Unmarshal(data, state); err != nil {
+	if err != nil && p.kind.Upgrade != nil {
+		err = p.upgrade(key, data, state, err)
+	}
+	if err != nil {
 		return fmt.Errorf("%w: %v", ErrBadState, err)
+	}
+	return nil
+}
+
+// upgrade applies Kind.Upgrade to a state that failed to decode with the error misfit.
+func (p *program[S]) upgrade(key string, data []byte, state *S, misfit error) (err error) {
+	defer func() {
+		if v := recover(); v != nil {
+			err = fmt.Errorf("%v; panic in Upgrade: %v", misfit, v)
+		}
+	}()
+	if *state, err = p.kind.Upgrade(key, func(old any) error { return wire.UnmarshalStrict(data, old) }); err != nil {
+		return fmt.Errorf("%v; Upgrade: %v", misfit, err)
 	}
 	return nil
 }

@@ -2,6 +2,7 @@ package entity
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"time"
@@ -18,7 +19,12 @@ func (h *Host) read(ctx context.Context, key string) (r Record, err error) {
 		ctx, cancel = context.WithTimeout(ctx, storeTimeout)
 		defer cancel()
 	}
-	if r.State, r.Version, err = h.store.Load(ctx, h.name, key); err != nil {
+	if h.tx != nil {
+		r, err = h.tx.Fetch(ctx, h.name, key)
+	} else {
+		r.State, r.Version, err = h.store.Load(ctx, h.name, key)
+	}
+	if err != nil {
 		return Record{}, fmt.Errorf("%w: %v", ErrStore, err)
 	}
 	return r, nil
@@ -37,7 +43,12 @@ func (h *Host) write(ctx context.Context, c Commit) (version uint64, err error) 
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
-	switch version, err = h.store.Swap(ctx, h.name, c.Key, c.Old, c.State); {
+	if c.Kind = h.name; h.tx != nil {
+		version, err = h.tx.Commit(ctx, c)
+	} else {
+		version, err = h.store.Swap(ctx, c.Kind, c.Key, c.Old, c.State)
+	}
+	switch {
 	case err == nil:
 		h.commits.Add(1)
 		return version, nil
@@ -47,6 +58,27 @@ func (h *Host) write(ctx context.Context, c Commit) (version uint64, err error) 
 		return 0, fmt.Errorf("%w: %v", ErrStore, err)
 	}
 	return 0, fmt.Errorf("%w: %v", ErrUnknownOutcome, err)
+}
+
+// identify returns the random ID of a store, which it creates if the store has none.
+func identify(ctx context.Context, store Store) (string, error) {
+	const kind, key, length = "$store", "id", 8
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	for {
+		id, version, err := store.Load(ctx, kind, key)
+		if err == nil && len(id) > 0 {
+			return string(id), nil
+		} else if err == nil {
+			id = []byte(rand.Text()[:length])
+			if _, err = store.Swap(ctx, kind, key, version, id); err == nil {
+				return string(id), nil
+			}
+		}
+		if !errors.Is(err, ErrConflict) {
+			return "", fmt.Errorf("cannot read or create the ID of the Store: %w", err)
+		}
+	}
 }
 
 // An estimate is a moving average of the time that an operation takes. It is 0 until the

@@ -59,7 +59,7 @@ func (a *activation) currentWork() work {
 }
 
 // sample updates the time of last use if a was called since the previous sample or is serving
-// a call, and collects its counts. h.mu must be held.
+// a call or a watch, and collects its counts. h.mu must be held.
 func (h *Host) sample(a *activation) work {
 	if a.server != nil {
 		overloads := a.server.Stats().Overloads
@@ -67,7 +67,7 @@ func (h *Host) sample(a *activation) work {
 		a.overloads = overloads
 	}
 	w := a.currentWork()
-	if last := a.lastCall.Load(); last != a.sampled || w.caller != nil {
+	if last := a.lastCall.Load(); last != a.sampled || w.caller != nil || a.watchers.any.Load() {
 		a.sampled, a.sampledAt = last, h.now()
 		a.record.used = a.sampledAt
 	}

@@ -1,0 +1,232 @@
+package entity_test
+
+import (
+	"context"
+	"errors"
+	"io"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/clustertest"
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/storetest"
+	"github.com/clusterluck/clusterluck/transport/genserver"
+)
+
+// An account is the state of the kind that the tests of methods use.
+type account struct {
+	Balance int
+	Due     time.Time `cbor:",omitzero"` // of the alarm, which adds 1000
+}
+
+type payment struct {
+	To     string
+	Amount int
+}
+
+// A script is a request that names a function of the test, which the handler then runs.
+type script string
+
+var (
+	deposit   = entity.Method[int, int]{Kind: "account", Name: "deposit"}
+	pay       = entity.Method[payment, int]{Kind: "account", Name: "pay"}
+	remind    = entity.Method[time.Duration, int]{Kind: "account", Name: "remind"}
+	runScript = entity.Method[script, []byte]{Kind: "account", Name: "script"}
+	balance   = entity.View[struct{}, int]{Kind: "account", Name: "balance"}
+
+	errOverdrawn = genserver.NewError("overdrawn", "the account is overdrawn")
+)
+
+type accountTx = entity.Tx[account]
+
+// A bank is a cluster whose nodes host accounts.
+type bank struct {
+	*clustertest.Cluster
+	t     *testing.T
+	kind  entity.Kind[account]
+	store *faultyStore // nil in memory mode
+	hosts map[string]*entity.Host
+
+	scripts   sync.Map // script to func(context.Context, *accountTx) ([]byte, error)
+	onDeposit atomic.Pointer[func(*accountTx) error]
+	onAlarm   atomic.Pointer[func(*accountTx) error]
+}
+
+// A faultyStore delays its commits, and can replace their outcome.
+type faultyStore struct {
+	*storetest.Memory
+	delay            time.Duration
+	commits, fetches atomic.Int64
+	fault            atomic.Pointer[func(commit func() error) error]
+}
+
+func (s *faultyStore) Fetch(ctx context.Context, kind, key string) (entity.Record, error) {
+	s.fetches.Add(1)
+	return s.Memory.Fetch(ctx, kind, key)
+}
+
+func (s *faultyStore) Commit(ctx context.Context, c entity.Commit) (version uint64, err error) {
+	s.commits.Add(1)
+	commit := func() (err error) {
+		if s.delay > 0 {
+			elapse(s.delay)
+		}
+		version, err = s.Memory.Commit(context.WithoutCancel(ctx), c)
+		return err
+	}
+	if fault := s.fault.Swap(nil); fault != nil {
+		err = (*fault)(commit)
+	} else {
+		err = commit()
+	}
+	return version, err
+}
+
+// failNext replaces the next commit.
+func (s *faultyStore) failNext(fault func(commit func() error) error) { s.fault.Store(&fault) }
+
+func loseReply(commit func() error) error { return errors.Join(commit(), io.ErrUnexpectedEOF) }
+
+// withBank runs test on n hosts. The handlers of k are added to the standard ones.
+func withBank(t *testing.T, n int, stored bool, k entity.Kind[account], test func(t *testing.T, b *bank)) {
+	synctest.Test(t, func(t *testing.T) {
+		b := &bank{t: t, kind: k, hosts: make(map[string]*entity.Host)}
+		b.kind.Name, b.kind.Handlers = "account", append(b.handlers(), k.Handlers...)
+		if stored {
+			b.store = &faultyStore{Memory: storetest.NewMemory()}
+			b.kind.Store = b.store
+		}
+		b.Cluster = clustertest.Config{Node: func(c *membership.Config) { c.Dir = "" }}.New(t, n)
+		for _, c := range b.Nodes() {
+			b.start(c)
+		}
+		elapse(time.Second)
+		test(t, b)
+	})
+}
+
+// withBanks runs test in both modes.
+func withBanks(t *testing.T, n int, k entity.Kind[account], test func(t *testing.T, b *bank)) {
+	t.Run("memory", func(t *testing.T) { withBank(t, n, false, k, test) })
+	t.Run("store", func(t *testing.T) { withBank(t, n, true, k, test) })
+}
+
+func (b *bank) handlers() []entity.Handler[account] {
+	hook := func(p *atomic.Pointer[func(*accountTx) error], tx *accountTx) error {
+		if f := p.Load(); f != nil {
+			return (*f)(tx)
+		}
+		return nil
+	}
+	return []entity.Handler[account]{
+		entity.Handle(deposit, func(_ context.Context, tx *accountTx, n int) (int, error) {
+			if tx.State.Balance += n; tx.State.Balance < 0 {
+				return 0, errOverdrawn
+			}
+			return tx.State.Balance, hook(&b.onDeposit, tx)
+		}),
+		entity.Handle(pay, func(_ context.Context, tx *accountTx, p payment) (int, error) {
+			deposit.Send(tx, p.To, p.Amount)
+			if tx.State.Balance -= p.Amount; tx.State.Balance < 0 {
+				return 0, errOverdrawn
+			}
+			return tx.State.Balance, nil
+		}),
+		entity.Handle(remind, func(_ context.Context, tx *accountTx, d time.Duration) (int, error) {
+			tx.State.Due = time.Now().Add(d)
+			return 0, nil
+		}),
+		entity.Handle(runScript, func(ctx context.Context, tx *accountTx, s script) ([]byte, error) {
+			f, _ := b.scripts.Load(s)
+			return f.(func(context.Context, *accountTx) ([]byte, error))(ctx, tx)
+		}),
+		entity.HandleView(balance, func(_ context.Context, a *account, _ struct{}) (int, error) { return a.Balance, nil }),
+		entity.Alarm(func(a *account) time.Time { return a.Due }, func(_ context.Context, tx *accountTx) error {
+			if time.Now().Before(tx.State.Due) {
+				b.t.Errorf("the alarm of %s ran %v early", tx.Key(), time.Until(tx.State.Due))
+			}
+			tx.State.Balance, tx.State.Due = tx.State.Balance+1000, time.Time{}
+			return hook(&b.onAlarm, tx)
+		}),
+	}
+}
+
+func (b *bank) start(c *membership.Cluster) {
+	b.t.Helper()
+	h, err := entity.Start(b.t.Context(), c, b.kind)
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	b.hosts[c.ID()] = h
+}
+
+func (b *bank) drain(id string) {
+	b.t.Helper()
+	if err := b.hosts[id].Drain(b.within(time.Minute)); err != nil {
+		b.t.Fatal(err)
+	}
+}
+
+func (b *bank) within(d time.Duration) context.Context {
+	ctx, cancel := context.WithTimeout(b.t.Context(), d)
+	b.t.Cleanup(cancel)
+	return ctx
+}
+
+// keyOf returns a key that a node owns while every member is a host.
+func (b *bank) keyOf(id string) string {
+	for i := 0; ; i++ {
+		if key := "k" + strconv.Itoa(i); b.Node(id).Owner(key) == id {
+			return key
+		}
+	}
+}
+
+// deposit deposits from n1, and checks the new balance.
+func (b *bank) deposit(key string, n, want int) {
+	b.t.Helper()
+	if got, err := deposit.Call(b.t.Context(), b.Node("n1"), key, n); got != want || err != nil {
+		b.t.Errorf("deposit of %d to %s = %d, %v, want %d", n, key, got, err, want)
+	}
+}
+
+func (b *bank) wantBalance(key string, want int) {
+	b.t.Helper()
+	if got, err := balance.Call(b.t.Context(), b.Node("n1"), key, struct{}{}); got != want || err != nil {
+		b.t.Errorf("balance of %s = %d, %v, want %d", key, got, err, want)
+	}
+}
+
+func (b *bank) remind(key string, d time.Duration) {
+	b.t.Helper()
+	if _, err := remind.Call(b.t.Context(), b.Node("n1"), key, d); err != nil {
+		b.t.Fatal(err)
+	}
+}
+
+// run calls a method from n1 whose handler is fn.
+func (b *bank) run(key string, fn func(context.Context, *accountTx) ([]byte, error)) ([]byte, error) {
+	name := script(strconv.FormatInt(scripts.Add(1), 10))
+	b.scripts.Store(name, fn)
+	return runScript.Call(b.t.Context(), b.Node("n1"), key, name)
+}
+
+var scripts atomic.Int64
+
+// stored returns the balances as Scan finds them, which activates no key.
+func (b *bank) stored() map[string]int {
+	b.t.Helper()
+	balances := make(map[string]int)
+	for item, err := range b.kind.Scan(b.t.Context(), b.Node("n1")) {
+		if _, repeated := balances[item.Key]; err != nil || repeated {
+			b.t.Fatalf("scan: key %q, repeated %t: %v", item.Key, repeated, err)
+		}
+		balances[item.Key] = item.State.Balance
+	}
+	return balances
+}

@@ -1,0 +1,100 @@
+package entity
+
+import (
+	"bytes"
+	"errors"
+	"testing"
+	"time"
+)
+
+func TestReceiptsNeverLetACallRunTwice(t *testing.T) {
+	start := time.Unix(1_700_000_000, 0)
+	call := func(client, seq, floor uint64, began time.Time) *invocation {
+		return &invocation{Client: client, Seq: seq, Floor: floor, Began: began.UnixMicro()}
+	}
+	var m meta
+	check := func(name string, inv *invocation, want string) {
+		t.Helper()
+		data, err := m.appendTo(nil)
+		if m, err = parseMeta(data); err != nil {
+			t.Fatal(err)
+		}
+		got := "run"
+		if _, found, err := m.lookup(inv); found {
+			got = "receipt"
+		} else if errors.Is(err, errExpired) {
+			got = "refused"
+		}
+		if got != want || len(data) > maxReceiptBytes+32 {
+			t.Errorf("%s: got %s with %d bytes, want %s", name, got, len(data), want)
+		}
+	}
+	m.record(call(1, 5, 3, start), result{resultReply, 1}, start)
+	check("repeated", call(1, 5, 3, start), "receipt")
+	check("open, and overtaken", call(1, 4, 3, start), "run")
+	check("closed before it arrived", call(1, 2, 2, start), "refused")
+	m.record(call(1, 6, 6, start), result{resultReply, 1}, start)
+	check("closed", call(1, 5, 3, start), "refused")
+
+	m.trim(start.Add(-sessionTTL)) // a host whose clock is behind
+	check("expired", call(1, 6, 6, start), "refused")
+	check("as old as an expired one", call(2, 1, 1, start), "refused")
+	check("newer", call(2, 1, 1, start.Add(time.Microsecond)), "run")
+
+	later := start.Add(time.Hour)
+	for seq := range uint64(30_000) {
+		m.record(call(3, seq+1, 1, later), result{resultReply, 1}, later)
+	}
+	m.record(call(4, 1, 1, later), result{resultReply, 1}, later.Add(time.Second))
+	m.trim(later)
+	check("beyond the size limit", call(3, 1, 1, later), "refused")
+	check("newest session", call(4, 1, 1, later), "receipt")
+}
+
+// Later releases must read this encoding, and may add entries to it.
+func TestMetaEncodingIsStable(t *testing.T) {
+	const data = "\xa4\x01\x05\x02\x06\x03\x81\x85\x07\x02\x08\x09\x81\x82\x02\x42\x00\x01\x18\x63\x61x"
+	m, err := parseMeta([]byte(data))
+	r, found, _ := m.lookup(&invocation{Client: 7, Seq: 2})
+	again, _ := m.appendTo(nil)
+	if err != nil || m.alarm != 5 || m.horizon != 6 || !found || string(r) != "\x00\x01" || string(again) != data {
+		t.Errorf("got %+v, %v, which encodes as %q", m, err, again)
+	}
+}
+
+// Metadata that parses must survive being written back.
+func FuzzParseMeta(f *testing.F) {
+	f.Add([]byte("\xa0"))
+	f.Add([]byte("\xa2\x03\x81\x85\x07\x02\x08\x09\x81\x82\x02\x42\x00\x01\x18\x63\x61x")) // a receipt and an unknown entry
+	f.Fuzz(func(t *testing.T, data []byte) {
+		m, err := parseMeta(data)
+		if err != nil {
+			return
+		}
+		first, err := m.appendTo(nil)
+		if err != nil {
+			return // the commit fails, and the record is kept
+		}
+		m, err = parseMeta(first)
+		if second, _ := m.appendTo(nil); err != nil || !bytes.Equal(first, second) {
+			t.Fatalf("%x was written as %x, and then as %x: %v", data, first, second, err)
+		}
+	})
+}
+
+// A stream that is cut short must not pass for a complete scan.
+func FuzzReadScan(f *testing.F) {
+	f.Add(append(appendString(nil, string(appendBatch(nil, batch{"a", "a", 0, []entry{{"k", "s", 0}}}))), 0))
+	f.Add([]byte{0xff, 0xff, 0xff, 0xff, 0x7f}) // a length that lies
+	f.Fuzz(func(t *testing.T, data []byte) {
+		err := readScan(bytes.NewReader(data), func(key string, state []byte) bool {
+			if checkKey(key) != nil || len(state) == 0 {
+				t.Fatalf("visited the key %q with the state %x", key, state)
+			}
+			return true
+		})
+		if err == nil && !bytes.Contains(data, []byte{0}) {
+			t.Fatalf("accepted %x, which has no end", data)
+		}
+	})
+}

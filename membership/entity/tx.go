@@ -1,0 +1,120 @@
+package entity
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/wire"
+)
+
+const (
+	// MaxMessages is the maximum number of messages that one transaction can send. Their
+	// requests can have 4 MiB in total.
+	MaxMessages = 1000
+
+	maxMessageBytes = 4 << 20
+)
+
+// A Tx is one run of a method or an alarm. It is valid only until the handler returns, and is
+// not safe for concurrent use.
+type Tx[S any] struct {
+	// State is the entity's state, which the handler may change. A new key has the zero S, and
+	// has no stored state until a handler changes that.
+	State *S
+
+	t transaction
+}
+
+// Key returns the entity's key.
+func (tx *Tx[S]) Key() string { return tx.t.key }
+
+// Node returns the node that runs the handler, for use with [View.Call].
+func (tx *Tx[S]) Node() *membership.Cluster { return tx.t.host.cluster }
+
+// ID returns 32 hexadecimal digits that identify the call, the message or the due alarm. All
+// of its runs get the same ID, which makes it an idempotency key for an external effect.
+func (tx *Tx[S]) ID() string {
+	t := &tx.t
+	switch {
+	case t.id != "":
+	case t.client != 0:
+		t.id = fmt.Sprintf("%016x%016x", t.client, t.seq)
+	default: // a call in memory mode runs once
+		t.id = newMessageID()
+	}
+	return t.id
+}
+
+// Delete deletes the state and its alarms when the transaction commits. The next call or
+// message starts from the zero state. The transaction's messages are still sent.
+func (tx *Tx[S]) Delete() { tx.transaction().deleted = true }
+
+// A Sender is a [Tx] of any state type, which [Method.Send] needs. No other type implements it.
+type Sender interface{ transaction() *transaction }
+
+func (tx *Tx[S]) transaction() *transaction {
+	if tx.t.ended {
+		panic("entity: Tx used after its handler returned")
+	}
+	return &tx.t
+}
+
+// A transaction is the part of a Tx that does not depend on the state's type.
+type transaction struct {
+	ctx         txContext
+	host        *Host
+	key, id     string
+	client, seq uint64
+
+	messages       []Message
+	bytes          int   // of the messages
+	err            error // of the first invalid message
+	deleted, ended bool
+}
+
+// A txContext marks the context of a handler, in which calls that change a state are refused.
+type txContext struct{ context.Context }
+
+type txKey struct{}
+
+func (c *txContext) Value(key any) any {
+	if key == (txKey{}) {
+		return c
+	}
+	return c.Context.Value(key)
+}
+
+// A messageBody is the Body of a [Message].
+type messageBody struct {
+	Request []byte `cbor:"1,keyasint"`
+}
+
+// send adds a message, unless it is invalid or its request could not be encoded.
+func (t *transaction) send(kind, key, method string, request []byte, err error) {
+	t.bytes += len(request)
+	if err != nil {
+		err = fmt.Errorf("%w: %w", transport.ErrBadRequest, err)
+	} else if len(t.messages) == MaxMessages || t.bytes > maxMessageBytes {
+		err = fmt.Errorf("%w: the messages of one transaction exceed the limit of %d, or of %d bytes", transport.ErrTooLarge, MaxMessages, maxMessageBytes)
+	}
+	var body []byte
+	if err = cmp.Or(checkName("kind", kind), checkName("method", method), checkKey(key), err); err == nil {
+		body, err = wire.AppendBody(make([]byte, 0, len(request)+8), &messageBody{request}, nil)
+	}
+	if err != nil {
+		t.err = cmp.Or(t.err, fmt.Errorf("cannot send %q to the kind %q: %w", method, kind, err))
+		return
+	}
+	t.messages = append(t.messages, Message{ID: newMessageID(), Kind: kind, Key: key, Method: method, Body: body})
+}
+
+// newMessageID returns a unique ID. It begins with the time, so that a store inserts new
+// messages at one end of its index.
+func newMessageID() string {
+	return fmt.Sprintf("%012x%04x%016x", uint64(time.Now().UnixMilli())&(1<<48-1), rand.Uint32()>>16, rand.Uint64())
+}
