@@ -390,4 +390,6 @@ func TestEntitiesAppearOnlyWhileHosted(t *testing.T) {
 	check(`"kind":"cart"`, `class="wide" aria-labelledby="h-entities">`)
 	cancel()
 	check(none, hidden)
+	c.ReportEntities(func() membership.EntityStats { return membership.EntityStats{Kind: "cart", Draining: true} })
+	check(`"draining":true`, "<td>cart (draining) 0 ")
 }

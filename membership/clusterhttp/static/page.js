@@ -99,7 +99,7 @@ function show() {
   $('hosted').hidden = now.entities.length === 0;
   fill($('entities'), now.entities.map(e => ({
     key: e.kind,
-    cells: [e.kind, e.active, e.dormant, e.moving, e.moved_in, e.moved_out, e.merged, e.discarded, e.expired, e.conflicts, e.refused],
+    cells: [e.kind + (e.draining ? ' (draining)' : ''), e.active, e.dormant, e.moving, e.moved_in, e.moved_out, e.merged, e.discarded, e.expired, e.conflicts, e.refused],
   })));
   const ids = now.members.map(m => m.id);
   if (ids.join('\n') !== [...$('ids').children].map(o => o.value).join('\n')) {
