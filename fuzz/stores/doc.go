@@ -7,5 +7,6 @@
 //
 // The second command needs Linux and PostgreSQL's server programs, on the PATH
 // or where Debian installs them. It starts its own servers on loopback, in
-// temporary directories.
+// temporary directories. It also builds an earlier release from the git history,
+// to test hosts as processes.
 package stores
