@@ -16,9 +16,6 @@ import (
 // ringbench must rebuild the live ring from every list of members: a plan from the
 // list to the node's own ring moves nothing.
 func TestListsOfMembersGiveRingbenchTheRing(t *testing.T) {
-	if _, err := os.Stat("../ringbench"); err != nil {
-		t.Skip("needs the repository")
-	}
 	dir := t.TempDir()
 	ringbench, live := filepath.Join(dir, "ringbench.exe"), filepath.Join(dir, "live.json")
 	if out, err := exec.Command("go", "build", "-C", "../ringbench", "-o", ringbench, ".").CombinedOutput(); err != nil {
