@@ -31,8 +31,8 @@ func newFailover(h *Host) failover { return failover{host: h, silent: make(map[s
 func (f *failover) start() {
 	h := f.host
 	f.started = h.failoverDelay > 0 && h.store == nil
-	for id, instance := range h.view.down {
-		if f.started && instance != "" && h.view.ring.Len() == 0 {
+	for id := range h.view.down {
+		if f.started && h.view.ring.Len() == 0 {
 			f.await(id)
 		}
 	}

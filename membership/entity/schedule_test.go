@@ -1,6 +1,7 @@
 package entity_test
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -20,33 +21,43 @@ import (
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
-var scheduleSeed = flag.Uint64("schedule", 0, "seed of the only schedule to run; 0 runs seeds 1 to n")
-
-const (
-	scheduleChanges  = 6           // random changes per schedule
-	scheduleKeys     = 16          // keys that exist before the first change
-	scheduleMaxHosts = 5           // above which no host joins
-	scheduleTimeout  = time.Minute // of a call or a change, in fake time
+var (
+	scheduleSeed  = flag.Uint64("schedule", 0, "seed of the only schedule to run; 0 runs a range")
+	firstSchedule = flag.Uint64("first-schedule", 1, "first seed of the range of schedules")
+	schedules     = flag.Uint64("schedules", 0, "number of schedules; 0 selects the test's size")
 )
 
-// Counters under load go through overlapping planned changes. Every call must
-// succeed, and the calls to each key must return 1, 2, 3 and so on, each once.
+const (
+	scheduleChanges  = 6                 // random changes per schedule
+	scheduleKeys     = 16                // keys that exist before the first change
+	scheduleMaxHosts = 5                 // above which no host joins
+	scheduleTimeout  = 3 * time.Minute   // of a call or a change, in fake time
+	scheduleOutage   = 12 * time.Second  // the longest pause or partition, which is below the failover delay
+	hang             = time.Duration(-1) // as the work of a call, makes its handler block until the test ends
+)
+
+// Counters under load go through overlapping planned changes: joins, restarts, also of
+// the only seed, weight changes, and leaves by the program or by an operator. Every call
+// must succeed, and the calls to each key must return 1, 2, 3 and so on, each once.
+//
+// Every third schedule also has pauses, partitions and hung handlers. A call may then end
+// with an unknown outcome, and the values of its key may skip one, but none may repeat.
 //
 // The seed determines the configuration and the random choices, but not the
 // order in which goroutines run, so repeat a failed seed with -count.
 func TestSchedulesOfPlannedChangesLoseNothing(t *testing.T) {
-	first, last := uint64(1), testenv.Size[uint64](10, 1000, 1000)
+	first, last := *firstSchedule, *firstSchedule+cmp.Or(*schedules, testenv.Size[uint64](9, 1000, 1000))-1
 	if *scheduleSeed != 0 {
 		first, last = *scheduleSeed, *scheduleSeed
 	}
-	var schedules, calls, moves, overlaps int
+	var schedules, calls, moves, overlaps, faults int
 	for seed := first; seed <= last; seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := newSchedule(t, seed)
 				s.run()
 				schedules++
-				calls, moves, overlaps = calls+s.calls, moves+s.moves, overlaps+s.overlaps
+				calls, moves, overlaps, faults = calls+s.calls, moves+s.moves, overlaps+s.overlaps, faults+s.faults
 			})
 		})
 	}
@@ -54,6 +65,7 @@ func TestSchedulesOfPlannedChangesLoseNothing(t *testing.T) {
 	t.Attr("calls", strconv.Itoa(calls))
 	t.Attr("observed-moves", strconv.Itoa(moves))
 	t.Attr("overlapping-changes", strconv.Itoa(overlaps))
+	t.Attr("faults", strconv.Itoa(faults))
 }
 
 // A scheduleCounter is the state of an entity, and the reply to each call.
@@ -77,42 +89,53 @@ type scheduleNode struct {
 }
 
 type schedule struct {
-	t       *testing.T
-	rand    *rand.Rand // only for the test's goroutine
-	cluster *clustertest.Cluster
-	client  *membership.Cluster // hosts nothing, and never stops
-	kind    entity.Kind[scheduleCounter]
-	pace    time.Duration // the longest pause between changes
-	began   time.Time
-	nodes   []*scheduleNode
-	changes sync.WaitGroup
+	t            *testing.T
+	rand         *rand.Rand // only for the test's goroutine
+	cluster      *clustertest.Cluster
+	client       *membership.Cluster // hosts nothing, and never stops
+	kind         entity.Kind[scheduleCounter]
+	pace         time.Duration // the longest pause between changes
+	seedRestarts bool          // the only seed is the first host
+	faulty       bool
+	faults       int
+	began        time.Time
+	nodes        []*scheduleNode
+	changes      sync.WaitGroup
 
 	mu                     sync.Mutex
 	log                    []string
 	values                 map[string][]int // that the calls to each key returned
+	unknown                map[string]int   // the calls to each key that may have taken effect
 	calls, moves, overlaps int
 }
 
 func newSchedule(t *testing.T, seed uint64) *schedule {
 	const ms = time.Millisecond
 	r := rand.New(rand.NewPCG(seed, 0))
-	s := &schedule{t: t, rand: r, values: map[string][]int{}}
+	s := &schedule{t: t, rand: r, values: map[string][]int{}, unknown: map[string]int{}, faulty: seed%3 == 0}
 	s.pace = []time.Duration{5 * ms, 100 * ms, 600 * ms}[r.IntN(3)]
 	s.kind = entity.Kind[scheduleCounter]{
 		Name:      "counter",
 		Idle:      []time.Duration{0, 10 * ms, 200 * ms}[r.IntN(3)],
 		MaxActive: []int{0, 1, 3}[r.IntN(3)],
 	}
+	if s.faulty {
+		s.kind.FailoverDelay, s.kind.HangTimeout = 15*time.Second, 3*time.Second
+	}
+	seeds := [][]string{{"n1:7022"}, {"n1:7022"}, {"h1:7022"}}[r.IntN(3)]
+	s.seedRestarts = seeds[0] != "n1:7022"
 	delay, disks := []time.Duration{0, 5 * ms, 60 * ms}[r.IntN(3)], r.IntN(4) == 0
 	s.cluster = clustertest.Config{Seed: seed, Node: func(c *membership.Config) {
-		c.Join = []string{"n1:7022"}
+		if c.Join = seeds; c.ID == "n1" || c.ID == "h1" && len(s.nodes) == 0 {
+			c.Join = []string{"n1:7022"}
+		}
 		if !disks {
 			c.Dir = ""
 		}
 	}}.New(t, 1)
 	s.client, s.began = s.cluster.Node("n1"), time.Now()
 	s.cluster.Network().Set(transporttest.Any, transporttest.Any, transporttest.Faults{DelayMax: delay})
-	s.logf("pace %v, Idle %v, MaxActive %d, delay %v, disks %t", s.pace, s.kind.Idle, s.kind.MaxActive, delay, disks)
+	s.logf("pace %v, Idle %v, MaxActive %d, delay %v, disks %t, seeds %v", s.pace, s.kind.Idle, s.kind.MaxActive, delay, disks, seeds)
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("%s\nreplay: go test ./membership/entity -run Schedules -schedule %d -count 20", strings.Join(s.log, "\n"), seed)
@@ -136,8 +159,14 @@ func (s *schedule) run() {
 		s.stallLink()
 		s.stallLink()
 		s.change()
+		if s.faulty && i%3 == 1 {
+			s.fault(client)
+		}
 		elapse(s.upTo(s.pace))
 		s.restartClosed()
+	}
+	if s.seedRestarts {
+		s.restartSeed()
 	}
 	s.finishChanges()
 
@@ -162,11 +191,8 @@ func (s *schedule) check(client *entity.Client, last *scheduleNode) {
 		if got := s.call(client, key, 0).Host; got != last.c.ID() {
 			s.t.Errorf("key %s is on host %q, want %q", key, got, last.c.ID())
 		}
-		for i, v := range slices.Sorted(slices.Values(s.values[key])) {
-			if v != i+1 {
-				s.t.Errorf("key %s skipped a value: %v", key, s.values[key])
-				break
-			}
+		if values := s.values[key]; slices.Max(values) > len(values)+s.unknown[key] || slices.Max(values) != values[len(values)-1] {
+			s.t.Errorf("key %s skipped a value or went back, with %d unknown outcomes: %v", key, s.unknown[key], values)
 		}
 	}
 	if s.moves < scheduleKeys {
@@ -193,13 +219,12 @@ func (s *schedule) change() {
 		return
 	}
 	switch n := idle[pick%uint(len(idle))]; {
+	case s.seedRestarts && n.c.ID() == "h1": // see restartSeed
+		s.reweight(n, n.c, weight)
 	case op == 1 && serving > 1:
 		s.leave(n)
 	case op <= 3 && serving > 1:
-		s.stop(n, "close", func(context.Context) error {
-			s.update(func() { n.closed = true })
-			return nil
-		})
+		s.close(n)
 	default:
 		s.reweight(n, []*membership.Cluster{n.c, s.client}[op%2], weight)
 	}
@@ -245,14 +270,17 @@ func (s *schedule) start(c *membership.Cluster, name string) *scheduleNode {
 	kind, seed := s.kind, s.rand.Uint64()
 	kind.Init = func(_ context.Context, e *entity.Entity[scheduleCounter]) error {
 		entity.Update(e, "add", func(_ context.Context, st *scheduleCounter, work time.Duration) (scheduleCounter, error) {
+			if work == hang {
+				<-s.t.Context().Done()
+			}
 			elapse(work)
 			*st = scheduleCounter{N: st.N + 1, Host: c.ID(), Moved: st.N > 0 && st.Host != c.ID()}
 			return *st, nil
 		})
 		return nil
 	}
-	s.begin(n, name, func(context.Context) (err error) {
-		if n.host, err = entity.Start(s.t.Context(), c, kind); err == nil {
+	s.begin(n, name, func(ctx context.Context) (err error) {
+		if n.host, err = entity.Start(ctx, c, kind); err == nil {
 			n.stopLoad = s.load(entity.NewClient(s.t.Context(), c, kind.Name), 1, seed)
 			s.update(func() { n.serving = true })
 		}
@@ -277,11 +305,78 @@ func (s *schedule) stop(n *scheduleNode, name string, then func(context.Context)
 	})
 }
 
+func (s *schedule) close(n *scheduleNode) {
+	s.stop(n, "close", func(context.Context) error {
+		s.update(func() { n.closed = true })
+		return nil
+	})
+}
+
+// restartSeed restarts the host that is the only seed, and lists itself. No other node starts
+// meanwhile: without a disk, the two would be a cluster of their own.
+func (s *schedule) restartSeed() {
+	s.finishChanges()
+	hosts := s.idleHosts()
+	if i := slices.IndexFunc(hosts, func(n *scheduleNode) bool { return n.c.ID() == "h1" }); len(hosts) > 1 {
+		s.close(hosts[i])
+		s.changes.Wait()
+		elapse(s.upTo(3 * time.Second))
+		s.finishChanges()
+	}
+}
+
 func (s *schedule) leave(n *scheduleNode) {
-	s.stop(n, "leave", func(ctx context.Context) error {
-		_, err := n.c.Leave(ctx)
+	if s.rand.IntN(2) == 0 {
+		s.stop(n, "leave", func(ctx context.Context) error {
+			_, err := n.c.Leave(ctx)
+			return err
+		})
+		return
+	}
+	s.update(func() { n.serving = false })
+	s.begin(n, "leave at an operator's command", func(ctx context.Context) error {
+		defer n.c.Close()
+		n.stopLoad()
+		_, err := membership.Operator{Kernel: n.c.Kernel(), Node: n.c.ID()}.Leave(ctx)
+		s.checkStats(n)
 		return err
 	})
+}
+
+// fault hangs a handler, and then pauses a host or cuts it off, often for long enough to be
+// declared down. Other hosts change meanwhile.
+func (s *schedule) fault(client *entity.Client) {
+	key := fmt.Sprint("k", s.rand.IntN(scheduleKeys))
+	s.changes.Go(func() {
+		ctx, cancel := context.WithTimeout(s.t.Context(), time.Second)
+		defer cancel()
+		entity.Call[scheduleCounter](ctx, client, key, "add", hang)
+	})
+	idle := s.idleHosts()
+	if s.faults++; len(idle) == 0 {
+		return
+	}
+	n, d, pause := idle[s.rand.IntN(len(idle))], s.upTo(scheduleOutage), s.rand.IntN(2) == 0
+	id, network := n.c.ID(), s.cluster.Network()
+	s.logf("%s: outage of %v, pause %t", id, d, pause)
+	s.update(func() { n.busy = true })
+	if s.faults++; pause {
+		network.Freeze(id)
+	} else {
+		s.cluster.Partition(id)
+	}
+	elapse(d / 2)
+	s.change()
+	elapse(d / 2)
+	network.Thaw(id)
+	s.cluster.Heal()
+	s.logf("%s: outage ends", id)
+	for deadline := time.Now().Add(scheduleTimeout); time.Now().Before(deadline); elapse(100 * time.Millisecond) {
+		if m, _ := s.client.Member(id); m.Status == membership.StatusAlive {
+			break
+		}
+	}
+	s.update(func() { n.busy = false })
 }
 
 func (s *schedule) restartClosed() {
@@ -317,6 +412,10 @@ func (s *schedule) stallLink() {
 func (s *schedule) load(client *entity.Client, callers int, seed uint64) (stop func()) {
 	ctx, cancel := context.WithCancel(s.t.Context())
 	var wg sync.WaitGroup
+	pause := 60
+	if s.faulty { // these schedules last longer
+		pause = 300
+	}
 	for i := range callers {
 		r := rand.New(rand.NewPCG(seed, uint64(i)))
 		wg.Go(func() {
@@ -326,7 +425,7 @@ func (s *schedule) load(client *entity.Client, callers int, seed uint64) (stop f
 					work *= time.Duration(r.IntN(400))
 				}
 				s.call(client, fmt.Sprint("k", r.IntN(scheduleKeys+n/4)), work)
-				elapse(time.Duration(r.IntN(60)) * time.Millisecond)
+				elapse(time.Duration(r.IntN(pause)) * time.Millisecond)
 			}
 		})
 	}
@@ -342,7 +441,10 @@ func (s *schedule) call(client *entity.Client, key string, work time.Duration) s
 	got, err := entity.Call[scheduleCounter](ctx, client, key, "add", work)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err != nil {
+	if err != nil && s.faulty && ctx.Err() == nil && !entity.SafeToRetry(err) {
+		s.unknown[key]++
+		return got
+	} else if err != nil {
 		s.t.Errorf("%v: call to %s: %v", time.Since(s.began), key, err)
 		return got
 	}

@@ -20,13 +20,15 @@
 //   - Hosts drain, stop, and start again as new instances with empty memory. This
 //     also covers leaving and joining. The others may learn of a restart
 //     arbitrarily late.
+//   - With Model.Pausing, one host and the others may declare each other down, and
+//     hosts may start meanwhile. The failover delay never expires.
 //
 // The number of view changes, batches and restarts is unlimited. The model is
 // finite because it records only the outcome of comparing generations,
 // instances and batch numbers, and not their values.
 //
-// The model assumes that hosts do not crash, that no running host is declared
-// down, that a host knows which members are running when it starts, and that a
+// The model assumes that hosts do not crash, that a running host is declared
+// down only within the failover delay, that a host knows which members are running when it starts, and that a
 // receiver remembers batch numbers for as long as it runs. It does not check
 // progress.
 package modelcheck

@@ -22,12 +22,21 @@ const (
 	MissShortLife           // keep settling after a host that had no server has drained
 	IgnoreMembers           // leave the set of running members out of the view ID
 	SettleBusy              // also settle a key that an answer lists as busy
+	NoDelay                 // settle without a member that was declared down
+	UnsealForSilent         // unseal a batch whose receiver was declared down
+	AnswerWhileSilent       // answer "holds nothing" while a member is silent
+	DrainWhileSilent        // finish draining while a member is silent
+	NoDelayAtStart          // start without a delay, although no other host runs
 )
 
 // A Model selects the behaviors to search.
 type Model struct {
 	// Restarting is the number of hosts that may drain, stop and start, from 0 to 3.
 	Restarting int
+
+	// Pausing lets the last host and the others declare each other down while they run.
+	// The failover delay never expires.
+	Pausing bool
 
 	// Fault is the rule to break. The default is none.
 	Fault Fault
@@ -49,7 +58,8 @@ type host struct {
 	listed  bool  // an answer in this attempt to settle has listed the key as busy
 	batch   batch
 	asked   [hosts]progress // of settling or draining, for each peer
-	unaware [hosts]bool     // the peer has restarted, but this host still regards it as stopped
+	unaware [hosts]bool     // the peer runs, but this host regards it as stopped or down
+	silent  [hosts]bool     // this host's failover delay for the peer is running
 }
 
 type phase uint8
@@ -125,7 +135,9 @@ var rules = []rule{
 	{"stops", false, Model.stop},
 	{"starts to host, and assigns the key to", true, Model.start},
 	{"restarts its node, and assigns the key to", true, Model.restart},
-	{"learns of the restart of", true, Model.learn},
+	{"learns of the restart or return of", true, Model.learn},
+	{"declares down", true, Model.declareDown},
+	{"starts while the last host is down, and assigns the key to", true, Model.startDuringPause},
 }
 
 func (m Model) changeView(s *state, i, j uint8) bool {
@@ -215,11 +227,12 @@ func (m Model) receiveAnswer(s *state, i, _ uint8) bool {
 	return true
 }
 
-// abandon closes a batch whose receiver has stopped. A batch that was never
+// abandon closes a batch whose receiver has stopped, or is down and not silent. A batch that was never
 // delivered and never will be is equivalent to one that was not sent.
 func (m Model) abandon(s *state, i, _ uint8) bool {
 	h := &s.host[i]
-	if !h.batch.open || !h.batch.gone && m.Fault != UnsealOnTimeout {
+	down := h.unaware[h.batch.to] && (!h.silent[h.batch.to] || m.Fault == UnsealForSilent)
+	if !h.batch.open || !h.batch.gone && !down && m.Fault != UnsealOnTimeout {
 		return false
 	}
 	if !h.batch.gone && h.batch.answer == unanswered {
@@ -241,8 +254,12 @@ func (m Model) askFirst(s *state, i, j uint8) bool {
 		return false
 	}
 	switch {
+	case h.waits():
+		return false
 	case s.skips(i, j):
 		h.asked[j] = absent
+	case peer.waits() && m.Fault != AnswerWhileSilent:
+		return false
 	case (peer.owner != i || !m.sameMembers(h, peer)) && m.Fault != IgnoreViews:
 		return false
 	case peer.batch.open && m.Fault != IgnoreSealed:
@@ -304,7 +321,7 @@ func (m Model) drain(s *state, i, j uint8) bool {
 // routed to the host, but the invariant does not depend on it.
 func (m Model) askDrained(s *state, i, j uint8) bool {
 	h, peer := &s.host[i], &s.host[j]
-	if i == j || h.phase != draining || h.asked[j] == confirmed {
+	if i == j || h.phase != draining || h.asked[j] == confirmed || h.waits() && m.Fault != DrainWhileSilent {
 		return false
 	}
 	h.asked[j] = confirmed
@@ -316,7 +333,7 @@ func (m Model) askDrained(s *state, i, j uint8) bool {
 	if peer.asked[i] == absent && m.Fault != MissShortLife {
 		peer.startOver()
 	}
-	sending := peer.batch.open && peer.batch.to == i
+	sending := peer.batch.open && peer.batch.to == i || peer.waits() && m.Fault != AnswerWhileSilent
 	return m.sameMembers(h, peer) && (!sending || m.Fault == StopWithOpenBatch)
 }
 
@@ -328,7 +345,7 @@ func (m Model) stop(s *state, i, _ uint8) bool {
 	*h = host{phase: stopped}
 	s.nextGeneration(i)
 	for j := range s.host {
-		s.host[j].unaware[i] = false
+		s.host[j].unaware[i], s.host[j].silent[i] = false, false
 		if b := &s.host[j].batch; b.open && b.to == i {
 			b.gone = true
 		}
@@ -359,7 +376,34 @@ func (m Model) learn(s *state, i, j uint8) bool {
 	if !h.unaware[j] {
 		return false
 	}
-	h.unaware[j] = false
+	h.unaware[j], h.silent[j] = false, false
 	s.nextGeneration(i)
+	return true
+}
+
+// paused is the host that a pause or a partition separates from the others.
+const paused = hosts - 1
+
+// waits reports whether any member is silent.
+func (h *host) waits() bool { return h.silent != [hosts]bool{} }
+
+func (m Model) declareDown(s *state, i, j uint8) bool {
+	h := &s.host[i]
+	if !m.Pausing || (i == paused) == (j == paused) || h.phase == stopped || s.skips(i, j) {
+		return false
+	}
+	h.unaware[j], h.silent[j] = true, m.Fault != NoDelay
+	s.nextGeneration(i)
+	return true
+}
+
+// startDuringPause starts a host that finds the paused one already down. It has no delay of its
+// own if the third host is in its ring.
+func (m Model) startDuringPause(s *state, i, j uint8) bool {
+	if !m.Pausing || i == paused || s.host[paused].phase == stopped || !m.start(s, i, j) {
+		return false
+	}
+	s.host[i].unaware[paused] = true
+	s.host[i].silent[paused] = s.host[1-i].phase != running && m.Fault != NoDelayAtStart
 	return true
 }

@@ -11,15 +11,24 @@ import (
 
 func TestNoStateIsDuplicatedOrLost(t *testing.T) {
 	testenv.SkipUnderRace(t, "the search starts no goroutines")
-	r := Model{Restarting: testenv.Size(2, hosts, hosts)}.Search()
-	t.Attr("states", strconv.Itoa(r.States))
-	if r.Violation != "" {
-		t.Fatalf("%s after:\n%s", r.Violation, strings.Join(r.Trace, "\n"))
+	states := 0
+	for _, tt := range []struct {
+		model  Model
+		unused []string
+	}{
+		{Model{Restarting: testenv.Size(2, hosts, hosts)}, []string{"takes a late batch", "declares down", "starts while the last host is down, and assigns the key to"}},
+		{Model{Restarting: testenv.Size(1, 2, 2), Pausing: true}, []string{"takes a late batch"}},
+	} {
+		r := tt.model.Search()
+		if states += r.States; r.Violation != "" {
+			t.Fatalf("%+v: %s after:\n%s", tt.model, r.Violation, strings.Join(r.Trace, "\n"))
+		}
+		// A model in which nothing can happen would also pass.
+		if !slices.Equal(r.Unused, tt.unused) {
+			t.Errorf("%+v: steps that were never enabled: got %q, want %q", tt.model, r.Unused, tt.unused)
+		}
 	}
-	// A model in which nothing can happen would also pass.
-	if want := []string{"takes a late batch"}; !slices.Equal(r.Unused, want) {
-		t.Errorf("steps that were never enabled: got %q, want %q", r.Unused, want)
-	}
+	t.Attr("states", strconv.Itoa(states))
 }
 
 func TestSearchDetectsEachFault(t *testing.T) {
@@ -43,9 +52,17 @@ func TestSearchDetectsEachFault(t *testing.T) {
 		{"stopping with a batch open", Model{Restarting: 1, Fault: StopWithOpenBatch}, duplicate},
 		{"missing a short-lived host", Model{Restarting: 1, Fault: MissShortLife}, duplicate},
 		{"ignoring the running members", Model{Restarting: 1, Fault: IgnoreMembers}, duplicate},
+		{"no failover delay", Model{Pausing: true, Fault: NoDelay}, duplicate},
+		{"unsealing for a silent member", Model{Pausing: true, Fault: UnsealForSilent}, duplicate},
+		{"answering while a member is silent", Model{Restarting: 1, Pausing: true, Fault: AnswerWhileSilent}, duplicate},
+		{"draining while a member is silent", Model{Restarting: 2, Pausing: true, Fault: DrainWhileSilent}, duplicate},
+		{"no delay for the first host", Model{Restarting: 2, Pausing: true, Fault: NoDelayAtStart}, duplicate},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
+			if tt.model.Restarting > 1 && !testenv.Size(false, true, true) {
+				t.Skip("the search takes several seconds; run it with -long")
+			}
 			r := tt.model.Search()
 			if r.Violation != tt.want {
 				t.Errorf("got violation %q, want %q", r.Violation, tt.want)
