@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -58,41 +60,54 @@ func (f *faultyStore) travel(ctx context.Context) bool {
 	return pause(f.life, time.Duration(f.intN(20))*time.Millisecond) && ctx.Err() == nil
 }
 
-func (f *faultyStore) Load(ctx context.Context, kind, key string) ([]byte, uint64, error) {
-	if !f.travel(ctx) {
-		return nil, 0, errInjected
-	}
-	if f.intN(100) < 2 {
-		f.counts.add("failed-loads", 1)
-		return nil, 0, errInjected
-	}
-	state, version, err := f.store.Load(ctx, kind, key)
-	if !f.travel(ctx) {
-		return nil, 0, errInjected
-	}
+func (f *faultyStore) Load(ctx context.Context, kind, key string) (state []byte, version uint64, err error) {
+	err = f.read(ctx, func() (err error) { state, version, err = f.store.Load(ctx, kind, key); return err })
 	return state, version, err
 }
 
 func (f *faultyStore) Swap(ctx context.Context, kind, key string, old uint64, state []byte) (uint64, error) {
+	state = bytes.Clone(state)
+	return f.write(ctx, func(ctx context.Context) (uint64, error) { return f.store.Swap(ctx, kind, key, old, state) })
+}
+
+func (f *faultyStore) read(ctx context.Context, read func() error) error {
+	if !f.travel(ctx) {
+		return errInjected
+	}
+	if f.intN(100) < 2 {
+		f.counts.add("failed-loads", 1)
+		return errInjected
+	}
+	err := read()
+	if !f.travel(ctx) {
+		return errInjected
+	}
+	return err
+}
+
+func (f *faultyStore) write(ctx context.Context, write func(context.Context) (uint64, error)) (uint64, error) {
 	if !f.travel(ctx) {
 		return 0, errInjected
 	}
 	fault := f.intN(100)
 	switch {
+	case fault < 1:
+		f.counts.add("lost-requests", 1)
+		return 0, fmt.Errorf("%w: %w", entity.ErrStore, errInjected)
 	case fault < 2:
 		f.counts.add("lost-requests", 1)
 		return 0, errInjected
 	case fault < 5: // the write arrives after the host has given up
-		state, delay := bytes.Clone(state), time.Duration(f.intN(200))*time.Millisecond
+		delay := time.Duration(f.intN(200)) * time.Millisecond
 		f.late.Go(func() {
 			pause(context.Background(), delay)
-			if _, err := f.store.Swap(context.Background(), kind, key, old, state); err == nil {
+			if _, err := write(context.Background()); err == nil {
 				f.counts.add("late-commits", 1)
 			}
 		})
 		return 0, errInjected
 	}
-	version, err := f.store.Swap(ctx, kind, key, old, state)
+	version, err := write(ctx)
 	if fault < 8 || !f.travel(ctx) {
 		if err == nil {
 			f.counts.add("lost-commit-replies", 1)
@@ -100,6 +115,68 @@ func (f *faultyStore) Swap(ctx context.Context, kind, key string, old uint64, st
 		return 0, errInjected
 	}
 	return version, err
+}
+
+// A faultyTxStore adds the methods of a TxStore. It spares the row with the store's ID, so that hosts start.
+type faultyTxStore struct {
+	*faultyStore
+	tx fullStore
+}
+
+func (f faultyTxStore) link(kind string) entity.Store {
+	if kind != kindName {
+		return f.tx
+	}
+	return f.faultyStore
+}
+
+func (f faultyTxStore) Load(ctx context.Context, kind, key string) ([]byte, uint64, error) {
+	return f.link(kind).Load(ctx, kind, key)
+}
+
+func (f faultyTxStore) Swap(ctx context.Context, kind, key string, old uint64, state []byte) (uint64, error) {
+	return f.link(kind).Swap(ctx, kind, key, old, state)
+}
+
+func (f faultyTxStore) Fetch(ctx context.Context, kind, key string) (r entity.Record, err error) {
+	if kind != kindName {
+		return f.tx.Fetch(ctx, kind, key)
+	}
+	err = f.read(ctx, func() (err error) { r, err = f.tx.Fetch(ctx, kind, key); return err })
+	return r, err
+}
+
+func (f faultyTxStore) Commit(ctx context.Context, c entity.Commit) (uint64, error) {
+	if c.Kind != kindName {
+		return f.tx.Commit(ctx, c)
+	}
+	c.State, c.Meta, c.Send, c.Consume = bytes.Clone(c.State), bytes.Clone(c.Meta), slices.Clone(c.Send), slices.Clone(c.Consume)
+	for i, m := range c.Send {
+		c.Send[i].Body = bytes.Clone(m.Body)
+	}
+	return f.write(ctx, func(ctx context.Context) (uint64, error) { return f.tx.Commit(ctx, c) })
+}
+
+// Claim sometimes returns rows that are not due, or that another host has claimed. That also keeps
+// the queue of a real database moving, whose clock is far slower than the bubble's.
+func (f faultyTxStore) Claim(ctx context.Context, kind string, limit int) (rows []entity.Message, err error) {
+	err = f.read(ctx, func() (err error) {
+		if f.intN(10) > 0 {
+			rows, err = f.tx.Claim(ctx, kind, limit)
+		} else {
+			rows, err = f.tx.Pending(ctx, kind, limit)
+			f.counts.add("duplicate-claims", len(rows))
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return rows, nil
+}
+
+func (f faultyTxStore) Backlog(ctx context.Context, kind string) (entity.Backlog, error) {
+	return f.tx.Backlog(ctx, kind)
 }
 
 // pause waits for d on the bubble's clock, and reports false if ctx ends first.

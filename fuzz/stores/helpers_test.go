@@ -1,6 +1,7 @@
 package stores_test
 
 import (
+	"context"
 	"database/sql"
 	"errors"
 	"strings"
@@ -56,10 +57,11 @@ func outcomeOf(err error) string {
 	return "unknown"
 }
 
+// A fullStore has every method that the checks use.
 type fullStore interface {
 	entity.TxStore
 	entity.Scanner
-	entity.QueueAdmin
+	Pending(ctx context.Context, kind string, limit int) ([]entity.Message, error)
 }
 
 func commit(t testing.TB, s entity.TxStore, c entity.Commit) uint64 {

@@ -51,6 +51,8 @@ func entry(id int) string { return fmt.Sprintf("[%d]", id) }
 
 // A history records operations. It is safe for concurrent use.
 type history struct {
+	reruns bool // a handler may run more than once
+
 	mu    sync.Mutex
 	clock int64 // not the fake clock, on which ordered events can coincide
 	ops   []*operation
@@ -86,7 +88,7 @@ func (h *history) check() error {
 	defer h.mu.Unlock()
 	byKey := map[string][]*operation{}
 	for _, op := range h.ops {
-		if op.runs > 1 {
+		if op.runs > 1 && !h.reruns {
 			return fmt.Errorf("the handler of %s %d ran %d times", op.event, op.id, op.runs)
 		}
 		byKey[op.key] = append(byKey[op.key], op)

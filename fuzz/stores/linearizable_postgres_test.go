@@ -15,11 +15,15 @@ import (
 // writes that time out, and is then replaced by that standby.
 func TestPostgresIsLinearizable(t *testing.T) {
 	p := newPair(t)
+	eachStyle(t, func(t *testing.T, methods bool) { checkPostgresSeeds(t, p, methods) })
+}
+
+func checkPostgresSeeds(t *testing.T, p pair, methods bool) {
 	checkSeeds(t, testenv.Size(1, 5, 50), func(t *testing.T, w *workload) {
 		var link lossyLink
 		db := p.primary.open(t, link.install)
 		store := newOutside(t, openTx(t, db, newTable()))
-		if w.seed%2 == 0 {
+		if w.methods = methods; !methods && w.seed%2 == 0 {
 			store.store = newStore(t, db)
 		}
 		operate := func(f func() error) {

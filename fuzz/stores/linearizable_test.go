@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"testing"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
@@ -21,16 +22,27 @@ func TestStoreModeIsLinearizable(t *testing.T) {
 	checkSeeds(t, testenv.Size(1, 30, 500), func(_ *testing.T, w *workload) { w.store = storetest.NewMemory() })
 }
 
+func TestMethodsAreLinearizable(t *testing.T) {
+	checkSeeds(t, testenv.Size(1, 30, 500), func(_ *testing.T, w *workload) { w.store, w.methods = storetest.NewMemory(), true })
+}
+
+// eachStyle runs f for kinds with Init, and for kinds with methods.
+func eachStyle(t *testing.T, f func(t *testing.T, methods bool)) {
+	t.Run("events", func(t *testing.T) { f(t, false) })
+	t.Run("methods", func(t *testing.T) { f(t, true) })
+}
+
 // checkSeeds runs n workloads, each completed by prepare. It also fails if they
 // were too quiet to prove anything: each count in extra must average at least 1.
 func checkSeeds(t *testing.T, n int, prepare func(*testing.T, *workload), extra ...string) {
 	var total counts
-	ran := 0 // fewer than n under -run
+	ran, methods := 0, false // fewer than n run under -run
 	for i := range uint64(n) {
 		t.Run(fmt.Sprint("seed=", *seed+i), func(t *testing.T) {
 			ran++
 			w := &workload{seed: *seed + i, counts: &total}
 			prepare(t, w)
+			methods = w.methods
 			if err := w.run(t); err != nil {
 				t.Error(err)
 			}
@@ -46,6 +58,11 @@ func checkSeeds(t *testing.T, n int, prepare func(*testing.T, *workload), extra 
 		"answered-append": 200, "answered-read": 150, "answered-refuse": 80, "answered-fence": 30, "answered-delete": 40,
 		"kills": 2, "partitions": 3, "conflicts": 30,
 		"lost-commit-replies": 10, "lost-requests": 5, "late-commits": 3, "failed-loads": 5,
+	}
+	if methods { // their callers see no conflicts
+		delete(minimums, "conflicts")
+		delete(minimums, "answered-fence")
+		maps.Copy(minimums, map[string]int{"answered-transfer": 60, "alarms": 15, "duplicate-claims": 3})
 	}
 	for _, name := range extra {
 		minimums[name] = 1
@@ -73,6 +90,43 @@ func TestCheckRejectsBrokenStores(t *testing.T) {
 			t.Log(err)
 		})
 	}
+}
+
+func TestCheckRejectsBrokenMethods(t *testing.T) {
+	testenv.SkipUnderRace(t, "TestMethodsAreLinearizable runs the same workload")
+	for fault, want := range map[string]error{
+		"early reply": errNotLinearizable, "skipped receipt": errNotLinearizable, "lost message": errLedger, "unscheduled alarm": errLedger,
+	} {
+		t.Run(fault, func(t *testing.T) {
+			w := &workload{seed: *seed, store: &brokenCommits{fullStore: storetest.NewMemory(), fault: fault}, methods: true, counts: new(counts)}
+			err := w.run(t)
+			if !errors.Is(err, want) {
+				t.Errorf("got error %v, want %v", err, want)
+			}
+			t.Log(err)
+		})
+	}
+}
+
+// brokenCommits omits a part of some commits, as a fault in package entity would.
+type brokenCommits struct {
+	fullStore
+	fault   string
+	commits atomic.Int64
+}
+
+func (s *brokenCommits) Commit(ctx context.Context, c entity.Commit) (uint64, error) {
+	switch some := s.commits.Add(1)%50 == 0; {
+	case s.fault == "early reply" && some:
+		return c.Old + 1, nil
+	case s.fault == "skipped receipt":
+		c.Meta = nil
+	case s.fault == "lost message" && some:
+		c.Send = nil
+	case s.fault == "unscheduled alarm" && !c.Alarm.IsZero():
+		c.SetAlarm = false
+	}
+	return s.fullStore.Commit(ctx, c)
 }
 
 // ignoresVersions lets the last writer win.

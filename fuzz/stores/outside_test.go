@@ -13,7 +13,7 @@ import (
 // sockets and their deadlines use the real clock. The fake clock stands still
 // during a call, so the caller's deadline cannot pass.
 type outside struct {
-	store   entity.Store
+	store   entity.Store // a fullStore if the workload uses methods
 	idle    chan worker
 	timeout atomic.Int64 // if not 0, the deadline of each call on the real clock
 }
@@ -61,4 +61,35 @@ func (o *outside) Load(_ context.Context, kind, key string) (state []byte, versi
 func (o *outside) Swap(_ context.Context, kind, key string, old uint64, state []byte) (version uint64, err error) {
 	o.do(func(ctx context.Context) { version, err = o.store.Swap(ctx, kind, key, old, state) })
 	return version, err
+}
+
+// callOutside runs a method of a fullStore.
+func callOutside[T any](o *outside, f func(context.Context, fullStore) (T, error)) (result T, err error) {
+	o.do(func(ctx context.Context) { result, err = f(ctx, o.store.(fullStore)) })
+	return result, err
+}
+
+func (o *outside) Fetch(_ context.Context, kind, key string) (entity.Record, error) {
+	return callOutside(o, func(ctx context.Context, s fullStore) (entity.Record, error) { return s.Fetch(ctx, kind, key) })
+}
+
+func (o *outside) Commit(_ context.Context, c entity.Commit) (uint64, error) {
+	return callOutside(o, func(ctx context.Context, s fullStore) (uint64, error) { return s.Commit(ctx, c) })
+}
+
+func (o *outside) Claim(_ context.Context, kind string, limit int) ([]entity.Message, error) {
+	return callOutside(o, func(ctx context.Context, s fullStore) ([]entity.Message, error) { return s.Claim(ctx, kind, limit) })
+}
+
+func (o *outside) Backlog(_ context.Context, kind string) (entity.Backlog, error) {
+	return callOutside(o, func(ctx context.Context, s fullStore) (entity.Backlog, error) { return s.Backlog(ctx, kind) })
+}
+
+func (o *outside) Pending(_ context.Context, kind string, limit int) ([]entity.Message, error) {
+	return callOutside(o, func(ctx context.Context, s fullStore) ([]entity.Message, error) { return s.Pending(ctx, kind, limit) })
+}
+
+func (o *outside) Scan(_ context.Context, kind, cursor string, limit int) (page []entity.Entry, next string, err error) {
+	o.do(func(ctx context.Context) { page, next, err = o.store.(fullStore).Scan(ctx, kind, cursor, limit) })
+	return page, next, err
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/sqlitestore"
 	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 )
 
@@ -23,7 +24,7 @@ func TestSQLiteConformanceFromTwoProcesses(t *testing.T) {
 		path := newFile(t)
 		peer := startPeer(t, path)
 		store, _ := openSQLite(t, path)
-		return &twoProcesses{fullStore: store, peer: peer}
+		return &twoProcesses{Store: store, peer: peer}
 	})
 }
 
@@ -153,7 +154,7 @@ func (p peer) call(method string, c entity.Commit, limit int) (r Reply, err erro
 
 // twoProcesses alternates writes, claims and fetches between a store and a peer on the same file.
 type twoProcesses struct {
-	fullStore
+	*sqlitestore.Store
 	peer                    peer
 	writes, claims, fetches atomic.Int64
 }
@@ -164,7 +165,7 @@ func remote(ctx context.Context, calls *atomic.Int64) bool {
 
 func (s *twoProcesses) Fetch(ctx context.Context, kind, key string) (entity.Record, error) {
 	if !remote(ctx, &s.fetches) {
-		return s.fullStore.Fetch(ctx, kind, key)
+		return s.Store.Fetch(ctx, kind, key)
 	}
 	r, err := s.peer.call("Fetch", entity.Commit{Kind: kind, Key: key}, 0)
 	return r.Record, err
@@ -172,7 +173,7 @@ func (s *twoProcesses) Fetch(ctx context.Context, kind, key string) (entity.Reco
 
 func (s *twoProcesses) Swap(ctx context.Context, kind, key string, old uint64, state []byte) (uint64, error) {
 	if !remote(ctx, &s.writes) {
-		return s.fullStore.Swap(ctx, kind, key, old, state)
+		return s.Store.Swap(ctx, kind, key, old, state)
 	}
 	r, err := s.peer.call("Swap", entity.Commit{Kind: kind, Key: key, Old: old, State: state}, 0)
 	return r.Record.Version, err
@@ -180,7 +181,7 @@ func (s *twoProcesses) Swap(ctx context.Context, kind, key string, old uint64, s
 
 func (s *twoProcesses) Commit(ctx context.Context, c entity.Commit) (uint64, error) {
 	if !remote(ctx, &s.writes) {
-		return s.fullStore.Commit(ctx, c)
+		return s.Store.Commit(ctx, c)
 	}
 	r, err := s.peer.call("Commit", c, 0)
 	return r.Record.Version, err
@@ -188,7 +189,7 @@ func (s *twoProcesses) Commit(ctx context.Context, c entity.Commit) (uint64, err
 
 func (s *twoProcesses) Claim(ctx context.Context, kind string, limit int) ([]entity.Message, error) {
 	if !remote(ctx, &s.claims) {
-		return s.fullStore.Claim(ctx, kind, limit)
+		return s.Store.Claim(ctx, kind, limit)
 	}
 	r, err := s.peer.call("Claim", entity.Commit{Kind: kind}, limit)
 	return r.Rows, err

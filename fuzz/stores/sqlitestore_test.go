@@ -19,9 +19,11 @@ import (
 
 func TestSQLiteIsLinearizable(t *testing.T) {
 	testenv.SkipUnderRace(t, "TestStoreModeIsLinearizable runs the same workload")
-	checkSeeds(t, testenv.Size(1, 5, 50), func(t *testing.T, w *workload) {
-		store, _ := openSQLite(t, newFile(t))
-		w.store = newOutside(t, store)
+	eachStyle(t, func(t *testing.T, methods bool) {
+		checkSeeds(t, testenv.Size(1, 5, 50), func(t *testing.T, w *workload) {
+			store, _ := openSQLite(t, newFile(t))
+			w.store, w.methods = newOutside(t, store), methods
+		})
 	})
 }
 

@@ -63,6 +63,11 @@ func TestPostgresSynchronousStandby(t *testing.T) {
 		store := open(t, db, newTable())
 		swap(t, store, 0, "replicated")
 		p.standby.crash()
+		defer func() {
+			if t.Failed() { // without a standby, the next subtest would hang
+				must(t, p.failOver())
+			}
+		}()
 
 		ctx, cancel := context.WithCancel(t.Context())
 		result := make(chan error)

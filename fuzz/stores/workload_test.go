@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -30,20 +31,24 @@ var errRefused = genserver.NewError("test-refused", "refused")
 // hosts are killed and partitioned. The seed fixes the plan of faults and each
 // client's operations, but not the scheduling of goroutines.
 type workload struct {
-	seed   uint64
-	store  entity.Store
-	counts *counts
-	during func() // if not nil, injects a further fault in each round
+	seed    uint64
+	store   entity.Store
+	methods bool // call methods instead of events; store must be a fullStore
+	counts  *counts
+	during  func() // if not nil, injects a further fault in each round
 
 	history  history
-	refusals sync.Map // the reply of each refused operation, by ID
+	ledger   ledger
+	finished atomic.Bool // ends the clients
+	refusals sync.Map    // the reply of each refused operation, by ID
 	running  sync.WaitGroup
 	starts   uint64
 	stop     map[string]context.CancelFunc // ends a host's clients and its link to the store
 }
 
 // run executes the workload on a fake clock, and returns the result of checking its history.
-func (w *workload) run(t *testing.T) error {
+func (w *workload) run(t *testing.T) (err error) {
+	w.history.reruns = w.methods
 	synctest.Test(t, func(t *testing.T) {
 		w.stop = map[string]context.CancelFunc{}
 		c := clustertest.Config{Seed: w.seed}.New(t, hosts, func(node *membership.Cluster) (*genserver.Server, error) {
@@ -54,12 +59,15 @@ func (w *workload) run(t *testing.T) error {
 			w.inject(c, r, fault)
 		}
 		w.readAll(t, c.Nodes()[0])
+		if w.finished.Store(true); w.methods {
+			err = w.audit(t)
+		}
 		for _, stop := range w.stop {
 			stop()
 		}
 		w.running.Wait()
 	})
-	return w.history.check()
+	return errors.Join(w.history.check(), err)
 }
 
 // inject runs one round: a fault, and the recovery from it.
@@ -105,15 +113,28 @@ func (w *workload) startHost(ctx context.Context, node *membership.Cluster) (*ge
 	life, stop := context.WithCancel(ctx)
 	w.stop[node.ID()] = stop
 	store := &faultyStore{store: w.store, life: life, counts: w.counts, late: &w.running, rand: random()}
-	host, err := entity.Start(ctx, node, entity.Kind[string]{Name: kindName, Init: w.init, Store: store})
+	var host *entity.Host
+	var err error
+	if w.methods {
+		store := faultyTxStore{store, w.store.(fullStore)}
+		host, err = entity.Start(ctx, node, entity.Kind[account]{Name: kindName, Handlers: w.handlers(), Store: store})
+	} else {
+		host, err = entity.Start(ctx, node, entity.Kind[string]{Name: kindName, Init: w.init, Store: store})
+	}
 	if err != nil {
 		return nil, err
 	}
 	for range clientsPerHost {
 		r := random()
 		w.running.Go(func() {
-			for pause(life, time.Duration(r.IntN(200))*time.Millisecond) {
-				w.call(life, host.Client(), fmt.Sprint(r.IntN(keys)), mix[r.IntN(len(mix))])
+			for pause(life, time.Duration(r.IntN(200))*time.Millisecond) && !w.finished.Load() {
+				if key := fmt.Sprint(r.IntN(keys)); !w.methods {
+					w.call(life, host.Client(), key, mix[r.IntN(len(mix))])
+				} else if event := methodMix[r.IntN(len(methodMix))]; event != opTransfer {
+					w.callMethod(life, node, key, event)
+				} else {
+					w.transfer(life, node, r)
+				}
 			}
 		})
 	}
@@ -176,8 +197,14 @@ func (w *workload) call(ctx context.Context, c *entity.Client, key, event string
 // readAll checks that every key is available again after the faults.
 func (w *workload) readAll(t *testing.T, node *membership.Cluster) {
 	client := entity.NewClient(t.Context(), node, kindName)
+	read := func(key string) outcome {
+		if w.methods {
+			return w.callMethod(t.Context(), node, key, opRead)
+		}
+		return w.call(t.Context(), client, key, opRead)
+	}
 	for key := range keys {
-		for attempt := 1; w.call(t.Context(), client, fmt.Sprint(key), opRead) != answered; attempt++ {
+		for attempt := 1; read(fmt.Sprint(key)) != answered; attempt++ {
 			if attempt == 20 { // the store still fails a few calls
 				t.Errorf("key %d is unavailable after the faults", key)
 				break

@@ -1,0 +1,206 @@
+package stores_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/transport/wire"
+)
+
+// With methods, each key has the list of the other workload, and an account. A transfer
+// sends its amount to another account, directly or through a key that waits for an alarm.
+type account struct {
+	List            string
+	Balance         int
+	Debits, Credits []int // the IDs of transfers
+
+	Held transfer // by a key that waits
+}
+
+type transfer struct {
+	ID, Amount int
+	To         string
+	Delay      time.Duration
+	At         time.Time
+}
+
+type request struct {
+	ID    int
+	Event string
+}
+
+const opTransfer = "transfer"
+
+var (
+	change = entity.Method[request, reply]{Kind: kindName, Name: "change"}
+	read   = entity.View[request, reply]{Kind: kindName, Name: "read"}
+	debit  = entity.Method[transfer, struct{}]{Kind: kindName, Name: "debit"}
+	hold   = entity.Method[transfer, struct{}]{Kind: kindName, Name: "hold"}
+	credit = entity.Method[transfer, struct{}]{Kind: kindName, Name: "credit"}
+
+	methodMix = []string{opAppend, opAppend, opAppend, opAppend, opRead, opRead, opRead, opRefuse, opRefuse, opDelete, opTransfer, opTransfer}
+)
+
+func (w *workload) handlers() []entity.Handler[account] {
+	type tx = entity.Tx[account]
+	return []entity.Handler[account]{
+		entity.Handle(change, func(_ context.Context, tx *tx, req request) (reply, error) {
+			w.history.handled(req.ID)
+			r := reply{List: tx.State.List}
+			switch tx.State.List += entry(req.ID); req.Event {
+			case opRefuse: // the error carries its basis, because the handler may run again
+				return r, fmt.Errorf("%w: <%s>", errRefused, r.List)
+			case opDelete:
+				tx.Delete()
+			}
+			return r, nil
+		}),
+		entity.HandleView(read, func(_ context.Context, a *account, _ request) (reply, error) { return reply{List: a.List}, nil }),
+		entity.Handle(debit, func(_ context.Context, tx *tx, t transfer) (_ struct{}, err error) {
+			tx.State.Balance, tx.State.Debits = tx.State.Balance-t.Amount, append(tx.State.Debits, t.ID)
+			if t.Delay > 0 {
+				hold.Send(tx, fmt.Sprint("hold", t.ID), t)
+			} else {
+				credit.Send(tx, t.To, t)
+			}
+			if t.Amount%5 == 0 {
+				err = errRefused // must undo the message too
+			}
+			return
+		}),
+		entity.Handle(hold, func(_ context.Context, tx *tx, t transfer) (_ struct{}, _ error) {
+			t.At = time.Now().Add(t.Delay)
+			tx.State.Held = t
+			return
+		}),
+		entity.Alarm(func(a *account) time.Time { return a.Held.At }, func(_ context.Context, tx *tx) error {
+			t := tx.State.Held
+			if time.Now().Before(t.At) {
+				w.counts.add("early-alarms", 1)
+			}
+			credit.Send(tx, t.To, t)
+			tx.Delete()
+			return nil
+		}),
+		entity.Handle(credit, func(_ context.Context, tx *tx, t transfer) (_ struct{}, _ error) {
+			tx.State.Balance, tx.State.Credits = tx.State.Balance+t.Amount, append(tx.State.Credits, t.ID)
+			return
+		}),
+	}
+}
+
+// methodOutcome classifies the result of a method or a view.
+func methodOutcome(err error) (o outcome, name string) {
+	switch {
+	case err == nil:
+		return answered, "answered"
+	case errors.Is(err, entity.ErrUnknownOutcome):
+		return unknown, "unknown"
+	}
+	return noEffect, "not-executed"
+}
+
+// callMethod runs and records one operation on a list.
+func (w *workload) callMethod(ctx context.Context, node *membership.Cluster, key, event string) outcome {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	call := change.Call
+	if event == opRead {
+		call = read.Call
+	}
+	id := w.history.begin(key, event)
+	r, err := call(ctx, node, key, request{id, event})
+	if errors.Is(err, errRefused) {
+		_, basis, _ := strings.Cut(err.Error(), "<")
+		r.List, _, _ = strings.Cut(basis, ">")
+		err = nil
+	}
+	o, name := methodOutcome(err)
+	if o == answered {
+		name += "-" + event
+	}
+	w.history.end(id, o, r)
+	w.counts.add(name, 1)
+	w.counts.add("operations", 1)
+	return o
+}
+
+// A ledger records the outcome of each transfer. It is safe for concurrent use.
+type ledger struct {
+	mu       sync.Mutex
+	outcomes []outcome // by ID
+}
+
+func (w *workload) transfer(ctx context.Context, node *membership.Cluster, r *rand.Rand) {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	name := func() string { return fmt.Sprint("account", r.IntN(keys)) }
+	t := transfer{Amount: 1 + r.IntN(100), To: name()}
+	if r.IntN(4) == 0 {
+		t.Delay = time.Duration(1+r.IntN(30_000)) * time.Millisecond // long enough to span a fault
+	}
+	w.ledger.mu.Lock()
+	t.ID, w.ledger.outcomes = len(w.ledger.outcomes), append(w.ledger.outcomes, unknown)
+	w.ledger.mu.Unlock()
+
+	_, err := debit.Call(ctx, node, name(), t)
+	o, result := methodOutcome(err)
+	if w.counts.add(result+"-transfer", 1); o == answered && t.Delay > 0 {
+		w.counts.add("alarms", 1)
+	}
+	w.ledger.mu.Lock()
+	defer w.ledger.mu.Unlock()
+	w.ledger.outcomes[t.ID] = o
+}
+
+var errLedger = errors.New("transfers did not take effect exactly once")
+
+// audit waits for the queue to empty, and then checks the transfers. It reads the store, because
+// a call would give an entity the chance to repair its alarm.
+func (w *workload) audit(t *testing.T) error {
+	store := w.store.(fullStore)
+	pause(t.Context(), 40*time.Second) // for the longest delay
+	for start := time.Now(); ; pause(t.Context(), time.Second) {
+		b, err := store.Backlog(t.Context(), kindName)
+		if err == nil && b == (entity.Backlog{}) {
+			break
+		}
+		if time.Since(start) > 10*time.Minute {
+			return fmt.Errorf("%w: the backlog is still %+v, with error %v", errLedger, b, err)
+		}
+	}
+	page, next, err := store.Scan(t.Context(), kindName, "", 4000)
+	if err != nil || next != "" {
+		return fmt.Errorf("scan: got cursor %q and error %v", next, err)
+	}
+	var all account
+	for _, e := range page {
+		var a account
+		if err := wire.Unmarshal(e.State, &a); err != nil {
+			return err
+		}
+		all.Balance, all.Debits, all.Credits = all.Balance+a.Balance, append(all.Debits, a.Debits...), append(all.Credits, a.Credits...)
+	}
+	count := func(ids []int, id int) int {
+		return len(slices.DeleteFunc(slices.Clone(ids), func(other int) bool { return other != id }))
+	}
+	for id, o := range w.ledger.outcomes {
+		debits, credits := count(all.Debits, id), count(all.Credits, id)
+		if debits != credits || debits > 1 || o == answered && debits == 0 || o == noEffect && debits > 0 {
+			return fmt.Errorf("%w: transfer %d with outcome %d has %d debits and %d credits", errLedger, id, o, debits, credits)
+		}
+	}
+	if early := w.counts.snapshot()["early-alarms"]; all.Balance != 0 || early > 0 {
+		return fmt.Errorf("%w: the balances add up to %d, and %d alarms ran early", errLedger, all.Balance, early)
+	}
+	return nil
+}
