@@ -40,7 +40,10 @@ var modules = []module{
 			"golang.org/x/crypto", "golang.org/x/sys",
 		},
 	},
-	{dir: "membership", goLine: "1.26", work: true, released: true, siblings: []string{".", "transport"}, direct: []string{"github.com/zeebo/xxh3"}},
+	{
+		dir: "membership", goLine: "1.26", work: true, released: true, siblings: []string{".", "transport"},
+		direct: []string{"github.com/zeebo/xxh3", "github.com/fxamacker/cbor/v2"},
+	},
 	{
 		dir: "observe", goLine: "1.26", work: true, released: true, siblings: []string{".", "transport", "membership"},
 		direct: []string{

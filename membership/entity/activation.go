@@ -62,7 +62,7 @@ func (a *activation) savedState() string {
 }
 
 func (h *Host) handleActivate(ctx context.Context, from genserver.From, key []byte) (activateReply, error) {
-	if err := checkKey(string(key)); err != nil {
+	if err := CheckKey(string(key)); err != nil {
 		return activateReply{}, err
 	}
 	release, ok := h.waiting.admit(string(key), h.canActivate(string(key)), h.maxQueue)

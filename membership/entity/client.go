@@ -146,7 +146,7 @@ func (c *Client) check(key string) error {
 	case c.life.Err() != nil:
 		return fmt.Errorf("context of the client ended: %w", transport.ErrClosed)
 	}
-	if err := checkKey(key); err != nil {
+	if err := CheckKey(key); err != nil {
 		return err
 	}
 	return c.cluster.CheckRouting()

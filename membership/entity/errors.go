@@ -60,13 +60,14 @@ var (
 	ErrNoStore = genserver.NewError("entity-no-store", "kind has no store")
 )
 
-// SafeToRetry reports whether a call that failed with err can be repeated without the risk of
-// applying it twice: it has not changed the entity's state, and never will. That is so if no
-// handler ran, and after [ErrConflict] and [ErrStore], although effects of the handler outside
-// the state may then be repeated. A retry need not succeed, for example after [ErrKey].
+// SafeToRetry reports whether a call failed before its handler ran, or with [ErrConflict] or
+// [ErrStore]. Such a call has not changed the entity's state and never will, so it can be
+// repeated, although that may repeat the handler's effects outside the state. A retry need not
+// succeed, for example after [ErrKey].
 //
-// SafeToRetry is false for a handler's own error, and whenever the outcome is unknown. Such a
-// call can take effect after its deadline, so reading the state back does not settle it.
+// SafeToRetry is false if the handler failed, and whenever the outcome is unknown. In the latter
+// case the call can take effect after its deadline, so reading the state back does not
+// settle it.
 func SafeToRetry(err error) bool {
 	if joined, ok := err.(interface{ Unwrap() []error }); ok && len(joined.Unwrap()) > 0 {
 		calls := slices.DeleteFunc(slices.Clone(joined.Unwrap()), func(err error) bool {

@@ -41,33 +41,24 @@ const (
 	untilRun                  // only those in which no handler ran
 )
 
-// nodes holds the *targets of each running node that has called a method. A [Method] is only
-// a name, but its calls share routes and a client ID.
-var nodes sync.Map
+// A [Method] is only a name, but its calls share routes and a client ID. These maps hold them
+// for each running node that has called one.
+var (
+	targets sync.Map // from targetName to *target
+	clients sync.Map // from a targetName with only a node and a kind to *Client
+)
 
-type targets struct {
-	clients sync.Map // by kind
-	byName  sync.Map // by targetName
+type targetName struct {
+	node               *membership.Cluster
+	kind, name, prefix string
 }
-
-type targetName struct{ kind, name, prefix string }
 
 // targetOf returns the target of a method or a view, or with an empty prefix of the kind's alarm.
 func targetOf(c *membership.Cluster, kind, name, prefix string) *target {
-	v, ok := nodes.Load(c)
-	if !ok {
-		if v, ok = nodes.LoadOrStore(c, new(targets)); !ok {
-			go func() {
-				<-c.Kernel().Done()
-				nodes.Delete(c)
-			}()
-		}
-	}
-	all := v.(*targets)
-	if t, ok := all.byName.Load(targetName{kind, name, prefix}); ok {
+	if t, ok := targets.Load(targetName{c, kind, name, prefix}); ok {
 		return t.(*target)
 	}
-	client, _ := all.clients.LoadOrStore(kind, NewClient(context.Background(), c, kind))
+	client, _ := clients.LoadOrStore(targetName{node: c, kind: kind}, NewClient(context.Background(), c, kind))
 	t := &target{client: client.(*Client), event: prefix + name, invalid: checkName("method or view", name)}
 	switch prefix {
 	case methodPrefix:
@@ -75,7 +66,13 @@ func targetOf(c *membership.Cluster, kind, name, prefix string) *target {
 	case "":
 		t.event, t.invalid = alarmEvent, nil
 	}
-	all.byName.Store(targetName{kind, name, prefix}, t)
+	if _, known := targets.LoadOrStore(targetName{c, kind, name, prefix}, t); !known {
+		go func() {
+			<-c.Kernel().Done()
+			targets.Delete(targetName{c, kind, name, prefix})
+			clients.Delete(targetName{node: c, kind: kind})
+		}()
+	}
 	return t
 }
 
@@ -218,16 +215,18 @@ func (s *series) judge(err error) (again bool, _ error) {
 // giveUp returns the error of a call whose last attempt failed with err. Once an attempt is in
 // doubt, only a receipt settles the call.
 func (s *series) giveUp(ctx context.Context, err error) error {
-	cause := errors.Unwrap(err)
-	switch {
-	case !s.inv.Doubt:
+	if !s.inv.Doubt {
 		return err
-	case ctx.Err() != nil:
-		return s.failure(s.key, fmt.Errorf("%w: %w", ErrUnknownOutcome, contextError(ctx)))
-	case errors.Is(err, transport.ErrTimeout):
-		return s.failure(s.key, fmt.Errorf("%w: %w", ErrUnknownOutcome, transport.ErrTimeout))
+	} else if ctx.Err() != nil {
+		err = contextError(ctx)
 	}
-	return s.failure(s.key, fmt.Errorf("%w: %v", ErrUnknownOutcome, cause))
+	// Any other cause could suggest that the call had no effect.
+	for _, cause := range []error{transport.ErrTimeout, transport.ErrCanceled, transport.ErrNodeDown, transport.ErrStopped} {
+		if errors.Is(err, cause) {
+			return s.failure(s.key, fmt.Errorf("%w: %w", ErrUnknownOutcome, cause))
+		}
+	}
+	return s.failure(s.key, fmt.Errorf("%w: %v", ErrUnknownOutcome, errors.Unwrap(err)))
 }
 
 func (s *series) close() {

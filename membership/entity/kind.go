@@ -153,7 +153,7 @@ func (k Kind[S]) options() (options, error) {
 		return o, fmt.Errorf("%w: MaxState of %d exceeds the limit of %d", ErrConfig, k.MaxState, MaxStateSize)
 	}
 	for _, key := range k.Pinned {
-		if err := checkKey(key); err != nil {
+		if err := CheckKey(key); err != nil {
 			return o, fmt.Errorf("%w: Pinned: %w", ErrConfig, err)
 		}
 		o.pinned[key] = true
@@ -173,7 +173,8 @@ func checkName(of, name string) error {
 	return nil
 }
 
-func checkKey(key string) error {
+// CheckKey returns an error that wraps [ErrKey] unless key has 1 to [MaxKeyLen] bytes.
+func CheckKey(key string) error {
 	if key == "" || len(key) > MaxKeyLen {
 		return fmt.Errorf("%w: got %d bytes, want 1 to %d", ErrKey, len(key), MaxKeyLen)
 	}

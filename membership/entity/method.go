@@ -43,6 +43,7 @@ func (m Method[Req, Rep]) Call(ctx context.Context, node *membership.Cluster, ke
 
 // Send calls the method on the entity of key if and when tx commits. The reply is discarded.
 // Messages are not ordered. An invalid message, or more than [MaxMessages], fails tx.
+// Before a state keeps a key for a later message, validate it with [CheckKey].
 //
 // In store mode the message commits with the sender's state, and takes effect exactly once.
 // Both kinds must use the same store. A message whose handler fails is repeated until it
@@ -97,7 +98,7 @@ func Handle[S, Req, Rep any](m Method[Req, Rep], fn func(ctx context.Context, tx
 }
 
 // HandleView returns the handler of a view. The function fn must not change the state, which
-// Kind.DormantAfterCall checks. Requests are decoded as for [Handle].
+// Kind.DormantAfterCall checks. Requests are decoded as for [Handle]. See also [KeyOf] and [NodeOf].
 func HandleView[S, Req, Rep any](v View[Req, Rep], fn func(ctx context.Context, state *S, req Req) (Rep, error)) Handler[S] {
 	h := Handler[S]{prefix: viewPrefix, kind: v.Kind, name: v.Name}
 	if fn != nil {
@@ -115,11 +116,12 @@ func HandleView[S, Req, Rep any](v View[Req, Rep], fn func(ctx context.Context, 
 //
 // The function fn has a deadline of a minute, and must change the time that when returns.
 // Otherwise, or if it fails, it is rolled back, logged and repeated with a backoff. Meanwhile
-// the later alarms of its key wait.
+// the later alarms of its key wait. The [Tx.ID] of a run depends on the alarm's position among
+// the kind's alarms, so add new ones at the end.
 func Alarm[S any](when func(state *S) time.Time, fn func(ctx context.Context, tx *Tx[S]) error) Handler[S] {
 	h := Handler[S]{when: when}
 	if when != nil && fn != nil {
-		h.run = func(tx *Tx[S], _ []byte) (result, error) { return nil, fn(&tx.t.ctx, tx) }
+		h.run = func(tx *Tx[S], _ []byte) (result, error) { return nil, fn((*txContext)(&tx.t), tx) }
 	}
 	return h
 }
@@ -133,11 +135,11 @@ func runner[S, Req, Rep any](fn func(context.Context, *Tx[S], Req) (Rep, error))
 		if err != nil {
 			return nil, requestError{fmt.Errorf("%w: %v", transport.ErrBadRequest, err)}
 		}
-		rep, err := fn(&tx.t.ctx, tx, req)
+		rep, err := fn((*txContext)(&tx.t), tx, req)
 		if err != nil {
 			return nil, err
 		}
-		r, err := encode(tx.t.host.cluster, append(make([]byte, 0, 16), resultReply), rep)
+		r, err := encode(tx.t.host.cluster, append(tx.t.small[:0], resultReply), rep)
 		if err != nil {
 			return append(result{resultBadReply}, err.Error()...), nil
 		}

@@ -435,3 +435,16 @@ func TestScanInMemoryMode(t *testing.T) {
 		}
 	})
 }
+
+func TestViewCanCallAnotherView(t *testing.T) {
+	twin := entity.View[struct{}, int]{Kind: "account", Name: "twin"}
+	handler := entity.HandleView(twin, func(ctx context.Context, _ *account, _ struct{}) (int, error) {
+		return balance.Call(ctx, entity.NodeOf(ctx), entity.KeyOf(ctx)+"'s twin", struct{}{})
+	})
+	withBanks(t, 2, entity.Kind[account]{Handlers: []entity.Handler[account]{handler}}, func(t *testing.T, b *bank) {
+		b.deposit("a's twin", 3, 3)
+		if got, err := twin.Call(t.Context(), b.Node("n1"), "a", struct{}{}); got != 3 || err != nil {
+			t.Errorf("got %d, %v, want 3", got, err)
+		}
+	})
+}

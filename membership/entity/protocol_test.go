@@ -34,7 +34,7 @@ func FuzzParseBatch(f *testing.F) {
 			return
 		}
 		for _, e := range b.entries {
-			if checkKey(e.key) != nil || e.state == "" || e.age < 0 {
+			if CheckKey(e.key) != nil || e.state == "" || e.age < 0 {
 				t.Fatalf("accepted the entry %+v", e)
 			}
 		}

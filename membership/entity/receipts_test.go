@@ -88,7 +88,7 @@ func FuzzReadScan(f *testing.F) {
 	f.Add([]byte{0xff, 0xff, 0xff, 0xff, 0x7f}) // a length that lies
 	f.Fuzz(func(t *testing.T, data []byte) {
 		err := readScan(bytes.NewReader(data), func(key string, state []byte) bool {
-			if checkKey(key) != nil || len(state) == 0 {
+			if CheckKey(key) != nil || len(state) == 0 {
 				t.Fatalf("visited the key %q with the state %x", key, state)
 			}
 			return true

@@ -145,7 +145,7 @@ func (e *Entity[S]) invokeStored(held heldReply, handler *Handler[S], inv *invoc
 // reports a request that could not be decoded.
 func (e *Entity[S]) execute(ctx context.Context, handler *Handler[S], inv *invocation) (r run, next []byte, err error) {
 	tx := &Tx[S]{State: &e.state, t: transaction{
-		ctx: txContext{ctx}, host: e.host, key: e.Key(), id: inv.Message, client: inv.Client, seq: inv.Seq,
+		ctx: ctx, host: e.host, key: e.Key(), id: inv.Message, client: inv.Client, seq: inv.Seq,
 	}}
 	err = e.host.guard(e.Key(), func() (err error) {
 		switch {

@@ -66,7 +66,7 @@ func (tx *Tx[S]) transaction() *transaction {
 
 // A transaction is the part of a Tx that does not depend on the state's type.
 type transaction struct {
-	ctx         txContext
+	ctx         context.Context // of the attempt
 	host        *Host
 	key, id     string
 	client, seq uint64
@@ -75,18 +75,42 @@ type transaction struct {
 	bytes          int   // of the messages
 	err            error // of the first invalid message
 	deleted, ended bool
+	small          [14]byte // holds a short result
 }
 
-// A txContext marks the context of a handler, in which calls that change a state are refused.
-type txContext struct{ context.Context }
+// A txContext is the context of a handler. It identifies the transaction, so that calls which
+// change a state can be refused.
+type txContext transaction
 
 type txKey struct{}
+
+func (c *txContext) Deadline() (time.Time, bool) { return c.ctx.Deadline() }
+func (c *txContext) Done() <-chan struct{}       { return c.ctx.Done() }
+func (c *txContext) Err() error                  { return c.ctx.Err() }
 
 func (c *txContext) Value(key any) any {
 	if key == (txKey{}) {
 		return c
 	}
-	return c.Context.Value(key)
+	return c.ctx.Value(key)
+}
+
+// KeyOf returns the key of the entity whose view, method or alarm received ctx. For any other
+// context it returns "".
+func KeyOf(ctx context.Context) string {
+	if c, ok := ctx.Value(txKey{}).(*txContext); ok {
+		return c.key
+	}
+	return ""
+}
+
+// NodeOf returns the node that runs the view, method or alarm which received ctx, so that a view
+// can call other views. For any other context it returns nil.
+func NodeOf(ctx context.Context) *membership.Cluster {
+	if c, ok := ctx.Value(txKey{}).(*txContext); ok {
+		return c.host.cluster
+	}
+	return nil
 }
 
 // A messageBody is the Body of a [Message].
@@ -103,7 +127,7 @@ func (t *transaction) send(kind, key, method string, request []byte, err error) 
 		err = fmt.Errorf("%w: the messages of one transaction exceed the limit of %d, or of %d bytes", transport.ErrTooLarge, MaxMessages, maxMessageBytes)
 	}
 	var body []byte
-	if err = cmp.Or(checkName("kind", kind), checkName("method", method), checkKey(key), err); err == nil {
+	if err = cmp.Or(checkName("kind", kind), checkName("method", method), CheckKey(key), err); err == nil {
 		body, err = wire.AppendBody(make([]byte, 0, len(request)+8), &messageBody{request}, nil)
 	}
 	if err != nil {

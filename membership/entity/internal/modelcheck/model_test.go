@@ -59,10 +59,10 @@ func TestSearchDetectsEachFault(t *testing.T) {
 		{"no delay for the first host", Model{Restarting: 2, Pausing: true, Fault: NoDelayAtStart}, duplicate},
 	}
 	for _, tt := range tests {
+		if tt.model.Restarting > testenv.Size(1, hosts, hosts) { // the search takes several seconds
+			continue
+		}
 		t.Run(tt.name, func(t *testing.T) {
-			if tt.model.Restarting > 1 && !testenv.Size(false, true, true) {
-				t.Skip("the search takes several seconds; run it with -long")
-			}
 			r := tt.model.Search()
 			if r.Violation != tt.want {
 				t.Errorf("got violation %q, want %q", r.Violation, tt.want)
