@@ -136,10 +136,11 @@ type Event struct {
 // An eventLog keeps the last events for readers that may be behind.
 type eventLog struct {
 	mu     sync.Mutex
-	pages  [eventsKept / pageLen]*[pageLen]happening // a ring; pages are made when they are needed
-	last   uint64                                    // Seq of the newest
-	gone   uint64                                    // Seq of the newest that no reader gets any more
-	bytes  int                                       // of the messages after that
+	pages  [eventsKept / pageLen]*[pageLen]logEntry // a ring; pages are made when they are needed
+	last   uint64                                   // Seq of the newest
+	gone   uint64                                   // Seq of the newest that no reader gets any more
+	bytes  int                                      // of the messages after that
+	shared [2]*happening                            // the latest distinct details
 	more   chan struct{}
 	ended  bool
 	failed bool // the last save did
@@ -148,8 +149,15 @@ type eventLog struct {
 // pageLen is how many events there is room for at a time.
 const pageLen = 64
 
-// A happening is an Event as it is kept, in less than half of the memory: a node has
-// hundreds after it came into a large ring.
+// A logEntry is a retained event. A node that joins a ring logs two for each member, which
+// differ only in their time and subject, so such entries share their other details.
+type logEntry struct {
+	at      int64 // unix ns
+	node    string
+	details *happening // without at and node
+}
+
+// A happening is the compact form of an Event.
 type happening struct {
 	at            int64 // unix ns
 	node, by, why string
@@ -158,6 +166,7 @@ type happening struct {
 	weight, was   uint16
 	kind          core.EventKind
 	reason        placement.Reason
+	byNode        bool // by is omitted, because it equals node
 }
 
 // A loss holds the details of a Discarded event.
@@ -214,23 +223,39 @@ func (l *eventLog) put(h happening) {
 	l.last++
 	page := &l.pages[(l.last-1)%eventsKept/pageLen]
 	if *page == nil {
-		*page = new([pageLen]happening)
+		*page = new([pageLen]logEntry)
 	}
 	if l.last-l.gone > eventsKept {
 		l.drop()
 	}
-	(*page)[(l.last-1)%pageLen] = h
+	(*page)[(l.last-1)%pageLen] = logEntry{h.at, h.node, l.share(h)}
 	for l.bytes += h.size(); l.bytes > bytesKept && l.gone+1 < l.last; {
 		l.drop()
 	}
 	l.signal()
 }
 
+// share returns the details of h, which are those of a recent event if possible.
+func (l *eventLog) share(h happening) *happening {
+	if h.by == h.node {
+		h.by, h.byNode = "", true
+	}
+	h.at, h.node = 0, ""
+	for _, recent := range l.shared {
+		if recent != nil && *recent == h {
+			return recent
+		}
+	}
+	details := h
+	l.shared = [...]*happening{&details, l.shared[0]}
+	return &details
+}
+
 // drop keeps the oldest event from readers, and forgets its message. The rest of it is
 // there until its place is needed, for [Cluster.Why].
 func (l *eventLog) drop() {
 	l.gone++
-	h := l.at(l.gone)
+	h := l.at(l.gone).details
 	l.bytes -= h.size()
 	h.cast = nil
 }
@@ -244,16 +269,20 @@ func (h *happening) size() int {
 }
 
 // at returns the place of an event.
-func (l *eventLog) at(seq uint64) *happening {
+func (l *eventLog) at(seq uint64) *logEntry {
 	return &l.pages[(seq-1)%eventsKept/pageLen][(seq-1)%pageLen]
 }
 
 // event returns an event that is kept.
 func (l *eventLog) event(seq uint64) Event {
-	h := l.at(seq)
+	entry := l.at(seq)
+	h := entry.details
 	e := Event{
-		Seq: seq, Time: time.Unix(0, h.at), Kind: kinds[h.kind], Node: h.node, By: h.by, Reason: h.reason.String(),
+		Seq: seq, Time: time.Unix(0, entry.at), Kind: kinds[h.kind], Node: entry.node, By: h.by, Reason: h.reason.String(),
 		Weight: int(h.weight), Was: int(h.was), Why: h.why,
+	}
+	if h.byNode {
+		e.By = e.Node
 	}
 	if h.cast != nil {
 		e.Topic, e.Body = h.cast.Topic, h.cast.Body

@@ -172,11 +172,25 @@ func (n *Node) take(now time.Time, e *placement.Entry, pass Pass, from string, o
 // learn is take for a record.
 func (n *Node) learn(now time.Time, r *liveness.Rec, pass Pass, from string, out *Output) {
 	old, _ := n.det.Records().Get(r.Node)
-	novel := n.det.Learn(now, r, &n.live)
-	n.absorb(now, out)
-	if novel && (pass != PassNone || n.around.sparse) {
+	if n.mergeRec(now, r, out) && (pass != PassNone || n.around.sparse) {
 		n.pending.addRec(now, old, r, pass, from)
 	}
+}
+
+// mergeRec passes a record to the detector, and reports whether it was new. The first record
+// of a node shares its strings with the node's entry, because every member keeps both.
+func (n *Node) mergeRec(now time.Time, r *liveness.Rec, out *Output) bool {
+	if e := n.entry(r.Node); e != nil && !n.seen(r.Node) {
+		shared := *r
+		shared.Node = e.Key()
+		if _, op := e.Winner(n.settings.Policy); op.Addr == r.Addr {
+			shared.Addr = op.Addr
+		}
+		r = &shared
+	}
+	novel := n.det.Learn(now, r, &n.live)
+	n.absorb(now, out)
+	return novel
 }
 
 // handleRumor takes news.

@@ -152,8 +152,7 @@ func (n *Node) mergeItems(now time.Time, from string, m *Items, out *Output) {
 	}
 	for _, r := range m.Recs {
 		if known || r.Status >= liveness.Down && !n.seen(r.Node) && !n.present(r.Node) {
-			n.det.Learn(now, r, &n.live)
-			n.absorb(now, out)
+			n.mergeRec(now, r, out)
 		} else {
 			n.learn(now, r, PassFew, from, out)
 		}

@@ -126,7 +126,9 @@ func parseOp(data []byte, id string) (Op, error) {
 	op := Op{Reason: Reason(r.uint(1, uint64(Evicted)))}
 	op.Kind = op.Reason.kind()
 	op.At = r.uint64()
-	op.By = r.string(MaxIDLen)
+	if op.By = r.string(MaxIDLen); op.By == id {
+		op.By = id // one copy in memory
+	}
 	if op.Kind == Present {
 		op.Weight = uint16(r.uint(0, math.MaxUint16))
 		op.Addr = r.string(MaxAddrLen)

@@ -67,10 +67,10 @@ type Op struct {
 	Kind     Kind
 	Reason   Reason
 	Weight   uint16    // of Present; 0 means the default
+	Inc      uint32    // of Evicted, with Epoch; here it takes no further memory
 	Addr     string    // of Present: where the node was when this was written
 	By       string    // id of the member that did it
 	Epoch    uint64    // of Evicted: which incarnation was down
-	Inc      uint32    // of Evicted
 	Settings *Settings // of the id [Config]; not to be changed
 	More     More      // what else there is to say
 }
