@@ -40,9 +40,9 @@ func (r StressResult) String() string {
 }
 
 const (
-	// lossRateMax is in messages per node per second: four floods to eight neighbors, and as
-	// much again for repeated and indirect probes and for anti-entropy.
-	lossRateMax = 64
+	// lossRateMax is in messages per node per second: four floods to eight neighbors, and 20
+	// for repeated and indirect probes and for anti-entropy.
+	lossRateMax = 52
 	idleRateMax = 2.5
 	recoversIn  = 60 * second
 )
