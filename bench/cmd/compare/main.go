@@ -9,6 +9,8 @@
 //	-count N     number of rounds (default 5); lookups get three times as many
 //	-quick       short run: short samples, no 10,000 nodes, one round between two
 //	             processes, clusters of 8
+//	-nodes N     cluster size of the membership benchmarks; adds the benchmark "growth"
+//	-joins R     joins per second in that benchmark (default 10)
 //	-json        write JSON instead of a table
 //	-md FILE     also write the results, without the goals, into a Markdown file
 //	-list        list the benchmarks and their goals without running them
@@ -91,6 +93,8 @@ type config struct {
 	groups      []report.Group
 	match       *regexp.Regexp
 	count       int
+	nodes       int
+	joins       float64
 	quick, json bool
 	list        bool
 	md          string
@@ -129,6 +133,8 @@ func parse(args []string, stderr io.Writer) (c config, err error) {
 	match := f.String("run", "", "regular expression for the names of the benchmarks to run")
 	f.IntVar(&c.count, "count", 5, "rounds; lookups get three times as many")
 	f.BoolVar(&c.quick, "quick", false, "short samples, no 10,000 nodes, one round between two processes, clusters of 8")
+	f.IntVar(&c.nodes, "nodes", 0, `cluster size of the membership benchmarks; adds the benchmark "growth"`)
+	f.Float64Var(&c.joins, "joins", 10, "joins per second in that benchmark")
 	f.BoolVar(&c.json, "json", false, "write JSON instead of a table")
 	f.BoolVar(&c.list, "list", false, "list the benchmarks and their goals without running them")
 	f.StringVar(&c.md, "md", "", "also write the tables into this Markdown file, between markers")
@@ -143,8 +149,12 @@ func parse(args []string, stderr io.Writer) (c config, err error) {
 		return c, fmt.Errorf("unexpected argument %q", f.Arg(0))
 	case c.count < 1 || c.count > 1000:
 		return c, fmt.Errorf("-count %d: want 1 to 1000", c.count)
-	case c.md != "" && (*match != "" || c.quick):
-		return c, errors.New("-md needs a full run: omit -run and -quick")
+	case c.nodes != 0 && (c.nodes < 8 || c.nodes > 5000):
+		return c, fmt.Errorf("-nodes %d: want 8 to 5000", c.nodes)
+	case !(c.joins >= 0.1 && c.joins <= 10_000):
+		return c, fmt.Errorf("-joins %g: want 0.1 to 10000", c.joins)
+	case c.md != "" && (*match != "" || c.quick || c.nodes != 0):
+		return c, errors.New("-md needs a full run: omit -run, -quick and -nodes")
 	}
 	if c.match, err = regexp.Compile(*match); err != nil {
 		return c, fmt.Errorf("-run: %w", err)
@@ -181,7 +191,7 @@ func names(gs []report.Group) []string {
 
 func list(c config, w io.Writer) {
 	for _, g := range c.groups {
-		for _, work := range g.Works(report.Env{Quick: c.quick}) {
+		for _, work := range g.Works(report.Env{Quick: c.quick, Nodes: c.nodes, JoinRate: c.joins}) {
 			fmt.Fprintf(w, "%s: %s: %s\n", g.Name, work.Name, strings.Join(work.Goals, "; "))
 		}
 	}
@@ -219,7 +229,7 @@ func (c config) compare(stdout, stderr io.Writer) (report.Report, error) {
 // measure runs the works of a group that the command line asks for. One that fails
 // does not keep the others from being measured.
 func (c config) measure(g report.Group, logf func(string, ...any)) ([]report.Row, error) {
-	works := g.Works(report.Env{Count: c.count, Quick: c.quick, Logf: logf})
+	works := g.Works(report.Env{Count: c.count, Quick: c.quick, Nodes: c.nodes, JoinRate: c.joins, Logf: logf})
 	if g.Done != nil {
 		defer g.Done()
 	}

@@ -81,6 +81,17 @@ func TestPageHasCommandsThatAreUnderstood(t *testing.T) {
 	}
 }
 
+func TestNodesAddsTheGrowthBenchmark(t *testing.T) {
+	if _, stdout, _ := command("-list", "-only", "membership", "-nodes", "512"); !strings.Contains(stdout, "growth, 512 nodes") {
+		t.Errorf("the list lacks the growth of 512 nodes:\n%s", stdout)
+	}
+	for _, args := range [][]string{{"-nodes", "3"}, {"-joins", "0"}, {"-joins", "NaN"}} {
+		if code, _, _ := command(args...); code != exitUsage {
+			t.Errorf("%q: status %d, want %d", args, code, exitUsage)
+		}
+	}
+}
+
 func TestListNamesEveryGoal(t *testing.T) {
 	code, stdout, _ := command("-list")
 	if code != 0 {
@@ -131,7 +142,7 @@ func TestListNamesEveryGoal(t *testing.T) {
 		"membership: idle, 128 nodes: CPU: ours/memberlist <= 0.75x; garbage: ours/memberlist <= 0.01x; payload: ours/memberlist <= 1.4x; memory: ours/memberlist <= 1x\n",
 		"membership: failure detection: process killed: slowest <= 250 ms, memberlist/ours >= 40x; unresponsive node: ours/memberlist <= 0.6x\n",
 		"membership: broadcasts: median: ours <= 50 ms; of 100 that reach all: ours = 100\n",
-		"membership: packet loss: false positives at 25 %: ours <= 0; broadcasts of 100 that reach all at 30 %: ours = 100\n",
+		"membership: packet loss: false positives at 25 %: ours <= 0; payload: ours/memberlist <= 0.9x; broadcasts of 100 that reach all at 30 %: ours = 100\n",
 		"membership: stalls: false positives: ours/memberlist <= 0.1x; at healthy nodes: ours <= 0\n",
 		"membership: partition: from the first connection until convergence: ours <= 2 s\n",
 	} {

@@ -41,6 +41,13 @@ func watch(ctx context.Context, m *membership.Cluster, c Config) {
 			c.Heard(e.Body)
 			continue
 		}
+		if e.Kind == membership.Resync {
+			for _, m := range m.Members() {
+				if about, ok := index(m.ID); ok && about != c.Index {
+					c.Saw(about, m.Status == membership.StatusAlive || m.Status == membership.StatusSuspect)
+				}
+			}
+		}
 		about, ok := index(e.Node)
 		if !ok || about == c.Index {
 			continue

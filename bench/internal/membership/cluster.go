@@ -25,6 +25,7 @@ type cluster struct {
 	seed   string // an address to meet
 	rough  bool
 	limit  time.Duration       // for all to see what happens
+	gap    time.Duration       // between two joins; 0 if all nodes join at once
 	size   int                 // nodes that were started, those that are gone included
 	here   int                 // nodes that are there
 	most   *nodehost.Process   // the first nodes
@@ -106,11 +107,17 @@ func together(all ...func() error) error {
 // meet starts a cluster, and returns how long it took from when all nodes were told
 // of the first until all saw each other. It is 0 if not all did in time.
 func (b *bench) meet(s member.System, many, lone int, rough bool) (c *cluster, took time.Duration, err error) {
-	c = &cluster{system: s, secret: transport.NewCookie(), rough: rough, first: many, limit: b.meetMax()}
+	return form(&cluster{system: s, rough: rough, limit: b.meetMax()}, many, lone)
+}
+
+// form is meet for a cluster of which system, limit, and optionally rough and gap are set.
+func form(c *cluster, many, lone int) (_ *cluster, took time.Duration, err error) {
+	s := c.system
+	c.secret, c.first = transport.NewCookie(), many
 	defer func() {
 		if err != nil {
 			c.stop()
-			c, err = nil, &apartError{s, fmt.Errorf("%d nodes: %w", many+lone, err)}
+			err = &apartError{s, fmt.Errorf("%d nodes: %w", many+lone, err)}
 		}
 	}()
 	if c.most, err = nodehost.Start(s.Name); err != nil {
@@ -139,7 +146,7 @@ func (b *bench) meet(s member.System, many, lone int, rough bool) (c *cluster, t
 		if first == 0 {
 			first, nodes = 1, nodes-1
 		}
-		return p.Do(nodehost.Order{Meet: nodes, First: first, Addr: c.seed, Limit: c.limit})
+		return p.Do(nodehost.Order{Meet: nodes, First: first, Addr: c.seed, Limit: c.limit, Gap: c.gap})
 	})
 	if err != nil {
 		return nil, 0, err
@@ -147,8 +154,10 @@ func (b *bench) meet(s member.System, many, lone int, rough bool) (c *cluster, t
 	if a.Missed > 0 {
 		return c, 0, nil
 	}
-	took, err = c.together(begun)
-	return c, took, err
+	if took, err = c.together(begun); err != nil {
+		return nil, 0, err
+	}
+	return c, took, nil
 }
 
 func (c *cluster) start(p *nodehost.Process, nodes, size int) error {

@@ -50,10 +50,13 @@ func (b *bench) works(env report.Env) []report.Work {
 	for _, n := range b.sizes() {
 		works = append(works, b.idle(n, idleGoals{cpu: 0.75, garbage: 0.01, sent: 1.4, memory: 1, link: 8 << 10}))
 	}
+	if env.Nodes > 0 || env.Quick {
+		works = append(works, b.growth(b.sizes()[0], growthGoals{idle: 60, join: 0.3, killed: 5}))
+	}
 	return append(works,
 		b.deaths(deathGoals{killed: 250, times: 40, silent: 0.6}),
 		b.broadcasts(50),
-		b.losses(),
+		b.losses(0.9),
 		b.stalls(0.1),
 		b.partition(2),
 	)
@@ -80,6 +83,9 @@ func (b *bench) work(name string, run func() ([]report.Row, error), goals ...str
 
 // sizes returns how many nodes clusters have.
 func (b *bench) sizes() []int {
+	if b.env.Nodes > 0 {
+		return []int{b.env.Nodes}
+	}
 	if b.env.Quick {
 		return []int{8}
 	}

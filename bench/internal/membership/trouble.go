@@ -85,57 +85,60 @@ func (b *bench) broadcasts(limit float64) report.Work {
 func (s *samples) reached(work string) report.Row {
 	r := s.row(work, "", "reached")
 	r.Goal = "ours = 100"
-	r.Judge(r.Ours == 100)
+	r.Judge(r.Peers[ours].Low == 100)
 	return r
 }
 
-// losses measures what is held of nodes that are all well, while a part of what they
-// say is lost, and whether broadcasts reach all of them then.
-func (b *bench) losses() report.Work {
+// losses measures false positives, traffic and broadcasts under packet loss. The runs differ
+// widely, so it makes up to three, each with new clusters. traffic is the goal for the payload,
+// relative to memberlist's.
+func (b *bench) losses(traffic float64) report.Work {
 	const loss, more = 0.25, 0.3
-	lasts := 45 * time.Second
+	lasts := 30 * time.Second
 	if b.env.Quick {
 		lasts = time.Second
 	}
-	run := func() ([]report.Row, error) {
-		s := new(samples)
-		err := b.both(b.size(), 0, true, func(i int, c *cluster) error {
-			if _, err := c.most.Do(nodehost.Order{Faults: &nodehost.Faults{Loss: loss}}); err != nil {
-				return err
-			}
-			idle, err := c.most.Do(nodehost.Order{Idle: lasts})
-			if err != nil {
-				return err
-			}
-			falls, err := c.most.Do(nodehost.Order{Falls: true})
-			if err != nil {
-				return err
-			}
-			s.add(i, "falls", float64(len(falls.Falls)))
-			s.add(i, "sent", float64(idle.Sent)/idle.Over.Seconds()/float64(c.here))
-			if _, err := c.most.Do(nodehost.Order{Faults: &nodehost.Faults{Loss: more}}); err != nil {
-				return err
-			}
-			a, err := c.most.Do(b.casts(20 * time.Second))
-			s.spread(i, a.Took)
+	s := new(samples)
+	once := func(i int, c *cluster) error {
+		if _, err := c.most.Do(nodehost.Order{Faults: &nodehost.Faults{Loss: loss}}); err != nil {
 			return err
-		})
+		}
+		idle, err := c.most.Do(nodehost.Order{Idle: lasts})
 		if err != nil {
-			return nil, err
+			return err
+		}
+		falls, err := c.most.Do(nodehost.Order{Falls: true})
+		if err != nil {
+			return err
+		}
+		s.add(i, "falls", float64(len(falls.Falls)))
+		s.add(i, "sent", float64(idle.Sent)/idle.Over.Seconds()/float64(c.here))
+		if _, err := c.most.Do(nodehost.Order{Faults: &nodehost.Faults{Loss: more}}); err != nil {
+			return err
+		}
+		a, err := c.most.Do(b.casts(20 * time.Second))
+		s.spread(i, a.Took)
+		return err
+	}
+	run := func() ([]report.Row, error) {
+		for range min(b.rounds(), 3) {
+			if err := b.both(b.size(), 0, true, once); err != nil {
+				return nil, err
+			}
 		}
 		at := func(what string, p float64) string {
 			return fmt.Sprintf("%s, %d nodes, %.0f%% packet loss", what, b.size(), 100*p)
 		}
-		falls := s.row(at("false positives", loss), "", "falls")
-		falls.Below(0, float64(falls.Ours))
-		falls.Note = fmt.Sprintf("in %v, summed over all nodes", lasts)
+		falls := s.below(s.row(at("false positives", loss), "", "falls"), 0, "falls")
+		falls.Note = fmt.Sprintf("in %v, summed over all nodes, in the worst run", lasts)
 		return []report.Row{
-			falls, s.row(at("payload per second per node", loss), "B", "sent"),
+			falls, s.atMost(s.row(at("payload per second per node", loss), "B", "sent"), traffic, "sent"),
 			s.reached(at("broadcasts of 100 that reach all", more)), s.row(at("a broadcast reaches all", more), "ms", "took"),
 		}, nil
 	}
 	return b.work("packet loss", run,
-		fmt.Sprintf("false positives at %.0f %%: ours <= 0", 100*loss), fmt.Sprintf("broadcasts of 100 that reach all at %.0f %%: ours = 100", 100*more))
+		fmt.Sprintf("false positives at %.0f %%: ours <= 0", 100*loss), fmt.Sprintf("payload: ours/memberlist <= %gx", traffic),
+		fmt.Sprintf("broadcasts of 100 that reach all at %.0f %%: ours = 100", 100*more))
 }
 
 // stalls measures what is held of healthy nodes while others stand still for 8

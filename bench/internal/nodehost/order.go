@@ -17,7 +17,7 @@ type Order struct {
 	Size   int           `json:"size,omitempty"`   // of Start: how many nodes all processes will have at most
 	Secret string        `json:"secret,omitempty"` // of Start
 	Rough  bool          `json:"rough,omitempty"`  // of Start: the network will lose something
-	Meet   int           `json:"meet,omitempty"`   // nodes that meet the one at Addr, all at once
+	Meet   int           `json:"meet,omitempty"`   // nodes that meet the one at Addr, node i after i times Gap
 	Addr   string        `json:"addr,omitempty"`   // of Meet
 	See    int           `json:"see,omitempty"`    // wait until each node here sees so many others
 	Miss   bool          `json:"miss,omitempty"`   // wait until no other node here sees First
@@ -27,7 +27,7 @@ type Order struct {
 	Idle   time.Duration `json:"idle,omitempty"`   // do nothing, and say what that took
 	Memory bool          `json:"memory,omitempty"` // say what the nodes have
 	Casts  int           `json:"casts,omitempty"`  // broadcast so many messages, and wait for Limit
-	Gap    time.Duration `json:"gap,omitempty"`    // of Casts: between two
+	Gap    time.Duration `json:"gap,omitempty"`    // of Casts and Meet: between two
 	Faults *Faults       `json:"faults,omitempty"` // replace the network's faults
 	Falls  bool          `json:"falls,omitempty"`  // say who was taken for dead since Falls were last asked for
 }
@@ -46,6 +46,8 @@ type Answer struct {
 	Ended int64    `json:"ended,omitempty"` // when the last node saw it; 0 if one did not
 	Done  int64    `json:"done,omitempty"`  // when the calls of the nodes returned
 	Nodes int      `json:"nodes,omitempty"` // how many run here
+	// Spent is the CPU time of the process since it started.
+	Spent time.Duration `json:"spent,omitempty"`
 	// Missed is how many of the nodes that were to meet one did not.
 	Missed int `json:"missed,omitempty"`
 	Usage

@@ -36,7 +36,7 @@ func (p *Process) Do(o Order) (a Answer, err error) {
 	if err != nil {
 		return a, err
 	}
-	text, err := p.child.Ask(string(line), o.Limit+o.Idle+time.Duration(o.Casts)*o.Gap+spare)
+	text, err := p.child.Ask(string(line), o.Limit+o.Idle+time.Duration(o.Casts+o.First+o.Meet)*o.Gap+spare)
 	if err == nil {
 		err = json.Unmarshal([]byte(text), &a)
 	}

@@ -94,6 +94,7 @@ func (p *process) obey(o Order) (a Answer, err error) {
 		a.Falls = p.fallen()
 	}
 	a.Done, a.Nodes, a.Across = time.Now().UnixNano(), len(p.nodes), p.net.Across()
+	a.Spent = measure.Process.Now()
 	return a, err
 }
 
@@ -127,14 +128,26 @@ func (p *process) start(o Order) (addrs []string, err error) {
 	return addrs, nil
 }
 
-// meet has nodes meet one, and returns how many did not.
+// meet has nodes meet one, and returns how many did not. If their joins are paced, each
+// retries for up to o.Limit.
 func (p *process) meet(o Order) (missed int) {
-	ctx, cancel := context.WithTimeout(context.Background(), meetMax)
-	defer cancel()
-	errs := make([]error, o.Meet)
+	errs, limit := make([]error, o.Meet), meetMax
+	if o.Gap > 0 {
+		limit = o.Limit
+	}
 	var wait sync.WaitGroup
 	for i := range errs {
-		wait.Go(func() { errs[i] = p.nodes[o.First+i].Meet(ctx, o.Addr) })
+		wait.Go(func() {
+			time.Sleep(time.Duration(o.First+i) * o.Gap)
+			ctx, cancel := context.WithTimeout(context.Background(), limit)
+			defer cancel()
+			for {
+				if errs[i] = p.nodes[o.First+i].Meet(ctx, o.Addr); errs[i] == nil || o.Gap == 0 || ctx.Err() != nil {
+					return
+				}
+				time.Sleep(time.Second)
+			}
+		})
 	}
 	wait.Wait()
 	for _, err := range errs {
@@ -148,7 +161,7 @@ func (p *process) meet(o Order) (missed int) {
 // until waits for what the book says, and returns when it came to say so; 0 if it
 // did not in time.
 func (p *process) until(limit time.Duration, look func() (int64, bool)) int64 {
-	const every = 2 * time.Millisecond
+	every := max(2*time.Millisecond, time.Duration(len(p.book.seen))*50*time.Microsecond) // the book has the exact times
 	for end := time.Now().Add(limit); ; time.Sleep(every) {
 		if at, ok := look(); ok {
 			return at

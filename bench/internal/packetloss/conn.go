@@ -18,6 +18,10 @@ const (
 // buffers of the system would.
 const backlogMax = 1 << 20
 
+// segmentMax is the payload of a TCP segment on Ethernet. Writes that wait are coalesced up to
+// this size, and are then lost or delivered together.
+const segmentMax = 1448
+
 var errFull = errors.New("nothing gets through")
 
 // A conn delivers what is written late if some of it is lost. It reads as the
@@ -56,9 +60,14 @@ func (c *conn) Write(b []byte) (int, error) {
 	case len(c.backlog) == 0 && !c.lost():
 		return c.Conn.Write(b)
 	}
-	c.backlog = append(c.backlog, append([]byte(nil), b...))
 	c.size += len(b)
-	if len(c.backlog) == 1 {
+	last := len(c.backlog) - 1
+	if last >= 0 && len(c.backlog[last])+len(b) <= segmentMax {
+		c.backlog[last] = append(c.backlog[last], b...)
+		return len(b), nil
+	}
+	c.backlog = append(c.backlog, append([]byte(nil), b...))
+	if last < 0 {
 		c.later(againMin)
 	}
 	return len(b), nil

@@ -4,9 +4,9 @@
 // Loopback loses nothing, and what root could do to it differs from system to
 // system. So packets are lost before they are sent, and connections do what TCP
 // does about losses: they deliver late. A segment that is lost is sent again after
-// 200 ms, then after twice as long, and what was written behind it waits. That is
-// the timer of Linux on a short path; that an acknowledgement can be lost too, and
-// that three segments behind a lost one bring it sooner, is left out.
+// 200 ms, then after twice as long, and later writes wait behind it and are coalesced.
+// That is the timer of Linux on a short path. Lost acknowledgments and fast retransmit
+// are not modeled.
 //
 // All nodes of a [Net] are in one process. Without losses they have the sockets as
 // they are.

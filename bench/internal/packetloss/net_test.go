@@ -84,6 +84,23 @@ func TestLostSegmentsAreSentAgain(t *testing.T) {
 	}
 }
 
+// Small writes behind a lost segment travel with it, so that they are not each lost again.
+func TestWaitingWritesAreCoalesced(t *testing.T) {
+	n := packetloss.New(true)
+	a, b, _ := pair(t, n)
+	n.SetLoss(1)
+	const writes = 1000
+	for range writes {
+		if _, err := a.Write([]byte{1}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	n.SetLoss(0.2)
+	if got, err := b.Read(make([]byte, 2*writes)); got != writes {
+		t.Errorf("the first read returned %d bytes and %v, want all %d", got, err, writes)
+	}
+}
+
 func TestCutHoldsBackAndDialsWait(t *testing.T) {
 	n := packetloss.New(true)
 	a, b, addr := pair(t, n)

@@ -18,6 +18,10 @@ type Env struct {
 	// Quick asks for a run of two minutes: shorter samples, no 10,000 nodes, and
 	// builds that are given up early.
 	Quick bool
+	// Nodes replaces the cluster sizes of the membership group, if it is not 0.
+	Nodes int
+	// JoinRate is the number of nodes that join a growing cluster per second.
+	JoinRate float64
 	// Logf reports progress, a line a call.
 	Logf func(format string, args ...any)
 }

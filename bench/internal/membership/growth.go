@@ -1,0 +1,161 @@
+package membership
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/clusterluck/clusterluck/bench/internal/member"
+	"github.com/clusterluck/clusterluck/bench/internal/nodehost"
+	"github.com/clusterluck/clusterluck/bench/internal/report"
+)
+
+type growthGoals struct {
+	idle   float64 // s from the last join until the cluster is idle
+	join   float64 // ms of CPU time per member for one more join
+	killed float64 // s until all survivors know of the crashes
+}
+
+const (
+	growthMax = 2 * time.Minute // from the last join until the cluster is idle
+	window    = 2 * time.Second // of a CPU measurement
+)
+
+// growth grows a cluster to n nodes at a fixed rate, which may overload the machine. Once the
+// cluster is idle, it adds one more node, and then kills 2% of the nodes at once. The goals are
+// absolute, so memberlist does not run.
+func (b *bench) growth(n int, g growthGoals) report.Work {
+	run := func() ([]report.Row, error) {
+		victims := max(n/50, 1)
+		gap := time.Duration(float64(time.Second) / b.env.JoinRate)
+		c, took, err := form(&cluster{system: member.Systems()[ours], limit: growthMax, gap: gap}, n-victims, victims)
+		if err != nil {
+			return nil, err
+		}
+		defer c.stop()
+		if took == 0 {
+			return nil, &apartError{c.system, fmt.Errorf("%d nodes %w within %v of the last join", n, errLate, growthMax)}
+		}
+		r := &growing{cluster: c, goals: g, logf: b.env.Logf, name: fmt.Sprintf("%d nodes, %g joins per second", n, b.env.JoinRate)}
+		for _, step := range []func() error{
+			func() error { return r.settle(max(took-time.Duration(n-1)*gap, 0)) }, r.joinOne, r.killAll,
+		} {
+			if err := step(); err != nil {
+				return r.rows, &apartError{c.system, err}
+			}
+		}
+		return r.rows, nil
+	}
+	return b.work(fmt.Sprintf("growth, %d nodes", n), run,
+		fmt.Sprintf("idle after the last join: ours <= %g s", g.idle), fmt.Sprintf("CPU per member for one join: ours <= %g ms", g.join),
+		fmt.Sprintf("2%% killed: ours <= %g s", g.killed), "false positives: ours <= 0")
+}
+
+// growing is the state of the benchmark "growth".
+type growing struct {
+	*cluster
+	name  string
+	goals growthGoals
+	logf  func(string, ...any)
+	idle  nodehost.Usage
+	rows  []report.Row
+}
+
+// add adds a row. It has no goal if limit is negative.
+func (r *growing) add(what, unit string, value, limit float64) {
+	row := report.NewRow(what+", "+r.name, unit)
+	if row.Ours = report.Num(value); limit >= 0 {
+		row.Below(limit, value)
+	}
+	r.logf("  %s: %s %s", what, report.Number(row.Ours), unit)
+	r.rows = append(r.rows, row)
+}
+
+// settle waits until the cluster is idle. It has converged the given time after the last join.
+func (r *growing) settle(converged time.Duration) error {
+	const perNode, perProcess = 0.001, 0.01 // shares of a core that count as idle
+	r.add("converged after the last join", "s", converged.Seconds(), -1)
+	took := converged
+	for ; took < growthMax; took += window {
+		a, err := r.most.Do(nodehost.Order{Idle: window})
+		if err != nil {
+			return err
+		}
+		if a.CPU.Seconds() <= (perProcess+perNode*float64(a.Nodes))*a.Over.Seconds() {
+			break
+		}
+	}
+	r.add("idle after the last join", "s", took.Seconds(), r.goals.idle)
+	time.Sleep(2 * window) // until the last links have opened
+	a, err := r.most.Do(nodehost.Order{Idle: window})
+	if err != nil {
+		return err
+	}
+	r.idle = a.Usage
+	r.add("idle CPU per node per second", "ms", 1000*a.CPU.Seconds()/a.Over.Seconds()/float64(a.Nodes), -1)
+	return r.falsePositives("while growing", r.size)
+}
+
+// joinOne measures a further join, including the links that it opens and closes.
+func (r *growing) joinOne() error {
+	guest := r.size
+	if err := r.start(r.most, 1, 0); err != nil {
+		return err
+	}
+	before, err := r.most.Do(nodehost.Order{Memory: true}) // so that no collection falls into the window
+	if err != nil {
+		return err
+	}
+	r.add("resident memory per node", "kB", float64(before.Resident)/1000/float64(before.Nodes), -1)
+	met, err := r.most.Do(nodehost.Order{Meet: 1, First: guest, Addr: r.seed})
+	if err != nil {
+		return err
+	}
+	time.Sleep(window)
+	after, err := r.most.Do(nodehost.Order{})
+	if err != nil {
+		return err
+	}
+	took, err := r.together(met.Begun)
+	r.add("one more node joins", "s", orLimit(took, r.limit).Seconds(), -1)
+	idle := r.idle.CPU.Seconds() / r.idle.Over.Seconds() * time.Duration(after.Done-before.Done).Seconds()
+	r.add("CPU per member for that join", "ms", 1000*max((after.Spent-before.Spent).Seconds()-idle, 0)/float64(after.Nodes), r.goals.join)
+	return err
+}
+
+// killAll kills the nodes that have processes of their own.
+func (r *growing) killAll() error {
+	begun, victims := time.Now().UnixNano(), r.lone
+	var kills []func() error
+	for _, p := range victims {
+		kills = append(kills, func() error { p.Kill(); return nil })
+	}
+	_ = together(kills...)
+	r.lone, r.here = nil, r.here-len(victims)
+	var slowest time.Duration
+	for i := range victims {
+		took, err := r.missed(r.first+i, begun, deathMax)
+		if err != nil {
+			return err
+		}
+		if slowest = max(slowest, orLimit(took, deathMax)); took == 0 {
+			break
+		}
+	}
+	r.add("2% killed, known to all", "s", slowest.Seconds(), r.goals.killed)
+	time.Sleep(2 * window) // the load of the crashes may still cause false positives
+	return r.falsePositives("after the kill", r.first)
+}
+
+// falsePositives counts the nodes with an index below live that were declared down since the
+// last count.
+func (r *growing) falsePositives(when string, live int) error {
+	a, err := r.most.Do(nodehost.Order{Falls: true})
+	down := make(map[int]bool)
+	for _, f := range a.Falls {
+		if f.About < live {
+			down[f.About] = true
+		}
+	}
+	r.add("live nodes declared down "+when, "", float64(len(down)), 0)
+	return err
+}
