@@ -137,7 +137,7 @@ func (m *meta) record(inv *invocation, r result, now time.Time) {
 	clear(s.Receipts[:closed])
 	s.Receipts = s.Receipts[closed:]
 	if i, found := s.search(inv.Seq); !found {
-		s.Receipts = slices.Insert(s.Receipts, i, receipt{Seq: inv.Seq, Result: r})
+		s.Receipts = slices.Insert(s.Receipts, i, receipt{Seq: inv.Seq, Result: slices.Clone(r)}) // r may keep its Tx alive
 	}
 }
 
