@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/transport"
 )
 
 // An entry is the state of one key. Its fields are exported so that they move with it.
@@ -21,28 +21,34 @@ type answer struct {
 	Hit   bool  `cbor:"hit"`
 }
 
+var (
+	fetch = entity.Method[struct{}, answer]{Kind: "cache", Name: "get"}
+	put   = entity.Method[string, int]{Kind: "cache", Name: "put"} // returns the new version
+)
+
 // cache has one entity per key. An entity handles one call at a time, so concurrent
 // misses of a key cause one load, and a slow load delays no other key.
 var cache = entity.Kind[entry]{
 	Name:   "cache",
 	Expire: time.Hour,
+	// Loading a value again is faster than waiting for a host that is down.
+	FailoverDelay: -1,
 	// After a partition either copy may be stale, so load the value again.
 	Merge: func(here *entry, _ entry) { *here = entry{} },
-	Init: func(_ context.Context, e *entity.Entity[entry]) error {
-		entity.Update(e, "get", func(_ context.Context, s *entry, _ struct{}) (answer, error) {
-			hit := s.Version > 0
+	Handlers: []entity.Handler[entry]{
+		entity.Handle(fetch, func(_ context.Context, tx *entity.Tx[entry], _ struct{}) (answer, error) {
+			hit := tx.State.Version > 0
 			if !hit {
-				*s = entry{Value: load(e.Key()), Version: 1}
+				*tx.State = entry{Value: load(tx.Key()), Version: 1}
 			}
-			return answer{*s, hit}, nil
-		})
-		entity.Update(e, "put", func(_ context.Context, s *entry, value string) (int, error) {
+			return answer{*tx.State, hit}, nil
+		}),
+		entity.Handle(put, func(_ context.Context, tx *entity.Tx[entry], value string) (int, error) {
 			// A write-through cache would update its database here.
-			s.Value = value
-			s.Version++
-			return s.Version, nil
-		})
-		return nil
+			tx.State.Value = value
+			tx.State.Version++
+			return tx.State.Version, nil
+		}),
 	},
 }
 
@@ -53,18 +59,13 @@ func load(key string) string {
 }
 
 // get returns the entry of key, and loads it on a miss.
-func get(ctx context.Context, c *entity.Client, key string) (answer, error) {
+func get(ctx context.Context, node *membership.Cluster, key string) (answer, error) {
 	for {
-		// Call does not repeat a request that was in flight when its host crashed,
-		// because the handler may have run. Repeating a get is harmless.
-		a, err := entity.Call[answer](ctx, c, key, "get", nil)
-		if !errors.Is(err, transport.ErrNodeDown) {
+		// In memory mode, Call does not repeat a request that was in flight when its host
+		// crashed, because the handler may have run. Repeating this one is harmless.
+		a, err := fetch.Call(ctx, node, key, struct{}{})
+		if !errors.Is(err, entity.ErrUnknownOutcome) {
 			return a, err
 		}
 	}
-}
-
-// put replaces the value of key, and returns its new version.
-func put(ctx context.Context, c *entity.Client, key, value string) (int, error) {
-	return entity.Call[int](ctx, c, key, "put", value)
 }

@@ -60,7 +60,6 @@ func show(ctx context.Context, out io.Writer, nodes []*membership.Cluster, killN
 		}
 		hosts[c] = host
 	}
-	client := hosts[n1].Client()
 
 	nothing := func() error { return nil }
 	for _, step := range []struct {
@@ -77,7 +76,7 @@ func show(ctx context.Context, out io.Writer, nodes []*membership.Cluster, killN
 		if err := step.do(); err != nil {
 			return fmt.Errorf("%s: %w", step.name, err)
 		}
-		hits, err := readAll(ctx, client)
+		hits, err := readAll(ctx, n1)
 		if err != nil {
 			return fmt.Errorf("%s: %w", step.name, err)
 		}
@@ -106,7 +105,7 @@ func leave(ctx context.Context, c *membership.Cluster, host *entity.Host) error 
 }
 
 // readAll reads each key once, and returns the number of cache hits.
-func readAll(ctx context.Context, c *entity.Client) (hits int, err error) {
+func readAll(ctx context.Context, c *membership.Cluster) (hits int, err error) {
 	for i := range keys {
 		a, err := get(ctx, c, "user:"+strconv.Itoa(i))
 		if err != nil {

@@ -70,13 +70,12 @@ func TestAcknowledgedUpdatesSurviveJoinsAndLeaves(t *testing.T) {
 		add()
 		add()
 
-		client := entity.NewClient(ctx, seed, cache.Name)
 		var stop atomic.Bool
 		var writers sync.WaitGroup
 		defer writers.Wait()
 		defer stop.Store(true)
 		for i := range 32 {
-			writers.Go(func() { write(t, client, "user:"+strconv.Itoa(i), &stop) })
+			writers.Go(func() { write(t, seed, "user:"+strconv.Itoa(i), &stop) })
 		}
 		for i := range 4 {
 			time.Sleep(50 * time.Millisecond)
@@ -90,11 +89,11 @@ func TestAcknowledgedUpdatesSurviveJoinsAndLeaves(t *testing.T) {
 }
 
 // write puts values until stop is set, and then reads back the last one.
-func write(t *testing.T, c *entity.Client, key string, stop *atomic.Bool) {
+func write(t *testing.T, c *membership.Cluster, key string, stop *atomic.Bool) {
 	var want entry
 	for tick := time.Tick(10 * time.Millisecond); !stop.Load(); <-tick {
 		want = entry{Value: fmt.Sprint(key, "=", want.Version), Version: want.Version + 1}
-		if got, err := put(t.Context(), c, key, want.Value); got != want.Version || err != nil {
+		if got, err := put.Call(t.Context(), c, key, want.Value); got != want.Version || err != nil {
 			t.Errorf("put(%s) = %d, %v, want version %d", key, got, err, want.Version)
 			return
 		}

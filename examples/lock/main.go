@@ -8,25 +8,26 @@
 // so that a crashed holder does not block the others. Expiry alone is not safe: the
 // protected resource must check tokens, as resource.go does.
 //
-// The three nodes run in one process and share an in-memory store, so the program needs no
-// external service. Separate processes need a shared, durable store. For PostgreSQL, import
-// a driver such as github.com/jackc/pgx/v5/stdlib, and replace storetest.NewMemory with:
+// The three nodes run in one process and share a temporary SQLite file, so the program needs
+// no external service. Hosts on several machines need PostgreSQL: open db with a driver such
+// as github.com/jackc/pgx/v5/stdlib, and replace the call of sqlitestore.New with:
 //
-//	db, err := sql.Open("pgx", os.Getenv("DATABASE_URL"))
-//	...
-//	store, err := pgstore.New(ctx, db, pgstore.Config{})
+//	store, err := pgstore.NewTx(ctx, db, pgstore.Config{})
 package main
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/storetest"
+	"github.com/clusterluck/clusterluck/membership/entity/sqlitestore"
+	_ "modernc.org/sqlite"
 )
 
 func main() {
@@ -40,29 +41,41 @@ func main() {
 func run(ctx context.Context, out io.Writer) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	kind := semaphores(storetest.NewMemory())
+	dir, err := os.MkdirTemp("", "lock")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	db, err := sql.Open("sqlite", filepath.Join(dir, "locks.db"))
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	store, err := sqlitestore.New(ctx, db, sqlitestore.Config{})
+	if err != nil {
+		return err
+	}
 	var seeds []string
-	var clients []*entity.Client
+	var nodes []*membership.Cluster
 	for _, id := range []string{"n1", "n2", "n3"} {
 		node, err := membership.Start(ctx, membership.Config{ID: id, Addr: "127.0.0.1:0", Insecure: true, Join: seeds})
 		if err != nil {
 			return err
 		}
 		defer node.Close()
-		host, err := entity.Start(ctx, node, kind)
-		if err != nil {
+		if _, err := entity.Start(ctx, node, semaphores(store)); err != nil {
 			return err
 		}
-		seeds, clients = append(seeds, node.Addr()), append(clients, host.Client())
+		seeds, nodes = append(seeds, node.Addr()), append(nodes, node)
 	}
-	if err := showLock(ctx, out, clients[0], clients[1]); err != nil {
+	if err := showLock(ctx, out, nodes[0], nodes[1]); err != nil {
 		return err
 	}
-	return showSemaphore(ctx, out, clients[2])
+	return showSemaphore(ctx, out, nodes[2])
 }
 
 // showLock lets client a stall while it holds a lock, until client b has taken it over.
-func showLock(ctx context.Context, out io.Writer, a, b *entity.Client) error {
+func showLock(ctx context.Context, out io.Writer, a, b *membership.Cluster) error {
 	const ttl = 500 * time.Millisecond
 	lockA, lockB := semaphore{a, "report", 1, ttl}, semaphore{b, "report", 1, ttl}
 	var report resource
@@ -91,7 +104,7 @@ func showLock(ctx context.Context, out io.Writer, a, b *entity.Client) error {
 }
 
 // showSemaphore passes three workers through a semaphore with two slots.
-func showSemaphore(ctx context.Context, out io.Writer, c *entity.Client) error {
+func showSemaphore(ctx context.Context, out io.Writer, c *membership.Cluster) error {
 	uploads := semaphore{c, "uploads", 2, time.Minute}
 	var held []lease
 	for worker := 1; worker <= 3; worker++ {

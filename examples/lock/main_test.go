@@ -11,24 +11,23 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 )
 
-// cluster starts three hosts that share a store, and returns a client on each.
-func cluster(t *testing.T, store entity.Store) (*clustertest.Cluster, []*entity.Client) {
+// cluster starts three hosts that share a store.
+func cluster(t *testing.T, store entity.Store) (*clustertest.Cluster, []*membership.Cluster) {
 	t.Helper()
 	c := clustertest.Config{EncodeLocal: true}.New(t, 3)
-	var clients []*entity.Client
 	for _, node := range c.Nodes() {
 		if _, err := entity.Start(t.Context(), node, semaphores(store)); err != nil {
 			t.Fatal(err)
 		}
-		clients = append(clients, entity.NewClient(t.Context(), node, kindName))
 	}
 	c.WaitAgree()
-	return c, clients
+	return c, c.Nodes()
 }
 
 // tryAcquire waits up to a second for a slot.
@@ -56,8 +55,8 @@ func wantFull(t *testing.T, s semaphore, when string) {
 
 func TestPausedHolderIsFenced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, clients := cluster(t, storetest.NewMemory())
-		a, b := semaphore{clients[0], "l", 1, time.Minute}, semaphore{clients[1], "l", 1, time.Minute}
+		_, nodes := cluster(t, storetest.NewMemory())
+		a, b := semaphore{nodes[0], "l", 1, time.Minute}, semaphore{nodes[1], "l", 1, time.Minute}
 		var r resource
 		paused := mustAcquire(t, a)
 		time.Sleep(50 * time.Second)
@@ -87,8 +86,8 @@ func TestPausedHolderIsFenced(t *testing.T) {
 // Each node in turn is cut off, so that two hosts run the lock at once. Then one crashes.
 func TestLeaseSurvivesPartitionsAndCrashes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, clients := cluster(t, storetest.NewMemory())
-		lock := func(i int) semaphore { return semaphore{clients[i%3], "l", 1, time.Hour} }
+		c, nodes := cluster(t, storetest.NewMemory())
+		lock := func(i int) semaphore { return semaphore{nodes[i%3], "l", 1, time.Hour} }
 		held := mustAcquire(t, lock(0))
 		for i, node := range c.Nodes() {
 			c.Partition(node.ID())
@@ -115,12 +114,12 @@ func TestLeaseSurvivesPartitionsAndCrashes(t *testing.T) {
 
 // lossyStore loses the reply to every fifth write.
 type lossyStore struct {
-	entity.Store
+	entity.TxStore
 	writes atomic.Int64
 }
 
-func (s *lossyStore) Swap(ctx context.Context, kind, key string, old uint64, state []byte) (uint64, error) {
-	version, err := s.Store.Swap(ctx, kind, key, old, state)
+func (s *lossyStore) Commit(ctx context.Context, c entity.Commit) (uint64, error) {
+	version, err := s.TxStore.Commit(ctx, c)
 	if s.writes.Add(1)%5 == 0 {
 		return 0, errors.New("reply lost")
 	}
@@ -130,7 +129,7 @@ func (s *lossyStore) Swap(ctx context.Context, kind, key string, old uint64, sta
 // No lease expires here, so a slot that a retry leaked would stay held.
 func TestSemaphoreAdmitsOneHolderPerSlot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, clients := cluster(t, &lossyStore{Store: storetest.NewMemory()})
+		_, nodes := cluster(t, &lossyStore{TxStore: storetest.NewMemory()})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		var r resource
@@ -138,7 +137,7 @@ func TestSemaphoreAdmitsOneHolderPerSlot(t *testing.T) {
 		var workers sync.WaitGroup
 		for i := range 12 {
 			workers.Go(func() {
-				s := semaphore{clients[i%3], "s", len(busy), time.Hour}
+				s := semaphore{nodes[i%3], "s", len(busy), time.Hour}
 				l, err := s.acquire(ctx)
 				if err != nil {
 					t.Error(err)
@@ -155,7 +154,7 @@ func TestSemaphoreAdmitsOneHolderPerSlot(t *testing.T) {
 			})
 		}
 		workers.Wait()
-		s := semaphore{clients[0], "s", len(busy), time.Hour}
+		s := semaphore{nodes[0], "s", len(busy), time.Hour}
 		for range busy {
 			mustAcquire(t, s)
 		}
@@ -165,8 +164,8 @@ func TestSemaphoreAdmitsOneHolderPerSlot(t *testing.T) {
 
 func TestInvalidSemaphoreIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, clients := cluster(t, storetest.NewMemory())
-		c := clients[0]
+		_, nodes := cluster(t, storetest.NewMemory())
+		c := nodes[0]
 		mustAcquire(t, semaphore{c, "two", 2, time.Hour})
 		for _, s := range []semaphore{{c, "two", 3, time.Hour}, {c, "x", 0, time.Hour}, {c, "x", maxSlots + 1, time.Hour}, {c, "x", 1, 0}} {
 			if _, err := tryAcquire(t, s); !errors.Is(err, errInvalid) {
@@ -179,12 +178,11 @@ func TestInvalidSemaphoreIsRefused(t *testing.T) {
 	})
 }
 
-// The program runs as it is started by hand, on loopback. A conflict while the nodes
-// join can use up a token, so their values are not fixed.
+// The program runs as it is started by hand, on loopback.
 func TestRun(t *testing.T) {
-	want := regexp.MustCompile(`^a holds the lock with token \d+, and is paused
-b holds the lock with token \d+, and writes
-a resumes and writes: stale fencing token: got \d+, want at least \d+
+	want := regexp.MustCompile(`^a holds the lock with token 1, and is paused
+b holds the lock with token 2, and writes
+a resumes and writes: stale fencing token: got 1, want at least 2
 a cannot renew its lease
 the report is "written by b"
 worker 1 holds slot 0

@@ -2,14 +2,14 @@ package main
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
 const (
@@ -20,74 +20,72 @@ const (
 
 // These errors have codes, so errors.Is matches them on the caller's node.
 var (
-	errFull    = &transport.RemoteError{Code: "semaphore-full", Text: "all slots are held"}
-	errExpired = &transport.RemoteError{Code: "lease-expired", Text: "the lease has expired or was released"}
-	errInvalid = &transport.RemoteError{Code: "semaphore-invalid", Text: "invalid number of slots or TTL"}
+	errFull    = genserver.NewError("semaphore-full", "all slots are held")
+	errExpired = genserver.NewError("lease-expired", "the lease has expired or was released")
+	errInvalid = genserver.NewError("semaphore-invalid", "invalid number of slots or TTL")
 )
-
-// permanent lists the errors that another attempt cannot fix.
-var permanent = []error{errExpired, errInvalid, entity.ErrKey, entity.ErrNoStore, transport.ErrClosed}
 
 // A lease is the right to use one slot of a semaphore until it expires.
 type lease struct {
 	Slot    int       `cbor:"slot"`
-	Token   uint64    `cbor:"token"`  // the fencing token, greater than that of every earlier lease
-	Holder  string    `cbor:"holder"` // identifies one call of acquire across its retries
+	Token   uint64    `cbor:"token"` // the fencing token, greater than that of every earlier lease
 	Expires time.Time `cbor:"expires"`
 }
 
-// slots is the stored state of a semaphore. A slot whose lease has expired is free.
+// slots is the stored state of a semaphore. A slot whose lease has expired is free. The state
+// is never deleted, because its tokens would then repeat.
 type slots struct {
 	Leases []lease `cbor:"leases"`
+	Token  uint64  `cbor:"token"` // the last one issued
 }
 
-// A request is the argument of every event.
+// A request is the argument of every method.
 type request struct {
-	Holder string        `cbor:"holder"`
-	Slots  int           `cbor:"slots"`
-	TTL    time.Duration `cbor:"ttl"`
+	Token uint64        `cbor:"token"` // of the lease to renew or release
+	Slots int           `cbor:"slots"`
+	TTL   time.Duration `cbor:"ttl"`
 }
+
+var (
+	acquire = entity.Method[request, lease]{Kind: kindName, Name: "acquire"}
+	renew   = entity.Method[request, lease]{Kind: kindName, Name: "renew"}
+	release = entity.Method[request, struct{}]{Kind: kindName, Name: "release"}
+)
 
 // semaphores returns the kind that every host starts, with the same store.
 func semaphores(store entity.Store) entity.Kind[slots] {
-	return entity.Kind[slots]{Name: kindName, Store: store, Init: func(_ context.Context, e *entity.Entity[slots]) error {
-		entity.Update(e, "acquire", func(ctx context.Context, s *slots, r request) (lease, error) {
-			if l := s.find(r.Holder); l != nil {
-				return *l, nil // the reply to an earlier attempt was lost
-			}
+	return entity.Kind[slots]{Name: kindName, Store: store, Handlers: []entity.Handler[slots]{
+		entity.Handle(acquire, func(_ context.Context, tx *entity.Tx[slots], r request) (lease, error) {
+			s := tx.State
 			slot, err := s.free(r)
 			if err != nil {
 				return lease{}, err
 			}
-			token, err := e.Fence(ctx)
-			if err != nil {
-				return lease{}, err
-			}
-			s.Leases[slot] = lease{Slot: slot, Token: token, Holder: r.Holder, Expires: time.Now().Add(r.TTL)}
+			s.Token++ // the caller receives the token only once it has committed
+			s.Leases[slot] = lease{Slot: slot, Token: s.Token, Expires: time.Now().Add(r.TTL)}
 			return s.Leases[slot], nil
-		})
-		entity.Update(e, "renew", func(_ context.Context, s *slots, r request) (lease, error) {
-			l := s.find(r.Holder)
+		}),
+		entity.Handle(renew, func(_ context.Context, tx *entity.Tx[slots], r request) (lease, error) {
+			l := tx.State.find(r.Token)
 			if l == nil {
 				return lease{}, errExpired
 			}
 			l.Expires = time.Now().Add(r.TTL)
 			return *l, nil
-		})
-		entity.Update(e, "release", func(_ context.Context, s *slots, r request) (lease, error) {
-			if l := s.find(r.Holder); l != nil {
+		}),
+		entity.Handle(release, func(_ context.Context, tx *entity.Tx[slots], r request) (struct{}, error) {
+			if l := tx.State.find(r.Token); l != nil {
 				*l = lease{}
 			}
-			return lease{}, nil
-		})
-		return nil
+			return struct{}{}, nil
+		}),
 	}}
 }
 
-// find returns the holder's unexpired lease, or nil.
-func (s *slots) find(holder string) *lease {
+// find returns the unexpired lease that has the token, or nil.
+func (s *slots) find(token uint64) *lease {
 	for i, l := range s.Leases {
-		if l.Holder == holder && time.Now().Before(l.Expires) {
+		if l.Token == token && time.Now().Before(l.Expires) {
 			return &s.Leases[i]
 		}
 	}
@@ -115,41 +113,35 @@ func (s *slots) free(r request) (int, error) {
 // A semaphore is a client of one named semaphore. A lock is a semaphore with one slot.
 // It is safe for concurrent use. Waiters poll, and are not served in order.
 type semaphore struct {
-	client *entity.Client
-	name   string
-	slots  int
-	ttl    time.Duration
+	node  *membership.Cluster
+	name  string
+	slots int
+	ttl   time.Duration
 }
 
-// acquire waits for a free slot. If ctx ends first, a slot may have been granted to this
-// call nevertheless, and stays held until it expires.
+// acquire waits for a free slot. After entity.ErrUnknownOutcome, a slot may have been
+// granted to this call nevertheless, and stays held until it expires.
 func (s semaphore) acquire(ctx context.Context) (lease, error) {
-	return s.call(ctx, "acquire", rand.Text())
-}
-
-// renew extends a lease by the TTL from now. It fails with errExpired if that is too late.
-func (s semaphore) renew(ctx context.Context, l lease) (lease, error) {
-	return s.call(ctx, "renew", l.Holder)
-}
-
-// release frees the slot of a lease. It does nothing if the lease has expired.
-func (s semaphore) release(ctx context.Context, l lease) error {
-	_, err := s.call(ctx, "release", l.Holder)
-	return err
-}
-
-// call repeats a request until it succeeds, fails permanently or ctx ends. Every event is
-// idempotent, so a request whose outcome is unknown may be repeated too.
-func (s semaphore) call(ctx context.Context, event, holder string) (lease, error) {
 	for {
-		l, err := entity.Call[lease](ctx, s.client, s.name, event, request{holder, s.slots, s.ttl})
-		if err == nil || slices.ContainsFunc(permanent, func(p error) bool { return errors.Is(err, p) }) {
+		l, err := acquire.Call(ctx, s.node, s.name, request{Slots: s.slots, TTL: s.ttl})
+		if !errors.Is(err, errFull) {
 			return l, err
 		}
 		select {
 		case <-ctx.Done():
-			return lease{}, fmt.Errorf("%s %s: %w; last attempt: %w", event, s.name, ctx.Err(), err)
+			return lease{}, fmt.Errorf("acquire %s: %w; last attempt: %w", s.name, ctx.Err(), err)
 		case <-time.After(backoff):
 		}
 	}
+}
+
+// renew extends a lease by the TTL from now. It fails with errExpired if that is too late.
+func (s semaphore) renew(ctx context.Context, l lease) (lease, error) {
+	return renew.Call(ctx, s.node, s.name, request{Token: l.Token, TTL: s.ttl})
+}
+
+// release frees the slot of a lease. It does nothing if the lease has expired.
+func (s semaphore) release(ctx context.Context, l lease) error {
+	_, err := release.Call(ctx, s.node, s.name, request{Token: l.Token})
+	return err
 }

@@ -34,22 +34,24 @@ type window struct {
 	End   time.Time
 }
 
+var take = entity.Method[struct{}, window]{Kind: "limiter", Name: "take"}
+
 var limiter = entity.Kind[window]{Name: "limiter", Idle: period, Expire: 2 * period,
-	Init: func(_ context.Context, e *entity.Entity[window]) error {
-		entity.Update(e, "take", func(_ context.Context, w *window, _ struct{}) (window, error) {
-			if now := time.Now(); now.After(w.End) {
-				*w = window{End: now.Add(period)}
+	FailoverDelay: -1, // a count is not worth waiting for if its host is down
+	Handlers: []entity.Handler[window]{
+		entity.Handle(take, func(_ context.Context, tx *entity.Tx[window], _ struct{}) (window, error) {
+			if now := time.Now(); now.After(tx.State.End) {
+				*tx.State = window{End: now.Add(period)}
 			}
-			w.Count++
-			return *w, nil
-		})
-		return nil
+			tx.State.Count++
+			return *tx.State, nil
+		}),
 	},
 }
 
-func handler(client *entity.Client) http.HandlerFunc {
+func handler(node *membership.Cluster) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		switch used, err := entity.Call[window](r.Context(), client, r.URL.Path, "take", nil); {
+		switch used, err := take.Call(r.Context(), node, r.URL.Path, struct{}{}); {
 		case err != nil:
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		case used.Count > limit:
@@ -100,7 +102,7 @@ func run(config membership.Config, addr string, others []string) error {
 		}
 		defer func() { stop(); child.Wait() }()
 	}
-	server := &http.Server{Handler: handler(host.Client()), ReadHeaderTimeout: 10 * time.Second}
+	server := &http.Server{Handler: handler(node), ReadHeaderTimeout: 10 * time.Second}
 	go server.Serve(listener)
 	log.Printf("process %s serves http://%s", node.ID(), listener.Addr())
 	<-signaled.Done()
