@@ -2,13 +2,17 @@ package pages_test
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"log"
+	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/sqlitestore"
 	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 )
 
@@ -21,116 +25,226 @@ func startNode(ctx context.Context, id string, join ...string) *membership.Clust
 	return node
 }
 
+// startHost makes node a host of kind on store.
+func startHost[S any](ctx context.Context, node *membership.Cluster, kind entity.Kind[S], store entity.Store) *entity.Host {
+	kind.Store = store
+	host, err := entity.Start(ctx, node, kind)
+	if err != nil {
+		log.Fatal(err)
+	}
+	return host
+}
+
 // This example, shown in README.md, keeps a counter at its key's owner.
 func Example_counter() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	node := startNode(ctx, "a")
 
-	host, err := entity.Start(ctx, node, entity.Kind[int]{
-		Name: "counter",
-		Init: func(_ context.Context, e *entity.Entity[int]) error {
-			entity.Update(e, "add", func(_ context.Context, count *int, n int) (int, error) {
-				*count += n // needs no lock: one call runs at a time
-				return *count, nil
-			})
-			return nil
-		},
-	})
+	add := entity.Method[int, int]{Kind: "counter", Name: "add"}
+	host, err := entity.Start(ctx, node, entity.Kind[int]{Name: "counter", Handlers: []entity.Handler[int]{
+		entity.Handle(add, func(_ context.Context, tx *entity.Tx[int], n int) (int, error) {
+			*tx.State += n // needs no lock: one call runs at a time
+			return *tx.State, nil
+		}),
+	}})
 	if err != nil {
 		log.Fatal(err)
 	}
-	total, err := entity.Call[int](ctx, host.Client(), "user:42", "add", 1) // on any node
+	total, err := add.Call(ctx, node, "user:42", 1) // on any node
 
-	fmt.Println(total, err)
-	// Output: 1 <nil>
+	fmt.Println(total, err, host.Stats().Active)
+	// Output: 1 <nil> 1
 }
 
-// The kind Cart is shown in docs/entities.md.
+// The following kinds and examples are shown in docs/entities.md.
 
 type Cart struct {
-	Items []string // exported, so that it moves
+	Items []string // only exported fields are kept
 }
 
-var carts = entity.Kind[Cart]{
-	Name: "cart",
-	Init: func(_ context.Context, e *entity.Entity[Cart]) error {
-		entity.Update(e, "add", func(_ context.Context, c *Cart, item string) (int, error) {
-			c.Items = append(c.Items, item)
-			return len(c.Items), nil
-		})
-		entity.Read(e, "count", func(_ context.Context, c *Cart, _ struct{}) (int, error) {
-			return len(c.Items), nil
-		})
-		return nil
-	},
-}
+var (
+	add   = entity.Method[string, int]{Kind: "cart", Name: "add"} // request and reply types
+	items = entity.View[struct{}, []string]{Kind: "cart", Name: "items"}
+)
 
-// This example, shown in docs/entities.md, keeps a cart after its first host has stopped.
+var carts = entity.Kind[Cart]{Name: "cart", Handlers: []entity.Handler[Cart]{
+	entity.Handle(add, func(_ context.Context, tx *entity.Tx[Cart], item string) (int, error) {
+		tx.State.Items = append(tx.State.Items, item)
+		return len(tx.State.Items), nil
+	}),
+	entity.HandleView(items, func(_ context.Context, c *Cart, _ struct{}) ([]string, error) {
+		return c.Items, nil
+	}),
+}}
+
+type Request struct{ Expires time.Time }
+
+type Order struct{ User, Item string }
+
+var submit = entity.Method[Order, struct{}]{Kind: "request", Name: "submit"}
+
+var requests = entity.Kind[Request]{Name: "request", Handlers: []entity.Handler[Request]{
+	entity.Handle(submit, func(_ context.Context, tx *entity.Tx[Request], o Order) (struct{}, error) {
+		if tx.State.Expires.IsZero() {
+			tx.State.Expires = time.Now().Add(24 * time.Hour)
+			add.Send(tx, o.User, o.Item)
+		}
+		return struct{}{}, nil
+	}),
+	entity.Alarm(func(r *Request) time.Time { return r.Expires },
+		func(_ context.Context, tx *entity.Tx[Request]) error { tx.Delete(); return nil }),
+}}
+
+// This example keeps a cart in SQLite after its first host has stopped.
 func Example_entities() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	node := startNode(ctx, "a")
+	dir, err := os.MkdirTemp("", "example")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+	db, err := sql.Open("sqlite", filepath.Join(dir, "entities.db"))
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer db.Close()
+	node, carts := startNode(ctx, "a"), carts
 
+	store, err := sqlitestore.New(ctx, db, sqlitestore.Config{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	carts.Store = store
 	host, err := entity.Start(ctx, node, carts)
 	if err != nil {
 		log.Fatal(err)
 	}
-	client := entity.NewClient(ctx, node, "cart")
-	n, err := entity.Call[int](ctx, client, "user:42", "add", "tea")
+	n, err := add.Call(ctx, node, "user:42", "tea")
 
 	fmt.Println(n, err)
-	second, err := entity.Start(ctx, startNode(ctx, "b", node.Addr()), carts)
-	if err != nil {
-		log.Fatal(err)
-	}
+	second := startNode(ctx, "b", node.Addr())
+	defer second.Close()
+	startHost(ctx, second, carts, store)
 
 	drainCtx, stop := context.WithTimeout(context.Background(), 20*time.Second)
 	defer stop()
 	err = errors.Join(host.Drain(drainCtx), node.Close())
 
 	fmt.Println(err)
-	fmt.Println(entity.Call[int](ctx, second.Client(), "user:42", "count", nil))
+	fmt.Println(items.Call(ctx, second, "user:42", struct{}{}))
 	// Output:
 	// 1 <nil>
 	// <nil>
-	// 1 <nil>
+	// [tea] <nil>
 }
 
-// This example, shown in docs/entities.md, runs a periodic job on one node.
+// This example repeats a request, and watches the cart until the messages have arrived.
+func Example_idempotencyKey() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	node, store, carts := startNode(ctx, "a"), storetest.NewMemory(), carts
+	carts.Store = store
+	startHost(ctx, node, carts, store)
+	startHost(ctx, node, requests, store)
+	for _, key := range []string{"user:42/first", "user:42/first", "user:42/second", "user:42/first"} {
+		if _, err := submit.Call(ctx, node, key, Order{"user:42", "tea"}); err != nil {
+			log.Fatal(err)
+		}
+	}
+
+	for list, err := range items.Watch(ctx, node, "user:42", struct{}{}) {
+		if err != nil || len(list) == 2 {
+			fmt.Println(list, err)
+			break
+		}
+	}
+
+	for item, err := range carts.Scan(ctx, node) {
+		fmt.Println(item.Key, item.State.Items, err)
+	}
+
+	fmt.Println(store.Backlog(ctx, "cart"))
+	// Output:
+	// [tea tea] <nil>
+	// user:42 [tea tea] <nil>
+	// {0 0 0s 0s} <nil>
+}
+
+// This example runs a periodic job on one node.
 func Example_singleton() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	node, store, interval := startNode(ctx, "a"), storetest.NewMemory(), time.Millisecond
-	tokens := make(chan uint64)
-	cleanUp := func(_ context.Context, token uint64) error {
+	ids := make(chan string)
+	cleanUp := func(ctx context.Context, id string) error {
 		select {
-		case tokens <- token:
+		case ids <- id:
 		case <-ctx.Done():
 		}
-		return nil
+		return ctx.Err()
 	}
 
-	janitor := entity.Kind[struct{}]{
-		Name:   "janitor",
-		Pinned: []string{"main"},
-		Store:  store,
-		Init: func(_ context.Context, e *entity.Entity[struct{}]) error {
-			e.Every(interval, func(ctx context.Context, _ *struct{}) error {
-				token, err := e.Fence(ctx)
-				if err != nil {
-					return err
-				}
-				return cleanUp(ctx, token)
-			})
-			return nil
-		},
-	}
+	type Janitor struct{ Last time.Time }
+	janitor := entity.Kind[Janitor]{Name: "janitor", Pinned: []string{"main"}, Store: store, Handlers: []entity.Handler[Janitor]{
+		entity.Alarm(func(j *Janitor) time.Time { return j.Last.Add(interval) },
+			func(ctx context.Context, tx *entity.Tx[Janitor]) error {
+				tx.State.Last = time.Now()
+				return cleanUp(ctx, tx.ID())
+			}),
+	}}
 
-	if _, err := entity.Start(ctx, node, janitor); err != nil {
-		log.Fatal(err)
-	}
-	first, second := <-tokens, <-tokens
-	fmt.Println(first < second)
+	startHost(ctx, node, janitor, store)
+	first, second := <-ids, <-ids
+	fmt.Println(first != second)
 	// Output: true
+}
+
+// This example reads a cart that an earlier program stored under another field name.
+func Example_upgrade() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	node, store, carts := startNode(ctx, "a"), storetest.NewMemory(), carts
+	type oldCart struct{ Products []string }
+	earlier := startHost(ctx, node, entity.Kind[oldCart]{Name: "cart", Handlers: []entity.Handler[oldCart]{
+		entity.Handle(add, func(_ context.Context, tx *entity.Tx[oldCart], item string) (int, error) {
+			tx.State.Products = append(tx.State.Products, item)
+			return len(tx.State.Products), nil
+		}),
+	}}, store)
+	fmt.Println(add.Call(ctx, node, "user:42", "tea"))
+	earlier.Close()
+
+	carts.Upgrade = func(key string, decode func(old any) error) (Cart, error) {
+		var old struct{ Products []string }
+		err := decode(&old) // fails for the state of a newer program, which is then kept
+		return Cart{Items: old.Products}, err
+	}
+
+	startHost(ctx, node, carts, store)
+	fmt.Println(items.Call(ctx, node, "user:42", struct{}{}))
+	// Output:
+	// 1 <nil>
+	// [tea] <nil>
+}
+
+// This example registers a handler in Init.
+func Example_init() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	node, key := startNode(ctx, "a"), "user:42"
+
+	visits := entity.Kind[int]{Name: "visits", Init: func(_ context.Context, e *entity.Entity[int]) error {
+		entity.Update(e, "add", func(_ context.Context, count *int, n int) (int, error) {
+			*count += n
+			return *count, nil
+		})
+		return nil
+	}}
+
+	startHost(ctx, node, visits, nil)
+	client := entity.NewClient(ctx, node, "visits")
+	fmt.Println(entity.Call[int](ctx, client, key, "add", 1))
+	// Output: 1 <nil>
 }
