@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership/internal/hostmeta"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
@@ -111,10 +112,6 @@ func (c *Cluster) drainAndApply(ctx context.Context, what string, x Changes, onl
 	}
 	return fmt.Errorf("membership: %s: %w", what, err)
 }
-
-// entityMetaPrefix, followed by a kind, is the metadata key by which package membership/entity
-// announces a host that accepts states.
-const entityMetaPrefix = ReservedMetaPrefix + "entity/"
 
 // replyTimeout limits the wait for a member's counts, and for the release of a hold.
 const replyTimeout = 3 * time.Second
@@ -277,7 +274,7 @@ func (d departure) survey(ctx context.Context) (all []Holding, drains map[string
 	for _, m := range members {
 		if kinds, replied := stats[m.ID]; replied {
 			for _, s := range kinds {
-				all = append(all, holdingOf(m.ID, s, drains[m.ID], receivers[s.Kind]))
+				all = append(all, holdingOf(m.ID, s, drains[m.ID], receivers[s.Kind] || receivers[hostmeta.Label(s.Kind)]))
 			}
 		} else if leaving[m.ID] && m.Status != StatusStopped {
 			for _, kind := range announced(m) {
@@ -334,12 +331,4 @@ func holdingOf(node string, s EntityStats, drains, hasReceiver bool) Holding {
 func running(m Member) bool { return m.Status == StatusAlive || m.Status == StatusSuspect }
 
 // announced returns the sorted kinds for which m accepts states. A draining host is not announced.
-func announced(m Member) (kinds []string) {
-	for key, instance := range m.Meta {
-		if kind, ok := strings.CutPrefix(key, entityMetaPrefix); ok && instance != "" {
-			kinds = append(kinds, kind)
-		}
-	}
-	slices.Sort(kinds)
-	return kinds
-}
+func announced(m Member) []string { return hostmeta.Kinds(m.Meta) }

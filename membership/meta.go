@@ -49,18 +49,30 @@ func (c *Cluster) SetMeta(ctx context.Context, meta map[string]string) error {
 //
 // No metadata survives a restart: a node always starts with Config.Meta.
 func (c *Cluster) SetMetaKey(ctx context.Context, key, value string) error {
+	return c.SetMetaKeys(ctx, map[string]string{key: value})
+}
+
+// SetMetaKeys is like [Cluster.SetMetaKey] for several keys, which change together or not at all.
+func (c *Cluster) SetMetaKeys(ctx context.Context, changes map[string]string) error {
+	changes = maps.Clone(changes) // the edit may run after ctx has ended
 	return c.editMeta(ctx, func(g *gossip, now time.Time, own map[string]string) error {
-		if own[key] = value; value == "" {
-			delete(own, key)
-		}
-		err := g.setMeta(now, own)
-		if err == nil && strings.HasPrefix(key, ReservedMetaPrefix) {
-			if g.claimedKeys == nil {
-				g.claimedKeys = make(map[string]bool)
+		for key, value := range changes {
+			if own[key] = value; value == "" {
+				delete(own, key)
 			}
-			g.claimedKeys[key] = true
 		}
-		return err
+		if err := g.setMeta(now, own); err != nil {
+			return err
+		}
+		if g.claimedKeys == nil {
+			g.claimedKeys = make(map[string]bool)
+		}
+		for key := range changes {
+			if strings.HasPrefix(key, ReservedMetaPrefix) {
+				g.claimedKeys[key] = true
+			}
+		}
+		return nil
 	})
 }
 

@@ -127,7 +127,8 @@ var packageRules = []packageRule{
 		testMay: []string{"transport", "membership/clustertest"}, external: []string{},
 	},
 	{
-		dir: "membership/entity", may: []string{"membership", "hashring", "transport", "transport/genserver", "transport/wire", "membership/entity/internal/..."},
+		dir:     "membership/entity",
+		may:     []string{"membership", "hashring", "transport", "transport/genserver", "transport/wire", "membership/entity/internal/...", "membership/internal/hostmeta"},
 		testMay: []string{"membership/clustertest", "membership/entity/storetest", "transport/transporttest"},
 	},
 	{dir: "membership/entity/storetest", may: []string{"membership/entity", "membership/entity/internal/storage"}, external: []string{}},
@@ -135,6 +136,7 @@ var packageRules = []packageRule{
 	{dir: "membership/entity/sqlitestore", may: []string{"membership/entity", "membership/entity/internal/storage"}, external: []string{}},
 	{dir: "membership/entity/internal/storage", may: []string{"membership/entity"}, external: []string{}},
 	pure("membership/entity/internal/modelcheck"),
+	pure("membership/internal/hostmeta"),
 	{dir: "membership/internal/plant", testMay: []string{"membership/internal/sim"}, external: []string{}},
 	hashes(pure("membership/internal/merkle")),
 	hashes(pure("membership/internal/placement", "membership/internal/merkle", "vectorclock")),

@@ -52,9 +52,9 @@
 // Merges and discarded states are logged and counted in [Stats]. Memory mode suits
 // sessions, rooms, rate limits and caches, and never money.
 //
-// Before a host creates a key in a range that it has just gained, it asks every live
-// member twice whether the key exists elsewhere. A member that is unreachable delays such
-// keys until it is declared down, and a leave costs about 4n^2 calls among n members.
+// Before a host creates a key in a range that it has just gained, every live member is
+// asked twice whether the key exists elsewhere, by one host on behalf of all. A member that is
+// unreachable delays such keys until it is declared down.
 //
 // # States
 //
@@ -87,5 +87,6 @@
 // An entity's server is named "$kind/key", which metrics and spans report as "$kind". The events
 // of methods and views are their names after "$m/" and "$v/", and that of alarms is "$alarm".
 // Outgoing interceptors see each call once, however many attempts it takes. Hosts and clients
-// also call the server "$kind:host", and an interceptor must let those calls pass.
+// also call the servers "$kind:host" and "$entities:node", and an interceptor must let those
+// calls pass.
 package entity

@@ -104,9 +104,9 @@ func (h *Host) setDraining(ctx context.Context, draining bool) (resumes int, err
 	h.unlock()
 	switch {
 	case draining:
-		err = h.cluster.SetMetaKey(ctx, metaKey(h.name), "")
+		err = h.station.announce(ctx, h.name, "")
 	case was:
-		err = h.cluster.SetMetaKey(ctx, metaKey(h.name), h.instance)
+		err = h.station.announce(ctx, h.name, h.instance)
 	}
 	return resumes, err
 }

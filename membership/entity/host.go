@@ -24,6 +24,7 @@ type Host struct {
 	options
 	cluster  *membership.Cluster
 	client   *Client
+	station  *station
 	self     string
 	instance string // distinguishes this host from earlier ones on the same node ID; see newInstance
 	log      *slog.Logger
@@ -57,6 +58,7 @@ type Host struct {
 	table
 	mover     mover
 	settler   settler
+	surveyor  surveyor
 	failover  failover
 	migration migration
 	losses    losses
@@ -84,7 +86,9 @@ type program[S any] struct {
 
 // Start makes the node a host of kind k. It waits for [membership.Cluster.WaitConverged]
 // and then announces the host in the node's metadata, which uses about 40 bytes plus the
-// kind's name. The other hosts then hand over the entities that this one owns.
+// kind's name. The other hosts then hand over the entities that this one owns. Once the metadata
+// is full, the node packs its announcements into 12 bytes each, for at least 64 kinds. Nodes of the
+// first release with entities cannot read that form.
 //
 // The context limits only Start itself. The host runs until the node closes or
 // [Host.Close] is called. The error wraps [transport.ErrNameTaken] if the node already hosts
@@ -115,6 +119,7 @@ func Start[S any](ctx context.Context, c *membership.Cluster, k Kind[S]) (*Host,
 		h.alarms = newAlarmQueue(h.courier.wake)
 	}
 	h.mover, h.settler, h.failover = newMover(h), newSettler(h), newFailover(h)
+	h.surveyor.host = h
 	h.migration, h.losses = migration{host: h, unmarked: make(map[string]bool)}, losses{host: h}
 	if err := h.start(ctx); err != nil {
 		return nil, fmt.Errorf("entity: start %q: %w", k.Name, err)
@@ -128,7 +133,10 @@ func (h *Host) start(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	h.instance = newInstance(h.store != nil, h.storeID)
+	if h.station, err = stationOf(h.cluster); err != nil {
+		return err
+	}
+	h.instance = h.station.newInstance(h.store != nil, h.storeID)
 	var end context.CancelFunc
 	h.life, end = context.WithCancel(context.Background())
 	h.view = h.client.current().view
@@ -144,6 +152,7 @@ func (h *Host) start(ctx context.Context) (err error) {
 		end()
 		return err
 	}
+	h.station.setHost(h.name, h)
 	go h.run(end, h.cluster.RegisterEntityHost(membership.EntityHost{Stats: h.Stats, Drain: h.drain, Resume: h.resume}))
 	if err := h.join(ctx); err != nil {
 		h.Close()
@@ -190,7 +199,7 @@ func (h *Host) announce(ctx context.Context) error {
 	if err != nil || draining {
 		return err
 	}
-	return h.cluster.SetMetaKey(ctx, metaKey(h.name), h.instance)
+	return h.station.announce(ctx, h.name, h.instance)
 }
 
 // run follows the membership until the host server or the node ends, and then shuts the
@@ -214,13 +223,9 @@ func (h *Host) run(end, unregister func()) {
 
 	h.announcing.Lock()
 	defer h.announcing.Unlock()
-	// The announcement may still be on its way if Start was canceled.
-	m, _ := h.cluster.Member(h.self)
-	if announced := m.Meta[metaKey(h.name)]; announced == h.instance || announced == "" {
-		ctx, cancel := context.WithTimeout(context.Background(), h.cluster.Kernel().CallTimeout())
-		defer cancel()
-		_ = h.cluster.SetMetaKey(ctx, metaKey(h.name), "") // fails only if the node is closing
-	}
+	ctx, cancel := context.WithTimeout(context.Background(), h.cluster.Kernel().CallTimeout())
+	defer cancel()
+	h.station.withdraw(ctx, h)
 	h.server.Kill()
 }
 

@@ -181,9 +181,6 @@ func CheckKey(key string) error {
 	return nil
 }
 
-// metaKey returns the metadata key under which a ready host publishes its instance.
-func metaKey(kind string) string { return membership.ReservedMetaPrefix + "entity/" + kind }
-
 // hostName returns the name of a kind's host server.
 func hostName(kind string) string { return "$" + kind + ":host" }
 

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -13,16 +11,6 @@ import (
 
 // importers is the number of concurrent writes for one batch of states.
 const importers = 64
-
-// newInstance returns a random host instance, followed by a mark of the host's mode and the ID of
-// its store, if known. An instance of the first release has no mark, and that release treats
-// instances as opaque.
-func newInstance(store bool, storeID string) string {
-	if store {
-		return strconv.FormatUint(rand.Uint64(), 36) + ".s" + storeID
-	}
-	return strconv.FormatUint(rand.Uint64(), 36) + ".m"
-}
 
 // hasStore reports whether an instance is known to be in store mode.
 func hasStore(instance string) bool { return strings.Contains(instance, ".s") }

@@ -22,6 +22,9 @@ const (
 	statusEvent   = "status"   // question; status
 )
 
+// surveyEvent is an event of the station, which also handles statusEvent; see kindRequest.
+const surveyEvent = "survey" // surveyRequest; verdict
+
 // An activateReply is zero if the entity runs. A failure is part of the reply, so that an
 // error of Kind.Init cannot be mistaken for one of the transport.
 type activateReply struct {
@@ -60,6 +63,7 @@ func codeOf(err error) string {
 type question struct {
 	Drained string `cbor:"1,keyasint,omitempty"` // identifies the asker's drain, if it is about to stop
 	Store   bool   `cbor:"2,keyasint,omitempty"` // the asker settles in store mode
+	List    bool   `cbor:"3,keyasint,omitempty"` // the asker is a surveyor, and asks for all owners
 }
 
 // A status is a host's answer to another host that settles or drains.
@@ -73,6 +77,11 @@ type status struct {
 	// Busy, if not empty, lists all the keys that Holds refers to. Each is held up by a
 	// handler that has not returned.
 	Busy [][]byte `cbor:"6,keyasint,omitempty"`
+
+	// Lists confirms question.List. Owners then names the other hosts whose keys it holds, and
+	// Holds applies to all hosts.
+	Lists  bool     `cbor:"7,keyasint,omitempty"`
+	Owners []string `cbor:"8,keyasint,omitempty"`
 }
 
 // A handoffReply lists the states that the receiver took, as one bit per state, least

@@ -3,6 +3,7 @@ package entity_test
 import (
 	"cmp"
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -96,6 +97,7 @@ type schedule struct {
 	kind         entity.Kind[scheduleCounter]
 	pace         time.Duration // the longest pause between changes
 	seedRestarts bool          // the only seed is the first host
+	large        bool          // further members make the hosts settle through a surveyor
 	faulty       bool
 	faults       int
 	began        time.Time
@@ -112,7 +114,7 @@ type schedule struct {
 func newSchedule(t *testing.T, seed uint64) *schedule {
 	const ms = time.Millisecond
 	r := rand.New(rand.NewPCG(seed, 0))
-	s := &schedule{t: t, rand: r, values: map[string][]int{}, unknown: map[string]int{}, faulty: seed%3 == 0}
+	s := &schedule{t: t, rand: r, values: map[string][]int{}, unknown: map[string]int{}, faulty: seed%3 == 0, large: seed%4 == 0}
 	s.pace = []time.Duration{5 * ms, 100 * ms, 600 * ms}[r.IntN(3)]
 	s.kind = entity.Kind[scheduleCounter]{
 		Name:      "counter",
@@ -147,6 +149,9 @@ func newSchedule(t *testing.T, seed uint64) *schedule {
 func (s *schedule) run() {
 	for range 2 + s.rand.IntN(2) {
 		s.join()
+	}
+	for i := 0; s.large && i < 4; i++ {
+		s.cluster.Add(fmt.Sprint("m", i))
 	}
 	s.finishChanges()
 	s.overlaps = 0
@@ -213,7 +218,7 @@ func (s *schedule) change() {
 	serving := len(s.selectNodes(func(n *scheduleNode) bool { return n.serving }))
 	op, pick, weight := s.rand.IntN(6), s.rand.Uint(), 1+s.rand.IntN(8)
 	if len(idle) == 0 || op == 0 {
-		if len(s.cluster.Nodes()) <= scheduleMaxHosts {
+		if len(s.cluster.Nodes()) <= scheduleMaxHosts || s.large && len(s.cluster.Nodes()) <= scheduleMaxHosts+4 {
 			s.join()
 		}
 		return
@@ -337,7 +342,12 @@ func (s *schedule) leave(n *scheduleNode) {
 	s.begin(n, "leave at an operator's command", func(ctx context.Context) error {
 		defer n.c.Close()
 		n.stopLoad()
-		_, err := membership.Operator{Kernel: n.c.Kernel(), Node: n.c.ID()}.Leave(ctx)
+		operator := membership.Operator{Kernel: n.c.Kernel(), Node: n.c.ID()}
+		_, err := operator.Leave(ctx)
+		for errors.Is(err, membership.ErrStatesAtRisk) && ctx.Err() == nil { // it has not heard of the other host yet
+			elapse(100 * time.Millisecond)
+			_, err = operator.Leave(ctx)
+		}
 		s.checkStats(n)
 		return err
 	})

@@ -123,20 +123,24 @@ func (s *settler) run() {
 // was busy in an earlier attempt, and had no state to send.
 func (s *settler) settle(ctx context.Context, v *view, generation uint64) bool {
 	h := s.host
-	q, holdsNothing := question{Store: h.store != nil}, func(s status) bool { return !s.Holds || len(s.Busy) > 0 }
-	first, ok := s.survey(ctx, v, q, holdsNothing)
+	busy := make(map[string]bool)
+	result, ok := s.askSurveyor(ctx, v)
 	if !ok {
-		return false
-	}
-	second, ok := s.survey(ctx, v, q, holdsNothing)
-	if !ok || !maps.EqualFunc(first, second, func(a, b status) bool { return a.Instance == b.Instance && a.Generation == b.Generation }) {
-		return false
-	}
-	busy, onlyStores := make(map[string]bool), h.store != nil
-	for id := range first {
-		onlyStores = onlyStores && hasStore(first[id].Instance)
-		for _, key := range slices.Concat(first[id].Busy, second[id].Busy) {
-			busy[string(key)] = true
+		q, peers := question{Store: h.store != nil}, slices.Collect(maps.Keys(v.peers))
+		first, missing := s.survey(ctx, v, peers, q, holdsNothing)
+		if missing != nil {
+			return false
+		}
+		second, missing := s.survey(ctx, v, peers, q, holdsNothing)
+		if missing != nil || !sameHosts(first, second) {
+			return false
+		}
+		result.OnlyStores = true
+		for id := range first {
+			result.OnlyStores = result.OnlyStores && hasStore(first[id].Instance)
+			for _, key := range slices.Concat(first[id].Busy, second[id].Busy) {
+				busy[string(key)] = true
+			}
 		}
 	}
 	h.lock()
@@ -148,12 +152,20 @@ func (s *settler) settle(ctx context.Context, v *view, generation uint64) bool {
 		s.unsettled = busy
 	default:
 		s.settled, s.unsettled = []*hashring.Snapshot{v.ring}, nil
-		if h.migration.complete = onlyStores; !v.alone {
+		if h.migration.complete = result.OnlyStores && h.store != nil; !v.alone {
 			h.confirm()
 		}
 	}
 	h.broadcast()
 	return len(busy) == 0
+}
+
+// holdsNothing accepts the status of a host that holds no key of the asker, except busy ones.
+func holdsNothing(s status) bool { return !s.Holds || len(s.Busy) > 0 }
+
+// sameHosts reports whether no host started, stopped or changed its view between two rounds.
+func sameHosts(first, second map[string]status) bool {
+	return maps.EqualFunc(first, second, func(a, b status) bool { return a.Instance == b.Instance && a.Generation == b.Generation })
 }
 
 // released reports whether all other hosts have view v and no batch open to this one. It
@@ -162,14 +174,15 @@ func (s *settler) released(ctx, viewCtx context.Context, v *view, resumes int) b
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(viewCtx, cancel)()
-	_, ok := s.survey(ctx, v, question{Drained: s.host.instance + "/" + strconv.Itoa(resumes)}, func(s status) bool { return !s.Sending })
-	return ok
+	q := question{Drained: s.host.instance + "/" + strconv.Itoa(resumes)}
+	_, missing := s.survey(ctx, v, slices.Collect(maps.Keys(v.peers)), q, func(s status) bool { return !s.Sending })
+	return missing == nil
 }
 
-// survey asks every peer in v for its status, concurrently, and returns those of the hosts.
-// It repeats the question to a host until that has view v and its status is accepted. It
-// reports false if ctx is done first.
-func (s *settler) survey(ctx context.Context, v *view, q question, accept func(status) bool) (map[string]status, bool) {
+// survey asks some peers of v for their status, concurrently, and returns those of the hosts.
+// It repeats the question to a host until that has view v and its status is accepted. If ctx is
+// done first, it also returns the peers that are missing.
+func (s *settler) survey(ctx context.Context, v *view, peers []string, q question, accept func(status) bool) (_ map[string]status, missing []string) {
 	h := s.host
 	var (
 		wg       sync.WaitGroup
@@ -178,10 +191,11 @@ func (s *settler) survey(ctx context.Context, v *view, q question, accept func(s
 		pending  []string
 	)
 	ask := func(id string) bool {
-		answer, err := genserver.Call[status](ctx, h.cluster.Kernel(), hostName(h.name)+"@"+id, statusEvent, q)
+		answer, err := h.station.status(ctx, id, h.name, q)
 		if err != nil {
 			h.warnFailure(id, err)
-			unheard := h.client.current().peers[id] == membership.StatusUnheard
+			// A member that is unheard here may be known to the hosts that a surveyor asks for.
+			unheard := h.client.current().peers[id] == membership.StatusUnheard && !q.List
 			return errors.Is(err, transport.ErrNoServer) ||
 				unheard && transport.NotDelivered(err) && ctx.Err() == nil && !errors.Is(err, transport.ErrDenied)
 		}
@@ -193,7 +207,7 @@ func (s *settler) survey(ctx context.Context, v *view, q question, accept func(s
 		statuses[id] = answer
 		return true
 	}
-	for id := range v.peers {
+	for _, id := range peers {
 		wg.Go(func() {
 			if !ask(id) {
 				mu.Lock()
@@ -206,39 +220,50 @@ func (s *settler) survey(ctx context.Context, v *view, q question, accept func(s
 	// Polling one peer at a time keeps a long handoff from costing O(n^2) calls per interval.
 	slices.Sort(pending)
 	b := backoff(0)
-	for _, id := range pending {
+	for i, id := range pending {
 		for !ask(id) {
 			if !b.wait(ctx, pollMax, nil) {
-				return nil, false
+				return statuses, pending[i:]
 			}
 		}
 	}
-	return statuses, true
+	return statuses, nil
 }
 
 func (s *settler) handleStatus(_ context.Context, from genserver.From, q question) (status, error) {
-	h := s.host
 	if from.Role() != transport.RoleNode {
 		return status{}, transport.ErrDenied
 	}
+	return s.answer(from.Node(), q), nil
+}
+
+// answer returns the host's status for the node from.
+func (s *settler) answer(from string, q question) status {
+	h := s.host
 	h.lock()
 	defer h.unlock()
-	if q.Drained != "" && q.Drained != s.drained[from.Node()] {
+	if q.Drained != "" && q.Drained != s.drained[from] {
 		// A host that starts after one round of questions and stops before the next would
 		// go unnoticed, although states may have passed through it.
-		s.drained[from.Node()] = q.Drained
+		s.drained[from] = q.Drained
 		s.generation++
 	}
-	answer := status{View: h.view.id, Instance: h.instance, Generation: s.generation, Sending: h.mover.sending(from.Node())}
+	answer := status{View: h.view.id, Instance: h.instance, Generation: s.generation, Lists: q.List, Sending: h.mover.sending(from)}
 	switch {
 	case h.store != nil: // the store holds the states, which matters only to a host without it
 		answer.Holds = h.migration.exposed && !q.Store
 	case h.failover.waiting(): // on behalf of the silent member, for which the asker may not wait
 		answer.Holds, answer.Sending = true, true
+	case q.List:
+		for owner, held := range h.held {
+			if held > 0 && owner != h.self && owner != "" {
+				answer.Owners = append(answer.Owners, owner)
+			}
+		}
 	default:
-		answer.Holds, answer.Busy = h.held[from.Node()] > 0, s.busyKeys(from.Node())
+		answer.Holds, answer.Busy = h.held[from] > 0, s.busyKeys(from)
 	}
-	return answer, nil
+	return answer
 }
 
 // busyKeys returns the keys that the host holds for owner, if all of them are busy. Host.mu must

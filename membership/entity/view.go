@@ -11,6 +11,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/hashring"
 	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/internal/hostmeta"
 )
 
 // A view is the placement of one kind, as one node sees it. It is immutable.
@@ -43,10 +44,10 @@ func newView(c *membership.Cluster, kind string, last *view) *view {
 		}
 		var hosts []hashring.Node
 		var live []byte
-		key := metaKey(kind)
 		for _, m := range members {
+			instance := hostmeta.Instance(m.Meta, kind)
 			if m.Status == membership.StatusDown {
-				v.down[m.ID] = m.Meta[key]
+				v.down[m.ID] = instance
 			}
 			if m.Status == membership.StatusDown || m.Status == membership.StatusStopped {
 				continue
@@ -54,8 +55,8 @@ func newView(c *membership.Cluster, kind string, last *view) *view {
 			if live = appendString(live, m.ID); m.ID != c.ID() {
 				v.peers[m.ID] = m.Status
 			}
-			if n, ok := full.Get(m.ID); ok && m.Meta[key] != "" && !v.out {
-				n.Meta = m.Meta[key]
+			if n, ok := full.Get(m.ID); ok && instance != "" && !v.out {
+				n.Meta = instance
 				hosts = append(hosts, n)
 			}
 		}

@@ -27,6 +27,9 @@ const (
 	AnswerWhileSilent       // answer "holds nothing" while a member is silent
 	DrainWhileSilent        // finish draining while a member is silent
 	NoDelayAtStart          // start without a delay, although no other host runs
+	JoinRunningSurvey       // answer a request from a survey that began before it, or has ended
+	CompareViewIDs          // accept a verdict if the view is the same, although the generation has changed
+	SurveyAnotherView       // let the surveyor skip members by a view other than the requester's
 )
 
 // A Model selects the behaviors to search.
@@ -38,6 +41,9 @@ type Model struct {
 	// The failover delay never expires.
 	Pausing bool
 
+	// Shared lets hosts also settle through a surveyor.
+	Shared bool
+
 	// Fault is the rule to break. The default is none.
 	Fault Fault
 }
@@ -46,6 +52,7 @@ type Model struct {
 // run, assign the key to host 0, and have settled nothing.
 type state struct {
 	host   [hosts]host
+	survey survey
 	exists bool // the key was created and has not been deleted
 }
 
@@ -57,6 +64,7 @@ type host struct {
 	late    bool  // a closed batch may still arrive, and would be treated as new
 	listed  bool  // an answer in this attempt to settle has listed the key as busy
 	batch   batch
+	request request
 	asked   [hosts]progress // of settling or draining, for each peer
 	unaware [hosts]bool     // the peer runs, but this host regards it as stopped or down
 	silent  [hosts]bool     // this host's failover delay for the peer is running
@@ -138,6 +146,10 @@ var rules = []rule{
 	{"learns of the restart or return of", true, Model.learn},
 	{"declares down", true, Model.declareDown},
 	{"starts while the last host is down, and assigns the key to", true, Model.startDuringPause},
+	{"requests a survey", false, Model.request},
+	{"begins a survey", false, Model.beginSurvey},
+	{"answers the survey", false, Model.askInSurvey},
+	{"settles by the survey", false, Model.settleBySurvey},
 }
 
 func (m Model) changeView(s *state, i, j uint8) bool {
@@ -147,7 +159,10 @@ func (m Model) changeView(s *state, i, j uint8) bool {
 	}
 	h.owner = j
 	h.settled = h.settled && m.Fault == KeepSettled
-	s.nextGeneration(i)
+	request := h.request
+	if s.nextGeneration(i); m.Fault == CompareViewIDs && s.survey.running {
+		h.request = request
+	}
 	return true
 }
 
@@ -158,6 +173,9 @@ func (s *state) nextGeneration(i uint8) {
 		if h := &s.host[j]; j == int(i) || h.asked[i] == answered {
 			h.startOver()
 		}
+	}
+	if s.host[i].request = noRequest; s.survey.asked[i] == answered {
+		s.endSurvey()
 	}
 }
 
@@ -332,6 +350,9 @@ func (m Model) askDrained(s *state, i, j uint8) bool {
 	// between the two rounds of host j. Only this question reveals it.
 	if peer.asked[i] == absent && m.Fault != MissShortLife {
 		peer.startOver()
+	}
+	if m.Fault != MissShortLife {
+		peer.request = noRequest
 	}
 	sending := peer.batch.open && peer.batch.to == i || peer.waits() && m.Fault != AnswerWhileSilent
 	return m.sameMembers(h, peer) && (!sending || m.Fault == StopWithOpenBatch)

@@ -12,21 +12,23 @@ import (
 func TestNoStateIsDuplicatedOrLost(t *testing.T) {
 	testenv.SkipUnderRace(t, "the search starts no goroutines")
 	states := 0
-	for _, tt := range []struct {
-		model  Model
-		unused []string
-	}{
-		{Model{Restarting: testenv.Size(2, hosts, hosts)}, []string{"takes a late batch", "declares down", "starts while the last host is down, and assigns the key to"}},
-		{Model{Restarting: testenv.Size(1, 2, 2), Pausing: true}, []string{"takes a late batch"}},
+	var unused []string
+	for i, m := range []Model{
+		{Restarting: testenv.Size(2, hosts, hosts)},
+		{Restarting: testenv.Size(1, 2, 2), Pausing: true},
+		{Restarting: testenv.Size(0, 1, 1), Shared: true},
+		{Pausing: true, Shared: testenv.Size(false, true, true)},
 	} {
-		r := tt.model.Search()
+		r := m.Search()
 		if states += r.States; r.Violation != "" {
-			t.Fatalf("%+v: %s after:\n%s", tt.model, r.Violation, strings.Join(r.Trace, "\n"))
+			t.Fatalf("%+v: %s after:\n%s", m, r.Violation, strings.Join(r.Trace, "\n"))
 		}
-		// A model in which nothing can happen would also pass.
-		if !slices.Equal(r.Unused, tt.unused) {
-			t.Errorf("%+v: steps that were never enabled: got %q, want %q", tt.model, r.Unused, tt.unused)
-		}
+		t.Logf("%+v: %d states", m, r.States)
+		unused = slices.DeleteFunc(r.Unused, func(step string) bool { return i > 0 && !slices.Contains(unused, step) })
+	}
+	// A model in which nothing can happen would also pass.
+	if want := []string{"takes a late batch"}; !slices.Equal(unused, want) {
+		t.Errorf("steps that were never enabled: got %q, want %q", unused, want)
 	}
 	t.Attr("states", strconv.Itoa(states))
 }
@@ -57,9 +59,12 @@ func TestSearchDetectsEachFault(t *testing.T) {
 		{"answering while a member is silent", Model{Restarting: 1, Pausing: true, Fault: AnswerWhileSilent}, duplicate},
 		{"draining while a member is silent", Model{Restarting: 2, Pausing: true, Fault: DrainWhileSilent}, duplicate},
 		{"no delay for the first host", Model{Restarting: 2, Pausing: true, Fault: NoDelayAtStart}, duplicate},
+		{"joining a running survey", Model{Shared: true, Fault: JoinRunningSurvey}, duplicate},
+		{"comparing view IDs after a survey", Model{Shared: true, Fault: CompareViewIDs}, duplicate},
+		{"surveying in another view", Model{Restarting: 1, Shared: true, Fault: SurveyAnotherView}, duplicate},
 	}
 	for _, tt := range tests {
-		if tt.model.Restarting > testenv.Size(1, hosts, hosts) { // the search takes several seconds
+		if (tt.model.Restarting > 1 || tt.model.Shared) && testenv.Size(true, false, false) { // the search takes several seconds
 			continue
 		}
 		t.Run(tt.name, func(t *testing.T) {

@@ -1,0 +1,101 @@
+// Package hostmeta encodes the announcements of entity hosts in a node's metadata.
+//
+// An announcement maps a kind to the instance of its host: the node's nonce, a start counter,
+// and a mark that begins with a dot. Each normally has a key of its own, which every release
+// reads. A node with too many kinds for that packs them all into one key:
+//
+//	packed = nonce { " " mark { "," label counter } }
+//
+// A label is a short kind, or the start of a long one followed by a hash.
+package hostmeta
+
+import (
+	"crypto/sha256"
+	"encoding/base64"
+	"iter"
+	"maps"
+	"slices"
+	"strings"
+)
+
+const (
+	// KeyPrefix, followed by a kind, is the key of one announcement.
+	KeyPrefix = "$clusterluck/entity/"
+
+	// PackedKey is the key of a node's packed announcements.
+	PackedKey = "$clusterluck/entities"
+
+	// NonceLen and CounterLen are the lengths of the first two parts of an instance.
+	NonceLen, CounterLen = 10, 3
+
+	labelMax = 8
+)
+
+// Label returns the name of a kind in packed announcements.
+func Label(kind string) string {
+	if len(kind) <= labelMax {
+		return kind
+	}
+	sum := sha256.Sum256([]byte(kind))
+	return kind[:2] + "#" + base64.RawURLEncoding.EncodeToString(sum[:])[:labelMax-3]
+}
+
+// Pack returns the value of PackedKey for the instances of one node, by kind.
+func Pack(instances map[string]string) string {
+	var nonce string
+	byMark := make(map[string]string)
+	for _, kind := range slices.Sorted(maps.Keys(instances)) {
+		instance := instances[kind]
+		nonce = instance[:NonceLen]
+		byMark[instance[NonceLen+CounterLen:]] += "," + Label(kind) + instance[NonceLen:NonceLen+CounterLen]
+	}
+	for _, mark := range slices.Sorted(maps.Keys(byMark)) {
+		nonce += " " + mark + byMark[mark]
+	}
+	return nonce
+}
+
+// Instance returns the instance that meta announces for a kind, or "".
+func Instance(meta map[string]string, kind string) string {
+	if instance := meta[KeyPrefix+kind]; instance != "" || meta[PackedKey] == "" {
+		return instance
+	}
+	want := Label(kind)
+	for e := range unpack(meta[PackedKey]) {
+		if e.label == want {
+			return e.nonce + e.counter + e.mark
+		}
+	}
+	return ""
+}
+
+// Kinds returns the sorted kinds that meta announces. A packed kind appears as its label.
+func Kinds(meta map[string]string) (kinds []string) {
+	for key, instance := range meta {
+		if kind, ok := strings.CutPrefix(key, KeyPrefix); ok && instance != "" {
+			kinds = append(kinds, kind)
+		}
+	}
+	for e := range unpack(meta[PackedKey]) {
+		kinds = append(kinds, e.label)
+	}
+	slices.Sort(kinds)
+	return kinds
+}
+
+type entry struct{ nonce, label, counter, mark string }
+
+// unpack yields the valid entries of a packed value.
+func unpack(packed string) iter.Seq[entry] {
+	return func(yield func(entry) bool) {
+		nonce, groups, _ := strings.Cut(packed, " ")
+		for group := range strings.SplitSeq(groups, " ") {
+			mark, items, _ := strings.Cut(group, ",")
+			for item := range strings.SplitSeq(items, ",") {
+				if n := len(item) - CounterLen; n > 0 && !yield(entry{nonce, item[:n], item[n:], mark}) {
+					return
+				}
+			}
+		}
+	}
+}
