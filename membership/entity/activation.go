@@ -149,8 +149,12 @@ func (h *Host) tryActivate(key string, caller context.Context) (a *activation, w
 		h.stats.Refused++
 		return nil, nil, fmt.Errorf("%w: host %s has reached the limit of %d", ErrTooManyKeys, h.self, h.maxKeys)
 	case !pinned && h.servers >= h.maxActive:
-		return nil, h.evict(now), nil
-	case r == nil:
+		// If entities of this kind wait for the caller, they may be all that could be evicted.
+		if stopped := h.evict(now); caller == nil || !genserver.IsWaiting(caller, "$"+h.name) {
+			return nil, stopped, nil
+		}
+	}
+	if r == nil {
 		r = h.add(key, "", now, h.view.alone)
 	}
 	a = h.newActivation(r)

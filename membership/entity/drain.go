@@ -21,7 +21,8 @@ import (
 // error without waiting. If the node has left or was removed while it held states, they
 // are lost and the error wraps [membership.ErrOut].
 //
-// Drain also waits for a running Kind.FailoverDelay, and for messages that exist only in the
+// Drain also waits for a running Kind.FailoverDelay, so give it a longer deadline than that.
+// It waits for messages that exist only in the
 // host's memory. During a rollout from memory mode, the last host with a Store keeps its keys
 // until the hosts in memory mode have drained.
 func (h *Host) Drain(ctx context.Context) error {

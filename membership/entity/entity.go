@@ -33,10 +33,11 @@ type Entity[S any] struct {
 	stale   bool   // state must be reloaded before the next handler
 	deleted bool   // the running handler has called Delete
 
-	version uint64    // of saved, in store mode
-	checked time.Time // when version was last compared with the store's
-	failed  error     // the failure of a write during the running handler
-	started bool      // Init has returned
+	version    uint64      // of saved, in store mode
+	checked    time.Time   // when version was last compared with the store's
+	failed     error       // the failure of a write during the running handler
+	refreshing chan Record // delivers the result of a read that refresh has begun; it is closed after a failure
+	started    bool        // Init has returned
 
 	timers    map[int]func(context.Context, *S) error
 	lastTimer int
@@ -115,16 +116,18 @@ func (e *Entity[S]) handleTimer(ctx context.Context, from genserver.From, id int
 //
 // In store mode, fn runs on the cached state, and the result is written before the reply.
 // If the cache was out of date, the call fails with [ErrConflict], even if fn returned an
-// error of its own. While other calls are queued, a call that would miss its deadline is
-// refused with transport.ErrOverload before fn runs.
+// error of its own.
+//
+// While other calls are queued, a call that would miss its deadline is refused with
+// transport.ErrOverload before fn runs.
 //
 // The state may keep parts of the request, and the reply may include parts of the state: a
 // value with maps, slices or pointers is copied through its encoding, even for a local
 // caller. The handler must answer before it returns.
 func Update[S, Req, Rep any](e *Entity[S], event string, fn func(context.Context, *S, Req) (Rep, error)) {
-	var cost estimate
+	var load shedder
 	handle(e, event, func(ctx context.Context, _ genserver.From, req Req) (rep Rep, err error) {
-		err = e.serve(ctx, cached, &cost, func() (err error) {
+		err = e.serve(ctx, cached, &load, func() (err error) {
 			rep, err = fn(ctx, &e.state, req)
 			return e.commit(ctx, err, false)
 		})
@@ -151,9 +154,9 @@ var (
 )
 
 func handleQuery[S, Req, Rep any](e *Entity[S], event string, need freshness, fn func(context.Context, *S, Req) (Rep, error)) {
-	var cost estimate
+	var load shedder
 	handle(e, event, func(ctx context.Context, _ genserver.From, req Req) (rep Rep, err error) {
-		err = e.serve(ctx, need, &cost, func() error {
+		err = e.serve(ctx, need, &load, func() error {
 			return e.readOnly(func() (err error) {
 				if rep, err = fn(ctx, &e.state, req); e.deleted {
 					return errDeleteInQuery
@@ -178,21 +181,16 @@ func (e *Entity[S]) readOnly(fn func() error) error {
 	return err
 }
 
-// serve runs the handler of a call, and returns the error for the caller. In store mode, cost
-// is the time that calls of this event take.
-func (e *Entity[S]) serve(ctx context.Context, need freshness, cost *estimate, handler func() error) error {
+// serve runs the handler of a call, and returns the error for the caller.
+func (e *Entity[S]) serve(ctx context.Context, need freshness, load *shedder, handler func() error) error {
 	h, a := e.host, e.active
 	if a.stopping.Load() {
 		return errRetry
 	}
-	if h.store != nil {
-		// Under overload, every call would reach the head of the queue just before its deadline.
-		// The last call always runs, so a wrong estimate is corrected.
-		if cost.misses(ctx) && e.server.Stats().Waiting > 0 {
-			h.count(&h.stats.Refused)
-			return errShed
-		}
-		defer func(began time.Time) { cost.add(time.Since(began)) }(time.Now())
+	began, ok := load.begin(ctx, e.server, 0)
+	if !ok {
+		h.count(&h.stats.Refused)
+		return errShed
 	}
 	a.begin(ctx)
 	err := e.prepare(ctx, need)
@@ -204,6 +202,7 @@ func (e *Entity[S]) serve(ctx context.Context, need freshness, cost *estimate, h
 			e.stop()
 		}
 	}
+	load.end(began)
 	a.touch()
 	a.end()
 	return err

@@ -30,9 +30,9 @@ func newFailover(h *Host) failover { return failover{host: h, silent: make(map[s
 // other hosts, which know for how long. If there are none, their delay starts now.
 func (f *failover) start() {
 	h := f.host
-	f.started = h.failoverDelay > 0 && h.store == nil
-	for id := range h.view.down {
-		if f.started && h.view.ring.Len() == 0 {
+	f.started = h.failoverDelay > 0
+	for id, instance := range h.view.down {
+		if f.started && h.view.ring.Len() == 0 && (h.store == nil || instance != "") {
 			f.await(id)
 		}
 	}
@@ -60,8 +60,12 @@ func (f *failover) follow(old *view) {
 	}
 }
 
+// await starts the delay of a member that is down, if it may hold states in memory.
 func (f *failover) await(id string) {
 	h := f.host
+	if h.store != nil && (h.migration.complete || hasStore(h.view.down[id])) {
+		return
+	}
 	ctx, cancel := context.WithTimeout(h.life, h.failoverDelay)
 	s := &silence{cancel}
 	f.silent[id] = s

@@ -223,3 +223,19 @@ func TestHandoffFillsALongLink(t *testing.T) {
 		f.wantStats("n1", entity.Stats{Dormant: states, MovedIn: states})
 	})
 }
+
+func TestFailoverDelayAppliesDuringARollout(t *testing.T) {
+	withFixture(t, 1, delayed, func(t *testing.T, f *fixture) {
+		f.start(f.member("n2"))
+		f.incAll("n1", 20, 1)
+		f.drain("n1")
+		f.host("n1").Close()
+		f.kind.Store = storetest.NewMemory()
+		f.start(f.Node("n1"))
+		elapse(time.Second)
+		f.Network().Freeze("n2")
+		f.waitDown("n2")
+		time.AfterFunc(3*time.Second, func() { f.Network().Thaw("n2") })
+		f.incAll("n1", 20, 2)
+	})
+}

@@ -63,7 +63,8 @@ type Kind[S any] struct {
 	Expire time.Duration
 
 	// MaxActive limits the number of running servers, not counting pinned keys. At the
-	// limit, the least recently used server stops. The default is 10,000.
+	// limit, the least recently used server stops. A call from a handler of the same kind
+	// does not wait for that, and so may exceed the limit. The default is 10,000.
 	MaxActive int
 
 	// MaxKeys is the number of states in memory mode at which new keys are refused with

@@ -225,3 +225,41 @@ func TestStateThatCannotBeDecodedIsRefused(t *testing.T) {
 		}
 	})
 }
+
+func TestNestedCallsProceedAtMaxActive(t *testing.T) {
+	var f *fixture
+	init := func(_ context.Context, e *entity.Entity[tally]) error {
+		entity.Update(e, "nested", func(ctx context.Context, _ *tally, _ int) (int, error) {
+			elapse(10 * time.Millisecond)
+			return entity.Call[int](ctx, f.host("n1").Client(), "child of "+e.Key(), "inc", 0)
+		})
+		return nil
+	}
+	withFixture(t, 2, entity.Kind[tally]{MaxActive: 2, Init: init}, func(t *testing.T, fixture *fixture) {
+		f = fixture
+		var wg sync.WaitGroup
+		for i := range 10 {
+			wg.Go(func() { f.want("n1", strconv.Itoa(i), "nested", 1) })
+		}
+		wg.Wait()
+	})
+}
+
+// The key can serve 100 calls in the 3 s, and is offered 300.
+func TestSlowHandlerShedsLoad(t *testing.T) {
+	inBothModes(t, entity.Kind[tally]{}, func(t *testing.T, f *fixture, key string) {
+		var wg sync.WaitGroup
+		var done atomic.Int64
+		for range 300 {
+			elapse(10 * time.Millisecond)
+			wg.Go(func() {
+				if _, err := f.callWithin(500*time.Millisecond, "n1", key, "sleep", 30); err == nil {
+					done.Add(1)
+				}
+			})
+		}
+		if wg.Wait(); done.Load() < 100 {
+			t.Errorf("%d calls succeeded, want at least 100", done.Load())
+		}
+	})
+}

@@ -79,9 +79,10 @@ type status struct {
 	Busy [][]byte `cbor:"6,keyasint,omitempty"`
 
 	// Lists confirms question.List. Owners then names the other hosts whose keys it holds, and
-	// Holds applies to all hosts.
-	Lists  bool     `cbor:"7,keyasint,omitempty"`
-	Owners []string `cbor:"8,keyasint,omitempty"`
+	// Holds applies to all hosts. Exposed is like Holds for the hosts in memory mode.
+	Lists   bool     `cbor:"7,keyasint,omitempty"`
+	Owners  []string `cbor:"8,keyasint,omitempty"`
+	Exposed bool     `cbor:"9,keyasint,omitempty"`
 }
 
 // A handoffReply lists the states that the receiver took, as one bit per state, least

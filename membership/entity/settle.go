@@ -250,10 +250,12 @@ func (s *settler) answer(from string, q question) status {
 	}
 	answer := status{View: h.view.id, Instance: h.instance, Generation: s.generation, Lists: q.List, Sending: h.mover.sending(from)}
 	switch {
-	case h.store != nil: // the store holds the states, which matters only to a host without it
-		answer.Holds = h.migration.exposed && !q.Store
 	case h.failover.waiting(): // on behalf of the silent member, for which the asker may not wait
 		answer.Holds, answer.Sending = true, true
+	case h.store != nil && q.List:
+		answer.Exposed = h.migration.exposed
+	case h.store != nil: // the store holds the states, which matters only to a host without it
+		answer.Holds = h.migration.exposed && !q.Store
 	case q.List:
 		for owner, held := range h.held {
 			if held > 0 && owner != h.self && owner != "" {

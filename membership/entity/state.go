@@ -61,16 +61,39 @@ func (e *Entity[S]) prepare(ctx context.Context, need freshness) error {
 	return nil
 }
 
-// refresh updates the cached state, unless the store fails or is slow.
+// refresh updates the cached state, unless the store fails or is slow. A slow read continues
+// after the call, and a later call adopts its result.
 func (e *Entity[S]) refresh(ctx context.Context) error {
-	timeout := cacheAge / 2
-	if deadline, ok := ctx.Deadline(); ok {
-		timeout = min(timeout, time.Until(deadline)/2)
+	if e.refreshing == nil {
+		e.refreshing = make(chan Record, 1)
+		go func(done chan<- Record) {
+			defer close(done)
+			if r, err := e.host.read(e.host.life, e.Key()); err == nil {
+				done <- r
+			}
+		}(e.refreshing)
+		timeout := cacheAge / 2
+		if deadline, ok := ctx.Deadline(); ok {
+			timeout = min(timeout, time.Until(deadline)/2)
+		}
+		timer := time.NewTimer(timeout)
+		defer timer.Stop()
+		select {
+		case r := <-e.refreshing:
+			return e.refreshed(ctx, r)
+		case <-timer.C:
+		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	r, err := e.host.read(ctx, e.Key())
-	if e.checked = time.Now(); err != nil || r.Version == e.version {
+	select {
+	case r := <-e.refreshing:
+		return e.refreshed(ctx, r)
+	default:
+		return nil
+	}
+}
+
+func (e *Entity[S]) refreshed(ctx context.Context, r Record) error {
+	if e.refreshing, e.checked = nil, time.Now(); r.Version <= e.version {
 		return nil
 	}
 	return e.adopt(ctx, r)

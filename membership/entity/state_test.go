@@ -19,12 +19,15 @@ import (
 // A brokenStore fails after it has carried out an operation.
 type brokenStore struct {
 	entity.Store
-	loads, swaps atomic.Bool
-	unsent       atomic.Bool // Swap fails before it writes
-	writeTime    time.Duration
+	loads, swaps        atomic.Bool
+	unsent              atomic.Bool // Swap fails before it writes
+	readTime, writeTime time.Duration
 }
 
 func (s *brokenStore) Load(ctx context.Context, kind, key string) ([]byte, uint64, error) {
+	if s.readTime > 0 {
+		elapse(s.readTime)
+	}
 	if s.loads.Load() {
 		return nil, 0, io.ErrUnexpectedEOF
 	}
@@ -194,4 +197,18 @@ func TestFenceInInitCanBeRepeated(t *testing.T) {
 		return err
 	}
 	withFixture(t, 1, entity.Kind[tally]{Store: store, Init: init}, func(t *testing.T, f *fixture) { f.want("n1", "a", "inc", 1) })
+}
+
+func TestPeekCatchesUpWithADeadlineBelowTheStoresLatency(t *testing.T) {
+	store := &brokenStore{Store: storetest.NewMemory(), readTime: 200 * time.Millisecond}
+	withFixture(t, 1, entity.Kind[tally]{Store: store}, func(t *testing.T, f *fixture) {
+		f.want("n1", "a", "inc", 1)
+		f.overwrite("a", tally{N: 7})
+		for _, want := range []int{1, 7} {
+			elapse(3 * time.Second)
+			if got, err := f.callWithin(100*time.Millisecond, "n1", "a", "peek", 0); got != want || err != nil {
+				t.Errorf("got %d, %v, want %d", got, err, want)
+			}
+		}
+	})
 }

@@ -80,22 +80,3 @@ func identify(ctx context.Context, store Store) (string, error) {
 		}
 	}
 }
-
-// An estimate is a moving average of the time that an operation takes. It is 0 until the
-// first sample.
-type estimate time.Duration
-
-func (e *estimate) add(d time.Duration) {
-	if *e == 0 {
-		*e = estimate(d)
-	}
-	*e += (estimate(d) - *e) / 4
-}
-
-// misses reports whether the operation, if it began now, would probably end after the deadline
-// of ctx.
-func (e estimate) misses(ctx context.Context) bool {
-	const marginMax = 250 * time.Millisecond
-	deadline, ok := ctx.Deadline()
-	return ok && time.Until(deadline) < time.Duration(e)+min(time.Duration(e), marginMax)
-}

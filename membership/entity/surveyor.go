@@ -129,8 +129,7 @@ func (s *survey) verdict(host string, store bool) (v verdict) {
 		for id, answer := range round {
 			v.Unsupported = v.Unsupported || !answer.Lists
 			v.OnlyStores = v.OnlyStores && hasStore(answer.Instance)
-			// Holds is for everybody: the host waits for a silent member, or guards a store.
-			holds := answer.Holds && !(store && hasStore(answer.Instance)) || slices.Contains(answer.Owners, host)
+			holds := answer.Holds || answer.Exposed && !store || slices.Contains(answer.Owners, host)
 			if holds && id != host && !slices.Contains(v.Holders, id) {
 				v.Holders = append(v.Holders, id)
 			}

@@ -17,9 +17,9 @@ var errAlarmUnchanged = errors.New("the alarm's handler did not change its time"
 // registerHandlers makes the entity's server accept the events of Kind.Handlers.
 func (e *Entity[S]) registerHandlers() {
 	register := func(event string, h *Handler[S]) {
-		var cost estimate
+		var load shedder
 		genserver.Handle(e.server, event, func(ctx context.Context, from genserver.From, inv invocation) ([]byte, error) {
-			return e.handleInvocation(ctx, from, h, &inv, &cost)
+			return e.handleInvocation(ctx, from, h, &inv, &load)
 		})
 	}
 	for i := range e.program.kind.Handlers {
@@ -33,7 +33,7 @@ func (e *Entity[S]) registerHandlers() {
 }
 
 // handleInvocation runs a method or a view, or the earliest due alarm if handler is nil.
-func (e *Entity[S]) handleInvocation(ctx context.Context, from genserver.From, handler *Handler[S], inv *invocation, cost *estimate) (reply []byte, err error) {
+func (e *Entity[S]) handleInvocation(ctx context.Context, from genserver.From, handler *Handler[S], inv *invocation, load *shedder) (reply []byte, err error) {
 	h, a := e.host, e.active
 	switch {
 	case a.stopping.Load(), inv.Client != 0 && e.gate == nil: // the client's view is out of date
@@ -46,9 +46,9 @@ func (e *Entity[S]) handleInvocation(ctx context.Context, from genserver.From, h
 	held := heldReply{ctx: ctx, from: from, seen: inv.Seen}
 	a.begin(ctx)
 	if e.gate != nil {
-		reply, err = e.invokeStored(held, handler, inv, cost)
+		reply, err = e.invokeStored(held, handler, inv, load)
 	} else {
-		reply, err = e.invokeInMemory(held, handler, inv)
+		reply, err = e.invokeInMemory(held, handler, inv, load)
 	}
 	a.touch()
 	a.end()
@@ -61,15 +61,19 @@ func (e *Entity[S]) handleInvocation(ctx context.Context, from genserver.From, h
 	return reply, err
 }
 
-func (e *Entity[S]) invokeInMemory(held heldReply, handler *Handler[S], inv *invocation) ([]byte, error) {
+func (e *Entity[S]) invokeInMemory(held heldReply, handler *Handler[S], inv *invocation, load *shedder) ([]byte, error) {
 	h := e.host
 	if e.stale {
 		if err := e.load(held.ctx); err != nil {
 			return nil, err
 		}
 	}
+	began, ok := load.begin(held.ctx, e.server, 0)
+	if !ok {
+		return nil, errShed
+	}
 	r, next, err := e.execute(held.ctx, handler, inv)
-	if err != nil {
+	if load.end(began); err != nil {
 		return nil, err
 	}
 	if len(r.messages) > 0 && !h.courier.reserve(r.messages, inv.Message != "" || handler == nil) {
@@ -95,12 +99,14 @@ func (e *Entity[S]) invokeInMemory(held heldReply, handler *Handler[S], inv *inv
 	return e.active.release(held)
 }
 
-func (e *Entity[S]) invokeStored(held heldReply, handler *Handler[S], inv *invocation, cost *estimate) ([]byte, error) {
+func (e *Entity[S]) invokeStored(held heldReply, handler *Handler[S], inv *invocation, load *shedder) ([]byte, error) {
 	g, ctx := e.gate, held.ctx
 	valid, err := g.admit(ctx)
 	if err != nil {
 		return nil, err
-	} else if (*cost + g.commitLatency()).misses(ctx) && e.server.Stats().Waiting > 0 { // see Entity.serve
+	}
+	began, ok := load.begin(ctx, e.server, g.commitLatency())
+	if !ok {
 		return nil, errShed
 	}
 	loaded := !valid || e.stale
@@ -121,10 +127,9 @@ func (e *Entity[S]) invokeStored(held heldReply, handler *Handler[S], inv *invoc
 	}
 	if !repeated {
 		var next []byte
-		began := time.Now()
 		if r, next, err = e.execute(ctx, handler, inv); err != nil {
 			return nil, err
-		} else if cost.add(time.Since(began)); r.changed {
+		} else if load.end(began); r.changed {
 			e.saved, e.spare, e.alarm = next, e.saved, r.alarm
 		}
 	}

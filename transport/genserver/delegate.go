@@ -19,13 +19,13 @@ func Intercept(ctx context.Context, k Kernel, ref, event string, send func(conte
 // send.
 func Intercepts(k Kernel) bool { return interceptsOutgoing(k) }
 
-// IsWaiting reports whether a server with the given name, on any node, is waiting for the
-// requests that are made with ctx. Calling such a server after it has moved to another node
+// IsWaiting reports whether a server with the given name or [Label], on any node, is waiting for
+// the requests that are made with ctx. Calling such a server after it has moved to another node
 // is a cycle that [Call] cannot detect.
 func IsWaiting(ctx context.Context, name string) bool {
 	o := originOf(ctx)
 	for _, addr := range o.chain() {
-		if server, _, _ := strings.Cut(addr, "@"); server == name {
+		if server, _, _ := strings.Cut(addr, "@"); server == name || Label(server) == name {
 			return true
 		}
 	}
