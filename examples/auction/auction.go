@@ -71,7 +71,7 @@ func openLot(_ context.Context, tx *entity.Tx[Lot], ends time.Time) (string, err
 }
 
 func placeBid(_ context.Context, tx *entity.Tx[Lot], b Bid) (bool, error) {
-	if b.User == "" || len(b.User) > entity.MaxKeyLen {
+	if entity.CheckKey(b.User) != nil {
 		return false, errInvalid // closeLot could never send the charge
 	}
 	// The alarm can be late, and the clock of the next host can be behind, so check both.

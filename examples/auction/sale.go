@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -63,7 +64,7 @@ func sell(ctx context.Context, out io.Writer, node *membership.Cluster, store en
 	}
 	errs[len(users)] = s.killHost(ctx, out, kill)
 	wg.Wait()
-	if err := errors.Join(errs...); err != nil {
+	if err := cmp.Or(context.Cause(ctx), errors.Join(errs...)); err != nil {
 		return err
 	}
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/transport"
 )
 
 // An entry is the state of one key. Its fields are exported so that they move with it.
@@ -64,7 +65,7 @@ func get(ctx context.Context, node *membership.Cluster, key string) (answer, err
 		// In memory mode, Call does not repeat a request that was in flight when its host
 		// crashed, because the handler may have run. Repeating this one is harmless.
 		a, err := fetch.Call(ctx, node, key, struct{}{})
-		if !errors.Is(err, entity.ErrUnknownOutcome) {
+		if !errors.Is(err, transport.ErrNodeDown) {
 			return a, err
 		}
 	}
