@@ -80,14 +80,9 @@ func parseMeta(data []byte) (m meta, err error) {
 
 // appendTo appends the encoding of m.
 func (m *meta) appendTo(dst []byte) ([]byte, error) {
-	known := struct {
-		Alarm    int64     `cbor:"1,keyasint,omitempty"`
-		Horizon  int64     `cbor:"2,keyasint,omitempty"`
-		Sessions []session `cbor:"3,keyasint,omitempty"`
-	}{m.alarm, m.horizon, m.sessions}
-	b, err := wire.AppendBody(dst, &known, nil)
-	if err != nil || len(m.unknown) == 0 {
-		return b, err
+	b := m.appendKnown(dst)
+	if len(m.unknown) == 0 {
+		return b, nil
 	}
 	var all map[uint64]cbor.RawMessage
 	if err := wire.Unmarshal(b[len(dst):], &all); err != nil {
@@ -95,6 +90,68 @@ func (m *meta) appendTo(dst []byte) ([]byte, error) {
 	}
 	maps.Copy(all, m.unknown)
 	return wire.AppendBody(dst, all, nil)
+}
+
+// The major types of CBOR.
+const (
+	cborUint     = 0 << 5
+	cborNegative = 1 << 5
+	cborBytes    = 2 << 5
+	cborArray    = 4 << 5
+	cborMap      = 5 << 5
+)
+
+// appendKnown appends a map of the nonzero fields. It avoids the reflective encoder, because each
+// commit of an idle key runs on a new goroutine, whose stack that encoder grows several times.
+func (m *meta) appendKnown(b []byte) []byte {
+	size := 24
+	for i := range m.sessions {
+		size += m.sessions[i].size()
+	}
+	head := len(b)
+	b = append(slices.Grow(b, size), cborMap) // each entry increments its length
+	if m.alarm != 0 {
+		b[head]++
+		b = appendInt(append(b, metaAlarm), m.alarm)
+	}
+	if m.horizon != 0 {
+		b[head]++
+		b = appendInt(append(b, metaHorizon), m.horizon)
+	}
+	if len(m.sessions) > 0 {
+		b[head]++
+		b = appendHead(append(b, metaSessions), cborArray, uint64(len(m.sessions)))
+	}
+	for _, s := range m.sessions {
+		b = appendHead(appendHead(append(b, cborArray|5), cborUint, s.Client), cborUint, s.Floor)
+		b = appendHead(appendInt(appendInt(b, s.Began), s.Written), cborArray, uint64(len(s.Receipts)))
+		for _, r := range s.Receipts {
+			b = appendHead(append(b, cborArray|2), cborUint, r.Seq)
+			b = append(appendHead(b, cborBytes, uint64(len(r.Result))), r.Result...)
+		}
+	}
+	return b
+}
+
+func appendInt(b []byte, n int64) []byte {
+	if n < 0 {
+		return appendHead(b, cborNegative, uint64(^n))
+	}
+	return appendHead(b, cborUint, uint64(n))
+}
+
+func appendHead(b []byte, major byte, n uint64) []byte {
+	switch {
+	case n < 24:
+		return append(b, major|byte(n))
+	case n < 1<<8:
+		return append(b, major|24, byte(n))
+	case n < 1<<16:
+		return binary.BigEndian.AppendUint16(append(b, major|25), uint16(n))
+	case n < 1<<32:
+		return binary.BigEndian.AppendUint32(append(b, major|26), uint32(n))
+	}
+	return binary.BigEndian.AppendUint64(append(b, major|27), n)
 }
 
 func (m *meta) session(client uint64) *session {

@@ -3,6 +3,8 @@ package entity
 import (
 	"bytes"
 	"errors"
+	"reflect"
+	"slices"
 	"testing"
 	"time"
 )
@@ -59,6 +61,19 @@ func TestMetaEncodingIsStable(t *testing.T) {
 	again, _ := m.appendTo(nil)
 	if err != nil || m.alarm != 5 || m.horizon != 6 || !found || string(r) != "\x00\x01" || string(again) != data {
 		t.Errorf("got %+v, %v, which encodes as %q", m, err, again)
+	}
+}
+
+// The encoder is written by hand, so the decoder checks it at each boundary of an integer's width.
+func TestMetaRoundTrip(t *testing.T) {
+	for _, n := range []uint64{0, 23, 24, 1<<8 - 1, 1 << 8, 1<<16 - 1, 1 << 16, 1<<32 - 1, 1 << 32, 1<<63 - 1, 1 << 63, 1<<64 - 1} {
+		s := session{Client: n, Floor: n + 1, Began: int64(n), Written: ^int64(n), Receipts: []receipt{{Seq: n, Result: make([]byte, 1+n%(1<<17))}}}
+		want := meta{alarm: int64(n), horizon: -int64(n), sessions: slices.Repeat([]session{s}, 1+int(n%29))}
+		data, _ := want.appendTo(nil)
+		got, err := parseMeta(data)
+		if got.unknown = nil; err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%d: the meta changed in a round trip, with error %v", n, err)
+		}
 	}
 }
 
