@@ -14,5 +14,5 @@
 // Command cmd/record and package clients test hashring/compat against other programs.
 //
 // This module is outside the workspace, so that the compared libraries do not raise the
-// dependency versions of the other modules.
+// dependency versions of the other modules. It needs Go 1.26.5, because francis does.
 package bench

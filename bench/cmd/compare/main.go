@@ -85,6 +85,7 @@ func groups() []report.Group {
 		transport.DistanceGroup(),
 		membership.Group(),
 		entity.Group(),
+		entity.DurableGroup(),
 	}
 }
 

@@ -19,6 +19,8 @@ const kindName = "bench"
 type state struct {
 	Calls int
 	Data  []byte
+
+	Received int `cbor:",omitempty"` // messages
 }
 
 // newKind returns the measured kind, with the default limits.

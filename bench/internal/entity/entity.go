@@ -1,4 +1,5 @@
-// Package entity measures package entity: calls, dormant states, draining and settling.
+// Package entity measures package entity: calls, dormant states, draining and settling, and
+// methods on a real database.
 //
 // All nodes run in this process. Settling uses an in-memory network, and the rest TCP on
 // loopback.

@@ -1,0 +1,62 @@
+package entity
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"net"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/stdlib"
+)
+
+var errNoPostgres = errors.New("needs Linux and PostgreSQL's server programs")
+
+// A pgServer is a running PostgreSQL server.
+type pgServer struct {
+	url  string
+	cpu  func() time.Duration // of all its processes
+	stop func()
+}
+
+// open returns a pool whose round trips take longer by delay.
+func (p *pgServer) open(conns int, delay time.Duration) (*sql.DB, error) {
+	config, err := pgx.ParseConfig(p.url)
+	if err != nil {
+		return nil, err
+	}
+	dial := config.DialFunc
+	config.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := dial(ctx, network, addr)
+		if err != nil || delay == 0 {
+			return conn, err
+		}
+		return delayedConn{conn, delay}, nil
+	}
+	db := stdlib.OpenDB(*config)
+	db.SetMaxOpenConns(conns)
+	db.SetMaxIdleConns(conns)
+	return db, nil
+}
+
+type delayedConn struct {
+	net.Conn
+	delay time.Duration
+}
+
+func (c delayedConn) Write(b []byte) (int, error) {
+	time.Sleep(c.delay)
+	return c.Conn.Write(b)
+}
+
+// freePort returns a port that was free a moment ago.
+func freePort() (string, error) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return "", err
+	}
+	defer l.Close()
+	_, port, err := net.SplitHostPort(l.Addr().String())
+	return port, err
+}
