@@ -1,6 +1,7 @@
 package keys
 
 import (
+	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
@@ -180,6 +181,24 @@ func complete(line string) bool {
 	return len(tokens) >= combinedFields && !slices.ContainsFunc(tokens, func(t token) bool { return t.open == 0 && strings.HasPrefix(t.text, `"`) })
 }
 
+// withoutFileName removes the file name and line number that grep puts before the address of a client.
+func withoutFileName(host string) string {
+	name, rest, ok := strings.Cut(host, ":")
+	if !ok || strings.Trim(name, "0123456789abcdefABCDEF") == "" { // an IPv6 address
+		return host
+	}
+	number, after, _ := strings.Cut(rest, ":")
+	if !digits(number) {
+		after = rest
+	}
+	for _, s := range []string{rest, after} {
+		if _, err := netip.ParseAddr(s); err == nil {
+			return s
+		}
+	}
+	return host
+}
+
 // combinedRecords returns the parser that takes one field as the key.
 func combinedRecords(field string, custom bool) parser {
 	return func(dst []Record, line []byte) ([]Record, *lineError) {
@@ -194,7 +213,7 @@ func combinedRecords(field string, custom bool) parser {
 		case "uri":
 			key = c.URI
 		case "host":
-			key = c.Host
+			key = withoutFileName(c.Host)
 		case "user":
 			key = c.User
 		case "agent":

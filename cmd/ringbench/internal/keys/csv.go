@@ -134,7 +134,8 @@ func (r *reading) eachCSV(ctx context.Context, f Format, yield func(Record) erro
 	} else if err := c.startNamed(f); err != nil {
 		return err
 	}
-	for ctx.Err() == nil {
+	var previous []string // the last record
+	for gap := false; ctx.Err() == nil; {
 		first, ok := r.lines.peek(0)
 		if !ok {
 			return r.lines.err
@@ -147,9 +148,18 @@ func (r *reading) eachCSV(ctx context.Context, f Format, yield func(Record) erro
 		if why == nil && c.delimiter == space && first.text[0] == '#' {
 			why = skip(reasonComment)
 		}
+		if why == nil && c.header != nil {
+			if header, err := c.nextTable(first.n, fields, previous, gap); err != nil {
+				return err
+			} else if header {
+				why = skip("header of another table")
+			}
+		}
 		if why == nil {
 			record, why = c.record(first.n, fields)
+			previous = fields
 		}
+		gap = why != nil
 		if why == nil && len(c.header) > 1 && len(fields) == 1 && bytes.IndexByte(first.text, c.delimiter) < 0 {
 			c.warnOnce("narrow", "line %d has 1 field, but the header has %d; using it as a key", first.n, len(c.header))
 		}
@@ -161,6 +171,38 @@ func (r *reading) eachCSV(ctx context.Context, f Format, yield func(Record) erro
 		r.lines.drop(used)
 	}
 	return ctx.Err()
+}
+
+// nextTable reports whether a row is a header with other columns, and if so finds the
+// key and the time in it. Gap reports that the line above the row was skipped.
+func (c *csvReader) nextTable(line int64, fields, previous []string, gap bool) (bool, error) {
+	key := strings.TrimSpace(c.header[c.key])
+	if len(fields) < 2 || !gap && fields[0] != c.header[0] && !slices.Contains(fields, c.header[c.key]) ||
+		slices.Equal(fields, c.header) || slices.ContainsFunc(fields, isValue) {
+		return false, nil
+	}
+	shared := matching(c.header, func(name string) bool { name = strings.TrimSpace(name); return name != "" && column(fields, name) >= 0 })
+	if shared < 2 && (!gap || shared == 0) {
+		if gap && len(previous) > 0 && slices.ContainsFunc(previous, isValue) && !slices.Contains(fields, "") {
+			c.warnOnce("header", "line %d may be the header of another table but is read as data; keep one table per file", line)
+		}
+		return false, nil
+	}
+	find := func(i int) (int, error) {
+		name := strings.TrimSpace(c.header[i])
+		if i = column(fields, name); i < 0 {
+			return i, &InputError{Source: c.name, Line: line, Err: fmt.Errorf(
+				"a second table starts here, with the header %s and no column %s; keep one table per file", excerpts(fields), textfile.Excerpt(name))}
+		}
+		return i, nil
+	}
+	var err error
+	if c.key, err = find(c.key); err == nil && c.at >= 0 {
+		c.at, err = find(c.at)
+	}
+	c.header = fields
+	c.warnOnce("table", "another table starts on line %d; reading its column %s too", line, textfile.Excerpt(key))
+	return true, err
 }
 
 // sepLine returns the delimiter that a line such as sep=; declares.

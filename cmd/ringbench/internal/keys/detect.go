@@ -13,10 +13,22 @@ import (
 // recordPattern matches lines that have several fields without being CSV or
 // JSON: logfmt, and fields separated by spaces with a time, an address, a count,
 // an HTTP method or a log level among the first. It also matches a word with a
-// count, numbered redis-cli replies, and the output of memcached -vv.
+// count, numbered redis-cli replies, the output of memcached -vv and of md5sum, a word
+// followed by a path or a key with colons, and numbers separated by "::".
 var recordPattern = regexp.MustCompile(`^[\w.]+=("[^"]*"|\S*) +[\w.]+=|\d\d:\d\d:\d\d\S* +\S+ |^\[?\d{4}[-/]\d\d[-/]\d\d\S* +\S|` +
 	`^\d+(\.\d+){3}\S* +\S|^\d{10}[\d.]* +\S|^ +\d+ \S|^(GET|POST|PUT|HEAD|DELETE|INFO|WARN|ERROR|DEBUG) +\S| HTTP/\d|` +
-	`^\S+ +\d+$|^\d+ +\S+$|^ *\d+\) "|^[<>]\d+ `)
+	`^\S+ +\d+$|^\d+ +\S+$|^ *\d+\) "|^[<>]\d+ |^[[:xdigit:]]{32,} +\S|^\S+ +\S+[/:]\S|^\d+::\d+::`)
+
+// structurePattern matches a line that divides a file or frames a table: an INI section,
+// the file name that head and tail print, a rule, and psql's row count.
+var structurePattern = regexp.MustCompile(`^(\[[A-Za-z][\w. -]*\]|==> .* <==|[-=+]{3,}|\(\d+ rows?\))$`)
+
+// These match an item of a YAML list, a line of XML, and the first two lines of a Redis command.
+var (
+	yamlPattern = regexp.MustCompile(`^ *- \S`)
+	xmlPattern  = regexp.MustCompile(`^<[?!]?[A-Za-z].*>$`)
+	respPattern = regexp.MustCompile(`^\*\d+\n\$\d+$`)
+)
 
 // operationPattern matches the operations of cache and storage traces.
 var operationPattern = regexp.MustCompile(`(?i)^(get|gets|set|add|put|post|head|del|delete|read|write|insert|update|scan|hit|miss|r|w)$`)
@@ -74,9 +86,22 @@ func (r *reading) detect() Format {
 		return f
 	}
 	if what, advice := lookalike(sample); what != "" {
-		r.warn("using whole lines as keys, but this looks like %s; %s, and --format lines silences this warning", what, advice)
+		r.warnOnce(notKeys, "using whole lines as keys, but this looks like %s; %s, and --format lines silences this warning", what, advice)
 	}
+	r.guessed = true
 	return f
+}
+
+// notKeys is the kind of the warnings that whole lines may not be keys.
+const notKeys = "lines"
+
+// checkStructure warns if a line that is about to become a key looks like a title or a rule.
+// Unlike records, such a line may first occur anywhere in a file.
+func (r *reading) checkStructure(l line) {
+	if strings.IndexByte("[=-+(", l.text[0]) >= 0 && !r.warned[notKeys] && structurePattern.Match(l.text) {
+		r.warnOnce(notKeys, "using whole lines as keys, but line %d, %s, looks like the title of a section or the frame of a table; "+
+			"remove such lines, and --format lines silences this warning", l.n, textfile.Excerpt(string(l.text)))
+	}
 }
 
 // lookalike names the kind of records that the lines resemble, if any, and the
@@ -99,6 +124,14 @@ func lookalike(sample []string) (what, advice string) {
 		return "JSON Lines with the fields " + excerpts(slices.Sorted(maps.Keys(o))), "--format json:.FIELD selects one"
 	case first == "[", first == "{", strings.HasPrefix(first, `[{`), strings.HasPrefix(first, `["`):
 		return "a JSON document", "convert it to one object per line with jq -c '.[]' and use --format json:.FIELD"
+	case most(sample, yamlPattern.MatchString):
+		return "a YAML list", "--format 'regex:- (.+)' selects its items"
+	case most(sample, func(s string) bool { return xmlPattern.MatchString(strings.TrimSpace(s)) }):
+		return "XML", "--format regex:PATTERN selects any part of a line"
+	case len(sample) > 1 && respPattern.MatchString(sample[0]+"\n"+sample[1]):
+		return "the Redis protocol, as in an append-only file", "record the commands with MONITOR instead"
+	case width == 1 && len(sample) > 2 && !strings.ContainsAny(first, "0123456789 #") && matching(sample, isValue) == len(sample)-1:
+		return "numbers below the header " + textfile.Excerpt(first), "--format csv:" + clip(first) + " skips it"
 	case len(rows) > 0 && keyColumn(rows[0]) >= 0 && (width > 1 || len(sample) > 1),
 		width > 1 && (d == '\t' || hasHeader(rows) || !most(sample, recordPattern.MatchString)), len(rows) > 0 && most(sample, quoted):
 		return describeTable("CSV", "csv", rows)

@@ -87,30 +87,44 @@ func TestAccessLogsAreDetected(t *testing.T) {
 
 func TestLinesThatLookLikeRecordsGetAWarning(t *testing.T) {
 	for text, want := range map[string]string{
-		"0,/a,9\n1,/b,9":                    "--format csv:2",
-		"Report\nsize;Key\n1;a\n2;b":        "--format csv:Key",
-		"a\t1\nb\t2":                        "--format csv:1",
-		"key\na\nb":                         "--format csv:key",
-		"\"a\"\n\"b\"":                      "--format csv:1",
-		`{"path":"/a","size":1}`:            `fields ["path" "size"]; --format json:`,
-		"[\n\"a\",\n\"b\"\n]":               "jq",
-		"level=info key=a":                  "--format fields:N",
-		"2025-03-03 12:00:00,123 INFO a":    "--format fields:N",
-		"      7 a\n      2 b":              "--format fields:N",
-		"https://e.example/a?b=1&c=2\n/b,c": "",
-		"user:1:name\nuser:2:name":          "",
-		"New York\nSan Jose\nOK":            "",
-		"1) \"a\"\n2) \"b\"":                "--format fields:N",
-		"user:1 15\nuser:2 7":               "--format fields:N",
-		"<28 get a\n>28 END":                "--format fields:N",
-		"2025-03-03\t12:00:00\tHIT\t/a":     "--format csv:4",
-		"100 7 512\n103 7 512":              "--format fields:N",
-		"get a\nset b x":                    "--format fields:N",
-		"op_time,block\n1700000000,b-17":    "--format csv:NAME",
-		"1,hm,Read,9\n2,hm,Write,7":         "--format csv:N ",
-		"#Fields: ts block\n1 a":            "--format fields:NAME",
-		"OK":                                "",
-		"20250303\n192.0.2.1":               "",
+		"0,/a,9\n1,/b,9":                       "--format csv:2",
+		"Report\nsize;Key\n1;a\n2;b":           "--format csv:Key",
+		"a\t1\nb\t2":                           "--format csv:1",
+		"key\na\nb":                            "--format csv:key",
+		"\"a\"\n\"b\"":                         "--format csv:1",
+		`{"path":"/a","size":1}`:               `fields ["path" "size"]; --format json:`,
+		"[\n\"a\",\n\"b\"\n]":                  "jq",
+		"level=info key=a":                     "--format fields:N",
+		"2025-03-03 12:00:00,123 INFO a":       "--format fields:N",
+		"      7 a\n      2 b":                 "--format fields:N",
+		"https://e.example/a?b=1&c=2\n/b,c":    "",
+		"user:1:name\nuser:2:name":             "",
+		"New York\nSan Jose\nOK":               "",
+		"1) \"a\"\n2) \"b\"":                   "--format fields:N",
+		"user:1 15\nuser:2 7":                  "--format fields:N",
+		"<28 get a\n>28 END":                   "--format fields:N",
+		"2025-03-03\t12:00:00\tHIT\t/a":        "--format csv:4",
+		"100 7 512\n103 7 512":                 "--format fields:N",
+		"get a\nset b x":                       "--format fields:N",
+		"op_time,block\n1700000000,b-17":       "--format csv:NAME",
+		"1,hm,Read,9\n2,hm,Write,7":            "--format csv:N ",
+		"#Fields: ts block\n1 a":               "--format fields:NAME",
+		"alice photos/a.jpg\nbob photos/b.jpg": "--format fields:N",
+		"d41d8cd98f00b204e9800998ecf8427e  a":  "--format fields:N",
+		"HGET user:a name\nINCR c:a":           "--format fields:N",
+		"1::1193::5::978300760":                "regex:PATTERN",
+		"customer_id\n17\n18":                  "--format csv:customer_id",
+		"a\nb\n[cold]\nc":                      "line 3",
+		"==> a.txt <==\na":                     "line 1",
+		"  k\n-----\n a\n(1 row)":              "line 2",
+		"+---+\n| k |\n+---+":                  "--format",
+		"keys:\n  - a\n  - b":                  "YAML",
+		"<urlset>\n<loc>/a</loc>":              "XML",
+		"*2\n$3\nGET\n$1\na":                   "Redis protocol",
+		"fe80::1\n[::1]\n-1\n-\na::b::c":       "",
+		strings.Repeat("a\n", 200) + "[cold]":  "line 201",
+		"OK":                                   "",
+		"20250303\n192.0.2.1":                  "",
 	} {
 		set, note := notes(t, text, "")
 		wantKeys(t, set, strings.Split(text, "\n")...)
@@ -142,6 +156,11 @@ func TestFieldsAndPatterns(t *testing.T) {
 		{"op=get key=a\nstarted\nop=set key=b", `regex:key=(\S+)`, "", "a|b", false},
 		{"at 1741003200 a", `regex:(?P<time>\d+) (\w)`, "", "a", true},
 		{"get a 03/03/2025 12:00", `regex:(\w+) (?P<key>\w) (?P<at>.*)`, "at:dmy", "a", true},
+		{`old/access.log.1:192.0.2.1 - -` + stamp + request + reply, "combined:host", "", "192.0.2.1", true},
+		{`access.log:2001:db8::1 - -` + stamp + request + reply, "combined:host", "", "2001:db8::1", true},
+		{`access.log:12:192.0.2.1 - -` + stamp + request + reply, "combined:host", "", "192.0.2.1", true},
+		{`::ffff:192.0.2.1 - -` + stamp + request + reply, "combined:host", "", "::ffff:192.0.2.1", true},
+		{"t,key\n1741003200,a\nkey,t\nb,1741003201", "csv:key", "t", "a|b", true},
 		{"x user:1 y", `regex:user:\d+`, "", "user:1", false},
 		{`Mar  3 12:00:01 host app[1]: {"k":"a","msg":"hit"}`, "json:.k", "", "a", false},
 		{`{"log":"{\"k\":\"a\"}\n"}`, "json:.k", "", "a", false},
@@ -225,12 +244,24 @@ func TestCSVDialects(t *testing.T) {
 		{"1|a\n2|b", "csv:2", "a|b", 0, "each bar"},
 		{" key | n\n-----+---\n a   | 1\n(1 row)", "csv:key", "a", 2, ""},
 		{"| key | n |\n|:--|--:|\n| a | 1 |", "csv:key", "a", 1, ""},
+		{"time,key\n1,a\nkey,time\nb,2", "csv:key", "a|b", 1, "another table starts on line 3"},
+		{"time,key\n1,a\n\nKey,size,owner\nb,2,x", "csv:key", "a|b", 2, "another table starts on line 4"},
+		{"time,key\n1,a\n\nhost,state\nb,up", "csv:key", "a|state|up", 1, "line 4 may be the header of another table"},
+		{"kind,key\nkey,a\nkind,b\n\nx,c", "csv:key", "a|b|c", 1, ""},
 		{"key,n\n---,1\na,2\nExported today", "csv:key", "---|a|Exported today", 0, "line 4 has 1 field"},
 	} {
 		set, note := notes(t, tt.text, tt.format)
 		wantKeys(t, set, strings.Split(tt.want, "|")...)
 		if set.Skips().Total != tt.skipped || (note == "") != (tt.warning == "") || !strings.Contains(note, tt.warning) {
 			t.Errorf("%q: skipped %d with note %q, want %d and %q", tt.text, set.Skips().Total, note, tt.skipped, tt.warning)
+		}
+	}
+}
+
+func TestSecondTableWithoutTheKeyIsRefused(t *testing.T) {
+	for _, text := range []string{"time,key\n1,a\n\ntime,size\n2,9", "time,op,key\n1,r,a\n2,r,b\ntime,op,size\n2,r,9"} {
+		if _, err := load(t, text, "csv:key", ""); err == nil || !strings.Contains(err.Error(), "4: a second table") {
+			t.Errorf("%q: got error %v, want one that names the second table", text, err)
 		}
 	}
 }

@@ -25,6 +25,8 @@ type reading struct {
 	skips  Skips
 	notes  []string
 	warned map[string]bool
+
+	guessed bool // whole lines are the keys only because no other format was detected
 }
 
 func (r *reading) warn(format string, args ...any) {
@@ -110,6 +112,9 @@ func (r *reading) eachLine(ctx context.Context, f Format, yield func(Record) err
 		}
 		if line.n&0xff == 0 && ctx.Err() != nil {
 			return ctx.Err()
+		}
+		if line.why == nil && r.guessed {
+			r.checkStructure(line)
 		}
 		if line.why == nil {
 			records, line.why = parse(records[:0], line.text)
