@@ -22,6 +22,10 @@ const (
 // fence encloses a list that was copied from a Markdown document.
 const fence = "```"
 
+// boxDrawing turns the frame of a table into ASCII.
+var boxDrawing = strings.NewReplacer("│", "|", "─", "-", "┌", "+", "┬", "+", "┐", "+", "├", "+", "┼", "+", "┤", "+", "└", "+", "┴", "+", "┘", "+",
+	"╭", "+", "╮", "+", "╰", "+", "╯", "+")
+
 // headerAdvice resolves most errors in a list.
 const headerAdvice = `for a table, start with a header line such as "id,weight,zone"`
 
@@ -61,6 +65,9 @@ func uncommented(text string) string {
 // list detects the form of a list that is not JSON, and reads it.
 func (p *parser) list() error {
 	text := string(p.data)
+	if strings.Contains(text, "──") {
+		text = boxDrawing.Replace(text)
+	}
 	var head []line
 	for l := range lines(text) {
 		if len(l.text) > maxLine {
@@ -134,12 +141,20 @@ func findSeparator(head []line) rune {
 // plain reads one node per line: id, weight, zone.
 func (p *parser) plain(text string) error {
 	p.top.Form, p.top.how = Text, "lines of id [weight] [zone]"
+	last, title := -1, "" // the previous node's line, and its text if it starts a group
 	for l := range lines(text) {
 		fields := strings.Fields(uncommented(l.text))
 		if len(fields) == 0 {
 			p.top.Skipped++
 			continue
 		}
+		if title != "" && isTitle(title, fields[0]) {
+			p.warn("line %d may be a header or a title but is read as the node %s; to confirm the ID, add a space and its weight", last, textfile.Excerpt(title))
+		}
+		if title = ""; l.number > last+1 && len(fields) == 1 {
+			title = fields[0]
+		}
+		last = l.number
 		if err := notANode(l.text); err != nil {
 			return p.onLine(l.number, err)
 		}
@@ -167,6 +182,9 @@ func (p *parser) plain(text string) error {
 		if serverPattern.MatchString(n.ID) {
 			p.warn("line %d looks like twemproxy's host:port:weight but is read as the ID %s", l.number, textfile.Excerpt(n.ID))
 		}
+		if err := p.checkID(l.number, n.ID); err != nil {
+			return err
+		}
 		if err := p.add(l.number, n); err != nil {
 			return err
 		}
@@ -179,6 +197,8 @@ var (
 	iniSection = regexp.MustCompile(`^\s*\[(\w[\w. -]*(:vars|:children)?)\][ \t]*([#;].*)?(\n|$)`)
 	// yamlLine matches a list item, a key, or the start of a document.
 	yamlLine = regexp.MustCompile(`^(- +\S|[\w.-]+:$|[\w.-]+: +[^\d\s]|---$)`)
+	// haproxyLine matches the start of a section, or a server with its address.
+	haproxyLine = regexp.MustCompile(`^((backend|frontend|listen) +[^\d\s]\S*$|server +[^\d\s]\S* +\S+:\d)`)
 	// heading matches a rule, or a title between such characters.
 	heading = regexp.MustCompile(`^[-=*_]{2,}( .* [-=*_]{2,})?$`)
 )
@@ -191,6 +211,8 @@ func notANode(text string) error {
 		return fmt.Errorf("%s starts a group, as in an INI file or an Ansible inventory"+advice, textfile.Excerpt(text))
 	case yamlLine.MatchString(text):
 		return fmt.Errorf("%s looks like YAML or the title of a section"+advice, textfile.Excerpt(text))
+	case haproxyLine.MatchString(text):
+		return fmt.Errorf("%s looks like HAProxy's configuration; list only the servers, one per line, each with its weight", textfile.Excerpt(text))
 	case heading.MatchString(text):
 		return fmt.Errorf("%s looks like the heading of a section"+advice, textfile.Excerpt(text))
 	}

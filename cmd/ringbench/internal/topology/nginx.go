@@ -100,18 +100,22 @@ func (p *parser) upstreams(text string) (map[string][]directive, error) {
 	return blocks, nil
 }
 
-// nginxServer adds the server of a directive, unless nginx sends it no requests.
+// nginxServer adds the server of a directive, unless nginx sends it no new requests.
 func (p *parser) nginxServer(d directive) (err error) {
 	n, parameters := hashring.Node{ID: d.words[1], Weight: 1}, d.words[2:]
-	if slices.Contains(parameters, "server") {
-		return p.onLine(d.line, errors.New("missing semicolon after an nginx server directive"))
+	if slices.ContainsFunc(parameters, func(s string) bool {
+		return !strings.Contains(s, "=") && !slices.Contains([]string{"down", "backup", "drain", "resolve"}, s)
+	}) {
+		return p.onLine(d.line, errors.New("missing semicolon after an nginx server directive, or an unknown parameter"))
 	}
 	for _, parameter := range parameters {
 		if weight, ok := strings.CutPrefix(parameter, "weight="); ok {
 			if n.Weight, err = parseWeight(weight); err != nil {
 				return p.onLine(d.line, err)
 			}
-		} else if parameter == "down" || parameter == "backup" {
+		} else if strings.HasPrefix(parameter, "service=") {
+			p.warn("server %s on line %d stands for the servers of its SRV records but is read as one node; list those servers instead", n.ID, d.line)
+		} else if parameter == "down" || parameter == "backup" || parameter == "drain" {
 			p.top.Skipped++
 			p.note("skipped server %s on line %d, which is marked %s", n.ID, d.line, parameter)
 			return nil

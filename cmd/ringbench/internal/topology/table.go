@@ -12,8 +12,13 @@ import (
 	"github.com/clusterluck/clusterluck/internal/textfile"
 )
 
+const repeatedHeader = "the header is repeated on line %d; reading the nodes of both tables"
+
 // weighted matches a line that starts with an ID and a weight.
 var weighted = regexp.MustCompile(`^\s*[^\s,;]*[^\s,;:][\s,;]+\d+([\s,;]|$)`)
+
+// rowCount matches the last line of a result of psql or mysql.
+var rowCount = regexp.MustCompile(`^(\(\d+ rows?\)|\d+ rows? in set\b.*)$`)
 
 // table reads the rows below h. Head holds the first lines, including h's.
 func (p *parser) table(text string, h *header, head []line) error {
@@ -64,7 +69,7 @@ func (p *parser) aligned(text string, first int, h *header) error {
 			if i+1 < len(all) && p.otherKind(h.split(all[i+1].text), h) {
 				return p.onLine(first+all[i].number-1, errors.New("a second table with another kind of resource starts here; keep only the table of nodes"))
 			}
-			p.note("the header is repeated on line %d; reading the nodes of both tables", first+all[i].number-1)
+			p.note(repeatedHeader, first+all[i].number-1)
 			continue
 		}
 		if gap && len(h.names) > 2 && strings.HasPrefix(l.text, "Note: ") {
@@ -125,16 +130,20 @@ func (p *parser) records(text string, first int, h *header) error {
 	}
 }
 
-// row adds the node of one row. It skips empty rows, rules, fences and repeated headers.
+// row adds the node of one row. It skips empty rows, rules, fences, row counts and repeated headers.
 // Gap reports that an empty row precedes it.
 func (p *parser) row(number int, cells []string, h *header, gap bool) error {
-	if strings.Trim(strings.Join(cells, ""), "-=+: `") == "" || h.line > 0 && slices.Equal(cells, h.names) {
+	text, repeated := strings.Join(cells, " "), h.line > 0 && slices.Equal(cells, h.names)
+	if repeated {
+		p.note(repeatedHeader, number)
+	}
+	if repeated || strings.Trim(text, "-=+: `") == "" || strings.Contains(text, " row") && rowCount.MatchString(text) {
 		p.top.Skipped++
 		return nil
 	}
 	if h.startsAnother(cells, gap) {
 		return p.onLine(number, fmt.Errorf("a second table with other columns starts here, with %s; keep only the table of nodes",
-			textfile.Excerpt(strings.Join(cells, " "))))
+			textfile.Excerpt(text)))
 	}
 	if filled(cells) == 1 {
 		if err := notANode(strings.Join(cells, "")); err != nil {
@@ -162,6 +171,8 @@ func (p *parser) row(number int, cells []string, h *header, gap bool) error {
 		return nil
 	case len(cells) > len(h.names) && filled(cells[len(h.names):]) > 0:
 		err = fmt.Errorf("%d fields, want at most %d", len(cells), len(h.names))
+	case h.line > 0 && len(h.names) == 2 && h.roles() == 1 && h.id == 0 && (label == "weight" || label == "zone"):
+		err = errors.New("the fields of a node are listed one per line; want one node per row")
 	case strings.Contains(n.ID+n.Zone, "\n"):
 		err = errors.New("line break in an ID or a zone; check the quotes")
 	case filled(cells) == 1 && len(h.names) > 1 && strings.Contains(n.ID, " "):
@@ -180,8 +191,14 @@ func (p *parser) row(number int, cells []string, h *header, gap bool) error {
 	if h.line == 0 {
 		p.checkPort(number, n)
 	}
+	if name := h.names[h.id]; len(h.names) > 1 && strings.HasSuffix(strings.ToLower(name), "s") && integer(n.ID) {
+		p.warn("the column %s may hold counts but is read as IDs; name the column of IDs id", textfile.Excerpt(name))
+	}
 	if gap && filled(cells) == 1 && len(h.names) > 1 {
 		p.warn("line %d may be the title of a section but is read as the node %s", number, textfile.Excerpt(n.ID))
+	}
+	if err := p.checkID(number, n.ID); err != nil {
+		return err
 	}
 	return p.add(number, n)
 }

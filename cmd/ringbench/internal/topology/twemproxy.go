@@ -1,9 +1,11 @@
 package topology
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"regexp"
 	"strings"
 
@@ -18,7 +20,7 @@ var (
 	// poolPattern matches the key that lists the servers of a twemproxy pool.
 	poolPattern = regexp.MustCompile(`(?m)^[ \t]*servers:`)
 	// serverPattern matches "host:port:weight" or "/socket:weight", and an optional alias.
-	serverPattern = regexp.MustCompile(`^((?:[^\s:/,;|]+|\[[^]\s]+\]):\d{2,5}|/[^\s:]+):(\d+)(?:\s+(\S+))?$`)
+	serverPattern = regexp.MustCompile(`^((?:[^\s:/,;|=]+|\[[^]\s]+\]):\d{2,5}|/[^\s:]+):(\d+)(?:\s+(\S+))?$`)
 )
 
 // A pool holds the settings of a twemproxy pool that decide the placement.
@@ -41,6 +43,12 @@ func (p *parser) twemproxy() error {
 	}
 	if err != nil {
 		return p.onLine(0, fmt.Errorf("the input looks like YAML, but is not a twemproxy configuration: %w", err))
+	}
+	documents := yaml.NewDecoder(bytes.NewReader(p.data))
+	var second any
+	_ = documents.Decode(new(yaml.Node)) // it has been parsed above
+	if err := documents.Decode(&second); second != nil || err != nil && err != io.EOF {
+		return p.onLine(0, errors.New("the input has several YAML documents; keep the one with twemproxy's pools"))
 	}
 	name, pool, err := choose(p, "twemproxy pools", pools)
 	if err != nil {
@@ -103,6 +111,9 @@ func (p *parser) twemproxyServer(line int, entry string) error {
 	weight, err := parseWeight(m[2])
 	if err != nil {
 		return p.onLine(line, err)
+	}
+	if p.top.Form == Text && weight > 1024 && portLike(hashring.Node{Weight: weight}) {
+		p.warn("the weight %d on line %d looks like a second port; if the whole line is an ID, add a space and its weight", weight, line)
 	}
 	return p.add(line, hashring.Node{ID: cmp.Or(alias, address), Weight: weight})
 }

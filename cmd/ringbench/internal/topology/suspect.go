@@ -1,0 +1,59 @@
+package topology
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/clusterluck/clusterluck/internal/textfile"
+)
+
+// suspectIDs lists text that is a valid ID, but more likely another tool's syntax.
+var suspectIDs = []struct {
+	what    string
+	pattern *regexp.Regexp
+}{
+	{"a range of hosts", regexp.MustCompile(`^[^[].*\[\w+[-:]\w+[],:]|\{\w+\.\.\w+\}`)},
+	{"a quoted string", regexp.MustCompile("^['`].*['`],?$")},
+	{"a comment", regexp.MustCompile(`^(//|/\*|--)`)},
+	{"an address with further fields", regexp.MustCompile(`^[\w.-]*[g-z.][\w.-]*:\d{2,5}:[^:]+:`)},
+	{"a group of nodes, as Ceph numbers them", regexp.MustCompile(`^-\d+$`)},
+}
+
+var (
+	// label matches a YAML key, or the start of a message such as "Warning: ...".
+	label = regexp.MustCompile(`^[\w.-]+:$`)
+	// resource matches the kind in a name that kubectl prints.
+	resource = regexp.MustCompile(`^(pod|node|service|endpoints|\w+\.(apps|batch))/`)
+)
+
+// checkID warns if an ID in a list or a table is probably not the name of a node, and
+// returns an error if it is a label.
+func (p *parser) checkID(line int, id string) error {
+	if !strings.ContainsAny(id, "[{'`/:") && !strings.HasPrefix(id, "-") {
+		return nil // without matching every pattern
+	}
+	if label.MatchString(id) {
+		return p.onLine(line, fmt.Errorf("%s looks like a YAML key or a label; remove the colon or the line, or use JSON if this is an ID", textfile.Excerpt(id)))
+	}
+	const format = "line %d looks like %s but is read as the single ID %s; JSON confirms an ID"
+	for _, s := range suspectIDs {
+		if s.pattern.MatchString(id) {
+			p.warn(format, line, s.what, textfile.Excerpt(id))
+		}
+	}
+	if kind := resource.FindString(id); kind != "" && len(p.top.Nodes) > 0 && !strings.HasPrefix(p.top.Nodes[0].ID, kind) {
+		p.warn(format, line, "another kind of resource than the first node", textfile.Excerpt(id))
+	}
+	return nil
+}
+
+// isTitle reports whether the first line of a group is a word that is written unlike
+// the node below it.
+func isTitle(first, next string) bool {
+	const upper = "ABCDEFGHIJKLMNOPQRSTUVWXYZ_"
+	if first == "localhost" || strings.Trim(strings.ToUpper(first), upper) != "" {
+		return false
+	}
+	return strings.ContainsAny(next, "0123456789.") || len(first) > 1 && first == strings.ToUpper(first) && next != strings.ToUpper(next)
+}
