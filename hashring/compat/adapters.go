@@ -30,8 +30,9 @@ type Shards struct{ Picker }
 // after the client's SetAddrs, or that includes shards that the client has marked down.
 //
 // If the owner of a key is not among the names, a ring or snapshot selects the key's next
-// node that is, so the keys of a new node stay where they were until SetAddrs. With any
-// other Picker the key has no shard, and the client returns an error.
+// node that is, so the keys of a new node stay where they were until SetAddrs. A partition
+// table selects the first such replica of the key's partition. If there is none, or with
+// any other Picker, the key has no shard, and the client returns an error.
 func NewShards(p Picker, names []string) Shards {
 	live := &livePicker{p, make(map[string]bool, len(names))}
 	for _, name := range names {
@@ -54,10 +55,18 @@ func (l *livePicker) Owner(key string) (string, bool) {
 }
 
 func (l *livePicker) successor(key string) (string, bool) {
-	if ring, ok := l.Picker.(interface {
+	switch p := l.Picker.(type) {
+	case *hashring.PartitionTable:
+		var room [hashring.MaxReplicas]string
+		for _, id := range p.AppendReplicas(room[:0], p.Partition(key)) {
+			if l.names[id] {
+				return id, true
+			}
+		}
+	case interface {
 		Successors(key string) iter.Seq[hashring.Node]
-	}); ok {
-		for n := range ring.Successors(key) {
+	}:
+		for n := range p.Successors(key) {
 			if l.names[n.ID] {
 				return n.ID, true
 			}

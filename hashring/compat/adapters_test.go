@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
@@ -18,6 +19,20 @@ import (
 type keyIsOwner struct{}
 
 func (keyIsOwner) Owner(key string) (string, bool) { return key, key != "" }
+
+func TestShardsFailOverToTheReplicasOfAPartition(t *testing.T) {
+	table, err := hashring.NewPartitionTable(hashring.NodesOf("a", "b", "c"), 12, 2)
+	if err != nil {
+		t.Fatal(err)
+	}
+	shards := compat.NewShards(table, []string{"b", "c"})
+	for key := range strings.SplitSeq("abcdefghijklmnopqrstuvwxyz", "") {
+		live := slices.DeleteFunc(table.AppendReplicas(nil, table.Partition(key)), func(id string) bool { return id == "a" })
+		if got := shards.Get(key); got != live[0] {
+			t.Errorf("Get(%q) = %q, want the first live replica %q", key, got, live[0])
+		}
+	}
+}
 
 func TestSelector(t *testing.T) {
 	// The host name cannot be resolved, and "d" shares the server of "a".
