@@ -159,7 +159,7 @@ func (n *Node) tell(now time.Time, out *Output) {
 		return
 	}
 	m := &Rumor{Ring: n.ring, Self: n.entry(n.id), Entries: s.entries, Recs: s.recs, Accusations: s.accusations}
-	n.tellAll(m, n.floodLinks(now, !s.has[soft] && !s.has[urgent]), s.pass, s.from, out)
+	n.tellAll(m, n.floodLinks(now, !s.has[urgent]), s.pass, s.from, out)
 }
 
 // floodLinks returns the peers to which a flood goes. In a sparse mesh it omits the links

@@ -5,6 +5,10 @@ import "slices"
 // indirectMax limits the number of concurrent indirect probes.
 const indirectMax = 64
 
+// dialHealthMax is the highest local health multiplier at which a member opens a link for an
+// indirect probe. Below that, the suspicions that the probe prevents cost more than the link.
+const dialHealthMax = 2
+
 // An indirectProbe is a ping sent on behalf of a member whose direct probe got no
 // reply.
 type indirectProbe struct {
@@ -24,9 +28,9 @@ func (d *Detector) handlePingReq(from string, m *PingReq, out *Output) {
 		return
 	}
 	p := d.peers.byNode[m.Target]
-	// A handshake costs as much as dozens of messages. Under overload or loss most probes are
+	// A handshake costs as much as dozens of messages. Under overload most probes are
 	// late, and a new link for each of them would keep them late.
-	declined := p == nil && d.health > 0
+	declined := p == nil && d.health > dialHealthMax
 	if declined || len(d.indirect) >= indirectMax || d.status(m.Target) == Left {
 		out.Sends = append(out.Sends, Send{from, &Nack{m.Seq}})
 		return

@@ -599,7 +599,7 @@ func TestLateMemberOpensNoLinksForIndirectProbes(t *testing.T) {
 	if len(r.out.Dials) != 1 {
 		t.Fatalf("a healthy member dials %v, want the target", r.out.Dials)
 	}
-	r.now, r.out = r.now.Add(2*time.Second), liveness.Output{}
+	r.now, r.out = r.now.Add(4*time.Second), liveness.Output{}
 	r.d.Receive(r.now, "a", &liveness.PingReq{Seq: 2, Target: "far"}, &r.out)
 	if nacks := count[*liveness.Nack](r, "a"); len(r.out.Dials) != 0 || nacks != 1 {
 		t.Errorf("a late member dials %v and sends %d NACKs, want only a NACK", r.out.Dials, nacks)

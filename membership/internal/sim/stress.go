@@ -40,9 +40,9 @@ func (r StressResult) String() string {
 }
 
 const (
-	// lossRateMax is in messages per node per second: four floods to eight neighbors, and 20
-	// for repeated and indirect probes and for anti-entropy.
-	lossRateMax = 52
+	// lossRateMax is in messages per node per second: four floods to four successors, and 26
+	// for refutations, for repeated and indirect probes and for anti-entropy.
+	lossRateMax = 42
 	idleRateMax = 2.5
 	recoversIn  = 60 * second
 )
