@@ -53,7 +53,8 @@ type EntityStats struct {
 	Draining bool `json:"draining,omitempty"`
 
 	// Messages is the number of undelivered messages. In store mode, this field and the
-	// next three describe the whole kind, so every host reports the same values.
+	// next three describe the whole kind, so every host reports the same values. A host also
+	// counts the messages for a kind that it has sent to, while that kind has no host.
 	Messages int `json:"messages,omitempty"`
 	// OldestMessage is the age of the oldest undelivered message.
 	OldestMessage time.Duration `json:"oldest_message_ns,omitempty"`

@@ -29,14 +29,15 @@ type activation struct {
 
 	// Guarded by Host.mu.
 	watchdog
-	server  *genserver.Server
-	created time.Duration
-	started bool        // Kind.Init has succeeded
-	limited bool        // counts toward maxActive
-	index   int         // in Host.lru, or -1
-	rank    uint64      // lastCall when the position in Host.lru was last fixed
-	first   uint64      // lastCall before any call
-	killer  *time.Timer // set by evacuate
+	server   *genserver.Server
+	created  time.Duration
+	unmerged int         // the duplicates that it has yet to merge
+	started  bool        // Kind.Init has succeeded
+	limited  bool        // counts toward maxActive
+	index    int         // in Host.lru, or -1
+	rank     uint64      // lastCall when the position in Host.lru was last fixed
+	first    uint64      // lastCall before any call
+	killer   *time.Timer // set by evacuate
 
 	mu      sync.Mutex
 	work    work
@@ -52,6 +53,12 @@ func (a *activation) commit(state []byte) bool {
 		a.saved = state
 	}
 	return !a.revoked
+}
+
+func (a *activation) isRevoked() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.revoked
 }
 
 // savedState returns a copy of the state after the last update.
@@ -299,6 +306,10 @@ func (h *Host) finish(a *activation) {
 	a.mu.Unlock()
 	h.sample(a)
 	delete(h.evacuating, a)
+	if a.unmerged > 0 {
+		h.losses.add(a.unmerged, causeMerge)
+		a.unmerged = 0
+	}
 	r.active = nil
 	h.stats.Active--
 	if a.limited {

@@ -65,6 +65,15 @@ func (p *program[S]) alarmOf(key string, encoded []byte) (at int64) {
 	return at
 }
 
+// nextAlarm returns the alarm of the entity's state. A program without alarms keeps that of another
+// program, such as the next release.
+func (e *Entity[S]) nextAlarm(exists bool) int64 {
+	if e.host.alarms == nil && exists {
+		return e.alarm
+	}
+	return e.program.nextAlarm(e.Key(), &e.state, exists)
+}
+
 // setAlarm records the alarm of a committed state.
 func (e *Entity[S]) setAlarm(at int64, rearm bool) {
 	if at != e.alarm || rearm {

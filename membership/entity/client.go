@@ -120,8 +120,13 @@ func attempt[Rep any](ctx context.Context, c *Client, key, suffix, event string,
 	} else {
 		rep, err = genserver.Call[Rep](ctx, c.cluster.Kernel(), ref, event, req)
 	}
-	if err != nil && errors.Is(err, errShed) && handlerError(err) == nil {
-		err = c.undelivered(key, event, fmt.Errorf("%w: the entity cannot handle the call in time", transport.ErrOverload))
+	if err == nil {
+		return rep, nil
+	}
+	for _, refusal := range []error{errShed, errFull} {
+		if errors.Is(err, refusal) && handlerError(err) == nil {
+			return rep, c.undelivered(key, event, fmt.Errorf("%w: %w", transport.ErrOverload, refusal))
+		}
 	}
 	return rep, err
 }

@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/clusterluck/clusterluck/transport"
-	"github.com/clusterluck/clusterluck/transport/genserver"
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
@@ -22,8 +25,14 @@ const (
 	// time. A slow key takes one place, however many messages it has.
 	maxReceivers = 512
 
-	// maxPoolBytes limits the bodies of the messages in a pool.
-	maxPoolBytes = 64 << 20
+	// maxCascade limits the messages in memory, including those that messages and alarms have sent.
+	maxCascade = 1 << 18
+
+	// maxClaim limits the rows of one claim, and so their bytes.
+	maxClaim = 64
+
+	// deliveryTimeout limits a delivery, including its wait for a receiver that is busy or hung.
+	deliveryTimeout = 5 * time.Minute
 )
 
 // A courier delivers the messages that a host's entities send, and the messages and alarms that
@@ -36,17 +45,12 @@ type courier struct {
 	mu       sync.Mutex
 	outgoing pool                 // sent by this host's entities
 	incoming pool                 // claimed from the store, or taken from Host.alarms
-	inFlight map[string]time.Time // by ID; the time of sending if the message exists only in memory
-}
-
-// A pool counts the deliveries in flight.
-type pool struct {
-	shares // by kind and key
-	bytes  int
+	accepted map[string]*delivery // by ID
+	strays   map[string]bool      // the kinds to which the host has sent messages that no host may claim
 }
 
 func newCourier(h *Host) *courier {
-	return &courier{host: h, wakeups: make(chan struct{}, 1), inFlight: make(map[string]time.Time)}
+	return &courier{host: h, wakeups: make(chan struct{}, 1), accepted: make(map[string]*delivery), strays: make(map[string]bool)}
 }
 
 func (c *courier) wake() {
@@ -70,7 +74,7 @@ func (c *courier) run() {
 		next := earliest(nextBacklog, c.fireAlarms())
 		if free := c.free(); h.tx != nil && free > 0 {
 			if !time.Now().Before(nextClaim) {
-				nextClaim = time.Now().Add(c.claim(free))
+				nextClaim = time.Now().Add(c.claim(min(free, maxClaim)))
 			}
 			next = earliest(next, nextClaim)
 		}
@@ -113,9 +117,8 @@ func (c *courier) fireAlarms() (next time.Time) {
 			break
 		}
 		// In store mode the same alarm may be claimed meanwhile. The second delivery finds it no longer due.
-		finish := func() { h.alarms.finish(a, h.tx == nil) }
-		if !c.start(&c.incoming, Message{ID: newMessageID(), Kind: h.name, Key: a.key}, finish) {
-			finish()
+		if !c.accept(&delivery{Message: Message{ID: newMessageID(), Kind: h.name, Key: a.key}, pool: &c.incoming, alarm: a}) {
+			h.alarms.finish(a, h.tx == nil)
 		}
 	}
 	return next
@@ -136,14 +139,14 @@ func (c *courier) claim(limit int) time.Duration {
 	}
 	var pause time.Duration
 	for _, m := range messages {
-		if !c.start(&c.incoming, m, nil) {
-			pause = 10 * time.Millisecond // or a saturated key would postpone its whole backlog at once
+		if !c.accept(&delivery{Message: m, pool: &c.incoming}) {
+			pause = 2 * time.Millisecond // or a saturated key would postpone its whole backlog at once
 		}
 	}
 	if len(messages) == 0 {
 		return claimInterval
 	} else if len(messages) < limit {
-		return claimInterval / 10 // a store also limits the bytes of a claim
+		return claimInterval / 10 // more are likely to follow
 	}
 	return pause
 }
@@ -152,48 +155,98 @@ func (c *courier) claim(limit int) time.Duration {
 // of the receiving kind claims those that fail or are skipped.
 func (c *courier) sendStored(messages []Message) {
 	for _, m := range messages {
-		if targetOf(c.host.cluster, m.Kind, m.Method, methodPrefix).client.current().ring.Len() == 0 {
-			c.logFailure(m, ErrNoHost)
-		} else {
-			c.start(&c.outgoing, m, nil)
+		if c.claimed(m.Kind) {
+			c.accept(&delivery{Message: m, pool: &c.outgoing})
+			continue
+		}
+		c.mu.Lock()
+		c.strays[m.Kind] = true
+		c.mu.Unlock()
+		if c.host.mayLog(&c.nextLog, time.Second) {
+			c.host.log.Warn("entity message waits for a host that has this Store", "to", m.Kind, "key", m.Key, "method", m.Method, "id", m.ID)
 		}
 	}
 }
 
-// start delivers an alarm or a stored message in the background, and then calls done, if that is
-// not nil. It reports false if m is already in flight, or the pool has no room for it.
-func (c *courier) start(p *pool, m Message, done func()) bool {
-	receiver := m.Kind + "/" + m.Key
+// claimed reports whether a host of a kind claims messages from this host's store.
+func (c *courier) claimed(kind string) bool {
+	for n := range targetOf(c.host.cluster, kind, "", "").client.current().ring.Nodes() {
+		if strings.HasSuffix(n.Meta, ".s"+c.host.storeID) {
+			return true
+		}
+	}
+	return false
+}
+
+// accept queues an alarm or a stored message. It reports false if the courier already has it, or
+// its pool has no room.
+func (c *courier) accept(d *delivery) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if _, repeated := c.inFlight[m.ID]; repeated || p.bytes >= maxPoolBytes || !p.add(receiver, c.capacity()) {
+	if c.accepted[d.ID] != nil || d.pool.bytes >= maxPoolBytes || !d.pool.add(d.receiver(), c.capacity()) {
 		return false
 	}
-	p.bytes += len(m.Body)
-	c.inFlight[m.ID] = time.Time{}
-	go func() {
-		if err := c.deliver(m); err != nil {
-			c.logFailure(m, err)
-		}
-		c.mu.Lock()
-		p.remove(receiver)
-		p.bytes -= len(m.Body)
-		delete(c.inFlight, m.ID)
-		c.mu.Unlock()
-		if done != nil {
-			done()
-		}
-		if p == &c.incoming {
-			c.wake()
-		}
-	}()
+	d.pool.bytes += len(d.Body)
+	c.accepted[d.ID] = d
+	c.start(d.pool.push(d))
 	return true
+}
+
+// remove forgets a delivery that is neither queued nor in flight. c.mu must be held.
+func (c *courier) remove(d *delivery) {
+	d.pool.remove(d.receiver())
+	d.pool.bytes -= len(d.Body)
+	delete(c.accepted, d.ID)
+}
+
+func (c *courier) start(deliveries []*delivery) {
+	for _, d := range deliveries {
+		go c.attempt(d)
+	}
+}
+
+// attempt delivers d once. It repeats a message that exists only in memory if that certainly had
+// no effect. The store or Host.alarms repeats all others.
+func (c *courier) attempt(d *delivery) {
+	h, began := c.host, time.Now()
+	err := c.deliver(d.Message)
+	repeat := err != nil && !d.sent.IsZero() && h.life.Err() == nil
+	// Messages that cannot send theirs because they fill the pool would otherwise block it for good.
+	if repeat && (errors.Is(err, ErrUnknownOutcome) || errors.Is(err, errFull) && d.delay == redeliveryMax) {
+		repeat = false
+		h.log.Warn("entity message may be lost", "to", d.Kind, "key", d.Key, "method", d.Method, "err", err)
+	} else if err != nil {
+		c.logFailure(d.Message, err)
+	}
+	c.mu.Lock()
+	c.start(d.pool.finish(d, time.Since(began)))
+	if repeat {
+		d.delay = min(max(2*d.delay, pollMax), redeliveryMax)
+		time.AfterFunc(d.delay, func() { c.enqueue(d) })
+	} else {
+		c.remove(d)
+	}
+	c.mu.Unlock()
+	if d.alarm != nil {
+		h.alarms.finish(d.alarm, h.tx == nil)
+	}
+	if d.pool == &c.incoming {
+		c.wake()
+	}
+}
+
+func (c *courier) enqueue(deliveries ...*delivery) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, d := range deliveries {
+		c.start(d.pool.push(d))
+	}
 }
 
 // deliver runs a message or an alarm at its key's owner.
 func (c *courier) deliver(m Message) error {
 	h := c.host
-	ctx, cancel := context.WithTimeout(h.life, invokeTimeout)
+	ctx, cancel := context.WithTimeout(h.life, deliveryTimeout)
 	defer cancel()
 	if m.Method == "" {
 		_, err := targetOf(h.cluster, m.Kind, "", "").call(ctx, m.Key, invocation{}, idempotent)
@@ -226,56 +279,33 @@ func (c *courier) logFailure(m Message, err error) {
 	}
 }
 
-// reserve makes room for the messages of a transaction in memory mode, and reports whether there
-// is any. A transaction that itself ends a delivery gets twice the room, or a full queue could
-// never empty. The caller must pass the messages to sendReserved or cancel.
-func (c *courier) reserve(messages []Message, delivery bool) bool {
+// reserve makes room for the messages of a transaction in memory mode, and returns nil if there is
+// none. A transaction that itself ends a delivery gets far more room, or a full pool could never
+// empty. The caller must pass the result to enqueue or cancel.
+func (c *courier) reserve(messages []Message, endsDelivery bool) (reserved []*delivery) {
 	count, bytes := c.host.maxQueue, maxPoolBytes
-	if delivery {
-		count, bytes = 2*count, 2*bytes
+	if endsDelivery {
+		count, bytes = max(2*count, maxCascade), 2*bytes
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.outgoing.total+len(messages) > count || c.outgoing.bytes >= bytes {
-		return false
+		return nil
 	}
 	for _, m := range messages {
-		c.outgoing.total++
+		d := &delivery{Message: m, pool: &c.outgoing, sent: time.Now()}
+		c.outgoing.add(d.receiver(), math.MaxInt)
 		c.outgoing.bytes += len(m.Body)
-		c.inFlight[m.ID] = time.Now()
+		c.accepted[m.ID], reserved = d, append(reserved, d)
 	}
-	return true
+	return reserved
 }
 
-func (c *courier) cancel(messages []Message) {
+func (c *courier) cancel(reserved []*delivery) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, m := range messages {
-		c.outgoing.total--
-		c.outgoing.bytes -= len(m.Body)
-		delete(c.inFlight, m.ID)
-	}
-}
-
-// sendReserved delivers messages in memory mode. It repeats each while it certainly had no effect.
-func (c *courier) sendReserved(messages []Message) {
-	h := c.host
-	for i, m := range messages {
-		go func() {
-			defer c.cancel(messages[i : i+1])
-			for b := backoff(pollMax); ; {
-				err := c.deliver(m)
-				switch {
-				case err == nil || errors.Is(err, genserver.ErrBadReply) || h.life.Err() != nil:
-					return
-				case errors.Is(err, ErrUnknownOutcome):
-					h.log.Warn("entity message may be lost", "to", m.Kind, "key", m.Key, "method", m.Method, "err", err)
-					return
-				}
-				c.logFailure(m, err)
-				b.wait(h.life, redeliveryMax, nil)
-			}
-		}()
+	for _, d := range reserved {
+		c.remove(d)
 	}
 }
 
@@ -301,12 +331,13 @@ func (c *courier) measure() {
 		if b, err = h.tx.Backlog(ctx, h.name); err != nil {
 			return // the failure of the next claim is logged
 		}
+		c.addStrays(ctx, &b)
 	} else {
 		b.LateAlarms, b.OldestAlarm = h.alarms.late(now)
 		c.mu.Lock()
-		for _, sent := range c.inFlight {
-			if !sent.IsZero() {
-				b.Messages, b.OldestMessage = b.Messages+1, max(b.OldestMessage, now.Sub(sent))
+		for _, d := range c.accepted {
+			if !d.sent.IsZero() {
+				b.Messages, b.OldestMessage = b.Messages+1, max(b.OldestMessage, now.Sub(d.sent))
 			}
 		}
 		c.mu.Unlock()
@@ -314,4 +345,20 @@ func (c *courier) measure() {
 	h.lock()
 	defer h.unlock()
 	h.stats.Messages, h.stats.OldestMessage, h.stats.LateAlarms, h.stats.OldestAlarm = b.Messages, b.OldestMessage, b.LateAlarms, b.OldestAlarm
+}
+
+// addStrays adds the messages that no other host would count to a backlog.
+func (c *courier) addStrays(ctx context.Context, b *Backlog) {
+	c.mu.Lock()
+	kinds := slices.Collect(maps.Keys(c.strays))
+	c.mu.Unlock()
+	for _, kind := range kinds {
+		if kind == c.host.name || c.claimed(kind) {
+			c.mu.Lock()
+			delete(c.strays, kind)
+			c.mu.Unlock()
+		} else if stray, err := c.host.tx.Backlog(ctx, kind); err == nil {
+			b.Messages, b.OldestMessage = b.Messages+stray.Messages, max(b.OldestMessage, stray.OldestMessage)
+		}
+	}
 }

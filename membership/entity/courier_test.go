@@ -265,3 +265,124 @@ func TestPendingMessagesInMemoryAreBoundedAndDrained(t *testing.T) {
 		b.wantBalance("to", 4)
 	})
 }
+
+func TestBacklogOfOneKeyDrainsWithoutPause(t *testing.T) {
+	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		const n = 400
+		b.onDeposit.Store(new(func(*accountTx) error { elapse(time.Second); return nil }))
+		began := time.Now()
+		b.run("src", func(_ context.Context, tx *accountTx) ([]byte, error) {
+			for range n {
+				deposit.Send(tx, "dst", 1)
+			}
+			return nil, nil
+		})
+		for b.stored()["dst"] < n && time.Since(began) < 3*time.Hour {
+			elapse(20 * time.Second)
+		}
+		if took := time.Since(began); took > 2*n*time.Second {
+			t.Errorf("%d messages of 1 s each took %v (delivered %d)", n, took, b.stored()["dst"])
+		}
+	})
+}
+
+func TestBacklogDoesNotStarveCalls(t *testing.T) {
+	withBanks(t, 1, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		b.onDeposit.Store(new(func(*accountTx) error { elapse(20 * time.Millisecond); return nil }))
+		b.run("src", func(_ context.Context, tx *accountTx) ([]byte, error) {
+			for range 1000 {
+				deposit.Send(tx, "dst", 1)
+			}
+			return nil, nil
+		})
+		elapse(time.Second)
+		if _, err := balance.Call(b.within(5*time.Second), b.Node("n1"), "dst", struct{}{}); err != nil {
+			t.Errorf("view behind a backlog of messages: %v", err)
+		}
+		elapse(time.Minute)
+	})
+}
+
+func TestBacklogInMemoryIsNotLost(t *testing.T) {
+	withBank(t, 2, false, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		b.onDeposit.Store(new(func(*accountTx) error { elapse(time.Second); return nil }))
+		dst := b.keyOf("n2")
+		b.run(b.keyOf("n1"), func(_ context.Context, tx *accountTx) ([]byte, error) {
+			for range 200 {
+				deposit.Send(tx, dst, 1)
+			}
+			return nil, nil
+		})
+		elapse(10 * time.Minute)
+		if got := b.stored()[dst]; got != 200 {
+			t.Errorf("%d of 200 messages took effect without any fault; %d pending", got, b.hosts["n1"].Stats().Messages)
+		}
+	})
+}
+
+func TestFanOutInMemoryDoesNotDeadlock(t *testing.T) {
+	spread := entity.Method[int, int]{Kind: "account", Name: "spread"}
+	var leaves atomic.Int64
+	k := entity.Kind[account]{MaxQueue: 64, Handlers: []entity.Handler[account]{entity.Handle(spread, func(_ context.Context, tx *accountTx, depth int) (int, error) {
+		elapse(time.Millisecond)
+		switch depth {
+		case 0:
+			leaves.Add(1)
+		default:
+			for i := range 8 {
+				spread.Send(tx, tx.Key()+strconv.Itoa(i), depth-1)
+			}
+		}
+		return 0, nil
+	})}}
+	withBank(t, 1, false, k, func(t *testing.T, b *bank) {
+		b.deposit("a", 5, 5)
+		if _, err := spread.Call(t.Context(), b.Node("n1"), "r", 4); err != nil {
+			t.Fatal(err)
+		}
+		elapse(10 * time.Minute)
+		if _, err := pay.Call(t.Context(), b.Node("n1"), "a", payment{"b", 1}); err != nil || leaves.Load() != 4096 {
+			t.Errorf("after 10 minutes: %d of 4096 leaves, %d pending; an unrelated Send: %v", leaves.Load(), b.hosts["n1"].Stats().Messages, err)
+		}
+	})
+}
+
+func TestProgramWithoutAlarmsKeepsScheduledOnes(t *testing.T) {
+	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		b.remind("a", time.Minute)
+		all := b.kind.Handlers
+		b.hosts["n1"].Close()
+		b.kind.Handlers = all[:5]
+		b.start(b.Node("n1"))
+		b.deposit("a", 1, 1)
+		b.hosts["n1"].Close()
+		b.kind.Handlers = all
+		b.start(b.Node("n1"))
+		elapse(5 * time.Minute)
+		if got := b.stored()["a"]; got != 1001 {
+			t.Errorf("balance %d: the alarm never ran", got)
+		}
+	})
+}
+
+func TestUndeliverableMessageIsCounted(t *testing.T) {
+	for _, name := range []string{"memory", "other store"} {
+		withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+			m := entity.Method[int, int]{Kind: "other", Name: "m"}
+			k := entity.Kind[account]{Name: "other", Handlers: []entity.Handler[account]{entity.Handle(m, func(context.Context, *accountTx, int) (int, error) { return 0, nil })}}
+			if name != "memory" {
+				k.Store = storetest.NewMemory()
+			}
+			h, err := entity.Start(t.Context(), b.Node("n1"), k)
+			if err != nil {
+				t.Fatal(err)
+			}
+			_, err = b.run("a", func(_ context.Context, tx *accountTx) ([]byte, error) { m.Send(tx, "x", 1); return nil, nil })
+			elapse(time.Minute)
+			rows, _ := b.store.Pending(t.Context(), "other", 9)
+			if err == nil && len(rows) > 0 && h.Stats().Messages+b.hosts["n1"].Stats().Messages == 0 {
+				t.Errorf("%s: the call succeeded, the message is stranded with %d attempts, and no metric counts it", name, rows[0].Attempts)
+			}
+		})
+	}
+}

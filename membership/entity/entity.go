@@ -195,8 +195,8 @@ func (e *Entity[S]) serve(ctx context.Context, need freshness, load *shedder, ha
 	a.begin(ctx)
 	err := e.prepare(ctx, need)
 	if err == nil {
-		if err = handler(); err != nil && (err == genserver.Later || errors.Is(err, errRetry) || errors.Is(err, errShed)) {
-			err = fmt.Errorf("entity: invalid result of a handler: %v", err) // none of them may take effect
+		if err = handler(); err != nil && (err == genserver.Later || errors.Is(err, errRetry)) {
+			err = fmt.Errorf("entity: invalid result of a handler: %v", err) // neither may take effect
 		}
 		if h.dormantAfterCall {
 			e.stop()

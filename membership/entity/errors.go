@@ -90,7 +90,10 @@ var errOtherStore = genserver.NewError("entity-other-store", "the receiver does 
 
 // errShed reports that a queued call was refused before its handler ran. Clients report it as
 // transport.ErrOverload, which a handler cannot return without implying that it ran.
-var errShed = genserver.NewError("entity-shed", "entity is overloaded")
+var errShed = genserver.NewError("entity-shed", "the entity cannot handle the call in time")
+
+// errFull is like errShed for the limits on watches and on messages in memory.
+var errFull = genserver.NewError("entity-full", "too many watches or undelivered messages")
 
 // errRetry reports that no handler ran, because the entity is stopping or the host is not
 // its owner. [Call] tries again, and never returns it.

@@ -2,6 +2,7 @@ package entity
 
 import (
 	"context"
+	"math"
 	"time"
 
 	"github.com/clusterluck/clusterluck/transport"
@@ -22,7 +23,10 @@ type failover struct {
 	silent  map[string]*silence
 }
 
-type silence struct{ end context.CancelFunc }
+type silence struct {
+	end   context.CancelFunc
+	until time.Time
+}
 
 func newFailover(h *Host) failover { return failover{host: h, silent: make(map[string]*silence)} }
 
@@ -33,7 +37,7 @@ func (f *failover) start() {
 	f.started = h.failoverDelay > 0
 	for id, instance := range h.view.down {
 		if f.started && h.view.ring.Len() == 0 && (h.store == nil || instance != "") {
-			f.await(id)
+			f.await(id, f.host.failoverDelay)
 		}
 	}
 }
@@ -55,19 +59,38 @@ func (f *failover) follow(old *view) {
 	}
 	for id := range down {
 		if _, was := old.down[id]; !was {
-			f.await(id)
+			f.await(id, f.host.failoverDelay)
+		}
+	}
+}
+
+// remaining returns the milliseconds that remain of each silent member's delay.
+func (f *failover) remaining() map[string]uint32 {
+	remaining := make(map[string]uint32)
+	for id, s := range f.silent {
+		remaining[id] = uint32(min(max(time.Until(s.until).Milliseconds(), 0), math.MaxUint32))
+	}
+	return remaining
+}
+
+// inherit continues the delays of another host, which may stop before they end.
+func (f *failover) inherit(remaining map[string]uint32) {
+	for id, ms := range remaining {
+		delay := min(time.Duration(ms)*time.Millisecond, f.host.failoverDelay)
+		if _, down := f.host.view.down[id]; down && f.started && f.silent[id] == nil && delay > redialMax {
+			f.await(id, delay)
 		}
 	}
 }
 
 // await starts the delay of a member that is down, if it may hold states in memory.
-func (f *failover) await(id string) {
+func (f *failover) await(id string, delay time.Duration) {
 	h := f.host
 	if h.store != nil && (h.migration.complete || hasStore(h.view.down[id])) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(h.life, h.failoverDelay)
-	s := &silence{cancel}
+	ctx, cancel := context.WithTimeout(h.life, delay)
+	s := &silence{cancel, time.Now().Add(delay)}
 	f.silent[id] = s
 	go func() {
 		dialUntilRefused(ctx, h.cluster.Kernel(), id)

@@ -239,3 +239,45 @@ func TestFailoverDelayAppliesDuringARollout(t *testing.T) {
 		f.incAll("n1", 20, 2)
 	})
 }
+
+func TestFailoverDelayOutlivesTheHostsThatStartedIt(t *testing.T) {
+	withFixture(t, 3, delayed, func(t *testing.T, f *fixture) {
+		key := f.keysOf("n3", 1)[0]
+		f.want("n1", key, "inc", 1)
+		f.Network().Freeze("n3")
+		f.waitDown("n3")
+		elapse(time.Second)
+		for _, id := range []string{"n1", "n2"} { // a rolling restart that does not wait for Drain
+			f.host(id).Close()
+			elapse(500 * time.Millisecond)
+			f.start(f.Node(id))
+			elapse(500 * time.Millisecond)
+		}
+		var wg sync.WaitGroup
+		wg.Go(func() {
+			if n, err := f.callWithin(time.Minute, "n1", key, "inc", 0); n != 2 || err != nil {
+				t.Errorf("got %d, %v, want 2", n, err)
+			}
+		})
+		elapse(3 * time.Second)
+		f.Network().Thaw("n3")
+		wg.Wait()
+	})
+}
+
+func TestHungMergeIsCounted(t *testing.T) {
+	var f *fixture
+	hung := func(*tally, tally) { <-f.t.Context().Done() }
+	withFixture(t, 2, entity.Kind[tally]{Merge: hung}, func(t *testing.T, fixture *fixture) {
+		f = fixture
+		key := f.keysOf("n1", 1)[0]
+		f.want("n1", key, "inc", 1)
+		f.Partition("n2")
+		f.WaitAgree()
+		f.want("n2", key, "inc", 1)
+		f.Heal()
+		f.WaitAgree()
+		elapse(10 * time.Second)
+		f.wantStats("n1", entity.Stats{Dormant: 1, MovedIn: 1, Merged: 1, Discarded: 1, Killed: 1})
+	})
+}

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zeebo/xxh3"
+
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
@@ -63,6 +65,14 @@ type heldReply struct {
 	result  result
 	changed bool
 	seen    []byte // of a poll
+	state   uint64 // for a poll, the hash of the state that it observed
+}
+
+// complete sets the outcome of the call's run, after which the entity has the given state.
+func (h *heldReply) complete(r *run, state []byte) {
+	if h.result, h.changed = r.result, r.changed; h.seen != nil {
+		h.state = xxh3.Hash(state)
+	}
 }
 
 func newGate(a *activation) *gate {
@@ -262,24 +272,32 @@ func (g *gate) commit(ctx context.Context, open *group) (err error) {
 	return err
 }
 
-// A recentSet remembers a string for at least invokeTimeout, unless many more follow it.
+// consumedTTL is how long an entity recognizes the copy of a message. Copies wait in the queues of
+// several hosts for as long as the entity has a backlog.
+const consumedTTL = 15 * time.Minute
+
+// A recentSet remembers a string for at least consumedTTL, unless many more follow it. It keeps
+// hashes. A collision delays a message until the set has forgotten the other.
 type recentSet struct {
-	young, old map[string]bool
+	young, old map[uint64]bool
 	since      time.Time // when young was created
 }
 
-func (s *recentSet) has(id string) bool { return s.young[id] || s.old[id] }
+func (s *recentSet) has(id string) bool {
+	hash := xxh3.HashString(id)
+	return s.young[hash] || s.old[hash]
+}
 
 func (s *recentSet) add(id string, limit int) {
-	if s.young == nil || len(s.young) >= limit || time.Since(s.since) >= invokeTimeout {
-		s.young, s.old, s.since = make(map[string]bool), s.young, time.Now()
+	if s.young == nil || len(s.young) >= limit || time.Since(s.since) >= consumedTTL {
+		s.young, s.old, s.since = make(map[uint64]bool), s.young, time.Now()
 	}
-	s.young[id] = true
+	s.young[xxh3.HashString(id)] = true
 }
 
 func (s *recentSet) remove(ids []string) {
 	for _, id := range ids {
-		delete(s.young, id)
-		delete(s.old, id)
+		delete(s.young, xxh3.HashString(id))
+		delete(s.old, xxh3.HashString(id))
 	}
 }

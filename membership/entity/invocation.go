@@ -33,8 +33,9 @@ type invocation struct {
 	Message string `cbor:"7,keyasint,omitempty"` // the ID of the message that is delivered
 	Store   string `cbor:"8,keyasint,omitempty"` // the ID of the store that holds the message, if any
 
-	// Seen makes a view's call a poll, which waits while the hash of its result is Seen. The
-	// reply is the result even after a failure, or empty if the client should ask again.
+	// Seen makes a view's call a poll. It is the hash of the last result, optionally followed by
+	// that of the last state, and the poll waits while either matches. The reply is the state's hash
+	// and the result, even after a failure, or empty if the client should ask again.
 	Seen []byte `cbor:"9,keyasint,omitempty"`
 }
 

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// invokeTimeout limits a call whose context has no deadline, and a message or an alarm.
+	// invokeTimeout limits a call whose context has no deadline, and the handler of a message or an alarm.
 	invokeTimeout = time.Minute
 
 	// abandonAfter is how long an attempt runs before a change of its key's owner ends it.
@@ -146,7 +146,7 @@ func (t *target) attempts(ctx context.Context, key string, inv invocation, p pol
 		if own := handlerError(err); own != nil {
 			return nil, t.failure(key, own)
 		}
-		again, err := s.judge(err)
+		again, err := s.judge(ctx, err)
 		if s.limit.IsZero() {
 			s.limit = time.Now().Add(invokeTimeout)
 		}
@@ -189,12 +189,13 @@ func (s *series) attempt(ctx context.Context, to route) (result, error) {
 
 // judge reports whether another attempt should follow one that failed with err. It returns the
 // error for the caller if none does.
-func (s *series) judge(err error) (again bool, _ error) {
+func (s *series) judge(ctx context.Context, err error) (again bool, _ error) {
 	switch undelivered := transport.NotDelivered(err); {
 	case retryable(err):
 		return true, s.client.undelivered(s.key, s.event, fmt.Errorf("%w: %v", transport.ErrTimeout, errors.Unwrap(err)))
 	case undelivered:
-		return errors.Is(err, transport.ErrTimeout) || errors.Is(err, ErrStore) || errors.Is(err, ErrConflict) ||
+		_, bounded := ctx.Deadline() // otherwise only the attempt would have missed its deadline
+		return !bounded && errors.Is(err, errShed) || errors.Is(err, transport.ErrTimeout) || errors.Is(err, ErrStore) || errors.Is(err, ErrConflict) ||
 			s.inv.Doubt && errors.Is(err, transport.ErrOverload), err
 	case errors.Is(err, errExpired):
 		if remote, ok := errors.AsType[*genserver.Error](err); ok && len(remote.Data) == 8 {

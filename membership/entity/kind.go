@@ -45,7 +45,8 @@ type Kind[S any] struct {
 	// If Upgrade fails, calls fail with [ErrBadState] and the state is kept, so return the
 	// error of decode: the state may be that of a newer program. To repair a key, return a new
 	// state for that key only. The default refuses every state that does not fit if the kind
-	// has Handlers, and otherwise drops the unknown fields.
+	// has Handlers, and otherwise drops the unknown fields. The encoding has no types, so a
+	// pointer to zero, or a map whose values are all zero, counts as a zero field.
 	Upgrade func(key string, decode func(old any) error) (S, error)
 
 	// Init registers event handlers and timers that belong to one activation. It runs at
@@ -79,8 +80,8 @@ type Kind[S any] struct {
 	// MaxQueue limits the calls that are queued for one entity, and the calls that wait
 	// on a host for their entities to start, or to arrive. One key gets at most half of the
 	// latter. Further calls fail with transport.ErrOverload. It also limits the replies
-	// that wait for a commit and the watches of one entity, and the undelivered messages of a
-	// host in memory mode. The default is 16,384.
+	// that wait for a commit and the watches of one entity, and the undelivered messages that calls
+	// have sent from a host in memory mode. The default is 16,384.
 	MaxQueue int
 
 	// Pinned lists keys that their owner keeps active without any call, and that never

@@ -28,6 +28,7 @@ func (h *Host) addDuplicate(r *record, d duplicate, used time.Duration) {
 // startMerge merges duplicates into the state of r in the background. h.mu must be held.
 func (h *Host) startMerge(r *record, duplicates []duplicate) {
 	a, provisional := h.newActivation(r), r.provisional
+	a.unmerged = len(duplicates)
 	h.evacuate(a)
 	for _, d := range duplicates {
 		r.provisional = r.provisional && d.provisional
@@ -49,11 +50,13 @@ func (h *Host) startMerge(r *record, duplicates []duplicate) {
 			if err != nil && h.mayLog(&h.nextWarning, time.Second) {
 				h.log.Error("failed to merge two states of one entity", "key", r.key, "err", err)
 			}
-			if lost {
-				h.lock()
-				h.losses.add(1, causeMerge)
-				h.unlock()
+			h.lock()
+			if a.unmerged > 0 { // otherwise finish has counted it
+				if a.unmerged--; lost {
+					h.losses.add(1, causeMerge)
+				}
 			}
+			h.unlock()
 		}
 		a.schedule(h.code.alarmOf(r.key, a.saved), false)
 	}()

@@ -114,10 +114,11 @@ func HandleView[S, Req, Rep any](v View[Req, Rep], fn func(ctx context.Context, 
 // An alarm survives dormancy and moves, and in store mode also crashes. It never runs early by
 // its host's clock, but it can run late, so methods must check their deadlines themselves.
 //
-// The function fn has a deadline of a minute, and must change the time that when returns.
-// Otherwise, or if it fails, it is rolled back, logged and repeated with a backoff. Meanwhile
+// The function fn has a deadline of a minute, and must change the time that when returns, so
+// it handles everything that is due by then.// Otherwise, or if it fails, it is rolled back, logged and repeated with a backoff. Meanwhile
 // the later alarms of its key wait. The [Tx.ID] of a run depends on the alarm's position among
-// the kind's alarms, so add new ones at the end.
+// the kind's alarms, so add new ones at the end. A program without any alarm leaves scheduled
+// ones in the store, so retire the last alarm by making when return zero.
 func Alarm[S any](when func(state *S) time.Time, fn func(ctx context.Context, tx *Tx[S]) error) Handler[S] {
 	h := Handler[S]{when: when}
 	if when != nil && fn != nil {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -445,6 +446,87 @@ func TestViewCanCallAnotherView(t *testing.T) {
 		b.deposit("a's twin", 3, 3)
 		if got, err := twin.Call(t.Context(), b.Node("n1"), "a", struct{}{}); got != 3 || err != nil {
 			t.Errorf("got %d, %v, want 3", got, err)
+		}
+	})
+}
+
+func TestWatchOfATimeDependentViewDoesNotSpin(t *testing.T) {
+	left := entity.View[struct{}, time.Duration]{Kind: "account", Name: "left"}
+	k := entity.Kind[account]{Handlers: []entity.Handler[account]{entity.HandleView(left, func(_ context.Context, a *account, _ struct{}) (time.Duration, error) {
+		elapse(time.Millisecond) // lets the fake clock advance
+		return time.Until(a.Due), nil
+	})}}
+	withBank(t, 1, true, k, func(t *testing.T, b *bank) {
+		b.remind("a", time.Hour)
+		n := 0
+		for range left.Watch(b.within(2*time.Second), b.Node("n1"), "a", struct{}{}) {
+			n++
+		}
+		if n > 50 {
+			t.Errorf("an unchanged state yielded %d replies and %d fetches in 2 s", n, b.store.fetches.Load())
+		}
+		elapse(time.Second)
+	})
+}
+
+func TestWatchSurvivesABurstOfCalls(t *testing.T) {
+	withBank(t, 1, true, entity.Kind[account]{MaxQueue: 16}, func(t *testing.T, b *bank) {
+		b.store.delay = 5 * time.Millisecond
+		ctx := b.within(10 * time.Second)
+		var wg sync.WaitGroup
+		wg.Go(func() {
+			for _, err := range balance.Watch(ctx, b.Node("n1"), "a", struct{}{}) {
+				if err != nil && ctx.Err() == nil {
+					t.Errorf("the only watch ended: %v", err)
+				}
+			}
+		})
+		elapse(time.Second)
+		for range 40 {
+			wg.Go(func() {
+				for range 50 {
+					deposit.Call(ctx, b.Node("n1"), "a", 1)
+					elapse(time.Millisecond)
+				}
+			})
+		}
+		wg.Wait()
+	})
+}
+
+func TestKilledMethodIsRolledBack(t *testing.T) {
+	withBanks(t, 1, entity.Kind[account]{HangTimeout: 2 * time.Second}, func(t *testing.T, b *bank) {
+		b.deposit("a", 1, 1)
+		b.onDeposit.Store(new(func(*accountTx) error { elapse(time.Minute); return nil }))
+		_, err := deposit.Call(b.within(time.Second), b.Node("n1"), "a", 10)
+		elapse(10 * time.Second)
+		b.wantBalance("a", 1)
+		elapse(2 * time.Minute)
+		if got := b.stored()["a"]; got != 1 {
+			t.Errorf("balance %d after the handler was killed (killed %d, call: %v)", got, b.hosts["n1"].Stats().Killed, err)
+		}
+	})
+}
+
+func TestOneStalledCommitFailsNoLaterCall(t *testing.T) {
+	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		b.store.delay = 5 * time.Millisecond
+		b.store.failNext(func(commit func() error) error { elapse(9 * time.Second); return commit() })
+		deposit.Call(b.within(time.Minute), b.Node("n1"), "a", 1)
+		var wg sync.WaitGroup
+		var failed atomic.Int64
+		var last atomic.Value
+		for range 50 {
+			wg.Go(func() {
+				if _, err := deposit.Call(t.Context(), b.Node("n1"), "a", 1); err != nil {
+					failed.Add(1)
+					last.Store(err.Error())
+				}
+			})
+		}
+		wg.Wait()
+		if failed.Load() > 0 {
+			t.Errorf("%d of 50 calls without a deadline failed on a healthy store: %v", failed.Load(), last.Load())
 		}
 	})
 }

@@ -83,6 +83,9 @@ type status struct {
 	Lists   bool     `cbor:"7,keyasint,omitempty"`
 	Owners  []string `cbor:"8,keyasint,omitempty"`
 	Exposed bool     `cbor:"9,keyasint,omitempty"`
+
+	// Silent maps the members that it waits for to the milliseconds that remain.
+	Silent map[string]uint32 `cbor:"10,keyasint,omitempty"`
 }
 
 // A handoffReply lists the states that the receiver took, as one bit per state, least

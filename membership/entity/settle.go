@@ -146,7 +146,7 @@ func (s *settler) settle(ctx context.Context, v *view, generation uint64) bool {
 	h.lock()
 	defer h.unlock()
 	switch {
-	case s.generation != generation:
+	case s.generation != generation || h.failover.waiting():
 		return false
 	case len(busy) > 0:
 		s.unsettled = busy
@@ -198,6 +198,11 @@ func (s *settler) survey(ctx context.Context, v *view, peers []string, q questio
 			unheard := h.client.current().peers[id] == membership.StatusUnheard && !q.List
 			return errors.Is(err, transport.ErrNoServer) ||
 				unheard && transport.NotDelivered(err) && ctx.Err() == nil && !errors.Is(err, transport.ErrDenied)
+		}
+		if len(answer.Silent) > 0 {
+			h.lock()
+			h.failover.inherit(answer.Silent)
+			h.unlock()
 		}
 		if answer.View != v.id || !accept(answer) {
 			return false
@@ -251,7 +256,7 @@ func (s *settler) answer(from string, q question) status {
 	answer := status{View: h.view.id, Instance: h.instance, Generation: s.generation, Lists: q.List, Sending: h.mover.sending(from)}
 	switch {
 	case h.failover.waiting(): // on behalf of the silent member, for which the asker may not wait
-		answer.Holds, answer.Sending = true, true
+		answer.Holds, answer.Sending, answer.Silent = true, true, h.failover.remaining()
 	case h.store != nil && q.List:
 		answer.Exposed = h.migration.exposed
 	case h.store != nil: // the store holds the states, which matters only to a host without it

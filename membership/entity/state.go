@@ -172,11 +172,11 @@ func (e *Entity[S]) commit(ctx context.Context, result error, onlyChanges bool) 
 		next, result = e.encode(next)
 	}
 	alarm := e.alarm
-	if result == nil && e.host.alarms != nil {
+	if result == nil && e.host.courier != nil {
 		if e.deleted {
 			e.state = *new(S)
 		}
-		alarm = e.program.nextAlarm(e.Key(), &e.state, !e.deleted)
+		alarm = e.nextAlarm(!e.deleted)
 	}
 	switch {
 	case result != nil:

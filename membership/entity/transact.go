@@ -12,7 +12,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-var errAlarmUnchanged = errors.New("the alarm's handler did not change its time")
+var errAlarmUnchanged = errors.New("the alarm's handler did not change its time; it must handle everything that is due")
 
 // registerHandlers makes the entity's server accept the events of Kind.Handlers.
 func (e *Entity[S]) registerHandlers() {
@@ -43,6 +43,11 @@ func (e *Entity[S]) handleInvocation(ctx context.Context, from genserver.From, h
 	case inv.Store != "" && inv.Store != h.storeID:
 		return nil, errOtherStore
 	}
+	if inv.Message != "" || handler == nil { // its time in the mailbox does not count
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, invokeTimeout)
+		defer cancel()
+	}
 	held := heldReply{ctx: ctx, from: from, seen: inv.Seen}
 	a.begin(ctx)
 	if e.gate != nil {
@@ -52,7 +57,7 @@ func (e *Entity[S]) handleInvocation(ctx context.Context, from genserver.From, h
 	}
 	a.touch()
 	a.end()
-	if err == errShed {
+	if err == errShed || err == errFull {
 		h.count(&h.stats.Refused)
 	}
 	if h.dormantAfterCall && inv.Seen == nil {
@@ -76,23 +81,28 @@ func (e *Entity[S]) invokeInMemory(held heldReply, handler *Handler[S], inv *inv
 	if load.end(began); err != nil {
 		return nil, err
 	}
-	if len(r.messages) > 0 && !h.courier.reserve(r.messages, inv.Message != "" || handler == nil) {
-		e.stale = true
-		return nil, errShed
+	var reserved []*delivery
+	if len(r.messages) > 0 {
+		if reserved = h.courier.reserve(r.messages, inv.Message != "" || handler == nil); reserved == nil {
+			e.stale = true
+			return nil, errFull
+		}
 	}
 	if r.changed || len(r.messages) > 0 {
 		if !r.changed {
 			next, r.alarm = append(e.spare[:0], e.saved...), e.alarm
 		}
 		if !e.active.commit(next) {
-			h.courier.cancel(r.messages)
+			h.courier.cancel(reserved)
 			return nil, errRetry
 		}
 		e.saved, e.spare = next, e.saved
 		e.setAlarm(r.alarm, r.rearm)
-		h.courier.sendReserved(r.messages)
+		if reserved != nil {
+			h.courier.enqueue(reserved...)
+		}
 	}
-	held.result, held.changed = r.result, r.changed
+	held.complete(&r, e.saved)
 	if r.changed && len(next) == 0 { // frees the key
 		defer e.stop()
 	}
@@ -135,8 +145,10 @@ func (e *Entity[S]) invokeStored(held heldReply, handler *Handler[S], inv *invoc
 	}
 	// A receipt can be visible before it is replicated, so a reply from it needs a new write.
 	write := repeated || r.needsWrite(inv)
-	held.result, held.changed = r.result, r.changed
+	held.complete(&r, e.saved)
 	switch {
+	case e.active.isRevoked():
+		return nil, errRetry
 	case loaded && !write: // the state was read during this call
 		return e.active.release(held)
 	case !g.hold(held, &r, inv, e.saved, write):
@@ -200,7 +212,7 @@ func (e *Entity[S]) conclude(tx *Tx[S], r *run) (next []byte, err error) {
 		r.changed = !e.unchanged(next)
 	}
 	if r.changed {
-		r.alarm = e.program.nextAlarm(e.Key(), &e.state, len(next) > 0)
+		r.alarm = e.nextAlarm(len(next) > 0)
 	} else if r.rearm {
 		return nil, errAlarmUnchanged
 	}

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"encoding/binary"
+	"errors"
 	"iter"
 	"slices"
 	"sync"
@@ -11,6 +13,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
@@ -18,9 +21,12 @@ import (
 // another host writes the key.
 const pollTime = 30 * time.Second
 
+// stateHashLen is the length of the hash that precedes the result of a poll.
+const stateHashLen = 8
+
 // Watch yields the view's reply for the entity of key, and then each different one. It shows
 // only committed states, and may skip some. A watch survives moves and crashes, and keeps its
-// entity active.
+// entity active. The view runs after each change to the state, and at least every 30 seconds.
 //
 // An error of the view's handler is yielded like a reply, and the watch continues. Any other
 // error is the last value: ctx is done, the request is invalid, the key has Kind.MaxQueue
@@ -30,15 +36,20 @@ func (v View[Req, Rep]) Watch(ctx context.Context, node *membership.Cluster, key
 		t := targetOf(node, v.Kind, v.Name, viewPrefix)
 		inv, err := newInvocation(t, key, req)
 		inv.Seen = []byte{0} // matches no hash
-		for err == nil {
+		for b := backoff(0); err == nil; {
 			var r result
 			poll, cancel := context.WithTimeout(ctx, invokeTimeout+pollTime)
 			r, err = t.call(poll, key, inv, idempotent)
-			if cancel(); err != nil || len(r) == 0 {
+			if cancel(); errors.Is(err, transport.ErrOverload) && !errors.Is(err, errFull) {
+				b.wait(ctx, time.Second, nil)
+				err = nil
+				continue
+			} else if err != nil || len(r) <= stateHashLen {
+				inv.Seen = inv.Seen[:min(len(inv.Seen), sha256.Size)] // the reply may depend on more than the state
 				continue
 			}
-			hash := sha256.Sum256(r)
-			inv.Seen = hash[:]
+			hash := sha256.Sum256(r[stateHashLen:])
+			b, inv.Seen, r = 0, append(hash[:], r[:stateHashLen]...), r[stateHashLen:]
 			rep, failure := replyOf[Rep](r)
 			if failure != nil {
 				failure = t.failure(key, failure)
@@ -60,8 +71,9 @@ func (a *activation) release(r heldReply) ([]byte, error) {
 	if r.seen == nil {
 		return r.result.answer()
 	}
-	if hash := sha256.Sum256(r.result); !bytes.Equal(hash[:], r.seen) {
-		return r.result, nil
+	hash, state := sha256.Sum256(r.result), binary.BigEndian.AppendUint64(nil, r.state)
+	if !bytes.HasPrefix(r.seen, hash[:]) && !bytes.Equal(r.seen[min(len(r.seen), sha256.Size):], state) {
+		return append(state, r.result...), nil
 	}
 	return nil, a.watchers.park(r.ctx, r.from, a.host.maxQueue)
 }
@@ -93,7 +105,7 @@ func (w *watchers) park(ctx context.Context, from genserver.From, limit int) err
 	case w.closed:
 		return errRetry
 	case len(w.parked) >= limit:
-		return errShed
+		return errFull
 	case w.timer == nil:
 		w.timer = time.AfterFunc(pollTime, w.wake)
 	}
