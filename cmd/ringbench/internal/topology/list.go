@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 
 	"github.com/clusterluck/clusterluck/hashring"
 	"github.com/clusterluck/clusterluck/internal/textfile"
@@ -22,9 +23,16 @@ const (
 // fence encloses a list that was copied from a Markdown document.
 const fence = "```"
 
-// boxDrawing turns the frame of a table into ASCII.
-var boxDrawing = strings.NewReplacer("│", "|", "─", "-", "┌", "+", "┬", "+", "┐", "+", "├", "+", "┼", "+", "┤", "+", "└", "+", "┴", "+", "┘", "+",
-	"╭", "+", "╮", "+", "╰", "+", "╯", "+")
+// unboxed maps the box-drawing characters of a table's frame to ASCII.
+func unboxed(r rune) rune {
+	switch {
+	case r == '\u2502':
+		return '|'
+	case r >= '\u2500' && r <= '\u257f':
+		return '-'
+	}
+	return r
+}
 
 // headerAdvice resolves most errors in a list.
 const headerAdvice = `for a table, start with a header line such as "id,weight,zone"`
@@ -65,8 +73,8 @@ func uncommented(text string) string {
 // list detects the form of a list that is not JSON, and reads it.
 func (p *parser) list() error {
 	text := string(p.data)
-	if strings.Contains(text, "──") {
-		text = boxDrawing.Replace(text)
+	if strings.Contains(text, "\u2500\u2500") && utf8.ValidString(text) {
+		text = strings.Map(unboxed, text)
 	}
 	var head []line
 	for l := range lines(text) {
