@@ -28,7 +28,7 @@ type Holding struct {
 	// Kind is the name of the kind.
 	Kind string `json:"kind"`
 	// States is the number of active, dormant and moving entities, or -1 if the member is
-	// down or did not reply.
+	// down or did not reply. It is then listed with the kinds that it may hold.
 	States int `json:"states"`
 	// Store reports whether the kind is known to be in store mode.
 	Store bool `json:"store,omitempty"`
@@ -219,7 +219,7 @@ func (d departure) check(ctx context.Context, drained bool) (map[string][]string
 		}
 		switch {
 		case h.Risk != "" && h.States < 0:
-			risks = append(risks, fmt.Sprintf("node %q hosts kind %q, and %s", h.Node, h.Kind, h.Risk))
+			risks = append(risks, fmt.Sprintf("node %q may hold states of kind %q, and %s", h.Node, h.Kind, h.Risk))
 		case h.Risk != "":
 			risks = append(risks, fmt.Sprintf("node %q holds %d of kind %q, and %s", h.Node, h.States, h.Kind, h.Risk))
 		case drains[h.Node]:
@@ -249,11 +249,23 @@ func (d departure) survey(ctx context.Context) (all []Holding, drains map[string
 	}
 	asking, cancel := context.WithTimeout(ctx, min(replyTimeout, timeLeft(ctx)/3))
 	defer cancel()
+	// A draining host is not announced, so any member may hold the kinds of the others. A client
+	// does not assume that, because it may have no route to a member that is healthy.
+	var anywhere []string
+	if d.connect == nil {
+		anywhere = announced(members...)
+	}
+	possible := func(m Member) []string {
+		if kinds := announced(m); len(kinds) > 0 {
+			return kinds
+		}
+		return anywhere
+	}
 	var mu sync.Mutex
 	drains = make(map[string]bool)
 	stats := make(map[string][]EntityStats) // has the members that replied
 	_ = each(slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return !leaving[m.ID] || !running(m) }), func(m Member) error {
-		if s, kinds, ok := d.ask(asking, m); ok {
+		if s, kinds, ok := d.ask(asking, m, len(possible(m)) > 0); ok {
 			mu.Lock()
 			defer mu.Unlock()
 			drains[m.ID], stats[m.ID] = s.Drains, kinds
@@ -263,35 +275,99 @@ func (d departure) survey(ctx context.Context) (all []Holding, drains map[string
 	if members, err = d.members(ctx); err != nil || ctx.Err() != nil { // some may be down by now
 		return nil, nil, cmp.Or(err, context.Cause(ctx))
 	}
-	receivers := make(map[string]bool) // by kind
+	receivers := announced(slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return leaving[m.ID] || !running(m) })...)
+	awaited := d.awaited(ctx, members, leaving)
 	for _, m := range members {
-		if !leaving[m.ID] && running(m) {
-			for _, kind := range announced(m) {
-				receivers[kind] = true
-			}
-		}
-	}
-	for _, m := range members {
-		if kinds, replied := stats[m.ID]; replied {
+		switch kinds, replied := stats[m.ID]; {
+		case replied:
 			for _, s := range kinds {
-				all = append(all, holdingOf(m.ID, s, drains[m.ID], receivers[s.Kind] || receivers[hostmeta.Label(s.Kind)]))
+				hasReceiver := slices.Contains(receivers, s.Kind) || slices.Contains(receivers, hostmeta.Label(s.Kind))
+				all = append(all, holdingOf(m.ID, s, drains[m.ID], hasReceiver))
 			}
-		} else if leaving[m.ID] && m.Status != StatusStopped {
-			for _, kind := range announced(m) {
-				h := Holding{Node: m.ID, Kind: kind, States: -1}
-				if running(m) {
-					h.Risk = "it neither replies nor has been declared down"
-				}
-				all = append(all, h)
-			}
+		case !leaving[m.ID] || m.Status == StatusStopped:
+		case running(m):
+			all = appendUnknown(all, m.ID, possible(m), possible(m), "it neither replies nor has been declared down")
+		default:
+			all = appendUnknown(all, m.ID, announced(m), awaited[m.ID], "it is down, but may return within the failover delay")
 		}
 	}
-	return all, drains, nil
+	return all, drains, context.Cause(ctx)
 }
 
-// ask returns the state and the entity counts of m. It keeps trying while m is a running host,
-// which gives one that has just crashed the time to be declared down.
-func (d departure) ask(ctx context.Context, m Member) (s State, kinds []EntityStats, ok bool) {
+// appendUnknown appends the holdings of a member that did not reply: those of the kinds that it
+// hosts, and those of the kinds that are at risk.
+func appendUnknown(all []Holding, id string, hosted, atRisk []string, risk string) []Holding {
+	hosted = slices.DeleteFunc(slices.Clone(hosted), func(label string) bool {
+		return slices.ContainsFunc(atRisk, func(kind string) bool { return hostmeta.Label(kind) == label })
+	})
+	for _, kind := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(hosted, atRisk)))) {
+		h := Holding{Node: id, Kind: kind, States: -1}
+		if slices.Contains(atRisk, kind) {
+			h.Risk = risk
+		}
+		all = append(all, h)
+	}
+	return all
+}
+
+// awaited returns, for each leaving member that is down, the kinds whose failover delay is running
+// on any host. It asks each host until that waits for none of them, for a short time, because the
+// delay of a crashed process lasts until its first refused dial. A host that does not reply, such
+// as one of an older release, counts as having no delay.
+func (d departure) awaited(ctx context.Context, members []Member, leaving map[string]bool) map[string][]string {
+	var down []string
+	var hosts []Member // a draining host is not announced, so any running member may be one
+	for _, m := range members {
+		if leaving[m.ID] && m.Status == StatusDown {
+			down = append(down, m.ID)
+		} else if running(m) {
+			hosts = append(hosts, m)
+		}
+	}
+	if len(down) == 0 || len(announced(members...)) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, min(replyTimeout, timeLeft(ctx)/3))
+	defer cancel()
+	var mu sync.Mutex
+	all := make(map[string][]string)
+	_ = each(hosts, func(m Member) error {
+		if d.connect != nil {
+			d.connect(ctx, m)
+		}
+		var last map[string][]string
+		for {
+			kinds, err := genserver.Call[map[string][]string](ctx, d.kernel, EndpointName+"@"+m.ID, cmdAwaited, down)
+			if err == nil {
+				last = kinds
+			}
+			if err != nil || len(last) == 0 || !awaitRetry(ctx) {
+				break
+			}
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		for id, kinds := range last {
+			all[id] = append(all[id], kinds...)
+		}
+		return nil
+	})
+	return all
+}
+
+// awaitRetry pauses between two questions to a member. It reports false if ctx ends first.
+func awaitRetry(ctx context.Context) bool {
+	select {
+	case <-time.After(replyTimeout / 30):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// ask returns the state and the entity counts of m. If m may be a host, it keeps trying while m
+// is running, which gives one that has just crashed the time to be declared down.
+func (d departure) ask(ctx context.Context, m Member, mayHost bool) (s State, kinds []EntityStats, ok bool) {
 	o := Operator{Kernel: d.kernel, Node: m.ID}
 	for {
 		if d.connect != nil {
@@ -301,12 +377,10 @@ func (d departure) ask(ctx context.Context, m Member) (s State, kinds []EntitySt
 		if err == nil && s.EntityKinds > 0 {
 			kinds, err = o.Entities(ctx)
 		}
-		if err == nil || len(announced(m)) == 0 {
+		if err == nil || !mayHost {
 			return s, kinds, err == nil
 		}
-		select {
-		case <-time.After(replyTimeout / 30):
-		case <-ctx.Done():
+		if !awaitRetry(ctx) {
 			return s, nil, false
 		}
 		members, _ := d.members(ctx)
@@ -330,5 +404,12 @@ func holdingOf(node string, s EntityStats, drains, hasReceiver bool) Holding {
 
 func running(m Member) bool { return m.Status == StatusAlive || m.Status == StatusSuspect }
 
-// announced returns the sorted kinds for which m accepts states. A draining host is not announced.
-func announced(m Member) []string { return hostmeta.Kinds(m.Meta) }
+// announced returns the sorted kinds for which any of the members accepts states. A draining host
+// is not announced.
+func announced(members ...Member) (kinds []string) {
+	for _, m := range members {
+		kinds = append(kinds, hostmeta.Kinds(m.Meta)...)
+	}
+	slices.Sort(kinds)
+	return slices.Compact(kinds)
+}

@@ -248,12 +248,23 @@ func TestSilentHostIsRemovedOnlyOnceItIsDown(t *testing.T) {
 		w.host("n3", "cart", 0, 0)
 		o, x := at("n1"), membership.Changes{Remove: []string{"n2"}}
 		w.Partition("n2")
-		w.wantRisk(o.Apply(w.Context(), x), `node "n2" hosts kind "cart", and it neither replies`)
+		w.wantRisk(o.Apply(w.Context(), x), `node "n2" may hold states of kind "cart", and it neither replies`)
 		pass(time.Minute)
 		if got, err := o.Holdings(w.Context(), "n2"); err != nil || !slices.Equal(got, []membership.Holding{{Node: "n2", Kind: "cart", States: -1}}) {
 			w.Errorf("Holdings() = %v, %v, want an unknown number of carts", got, err)
 		}
 		w.ok("remove", o.Apply(w.Context(), x))
+	})
+}
+
+func TestSilentHostIsProtectedWhileItDrains(t *testing.T) {
+	operated(t, func(w *world, at func(string) membership.Operator) {
+		h := w.host("n2", "cart", 7, time.Hour)
+		w.host("n3", "cart", 0, 0)
+		w.ok("withdraw", h.announce(w.Context(), ""))
+		pass(time.Second)
+		w.Partition("n2")
+		w.wantRisk(at("n1").Apply(w.Context(), membership.Changes{Remove: []string{"n2"}}), `"cart", and it neither replies`)
 	})
 }
 

@@ -19,6 +19,7 @@ const (
 	cmdHold     = "hold"
 	cmdRelease  = "release"
 	cmdHoldings = "holdings"
+	cmdAwaited  = "awaited"
 )
 
 // Drain hands the entities of every kind on the remote node over to the other hosts, and
@@ -49,14 +50,28 @@ func (o Operator) commandHosts(ctx context.Context, event string) error {
 // endpointDrains registers the commands that concern the node's entity hosts.
 func (c *Cluster) endpointDrains(s *genserver.Server) {
 	none := struct{}{}
-	s.AllowObservers(cmdHoldings)
+	s.AllowObservers(cmdHoldings, cmdAwaited)
 	answer(s, cmdHoldings, func(ctx context.Context, ids []string) ([]Holding, error) {
 		return c.departure(ids, false).holdings(ctx)
 	})
+	answer(s, cmdAwaited, func(_ context.Context, ids []string) (map[string][]string, error) { return c.awaited(ids), nil })
 	answer(s, cmdDrain, func(ctx context.Context, _ struct{}) (struct{}, error) { return none, c.drain(ctx) })
 	answer(s, cmdResume, func(ctx context.Context, _ struct{}) (struct{}, error) { return none, c.resume(ctx) })
 	answer(s, cmdHold, func(ctx context.Context, q holdRequest) (struct{}, error) { return none, c.hold(ctx, q) })
 	answer(s, cmdRelease, func(_ context.Context, id uint64) (struct{}, error) { c.holds.release(id); return none, nil })
+}
+
+// awaited returns, for each of the members ids, the kinds whose hosts on this node wait for it.
+func (c *Cluster) awaited(ids []string) map[string][]string {
+	kinds := make(map[string][]string)
+	for _, h := range c.entities.load() {
+		for _, id := range ids {
+			if h.Awaits != nil && h.Awaits(id) {
+				kinds[id] = append(kinds[id], h.Stats().Kind)
+			}
+		}
+	}
+	return kinds
 }
 
 // drain serves [Operator.Drain].

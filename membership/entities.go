@@ -91,6 +91,9 @@ type EntityHost struct {
 	Drain func(context.Context) error
 	// Resume undoes Drain. It is nil if Drain is.
 	Resume func(context.Context) error
+	// Awaits reports whether the host's failover delay is running for the member with the
+	// given ID, or will start when the host sees it down. It is nil if there is no delay.
+	Awaits func(id string) bool
 }
 
 // RegisterEntityHost adds h to [Cluster.Entities], and lets operators drain it, until cancel

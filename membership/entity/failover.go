@@ -108,6 +108,14 @@ func (f *failover) end(id string) {
 	f.host.broadcast()
 }
 
+// awaits implements membership.EntityHost.Awaits. It locks h.mu itself.
+func (h *Host) awaits(id string) bool {
+	h.lock()
+	defer h.unlock()
+	_, live := h.view.peers[id]
+	return h.failover.started && live && !h.migration.complete || h.failover.silent[id] != nil
+}
+
 // dialUntilRefused returns when ctx is done, or when a new dial shows that the process of
 // node id has ended. Dialing also finds a node that is back sooner than the backoff would.
 func dialUntilRefused(ctx context.Context, k *transport.Kernel, id string) {

@@ -153,7 +153,7 @@ func (h *Host) start(ctx context.Context) (err error) {
 		return err
 	}
 	h.station.setHost(h.name, h)
-	go h.run(end, h.cluster.RegisterEntityHost(membership.EntityHost{Stats: h.Stats, Drain: h.drain, Resume: h.resume}))
+	go h.run(end, h.cluster.RegisterEntityHost(membership.EntityHost{Stats: h.Stats, Drain: h.drain, Resume: h.resume, Awaits: h.awaits}))
 	if err := h.join(ctx); err != nil {
 		h.Close()
 		return err

@@ -1,0 +1,52 @@
+package entity_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/entity"
+)
+
+func TestDownHostIsProtectedDuringTheFailoverDelay(t *testing.T) {
+	const delay = time.Minute
+	for _, tt := range []struct {
+		name, drained    string
+		crashed, discard bool
+		after            time.Duration // since it was declared down
+		want             error
+	}{
+		{name: "at the start", want: membership.ErrStatesAtRisk},
+		{name: "near the end", after: delay - 10*time.Second, want: membership.ErrStatesAtRisk},
+		{name: "not announced", drained: "n2", want: membership.ErrStatesAtRisk},
+		{name: "the waiting host is not announced", drained: "n3", want: membership.ErrStatesAtRisk},
+		{name: "afterward", after: delay + time.Second},
+		{name: "with Discard", discard: true},
+		{name: "crashed", crashed: true},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			withFixture(t, 3, entity.Kind[tally]{FailoverDelay: delay}, func(t *testing.T, f *fixture) {
+				f.host("n1").Close() // the node that removes hosts nothing
+				if tt.drained != "" {
+					f.drain(tt.drained)
+				}
+				elapse(time.Second)
+				if tt.crashed {
+					f.Kill("n2")
+				} else {
+					f.Partition("n2")
+				}
+				f.waitDown("n2")
+				elapse(tt.after)
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				defer cancel()
+				o := membership.Operator{Kernel: f.Node("n1").Kernel(), Node: "n1", Discard: tt.discard}
+				if err := o.Apply(ctx, membership.Changes{Remove: []string{"n2"}}); !errors.Is(err, tt.want) {
+					t.Errorf("got error %v, want %v", err, tt.want)
+				}
+			})
+		})
+	}
+}
