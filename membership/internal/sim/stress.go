@@ -34,6 +34,7 @@ type StressResult struct {
 	FalseDowns int           // members that any other declared down
 }
 
+// String reports the measurements in one line.
 func (r StressResult) String() string {
 	return fmt.Sprintf("%.1f messages per node per second; %v of processor time; idle again after %v; %d false downs",
 		r.Rate, r.Busy.Round(time.Millisecond), r.Recovery, r.FalseDowns)

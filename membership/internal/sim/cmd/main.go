@@ -41,13 +41,9 @@ func run(args []string, stdout, stderr io.Writer) int {
 	if err := f.Parse(args); err != nil {
 		return 2
 	}
-	if *nodes > 0 && stress.Loss+stress.Joins > 0 {
-		stress.Seed, stress.Nodes, stress.For = *from, *nodes, time.Minute
-		return stressed(stress, stdout)
-	}
 	if *nodes > 0 {
-		fmt.Fprintln(stdout, sim.Scale{Seed: *from, Nodes: *nodes, Apart: *apart, Time: time.Minute, Crashes: min(20, *nodes/4)}.Run())
-		return 0
+		stress.Seed, stress.Nodes, stress.For = *from, *nodes, time.Minute
+		return large(stress, *apart, stdout)
 	}
 	if *seed >= 0 {
 		return one(uint64(*seed), *steps, *log, *shrink, stdout, stderr)
@@ -92,8 +88,12 @@ func run(args []string, stdout, stderr io.Writer) int {
 	return 0
 }
 
-// stressed runs one cluster under load.
-func stressed(s sim.Stress, stdout io.Writer) int {
+// large runs one large cluster: under the load of s if it has one, and with crashes otherwise.
+func large(s sim.Stress, apart bool, stdout io.Writer) int {
+	if s.Loss+s.Joins == 0 {
+		fmt.Fprintln(stdout, sim.Scale{Seed: s.Seed, Nodes: s.Nodes, Apart: apart, Time: s.For, Crashes: min(20, s.Nodes/4)}.Run())
+		return 0
+	}
 	result, failure := s.Run()
 	fmt.Fprintln(stdout, result)
 	if failure != nil {
