@@ -329,6 +329,9 @@ func (p *program) settle() {
 		if st := n.Stats(); st.CallsInFlight != 0 || st.QueuedCasts != 0 {
 			p.Errorf("%s still has %d calls in flight and %d queued casts at the end", name, st.CallsInFlight, st.QueuedCasts)
 		}
+	}
+	// Only now: a node whose peer closes redials it, which is a call if it asks a relay.
+	for _, n := range p.nodes {
 		n.Close()
 	}
 }
