@@ -135,7 +135,7 @@ func TestListNamesEveryGoal(t *testing.T) {
 		"transport: one way, 64 B: ours/alternative >= 2.5x",
 		"transport: one way, 1 KiB: ours/alternative >= 1x",
 		"transport: one way, 64 KiB: ours/alternative >= 1.1x; borrowing handler, ours/alternative >= 1.5x;",
-		"transport: call during a 64 MiB transfer: p99: ours/idle <= 3x\n",
+		"transport: call during a 64 MiB transfer: p99: ours/idle <= 3x; throughput: ours/alternative >= 1x\n",
 		"transport: call under 1000 wrong cookies per second: p99: ours/idle <= 2x; answered: ours <= 0; memory: ours <= 64 MiB\n",
 		"transport: call with 5000 idle sockets: p99: ours/idle <= 2x; open after 6 s: ours <= 0; memory: ours <= 64 MiB\n",
 		"membership: join, 8 nodes: all at once: ours/memberlist <= 0.25x, slowest/median <= 2x; one: ours <= 30 ms; leave: ours <= 30 ms\n",
