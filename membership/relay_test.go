@@ -213,3 +213,54 @@ func TestMemberRelaysOnlyBetweenLiveMembers(t *testing.T) {
 		}
 	})
 }
+
+func TestRestartOfARelayFailsNoCall(t *testing.T) {
+	for name, stop := range map[string]func(*world, *membership.Cluster){
+		"close": func(w *world, c *membership.Cluster) { w.ok("close", c.Close()) },
+		"leave": func(w *world, c *membership.Cluster) {
+			_, err := c.Leave(w.Context())
+			w.ok("leave", errors.Join(err, c.Close()))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			ring(t, 4, func(w *world) {
+				w.Network().Cut("n1", "n2")
+				w.wantCallsWithin(4*time.Second, "n1", "n2")
+				end := time.Now().Add(5 * time.Second)
+				var load sync.WaitGroup
+				for from, to := range map[string]string{"n1": "n2", "n2": "n1"} {
+					w.ok("register", w.Node(to).Kernel().Register("slow", slowService{}))
+					for i := range 4 {
+						load.Go(func() {
+							for pass(time.Duration(i) * 230 * time.Millisecond); time.Now().Before(end); {
+								if _, err := w.Node(from).Kernel().Call(w.Context(), to, "slow", transport.Message{}); err != nil {
+									w.Errorf("call from %s: %v", from, err)
+									return
+								}
+							}
+						})
+					}
+				}
+				pass(1100 * time.Millisecond)
+				p, _ := w.Node("n1").Kernel().Peer("n2")
+				stop(w, w.Node(p.Via))
+				load.Wait()
+				if now, _ := w.Node("n1").Kernel().Peer("n2"); now.Via == "" || now.Via == p.Via {
+					w.Errorf("the link is via %q, want the other relay", now.Via)
+				}
+			})
+		})
+	}
+}
+
+// A slowService answers each call after a second.
+type slowService struct{}
+
+func (slowService) Deliver(d *transport.Delivery) bool {
+	call := d.Call
+	time.AfterFunc(time.Second, func() { _ = call.Reply(nil) })
+	return true
+}
+
+func (slowService) Cancel(transport.CallRef)  {}
+func (slowService) LinkDown(transport.LinkID) {}

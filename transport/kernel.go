@@ -255,8 +255,9 @@ func (k *Kernel) links() []*link {
 // Close shuts the node down gracefully. It stops accepting connections and
 // sending new requests, flushes the messages already buffered for connected
 // nodes, and notifies each of those nodes. Casts queued for disconnected nodes
-// are reported as [Dropped]. Close takes at most twice Config.DrainTimeout, plus
-// one more DrainTimeout if OnEvent or the Logger still has events to process, and
+// are reported as [Dropped]. Connections that this node relays first finish their
+// calls; see [Relay]. Close takes at most twice Config.DrainTimeout, plus one
+// more DrainTimeout if OnEvent or the Logger still has events to process, and
 // another if a relayed connection is slow to close.
 //
 // When Close returns, all of the kernel's goroutines have exited, except those

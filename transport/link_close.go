@@ -51,10 +51,14 @@ const (
 	codeDropped = "dropped"
 )
 
-// leave closes l gracefully. Unless the node is shutting down, it first waits for calls
-// and streams to finish. It then flushes, exchanges GOAWAY frames, and closes the
-// sending side. It returns when l has ended, for any reason, after at most twice
-// Config.DrainTimeout.
+// codeDraining is the code of a relay's advance notice. Another GOAWAY follows when the
+// connections that the link carries have ended.
+const codeDraining = "draining"
+
+// leave closes l gracefully. It first waits for the connections that it relays to move
+// and, unless the node is shutting down, for calls and streams to finish. It then flushes,
+// exchanges GOAWAY frames, and closes the sending side. It returns when l has ended, for
+// any reason, after at most twice Config.DrainTimeout.
 func (l *link) leave(code, text string) {
 	left := fmt.Errorf("%w: %s", errLeft, text)
 	if l.leaves.Swap(true) {
@@ -67,6 +71,7 @@ func (l *link) leave(code, text string) {
 	l.out.refuseRequests()
 	timer := time.NewTimer(l.k.config.DrainTimeout)
 	defer timer.Stop()
+	l.until(l.k.relay.drain(l), timer)
 	l.finishWork(code, timer)
 	l.until(l.out.drained(), timer)
 	l.out.control(func(b []byte) []byte {
@@ -126,6 +131,9 @@ func (l *link) until(done <-chan struct{}, timer *time.Timer) {
 func (l *link) finishWriting() {
 	f := l.gracefulClose()
 	if f.finishing.CompareAndSwap(false, true) {
+		if l.attached.Load() && l.in.unacknowledged() > 0 { // they arrived after this side's GOAWAY
+			l.out.control(l.in.appendAck)
+		}
 		l.out.closeWrite()
 		close(f.finished)
 	}
@@ -137,6 +145,12 @@ func (l *link) finishWriting() {
 func (l *link) handleGoAway(m *wire.Msg) {
 	code := string(m.Code)
 	l.log("peer is closing the connection", "code", code, "text", string(m.Text))
+	if code == codeDraining {
+		l.endSoon()
+		l.peer.detach(l) // see tendRelayed
+		l.out.refuseRequests()
+		return
+	}
 	first := l.leaves.CompareAndSwap(false, true)
 	l.notePeerClosing()
 	if !first {

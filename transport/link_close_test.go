@@ -149,3 +149,19 @@ func TestCallsOfAnAbortedNodeMayHaveBeenHandled(t *testing.T) {
 		}
 	})
 }
+
+func TestCastsThatCrossAGoAwayAreConfirmed(t *testing.T) {
+	bubble(t, func(w *world) {
+		a, b := w.start("a", nil), w.start("b", nil)
+		box := record(w, a, "box", -1)
+		w.route("a", "b", 20*time.Millisecond, 0)
+		w.connect(a, "b")
+		a.Drop("b", false)
+		if err := b.Cast(w.t.Context(), "a", "box", body("x")); err != nil {
+			w.t.Fatal(err)
+		}
+		if got, lost := box.bodies(), w.seen("b", transport.Unconfirmed); len(got) != 1 || len(lost) > 0 {
+			w.t.Errorf("%d casts arrived and %d were unconfirmed, want 1 and 0", len(got), len(lost))
+		}
+	})
+}

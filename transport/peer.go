@@ -52,6 +52,10 @@ type peer struct {
 	failed   error                   // error of the last attempt; reset by a new link
 	failedAt time.Time
 	detour   string // the relay that the next attempt tries at once, because the last link went silent
+
+	// shunDirect gives that relay a head start, because the silent link was direct and new.
+	// Its path may pass handshakes but drop large packets.
+	shunDirect bool
 }
 
 func newPeer(k *Kernel, id string) *peer {

@@ -94,6 +94,9 @@ func (p *peer) dialAny(ctx context.Context, addr string) error {
 	}
 	p.mu.Lock()
 	s := search{k: p.k, id: p.id, addr: addr, try: dial, previous: p.failed, first: p.detour, headStart: p.detour == ""}
+	if p.detour != "" && p.shunDirect {
+		s.directDelay = p.k.relay.After / 2
+	}
 	p.detour = ""
 	p.mu.Unlock()
 	return s.run(ctx)
@@ -112,6 +115,8 @@ type search struct {
 	previous     error  // the result of the previous search; may be nil
 	first, avoid string // a relay to try first, and one not to try; may be empty
 
+	directDelay time.Duration // before the direct path is tried
+
 	decided atomic.Bool // the direct path has given a result that no relay can improve
 }
 
@@ -124,6 +129,9 @@ func (s *search) run(ctx context.Context) error {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
+		if s.directDelay > 0 {
+			sleep(ctx, s.directDelay)
+		}
 		direct = s.try(ctx, route{id: s.id, addr: s.addr, connected: &connected})
 		if s.isFinal(direct) {
 			s.decided.Store(true)

@@ -76,6 +76,7 @@ func (l *link) investigate() {
 	if r := worked.Load(); r != nil && silentFor(after/4) {
 		p.mu.Lock()
 		p.detour = r.via()
+		p.shunDirect = !l.isRelayed() && time.Since(l.since) < directEvery*after
 		p.mu.Unlock()
 		l.fail(fmt.Errorf("%w on this connection, but answers on another path", errSilent))
 	}
@@ -142,7 +143,7 @@ func (l *link) tendRelayed(carrier *link) {
 		case <-l.gone:
 		case <-detached:
 			if !carrier.isGone() {
-				l.leave(codeDropped, "the connection to the relay is closing")
+				l.vacate(ctx)
 			}
 		}
 	})
@@ -159,6 +160,21 @@ func (l *link) tendRelayed(carrier *link) {
 			every = min(2*every, directEveryMax*after)
 		}
 	}
+}
+
+const textVacate = "the connection to the relay is closing"
+
+// vacate closes l gracefully before its relay goes away. Both ends stop their new requests
+// at once, so that their calls finish in parallel, within the time that the relay allows.
+func (l *link) vacate(ctx context.Context) {
+	if l.isAlive() {
+		ctx, cancel := context.WithTimeout(ctx, l.k.relay.After)
+		// A node without the service continues until it gets the GOAWAY.
+		_, _ = l.k.Call(ctx, l.peer.id, relayName, Message{Body: []byte(relayLeave), Urgent: true})
+		cancel()
+	}
+	l.peer.pause(l)
+	l.leave(codeDropped, textVacate)
 }
 
 // quiesce pauses the new requests of both ends, and reports whether l then became unused.
@@ -197,6 +213,7 @@ func (p *peer) pause(l *link) {
 	p.direct.Store(nil)
 	p.paused = p.k.spawn(func() {
 		if sleep(p.k.ctx, r.pauseTime()) && p.current() == nil {
+			<-l.gone // the peer may accept no other link until then
 			sleep(p.k.ctx, r.After)
 		}
 		p.mu.Lock()

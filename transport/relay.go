@@ -24,6 +24,9 @@ import (
 // path every ten times After, and moves there once no call, stream or monitor would be
 // interrupted.
 //
+// A relay that closes gracefully, or drops the dialer, first lets the connections through
+// it finish their calls and move to another path, for at most Config.DrainTimeout.
+//
 // A kernel relays at most 256 connections, and 64 for one node. A relayed connection
 // never carries another one.
 type Relay struct {
@@ -56,6 +59,9 @@ func (r *Relay) validate() error {
 // relayName is the name of the relay service. docs/wire-format.md specifies its calls.
 const relayName = "$relay"
 
+// relayLeave is the body of a call that asks the peer to close a relayed link.
+const relayLeave = "leave"
+
 // Limits on the connections that a node relays.
 const (
 	relayedMax        = 256
@@ -68,15 +74,21 @@ type relay struct {
 	Relay
 	k *Kernel
 
-	mu     sync.Mutex
-	total  int            // connections being dialed or relayed
-	byNode map[string]int // the same, by caller
+	mu        sync.Mutex
+	total     int             // connections being dialed or relayed
+	byCarrier map[*link]*load // the same, by the link to their caller
+}
+
+// A load is the connections that are relayed over one link.
+type load struct {
+	n    int
+	none chan struct{} // closed when n drops to 0
 }
 
 // startRelay registers the relay service, if Config.Relay is set.
 func (k *Kernel) startRelay() {
 	if k.config.Relay != nil {
-		k.relay = &relay{Relay: *k.config.Relay, k: k, byNode: make(map[string]int)}
+		k.relay = &relay{Relay: *k.config.Relay, k: k, byCarrier: make(map[*link]*load)}
 		_ = k.Register(relayName, k.relay) // the registry is empty
 	}
 }
@@ -92,6 +104,9 @@ func (r *relay) Deliver(d *Delivery) bool {
 	case in == nil && l.isRelayed():
 		l.peer.pause(l)
 		_ = call.Reply(nil) // fails only if the link has ended
+		if string(d.Body) == relayLeave && l.isAlive() {
+			r.k.spawn(func() { l.leave(codeDropped, textVacate) })
+		}
 	case in == nil:
 		refuseRelay(call, in, ErrBadRequest, "missing stream")
 	case l.isRelayed():
@@ -125,33 +140,55 @@ func (r *relay) open(carrier *link, call CallRef, in io.ReadCloser, to string) {
 	switch {
 	case addr == "":
 		refuseRelay(call, in, ErrDenied, "does not relay between these nodes")
-	case !r.count(from, 1):
+	case !r.count(carrier, 1):
 		refuseRelay(call, in, ErrOverload, "too many relayed connections")
 	default:
 		serve := func() {
-			defer r.count(from, -1)
+			defer r.count(carrier, -1)
 			r.serve(carrier, call, in, addr)
 		}
-		if !r.k.spawn(serve) {
-			r.count(from, -1)
-			refuseRelay(call, in, ErrClosed, "node is shutting down")
+		if !carrier.isAlive() || !r.k.spawn(serve) { // checked after count, so that leave misses no connection
+			r.count(carrier, -1)
+			refuseRelay(call, in, ErrClosed, "the connection to the relay is closing")
 		}
 	}
 }
 
-// count adds n to the connections of a node. It reports false, and changes nothing, if
+// count adds n to the connections of a link. It reports false, and changes nothing, if
 // that would exceed a limit.
-func (r *relay) count(node string, n int) bool {
+func (r *relay) count(carrier *link, n int) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.total+n > relayedMax || r.byNode[node]+n > relayedPerNodeMax {
+	c := r.byCarrier[carrier]
+	if c == nil {
+		c = &load{none: make(chan struct{})}
+	}
+	if r.total+n > relayedMax || c.n+n > relayedPerNodeMax {
 		return false
 	}
 	r.total += n
-	if r.byNode[node] += n; r.byNode[node] == 0 {
-		delete(r.byNode, node)
+	r.byCarrier[carrier] = c
+	if c.n += n; c.n == 0 {
+		close(c.none)
+		delete(r.byCarrier, carrier)
 	}
 	return true
+}
+
+// drain asks the peer of a closing link to move the connections that r relays for it. It
+// returns a channel that is closed once they have ended. r may be nil.
+func (r *relay) drain(carrier *link) <-chan struct{} {
+	if r == nil {
+		return closedChan
+	}
+	r.mu.Lock()
+	c := r.byCarrier[carrier]
+	r.mu.Unlock()
+	if c == nil {
+		return closedChan
+	}
+	carrier.out.control(func(b []byte) []byte { return wire.AppendGoAway(b, codeDraining, "", nil) })
+	return c.none
 }
 
 // len returns the number of connections that r relays. r may be nil.
@@ -164,8 +201,8 @@ func (r *relay) len() int {
 	return r.total
 }
 
-// serve dials addr, and copies bytes until either end closes. It bypasses the kernel's
-// own links, whose dials could recruit further relays.
+// serve dials addr, and copies bytes until either end closes or carrier ends. It bypasses
+// the kernel's own links, whose dials could recruit further relays.
 func (r *relay) serve(carrier *link, call CallRef, in io.ReadCloser, addr string) {
 	k := r.k
 	dialing, cancel := context.WithTimeout(k.ctx, r.After*9/10) // so that the caller learns the cause
@@ -175,15 +212,14 @@ func (r *relay) serve(carrier *link, call CallRef, in io.ReadCloser, addr string
 		refuseRelay(call, in, ErrNotConnected, err.Error())
 		return
 	}
-	ctx, end := context.WithCancel(k.ctx)
+	ctx, end := context.WithCancel(context.Background()) // not k.ctx: Close drains the connection
 	defer end()
-	detached := carrier.peer.untilDetached(carrier)
 	var closer sync.WaitGroup
 	defer closer.Wait()
 	closer.Go(func() {
 		select {
 		case <-ctx.Done():
-		case <-detached: // the streams would hold up its graceful close, and the next link
+		case <-carrier.gone:
 		}
 		c.Close()
 		in.Close()

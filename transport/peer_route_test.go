@@ -1,0 +1,277 @@
+package transport_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"net"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/transporttest"
+)
+
+// callsUntil keeps overlapping calls to "slow" in flight until end, and fails the test if
+// one of them fails.
+func callsUntil(w *world, load *sync.WaitGroup, end time.Time, from *transport.Kernel, to string) {
+	for i := range 4 {
+		load.Go(func() {
+			for pass(time.Duration(i) * 170 * time.Millisecond); time.Now().Before(end); {
+				ctx, cancel := contextFor(w, 10*time.Second)
+				_, err := from.Call(ctx, to, "slow", body(""))
+				if cancel(); err != nil {
+					w.t.Errorf("call from %s: %v", from.ID(), err)
+					return
+				}
+			}
+		})
+	}
+}
+
+func TestPlannedEndOfARelayFailsNoRequest(t *testing.T) {
+	changes := map[string]func(w *world){
+		"relay closes":       func(w *world) { w.nodes["c"].Close() },
+		"relay drops dialer": func(w *world) { w.nodes["c"].Drop("a", false) },
+		"dialer drops relay": func(w *world) { w.nodes["a"].Drop("c", false) },
+	}
+	targets := []struct {
+		name   string
+		config func(*transport.Config)
+		healed bool
+		delay  time.Duration // of a call; DrainTimeout is 5 s
+	}{
+		{"to another relay", relayVia("d"), false, 3 * time.Second},
+		{"to the direct path", relayVia("d"), true, 3 * time.Second},
+		{"target without Relay", nil, false, time.Second},
+	}
+	for name, change := range changes {
+		for _, tt := range targets {
+			t.Run(name+"/"+tt.name, func(t *testing.T) {
+				triangle(t, tt.config, func(w *world, a, b *transport.Kernel) {
+					detour(w, a)
+					w.net.Set(transporttest.Any, transporttest.Any, transporttest.Faults{DelayMin: 5 * time.Millisecond, Buffer: 1 << 20})
+					if !tt.healed {
+						w.net.Cut("a", "b")
+					}
+					end := time.Now().Add(6 * time.Second)
+					var load sync.WaitGroup
+					for from, to := range map[*transport.Kernel]*transport.Kernel{a: b, b: a} {
+						if err := to.Register("slow", slowEcho{delay: tt.delay}); err != nil {
+							w.t.Fatal(err)
+						}
+						if from == a || tt.config != nil || tt.healed {
+							callsUntil(w, &load, end, from, to.ID())
+						}
+						box := record(w, to, "box", -1)
+						if from == a || tt.config != nil {
+							load.Go(func() { castsUntil(w, end, from, to.ID(), box) })
+						}
+					}
+					pass(800 * time.Millisecond)
+					began := time.Now()
+					change(w)
+					if took := time.Since(began); took > tt.delay+500*time.Millisecond {
+						w.t.Errorf("the change took %v, although calls take %v", took, tt.delay)
+					}
+					load.Wait()
+					wantVia(w, a, "b", map[bool]string{false: "d"}[tt.healed])
+					for _, id := range []string{"a", "b"} {
+						if lost := append(w.seen(id, transport.Unconfirmed), w.seen(id, transport.Dropped)...); len(lost) > 0 {
+							w.t.Errorf("%s reported %+v", id, lost[0])
+						}
+					}
+				})
+			})
+		}
+	}
+}
+
+// castsUntil sends 3,000 casts per second to box until end, which would overflow the queue
+// during a dial. It fails the test unless all arrive once and in order.
+func castsUntil(w *world, end time.Time, from *transport.Kernel, to string, box *recorder) {
+	var sent []string
+	for ; time.Now().Before(end); pass(20 * time.Millisecond) {
+		for range 60 {
+			sent = append(sent, strconv.Itoa(len(sent)))
+			if err := from.Cast(w.t.Context(), to, "box", body(sent[len(sent)-1])); err != nil {
+				w.t.Error(err)
+				return
+			}
+		}
+	}
+	pass(time.Second)
+	box.mu.Lock()
+	defer box.mu.Unlock()
+	if !slices.EqualFunc(box.got, sent, func(d transport.Delivery, s string) bool { return string(d.Body) == s }) {
+		w.t.Errorf("%d casts arrived at %s, want all %d in order", len(box.got), to, len(sent))
+	}
+}
+
+func TestRelayClosesInTimeAlthoughItsConnectionsDoNot(t *testing.T) {
+	for name, tt := range map[string]struct {
+		end   func(*transport.Kernel)
+		limit time.Duration
+	}{
+		"Close": {func(k *transport.Kernel) { k.Close() }, 10 * time.Second},
+		"Abort": {(*transport.Kernel).Abort, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			triangle(t, relayVia("c"), func(w *world, a, b *transport.Kernel) {
+				detour(w, a)
+				if err := b.Register("sink", new(sink)); err != nil {
+					w.t.Fatal(err)
+				}
+				got, err := a.Call(w.t.Context(), "b", "sink", transport.Message{}) // an endless stream
+				if err != nil {
+					w.t.Fatal(err)
+				}
+				defer got.Stream.Close()
+				began := time.Now()
+				if tt.end(w.nodes["c"]); time.Since(began) > tt.limit {
+					w.t.Errorf("took %v, want at most %v", time.Since(began), tt.limit)
+				}
+				recovers(w, a, "b", 8*time.Second)
+				wantVia(w, a, "b", "d")
+			})
+		})
+	}
+}
+
+// A link has a limited number of streams, and a refused dial must not keep one.
+func TestFailedRelayedDialsLeakNoStream(t *testing.T) {
+	bubble(t, func(w *world) {
+		a := w.start("a", func(c *transport.Config) { relayVia("c")(c); c.Network = firewall{c.Network} })
+		c := w.start("c", relayVia())
+		w.net.Host("b")
+		w.connect(a, "c")
+		if err := a.Know("b", "b:1"); err != nil {
+			w.t.Fatal(err)
+		}
+		for range 450 {
+			if _, err := a.Ping(w.t.Context(), "b"); err == nil {
+				w.t.Fatal("b answered before it started")
+			}
+			pass(150 * time.Millisecond)
+		}
+		if n := c.Stats().Relaying; n != 0 {
+			w.t.Errorf("c relays %d connections", n)
+		}
+		if err := w.start("b", nil).Register("echo", &echo{}); err != nil {
+			w.t.Fatal(err)
+		}
+		recovers(w, a, "b", 500*time.Millisecond)
+	})
+}
+
+// A counted is an endless stream that counts the bytes read from it.
+type counted struct{ n atomic.Int64 }
+
+func (c *counted) Read(p []byte) (int, error) {
+	c.n.Add(int64(len(p)))
+	return len(p), nil
+}
+
+// A source answers each call with its stream.
+type source struct {
+	deaf
+	stream io.Reader
+}
+
+func (s source) Deliver(d *transport.Delivery) bool {
+	_ = d.Call.ReplyStream(nil, s.stream)
+	return true
+}
+
+// Windows grow on both the relayed link and its carrier, in both directions at once.
+func TestRelayedStreamsStopAtTheirWindowsAndReturnThem(t *testing.T) {
+	triangle(t, relayVia("c"), func(w *world, a, b *transport.Kernel) {
+		detour(w, a)
+		w.route("a", "c", 20*time.Millisecond, 12_500_000)
+		w.route("c", "b", 20*time.Millisecond, 12_500_000)
+		var load sync.WaitGroup
+		for from, to := range map[*transport.Kernel]*transport.Kernel{a: b, b: a} {
+			sent := new(counted)
+			if err := to.Register("source", source{stream: sent}); err != nil {
+				w.t.Fatal(err)
+			}
+			load.Go(func() {
+				const read = 4 << 20
+				for range 3 {
+					before, began := sent.n.Load(), time.Now()
+					got, err := from.Call(w.t.Context(), to.ID(), "source", body(""))
+					if err == nil {
+						_, err = io.CopyN(io.Discard, got.Stream, read)
+					}
+					if took := time.Since(began); err != nil || took > 1500*time.Millisecond {
+						w.t.Errorf("reading 4 MiB took %v: %v", took, err)
+						return
+					}
+					pass(2 * time.Second)
+					if unread := sent.n.Load() - before - read; unread > 4<<20 {
+						w.t.Errorf("%d bytes wait for a stalled reader, on a path that holds 500 kB", unread)
+					}
+					got.Stream.Close()
+					pass(time.Second)
+				}
+			})
+		}
+		load.Wait()
+		if n := b.Growth(); n != 0 {
+			w.t.Errorf("b keeps %d bytes of growth after the streams were closed", n)
+		}
+	})
+}
+
+// A blackHole is a network on which a connection to b stops delivering at its first
+// large write, as on a path with a wrong MTU. Handshakes succeed.
+type blackHole struct{ transport.Network }
+
+type blackHoleConn struct {
+	net.Conn
+	stuck bool
+}
+
+func (n blackHole) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	c, err := n.Network.Dial(ctx, addr)
+	if err == nil && addr == "b:1" {
+		c = &blackHoleConn{Conn: c}
+	}
+	return c, err
+}
+
+func (c *blackHoleConn) Write(b []byte) (int, error) {
+	if c.stuck = c.stuck || len(b) > 1400; c.stuck {
+		return len(b), nil
+	}
+	return c.Conn.Write(b)
+}
+
+func TestRelayBypassesAPathThatDropsLargePackets(t *testing.T) {
+	bubble(t, func(w *world) {
+		a := w.start("a", func(c *transport.Config) { relayVia("c")(c); c.Network = blackHole{c.Network} })
+		b := w.start("b", relayVia("c"))
+		w.start("c", relayVia())
+		w.net.Set(transporttest.Any, transporttest.Any, transporttest.Faults{DelayMin: time.Millisecond})
+		w.connect(a, "c")
+		w.connect(a, "b")
+		if err := errors.Join(b.Register("echo", &echo{}), a.Keep("b", "")); err != nil {
+			w.t.Fatal(err)
+		}
+		large, failed := bytes.Repeat([]byte("x"), 2000), 0
+		for range 8 {
+			if _, err := a.Call(w.t.Context(), "b", "echo", transport.Message{Body: large}); err != nil {
+				failed++
+			}
+			pass(500 * time.Millisecond)
+		}
+		if failed > 1 {
+			w.t.Errorf("%d of 8 calls failed, want only the first", failed)
+		}
+	})
+}
