@@ -91,18 +91,21 @@ func (p *pacer) observe(beside uint32, now time.Time) {
 }
 
 // limit returns the number of bytes that may be in flight.
-//
-// For about two round trips at the start of each epoch, it is a quarter of the
-// bandwidth-delay product. The queue then drains, and the base can be measured again.
+// While p is draining, that is a quarter of the bandwidth-delay product.
 func (p *pacer) limit(now time.Time) int64 {
-	target := p.base + queueDelay(p.base)
 	switch {
-	case p.filled && time.Duration(now.UnixNano())%epochLen < target*3/2:
-		return max(scale(p.window/4, p.base, target), wire.ChunkMax)
+	case p.isDraining(now):
+		return max(scale(p.window/4, p.base, p.base+queueDelay(p.base)), wire.ChunkMax)
 	case now.After(p.sharedUntil):
 		return max(p.window, pacerAlone)
 	}
 	return p.window
+}
+
+// isDraining reports whether p lets the queue drain, so that the base can be measured again.
+// It does for about two round trips at the start of each epoch.
+func (p *pacer) isDraining(now time.Time) bool {
+	return p.filled && time.Duration(now.UnixNano())%epochLen < (p.base+queueDelay(p.base))*3/2
 }
 
 // allow returns how many bytes may be sent now. If that is 0, the caller waits for the
@@ -173,6 +176,9 @@ func (p *pacer) adjust(m mark, rtt, base time.Duration) {
 	needed := scale(m.flight, target, max(rtt, 1))
 	if !p.filled && rtt < base+delay/8 {
 		needed = max(needed, min(2*m.flight, creditMax))
+	}
+	if p.isDraining(m.at.Add(rtt)) { // the peer's queue drains too, and its PONGs arrive faster than the chunks did
+		needed = min(needed, p.window)
 	}
 	p.needed = max(p.needed, needed)
 	p.window = max(p.window, needed)
