@@ -33,7 +33,7 @@ type TxStore interface {
 	// preferring the earliest, in no particular order. They stay in the queue.
 	// Claim postpones each to 1s<<Attempts from now, or an hour at most, and then
 	// increments Attempts. It returns the new values. Concurrent claims return
-	// different rows.
+	// different rows. A claim adds no row once its bodies have reached 4 MiB.
 	//
 	// The cost must not grow with the number of rows that are not yet due.
 	Claim(ctx context.Context, kind string, limit int) ([]Message, error)

@@ -103,7 +103,7 @@ BEGIN
 	END IF;
 END $$;
 
--- Returns the earliest due rows of a kind, and postpones them.
+-- Returns the earliest due rows of a kind, until their bodies reach 4 MiB, and postpones them.
 CREATE OR REPLACE FUNCTION "clusterluck_entities_claim_v1"(of_kind bytea, most bigint)
 RETURNS TABLE (id text, key bytea, method bytea, body bytea, created timestamptz, due timestamptz, attempts bigint)
 LANGUAGE plpgsql
@@ -116,8 +116,11 @@ BEGIN
 	UPDATE "clusterluck_entities_queue"
 	SET due = now() + interval '1 second' * least(2 ^ least(attempts, 12), 3600), attempts = attempts + 1
 	WHERE id = ANY (ARRAY(
-		SELECT id FROM "clusterluck_entities_queue" WHERE kind = of_kind AND due <= now()
-		ORDER BY due LIMIT most FOR UPDATE SKIP LOCKED))
+		SELECT id FROM (
+			SELECT id, sum(size) OVER (ROWS UNBOUNDED PRECEDING) - size AS before FROM (
+				SELECT id, length(body) AS size FROM "clusterluck_entities_queue" WHERE kind = of_kind AND due <= now()
+				ORDER BY due LIMIT most FOR UPDATE SKIP LOCKED) AS earliest
+		) AS sized WHERE before < 4 << 20))
 	RETURNING id, key, method, body, created, due, attempts;
 END $$;
 

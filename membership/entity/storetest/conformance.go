@@ -19,7 +19,7 @@ import (
 // of [entity.TxStore], [entity.Scanner] and [entity.QueueAdmin] if it implements
 // them. Each subtest calls open, which must return an empty store. The suite makes
 // about two thousand writes, from up to 8 goroutines. For a TxStore it also waits
-// 2 seconds, until a message is due.
+// twice for 2 seconds, until a message is due.
 //
 // It injects no faults, so it cannot show that writes survive a crash, or that
 // a write whose reply was lost is never reported as a conflict. Test those
@@ -54,6 +54,7 @@ var checks = []struct {
 	{"InvalidCommits", optional(checkInvalidCommits)},
 	{"Alarms", optional(checkAlarms)},
 	{"Delivery", optional(checkDelivery)},
+	{"LargeClaims", optional(checkLargeClaims)},
 	{"Backlog", optional(checkBacklog)},
 	{"ConcurrentCommits", optional(checkConcurrentCommits)},
 	{"ConcurrentClaims", optional(checkConcurrentClaims)},

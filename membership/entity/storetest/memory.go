@@ -128,7 +128,12 @@ func (m *Memory) Claim(ctx context.Context, kind string, limit int) ([]entity.Me
 	defer m.mu.Unlock()
 	now := now()
 	rows := m.reached(kind, limit, now, due)
-	for _, row := range rows {
+	size := 0
+	for i, row := range rows {
+		if size >= storage.PageBytes {
+			return copies(rows[:i]), nil
+		}
+		size += len(row.Body)
 		row.Due = now.Add(min(time.Second<<min(row.Attempts, 12), storage.MaxBackoff))
 		row.Attempts++
 	}

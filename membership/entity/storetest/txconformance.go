@@ -256,6 +256,21 @@ func checkDelivery(ctx context.Context, store entity.TxStore) error {
 	return s.err
 }
 
+// checkLargeClaims expects a claim to end at 4 MiB, and to leave the remaining messages due.
+func checkLargeClaims(ctx context.Context, store entity.TxStore) error {
+	s := newScript(ctx, store)
+	for i, key := range []string{"a", "b", "c", "d", "e"} {
+		m := message(i, key)
+		m.Body = make([]byte, maxState)
+		s.send(m)
+	}
+	<-time.After(2*time.Second + 50*time.Millisecond)
+	s.claim("with 5 MiB due", 10, "a", "b", "c", "d")
+	rest := s.claim("after a full claim", 1, "e")[0]
+	s.want(rest.Attempts == 1, "got %d attempts of a message that was claimed once", rest.Attempts)
+	return s.err
+}
+
 func checkBacklog(ctx context.Context, store entity.TxStore) error {
 	s := newScript(ctx, store)
 	other := message(3, "key")

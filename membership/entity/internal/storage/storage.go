@@ -23,7 +23,8 @@ const (
 	// MaxCount caps the counts of an [entity.Backlog].
 	MaxCount = 10_000
 
-	// PageBytes is the total size of keys and states at which a page of a scan ends.
+	// PageBytes is the total size of keys and states at which a page of a scan ends,
+	// and of bodies at which a claim ends.
 	PageBytes = 4 << 20
 
 	maxKind = 255 // of a row in the queue, which is indexed by kind
