@@ -45,12 +45,15 @@ type activation struct {
 	revoked bool   // saved may no longer change
 }
 
-// commit makes state the saved one. It reports false if the activation was killed.
-func (a *activation) commit(state []byte) bool {
+// commit makes state the saved one, and calls then, which may be nil, before a kill can intervene.
+// It reports false if the activation was killed.
+func (a *activation) commit(state []byte, then func()) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if !a.revoked {
-		a.saved = state
+		if a.saved = state; then != nil {
+			then()
+		}
 	}
 	return !a.revoked
 }

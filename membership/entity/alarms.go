@@ -74,12 +74,13 @@ func (e *Entity[S]) nextAlarm(exists bool) int64 {
 	return e.program.nextAlarm(e.Key(), &e.state, exists)
 }
 
-// setAlarm records the alarm of a committed state.
-func (e *Entity[S]) setAlarm(at int64, rearm bool) {
-	if at != e.alarm || rearm {
-		e.alarm = at
-		e.active.schedule(at, rearm)
-	}
+// commitInMemory saves a state together with its alarm. It reports false if the entity was killed.
+func (e *Entity[S]) commitInMemory(state []byte, alarm int64, rearm bool) bool {
+	return e.active.commit(state, func() {
+		if alarm != e.alarm || rearm {
+			e.host.alarms.set(e.Key(), alarm, rearm)
+		}
+	})
 }
 
 // schedule sets the alarm of a committed state in the host's queue, unless a was killed.

@@ -225,7 +225,11 @@ func (h *Host) run(end, unregister func()) {
 	defer h.announcing.Unlock()
 	ctx, cancel := context.WithTimeout(context.Background(), h.cluster.Kernel().CallTimeout())
 	defer cancel()
-	h.station.withdraw(ctx, h)
+	select {
+	case <-h.cluster.Kernel().Done(): // after Kernel.Abort, the node must vanish as in a crash
+	default:
+		h.station.withdraw(ctx, h)
+	}
 	h.server.Kill()
 }
 

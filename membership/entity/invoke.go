@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -203,7 +204,12 @@ func (s *series) judge(ctx context.Context, err error) (again bool, _ error) {
 		}
 		return !s.inv.Doubt, err
 	case errors.Is(err, transport.ErrBadRequest):
-		return false, s.client.undelivered(s.key, s.event, fmt.Errorf("%w: %v", transport.ErrBadRequest, errors.Unwrap(err)))
+		detail := errors.Unwrap(err).Error()
+		if remote, ok := errors.AsType[*genserver.Error](err); ok {
+			detail = remote.Text
+		}
+		detail = strings.TrimPrefix(detail, transport.ErrBadRequest.Error()+": ")
+		return false, s.client.undelivered(s.key, s.event, fmt.Errorf("%w: %s", transport.ErrBadRequest, detail))
 	case errors.Is(err, ErrBadState), errors.Is(err, errOtherStore):
 		return false, err
 	case errors.Is(err, ErrConflict), errors.Is(err, ErrStore):

@@ -44,7 +44,7 @@ func (h *Host) startMerge(r *record, duplicates []duplicate) {
 				}
 			}
 			provisional = provisional && d.provisional
-			if err == nil && !a.commit(merged) {
+			if err == nil && !a.commit(merged, nil) {
 				lost, err = true, fmt.Errorf("no result after %v", stuckAfter)
 			}
 			if err != nil && h.mayLog(&h.nextWarning, time.Second) {

@@ -188,11 +188,10 @@ func (e *Entity[S]) commit(ctx context.Context, result error, onlyChanges bool) 
 		if err := e.swap(ctx, next, alarm); err != nil {
 			return err
 		}
-	case !e.active.commit(next):
+	case !e.commitInMemory(next, alarm, false):
 		return transport.ErrStopped
 	}
-	e.saved, e.spare = next, e.saved
-	e.setAlarm(alarm, false)
+	e.saved, e.spare, e.alarm = next, e.saved, alarm
 	e.active.watchers.wake()
 	if e.deleted {
 		e.stop()

@@ -92,12 +92,11 @@ func (e *Entity[S]) invokeInMemory(held heldReply, handler *Handler[S], inv *inv
 		if !r.changed {
 			next, r.alarm = append(e.spare[:0], e.saved...), e.alarm
 		}
-		if !e.active.commit(next) {
+		if !e.commitInMemory(next, r.alarm, r.rearm) {
 			h.courier.cancel(reserved)
 			return nil, errRetry
 		}
-		e.saved, e.spare = next, e.saved
-		e.setAlarm(r.alarm, r.rearm)
+		e.saved, e.spare, e.alarm = next, e.saved, r.alarm
 		if reserved != nil {
 			h.courier.enqueue(reserved...)
 		}
