@@ -25,7 +25,7 @@ type Client struct {
 
 	routes atomic.Pointer[routes]
 	mu     sync.Mutex // held while routes is recomputed
-	open   openCalls  // of methods
+	open   *openCalls // of methods
 }
 
 // routes is a view with the route to each host.
@@ -52,7 +52,7 @@ func (r *routes) route(key string) (to route, ok bool) {
 // The context governs the client's whole lifetime: once it is done, new calls fail with
 // [transport.ErrClosed]. If kind is not a valid name, calls fail with [ErrConfig].
 func NewClient(ctx context.Context, c *membership.Cluster, kind string) *Client {
-	return &Client{life: ctx, cluster: c, kind: kind, invalid: checkName("kind", kind), intercepts: genserver.Intercepts(c.Kernel())}
+	return &Client{life: ctx, cluster: c, kind: kind, invalid: checkName("kind", kind), intercepts: genserver.Intercepts(c.Kernel()), open: new(openCalls)}
 }
 
 // Call sends a request to the entity of key and waits for the reply. It starts the entity

@@ -219,6 +219,13 @@ func (c *courier) attempt(d *delivery) {
 		c.logFailure(d.Message, err)
 	}
 	c.mu.Lock()
+	if d.sent.IsZero() && errors.Is(err, ErrConflict) {
+		// After a move, the receiver does not recognize copies of the messages that it has consumed,
+		// and each fails a commit. Those that still exist are claimed again.
+		for _, queued := range d.pool.takeMessages(d) {
+			c.remove(queued)
+		}
+	}
 	c.start(d.pool.finish(d, time.Since(began)))
 	if repeat {
 		d.delay = min(max(2*d.delay, pollMax), redeliveryMax)
@@ -246,7 +253,11 @@ func (c *courier) enqueue(deliveries ...*delivery) {
 // deliver runs a message or an alarm at its key's owner.
 func (c *courier) deliver(m Message) error {
 	h := c.host
-	ctx, cancel := context.WithTimeout(h.life, deliveryTimeout)
+	timeout := deliveryTimeout
+	if h.tx == nil && m.Method != "" { // a message that timed out in a mailbox could not be repeated
+		timeout = 365 * 24 * time.Hour
+	}
+	ctx, cancel := context.WithTimeout(h.life, timeout)
 	defer cancel()
 	if m.Method == "" {
 		_, err := targetOf(h.cluster, m.Kind, "", "").call(ctx, m.Key, invocation{}, idempotent)

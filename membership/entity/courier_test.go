@@ -386,3 +386,76 @@ func TestUndeliverableMessageIsCounted(t *testing.T) {
 		})
 	}
 }
+
+func TestMessagesInMemoryOutlastASlowSpell(t *testing.T) {
+	withBank(t, 1, false, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		var runs atomic.Int64
+		b.onDeposit.Store(new(func(*accountTx) error {
+			if n := runs.Add(1); n > 300 && n <= 310 {
+				elapse(59 * time.Second)
+				return errors.New("timeout")
+			}
+			elapse(10 * time.Microsecond)
+			return nil
+		}))
+		b.run("src", func(_ context.Context, tx *accountTx) ([]byte, error) {
+			for range 1000 {
+				deposit.Send(tx, "dst", 1)
+			}
+			return nil, nil
+		})
+		elapse(15 * time.Minute)
+		if got := b.stored()["dst"]; got != 1000 {
+			t.Errorf("%d of 1000 messages took effect; %d pending", got, b.hosts["n1"].Stats().Messages)
+		}
+	})
+}
+
+func TestMessagesShareTheCommitsOfASlowStore(t *testing.T) {
+	for _, d := range []time.Duration{5, 60, 150, 600} {
+		t.Run(d.String(), func(t *testing.T) {
+			withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+				b.store.delay = d * time.Millisecond
+				b.onDeposit.Store(new(func(*accountTx) error { elapse(10 * time.Microsecond); return nil }))
+				b.run("src", func(_ context.Context, tx *accountTx) ([]byte, error) {
+					for range 1000 {
+						deposit.Send(tx, "dst", 1)
+					}
+					return nil, nil
+				})
+				began := time.Now()
+				for b.stored()["dst"] < 1000 && time.Since(began) < 15*time.Minute {
+					elapse(b.store.delay)
+				}
+				if b.store.commits.Load() > 100 {
+					t.Errorf("commits of %v: 1000 messages took %v and %d commits", b.store.delay, time.Since(began), b.store.commits.Load())
+				}
+			})
+		})
+	}
+}
+
+// Runs vary between 600 and about 720. Stale copies that are not dropped cause over 1,000.
+func TestBacklogFollowsItsReceiver(t *testing.T) {
+	withBank(t, 3, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		b.store.delay = 50 * time.Millisecond
+		var runs atomic.Int64
+		b.onDeposit.Store(new(func(*accountTx) error { runs.Add(1); elapse(20 * time.Millisecond); return nil }))
+		dst, began := b.keyOf("n3"), time.Now()
+		b.run(b.keyOf("n1"), func(_ context.Context, tx *accountTx) ([]byte, error) {
+			for range 600 {
+				deposit.Send(tx, dst, 1)
+			}
+			return nil, nil
+		})
+		elapse(8 * time.Second)
+		b.drain("n3")
+		for b.stored()[dst] < 600 && time.Since(began) < 10*time.Minute {
+			elapse(time.Second)
+		}
+		if runs.Load() > 900 || time.Since(began) > 30*time.Second || b.stored()[dst] != 600 {
+			t.Errorf("%d of 600 messages (12 s of work) took %v and %d runs", b.stored()[dst], time.Since(began), runs.Load())
+		}
+		elapse(time.Minute)
+	})
+}

@@ -10,7 +10,7 @@ const (
 	maxPoolBytes = 64 << 20
 
 	// A receiver's window grows to maxWindow while its deliveries take less than queueingTime, or
-	// than twice the quickest.
+	// little more than twice the quickest, as when each waits for two commits.
 	maxWindow    = 256
 	queueingTime = 100 * time.Millisecond
 )
@@ -69,12 +69,24 @@ func (p *pool) finish(d *delivery, took time.Duration) []*delivery {
 	if r.quickest == 0 || took < r.quickest {
 		r.quickest = max(took, 1)
 	}
-	if took < max(queueingTime, min(2*r.quickest, time.Second)) {
+	if took < max(queueingTime, r.quickest+min(3*r.quickest/2, 2*time.Second)) {
 		r.window = min(r.window+3, maxWindow)
 	} else {
 		r.window = max(r.window/2, 1)
 	}
 	return r.fill()
+}
+
+// takeMessages removes the messages that are queued for the receiver of d, which is in flight.
+func (p *pool) takeMessages(d *delivery) (taken []*delivery) {
+	r := p.receivers[d.receiver()]
+	r.queue = slices.DeleteFunc(r.queue, func(queued *delivery) bool {
+		if queued.Method != "" {
+			taken = append(taken, queued)
+		}
+		return queued.Method != ""
+	})
+	return taken
 }
 
 func (r *receiver) fill() (start []*delivery) {
