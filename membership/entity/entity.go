@@ -98,7 +98,8 @@ func (e *Entity[S]) handleTimer(ctx context.Context, from genserver.From, id int
 	if e.active.stopping.Load() {
 		return struct{}{}, errRetry
 	}
-	e.active.begin(nil)
+	var noCaller context.Context
+	e.active.begin(noCaller)
 	defer e.active.end()
 	err := e.prepare(ctx, recent)
 	if err == nil {

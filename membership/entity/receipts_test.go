@@ -18,7 +18,10 @@ func TestReceiptsNeverLetACallRunTwice(t *testing.T) {
 	check := func(name string, inv *invocation, want string) {
 		t.Helper()
 		data, err := m.appendTo(nil)
-		if m, err = parseMeta(data); err != nil {
+		if err == nil {
+			m, err = parseMeta(data)
+		}
+		if err != nil {
 			t.Fatal(err)
 		}
 		got := "run"
