@@ -198,7 +198,7 @@ func TestSilentSeedsAreDialedConcurrently(t *testing.T) {
 	for _, tt := range []struct {
 		silent int
 		limit  time.Duration
-	}{{5, time.Second}, {200, 2 * time.Minute}} {
+	}{{5, time.Second}, {200, 40 * time.Second}} {
 		onSite(t, func(s *site) {
 			s.start("a", membership.Config{ID: "a"})
 			s.network.Host("b")

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,7 +58,9 @@ func (g *gossip) trackContact() {
 type seeker struct {
 	*Cluster
 	queue    []seedAddr
-	dialing  map[string]bool // by address
+	dialing  map[string]bool     // by address
+	turns    map[seedAddr]uint64 // the number of each address's last attempt
+	attempts uint64
 	contacts map[seedAddr]core.Contact
 	filter   *core.SeedFilter // nil if outdated
 	results  chan seedResult
@@ -86,7 +89,7 @@ func (c *Cluster) seek(ctx context.Context) {
 	})
 	s := seeker{
 		Cluster: c, dialing: make(map[string]bool), contacts: make(map[seedAddr]core.Contact),
-		results: make(chan seedResult, maxSeedDials),
+		turns: make(map[seedAddr]uint64), results: make(chan seedResult, maxSeedDials),
 	}
 	var stagger <-chan time.Time // nil if the next attempt may start
 	for {
@@ -108,7 +111,8 @@ func (c *Cluster) seek(ctx context.Context) {
 }
 
 // enqueue replaces the queued addresses of a seed. The new ones go first, so that a seed
-// with many dead addresses does not delay the others.
+// with many dead addresses does not delay the others. Among them, the least recently dialed go
+// first, because the next answer may arrive before all have had their turn.
 func (s *seeker) enqueue(a discovery.Answer) {
 	if a.Err != nil {
 		s.seedErr.Store(&a.Err)
@@ -120,6 +124,8 @@ func (s *seeker) enqueue(a discovery.Answer) {
 		fresh[i], listed[addr] = seedAddr{a.Seed, addr}, true
 	}
 	maps.DeleteFunc(s.contacts, func(at seedAddr, _ core.Contact) bool { return at.seed == a.Seed && !listed[at.addr] })
+	maps.DeleteFunc(s.turns, func(at seedAddr, _ uint64) bool { return at.seed == a.Seed && !listed[at.addr] })
+	slices.SortStableFunc(fresh, func(x, y seedAddr) int { return cmp.Compare(s.turns[x], s.turns[y]) })
 	s.queue = append(fresh, slices.DeleteFunc(s.queue, func(at seedAddr) bool { return at.seed == a.Seed })...)
 	s.filter = nil
 }
@@ -134,7 +140,8 @@ func (s *seeker) dialNext(ctx context.Context) bool {
 		if self || s.dialing[at.addr] || !s.filter.WorthDialing(at.addr, s.contacts[at]) {
 			continue
 		}
-		s.dialing[at.addr] = true
+		s.attempts++
+		s.dialing[at.addr], s.turns[at] = true, s.attempts
 		s.running.Go(func() {
 			id, err := s.meet(ctx, at.addr, (*core.Node).Rejoin)
 			if ctx.Err() == nil {
