@@ -45,6 +45,7 @@ func testWrongCookie(s *suite) {
 				s.Errorf("%s lists a node with the wrong cookie as a peer", n.ID())
 			}
 		}
+		s.await("LinkUp is reported", func() bool { return len(n.seen(transport.LinkUp)) > 0 })
 		if ups := n.seen(transport.LinkUp); len(ups) != 1 {
 			s.Errorf("%s reported %d LinkUp events, want 1", n.ID(), len(ups))
 		}

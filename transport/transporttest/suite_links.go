@@ -100,6 +100,7 @@ func testRestarts(s *suite) {
 		if err := inOrder(box.messages()[1:], 0, 100); err != nil {
 			s.Error(err)
 		}
+		s.await("LinkUp is reported", func() bool { return len(a.seen(transport.LinkUp)) > int(round) })
 		ups := a.seen(transport.LinkUp)
 		if len(ups) != int(round)+1 || ups[round].Peer.Instance != b.Instance() {
 			s.Errorf("start %d: %d LinkUp events", round, len(ups))

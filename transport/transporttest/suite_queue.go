@@ -3,6 +3,7 @@ package transporttest
 import (
 	"context"
 	"errors"
+	"net"
 	"sync/atomic"
 	"time"
 
@@ -69,7 +70,7 @@ func testQueued(s *suite) {
 		}
 		a.cast("b", "box", numbered(before+i, size))
 	}
-	box = s.start("b", nil).serve("box", &service{})
+	box, _ = s.restart("b")
 	for i := range uint64(after) {
 		a.cast("b", "box", numbered(before+queued+i, 8))
 		if i%50 == 0 {
@@ -155,10 +156,40 @@ func (s *suite) down(a *node) (start func() (box, hot *service)) {
 	s.fabric.Kill("b")
 	b.Abort()
 	s.await("a has reported LinkDown", func() bool { return len(a.seen(transport.LinkDown)) == 1 })
-	return func() (box, hot *service) {
-		b := s.start("b", nil)
-		return b.serve("box", &service{}), b.serve("hot", &service{})
+	return func() (box, hot *service) { return s.restart("b") }
+}
+
+// restart starts a node with two services. It accepts no connection before they are registered,
+// because queued casts would arrive at once.
+func (s *suite) restart(id string) (box, hot *service) {
+	ready := make(chan struct{})
+	defer close(ready)
+	n := s.start(id, func(c *transport.Config) { c.Network = gatedNetwork{c.Network, ready} })
+	return n.serve("box", &service{}), n.serve("hot", &service{})
+}
+
+// A gatedNetwork accepts connections once ready is closed.
+type gatedNetwork struct {
+	transport.Network
+	ready <-chan struct{}
+}
+
+func (n gatedNetwork) Listen(addr string) (net.Listener, error) {
+	l, err := n.Network.Listen(addr)
+	if err != nil {
+		return nil, err
 	}
+	return gatedListener{l, n.ready}, nil
+}
+
+type gatedListener struct {
+	net.Listener
+	ready <-chan struct{}
+}
+
+func (l gatedListener) Accept() (net.Conn, error) {
+	<-l.ready
+	return l.Listener.Accept()
 }
 
 // testDrain lets a node leave in order right after it sent, while the other is
