@@ -135,6 +135,8 @@ func (g *triangle) testCut(cuts []lan.Trouble) {
 	g.awaitStatus("a", "all 3 members agree\n")
 	g.nodes["a"].Kill()
 	visitAll("c", 3)
+	g.Attr("cuts", "1")
+	g.Attr("entities", fmt.Sprint(keys))
 }
 
 func (g *triangle) ok(err error) {

@@ -2,7 +2,7 @@
 // counts, and writes RELIABILITY.md.
 //
 //	go run ./fuzz/reliability                   run every check, which takes hours
-//	go run ./fuzz/reliability -only power,laws  run the named checks
+//	go run ./fuzz/reliability -only relay,soak  run the named checks
 //	go run ./fuzz/reliability -list
 //	go run ./fuzz/reliability -page             only regenerate the page
 //

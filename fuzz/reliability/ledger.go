@@ -8,6 +8,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -65,18 +66,23 @@ func (l ledger) writePage(top string) error {
 
 const intro = `# Reliability
 
-This page records the latest long run of each check. ` + "`go run ./fuzz/reliability`" + ` runs the checks and generates the page, and
-` + "`-only NAME`" + ` updates one row. A single violation marks a row as failed. [The CI tiers](docs/testing.md#tiers) run shorter versions of
-these checks, except for sabotage and the [mutation tests](docs/testing.md#testing-the-tests).
+This page records the latest long run of each check. Every run passed unless its row says **FAILED**, which takes a single violation.
+A row describes the commit that it names. **Old** marks a result whose code has changed substantially since.
 
-In the counts, a duplicate process has the ID of a running member, and an invented increment is one recorded without a request. Memory
-is in bytes per node, early and late in the run.
-
-| check | claim | counts | commit |
+| check | claim | tested with | commit |
 |---|---|---|---|
 `
 
-// markdown returns the page that the ledger makes. Checks that never ran are in it, too.
+const usage = `
+## Repeating a check
+
+` + "`go run ./fuzz/reliability -only NAME`" + ` runs a check and updates its row. [The ledger](fuzz/reliability/ledger.json) has all the counts.
+[CI](docs/testing.md#tiers) runs shorter versions of every check except ci-faults and the [mutation tests](docs/testing.md#testing-the-tests).
+These are the commands, with their running times on two shared cores:
+
+`
+
+// markdown returns the page. It has a row for every check, including those that never ran.
 func (l ledger) markdown() string {
 	var b strings.Builder
 	b.WriteString(intro)
@@ -86,9 +92,9 @@ func (l ledger) markdown() string {
 			fmt.Fprintf(&b, "| %s | %s | not run yet | |\n", c.name, c.what)
 			continue
 		}
-		fmt.Fprintf(&b, "| %s | %s | %s | %s, %s |\n", c.name, c.what, l[i].tried(c.shown), l[i].Commit, l[i].Date)
+		fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", c.name, c.what, l[i].summary(c), l[i].Commit)
 	}
-	b.WriteString("\nThe commands, and their running times on two shared cores:\n\n```sh\n")
+	b.WriteString(usage + "```sh\n")
 	for _, e := range l {
 		fmt.Fprintf(&b, "%s # %s, %v\n", e.Command, e.Check, (time.Duration(e.Seconds) * time.Second).Round(time.Second))
 	}
@@ -96,18 +102,30 @@ func (l ledger) markdown() string {
 	return b.String()
 }
 
-// tried tells the counts of a list, or all.
-func (e entry) tried(shown string) string {
-	var parts []string
-	if e.Failed {
-		parts = append(parts, "**FAILED**")
-	}
-	for _, c := range e.Counts {
-		if shown == "" || slices.Contains(strings.Split(shown, ", "), c.What) {
-			parts = append(parts, grouped(c.N)+" "+c.What)
+// placeholder matches {count} and {count:MB} in the template of a check.
+var placeholder = regexp.MustCompile(`\{([^:}]+)(:MB)?\}`)
+
+// summary fills the template of c with the counts of the run. A count that the run
+// did not report is shown as "?".
+func (e entry) summary(c check) string {
+	text := placeholder.ReplaceAllStringFunc(c.shown, func(field string) string {
+		m := placeholder.FindStringSubmatch(field)
+		i := slices.IndexFunc(e.Counts, func(c count) bool { return c.What == m[1] })
+		switch {
+		case i < 0:
+			return "?"
+		case m[2] != "":
+			return fmt.Sprintf("%.1f MB", e.Counts[i].N/1e6)
 		}
+		return grouped(e.Counts[i].N)
+	})
+	switch {
+	case e.Failed:
+		return "**FAILED**: " + text
+	case c.old != "" && c.old == e.Commit:
+		return "**Old**: " + text
 	}
-	return strings.Join(parts, ", ")
+	return text
 }
 
 // grouped writes 1234567 as 1,234,567.

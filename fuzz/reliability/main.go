@@ -27,7 +27,7 @@ func main() {
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	f := flag.NewFlagSet("reliability", flag.ContinueOnError)
 	f.SetOutput(stderr)
-	only := f.String("only", "", "comma-separated checks to run, such as power,fuzz")
+	only := f.String("only", "", "comma-separated checks to run, such as power-loss,fuzzing")
 	list := f.Bool("list", false, "list the checks")
 	again := f.Bool("page", false, "regenerate the page from the recorded results without running any check")
 	if err := f.Parse(args); errors.Is(err, flag.ErrHelp) {
@@ -37,7 +37,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	}
 	if *list {
 		for _, c := range checks {
-			fmt.Fprintf(stdout, "%-10s  %s\n%12s%s\n", c.name, c.what, "", c.command)
+			fmt.Fprintf(stdout, "%s\n\t%s\n\t%s\n", c.name, c.what, c.command)
 		}
 		return 0
 	}
@@ -86,14 +86,14 @@ func writeAgain(top string) error {
 	return l.writePage(top)
 }
 
-// choose returns the checks of a list of names: all if it is empty.
+// choose returns the checks in a list of names or aliases, or all if the list is empty.
 func choose(names string) ([]check, error) {
 	if names == "" {
 		return checks, nil
 	}
 	var chosen []check
 	for name := range strings.SplitSeq(names, ",") {
-		i := slices.IndexFunc(checks, func(c check) bool { return c.name == name })
+		i := slices.IndexFunc(checks, func(c check) bool { return name != "" && (c.name == name || c.alias == name) })
 		if i < 0 {
 			return nil, fmt.Errorf("unknown check %q: see -list", name)
 		}
@@ -155,7 +155,7 @@ func renew(ctx context.Context, c check, top string, stderr io.Writer) error {
 		Check: c.name, Command: c.command, Commit: commit, Date: began.UTC().Format(time.DateOnly),
 		Seconds: int(time.Since(began).Seconds()), Failed: failure != nil, Counts: found,
 	}
-	fmt.Fprintf(stderr, "%s: %s\n", c.name, e.tried(c.shown))
+	fmt.Fprintf(stderr, "%s: %s\n", c.name, e.summary(c))
 	l, err := readLedger(filepath.Join(top, ledgerFile)) // again: another run may have written it
 	if err != nil {
 		return err

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"io"
 	"os"
@@ -65,6 +66,29 @@ func TestExitCodes(t *testing.T) {
 	}
 }
 
+func TestOnlyAcceptsNamesAndAliases(t *testing.T) {
+	for _, c := range checks {
+		for _, name := range []string{c.name, cmp.Or(c.alias, c.name)} {
+			if got, err := choose(name); err != nil || !slices.Equal(got, []check{c}) {
+				t.Errorf("-only %s selects %v, %v; want %s", name, got, err, c.name)
+			}
+		}
+	}
+	if got, err := choose("soak,"); err == nil {
+		t.Errorf("an empty name selects %v, want an error", got)
+	}
+}
+
+func TestSummary(t *testing.T) {
+	c := check{shown: "{kills} kills, {memory:MB}", old: "aaa"}
+	found := counts{{"seed", 226916594501}, {"memory", 20385792}, {"kills", 1147}}
+	for commit, want := range map[string]string{"aaa": "**Old**: 1,147 kills, 20.4 MB", "bbb": "1,147 kills, 20.4 MB"} {
+		if got := (entry{Commit: commit, Counts: found}).summary(c); got != want {
+			t.Errorf("at commit %s: got %q, want %q", commit, got, want)
+		}
+	}
+}
+
 func TestFailuresAreTold(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	var stderr bytes.Buffer
@@ -77,7 +101,7 @@ func TestFailuresAreTold(t *testing.T) {
 	if said, err := os.ReadFile(strings.TrimSpace(log)); err != nil || !strings.Contains(string(said), "seeds") {
 		t.Errorf("the output is lost: %v", err)
 	}
-	if page := (ledger{{Check: checks[0].name, Failed: true, Counts: found}}).markdown(); !strings.Contains(page, "**FAILED**, 3 seeds") {
+	if page := (ledger{{Check: checks[0].name, Failed: true, Counts: found}}).markdown(); !strings.Contains(page, "**FAILED**: 3 clusters, ? node-hours") {
 		t.Errorf("the page does not say so:\n%s", page)
 	}
 	if _, err := (check{command: "true"}).run(context.Background(), t.TempDir(), &stderr); err != nil {
@@ -151,8 +175,11 @@ func TestPageIsThatOfTheLedger(t *testing.T) {
 		t.Errorf("%s is empty", ledgerFile)
 	}
 	for _, e := range l {
-		if !slices.ContainsFunc(checks, func(c check) bool { return c.name == e.Check && c.command == e.Command }) {
+		i := slices.IndexFunc(checks, func(c check) bool { return c.name == e.Check && c.command == e.Command })
+		if i < 0 {
 			t.Errorf("%s was done by %q, which is no check's command now: take it out, run -page, commit, and run it again", e.Check, e.Command)
+		} else if text := e.summary(checks[i]); !e.Failed && strings.Contains(text, "?") {
+			t.Errorf("%s shows a count that its run did not report: %s", e.Check, text)
 		}
 	}
 }
