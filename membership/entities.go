@@ -46,6 +46,21 @@ type EntityStats struct {
 	// Commits is the number of updates that were committed.
 	Commits uint64 `json:"commits,omitempty"`
 
+	// Calls is the number of calls, messages, alarms and timers that reached a handler. This field
+	// and the next three lag by up to a second. A host of an older release reports zero for them.
+	Calls uint64 `json:"calls,omitempty"`
+	// Busy is the total time spent in handlers. Fast handlers are sampled.
+	Busy time.Duration `json:"busy_ns,omitempty"`
+	// Waiting is the number of calls that now wait in an entity's mailbox, for a commit, or for
+	// their entity to start or arrive.
+	Waiting int `json:"waiting,omitempty"`
+	// Slowest is the longest run of a handler, or commit, in the last 30 to 60 seconds. It includes
+	// handlers that are still running.
+	Slowest time.Duration `json:"slowest_ns,omitempty"`
+
+	// Settling reports whether a handoff or a drain is unfinished: the host holds keys that it does
+	// not own, may have yet to receive keys that it owns, or waits for a member that is down.
+	Settling bool `json:"settling,omitempty"`
 	// Store reports whether the kind is in store mode, where no state is lost with a host.
 	// A host of an older release reports false in either mode.
 	Store bool `json:"store,omitempty"`
@@ -76,6 +91,8 @@ func (s EntityStats) plus(t EntityStats) EntityStats {
 	s.Crashed += t.Crashed
 	s.Killed += t.Killed
 	s.Commits += t.Commits
+	s.Calls += t.Calls
+	s.Busy += t.Busy
 	return s
 }
 

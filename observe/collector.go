@@ -106,6 +106,7 @@ var metrics = [...]metric{
 	mQueued, mQueueBytes, mCalls, mWaiting, mHandled, mFailed, mUnrun, mCrashes,
 	mEntities, mMoved, mMerged, mDiscarded, mExpired, mConflicts, mOverLimit,
 	mCommits, mCrashed, mKilled, mDraining, mMessages, mOldestMessage, mLateAlarms, mOldestAlarm,
+	mSettling, mEntityCalls, mEntityBusy, mEntityWaiting, mEntitySlowest,
 }
 
 // A collector reads the node when it is scraped.

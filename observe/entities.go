@@ -14,6 +14,12 @@ var (
 	mCrashed   = counter("entity_crashes", "Entity handlers that panicked.", "kind")
 	mKilled    = counter("entity_kills", "Hung entity handlers that were killed.", "kind")
 	mDraining  = gauge("entity_draining", "1 if this node's host is draining or has drained.", "kind")
+	mSettling  = gauge("entity_settling", "1 if a handoff or a drain is unfinished on this node's host.", "kind")
+
+	mEntityCalls   = counter("entity_calls", "Calls, messages, alarms and timers that reached an entity's handler.", "kind")
+	mEntityBusy    = counter("entity_busy_seconds", "Time spent in entity handlers.", "kind")
+	mEntityWaiting = gauge("entity_waiting", "Calls that wait in an entity's mailbox, for a commit, or for their entity to start.", "kind")
+	mEntitySlowest = gauge("entity_slowest_seconds", "Longest run of an entity handler, or commit, in the last 30 to 60 seconds.", "kind")
 
 	mMessages      = gauge("entity_messages", "Undelivered messages; in store mode, of the whole kind.", "kind")
 	mOldestMessage = gauge("entity_oldest_message_seconds", "Age of the oldest undelivered message.", "kind")
@@ -53,9 +59,14 @@ func (c *collector) entities(put putter, kinds []membership.EntityStats) {
 		add(mLateAlarms, uint64(e.LateAlarms))
 		raise(mOldestMessage, e.OldestMessage.Seconds())
 		raise(mOldestAlarm, e.OldestAlarm.Seconds())
-		raise(mDraining, 0)
-		if e.Draining {
-			raise(mDraining, 1)
+		add(mEntityCalls, e.Calls)
+		add(mEntityWaiting, uint64(e.Waiting))
+		values[series{mEntityBusy, kind, ""}] += e.Busy.Seconds()
+		raise(mEntitySlowest, e.Slowest.Seconds())
+		for m, set := range map[metric]bool{mDraining: e.Draining, mSettling: e.Settling} {
+			if raise(m, 0); set {
+				raise(m, 1)
+			}
 		}
 	}
 	for s, n := range values {

@@ -178,6 +178,7 @@ func TestEveryEntityStatisticIsExported(t *testing.T) {
 			return membership.EntityStats{
 				Kind: "cart", Expired: 1, Conflicts: 2, Refused: 3, Commits: 4, Crashed: 5, Killed: 6, Draining: true,
 				Messages: 7, OldestMessage: 8500 * time.Millisecond, LateAlarms: 9, OldestAlarm: 10 * time.Second,
+				Calls: 11, Busy: 12 * time.Second, Waiting: 13, Slowest: 14 * time.Second, Settling: true,
 			}
 		})
 		scrape(t, observe.NewCollector(n1)).check(t, samples{
@@ -185,6 +186,8 @@ func TestEveryEntityStatisticIsExported(t *testing.T) {
 			"entity_commits_total{kind=cart}": 4, "entity_crashes_total{kind=cart}": 5, "server_crashes_total{server=$cart}": 5,
 			"entity_kills_total{kind=cart}": 6, "entity_draining{kind=cart}": 1,
 			"entity_messages{kind=cart}": 7, "entity_oldest_message_seconds{kind=cart}": 8.5,
+			"entity_calls_total{kind=cart}": 11, "entity_busy_seconds_total{kind=cart}": 12, "entity_waiting{kind=cart}": 13,
+			"entity_slowest_seconds{kind=cart}": 14, "entity_settling{kind=cart}": 1,
 			"entity_late_alarms{kind=cart}": 9, "entity_oldest_alarm_seconds{kind=cart}": 10,
 		})
 	})

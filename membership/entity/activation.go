@@ -41,6 +41,7 @@ type activation struct {
 
 	mu      sync.Mutex
 	work    work
+	meter   meter
 	saved   []byte // the state after the last update; written only by the activation
 	revoked bool   // saved may no longer change
 }
@@ -199,6 +200,9 @@ func (h *Host) serve(a *activation, caller context.Context) {
 		h.lock()
 		a.server = s
 		h.unlock()
+		a.mu.Lock()
+		a.meter.server = s
+		a.mu.Unlock()
 		if a.stopping.Load() {
 			return errRetry
 		}
@@ -226,7 +230,7 @@ func (h *Host) serve(a *activation, caller context.Context) {
 		h.lock()
 		defer h.unlock()
 		a.started, a.sampledAt = true, h.now()
-		a.end()
+		a.end(len(a.saved))
 		return nil
 	})
 	h.lock()
@@ -308,6 +312,7 @@ func (h *Host) finish(a *activation) {
 	a.revoked, r.state = true, string(a.saved)
 	a.mu.Unlock()
 	h.sample(a)
+	a.collect(true)
 	delete(h.evacuating, a)
 	if a.unmerged > 0 {
 		h.losses.add(a.unmerged, causeMerge)

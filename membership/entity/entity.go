@@ -100,7 +100,7 @@ func (e *Entity[S]) handleTimer(ctx context.Context, from genserver.From, id int
 	}
 	var noCaller context.Context
 	e.active.begin(noCaller)
-	defer e.active.end()
+	defer func() { e.active.end(len(e.saved)) }()
 	err := e.prepare(ctx, recent)
 	if err == nil {
 		err = e.commit(ctx, fn(ctx, &e.state), true)
@@ -205,7 +205,7 @@ func (e *Entity[S]) serve(ctx context.Context, need freshness, load *shedder, ha
 	}
 	load.end(began)
 	a.touch()
-	a.end()
+	a.end(len(e.saved))
 	return err
 }
 

@@ -178,8 +178,10 @@ func (g *gate) flush() {
 	for g.take(&open) {
 		began := time.Now()
 		err := g.commit(a.host.life, &open)
+		took := time.Since(began)
+		a.meterCommit(took)
 		g.mu.Lock()
-		g.latency.add(time.Since(began))
+		g.latency.add(took)
 		g.held -= len(open.replies)
 		var behind group
 		if err != nil {

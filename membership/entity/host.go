@@ -41,6 +41,7 @@ type Host struct {
 	commits     atomic.Uint64 // for Stats
 	nextWarning atomic.Int64  // the time before which warnFailure is silent
 	waiting     waiters
+	profile     profile
 	stopping    atomic.Bool // the program has called Drain
 	announcing  sync.Mutex  // held while the host's metadata key changes
 
@@ -274,9 +275,11 @@ func (h *Host) Server() *genserver.Server { return h.server }
 // Stats returns the host's counts. It takes constant time.
 func (h *Host) Stats() Stats {
 	h.statsMu.Lock()
-	defer h.statsMu.Unlock()
 	s := h.published
-	s.Commits = h.commits.Load()
+	h.statsMu.Unlock()
+	u := h.profile.totals()
+	s.Commits, s.Calls, s.Busy, s.Slowest, s.Waiting = h.commits.Load(), u.calls, u.busy, u.slowest, u.waiting+h.waiting.len()
+	s.Settling = s.Settling || s.Draining && h.courier.pending() > 0
 	return s
 }
 
@@ -314,6 +317,8 @@ func (h *Host) lock() {
 // unlock publishes the counts and unlocks h.mu.
 func (h *Host) unlock() {
 	h.stats.Dormant = len(h.records) - h.stats.Active - h.stats.Moving
+	h.stats.Settling = len(h.records) != h.held[h.self] || h.failover.waiting() ||
+		len(h.settler.settled) != 1 && !h.migration.complete && h.view.ring.Has(h.self)
 	h.statsMu.Lock()
 	h.published = h.stats
 	h.statsMu.Unlock()

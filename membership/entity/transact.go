@@ -56,7 +56,7 @@ func (e *Entity[S]) handleInvocation(ctx context.Context, from genserver.From, h
 		reply, err = e.invokeInMemory(held, handler, inv, load)
 	}
 	a.touch()
-	a.end()
+	a.end(len(e.saved))
 	if err == errShed || err == errFull {
 		h.count(&h.stats.Refused)
 	}

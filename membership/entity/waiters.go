@@ -28,6 +28,12 @@ func (w *waiters) admit(key string, here bool, limit int) (release func(), ok bo
 	}, true
 }
 
+func (w *waiters) len() int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.here.total + w.elsewhere.total
+}
+
 // shares divides a capacity among keys. A key may hold as many units as remain free, so n
 // greedy keys leave 1/(n+1) of the capacity to the others. The zero value is empty.
 type shares struct {

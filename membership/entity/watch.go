@@ -114,6 +114,12 @@ func (w *watchers) park(ctx context.Context, from genserver.From, limit int) err
 	return genserver.Later
 }
 
+func (w *watchers) len() int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return len(w.parked)
+}
+
 // wake makes the parked polls ask again.
 func (w *watchers) wake() {
 	if w.any.Load() {

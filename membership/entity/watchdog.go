@@ -39,13 +39,15 @@ type watchdog struct {
 func (a *activation) begin(caller context.Context) {
 	a.mu.Lock()
 	a.work = work{a.work.number + 1, true, caller}
+	a.startMeter()
 	a.mu.Unlock()
 }
 
-// end marks the end of the user code.
-func (a *activation) end() {
+// end marks the end of the user code, after which the encoded state has the given size.
+func (a *activation) end(size int) {
 	a.mu.Lock()
 	a.work.running, a.work.caller = false, nil
+	a.stopMeter(size)
 	a.mu.Unlock()
 }
 
