@@ -5,10 +5,12 @@ FROM golang:1.26 AS build
 WORKDIR /src
 COPY . .
 RUN CGO_ENABLED=0 go build -trimpath -ldflags=-s -o /clusterluck ./cmd/clusterluck \
+    && sh scripts/notices.sh ./cmd/clusterluck >/THIRD_PARTY_NOTICES \
     && mkdir -m 0700 /data
 
 FROM scratch
 COPY --from=build /clusterluck /clusterluck
+COPY --from=build /src/LICENSE /THIRD_PARTY_NOTICES /licenses/
 COPY --from=build --chown=65532:65532 /data /data
 USER 65532:65532
 VOLUME /data

@@ -8,6 +8,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 . scripts/modules.sh
 
+commands=(./cmd/clusterluck ./cmd/ringbench)
 platforms=${PLATFORMS:-linux/amd64 linux/arm64 darwin/arm64 windows/amd64}
 version=${VERSION:-$(git describe --tags --match 'v*' --always --dirty)}
 mkdir -p "${DIST:-dist}"
@@ -17,7 +18,7 @@ trap 'rm -rf "$tmp"' EXIT
 
 # build DIR builds both commands for GOOS and GOARCH.
 build() {
-	CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X $root/internal/buildinfo.version=$version" -o "$1/" ./cmd/clusterluck ./cmd/ringbench
+	CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X $root/internal/buildinfo.version=$version" -o "$1/" "${commands[@]}"
 }
 
 mkdir -p "$tmp/common/completions"
@@ -34,6 +35,11 @@ for platform in ${platforms//,/ }; do
 	[ "$os" != windows ] || format=zip
 	cp -R "$tmp/common" "$tmp/$os-$arch"
 	GOOS=$os GOARCH=$arch build "$tmp/$os-$arch"
+	{
+		# Freetype-Go offers a choice of two licenses, and this one requires a credit.
+		printf 'ringbench is based in part on the work of the FreeType Team, used under the FreeType License.\n\n'
+		GOOS=$os GOARCH=$arch scripts/notices.sh "${commands[@]}"
+	} >"$tmp/$os-$arch/THIRD_PARTY_NOTICES"
 	# git writes both formats with neutral owners, so neither tar nor zip is needed.
 	(
 		cd "$tmp/$os-$arch"
