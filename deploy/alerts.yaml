@@ -18,6 +18,12 @@ groups:
         for: 2m
         annotations:
           summary: "The members of {{ $labels.job }} disagree about the ring. clusterluck check shows which ones differ."
+      # The delay allows for a start and for a drain.
+      - alert: ClusterluckNotReady
+        expr: clusterluck_ready == 0
+        for: 5m
+        annotations:
+          summary: "{{ $labels.instance }} is running but not ready, so load balancers send it no traffic. Its /readyz has the reason."
       - alert: ClusterluckLinkRelayed
         expr: clusterluck_connections_relayed > 0
         for: 5m
@@ -30,47 +36,56 @@ groups:
           summary: "{{ $labels.instance }} cannot connect to {{ $value }} live members, and its calls to them fail. clusterluck status names them."
 
       # The loss alerts have no delay, so that one burst fires them. A counter's series can
-      # first appear with its first loss, which increase misses and the second line catches.
+      # appear with the first loss after a start, which increase misses. The second line catches
+      # a series that is new or has returned with another value. The third catches one that has
+      # returned with the same value, because it was absent while its node was scraped.
       - alert: ClusterluckMessagesLost
         expr: |
           increase(clusterluck_server_lost_total[10m]) > 0
-          or (clusterluck_server_lost_total > 0 unless last_over_time(clusterluck_server_lost_total[1d] offset 10m))
+          or (clusterluck_server_lost_total > 0 unless clusterluck_server_lost_total == last_over_time(clusterluck_server_lost_total[1d] offset 10m))
+          or ((clusterluck_server_lost_total > 0 unless clusterluck_server_lost_total offset 10m) and on (job, instance) clusterluck_ready offset 10m)
         annotations:
           summary: "Server {{ $labels.server }} at {{ $labels.instance }} lost messages: it is too slow, or its mailbox is full."
       - alert: ClusterluckCastsDropped
         expr: |
           increase(clusterluck_casts_dropped_total[10m]) > 0
-          or (clusterluck_casts_dropped_total > 0 unless last_over_time(clusterluck_casts_dropped_total[1d] offset 10m))
+          or (clusterluck_casts_dropped_total > 0 unless clusterluck_casts_dropped_total == last_over_time(clusterluck_casts_dropped_total[1d] offset 10m))
+          or ((clusterluck_casts_dropped_total > 0 unless clusterluck_casts_dropped_total offset 10m) and on (job, instance) clusterluck_ready offset 10m)
         annotations:
           summary: "Casts sent by {{ $labels.instance }} were dropped ({{ $labels.reason }})."
       - alert: ClusterluckCastsLost
         expr: |
           increase(clusterluck_casts_lost_total[10m]) > 0
-          or (clusterluck_casts_lost_total > 0 unless last_over_time(clusterluck_casts_lost_total[1d] offset 10m))
+          or (clusterluck_casts_lost_total > 0 unless clusterluck_casts_lost_total == last_over_time(clusterluck_casts_lost_total[1d] offset 10m))
+          or ((clusterluck_casts_lost_total > 0 unless clusterluck_casts_lost_total offset 10m) and on (job, instance) clusterluck_ready offset 10m)
         annotations:
           summary: "{{ $labels.instance }} discarded casts without notifying their senders ({{ $labels.reason }})."
       - alert: ClusterluckEntitiesDiscarded
         expr: |
           increase(clusterluck_entities_discarded_total[10m]) > 0
-          or (clusterluck_entities_discarded_total > 0 unless last_over_time(clusterluck_entities_discarded_total[1d] offset 10m))
+          or (clusterluck_entities_discarded_total > 0 unless clusterluck_entities_discarded_total == last_over_time(clusterluck_entities_discarded_total[1d] offset 10m))
+          or ((clusterluck_entities_discarded_total > 0 unless clusterluck_entities_discarded_total offset 10m) and on (job, instance) clusterluck_ready offset 10m)
         annotations:
           summary: "{{ $labels.instance }} lost states of the entity kind {{ $labels.kind }}. Its log has the cause."
       - alert: ClusterluckEntitiesMerged
         expr: |
           increase(clusterluck_entities_merged_total[10m]) > 0
-          or (clusterluck_entities_merged_total > 0 unless last_over_time(clusterluck_entities_merged_total[1d] offset 10m))
+          or (clusterluck_entities_merged_total > 0 unless clusterluck_entities_merged_total == last_over_time(clusterluck_entities_merged_total[1d] offset 10m))
+          or ((clusterluck_entities_merged_total > 0 unless clusterluck_entities_merged_total offset 10m) and on (job, instance) clusterluck_ready offset 10m)
         annotations:
           summary: "{{ $labels.instance }} merged duplicate states of the entity kind {{ $labels.kind }}: some keys ran on two hosts, as in a partition."
       - alert: ClusterluckEntitiesCrashed
         expr: |
           increase(clusterluck_entity_crashes_total[10m]) > 0
-          or (clusterluck_entity_crashes_total > 0 unless last_over_time(clusterluck_entity_crashes_total[1d] offset 10m))
+          or (clusterluck_entity_crashes_total > 0 unless clusterluck_entity_crashes_total == last_over_time(clusterluck_entity_crashes_total[1d] offset 10m))
+          or ((clusterluck_entity_crashes_total > 0 unless clusterluck_entity_crashes_total offset 10m) and on (job, instance) clusterluck_ready offset 10m)
         annotations:
           summary: "A handler of the entity kind {{ $labels.kind }} panicked at {{ $labels.instance }}. Its log has the stack."
       - alert: ClusterluckEntitiesKilled
         expr: |
           increase(clusterluck_entity_kills_total[10m]) > 0
-          or (clusterluck_entity_kills_total > 0 unless last_over_time(clusterluck_entity_kills_total[1d] offset 10m))
+          or (clusterluck_entity_kills_total > 0 unless clusterluck_entity_kills_total == last_over_time(clusterluck_entity_kills_total[1d] offset 10m))
+          or ((clusterluck_entity_kills_total > 0 unless clusterluck_entity_kills_total offset 10m) and on (job, instance) clusterluck_ready offset 10m)
         annotations:
           summary: "{{ $labels.instance }} killed a hung handler of the entity kind {{ $labels.kind }}."
 

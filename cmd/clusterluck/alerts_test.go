@@ -24,6 +24,7 @@ func TestPromtoolAlertRules(t *testing.T) {
 		killed    = `clusterluck_entity_kills_total{job="p",instance="a",kind="cart"}`
 		message   = `clusterluck_entity_oldest_message_seconds{job="p",instance="a",kind="cart"}`
 		alarm     = `clusterluck_entity_oldest_alarm_seconds{job="p",instance="a",kind="cart"}`
+		ready     = `clusterluck_ready{job="p",instance="a"}`
 		moved     = `clusterluck_entities_moved_total{job="p",instance="a",kind="cart",direction="out"}`
 	)
 	for _, tt := range []struct {
@@ -39,6 +40,8 @@ func TestPromtoolAlertRules(t *testing.T) {
 		{"one of two clusters disagrees", series{
 			`clusterluck_views_agree{job="p",instance="a"}`: "1x60", `clusterluck_views_agree{job="q",instance="b"}`: "0x60",
 		}, "ViewsDiffer", "q"},
+		{"a node stays unready", series{ready: "1x5 0x54"}, "NotReady", "p"},
+		{"a node drains and starts again", series{ready: "1x5 0x1 stale 0x1 1x49"}, "", ""},
 		{"a link stays relayed", series{`clusterluck_connections_relayed{job="p",instance="a"}`: "0x5 1x54"}, "LinkRelayed", "p"},
 		{"a link is relayed briefly", series{`clusterluck_connections_relayed{job="p",instance="a"}`: "0x5 1x2 0x51"}, "", ""},
 		{"no relay helps", series{`clusterluck_members_unreachable{job="p",instance="a"}`: "0x5 1x54"}, "MemberUnreachable", "p"},
@@ -72,8 +75,23 @@ func TestPromtoolAlertRules(t *testing.T) {
 	}
 	t.Run("old losses resolve, also across a gap in the scrapes", func(t *testing.T) {
 		old := "0 9x29 _x20 9x9"
-		checkAlerts(t, series{server: old, dropped: old, lost: old, discarded: old, merged: old, crashed: old, killed: old}, `count_over_time(ALERTS[40m])`, "", "")
+		checkAlerts(t, series{ready: "1x30 _x20 1x9", server: old, dropped: old, lost: old, discarded: old, merged: old, crashed: old, killed: old}, `count_over_time(ALERTS[40m])`, "", "")
 	})
+	for name, alert := range map[string]string{
+		server: "MessagesLost", dropped: "CastsDropped", lost: "CastsLost", discarded: "EntitiesDiscarded",
+		merged: "EntitiesMerged", crashed: "EntitiesCrashed", killed: "EntitiesKilled",
+	} {
+		// The series ends with a restart, and returns 30 minutes later with a new loss.
+		for when, input := range map[string]series{
+			"more, after a gap in the scrapes":  {name: "3x20 stale _x30 1000x8"},
+			"fewer, after a gap in the scrapes": {name: "3x20 stale _x30 2x8"},
+			"as many":                           {name: "3x20 stale _x30 3x8", ready: "1x60"},
+		} {
+			t.Run(alert+" after a restart: "+when, func(t *testing.T) {
+				checkAlerts(t, input, `count_over_time(ALERTS{alertstate="firing"}[10m])`, alert, "p")
+			})
+		}
+	}
 }
 
 // checkAlerts checks that after an hour of input, query returns only the given alert.
