@@ -1,33 +1,84 @@
 package clusterhttp
 
 import (
+	"context"
 	"sync"
 	"time"
 )
 
-// maxGrace is how long a node stays ready while the members disagree. A hung member does
-// not report its ring until it is declared down, and must not make all others unready.
-const maxGrace = 30 * time.Second
+const (
+	// maxGrace is how long a node stays ready while the members disagree. A hung member does
+	// not report its ring until it is declared down, and must not make all others unready.
+	maxGrace = 30 * time.Second
 
-// A gracePeriod records when the members last agreed. It begins with the first agreement.
+	// recheckTime is the interval between background checks while agreement is unconfirmed.
+	// Each check polls the neighbors, so a burst of changes must not cause one per change.
+	recheckTime = 5 * time.Second
+)
+
+// A gracePeriod records since when the members may have disagreed.
 type gracePeriod struct {
+	started chan struct{} // signaled when since is set; has a capacity of 1
+
 	mu     sync.Mutex
-	agreed time.Time
+	earned bool      // the members have agreed since this node entered the ring
+	since  time.Time // zero if nothing has changed since they last agreed
 }
 
-// lasts reports whether the members agree, or did within maxGrace.
-func (p *gracePeriod) lasts(now time.Time, agree bool) bool {
+// record notes whether the members are known to agree. It reports whether they do, or did
+// within maxGrace.
+func (p *gracePeriod) record(now time.Time, agree bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if agree {
-		p.agreed = now
+		p.earned, p.since = true, time.Time{}
+		return true
 	}
-	return now.Sub(p.agreed) < maxGrace
+	if p.since.IsZero() {
+		p.since = now
+		select {
+		case p.started <- struct{}{}:
+		default:
+		}
+	}
+	return p.earned && now.Sub(p.since) < maxGrace
 }
 
 // end requires a new agreement before the node is ready.
 func (p *gracePeriod) end() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.agreed = time.Time{}
+	p.earned = false
+}
+
+// watchAgreement keeps the grace period current between probes, so that its length does not
+// depend on their interval. It sends no messages while the cluster is unchanged, and returns
+// when the node is closed.
+func (h *Handler) watchAgreement() {
+	closed := h.cluster.Kernel().Done()
+	for {
+		select {
+		case <-h.grace.started: // the check below covers it
+		default:
+		}
+		updated, out := h.cluster.Updated(), h.cluster.Out()
+		agree := !out && h.waiting(context.Background()) == ""
+		if h.grace.record(time.Now(), agree); agree {
+			select {
+			case <-updated:
+				h.grace.record(time.Now(), false)
+			case <-h.grace.started:
+			case <-closed:
+				return
+			}
+		}
+		if out || h.cluster.Out() {
+			h.grace.end()
+		}
+		select {
+		case <-time.After(recheckTime):
+		case <-closed:
+			return
+		}
+	}
 }

@@ -17,14 +17,15 @@ func TestGracePeriod(t *testing.T) {
 		{"never agreed", 0, false, false},
 		{"agree", time.Second, true, true},
 		{"one hangs", 30 * time.Second, false, true},
-		{"for too long", 31 * time.Second, false, false},
-		{"agree again", 40 * time.Second, true, true},
+		{"for almost too long", 59 * time.Second, false, true},
+		{"for too long", 60 * time.Second, false, false},
+		{"agree again", 70 * time.Second, true, true},
 	} {
-		if got := p.lasts(start.Add(step.after), step.agree); got != step.want {
+		if got := p.record(start.Add(step.after), step.agree); got != step.want {
 			t.Errorf("%s: ready %v, want %v", step.name, got, step.want)
 		}
 	}
-	if p.end(); p.lasts(start.Add(41*time.Second), false) {
+	if p.end(); p.record(start.Add(71*time.Second), false) {
 		t.Error("a node that was out of the ring is ready before it agrees with others")
 	}
 }

@@ -30,10 +30,12 @@ func setSecurityHeaders(h http.Header) {
 }
 
 // api guards an API route. It also rejects requests from pages of another origin, which
-// could not read the reply but could put load on the node.
+// could not read the reply but could put load on the node. It admits a link from such a
+// page, as from Prometheus's list of targets, because the reply replaces that page.
 func (g *guard) api(next http.HandlerFunc) http.Handler {
 	return g.admit(func(w http.ResponseWriter, r *http.Request) {
-		if from := r.Header.Get("Sec-Fetch-Site"); from != "" && from != "same-origin" && from != "none" {
+		link := r.Header.Get("Sec-Fetch-Mode") == "navigate" && r.Header.Get("Sec-Fetch-Dest") == "document"
+		if from := r.Header.Get("Sec-Fetch-Site"); from != "" && from != "same-origin" && from != "none" && !link {
 			answer(w, http.StatusForbidden, "cross-origin request rejected")
 			return
 		}
@@ -51,11 +53,12 @@ func (g *guard) page(next http.HandlerFunc) http.Handler {
 			admitted.ServeHTTP(w, r)
 			return
 		}
+		scheme, _, _ := strings.Cut(r.Header.Get("X-Forwarded-Proto"), ",") // the first is the browser's
 		// Without a Path, the browser scopes the cookie to the mount point as it sees it.
 		// A Strict cookie would be withheld after a click on a link on another site.
 		http.SetCookie(w, &http.Cookie{
 			Name: cookieName(r), Value: g.token, HttpOnly: true, SameSite: http.SameSiteLaxMode,
-			Secure: r.TLS != nil || r.Header.Get("X-Forwarded-Proto") == "https",
+			Secure: r.TLS != nil || strings.EqualFold(strings.TrimSpace(scheme), "https"),
 		})
 		redirect(w, "ui", "")
 	})
@@ -81,8 +84,9 @@ func (g *guard) admit(next http.HandlerFunc) http.Handler {
 // authorized reports whether a request carries the token. Nested mount points receive each
 // other's cookies, so any cookie with the name may match.
 func (g *guard) authorized(r *http.Request) bool {
-	if token, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer "); ok {
-		return g.matches(token)
+	// RFC 9110, section 11: the scheme is case-insensitive, and one or more spaces follow it.
+	if scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " "); strings.EqualFold(scheme, "Bearer") {
+		return g.matches(strings.TrimLeft(token, " "))
 	}
 	return slices.ContainsFunc(r.CookiesNamed(cookieName(r)), func(c *http.Cookie) bool { return g.matches(c.Value) })
 }
@@ -113,14 +117,14 @@ func loopback(host string) bool {
 	return err == nil && ip.Unmap().IsLoopback()
 }
 
-// proxied reports whether a request shows signs of a reverse proxy. By default nginx adds
-// no forwarding header, but it sends HTTP/1.0 with "Connection: close", which is redundant
-// in that version.
+// proxied reports whether a request shows signs of a reverse proxy. A proxy need not leave
+// any. By default nginx adds no forwarding header, and only before version 1.29.7 does it
+// send HTTP/1.0 with "Connection: close", which is redundant in that protocol version.
 func proxied(r *http.Request) bool {
-	for _, name := range []string{"Forwarded", "Via", "X-Forwarded-For", "X-Forwarded-Host", "X-Real-Ip"} {
-		if r.Header.Get(name) != "" {
+	for name := range r.Header {
+		if name == "Forwarded" || name == "Via" || name == "X-Real-Ip" || strings.HasPrefix(name, "X-Forwarded-") {
 			return true
 		}
 	}
-	return !r.ProtoAtLeast(1, 1) && r.Header.Get("Connection") == "close"
+	return !r.ProtoAtLeast(1, 1) && strings.EqualFold(r.Header.Get("Connection"), "close")
 }

@@ -27,8 +27,8 @@ type Config struct {
 	Token string
 
 	// LoopbackOnly accepts requests without a token if both the client's address and the
-	// Host header are loopback addresses. It rejects requests that it recognizes as
-	// proxied, but cannot recognize all of them: use Token behind a reverse proxy.
+	// Host header are loopback addresses. It rejects requests with a forwarding header,
+	// but a proxy that adds none looks like a local client: use Token behind a reverse proxy.
 	LoopbackOnly bool
 
 	// GuardedByCaller turns off the handler's access control. Set it only if your program
@@ -66,7 +66,8 @@ func (c Config) validate() error {
 }
 
 // A Handler serves HTTP requests about one node. Create one with [New]. It is safe for
-// concurrent use, and does not need to be closed.
+// concurrent use, and does not need to be closed: its one goroutine, which tracks whether
+// the members agree, ends with the node.
 type Handler struct {
 	cluster   *membership.Cluster
 	prefix    string
@@ -87,7 +88,7 @@ func New(c *membership.Cluster, config Config) (*Handler, error) {
 	if err := config.validate(); err != nil {
 		return nil, fmt.Errorf("clusterhttp: %w", err)
 	}
-	h := &Handler{cluster: c, prefix: config.Prefix}
+	h := &Handler{cluster: c, prefix: config.Prefix, grace: gracePeriod{started: make(chan struct{}, 1)}}
 	g := &guard{token: config.Token, loopbackOnly: config.LoopbackOnly}
 	h.routes = map[string]http.Handler{
 		"":               http.HandlerFunc(redirectToPage),
@@ -108,6 +109,7 @@ func New(c *membership.Cluster, config Config) (*Handler, error) {
 	if config.Metrics != nil {
 		h.routes["metrics"] = g.api(config.Metrics.ServeHTTP)
 	}
+	go h.watchAgreement()
 	return h, nil
 }
 
@@ -133,7 +135,7 @@ func (h *Handler) Drain() { h.draining.Store(true) }
 // Ready returns nil if the node is ready for traffic, and otherwise the error that the
 // readiness probe reports. A node is ready if it is running and not draining,
 // [membership.Cluster.CheckRouting] succeeds, and the live members have had the same ring
-// within the last 30 seconds. Ready blocks for at most 400 ms.
+// within the last 30 seconds, however rarely Ready is called. Ready blocks for at most 400 ms.
 //
 // The error names no node, because probes are unauthenticated.
 func (h *Handler) Ready(ctx context.Context) error {
@@ -151,7 +153,7 @@ func (h *Handler) Ready(ctx context.Context) error {
 	case errors.Is(h.cluster.CheckRouting(), membership.ErrTooFewMembers):
 		return errors.New("too few live members")
 	}
-	if agree := h.waiting(ctx) == ""; !h.grace.lasts(time.Now(), agree) {
+	if agree := h.waiting(ctx) == ""; !h.grace.record(time.Now(), agree) {
 		return errors.New("the node has not joined a cluster yet, or the members have different rings")
 	}
 	return nil

@@ -180,6 +180,14 @@ func TestWhoMayLook(t *testing.T) {
 	if !strings.Contains(h.Get("Set-Cookie"), "HttpOnly; SameSite=Lax") || h.Get("Location") != "ui" {
 		t.Errorf("the token is answered with %q", h)
 	}
+	for scheme, want := range map[string]bool{"http": false, "https": true, "HTTPS": true, "https, http": true} {
+		if _, _, h := get(t, far+"/ui?token="+token, "X-Forwarded-Proto", scheme); strings.Contains(h.Get("Set-Cookie"), "; Secure") != want {
+			t.Errorf("X-Forwarded-Proto %q: got cookie %q, want Secure = %v", scheme, h.Get("Set-Cookie"), want)
+		}
+	}
+	navigation := func(dest string) []string {
+		return []string{"Sec-Fetch-Site", "cross-site", "Sec-Fetch-Mode", "navigate", "Sec-Fetch-Dest", dest}
+	}
 	tests := []struct {
 		name    string
 		url     string
@@ -193,6 +201,13 @@ func TestWhoMayLook(t *testing.T) {
 		{"the page by another name", local + "/ui", []string{"Host", "127.0.0.1.evil.example"}, 403},
 		{"a page from elsewhere", local + state, []string{"Sec-Fetch-Site", "cross-site"}, 403},
 		{"a page of another port", local + "/metrics", []string{"Sec-Fetch-Site", "same-site"}, 403},
+		{"a link on another site", local + state, navigation("document"), 200},
+		{"a frame on another site", local + state, navigation("iframe"), 403},
+		{"a link on another site without the token", far + state, navigation("document"), 401},
+		{"the scheme in lower case", far + state, []string{"Authorization", "bearer " + token}, 200},
+		{"two spaces after the scheme", far + state, []string{"Authorization", "BEARER  " + token}, 200},
+		{"the token in another case", far + state, []string{"Authorization", strings.ToUpper(bearer)}, 401},
+		{"the token with another scheme", far + state, []string{"Authorization", "Basic " + token}, 401},
 		{"no token", far + state, nil, 401},
 		{"no token for the page", far + "/ui", nil, 401},
 		{"no token for metrics", far + "/metrics", nil, 401},

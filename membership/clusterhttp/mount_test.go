@@ -88,7 +88,9 @@ func TestAccessWithoutAToken(t *testing.T) {
 	for name, change := range map[string]func(*http.Request){
 		"remote client": func(r *http.Request) { r.RemoteAddr = "192.0.2.1:1" },
 		"proxy":         func(r *http.Request) { r.Header.Set("X-Forwarded-For", "192.0.2.1") },
-		"nginx":         func(r *http.Request) { r.ProtoMinor = 0; r.Header.Set("Connection", "close") },
+		"TLS proxy":     func(r *http.Request) { r.Header.Set("X-Forwarded-Proto", "https") },
+		"empty header":  func(r *http.Request) { r.Header.Set("X-Forwarded-Prefix", "") },
+		"old nginx":     func(r *http.Request) { r.ProtoMinor = 0; r.Header.Set("Connection", "close") },
 	} {
 		for want, config := range map[int]clusterhttp.Config{403: {LoopbackOnly: true}, 200: {GuardedByCaller: true}} {
 			h, err := clusterhttp.New(c, config)

@@ -21,13 +21,18 @@ const (
 	collectTime = 20 * time.Millisecond // spent collecting a history; the next request gets the rest
 )
 
-// events streams what happens as server-sent events: from the one after Last-Event-ID, as
-// a browser says that comes back, or after=ID; otherwise from the first that is kept.
+// events serves a stream of server-sent events. It starts after Last-Event-ID, which a
+// reconnecting browser sends, or after=ID, and otherwise with the oldest retained event.
 func (h *Handler) events(w http.ResponseWriter, r *http.Request) {
 	after, err := h.after(cmp.Or(r.Header.Get("Last-Event-ID"), r.URL.Query().Get("after"), "0"))
 	if err != nil {
 		refuse(w, err)
 		return
+	}
+	w.Header().Set("Content-Type", "text/event-stream")
+	w.Header().Set("X-Accel-Buffering", "no") // nginx buffers responses by default
+	if r.Method == http.MethodHead {
+		return // the reply ends with its header, and the client will reuse the connection
 	}
 	shutdown := h.shutdowns.of(r)
 	ctx, cancel := context.WithCancel(r.Context())
@@ -43,8 +48,6 @@ func (h *Handler) events(w http.ResponseWriter, r *http.Request) {
 			}
 		}
 	}()
-	w.Header().Set("Content-Type", "text/event-stream")
-	w.Header().Set("X-Accel-Buffering", "no") // nginx buffers responses by default
 	out := http.NewResponseController(w)
 	alive := time.NewTicker(beat)
 	defer alive.Stop()

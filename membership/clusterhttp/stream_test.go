@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -46,6 +47,25 @@ func TestIdleStreamSurvivesOverHTTP2(t *testing.T) {
 		defer time.AfterFunc(idle, func() { server.Close() }).Stop()
 		if _, err := io.Copy(io.Discard, w.Body); time.Since(start) < idle {
 			t.Errorf("the stream ended after %v with %v, want it to last %v", time.Since(start), err, idle)
+		}
+	})
+}
+
+// A client reuses the connection after the header of a reply to HEAD, so the handler must return.
+func TestHeadReturnsOnEveryRoute(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, err := clusterhttp.New(clustertest.New(t, 1).Nodes()[0], clusterhttp.Config{GuardedByCaller: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, path := range []string{"/api/v1/events", "/api/v1/history", "/api/v1/state", "/api/v1/ring", "/ui", "/healthz"} {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			w := httptest.NewRecorder()
+			h.ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodHead, path, nil))
+			if ctx.Err() != nil || w.Code != http.StatusOK || w.Header().Get("Content-Type") == "" {
+				t.Errorf("HEAD %s: status %d, header %q, context error %v", path, w.Code, w.Header(), ctx.Err())
+			}
+			cancel()
 		}
 	})
 }
