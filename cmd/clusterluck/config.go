@@ -8,6 +8,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/settings"
+	"github.com/clusterluck/clusterluck/membership/nodeconf"
 )
 
 // A settingLine is the value of a flag, and where it is from.
@@ -88,7 +89,7 @@ func (e *env) settingsOf(cmd *cobra.Command) (lines []settingLine, err error) {
 		case f.Name == "key" && value != "":
 			value = "(a cookie)"
 		case f.Name == "cookie-file" && value == "" && flags.Lookup("key").Value.String() == "":
-			value, _ = defaultCookieFile() // empty where there can be none
+			value, _ = nodeconf.DefaultCookieFile() // empty where there can be none
 		case f.Name == "context" && value == "" && file.Current() != "":
 			value, from = file.Current(), settings.Origin(file.Path)
 		}

@@ -4,16 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"strings"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
-	"github.com/clusterluck/clusterluck/internal/textfile"
+	"github.com/clusterluck/clusterluck/membership/nodeconf"
 )
-
-// secretFileMax limits the size of a cookie or token file, in bytes.
-const secretFileMax = 1 << 20
 
 // nodeCookies returns the cookies that a node accepts. The initial version did not decode the
 // file, so a byte order mark was part of its cookie. The node also accepts that form of the
@@ -34,18 +30,14 @@ func (e *env) nodeCookies(path string) ([]string, error) {
 	return append(cookies, raw), nil
 }
 
-// readCookies returns the cookies in a file, at least one, and its undecoded contents.
+// readCookies is nodeconf.ReadSecrets with the command's exit codes and advice.
 func readCookies(path string) ([]string, []byte, error) {
-	data, err := textfile.ReadRawFile(path, secretFileMax)
+	cookies, data, err := nodeconf.ReadSecrets(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, nil, cli.Errorf(cli.ExitNotFound, "no cookie: %w; run clusterluck serve on this machine first, or set --cookie-file", err)
 	case err != nil:
-		return nil, nil, cli.Usagef("cookie: %w", err)
-	}
-	cookies, err := parseSecrets(string(data))
-	if err != nil {
-		return nil, nil, cli.Usagef("cookie: %s %w; clusterluck cookie new generates a cookie", path, err)
+		return nil, nil, cli.Usagef("cookie: %w; clusterluck cookie new generates a cookie", err)
 	}
 	return cookies, data, nil
 }
@@ -61,62 +53,22 @@ func readCookie(path string) (string, error) {
 
 // readToken returns the HTTP bearer token in a file.
 func readToken(path string) (string, error) {
-	data, err := textfile.ReadRawFile(path, secretFileMax)
+	token, err := nodeconf.ReadToken(path)
 	if err != nil {
 		return "", cli.Usagef("--http-token-file: %w", err)
 	}
-	lines, err := parseSecrets(string(data))
-	switch {
-	case err != nil:
-		return "", cli.Usagef("--http-token-file: %s %w; a token needs at least %d characters", path, err, tokenMin)
-	case len(lines) > 1 || strings.Trim(lines[0], tokenChars) != "":
-		return "", cli.Usagef("--http-token-file: %s must contain a single token of letters, digits and -._~+/=", path)
-	case len(lines[0]) < tokenMin:
-		return "", cli.Usagef("--http-token-file: %s has %d characters: a token needs at least %d", path, len(lines[0]), tokenMin)
-	}
-	return lines[0], nil
+	return token, nil
 }
 
-// parseSecrets returns the trimmed lines of a cookie or token file, except blank lines and
-// comments. If there are none, the error completes a sentence that starts with the file's name.
-func parseSecrets(text string) (secrets []string, err error) {
-	if !strings.HasPrefix(text, "\xff\xfe") && !strings.HasPrefix(text, "\xfe\xff") {
-		return splitSecrets(text)
-	}
-	decoded, err := textfile.Decode([]byte(text))
+// writeNew creates a file that only its owner can read. It fails if the file exists.
+func writeNew(path, text string) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("cannot be decoded: %w", err)
+		return err
 	}
-	// A cookie of random bytes can start like UTF-16. Decoding it would silently yield
-	// another secret.
-	secrets, err = splitSecrets(string(decoded))
-	if strings.ContainsFunc(strings.Join(secrets, ""), func(r rune) bool { return r > unicode.MaxASCII }) {
-		return nil, errors.New("is encoded in UTF-16 and has a secret that is not ASCII: save it as UTF-8")
+	_, err = f.WriteString(text)
+	if err = errors.Join(err, f.Close()); err != nil {
+		return fmt.Errorf("%s: %w", path, err)
 	}
-	return secrets, err
+	return nil
 }
-
-// splitSecrets is parseSecrets for text that needs no decoding.
-func splitSecrets(text string) (secrets []string, err error) {
-	if utf8.ValidString(text) { // in a cookie of random bytes, a CR is data
-		text = strings.ReplaceAll(text, "\r", "\n")
-	}
-	err = errors.New("is empty")
-	for line := range strings.Lines(text) {
-		// Concatenating files leaves byte order marks on later lines too.
-		line = strings.TrimFunc(line, func(r rune) bool { return unicode.IsSpace(r) || r == '\ufeff' })
-		switch visible := strings.TrimLeftFunc(line, invisible); {
-		case strings.HasPrefix(visible, "#"):
-			err = errors.New("contains only comments: a line that starts with # is never a secret")
-		case visible != "":
-			secrets = append(secrets, line)
-		}
-	}
-	if len(secrets) == 0 {
-		return nil, err
-	}
-	return secrets, nil
-}
-
-// invisible reports whether an editor may show r as blank or not at all.
-func invisible(r rune) bool { return r == 0 || unicode.IsSpace(r) || unicode.Is(unicode.Cf, r) }

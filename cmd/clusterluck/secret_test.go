@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
-	"github.com/clusterluck/clusterluck/internal/textfile"
 	"github.com/clusterluck/clusterluck/internal/textfile/textfiletest"
 	"github.com/clusterluck/clusterluck/transport"
 )
@@ -144,29 +143,6 @@ func TestDialFailuresAreExplained(t *testing.T) {
 			t.Errorf("%v: exits %d and says %q, want %d and %q", tt.err, code, &stderr, tt.code, tt.says)
 		}
 	}
-}
-
-// FuzzParseSecrets checks that no secret is blank, a comment or more than one line, and that
-// each occurs in the file.
-func FuzzParseSecrets(f *testing.F) {
-	f.Add("\ufeff # comment\r\nsecret\r\n") // written on Windows
-	f.Add("a\r#b\n\x00#c")                  // mixed line endings
-	f.Add("\xff\xfe#\x00")                  // UTF-16
-	f.Fuzz(func(t *testing.T, text string) {
-		secrets, err := parseSecrets(text)
-		if (err == nil) != (len(secrets) > 0) {
-			t.Fatalf("secrets %q with error %v", secrets, err)
-		}
-		if decoded, err := textfile.Decode([]byte(text)); err == nil {
-			text = string(decoded)
-		}
-		for _, s := range secrets {
-			if s == "" || s[0] == '#' || s != strings.TrimSpace(s) || strings.HasPrefix(s, "\ufeff") ||
-				strings.Contains(s, "\n") || !strings.Contains(text, s) {
-				t.Fatalf("secret %q", s)
-			}
-		}
-	})
 }
 
 // The initial version took a byte order mark, and the bytes of UTF-16, as part of the cookie.

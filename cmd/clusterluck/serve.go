@@ -15,9 +15,12 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/nodeconf"
+	"github.com/clusterluck/clusterluck/membership/service"
 	"github.com/clusterluck/clusterluck/transport"
 )
 
@@ -66,7 +69,12 @@ func newServeCommand(e *env) *cobra.Command {
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return e.serve(cmd.Context(), s) },
 	}
-	f := cmd.Flags()
+	s.register(cmd.Flags())
+	return cmd
+}
+
+// register defines the flags. service.FromEnv reads the same settings.
+func (s *serveFlags) register(f *pflag.FlagSet) {
 	f.StringVar(&s.id, "id", "", "node ID, unique in its cluster (default --instance, or the host name)")
 	f.StringVar(&s.host, "host", "", "`host[:port]` to listen on (default --hostname and --port)")
 	f.StringVar(&s.advertise, "advertise", "", "`host[:port]` that other nodes dial (default --host and --port; for a wildcard host, the address of the default route)")
@@ -85,10 +93,9 @@ func newServeCommand(e *env) *cobra.Command {
 	f.BoolVar(&s.readmit, "readmit", false, "rejoin automatically after this node has been evicted")
 	f.BoolVar(&s.leaveOnExit, "leave-on-exit", false, "leave the ring on shutdown, so that this node's keys move to other members")
 	f.BoolVar(&s.noRelay, "no-relay", false, "use only direct connections, and do not relay for other members")
-	f.StringVar(&s.http, "http", defaultHTTP, "`address` of the live page, health checks and metrics; \"off\" disables them")
+	f.StringVar(&s.http, "http", "127.0.0.1:7080", "`address` of the live page, health checks and metrics; \"off\" disables them")
 	f.StringVar(&s.tokenFile, "http-token-file", "", "`file` containing the token for --http (default: a new token at each start)")
 	f.StringVar(&s.logFormat, "log-format", "text", "log format: text or json")
-	return cmd
 }
 
 // serve runs a node until ctx ends.
@@ -124,8 +131,8 @@ func (e *env) serve(ctx context.Context, s *serveFlags) error {
 	}
 	web.tell(note, s)
 	go s.expect(life, c, config.Logger)
-	go e.tellEvents(life, c, config.Logger)
-	certs := tlsReloader{e.target.tls, config.TLS}
+	go service.LogEvents(life, c, config.Logger)
+	certs := nodeconf.TLSReloader{Files: e.target.tls.paths(), Name: dashed, Current: config.TLS}
 	var node io.Closer = c
 	if s.leaveOnExit {
 		node = leaver{c, config.Logger}
@@ -133,7 +140,7 @@ func (e *env) serve(ctx context.Context, s *serveFlags) error {
 	for {
 		select {
 		case <-hangup:
-			certs.reload(c.Kernel(), config.Logger)
+			certs.Reload(c.Kernel().SetTLS, config.Logger)
 			e.reread(ctx, c, config.Logger)
 			later = time.After(time.Second) // a shell may say so before its terminal is gone
 		case <-later:

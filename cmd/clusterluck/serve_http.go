@@ -12,10 +12,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/collectors"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
-
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/settings"
 	"github.com/clusterluck/clusterluck/membership"
@@ -23,12 +19,8 @@ import (
 	"github.com/clusterluck/clusterluck/observe"
 )
 
-const (
-	defaultHTTP  = "127.0.0.1:7080"
-	tokenMin     = 16
-	tokenChars   = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-._~+/=" // of a bearer token: RFC 6750, section 2.1
-	farewellTime = time.Second                                                             // that answers under way may take when the node has ended
-)
+// farewellTime limits the responses that are in flight when the node has closed.
+const farewellTime = time.Second
 
 // A web is the HTTP side of a node. A nil web is none.
 type web struct {
@@ -121,14 +113,9 @@ func (w *web) start(c *membership.Cluster, log *slog.Logger) (err error) {
 	if w == nil {
 		return nil
 	}
-	metrics := prometheus.NewRegistry()
-	metrics.MustRegister(
-		observe.NewCollectorWithProbe(c, func(ctx context.Context) error { return w.page.Ready(ctx) }),
-		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
-	)
 	w.page, err = clusterhttp.New(c, clusterhttp.Config{
 		Token: w.token, LoopbackOnly: w.token == "",
-		Metrics: promhttp.HandlerFor(metrics, promhttp.HandlerOpts{MaxRequestsInFlight: 4}),
+		Metrics: observe.Handler(c, func(ctx context.Context) error { return w.page.Ready(ctx) }),
 	})
 	if err != nil {
 		w.close()

@@ -3,29 +3,24 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
-	"io/fs"
 	"log/slog"
 	"net"
-	"net/netip"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/hashring"
 	"github.com/clusterluck/clusterluck/membership"
-	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/membership/nodeconf"
 )
 
 // node returns the configuration of the node that the flags describe.
 func (e *env) node(s *serveFlags) (c membership.Config, err error) {
 	s.host = strings.Trim(cmp.Or(s.host, e.target.hostname), "[]")
-	advertise, err := advertiseAddr(s.advertise)
+	advertise, err := nodeconf.Advertise(s.advertise)
 	if err != nil {
-		return c, err
+		return c, cli.Usagef("--advertise %w", err)
 	}
 	if s.id = cmp.Or(s.id, e.target.instance); s.id == "" {
 		if s.id, err = os.Hostname(); err != nil {
@@ -51,7 +46,7 @@ func (e *env) node(s *serveFlags) (c membership.Config, err error) {
 		Eviction: membership.Eviction{After: s.evictAfter, Readmit: s.readmit},
 	}
 	for _, text := range s.meet {
-		_, seed := seed(text)
+		_, seed := nodeconf.Seed(text)
 		c.Join = append(c.Join, seed)
 	}
 	if c.TLS, err = e.target.tls.config(); err != nil {
@@ -70,43 +65,13 @@ func (e *env) node(s *serveFlags) (c membership.Config, err error) {
 	return c, err
 }
 
-// advertiseAddr converts the value of --advertise to a Config.Advertise. Without a port it
-// uses port 0, which stands for the listening port.
-func advertiseAddr(text string) (string, error) {
-	if text == "" {
-		return "", nil
-	}
-	host, port, err := net.SplitHostPort(text)
-	if err != nil {
-		host, port = strings.Trim(text, "[]"), "0"
-	}
-	_, notIP := netip.ParseAddr(host)
-	n, err := strconv.ParseUint(port, 10, 16)
-	if err != nil || notIP != nil && strings.ContainsAny(host, ":/@, ") {
-		return "", cli.Usagef("--advertise %s: want a host or host:port, such as 10.0.0.7:7022", text)
-	}
-	return net.JoinHostPort(host, strconv.FormatUint(n, 10)), nil
-}
-
-// seed takes apart a value of --meet: the id that is expected there, if any, and where to
-// look as [membership.Config] has it.
-func seed(text string) (id, where string) {
-	if name, ok := strings.CutPrefix(text, "dns+srv:"); ok {
-		return "", "srv:" + name
-	}
-	if i := strings.LastIndexByte(text, '@'); i >= 0 {
-		return text[:i], text[i+1:]
-	}
-	return "", text
-}
-
 // expect warns of ids in --meet that no member has: somebody else may listen there.
 func (s *serveFlags) expect(ctx context.Context, c *membership.Cluster, log *slog.Logger) {
 	if c.WaitConverged(ctx) != nil {
 		return
 	}
 	for _, text := range s.meet {
-		id, where := seed(text)
+		id, where := nodeconf.Seed(text)
 		if _, ok := c.Member(id); id != "" && !ok {
 			log.Warn("the ring has no member with the ID given in --meet", "id", id, "addr", where)
 		}
@@ -127,10 +92,8 @@ func (e *env) logger(format string) (*slog.Logger, error) {
 // --insecure.
 func (e *env) ownCookies() ([]string, error) {
 	cookies, err := e.findCookies()
-	for _, cookie := range cookies {
-		if strings.HasPrefix(cookie, "clk1-observer-") || strings.HasPrefix(cookie, "clk1-admin-") {
-			return nil, cli.Usagef("a derived observer or admin cookie cannot run a node: use the same cookie as the other nodes")
-		}
+	if err := nodeconf.CheckNodeCookies(cookies); err != nil {
+		return nil, cli.Usagef("%w", err)
 	}
 	return cookies, err
 }
@@ -148,34 +111,16 @@ func (e *env) findCookies() ([]string, error) {
 	if path != "" {
 		return e.nodeCookies(path)
 	}
-	path, err := defaultCookieFile()
+	path, err := nodeconf.DefaultCookieFile()
 	if err != nil {
 		return nil, cli.Usagef("%w: set --cookie-file", err)
 	}
-	cookie := transport.NewCookie()
-	err = os.MkdirAll(filepath.Dir(path), 0o700)
-	if err == nil {
-		err = writeNew(path, cookie+"\n")
-	}
-	if errors.Is(err, fs.ErrExist) {
-		return e.nodeCookies(path)
-	}
+	created, err := nodeconf.CreateCookie(path)
 	if err != nil {
 		return nil, cli.Usagef("cannot generate a cookie: %w: set --cookie-file", err)
 	}
-	e.note("generated a cookie in %s: copy it to the other nodes", path)
-	return []string{cookie}, nil
-}
-
-// writeNew writes a file that nobody else may read, unless it exists.
-func writeNew(path, text string) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return err
+	if created {
+		e.note("generated a cookie in %s: copy it to the other nodes", path)
 	}
-	_, err = f.WriteString(text)
-	if err = errors.Join(err, f.Close()); err != nil {
-		return fmt.Errorf("%s: %w", path, err)
-	}
-	return nil
+	return e.nodeCookies(path)
 }

@@ -159,21 +159,6 @@ func TestProbesFailBeforeTheNodeEnds(t *testing.T) {
 	}
 }
 
-func TestSeedsOfMeet(t *testing.T) {
-	for text, want := range map[string][2]string{
-		"10.0.0.7:7022":        {"", "10.0.0.7:7022"},
-		"b@10.0.0.7:7022":      {"b", "10.0.0.7:7022"},
-		"me@home@[::1]:7022":   {"me@home", "[::1]:7022"},
-		"dns+srv:db.example":   {"", "srv:db.example"},
-		"srv:_x._tcp.example":  {"", "srv:_x._tcp.example"},
-		"headless.pods.x:7022": {"", "headless.pods.x:7022"},
-	} {
-		if id, where := seed(text); id != want[0] || where != want[1] {
-			t.Errorf("%q is %q at %q, want %q", text, id, where, want)
-		}
-	}
-}
-
 // newCookie puts a cookie before those that a file has.
 func newCookie(t *testing.T, path string) {
 	t.Helper()

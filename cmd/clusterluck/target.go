@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/x509"
 	"net"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/client"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/settings"
+	"github.com/clusterluck/clusterluck/membership/nodeconf"
 )
 
 // defaultPort is where nodes listen unless told otherwise, as those of the original.
@@ -81,13 +81,6 @@ func (t *target) settle(from map[string]settings.Origin) error {
 
 func (t *target) addr() string { return net.JoinHostPort(t.hostname, strconv.Itoa(t.port)) }
 
-// defaultCookieFile is where serve leaves the cookie that it makes, and where the other
-// commands look for it.
-func defaultCookieFile() (string, error) {
-	dir, err := settings.Dir()
-	return filepath.Join(dir, "cookie"), err
-}
-
 // cookie returns the cookie to use, empty if there is to be none.
 func (t *target) cookie() (string, error) {
 	switch {
@@ -99,7 +92,7 @@ func (t *target) cookie() (string, error) {
 	path := t.cookieFile
 	if path == "" {
 		var err error
-		if path, err = defaultCookieFile(); err != nil {
+		if path, err = nodeconf.DefaultCookieFile(); err != nil {
 			return "", cli.Usagef("%w: set --cookie-file", err)
 		}
 	}
@@ -169,7 +162,7 @@ func (e *env) tool(ctx context.Context) (t client.Tool, err error) {
 	if err != nil {
 		return t, err
 	}
-	if lacksUsage(tls, x509.ExtKeyUsageClientAuth) {
+	if nodeconf.LacksUsage(tls, x509.ExtKeyUsageClientAuth) {
 		e.note("%s lacks the clientAuth extended key usage: nodes that verify certificates will reject it", e.target.tls.cert)
 	}
 	t, err = client.Start(ctx, client.Config{Cookie: cookie, AllowWeakCookie: e.target.weak, TLS: tls, Network: e.network})

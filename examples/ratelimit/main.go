@@ -19,11 +19,13 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"sync"
 	"syscall"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/service"
 )
 
 const limit, period = 5, time.Minute
@@ -49,8 +51,8 @@ var limiter = entity.Kind[window]{Name: "limiter", Idle: period, Expire: 2 * per
 	},
 }
 
-func handler(node *membership.Cluster) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
+func handler(node *membership.Cluster) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch used, err := take.Call(r.Context(), node, r.URL.Path, struct{}{}); {
 		case err != nil:
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
@@ -60,7 +62,7 @@ func handler(node *membership.Cluster) http.HandlerFunc {
 		default:
 			fmt.Fprintln(w, limit-used.Count, "left")
 		}
-	}
+	})
 }
 
 func main() {
@@ -79,46 +81,32 @@ func main() {
 
 // run serves HTTP on addr until a signal arrives, and starts a process for each of others.
 func run(config membership.Config, addr string, others []string) error {
-	signaled, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	var children sync.WaitGroup
+	defer children.Wait()
 	defer stop()
 	listener, err := net.Listen("tcp", addr)
 	if err != nil {
 		return err
 	}
-	node, err := membership.Start(context.Background(), config) // the node must outlive the signal in order to drain
-	if err != nil {
-		return err
+	err = service.Run(ctx, service.Config{
+		Node: config, Kinds: []service.Kind{service.Host(limiter)}, Handler: handler, Listener: listener,
+		StopTimeout: 2 * time.Second, DrainTimeout: 2 * time.Second,
+		OnReady: func(node *membership.Cluster) {
+			log.Printf("process %s serves http://%s", node.ID(), listener.Addr())
+			for _, other := range others {
+				child := exec.CommandContext(ctx, os.Args[0], "-join", node.Addr(), other)
+				child.Stderr, child.Cancel = os.Stderr, func() error { return child.Process.Signal(syscall.SIGTERM) }
+				children.Go(func() {
+					if err := child.Run(); child.Process == nil {
+						log.Print(err)
+					}
+				})
+			}
+		},
+	})
+	if errors.Is(err, entity.ErrNoHost) {
+		return nil // all processes are stopping, so none can take the counts
 	}
-	defer node.Close()
-	host, err := entity.Start(signaled, node, limiter)
-	if err != nil {
-		return err
-	}
-	for _, other := range others {
-		child := exec.CommandContext(signaled, os.Args[0], "-join", node.Addr(), other)
-		child.Stderr, child.Cancel = os.Stderr, func() error { return child.Process.Signal(syscall.SIGTERM) }
-		if err := child.Start(); err != nil {
-			return err
-		}
-		defer func() { stop(); child.Wait() }()
-	}
-	server := &http.Server{Handler: handler(node), ReadHeaderTimeout: 10 * time.Second}
-	go server.Serve(listener)
-	log.Printf("process %s serves http://%s", node.ID(), listener.Addr())
-	<-signaled.Done()
-	if shutDown(server.Shutdown) != nil {
-		server.Close() // a client is slow or silent
-	}
-	if err := shutDown(host.Drain); !errors.Is(err, entity.ErrNoHost) {
-		return err
-	}
-	return nil // all processes are stopping, so none can take the counts
-}
-
-// shutDown runs one step of the shutdown. Each step has its own deadline, because one silent
-// connection makes Shutdown use up all of its time.
-func shutDown(step func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
-	defer cancel()
-	return step(ctx)
+	return err
 }

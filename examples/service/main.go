@@ -17,11 +17,11 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
 	"log/slog"
-	"net"
 	"net/http"
 	"os"
 	"os/signal"
@@ -30,7 +30,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp"
 	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/attribute"
@@ -40,23 +39,20 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 
 	"github.com/clusterluck/clusterluck/membership"
-	"github.com/clusterluck/clusterluck/membership/clusterhttp"
+	"github.com/clusterluck/clusterluck/membership/service"
 	"github.com/clusterluck/clusterluck/observe"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// shutdownTimeout limits each step of the shutdown.
-const shutdownTimeout = 10 * time.Second
-
 func main() {
 	cookie := os.Getenv("SERVICE_COOKIE")
-	config := membership.Config{Cookie: cookie, Insecure: cookie == "", Logger: slog.Default()}
-	flag.StringVar(&config.ID, "id", "a", "node ID, unique in the cluster")
-	flag.StringVar(&config.Addr, "addr", "127.0.0.1:7001", "listen `address` for other nodes")
-	flag.StringVar(&config.Dir, "dir", "", "state `directory`")
+	node := membership.Config{Cookie: cookie, Insecure: cookie == "", Logger: slog.Default()}
+	flag.StringVar(&node.ID, "id", "a", "node ID, unique in the cluster")
+	flag.StringVar(&node.Addr, "addr", "127.0.0.1:7001", "listen `address` for other nodes")
+	flag.StringVar(&node.Dir, "dir", "", "state `directory`")
 	flag.Func("join", "comma-separated seed `addresses`", func(s string) error {
-		config.Join = append(config.Join, strings.Split(s, ",")...)
+		node.Join = append(node.Join, strings.Split(s, ",")...)
 		return nil
 	})
 	httpAddr := flag.String("http", "127.0.0.1:8001", "listen `address` for HTTP")
@@ -69,63 +65,34 @@ func main() {
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // a second signal terminates the process immediately
-	if err := run(ctx, config, *httpAddr, os.Getenv("SERVICE_TOKEN"), *drain); err != nil {
+	config := service.Config{Node: node, HTTP: *httpAddr, Token: os.Getenv("SERVICE_TOKEN"), ShutdownDelay: cmp.Or(*drain, -1)}
+	if err := run(ctx, config); err != nil {
 		slog.Error(err.Error())
 		os.Exit(1)
 	}
 }
 
-// run serves until ctx ends. It then stops the HTTP server, the GenServer, the node and
-// the trace exporter in that order, because each of them uses the next.
-func run(ctx context.Context, config membership.Config, httpAddr, token string, drain time.Duration) (err error) {
-	// Fail before joining: a node that has joined keeps its keys after it exits.
-	listener, err := net.Listen("tcp", httpAddr)
+// run serves until ctx ends, and then exports the remaining spans.
+func run(ctx context.Context, config service.Config) error {
+	tp, err := startTracing(config.Node.ID)
 	if err != nil {
 		return err
 	}
-	defer listener.Close()
-	tp, err := startTracing(config.ID)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, shutDown(tp.Shutdown)) }()
-
 	latency := observe.NewLatency()
-	config.Interceptors = []transport.Interceptor{observe.Tracing(tp), latency.Interceptor()}
-	// The node closes when its context ends, and must outlive the signal.
-	node, err := membership.Start(context.WithoutCancel(ctx), config)
-	if err != nil {
-		return err
+	prometheus.MustRegister(latency)
+	config.Node.Interceptors = []transport.Interceptor{observe.Tracing(tp), latency.Interceptor()}
+	config.Metrics = observe.Handler
+	config.Servers = map[string]func(context.Context, *genserver.Server) error{"visits": countVisits(config.Node.ID)}
+	config.Handler = func(node *membership.Cluster) http.Handler {
+		mux := http.NewServeMux()
+		mux.Handle("POST /visits/{key}", otelhttp.NewHandler(forwardVisit(node), "visit"))
+		return mux
 	}
-	defer func() { err = errors.Join(err, node.Close()) }()
-	admin, err := clusterhttp.New(node, clusterhttp.Config{Token: token, LoopbackOnly: token == "", Metrics: promhttp.Handler()})
-	if err != nil {
-		return err
-	}
-	prometheus.MustRegister(observe.NewCollectorWithProbe(node, admin.Ready), latency)
-	mux := http.NewServeMux()
-	mux.Handle("/cluster/", admin)
+	err = service.Run(ctx, config)
 
-	visits, err := genserver.Start(node.Kernel(), "visits", countVisits(node.ID()))
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, shutDown(visits.Stop)) }()
-	mux.Handle("POST /visits/{key}", otelhttp.NewHandler(forwardVisit(node), "visit"))
-
-	server := &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}
-	failed := make(chan error, 1)
-	go func() { failed <- server.Serve(listener) }()
-	slog.Info("serving", "http", listener.Addr(), "addr", node.Addr())
-	select {
-	case err := <-failed:
-		return err
-	case <-ctx.Done():
-	}
-	admin.Drain()
-	slog.Info("draining", "for", drain)
-	time.Sleep(drain) // keep serving until load balancers have seen the probe fail
-	return shutDown(server.Shutdown)
+	flushCtx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	return errors.Join(err, tp.Shutdown(flushCtx))
 }
 
 // startTracing sets up OpenTelemetry. To send spans to a collector, use an OTLP exporter.
@@ -139,11 +106,4 @@ func startTracing(id string) (*sdktrace.TracerProvider, error) {
 	otel.SetTracerProvider(tp)
 	otel.SetTextMapPropagator(propagation.TraceContext{})
 	return tp, nil
-}
-
-// shutDown runs one step of the shutdown, with a timeout.
-func shutDown(step func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
-	defer cancel()
-	return step(ctx)
 }

@@ -131,6 +131,11 @@ var packageRules = []packageRule{
 		may:     []string{"membership", "hashring", "transport", "transport/genserver", "transport/wire", "membership/entity/internal/...", "membership/internal/hostmeta"},
 		testMay: []string{"membership/clustertest", "membership/entity/storetest", "transport/transporttest"},
 	},
+	{
+		dir: "membership/service", may: []string{"membership", "membership/clusterhttp", "membership/entity", "transport", "transport/genserver", "hashring", "membership/nodeconf"},
+		testMay: []string{"transport/transporttest"}, external: []string{},
+	},
+	{dir: "membership/nodeconf", may: []string{"transport"}, external: []string{}},
 	{dir: "membership/entity/storetest", may: []string{"membership/entity", "membership/entity/internal/storage"}, external: []string{}},
 	{dir: "membership/entity/pgstore", may: []string{"membership/entity", "membership/entity/internal/storage"}, external: []string{}},
 	{dir: "membership/entity/sqlitestore", may: []string{"membership/entity", "membership/entity/internal/storage"}, external: []string{}},
@@ -156,7 +161,7 @@ var packageRules = []packageRule{
 
 	{dir: "cmd/ringbench", may: []string{"cmd/ringbench/...", "internal/buildinfo", "internal/escape", "internal/fsync", "internal/textfile/...", "hashring", "hashring/compat", "vectorclock"}},
 	{
-		dir: "cmd/clusterluck", may: []string{"cmd/clusterluck/...", "internal/buildinfo", "internal/escape", "internal/fsync", "internal/textfile/...", "membership", "membership/clusterhttp", "membership/entity", "observe", "transport", "transport/genserver", "transport/wire", "hashring", "vectorclock"},
+		dir: "cmd/clusterluck", may: []string{"cmd/clusterluck/...", "internal/buildinfo", "internal/escape", "internal/fsync", "internal/textfile/...", "membership", "membership/nodeconf", "membership/service", "membership/clusterhttp", "membership/entity", "observe", "transport", "transport/genserver", "transport/wire", "hashring", "vectorclock"},
 		testMay: []string{"transport/transporttest"},
 	},
 	{dir: "fuzz", may: everyExported("fuzz/...")},
@@ -187,7 +192,7 @@ func everyExported(own string) []string {
 	return []string{
 		own, "hashring", "hashring/compat", "vectorclock", "vectorclock/vectorclocktest",
 		"transport", "transport/wire", "transport/genserver", "transport/transporttest",
-		"membership", "membership/clusterhttp", "membership/clustertest", "observe",
+		"membership", "membership/clusterhttp", "membership/clustertest", "membership/service", "observe",
 		"membership/entity", "membership/entity/storetest", "membership/entity/pgstore", "membership/entity/sqlitestore",
 	}
 }

@@ -1,4 +1,4 @@
-package main
+package service
 
 import (
 	"context"
@@ -8,7 +8,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/clusterhttp"
 )
 
-// levels are how loud the log is about what a node learns. What is not here is for info.
+// levels holds the log level of each kind of event. Other kinds are logged as info.
 var levels = map[membership.EventKind]slog.Level{
 	membership.Suspected: slog.LevelDebug, membership.Message: slog.LevelDebug,
 	membership.Relayed: slog.LevelDebug, membership.Unreachable: slog.LevelDebug, membership.Direct: slog.LevelDebug, // the node logs these
@@ -17,9 +17,10 @@ var levels = map[membership.EventKind]slog.Level{
 	membership.Clash: slog.LevelError, membership.Unsaved: slog.LevelError,
 }
 
-// tellEvents writes to the log what the node learns of its cluster, until ctx ends.
-func (e *env) tellEvents(ctx context.Context, c *membership.Cluster, log *slog.Logger) {
-	for x := range c.EventsSince(ctx, 0) {
+// LogEvents writes the node's membership events to log, starting with those that the node
+// has retained, until ctx ends or the node closes. [Run] calls it.
+func LogEvents(ctx context.Context, node *membership.Cluster, log *slog.Logger) {
+	for x := range node.EventsSince(ctx, 0) {
 		log.Log(ctx, levels[x.Kind], clusterhttp.NewEvent(x).Meaning, "event", x.Kind)
 	}
 }

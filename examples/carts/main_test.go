@@ -1,0 +1,168 @@
+//go:build unix
+
+package main
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+const token = "token-of-the-carts-test"
+
+// TestMain lets the tests run the program as child processes.
+func TestMain(m *testing.M) {
+	if os.Getenv("CARTS_MAIN") != "" {
+		main()
+		os.Exit(0)
+	}
+	os.Exit(m.Run())
+}
+
+func TestServiceTakes25Lines(t *testing.T) {
+	_, code, _ := strings.Cut(read(t, "main.go"), "\npackage ")
+	if n := strings.Count(code, "\n") - strings.Count(code, "\n\n"); n > 25 {
+		t.Errorf("main.go has %d lines of code, want at most 25", n)
+	}
+	if _, body, _ := strings.Cut(code, "func main() {"); !strings.HasSuffix(read(t, "example_test.go"), "func Example() {"+body) {
+		t.Error("the example in the manual differs from main")
+	}
+}
+
+func TestCartsSurviveAShutdownAndACookieRotation(t *testing.T) {
+	a := start(t, "a", "first-cookie-of-the-test")
+	write(t, a.cookie, "second-cookie-of-the-test")
+	a.signal(t, syscall.SIGHUP)
+	a.awaitLog(t, "reloaded the cookies")
+	b := start(t, "b", "second-cookie-of-the-test", "CLUSTERLUCK_MEET="+a.addr)
+	for user := range 30 {
+		a.expect(t, fmt.Sprintf("POST /carts/%d/tea", user), "200 1\n")
+		b.expect(t, fmt.Sprintf("POST /carts/%d/tea", user), "200 2\n")
+	}
+	a.expect(t, "POST /carts/ada/%ff", "400 ")
+	a.expect(t, "GET /carts/"+strings.Repeat("k", 513), "400 ")
+	a.expect(t, "GET /cluster/metrics", `clusterluck_entities{kind="cart",state="active"}`)
+	a.expect(t, "GET /cluster/metrics", "\ngo_goroutines ")
+
+	a.signal(t, syscall.SIGTERM)
+	if err := a.cmd.Wait(); err != nil {
+		t.Errorf("after SIGTERM: %v", err)
+	}
+	for user := range 30 {
+		b.expect(t, fmt.Sprint("GET /carts/", user), `200 {"tea":2}`)
+	}
+}
+
+// A process is one running instance of the service.
+type process struct {
+	cmd                    *exec.Cmd
+	log, cookie, url, addr string
+}
+
+// start starts a process on free loopback ports, and waits until it is ready.
+func start(t *testing.T, id, cookie string, env ...string) *process {
+	t.Helper()
+	dir := t.TempDir()
+	p := &process{cmd: exec.CommandContext(t.Context(), os.Args[0]), log: filepath.Join(dir, "log"), cookie: filepath.Join(dir, "cookie")}
+	write(t, p.cookie, cookie)
+	write(t, filepath.Join(dir, "token"), token)
+	log, err := os.Create(p.log)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+	p.cmd.Stderr, p.cmd.Env = log, append(env, "CARTS_MAIN=1", "CLUSTERLUCK_ID="+id, "CLUSTERLUCK_PORT=0", "CLUSTERLUCK_HTTP=127.0.0.1:0",
+		"CLUSTERLUCK_COOKIE_FILE="+p.cookie, "CLUSTERLUCK_HTTP_TOKEN_FILE="+filepath.Join(dir, "token"))
+	if err := p.cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		_ = p.cmd.Wait() // the test's context has killed it
+		if t.Failed() {
+			t.Logf("log of %s:\n%s", id, read(t, p.log))
+		}
+	})
+	m := p.awaitLog(t, `serving http=(\S+) addr=(\S+)\n`)
+	p.url, p.addr = "http://"+m[1], m[2]
+	eventually(t, id+" to be ready", func() bool { return strings.HasPrefix(p.request(t, "GET /cluster/readyz"), "200 ") })
+	return p
+}
+
+func (p *process) signal(t *testing.T, s syscall.Signal) {
+	t.Helper()
+	if err := p.cmd.Process.Signal(s); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (p *process) awaitLog(t *testing.T, pattern string) (match []string) {
+	t.Helper()
+	eventually(t, pattern, func() bool {
+		match = regexp.MustCompile(pattern).FindStringSubmatch(read(t, p.log))
+		return match != nil
+	})
+	return match
+}
+
+// request sends "METHOD PATH", and returns the status code and the body.
+func (p *process) request(t *testing.T, line string) string {
+	t.Helper()
+	method, path, _ := strings.Cut(line, " ")
+	req, err := http.NewRequestWithContext(t.Context(), method, p.url+path, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	req.Header.Set("Authorization", "Bearer "+token)
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return fmt.Sprint(resp.StatusCode, " ", string(body))
+}
+
+func (p *process) expect(t *testing.T, line, want string) {
+	t.Helper()
+	if got := p.request(t, line); !strings.Contains(got, want) {
+		t.Fatalf("%s = %q, want %q", line, got, want)
+	}
+}
+
+func read(t *testing.T, path string) string {
+	t.Helper()
+	data, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(data)
+}
+
+func write(t *testing.T, path, text string) {
+	t.Helper()
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// eventually polls done, because the other processes run in real time.
+func eventually(t *testing.T, what string, done func() bool) {
+	t.Helper()
+	deadline := time.Now().Add(3 * time.Minute)
+	for tick := time.Tick(50 * time.Millisecond); !done(); <-tick {
+		if time.Now().After(deadline) {
+			t.Fatalf("timed out waiting for %s", what)
+		}
+	}
+}

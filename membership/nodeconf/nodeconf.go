@@ -1,0 +1,43 @@
+// Package nodeconf parses a node's addresses, and reads its cookie, token and TLS files, in the
+// formats of "clusterluck serve". That command and package service both use it, so they accept
+// the same settings. Most programs need only service.FromEnv.
+//
+// Files may be in UTF-8, or in UTF-16 with a byte order mark, and may have any line ends.
+package nodeconf
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"strconv"
+	"strings"
+)
+
+// Advertise converts the value of --advertise to a Config.Advertise. Without a port it
+// uses port 0, which stands for the listening port.
+func Advertise(text string) (string, error) {
+	if text == "" {
+		return "", nil
+	}
+	host, port, err := net.SplitHostPort(text)
+	if err != nil {
+		host, port = strings.Trim(text, "[]"), "0"
+	}
+	_, notIP := netip.ParseAddr(host)
+	n, err := strconv.ParseUint(port, 10, 16)
+	if err != nil || notIP != nil && strings.ContainsAny(host, ":/@, ") {
+		return "", fmt.Errorf("%s: want a host or host:port, such as 10.0.0.7:7022", text)
+	}
+	return net.JoinHostPort(host, strconv.FormatUint(n, 10)), nil
+}
+
+// Seed splits a value of --meet into the expected node ID, if any, and an element of Config.Join.
+func Seed(text string) (id, where string) {
+	if name, ok := strings.CutPrefix(text, "dns+srv:"); ok {
+		return "", "srv:" + name
+	}
+	if i := strings.LastIndexByte(text, '@'); i >= 0 {
+		return text[:i], text[i+1:]
+	}
+	return "", text
+}

@@ -1,0 +1,113 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/transport/genserver"
+)
+
+// A Kind starts the host of one kind of entity on a node. [Host] returns one.
+type Kind func(ctx context.Context, node *membership.Cluster) (*entity.Host, error)
+
+// Host returns the [Kind] that calls [entity.Start] with k.
+func Host[S any](k entity.Kind[S]) Kind {
+	return func(ctx context.Context, node *membership.Cluster) (*entity.Host, error) {
+		return entity.Start(ctx, node, k)
+	}
+}
+
+// A Config configures [Run]. Only Node is required.
+type Config struct {
+	// Node configures the node. Its Logger also receives the service's log and the
+	// membership events.
+	Node membership.Config
+
+	// Kinds lists the kinds of entity that the node hosts. The default is none.
+	Kinds []Kind
+
+	// Servers holds the init functions of GenServers, by name. They start right after the
+	// node, and stop right before it. The default is none.
+	Servers map[string]func(context.Context, *genserver.Server) error
+
+	// Handler returns the program's HTTP handler, which serves every path outside
+	// /cluster/. It is called once. By default those paths are not found.
+	Handler func(node *membership.Cluster) http.Handler
+
+	// Metrics returns the handler of /cluster/metrics, given the service's readiness check.
+	// Set it to observe.Handler for Prometheus. By default that route does not exist.
+	Metrics func(node *membership.Cluster, ready func(context.Context) error) http.Handler
+
+	// HTTP is the "host:port" of the HTTP server, or "off" for none. The default is
+	// "127.0.0.1:7080".
+	HTTP string
+
+	// Listener, if not nil, is used instead of HTTP, for example to serve TLS. Run closes it.
+	Listener net.Listener
+
+	// Token protects the routes below /cluster/, except the probes; see clusterhttp.Config.
+	// Set it behind a reverse proxy. By default those routes are open to local clients if the
+	// server listens on a loopback address, and are otherwise closed.
+	Token string
+
+	// Leave makes the node leave the ring when it shuts down. Set it if its ID will not
+	// return. By default the node keeps its place.
+	Leave bool
+
+	// ShutdownDelay is how long the service keeps serving after its readiness probe starts
+	// to fail, so that load balancers can notice. A negative value disables the delay. The
+	// default is 5 s, and no delay if the server listens on a loopback address or is off.
+	ShutdownDelay time.Duration
+
+	// StopTimeout limits the wait for the HTTP requests in flight, and separately the wait
+	// for Servers to stop. The default is 10 s.
+	StopTimeout time.Duration
+
+	// DrainTimeout limits the handoff of the entities. It must exceed each
+	// entity.Kind.FailoverDelay. The default is 1 minute, in which the last host's
+	// replacement can find it through a DNS cache of 30 s.
+	DrainTimeout time.Duration
+
+	// OnReady, if not nil, is called once when all Kinds have started, before the readiness
+	// probe first succeeds. It must not block.
+	OnReady func(node *membership.Cluster)
+
+	// Reload, if not nil, is called on each SIGHUP, which then no longer ends the process.
+	// [FromEnv] sets it to reload the cookie and TLS files.
+	Reload func(ctx context.Context, node *membership.Cluster)
+}
+
+// Format implements [fmt.Formatter]. It omits Token and the node's secrets.
+func (c Config) Format(f fmt.State, verb rune) {
+	type fields Config // has no Format
+	c.Token = ""
+	fmt.Fprintf(f, fmt.FormatString(f, verb), fields(c))
+}
+
+func (c Config) validate() error {
+	switch {
+	case min(c.StopTimeout, c.DrainTimeout) < 0:
+		return errors.New("StopTimeout or DrainTimeout is negative")
+	case slices.ContainsFunc(c.Kinds, func(k Kind) bool { return k == nil }):
+		return errors.New("an element of Kinds is nil")
+	}
+	return nil
+}
+
+func (c Config) withDefaults() Config {
+	c.HTTP = cmp.Or(c.HTTP, "127.0.0.1:7080")
+	c.StopTimeout = cmp.Or(c.StopTimeout, 10*time.Second)
+	c.DrainTimeout = cmp.Or(c.DrainTimeout, time.Minute)
+	return c
+}
+
+func (c Config) logger() *slog.Logger { return cmp.Or(c.Node.Logger, slog.New(slog.DiscardHandler)) }

@@ -1,0 +1,224 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"os"
+	"os/signal"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/transport/genserver"
+)
+
+// leaveTimeout outlasts the five probe intervals after which Leave gives up on the other
+// members, so it matters only if the disk hangs.
+const leaveTimeout = 30 * time.Second
+
+// Run runs a service until ctx ends, which may be the context of [signal.NotifyContext].
+//
+// It starts the node, c.Servers and the HTTP server, and then all of c.Kinds concurrently. The
+// routes of package clusterhttp are below /cluster/. The readiness probe, /cluster/readyz, fails
+// until the node has joined its cluster and the kinds have started.
+//
+// When ctx ends, Run takes these steps. Each has its own deadline, and runs even if an earlier
+// one failed.
+//
+//  1. It fails the readiness probe, and keeps serving for c.ShutdownDelay.
+//  2. It stops the HTTP server, and closes the connections that remain after c.StopTimeout.
+//  3. It drains all kinds concurrently, for at most c.DrainTimeout.
+//  4. It leaves the ring if c.Leave is set.
+//  5. It stops c.Servers, and closes the node.
+//
+// Run takes the same steps, and returns an error, if a part fails to start or if the node, a
+// host, a GenServer or the HTTP server stops by itself. The error also reports a drain that
+// did not finish. It wraps [entity.ErrNoHost] if states in memory were lost because no other
+// host was running, as when a whole cluster stops, and [membership.ErrConfig] if c is invalid.
+func Run(ctx context.Context, c Config) error {
+	s := &service{Config: c.withDefaults(), log: c.logger(), failed: make(chan error, 1)}
+	if err := s.run(ctx); err != nil {
+		return fmt.Errorf("service: %w", err)
+	}
+	return nil
+}
+
+// A service holds the parts that one call of Run has started.
+type service struct {
+	Config
+	log     *slog.Logger
+	failed  chan error // the first part that stopped by itself
+	web     *web
+	node    *membership.Cluster
+	servers []*genserver.Server
+	hosts   []*entity.Host
+}
+
+func (s *service) run(ctx context.Context) (err error) {
+	// Check and listen before joining: a node that has joined keeps its keys after it exits.
+	if s.web, err = listen(s.Config); err != nil {
+		return err
+	}
+	defer s.web.close()
+	if err := s.validate(); err != nil {
+		return fmt.Errorf("%w: %w", err, membership.ErrConfig)
+	}
+	hangup := make(chan os.Signal, 1)
+	if s.Reload != nil {
+		signal.Notify(hangup, syscall.SIGHUP)
+		defer signal.Stop(hangup)
+	}
+	// The node closes when its context ends, and is needed until the last step.
+	life := context.WithoutCancel(ctx)
+	if s.node, err = membership.Start(life, s.Node); err != nil {
+		return err
+	}
+	var background sync.WaitGroup
+	background.Go(func() { LogEvents(life, s.node, s.log) })
+	defer func() {
+		err = errors.Join(err, s.shutDown(life))
+		background.Wait()
+	}()
+	background.Go(func() {
+		for {
+			select {
+			case <-hangup:
+				s.Reload(life, s.node)
+			case <-s.node.Kernel().Done():
+				s.fail(errors.New("the node has closed"))
+				return
+			}
+		}
+	})
+	if err := s.start(ctx); err != nil {
+		if ctx.Err() != nil && errors.Is(err, context.Cause(ctx)) {
+			return nil
+		}
+		return err
+	}
+	select {
+	case <-ctx.Done():
+		return nil
+	case err := <-s.failed:
+		return err
+	}
+}
+
+// start starts the parts that use the node.
+func (s *service) start(ctx context.Context) error {
+	for _, name := range slices.Sorted(maps.Keys(s.Servers)) {
+		server, err := genserver.Start(s.node.Kernel(), name, s.Servers[name])
+		if err != nil {
+			return err
+		}
+		s.servers = append(s.servers, server)
+		go s.watch(server, fmt.Sprintf("server %q", name))
+	}
+	if err := s.web.serve(s.node, s.fail); err != nil {
+		return err
+	}
+	s.log.Info("serving", "http", s.web.addr(), "addr", s.node.Addr())
+	if err := s.startHosts(ctx); err != nil {
+		return err
+	}
+	if s.OnReady != nil {
+		s.OnReady(s.node)
+	}
+	s.web.started.Store(true)
+	return nil
+}
+
+// startHosts starts the kinds concurrently, and returns the first failure. The hosts that did
+// start are in s.hosts even then, because they may have received states already.
+func (s *service) startHosts(ctx context.Context) error {
+	starting, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	hosts := make([]*entity.Host, len(s.Kinds))
+	var all sync.WaitGroup
+	for i, kind := range s.Kinds {
+		all.Go(func() {
+			host, err := kind(starting, s.node)
+			if err != nil {
+				cancel(err)
+				return
+			}
+			hosts[i] = host
+			go s.watch(host.Server(), fmt.Sprintf("the host of %q", host.Stats().Kind))
+		})
+	}
+	all.Wait()
+	s.hosts = slices.DeleteFunc(hosts, func(h *entity.Host) bool { return h == nil })
+	return context.Cause(starting)
+}
+
+// watch fails the service when server stops.
+func (s *service) watch(server *genserver.Server, name string) {
+	<-server.Done()
+	s.fail(fmt.Errorf("%s has stopped: %w", name, server.Err()))
+}
+
+func (s *service) fail(err error) {
+	select {
+	case s.failed <- err:
+	default:
+	}
+}
+
+// shutDown takes the steps that [Run] lists. ctx never ends.
+func (s *service) shutDown(ctx context.Context) error {
+	s.log.Info("shutting down")
+	s.web.stop(ctx)
+	drainErr := concurrently(ctx, s.DrainTimeout, s.hosts, s.drain)
+	if s.Leave {
+		s.leave(ctx)
+	}
+	stopErr := concurrently(ctx, s.StopTimeout, s.servers, (*genserver.Server).Stop)
+	return errors.Join(drainErr, stopErr, s.node.Close())
+}
+
+// drain drains a host. Host.Drain fails at once on a standalone node, but one with seeds may be
+// the only instance of a service, whose replacement is about to contact it.
+func (s *service) drain(h *entity.Host, ctx context.Context) error {
+	for {
+		err := h.Drain(ctx)
+		if !errors.Is(err, entity.ErrNoHost) || s.node.Out() || len(s.Node.Join) == 0 && s.Node.Discover == nil {
+			return err
+		}
+		select {
+		case <-time.After(100 * time.Millisecond):
+		case <-s.node.Kernel().Done():
+			return err
+		case <-ctx.Done():
+			return err
+		}
+	}
+}
+
+// leave leaves the ring. A failure is only logged, because it is normal when all members exit
+// together.
+func (s *service) leave(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
+	defer cancel()
+	if _, err := s.node.Leave(ctx); err != nil {
+		s.log.Warn("departure not confirmed: other members may list this node until it is evicted or removed", "err", err)
+	}
+}
+
+// concurrently runs step on all parts at once, with one timeout, and joins the errors.
+func concurrently[T any](ctx context.Context, timeout time.Duration, parts []T, step func(T, context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	errs := make([]error, len(parts))
+	var all sync.WaitGroup
+	for i, part := range parts {
+		all.Go(func() { errs[i] = step(part, ctx) })
+	}
+	all.Wait()
+	return errors.Join(errs...)
+}

@@ -1,0 +1,315 @@
+package service_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/service"
+	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/genserver"
+	"github.com/clusterluck/clusterluck/transport/transporttest"
+)
+
+func add(kind string) entity.Method[int, int] {
+	return entity.Method[int, int]{Kind: kind, Name: "add"}
+}
+
+func counter(kind string) service.Kind {
+	return service.Host(entity.Kind[int]{Name: kind, Handlers: []entity.Handler[int]{
+		entity.Handle(add(kind), func(_ context.Context, tx *entity.Tx[int], n int) (int, error) {
+			*tx.State += n
+			return *tx.State, nil
+		}),
+	}})
+}
+
+// A world runs services on an in-memory network, in a bubble.
+type world struct {
+	*testing.T
+	network *transporttest.Network
+	client  *transporttest.Host
+	pass    func(time.Duration) // sleeps on the fake clock
+}
+
+func inWorld(t *testing.T, test func(w *world)) {
+	synctest.Test(t, func(t *testing.T) {
+		network := transporttest.New(1)
+		t.Cleanup(func() { network.Close() })
+		test(&world{t, network, network.Host("client"), func(d time.Duration) { time.Sleep(d) }})
+	})
+}
+
+// An instance is one call of Run.
+type instance struct {
+	node   *membership.Cluster
+	signal context.CancelFunc
+	done   chan struct{}
+	err    error
+}
+
+func (i *instance) wait() error { <-i.done; return i.err }
+
+// start runs a service that joins node a. The request /KIND/KEY increments a counter, after the
+// pause in its query.
+func (w *world) start(id string, change ...func(*service.Config)) *instance {
+	host := w.network.Host(id)
+	listener, err := host.Listen(id + ":80")
+	if err != nil {
+		w.Fatal(err)
+	}
+	i := &instance{done: make(chan struct{})}
+	c := service.Config{
+		Node:  membership.Config{ID: id, Addr: id + ":7022", Insecure: true, Network: host, Join: []string{"a:7022"}},
+		Kinds: []service.Kind{counter("x"), counter("y")}, Listener: listener,
+		Handler: func(node *membership.Cluster) http.Handler {
+			i.node = node
+			return http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
+				pause, _ := time.ParseDuration(r.URL.RawQuery)
+				w.pass(pause)
+				kind, key, _ := strings.Cut(r.URL.Path[1:], "/")
+				n, err := add(kind).Call(r.Context(), node, key, 1)
+				fmt.Fprint(rw, n, " ", err)
+			})
+		},
+	}
+	for _, f := range change {
+		f(&c)
+	}
+	var ctx context.Context
+	ctx, i.signal = context.WithCancel(w.Context())
+	go func() { defer close(i.done); i.err = service.Run(ctx, c) }()
+	w.Cleanup(func() { <-i.done })
+	synctest.Wait()
+	return i
+}
+
+// get returns the status code and the body, and "close" if the server ends the connection.
+func (w *world) get(url string, token ...string) string {
+	pool := &http.Transport{DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) { return w.client.Dial(ctx, addr) }}
+	defer pool.CloseIdleConnections()
+	req, _ := http.NewRequest("GET", "http://"+url, nil)
+	for _, token := range token {
+		req.Header.Set("Authorization", "Bearer "+token)
+	}
+	resp, err := pool.RoundTrip(req)
+	if err != nil {
+		return "failed: " + err.Error()
+	}
+	defer resp.Body.Close()
+	body, _ := io.ReadAll(resp.Body)
+	if resp.Close {
+		body = append(body, " close"...)
+	}
+	return fmt.Sprint(resp.StatusCode, " ", string(body))
+}
+
+func (w *world) expect(url, want string, token ...string) {
+	w.Helper()
+	if got := w.get(url, token...); !strings.HasPrefix(got, want) {
+		w.Errorf("GET %s = %q, want %q", url, got, want)
+	}
+}
+
+// count increments 20 keys of both kinds through a node, and expects them to reach n.
+func (w *world) count(id string, n int) {
+	w.Helper()
+	for key := range 20 {
+		w.expect(fmt.Sprint(id, "/x/", key), fmt.Sprint("200 ", n, " <nil>"))
+		w.expect(fmt.Sprint(id, "/y/", key), fmt.Sprint("200 ", n, " <nil>"))
+	}
+}
+
+func TestShutdownLosesNoRequestAndNoState(t *testing.T) {
+	for _, leave := range []bool{false, true} {
+		inWorld(t, func(w *world) {
+			a, b := w.start("a"), w.start("b", func(c *service.Config) { c.Leave = leave })
+			w.pass(10 * time.Second)
+			w.expect("b/cluster/readyz", "200 ready")
+			w.count("b", 1)
+
+			b.signal()
+			w.pass(4 * time.Second)
+			w.expect("b/cluster/readyz", "503 not ready")
+			w.expect("b/x/late", "200 1 <nil> close")
+			silent, err := w.client.Dial(w.Context(), "b:80")
+			if err != nil {
+				w.Fatal(err)
+			}
+			defer silent.Close()
+			go io.WriteString(silent, "POST /x/silent HTTP/1.1\r\nHost: b\r\nContent-Length: 1\r\n\r\n") // uses up StopTimeout
+			w.expect("b/x/late?3s", "200 2 <nil>")                                                       // in flight when the listener closes
+			w.expect("b/cluster/healthz", "failed")
+
+			if err := b.wait(); err != nil {
+				w.Errorf("Run = %v", err)
+			}
+			w.count("a", 2)
+			if _, listed := a.node.Member("b"); listed == leave {
+				w.Errorf("with Leave = %t, b is a member: %t", leave, listed)
+			}
+		})
+	}
+}
+
+func TestKindsDrainConcurrently(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.start("a", func(c *service.Config) { c.Kinds = c.Kinds[1:] })
+		b := w.start("b")
+		w.pass(10 * time.Second)
+		w.count("b", 1)
+		b.signal()
+		// No host can take the first kind, which must not keep the second from moving.
+		if err := b.wait(); !errors.Is(err, entity.ErrNoHost) || !strings.Contains(err.Error(), `"x": 20 states`) || strings.Contains(err.Error(), `"y"`) {
+			w.Errorf("Run = %v, want the loss of the 20 states of x only", err)
+		}
+		for key := range 20 {
+			w.expect(fmt.Sprint("a/y/", key), "200 2 <nil>")
+		}
+	})
+}
+
+// A lookup can return a cached answer for 30 s, and the next one can follow 15 s later.
+func TestOnlyInstanceWaitsForItsReplacement(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.start("a", func(c *service.Config) { c.Leave = true })
+		w.pass(10 * time.Second)
+		w.count("a", 1)
+		a.signal()
+		w.pass(45 * time.Second)
+		w.start("b")
+		if err := a.wait(); err != nil {
+			w.Errorf("Run = %v", err)
+		}
+		w.count("b", 2)
+	})
+}
+
+func TestInstanceWithoutSeedsReportsItsLossAtOnce(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a := w.start("a", func(c *service.Config) { c.Node.Join, c.ShutdownDelay = nil, -1 })
+		w.count("a", 1)
+		start := time.Now()
+		a.signal()
+		if err := a.wait(); !errors.Is(err, entity.ErrNoHost) || time.Since(start) > 2*time.Second {
+			w.Errorf("Run = %v after %v, want ErrNoHost at once", err, time.Since(start))
+		}
+	})
+}
+
+func TestNotReadyUntilTheKindsHaveStarted(t *testing.T) {
+	inWorld(t, func(w *world) {
+		slow := func(c *service.Config) {
+			c.Kinds[0] = func(ctx context.Context, node *membership.Cluster) (*entity.Host, error) {
+				w.pass(time.Minute)
+				return counter("x")(ctx, node)
+			}
+			c.Token = "token-of-the-test"
+			c.Metrics = func(_ *membership.Cluster, ready func(context.Context) error) http.Handler {
+				return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, ready(r.Context()) == nil) })
+			}
+		}
+		w.start("a", slow)
+		w.pass(50 * time.Second)
+		w.expect("a/cluster/healthz", "200")
+		w.expect("a/cluster/readyz", "503 not ready")
+		w.expect("a/cluster/metrics", "200 false", "token-of-the-test")
+		w.pass(20 * time.Second)
+		w.expect("a/cluster/readyz", "200 ready")
+		w.expect("a/cluster/metrics", "200 true", "token-of-the-test")
+		w.expect("a/cluster/metrics", "401")
+	})
+}
+
+func TestSignalDuringStartIsNoError(t *testing.T) {
+	inWorld(t, func(w *world) {
+		b := w.start("b") // its seed does not exist
+		w.pass(time.Minute)
+		w.expect("b/cluster/api/v1/state", "401") // no token, and not on loopback
+		start := time.Now()
+		b.signal()
+		if err := b.wait(); err != nil || time.Since(start) > 2*time.Second {
+			w.Errorf("Run = %v after %v, want nil at once", err, time.Since(start))
+		}
+	})
+}
+
+func TestFailedPartShutsTheRestDown(t *testing.T) {
+	broken := errors.New("broken")
+	for name, tt := range map[string]struct {
+		change func(*service.Config)
+		want   error
+	}{
+		"a kind does not start": {func(c *service.Config) {
+			c.Kinds = append(c.Kinds, func(context.Context, *membership.Cluster) (*entity.Host, error) {
+				<-time.After(20 * time.Second) // the other kinds have received states by then
+				return nil, broken
+			})
+		}, broken},
+		"a server crashes": {func(c *service.Config) {
+			c.Servers = map[string]func(context.Context, *genserver.Server) error{"s": func(_ context.Context, s *genserver.Server) error {
+				time.AfterFunc(20*time.Second, s.Kill)
+				return nil
+			}}
+		}, transport.ErrStopped},
+		"the listener closes": {func(c *service.Config) { time.AfterFunc(20*time.Second, func() { c.Listener.Close() }) }, net.ErrClosed},
+		"a short token":       {func(c *service.Config) { c.Token = "short" }, membership.ErrConfig},
+		"a nil kind":          {func(c *service.Config) { c.Kinds[0] = nil }, membership.ErrConfig},
+		"a negative timeout":  {func(c *service.Config) { c.DrainTimeout = -1 }, membership.ErrConfig},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				w.start("a")
+				w.pass(10 * time.Second)
+				w.count("a", 1)
+				if err := w.start("b", tt.change).wait(); !errors.Is(err, tt.want) {
+					w.Errorf("Run = %v, want %v", err, tt.want)
+				}
+				w.expect("b/cluster/healthz", "failed")
+				w.count("a", 2)
+			})
+		})
+	}
+}
+
+func TestServersHandleTheirQueueBeforeTheNodeCloses(t *testing.T) {
+	inWorld(t, func(w *world) {
+		handled := 0
+		a := w.start("a", func(c *service.Config) {
+			c.ShutdownDelay = -1
+			c.Servers = map[string]func(context.Context, *genserver.Server) error{"s": func(_ context.Context, s *genserver.Server) error {
+				genserver.Handle(s, "work", func(context.Context, genserver.From, int) (int, error) {
+					w.pass(time.Second)
+					handled++
+					return 0, nil
+				})
+				return nil
+			}}
+		})
+		for range 8 {
+			if err := genserver.Cast(w.Context(), a.node.Kernel(), "s", "work", 1); err != nil {
+				w.Fatal(err)
+			}
+		}
+		a.signal()
+		if err := a.wait(); err != nil || handled != 8 {
+			w.Errorf("Run = %v after %d of 8 casts", err, handled)
+		}
+	})
+}
+
+func TestConfigPrintsNoSecret(t *testing.T) {
+	c := service.Config{Node: membership.Config{ID: "ada", Cookie: "secret"}, Token: "secret"}
+	if text := fmt.Sprintf("%v %+v %#v", c, &c, c); strings.Contains(text, "secret") || !strings.Contains(text, "ada") {
+		t.Errorf("got %s", text)
+	}
+}

@@ -1,0 +1,135 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/clusterhttp"
+)
+
+// prefix is the mount point of the clusterhttp routes.
+const prefix = "/cluster"
+
+// A web is the HTTP server of a service. Its Listener is nil if HTTP is off.
+type web struct {
+	Config
+	loopback bool
+	server   *http.Server // nil until it serves
+	admin    *clusterhttp.Handler
+	program  http.Handler
+
+	started, stopping atomic.Bool
+}
+
+// listen opens the HTTP address of c.
+func listen(c Config) (w *web, err error) {
+	if c.Listener == nil && c.HTTP != "off" {
+		if c.Listener, err = net.Listen("tcp", c.HTTP); err != nil {
+			return nil, fmt.Errorf("HTTP: %w", err)
+		}
+	}
+	w = &web{Config: c}
+	if c.Listener != nil {
+		addr, ok := c.Listener.Addr().(*net.TCPAddr)
+		w.loopback = ok && addr.IP.IsLoopback()
+	}
+	return w, nil
+}
+
+func (w *web) addr() string {
+	if w.Listener == nil {
+		return "off"
+	}
+	return w.Listener.Addr().String()
+}
+
+// serve starts the server, and calls fail if it stops by itself.
+func (w *web) serve(node *membership.Cluster, fail func(error)) (err error) {
+	if w.Listener == nil {
+		return nil
+	}
+	config := clusterhttp.Config{Prefix: prefix, Token: w.Token, LoopbackOnly: w.Token == "" && w.loopback}
+	if w.Token == "" && !w.loopback {
+		config.Token = rand.Text() // never disclosed
+		w.logger().Warn("the live page and the metrics are closed, because the service has no HTTP token")
+	}
+	if w.Metrics != nil {
+		config.Metrics = w.Metrics(node, w.ready)
+	}
+	if w.admin, err = clusterhttp.New(node, config); err != nil {
+		return fmt.Errorf("%w: %w", err, membership.ErrConfig)
+	}
+	if w.program = http.NotFoundHandler(); w.Handler != nil {
+		w.program = w.Handler(node)
+	}
+	w.server = &http.Server{
+		Handler: w, ReadHeaderTimeout: 10 * time.Second,
+		ErrorLog: slog.NewLogLogger(w.logger().Handler(), slog.LevelWarn),
+		// Longer than the idle timeouts of load balancers, which fail a request if the server
+		// closes a connection that they are about to reuse.
+		IdleTimeout: 15 * time.Minute,
+	}
+	go func() { fail(fmt.Errorf("the HTTP server has stopped: %w", w.server.Serve(w.Listener))) }()
+	return nil
+}
+
+func (w *web) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
+	if w.stopping.Load() {
+		// Clients that keep connections open would otherwise stay until Shutdown closes them,
+		// which can fail a request that they have just sent.
+		rw.Header().Set("Connection", "close")
+	}
+	switch path := r.URL.Path; {
+	case path == prefix+"/readyz" && !w.started.Load():
+		http.Error(rw, "not ready: "+errStarting.Error(), http.StatusServiceUnavailable)
+	case path == prefix || strings.HasPrefix(path, prefix+"/"):
+		w.admin.ServeHTTP(rw, r)
+	default:
+		w.program.ServeHTTP(rw, r)
+	}
+}
+
+// ready is the readiness check of the service.
+func (w *web) ready(ctx context.Context) error {
+	if !w.started.Load() {
+		return errStarting
+	}
+	return w.admin.Ready(ctx)
+}
+
+var errStarting = errors.New("the node has not joined a cluster yet, or its entity hosts are starting")
+
+// stop fails the readiness probe, waits for load balancers, and stops the server.
+func (w *web) stop(ctx context.Context) {
+	if w.server == nil {
+		return
+	}
+	w.admin.Drain()
+	w.stopping.Store(true)
+	if w.started.Load() && (w.ShutdownDelay != 0 || !w.loopback) {
+		time.Sleep(cmp.Or(w.ShutdownDelay, 5*time.Second))
+	}
+	ctx, cancel := context.WithTimeout(ctx, w.StopTimeout)
+	defer cancel()
+	if err := w.server.Shutdown(ctx); err != nil {
+		w.logger().Warn("closing the remaining HTTP connections", "err", err)
+		_ = w.server.Close()
+	}
+}
+
+// close closes the listener, in case the server never started.
+func (w *web) close() {
+	if w.Listener != nil {
+		_ = w.Listener.Close()
+	}
+}
