@@ -72,6 +72,9 @@ func Start(ctx context.Context, c Config) (*Cluster, error) {
 	if err := c.validate(); err != nil {
 		return nil, err
 	}
+	if c.Client {
+		c.ID = clientID(c.ID)
+	}
 	cl := &Cluster{
 		cfg: c.public(), signs: len(c.Sign) > 0, log: cmp.Or(c.Logger, slog.New(slog.DiscardHandler)),
 		ready: make(chan struct{}), closed: make(chan struct{}), started: time.Now(),
@@ -88,7 +91,7 @@ func Start(ctx context.Context, c Config) (*Cluster, error) {
 	config.OnEvent = cl.happened
 	config.EventTap = cl.eventTap()
 	config.Admit = cl.admit
-	config.AppFunc = cl.identities.handshake
+	config.AppFunc = cl.handshake
 	config.Restrict = cl.restrict
 	config.Find = cl.addrOf
 	config.Relay = cl.relay()
@@ -115,7 +118,7 @@ func Start(ctx context.Context, c Config) (*Cluster, error) {
 	if cl.finder != nil {
 		cl.running.Go(func() { cl.seek(ctx) })
 	}
-	if c.Logger != nil { // the check only logs
+	if c.Logger != nil && !c.Client { // the check only logs
 		cl.running.Go(func() { cl.checkAddrs(ctx) })
 	}
 	context.AfterFunc(ctx, func() {
@@ -144,7 +147,13 @@ func (c *Cluster) run(config core.Config, s core.State) error {
 	}
 	g.timer = time.AfterFunc(time.Hour, c.alarm)
 	g.timer.Stop()
-	g.node = core.New(now, config, s, rng, &g.out)
+	if c.cfg.Client {
+		client := core.NewClient(now, config, c.cfg.ID, s.Ring, rng)
+		g.node, g.machine = client.Tables(), client
+	} else {
+		g.node = core.New(now, config, s, rng, &g.out)
+		g.machine = g.node
+	}
 	c.identities.setOwn(claimOf(g.node.Identity()))
 	g.publish()
 	if c.server, err = genserver.Start(c.kernel, gossipName, g.serve); err != nil {
@@ -224,7 +233,7 @@ func (c *Cluster) Close() error {
 	c.commands.Kill()
 	saved := make(chan struct{})
 	c.do(func(g *gossip, now time.Time) {
-		g.node.End(now, &g.out)
+		g.machine.End(now, &g.out)
 		g.carryOut(now)
 		g.endSaves(saved)
 	})
@@ -246,8 +255,9 @@ func (c *Cluster) Kernel() *transport.Kernel { return c.kernel }
 // discards its output if none is configured.
 func (c *Cluster) Logger() *slog.Logger { return c.log }
 
-// ID returns the node's ID.
+// ID returns the node's ID. On a client it is "$", Config.ID and a random suffix.
 func (c *Cluster) ID() string { return c.cfg.ID }
 
-// Addr returns the node's advertised address, which other nodes dial.
+// Addr returns the node's advertised address, which other nodes dial. It is empty on a
+// client without Config.Addr.
 func (c *Cluster) Addr() string { return c.addr }

@@ -54,13 +54,21 @@ var ErrChanged = core.ErrChanged
 // command has the core do something, and waits for its end. If ctx ends first, the
 // command is given up as far as that is possible.
 func (c *Cluster) command(ctx context.Context, f func(now time.Time, n *core.Node, out *core.Output) core.Ticket) (core.Done, error) {
+	if c.cfg.Client {
+		return core.Done{}, ErrClient
+	}
+	return c.execute(ctx, func(g *gossip, now time.Time) core.Ticket { return f(now, g.node, &g.out) })
+}
+
+// execute implements command, and also runs on a client.
+func (c *Cluster) execute(ctx context.Context, f func(*gossip, time.Time) core.Ticket) (core.Done, error) {
 	if err := ctx.Err(); err != nil {
 		return core.Done{}, err
 	}
 	done := make(chan core.Done, 1)
 	var ticket core.Ticket // of the server's goroutine
 	c.do(func(g *gossip, now time.Time) {
-		ticket = f(now, g.node, &g.out)
+		ticket = f(g, now)
 		g.waits[ticket] = done
 	})
 	select {
@@ -100,12 +108,15 @@ func (c *Cluster) command(ctx context.Context, f func(now time.Time, n *core.Nod
 //   - [ErrLeaving] if this node is leaving.
 //   - [ErrNoAnswer] if no acknowledgment arrives within ten probe intervals.
 func (c *Cluster) Meet(ctx context.Context, addr string) error {
-	_, err := c.meet(ctx, addr, (*core.Node).Meet)
+	if c.cfg.Client {
+		return fmt.Errorf("membership: meet %s: %w", addr, ErrClient)
+	}
+	_, err := c.meet(ctx, addr, func(g *gossip, now time.Time, id string) core.Ticket { return g.node.Meet(now, id, &g.out) })
 	return err
 }
 
 // meet returns who listens there, if that is known.
-func (c *Cluster) meet(ctx context.Context, addr string, meet func(*core.Node, time.Time, string, *core.Output) core.Ticket) (id string, err error) {
+func (c *Cluster) meet(ctx context.Context, addr string, meet func(g *gossip, now time.Time, id string) core.Ticket) (id string, err error) {
 	id, err = c.kernel.Connect(ctx, addr)
 	if refused := err; refused != nil {
 		c.do(func(g *gossip, now time.Time) { g.turnedAway(now, "", refused) })
@@ -113,7 +124,7 @@ func (c *Cluster) meet(ctx context.Context, addr string, meet func(*core.Node, t
 			err = fmt.Errorf("%w: %w", ErrOtherRing, err)
 		}
 	} else {
-		_, err = c.command(ctx, func(now time.Time, n *core.Node, out *core.Output) core.Ticket { return meet(n, now, id, out) })
+		_, err = c.execute(ctx, func(g *gossip, now time.Time) core.Ticket { return meet(g, now, id) })
 	}
 	if err != nil {
 		return id, fmt.Errorf("membership: meet %s: %w", addr, err)

@@ -188,12 +188,21 @@ func (e Eviction) validate() error {
 	return nil
 }
 
-// A Config configures a node. ID and Addr are required, and so is either Cookie or
-// Insecure. All other fields are optional.
+// A Config configures a node. ID and Addr are required, except on a client, and so is
+// either Cookie or Insecure. All other fields are optional.
 type Config struct {
 	// ID identifies the node, and must be unique in its cluster. It is 1 to 255 bytes
 	// of UTF-8, and must not start with "$".
 	ID string
+
+	// Client makes the node a client, which follows the ring and calls its members without
+	// being one. It owns no keys, uses none of the ring's IDs, and is not probed. It receives
+	// no broadcasts, and methods that only a member can run fail with [ErrClient].
+	//
+	// A client needs Join or Discover. ID is optional and need not be unique; see
+	// [Cluster.ID]. Without Addr it does not listen. Dir, Weight, Meta, Eviction and Sign
+	// must not be set. The default is a member.
+	Client bool
 
 	// Addr is the "host:port" to listen on. Port 0 selects a free port.
 	Addr string
@@ -386,11 +395,11 @@ func (c Config) public() Config {
 }
 
 func (c Config) validate() error {
-	if err := errors.Join(checkID(c.ID), checkZone(c.Zone), c.Layout.validate(), c.Eviction.validate()); err != nil {
+	if err := errors.Join(c.validateRole(), checkZone(c.Zone), c.Layout.validate(), c.Eviction.validate()); err != nil {
 		return fmt.Errorf("membership: %w", err)
 	}
 	switch {
-	case c.Addr == "":
+	case c.Addr == "" && !c.Client:
 		return fmt.Errorf("membership: missing Addr, want a listen address such as %q: %w", ":7022", ErrConfig)
 	case c.MinMembers < 0:
 		return fmt.Errorf("membership: invalid MinMembers %d, want 0 or more: %w", c.MinMembers, ErrConfig)

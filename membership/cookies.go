@@ -166,6 +166,9 @@ func (c *Cluster) keyrings(ctx context.Context, v *view) map[string]keyring {
 // rotated, sorted by ID. It queries every member that is not down, and waits up to
 // three seconds for the replies.
 func (c *Cluster) Cookies(ctx context.Context) ([]Cookie, error) {
+	if c.cfg.Client {
+		return nil, fmt.Errorf("membership: cookies: %w", ErrClient)
+	}
 	v := c.view.Load()
 	rings := c.keyrings(ctx, v)
 	return v.cookies(rings, rings[c.cfg.ID]), ctx.Err()
@@ -250,7 +253,9 @@ func (c *Cluster) rotate(ctx context.Context, id string, to CookiePhase) error {
 		return fmt.Errorf("unknown phase: %w", ErrConfig)
 	}
 	v := c.view.Load()
-	if v.alone {
+	if c.cfg.Client {
+		return ErrClient
+	} else if v.alone {
 		return ErrAlone
 	}
 	rings := c.keyrings(ctx, v)

@@ -99,7 +99,7 @@ func (c *Cluster) drainAndApply(ctx context.Context, what string, x Changes, onl
 	// A request that is bound to fail drains nothing.
 	err := x.validate()
 	switch {
-	case len(x.Remove) == 0 || err != nil:
+	case len(x.Remove) == 0 || err != nil || c.cfg.Client:
 		return apply()
 	case only != nil && !only.sameRing(c.view.Load()):
 		err = ErrChanged

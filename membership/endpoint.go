@@ -66,6 +66,9 @@ type State struct {
 	// Drains reports whether the node's release can be told to drain its entities, and
 	// drains a member before it removes it for an [Operator].
 	Drains bool `json:"drains,omitempty"`
+	// Client reports whether the node is a client, which Members does not count. See
+	// Config.Client.
+	Client bool `json:"client,omitempty"`
 }
 
 // State returns a summary of this node's view of the cluster.
@@ -75,9 +78,9 @@ func (c *Cluster) State() State {
 	s := State{
 		ID: c.cfg.ID, Addr: c.Addr(), Ring: v.ring, Alone: v.alone, Out: v.out, Members: 1,
 		Layout: o.Layout.String(), Points: max(o.Points, 1), Digest: v.digest.Placement,
-		EntityKinds: len(c.entities.load()), Drains: true,
+		EntityKinds: len(c.entities.load()), Drains: true, Client: c.cfg.Client,
 	}
-	if v.alone {
+	if v.alone && !s.Client {
 		return s
 	}
 	s.Members = 0

@@ -25,20 +25,22 @@ const (
 // would seem dead to others.
 type gossip struct {
 	*Cluster
-	node   *core.Node
-	out    core.Output
-	spare  core.Output     // memory for the next
-	links  map[string]bool // nodes that there is a link to; the value says that a message came before the event
-	refs   map[string]string
-	bodies [][]byte    // of the message that is being sent
-	timer  *time.Timer // for the core's deadline
-	armed  time.Time   // when it goes off
-	saver  saver
-	waits  map[core.Ticket]chan<- core.Done
-	keys   *placement.Entry // which cookies the members use
-	long   atomic.Int32     // messages under way that are longer than a frame
-	taken  bool             // members turn this node away, for another process has its id
+	node    *core.Node   // on a client, only its tables
+	machine core.Machine // takes the inputs: node, or a client
+	out     core.Output
+	spare   core.Output     // memory for the next
+	links   map[string]bool // nodes that there is a link to; the value says that a message came before the event
+	refs    map[string]string
+	bodies  [][]byte    // of the message that is being sent
+	timer   *time.Timer // for the core's deadline
+	armed   time.Time   // when it goes off
+	saver   saver
+	waits   map[core.Ticket]chan<- core.Done
+	keys    *placement.Entry // which cookies the members use
+	long    atomic.Int32     // messages under way that are longer than a frame
+	taken   bool             // members turn this node away, for another process has its id
 
+	cookieTried time.Time       // when a client last switched to another cookie
 	claimedKeys map[string]bool // metadata keys that SetMeta leaves alone
 }
 
@@ -114,10 +116,13 @@ func (g *gossip) handleGossip(_ context.Context, from genserver.From, body []byt
 		// message that is late: a server that was busy hears of the end of a link first.
 		if p, _ := g.kernel.Peer(from.Node()); p.Connected {
 			g.links[from.Node()] = true
-			g.node.LinkUp(now, from.Node(), &g.out)
+			g.machine.LinkUp(now, from.Node(), &g.out)
 		}
 	}
-	g.node.Receive(now, from.Node(), m, &g.out)
+	if core.IsClient(from.Node()) {
+		g.offerStandalone()
+	}
+	g.machine.Receive(now, from.Node(), m, &g.out)
 	g.carryOut(now)
 	return struct{}{}, nil
 }
@@ -131,8 +136,8 @@ func (g *gossip) work(now time.Time) {
 	for _, f := range work {
 		f(g, now)
 	}
-	if !g.node.Deadline().After(now) {
-		g.node.Tick(now, &g.out)
+	if !g.machine.Deadline().After(now) {
+		g.machine.Tick(now, &g.out)
 	}
 	g.carryOut(now)
 }
@@ -208,7 +213,7 @@ func again[T any](list []T) []T {
 // arm has the server look again when the core wants to. Most deadlines are put off,
 // since the answer came: then the timer is too, or it would wake the server for nothing.
 func (g *gossip) arm(now time.Time) {
-	at := g.node.Deadline()
+	at := g.machine.Deadline()
 	switch {
 	case at.Equal(g.armed):
 		return
@@ -341,7 +346,7 @@ func (g *gossip) steer(now time.Time, l core.LinkOp) {
 	}
 	if err != nil {
 		g.log.Warn("failed to dial node", "node", l.Node, "err", err)
-		g.node.DialFailed(now, l.Node, false, &g.out)
+		g.machine.DialFailed(now, l.Node, false, &g.out)
 	}
 }
 
@@ -359,7 +364,7 @@ func (c *Cluster) happened(e transport.Event) {
 			hard := e.Reason == transport.ReasonEOF || e.Reason == transport.ReasonReset
 			c.do(func(g *gossip, now time.Time) {
 				delete(g.links, e.Node)
-				g.node.LinkDown(now, e.Node, hard, &g.out)
+				g.machine.LinkDown(now, e.Node, hard, &g.out)
 			})
 		}
 	case transport.Flapped:
@@ -368,7 +373,7 @@ func (c *Cluster) happened(e transport.Event) {
 		if e.Node != "" {
 			c.do(func(g *gossip, now time.Time) {
 				g.turnedAway(now, e.Node, e.Err)
-				g.node.DialFailed(now, e.Node, e.Reason == transport.ReasonRefused, &g.out)
+				g.machine.DialFailed(now, e.Node, e.Reason == transport.ReasonRefused, &g.out)
 				if rejectedAs(e.Err, codeOtherRing) {
 					g.node.OtherRing(now, e.Node, &g.out)
 				}
@@ -380,7 +385,7 @@ func (c *Cluster) happened(e transport.Event) {
 func (g *gossip) linked(now time.Time, node string) {
 	g.taken = false
 	if early := g.links[node]; !early {
-		g.node.LinkUp(now, node, &g.out)
+		g.machine.LinkUp(now, node, &g.out)
 	}
 	g.links[node] = false
 	if link, rel := g.identities.of(node); rel == unidentified {

@@ -111,11 +111,11 @@ func (t *identities) relate(p peerIdentity) relation {
 	return t.own.relate(p.claim)
 }
 
-// handshake returns the application data of this node's handshakes.
-func (t *identities) handshake() []byte {
+// ownClaim returns this node's ring.
+func (t *identities) ownClaim() claim {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.own.encode()
+	return t.own
 }
 
 // ofHandshake returns the relation of a peer that is not linked yet.
@@ -296,7 +296,7 @@ func (g *gossip) awaitHello(link transport.LinkID, pause time.Duration) {
 	time.AfterFunc(pause, func() {
 		g.do(func(g *gossip, _ time.Time) {
 			if latest, rel := g.identities.of(link.Node()); latest == link && rel == unidentified {
-				g.node.Greet(link.Node(), &g.out)
+				g.machine.Greet(link.Node(), &g.out)
 				g.awaitHello(link, min(2*pause, 60*g.cfg.Profile.period()))
 			}
 		})

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership/internal/core"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
@@ -43,15 +44,15 @@ type Link struct {
 
 // Links returns a [Link] for every node that this node is connected to, is dialing, or
 // failed to reach on its last attempt, sorted by ID. It pings the connected nodes in
-// parallel, and waits at most one probe interval for the replies.
+// parallel, and waits at most one probe interval for the replies. It omits clients.
 func (c *Cluster) Links(ctx context.Context) []Link {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Profile.period())
 	defer cancel()
 	var links []Link
 	unreachable := c.Unreachable()
 	for _, p := range c.kernel.Peers() {
-		if p.Connected && p.Role != transport.RoleNode {
-			continue // an operator's tool, such as the one that asks
+		if p.Connected && p.Role != transport.RoleNode || core.IsClient(p.ID) {
+			continue // a client, or an operator's tool such as the one that asks
 		}
 		if !p.Connected && !p.Kept && p.Queued == 0 && p.Attempts == 0 {
 			continue // a link that was idle, and is closed

@@ -78,6 +78,9 @@ func (c *Cluster) SetMetaKeys(ctx context.Context, changes map[string]string) er
 
 // editMeta runs edit on the gossip server, with a copy of the node's current metadata.
 func (c *Cluster) editMeta(ctx context.Context, edit func(g *gossip, now time.Time, own map[string]string) error) error {
+	if c.cfg.Client {
+		return fmt.Errorf("membership: set metadata: %w", ErrClient)
+	}
 	result := make(chan error, 1)
 	err := c.doNow(ctx, func(g *gossip, now time.Time) {
 		self, _ := g.node.Records().Get(g.cfg.ID)

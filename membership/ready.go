@@ -10,12 +10,15 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// ErrTooFewMembers reports that fewer than Config.MinMembers members are live.
+// ErrTooFewMembers reports that fewer than Config.MinMembers members are live, or that
+// a client is in contact with none.
 var ErrTooFewMembers = core.ErrTooFewMembers
 
 // CheckRouting reports whether this node's ring may be used to route keys. The error wraps
 // [ErrOut] if the node has left the ring or was removed, and [ErrTooFewMembers] if fewer
-// than Config.MinMembers members are live. CheckRouting does not block.
+// than Config.MinMembers members are live. A client also fails with ErrTooFewMembers until
+// its first ring has arrived, and once no member has answered it for about ten probe
+// intervals. CheckRouting does not block.
 //
 // [CallKey] makes this check itself. [Cluster.Owner] and the other lookups always answer,
 // and on a standalone node they name that node for every key, so call CheckRouting before
@@ -32,6 +35,8 @@ func (c *Cluster) checkRouting() error {
 	switch {
 	case v.out:
 		return ErrOut
+	case c.cfg.Client && v.loading:
+		return errNoContact
 	case c.cfg.MinMembers <= 1:
 		return nil
 	}

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership/internal/core"
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 	"github.com/clusterluck/clusterluck/transport"
 )
@@ -54,9 +55,9 @@ func (c *Cluster) relaysTo(id string) []string {
 	return append(alive, suspect...)
 }
 
-// relayAddr returns the address of to, if both it and from are live members.
+// relayAddr returns the address of to, if it is a live member and from is one or a client.
 func (c *Cluster) relayAddr(from, to string) string {
-	if c.liveRecord(from) == nil || c.liveRecord(to) == nil {
+	if c.liveRecord(from) == nil && !core.IsClient(from) || c.liveRecord(to) == nil {
 		return ""
 	}
 	return c.addrOf(to)
@@ -100,7 +101,7 @@ func (c *Cluster) trackPath(e transport.Event) {
 	c.paths.mu.Lock()
 	defer c.paths.mu.Unlock()
 	switch {
-	case e.Kind == transport.LinkUp && e.Peer.Role == transport.RoleNode:
+	case e.Kind == transport.LinkUp && e.Peer.Role == transport.RoleNode && !core.IsClient(e.Node):
 		c.pathUp(e)
 	case e.Kind == transport.DialFailed:
 		c.pathFailed(e)

@@ -155,7 +155,7 @@ func (c *Cluster) weigh(n *core.Node) (weight int) {
 
 // nodes returns all members as nodes of a ring.
 func (v *view) nodes(c Config) (nodes []hashring.Node) {
-	if v.alone {
+	if v.alone && !c.Client {
 		return []hashring.Node{{ID: c.ID, Weight: c.weight(), Zone: c.Zone}}
 	}
 	for e := range v.members {
@@ -208,9 +208,9 @@ func (v *view) change(tx *hashring.Tx, old *view) error {
 }
 
 // Owner returns the ID of the member that owns key, even if that member is down. It
-// does not allocate.
+// does not allocate. On a client that has no ring yet it returns "".
 func (c *Cluster) Owner(key string) string {
-	owner, _ := c.Ring().Owner(key) // there is always one: this node
+	owner, _ := c.Ring().Owner(key)
 	return owner
 }
 

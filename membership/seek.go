@@ -45,11 +45,11 @@ func (c Config) finder(addr string) (*discovery.Finder, error) {
 // trackContact passes the core's connectivity on to the seed search and to readiness. It
 // runs after every input, because a link can change without changing the view.
 func (g *gossip) trackContact() {
-	if !g.reached.Load() && !g.node.Isolated() {
+	if !g.reached.Load() && !g.machine.Isolated() {
 		g.reached.Store(true)
 	}
 	if g.finder != nil {
-		g.finder.Hurry(g.node.Searching())
+		g.finder.Hurry(g.machine.Searching())
 	}
 }
 
@@ -143,7 +143,7 @@ func (s *seeker) dialNext(ctx context.Context) bool {
 		s.attempts++
 		s.dialing[at.addr], s.turns[at] = true, s.attempts
 		s.running.Go(func() {
-			id, err := s.meet(ctx, at.addr, (*core.Node).Rejoin)
+			id, err := s.meet(ctx, at.addr, func(g *gossip, now time.Time, id string) core.Ticket { return g.machine.Rejoin(now, id, &g.out) })
 			if ctx.Err() == nil {
 				s.results <- seedResult{at, id, err}
 			}
@@ -159,7 +159,7 @@ func (s *seeker) refreshFilter(ctx context.Context) bool {
 		return true
 	}
 	filters := make(chan core.SeedFilter, 1)
-	s.do(func(g *gossip, _ time.Time) { filters <- g.node.SeedFilter() })
+	s.do(func(g *gossip, _ time.Time) { filters <- g.machine.SeedFilter() })
 	select {
 	case f := <-filters:
 		s.filter = &f
@@ -182,6 +182,9 @@ func (s *seeker) finish(r seedResult) {
 	s.finder.Itself(r.addr, errors.Is(r.err, transport.ErrSelf))
 	if r.err != nil && !errors.Is(r.err, transport.ErrSelf) {
 		s.seedErr.Store(&r.err)
+	}
+	if s.cfg.Client && errors.Is(r.err, transport.ErrRefused) {
+		s.do(func(g *gossip, now time.Time) { g.tryNextCookie(now) })
 	}
 	switch err := r.err; {
 	case errors.Is(err, transport.ErrSelf):

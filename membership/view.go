@@ -21,7 +21,7 @@ type view struct {
 	alone    bool
 	staysOut bool // it left, or was removed, and comes back only if somebody says so
 	out      bool // it left, or was removed
-	loading  bool // the ring may still lack members
+	loading  bool // the ring may still lack members; on a client, it is missing or outdated
 	self     *liveness.Rec
 	settings placement.Settings
 	keys     *placement.Entry // which cookies the members use; nil if they decided nothing
@@ -37,7 +37,7 @@ func (g *gossip) publish() {
 	old := g.view.Load()
 	digest := g.node.Digest()
 	if old != nil && old.digest == digest && old.ring == g.node.Ring() && old.alone == g.node.Alone() && old.staysOut == g.node.StaysOut() && old.out == g.node.Out() &&
-		old.loading == g.node.Loading() {
+		old.loading == g.machine.Loading() {
 		return
 	}
 	if keys := entryOf(g.node, placement.Keys); keys != g.keys {
@@ -48,7 +48,7 @@ func (g *gossip) publish() {
 	g.view.Store(&view{
 		digest: digest, ring: g.node.Ring(), alone: g.node.Alone(), staysOut: g.node.StaysOut(), out: g.node.Out(), self: self,
 		settings: g.settings(g.node), keys: g.keys, entries: g.node.Entries().Clone(), recs: g.node.Records().Clone(),
-		members: g.node.Members(), loading: g.node.Loading(), replaced: make(chan struct{}),
+		members: g.node.Members(), loading: g.machine.Loading(), replaced: make(chan struct{}),
 	})
 	if old != nil {
 		close(old.replaced)
@@ -100,10 +100,10 @@ type Member struct {
 }
 
 // Members returns all members of the ring, sorted by ID. It includes this node and
-// members that are down. A standalone node returns only itself.
+// members that are down. A standalone node returns only itself. A client is never listed.
 func (c *Cluster) Members() []Member {
 	v := c.view.Load()
-	if v.alone {
+	if v.alone && !c.cfg.Client {
 		return []Member{v.only(c.cfg)}
 	}
 	var members []Member
@@ -120,7 +120,7 @@ func (c *Cluster) Members() []Member {
 func (c *Cluster) Member(id string) (Member, bool) {
 	v := c.view.Load()
 	switch {
-	case v.alone && id == c.cfg.ID:
+	case v.alone && id == c.cfg.ID && !c.cfg.Client:
 		return v.only(c.cfg), true
 	case v.alone:
 		return Member{}, false
@@ -186,7 +186,8 @@ func (c *Cluster) Updated() <-chan struct{} { return c.view.Load().replaced }
 func (c *Cluster) RingName() string { return c.view.Load().ring }
 
 // Alone reports whether the node is standalone: it has not joined a cluster yet, has
-// left, or was removed. The ring of a standalone node contains only that node.
+// left, or was removed. The ring of a standalone node contains only that node. A client is
+// standalone, with an empty ring, until its first ring has arrived.
 func (c *Cluster) Alone() bool { return c.view.Load().alone }
 
 // Out reports whether the node is standalone because it left the ring or was removed,

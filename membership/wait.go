@@ -32,13 +32,15 @@ const hadEvent = "had"
 // members that are still behind, and includes the last error from a seed if the node has
 // not reached another member.
 //
+// On a client it only waits until [Cluster.CheckRouting] succeeds, and polls no member.
+//
 // WaitConverged opens no connections: each member polls its neighbors. In a large
 // cluster this adds messages for the duration of the wait, and their number does not
 // grow with the number of callers.
 func (c *Cluster) WaitConverged(ctx context.Context) error {
 	var missing []string
 	err := c.waitMinMembers(ctx)
-	if err == nil {
+	if err == nil && !c.cfg.Client {
 		missing, err = c.converge(ctx)
 	}
 	switch {
@@ -50,7 +52,7 @@ func (c *Cluster) WaitConverged(ctx context.Context) error {
 	if err == nil {
 		return nil
 	}
-	if seedErr := c.seedErr.Load(); seedErr != nil && !c.reached.Load() {
+	if seedErr := c.seedErr.Load(); seedErr != nil && (!c.reached.Load() || c.cfg.Client) {
 		err = fmt.Errorf("%w (last seed error: %v)", err, *seedErr)
 	}
 	return fmt.Errorf("membership: not converged: %w", err)

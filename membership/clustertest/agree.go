@@ -46,6 +46,7 @@ func (c *Cluster) WaitAgree() {
 //     with the same weights, addresses, zones and metadata.
 //   - Each node sees the members that it can reach as alive, and sees those that are
 //     not running or are across a partition as down or stopped.
+//   - So does each client that can reach a member, and its ring is current.
 //
 // Otherwise the error lists the differences.
 func (c *Cluster) Agree() error {
@@ -82,7 +83,7 @@ type view struct {
 func (c *Cluster) views() []view {
 	var views []view
 	for _, n := range c.nodes {
-		if !n.runs() {
+		if !n.runs() || n.client && !c.served(n) {
 			continue
 		}
 		v := view{node: n, ring: n.live.RingName(), members: make(map[string]membership.Member)}
@@ -94,8 +95,18 @@ func (c *Cluster) views() []view {
 	return views
 }
 
+// served reports whether a client can reach a node that has a ring to offer.
+func (c *Cluster) served(client *node) bool {
+	return slices.ContainsFunc(c.nodes, func(n *node) bool {
+		return n.runs() && !n.client && n.side == client.side && (!n.live.Alone() || n.live.CheckRouting() == nil)
+	})
+}
+
 // wrong returns what the node holds of others that is not so.
 func (v *view) wrong(c *Cluster) (lines []error) {
+	if n := v.node; n.client && (n.live.Alone() || n.minimum <= 1 && n.live.CheckRouting() != nil) {
+		return []error{fmt.Errorf("client %s has no current ring", n.id)}
+	}
 	for _, n := range c.nodes {
 		m, ok := v.members[n.id]
 		if !ok {

@@ -54,8 +54,9 @@ type Cluster struct {
 	starts  []StartFunc
 	cookie  string
 	network *transporttest.Network
-	nodes   []*node // in the order in which they were added
-	sides   int     // that Partition made
+	nodes   []*node  // in the order in which they were added
+	sides   int      // that Partition made
+	addrs   sync.Map // of the members, by ID; the seeds of clients
 }
 
 // A node is what stays when a process is killed.
@@ -64,6 +65,8 @@ type node struct {
 	side    int    // nodes of one side reach each other
 	dir     string // its disk
 	foreign string // the directory that it has in place of that
+	client  bool
+	minimum int // its Config.MinMembers
 	live    *membership.Cluster
 	servers []*genserver.Server
 }
@@ -136,11 +139,12 @@ func (c *Cluster) end() {
 // names are the node IDs.
 func (c *Cluster) Network() *transporttest.Network { return c.network }
 
-// Nodes returns the running nodes, in the order in which they were added.
+// Nodes returns the running nodes, in the order in which they were added. It omits
+// clients.
 func (c *Cluster) Nodes() []*membership.Cluster {
 	var running []*membership.Cluster
 	for _, n := range c.nodes {
-		if n.runs() {
+		if n.runs() && !n.client {
 			running = append(running, n.live)
 		}
 	}
@@ -184,11 +188,33 @@ func (c *Cluster) find(id string) *node {
 // [membership.Cluster.Meet] or a member inserts it.
 func (c *Cluster) Add(id string) *membership.Cluster {
 	c.t.Helper()
-	n := &node{id: id, dir: c.t.TempDir()}
-	c.network.Host(id)
+	return c.add(&node{id: id, dir: c.t.TempDir()})
+}
+
+// AddClient starts a client, which discovers all nodes as its seeds and runs none of the
+// servers; see membership.Config.Client. Call [Cluster.WaitAgree] to wait for its ring. The
+// other methods take id, not the result of the client's ID method.
+//
+// Config.Node is called for clients too. The fields that a client must not have are then cleared.
+func (c *Cluster) AddClient(id string) *membership.Cluster {
+	c.t.Helper()
+	return c.add(&node{id: id, dir: c.t.TempDir(), client: true})
+}
+
+// seeds returns the addresses of all nodes other than clients, whether or not they run.
+func (c *Cluster) seeds(context.Context) (addrs []string, _ error) {
+	for _, addr := range c.addrs.Range {
+		addrs = append(addrs, addr.(string))
+	}
+	return addrs, nil
+}
+
+func (c *Cluster) add(n *node) *membership.Cluster {
+	c.t.Helper()
+	c.network.Host(n.id)
 	for _, o := range c.nodes {
 		if o.side != n.side {
-			c.network.Cut(id, o.id)
+			c.network.Cut(n.id, o.id)
 		}
 	}
 	c.nodes = append(c.nodes, n)
@@ -200,10 +226,16 @@ func (c *Cluster) start(n *node) *membership.Cluster {
 	c.t.Helper()
 	config := membership.Config{ID: n.id, Addr: n.id + ":7022", Cookie: c.cookie, Network: c.network.Host(n.id), Dir: n.dir}
 	config.EncodeLocal = c.config.EncodeLocal
+	if n.client {
+		config.Client, config.Addr, config.Discover = true, "", c.seeds
+	}
 	if c.config.Node != nil {
 		c.config.Node(&config)
 	}
-	n.foreign = ""
+	if n.client {
+		config.Dir, config.Weight, config.Meta, config.Eviction, config.Sign = "", 0, nil, membership.Eviction{}, nil
+	}
+	n.foreign, n.minimum = "", config.MinMembers
 	if in, err := filepath.Rel(n.dir, config.Dir); config.Dir != "" && (err != nil || !filepath.IsLocal(in)) {
 		n.foreign = config.Dir
 	}
@@ -212,6 +244,10 @@ func (c *Cluster) start(n *node) *membership.Cluster {
 		n.live = nil
 		c.t.Fatalf("clustertest: start %s: %v", n.id, err)
 	}
+	if n.client {
+		return n.live
+	}
+	c.addrs.Store(n.id, n.live.Addr())
 	for _, start := range c.starts {
 		s, err := start(n.live)
 		if err != nil {

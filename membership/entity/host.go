@@ -94,13 +94,17 @@ type program[S any] struct {
 // The context limits only Start itself. The host runs until the node closes or
 // [Host.Close] is called. The error wraps [transport.ErrNameTaken] if the node already hosts
 // the kind. It wraps [ErrConfig] if k is invalid, or lacks the Store that another host has. Hosts
-// of a kind with Handlers check that they use the same one.
+// of a kind with Handlers check that they use the same one. On a client it wraps
+// [membership.ErrClient].
 func Start[S any](ctx context.Context, c *membership.Cluster, k Kind[S]) (*Host, error) {
 	k.Handlers = slices.Clone(k.Handlers)
 	p := &program[S]{kind: k}
 	o, err := k.options()
 	if err == nil {
 		p.alarms, err = checkHandlers(k.Name, k.Handlers)
+	}
+	if err == nil && c.State().Client {
+		err = membership.ErrClient
 	}
 	if err != nil {
 		return nil, fmt.Errorf("entity: start %q: %w", k.Name, err)

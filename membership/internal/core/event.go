@@ -12,6 +12,7 @@ var (
 	ErrOut           = problem("out", "the node is no longer in the ring")
 	ErrSelf          = problem("self", "a node cannot remove itself; use Leave")
 	ErrAlone         = problem("alone", "the node is not in a cluster")
+	ErrClient        = problem("client", "the node is a client, not a member")
 	ErrJoined        = problem("joined", "the node already belongs to a ring")
 	ErrLeaving       = problem("leaving", "the node is leaving the ring")
 	ErrOtherRing     = problem("other-ring", "the node belongs to another ring")

@@ -99,6 +99,10 @@ func (n *Node) send(to string, m Message, out *Output) {
 
 // LinkUp says that there is a link to a node now, whoever opened it.
 func (n *Node) LinkUp(now time.Time, node string, out *Output) {
+	if IsClient(node) {
+		n.greet(node, out)
+		return
+	}
 	p := n.peers.make(node)
 	n.peers.settled(now, p)
 	if !p.up {
@@ -121,6 +125,7 @@ func (n *Node) LinkUp(now time.Time, node string, out *Output) {
 // reset without a farewell, as it does when a process dies; not if this node closed
 // it, or gave it up because nothing came.
 func (n *Node) LinkDown(now time.Time, node string, hard bool, out *Output) {
+	n.audience.forget(node)
 	p := n.peers.get(node)
 	if p == nil || !p.up {
 		return

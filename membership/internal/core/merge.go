@@ -242,7 +242,7 @@ func (n *Node) reset(now time.Time, why error, host string, out *Output) {
 	*n = Node{
 		cfg: n.cfg, id: n.id, rng: n.rng, past: old, tickets: n.tickets, author: n.nextAuthor(), peers: open,
 		det:        liveness.New(now, n.cfg.Liveness, liveness.Boot(now, *n.det.Self(), n.rng), n.rng),
-		broadcasts: n.broadcasts, writes: writes{seq: n.writes.seq},
+		broadcasts: n.broadcasts, audience: audience{parked: n.audience.parked}, writes: writes{seq: n.writes.seq},
 	}
 	for _, p := range n.peers.list { // some of them until they are closed
 		n.det.Up(now, p.id, &n.live)

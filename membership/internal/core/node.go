@@ -87,6 +87,7 @@ type Node struct {
 	elsewhere  []string        // members by the table that are in another ring
 	placed     map[string]life // members that somebody gave an address when they had last said this
 	broadcasts broadcasts
+	audience   audience
 	tickets    Ticket
 	moved      bool     // the node has new ring IDs, and has not told strangers yet
 	refusals   []uint64 // hashes of entries that do not count
@@ -193,7 +194,7 @@ func (n *Node) present(id string) bool { return n.entry(id).Present(n.settings.P
 func (n *Node) Deadline() time.Time {
 	next := n.det.Deadline()
 	for _, t := range [...]time.Time{
-		n.pending.due, n.syncAt, n.peers.next, n.writes.due, n.nextMeeting(), n.leave.next(), n.absent.next, n.broadcasts.next,
+		n.pending.due, n.syncAt, n.peers.next, n.writes.due, n.nextMeeting(), n.leave.next(), n.absent.next, n.broadcasts.next, n.nextPush(),
 	} {
 		if !t.IsZero() && t.Before(next) {
 			next = t
@@ -214,6 +215,7 @@ func (n *Node) Tick(now time.Time, out *Output) {
 	n.broadcasts.tick(now)
 	n.tell(now, out)
 	n.tickWrites(now, out)
+	n.tickPush(now, out)
 	n.settle(now, out)
 }
 

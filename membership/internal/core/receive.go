@@ -11,6 +11,10 @@ import (
 
 // Receive takes a message from a node that proved its id.
 func (n *Node) Receive(now time.Time, from string, m Message, out *Output) {
+	if IsClient(from) {
+		n.serve(now, from, m, out)
+		return
+	}
 	n.det.Heard(from)
 	switch m := m.(type) {
 	case *Probe:

@@ -52,11 +52,15 @@ type SeedFilter struct {
 
 // SeedFilter returns the filter for the node's current state. It costs O(members).
 func (n *Node) SeedFilter() SeedFilter {
-	f := SeedFilter{staysOut: n.StaysOut()}
 	if n.Isolated() {
-		return f // no record is evidence of who is at an address now
+		return SeedFilter{staysOut: n.StaysOut()} // no record is evidence of who is at an address now
 	}
-	f.addrs, f.live = make(map[string]bool), make(map[Contact]bool)
+	return n.liveSeeds()
+}
+
+// liveSeeds returns the filter that skips the addresses of the other live members.
+func (n *Node) liveSeeds() SeedFilter {
+	f := SeedFilter{addrs: make(map[string]bool), live: make(map[Contact]bool)}
 	for e := range n.Members() {
 		if r, ok := n.det.Records().Get(e.Key()); ok && r.Status == liveness.Alive && r.Node != n.id {
 			f.addrs[r.Addr], f.live[Contact{r.Node, r.Epoch}] = true, true

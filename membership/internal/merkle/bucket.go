@@ -1,0 +1,28 @@
+package merkle
+
+import "slices"
+
+// SetBucket replaces the items of a bucket. It ignores items that belong to other buckets,
+// and all but the first of those with the same key.
+func (m *Map[V]) SetBucket(at uint8, items []V) {
+	bucket := slices.DeleteFunc(slices.Clone(items), func(v V) bool { return BucketOf(v.Key()) != at })
+	slices.SortStableFunc(bucket, Compare)
+	bucket = slices.CompactFunc(bucket, func(a, b V) bool { return a.Key() == b.Key() })
+	b, i := at/Fanout, at%Fanout
+	root, branch := &node[*node[[]V]]{}, &node[[]V]{}
+	if m.root != nil {
+		*root = *m.root
+	}
+	if root.child[b] != nil {
+		*branch = *root.child[b]
+	}
+	change := branch.sums[i]
+	for _, v := range bucket {
+		change ^= v.Hash()
+	}
+	m.count += len(bucket) - len(branch.child[i])
+	branch.child[i], root.child[b], m.root = slices.Clip(slices.Clone(bucket)), branch, root
+	branch.sums[i] ^= change
+	root.sums[b] ^= change
+	m.sum ^= change
+}
