@@ -368,15 +368,8 @@ func awaitRetry(ctx context.Context) bool {
 // ask returns the state and the entity counts of m. If m may be a host, it keeps trying while m
 // is running, which gives one that has just crashed the time to be declared down.
 func (d departure) ask(ctx context.Context, m Member, mayHost bool) (s State, kinds []EntityStats, ok bool) {
-	o := Operator{Kernel: d.kernel, Node: m.ID}
 	for {
-		if d.connect != nil {
-			d.connect(ctx, m)
-		}
-		s, err := o.State(ctx)
-		if err == nil && s.EntityKinds > 0 {
-			kinds, err = o.Entities(ctx)
-		}
+		s, kinds, err := d.askOnce(ctx, m)
 		if err == nil || !mayHost {
 			return s, kinds, err == nil
 		}

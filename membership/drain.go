@@ -50,7 +50,10 @@ func (o Operator) commandHosts(ctx context.Context, event string) error {
 // endpointDrains registers the commands that concern the node's entity hosts.
 func (c *Cluster) endpointDrains(s *genserver.Server) {
 	none := struct{}{}
-	s.AllowObservers(cmdHoldings, cmdAwaited)
+	s.AllowObservers(cmdHoldings, cmdAwaited, cmdCensus)
+	answer(s, cmdCensus, func(ctx context.Context, _ struct{}) ([]MemberEntities, error) {
+		return c.departure(nil, false).census(ctx)
+	})
 	answer(s, cmdHoldings, func(ctx context.Context, ids []string) ([]Holding, error) {
 		return c.departure(ids, false).holdings(ctx)
 	})

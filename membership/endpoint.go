@@ -18,6 +18,7 @@ const (
 	cmdStatus   = "status"
 	cmdMembers  = "members"
 	cmdOwners   = "owners"
+	cmdBalanced = "balanced-owners"
 	cmdWhy      = "why"
 	cmdClock    = "clock"
 	cmdEvents   = "events"
@@ -112,11 +113,14 @@ type message struct {
 
 // endpoint is the init function of the server that takes commands.
 func (c *Cluster) endpoint(_ context.Context, s *genserver.Server) error {
-	s.AllowObservers(cmdStatus, cmdMembers, cmdOwners, cmdWhy, cmdClock, cmdEvents, cmdPlan, cmdLinks, cmdServers, cmdEntities, cmdSettings)
+	s.AllowObservers(cmdStatus, cmdMembers, cmdOwners, cmdBalanced, cmdWhy, cmdClock, cmdEvents, cmdPlan, cmdLinks, cmdServers, cmdEntities, cmdSettings)
 	none := struct{}{}
 	answer(s, cmdStatus, func(context.Context, struct{}) (State, error) { return c.State(), nil })
 	answer(s, cmdMembers, func(context.Context, struct{}) ([]Member, error) { return c.Members(), nil })
 	answer(s, cmdOwners, func(_ context.Context, k keyCopies) ([]string, error) { return c.route(k.Key, k.Copies) })
+	answer(s, cmdBalanced, func(_ context.Context, k keyCopies) ([]string, error) {
+		return c.routeBy(c.BalancedOwners, k.Key, k.Copies)
+	})
 	answerTo(s, cmdWhy, func(_ context.Context, from genserver.From, id string) (Explanation, error) {
 		why := c.Why(id)
 		hideCookies(why.Evidence, from)
@@ -254,6 +258,12 @@ func (o Operator) Members(ctx context.Context) ([]Member, error) {
 // does on that node.
 func (o Operator) Owners(ctx context.Context, key string, n int) ([]string, error) {
 	return genserver.Call[[]string](ctx, o.Kernel, o.ref(), cmdOwners, keyCopies{key, n})
+}
+
+// BalancedOwners is like [Operator.Owners] for [Cluster.BalancedOwners]. A node of a release
+// without that method rejects the request.
+func (o Operator) BalancedOwners(ctx context.Context, key string, n int) ([]string, error) {
+	return genserver.Call[[]string](ctx, o.Kernel, o.ref(), cmdBalanced, keyCopies{key, n})
 }
 
 // Why calls [Cluster.Why] on the remote node.

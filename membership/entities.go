@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership/internal/hostmeta"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
@@ -175,6 +176,14 @@ func byKind(a, b EntityStats) int { return strings.Compare(a.Kind, b.Kind) }
 func (o Operator) Entities(ctx context.Context) ([]EntityStats, error) {
 	return genserver.Call[[]EntityStats](ctx, o.Kernel, o.ref(), cmdEntities, struct{}{})
 }
+
+// Hosts reports whether m announces a host of a kind of entity. A draining host is not announced.
+// A key belongs to its owner in the ring of the announced hosts that are not down or stopped.
+func (m Member) Hosts(kind string) bool { return hostmeta.Instance(m.Meta, kind) != "" }
+
+// EntityKinds returns the sorted kinds that m announces. A member with too many kinds for its
+// metadata abbreviates the long names.
+func (m Member) EntityKinds() []string { return hostmeta.Kinds(m.Meta) }
 
 // entityHosts holds the registered hosts of a node.
 type entityHosts struct {

@@ -108,10 +108,11 @@ type alarmQueue struct {
 }
 
 type alarm struct {
-	key     string
-	at, due int64 // scheduled, and postponed after failures
-	index   int   // in the heap, or -1 while it is being delivered
-	delay   time.Duration
+	key      string
+	at, due  int64 // scheduled, and postponed after failures
+	index    int   // in the heap, or -1 while it is being delivered
+	delay    time.Duration
+	failures int
 }
 
 func newAlarmQueue(wake func()) *alarmQueue {
@@ -188,6 +189,7 @@ func (q *alarmQueue) finish(a *alarm, repeat bool) {
 	case q.byKey[a.key] != a:
 	case repeat:
 		a.delay = min(max(2*a.delay, time.Second), redeliveryMax)
+		a.failures++
 		a.due = time.Now().Add(a.delay).UnixMicro()
 		q.push(a)
 	default:
@@ -195,30 +197,33 @@ func (q *alarmQueue) finish(a *alarm, repeat bool) {
 	}
 }
 
-// late counts the overdue alarms, in time proportional to their number, and returns the
-// greatest delay.
+// late counts the overdue alarms, and returns the greatest delay.
 func (q *alarmQueue) late(now time.Time) (n int, oldest time.Duration) {
+	q.visitLate(now, func(a *alarm) { n, oldest = n+1, max(oldest, now.Sub(time.UnixMicro(a.at))) })
+	return n, oldest
+}
+
+// visitLate calls f for each overdue alarm, with q.mu held, in time proportional to their number.
+func (q *alarmQueue) visitLate(now time.Time, f func(*alarm)) {
 	if q == nil {
-		return 0, 0
+		return
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	count := func(a *alarm) { n, oldest = n+1, max(oldest, now.Sub(time.UnixMicro(a.at))) }
 	for a := range q.fired {
-		count(a)
+		f(a)
 	}
 	var visit func(i int)
 	visit = func(i int) {
 		if i < len(q.heap) && q.heap[i].due <= now.UnixMicro() {
 			if !q.fired[q.heap[i]] {
-				count(q.heap[i])
+				f(q.heap[i])
 			}
 			visit(2*i + 1)
 			visit(2*i + 2)
 		}
 	}
 	visit(0)
-	return n, oldest
 }
 
 // An alarmHeap is a min-heap by due time.

@@ -47,10 +47,11 @@ type courier struct {
 	incoming pool                 // claimed from the store, or taken from Host.alarms
 	accepted map[string]*delivery // by ID
 	strays   map[string]bool      // the kinds to which the host has sent messages that no host may claim
+	failures map[string]mishap    // by failureKey
 }
 
 func newCourier(h *Host) *courier {
-	return &courier{host: h, wakeups: make(chan struct{}, 1), accepted: make(map[string]*delivery), strays: make(map[string]bool)}
+	return &courier{host: h, wakeups: make(chan struct{}, 1), accepted: make(map[string]*delivery), strays: make(map[string]bool), failures: make(map[string]mishap)}
 }
 
 func (c *courier) wake() {
@@ -209,13 +210,23 @@ func (c *courier) start(deliveries []*delivery) {
 // no effect. The store or Host.alarms repeats all others.
 func (c *courier) attempt(d *delivery) {
 	h, began := c.host, time.Now()
-	err := c.deliver(d.Message)
-	repeat := err != nil && !d.sent.IsZero() && h.life.Err() == nil
+	ctx, cancel := context.WithCancel(h.life)
+	defer cancel()
+	c.mu.Lock()
+	if d.cancel = cancel; d.dropped {
+		cancel()
+	}
+	c.mu.Unlock()
+	err := c.deliver(ctx, d.Message)
+	repeat := err != nil && !d.sent.IsZero() && ctx.Err() == nil
+	c.mu.Lock()
+	exhausted := d.delay == redeliveryMax
+	c.mu.Unlock()
 	// Messages that cannot send theirs because they fill the pool would otherwise block it for good.
-	if repeat && (errors.Is(err, ErrUnknownOutcome) || errors.Is(err, errFull) && d.delay == redeliveryMax) {
+	if repeat && (errors.Is(err, ErrUnknownOutcome) || errors.Is(err, errFull) && exhausted) {
 		repeat = false
 		h.log.Warn("entity message may be lost", "to", d.Kind, "key", d.Key, "method", d.Method, "err", err)
-	} else if err != nil {
+	} else if err != nil && ctx.Err() == nil {
 		c.logFailure(d.Message, err)
 	}
 	c.mu.Lock()
@@ -227,9 +238,9 @@ func (c *courier) attempt(d *delivery) {
 		}
 	}
 	c.start(d.pool.finish(d, time.Since(began)))
-	if repeat {
-		d.delay = min(max(2*d.delay, pollMax), redeliveryMax)
-		time.AfterFunc(d.delay, func() { c.enqueue(d) })
+	if c.remember(d, err); repeat && !d.dropped {
+		d.delay, d.Attempts = min(max(2*d.delay, pollMax), redeliveryMax), d.Attempts+1
+		d.timer = time.AfterFunc(d.delay, func() { c.enqueue(d) })
 	} else {
 		c.remove(d)
 	}
@@ -251,13 +262,13 @@ func (c *courier) enqueue(deliveries ...*delivery) {
 }
 
 // deliver runs a message or an alarm at its key's owner.
-func (c *courier) deliver(m Message) error {
+func (c *courier) deliver(ctx context.Context, m Message) error {
 	h := c.host
 	timeout := deliveryTimeout
 	if h.tx == nil && m.Method != "" { // a message that timed out in a mailbox could not be repeated
 		timeout = 365 * 24 * time.Hour
 	}
-	ctx, cancel := context.WithTimeout(h.life, timeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if m.Method == "" {
 		_, err := targetOf(h.cluster, m.Kind, "", "").call(ctx, m.Key, invocation{}, idempotent)

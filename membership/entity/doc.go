@@ -16,7 +16,7 @@
 // A [Method] is a transaction on one key. Its handler may run more than once, but at most one
 // run commits: the state, the reply, the time of the next [Alarm] and the messages of
 // [Method.Send] commit together. A [View] reads the state, once or with [View.Watch].
-// [Kind.Scan] lists all states.
+// [Kind.Scan] lists all states. An [Admin] inspects entities without knowing their types.
 //
 // # Store mode
 //
@@ -88,5 +88,5 @@
 // of methods and views are their names after "$m/" and "$v/", and that of alarms is "$alarm".
 // Outgoing interceptors see each call once, however many attempts it takes. Hosts and clients
 // also call the servers "$kind:host" and "$entities:node", and an interceptor must let those
-// calls pass.
+// calls pass. An [Admin] calls "$entities:admin", and so does each node that forwards its requests.
 package entity

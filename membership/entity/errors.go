@@ -56,6 +56,13 @@ var (
 	// keys were moving between hosts. The scan can be repeated.
 	ErrMoving = genserver.NewError("entity-moving", "keys are moving between hosts")
 
+	// ErrOldHost reports that a request needs a host of the first release with entities, which
+	// cannot serve it.
+	ErrOldHost = genserver.NewError("entity-old-host", "its release is too old for this request; upgrade it")
+
+	// ErrIncomplete reports that the result of an [Admin] lacks some hosts, which the error names.
+	ErrIncomplete = genserver.NewError("entity-incomplete", "the result is incomplete")
+
 	// ErrNoStore reports a call to [Entity.Fence] in memory mode.
 	ErrNoStore = genserver.NewError("entity-no-store", "kind has no store")
 )

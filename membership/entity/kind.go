@@ -127,7 +127,8 @@ type options struct {
 	pinned                                 map[string]bool
 	store                                  Store
 	tx                                     TxStore // the store of a kind with handlers
-	dormantAfterCall                       bool
+	dormantAfterCall, hasInit              bool
+	prefixes                               map[string]string // of the events of methods and views, by name
 }
 
 func (k Kind[S]) options() (options, error) {
@@ -136,7 +137,12 @@ func (k Kind[S]) options() (options, error) {
 		maxActive: cmp.Or(k.MaxActive, 10_000), maxKeys: cmp.Or(k.MaxKeys, 1_000_000),
 		maxState: cmp.Or(k.MaxState, MaxStateSize), maxQueue: cmp.Or(k.MaxQueue, 16_384),
 		pinned: make(map[string]bool), store: k.Store, dormantAfterCall: k.DormantAfterCall,
-		failoverDelay: k.FailoverDelay, hangTimeout: k.HangTimeout,
+		failoverDelay: k.FailoverDelay, hangTimeout: k.HangTimeout, hasInit: k.Init != nil, prefixes: make(map[string]string),
+	}
+	for _, h := range k.Handlers {
+		if h.when == nil {
+			o.prefixes[h.name] = h.prefix
+		}
 	}
 	if len(k.Handlers) > 0 {
 		o.tx, _ = k.Store.(TxStore)

@@ -118,6 +118,24 @@ func (m *migration) fetch(ctx context.Context, a *activation) (Record, error) {
 	}
 }
 
+// awaitImports waits for a short time until the host has settled, because a host in memory mode
+// that has just drained may still be sending its states.
+func (m *migration) awaitImports(ctx context.Context) error {
+	h := m.host
+	ctx, cancel := context.WithTimeout(ctx, h.cluster.Kernel().CallTimeout())
+	defer cancel()
+	for b := backoff(0); ; {
+		h.lock()
+		settled, changed := m.complete || len(h.settler.settled) == 1 || !h.view.ring.Has(h.self), h.changed
+		h.unlock()
+		if settled {
+			return nil
+		} else if !b.wait(ctx, pollMax, changed) {
+			return ErrMoving
+		}
+	}
+}
+
 // The progress of importing one state.
 const (
 	notImported = iota

@@ -1,6 +1,7 @@
 package entity
 
 import (
+	"context"
 	"slices"
 	"time"
 )
@@ -38,6 +39,11 @@ type delivery struct {
 	alarm *alarm        // if it was taken from Host.alarms
 	sent  time.Time     // if it exists only in memory
 	delay time.Duration // before it was last repeated
+
+	// An operator uses these fields to retry or drop a message that exists only in memory.
+	timer   *time.Timer        // ends the backoff
+	cancel  context.CancelFunc // ends the last attempt
+	dropped bool
 }
 
 func (d *delivery) receiver() string { return d.Kind + "/" + d.Key }
@@ -75,6 +81,16 @@ func (p *pool) finish(d *delivery, took time.Duration) []*delivery {
 		r.window = max(r.window/2, 1)
 	}
 	return r.fill()
+}
+
+// take removes d from its receiver's queue, and reports whether it was there.
+func (p *pool) take(d *delivery) bool {
+	r := p.receivers[d.receiver()]
+	if r == nil || !slices.Contains(r.queue, d) {
+		return false
+	}
+	r.queue = slices.DeleteFunc(r.queue, func(queued *delivery) bool { return queued == d })
+	return true
 }
 
 // takeMessages removes the messages that are queued for the receiver of d, which is in flight.

@@ -8,8 +8,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"maps"
-	"slices"
+	"reflect"
 
 	"github.com/clusterluck/clusterluck/hashring"
 	"github.com/clusterluck/clusterluck/membership"
@@ -57,8 +56,10 @@ func (k Kind[S]) Scan(ctx context.Context, node *membership.Cluster) iter.Seq2[I
 	}
 }
 
-// errScanStopped ends a scan whose visit function has returned false.
-var errScanStopped = errors.New("scan stopped")
+var (
+	errScanStopped = errors.New("scan stopped") // its visit function has returned false
+	errScanCut     = errors.New("the stream ended early")
+)
 
 func scanStore(ctx context.Context, store Store, kind string, visit func(key string, state []byte) bool) error {
 	scanner, ok := store.(Scanner)
@@ -90,7 +91,9 @@ func (c *Client) scan(ctx context.Context, visit func(key string, state []byte) 
 		return ErrNoHost
 	}
 	for _, to := range r.hosts {
-		if to.stored {
+		if r.isOld(to.id) {
+			return oldHost(to.id)
+		} else if to.stored {
 			return fmt.Errorf("%w: host %s has a Store, and the Kind has none", ErrConfig, to.id)
 		}
 	}
@@ -122,7 +125,10 @@ func (c *Client) scanHost(ctx context.Context, to route, ring *hashring.Snapshot
 	}
 	defer stream.Close()
 	defer context.AfterFunc(ctx, func() { stream.Close() })()
-	return readScan(stream, visit)
+	if err = readScan(stream, visit); errors.Is(err, errScanCut) {
+		return fmt.Errorf("%w: %v", ErrMoving, err)
+	}
+	return err
 }
 
 // readScan reads the stream of a scan: batches, each preceded by its length as a uvarint, and
@@ -133,7 +139,7 @@ func readScan(stream io.Reader, visit func(key string, state []byte) bool) error
 		n, err := binary.ReadUvarint(in)
 		switch {
 		case err != nil:
-			return fmt.Errorf("%w: %v", ErrMoving, err)
+			return fmt.Errorf("%w: %v", errScanCut, err)
 		case n == 0:
 			return nil
 		case n > membership.MinBodyMax+batchBytes:
@@ -141,7 +147,7 @@ func readScan(stream io.Reader, visit func(key string, state []byte) bool) error
 		}
 		data := make([]byte, n)
 		if _, err := io.ReadFull(in, data); err != nil {
-			return fmt.Errorf("%w: %v", ErrMoving, err)
+			return fmt.Errorf("%w: %v", errScanCut, err)
 		}
 		b, err := parseBatch(data)
 		if err != nil {
@@ -163,14 +169,14 @@ func (h *Host) handleScan(_ context.Context, _ genserver.From, fingerprint []byt
 	if own := h.view.ring.Fingerprint(); string(own[:]) != string(fingerprint) || len(h.settler.settled) != 1 || h.store != nil {
 		return struct{}{}, nil, ErrMoving
 	}
-	return struct{}{}, &scanReader{host: h, ring: h.view.ring, keys: slices.Collect(maps.Keys(h.records))}, nil
+	return struct{}{}, &scanReader{host: h, ring: h.view.ring, keys: reflect.ValueOf(h.records).MapRange()}, nil
 }
 
 // A scanReader produces the stream of a scan. It ends early if the ring changes.
 type scanReader struct {
 	host  *Host
 	ring  *hashring.Snapshot
-	keys  []string // not yet sent
+	keys  *reflect.MapIter // over Host.records, which may change between batches; nil at the end
 	buf   []byte
 	ended bool
 }
@@ -192,9 +198,13 @@ func (s *scanReader) fill() bool {
 		return false
 	}
 	b, now := batch{from: h.instance, to: h.instance}, h.now()
-	for size := 0; size < batchBytes && len(s.keys) > 0; s.keys = s.keys[1:] {
-		r := h.records[s.keys[0]]
-		if r == nil || h.view.owner(r.key) != h.self || h.dropIfExpired(r, now) {
+	for size := 0; size < batchBytes && s.keys != nil; {
+		if !s.keys.Next() {
+			s.keys = nil
+			break
+		}
+		r := s.keys.Value().Interface().(*record)
+		if h.view.owner(r.key) != h.self || h.dropIfExpired(r, now) {
 			continue
 		}
 		state := r.state

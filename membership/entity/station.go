@@ -59,6 +59,12 @@ func (s *station) serve() error {
 		})
 		return nil
 	})
+	var admin *genserver.Server
+	if err == nil {
+		if admin, err = genserver.Start(s.cluster.Kernel(), adminName, gateway{s}.init); err != nil {
+			server.Kill()
+		}
+	}
 	if err != nil {
 		stations.Delete(s.cluster)
 		return err
@@ -66,6 +72,7 @@ func (s *station) serve() error {
 	go func() {
 		<-s.cluster.Kernel().Done()
 		server.Kill()
+		admin.Kill()
 		stations.Delete(s.cluster)
 	}()
 	return nil

@@ -1,0 +1,227 @@
+package entity
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"iter"
+	"net/url"
+	"time"
+
+	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/genserver"
+	"github.com/clusterluck/clusterluck/transport/wire"
+)
+
+// MaxAdminRows is the largest limit that [Admin.Top] and [Admin.Pending] accept.
+const MaxAdminRows = 1000
+
+// An Admin inspects and repairs the entities of a whole cluster, without knowing their types. It
+// is safe for concurrent use. States and requests are CBOR, which wire.Unmarshal decodes.
+//
+// Keys and states are user data, so the requests of an observer fail with transport.ErrDenied.
+// The error wraps [ErrNoHost] if no member hosts the kind, and [ErrOldHost] if the request needs a
+// host of the first release with entities.
+type Admin struct {
+	// Kernel is the local RPC endpoint that sends the requests.
+	Kernel genserver.Kernel
+
+	// Node is the ID of the member that forwards the requests to the hosts. It must have started
+	// a host of any kind, and report Drains in its membership.State.
+	Node string
+}
+
+// A Snapshot is the committed state of one key.
+type Snapshot struct {
+	// Host is the ID of the key's owner.
+	Host string
+
+	// Active reports whether the entity has a running server.
+	Active bool
+
+	// State is the encoded state, without Kind.Upgrade. It is empty if the key has none.
+	State []byte
+}
+
+// A KeyLoad is the load of one key on one host, in the last 30 to 60 seconds.
+type KeyLoad struct {
+	// Kind and Key identify the entity, and Host is the ID of its host.
+	Kind, Key, Host string
+
+	// Calls is the number of calls, messages, alarms and timers that reached a handler. It is too
+	// low by at most 1/128 of the kind's calls on the host.
+	Calls uint64
+
+	// Busy is the time spent in handlers, and Slowest is the longest run or commit. A run that
+	// follows many fast ones is timed only from the next full second of the host's sampling.
+	Busy, Slowest time.Duration
+
+	// Waiting is the number of calls that now wait in the mailbox or for a commit.
+	Waiting int
+
+	// Size is the size of the encoded state in bytes.
+	Size int
+}
+
+// A Pending is an undelivered message or a late alarm.
+type Pending struct {
+	// ID identifies it for [Admin.Retry] and [Admin.Drop].
+	ID string
+
+	// Kind and Key identify the receiver, and Method is empty for an alarm.
+	Kind, Key, Method string
+
+	// Request is the encoded request of a message. It is omitted if it exceeds 512 bytes.
+	Request []byte
+
+	// Created is the time at which the message was sent, or for which the alarm is scheduled.
+	Created time.Time
+
+	// Attempts counts the failed deliveries in memory mode, and the claims in store mode.
+	Attempts int
+
+	// Error is the start of the last failure, if a running host remembers it.
+	Error string
+}
+
+// Get returns the state of a key. It does not activate the entity, wait for its handler, or
+// delay its expiry. It waits while the key moves.
+func (a Admin) Get(ctx context.Context, kind, key string) (Snapshot, error) {
+	r, err := a.do(ctx, getEvent, adminRequest{Kind: kind, Key: []byte(key)})
+	return r.Snapshot, err
+}
+
+// Call calls the method, the view or the event with the given name, as [Method.Call], [View.Call]
+// or [Call] does, and returns the encoded reply. If the reply of Node is lost, the outcome is unknown.
+func (a Admin) Call(ctx context.Context, kind, key, name string, req any) (reply []byte, err error) {
+	body, err := wire.AppendBody(nil, req, nil)
+	if err != nil {
+		return nil, fmt.Errorf("entity: call %q: %w: %w", kind, transport.ErrBadRequest, err)
+	}
+	r, err := a.do(ctx, callEvent, adminRequest{Kind: kind, Key: []byte(key), Name: name, Body: body})
+	return r.Body, err
+}
+
+// Scan yields the encoded states of a kind, with the guarantees of [Kind.Scan]. An error is the
+// last value.
+func (a Admin) Scan(ctx context.Context, kind string) iter.Seq2[Entry, error] {
+	return func(yield func(Entry, error) bool) {
+		visit := func(key string, state []byte) bool { return yield(Entry{key, state}, nil) }
+		if err := a.scan(ctx, adminRequest{Kind: kind}, visit); err != nil && err != errScanStopped {
+			yield(Entry{}, fmt.Errorf("entity: scan %q: %w", kind, err))
+		}
+	}
+}
+
+func (a Admin) scan(ctx context.Context, q adminRequest, visit func(key string, state []byte) bool) error {
+	_, stream, err := genserver.OpenStream[struct{}](ctx, a.Kernel, genserver.Message{Ref: adminName + "@" + a.Node, Event: scanEvent, Value: q})
+	if err != nil {
+		return err
+	}
+	defer stream.Close()
+	defer context.AfterFunc(ctx, func() { stream.Close() })()
+	in := bufio.NewReader(stream)
+	if err = readScan(in, visit); ctx.Err() != nil && err != errScanStopped {
+		return context.Cause(ctx)
+	} else if err != nil {
+		return err
+	}
+	var outcome activateReply
+	if trailer, err := io.ReadAll(io.LimitReader(in, batchBytes)); err != nil || wire.Unmarshal(trailer, &outcome) != nil {
+		return errScanCut
+	}
+	return adminError(outcome)
+}
+
+// Top returns the limit busiest, the limit slowest and the limit largest among the keys that were
+// recently called, once each and in no particular order. An empty kind selects all kinds.
+//
+// If a host did not answer, Top returns the keys of the others, and an error that wraps [ErrIncomplete].
+func (a Admin) Top(ctx context.Context, kind string, limit int) ([]KeyLoad, error) {
+	r, err := a.do(ctx, topEvent, adminRequest{Kind: kind, Limit: limit})
+	for i, k := range r.Loads {
+		r.Loads[i].Key, _ = url.PathUnescape(k.Key)
+	}
+	return r.Loads, err
+}
+
+// Pending returns the limit oldest undelivered messages and late alarms that the statistics of a
+// kind count. In store mode these are the messages to the kind, and the Store must be a
+// [QueueAdmin]. In memory mode they are the messages from the kind. The result can be incomplete,
+// as that of [Admin.Top].
+func (a Admin) Pending(ctx context.Context, kind string, limit int) ([]Pending, error) {
+	r, err := a.do(ctx, pendingEvent, adminRequest{Kind: kind, Limit: limit})
+	for i, p := range r.Pending {
+		r.Pending[i].Key, _ = url.PathUnescape(p.Key)
+	}
+	return r.Pending, err
+}
+
+// Retry ends the backoff of a message or an alarm that [Admin.Pending] lists for a kind, and
+// reports whether it exists.
+func (a Admin) Retry(ctx context.Context, kind, id string) (found bool, err error) {
+	r, err := a.do(ctx, retryEvent, adminRequest{Kind: kind, Name: id})
+	return r.Found, err
+}
+
+// Drop deletes a message or an alarm that [Admin.Pending] lists for a kind, and reports whether it
+// existed. For store mode, see [QueueAdmin]. In memory mode a handler that is already running can
+// still commit, and an alarm returns when its entity is next activated or moved.
+func (a Admin) Drop(ctx context.Context, kind, id string) (found bool, err error) {
+	r, err := a.do(ctx, dropEvent, adminRequest{Kind: kind, Name: id})
+	return r.Found, err
+}
+
+func (a Admin) do(ctx context.Context, event string, q adminRequest) (adminReply, error) {
+	r, err := genserver.Call[adminReply](ctx, a.Kernel, adminName+"@"+a.Node, event, q)
+	if err == nil {
+		err = adminError(r.Outcome)
+	}
+	if err != nil && !q.Local {
+		err = fmt.Errorf("entity: %s: %w", event, err)
+	}
+	return r, err
+}
+
+// adminName is the name of the server that serves an [Admin] on each node with a station.
+const adminName = "$entities:admin"
+
+// Events of the admin server, in addition to scanEvent. Each has an adminRequest and an adminReply.
+const (
+	getEvent     = "get"
+	callEvent    = "call"
+	topEvent     = "top"
+	pendingEvent = "pending"
+	retryEvent   = "retry"
+	dropEvent    = "drop"
+)
+
+type adminRequest struct {
+	Kind   string `cbor:"1,keyasint,omitempty"`
+	Key    []byte `cbor:"2,keyasint,omitempty"`
+	Name   string `cbor:"3,keyasint,omitempty"` // of a handler, or the ID of a message or an alarm
+	Body   []byte `cbor:"4,keyasint,omitempty"`
+	Limit  int    `cbor:"5,keyasint,omitempty"`
+	Local  bool   `cbor:"6,keyasint,omitempty"` // it was forwarded, and concerns the receiver's own hosts
+	Reader string `cbor:"7,keyasint,omitempty"` // the one node that uses the store's queue
+}
+
+// An adminReply has the fields of one event. Keys in it are percent-encoded, because a string must
+// be valid UTF-8.
+type adminReply struct {
+	Outcome  activateReply     `cbor:"1,keyasint,omitzero"`
+	Snapshot Snapshot          `cbor:"2,keyasint,omitzero"`
+	Body     []byte            `cbor:"3,keyasint,omitempty"`
+	Loads    []KeyLoad         `cbor:"4,keyasint,omitempty"`
+	Pending  []Pending         `cbor:"5,keyasint,omitempty"`
+	Failures map[string]mishap `cbor:"6,keyasint,omitempty"` // by failureKey
+	Found    bool              `cbor:"7,keyasint,omitempty"`
+}
+
+func adminError(outcome activateReply) error {
+	if outcome == (activateReply{}) {
+		return nil
+	}
+	return &genserver.Error{Code: outcome.Code, Text: outcome.Text}
+}

@@ -1,0 +1,230 @@
+package entity_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/wire"
+)
+
+// admin returns an Admin whose requests enter at n1.
+func (b *bank) admin() entity.Admin { return entity.Admin{Kernel: b.Node("n2").Kernel(), Node: "n1"} }
+
+func (b *bank) wantState(key string, balance int, active bool) {
+	b.t.Helper()
+	s, err := b.admin().Get(b.t.Context(), "account", key)
+	var got account
+	if err == nil {
+		err = wire.Unmarshal(s.State, &got)
+	}
+	if err != nil || got.Balance != balance || s.Active != active {
+		b.t.Errorf("Get(%q) = %+v, %v, want a balance of %d, and Active %v", key, s, err, balance, active)
+	}
+}
+
+func (b *bank) wantPending(n int) []entity.Pending {
+	b.t.Helper()
+	rows, err := b.admin().Pending(b.t.Context(), "account", 10)
+	if err != nil || len(rows) != n {
+		b.t.Fatalf("Pending = %+v, %v, want %d rows", rows, err, n)
+	}
+	return rows
+}
+
+func TestAdminReadsAndCallsWithoutTypes(t *testing.T) {
+	withBanks(t, 3, entity.Kind[account]{Idle: time.Second}, func(t *testing.T, b *bank) {
+		a, key := b.admin(), b.keyOf("n3")
+		if reply, err := a.Call(t.Context(), "account", key, "deposit", 7); err != nil || string(reply) != "\x07" {
+			t.Errorf("deposit = %x, %v, want 07", reply, err)
+		}
+		if reply, err := a.Call(t.Context(), "account", key, "balance", nil); err != nil || string(reply) != "\x07" {
+			t.Errorf("balance = %x, %v, want 07", reply, err)
+		}
+		b.wantState(key, 7, true)
+		elapse(5 * time.Second)
+		b.wantState(key, 7, false)
+		b.wantState(key, 7, false) // reading did not activate it
+		if s, err := a.Get(t.Context(), "account", "absent"); err != nil || len(s.State) > 0 {
+			t.Errorf("Get of an absent key = %+v, %v", s, err)
+		}
+		for _, tt := range []struct {
+			kind, key, name string
+			req             any
+			want            error
+		}{
+			{"account", key, "deposit", -8, errOverdrawn},
+			{"account", key, "deposit", "text", transport.ErrBadRequest},
+			{"account", key, "$alarm", nil, transport.ErrNoHandler},
+			{"account", "", "deposit", 1, entity.ErrKey},
+			{"other", key, "deposit", 1, entity.ErrNoHost},
+			{"a/b", key, "deposit", 1, transport.ErrBadRequest},
+		} {
+			if _, err := a.Call(t.Context(), tt.kind, tt.key, tt.name, tt.req); !errors.Is(err, tt.want) {
+				t.Errorf("%+v: got %v", tt, err)
+			}
+		}
+		var wg sync.WaitGroup
+		wg.Go(func() { b.drain("n3") })
+		for range 20 { // while the key moves
+			b.wantState(key, 7, false)
+			elapse(time.Millisecond)
+		}
+		wg.Wait()
+	})
+}
+
+func TestAdminScansThroughANodeWithoutTheKind(t *testing.T) {
+	withBanks(t, 3, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		want := []string{"\xff\n"}
+		for i := range 800 { // more than one batch
+			want = append(want, fmt.Sprintf("%0500d", i))
+		}
+		for _, key := range want {
+			b.deposit(key, 1, 1)
+		}
+		b.drain("n1")
+		b.hosts["n1"].Close()
+		var got []string
+		for e, err := range b.admin().Scan(t.Context(), "account") {
+			if got = append(got, e.Key); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if slices.Sort(got); !slices.Equal(got, slices.Sorted(slices.Values(want))) {
+			t.Errorf("got %d keys, want %d", len(got), len(want))
+		}
+		for range b.admin().Scan(t.Context(), "account") {
+			break // the bubble fails if this leaves a goroutine
+		}
+		var last error
+		for _, last = range b.admin().Scan(t.Context(), "other") {
+		}
+		if !errors.Is(last, entity.ErrNoHost) {
+			t.Errorf("the scan of an unknown kind ends with %v", last)
+		}
+	})
+}
+
+func TestAdminFindsTheTopKeys(t *testing.T) {
+	withBanks(t, 3, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		const busy, slow, large = "busy\xff", "slow%41", "large"
+		for i := range 100 {
+			b.deposit(busy, 1, i+1)
+			b.deposit(fmt.Sprint(i), 1, 1)
+		}
+		remind.Call(t.Context(), b.Node("n1"), large, time.Hour)
+		b.deposit(slow, 1, 1)
+		b.scripts.Store(script("slow"), func(context.Context, *accountTx) ([]byte, error) { elapse(4 * time.Second); return nil, nil })
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		for range 3 {
+			wg.Go(func() { runScript.Call(b.within(time.Minute), b.Node("n1"), slow, "slow") })
+		}
+		elapse(3 * time.Second)
+		b.wantState(slow, 1, true) // without waiting for the handler
+		for _, kind := range []string{"", "account"} {
+			top, err := b.admin().Top(t.Context(), kind, 1)
+			slices.SortFunc(top, func(a, b entity.KeyLoad) int { return strings.Compare(a.Key, b.Key) })
+			if err != nil || len(top) != 3 || top[0].Key != busy || top[0].Calls != 100 || top[1].Key != large ||
+				top[2].Key != slow || top[2].Slowest < 3*time.Second || top[2].Waiting != 2 || top[2].Host != b.Node("n1").Owner(slow) {
+				t.Errorf("Top(%q) = %+v, %v", kind, top, err)
+			}
+		}
+	})
+}
+
+func TestAdminRetriesAndDrops(t *testing.T) {
+	for _, alarm := range []bool{false, true} {
+		t.Run(fmt.Sprint("alarm=", alarm), func(t *testing.T) {
+			withBanks(t, 3, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+				b.deposit("payer", 10, 10)
+				fail, amount := func(*accountTx) error { return errors.New("out of order") }, 1
+				b.onDeposit.Store(&fail)
+				b.onAlarm.Store(&fail)
+				for _, key := range []string{"first%41", "second"} {
+					if elapse(time.Millisecond); alarm {
+						amount = 1000
+						remind.Call(t.Context(), b.Node("n1"), key, time.Second)
+					} else {
+						pay.Call(t.Context(), b.Node("n1"), "payer", payment{key, 1})
+					}
+				}
+				elapse(70 * time.Second) // the next attempt is more than 10 seconds away
+				rows := b.wantPending(2)
+				if p := rows[0]; p.Key != "first%41" || p.Attempts < 3 || p.Error != "out of order" || (p.Method == "") != alarm || (p.Request == nil) != alarm {
+					t.Errorf("the oldest row is %+v", p)
+				}
+				b.onDeposit.Store(nil)
+				b.onAlarm.Store(nil)
+				retried, err1 := b.admin().Retry(t.Context(), "account", rows[0].ID)
+				dropped, err2 := b.admin().Drop(t.Context(), "account", rows[1].ID)
+				again, err3 := b.admin().Drop(t.Context(), "account", rows[1].ID)
+				if err := errors.Join(err1, err2, err3); !retried || !dropped || again || err != nil {
+					t.Errorf("found %v, %v and %v, with %v; want true, true and false", retried, dropped, again, err)
+				}
+				elapse(time.Second)
+				b.wantState("first%41", amount, true)
+				elapse(time.Minute)
+				b.wantPending(0)
+				if got, err := balance.Call(t.Context(), b.Node("n1"), "second", struct{}{}); got != 0 || err != nil {
+					t.Errorf("the dropped row took effect: %d, %v", got, err)
+				}
+			})
+		})
+	}
+}
+
+// In memory mode, such messages would block the drain of their sender permanently.
+func TestAdminDropsMessagesToAKindWithoutHost(t *testing.T) {
+	withBanks(t, 3, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		b.scripts.Store(script("send"), func(_ context.Context, tx *accountTx) ([]byte, error) {
+			for range 3 {
+				entity.Method[int, int]{Kind: "gone", Name: "m"}.Send(tx, "k", 1)
+			}
+			return nil, nil
+		})
+		runScript.Call(t.Context(), b.Node("n1"), b.keyOf("n3"), "send")
+		if err := b.hosts["n3"].Drain(b.within(5 * time.Second)); (err == nil) != (b.store != nil) || b.hosts["n3"].Stats().Settling != (err != nil) {
+			t.Errorf("Drain = %v, with %+v", err, b.hosts["n3"].Stats())
+		}
+		for _, p := range b.wantPending(3) {
+			if found, err := b.admin().Drop(t.Context(), "account", p.ID); !found || err != nil {
+				t.Errorf("Drop = %v, %v", found, err)
+			}
+		}
+		b.wantPending(0)
+		b.drain("n3")
+	})
+}
+
+func TestAdminNamesTheHostsThatItMisses(t *testing.T) {
+	withBank(t, 3, false, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		b.deposit(b.keyOf("n1"), 1, 1)
+		old := b.Add("old") // announces a host as the first release does
+		if err := errors.Join(old.Meet(t.Context(), b.Node("n1").Addr()), old.SetMetaKey(t.Context(), "$clusterluck/entity/account", "INSTANCE")); err != nil {
+			t.Fatal(err)
+		}
+		elapse(5 * time.Second)
+		_, getErr := b.admin().Get(t.Context(), "account", b.keyOf("old"))
+		var scanErr error
+		for _, scanErr = range b.admin().Scan(t.Context(), "account") {
+		}
+		if !errors.Is(getErr, entity.ErrOldHost) || !errors.Is(scanErr, entity.ErrOldHost) {
+			t.Errorf("Get and Scan fail with %v and %v, want ErrOldHost", getErr, scanErr)
+		}
+		b.Kill("n3")
+		elapse(10 * time.Second)
+		top, err := b.admin().Top(t.Context(), "account", 5)
+		if len(top) != 1 || !errors.Is(err, entity.ErrIncomplete) || !strings.Contains(err.Error(), "host n3 is down; host old: its release is too old") {
+			t.Errorf("Top = %+v, %v", top, err)
+		}
+	})
+}
