@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -35,10 +36,7 @@ the server's. Byte strings in the reply are printed in base64.`,
 				if err != nil {
 					return requestError(err)
 				}
-				if *format == cli.Table {
-					*format = cli.JSON
-				}
-				return format.WriteJSON(e.stdout, toJSON(reply))
+				return indented(*format).WriteJSON(e.stdout, toJSON(reply))
 			})
 		},
 		ValidArgsFunction: e.completeServer,
@@ -63,6 +61,24 @@ func newCastCommand(e *env) *cobra.Command {
 	}
 }
 
+// indented returns the format for a value that has no table.
+func indented(f cli.Format) cli.Format {
+	if f == cli.Table {
+		return cli.JSON
+	}
+	return f
+}
+
+// requestOf parses the optional JSON argument of a call.
+func requestOf(args []string) (request any, err error) {
+	if len(args) > 0 {
+		if request, err = fromJSON(args[0]); err != nil {
+			return nil, cli.Usagef("request: %w", err)
+		}
+	}
+	return request, nil
+}
+
 // requestError gives a request that the server cannot read the exit code of bad arguments.
 func requestError(err error) error {
 	if errors.Is(err, transport.ErrBadRequest) {
@@ -73,12 +89,9 @@ func requestError(err error) error {
 
 // toServer has f talk to the server that the first argument names.
 func (e *env) toServer(ctx context.Context, args []string, f func(ctx context.Context, k genserver.Kernel, ref string, request any) error) error {
-	var request any
-	if len(args) > 2 {
-		var err error
-		if request, err = fromJSON(args[2]); err != nil {
-			return cli.Usagef("request: %w", err)
-		}
+	request, err := requestOf(args[2:])
+	if err != nil {
+		return err
 	}
 	server, id := args[0], ""
 	if at := strings.LastIndex(server, "@"); at >= 0 {
@@ -119,7 +132,11 @@ func at(ctx context.Context, c *client.Client, id string) (o membership.Operator
 		}
 		return o, err
 	}
-	return o, cli.Errorf(cli.ExitNotFound, "no member %q: see clusterluck status", cli.Safe(id))
+	return o, noMember(id)
+}
+
+func noMember(id string) error {
+	return cli.Errorf(cli.ExitNotFound, "no member %q: see clusterluck status", cli.Safe(id))
 }
 
 // fromJSON reads a value so that whole numbers stay whole.
@@ -172,7 +189,7 @@ func toJSON(v any) any {
 	case map[any]any:
 		m := make(map[string]any, len(v))
 		for key, value := range v {
-			m[fmt.Sprint(toJSON(key))] = toJSON(value)
+			m[keyToJSON(key)] = toJSON(value)
 		}
 		return m
 	case []any:
@@ -187,4 +204,14 @@ func toJSON(v any) any {
 		}
 	}
 	return v
+}
+
+// keyToJSON returns a map's key as text. A byte string is in base64, like a value.
+func keyToJSON(key any) string {
+	if text, ok := key.(string); ok {
+		return text
+	} else if b, ok := key.(interface{ Bytes() []byte }); ok {
+		return base64.StdEncoding.EncodeToString(b.Bytes())
+	}
+	return fmt.Sprint(toJSON(key))
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/client"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/settings"
 	"github.com/clusterluck/clusterluck/membership"
 )
 
@@ -31,6 +32,8 @@ type witness struct {
 	Clock   map[string]uint64 `json:"clock"`     // how many changes of each process it has seen
 	Differs []string          `json:"differs"`   // from what most members have, in words
 	MissBy  []string          `json:"missed_by"` // members that it does not answer
+
+	Entities []membership.EntityStats `json:"entities,omitempty"`
 
 	state   membership.State
 	members []membership.Member
@@ -48,33 +51,98 @@ type checkReply struct {
 	Degraded bool       `json:"degraded"`
 	Nodes    []*witness `json:"nodes"`
 	placement
+
+	Handoffs []string `json:"handoffs,omitempty"` // the unfinished ones, in words
+	Restart  *restart `json:"restart,omitempty"`
+}
+
+// A restart says whether a member can restart now.
+type restart struct {
+	Node  string   `json:"node"`
+	Safe  bool     `json:"safe"`
+	Risks []string `json:"risks"`
 }
 
 func newCheckCommand(e *env) *cobra.Command {
-	format := new(cli.Format)
+	format, node := new(cli.Format), ""
 	cmd := &cobra.Command{
 		Use:   "check",
 		Short: "compare all members' views of the ring",
 		Long: `check connects to every member and fetches its ring and its vector clock. It reports the
 members that are unreachable or have a different ring, each difference, and when it arose.
-It exits 6 if any member is unreachable or differs.`,
-		Example: "  clusterluck check\n  clusterluck check -o json",
+It exits 6 if any member is unreachable or differs. It also reports unfinished handoffs of
+entities, and drained hosts.
+
+With --restart, it also exits 6 unless the node's process can end now without losing a state or
+leaving a kind without a host: no handoff is unfinished, and each of the node's kinds is drained, or
+has a store and another host. A program that drains when it stops needs only wait --settled.`,
+		Example: "  clusterluck check\n  clusterluck check -o json\n  clusterluck check --restart ams-2",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return e.ask(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				r, err := e.check(ctx, c)
+				if err == nil && cmd.Flags().Changed("restart") {
+					err = r.judgeRestart(node)
+				}
 				if err == nil {
 					err = format.Answer(e.stdout, r, func(w io.Writer) error { return e.writeCheck(w, r) })
 				}
 				if err == nil && r.Degraded {
 					err = cli.Errorf(cli.ExitDegraded, "the cluster is degraded")
+				} else if err == nil && r.Restart != nil && !r.Restart.Safe {
+					err = cli.Errorf(cli.ExitDegraded, "%s cannot restart safely now", cli.Safe(node))
 				}
 				return err
 			})
 		},
 	}
 	format.Flag(cmd.Flags(), cli.Table)
+	restartFlag(cmd, &node, "`node` that must be safe to restart")
 	return cmd
+}
+
+func restartFlag(cmd *cobra.Command, node *string, help string) {
+	cmd.Flags().StringVar(node, "restart", "", help)
+	settings.Own(cmd.Flags(), "restart")
+}
+
+func (r *checkReply) census() (c census) {
+	for _, w := range r.Nodes {
+		if len(w.Entities) > 0 {
+			c = append(c, membership.MemberEntities{Node: w.ID, Kinds: w.Entities, Outdated: !w.state.Drains})
+		}
+	}
+	return c
+}
+
+func (r *checkReply) judgeRestart(node string) error {
+	if !slices.ContainsFunc(r.Nodes, func(w *witness) bool { return w.ID == node }) {
+		return noMember(node)
+	}
+	risks := append([]string{}, r.census().restartRisks(node)...)
+	if r.Degraded {
+		risks = append(risks, "the cluster is degraded")
+	}
+	r.Restart = &restart{node, len(risks) == 0, risks}
+	return nil
+}
+
+// writeEntityNotes reports handoffs, drains and the verdict on a restart.
+func (r *checkReply) writeEntityNotes(notes *strings.Builder) {
+	lines := r.Handoffs
+	if drained := r.census().drained(); len(drained) > 0 {
+		lines = append(slices.Clone(lines), "draining or drained: "+list(drained))
+	}
+	switch {
+	case r.Restart == nil:
+	case r.Restart.Safe:
+		lines = append(lines, cli.Safe(r.Restart.Node)+" can restart now")
+	default:
+		lines = r.Restart.Risks
+	}
+	for _, line := range lines {
+		fmt.Fprintln(notes, line)
+	}
 }
 
 // check asks all members that the node knows, and those that these know.
@@ -102,6 +170,7 @@ func (e *env) check(ctx context.Context, c *client.Client) (r checkReply, err er
 	}
 	r.Nodes = slices.SortedFunc(maps.Values(known), func(a, b *witness) int { return strings.Compare(a.ID, b.ID) })
 	r.judge(ctx, e, first)
+	r.Handoffs = r.census().handoffs()
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return r, ctx.Err()
 	}
@@ -146,6 +215,9 @@ func (w *witness) testify(ctx context.Context) (err error) {
 		return err
 	}
 	if w.members, err = w.ask.Members(ctx); err != nil {
+		return err
+	}
+	if w.Entities, err = entitiesOf(ctx, w.ask, w.state); err != nil {
 		return err
 	}
 	w.Digest, w.Members = fmt.Sprintf("%016x", w.state.Digest), len(w.members)
@@ -249,6 +321,7 @@ func (e *env) writeCheck(w io.Writer, r checkReply) error {
 	if _, err := fmt.Fprintf(w, "%s\n\n", r.sentence()); err != nil {
 		return err
 	}
+	r.writeEntityNotes(&notes)
 	addWeights(grid, weights)
 	if _, err := r.extend(grid).WriteTo(w); err != nil || notes.Len() == 0 {
 		return err

@@ -16,7 +16,7 @@ func addCommands(e *env, root *cobra.Command) {
 		newCheckCommand(e), newEventsCommand(e), newMembersCommand(e), newOwnersCommand(e), newRingCommand(e),
 		newStatusCommand(e), newTopCommand(e), newWhyCommand(e))
 	group("Change the ring:", append(newVerbs(e, changingVerbs()), newCommitCommand(e), newPlanCommand(e))...)
-	group("Work with servers and entities:", newCallCommand(e), newCastCommand(e), newDrainCommand(e), newEntitiesCommand(e), newServersCommand(e))
+	group("Work with servers and entities:", newCallCommand(e), newCastCommand(e), newDrainCommand(e), newEntitiesCommand(e), newEntityCommand(e), newServersCommand(e))
 	group("Query from scripts:", append(newVerbs(e, readingVerbs()), newWaitCommand(e))...)
 	group("Configure access:", newConfigCommand(e), newContextCommand(e), newCookieCommand(e))
 	group("Testing:", nodeless(newChaosCommand(e)), nodeless(newSoakCommand(e)))

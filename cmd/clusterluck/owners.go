@@ -13,6 +13,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/client"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/settings"
 	"github.com/clusterluck/clusterluck/hashring"
 	"github.com/clusterluck/clusterluck/internal/textfile"
 	"github.com/clusterluck/clusterluck/membership"
@@ -31,23 +32,31 @@ type keyOwners struct {
 const copiesDefault = 3
 
 func newOwnersCommand(e *env) *cobra.Command {
-	format, file, copies := new(cli.Format), "", 0
+	file, out := "", new(ownersWriter)
 	cmd := &cobra.Command{
 		Use:   "owners KEY...",
 		Short: "show the nodes that own each key",
 		Long: `owners prints each key's preference list: the owner first, then the nodes that would hold its
-replicas. It fetches the ring once and computes the placement locally.`,
-		Example: "  clusterluck owners user:42\n  clusterluck owners --file keys.txt -o ndjson",
+replicas. It fetches the ring once and computes the placement locally.
+
+Entities belong only to the live hosts of their kind, so use --kind to find an entity's host.`,
+		Example: "  clusterluck owners user:42\n  clusterluck owners --kind cart user:42\n  clusterluck owners --file keys.txt -o ndjson",
 		RunE: func(cmd *cobra.Command, keys []string) error {
-			if copies < 0 || len(keys) == 0 && file == "" {
+			if out.copies < 0 || len(keys) == 0 && file == "" {
 				return cli.Usagef("specify either keys or a --file with one key per line; --copies must be at least 1")
 			}
-			return e.owners(cmd.Context(), keys, file, copies, *format)
+			if out.kind != "" && (out.copies > 1 || out.balanced) {
+				return cli.Usagef("an entity has one owner: --kind excludes --copies and --balanced")
+			}
+			return e.owners(cmd.Context(), keys, file, out)
 		},
 	}
-	format.Flag(cmd.Flags(), cli.Table)
+	out.format.Flag(cmd.Flags(), cli.Table)
 	cmd.Flags().StringVar(&file, "file", "", "`file` with one key per line; - for stdin")
-	cmd.Flags().IntVar(&copies, "copies", 0, "number of owners per key (default the ring's replication factor, or 3 if it has none)")
+	cmd.Flags().IntVar(&out.copies, "copies", 0, "number of owners per key (default the ring's replication factor, or 3 if it has none)")
+	cmd.Flags().BoolVar(&out.balanced, "balanced", false, "spread the replicas evenly over the zones, as Cluster.BalancedOwners does")
+	cmd.Flags().StringVar(&out.kind, "kind", "", "`kind` of entity whose hosts own the keys (default all members)")
+	settings.Own(cmd.Flags(), "kind")
 	return cmd
 }
 
@@ -59,13 +68,16 @@ const (
 )
 
 // owners prints the owners of keys, and then of the keys in a file.
-func (e *env) owners(ctx context.Context, keys []string, path string, copies int, format cli.Format) error {
-	out := &ownersWriter{w: e.stdout, format: format}
+func (e *env) owners(ctx context.Context, keys []string, path string, out *ownersWriter) error {
+	out.w = e.stdout
 	size := 0
 	flush := func(last bool) error {
 		if out.ring == nil { // so that a fault at the start of the file is reported without a node
-			if err := e.ask(ctx, func(ctx context.Context, c *client.Client) error { return out.fetch(ctx, c, copies) }); err != nil {
+			if err := e.ask(ctx, func(ctx context.Context, c *client.Client) error { return out.fetch(ctx, c) }); err != nil {
 				return err
+			}
+			if out.kind == "" && hostsDiffer(out.members) {
+				e.note("entities can have other owners, because not every member hosts every kind now: see --kind")
 			}
 		}
 		err := out.write(keys, last)
@@ -131,17 +143,19 @@ func (e *env) eachKey(ctx context.Context, path string, yield func(string) error
 
 // An ownersWriter prints batches of keys as one table or one JSON array.
 type ownersWriter struct {
-	w       io.Writer
-	format  cli.Format
-	ring    *hashring.Snapshot
-	points  []hashring.Point
-	members []membership.Member
-	copies  int
-	started bool // a batch has been written
+	w        io.Writer
+	format   cli.Format
+	ring     *hashring.Snapshot
+	points   []hashring.Point
+	members  []membership.Member
+	copies   int
+	kind     string
+	balanced bool
+	started  bool // a batch has been written
 }
 
 // fetch reads the ring from a node.
-func (o *ownersWriter) fetch(ctx context.Context, c *client.Client, copies int) error {
+func (o *ownersWriter) fetch(ctx context.Context, c *client.Client) error {
 	v, err := look(ctx, c.Operator)
 	if err != nil {
 		return err
@@ -149,15 +163,53 @@ func (o *ownersWriter) fetch(ctx context.Context, c *client.Client, copies int) 
 	if v.Out {
 		return cli.Errorf(cli.ExitFailed, "node %s is no longer in the ring: ask a member", cli.Safe(v.ID))
 	}
+	if o.kind != "" {
+		if v.ring, err = v.ringOf(o.kind); err != nil {
+			return err
+		}
+		o.copies = 1
+	}
 	o.ring, o.points, o.members = v.ring, slices.Collect(v.ring.All()), v.members
-	o.copies, err = copiesOf(ctx, c.Operator, copies)
+	o.copies, err = copiesOf(ctx, c.Operator, o.copies)
 	return err
+}
+
+// isHost reports whether m owns keys of a kind of entity.
+func isHost(m membership.Member, kind string) bool {
+	return m.Hosts(kind) && m.Status != membership.StatusDown && m.Status != membership.StatusStopped
+}
+
+// hostsDiffer reports whether the entities of some kind are placed on fewer than all members.
+func hostsDiffer(members []membership.Member) bool {
+	i := slices.IndexFunc(members, func(m membership.Member) bool { return len(m.EntityKinds()) > 0 })
+	return i >= 0 && slices.ContainsFunc(members, func(m membership.Member) bool {
+		kinds := m.EntityKinds()
+		return !slices.Equal(kinds, members[i].EntityKinds()) || !isHost(m, kinds[0])
+	})
+}
+
+// ringOf returns the ring that places the entities of a kind.
+func (v view) ringOf(kind string) (*hashring.Snapshot, error) {
+	var hosts []hashring.Node
+	for _, m := range v.members {
+		if n, ok := v.ring.Get(m.ID); ok && isHost(m, kind) {
+			hosts = append(hosts, n)
+		}
+	}
+	if len(hosts) == 0 {
+		return nil, cli.Errorf(cli.ExitNotFound, "no live member hosts kind %q: see clusterluck entity kinds", kind)
+	}
+	ring, err := hashring.New(v.ring.Options(), hosts...)
+	if err != nil {
+		return nil, err
+	}
+	return ring.Snapshot(), nil
 }
 
 // write prints a batch, which may be empty only if it is the only one.
 func (o *ownersWriter) write(keys []string, last bool) error {
 	var b strings.Builder
-	places := place(o.ring, o.points, keys, o.copies)
+	places := place(o.ring, o.points, keys, o.copies, o.balanced)
 	if err := o.format.Answer(&b, places, func(w io.Writer) error { return writeOwners(w, places, o.members) }); err != nil {
 		return err
 	}
@@ -185,7 +237,11 @@ func copiesOf(ctx context.Context, o membership.Operator, asked int) (int, error
 }
 
 // place finds the owners of keys.
-func place(ring *hashring.Snapshot, points []hashring.Point, keys []string, copies int) []keyOwners {
+func place(ring *hashring.Snapshot, points []hashring.Point, keys []string, copies int, balanced bool) []keyOwners {
+	appendOwners := ring.AppendZoneOwners
+	if balanced {
+		appendOwners = ring.AppendBalancedOwners
+	}
 	places := make([]keyOwners, len(keys))
 	for i, key := range keys {
 		hash := ring.Hash(key)
@@ -197,7 +253,7 @@ func place(ring *hashring.Snapshot, points []hashring.Point, keys []string, copi
 			return 1
 		})
 		places[i] = keyOwners{
-			Key: key, Hash: fmt.Sprintf("%016x", hash), Point: points[hit%len(points)].Label, Owners: ring.AppendZoneOwners(nil, key, copies),
+			Key: key, Hash: fmt.Sprintf("%016x", hash), Point: points[hit%len(points)].Label, Owners: appendOwners(nil, key, copies),
 		}
 	}
 	return places

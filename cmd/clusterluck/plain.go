@@ -21,8 +21,10 @@ func (e *env) plain(err error) error {
 	server, node, _ := strings.Cut(request.Ref, "@")
 	node = cli.Safe(node)
 	switch {
-	case errors.Is(err, transport.ErrDenied):
+	case errors.Is(err, transport.ErrDenied) && e.observer && deniedByRole(err):
 		return cli.Errorf(cli.ExitRefused, "node %s denied the request: the cookie's role is read-only", node)
+	case errors.Is(err, transport.ErrDenied) && transport.NotDelivered(err):
+		return cli.Errorf(cli.ExitRefused, "node %s denied the request to server %s: %v", node, cli.Line(server), said(err))
 	case errors.Is(err, transport.ErrNodeDown):
 		return cli.Errorf(cli.ExitUnreachable, "the connection to node %s was lost before the reply: the request may have been executed", node)
 	case server != membership.EndpointName:
@@ -31,4 +33,10 @@ func (e *env) plain(err error) error {
 		return cli.Errorf(cli.ExitTimeout, "no reply from node %s within %v: see --timeout", node, e.target.timeout)
 	}
 	return said(err)
+}
+
+// deniedByRole reports whether a denial may come from the check of the caller's role, rather than
+// from a handler, or from an interceptor that gave a reason.
+func deniedByRole(err error) bool {
+	return transport.NotDelivered(err) && strings.Contains(said(err).Error(), transport.ErrDenied.Error())
 }

@@ -29,13 +29,14 @@ type env struct {
 	getenv         func(string) string
 	now            func() time.Time
 
-	args    []string
-	color   string // --color: auto, always or never
-	config  string // --config
-	context string // --context
-	finder  settings.Finder
-	started bool // flags and arguments were accepted
-	target  target
+	args     []string
+	color    string // --color: auto, always or never
+	config   string // --config
+	context  string // --context
+	finder   settings.Finder
+	started  bool // flags and arguments were accepted
+	target   target
+	observer bool // the connection has the read-only role
 	// question asks the person of an interactive session, nil elsewhere.
 	question func(ctx context.Context, prompt string) (string, error)
 	links    *links            // of a session; nil: each command connects for itself
@@ -76,11 +77,33 @@ func (e *env) finish(ctx context.Context, cmd *cobra.Command, err error) int {
 	case !e.started && code == cli.ExitFailed:
 		code = cli.ExitUsage // cobra's own errors are about the command line
 	}
-	fmt.Fprintf(e.stderr, "clusterluck: %s\n", cli.Message(textfile.Shorten(strings.TrimSpace(err.Error()))))
+	lines := messageLines(err)
+	if !e.started { // no node has contributed to the text, and cobra's suggestions span lines
+		lines = strings.Split(strings.TrimSpace(err.Error()), "\n")
+	}
+	for i, line := range lines {
+		lines[i] = cli.Message(textfile.Shorten(line))
+	}
+	fmt.Fprintf(e.stderr, "clusterluck: %s\n", strings.Join(lines, "\n"))
 	if code == cli.ExitUsage {
 		fmt.Fprintf(e.stderr, "clusterluck: see %s --help\n", cmd.CommandPath())
 	}
 	return code
+}
+
+// messageLines returns the text of err, with one element for each error that errors.Join has
+// combined. Any other line break may come from a node or a handler, and must be escaped.
+func messageLines(err error) (lines []string) {
+	text := strings.TrimSpace(err.Error())
+	if joined, ok := err.(interface{ Unwrap() []error }); ok {
+		for _, part := range joined.Unwrap() {
+			lines = append(lines, messageLines(part)...)
+		}
+	}
+	if strings.Join(lines, "\n") != text {
+		return []string{text}
+	}
+	return lines
 }
 
 // note writes a remark for a person on stderr, where no program reads it.

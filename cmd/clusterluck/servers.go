@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 
@@ -19,7 +20,7 @@ func newServersCommand(e *env) *cobra.Command {
 		Short: "list the GenServers of a node",
 		Long: `servers lists a node's GenServers, including the cluster's internal ones. WAITING is the mailbox
 length, FAILED counts requests that returned an error, and LOST counts messages that were discarded
-without running a handler.`,
+without running a handler. The row $KIND/* sums up the entities of a kind, without counting their failures.`,
 		Example: "  clusterluck servers\n  clusterluck servers ams-2",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -36,7 +37,18 @@ without running a handler.`,
 				if err != nil {
 					return err
 				}
-				return format.Answer(e.stdout, servers, func(w io.Writer) error { return writeServers(w, servers) })
+				state, err := o.State(ctx)
+				if err != nil {
+					return err
+				}
+				kinds, err := entitiesOf(ctx, o, state)
+				if err != nil {
+					return err
+				}
+				servers = append(kindServers(state, kinds), servers...)
+				return format.Answer(e.stdout, servers, func(w io.Writer) error {
+					return errors.Join(writeServers(w, servers), writeEntityNotes(w, kinds, loadNotes))
+				})
 			})
 		},
 		ValidArgsFunction: e.completeNode,
@@ -48,7 +60,7 @@ without running a handler.`,
 func writeServers(w io.Writer, servers []membership.Server) error {
 	grid := cli.NewGrid("SERVER", ">WAITING", ">HANDLED", ">FAILED", ">LOST", ">CRASHES")
 	for _, s := range servers {
-		grid.Row(cli.Safe(s.Name), fmt.Sprint(s.Waiting), fmt.Sprint(s.Handled), fmt.Sprint(s.Failed), fmt.Sprint(s.Lost), fmt.Sprint(s.Crashes))
+		grid.Row(cli.Safe(s.Name), fmt.Sprint(s.Waiting), fmt.Sprint(s.Handled), failures(s, fmt.Sprint(s.Failed)), fmt.Sprint(s.Lost), fmt.Sprint(s.Crashes))
 	}
 	_, err := grid.WriteTo(w)
 	return err

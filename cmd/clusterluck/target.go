@@ -110,6 +110,7 @@ func (e *env) ask(ctx context.Context, f func(context.Context, *client.Client) e
 	if err != nil {
 		return err
 	}
+	e.observer = c.Observer
 	if e.links == nil {
 		defer func() {
 			if err != nil { // nothing is on its way, and the node may not answer

@@ -23,7 +23,8 @@ func newTopCommand(e *env) *cobra.Command {
 		Long: `top shows the activity of a node's connections and GenServers, and its entity counts if it hosts
 any. Rates cover the last --interval. On a terminal, top refreshes until interrupted; otherwise it
 prints once and exits. RTT is a transport-level ping and excludes handler time. To find a slow
-server, look for a growing mailbox.`,
+server, look for a growing mailbox. The server $KIND/* stands for the entities of a kind; to find
+their slow keys, run clusterluck entity top.`,
 		Example: "  clusterluck top\n  clusterluck top ams-2 --interval 5s | cat",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -64,6 +65,7 @@ func (e *env) sample(ctx context.Context, o membership.Operator) (s sample, err 
 		return s, err
 	}
 	s.servers, err = o.Servers(ctx)
+	s.servers = append(kindServers(s.state, s.entities), s.servers...)
 	s.at = time.Now()
 	return s, err
 }
@@ -157,7 +159,7 @@ func writeTop(w io.Writer, last, now sample) {
 	servers := cli.NewGrid("SERVER", ">MAILBOX", ">HANDLED/S", ">FAILED/S", ">LOST/S", ">CRASHES")
 	for _, s := range now.servers {
 		was := served[s.Name]
-		servers.Row(cli.Safe(s.Name), fmt.Sprint(s.Waiting), rate(s.Handled, was.Handled), rate(s.Failed, was.Failed), rate(s.Lost, was.Lost), fmt.Sprint(s.Crashes))
+		servers.Row(cli.Safe(s.Name), fmt.Sprint(s.Waiting), rate(s.Handled, was.Handled), failures(s, rate(s.Failed, was.Failed)), rate(s.Lost, was.Lost), fmt.Sprint(s.Crashes))
 	}
 	_, _ = servers.WriteTo(w)
 	if len(now.entities) > 0 {

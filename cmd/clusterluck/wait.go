@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,6 +19,9 @@ import (
 type wanted struct {
 	nodes int  // members that answer, at least
 	agree bool // on one ring, all that answer
+
+	settled bool   // no handoff of entities is unfinished
+	restart string // the member that must be safe to restart, if any
 }
 
 func newWaitCommand(e *env) *cobra.Command {
@@ -24,15 +29,22 @@ func newWaitCommand(e *env) *cobra.Command {
 	var patience time.Duration
 	cmd := &cobra.Command{
 		Use:   "wait",
-		Short: "wait until enough members are up, and optionally until they agree",
+		Short: "wait until enough members are up, and optionally until they agree and entities settle",
 		Long: `wait is for scripts that start or change a cluster. It returns once the node responds and sees at
 least --nodes live members, which must also have the same ring if --agree is set. The node does not
-have to be running yet. After --timeout, wait prints the unmet condition and exits 7.`,
-		Example: "  clusterluck wait --nodes 3 --agree --timeout 30s",
+have to be running yet. After --timeout, wait prints the unmet condition and exits 7.
+
+--settled also waits until no handoff or drain of entities is unfinished, as between the steps of a
+rolling update. --restart waits until a node can restart safely; see clusterluck help check. Both
+imply --agree.`,
+		Example: "  clusterluck wait --nodes 3 --agree --timeout 30s\n  clusterluck wait --nodes 3 --settled",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if want.nodes < 0 || patience <= 0 {
 				return cli.Usagef("--nodes and --timeout must be positive")
+			}
+			if want.restart == "" && cmd.Flags().Changed("restart") {
+				return cli.Usagef("empty node ID")
 			}
 			return e.wait(cmd.Context(), want, patience)
 		},
@@ -40,12 +52,22 @@ have to be running yet. After --timeout, wait prints the unmet condition and exi
 	cmd.Flags().IntVar(&want.nodes, "nodes", 0, "minimum number of live members")
 	cmd.Flags().BoolVar(&want.agree, "agree", false, "also wait until all live members have the same ring")
 	cmd.Flags().DurationVar(&patience, "timeout", time.Minute, "maximum time to wait")
+	cmd.Flags().BoolVar(&want.settled, "settled", false, "also wait until no handoff of entities is unfinished")
+	restartFlag(cmd, &want.restart, "`node` that must become safe to restart")
 	settings.Own(cmd.Flags(), "timeout")
 	return cmd
 }
 
 // waitPause is how long wait rests between two looks.
 const waitPause = 100 * time.Millisecond
+
+// pause returns the time between two looks. A look at the entities involves every member.
+func (w wanted) pause() time.Duration {
+	if w.settled || w.restart != "" {
+		return 5 * waitPause
+	}
+	return waitPause
+}
 
 func (e *env) wait(ctx context.Context, want wanted, patience time.Duration) error {
 	// All attempts share one tool, so a passphrase is stretched once, before the clock starts.
@@ -72,7 +94,7 @@ func (e *env) wait(ctx context.Context, want wanted, patience time.Duration) err
 					return err
 				}
 				missing = lack
-				if err := cli.Wait(ctx, waitPause); err != nil {
+				if err := cli.Wait(ctx, want.pause()); err != nil {
 					return err
 				}
 			}
@@ -110,12 +132,45 @@ func (w wanted) look(ctx context.Context, o membership.Operator, patience time.D
 	if alive < w.nodes {
 		return "", fmt.Sprintf("%s, want %d", found, w.nodes), nil
 	}
-	if !w.agree {
+	if !w.agree && !w.settled && w.restart == "" {
 		return found, "", nil
 	}
 	late, err := behind(ctx, o, members)
 	if len(late) > 0 {
 		return "", "the ring has not converged: " + list(late), nil
 	}
-	return found + ", and they agree", "", err
+	if found += ", and they agree"; err != nil || !w.settled && w.restart == "" {
+		return found, "", err
+	}
+	entities, lack, err := w.lookAtEntities(ctx, o, members)
+	return found + "; " + entities, lack, err
+}
+
+// lookAtEntities is the part of look for --settled and --restart.
+func (w wanted) lookAtEntities(ctx context.Context, o membership.Operator, members []membership.Member) (found, lack string, err error) {
+	if w.restart != "" && !slices.ContainsFunc(members, func(m membership.Member) bool { return m.ID == w.restart }) {
+		return "", "", noMember(w.restart)
+	}
+	var all census
+	if all, err = o.Census(ctx); err != nil {
+		return "", "", err
+	}
+	found, risks := "the entities have settled", all.handoffs()
+	if w.restart != "" {
+		found, risks = cli.Safe(w.restart)+" can restart now", all.restartRisks(w.restart)
+	}
+	for _, m := range members {
+		if m.Status == membership.StatusAlive {
+			continue
+		} else if w.restart != "" {
+			risks = append(risks, cli.Safe(m.ID)+" "+condition(m.Status))
+		}
+		if m.Status == membership.StatusDown { // the other hosts report whether they still wait for it
+			all = slices.DeleteFunc(all, func(x membership.MemberEntities) bool { return x.Node == m.ID })
+		}
+	}
+	if old := all.outdated(); len(old) > 0 {
+		found += "; hosts of an older release report only the states that they are sending: " + list(old)
+	}
+	return found, strings.Join(append(risks, all.missing()...), "; "), nil
 }

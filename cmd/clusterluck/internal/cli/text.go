@@ -24,15 +24,18 @@ func Safe(text string) string { return shorten(defuse(text), idMax) }
 // is cut only if nobody would read it.
 func Line(text string) string { return shorten(defuse(text), lineMax) }
 
+// Escape is like [Safe], but never shortens the text.
+func Escape(text string) string { return defuse(text) }
+
 // Cut returns the first columns of a text.
 func Cut(text string, columns int) string { return runewidth.Truncate(text, columns, "") }
 
 // Message returns a message that may have texts of others in it, some of them escaped already:
-// it escapes what a terminal would obey, and leaves line breaks and backslashes.
+// it escapes what a terminal would obey, including line breaks, and leaves backslashes.
 func Message(text string) string {
 	var b strings.Builder
 	for _, r := range text {
-		if r == '\n' || unicode.IsPrint(r) {
+		if unicode.IsPrint(r) {
 			b.WriteRune(r)
 		} else {
 			b.WriteString(escapeRune(r))

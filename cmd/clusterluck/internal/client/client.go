@@ -25,7 +25,8 @@ type Config struct {
 // A Client is connected to a node.
 type Client struct {
 	membership.Operator
-	Addr string
+	Addr     string
+	Observer bool // the cookie has the read-only role
 }
 
 // Dial connects to a node.
@@ -44,7 +45,10 @@ func Dial(ctx context.Context, c Config) (*Client, error) {
 
 // A Tool connects to nodes that have the same cookie. A cookie that people chose takes a
 // tenth of a second to stretch, once for each Tool.
-type Tool struct{ *transport.Kernel }
+type Tool struct {
+	*transport.Kernel
+	observer bool
+}
 
 // Start returns what connects to nodes as c says, but for the address.
 func Start(ctx context.Context, c Config) (Tool, error) {
@@ -56,7 +60,7 @@ func Start(ctx context.Context, c Config) (Tool, error) {
 		ID: "tool-" + suffix(), Role: role, Cookie: c.Cookie, Insecure: c.Cookie == "", InsecureAnywhere: true,
 		AllowWeakCookie: c.AllowWeakCookie, TLS: c.TLS, Network: c.Network,
 	})
-	return Tool{k}, err
+	return Tool{k, role == transport.RoleObserver}, err
 }
 
 // Dial connects to a node. To close the client ends the tool, and with it all connections.
@@ -65,7 +69,7 @@ func (t Tool) Dial(ctx context.Context, addr string) (*Client, error) {
 	if err != nil {
 		return nil, dialed(addr, err)
 	}
-	return &Client{membership.Operator{Kernel: t.Kernel, Node: id}, addr}, nil
+	return &Client{membership.Operator{Kernel: t.Kernel, Node: id}, addr, t.observer}, nil
 }
 
 // kernel returns what the client sends with.
