@@ -33,6 +33,7 @@ const (
 	kindBroadcast
 	kindHave
 	kindWant
+	kindReady
 )
 
 // errKind reports a message of a kind that a later version may define.
@@ -130,6 +131,8 @@ func kindOf(m core.Message) (kind byte, v any) {
 		return kindHave, m
 	case *core.Want:
 		return kindWant, m
+	case *core.Ready:
+		return kindReady, m
 	}
 	return 0, nil
 }
@@ -177,10 +180,10 @@ func parseMessage(data []byte) (core.Message, error) {
 		return m, named(whole(whole(err, m.Recs), m.Entries), m.Self)
 	case kindMeet:
 		m, err := parse[core.Meet](body)
-		return m, named(named(whole(err, m.RingIDs), m.Self, m.Peer), m.Rec)
+		return m, named(named(whole(validEra(err, m.Era), m.RingIDs), m.Self, m.Peer), m.Rec)
 	case kindWelcome:
 		m, err := parse[core.Welcome](body)
-		return m, named(whole(whole(whole(err, m.Recs), m.Entries), m.RingIDs), m.Self, m.Peer)
+		return m, named(whole(whole(whole(validEra(err, m.Era), m.Recs), m.Entries), m.RingIDs), m.Self, m.Peer)
 	case kindNotMember:
 		m, err := parse[core.NotMember](body)
 		return m, named(err, m.Entry)
@@ -192,6 +195,8 @@ func parseMessage(data []byte) (core.Message, error) {
 		return parse[core.Have](body)
 	case kindWant:
 		return parse[core.Want](body)
+	case kindReady:
+		return parse[core.Ready](body)
 	default:
 		return nil, fmt.Errorf("%d: %w", kind, errKind)
 	}
@@ -221,6 +226,17 @@ func named[T item](err error, list ...T) error {
 	return err
 }
 
+// validEra returns err, or an error if e is not nil and does not directly follow its parent.
+func validEra(err error, e *core.Era) error {
+	switch {
+	case err != nil || e == nil:
+		return err
+	case core.Collections(e.ID) != core.Collections(e.Parent)+1:
+		return fmt.Errorf("invalid era %#x after %#x", e.ID, e.Parent)
+	}
+	return whole(nil, e.Tombs)
+}
+
 type item interface {
 	comparable
 	merkle.Item
@@ -235,25 +251,36 @@ type savedState struct {
 
 	PastOwn     *placement.Entry   `cbor:"5,keyasint,omitempty"`
 	PastRingIDs []*placement.Entry `cbor:"6,keyasint,omitempty"`
+
+	Era *core.Era `cbor:"7,keyasint,omitempty"` // only in files of version 2
+}
+
+// stateVersion returns the oldest file version that can hold s. A release without eras would
+// drop the era, so it must refuse the file.
+func stateVersion(s core.State) uint32 {
+	if s.Era != nil {
+		return 2
+	}
+	return 1
 }
 
 func marshalState(s core.State) ([]byte, error) {
 	return wire.Marshal(&savedState{
 		Ring: s.Ring, Rec: &s.Rec, Entries: slices.Collect(s.Entries.All()), Recs: slices.Collect(s.Recs.All()),
-		PastOwn: s.Past.Own, PastRingIDs: s.Past.RingIDs,
+		PastOwn: s.Past.Own, PastRingIDs: s.Past.RingIDs, Era: s.Era,
 	})
 }
 
 func unmarshalState(data []byte) (s core.State, err error) {
 	saved := new(savedState)
 	err = wire.UnmarshalOwn(data, saved) // a table may be longer than a message
-	if err = whole(whole(whole(err, saved.Recs), saved.Entries), saved.PastRingIDs); err != nil {
+	if err = whole(whole(whole(validEra(err, saved.Era), saved.Recs), saved.Entries), saved.PastRingIDs); err != nil {
 		return core.State{}, err
 	}
 	if saved.Rec == nil {
 		return core.State{}, errors.New("the node's own record is missing")
 	}
-	s.Ring, s.Rec = saved.Ring, *saved.Rec
+	s.Ring, s.Rec, s.Era = saved.Ring, *saved.Rec, saved.Era
 	s.Past.Own, s.Past.RingIDs = saved.PastOwn, saved.PastRingIDs
 	for _, e := range saved.Entries {
 		s.Entries.Set(e)

@@ -17,7 +17,8 @@ import (
 
 func fixed() *rand.Rand { return rand.New(rand.NewPCG(1, 1)) }
 
-// examples are one message of each kind, all of whose fields hold something.
+// examples are one message of each kind, all of whose fields hold something. The last ones add
+// the fields for eras.
 func examples() []core.Message {
 	f := filler{rng: fixed()}
 	f.author = placement.NewAuthor(f.rng)
@@ -41,7 +42,14 @@ func examples() []core.Message {
 		}
 		f.fill(reflect.ValueOf(m).Elem())
 	}
-	return messages
+	const id = 7<<32 | 0xabcdef
+	ring := core.Identity{Name: "r", RingIDs: []uint64{1}, Era: id}
+	tomb := f.author.Write(time.UnixMilli(1e12), nil, "gone", placement.Op{Reason: placement.Left, By: "gone"})
+	era := &core.Era{ID: id, Parent: 6<<32 | 0x123456, Tombs: []*placement.Entry{tomb}}
+	return append(messages,
+		&core.Ready{Ring: ring, Table: 2, Votes: []uint64{3, 4}}, &core.Hello{Ring: ring, Features: core.FeatureEras},
+		&core.Meet{Ticket: 5, Features: core.FeatureEras, Era: era}, &core.Welcome{Ticket: 5, Era: era},
+	)
 }
 
 // A filler sets values to something that is not zero.
@@ -68,7 +76,9 @@ func (f *filler) fill(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Struct:
 		for i := range v.NumField() {
-			f.fill(v.Field(i))
+			if name := v.Type().Field(i).Name; name != "Era" && name != "Features" {
+				f.fill(v.Field(i))
+			}
 		}
 	case reflect.Slice:
 		v.Set(reflect.MakeSlice(v.Type(), 2, 2))
@@ -109,8 +119,8 @@ func TestMessagesArriveWhole(t *testing.T) {
 			t.Errorf("%T arrives as %+v, was %+v", m, got, m)
 		}
 	}
-	if len(seen) != int(kindWant) {
-		t.Errorf("%d kinds of messages were tried, of %d", len(seen), kindWant)
+	if len(seen) != int(kindReady) {
+		t.Errorf("%d kinds of messages were tried, of %d", len(seen), kindReady)
 	}
 }
 
@@ -221,6 +231,7 @@ func TestEntriesHaveIDs(t *testing.T) {
 	for _, body := range []string{
 		"\x05\xa1\x02\xa0", "\x05\xa1\x03\xa0", // Hello: entry, record
 		"\x06\xa1\x02\xa0", "\x06\xa1\x03\x81\xa0", "\x06\xa1\x04\x81\xa0", // Rumor: entry, list of entries, of records
+		"\x0c\xa1\x08\xa2\x01\x1b\x00\x00\x00\x01\x00\x00\x00\x00\x03\x81\xa0", // Welcome: tombstones of an era
 	} {
 		if m, err := parseMessage([]byte(body)); err == nil {
 			t.Errorf("%x is read as %+v", body, m)

@@ -303,6 +303,18 @@ type Config struct {
 	// never removed.
 	Eviction Eviction
 
+	// ForgetAfter is how long the ring remembers a node that left or was evicted. A ring
+	// holds at most 65,536 IDs, so set it if IDs are not reused, as in a Kubernetes
+	// Deployment. Explicit removals are never forgotten. An ID is forgotten after one to two
+	// times ForgetAfter, or sooner if three quarters of the IDs are taken.
+	//
+	// It takes effect once all members have set it, and the longest value applies. A member
+	// that is down delays it until that member returns or is evicted; see [State].
+	// Once an ID has been forgotten, releases without this field can neither join the ring
+	// nor open its state directories. It cannot be combined with Operators. The default, 0,
+	// remembers all IDs.
+	ForgetAfter time.Duration
+
 	// MeshLimit is the largest cluster size at which every member connects to every
 	// other. In a larger cluster, each member keeps connections to eight neighbors. All
 	// nodes should use the same value, which is at most [MaxMeshLimit]. See
@@ -403,6 +415,10 @@ func (c Config) validate() error {
 		return fmt.Errorf("membership: missing Addr, want a listen address such as %q: %w", ":7022", ErrConfig)
 	case c.MinMembers < 0:
 		return fmt.Errorf("membership: invalid MinMembers %d, want 0 or more: %w", c.MinMembers, ErrConfig)
+	case c.ForgetAfter < 0:
+		return fmt.Errorf("membership: invalid ForgetAfter %v, want 0 or more: %w", c.ForgetAfter, ErrConfig)
+	case c.ForgetAfter > 0 && len(c.Operators) > 0:
+		return fmt.Errorf("membership: ForgetAfter cannot be combined with Operators, because signed changes could then be replayed: %w", ErrConfig)
 	case c.Profile > WAN:
 		return fmt.Errorf("membership: invalid Profile %d: %w", c.Profile, ErrConfig)
 	case c.CallTimeout != 0 && c.CallTimeout < c.Profile.period()/2:
@@ -476,7 +492,7 @@ func (c Config) core() core.Config {
 		Weight:   uint16(c.weight()), Period: period, Durable: c.Dir != "",
 		MeshLimit:       c.MeshLimit,
 		RemoveDownAfter: c.Eviction.After, SplitBrain: c.Eviction.Side, Quorum: c.Eviction.Quorum, AutoReadmit: c.Eviction.Readmit,
-		Operators: c.Operators, Sign: c.Sign,
+		Operators: c.Operators, Sign: c.Sign, ForgetAfter: c.ForgetAfter,
 		Liveness: liveness.Config{Period: period},
 	}
 }

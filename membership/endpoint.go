@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/membership/internal/core"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
@@ -70,6 +71,16 @@ type State struct {
 	// Client reports whether the node is a client, which Members does not count. See
 	// Config.Client.
 	Client bool `json:"client,omitempty"`
+	// IDs is the number of IDs that count toward the ring's limit of 65,536: those of members,
+	// of former members that are not forgotten, and a few reserved ones.
+	IDs int `json:"ids,omitempty"`
+	// Collections is the number of times that the ring has forgotten a batch of former
+	// members. See Config.ForgetAfter.
+	Collections uint64 `json:"collections,omitempty"`
+	// CollectionBlockers is the number of members that are delaying the next collection,
+	// because they are down, run an older release or have not set Config.ForgetAfter. The log
+	// and the [Crowded] event name them.
+	CollectionBlockers int `json:"collection_blockers,omitempty"`
 }
 
 // State returns a summary of this node's view of the cluster.
@@ -84,7 +95,7 @@ func (c *Cluster) State() State {
 	if v.alone && !s.Client {
 		return s
 	}
-	s.Members = 0
+	s.Members, s.IDs, s.Collections, s.CollectionBlockers = 0, v.entries.Len(), core.Collections(v.era), len(v.blockers)
 	for e := range v.members {
 		if n, ok := v.node(e); ok {
 			s.Members++

@@ -57,7 +57,8 @@ const (
 	// cluster. Merge the two with [Cluster.Meet], or remove the node.
 	Foreign EventKind = "foreign"
 	// Crowded reports that three quarters of the ring's 65,536 node IDs are taken. The
-	// IDs of removed nodes count.
+	// IDs of former members count until they are forgotten; see Config.ForgetAfter. While
+	// members delay that, the event repeats every 600 probe intervals, and Why names them.
 	Crowded EventKind = "crowded"
 	// Clash reports that another process is using this node's ID.
 	Clash EventKind = "clash"

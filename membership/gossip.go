@@ -160,7 +160,9 @@ func (g *gossip) carryOut(now time.Time) {
 		}
 		g.publish()
 		for _, e := range out.Events {
-			if !g.aboutFormerMember(e) {
+			if e.Kind == core.Reloaded {
+				g.log.Warn("local ring predates forgotten node IDs; reloading it", "from", e.By)
+			} else if !g.aboutFormerMember(e) {
 				g.events.add(now, e)
 			}
 		}

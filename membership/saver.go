@@ -46,7 +46,7 @@ func (g *gossip) writeNext() {
 		defer g.saving.Done()
 		state, err := marshalState(s.State)
 		if err == nil {
-			err = g.store.Save(state)
+			err = g.store.Save(stateVersion(s.State), state)
 		}
 		g.do(func(g *gossip, now time.Time) {
 			if err != nil {

@@ -22,6 +22,8 @@ type view struct {
 	staysOut bool // it left, or was removed, and comes back only if somebody says so
 	out      bool // it left, or was removed
 	loading  bool // the ring may still lack members; on a client, it is missing or outdated
+	era      uint64
+	blockers []string // see [core.Node.Blockers]
 	self     *liveness.Rec
 	settings placement.Settings
 	keys     *placement.Entry // which cookies the members use; nil if they decided nothing
@@ -37,8 +39,11 @@ func (g *gossip) publish() {
 	old := g.view.Load()
 	digest := g.node.Digest()
 	if old != nil && old.digest == digest && old.ring == g.node.Ring() && old.alone == g.node.Alone() && old.staysOut == g.node.StaysOut() && old.out == g.node.Out() &&
-		old.loading == g.machine.Loading() {
+		old.loading == g.machine.Loading() && old.era == g.node.Identity().Era && slices.Equal(old.blockers, g.node.Blockers()) {
 		return
+	}
+	if blockers := g.node.Blockers(); len(blockers) > 0 && len(old.blockers) == 0 {
+		g.log.Info("forgetting former members waits for some members", "members", blockers)
 	}
 	if keys := entryOf(g.node, placement.Keys); keys != g.keys {
 		g.keys = keys
@@ -49,6 +54,7 @@ func (g *gossip) publish() {
 		digest: digest, ring: g.node.Ring(), alone: g.node.Alone(), staysOut: g.node.StaysOut(), out: g.node.Out(), self: self,
 		settings: g.settings(g.node), keys: g.keys, entries: g.node.Entries().Clone(), recs: g.node.Records().Clone(),
 		members: g.node.Members(), loading: g.machine.Loading(), replaced: make(chan struct{}),
+		era: g.node.Identity().Era, blockers: g.node.Blockers(),
 	})
 	if old != nil {
 		close(old.replaced)
@@ -199,7 +205,8 @@ func (c *Cluster) Out() bool { return c.view.Load().out }
 // the clock holds the number of the newest change that this node has seen. Equal clocks
 // do not prove equal rings, because a member may still lack an older change; compare
 // State.Digest for that. Clock costs O(n log n) for n IDs, including those of
-// former members.
+// former members. With Config.ForgetAfter, counts drop when IDs are forgotten, so compare
+// only the clocks of nodes with equal State.Collections.
 func (c *Cluster) Clock() *vectorclock.Clock {
 	v := c.view.Load()
 	table := placement.Table{Map: v.entries}

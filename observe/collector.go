@@ -78,6 +78,10 @@ var (
 	mReady   = gauge("ready", "1 if the node is ready for traffic, as reported by /readyz.")
 	mShare   = gauge("owned_ratio", "Fraction of the key space that this node owns.")
 
+	mIDs         = gauge("ring_ids", "Node IDs that count toward the ring's limit of 65,536, including those of former members.")
+	mCollections = counter("ring_collections", "Times that the ring has forgotten a batch of former members.")
+	mBlockers    = gauge("ring_collection_blockers", "Members that are delaying the next collection.")
+
 	mLinks       = gauge("connections", "Open connections to other nodes and to admin or observer clients.")
 	mRelayed     = gauge("connections_relayed", "Open connections of this node that pass through another member.")
 	mRelaying    = gauge("relaying_connections", "Connections between other members that this node relays.")
@@ -102,7 +106,7 @@ var (
 
 var metrics = [...]metric{
 	mMembers, mAgree, mReady, mShare, mLinks, mLinksUp, mLinksDown, mDials, mRefused, mThrottled, mDropped, mLost,
-	mRelayed, mRelaying, mUnreachable,
+	mRelayed, mRelaying, mUnreachable, mIDs, mCollections, mBlockers,
 	mQueued, mQueueBytes, mCalls, mWaiting, mHandled, mFailed, mUnrun, mCrashes,
 	mEntities, mMoved, mMerged, mDiscarded, mExpired, mConflicts, mOverLimit,
 	mCommits, mCrashed, mKilled, mDraining, mMessages, mOldestMessage, mLateAlarms, mOldestAlarm,
@@ -160,6 +164,10 @@ func (c *collector) ring(put putter) {
 		}
 	}
 	put(mShare, share)
+	state := c.cluster.State()
+	put(mIDs, float64(state.IDs))
+	put(mCollections, float64(state.Collections))
+	put(mBlockers, float64(state.CollectionBlockers))
 }
 
 func (c *collector) links(put putter) {

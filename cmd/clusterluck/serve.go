@@ -38,6 +38,7 @@ type serveFlags struct {
 	http, tokenFile     string
 	logFormat           string
 	evictAfter          time.Duration
+	forgetAfter         time.Duration
 	readmit             bool
 	leaveOnExit         bool
 	noRelay             bool
@@ -90,6 +91,7 @@ func (s *serveFlags) register(f *pflag.FlagSet) {
 	f.StringVar(&s.dataDir, "data-dir", "", "`directory` that stores the node's state across restarts")
 	f.StringVar(&s.zone, "zone", "", "failure domain of this node, such as a rack")
 	f.DurationVar(&s.evictAfter, "evict-after", 0, "time after which a majority removes members that are down or stopped (default never)")
+	f.DurationVar(&s.forgetAfter, "forget-after", 0, "time after which the ring forgets nodes that left or were evicted, if all members set it (default never)")
 	f.BoolVar(&s.readmit, "readmit", false, "rejoin automatically after this node has been evicted")
 	f.BoolVar(&s.leaveOnExit, "leave-on-exit", false, "leave the ring on shutdown, so that this node's keys move to other members")
 	f.BoolVar(&s.noRelay, "no-relay", false, "use only direct connections, and do not relay for other members")

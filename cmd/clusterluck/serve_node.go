@@ -37,13 +37,16 @@ func (e *env) node(s *serveFlags) (c membership.Config, err error) {
 	if s.evictAfter < 0 {
 		return c, cli.Usagef("invalid --evict-after %v: want a positive duration, or 0 to disable eviction", s.evictAfter)
 	}
+	if s.forgetAfter < 0 {
+		return c, cli.Usagef("invalid --forget-after %v: want a positive duration, or 0 to remember all nodes", s.forgetAfter)
+	}
 	c = membership.Config{
 		ID: s.id, Addr: net.JoinHostPort(s.host, strconv.Itoa(e.target.port)),
 		Advertise: advertise, MinMembers: s.minMembers, NoRelay: s.noRelay,
 		AllowWeakCookie: e.target.weak, Insecure: e.target.insecure,
 		Ring: s.ring, Dir: s.dataDir, Zone: s.zone, Weight: s.weight,
 		Layout:   membership.Layout{Rule: layout, Copies: s.replicas, Weight: s.defaultWeight},
-		Eviction: membership.Eviction{After: s.evictAfter, Readmit: s.readmit},
+		Eviction: membership.Eviction{After: s.evictAfter, Readmit: s.readmit}, ForgetAfter: s.forgetAfter,
 	}
 	for _, text := range s.meet {
 		_, seed := nodeconf.Seed(text)

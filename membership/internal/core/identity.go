@@ -22,6 +22,7 @@ const ringIDPrefix = "$ring:"
 type Identity struct {
 	Name    string   `cbor:"1,keyasint,omitempty"` // for people: nodes of rings of different names cannot meet
 	RingIDs []uint64 `cbor:"2,keyasint,omitempty"` // ascending; empty if the node is alone
+	Era     uint64   `cbor:"3,keyasint,omitempty"` // the ID of the node's [Era]
 }
 
 // sharesID reports whether two rings have an ID in common: they are the same ring, or
@@ -105,7 +106,7 @@ func (i Identity) with(ringIDs []*placement.Entry) Identity {
 		}
 	}
 	slices.Sort(known)
-	return Identity{i.Name, known}
+	return Identity{i.Name, known, i.Era}
 }
 
 // noteRingIDs adds ring IDs from the table to the node's identity.
@@ -145,7 +146,7 @@ func (n *Node) greetStrangers(now time.Time, out *Output) {
 
 // greet says who this node is.
 func (n *Node) greet(to string, out *Output) {
-	n.send(to, &Hello{Ring: n.ring, Self: n.entry(n.id), Rec: n.det.Self(), Digest: n.Digest(), Roster: n.roster()}, out)
+	n.send(to, &Hello{Ring: n.ring, Self: n.entry(n.id), Rec: n.det.Self(), Digest: n.Digest(), Roster: n.roster(), Features: FeatureEras}, out)
 }
 
 // A Roster is a sample of a ring's members: the low 32 bits of the hashes of their IDs.
@@ -165,6 +166,15 @@ func (n *Node) roster() (r Roster) {
 		}
 	}
 	return r
+}
+
+// rosterOf returns the roster of a Hello, unless it comes from the very process that this node
+// lists, which has moved to a ring of a later era. The other members are to follow it.
+func (n *Node) rosterOf(from string, m *Hello) Roster {
+	if r, ok := n.det.Records().Get(from); ok && m.Rec != nil && m.Rec.UID == r.UID && m.Ring.Era > n.ring.Era {
+		return nil
+	}
+	return m.Roster
 }
 
 // knowsAll reports whether every node of r is, or was, in this ring.

@@ -55,6 +55,7 @@ type State struct {
 	Past    Past
 	Entries merkle.Map[*placement.Entry] // empty if the node is alone
 	Recs    merkle.Map[*liveness.Rec]    // where the others were
+	Era     *Era                         // of Entries
 }
 
 // A Ticket names a command that was given to a node.

@@ -49,6 +49,11 @@ type peer struct {
 	digest   Digest
 	timed    time.Time // when it was last asked for the time
 	drifts   bool      // an event told that its clock is wrong, or this node's
+
+	legacy    bool      // it lacks FeatureEras
+	era       uint64    // that it last stated
+	toldEra   uint64    // that this node last told it, because the two differed
+	toldEraAt time.Time // and when
 }
 
 func (p *peers) search(id string) (int, bool) {
@@ -94,6 +99,9 @@ func (p *peers) settled(now time.Time, q *peer) {
 }
 
 func (n *Node) send(to string, m Message, out *Output) {
+	if n.gc.unshared.Len() > 0 {
+		n.noteSent(to, m)
+	}
 	out.Sends = append(out.Sends, Send{to, m})
 }
 
@@ -110,6 +118,7 @@ func (n *Node) LinkUp(now time.Time, node string, out *Output) {
 		n.peers.up++
 	}
 	p.told, p.stranger, p.foreign, p.heard = false, true, false, false // until it says who it is
+	p.legacy, p.era = false, 0
 	n.greet(node, out)
 	if p.wanted && !p.kept {
 		n.keep(p, out)

@@ -56,6 +56,10 @@ func (n *Node) meet(now time.Time, node string, auto bool, out *Output) Ticket {
 
 func (n *Node) askToMeet(now time.Time, m *meeting, out *Output) {
 	m.again = now.Add(n.cfg.Period)
+	if n.excludes(m.node) {
+		n.endMeeting(now, m, errLegacy, out)
+		return
+	}
 	if m.joined {
 		n.introduce(m, out)
 		return
@@ -64,15 +68,16 @@ func (n *Node) askToMeet(now time.Time, m *meeting, out *Output) {
 		n.remind(now, p, false, out) // has it speak, if its first word was lost
 		return                       // if this node is out of that ring, the other must hear it first
 	}
-	ringIDs := ringIDsOf(&n.table)
+	ringIDs, era := ringIDsOf(&n.table), n.gc.era
 	if n.Alone() {
 		if n.ringIDs == nil {
 			n.ringIDs = n.initialRingIDs(now)
 		}
-		ringIDs = n.ringIDs
+		ringIDs, era = n.ringIDs, nil
 	}
 	n.send(m.node, &Meet{
 		Ticket: m.ticket, Ring: n.ring.Name, Self: n.entry(n.id), Peer: n.known(m.node), Rec: n.det.Self(), RingIDs: ringIDs, Auto: m.auto,
+		Features: FeatureEras, Era: era,
 	}, out)
 }
 
@@ -170,6 +175,9 @@ func (n *Node) handleMeet(now time.Time, from string, m *Meet, out *Output) {
 	ring := Identity{}.with(m.RingIDs)
 	sameRing := n.ring.sharesID(ring) // also if this node was out of that ring once, and came back
 	reject := func(why RejectReason) { n.send(from, &Reject{m.Ticket, why, n.ring.Name}, out) }
+	if !n.Alone() && m.Era.id() < n.ring.Era { // the sender joins as if it were alone
+		m = &Meet{Ticket: m.Ticket, Ring: m.Ring, Auto: m.Auto, Era: n.gc.era}
+	}
 	ringIDs := m.RingIDs
 	if m.Self == nil && (!n.Alone() || slices.ContainsFunc(ringIDs, n.unauthorized)) {
 		ringIDs = nil // of a ring that never was
@@ -200,6 +208,9 @@ func (n *Node) handleMeet(now time.Time, from string, m *Meet, out *Output) {
 		}
 		reject(Outside)
 		return
+	case !n.catchUp(now, invitation{from, m.Era, sameRing, m.Self, m.Peer, true, !m.Auto}, out):
+		reject(Busy)
+		return
 	}
 	n.enter(now, m.Ring, ringIDs, m.Peer, out, func(now time.Time, err error, out *Output) {
 		if err != nil {
@@ -211,7 +222,7 @@ func (n *Node) handleMeet(now time.Time, from string, m *Meet, out *Output) {
 			reject(why)
 			return
 		}
-		if m.Self != nil && m.Self.Key() == from {
+		if m.Self != nil && m.Self.Key() == from && m.Era.id() == n.ring.Era {
 			if mine := n.entry(from); !placement.Fenced(mine, m.Self) {
 				n.take(now, m.Self, PassAll, from, out)
 			}
@@ -223,9 +234,12 @@ func (n *Node) handleMeet(now time.Time, from string, m *Meet, out *Output) {
 // welcome tells a node that this one is in the ring. A node that is not yet in it also gets
 // the tables or, if they are large, the first members.
 func (n *Node) welcome(to string, t Ticket, out *Output) {
+	if n.excludes(to) {
+		return
+	}
 	own := n.entry(n.id)
 	peer := n.entry(to)
-	m := &Welcome{Ticket: t, Ring: n.ring.Name, Self: own, Peer: peer, RingIDs: ringIDsOf(&n.table)}
+	m := &Welcome{Ticket: t, Ring: n.ring.Name, Self: own, Peer: peer, RingIDs: ringIDsOf(&n.table), Era: n.gc.era}
 	switch p := n.peers.get(to); {
 	case p != nil && !p.stranger:
 	case n.table.Len() <= itemsMax:
@@ -259,10 +273,15 @@ func (n *Node) welcomeIfListed(to string, out *Output) {
 // handleWelcome takes the answer to a Meet, or the word of a member that this node is in
 // its ring.
 func (n *Node) handleWelcome(now time.Time, from string, m *Welcome, out *Output) {
-	if m.Self == nil || m.Self.Key() != from || n.foreign(m.Ring) || n.leave != nil {
+	if m.Self == nil || m.Self.Key() != from || n.foreign(m.Ring) {
 		return
 	}
+	explicit := slices.ContainsFunc(n.meets, func(o *meeting) bool { return o.node == from && !o.auto })
 	meeting := n.meetingWith(from, m.Ticket)
+	in := invitation{from, m.Era, n.ring.sharesID(Identity{}.with(m.RingIDs)), m.Self, m.Peer, meeting != nil, explicit}
+	if !n.catchUp(now, in, out) || n.leave != nil {
+		return
+	}
 	if meeting == nil {
 		n.listed(now, from, m, out)
 		return
@@ -280,6 +299,9 @@ func (n *Node) handleWelcome(now time.Time, from string, m *Welcome, out *Output
 		if err != nil {
 			n.endMeeting(now, meeting, err, out)
 			return
+		}
+		if m.Era.id() != n.ring.Era {
+			return // the ring collected during the save, and the Meet is repeated
 		}
 		meeting.joined = true
 		if len(m.Entries) > 0 {
@@ -301,6 +323,9 @@ func (n *Node) listed(now time.Time, from string, m *Welcome, out *Output) {
 		return
 	}
 	ring := Identity{}.with(m.RingIDs)
+	if m.Era != nil && m.Peer.Present(placement.AddWins) && !n.past.Own.Supersedes(m.Peer) {
+		n.past.Own = nil // the ring may have collected it
+	}
 	novel := placement.Merge(m.Peer, n.past.Own) != m.Peer
 	if novel && (n.past.ring.sharesID(ring) || placement.Merge(n.past.Own, m.Peer) == n.past.Own) {
 		n.recall(from, ring, out)

@@ -1,8 +1,6 @@
 package core
 
 import (
-	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -32,8 +30,8 @@ func (n *Node) merge(now time.Time, e *placement.Entry, out *Output) bool {
 	}
 	n.saveLater(now, n.cfg.Period)
 	n.author.Observe(cur.Decided())
-	if limit := cmp.Or(n.cfg.MaxEntries, placement.DefaultLimit); old == nil && n.table.Len() == limit*3/4 {
-		out.Events = append(out.Events, Event{Kind: Crowded, Why: fmt.Sprintf("%d of %d node IDs are taken", n.table.Len(), limit)})
+	if old == nil && n.table.Len() == n.limit()*3/4 {
+		n.reportCrowded(now, out)
 	}
 	switch {
 	case cur.Key() == placement.Config:
@@ -177,6 +175,7 @@ func (n *Node) configured(now time.Time, after placement.Settings, out *Output) 
 // is to be saved may be older than the last news.
 func (n *Node) settle(now time.Time, out *Output) {
 	n.greetStrangers(now, out)
+	n.deliverCarried(now, out)
 	n.obey(now, out)
 	if out.Save != nil && !n.writes.due.IsZero() {
 		n.save(out)
@@ -235,7 +234,7 @@ func (n *Node) reset(now time.Time, why error, host string, out *Output) {
 			out.Links = append(out.Links, LinkOp{Op: Drop, Node: p.id})
 		}
 		if p.up {
-			open.list = append(open.list, &peer{id: p.id, up: true, stranger: true, heard: p.heard})
+			open.list = append(open.list, &peer{id: p.id, up: true, stranger: true, heard: p.heard, legacy: p.legacy})
 			open.up++
 		}
 	}

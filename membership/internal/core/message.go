@@ -28,6 +28,8 @@ type Hello struct {
 	Rec    *liveness.Rec    `cbor:"3,keyasint,omitempty"` // its own record
 	Digest Digest           `cbor:"4,keyasint,omitempty"`
 	Roster Roster           `cbor:"5,keyasint,omitempty"` // of the sender's ring, if that has the default name
+
+	Features Features `cbor:"6,keyasint,omitempty"`
 }
 
 // Probe carries a message of the failure detector. Pings and acks have a digest
@@ -107,10 +109,14 @@ type Meet struct {
 	Rec     *liveness.Rec      `cbor:"5,keyasint,omitempty"`
 	RingIDs []*placement.Entry `cbor:"6,keyasint,omitempty"` // of the sender's ring, or of the one that it would begin
 	Auto    bool               `cbor:"7,keyasint,omitempty"` // nobody asked for it: refuse it if you are out of this ring
+
+	Features Features `cbor:"8,keyasint,omitempty"`
+	Era      *Era     `cbor:"9,keyasint,omitempty"` // of the sender, unless it is alone
 }
 
 // Welcome answers a Meet: its sender is in the ring. It is also sent, unasked, to a
-// node that is alone but listed: one that was inserted, or that lost its disk.
+// node that is alone but listed: one that was inserted, or that lost its disk, and to
+// a node of an earlier [Era].
 type Welcome struct {
 	Ticket  Ticket             `cbor:"1,keyasint,omitempty"` // of the Meet; 0 if there was none
 	Ring    string             `cbor:"2,keyasint,omitempty"`
@@ -119,6 +125,14 @@ type Welcome struct {
 	Entries []*placement.Entry `cbor:"5,keyasint,omitempty"` // the first of the others, for a receiver that is alone: Sync brings the rest
 	Recs    []*liveness.Rec    `cbor:"6,keyasint,omitempty"`
 	RingIDs []*placement.Entry `cbor:"7,keyasint,omitempty"` // of the ring
+	Era     *Era               `cbor:"8,keyasint,omitempty"`
+}
+
+// Ready announces the sender's era, and carries the votes for the next collection.
+type Ready struct {
+	Ring  Identity `cbor:"1,keyasint,omitempty"` // of the sender
+	Table uint64   `cbor:"2,keyasint,omitempty"` // the hash of the sender's entries
+	Votes []uint64 `cbor:"3,keyasint,omitempty"` // ascending
 }
 
 // NotMember refuses what a node said that was removed: its own entry, as the
@@ -184,6 +198,7 @@ func (*Branches) message()  {}
 func (*Items) message()     {}
 func (*Meet) message()      {}
 func (*Welcome) message()   {}
+func (*Ready) message()     {}
 func (*NotMember) message() {}
 func (*Reject) message()    {}
 func (*Broadcast) message() {}

@@ -28,6 +28,7 @@ type Config struct {
 	SplitBrain      SplitBrain    // and only on this side of a partition
 	Quorum          int           // members that QuorumStays asks for
 	AutoReadmit     bool          // a node that was evicted meets again by itself, with its old weight
+	ForgetAfter     time.Duration // the age at which tombstones of nodes that left or were evicted are collected; 0: never
 
 	// Operators are whose signature an operation needs, unless it is what a node says of
 	// itself; if there are none all operations count. Sign is the key of one of them.
@@ -81,6 +82,7 @@ type Node struct {
 	transfer   transfer
 	load       load
 	writes     writes
+	gc         collector
 	meets      []*meeting
 	leave      *leaving
 	absent     absences
@@ -108,6 +110,7 @@ func New(now time.Time, c Config, s State, rng *rand.Rand, out *Output) *Node {
 	n.past = Past{}.exit(s.Past.Own, s.Past.RingIDs)
 	if ringIDs := ringIDsOf(&n.table); n.present(n.id) {
 		n.noteRingIDs(ringIDs)
+		n.setEra(now, s.Era)
 	} else if n.table.Len() > 0 {
 		n.past, n.table = n.past.exit(n.entry(n.id), ringIDs), placement.Table{}
 	}
@@ -195,6 +198,7 @@ func (n *Node) Deadline() time.Time {
 	next := n.det.Deadline()
 	for _, t := range [...]time.Time{
 		n.pending.due, n.syncAt, n.peers.next, n.writes.due, n.nextMeeting(), n.leave.next(), n.absent.next, n.broadcasts.next, n.nextPush(),
+		n.gc.next,
 	} {
 		if !t.IsZero() && t.Before(next) {
 			next = t
@@ -212,6 +216,7 @@ func (n *Node) Tick(now time.Time, out *Output) {
 	n.tickLeave(now, out)
 	n.tickAbsent(now, out)
 	n.tickSync(now, out)
+	n.tickCollect(now, out)
 	n.broadcasts.tick(now)
 	n.tell(now, out)
 	n.tickWrites(now, out)

@@ -15,6 +15,9 @@ func (n *Node) Receive(now time.Time, from string, m Message, out *Output) {
 		n.serve(now, from, m, out)
 		return
 	}
+	if n.shuns(now, from, m, out) {
+		return
+	}
 	n.det.Heard(from)
 	switch m := m.(type) {
 	case *Probe:
@@ -35,6 +38,8 @@ func (n *Node) Receive(now time.Time, from string, m Message, out *Output) {
 		n.handleMeet(now, from, m, out)
 	case *Welcome:
 		n.handleWelcome(now, from, m, out)
+	case *Ready:
+		n.handleReady(now, from, m, out)
 	case *Reject:
 		n.handleReject(now, from, m, out)
 	case *NotMember:
@@ -117,7 +122,7 @@ func (n *Node) handleHello(now time.Time, from string, m *Hello, out *Output) {
 		n.welcomeIfListed(from, out)
 	case p.stranger:
 		if n.present(from) {
-			n.reunite(now, from, m.Ring, m.Roster, out)
+			n.reunite(now, from, m.Ring, n.rosterOf(from, m), out)
 		}
 	case n.admit(now, from, m.Ring, m.Self, PassAll, out):
 		n.clearForeign(now, from, out)
@@ -132,8 +137,8 @@ func (n *Node) handleHello(now time.Time, from string, m *Hello, out *Output) {
 }
 
 // admit decides whether what a node says of the ring counts. It does not if this
-// node is alone, if the other is in no ring or in another, or if it was removed and
-// did not know that yet: then it is told. Its own entry is merged first: it is what
+// node is alone, if the other is in no ring or in another, or if it is in another
+// era, or if it was removed and did not know that yet: then it is told. Its own entry is merged first: it is what
 // others judge it by.
 func (n *Node) admit(now time.Time, from string, ring Identity, self *placement.Entry, pass Pass, out *Output) bool {
 	if !n.ring.sharesID(ring) || self == nil || self.Key() != from {
@@ -143,10 +148,14 @@ func (n *Node) admit(now time.Time, from string, ring Identity, self *placement.
 		}
 		return false
 	}
+	current := n.inEra(now, from, ring.Era, out)
 	mine := n.entry(from)
 	same := mine != nil && mine.Hash() == self.Hash() // as nearly always
 	if !same && placement.Fenced(mine, self) {
 		n.send(from, &NotMember{Entry: mine, Ring: n.ring}, out)
+		return false
+	}
+	if !current {
 		return false
 	}
 	if p := n.peers.get(from); p != nil {
@@ -246,7 +255,8 @@ func (n *Node) handleOutRumor(now time.Time, from string, m *Rumor, out *Output)
 	if p := n.peers.get(from); p != nil {
 		p.stranger = true
 	}
-	if n.present(from) || !placement.Fenced(n.entry(from), m.Self) {
+	current := n.gc.era == nil || m.Self.Supersedes(n.entry(from)) // else it may have been collected
+	if current && (n.present(from) || !placement.Fenced(n.entry(from), m.Self)) {
 		n.take(now, m.Self, m.Pass, from, out)
 	}
 	n.welcomeIfListed(from, out) // others did more than it knew of
@@ -256,7 +266,7 @@ func (n *Node) handleOutRumor(now time.Time, from string, m *Rumor, out *Output)
 // entry says, once it knows what the other knows. If it is not, it says so: the
 // other has missed something.
 func (n *Node) handleNotMember(now time.Time, from string, m *NotMember, out *Output) {
-	if m.Entry == nil || m.Entry.Key() != n.id || !n.ring.sharesID(m.Ring) {
+	if m.Entry == nil || m.Entry.Key() != n.id || !n.ring.sharesID(m.Ring) || !binds(m.Entry, m.Ring.Era, n.entry(n.id), n.ring.Era) {
 		return
 	}
 	// A meeting supersedes the entry, unless it is automatic and the node was removed.

@@ -58,7 +58,8 @@ func (n *Node) write(now time.Time, ops []operation, ringIDs []*placement.Entry,
 	s := staged{then: then, entries: make([]*placement.Entry, len(ops))}
 	for i, o := range ops {
 		o.op.By = n.id
-		s.entries[i] = n.author.Write(now, o.known, o.id, o.op)
+		// The deleted tombstone returns if this era loses to a concurrent one.
+		s.entries[i] = n.author.Write(now, placement.Merge(o.known, n.gc.era.tomb(o.id)), o.id, o.op)
 	}
 	if slices.ContainsFunc(s.entries, n.unauthorized) { // an operator used the last time that there is
 		then(now, fmt.Errorf("other members would reject the change as unauthorized: %w", ErrUnsigned), out)
@@ -83,6 +84,7 @@ func (n *Node) write(now time.Time, ops []operation, ringIDs []*placement.Entry,
 func (n *Node) commit(now time.Time, s staged, out *Output) {
 	for _, e := range s.entries {
 		old := n.entry(e.Key())
+		n.noteWritten(e)
 		if n.merge(now, e, out) && (n.leave == nil || e.Key() != n.id) { // a farewell asks for answers
 			n.pending.addEntry(now, old, n.entry(e.Key()), PassAll, "")
 		}
@@ -102,6 +104,9 @@ func (n *Node) save(out *Output) {
 	out.Save = &Save{Seq: n.writes.seq, State: State{
 		Ring: n.ring.Name, Rec: *n.det.Self(), Past: n.past, Entries: table.Map, Recs: n.det.Records().Clone(),
 	}}
+	if table.Len() > 0 {
+		out.Save.State.Era = n.gc.era
+	}
 }
 
 // Saved says that the state of a Save is on disk, or that it could not be put there.

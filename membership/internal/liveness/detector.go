@@ -99,6 +99,18 @@ func (d *Detector) Self() *Rec { return d.self }
 // may keep a Clone.
 func (d *Detector) Records() *merkle.Map[*Rec] { return &d.recs }
 
+// Forget deletes the records of the nodes that gone selects, except its own and those of nodes
+// that are watched or linked. It costs O(records).
+func (d *Detector) Forget(gone func(node string) bool) {
+	for r := range d.recs.All() {
+		if r.Node != d.self.Node && d.peers.byNode[r.Node] == nil && gone(r.Node) {
+			d.recs.Delete(r.Node)
+			delete(d.suspicions, r.Node)
+			d.probes = slices.DeleteFunc(d.probes, func(p probe) bool { return p.node == r.Node })
+		}
+	}
+}
+
 // Resize says how many members there are, this one included: more of them need
 // longer to hear what is said.
 func (d *Detector) Resize(members int) { d.members = max(members, 1) }

@@ -41,7 +41,7 @@ type Item interface {
 // goroutines may read it at once; a write needs that nobody else uses this Map,
 // while clones may be used as they like.
 type Map[V Item] struct {
-	root  *node[*node[[]V]] // nil while the map is empty
+	root  *node[*node[[]V]] // nil until the first write
 	sum   uint64            // of all items, as is count: members ask for them with each message
 	count int
 }
@@ -151,6 +151,23 @@ func (m *Map[V]) Set(v V) {
 	branch.sums[i] ^= change
 	root.sums[b] ^= change
 	m.sum ^= change
+}
+
+// Delete removes the item of a key, if there is one. It costs as much as [Map.Set].
+func (m *Map[V]) Delete(key string) {
+	at := BucketOf(key)
+	old := m.Bucket(at)
+	j, there := search(old, key)
+	if !there {
+		return
+	}
+	b, i, change := at/Fanout, at%Fanout, old[j].Hash()
+	root, branch := *m.root, *m.root.child[b]
+	branch.child[i], root.child[b], m.root = slices.Concat(old[:j], old[j+1:]), &branch, &root
+	branch.sums[i] ^= change
+	root.sums[b] ^= change
+	m.sum ^= change
+	m.count--
 }
 
 // All yields the items by bucket, and by key within a bucket: an order that all

@@ -33,6 +33,9 @@ func TestMapAgreesWithGoMap(t *testing.T) {
 	var old []snapshot
 	for step := range 4000 {
 		v := item{fmt.Sprint("n", rng.IntN(1000)), rng.IntN(3)}
+		gone := fmt.Sprint("n", rng.IntN(2000))
+		m.Delete(gone)
+		delete(dup, gone)
 		m.Set(v)
 		dup[v.key] = v.value
 		if got, ok := m.Get(v.key); !ok || got != v {

@@ -106,6 +106,37 @@ func (e *Entry) Present(p Policy) bool {
 // Member reports whether the entry is of a node, and the node is in the ring.
 func (e *Entry) Member(p Policy) bool { return e.Present(p) && IsNode(e.id) }
 
+// Collectable reports whether the entry may be deleted once it is old: the node left or was
+// evicted, and the entry holds no decision of an operator.
+func (e *Entry) Collectable() bool {
+	if e.Present(AddWins) || e.Len() == 0 || !IsNode(e.id) {
+		return false
+	}
+	for _, op := range e.Ops() {
+		if op.Reason == Removed {
+			return false
+		}
+	}
+	return true
+}
+
+// Supersedes reports whether e supersedes an operation that o still holds.
+func (e *Entry) Supersedes(o *Entry) bool {
+	context := e.Context()
+next:
+	for dot := range o.Ops() {
+		for d := range e.Ops() {
+			if d == dot {
+				continue next
+			}
+		}
+		if context.Covers(dot) {
+			return true
+		}
+	}
+	return false
+}
+
 // Fenced reports whether a member that has the entry mine of a node must refuse
 // what the node says of placement, by the entry that the node has of itself: it
 // was removed and does not know it yet.

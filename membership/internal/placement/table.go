@@ -13,7 +13,7 @@ import (
 const DefaultLimit = 1 << 16
 
 // ErrFull reports that there is no room for a new id. Those of nodes that were
-// removed take room, too: nothing is ever forgotten.
+// removed take room, too, until their tombstones are collected.
 var ErrFull = errors.New("too many node IDs")
 
 // A Table holds the entries of all ids. The zero Table is empty.

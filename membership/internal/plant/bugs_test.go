@@ -193,7 +193,7 @@ var detectorBugs = []bug{
 		{"liveness/suspicion.go", "func (s *suspicion) said(member string) int {", "$0 return -1;"},
 	}},
 	{"keep a suspicion after it is refuted", []check{detector}, []patch{
-		{"liveness/detector.go", "delete(d.suspicions, r.Node)", ""},
+		{"liveness/detector.go", "s := d.suspicions[r.Node]\n\tdelete(d.suspicions, r.Node)", "s := d.suspicions[r.Node]"},
 	}},
 	{"count this node's own stalls toward other members' timeouts", []check{detector}, []patch{
 		{"liveness/detector.go", "if late > d.cfg.Period/4", "$0 && false"},

@@ -25,9 +25,9 @@ const (
 // trailingMax limits how many bytes after the state are read and counted.
 const trailingMax = 4096
 
-// Version is the version of the files that this package writes, the encoding of
-// the state included, and the only one that it reads.
-const Version = 1
+// Version is the latest version that this package reads. The version of a file covers the
+// encoding of its state, so the caller chooses it, from 1 to Version.
+const Version = 2
 
 // A DamageError says where a file stops making sense.
 type DamageError struct {
@@ -41,14 +41,14 @@ func (e *DamageError) Error() string { return fmt.Sprintf("damaged at byte %d: %
 type VersionError struct{ Version uint32 }
 
 func (e *VersionError) Error() string {
-	return fmt.Sprintf("unsupported format version %d; this program reads version %d", e.Version, Version)
+	return fmt.Sprintf("unsupported format version %d; this program reads versions 1 to %d", e.Version, Version)
 }
 
 // AppendFile appends the file of a state to dst.
-func AppendFile(dst []byte, seq uint64, state []byte) []byte {
+func AppendFile(dst []byte, version uint32, seq uint64, state []byte) []byte {
 	at := len(dst)
 	dst = append(dst, magic...)
-	dst = binary.BigEndian.AppendUint32(dst, Version)
+	dst = binary.BigEndian.AppendUint32(dst, version)
 	dst = binary.BigEndian.AppendUint64(dst, seq)
 	dst = binary.BigEndian.AppendUint64(dst, uint64(len(state)))
 	dst = binary.BigEndian.AppendUint32(dst, sum(state))
@@ -70,7 +70,7 @@ func ParseFile(file []byte) (seq uint64, state []byte, err error) {
 		return 0, nil, &DamageError{int64(len(magic)), "header checksum mismatch"}
 	}
 	seq = binary.BigEndian.Uint64(file[12:])
-	if v := binary.BigEndian.Uint32(file[8:]); v != Version {
+	if v := binary.BigEndian.Uint32(file[8:]); v == 0 || v > Version {
 		return seq, nil, &VersionError{v}
 	}
 	state = file[headerLen:]

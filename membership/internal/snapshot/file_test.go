@@ -17,13 +17,13 @@ func TestFileLayout(t *testing.T) {
 		"\xe3\x06\x92\x83" + // CRC32C, by its check value
 		"\x61\xec\xeb\xf2" + // CRC32C of all before
 		"123456789"
-	if got := snapshot.AppendFile(nil, 7, []byte("123456789")); string(got) != want {
+	if got := snapshot.AppendFile(nil, 1, 7, []byte("123456789")); string(got) != want {
 		t.Errorf("file is %q, want %q", got, want)
 	}
 }
 
 func TestParseFileSaysWhatIsWrong(t *testing.T) {
-	whole := snapshot.AppendFile(nil, 7, []byte("the state"))
+	whole := snapshot.AppendFile(nil, 1, 7, []byte("the state"))
 	edit := func(at int, b byte) []byte {
 		file := bytes.Clone(whole)
 		file[at] = b
@@ -62,10 +62,10 @@ func TestParseFileSaysWhatIsWrong(t *testing.T) {
 // very file that its state makes, or two files would stand for one state and a
 // byte of one of them would be checked by nothing.
 func FuzzParseFile(f *testing.F) {
-	whole := snapshot.AppendFile(nil, 7, []byte("the state"))
+	whole := snapshot.AppendFile(nil, 1, 7, []byte("the state"))
 	f.Add([]byte(nil))
 	f.Add(whole)
-	f.Add(snapshot.AppendFile(nil, 0, nil))
+	f.Add(snapshot.AppendFile(nil, snapshot.Version, 0, nil))
 	f.Add(whole[:len(whole)-1])                        // cut short
 	f.Add(append(bytes.Clone(whole), 0))               // and too long
 	f.Add(append(whole[:20:20], whole[headerEnd:]...)) // without half of its header
@@ -75,7 +75,7 @@ func FuzzParseFile(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if again := snapshot.AppendFile(nil, seq, state); !bytes.Equal(again, file) {
+		if again := snapshot.AppendFile(nil, uint32(file[11]), seq, state); !bytes.Equal(again, file) {
 			t.Fatalf("accepted %x, which is %x", file, again)
 		}
 	})

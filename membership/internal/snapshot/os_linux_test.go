@@ -21,19 +21,19 @@ func TestDiskFull(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := store.Save([]byte("one")); err != nil {
+	if err := store.Save(1, []byte("one")); err != nil {
 		t.Fatal(err)
 	}
 	fresh := filepath.Join(dir, "state.new")
 	if err := os.Symlink("/dev/full", fresh); err != nil {
 		t.Fatal(err)
 	}
-	err = store.Save([]byte("two"))
+	err = store.Save(1, []byte("two"))
 	want := "write " + fresh + ": no space left on device; free some disk space; the previously saved state is intact"
 	if !errors.Is(err, snapshot.ErrFull) || err.Error() != want {
 		t.Errorf("error %v, want %s", err, want)
 	}
-	if err := store.Save([]byte("three")); err != nil {
+	if err := store.Save(1, []byte("three")); err != nil {
 		t.Errorf("with room again: %v", err)
 	}
 	store.Close()

@@ -21,7 +21,7 @@ func TestStatesOutliveTheirStore(t *testing.T) {
 		if string(found.State) != want || found.Seq != uint64(i) || found.Warning != nil {
 			t.Errorf("found %q, sequence %d, warning %v, want %q, %d", found.State, found.Seq, found.Warning, want, i)
 		}
-		if err := store.Save([]byte([]string{"one", "two", "three", "four"}[i])); err != nil {
+		if err := store.Save(1, []byte([]string{"one", "two", "three", "four"}[i])); err != nil {
 			t.Fatal(err)
 		}
 		if err := store.Close(); err != nil {
@@ -41,7 +41,7 @@ func TestSaveOverRemains(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "state.new"), make([]byte, 1000), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := store.Save([]byte("one")); err != nil {
+	if err := store.Save(1, []byte("one")); err != nil {
 		t.Fatal(err)
 	}
 	store.Close()
@@ -95,7 +95,7 @@ func TestOpenBelowAFile(t *testing.T) {
 // exhaust memory, and a state of any size still loads.
 func TestReadFileStopsAfterTheState(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state.a")
-	whole := snapshot.AppendFile(nil, 7, make([]byte, 1<<20))
+	whole := snapshot.AppendFile(nil, 1, 7, make([]byte, 1<<20))
 	for _, tt := range []struct {
 		file []byte
 		size int64

@@ -51,7 +51,7 @@ func life(d *disk, known, tried *uint64) error {
 	*known = n
 	for range 6 {
 		*tried++
-		if store.Save(stateOf(*tried)) == nil {
+		if store.Save(1, stateOf(*tried)) == nil {
 			*known = *tried
 		}
 	}
@@ -98,7 +98,7 @@ func TestSaveAfterFailures(t *testing.T) {
 		saved, failures := uint64(0), 0
 		for n := uint64(1); n <= 40; n++ {
 			d.faulty = []float64{0, 0.5}[n%2]
-			err := store.Save(stateOf(n))
+			err := store.Save(1, stateOf(n))
 			if err == nil {
 				saved = n
 				continue

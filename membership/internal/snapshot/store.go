@@ -73,8 +73,8 @@ func Open(dir string, disk Disk) (*Store, Found, error) {
 // Save returns once the state outlasts a power cut, in place of the one before. It
 // costs two syncs. After an error, an [Error], the state may be on disk or not;
 // the last one that was saved is, and Save can be tried again.
-func (s *Store) Save(state []byte) error {
-	s.file = AppendFile(s.file[:0], s.seq+1, state)
+func (s *Store) Save(version uint32, state []byte) error {
+	s.file = AppendFile(s.file[:0], version, s.seq+1, state)
 	fresh, at := s.path(freshName), 1-s.at
 	if err := s.write(fresh); err != nil {
 		_ = s.disk.Remove(fresh) // for the room that it takes; the next Save writes over it anyway

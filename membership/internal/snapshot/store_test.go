@@ -22,7 +22,7 @@ func saved(t *testing.T, states ...string) (d *disk, newest, before string) {
 		t.Fatal(err)
 	}
 	for _, state := range states {
-		if err := store.Save([]byte(state)); err != nil {
+		if err := store.Save(1, []byte(state)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -124,7 +124,7 @@ func TestDisorderIsToldAndMended(t *testing.T) {
 		{
 			"the newest put back from a copy of long ago",
 			func(t *testing.T, d *disk, newest, _ string) {
-				d.overwrite(t, newest, snapshot.AppendFile(nil, 1, []byte("old")))
+				d.overwrite(t, newest, snapshot.AppendFile(nil, 1, 1, []byte("old")))
 			},
 			"three",
 			"read /var/lib/node/state.b: holds state 1, but the other file holds state 3: stale, possibly restored from an old copy; using the newer state",
@@ -149,7 +149,7 @@ func TestDisorderIsToldAndMended(t *testing.T) {
 				if i == 0 && string(found.State) != tt.state {
 					t.Errorf("found %q, want %q", found.State, tt.state)
 				}
-				if err := store.Save([]byte("next")); err != nil {
+				if err := store.Save(1, []byte("next")); err != nil {
 					t.Fatal(err)
 				}
 				store.Close()
@@ -161,8 +161,8 @@ func TestDisorderIsToldAndMended(t *testing.T) {
 // What cannot be read is not taken for nothing: a node that forgot its promises
 // must not start as if it had made none.
 func TestOpenRefuses(t *testing.T) {
-	later := snapshot.AppendFile(nil, 9, []byte("of tomorrow"))
-	later[11]++ // the version
+	later := snapshot.AppendFile(nil, 1, 9, []byte("of tomorrow"))
+	later[11] = snapshot.Version + 1
 	binary.BigEndian.PutUint32(later[32:], crc32.Checksum(later[:32], crc32.MakeTable(crc32.Castagnoli)))
 	tests := []struct {
 		name    string
@@ -191,7 +191,7 @@ func TestOpenRefuses(t *testing.T) {
 		{
 			"written by a later version",
 			func(t *testing.T, d *disk, _, before string) { d.overwrite(t, before, later) },
-			"read /var/lib/node/state.a: unsupported format version 2; this program reads version 1; " +
+			"read /var/lib/node/state.a: unsupported format version 3; this program reads versions 1 to 2; " +
 				"run the version that wrote it, or remove the directory to start as a new node",
 		},
 		{

@@ -1,0 +1,226 @@
+package core_test
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/internal/core"
+	"github.com/clusterluck/clusterluck/membership/internal/liveness"
+)
+
+const retention = 4 * time.Second
+
+// collecting returns a ring whose members have disks and collect tombstones.
+func collecting(t *testing.T, c core.Config, names ...string) *world {
+	c.Durable, c.ForgetAfter = true, retention
+	w := newWorld(t, c, names...)
+	for _, name := range names[1:] {
+		w.must(w.meet(name, names[0]))
+	}
+	w.run(2 * time.Second)
+	return w
+}
+
+func (w *world) must(err error) {
+	w.t.Helper()
+	if err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+func (w *world) fresh(name string) { w.start(name, core.State{Rec: liveness.Rec{Node: name}}) }
+
+func (w *world) leave(name string) {
+	w.t.Helper()
+	w.must(w.command(name, func(m *member, out *core.Output) core.Ticket { return m.Leave(w.now, out) }).Err)
+}
+
+// churn has a new node join through via and leave, and waits for the collection of its tombstone.
+func (w *world) churn(via string) string {
+	w.t.Helper()
+	name := fmt.Sprint("pod", len(w.names))
+	w.fresh(name)
+	w.must(w.rejoin(name, via))
+	w.leave(name)
+	w.kill(name)
+	w.run(3*retention + 2*time.Second)
+	return name
+}
+
+func (w *world) knows(name, id string) bool {
+	_, entry := w.nodes[name].Entries().Get(id)
+	_, rec := w.nodes[name].Records().Get(id)
+	return entry || rec
+}
+
+func (w *world) collections(name string) uint64 {
+	return core.Collections(w.nodes[name].Identity().Era)
+}
+
+// restart replaces a process by one that starts from a disk.
+func (w *world) restart(name string, disk *core.State) {
+	w.kill(name)
+	w.start(name, *disk)
+}
+
+func TestCollectionForgetsAllButRemovals(t *testing.T) {
+	w := collecting(t, core.Config{RemoveDownAfter: 2 * time.Second}, "a", "b", "c", "crashed", "removed")
+	w.must(w.remove("a", "removed"))
+	w.kill("crashed")
+	left := w.churn("b")
+	w.run(30 * time.Second)
+	w.agree("a:1 b:1 c:1", "a", "b", "c")
+	if w.knows("c", left) || w.knows("c", "crashed") {
+		t.Errorf("c still knows %s or the evicted node", left)
+	}
+	w.kill("removed")
+	w.fresh("removed")
+	if err := w.rejoin("removed", "c"); !errors.Is(err, core.ErrRemoved) {
+		t.Errorf("the removed node rejoins without its disk: %v", err)
+	}
+	w.fresh(left)
+	w.must(w.rejoin(left, "c"))
+}
+
+func TestOldDisk(t *testing.T) {
+	for behind := 1; behind <= 3; behind++ {
+		t.Run(fmt.Sprint(behind, " collections behind"), func(t *testing.T) {
+			w := collecting(t, core.Config{}, "a", "b", "c", "gone")
+			w.must(w.update("a", "c", 7))
+			w.run(2 * time.Second)
+			backup := w.nodes["c"].disk
+			w.leave("gone")
+			w.kill("gone")
+			for w.run(4 * retention); w.collections("a") < uint64(behind); {
+				w.churn("a")
+			}
+			w.partition([]string{"c"})
+			w.restart("c", backup)
+			w.must(w.update("c", "b", 5))
+			w.partition()
+			w.run(5 * time.Second)
+			w.agree("a:1 b:5 c:7", "a", "b", "c")
+			if got := w.count("c", core.Reloaded, "c"); got != min(behind-1, 1) || w.count("a", core.Entered, "gone") != 1 {
+				t.Errorf("c reloaded %d times, and the former member entered %d times", got, w.count("a", core.Entered, "gone"))
+			}
+		})
+	}
+}
+
+// A node whose tombstone is gone must not return through its old disk.
+func TestForgottenNodeCountsAsEvicted(t *testing.T) {
+	for _, readmit := range []bool{false, true} {
+		w := collecting(t, core.Config{RemoveDownAfter: 2 * time.Second, AutoReadmit: readmit}, "a", "b", "c")
+		w.kill("c")
+		w.run(30 * time.Second)
+		w.churn("a")
+		w.start("c", *w.nodes["c"].disk)
+		w.run(5 * time.Second)
+		if w.count("c", core.Ousted, "c") != 1 || w.nodes["c"].StaysOut() == readmit {
+			t.Errorf("readmit %v: c was ousted %d times, and has the ring [%s]", readmit, w.count("c", core.Ousted, "c"), w.ring("c"))
+		}
+		if !readmit {
+			w.agree("a:1 b:1", "a", "b")
+			w.must(w.insert("a", "c", 1))
+			w.run(5 * time.Second)
+		}
+		w.agree("a:1 b:1 c:1", "a", "b", "c")
+	}
+}
+
+func TestCrowdedNamesBlockers(t *testing.T) {
+	w := collecting(t, core.Config{MaxEntries: 8}, "a", "b", "down")
+	w.kill("down")
+	pod := w.churn("a")
+	w.run(10 * time.Second)
+	named := func(e core.Event) bool { return e.Kind == core.Crowded && strings.HasSuffix(e.Why, "waits for down") }
+	if b := w.nodes["b"]; !slices.ContainsFunc(b.events, named) || !slices.Equal(b.Blockers(), []string{"down"}) || !w.knows("b", pod) {
+		t.Errorf("b reports the blockers %q after %d collections", b.Blockers(), w.collections("b"))
+	}
+	w.start("down", *w.nodes["down"].disk)
+	w.run(5 * time.Second)
+	if b := w.nodes["b"]; len(b.Blockers()) > 0 || w.knows("b", pod) {
+		t.Errorf("after the member returned, b reports the blockers %q", b.Blockers())
+	}
+}
+
+func TestCollectionNeedsEveryMemberToOptIn(t *testing.T) {
+	w := collecting(t, core.Config{}, "a", "b")
+	w.config.ForgetAfter = 0
+	w.fresh("c")
+	w.must(w.meet("c", "a"))
+	if pod := w.churn("a"); !w.knows("a", pod) {
+		t.Error("a collected without the vote of c")
+	}
+}
+
+// An older release sends no features.
+func TestOlderReleaseIsKeptOut(t *testing.T) {
+	w := collecting(t, core.Config{}, "a", "b", "old")
+	w.churn("a")
+	w.loses = func(from string, m core.Message) bool {
+		if hello, ok := m.(*core.Hello); ok && strings.HasPrefix(from, "old") {
+			hello.Features = 0
+		} else if meet, ok := m.(*core.Meet); ok && strings.HasPrefix(from, "old") {
+			meet.Features = 0
+		}
+		return false
+	}
+	w.kill("old")
+	w.fresh("old")
+	w.fresh("older")
+	if err := errors.Join(w.meet("older", "a"), w.meet("b", "older")); !errors.Is(err, core.ErrOtherRing) || w.knows("a", "older") {
+		t.Errorf("meeting an older release: %v", err)
+	}
+	w.run(30 * time.Second)
+	if r, _ := w.nodes["a"].Records().Get("old"); r.Status != liveness.Down || w.count("a", core.Foreign, "old") == 0 {
+		t.Errorf("the downgraded member is %v, and was reported %d times", r.Status, w.count("a", core.Foreign, "old"))
+	}
+}
+
+// The nodes of the ring with fewer collections join the other one by one.
+func TestMeetAcrossEras(t *testing.T) {
+	for _, pair := range [...][2]string{{"a", "x"}, {"x", "a"}} {
+		w := collecting(t, core.Config{}, "a", "b")
+		w.churn("a")
+		for _, name := range []string{"x", "y", "z", "removed"} {
+			w.fresh(name)
+			w.must(w.meet(name, "x"))
+		}
+		w.must(errors.Join(w.update("x", "y", 4), w.remove("x", "removed")))
+		w.run(time.Second)
+		w.must(w.meet(pair[0], pair[1]))
+		w.run(10 * time.Second)
+		w.agree("a:1 b:1 x:1 y:4 z:1", "a", "b", "x", "y", "z")
+		if !w.knows("b", "removed") {
+			t.Error("the removal in the other ring is lost")
+		}
+	}
+}
+
+// Two rings that have evicted each other and collected separately become one again.
+func TestDivergedRingsReunite(t *testing.T) {
+	for _, lead := range []int{0, 3} {
+		w := collecting(t, core.Config{RemoveDownAfter: 2 * time.Second, SplitBrain: core.AnyStays, AutoReadmit: true}, "a", "b", "c", "d")
+		w.apart = func(p, q string) bool { return len(p) == 1 && len(q) == 1 && p < "c" != (q < "c") }
+		for _, pair := range []string{"ac", "ad", "bc", "bd"} {
+			w.cut(pair[:1], pair[1:], false)
+		}
+		w.run(time.Minute)
+		for range lead {
+			w.churn("a")
+			w.churn("a")
+			w.churn("c")
+		}
+		w.partition()
+		for _, pair := range []string{"ac", "db", "ca", "bd", "ab", "cd"} {
+			_ = w.rejoin(pair[:1], pair[1:]) // as seed searches do; it fails if the node is ousted meanwhile
+			w.run(3 * time.Second)
+		}
+		w.agree("a:1 b:1 c:1 d:1", "a", "b", "c", "d")
+	}
+}
