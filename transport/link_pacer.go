@@ -91,11 +91,12 @@ func (p *pacer) observe(beside uint32, now time.Time) {
 }
 
 // limit returns the number of bytes that may be in flight.
-// While p is draining, that is a quarter of the bandwidth-delay product.
+// While p is draining, that is one chunk: a mark behind more would count their transmission
+// as part of the base.
 func (p *pacer) limit(now time.Time) int64 {
 	switch {
 	case p.isDraining(now):
-		return max(scale(p.window/4, p.base, p.base+queueDelay(p.base)), wire.ChunkMax)
+		return wire.ChunkMax
 	case now.After(p.sharedUntil):
 		return max(p.window, pacerAlone)
 	}
