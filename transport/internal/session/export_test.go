@@ -47,7 +47,7 @@ func (s *Secrets) PSK(i int, r Role) (psk [keyLen]byte, ok bool) {
 
 // NewRecords returns a session over c that sends and receives with the keys given.
 func NewRecords(c net.Conn, send, receive [keyLen]byte, rekeyEvery uint64) *Session {
-	return newSession(c, c, Peer{Remote: "peer"}, noise.UnsafeNewCipherState(suite, send, 0), noise.UnsafeNewCipherState(suite, receive, 0), rekeyEvery)
+	return newSession(c, c, Peer{Remote: "peer"}, noise.UnsafeNewCipherState(newSuite(), send, 0), noise.UnsafeNewCipherState(newSuite(), receive, 0), rekeyEvery)
 }
 
 // Held returns the bytes of buffer that s holds for what it receives.

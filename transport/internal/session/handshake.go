@@ -30,9 +30,6 @@ const (
 	bindingLen    = 32
 )
 
-// suite never changes.
-var suite = noise.NewCipherSuite(noise.DH25519, noise.CipherAESGCM, noise.HashSHA256)
-
 // newNoise begins a handshake. Everything that both ends must agree on without
 // having said so is in the prologue: the initiator's preamble and the binding to
 // TLS, which is empty without TLS.
@@ -40,7 +37,7 @@ func newNoise(initiator bool, psk *[keyLen]byte, preamble, binding []byte, rando
 	prologue := append([]byte(prologueLabel), preamble...)
 	prologue = append(prologue, byte(len(binding)))
 	return noise.NewHandshakeState(noise.Config{
-		CipherSuite:  suite,
+		CipherSuite:  newSuite(),
 		Random:       random,
 		Pattern:      noise.HandshakeNN,
 		Initiator:    initiator,
