@@ -93,7 +93,7 @@ func (n *Node) handleReady(now time.Time, from string, m *Ready, out *Output) {
 // sendReady sends the era and the votes to the neighbors.
 func (n *Node) sendReady(now time.Time, out *Output) {
 	m := &Ready{Ring: n.ring, Table: n.table.Sum(), Votes: n.gc.votes}
-	for _, p := range n.floodLinks(now, false) {
+	for _, p := range n.floodLinks(now, 0) {
 		n.send(p.id, m, out)
 	}
 }

@@ -29,6 +29,10 @@ var floodBursts = [urgent]time.Duration{soft: 4, joins: 16}
 
 const floodsPerPeriod = 4
 
+// joinCircles is the number of circles on which joins are flooded. A member that misses both
+// copies learns of the join by anti-entropy, and is not suspected for it.
+const joinCircles = 2
+
 // newcomerFor is the number of Periods for which a member that joined or returned receives
 // floods on any link. It covers the time that its links to its neighbors take to open.
 const newcomerFor = patienceMax + 2
@@ -159,14 +163,21 @@ func (n *Node) tell(now time.Time, out *Output) {
 		return
 	}
 	m := &Rumor{Ring: n.ring, Self: n.entry(n.id), Entries: s.entries, Recs: s.recs, Accusations: s.accusations}
-	n.tellAll(m, n.floodLinks(now, !s.has[urgent]), s.pass, s.from, out)
+	successors := joinCircles
+	switch {
+	case s.has[urgent]:
+		successors = 0
+	case s.has[soft]:
+		successors = orders
+	}
+	n.tellAll(m, n.floodLinks(now, successors), s.pass, s.from, out)
 }
 
 // floodLinks returns the peers to which a flood goes. In a sparse mesh it omits the links
 // that calls and indirect probes have opened, of which there may be one to every member,
-// unless half of the neighbors are not linked. If oneWay is set and all successors are
-// linked, it also omits the predecessors: every member still receives a copy on each circle.
-func (n *Node) floodLinks(now time.Time, oneWay bool) []*peer {
+// unless half of the neighbors are not linked. If successors is positive and that many are
+// linked, it also omits the other neighbors: every member receives a copy on each such circle.
+func (n *Node) floodLinks(now time.Time, successors int) []*peer {
 	links := make([]*peer, 0, n.peers.up)
 	wanted, linked := 0, 0
 	for _, p := range n.peers.list {
@@ -183,16 +194,18 @@ func (n *Node) floodLinks(now time.Time, oneWay bool) []*peer {
 	if !n.around.sparse || 2*linked <= wanted {
 		return links
 	}
+	next := make([]string, 0, orders)
 	for _, id := range n.around.next {
-		p := n.peers.get(id)
-		oneWay = oneWay && p != nil && p.up && !p.stranger
+		if p := n.peers.get(id); len(next) < successors && p != nil && p.up && !p.stranger {
+			next = append(next, id)
+		}
 	}
 	return slices.DeleteFunc(links, func(p *peer) bool {
 		switch {
 		case now.Before(p.arrived.Add(newcomerFor * n.cfg.Period)):
 			return false
-		case oneWay:
-			return !slices.Contains(n.around.next[:], p.id)
+		case successors > 0 && len(next) == successors:
+			return !slices.Contains(next, p.id)
 		}
 		return !p.wanted && !p.kept
 	})

@@ -57,7 +57,7 @@ func TestFloodsSkipLinksOpenedOnDemand(t *testing.T) {
 		change    func()
 	}{
 		{"update", 8, func() { _ = w.update("n03", "n04", 5) }},
-		{"join", 5, func() { w.join("new") }},
+		{"join", 3, func() { w.join("new") }},
 	} {
 		got := sent[*core.Rumor](w, func() { tt.change(); w.run(50 * time.Millisecond) })
 		if want := tt.perMember * len(w.names); got > want {
@@ -102,4 +102,25 @@ func TestOnlySoftUpdatesWait(t *testing.T) {
 	everywhere("a change of weight", func(at string) bool { return w.ring(at) == w.ring("n31") })
 	w.kill("n33")
 	everywhere("a crash", func(at string) bool { return record(at, "n33").Status == liveness.Down })
+}
+
+// A seed that lags behind receives every Meet several times.
+func TestRepeatedMeetsGetTheTablesOnce(t *testing.T) {
+	w := sparseWorld(t)
+	welcomes, tables := 0, 0
+	w.loses = func(_ string, m core.Message) bool {
+		welcome, ok := m.(*core.Welcome)
+		if !ok {
+			return false
+		}
+		if welcomes++; len(welcome.Entries) > 0 {
+			tables++
+		}
+		return welcomes < 4
+	}
+	w.join("new")
+	if w.run(5 * time.Second); tables != 1 {
+		t.Errorf("%d of %d welcomes carried the tables, want 1", tables, welcomes)
+	}
+	w.agree(w.ring("n00"), w.names...)
 }

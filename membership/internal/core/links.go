@@ -43,6 +43,7 @@ type peer struct {
 	stranger bool          // it said that it is alone, or in another ring, or nothing yet
 	foreign  bool          // an event told that it is in another ring
 	heard    bool          // it said which ring it is in, since there is the link
+	welcomed bool          // it was sent the tables in a Welcome on this link
 	told     bool          // its last digest, which is in digest, differed from this node's
 	greeted  time.Time     // when it was last told who this node is, though it is a stranger
 	patience time.Duration // until it is told again
@@ -118,7 +119,7 @@ func (n *Node) LinkUp(now time.Time, node string, out *Output) {
 		n.peers.up++
 	}
 	p.told, p.stranger, p.foreign, p.heard = false, true, false, false // until it says who it is
-	p.legacy, p.era = false, 0
+	p.legacy, p.era, p.welcomed = false, 0, false
 	n.greet(node, out)
 	if p.wanted && !p.kept {
 		n.keep(p, out)

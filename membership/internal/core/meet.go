@@ -232,7 +232,8 @@ func (n *Node) handleMeet(now time.Time, from string, m *Meet, out *Output) {
 }
 
 // welcome tells a node that this one is in the ring. A node that is not yet in it also gets
-// the tables or, if they are large, the first members.
+// the tables or, if they are large, the first members. In a sparse mesh it gets them once per
+// link: a busy seed would otherwise fall further behind with every repeated Meet.
 func (n *Node) welcome(to string, t Ticket, out *Output) {
 	if n.excludes(to) {
 		return
@@ -240,8 +241,9 @@ func (n *Node) welcome(to string, t Ticket, out *Output) {
 	own := n.entry(n.id)
 	peer := n.entry(to)
 	m := &Welcome{Ticket: t, Ring: n.ring.Name, Self: own, Peer: peer, RingIDs: ringIDsOf(&n.table), Era: n.gc.era}
-	switch p := n.peers.get(to); {
-	case p != nil && !p.stranger:
+	p := n.peers.get(to)
+	switch {
+	case p != nil && (!p.stranger || p.welcomed && n.around.sparse):
 	case n.table.Len() <= itemsMax:
 		m.Entries = slices.Collect(n.table.All())
 		m.Recs = slices.Collect(n.det.Records().All())
@@ -255,6 +257,9 @@ func (n *Node) welcome(to string, t Ticket, out *Output) {
 				break
 			}
 		}
+	}
+	if p != nil && len(m.Entries) > 0 {
+		p.welcomed = true
 	}
 	n.send(to, m, out)
 }

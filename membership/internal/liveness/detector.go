@@ -44,10 +44,11 @@ type Detector struct {
 	flaps      map[string]flap
 	timers     timers
 
-	health int     // how much slower than usual to judge others: Lifeguard's local health multiplier, 0 to healthMax
-	slow   instant // when it was last late, by a little
-	muted  instant // until when this member accuses nobody
-	deaf   uint8   // one bit for each of the last nodes that proved to live: this member does not hear it
+	health    int     // how much slower than usual to judge others: Lifeguard's local health multiplier, 0 to healthMax
+	slow      instant // when it was last late, by a little
+	busyUntil instant // until when a late timer counts as overload
+	muted     instant // until when this member accuses nobody
+	deaf      uint8   // one bit for each of the last nodes that proved to live: this member does not hear it
 
 	ailed    instant // when health last changed, or would have
 	answered instant // when the last ack arrived, or there was no peer to send one
@@ -222,7 +223,23 @@ func (d *Detector) wake(now time.Time) {
 		d.ail(int((gap + d.cfg.Period - 1) / d.cfg.Period))
 		d.muted = t + d.cfg.Period
 	}
+	if late > d.cfg.Period/16 {
+		d.busyUntil = t + busyFor*d.cfg.Period
+	}
 	d.now = t
+}
+
+// busyFor is the number of Periods for which a member counts as overloaded after a late timer.
+const busyFor = 4
+
+// heal lowers the local health multiplier after an ack. An overloaded member of a sparse mesh
+// stays above [dialHealthMax] once it is there: most of its probes still succeed, and if each
+// restored its pace, the rest would keep the cluster busy with suspicions and handshakes.
+func (d *Detector) heal() {
+	sparse := len(d.peers.turns)+len(d.peers.fallen) < d.members-1
+	if !sparse || d.now >= d.busyUntil || d.health > dialHealthMax+1 {
+		d.ail(-1)
+	}
 }
 
 // ail worsens what the member thinks of its own health, or betters it.

@@ -253,7 +253,7 @@ func (d *Detector) handleAck(from string, m *Ack, out *Output) {
 	}
 	p := d.probes[i]
 	d.probes = slices.Delete(d.probes, i, i+1)
-	d.ail(-1)
+	d.heal()
 	d.noteReach(m.Reach)
 	if peer := d.peers.byNode[p.node]; peer != nil && p.node == from {
 		peer.astray, peer.failures = 0, 0

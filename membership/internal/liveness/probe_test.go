@@ -605,3 +605,21 @@ func TestLateMemberOpensNoLinksForIndirectProbes(t *testing.T) {
 		t.Errorf("a late member dials %v and sends %d NACKs, want only a NACK", r.out.Dials, nacks)
 	}
 }
+
+// An overloaded member's probes mostly succeed. In a sparse mesh that must not restore its pace.
+func TestOverloadedMemberStaysPatient(t *testing.T) {
+	for members, want := range map[int]int{5: 0, 100: 3} {
+		r := newRig(t, "a", "b", "c", "d")
+		r.d.Resize(members)
+		for range 20 {
+			r.now = r.d.Deadline().Add(100 * time.Millisecond)
+			r.pass(0, all)
+		}
+		if got := r.d.Health(); got != want {
+			t.Errorf("%d members: got a multiplier of %d under overload, want %d", members, got, want)
+		}
+		if r.pass(10*time.Second, all); r.d.Health() != 0 {
+			t.Errorf("%d members: got a multiplier of %d after the overload, want 0", members, r.d.Health())
+		}
+	}
+}

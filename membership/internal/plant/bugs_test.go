@@ -154,7 +154,7 @@ var coreBugs = []bug{
 		{"core/broadcast.go", "|| !n.broadcasts.add(now, m)", "$0 && false"},
 	}},
 	{"never forward broadcasts", []check{simulator}, []patch{
-		{"core/broadcast.go", "n.tellAll(m, n.floodLinks(now, false), m.Pass, from, out)", ""},
+		{"core/broadcast.go", "n.tellAll(m, n.floodLinks(now, 0), m.Pass, from, out)", ""},
 	}},
 	{"never resend a missed broadcast", []check{simulatorFrom(169)}, []patch{
 		{"core/broadcast.go", "func (n *Node) offerBroadcasts(to string, out *Output) {", "$0 return;"},
