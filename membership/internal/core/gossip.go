@@ -163,14 +163,28 @@ func (n *Node) tell(now time.Time, out *Output) {
 		return
 	}
 	m := &Rumor{Ring: n.ring, Self: n.entry(n.id), Entries: s.entries, Recs: s.recs, Accusations: s.accusations}
-	successors := joinCircles
-	switch {
-	case s.has[urgent]:
-		successors = 0
-	case s.has[soft]:
-		successors = orders
+	n.tellAll(m, n.floodLinks(now, n.successors(now, &s)), s.pass, s.from, out)
+}
+
+// twoWayBurst is the number of urgent floods that go to all neighbors, which saves a hop or
+// two. The burst refills at floodsPerPeriod.
+const twoWayBurst = 3
+
+// successors returns the number of successors to which the updates s are flooded, or 0 for
+// all neighbors. It counts an urgent flood against its burst.
+func (n *Node) successors(now time.Time, s *pendingGossip) int {
+	if !s.has[urgent] && !s.has[soft] {
+		return joinCircles
 	}
-	n.tellAll(m, n.floodLinks(now, successors), s.pass, s.from, out)
+	step := n.cfg.Period / floodsPerPeriod
+	if !s.has[urgent] || n.flooded[urgent].After(now.Add((twoWayBurst-1)*step)) {
+		return orders
+	}
+	if n.flooded[urgent].Before(now) {
+		n.flooded[urgent] = now
+	}
+	n.flooded[urgent] = n.flooded[urgent].Add(step)
+	return 0
 }
 
 // floodLinks returns the peers to which a flood goes. In a sparse mesh it omits the links

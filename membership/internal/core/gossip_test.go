@@ -124,3 +124,22 @@ func TestRepeatedMeetsGetTheTablesOnce(t *testing.T) {
 	}
 	w.agree(w.ring("n00"), w.names...)
 }
+
+func TestBurstOfUrgentUpdatesOmitsPredecessors(t *testing.T) {
+	w := sparseWorld(t)
+	const updates = 12
+	got := sent[*core.Rumor](w, func() {
+		for i := range updates {
+			w.do("n30", func(m *member, out *core.Output) { m.SetMeta(w.now, "n30:1", "", []byte{byte(i)}, out) })
+			w.run(20 * time.Millisecond)
+		}
+	})
+	if want := 5 * updates * len(w.names); got > want {
+		t.Errorf("%d updates took %d rumors, want at most %d", updates, got, want)
+	}
+	for _, at := range w.names {
+		if r, _ := w.nodes[at].Records().Get("n30"); !slices.Equal(r.Meta, []byte{updates - 1}) {
+			t.Errorf("%s has metadata %v, want the last update", at, r.Meta)
+		}
+	}
+}

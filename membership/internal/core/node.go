@@ -76,9 +76,9 @@ type Node struct {
 	peers      peers
 	around     neighbours
 	pending    pendingGossip
-	flooded    [urgent]time.Time // by priority: when the whole burst of floods is available again
-	syncAt     time.Time         // when to compare tables with a peer whose digest differs; zero if none does
-	synced     time.Time         // when the last Sync was sent
+	flooded    [urgent + 1]time.Time // by priority: when the whole burst of floods is available again
+	syncAt     time.Time             // when to compare tables with a peer whose digest differs; zero if none does
+	synced     time.Time             // when the last Sync was sent
 	transfer   transfer
 	load       load
 	writes     writes
