@@ -252,7 +252,8 @@ type savedState struct {
 	PastOwn     *placement.Entry   `cbor:"5,keyasint,omitempty"`
 	PastRingIDs []*placement.Entry `cbor:"6,keyasint,omitempty"`
 
-	Era *core.Era `cbor:"7,keyasint,omitempty"` // only in files of version 2
+	Era     *core.Era `cbor:"7,keyasint,omitempty"` // only in files of version 2
+	PastEra uint64    `cbor:"8,keyasint,omitempty"`
 }
 
 // stateVersion returns the oldest file version that can hold s. A release without eras would
@@ -267,7 +268,7 @@ func stateVersion(s core.State) uint32 {
 func marshalState(s core.State) ([]byte, error) {
 	return wire.Marshal(&savedState{
 		Ring: s.Ring, Rec: &s.Rec, Entries: slices.Collect(s.Entries.All()), Recs: slices.Collect(s.Recs.All()),
-		PastOwn: s.Past.Own, PastRingIDs: s.Past.RingIDs, Era: s.Era,
+		PastOwn: s.Past.Own, PastRingIDs: s.Past.RingIDs, PastEra: s.Past.Era, Era: s.Era,
 	})
 }
 
@@ -281,7 +282,7 @@ func unmarshalState(data []byte) (s core.State, err error) {
 		return core.State{}, errors.New("the node's own record is missing")
 	}
 	s.Ring, s.Rec, s.Era = saved.Ring, *saved.Rec, saved.Era
-	s.Past.Own, s.Past.RingIDs = saved.PastOwn, saved.PastRingIDs
+	s.Past.Own, s.Past.RingIDs, s.Past.Era = saved.PastOwn, saved.PastRingIDs, saved.PastEra
 	for _, e := range saved.Entries {
 		s.Entries.Set(e)
 	}

@@ -193,11 +193,12 @@ func (n *Node) knowsAll(r Roster) bool {
 type Past struct {
 	Own     *placement.Entry
 	RingIDs []*placement.Entry
+	Era     uint64   // the ID of the last ring's era when the node came out of it
 	ring    Identity // that the ring IDs make
 }
 
 // exit returns the past with one ring more.
-func (p Past) exit(own *placement.Entry, ringIDs []*placement.Entry) Past {
+func (p Past) exit(own *placement.Entry, ringIDs []*placement.Entry, era uint64) Past {
 	all := slices.Clone(p.RingIDs)
 	for _, e := range ringIDs {
 		if i := slices.IndexFunc(all, func(o *placement.Entry) bool { return o.Key() == e.Key() }); i >= 0 {
@@ -206,10 +207,11 @@ func (p Past) exit(own *placement.Entry, ringIDs []*placement.Entry) Past {
 			all = append(all, e)
 		}
 	}
-	return Past{placement.Merge(own, p.Own), all, p.ring.with(all)}
+	return Past{placement.Merge(own, p.Own), all, era, p.ring.with(all)}
 }
 
 // recall tells a member of a ring that this node is out of it.
 func (n *Node) recall(to string, ring Identity, out *Output) {
+	ring.Era = n.past.Era
 	n.send(to, &Rumor{Ring: ring, Self: n.past.Own, Pass: PassFew, Out: true}, out)
 }

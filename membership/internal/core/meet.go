@@ -328,7 +328,7 @@ func (n *Node) listed(now time.Time, from string, m *Welcome, out *Output) {
 		return
 	}
 	ring := Identity{}.with(m.RingIDs)
-	if m.Era != nil && m.Peer.Present(placement.AddWins) && !n.past.Own.Supersedes(m.Peer) {
+	if m.Peer.Present(placement.AddWins) && !binds(n.past.Own, n.past.Era, m.Peer, n.ring.Era) {
 		n.past.Own = nil // the ring may have collected it
 	}
 	novel := placement.Merge(m.Peer, n.past.Own) != m.Peer

@@ -226,7 +226,7 @@ func (n *Node) nextAuthor() placement.Author {
 // why. It is a new author from now on, so that nothing it does can be mistaken for
 // what it did before. Links are closed, but for one that is still of use.
 func (n *Node) reset(now time.Time, why error, host string, out *Output) {
-	old := n.past.exit(n.entry(n.id), ringIDsOf(&n.table))
+	old := n.past.exit(n.entry(n.id), ringIDsOf(&n.table), n.ring.Era)
 	n.abandon(why, out)
 	var open peers
 	for _, p := range n.peers.list {

@@ -107,12 +107,12 @@ func New(now time.Time, c Config, s State, rng *rand.Rand, out *Output) *Node {
 	n.det = liveness.New(now, n.cfg.Liveness, liveness.Boot(now, s.Rec, rng), rng)
 	n.table = n.onlyAuthorized(placement.Table{Map: s.Entries.Clone()}, out)
 	n.settings = settingsOf(n.entry(placement.Config))
-	n.past = Past{}.exit(s.Past.Own, s.Past.RingIDs)
+	n.past = Past{}.exit(s.Past.Own, s.Past.RingIDs, s.Past.Era)
 	if ringIDs := ringIDsOf(&n.table); n.present(n.id) {
 		n.noteRingIDs(ringIDs)
 		n.setEra(now, s.Era)
 	} else if n.table.Len() > 0 {
-		n.past, n.table = n.past.exit(n.entry(n.id), ringIDs), placement.Table{}
+		n.past, n.table = n.past.exit(n.entry(n.id), ringIDs, s.Era.id()), placement.Table{}
 	}
 	n.det.Restore(&s.Recs)
 	n.resume(now, out)

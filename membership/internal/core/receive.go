@@ -255,8 +255,9 @@ func (n *Node) handleOutRumor(now time.Time, from string, m *Rumor, out *Output)
 	if p := n.peers.get(from); p != nil {
 		p.stranger = true
 	}
-	current := n.gc.era == nil || m.Self.Supersedes(n.entry(from)) // else it may have been collected
-	if current && (n.present(from) || !placement.Fenced(n.entry(from), m.Self)) {
+	mine := n.entry(from)
+	current := (mine != nil || n.gc.era == nil) && binds(m.Self, m.Ring.Era, mine, n.ring.Era) // else it may have been collected
+	if current && (n.present(from) || !placement.Fenced(mine, m.Self)) {
 		n.take(now, m.Self, m.Pass, from, out)
 	}
 	n.welcomeIfListed(from, out) // others did more than it knew of

@@ -14,12 +14,13 @@ type Do uint8
 
 // What users do, what becomes of nodes, and how messages arrive.
 const (
-	Insert Do = iota // A puts B into the ring
-	Update           // A gives B another weight
-	Remove           // A takes B out
-	Evict            // as Remove, and B comes back by itself
-	Leave            // A begins to leave
-	Meet             // A is to meet B
+	Insert  Do = iota // A puts B into the ring
+	Update            // A gives B another weight
+	Remove            // A takes B out
+	Evict             // as Remove, and B comes back by itself
+	Leave             // A begins to leave
+	Meet              // A is to meet B
+	Collect           // A deletes the tombstone of B, and begins an era
 
 	Depart  // A has left, whoever heard of it
 	Save    // A writes to its disk
@@ -64,9 +65,16 @@ func (w *world) do(x Step) bool {
 }
 
 // told returns a message of a view.
-func (w *world) told(x Step) message {
+func (w *world) told(x Step) envelope {
 	v := &w.views[x.A]
+	return envelope{v.message(x), v.era}
+}
+
+func (v *view) message(x Step) message {
 	to, k := uint8(x.B/keys%nodes), x.B%keys
+	if x.B >= 2*keys*nodes {
+		return message{inviting, v.from, to, v.ringIDs, v.table[v.from], v.table[to]}
+	}
 	if x.B >= keys*nodes {
 		return message{asking, v.from, to, v.ringIDs, v.table[v.from], v.table[to]}
 	}
@@ -106,6 +114,7 @@ func (w *world) command(what Do, i, k uint8) {
 	case what == Leave && !w.alone(i):
 		w.write(i, i, n.table[i], 0, placement.Left)
 		n.leaving = true
+	case what == Collect && w.collect(i, k):
 	default:
 		return
 	}
@@ -125,10 +134,11 @@ func (w *world) crash(how Do, i uint8) {
 		n.memory = memory{life: before.life}
 		n.disk = n.memory
 	}
-	n.asks, n.fresh, n.leaving = 0, 0, false
+	n.asks, n.fresh, n.leaving, n.unshared = 0, 0, false, 0
+	n.restored = n.restored || how != Restart && w.scope.collects()
 	if own := n.table[i]; own != 0 && !w.present(own) {
 		n.past, n.left = w.merge(n.past, own), n.left|n.ringIDs
-		n.table, n.ringIDs, n.met = table{}, 0, 0
+		n.table, n.ringIDs, n.met, n.era, n.pastEra = table{}, 0, 0, 0, n.era
 	}
 	w.reborn(i)
 	n.heard = w.knows(&n.memory)
@@ -145,13 +155,13 @@ func (w *world) crash(how Do, i uint8) {
 // arrives is another matter.
 func (w *world) spread(i uint8) {
 	n := &w.s.node[i]
-	v := view{from: i, ringIDs: n.ringIDs, asks: n.asks, table: n.table}
+	v := view{from: i, ringIDs: n.ringIDs, asks: n.asks, table: n.table, era: n.era}
 	if w.alone(i) {
 		v.ringIDs = n.fresh
 	} else {
 		v.to = w.links(i)
 	}
-	if v.to|v.asks != 0 {
+	if v.to|v.asks != 0 || v.era != 0 {
 		put(w.s.views[:], &w.s.nviews, w.view(v))
 	}
 }
@@ -176,12 +186,15 @@ func (w *world) steps(dst []Step) []Step {
 			if v.asks&(1<<to) != 0 {
 				dst = append(dst, Step{tell, id, keys*nodes + keys*to})
 			}
+			if n := &s.node[to]; n.ringIDs&v.ringIDs != 0 && w.later(v.era, n.era) && to != uint16(v.from) {
+				dst = append(dst, Step{tell, id, 2*keys*nodes + keys*to})
+			}
 			if v.to&(1<<to) == 0 {
 				continue
 			}
 			lists := w.present(v.table[to])
 			for k, e := range v.table {
-				if x := (Step{tell, id, keys*to + uint16(k)}); e != 0 && (lists || k == int(v.from)) && !w.dull(w.told(x)) {
+				if x := (Step{tell, id, keys*to + uint16(k)}); e != 0 && (lists || k == int(v.from)) && !w.dull(v.message(x)) {
 					dst = append(dst, x)
 				}
 			}

@@ -34,8 +34,10 @@ type book struct {
 	covered  [][]bool3 // by entry and record
 	shown    [][]bool3
 
-	messages  []message
-	messageOf map[message]mid
+	eras      []era
+	eraOf     map[era]uint16
+	messages  []envelope
+	messageOf map[envelope]mid
 	views     []view
 	viewOf    map[view]vid
 }
@@ -67,7 +69,8 @@ func answer(is bool) bool3 { return 1 + bool3(bit(is)) }
 func newBook(p placement.Policy) *book {
 	return &book{
 		policy: p, entries: make([]*placement.Entry, 1), facts: make([]fact, 1), numbers: map[string]eid{},
-		written: map[writing]eid{}, recordOf: map[record]rid{}, messageOf: map[message]mid{}, viewOf: map[view]vid{},
+		written: map[writing]eid{}, recordOf: map[record]rid{}, messageOf: map[envelope]mid{}, viewOf: map[view]vid{},
+		eras: make([]era, 1), eraOf: map[era]uint16{},
 	}
 }
 
@@ -89,7 +92,7 @@ func short(n int) uint16 {
 	return uint16(n)
 }
 
-func (b *book) message(m message) mid { return number(b.messageOf, &b.messages, m) }
+func (b *book) message(m envelope) mid { return number(b.messageOf, &b.messages, m) }
 
 func (b *book) view(v view) vid { return number(b.viewOf, &b.views, v) }
 

@@ -23,7 +23,7 @@ func (w *world) unique(r record) {
 }
 
 func (w *world) remembers(m *memory, id rid) bool {
-	return w.covers(m.table[w.records[id].key], id) || w.covers(m.past, id)
+	return w.covers(m.table[w.records[id].key], id) || w.covers(m.past, id) || w.collected(m.era, id) != 0
 }
 
 // knows returns the operations that a member knows of, as bits.
@@ -37,7 +37,7 @@ func (w *world) knows(m *memory) (bits uint16) {
 }
 
 // judge holds that a node's entry shows just the operations that the node ever heard
-// of and that no other of these came in place of.
+// of and that no other of these came in place of, or were collected.
 func (w *world) judge(i, k uint8) {
 	n := &w.s.node[i]
 	n.heard |= w.knows(&n.memory)
@@ -47,14 +47,15 @@ func (w *world) judge(i, k uint8) {
 		if n.heard&(1<<at) == 0 || w.records[id].key != k {
 			continue
 		}
-		replaced := false
+		tomb := w.collected(n.era, id)
+		replaced := tomb != 0 && !w.shows(tomb, id)
 		for at, o := range all {
 			replaced = replaced || o != id && n.heard&(1<<at) != 0 && w.covers(w.records[o].entry, id)
 		}
 		switch shows := w.shows(e, id); {
 		case shows && replaced:
 			w.flaw("%s restored a superseded operation: %s", keyName(i), w.showRecord(w.records[id]))
-		case !shows && !replaced:
+		case !shows && !replaced && tomb == 0:
 			w.flaw("%s lost an operation that was not superseded: %s", keyName(i), w.showRecord(w.records[id]))
 		case shows:
 			shown++
@@ -127,6 +128,9 @@ func (w *world) exchange(i, j uint8) {
 		w.send(message{asking, i, j, ringIDs, n.table[i], n.table[j]})
 	}
 	if !w.alone(i) && w.links(i)&(1<<j) != 0 {
+		if o := &w.s.node[j]; o.ringIDs&n.ringIDs != 0 && w.later(n.era, o.era) {
+			w.send(message{inviting, i, j, n.ringIDs, n.table[i], n.table[j]})
+		}
 		w.send(message{gossip, i, j, n.ringIDs, n.table[i], 0})
 		for _, e := range n.table {
 			if e != 0 && w.lists(i, j) {
@@ -135,7 +139,7 @@ func (w *world) exchange(i, j uint8) {
 		}
 	}
 	for at := 0; at < len(w.queue); at++ {
-		if m := w.queue[at]; m.kind != gossip || !w.dull(m) {
+		if m := w.queue[at]; m.kind != gossip || !w.dull(m.message) {
 			w.receive(m)
 		}
 	}
@@ -167,7 +171,7 @@ func (w *world) agree() {
 				w.flaw("%s lists %s, which is standalone", keyName(i), keyName(j))
 			case n.ringIDs&o.ringIDs == 0 && (n.ringIDs&o.left != 0 || n.left&o.ringIDs != 0 || w.removed(j, i) || n.met&(1<<j) == 0):
 				// Rightly in two rings: one is out of the other's, or never was in it.
-			case n.table != o.table:
+			case n.table != o.table || n.era != o.era:
 				w.flaw("%s lists %s, which has a different table", keyName(i), keyName(j))
 			}
 		}

@@ -9,11 +9,12 @@ import (
 // A world is a state in which something happens, by the rules of the protocol. They
 // are those of package core, without what only saves time or bytes:
 //
-//	receive          with handleGossip, core's message handlers
+//	handle           with handleGossip, core's message handlers
 //	reunite, listed  core's functions of that name
 //	enter, found     core's functions of that name, with begin
 //	settle, reset    core's functions of that name, with AutoReadmit
 //	join             core's handling of new ring IDs, and greetStrangers
+//	era.go           core's era.go and collect.go
 //
 // Where core asks whether a meeting is still under way that nobody asked for, an answer
 // counts here at any time: that allows more than core does. Not looked at are what core
@@ -25,9 +26,9 @@ type world struct {
 	scope   *Scope
 	s       *state
 	changed bool
-	fault   string    // what must never happen, and did
-	calm    bool      // messages arrive at once
-	queue   []message // of a calm network
+	fault   string     // what must never happen, and did
+	calm    bool       // messages arrive at once
+	queue   []envelope // of a calm network
 }
 
 func (w *world) flaw(format string, args ...any) {
@@ -45,15 +46,19 @@ func (w *world) lists(i, j uint8) bool { return w.present(w.s.node[i].table[j]) 
 
 // send says something that is not in a view of the node.
 func (w *world) send(m message) {
+	e := envelope{m, w.s.node[m.from].era}
+	if m.kind == farewell {
+		e.era = w.s.node[m.from].pastEra
+	}
 	if w.calm {
-		w.queue = append(w.queue, m)
-	} else if _, added := put(w.s.messages[:], &w.s.nmessages, w.message(m)); added {
+		w.queue = append(w.queue, e)
+	} else if _, added := put(w.s.messages[:], &w.s.nmessages, w.message(e)); added {
 		w.changed = true
 	}
 }
 
-// receive is what a node does with a message.
-func (w *world) receive(m message) {
+// handle is what a node does with a message from its own era.
+func (w *world) handle(m message) {
 	n := &w.s.node[m.to]
 	sameRing := n.ringIDs&m.ringIDs != 0
 	switch m.kind {
@@ -71,8 +76,7 @@ func (w *world) receive(m message) {
 			w.take(m.to, m.entry)
 		}
 	case asking, rejoining:
-		room := n.table[m.from] != 0 || !w.full(m.to)
-		if !n.leaving && room && (m.kind == asking || (sameRing || n.left&m.ringIDs == 0) && !w.removed(m.to, m.from)) {
+		if w.accepts(m) {
 			w.enter(m)
 			if m.self != 0 && !w.fenced(n.table[m.from], m.self) {
 				w.take(m.to, m.self)
@@ -91,12 +95,22 @@ func (w *world) receive(m message) {
 			w.enter(m)
 			w.take(m.to, m.self)
 		}
+	case inviting:
+		if w.alone(m.to) {
+			w.listed(m)
+		}
 	case farewell:
 		if sameRing && (w.lists(m.to, m.from) || !w.fenced(n.table[m.from], m.entry)) {
 			w.take(m.to, m.entry)
 		}
 	}
-	w.settle(m.to)
+}
+
+// accepts reports whether a node agrees to a meeting.
+func (w *world) accepts(m message) bool {
+	n := &w.s.node[m.to]
+	room := n.table[m.from] != 0 || !w.full(m.to)
+	return !n.leaving && room && (m.kind == asking || (n.ringIDs&m.ringIDs != 0 || n.left&m.ringIDs == 0) && !w.removed(m.to, m.from))
 }
 
 // handleGossip processes a message from another member of the same ring.
@@ -159,6 +173,11 @@ func (w *world) listed(m message) {
 		return
 	}
 	n := &w.s.node[m.to]
+	if !w.binds(n.past, n.pastEra, m.entry, n.era) {
+		var past memory // it was collected, or no member has acknowledged it
+		past.table[m.to], n.past = n.past, 0
+		w.s.lost |= w.knows(&past)
+	}
 	missed := w.merge(m.entry, n.past) != m.entry
 	if missed && (n.left&m.ringIDs != 0 || w.merge(n.past, m.entry) == n.past) {
 		w.recall(m)
@@ -231,6 +250,7 @@ func (w *world) reset(i uint8) {
 	n := &w.s.node[i]
 	n.past, n.left = w.merge(n.past, n.table[i]), n.left|n.ringIDs
 	n.table, n.ringIDs, n.met, n.asks, n.fresh, n.leaving, n.heard = table{}, 0, 0, 0, 0, false, 0
+	n.era, n.pastEra, n.unshared = 0, n.era, 0
 	w.reborn(i)
 	w.changed = true
 }
@@ -279,6 +299,12 @@ func (w *world) newRingID() uint16 {
 // write does an operation on what is known of a key.
 func (w *world) write(i, k uint8, on, told eid, reason placement.Reason) {
 	n := &w.s.node[i]
+	if tomb := w.eras[n.era].tomb; tomb != 0 && w.facts[tomb].key == k {
+		on = w.merge(on, tomb)
+	}
+	if n.restored {
+		w.noteWritten(i, k, reason)
+	}
 	e := w.book.write(writing{i, n.life, n.count, k, reason, on, w.latest(i)})
 	n.count++
 	r := record{i, n.life, n.count, k, reason, e, n.table[i], told}

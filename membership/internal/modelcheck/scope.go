@@ -10,6 +10,8 @@ func Scopes() []Scope {
 	const a, b, c, d, e = 0, 1, 2, 3, 4
 	pair, ring := []Step{{Meet, a, b}}, []Step{{Meet, a, b}, {Meet, c, a}}
 	falls := []Do{Restart, Restore, Forget}
+	// The disks predate two evictions.
+	aged := slices.Concat(ring, []Step{{Insert, a, d}, {Insert, b, e}, {Save, a, a}, {Save, b, b}, {Save, c, c}, {Evict, a, d}, {Evict, a, e}})
 	return []Scope{
 		{Name: "a ring, any operation and a crash", Begin: ring, May: anything(3), Ops: 1, Falls: falls, Crash: 1, Saves: 1},
 		{Name: "a ring, any two operations", Begin: ring, May: anything(4), Ops: 2},
@@ -35,6 +37,30 @@ func Scopes() []Scope {
 		{Name: "a ring, any operation and two crashes", Begin: ring, May: anything(3), Ops: 1, Falls: falls, Crash: 2, Saves: 1},
 		{Name: "a ring, any three operations", Begin: ring, May: anything(3), Ops: 3},
 		{Name: "a ring and another node, any three operations", Begin: pair, May: anything(4), Ops: 3},
+		{
+			Name: "an eviction and its collection", Begin: []Step{{Meet, a, b}, {Insert, a, d}},
+			May: []Step{{Evict, a, d}, {Evict, b, d}, {Update, b, d}, {Collect, a, d}, {Collect, b, d}, {Meet, c, b}}, Ops: 3, Falls: falls, Crash: 1,
+		},
+		{
+			Name: "concurrent collections", Begin: aged,
+			May: []Step{{Collect, a, d}, {Collect, a, e}, {Collect, b, e}, {Update, b, c}, {Insert, b, e}}, Ops: 3,
+		},
+		{
+			Name: "disks from before a collection", Begin: slices.Concat(aged, []Step{{Collect, a, d}}),
+			May: []Step{{Collect, a, e}, {Update, c, b}, {Remove, c, b}, {Evict, a, c}}, Ops: 2, Falls: falls, Crash: 2,
+		},
+		{
+			Name: "disks from before two collections", Begin: slices.Concat(aged, []Step{{Collect, a, d}, {Collect, a, e}}),
+			May: anything(4), Ops: 2, Falls: falls, Crash: 2,
+		},
+		{
+			Name: "a member is collected, and returns", Begin: slices.Concat(ring, []Step{{Insert, a, d}, {Evict, a, d}}),
+			May: []Step{{Leave, c, c}, {Evict, a, c}, {Collect, a, c}, {Collect, a, d}, {Meet, c, b}, {Insert, b, c}}, Ops: 4, Falls: falls, Crash: 1,
+		},
+		{
+			Name: "two rings of different eras", Begin: []Step{{Meet, a, b}, {Insert, a, d}, {Save, b, b}, {Evict, a, d}, {Collect, a, d}, {Insert, c, e}},
+			May: []Step{{Meet, a, c}, {Meet, c, b}, {Meet, b, c}, {Remove, c, e}}, Ops: 3, Falls: []Do{Restore}, Crash: 1,
+		},
 	}
 }
 

@@ -1,6 +1,8 @@
 package modelcheck
 
 import (
+	"slices"
+
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 	"github.com/zeebo/xxh3"
 )
@@ -13,10 +15,15 @@ type Scope struct {
 	Ops    uint8  // how often
 	Falls  []Do   // how nodes may crash
 	Crash  uint8  // how often
-	Saves  uint8  // how often a node may write to its disk, that has what Begin left
+	Saves  uint8  // how often a node may write to its disk, that has what Begin saved, or else what it left
 	Room   int    // for ids in a table, if not 0
 	Apart  bool   // b and c must not come into one ring; users do nothing on a node before it has left
 	Policy placement.Policy
+}
+
+// collects reports whether tombstones are collected in the scope.
+func (s *Scope) collects() bool {
+	return slices.ContainsFunc(slices.Concat(s.Begin, s.May), func(x Step) bool { return x.Do == Collect })
 }
 
 // A Result is what a search has seen.
@@ -83,7 +90,7 @@ func newSearch(sc *Scope, progress func(Result)) *search {
 	x.calm = false
 	x.s.ops, x.s.falls, x.s.saves = x.scope.Ops, x.scope.Crash, x.scope.Saves
 	for i := range uint8(nodes) {
-		if n := &x.s.node[i]; x.s.falls > 0 {
+		if n := &x.s.node[i]; x.s.falls > 0 && n.disk == (memory{}) {
 			n.disk = n.memory
 		}
 		x.spread(i)

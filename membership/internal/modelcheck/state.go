@@ -23,6 +23,8 @@ type memory struct {
 	past    eid    // what its own entry said whenever it was out of a ring
 	ringIDs uint16 // of its ring, as bits
 	left    uint16 // of the rings that it is out of
+	era     uint16 // by its number in the book
+	pastEra uint16 // when it last came out of a ring
 	met     uint8  // members that it heard of, as bits
 	life    uint8  // how many authors it had before this one
 }
@@ -36,6 +38,10 @@ type node struct {
 	fresh   uint16 // the ring ID of the ring that begins if a meeting needs one
 	leaving bool
 	heard   uint16 // operations that it ever heard of as a member, as bits
+
+	restored bool  // it has lost its disk, or the latest state on it
+	unshared uint8 // keys whose last change no other node can have merged, as bits
+	carried  table // through a discard; empty between steps
 }
 
 // A state is all that there is: the nodes, what lies in the network, and what was
@@ -75,6 +81,7 @@ const (
 	rejoining              // as asking, of a node that nobody told to meet
 	rejoined               // the answer
 	farewell               // the sender's own entry, which says that it is out
+	inviting               // a welcome for a member of an earlier era
 	kindsCount = iota
 )
 
@@ -86,6 +93,7 @@ type view struct {
 	to      uint8 // nodes that it told, as bits
 	asks    uint8 // nodes that it asked for a meeting
 	table   table
+	era     uint16
 }
 
 func bit(is bool) uint8 {
@@ -99,7 +107,7 @@ func (m *memory) append(dst []byte) []byte {
 	for _, e := range m.table {
 		dst = binary.LittleEndian.AppendUint16(dst, e)
 	}
-	for _, v := range [...]uint16{m.past, m.ringIDs, m.left} {
+	for _, v := range [...]uint16{m.past, m.ringIDs, m.left, m.era, m.pastEra} {
 		dst = binary.LittleEndian.AppendUint16(dst, v)
 	}
 	return append(dst, m.met, m.life)
@@ -111,7 +119,7 @@ func (s *state) append(dst []byte) []byte {
 		n := &s.node[i]
 		dst = n.disk.append(n.memory.append(dst))
 		dst = binary.LittleEndian.AppendUint16(binary.LittleEndian.AppendUint16(dst, n.heard), n.fresh)
-		dst = append(dst, n.count, n.asks, bit(n.leaving))
+		dst = append(dst, n.count, n.asks, bit(n.leaving), bit(n.restored), n.unshared)
 	}
 	dst = append(dst, s.ops, s.falls, s.saves, s.rings, s.nrecords, s.nmessages, s.nviews)
 	dst = binary.LittleEndian.AppendUint16(dst, s.lost)
@@ -142,7 +150,7 @@ func (r *reader) memory(m *memory) {
 	for k := range m.table {
 		m.table[k] = r.short()
 	}
-	m.past, m.ringIDs, m.left = r.short(), r.short(), r.short()
+	m.past, m.ringIDs, m.left, m.era, m.pastEra = r.short(), r.short(), r.short(), r.short(), r.short()
 	m.met, m.life = r.byte(), r.byte()
 }
 
@@ -153,6 +161,7 @@ func (r *reader) state(s *state) {
 		r.memory(&n.disk)
 		n.heard, n.fresh = r.short(), r.short()
 		n.count, n.asks, n.leaving = r.byte(), r.byte(), r.byte() == 1
+		n.restored, n.unshared = r.byte() == 1, r.byte()
 	}
 	s.ops, s.falls, s.saves, s.rings = r.byte(), r.byte(), r.byte(), r.byte()
 	s.nrecords, s.nmessages, s.nviews = r.byte(), r.byte(), r.byte()

@@ -41,6 +41,9 @@ func (w *world) showState(what string) string {
 				out += " " + w.showEntry(e)
 			}
 		}
+		if n.era != 0 {
+			out += fmt.Sprintf("; era %d after %d", n.era, w.eras[n.era].parent)
+		}
 		if n.past != 0 {
 			out += fmt.Sprintf("; previously left ring %b: %s", n.left, w.showEntry(n.past))
 		}
@@ -84,25 +87,25 @@ func (w *world) showRecord(r record) string {
 // said says what a message is, from whom to whom.
 var said = [kindsCount]string{
 	gossip: "gossips to", refusal: "rejects", asking: "asks to meet", welcome: "welcomes", rejoining: "asks to rejoin",
-	rejoined: "has rejoined", farewell: "announces its departure to",
+	rejoined: "has rejoined", farewell: "announces its departure to", inviting: "sends its era to",
 }
 
 func (w *world) showStep(x Step) string {
 	a, b := keyName(uint8(x.A%keys)), keyName(uint8(x.B%keys))
 	switch x.Do {
 	case deliver, tell:
-		var m message
+		var m envelope
 		if x.Do == deliver {
 			m = w.messages[x.A]
 		} else {
 			m = w.told(x)
 		}
-		return fmt.Sprintf("%s %s %s: own entry %s, ring %b; payload %s", keyName(m.from), said[m.kind], keyName(m.to), w.showEntry(m.self), m.ringIDs, w.showEntry(m.entry))
+		return fmt.Sprintf("%s %s %s: own entry %s, ring %b, era %d; payload %s", keyName(m.from), said[m.kind], keyName(m.to), w.showEntry(m.self), m.ringIDs, m.era, w.showEntry(m.entry))
 	case Leave, Depart, Save, Restart, Restore, Forget:
 		return a + " " + [...]string{
 			Leave: "begins to leave", Depart: "has left", Save: "writes to its disk", Restart: "restarts", Restore: "restarts from an older disk",
 			Forget: "restarts without its disk",
 		}[x.Do]
 	}
-	return a + " " + [...]string{Insert: "inserts", Update: "updates", Remove: "removes", Evict: "evicts", Meet: "is told to meet"}[x.Do] + " " + b
+	return a + " " + [...]string{Insert: "inserts", Update: "updates", Remove: "removes", Evict: "evicts", Meet: "is told to meet", Collect: "collects"}[x.Do] + " " + b
 }

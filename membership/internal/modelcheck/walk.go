@@ -13,7 +13,7 @@ func Walk(sc Scope, rng *rand.Rand, transitions int) Result {
 	x := newSearch(&sc, nil)
 	for x.result.Transitions < transitions && x.fault == "" {
 		x.causes, x.then = x.causes[:1], x.root
-		for at := uint32(0); x.fault == ""; at++ {
+		for at := uint32(0); x.fault == "" && x.result.Transitions < transitions; at++ {
 			step, ok := x.step(rng)
 			if !ok {
 				break

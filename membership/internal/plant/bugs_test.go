@@ -2,7 +2,7 @@ package plant_test
 
 import "slices"
 
-var bugs = slices.Concat(ruleBugs, coreBugs, detectorBugs)
+var bugs = slices.Concat(ruleBugs, eraBugs, coreBugs, detectorBugs)
 
 // ruleBugs break the rules for joining and leaving a ring. The model checker shares
 // only package placement with core, so other bugs need a patch for each of the two.
@@ -65,7 +65,7 @@ var ruleBugs = []bug{
 		{"modelcheck/rules.go", "w.reborn(i)\n\tw.changed = true", "$0; n.ringIDs = n.left; w.write(i, i, 0, 0, placement.Inserted)"},
 	}},
 	{"forget the node's own removal or departure", []check{model, simulator}, []patch{
-		{"core/merge.go", "old := n.past.exit(n.entry(n.id), ringIDsOf(&n.table))", "$0; old = Past{}"},
+		{"core/merge.go", "old := n.past.exit(n.entry(n.id), ringIDsOf(&n.table), n.ring.Era)", "$0; old = Past{}"},
 		{"modelcheck/rules.go", "w.reborn(i)\n\tw.changed = true", "n.past, n.left = 0, 0; $0"},
 	}},
 	{"reject other members' entries when the table is full", []check{model}, []patch{
@@ -106,6 +106,28 @@ func discardTombstones(condition string) patch {
 				}
 			}
 		}`}
+}
+
+// eraBugs break the rules for collecting tombstones.
+var eraBugs = []bug{
+	{"keep a table that is two collections old", []check{model}, []patch{
+		{"modelcheck/era.go", "case next.parent == n.era:", "case true:"},
+	}},
+	{"merge messages of an earlier era", []check{model}, []patch{
+		{"modelcheck/era.go", "case e.era == n.era:", "case e.era == n.era || e.kind == gossip:"},
+	}},
+	{"let each member choose the tombstones to delete", []check{model}, []patch{
+		{"modelcheck/era.go", "if n.table[k] != 0 {", "if w.entries[n.table[k]].Collectable() { tomb = n.table[k] } else if false {"},
+	}},
+	{"collect without the votes of all members", []check{model}, []patch{
+		{"modelcheck/era.go", "!w.voted(j, n)", "false"},
+	}},
+	{"save the era separately from the table", []check{model}, []patch{
+		{"modelcheck/act.go", "n.memory = n.disk", "$0; n.era = before.era"},
+	}},
+	{"merge the tables of two rings of different eras", []check{model}, []patch{
+		{"modelcheck/era.go", "case n.ringIDs&e.ringIDs == 0:", "case n.ringIDs&e.ringIDs == 0 && meeting: n.era = e.era; return true; $0"},
+	}},
 }
 
 // coreBugs are in the parts of package core that the model omits.
