@@ -2,6 +2,7 @@ package modelcheck
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
@@ -102,7 +103,9 @@ func (w *world) receive(e envelope) {
 	switch {
 	case w.alone(e.to):
 		n.era = e.era
-		w.handle(e.message)
+		if w.handle(e.message); !w.alone(e.to) {
+			n.restored = n.restored || slices.ContainsFunc(w.s.node[:], func(o node) bool { return w.later(o.era, n.era) })
+		}
 	case e.kind == farewell:
 		if mine := n.table[e.from]; (mine != 0 || n.era == 0) && w.binds(e.entry, e.era, mine, n.era) {
 			w.handle(e.message)
@@ -173,7 +176,7 @@ func (w *world) catchUp(e envelope, meeting, explicit bool) bool {
 		n.era = mine.parent
 		w.take(e.to, mine.tomb)
 	case w.present(e.entry):
-		// A member falls this far behind only by losing its disk, or the latest state on it.
+		// A member falls this far behind only through an outdated disk or message.
 		return w.discard(e, func(k uint8) bool { return n.unshared&(1<<k) != 0 }, n.restored)
 	case explicit:
 		return w.discard(e, func(uint8) bool { return false }, true)

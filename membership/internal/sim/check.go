@@ -5,11 +5,15 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 	"github.com/clusterluck/clusterluck/membership/internal/sim/world"
+	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
 // checkTable looks at each entry that changed at a node.
 func (r *Run) checkTable(h *world.Host, v *view) {
 	for old, cur := range changed(&v.entries, v.node.Entries()) {
+		if cur == nil && v.collects(old) {
+			continue
+		}
 		if cur == nil {
 			r.fail(NothingLost, "%s lost the entry of %s", h.Node, old.Key())
 			return
@@ -17,6 +21,7 @@ func (r *Run) checkTable(h *world.Host, v *view) {
 		r.note(h, cur, true)
 		r.checkStep(h, old, cur)
 		r.checkWritten(h, cur)
+		r.checkCollected(h, v, cur)
 		if broke, text := r.ledger.check(cur); broke != None {
 			r.fail(broke, "at %s: %s", h.Node, text)
 		}
@@ -186,6 +191,9 @@ func (r *Run) checkOut(h *world.Host, v *view, e core.Event) {
 	}
 	own, _ := v.entries.Get(h.Node)
 	seen := own.Context()
+	if era := eraOf(r.cause.Msg); era != nil && era != v.era {
+		seen = new(vectorclock.Clock) // an entry from an earlier era does not count
+	}
 	seen.Merge(e.Entry.Context())
 	ops := r.ledger.lasting(h.Node, func(w *written) bool { return seen.Covers(w.dot) })
 	if len(ops) == 0 || winner(ops, v.policy).op.Kind == placement.Present {
@@ -232,6 +240,9 @@ type incarnation struct {
 func (r *Run) checkRecords(h *world.Host, v *view) {
 	for old, cur := range changed(&v.recs, v.node.Records()) {
 		if cur == nil {
+			if _, listed := v.node.Entries().Get(old.Node); !listed && v.node.Era() != v.era {
+				continue
+			}
 			r.fail(Authorship, "%s lost the liveness record of %s", h.Node, old.Node)
 			return
 		}

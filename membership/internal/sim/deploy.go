@@ -46,6 +46,8 @@ func (r *Run) deploy() {
 			r.reuse(s)
 		case ScaleDown:
 			r.scaleDown(s)
+		case Churn:
+			r.churn(s)
 		case Isolate:
 			r.isolate(r.slots[s.Host], r.slots[s.Other], s)
 			r.startAll()

@@ -80,3 +80,21 @@ func TestSeedIsFoundWhileItsFormerAddressIsDialed(t *testing.T) {
 		t.Error(failure)
 	}
 }
+
+// A deployment uses ten times as many IDs as its table can hold.
+func TestDeploymentOutlivesItsTable(t *testing.T) {
+	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
+	const limit = 12
+	for seed := range testenv.Size[uint64](1, 10, 100) {
+		p := sim.Plan{Seed: seed, Slots: 3, Core: core.Config{Durable: true, AutoReadmit: true, MaxEntries: limit, ForgetAfter: time.Second}}
+		for i := range 10*limit + p.Slots {
+			p.Hosts = append(p.Hosts, sim.Host{Node: fmt.Sprintf("n%03d", i), Join: []int{0, 1, 2}, Spare: i >= p.Slots})
+		}
+		for i := range 10 * limit / 4 { // each step replaces four nodes
+			p.Steps = append(p.Steps, sim.Step{Do: sim.Churn, Host: i % p.Slots, Other: i % p.Slots, N: i})
+		}
+		if _, failure := sim.Play(p, nil); failure != nil {
+			t.Error(failure)
+		}
+	}
+}

@@ -19,10 +19,13 @@ const quiet = 2 * time.Hour
 // Draw makes the plan of a seed: that of [DrawDeployment] for a quarter of all seeds, and
 // that of [DrawFaults] for the others.
 func Draw(seed uint64) Plan {
-	if rand.New(rand.NewPCG(seed, 0x6b696e64)).IntN(4) == 0 {
-		return DrawDeployment(seed)
+	rng, draw := rand.New(rand.NewPCG(seed, 0x6b696e64)), DrawFaults
+	if rng.IntN(4) == 0 {
+		draw = DrawDeployment
 	}
-	return DrawFaults(seed)
+	p := draw(seed)
+	drawCollection(&p)
+	return p
 }
 
 // DrawDeployment makes a plan in which a cluster forms through its seeds, and then goes
@@ -51,7 +54,7 @@ func DrawDeployment(seed uint64) Plan {
 	}
 	add(p.Slots, false)
 	for i := range 1 + d.IntN(6) {
-		s := Step{Number: i, Do: Replace + Verb(d.IntN(int(verbs-Replace))), Host: d.IntN(p.Slots), N: d.IntN(16), For: d.upTo(12 * time.Second)}
+		s := Step{Number: i, Do: Replace + Verb(d.IntN(int(Churn-Replace))), Host: d.IntN(p.Slots), N: d.IntN(16), For: d.upTo(12 * time.Second)}
 		s.Other = s.Host
 		switch s.Do {
 		case Replace:

@@ -35,6 +35,7 @@ const (
 	RingsApart              // I20: a node of a ring with another name neither stands in for a member nor joins its ring
 	BoundedInLoss           // I21: packet loss multiplies the traffic of a sparse mesh by a bounded factor; see [Stress]
 	Recovers                // I22: a cluster returns to idle after an overload; see [Stress]
+	Collects                // I24: a table holds no tombstone of a node that left or was evicted beyond its retention
 	invariants
 )
 
@@ -56,6 +57,7 @@ var invariantNames = [invariants][2]string{
 	Events:        {"I14", "events report every change"},
 	Answered:      {"I15", "every command completes exactly once"},
 	Delivered:     {"I16", "a broadcast reaches every member exactly once"},
+	Collects:      {"I24", "expired tombstones are collected"},
 	IsolatedKnows: {"I17", "an isolated node soon declares all others down"},
 	Discovers:     {"I18", "nodes find each other through their seeds soon"},
 	Evicts:        {"I19", "members that stopped gracefully are evicted"},

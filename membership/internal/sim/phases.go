@@ -99,6 +99,7 @@ func (r *Run) rest() {
 	r.await(15*second, func() bool { return !r.waiting() })
 	r.awaitSearches()
 	r.relink()
+	r.awaitCollection()
 	r.calm = true
 	if sent, most := r.traffic(); sent > most && !r.haunted() {
 		r.pass(r.world.Now() + healsIn) // rings that know of each other may have met meanwhile
@@ -140,11 +141,12 @@ const searchMax = 10
 // probes need.
 func (r *Run) traffic() (sent, most uint64) {
 	periods := 5 + int(r.plan.Rest/second)
-	before, searches := r.world.Counts[world.Sent], r.Stats.Searches
+	before, searches, collections := r.world.Counts[world.Sent], r.Stats.Searches, r.Stats.Collections
 	r.pass(r.world.Now() + time.Duration(periods)*second)
 	rounds := periods + periods/1000 + 1          // by the fastest clock
 	most = uint64(2*rounds*len(r.members())) + 20 // one answer may be late, and asked for again through others
 	most += uint64(searchMax * (r.Stats.Searches - searches))
+	most += r.collectionTraffic(r.Stats.Collections-collections, rounds)
 	return r.world.Counts[world.Sent] - before, most
 }
 

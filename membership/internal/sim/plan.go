@@ -36,6 +36,7 @@ type Host struct {
 	Join      []int // the slots whose addresses are its seeds; at first, slot i holds host i
 	Spare     bool  // runs only once a step of a deployment needs it
 	Foreign   bool  // a spare that belongs to a ring with another name
+	Abstains  bool  // it does not collect tombstones, though the others do
 }
 
 // A Step is one thing that somebody does, or that goes wrong for some time.
@@ -85,13 +86,14 @@ const (
 	Reuse     // the foreign host Other takes the address of Host for For
 	ScaleDown // the nodes from Host on stop gracefully, and are later replaced
 	Isolate   // the link between Host and Other breaks for For; then all but Host die
+	Churn     // nodes other than Host are replaced, and their IDs collected; then old disks return
 	verbs
 )
 
 var verbNames = [verbs]string{
 	"meet", "insert", "insert all", "update", "remove", "leave", "join", "set meta", "broadcast", "configure",
 	"crash", "stall", "cut", "split", "flap", "slow", "lag", "harsh", "full disk", "duplicate", "replay",
-	"replace", "relocate", "reuse", "scale down", "isolate",
+	"replace", "relocate", "reuse", "scale down", "isolate", "churn",
 }
 
 // String returns the verb in lower case.

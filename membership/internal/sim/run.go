@@ -24,6 +24,7 @@ type Run struct {
 	views        []view // by host
 	trouble      []trouble
 	ledger       ledger
+	eras         map[uint64]*core.Era
 	incarnations map[incarnation]bool
 	orders       map[order]bool
 	calls        []call
@@ -49,7 +50,7 @@ type trouble struct {
 func Play(p Plan, log io.Writer) (*Run, *Failure) {
 	r := &Run{
 		plan: p, views: make([]view, len(p.Hosts)), trouble: make([]trouble, len(p.Hosts)), searches: make([]search, len(p.Hosts)), ledger: newLedger(),
-		incarnations: make(map[incarnation]bool), flapping: make(map[int]bool), orders: make(map[order]bool),
+		incarnations: make(map[incarnation]bool), flapping: make(map[int]bool), orders: make(map[order]bool), eras: make(map[uint64]*core.Era),
 	}
 	c := p.World
 	c.Boot, c.After, c.Alarm, c.Log = r.boot, r.watch, r.alarm, log
@@ -127,6 +128,9 @@ func (r *Run) pass(until time.Duration) { r.world.Run(until, r.failed) }
 func (r *Run) boot(h *world.Host, now time.Time, s core.State, rng *rand.Rand, out *core.Output) world.Process {
 	c := r.plan.Core
 	c.Durable = !h.Disk.None
+	if r.plan.Hosts[h.Index].Abstains {
+		c.ForgetAfter = 0
+	}
 	s.Rec.Addr = h.Addr
 	// Without a configured name, a node that has no disk joins whichever ring is at its seed.
 	if r.plan.Hosts[h.Index].Foreign {

@@ -203,7 +203,7 @@ func (r *Run) checkReturn(h *world.Host, c *world.Cause, w *written) {
 	}
 	last := r.ledger.lasting(w.key, func(o *written) bool { return w.before.has(o.index) })
 	for _, p := range [...]placement.Policy{placement.Latest, placement.AddWins, placement.RemoveWins} {
-		if len(last) == 0 || !r.expelled(winner(last, p).op) {
+		if len(last) == 0 || !r.expelled(winner(last, p).op) || r.collected(winner(last, p)) {
 			return
 		}
 	}

@@ -46,6 +46,9 @@ func checkVariety(t *testing.T, s *sim.Stats) {
 			t.Errorf("%v happened %d times in %d runs", sim.Verb(verb), n, s.Runs)
 		}
 	}
+	if s.Collections < s.Runs/10 || s.Reloads < s.Runs/100 {
+		t.Errorf("%d collections and %d discarded tables in %d runs", s.Collections, s.Reloads, s.Runs)
+	}
 	least := 2 * float64(s.Runs)
 	if s.Runs < 1000 {
 		least *= 0.75 // few are not the mean

@@ -24,6 +24,9 @@ type Stats struct {
 	Clashes    int // processes that heard of a duplicate
 	Calls      int // broadcasts that had to reach all members, and did
 	Searches   int // meetings that nodes asked for by themselves
+
+	Collections int // eras that began
+	Reloads     int // tables that were discarded for being of an earlier era
 }
 
 // Add adds up the statistics of another run.
@@ -41,6 +44,8 @@ func (s *Stats) Add(o *Stats) {
 	s.Clashes += o.Clashes
 	s.Calls += o.Calls
 	s.Searches += o.Searches
+	s.Collections += o.Collections
+	s.Reloads += o.Reloads
 }
 
 // totals has the names under which steps are summed up.
@@ -49,7 +54,7 @@ var totals = [verbs]string{
 	"commands to join", "commands to set meta", "broadcasts", "commands to configure",
 	"crashes", "stalls", "one-way cuts", "partitions", "flapping links", "slow hosts", "lagging networks", "harsh networks", "full disks",
 	"duplicate processes", "replays",
-	"replacements", "relocations", "reused addresses", "scale-downs", "isolations",
+	"replacements", "relocations", "reused addresses", "scale-downs", "isolations", "churns",
 }
 
 // All yields each number with its name.
@@ -69,6 +74,7 @@ func (s *Stats) All() iter.Seq2[string, uint64] {
 		}{
 			{"seeds", s.Runs}, {"node hours", int(s.Time.Hours())}, {"violations", s.Violations}, {"operations", operations}, {"faults", faults},
 			{"restarts", s.Restarts}, {"clashes noticed", s.Clashes}, {"broadcasts heard by all", s.Calls}, {"searches", s.Searches}, {"commands ended", s.Answers}, {"commands refused", s.Refusals},
+			{"collections", s.Collections}, {"outdated tables discarded", s.Reloads},
 		}
 		if !yield("first seed", s.FirstSeed) {
 			return

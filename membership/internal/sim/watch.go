@@ -18,6 +18,7 @@ type view struct {
 	node    *core.Node
 	entries merkle.Map[*placement.Entry]
 	recs    merkle.Map[*liveness.Rec]
+	era     *core.Era
 	placed  uint64 // sum of entries
 	lived   uint64 // sum of recs
 	ring    map[string]uint16
@@ -109,9 +110,12 @@ func (r *Run) watch(h *world.Host, c *world.Cause, out *core.Output) {
 		case core.Ousted, core.Left:
 			r.note(h, e.Entry, true)
 			r.checkOut(h, v, e)
+			fallthrough
+		case core.Reloaded:
 			v.entries, v.recs, v.placed, v.lived = merkle.Map[*placement.Entry]{}, merkle.Map[*liveness.Rec]{}, 0, 0
 		}
 	}
+	r.watchEra(h, v)
 	if out.Save != nil {
 		r.checkSave(h, v, out.Save)
 	}
@@ -137,7 +141,7 @@ func (r *Run) watch(h *world.Host, c *world.Cause, out *core.Output) {
 		v.entries, v.recs = n.Entries().Clone(), n.Records().Clone()
 		v.placed, v.lived = v.entries.Sum(), v.recs.Sum()
 	}
-	v.policy = n.Settings().Policy
+	v.policy, v.era = n.Settings().Policy, n.Era()
 	r.followSearch(h, v, c, out.Done)
 }
 
@@ -176,6 +180,10 @@ func (r *Run) follow(h *world.Host, v *view, events []core.Event) {
 		case core.Ousted, core.Left:
 			v.others = len(v.ring)
 			v.exits, v.exited = v.exits+1, r.world.Now()
+			clear(v.ring)
+			clear(v.status)
+		case core.Reloaded:
+			r.Stats.Reloads++
 			clear(v.ring)
 			clear(v.status)
 		case core.Up, core.Suspected, core.Down, core.Departed:
