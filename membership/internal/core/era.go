@@ -197,6 +197,9 @@ func (n *Node) advance(now time.Time, next *Era, out *Output) {
 		}
 		if n.merge(now, t, out); n.entry(t.Key()).Hash() == t.Hash() && t.Key() != n.id {
 			n.table.Delete(t.Key())
+			if n.peers.get(t.Key()) == nil { // the driver may still hold its address
+				out.Links = append(out.Links, LinkOp{Op: Drop, Node: t.Key()})
+			}
 		}
 	}
 	n.det.Forget(func(id string) bool { return n.entry(id) == nil })

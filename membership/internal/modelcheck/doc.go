@@ -9,8 +9,8 @@
 // and delay any message, and disks that may be lost or out of date.
 //
 // In each state it checks that entries contain no superseded operation, and have lost no
-// other except collected tombstones. From each state it also runs the network without further operations, and checks
-// that the nodes converge. It reports the first violation with its shortest trace.
+// other except collected tombstones. From each state it also runs the network without further
+// operations, and checks that the nodes converge. It reports the first violation with its shortest trace.
 //
 // Few scopes are small enough to exhaust. In the others the search is breadth-first up to
 // a limit, and [Result] reports whether it was complete.

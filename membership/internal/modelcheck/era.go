@@ -158,6 +158,9 @@ func (w *world) acrossEras(e envelope) {
 			}
 		}
 	}
+	if w.alone(m.to) { // core keeps them until it is in a ring again
+		w.s.lost |= w.knows(&memory{table: n.carried})
+	}
 	n.carried = table{}
 }
 

@@ -110,23 +110,26 @@ func discardTombstones(condition string) patch {
 
 // eraBugs break the rules for collecting tombstones.
 var eraBugs = []bug{
-	{"keep a table that is two collections old", []check{model}, []patch{
+	{"keep a table that is two collections old", []check{model, simulator}, []patch{
+		{"core/era.go", "case in.era.Parent == era.id():", "case true:"},
 		{"modelcheck/era.go", "case next.parent == n.era:", "case true:"},
 	}},
-	{"merge messages of an earlier era", []check{model}, []patch{
+	{"merge messages of an earlier era", []check{model, simulator}, []patch{
+		{"core/receive.go", "if !current {", "if !current && false {"},
 		{"modelcheck/era.go", "case e.era == n.era:", "case e.era == n.era || e.kind == gossip:"},
 	}},
 	{"let each member choose the tombstones to delete", []check{model}, []patch{
 		{"modelcheck/era.go", "if n.table[k] != 0 {", "if w.entries[n.table[k]].Collectable() { tomb = n.table[k] } else if false {"},
 	}},
-	{"collect without the votes of all members", []check{model}, []patch{
+	{"collect without the votes of all members", []check{model, simulator}, []patch{
+		{"core/collect.go", "len(c.votes) == n.members &&", ""},
 		{"modelcheck/era.go", "!w.voted(j, n)", "false"},
 	}},
 	{"save the era separately from the table", []check{model}, []patch{
 		{"modelcheck/act.go", "n.memory = n.disk", "$0; n.era = before.era"},
 	}},
-	{"merge the tables of two rings of different eras", []check{model}, []patch{
-		{"modelcheck/era.go", "case n.ringIDs&e.ringIDs == 0:", "case n.ringIDs&e.ringIDs == 0 && meeting: n.era = e.era; return true; $0"},
+	{"never collect", []check{simulator}, []patch{
+		{"core/collect.go", "n.ahead() == 0", "n.ahead() < 0"},
 	}},
 }
 
