@@ -29,7 +29,8 @@ func Host[S any](k entity.Kind[S]) Kind {
 // A Config configures [Run]. Only Node is required.
 type Config struct {
 	// Node configures the node. Its Logger also receives the service's log and the
-	// membership events.
+	// membership events. With Node.Client, the service calls entities without joining the
+	// ring, and Kinds must be empty.
 	Node membership.Config
 
 	// Kinds lists the kinds of entity that the node hosts. The default is none.
@@ -97,6 +98,8 @@ func (c Config) validate() error {
 	switch {
 	case min(c.StopTimeout, c.DrainTimeout) < 0:
 		return errors.New("StopTimeout or DrainTimeout is negative")
+	case c.Node.Client && len(c.Kinds) > 0:
+		return errors.New("a client cannot host Kinds")
 	case slices.ContainsFunc(c.Kinds, func(k Kind) bool { return k == nil }):
 		return errors.New("an element of Kinds is nil")
 	}

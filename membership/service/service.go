@@ -175,7 +175,7 @@ func (s *service) shutDown(ctx context.Context) error {
 	s.log.Info("shutting down")
 	s.web.stop(ctx)
 	drainErr := concurrently(ctx, s.DrainTimeout, s.hosts, s.drain)
-	if s.Leave {
+	if s.Leave && !s.Node.Client {
 		s.leave(ctx)
 	}
 	stopErr := concurrently(ctx, s.StopTimeout, s.servers, (*genserver.Server).Stop)

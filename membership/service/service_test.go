@@ -263,6 +263,7 @@ func TestFailedPartShutsTheRestDown(t *testing.T) {
 		}, transport.ErrStopped},
 		"the listener closes": {func(c *service.Config) { time.AfterFunc(20*time.Second, func() { c.Listener.Close() }) }, net.ErrClosed},
 		"a short token":       {func(c *service.Config) { c.Token = "short" }, membership.ErrConfig},
+		"a client with kinds": {func(c *service.Config) { c.Node.Client = true }, membership.ErrConfig},
 		"a nil kind":          {func(c *service.Config) { c.Kinds[0] = nil }, membership.ErrConfig},
 		"a negative timeout":  {func(c *service.Config) { c.DrainTimeout = -1 }, membership.ErrConfig},
 	} {
@@ -304,6 +305,26 @@ func TestServersHandleTheirQueueBeforeTheNodeCloses(t *testing.T) {
 		if err := a.wait(); err != nil || handled != 8 {
 			w.Errorf("Run = %v after %d of 8 casts", err, handled)
 		}
+	})
+}
+
+func TestClientServesWithoutJoiningTheRing(t *testing.T) {
+	inWorld(t, func(w *world) {
+		front := w.start("front", func(c *service.Config) { c.Node.Client, c.Kinds, c.Leave = true, nil, true })
+		w.pass(10 * time.Second)
+		w.expect("front/cluster/readyz", "503 not ready")
+		a := w.start("a")
+		w.pass(30 * time.Second)
+		w.expect("front/cluster/readyz", "200 ready")
+		w.count("front", 1)
+		if _, listed := a.node.Member(front.node.ID()); listed {
+			w.Error("the client is a member")
+		}
+		front.signal()
+		if err := front.wait(); err != nil {
+			w.Errorf("Run = %v", err)
+		}
+		w.count("a", 2)
 	})
 }
 
