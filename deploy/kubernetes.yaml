@@ -2,7 +2,7 @@
 #
 #   kubectl create secret generic clusterluck --from-file=cookie --from-file=token
 #
-# docs/deployment.md shows how to create it and how to remove nodes.
+# docs/deployment.md shows how to create it, and what scaling does.
 # docs/operations.md shows how to rotate the cookie.
 apiVersion: v1
 kind: Service
@@ -63,6 +63,7 @@ spec:
       containers:
         - name: clusterluck
           image: clusterluck
+          imagePullPolicy: IfNotPresent # give each build a tag of its own
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -77,6 +78,8 @@ spec:
             - --host=$(POD_IP)
             - --meet=clusterluck:7022
             - --data-dir=/data
+            - --evict-after=5m
+            - --readmit
             - --cookie-file=/secret/cookie
             - --http=0.0.0.0:7080
             - --http-token-file=/secret/token
@@ -107,6 +110,7 @@ spec:
     - metadata:
         name: data
       spec:
+        # The pods stay pending unless the cluster has a default StorageClass, or you set storageClassName.
         accessModes: [ReadWriteOnce]
         resources:
           requests: {storage: 64Mi}

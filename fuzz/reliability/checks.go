@@ -78,6 +78,11 @@ var checks = []check{
 		what:    "Durable methods, messages and alarms take effect exactly once under kills, partitions and lost commit replies, on the in-memory store",
 		command: long + "-run TestMethodsAreLinearizable ./fuzz/stores -long",
 		shown:   "{operations} operations, {kills} kills, {lost commit replies} lost commit replies"},
+	{name: "kubernetes",
+		what:    "Under Kubernetes controllers, without a kubelet, rollouts, scaling and evictions fail no call, and neither they nor crashes in store mode lose an update",
+		command: ".ci/run kubernetes",
+		shown:   "{acknowledged updates} updates, {pods stopped} pods stopped, {pods killed} killed",
+		needs:   "acknowledged-updates"}, // the test does not exist except on Linux
 	{name: "fuzzing", alias: "fuzz",
 		what:    "No generated input crashes a decoder",
 		command: "FUZZTIME=22s .ci/run fuzz",

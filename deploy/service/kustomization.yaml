@@ -1,0 +1,8 @@
+# A kustomize base for an entity service. It runs examples/carts; docs/deployment.md shows how to
+# create its secret, and how to run your own image with it.
+apiVersion: kustomize.config.k8s.io/v1beta1
+kind: Kustomization
+resources: [deployment.yaml, services.yaml]
+labels:
+  - pairs: {app: carts}
+    includeSelectors: true

@@ -1,0 +1,8 @@
+// Package kubernetes tests the manifests and images in deploy under a real Kubernetes control
+// plane: etcd, the API server, the controller manager and CoreDNS.
+//
+// No kubelet, scheduler or kube-proxy takes part. A stand-in runs each pod's image as a process
+// in a network namespace, and the load balances itself over the EndpointSlices. The test runs as
+// root in network, mount and process namespaces of its own, so it opens no port on the machine
+// and leaves no process behind. ".ci/run kubernetes" installs the programs that it needs.
+package kubernetes
