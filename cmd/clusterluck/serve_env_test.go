@@ -46,11 +46,11 @@ func TestServiceReadsTheEnvironmentOfServe(t *testing.T) {
 		"", "id=a instance=b", "instance=b", "host=10.0.0.7 hostname=10.0.0.8:1", "hostname=[::1] port=9", "host=[::1]:9 port=9",
 		"advertise=db.example ring=r zone=z data-dir=d weight=0x10 min-members=2 no-relay=1",
 		"layout=clusterluck replicas=4 default-weight=5", "pfactor=4 rfactor=5 replicas=4",
-		"meet=b@10.0.0.8:1,dns+srv:db evict-after=5m readmit=true leave-on-exit=true",
+		"meet=b@10.0.0.8:1,dns+srv:db evict-after=5m readmit=true forget-after=1h leave-on-exit=true",
 		"http=off http-token-file=TOKEN log-format=json", "cookie-file=COOKIES", "key=short allow-weak-cookie=true", "insecure=true",
 
 		"! host=a:1 port=2", "! host=a:1 hostname=b:2", "! host=:1", "! port=65536", "! advertise=a/b", "! weight=x", "! layout=x",
-		"! replicas=1 pfactor=3", "! evict-after=-1s", "! readmit=yes", "! log-format=xml", "! http-token-file=COOKIES",
+		"! replicas=1 pfactor=3", "! evict-after=-1s", "! forget-after=-1s", "! readmit=yes", "! log-format=xml", "! http-token-file=COOKIES",
 		"! cookie-file=EMPTY", "! key=k cookie-file=COOKIES", "! insecure=1 key=k", "! insecure=1 cookie-file=COOKIES",
 		"! key=clk1-admin-0123456789abcdef", "! tls-ca=EMPTY", "! tls-cert=EMPTY", "! tls-key=EMPTY",
 	} {

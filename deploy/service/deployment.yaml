@@ -42,10 +42,11 @@ spec:
             - {name: CLUSTERLUCK_HTTP, value: "0.0.0.0:7080"}
             - {name: CLUSTERLUCK_HTTP_TOKEN_FILE, value: /secret/token}
             - {name: CLUSTERLUCK_LOG_FORMAT, value: json}
-            # A pod's name never returns, so its ID must leave the ring.
+            # A pod's name never returns, so its ID must leave the ring, and later be forgotten.
             - {name: CLUSTERLUCK_LEAVE_ON_EXIT, value: "true"}
             - {name: CLUSTERLUCK_EVICT_AFTER, value: 5m}
             - {name: CLUSTERLUCK_READMIT, value: "true"}
+            - {name: CLUSTERLUCK_FORGET_AFTER, value: 1h}
             # With this key in the secret, the example keeps its states in PostgreSQL.
             - name: DATABASE_URL
               valueFrom: {secretKeyRef: {name: carts, key: database-url, optional: true}}

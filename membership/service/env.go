@@ -65,8 +65,9 @@ func (e *environment) node() membership.Config {
 			Rule:   value(e, "layout", hashring.V1, hashring.ParseLayout),
 			Copies: e.aliased("replicas", "pfactor", 2), Weight: e.aliased("default-weight", "rfactor", membership.DefaultWeight),
 		},
-		Eviction: membership.Eviction{After: e.duration("evict-after"), Readmit: value(e, "readmit", false, strconv.ParseBool)},
-		Logger:   slog.New(slog.NewTextHandler(os.Stderr, nil)),
+		Eviction:    membership.Eviction{After: e.duration("evict-after"), Readmit: value(e, "readmit", false, strconv.ParseBool)},
+		ForgetAfter: e.duration("forget-after"),
+		Logger:      slog.New(slog.NewTextHandler(os.Stderr, nil)),
 	}
 	switch format := e.text("log-format"); format {
 	case "json":
