@@ -232,12 +232,17 @@ func (d *Detector) wake(now time.Time) {
 // busyFor is the number of Periods for which a member counts as overloaded after a late timer.
 const busyFor = 4
 
-// heal lowers the local health multiplier after an ack. An overloaded member of a sparse mesh
-// stays above [dialHealthMax] once it is there: most of its probes still succeed, and if each
-// restored its pace, the rest would keep the cluster busy with suspicions and handshakes.
-func (d *Detector) heal() {
+// overloaded reports whether this member of a sparse mesh keeps missing its own deadlines. Each
+// suspicion costs every member several messages, so those that overload causes would sustain it.
+func (d *Detector) overloaded() bool {
 	sparse := len(d.peers.turns)+len(d.peers.fallen) < d.members-1
-	if !sparse || d.now >= d.busyUntil || d.health > dialHealthMax+1 {
+	return sparse && d.now < d.busyUntil && d.health > dialHealthMax
+}
+
+// heal lowers the local health multiplier after an ack. Most probes of an overloaded member
+// still succeed, so they do not end that state.
+func (d *Detector) heal() {
+	if !d.overloaded() || d.health > dialHealthMax+1 {
 		d.ail(-1)
 	}
 }

@@ -117,8 +117,12 @@ func (d *Detector) expired(node string, out *Output) {
 	if s == nil || s.due > d.now {
 		return
 	}
-	if d.now < d.muted && !d.elapsed(s.began+d.suspicionTimeout(s), suppressMax) {
-		s.due = d.muted
+	until := d.muted
+	if d.overloaded() { // the refutation may be queued behind other gossip
+		until = max(until, d.now+d.cfg.Period)
+	}
+	if d.now < until && !d.elapsed(s.began+d.suspicionTimeout(s), suppressMax) {
+		s.due = until
 		d.timers.add(s.due, expire, node)
 		return
 	}
