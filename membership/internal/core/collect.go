@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 	"github.com/clusterluck/clusterluck/membership/internal/merkle"
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
@@ -83,9 +84,13 @@ func (n *Node) handleReady(now time.Time, from string, m *Ready, out *Output) {
 	if !n.ring.sharesID(m.Ring) || !n.inEra(now, from, m.Ring.Era, out) {
 		return
 	}
-	if c := &n.gc; !c.waiting.IsZero() && m.Table == n.table.Sum() {
-		if n.addVotes(m.Votes); c.changed {
-			c.next = earlier(c.next, now.Add(n.cfg.Period/4))
+	switch c, soon := &n.gc, now.Add(n.cfg.Period/4); {
+	case c.next.IsZero() || len(m.Votes) == 0 || m.Table != n.table.Sum():
+	case c.waiting.IsZero(): // if all members vote at about the same time, few messages are needed
+		c.scanAt, c.next = now, earlier(c.next, soon)
+	default:
+		if n.addVotes(m.Votes); c.changed && !n.around.sparse {
+			c.next = earlier(c.next, soon)
 		}
 	}
 }
@@ -200,11 +205,20 @@ func (n *Node) reportBlockers(now time.Time, out *Output) {
 	for e := range n.Members() {
 		if _, voted := slices.BinarySearch(c.votes, n.vote(e.Key())); !voted {
 			c.blockers = append(c.blockers, e.Key())
+			n.presumeDown(now, e, out)
 		}
 	}
 	slices.Sort(c.blockers)
 	if len(c.blockers) > 0 && n.crowded() && !now.Before(c.crowdedAt) {
 		n.reportCrowded(now, out)
+	}
+}
+
+// presumeDown makes a member evictable that joined by itself, and died before its record had
+// spread. It would otherwise block collection permanently. Every real record supersedes this one.
+func (n *Node) presumeDown(now time.Time, e *placement.Entry, out *Output) {
+	if _, op := e.Winner(n.settings.Policy); op.By == e.Key() && !n.seen(e.Key()) && n.cfg.RemoveDownAfter > 0 {
+		n.learn(now, &liveness.Rec{Node: e.Key(), Status: liveness.Down, Addr: op.Addr}, PassAll, "", out)
 	}
 }
 

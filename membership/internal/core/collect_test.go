@@ -10,6 +10,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/membership/internal/core"
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
+	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
 
 const retention = 4 * time.Second
@@ -222,5 +223,42 @@ func TestDivergedRingsReunite(t *testing.T) {
 			w.run(3 * time.Second)
 		}
 		w.agree("a:1 b:1 c:1 d:1", "a", "b", "c", "d")
+	}
+}
+
+func TestMemberWithoutRecordIsEvicted(t *testing.T) {
+	w := collecting(t, core.Config{RemoveDownAfter: 2 * time.Second}, "a", "b")
+	w.do("a", func(m *member, out *core.Output) {
+		author := placement.NewAuthor(w.rng)
+		self := author.Write(w.now, nil, "pod", placement.Op{Reason: placement.Met, By: "pod", Weight: 1})
+		m.Receive(w.now, "pod", &core.Items{Ring: m.Identity(), Self: self}, out)
+	})
+	w.churn("a")
+	w.run(time.Minute)
+	if w.agree("a:1 b:1", "a", "b"); w.knows("b", "pod") {
+		t.Error("the member without a record is not forgotten")
+	}
+}
+
+func TestCollectionInSparseMesh(t *testing.T) {
+	var names []string
+	for i := range 40 {
+		names = append(names, fmt.Sprint("n", i))
+	}
+	w := collecting(t, core.Config{}, names...)
+	votes := 0
+	w.loses = func(_ string, m core.Message) bool {
+		if _, ok := m.(*core.Ready); ok {
+			votes++
+		}
+		return false
+	}
+	pod := w.churn("n7")
+	w.run(10 * time.Second)
+	if slices.ContainsFunc(names, func(name string) bool { return w.knows(name, pod) }) {
+		t.Error("a member still knows the former one")
+	}
+	if most := 8 * 8 * len(names); votes > most { // eight rounds on eight links
+		t.Errorf("a collection took %d Ready messages, want at most %d", votes, most)
 	}
 }

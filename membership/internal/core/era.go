@@ -179,7 +179,7 @@ func (n *Node) catchUp(now time.Time, in invitation, out *Output) bool {
 	case in.explicit:
 		return n.discard(now, in, nil, out)
 	default:
-		n.expel(now, in.peer)
+		n.expel(now, in.peer, out)
 		return false
 	}
 	n.advance(now, in.era, out)
@@ -213,16 +213,17 @@ func (n *Node) advance(now time.Time, next *Era, out *Output) {
 
 // expel takes the node out of a ring that has collected twice without it. own is the ring's
 // entry for the node. If that is gone too, the node counts as evicted.
-func (n *Node) expel(now time.Time, own *placement.Entry) {
-	if n.leave != nil {
-		return
+func (n *Node) expel(now time.Time, own *placement.Entry, out *Output) {
+	switch {
+	case n.leave != nil || n.Writing(): // the next Welcome repeats it
+	case own == nil:
+		op := placement.Op{Kind: placement.Tomb, Reason: placement.Evicted}
+		n.write(now, []operation{{n.id, n.entry(n.id), op}}, nil, func(time.Time, error, *Output) {}, out)
+	default:
+		_, op := n.entry(n.id).Winner(n.settings.Policy)
+		n.table.Set(own) // a merge could let an operation win that a deleted tombstone superseded
+		n.ousted, n.weight = true, op.Weight
 	}
-	_, op := n.entry(n.id).Winner(n.settings.Policy)
-	if own == nil {
-		own = n.author.Write(now, n.entry(n.id), n.id, placement.Op{Reason: placement.Evicted, By: n.id})
-	}
-	n.table.Set(own)
-	n.ousted, n.weight = true, op.Weight
 }
 
 // discard drops the tables, which may hold operations whose tombstones are gone, so that the

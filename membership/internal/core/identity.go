@@ -13,7 +13,7 @@ import (
 
 // ringIDPrefix starts the key of a table entry that holds a ring ID. The founder of a
 // ring writes one random ID. When rings merge, the result has the IDs of all of them;
-// like any entry, an ID is never deleted.
+// an ID is never deleted.
 const ringIDPrefix = "$ring:"
 
 // An Identity names the ring that a node is in. Nodes exchange entries only if they

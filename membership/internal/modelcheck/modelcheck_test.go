@@ -21,7 +21,7 @@ var seed = flag.Uint64("seed", 1, "seed of the walks by chance")
 // Whatever users do, and whichever messages and disks are lost, late or out of date,
 // no removal is undone, no operation lost, and the nodes agree in the end.
 //
-// Run it with -long after a change to the protocol. That checks 12 million transitions,
+// Run it with -long after a change to the protocol. That checks 18 million transitions,
 // and prints progress to standard error once a second.
 func TestRulesHold(t *testing.T) {
 	transitions := testenv.Size(5000, 100_000, 1_000_000)

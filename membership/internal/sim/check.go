@@ -252,7 +252,7 @@ func (r *Run) checkRecords(h *world.Host, v *view) {
 		id := incarnation{cur.Node, cur.UID, cur.Epoch, cur.Inc}
 		if !r.incarnations[id] {
 			r.incarnations[id] = true
-			if cur.Node != h.Node {
+			if cur.Node != h.Node && (cur.Epoch != 0 || cur.Status != liveness.Down) { // a placeholder has no epoch
 				r.fail(Authorship, "%s has %s, which %s never wrote", h.Node, sayRec(cur), cur.Node)
 			}
 		}
