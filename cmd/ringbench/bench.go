@@ -12,6 +12,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/measure"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/report"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/result"
+	"github.com/clusterluck/clusterluck/internal/atomicfile"
 	"github.com/clusterluck/clusterluck/internal/buildinfo"
 )
 
@@ -128,7 +129,7 @@ func (e *env) fill(ctx context.Context, f *result.File, seed uint64,
 func (e *env) publish(f *result.File, b *benchFlags) error {
 	var failed error
 	if b.out != "" {
-		if err := cli.WriteFile(b.out, f.Write); err != nil {
+		if err := atomicfile.Write(b.out, f.Write); err != nil {
 			failed = cli.Failedf("%w", err)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/keys"
+	"github.com/clusterluck/clusterluck/internal/atomicfile"
 )
 
 const genLong = `Gen writes keys, one per line. It generates them, or extracts them from a text
@@ -100,7 +101,7 @@ func (e *env) gen(ctx context.Context, g *genCommand) error {
 		return b.Flush()
 	}
 	var input *cli.ExitError
-	err = cli.WriteFile(g.out, func(out io.Writer) error {
+	err = atomicfile.Write(g.out, func(out io.Writer) error {
 		err := w.packed(ctx, out, strings.HasSuffix(g.out, ".gz"))
 		errors.As(err, &input)
 		return err

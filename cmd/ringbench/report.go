@@ -9,6 +9,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/report"
+	"github.com/clusterluck/clusterluck/internal/atomicfile"
 )
 
 const reportLong = `Report converts results of ringbench run or clock to another format. Unless --output
@@ -110,7 +111,7 @@ func (e *env) report(r *reportCommand, paths []string) error {
 	if r.out == "" || r.out == "-" {
 		return write(e.stdout)
 	}
-	if err := cli.WriteFile(r.out, write); err != nil {
+	if err := atomicfile.Write(r.out, write); err != nil {
 		return cli.Failedf("%w", err)
 	}
 	e.note("wrote %s", r.out)

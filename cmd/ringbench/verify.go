@@ -14,6 +14,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/report"
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/topology"
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/atomicfile"
 	"github.com/clusterluck/clusterluck/internal/escape"
 )
 
@@ -113,7 +114,7 @@ func (e *env) writeGolden(ctx context.Context, v *verifyCommand) error {
 	if err != nil {
 		return err
 	}
-	if err := cli.WriteFile(v.write, file.Write); err != nil {
+	if err := atomicfile.Write(v.write, file.Write); err != nil {
 		return err
 	}
 	if left := set.Distinct() - len(file.Keys); left > 0 {

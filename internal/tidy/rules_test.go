@@ -102,7 +102,7 @@ var packageRules = []packageRule{
 	{dir: "internal/tidy", external: []string{}},
 	{dir: "internal/buildinfo", external: []string{}},
 	{dir: "internal/escape", external: []string{}},
-	{dir: "internal/fsync", external: []string{}},
+	{dir: "internal/atomicfile", external: []string{}},
 	{dir: "internal/golden", external: []string{}},
 	{dir: "internal/testenv", external: []string{}},
 	{dir: "internal/textfile", testMay: []string{"internal/textfile/..."}, external: []string{}},
@@ -159,9 +159,9 @@ var packageRules = []packageRule{
 		testMay: []string{"membership/clustertest", "membership/entity"},
 	},
 
-	{dir: "cmd/ringbench", may: []string{"cmd/ringbench/...", "internal/buildinfo", "internal/escape", "internal/fsync", "internal/textfile/...", "hashring", "hashring/compat", "vectorclock"}},
+	{dir: "cmd/ringbench", may: []string{"cmd/ringbench/...", "internal/buildinfo", "internal/escape", "internal/atomicfile", "internal/textfile/...", "hashring", "hashring/compat", "vectorclock"}},
 	{
-		dir: "cmd/clusterluck", may: []string{"cmd/clusterluck/...", "internal/buildinfo", "internal/escape", "internal/fsync", "internal/textfile/...", "membership", "membership/nodeconf", "membership/service", "membership/clusterhttp", "membership/entity", "observe", "transport", "transport/genserver", "transport/wire", "hashring", "vectorclock"},
+		dir: "cmd/clusterluck", may: []string{"cmd/clusterluck/...", "internal/buildinfo", "internal/escape", "internal/atomicfile", "internal/textfile/...", "membership", "membership/nodeconf", "membership/service", "membership/clusterhttp", "membership/entity", "observe", "transport", "transport/genserver", "transport/wire", "hashring", "vectorclock"},
 		testMay: []string{"transport/transporttest"},
 	},
 	{dir: "fuzz", may: everyExported("fuzz/...")},

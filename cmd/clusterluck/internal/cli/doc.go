@@ -1,3 +1,3 @@
-// Package cli has what all commands share: exit codes, colour, tables, and files that are
-// written whole. It knows nothing of clusters.
+// Package cli holds the helpers that all commands share: exit codes, color, tables and
+// file writes. It does not depend on package membership.
 package cli

@@ -5,7 +5,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
@@ -42,15 +41,5 @@ func TestFilesAreReplacedWhole(t *testing.T) {
 	}
 	if entries, err := os.ReadDir(dir); err != nil || len(entries) != 2 {
 		t.Errorf("the folder has %v, error %v", entries, err)
-	}
-}
-
-func TestWriteFileNamesWhatIsWrong(t *testing.T) {
-	dir := t.TempDir()
-	for path, why := range map[string]string{dir: "it is a directory; specify a file", filepath.Join(dir, "none", "file"): ""} {
-		err := cli.WriteFile(path, func(io.Writer) error { return nil })
-		if err == nil || !strings.HasPrefix(err.Error(), "write "+path+": "+why) || strings.Contains(err.Error(), ".tmp") {
-			t.Errorf("WriteFile(%s) = %v, want an error that names it, and no temporary file", path, err)
-		}
 	}
 }

@@ -1,6 +1,6 @@
 //go:build unix
 
-package cli_test
+package atomicfile_test
 
 import (
 	"io"
@@ -10,12 +10,12 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/cli"
+	"github.com/clusterluck/clusterluck/internal/atomicfile"
 )
 
 // What is no regular file, such as /dev/stdout, is written to. A bug here would
 // replace it, so the test has a pipe of its own.
-func TestWriteFileWritesToDevices(t *testing.T) {
+func TestWriteWritesToDevices(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "pipe")
 	if err := syscall.Mkfifo(path, 0o600); err != nil {
 		t.Fatal(err)
@@ -25,7 +25,7 @@ func TestWriteFileWritesToDevices(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer r.Close()
-	if err := cli.WriteFile(path, text("gone")); err != nil {
+	if err := atomicfile.Write(path, text("gone")); err != nil {
 		t.Error(err)
 	}
 	if info, err := os.Lstat(path); err != nil || info.Mode().Type() != fs.ModeNamedPipe {
