@@ -3,8 +3,7 @@
 //	go -C bench run ./cmd/compare -only ring
 //
 // or run individual benchmarks with go -C bench test -bench . ./... . Benchmarks that
-// need two processes start a second copy of the same program. The build tag apart
-// selects the systems that cannot be linked with the others; see package system.
+// need two processes start a second copy of the same program.
 //
 // The measurements and their goals are in internal/ring, clock, transport, entity and
 // membership. To add a library, write an adapter and list it in All: in internal/peer

@@ -10,7 +10,8 @@
 //     touch the network, the clock or a lock, and what the Go command links;
 //   - sources: sizes, doc comments, no init, no skipped or sleeping test,
 //     ASCII, struct fields that are private to a group of files;
-//   - documents: links, anchors, commands, code blocks and paths resolve.
+//   - documents: links, anchors, commands, code blocks and paths resolve, and
+//     benchmark summaries agree with the generated tables.
 //
 // A check is a function from a file tree to findings. Each is run over the
 // real tree and over small trees with a planted fault, so that each is known

@@ -54,6 +54,7 @@ var treeRules = []struct {
 	{"paths in documents exist", checkPaths},
 	{"commands in documents name what exists", checkCommands},
 	{"Go blocks in documents are tested examples", checkBlocks},
+	{"benchmark summaries agree with the generated tables", checkFigures},
 }
 
 func TestTree(t *testing.T) {

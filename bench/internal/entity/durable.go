@@ -24,7 +24,6 @@ func DurableGroup() report.Group {
 const durableCaveats = `Caveats:
 
 - The callers, all hosts and the database share one virtual machine, so CPU time limits most rates. Rates also depend on the disk's fsync.
-- Ratios are medians over rounds in which the contenders ran in turn. Above 1, clusterluck is ahead, except in the row for memory mode.
 - "Per CPU second" counts this process and every process of the database server.
 `
 

@@ -20,14 +20,12 @@ func Group() report.Group {
 const caveats = `Caveats:
 
 - All nodes run in one process on a shared virtual machine, and except for settling use TCP on loopback. CPU time is the total of all nodes.
-- Ratios are medians over rounds in which the contenders ran in turn. The garbage collector runs as usual.
+- The garbage collector runs as usual.
 - Calls echo 64 bytes, and all handlers except Read increment a counter. Calls are made one at a time, to 256 active entities,
-  servers or virtual actors in turn. "Lower bound" is a plain genserver.Call, or the stream for a drain.
+  servers or virtual actors in turn.
 - Proto.Actor runs without TLS, with its distributed-hash identity lookup and an in-memory cluster provider. clusterluck always encrypts.
 - Memory is the growth of the live heap. It includes the key, of 12 bytes.
-- A drain moves every state to one other host. The stream sends as many bytes over the same connection, and its receiver discards them.
-- Settling is timed from the start of a host, or from the drain of a leaving one, until every host that gained keys has created an
-  entity in a gained range. The hosts hold almost no states, and only the connections that gossip keeps are open at the start.
+- Settling hosts hold almost no states, and only the connections that gossip keeps are open at the start.
   The network is in memory, with at most 16 status calls in flight, so elapsed times do not predict those of a real cluster.
   Calls are those between nodes, without gossip. Bytes include gossip and handshakes.
 `

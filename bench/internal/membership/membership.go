@@ -29,8 +29,8 @@ const caveats = `Caveats:
 - clusterluck uses a full mesh up to 16 members, and about 8 connections per member above that.
 - Most nodes share a process. Nodes that are killed or frozen have their own.
 - Times run from the call or signal until the last node has observed the change.
-- Failure detection is not measured in paired rounds, so its ratios are quotients of medians and have no range. Trials that take
-  seconds run once or twice; the second table has the extremes.
+- Failure detection has at most six trials for clusterluck, and one or two where a trial takes seconds, as all of memberlist's do.
+  These rows show an order of magnitude, and have no ratio.
 - Packet loss is injected above the sockets. Datagrams are dropped, and stream data is delayed by 200 ms or more, as by a TCP
   retransmission.
 - CPU, garbage and bytes are process totals divided by the number of nodes. Bytes exclude IP, TCP and UDP headers.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -38,94 +39,178 @@ func (r Report) Splice(doc string) (string, error) {
 	return strings.TrimLeft(doc, "\n"), nil
 }
 
-// Markdown returns the section of one group: machine, command, caveats, the
-// table of results, then every contender's value. It omits the goals, which are
-// for development; [Report.Text] and [Report.JSON] include them.
+// Markdown returns the section of one group: the machine, the caveats, the results
+// and the contenders. It omits the goals, which are for development; [Report.Text]
+// and [Report.JSON] include them.
 func (r Report) Markdown(group string) string {
+	rows := slices.DeleteFunc(slices.Clone(r.Rows), func(row Row) bool { return row.Group != group })
+	described := descriptions(rows)
+	var results, others []string
+	for _, row := range rows {
+		result, rest := row.markdown(described)
+		results = append(results, result)
+		if len(rest) > 0 {
+			others = append(others, "| "+row.Work+" | "+strings.Join(rest, "; ")+" |\n")
+		}
+	}
 	var b strings.Builder
+	section := func(head string, lines []string) {
+		if len(lines) > 0 {
+			b.WriteString("\n" + head + strings.Join(lines, ""))
+		}
+	}
 	m := r.Machine
 	fmt.Fprintf(&b, "Machine: %s, %d cores, %s, %s, commit %s, load average %s before and %s after.\n\n",
 		m.CPU, m.Cores, m.System, m.Go, m.Commit, m.LoadBefore, m.LoadAfter)
-	fmt.Fprintf(&b, "Command: `%s`\n\n", r.Command)
-	b.WriteString(r.caveatsOf(group))
-	b.WriteString("\n| benchmark | best alternative | ours | ratio (range) | ratio of | lower bound |\n|---|---|---|---|---|---|\n")
-	for _, row := range r.Rows {
-		if row.Group == group {
-			fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s |\n",
-				row.Work, row.rival(), row.value(row.Ours), row.ratio(), cmp.Or(row.RatioOf, "-"), row.value(row.Floor))
-		}
-	}
-	r.notes(&b, group)
-	r.contenders(&b, group)
+	fmt.Fprintf(&b, "Command: `%s`\n\n%s%s", r.Command, cmp.Or(r.Caveats[group], caveats), reading)
+	section("| benchmark | clusterluck | compared with | clusterluck is |\n|---|---|---|---|\n", results)
+	section("Notes:\n\n", notes(rows))
+	section("Further measurements:\n\n| benchmark | contenders |\n|---|---|\n", others)
+	section("| contender | kind | description |\n|---|---|---|\n", legend(described))
 	return b.String()
 }
 
+// caveats apply to a group that has none of its own.
 const caveats = `Caveats:
 
-- The machine is virtual and shared, so absolute values vary by tens of percent between runs. Ratios vary less: each is the
-  median over rounds in which all contenders ran in turn. The range is the lowest and the highest round.
 - Single-goroutine work is measured in CPU time. Work in several goroutines, or with a concurrent writer, is measured in wall time.
-- "Best alternative" is the comparable library or baseline with the lowest median.
 - The garbage collector is off during a sample, which favors contenders that allocate.
+- Unless a row names its counterpart, that is the comparable library or baseline with the lowest median. Contenders of kind "other"
+  solve a different problem, and are not comparable.
 `
 
-// Caveats that only some groups need.
-const (
-	caveatOther = `- Contenders of kind "other" solve a different problem, or cannot use as many points (virtual nodes). They count as the best
-  alternative only in rows dedicated to them.
+const reading = `
+Values are medians, with the lowest and highest round in parentheses. A ratio is the quotient of the two values beside it, followed by
+its range over rounds in which both ran in turn. A range that includes 1 shows no clear difference.
 `
-	caveatFloor = `- "Lower bound" is the cost of hashing the key and loading one word from a table the size of our lookup index.
-`
-)
 
-// caveatsOf returns the caveats of a group.
-func (r Report) caveatsOf(group string) string {
-	if own := r.Caveats[group]; own != "" {
-		return own
+// markdown returns the row's line in the table of results, and the contenders that
+// this line does not cover.
+func (r Row) markdown(described []Value) (result string, rest []string) {
+	peers := slices.Clone(r.Peers)
+	remark := func(p Value) string {
+		if slices.ContainsFunc(described, func(d Value) bool { return d.Name == p.Name && d.Note == p.Note }) {
+			return ""
+		}
+		return p.Note
 	}
-	other, floor := false, false
-	for _, row := range r.Rows {
-		if row.Group == group {
-			floor = floor || !row.Floor.None()
-			other = other || slices.ContainsFunc(row.Peers, func(v Value) bool { return v.Kind == "other" })
+	// take formats n, and removes the contender that it belongs to from peers.
+	take := func(n Num) string {
+		i := slices.IndexFunc(peers, func(p Value) bool { return p.Value == n && remark(p) == "" })
+		if i < 0 {
+			return r.value(n)
+		}
+		text := r.ranged(peers[i])
+		peers = slices.Delete(peers, i, i+1)
+		return text
+	}
+	name, base := r.Rival, r.RivalValue
+	if r.Base != "" {
+		name, base = r.Base, r.BaseValue
+	}
+	ours, other := take(r.Ours), cmp.Or(name, "-")
+	if !base.None() {
+		other += " " + take(base)
+	}
+	for _, p := range peers {
+		switch note := remark(p); {
+		case !p.Value.None() && note != "":
+			rest = append(rest, p.Name+" "+r.ranged(p)+", *"+note+"*")
+		case !p.Value.None():
+			rest = append(rest, p.Name+" "+r.ranged(p))
+		case note != "":
+			rest = append(rest, p.Name+" *"+note+"*")
 		}
 	}
-	text := caveats
-	if other {
-		text += caveatOther
-	}
-	if floor {
-		text += caveatFloor
-	}
-	return text
+	return fmt.Sprintf("| %s | %s | %s | %s |\n", r.Work, ours, other, r.quotient(base)), rest
 }
 
-func (r Report) notes(b *strings.Builder, group string) {
-	var notes []string
-	for _, row := range r.Rows {
-		if row.Group == group && row.Note != "" {
-			notes = append(notes, "- "+row.Work+": "+row.Note+".\n")
-		}
+// ranged formats the value of a contender, with its range if the rounds differ.
+func (r Row) ranged(p Value) string {
+	if Number(p.Low) == Number(p.High) {
+		return r.value(p.Value)
 	}
-	if len(notes) > 0 {
-		b.WriteString("\nNotes:\n\n" + strings.Join(notes, ""))
-	}
+	return fmt.Sprintf("%s (%s-%s)", r.value(p.Value), Number(p.Low), Number(p.High))
 }
 
-// contenders writes the second table: every contender of every row.
-func (r Report) contenders(b *strings.Builder, group string) {
-	b.WriteString("\nEvery contender, median and range over the rounds:\n\n")
-	b.WriteString("| benchmark | contender | kind | value | range | remark |\n|---|---|---|---|---|---|\n")
-	for _, row := range r.Rows {
-		if row.Group != group {
-			continue
+// minRounds is the number of paired rounds below which a page shows no ratio.
+const minRounds = 3
+
+// quotient formats the ratio of our value to base. It divides the values as they are
+// printed, so that a reader gets the same result. Goals use the median of the rounds'
+// ratios instead, which is less sensitive to a change in the machine's speed.
+func (r Row) quotient(base Num) string {
+	printed := func(n Num) Num {
+		f, _ := strconv.ParseFloat(Number(n), 64) // "-" yields 0
+		return Num(f)
+	}
+	q, low, high := printed(r.Ours)/printed(base), r.RatioLow, r.RatioHigh
+	if len(r.Ratios) < minRounds || q.None() || q == 0 {
+		return "-"
+	}
+	if !strings.HasPrefix(r.RatioOf, "ours/") {
+		low, high = 1/high, 1/low
+	}
+	direction := "higher"
+	if q < 1 {
+		q, low, high, direction = 1/q, 1/high, 1/low, "lower"
+	}
+	return fmt.Sprintf("%sx %s (%s-%s)", twoDigits(q), direction, twoDigits(low), twoDigits(high))
+}
+
+// twoDigits formats n with two significant digits.
+func twoDigits(n Num) string {
+	f, _ := strconv.ParseFloat(fmt.Sprintf("%.2g", n), 64)
+	if 1 <= f && f < 10 {
+		return fmt.Sprintf("%.1f", f)
+	}
+	return strconv.FormatFloat(f, 'f', -1, 64)
+}
+
+// notes returns the notes of the rows. Rows with the same note share a line.
+func notes(rows []Row) (lines []string) {
+	works := make(map[string][]string)
+	for _, row := range rows {
+		works[row.Note] = append(works[row.Note], row.Work)
+	}
+	for _, row := range rows {
+		if all := works[row.Note]; row.Note != "" && all[0] == row.Work {
+			lines = append(lines, "- "+strings.Join(all, "; ")+": "+row.Note+".\n")
 		}
+	}
+	return lines
+}
+
+// descriptions returns each contender with its usual note: the one that more than half
+// of its annotated measurements have. Its other notes are remarks on single rows.
+func descriptions(rows []Row) []Value {
+	var all []Value
+	total, uses := make(map[string]int), make(map[[2]string]int)
+	for _, row := range rows {
 		for _, p := range row.Peers {
-			span := "-"
-			if !p.Low.None() {
-				span = Number(p.Low) + "-" + Number(p.High)
+			if p.Note == "" || p.Value.None() {
+				continue
 			}
-			fmt.Fprintf(b, "| %s | %s | %s | %s | %s | %s |\n", row.Work, p.Name, p.Kind, row.value(p.Value), span, p.Note)
+			key := [2]string{p.Name, p.Note}
+			total[p.Name]++
+			if uses[key]++; uses[key] == 1 {
+				all = append(all, p)
+			}
 		}
 	}
+	return slices.DeleteFunc(all, func(p Value) bool { return 2*uses[[2]string{p.Name, p.Note}] <= total[p.Name] })
+}
+
+// legend returns a line for each contender. A variant, such as "drpc tls", refers to
+// the description of the contender that it extends.
+func legend(described []Value) (lines []string) {
+	for _, p := range described {
+		for _, plain := range described {
+			if rest, ok := strings.CutPrefix(p.Note, plain.Note+"; "); ok && strings.HasPrefix(p.Name, plain.Name) {
+				p.Note = "as " + plain.Name + "; " + rest
+			}
+		}
+		lines = append(lines, "| "+p.Name+" | "+p.Kind+" | "+p.Note+" |\n")
+	}
+	return lines
 }

@@ -91,6 +91,9 @@ type Row struct {
 	Rival      string `json:"rival,omitempty"`
 	RivalValue Num    `json:"rival_value"`
 	Ours       Num    `json:"ours"`
+	// Base and BaseValue are the other side of a ratio that is not against Rival.
+	Base      string `json:"base,omitempty"`
+	BaseValue Num    `json:"base_value"`
 	// Ratio is the median over the rounds of what RatioOf names, with its
 	// extremes.
 	RatioOf   string `json:"ratio_of,omitempty"`
@@ -120,7 +123,7 @@ type Value struct {
 // NewRow returns a row without numbers.
 func NewRow(work, unit string) Row {
 	return Row{
-		Work: work, Unit: unit, Status: Shown, RivalValue: None(), Ours: None(),
+		Work: work, Unit: unit, Status: Shown, RivalValue: None(), BaseValue: None(), Ours: None(),
 		Ratio: None(), RatioLow: None(), RatioHigh: None(), Floor: None(),
 	}
 }
@@ -152,6 +155,12 @@ func (r *Row) SetRatio(of string, s measure.Series) {
 	for _, x := range s.Samples {
 		r.Ratios = append(r.Ratios, Num(x))
 	}
+}
+
+// RelativeTo sets the ratio of ours to a base with the given name.
+func (r *Row) RelativeTo(name string, ours, base measure.Series) {
+	r.Base, r.BaseValue = name, Num(base.Median()/unit(r.Unit))
+	r.SetRatio("ours/"+name, ours.Ratio(base))
 }
 
 // Add adds a contender's series of nanoseconds to the row.
@@ -205,7 +214,7 @@ func (r *Row) AtMost(times float64, name string, ours, base measure.Series) {
 		r.Status = Skipped
 		return
 	}
-	r.SetRatio("ours/"+name, ours.Ratio(base))
+	r.RelativeTo(name, ours, base)
 	r.Judge(float64(r.Ratio) <= times)
 }
 

@@ -3,6 +3,7 @@ package report_test
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -126,18 +127,49 @@ func TestJSONWritesMissingNumbersAsNull(t *testing.T) {
 	}
 }
 
-// The pages show results. Without the goal, a ratio needs its direction.
-func TestMarkdownShowsResultsAndNoGoals(t *testing.T) {
-	row := report.NewRow("owner", "ns")
-	row.Group = "ring"
-	row.Against(7, series("ours", 1, 1), []measure.Series{series("fast", 4, 6)})
-	text := report.Report{Rows: []report.Row{row}}.Markdown("ring")
-	if want := "| owner | fast 5 ns | 1 ns | 5x (4-6) | alternative/ours | - |\n"; !strings.Contains(text, want) {
-		t.Errorf("page lacks %q:\n%s", want, text)
+// A ratio on a page is the quotient of the values beside it, even where the median of
+// the rounds' ratios differs, as it does in the first case (2x).
+func TestMarkdownRatiosAgreeWithTheirValues(t *testing.T) {
+	ours, fast := series("ours", 1, 2, 5), series("fast", 2, 8, 10)
+	for want, compare := range map[string]func(*report.Row){
+		"| 2 ns | fast 8 ns | 4.0x lower (2.0-4.0) |":  func(r *report.Row) { r.Against(7, ours, []measure.Series{fast}) },
+		"| 2 ns | idle 8 ns | 4.0x lower (2.0-4.0) |":  func(r *report.Row) { r.AtMost(7, "idle", ours, fast) },
+		"| 8 ns | idle 2 ns | 4.0x higher (2.0-4.0) |": func(r *report.Row) { r.AtMost(7, "idle", fast, ours) },
+		"| 1 ns | few 266 ns | - |": func(r *report.Row) {
+			r.Against(7, series("ours", 1, 1), []measure.Series{series("few", 232, 300)})
+		},
+	} {
+		row := report.NewRow("owner", "ns")
+		compare(&row)
+		text := report.Report{Rows: []report.Row{row}}.Markdown("")
+		if !strings.Contains(text, "| owner "+want+"\n") {
+			t.Errorf("page lacks %q:\n%s", want, text)
+		}
+		for _, unwanted := range []string{"goal", row.Goal, string(row.Status)} {
+			if strings.Contains(text, unwanted) {
+				t.Errorf("page contains %q:\n%s", unwanted, text)
+			}
+		}
 	}
-	for _, unwanted := range []string{"goal", row.Goal, string(row.Status)} {
-		if strings.Contains(text, unwanted) {
-			t.Errorf("page contains %q:\n%s", unwanted, text)
+}
+
+func TestMarkdownDescribesEachContenderOnce(t *testing.T) {
+	var r report.Report
+	for i, note := range []string{"uses a tree", "uses a tree", "stopped early"} {
+		row := report.NewRow(fmt.Sprint("row", i), "ns")
+		row.Ours, row.Note = 1, "warm cache"
+		row.Add("ours", "this project", series("ring", 1, 1, 3))
+		row.Add("plain", note, series("lib", 4, 5, 6))
+		row.Add("alternative", "uses a tree; TLS", series("lib tls", 7))
+		r.Rows = append(r.Rows, row)
+	}
+	text := r.Markdown("")
+	for _, want := range []string{
+		"this project", "uses a tree", "as lib; TLS", "- row0; row1; row2: warm cache.",
+		"| row0 | 1 ns (1-3) | - | - |", "| row0 | lib 5 ns (4-6); lib tls 7 ns |", "| row2 | lib 5 ns (4-6), *stopped early*; lib tls 7 ns |",
+	} {
+		if n := strings.Count(text, want); n != 1 {
+			t.Errorf("page has %q %d times, want once:\n%s", want, n, text)
 		}
 	}
 }
@@ -155,7 +187,7 @@ func TestSpliceKeepsWhatIsOutsideTheMarkers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"# Title\n\nBy hand.\n", "\nProfile, by hand.\n", "another reason", "| alternative | ring | 2 ns | 1-3 | its note |"} {
+	for _, want := range []string{"# Title\n\nBy hand.\n", "\nProfile, by hand.\n", "another reason", "| owner | alternative 2 ns (1-3) |"} {
 		if !strings.Contains(again, want) {
 			t.Errorf("document lacks %q:\n%s", want, again)
 		}
@@ -178,20 +210,6 @@ func TestSpliceRefusesALoneMarker(t *testing.T) {
 	for _, lone := range []string{begin, end} {
 		if out, err := sample().Splice("# Title\n" + lone + "\ntext\n"); err == nil || out != "" {
 			t.Errorf("a lone %q gave error %v and document %q, want an error and no document", lone, err, out)
-		}
-	}
-}
-
-// A group is read with the caveats of what its rows have, and no others.
-func TestCaveatsAreThoseOfTheGroup(t *testing.T) {
-	floor, other := report.NewRow("a", "ns"), report.NewRow("b", "ns")
-	floor.Group, floor.Floor = "floors", 3
-	other.Group, other.Peers = "others", []report.Value{{Name: "x", Kind: "other"}}
-	r := report.Report{Rows: []report.Row{floor, other}}
-	for group, want := range map[string][2]bool{"floors": {true, false}, "others": {false, true}} {
-		text := r.Markdown(group)
-		if got := [2]bool{strings.Contains(text, `- "Lower bound" is`), strings.Contains(text, `of kind "other"`)}; got != want {
-			t.Errorf("%s: of floors and of others it says %v, want %v", group, got, want)
 		}
 	}
 }

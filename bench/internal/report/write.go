@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"text/tabwriter"
+
+	"github.com/clusterluck/clusterluck/bench/internal/measure"
 )
 
 // A Report is the outcome of one run.
@@ -66,6 +68,9 @@ func (r Row) value(n Num) string {
 	}
 	return Number(n) + " " + r.Unit
 }
+
+// Median formats the median of a series in the row's unit.
+func (r Row) Median(s measure.Series) string { return r.value(Num(s.Median() / unit(r.Unit))) }
 
 // rival returns the name and value of the best rival, or "-".
 func (r Row) rival() string {

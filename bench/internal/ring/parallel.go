@@ -106,9 +106,10 @@ func (b *bench) writer() report.Work {
 			if i >= 4 {
 				kind = "lower bound"
 			}
-			row.Add(kind, "wall time divided by all keys", all[i])
+			row.Add(kind, "", all[i])
 		}
 		row.AtMost(writerTimes, "serial", all[1], all[0])
+		row.Note = "wall time divided by all keys"
 		two := report.NewRow("owner, 2 goroutines with a concurrent writer, 100 nodes", "ns")
 		two.AtMost(writerTimes, "2 goroutines alone", all[3], all[2])
 		two.Note = fmt.Sprintf("2 goroutines take %.2f of the wall time of one; the lower bound, which shares nothing, %.2f",

@@ -32,11 +32,11 @@ func (b *bench) stale() report.Work {
 		all := measure.Lookups(b.lookups(), b.keys(), cs)
 		row := report.NewRow(name, "ns")
 		for i := range all {
-			row.Add("ours", "Ring.Owner", all[i])
+			row.Add("ours", "", all[i])
 		}
 		last := all[len(all)-1]
 		row.SetOurs(last)
-		row.SetRatio("7 added/none", last.Ratio(all[0]))
+		row.RelativeTo(all[0].Name, last, all[0])
 		row.Note = "an eighth node would rebuild the whole lookup index"
 		return []report.Row{row}, nil
 	}

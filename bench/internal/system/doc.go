@@ -12,7 +12,4 @@
 // with TLS 1.3 and plain, and what is plain counts for no goal between processes.
 // The certificate is made by the serving process and goes to the other in the
 // address.
-//
-// The build tag apart puts Hollywood, Ergo and GoAkt in the place of Proto.Actor,
-// with which Hollywood cannot be linked. They are plain and count for no goal.
 package system

@@ -1,5 +1,3 @@
-//go:build !apart
-
 package system
 
 import (
@@ -13,9 +11,6 @@ import (
 
 	"github.com/clusterluck/clusterluck/bench/internal/system/orderpb"
 )
-
-// actors returns the systems of actors.
-func actors() []System { return protoActor() }
 
 // protoActor is Proto.Actor for Go. Each side listens and dials the other; a
 // request is a BytesValue and a cast an Any.

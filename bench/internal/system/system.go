@@ -20,8 +20,6 @@ const (
 	// Plain is a rival that could encrypt and does not. It is shown beside its
 	// encrypted variant and counts only for what stays within a process.
 	Plain Kind = "plain"
-	// Apart is a system that is shown and counts for no goal.
-	Apart Kind = "apart"
 	// Floor is the least that a message can cost: bytes on a socket, or a
 	// channel.
 	Floor Kind = "lower bound"
@@ -109,7 +107,7 @@ func All() []System {
 	orderpb.Register()
 	return slices.Concat(
 		[]System{genServer(), resolvedHandle(), inlineServer(), borrowingHandler(), channel(), pingPong(), multiplexed()},
-		netRPC(), grpcUnary(), grpcStream(), drpcPool(), ttrpcConn(), natsServer(), actors(),
+		netRPC(), grpcUnary(), grpcStream(), drpcPool(), ttrpcConn(), natsServer(), protoActor(),
 	)
 }
 

@@ -31,7 +31,6 @@ const distanceCaveats = `Caveats:
 - A sample repeats a transfer for at least a second: 64 MiB, or 16 MiB at 100 Mbit/s. Each is a new stream, and includes its reply.
   One transfer before each sample is not timed.
 - The small calls have 64 bytes, and run one at a time on the same connection.
-- A ratio is the median over rounds in which both contenders ran in turn. The range is the lowest and the highest round.
 `
 
 // limitedOver is how much longer than idle the slowest calls may take on a full link.

@@ -148,7 +148,7 @@ type siege struct {
 func besiege(name string, results []*result) siege {
 	s := siege{at: func(what, unit string, n int) *table { return fill(name+what, unit, results, n, "", none) }}
 	s.p50, s.p99, s.memory = s.at(", p50", "us", 0), s.at(", p99", "us", 1), s.at(", memory", "MiB", 5)
-	s.p50.row.SetRatio("ours/idle", s.p50.ours.Ratio(s.at("", "us", 2).ours))
+	s.p50.row.RelativeTo("idle", s.p50.ours, s.at("", "us", 2).ours)
 	s.p99.row.AtMost(floodOver, "idle", s.p99.ours, s.at("", "us", 3).ours)
 	s.elsewhere = s.slowest(", p99, control", 4)
 	s.elsewhere.row.Note = "the same connections go to another process, which isolates the cost of sharing the machine with the clients"
@@ -159,7 +159,7 @@ func besiege(name string, results []*result) siege {
 // slowest makes a row of other slowest times, beside those without strangers.
 func (s siege) slowest(what string, n int) *table {
 	t := s.at(what, "us", n)
-	t.row.SetRatio("ours/idle", t.ours.Ratio(s.at("", "us", 3).ours))
+	t.row.RelativeTo("idle", t.ours, s.at("", "us", 3).ours)
 	return t
 }
 

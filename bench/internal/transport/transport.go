@@ -32,18 +32,12 @@ func Group() report.Group {
 
 const caveats = `Caveats:
 
-- The machine is virtual and shared, so absolute values vary by tens of percent between runs. Ratios vary less: each is the
-  median over rounds in which all contenders ran in turn. The range is the lowest and the highest round.
 - Times are wall time. Client and server share one machine, which favors systems that use less CPU.
-- clusterluck encrypts with AES-256-GCM. Alternatives named "tls" use TLS 1.3 with AES-128-GCM, and Erlang is unencrypted. Goals
-  for calls refer to the best encrypted alternative, and the goal for 64 KiB to drpc with TLS. Where Erlang is the best alternative
-  of another row, a note gives the ratio to the best encrypted one.
+- clusterluck encrypts with AES-256-GCM. Alternatives named "tls" use TLS 1.3 with AES-128-GCM; the others do not encrypt.
+- Between processes, clusterluck is compared with the best of Erlang and the encrypted alternatives, and at 64 KiB with drpc over TLS.
+  Notes name the best alternative without TLS. Within one process nothing is encrypted, and every alternative counts.
 - Contenders of kind "ours, opt-in" are clusterluck with a feature that is off by default.
-- Contenders of kind "plain" are the same alternatives without encryption. Notes give the ratio to the best of them.
-- "Best alternative" is the contender of kind "alternative" with the best median. Within one process nothing is encrypted, so
-  "plain" contenders qualify too. Contenders of kind "lower bound" and "apart" never do.
-- "Lower bound" is the cost of calls multiplexed over one TCP connection, without encryption, encoding or names. For local work it
-  is a goroutine behind a channel.
+- The lower bounds have no encryption, encoding or names.
 - Cast rates count only delivered messages.
 - CPU is the sum of client and server, and excludes other processes. It varies less than the rates.
 `
@@ -209,10 +203,10 @@ func (t *table) faster(times float64) {
 	t.row.SetRatio("ours/alternative", t.ours.Ratio(best))
 	t.row.Judge(float64(t.row.Ratio) >= times)
 	if best, ok := highest(t.encrypted()); ok {
-		t.note(erlangPlain, "ours/alternative", best, t.ours.Ratio(best))
+		t.note(erlangPlain, best)
 	}
 	if best, ok := highest(t.plain); ok {
-		t.note(bestPlain, "ours/alternative", best, t.ours.Ratio(best))
+		t.note(bestPlain, best)
 	}
 }
 
@@ -221,10 +215,10 @@ func (t *table) faster(times float64) {
 func (t *table) sooner(times float64) {
 	t.row.Against(times, t.ours, t.rivals)
 	if best, ok := measure.Best(t.encrypted()); ok {
-		t.note(erlangPlain, "alternative/ours", best, best.Ratio(t.ours))
+		t.note(erlangPlain, best)
 	}
 	if best, ok := measure.Best(t.plain); ok {
-		t.note(bestPlain, "alternative/ours", best, best.Ratio(t.ours))
+		t.note(bestPlain, best)
 	}
 }
 
@@ -236,16 +230,15 @@ func (t *table) encrypted() []measure.Series {
 	return slices.DeleteFunc(slices.Clone(t.rivals), func(s measure.Series) bool { return s.Name == erlangName })
 }
 
-// What the notes say of the best of other rivals.
+// The notes that name further alternatives.
 const (
-	erlangPlain = "erlang does not encrypt; against %s, the best encrypted alternative"
-	bestPlain   = "against %s, the best alternative with TLS turned off"
+	erlangPlain = "erlang does not encrypt; the best encrypted alternative is"
+	bestPlain   = "the best alternative without TLS is"
 )
 
-// note notes how ours stands to another rival than that of the row.
-func (t *table) note(what, of string, best, ratio measure.Series) {
-	addNote(&t.row, fmt.Sprintf(what+", %s is %sx (%s-%s)", best.Name, of,
-		report.Number(report.Num(ratio.Median())), report.Number(report.Num(ratio.Low())), report.Number(report.Num(ratio.High()))))
+// note names an alternative other than the row's, with its median.
+func (t *table) note(what string, best measure.Series) {
+	addNote(&t.row, what+" "+best.Name+", with "+t.row.Median(best))
 }
 
 // addNote adds to what a row's note says.

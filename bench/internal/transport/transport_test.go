@@ -161,7 +161,7 @@ func TestErlangCounts(t *testing.T) {
 	}
 	rate, latency := fill("work", "k/s", results, 0, "", rivals), fill("work", "us", results, 0, "", rivals)
 	rate.faster(1)
-	if r := rate.row; r.Rival != erlangName || r.Ratio != 0.25 || !strings.Contains(r.Note, "erlang does not encrypt; against drpc tls, the best encrypted alternative, ours/alternative is 0.50x") {
+	if r := rate.row; r.Rival != erlangName || r.Ratio != 0.25 || !strings.Contains(r.Note, "erlang does not encrypt; the best encrypted alternative is drpc tls, with ") {
 		t.Errorf("row is %+v, want 0.25x of erlang, and a note of drpc tls", r)
 	}
 	latency.sooner(1)
@@ -262,8 +262,8 @@ func TestPlainTwinsAreNotedAndDoNotCount(t *testing.T) {
 		counts func(*rig) bool
 		note   string
 	}{
-		{rivals, "against drpc, the best alternative with TLS turned off, ours/alternative is 0.50x"},
-		{named("nats tls"), "against nats, the best alternative with TLS turned off, ours/alternative is 1.50x"},
+		{rivals, "the best alternative without TLS is drpc, with 60 k/s"},
+		{named("nats tls"), "the best alternative without TLS is nats, with 20 k/s"},
 	} {
 		row := fill("work", "k/s", results, 0, "", tt.counts)
 		row.faster(3)
@@ -273,7 +273,7 @@ func TestPlainTwinsAreNotedAndDoNotCount(t *testing.T) {
 	}
 	times := fill("work", "us", results, 0, "", rivals)
 	times.sooner(1)
-	if r := times.row; r.Rival != "nats tls" || r.Status != report.Missed || !strings.Contains(r.Note, "against nats, the best alternative with TLS turned off, alternative/ours is 0.67x") {
+	if r := times.row; r.Rival != "nats tls" || r.Status != report.Missed || !strings.Contains(r.Note, "the best alternative without TLS is nats, with ") {
 		t.Errorf("row is %+v, want that nats tls is best of those that count, and plain nats of the others", r)
 	}
 }
