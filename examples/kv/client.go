@@ -14,12 +14,15 @@ import (
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
-// A client reads and writes from a node, whether that owns the keys or not.
+// A client reads and writes through a cluster member, which need not be a replica of
+// the key.
 type client struct{ node *membership.Cluster }
 
-// get returns the values of a key: none, one, or several that were written without
-// knowledge of each other. Who writes next passes seen on, and so replaces these values
-// and no others. What one get has returned, the next returns too, or something newer.
+// get reads a key from a quorum of its replicas. It returns no value, one value, or
+// several concurrent ones. Pass seen to put or remove to replace exactly these values.
+//
+// Reads are monotonic: get returns only after a quorum has stored its result, so a
+// later get returns the same values or newer ones.
 func (c client) get(ctx context.Context, key string) (values []string, seen vectorclock.Clock, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*patience)
 	defer cancel()
@@ -40,11 +43,13 @@ func (c client) get(ctx context.Context, key string) (values []string, seen vect
 		if answers[owner] = s; len(answers) < quorum {
 			continue
 		}
-		for owner, s := range answers { // repair: who lacks something gets it, or does not count
+		// Read repair: update each stale replica. One that cannot be updated does not
+		// count toward the quorum.
+		for owner, s := range answers {
 			if s.Same(&all) {
 				continue
 			}
-			soon, cancel := context.WithTimeout(ctx, patience) // leaves time for the third
+			soon, cancel := context.WithTimeout(ctx, patience) // leaves time to use the third replica
 			_, err := genserver.Call[struct{}](soon, c.node.Kernel(), owner, "merge", entry{ring, key, encode(all)})
 			cancel()
 			if err != nil {
@@ -68,18 +73,19 @@ func (c client) get(ctx context.Context, key string) (values []string, seen vect
 	return values, all.Context(), nil
 }
 
-// put writes a value in place of those that a get returned with seen. The zero clock
-// replaces none. It returns nil once two owners have the value on their disks. After an
-// error the value may be there or not, so that who tries again reads first.
+// put writes a value that supersedes the values that get returned with seen. With the
+// zero clock it supersedes none. It returns nil once two replicas have the value on
+// disk. After an error the write may have been applied, so read the key before retrying.
 func (c client) put(ctx context.Context, key, value string, seen vectorclock.Clock) error {
 	return c.write(ctx, key, "="+value, seen)
 }
 
-// remove deletes the values that a get returned with seen, as put replaces them.
+// remove deletes the values that get returned with seen, by writing a tombstone.
 func (c client) remove(ctx context.Context, key string, seen vectorclock.Clock) error {
 	return c.write(ctx, key, "", seen)
 }
 
+// write sends a write to the first replica that accepts it, which coordinates the rest.
 func (c client) write(ctx context.Context, key, value string, seen vectorclock.Clock) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*patience)
 	defer cancel()
@@ -89,9 +95,10 @@ func (c client) write(ctx context.Context, key, value string, seen vectorclock.C
 		_, err := genserver.Call[struct{}](ctx, c.node.Kernel(), owner, "put", write{ring, key, value, seen})
 		switch {
 		case errors.Is(err, errBehind), transport.NotDelivered(err):
-			errs = append(errs, err) // the next owner may take it
+			errs = append(errs, err) // not applied, so try the next replica
 		case errors.Is(err, transport.ErrTimeout), errors.Is(err, transport.ErrNodeDown):
-			return fmt.Errorf("write %q: %w: %w", key, errQuorum, err) // it may be done: another owner would do it twice
+			// The write may have been applied, and another replica would apply it again.
+			return fmt.Errorf("write %q: %w: %w", key, errQuorum, err)
 		default:
 			return err
 		}
@@ -99,7 +106,7 @@ func (c client) write(ctx context.Context, key, value string, seen vectorclock.C
 	return fmt.Errorf("write %q: %w", key, errors.Join(append(errs, errQuorum)...))
 }
 
-// wait returns when the client's own node has caught up with the ring.
+// wait blocks until the client's node has synced with the cluster and serves requests.
 func (c client) wait(ctx context.Context) error {
 	for ; ctx.Err() == nil; pause(ctx) {
 		rings, err := genserver.Call[int](ctx, c.node.Kernel(), "kv", "behind", struct{}{})
@@ -111,7 +118,7 @@ func (c client) wait(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// pause waits before something is tried again.
+// pause sleeps between retries.
 func pause(ctx context.Context) {
 	select {
 	case <-ctx.Done():

@@ -10,22 +10,24 @@ import (
 	"strings"
 )
 
-// A record is what a store keeps of a key, or with the empty key of itself.
+// A record is the stored state of one key. The record with the empty key holds the
+// store's own metadata; see store.self.
 type record struct {
 	Key   string
-	State []byte `json:",omitempty"` // Siblings, encoded
-	Name  string `json:",omitempty"` // of this and the next see store.self
-	Ring  string `json:",omitempty"`
+	State []byte `json:",omitempty"` // the encoded siblings
+	Name  string `json:",omitempty"` // metadata: the actor name in vector clocks
+	Ring  string `json:",omitempty"` // metadata: the fingerprint of the synced ring
 }
 
 // A disk is a directory with a file for each record.
 type disk struct {
 	dir  string
-	sync func(*os.File) error // (*os.File).Sync, or what a test has in its place
+	sync func(*os.File) error // (*os.File).Sync, except in tests
 }
 
-// write replaces the record of a key. When it returns nil the new one outlives a crash;
-// until then a crash leaves the old one. One goroutine at a time may write.
+// write atomically replaces the record of a key: a crash leaves either the old record
+// or the new one. The new one is durable once write returns nil. It is not safe for
+// concurrent use.
 func (d disk) write(r record) error {
 	data, err := json.Marshal(r)
 	if err != nil {
@@ -43,7 +45,7 @@ func (d disk) write(r record) error {
 	if err := os.Rename(file.Name(), filepath.Join(d.dir, name)); err != nil {
 		return err
 	}
-	dir, err := os.Open(d.dir) // keeps the name
+	dir, err := os.Open(d.dir) // syncing the directory makes the rename durable
 	if err != nil {
 		return err
 	}

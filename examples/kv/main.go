@@ -67,7 +67,7 @@ import (
 
 func main() { os.Exit(run(context.Background(), os.Stdout, os.Stderr)) }
 
-// run is the program. It returns the exit code: 0, or 1 for a failure.
+// run runs the demonstration, and returns the exit code.
 func run(ctx context.Context, stdout, stderr io.Writer) int {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
@@ -82,7 +82,8 @@ func run(ctx context.Context, stdout, stderr io.Writer) int {
 	return 0
 }
 
-// show prints what the store does. Config says how a node of an id is to be started.
+// show starts three nodes, and prints the results of some reads and writes. config
+// returns the configuration of the node with a given ID.
 func show(ctx context.Context, out io.Writer, config func(id string) membership.Config) error {
 	dir, err := os.MkdirTemp("", "kv")
 	if err != nil {
@@ -113,7 +114,7 @@ func show(ctx context.Context, out io.Writer, config func(id string) membership.
 		return err
 	}
 
-	var none vectorclock.Clock // neither has read what the other writes
+	var none vectorclock.Clock // neither writer has read the key, so the writes are concurrent
 	if err := errors.Join(a.put(ctx, "cart", "milk", none), b.put(ctx, "cart", "eggs", none)); err != nil {
 		return err
 	}

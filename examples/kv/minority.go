@@ -9,14 +9,14 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// away reports whether a member is known not to answer.
+// away reports whether a member is down or stopped.
 func away(m membership.Member) bool {
 	return m.Status == membership.StatusDown || m.Status == membership.StatusStopped
 }
 
-// stale reports whether more than half of the members are away, or were since the node
-// last got what the others have: they may have written without it. While they are, each
-// call raises st.cut.
+// stale reports whether the node is in a minority, or has been in one and has not synced
+// since. The majority may have accepted writes in the meantime. Each call in a minority
+// increments st.cut, which invalidates any sync in progress.
 func (st *store) stale() bool {
 	if all := st.node.Members(); 2*len(slices.DeleteFunc(all, away)) < len(all) {
 		st.cut++
@@ -24,8 +24,8 @@ func (st *store) stale() bool {
 	return st.cut > 0
 }
 
-// cutOff returns st.cut. Who has since got what the others have passes that number back,
-// and so makes it 0 unless it has grown.
+// cutOff returns st.cut. rejoin reads that value, syncs, and passes it back as synced.
+// If it is unchanged, the node has had a majority throughout and is no longer stale.
 func (st *store) cutOff(_ context.Context, _ genserver.From, synced int) (int, error) {
 	if st.stale() && synced == st.cut {
 		st.cut = 0
@@ -33,21 +33,27 @@ func (st *store) cutOff(_ context.Context, _ genserver.From, synced int) (int, e
 	return st.cut, nil
 }
 
-// rejoin has a node that is back from a minority get what it missed, once from each member.
-// It serves when all but one have answered, or all that are not away: to wait for the dead
-// would stop a majority for good. The rest are asked when they are back. But if a member is
-// behind, the node may have missed a ring, and the dead may be all who have a key.
+// rejoin runs in its own goroutine. When the node regains a majority, rejoin pulls the
+// missed writes once from each member. The node resumes serving in either of two cases:
+//
+//   - At most one member has not replied. Every acknowledged write is on two replicas,
+//     so this node has it.
+//   - Every live member has replied, and all of them have synced with the current ring.
+//     Waiting for dead members would block a majority permanently. If a live member has
+//     not synced, the ring may have changed, and a key may exist only on dead members.
+//
+// The remaining members are pulled when they return.
 func (st *store) rejoin() {
 	var last, synced int
-	var missing []string // members that have not answered since
-	var behind bool      // one that has, had not caught up with the ring
+	var missing []string // members not yet pulled since the partition
+	var behind bool      // a pulled member had not synced with the ring
 	for since := time.Now(); st.ctx.Err() == nil; pause(st.ctx) {
-		cut, _ := genserver.Call[int](st.ctx, st.node.Kernel(), "kv", "cut off", synced) // 0 after an error: ask again
+		cut, _ := genserver.Call[int](st.ctx, st.node.Kernel(), "kv", "cut off", synced) // 0 on error, which causes a retry
 		again := cut != 0 && cut != last
 		if last, synced = cut, 0; again {
 			since, behind = time.Now(), false
 		}
-		early := time.Since(since) < patience // links come back one after the other
+		early := time.Since(since) < patience // give the other members time to reconnect
 		var still []string
 		failed := false
 		for _, m := range st.node.Members() {

@@ -16,15 +16,18 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// How keys move when nodes join and leave. It rests on two rules:
+// This file moves keys when nodes join and leave. Two rules keep quorums overlapping
+// while the ring changes:
 //
-//   - Requests carry the ring of who sends them, and are refused by who has another.
-//   - A node takes part in reads and writes of a key if it has owned it ever since it
-//     caught up. A new owner first gets what all members have of the key. Those that have
-//     answered it know its ring, so that of later writes it is told.
+//   - Every request carries the fingerprint of its sender's ring. A node with a
+//     different ring rejects it.
+//   - A node serves a key only if it has been a replica of that key in every ring since
+//     its last sync. A new replica therefore first pulls the key from all members. A
+//     member that has answered the pull has the new ring, so its later writes include
+//     the new replica.
 
-// locate returns the servers of the owners of a key that are not known to be down, and
-// the ring that says so.
+// locate returns the fingerprint of the ring, and the server names of the live replicas
+// of a key.
 func locate(c *membership.Cluster, key string) (ring string, servers []string) {
 	ring = fingerprint(c.Ring())
 	for _, m := range c.FindOwners(key, copies) {
@@ -35,10 +38,11 @@ func locate(c *membership.Cluster, key string) (ring string, servers []string) {
 	return ring, servers
 }
 
-// fingerprint tells rings apart.
+// fingerprint returns a string that identifies a ring.
 func fingerprint(r *hashring.Snapshot) string { return fmt.Sprintf("%x", r.Fingerprint()) }
 
-// ring returns the node's ring, and notes that it had it.
+// ring returns the node's current ring. If the ring has changed, it appends it to
+// st.rings, and records on disk that the store is no longer synced.
 func (st *store) ring() *hashring.Snapshot {
 	now := st.node.Ring()
 	if n := len(st.rings); n == 0 || st.rings[n-1] != now {
@@ -51,12 +55,13 @@ func (st *store) ring() *hashring.Snapshot {
 	return now
 }
 
-// check returns nil if the node takes part in reads and writes of a key in a ring.
+// check returns errBehind unless the node may serve key for a sender with the given ring.
 func (st *store) check(ring, key string) error {
 	if now := st.ring(); !st.serving || st.stale() || fingerprint(now) != ring {
 		return errBehind
 	}
-	for _, r := range st.rings { // alone in one it owned all keys, and missed what the others wrote
+	for _, r := range st.rings {
+		// A standalone node owns every key, but receives none of the cluster's writes.
 		if r.Len() < quorum || !slices.Contains(r.AppendZoneOwners(nil, key, copies), st.node.ID()) {
 			return errBehind
 		}
@@ -64,15 +69,15 @@ func (st *store) check(ring, key string) error {
 	return nil
 }
 
-// A listing is what a member says beside its entries.
+// A listing is the reply that precedes the stream of entries from list.
 type listing struct {
-	// Behind says that it has not caught up with the ring. Who was away cannot tell otherwise
-	// that there was another ring meanwhile, in which others owned its keys.
+	// Behind reports that the member has not synced with the ring. It warns a returning
+	// node that the ring may have changed, and changed back, during its absence.
 	Behind bool
 }
 
-// list sends the entries that the node which asks is an owner of. It does so also before
-// it serves, or nodes that start together would wait for each other.
+// list streams the entries of which the calling node is a replica. It works before this
+// node has synced, because nodes that start together would otherwise deadlock.
 func (st *store) list(_ context.Context, from genserver.From, ring string, _ io.Reader) (listing, io.Reader, error) {
 	now := st.ring()
 	if fingerprint(now) != ring {
@@ -87,8 +92,8 @@ func (st *store) list(_ context.Context, from genserver.From, ring string, _ io.
 	return listing{Behind: st.self.Ring != ring}, &all, nil
 }
 
-// behind returns 0 if the node has caught up with its ring, and otherwise how many rings
-// it has had.
+// behind returns 0 if the node has synced with its current ring, and otherwise
+// len(st.rings).
 func (st *store) behind(context.Context, genserver.From, struct{}) (int, error) {
 	if st.ring(); st.serving && len(st.rings) == 1 {
 		return 0, nil
@@ -96,21 +101,21 @@ func (st *store) behind(context.Context, genserver.From, struct{}) (int, error) 
 	return len(st.rings), nil
 }
 
-// follow has the node catch up when it starts, and whenever the ring has changed. It also
-// does so now and then: who was cut off, slow, or taken for dead may have missed a write that
-// nobody reads.
+// follow runs in its own goroutine. It syncs the node, by pulling from every member, at
+// startup and after each ring change. It repeats that every syncTime as anti-entropy,
+// because read repair fixes only the keys that clients read.
 func (st *store) follow() {
 	kernel := st.node.Kernel()
 	var ring *hashring.Snapshot
-	var heard map[string]bool // members that have answered for that ring
-	var behind bool           // one of them had not caught up with it
+	var heard map[string]bool // members pulled since the ring changed
+	var behind bool           // one of them had not synced with the ring
 	for last := time.Now(); st.ctx.Err() == nil; pause(st.ctx) {
 		rings, err := genserver.Call[int](st.ctx, kernel, "kv", "behind", struct{}{})
 		now := st.node.Ring()
 		if err != nil || rings == 0 && time.Since(last) < syncTime || now.Len() < copies {
 			continue
 		}
-		everybody := now != ring || time.Since(last) >= syncTime // or only those that were missing
+		everybody := now != ring || time.Since(last) >= syncTime // otherwise retry only the missing members
 		if now != ring {
 			ring, heard, behind = now, map[string]bool{st.node.ID(): true}, false
 		}
@@ -128,12 +133,12 @@ func (st *store) follow() {
 		if rings > 0 {
 			owes := func(m membership.Member) bool { return !heard[m.ID] && !away(m) }
 			r := round{rings, now.Len() - len(heard), !behind && !slices.ContainsFunc(st.node.Members(), owes)}
-			genserver.Call[struct{}](st.ctx, kernel, "kv", "caught up", r) // fails only if the server has ended
+			genserver.Call[struct{}](st.ctx, kernel, "kv", "caught up", r) // fails only if the server has stopped
 		}
 	}
 }
 
-// pull gets what one member has of this node's keys.
+// pull fetches this node's keys from one member, and merges them into the store.
 func (st *store) pull(ring, member string) (listing, error) {
 	soon, cancel := context.WithTimeout(st.ctx, 10*patience)
 	defer cancel()
@@ -150,30 +155,33 @@ func (st *store) pull(ring, member string) (listing, error) {
 			}
 			return l, err
 		}
-		_, err := genserver.Call[struct{}](st.ctx, st.node.Kernel(), "kv", "merge", e) // all together may take long
+		_, err := genserver.Call[struct{}](st.ctx, st.node.Kernel(), "kv", "merge", e) // each merge has its own timeout
 		if err != nil && !errors.Is(err, errBehind) {
 			return l, err
 		}
 	}
 }
 
-// A round is an attempt to catch up.
+// A round is the result of one attempt to sync.
 type round struct {
-	Rings   int  // that the node had had when it began
-	Missing int  // members that have not answered since the node has the ring
-	Dead    bool // all of these are known to be away, and none of the others is behind
+	Rings   int  // len(st.rings) when the round began
+	Missing int  // members not pulled since the ring changed
+	Dead    bool // all missing members are down or stopped, and all others are synced
 }
 
-// caughtUp ends a round, which counts if the ring is still the same and all members have
-// answered. One may be missing if the node has caught up with this ring before: what was
-// acknowledged without it since is on both other owners. So may the dead then, or they would
-// stop a majority for good: a key of which both other owners are dead has no quorum anyway.
-// If they are more than half, the node serves nothing all the same: see minority.go.
+// caughtUp marks the store as synced if the ring did not change during the round and
+// enough members were pulled. A new ring needs all members. If the store had synced with
+// this ring before, as after a restart, fewer suffice:
+//
+//   - One member may be missing, because a write that was acknowledged without this node
+//     is on both other replicas.
+//   - Any number of dead members may be missing. A key whose other two replicas are dead
+//     has no quorum anyway, and minority.go stops the node if most members are dead.
 func (st *store) caughtUp(_ context.Context, _ genserver.From, r round) (struct{}, error) {
 	ring := fingerprint(st.ring())
 	enough := r.Missing == 0 || st.self.Ring == ring && (r.Missing == 1 || r.Dead)
 	if len(st.rings) > r.Rings || !enough {
-		return struct{}{}, nil // there will be another
+		return struct{}{}, nil // follow starts another round
 	}
 	if st.self.Name == "" {
 		st.self.Name = fmt.Sprintf("%s-%s", st.node.ID(), rand.Text())

@@ -15,23 +15,23 @@ import (
 )
 
 const (
-	copies   = 3               // owners of a key
-	quorum   = 2               // of them, that must keep a write or answer a read: any two quorums share an owner
-	patience = 2 * time.Second // with an owner that does not answer
-	syncTime = time.Minute     // after which a node asks again for what it may have missed
-	sizeMax  = 1 << 20         // bytes of a key with its values: what several owners take at once must fit into a message, of 16 MiB
+	copies   = 3               // replicas of each key
+	quorum   = 2               // replicas needed for a read or a write, so that any two quorums overlap
+	patience = 2 * time.Second // timeout for an unresponsive replica
+	syncTime = time.Minute     // interval of anti-entropy
+	sizeMax  = 1 << 20         // bytes per key; merged concurrent writes must still fit in a 16 MiB message
 )
 
-// What a store refuses with. The errors have codes, so that errors.Is finds them on
-// every node. A write that ends with errQuorum is not acknowledged, and may be there or not.
+// These errors have codes, so errors.Is matches them across nodes. A write that fails
+// with errQuorum may still have been applied.
 var (
 	errBehind = genserver.NewError("kv-behind", "the node has not caught up with the ring")
 	errQuorum = genserver.NewError("kv-quorum", "too few owners of the key are reachable")
 	errLarge  = genserver.NewError("kv-large", "the key's sibling values would exceed the size limit")
 )
 
-// siblings are the values of a key, each behind an "=". An empty one says that a client
-// deleted what it had seen.
+// siblings holds the concurrent values of a key. Each value has the prefix "=", and the
+// empty string is a tombstone.
 type siblings = vectorclock.Siblings[string]
 
 var codec = vectorclock.SiblingsCodec[string]{
@@ -40,43 +40,43 @@ var codec = vectorclock.SiblingsCodec[string]{
 }
 
 func encode(s siblings) []byte {
-	state, _ := codec.Append(nil, &s) // its errors are those of AppendValue
+	state, _ := codec.Append(nil, &s) // fails only if AppendValue does
 	return state
 }
 
-// An entry is a key with all that a node knows of it.
+// An entry is one replica's state of a key, as sent between nodes.
 type entry struct {
-	Ring  string // of who sends it: see ring.go
+	Ring  string // the fingerprint of the sender's ring
 	Key   string
-	State []byte // siblings, encoded
+	State []byte // the encoded siblings
 }
 
-// A write is a value that a client puts in place of those that it has seen.
+// A write is a client's request to replace the values that Seen covers with Value.
 type write struct {
 	Ring, Key, Value string
 	Seen             vectorclock.Clock
 }
 
-// A store is the state of the server that each node runs. Only its handlers see it, one
-// at a time, so that it needs no lock.
+// A store is the state of the server that each node runs. It needs no lock, because
+// handlers run one at a time, and the background goroutines reach the mutable fields
+// only by calling handlers.
 type store struct {
 	node   *membership.Cluster
-	ctx    context.Context // ends with the server
+	ctx    context.Context // canceled when the server stops
 	disk   disk
-	values map[string]siblings // what is here is on the disk
+	values map[string]siblings // updated only after the disk
 
-	// self is the record about the store, also on the disk. Its Name is who writes, in the
-	// clocks of the values: a node that lost its disk gets another, as it must not count its
-	// writes from one again under the old one. Its Ring is the one that the store has caught
-	// up with, if the node has had no other since.
+	// self is the store's durable metadata. Name is its actor name in vector clocks. It is
+	// random, so that a node that lost its disk does not reuse event numbers. Ring is the
+	// fingerprint of the ring that the store has synced with, or empty after a ring change.
 	self record
 
-	serving bool                 // it has caught up since it started
-	rings   []*hashring.Snapshot // that the node has had since it caught up, or since it started
-	cut     int                  // grows while the node is in a minority; 0 once it has got what it missed there
+	serving bool                 // the store has synced at least once since it started
+	rings   []*hashring.Snapshot // every ring since the last sync, or since the start
+	cut     int                  // nonzero from entering a minority until the next sync
 }
 
-// startStore starts the server of a node, which has its files in dir.
+// startStore loads the records in dir, and starts the server "kv" on node.
 func startStore(node *membership.Cluster, dir string) (*genserver.Server, error) {
 	return genserver.Start(node.Kernel(), "kv", func(ctx context.Context, s *genserver.Server) error {
 		st := &store{node: node, ctx: genserver.Detach(ctx), disk: disk{dir, (*os.File).Sync}, values: make(map[string]siblings)}
@@ -100,7 +100,7 @@ func startStore(node *membership.Cluster, dir string) (*genserver.Server, error)
 		genserver.Handle(s, "cut off", st.cutOff)
 		s.OnStop(func(reason error) {
 			if errors.Is(reason, transport.ErrCrashed) {
-				go node.Close() // takes a while, and who waits for this server is told only when this function returns
+				go node.Close() // Close is slow, and OnStop delays the server's exit
 			}
 		})
 		go st.follow()
@@ -109,11 +109,11 @@ func startStore(node *membership.Cluster, dir string) (*genserver.Server, error)
 	})
 }
 
-// save writes a record. A store that cannot is ended by the panic, before it promises
-// anything: nobody knows what is on such a disk until it is read again. Its node ends too,
-// so that others do not take it for an owner that answers. So it does if the disk hangs.
+// save writes a record, and panics if that fails or hangs. The contents of the disk are
+// then unknown, so the store must not acknowledge anything more. The panic stops the
+// server, and OnStop closes the node, so that clients skip this replica.
 func (st *store) save(r record) {
-	hangs := time.AfterFunc(10*patience, st.node.Kernel().Abort) // Close would write to the disk, too
+	hangs := time.AfterFunc(10*patience, st.node.Kernel().Abort) // Close would block on the disk too
 	err := st.disk.write(r)
 	if !hangs.Stop() && err == nil {
 		err = errors.New("the disk stalled until the node was cut off from the cluster")
@@ -123,15 +123,15 @@ func (st *store) save(r record) {
 	}
 }
 
-// keep writes down what is known of a key now.
+// keep stores the new state of a key on disk, and then in memory.
 func (st *store) keep(key string, s siblings) {
 	st.save(record{Key: key, State: encode(s)})
 	st.values[key] = s
 }
 
-// put makes a write an event of this node, which is an owner of the key, and has all
-// owners keep it. The client has its answer when two of them do. If only this one does,
-// the write is not undone: it may be read later, though errQuorum was the answer.
+// put coordinates a write: it applies the write locally, sends the result to all replicas,
+// and replies once a quorum has stored it. A write that misses the quorum is not rolled
+// back, so a later read may return it although put returned errQuorum.
 func (st *store) put(_ context.Context, from genserver.From, w write) (none struct{}, err error) {
 	if err := st.check(w.Ring, w.Key); err != nil {
 		return none, err
@@ -141,7 +141,7 @@ func (st *store) put(_ context.Context, from genserver.From, w write) (none stru
 	}
 	_, owners := locate(st.node, w.Key)
 	if len(owners) < quorum {
-		return none, errQuorum // and nothing is written
+		return none, errQuorum // fail before writing anything
 	}
 	s := st.values[w.Key]
 	s = s.Clone()
@@ -153,11 +153,13 @@ func (st *store) put(_ context.Context, from genserver.From, w write) (none stru
 		return none, errLarge
 	}
 	st.keep(w.Key, s)
-	go st.replicate(from, e, owners) // while the server goes on: two that waited for each other would stand still
+	// Reply later, from another goroutine. Two coordinators that blocked on each other's
+	// merge handlers would deadlock.
+	go st.replicate(from, e, owners)
 	return none, genserver.Later
 }
 
-// replicate sends an entry to all owners, of which this node is one, and answers the client.
+// replicate sends an entry to all replicas, including this node, and replies to the client.
 func (st *store) replicate(from genserver.From, e entry, owners []string) {
 	ctx, cancel := context.WithTimeout(st.ctx, patience)
 	defer cancel()
@@ -167,19 +169,20 @@ func (st *store) replicate(from genserver.From, e entry, owners []string) {
 			continue
 		}
 		if kept++; kept == quorum {
-			from.Reply(struct{}{}) // the loop goes on: the last owner is to have it too
+			from.Reply(struct{}{}) // leaving the loop would cancel the call to the last replica
 		}
 	}
 	from.ReplyError(errQuorum) // does nothing after a reply
 }
 
-// get returns what this node knows of a key.
+// get returns this replica's state of a key.
 func (st *store) get(_ context.Context, _ genserver.From, of entry) ([]byte, error) {
 	return encode(st.values[of.Key]), st.check(of.Ring, of.Key)
 }
 
-// merge learns what another node knows of a key. A node that does not take part in its
-// reads and writes learns it too, and says by its error that it does not count.
+// merge merges another replica's state of a key into the store. If this node may not
+// serve the key, it still stores the state, but returns errBehind so that the sender does
+// not count it toward a quorum.
 func (st *store) merge(_ context.Context, _ genserver.From, e entry) (none struct{}, err error) {
 	theirs, err := codec.Decode(e.State)
 	if err != nil {
