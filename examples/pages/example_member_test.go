@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
@@ -40,7 +41,8 @@ func member(ctx context.Context, id, addr, cookie, dir string, join ...string) (
 	return node, nil
 }
 
-// This example, shown in docs/start.md, routes calls to the owner of a key.
+// This example, shown in docs/start.md, routes calls to the owner of a key, and then
+// moves an entity between the two members.
 func Example_member() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -74,5 +76,30 @@ func Example_member() {
 		log.Fatal(err)
 	}
 	fmt.Println(first, second)
-	// Output: 1 2
+
+	add := entity.Method[int, int]{Kind: "counter", Name: "add"} // request and reply types
+	counters := entity.Kind[int]{Name: "counter", Handlers: []entity.Handler[int]{
+		entity.Handle(add, func(_ context.Context, tx *entity.Tx[int], n int) (int, error) {
+			*tx.State += n
+			return *tx.State, nil
+		}),
+	}}
+	hostA, err := entity.Start(ctx, a, counters)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(add.Call(ctx, b, "user:42", 1)) // 1 <nil>, from a, the only host
+
+	if _, err := entity.Start(ctx, b, counters); err != nil {
+		log.Fatal(err)
+	}
+	if err := hostA.Drain(ctx); err != nil { // moves the states to b
+		log.Fatal(err)
+	}
+	a.Close()
+	fmt.Println(add.Call(ctx, b, "user:42", 1)) // 2 <nil>
+	// Output:
+	// 1 2
+	// 1 <nil>
+	// 2 <nil>
 }

@@ -17,7 +17,7 @@ import (
 
 // The tests of this file are of what makes the JavaScript clusterluck 2.0.1 die,
 // hang, lose messages or go deaf, as far as it is not the subject of another
-// file. docs/migration.md lists all such defects and the tests of each.
+// file. transport/testdata/javascript_defects.md lists all such defects and the tests of each.
 
 // There, an event "error" from another node kills the process, and "pause" makes
 // the server deaf.
