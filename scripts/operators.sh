@@ -101,32 +101,25 @@ for i in "${!nodes[@]}"; do
 	start "${nodes[i]}"
 	clusterluck wait --nodes $((i + 1)) --agree >/dev/null
 done
-show well members
 show well status
-show well check
 
 { kill -9 "${pid[d]}" && wait "${pid[d]}"; } 2>/dev/null || true
 sleep 2.5
-show killed status
 show killed check
 show killed owners user:1 user:3
 
 cut_off e
 sleep 17
 show cut status
-show cut -H "$(address e):7022" status
 
 show removed plan remove d
 show removed commit --yes
 sleep 2.5
 show differ check
 show differ why d
-show differ -H "$(address e):7022" why d
 
 mend e
 show mended wait --nodes 4 --agree
-show mended check
-show mended -H "$(address e):7022" why d
 
 for file in "$work"/*.txt; do # without the empty line at the end
 	sed -i '$d' "$file"
