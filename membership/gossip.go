@@ -178,6 +178,7 @@ func (g *gossip) carryOut(now time.Time) {
 	}
 	g.publish() // not every change has an event
 	g.trackContact()
+	g.paths.overloaded.Store(g.node.Overloaded())
 	g.arm(now)
 }
 

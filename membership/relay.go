@@ -2,9 +2,11 @@ package membership
 
 import (
 	"maps"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/internal/core"
@@ -41,6 +43,7 @@ func (c *Cluster) relaysTo(id string) []string {
 	if c.liveRecord(id) == nil {
 		return nil
 	}
+	limit := c.paths.relayLimit(id, time.Now(), c.cfg.Profile.period())
 	var alive, suspect []string
 	for _, p := range c.kernel.Peers() {
 		switch r := c.liveRecord(p.ID); {
@@ -52,7 +55,28 @@ func (c *Cluster) relaysTo(id string) []string {
 		}
 	}
 	rand.Shuffle(len(alive), func(i, j int) { alive[i], alive[j] = alive[j], alive[i] })
-	return append(alive, suspect...)
+	relays := append(alive, suspect...)
+	return relays[:min(len(relays), limit)]
+}
+
+// overloadedRelayEvery is the number of probe intervals between an overloaded member's
+// attempts to find a relay.
+const overloadedRelayEvery = 10
+
+// relayLimit returns the number of relays that a dial to id may try. To an overloaded member
+// every peer seems silent, and handshakes through relays would keep it overloaded, so it tries
+// one at intervals. That does not apply to a member that is known to need a relay.
+func (p *paths) relayLimit(id string, now time.Time, period time.Duration) int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch known := p.byID[id]; {
+	case !p.overloaded.Load() || known != nil && known.via != "":
+		return math.MaxInt
+	case now.Before(p.nextRelay):
+		return 0
+	}
+	p.nextRelay = now.Add(overloadedRelayEvery * period)
+	return 1
 }
 
 // relayAddr returns the address of to, if it is a live member and from is one or a client.
@@ -69,8 +93,11 @@ const unreachableAfter = 10
 
 // paths tracks the members to which the direct path is broken.
 type paths struct {
-	mu   sync.Mutex
-	byID map[string]*path
+	overloaded atomic.Bool // the failure detector's verdict on this node
+
+	mu        sync.Mutex
+	byID      map[string]*path
+	nextRelay time.Time // when an overloaded node may try the next relay
 }
 
 // A path is the state of one such member.

@@ -169,6 +169,9 @@ func (n *Node) Out() bool { return n.Alone() && (n.staysOut || n.past.Own.Len() 
 // Config.MeshLimit stays sparse until it shrinks to nine tenths of that.
 func (n *Node) Sparse() bool { return n.around.sparse }
 
+// Overloaded reports whether the node is in a sparse mesh that shows signs of overload.
+func (n *Node) Overloaded() bool { return n.det.Overloaded() }
+
 // Entries returns what is known of who is in the ring: an empty map if the node is
 // alone. The caller may keep a Clone.
 func (n *Node) Entries() *merkle.Map[*placement.Entry] { return &n.table.Map }

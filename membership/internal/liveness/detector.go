@@ -44,11 +44,11 @@ type Detector struct {
 	flaps      map[string]flap
 	timers     timers
 
-	health    int     // how much slower than usual to judge others: Lifeguard's local health multiplier, 0 to healthMax
-	slow      instant // when it was last late, by a little
-	busyUntil instant // until when a late timer counts as overload
-	muted     instant // until when this member accuses nobody
-	deaf      uint8   // one bit for each of the last nodes that proved to live: this member does not hear it
+	health int     // how much slower than usual to judge others: Lifeguard's local health multiplier, 0 to healthMax
+	slow   instant // when it was last late, by a little
+	load   load
+	muted  instant // until when this member accuses nobody
+	deaf   uint8   // one bit for each of the last nodes that proved to live: this member does not hear it
 
 	ailed    instant // when health last changed, or would have
 	answered instant // when the last ack arrived, or there was no peer to send one
@@ -224,27 +224,9 @@ func (d *Detector) wake(now time.Time) {
 		d.muted = t + d.cfg.Period
 	}
 	if late > d.cfg.Period/16 {
-		d.busyUntil = t + busyFor*d.cfg.Period
+		d.load.again, d.load.busyUntil = t < d.load.busyUntil, t+busyFor*d.cfg.Period
 	}
 	d.now = t
-}
-
-// busyFor is the number of Periods for which a member counts as overloaded after a late timer.
-const busyFor = 4
-
-// overloaded reports whether this member of a sparse mesh keeps missing its own deadlines. Each
-// suspicion costs every member several messages, so those that overload causes would sustain it.
-func (d *Detector) overloaded() bool {
-	sparse := len(d.peers.turns)+len(d.peers.fallen) < d.members-1
-	return sparse && d.now < d.busyUntil && d.health > dialHealthMax
-}
-
-// heal lowers the local health multiplier after an ack. Most probes of an overloaded member
-// still succeed, so they do not end that state.
-func (d *Detector) heal() {
-	if !d.overloaded() || d.health > dialHealthMax+1 {
-		d.ail(-1)
-	}
 }
 
 // ail worsens what the member thinks of its own health, or betters it.
@@ -322,6 +304,9 @@ func (d *Detector) set(r *Rec, why string, out *Output) {
 	if !known {
 		out.Changes = append(out.Changes, Change{nil, r, why})
 		return
+	}
+	if r.Status == Alive && s != nil && r.sameLife(old) {
+		d.countRefutation()
 	}
 	if r.Status == Alive && s != nil && s.said(d.self.Node) >= 0 {
 		d.noteReach(false) // this member was wrong

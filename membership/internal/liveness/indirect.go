@@ -30,7 +30,7 @@ func (d *Detector) handlePingReq(from string, m *PingReq, out *Output) {
 	p := d.peers.byNode[m.Target]
 	// A handshake costs as much as dozens of messages. Under overload most probes are
 	// late, and a new link for each of them would keep them late.
-	declined := p == nil && d.health > dialHealthMax
+	declined := p == nil && (d.health > dialHealthMax || d.Overloaded())
 	if declined || len(d.indirect) >= indirectMax || d.status(m.Target) == Left {
 		out.Sends = append(out.Sends, Send{from, &Nack{m.Seq}})
 		return

@@ -228,7 +228,7 @@ func (d *Detector) unanswered(p probe, out *Output) {
 		peer.failing = d.now
 	}
 	peer.failures = min(peer.failures+1, 100)
-	if d.sound() && !d.overloaded() || d.elapsed(peer.failing, suppressMax) {
+	if d.sound() && !d.Overloaded() || d.elapsed(peer.failing, suppressMax) {
 		d.accuse(p.node, false, out)
 	}
 	if s := d.suspicions[p.node]; s == nil || s.said(d.self.Node) >= 0 {

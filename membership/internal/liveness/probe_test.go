@@ -623,3 +623,42 @@ func TestOverloadedMemberStaysPatient(t *testing.T) {
 		}
 	}
 }
+
+func TestOverloadedMemberHoldsBackSuspicions(t *testing.T) {
+	r := newRig(t, "a", "b", "c", "d")
+	r.d.Resize(100)
+	late := func(d time.Duration, answers func(string) bool) {
+		for end := r.now.Add(d); r.now.Before(end); {
+			r.now = r.d.Deadline().Add(100 * time.Millisecond)
+			r.pass(0, answers)
+		}
+	}
+	late(20*time.Second, all)
+	if late(20*time.Second, silentOnly("a")); len(r.out.Accusations) > 0 {
+		t.Errorf("got %v within 20 s, want no suspicion yet", r.out.Accusations)
+	}
+	if late(time.Minute, silentOnly("a")); len(r.out.Accusations) == 0 {
+		t.Error("a silent node is never suspected")
+	}
+}
+
+func TestManyRefutationsHoldBackSuspicions(t *testing.T) {
+	for _, tt := range []struct {
+		members, refuted int
+		held             bool
+	}{{100, 8, false}, {100, 30, true}, {5, 30, false}} {
+		r := newRig(t, "a", "b", "c", "d")
+		r.d.Resize(tt.members)
+		for i := range tt.refuted {
+			id := string(rune('A' + i))
+			r.d.Learn(r.now, &liveness.Rec{Node: id, Epoch: 1, Status: liveness.Suspect}, &r.out)
+			r.d.Learn(r.now, &liveness.Rec{Node: id, Epoch: 1, Inc: 1}, &r.out)
+		}
+		if r.pass(10*time.Second, silentOnly("a")); (len(r.out.Accusations) == 0) != tt.held {
+			t.Errorf("%+v: got %v after 10 s", tt, r.out.Accusations)
+		}
+		if r.pass(12*time.Second, silentOnly("a")); len(r.out.Accusations) == 0 {
+			t.Errorf("%+v: a silent node is not suspected after 22 s", tt)
+		}
+	}
+}

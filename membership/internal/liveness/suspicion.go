@@ -118,7 +118,7 @@ func (d *Detector) expired(node string, out *Output) {
 		return
 	}
 	until := d.muted
-	if d.overloaded() { // the refutation may be queued behind other gossip
+	if d.Overloaded() { // the refutation may be queued behind other gossip
 		until = max(until, d.now+d.cfg.Period)
 	}
 	if d.now < until && !d.elapsed(s.began+d.suspicionTimeout(s), suppressMax) {
