@@ -25,6 +25,53 @@ func TestMain(m *testing.M) {
 
 var numbers = regexp.MustCompile(`[0-9]+(\.[0-9]+)?`)
 
+// withoutNumbers replaces each number and duration with N.
+func withoutNumbers(text string) string {
+	return regexp.MustCompile("N(\u00b5s|ms|s)").ReplaceAllString(numbers.ReplaceAllString(text, "N"), "N")
+}
+
+const demoOutput = `Starting three nodes, each in its own process.
+  a  at N, process N
+  b  at N, process N
+  c  at N, process N
+  All three joined one ring in N. The live page is at http://N/ui
+
+Each key has one owner, and all nodes agree on it. Distribution of N keys: a N %, b N %, c N %.
+
+Sending N calls, each to the owner of a key. Every node has its own counter, which it saves to disk before replying:
+  a N, b N, c N answered; median latency N.
+
+Killing process N, node c, with SIGKILL.
+  Both other nodes detected the failure in N. The node stays in the ring: a failure does not reassign keys.
+  Calls for its keys fail over to the next node on the ring (routing only; data is not replicated): a N, b N, c 0 answered.
+
+Restarting node c from its data directory.
+  All nodes agreed again after N, and its counter resumes from N.
+
+Starting N entities: in-memory counters, one per key, that follow their key's owner.
+  Counters per node: a N, b N, c N. Calls keep incrementing them during the next two steps.
+  Node d joined and received its share in N: a N, b N, c N, d N.
+  Node b drained and left in N: a N, c N, d N.
+  All N calls succeeded, and every counter went from N to N without losing or repeating a value.
+
+The nodes run until you press Ctrl-C. Open http://N/ui, or query them from another terminal:
+  clusterluck -H N.N -p N --cookie-file FILE status
+`
+
+func TestReadmeQuotesTheDemo(t *testing.T) {
+	readme, err := os.ReadFile("../../README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, quoted, _ := strings.Cut(string(readme), "```text\n")
+	quoted, _, _ = strings.Cut(quoted, "```")
+	for part := range strings.SplitSeq(quoted, "...\n") {
+		if part == "" || !strings.Contains(demoOutput, withoutNumbers(part)) {
+			t.Errorf("the README quotes %q, which the demo does not print", part)
+		}
+	}
+}
+
 // The demo is what most people see first: it must say all that it says, and leave nothing.
 func TestDemo(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
@@ -53,40 +100,12 @@ func TestDemo(t *testing.T) {
 	if code := <-ended; code != 0 {
 		t.Fatalf("exits %d: %s", code, &stderr)
 	}
-	want := `Starting three nodes, each in its own process.
-  a  at N, process N
-  b  at N, process N
-  c  at N, process N
-  All three joined one ring in N. The live page is at http://N/ui
-
-Each key has one owner, and all nodes agree on it. Distribution of N keys: a N %, b N %, c N %.
-
-Sending N calls, each to the owner of a key. Every node has its own counter, which it saves to disk before replying:
-  a N, b N, c N answered; median latency N.
-
-Killing process N, node c, with SIGKILL.
-  Both other nodes detected the failure in N. The node stays in the ring: a failure does not reassign keys.
-  Calls for its keys fail over to the next node on the ring (routing only; data is not replicated): a N, b N, c 0 answered.
-
-Restarting node c from its data directory.
-  All nodes agreed again after N, and its counter resumes from N.
-
-Starting N entities: in-memory counters, one per key, that follow their key's owner.
-  Counters per node: a N, b N, c N. Calls keep incrementing them during the next two steps.
-  Node d joined and received its share in N: a N, b N, c N, d N.
-  Node b drained and left in N: a N, c N, d N.
-  All N calls succeeded, and every counter went from N to N without losing or repeating a value.
-
-The nodes run until you press Ctrl-C. Open http://N/ui, or query them from another terminal:
-  clusterluck -H N.N -p N --cookie-file FILE status
-`
 	got := regexp.MustCompile(`127\.0\.0\.1:[0-9]+`).ReplaceAllString(stdout.String(), "N")
 	got = regexp.MustCompile(`/\S+/cookie`).ReplaceAllString(got, "FILE")
 	got = strings.ReplaceAll(got, "c 0 ", "c zero ")
-	got = numbers.ReplaceAllString(got, "N")
-	got = regexp.MustCompile("N(\u00b5s|ms|s)").ReplaceAllString(strings.ReplaceAll(got, "c zero ", "c 0 "), "N")
-	if got != want {
-		t.Errorf("says\n%s\nwant\n%s", &stdout, want)
+	got = strings.ReplaceAll(withoutNumbers(got), "c zero ", "c 0 ")
+	if got != demoOutput {
+		t.Errorf("says\n%s\nwant\n%s", &stdout, demoOutput)
 	}
 	if left, err := os.ReadDir(os.Getenv("TMPDIR")); err != nil || len(left) > 0 {
 		t.Errorf("leaves %v, %v", left, err)

@@ -30,7 +30,7 @@ var checks = []check{
 	{name: "churn",
 		what:    "In simulated clusters that replace nodes and forget their IDs, no forgotten node returns from an old disk or message, and no tombstone outlives its limit",
 		command: "go run ./membership/internal/sim/cmd -n 2000 -json /dev/stdout",
-		shown:   "{seeds} clusters, of which over a third collect tombstones; {collections} collections"},
+		shown:   "{seeds} clusters, {collections} collections of tombstones"},
 	{name: "power-loss", alias: "power",
 		what:    "A node's saved state survives power loss, with every acknowledged write",
 		command: "go test -count=1 -v -run TestPowerCuts ./membership/internal/snapshot -long",
