@@ -23,6 +23,7 @@ const (
 	judges  // a broadcast, by its number in place of that of a step
 	looks   // for members, by the number of the search
 	leases  // answers the question of a host, by its index, for the lease
+	follows // runs the client
 	moments
 )
 
@@ -38,6 +39,9 @@ func (r *Run) alarm(arg uint64) {
 		return
 	case leases: // no side holds it, so that only a decision without a second side may evict
 		r.world.Do(r.world.Hosts()[i], func(_ world.Process, now time.Time, out *core.Output) { r.views[i].node.Leased(now, false, out) })
+		return
+	case follows:
+		r.driveClient()
 		return
 	case looks:
 		r.search(i)
@@ -214,6 +218,7 @@ func (r *Run) impair(on bool, a, b *world.Host, f world.Fault) {
 		return
 	}
 	r.harm(on, a, b)
+	r.client.impair(r.world, on, a, b, f)
 	if on {
 		r.world.Impair(a, b, f)
 	} else {

@@ -53,6 +53,7 @@ func (r *Run) deploy() {
 			r.startAll()
 			r.awaitCluster(mergesIn)
 		}
+		r.awaitClient()
 	}
 	r.pass(r.world.Now() + patienceMax)
 }
@@ -124,7 +125,8 @@ func (r *Run) reuse(s Step) {
 // screen discards messages between rings with different names, as package membership
 // does. The foreign node does not state its ring in the handshake, so it gets a link.
 func (r *Run) screen(from, to *world.Host, m core.Message) bool {
-	return r.plan.Hosts[from.Index].Foreign == r.plan.Hosts[to.Index].Foreign || core.CrossesRings(m)
+	foreign := func(h *world.Host) bool { return h != r.client.host && r.plan.Hosts[h.Index].Foreign }
+	return foreign(from) == foreign(to) || core.CrossesRings(m)
 }
 
 // scaleDown stops some nodes gracefully. Those that remain must evict them under every

@@ -17,7 +17,7 @@ import (
 const quiet = 2 * time.Hour
 
 // Draw makes the plan of a seed: that of [DrawDeployment] for a quarter of all seeds, and
-// that of [DrawFaults] for the others.
+// that of [DrawFaults] for the others. Half of all plans have a client.
 func Draw(seed uint64) Plan {
 	rng, draw := rand.New(rand.NewPCG(seed, 0x6b696e64)), DrawFaults
 	if rng.IntN(4) == 0 {
@@ -25,6 +25,7 @@ func Draw(seed uint64) Plan {
 	}
 	p := draw(seed)
 	drawCollection(&p)
+	p.Client = rng.IntN(2) == 0
 	return p
 }
 

@@ -35,6 +35,7 @@ const (
 	RingsApart              // I20: a node of a ring with another name neither stands in for a member nor joins its ring
 	BoundedInLoss           // I21: packet loss multiplies the traffic of a sparse mesh by a bounded factor; see [Stress]
 	Recovers                // I22: a cluster returns to idle after an overload; see [Stress]
+	ClientFollows           // I23: a client converges to the tables of a member, and never enters them
 	Collects                // I24: a table holds no tombstone of a node that left or was evicted beyond its retention
 	invariants
 )
@@ -64,6 +65,7 @@ var invariantNames = [invariants][2]string{
 	RingsApart:    {"I20", "rings with different names stay apart"},
 	BoundedInLoss: {"I21", "traffic stays bounded under packet loss"},
 	Recovers:      {"I22", "a cluster returns to idle after an overload"},
+	ClientFollows: {"I23", "a client follows the ring and never enters it"},
 }
 
 // String returns the invariant's number and what it says.

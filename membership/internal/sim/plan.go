@@ -24,6 +24,8 @@ type Plan struct {
 	// Slots is the size of a deployment, or 0 in a plan of timed steps. The first Slots hosts
 	// form a cluster through their seeds, and each step starts when the last has ended.
 	Slots int
+
+	Client bool // a client follows the ring
 }
 
 // A Host is how a machine begins.

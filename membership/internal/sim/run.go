@@ -36,6 +36,7 @@ type Run struct {
 	slots        []*world.Host // the current host of each slot
 	published    []string      // by slot of a deployment: the address that discovery returns
 	spares       []*world.Host // that no step has used yet
+	client       client
 	failure      *Failure
 }
 
@@ -54,10 +55,10 @@ func Play(p Plan, log io.Writer) (*Run, *Failure) {
 	}
 	c := p.World
 	c.Boot, c.After, c.Alarm, c.Log = r.boot, r.watch, r.alarm, log
-	phases := []func(){r.schedule, r.heal, r.rest, r.change, r.bury, r.isolateOne}
+	phases := []func(){r.schedule, r.heal, r.endClient, r.rest, r.change, r.bury, r.isolateOne}
 	if p.Slots > 0 {
 		c.Screen = r.screen
-		phases = []func(){r.deploy, r.rest, r.change, r.bury}
+		phases = []func(){r.deploy, r.endClient, r.rest, r.change, r.bury}
 	}
 	r.world = world.New(p.Seed, c)
 	for _, h := range p.Hosts {
@@ -74,6 +75,7 @@ func Play(p Plan, log io.Writer) (*Run, *Failure) {
 			r.start(host)
 		}
 	}
+	r.addClient()
 	for _, phase := range phases {
 		if r.failure == nil {
 			phase()
@@ -127,6 +129,10 @@ func (r *Run) pass(until time.Duration) { r.world.Run(until, r.failed) }
 // boot starts the member of a host.
 func (r *Run) boot(h *world.Host, now time.Time, s core.State, rng *rand.Rand, out *core.Output) world.Process {
 	c := r.plan.Core
+	if h == r.client.host {
+		r.client.node, r.client.ring = core.NewClient(now, c, h.Node, core.DefaultRing, rng), make(map[string]uint16)
+		return r.client.node
+	}
 	c.Durable = !h.Disk.None
 	if r.plan.Hosts[h.Index].Abstains {
 		c.ForgetAfter = 0

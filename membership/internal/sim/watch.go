@@ -83,6 +83,10 @@ func changedBucket[V merkle.Item](old, cur []V, yield func(V, V) bool) bool {
 // watch is called after each step of a node. Nothing that it looks at is on its way
 // to others yet.
 func (r *Run) watch(h *world.Host, c *world.Cause, out *core.Output) {
+	if h == r.client.host {
+		r.watchClient(out)
+		return
+	}
 	v := &r.views[h.Index]
 	r.cause = c
 	if c.What == world.Boot {
@@ -101,7 +105,9 @@ func (r *Run) watch(h *world.Host, c *world.Cause, out *core.Output) {
 	}
 	r.explain(h, c, out)
 	for _, s := range out.Sends {
-		r.checkSaid(h, s)
+		if r.checkSaid(h, s); s.To == clientID {
+			r.checkServed(h, s.Msg)
+		}
 	}
 	for _, e := range out.Events {
 		switch e.Kind {

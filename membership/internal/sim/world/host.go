@@ -52,6 +52,12 @@ func (w *World) AddHost(node string) *Host {
 	return h
 }
 
+// AddGuest adds a machine that [World.Hosts] does not list. No other host may be added afterward.
+func (w *World) AddGuest(node string) *Host {
+	w.guests++
+	return w.AddHost(node)
+}
+
 // Move gives a host a new address, as a machine has that was set up anew. Its old
 // one refuses whoever dials it.
 func (w *World) Move(h *Host) {

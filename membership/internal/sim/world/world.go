@@ -113,20 +113,21 @@ type World struct {
 	Config
 	Counts Counts
 
-	now   int64 // virtual nanoseconds since Epoch
-	rng   *rand.Rand
-	queue queue
-	hosts []*Host
-	names map[string]int32 // of nodes: what a process calls another
-	ids   []string         // by name
-	addrs map[string]*Host // who is reached there
-	paths []path           // from host to host; nil while all of them are good
-	old   []old            // messages to send again
-	cpu   processor
-	hash  uint64
-	out   core.Output
-	cause Cause
-	busy  bool // a process is being called
+	now    int64 // virtual nanoseconds since Epoch
+	rng    *rand.Rand
+	queue  queue
+	hosts  []*Host
+	guests int              // the last of them, which Hosts omits
+	names  map[string]int32 // of nodes: what a process calls another
+	ids    []string         // by name
+	addrs  map[string]*Host // who is reached there
+	paths  []path           // from host to host; nil while all of them are good
+	old    []old            // messages to send again
+	cpu    processor
+	hash   uint64
+	out    core.Output
+	cause  Cause
+	busy   bool // a process is being called
 }
 
 // New returns a world without hosts.
@@ -144,8 +145,8 @@ func (w *World) Now() time.Duration { return time.Duration(w.now) }
 // the same run.
 func (w *World) Hash() uint64 { return w.hash }
 
-// Hosts returns the hosts in the order in which they were added.
-func (w *World) Hosts() []*Host { return w.hosts }
+// Hosts returns the hosts in the order in which they were added, without the guests.
+func (w *World) Hosts() []*Host { return w.hosts[:len(w.hosts)-w.guests] }
 
 // Wake has Alarm called at a time.
 func (w *World) Wake(at time.Duration, arg uint64) {

@@ -1,0 +1,161 @@
+package sim
+
+import (
+	"fmt"
+	"maps"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/internal/core"
+	"github.com/clusterluck/clusterluck/membership/internal/liveness"
+	"github.com/clusterluck/clusterluck/membership/internal/sim/world"
+)
+
+const (
+	clientID = core.ClientPrefix + "client"
+
+	// clientLead is how long before the end of a plan's timed steps its client starts. That
+	// covers the last busy spell, and spares the quiet hours before it.
+	clientLead = time.Minute
+
+	// followsIn bounds the time until a client has the ring of a cluster that has converged
+	// (I23): it must give up a ring that is gone, and try each seed.
+	followsIn = 45 * second
+)
+
+// A client is the process of a run that follows the ring without being in it. Its paths have
+// the same faults as those of one of the hosts.
+type client struct {
+	host   *world.Host // nil if the plan has no client
+	beside *world.Host
+	node   *core.Client
+	ring   map[string]uint16 // according to its events
+	turn   int               // of the seeds
+	done   bool              // it has been checked for the last time
+}
+
+// addClient adds the host of the plan's client, if there is one, after all others.
+func (r *Run) addClient() {
+	if r.plan.Client {
+		r.client = client{host: r.world.AddGuest(clientID), beside: r.slots[int(r.plan.Seed/5)%len(r.slots)]}
+		r.world.Wake(r.plan.End-clientLead, alarm(0, follows))
+	}
+}
+
+func (c *client) impair(w *world.World, on bool, a, b *world.Host, f world.Fault) {
+	switch c.beside {
+	case a:
+		a = c.host
+	case b:
+		b = c.host
+	default:
+		return
+	}
+	if on {
+		w.Impair(a, b, f)
+	} else {
+		w.Mend(a, b, f)
+	}
+}
+
+// driveClient starts the client, and runs its seed search: one address a second, in turn.
+func (r *Run) driveClient() {
+	c := &r.client
+	if c.done {
+		return
+	}
+	r.world.Start(c.host)
+	r.world.Wake(r.world.Now()+second, alarm(0, follows))
+	if !c.node.Searching() {
+		return
+	}
+	c.turn++
+	addr := r.slots[c.turn%len(r.slots)].Addr
+	if r.published != nil {
+		addr = r.published[c.turn%len(r.slots)]
+	}
+	if to, _ := r.world.At(c.host, addr); to != nil && c.node.SeedFilter().WorthDialing(addr, core.Contact{}) {
+		r.world.Displace(c.host, to)
+		r.world.Connect(c.host, to)
+		r.world.Do(c.host, func(_ world.Process, now time.Time, out *core.Output) { c.node.Rejoin(now, to.Node, out) })
+	}
+}
+
+// watchClient checks a step of the client: it sends no items, and its events describe its ring (I14).
+func (r *Run) watchClient(out *core.Output) {
+	for _, s := range out.Sends {
+		switch s.Msg.(type) {
+		case *core.Hello, *core.Probe, *core.Sync, *core.Branches:
+		default:
+			r.fail(ClientFollows, "the client sent %T to %s", s.Msg, s.To)
+		}
+	}
+	c := &r.client
+	for _, e := range out.Events {
+		switch e.Kind {
+		case core.Entered, core.Reweighted:
+			c.ring[e.Node] = e.Weight
+		case core.Exited:
+			delete(c.ring, e.Node)
+		}
+	}
+	if len(out.Events) > 0 && !maps.Equal(c.ring, ringOf(c.node.Tables())) {
+		r.fail(Events, "the events of the client describe the ring %v, but it has %v", c.ring, ringOf(c.node.Tables()))
+	}
+}
+
+// checkServed checks a message from a member to the client, which is never probed and gets no
+// gossip (I23).
+func (r *Run) checkServed(h *world.Host, m core.Message) {
+	switch m := m.(type) {
+	case *core.Hello, *core.Branches, *core.Items:
+		return
+	case *core.Probe:
+		if _, ack := m.Body.(*liveness.Ack); ack {
+			return
+		}
+	}
+	r.fail(ClientFollows, "%s sent %T to the client", h.Node, m)
+}
+
+// awaitClient waits until the client has the tables of a member, and checks that no member
+// knows of it (I23).
+func (r *Run) awaitClient() {
+	if r.client.node == nil {
+		return
+	}
+	if _, in := r.await(followsIn, func() bool { return r.clientLags() == "" }); !in {
+		r.fail(ClientFollows, "after %v, %s", followsIn, r.clientLags())
+	}
+	for _, h := range r.members() {
+		_, listed := r.views[h.Index].node.Entries().Get(clientID)
+		if _, heard := r.views[h.Index].node.Records().Get(clientID); listed || heard {
+			r.fail(ClientFollows, "the tables of %s hold the client", h.Node)
+		}
+	}
+}
+
+// clientLags describes how the client differs from the members that it may follow. It returns
+// the empty string if it has the tables of one of them, or if there are none.
+func (r *Run) clientLags() (why string) {
+	c := r.client.node
+	own := c.Tables().Digest()
+	for _, h := range r.members() {
+		n := r.views[h.Index].node
+		if n.Ring() != c.Tables().Ring() {
+			continue
+		}
+		if d := n.Digest(); !c.Isolated() && !c.Loading() && d.Placement == own.Placement && d.Liveness == own.Liveness {
+			return ""
+		}
+		why = fmt.Sprintf("the client has %v, and %s has %v; isolated: %t", ringOf(c.Tables()), h.Node, ringOf(n), c.Isolated())
+	}
+	return why
+}
+
+// endClient checks the client for the last time, and stops it before the idle traffic is counted.
+func (r *Run) endClient() {
+	if r.awaitClient(); r.client.host != nil {
+		r.client.done = true
+		r.world.Kill(r.client.host, false)
+	}
+}
