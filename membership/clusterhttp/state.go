@@ -67,6 +67,9 @@ func (h *Handler) look(ctx context.Context) state {
 		v.Members = append(v.Members, member{m, shares[m.ID]})
 	}
 	v.Sentence, v.Trouble = v.say(h.cluster.Out())
+	if now.Client {
+		v.Sentence, v.Trouble = v.sayClient()
+	}
 	if broken := v.brokenPaths(); broken != "" {
 		v.Sentence, v.Trouble = v.Sentence+" "+broken, true
 	}
@@ -107,6 +110,20 @@ func (h *Handler) waiting(ctx context.Context) string {
 	}
 	text := strings.TrimPrefix(err.Error(), "membership: not converged: ")
 	return strings.TrimSuffix(text, ": "+errLate.Error())
+}
+
+// sayClient is say for a client, which cannot tell whether the members agree.
+func (v *state) sayClient() (sentence string, trouble bool) {
+	if !v.Agree {
+		return "This client is in contact with too few members.", true
+	}
+	alive := 0
+	for _, m := range v.Members {
+		if m.Status == membership.StatusAlive {
+			alive++
+		}
+	}
+	return fmt.Sprintf("This client follows the ring; %d of %d members are alive.", alive, len(v.Members)), alive < len(v.Members)
 }
 
 // say returns the one sentence that people come for.
