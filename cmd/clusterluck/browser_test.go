@@ -11,7 +11,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"math"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -193,10 +192,23 @@ func ring(t *testing.T, flags ...string) (nodes []*process, cookie string) {
 	return nodes, cookie
 }
 
-const agreed = `document.querySelector('h1').textContent === 'All 3 nodes agree.' && document.querySelectorAll('#circle path').length === 3`
+// column returns an expression for the texts in the nth column of a table.
+func column(table string, n int) string {
+	return fmt.Sprintf(`[...document.querySelectorAll('#%s td:nth-child(%d)')].map(td => td.textContent)`, table, n)
+}
 
-// drawn is how much of the circle the arcs cover together.
-const drawn = `[...document.querySelectorAll('#circle path')].reduce((sum, p) => sum + p.getTotalLength(), 0) / (2 * Math.PI * 95)`
+const expandEvents = `document.querySelector('#events + .more button').click(), true`
+
+const agreed = `document.querySelector('h1').textContent === 'All 3 nodes agree.' && document.querySelectorAll('#shares div').length === 3`
+
+// drawn reports whether the height of every bar is in proportion to its member's share.
+const drawn = `fetch('api/v1/state').then(r => r.json()).then(({ members }) => {
+  const bars = [...document.querySelectorAll('#shares div')], most = Math.max(...members.map(m => m.share));
+  return bars.length === members.length && members.every(m => {
+    const bar = bars.find(b => b.key === m.id);
+    return bar.getBoundingClientRect().width > 0 && Math.abs(parseFloat(bar.style.getPropertyValue('--height')) - 100 * m.share / most) < 0.01;
+  });
+})`
 
 // contrasts returns the texts that stand out from the page by less than 4.5, as WCAG 2 has
 // it. The browser turns any colour into numbers by drawing it.
@@ -208,7 +220,7 @@ const contrasts = `(() => {
     return 0.2126 * f[0] + 0.7152 * f[1] + 0.0722 * f[2];
   };
   const ground = lum(getComputedStyle(document.body).backgroundColor);
-  return [...document.querySelectorAll('h1,h2,p,th,td,label,button,input,select')].filter(e => {
+  return [...document.querySelectorAll('h1,h2,p,li,figcaption,th,td,label,button,input,select')].filter(e => {
     const ink = lum(getComputedStyle(e).color);
     return (Math.max(ink, ground) + 0.05) / (Math.min(ink, ground) + 0.05) < 4.5;
   }).map(e => e.tagName + ' ' + e.textContent.slice(0, 30));
@@ -217,7 +229,7 @@ const contrasts = `(() => {
 // tooWide lists the elements that extend beyond the window or cut off their text.
 const tooWide = `[...document.querySelectorAll('body *')]
   .filter(e => !e.closest('thead') && (e.getBoundingClientRect().right > innerWidth + 0.5 ||
-    e.matches('.scroll, td, button') && e.scrollWidth > e.clientWidth + 1))
+    e.matches('section, td, button') && e.scrollWidth > e.clientWidth + 1))
   .map(e => e.tagName + ' ' + e.textContent.trim().slice(0, 30)).slice(0, 8)`
 
 // The page must be readable on a telephone and on a wide screen, by day and by night, show
@@ -233,8 +245,8 @@ func TestBrowserPage(t *testing.T) {
 				if rows := evaluate[int](b, `document.querySelectorAll('#members tbody tr').length`); rows != 3 {
 					t.Errorf("%d rows for 3 members", rows)
 				}
-				if sum := evaluate[float64](b, drawn); math.Abs(sum-1) > 0.001 {
-					t.Errorf("the arcs are %v of the circle", sum)
+				if !evaluate[bool](b, drawn) {
+					t.Error("the bars do not match the shares")
 				}
 				if wide := evaluate[[]string](b, tooWide); len(wide) > 0 || evaluate[int](b, `document.documentElement.scrollWidth`) > int(width) {
 					t.Errorf("wider than the window: %q", wide)
@@ -269,13 +281,13 @@ func TestBrowserKeyboard(t *testing.T) {
 		}
 		t.Fatalf("no tab leads to %s", element)
 	}
-	reach("#members tr:nth-child(3) button")
-	b.press("\r")
-	b.until(`document.querySelector('#circle .chosen')?.dataset.node === 'fra-1'`, time.Second)
+	reach("#filter")
+	b.press("FRA\r")
+	b.until(`document.querySelectorAll('#shares [data-faded]').length === 2 && `+column("members", 1)+`.join() === 'fra-1'`, 5*time.Second)
+	b.press("\b\b\b")
 	reach("#key")
 	b.press("user:42")
-	b.until(`/^user:42 is at .* belongs to .*; next in its preference list: /.test(document.querySelector('#owners').textContent)`, 2*time.Second)
-	b.until(`document.querySelector('#circle line').getAttribute('x1') !== null`, time.Second)
+	b.until(`/^In the ring, user:42 belongs to .*; next in its preference list: /.test(document.querySelector('#owners').textContent)`, 2*time.Second)
 	reach("#who")
 	b.press("ams-1\r")
 	b.until(`document.querySelectorAll('#flows tbody tr').length === 2`, 2*time.Second)
@@ -297,7 +309,7 @@ func TestBrowserSeesNodesDieAndReturn(t *testing.T) {
 	nodes[1].kill()
 	b.until(`document.querySelector('h1').textContent.startsWith('fra-1 is down')`, 2*time.Second-time.Since(start))
 	t.Logf("a killed node shows after %v", time.Since(start))
-	b.until(`document.querySelectorAll('#circle .away').length === 1`, time.Second)
+	b.until(`document.querySelectorAll('#shares .down').length === 1`, time.Second)
 	b.picture("down.png")
 	b.quiet()
 
@@ -308,7 +320,8 @@ func TestBrowserSeesNodesDieAndReturn(t *testing.T) {
 	http := strings.TrimSuffix(strings.TrimPrefix(first.page, "http://"), "/ui")
 	serve(t, "--id", "ams-1", "--port", port, "--http", http, "--cookie-file", cookie, "--meet", nodes[2].addr)
 	b.until(`document.querySelector('h1').textContent.startsWith('fra-1 is ') && !document.body.matches('.stale')`, 10*time.Second)
-	const told = `[...document.querySelectorAll('#events td:nth-child(2)')].filter(td => td.textContent === 'fra-1').length`
+	evaluate[bool](b, expandEvents)
+	told := column("events", 2) + `.filter(id => id === 'fra-1').length`
 	b.until(`(window.before = `+told+`) >= 0`, time.Second)
 	serve(t, "--id", "fra-1", "--port", "0", "--http", "off", "--cookie-file", cookie, "--meet", nodes[2].addr)
 	b.until(agreed, 10*time.Second)
@@ -343,6 +356,7 @@ func TestBrowserBehindAProxy(t *testing.T) {
 	defer proxy.CloseClientConnections()
 	b := open(t, browser(t), proxy.URL+"/ui?token="+pageToken, "light", 1366)
 	b.until(agreed, 10*time.Second)
+	evaluate[bool](b, expandEvents)
 	const entered = `[...document.querySelectorAll('#events tr')].filter(tr => tr.textContent.includes('fra-1 entered the ring')).length`
 	b.until(entered+` === 1`, 5*time.Second)
 	if !evaluate[bool](b, `document.querySelector('#events td').textContent.includes(new Date().getFullYear())`) {

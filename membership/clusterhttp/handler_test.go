@@ -247,6 +247,18 @@ func TestPageWithoutScript(t *testing.T) {
 	}
 }
 
+func TestPageWithoutScriptListsAbsentMembersFirst(t *testing.T) {
+	c := cluster(t, "a")[0]
+	if err := c.Insert(t.Context(), membership.Node{ID: "z", Addr: "127.0.0.1:1"}); err != nil {
+		t.Fatal(err)
+	}
+	_, url := serve(t, c, "")
+	_, body, _ := get(t, url+"/ui")
+	if before, _, ok := strings.Cut(body, "<td>a</td><td>alive</td>"); !ok || !strings.Contains(before, "<td>z</td>") {
+		t.Errorf("z is not listed before a:\n%s", body)
+	}
+}
+
 func TestEventsStream(t *testing.T) {
 	c := cluster(t, "a", "b\r\n\r\ndata: x")[0]
 	_, url := serve(t, c, "")
@@ -389,7 +401,7 @@ func TestEntitiesAppearOnlyWhileHosted(t *testing.T) {
 		if _, body, _ := get(t, url+"/api/v1/state"); !strings.Contains(body, wantJSON) {
 			t.Errorf("no %s in %s", wantJSON, body)
 		}
-		if _, body, _ := get(t, url+"/ui"); !strings.Contains(strings.ReplaceAll(body, `</td><td class="n">`, " "), wantHTML) {
+		if _, body, _ := get(t, url+"/ui"); !strings.Contains(strings.ReplaceAll(body, "</td><td>", " | "), wantHTML) {
 			t.Errorf("no %s in %s", wantHTML, body)
 		}
 	}
@@ -401,10 +413,11 @@ func TestEntitiesAppearOnlyWhileHosted(t *testing.T) {
 		}
 	})
 	check(`"entities":[{"kind":"cart","active":1,"dormant":2,"moving":3,"moved_in":4,"moved_out":5,"merged":6,"discarded":7,"expired":8,"conflicts":9,"refused":10}]`,
-		"<td>cart 1 2 3 4 5 6 7 8 9 10</td>")
+		"<td>cart | 1 active, 2 dormant | 0 calls, slowest 0s | 0 waiting, 0 messages, 0 late alarms | 3 moving, 4 in, 5 out | "+
+			"6 merged, 7 discarded, 8 expired, 9 conflicts, 10 refused, 0 crashed, 0 killed</td>")
 	check(`"kind":"cart"`, `class="wide" aria-labelledby="h-entities">`)
 	cancel()
 	check(none, hidden)
 	c.ReportEntities(func() membership.EntityStats { return membership.EntityStats{Kind: "cart", Draining: true} })
-	check(`"draining":true`, "<td>cart (draining) 0 ")
+	check(`"draining":true`, "<td>cart (draining) | 0 ")
 }

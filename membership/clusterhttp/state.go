@@ -148,7 +148,7 @@ func (v *state) say(out bool) (sentence string, trouble bool) {
 		return fmt.Sprintf("All %d nodes agree.", n), false
 	case len(away) == 0:
 		return "The ring has not converged yet: waiting for " + safeID(v.Waiting) + ".", true
-	case len(away) > 3:
+	case len(away) > 3, len(away) > 1 && len(strings.Join(away, ", ")) > 100: // the page lists the names below
 		away = []string{fmt.Sprintf("%d of %d nodes are unavailable", len(away), len(v.Members))}
 	}
 	rest := fmt.Sprintf("the other %d agree", n)

@@ -6,19 +6,40 @@ import (
 	"fmt"
 	"html/template"
 	"net/http"
+	"slices"
+
+	"github.com/clusterluck/clusterluck/membership"
 )
 
 //go:embed static
 var files embed.FS
 
 var tmpl = template.Must(template.New("page.html").Funcs(template.FuncMap{
-	"percent": func(share float64) string { return fmt.Sprintf("%.1f %%", 100*share) },
+	"percent": percent,
 	"words":   words,
+	"urgent":  urgentFirst,
 	"safe":    safeLine,
 }).ParseFS(files, "static/page.html"))
 
-// ui is the page. It holds the answer of the moment as tables, which the script then keeps
-// up to date.
+// percent formats a share of the keys. Those of a large cluster need a second decimal.
+func percent(share float64) string {
+	if share < 0.01 {
+		return fmt.Sprintf("%.2f %%", 100*share)
+	}
+	return fmt.Sprintf("%.1f %%", 100*share)
+}
+
+// urgentFirst returns the members with those that are not alive first, as the script sorts them.
+func urgentFirst(members []member) []member {
+	order := []membership.Status{
+		membership.StatusDown, membership.StatusSuspect, membership.StatusUnheard, membership.StatusStopped, membership.StatusAlive,
+	}
+	return slices.SortedStableFunc(slices.Values(members), func(a, b member) int {
+		return slices.Index(order, a.Status) - slices.Index(order, b.Status)
+	})
+}
+
+// ui serves the page. Its tables hold the current state, and its script keeps them up to date.
 func (h *Handler) ui(w http.ResponseWriter, r *http.Request) {
 	var b bytes.Buffer
 	if err := tmpl.Execute(&b, h.look(r.Context())); err != nil {

@@ -3,22 +3,30 @@
 // Everything from the node is untrusted, and is shown only as text.
 
 const $ = id => document.getElementById(id);
-const percent = share => (100 * share).toFixed(1) + ' %';
-const states = { alive: 'alive', suspect: 'not responding', down: 'down', stopped: 'stopped', unheard: 'not seen yet' };
+const percent = share => (100 * share).toFixed(share < 0.01 ? 2 : 1) + ' %';
+const number = n => n.toLocaleString('en-US', { maximumFractionDigits: n < 10 ? 1 : 0 });
+const count = (n, one, many = one + 's') => `${number(n)} ${n === 1 ? one : many}`;
+const sum = members => members.reduce((total, m) => total + m.share, 0);
 
-// color returns the color of the i-th member. The hues leave out red and amber, which mark
-// failures, and neighbors also differ in lightness.
-function color(i) {
-  const round = Math.floor(i / 6), hue = [255, 155, 320, 205, 290, 130][i % 6] + 7 * (Math.floor(i / 18) % 4);
-  return `oklch(${[0.58, 0.76, 0.48][(i + round) % 3]} 0.15 ${hue})`;
+// states has the names of the members' statuses, the most urgent first.
+const states = { down: 'down', suspect: 'not responding', unheard: 'not seen yet', stopped: 'stopped', alive: 'alive' };
+const urgency = state => Object.keys(states).indexOf(state || 'alive');
+const urgentFirst = rows => rows.toSorted((a, b) => urgency(a.state) - urgency(b.state));
+
+const second = 1e9; // durations are in nanoseconds
+const units = [['h', 3600 * second], ['min', 60 * second], ['s', second], ['ms', 1e6], ['\u00b5s', 1e3]];
+function duration(ns) {
+  const [unit, size] = units.find(([, size]) => ns >= size) ?? units.at(-1);
+  return `${number(ns / size)} ${unit}`;
 }
-const alarms = { down: 'var(--down)', suspect: 'var(--suspect)' };
-const colors = () => new Map(now.members.map((m, i) => [m.id, alarms[m.status] ?? color(i)]));
 
-let now; // the last answer to /api/v1/state
-let ring; // that to /api/v1/ring
-let chosen; // the id of the node whose part of the ring is marked
-let place; // the position of the key that was asked for
+const shortList = 12; // the rows of a table that is not expanded
+const longQueue = 100; // the waiting messages that count as a problem
+
+let now; // the last reply from api/v1/state
+let samples = []; // the time and the entity statistics of the last minute's replies
+let events = []; // the newest first
+let flows = []; // of the last preview
 let seen = new Date();
 
 async function ask(path, query) {
@@ -27,7 +35,7 @@ async function ask(path, query) {
   return answer.json();
 }
 
-// plain writes as escapes what would turn the direction of reading, or cannot be seen.
+// plain escapes the characters that are invisible or change the direction of the text.
 const plain = text => text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, c => '\\u' + c.codePointAt(0).toString(16).padStart(4, '0'));
 
 function say(element, text) {
@@ -35,150 +43,180 @@ function say(element, text) {
   if (element.textContent !== text) element.textContent = text;
 }
 
-// fill has a table say what rows do. What says it already stays as it is, and so do the
-// focus and what was selected.
-function fill(table, rows) {
-  const body = table.tBodies[0];
-  const keys = new Set(rows.map(row => row.key));
-  for (const tr of [...body.rows]) {
-    if (!keys.has(tr.key)) tr.remove();
+// matches reports whether the texts contain every word of the filter.
+function matches(texts) {
+  const text = plain(texts.join(' ')).toLowerCase();
+  return $('filter').value.toLowerCase().split(/\s+/).every(word => text.includes(word));
+}
+
+// update gives parent one child for each item. It keeps the children whose key remains, and
+// with them the user's selection.
+function update(parent, tag, items, render) {
+  const old = new Map([...parent.children].map(child => [child.key, child]));
+  const keys = new Set(items.map(item => item.key));
+  for (const child of [...parent.children]) {
+    if (!keys.has(child.key)) child.remove();
   }
-  rows.forEach((row, i) => {
-    let tr = body.rows[i];
-    if (tr?.key !== row.key) {
-      tr = body.insertRow(i);
-      tr.key = row.key;
-    }
-    if (tr.className !== (row.state ?? '')) tr.className = row.state ?? '';
-    if (row.color) tr.style.setProperty('--member', row.color);
-    row.cells.forEach((text, j) => {
-      const td = tr.cells[j] ?? tr.insertCell();
-      if (typeof text === 'number') text = String(text);
-      const th = table.tHead.rows[0].cells[j];
-      td.dataset.label = th.textContent;
-      if (th.className) td.className = th.className;
-      if (row.choose && j === 0) {
-        let button = td.querySelector('button');
-        if (!button) {
-          button = document.createElement('button');
-          button.type = 'button';
-          button.addEventListener('click', () => choose(tr.key === chosen ? undefined : tr.key));
-          td.replaceChildren(button);
-        }
-        button.setAttribute('aria-pressed', String(row.key === chosen));
-        say(button, text);
-      } else {
-        say(td, text);
-      }
-    });
+  items.forEach((item, i) => {
+    const child = old.get(item.key) ?? Object.assign(document.createElement(tag), { key: item.key });
+    if (parent.children[i] !== child) parent.insertBefore(child, parent.children[i] ?? null);
+    if (child.className !== (item.state ?? '')) child.className = item.state ?? '';
+    render(child, item);
   });
-  while (body.rows.length > rows.length) body.deleteRow(-1);
+}
+
+// fill shows the rows that match the filter, or the first few of them and a button for the
+// rest. The filter searches a row's terms, and keeps a row that has none.
+function fill(table, rows) {
+  const found = rows.filter(row => !row.terms || matches(row.terms));
+  update(table.tBodies[0], 'tr', table.expanded ? found : found.slice(0, shortList), (tr, row) => row.cells.forEach((text, j) => {
+    const td = tr.cells[j] ?? tr.insertCell(), th = table.tHead.rows[0].cells[j];
+    td.dataset.label = th.textContent;
+    if (th.className) td.className = th.className;
+    say(td, typeof text === 'number' ? number(text) : text);
+  }));
+  const [note, button] = table.nextElementSibling.children;
+  say(note, rows.length === 0 ? 'None' : found.length < rows.length ? `The filter matches ${number(found.length)} of ${number(rows.length)}.` : '');
+  say(button, table.expanded ? `Show the first ${shortList}` : `Show all ${number(found.length)}`);
+  button.hidden = found.length <= shortList;
+}
+
+// growth returns by how much a counter of a kind grew in the last few seconds, and per second.
+function growth(kind, counter, seconds) {
+  let total = 0, elapsed = 0;
+  for (let i = samples.length - 1; i > 0 && elapsed < seconds; i--) {
+    const [before, after] = [samples[i - 1], samples[i]].map(s => s.kinds.get(kind));
+    if (!before) break;
+    const from = before[counter] ?? 0, to = after[counter] ?? 0;
+    total += to < from ? to : to - from; // a new host starts at zero
+    elapsed += (samples[i].time - samples[i - 1].time) / 1000;
+  }
+  return { total, rate: elapsed > 0 ? total / elapsed : undefined };
+}
+
+// faults returns the problems of a kind of entity. The state of each selects its color.
+function faults(e) {
+  const recent = (counter, state, what) => {
+    const n = growth(e.kind, counter, 60).total;
+    return n > 0 && { state, text: what(n) + ' in the last minute' };
+  };
+  const warn = (condition, text) => condition && { state: 'suspect', text };
+  return [
+    recent('discarded', 'down', n => 'lost ' + count(n, 'state')),
+    recent('crashed', 'down', n => count(n, 'handler') + ' panicked'),
+    recent('killed', 'down', n => 'killed ' + count(n, 'hung handler')),
+    recent('refused', 'suspect', n => 'refused ' + count(n, 'call')),
+    recent('merged', 'suspect', n => 'merged ' + count(n, 'duplicate state')),
+    warn(e.slowest_ns >= second, `a handler or commit took ${duration(e.slowest_ns ?? 0)}`),
+    warn(e.waiting >= longQueue, `${number(e.waiting ?? 0)} calls are waiting`),
+    warn(e.oldest_message_ns >= 60 * second, `a message has been undelivered for ${duration(e.oldest_message_ns ?? 0)}`),
+    warn(e.oldest_alarm_ns >= 10 * second, `an alarm is late by ${duration(e.oldest_alarm_ns ?? 0)}`),
+  ].filter(Boolean);
+}
+
+function entityRow(e) {
+  const list = (...parts) => parts.filter(Boolean).map(part => part.replaceAll(' ', '\u00a0')).join(', ') || 'none';
+  const some = (n, one, many = one) => n > 0 && count(n, one, many);
+  const calls = growth(e.kind, 'calls', 5), busy = growth(e.kind, 'busy_ns', 5);
+  const name = e.kind + (e.draining ? ' (draining)' : '');
+  return {
+    key: e.kind, state: faults(e)[0]?.state, terms: [name],
+    cells: [
+      name, list(number(e.active) + ' active', number(e.dormant) + ' dormant'),
+      list(calls.rate === undefined ? 'measuring' : number(calls.rate) + ' calls/s', calls.total && busy.total && 'mean ' + duration(busy.total / calls.total),
+        e.slowest_ns && 'slowest ' + duration(e.slowest_ns)),
+      list(some(e.waiting, 'call waiting', 'calls waiting'), e.messages && `${count(e.messages, 'message')} (${duration(e.oldest_message_ns ?? 0)})`,
+        e.late_alarms && `${count(e.late_alarms, 'late alarm')} (${duration(e.oldest_alarm_ns ?? 0)})`),
+      list(e.settling && 'in progress', some(e.moving, 'moving'), some(e.moved_in, 'in'), some(e.moved_out, 'out')),
+      list(some(e.merged, 'merged'), some(e.discarded, 'discarded'), some(e.expired, 'expired'), some(e.conflicts, 'conflict', 'conflicts'),
+        some(e.refused, 'refused'), some(e.crashed, 'crashed'), some(e.killed, 'killed')),
+    ],
+  };
+}
+
+// problems returns one line for each kind of trouble, so the list stays short in any cluster.
+// The filter does not apply to it.
+function problems() {
+  const names = ids => ids.slice(0, 4).join(', ') + (ids.length > 4 ? ` and ${number(ids.length - 4)} more` : '');
+  const list = [];
+  const group = (key, state, ids, text) => ids.length > 0 && list.push({ key, state, text: `${text(ids.length)}: ${names(ids)}` });
+  for (const status of Object.keys(states).slice(0, -1)) {
+    const members = now.members.filter(m => m.status === status);
+    group(status, status, members.map(m => m.id), n => `${count(n, 'member is', 'members are')} ${states[status]}, with ${percent(sum(members))} of the keys`);
+  }
+  group('unreachable', 'down', now.links.filter(l => l.unreachable).map(l => l.node), n => `This node cannot reach ${count(n, 'live member')}`);
+  group('relayed', 'suspect', now.links.filter(l => l.via).map(l => l.node), n => `This node reaches ${count(n, 'member')} only through a relay`);
+  group('mailbox', 'suspect', now.servers.filter(s => s.waiting >= longQueue).map(s => s.name), n => `${count(n, 'server has', 'servers have')} a long queue`);
+  for (const e of now.entities) {
+    const found = faults(e);
+    if (found.length > 0) list.push({ key: 'kind ' + e.kind, state: found[0].state, text: `Kind ${e.kind}: ${found.map(f => f.text).join('; ')}` });
+  }
+  return urgentFirst(list);
+}
+
+// chart draws a bar for each member's share of the keys. It fades the bars that the filter
+// excludes, and labels them all while they are few.
+function chart(rows) {
+  const bars = rows.toSorted((a, b) => b.share - a.share), found = new Set(rows.filter(row => matches(row.terms)));
+  $('shares').dataset.size = bars.length <= shortList ? 'few' : bars.length <= 64 ? 'some' : 'many';
+  update($('shares'), 'div', bars, (bar, row) => {
+    bar.style.setProperty('--height', 100 * row.share / (bars[0].share || 1) + '%');
+    bar.title = plain(row.cells.slice(0, 3).join(', '));
+    bar.dataset.label = plain(row.key.length > 16 ? '\u2026' + row.key.slice(-5) : row.key); // pod names differ at the end
+    bar.toggleAttribute('data-faded', !found.has(row));
+  });
+  say($('spread'), found.size < rows.length ? `The matching members own ${percent(sum([...found]))} of the keys.`
+    : rows.length < 2 ? '' : `Each bar is a member's share of the keys, from ${percent(bars[0].share)} to ${percent(bars.at(-1).share)}. Click one to filter by it.`);
 }
 
 function show() {
+  if (!now) return;
   say($('node'), now.node);
   say($('ring'), now.ring || '(none)');
-  headline(now.sentence, now.trouble);
-  const colorOf = colors();
-  $('sentence').dataset.worst = ['down', 'suspect'].find(s => now.members.some(m => m.status === s)) ?? '';
-  fill($('legend'), now.members.map(m => ({
-    key: m.id, state: m.status, choose: true, color: colorOf.get(m.id),
-    cells: [m.id, m.status === 'alive' ? '' : states[m.status] ?? m.status, percent(m.share)],
-  })));
-  fill($('members'), now.members.map(m => ({
-    key: m.id, state: m.status, choose: true, color: colorOf.get(m.id),
-    cells: [m.id, states[m.status] ?? m.status, percent(m.share), m.weight, m.addr, m.zone ?? ''],
-  })));
-  $('members').classList.toggle('zoneless', !now.members.some(m => m.zone));
-  fill($('links'), now.links.map(l => ({
-    key: l.node, state: l.error ? 'down' : l.via ? 'suspect' : '',
-    cells: [l.node, l.via ? 'relayed by ' + l.via : l.connected ? 'connected' : l.error || 'not connected',
-      l.round_trip ? (l.round_trip / 1e6).toFixed(2) + ' ms' : '', l.queued, l.calls, l.addr],
-  })));
-  fill($('servers'), now.servers.map(s => ({ key: s.name, cells: [s.name, s.waiting, s.handled, s.failed, s.lost, s.crashes] })));
+  const trouble = problems();
+  $('wrong').hidden = trouble.length === 0;
+  update($('problems'), 'li', trouble, (li, problem) => say(li, problem.text));
+  $('sentence').dataset.worst = trouble[0]?.state ?? '';
+
   $('hosted').hidden = now.entities.length === 0;
-  fill($('entities'), now.entities.map(e => ({
-    key: e.kind,
-    cells: [e.kind + (e.draining ? ' (draining)' : ''), e.active, e.dormant, e.moving, e.moved_in, e.moved_out, e.merged, e.discarded, e.expired, e.conflicts, e.refused],
+  fill($('entities'), urgentFirst(now.entities.map(entityRow)));
+  const members = now.members.map(m => {
+    const state = states[m.status] ?? m.status, zone = m.zone ?? '';
+    return { key: m.id, state: m.status, share: m.share, terms: [m.id, state, m.addr, zone], cells: [m.id, state, percent(m.share), m.weight, m.addr, zone] };
+  });
+  chart(members);
+  fill($('members'), urgentFirst(members));
+  $('members').classList.toggle('zoneless', !now.members.some(m => m.zone));
+  fill($('links'), urgentFirst(now.links.map(l => {
+    const state = l.via ? 'relayed by ' + l.via : l.connected ? 'connected' : l.error || 'not connected';
+    return {
+      key: l.node, state: l.error ? 'down' : l.via ? 'suspect' : '', terms: [l.node, state, l.addr],
+      cells: [l.node, state, l.round_trip ? (l.round_trip / 1e6).toFixed(2) + ' ms' : '', l.queued, l.calls, l.addr],
+    };
   })));
-  const ids = now.members.map(m => m.id);
-  if (ids.join('\n') !== [...$('ids').children].map(o => o.value).join('\n')) {
-    $('ids').replaceChildren(...ids.map(id => Object.assign(document.createElement('option'), { value: id })));
-  }
+  fill($('events'), events);
+  fill($('servers'), urgentFirst(now.servers.map(s => ({
+    key: s.name, state: s.waiting >= longQueue ? 'suspect' : '', terms: [s.name], cells: [s.name, s.waiting, s.handled, s.failed, s.lost, s.crashes],
+  }))));
+  $('previewed').hidden = flows.length === 0;
+  fill($('flows'), flows);
+  update($('ids'), 'option', now.members.map(m => ({ key: m.id })), (option, m) => { option.value ||= m.key; });
 }
 
 function headline(text, trouble) {
   say($('sentence'), text);
   $('sentence').classList.toggle('trouble', trouble);
-  document.title = text;
-}
-
-const svg = name => document.createElementNS('http://www.w3.org/2000/svg', name);
-const at = (position, radius) => {
-  const angle = 2 * Math.PI * position / ring.circle - Math.PI / 2;
-  return (radius * Math.cos(angle)).toFixed(4) + ' ' + (radius * Math.sin(angle)).toFixed(4);
-};
-
-// draw makes one path for each node, of all its arcs.
-function draw() {
-  const paths = ring.nodes.map(() => []);
-  let from = 0;
-  for (const [length, node] of ring.arcs) {
-    const half = from + length / 2, to = from + length; // in two, for an arc cannot end where it began
-    paths[node].push(`M${at(from, 95)}A95 95 0 0 1 ${at(half, 95)}A95 95 0 0 1 ${at(to, 95)}`);
-    from = to;
-  }
-  $('circle').replaceChildren(...ring.nodes.map((id, i) => {
-    const path = svg('path'), title = svg('title');
-    path.setAttribute('d', paths[i].join(''));
-    path.dataset.node = id;
-    say(title, id);
-    path.append(title);
-    path.addEventListener('click', () => choose(id));
-    return path;
-  }), svg('line'), svg('text'));
-  mark();
-}
-
-// mark shows on the ring who is chosen, who is away, and where the key is.
-function mark() {
-  const away = new Set(now.members.filter(m => m.status !== 'alive').map(m => m.id));
-  const colorOf = colors();
-  $('circle').querySelectorAll('path').forEach(path => {
-    const id = path.dataset.node;
-    path.style.stroke = colorOf.get(id) ?? '';
-    path.classList.toggle('chosen', id === chosen);
-    path.classList.toggle('away', away.has(id));
-  });
-  const line = $('circle').querySelector('line');
-  if (place !== undefined && line) {
-    const [x1, y1] = at(place, 78).split(' '), [x2, y2] = at(place, 109).split(' ');
-    for (const [name, value] of Object.entries({ x1, y1, x2, y2 })) line.setAttribute(name, value);
-  }
-  const share = now.members.find(m => m.id === chosen)?.share;
-  const count = ring.nodes.length + (ring.nodes.length === 1 ? ' node' : ' nodes');
-  const text = $('circle').querySelector('text');
-  if (text) say(text, share === undefined ? count : percent(share));
-  $('circle').setAttribute('aria-label', `the ring of ${count}` + (share === undefined ? '' : `; ${chosen} owns ${percent(share)}`));
-}
-
-function choose(id) {
-  chosen = id;
-  show();
-  if (ring) mark();
+  document.title = plain(text);
 }
 
 async function owners() {
   const key = $('key').value;
   if (!key) return;
   const answer = await ask('api/v1/owners', { key, n: 3 });
-  if (key !== $('key').value) return; // typed on meanwhile
+  if (key !== $('key').value) return; // the user has typed more
   if (answer.error) return say($('owners'), answer.error);
-  place = answer.position;
   const [owner, ...copies] = answer.owners;
-  say($('owners'), `${key} is at ${percent(place / ring.circle)} of the circle and belongs to ${owner}` +
-    (copies.length ? `; next in its preference list: ${copies.join(', then ')}.` : '.'));
-  choose(owner);
+  say($('owners'), `In the ring, ${key} belongs to ${owner}` + (copies.length ? `; next in its preference list: ${copies.join(', then ')}.` : '.'));
 }
 
 async function preview() {
@@ -186,23 +224,20 @@ async function preview() {
   const query = { [what]: who };
   if (what !== 'remove') query.weight = $('weight').value;
   const answer = await fetch('api/v1/plan?' + new URLSearchParams(query)).then(a => a.json());
-  const flows = answer.flows ?? [];
   say($('moved'), answer.error ?? `${percent(answer.moved)} of all keys would move.`);
-  $('flows').hidden = flows.length === 0;
-  fill($('flows'), flows.map(f => ({ key: f.from + '\n' + f.to, cells: [f.from || '(nobody)', f.to || '(nobody)', percent(f.share)] })));
+  flows = (answer.flows ?? []).map(f => ({ key: f.from + '\n' + f.to, cells: [f.from || '(nobody)', f.to || '(nobody)', percent(f.share)] }));
+  show();
 }
 
-let last = ''; // ID of the newest event shown
-async function history() {
+let last = ''; // ID of the newest event received
+async function pollEvents() {
   const past = await ask('api/v1/history', { after: last });
   last = past.last;
-  const body = $('events').tBodies[0];
-  for (const e of past.events.slice(-200)) {
-    const tr = body.insertRow(0);
-    tr.dataset.kind = e.kind;
-    for (const text of [new Date(e.time).toLocaleString(), e.node ?? '', e.kind, e.meaning]) say(tr.insertCell(), text);
-    if (body.rows.length > 200) body.deleteRow(-1);
-  }
+  const rows = past.events.map(e => ({
+    key: e, state: { down: 'down', discarded: 'down', suspected: 'suspect' }[e.kind], terms: [e.node, e.kind, e.meaning],
+    cells: [new Date(e.time).toLocaleString(), e.node ?? '', e.kind, e.meaning],
+  }));
+  events = [...rows.reverse(), ...events].slice(0, 1000);
 }
 
 let asking = false;
@@ -210,17 +245,17 @@ async function refresh() {
   if (asking) return;
   asking = true;
   try {
+    const before = now;
     now = await ask('api/v1/state');
     seen = new Date();
+    const time = performance.now();
+    samples = [...samples.filter(s => time - s.time < 60e3), { time, kinds: new Map(now.entities.map(e => [e.kind, e])) }];
     document.body.classList.remove('stale');
+    headline(now.sentence, now.trouble);
     show();
-    if (ring?.fingerprint !== now.fingerprint) {
-      ring = await ask('api/v1/ring');
-      draw();
-      await owners();
-    }
-    mark();
-    await history();
+    if (before?.fingerprint !== now.fingerprint) await owners();
+    await pollEvents();
+    fill($('events'), events);
   } catch (error) {
     document.body.classList.add('stale');
     headline(error.message === 'token' ? 'The node rejected the token: open this page again with ?token=TOKEN.'
@@ -229,15 +264,35 @@ async function refresh() {
   asking = false;
 }
 
+// setFilter keeps the filter in the URL's fragment, so that a link or a reload restores it.
+function setFilter(text) {
+  if ($('filter').value !== text) $('filter').value = text;
+  show();
+  history.replaceState(null, '', text ? '#' + new URLSearchParams({ filter: text }) : location.pathname + location.search);
+}
+
 const quietly = work => event => {
   event.preventDefault();
-  work().catch(() => {}); // the headline says that the node does not answer
+  work().catch(() => {}); // the headline reports a node that does not respond
 };
 $('ask').addEventListener('submit', quietly(owners));
 $('key').addEventListener('input', quietly(owners));
 $('plan').addEventListener('submit', quietly(preview));
 $('what').addEventListener('change', () => { $('heavy').hidden = $('what').value === 'remove'; });
-for (const id of ['wheel', 'whatif', 'happened']) $(id).hidden = false;
+$('search').addEventListener('submit', event => event.preventDefault());
+$('filter').addEventListener('input', () => setFilter($('filter').value));
+$('filter').value = new URLSearchParams(location.hash.slice(1)).get('filter') ?? '';
+$('shares').addEventListener('click', ({ target: { key } }) => key && setFilter($('filter').value === plain(key) ? '' : plain(key)));
+for (const table of document.querySelectorAll('table')) {
+  const footer = Object.assign(document.createElement('p'), { className: 'more' }), button = document.createElement('button');
+  button.hidden = true;
+  button.addEventListener('click', () => {
+    table.expanded = !table.expanded;
+    show();
+  });
+  footer.append(document.createElement('span'), button);
+  table.after(footer);
+}
 document.body.classList.add('live');
 document.addEventListener('visibilitychange', refresh); // timers are slow in a hidden tab
 refresh();

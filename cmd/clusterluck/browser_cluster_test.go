@@ -1,0 +1,182 @@
+//go:build browser
+
+package main
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/chromedp/chromedp"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/transport/transporttest"
+)
+
+const problems = `[...document.querySelectorAll('#problems li')].map(li => li.textContent)`
+
+// pods starts n nodes with the names of Kubernetes pods on an in-memory network, and returns
+// them with the URL of the first one's page.
+func pods(t *testing.T, n int) (nodes []*membership.Cluster, nw *transporttest.Network, page string) {
+	t.Helper()
+	nw = transporttest.New(1)
+	t.Cleanup(func() {
+		var closing sync.WaitGroup // each node waits for its frozen peers
+		for _, c := range nodes {
+			closing.Go(func() { _ = c.Close() })
+		}
+		closing.Wait()
+		nw.Close()
+	})
+	for i := range n {
+		id := fmt.Sprintf("checkout-service-production-7d9f8c6b5d-%05x", uint32(i)*2654435761>>12)
+		host := fmt.Sprintf("10.244.%d.%d", i%7, 10+i)
+		config := membership.Config{
+			ID: id, Addr: host + ":7022", Network: nw.Host(host), Cookie: cookie, Zone: fmt.Sprintf("eu-central-1%c", 'a'+i%3),
+		}
+		if i > 0 {
+			config.Join = []string{nodes[0].Addr()}
+		}
+		c, err := membership.Start(t.Context(), config)
+		if err != nil {
+			t.Fatal(err)
+		}
+		nodes = append(nodes, c)
+	}
+	for _, c := range nodes {
+		if err := c.WaitConverged(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	page, err := livePage(t.Context(), nodes[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	return nodes, nw, page
+}
+
+// readable checks that no text is cut off or faint, and keeps a screenshot.
+func (b *tab) readable(name string) {
+	b.Helper()
+	if wide, faint := evaluate[[]string](b, tooWide), evaluate[[]string](b, contrasts); len(wide)+len(faint) > 0 {
+		b.Errorf("%s: cut off %q, too faint %q", name, wide, faint)
+	}
+	b.picture(name + ".png")
+}
+
+// At any size, the members that are down must be visible without scrolling.
+func TestBrowserShowsProblemsFirst(t *testing.T) {
+	for _, n := range []int{5, 200} {
+		t.Run(fmt.Sprint(n), func(t *testing.T) {
+			nodes, nw, page := pods(t, n)
+			nodes[0].ReportEntities(cartStats)
+			down, stopped := nodes[n-2:], nodes[n-3]
+			if err := stopped.Close(); err != nil {
+				t.Fatal(err)
+			}
+			for _, c := range down {
+				host, _, _ := strings.Cut(c.Addr(), ":")
+				nw.Freeze(host)
+			}
+			chromium := browser(t)
+			for width, scheme := range map[int64]string{390: "light", 1366: "light", 1920: "dark"} {
+				b := open(t, chromium, page, scheme, width)
+				// On a busy machine other members are suspected at times, so wait for each condition.
+				b.until(problems+`.length > 0 && `+column("members", 2)+`.slice(0, 4).join() === 'down,down,stopped,alive'`, 50*time.Second)
+				b.until(fmt.Sprintf(`[/^2 members are down/, %q, %q].every(want => %s[0].match(want))`, down[0].ID(), down[1].ID(), problems), 30*time.Second)
+				b.until(fmt.Sprintf(`document.querySelector('h1').textContent.startsWith('3 of %d nodes are unavailable')`, n), 30*time.Second)
+				last := map[bool]string{true: "#problems", false: "#members tr.stopped"}[width < 1000]
+				b.until(`document.querySelector('`+last+`')?.getBoundingClientRect().bottom < innerHeight`, 30*time.Second)
+				if !evaluate[bool](b, `document.querySelector('#members').offsetWidth > 0.9 * innerWidth`) {
+					t.Errorf("at %d px, the table does not use the width", width)
+				}
+				if !evaluate[bool](b, drawn) {
+					t.Error("the bars do not match the members")
+				}
+				b.until(`document.querySelectorAll('#shares .down').length === 2`, 30*time.Second)
+				b.readable(fmt.Sprintf("pods-%d-%d", n, width))
+				if width == 1366 {
+					checkFilter(b, n, nodes[1].ID())
+				}
+				b.quiet()
+				if err := chromedp.Cancel(b.ctx); err != nil {
+					t.Fatal(err)
+				}
+			}
+		})
+	}
+}
+
+// checkFilter expands and filters the table of n members, two of which are down.
+func checkFilter(b *tab, n int, id string) {
+	b.Helper()
+	ids := column("members", 1)
+	b.until(fmt.Sprintf(`%s.length === %d`, ids, min(n, 12)), 20*time.Second)
+	evaluate[bool](b, `document.querySelector('#members + .more button').click(), true`)
+	b.until(fmt.Sprintf(`%s.length === %d`, ids, n), 20*time.Second)
+
+	evaluate[bool](b, `document.querySelector('#filter').focus(), true`)
+	b.press("Checkout down")
+	b.until(column("members", 2)+`.join() === 'down,down'`, 20*time.Second)
+	b.readable(fmt.Sprintf("pods-%d-filtered", n))
+	if err := chromedp.Do(b.ctx, chromedp.Reload()); err != nil {
+		b.Fatal(err)
+	}
+	b.until(column("members", 2)+`.join() === 'down,down'`, 20*time.Second)
+
+	evaluate[bool](b, `[...document.querySelectorAll('#shares div')].find(bar => bar.key === '`+id+`').click(), true`)
+	b.until(ids+`.join() === '`+id+`' && `+problems+`[0].startsWith('2 members are down')`, 20*time.Second)
+}
+
+func TestBrowserShowsLoadBacklogAndHandoffs(t *testing.T) {
+	nodes, _, page := pods(t, 1)
+	chromium := browser(t)
+	const hidden = `!document.getElementById('hosted').checkVisibility() && !document.getElementById('wrong').checkVisibility()`
+	row := func(n int) string {
+		return fmt.Sprintf(`[...document.querySelectorAll('#entities tr:nth-child(%d) td')].map(td => td.textContent).join(' | ').replaceAll('\u00a0', ' ')`, n)
+	}
+	for _, width := range []int64{1366, 800, 390} {
+		b := open(t, chromium, page, "light", width)
+		b.until(`document.querySelector('#shares div') && `+hidden, 10*time.Second)
+		var lost atomic.Uint64
+		start := time.Now()
+		cancelCart := nodes[0].ReportEntities(cartStats)
+		cancelOrder := nodes[0].ReportEntities(func() membership.EntityStats {
+			calls := time.Since(start) / (4 * time.Millisecond)
+			return membership.EntityStats{
+				Kind: "order<b>", Active: 1204, Dormant: 88000, Calls: uint64(calls), Busy: calls * 3 * time.Millisecond, Slowest: 4 * time.Second,
+				Waiting: 137, Messages: 12, OldestMessage: 6 * time.Minute, LateAlarms: 1, OldestAlarm: 2 * time.Second,
+				Settling: true, Moving: 120, MovedOut: 4500, Discarded: lost.Load(),
+			}
+		})
+		b.until(`/^order<b> \| 1,204 active, 88,000 dormant \| 2[3-6]\d calls.s, mean 3 ms, slowest 4 s \| /.test(`+row(1)+`)`, 30*time.Second)
+		b.until(row(1)+`.endsWith('| 137 calls waiting, 12 messages (6 min), 1 late alarm (2 s) | in progress, 120 moving, 4,500 out | none')`, time.Second)
+		b.until(row(2)+` === 'cart | 1 active, 2 dormant | 0 calls/s | none | 3 moving, 4 in, 5 out | 6 merged, 7 discarded, 8 expired, 9 conflicts, 10 refused'`, time.Second)
+		lost.Store(3) // a new loss is a problem, unlike the old ones of cart
+		b.until(problems+`.join() === 'Kind order<b>: lost 3 states in the last minute; a handler or commit took 4 s; 137 calls are waiting; `+
+			`a message has been undelivered for 6 min'`, 10*time.Second)
+		b.readable(fmt.Sprint("entities-", width))
+		cancelCart()
+		cancelOrder()
+		b.until(hidden, 10*time.Second)
+		b.quiet()
+	}
+}
+
+// A member that is down is red, and one that is suspected is amber.
+func TestBrowserColors(t *testing.T) {
+	nodes, _ := ring(t)
+	b := open(t, browser(t), nodes[0].page, "light", 1366)
+	b.until(agreed, 10*time.Second)
+	nodes[1].kill()
+	const bar = `getComputedStyle([...document.querySelectorAll('#shares div')].find(bar => bar.key === 'fra-1')).backgroundImage`
+	b.until(bar+`.includes('rgb(196, 22, 28)') && document.querySelector('#links .down') && document.querySelector('#events .down')`, 20*time.Second)
+	// Suspicion is too brief to catch, so alter the replies.
+	evaluate[bool](b, `{ const real = fetch;
+window.fetch = async (...a) => new Response((await (await real(...a)).text()).replace('"status":"down"', '"status":"suspect"')); true }`)
+	b.until(bar+`.includes('rgb(240, 162, 2)') && `+problems+`[0].startsWith('1 member is not responding')`, 20*time.Second)
+	b.readable("suspect")
+}
