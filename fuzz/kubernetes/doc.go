@@ -4,5 +4,6 @@
 // No kubelet, scheduler or kube-proxy takes part. A stand-in runs each pod's image as a process
 // in a network namespace, and the load balances itself over the EndpointSlices. The test runs as
 // root in network, mount and process namespaces of its own, so it opens no port on the machine
-// and leaves no process behind. ".ci/run kubernetes" installs the programs that it needs.
+// and leaves no process behind. ".ci/run kubernetes" installs the programs that it needs on the
+// PATH: etcd, kube-apiserver, kube-controller-manager, kubectl, coredns, buildah and PostgreSQL.
 package kubernetes

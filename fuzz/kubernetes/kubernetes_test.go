@@ -40,7 +40,9 @@ func rolloutScalingAndEviction(n *namespace) {
 	n.step("first start", 3, "apply", "-k", "../../deploy/service")
 	l := n.startLoad()
 	n.step("scaling to 5", 5, "scale", "deploy/carts", "--replicas=5")
-	n.replaces(5, func() { n.step("rollout", 5, "rollout", "restart", "deploy/carts") })
+	first := n.kubelet.list()[0].Metadata.Name
+	// The new setting makes the ring collect tombstones during the later steps.
+	n.replaces(5, func() { n.step("rollout", 5, "set", "env", "deploy/carts", "CLUSTERLUCK_FORGET_AFTER=3s") })
 	n.replaces(4, func() { n.step("scaling to 1", 1, "scale", "deploy/carts", "--replicas=1") })
 	l.checkAll()
 	n.step("scaling to 5", 5, "scale", "deploy/carts", "--replicas=5")
@@ -48,6 +50,10 @@ func rolloutScalingAndEviction(n *namespace) {
 		pods := n.kubelet.list()
 		n.await("the disruption budget to allow an eviction", func() bool { return n.evict(pods[0]) == nil })
 		n.settle("eviction", 5)
+	})
+	n.await("the ring to forget "+first, func() bool {
+		out, _ := n.kubelet.command(n.kubelet.list()[0], "/clusterluck", "why", first).CombinedOutput()
+		return strings.Contains(string(out), "has no record of node")
 	})
 	l.finish("failed-calls")
 }

@@ -84,7 +84,7 @@ var checks = []check{
 		shown:   "{operations} operations, {kills} kills, {lost commit replies} lost commit replies"},
 	{name: "kubernetes",
 		what:    "Under Kubernetes controllers, without a kubelet, rollouts, scaling and evictions fail no call, and neither they nor crashes in store mode lose an update",
-		command: ".ci/run kubernetes",
+		command: "go test -count=1 -v -timeout 30m -parallel 4 -tags kubernetes ./fuzz/kubernetes",
 		shown:   "{acknowledged updates} updates, {pods stopped} pods stopped, {pods killed} killed",
 		needs:   "acknowledged-updates"}, // the test does not exist except on Linux
 	{name: "fuzzing", alias: "fuzz",
