@@ -35,8 +35,8 @@ func TestDiskAfterACrash(t *testing.T) {
 	}
 }
 
-// As the power may go, a record must be on the disk before it replaces the old one, and its
-// name before the write returns.
+// To survive a power failure, the new file must be synced before the rename, and the
+// directory before write returns.
 func TestDiskSyncsInOrder(t *testing.T) {
 	d := disk{dir: t.TempDir()}
 	var syncs []string // of what, and how many records were there
@@ -66,8 +66,8 @@ func TestDiskSyncsInOrder(t *testing.T) {
 	}
 }
 
-// A write is acknowledged only when a second owner has synced it. The null device takes the
-// bytes and refuses to sync them, so that a store which does not sync is found out.
+// A write is acknowledged only after a second replica has synced it. The null device
+// accepts writes but fails fsync, which exposes a store that does not sync.
 func TestWritesAreSyncedByTwo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
@@ -89,8 +89,8 @@ func TestWritesAreSyncedByTwo(t *testing.T) {
 	})
 }
 
-// A node whose disk takes no writes ends, so that the others see it, and comes back when the
-// disk is well.
+// A node whose disk fails shuts down, so that the others notice. It can restart once the
+// disk works.
 func TestNodeEndsWithItsDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
@@ -112,7 +112,7 @@ func TestNodeEndsWithItsDisk(t *testing.T) {
 	})
 }
 
-// So does one whose disk hangs, and returns no error: it would be asked first for its keys.
+// A node whose disk hangs also shuts down, or clients would keep trying it first.
 func TestNodeEndsWhenItsDiskHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
@@ -137,8 +137,8 @@ func TestNodeEndsWhenItsDiskHangs(t *testing.T) {
 	})
 }
 
-// An owner that fails while it is repaired does not count, and the read goes on with the
-// third. Each of the two fails in turn, as either may answer first.
+// A replica that fails during read repair does not count, and the read uses the third.
+// Each of the two fails in turn, because either may reply first.
 func TestReadOutlastsAFailedRepair(t *testing.T) {
 	for _, broken := range [][]string{{"n2"}, {"n3"}, {"n2", "n3"}} {
 		synctest.Test(t, func(t *testing.T) {

@@ -20,7 +20,7 @@ import (
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
-// A cluster has nodes with a store on each, which has its files on the node's disk.
+// A cluster is a test cluster with a store on every node.
 type cluster struct {
 	*clustertest.Cluster
 	disks  map[string]string // the directory of each node
@@ -46,7 +46,7 @@ func newCluster(t *testing.T, n int) cluster {
 	}), disks, stores, lists}
 }
 
-// ask returns the values that one owner has.
+// ask returns the values on one replica.
 func ask(t *testing.T, c client, owner, key string) (values []string, err error) {
 	state, err := genserver.Call[[]byte](t.Context(), c.node.Kernel(), "kv@"+owner, "get", entry{Ring: fingerprint(c.node.Ring()), Key: key})
 	if err != nil {
@@ -59,7 +59,7 @@ func ask(t *testing.T, c client, owner, key string) (values []string, err error)
 	return values, err
 }
 
-// waitAll returns when all nodes of the ring have caught up with it.
+// waitAll blocks until every member has synced with the ring.
 func waitAll(t *testing.T, c cluster) {
 	t.Helper()
 	c.WaitAgree()
@@ -72,7 +72,7 @@ func waitAll(t *testing.T, c cluster) {
 	}
 }
 
-// An adder adds words to the sets under some keys, and remembers which were acknowledged.
+// An adder adds words to sets, and records the acknowledged ones.
 type adder struct {
 	client
 	acked map[string][]string // by key
@@ -97,9 +97,9 @@ func (a *adder) add(ctx context.Context, key, word string) {
 	}
 }
 
-// Three clients write to the same keys all the while. What was acknowledged must be there
-// in the end, though a node was killed, two were cut off, one joined, one was removed, and
-// at last all were killed at once, and one lost its disk.
+// Three clients write to the same keys throughout. Every acknowledged write must survive
+// as one node is killed, two are partitioned, one joins, one is removed, and finally all
+// are killed at once and one loses its disk.
 func TestNoAcknowledgedWriteIsLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 5)
@@ -166,7 +166,7 @@ func TestNoAcknowledgedWriteIsLost(t *testing.T) {
 	})
 }
 
-// When all nodes have been replaced, one by one, the others have the keys.
+// The keys survive the replacement of every node, one at a time.
 func TestKeysFollowTheRing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
@@ -194,8 +194,8 @@ func TestKeysFollowTheRing(t *testing.T) {
 	})
 }
 
-// An owner that a key gets when another node is removed does not answer for it before it
-// knows all that was acknowledged; nor does anybody answer who has another ring.
+// A new replica does not serve a key before it has every acknowledged write, and no node
+// serves a sender with a different ring.
 func TestNewOwnersCatchUpBeforeTheyServe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, owners := missWrite(t)
@@ -233,8 +233,8 @@ func TestNewOwnersCatchUpBeforeTheyServe(t *testing.T) {
 	})
 }
 
-// Writes that did not know of each other are both kept, until one that has seen both. So
-// is one that a client did not know of when it deleted the key.
+// Concurrent writes are both kept until a write has seen both. A write that is concurrent
+// with a deletion is also kept.
 func TestConcurrentWritesAreSiblings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
@@ -268,8 +268,8 @@ func TestConcurrentWritesAreSiblings(t *testing.T) {
 	})
 }
 
-// missWrite returns a cluster of four, in the order in which they own the key "cart", whose
-// third has missed a write and serves all the same: of two halves neither is a minority.
+// missWrite returns four nodes in the order of the preference list of "cart". The third has
+// missed a write but still serves, because an even split has no minority.
 func missWrite(t *testing.T) (c cluster, owners []string) {
 	t.Helper()
 	c = newCluster(t, 4)
@@ -289,7 +289,7 @@ func missWrite(t *testing.T) (c cluster, owners []string) {
 	return c, owners
 }
 
-// A read gives an owner what that has missed.
+// A read repairs a stale replica.
 func TestReadRepairs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, owners := missWrite(t)
@@ -304,7 +304,7 @@ func TestReadRepairs(t *testing.T) {
 	})
 }
 
-// An owner gets what it has missed, though nobody reads it.
+// Anti-entropy repairs a stale replica without any read.
 func TestNodesSyncNowAndThen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, owners := missWrite(t)
@@ -315,7 +315,7 @@ func TestNodesSyncNowAndThen(t *testing.T) {
 	})
 }
 
-// firstAnswer returns the values that a node has when it first serves a key. It is for bubbles.
+// firstAnswer returns a node's first successful read of a key. It needs a synctest bubble.
 func firstAnswer(t *testing.T, c client, key string) (values []string, err error) {
 	values, err = ask(t, c, c.node.ID(), key)
 	for began := time.Now(); errors.Is(err, errBehind) && time.Since(began) < syncTime/2; {
@@ -325,8 +325,8 @@ func firstAnswer(t *testing.T, c client, key string) (values []string, err error
 	return values, err
 }
 
-// dieBeforeWrite returns a cluster of five, in the order in which they own the key "cart",
-// whose first is dead and has missed a write.
+// dieBeforeWrite returns five nodes in the order of the preference list of "cart". The
+// first is dead and has missed a write.
 func dieBeforeWrite(t *testing.T) (cluster, []string) {
 	t.Helper()
 	c := newCluster(t, 5)
@@ -340,8 +340,8 @@ func dieBeforeWrite(t *testing.T) (cluster, []string) {
 	return c, all
 }
 
-// The first answer of a node that starts again with its disk has what was written without
-// it. So it is, too, while the two members are dead that do not own the key.
+// A restarted node's first reply includes the writes that it missed, even while the two
+// members that are not replicas are dead.
 func TestNodeSyncsAfterARestart(t *testing.T) {
 	for _, dead := range []int{0, 2} {
 		t.Run(fmt.Sprint("dead=", dead), func(t *testing.T) {
@@ -357,7 +357,7 @@ func TestNodeSyncsAfterARestart(t *testing.T) {
 	}
 }
 
-// Three of five that all start again go on, and do not wait for the two that are dead.
+// Three of five nodes resume after a restart without waiting for the two dead ones.
 func TestMajorityGoesOnAfterRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 5)
@@ -374,8 +374,8 @@ func TestMajorityGoesOnAfterRestarts(t *testing.T) {
 	})
 }
 
-// An owner that was removed and put back while it was away finds the ring as it left it. What
-// was written in between may be with two members that it cannot reach: it waits for them.
+// A replica that was removed and reinserted while it was down sees an unchanged ring. The
+// writes in between may be on two unreachable members, so it must wait for them.
 func TestNodeThatMissedARingWaitsForTheDead(t *testing.T) {
 	for _, how := range []string{"killed", "cut off"} {
 		t.Run(how, func(t *testing.T) {
@@ -419,7 +419,7 @@ func TestNodeThatMissedARingWaitsForTheDead(t *testing.T) {
 	}
 }
 
-// A node that starts again does without the dead, not without two that live and do not answer.
+// A restarted node skips dead members, but not two live ones that do not reply.
 func TestNodeThatStartsWaitsForTheLiving(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
@@ -435,7 +435,7 @@ func TestNodeThatStartsWaitsForTheLiving(t *testing.T) {
 	})
 }
 
-// A node that starts again beside one other of five serves nothing, until a third is back.
+// Two restarted nodes of five serve nothing until a third returns.
 func TestNodeThatStartsInAMinorityWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, all := dieBeforeWrite(t)
@@ -452,7 +452,7 @@ func TestNodeThatStartsInAMinorityWaits(t *testing.T) {
 	})
 }
 
-// The first answer of a node that was cut off has what was written without it, each time.
+// After each partition, a node's first reply includes the writes that it missed.
 func TestNodeSyncsAfterAPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
@@ -473,7 +473,7 @@ func TestNodeSyncsAfterAPartition(t *testing.T) {
 	})
 }
 
-// Three of five that were apart for a moment go on, and do not wait for the two that are dead.
+// Three of five nodes resume after a brief partition without waiting for the two dead ones.
 func TestMajorityGoesOnAfterAPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 5)
@@ -492,7 +492,7 @@ func TestMajorityGoesOnAfterAPartition(t *testing.T) {
 	})
 }
 
-// A node that is back does without one member that fails, not without two, and reads each once.
+// A returning node tolerates one failing member but not two, and pulls from each only once.
 func TestNodeComesBackThoughOneMemberFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
@@ -535,7 +535,7 @@ func TestNodeComesBackThoughOneMemberFails(t *testing.T) {
 	})
 }
 
-// What a node got before it was last cut off does not bring it back.
+// A sync from before the latest partition does not let a node resume.
 func TestSyncsOfBeforeACutDoNotCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		st := &store{node: newCluster(t, 3).Node("n1"), cut: 2}
@@ -547,7 +547,7 @@ func TestSyncsOfBeforeACutDoNotCount(t *testing.T) {
 	})
 }
 
-// An owner that falls silent while it is repaired leaves time to repair the third.
+// A replica that hangs during read repair leaves time to repair the third.
 func TestReadOutlastsASilentOwner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clustertest.New(t, copies, func(node *membership.Cluster) (*genserver.Server, error) {
@@ -577,7 +577,7 @@ func TestReadOutlastsASilentOwner(t *testing.T) {
 	})
 }
 
-// The smaller side of a partition refuses also the keys of which it has two owners.
+// The minority side of a partition rejects even the keys of which it has two replicas.
 func TestMinorityRefusesWithTwoOwners(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 5)
@@ -601,8 +601,8 @@ func TestMinorityRefusesWithTwoOwners(t *testing.T) {
 	})
 }
 
-// The side of a partition with one owner refuses, also if it has not noticed yet, and the
-// side with two goes on.
+// The side with one replica rejects a key even before it detects the partition, and the
+// side with two keeps serving it.
 func TestMinorityRefuses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 5)
@@ -647,8 +647,8 @@ func TestMinorityRefuses(t *testing.T) {
 	})
 }
 
-// A node that lost its disk serves only when it has all back that it may have promised. One
-// that has its disk need not hear from all others.
+// A node that lost its disk must sync with every member before it serves. A node that has
+// its disk need not.
 func TestNodeCatchesUpBeforeItServes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
@@ -690,8 +690,8 @@ func TestNodeCatchesUpBeforeItServes(t *testing.T) {
 	})
 }
 
-// While a member is away no node can catch up with a new ring. Each waits for that one, and
-// does not read all from the others again and again.
+// While a member is down, no node can sync with a new ring. Each waits for that member
+// without pulling from the others repeatedly.
 func TestNodesWaitForOneThatIsAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 4)
@@ -719,7 +719,7 @@ func TestNodesWaitForOneThatIsAway(t *testing.T) {
 	})
 }
 
-// A node that takes long to get its keys serves once it has them.
+// A node whose sync is slow serves once it completes.
 func TestManyKeysTakeTheirTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
@@ -742,7 +742,7 @@ func TestManyKeysTakeTheirTime(t *testing.T) {
 	})
 }
 
-// slow has ten entries a second.
+// slow delivers ten entries a second.
 type slow struct {
 	ctx     context.Context
 	entries int
@@ -758,7 +758,7 @@ func (s *slow) Read(p []byte) (int, error) {
 	return copy(p, line), err
 }
 
-// An owner refuses what would make a key so long that nodes could not tell each other of it.
+// A replica rejects a write that would make a key too large to replicate.
 func TestLongValuesAreRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
@@ -781,7 +781,7 @@ func TestLongValuesAreRefused(t *testing.T) {
 	})
 }
 
-// A node that was out of the ring serves only when it has what was written without it.
+// A node that was out of the ring serves only after it has the writes that it missed.
 func TestNodeCatchesUpWhenItComesAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 4)
