@@ -312,7 +312,7 @@ func (h *Host) finish(a *activation) {
 	a.revoked, r.state = true, string(a.saved)
 	a.mu.Unlock()
 	h.sample(a)
-	a.collect(true)
+	a.closeMeter()
 	delete(h.evacuating, a)
 	if a.unmerged > 0 {
 		h.losses.add(a.unmerged, causeMerge)

@@ -53,8 +53,8 @@ type KeyLoad struct {
 	// low by at most 1/128 of the kind's calls on the host.
 	Calls uint64
 
-	// Busy is the time spent in handlers, and Slowest is the longest run or commit. A run that
-	// follows many fast ones is timed only from the next full second of the host's sampling.
+	// Busy is the time spent in handlers, and Slowest is the longest run or commit. Fast handlers
+	// are sampled, so a slow run among them may count up to a second less than it took.
 	Busy, Slowest time.Duration
 
 	// Waiting is the number of calls that now wait in the mailbox or for a commit.

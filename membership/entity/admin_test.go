@@ -141,6 +141,23 @@ func TestAdminFindsTheTopKeys(t *testing.T) {
 	})
 }
 
+func TestAdminTopOutlastsAnActivationButNotAMinute(t *testing.T) {
+	withBank(t, 2, false, entity.Kind[account]{Idle: time.Second}, func(t *testing.T, b *bank) {
+		for i := range 3 {
+			b.deposit("k", 1, i+1)
+			elapse(5 * time.Second)
+		}
+		b.deposit("k", 1, 4)
+		if top, err := b.admin().Top(t.Context(), "", 5); err != nil || len(top) != 1 || top[0].Calls != 4 {
+			t.Errorf("Top = %+v, %v, want one key with 4 calls", top, err)
+		}
+		elapse(time.Minute)
+		if top, err := b.admin().Top(t.Context(), "", 5); err != nil || len(top) != 0 {
+			t.Errorf("a minute later, Top = %+v, %v", top, err)
+		}
+	})
+}
+
 func TestAdminRetriesAndDrops(t *testing.T) {
 	for _, alarm := range []bool{false, true} {
 		t.Run(fmt.Sprint("alarm=", alarm), func(t *testing.T) {

@@ -1,9 +1,6 @@
 package entity
 
-import (
-	"slices"
-	"time"
-)
+import "slices"
 
 const (
 	sketchKeep = 128 // the keys that survive a pruning, for each of the three measures
@@ -17,7 +14,6 @@ type sketch struct {
 	entries []sketchEntry
 	index   map[string]int
 	floor   uint64 // no absent key has more calls
-	slowest time.Duration
 }
 
 type sketchEntry struct {
@@ -27,7 +23,6 @@ type sketchEntry struct {
 }
 
 func (s *sketch) add(key string, u usage) {
-	s.slowest = max(s.slowest, u.slowest)
 	if i, ok := s.index[key]; ok {
 		s.entries[i].add(u)
 		return

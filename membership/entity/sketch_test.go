@@ -38,13 +38,13 @@ func TestSketchKeepsTheTopKeysInBoundedMemory(t *testing.T) {
 	}
 }
 
-// BenchmarkMeter reports the cost of the meters, their sweeps and the sketch, as a percentage of
+// BenchmarkMeter reports the cost of the meters and their sweeps, as a percentage of
 // the cheapest call: a local one to an active entity whose handler does nothing. Each round makes
 // real calls for one sweep interval, and then repeats only their metering.
 func BenchmarkMeter(b *testing.B) {
 	for _, n := range []int{1, 1000, 10_000} {
 		b.Run(fmt.Sprint("keys=", n), func(b *testing.B) {
-			h, keys := startIdleKind(b), make([]string, n)
+			h, keys := startIdleKind(b, n), make([]string, n)
 			metered, activations := &Host{started: time.Now()}, make([]*activation, n)
 			metered.profile.scheduled = true // the benchmark sweeps
 			call := func(i int) {
@@ -77,20 +77,57 @@ func BenchmarkMeter(b *testing.B) {
 				metered.profile.sweep()
 				metering += time.Since(began)
 			}
-			b.ReportMetric(float64(calling)/float64(calls), "ns/op")
-			b.ReportMetric(float64(metering)/float64(calls), "meter-ns/op")
-			b.ReportMetric(100*float64(metering)/float64(calling-metering), "%")
+			reportMetering(b, calls, calling, metering)
 		})
 	}
 }
 
-func startIdleKind(b *testing.B) *Host {
+// BenchmarkSketch is like BenchmarkMeter for the case that uses the sketch most: each call
+// activates another key, and evicts one.
+func BenchmarkSketch(b *testing.B) {
+	h, metered := startIdleKind(b, 100), &Host{started: time.Now()}
+	metered.profile.scheduled = true
+	activations := make([]activation, 1000)
+	var calls int
+	var calling, metering time.Duration
+	for b.Loop() {
+		for i := range activations {
+			activations[i] = activation{host: metered, record: &record{key: strconv.Itoa((calls + i) % 100_000)}}
+		}
+		began := time.Now()
+		for i := range activations {
+			if _, err := Call[int](context.Background(), h.client, activations[i].record.key, "nop", 1); err != nil {
+				b.Fatal(err)
+			}
+		}
+		calls, calling, began = calls+len(activations), calling+time.Since(began), time.Now()
+		for i := range activations {
+			a := &activations[i]
+			for a.work.number = 1; a.work.number <= 2; a.work.number++ { // Init, and the call
+				a.startMeter()
+				a.stopMeter(i)
+			}
+			a.closeMeter()
+		}
+		metered.profile.sweep()
+		metering += time.Since(began)
+	}
+	reportMetering(b, calls, calling, metering)
+}
+
+func reportMetering(b *testing.B, calls int, calling, metering time.Duration) {
+	b.ReportMetric(float64(calling)/float64(calls), "ns/op")
+	b.ReportMetric(float64(metering)/float64(calls), "meter-ns/op")
+	b.ReportMetric(100*float64(metering)/float64(calling-metering), "%")
+}
+
+func startIdleKind(b *testing.B, maxActive int) *Host {
 	node, err := membership.Start(b.Context(), membership.Config{ID: "a", Addr: "127.0.0.1:0", Cookie: transport.NewCookie()})
 	if err != nil {
 		b.Fatal(err)
 	}
 	b.Cleanup(func() { node.Close() })
-	h, err := Start(b.Context(), node, Kind[int]{Name: "idle", Init: func(_ context.Context, e *Entity[int]) error {
+	h, err := Start(b.Context(), node, Kind[int]{Name: "idle", MaxActive: maxActive, Init: func(_ context.Context, e *Entity[int]) error {
 		Update(e, "nop", func(context.Context, *int, int) (int, error) { return 0, nil })
 		return nil
 	}})
