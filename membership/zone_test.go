@@ -49,6 +49,10 @@ func TestBalancedOwnersSplitEvenlyBetweenZones(t *testing.T) {
 			if counts["rack 1"] != 2 || counts["rack 2"] != 2 || !slices.Equal(owners[:2], w.Node("n2").Owners(key, 2)) {
 				t.Fatalf("%s belongs to %v, want two members of each rack, starting with those of Owners", key, owners)
 			}
+			remote, err := membership.Operator{Kernel: w.Node("n1").Kernel(), Node: "n2"}.BalancedOwners(w.Context(), key, 4)
+			if err != nil || !slices.Equal(remote, owners) {
+				t.Fatalf("%s belongs to %v, but to %v for an operator (%v)", key, owners, remote, err)
+			}
 		}
 	})
 }

@@ -180,9 +180,9 @@ func (e *env) entityGateway(ctx context.Context, c *client.Client) (membership.O
 // gatewayProbes is the number of hosts that entityGateway tries at a time.
 const gatewayProbes = 4
 
-// answerPartly prints a result unless err says that there is none, and returns the first error.
-func (e *env) answerPartly(format cli.Format, value any, err error, table func(io.Writer) error) error {
-	if err != nil && !errors.Is(err, entity.ErrIncomplete) {
+// answerPartly prints a result, unless it has no rows because of err, and returns the first error.
+func (e *env) answerPartly(format cli.Format, value any, rows int, err error, table func(io.Writer) error) error {
+	if err != nil && rows == 0 {
 		return err
 	}
 	if failed := format.Answer(e.stdout, value, table); failed != nil {

@@ -46,7 +46,7 @@ request of a message, if it is short. queue exits 6 if a host is missing from th
 				if len(rows) == limit && limit > 0 {
 					defer e.note("these are the oldest %d; see --limit", limit)
 				}
-				return e.answerPartly(*format, rows, err, func(w io.Writer) error { return e.writeQueue(w, rows) })
+				return e.answerPartly(*format, rows, len(rows), err, func(w io.Writer) error { return e.writeQueue(w, rows) })
 			})
 		},
 	}

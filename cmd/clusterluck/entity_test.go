@@ -5,13 +5,16 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http/httptest"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/clusterhttp"
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
@@ -164,5 +167,32 @@ func TestErrorsOfHandlersAreNotRawOrBlamedOnTheCookie(t *testing.T) {
 	}
 	for event, code := range map[string]int{"text": cli.ExitFailed, "code": cli.ExitFailed, "deny": cli.ExitRefused} {
 		wantNoForgery(t, a, code, "call", "s", event)
+	}
+}
+
+func TestOwnersCanBeBalancedOverZones(t *testing.T) {
+	a := node(t, "a")
+	for i := range 5 {
+		if err := a.Insert(t.Context(), membership.Node{ID: fmt.Sprint("n", i), Addr: a.Addr(), Zone: []string{"", "west"}[min(i/2, 1)]}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	key := "k"
+	for slices.Equal(a.Owners(key, 4), a.BalancedOwners(key, 4)) {
+		key += "k"
+	}
+	want, _ := json.Marshal(a.BalancedOwners(key, 4))
+	wantSays(t, cli.ExitOK, append(to(a), "owners", "--balanced", "--copies", "4", key, "-o", "ndjson"), string(want))
+
+	h, err := clusterhttp.New(a, clusterhttp.Config{Token: "a-token-of-sufficient-length"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for value, want := range map[string]string{"true": string(want), "maybe": "want true or false"} {
+		w, r := httptest.NewRecorder(), httptest.NewRequest("GET", "/api/v1/owners?n=4&key="+key+"&balanced="+value, nil)
+		r.Header.Set("Authorization", "Bearer a-token-of-sufficient-length")
+		if h.ServeHTTP(w, r); !strings.Contains(w.Body.String(), want) {
+			t.Errorf("balanced=%s: got %s, want %s", value, w.Body, want)
+		}
 	}
 }

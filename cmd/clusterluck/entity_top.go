@@ -54,7 +54,7 @@ keys by size, use entity keys --largest. top exits 6 if a host is missing from t
 					rank(keys, limit, func(k entity.KeyLoad) int64 { return int64(k.Slowest) }),
 					rank(keys, limit, func(k entity.KeyLoad) int64 { return int64(k.Size) }),
 				}
-				return e.answerPartly(*format, r, err, r.write)
+				return e.answerPartly(*format, r, len(keys), err, r.write)
 			})
 		},
 	}

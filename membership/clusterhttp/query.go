@@ -31,6 +31,12 @@ func (h *Handler) owners(w http.ResponseWriter, r *http.Request) {
 	if err == nil && !q.Has("key") {
 		err = errors.New("missing key: use /api/v1/owners?key=user:42")
 	}
+	lookup := h.cluster.Owners
+	if balanced := q.Get("balanced"); balanced == "true" {
+		lookup = h.cluster.BalancedOwners
+	} else if q.Has("balanced") && balanced != "false" {
+		err = fmt.Errorf("got balanced=%.64q, want true or false", balanced)
+	}
 	if err != nil {
 		refuse(w, err)
 		return
@@ -40,7 +46,7 @@ func (h *Handler) owners(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	key := q.Get("key")
-	reply(w, ownership{key, h.cluster.Ring().Hash(key) >> (64 - hashring.PositionBits), h.cluster.Owners(key, n)})
+	reply(w, ownership{key, h.cluster.Ring().Hash(key) >> (64 - hashring.PositionBits), lookup(key, n)})
 }
 
 // A move is the answer to /api/v1/plan: which share of all keys would change its owner.
