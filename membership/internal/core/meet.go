@@ -68,6 +68,10 @@ func (n *Node) askToMeet(now time.Time, m *meeting, out *Output) {
 		n.remind(now, p, false, out) // has it speak, if its first word was lost
 		return                       // if this node is out of that ring, the other must hear it first
 	}
+	if n.known(m.node) != n.entry(m.node) { // the Meet must carry that change, once it is on disk
+		m.again = now.Add(n.cfg.Period / 50)
+		return
+	}
 	ringIDs, era := ringIDsOf(&n.table), n.gc.era
 	if n.Alone() {
 		if n.ringIDs == nil {
@@ -76,7 +80,7 @@ func (n *Node) askToMeet(now time.Time, m *meeting, out *Output) {
 		ringIDs, era = n.ringIDs, nil
 	}
 	n.send(m.node, &Meet{
-		Ticket: m.ticket, Ring: n.ring.Name, Self: n.entry(n.id), Peer: n.known(m.node), Rec: n.det.Self(), RingIDs: ringIDs, Auto: m.auto,
+		Ticket: m.ticket, Ring: n.ring.Name, Self: n.entry(n.id), Peer: n.entry(m.node), Rec: n.det.Self(), RingIDs: ringIDs, Auto: m.auto,
 		Features: FeatureEras, Era: era,
 	}, out)
 }

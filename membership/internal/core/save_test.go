@@ -216,3 +216,19 @@ func TestNobodyBeginsARingWhileLeaving(t *testing.T) {
 		}
 	}
 }
+
+// A Meet carries the sender's entry for the receiver, which must not hold an unsaved change.
+func TestMeetWaitsForTheDisk(t *testing.T) {
+	w := newWorld(t, core.Config{Durable: true}, "a", "b")
+	w.must(w.meet("a", "b"))
+	w.run(time.Second)
+	w.must(w.command("a", func(m *member, out *core.Output) core.Ticket {
+		m.Remove(w.now, []string{"b"}, out)
+		ticket := m.Meet(w.now, "b", out)
+		if len(out.Sends) > 0 {
+			t.Errorf("a sends %T before the removal is saved", out.Sends[0].Msg)
+		}
+		m.Cancel(w.now, ticket, out)
+		return m.Update(w.now, []core.Member{{ID: "a", Weight: 2}}, out)
+	}).Err)
+}

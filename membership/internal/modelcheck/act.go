@@ -180,6 +180,9 @@ func (w *world) links(i uint8) (to uint8) {
 // steps appends all that can happen in a state.
 func (w *world) steps(dst []Step) []Step {
 	s := w.s
+	if len(w.eras) > 1 && s.nrecords > recordsMax-5 {
+		return dst // repeated messages of two eras can make a node rejoin any number of times
+	}
 	for _, id := range s.views[:s.nviews] {
 		v := &w.views[id]
 		for to := range uint16(nodes) {

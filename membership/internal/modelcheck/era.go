@@ -100,12 +100,11 @@ func (w *world) advance(i uint8, next uint16) {
 // receive is what a node does with a message from any era.
 func (w *world) receive(e envelope) {
 	n := &w.s.node[e.to]
+	alone, before := w.alone(e.to), n.era
 	switch {
-	case w.alone(e.to):
+	case alone:
 		n.era = e.era
-		if w.handle(e.message); !w.alone(e.to) {
-			n.restored = n.restored || slices.ContainsFunc(w.s.node[:], func(o node) bool { return w.later(o.era, n.era) })
-		}
+		w.handle(e.message)
 	case e.kind == farewell:
 		if mine := n.table[e.from]; (mine != 0 || n.era == 0) && w.binds(e.entry, e.era, mine, n.era) {
 			w.handle(e.message)
@@ -118,7 +117,15 @@ func (w *world) receive(e envelope) {
 	w.settle(e.to)
 	if w.alone(e.to) {
 		n.era = 0
+	} else if alone || n.era != before {
+		n.restored = n.restored || w.outdated(n.era)
 	}
+}
+
+// outdated reports whether any node is, or has been, in a later era.
+func (w *world) outdated(era uint16) bool {
+	return slices.ContainsFunc(w.s.node[:], func(o node) bool { return w.later(o.era, era) }) ||
+		slices.ContainsFunc(w.s.views[:w.s.nviews], func(v vid) bool { return w.later(w.views[v].era, era) })
 }
 
 // acrossEras is what a member does with a message from another era.
@@ -132,6 +139,9 @@ func (w *world) acrossEras(e envelope) {
 			w.handle(m)
 		}
 	case m.kind == refusal:
+		if w.calm && w.later(n.era, e.era) {
+			n.asks &^= 1 << m.from // the meeting cannot succeed, and times out
+		}
 		if w.binds(m.entry, e.era, n.table[m.to], n.era) {
 			w.handle(m)
 		}

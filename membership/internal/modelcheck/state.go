@@ -39,7 +39,7 @@ type node struct {
 	leaving bool
 	heard   uint16 // operations that it ever heard of as a member, as bits
 
-	restored bool  // it has lost its disk, or the latest state on it, or joined in a past era
+	restored bool  // it has lost its disk, or the latest state on it, or entered a past era
 	unshared uint8 // keys whose last change no other node can have merged, as bits
 	carried  table // through a discard; empty between steps
 }
