@@ -5,8 +5,10 @@ import (
 	"crypto/ed25519"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -74,6 +76,40 @@ func TestClientRoutesWithoutEnteringTheRing(t *testing.T) {
 			w.Errorf("State() = %+v", s)
 		}
 	})
+}
+
+// logLines collects the lines of a log.
+type logLines struct{ sync.Map }
+
+func (l *logLines) Write(p []byte) (int, error) {
+	l.Store(string(p), nil)
+	return len(p), nil
+}
+
+func TestClientsStayOutOfTheLogsOfMembers(t *testing.T) {
+	var lines logLines
+	logged := func(c *membership.Config) {
+		if !c.Client {
+			c.Logger = slog.New(slog.NewTextHandler(&lines, nil))
+		}
+	}
+	withClient(t, 2, logged, func(w *world, client *membership.Cluster) {
+		w.wantRouted(client, "n1")
+		pass(3 * time.Second)
+		w.Kill("web")
+		pass(10 * time.Second)
+	})
+	links := 0
+	for line := range lines.Range {
+		if strings.Contains(line.(string), "$web") {
+			t.Errorf("a member logged %s", line)
+		} else if strings.Contains(line.(string), "link-up") {
+			links++
+		}
+	}
+	if links == 0 {
+		t.Error("the links between the members were not logged")
+	}
 }
 
 func TestClientLearnsOfChangesWithoutPolling(t *testing.T) {

@@ -88,6 +88,9 @@ func Start(ctx context.Context, c Config) (*Cluster, error) {
 	ctx, cl.closing = context.WithCancel(ctx)
 	cl.life = ctx
 	config := c.kernel()
+	if c.Logger != nil {
+		config.Logger = slog.New(quietClients{c.Logger.Handler()})
+	}
 	config.OnEvent = cl.happened
 	config.EventTap = cl.eventTap()
 	config.Admit = cl.admit
