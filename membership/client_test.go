@@ -278,6 +278,7 @@ func TestClientSurvivesACookieRotation(t *testing.T) {
 		w.Heal()
 		late := w.AddClient("late")
 		w.WaitAgree()
+		pass(time.Second) // for half a probe interval, a call returns the error of the last dial
 		for _, c := range []*membership.Cluster{client, absent, late} {
 			w.wantRouted(c, "n1")
 			if accepted, _ := c.Kernel().CookieIDs(); !slices.Equal(accepted, []string{nextID}) {
