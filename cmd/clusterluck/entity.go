@@ -103,7 +103,8 @@ func newEntityCallCommand(e *env) *cobra.Command {
 		Short: "call a method, a view or an event of an entity",
 		Long: `call sends a request to the entity of a key, wherever it is, and prints the reply as JSON. It
 activates the entity, and a method or an event may create or change its state. The field names
-of the request must match the handler's. After a timeout, the call may still take effect.`,
+of the request must match the handler's. After a timeout, the call may still take effect.
+Put -- before a key or a request that starts with a dash.`,
 		Example: `  clusterluck entity call cart user:42 add '{"Item": "tea"}'`,
 		Args:    cobra.RangeArgs(3, 4),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -76,6 +76,8 @@ func TestEntityCommandsCoverTheCluster(t *testing.T) {
 		script(t, a, cli.ExitUsage, line)
 	}
 
+	script(t, a, cli.ExitOK, "entity call counter 7 add -- -299")
+	addToCounters(t, hosts[0], 0, 1) // so that b has recent calls
 	kill(t, nodes[2], nodes[0])
 	kill(t, nodes[2], nodes[1])
 	if out := wantSays(t, cli.ExitDegraded, append(to(a), "entity", "kinds"), "incomplete: c: it is down"); strings.Contains(out, "total") {
@@ -146,7 +148,9 @@ func TestCheckAndWaitTellWhetherANodeCanRestart(t *testing.T) {
 	const handoff, slow = "a handoff of kind cart is unfinished on c", "cart: 3 calls waiting, and the slowest took 4s"
 	script(t, a, cli.ExitOK, "check", handoff)
 	script(t, a, cli.ExitDegraded, "check --restart b", handoff)
-	script(t, a, cli.ExitTimeout, "wait --settled --timeout "+timeToConnect, handoff)
+	if _, lack, err := (wanted{settled: true}).lookAtEntities(t.Context(), membership.Operator{Kernel: a.Kernel(), Node: "a"}, a.Members(), time.Minute); lack != handoff || err != nil {
+		t.Errorf("wait --settled lacks %q, %v, want %q", lack, err, handoff)
+	}
 	script(t, a, cli.ExitOK, "servers c", "$cart/* 3", slow)
 	script(t, a, cli.ExitOK, "top c --interval 100ms", "$cart/* 3", slow)
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -142,18 +143,22 @@ func (w wanted) look(ctx context.Context, o membership.Operator, patience time.D
 	if found += ", and they agree"; err != nil || !w.settled && w.restart == "" {
 		return found, "", err
 	}
-	entities, lack, err := w.lookAtEntities(ctx, o, members)
+	entities, lack, err := w.lookAtEntities(ctx, o, members, patience)
 	return found + "; " + entities, lack, err
 }
 
 // lookAtEntities is the part of look for --settled and --restart.
-func (w wanted) lookAtEntities(ctx context.Context, o membership.Operator, members []membership.Member) (found, lack string, err error) {
+func (w wanted) lookAtEntities(ctx context.Context, o membership.Operator, members []membership.Member, patience time.Duration) (found, lack string, err error) {
 	if w.restart != "" && !slices.ContainsFunc(members, func(m membership.Member) bool { return m.ID == w.restart }) {
 		return "", "", noMember(w.restart)
 	}
+	// With the last moments of the wait as its deadline, the census would blame members that are healthy.
+	asking, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
+	defer cancel()
+	defer context.AfterFunc(ctx, cancel)()
 	var all census
-	if all, err = o.Census(ctx); err != nil {
-		return "", "", err
+	if all, err = o.Census(asking); err != nil {
+		return "", "", cmp.Or(ctx.Err(), err)
 	}
 	found, risks := "the entities have settled", all.handoffs()
 	if w.restart != "" {
