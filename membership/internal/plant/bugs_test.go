@@ -188,7 +188,8 @@ var coreBugs = []bug{
 		{"core/meet.go", "case m.Auto && n.StaysOut()", "$0 && false"},
 	}},
 	{"skip a seed at the address of a dead member", []check{simulator, scenario("the only seed gets a new ID")}, []patch{
-		{"core/seek.go", "f := SeedFilter{staysOut: n.StaysOut()}", `$0
+		{"core/seek.go", "func (n *Node) SeedFilter() SeedFilter {", `$0
+			f := SeedFilter{staysOut: n.StaysOut()}
 			f.addrs = make(map[string]bool)
 			for r := range n.det.Records().All() {
 				f.addrs[r.Addr] = f.addrs[r.Addr] || n.present(r.Node)
