@@ -131,11 +131,27 @@ func TestDialNowCutsThePauseShort(t *testing.T) {
 			pass(time.Millisecond)
 			a.DialNow("b")
 		}
-		failed := w.seen("a", transport.DialFailed)
-		if n := len(failed); n < 150 || n > 201 {
+		p, _ := a.Peer("b") // the last DialNow may cause one more attempt, after the second
+		if n := p.Attempts; n < 150 || n > 201 {
 			w.t.Errorf("%d attempts in a second, want one in 5 ms: a twentieth of the least pause", n)
 		}
 		b.Close()
+	})
+}
+
+func TestDialNowRightAfterAFailedAttempt(t *testing.T) {
+	bubble(t, func(w *world) {
+		a := w.start("a", nil)
+		w.start("b", func(c *transport.Config) {
+			c.Admit = func(transport.Peer) error { return &transport.StatusError{Code: "later", Text: "not now"} }
+		})
+		a.Keep("b", "b:1")
+		pass(time.Millisecond)
+		a.DialNow("b")
+		pass(10 * time.Millisecond)
+		if p, _ := a.Peer("b"); p.Attempts != 2 {
+			w.t.Errorf("got %d attempts, want a second one after Backoff.Min/20", p.Attempts)
+		}
 	})
 }
 

@@ -60,7 +60,11 @@ func (p *peer) dialLoop() {
 		pause := p.tried.Add(least).Sub(now)
 		var ctx context.Context
 		if pause <= 0 {
-			p.tried = now
+			p.tried, least = now, p.k.config.Backoff.Min
+			select {
+			case <-p.redial: // this attempt answers the request
+			default:
+			}
 			ctx, p.stopDial = context.WithCancelCause(p.k.ctx)
 		}
 		p.mu.Unlock()
@@ -74,11 +78,10 @@ func (p *peer) dialLoop() {
 			}
 		}
 		timer := time.NewTimer(pause)
-		least = p.k.config.Backoff.Min
 		select {
 		case <-timer.C:
 		case <-p.redial: // see connectNow
-			least /= 20
+			least = p.k.config.Backoff.Min / 20
 			timer.Stop()
 		case <-p.k.ctx.Done():
 			timer.Stop()

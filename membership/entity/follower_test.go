@@ -13,8 +13,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity"
 )
 
-// No call from a client may fail, or wait for a whole probe interval, while every host restarts. One
-// can wait for half of it, because the kernel does not repeat a refused dial sooner.
+// No call from a node outside the ring may fail, or wait for the next poll, while every host restarts.
 func TestClientNodeFollowsARollingRestart(t *testing.T) {
 	withBanks(t, 3, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		web := b.AddClient("web")
@@ -29,7 +28,7 @@ func TestClientNodeFollowsARollingRestart(t *testing.T) {
 			callers.Go(func() {
 				for ; !stop.Load(); elapse(40 * time.Millisecond) {
 					deposits[i]++
-					if got, err := deposit.Call(b.within(900*time.Millisecond), web, strconv.Itoa(i), 1); got != deposits[i] || err != nil {
+					if got, err := deposit.Call(b.within(400*time.Millisecond), web, strconv.Itoa(i), 1); got != deposits[i] || err != nil {
 						t.Errorf("deposit %d = %d, %v", deposits[i], got, err)
 						return
 					}
