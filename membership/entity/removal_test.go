@@ -50,3 +50,17 @@ func TestDownHostIsProtectedDuringTheFailoverDelay(t *testing.T) {
 		})
 	}
 }
+
+func TestHostForgetsTheDrainsOfFormerMembers(t *testing.T) {
+	withBank(t, 3, false, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		b.drain("n2")
+		b.drain("n3")
+		if _, err := b.Node("n3").Leave(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		elapse(time.Second)
+		if got := b.hosts["n1"].DrainsKept(); got != 1 {
+			t.Errorf("n1 remembers the drains of %d nodes, want only that of n2", got)
+		}
+	})
+}

@@ -21,7 +21,7 @@ import (
 type settler struct {
 	host       *Host
 	generation uint64            // counts the changes of view.id and of drained
-	drained    map[string]string // the last drain of each node
+	drained    map[string]string // the last drain of each peer
 
 	// settled holds the ring at the last settlement and every ring since. The host may
 	// create a key that it owns in all of them.
@@ -65,6 +65,8 @@ func (s *settler) follow(old *view) {
 	h := s.host
 	s.generation++
 	s.unsettled = nil
+	// A drain that is forgotten and then repeated only counts as another change.
+	maps.DeleteFunc(s.drained, func(id, _ string) bool { return h.view.peers[id] == "" })
 	switch ring := h.view.ring; {
 	case len(s.settled) == 0:
 	case old.alone && !h.view.alone || !ring.Has(h.self) || len(s.settled) == maxUnsettledRings:
