@@ -345,3 +345,74 @@ func TestClientConfig(t *testing.T) {
 		}
 	}
 }
+
+// cutOff cuts the links between a node and others, and leaves its remaining links intact.
+func (w *world) cutOff(id string, others ...string) {
+	for _, other := range others {
+		w.Network().Cut(id, other)
+	}
+}
+
+// Neither side of this partition is larger, and the removed member cannot learn of its removal.
+func TestClientLeavesARemovedMember(t *testing.T) {
+	for stays, removed := range map[string]string{"n1": "n2", "n2": "n1"} {
+		withClient(t, 2, nil, func(w *world, client *membership.Cluster) {
+			w.cutOff(stays, removed)
+			pass(20 * time.Second)
+			w.ok("remove", w.Node(stays).Remove(w.Context(), removed))
+			pass(5 * time.Second)
+			w.wantRouted(client, stays)
+		})
+	}
+}
+
+func TestClientDoesNotFallBackToAnEvictedMember(t *testing.T) {
+	for name, forgetAfter := range map[string]time.Duration{"with a tombstone": 0, "forgotten": time.Second} {
+		t.Run(name, func(t *testing.T) {
+			evicting := func(c *membership.Config) {
+				c.NoRelay, c.ForgetAfter, c.Eviction.After = true, forgetAfter, 5*time.Second
+			}
+			withClient(t, 3, evicting, func(w *world, client *membership.Cluster) {
+				w.cutOff("n3", "n1", "n2")
+				pass(45 * time.Second)
+				w.cutOff("web", "n1", "n2")
+				for range 30 {
+					if pass(time.Second); ids(client) != "n1 n2" {
+						w.Fatalf("the client has the ring %q, want n1 n2", ids(client))
+					}
+				}
+				if err := client.CheckRouting(); !errors.Is(err, membership.ErrTooFewMembers) {
+					w.Errorf("CheckRouting() = %v, want ErrTooFewMembers", err)
+				}
+
+				// The operator gives up the other side.
+				w.ok("remove", w.Node("n3").Remove(w.Context(), "n1", "n2"))
+				pass(30 * time.Second)
+				w.wantRouted(client, "n3")
+			})
+		})
+	}
+}
+
+func TestClientCallsAMemberRightAfterItsRestart(t *testing.T) {
+	port := 7022
+	withClient(t, 5, func(c *membership.Config) { c.Addr = fmt.Sprint(c.ID, ":", port) }, func(w *world, client *membership.Cluster) {
+		for i, id := range []string{"n2", "n3", "n4", "n5"} {
+			port += i / 2 // the last two move to another address
+			call := func() error {
+				_, err := genserver.Call[string](w.Context(), client.Kernel(), "id@"+id, "id", struct{}{})
+				return err
+			}
+			w.Kill(id)
+			pass(10 * time.Millisecond)
+			if call() == nil {
+				w.Fatalf("%s replied after it was killed", id)
+			}
+			w.Restart(id)
+			w.meet(id, "n1")
+			pass(200 * time.Millisecond)
+			w.ok("call "+id, call())
+			pass(2 * time.Second)
+		}
+	})
+}

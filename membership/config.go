@@ -308,8 +308,9 @@ type Config struct {
 	// Deployment. Explicit removals are never forgotten. An ID is forgotten after one to two
 	// times ForgetAfter, or sooner if three quarters of the IDs are taken.
 	//
-	// It takes effect once all members have set it, and the longest value applies. A member
-	// that is down delays it until that member returns or is evicted; see [State].
+	// It takes effect once all members have set it. If their values differ, the longest
+	// decides when IDs are forgotten, and the shortest may decide which. A member that is
+	// down delays it until that member returns or is evicted; see [State].
 	// Once an ID has been forgotten, releases without this field can neither join the ring
 	// nor open its state directories. It cannot be combined with Operators. The default, 0,
 	// remembers all IDs.

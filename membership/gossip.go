@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/internal/core"
+	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
@@ -160,6 +161,9 @@ func (g *gossip) carryOut(now time.Time) {
 		}
 		g.publish()
 		for _, e := range out.Events {
+			if e.Kind == core.Up {
+				g.redial(now, e.Rec)
+			}
 			if e.Kind == core.Reloaded {
 				g.log.Warn("local ring predates forgotten node IDs; reloading it", "from", e.By)
 			} else if !g.aboutFormerMember(e) {
@@ -180,6 +184,15 @@ func (g *gossip) carryOut(now time.Time) {
 	g.trackContact()
 	g.paths.overloaded.Store(g.node.Overloaded())
 	g.arm(now)
+}
+
+// redial ends the backoff after a refused dial of a member that has restarted, during which calls
+// to it would fail. The core dials only its neighbors or sources. Other failures may be due to
+// overload, which more dials would sustain.
+func (g *gossip) redial(now time.Time, r *liveness.Rec) {
+	if p, ok := g.kernel.Peer(r.Node); ok && !p.Connected && transport.IsConnRefused(p.Err) {
+		g.steer(now, core.LinkOp{Op: core.Dial, Node: r.Node, Addr: r.Addr})
+	}
 }
 
 // aboutFormerMember reports whether e announces the absence of a node that has left the

@@ -53,6 +53,7 @@ type Client struct {
 	pinned  Identity
 	sources []*source
 	current *source // nil if none is usable
+	last    *source // the one whose tables are published, even if it was dismissed
 	links   map[string]bool
 	next    time.Time // of the next tick
 	ticks   int
@@ -269,10 +270,42 @@ func (c *Client) check(s *source, ring Identity) error {
 	return ErrOtherRing
 }
 
+// ousted reports whether a source is out of the ring without knowing it, so that it would still
+// claim keys. If two sources have removed each other, neither is. The published tables stop
+// counting once they are stale and most of the source's own members are live, because the cluster
+// may have been restored from a backup.
+func (c *Client) ousted(s *source) bool {
+	by := func(o *source) bool { return o.id != s.id && c.excludes(o, s) && !c.excludes(s, o) }
+	if c.last != nil && by(c.last) && (!c.Loading() || s.census.of(&s.entries.whole, &s.recs.whole).minority()) {
+		return true
+	}
+	return slices.ContainsFunc(c.sources, func(o *source) bool { return o.usable() && by(o) })
+}
+
+// excludes reports whether the ring of o has removed or forgotten s since s last heard of it.
+func (c *Client) excludes(o, s *source) bool {
+	ahead := cmp.Compare(Collections(o.ring.Era), Collections(s.ring.Era))
+	if ahead < 0 || !o.ring.sharesID(s.ring) {
+		return false
+	}
+	e, listed := o.entries.whole.Get(s.id)
+	if !listed {
+		return ahead > 0 && len(c.tables.cfg.Operators) == 0 // signatures do not cover eras
+	}
+	own, _ := s.entries.whole.Get(s.id)
+	config, _ := o.entries.whole.Get(placement.Config)
+	return placement.Fenced(e, own) && !e.Member(settingsOf(config).Policy) && c.tables.authorized(e)
+}
+
 // tend chooses the source to follow, publishes its tables, and recruits the missing sources.
 func (c *Client) tend(out *Output) {
 	if c.current != nil && !c.current.usable() {
 		c.current = nil
+	}
+	for _, s := range slices.Clone(c.sources) {
+		if s.loaded && c.ousted(s) {
+			c.dismiss(s, ErrRemoved, out)
+		}
 	}
 	kept := c.current
 	for _, s := range slices.Clone(c.sources) {
@@ -330,7 +363,7 @@ func (c *Client) publish(s *source, out *Output) {
 	n := c.tables
 	related := c.pinned.sharesID(s.ring)
 	name := cmp.Or(n.ring.Name, s.ring.Name)
-	c.pinned, n.ring = s.ring, s.ring
+	c.last, c.pinned, n.ring = s, s.ring, s.ring
 	n.ring.Name = name
 	if before := n.table.Clone(); before.Sum() != s.entries.whole.Sum() {
 		if len(n.cfg.Operators) == 0 {
