@@ -70,7 +70,8 @@ func newEntityGetCommand(e *env) *cobra.Command {
 		Use:   "get KIND KEY",
 		Short: "show an entity's host and its state",
 		Long: `get prints the committed state of a key as JSON, with byte strings in base64. It does not activate
-the entity or wait for its handler. It exits 5 if the key has no state.`,
+the entity or wait for its handler. It exits 5 if the key has no state, but 6 if that may be in the
+memory of a host that is down.`,
 		Example: "  clusterluck entity get cart user:42",
 		Args:    cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -103,7 +104,8 @@ func newEntityCallCommand(e *env) *cobra.Command {
 		Short: "call a method, a view or an event of an entity",
 		Long: `call sends a request to the entity of a key, wherever it is, and prints the reply as JSON. It
 activates the entity, and a method or an event may create or change its state. The field names
-of the request must match the handler's. After a timeout, the call may still take effect.
+of the request must match the handler's, and an omitted field is zero. Only a method that takes no
+request runs without JSON. After a timeout, the call may still take effect.
 Put -- before a key or a request that starts with a dash.`,
 		Example: `  clusterluck entity call cart user:42 add '{"Item": "tea"}'`,
 		Args:    cobra.RangeArgs(3, 4),

@@ -21,7 +21,8 @@ const scanHelp = `
 
 The keys are streamed in no particular order, without activating them, and --timeout limits only the
 connection. The result is not a snapshot, but has each key that exists throughout. In memory mode the
-command fails if keys move meanwhile; run it again after clusterluck wait --settled.`
+command fails if keys move meanwhile; run it again after clusterluck wait --settled. It exits 6 if
+the keys of a host that is down are missing. Only the exit code shows that the output is complete.`
 
 func newEntityExportCommand(e *env) *cobra.Command {
 	return &cobra.Command{

@@ -86,7 +86,8 @@ type Pending struct {
 }
 
 // Get returns the state of a key. It does not activate the entity, wait for its handler, or
-// delay its expiry. It waits while the key moves.
+// delay its expiry. It waits while the key moves. In memory mode, the error wraps [ErrIncomplete]
+// if the key has no state and its previous owner is down.
 func (a Admin) Get(ctx context.Context, kind, key string) (Snapshot, error) {
 	r, err := a.do(ctx, getEvent, adminRequest{Kind: kind, Key: []byte(key)})
 	return r.Snapshot, err
@@ -94,6 +95,7 @@ func (a Admin) Get(ctx context.Context, kind, key string) (Snapshot, error) {
 
 // Call calls the method, the view or the event with the given name, as [Method.Call], [View.Call]
 // or [Call] does, and returns the encoded reply. If the reply of Node is lost, the outcome is unknown.
+// A method refuses a nil request, unless it takes an empty struct, a pointer or an interface.
 func (a Admin) Call(ctx context.Context, kind, key, name string, req any) (reply []byte, err error) {
 	body, err := wire.AppendBody(nil, req, nil)
 	if err != nil {
@@ -104,7 +106,7 @@ func (a Admin) Call(ctx context.Context, kind, key, name string, req any) (reply
 }
 
 // Scan yields the encoded states of a kind, with the guarantees of [Kind.Scan]. An error is the
-// last value.
+// last value. In memory mode it wraps [ErrIncomplete] if a host is down.
 func (a Admin) Scan(ctx context.Context, kind string) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
 		visit := func(key string, state []byte) bool { return yield(Entry{key, state}, nil) }

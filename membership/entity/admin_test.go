@@ -62,6 +62,7 @@ func TestAdminReadsAndCallsWithoutTypes(t *testing.T) {
 		}{
 			{"account", key, "deposit", -8, errOverdrawn},
 			{"account", key, "deposit", "text", transport.ErrBadRequest},
+			{"account", key, "deposit", nil, transport.ErrBadRequest},
 			{"account", key, "$alarm", nil, transport.ErrNoHandler},
 			{"account", "", "deposit", 1, entity.ErrKey},
 			{"other", key, "deposit", 1, entity.ErrNoHost},
@@ -242,6 +243,36 @@ func TestAdminNamesTheHostsThatItMisses(t *testing.T) {
 		top, err := b.admin().Top(t.Context(), "account", 5)
 		if len(top) != 1 || !errors.Is(err, entity.ErrIncomplete) || !strings.Contains(err.Error(), "host n3 is down; host old: its release is too old") {
 			t.Errorf("Top = %+v, %v", top, err)
+		}
+	})
+}
+
+// A host that is down may only be paused or cut off, and then still holds its states.
+func TestAdminDoesNotHideTheStatesOfAHostThatIsDown(t *testing.T) {
+	withBanks(t, 3, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		kept, missed, absent := b.keyOf("n1"), b.keyOf("n3"), b.keyOf("n2")
+		b.deposit(kept, 1, 1)
+		b.deposit(missed, 1, 1)
+		b.Kill("n3")
+		elapse(time.Minute)
+		wantKeys, want := 1, error(entity.ErrIncomplete)
+		if b.kind.Store != nil {
+			wantKeys, want = 2, nil
+		}
+		keys, scanErr := 0, error(nil)
+		for _, scanErr = range b.admin().Scan(t.Context(), "account") {
+			if scanErr == nil {
+				keys++
+			}
+		}
+		if keys != wantKeys || !errors.Is(scanErr, want) {
+			t.Errorf("Scan yields %d keys and %v, want %d and %v", keys, scanErr, wantKeys, want)
+		}
+		if _, err := b.admin().Get(t.Context(), "account", missed); !errors.Is(err, want) {
+			t.Errorf("Get of a key of n3 fails with %v, want %v", err, want)
+		}
+		if _, err := b.admin().Get(t.Context(), "account", absent); err != nil {
+			t.Errorf("Get of an absent key of n2 fails with %v", err)
 		}
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/clusterluck/clusterluck/hashring"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
@@ -114,6 +115,8 @@ func (g gateway) toOwner(ctx context.Context, event string, q adminRequest) (adm
 		moved := r.Outcome.Code == codeOf(errRetry) || r.Outcome.Code == codeOf(errNotHosted)
 		if lost := err != nil && r.Outcome == (activateReply{}); lost && event == callEvent && !transport.NotDelivered(err) {
 			return r, fmt.Errorf("%w: no reply from host %s: %v", ErrUnknownOutcome, to.id, errors.Unwrap(err))
+		} else if err == nil && event == getEvent && len(r.Snapshot.State) == 0 && !to.stored {
+			return r, incomplete(g.downOwner(routes.view, string(q.Key)))
 		} else if !moved && !(lost && unreachable(err)) {
 			return r, err
 		}
@@ -121,6 +124,41 @@ func (g gateway) toOwner(ctx context.Context, event string, q adminRequest) (adm
 			return r, fmt.Errorf("%w: the key is moving to host %s, or that host is unreachable", transport.ErrTimeout, to.id)
 		}
 	}
+}
+
+// downOwner returns the host that would own key if it were not down, if there is one.
+func (g gateway) downOwner(v *view, key string) []string {
+	if len(v.downHosts()) == 0 {
+		return nil
+	}
+	full, hosts := g.cluster.Ring(), slices.Collect(v.ring.Nodes())
+	for _, id := range v.downHosts() {
+		if n, ok := full.Get(id); ok {
+			hosts = append(hosts, n)
+		}
+	}
+	ring, err := hashring.New(full.Options(), hosts...)
+	if err != nil { // the cluster's ring has changed since v
+		return v.downHosts()
+	}
+	if id, _ := ring.Snapshot().Owner(key); !v.ring.Has(id) {
+		return []string{id}
+	}
+	return nil
+}
+
+// downHosts returns the sorted hosts that are down. One that is only paused or cut off still holds
+// its states.
+func (v *view) downHosts() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(v.down)), func(id string) bool { return v.down[id] == "" })
+}
+
+// incomplete returns the error of a result that lacks the hosts in down, or nil if there are none.
+func incomplete(down []string) error {
+	if len(down) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w: host %s is down", ErrIncomplete, strings.Join(down, " is down; host "))
 }
 
 // isOld reports whether a host runs the first release with entities, whose instances have no mark.
@@ -258,5 +296,5 @@ func (g gateway) scan(ctx context.Context, q adminRequest, visit func(key string
 		q.Local = true
 		return Admin{g.cluster.Kernel(), reader}.scan(ctx, q, visit)
 	}
-	return c.scan(ctx, visit)
+	return cmp.Or(c.scan(ctx, visit), incomplete(c.current().downHosts()))
 }

@@ -52,6 +52,8 @@ func (h *Host) adminCall(ctx context.Context, q adminRequest) (reply adminReply,
 	}
 	var rep any
 	switch prefix, known := h.prefixes[q.Name]; {
+	case req == nil && h.needsRequest[q.Name]: // the method would run with a zero value
+		return reply, fmt.Errorf("%w: method %q needs a request", transport.ErrBadRequest, q.Name)
 	case known:
 		rep, err = invoke[any, any](ctx, targetOf(h.cluster, h.name, q.Name, prefix), key, req)
 	case h.hasInit && !strings.HasPrefix(q.Name, "$"):

@@ -129,6 +129,7 @@ type options struct {
 	tx                                     TxStore // the store of a kind with handlers
 	dormantAfterCall, hasInit              bool
 	prefixes                               map[string]string // of the events of methods and views, by name
+	needsRequest                           map[string]bool   // by name; see Handler
 }
 
 func (k Kind[S]) options() (options, error) {
@@ -138,10 +139,11 @@ func (k Kind[S]) options() (options, error) {
 		maxState: cmp.Or(k.MaxState, MaxStateSize), maxQueue: cmp.Or(k.MaxQueue, 16_384),
 		pinned: make(map[string]bool), store: k.Store, dormantAfterCall: k.DormantAfterCall,
 		failoverDelay: k.FailoverDelay, hangTimeout: k.HangTimeout, hasInit: k.Init != nil, prefixes: make(map[string]string),
+		needsRequest: make(map[string]bool),
 	}
 	for _, h := range k.Handlers {
 		if h.when == nil {
-			o.prefixes[h.name] = h.prefix
+			o.prefixes[h.name], o.needsRequest[h.name] = h.prefix, h.needsRequest
 		}
 	}
 	if len(k.Handlers) > 0 {

@@ -3,6 +3,7 @@ package entity
 import (
 	"context"
 	"fmt"
+	"reflect"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
@@ -74,6 +75,7 @@ func (v View[Req, Rep]) Call(ctx context.Context, node *membership.Cluster, key 
 // one with [Handle], [HandleView] or [Alarm], and list it in Kind.Handlers.
 type Handler[S any] struct {
 	prefix, kind, name string
+	needsRequest       bool // of a method whose request holds data and cannot be nil
 
 	// run decodes the request, calls the user's function, and returns the encoded reply.
 	run  func(tx *Tx[S], request []byte) (result, error)
@@ -91,6 +93,8 @@ type Handler[S any] struct {
 // A request with a nonzero field that Req lacks fails with transport.ErrBadRequest.
 func Handle[S, Req, Rep any](m Method[Req, Rep], fn func(ctx context.Context, tx *Tx[S], req Req) (Rep, error)) Handler[S] {
 	h := Handler[S]{prefix: methodPrefix, kind: m.Kind, name: m.Name}
+	t := reflect.TypeFor[Req]()
+	h.needsRequest = t.Size() > 0 && t.Kind() != reflect.Pointer && t.Kind() != reflect.Interface
 	if fn != nil {
 		h.run = runner(fn)
 	}
@@ -115,7 +119,8 @@ func HandleView[S, Req, Rep any](v View[Req, Rep], fn func(ctx context.Context, 
 // its host's clock, but it can run late, so methods must check their deadlines themselves.
 //
 // The function fn has a deadline of a minute, and must change the time that when returns, so
-// it handles everything that is due by then.// Otherwise, or if it fails, it is rolled back, logged and repeated with a backoff. Meanwhile
+// it handles everything that is due by then.
+// Otherwise, or if it fails, it is rolled back, logged and repeated with a backoff. Meanwhile
 // the later alarms of its key wait. The [Tx.ID] of a run depends on the alarm's position among
 // the kind's alarms, so add new ones at the end. A program without any alarm leaves scheduled
 // ones in the store, so retire the last alarm by making when return zero.

@@ -33,7 +33,8 @@ type Item[S any] struct {
 //
 // A state that cannot be decoded yields its key and an error that wraps [ErrBadState], and the
 // scan continues. Any other error is the last value. In store mode, Kind.Store must implement
-// [Scanner]. In memory mode, Scan asks each host, and fails with [ErrMoving] if keys move.
+// [Scanner]. In memory mode, Scan asks each host, and fails with [ErrMoving] if keys move. It
+// omits the states of a host that is down.
 func (k Kind[S]) Scan(ctx context.Context, node *membership.Cluster) iter.Seq2[Item[S], error] {
 	return func(yield func(Item[S], error) bool) {
 		p := program[S]{kind: k}
