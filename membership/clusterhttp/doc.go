@@ -15,7 +15,7 @@
 //	metrics          Config.Metrics, if set
 //	api/v1/state     members, links, GenServers and entity counts
 //	api/v1/ring      the arcs of the ring
-//	api/v1/owners    the owners of ?key=K
+//	api/v1/owners    the owners of ?key=K, or with &kind=KIND the host of that entity
 //	api/v1/plan      the keys that ?insert=ID, ?update=ID or ?remove=ID would move
 //	api/v1/events    a server-sent event stream of [Event] values, from ?after=ID
 //	api/v1/history   the retained events after ?after=ID, as one JSON reply

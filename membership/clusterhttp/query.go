@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 
 	"github.com/clusterluck/clusterluck/hashring"
@@ -23,6 +24,8 @@ type ownership struct {
 	Key      string   `json:"key"`
 	Position uint64   `json:"position"` // on the circle of /api/v1/ring
 	Owners   []string `json:"owners"`   // the owner, then those that its copies belong to
+
+	Entities map[string]string `json:"entities,omitempty"` // the key's host, by kind
 }
 
 func (h *Handler) owners(w http.ResponseWriter, r *http.Request) {
@@ -45,8 +48,46 @@ func (h *Handler) owners(w http.ResponseWriter, r *http.Request) {
 		replyError(w, http.StatusServiceUnavailable, err)
 		return
 	}
-	key := q.Get("key")
-	reply(w, ownership{key, h.cluster.Ring().Hash(key) >> (64 - hashring.PositionBits), lookup(key, n)})
+	key, ring, members := q.Get("key"), h.cluster.Ring(), h.cluster.Members()
+	members = slices.DeleteFunc(members, func(m membership.Member) bool {
+		return m.Status == membership.StatusDown || m.Status == membership.StatusStopped
+	})
+	o := ownership{key, ring.Hash(key) >> (64 - hashring.PositionBits), lookup(key, n), make(map[string]string)}
+	if q.Has("kind") {
+		if o.Owners = []string{h.entityHost(ring, members, q.Get("kind"), key)}; o.Owners[0] == "" {
+			replyError(w, http.StatusNotFound, fmt.Errorf("no live member hosts kind %.64q", q.Get("kind")))
+			return
+		}
+	}
+	for _, m := range members {
+		for _, kind := range m.EntityKinds() {
+			if _, ok := o.Entities[kind]; !ok {
+				o.Entities[kind] = h.entityHost(ring, members, kind, key)
+			}
+		}
+	}
+	reply(w, o)
+}
+
+// entityHost returns the owner of a key in the ring of the members that host a kind, or "".
+func (h *Handler) entityHost(ring *hashring.Snapshot, members []membership.Member, kind, key string) string {
+	var hosts []hashring.Node
+	for _, m := range members {
+		if n, ok := ring.Get(m.ID); ok && m.Hosts(kind) {
+			hosts = append(hosts, n)
+		}
+	}
+	if len(hosts) < ring.Len() {
+		h.planning.Lock() // one ring is built at a time
+		defer h.planning.Unlock()
+		reduced, err := hashring.New(ring.Options(), hosts...)
+		if err != nil {
+			return ""
+		}
+		ring = reduced.Snapshot()
+	}
+	id, _ := ring.Owner(key)
+	return id
 }
 
 // A move is the answer to /api/v1/plan: which share of all keys would change its owner.

@@ -209,6 +209,9 @@ function headline(text, trouble) {
   document.title = plain(text);
 }
 
+// placement changes whenever the owner of a key or the host of an entity may have.
+const placement = state => JSON.stringify([state.fingerprint, state.members.map(m => [m.status, m.meta])]);
+
 async function owners() {
   const key = $('key').value;
   if (!key) return;
@@ -216,7 +219,8 @@ async function owners() {
   if (key !== $('key').value) return; // the user has typed more
   if (answer.error) return say($('owners'), answer.error);
   const [owner, ...copies] = answer.owners;
-  say($('owners'), `In the ring, ${key} belongs to ${owner}` + (copies.length ? `; next in its preference list: ${copies.join(', then ')}.` : '.'));
+  say($('owners'), `In the ring, ${key} belongs to ${owner}` + (copies.length ? `; next in its preference list: ${copies.join(', then ')}.` : '.')
+    + Object.entries(answer.entities ?? {}).map(([kind, host]) => ` Its entity of kind ${kind} belongs to ${host}.`).join(''));
 }
 
 async function preview() {
@@ -253,7 +257,7 @@ async function refresh() {
     document.body.classList.remove('stale');
     headline(now.sentence, now.trouble);
     show();
-    if (before?.fingerprint !== now.fingerprint) await owners();
+    if (!before || placement(before) !== placement(now)) await owners();
     await pollEvents();
     fill($('events'), events);
   } catch (error) {
