@@ -22,6 +22,8 @@ import (
 // members, so it matters only if the disk hangs.
 const leaveTimeout = 30 * time.Second
 
+const drainReportInterval = 5 * time.Second
+
 // Run runs a service until ctx ends, which may be the context of [signal.NotifyContext].
 //
 // It starts the node, c.Servers and the HTTP server, and then all of c.Kinds concurrently. The
@@ -185,6 +187,11 @@ func (s *service) shutDown(ctx context.Context) error {
 // drain drains a host. Host.Drain fails at once on a standalone node, but one with seeds may be
 // the only instance of a service, whose replacement is about to contact it.
 func (s *service) drain(h *entity.Host, ctx context.Context) error {
+	var reporter sync.WaitGroup
+	defer reporter.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	reporter.Go(func() { s.reportDrain(ctx, h) })
 	for {
 		err := h.Drain(ctx)
 		if !errors.Is(err, entity.ErrNoHost) || s.node.Out() || len(s.Node.Join) == 0 && s.Node.Discover == nil {
@@ -197,6 +204,27 @@ func (s *service) drain(h *entity.Host, ctx context.Context) error {
 		case <-ctx.Done():
 			return err
 		}
+	}
+}
+
+// reportDrain logs the progress of a slow drain until ctx ends, so that the operator can start
+// another host or drop a message before the deadline.
+func (s *service) reportDrain(ctx context.Context, h *entity.Host) {
+	deadline, _ := ctx.Deadline()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(drainReportInterval):
+		}
+		stats, others := h.Stats(), 0
+		for _, m := range s.node.Members() {
+			if m.ID != s.node.ID() && m.Status == membership.StatusAlive && m.Hosts(stats.Kind) {
+				others++
+			}
+		}
+		s.log.Warn("still draining", "kind", stats.Kind, "states", stats.Active+stats.Dormant+stats.Moving,
+			"messages", stats.Messages, "other_hosts", others, "remaining", time.Until(deadline).Round(time.Second))
 	}
 }
 

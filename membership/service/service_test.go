@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"strings"
@@ -333,4 +334,46 @@ func TestConfigPrintsNoSecret(t *testing.T) {
 	if text := fmt.Sprintf("%v %+v %#v", c, &c, c); strings.Contains(text, "secret") || !strings.Contains(text, "ada") {
 		t.Errorf("got %s", text)
 	}
+}
+
+func TestSlowDrainIsLogged(t *testing.T) {
+	inWorld(t, func(w *world) {
+		var log strings.Builder // the handler serializes the writes
+		a := w.start("a", func(c *service.Config) { c.Node.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+		w.pass(10 * time.Second)
+		w.count("a", 1)
+		a.signal()
+		if err := a.wait(); !errors.Is(err, entity.ErrNoHost) {
+			w.Errorf("Run = %v, want ErrNoHost", err)
+		}
+		synctest.Wait()
+		if want := `msg="still draining" kind=x states=20 messages=0 other_hosts=0 remaining=55s`; !strings.Contains(log.String(), want) {
+			w.Errorf("the log lacks %s:\n%s", want, &log)
+		}
+	})
+}
+
+func TestHungServerDoesNotPreventTheExit(t *testing.T) {
+	inWorld(t, func(w *world) {
+		release := make(chan struct{})
+		defer close(release)
+		a := w.start("a", func(c *service.Config) {
+			c.Servers = map[string]func(context.Context, *genserver.Server) error{"s": func(_ context.Context, s *genserver.Server) error {
+				genserver.Handle(s, "hang", func(context.Context, genserver.From, int) (int, error) { <-release; return 0, nil })
+				return nil
+			}}
+		})
+		if err := genserver.Cast(w.Context(), a.node.Kernel(), "s", "hang", 1); err != nil {
+			w.Fatal(err)
+		}
+		a.signal()
+		select {
+		case <-a.done:
+			if a.err == nil {
+				w.Error("Run does not report the server that did not stop")
+			}
+		case <-time.After(90 * time.Second):
+			w.Error("Run has not returned")
+		}
+	})
 }
