@@ -81,6 +81,8 @@ type State struct {
 	// because they are down, run an older release or have not set Config.ForgetAfter. The log
 	// and the [Crowded] event name them.
 	CollectionBlockers int `json:"collection_blockers,omitempty"`
+	// MinMembers is the node's Config.MinMembers.
+	MinMembers int `json:"min_members,omitempty"`
 }
 
 // State returns a summary of this node's view of the cluster.
@@ -90,7 +92,7 @@ func (c *Cluster) State() State {
 	s := State{
 		ID: c.cfg.ID, Addr: c.Addr(), Ring: v.ring, Alone: v.alone, Out: v.out, Members: 1,
 		Layout: o.Layout.String(), Points: max(o.Points, 1), Digest: v.digest.Placement,
-		EntityKinds: len(c.entities.load()), Drains: true, Client: c.cfg.Client,
+		EntityKinds: len(c.entities.load()), Drains: true, Client: c.cfg.Client, MinMembers: c.cfg.MinMembers,
 	}
 	if v.alone && !s.Client {
 		return s

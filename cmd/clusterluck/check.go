@@ -75,7 +75,8 @@ entities, and drained hosts.
 
 With --restart, it also exits 6 unless the node's process can end now without losing a state or
 leaving a kind without a host: no handoff is unfinished, and each of the node's kinds is drained, or
-has a store and another host. A program that drains when it stops needs only wait --settled.`,
+has a store and another host. At least --min-members others must remain. A program that drains when
+it stops needs only wait --settled.`,
 		Example: "  clusterluck check\n  clusterluck check -o json\n  clusterluck check --restart ams-2",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -120,6 +121,11 @@ func (r *checkReply) judgeRestart(node string) error {
 		return noMember(node)
 	}
 	risks := append([]string{}, r.census().restartRisks(node)...)
+	minimum := 0
+	for _, w := range r.Nodes {
+		minimum = max(minimum, w.state.MinMembers)
+	}
+	risks = append(risks, minimumRisks(node, len(r.Nodes), minimum)...)
 	if r.Degraded {
 		risks = append(risks, "the cluster is degraded")
 	}

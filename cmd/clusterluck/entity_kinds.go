@@ -114,7 +114,7 @@ func (c census) handoffs() (lines []string) {
 	for _, kind := range slices.Sorted(maps.Keys(kinds)) {
 		var nodes []string
 		for _, h := range kinds[kind] {
-			if h.Settling || h.Moving > 0 {
+			if h.Settling || h.Moving > 0 || h.Draining && h.Active+h.Dormant > 0 {
 				nodes = append(nodes, h.node)
 			}
 		}
@@ -167,4 +167,12 @@ func (c census) restartRisks(node string) []string {
 		}
 	}
 	return risks
+}
+
+// minimumRisks reports a restart that would stop the other members from routing keys.
+func minimumRisks(node string, members, minimum int) []string {
+	if minimum <= 1 || members > minimum {
+		return nil
+	}
+	return []string{fmt.Sprintf("without %s, fewer than the minimum of %d members would be live", cli.Safe(node), minimum)}
 }

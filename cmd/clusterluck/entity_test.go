@@ -200,3 +200,28 @@ func TestOwnersCanBeBalancedOverZones(t *testing.T) {
 		}
 	}
 }
+
+func TestRestartIsUnsafeAtTheMinimumOfMembers(t *testing.T) {
+	a, err := membership.Start(t.Context(), membership.Config{ID: "a", Addr: "127.0.0.1:0", Cookie: cookie, Profile: membership.Local, MinMembers: 2})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = a.Close() })
+	nodes := []*membership.Cluster{a, node(t, "b", a.Addr())}
+	converge(t, nodes, 2)
+	const risk = "without b, fewer than the minimum of 2 members would be live"
+	script(t, nodes[1], cli.ExitDegraded, "check --restart b", risk)
+	if _, lack, err := (wanted{restart: "b"}).lookAtEntities(t.Context(), membership.Operator{Kernel: a.Kernel(), Node: "a"}, a.Members(), time.Minute); lack != risk || err != nil {
+		t.Errorf("wait --restart lacks %q, %v, want %q", lack, err, risk)
+	}
+	converge(t, append(nodes, node(t, "c", a.Addr())), 3)
+	script(t, a, cli.ExitOK, "wait --restart b\ncheck --restart b")
+}
+
+// A host reports Draining before it has withdrawn its announcement, which starts the handoff.
+func TestRestartIsUnsafeAtTheStartOfADrain(t *testing.T) {
+	c := census{{Node: "a", Kinds: []membership.EntityStats{{Kind: "cart", Draining: true, Dormant: 5}}}}
+	if risks := c.restartRisks("a"); len(risks) != 1 {
+		t.Errorf("got the risks %q for a draining host with states, want one", risks)
+	}
+}

@@ -162,7 +162,12 @@ func (w wanted) lookAtEntities(ctx context.Context, o membership.Operator, membe
 	}
 	found, risks := "the entities have settled", all.handoffs()
 	if w.restart != "" {
-		found, risks = cli.Safe(w.restart)+" can restart now", all.restartRisks(w.restart)
+		s, err := o.State(ctx)
+		if err != nil {
+			return "", "", err
+		}
+		found = cli.Safe(w.restart) + " can restart now"
+		risks = append(all.restartRisks(w.restart), minimumRisks(w.restart, len(members), s.MinMembers)...)
 	}
 	for _, m := range members {
 		if m.Status == membership.StatusAlive {
