@@ -2,6 +2,7 @@ package core
 
 import (
 	"cmp"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -55,7 +56,8 @@ type Client struct {
 	current *source // nil if none is usable
 	last    *source // the one whose tables are published, even if it was dismissed
 	links   map[string]bool
-	next    time.Time // of the next tick
+	seeds   map[string]int // by node: the tick at which it last answered at a seed address
+	next    time.Time      // of the next tick
 	ticks   int
 	silent  int // ticks without a current source
 	dials   int // that remain until the next tick
@@ -67,7 +69,9 @@ type Client struct {
 func NewClient(now time.Time, c Config, id, ring string, rng *rand.Rand) *Client {
 	n := New(now, c, State{Ring: ring, Rec: liveness.Rec{Node: id}}, rng, new(Output))
 	*n.Records() = merkle.Map[*liveness.Rec]{}
-	return &Client{tables: n, links: make(map[string]bool), next: now.Add(n.cfg.Period), silent: staleTicks, dials: dialsPerTick}
+	return &Client{
+		tables: n, links: make(map[string]bool), seeds: make(map[string]int), next: now.Add(n.cfg.Period), silent: staleTicks, dials: dialsPerTick,
+	}
 }
 
 // Tables returns a node that holds the client's ring, for reading only. It is standalone until
@@ -104,6 +108,7 @@ func (c *Client) Rejoin(_ time.Time, node string, out *Output) Ticket {
 	if s == nil {
 		s = c.enlist(node, out)
 	}
+	c.seeds[node] = c.ticks
 	if s.seed = true; s.loaded {
 		c.tables.done(t, nil, out)
 	} else {
@@ -188,6 +193,7 @@ func (c *Client) Tick(now time.Time, out *Output) {
 	}
 	c.next, c.dials = now.Add(c.tables.cfg.Period), dialsPerTick
 	c.ticks++
+	maps.DeleteFunc(c.seeds, func(_ string, at int) bool { return c.ticks-at > staleTicks })
 	for _, s := range slices.Clone(c.sources) {
 		if s.lead++; c.current == nil || !s.usable() || s.rank() <= c.current.rank() {
 			s.lead = 0
@@ -221,6 +227,7 @@ func (c *Client) source(id string) *source {
 // enlist adds a source. Its mirrors start from the published tables, so only differences are sent.
 func (c *Client) enlist(id string, out *Output) *source {
 	s := &source{id: id, ring: c.pinned, stated: c.pinned, entries: newMirror(c.tables.Entries()), recs: newMirror(c.tables.Records())}
+	_, s.seed = c.seeds[id] // a failed dial to its former address may have dismissed it since
 	if c.sources = append(c.sources, s); c.links[id] {
 		c.open(s, out)
 	}

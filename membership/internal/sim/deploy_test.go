@@ -98,3 +98,11 @@ func TestDeploymentOutlivesItsTable(t *testing.T) {
 		}
 	}
 }
+
+// A failed dial to a member's former address must not make a client forget that the member has
+// answered at a seed address, or it rejects a cluster that was replaced as a whole.
+func TestClientFollowsAReplacedCluster(t *testing.T) {
+	if _, failure := sim.Play(sim.Draw(7100001746), nil); failure != nil {
+		t.Error(failure)
+	}
+}
