@@ -163,8 +163,12 @@ var coreBugs = []bug{
 		{"core/sync.go", "p.digest = d.Placement != mine.Placement", "$0 || true"},
 		{"core/sync.go", "!p.stranger && (p.digest.Placement != d.Placement", "$0 || true"},
 	}},
-	{"flood suspicions and joins without a rate limit", []check{stress("loss"), stress("overload")}, []patch{
+	{"flood suspicions and joins without a rate limit", []check{stress("loss")}, []patch{
 		{"core/gossip.go", "if !n.around.sparse || n.pending.has[urgent]", "$0 || true"},
+	}},
+	{"neither limit floods nor hold back suspicions under overload", []check{stress("overload")}, []patch{
+		{"core/gossip.go", "if !n.around.sparse || n.pending.has[urgent]", "$0 || true"},
+		{"liveness/overload.go", "func (d *Detector) sparse() bool { return", "$0 false &&"},
 	}},
 	{"flood on the links of indirect probes", []check{stress("loss")}, []patch{
 		{"core/gossip.go", "if !n.around.sparse || 2*linked <= wanted", "$0 || true"},

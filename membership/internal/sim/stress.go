@@ -41,9 +41,9 @@ func (r StressResult) String() string {
 }
 
 const (
-	// lossRateMax is in messages per node per second: four floods to four successors, and 26
+	// lossRateMax is in messages per node per second: four floods to four successors, and 20
 	// for refutations, for repeated and indirect probes and for anti-entropy.
-	lossRateMax = 42
+	lossRateMax = 36
 	idleRateMax = 2.5
 	recoversIn  = 60 * second
 )

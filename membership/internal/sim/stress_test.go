@@ -15,8 +15,8 @@ var stresses = []struct {
 }{
 	// With a quarter of all packets lost, about this many segments or their ACKs are.
 	{"loss", sim.Stress{Nodes: 64, For: 30 * time.Second, Loss: 400}, sim.BoundedInLoss},
-	// The idle cluster takes a fifth of the processor, and its joins several times all of it.
-	{"overload", sim.Stress{Nodes: 64, For: 6 * time.Second, Joins: 64, MessageCost: 700 * time.Microsecond}, sim.Recovers},
+	// The idle cluster takes a quarter of the processor, and its joins several times all of it.
+	{"overload", sim.Stress{Nodes: 64, For: 6 * time.Second, Joins: 64, MessageCost: 900 * time.Microsecond}, sim.Recovers},
 }
 
 func TestLoadDoesNotFeedOnItself(t *testing.T) {
