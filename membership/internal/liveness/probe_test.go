@@ -662,3 +662,25 @@ func TestManyRefutationsHoldBackSuspicions(t *testing.T) {
 		}
 	}
 }
+
+// The floods that report many crashes delay probes before any suspicion can be refuted.
+func TestManyCrashesHoldBackSuspicionsBriefly(t *testing.T) {
+	for crashes, held := range map[int]bool{2: false, 10: true} {
+		r := newRig(t, "a")
+		r.d.Resize(100)
+		for i := range crashes {
+			id := string(rune('A' + i))
+			r.d.Learn(r.now, &liveness.Rec{Node: id, Epoch: 1}, &r.out)
+			for _, by := range []string{"x", "y", "z"} {
+				r.d.Learn(r.now, &liveness.Rec{Node: by + id, Epoch: 1}, &r.out)
+				r.accuse(id, by+id, true)
+			}
+		}
+		if r.pass(4*time.Second, nobody); (len(r.out.Accusations) == 0) != held {
+			t.Errorf("%d crashes: got %v after 4 s", crashes, r.out.Accusations)
+		}
+		if r.pass(10*time.Second, nobody); len(r.out.Accusations) == 0 {
+			t.Errorf("%d crashes: a silent node is not suspected after 14 s", crashes)
+		}
+	}
+}

@@ -118,7 +118,7 @@ func (d *Detector) expired(node string, out *Output) {
 		return
 	}
 	until := d.muted
-	if d.Overloaded() { // the refutation may be queued behind other gossip
+	if d.delayed() { // the refutation may be queued behind other gossip
 		until = max(until, d.now+d.cfg.Period)
 	}
 	if d.now < until && !d.elapsed(s.began+d.suspicionTimeout(s), suppressMax) {
@@ -172,6 +172,9 @@ func (d *Detector) charge(a Accusation, out *Output) bool {
 		s.confirmations[i].hard = true
 	} else {
 		s.confirmations = append(s.confirmations, confirmation{a.From, a.Hard})
+	}
+	if a.Hard {
+		d.countEvidence()
 	}
 	if !a.Hard || !d.convicted(r, s, out) {
 		d.schedule(a.Target, s)
