@@ -3,8 +3,8 @@ module github.com/clusterluck/clusterluck/membership
 go 1.26.0
 
 require (
-	github.com/clusterluck/clusterluck v0.0.0-20261226121611-290025bbb9d7
-	github.com/clusterluck/clusterluck/transport v0.0.0-20261226125744-1233e1f0e5dd
+	github.com/clusterluck/clusterluck v0.0.0-20261226152504-04a66ebd0910
+	github.com/clusterluck/clusterluck/transport v0.0.0-20261226152504-04a66ebd0910
 	github.com/zeebo/xxh3 v1.2.1
 )
 
