@@ -161,7 +161,10 @@ func (n *Node) catchUp(now time.Time, in invitation, out *Output) bool {
 	case in.era.id() < era.id() || n.Alone() || len(n.cfg.Operators) > 0: // signatures do not cover eras
 		return false
 	case !in.sameRing:
-		return in.meeting && n.discard(now, in, n.removals(), out)
+		// Without its own entry, the node would supersede a removal that it must not undo.
+		why := exclusion(in.peer, n.settings.Policy)
+		barred := !in.explicit && (why == Outside || why == Evicted && !n.cfg.AutoReadmit)
+		return in.meeting && !barred && n.discard(now, in, n.removals(), out)
 	}
 	if mine := n.entry(in.from); placement.Fenced(mine, in.self) && binds(mine, era.id(), in.self, in.era.ID) {
 		n.send(in.from, &NotMember{Entry: mine, Ring: n.ring}, out)

@@ -106,3 +106,11 @@ func TestClientFollowsAReplacedCluster(t *testing.T) {
 		t.Error(failure)
 	}
 }
+
+// In this run a removed node starts another cluster, and its former cluster finds it after a
+// collection. It must not rejoin that one automatically (I7).
+func TestRemovalSurvivesASeedSearchAcrossEras(t *testing.T) {
+	if _, failure := sim.Play(sim.Draw(7300003877), nil); failure != nil {
+		t.Error(failure)
+	}
+}

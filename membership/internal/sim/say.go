@@ -155,7 +155,7 @@ func sayMessage(m core.Message) string {
 
 var kinds = [...]string{
 	"", "entered", "reweighted", "exited", "conflict", "ousted", "left", "configured", "up", "suspected", "down", "departed",
-	"changed", "foreign", "clash", "heard", "rotated", "drifted", "in time", "crowded", "unsigned",
+	"changed", "foreign", "clash", "heard", "rotated", "drifted", "in time", "crowded", "unsigned", "reloaded",
 }
 
 // explain writes what a node was told and what it does about it to the log.
