@@ -3,6 +3,7 @@ package genserver
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"unicode/utf8"
 
 	"github.com/clusterluck/clusterluck/transport"
@@ -157,7 +158,8 @@ func (ep *endpoint) LinkDown(link transport.LinkID) {
 	ep.mu.Lock()
 	calls := ep.calls.from(link)
 	ep.mu.Unlock()
-	for _, r := range calls {
+	// Newest first: once the running call is canceled, the server would start a queued one.
+	for _, r := range slices.Backward(calls) {
 		ep.settle(r, canceled, nil, nil)
 	}
 }
