@@ -274,6 +274,9 @@ func (r *Run) checkDown(h *world.Host, e core.Event) {
 		if o.Node != e.Node || !r.sound(o) || r.hadDuplicate(o) {
 			continue
 		}
+		if !r.lists(h, o) && !r.lists(o, h) {
+			continue // they are in separate clusters, and users get no event about a former member
+		}
 		self, _ := r.views[o.Index].node.Records().Get(o.Node) // not alive: of another process, for this one has left
 		if self.Status == liveness.Alive && self.UID == e.Rec.UID && self.Epoch == e.Rec.Epoch {
 			r.fail(NoFalseDown, "%s declared %s down: %s", h.Node, e.Node, e.Why)
