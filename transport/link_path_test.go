@@ -155,7 +155,7 @@ func TestTransfersFillALongPath(t *testing.T) {
 				s.reply = make([]byte, tt.reply)
 				defer w.run(tt.transfer, a, s)()
 				pass(10 * rtt)
-				_, rate := w.callFor(20*rtt, a, s)
+				_, rate := w.callFor(40*rtt, a, s) // long enough that one large body barely changes the rate
 				if rate < tt.want*bandwidth {
 					w.t.Errorf("the transfer uses %.2f of the bandwidth, want at least %.2f", rate/bandwidth, tt.want)
 				}
