@@ -14,8 +14,9 @@ import (
 )
 
 // The result and golden files in testdata/format1 were written by commit e74b9cd,
-// which also accepts the config file. Never regenerate them: a new format gets a
-// new directory.
+// which also accepts the config file. The exception is partition.json, which has the
+// fields that commit 2090a02 adds. Never regenerate them: a new format gets a new
+// directory.
 func format1Folder(t *testing.T) {
 	t.Helper()
 	dir := t.TempDir()
@@ -28,7 +29,7 @@ func format1Folder(t *testing.T) {
 
 func TestFormat1ResultsOpen(t *testing.T) {
 	format1Folder(t)
-	for _, name := range []string{"run.json", "clock.json"} {
+	for _, name := range []string{"run.json", "clock.json", "partition.json"} {
 		f, err := result.Load(name)
 		if err != nil {
 			t.Fatal(err)

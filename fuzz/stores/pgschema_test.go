@@ -105,6 +105,21 @@ func TestPostgresSchema(t *testing.T) {
 	})
 }
 
+// The dump has the schema too, so this also runs any migration of the tables and functions.
+func TestFormat1PostgresOpens(t *testing.T) {
+	dump, err := os.ReadFile("testdata/format1/postgres.sql")
+	must(t, err)
+	s := newServer(t)
+	execute(t, s.open(t), string(dump)) // on its own pool, because a dump changes its session's settings
+	db := s.open(t)
+	checkFormat1(t, openTx(t, db, pgstore.Config{}))
+	var due time.Time
+	must(t, db.QueryRow(`SELECT due FROM clusterluck_entities_queue`).Scan(&due))
+	if !due.Equal(year2200) {
+		t.Errorf("the remaining alarm is due at %v, want %v", due, year2200)
+	}
+}
+
 // fillPostgres adds n alarms that are due in a year.
 func fillPostgres(t testing.TB, db *sql.DB, n int) {
 	execute(t, db, fmt.Sprintf(`INSERT INTO clusterluck_entities_queue (id, kind, key, method, body, created, due)
