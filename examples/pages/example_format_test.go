@@ -17,7 +17,7 @@ import (
 )
 
 // What follows is a second implementation, written from docs/ring-format.md
-// and shown there. The tests below hold it against the package.
+// and linked from there. The tests below compare it with the package.
 
 const golden = 0x9e3779b97f4a7c15 // 2^64 divided by the golden ratio
 
