@@ -18,9 +18,10 @@
 // eventually consistent CRDT: members that have received the same changes assign every
 // key to the same owner. Changes made on both sides of a partition are merged when it
 // heals. If two concurrent changes affect the same node, every member picks the same
-// winner (see [Policy]) and emits a [Conflict] event. Removals are never forgotten. A
-// removed node is notified when it next contacts a member, and its changes are ignored
-// until it is added again by [Cluster.Meet] or [Cluster.Insert].
+// winner (see [Policy]) and emits a [Conflict] event. A removed node is notified when it
+// next contacts a member, and its changes are ignored until it is added again by
+// [Cluster.Meet] or [Cluster.Insert]. The ring remembers the IDs of former members,
+// except as Config.ForgetAfter allows.
 //
 // Liveness comes from a SWIM failure detector with the Lifeguard extensions.
 // [Cluster.Members] reports the [Status] of each member, and [Cluster.Events] reports

@@ -1,17 +1,16 @@
-// Package placement says who is in the ring, and merges what members did about it
-// while they could not hear each other.
+// Package placement records which nodes are in the ring, as a CRDT that merges the
+// changes that members made concurrently.
 //
-// An [Entry] holds what is known of one id: the operations on it that no later one
-// came in place of, and which operations were seen. There is nearly always one. An
-// operation comes in place of those that its author knew of, whatever clocks say;
-// two that did not know of each other stay side by side, and a [Policy] picks the
-// same winner everywhere.
+// An [Entry] holds the state of one ID: the operations that no later one superseded,
+// and which operations were seen. It nearly always has one operation. An operation
+// supersedes those that its author had seen, regardless of clocks. Concurrent
+// operations are all kept, and a [Policy] picks the same winner on every member.
 //
 // [Merge] is a join: members that received the same entries, in any order and any
-// number of times, hold the same. It works entry by entry, and entries are never
-// forgotten, a removal least of all: that is why no old message and no member that
-// was away can undo one. See docs/design.md.
+// number of times, have the same table. A removal stays in the table as a tombstone,
+// so an old message or a returning member cannot undo it. Only a collection, which
+// package core coordinates, deletes tombstones. See docs/design.md.
 //
-// Entries do not change once they are made, so any number of goroutines and of
-// simulated members may share one. A [Table] and an [Author] have one owner.
+// Entries are immutable, so any number of goroutines and simulated members may share
+// one. A [Table] and an [Author] are not safe for concurrent use.
 package placement
