@@ -29,8 +29,8 @@ const ExitCodes = `Exit codes:
   2    usage: invalid flag, argument or file
   3    unreachable: nothing is listening, or the host is unknown
   4    refused: wrong cookie, insufficient role, or failed TLS handshake
-  5    not found: the node, the server or the file does not exist
-  6    degraded: members are down, or do not agree
+  5    not found: the node, server, entity or file does not exist
+  6    degraded: members are down or disagree, a result lacks a host, or a restart is unsafe
   7    timed out
   130  interrupted
 `

@@ -116,7 +116,7 @@ func ClockMetrics() []Metric {
 	for _, op := range clockOps() {
 		all = append(all,
 			Metric{op.metric(), op.group, "ns/op", "lower", true, op.means},
-			Metric{op.metric() + "-allocs", op.group, "allocs/op", "lower", false, "allocations per replica lookup"})
+			Metric{op.metric() + "-allocs", op.group, "allocs/op", "lower", false, "allocations per operation"})
 		if op.group == Encodes {
 			all = append(all, Metric{clockBytes, op.group, "B/entry", "lower", false, "encoded size per entry"})
 		}
