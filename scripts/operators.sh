@@ -50,10 +50,8 @@ start() { # a node, which meets the first
 	pid[$1]=$!
 }
 
-# cut_off takes a node's way to the others, and mend gives it back. The operator reaches it
-# all the time.
+# cut_off partitions a node from the others. The operator can still reach it.
 cut_off() { for other in "${nodes[@]}"; do [ "$other" = "$1" ] || ip -n "$run$1" route add blackhole "$(address "$other")/32"; done; }
-mend() { for other in "${nodes[@]}"; do [ "$other" = "$1" ] || ip -n "$run$1" route del blackhole "$(address "$other")/32"; done; }
 
 # show NAME COMMAND... writes a transcript: complaints are marked with "! ", an exit code
 # other than 0 is noted.
@@ -101,12 +99,9 @@ for i in "${!nodes[@]}"; do
 	start "${nodes[i]}"
 	clusterluck wait --nodes $((i + 1)) --agree >/dev/null
 done
-show well status
 
 { kill -9 "${pid[d]}" && wait "${pid[d]}"; } 2>/dev/null || true
 sleep 2.5
-show killed check
-show killed owners user:1 user:3
 
 cut_off e
 sleep 17
@@ -117,9 +112,6 @@ show removed commit --yes
 sleep 2.5
 show differ check
 show differ why d
-
-mend e
-show mended wait --nodes 4 --agree
 
 for file in "$work"/*.txt; do # without the empty line at the end
 	sed -i '$d' "$file"
