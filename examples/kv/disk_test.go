@@ -39,7 +39,7 @@ func TestDiskAfterACrash(t *testing.T) {
 // directory before write returns.
 func TestDiskSyncsInOrder(t *testing.T) {
 	d := disk{dir: t.TempDir()}
-	var syncs []string // of what, and how many records were there
+	var syncs []string // each synced file, with its number of records
 	d.sync = func(f *os.File) error {
 		name, _ := filepath.Rel(d.dir, f.Name())
 		data, _ := os.ReadFile(f.Name()) // a directory has none
@@ -82,9 +82,9 @@ func TestWritesAreSyncedByTwo(t *testing.T) {
 		if err := first.put(t.Context(), "cart", "milk", vectorclock.Clock{}); !errors.Is(err, errQuorum) {
 			t.Errorf("a write that one of three owners could sync returned %v, want %v", err, errQuorum)
 		}
-		got, err := disk{dir: c.disks[owners[0]]}.read() // it is alone now, and does not answer
+		got, err := disk{dir: c.disks[owners[0]]}.read() // the others have shut down, so the node refuses reads
 		if !slices.ContainsFunc(got, func(r record) bool { return r.Key == "cart" && strings.Contains(string(r.State), "=milk") }) {
-			t.Errorf("the owner that could has %v, %v", got, err)
+			t.Errorf("the owner with a working disk stored %v, %v", got, err)
 		}
 	})
 }

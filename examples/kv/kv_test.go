@@ -25,7 +25,7 @@ type cluster struct {
 	*clustertest.Cluster
 	disks  map[string]string // the directory of each node
 	stores map[string]*genserver.Server
-	lists  *atomic.Int64 // how often a node gave another what it has
+	lists  *atomic.Int64 // the number of times that a node listed its keys for another
 }
 
 func newCluster(t *testing.T, n int) cluster {
@@ -246,7 +246,7 @@ func TestConcurrentWritesAreSiblings(t *testing.T) {
 			}
 			var wait sync.WaitGroup
 			for i, v := range values {
-				wait.Go(func() { // by an owner each: clients give all writes to the first that takes them
+				wait.Go(func() { // through different owners, because a client would send all writes to the first
 					w := write{fingerprint(n1.node.Ring()), "cart", "=" + v, seen}
 					if _, err := genserver.Call[struct{}](t.Context(), n1.node.Kernel(), fmt.Sprint("kv@n", 1+i), "put", w); err != nil {
 						t.Error(err)
@@ -274,7 +274,7 @@ func missWrite(t *testing.T) (c cluster, owners []string) {
 	t.Helper()
 	c = newCluster(t, 4)
 	waitAll(t, c)
-	owners = c.Node("n1").Owners("cart", 4) // the last is none yet
+	owners = c.Node("n1").Owners("cart", 4) // the fourth node is not yet an owner
 	first := client{c.Node(owners[0])}
 	c.Partition(owners[2:]...)
 	c.WaitAgree()
@@ -608,7 +608,7 @@ func TestMinorityRefuses(t *testing.T) {
 		c := newCluster(t, 5)
 		var none vectorclock.Clock
 		inside, outside := client{c.Node("n5")}, client{c.Node("n1")}
-		var keys []string // of which n4 is the only owner inside: the first that is asked, the second, the last
+		var keys []string // keys with n4 as their only owner on this side: first, second and last in the preference list
 		for key := "k"; len(keys) < copies; key += "k" {
 			owners := inside.node.Owners(key, copies)
 			if slices.Index(owners, "n4") == len(keys) && !slices.Contains(owners, "n5") {
@@ -700,13 +700,13 @@ func TestNodesWaitForOneThatIsAway(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.WaitAgree()
-		time.Sleep(10 * time.Second) // so that each has read the others
+		time.Sleep(10 * time.Second) // so that every node has synced with the others
 		before := c.lists.Load()
 		time.Sleep(time.Minute)
 		if n := c.lists.Load() - before; n == 0 || n > 4*3 {
 			t.Errorf("in a minute four nodes read each other %d times, want each the others once", n)
 		}
-		c.Kill("n3") // n5 has read it
+		c.Kill("n3") // n5 has synced with it
 		time.Sleep(2 * time.Minute)
 		c.Restart("n4")
 		soon, cancel := context.WithTimeout(t.Context(), time.Minute)
