@@ -39,7 +39,7 @@ func (k *Kernel) Report(e Event) { k.report(e) }
 // before or after that. It returns what the cast returns.
 func (k *Kernel) EndLongCast(node, server string, breakFirst bool) error {
 	l := k.peer(node).current()
-	o, _, err := l.outs.open(false, server, 0)
+	o, _, err := l.outs.open(streamNormal, server, 0)
 	if err != nil {
 		return err
 	}

@@ -147,11 +147,18 @@ func (o *outbox) sendOpen(ctx context.Context, name string, urgent bool, m *wire
 		castTo = name
 	}
 	at, wireLane := lane(urgent)
-	for {
+	class := streamNormal
+	if urgent {
+		class = streamUrgent
+	}
+	for woken := false; ; woken = true {
 		if err := o.lockForRequest(ctx, nil, at); err != nil {
+			if woken {
+				o.link.outs.passTurn(class)
+			}
 			return nil, err
 		}
-		s, fewer, err := o.link.outs.open(false, castTo, 0)
+		s, freed, err := o.link.outs.open(class, castTo, 0)
 		if s != nil {
 			m.Sid, m.Lane, m.Dst = s.sid, wireLane, o.name(name)
 			b := &o.fill.lanes[at]
@@ -166,7 +173,7 @@ func (o *outbox) sendOpen(ctx context.Context, name string, urgent bool, m *wire
 			return nil, err
 		}
 		select {
-		case <-fewer:
+		case <-freed:
 		case <-ctx.Done():
 			return nil, ctxError(ctx)
 		}

@@ -159,8 +159,23 @@ type outStreams struct {
 	err     error
 	done    cond // signaled when no long cast is in flight
 	none    cond // signaled when no stream is open
-	fewer   cond // signaled when a stream is removed
+
+	// freed wakes one waiter of a class for each slot that the class can use. A channel is
+	// nil until its class reaches the limit, and is closed when the link fails.
+	freed [streamClasses]chan struct{}
 }
+
+// A streamClass selects the limit and the queue of waiters for a new stream. Normal and
+// urgent requests share a limit. They wait separately, because a normal request that is
+// woken may block again on its lane.
+type streamClass int
+
+const (
+	streamNormal streamClass = iota
+	streamUrgent
+	streamReply
+	streamClasses
+)
 
 // Limits on the request streams, the reply streams and the unwritten END frames of a
 // link. They add up to the peer's limit. Replies have a separate limit, because
@@ -173,16 +188,20 @@ const (
 
 // open opens a stream for a request or a reply. castTo is the server if the stream is
 // the body of a cast. The owed bytes, counted by owe, are released when the stream is
-// removed. At the stream limit, open returns a nil stream and a channel that is closed
-// when the caller should retry.
-func (s *outStreams) open(answer bool, castTo string, owed int) (o *outStream, fewer <-chan struct{}, err error) {
+// removed. At the stream limit, open returns a nil stream and a channel to wait on. A
+// caller that has received from it must call open again, or else passTurn.
+func (s *outStreams) open(class streamClass, castTo string, owed int) (o *outStream, freed <-chan struct{}, err error) {
+	answer := class == streamReply
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.err != nil {
 		return nil, nil, fmt.Errorf("%w: %w", errLink, s.err)
 	}
 	if answer && s.answers >= outAnswersMax || !answer && len(s.byID)-s.answers >= outRequestsMax {
-		return nil, s.fewer.wait(), nil
+		if s.freed[class] == nil {
+			s.freed[class] = make(chan struct{}, max(outRequestsMax, outAnswersMax))
+		}
+		return nil, s.freed[class], nil
 	}
 	s.last++
 	o = &outStream{sid: s.last, credit: streamCredit, answer: answer, castTo: castTo, owed: int64(owed)}
@@ -199,11 +218,26 @@ func (s *outStreams) open(answer bool, castTo string, owed int) (o *outStream, f
 // openAnswer opens a reply stream, and blocks while the limit is reached.
 func (s *outStreams) openAnswer(owed int) (*outStream, error) {
 	for {
-		o, fewer, err := s.open(true, "", owed)
+		o, freed, err := s.open(streamReply, "", owed)
 		if o != nil || err != nil {
 			return o, err
 		}
-		<-fewer
+		<-freed
+	}
+}
+
+// passTurn wakes the next waiter in place of one that was woken and opens no stream.
+func (s *outStreams) passTurn(class streamClass) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.wakeOne(class)
+}
+
+// wakeOne wakes one waiter of a class, now or when it starts to wait. s is locked.
+func (s *outStreams) wakeOne(class streamClass) {
+	select {
+	case s.freed[class] <- struct{}{}:
+	default: // the class has never waited, or a wakeup is pending for every slot
 	}
 }
 
@@ -220,6 +254,10 @@ func (s *outStreams) remove(sid uint64) {
 		s.owed -= o.owed
 		if o.answer {
 			s.answers--
+			s.wakeOne(streamReply)
+		} else {
+			s.wakeOne(streamUrgent)
+			s.wakeOne(streamNormal)
 		}
 	}
 	delete(s.byID, sid)
@@ -238,10 +276,8 @@ func (s *outStreams) owe(n, most int) bool {
 	return true
 }
 
-// signalDone signals fewer, and signals none and done if their conditions hold. s is
-// locked.
+// signalDone signals none and done if their conditions hold. s is locked.
 func (s *outStreams) signalDone() {
-	s.fewer.broadcast()
 	if len(s.byID) == 0 {
 		s.none.broadcast()
 	}
@@ -288,6 +324,12 @@ func (s *outStreams) fail(err error) map[string]int {
 	s.mu.Lock()
 	open := s.byID
 	s.byID, s.err = nil, err
+	for _, freed := range s.freed {
+		if freed != nil {
+			close(freed)
+		}
+	}
+	clear(s.freed[:])
 	s.signalDone()
 	s.mu.Unlock()
 	lost := make(map[string]int)

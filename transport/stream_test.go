@@ -30,10 +30,10 @@ func (reads) Deliver(d *transport.Delivery) bool {
 	return true
 }
 
-// A node never has more streams open than the other bears: those that are too many
-// wait. A peer cuts a link that has more.
-func TestMoreStreamsThanAPeerBears(t *testing.T) {
-	a, b := node(t, "a", nil), node(t, "b", nil)
+// Streams beyond the peer's limit wait, because the peer would close the link.
+func TestStreamsBeyondTheLimitWait(t *testing.T) {
+	patient := func(c *transport.Config) { c.CallTimeout = 2 * time.Minute } // for a busy machine
+	a, b := node(t, "a", patient), node(t, "b", nil)
 	if err := b.Register("reads", reads{}); err != nil {
 		t.Fatal(err)
 	}

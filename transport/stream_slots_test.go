@@ -1,0 +1,87 @@
+package transport
+
+import (
+	"errors"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+
+	"github.com/clusterluck/clusterluck/transport/wire"
+)
+
+// fill opens streams of a class up to their limit, and returns the ID of the last.
+func fill(s *outStreams, class streamClass) (last uint64) {
+	for {
+		o, _, _ := s.open(class, "", 0)
+		if o == nil {
+			return last
+		}
+		last = o.sid
+	}
+}
+
+// Waking every waiter for each free slot would take quadratic time under overload.
+func TestFreeStreamSlotWakesOneWaiter(t *testing.T) {
+	const waiters = 100
+	for _, class := range []streamClass{streamNormal, streamUrgent, streamReply} {
+		synctest.Test(t, func(t *testing.T) {
+			var s outStreams
+			var woken, opened, failed atomic.Int64
+			sid := fill(&s, class)
+			for range waiters {
+				go func() {
+					for {
+						o, retry, err := s.open(class, "", 0)
+						if err != nil {
+							failed.Add(1)
+							return
+						} else if o != nil {
+							opened.Add(1)
+							return
+						}
+						<-retry
+						woken.Add(1)
+					}
+				}()
+			}
+			synctest.Wait()
+			s.remove(sid)
+			s.remove(sid - 1)
+			synctest.Wait()
+			if woken.Load() != 2 || opened.Load() != 2 {
+				t.Errorf("class %d: two free slots woke %d waiters and admitted %d, want 2 and 2", class, woken.Load(), opened.Load())
+			}
+			s.fail(ErrClosed)
+			synctest.Wait()
+			if failed.Load() != waiters-2 {
+				t.Errorf("class %d: %d waiters failed with the link, want %d", class, failed.Load(), waiters-2)
+			}
+		})
+	}
+}
+
+// A waiter that is woken and then cannot send must not leave the others asleep.
+func TestUnusedStreamSlotWakesTheNextWaiter(t *testing.T) {
+	const waiters = 10
+	synctest.Test(t, func(t *testing.T) {
+		l := new(link)
+		o := &outbox{link: l, fill: new(batch)}
+		o.window.left = 1
+		sid := fill(&l.outs, streamNormal)
+		var refused atomic.Int64
+		for i := range waiters {
+			go func() {
+				if _, err := o.sendOpen(t.Context(), "server", i%2 == 0, new(wire.Msg)); errors.Is(err, errClosing) {
+					refused.Add(1)
+				}
+			}()
+		}
+		synctest.Wait()
+		o.refuseRequests()
+		l.outs.remove(sid)
+		synctest.Wait()
+		if refused.Load() != waiters {
+			t.Errorf("%d of %d waiters were refused", refused.Load(), waiters)
+		}
+	})
+}
