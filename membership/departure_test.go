@@ -283,7 +283,11 @@ func TestDrainExpiresIfTheRemovingNodeIsLost(t *testing.T) {
 		w.host("n1", "cart", 0, 0)
 		w.host("n1", "room", 0, 0)
 		n1 := w.Node("n1")
-		time.AfterFunc(time.Second, n1.Kernel().Abort)
+		time.AfterFunc(time.Second, func() {
+			w.Network().Freeze("n1") // otherwise n1 can release n2 between the loss of two links
+			w.Network().Kill("n1")
+			n1.Kernel().Abort()
+		})
 		if at("n1").Apply(w.Context(), membership.Changes{Remove: []string{"n2", "n3"}}) == nil {
 			w.Fatal("the removal succeeded")
 		}
