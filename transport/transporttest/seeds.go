@@ -99,7 +99,7 @@ func runProgram(t *testing.T, seed uint64) (st Stats, relayed int) {
 			if seed%2 == 1 {
 				c.Relay = s.relayConfig(200*time.Millisecond, nodeNames()...)
 			}
-			if seed%4 == 1 && name != "c" { // a and b never connect directly
+			if p.needsRelay(name) {
 				c.Network = onlyTo{c.Network, s.fabric.Addr("c")}
 			}
 		})
@@ -133,6 +133,14 @@ func runProgram(t *testing.T, seed uint64) (st Stats, relayed int) {
 	close(p.done)
 	upkeep.Wait()
 	st = p.net.Stats(Any, Any)
+	for name, n := range p.nodes {
+		// A node uses only relays that are connected, and the last fault may have disconnected c.
+		if p.needsRelay(name) {
+			if err := n.Keep("c", s.fabric.Addr("c")); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
 	p.settle()
 	p.check()
 	for _, n := range p.nodes {
@@ -144,6 +152,9 @@ func runProgram(t *testing.T, seed uint64) (st Stats, relayed int) {
 	}
 	return st, relayed
 }
+
+// needsRelay reports whether a node can dial only c, so that a and b never connect directly.
+func (p *program) needsRelay(name string) bool { return p.seed%4 == 1 && name != "c" }
 
 // each calls f for each ordered pair of nodes.
 func (p *program) each(f func(from, to string)) {
