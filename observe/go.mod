@@ -3,8 +3,8 @@ module github.com/clusterluck/clusterluck/observe
 go 1.26.0
 
 require (
-	github.com/clusterluck/clusterluck/membership v0.0.0-20261226174540-1a2861a1cdb2
-	github.com/clusterluck/clusterluck/transport v0.0.0-20261226174540-1a2861a1cdb2
+	github.com/clusterluck/clusterluck/membership v0.0.0-20261226181310-495eab0d5231
+	github.com/clusterluck/clusterluck/transport v0.0.0-20261226181310-495eab0d5231
 	github.com/prometheus/client_golang v1.25.0
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/sdk v1.48.0
