@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -76,7 +77,7 @@ func nginx(t *testing.T, location string) *http.Client {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	config := fmt.Sprintf(`user root %s; daemon off; master_process off; pid pid; events {}
+	config := fmt.Sprintf(`user root %s; daemon off; pid pid; events {}
 http { access_log off; proxy_http_version 1.1;
   client_body_temp_path .; proxy_temp_path .; fastcgi_temp_path .; uwsgi_temp_path .; scgi_temp_path .;
   server { listen %s; %s } }`, group.Name, l.Addr(), location)
@@ -86,6 +87,8 @@ http { access_log off; proxy_http_version 1.1;
 	cmd := exec.CommandContext(t.Context(), path, "-e", "stderr", "-p", dir, "-c", "nginx.conf")
 	// nginx inherits the listening socket, so there is no race for the port and no wait.
 	cmd.Env, cmd.ExtraFiles, cmd.Stderr = append(os.Environ(), "NGINX=3;"), []*os.File{socket}, t.Output()
+	// Without a master process, nginx 1.22 crashes on an inherited socket. The master stops its worker.
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
