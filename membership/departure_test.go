@@ -284,7 +284,9 @@ func TestDrainExpiresIfTheRemovingNodeIsLost(t *testing.T) {
 		w.host("n1", "room", 0, 0)
 		n1 := w.Node("n1")
 		time.AfterFunc(time.Second, func() {
-			w.Network().Freeze("n1") // otherwise n1 can release n2 between the loss of two links
+			// Abort alone closes one link at a time, so n1 could see the drain of n3 fail
+			// and still tell n2 to resume.
+			w.Network().Freeze("n1")
 			w.Network().Kill("n1")
 			n1.Kernel().Abort()
 		})
