@@ -191,7 +191,7 @@ func (k *Kernel) dial(ctx context.Context, r route) (p *peer, err error) {
 	select {
 	case <-l.agreed:
 		if r.carrier != nil {
-			k.spawn(func() { l.tendRelayed(r.carrier) })
+			k.spawn(func() { l.tendRelayed(r) })
 		}
 		return p, nil
 	case <-l.gone:

@@ -18,6 +18,7 @@ type route struct {
 	carrier  *link  // the link to the relay; nil for the direct path
 
 	connected *atomic.Bool // if not nil, set when the handshake begins
+	retry     bool         // the previous dial failed on every path
 }
 
 // via returns the ID of the relay, or "" for the direct path.
@@ -85,7 +86,9 @@ func (a targetAddr) String() string  { return string(a) }
 
 // dialAny makes one attempt to connect to p, directly or through a relay.
 func (p *peer) dialAny(ctx context.Context, addr string) error {
+	var retry bool
 	dial := func(ctx context.Context, r route) error {
+		r.retry = retry
 		_, err := p.k.dial(ctx, r)
 		return err
 	}
@@ -97,7 +100,7 @@ func (p *peer) dialAny(ctx context.Context, addr string) error {
 	if p.detour != "" && p.shunDirect {
 		s.directDelay = p.k.relay.After / 2
 	}
-	p.detour = ""
+	retry, p.detour = p.failed != nil, ""
 	p.mu.Unlock()
 	return s.run(ctx)
 }

@@ -131,8 +131,8 @@ const (
 
 // tendRelayed runs for the life of a link that this node dialed through a relay. It closes
 // the link gracefully when the direct path works again, or when its carrier closes.
-func (l *link) tendRelayed(carrier *link) {
-	k, after := l.k, l.k.relay.After
+func (l *link) tendRelayed(r route) {
+	k, carrier := l.k, r.carrier
 	ctx, cancel := context.WithCancel(k.ctx)
 	defer cancel()
 	detached := carrier.peer.untilDetached(carrier)
@@ -147,19 +147,38 @@ func (l *link) tendRelayed(carrier *link) {
 			}
 		}
 	})
-	for every := directEvery * after; sleep(ctx, every); {
+	every, wait := directEvery, directEvery
+	if r.retry {
+		wait = 1 // the node may have restarted between the direct dial and the relay's
+	}
+	for addr := r.addr; l.peer.awaitProbe(ctx, wait, addr); wait = every {
+		addr = l.peer.address()
 		if l.monitors.len() > 0 || k.registry.watchedBy(l) > 0 {
 			continue // they would report the node as down
 		}
-		instance, err := k.probe(ctx, route{id: l.peer.id, addr: l.peer.address()})
+		instance, err := k.probe(ctx, route{id: l.peer.id, addr: addr})
 		switch {
 		case err != nil || instance != l.about.Instance:
 		case l.quiesce(ctx):
 			l.leave(codeIdle, "the direct path works again")
 		default:
-			every = min(2*every, directEveryMax*after)
+			every = min(2*every, directEveryMax)
 		}
 	}
+}
+
+// awaitProbe waits for n times Relay.After, or until the address of p is no longer addr: a
+// relay may learn the new address of a restarted node first. It reports false if ctx ends.
+func (p *peer) awaitProbe(ctx context.Context, n int, addr string) bool {
+	for range n {
+		if !sleep(ctx, p.k.relay.After) {
+			return false
+		}
+		if p.address() != addr {
+			break
+		}
+	}
+	return true
 }
 
 const textVacate = "the connection to the relay is closing"

@@ -275,3 +275,62 @@ func TestRelayBypassesAPathThatDropsLargePackets(t *testing.T) {
 		}
 	})
 }
+
+// A relay can reach a restarted node first, although the direct path was never broken.
+func TestRestartedNodeIsNotLeftBehindARelay(t *testing.T) {
+	t.Run("same address", func(t *testing.T) {
+		bubble(t, func(w *world) {
+			a := w.start("a", relayVia("c"))
+			var restart atomic.Bool
+			w.start("c", func(c *transport.Config) {
+				relayVia()(c)
+				c.Network = beforeDial{c.Network, func() {
+					if restart.Swap(false) { // a's direct dial has just been refused
+						w.start("b", nil)
+					}
+				}}
+			})
+			w.connect(a, "c")
+			w.net.Host("b") // refuses connections until b starts
+			restart.Store(true)
+			if err := a.Keep("b", "b:1"); err != nil {
+				w.t.Fatal(err)
+			}
+			pass(500 * time.Millisecond)
+			wantVia(w, a, "b", "c")
+			pass(1500 * time.Millisecond)
+			wantVia(w, a, "b", "")
+		})
+	})
+	t.Run("new address", func(t *testing.T) {
+		bubble(t, func(w *world) {
+			a := w.start("a", relayVia("c"))
+			w.start("b", nil)
+			w.start("c", relayVia())
+			w.connect(a, "c")
+			w.net.Host("old")
+			w.net.Cut("a", "old")
+			if err := a.Keep("b", "old:1"); err != nil { // only c knows the new address
+				w.t.Fatal(err)
+			}
+			pass(3 * time.Second)
+			wantVia(w, a, "b", "c")
+			if err := a.Keep("b", "b:1"); err != nil {
+				w.t.Fatal(err)
+			}
+			pass(1500 * time.Millisecond)
+			wantVia(w, a, "b", "")
+		})
+	})
+}
+
+// beforeDial is a network that calls a function before each dial.
+type beforeDial struct {
+	transport.Network
+	call func()
+}
+
+func (n beforeDial) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	n.call()
+	return n.Network.Dial(ctx, addr)
+}

@@ -22,7 +22,8 @@ import (
 // that is silent for After while a request waits is replaced if the node answers on
 // another path; its calls fail with [ErrNodeDown]. A relayed connection tries the direct
 // path every ten times After, and moves there once no call, stream or monitor would be
-// interrupted.
+// interrupted. It tries within After if the node was unreachable until then, or if its
+// address changes.
 //
 // A relay that closes gracefully, or drops the dialer, first lets the connections through
 // it finish their calls and move to another path, for at most Config.DrainTimeout.
