@@ -15,5 +15,22 @@ packages=$(go list -test -f '{{.ImportPath}}{{range .Deps}} {{.}}{{end}}' work |
 
 # Clearing the detector's memory in place is faster than having the kernel remap it.
 export GORACE="clear_shadow_mmap_threshold=1000000000 ${GORACE-}"
+export CGO_ENABLED=1
+log=$(mktemp)
+trap 'rm -f "$log"' EXIT
 # shellcheck disable=SC2086 # one word per package
-CGO_ENABLED=1 go test -race -short $packages
+go test -race -short $packages 2>&1 | tee "$log" && exit
+
+# In Go 1.26, the detector itself can crash when two threads run the timers of one
+# synctest bubble (https://go.dev/issue/78156). Such a run has no verdict, so it is
+# repeated once, provided that no test failed and no race was reported. A fault in Go
+# code prints neither of these two signatures.
+crashed=$(awk '
+	/--- FAIL|WARNING: DATA RACE/ { failed = 1 }
+	/^(ThreadSanitizer: CHECK failed|SIGSEGV: segmentation violation)/ { crash = 1 }
+	/^FAIL\t/ { if (crash) print $2; else failed = 1; crash = 0 }
+	END { exit failed }' "$log")
+[ -n "$crashed" ]
+echo "warning: the race detector crashed; repeating $crashed"
+# shellcheck disable=SC2086
+go test -race -short $crashed
