@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/clusterluck/clusterluck v0.0.0-20261226152504-04a66ebd0910
-	github.com/clusterluck/clusterluck/transport v0.0.0-20261226181306-5e7fc6e0f139
+	github.com/clusterluck/clusterluck/transport v0.0.0-20261226195957-65663d1c5edc
 	github.com/zeebo/xxh3 v1.2.1
 )
 
