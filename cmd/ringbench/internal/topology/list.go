@@ -190,7 +190,7 @@ func (p *parser) plain(text string) error {
 		if serverPattern.MatchString(n.ID) {
 			p.warn("line %d looks like twemproxy's host:port:weight but is read as the ID %s", l.number, textfile.Excerpt(n.ID))
 		}
-		if err := p.checkID(l.number, n.ID); err != nil {
+		if err := p.checkID(l.number, n.ID, true); err != nil {
 			return err
 		}
 		if err := p.add(l.number, n); err != nil {

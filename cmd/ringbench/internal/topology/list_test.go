@@ -219,6 +219,7 @@ func TestListErrorsNameTheCause(t *testing.T) {
 func FuzzTable(f *testing.F) {
 	f.Add(`a "b", c`, "eu;1", uint16(1), uint8(0))
 	f.Add("host", "weight", uint16(65535), uint8(2))
+	f.Add("0:", "0", uint16(0), uint8(1)) // not a label, because it does not start the line
 	special := regexp.MustCompile(`(?i)[\r\n\x00]|total|sum|^$`)
 	f.Fuzz(func(t *testing.T, id, zone string, weight uint16, separator uint8) {
 		want := []hashring.Node{{ID: id, Weight: int(weight) + 1, Zone: zone}, {ID: id + "2", Weight: 1}}

@@ -28,12 +28,12 @@ var (
 )
 
 // checkID warns if an ID in a list or a table is probably not the name of a node, and
-// returns an error if it is a label.
-func (p *parser) checkID(line int, id string) error {
+// returns an error if it is a label. Only an ID that starts its line can be one.
+func (p *parser) checkID(line int, id string, startsLine bool) error {
 	if !strings.ContainsAny(id, "[{'`/:") && !strings.HasPrefix(id, "-") {
 		return nil // without matching every pattern
 	}
-	if label.MatchString(id) {
+	if startsLine && label.MatchString(id) {
 		return p.onLine(line, fmt.Errorf("%s looks like a YAML key or a label; remove the colon or the line, or use JSON if this is an ID", textfile.Excerpt(id)))
 	}
 	const format = "line %d looks like %s but is read as the single ID %s; JSON confirms an ID"

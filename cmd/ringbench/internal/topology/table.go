@@ -197,7 +197,7 @@ func (p *parser) row(number int, cells []string, h *header, gap bool) error {
 	if gap && filled(cells) == 1 && len(h.names) > 1 {
 		p.warn("line %d may be the title of a section but is read as the node %s", number, textfile.Excerpt(n.ID))
 	}
-	if err := p.checkID(number, n.ID); err != nil {
+	if err := p.checkID(number, n.ID, h.id == 0); err != nil {
 		return err
 	}
 	return p.add(number, n)
