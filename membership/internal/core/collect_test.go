@@ -262,3 +262,24 @@ func TestCollectionInSparseMesh(t *testing.T) {
 		t.Errorf("a collection took %d Ready messages, want at most %d", votes, most)
 	}
 }
+
+// A Hello from an earlier era is not merged, so its record is lost. A member without a record
+// is not probed, and b does not probe a either, because its ring has never listed a.
+func TestHelloIsRepeatedUntilTheRecordArrives(t *testing.T) {
+	w := collecting(t, core.Config{}, "c", "b")
+	backup := w.nodes["c"].disk
+	w.kill("c")
+	w.fresh("a")
+	w.must(w.meet("a", "b"))
+	w.must(w.remove("a", "c"))
+	w.leave("b")
+	w.run(3*retention + 2*time.Second)
+
+	w.start("c", *backup)
+	w.run(time.Second)
+	w.must(w.meet("c", "b"))
+	w.run(time.Second)
+	w.must(w.insert("a", "b", 1))
+	w.run(10 * time.Second)
+	w.agree("a:1 b:1", "a", "b")
+}

@@ -198,6 +198,8 @@ func (n *Node) want(now time.Time, id string, out *Output) {
 		n.keep(p, out)
 		if p.up && p.stranger {
 			n.welcome(id, 0, out)
+		} else if p.up && !n.seen(id) {
+			n.peers.next = earlier(n.peers.next, now.Add(n.cfg.Period)) // to repeat the Hello
 		}
 	case n.cameAfter(id):
 		p.openAt = now
@@ -278,7 +280,9 @@ func (n *Node) openLinks(now time.Time, out *Output) {
 	n.peers.next = time.Time{}
 	n.invite(now, out)
 	for _, p := range slices.Clone(n.peers.list) {
-		if p.wanted && p.up && p.stranger { // or nobody would speak: it is not probed
+		// A peer without a record is not probed, so only another Hello can start an exchange.
+		// Its first may have been lost, or ignored because it came from another era.
+		if p.wanted && p.up && (p.stranger || !n.seen(p.id)) {
 			n.remind(now, p, false, out)
 			n.peers.next = earlier(n.peers.next, p.greeted.Add(p.patience))
 		}

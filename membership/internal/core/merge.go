@@ -42,7 +42,11 @@ func (n *Node) merge(now time.Time, e *placement.Entry, out *Output) bool {
 		n.rotated(cur, out)
 	case !placement.IsNode(cur.Key()): // of a later version: it is kept, and passed on
 	default:
-		n.follow(now, old, cur, old.Present(n.settings.Policy), cur.Present(n.settings.Policy), out)
+		was, is := old.Present(n.settings.Policy), cur.Present(n.settings.Policy)
+		if !was || !is {
+			n.place(old, cur)
+		}
+		n.follow(now, old, cur, was, is, out)
 	}
 	return true
 }
@@ -80,7 +84,6 @@ func (n *Node) follow(now time.Time, old, cur *placement.Entry, was, is bool, ou
 // entered takes note of a member: it is to be linked, probed, and waited for if it
 // is down.
 func (n *Node) entered(now time.Time, e *placement.Entry, out *Output) {
-	n.place(e)
 	n.arrived(now, e.Key())
 	n.linkMember(now, e.Key(), out)
 	if r, known := n.det.Records().Get(e.Key()); known && r.Status >= liveness.Down {
@@ -88,10 +91,15 @@ func (n *Node) entered(now time.Time, e *placement.Entry, out *Output) {
 	}
 }
 
-// place notes that somebody said where a member is after it last did so itself.
-func (n *Node) place(e *placement.Entry) {
-	if _, op := e.Winner(n.settings.Policy); op.Addr != "" && op.By != e.Key() {
-		n.trust(e.Key())
+// place prefers the address of a new insertion to that of the node's record. It does so when
+// the insertion arrives, not when it wins: a policy change may decide that much later.
+func (n *Node) place(old, cur *placement.Entry) {
+	before, _ := old.Winner(placement.AddWins)
+	switch dot, op := cur.Winner(placement.AddWins); {
+	case op.Kind != placement.Present:
+		delete(n.placed, cur.Key())
+	case dot != before && op.Addr != "" && op.By != cur.Key():
+		n.trust(cur.Key())
 	}
 }
 
@@ -111,7 +119,7 @@ func (n *Node) relocated(old, cur *placement.Entry, out *Output) {
 	if _, op := cur.Winner(n.settings.Policy); op.Addr == before.Addr || op.By == cur.Key() {
 		return
 	}
-	n.place(cur)
+	n.place(old, cur)
 	if p := n.peers.get(cur.Key()); p != nil && p.kept {
 		out.Links = append(out.Links, LinkOp{Op: Keep, Node: p.id, Addr: n.addrOf(p.id)})
 	}
@@ -137,7 +145,6 @@ func (n *Node) lookAgain(m Member, out *Output) {
 func (n *Node) gone(now time.Time, e *placement.Entry, out *Output) {
 	id := e.Key()
 	n.absent.remove(id)
-	delete(n.placed, id)
 	n.elsewhere = slices.DeleteFunc(n.elsewhere, func(other string) bool { return other == id })
 	n.det.Unwatch(id)
 	n.send(id, &NotMember{Entry: e, Ring: n.ring}, out)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/membership/internal/core"
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
+	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
 
 // A node that joins, leaves at once, and comes back as another process must wait for
@@ -294,5 +295,45 @@ func TestWhoLeftWhileItMetJoinsNoRings(t *testing.T) {
 		w.run(10 * time.Second)
 		w.agree("a:1", "a")
 		w.agree("b:1 c:1", "b", "c")
+	}
+}
+
+// A policy change can readmit a node by an old insertion. The node must then be dialed at the
+// most recent address, whether that comes from its own record or from the insertion.
+func TestPolicyChangeKeepsTheLatestAddress(t *testing.T) {
+	for _, moved := range []bool{false, true} {
+		w := newWorld(t, core.Config{Settings: placement.Settings{Policy: placement.RemoveWins}}, "a", "b", "c")
+		w.must(errors.Join(w.meet("b", "a"), w.meet("c", "a")))
+		w.run(3 * time.Second)
+		w.kill("c")
+		w.partition([]string{"a"}, []string{"b"})
+		w.must(w.remove("a", "c"))
+		w.must(w.command("b", func(m *member, out *core.Output) core.Ticket {
+			return m.Update(w.now, []core.Member{{ID: "c", Addr: "inserted:1"}}, out)
+		}).Err)
+		w.partition()
+		w.run(time.Minute)
+		w.agree("a:1 b:1", "a", "b")
+
+		want := "inserted:1"
+		if moved {
+			old, _ := w.nodes["a"].Records().Get("c")
+			rec := liveness.Boot(w.now, *old, w.rng)
+			rec.Addr, want = "moved:1", "moved:1"
+			w.do("a", func(m *member, out *core.Output) {
+				self, _ := m.Entries().Get("b")
+				m.Receive(w.now, "b", &core.Rumor{Ring: m.Identity(), Self: self, Recs: []*liveness.Rec{&rec}}, out)
+			})
+		}
+		w.must(w.command("a", func(m *member, out *core.Output) core.Ticket {
+			return m.Configure(w.now, placement.Settings{Weight: 1, Copies: 2, Policy: placement.AddWins}, out)
+		}).Err)
+		w.run(5 * time.Second)
+		w.agree("a:1 b:1 c:1", "a", "b")
+		for _, name := range []string{"a", "b"} {
+			if got := w.nodes[name].addrs["c"]; got != want {
+				t.Errorf("%s dials c at %q, want %q", name, got, want)
+			}
+		}
 	}
 }
