@@ -64,7 +64,7 @@ func (c *courier) wake() {
 // run delivers what is due, and measures the backlog, until the host closes.
 func (c *courier) run() {
 	h := c.host
-	timer := time.NewTimer(0)
+	timer := time.NewTimer(backlogInterval)
 	defer timer.Stop()
 	var nextClaim, nextBacklog time.Time
 	for h.life.Err() == nil {
@@ -79,7 +79,11 @@ func (c *courier) run() {
 			}
 			next = earliest(next, nextClaim)
 		}
-		timer.Reset(time.Until(next))
+		wait := time.Until(next)
+		if wait <= 0 {
+			continue
+		}
+		timer.Reset(wait)
 		select {
 		case <-timer.C:
 		case <-c.wakeups:
