@@ -2,6 +2,7 @@ package sim
 
 import (
 	"encoding/binary"
+	"strings"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/internal/core"
@@ -17,14 +18,30 @@ type call struct {
 	to     []listener
 }
 
-// A listener is a process that is in a ring. It stops being one when it ends or when
-// the node comes out of the ring.
+// A listener is a process that is a member of a ring.
 type listener struct {
 	host, boots, exits int
+	ring               string // the key of one of the ring's ID entries
 }
 
 func (r *Run) listener(h *world.Host) listener {
-	return listener{h.Index, h.Boots(), r.views[h.Index].exits}
+	v := &r.views[h.Index]
+	l := listener{host: h.Index, boots: h.Boots(), exits: v.exits}
+	for e := range v.node.Entries().All() {
+		if strings.HasPrefix(e.Key(), "$ring:") {
+			l.ring = e.Key()
+			break
+		}
+	}
+	return l
+}
+
+// stayed reports whether a listener's process has remained in its ring. A node that meets a
+// ring of a later era moves to it without an exit, and discards the IDs of its old ring.
+func (r *Run) stayed(l listener) bool {
+	v := &r.views[l.host]
+	_, same := v.node.Entries().Get(l.ring)
+	return (same || l.ring == "") && r.world.Hosts()[l.host].Boots() == l.boots && v.exits == l.exits
 }
 
 // heardIn is how long it may take until a broadcast is heard by all that it has to
@@ -87,7 +104,7 @@ func (r *Run) judge(n int) {
 	c := r.calls[n]
 	for _, l := range append(c.to, c.from) {
 		h, t := r.world.Hosts()[l.host], r.trouble[l.host]
-		if r.listener(h) != l || t.now > 0 || t.since >= c.at || !r.lists(h, h) { // the last: it is leaving
+		if t.now > 0 || t.since >= c.at || !r.stayed(l) || !r.lists(h, h) { // the last: it is leaving
 			return
 		}
 	}
