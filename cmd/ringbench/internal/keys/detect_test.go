@@ -182,6 +182,7 @@ func TestFieldsAndPatterns(t *testing.T) {
 // FuzzFields checks that a field survives any white space, envelope and following line.
 func FuzzFields(f *testing.F) {
 	f.Add("a", "# key")
+	f.Add("0", "<0>1 0 0 0 0 0 - {}\n<0>1 0 0 0 0 0 - {}")
 	f.Add("/b", `<1>1 - - - - - - {"log":"\""}`)
 	f.Fuzz(func(t *testing.T, key, next string) {
 		if !regexp.MustCompile(`^[\w/:.]{1,99}$`).MatchString(key) || len(next) > 1000 || strings.Contains(strings.ToLower(next), "fields") {

@@ -84,6 +84,9 @@ func (r *reading) openEnvelope(f Format) {
 		changed := 0
 		for _, s := range sample {
 			text := string(open([]byte(s)))
+			if f.kind == kindCSV && !fits(text) {
+				text = s // JSON after a prefix is no evidence against the envelopes of other lines
+			}
 			if inner = append(inner, text); text != s && fits(text) {
 				changed++
 			}
