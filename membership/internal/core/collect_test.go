@@ -283,3 +283,29 @@ func TestHelloIsRepeatedUntilTheRecordArrives(t *testing.T) {
 	w.run(10 * time.Second)
 	w.agree("a:1 b:1", "a", "b")
 }
+
+// A node that was removed from one ring has joined another, of an earlier era. Only the node
+// remembers the removal. A seed search in the first ring must not cost it the second.
+func TestSearchKeepsRingIfTheOtherRemovedTheNode(t *testing.T) {
+	w := collecting(t, core.Config{}, "a", "b")
+	w.churn("a")
+	backup := w.nodes["a"].disk
+	w.fresh("c")
+	w.must(w.meet("c", "b"))
+	w.must(w.remove("b", "c"))
+	w.run(time.Second)
+	w.kill("a")
+	w.kill("b")
+	w.fresh("x")
+	w.must(w.insert("x", "c", 1))
+	w.run(5 * time.Second)
+	w.agree("c:1 x:1", "c", "x")
+
+	w.start("a", *backup)
+	if err := w.rejoin("c", "a"); !errors.Is(err, core.ErrRemoved) {
+		t.Errorf("the search ends with %v, want ErrRemoved", err)
+	}
+	if n := w.count("c", core.Reloaded, "c"); n > 0 {
+		t.Errorf("c discarded its ring %d times", n)
+	}
+}

@@ -139,10 +139,11 @@ func binds(tomb *placement.Entry, tombEra uint64, own *placement.Entry, ownEra u
 type invitation struct {
 	from       string
 	era        *Era
-	sameRing   bool
+	ringIDs    []*placement.Entry
 	self, peer *placement.Entry
-	meeting    bool // the two nodes are to be in one ring
-	explicit   bool // even if this node is out of the sender's
+	ticket     Ticket // of this node's own meeting, if the message answers one
+	meeting    bool   // the two nodes are to be in one ring
+	explicit   bool   // even if this node is out of the sender's
 }
 
 // catchUp brings the node into the era of an invitation, and reports whether it is in it. The
@@ -160,11 +161,15 @@ func (n *Node) catchUp(now time.Time, in invitation, out *Output) bool {
 		return true
 	case in.era.id() < era.id() || n.Alone() || len(n.cfg.Operators) > 0: // signatures do not cover eras
 		return false
-	case !in.sameRing:
+	case !n.ring.sharesID(Identity{}.with(in.ringIDs)):
 		// Without its own entry, the node would supersede a removal that it must not undo.
-		why := exclusion(in.peer, n.settings.Policy)
-		barred := !in.explicit && (why == Outside || why == Evicted && !n.cfg.AutoReadmit)
-		return in.meeting && !barred && n.discard(now, in, n.removals(), out)
+		// It may know of one that the sender does not.
+		why := exclusion(n.standingFrom(nil, nil, in.ringIDs, in.peer))
+		if !in.explicit && (why == Outside || why == Evicted && !n.cfg.AutoReadmit) {
+			n.handleReject(now, in.from, &Reject{Ticket: in.ticket, Reason: why}, out)
+			return false
+		}
+		return in.meeting && n.discard(now, in, n.removals(), out)
 	}
 	if mine := n.entry(in.from); placement.Fenced(mine, in.self) && binds(mine, era.id(), in.self, in.era.ID) {
 		n.send(in.from, &NotMember{Entry: mine, Ring: n.ring}, out)

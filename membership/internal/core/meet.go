@@ -212,7 +212,7 @@ func (n *Node) handleMeet(now time.Time, from string, m *Meet, out *Output) {
 		}
 		reject(Outside)
 		return
-	case !n.catchUp(now, invitation{from, m.Era, sameRing, m.Self, m.Peer, true, !m.Auto}, out):
+	case !n.catchUp(now, invitation{from, m.Era, m.RingIDs, m.Self, m.Peer, 0, true, !m.Auto}, out):
 		reject(Busy)
 		return
 	}
@@ -287,7 +287,7 @@ func (n *Node) handleWelcome(now time.Time, from string, m *Welcome, out *Output
 	}
 	explicit := slices.ContainsFunc(n.meets, func(o *meeting) bool { return o.node == from && !o.auto })
 	meeting := n.meetingWith(from, m.Ticket)
-	in := invitation{from, m.Era, n.ring.sharesID(Identity{}.with(m.RingIDs)), m.Self, m.Peer, meeting != nil, explicit}
+	in := invitation{from, m.Era, m.RingIDs, m.Self, m.Peer, m.Ticket, meeting != nil, explicit}
 	if !n.catchUp(now, in, out) || n.leave != nil {
 		return
 	}
