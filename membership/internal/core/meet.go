@@ -26,7 +26,8 @@ type meeting struct {
 
 // Meet puts this node and another into one ring, with all who are in a ring with
 // either: but for those that one side knows to have been removed. Between members
-// it only has them compare what they know. There must be a link to the node.
+// it only has them compare what they know. The driver must have dialed the node; if that
+// link ends, it is asked to dial the same address again.
 func (n *Node) Meet(now time.Time, node string, out *Output) Ticket {
 	return n.meet(now, node, false, out)
 }
@@ -436,6 +437,9 @@ func (n *Node) tickMeetings(now time.Time, out *Output) {
 		case due(m.until, now):
 			n.endMeeting(now, m, ErrNoAnswer, out)
 		case due(m.again, now):
+			if p := n.peers.get(m.node); !m.auto && (p == nil || !p.up) { // a seed search dials again by itself
+				out.Links = append(out.Links, LinkOp{Op: Dial, Node: m.node})
+			}
 			n.askToMeet(now, m, out)
 		}
 	}

@@ -114,3 +114,13 @@ func TestSearchDoesNotDelayNoticeOfRemoval(t *testing.T) {
 		t.Errorf("b still has the ring [%s]", w.ring("b"))
 	}
 }
+
+// The link for a meeting may end at once, for example if it lost against a simultaneous dial.
+func TestMeetRedialsAfterTheLinkEnds(t *testing.T) {
+	w := newWorld(t, core.Config{}, "a", "b")
+	w.dial("a", w.nodes["a"].life, "b", false)
+	w.cut("a", "b", false)
+	w.must(w.command("a", func(m *member, out *core.Output) core.Ticket { return m.Meet(w.now, "b", out) }).Err)
+	w.run(time.Second)
+	w.agree("a:1 b:1", "a", "b")
+}
