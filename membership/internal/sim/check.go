@@ -274,7 +274,7 @@ func (r *Run) checkDown(h *world.Host, e core.Event) {
 		if o.Node != e.Node || !r.sound(o) || r.hadDuplicate(o) {
 			continue
 		}
-		if !r.lists(h, o) && !r.lists(o, h) {
+		if !r.lists(h, o) && (!r.lists(o, h) || !r.sameRing(h, o)) {
 			continue // they are in separate clusters, and users get no event about a former member
 		}
 		self, _ := r.views[o.Index].node.Records().Get(o.Node) // not alive: of another process, for this one has left

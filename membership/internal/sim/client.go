@@ -7,6 +7,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/membership/internal/core"
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
+	"github.com/clusterluck/clusterluck/membership/internal/placement"
 	"github.com/clusterluck/clusterluck/membership/internal/sim/world"
 )
 
@@ -141,7 +142,7 @@ func (r *Run) clientLags() (why string) {
 	own := c.Tables().Digest()
 	for _, h := range r.members() {
 		n := r.views[h.Index].node
-		if n.Ring() != c.Tables().Ring() {
+		if n.Ring() != c.Tables().Ring() || c.Loading() && removedMinority(c.Tables(), n, h.Node) {
 			continue
 		}
 		if d := n.Digest(); !c.Isolated() && !c.Loading() && d.Placement == own.Placement && d.Liveness == own.Liveness {
@@ -150,6 +151,24 @@ func (r *Run) clientLags() (why string) {
 		why = fmt.Sprintf("the client has %v, and %s has %v; isolated: %t", ringOf(c.Tables()), h.Node, ringOf(n), c.Isolated())
 	}
 	return why
+}
+
+// removedMinority reports whether a client knows that the member n, with the given ID, was removed,
+// and n has no live majority. The client must refuse to follow it, even if it finds no other ring.
+func removedMinority(client, n *core.Node, id string) bool {
+	known, _ := client.Entries().Get(id)
+	own, _ := n.Entries().Get(id)
+	lead := 0
+	for e := range n.Members() {
+		switch rec, ok := n.Records().Get(e.Key()); {
+		case !ok || rec.Status == liveness.Left:
+		case rec.Status == liveness.Down:
+			lead--
+		default:
+			lead++
+		}
+	}
+	return lead <= 0 && placement.Fenced(known, own)
 }
 
 // endClient checks the client for the last time, and stops it before the idle traffic is counted.
