@@ -16,7 +16,6 @@ const long = "go test -count=1 -v -timeout 3h "
 
 var checks = []check{
 	{name: "membership-simulation", alias: "simulation",
-		old:     "4b0f363",
 		what:    "Simulated clusters keep their invariants under crashes, disk loss and partitions",
 		command: "go run ./membership/internal/sim/cmd -n 48000 -for 3h -json /dev/stdout",
 		shown:   "{seeds} clusters, {node hours} node-hours, {faults} faults"},
