@@ -34,8 +34,8 @@ const caveats = `Caveats:
 
 - Times are wall time. Client and server share one machine, which favors systems that use less CPU.
 - clusterluck encrypts with AES-256-GCM. Alternatives named "tls" use TLS 1.3 with AES-128-GCM; the others do not encrypt.
-- Between processes, clusterluck is compared with the best of Erlang and the encrypted alternatives, and at 64 KiB with drpc over TLS.
-  Notes name the best alternative without TLS. Within one process nothing is encrypted, and every alternative counts.
+- Between processes, clusterluck is compared with the best encrypted alternative, and at 64 KiB with drpc over TLS. Erlang counts only for
+  smaller one-way messages. Notes name the best Go library without TLS. Within one process nothing is encrypted, and every alternative counts.
 - Contenders of kind "ours, opt-in" are clusterluck with a feature that is off by default.
 - The lower bounds have no encryption, encoding or names.
 - Cast rates count only delivered messages.
