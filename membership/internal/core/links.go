@@ -198,8 +198,9 @@ func (n *Node) want(now time.Time, id string, out *Output) {
 		n.keep(p, out)
 		if p.up && p.stranger {
 			n.welcome(id, 0, out)
-		} else if p.up && !n.seen(id) {
-			n.peers.next = earlier(n.peers.next, now.Add(n.cfg.Period)) // to repeat the Hello
+		}
+		if n.needsHello(p) {
+			n.peers.next = earlier(n.peers.next, now.Add(n.cfg.Period))
 		}
 	case n.cameAfter(id):
 		p.openAt = now
@@ -271,6 +272,13 @@ func (n *Node) addrOf(id string) string {
 	return op.Addr
 }
 
+// needsHello reports whether the Hello to a linked member must be repeated. A peer without a
+// record is not probed, so nothing else would start an exchange after a Hello or Welcome was
+// lost, or ignored because it came from another era.
+func (n *Node) needsHello(p *peer) bool {
+	return p.wanted && p.up && (p.stranger || !n.seen(p.id))
+}
+
 // openLinks asks for the links that are due, a few at a time, and closes those that
 // nobody wants any more.
 func (n *Node) openLinks(now time.Time, out *Output) {
@@ -280,9 +288,7 @@ func (n *Node) openLinks(now time.Time, out *Output) {
 	n.peers.next = time.Time{}
 	n.invite(now, out)
 	for _, p := range slices.Clone(n.peers.list) {
-		// A peer without a record is not probed, so only another Hello can start an exchange.
-		// Its first may have been lost, or ignored because it came from another era.
-		if p.wanted && p.up && (p.stranger || !n.seen(p.id)) {
+		if n.needsHello(p) {
 			n.remind(now, p, false, out)
 			n.peers.next = earlier(n.peers.next, p.greeted.Add(p.patience))
 		}

@@ -124,3 +124,28 @@ func TestMeetRedialsAfterTheLinkEnds(t *testing.T) {
 	w.run(time.Second)
 	w.agree("a:1 b:1", "a", "b")
 }
+
+// An inserted node that was already linked learns of its insertion from one Welcome. It has no
+// record yet, so no probe would reveal that the Welcome was lost.
+func TestInsertionOverAnIdleLinkSurvivesALostWelcome(t *testing.T) {
+	w := newWorld(t, core.Config{}, "a", "b", "c")
+	w.must(w.meet("a", "c"))
+	w.run(5 * time.Second)
+	w.dial("a", w.nodes["a"].life, "b", false)
+	w.run(5 * time.Second)
+
+	lost := 0
+	w.loses = func(_ string, m core.Message) bool {
+		if _, ok := m.(*core.Welcome); ok && lost == 0 {
+			lost++
+			return true
+		}
+		return false
+	}
+	w.apart = func(x, y string) bool { return x != "a" && y != "a" } // c cannot tell b instead
+	w.must(w.insert("a", "b", 1))
+	w.run(10 * time.Second)
+	if got := w.ring("b"); got != "a:1 b:1 c:1" || lost != 1 {
+		t.Errorf("after %d lost messages b has the ring [%s], want 1 and [a:1 b:1 c:1]", lost, got)
+	}
+}
