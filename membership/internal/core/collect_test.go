@@ -309,3 +309,27 @@ func TestSearchKeepsRingIfTheOtherRemovedTheNode(t *testing.T) {
 		t.Errorf("c discarded its ring %d times", n)
 	}
 }
+
+// A ring that has forgotten a node cannot tell that it had superseded another ring's removal of it.
+// When that ring joins it, the removal applies again, until the node is met explicitly.
+func TestCarriedRemovalOutlivesAForgottenReadmission(t *testing.T) {
+	w := collecting(t, core.Config{}, "a", "x")
+	w.must(w.remove("a", "x"))
+	w.run(time.Second)
+	w.fresh("b")
+	w.must(w.meet("x", "b"))
+	w.leave("x")
+	w.kill("x")
+	w.run(3 * retention)
+	w.churn("b")
+
+	w.must(w.meet("a", "b"))
+	w.run(2 * time.Second)
+	w.fresh("x")
+	if err := w.rejoin("x", "b"); !errors.Is(err, core.ErrRemoved) {
+		t.Fatalf("joining through a seed: got %v, want %v", err, core.ErrRemoved)
+	}
+	w.must(w.meet("x", "b"))
+	w.run(2 * time.Second)
+	w.agree("a:1 b:1 x:1", "a", "b", "x")
+}
