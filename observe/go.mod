@@ -3,7 +3,7 @@ module github.com/clusterluck/clusterluck/observe
 go 1.26.0
 
 require (
-	github.com/clusterluck/clusterluck/membership v0.0.0-20261227001257-9ac296f24847
+	github.com/clusterluck/clusterluck/membership v0.0.0-20261227051315-19c1cb7cd863
 	github.com/clusterluck/clusterluck/transport v0.0.0-20261226200006-12b7553b4c7e
 	github.com/prometheus/client_golang v1.25.0
 	go.opentelemetry.io/otel v1.48.0
