@@ -310,8 +310,8 @@ func TestSearchKeepsRingIfTheOtherRemovedTheNode(t *testing.T) {
 	}
 }
 
-// A ring that has forgotten a node cannot tell that it had superseded another ring's removal of it.
-// When that ring joins it, the removal applies again, until the node is met explicitly.
+// Node x is removed from a's ring, joins b's ring, leaves and is forgotten. When a then joins b,
+// nothing shows that the removal was superseded, so it applies until x is met explicitly.
 func TestCarriedRemovalOutlivesAForgottenReadmission(t *testing.T) {
 	w := collecting(t, core.Config{}, "a", "x")
 	w.must(w.remove("a", "x"))
