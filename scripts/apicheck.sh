@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Compares the working tree with the oldest and the newest release. Exits 1 if
-# the exported Go API has an incompatible change, or if a subcommand or a flag
-# is no longer listed in the help of clusterluck or ringbench.
+# Compares the working tree with every release. Exits 1 if the exported Go API
+# has an incompatible change, or if a subcommand or a flag is no longer listed
+# in the help of clusterluck or ringbench.
 set -euo pipefail
 shopt -s inherit_errexit 2>/dev/null || true # bash 4.4 and later
 cd "$(dirname "$0")/.."

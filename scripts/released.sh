@@ -2,7 +2,7 @@
 # Sourced by apicheck.sh and upgradecheck.sh, from the root of the repository.
 #
 # scripts/released lists the released commits in full, one per line, oldest
-# first. This file sets $releases to the oldest and the newest, and unpacks each
+# first. This file sets $releases to those commits, and unpacks each
 # into $tmp/COMMIT. $tmp is removed on exit.
 
 module=github.com/clusterluck/clusterluck
@@ -24,7 +24,7 @@ build() {
 	go -C "$1/cmd/$2" build -buildvcs=false -o "$3" . || die "cannot build $2 in $1"
 }
 
-releases=$(grep . scripts/released | sed -n '1p;$p' | uniq) || die "scripts/released lists no commit"
+releases=$(grep . scripts/released) || die "scripts/released lists no commit"
 for release in $releases; do
 	git cat-file -e "$release^{commit}" 2>/dev/null ||
 		die "released commit $release is not in this clone; if the clone is shallow, run git fetch --unshallow"

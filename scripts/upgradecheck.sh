@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Starts a three-node cluster of the oldest release on loopback, and upgrades it
-# to the working tree one node at a time, over the same data directories. Then
-# does the same from the newest release. Exits 1 if a node or a client of either
-# version fails, misses a change, or disagrees about the owners of keys.
+# Starts a three-node cluster of each release on loopback, and upgrades it to the
+# working tree one node at a time, over the same data directories. Exits 1 if a
+# node or a client of either version fails, misses a change, or disagrees about
+# the owners of keys.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . scripts/released.sh
