@@ -2,12 +2,12 @@ package hashring_test
 
 import (
 	"fmt"
-	"runtime"
 	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 // Lookups are on hot paths of their users: they must not allocate, whatever
@@ -66,13 +66,11 @@ func TestUpdateCopiesLittle(t *testing.T) {
 	r := ring(t, 1000, 1)
 	all, sum, worst := uint64(r.MemoryBytes()), uint64(0), uint64(0)
 	for i := range adds {
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
-		if err := r.Set(hashring.Node{ID: "new" + strconv.Itoa(i)}); err != nil {
-			t.Fatal(err)
-		}
-		runtime.ReadMemStats(&after)
-		got := after.TotalAlloc - before.TotalAlloc
+		got := testenv.Allocated(func() {
+			if err := r.Set(hashring.Node{ID: "new" + strconv.Itoa(i)}); err != nil {
+				t.Fatal(err)
+			}
+		})
 		sum, worst = sum+got, max(worst, got)
 	}
 	if sum/adds > all/5 || worst > all*3/5 {

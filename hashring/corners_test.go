@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/zeebo/xxh3"
 )
 
@@ -131,7 +132,7 @@ func TestMemoryBytesCountsEveryPart(t *testing.T) {
 func TestLongWalkTakesLittleMemory(t *testing.T) {
 	r, dst := ring(t, 1000, 1), make([]string, 0, 20)
 	// It takes 128 bytes; the rest is for what the runtime may do meanwhile.
-	if got := allocated(func() { r.AppendOwners(dst, "key", 20) }); got > 1<<16 {
+	if got := testenv.Allocated(func() { r.AppendOwners(dst, "key", 20) }); got > 1<<16 {
 		t.Errorf("20 owners of 1000 allocate %d bytes", got)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"math"
 	"math/rand"
 	"reflect"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -246,15 +245,14 @@ func TestAddDoesNotSortTheRing(t *testing.T) {
 	perAdd := func(nodes int) uint64 {
 		const adds = 20
 		r := newRing(t, hashring.Options{}, numbered(nodes)...)
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
-		for i := range adds {
-			if err := r.Add(hashring.Node{ID: "new" + strconv.Itoa(i)}); err != nil {
-				t.Fatal(err)
+		total := testenv.Allocated(func() {
+			for i := range adds {
+				if err := r.Add(hashring.Node{ID: "new" + strconv.Itoa(i)}); err != nil {
+					t.Fatal(err)
+				}
 			}
-		}
-		runtime.ReadMemStats(&after)
-		return (after.TotalAlloc - before.TotalAlloc) / adds
+		})
+		return total / adds
 	}
 	small, large := perAdd(500), perAdd(8000)
 	if large > 5*small {

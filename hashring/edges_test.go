@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 // Replicas of a ring that are merged in any order must end as one. These are all
@@ -180,11 +181,11 @@ func TestBytesAreWhatIsHeld(t *testing.T) {
 	for i := range nodes {
 		nodes[i].Zone = "z"
 	}
-	before := heap()
+	before := testenv.Heap()
 	r := newRing(t, hashring.Options{Points: 1}, nodes...)
 	check := func(what string) {
 		t.Helper()
-		held, said := heap()-before, r.MemoryBytes()
+		held, said := testenv.Heap()-before, r.MemoryBytes()
 		if off := math.Abs(float64(held-said)) / float64(held); off > 0.025 {
 			t.Errorf("%s: it holds %d bytes and says %d", what, held, said)
 		}
@@ -250,7 +251,7 @@ func TestLinesAnswerNearlyAllKeys(t *testing.T) {
 func TestMetadataCopiesNoPoints(t *testing.T) {
 	perUpdate := func(points int) uint64 {
 		r := newRing(t, hashring.Options{Points: points}, numbered(100)...)
-		return allocated(func() {
+		return testenv.Allocated(func() {
 			for i := range 50 {
 				if err := r.Set(hashring.Node{ID: "n7", Meta: fmt.Sprint(i)}); err != nil {
 					t.Fatal(err)

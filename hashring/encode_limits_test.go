@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 // Each limit lets through what is just at it and refuses the next.
@@ -112,7 +113,7 @@ func TestDecodeAllocatesLittleToRefuse(t *testing.T) {
 		"8,323,072 points, another fingerprint": heavy,
 	} {
 		var err error
-		got := allocated(func() { _, err = hashring.Decode(data, hashring.Limits{}) })
+		got := testenv.Allocated(func() { _, err = hashring.Decode(data, hashring.Limits{}) })
 		if sentinelOf(err) == nil {
 			t.Errorf("%s: error %v, want a refusal", name, err)
 		}
@@ -134,7 +135,7 @@ func TestDecodeLimitComesBeforeNodes(t *testing.T) {
 	data = append(append(append([]byte(nil), data[:at]...), 0xff, 0xff, 0xff, 0xff, 7), make([]byte, 1<<20)...)
 	got := uint64(math.MaxUint64)
 	for range 5 { // the runtime may allocate meanwhile
-		got = min(got, allocated(func() { _, err = hashring.Decode(data, hashring.Limits{Nodes: 10}) }))
+		got = min(got, testenv.Allocated(func() { _, err = hashring.Decode(data, hashring.Limits{Nodes: 10}) }))
 	}
 	if !errors.Is(err, hashring.ErrTooManyNodes) || got > 4096 {
 		t.Errorf("2^31-1 nodes against a limit of 10: %v, at the cost of %d bytes", err, got)
@@ -161,7 +162,7 @@ func TestDecodeJSONAllocatesLittleToRefuse(t *testing.T) {
 		"8,323,072 points, another fingerprint": {start + `,"nodes":[{"id":"a","weight":65536}]}`, hashring.Limits{}},
 	} {
 		var err error
-		got := allocated(func() { _, err = hashring.DecodeJSON([]byte(tt.text), tt.limits) })
+		got := testenv.Allocated(func() { _, err = hashring.DecodeJSON([]byte(tt.text), tt.limits) })
 		if sentinelOf(err) == nil {
 			t.Errorf("%s: error %v, want a refusal", name, err)
 		}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 // fuzzLimits keep what a fuzzed encoding may ask for small, so that many are
@@ -70,7 +71,7 @@ func fuzzDecode(t *testing.T, data []byte) {
 	t.Helper()
 	var r *hashring.Ring
 	var err error
-	cost := allocated(func() { r, err = hashring.Decode(data, fuzzLimits) })
+	cost := testenv.Allocated(func() { r, err = hashring.Decode(data, fuzzLimits) })
 	checkDecoded(t, data, r, err, cost, binaryAllocs)
 	if err != nil {
 		return
@@ -140,7 +141,7 @@ func fuzzDecodeJSON(t *testing.T, data []byte) {
 	t.Helper()
 	var r *hashring.Ring
 	var err error
-	cost := allocated(func() { r, err = hashring.DecodeJSON(data, fuzzLimits) })
+	cost := testenv.Allocated(func() { r, err = hashring.DecodeJSON(data, fuzzLimits) })
 	checkDecoded(t, data, r, err, cost, jsonAllocs)
 	if err != nil {
 		return

@@ -1,7 +1,6 @@
 package hashring_test
 
 import (
-	"runtime"
 	"strconv"
 	"testing"
 
@@ -63,25 +62,6 @@ func skipShort(t *testing.T) {
 	if testing.Short() {
 		t.Skip("long")
 	}
-}
-
-// allocated returns the bytes that f allocates, and now and then 5 KB more, which the
-// runtime takes when it starts a thread. Nothing else may run meanwhile.
-func allocated(f func()) uint64 {
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	f()
-	runtime.ReadMemStats(&after)
-	return after.TotalAlloc - before.TotalAlloc
-}
-
-// heap returns the bytes that are in use.
-func heap() int {
-	runtime.GC()
-	runtime.GC()
-	var m runtime.MemStats
-	runtime.ReadMemStats(&m)
-	return int(m.HeapAlloc)
 }
 
 // splitMix returns output i of the SplitMix64 generator seeded with seed.

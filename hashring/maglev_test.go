@@ -105,12 +105,12 @@ func TestMaglevManyNodes(t *testing.T) {
 	const size = 65543
 	for n, width := range map[int]int{1 << 16: 2, 1<<16 + 1: 4} {
 		nodes := placementNodes(n)
-		before := heap()
+		before := testenv.Heap()
 		m, err := hashring.NewMaglev(nodes, size)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := heap() - before; got < (width-1)*size || got > (width+1)*size {
+		if got := testenv.Heap() - before; got < (width-1)*size || got > (width+1)*size {
 			t.Errorf("for %d nodes %d slots hold %d bytes, want %d each", n, size, got, width)
 		}
 		runtime.KeepAlive(nodes)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/zeebo/xxh3"
 )
 
@@ -91,7 +92,7 @@ func TestRendezvousTiesGoToTheLesserID(t *testing.T) {
 // rest is for what the runtime may do meanwhile.
 func TestMultiProbeIsSmall(t *testing.T) {
 	const points = 1000
-	got := allocated(func() {
+	got := testenv.Allocated(func() {
 		if _, err := hashring.NewMultiProbe([]hashring.Node{{ID: "a", Weight: points}}, 0); err != nil {
 			t.Fatal(err)
 		}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/zeebo/xxh3"
 )
 
@@ -190,7 +191,7 @@ func TestRendezvousExtremeWeights(t *testing.T) {
 // Nodes that all weigh the same need no weights: 12 bytes a node, not 24.
 func TestRendezvousOfEvenWeightsIsSmall(t *testing.T) {
 	size := func(nodes []hashring.Node) uint64 {
-		return allocated(func() {
+		return testenv.Allocated(func() {
 			if _, err := hashring.NewRendezvous(nodes); err != nil {
 				t.Fatal(err)
 			}

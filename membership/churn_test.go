@@ -3,7 +3,6 @@ package membership
 import (
 	"fmt"
 	"math/rand/v2"
-	"runtime"
 	"testing"
 	"time"
 
@@ -24,12 +23,12 @@ func BenchmarkChurn(b *testing.B) {
 			var before int
 			for b.Loop() {
 				c = nil
-				before, c = heapInUse(), newChurner(b, config)
+				before, c = testenv.Heap(), newChurner(b, config)
 				for id := range ids {
 					c.pod(id)
 				}
 			}
-			b.ReportMetric(float64(heapInUse()-before)/3, "heap-B/node")
+			b.ReportMetric(float64(testenv.Heap()-before)/3, "heap-B/node")
 			a := c.nodes[0]
 			state, err := marshalState(core.State{Entries: a.Entries().Clone(), Recs: a.Records().Clone(), Era: a.Era()})
 			if err != nil {
@@ -41,13 +40,6 @@ func BenchmarkChurn(b *testing.B) {
 			b.ReportMetric(float64(c.bytes), "join-B")
 		})
 	}
-}
-
-func heapInUse() int {
-	var m runtime.MemStats
-	runtime.GC()
-	runtime.ReadMemStats(&m)
-	return int(m.HeapAlloc)
 }
 
 // A churner runs nodes in virtual time, and delivers their encoded messages at once.

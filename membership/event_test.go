@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 )
 
@@ -133,13 +133,13 @@ func TestReadersFromBeforeARestartAreTold(t *testing.T) {
 func TestMessagesThatAreKeptAreFew(t *testing.T) {
 	const size, kept = 50 << 10, 8 << 20
 	ring(t, 2, func(w *world) {
-		before := liveHeap()
+		before := testenv.Heap()
 		for range 4 * kept / size {
 			w.ok("broadcast", w.Node("n1").Broadcast(w.Context(), "topic", make([]byte, size)))
 			pass(time.Second)
 		}
 		pass(2 * time.Minute)
-		if grown := liveHeap() - before; grown > kept*5/4 {
+		if grown := testenv.Heap() - before; grown > kept*5/4 {
 			t.Errorf("messages of %d bytes take %d of n2, want some %d", 4*kept, grown, kept)
 		}
 		told, first := 0, membership.Event{}
@@ -162,22 +162,14 @@ func TestEventsThatAreKeptAreSmall(t *testing.T) {
 	const kept, most = 4096, 100 // bytes of each; as they are given to readers they have 176
 	strangers(t, 1, func(w *world) {
 		c := w.Node("n1")
-		before := liveHeap()
+		before := testenv.Heap()
 		for i := range kept {
 			w.ok("update", c.Update(w.Context(), membership.Node{ID: "n1", Weight: 1 + i%2}))
 		}
-		if grown := liveHeap() - before; grown > kept*most {
+		if grown := testenv.Heap() - before; grown > kept*most {
 			t.Errorf("%d events take %d bytes, want at most %d each", kept, grown, most)
 		}
 	})
-}
-
-func liveHeap() int {
-	runtime.GC()
-	runtime.GC()
-	var m runtime.MemStats
-	runtime.ReadMemStats(&m)
-	return int(m.HeapAlloc)
 }
 
 // A broadcast is one event at each member, whether it is there or back within seconds.

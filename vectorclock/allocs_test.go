@@ -7,6 +7,7 @@ import (
 	"testing"
 	"unsafe"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
@@ -88,7 +89,7 @@ func TestAppendBinaryNeedsNoMoreRoomThanItSays(t *testing.T) {
 func TestTrimmedClocksHoldNoRoomForNames(t *testing.T) {
 	const n = 1000
 	c := sized(t, rand.New(rand.NewPCG(1, 1)), n)
-	got := allocated(func() { c.Trim(1000, vectorclock.Policy{Lower: 10}) })
+	got := testenv.Allocated(func() { c.Trim(1000, vectorclock.Policy{Lower: 10}) })
 	const most = n * (8 + 40) * 5 / 4 // a place and what is returned of each entry
 	if got > most || c.Len() != 10 {
 		t.Errorf("to trim %d entries to %d takes %d bytes, want at most %d", n, c.Len(), got, most)

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
@@ -126,7 +127,7 @@ func TestFullBodiesWasteNothing(t *testing.T) {
 		}
 		got := uint64(math.MaxUint64)
 		for range 5 { // the runtime may allocate meanwhile
-			got = min(got, allocated(func() {
+			got = min(got, testenv.Allocated(func() {
 				kept = c.Clone()
 				_, _ = kept.Increment("actor-000", 2)
 			}))
@@ -184,13 +185,13 @@ func TestMergedClocksHoldNoRoom(t *testing.T) {
 	if err := errors.Join(a.Insert("only a", 1), b.Insert("only b", 1)); err != nil {
 		t.Fatal(err)
 	}
-	merged, before := make([]vectorclock.Clock, clocks), live()
+	merged, before := make([]vectorclock.Clock, clocks), testenv.Heap()
 	for i := range merged {
 		merged[i] = a.Clone()
 		merged[i].Merge(b)
 	}
 	const most = clocks * n * (24 + 16) * 5 / 4 // the numbers of an entry, and the head of a name
-	if got := live() - before; got > most {
+	if got := testenv.Heap() - before; got > most {
 		t.Errorf("%d merged clocks hold %d bytes, want at most %d", clocks, got, most)
 	}
 	runtime.KeepAlive(merged)

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
@@ -295,7 +296,7 @@ func TestComparedClocksAreForgotten(t *testing.T) {
 		t.Fatal(err)
 	}
 	last := first
-	before := live()
+	before := testenv.Heap()
 	for range 400 {
 		next := new(vectorclock.Clock)
 		if err := next.UnmarshalBinary(data); err != nil {
@@ -306,20 +307,11 @@ func TestComparedClocksAreForgotten(t *testing.T) {
 		}
 		last = next
 	}
-	if grown := live() - before; grown > 2<<20 {
+	if grown := testenv.Heap() - before; grown > 2<<20 {
 		t.Errorf("%d bytes are held after 400 clocks, want those of two", grown)
 	}
 	runtime.KeepAlive(first)
 	runtime.KeepAlive(last)
-}
-
-// live returns the bytes of what is alive.
-func live() int {
-	runtime.GC()
-	runtime.GC()
-	var m runtime.MemStats
-	runtime.ReadMemStats(&m)
-	return int(m.HeapAlloc)
 }
 
 // A character that JSON escapes as a pair is one.

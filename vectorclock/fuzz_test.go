@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"runtime"
 	"testing"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
@@ -18,20 +18,10 @@ const (
 	allocsFlat = 16 << 10
 )
 
-// allocated returns the bytes that f allocates, and now and then 5 KB more, which the
-// runtime takes when it starts a thread.
-func allocated(f func()) uint64 {
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	f()
-	runtime.ReadMemStats(&after)
-	return after.TotalAlloc - before.TotalAlloc
-}
-
 // cheap fails the test if f, which reads so many bytes, allocates too much.
 func cheap(t *testing.T, size int, f func()) {
 	t.Helper()
-	if cost, most := allocated(f), uint64(allocsEach*size+allocsFlat); cost > most {
+	if cost, most := testenv.Allocated(f), uint64(allocsEach*size+allocsFlat); cost > most {
 		t.Errorf("%d bytes cost %d, want at most %d", size, cost, most)
 	}
 }

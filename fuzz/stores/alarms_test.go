@@ -43,7 +43,7 @@ func TestOverdueAlarmsDrainInBoundedMemory(t *testing.T) {
 	must(t, err)
 	defer node.Close()
 	var runs atomic.Int64
-	goroutines, heap := runtime.NumGoroutine(), liveHeap()
+	goroutines, heap := runtime.NumGoroutine(), testenv.Heap()
 	host, err := entity.Start(t.Context(), node, entity.Kind[reminder]{Name: "reminder", Store: store, MaxActive: maxActive, Handlers: []entity.Handler[reminder]{
 		entity.Alarm(func(r *reminder) time.Time { return r.Due }, func(_ context.Context, tx *entity.Tx[reminder]) error {
 			runs.Add(1)
@@ -52,11 +52,10 @@ func TestOverdueAlarmsDrainInBoundedMemory(t *testing.T) {
 		}),
 	}})
 	must(t, err)
-	var moreGoroutines int
-	var moreHeap int64
+	var moreGoroutines, moreHeap int
 	began := time.Now()
 	for tick := time.Tick(250 * time.Millisecond); host.Stats().Commits < uint64(alarms); <-tick {
-		moreGoroutines, moreHeap = max(moreGoroutines, runtime.NumGoroutine()-goroutines), max(moreHeap, liveHeap()-heap)
+		moreGoroutines, moreHeap = max(moreGoroutines, runtime.NumGoroutine()-goroutines), max(moreHeap, testenv.Heap()-heap)
 		if time.Since(began) > 15*time.Minute {
 			t.Fatalf("%d of %d alarms have run", runs.Load(), alarms)
 		}
@@ -68,11 +67,4 @@ func TestOverdueAlarmsDrainInBoundedMemory(t *testing.T) {
 	if b, err := store.Backlog(t.Context(), "reminder"); err != nil || b.LateAlarms != 0 || runs.Load() < int64(alarms) {
 		t.Errorf("%d runs left the backlog %+v, %v", runs.Load(), b, err)
 	}
-}
-
-func liveHeap() int64 {
-	runtime.GC()
-	var m runtime.MemStats
-	runtime.ReadMemStats(&m)
-	return int64(m.HeapAlloc)
 }

@@ -3,13 +3,13 @@ package compat_test
 import (
 	"errors"
 	"fmt"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
 	"github.com/clusterluck/clusterluck/hashring/compat"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 var _ = []compat.Picker{(*compat.Table)(nil), (*hashring.Ring)(nil), (*hashring.Snapshot)(nil)}
@@ -129,11 +129,9 @@ func TestNewChecksLimitsBeforeAllocating(t *testing.T) {
 		{compat.Options{Scheme: compat.Nginx}, heaviest(2048), hashring.ErrTooManyPoints},
 		{compat.Options{Scheme: compat.Groupcache, Points: 1 << 16}, numbered(1 << 16), hashring.ErrTooManyPoints},
 	} {
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
-		_, err := compat.New(tt.options, tt.nodes...)
-		runtime.ReadMemStats(&after)
-		if bytes := after.TotalAlloc - before.TotalAlloc; !errors.Is(err, tt.want) || bytes > 16<<20 {
+		var err error
+		bytes := testenv.Allocated(func() { _, err = compat.New(tt.options, tt.nodes...) })
+		if !errors.Is(err, tt.want) || bytes > 16<<20 {
 			t.Errorf("%v with %d nodes: New = %v after allocating %d bytes, want %v and at most 16 MiB",
 				tt.options.Scheme, len(tt.nodes), err, bytes, tt.want)
 		}

@@ -69,7 +69,7 @@ func TestIdleDetectorIsSmall(t *testing.T) {
 	}
 	all := slices.Collect(recs.All())
 	detectors := make([]*liveness.Detector, n)
-	before := heap()
+	before := testenv.Heap()
 	for i, r := range all {
 		d := liveness.New(epoch, liveness.Config{}, *r, rng)
 		d.Restore(&recs)
@@ -93,19 +93,12 @@ func TestIdleDetectorIsSmall(t *testing.T) {
 		}
 		detectors[i] = d
 	}
-	if each := (heap() - before) / n; each > most {
+	if each := (testenv.Heap() - before) / n; each > most {
 		t.Errorf("a detector takes %d bytes, more than %d", each, most)
 	} else {
 		t.Logf("a detector takes %d bytes", each)
 	}
 	runtime.KeepAlive(detectors)
-}
-
-func heap() uint64 {
-	runtime.GC()
-	var m runtime.MemStats
-	runtime.ReadMemStats(&m)
-	return m.HeapAlloc
 }
 
 // sparse runs a large cluster in which members have 8 links each, for a while in
@@ -139,13 +132,13 @@ func BenchmarkSparse(b *testing.B) {
 	for _, n := range []int{1000, 10_000} {
 		b.Run(fmt.Sprintf("members=%d", n), func(b *testing.B) {
 			for b.Loop() {
-				before := heap()
+				before := testenv.Heap()
 				w, broken := sparse(n, kill, time.Minute)
 				if broken != "" {
 					b.Fatal(broken)
 				}
 				b.ReportMetric(float64(w.count)/float64(n), "events/member")
-				b.ReportMetric(float64(heap()-before)/float64(n), "B/member")
+				b.ReportMetric(float64(testenv.Heap()-before)/float64(n), "B/member")
 				runtime.KeepAlive(w)
 			}
 		})

@@ -6,10 +6,10 @@ import (
 	"encoding/hex"
 	"errors"
 	"math/rand/v2"
-	"runtime"
 	"strings"
 	"testing"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
 
@@ -163,11 +163,9 @@ func TestParseEntryAllocatesLittleForClaims(t *testing.T) {
 	const size = 1 << 18
 	data := binary.AppendUvarint([]byte("\x01bS\x01\x01\x00\x01a"), size)
 	data = append(binary.AppendUvarint(data, size), make([]byte, size)...)
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	_, err := placement.ParseEntry(data)
-	runtime.ReadMemStats(&after)
-	if got := after.TotalAlloc - before.TotalAlloc; err == nil || got > 20*size {
+	var err error
+	got := testenv.Allocated(func() { _, err = placement.ParseEntry(data) })
+	if err == nil || got > 20*size {
 		t.Errorf("allocates %d bytes for %d: %v", got, len(data), err)
 	}
 }

@@ -7,7 +7,7 @@
 //	go test ./transport -long=moderate    the size that ".ci/run full" runs
 //	go test ./transport -long             the full size, which can take minutes
 //
-// It is a copy of internal/testenv in the root module, which transport does not require.
+// It is a partial copy of internal/testenv in the root module, which transport does not require.
 package testenv
 
 import (
