@@ -7,33 +7,39 @@ groups:
         for: 2m
         annotations:
           summary: "{{ $value }} members of {{ $labels.job }} are down. Bring them back, or remove them so that others own their keys."
+          runbook_url: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/respond-to-alerts.md#clusterluckmemberdown
       # A stopped member still owns its keys. The delay allows for a rolling restart.
       - alert: ClusterluckMemberStopped
         expr: max by (job) (clusterluck_members{status="stopped"}) > 0
         for: 15m
         annotations:
           summary: "{{ $value }} members of {{ $labels.job }} shut down and have not returned. Start them, or remove them so that others own their keys."
+          runbook_url: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/respond-to-alerts.md#clusterluckmemberstopped
       - alert: ClusterluckViewsDiffer
         expr: min by (job) (clusterluck_views_agree) == 0
         for: 2m
         annotations:
           summary: "The members of {{ $labels.job }} disagree about the ring. clusterluck check shows which ones differ."
+          runbook_url: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/respond-to-alerts.md#clusterluckviewsdiffer
       # The delay allows for a start and for a drain.
       - alert: ClusterluckNotReady
         expr: clusterluck_ready == 0
         for: 5m
         annotations:
           summary: "{{ $labels.instance }} is running but not ready, so load balancers send it no traffic. Its /readyz has the reason."
+          runbook_url: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/respond-to-alerts.md#clusterlucknotready
       - alert: ClusterluckLinkRelayed
         expr: clusterluck_connections_relayed > 0
         for: 5m
         annotations:
           summary: "{{ $labels.instance }} reaches {{ $value }} members only through a relay. clusterluck status names them. Repair the network between them."
+          runbook_url: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/respond-to-alerts.md#clusterlucklinkrelayed
       - alert: ClusterluckMemberUnreachable
         expr: clusterluck_members_unreachable > 0
         for: 1m
         annotations:
           summary: "{{ $labels.instance }} cannot connect to {{ $value }} live members, and its calls to them fail. clusterluck status names them."
+          runbook_url: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/respond-to-alerts.md#clusterluckmemberunreachable
 
       # The loss alerts have no delay, so that one burst fires them. A counter's series can
       # appear with the first loss after a start, which increase misses. The second line catches
@@ -46,6 +52,7 @@ groups:
           or ((clusterluck_server_lost_total > 0 unless clusterluck_server_lost_total offset 10m) and on (job, instance) clusterluck_ready offset 10m)
         annotations:
           summary: "Server {{ $labels.server }} at {{ $labels.instance }} lost messages: its mailbox was full, or it terminated."
+          runbook_url: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/respond-to-alerts.md#clusterluckmessageslost
       - alert: ClusterluckCastsDropped
         expr: |
           increase(clusterluck_casts_dropped_total[10m]) > 0
@@ -53,6 +60,7 @@ groups:
           or ((clusterluck_casts_dropped_total > 0 unless clusterluck_casts_dropped_total offset 10m) and on (job, instance) clusterluck_ready offset 10m)
         annotations:
           summary: "Casts sent by {{ $labels.instance }} were dropped ({{ $labels.reason }})."
+          runbook_url: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/respond-to-alerts.md#clusterluckcastsdropped
       - alert: ClusterluckCastsLost
         expr: |
           increase(clusterluck_casts_lost_total[10m]) > 0
@@ -60,6 +68,7 @@ groups:
           or ((clusterluck_casts_lost_total > 0 unless clusterluck_casts_lost_total offset 10m) and on (job, instance) clusterluck_ready offset 10m)
         annotations:
           summary: "{{ $labels.instance }} discarded casts without notifying their senders ({{ $labels.reason }})."
+          runbook_url: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/respond-to-alerts.md#clusterluckcastslost
       - alert: ClusterluckEntitiesDiscarded
         expr: |
           increase(clusterluck_entities_discarded_total[10m]) > 0
@@ -67,6 +76,7 @@ groups:
           or ((clusterluck_entities_discarded_total > 0 unless clusterluck_entities_discarded_total offset 10m) and on (job, instance) clusterluck_ready offset 10m)
         annotations:
           summary: "{{ $labels.instance }} lost states of the entity kind {{ $labels.kind }}. Its log has the cause."
+          runbook_url: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/respond-to-alerts.md#clusterluckentitiesdiscarded
       - alert: ClusterluckEntitiesMerged
         expr: |
           increase(clusterluck_entities_merged_total[10m]) > 0
@@ -74,6 +84,7 @@ groups:
           or ((clusterluck_entities_merged_total > 0 unless clusterluck_entities_merged_total offset 10m) and on (job, instance) clusterluck_ready offset 10m)
         annotations:
           summary: "{{ $labels.instance }} merged duplicate states of the entity kind {{ $labels.kind }}: some keys ran on two hosts, as in a partition."
+          runbook_url: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/respond-to-alerts.md#clusterluckentitiesmerged
       - alert: ClusterluckEntitiesCrashed
         expr: |
           increase(clusterluck_entity_crashes_total[10m]) > 0
@@ -81,6 +92,7 @@ groups:
           or ((clusterluck_entity_crashes_total > 0 unless clusterluck_entity_crashes_total offset 10m) and on (job, instance) clusterluck_ready offset 10m)
         annotations:
           summary: "A handler of the entity kind {{ $labels.kind }} panicked at {{ $labels.instance }}. Its log has the stack."
+          runbook_url: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/respond-to-alerts.md#clusterluckentitiescrashed
       - alert: ClusterluckEntitiesKilled
         expr: |
           increase(clusterluck_entity_kills_total[10m]) > 0
@@ -88,6 +100,7 @@ groups:
           or ((clusterluck_entity_kills_total > 0 unless clusterluck_entity_kills_total offset 10m) and on (job, instance) clusterluck_ready offset 10m)
         annotations:
           summary: "{{ $labels.instance }} killed a hung handler of the entity kind {{ $labels.kind }}."
+          runbook_url: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/respond-to-alerts.md#clusterluckentitieskilled
       - alert: ClusterluckEntityStatesUnreadable
         expr: |
           increase(clusterluck_entity_bad_states_total[10m]) > 0
@@ -95,6 +108,7 @@ groups:
           or ((clusterluck_entity_bad_states_total > 0 unless clusterluck_entity_bad_states_total offset 10m) and on (job, instance) clusterluck_ready offset 10m)
         annotations:
           summary: "{{ $labels.instance }} cannot read states of the entity kind {{ $labels.kind }}. Its log has the keys."
+          runbook_url: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/respond-to-alerts.md#clusterluckentitystatesunreadable
 
       # A caller that gives up now and then is normal.
       - alert: ClusterluckCallsExpiring
@@ -102,12 +116,14 @@ groups:
         for: 10m
         annotations:
           summary: "Server {{ $labels.server }} at {{ $labels.instance }} is too slow: calls keep ending before it handles them."
+          runbook_url: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/respond-to-alerts.md#clusterluckcallsexpiring
 
       - alert: ClusterluckEntityStoreFailing
         expr: sum by (job, kind) (clusterluck_entity_store_failing) > 0
         for: 1m
         annotations:
           summary: "{{ $value }} hosts of the entity kind {{ $labels.kind }} cannot use its store. clusterluck check has the cause."
+          runbook_url: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/respond-to-alerts.md#clusterluckentitystorefailing
       # This covers a store that passes its probes and fails other operations, as when its disk is nearly full.
       - alert: ClusterluckEntityStoreErrors
         expr: |
@@ -116,17 +132,20 @@ groups:
         for: 5m
         annotations:
           summary: "Operations on the store of the entity kind {{ $labels.kind }} keep failing. The hosts' logs have the cause."
+          runbook_url: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/respond-to-alerts.md#clusterluckentitystoreerrors
       - alert: ClusterluckEntityStoreClockDiffers
         expr: max by (job, instance) (abs(clusterluck_entity_store_clock_offset_seconds)) > 5
         for: 5m
         annotations:
           summary: "The clocks of {{ $labels.instance }} and its entity store differ by {{ $value | humanizeDuration }}. Synchronize them."
+          runbook_url: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/respond-to-alerts.md#clusterluckentitystoreclockdiffers
 
       - alert: ClusterluckEntityKindDrained
         expr: min by (job, kind) (clusterluck_entity_draining) == 1
         for: 2m
         annotations:
           summary: "All hosts of the entity kind {{ $labels.kind }} are drained, so its calls fail. Start a host, or run clusterluck drain NODE --undo."
+          runbook_url: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/respond-to-alerts.md#clusterluckentitykinddrained
 
       # In store mode every host reports the backlog of the whole kind, so these fire once per kind.
       - alert: ClusterluckEntityMessagesStuck
@@ -134,11 +153,13 @@ groups:
         for: 2m
         annotations:
           summary: "A message of the entity kind {{ $labels.kind }} has been undelivered for {{ $value | humanizeDuration }}."
+          runbook_url: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/respond-to-alerts.md#clusterluckentitymessagesstuck
       - alert: ClusterluckEntityAlarmsLate
         expr: max by (job, kind) (clusterluck_entity_oldest_alarm_seconds) > 60
         for: 2m
         annotations:
           summary: "An alarm of the entity kind {{ $labels.kind }} is late by {{ $value | humanizeDuration }}."
+          runbook_url: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/respond-to-alerts.md#clusterluckentityalarmslate
 
       # A job counts if it is named clusterluck, or has recently served clusterluck's metrics.
       - alert: ClusterluckUnseen
@@ -148,3 +169,4 @@ groups:
         for: 2m
         annotations:
           summary: "Prometheus cannot scrape {{ $labels.instance }}: it is down, or rejects the token."
+          runbook_url: https://github.com/clusterluck/clusterluck/blob/main/docs/how-to/respond-to-alerts.md#clusterluckunseen

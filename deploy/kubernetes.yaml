@@ -2,8 +2,8 @@
 #
 #   kubectl create secret generic clusterluck --from-file=cookie --from-file=token
 #
-# docs/deployment.md shows how to create it, and what scaling does.
-# docs/operations.md shows how to rotate the cookie.
+# docs/how-to/deploy-on-kubernetes.md shows how to create it, and what scaling does.
+# docs/how-to/rotate-the-cookie.md shows how to rotate the cookie.
 apiVersion: v1
 kind: Service
 metadata:

@@ -9,5 +9,5 @@
 //
 //	go test ./fuzz -seed 12345
 //
-// See docs/testing.md.
+// See docs/internals/testing.md.
 package fuzz

@@ -23,11 +23,11 @@ import (
 	"github.com/fxamacker/cbor/v2"
 )
 
-// wirePage returns docs/wire-format.md, from which other implementations are
+// wirePage returns docs/internals/wire-format.md, from which other implementations are
 // written.
 func wirePage(t *testing.T) string {
 	t.Helper()
-	b, err := os.ReadFile("../docs/wire-format.md")
+	b, err := os.ReadFile("../docs/internals/wire-format.md")
 	if err != nil {
 		t.Fatal(err)
 	}

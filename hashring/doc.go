@@ -79,7 +79,7 @@
 // Placement is deterministic and is part of the API. Rings with the same [Options] and
 // the same weighted nodes map every key to the same node, on every platform and in
 // every version of this package, regardless of the order in which the nodes were added.
-// The layout is specified in docs/ring-format.md.
+// The layout is specified in docs/internals/ring-format.md.
 //
 // A Ring is safe for concurrent use. Readers load an immutable [Snapshot] without
 // locking, and writers are serialized. Lookups do not allocate.

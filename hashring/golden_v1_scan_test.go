@@ -14,7 +14,7 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// A v1Scan is layout v1 as docs/ring-format.md has it, by scanning all points,
+// A v1Scan is layout v1 as docs/internals/ring-format.md has it, by scanning all points,
 // with its encodings. It shares no code with the package.
 type v1Scan struct {
 	v1Ring

@@ -51,7 +51,7 @@ const (
 // methods require exclusive access. It uses 4 bytes per replica, in addition to its
 // nodes. The zero PartitionTable has no partitions and no nodes.
 //
-// The assignment and the encodings are specified in docs/ring-format.md.
+// The assignment and the encodings are specified in docs/internals/ring-format.md.
 type PartitionTable struct {
 	nodes      []Node // in the caller's order
 	partitions int
@@ -83,7 +83,7 @@ type PartitionMove struct {
 //
 // The assignment depends only on the two numbers and on the IDs, weights and zones of
 // the nodes, so processes that know the same nodes agree without coordination. The price
-// is that a change of the nodes moves more replicas than necessary; docs/ring-format.md
+// is that a change of the nodes moves more replicas than necessary; docs/internals/ring-format.md
 // has the figures. To move the minimum, keep the table and call
 // [PartitionTable.Reassign].
 //

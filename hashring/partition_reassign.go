@@ -16,7 +16,7 @@ import (
 //  1. It creates as few new replicas as possible, as [PartitionTable.Rebalance] does.
 //  2. It spreads the new replicas over the partitions, so that a partition moves only one
 //     replica wherever the same number of moves allows it. The search for such a table is
-//     bounded; docs/ring-format.md describes its limits.
+//     bounded; docs/internals/ring-format.md describes its limits.
 //  3. The owner of a partition is a node that held it in t, unless none of them holds it
 //     any longer. The other such nodes precede the new replicas.
 //  4. Ownership is as even as the third goal allows, and changes as little as possible.

@@ -15,7 +15,7 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// A referenceRing is a ring as docs/ring-format.md defines it and nothing more: every
+// A referenceRing is a ring as docs/internals/ring-format.md defines it and nothing more: every
 // question is a scan of every point.
 type referenceRing struct {
 	opts     hashring.Options

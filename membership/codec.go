@@ -13,7 +13,7 @@ import (
 )
 
 // A gossip message is a kind byte, followed by a CBOR map with small integer keys. Receivers
-// ignore unknown keys and unknown kinds; see docs/protocol.md.
+// ignore unknown keys and unknown kinds; see docs/internals/protocol.md.
 const (
 	kindPing byte = iota + 1
 	kindAck

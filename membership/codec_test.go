@@ -126,7 +126,7 @@ func TestMessagesArriveWhole(t *testing.T) {
 	}
 }
 
-// Names take most of a small message, and docs/protocol.md has numbers.
+// Names take most of a small message, and docs/internals/protocol.md has numbers.
 func TestKeysAreNumbers(t *testing.T) {
 	var names func(v reflect.Value) []string
 	names = func(v reflect.Value) (found []string) {

@@ -320,13 +320,13 @@ type Config struct {
 	// MeshLimit is the largest cluster size at which every member connects to every
 	// other. In a larger cluster, each member keeps connections to eight neighbors. All
 	// nodes should use the same value, which is at most [MaxMeshLimit]. See
-	// docs/operations.md for the cost of a connection. The default is 16.
+	// docs/concepts/links.md for the cost of a connection. The default is 16.
 	MeshLimit int
 
 	// NoRelay restricts the node to direct connections: it neither dials nor accepts
 	// connections through other members, and does not relay for them. Set it where a
 	// firewall separates members on purpose. By default two live members that cannot
-	// reach each other connect through a third; see docs/protocol.md.
+	// reach each other connect through a third; see docs/internals/protocol.md.
 	NoRelay bool
 
 	// Operators lists the public keys that are authorized to change the ring. All nodes
@@ -336,7 +336,7 @@ type Config struct {
 	// If it is not empty, a change to another node, to the settings or to the cookie
 	// rotation is accepted only if one of these keys signed it. A node's changes to its
 	// own membership, such as joining and leaving, need no signature. Unsigned changes
-	// made before the ring had operators are discarded. See docs/security.md for the
+	// made before the ring had operators are discarded. See docs/how-to/secure-a-cluster.md for the
 	// threat model.
 	Operators []ed25519.PublicKey
 

@@ -28,7 +28,7 @@
 // changes. A failure does not change the ring: a member that is down keeps its keys
 // until it is removed, either by [Cluster.Remove] or automatically by an [Eviction].
 //
-// See docs/concepts.md for how the views of two members can differ, and for how long.
+// See docs/concepts/membership.md for how the views of two members can differ, and for how long.
 //
 // # Stopping a node
 //

@@ -55,7 +55,7 @@ func (c claim) relate(o claim) relation {
 	return otherID
 }
 
-// The encoding of a claim in a handshake: see docs/protocol.md.
+// The encoding of a claim in a handshake: see docs/internals/protocol.md.
 const (
 	claimMagic  = "R"
 	claimHead   = len(claimMagic) + 1 + 8

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# operators.sh: write the transcripts of docs/cli.md.
+# operators.sh: write the transcripts of docs/how-to/diagnose-a-partition.md.
 #
 # It runs five nodes in network namespaces, kills one, cuts one off from the others and
 # removes one, asks what an operator would ask, and puts what the commands print below the
@@ -8,7 +8,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-page=docs/cli.md
+page=docs/how-to/diagnose-a-partition.md
 work=$(mktemp -d)
 run=clk$$ # begins the name of each namespace
 nodes=(a b c d e)

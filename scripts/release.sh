@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Tags every released module at HEAD with one version, and prints the command
-# that publishes the tags. It pushes nothing. See docs/releasing.md.
+# that publishes the tags. It pushes nothing. See docs/internals/releasing.md.
 #
 #   scripts/release.sh v0.1.0
 set -euo pipefail

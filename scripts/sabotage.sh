@@ -57,16 +57,16 @@ fault docs 'the README runs a program that is gone' 'README.md:[0-9]+: cmd/demo:
 	"sed -i 's|go run ./cmd/clusterluck demo|go run ./cmd/demo|' README.md"
 fault docs 'the README gives a program a misspelt flag' 'README.md: .*there is no flag --node$' \
 	"sed -i 's/--nodes 10,1000/--node 10,1000/' README.md"
-fault docs 'a page has a misspelt flag' 'cli.md: .*there is no flag --agrees' \
-	"sed -i 's/wait --nodes 4 --agree/wait --nodes 4 --agrees/' docs/cli.md"
-fault docs 'a page has a command that is gone' 'cli.md: .*there is no such command' \
-	"sed -i 's/clusterluck cookie rotate/clusterluck cookie turn/' docs/cli.md"
-fault docs 'a page hands a program a file that is gone' 'docs/start.md:[0-9]+: examples/shardmap/keys.txt: no such file' \
+fault docs 'a page has a misspelt flag' 'clusterluck.md: .*there is no flag --agrees' \
+	"sed -i 's/wait --nodes 4 --agree/wait --nodes 4 --agrees/' docs/reference/clusterluck.md"
+fault docs 'a page has a command that is gone' 'clusterluck.md: .*there is no such command' \
+	"sed -i 's/clusterluck cookie rotate/clusterluck cookie turn/' docs/reference/clusterluck.md"
+fault docs 'a page hands a program a file that is gone' 'docs/how-to/change-a-ring.md:[0-9]+: examples/shardmap/keys.txt: no such file' \
 	"git mv examples/shardmap/keys.txt examples/shardmap/names.txt"
-fault docs 'a page runs a benchmark that is gone' 'docs/security.md:[0-9]+: -bench Refuse: matches nothing' \
+fault docs 'a page runs a benchmark that is gone' 'docs/reference/connection-limits.md:[0-9]+: -bench Refuse: matches nothing' \
 	"sed -i 's/func BenchmarkRefuse/func BenchmarkReject/' transport/internal/session/*_test.go"
 fault docs 'a page links to a file that is gone' 'leads to no file' \
-	"git mv docs/vectorclock.md docs/clock.md"
+	"git mv docs/concepts/vector-clocks.md clock.md"
 
 fault docs 'a package imports one above it' 'transport must not import it: arrows point down only' \
 	"printf 'package transport\n\nimport _ \"github.com/clusterluck/clusterluck/membership\"\n' >transport/up.go"

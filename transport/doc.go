@@ -12,7 +12,7 @@
 //
 // Every connection is authenticated and encrypted with keys derived from the
 // cookie, a secret shared by the cluster. No message is read before the handshake
-// succeeds. See docs/security.md for the threat model and docs/wire-format.md for
+// succeeds. See docs/concepts/security.md for the threat model and docs/internals/wire-format.md for
 // the protocol.
 //
 // # Guarantees

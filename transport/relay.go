@@ -60,7 +60,7 @@ func (r *Relay) validate() error {
 	return nil
 }
 
-// relayName is the name of the relay service. docs/wire-format.md specifies its calls.
+// relayName is the name of the relay service. docs/internals/wire-format.md specifies its calls.
 const relayName = "$relay"
 
 // relayLeave is the body of a call that asks the peer to close a relayed link.

@@ -26,7 +26,10 @@ func deployed(t *testing.T, name string) string {
 
 // The secret files that the manual creates in a clone must not end up in an image or a commit.
 func TestSecretsStayOutOfImagesAndCommits(t *testing.T) {
-	pages := deployed(t, "../docs/deployment.md") + deployed(t, "../docs/operations.md")
+	var pages string
+	for _, guide := range []string{"deploy-with-systemd", "deploy-on-kubernetes", "monitor", "rotate-the-cookie"} {
+		pages += deployed(t, "../docs/how-to/"+guide+".md")
+	}
 	made := regexp.MustCompile(` (?:--file |>)([a-z.]+)`).FindAllStringSubmatch(pages, -1)
 	if len(made) < 5 {
 		t.Errorf("only %d files were found on the pages", len(made))

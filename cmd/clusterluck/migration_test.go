@@ -9,10 +9,10 @@ import (
 
 var codeSpan = regexp.MustCompile("`([^`\n]+)`")
 
-// migrationPage returns the pieces of code on docs/migration.md.
+// migrationPage returns the pieces of code on docs/reference/javascript.md.
 func migrationPage(t *testing.T) (text string, code []string) {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/migration.md")
+	page, err := os.ReadFile("../../docs/reference/javascript.md")
 	if err != nil {
 		t.Fatal(err)
 	}

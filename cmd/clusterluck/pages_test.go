@@ -70,7 +70,7 @@ func documented(t *testing.T) map[string][]string {
 // Every command shown in the documentation must have a valid name, flags and arguments.
 func TestPagesNameCommandsThatExist(t *testing.T) {
 	calls := documented(t)
-	for _, where := range []string{"README.md: go run ./cmd/clusterluck demo", "cli.md: `clusterluck status`"} {
+	for _, where := range []string{"README.md: go run ./cmd/clusterluck demo", "clusterluck.md: `clusterluck status`"} {
 		if _, ok := calls[where]; !ok {
 			t.Errorf("%s was not found, so other commands may have been missed too", where)
 		}

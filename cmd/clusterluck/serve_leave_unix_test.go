@@ -17,7 +17,7 @@ import (
 	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
-// A deployment runs the recipe for changing pod names in docs/deployment.md as local processes.
+// A deployment runs the recipe for changing pod names in docs/how-to/deploy-on-kubernetes.md as local processes.
 type deployment struct {
 	t      *testing.T
 	args   []string
@@ -26,10 +26,10 @@ type deployment struct {
 }
 
 func newDeployment(t *testing.T) *deployment {
-	_, section, _ := strings.Cut(deployed(t, "../docs/deployment.md"), "### Pods whose names change")
+	_, section, _ := strings.Cut(deployed(t, "../docs/how-to/deploy-on-kubernetes.md"), "## Pods whose names change")
 	m := regexp.MustCompile(`args:\n\s+- serve\n((?:\s+- \S+\n)+)`).FindStringSubmatch(section)
 	if m == nil {
-		t.Fatal("docs/deployment.md has no arguments for pods whose names change")
+		t.Fatal("docs/how-to/deploy-on-kubernetes.md has no arguments for pods whose names change")
 	}
 	return &deployment{t: t, args: strings.Fields(strings.ReplaceAll(m[1], "- ", "")), cookie: cookieFile(t), pods: make(map[string]*process)}
 }

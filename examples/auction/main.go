@@ -5,7 +5,7 @@
 //	go run ./examples/auction
 //	go run ./examples/auction -postgres postgres://localhost/test
 //
-// The application is auction.go, which you can copy; docs/entities.md explains it. This file
+// The application is auction.go, which you can copy; docs/concepts/entities.md explains it. This file
 // starts the processes, and sale.go bids and checks from a fourth member, which hosts nothing.
 // The default store is a temporary SQLite file. In PostgreSQL, the program leaves its rows in
 // the tables auction_example and auction_example_queue.

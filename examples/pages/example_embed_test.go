@@ -22,7 +22,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// This example, shown in docs/embedding.md, adds traces, metrics and the live page.
+// This example, shown in docs/how-to/embed-a-node.md, adds traces, metrics and the live page.
 func Example_embed() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -55,7 +55,8 @@ func Example_embed() {
 	// ui 200
 }
 
-// This example, shown in docs/embedding.md, sets kernel options and refuses a request.
+// This example sets kernel options and refuses a request. It is shown in
+// docs/how-to/embed-a-node.md and docs/how-to/intercept-requests.md.
 func Example_interceptor() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -94,7 +95,8 @@ func Example_interceptor() {
 	// Output: true true
 }
 
-// This example, shown in docs/embedding.md, finds a seed in a registry and follows the ring.
+// This example finds a seed in a registry and follows the ring. It is shown in
+// docs/how-to/configure-a-node.md and docs/how-to/follow-ring-changes.md.
 func Example_ringChanges() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()

@@ -57,7 +57,7 @@ func Example_counter() {
 	// Output: 1 <nil> 1
 }
 
-// The following kinds and examples are shown in docs/entities.md.
+// The following kinds and examples are shown in docs/concepts/entities.md and under docs/how-to.
 
 type Cart struct {
 	Items []string // only exported fields are kept

@@ -16,7 +16,7 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// What follows is a second implementation, written from docs/ring-format.md
+// What follows is a second implementation, written from docs/internals/ring-format.md
 // and linked from there. The tests below compare it with the package.
 
 const golden = 0x9e3779b97f4a7c15 // 2^64 divided by the golden ratio
@@ -114,7 +114,7 @@ func fingerprint(layout, points, probes uint64, nodes ...[]byte) [16]byte {
 	return xxh3.Hash128(b).Bytes() // big-endian
 }
 
-// The points and answers that docs/ring-format.md lists.
+// The points and answers that docs/internals/ring-format.md lists.
 func Example_format() {
 	fmt.Printf("%016x %011x %011x %011x\n", xxh3.HashString("a"), point("a", 0), point("a", 1), point("a", 159))
 	fmt.Println(label("a_1"))

@@ -14,7 +14,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// member runs a node that counts visits. It is shown in docs/start.md.
+// member runs a node that counts visits. It is shown in docs/tutorials/tour.md.
 func member(ctx context.Context, id, addr, cookie, dir string, join ...string) (*membership.Cluster, error) {
 	node, err := membership.Start(ctx, membership.Config{
 		ID:     id,     // stable across restarts
@@ -41,7 +41,7 @@ func member(ctx context.Context, id, addr, cookie, dir string, join ...string) (
 	return node, nil
 }
 
-// This example, shown in docs/start.md, routes calls to the owner of a key, and then
+// This example, shown in docs/tutorials/tour.md, routes calls to the owner of a key, and then
 // moves an entity between the two members.
 func Example_member() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)

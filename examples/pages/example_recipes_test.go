@@ -17,7 +17,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 )
 
-// The kinds of this file are shown in docs/recipes.md.
+// The kinds of this file are shown in the guides under docs/how-to.
 
 type Reservation struct {
 	Order string // the key to reply to

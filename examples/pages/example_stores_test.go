@@ -13,7 +13,7 @@ import (
 	_ "modernc.org/sqlite"
 )
 
-// This example is shown in docs/stores.md.
+// This example is shown in docs/how-to/use-sqlite.md.
 func Example_sqlite() {
 	ctx := context.Background()
 	dir, err := os.MkdirTemp("", "example")
@@ -36,7 +36,7 @@ func Example_sqlite() {
 	// Output: {0 0 0s 0s} <nil>
 }
 
-// This example, shown in docs/stores.md, needs a database, so it is only compiled.
+// This example, shown in docs/how-to/use-postgresql.md, needs a database, so it is only compiled.
 func Example_postgres() {
 	ctx := context.Background()
 

@@ -77,7 +77,7 @@ const usage = `
 ## Repeating a check
 
 ` + "`go run ./fuzz/reliability -only NAME`" + ` runs a check and updates its row. [The ledger](fuzz/reliability/ledger.json) has all the counts.
-[CI](docs/testing.md#tiers) runs shorter versions of every check except ci-faults and the [mutation tests](docs/testing.md#testing-the-tests).
+[CI](docs/internals/testing.md#tiers) runs shorter versions of every check except ci-faults and the [mutation tests](docs/internals/testing.md#testing-the-tests).
 These are the commands, with their running times on two shared cores:
 
 `

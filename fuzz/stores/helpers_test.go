@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -91,12 +92,19 @@ func eventually(t testing.TB, limit time.Duration, f func() error) {
 // manualBlock returns the code block of the manual that has the given language and starts with prefix.
 func manualBlock(t *testing.T, language, prefix string) string {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/stores.md")
+	pages, err := filepath.Glob("../../docs/*/*.md")
 	must(t, err)
-	_, rest, ok := strings.Cut(string(page), "```"+language+"\n"+prefix)
-	if !ok {
-		t.Fatalf("the manual has no %s block that starts with %s", language, prefix)
+	var blocks []string
+	for _, name := range pages {
+		page, err := os.ReadFile(name)
+		must(t, err)
+		if _, rest, ok := strings.Cut(string(page), "```"+language+"\n"+prefix); ok {
+			block, _, _ := strings.Cut(rest, "```")
+			blocks = append(blocks, prefix+block)
+		}
 	}
-	block, _, _ := strings.Cut(rest, "```")
-	return prefix + block
+	if len(blocks) != 1 {
+		t.Fatalf("got %d pages with a %s block that starts with %s, want 1", len(blocks), language, prefix)
+	}
+	return blocks[0]
 }

@@ -10,7 +10,7 @@
 // package. It lacks two guarantees of a Ring, because the original systems do: the
 // order of the nodes can matter, and adding a node can move keys between the other
 // nodes. It has no list of replicas, because these systems disagree about which
-// server comes next after a failure. See docs/switching.md.
+// server comes next after a failure. See docs/how-to/switch-from-another-system.md.
 //
 // The package imports the standard library, hashring and cespare/xxhash.
 package compat

@@ -195,21 +195,22 @@ func TestCheckLinks(t *testing.T) {
 	})
 }
 
-// checkIndex finds pages below docs that the README does not link to. A link
-// to a subdirectory of docs covers the pages in it.
+// checkIndex finds pages below docs that the manual's index does not link to. A link
+// to docs/benchmarks covers the generated pages in it.
 func checkIndex(repo *tree) []string {
-	const index = "README.md"
+	const index, generated = "docs/README.md", "docs/benchmarks"
 	if !exists(repo, index) {
 		return []string{index + ": no such file"}
 	}
-	reached := map[string]bool{}
+	reached := map[string]bool{index: true}
 	for _, l := range parsePage(index, read(repo, index)).links() {
 		file, _, _ := page{name: index}.resolve(l.target)
-		reached[file] = file != "docs"
+		reached[file] = true
 	}
 	var findings []string
 	for _, p := range repo.pages {
-		if below(p.name, "docs") && !reached[p.name] && !reached[path.Dir(p.name)] {
+		listed := reached[p.name] || below(p.name, generated) && reached[generated]
+		if below(p.name, "docs") && !listed {
 			findings = append(findings, p.name+": no link from "+index)
 		}
 	}
@@ -221,21 +222,21 @@ func TestCheckIndex(t *testing.T) {
 		{
 			name: "every page is listed",
 			tree: map[string]string{
-				"README.md": "[a](docs/a.md#x) [b](docs/d/b.md) [e](docs/e/)",
-				"docs/a.md": "", "docs/d/b.md": "", "docs/e/c.md": "", "other.md": "",
+				"docs/README.md": "[a](a.md#x) [b](d/b.md) [e](benchmarks/)",
+				"docs/a.md":      "", "docs/d/b.md": "", "docs/benchmarks/c.md": "", "other.md": "",
 			},
 		},
 		{
 			name:  "one is forgotten",
-			tree:  map[string]string{"README.md": "[a](docs/a.md)", "docs/a.md": "", "docs/d/b.md": ""},
+			tree:  map[string]string{"docs/README.md": "[a](a.md)", "README.md": "[b](docs/d/b.md)", "docs/a.md": "", "docs/d/b.md": ""},
 			wants: []string{"docs/d/b.md: no link"},
 		},
 		{
-			name:  "a link to docs itself covers no page",
-			tree:  map[string]string{"README.md": "[all](docs/)", "docs/a.md": ""},
-			wants: []string{"docs/a.md: no link"},
+			name:  "a link to a directory of guides covers no page",
+			tree:  map[string]string{"docs/README.md": "[all](how-to/)", "docs/how-to/a.md": ""},
+			wants: []string{"docs/how-to/a.md: no link"},
 		},
-		{name: "no index", tree: map[string]string{"docs/a.md": ""}, wants: []string{"README.md: no such file"}},
+		{name: "no index", tree: map[string]string{"docs/a.md": ""}, wants: []string{"docs/README.md: no such file"}},
 	})
 }
 

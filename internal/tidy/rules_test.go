@@ -14,7 +14,7 @@ type module struct {
 	dir      string   // below the repository's root
 	goLine   string   // the go directive
 	work     bool     // listed in go.work
-	released bool     // pins its siblings instead of replacing them; see docs/releasing.md
+	released bool     // pins its siblings instead of replacing them; see docs/internals/releasing.md
 	siblings []string // modules of this repository that it may require, by dir
 	direct   []string // other modules that its go.mod may require directly
 	linked   []string // other modules that its packages and tests may be built from
@@ -88,7 +88,7 @@ type packageRule struct {
 	noClock  bool     // must take the time as an argument
 }
 
-// packageRules are the arrows of docs/ARCHITECTURE.md. They point down: a
+// packageRules are the arrows of docs/internals/architecture.md. They point down: a
 // package lists the packages below it.
 var packageRules = []packageRule{
 	{

@@ -33,7 +33,7 @@ type Host struct {
 	end    context.CancelFunc
 	closed chan struct{} // closed when the host has released its states
 
-	// The parts own all state and locks, and are set once, by assemble. docs/ARCHITECTURE.md
+	// The parts own all state and locks, and are set once, by assemble. docs/internals/architecture.md
 	// describes them.
 	mode      mode
 	table     *table.Table

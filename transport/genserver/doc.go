@@ -57,7 +57,7 @@
 // goroutine that delivers it, and [HandleBorrowed] reuses the memory of large requests.
 //
 // The package imports only transport, transport/wire and the standard library. Its
-// message format is specified in docs/wire-format.md.
+// message format is specified in docs/internals/wire-format.md.
 //
 // Replies to queued remote calls share a write. A reply waits for at most 1 ms if the
 // handler of a later message is slow.

@@ -57,7 +57,7 @@ func serve(cookie string) error {
 	return err
 }
 
-// The example of docs/start.md: one call, to a server here and to one in another
+// The example of docs/tutorials/tour.md: one call, to a server here and to one in another
 // process.
 func TestHelloIsAnsweredByAnotherProcess(t *testing.T) {
 	self, err := os.Executable()

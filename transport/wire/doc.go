@@ -1,7 +1,7 @@
 // Package wire encodes and decodes the protocol between nodes: preambles, record
 // headers, frames, messages and CBOR bodies. It works on byte slices only, and
 // does no I/O, timing or cryptography. The format is specified in
-// docs/wire-format.md.
+// docs/internals/wire-format.md.
 //
 // A frame is a 4-byte length followed by one message, the CBOR array [kind, ...].
 // [Append] encodes any [Msg] as a frame, and functions such as [AppendCall]

@@ -41,7 +41,7 @@ func (k Kind) Known() bool {
 	return k >= KindCall && k <= KindDropped || k == KindBlocked || k == KindRelease
 }
 
-// String returns the name of the kind as in docs/wire-format.md, such as "CALL",
+// String returns the name of the kind as in docs/internals/wire-format.md, such as "CALL",
 // or "kind N" if it is unknown.
 func (k Kind) String() string {
 	switch k {

@@ -9,7 +9,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 )
 
-// schema is the table of docs/wire-format.md, a letter an element behind the
+// schema is the table of docs/internals/wire-format.md, a letter an element behind the
 // kind: u an unsigned integer, 4 one of 32 bits, i an index, n a name or
 // an index, B a body, C a chunk, E data or null, H a header or null,
 // c a code, t a text, s a name, D names.

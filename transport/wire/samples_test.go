@@ -126,7 +126,7 @@ func random(rnd *rand.Rand) wire.Msg {
 	return m
 }
 
-// elements returns what docs/wire-format.md says that m's array holds: uint64,
+// elements returns what docs/internals/wire-format.md says that m's array holds: uint64,
 // string, []byte, nil and arrays of these.
 func elements(m *wire.Msg) []any {
 	k := uint64(m.Kind)

@@ -21,5 +21,5 @@
 // a file that has several writers. New logs a warning on those.
 //
 // The writes that arrive during a transaction share the next one, and its fsync. See
-// docs/stores.md for the tables and their maintenance.
+// docs/reference/stores.md for the tables and their maintenance.
 package sqlitestore

@@ -18,5 +18,5 @@
 // whichever node supplied that. A removed node therefore cannot restore itself, or spread the
 // changes that it has made since.
 //
-// One goroutine owns a Node. See docs/protocol.md for the message sequences.
+// One goroutine owns a Node. See docs/internals/protocol.md for the message sequences.
 package core

@@ -191,7 +191,7 @@ func detection(seed uint64, how string, sparse bool, n int) (took []time.Duratio
 }
 
 // How often a node that lives is taken for dead, by Alpha and by what is wrong in a
-// cluster of 64: docs/design.md has the results. Each run is a minute.
+// cluster of 64: docs/internals/design.md has the results. Each run is a minute.
 func BenchmarkAlpha(b *testing.B) {
 	for _, trouble := range []string{"loss=25%", "loss=40%", "pauses=3s"} {
 		for _, alpha := range []float64{0.25, 0.5, 0.75, 1, 1.5, 2} {

@@ -9,7 +9,7 @@
 // [Merge] is a join: members that received the same entries, in any order and any
 // number of times, have the same table. A removal stays in the table as a tombstone,
 // so an old message or a returning member cannot undo it. Only a collection, which
-// package core coordinates, deletes tombstones. See docs/design.md.
+// package core coordinates, deletes tombstones. See docs/internals/design.md.
 //
 // Entries are immutable, so any number of goroutines and simulated members may share
 // one. A [Table] and an [Author] are not safe for concurrent use.

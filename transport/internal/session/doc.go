@@ -26,5 +26,5 @@
 // Errors have no package prefix, because users receive them through package transport,
 // which adds its own.
 //
-// See docs/security.md for the threat model.
+// See docs/concepts/security.md for the threat model.
 package session

@@ -1,0 +1,112 @@
+package tidy_test
+
+import (
+	"fmt"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// pageReference matches the path of a page from the repository's root, and its anchor.
+var pageReference = regexp.MustCompile(`\b(docs/[\w/-]+\.md)(?:#([\w-]+))?`)
+
+// forwardingPages exist only because released programs and manifests name them.
+var forwardingPages = []string{"docs/deployment.md", "docs/operations.md"}
+
+// checkReferences finds references to missing pages or headings in the files that are
+// not pages: in comments, messages, help texts, scripts and alert rules.
+func checkReferences(repo *tree) (findings []string) {
+	names := files(repo, func(name string) bool {
+		// The tests of this package name pages that exist only in their planted trees.
+		planted := below(name, "internal/tidy") && strings.HasSuffix(name, "_test.go")
+		return path.Ext(name) != ".md" && !planted
+	})
+	for _, name := range names {
+		text := read(repo, name)
+		if !strings.Contains(text, "docs/") || strings.Contains(text, "\x00") {
+			continue
+		}
+		for i, line := range strings.Split(text, "\n") {
+			if !strings.Contains(line, "docs/") {
+				continue
+			}
+			for _, m := range pageReference.FindAllStringSubmatch(line, -1) {
+				if fault := referenceFault(repo, m[1], m[2]); fault != "" {
+					findings = append(findings, fmt.Sprintf("%s:%d: %s: %s", name, i+1, m[0], fault))
+				}
+			}
+		}
+	}
+	return findings
+}
+
+// referenceFault returns what is wrong with a reference to a page, or "".
+func referenceFault(repo *tree, file, anchor string) string {
+	switch {
+	case !exists(repo, file):
+		return "no such page"
+	case slices.Contains(forwardingPages, file):
+		return "the page has moved; see docs/README.md"
+	case anchor != "" && !slices.Contains(parsePage(file, read(repo, file)).anchors(), anchor):
+		return "no such heading"
+	}
+	return ""
+}
+
+func TestCheckReferences(t *testing.T) {
+	check(checkReferences).run(t, []planted{
+		{
+			name: "references that resolve",
+			tree: map[string]string{
+				"docs/how-to/a.md": "# A\n## Two words\n",
+				"a/a.go":           "// See docs/how-to/a.md.\npackage a\n",
+				"deploy/a.yaml":    "url: https://example.com/blob/main/docs/how-to/a.md#two-words\n",
+			},
+		},
+		{
+			name: "a comment, a message, an alert and a script",
+			tree: map[string]string{
+				"docs/a.md": "# A\n", "docs/operations.md": "",
+				"a/a.go":        "// See docs/b.md.\npackage a\nconst m = \"failed: see docs/a.md#b\"\n",
+				"deploy/a.yaml": "url: https://example.com/blob/main/docs/a.md#c\n",
+				"scripts/a.sh":  "page=docs/operations.md\n",
+			},
+			wants: []string{
+				"a/a.go:1: docs/b.md: no such page", "a/a.go:3: docs/a.md#b: no such heading",
+				"deploy/a.yaml:1: docs/a.md#c: no such heading", "scripts/a.sh:1: docs/operations.md: the page has moved",
+			},
+		},
+	})
+}
+
+var runbookURL = regexp.MustCompile(`(?m)^ +runbook_url: \S+/docs/\S+\.md\b`)
+
+// checkRunbooks finds alerts that link to no page. checkReferences follows the links.
+func checkRunbooks(repo *tree) (findings []string) {
+	const rules = "deploy/alerts.yaml"
+	if !exists(repo, rules) {
+		return []string{rules + ": no such file"}
+	}
+	for _, alert := range strings.Split(read(repo, rules), "- alert: ")[1:] {
+		if !runbookURL.MatchString(alert) {
+			name, _, _ := strings.Cut(alert, "\n")
+			findings = append(findings, rules+": "+name+" has no runbook_url that leads to the manual")
+		}
+	}
+	return findings
+}
+
+func TestCheckRunbooks(t *testing.T) {
+	check(checkRunbooks).run(t, []planted{
+		{
+			name: "the second of two alerts has no link",
+			tree: map[string]string{
+				"deploy/alerts.yaml": "- alert: A\n  runbook_url: https://example.com/docs/a.md#a\n- alert: B\n  summary: b\n",
+			},
+			wants: []string{"deploy/alerts.yaml: B has no runbook_url"},
+		},
+		{name: "the rules were renamed", wants: []string{"deploy/alerts.yaml: no such file"}},
+	})
+}
