@@ -44,6 +44,9 @@ func newMode(ctx context.Context, o options, log *slog.Logger) (mode, error) {
 	case o.store == nil:
 		return memoryMode{}, nil
 	case o.txStore == nil: // a kind without handlers needs no queue
+		if err := checkCopyFinished(ctx, o.store); err != nil {
+			return nil, err
+		}
 		own := &store.OptionalRecords{Backend: swapBackend{o.store, store.OwnKind}}
 		client := store.NewClient(swapBackend{o.store, o.name})
 		checked := health.Store{Client: client, Identity: own, Records: own, Optional: own}

@@ -20,6 +20,7 @@ type statements struct {
 	anyDue, claim, backlog, pending, retry, drop string
 
 	leaseStatements
+	bulkStatements
 }
 
 func newStatements(t table) *statements {
@@ -84,6 +85,7 @@ func newStatements(t table) *statements {
 		drop:  fill(`DELETE FROM {queue} WHERE id = $1`),
 
 		leaseStatements: newLeaseStatements(fill),
+		bulkStatements:  newBulkStatements(fill),
 	}
 }
 

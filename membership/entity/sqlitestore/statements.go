@@ -15,6 +15,7 @@ type statements struct {
 	anyDue, claim, backlog, pending, retry, drop string
 
 	leaseStatements
+	bulkStatements
 }
 
 func newStatements(table string) *statements {
@@ -73,5 +74,6 @@ func newStatements(table string) *statements {
 		drop:  fill(`DELETE FROM {queue} WHERE id = ?1`),
 
 		leaseStatements: newLeaseStatements(fill),
+		bulkStatements:  newBulkStatements(fill),
 	}
 }

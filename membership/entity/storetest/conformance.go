@@ -16,7 +16,7 @@ import (
 )
 
 // Conformance checks that a store keeps the contract of [entity.Store], and those
-// of [entity.TxStore], [entity.Scanner] and [entity.QueueAdmin] if it implements
+// of [entity.TxStore] and the other optional interfaces if it implements
 // them. Each subtest calls open, which must return an empty store. The suite makes
 // about two thousand writes, from up to 8 goroutines. For a TxStore it also waits
 // twice for 2 seconds, until a message is due.
@@ -64,6 +64,7 @@ var checks = []struct {
 	{"Kinds", optional(checkKinds)},
 	{"QueueAdmin", optional(checkQueueAdmin)},
 	{"Scan", optional(checkScan)},
+	{"Bulk", optional(checkBulk)},
 }
 
 var errNotImplemented = errors.New("the store does not implement this optional interface")

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 )
@@ -14,25 +15,88 @@ import (
 // and clock. The functions that take a [Backend] need that of OwnKind.
 const OwnKind = "$store"
 
+const (
+	idKey = "id"
+	idLen = 8
+
+	// copyingID replaces the ID of a store while it is the destination of a copy. No random ID is in
+	// lower case.
+	copyingID = "copying"
+)
+
+// ErrUnfinishedCopy reports a store that may lack rows.
+var ErrUnfinishedCopy = fmt.Errorf("%w: the Store is the destination of a copy that has not finished; run entity.CopyStore again", protocol.ErrConfig)
+
 // Identify returns the random ID of a store, which it creates if the store has none. Its error
-// wraps ErrStore.
+// is [ErrUnfinishedCopy], or wraps ErrStore.
 func Identify(ctx context.Context, b Backend) (string, error) {
-	const key, length = "id", 8
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	for {
-		r, err := b.Fetch(ctx, key)
-		if err == nil && len(r.State) == 0 {
-			r.State = []byte(rand.Text()[:length])
-			_, err = b.Commit(ctx, Commit{Key: key, Old: r.Version, State: r.State})
+		id, err := ReadID(ctx, b)
+		if err == nil && id.Name == "" {
+			id, err = id.replace(ctx, b, newID())
 		}
 		switch {
+		case err == nil && id.Unfinished():
+			return "", ErrUnfinishedCopy
 		case err == nil:
-			return string(r.State), nil
+			return id.Name, nil
 		case !errors.Is(err, protocol.ErrConflict): // after a conflict, another host has created it
 			return "", fmt.Errorf("%w: cannot read or create the ID of the Store: %w", protocol.ErrStore, describe(ctx, err, Timeout))
 		}
 	}
+}
+
+// An ID is the record that identifies a store.
+type ID struct {
+	Name    string // empty if the store has no ID yet
+	version uint64
+}
+
+func newID() string { return rand.Text()[:idLen] }
+
+// ReadID returns the ID of a store, without creating one.
+func ReadID(ctx context.Context, b Backend) (ID, error) {
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	defer cancel()
+	r, err := b.Fetch(ctx, idKey)
+	return ID{Name: string(r.State), version: r.Version}, err
+}
+
+// Unfinished reports whether a copy to the store has begun, and not ended.
+func (id ID) Unfinished() bool { return id.Name == copyingID }
+
+// BeginCopy marks the store as unfinished, unless its ID has changed since id was read.
+func (id ID) BeginCopy(ctx context.Context, b Backend) (ID, error) {
+	return id.replace(ctx, b, copyingID)
+}
+
+// EndCopy gives the store a new ID, unless another copy has begun since the one that returned id.
+func (id ID) EndCopy(ctx context.Context, b Backend) error {
+	_, err := id.replace(ctx, b, newID())
+	if errors.Is(err, protocol.ErrConflict) {
+		return fmt.Errorf("another copy to this store has begun: %w", err)
+	}
+	return err
+}
+
+func (id ID) replace(ctx context.Context, b Backend, name string) (ID, error) {
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	defer cancel()
+	version, err := b.Commit(ctx, Commit{Key: idKey, Old: id.version, State: []byte(name)})
+	return ID{Name: name, version: version}, err
+}
+
+// CheckFinished returns [ErrUnfinishedCopy] if the store is known to be one. It serves a kind without
+// handlers, which starts even if its store is unavailable or rejects [OwnKind], and so waits only briefly.
+func CheckFinished(ctx context.Context, b Backend) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	if id, err := ReadID(ctx, b); err == nil && id.Unfinished() {
+		return ErrUnfinishedCopy
+	}
+	return nil
 }
 
 // A mark is a random string that one host writes and another reads, to prove that they share a live

@@ -1,0 +1,270 @@
+package entity
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+)
+
+const (
+	// copyTimeout limits the reading and writing of one page, so that a silent store ends a copy.
+	copyTimeout = time.Minute
+
+	// copyLogInterval is the time between two reports of a copy's progress.
+	copyLogInterval = 5 * time.Second
+)
+
+// A CopyConfig describes the work of [CopyStore].
+type CopyConfig struct {
+	// From is the source, which is only read. It must be a [BulkStore].
+	From Store
+
+	// To is the destination. It must be a [BulkStore].
+	To Store
+
+	// Logger receives the progress, every 5 seconds. The default is [slog.Default].
+	Logger *slog.Logger
+}
+
+// CopyStats counts the contents of a store.
+type CopyStats struct {
+	// States and Deleted are the numbers of keys with and without a state.
+	States, Deleted int
+
+	// Messages and Alarms are the numbers of rows in the queue.
+	Messages, Alarms int
+}
+
+// CopyStore copies all kinds of a stopped service to an empty store: the states with their versions
+// and receipts, the deleted keys, and the messages and alarms with their times and attempts. Fencing
+// tokens therefore keep growing. The destination gets an identity of its own, so hosts of the two
+// stores refuse to work together. CopyStore holds a few MiB of rows at a time.
+//
+// It then reads both stores again, and fails if they differ, as when a host was still running. Until
+// that check has passed, [Start] refuses the destination. After an error or a crash, call CopyStore
+// again: it erases the unfinished copy, and starts over.
+//
+// CopyStore overwrites nothing else. If the destination has rows, it succeeds if they equal those of
+// the source, and otherwise returns an error that wraps [ErrConfig]. So does an empty source.
+func CopyStore(ctx context.Context, c CopyConfig) (CopyStats, error) {
+	from, fromOK := c.From.(BulkStore)
+	to, toOK := c.To.(BulkStore)
+	if !fromOK || !toOK {
+		return CopyStats{}, fmt.Errorf("entity: copy store: %w: From and To must each be a BulkStore, such as that of pgstore.NewTx, but they are a %T and a %T",
+			ErrConfig, c.From, c.To)
+	}
+	log := cmp.Or(c.Logger, slog.Default())
+	stats, err := copyStore(ctx, copyEnd{from, "source", log}, copyEnd{to, "destination", log})
+	if err != nil {
+		return CopyStats{}, fmt.Errorf("entity: copy store: %w", err)
+	}
+	return stats, nil
+}
+
+func copyStore(ctx context.Context, from, to copyEnd) (CopyStats, error) {
+	source, err := from.inspect(ctx)
+	if err != nil {
+		return CopyStats{}, err
+	}
+	destination, err := to.inspect(ctx)
+	switch {
+	case err != nil:
+		return CopyStats{}, err
+	case source.id.Unfinished():
+		return CopyStats{}, fmt.Errorf("%w: the source is itself an unfinished copy; are From and To swapped?", ErrConfig)
+	case source.empty:
+		return CopyStats{}, fmt.Errorf("%w: the source is empty; check its address and table, and that From and To are not swapped", ErrConfig)
+	case source.id.Name != "" && source.id.Name == destination.id.Name:
+		return CopyStats{}, fmt.Errorf("%w: the destination is the source itself, or a backup of it", ErrConfig)
+	case !destination.empty && !destination.id.Unfinished():
+		return confirmEarlierCopy(ctx, from, to)
+	}
+
+	// The version of the ID also keeps an earlier copy that is still running from finishing.
+	id, err := destination.id.BeginCopy(ctx, to.own())
+	if err != nil {
+		return CopyStats{}, fmt.Errorf("mark the destination: %w", err)
+	}
+	if _, err := to.walk(ctx, "erasing an unfinished copy", to.DeleteRows); err != nil {
+		return CopyStats{}, fmt.Errorf("erase the unfinished copy: %w", err)
+	}
+	copied, err := from.walk(ctx, "copying", func(ctx context.Context, rows Rows) error {
+		if err := to.WriteRows(ctx, rows); err != nil {
+			return fmt.Errorf("write to the destination: %w", err)
+		}
+		return nil
+	})
+	if err != nil {
+		return CopyStats{}, err
+	}
+	if err := errors.Join(to.verify(ctx, copied), from.verify(ctx, copied)); err != nil {
+		return CopyStats{}, err
+	}
+	if err := id.EndCopy(ctx, to.own()); err != nil {
+		return CopyStats{}, fmt.Errorf("mark the copy as finished: %w", err)
+	}
+	return copied.CopyStats, nil
+}
+
+// confirmEarlierCopy succeeds if the destination holds a finished copy that no host has changed.
+func confirmEarlierCopy(ctx context.Context, from, to copyEnd) (CopyStats, error) {
+	want, err := from.walk(ctx, "comparing", nil)
+	if err != nil {
+		return CopyStats{}, err
+	}
+	got, err := to.walk(ctx, "comparing", nil)
+	if err != nil {
+		return CopyStats{}, err
+	}
+	if got != want {
+		return CopyStats{}, fmt.Errorf("%w: the destination is not empty, and its rows (%v) differ from those of the source; nothing was changed", ErrConfig, got.CopyStats)
+	}
+	return got.CopyStats, nil
+}
+
+// checkCopyFinished refuses the destination of an unfinished copy, for a kind without handlers.
+func checkCopyFinished(ctx context.Context, s Store) error {
+	if _, ok := s.(BulkStore); !ok {
+		return nil
+	}
+	return store.CheckFinished(ctx, swapBackend{s, store.OwnKind})
+}
+
+// String returns the counts in words.
+func (s CopyStats) String() string {
+	return fmt.Sprintf("%d states, %d deleted keys, %d messages, %d alarms", s.States, s.Deleted, s.Messages, s.Alarms)
+}
+
+// A copyEnd is the source or the destination of a copy.
+type copyEnd struct {
+	BulkStore
+	role string
+	log  *slog.Logger
+}
+
+func (e copyEnd) own() store.Backend { return swapBackend{e.BulkStore, store.OwnKind} }
+
+// An inspection is the condition of a store before a copy.
+type inspection struct {
+	id    store.ID
+	empty bool
+}
+
+func (e copyEnd) inspect(ctx context.Context) (inspection, error) {
+	id, err := store.ReadID(ctx, e.own())
+	if err != nil {
+		return inspection{}, fmt.Errorf("read the %s: %w", e.role, err)
+	}
+	found := errors.New("found a row")
+	_, err = e.walk(ctx, "inspecting", func(context.Context, Rows) error { return found })
+	if err == found {
+		return inspection{id: id}, nil
+	}
+	return inspection{id: id, empty: true}, err
+}
+
+// verify returns an error unless the store holds exactly the rows that were copied.
+func (e copyEnd) verify(ctx context.Context, copied digest) error {
+	got, err := e.walk(ctx, "verifying", nil)
+	if err == nil && got != copied {
+		return fmt.Errorf("the %s has changed during the copy: copied %v, and it now differs with %v; stop all hosts, and copy again",
+			e.role, copied.CopyStats, got.CopyStats)
+	}
+	return err
+}
+
+// walk reads all rows, passes each page to visit unless that is nil, and returns their digest. It omits
+// the rows of store.OwnKind, which describe one database and its hosts.
+func (e copyEnd) walk(ctx context.Context, step string, visit func(context.Context, Rows) error) (digest, error) {
+	var d digest
+	var at walkPosition
+	logged := time.Now()
+	page := func() error {
+		ctx, cancel := context.WithTimeout(ctx, copyTimeout)
+		defer cancel()
+		rows, err := at.advance(ctx, e.BulkStore)
+		if err != nil {
+			return fmt.Errorf("read the %s: %w", e.role, err)
+		}
+		rows.Records = slices.DeleteFunc(rows.Records, func(r StoredRecord) bool { return r.Kind == store.OwnKind })
+		rows.Queue = slices.DeleteFunc(rows.Queue, func(m Message) bool { return m.Kind == store.OwnKind })
+		d.add(rows)
+		if visit == nil || len(rows.Records)+len(rows.Queue) == 0 {
+			return nil
+		}
+		return visit(ctx, rows)
+	}
+	for !at.done {
+		if err := page(); err != nil {
+			return digest{}, err
+		}
+		if time.Since(logged) >= copyLogInterval {
+			logged = time.Now()
+			e.log.Info("entity store copy", "step", step, "store", e.role, "keys", d.States+d.Deleted, "messages", d.Messages, "alarms", d.Alarms)
+		}
+	}
+	return d, nil
+}
+
+// A walkPosition is a place in the records of a store, or in the queue that follows them.
+type walkPosition struct {
+	cursor        string
+	inQueue, done bool
+}
+
+// advance returns the next page.
+func (p *walkPosition) advance(ctx context.Context, s BulkStore) (rows Rows, err error) {
+	if p.inQueue {
+		rows.Queue, p.cursor, err = s.ReadQueue(ctx, p.cursor)
+		p.done = p.cursor == ""
+	} else {
+		rows.Records, p.cursor, err = s.ReadRecords(ctx, p.cursor)
+		p.inQueue = p.cursor == ""
+	}
+	return rows, err
+}
+
+// A digest summarizes a set of rows. It adds up their hashes, because each store has its own order.
+type digest struct {
+	CopyStats
+	sum uint64
+}
+
+// add omits the fields that a store may derive or lack: the ID of an alarm, and the time of a deletion.
+func (d *digest) add(rows Rows) {
+	for _, r := range rows.Records {
+		if len(r.State) > 0 {
+			d.States++
+		} else {
+			d.Deleted++
+		}
+		d.addRow(xxh3.HashString(r.Kind), xxh3.HashString(r.Key), xxh3.Hash(r.State), xxh3.Hash(r.Meta), r.Version)
+	}
+	for _, m := range rows.Queue {
+		if m.Method == "" {
+			d.Alarms++
+			m.ID = ""
+		} else {
+			d.Messages++
+		}
+		d.addRow(xxh3.HashString(m.ID), xxh3.HashString(m.Kind), xxh3.HashString(m.Key), xxh3.HashString(m.Method), xxh3.Hash(m.Body),
+			uint64(m.Created.UnixMicro()), uint64(m.Due.UnixMicro()), uint64(m.Attempts))
+	}
+}
+
+func (d *digest) addRow(fields ...uint64) {
+	row := make([]byte, 0, 64)
+	for _, field := range fields {
+		row = binary.BigEndian.AppendUint64(row, field)
+	}
+	d.sum += xxh3.Hash(row)
+}

@@ -1,0 +1,159 @@
+package pgstore
+
+import (
+	"context"
+	"database/sql"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+)
+
+// bulkStatements holds the SQL of the methods of [entity.BulkStore].
+type bulkStatements struct{ readRecords, readQueue, writeRecords, writeQueue, deleteRecords, deleteQueue string }
+
+func newBulkStatements(fill func(string) string) bulkStatements {
+	// page selects the first $2 rows after the ID $1, until their sizes reach $3.
+	page := func(columns, table, idType, size string) string {
+		return fill(`SELECT ` + columns + ` FROM (
+				SELECT *, sum(size) OVER (ORDER BY id ROWS UNBOUNDED PRECEDING) - size AS before FROM (
+					SELECT *, ` + size + ` AS size FROM ` + table + ` WHERE id > $1::` + idType + ` AND {replan} ORDER BY id LIMIT (SELECT $2::bigint)
+				) AS examined
+			) AS sized WHERE before < $3 ORDER BY id`)
+	}
+	return bulkStatements{
+		readRecords: page(`id, kind, key, version, state, meta, `+micros("deleted"), "{table}", "bytea",
+			"length(key) + length(state) + coalesce(length(meta), 0)"),
+		readQueue: page(`kind, {message}`, "{queue}", "text", "length(key) + length(body)"),
+
+		writeRecords: fill(`INSERT INTO {table} (id, kind, key, version, state, meta, deleted)
+			SELECT * FROM json_to_recordset($1::text::json) AS r (id bytea, kind bytea, key bytea, version bigint, state bytea, meta bytea, deleted timestamptz)
+			ON CONFLICT (id) DO UPDATE SET version = excluded.version, state = excluded.state, meta = excluded.meta, deleted = excluded.deleted`),
+		writeQueue: fill(`INSERT INTO {queue} (id, kind, key, method, body, created, due, attempts)
+			SELECT * FROM json_to_recordset($1::text::json)
+				AS r (id text, kind bytea, key bytea, method bytea, body bytea, created timestamptz, due timestamptz, attempts bigint)
+			ON CONFLICT (id) DO UPDATE SET kind = excluded.kind, key = excluded.key, method = excluded.method, body = excluded.body,
+				created = excluded.created, due = excluded.due, attempts = excluded.attempts`),
+
+		deleteRecords: fill(`DELETE FROM {table} WHERE id = ANY (ARRAY(SELECT json_array_elements_text($1::text::json)::bytea)) AND {replan}`),
+		deleteQueue:   fill(`DELETE FROM {queue} WHERE id = ANY (ARRAY(SELECT json_array_elements_text($1::text::json))) AND {replan}`),
+	}
+}
+
+// ReadRecords implements [entity.BulkStore].
+func (s *TxStore) ReadRecords(ctx context.Context, cursor string) (page []entity.StoredRecord, next string, err error) {
+	after, err := hex.DecodeString(cursor)
+	if err != nil {
+		return nil, "", fmt.Errorf("pgstore: read records: invalid cursor %.80q", cursor)
+	}
+	type row struct {
+		id []byte
+		entity.StoredRecord
+	}
+	rows, err := queryAll(ctx, s.pool, func(rows *sql.Rows, r *row) error {
+		var deleted int64 // 0 for NULL
+		err := rows.Scan(&r.id, &r.Kind, &r.Key, &r.Version, &r.State, &r.Meta, &deleted)
+		if deleted > 0 {
+			r.Deleted = time.UnixMicro(deleted)
+		}
+		return err
+	}, s.sql.readRecords, blob(after), storage.BulkRows, storage.PageBytes)
+	for _, r := range rows {
+		page = append(page, r.StoredRecord)
+		next = hex.EncodeToString(r.id)
+	}
+	return page, next, wrap("read records", err)
+}
+
+// ReadQueue implements [entity.BulkStore].
+func (s *TxStore) ReadQueue(ctx context.Context, cursor string) (page []entity.Message, next string, err error) {
+	page, err = queryAll(ctx, s.pool, func(rows *sql.Rows, m *entity.Message) error {
+		var created, due int64
+		err := rows.Scan(&m.Kind, &m.ID, &m.Key, &m.Method, &m.Body, &created, &due, &m.Attempts)
+		m.Created, m.Due = time.UnixMicro(created), time.UnixMicro(due)
+		return err
+	}, s.sql.readQueue, cursor, storage.BulkRows, storage.PageBytes)
+	if len(page) > 0 {
+		next = page[len(page)-1].ID
+	}
+	return page, next, wrap("read queue", err)
+}
+
+// WriteRows implements [entity.BulkStore]. It writes each table with one statement.
+func (s *TxStore) WriteRows(ctx context.Context, rows entity.Rows) error {
+	type record struct {
+		ID      string    `json:"id"`
+		Kind    string    `json:"kind"`
+		Key     string    `json:"key"`
+		Version uint64    `json:"version"`
+		State   string    `json:"state"`
+		Meta    string    `json:"meta"`
+		Deleted time.Time `json:"deleted,omitzero"`
+	}
+	type message struct {
+		ID       string    `json:"id"`
+		Kind     string    `json:"kind"`
+		Key      string    `json:"key"`
+		Method   string    `json:"method"`
+		Body     string    `json:"body"`
+		Created  time.Time `json:"created"`
+		Due      time.Time `json:"due"`
+		Attempts int       `json:"attempts"`
+	}
+	var records []record
+	for _, r := range rows.Records {
+		records = append(records, record{
+			ID: byteaText(storage.RowID(r.Kind, r.Key)), Kind: byteaText(r.Kind), Key: byteaText(r.Key),
+			Version: r.Version, State: byteaText(r.State), Meta: byteaText(r.Meta), Deleted: r.Deleted.UTC(),
+		})
+	}
+	var queue []message
+	for _, m := range rows.Queue {
+		queue = append(queue, message{
+			ID: storage.QueueID(&m), Kind: byteaText(m.Kind), Key: byteaText(m.Key), Method: byteaText(m.Method), Body: byteaText(m.Body),
+			Created: m.Created.UTC(), Due: m.Due.UTC(), Attempts: m.Attempts,
+		})
+	}
+	if err := execList(ctx, s.pool, s.sql.writeRecords, records); err != nil {
+		return wrap("write rows", err)
+	}
+	defer s.polls.resetAll() // a row may precede the latest poll
+	return wrap("write rows", execList(ctx, s.pool, s.sql.writeQueue, queue))
+}
+
+// DeleteRows implements [entity.BulkStore]. Unlike the other methods, it needs the DELETE privilege on
+// the table of states.
+func (s *TxStore) DeleteRows(ctx context.Context, rows entity.Rows) error {
+	var records, queue []string
+	for _, r := range rows.Records {
+		records = append(records, byteaText(storage.RowID(r.Kind, r.Key)))
+	}
+	for _, m := range rows.Queue {
+		queue = append(queue, m.ID)
+	}
+	if err := execList(ctx, s.pool, s.sql.deleteRecords, records); err != nil {
+		return wrap("delete rows", err)
+	}
+	return wrap("delete rows", execList(ctx, s.pool, s.sql.deleteQueue, queue))
+}
+
+// execList runs a statement whose argument is a list in JSON, unless the list is empty.
+func execList[T any](ctx context.Context, p *pool, statement string, list []T) error {
+	if len(list) == 0 {
+		return nil
+	}
+	arg, err := json.Marshal(list)
+	if err != nil {
+		return err
+	}
+	_, err = p.exec(ctx, statement, string(arg))
+	return err
+}
+
+// byteaText returns the text that the server converts to a bytea with the given content.
+func byteaText[T string | []byte](content T) string {
+	return `\x` + hex.EncodeToString([]byte(content))
+}

@@ -1,0 +1,99 @@
+package storetest
+
+import (
+	"bytes"
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+)
+
+// ReadRecords implements [entity.BulkStore]. The store does not keep the times of deletions.
+func (m *Memory) ReadRecords(ctx context.Context, cursor string) (page []entity.StoredRecord, next string, err error) {
+	if err := ctx.Err(); err != nil {
+		return nil, "", err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	names := make(map[string]name, len(m.records))
+	for n := range m.records {
+		names[string(storage.RowID(n.kind, n.key))] = n
+	}
+	page, next = pageOf(names, cursor, func(n name) (entity.StoredRecord, int) {
+		r := cloneRecord(m.records[n])
+		return entity.StoredRecord{Kind: n.kind, Key: n.key, Record: r}, len(n.key) + len(r.State) + len(r.Meta)
+	})
+	return page, next, nil
+}
+
+// ReadQueue implements [entity.BulkStore].
+func (m *Memory) ReadQueue(ctx context.Context, cursor string) (page []entity.Message, next string, err error) {
+	if err := ctx.Err(); err != nil {
+		return nil, "", err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	page, next = pageOf(m.queue, cursor, func(stored *entity.Message) (entity.Message, int) {
+		row := *stored
+		row.Body = bytes.Clone(row.Body)
+		return row, len(row.Key) + len(row.Body)
+	})
+	return page, next, nil
+}
+
+// pageOf returns the rows whose IDs follow cursor. Read returns one row and its size.
+func pageOf[V, T any](byID map[string]V, cursor string, read func(V) (T, int)) (page []T, next string) {
+	total := 0
+	for _, id := range slices.Sorted(maps.Keys(byID)) {
+		if id <= cursor {
+			continue
+		}
+		row, size := read(byID[id])
+		page = append(page, row)
+		total += size
+		if len(page) == storage.BulkRows || total >= storage.PageBytes {
+			return page, id
+		}
+	}
+	return page, ""
+}
+
+// WriteRows implements [entity.BulkStore].
+func (m *Memory) WriteRows(ctx context.Context, rows entity.Rows) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, r := range rows.Records {
+		m.records[name{r.Kind, r.Key}] = cloneRecord(r.Record)
+	}
+	for _, row := range rows.Queue {
+		row.ID = storage.QueueID(&row)
+		row.Body = bytes.Clone(row.Body)
+		m.queue[row.ID] = &row
+	}
+	return nil
+}
+
+// DeleteRows implements [entity.BulkStore].
+func (m *Memory) DeleteRows(ctx context.Context, rows entity.Rows) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, r := range rows.Records {
+		delete(m.records, name{r.Kind, r.Key})
+	}
+	for _, row := range rows.Queue {
+		delete(m.queue, row.ID)
+	}
+	return nil
+}
+
+func cloneRecord(r entity.Record) entity.Record {
+	return entity.Record{State: bytes.Clone(r.State), Meta: bytes.Clone(r.Meta), Version: r.Version}
+}
