@@ -239,6 +239,12 @@ func (in *inbox) deliver(name string, s Service, d *Delivery, bytes int, body *a
 		in.accept(bytes)
 		return nil
 	}
+	if in.link.about.Role == RoleObserver && hiddenFromObservers(name, s) {
+		in.reject(name, d, ErrDenied, ErrDenied.Error())
+		in.stop(body)
+		in.accept(bytes)
+		return nil
+	}
 	backlog := &in.link.peer.backlog
 	key := backlogKey{name, d.Urgent}
 	if !backlog.holds(key) {

@@ -9,6 +9,9 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
+// AdmitsObservers implements [transport.GuardedService].
+func (ep *endpoint) AdmitsObservers() bool { return ep.observable.Load() }
+
 // Deliver implements [transport.Service].
 func (ep *endpoint) Deliver(d *transport.Delivery) bool {
 	event, value, err := parseBody(d.Body)

@@ -29,6 +29,7 @@ type endpoint struct {
 	outgoing, incoming bool // the kernel has such interceptors
 
 	stale       atomic.Bool // a copy of over, which a Target reads without the lock
+	observable  atomic.Bool // an incarnation has called Server.AllowObservers
 	observer    atomic.Pointer[func(Observation)]
 	failedLater atomic.Uint64 // the part of Stats.Failed whose handlers returned Later
 

@@ -114,7 +114,10 @@ func (h *handlers) permits(role transport.Role, event string) bool {
 // AllowObservers permits read-only clients, which have [transport.RoleObserver], to
 // send the given events. All other events from them are rejected with
 // [transport.ErrDenied]. Repeated calls add to the permitted set.
+//
+// Until it is called, observers cannot tell whether a keyed server exists; see [Label].
 func (s *Server) AllowObservers(events ...string) {
+	s.ep.observable.Store(true)
 	s.changeHandlers(func(h *handlers) {
 		h.observable = maps.Clone(h.observable)
 		if h.observable == nil {

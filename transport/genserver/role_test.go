@@ -2,6 +2,7 @@ package genserver_test
 
 import (
 	"context"
+	"errors"
 	"testing"
 
 	"github.com/clusterluck/clusterluck/transport"
@@ -64,6 +65,35 @@ func TestObserversMayOnlyLook(t *testing.T) {
 		}
 		if got := s.Stats().Failed; got != 4 {
 			w.t.Errorf("%d refusals counted", got)
+		}
+	})
+}
+
+func TestKeyedServerIsVisibleToObserversOnlyIfItAllowsThem(t *testing.T) {
+	bubble(t, func(w *world) {
+		cookie := transport.NewCookie()
+		w.node("s", func(c *transport.Config) { c.Insecure, c.Cookie = false, cookie })
+		for _, name := range []string{"$room/open", "$room/closed"} {
+			start(w, w.nodes["s"], name, func(_ context.Context, s *genserver.Server) error {
+				genserver.Handle(s, "read", func(context.Context, genserver.From, any) (bool, error) { return true, nil })
+				if name == "$room/open" {
+					s.AllowObservers("read")
+				}
+				return nil
+			})
+		}
+		k := w.node("o", func(c *transport.Config) {
+			c.Insecure, c.Cookie, c.Role, c.Addr = false, cookie, transport.RoleObserver, ""
+		})
+		if _, err := k.Connect(w.t.Context(), "s:1"); err != nil {
+			w.t.Fatal(err)
+		}
+		for name, want := range map[string]error{
+			"$room/open": nil, "$room/closed": transport.ErrDenied, "$room/absent": transport.ErrDenied, "absent": transport.ErrNoServer,
+		} {
+			if _, err := genserver.Call[bool](w.t.Context(), k, name+"@s", "read", nil); !errors.Is(err, want) {
+				w.t.Errorf("%s: got error %v, want %v", name, err, want)
+			}
 		}
 	})
 }
