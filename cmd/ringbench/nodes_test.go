@@ -59,4 +59,10 @@ func TestTuneFindsTheSameForATopologyAsForItsFlags(t *testing.T) {
 	if got, want := search("--topology nodes"), search("--nodes 3 --weights 1,4"); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
+
+	writeFiles(t, map[string]string{"more": "node-1\nnode-2 4\nnode-3\nnode-4\n"})
+	expect(t, 0, "plan --from more --to more --partitions 60 --rf 1 --drain node-4 --write drained.json")
+	if got, want := search("--topology drained.json"), search("--topology nodes"); got != want {
+		t.Errorf("with a drained node, got\n%s\nwant\n%s", got, want)
+	}
 }
