@@ -37,7 +37,8 @@ type EntityStats struct {
 	// Conflicts is the number of writes in store mode that lost a compare-and-swap.
 	Conflicts uint64 `json:"conflicts"`
 	// Refused is the number of calls rejected because they exceeded a limit of the kind.
-	// Calls rejected by an entity's full mailbox are added within an eighth of Kind.Idle.
+	// Calls rejected by an entity's full mailbox are added within a second while the entity is
+	// busy, and otherwise within an eighth of Kind.Idle.
 	Refused uint64 `json:"refused"`
 	// Crashed is the number of handlers that panicked.
 	Crashed uint64 `json:"crashed,omitempty"`

@@ -54,6 +54,7 @@ func (h *Host) assemble(n *node, o options, program code, guard *actor.Guard) {
 	h.health = h.mode.checker(health.Host{
 		Life: h.life, Log: h.log, Router: router,
 		SetUnfit: func(ctx context.Context, unfit bool) error { return h.drainer.SetUnfit(ctx, unfit) },
+		Draining: func() bool { return h.drainer.Draining() },
 	})
 	h.sender = handoff.NewSender(h.life, peers, h.table)
 	h.receiver = handoff.NewReceiver(instance, parts.destination)

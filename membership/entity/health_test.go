@@ -36,6 +36,9 @@ var (
 	// The disk has room for the probes.
 	nearlyFull = &storeFault{"disk nearly full", false, true, diskFull.err, diskFull.cause}
 
+	// Like nearlyFull, with an error that names the key "ro".
+	namingKey = &storeFault{"names a key", false, true, errors.New(`write "ro" to tally/ro: no room`), "no room"}
+
 	// The store serves only the kinds that it was written for.
 	ownKindsOnly = &storeFault{"own kinds only", true, true, errors.New("no such table"), "no such table"}
 
@@ -58,7 +61,7 @@ func (l *storeLink) trip(ctx context.Context, kind string, write bool) error {
 	}
 	f := l.fault.Load()
 	switch {
-	case f == nil || write && !f.writes || !write && !f.reads, f == nearlyFull && kind == "$store":
+	case f == nil || write && !f.writes || !write && !f.reads, (f == nearlyFull || f == namingKey) && kind == "$store":
 		return nil
 	case f == ownKindsOnly && kind != "$store":
 		return nil
@@ -300,6 +303,20 @@ func TestStoreFaultIsOneLine(t *testing.T) {
 	})
 }
 
+// Observers and the live page see the fault, and a store's error may name the key of a write.
+func TestStoreFaultNamesNoKey(t *testing.T) {
+	withLinks(t, methodModel, 1, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
+		f.links["n1"].fault.Store(namingKey)
+		for range 30 {
+			f.callWithin(time.Second, "n1", "ro", "inc", 0)
+			elapse(time.Second)
+		}
+		if got, want := f.host("n1").Stats().StoreFault, "write KEY to tally/KEY: no room"; got != want {
+			t.Errorf("got the fault %q, want %q", got, want)
+		}
+	})
+}
+
 func TestIdleHostNoticesAnOutage(t *testing.T) {
 	eachModel(t, func(t *testing.T, m model) {
 		withLinks(t, m, 1, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
@@ -401,6 +418,7 @@ func TestWithdrawnHostReturnsWhenItIsNeeded(t *testing.T) {
 			if announced(f) {
 				t.Error("the drained host is announced")
 			}
+			f.wantLines(0, "taking back")
 		})
 	})
 }

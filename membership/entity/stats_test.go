@@ -34,6 +34,22 @@ func TestStatsShowASlowKeyWhileItRuns(t *testing.T) {
 	})
 }
 
+func TestStatsShowAFullMailboxAtOnce(t *testing.T) {
+	withFixture(t, 1, entity.Kind[tally]{MaxQueue: 2, Idle: time.Hour}, func(t *testing.T, f *fixture) {
+		f.want("n1", "slow", "inc", 1)
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		for range 10 {
+			wg.Go(func() { f.callWithin(time.Minute, "n1", "slow", "sleep", 4000) })
+			elapse(time.Millisecond)
+		}
+		elapse(2 * time.Second)
+		if s := f.host("n1").Stats(); s.Refused != 7 {
+			t.Errorf("got %+v, want 7 refused calls", s)
+		}
+	})
+}
+
 func TestStatsShowAnUnfinishedHandoff(t *testing.T) {
 	withFixture(t, 2, entity.Kind[tally]{}, func(t *testing.T, f *fixture) {
 		a, b := f.Nodes()[0].ID(), f.Nodes()[1].ID()

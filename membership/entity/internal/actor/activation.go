@@ -28,6 +28,8 @@ type Activation struct {
 	stopping atomic.Bool   // calls are turned back with ErrRetry
 	lastCall atomic.Uint64 // Pool.calls at the last call
 
+	overloads atomic.Uint64 // the calls refused by the mailbox that the pool has counted
+
 	// These fields belong to the entity's goroutine.
 	instance           Instance
 	saved              commit.Snapshot   // the state before the running handler
@@ -220,7 +222,17 @@ func (a *Activation) Waiting() int {
 		return 0
 	}
 	stats := s.Stats()
+	a.countOverloads(stats.Overloads) // the watchdog samples too rarely to report an overload
 	return stats.Waiting + max(stats.Apart-a.watchers.len(), 0)
+}
+
+// countOverloads brings the pool's count of refused calls up to date with the total of the mailbox.
+func (a *Activation) countOverloads(total uint64) {
+	for counted := a.overloads.Load(); counted < total; counted = a.overloads.Load() {
+		if a.overloads.CompareAndSwap(counted, total) {
+			a.pool.refused.Add(total - counted)
+		}
+	}
 }
 
 // Answer implements commit.Activation.

@@ -18,7 +18,6 @@ type watchdog struct {
 	timer       *time.Timer
 	sampledCall uint64        // lastCall at the last sample
 	usedAt      time.Duration // when the entity was last seen in use
-	overloads   uint64        // the calls refused by the mailbox that the pool has counted
 
 	orphan     uint64        // the last work that was seen running without a caller
 	orphanedAt time.Duration // when it was first seen so
@@ -57,9 +56,7 @@ func (p *Pool) check(a *Activation) {
 // a call or a watch. It returns the present work of a.
 func (p *Pool) sampleLocked(a *Activation) work {
 	if s := a.currentServer(); s != nil {
-		overloads := s.Stats().Overloads
-		p.refused.Add(overloads - a.overloads)
-		a.overloads = overloads
+		a.countOverloads(s.Stats().Overloads)
 	}
 	w := a.currentWork()
 	if last := a.lastCall.Load(); last != a.sampledCall || w.caller != nil || a.watchers.any.Load() {

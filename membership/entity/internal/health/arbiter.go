@@ -90,8 +90,11 @@ func (a *arbiter) considerReturn(v verdict) {
 	case time.Since(a.since) < a.hold && a.peerReachesStore():
 		return
 	}
-	if a.set(false) {
-		a.returned = time.Now()
+	if !a.set(false) {
+		return
+	}
+	a.returned = time.Now()
+	if !a.host.Draining() { // a drained host stays without keys
 		a.host.Log.Info("taking back this host's keys")
 	}
 }

@@ -60,6 +60,9 @@ type Host struct {
 
 	// SetUnfit withdraws the host, or undoes that. After an error it is called again.
 	SetUnfit func(ctx context.Context, unfit bool) error
+
+	// Draining reports whether the host is draining or has drained.
+	Draining func() bool
 }
 
 // Store lists the ways in which a [Monitor] reaches the store. Both backends are those of

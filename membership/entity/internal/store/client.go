@@ -89,7 +89,7 @@ func (c *Client) Write(ctx context.Context, w Commit) (version uint64, err error
 		return 0, protocol.ErrConflict
 	}
 	err = describe(ctx, err, timeout)
-	c.Outcomes.writeFailed(err)
+	c.Outcomes.writeFailed(w.Key, err)
 	if errors.Is(err, protocol.ErrStore) {
 		return 0, noEffect(err)
 	}

@@ -1,8 +1,15 @@
 package store
 
 import (
+	"errors"
+	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 )
 
 // Writes count as refused once all have failed for refusalTime, without a pause of refusalGap.
@@ -24,7 +31,8 @@ type Outcomes struct {
 // A streak is a run of failed writes. It is immutable.
 type streak struct {
 	first, last time.Time
-	err         error // of the last
+	key         string // of the last
+	err         error  // of the last
 }
 
 func newOutcomes() *Outcomes { return &Outcomes{suspicions: make(chan struct{}, 1)} }
@@ -46,13 +54,40 @@ func (o *Outcomes) Failures() (count uint64, last error) {
 
 // Refusal returns the error of the last write if all writes keep failing, and otherwise nil. That
 // can happen although the probes succeed, as on a disk that has room only for their small records.
+// The error omits the key of the write, because observers and the live page see it.
 func (o *Outcomes) Refusal() error {
 	s := o.streak.Load()
 	if s == nil || s.last.Sub(s.first) < refusalTime || time.Since(s.last) > refusalGap {
 		return nil
 	}
-	return s.err
+	return errors.New(withoutKey(protocol.OutcomeOf(s.err).Text, s.key))
 }
+
+// withoutKey replaces a key in the text of an error, whether it is quoted or not. It spares longer
+// words that contain the key, or a key such as "e" would make the text unreadable.
+func withoutKey(text, key string) string {
+	const placeholder = "KEY"
+	text = strings.ReplaceAll(text, strconv.Quote(key), placeholder)
+	var b strings.Builder
+	for key != "" {
+		before, after, found := strings.Cut(text, key)
+		if !found {
+			break
+		}
+		previous, _ := utf8.DecodeLastRuneInString(before)
+		next, _ := utf8.DecodeRuneInString(after)
+		b.WriteString(before)
+		if isAlphanumeric(previous) || isAlphanumeric(next) {
+			b.WriteString(key)
+		} else {
+			b.WriteString(placeholder)
+		}
+		text = after
+	}
+	return b.String() + text
+}
+
+func isAlphanumeric(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }
 
 // CountProbeFailure counts the failure of a probe, which is no reason for another. It explains the
 // writes that have failed so far, so they no longer count toward [Outcomes.Refusal].
@@ -68,9 +103,9 @@ func (o *Outcomes) writeSucceeded() {
 	o.streak.Store(nil)
 }
 
-func (o *Outcomes) writeFailed(err error) {
+func (o *Outcomes) writeFailed(key string, err error) {
 	now := time.Now()
-	next := &streak{first: now, last: now, err: err}
+	next := &streak{first: now, last: now, key: key, err: err}
 	old := o.streak.Load()
 	if old != nil && now.Sub(old.last) <= refusalGap {
 		next.first = old.first
