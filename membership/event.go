@@ -50,8 +50,8 @@ const (
 	// Stopped reports that Node shut down gracefully. Like a member that is down, it
 	// stays in the ring.
 	Stopped EventKind = "stopped"
-	// Changed reports that the address or metadata of Node changed. A node does not
-	// emit it for its own [Cluster.SetMeta] or [Cluster.SetMetaKey].
+	// Changed reports that the address or metadata of Node changed, and Change says how.
+	// A node emits it about itself only when it starts or stops hosting a kind of entity.
 	Changed EventKind = "changed"
 	// Foreign reports that Node is listed in this ring but belongs to another
 	// cluster. Merge the two with [Cluster.Meet], or remove the node. It also reports a node
@@ -134,6 +134,8 @@ type Event struct {
 	EntityKind string `json:"entity_kind,omitempty"`
 	// Count is the number of lost states in a Discarded event.
 	Count int `json:"count,omitempty"`
+	// Change describes a Changed event, as in "started hosting board". Its wording may change.
+	Change string `json:"change,omitempty"`
 }
 
 // An eventLog retains the latest events for slow readers.
@@ -164,6 +166,7 @@ type logEntry struct {
 type compactEvent struct {
 	at            int64 // unix ns
 	node, by, why string
+	change        string
 	cast          *message
 	loss          *loss
 	weight, was   uint16
@@ -200,8 +203,11 @@ func (l *eventLog) add(now time.Time, e core.Event) {
 	h := compactEvent{
 		at: now.UnixNano(), kind: e.Kind, node: e.Node, by: e.By, reason: e.Reason, weight: e.Weight, was: e.Was, why: e.Why,
 	}
-	if e.Kind == core.Heard {
+	switch e.Kind {
+	case core.Heard:
 		h.cast = &message{Topic: e.Topic, Body: e.Body}
+	case core.Changed:
+		h.change = describeChange(e.Old, e.Rec)
 	}
 	l.put(h)
 }
@@ -282,7 +288,7 @@ func (l *eventLog) event(seq uint64) Event {
 	h := entry.details
 	e := Event{
 		Seq: seq, Time: time.Unix(0, entry.at), Kind: kinds[h.kind], Node: entry.node, By: h.by, Reason: h.reason.String(),
-		Weight: int(h.weight), Was: int(h.was), Why: h.why,
+		Weight: int(h.weight), Was: int(h.was), Why: h.why, Change: h.change,
 	}
 	if h.byNode {
 		e.By = e.Node

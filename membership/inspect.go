@@ -45,6 +45,7 @@ type Link struct {
 // Links returns a [Link] for every node that this node is connected to, is dialing, or
 // failed to reach on its last attempt, sorted by ID. It pings the connected nodes in
 // parallel, and waits at most one probe interval for the replies. It omits clients.
+// If ctx has already ended, it sends no pings.
 func (c *Cluster) Links(ctx context.Context) []Link {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Profile.period())
 	defer cancel()
@@ -69,7 +70,7 @@ func (c *Cluster) Links(ctx context.Context) []Link {
 	slices.SortFunc(links, func(a, b Link) int { return strings.Compare(a.Node, b.Node) })
 	var wait sync.WaitGroup
 	for i := range links {
-		if l := &links[i]; l.Connected {
+		if l := &links[i]; l.Connected && ctx.Err() == nil {
 			wait.Go(func() { l.RoundTrip, _ = c.kernel.Ping(ctx, l.Node) }) // a failure leaves it 0
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership/internal/core"
+	"github.com/clusterluck/clusterluck/membership/internal/hostmeta"
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
@@ -102,8 +104,32 @@ func (g *gossip) setMeta(now time.Time, meta map[string]string) error {
 	if err != nil {
 		return fmt.Errorf("membership: %w", err)
 	}
+	self, _ := g.node.Records().Get(g.cfg.ID)
+	old, _ := unmarshalMeta(self.Meta) // this process encoded it
 	g.node.SetMeta(now, g.addr, g.cfg.Zone, data, &g.out)
+	if len(hostmeta.Changes(old, meta)) > 0 {
+		updated, _ := g.node.Records().Get(g.cfg.ID)
+		g.out.Events = append(g.out.Events, core.Event{Kind: core.Changed, Node: g.cfg.ID, Old: self, Rec: updated})
+	}
 	return nil
+}
+
+// describeChange returns the value of Event.Change for two records of a member. It names no
+// metadata value, and is empty if the address and the metadata are the same.
+func describeChange(old, updated *liveness.Rec) string {
+	before, _ := unmarshalMeta(old.Meta) // undecodable metadata counts as none
+	after, _ := unmarshalMeta(updated.Meta)
+	changes := hostmeta.Changes(before, after)
+	if old.Addr != updated.Addr {
+		changes = append(changes, "moved to "+updated.Addr)
+	}
+	announcement := func(key, _ string) bool { return hostmeta.IsKey(key) }
+	maps.DeleteFunc(before, announcement)
+	maps.DeleteFunc(after, announcement)
+	if !maps.Equal(before, after) {
+		changes = append(changes, "changed its metadata")
+	}
+	return strings.Join(changes, " and ")
 }
 
 func marshalMeta(meta map[string]string) ([]byte, error) {

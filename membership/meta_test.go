@@ -3,6 +3,7 @@ package membership_test
 import (
 	"errors"
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -60,5 +61,31 @@ func TestSetMetaKey(t *testing.T) {
 		}
 		running.Wait()
 		check("concurrent calls", nil, want)
+	})
+}
+
+func TestChangedEventsSayWhatChanged(t *testing.T) {
+	const board, cart = membership.ReservedMetaPrefix + "entity/board", membership.ReservedMetaPrefix + "entity/cart"
+	ringOnDisk(t, 2, func(w *world) {
+		for _, change := range []map[string]string{
+			{board: "0123456789001.m", cart: "0123456789002.m"},
+			{"color": "red"},
+			{board: "0123456789003.m", cart: ""},
+		} {
+			w.ok("SetMetaKeys", w.Node("n1").SetMetaKeys(w.Context(), change))
+			pass(10 * time.Second)
+		}
+		const started, stopped = "started hosting board, cart", "restarted its host of board and stopped hosting cart"
+		for id, want := range map[string][]string{"n1": {started, stopped}, "n2": {started, "changed its metadata", stopped}} {
+			var got []string
+			for _, e := range w.Node(id).Why("n1").Evidence {
+				if e.Kind == membership.Changed {
+					got = append(got, e.Change)
+				}
+			}
+			if !slices.Equal(got, want) {
+				w.Errorf("%s reports %q, want %q", id, got, want)
+			}
+		}
 	})
 }

@@ -29,6 +29,7 @@ type Event struct {
 	// EntityKind and Count are the kind and the number of the lost states in a discarded event.
 	EntityKind string `json:"entity_kind,omitempty"`
 	Count      int    `json:"count,omitempty"`
+	Change     string `json:"change,omitempty"`
 	// Meaning is a human-readable description of the event. Its wording may change.
 	Meaning string `json:"meaning"`
 }
@@ -37,7 +38,8 @@ type Event struct {
 func NewEvent(e membership.Event) Event {
 	x := Event{
 		Seq: e.Seq, Time: e.Time, Kind: e.Kind, Node: e.Node, By: e.By, Reason: e.Reason, Weight: e.Weight, Was: e.Was,
-		Why: e.Why, Topic: e.Topic, From: e.From, EntityKind: e.EntityKind, Count: e.Count, Meaning: sentence(e),
+		Why: e.Why, Topic: e.Topic, From: e.From, EntityKind: e.EntityKind, Count: e.Count, Change: e.Change,
+		Meaning: sentence(e),
 	}
 	if utf8.Valid(e.Body) {
 		x.Text = string(e.Body)

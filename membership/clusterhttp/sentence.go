@@ -25,7 +25,7 @@ func sentence(e membership.Event) string {
 		membership.Suspected:   node + " is not responding",
 		membership.Down:        node + " is taken for dead, and stays in the ring",
 		membership.Stopped:     node + " shut down gracefully, and stays in the ring",
-		membership.Changed:     node + " changed its address or metadata",
+		membership.Changed:     node + " " + cmp.Or(safeLine(e.Change), "changed its address or metadata"),
 		membership.Foreign:     node + " was inserted, but belongs to a different ring: meet it or remove it",
 		membership.Crowded:     "the ring's table of node IDs is three quarters full",
 		membership.Clash:       "duplicate node ID: another process is node " + node,
@@ -50,7 +50,7 @@ func sentence(e membership.Event) string {
 	case membership.Entered, membership.Exited, membership.Reweighted, membership.Conflict, membership.Ousted:
 		text += how(safeID(e.Reason), e.Node, by)
 	}
-	if e.Why != "" {
+	if e.Why != "" && e.Change == "" { // the cause of a change is only the member that reported it
 		text += " (" + safeLine(e.Why) + ")"
 	}
 	return text

@@ -46,6 +46,7 @@ type Event struct {
 	Was      uint16           // the previous weight; for Reweighted
 	Entry    *placement.Entry // the entry of Node; for the same kinds as By
 	Rec      *liveness.Rec    // for Up, Suspected, Down, Departed, Changed
+	Old      *liveness.Rec    // the previous record; for Changed
 	Settings placement.Settings
 	Why      string // human-readable detail
 	Topic    string // for Heard
@@ -113,7 +114,7 @@ func (n *Node) observe(c liveness.Change, out *Output) {
 	e := Event{Node: c.New.Node, Rec: c.New, Why: c.Why}
 	switch {
 	case c.Old != nil && c.Old.Status == c.New.Status && c.Old.Epoch == c.New.Epoch:
-		e.Kind = Changed
+		e.Kind, e.Old = Changed, c.Old
 	case c.New.Status == liveness.Alive:
 		e.Kind = Up
 	case c.New.Status == liveness.Suspect:

@@ -83,6 +83,48 @@ func Kinds(meta map[string]string) (kinds []string) {
 	return kinds
 }
 
+// IsKey reports whether a metadata key holds announcements.
+func IsKey(key string) bool { return key == PackedKey || strings.HasPrefix(key, KeyPrefix) }
+
+// Changes describes how the announcements of a node have changed, in phrases such as "started
+// hosting board, cart". Packing them is no change.
+func Changes(before, after map[string]string) (phrases []string) {
+	var started, restarted, stopped []string
+	was, is := byLabel(before), byLabel(after)
+	for _, kind := range Kinds(after) {
+		switch old := was[Label(kind)]; old {
+		case "":
+			started = append(started, kind)
+		case is[Label(kind)]:
+		default:
+			restarted = append(restarted, kind)
+		}
+	}
+	for _, kind := range Kinds(before) {
+		if is[Label(kind)] == "" {
+			stopped = append(stopped, kind)
+		}
+	}
+	describe := func(verb string, kinds []string) {
+		if len(kinds) > 0 {
+			phrases = append(phrases, verb+" "+strings.Join(kinds, ", "))
+		}
+	}
+	describe("started hosting", started)
+	describe("restarted its host of", restarted)
+	describe("stopped hosting", stopped)
+	return phrases
+}
+
+// byLabel returns the instances that meta announces, by the labels of their kinds.
+func byLabel(meta map[string]string) map[string]string {
+	instances := make(map[string]string)
+	for _, kind := range Kinds(meta) {
+		instances[Label(kind)] = Instance(meta, kind)
+	}
+	return instances
+}
+
 type entry struct{ nonce, label, counter, mark string }
 
 // unpack yields the valid entries of a packed value.
