@@ -53,6 +53,7 @@ type Kernel struct {
 	omissions sync.Map // set of the reflect.Types that WarnOmitted has logged
 	counters  counters
 	growth    growthBudget
+	ticking   sync.Once // starts tick with the first link, so a node without peers runs no timer
 
 	mu      sync.RWMutex
 	peers   map[string]*peer
@@ -124,7 +125,6 @@ func Start(ctx context.Context, c Config) (*Kernel, error) {
 		k.gate = session.NewGate(session.GateConfig{Logger: c.Logger})
 		k.spawn(k.accept)
 	}
-	k.spawn(k.tick)
 	stop := context.AfterFunc(ctx, func() { k.Close() }) // last, because it runs immediately if ctx is done
 	context.AfterFunc(k.ctx, func() { stop() })
 	return k, nil

@@ -69,6 +69,7 @@ type link struct {
 }
 
 func newLink(k *Kernel, p *peer, s *session.Session, c net.Conn) *link {
+	k.ticking.Do(func() { k.spawn(k.tick) })
 	l := &link{k: k, peer: p, about: s.Peer(), sess: s, since: time.Now(), gone: make(chan struct{})}
 	l.out.init(l, c)
 	l.in.init(l)
