@@ -41,11 +41,10 @@ func (c *Cluster) checkAddrs(ctx context.Context) {
 		}
 	}
 	a := addrChecker{Cluster: c}
-	tick := time.NewTicker(addrCheckEvery * c.cfg.Profile.period())
-	defer tick.Stop()
 	for {
 		select {
-		case <-tick.C:
+		case <-time.After(addrCheckEvery * c.cfg.Profile.period()):
+			c.gate.Wait()
 			a.findShared()
 			a.dialMembers(ctx)
 		case <-ctx.Done():

@@ -16,6 +16,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/hosts"
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 	"github.com/clusterluck/clusterluck/membership/internal/snapshot"
+	"github.com/clusterluck/clusterluck/membership/internal/suspend"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
@@ -30,6 +31,7 @@ type Cluster struct {
 	server   *genserver.Server // gossip
 	commands *genserver.Server // serves operators' commands
 	store    *snapshot.Store   // nil without a directory
+	gate     *suspend.Gate     // holds back the timers; nil except in package entitytest
 
 	finder  *discovery.Finder     // resolves the seeds; nil if there are none
 	first   atomic.Bool           // all seeds lead to this node
@@ -80,6 +82,7 @@ func Start(ctx context.Context, c Config) (*Cluster, error) {
 	cl := &Cluster{
 		cfg: c.public(), signs: len(c.Sign) > 0, log: cmp.Or(c.Logger, slog.New(slog.DiscardHandler)),
 		ready: make(chan struct{}), closed: make(chan struct{}), started: time.Now(),
+		gate: suspend.FromContext(ctx),
 	}
 	cl.log = cl.log.With("node", c.ID)
 	state, err := cl.load()
@@ -151,7 +154,10 @@ func (c *Cluster) run(config core.Config, s core.State) error {
 	g := &gossip{
 		Cluster: c, links: make(map[string]bool), refs: make(map[string]string), waits: make(map[core.Ticket]chan<- core.Done),
 	}
-	g.timer = time.AfterFunc(time.Hour, c.alarm)
+	g.timer = time.AfterFunc(time.Hour, func() {
+		c.gate.Wait()
+		c.alarm()
+	})
 	g.timer.Stop()
 	if c.cfg.Client {
 		client := core.NewClient(now, config, c.cfg.ID, s.Ring, rng)

@@ -143,6 +143,7 @@ var packageRules = []packageRule{
 	entityPart("route", "flow", "protocol"),
 	withoutClock(entityPart("dedup", "store", "protocol")),
 	entityPart("store", "flow", "protocol"),
+	entityPart("harness", "store"),
 	entityPart("hotkeys"),
 	entityPart("flow"),
 	entityPart("protocol"),
@@ -151,6 +152,15 @@ var packageRules = []packageRule{
 		testMay: []string{"membership/entity/storetest", "transport/transporttest"}, external: []string{},
 	},
 	{dir: "membership/nodeconf", may: []string{"transport"}, external: []string{}},
+	{
+		dir: "membership/entity/entitytest",
+		may: []string{
+			"membership", "membership/clustertest", "membership/entity", "membership/entity/storetest", "membership/internal/suspend",
+			"membership/entity/internal/harness", "membership/entity/internal/protocol", "membership/entity/internal/store",
+			"transport", "transport/genserver", "transport/transporttest", "transport/wire",
+		},
+	},
+	{dir: "membership/internal/suspend", external: []string{}},
 	{dir: "membership/entity/storetest", may: []string{"membership/entity", "membership/entity/internal/storage"}, external: []string{}},
 	{dir: "membership/entity/pgstore", may: []string{"membership/entity", "membership/entity/internal/storage"}, external: []string{}},
 	{dir: "membership/entity/sqlitestore", may: []string{"membership/entity", "membership/entity/internal/storage"}, external: []string{}},
@@ -252,6 +262,7 @@ func everyExported(own string) []string {
 		"transport", "transport/wire", "transport/genserver", "transport/transporttest",
 		"membership", "membership/clusterhttp", "membership/clustertest", "membership/service", "observe",
 		"membership/entity", "membership/entity/storetest", "membership/entity/pgstore", "membership/entity/sqlitestore",
+		"membership/entity/entitytest",
 	}
 }
 

@@ -40,7 +40,7 @@ func (h *Host) assemble(n *node, o options, program code, guard *actor.Guard) {
 
 	deliveries := outbox.Config{
 		Life: h.life, Kind: h.kind, Log: h.log, Routes: n.routes, Schedule: alarms,
-		MaxQueue: o.maxQueue, MaxDeliveries: o.maxDeliveries,
+		MaxQueue: o.maxQueue, MaxDeliveries: o.maxDeliveries, Failed: o.deliveryFailed,
 	}
 	parts := h.mode.parts(h.table, program, deliveries)
 	h.outbox = parts.outbox

@@ -9,6 +9,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/actor"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/admin"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/handoff"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/harness"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/health"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/hotkeys"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox"
@@ -61,19 +62,31 @@ type Host struct {
 // another host cannot read what this one writes, as when Store is a copy of the database. It wraps
 // [ErrStore] if the Store of a kind with Handlers fails, and a later call may then succeed. On a
 // client it wraps [membership.ErrClient].
-func Start[S any](ctx context.Context, c *membership.Cluster, k Kind[S]) (*Host, error) {
-	h, err := start(ctx, c, k)
+func Start[S any](ctx context.Context, c *membership.Cluster, k Kind[S]) (h *Host, err error) {
+	if hooks := harness.FromContext(ctx); hooks != nil {
+		h, err = startHarnessed(ctx, c, k, hooks)
+	} else {
+		h, err = start(ctx, c, k, nil, func(p *program[S]) code { return p })
+	}
 	if err != nil {
 		return nil, fmt.Errorf("entity: start %q: %w", k.Name, err)
 	}
 	return h, nil
 }
 
-func start[S any](ctx context.Context, c *membership.Cluster, k Kind[S]) (*Host, error) {
+// Start is the same as the function [Start]. As a method, it lets kinds with different state types
+// satisfy one interface.
+func (k Kind[S]) Start(ctx context.Context, c *membership.Cluster) (*Host, error) {
+	return Start(ctx, c, k)
+}
+
+// start starts a host that runs the result of wrap. The function failed is outbox.Config.Failed.
+func start[S any](ctx context.Context, c *membership.Cluster, k Kind[S], failed outbox.FailureFunc, wrap func(*program[S]) code) (*Host, error) {
 	o, err := k.options()
 	if err != nil {
 		return nil, err
 	}
+	o.deliveryFailed = failed
 	if c.State().Client {
 		return nil, membership.ErrClient
 	}
@@ -90,7 +103,7 @@ func start[S any](ctx context.Context, c *membership.Cluster, k Kind[S]) (*Host,
 	h := &Host{kind: k.Name, cluster: c, log: log, closed: make(chan struct{}), mode: m}
 	h.life, h.end = context.WithCancel(context.Background())
 	guard := &actor.Guard{Kind: h.kind, Log: h.log}
-	h.assemble(n, o, newProgram(k, o, c, guard), guard)
+	h.assemble(n, o, wrap(newProgram(k, o, c, guard)), guard)
 	if err := h.listen(n); err != nil {
 		h.end()
 		return nil, err

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/admin"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 )
 
@@ -138,6 +139,8 @@ type options struct {
 	// These limits apply to states in memory, and are 0 in store mode.
 	expire  time.Duration
 	maxKeys int
+
+	deliveryFailed outbox.FailureFunc // set only by package entitytest
 }
 
 // options validates k, and returns its settings.

@@ -100,6 +100,18 @@ func (p *Pool) Stats() Stats {
 	}
 }
 
+// Watched reports whether any entity has a watch. It takes time proportional to their number.
+func (p *Pool) Watched() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, a := range p.activations {
+		if a.watchers.any.Load() {
+			return true
+		}
+	}
+	return false
+}
+
 // HandleActivate is the handler of protocol.ActivateEvent.
 func (p *Pool) HandleActivate(ctx context.Context, from genserver.From, rawKey []byte) (protocol.Outcome, error) {
 	key := string(rawKey)

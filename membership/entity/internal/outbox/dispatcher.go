@@ -120,6 +120,13 @@ func (x *dispatcher) measureBacklog() {
 // Backlog implements [Outbox].
 func (x *dispatcher) Backlog() store.Backlog { return *x.backlog.Load() }
 
+// Delivering implements [Outbox].
+func (x *dispatcher) Delivering() bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return len(x.accepted) > 0
+}
+
 // fireAlarms delivers the due alarms in the Schedule without asking a store.
 func (x *dispatcher) fireAlarms() time.Time {
 	for x.free() > 0 {

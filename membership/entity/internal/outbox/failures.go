@@ -69,6 +69,9 @@ func (x *dispatcher) logFailure(d *delivery, err error) {
 	if err == nil || x.Life.Err() != nil || errors.Is(err, protocol.ErrConflict) || errors.Is(err, transport.ErrClosed) {
 		return
 	}
+	if x.Failed != nil {
+		x.Failed(d.Message, err)
+	}
 	switch {
 	case !x.warnings.Allow(time.Second):
 	case d.IsAlarm():

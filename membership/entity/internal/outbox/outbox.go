@@ -21,6 +21,9 @@ type Outbox interface {
 	// gives it a moment to return the other rows that it has leased.
 	AwaitReturns(ctx context.Context)
 
+	// Delivering reports whether the host holds a message or an alarm, or has yet to return its row.
+	Delivering() bool
+
 	// Backlog returns the last measurement.
 	Backlog() store.Backlog
 
@@ -50,7 +53,13 @@ type Config struct {
 
 	// CanDrop reports that the store's queue implements Drop.
 	CanDrop bool
+
+	// Failed, if not nil, is told of every failure that the outbox would log.
+	Failed FailureFunc
 }
+
+// A FailureFunc receives the error of an attempt to deliver a message or an alarm.
+type FailureFunc = func(m store.Message, err error)
 
 // earliest returns the earlier of two times. The second may be zero, for none.
 func earliest(t, u time.Time) time.Time {

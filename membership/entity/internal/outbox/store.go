@@ -94,6 +94,9 @@ func (o *Store) Sent(messages []store.Message) {
 	o.source.sent()
 }
 
+// Delivering implements [Outbox].
+func (o *Store) Delivering() bool { return o.dispatcher.Delivering() || o.source.holdsRows() }
+
 // AwaitReturns implements [Outbox]. The leases that remain expire by themselves.
 func (o *Store) AwaitReturns(ctx context.Context) {
 	o.awaitAttempts(ctx)

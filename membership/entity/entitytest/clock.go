@@ -1,0 +1,180 @@
+package entitytest
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"testing/synctest"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity"
+)
+
+const (
+	// idleTimeout limits the wait for deliveries, on the fake clock. One can take 5 minutes to fail.
+	idleTimeout = 10 * time.Minute
+
+	// maxStep is the longest sleep between two checks for idleness.
+	maxStep = 100 * time.Millisecond
+
+	// minSkip is the shortest idle time for which restarting the hosts costs less than running them.
+	minSkip = 20 * time.Second
+
+	// skipMargin is how long the hosts run before and after a skip. Before it, a watch has time to
+	// reach its entity again. After it, the hosts have time to find the next alarm.
+	skipMargin = 100 * time.Millisecond
+)
+
+// RunUntilIdle returns when every message has been delivered, and every alarm that is due has run.
+// It does not wait for messages to kinds that the Env lacks, nor for the backoff of a failure that
+// Config.AllowFailures permits. The clock advances only as far as the deliveries need, as when a
+// handler sleeps. If they need more than 10 minutes, the test fails.
+func (e *Env) RunUntilIdle() {
+	e.t.Helper()
+	if work := e.awaitIdle(time.Now().Add(idleTimeout)); work != "" {
+		e.t.Fatalf("entitytest: not idle after %v: %s", idleTimeout, work)
+	}
+}
+
+// Advance moves the clock forward by d, runs each alarm at its time, and then runs until idle.
+//
+// Its cost depends on the number of alarms and not on d, because it stops the hosts between alarms.
+// Calls from other goroutines find no host meanwhile. The hosts keep running, at the cost of
+// [time.Sleep], in a cluster, while an entity is watched, and while one with Kind.Init is active.
+func (e *Env) Advance(d time.Duration) {
+	e.t.Helper()
+	if d < 0 {
+		e.t.Fatalf("entitytest: cannot advance by the negative duration %v", d)
+	}
+	e.referee.beginStep()
+	end := time.Now().Add(d)
+	for e.awaitIdle(end) == "" && time.Now().Before(end) {
+		next := end
+		if due := e.nextDue(); !due.IsZero() && due.Before(end) {
+			next = due
+		}
+		e.idleUntil(next)
+	}
+	e.RunUntilIdle()
+}
+
+// AdvanceToAlarm advances the clock to [Env.NextAlarm], and runs until idle. It fails the test if no
+// alarm is scheduled.
+func (e *Env) AdvanceToAlarm() {
+	e.t.Helper()
+	at := e.NextAlarm()
+	if at.IsZero() {
+		e.t.Fatal("entitytest: no alarm is scheduled")
+	}
+	e.Advance(max(time.Until(at), 0))
+}
+
+// NextAlarm runs until idle, and returns the time of the earliest alarm of any entity, or the zero
+// time if there is none. For an alarm that has failed, it is the time of the next attempt.
+func (e *Env) NextAlarm() time.Time {
+	e.t.Helper()
+	e.RunUntilIdle()
+	var next time.Time
+	for kind, program := range e.programs {
+		for _, row := range e.store.upcoming(kind, math.MaxInt) {
+			// A deleted key has an alarm that only erases its receipts.
+			state, _, _ := e.store.Load(context.Background(), kind, row.Key)
+			if row.Alarm && program.AlarmOf(row.Key, string(state)) != 0 {
+				next = earlier(next, row.Due)
+				break
+			}
+		}
+	}
+	return next
+}
+
+// nextDue returns the time at which the next row of the queue is due, or the zero time.
+func (e *Env) nextDue() (next time.Time) {
+	for kind := range e.programs {
+		for _, row := range e.store.upcoming(kind, 1) {
+			next = earlier(next, row.Due)
+		}
+	}
+	return next
+}
+
+// earlier returns the earlier of two times. The first may be zero, for none.
+func earlier(t, u time.Time) time.Time {
+	if t.IsZero() || u.Before(t) {
+		return u
+	}
+	return t
+}
+
+// awaitIdle returns "" once the Env is idle, or describes the work that remains at the deadline.
+func (e *Env) awaitIdle(deadline time.Time) (work string) {
+	e.t.Helper()
+	for step := time.Millisecond; ; step = min(2*step, maxStep) {
+		synctest.Wait()
+		e.referee.check()
+		work = e.work()
+		if work == "" || !time.Now().Before(deadline) {
+			return work
+		}
+		time.Sleep(min(step, time.Until(deadline)))
+	}
+}
+
+// work describes something that keeps the Env from being idle, or returns "".
+func (e *Env) work() string {
+	if handler := e.referee.anyRunning(); handler != "" {
+		return handler + " is still running"
+	}
+	for kind := range e.programs {
+		rows, _ := e.store.Pending(context.Background(), kind, math.MaxInt) // fails only if its context is done
+		for _, row := range rows {
+			if work := e.workOf(row); work != "" {
+				return work
+			}
+		}
+	}
+	for _, h := range e.running() {
+		if h.Delivering() {
+			return fmt.Sprintf("a host of %s is still delivering", h.Kind)
+		}
+	}
+	return ""
+}
+
+// workOf is like work for a message or a late alarm.
+func (e *Env) workOf(row entity.Message) string {
+	name := describe(row.Kind, row.Method, row.Key)
+	err := e.referee.lastFailure(row.Kind, row.Method, row.Key)
+	switch {
+	case err == nil:
+		return name + " has not been delivered"
+	case row.Attempts > 0 && row.Due.After(time.Now()) && e.referee.blames(err): // it is in its backoff
+		return ""
+	}
+	return fmt.Sprintf("%s has not been delivered: %v", name, err)
+}
+
+// idleUntil moves the clock toward t, before which no row of the queue is due.
+func (e *Env) idleUntil(t time.Time) {
+	e.t.Helper()
+	if e.cluster != nil || time.Until(t) < minSkip {
+		time.Sleep(min(time.Until(t), minSkip))
+		return
+	}
+	time.Sleep(skipMargin)
+	synctest.Wait()
+	attended := slices.ContainsFunc(e.running(), func(h host) bool { return h.Attended() })
+	if attended || e.work() != "" {
+		time.Sleep(minSkip - skipMargin)
+		return
+	}
+	// Another goroutine may have scheduled an alarm during the margin.
+	t = earlier(e.nextDue(), t)
+
+	e.closeHosts()
+	resume := e.gate.Suspend()
+	time.Sleep(time.Until(t) - skipMargin)
+	resume()
+	e.startHosts()
+}

@@ -1,0 +1,60 @@
+package entitytest
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/storetest"
+)
+
+// A recorder is a store that remembers the messages of its commits.
+type recorder struct {
+	*storetest.Memory
+
+	mu   sync.Mutex
+	sent map[method][]sentMessage
+}
+
+type method struct{ kind, name string }
+
+type sentMessage struct {
+	fromKind, fromKey string
+	entity.Message
+}
+
+func newRecorder() *recorder {
+	return &recorder{Memory: storetest.NewMemory(), sent: make(map[method][]sentMessage)}
+}
+
+// Commit implements [entity.TxStore].
+func (r *recorder) Commit(ctx context.Context, c entity.Commit) (version uint64, err error) {
+	r.mu.Lock() // keeps the messages in the order of their commits
+	defer r.mu.Unlock()
+	version, err = r.Memory.Commit(ctx, c)
+	if err != nil {
+		return 0, err
+	}
+	for _, m := range c.Send {
+		m.Body = slices.Clone(m.Body)
+		to := method{m.Kind, m.Method}
+		r.sent[to] = append(r.sent[to], sentMessage{c.Kind, c.Key, m})
+	}
+	return version, nil
+}
+
+func (r *recorder) sentTo(m method) []sentMessage {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Clone(r.sent[m])
+}
+
+// upcoming returns the first rows of a kind's queue, in the order in which they are due.
+func (r *recorder) upcoming(kind string, limit int) []entity.QueueEntry {
+	const horizon = 200 * 365 * 24 * time.Hour // the fake clock ends in 2262
+	query := entity.QueueQuery{Kind: kind, Within: horizon, Limit: limit}
+	rows, _, _ := r.Upcoming(context.Background(), query) // fails only if its context is done
+	return rows
+}

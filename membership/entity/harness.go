@@ -1,0 +1,146 @@
+package entity
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/actor"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/harness"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/transport/wire"
+)
+
+// This file applies the hooks of package entitytest. Other hosts run none of it.
+
+// startHarnessed starts a host whose handlers pass through hooks.
+func startHarnessed[S any](ctx context.Context, c *membership.Cluster, k Kind[S], hooks *harness.Hooks) (*Host, error) {
+	k.Store = hooks.Store.(Store)
+	k.DormantAfterCall = k.DormantAfterCall || hooks.Strict
+	p := &harnessed[S]{hooks: hooks}
+	k.Handlers = slices.Clone(k.Handlers)
+	for i, h := range k.Handlers {
+		if h.run != nil { // otherwise start reports the handler
+			k.Handlers[i].run = p.intercept(h)
+		}
+	}
+	h, err := start(ctx, c, k, hooks.Failed, func(plain *program[S]) code {
+		p.program = plain
+		return p
+	})
+	if err != nil {
+		return nil, err
+	}
+	hooks.Started(harness.Host{
+		Kind:       k.Name,
+		Delivering: h.outbox.Delivering,
+		Attended: func() bool {
+			mayHaveTimers := k.Init != nil && len(k.Pinned)+h.table.Stats().Active > 0
+			return mayHaveTimers || h.pool.Watched()
+		},
+		Encode:  p.encodeAny,
+		Decode:  p.decodeAny,
+		AlarmOf: p.AlarmOf,
+	})
+	return h, nil
+}
+
+// A harnessed is a program that reports to hooks.
+type harnessed[S any] struct {
+	*program[S]
+	hooks *harness.Hooks
+}
+
+// Instantiate implements actor.Program.
+func (p *harnessed[S]) Instantiate(a *actor.Activation) actor.Instance {
+	in := p.program.Instantiate(a)
+	if !p.hooks.Strict {
+		return in
+	}
+	return checkedInstance[S]{in.(*instance[S]), p.hooks}
+}
+
+// intercept returns a function that runs h through the hooks.
+func (p *harnessed[S]) intercept(h Handler[S]) runFunc[S] {
+	return func(tx *Tx[S], request []byte) (effects actor.Effects, err error) {
+		err = p.hooks.Run(harness.Run{
+			Kind: p.kind.Name, Key: tx.Key(), Name: h.name,
+			View:     h.prefix == protocol.ViewPrefix,
+			Delivery: h.isAlarm() || tx.t.message != "",
+			Trial:    func() harness.Outcome { return p.trial(h, tx, request) },
+			Real: func() harness.Outcome {
+				var err error
+				effects, err = h.run(tx, request)
+				return p.outcome(tx, effects, err)
+			},
+		})
+		return effects, err
+	}
+}
+
+// trial runs h in a copy of tx, as a host does whose commit then fails.
+func (p *harnessed[S]) trial(h Handler[S], tx *Tx[S], request []byte) harness.Outcome {
+	tx.ID() // both runs need the same
+	copied := &Tx[S]{State: new(S), t: tx.t}
+	defer func() { copied.t.ended = true }()
+	data, err := p.encode(nil, tx.State)
+	if err == nil {
+		err = p.kind.decode(tx.Key(), data, copied.State)
+	}
+	if err != nil {
+		return harness.Outcome{Err: err}
+	}
+	effects, err := h.run(copied, request)
+	return p.outcome(copied, effects, err)
+}
+
+func (p *harnessed[S]) outcome(tx *Tx[S], effects actor.Effects, err error) harness.Outcome {
+	o := harness.Outcome{Err: err}
+	if err != nil || !p.hooks.Strict {
+		return o
+	}
+	o.Messages = tx.t.messages
+	if len(effects.Result) > 0 && effects.Result[0] == protocol.ResultReply {
+		o.Reply = effects.Result[1:]
+	}
+	if !tx.t.deleted {
+		o.State, _ = wire.AppendBody(nil, tx.State, nil) // the pipeline reports a failure
+	}
+	return o
+}
+
+func (p *harnessed[S]) encodeAny(state any) ([]byte, error) {
+	s, ok := state.(*S)
+	if !ok {
+		return nil, fmt.Errorf("got a %T, want a %T", state, s)
+	}
+	return p.encode(nil, s)
+}
+
+func (p *harnessed[S]) decodeAny(key string, data []byte, state any) error {
+	s, ok := state.(*S)
+	if !ok {
+		return fmt.Errorf("got a %T, want a %T", state, s)
+	}
+	return p.kind.decode(key, data, s)
+}
+
+// A checkedInstance shows the hooks what its state looks like after dormancy.
+type checkedInstance[S any] struct {
+	*instance[S]
+	hooks *harness.Hooks
+}
+
+func (in checkedInstance[S]) Encode(dst []byte) ([]byte, error) {
+	data, err := in.instance.Encode(dst)
+	if err != nil {
+		return nil, err
+	}
+	kind, key := &in.program.kind, in.activation.Key()
+	var decoded S
+	if err := kind.decode(key, data[len(dst):], &decoded); err != nil {
+		return nil, err
+	}
+	return data, in.hooks.Encoded(kind.Name, key, &in.state, &decoded)
+}

@@ -1,0 +1,83 @@
+// Package harness connects package entitytest to the hosts that it starts. The [Hooks] travel in
+// the context of entity.Start, so they are not part of any exported API.
+package harness
+
+import (
+	"context"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+)
+
+// Hooks change and observe one host. Its functions are called from any goroutine.
+type Hooks struct {
+	// Store is an entity.Store that replaces the kind's.
+	Store any
+
+	// Strict sets Kind.DormantAfterCall, and enables the call of Encoded.
+	Strict bool
+
+	// Run runs a method, a view or an alarm, and returns its error.
+	Run func(Run) error
+
+	// Encoded receives a pointer to each state that has been encoded, and one to the decoded copy.
+	// An error rolls the update back.
+	Encoded func(kind, key string, state, decoded any) error
+
+	// Failed reports a failed attempt to deliver a message or an alarm.
+	Failed func(m store.Message, err error)
+
+	// Started receives the host, before entity.Start returns.
+	Started func(Host)
+}
+
+// A Run is one invocation of a handler.
+type Run struct {
+	Kind, Key string
+	Name      string // empty for an alarm
+	View      bool
+	Delivery  bool // of a message or an alarm
+
+	// Trial runs the handler on a copy of the state, and Real in the invocation's own transaction.
+	// Trial must be called first, if at all.
+	Trial, Real func() Outcome
+}
+
+// An Outcome is everything that a handler has done inside its transaction. The state and the
+// reply are set only if Hooks.Strict is.
+type Outcome struct {
+	Err      error
+	State    []byte // empty after a deletion
+	Reply    []byte
+	Messages []store.Message
+}
+
+// A Host gives access to the parts of a running host.
+type Host struct {
+	Kind string
+
+	// Delivering reports whether the host holds a message or an alarm.
+	Delivering func() bool
+
+	// Attended reports whether closing the host would interrupt a watch, or the timers of Kind.Init.
+	Attended func() bool
+
+	// Encode and Decode convert between a pointer to a state and its stored form.
+	Encode func(state any) ([]byte, error)
+	Decode func(key string, data []byte, state any) error
+
+	// AlarmOf returns the earliest alarm of an encoded state.
+	AlarmOf func(key, encoded string) store.AlarmTime
+}
+
+type key struct{}
+
+// NewContext returns a context that makes entity.Start use h.
+func NewContext(ctx context.Context, h *Hooks) context.Context {
+	return context.WithValue(ctx, key{}, h)
+}
+
+// FromContext returns the hooks of ctx, or nil.
+func FromContext(ctx context.Context) *Hooks {
+	h, _ := ctx.Value(key{}).(*Hooks)
+	return h
+}
