@@ -173,7 +173,10 @@ func (n *Node) batch(now time.Time) (tombs []*placement.Entry) {
 	crowded := n.crowded()
 	worth := crowded
 	for e := range n.table.All() {
-		if age := now.Sub(placement.Time(e.Latest())); (crowded || age >= n.cfg.ForgetAfter) && e.Collectable() {
+		if !e.Collectable() {
+			continue
+		}
+		if age := now.Sub(placement.Time(e.Latest())); crowded || age >= n.cfg.ForgetAfter {
 			tombs = append(tombs, e)
 			worth = worth || age/2 >= n.cfg.ForgetAfter
 		}

@@ -22,6 +22,8 @@ func (m *Map[V]) SetBucket(at uint8, items []V) {
 	}
 	m.count += len(bucket) - len(branch.child[i])
 	branch.child[i], root.child[b], m.root = slices.Clip(slices.Clone(bucket)), branch, root
+	branch.used |= 1 << i
+	root.used |= 1 << b
 	branch.sums[i] ^= change
 	root.sums[b] ^= change
 	m.sum ^= change

@@ -16,6 +16,7 @@ package merkle
 import (
 	"cmp"
 	"iter"
+	"math/bits"
 	"slices"
 	"strings"
 
@@ -48,6 +49,7 @@ type Map[V Item] struct {
 type node[C any] struct {
 	child [Fanout]C
 	sums  Sums
+	used  uint16 // bit i is set if child i has ever been written, so that a scan skips the others
 }
 
 // Place returns the hash of a key, which is the same on every machine.
@@ -107,6 +109,9 @@ func (m *Map[V]) Bucket(i uint8) []V {
 // Get returns the item of a key.
 func (m *Map[V]) Get(key string) (v V, ok bool) {
 	bucket := m.Bucket(BucketOf(key))
+	if len(bucket) == 1 && bucket[0].Key() == key { // the usual case in a small map
+		return bucket[0], true
+	}
 	if i, ok := search(bucket, key); ok {
 		return bucket[i], true
 	}
@@ -144,6 +149,8 @@ func (m *Map[V]) Set(v V) {
 		m.count++
 	}
 	branch.child[i], root.child[b], m.root = bucket, branch, root
+	branch.used |= 1 << i
+	root.used |= 1 << b
 	branch.sums[i] ^= change
 	root.sums[b] ^= change
 	m.sum ^= change
@@ -174,12 +181,10 @@ func (m *Map[V]) All() iter.Seq[V] {
 		if root == nil {
 			return
 		}
-		for _, branch := range root.child {
-			if branch == nil {
-				continue
-			}
-			for _, bucket := range branch.child {
-				for _, v := range bucket {
+		for branches := root.used; branches != 0; branches &= branches - 1 {
+			branch := root.child[bits.TrailingZeros16(branches)]
+			for buckets := branch.used; buckets != 0; buckets &= buckets - 1 {
+				for _, v := range branch.child[bits.TrailingZeros16(buckets)] {
 					if !yield(v) {
 						return
 					}

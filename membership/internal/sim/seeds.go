@@ -24,7 +24,7 @@ func NewRange() uint64 { return 1e9 + rand.Uint64N(1e12) }
 
 // Run executes the plans of all seeds. The failures are sorted by seed.
 func (s *Seeds) Run() (stats Stats, failures []*Failure) {
-	defer debug.SetGCPercent(debug.SetGCPercent(400)) // a run has a small live heap, and produces much garbage
+	defer debug.SetGCPercent(debug.SetGCPercent(1600)) // a run has a small live heap, and produces much garbage
 	stats.FirstSeed = s.From
 	var mu sync.Mutex
 	var all sync.WaitGroup

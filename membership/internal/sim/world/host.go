@@ -116,7 +116,7 @@ func (h *Host) Ran() time.Duration {
 // Clock returns the time that the host's clock shows.
 func (h *Host) Clock() time.Time {
 	t := h.world.now
-	return Epoch.Add(h.Skew.Offset + time.Duration(t+int64(float64(t)*h.Skew.Drift)))
+	return clockEpoch.Add(h.Skew.Offset + time.Duration(t+int64(float64(t)*h.Skew.Drift)))
 }
 
 // Start starts a process on a host, from the state that its disk has.

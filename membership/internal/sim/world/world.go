@@ -12,6 +12,15 @@ import (
 // Epoch is the start time of every world.
 var Epoch = time.Date(2030, time.January, 1, 0, 0, 0, 0, time.UTC)
 
+// clockEpoch is Epoch with a monotonic reading, as the times of a real node have. It makes
+// subtracting and comparing them several times faster, and changes no result.
+var clockEpoch = withMonotonic(Epoch)
+
+func withMonotonic(t time.Time) time.Time {
+	now := time.Now()
+	return now.Add(t.Sub(now))
+}
+
 // A Process runs on a host: a member, or a stub in a test. The times that it is given are
 // those of the host's clock.
 type Process interface {
