@@ -367,3 +367,35 @@ func TestRemovalOutlivesAStayInAnotherRing(t *testing.T) {
 	w.run(2 * time.Second)
 	w.agree("a:1 b:1 x:1", "a", "b", "x")
 }
+
+// Node x leaves, and a second process with its ID joins, leaves and is forgotten. The first one
+// founds a ring, which merges with the old one. The collected tombstone superseded the exit that
+// it remembers, so that exit must not return.
+func TestSupersededExitStaysForgotten(t *testing.T) {
+	for collections := 1; collections <= 3; collections++ {
+		for _, via := range []string{"x", "y"} {
+			t.Run(fmt.Sprintf("collections=%d,via=%s", collections, via), func(t *testing.T) {
+				w := collecting(t, core.Config{}, "a", "x")
+				w.leave("x")
+				w.run(100 * time.Millisecond)
+				disk := w.nodes["x"].disk
+				w.kill("x")
+				w.fresh("x")
+				w.must(w.meet("x", "a"))
+				w.leave("x")
+				w.kill("x")
+				w.run(3 * retention)
+				for range collections - 1 {
+					w.churn("a")
+				}
+
+				w.start("x", *disk)
+				w.fresh("y")
+				w.must(w.meet("x", "y"))
+				w.must(w.meet(via, "a"))
+				w.run(3 * time.Second)
+				w.agree("a:1 x:1 y:1", "a", "x", "y")
+			})
+		}
+	}
+}

@@ -144,10 +144,13 @@ func (n *Node) inEpoch(now time.Time, from string, epoch uint64, out *Output) bo
 }
 
 // binds reports whether a node that is in epoch ownEpoch, and has the entry own, must accept a
-// tombstone from tombEpoch. One that is more than a collection behind may have been deleted
-// since, and the node may have joined again.
-func binds(tomb *placement.Entry, tombEpoch uint64, own *placement.Entry, ownEpoch uint64) bool {
-	return Collections(tombEpoch)+1 >= Collections(ownEpoch) || tomb.Supersedes(own)
+// tombstone from tombEpoch. It must not if the last collection deleted an entry that superseded
+// the tombstone. Any earlier one may have too, and the node may have joined again since.
+func binds(tomb *placement.Entry, tombEpoch uint64, own *placement.Entry, ownEpoch *Era) bool {
+	if tomb != nil && ownEpoch.tomb(tomb.Key()).Supersedes(tomb) {
+		return false
+	}
+	return Collections(tombEpoch)+1 >= Collections(ownEpoch.id()) || tomb.Supersedes(own)
 }
 
 // moot reports whether a node's exit, which it remembers from another epoch, loses against the
@@ -207,7 +210,7 @@ func (n *Node) catchUp(now time.Time, in invitation, out *Output) bool {
 		n.adoptEpoch(now, in, out)
 		return true
 	}
-	if mine := n.lastEntry(in.from); placement.Fenced(mine, in.self) && binds(mine, epoch.id(), in.self, in.epoch.ID) {
+	if mine := n.lastEntry(in.from); placement.Fenced(mine, in.self) && binds(mine, epoch.id(), in.self, in.epoch) {
 		n.send(in.from, &NotMember{Entry: mine, Ring: n.ring}, out)
 		return false
 	}
@@ -333,11 +336,16 @@ func (n *Node) discard(now time.Time, in invitation, carried []*placement.Entry,
 // survivors returns the entries that a lagging member keeps when it discards its tables. listing
 // is the ring's entry for it. If that shows a new admission, the node was out, and keeps nothing.
 func (n *Node) survivors(listing *placement.Entry) []*placement.Entry {
-	dot, op := listing.Winner(n.settings.Policy)
-	if op.Reason != placement.Updated && !n.entry(n.id).Context().Covers(dot) {
+	if n.readmits(listing) {
 		return nil
 	}
 	return slices.AppendSeq(ringIDsOf(&n.table), n.gc.unshared.All()) // reserved keys are never collected
+}
+
+// readmits reports whether a ring's entry for this node shows an admission that the node has not seen.
+func (n *Node) readmits(listing *placement.Entry) bool {
+	dot, op := listing.Winner(n.settings.Policy)
+	return op.Kind == placement.Present && op.Reason != placement.Updated && !n.entry(n.id).Context().Covers(dot)
 }
 
 // deliverCarried merges the entries that survived a discard, once the node is in a ring again.

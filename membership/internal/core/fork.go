@@ -114,7 +114,9 @@ func (n *Node) contestsInvitation(in invitation) bool {
 	if n.Alone() || in.self == nil || !n.ring.sharesID(in.ring) {
 		return false
 	}
-	if p := n.peers.get(in.from); in.explicit && (p == nil || p.features&FeatureForks == 0) {
+	p := n.peers.get(in.from)
+	handlesForks := p != nil && p.features&FeatureForks != 0
+	if in.explicit && !handlesForks {
 		return false // the meeting would fail, because an older release ignores Fork
 	}
 	own := n.entry(n.id)
@@ -125,10 +127,25 @@ func (n *Node) contestsInvitation(in invitation) bool {
 		return n.contests(in.from, in.peer)
 	case in.epoch.id() != n.ring.Era && deleted.Supersedes(own):
 		return n.contests(in.from, deleted)
+	case gap && handlesForks && n.leave == nil && n.readmits(in.peer) && n.diverged(in):
+		return true // accepting would drop the tables, so the larger side must be known first
 	}
 	// A member that merely lags is listed by the entry that it has. Otherwise it is forgotten, has
 	// changed sides, or the other side has inserted it again.
 	return gap && in.peer.Hash() != own.Hash() && n.contests(in.from, nil)
+}
+
+// diverged reports whether this node has a history of its own since it parted from the sender of
+// an invitation, which a node that merely lags has not. Its ring has merged with one that the
+// sender does not know, or both sides have changed its entry.
+func (n *Node) diverged(in invitation) bool {
+	unknown := func(id uint64) bool { return !slices.Contains(in.ring.RingIDs, id) }
+	if slices.ContainsFunc(n.ring.RingIDs, unknown) {
+		return true
+	}
+	own, listed := n.entry(n.id).Context(), in.peer.Context()
+	related := slices.ContainsFunc(slices.Collect(own.Actors()), listed.Has)
+	return related && !listed.Descends(own)
 }
 
 // contestEntries contests gossip that would put this node out, and reports whether it did. The

@@ -145,3 +145,22 @@ func TestOldBackupsDoNotOutrankTheRing(t *testing.T) {
 		t.Errorf("c was ousted %d times; it has the ring [%s], and a [%s]", w.count("c", core.Ousted, "c"), w.ring("c"), w.ring("a"))
 	}
 }
+
+// Node x has founded a ring, and both sides of a fork insert it. It merges with the larger side,
+// and the smaller one, which has collected more often, invites it before its links have agreement.
+func TestInvitationDoesNotUndoAMerge(t *testing.T) {
+	w := forked(t, false, 1, 4)
+	w.fresh("x")
+	w.must(w.insert("x", "own", 2))
+	w.must(w.insert("x", "a", 1))
+	w.must(errors.Join(w.insert("a", "x", 1), w.insert("c", "x", 1)))
+	w.run(3 * time.Second)
+	w.must(w.meet("x", "c"))
+	w.run(time.Second)
+	if w.count("x", core.Reloaded, "x") > 0 {
+		t.Error("x dropped its tables")
+	}
+	if !w.knows("x", "own") || !w.knows("c", "own") {
+		t.Errorf("an insertion made on x is lost: x has [%s], and c has [%s]", w.ring("x"), w.ring("c"))
+	}
+}

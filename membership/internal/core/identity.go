@@ -160,17 +160,13 @@ func (n *Node) addRingIDs(o Identity) {
 }
 
 // greetUnidentified runs after the node has gained ring IDs. It greets the unidentified peers
-// again, because they may now share a ring with it. If the node was in that ring before, it
-// first merges its exit into its own entry; otherwise the operations that the exit superseded
-// would apply again.
+// again, because they may now share a ring with it.
 func (n *Node) greetUnidentified(now time.Time, out *Output) {
 	if !n.moved {
 		return
 	}
 	n.moved = false
-	if own := n.past.entry(n.ring, nil); own != nil {
-		n.take(now, own, PassAll, "", out)
-	}
+	n.mergeExit(now, out)
 	for _, p := range n.peers.list {
 		if p.up && p.unidentified {
 			n.greet(p.id, out)

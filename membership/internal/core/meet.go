@@ -360,14 +360,14 @@ func (n *Node) acceptListing(now time.Time, from string, m *Welcome, out *Output
 		return
 	}
 	ring := Identity{}.with(m.RingIDs)
-	exit := n.past.entry(ring, m.Peer)
-	collected := m.Peer.Present(placement.AddWins) && !binds(exit, n.past.Era, m.Peer, n.ring.Era)
+	exit, exitEpoch := n.past.entry(ring, m.Peer), n.past.epoch(ring, m.Peer)
+	collected := m.Peer.Present(placement.AddWins) && !binds(exit, exitEpoch, m.Peer, n.gc.epoch)
 	_, policy := n.standing(m.RingIDs, nil)
-	if collected || moot(exit, n.past.Era, m.Peer, n.ring.Era, policy) {
+	if collected || moot(exit, exitEpoch, m.Peer, n.ring.Era, policy) {
 		n.past, exit = n.past.without(ring, m.Peer), nil
 	}
 	if placement.Merge(m.Peer, exit) != m.Peer {
-		n.sendExit(from, ring, exit, out)
+		n.sendExit(from, ring, m.Peer, out)
 		return
 	}
 	n.ring.Name = m.Ring

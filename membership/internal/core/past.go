@@ -2,6 +2,7 @@ package core
 
 import (
 	"slices"
+	"time"
 
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
@@ -11,7 +12,7 @@ import (
 type Past struct {
 	Own     *placement.Entry // the merged entries of all Exits
 	RingIDs []*placement.Entry
-	Era     uint64 // the ID of the last ring's epoch when the node came out of it
+	Era     uint64 // that of the last of the Exits
 
 	// Exits keeps the entries of unrelated rings apart. An operation in one ring must not
 	// supersede those of another: once it is collected, a merge would bring them back.
@@ -24,6 +25,7 @@ type Past struct {
 type Exit struct {
 	Own     *placement.Entry `cbor:"1,keyasint,omitempty"`
 	RingIDs []uint64         `cbor:"2,keyasint,omitempty"` // ascending
+	Era     uint64           `cbor:"3,keyasint,omitempty"` // the ID of the ring's epoch when the node came out of it
 }
 
 // concerns reports whether x is an exit from the given ring. listing, which may be nil, is that
@@ -36,7 +38,7 @@ func (x Exit) concerns(ring Identity, listing *placement.Entry) bool {
 func (p Past) restored() Past {
 	p.ring = Identity{}.with(p.RingIDs)
 	if len(p.Exits) == 0 && p.Own != nil {
-		p.Exits = []Exit{{p.Own, p.ring.RingIDs}}
+		p.Exits = []Exit{{p.Own, p.ring.RingIDs, p.Era}}
 	}
 	return p
 }
@@ -52,7 +54,7 @@ func (p Past) exit(own *placement.Entry, ringIDs []*placement.Entry, epoch uint6
 		}
 	}
 	ring := Identity{}.with(ringIDs)
-	last := Exit{own, ring.RingIDs}
+	last := Exit{own, ring.RingIDs, epoch}
 	var exits []Exit
 	for _, x := range p.Exits {
 		if !x.concerns(ring, nil) {
@@ -61,10 +63,12 @@ func (p Past) exit(own *placement.Entry, ringIDs []*placement.Entry, epoch uint6
 		}
 		ids := slices.Concat(last.RingIDs, x.RingIDs)
 		slices.Sort(ids)
-		last = Exit{placement.Merge(last.Own, x.Own), slices.Compact(ids)}
+		last = Exit{placement.Merge(last.Own, x.Own), slices.Compact(ids), epoch}
 	}
 	if last.Own != nil {
 		exits = append(exits, last)
+	} else {
+		epoch = p.Era
 	}
 	return Past{Own: placement.Merge(own, p.Own), RingIDs: all, Era: epoch, Exits: exits, ring: p.ring.with(all)}
 }
@@ -79,21 +83,47 @@ func (p Past) entry(ring Identity, listing *placement.Entry) (own *placement.Ent
 	return own
 }
 
+// epoch returns the latest epoch of the exits that [Past.entry] merges.
+func (p Past) epoch(ring Identity, listing *placement.Entry) (epoch uint64) {
+	for _, x := range p.Exits {
+		if x.concerns(ring, listing) {
+			epoch = max(epoch, x.Era)
+		}
+	}
+	return epoch
+}
+
 // without returns the past without the entry that [Past.entry] returns.
 func (p Past) without(ring Identity, listing *placement.Entry) Past {
 	exits := p.Exits
 	p.Own, p.Exits = nil, nil
 	for _, x := range exits {
 		if !x.concerns(ring, listing) {
-			p.Own = placement.Merge(p.Own, x.Own)
+			p.Own, p.Era = placement.Merge(p.Own, x.Own), x.Era
 			p.Exits = append(p.Exits, x)
 		}
 	}
 	return p
 }
 
-// sendExit sends own, this node's exit from a ring, to a member of that ring.
-func (n *Node) sendExit(to string, ring Identity, own *placement.Entry, out *Output) {
-	ring.Era = n.past.Era
-	n.send(to, &Rumor{Ring: ring, Self: own, Pass: PassFew, Out: true}, out)
+// sendExit sends this node's exit from a ring to a member of that ring. listing, which may be
+// nil, is the member's entry for this node.
+func (n *Node) sendExit(to string, ring Identity, listing *placement.Entry, out *Output) {
+	ring.Era = n.past.epoch(ring, listing)
+	n.send(to, &Rumor{Ring: ring, Self: n.past.entry(ring, listing), Pass: PassFew, Out: true}, out)
+}
+
+// mergeExit merges the node's exit into its own entry, if its ring has merged with the one that
+// it came out of. Otherwise the operations that the exit superseded would apply again. It
+// forgets an exit that a collected tombstone may have superseded in turn.
+func (n *Node) mergeExit(now time.Time, out *Output) {
+	exit := n.past.entry(n.ring, nil)
+	switch {
+	case exit == nil:
+	case binds(exit, n.past.epoch(n.ring, nil), n.entry(n.id), n.gc.epoch):
+		n.take(now, exit, PassAll, "", out)
+	default:
+		n.past = n.past.without(n.ring, nil)
+		n.saveLater(now, 0)
+	}
 }

@@ -105,7 +105,7 @@ func (n *Node) handleHello(now time.Time, from string, m *Hello, out *Output) {
 	}
 	p.unidentified = !n.ring.sharesID(m.Ring)
 	if n.past.ring.sharesID(m.Ring) && p.unidentified {
-		n.sendExit(from, m.Ring, n.past.entry(m.Ring, nil), out)
+		n.sendExit(from, m.Ring, nil, out)
 	}
 	again := p.heard
 	if !again {
@@ -263,7 +263,7 @@ func (n *Node) handleOutRumor(now time.Time, from string, m *Rumor, out *Output)
 		p.unidentified = true
 	}
 	mine := n.entry(from)
-	current := (mine != nil || n.gc.epoch == nil) && binds(m.Self, m.Ring.Era, mine, n.ring.Era) // else it may have been collected
+	current := (mine != nil || n.gc.epoch == nil) && binds(m.Self, m.Ring.Era, mine, n.gc.epoch) // else it may have been collected
 	current = current && !moot(m.Self, m.Ring.Era, mine, n.ring.Era, n.settings.Policy)
 	if current && (n.present(from) || !placement.Fenced(mine, m.Self)) {
 		n.take(now, m.Self, m.Pass, from, out)
@@ -275,7 +275,7 @@ func (n *Node) handleOutRumor(now time.Time, from string, m *Rumor, out *Output)
 // by the merged entry, it replies with that entry, because the sender has missed an operation.
 func (n *Node) handleNotMember(now time.Time, from string, m *NotMember, out *Output) {
 	defer n.disagree(from) // the earlier agreement shows which side the sender is on
-	if m.Entry == nil || m.Entry.Key() != n.id || !n.ring.sharesID(m.Ring) || !binds(m.Entry, m.Ring.Era, n.entry(n.id), n.ring.Era) {
+	if m.Entry == nil || m.Entry.Key() != n.id || !n.ring.sharesID(m.Ring) || !binds(m.Entry, m.Ring.Era, n.entry(n.id), n.gc.epoch) {
 		return
 	}
 	// A meeting supersedes the entry, unless it is automatic and the node was removed.
