@@ -119,3 +119,17 @@ func TestEmptyMap(t *testing.T) {
 		t.Errorf("the zero Map yields %v", v)
 	}
 }
+
+// A map that is filled bucket by bucket, as a client's is, must yield its items.
+func TestSetBucketCopiesAMap(t *testing.T) {
+	var from, to merkle.Map[item]
+	for i := range 100 {
+		from.Set(item{fmt.Sprint("n", i), i})
+	}
+	for at := range merkle.Fanout * merkle.Fanout {
+		to.SetBucket(uint8(at), from.Bucket(uint8(at)))
+	}
+	if got, want := slices.Collect(to.All()), slices.Collect(from.All()); !slices.Equal(got, want) {
+		t.Errorf("got the items %v, want %v", got, want)
+	}
+}
