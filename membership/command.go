@@ -100,12 +100,14 @@ func (c *Cluster) execute(ctx context.Context, f func(*gossip, time.Time) core.T
 // Meet joins the cluster of the node at addr, which has the form "host:port". If both
 // nodes already belong to clusters, the two clusters merge; other nodes that either
 // side has removed stay removed. If both are in the same cluster, they only synchronize
-// their state. Meet returns once the other node has acknowledged the join.
+// their state. Meet readmits either of the two nodes if the other's cluster has removed
+// or evicted it. It returns once the other node has acknowledged the join.
 //
 // The error is a connection error, or wraps one of these:
 //   - [ErrOtherRing] if the two rings have different names, or conflicting node IDs.
 //   - [ErrFull] if the other ring has reached its limit of node IDs.
 //   - [ErrLeaving] if this node is leaving.
+//   - [ErrOut] if this node is removed again before the other has acknowledged the join.
 //   - [ErrNoAnswer] if no acknowledgment arrives within ten probe intervals.
 func (c *Cluster) Meet(ctx context.Context, addr string) error {
 	if c.cfg.Client {

@@ -56,7 +56,8 @@ const (
 	// Foreign reports that Node is listed in this ring but belongs to another
 	// cluster. Merge the two with [Cluster.Meet], or remove the node. It also reports a node
 	// whose release is too old for a ring that has forgotten IDs (see Config.ForgetAfter),
-	// and one on the other side of a partition in which both sides have evicted.
+	// one on the other side of a partition in which both sides have evicted, and a member of
+	// a cluster that evicted this node, if this node has since formed a separate one.
 	Foreign EventKind = "foreign"
 	// Crowded reports that three quarters of the ring's 65,536 node IDs are taken. The
 	// IDs of former members count until they are forgotten; see Config.ForgetAfter. While

@@ -246,6 +246,8 @@ func (s *seeker) finish(r seedResult) {
 	switch err := r.err; {
 	case errors.Is(err, transport.ErrSelf):
 		s.log.Debug("seed leads to this node", "addr", r.addr)
+	case errors.Is(err, core.ErrStray):
+		s.log.Warn("this node was evicted from its seed's cluster, and serves keys in a separate one; meet the seed to merge the two", "addr", r.addr)
 	case errors.Is(err, ErrRemoved) && !v.alone:
 		s.log.Info("not joining seed: one of the two nodes was removed from the other's ring", "addr", r.addr)
 	case errors.Is(err, ErrRemoved) && v.staysOut:

@@ -26,7 +26,7 @@ func sentence(e membership.Event) string {
 		membership.Down:        node + " is taken for dead, and stays in the ring",
 		membership.Stopped:     node + " shut down gracefully, and stays in the ring",
 		membership.Changed:     node + " " + cmp.Or(safeLine(e.Change), "changed its address or metadata"),
-		membership.Foreign:     node + " was inserted, but belongs to a different ring: meet it or remove it",
+		membership.Foreign:     node + " belongs to a different ring: meet it, or remove it if this ring lists it",
 		membership.Crowded:     "the ring's table of node IDs is three quarters full",
 		membership.Clash:       "duplicate node ID: another process is node " + node,
 		membership.Rotated:     "the cluster's cookies changed",

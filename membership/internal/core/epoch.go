@@ -324,7 +324,7 @@ func (n *Node) discard(now time.Time, in invitation, carried []*placement.Entry,
 	_, own := n.entry(n.id).Winner(n.settings.Policy)
 	name, past, meets := n.ring.Name, n.past, n.meets
 	n.meets = nil
-	n.reset(now, ErrChanged, in.from, out)
+	n.reset(now, ErrChanged, []string{in.from}, out)
 	n.ring.Name, n.past, n.meets, n.weight, n.gc.carried = name, past, meets, own.Weight, carried
 	for _, m := range meets {
 		m.joined, m.had = false, nil

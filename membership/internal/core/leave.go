@@ -136,6 +136,6 @@ func (n *Node) finishLeave(now time.Time, err error, out *Output) {
 	}
 	out.Events = append(out.Events, Event{Kind: Left, Node: n.id, By: n.id, Reason: placement.Left, Entry: l.own})
 	out.Done = append(out.Done, Done{Ticket: l.ticket, Err: err, Acks: len(l.acks)})
-	n.reset(now, ErrOut, "", out)
+	n.reset(now, ErrOut, nil, out)
 	n.staysOut = true
 }

@@ -226,6 +226,9 @@ func (n *Node) handleMeet(now time.Time, from string, m *Meet, out *Output) {
 		if sameRing && m.Peer != nil && m.Peer.Key() == n.id {
 			n.take(now, m.Peer, PassFew, from, out) // this node has just learned that it is out
 		}
+		if !sameRing && !n.Alone() && exclusion(n.standing(ringIDs, m.Peer)) == Evicted {
+			n.noteStray(from, out)
+		}
 		reject(Outside)
 		return
 	case !n.catchUp(now, m.invitation(n.id, from), out):
@@ -451,8 +454,15 @@ func (n *Node) handleReject(now time.Time, from string, m *Reject, out *Output) 
 		n.askToMeet(now, meeting, out)
 	case m.Reason == Outside, m.Reason == Evicted:
 		n.staysOut = n.Alone()
-		n.endMeeting(now, meeting, ErrRemoved, out)
-		if p := n.peers.get(from); p == nil || p.unidentified { // otherwise this node is the one that is out, and will be notified
+		p := n.peers.get(from)
+		separate := p == nil || p.unidentified // otherwise this node is out of its own ring, and will be notified
+		err := ErrRemoved
+		if separate && m.Reason == Evicted && !n.Alone() {
+			err = ErrStray
+			n.noteStray(from, out)
+		}
+		n.endMeeting(now, meeting, err, out)
+		if separate {
 			n.noteForeign(now, from, "it is no longer in this ring, and belongs to another cluster", out)
 		}
 	}

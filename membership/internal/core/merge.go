@@ -213,23 +213,26 @@ func (n *Node) applyRemoval(now time.Time, out *Output) {
 			n.endMeeting(now, m, ErrRemoved, out)
 		}
 	}
-	// An operator's meeting with the host is what made the node change sides, so it goes on.
+	// An operator's meeting goes on if it has yet to admit the node, because the removal may be
+	// from the very ring that it merges with. So does one that made the node change sides.
 	var meets []*meeting
+	var links []string
 	n.meets = slices.DeleteFunc(n.meets, func(m *meeting) bool {
-		if m.node == host {
-			meets = append(meets, m)
+		continues := !m.joined && !m.silent || m.node == host
+		if continues {
+			meets, links = append(meets, m), append(links, m.node)
 		}
-		return m.node == host
+		return continues
 	})
 	weight := n.weight
-	n.reset(now, ErrOut, host, out)
+	n.reset(now, ErrOut, append(links, host), out)
 	// Leave does not take this path. So a Left tombstone is from an earlier run, and the node may rejoin.
 	n.staysOut = op.Reason != placement.Left && !returns
-	if host == "" {
-		return
+	if host != "" && !slices.Contains(links, host) {
+		meets = append(meets, &meeting{ticket: n.ticket(), node: host, silent: true})
 	}
 	if len(meets) == 0 {
-		meets = []*meeting{{ticket: n.ticket(), node: host, silent: true}}
+		return
 	}
 	n.weight, n.meets = weight, meets
 	for _, m := range slices.Clone(meets) {
@@ -249,13 +252,13 @@ func (n *Node) nextAuthor() placement.Author {
 
 // reset makes the node standalone, and fails its pending commands with why. The node gets a
 // new author, so that its later operations cannot be confused with earlier ones. All links are
-// closed, except the one to host.
-func (n *Node) reset(now time.Time, why error, host string, out *Output) {
+// closed, except those to the nodes in keep.
+func (n *Node) reset(now time.Time, why error, keep []string, out *Output) {
 	old := n.past.exit(n.entry(n.id), ringIDsOf(&n.table), n.ring.Era)
 	n.abandon(why, out)
 	var open peers
 	for _, p := range n.peers.list {
-		if p.id != host && (p.up || p.kept) {
+		if !slices.Contains(keep, p.id) && (p.up || p.kept) {
 			out.Links = append(out.Links, LinkOp{Op: Drop, Node: p.id})
 		}
 		if p.up {
