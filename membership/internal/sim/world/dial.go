@@ -20,7 +20,13 @@ type peer struct {
 	try     uint32 // number of the last attempt; events of earlier ones are ignored
 	failed  int    // failed attempts since the last link
 	began   int64  // when the last attempt started
+
+	takeovers int // times that a duplicate of the node has displaced a working link
 }
+
+// takeoversMax limits peer.takeovers. A real node rejects a process while another with the same
+// ID answers a ping. That check can time out, so the world lets it fail this many times.
+const takeoversMax = 30
 
 // redialMin is the least time between two attempts to reach a node.
 const redialMin = 100 * time.Millisecond
@@ -182,6 +188,7 @@ func (w *World) answer(h *Host, attempt uint64) {
 	case to == nil:
 		fail.hard = true
 	case to.name != p.name || to == h: // another node has the address now
+	case w.rejectsDuplicate(to, h):
 	case !w.accept(to, h, p):
 		p.dialing = false // there is a link, or about to be one; else the next attempt makes one
 		p.try++
@@ -191,6 +198,21 @@ func (w *World) answer(h *Host, attempt uint64) {
 		return
 	}
 	w.queue.push(fail)
+}
+
+// rejectsDuplicate reports whether a host rejects a dialer, because it has a working link to
+// another process with the dialer's ID. If it lets the dialer take over, it counts that.
+func (w *World) rejectsDuplicate(to, from *Host) bool {
+	p := to.peer(from.name)
+	if p == nil || p.link == nil {
+		return false
+	}
+	far := &p.link.ends[1-p.link.side(to)]
+	if far.host == from || !far.open || far.host.Stalled() || w.isCut(to, far.host) || w.isCut(far.host, to) {
+		return false
+	}
+	p.takeovers++
+	return p.takeovers > takeoversMax
 }
 
 // accept creates a link between a host and its dialer. It reports false if an equivalent link
