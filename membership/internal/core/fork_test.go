@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/internal/core"
+	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
 
 var larger, smaller = []string{"c", "d", "e"}, []string{"a", "b"}
@@ -163,4 +164,27 @@ func TestInvitationDoesNotUndoAMerge(t *testing.T) {
 	if !w.knows("x", "own") || !w.knows("c", "own") {
 		t.Errorf("an insertion made on x is lost: x has [%s], and c has [%s]", w.ring("x"), w.ring("c"))
 	}
+}
+
+// Node a has been evicted by c's side, and has readmitted itself. The message that tells c so also
+// holds c's removal by the other side, which c must contest as it would without the readmission.
+func TestReadmissionDoesNotVouchForItsMessage(t *testing.T) {
+	w := forked(t, false, 0, 0)
+	w.partition(larger, smaller)
+	a, c := w.nodes["a"], w.nodes["c"]
+	author := placement.NewAuthor(w.rng)
+	eviction, _ := c.Entries().Get("a")
+	listing, _ := c.Entries().Get("c")
+	rumor := &core.Rumor{
+		Ring: a.Identity(),
+		Self: author.Write(w.now, eviction, "a", placement.Op{Kind: placement.Present, Reason: placement.Met, Weight: 1, By: "a"}),
+		Entries: []*placement.Entry{
+			author.Write(w.now, listing, "c", placement.Op{Kind: placement.Tomb, Reason: placement.Removed, By: "a"}),
+		},
+	}
+	w.do("c", func(m *member, out *core.Output) {
+		m.LinkUp(w.now, "a", out)
+		m.Receive(w.now, "a", rumor, out)
+	})
+	w.agree("c:1 d:1 e:1", larger...)
 }

@@ -126,7 +126,7 @@ func (n *Node) handleHello(now time.Time, from string, m *Hello, out *Output) {
 		if n.present(from) {
 			n.reunite(now, from, m.Ring, n.sampleOf(from, m), out)
 		}
-	case n.admit(now, from, m.Ring, m.Self, PassAll, out):
+	case n.admit(now, from, m.Ring, m.Self, nil, PassAll, out):
 		n.clearForeign(now, from, out)
 		if m.Rec != nil && m.Rec.Node == from {
 			n.learn(now, m.Rec, PassAll, from, out)
@@ -140,11 +140,12 @@ func (n *Node) handleHello(now time.Time, from string, m *Hello, out *Output) {
 
 // admit reports whether the data in a message may be merged. It may not if the two nodes share
 // no ring or are in different epochs, or if the sender was removed and does not know it, in
-// which case admit sends NotMember.
+// which case admit sends NotMember. Nor may it if its entries come from the other side of a
+// fork, which is judged by what this node knew of the sender before the message.
 //
 // An admitted sender's own entry is merged first, because other members fence the sender by
 // it.
-func (n *Node) admit(now time.Time, from string, ring Identity, self *placement.Entry, pass Pass, out *Output) bool {
+func (n *Node) admit(now time.Time, from string, ring Identity, self *placement.Entry, entries []*placement.Entry, pass Pass, out *Output) bool {
 	if !n.ring.sharesID(ring) || self == nil || self.Key() != from {
 		if p := n.peers.get(from); p != nil && p.up {
 			p.unidentified = true
@@ -162,7 +163,7 @@ func (n *Node) admit(now time.Time, from string, ring Identity, self *placement.
 		n.send(from, &NotMember{Entry: mine, Ring: n.ring}, out)
 		return false
 	}
-	if !current {
+	if !current || n.contestEntries(now, from, entries, out) {
 		return false
 	}
 	if p := n.peers.get(from); p != nil {
@@ -219,7 +220,7 @@ func (n *Node) handleRumor(now time.Time, from string, m *Rumor, out *Output) {
 		n.handleOutRumor(now, from, m, out)
 		return
 	}
-	if !n.admit(now, from, m.Ring, m.Self, m.Pass, out) || n.contestEntries(now, from, m.Entries, out) {
+	if !n.admit(now, from, m.Ring, m.Self, m.Entries, m.Pass, out) {
 		return
 	}
 	n.agree(now, from)

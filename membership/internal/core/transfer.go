@@ -121,7 +121,7 @@ func (n *Node) sendBuckets(to string, entries, recs []uint8, out *Output) {
 
 // handleItems merges a peer's items, and replies with those that the peer lacks.
 func (n *Node) handleItems(now time.Time, from string, m *Items, out *Output) {
-	if !n.admit(now, from, m.Ring, m.Self, PassFew, out) || n.contestEntries(now, from, m.Entries, out) {
+	if !n.admit(now, from, m.Ring, m.Self, m.Entries, PassFew, out) {
 		return
 	}
 	n.agree(now, from)
