@@ -223,12 +223,7 @@ func (n *Node) handleMeet(now time.Time, from string, m *Meet, out *Output) {
 		reject(Apart)
 		return
 	case m.Auto && exclusion(n.standing(ringIDs, m.Peer)) != 0:
-		if sameRing && m.Peer != nil && m.Peer.Key() == n.id {
-			n.take(now, m.Peer, PassFew, from, out) // this node has just learned that it is out
-		}
-		if !sameRing && !n.Alone() && exclusion(n.standing(ringIDs, m.Peer)) == Evicted {
-			n.noteStray(from, out)
-		}
+		n.noteExclusion(now, from, sameRing, ringIDs, m.Peer, out)
 		reject(Outside)
 		return
 	case !n.catchUp(now, m.invitation(n.id, from), out):
@@ -252,6 +247,17 @@ func (n *Node) handleMeet(now time.Time, from string, m *Meet, out *Output) {
 		}
 		n.welcome(from, m.Ticket, out)
 	})
+}
+
+// noteExclusion handles a seed search by a member of a ring that this node is out of. That ring
+// has the given IDs, and holds told as the entry of this node.
+func (n *Node) noteExclusion(now time.Time, from string, sameRing bool, ringIDs []*placement.Entry, told *placement.Entry, out *Output) {
+	switch {
+	case sameRing && entryFor(n.id, told) != nil:
+		n.take(now, told, PassFew, from, out) // this node has just learned that it is out
+	case !sameRing && !n.Alone() && exclusion(n.standing(ringIDs, told)) == Evicted:
+		n.noteStray(from, out)
+	}
 }
 
 // welcome tells a node that this one is in the ring. A node that is not yet in it also gets

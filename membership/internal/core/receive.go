@@ -163,7 +163,10 @@ func (n *Node) admit(now time.Time, from string, ring Identity, self *placement.
 		n.send(from, &NotMember{Entry: mine, Ring: n.ring}, out)
 		return false
 	}
-	if !current || n.contestEntries(now, from, entries, out) {
+	if !current {
+		return false
+	}
+	if n.contestEntries(now, from, entries, out) {
 		return false
 	}
 	if p := n.peers.get(from); p != nil {
