@@ -61,9 +61,27 @@ const sharedFor = time.Second
 func newPacer() *pacer { return &pacer{turn: make(chan struct{}, 1), window: pacerInitial} }
 
 // queueDelay returns the delay that transfers may add to a round trip of base. It is half
-// of base on a long path. A short path needs more to absorb scheduling delays.
+// of base on a long path. A short path needs more to absorb scheduling delays, which would
+// otherwise shrink the window at random.
 func queueDelay(base time.Duration) time.Duration {
-	return max(base/2, min(2*base, 5*time.Millisecond), 200*time.Microsecond)
+	return max(base/2, min(2*base, 5*time.Millisecond), 500*time.Microsecond)
+}
+
+// The terms of [sharedMax].
+const (
+	sharedFloor = 256 << 10 // bytes that keep the processors at both ends supplied
+	linkRateMax = 2e9       // bytes per second; more than one reader decrypts and delivers
+)
+
+// sharedMax returns the most bytes that may be in flight while other traffic uses a link
+// whose round trip takes base.
+//
+// On a very short path, the bottleneck is the processors at its ends. A larger window keeps
+// them busy without a pause, so that calls wait for the scheduler, a delay that the marks
+// do not measure. The limit is never below the bytes that the path holds at the highest
+// rate, so a transfer can still fill a fast network, or nearly.
+func sharedMax(base time.Duration) int64 {
+	return max(sharedFloor, int64(linkRateMax*base.Seconds()))
 }
 
 // awaitTurn waits for the streams that are ahead of the caller. It reports false if ctx
@@ -102,7 +120,7 @@ func (p *pacer) limit(now time.Time) int64 {
 	case now.After(p.sharedUntil):
 		return max(p.window, pacerAlone)
 	}
-	return p.window
+	return min(p.window, sharedMax(p.base))
 }
 
 // isDraining reports whether p lets the queue drain, so that the base can be measured again.

@@ -206,6 +206,28 @@ func TestTransfersAddBoundedDelay(t *testing.T) {
 	}
 }
 
+// Calls limit the window of a transfer on a short path, but not far below the size that fills
+// it. The limit is tightest at 130 µs, where it starts to grow with the path.
+func TestTransfersBesideCallsFillAFastNetwork(t *testing.T) {
+	const bandwidth = 1_250_000_000 // 10 Gbit/s
+	for _, rtt := range []time.Duration{20 * time.Microsecond, 130 * time.Microsecond, 200 * time.Microsecond, time.Millisecond} {
+		t.Run(rtt.String(), func(t *testing.T) {
+			distant(t, rtt, bandwidth, nil, func(w *world, a, _ *transport.Kernel, s *sink) {
+				defer w.run(upload, a, s)()
+				w.callFor(10*rtt+time.Millisecond, a, s)
+				slowest, rate := w.callFor(10*time.Millisecond, a, s)
+				if share := rate / bandwidth; share < 0.85 {
+					w.t.Errorf("the transfer uses %.2f of the bandwidth, want at least 0.85", share)
+				}
+				// At this rate, the allowance of 500 µs alone would let calls take longer.
+				if limit := 2*rtt + 250*time.Microsecond; slowest > limit {
+					w.t.Errorf("a call took %v, want at most %v", slowest, limit)
+				}
+			})
+		})
+	}
+}
+
 // Each direction first mistakes the other's queue for part of the path. That must correct
 // itself at the next epoch, and not build up.
 func TestTransfersInBothDirectionsShareTheDelay(t *testing.T) {
