@@ -6,8 +6,12 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// A Buffer is the memory that one long request was received in; see [Delivery].
+// A Buffer is the memory that holds one request and no other; see [Delivery].
 type Buffer struct{ b []byte }
+
+// unpooled is the Buffer of every request that was copied out of a slab. Releasing it does
+// nothing: such a copy is left to the garbage collector.
+var unpooled = new(Buffer)
 
 // bufferStep is the difference in capacity between the size classes of buffers.
 const bufferStep = 2 << 10

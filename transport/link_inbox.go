@@ -34,6 +34,8 @@ type inbox struct {
 	called  bool      // it contained a call, or woke a service
 	sparse  bool      // see [Delivery]
 
+	detached bool // the current frame's header and body were copied out of the slab
+
 	// Counters shared with other goroutines.
 	read        atomic.Uint64 // decrypted bytes
 	accepted    atomic.Uint64 // requests accepted
@@ -143,7 +145,9 @@ func (in *inbox) name(n wire.Name) (string, Service, error) {
 		e.piece, e.part = in.piece, 0
 	}
 	in.sparse = in.piece != nil && e.part < sparseMax
-	e.part += in.frame
+	if !in.detached {
+		e.part += in.frame
+	}
 	s, ok := e.binding.load()
 	if !ok {
 		e.binding = in.link.k.registry.services.find(e.name)
@@ -272,7 +276,7 @@ func (in *inbox) deliver(name string, s Service, d *Delivery, bytes int, body *a
 	}
 	in.accepted.Add(1)
 	in.window.waiting.Add(int64(bytes))
-	if len(d.Body) <= copyMax {
+	if len(d.Body) <= copyMax && d.Buffer != unpooled {
 		d.Buffer = nil // the backlog copies the body
 	}
 	backlog.add(key, &backlogEntry{d: *d, bytes: bytes, body: body})

@@ -12,14 +12,20 @@ import (
 )
 
 const (
-	// slabSize is the size of a read buffer. Bodies point into it and are not copied,
-	// so only its unused end is reused.
+	// slabSize is the size of a read buffer. Most bodies point into it and are not copied,
+	// and then only its unused end is reused.
 	slabSize = 64 << 10
 
 	// ownMin is the length from which a frame that spans records gets its own buffer.
 	// Such a frame does not keep a slab alive. Records that lie within it are decrypted
 	// directly into that buffer; see [outbox.sealFrames].
 	ownMin = 16 << 10
+
+	// detachMin is the length from which the body of a short cast is copied out of its slab.
+	// The slab can then be reused, and the service can pass the copy on instead of making
+	// its own, so the cast is allocated once. For shorter bodies, the allocation would cost
+	// more than their share of a new slab.
+	detachMin = 512
 )
 
 // A slab is a buffer that records are decrypted into.
@@ -182,6 +188,16 @@ func keeps(k wire.Kind) bool {
 	return false
 }
 
+// detach copies the header and body of m out of the slab if m is a cast of medium length. It
+// reports whether it did.
+func (in *inbox) detach(m *wire.Msg) bool {
+	if m.Kind != wire.KindCast || in.piece == nil || len(m.Body) < detachMin || len(m.Body) >= ownMin {
+		return false
+	}
+	m.Hdr, m.Body = bytes.Clone(m.Hdr), bytes.Clone(m.Body)
+	return true
+}
+
 // handleFrames handles the complete frames in b and returns the remaining bytes.
 func (in *inbox) handleFrames(b []byte) ([]byte, error) {
 	defer in.flush()
@@ -197,7 +213,8 @@ func (in *inbox) handleFrames(b []byte) ([]byte, error) {
 		if err := wire.Parse(body, m); err != nil {
 			return nil, protocolError("%w", err)
 		}
-		in.kept = in.kept || keeps(m.Kind)
+		in.detached = in.detach(m)
+		in.kept = in.kept || keeps(m.Kind) && !in.detached
 		in.frame = wire.FrameHeaderLen + len(body)
 		switch {
 		case in.link.attached.Load():
@@ -326,6 +343,9 @@ func (in *inbox) handleRequest(m *wire.Msg, n int) error {
 	}
 	d := in.delivery(m)
 	d.Buffer = in.unread.buffer
+	if in.detached {
+		d.Sparse, d.Buffer = false, unpooled
+	}
 	if m.Kind == wire.KindCall {
 		in.called = true
 		if !in.holds {

@@ -67,8 +67,12 @@ func TestBodiesAreNotOverwritten(t *testing.T) {
 
 // A long message costs its own length in memory, and not that of the input
 // around it.
-func TestLongMessagesCostTheirLength(t *testing.T) {
-	const n, size = 100, 64 << 10
+func TestLongMessagesCostTheirLength(t *testing.T) { testCastsCostTheirLength(t, 100, 64<<10) }
+
+// A cast of medium length is copied out of the read buffer, which must then be reused.
+func TestMediumCastsCostTheirLength(t *testing.T) { testCastsCostTheirLength(t, 1000, 2<<10) }
+
+func testCastsCostTheirLength(t *testing.T, n, size int) {
 	victim := node(t, "victim", nil)
 	least := uint64(1 << 62)
 	for range 5 { // other goroutines and the collector add to what is counted
@@ -84,7 +88,7 @@ func TestLongMessagesCostTheirLength(t *testing.T) {
 		e.conn.Write(sealed)
 		<-k.done
 		runtime.ReadMemStats(&after)
-		if least = min(least, (after.TotalAlloc-before.TotalAlloc)/n); least <= size*3/2 {
+		if least = min(least, (after.TotalAlloc-before.TotalAlloc)/uint64(n)); least <= uint64(size*3/2) {
 			return
 		}
 		victim.Unregister("keeper", k, nil)

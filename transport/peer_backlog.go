@@ -111,7 +111,9 @@ func (p *backlog) isFull() bool {
 
 // add appends a request to its queue, and delivers as many as possible.
 func (p *backlog) add(key backlogKey, m *backlogEntry) {
-	m.d.Hdr, m.d.Body = unshare(m.d.Hdr), unshare(m.d.Body)
+	if m.d.Buffer != unpooled {
+		m.d.Hdr, m.d.Body = unshare(m.d.Hdr), unshare(m.d.Body)
+	}
 	m.d.Sparse = false
 	if m.size = m.bytes; m.size == 0 {
 		m.size = copyCost + len(m.d.Hdr) + len(m.d.Body)

@@ -4,6 +4,8 @@ package genserver_test
 
 import (
 	"context"
+	"math"
+	"runtime"
 	"testing"
 
 	"github.com/clusterluck/clusterluck/transport/genserver"
@@ -49,4 +51,35 @@ func TestAllocationsWithoutInterceptors(t *testing.T) {
 			}
 		}
 	})
+}
+
+// The kernel copies a cast of medium length out of its read buffer, and the handler gets that
+// copy, also if the cast has waited in the backlog.
+func TestMediumCastIsAllocatedOnce(t *testing.T) {
+	const n, size = 500, 8000
+	for _, mailbox := range []int{n, 1} {
+		inWorld(t, nil, func(w *world) {
+			p := &place{w, w.nodes["a"], w.nodes["b"]}
+			p.start("s", func(_ context.Context, s *genserver.Server) error {
+				genserver.Handle(s, "take", func(context.Context, genserver.From, []byte) (bool, error) { return true, nil })
+				return s.SetMailbox(genserver.Mailbox{Len: mailbox})
+			})
+			var body any = make([]byte, size)
+			least := uint64(math.MaxUint64)
+			for range 5 { // the first round grows the buffers, and the collector empties pools
+				var before, after runtime.MemStats
+				runtime.ReadMemStats(&before)
+				for range n {
+					want(t, cast(p, "s", "take", body), nil)
+				}
+				_, err := call[bool](p, "s", "take", body)
+				want(t, err, nil)
+				runtime.ReadMemStats(&after)
+				least = min(least, (after.TotalAlloc-before.TotalAlloc)/n)
+			}
+			if least > size*3/2 {
+				t.Errorf("mailbox of %d: a cast of %d bytes allocates %d", mailbox, size, least)
+			}
+		})
+	}
 }

@@ -9,9 +9,9 @@ import (
 )
 
 // HandleBorrowed is like [Handle] for a request of type []byte, but fn only borrows the body.
-// A remote body is not copied, and the memory of one between 16 and 65 KiB is reused for
-// later messages, which saves an allocation per message and the garbage collection that it
-// causes.
+// A remote body is passed in the memory that the kernel received it in. The memory of one between
+// 16 and 65 KiB is reused for later messages, which saves an allocation per message and the garbage
+// collection that it causes.
 //
 // The body is valid only until fn returns. It is then overwritten by other messages, possibly
 // those of other senders, so fn must copy any part that it keeps or passes to [Async], to

@@ -14,7 +14,7 @@ import (
 
 // numbered returns the n-th body of a test. The lengths cover every way in which a body is received.
 func numbered(n int) []byte {
-	sizes := []int{64 << 10, 20 << 10, 64 << 10, 0, 100, 64 << 10, 20 << 10, wire.BodyMax + 1}
+	sizes := []int{64 << 10, 20 << 10, 64 << 10, 0, 100, 64 << 10, 1 << 10, 20 << 10, wire.BodyMax + 1, 600, 16 << 10}
 	return bytes.Repeat([]byte{byte(n)}, sizes[n%len(sizes)])
 }
 

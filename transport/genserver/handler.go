@@ -191,6 +191,9 @@ type typed[Req, Rep any] struct {
 
 func (h *typed[Req, Rep]) serve(ctx context.Context, from *From, it *item) (any, error) {
 	req, ok := as[Req](it.value)
+	if !ok && it.from != nil && it.from.unshared {
+		req, ok = alias[Req](*it.value.(*payload))
+	}
 	if !ok {
 		var err error
 		if req, err = convert[Req](from.to.ep.k, it.value); err != nil {
@@ -310,19 +313,26 @@ const shareMin = 16 << 10
 
 // decode decodes b into a T. The result may alias b, so the caller must own b.
 func decode[T any](b []byte) (T, error) {
-	var t T
-	if p, ok := any(&t).(*[]byte); ok && len(b) >= shareMin {
-		if content, ok := wire.ParseBytes(b); ok {
-			*p = content
+	if len(b) >= shareMin {
+		if t, ok := alias[T](b); ok {
 			return t, nil
 		}
 	}
+	var t T
 	if wire.ParsePlain(b, &t) {
 		return t, nil
 	}
 	other := new(T) // Unmarshal makes its target escape; a second variable keeps t on the stack
 	err := wire.Unmarshal(b, other)
 	return *other, err
+}
+
+// alias decodes b without a copy. It reports false unless T is []byte and b is a byte string.
+func alias[T any](b []byte) (t T, ok bool) {
+	if p, isBytes := any(&t).(*[]byte); isBytes {
+		*p, ok = wire.ParseBytes(b)
+	}
+	return t, ok
 }
 
 // isInterface reports whether T is an interface type. A value for such a T is always encoded and

@@ -20,7 +20,8 @@ type source struct {
 	role transport.Role
 	link transport.LinkID
 
-	buffer *transport.Buffer // of one long message; may be nil
+	buffer   *transport.Buffer // of one long message; may be nil
+	unshared bool              // each message is in memory of its own
 }
 
 // An inbound holds all the state of a remote call in one allocation.
@@ -54,11 +55,12 @@ func (a *allocator[T]) next() *T {
 
 // sourceOf returns the source of d, which consecutive short messages share.
 func (in *intake) sourceOf(d *transport.Delivery) *source {
-	if d.Buffer != nil {
-		return &source{d.From, d.Role, d.Link, d.Buffer}
+	unshared := d.Buffer != nil
+	if unshared && len(d.Body) >= shareMin {
+		return &source{node: d.From, role: d.Role, link: d.Link, buffer: d.Buffer, unshared: true}
 	}
-	if in.from == nil || in.from.link != d.Link || in.from.node != d.From {
-		in.from = &source{node: d.From, role: d.Role, link: d.Link}
+	if in.from == nil || in.from.link != d.Link || in.from.node != d.From || in.from.unshared != unshared {
+		in.from = &source{node: d.From, role: d.Role, link: d.Link, unshared: unshared}
 	}
 	return in.from
 }

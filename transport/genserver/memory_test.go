@@ -39,8 +39,8 @@ func TestMessagesThatWaitKeepLittle(t *testing.T) {
 			}
 			before := heap()
 			for range n {
-				for range 80 {
-					cast(busy, "quick", 800)
+				for range 160 {
+					cast(busy, "quick", 400) // short enough to stay in the read buffer
 				}
 				cast("a", "slow", 30)
 				synctest.Wait()
