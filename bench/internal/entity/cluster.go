@@ -21,6 +21,8 @@ type state struct {
 	Data  []byte
 
 	Received int `cbor:",omitempty"` // messages
+
+	Due int64 `cbor:",omitempty"` // of the alarm, in Unix nanoseconds; 0 if there is none
 }
 
 // newKind returns the measured kind, with the default limits.
@@ -93,6 +95,16 @@ func (c *cluster) start(id string, seeds ...string) (*node, error) {
 	n := &node{Cluster: m, client: entity.NewClient(c.ctx, m, kindName)}
 	c.nodes = append(c.nodes, n)
 	return n, nil
+}
+
+// form starts n members that host nothing, and waits until they know each other.
+func (c *cluster) form(n int) error {
+	for i := range n {
+		if _, err := c.join(fmt.Sprint("n", i)); err != nil {
+			return err
+		}
+	}
+	return c.converge()
 }
 
 // startHosts adds a member for each ID, and then makes all of them hosts of k.

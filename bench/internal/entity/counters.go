@@ -25,12 +25,14 @@ const (
 var (
 	addMethod   = entity.Method[int, int]{Kind: kindName, Name: "add"}
 	relayMethod = entity.Method[string, int]{Kind: kindName, Name: "relay"}
+	countView   = entity.View[struct{}, int]{Kind: kindName, Name: "count"}
 )
 
-// A counter is one contender. Its add function increments a key durably, and returns the new count.
+// A counter is one contender.
 type counter struct {
 	name   string
-	add    func(ctx context.Context, caller, key int) (int, error)
+	add    operation                   // increments a key durably
+	read   operation                   // changes nothing; nil unless the baseline is plainSelect
 	finish func(context.Context) error // if not nil, waits for the work that add left
 
 	preloaded bool   // the keys exist from the start
@@ -40,17 +42,24 @@ type counter struct {
 	calls, sums []atomic.Int64
 }
 
-// A scenario selects the database and the size of the states.
+// An operation returns the count of a key.
+type operation func(ctx context.Context, caller, key int) (int, error)
+
+// A scenario selects the workload, the database and the alternative.
 type scenario struct {
+	baseline baseline
+	size     int // of a state
 	sqlite   bool
-	francis  bool // compare with francis instead of SQL
-	messages bool // measure delivered messages instead of calls
-	size     int
-	delay    time.Duration
+	oneHost  bool          // instead of durableHosts
+	dormant  bool          // entities stop after shortIdle
+	delay    time.Duration // added to each round trip to the database
 }
 
-// basic is the scenario of the goals. Only it includes entity.Update.
-var basic = scenario{size: 100}
+// shortIdle is so short that a lone caller among 10,000 keys finds about 99% of them dormant.
+const shortIdle = 100 * time.Millisecond
+
+// basic is the scenario of the main goals. Only it includes entity.Update.
+var basic = scenario{baseline: plainUpdate, size: 100}
 
 // A setup is the running contenders of a scenario.
 type setup struct {
@@ -59,6 +68,9 @@ type setup struct {
 	keys    []string
 	padding []byte
 	closers []func()
+	server  *pgServer // nil for SQLite
+	dir     string    // for SQLite's files
+	hosts   *cluster  // of ours
 
 	ours, older *counter // older may be nil
 	rivals      []*counter
@@ -79,86 +91,56 @@ func (s *setup) all() []*counter {
 	return slices.DeleteFunc(append([]*counter{s.ours, s.older}, s.rivals...), func(c *counter) bool { return c == nil })
 }
 
-// start starts the contenders. The server is nil for SQLite, whose files go in dir.
-func (s *setup) start(p *pgServer, dir string, keys int) (err error) {
+// start starts the contenders.
+func (s *setup) start(keys int) (err error) {
 	s.keys, s.padding = keysWhere(keys, func(string) bool { return true }), make([]byte, s.size)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(s.padding) // incompressible
-	open := func(conns int) (db *sql.DB, err error) {
-		if s.sqlite {
-			if db, err = sql.Open("sqlite", filepath.Join(dir, "bench.db")); err == nil {
-				db.SetMaxOpenConns(conns)
-				db.SetMaxIdleConns(conns)
-			}
-		} else {
-			db, err = p.open(conns, s.delay)
-		}
-		if err == nil {
-			s.atClose(func() { db.Close() })
-		}
-		return db, err
-	}
-	if s.ours, err = s.entities(open, true); err != nil {
+	if s.ours, s.hosts, err = s.entities(true); err != nil {
 		return err
 	}
-	if s.francis {
-		c, err := s.startFrancis(p)
-		s.rivals = append(s.rivals, c)
+	if s.rivals, err = s.startBaseline(); err != nil {
 		return err
-	}
-	pools := []int{8, 64}
-	if s.sqlite {
-		pools = []int{1} // more would only contend for the write lock
-	}
-	for _, conns := range pools {
-		c, err := s.plainSQL(open, conns)
-		if err != nil {
-			return err
-		}
-		s.rivals = append(s.rivals, c)
 	}
 	if s.scenario == basic {
-		s.older, err = s.entities(open, false)
+		s.older, _, err = s.entities(false)
 	}
 	return err
 }
 
-// plainSQL sends one prepared UPDATE per increment.
-func (s *setup) plainSQL(open func(int) (*sql.DB, error), conns int) (*counter, error) {
-	db, err := open(conns)
+// open returns a new pool of connections to the scenario's database.
+func (s *setup) open(conns int) (db *sql.DB, err error) {
+	if s.sqlite {
+		db, err = sql.Open("sqlite", filepath.Join(s.dir, "bench.db"))
+	} else {
+		db, err = s.server.open(conns, s.delay)
+	}
 	if err != nil {
 		return nil, err
 	}
-	table := s.table(fmt.Sprint("plain", conns))
-	if _, err := db.Exec(`CREATE TABLE ` + table + ` (id integer PRIMARY KEY, n bigint NOT NULL, padding bytea)`); err != nil {
-		return nil, err
-	}
-	if _, err := db.Exec(fmt.Sprintf(`WITH RECURSIVE ids (id) AS (SELECT 0 UNION ALL SELECT id + 1 FROM ids WHERE id + 1 < %d)
-		INSERT INTO %s SELECT id, 0, $1 FROM ids`, len(s.keys), table), s.padding); err != nil {
-		return nil, err
-	}
-	update, err := db.Prepare(`UPDATE ` + table + ` SET n = n + 1 WHERE id = $1 RETURNING n`)
-	return &counter{name: fmt.Sprintf("SQL, pool of %d", conns), preloaded: true, add: func(_ context.Context, _, key int) (n int, err error) {
-		err = update.QueryRow(key).Scan(&n) // a context that can end would cost a goroutine
-		return n, err
-	}}, err
+	db.SetMaxOpenConns(conns)
+	db.SetMaxIdleConns(conns)
+	s.atClose(func() { db.Close() })
+	return db, nil
 }
 
-// entities starts three hosts, each with its own store and pool. They use methods, or else Update.
-func (s *setup) entities(open func(int) (*sql.DB, error), methods bool) (*counter, error) {
+// entities starts the hosts, each with its own store and pool. They use methods, or else Update.
+func (s *setup) entities(methods bool) (*counter, *cluster, error) {
 	c := &cluster{cookie: transport.NewCookie()}
 	c.ctx, c.cancel = context.WithCancel(context.Background()) // the hosts serve several works, each with its own timeout
 	s.atClose(c.close)
-	for i := range durableHosts {
-		if _, err := c.join(fmt.Sprint("n", i)); err != nil {
-			return nil, err
-		}
+	hosts := durableHosts
+	if s.oneHost {
+		hosts = 1
 	}
-	if err := c.converge(); err != nil {
-		return nil, err
+	if err := c.form(hosts); err != nil {
+		return nil, nil, err
 	}
 	k := counterKind(methods, s.padding)
+	if s.dormant {
+		k.Idle = shortIdle
+	}
 	for _, n := range c.nodes {
-		db, err := open(hostConns)
+		db, err := s.open(hostConns)
 		switch {
 		case err != nil:
 		case s.sqlite:
@@ -172,23 +154,36 @@ func (s *setup) entities(open func(int) (*sql.DB, error), methods bool) (*counte
 			n.host, err = entity.Start(c.ctx, n.Cluster, k)
 		}
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 	}
-	switch {
-	case s.messages:
-		return &counter{name: "Send", add: func(ctx context.Context, caller, key int) (int, error) {
-			return relayMethod.Call(ctx, c.nodes[caller%durableHosts].Cluster, s.keys[key], s.keys[(key+1)%len(s.keys)])
-		}, finish: func(ctx context.Context) error { return delivered(ctx, k.Store.(entity.TxStore)) }}, nil
-	case methods:
-		return &counter{name: "Method.Call", add: func(ctx context.Context, caller, key int) (int, error) {
-			return addMethod.Call(ctx, c.nodes[caller%durableHosts].Cluster, s.keys[key], 1)
-		}}, nil
+	nodeOf := func(caller int) *node { return c.nodes[caller%hosts] }
+	if !methods {
+		return &counter{name: "entity.Update", add: func(ctx context.Context, caller, key int) (int, error) {
+			return entity.Call[int](ctx, nodeOf(caller).client, s.keys[key], "add", 1)
+		}}, c, nil
 	}
-	return &counter{name: "entity.Update", add: func(ctx context.Context, caller, key int) (int, error) {
-		return entity.Call[int](ctx, c.nodes[caller%durableHosts].client, s.keys[key], "add", 1)
-	}}, nil
+	ours := &counter{name: "Method.Call", add: func(ctx context.Context, caller, key int) (int, error) {
+		return addMethod.Call(ctx, nodeOf(caller).Cluster, s.keys[key], 1)
+	}}
+	switch s.baseline {
+	case plainSelect:
+		ours.name = "View.Call"
+		ours.read = func(ctx context.Context, caller, key int) (int, error) {
+			return countView.Call(ctx, nodeOf(caller).Cluster, s.keys[key], struct{}{})
+		}
+	case outbox:
+		ours.name = "Send"
+		ours.add = func(ctx context.Context, caller, key int) (int, error) {
+			return relayMethod.Call(ctx, nodeOf(caller).Cluster, s.keys[key], s.keys[s.receiverOf(key)])
+		}
+		ours.finish = func(ctx context.Context) error { return delivered(ctx, k.Store.(entity.TxStore)) }
+	}
+	return ours, c, nil
 }
+
+// receiverOf returns the key to which an increment of key sends its message.
+func (s *setup) receiverOf(key int) int { return (key + 1) % len(s.keys) }
 
 func counterKind(methods bool, padding []byte) entity.Kind[state] {
 	add := func(_ context.Context, s *state, delta int) (int, error) {
@@ -207,6 +202,7 @@ func counterKind(methods bool, padding []byte) entity.Kind[state] {
 		entity.Handle(addMethod, func(ctx context.Context, tx *entity.Tx[state], delta int) (int, error) {
 			return add(ctx, tx.State, delta)
 		}),
+		entity.HandleView(countView, func(_ context.Context, s *state, _ struct{}) (int, error) { return s.Calls, nil }),
 		// The message changes the receiver's state, but not its count, which the replies must match.
 		entity.Handle(relayMethod, func(ctx context.Context, tx *entity.Tx[state], to string) (int, error) {
 			if to == "" {

@@ -14,12 +14,12 @@ import (
 )
 
 // startFrancis starts three hosts in local mode, which need no separate runtime.
-func (s *setup) startFrancis(p *pgServer) (*counter, error) {
+func (s *setup) startFrancis() (*counter, error) {
 	secret, prefix := []byte(rand.Text()+rand.Text()), s.table("francis")
 	var services []*actor.Service
 	var ids []string
 	for range durableHosts {
-		config, err := pgxpool.ParseConfig(p.url)
+		config, err := pgxpool.ParseConfig(s.server.url)
 		if err != nil {
 			return nil, err
 		}
@@ -58,7 +58,7 @@ func (s *setup) startFrancis(p *pgServer) (*counter, error) {
 		s.atClose(func() { cancel(); <-stopped })
 		services, ids = append(services, host.Service()), append(ids, host.HostID())
 	}
-	if err := s.placeActors(p, prefix+"_active_actors", ids); err != nil {
+	if err := s.placeActors(prefix+"_active_actors", ids); err != nil {
 		return nil, err
 	}
 	return &counter{name: "francis", add: func(ctx context.Context, caller, key int) (n int, err error) {
@@ -72,8 +72,8 @@ func (s *setup) startFrancis(p *pgServer) (*counter, error) {
 
 // placeActors assigns the keys to the hosts evenly, as francis would. Its own placement counts all
 // active actors for each new one, which would make the untimed setup quadratic.
-func (s *setup) placeActors(p *pgServer, table string, hosts []string) error {
-	db, err := p.open(1, 0)
+func (s *setup) placeActors(table string, hosts []string) error {
+	db, err := s.server.open(1, 0)
 	if err != nil {
 		return err
 	}

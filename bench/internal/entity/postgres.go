@@ -22,10 +22,16 @@ type pgServer struct {
 
 // open returns a pool whose round trips take longer by delay.
 func (p *pgServer) open(conns int, delay time.Duration) (*sql.DB, error) {
+	return p.openTraced(conns, delay, nil)
+}
+
+// openTraced is like open, and reports each statement to tracer unless that is nil.
+func (p *pgServer) openTraced(conns int, delay time.Duration, tracer pgx.QueryTracer) (*sql.DB, error) {
 	config, err := pgx.ParseConfig(p.url)
 	if err != nil {
 		return nil, err
 	}
+	config.Tracer = tracer
 	dial := config.DialFunc
 	config.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := dial(ctx, network, addr)

@@ -12,6 +12,14 @@ func Heap() int {
 	return int(m.HeapAlloc)
 }
 
+// Stacks returns the bytes of all goroutine stacks. Call [Heap] first: the collector frees and
+// shrinks stacks.
+func Stacks() int {
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return int(m.StackInuse)
+}
+
 // Allocs returns the allocations of one call of run, over n operations, for
 // each operation. No other goroutine may allocate meanwhile.
 func Allocs(n int, run func()) float64 {

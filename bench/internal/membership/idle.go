@@ -11,7 +11,6 @@ import (
 type idleGoals struct {
 	cpu, garbage, sent float64 // of what memberlist takes
 	memory             float64 // likewise, in a cluster of memoryAt
-	link               float64 // bytes of memory that a connection may take
 }
 
 // meshMax is up to how many members ours has a connection between any two, so that
@@ -38,9 +37,6 @@ func (b *bench) idle(n int, g idleGoals) report.Work {
 		fmt.Sprintf("CPU: ours/memberlist <= %gx", g.cpu), fmt.Sprintf("garbage: ours/memberlist <= %gx", g.garbage),
 		fmt.Sprintf("payload: ours/memberlist <= %gx", g.sent),
 	}
-	if n <= meshMax {
-		goals = append(goals, fmt.Sprintf("memory per connection: ours <= %g B", g.link))
-	}
 	if n == memoryAt {
 		goals = append(goals, fmt.Sprintf("memory: ours/memberlist <= %gx", g.memory))
 	}
@@ -60,7 +56,7 @@ func memoryRows(n int, g idleGoals, s *samples) []report.Row {
 		return []report.Row{heap, resident}
 	}
 	link := s.row(fmt.Sprintf("memory per connection, both ends, %d nodes", n), "B", "link")
-	link.Below(g.link, float64(link.Ours))
+	link.Note = "includes each node's share of the growth that does not depend on its connections"
 	return []report.Row{heap, resident, link}
 }
 

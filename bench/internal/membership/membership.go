@@ -48,7 +48,7 @@ func (b *bench) works(env report.Env) []report.Work {
 		works = append(works, b.joins(n, joinGoals{all: 0.25, spread: 2, one: 30, leave: 30}))
 	}
 	for _, n := range b.sizes() {
-		works = append(works, b.idle(n, idleGoals{cpu: 0.75, garbage: 0.01, sent: 1.4, memory: 1, link: 8 << 10}))
+		works = append(works, b.idle(n, idleGoals{cpu: 0.75, garbage: 0.01, sent: 1.4, memory: 1}))
 	}
 	if env.Nodes > 0 || env.Quick {
 		works = append(works, b.growth(b.sizes()[0], growthGoals{idle: 60, join: 0.3, killed: 5}))

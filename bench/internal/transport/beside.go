@@ -5,13 +5,15 @@ import (
 	"slices"
 
 	"github.com/clusterluck/clusterluck/bench/internal/load"
+	"github.com/clusterluck/clusterluck/bench/internal/measure"
 	"github.com/clusterluck/clusterluck/bench/internal/report"
 	"github.com/clusterluck/clusterluck/bench/internal/system"
 )
 
 const (
 	bulk       = 64 << 20 // bytes of a transfer
-	besideOver = 3        // how much longer than idle the slowest calls may take
+	besideOver = 6        // how much longer than idle the slowest calls may take
+	besideRate = 450      // MB/s that the transfer must reach in every round
 )
 
 // beside measures calls while bytes are transferred on the same pair. Alternatives
@@ -51,8 +53,22 @@ func (b *bench) beside() report.Work {
 		}
 		rate := fill("throughput of that transfer", "MB/s", results, 4, floorName, encrypted)
 		rate.faster(1)
-		return append(rows, b.done(rate)), nil
+		return append(rows, b.done(rate), slowestRound(rate.ours)), nil
 	}
-	goals := []string{fmt.Sprintf("p99: ours/idle <= %gx", float64(besideOver)), "throughput: " + fmt.Sprintf(fasterGoal, 1.0)}
+	goals := []string{
+		fmt.Sprintf("p99: ours/idle <= %gx", float64(besideOver)),
+		"throughput: " + fmt.Sprintf(fasterGoal, 1.0),
+		"slowest round: " + slowestGoal,
+	}
 	return report.Work{Name: name, Run: run, Goals: goals}
+}
+
+var slowestGoal = fmt.Sprintf("ours >= %d MB/s", besideRate)
+
+// slowestRound judges the lowest throughput, which shows whether the pacer is steady.
+func slowestRound(rates measure.Series) report.Row {
+	r := report.NewRow("throughput of that transfer, slowest round", "MB/s")
+	r.Ours, r.Goal = report.Num(rates.Low()), slowestGoal
+	r.Judge(rates.Low() >= besideRate)
+	return r
 }

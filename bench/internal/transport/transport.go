@@ -51,6 +51,7 @@ type bench struct {
 func (b *bench) works(env report.Env) []report.Work {
 	b.env = env
 	return []report.Work{
+		b.connections(25), // first, because later works leave free stacks that it would reuse
 		b.local(),
 		b.latency(),
 		b.rate(64, calls64Goal), b.rate(1024, calls1024Goal), b.structRate(),
