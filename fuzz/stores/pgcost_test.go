@@ -62,7 +62,7 @@ func TestPostgresLeasesDoNotDependOnOldStatistics(t *testing.T) {
 				SELECT md5(i::text), 'kind', 'hot', 'm', '', now(), now() - i * interval '1 ms' FROM generate_series(%d, %d) AS i`, queue, first, last))
 		}
 		lease := func() {
-			rows, _, err := store.Upcoming(t.Context(), entity.QueueQuery{Kind: "kind", Skip: []string{"other"}, Limit: limit})
+			rows, _, err := store.Upcoming(t.Context(), entity.QueueQuery{Kinds: []string{"idle", "kind"}, Skip: []string{"other"}, Limit: limit})
 			must(t, err)
 			var changes []entity.QueueChange
 			for _, e := range rows {

@@ -91,11 +91,11 @@ func start[S any](ctx context.Context, c *membership.Cluster, k Kind[S], failed 
 		return nil, membership.ErrClient
 	}
 	log := c.Logger().With("kind", k.Name)
-	m, err := newMode(ctx, o, log)
+	n := nodeOf(c)
+	m, err := newMode(ctx, o, &n.pollers, log)
 	if err != nil {
 		return nil, err
 	}
-	n := nodeOf(c)
 	if err := n.serve(); err != nil {
 		return nil, err
 	}

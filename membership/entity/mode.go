@@ -39,34 +39,37 @@ type modeParts struct {
 }
 
 // newMode chooses the mode of a kind.
-func newMode(ctx context.Context, o options, log *slog.Logger) (mode, error) {
-	switch {
-	case o.store == nil:
+func newMode(ctx context.Context, o options, pollers *outbox.Pollers, log *slog.Logger) (mode, error) {
+	if o.store == nil {
 		return memoryMode{}, nil
-	case o.txStore == nil: // a kind without handlers needs no queue
+	}
+	m := &storeMode{value: o.store, pollers: pollers}
+	if o.txStore == nil { // a kind without handlers needs no queue
 		if err := checkCopyFinished(ctx, o.store); err != nil {
 			return nil, err
 		}
 		own := &store.OptionalRecords{Backend: swapBackend{o.store, store.OwnKind}}
-		client := store.NewClient(swapBackend{o.store, o.name})
-		checked := health.Store{Client: client, Identity: own, Records: own, Optional: own}
-		return &storeMode{client: client, checked: checked, newOutbox: idleOutbox}, nil
+		m.client = store.NewClient(swapBackend{o.store, o.name})
+		m.checked = health.Store{Client: m.client, Identity: own, Records: own, Optional: own}
+		m.newOutbox = idleOutbox
+		return m, nil
 	}
 	identity := swapBackend{o.store, store.OwnKind}
 	id, err := store.Identify(ctx, identity)
 	if err != nil {
 		return nil, err
 	}
-	client := store.NewClient(txBackend{o.txStore, o.name})
-	q := store.NewQueueClient(queue{o.txStore}, client, o.name)
-	checked := health.Store{Client: client, Identity: identity, Records: txBackend{o.txStore, store.OwnKind}, Queue: queue{o.txStore}}
-	leases := q.Leases(leasesOf(ctx, o.txStore, log))
-	newOutbox := func(c outbox.Config) (outbox.Outbox, func([]store.Message)) {
+	m.id = id
+	m.client = store.NewClient(txBackend{o.txStore, o.name})
+	m.queue = store.NewQueueClient(queue{o.txStore}, m.client, o.name)
+	m.checked = health.Store{Client: m.client, Identity: identity, Records: txBackend{o.txStore, store.OwnKind}, Queue: queue{o.txStore}}
+	leases := leasesOf(ctx, o.txStore, log)
+	m.newOutbox = func(c outbox.Config, p *outbox.Poller) (outbox.Outbox, func([]store.Message)) {
 		_, c.CanDrop = o.txStore.(QueueAdmin)
-		out := outbox.NewStore(c, q, leases, id)
+		out := outbox.NewStore(c, m.queue, leases, p, id)
 		return out, out.Sent
 	}
-	return &storeMode{client: client, queue: q, checked: checked, id: id, newOutbox: newOutbox}, nil
+	return m, nil
 }
 
 type memoryMode struct{}
@@ -91,17 +94,19 @@ func (memoryMode) checker(health.Host) health.Checker { return health.None{} }
 func (memoryMode) addStats(*Stats) {}
 
 type storeMode struct {
+	value     Store // as the kind has it
+	pollers   *outbox.Pollers
 	client    *store.Client
 	queue     *store.QueueClient // nil for a kind without handlers
 	checked   health.Store
 	id        string // of the store; empty for a kind without handlers
-	newOutbox func(outbox.Config) (_ outbox.Outbox, sent func([]store.Message))
+	newOutbox func(outbox.Config, *outbox.Poller) (_ outbox.Outbox, sent func([]store.Message))
 	commits   *commit.Store
 	monitor   *health.Monitor
 }
 
 // idleOutbox returns the outbox of a kind that has neither messages nor alarms.
-func idleOutbox(c outbox.Config) (outbox.Outbox, func([]store.Message)) {
+func idleOutbox(c outbox.Config, _ *outbox.Poller) (outbox.Outbox, func([]store.Message)) {
 	return outbox.NewMemory(c), func([]store.Message) {}
 }
 
@@ -110,7 +115,9 @@ func (m *storeMode) instance(a *route.Announcer) protocol.Instance {
 }
 
 func (m *storeMode) parts(t *table.Table, p table.Program, deliveries outbox.Config) modeParts {
-	own, sent := m.newOutbox(deliveries)
+	// A kind without handlers joins too, because the polls of other kinds save it its probes.
+	poller := m.pollers.Join(deliveries.Life, m.value, m.client)
+	own, sent := m.newOutbox(deliveries, poller)
 	out := outbox.NewAdopting(own, deliveries)
 	m.commits = &commit.Store{
 		Life: deliveries.Life, Client: m.client, StoreID: m.id,

@@ -6,6 +6,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/admin"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/handoff"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
 	"github.com/clusterluck/clusterluck/transport/genserver"
@@ -22,6 +23,7 @@ type node struct {
 	announcer *route.Announcer
 	exchange  *handoff.Exchange
 	gateway   *admin.Gateway
+	pollers   outbox.Pollers
 
 	mu      sync.Mutex
 	serving bool

@@ -55,8 +55,9 @@ type TxStore interface {
 type LeaseStore interface {
 	TxStore
 
-	// Upcoming returns the first rows that match q in the order of Due, and the store's time. It
-	// changes nothing. The cost must not grow with the rows that are due before q.From or after q.Within.
+	// Upcoming returns the first rows of each kind that match q, all in the order of Due, and the store's
+	// time. It changes nothing. The cost must not grow with the rows that are due before q.From or after
+	// q.Within. A node polls all its idle kinds that have the same Store with one call, twice a second.
 	Upcoming(ctx context.Context, q QueueQuery) (rows []QueueEntry, now time.Time, err error)
 
 	// Reschedule applies each change whose row exists and meets its conditions, and returns those rows
@@ -71,8 +72,8 @@ type LeaseStore interface {
 
 // A QueueQuery selects rows for [LeaseStore.Upcoming].
 type QueueQuery struct {
-	// Kind is the kind of the rows.
-	Kind string
+	// Kinds lists the kinds of the rows, each once.
+	Kinds []string
 
 	// From is the earliest Due of the rows. The zero time means no limit.
 	From time.Time
@@ -83,14 +84,14 @@ type QueueQuery struct {
 	// Skip lists keys whose messages are omitted. Their alarms are not.
 	Skip []string
 
-	// Limit is the maximum number of rows.
+	// Limit is the maximum number of rows of each kind.
 	Limit int
 }
 
 // A QueueEntry describes a row of the queue without its body.
 type QueueEntry struct {
-	// ID and Key are those of the [Message].
-	ID, Key string
+	// ID, Kind and Key are those of the [Message].
+	ID, Kind, Key string
 
 	// Alarm reports whether the row is an alarm.
 	Alarm bool

@@ -19,16 +19,19 @@ type leaseStatements struct{ upcoming, reschedule, kinds string }
 func newLeaseStatements(fill func(string) string) leaseStatements {
 	return leaseStatements{
 		// The join yields the time even if no row matches. The planner cannot see the limit, so it
-		// reads the index in order even if its statistics promise that few rows are due.
+		// reads the index in order even if its statistics promise that few rows are due. The outer limit
+		// is none, but lowers the estimated cost, which for many kinds could start the JIT compiler.
 		upcoming: fill(`SELECT ` + micros("now()") + `, current_setting('transaction_read_only')::boolean,
-				coalesce(id, ''), key, coalesce(alarm, false), coalesce(size, 0), ` + micros("due") + `, coalesce(attempts, 0)
+				coalesce(id, ''), kind, key, coalesce(alarm, false), coalesce(size, 0), ` + micros("due") + `, coalesce(attempts, 0)
 			FROM (SELECT 1) AS one LEFT JOIN (
-				SELECT id, key, method = '' AS alarm, length(body) AS size, due, attempts FROM {queue}
-				WHERE kind = $1::bytea AND due <= now() + $3::bigint * interval '1 microsecond'
-				AND due >= coalesce(timestamptz 'epoch' + $2::bigint * interval '1 microsecond', '-infinity')
-				AND (method = '' OR key NOT IN (SELECT decode(substr(hex, 2), 'hex') FROM unnest(string_to_array($4::text, ',')) AS hex))
-				ORDER BY due LIMIT (SELECT $5::bigint)
-			) AS earliest ON true WHERE {replan} ORDER BY due`),
+				SELECT earliest.* FROM unnest(string_to_array($1::text, ',')) AS wanted, LATERAL (
+					SELECT id, kind, key, method = '' AS alarm, length(body) AS size, due, attempts FROM {queue}
+					WHERE kind = decode(substr(wanted, 2), 'hex') AND due <= now() + $3::bigint * interval '1 microsecond'
+					AND due >= coalesce(timestamptz 'epoch' + $2::bigint * interval '1 microsecond', '-infinity')
+					AND (method = '' OR key NOT IN (SELECT decode(substr(hex, 2), 'hex') FROM unnest(string_to_array($4::text, ',')) AS hex))
+					ORDER BY due LIMIT (SELECT $5::bigint)
+				) AS earliest LIMIT (SELECT NULL::bigint)
+			) AS found ON true WHERE {replan}`),
 
 		// The statement waits for no lock, so it cannot deadlock with a batch of commits. A crash of the
 		// server may undo it, which only makes the rows due at their earlier times.
@@ -54,23 +57,19 @@ func (s *TxStore) Upcoming(ctx context.Context, q entity.QueueQuery) (list []ent
 	if !q.From.IsZero() {
 		from = q.From.UnixMicro()
 	}
-	var skip []string
-	for _, key := range q.Skip {
-		skip = append(skip, fmt.Sprintf("x%x", key)) // the prefix keeps an empty key in the list
-	}
 	type result struct {
 		now      int64
 		readOnly bool
 		entry    entity.QueueEntry
 	}
 	results, err := queryAll(ctx, s.pool, func(rows *sql.Rows, r *result) error {
-		var key []byte
+		var kind, key []byte
 		var due int64
 		e := &r.entry
-		err := rows.Scan(&r.now, &r.readOnly, &e.ID, &key, &e.Alarm, &e.Size, &due, &e.Attempts)
-		e.Key, e.Due = string(key), time.UnixMicro(due)
+		err := rows.Scan(&r.now, &r.readOnly, &e.ID, &kind, &key, &e.Alarm, &e.Size, &due, &e.Attempts)
+		e.Kind, e.Key, e.Due = string(kind), string(key), time.UnixMicro(due)
 		return err
-	}, s.sql.upcoming, blob([]byte(q.Kind)), from, q.Within.Microseconds(), strings.Join(skip, ","), max(q.Limit, 0))
+	}, s.sql.upcoming, hexList(q.Kinds), from, q.Within.Microseconds(), hexList(q.Skip), max(q.Limit, 0))
 	if err == nil && len(results) > 0 && results[0].readOnly {
 		// A write makes the pool look for the primary, or reports the server's state.
 		_, err = s.reschedule(ctx, nil)
@@ -84,7 +83,17 @@ func (s *TxStore) Upcoming(ctx context.Context, q entity.QueueQuery) (list []ent
 			list = append(list, r.entry)
 		}
 	}
+	storage.SortByDue(list)
 	return list, now, nil
+}
+
+// hexList encodes byte strings as one argument.
+func hexList(names []string) string {
+	var list []string
+	for _, name := range names {
+		list = append(list, fmt.Sprintf("x%x", name)) // the prefix keeps an empty name in the list
+	}
+	return strings.Join(list, ",")
 }
 
 // Reschedule implements [entity.LeaseStore]. It skips the rows that another transaction has locked.

@@ -17,9 +17,13 @@ type leaseStatements struct{ upcoming, reschedule, kinds string }
 
 func newLeaseStatements(fill func(string) string) leaseStatements {
 	return leaseStatements{
-		upcoming: fill(`SELECT id, key, method = x'', length(body), due, attempts FROM {queue} INDEXED BY {due}
-			WHERE kind = {kind} AND due BETWEEN ?2 AND ?3 AND (method = x'' OR hex(key) NOT IN (SELECT value FROM json_each(?4)))
-			ORDER BY due LIMIT ?5`),
+		// The argument ?1 holds the kinds, and ?6 the position of each, because JSON cannot hold bytes.
+		upcoming: fill(`SELECT q.id, q.kind, q.key, q.method = x'', length(q.body), q.due, q.attempts
+			FROM json_each(?6) AS wanted CROSS JOIN {queue} AS q WHERE q.rowid IN (
+				SELECT rowid FROM {queue} INDEXED BY {due}
+				WHERE kind = substr(?1, json_extract(wanted.value, '$[0]'), json_extract(wanted.value, '$[1]'))
+				AND due BETWEEN ?2 AND ?3 AND (method = x'' OR hex(key) NOT IN (SELECT value FROM json_each(?4)))
+				ORDER BY due LIMIT ?5)`),
 		reschedule: fill(`UPDATE {queue} SET due = ?4, attempts = ?5 WHERE id = ?1 AND due = ifnull(?2, due) AND attempts = ?3
 			RETURNING kind, key, method, CASE WHEN ?6 THEN body END, created`),
 		// Each step seeks the next kind in the index, whereas DISTINCT may read all of it.
@@ -36,17 +40,27 @@ func (s *Store) Upcoming(ctx context.Context, q entity.QueueQuery) (list []entit
 	for _, key := range q.Skip {
 		skip = append(skip, fmt.Sprintf(`"%X"`, key))
 	}
+	kinds := []byte{0} // the substring of an empty blob is NULL
+	var spans []string
+	for _, kind := range q.Kinds {
+		spans = append(spans, fmt.Sprintf("[%d,%d]", len(kinds)+1, len(kind)))
+		kinds = append(kinds, kind...)
+	}
 	now := now()
-	args := []any{[]byte(q.Kind), q.From.UnixMicro(), now + q.Within.Microseconds(), "[" + strings.Join(skip, ",") + "]", max(q.Limit, 0)}
-	list, err = query(ctx, s, s.sql.upcoming, args, func(rows *sql.Rows, e *entity.QueueEntry) error {
-		var key []byte
+	args := []any{kinds, q.From.UnixMicro(), now + q.Within.Microseconds(), jsonArray(skip), max(q.Limit, 0), jsonArray(spans)}
+	large := len(q.Skip) > 0 || q.Limit > 1
+	list, err = query(ctx, s, s.sql.upcoming, args, large, func(rows *sql.Rows, e *entity.QueueEntry) error {
+		var kind, key []byte
 		var due int64
-		err := rows.Scan(&e.ID, &key, &e.Alarm, &e.Size, &due, &e.Attempts)
-		e.Key, e.Due = string(key), time.UnixMicro(due)
+		err := rows.Scan(&e.ID, &kind, &key, &e.Alarm, &e.Size, &due, &e.Attempts)
+		e.Kind, e.Key, e.Due = string(kind), string(key), time.UnixMicro(due)
 		return err
 	})
+	storage.SortByDue(list)
 	return list, time.UnixMicro(now), wrap("list upcoming rows", err)
 }
+
+func jsonArray(elements []string) string { return "[" + strings.Join(elements, ",") + "]" }
 
 // Reschedule implements [entity.LeaseStore]. It applies all changes in one transaction.
 func (s *Store) Reschedule(ctx context.Context, changes []entity.QueueChange) (list []entity.Message, err error) {
@@ -89,15 +103,18 @@ func reschedule(stmt *sql.Stmt, c entity.QueueChange, now int64) (entity.Message
 
 // Kinds implements [entity.LeaseStore].
 func (s *Store) Kinds(ctx context.Context) ([]string, error) {
-	kinds, err := query(ctx, s, s.sql.kinds, nil, func(rows *sql.Rows, kind *string) error { return rows.Scan(kind) })
+	kinds, err := query(ctx, s, s.sql.kinds, nil, false, func(rows *sql.Rows, kind *string) error { return rows.Scan(kind) })
 	return kinds, wrap("list kinds", err)
 }
 
-// query runs a statement that only reads, and returns the result of scan for each of its rows.
-func query[T any](ctx context.Context, s *Store, statement string, args []any, scan func(*sql.Rows, *T) error) (list []T, err error) {
+// query runs a statement that only reads, and returns the result of scan for each of its rows. Large
+// reports that its intermediate results may outgrow the cache.
+func query[T any](ctx context.Context, s *Store, statement string, args []any, large bool, scan func(*sql.Rows, *T) error) (list []T, err error) {
 	err = s.read(ctx, func(conn *sql.Conn) error {
-		if _, err := conn.ExecContext(context.Background(), memoryTemp); err != nil {
-			return err
+		if large {
+			if _, err := conn.ExecContext(context.Background(), memoryTemp); err != nil {
+				return err
+			}
 		}
 		rows, err := conn.QueryContext(context.Background(), statement, args...)
 		if err != nil {

@@ -59,6 +59,7 @@ var checks = []struct {
 	{"ConcurrentCommits", optional(checkConcurrentCommits)},
 	{"ConcurrentClaims", optional(checkConcurrentClaims)},
 	{"Upcoming", optional(checkUpcoming)},
+	{"UpcomingKinds", optional(checkUpcomingKinds)},
 	{"Reschedule", optional(checkReschedule)},
 	{"ConcurrentLeases", optional(checkConcurrentLeases)},
 	{"Kinds", optional(checkKinds)},

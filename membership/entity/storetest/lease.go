@@ -22,12 +22,18 @@ func (m *Memory) Upcoming(ctx context.Context, q entity.QueueQuery) (rows []enti
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	now := now()
-	for _, row := range m.reached(q.Kind, len(m.queue), now.Add(q.Within), due) {
-		alarm := row.Method == ""
-		if len(rows) < q.Limit && !row.Due.Before(q.From) && (alarm || !skip[row.Key]) {
-			rows = append(rows, entity.QueueEntry{ID: row.ID, Key: row.Key, Alarm: alarm, Size: len(row.Body), Due: row.Due, Attempts: row.Attempts})
+	for _, kind := range q.Kinds {
+		first := len(rows)
+		for _, row := range m.reached(kind, len(m.queue), now.Add(q.Within), due) {
+			alarm := row.Method == ""
+			if len(rows)-first < q.Limit && !row.Due.Before(q.From) && (alarm || !skip[row.Key]) {
+				rows = append(rows, entity.QueueEntry{
+					ID: row.ID, Kind: kind, Key: row.Key, Alarm: alarm, Size: len(row.Body), Due: row.Due, Attempts: row.Attempts,
+				})
+			}
 		}
 	}
+	storage.SortByDue(rows)
 	return rows, now, nil
 }
 

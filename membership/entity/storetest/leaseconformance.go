@@ -20,9 +20,11 @@ func newLeaseScript(ctx context.Context, s entity.LeaseStore) leaseScript {
 	return leaseScript{newScript(ctx, s), s}
 }
 
-// upcoming expects the rows for the given keys, in that order.
+// upcoming expects the rows for the given keys, in that order. The default kind is "kind".
 func (s leaseScript) upcoming(when string, q entity.QueueQuery, keys ...string) ([]entity.QueueEntry, time.Time) {
-	q.Kind = "kind"
+	if q.Kinds == nil {
+		q.Kinds = []string{"kind"}
+	}
 	rows, now, err := s.leases.Upcoming(s.ctx, q)
 	var got []string
 	for _, e := range rows {
@@ -67,6 +69,24 @@ func checkUpcoming(ctx context.Context, store entity.LeaseStore) error {
 		"Upcoming: got the message %+v at the time %v", m, now)
 	rows, _ = s.upcoming("with skipped keys", entity.QueueQuery{Within: time.Hour, Skip: []string{"first", odd}, Limit: 9}, "first", odd)
 	s.want(rows[1].Alarm, "Upcoming: got the message of a skipped key, want its alarm")
+	return s.err
+}
+
+// checkUpcomingKinds checks that the rows of one kind do not displace those of another.
+func checkUpcomingKinds(ctx context.Context, store entity.LeaseStore) error {
+	const odd = "a\x00\xff'\",\\"
+	s := newLeaseScript(ctx, store)
+	for i, kind := range []string{"kind", "kind", "omitted", odd, "kind", "", odd} {
+		s.commit(entity.Commit{Kind: kind, Key: strconv.Itoa(i), SetAlarm: true, Alarm: past.Add(time.Duration(i) * time.Second)})
+	}
+	kinds := []string{"", "empty", odd, "kind"}
+	rows, _ := s.upcoming("with a row per kind", entity.QueueQuery{Kinds: kinds, Limit: 1}, "0", "3", "5")
+	s.want(rows[0].Kind == "kind" && rows[1].Kind == odd && rows[2].Kind == "", "Upcoming: got rows with the wrong kinds: %+v", rows)
+	s.upcoming("with two rows per kind", entity.QueueQuery{Kinds: kinds, Limit: 2}, "0", "1", "3", "5", "6")
+	s.upcoming("with several kinds from a time", entity.QueueQuery{Kinds: kinds, From: past.Add(4 * time.Second), Limit: 1}, "4", "5", "6")
+	s.upcoming("with the empty kind", entity.QueueQuery{Kinds: []string{""}, Limit: 9}, "5")
+	_, now := s.upcoming("without kinds", entity.QueueQuery{Kinds: []string{}, Limit: 9})
+	s.want(now.After(past), "without kinds: Upcoming: got the time %v", now)
 	return s.err
 }
 

@@ -52,6 +52,10 @@ type leaser struct {
 	search search
 	active chan struct{} // holds one; signaled when there is something to tend
 
+	// sharedLeases is for the poller. Unlike leases, it records no outcome for this host.
+	sharedLeases store.Leases
+	poller       *Poller
+
 	// returning holds the deliveries that have ended, and whose rows have yet to be updated. It is
 	// guarded by dispatcher.mu.
 	returning []*delivery
@@ -60,8 +64,11 @@ type leaser struct {
 	drops map[string]drop
 }
 
-func newLeaser(o *Store, leases store.Leases) *leaser {
-	l := &leaser{Store: o, leases: leases, active: make(chan struct{}, 1), drops: make(map[string]drop)}
+func newLeaser(o *Store, q *store.QueueClient, leases store.Leases, p *Poller) *leaser {
+	l := &leaser{
+		Store: o, leases: q.Leases(leases), sharedLeases: leases, poller: p,
+		active: make(chan struct{}, 1), drops: make(map[string]drop),
+	}
 	l.search.skipped = make(map[string]skip)
 	l.search.resumed = make(map[string]bool)
 	return l
@@ -96,7 +103,7 @@ func (l *leaser) takeScheduled() time.Time {
 	}
 	for batch := range slices.Chunk(requeued, maxChanges) {
 		_, _ = l.reschedule(l.Life, batch) // after a failure, they only keep their places
-		l.search.next = time.Now()
+		l.sweepWithin(0)
 	}
 	_, _ = l.acquire(changes) // after a failure, the search finds them
 	return next

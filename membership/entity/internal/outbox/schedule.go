@@ -19,6 +19,9 @@ type Schedule struct {
 	byKey map[string]*alarm
 	heap  alarmHeap
 	fired map[*alarm]bool // taken at least once, or late since the key's last run
+
+	// released is the earliest alarm that was removed shortly before its time, or 0.
+	released store.AlarmTime
 }
 
 type alarm struct {
@@ -43,9 +46,31 @@ func NewSchedule() *Schedule {
 func (s *Schedule) Set(key string, at store.AlarmTime) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if old := s.byKey[key]; old == nil || old.at != at {
+	old := s.byKey[key]
+	if old != nil && at == 0 {
+		s.noteReleasedLocked(old)
+	}
+	if old == nil || old.at != at {
 		s.replaceLocked(key, at)
 	}
+}
+
+func (s *Schedule) noteReleasedLocked(a *alarm) {
+	soon := time.Until(a.due.Time()) < lookahead
+	if soon && (s.released == 0 || a.due < s.released) {
+		s.released = a.due
+		s.wake()
+	}
+}
+
+// takeReleased returns the time of the earliest alarm that was removed shortly before it was due, since
+// the last call, or the zero time. If its key has only become dormant, the store still has it.
+func (s *Schedule) takeReleased() time.Time {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	at := s.released
+	s.released = 0
+	return at.Time()
 }
 
 // Reset is like [Schedule.Set] after the key's alarm has run, so the new one has no backoff. If that is

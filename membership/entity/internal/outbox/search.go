@@ -3,6 +3,7 @@ package outbox
 import (
 	"context"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -22,6 +23,9 @@ const (
 	// minPause is the least time between sweeps that no key is waiting for.
 	minPause = 25 * time.Millisecond
 
+	// headStart is the least time for which an idle host leaves a due row to the owner of its key.
+	headStart = 25 * time.Millisecond
+
 	// overlap is how far a sweep starts before the end of the previous one, because a row becomes
 	// visible only some time after the store has computed its Due.
 	overlap = time.Second
@@ -40,12 +44,15 @@ const (
 // left off, and jumps to the end of the previous sweep once they all have enough again. Only an
 // occasional full sweep looks for rows that were written with a time in the past.
 //
+// After a sweep that has found nothing, the node's [Poller] watches the kind until a row is due.
+//
 // The fields belong to Run, except that skipped and refill are guarded by dispatcher.mu.
 type search struct {
 	skipped map[string]skip // by key
 	refill  bool            // a skipped key is ready to be resumed
 
 	next, nextFull time.Time // the start of a sweep, by the host's clock
+	watch          *watch    // set while the poller may change next and reached
 
 	// blocked reports that the search has had to wait for a free delivery since the last sweep ended.
 	blocked bool
@@ -85,6 +92,7 @@ func (s *search) noteHeldLocked(key string, held int) {
 func (l *leaser) takeDue() time.Time {
 	s := &l.search
 	if !l.ready() {
+		l.unwatch()
 		return time.Now().Add(pollInterval)
 	}
 	free := l.free()
@@ -92,14 +100,43 @@ func (l *leaser) takeDue() time.Time {
 		s.blocked = true
 		return time.Time{} // the end of a delivery wakes Run
 	}
-	if !s.sweeping && !l.beginSweep() {
-		return s.next
+	if !s.sweeping {
+		l.planSweep()
+		if !l.beginSweep() {
+			return s.next
+		}
+		l.unwatch()
 	}
 	if err := l.takePage(free); err != nil {
 		s.reached = time.Time{} // the resumed keys have lost their places
 		s.end(pollInterval)
 	}
 	return time.Now()
+}
+
+// planSweep updates the time of the next sweep.
+func (l *leaser) planSweep() {
+	s := &l.search
+	if s.watch != nil {
+		s.next, s.reached = l.poller.progress(s.watch)
+	}
+	// An alarm whose key has just become dormant may have been written after the last read.
+	if at := l.Schedule.takeReleased(); !at.IsZero() {
+		l.sweepWithin(max(time.Until(at), minPause))
+	}
+}
+
+// sweepWithin makes the next sweep start after d at the latest.
+func (l *leaser) sweepWithin(d time.Duration) {
+	l.unwatch()
+	l.search.next = earliest(l.search.next, time.Now().Add(d))
+}
+
+func (l *leaser) unwatch() {
+	if s := &l.search; s.watch != nil {
+		l.poller.unwatch(s.watch)
+		s.watch = nil
+	}
 }
 
 // beginSweep starts a sweep, if it is time for one.
@@ -132,10 +169,9 @@ func (l *leaser) beginSweep() bool {
 
 // end ends the running sweep, and schedules the next.
 func (s *search) end(pause time.Duration) {
-	now := time.Now()
-	s.next = now.Add(max(pause, minPause))
+	s.next = time.Now().Add(max(pause, minPause))
 	if s.full {
-		s.nextFull = now.Add(min(fullSpacing*s.slowest, maxFullInterval))
+		s.nextFull = nextFullAfter(s.slowest)
 	}
 	s.sweeping = false
 	s.blocked = false
@@ -143,6 +179,11 @@ func (s *search) end(pause time.Duration) {
 	s.slowest = 0
 	s.lastPage = [2]string{}
 	clear(s.resumed)
+}
+
+// nextFullAfter returns the earliest time for another read of the whole queue, after one that took d.
+func nextFullAfter(d time.Duration) time.Time {
+	return time.Now().Add(min(fullSpacing*d, maxFullInterval))
 }
 
 // takePage leases the rows of the next page that the host has room for, and advances the sweep.
@@ -179,16 +220,42 @@ func (l *leaser) takePage(free int) error {
 		return nil
 	}
 
+	idle := l.idle()
 	pause := pollInterval
-	if s.found { // more are likely to follow
+	switch {
+	case idle:
+		pause = pollPatience
+	case s.found: // more are likely to follow
 		pause = pollInterval / 10
 	}
 	if len(due) < len(rows) {
-		pause = min(pause, rows[len(due)].Due.Sub(now)-time.Since(read))
+		pause = min(pause, l.timeUntil(rows[len(due)], now)-time.Since(read))
 	}
 	s.reached = now.Add(-overlap)
 	s.end(pause)
+	if idle {
+		s.watch = l.poller.watch(l, s.next, s.reached)
+	}
 	return nil
+}
+
+// idle reports whether the poller can take over from the sweep that is ending. It cannot skip keys,
+// and a kind whose reads are slow would delay the poll of all others.
+func (l *leaser) idle() bool {
+	s := &l.search
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return !s.found && len(s.skipped) == 0 && s.slowest < pollPatience-pollInterval
+}
+
+// timeUntil returns the time from now, by the store's clock, until the host should try to lease a row.
+// All hosts see the row coming. If they woke together, all but one would write in vain.
+func (l *leaser) timeUntil(row store.QueueEntry, now time.Time) time.Duration {
+	wait := row.Due.Sub(now)
+	if l.router.Placement().Owner(row.Key) != l.router.Cluster().ID() {
+		wait += headStart + rand.N(headStart)
+	}
+	return wait
 }
 
 // readPage includes the rows that become due before the next poll, so that the host can be on time.
@@ -201,7 +268,7 @@ func (l *leaser) readPage(limit int) (rows []store.QueueEntry, now time.Time, er
 	ctx, cancel := context.WithTimeout(l.Life, store.Timeout)
 	defer cancel()
 	began := time.Now()
-	rows, now, err = l.leases.Upcoming(ctx, store.QueueQuery{Kind: l.Kind, From: s.position, Within: pollInterval, Skip: skipped, Limit: limit})
+	rows, now, err = l.leases.Upcoming(ctx, store.QueueQuery{Kinds: []string{l.Kind}, From: s.position, Within: lookahead, Skip: skipped, Limit: limit})
 	s.slowest = max(s.slowest, time.Since(began))
 	l.logQueueFailure(err)
 	return rows, now, err

@@ -62,11 +62,11 @@ type source interface {
 }
 
 // NewStore returns the outbox for a store's queue. If the store offers no leases, they are nil.
-func NewStore(c Config, q store.Queue, leases store.Leases, storeID string) *Store {
+func NewStore(c Config, q *store.QueueClient, leases store.Leases, p *Poller, storeID string) *Store {
 	o := &Store{queue: q, storeID: storeID, router: c.Routes.Router(c.Kind), unhosted: make(map[string]time.Time)}
 	o.init(c, o)
 	if leases != nil {
-		o.source = newLeaser(o, leases)
+		o.source = newLeaser(o, q, leases, p)
 	} else {
 		o.source = &claimer{Store: o}
 	}

@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -47,6 +48,11 @@ func ChangedID(c entity.QueueChange) string {
 		return AlarmID(c.Kind, c.Key)
 	}
 	return c.ID
+}
+
+// SortByDue sorts the result of Upcoming.
+func SortByDue(rows []entity.QueueEntry) {
+	slices.SortStableFunc(rows, func(a, b entity.QueueEntry) int { return a.Due.Compare(b.Due) })
 }
 
 // AlarmTime returns the time that is stored for an alarm at t.

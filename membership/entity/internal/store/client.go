@@ -101,6 +101,13 @@ func (c *Client) Scan(ctx context.Context, visit protocol.Visitor) error {
 	return c.backend.Scan(ctx, visit)
 }
 
+// Polled records that the node has read the store's queue between began and ended, and that the store's
+// time was now. That saves the host its own probes and measurements.
+func (c *Client) Polled(now, began, ended time.Time) {
+	c.Outcomes.readSucceeded()
+	c.Clock.observe(now, began, ended)
+}
+
 // Commits returns the number of writes that have succeeded.
 func (c *Client) Commits() uint64 { return c.commits.Load() }
 

@@ -16,6 +16,9 @@ const (
 	// clockNoise is the greatest error of a measurement.
 	clockNoise = clockTolerance / 4
 
+	// sampleLife is the time for which a sample can replace a measurement.
+	sampleLife = time.Second
+
 	// clockOrigin is the time of the alarm that measures the clock: the start of 1990.
 	clockOrigin AlarmTime = 631152000 * 1e6
 )
@@ -28,16 +31,30 @@ var errImprecise = errors.New("the measurement of the store's clock was disturbe
 // use.
 type Clock struct {
 	offset atomic.Int64
+	sample atomic.Pointer[sample] // the latest
 }
+
+// A sample is the store's time, as read between two times of the host.
+type sample struct{ now, began, ended time.Time }
+
+func (s sample) precise() bool { return s.ended.Sub(s.began) <= 2*clockNoise }
+
+func (c *Clock) observe(now, began, ended time.Time) { c.sample.Store(&sample{now, began, ended}) }
 
 // Offset returns the time by which the store's clock is ahead. It is negative if that clock is
 // behind, and 0 if the two differ by less than a second.
 func (c *Clock) Offset() time.Duration { return time.Duration(c.offset.Load()) }
 
-// Measure updates the offset. It sets an alarm of [OwnKind] for a known time in the past, reads its
-// age from the backlog, and deletes it, which works with every store. The hosts of a kind share the
-// alarm, so one that a crash has left behind is deleted by the next measurement.
+// Measure updates the offset, from the node's latest poll if that is recent.
+//
+// Otherwise it sets an alarm of [OwnKind] for a known time in the past, reads its age from the backlog,
+// and deletes it, which works with every store. The hosts of a kind share the alarm, so one that a
+// crash has left behind is deleted by the next such measurement.
 func (c *Clock) Measure(ctx context.Context, b Backend, q Queue, kind string) error {
+	if s := c.sample.Load(); s != nil && s.precise() && time.Since(s.ended) < sampleLife {
+		c.apply(*s)
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, ProbeTimeout)
 	defer cancel()
 	key := "clock/" + kind
@@ -63,14 +80,19 @@ func (c *Clock) Measure(ctx context.Context, b Backend, q Queue, kind string) er
 func (c *Clock) read(ctx context.Context, q Queue) error {
 	began := time.Now()
 	backlog, err := q.Backlog(ctx, OwnKind)
-	took := time.Since(began)
 	if err != nil {
 		return err
 	}
-	if backlog.LateAlarms == 0 || took > 2*clockNoise {
+	s := sample{now: clockOrigin.Time().Add(backlog.OldestAlarm), began: began, ended: time.Now()}
+	if backlog.LateAlarms == 0 || !s.precise() {
 		return errImprecise
 	}
-	offset := clockOrigin.Time().Add(backlog.OldestAlarm).Sub(began.Add(took / 2))
+	c.apply(s)
+	return nil
+}
+
+func (c *Clock) apply(s sample) {
+	offset := s.now.Sub(s.began.Add(s.ended.Sub(s.began) / 2))
 	threshold := clockTolerance
 	if c.Offset() != 0 { // an offset near the tolerance must not come and go
 		threshold /= 2
@@ -82,7 +104,6 @@ func (c *Clock) read(ctx context.Context, q Queue) error {
 	if (offset - c.Offset()).Abs() > clockNoise {
 		c.offset.Store(int64(offset.Round(time.Millisecond)))
 	}
-	return nil
 }
 
 // storedAlarm returns the time at which the store should offer an alarm. It is never later than the

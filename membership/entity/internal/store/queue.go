@@ -51,13 +51,8 @@ func (q *QueueClient) BacklogStale() bool {
 	return q.failed.Load() || time.Since(*q.measured.Load()) > backlogLife
 }
 
-// Leases returns a client of the queue's leases, or nil if l is nil.
-func (q *QueueClient) Leases(l Leases) Leases {
-	if l == nil {
-		return nil
-	}
-	return leaseClient{l, q}
-}
+// Leases returns a client of the queue's leases.
+func (q *QueueClient) Leases(l Leases) Leases { return leaseClient{l, q} }
 
 // A leaseClient is to [Leases] as a [QueueClient] is to a [Queue].
 type leaseClient struct {

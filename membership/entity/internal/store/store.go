@@ -43,7 +43,7 @@ type Leases interface {
 
 // A QueueQuery mirrors entity.QueueQuery.
 type QueueQuery struct {
-	Kind   string
+	Kinds  []string
 	From   time.Time
 	Within time.Duration
 	Skip   []string
@@ -52,11 +52,11 @@ type QueueQuery struct {
 
 // A QueueEntry mirrors entity.QueueEntry.
 type QueueEntry struct {
-	ID, Key  string
-	Alarm    bool
-	Size     int
-	Due      time.Time
-	Attempts int
+	ID, Kind, Key string
+	Alarm         bool
+	Size          int
+	Due           time.Time
+	Attempts      int
 }
 
 // A QueueChange mirrors entity.QueueChange.

@@ -1,0 +1,198 @@
+package outbox
+
+import (
+	"context"
+	"maps"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+)
+
+const (
+	// pollPatience is the time after its last result at which an idle search stops relying on its
+	// poller, and reads the queue itself.
+	pollPatience = pollInterval * 3 / 2
+
+	// lookahead is the time before its Due at which a read of the queue returns a row. It exceeds
+	// pollPatience, so that a slow poll makes no row late.
+	lookahead = 2 * pollInterval
+)
+
+// Pollers holds the pollers of one node. The zero value is ready for use.
+type Pollers struct {
+	mu      sync.Mutex
+	byStore map[any]*Poller
+}
+
+// Join returns the poller of a store, and makes c a member of it until life ends. Hosts share a poller
+// only if their stores are equal values: two wrappers of one database may treat its kinds differently.
+func (ps *Pollers) Join(life context.Context, storeValue any, c *store.Client) *Poller {
+	key := storeValue
+	if !reflect.ValueOf(key).Comparable() {
+		key = c
+	}
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	p := ps.byStore[key]
+	if p == nil {
+		p = &Poller{members: make(map[*store.Client]bool), watches: make(map[string]*watch)}
+		p.life, p.end = context.WithCancel(context.Background())
+		if ps.byStore == nil {
+			ps.byStore = make(map[any]*Poller)
+		}
+		ps.byStore[key] = p
+	}
+	p.add(c)
+	context.AfterFunc(life, func() {
+		ps.mu.Lock()
+		defer ps.mu.Unlock()
+		if p.remove(c) == 0 {
+			p.end()
+			delete(ps.byStore, key)
+		}
+	})
+	return p
+}
+
+// A Poller watches the queue of one store for all idle kinds of a node, with one statement per
+// pollInterval. It takes no rows, and only postpones the sweeps that would find none. So if its
+// statement fails or is slow, each kind reads the queue itself, and none depends on another.
+type Poller struct {
+	life context.Context // ends with the last member
+	end  context.CancelFunc
+
+	mu      sync.Mutex
+	members map[*store.Client]bool
+	watches map[string]*watch // by kind
+	running bool
+
+	nextFull time.Time // as in a search; belongs to run
+}
+
+// A watch stands for a search between two of its sweeps.
+type watch struct {
+	leaser *leaser
+
+	// These fields replace those of the search. They are guarded by Poller.mu.
+	next, reached time.Time
+}
+
+func (p *Poller) add(c *store.Client) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.members[c] = true
+}
+
+// remove returns the number of members that remain.
+func (p *Poller) remove(c *store.Client) int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.members, c)
+	return len(p.members)
+}
+
+// watch includes the kind of l in the polls, until l closes or calls unwatch.
+func (p *Poller) watch(l *leaser, next, reached time.Time) *watch {
+	w := &watch{leaser: l, next: next, reached: reached}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.watches[l.Kind] = w
+	if !p.running {
+		p.running = true
+		go p.run(l.sharedLeases)
+	}
+	return w
+}
+
+func (p *Poller) unwatch(w *watch) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.watches[w.leaser.Kind] == w { // otherwise the kind has been started again
+		delete(p.watches, w.leaser.Kind)
+	}
+}
+
+// progress returns the time of the next sweep of a search, and the Due before which there is no row.
+func (p *Poller) progress(w *watch) (next, reached time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return w.next, w.reached
+}
+
+func (p *Poller) run(leases store.Leases) {
+	ticker := time.NewTicker(pollInterval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+			p.poll(leases)
+		case <-p.life.Done():
+			return
+		}
+	}
+}
+
+// poll reads the first row of each watched kind.
+func (p *Poller) poll(leases store.Leases) {
+	watches, from := p.snapshot()
+	if len(watches) == 0 {
+		return
+	}
+	began := time.Now()
+	full := !began.Before(p.nextFull)
+	if full {
+		from = time.Time{}
+	}
+	ctx, cancel := context.WithTimeout(p.life, store.Timeout)
+	defer cancel()
+	rows, now, err := leases.Upcoming(ctx, store.QueueQuery{Kinds: slices.Sorted(maps.Keys(watches)), From: from, Within: lookahead, Limit: 1})
+	if err != nil {
+		return // a kind that is affected finds the error in its own sweep
+	}
+	ended := time.Now()
+	if full {
+		p.nextFull = nextFullAfter(ended.Sub(began))
+	}
+
+	for _, row := range rows {
+		if w := watches[row.Kind]; w != nil {
+			delete(watches, row.Kind)
+			wait := min(w.leaser.timeUntil(row, now), pollPatience)
+			p.update(w, ended.Add(wait), earliest(now.Add(-overlap), row.Due))
+		}
+	}
+	for _, w := range watches {
+		p.update(w, ended.Add(pollPatience), now.Add(-overlap))
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for c := range p.members {
+		c.Polled(now, began, ended)
+	}
+}
+
+// snapshot returns the watches of the open hosts, and the earliest Due that one of them has yet to see.
+func (p *Poller) snapshot() (watches map[string]*watch, from time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	maps.DeleteFunc(p.watches, func(_ string, w *watch) bool { return w.leaser.Life.Err() != nil })
+	for _, w := range p.watches {
+		if from.IsZero() || w.reached.Before(from) {
+			from = w.reached
+		}
+	}
+	return maps.Clone(p.watches), from
+}
+
+func (p *Poller) update(w *watch, next, reached time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if next.Before(w.next) {
+		w.leaser.Schedule.wake()
+	}
+	w.next = next
+	w.reached = reached
+}
