@@ -341,7 +341,7 @@ func TestDroppedMessageThatWaitsDoesNotRun(t *testing.T) {
 		var j journal
 		b.onDeposit.Store(j.hook(time.Second, nil))
 		b.flood("src", "dst", 50)
-		elapse(time.Second)
+		elapse(100 * time.Millisecond) // much later, the sender's window would have room for the last message
 		b.flood("src", "dst", 1)
 		elapse(5 * time.Second)
 		rows, err := b.admin().Pending(t.Context(), "account", 100)
