@@ -179,8 +179,13 @@ func (f faultyTxStore) Backlog(ctx context.Context, kind string) (entity.Backlog
 	return f.tx.Backlog(ctx, kind)
 }
 
-// A faultyLeaseStore adds the methods of a LeaseStore.
+// A faultyLeaseStore adds the methods of a LeaseStore and a VersionFetcher.
 type faultyLeaseStore struct{ faultyTxStore }
+
+func (f faultyLeaseStore) FetchVersion(ctx context.Context, kind, key string) (version uint64, err error) {
+	err = f.read(ctx, func() (err error) { version, err = f.tx.FetchVersion(ctx, kind, key); return err })
+	return version, err
+}
 
 func (f faultyLeaseStore) Upcoming(ctx context.Context, q entity.QueueQuery) (rows []entity.QueueEntry, now time.Time, err error) {
 	err = f.read(ctx, func() (err error) { rows, now, err = f.tx.Upcoming(ctx, q); return err })

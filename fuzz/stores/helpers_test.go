@@ -63,6 +63,7 @@ func outcomeOf(err error) string {
 // A fullStore has every method that the checks use.
 type fullStore interface {
 	entity.LeaseStore
+	entity.VersionFetcher
 	entity.Scanner
 	Pending(ctx context.Context, kind string, limit int) ([]entity.Message, error)
 }

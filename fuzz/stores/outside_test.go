@@ -73,6 +73,10 @@ func (o *outside) Fetch(_ context.Context, kind, key string) (entity.Record, err
 	return callOutside(o, func(ctx context.Context, s fullStore) (entity.Record, error) { return s.Fetch(ctx, kind, key) })
 }
 
+func (o *outside) FetchVersion(_ context.Context, kind, key string) (uint64, error) {
+	return callOutside(o, func(ctx context.Context, s fullStore) (uint64, error) { return s.FetchVersion(ctx, kind, key) })
+}
+
 func (o *outside) Commit(_ context.Context, c entity.Commit) (uint64, error) {
 	return callOutside(o, func(ctx context.Context, s fullStore) (uint64, error) { return s.Commit(ctx, c) })
 }

@@ -4,6 +4,7 @@ package stores_test
 
 import (
 	"database/sql"
+	"errors"
 	"fmt"
 	"sync"
 	"testing"
@@ -48,6 +49,34 @@ func TestPostgresCostDoesNotDependOnOldStatistics(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestPostgresLoneCommitsAndBatchedReadsDoNotDependOnOldStatistics(t *testing.T) {
+	s := newServer(t)
+	for _, analyzedAt := range []int{0, 1, 60} {
+		db, c := s.open(t), newTable()
+		db.SetMaxOpenConns(1)
+		store := openTx(t, db, c)
+		grow := func(first, last int) {
+			execute(t, db, fmt.Sprintf(`INSERT INTO %s (id, kind, key, version, state)
+				SELECT sha256(int8send(i)), 'kind', int8send(i), 1, 'x' FROM generate_series(%d, %d) AS i`, c.Table, first, last))
+		}
+		var version uint64
+		use := func() {
+			for range 10 { // the server caches a plan after five executions
+				version = commit(t, store, entity.Commit{Key: "key", Old: version})
+				must(t, errors.Join(readTogether(t, store, "key", "key", "missing")...))
+			}
+		}
+		execute(t, db, `ALTER TABLE `+c.Table+` SET (autovacuum_enabled = off)`)
+		grow(1, analyzedAt)
+		execute(t, db, `ANALYZE `+c.Table)
+		use()
+		grow(analyzedAt+1, 20_000)
+		if n := entriesRead(t, db, c.Table, use); n == 0 || n > 200 {
+			t.Errorf("analyzed at %d rows: 10 commits and 30 reads read %d rows, want 1 to 200", analyzedAt, n)
+		}
+	}
 }
 
 func TestPostgresLeasesDoNotDependOnOldStatistics(t *testing.T) {

@@ -115,6 +115,23 @@ func TestPostgresFailures(t *testing.T) {
 			wantState(t, store, "written", old+1)
 		}
 	})
+	t.Run("lost reply to a lone commit", func(t *testing.T) {
+		var link lossyLink
+		store := openTx(t, s.open(t, link.install), newTable())
+		var version uint64
+		for name, c := range loneCommits() {
+			c.Old = version
+			link.lose.Add(1)
+			if _, err := store.Commit(t.Context(), c); outcomeOf(err) != "unknown" {
+				t.Fatalf("%s: got error %v, want an unknown outcome", name, err)
+			}
+			r, err := store.Fetch(t.Context(), c.Kind, c.Key)
+			if err != nil || r.Version <= version {
+				t.Fatalf("%s: got version %d and error %v, want more than %d", name, r.Version, err, version)
+			}
+			version = r.Version
+		}
+	})
 	t.Run("deadline while the row is locked", func(t *testing.T) {
 		db := s.open(t)
 		store, err := pgstore.New(t.Context(), db, pgstore.Config{Table: "locked"})
@@ -178,6 +195,9 @@ func TestPostgresFailures(t *testing.T) {
 			wantError(t, err, "standby")
 			_, err = store.Fetch(t.Context(), "kind", key)
 			wantError(t, err, "standby")
+			for _, err := range readTogether(t, store, key, key, "other") {
+				wantError(t, err, "standby")
+			}
 		}
 		_, err := store.Swap(t.Context(), "kind", "key", 1, nil)
 		if wantError(t, err, "read-only"); !errors.Is(err, entity.ErrStore) {

@@ -202,4 +202,14 @@ func TestPostgresMisroutedWriteFails(t *testing.T) {
 		wantError(t, err, "mixed up the statements")
 		wantState(t, green, "green", 1)
 	})
+	for name, c := range loneCommits() {
+		t.Run(name, func(t *testing.T) {
+			var logs [2]recorder
+			for i := range logs {
+				commit(t, openTx(t, s.open(t, logs[i].install), newTable()), c)
+			}
+			_, err := s.open(t).Exec(logs[1].last.Load().SQL, logs[0].last.Load().Args[1:]...)
+			wantError(t, err, "mixed up the statements")
+		})
+	}
 }

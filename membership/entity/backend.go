@@ -29,6 +29,11 @@ func (b swapBackend) Fetch(ctx context.Context, key string) (store.Record, error
 	return store.Record{State: state, Version: version}, err
 }
 
+func (b swapBackend) FetchVersion(ctx context.Context, key string) (uint64, error) {
+	_, version, err := b.store.Load(ctx, b.kind, key)
+	return version, err
+}
+
 func (b swapBackend) Commit(ctx context.Context, c store.Commit) (uint64, error) {
 	return b.store.Swap(ctx, b.kind, c.Key, c.Old, c.State)
 }
@@ -39,13 +44,30 @@ func (b swapBackend) Scan(ctx context.Context, visit protocol.Visitor) error {
 
 // A txBackend keeps the records of a kind with handlers.
 type txBackend struct {
-	store TxStore
-	kind  string
+	store    TxStore
+	versions VersionFetcher // nil if only Fetch can read a version
+	kind     string
+}
+
+func newTxBackend(s TxStore, kind string) txBackend {
+	b := txBackend{store: s, kind: kind}
+	if !embeds[VersionFetcher](s) {
+		b.versions, _ = s.(VersionFetcher)
+	}
+	return b
 }
 
 func (b txBackend) Fetch(ctx context.Context, key string) (store.Record, error) {
 	r, err := b.store.Fetch(ctx, b.kind, key)
 	return store.Record(r), err
+}
+
+func (b txBackend) FetchVersion(ctx context.Context, key string) (uint64, error) {
+	if b.versions != nil {
+		return b.versions.FetchVersion(ctx, b.kind, key)
+	}
+	r, err := b.store.Fetch(ctx, b.kind, key)
+	return r.Version, err
 }
 
 func (b txBackend) Commit(ctx context.Context, c store.Commit) (uint64, error) {
@@ -148,25 +170,26 @@ func leasesOf(ctx context.Context, s TxStore, log *slog.Logger) store.Leases {
 	if !ok {
 		return nil
 	}
-	if !embedsLeaseStore(reflect.TypeOf(s)) {
+	if !embeds[LeaseStore](s) {
 		return leases{l}
 	}
-	if err := store.ProbeLeases(ctx, txBackend{s, store.OwnKind}, leases{l}); err != nil {
+	if err := store.ProbeLeases(ctx, newTxBackend(s, store.OwnKind), leases{l}); err != nil {
 		log.Warn("entity store's leases failed their check; using Claim", "store", fmt.Sprintf("%T", s), "err", err)
 		return nil
 	}
 	return leases{l}
 }
 
-// embedsLeaseStore reports whether t may have inherited the methods of [LeaseStore].
-func embedsLeaseStore(t reflect.Type) bool {
+// embeds reports whether s may have inherited the methods of the interface I.
+func embeds[I any](s Store) bool {
+	t := reflect.TypeOf(s)
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
 	if t.Kind() != reflect.Struct {
 		return false
 	}
-	want := reflect.TypeFor[LeaseStore]()
+	want := reflect.TypeFor[I]()
 	return slices.ContainsFunc(reflect.VisibleFields(t), func(f reflect.StructField) bool {
 		return f.Anonymous && (f.Type.Implements(want) || reflect.PointerTo(f.Type).Implements(want))
 	})

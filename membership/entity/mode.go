@@ -60,9 +60,9 @@ func newMode(ctx context.Context, o options, pollers *outbox.Pollers, log *slog.
 		return nil, err
 	}
 	m.id = id
-	m.client = store.NewClient(txBackend{o.txStore, o.name})
+	m.client = store.NewClient(newTxBackend(o.txStore, o.name))
 	m.queue = store.NewQueueClient(queue{o.txStore}, m.client, o.name)
-	m.checked = health.Store{Client: m.client, Identity: identity, Records: txBackend{o.txStore, store.OwnKind}, Queue: queue{o.txStore}}
+	m.checked = health.Store{Client: m.client, Identity: identity, Records: newTxBackend(o.txStore, store.OwnKind), Queue: queue{o.txStore}}
 	leases := leasesOf(ctx, o.txStore, log)
 	m.newOutbox = func(c outbox.Config, p *outbox.Poller) (outbox.Outbox, func([]store.Message)) {
 		_, c.CanDrop = o.txStore.(QueueAdmin)

@@ -43,6 +43,16 @@ type TxStore interface {
 	Backlog(ctx context.Context, kind string) (Backlog, error)
 }
 
+// A VersionFetcher is a [TxStore] that can read the version of a key without its state. A host needs no
+// more to answer a [View] of an active key. The stores of this module implement it.
+//
+// Hosts ignore the method on a type that embeds a VersionFetcher, because it would bypass that type's
+// own Fetch. A wrapper that wants it called must keep its store in a named field.
+type VersionFetcher interface {
+	// FetchVersion returns the Version that Fetch would return.
+	FetchVersion(ctx context.Context, kind, key string) (version uint64, err error)
+}
+
 // A LeaseStore is a [TxStore] whose hosts choose the rows that they deliver, and set their delays.
 // They use it instead of Claim, which cannot tell a row that waits from one that has failed, and
 // returns the backlog of one key ahead of all other keys. The stores of this module implement it.

@@ -48,6 +48,53 @@ func (s *translatingStore) Backlog(ctx context.Context, kind string) (entity.Bac
 	return s.Memory.Backlog(ctx, s.kindPrefix+kind)
 }
 
+// A versionCounter keeps its store in a field that has no FetchVersion, so its own is not inherited.
+type versionCounter struct {
+	entity.TxStore
+	fetches, versions atomic.Int64
+}
+
+func (s *versionCounter) Fetch(ctx context.Context, kind, key string) (entity.Record, error) {
+	s.fetches.Add(1)
+	return s.TxStore.Fetch(ctx, kind, key)
+}
+
+func (s *versionCounter) FetchVersion(ctx context.Context, kind, key string) (uint64, error) {
+	s.versions.Add(1)
+	r, err := s.TxStore.Fetch(ctx, kind, key)
+	return r.Version, err
+}
+
+func TestViewOfAnActiveKeyReadsOnlyItsVersion(t *testing.T) {
+	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		s := &versionCounter{TxStore: storetest.NewMemory()}
+		b.restart("n1", s)
+		b.deposit("a", 5, 5)
+		s.fetches.Store(0)
+		b.wantBalance("a", 5)
+		if fetches, versions := s.fetches.Load(), s.versions.Load(); fetches != 0 || versions != 1 {
+			t.Errorf("got %d calls of Fetch and %d of FetchVersion, want 0 and 1", fetches, versions)
+		}
+
+		_, version, _ := s.Load(t.Context(), "account", "a")
+		if _, err := s.Swap(t.Context(), "account", "a", version, nil); err != nil {
+			t.Fatal(err)
+		}
+		b.wantBalance("a", 0)
+	})
+}
+
+func TestViewCallsTheFetchOfAWrapper(t *testing.T) {
+	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		b.deposit("a", 5, 5)
+		b.store.fetches.Store(0)
+		b.wantBalance("a", 5)
+		if n := b.store.fetches.Load(); n != 1 {
+			t.Errorf("got %d calls of the wrapper's Fetch, want 1", n)
+		}
+	})
+}
+
 func TestWrapperThatTranslatesRowsIsNotBypassed(t *testing.T) {
 	tests := []struct {
 		name                   string

@@ -10,8 +10,8 @@
 //	db.SetMaxIdleConns(16) // Config.MaxConns, or connections are reopened under load
 //	store, err := pgstore.NewTx(ctx, db, pgstore.Config{})
 //
-// Each read is one statement. The writes that arrive while a statement is in flight
-// share the next one, and its fsync.
+// A lone read or write is one statement. The writes that arrive while a statement is in
+// flight share the next one, and its fsync. Concurrent reads share a statement too.
 //
 // If a connection is broken or silent, or reaches a server that takes no writes, the
 // store discards the idle connections of db, including those that others have opened.

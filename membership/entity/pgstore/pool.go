@@ -36,7 +36,7 @@ const (
 // would keep the last two kinds indefinitely. A pool is safe for concurrent use.
 type pool struct {
 	db    *sql.DB
-	slots chan struct{} // for the statements other than batches
+	slots chan struct{} // for the statements other than batches of writes
 
 	// pinned runs each statement in a transaction; see [pool.splitsStatements].
 	pinned atomic.Bool
@@ -60,6 +60,11 @@ func newPool(db *sql.DB, slots int) *pool {
 // queryAll runs a query, and returns the result of scan for each of its rows. The query may
 // run more than once. Scan may still be running after an error, so it must change only its row.
 func queryAll[T any](ctx context.Context, p *pool, scan func(*sql.Rows, *T) error, query string, args ...any) ([]T, error) {
+	return withSlot(ctx, p, func() ([]T, error) { return queryInSlot(ctx, p, scan, query, args...) })
+}
+
+// queryInSlot is like queryAll for a caller that holds a slot.
+func queryInSlot[T any](ctx context.Context, p *pool, scan func(*sql.Rows, *T) error, query string, args ...any) ([]T, error) {
 	attempt := func(ctx context.Context) ([]T, error) {
 		s, err := p.connect(ctx, false)
 		if err != nil {
@@ -73,7 +78,7 @@ func queryAll[T any](ctx context.Context, p *pool, scan func(*sql.Rows, *T) erro
 			return storage.Collect(rows, scan)
 		})
 	}
-	return withSlot(ctx, p, func() ([]T, error) { return withRenewal(ctx, p, attempt) })
+	return withRenewal(ctx, p, attempt)
 }
 
 // queryOne is like queryAll for the first row. It returns [sql.ErrNoRows] if there is none.
@@ -117,22 +122,31 @@ func (p *pool) exec(ctx context.Context, statement string, args ...any) (changed
 
 // withSlot waits for a free slot, and calls f until it has not lost a race.
 func withSlot[T any](ctx context.Context, p *pool, f func() (T, error)) (result T, err error) {
-	select {
-	case p.slots <- struct{}{}:
-		defer func() { <-p.slots }()
-	case <-ctx.Done():
-		err = fmt.Errorf("waiting for one of the store's connections: %w", ctx.Err())
-		if last := p.failure.Load(); last != nil {
-			err = fmt.Errorf("%w; last failure: %v", err, *last)
-		}
+	if err := p.takeSlot(ctx); err != nil {
 		return result, err
 	}
+	defer p.releaseSlot()
 	err = storage.Repeat(ctx, lostRace, func() (err error) {
 		result, err = f()
 		return err
 	})
 	return result, err
 }
+
+func (p *pool) takeSlot(ctx context.Context) error {
+	select {
+	case p.slots <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+	}
+	err := fmt.Errorf("waiting for one of the store's connections: %w", ctx.Err())
+	if last := p.failure.Load(); last != nil {
+		err = fmt.Errorf("%w; last failure: %v", err, *last)
+	}
+	return err
+}
+
+func (p *pool) releaseSlot() { <-p.slots }
 
 // withRenewal calls attempt. If its connection turns out to be unusable, it replaces the
 // connections and calls attempt once more.

@@ -11,7 +11,7 @@ type statements struct {
 	// tag identifies the table. It is the last argument of each write.
 	tag string
 
-	load, fetch lookup // fetch needs the schema of NewTx
+	load, fetch, version lookup // fetch needs the schema of NewTx
 
 	scan, swapMany, lockedStates string
 
@@ -19,6 +19,7 @@ type statements struct {
 	commitMany, lockedQueue                      string
 	anyDue, claim, backlog, pending, retry, drop string
 
+	loneStatements
 	leaseStatements
 	bulkStatements
 }
@@ -34,8 +35,9 @@ func newStatements(t table) *statements {
 	return &statements{
 		tag: tag,
 
-		load:  newLookup(t, "NULL::bytea"),
-		fetch: newLookup(t, "meta"),
+		load:    newLookup(t, "state", noColumn),
+		fetch:   newLookup(t, "state", "meta"),
+		version: newLookup(t, noColumn, noColumn),
 
 		// The last examined row is returned even if it is unwanted, for the cursor.
 		scan: fill(`SELECT id, key, CASE WHEN size > 0 THEN state END, n = 4096 FROM (
@@ -84,28 +86,9 @@ func newStatements(t table) *statements {
 		retry: fill(`UPDATE {queue} SET due = greatest(now(), CASE WHEN method = '' THEN created END), attempts = 0 WHERE id = $1`),
 		drop:  fill(`DELETE FROM {queue} WHERE id = $1`),
 
+		loneStatements:  newLoneStatements(fill, intended("$7")),
 		leaseStatements: newLeaseStatements(fill),
 		bulkStatements:  newBulkStatements(fill),
-	}
-}
-
-// A lookup reads one key. Its queries return the state, the meta, the version, whether the server
-// is a standby, and whether the table is large.
-type lookup struct {
-	// Planning each execution doubles its cost, and is unnecessary once the table is so large
-	// that any plan uses the index.
-	small, large string
-}
-
-func newLookup(t table, meta string) lookup {
-	// The join yields a row for a missing key too, which a standby may not have received yet.
-	query := func(large, condition string) string {
-		return filler(t)(`SELECT state, ` + meta + `, coalesce(version, 0), pg_is_in_recovery(), ` + large + `
-			FROM (SELECT 1) AS one LEFT JOIN {table} AS t ON id = $1::bytea WHERE ` + condition)
-	}
-	return lookup{
-		small: query(`pg_relation_size({oid}) >= 256 * 1024`, "{replan}"),
-		large: query("true", "true"),
 	}
 }
 

@@ -39,7 +39,7 @@ type Store struct {
 	pool   *pool
 	writes *storage.Batcher
 	sql    *statements
-	large  *atomic.Bool // the table has outgrown the small query of a lookup
+	loads  *reader
 }
 
 // New checks the server's settings and the role's privileges, creates the table
@@ -90,7 +90,8 @@ func open(ctx context.Context, db *sql.DB, c Config, maxLen int, write writeFunc
 
 func newStore(p *pool, writers int, t table, write writeFunc) *Store {
 	sender := &sender{pool: p, sql: newStatements(t), write: write}
-	return &Store{pool: p, writes: storage.NewBatcher(writers, sender.open), sql: sender.sql, large: new(atomic.Bool)}
+	loads := &reader{pool: p, lookup: sender.sql.load, large: new(atomic.Bool)}
+	return &Store{pool: p, writes: storage.NewBatcher(writers, sender.open), sql: sender.sql, loads: loads}
 }
 
 // startError returns the error of a constructor.
@@ -101,30 +102,10 @@ func startError(err error) error {
 	return fmt.Errorf("pgstore: %w", err)
 }
 
-// Load implements [entity.Store].
+// Load implements [entity.Store]. Concurrent reads share a statement, which starts after all of them.
 func (s *Store) Load(ctx context.Context, kind, key string) (state []byte, version uint64, err error) {
-	r, err := s.read(ctx, s.sql.load, kind, key)
+	r, err := s.loads.read(ctx, kind, key)
 	return r.State, r.Version, wrap("load", err)
-}
-
-func (s *Store) read(ctx context.Context, l lookup, kind, key string) (entity.Record, error) {
-	query := l.small
-	if s.large.Load() {
-		query = l.large
-	}
-	return queryOne(ctx, s.pool, func(rows *sql.Rows, r *entity.Record) error {
-		var standby, large bool
-		if err := rows.Scan(&r.State, &r.Meta, &r.Version, &standby, &large); err != nil {
-			return err
-		}
-		if standby {
-			return errStandby
-		}
-		if large {
-			s.large.Store(true)
-		}
-		return nil
-	}, query, storage.RowID(kind, key))
 }
 
 // Swap implements [entity.Store]. Concurrent writes share a statement, in which each

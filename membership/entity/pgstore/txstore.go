@@ -14,7 +14,8 @@ import (
 // is safe for concurrent use.
 type TxStore struct {
 	Store
-	polls *poller
+	fetches, versions *reader
+	polls             *poller
 }
 
 // NewTx is like [New], but also adds two columns, a queue table and three functions
@@ -29,6 +30,8 @@ func NewTx(ctx context.Context, db *sql.DB, c Config) (*TxStore, error) {
 		return nil, startError(err)
 	}
 	s := &TxStore{Store: *plain}
+	s.fetches = &reader{pool: s.pool, lookup: s.sql.fetch, large: s.loads.large}
+	s.versions = &reader{pool: s.pool, lookup: s.sql.version, large: s.loads.large}
 	s.polls = &poller{pool: s.pool, query: s.sql.anyDue, kinds: make(map[string]pollState)}
 	if err := t.extend(ctx, s.pool); err != nil {
 		return nil, startError(fmt.Errorf("extend table %s: %w", t, err))
@@ -58,10 +61,16 @@ func (s *TxStore) check(ctx context.Context, t table) error {
 	return err
 }
 
-// Fetch implements [entity.TxStore].
+// Fetch implements [entity.TxStore]. It batches as [Store.Load] does.
 func (s *TxStore) Fetch(ctx context.Context, kind, key string) (entity.Record, error) {
-	r, err := s.read(ctx, s.sql.fetch, kind, key)
+	r, err := s.fetches.read(ctx, kind, key)
 	return r, wrap("fetch", err)
+}
+
+// FetchVersion implements [entity.VersionFetcher]. It batches as [Store.Load] does.
+func (s *TxStore) FetchVersion(ctx context.Context, kind, key string) (uint64, error) {
+	r, err := s.versions.read(ctx, kind, key)
+	return r.Version, wrap("fetch", err)
 }
 
 // Commit implements [entity.TxStore]. It batches and fails as [Store.Swap] does.

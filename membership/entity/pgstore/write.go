@@ -9,19 +9,24 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
 )
 
 const idLen = 32
 
-// errMissingRow reports that a batch of swaps expected a version of a row that does not exist.
+// errMissingRow reports that an upsert expected a version of a row that does not exist.
 var errMissingRow = errors.New("a row is missing")
+
+var errOtherResult = errors.New("got the result of another statement")
 
 // swap is the writeFunc of a Store.
 func (s *statements) swap(conn *sql.Conn, batch []*storage.Write) error {
-	err := query(conn, batch, s.swapMany, s.swapArgs(batch))
+	return markMissingRow(query(conn, batch, s.swapMany, s.swapArgs(batch)))
+}
+
+// markMissingRow explains the error of an upsert, which may be nil.
+func markMissingRow(err error) error {
 	if sqlState(err) == divisionByZero {
 		return fmt.Errorf("%w: %w", errMissingRow, err)
 	}
@@ -43,6 +48,11 @@ func (s *statements) swapArgs(batch []*storage.Write) []any {
 
 // commit is the writeFunc of a TxStore. schema.sql describes the arguments.
 func (s *statements) commit(conn *sql.Conn, batch []*storage.Write) error {
+	if len(batch) == 1 {
+		if statement, args := s.lone(batch[0]); statement != "" {
+			return queryLone(conn, batch[0], statement, args)
+		}
+	}
 	r := newRows(batch)
 	var fresh, consumed, sent, alarms objects
 	for i, w := range batch {
@@ -65,7 +75,7 @@ func (s *statements) commit(conn *sql.Conn, batch []*storage.Write) error {
 		if w.SetAlarm && w.Alarm.IsZero() {
 			alarms.add(n, "", "", `,"id":"%x"`, w.ID[:])
 		} else if w.SetAlarm {
-			alarms.add(n, w.Kind, w.Key, `,"id":"%x","due":"%s"`, w.ID[:], storage.AlarmTime(w.Alarm).UTC().Format(time.RFC3339Nano))
+			alarms.add(n, w.Kind, w.Key, `,"id":"%x","due":"%s"`, w.ID[:], alarmText(w.Alarm))
 		}
 	}
 	return query(conn, batch, s.commitMany, append(r.args(), fresh.arg(), consumed.arg(), sent.arg(), alarms.arg(), s.tag))

@@ -10,7 +10,7 @@ import (
 // statements holds the SQL of a store, with the name of its table filled in.
 type statements struct {
 	schema                                       []string
-	fetch, scan, insert, commit, swap            string
+	fetch, version, scan, insert, commit, swap   string
 	holds, send, setAlarm                        string
 	anyDue, claim, backlog, pending, retry, drop string
 
@@ -45,8 +45,9 @@ func newStatements(table string) *statements {
 			fill(`CREATE INDEX IF NOT EXISTS {age} ON {queue} (kind, method = x'', created)`),
 		},
 
-		fetch: fill(`SELECT state, meta, version FROM {table} WHERE kind = {kind} AND key = {key}`),
-		scan:  fill(`SELECT key, state FROM {table} WHERE kind = {kind} AND key >= {key} ORDER BY key`),
+		fetch:   fill(`SELECT state, meta, version FROM {table} WHERE kind = {kind} AND key = {key}`),
+		version: fill(`SELECT version FROM {table} WHERE kind = {kind} AND key = {key}`),
+		scan:    fill(`SELECT key, state FROM {table} WHERE kind = {kind} AND key >= {key} ORDER BY key`),
 		insert: fill(`INSERT INTO {table} (kind, key, version, state, meta, deleted)
 			VALUES ({kind}, {key}, ?3, ifnull(?4, x''), ?5, ?6) ON CONFLICT (kind, key) DO NOTHING`),
 		commit: fill(`UPDATE {table} SET version = version + 1, state = ifnull(?4, x''), meta = ?5, deleted = ?6

@@ -36,6 +36,8 @@ type Store struct {
 	turns   *turnstile
 	writes  *storage.Batcher
 	sql     *statements
+
+	fetch, version lookup
 }
 
 var tableName = regexp.MustCompile(`^[a-z_][a-z0-9_]{0,52}$`)
@@ -72,6 +74,12 @@ func New(ctx context.Context, db *sql.DB, c Config) (*Store, error) {
 	if err := s.createTables(ctx); err != nil {
 		return nil, wrap("open table "+name, err)
 	}
+	var fetchErr, versionErr error
+	s.fetch, fetchErr = s.prepareLookup(ctx, s.sql.fetch)
+	s.version, versionErr = s.prepareLookup(ctx, s.sql.version)
+	if err := cmp.Or(fetchErr, versionErr); err != nil {
+		return nil, wrap("open table "+name, err)
+	}
 	return s, nil
 }
 
@@ -94,11 +102,16 @@ func (s *Store) Load(ctx context.Context, kind, key string) (state []byte, versi
 
 // Fetch implements [entity.TxStore].
 func (s *Store) Fetch(ctx context.Context, kind, key string) (r entity.Record, err error) {
-	err = s.row(ctx, s.sql.fetch, []any{[]byte(kind), []byte(key)}, &r.State, &r.Meta, &r.Version)
-	if err != nil && !errors.Is(err, sql.ErrNoRows) {
+	if err := s.lookUp(ctx, s.fetch, kind, key, &r.State, &r.Meta, &r.Version); err != nil {
 		return entity.Record{}, wrap("fetch", err)
 	}
 	return r, nil
+}
+
+// FetchVersion implements [entity.VersionFetcher].
+func (s *Store) FetchVersion(ctx context.Context, kind, key string) (version uint64, err error) {
+	err = s.lookUp(ctx, s.version, kind, key, &version)
+	return version, wrap("fetch", err)
 }
 
 // Swap implements [entity.Store]. It batches and fails as [Store.Commit] does.
@@ -200,13 +213,7 @@ func (s *Store) Scan(ctx context.Context, kind, cursor string, limit int) (page 
 // read calls f with a connection, and again while the database is locked. The statements of f must
 // not be interruptible: some drivers then leave the statement open, and its lock held. They are all short.
 func (s *Store) read(ctx context.Context, f func(*sql.Conn) error) error {
-	select {
-	case s.readers <- struct{}{}:
-		defer func() { <-s.readers }()
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	return storage.Repeat(ctx, locked, func() error {
+	return s.asReader(ctx, func() error {
 		conn, err := s.db.Conn(ctx)
 		if err != nil {
 			return err
@@ -215,6 +222,20 @@ func (s *Store) read(ctx context.Context, f func(*sql.Conn) error) error {
 		return f(conn)
 	})
 }
+
+// asReader waits until another read may start, and calls f until the database is not locked.
+func (s *Store) asReader(ctx context.Context, f func() error) error {
+	select {
+	case s.readers <- struct{}{}:
+		defer func() { <-s.readers }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	return storage.Repeat(ctx, locked, f)
+}
+
+// poolLimited reports whether taking a connection from the database can block.
+func (s *Store) poolLimited() bool { return s.db.Stats().MaxOpenConnections > 0 }
 
 // row runs a query, and scans its first row into dest.
 func (s *Store) row(ctx context.Context, query string, args []any, dest ...any) error {

@@ -45,15 +45,13 @@ func (s *Store) begin(ctx context.Context) (*transaction, error) {
 	}
 	tx := &transaction{turns: s.turns, prepared: make(map[string]*sql.Stmt), open: true}
 	err := storage.Repeat(ctx, locked, func() (err error) {
-		// Each attempt takes a connection, so that reads continue on a pool of one.
 		if tx.conn, err = s.db.Conn(ctx); err != nil {
 			return err
 		}
-		if err = lock(tx.conn); err == nil {
+		if err = s.lock(ctx, tx.conn); err == nil {
 			return nil
 		}
 		if locked(err) {
-			s.turns.refused()
 			tx.conn.Close()
 		} else {
 			storage.Discard(tx.conn) // its state is unknown, and a new one may work
@@ -67,8 +65,9 @@ func (s *Store) begin(ctx context.Context) (*transaction, error) {
 	return tx, nil
 }
 
-// lock checks the settings of conn, and makes one attempt to begin a transaction on it.
-func lock(conn *sql.Conn) error {
+// lock checks the settings of conn, and begins a transaction on it. It waits for the lock until wait
+// ends, unless the pool is limited: the caller then releases conn between attempts, so that reads continue.
+func (s *Store) lock(wait context.Context, conn *sql.Conn) error {
 	ctx := context.Background()
 	var level, timeout int
 	if err := conn.QueryRowContext(ctx, `PRAGMA synchronous`).Scan(&level); err != nil {
@@ -90,8 +89,17 @@ func lock(conn *sql.Conn) error {
 	if _, err := conn.ExecContext(ctx, memoryTemp); err != nil {
 		return err
 	}
-	_, err := conn.ExecContext(ctx, `BEGIN IMMEDIATE`)
-	return err
+	attempt := func() error {
+		_, err := conn.ExecContext(ctx, `BEGIN IMMEDIATE`)
+		if err != nil && locked(err) {
+			s.turns.refused()
+		}
+		return err
+	}
+	if s.poolLimited() {
+		return attempt()
+	}
+	return storage.Repeat(wait, locked, attempt)
 }
 
 func (t *transaction) prepare(statement string) (stmt *sql.Stmt, err error) {

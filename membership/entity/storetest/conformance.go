@@ -18,8 +18,9 @@ import (
 // Conformance checks that a store keeps the contract of [entity.Store], and those
 // of [entity.TxStore] and the other optional interfaces if it implements
 // them. Each subtest calls open, which must return an empty store. The suite makes
-// about two thousand writes, from up to 8 goroutines. For a TxStore it also waits
-// twice for 2 seconds, until a message is due.
+// about two thousand writes. It runs reads and commits both alone and from 8
+// goroutines, for stores that batch them.
+// For a TxStore it also waits twice for 2 seconds, until a message is due.
 //
 // It injects no faults, so it cannot show that writes survive a crash, or that
 // a write whose reply was lost is never reported as a conflict. Test those
@@ -49,6 +50,9 @@ var checks = []struct {
 	{"Contexts", checkContexts},
 	{"ConcurrentSwaps", checkConcurrentSwaps},
 	{"ConcurrentIncrements", checkConcurrentIncrements},
+	{"LoneReads", checkLoneReads},
+	{"BatchedReads", checkBatchedReads},
+	{"FreshReads", checkFreshReads},
 	{"Records", optional(checkRecords)},
 	{"Atomicity", optional(checkAtomicity)},
 	{"InvalidCommits", optional(checkInvalidCommits)},
@@ -56,6 +60,8 @@ var checks = []struct {
 	{"Delivery", optional(checkDelivery)},
 	{"LargeClaims", optional(checkLargeClaims)},
 	{"Backlog", optional(checkBacklog)},
+	{"LoneCommits", optional(checkLoneCommits)},
+	{"BatchedCommits", optional(checkBatchedCommits)},
 	{"ConcurrentCommits", optional(checkConcurrentCommits)},
 	{"ConcurrentClaims", optional(checkConcurrentClaims)},
 	{"Upcoming", optional(checkUpcoming)},

@@ -67,6 +67,16 @@ func (m *Memory) Fetch(ctx context.Context, kind, key string) (entity.Record, er
 	return entity.Record{State: bytes.Clone(r.State), Meta: bytes.Clone(r.Meta), Version: r.Version}, nil
 }
 
+// FetchVersion implements [entity.VersionFetcher].
+func (m *Memory) FetchVersion(ctx context.Context, kind, key string) (uint64, error) {
+	if err := ctx.Err(); err != nil {
+		return 0, err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.records[name{kind, key}].Version, nil
+}
+
 // Commit implements [entity.TxStore]. As in the other stores, the first version of
 // a key is the time in microseconds.
 func (m *Memory) Commit(ctx context.Context, c entity.Commit) (version uint64, err error) {

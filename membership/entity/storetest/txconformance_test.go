@@ -13,20 +13,23 @@ import (
 
 func TestConformanceRejectsBrokenTxStores(t *testing.T) {
 	for fault, want := range map[string]string{
-		"":                          "", // the control, which also shows that Memory implements every interface
-		"swap erases meta":          "Records",
-		"consumes missing messages": "Atomicity",
-		"sends despite a conflict":  "Atomicity",
-		"hides certain failures":    "InvalidCommits",
-		"always replaces the alarm": "Alarms",
-		"loses bodies":              "Delivery",
-		"counts only due rows":      "Backlog",
-		"ignores versions":          "ConcurrentCommits",
-		"claims without postponing": "ConcurrentClaims",
-		"skips no key":              "Upcoming",
-		"ignores the old due time":  "Reschedule",
-		"only pretends to drop":     "QueueAdmin",
-		"ends a scan after a page":  "Scan",
+		"":                             "", // the control, which also shows that Memory implements every interface
+		"swap erases meta":             "Records",
+		"consumes missing messages":    "Atomicity",
+		"sends despite a conflict":     "Atomicity",
+		"hides certain failures":       "InvalidCommits",
+		"always replaces the alarm":    "Alarms",
+		"loses bodies":                 "Delivery",
+		"counts only due rows":         "Backlog",
+		"ignores versions":             "ConcurrentCommits",
+		"claims without postponing":    "ConcurrentClaims",
+		"drops a lone message":         "LoneCommits",
+		"reports the previous version": "BatchedReads",
+		"limits all kinds together":    "UpcomingKinds",
+		"skips no key":                 "Upcoming",
+		"ignores the old due time":     "Reschedule",
+		"only pretends to drop":        "QueueAdmin",
+		"ends a scan after a page":     "Scan",
 	} {
 		t.Run(fault, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -74,6 +77,10 @@ func (b brokenTx) Commit(ctx context.Context, c entity.Commit) (uint64, error) {
 	switch b.fault {
 	case "consumes missing messages":
 		c.Consume = slices.DeleteFunc(slices.Clone(c.Consume), func(id string) bool { return b.queue[id] == nil })
+	case "drops a lone message":
+		if len(c.Send) == 1 && !c.SetAlarm {
+			c.Send = nil
+		}
 	case "always replaces the alarm":
 		c.SetAlarm = true
 	case "ignores versions":
@@ -130,7 +137,19 @@ func (b brokenTx) Upcoming(ctx context.Context, q entity.QueueQuery) ([]entity.Q
 	if b.fault == "skips no key" {
 		q.Skip = nil
 	}
-	return b.Memory.Upcoming(ctx, q)
+	rows, now, err := b.Memory.Upcoming(ctx, q)
+	if b.fault == "limits all kinds together" {
+		rows = rows[:min(len(rows), q.Limit)]
+	}
+	return rows, now, err
+}
+
+func (b brokenTx) FetchVersion(ctx context.Context, kind, key string) (uint64, error) {
+	version, err := b.Memory.FetchVersion(ctx, kind, key)
+	if b.fault == "reports the previous version" && version > 0 {
+		version--
+	}
+	return version, err
 }
 
 func (b brokenTx) Reschedule(ctx context.Context, changes []entity.QueueChange) ([]entity.Message, error) {

@@ -212,8 +212,8 @@ func (c *storeCommitter) commitGroup(ctx context.Context, g *group) (err error) 
 }
 
 func (c *storeCommitter) verify(ctx context.Context) error {
-	r, err := c.mode.Client.Read(ctx, c.key)
-	if err == nil && r.Version != c.version {
+	version, err := c.mode.Client.ReadVersion(ctx, c.key)
+	if err == nil && version != c.version {
 		return protocol.ErrConflict
 	}
 	return err

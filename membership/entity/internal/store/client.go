@@ -40,6 +40,15 @@ func NewClient(b Backend) *Client { return &Client{Outcomes: newOutcomes(), back
 // Read gives up shortly before the deadline of ctx. The caller then learns that the store has failed
 // and that nothing was written, whereas its own timeout would leave the outcome unknown.
 func (c *Client) Read(ctx context.Context, key string) (Record, error) {
+	return read(ctx, c, key, Backend.Fetch)
+}
+
+// ReadVersion is like [Client.Read] for only the version.
+func (c *Client) ReadVersion(ctx context.Context, key string) (uint64, error) {
+	return read(ctx, c, key, Backend.FetchVersion)
+}
+
+func read[T any](ctx context.Context, c *Client, key string, fetch func(Backend, context.Context, string) (T, error)) (T, error) {
 	timeout := Timeout
 	if deadline, ok := ctx.Deadline(); ok {
 		left := time.Until(deadline)
@@ -48,7 +57,7 @@ func (c *Client) Read(ctx context.Context, key string) (Record, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 
-	r, err := c.backend.Fetch(ctx, key)
+	r, err := fetch(c.backend, ctx, key)
 	if err == nil {
 		c.Outcomes.readSucceeded()
 		return r, nil
@@ -61,7 +70,8 @@ func (c *Client) Read(ctx context.Context, key string) (Record, error) {
 	default:
 		c.Outcomes.fail(err)
 	}
-	return Record{}, noEffect(err)
+	var zero T
+	return zero, noEffect(err)
 }
 
 // Write applies w, unless ctx is done. Once it has begun, it outlasts ctx: giving up would only

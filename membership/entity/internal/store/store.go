@@ -17,6 +17,7 @@ import (
 // A Backend reads and writes the records of one kind.
 type Backend interface {
 	Fetch(ctx context.Context, key string) (Record, error)
+	FetchVersion(ctx context.Context, key string) (uint64, error)
 	Commit(ctx context.Context, c Commit) (version uint64, err error)
 
 	// Scan visits every state, with errors for the caller.
