@@ -139,7 +139,7 @@ func TestListNamesEveryGoal(t *testing.T) {
 		"transport: memory per idle connection, both ends: ours <= 25 kB\n",
 		"durable: memory mode: ours/Update <= 1.45x\n",
 		"durable: keys 10000, callers 1: ours/alternative >= 0.4x\n",
-		"durable: dormant, keys 10000, callers 1: ours/alternative >= 0.25x\n",
+		"durable: dormant, keys 10000, callers 1: ours/alternative >= 0.22x\n",
 		"durable: views, keys 10000, callers 64: ours/alternative >= 0.65x\n",
 		"durable: 8 KiB states, keys 10000, callers 64: ours/alternative >= 1.1x\n",
 		"durable: messages, keys 10000, callers 64: ours/alternative >= 0.8x\n",

@@ -51,6 +51,7 @@ type scenario struct {
 	size     int // of a state
 	sqlite   bool
 	oneHost  bool          // instead of durableHosts
+	remote   bool          // no call comes from the key's owner
 	dormant  bool          // entities stop after shortIdle
 	delay    time.Duration // added to each round trip to the database
 }
@@ -157,25 +158,31 @@ func (s *setup) entities(methods bool) (*counter, *cluster, error) {
 			return nil, nil, err
 		}
 	}
-	nodeOf := func(caller int) *node { return c.nodes[caller%hosts] }
+	nodeOf := func(caller, key int) *node {
+		n := c.nodes[caller%hosts]
+		if s.remote && n.Owner(s.keys[key]) == n.ID() {
+			return c.nodes[(caller+1)%hosts]
+		}
+		return n
+	}
 	if !methods {
 		return &counter{name: "entity.Update", add: func(ctx context.Context, caller, key int) (int, error) {
-			return entity.Call[int](ctx, nodeOf(caller).client, s.keys[key], "add", 1)
+			return entity.Call[int](ctx, nodeOf(caller, key).client, s.keys[key], "add", 1)
 		}}, c, nil
 	}
 	ours := &counter{name: "Method.Call", add: func(ctx context.Context, caller, key int) (int, error) {
-		return addMethod.Call(ctx, nodeOf(caller).Cluster, s.keys[key], 1)
+		return addMethod.Call(ctx, nodeOf(caller, key).Cluster, s.keys[key], 1)
 	}}
 	switch s.baseline {
 	case plainSelect:
 		ours.name = "View.Call"
 		ours.read = func(ctx context.Context, caller, key int) (int, error) {
-			return countView.Call(ctx, nodeOf(caller).Cluster, s.keys[key], struct{}{})
+			return countView.Call(ctx, nodeOf(caller, key).Cluster, s.keys[key], struct{}{})
 		}
 	case outbox:
 		ours.name = "Send"
 		ours.add = func(ctx context.Context, caller, key int) (int, error) {
-			return relayMethod.Call(ctx, nodeOf(caller).Cluster, s.keys[key], s.keys[s.receiverOf(key)])
+			return relayMethod.Call(ctx, nodeOf(caller, key).Cluster, s.keys[key], s.keys[s.receiverOf(key)])
 		}
 		ours.finish = func(ctx context.Context) error { return delivered(ctx, k.Store.(entity.TxStore)) }
 	}

@@ -63,7 +63,7 @@ func (d *durable) works(env report.Env) []report.Work {
 func loads(many int) []load {
 	var (
 		handler  = scenario{baseline: readModifyWrite, size: 100}
-		dormant  = scenario{baseline: plainUpdate, size: 100, dormant: true}
+		dormant  = scenario{baseline: plainUpdate, size: 100, remote: true, dormant: true}
 		views    = scenario{baseline: plainSelect, size: 100}
 		actors   = scenario{baseline: francis, size: 100}
 		large    = scenario{baseline: rewritingUpdate, size: 8 << 10}
@@ -78,7 +78,7 @@ func loads(many int) []load {
 		{"", many, 64, 0.9, 1.3, basic},
 		{"", many, 512, 1.5, 2.5, basic},
 		{"", many, 1, 0.4, 0, basic},
-		{"dormant, ", many, 1, 0.25, 0, dormant},
+		{"dormant, ", many, 1, 0.22, 0, dormant},
 		{"read-modify-write, ", 1, 64, 0, 0, handler},
 		{"read-modify-write, ", many, 64, 0, 0, handler},
 		{"read-modify-write, ", many, 1, 0, 0, handler},

@@ -109,7 +109,7 @@ func (d *durable) tripsWork(limit float64) report.Work {
 func (d *durable) heapWork(limit float64) report.Work {
 	const name = "heap per active entity"
 	run := func() ([]report.Row, error) {
-		if err := d.prepare(scenario{baseline: noBaseline, size: 100}); err != nil {
+		if err := d.prepare(scenario{baseline: noBaseline, size: 100, remote: true}); err != nil {
 			return nil, err
 		}
 		// The first keys pay for connections and buffers, which do not grow with the others.
@@ -128,7 +128,7 @@ func (d *durable) heapWork(limit float64) report.Work {
 		each := func(bytes int) float64 { return float64(bytes) / 1000 / float64(all-first) }
 		r := report.NewRow(name, "kB")
 		r.Below(limit, each(heap))
-		r.Note = fmt.Sprintf("after one call; the stack of its goroutine takes %.1f kB more", each(stacks))
+		r.Note = fmt.Sprintf("after one call from another node; the stack of its goroutine takes %.1f kB more", each(stacks))
 		return []report.Row{r}, nil
 	}
 	return d.work(name, run, fmt.Sprintf("ours <= %g kB", limit))
