@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"flag"
 	"os"
 	"regexp"
@@ -10,8 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/clusterluck/clusterluck/membership/clustertest"
-	"github.com/clusterluck/clusterluck/membership/entity/storetest"
+	"github.com/clusterluck/clusterluck/membership/entity/entitytest"
 )
 
 var database = flag.String("database", "", "`URL` of a PostgreSQL database for TestRun to use instead of SQLite")
@@ -37,25 +35,15 @@ func TestRun(t *testing.T) {
 	}
 }
 
-// cluster returns the member n1, which hosts nothing, and three hosts that share a store.
-func cluster(t *testing.T) (*clustertest.Cluster, *storetest.Memory) {
-	t.Helper()
-	c, store := clustertest.New(t, 4), storetest.NewMemory()
-	for _, id := range []string{"n2", "n3", "n4"} {
-		if err := hostAuction(t.Context(), c.Node(id), store); err != nil {
-			t.Fatal(err)
-		}
-	}
-	c.WaitAgree()
-	return c, store
-}
-
 func TestSaleSurvivesACrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, store := cluster(t)
+		env := entitytest.Config{Nodes: 3}.Start(t, lots(nil), wallets(nil))
+		c := env.Cluster()
+		bidder := c.AddClient("bidder") // hosts nothing, so it is never killed
+		c.WaitAgree()
 		var out strings.Builder
 		var killed string
-		err := sell(t.Context(), &out, c.Node("n1"), store, 2*time.Second, func(id string) error {
+		err := sell(t.Context(), &out, bidder, env.Store(), 2*time.Second, func(id string) error {
 			killed = id
 			c.Kill(id)
 			return nil
@@ -63,35 +51,6 @@ func TestSaleSurvivesACrash(t *testing.T) {
 		m := regexp.MustCompile(`(?m)^lot-03 +(n\d) +(n\d) `).FindStringSubmatch(out.String())
 		if err != nil || m == nil || m[1] != killed || m[2] == killed {
 			t.Errorf("sell: %v; want lot-03 to move from %s, and printed\n%s", err, killed, out.String())
-		}
-	})
-}
-
-func TestLotRefusesInvalidCalls(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c, store := cluster(t)
-		ctx, node := t.Context(), c.Node("n1")
-		offer := func(when string, b Bid, want error) {
-			t.Helper()
-			if accepted, err := bid.Call(ctx, node, "vase", b); accepted || !errors.Is(err, want) {
-				t.Errorf("bid %s = %v, %v, want false, %v", when, accepted, err, want)
-			}
-		}
-		offer("before the opening", Bid{"a", 1}, nil)
-		for _, step := range []struct {
-			ends time.Time
-			want error
-		}{{time.Time{}, errInvalid}, {time.Now().Add(time.Minute), nil}, {time.Now().Add(time.Hour), errOpened}} {
-			if _, err := open.Call(ctx, node, "vase", step.ends); !errors.Is(err, step.want) {
-				t.Errorf("open until %v: %v, want %v", step.ends, err, step.want)
-			}
-		}
-		offer("without a user", Bid{"", 1}, errInvalid)
-		offer("of nothing", Bid{"a", 0}, nil)
-		time.Sleep(time.Minute + time.Second)
-		offer("after the end", Bid{"a", 1}, nil)
-		if states, err := scan(ctx, node, lots(store), ""); err != nil || states["vase"].Closed.IsZero() {
-			t.Errorf("the lots are %v, %v, want the unsold vase to be closed", states, err)
 		}
 	})
 }

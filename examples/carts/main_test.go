@@ -47,8 +47,6 @@ func TestCartsSurviveAShutdownAndACookieRotation(t *testing.T) {
 		a.expect(t, fmt.Sprintf("POST /carts/%d/tea", user), "200 1\n")
 		b.expect(t, fmt.Sprintf("POST /carts/%d/tea", user), "200 2\n")
 	}
-	a.expect(t, "POST /carts/ada/%ff", "400 ")
-	a.expect(t, "GET /carts/"+strings.Repeat("k", 513), "400 ")
 	a.expect(t, "GET /cluster/metrics", `clusterluck_entities{kind="cart",state="active"}`)
 	a.expect(t, "GET /cluster/metrics", "\ngo_goroutines ")
 

@@ -11,24 +11,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/entitytest"
 	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 )
 
-// cluster starts three hosts that share a store.
-func cluster(t *testing.T, store entity.Store) (*clustertest.Cluster, []*membership.Cluster) {
-	t.Helper()
-	c := clustertest.Config{EncodeLocal: true}.New(t, 3)
-	for _, node := range c.Nodes() {
-		if _, err := entity.Start(t.Context(), node, semaphores(store)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	c.WaitAgree()
-	return c, c.Nodes()
-}
+var strict = entitytest.Config{Strict: true}
 
 // tryAcquire waits up to a second for a slot.
 func tryAcquire(t *testing.T, s semaphore) (lease, error) {
@@ -55,18 +44,18 @@ func wantFull(t *testing.T, s semaphore, when string) {
 
 func TestPausedHolderIsFenced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, nodes := cluster(t, storetest.NewMemory())
-		a, b := semaphore{nodes[0], "l", 1, time.Minute}, semaphore{nodes[1], "l", 1, time.Minute}
+		env := strict.Start(t, semaphores(nil))
+		a, b := semaphore{env.Node(), "l", 1, time.Minute}, semaphore{env.Node(), "l", 1, time.Minute}
 		var r resource
 		paused := mustAcquire(t, a)
-		time.Sleep(50 * time.Second)
+		env.Advance(50 * time.Second)
 		if _, err := a.renew(t.Context(), paused); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(50 * time.Second)
+		env.Advance(50 * time.Second)
 		wantFull(t, b, "after a renewal")
 
-		time.Sleep(10 * time.Second)
+		env.Advance(10 * time.Second)
 		if err := r.write(mustAcquire(t, b), "b"); err != nil {
 			t.Fatal(err)
 		}
@@ -86,7 +75,8 @@ func TestPausedHolderIsFenced(t *testing.T) {
 // Each node in turn is cut off, so that two hosts run the lock at once. Then one crashes.
 func TestLeaseSurvivesPartitionsAndCrashes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, nodes := cluster(t, storetest.NewMemory())
+		c := entitytest.Config{Nodes: 3}.Start(t, semaphores(nil)).Cluster()
+		nodes := c.Nodes()
 		lock := func(i int) semaphore { return semaphore{nodes[i%3], "l", 1, time.Hour} }
 		held := mustAcquire(t, lock(0))
 		for i, node := range c.Nodes() {
@@ -129,7 +119,7 @@ func (s *lossyStore) Commit(ctx context.Context, c entity.Commit) (uint64, error
 // No lease expires here, so a slot that a retry leaked would stay held.
 func TestSemaphoreAdmitsOneHolderPerSlot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, nodes := cluster(t, &lossyStore{TxStore: storetest.NewMemory()})
+		nodes := clustertest.New(t, 3, entitytest.Host(semaphores(&lossyStore{TxStore: storetest.NewMemory()}))).Nodes()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		var r resource
@@ -164,8 +154,7 @@ func TestSemaphoreAdmitsOneHolderPerSlot(t *testing.T) {
 
 func TestInvalidSemaphoreIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, nodes := cluster(t, storetest.NewMemory())
-		c := nodes[0]
+		c := strict.Start(t, semaphores(nil)).Node()
 		mustAcquire(t, semaphore{c, "two", 2, time.Hour})
 		for _, s := range []semaphore{{c, "two", 3, time.Hour}, {c, "x", 0, time.Hour}, {c, "x", maxSlots + 1, time.Hour}, {c, "x", 1, 0}} {
 			if _, err := tryAcquire(t, s); !errors.Is(err, errInvalid) {

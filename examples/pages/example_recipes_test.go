@@ -5,19 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 	_ "time/tzdata"
 
-	"github.com/clusterluck/clusterluck/membership"
-	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/storetest"
+	"github.com/clusterluck/clusterluck/membership/entity/entitytest"
 )
 
 // The kinds of this file are shown in the guides under docs/how-to.
+
+var strict = entitytest.Config{Strict: true}
 
 type Reservation struct {
 	Order string // the key to reply to
@@ -41,14 +40,12 @@ var stock = entity.Kind[int]{Name: "stock", Handlers: []entity.Handler[int]{
 }}
 
 func TestRecipeReply(t *testing.T) {
-	withRecipes(t, func(t *testing.T, k *recipeEnv) {
-		host(k, stock)
-		replies := inbox(k, reserved)
-		call(k, reserve, "tea", Reservation{"first", 8})
-		call(k, reserve, "tea", Reservation{"second", 8})
-		elapse(time.Second)
-		k.want(replies("first"), "[true]")
-		k.want(replies("second"), "[false]")
+	synctest.Test(t, func(t *testing.T) {
+		env := strict.Start(t, stock)
+		entitytest.Call(env, reserve, "tea", Reservation{"first", 8})
+		entitytest.Call(env, reserve, "tea", Reservation{"second", 8})
+		wantPrinted(t, requestsTo(env, reserved, "first"), "[true]")
+		wantPrinted(t, requestsTo(env, reserved, "second"), "[false]")
 	})
 }
 
@@ -76,14 +73,13 @@ var delayed = entity.Kind[Delayed]{Name: "delayed", Handlers: []entity.Handler[D
 }}
 
 func TestRecipeDelay(t *testing.T) {
-	withRecipes(t, func(t *testing.T, k *recipeEnv) {
-		host(k, delayed)
-		notices := inbox(k, notify)
-		call(k, notifyLater, "1", Delayed{time.Now().Add(time.Minute), "user:42", "tea is ready"})
-		elapse(59 * time.Second)
-		k.want(notices("user:42"), "[]")
-		elapse(2 * time.Second)
-		k.want(notices("user:42"), "[tea is ready]")
+	synctest.Test(t, func(t *testing.T) {
+		env := strict.Start(t, delayed)
+		entitytest.Call(env, notifyLater, "1", Delayed{time.Now().Add(time.Minute), "user:42", "tea is ready"})
+		env.Advance(59 * time.Second)
+		wantPrinted(t, requestsTo(env, notify, "user:42"), "[]")
+		env.Advance(time.Second)
+		wantPrinted(t, requestsTo(env, notify, "user:42"), "[tea is ready]")
 	})
 }
 
@@ -119,12 +115,12 @@ var journals = entity.Kind[Journal]{Name: "journal", Handlers: []entity.Handler[
 }}
 
 func TestRecipeOrder(t *testing.T) {
-	withRecipes(t, func(t *testing.T, k *recipeEnv) {
-		state := host(k, journals)
+	synctest.Test(t, func(t *testing.T) {
+		env := strict.Start(t, journals)
 		for _, l := range []Line{{2, "c"}, {0, "a"}, {4, "e"}, {1, "b"}} {
-			call(k, appendLine, "j", l)
+			entitytest.Call(env, appendLine, "j", l)
 		}
-		k.want(state("j"), "{[a b c] map[4:e]}")
+		wantPrinted(t, entitytest.State(env, journals, "j"), "{[a b c] map[4:e]}")
 	})
 }
 
@@ -147,24 +143,24 @@ func mailer(deliver func(ctx context.Context, id, text string) error) entity.Kin
 }
 
 func TestRecipeDeadLetter(t *testing.T) {
-	withRecipes(t, func(t *testing.T, k *recipeEnv) {
-		var attempts atomic.Int64
-		host(k, mailer(func(context.Context, string, string) error {
-			attempts.Add(1)
+	synctest.Test(t, func(t *testing.T) {
+		attempts := 0
+		mail := mailer(func(context.Context, string, string) error {
+			attempts++
 			return errors.New("mailbox full")
-		}))
-		dead := inbox(k, deadLetter)
+		})
 		post := entity.Method[string, struct{}]{Kind: "desk", Name: "post"}
-		host(k, entity.Kind[int]{Name: "desk", Handlers: []entity.Handler[int]{
+		desks := entity.Kind[int]{Name: "desk", Handlers: []entity.Handler[int]{
 			entity.Handle(post, func(_ context.Context, tx *entity.Tx[int], text string) (struct{}, error) {
 				sendMail.Send(tx, "1", text)
 				return struct{}{}, nil
 			}),
-		}})
-		call(k, post, "desk", "hello")
-		elapse(5 * time.Minute)
-		k.want(dead("1"), "[hello: mailbox full]")
-		k.want(attempts.Load(), "5")
+		}}
+		env := entitytest.Config{AllowFailures: true}.Start(t, mail, desks)
+		entitytest.Call(env, post, "desk", "hello")
+		env.Advance(5 * time.Minute)
+		wantPrinted(t, requestsTo(env, deadLetter, "1"), "[hello: mailbox full]")
+		wantPrinted(t, attempts, "5")
 	})
 }
 
@@ -197,20 +193,21 @@ func payments(charge func(ctx context.Context, key string, cents int) error) ent
 }
 
 func TestRecipePayment(t *testing.T) {
-	withRecipes(t, func(t *testing.T, k *recipeEnv) {
-		keys := make(chan string, 10)
-		state := host(k, payments(func(_ context.Context, key string, _ int) error {
-			keys <- key
+	synctest.Test(t, func(t *testing.T) {
+		var keys []string
+		kind := payments(func(_ context.Context, key string, _ int) error {
+			keys = append(keys, key)
 			if len(keys) < 2 {
 				return errors.New("declined")
 			}
 			return nil
-		}))
-		call(k, pay, "order:1", 350)
-		elapse(25 * time.Minute)
-		k.want(len(keys), "2")
-		k.want(<-keys, <-keys)
-		k.want(state("order:1").Next.IsZero(), "true")
+		})
+		env := entitytest.Start(t, kind)
+		entitytest.Call(env, pay, "order:1", 350)
+		env.Advance(24 * time.Hour)
+		payment := entitytest.State(env, kind, "order:1")
+		wantPrinted(t, keys, fmt.Sprint([]string{payment.Key, payment.Key}))
+		wantPrinted(t, payment.Next.IsZero(), "true")
 	})
 }
 
@@ -236,13 +233,12 @@ var remindGuests = entity.Alarm(func(w *Webinar) time.Time { return w.Starts },
 	})
 
 func TestRecipeBatches(t *testing.T) {
-	withRecipes(t, func(t *testing.T, k *recipeEnv) {
-		set := entity.Method[Webinar, struct{}]{Kind: "webinar", Name: "set"}
-		host(k, entity.Kind[Webinar]{Name: "webinar", Handlers: []entity.Handler[Webinar]{setter(set), remindGuests}})
-		notices := inbox(k, notify)
-		call(k, set, "w", Webinar{time.Now().Add(time.Second), slices.Repeat([]string{"guest"}, 1001)})
-		elapse(time.Minute)
-		k.want(len(notices("guest")), "1001")
+	synctest.Test(t, func(t *testing.T) {
+		webinars := entity.Kind[Webinar]{Name: "webinar", Handlers: []entity.Handler[Webinar]{remindGuests}}
+		env := strict.Start(t, webinars)
+		entitytest.Seed(env, webinars, "w", Webinar{time.Now().Add(time.Hour), slices.Repeat([]string{"guest"}, 1001)})
+		env.AdvanceToAlarm()
+		wantPrinted(t, len(requestsTo(env, notify, "guest")), "1001")
 	})
 }
 
@@ -268,14 +264,16 @@ var dailyDigest = entity.Alarm(func(d *Digest) time.Time { return d.Next },
 	})
 
 func TestRecipeDailySchedule(t *testing.T) {
-	withRecipes(t, func(t *testing.T, k *recipeEnv) {
-		set := entity.Method[Digest, struct{}]{Kind: "digest", Name: "set"}
-		state := host(k, entity.Kind[Digest]{Name: "digest", DormantAfterCall: true, Handlers: []entity.Handler[Digest]{setter(set), dailyDigest}})
-		notices := inbox(k, notify)
-		call(k, set, "user:42", Digest{"Europe/Berlin", time.Now()})
-		elapse(time.Second)
-		k.want(notices("user:42"), "[digest of Mar 25, 09:00]")
-		k.want(state("user:42").Next.UTC(), "2000-03-26 07:00:00 +0000 UTC") // 23 hours later
+	synctest.Test(t, func(t *testing.T) {
+		digests := entity.Kind[Digest]{Name: "digest", Handlers: []entity.Handler[Digest]{dailyDigest}}
+		env := strict.Start(t, digests)
+
+		// This is 09:00 in Berlin, on the day before daylight saving time begins.
+		entitytest.Seed(env, digests, "user:42", Digest{"Europe/Berlin", time.Date(2000, time.March, 25, 8, 0, 0, 0, time.UTC)})
+		env.AdvanceToAlarm()
+		wantPrinted(t, env.NextAlarm().UTC(), "2000-03-26 07:00:00 +0000 UTC") // 23 hours later
+		env.AdvanceToAlarm()
+		wantPrinted(t, requestsTo(env, notify, "user:42"), "[digest of Mar 25, 09:00 digest of Mar 26, 09:00]")
 	})
 }
 
@@ -297,82 +295,31 @@ func sweepers(sweep func(key string), pinned ...string) entity.Kind[Sweeper] {
 }
 
 func TestRecipeRetirement(t *testing.T) {
-	withRecipes(t, func(t *testing.T, k *recipeEnv) {
-		runs := make(chan string, 100)
-		sweep := func(key string) { runs <- key }
-		earlier := startHost(t.Context(), k.node, sweepers(sweep, "old"), k.store)
-		k.want(<-runs, "old")
-		elapse(time.Second)
-		earlier.Close()
-		state := host(k, sweepers(sweep, "new"))
-		elapse(150 * time.Second)
-		k.want([]any{len(runs), <-runs, <-runs, <-runs}, "[3 new new new]")
-		k.want(state("old").Last.IsZero(), "true")
-	})
-}
-
-// A recipeEnv is one node with a store, on a fake clock.
-type recipeEnv struct {
-	t     *testing.T
-	node  *membership.Cluster
-	store entity.Store
-}
-
-// withRecipes runs test at 09:00 in Berlin, on the day before daylight saving time begins.
-func withRecipes(t *testing.T, test func(*testing.T, *recipeEnv)) {
 	synctest.Test(t, func(t *testing.T) {
-		elapse(time.Until(time.Date(2000, time.March, 25, 8, 0, 0, 0, time.UTC)))
-		test(t, &recipeEnv{t, clustertest.New(t, 1).Node("n1"), storetest.NewMemory()})
+		var runs []string
+		kind := sweepers(func(key string) { runs = append(runs, key) }, "new")
+		env := entitytest.Start(t, kind)
+		entitytest.Seed(env, kind, "old", Sweeper{Last: time.Now()}) // an earlier release pinned it
+		env.Advance(150 * time.Second)
+		wantPrinted(t, runs, "[new new new]")
+		wantPrinted(t, entitytest.State(env, kind, "old").Last.IsZero(), "true")
 	})
 }
 
-func elapse(d time.Duration) { <-time.After(d) }
-
-func (k *recipeEnv) want(got any, want string) {
-	k.t.Helper()
-	if fmt.Sprint(got) != want {
-		k.t.Errorf("got %v, want %s", got, want)
-	}
-}
-
-// host starts a kind, and returns a function that reads the state of a key.
-func host[S any](k *recipeEnv, kind entity.Kind[S]) func(key string) S {
-	kind.Store = k.store
-	startHost(k.t.Context(), k.node, kind, k.store)
-	return func(key string) (state S) {
-		for item, err := range kind.Scan(k.t.Context(), k.node) {
-			if err != nil {
-				k.t.Fatal(err)
-			}
-			if item.Key == key {
-				state = item.State
-			}
+// requestsTo returns the requests of the messages to one key.
+func requestsTo[Req any](env *entitytest.Env, m entity.Method[Req, struct{}], key string) (requests []Req) {
+	for _, sent := range entitytest.Sent(env, m) {
+		if sent.Key == key {
+			requests = append(requests, sent.Request)
 		}
-		return state
 	}
+	return requests
 }
 
-// inbox hosts a method that collects its requests, and returns a function that lists those of a key.
-func inbox[Req any](k *recipeEnv, m entity.Method[Req, struct{}]) func(key string) []Req {
-	return host(k, entity.Kind[[]Req]{Name: m.Kind, Handlers: []entity.Handler[[]Req]{
-		entity.Handle(m, func(_ context.Context, tx *entity.Tx[[]Req], req Req) (struct{}, error) {
-			*tx.State = append(*tx.State, req)
-			return struct{}{}, nil
-		}),
-	}})
-}
-
-// setter returns a handler that replaces the state with its request.
-func setter[S any](m entity.Method[S, struct{}]) entity.Handler[S] {
-	return entity.Handle(m, func(_ context.Context, tx *entity.Tx[S], state S) (struct{}, error) {
-		*tx.State = state
-		return struct{}{}, nil
-	})
-}
-
-func call[Req any](k *recipeEnv, m entity.Method[Req, struct{}], key string, req Req) {
-	k.t.Helper()
-	if _, err := m.Call(k.t.Context(), k.node, key, req); err != nil {
-		k.t.Fatal(err)
+// wantPrinted checks the default format of a value.
+func wantPrinted(t *testing.T, got any, want string) {
+	t.Helper()
+	if fmt.Sprint(got) != want {
+		t.Errorf("got %v, want %s", got, want)
 	}
 }
