@@ -19,11 +19,22 @@ const (
 	Add  = "add"  // increments the counter of the given key, and replies with its new value
 )
 
-const kind = "visits"
+var add = entity.Method[struct{}, int]{Kind: "visits", Name: Add}
 
-// Start runs the gateway on c until ctx ends. The node hosts no counters before [Host].
-func Start(ctx context.Context, c *membership.Cluster) error {
-	g := &gateway{cluster: c, client: entity.NewClient(ctx, c, kind)}
+var counters = entity.Kind[int]{
+	Name:          add.Kind,
+	FailoverDelay: -1, // a count is not worth waiting for if its host is down
+	Handlers: []entity.Handler[int]{
+		entity.Handle(add, func(_ context.Context, tx *entity.Tx[int], _ struct{}) (int, error) {
+			*tx.State++
+			return *tx.State, nil
+		}),
+	},
+}
+
+// Start runs the gateway on c. The node hosts no counters before [Host].
+func Start(c *membership.Cluster) error {
+	g := &gateway{cluster: c}
 	_, err := genserver.Start(c.Kernel(), Gateway, func(_ context.Context, s *genserver.Server) error {
 		for event, f := range map[string]func(context.Context, string) (int, error){Host: g.startHost, Add: g.add} {
 			genserver.Handle(s, event, func(ctx context.Context, from genserver.From, key string) (int, error) {
@@ -35,25 +46,13 @@ func Start(ctx context.Context, c *membership.Cluster) error {
 	return err
 }
 
-type gateway struct {
-	cluster *membership.Cluster
-	client  *entity.Client
-}
+type gateway struct{ cluster *membership.Cluster }
 
 func (g *gateway) startHost(ctx context.Context, _ string) (int, error) {
-	_, err := entity.Start(ctx, g.cluster, entity.Kind[int]{
-		Name: kind,
-		Init: func(_ context.Context, e *entity.Entity[int]) error {
-			entity.Update(e, Add, func(_ context.Context, n *int, _ struct{}) (int, error) {
-				*n++
-				return *n, nil
-			})
-			return nil
-		},
-	})
+	_, err := entity.Start(ctx, g.cluster, counters)
 	return 0, err
 }
 
 func (g *gateway) add(ctx context.Context, key string) (int, error) {
-	return entity.Call[int](ctx, g.client, key, Add, struct{}{})
+	return add.Call(ctx, g.cluster, key, struct{}{})
 }

@@ -114,7 +114,7 @@ func Play(ctx context.Context, setup string, cookie string, in io.Reader, out io
 		return err
 	}
 	if s.Visits {
-		if err := visits.Start(ctx, c); err != nil {
+		if err := visits.Start(c); err != nil {
 			return err
 		}
 	}
