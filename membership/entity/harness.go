@@ -65,7 +65,7 @@ func (p *harnessed[S]) Instantiate(a *actor.Activation) actor.Instance {
 func (p *harnessed[S]) intercept(h Handler[S]) runFunc[S] {
 	return func(tx *Tx[S], request []byte) (effects actor.Effects, err error) {
 		err = p.hooks.Run(harness.Run{
-			Kind: p.kind.Name, Key: tx.Key(), Name: h.name,
+			Context: tx.t.ctx, Kind: p.kind.Name, Key: tx.Key(), Name: h.name,
 			View:     h.prefix == protocol.ViewPrefix,
 			Delivery: h.isAlarm() || tx.t.message != "",
 			Trial:    func() harness.Outcome { return p.trial(h, tx, request) },

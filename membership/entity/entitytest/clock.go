@@ -24,6 +24,10 @@ const (
 	// skipMargin is how long the hosts run before and after a skip. Before it, a watch has time to
 	// reach its entity again. After it, the hosts have time to find the next alarm.
 	skipMargin = 100 * time.Millisecond
+
+	// These values are the same for a cluster, whose nodes need time to find each other again.
+	minClusterSkip    = 10 * time.Minute
+	clusterSkipMargin = time.Minute
 )
 
 // RunUntilIdle returns when every message has been delivered, and every alarm that is due has run.
@@ -40,8 +44,11 @@ func (e *Env) RunUntilIdle() {
 // Advance moves the clock forward by d, runs each alarm at its time, and then runs until idle.
 //
 // Its cost depends on the number of alarms and not on d, because it stops the hosts between alarms.
-// Calls from other goroutines find no host meanwhile. The hosts keep running, at the cost of
-// [time.Sleep], in a cluster, while an entity is watched, and while one with Kind.Init is active.
+// Calls from other goroutines find no host meanwhile. In a cluster it restarts the running nodes
+// instead, if nothing is due for 10 minutes.
+//
+// The hosts keep running while an entity is watched, or one with Kind.Init is active. That costs as
+// much as [time.Sleep], which is seconds of CPU time for each day. So does a client of the cluster.
 func (e *Env) Advance(d time.Duration) {
 	e.t.Helper()
 	if d < 0 {
@@ -158,8 +165,12 @@ func (e *Env) workOf(row entity.Message) string {
 // idleUntil moves the clock toward t, before which no row of the queue is due.
 func (e *Env) idleUntil(t time.Time) {
 	e.t.Helper()
-	if e.cluster != nil || time.Until(t) < minSkip {
-		time.Sleep(min(time.Until(t), minSkip))
+	worthwhile, skip := minSkip, e.skipOnNode
+	if e.cluster != nil {
+		worthwhile, skip = minClusterSkip, e.skipOnCluster
+	}
+	if time.Until(t) < worthwhile {
+		time.Sleep(time.Until(t))
 		return
 	}
 	time.Sleep(skipMargin)
@@ -169,12 +180,33 @@ func (e *Env) idleUntil(t time.Time) {
 		time.Sleep(minSkip - skipMargin)
 		return
 	}
-	// Another goroutine may have scheduled an alarm during the margin.
-	t = earlier(e.nextDue(), t)
+	skip(earlier(e.nextDue(), t)) // another goroutine may have scheduled an alarm during the margin
+}
 
+// skipOnNode stops the hosts and suspends their node until shortly before t.
+func (e *Env) skipOnNode(t time.Time) {
+	e.t.Helper()
 	e.closeHosts()
 	resume := e.gate.Suspend()
 	time.Sleep(time.Until(t) - skipMargin)
 	resume()
 	e.startHosts()
+}
+
+// skipOnCluster stops the running nodes until shortly before t. Their links would not survive a
+// suspension, and checking those is most of an idle node's work.
+func (e *Env) skipOnCluster(t time.Time) {
+	e.t.Helper()
+	var ids []string
+	for _, node := range e.cluster.Nodes() {
+		ids = append(ids, node.ID())
+	}
+	unmute := e.referee.mute() // the test has not caused this outage
+	defer unmute()
+	e.cluster.Kill(ids...)
+	time.Sleep(time.Until(t) - clusterSkipMargin)
+	for _, id := range ids {
+		e.cluster.Restart(id)
+	}
+	time.Sleep(time.Until(t) - skipMargin)
 }

@@ -221,8 +221,10 @@ func (e *Env) abort() {
 
 // finish lets the messages that are in flight arrive, so that the test cannot miss their failures.
 func (e *Env) finish() {
-	synctest.Wait()
-	e.referee.finish()
+	defer e.referee.finish()
+	if !e.t.Failed() {
+		e.awaitIdle(time.Now().Add(time.Second))
+	}
 }
 
 // awaitHandlers gives a handler that ignores its context the time to return. The clock stops with
@@ -236,7 +238,7 @@ func (e *Env) awaitHandlers() {
 }
 
 // Node returns a running node, for the calls of the code under test. Without Config.Nodes it is
-// always the same.
+// always the same. In a cluster, call Node again after a crash or a long [Env.Advance].
 func (e *Env) Node() *membership.Cluster {
 	e.t.Helper()
 	if e.cluster == nil {

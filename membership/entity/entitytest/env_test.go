@@ -257,6 +257,36 @@ func TestAlarmsAndMessagesSurviveCrashes(t *testing.T) {
 	})
 }
 
+func TestClusterSkipsAMonthAndKeepsItsFaults(t *testing.T) {
+	for name, fault := range map[string]func(*clustertest.Cluster){
+		"none":      func(*clustertest.Cluster) {},
+		"crash":     func(c *clustertest.Cluster) { c.Kill("n2") },
+		"partition": func(c *clustertest.Cluster) { c.Partition("n2") },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			env := entitytest.Config{Nodes: 3}.Start(t, accounts, inboxes)
+			end := time.Now().Add(30 * day)
+			keys := []string{"a", "b", "c", "d"}
+			for _, key := range keys {
+				entitytest.Seed(env, accounts, key, Account{NextBill: end})
+			}
+			fault(env.Cluster())
+			running := len(env.Cluster().Nodes())
+
+			env.AdvanceToAlarm()
+			for _, key := range keys {
+				billed := entitytest.State(env, accounts, key).Billed
+				if len(billed) != 1 || billed[0].Before(end) || billed[0].After(end.Add(time.Second)) {
+					t.Errorf("%s: %s was billed at %v, want once within a second of %v", name, key, billed, end)
+				}
+			}
+			if got := len(env.Cluster().Nodes()); got != running {
+				t.Errorf("%s: %d nodes run, want %d", name, got, running)
+			}
+		})
+	}
+}
+
 func TestHostKeepsMemoryMode(t *testing.T) {
 	counters := jobs(func(tx *entity.Tx[int], n int) (int, error) {
 		*tx.State += n

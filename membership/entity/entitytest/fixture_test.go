@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -91,6 +92,15 @@ type spy struct {
 	testing.TB
 	mu       sync.Mutex
 	failures []string
+	cleanups []func()
+}
+
+func (s *spy) Cleanup(f func()) { s.cleanups = append(s.cleanups, f) }
+
+func (s *spy) Failed() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.failures) > 0
 }
 
 func (s *spy) Errorf(format string, args ...any) {
@@ -117,6 +127,10 @@ func wantFailure(t *testing.T, test func(t testing.TB), phrases ...string) {
 		var wg sync.WaitGroup
 		wg.Go(func() { test(s) })
 		wg.Wait()
+		for _, cleanup := range slices.Backward(s.cleanups) {
+			wg.Go(cleanup) // it may call FailNow too
+			wg.Wait()
+		}
 	})
 	if len(s.failures) != 1 {
 		t.Fatalf("got the failures %q, want one", s.failures)

@@ -30,6 +30,7 @@ type referee struct {
 	mu       sync.Mutex
 	stopped  bool           // the referee has failed the test
 	finished bool           // the test has ended, so t must not be used
+	muted    bool           // the nodes' logs are discarded
 	running  map[string]int // the handlers that have not returned, by description
 	failures map[string]error
 	runs     int      // the messages and alarms of this step
@@ -85,10 +86,21 @@ func (r *referee) finish() {
 func (r *referee) Write(line []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.stopped || r.finished {
+	if r.stopped || r.finished || r.muted {
 		return len(line), nil
 	}
 	return r.t.Output().Write(line)
+}
+
+// mute discards the nodes' logs until unmute is called.
+func (r *referee) mute() (unmute func()) {
+	set := func(muted bool) {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.muted = muted
+	}
+	set(true)
+	return func() { set(false) }
 }
 
 // beginStep restarts the count for Config.MaxRuns.
@@ -118,7 +130,9 @@ func (r *referee) run(run harness.Run) error {
 	before := r.surroundings()
 	first := run.Trial()
 	second := run.Real()
-	if slices.Contains(r.config.Random, handlerName(run.Kind, run.Name)) || r.surroundings().explainsDifference(before) {
+	random := slices.Contains(r.config.Random, handlerName(run.Kind, run.Name))
+	interrupted := run.Context.Err() != nil
+	if random || interrupted || r.surroundings().explainsDifference(before) {
 		return second.Err
 	}
 	if difference := compareRuns(first, second); difference != "" {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -63,6 +64,50 @@ func TestStrictCommitsOneOfTwoRunsWithOneID(t *testing.T) {
 		}
 		if got := entitytest.State(env, kind, "a"); len(got) != 2 {
 			t.Errorf("%d runs committed, want 2", len(got))
+		}
+	})
+}
+
+func TestStrictExposesAViewThatWrites(t *testing.T) {
+	next := entity.View[none, int]{Kind: "counter", Name: "next"}
+	kind := entity.Kind[int]{Name: "counter", Handlers: []entity.Handler[int]{
+		entity.HandleView(next, func(_ context.Context, n *int, _ none) (int, error) {
+			*n++
+			return *n, nil
+		}),
+	}}
+	wantFailure(t, func(t testing.TB) { entitytest.Call(strict.Start(t, kind), next, "a", none{}) }, "changed the state")
+}
+
+// Each message reads a counter that the others are changing, so two runs can see different values.
+func TestStrictAcceptsReadsOfABusyEntity(t *testing.T) {
+	add := entity.Method[none, none]{Kind: "counter", Name: "add"}
+	get := entity.View[none, int]{Kind: "counter", Name: "get"}
+	counters := entity.Kind[int]{Name: "counter", Handlers: []entity.Handler[int]{
+		entity.Handle(add, func(_ context.Context, tx *entity.Tx[int], _ none) (none, error) {
+			*tx.State++
+			return none{}, nil
+		}),
+		entity.HandleView(get, func(_ context.Context, n *int, _ none) (int, error) { return *n, nil }),
+	}}
+	readers := entity.Kind[int]{Name: "job", Handlers: []entity.Handler[int]{
+		entity.Handle(run, func(ctx context.Context, tx *entity.Tx[int], _ int) (n int, err error) {
+			add.Send(tx, "c", none{})
+			*tx.State, err = get.Call(ctx, tx.Node(), "c", none{})
+			return 0, err
+		}),
+		entity.Handle(post, func(_ context.Context, tx *entity.Tx[int], n int) (none, error) {
+			for i := range n {
+				run.Send(tx, strconv.Itoa(i), 0)
+			}
+			return none{}, nil
+		}),
+	}}
+	synctest.Test(t, func(t *testing.T) {
+		env := strict.Start(t, counters, readers)
+		entitytest.Call(env, post, "all", 30)
+		if got := entitytest.State(env, counters, "c"); got != 30 {
+			t.Errorf("the count is %d, want 30", got)
 		}
 	})
 }
@@ -161,6 +206,16 @@ func TestEndlessChainFailsTheTest(t *testing.T) {
 		"more than 50", `job.run("a"), job.run("a")`, "endless chain")
 	wantFailure(t, func(t testing.TB) { entitytest.Call(entitytest.Start(t, chain(30*time.Second)), post, "a", 0) },
 		"not idle after 10m0s", `job.run("a")`)
+}
+
+func TestMessageThatFailsAfterTheLastStatementFailsTheTest(t *testing.T) {
+	broken := jobs(func(*entity.Tx[int], int) (int, error) {
+		<-time.After(time.Millisecond)
+		return 0, errors.New("out of stock")
+	})
+	wantFailure(t, func(t testing.TB) {
+		_, _ = post.Call(context.Background(), entitytest.Start(t, broken).Node(), "a", 0)
+	}, "out of stock")
 }
 
 // A test that waits outside the kit would otherwise run the fake clock without end.

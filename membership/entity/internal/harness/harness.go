@@ -32,6 +32,8 @@ type Hooks struct {
 
 // A Run is one invocation of a handler.
 type Run struct {
+	Context context.Context // of the attempt
+
 	Kind, Key string
 	Name      string // empty for an alarm
 	View      bool
