@@ -54,7 +54,7 @@ func (r *recorder) sentTo(m method) []sentMessage {
 // upcoming returns the first rows of a kind's queue, in the order in which they are due.
 func (r *recorder) upcoming(kind string, limit int) []entity.QueueEntry {
 	const horizon = 200 * 365 * 24 * time.Hour // the fake clock ends in 2262
-	query := entity.QueueQuery{Kind: kind, Within: horizon, Limit: limit}
+	query := entity.QueueQuery{Kinds: []string{kind}, Within: horizon, Limit: limit}
 	rows, _, _ := r.Upcoming(context.Background(), query) // fails only if its context is done
 	return rows
 }
