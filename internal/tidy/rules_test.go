@@ -161,9 +161,9 @@ var packageRules = []packageRule{
 		},
 	},
 	{dir: "membership/internal/suspend", external: []string{}},
-	{dir: "membership/entity/storetest", may: []string{"membership/entity", "membership/entity/internal/storage"}, external: []string{}},
-	{dir: "membership/entity/pgstore", may: []string{"membership/entity", "membership/entity/internal/storage"}, external: []string{}},
-	{dir: "membership/entity/sqlitestore", may: []string{"membership/entity", "membership/entity/internal/storage"}, external: []string{}},
+	{dir: "membership/entity/storetest", may: []string{"membership/entity", "membership/entity/internal/storage"}, testMay: hosting, external: []string{}},
+	{dir: "membership/entity/pgstore", may: []string{"membership/entity", "membership/entity/internal/storage"}, testMay: hosting, external: []string{}},
+	{dir: "membership/entity/sqlitestore", may: []string{"membership/entity", "membership/entity/internal/storage"}, testMay: hosting, external: []string{}},
 	{dir: "membership/entity/internal/storage", may: []string{"membership/entity"}, external: []string{}},
 	pure("membership/entity/internal/modelcheck"),
 	pure("membership/internal/hostmeta"),
@@ -226,6 +226,9 @@ func pure(dir string, may ...string) packageRule {
 		deny: []string{"net/...", "os/...", "log/...", "sync/...", "unsafe"},
 	}
 }
+
+// hosting is what the example of a store imports to start a node.
+var hosting = []string{"membership", "transport"}
 
 // entityPart is the rule of an internal package of entity, which may import the
 // given other parts. Only its tests may import package entity.

@@ -1,0 +1,46 @@
+package sqlitestore_test
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"log"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/sqlitestore"
+	"github.com/clusterluck/clusterluck/transport"
+)
+
+// This program prints a greater count each time that it runs. It needs a driver, such as
+//
+//	import _ "modernc.org/sqlite"
+func ExampleNew() {
+	ctx := context.Background()
+	db, err := sql.Open("sqlite", "entities.db")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer db.Close()
+	store, err := sqlitestore.New(ctx, db, sqlitestore.Config{}) // creates its tables
+	if err != nil {
+		log.Fatal(err)
+	}
+
+	add := entity.Method[int, int]{Kind: "counter", Name: "add"}
+	counters := entity.Kind[int]{Name: "counter", Store: store, Handlers: []entity.Handler[int]{
+		entity.Handle(add, func(_ context.Context, tx *entity.Tx[int], delta int) (int, error) {
+			*tx.State += delta
+			return *tx.State, nil
+		}),
+	}}
+	node, err := membership.Start(ctx, membership.Config{ID: "a", Addr: "127.0.0.1:0", Cookie: transport.NewCookie()})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer node.Close()
+	if _, err := entity.Start(ctx, node, counters); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(add.Call(ctx, node, "runs", 1))
+}
