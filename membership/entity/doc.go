@@ -64,7 +64,7 @@
 //
 // A state is encoded like a genserver message, after each update, and an update whose state
 // could not be decoded again is refused. Unexported fields are lost when the entity becomes
-// dormant, moves or rolls back; set Kind.DormantAfterCall in tests to find such losses. See
+// dormant, moves or rolls back; the strict mode of package entitytest finds such losses. See
 // Kind.Upgrade for changes to the state's type.
 //
 // An update that fails or panics is rolled back. A handler is killed if it delays a move for 5
