@@ -232,7 +232,8 @@ func (in *inbox) endRequests() bool {
 }
 
 // deliver passes a request to its service. It adds the request to the backlog instead
-// if the body is incomplete, the service is full, or earlier requests are waiting.
+// if the body is incomplete, the service is full or has yet to start, or earlier requests
+// are waiting.
 func (in *inbox) deliver(name string, s Service, d *Delivery, bytes int, body *assembly) error {
 	if in.ended {
 		return protocolError("request on a retired connection")
@@ -251,14 +252,18 @@ func (in *inbox) deliver(name string, s Service, d *Delivery, bytes int, body *a
 	}
 	backlog := &in.link.peer.backlog
 	key := backlogKey{name, d.Urgent}
+	var start StartFunc
 	if !backlog.holds(key) {
-		if s == nil {
+		if s == nil && body == nil && backlog.mayStart() {
+			start = in.link.k.registry.starterOf(name, d)
+		}
+		if s == nil && start == nil {
 			in.refuse(name, d, ErrNoServer)
 			in.stop(body)
 			in.accept(bytes)
 			return nil
 		}
-		if body == nil && s.Deliver(d) {
+		if s != nil && body == nil && s.Deliver(d) {
 			in.accept(bytes)
 			return nil
 		}
@@ -279,7 +284,7 @@ func (in *inbox) deliver(name string, s Service, d *Delivery, bytes int, body *a
 	if len(d.Body) <= copyMax && d.Buffer != unpooled {
 		d.Buffer = nil // the backlog copies the body
 	}
-	backlog.add(key, &backlogEntry{d: *d, bytes: bytes, body: body})
+	backlog.add(key, &backlogEntry{d: *d, bytes: bytes, body: body}, start)
 	return nil
 }
 

@@ -8,8 +8,8 @@ import (
 )
 
 // A backlog is the receive backlog of a peer: the requests whose service is full or
-// whose body is incomplete. It outlives a link, so that requests on the next link stay
-// in order behind them.
+// starting, or whose body is incomplete. It outlives a link, so that requests on the next
+// link stay in order behind them.
 //
 // The lock is never held while a request is delivered or rejected. Either can fail the
 // link, which calls back into the backlog.
@@ -21,6 +21,7 @@ type backlog struct {
 	mu     sync.Mutex
 	queues map[backlogKey]*backlogQueue
 	held   int // total size of the entries
+	starts int // calls of a StartFunc that are not done
 	closed bool
 
 	bodies atomic.Int64 // bytes of complete long bodies that are waiting
@@ -40,6 +41,8 @@ type backlogQueue struct {
 	busy    bool // a goroutine delivers from the queue
 	again   bool // the state changed meanwhile, so that goroutine must retry
 	full    bool // the service is full, and will call Resume
+
+	starting bool // nothing is delivered until a StartFunc is done
 }
 
 // A backlogEntry is a request in the backlog.
@@ -58,6 +61,9 @@ type backlogEntry struct {
 // growth. The current link accounts for one window. The rest is for requests from failed
 // links, and for the copies of casts to several servers.
 const backlogMax = 4
+
+// startsMax limits the goroutines that run a [StartFunc] for one peer.
+const startsMax = 1024
 
 // copyCost is the overhead of one such copy. Copies are not charged to the window.
 const copyCost = 256
@@ -109,8 +115,17 @@ func (p *backlog) isFull() bool {
 	return p.closed || p.held >= backlogMax*p.k.config.Window+int(p.extra.Load())
 }
 
-// add appends a request to its queue, and delivers as many as possible.
-func (p *backlog) add(key backlogKey, m *backlogEntry) {
+// mayStart reports whether another request may wait for a [StartFunc]. Slow starts must leave most
+// of the window to the peer's other requests.
+func (p *backlog) mayStart() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.starts < startsMax && p.held < p.k.config.Window/4
+}
+
+// add appends a request to its queue, and delivers as many as possible. If start is not nil, the
+// queue first waits for it.
+func (p *backlog) add(key backlogKey, m *backlogEntry, start StartFunc) {
 	if m.d.Buffer != unpooled {
 		m.d.Hdr, m.d.Body = unshare(m.d.Hdr), unshare(m.d.Body)
 	}
@@ -136,11 +151,32 @@ func (p *backlog) add(key backlogKey, m *backlogEntry) {
 	}
 	q.entries = append(q.entries, m)
 	p.held += m.size
+	if start != nil {
+		q.starting = true
+		p.starts++
+	}
 	full := q.full
 	p.mu.Unlock()
-	if !full {
+	switch {
+	case start != nil:
+		go start(key.name, func() { p.endStart(key, q) })
+	case !full:
 		p.advance(key)
 	}
+}
+
+// endStart ends the wait of q for its [StartFunc], unless it has ended. The backlog may have deleted q
+// meanwhile, with the calls of a failed link.
+func (p *backlog) endStart(key backlogKey, q *backlogQueue) {
+	p.mu.Lock()
+	if !q.starting {
+		p.mu.Unlock()
+		return
+	}
+	q.starting = false
+	p.starts--
+	p.mu.Unlock()
+	p.advance(key)
 }
 
 // resume retries the queues of the named service.
@@ -178,7 +214,7 @@ func (p *backlog) deliver(key backlogKey) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	q := p.queues[key]
-	if q == nil {
+	if q == nil || q.starting {
 		return false
 	}
 	if q.busy {

@@ -3,6 +3,7 @@ package transport
 import (
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"unicode/utf8"
 
 	"github.com/clusterluck/clusterluck/transport/wire"
@@ -14,11 +15,14 @@ type registry struct {
 	services directory
 	watchers map[string]map[CallRef]struct{} // monitors of other nodes
 	closed   bool
+
+	starters atomic.Pointer[map[string]*StartFunc] // by label; see keyed.go
 }
 
 func newRegistry() *registry {
 	r := &registry{watchers: make(map[string]map[CallRef]struct{})}
 	r.services.init()
+	r.starters.Store(&map[string]*StartFunc{})
 	return r
 }
 
