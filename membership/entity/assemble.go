@@ -50,6 +50,9 @@ func (h *Host) assemble(n *node, o options, program code, guard *actor.Guard) {
 		Idle: o.idle, HangTimeout: o.hangTimeout, MaxActive: o.maxActive, MaxQueue: o.maxQueue,
 		Pinned: o.pinned, DormantAfterCall: o.dormantAfterCall,
 	})
+	if !o.hasInit {
+		h.wake = h.pool.Wake
+	}
 
 	h.health = h.mode.checker(health.Host{
 		Life: h.life, Log: h.log, Router: router,

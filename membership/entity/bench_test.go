@@ -2,44 +2,162 @@ package entity_test
 
 import (
 	"context"
+	"runtime"
+	"strconv"
 	"testing"
+	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// BenchmarkLocalCall compares the two styles of handler in memory mode.
-func BenchmarkLocalCall(b *testing.B) {
-	node, err := membership.Start(b.Context(), membership.Config{ID: "a", Addr: "127.0.0.1:0", Cookie: transport.NewCookie()})
-	if err != nil {
-		b.Fatal(err)
+var benchAdd = entity.Method[int, int]{Kind: "bench", Name: "add"}
+
+// benchKind returns k with a name, an update "add" and a read-only handler "read" of the given model.
+func benchKind(m model, k entity.Kind[tally]) entity.Kind[tally] {
+	k.Name = benchAdd.Kind
+	read := func(_ context.Context, s *tally, _ int) (int, error) { return s.N, nil }
+	if m == initModel {
+		k.Init = func(_ context.Context, e *entity.Entity[tally]) error {
+			entity.Read(e, "read", read)
+			entity.Update(e, "add", func(_ context.Context, s *tally, n int) (int, error) {
+				s.N += n
+				return s.N, nil
+			})
+			return nil
+		}
+		return k
 	}
-	defer node.Close()
-	add := entity.Method[int, int]{Kind: "method", Name: "add"}
-	events, err1 := entity.Start(b.Context(), node, entity.Kind[tally]{Name: "event", Init: func(_ context.Context, e *entity.Entity[tally]) error {
-		entity.Update(e, "add", func(_ context.Context, s *tally, n int) (int, error) { s.N += n; return s.N, nil })
-		return nil
-	}})
-	_, err2 := entity.Start(b.Context(), node, entity.Kind[tally]{Name: "method", Handlers: []entity.Handler[tally]{
-		entity.Handle(add, func(_ context.Context, tx *entity.Tx[tally], n int) (int, error) {
+	k.Handlers = []entity.Handler[tally]{
+		entity.HandleView(entity.View[int, int]{Kind: k.Name, Name: "read"}, read),
+		entity.Handle(benchAdd, func(_ context.Context, tx *entity.Tx[tally], n int) (int, error) {
 			tx.State.N += n
 			return tx.State.N, nil
 		}),
-	}})
-	if err1 != nil || err2 != nil {
-		b.Fatal(err1, err2)
 	}
-	run := func(name string, call func(context.Context) (int, error)) {
-		b.Run("style="+name, func(b *testing.B) {
-			b.ReportAllocs()
-			for b.Loop() {
-				if _, err := call(context.Background()); err != nil {
-					b.Fatal(err)
-				}
-			}
+	return k
+}
+
+// startNode starts a node on the loopback interface.
+func startNode(t testing.TB, id, cookie string) *membership.Cluster {
+	node, err := membership.Start(t.Context(), membership.Config{ID: id, Addr: "127.0.0.1:0", Cookie: cookie})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { node.Close() })
+	return node
+}
+
+func startHost(t testing.TB, node *membership.Cluster, k entity.Kind[tally]) *entity.Host {
+	host, err := entity.Start(t.Context(), node, k)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return host
+}
+
+func benchKeys(n int) []string {
+	keys := make([]string, n)
+	for i := range keys {
+		keys[i] = "user:" + strconv.Itoa(i)
+	}
+	return keys
+}
+
+// benchCalls calls the keys in turn, after one untimed call of each.
+func benchCalls(b *testing.B, keys []string, call func(ctx context.Context, key string) (int, error)) {
+	ctx := context.Background()
+	for _, key := range keys {
+		if _, err := call(ctx, key); err != nil {
+			b.Fatal(err)
+		}
+	}
+	b.ReportAllocs()
+	for i := 0; b.Loop(); i++ {
+		if _, err := call(ctx, keys[i%len(keys)]); err != nil {
+			b.Fatal(err)
+		}
+	}
+}
+
+// BenchmarkLocalCall compares the styles of handler in memory mode, on 256 active entities.
+func BenchmarkLocalCall(b *testing.B) {
+	keys := benchKeys(256)
+	for _, event := range []string{"read", "add"} {
+		b.Run("style=event/name="+event, func(b *testing.B) {
+			host := startHost(b, startNode(b, "a", transport.NewCookie()), benchKind(initModel, entity.Kind[tally]{}))
+			benchCalls(b, keys, func(ctx context.Context, key string) (int, error) {
+				return entity.Call[int](ctx, host.Client(), key, event, 1)
+			})
 		})
 	}
-	run("event", func(ctx context.Context) (int, error) { return entity.Call[int](ctx, events.Client(), "key", "add", 1) })
-	run("method", func(ctx context.Context) (int, error) { return add.Call(ctx, node, "key", 1) })
+	b.Run("style=method/name=add", func(b *testing.B) {
+		node := startNode(b, "a", transport.NewCookie())
+		startHost(b, node, benchKind(methodModel, entity.Kind[tally]{}))
+		benchCalls(b, keys, func(ctx context.Context, key string) (int, error) { return benchAdd.Call(ctx, node, key, 1) })
+	})
+}
+
+// BenchmarkRemoteCall measures a lone call in store mode, without the cost of a database. Each call to
+// a dormant key evicts another entity.
+func BenchmarkRemoteCall(b *testing.B) {
+	keys := benchKeys(256)
+	for _, tt := range []struct {
+		name      string
+		maxActive int
+	}{{"active", len(keys)}, {"dormant", len(keys) / 4}} {
+		b.Run("key="+tt.name, func(b *testing.B) {
+			cookie := transport.NewCookie()
+			caller, owner := startNode(b, "a", cookie), startNode(b, "b", cookie)
+			if err := caller.Meet(b.Context(), owner.Addr()); err != nil {
+				b.Fatal(err)
+			}
+			startHost(b, owner, benchKind(methodModel, entity.Kind[tally]{Store: storetest.NewMemory(), MaxActive: tt.maxActive}))
+			benchCalls(b, keys, func(ctx context.Context, key string) (int, error) { return benchAdd.Call(ctx, caller, key, 1) })
+		})
+	}
+}
+
+// BenchmarkMemory reports the memory of an entity with two handlers and a state of one number, in
+// memory mode: while it is active, after a given number of calls, and once it is dormant.
+func BenchmarkMemory(b *testing.B) {
+	for _, calls := range []int{1, 300} {
+		b.Run("key=active/calls="+strconv.Itoa(calls), func(b *testing.B) {
+			heap, stack := memoryPerKey(b, entity.Kind[tally]{}, 2000, calls)
+			b.ReportMetric(heap, "heap-B/key")
+			b.ReportMetric(stack, "stack-B/key")
+		})
+	}
+	b.Run("key=dormant", func(b *testing.B) {
+		heap, _ := memoryPerKey(b, entity.Kind[tally]{MaxActive: 1}, 100_000, 1)
+		b.ReportMetric(heap, "heap-B/key")
+	})
+}
+
+// memoryPerKey calls n keys of a kind with methods, and returns the growth of the live heap and of the
+// goroutine stacks, divided by n.
+func memoryPerKey(t testing.TB, k entity.Kind[tally], n, calls int) (heap, stack float64) {
+	inUse := func() (m runtime.MemStats) {
+		runtime.GC()
+		runtime.GC() // frees what the first has removed from sync.Pools
+		runtime.ReadMemStats(&m)
+		return m
+	}
+	k.Idle = time.Hour
+	node := startNode(t, "a", transport.NewCookie())
+	startHost(t, node, benchKind(methodModel, k))
+	before := inUse()
+	for i := range n {
+		key := "user:" + strconv.Itoa(i)
+		for range calls {
+			if _, err := benchAdd.Call(context.Background(), node, key, 1); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	after := inUse()
+	perKey := func(before, after uint64) float64 { return (float64(after) - float64(before)) / float64(n) }
+	return perKey(before.HeapAlloc, after.HeapAlloc), perKey(before.StackInuse, after.StackInuse)
 }

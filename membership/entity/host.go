@@ -15,6 +15,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/table"
+	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
@@ -29,6 +30,7 @@ type Host struct {
 	log     *slog.Logger
 	client  *Client
 	server  *genserver.Server
+	wake    transport.StartFunc // nil if a call cannot start its entity by itself
 
 	life   context.Context // done when the host closes
 	end    context.CancelFunc
@@ -141,6 +143,11 @@ func (h *Host) listen(n *node) (err error) {
 	if err != nil {
 		return err
 	}
+	removeEntities, err := h.cluster.Kernel().RegisterKeyed(protocol.EntityLabel(h.kind), h.wake)
+	if err != nil {
+		h.server.Kill()
+		return err
+	}
 	removeSettler := n.exchange.Add(h.settler)
 	removeAdmin := n.gateway.Add(h.admin)
 	unregister := h.cluster.RegisterEntityHost(membership.EntityHost{
@@ -149,6 +156,7 @@ func (h *Host) listen(n *node) (err error) {
 	go func() {
 		h.follow()
 		h.discard()
+		removeEntities()
 		removeSettler()
 		removeAdmin()
 		h.drainer.Close()
@@ -257,7 +265,7 @@ func (h *Host) Stats() Stats {
 		Discarded: keys.Discarded,
 		Expired:   keys.Expired,
 
-		Refused: keys.Refused + pool.Refused,
+		Refused: pool.Refused,
 		Killed:  keys.Killed + pool.Killed,
 		Crashed: pool.Crashed,
 

@@ -69,14 +69,16 @@ func (a *Activation) Key() string { return a.key }
 // Server returns the entity's server. Only the entity's goroutine may call it.
 func (a *Activation) Server() *genserver.Server { return a.server }
 
-// start starts the server, whose Init runs on behalf of caller, which may be nil.
-func (a *Activation) start(caller context.Context) {
+// start starts the server, whose Init runs on behalf of caller, which may be nil. It calls accepting,
+// possibly twice, once the server queues calls or has failed. That does not wait for user code.
+func (a *Activation) start(caller context.Context, accepting func()) {
+	defer accepting()
 	c := &a.pool.config
 	_, err := genserver.Start(c.Kernel, protocol.EntityServer(c.Kind, a.key, ""), func(ctx context.Context, s *genserver.Server) error {
 		if caller != nil {
 			ctx = genserver.OnBehalfOf(ctx, caller)
 		}
-		return a.init(ctx, s)
+		return a.init(ctx, s, accepting)
 	})
 	if err != nil {
 		a.mu.Lock()
@@ -92,7 +94,7 @@ func (a *Activation) start(caller context.Context) {
 }
 
 // init is the init function of the entity's server.
-func (a *Activation) init(ctx context.Context, s *genserver.Server) error {
+func (a *Activation) init(ctx context.Context, s *genserver.Server, accepting func()) error {
 	c := &a.pool.config
 	a.mu.Lock()
 	a.server = s
@@ -104,6 +106,7 @@ func (a *Activation) init(ctx context.Context, s *genserver.Server) error {
 	if err := s.SetMailbox(genserver.Mailbox{Len: c.MaxQueue, Policy: genserver.Reject}); err != nil {
 		return err
 	}
+	accepting()
 
 	a.instance = c.Program.Instantiate(a)
 	// A stored state is left to the first call, which may have to read it anyway. But a pinned key

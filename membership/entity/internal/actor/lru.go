@@ -16,9 +16,9 @@ const (
 	evictionCandidates = 32
 )
 
-// evictLocked stops the least recently used server, or a more recent one if that is busy. It returns
-// a channel that is closed when the server has stopped, or nil if none can be stopped now.
-func (p *Pool) evictLocked() <-chan struct{} {
+// victimLocked returns the least recently used activation, or a more recent one if that is busy. It
+// returns nil if none can be stopped now.
+func (p *Pool) victimLocked() *Activation {
 	p.lru.catchUp(p.calls.Load())
 	now := p.now()
 	var victim *Activation
@@ -28,14 +28,16 @@ func (p *Pool) evictLocked() <-chan struct{} {
 			continue
 		}
 		if !w.running {
-			victim = a
-			break
+			return a
 		}
 		victim = cmp.Or(victim, a)
 	}
-	if victim == nil {
-		return nil
-	}
+	return victim
+}
+
+// evictLocked stops an activation to make room for another. It returns a channel that is closed when
+// it has stopped.
+func (p *Pool) evictLocked(victim *Activation) <-chan struct{} {
 	p.lru.remove(victim)
 	victim.stop()
 	victim.evicted = true

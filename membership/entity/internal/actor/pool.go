@@ -181,7 +181,7 @@ func (p *Pool) activate(ctx context.Context, key string, caller context.Context)
 	for ctx.Err() == nil {
 		a, changed, err := p.tryActivate(key, caller)
 		if err != nil {
-			return nil, err
+			return nil, p.countRefusal(err)
 		}
 		if a == nil {
 			backoff.Wait(ctx, flow.PollMax, changed)
@@ -206,9 +206,7 @@ func (p *Pool) tryActivate(key string, caller context.Context) (_ *Activation, c
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	a := p.activations[key]
-	// A watched entity does not count, because its watch would start it again at once.
-	atLimit := !p.config.Pinned[key] && p.unpinned-int(p.watched.Load()) >= p.config.MaxActive
-	if a != nil || atLimit {
+	if a != nil || p.atLimitLocked(key) {
 		ready, changed, err := p.config.Table.Check(key)
 		switch {
 		case !ready:
@@ -218,14 +216,33 @@ func (p *Pool) tryActivate(key string, caller context.Context) (_ *Activation, c
 		case a != nil:
 			return a, changed, nil
 		}
-		stopped := p.evictLocked()
+		var stopped <-chan struct{}
+		if victim := p.victimLocked(); victim != nil {
+			stopped = p.evictLocked(victim)
+		}
 		// If entities of this kind wait for the caller, they may be all that could be evicted.
-		mayExceedLimit := caller != nil && genserver.IsWaiting(caller, "$"+p.config.Kind)
+		mayExceedLimit := caller != nil && genserver.IsWaiting(caller, protocol.EntityLabel(p.config.Kind))
 		if !mayExceedLimit {
 			return nil, stopped, nil
 		}
 	}
 
+	a, changed, err := p.acquireLocked(key, caller)
+	if a != nil {
+		go a.start(caller, func() {})
+	}
+	return a, changed, err
+}
+
+// atLimitLocked reports whether an activation of key would exceed Kind.MaxActive. A watched entity does
+// not count, because its watch would start it again at once.
+func (p *Pool) atLimitLocked(key string) bool {
+	return !p.config.Pinned[key] && p.unpinned-int(p.watched.Load()) >= p.config.MaxActive
+}
+
+// acquireLocked creates the activation of a key that has none, if the table hands the key out. The
+// caller must start it. The other results are those of table.Table.Acquire.
+func (p *Pool) acquireLocked(key string, caller context.Context) (a *Activation, changed <-chan struct{}, err error) {
 	ready, changed, err := p.config.Table.Acquire(key, func(state, meta string) table.Holder {
 		a = p.newActivation(key, state, meta)
 		return a
@@ -235,7 +252,6 @@ func (p *Pool) tryActivate(key string, caller context.Context) (_ *Activation, c
 	}
 	p.addLocked(a)
 	a.begin(work{caller: caller}, false)
-	go a.start(caller)
 	return a, changed, nil
 }
 
@@ -304,7 +320,8 @@ func (p *Pool) finish(a *Activation) {
 
 // countRefusal counts err if it reports one of the kind's limits, and returns it.
 func (p *Pool) countRefusal(err error) error {
-	if err == protocol.ErrShed || err == protocol.ErrFull || errors.Is(err, protocol.ErrStateTooLarge) {
+	overloaded := err == protocol.ErrShed || err == protocol.ErrFull
+	if overloaded || errors.Is(err, protocol.ErrStateTooLarge) || errors.Is(err, protocol.ErrTooManyKeys) {
 		p.refused.Add(1)
 	}
 	return err

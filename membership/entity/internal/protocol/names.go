@@ -44,6 +44,9 @@ const (
 // HostServer returns the name of a kind's host server.
 func HostServer(kind string) string { return "$" + kind + ":host" }
 
+// EntityLabel returns the part that the names of a kind's entity servers have in common.
+func EntityLabel(kind string) string { return "$" + kind }
+
 // EntityServer returns the name of an active entity's server, followed by suffix. Distinct keys
 // have distinct names, and genserver.Label reduces them all to "$kind".
 func EntityServer(kind, key, suffix string) string {
@@ -58,6 +61,17 @@ func EntityServer(kind, key, suffix string) string {
 		name = "%#" + hex.EncodeToString(sum[:])
 	}
 	return "$" + kind + "/" + name + suffix
+}
+
+// KeyOfServer returns the key whose entity has the given server name. It reports false if there is
+// none, or if the name holds only a hash of the key. The key shares no memory with the name.
+func KeyOfServer(kind, name string) (key string, ok bool) {
+	_, escaped, _ := strings.Cut(name, "/")
+	key = strings.ReplaceAll(strings.ReplaceAll(escaped, "%40", "@"), "%25", "%")
+	if CheckKey(key) != nil || EntityServer(kind, key, "") != name {
+		return "", false
+	}
+	return strings.Clone(key), true
 }
 
 // isPlain reports whether key is ASCII and needs no escaping.

@@ -43,6 +43,7 @@ func FuzzParseBatch(f *testing.F) {
 // FuzzServerName checks that distinct keys have distinct, valid names with one label.
 func FuzzServerName(f *testing.F) {
 	f.Add("@", "%40")
+	f.Add("%2540", "%#")
 	f.Add("\xff", "\xfe")
 	f.Add(strings.Repeat("a", 252), strings.Repeat("a", 253))
 	f.Fuzz(func(t *testing.T, a, b string) {
@@ -50,6 +51,10 @@ func FuzzServerName(f *testing.F) {
 			name := EntityServer("k", key, "")
 			if len(name) > wire.NameMax || !utf8.ValidString(name) || strings.Contains(name, "@") || genserver.Label(name) != "$k" {
 				t.Fatalf("key %q has the invalid name %q", key, name)
+			}
+			wantOK := CheckKey(key) == nil && !strings.HasPrefix(name, "$k/%#")
+			if got, ok := KeyOfServer("k", name); ok != wantOK || ok && got != key {
+				t.Fatalf("KeyOfServer(%q) = %q, %v, want %q, %v", name, got, ok, key, wantOK)
 			}
 		}
 		if a != b && EntityServer("k", a, "") == EntityServer("k", b, "") {

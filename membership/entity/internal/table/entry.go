@@ -121,8 +121,6 @@ func (t *Table) checkLocked(key string) (ready bool, err error) {
 		return false, nil
 	}
 	if limit := t.config.MaxKeys; limit > 0 && t.statesLocked() >= limit && !t.config.Pinned[key] {
-		t.counts.Refused++
-		t.publishLocked()
 		return false, fmt.Errorf("%w: host %s has reached the limit of %d", protocol.ErrTooManyKeys, t.config.Self, limit)
 	}
 	return true, nil

@@ -4,7 +4,7 @@ import "github.com/clusterluck/clusterluck/membership/entity/internal/route"
 
 // Counts holds the counters of a table; see membership.EntityStats.
 type Counts struct {
-	MovedIn, MovedOut, Merged, Discarded, Expired, Refused, Killed uint64
+	MovedIn, MovedOut, Merged, Discarded, Expired, Killed uint64
 }
 
 // Stats describes a table for its operator; see membership.EntityStats.

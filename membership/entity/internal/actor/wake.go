@@ -1,0 +1,75 @@
+package actor
+
+import (
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+)
+
+// wakeWait is how long [Pool.Wake] waits for another activation to start or stop. That normally takes
+// microseconds, and the waiting call holds a part of its connection's window.
+const wakeWait = 20 * time.Millisecond
+
+// Wake starts the entity whose server another node has called, which saves that node two round trips.
+// It is a transport.StartFunc, for a kind without Kind.Init: that has to run on behalf of its caller,
+// inside the host's interceptors, and to report its error.
+//
+// Wake is only a shortcut. It leaves every refusal, and every wait for user code or for another host,
+// to [Pool.HandleActivate], which the caller asks next if there is still no server.
+func (p *Pool) Wake(name string, done func()) {
+	key, ok := protocol.KeyOfServer(p.config.Kind, name)
+	if !ok || p.config.Pinned[key] { // KeepActive starts a pinned key, which may need the store
+		done()
+		return
+	}
+	var timeout <-chan time.Time
+	for {
+		a, wait := p.tryWake(key)
+		if a != nil {
+			a.start(nil, done)
+			return
+		}
+		if wait == nil {
+			done()
+			return
+		}
+		if timeout == nil {
+			timeout = time.After(wakeWait)
+		}
+		select {
+		case <-wait:
+		case <-timeout:
+			done()
+			return
+		}
+	}
+}
+
+// tryWake returns a new activation of key, which the caller must start. Otherwise it returns a channel
+// that is closed when another attempt is worthwhile, or nil if none is needed or could succeed soon.
+func (p *Pool) tryWake(key string) (_ *Activation, wait <-chan struct{}) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch a := p.activations[key]; {
+	case a == nil:
+	case a.stopping.Load():
+		return nil, a.done
+	case a.started:
+		return nil, nil
+	default:
+		return nil, a.ready
+	}
+
+	if p.atLimitLocked(key) {
+		if ready, _, _ := p.config.Table.Check(key); !ready {
+			return nil, nil
+		}
+		victim := p.victimLocked()
+		if victim == nil || victim.currentWork().running {
+			return nil, nil
+		}
+		return nil, p.evictLocked(victim)
+	}
+	a, _, _ := p.acquireLocked(key, nil)
+	return a, nil
+}
