@@ -167,8 +167,8 @@ func (a Admin) Drop(ctx context.Context, kind, id string) (found bool, err error
 
 func (a Admin) do(ctx context.Context, event string, q admin.Request) (admin.Reply, error) {
 	r, err := admin.Client(a).Do(ctx, event, q)
-	if err != nil {
+	if err != nil && !protocol.IsVerbatim(err) {
 		return r, fmt.Errorf("entity: %s: %w", event, err)
 	}
-	return r, nil
+	return r, err
 }

@@ -37,6 +37,7 @@ type Method[Req, Rep any] struct {
 // Call gives up when ctx is done. If ctx has no deadline, it gives up after a minute, and limits
 // each attempt to the node's CallTimeout. A handler's error arrives as a [genserver.Error], even
 // on the same node, so [errors.Is] matches it only if it has a code; see [genserver.NewError].
+// Its message is exactly that of the handler's error.
 func (m Method[Req, Rep]) Call(ctx context.Context, node *membership.Cluster, key string, req Req) (Rep, error) {
 	return route.Call[Req, Rep](ctx, nodeOf(node).routes.Method(m.Kind, m.Name), key, req)
 }

@@ -100,13 +100,24 @@ type RequestError struct {
 
 	// Err is the cause of the failure.
 	Err error
+
+	// Verbatim makes Error return only the message of the cause, without the code of an
+	// [Error]. This package never sets it. A package that hides its servers from its callers
+	// sets it for a handler's own error.
+	Verbatim bool
 }
 
-// Error returns a message with the event, the server and the cause.
+// Error returns a message with the event, the server and the cause, unless Verbatim is set.
 func (e *RequestError) Error() string {
 	err := e.Err
 	if r, ok := err.(*transport.RequestError); ok {
 		err = r.Err // omit the inner wrapper, which repeats the reference
+	}
+	if remote, ok := err.(*Error); ok && e.Verbatim && remote != nil && remote.Text != "" {
+		return remote.Text
+	}
+	if e.Verbatim {
+		return fmt.Sprint(err)
 	}
 	return fmt.Sprintf("genserver: request %q to server %q: %v", e.Event, e.Ref, err)
 }

@@ -1,6 +1,7 @@
 package protocol
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -98,6 +99,8 @@ type Outcome struct {
 	Code  string `cbor:"1,keyasint,omitempty"`
 	Text  string `cbor:"2,keyasint,omitempty"`
 	Cause string `cbor:"3,keyasint,omitempty"` // the code of the cause of ErrActivation
+
+	Verbatim bool `cbor:"4,keyasint,omitempty"` // see [IsVerbatim]
 }
 
 // OutcomeOf returns the outcome for err, which may be nil.
@@ -107,7 +110,7 @@ func OutcomeOf(err error) Outcome {
 	}
 	code := CodeOf(err)
 	text := strings.TrimSuffix(err.Error(), " ("+code+")") // genserver.Error appends it again
-	return Outcome{Code: wire.Cut(code, wire.CodeMax), Text: validText(text, wire.TextMax)}
+	return Outcome{Code: wire.Cut(code, wire.CodeMax), Text: validText(text, wire.TextMax), Verbatim: IsVerbatim(err)}
 }
 
 // Failed reports whether o carries an error.
@@ -121,7 +124,29 @@ func (o Outcome) Err() error {
 	if !o.Failed() {
 		return nil
 	}
-	return &genserver.Error{Code: o.Code, Text: o.Text}
+	err := &genserver.Error{Code: o.Code, Text: o.Text}
+	if o.Verbatim {
+		return verbatimError{err}
+	}
+	return err
+}
+
+// A verbatimError is a handler's own error that has arrived in an [Outcome].
+type verbatimError struct{ cause *genserver.Error }
+
+func (e verbatimError) Error() string { return cmp.Or(e.cause.Text, e.cause.Code) }
+func (e verbatimError) Unwrap() error { return e.cause }
+
+// IsVerbatim reports whether err is a handler's own error, whose message must reach the caller without
+// additions. It does not unwrap err.
+func IsVerbatim(err error) bool {
+	switch err := err.(type) {
+	case *genserver.RequestError:
+		return err.Verbatim
+	case verbatimError:
+		return true
+	}
+	return false
 }
 
 // validText returns s as valid UTF-8 of at most limit bytes, which the encoder requires.

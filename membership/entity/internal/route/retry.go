@@ -227,11 +227,11 @@ func (c *call) grace() time.Duration {
 // its entity was located. It returns the error for the caller if none does.
 func (c *call) classify(ctx context.Context, err error, located bool) (again bool, _ error) {
 	if c.policy == atMostOnce && (!located || !protocol.Retryable(err)) {
-		return false, err
+		return false, eventFailure(err)
 	}
 	if own := protocol.HandlerError(err); own != nil {
 		c.inv.InDoubt = false // the handler's error is the call's result
-		return false, c.router.failure(c.key, c.event, own)
+		return false, c.router.runFailure(c.key, c.event, own)
 	}
 	switch {
 	case protocol.Retryable(err):
@@ -335,10 +335,10 @@ func (c *call) giveUp(ctx context.Context, err error) error {
 	return c.router.failure(c.key, c.event, c.withStoreError(fmt.Errorf("%w: %v", protocol.ErrUnknownOutcome, errors.Unwrap(err))))
 }
 
-// withStoreError adds the text of the store's first failure to err, unless it has that already. The
-// result matches the same errors as err.
+// withStoreError adds the text of the store's first failure to err, unless it has that already or is
+// the handler's own. The result matches the same errors as err.
 func (c *call) withStoreError(err error) error {
-	if c.storeErr == nil || strings.Contains(err.Error(), c.storeErr.Error()) {
+	if c.storeErr == nil || protocol.IsVerbatim(err) || strings.Contains(err.Error(), c.storeErr.Error()) {
 		return err
 	}
 	if request, ok := err.(*genserver.RequestError); ok { // callers rely on the outermost type

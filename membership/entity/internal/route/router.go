@@ -53,16 +53,6 @@ func (r *Router) Placement() *Placement {
 	return p
 }
 
-// Undelivered returns the error of a call that failed before it was sent to its entity.
-func (r *Router) Undelivered(key, event string, cause error) error {
-	return r.failure(key, event, &transport.RequestError{Server: protocol.EntityServer(r.kind, key, ""), Err: cause})
-}
-
-// failure returns the error of a call that reached, or may have reached, its entity.
-func (r *Router) failure(key, event string, cause error) error {
-	return &genserver.RequestError{Ref: protocol.EntityServer(r.kind, key, ""), Event: event, Err: cause}
-}
-
 // check returns the reason that no call to key can succeed now, if there is one.
 func (r *Router) check(key string) error {
 	if r.invalid != nil {

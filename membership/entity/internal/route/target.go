@@ -112,8 +112,11 @@ func newInvocation[Req any](t *Target, key string, req Req) (protocol.Invocation
 
 func decodeResult[Rep any](t *Target, key string, result protocol.Result) (Rep, error) {
 	rep, err := protocol.DecodeResult[Rep](result)
-	if err != nil {
-		return rep, t.router.failure(key, t.event, err)
+	switch {
+	case err == nil:
+		return rep, nil
+	case result.Failed():
+		return rep, t.router.runFailure(key, t.event, err)
 	}
-	return rep, nil
+	return rep, t.router.failure(key, t.event, err)
 }
