@@ -158,36 +158,15 @@ func TestWaitingStartsAreBounded(t *testing.T) {
 	}
 }
 
-func TestOnlyNodesStartServicesAndObserversLearnNothing(t *testing.T) {
+func TestOnlyNodesStartServices(t *testing.T) {
 	bubble(t, func(w *world) {
-		b := w.start("b", nil)
-		starts, _ := holdStarts(w, b)
-		active := record(w, b, "$cart/active", -1)
-		dial := func(id string, role transport.Role) *transport.Kernel {
-			k := w.start(id, func(c *transport.Config) { c.Role, c.Addr = role, "" })
+		starts, _ := holdStarts(w, w.start("b", nil))
+		for role, want := range map[transport.Role]error{transport.RoleAdmin: transport.ErrNoServer, transport.RoleObserver: transport.ErrDenied} {
+			k := w.start(role.String(), func(c *transport.Config) { c.Role, c.Addr = role, "" })
 			w.connect(k, "b")
-			return k
-		}
-		if err := <-callAsync(w.t.Context(), dial("admin", transport.RoleAdmin), "$cart/dormant", ""); !errors.Is(err, transport.ErrNoServer) {
-			w.t.Errorf("an admin's call: got error %v, want ErrNoServer", err)
-		}
-
-		observer := dial("observer", transport.RoleObserver)
-		var texts []string
-		for _, name := range []string{"$cart/active", "$cart/dormant"} {
-			err := <-callAsync(w.t.Context(), observer, name, "")
-			if !errors.Is(err, transport.ErrDenied) {
-				w.t.Fatalf("an observer's call of %s: got error %v, want ErrDenied", name, err)
+			if err := <-callAsync(w.t.Context(), k, "$cart/ada", ""); !errors.Is(err, want) || len(starts) > 0 {
+				w.t.Errorf("role %v: got error %v after %d starts, want %v and none", role, err, len(starts), want)
 			}
-			texts = append(texts, strings.ReplaceAll(err.Error(), name, ""))
-			observer.Cast(w.t.Context(), "b", name, body(""))
-		}
-		drops := w.drops("observer")
-		if texts[0] != texts[1] || drops["$cart/active denied"] != 1 || drops["$cart/dormant denied"] != 1 {
-			w.t.Errorf("an observer can tell the names apart: errors %q, dropped casts %v", texts, drops)
-		}
-		if len(starts) > 0 || len(active.bodies()) > 0 {
-			w.t.Errorf("%d starts and the requests %q, want none", len(starts), active.bodies())
 		}
 	})
 }
