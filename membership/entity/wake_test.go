@@ -87,7 +87,7 @@ func TestWakeDoesNotWaitForABusyEntity(t *testing.T) {
 	withVariants(t, methodVariants, 2, entity.Kind[tally]{MaxActive: 1}, func(t *testing.T, f *fixture) {
 		keys := f.keysOf("n2", 2)
 		go f.call("n1", keys[0], "sleep", 2000)
-		synctest.Wait()
+		elapse(100 * time.Millisecond)
 		if _, err := f.callWithin(time.Second, "n1", keys[1], "inc", 0); !entity.SafeToRetry(err) {
 			t.Errorf("got error %v, want one that is safe to retry", err)
 		}
