@@ -127,7 +127,7 @@ func (n *Node) contestsInvitation(in invitation) bool {
 		return n.contests(in.from, in.peer)
 	case in.epoch.id() != n.ring.Era && deleted.Supersedes(own):
 		return n.contests(in.from, deleted)
-	case gap && handlesForks && n.leave == nil && n.readmits(in.peer) && n.diverged(in):
+	case gap && handlesForks && n.leave == nil && n.diverged(in):
 		return true // accepting would drop the tables, so the larger side must be known first
 	}
 	// A member that merely lags is listed by the entry that it has. Otherwise it is forgotten, has
@@ -136,16 +136,21 @@ func (n *Node) contestsInvitation(in invitation) bool {
 }
 
 // diverged reports whether this node has a history of its own since it parted from the sender of
-// an invitation, which a node that merely lags has not. Its ring has merged with one that the
-// sender does not know, or both sides have changed its entry.
+// an invitation, which a node that merely lags has not.
 func (n *Node) diverged(in invitation) bool {
-	unknown := func(id uint64) bool { return !slices.Contains(in.ring.RingIDs, id) }
-	if slices.ContainsFunc(n.ring.RingIDs, unknown) {
-		return true
+	own := n.entry(n.id)
+	if !n.readmits(in.peer) {
+		// The node has been out, and has entered again, since the operation by which it is listed.
+		_, op := own.Winner(n.settings.Policy)
+		reentered := op.Reason != placement.Updated && own.Supersedes(in.peer)
+		return reentered || n.past.entry(in.ring, nil).Supersedes(in.peer)
 	}
-	own, listed := n.entry(n.id).Context(), in.peer.Context()
-	related := slices.ContainsFunc(slices.Collect(own.Actors()), listed.Has)
-	return related && !listed.Descends(own)
+	// The sender has admitted it again. Meanwhile its ring has merged with one that the sender does
+	// not know, or its entry has changed on this side too.
+	unknown := func(id uint64) bool { return !slices.Contains(in.ring.RingIDs, id) }
+	seen, listed := own.Context(), in.peer.Context()
+	concurrent := slices.ContainsFunc(slices.Collect(seen.Actors()), listed.Has) && !listed.Descends(seen)
+	return concurrent || slices.ContainsFunc(n.ring.RingIDs, unknown)
 }
 
 // contestEntries contests gossip that would put this node out, and reports whether it did. The

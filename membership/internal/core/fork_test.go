@@ -166,6 +166,21 @@ func TestInvitationDoesNotUndoAMerge(t *testing.T) {
 	}
 }
 
+// Node b has moved to the larger side, which has inserted a too. The smaller side has collected more
+// often, still lists b, and invites it before its new links have agreement.
+func TestInvitationDoesNotUndoAChangeOfSides(t *testing.T) {
+	w := forked(t, false, 1, 4)
+	w.partition([]string{"a"}, []string{"b", "c", "d", "e"})
+	w.must(w.insert("c", "a", 1))
+	w.must(w.meet("b", "c"))
+	w.partition([]string{"a", "b"})
+	w.dial("a", w.nodes["a"].life, "b", false)
+	w.run(100 * time.Millisecond)
+	if w.count("b", core.Reloaded, "b") > 0 || !w.knows("b", "e") {
+		t.Errorf("b has returned to the smaller side, with the ring [%s]", w.ring("b"))
+	}
+}
+
 // Node a has been evicted by c's side, and has readmitted itself. The message that tells c so also
 // holds c's removal by the other side, which c must contest as it would without the readmission.
 func TestReadmissionDoesNotVouchForItsMessage(t *testing.T) {
