@@ -140,9 +140,9 @@ func (n *Node) contestsInvitation(in invitation) bool {
 func (n *Node) diverged(in invitation) bool {
 	own := n.entry(n.id)
 	if !n.readmits(in.peer) {
-		// The node has been out, and has entered again, since the operation by which it is listed.
-		_, op := own.Winner(n.settings.Policy)
-		reentered := op.Reason != placement.Updated && own.Supersedes(in.peer)
+		// The node has entered a ring again, which the sender's entry for it does not show.
+		dot, op := own.Winner(n.settings.Policy)
+		reentered := in.peer != nil && op.Reason != placement.Updated && !in.peer.Context().Covers(dot)
 		return reentered || n.past.entry(in.ring, nil).Supersedes(in.peer)
 	}
 	// The sender has admitted it again. Meanwhile its ring has merged with one that the sender does

@@ -390,6 +390,7 @@ func (n *Node) mergeWelcome(now time.Time, from string, m *Welcome, out *Output)
 	if p := n.peers.get(from); p != nil {
 		p.unidentified = false
 	}
+	n.clearForeign(now, from, out)
 	n.load, n.transfer = load{from: from, fresh: n.members <= 1}, transfer{}
 	n.take(now, m.Self, PassAll, from, out)
 	n.mergeItems(now, from, &Items{Entries: m.Entries, Recs: m.Recs}, out)
