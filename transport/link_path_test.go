@@ -207,7 +207,7 @@ func TestTransfersAddBoundedDelay(t *testing.T) {
 }
 
 // Calls limit the window of a transfer on a short path, but not far below the size that fills
-// it. The limit is tightest at 130 µs, where it starts to grow with the path.
+// it. The limit is tightest at 130 us, where it starts to grow with the path.
 func TestTransfersBesideCallsFillAFastNetwork(t *testing.T) {
 	const bandwidth = 1_250_000_000 // 10 Gbit/s
 	for _, rtt := range []time.Duration{20 * time.Microsecond, 130 * time.Microsecond, 200 * time.Microsecond, time.Millisecond} {
@@ -219,7 +219,7 @@ func TestTransfersBesideCallsFillAFastNetwork(t *testing.T) {
 				if share := rate / bandwidth; share < 0.85 {
 					w.t.Errorf("the transfer uses %.2f of the bandwidth, want at least 0.85", share)
 				}
-				// At this rate, the allowance of 500 µs alone would let calls take longer.
+				// At this rate, the allowance of 500 us alone would let calls take longer.
 				if limit := 2*rtt + 250*time.Microsecond; slowest > limit {
 					w.t.Errorf("a call took %v, want at most %v", slowest, limit)
 				}
