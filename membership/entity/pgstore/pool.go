@@ -181,7 +181,7 @@ func (p *pool) connectForWrite(ctx context.Context, suspect bool) (*session, err
 
 // connect takes a connection from the database. Its error matches [entity.ErrStore].
 func (p *pool) connect(ctx context.Context, ping bool) (*session, error) {
-	limited, cancel := context.WithTimeout(ctx, connectLimit)
+	limited, cancel := withTimeout(ctx, connectLimit)
 	defer cancel()
 	s, err := await(limited, p, (*session).release, func() (s *session, err error) {
 		s = &session{pool: p, epoch: p.epoch.Load()}
@@ -208,6 +208,14 @@ func (p *pool) connect(ctx context.Context, ping bool) (*session, error) {
 		}
 	}
 	return nil, unavailable{fmt.Errorf("connect: %w", err)}
+}
+
+// withTimeout is like context.WithTimeout, but creates no context if ctx ends first.
+func withTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+	if storage.EndsWithin(ctx, d) {
+		return ctx, func() {}
+	}
+	return context.WithTimeout(ctx, d)
 }
 
 func (p *pool) repliedWithin(d time.Duration) bool {

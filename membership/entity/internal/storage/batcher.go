@@ -138,12 +138,16 @@ func (b *Batcher) write(ctx context.Context, w *Write) (uint64, error) {
 	b.dispatch()
 	b.mu.Unlock()
 
-	timeout := time.NewTimer(writeTimeout)
-	defer timeout.Stop()
+	var timeout <-chan time.Time
+	if !EndsWithin(ctx, writeTimeout) {
+		timer := time.NewTimer(writeTimeout)
+		defer timer.Stop()
+		timeout = timer.C
+	}
 	select {
 	case <-ctx.Done():
 		return 0, b.abandon(w, ctx.Err())
-	case <-timeout.C:
+	case <-timeout:
 		return 0, b.abandon(w, errTimeout)
 	case <-w.done:
 	}
@@ -155,7 +159,7 @@ func (b *Batcher) write(ctx context.Context, w *Write) (uint64, error) {
 
 // prepare copies the caller's slices, which w may outlive.
 func (w *Write) prepare() {
-	w.ID, w.done = [32]byte(RowID(w.Kind, w.Key)), make(chan struct{})
+	w.ID, w.done = rowID(w.Kind, w.Key), make(chan struct{})
 	w.State, w.Meta = bytes.Clone(w.State), bytes.Clone(w.Meta)
 	w.Send, w.Consume = slices.Clone(w.Send), slices.Clone(w.Consume)
 	w.size = len(w.Key) + len(w.State) + len(w.Meta)
@@ -234,37 +238,58 @@ func (b *Batcher) work() bool {
 	batch := b.take()
 	slices.SortFunc(batch, func(v, w *Write) int { return bytes.Compare(v.ID[:], w.ID[:]) }) // the lock order
 
-	endStall := b.countAfter(stallAfter, &b.stalled)
-	endHang := b.countAfter(hangAfter, &b.hung)
+	f := b.watch()
 	send(batch)
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	endStall()
-	endHang()
+	f.endLocked()
 	b.settle(batch)
 	b.workers--
 	return b.admit()
 }
 
-// countAfter includes a batch in a counter from the time d until the call of end, which needs b.mu.
-func (b *Batcher) countAfter(d time.Duration, counter *int) (end func()) {
-	var counted, ended bool
-	timer := time.AfterFunc(d, func() {
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		if !ended {
-			counted = true
-			*counter++
-			b.dispatch()
-		}
-	})
-	return func() {
-		timer.Stop()
-		ended = true
-		if counted {
-			*counter--
-		}
+// A flight counts a batch as stalled, and later as hung. Its fields are guarded by the batcher's mutex.
+type flight struct {
+	batcher              *Batcher
+	timer                *time.Timer
+	stalled, hung, ended bool
+}
+
+func (b *Batcher) watch() *flight {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	f := &flight{batcher: b}
+	f.timer = time.AfterFunc(stallAfter, f.overdue)
+	return f
+}
+
+func (f *flight) overdue() {
+	b := f.batcher
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	switch {
+	case f.ended:
+		return
+	case f.stalled:
+		f.hung = true
+		b.hung++
+	default:
+		f.stalled = true
+		b.stalled++
+		f.timer.Reset(hangAfter - stallAfter)
+	}
+	b.dispatch()
+}
+
+func (f *flight) endLocked() {
+	f.timer.Stop()
+	f.ended = true
+	if f.stalled {
+		f.batcher.stalled--
+	}
+	if f.hung {
+		f.batcher.hung--
 	}
 }
 

@@ -36,6 +36,12 @@ func Discard(conn *sql.Conn) {
 	conn.Raw(func(any) error { return driver.ErrBadConn })
 }
 
+// EndsWithin reports whether ctx has a deadline within d, so that a timeout of d needs no timer.
+func EndsWithin(ctx context.Context, d time.Duration) bool {
+	deadline, ok := ctx.Deadline()
+	return ok && time.Until(deadline) <= d
+}
+
 // Repeat calls f again after each transient error, until ctx ends or for 30 seconds. A transient
 // error is that of a statement which had no effect, and may succeed if repeated.
 //

@@ -33,9 +33,16 @@ const (
 
 // RowID returns the primary key of an entity's row. It is part of the stored format.
 func RowID(kind, key string) []byte {
-	b := binary.BigEndian.AppendUint64(make([]byte, 0, 8+len(kind)+len(key)), uint64(len(kind)))
-	sum := sha256.Sum256(append(append(b, kind...), key...))
-	return sum[:]
+	id := rowID(kind, key)
+	return id[:]
+}
+
+func rowID(kind, key string) [32]byte {
+	b := make([]byte, 0, 128) // on the stack, unless the names are long
+	b = binary.BigEndian.AppendUint64(b, uint64(len(kind)))
+	b = append(b, kind...)
+	b = append(b, key...)
+	return sha256.Sum256(b)
 }
 
 // AlarmID returns the ID of a key's alarm. It is part of the stored format, and
