@@ -156,7 +156,8 @@ var packageRules = []packageRule{
 		dir: "membership/entity/entitytest",
 		may: []string{
 			"membership", "membership/clustertest", "membership/entity", "membership/entity/storetest", "membership/internal/suspend",
-			"membership/entity/internal/harness", "membership/entity/internal/protocol", "membership/entity/internal/store",
+			"membership/entity/internal/dedup", "membership/entity/internal/harness", "membership/entity/internal/protocol",
+			"membership/entity/internal/store",
 			"transport", "transport/genserver", "transport/transporttest", "transport/wire",
 		},
 	},

@@ -56,7 +56,12 @@ func (e *Env) Advance(d time.Duration) {
 	}
 	e.referee.beginStep()
 	end := time.Now().Add(d)
-	for e.awaitIdle(end) == "" && time.Now().Before(end) {
+	for time.Now().Before(end) {
+		if time.Until(end) > idleTimeout {
+			e.RunUntilIdle()
+		} else if e.awaitIdle(end) != "" {
+			break
+		}
 		next := end
 		if due := e.nextDue(); !due.IsZero() && due.Before(end) {
 			next = due

@@ -72,19 +72,13 @@ func (e *Env) seed(kind, key string, state []byte) {
 	program := e.program(kind, key)
 	e.RunUntilIdle()
 	e.referee.beginStep()
-	ctx := context.Background()
-	old, _ := e.store.Fetch(ctx, kind, key) // fails only if ctx is done
 
 	// An active entity would run its next handler on the old state, and then find a conflict.
 	restart := e.cluster == nil && e.isActive(kind)
 	if restart {
 		e.closeHosts()
 	}
-	_, err := e.store.Commit(ctx, entity.Commit{
-		Kind: kind, Key: key, Old: old.Version, State: state, Meta: old.Meta,
-		SetAlarm: true, Alarm: program.AlarmOf(key, string(state)).Time(),
-	})
-	if err != nil {
+	if err := e.store.replace(kind, key, state, program.AlarmOf(key, string(state))); err != nil {
 		e.t.Fatalf("entitytest: seed %s %q: %v", kind, key, err)
 	}
 	if restart {

@@ -262,7 +262,8 @@ func (e *Env) Cluster() *clustertest.Cluster {
 	return e.cluster
 }
 
-// Store returns the in-memory store that all kinds use, as [entity.Kind.Scan] needs it.
+// Store returns the in-memory store that all kinds use. To call [entity.Kind.Scan], set the
+// kind's Store to it.
 func (e *Env) Store() entity.TxStore { return e.store }
 
 // Host returns a function that starts k unchanged on a node of [clustertest.New]. Use it to test

@@ -177,6 +177,42 @@ func TestAllowFailuresRepeatsAfterTheBackoff(t *testing.T) {
 	})
 }
 
+func TestSeededAlarmBacksOff(t *testing.T) {
+	var attempts []int
+	kind := entity.Kind[time.Time]{Name: "job", Handlers: []entity.Handler[time.Time]{
+		entity.Alarm(func(at *time.Time) time.Time { return *at }, func(_ context.Context, tx *entity.Tx[time.Time]) error {
+			attempts = append(attempts, tx.Attempt())
+			return errors.New("not yet")
+		}),
+	}}
+	synctest.Test(t, func(t *testing.T) {
+		env := entitytest.Config{AllowFailures: true}.Start(t, kind)
+		entitytest.Seed(env, kind, "a", time.Now().Add(day))
+		for range 3 {
+			env.AdvanceToAlarm()
+		}
+		if !slices.Equal(attempts, []int{1, 2, 3}) {
+			t.Errorf("got the attempts %v, want 1, 2 and 3", attempts)
+		}
+	})
+}
+
+func TestScanListsSeededStates(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		env := entitytest.Start(t, accounts)
+		entitytest.Seed(env, accounts, "a", Account{Plan: "pro"})
+		stored := accounts
+		stored.Store = env.Store()
+		var got []string
+		for item, err := range stored.Scan(t.Context(), env.Node()) {
+			got = append(got, fmt.Sprint(item.Key, " ", item.State.Plan, " ", err))
+		}
+		if !slices.Equal(got, []string{"a pro <nil>"}) {
+			t.Errorf("the scan yielded %q", got)
+		}
+	})
+}
+
 func TestWatchOutlastsAdvance(t *testing.T) {
 	eachConfig(t, func(t *testing.T, c entitytest.Config) {
 		env := c.Start(t, accounts, inboxes)

@@ -229,6 +229,15 @@ func TestFailureEndsAWatch(t *testing.T) {
 	}, "out of stock")
 }
 
+func TestAlarmWithoutANodeFailsTheTest(t *testing.T) {
+	wantFailure(t, func(t testing.TB) {
+		env := entitytest.Config{Nodes: 1}.Start(t, accounts)
+		entitytest.Call(env, signUp, "a", "pro")
+		env.Cluster().Kill("n1")
+		env.Advance(365 * day)
+	}, "not idle after", `account.alarm("a") has not been delivered`)
+}
+
 func TestMisuseFailsTheTest(t *testing.T) {
 	otherType := entity.Kind[int]{Name: "account"}
 	for want, misuse := range map[string]func(*entitytest.Env){

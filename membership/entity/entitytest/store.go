@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/dedup"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 )
 
@@ -43,6 +45,26 @@ func (r *recorder) Commit(ctx context.Context, c entity.Commit) (version uint64,
 		r.sent[to] = append(r.sent[to], sentMessage{c.Kind, c.Key, m})
 	}
 	return version, nil
+}
+
+// replace writes a state with its alarm, and keeps the key's receipts.
+func (r *recorder) replace(kind, key string, state []byte, alarm store.AlarmTime) error {
+	ctx := context.Background()
+	old, err := r.Fetch(ctx, kind, key)
+	if err != nil {
+		return err
+	}
+	meta, err := dedup.ParseMeta(old.Meta)
+	if err != nil {
+		return err
+	}
+	meta.Alarm = alarm // otherwise the entity would schedule it again, and forget its attempts
+	c := entity.Commit{Kind: kind, Key: key, Old: old.Version, State: state, SetAlarm: true, Alarm: alarm.Time()}
+	if c.Meta, err = meta.Encode(); err != nil {
+		return err
+	}
+	_, err = r.Commit(ctx, c)
+	return err
 }
 
 func (r *recorder) sentTo(m method) []sentMessage {
