@@ -133,7 +133,7 @@ var packageRules = []packageRule{
 		may:     []string{"membership", "hashring", "transport", "transport/genserver", "transport/wire", "membership/entity/internal/..."},
 		testMay: []string{"membership/clustertest", "membership/entity/storetest", "transport/transporttest"},
 	},
-	entityPart("admin", "outbox", "table", "route", "store", "hotkeys", "flow", "protocol"),
+	entityPart("admin", "outbox", "commit", "table", "route", "dedup", "store", "hotkeys", "flow", "protocol"),
 	entityPart("health", "route", "store", "flow", "protocol"),
 	entityPart("handoff", "table", "route", "dedup", "store", "flow", "protocol"),
 	entityPart("actor", "commit", "table", "dedup", "store", "hotkeys", "flow", "protocol"),

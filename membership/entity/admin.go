@@ -18,11 +18,12 @@ import (
 const MaxAdminRows = admin.MaxRows
 
 // An Admin inspects and repairs the entities of a whole cluster, without knowing their types. It
-// is safe for concurrent use. States and requests are CBOR, which wire.Unmarshal decodes.
+// is safe for concurrent use. It returns states and replies as CBOR, which wire.Unmarshal decodes. It
+// takes states and requests as any value that encodes like the kind's type, or as [JSON] or [CBOR].
 //
 // Keys and states are user data, so the requests of an observer fail with transport.ErrDenied.
 // The error wraps [ErrNoHost] if no member hosts the kind, and [ErrOldHost] if the request needs a
-// host of the first release with entities.
+// host whose release lacks it.
 type Admin struct {
 	// Kernel is the local RPC endpoint that sends the requests.
 	Kernel genserver.Kernel
@@ -98,11 +99,15 @@ func (a Admin) Get(ctx context.Context, kind, key string) (Snapshot, error) {
 // or [Call] does, and returns the encoded reply. If the reply of Node is lost, the outcome is unknown.
 // A method refuses a nil request, unless it takes an empty struct, a pointer or an interface.
 func (a Admin) Call(ctx context.Context, kind, key, name string, req any) (reply []byte, err error) {
-	body, err := wire.AppendBody(nil, req, nil)
+	q := admin.Request{Kind: kind, Key: []byte(key), Name: name}
+	q.Body, q.JSON, err = encodeInput(req)
+	if q.JSON != nil {
+		q.Body, err = wire.FromJSON(q.JSON, nil)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("entity: call %q: %w: %w", kind, transport.ErrBadRequest, err)
 	}
-	r, err := a.do(ctx, admin.CallEvent, admin.Request{Kind: kind, Key: []byte(key), Name: name, Body: body})
+	r, err := a.do(ctx, admin.CallEvent, q)
 	return r.Body, err
 }
 
@@ -163,6 +168,23 @@ func (a Admin) Retry(ctx context.Context, kind, id string) (found bool, err erro
 func (a Admin) Drop(ctx context.Context, kind, id string) (found bool, err error) {
 	r, err := a.do(ctx, admin.DropEvent, admin.Request{Kind: kind, Name: id})
 	return r.Found, err
+}
+
+// RetryAll is like [Admin.Retry] for all messages and late alarms of a kind that have failed, and counts
+// them. In store mode that includes the rows that a host holds, whose handlers may therefore run twice,
+// although only one run commits. If a host did not answer, the error wraps [ErrIncomplete].
+func (a Admin) RetryAll(ctx context.Context, kind string) (int, error) {
+	r, err := a.do(ctx, admin.RetryAllEvent, admin.Request{Kind: kind})
+	return r.Count, err
+}
+
+// DropMessages deletes the undelivered messages to a key, and counts them. It stops the key's entity
+// meanwhile, as [Admin.Set] does, and so ends a chain in which each message sends the next to the same
+// key. The key keeps its state and its alarm. In memory mode, only the messages that the kind itself
+// has sent are dropped. If a host did not answer, the error wraps [ErrIncomplete].
+func (a Admin) DropMessages(ctx context.Context, kind, key string) (int, error) {
+	r, err := a.do(ctx, admin.DropMessagesEvent, admin.Request{Kind: kind, Key: []byte(key)})
+	return r.Count, err
 }
 
 func (a Admin) do(ctx context.Context, event string, q admin.Request) (admin.Reply, error) {

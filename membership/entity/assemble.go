@@ -16,6 +16,7 @@ import (
 type code interface {
 	actor.Program
 	table.Program
+	admin.Program
 }
 
 // assemble creates the parts of a host, and connects them. It starts no goroutine.
@@ -71,6 +72,6 @@ func (h *Host) assemble(n *node, o options, program code, guard *actor.Guard) {
 	h.admin = &admin.Host{
 		Kind: h.kind, Self: self, Log: h.log,
 		Routes: n.routes, Table: h.table, States: parts.states, Outbox: h.outbox, Profile: h.profile,
-		Methods: o.methods, HasInit: o.hasInit,
+		Commits: parts.commits, Program: program, Methods: o.methods, HasInit: o.hasInit,
 	}
 }

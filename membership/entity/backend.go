@@ -108,59 +108,6 @@ func scanStore(ctx context.Context, s Store, kind string, visit protocol.Visitor
 	}
 }
 
-// A queue implements store.Queue.
-type queue struct{ store TxStore }
-
-func (q queue) Claim(ctx context.Context, kind string, limit int) ([]store.Message, error) {
-	rows, err := q.store.Claim(ctx, kind, limit)
-	return internalMessages(rows), err
-}
-
-func (q queue) Backlog(ctx context.Context, kind string) (store.Backlog, error) {
-	b, err := q.store.Backlog(ctx, kind)
-	return store.Backlog(b), err
-}
-
-func (q queue) Pending(ctx context.Context, kind string, limit int) ([]store.Message, error) {
-	a, err := q.admin()
-	if err != nil {
-		return nil, err
-	}
-	rows, err := a.Pending(ctx, kind, limit)
-	if err != nil {
-		return nil, fmt.Errorf("%w: %v", ErrStore, err)
-	}
-	return internalMessages(rows), nil
-}
-
-func (q queue) Retry(ctx context.Context, id string) (bool, error) {
-	return q.repair(ctx, id, QueueAdmin.Retry)
-}
-
-func (q queue) Drop(ctx context.Context, id string) (bool, error) {
-	return q.repair(ctx, id, QueueAdmin.Drop)
-}
-
-func (q queue) repair(ctx context.Context, id string, change func(QueueAdmin, context.Context, string) (bool, error)) (bool, error) {
-	a, err := q.admin()
-	if err != nil {
-		return false, err
-	}
-	found, err := change(a, ctx, id)
-	if err != nil {
-		return found, fmt.Errorf("%w: %v", ErrUnknownOutcome, err)
-	}
-	return found, nil
-}
-
-func (q queue) admin() (QueueAdmin, error) {
-	a, ok := q.store.(QueueAdmin)
-	if !ok {
-		return nil, fmt.Errorf("%w: Store of type %T is not a QueueAdmin", ErrConfig, q.store)
-	}
-	return a, nil
-}
-
 // leasesOf returns the leases of s, or nil if it has none that the host can use.
 //
 // A wrapper that was written for TxStore alone inherits the lease methods of the store that it embeds.

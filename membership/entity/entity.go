@@ -2,6 +2,7 @@ package entity
 
 import (
 	"context"
+	"reflect"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/actor"
@@ -122,6 +123,7 @@ func Peek[S, Req, Rep any](e *Entity[S], event string, fn func(context.Context, 
 // register makes fn the handler of an event.
 func register[S, Req, Rep any](e *Entity[S], event string, style actor.Style, fn func(context.Context, *S, Req) (Rep, error)) {
 	in, handler := e.instance, &actor.Handler{Style: style}
+	in.program.noteEvent(event, reflect.TypeFor[Req]())
 	serve := func(ctx context.Context, _ genserver.From, req Req) (rep Rep, err error) {
 		err = e.run(ctx, handler, func(ctx context.Context) (err error) {
 			rep, err = fn(ctx, &in.state, req)

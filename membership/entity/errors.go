@@ -57,12 +57,14 @@ var (
 	// between hosts in memory mode, or into a store. The scan can be repeated.
 	ErrMoving = protocol.ErrMoving
 
-	// ErrOldHost reports that a request needs a host of the first release with entities, which
-	// cannot serve it.
+	// ErrOldHost reports that a request needs a host whose release cannot serve it.
 	ErrOldHost = protocol.ErrOldHost
 
 	// ErrIncomplete reports that the result of an [Admin] lacks some hosts, which the error names.
 	ErrIncomplete = protocol.ErrIncomplete
+
+	// ErrExists reports that [Admin.Import] has kept the state of a key, which differs from the imported one.
+	ErrExists = protocol.ErrExists
 
 	// ErrNoStore reports a call to [Entity.Fence] in memory mode.
 	ErrNoStore = protocol.ErrNoStore

@@ -17,8 +17,9 @@ type Handler[S any] struct {
 	prefix, kind, name string // of a method or a view
 	needsRequest       bool   // of a method whose request holds data and cannot be nil
 
-	run  runFunc[S]
-	when func(*S) time.Time // of an alarm
+	request reflect.Type // of a method or a view
+	run     runFunc[S]
+	when    func(*S) time.Time // of an alarm
 }
 
 // A runFunc decodes a request, calls the user's function, and returns the encoded reply as the result.
@@ -38,6 +39,7 @@ func (h *Handler[S]) isAlarm() bool { return h.when != nil }
 func Handle[S, Req, Rep any](m Method[Req, Rep], fn func(ctx context.Context, tx *Tx[S], req Req) (Rep, error)) Handler[S] {
 	h := Handler[S]{prefix: protocol.MethodPrefix, kind: m.Kind, name: m.Name}
 	t := reflect.TypeFor[Req]()
+	h.request = t
 	h.needsRequest = t.Size() > 0 && t.Kind() != reflect.Pointer && t.Kind() != reflect.Interface
 	if fn != nil {
 		h.run = runner(fn)
@@ -48,7 +50,7 @@ func Handle[S, Req, Rep any](m Method[Req, Rep], fn func(ctx context.Context, tx
 // HandleView returns the handler of a view. The function fn must not change the state, which
 // Kind.DormantAfterCall checks. Requests are decoded as for [Handle]. See also [KeyOf] and [NodeOf].
 func HandleView[S, Req, Rep any](v View[Req, Rep], fn func(ctx context.Context, state *S, req Req) (Rep, error)) Handler[S] {
-	h := Handler[S]{prefix: protocol.ViewPrefix, kind: v.Kind, name: v.Name}
+	h := Handler[S]{prefix: protocol.ViewPrefix, kind: v.Kind, name: v.Name, request: reflect.TypeFor[Req]()}
 	if fn != nil {
 		h.run = runner(func(ctx context.Context, tx *Tx[S], req Req) (Rep, error) { return fn(ctx, tx.State, req) })
 	}

@@ -61,9 +61,10 @@ func newMode(ctx context.Context, o options, pollers *outbox.Pollers, log *slog.
 	}
 	m.id = id
 	m.client = store.NewClient(newTxBackend(o.txStore, o.name))
-	m.queue = store.NewQueueClient(queue{o.txStore}, m.client, o.name)
-	m.checked = health.Store{Client: m.client, Identity: identity, Records: newTxBackend(o.txStore, store.OwnKind), Queue: queue{o.txStore}}
 	leases := leasesOf(ctx, o.txStore, log)
+	q := newQueue(o.txStore, leases)
+	m.queue = store.NewQueueClient(q, m.client, o.name)
+	m.checked = health.Store{Client: m.client, Identity: identity, Records: newTxBackend(o.txStore, store.OwnKind), Queue: q}
 	m.newOutbox = func(c outbox.Config, p *outbox.Poller) (outbox.Outbox, func([]store.Message)) {
 		_, c.CanDrop = o.txStore.(QueueAdmin)
 		out := outbox.NewStore(c, m.queue, leases, p, id)

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
@@ -20,6 +22,10 @@ type program[S any] struct {
 	maxState int
 	cluster  *membership.Cluster
 	guard    *actor.Guard
+
+	// eventRequests maps each event that Kind.Init has registered to the reflect.Type of its request.
+	eventRequests sync.Map
+	events        atomic.Int64 // counts the attempts to add one
 }
 
 func newProgram[S any](k Kind[S], o options, c *membership.Cluster, guard *actor.Guard) *program[S] {

@@ -267,3 +267,21 @@ type QueueAdmin interface {
 	// never takes effect. A dropped alarm stays unscheduled until its time changes.
 	Drop(ctx context.Context, id string) (found bool, err error)
 }
+
+// A QueueEditor is a [QueueAdmin] that finds rows by their kind and key. The stores of this module
+// implement it. With any other QueueAdmin, an [Admin] can retry and drop only the [MaxAdminRows] oldest
+// rows of a kind. So it is with a type whose inherited methods of [LeaseStore] fail their check.
+type QueueEditor interface {
+	QueueAdmin
+
+	// Has reports whether the row with the given ID exists, and belongs to kind.
+	Has(ctx context.Context, kind, id string) (bool, error)
+
+	// RetryFailed is like Retry for each message and late alarm of a kind whose Attempts is positive, and
+	// counts them. It may skip a row that another transaction is changing. After an error, any of the rows
+	// may have been changed.
+	RetryFailed(ctx context.Context, kind string) (int, error)
+
+	// DropMessages is like Drop for each message to a key, and counts them. It keeps the key's alarm.
+	DropMessages(ctx context.Context, kind, key string) (int, error)
+}

@@ -96,21 +96,26 @@ func scanValue[T any](rows *sql.Rows, value *T) error { return rows.Scan(value) 
 // exec runs a statement, and reports whether it changed a row. The statement takes effect at
 // most once.
 func (p *pool) exec(ctx context.Context, statement string, args ...any) (changed bool, err error) {
-	attempt := func() (bool, error) {
+	n, err := p.execCount(ctx, statement, args...)
+	return n > 0, err
+}
+
+// execCount is like exec, and returns the number of rows that the statement changed.
+func (p *pool) execCount(ctx context.Context, statement string, args ...any) (changed int64, err error) {
+	attempt := func() (int64, error) {
 		s, err := p.connectForWrite(ctx, false)
 		if err != nil {
-			return false, err
+			return 0, err
 		}
-		return finish(ctx, s, func() (bool, error) {
+		return finish(ctx, s, func() (int64, error) {
 			result, err := s.conn.ExecContext(ctx, statement, args...)
 			if err != nil {
-				return false, err
+				return 0, err
 			}
-			n, err := result.RowsAffected()
-			return n > 0, err
+			return result.RowsAffected()
 		})
 	}
-	return withSlot(ctx, p, func() (bool, error) {
+	return withSlot(ctx, p, func() (int64, error) {
 		changed, err := attempt()
 		if readOnly(err) {
 			p.renew()

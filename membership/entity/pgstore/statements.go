@@ -22,6 +22,7 @@ type statements struct {
 	loneStatements
 	leaseStatements
 	bulkStatements
+	editorStatements
 }
 
 func newStatements(t table) *statements {
@@ -86,9 +87,10 @@ func newStatements(t table) *statements {
 		retry: fill(`UPDATE {queue} SET due = greatest(now(), CASE WHEN method = '' THEN created END), attempts = 0 WHERE id = $1`),
 		drop:  fill(`DELETE FROM {queue} WHERE id = $1`),
 
-		loneStatements:  newLoneStatements(fill, intended("$7")),
-		leaseStatements: newLeaseStatements(fill),
-		bulkStatements:  newBulkStatements(fill),
+		loneStatements:   newLoneStatements(fill, intended("$7")),
+		leaseStatements:  newLeaseStatements(fill),
+		bulkStatements:   newBulkStatements(fill),
+		editorStatements: newEditorStatements(fill),
 	}
 }
 

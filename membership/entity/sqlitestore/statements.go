@@ -16,6 +16,7 @@ type statements struct {
 
 	leaseStatements
 	bulkStatements
+	editorStatements
 }
 
 func newStatements(table string) *statements {
@@ -74,7 +75,8 @@ func newStatements(table string) *statements {
 		retry: fill(`UPDATE {queue} SET due = CASE method WHEN x'' THEN max(?2, created) ELSE ?2 END, attempts = 0 WHERE id = ?1`),
 		drop:  fill(`DELETE FROM {queue} WHERE id = ?1`),
 
-		leaseStatements: newLeaseStatements(fill),
-		bulkStatements:  newBulkStatements(fill),
+		leaseStatements:  newLeaseStatements(fill),
+		bulkStatements:   newBulkStatements(fill),
+		editorStatements: newEditorStatements(fill),
 	}
 }

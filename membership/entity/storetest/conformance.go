@@ -70,6 +70,7 @@ var checks = []struct {
 	{"ConcurrentLeases", optional(checkConcurrentLeases)},
 	{"Kinds", optional(checkKinds)},
 	{"QueueAdmin", optional(checkQueueAdmin)},
+	{"QueueEditor", optional(checkEditor)},
 	{"Scan", optional(checkScan)},
 	{"Bulk", optional(checkBulk)},
 }

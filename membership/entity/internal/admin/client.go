@@ -3,9 +3,11 @@ package admin
 import (
 	"bufio"
 	"context"
+	"errors"
 	"io"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
@@ -19,6 +21,9 @@ type Client struct {
 // Do sends a request. The error may be the outcome in a reply, which is returned too.
 func (c Client) Do(ctx context.Context, event string, q Request) (Reply, error) {
 	r, err := genserver.Call[Reply](ctx, c.Kernel, protocol.AdminServer+"@"+c.Node, event, q)
+	if errors.Is(err, transport.ErrNoHandler) {
+		return r, oldHost(c.Node)
+	}
 	if err != nil {
 		return r, err
 	}

@@ -1,12 +1,14 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/clusterluck/clusterluck/hashring"
 	"github.com/clusterluck/clusterluck/membership"
@@ -36,21 +38,126 @@ func (g *Gateway) toOwner(ctx context.Context, event string, q Request) (Reply, 
 		}
 
 		r, err := Client{g.cluster.Kernel(), owner.ID}.Do(ctx, event, q)
-		// Only the outcome of the request itself shows that a call has not run.
-		moved := r.Outcome.Is(protocol.ErrRetry) || r.Outcome.Is(protocol.ErrNotHosted)
-		unanswered := err != nil && !r.Outcome.Failed()
+		again, err := classify(owner.ID, r, err, event == CallEvent || event == DeleteEvent)
+		noState := event == GetEvent && len(r.Snapshot.State) == 0 || event == DeleteEvent && !r.Found
 		switch {
-		case unanswered && event == CallEvent && !transport.NotDelivered(err):
-			return r, fmt.Errorf("%w: no reply from host %s: %v", protocol.ErrUnknownOutcome, owner.ID, errors.Unwrap(err))
-		case err == nil && event == GetEvent && len(r.Snapshot.State) == 0 && !owner.Instance.Stored():
+		case err == nil && noState && !owner.Instance.Stored():
 			return r, incomplete(g.downOwner(p, key))
-		case !moved && !(unanswered && protocol.Unreachable(err)):
+		case !again:
 			return r, err
-		}
-		if !backoff.Wait(ctx, flow.PollMax, p.Outdated) {
-			return r, fmt.Errorf("%w: the key is moving to host %s, or that host is unreachable", transport.ErrTimeout, owner.ID)
+		case !backoff.Wait(ctx, flow.PollMax, p.Outdated):
+			return r, notReached(owner.ID)
 		}
 	}
+}
+
+// classify reports whether a request to the owner of a key should be sent again, given its result, and
+// returns the error for the operator. If once is set, the request must not take effect twice.
+func classify(owner string, r Reply, err error, once bool) (again bool, _ error) {
+	switch {
+	case err == nil || errors.Is(err, protocol.ErrOldHost):
+		return false, err
+	case r.Outcome.Failed(): // only the outcome of the request itself shows that a call has not run
+		return moved(r.Outcome), err
+	case once && !transport.NotDelivered(err):
+		return false, fmt.Errorf("%w: no reply from host %s: %v", protocol.ErrUnknownOutcome, owner, errors.Unwrap(err))
+	}
+	return protocol.Unreachable(err), err
+}
+
+// moved reports whether a host has turned a request back, because it does not serve the key now.
+func moved(o protocol.Outcome) bool { return o.Is(protocol.ErrRetry) || o.Is(protocol.ErrNotHosted) }
+
+func notReached(owner string) error {
+	return fmt.Errorf("%w: the key is moving to host %s, or that host is unreachable", transport.ErrTimeout, owner)
+}
+
+// toOwners forwards the states of a request to their owners, and follows the keys that move.
+func (g *Gateway) toOwners(ctx context.Context, event string, q Request) (Reply, error) {
+	router := g.router(q.Kind)
+	results := make([]SetResult, len(q.States))
+	open := slices.Repeat([]bool{true}, len(q.States)) // the states that no host has decided
+	var backoff flow.Backoff
+	for first := true; ; first = false {
+		p := router.Placement()
+		switch err := g.checkOwners(p, q.Kind); {
+		case err != nil && first:
+			return Reply{}, err
+		case err != nil: // the other results stand
+			for i := range results {
+				if open[i] {
+					results[i].Outcome = briefOutcome(err)
+				}
+			}
+			return Reply{Results: results}, nil
+		}
+
+		byOwner := make(map[string][]int)
+		for i, s := range q.States {
+			if open[i] {
+				owner := p.Owner(string(s.Key))
+				byOwner[owner] = append(byOwner[owner], i)
+			}
+		}
+		var requests sync.WaitGroup
+		for owner, indexes := range byOwner {
+			requests.Go(func() { g.sendStates(ctx, event, q, owner, indexes, results, open) })
+		}
+		requests.Wait()
+		if !slices.Contains(open, true) || !backoff.Wait(ctx, flow.PollMax, p.Outdated) {
+			return Reply{Results: results}, nil
+		}
+	}
+}
+
+// checkOwners returns the reason that no key of a kind can be written now, if there is one.
+func (g *Gateway) checkOwners(p *route.Placement, kind string) error {
+	if err := g.cluster.CheckRouting(); err != nil {
+		return err
+	}
+	if p.Ring.Len() == 0 {
+		return noHost(kind)
+	}
+	return nil
+}
+
+// sendStates sends the states of q with the given indexes to one host, and updates their results.
+func (g *Gateway) sendStates(ctx context.Context, event string, q Request, owner string, indexes []int, results []SetResult, open []bool) {
+	all := q.States
+	q.States = nil
+	for _, i := range indexes {
+		q.States = append(q.States, all[i])
+	}
+	r, err := Client{g.cluster.Kernel(), owner}.Do(ctx, event, q)
+	if errors.Is(err, transport.ErrNoServer) { // the first release with entities has no gateway
+		err = oldHost(owner)
+	}
+	again, err := classify(owner, r, err, q.Overwrite)
+	if err == nil && len(r.Results) != len(indexes) {
+		err = fmt.Errorf("%w: host %s sent %d results for %d states", genserver.ErrBadReply, owner, len(r.Results), len(indexes))
+	}
+	for n, i := range indexes {
+		if err == nil {
+			results[i], open[i] = r.Results[n], moved(r.Results[n].Outcome)
+		} else {
+			results[i], open[i] = SetResult{Outcome: briefOutcome(err)}, again
+		}
+		if open[i] { // the result if no further attempt is possible
+			results[i].Outcome = briefOutcome(notReached(owner))
+		}
+	}
+}
+
+// toAllThenOwner forwards a request to every member, and then to the owner of its key, which has the
+// last word. It adds up their counts.
+func (g *Gateway) toAllThenOwner(ctx context.Context, event string, q Request) (Reply, error) {
+	all, missing := g.toAll(ctx, event, q)
+	if missing != nil && !errors.Is(missing, protocol.ErrIncomplete) {
+		return all, missing
+	}
+	q.AtOwner = true
+	own, err := g.toOwner(ctx, event, q)
+	return Reply{Count: all.Count + own.Count}, cmp.Or(err, missing)
 }
 
 // downOwner returns the host that would own key if it were not down, if there is one.
@@ -97,10 +204,11 @@ func (g *Gateway) toAll(ctx context.Context, event string, q Request) (all Reply
 	failures := make(map[string]outbox.LastError)
 	for ref, result := range genserver.MultiCall[Reply](ctx, g.cluster.Kernel(), refs, event, q) {
 		id, r := strings.TrimPrefix(ref, protocol.AdminServer+"@"), result.Reply
-		switch noGateway := errors.Is(result.Err, transport.ErrNoServer); {
-		case noGateway && announced[id]:
+		noGateway, lacksEvent := errors.Is(result.Err, transport.ErrNoServer), errors.Is(result.Err, transport.ErrNoHandler)
+		switch {
+		case (noGateway || lacksEvent) && announced[id]:
 			missing = append(missing, oldHost(id).Error())
-		case noGateway || r.Outcome.Is(protocol.ErrNotHosted):
+		case noGateway || lacksEvent || r.Outcome.Is(protocol.ErrNotHosted):
 		case result.Err != nil:
 			missing = append(missing, fmt.Sprintf("member %s: %v", id, errors.Unwrap(result.Err)))
 		case r.Outcome.Failed():
@@ -125,6 +233,7 @@ func (g *Gateway) toAll(ctx context.Context, event string, q Request) (all Reply
 // merge adds the reply of one host to r, and its latest errors to failures.
 func (r *Reply) merge(other Reply, limit int, failures map[string]outbox.LastError) {
 	r.Found = r.Found || other.Found
+	r.Count += other.Count
 	r.Loads = topKeys(append(r.Loads, other.Loads...), limit)
 	r.Pending = oldest(append(r.Pending, other.Pending...), limit)
 	for key, f := range other.Failures {

@@ -50,6 +50,10 @@ func (g *Gateway) Init(_ context.Context, s *genserver.Server) error {
 	g.handle(s, PendingEvent, g.toAll, (*Host).handlePending)
 	g.handle(s, RetryEvent, g.toAll, (*Host).handleRetry)
 	g.handle(s, DropEvent, g.toAll, (*Host).handleDrop)
+	g.handle(s, SetEvent, g.toOwners, (*Host).handleSet)
+	g.handle(s, DeleteEvent, g.toOwner, (*Host).handleDelete)
+	g.handle(s, RetryAllEvent, g.toAll, (*Host).handleRetryAll)
+	g.handle(s, DropMessagesEvent, g.toAllThenOwner, (*Host).handleDropMessages)
 	genserver.HandleStream(s, protocol.ScanEvent, g.handleScan)
 	return nil
 }

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/clusterluck/clusterluck/membership/entity/internal/commit"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/hotkeys"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
@@ -32,6 +34,8 @@ type Host struct {
 	Routes  *route.Registry
 	Table   *table.Table
 	States  States
+	Commits commit.Mode
+	Program Program
 	Outbox  outbox.Outbox
 	Profile *hotkeys.Profile
 
@@ -92,8 +96,30 @@ func (h *Host) handleGet(ctx context.Context, q Request) (Reply, error) {
 	return Reply{Snapshot: Snapshot{Host: h.Self, Active: active, State: state}}, nil
 }
 
-// handleCall calls the entity as any client does.
+// handleCall converts a request in JSON by the type of its handler, and makes the call.
 func (h *Host) handleCall(ctx context.Context, q Request) (Reply, error) {
+	if q.JSON == nil {
+		return h.call(ctx, q)
+	}
+	body, known, err := h.Program.RequestFromJSON(q.Name, q.JSON)
+	if !known {
+		// The type of an event is known only once an entity has registered it, as this call makes one do.
+		// A request that the entity cannot decode runs no handler.
+		r, untypedErr := h.call(ctx, q)
+		body, known, err = h.Program.RequestFromJSON(q.Name, q.JSON)
+		if !known || !errors.Is(untypedErr, transport.ErrBadRequest) || bytes.Equal(body, q.Body) {
+			return r, untypedErr
+		}
+	}
+	if err != nil {
+		return Reply{}, fmt.Errorf("%w: %v", transport.ErrBadRequest, err)
+	}
+	q.Body = body
+	return h.call(ctx, q)
+}
+
+// call calls the entity as any client does.
+func (h *Host) call(ctx context.Context, q Request) (Reply, error) {
 	req, err := protocol.Decode[any](q.Body, false)
 	if err != nil {
 		return Reply{}, fmt.Errorf("%w: %v", transport.ErrBadRequest, err)
@@ -172,6 +198,29 @@ func (h *Host) handleDrop(ctx context.Context, q Request) (Reply, error) {
 		h.Log.Warn("an operator dropped an entity message or alarm", "id", q.Name)
 	}
 	return Reply{Found: found}, err
+}
+
+func (h *Host) handleRetryAll(ctx context.Context, q Request) (Reply, error) {
+	n, err := h.Outbox.RetryFailed(ctx, h.isReader(q))
+	return Reply{Count: n}, err
+}
+
+// handleDropMessages drops the messages to a key. Its owner keeps the key's handlers from running meanwhile,
+// because each may replace its message with another.
+func (h *Host) handleDropMessages(ctx context.Context, q Request) (r Reply, err error) {
+	key := string(q.Key)
+	if q.AtOwner {
+		err = h.hold(ctx, key, func(commit.Committer) (err error) {
+			r.Count, err = h.Outbox.DropMessages(ctx, key, true)
+			return err
+		})
+	} else {
+		r.Count, err = h.Outbox.DropMessages(ctx, key, false)
+	}
+	if r.Count > 0 {
+		h.Log.Warn("an operator dropped the messages to an entity", "key", key, "messages", r.Count)
+	}
+	return r, err
 }
 
 // isReader reports whether this host should use the store's queue for a request.

@@ -11,6 +11,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
 // MaxRows is the largest limit of a request.
@@ -26,6 +27,14 @@ const (
 	DropEvent    = "drop"
 )
 
+// Further events, which the gateways of commit 057cb97 lack.
+const (
+	SetEvent          = "set"
+	DeleteEvent       = "delete"
+	RetryAllEvent     = "retry-all"
+	DropMessagesEvent = "drop-messages"
+)
+
 // A Request has the fields of one event.
 type Request struct {
 	Kind   string `cbor:"1,keyasint,omitempty"`
@@ -35,6 +44,36 @@ type Request struct {
 	Limit  int    `cbor:"5,keyasint,omitempty"`
 	Local  bool   `cbor:"6,keyasint,omitempty"` // it was forwarded, and concerns the receiver's own hosts
 	Reader string `cbor:"7,keyasint,omitempty"` // the one node that uses the store's queue
+
+	// JSON is the request of a call, for a host that converts it by the handler's type. Body then holds
+	// the conversion without a type, for the other hosts.
+	JSON []byte `cbor:"8,keyasint,omitempty"`
+
+	States    []NewState `cbor:"9,keyasint,omitempty"` // with distinct keys
+	Overwrite bool       `cbor:"10,keyasint,omitempty"`
+	Single    bool       `cbor:"11,keyasint,omitempty"` // States is one state that an operator has written, not an import
+	AtOwner   bool       `cbor:"12,keyasint,omitempty"` // the receiver owns Key, and holds it during the request
+}
+
+// A NewState is the state for one key, either encoded or as JSON.
+type NewState struct {
+	Key   []byte `cbor:"1,keyasint,omitempty"`
+	State []byte `cbor:"2,keyasint,omitempty"`
+	JSON  []byte `cbor:"3,keyasint,omitempty"`
+}
+
+// A SetResult is the result for one [NewState].
+type SetResult struct {
+	Written bool             `cbor:"1,keyasint,omitempty"`
+	Outcome protocol.Outcome `cbor:"2,keyasint,omitzero"`
+}
+
+// briefOutcome is like protocol.OutcomeOf, but [MaxRows] of its results fit in one message.
+func briefOutcome(err error) protocol.Outcome {
+	const maxText = 800
+	o := protocol.OutcomeOf(err)
+	o.Text = wire.Cut(o.Text, maxText)
+	return o
 }
 
 // A Reply has the fields of one event. Keys in it are percent-encoded, because a string must be
@@ -47,6 +86,8 @@ type Reply struct {
 	Pending  []Pending                   `cbor:"5,keyasint,omitempty"`
 	Failures map[string]outbox.LastError `cbor:"6,keyasint,omitempty"` // by outbox.FailureKey
 	Found    bool                        `cbor:"7,keyasint,omitempty"`
+	Results  []SetResult                 `cbor:"8,keyasint,omitempty"` // in the order of Request.States
+	Count    int                         `cbor:"9,keyasint,omitempty"` // of the rows that were retried or dropped
 }
 
 // A Snapshot mirrors entity.Snapshot. The names of its fields are part of the protocol.
@@ -83,7 +124,9 @@ func (q Request) validate(event string) error {
 		return nil
 	case protocol.CheckName("kind", q.Kind) != nil:
 		return fmt.Errorf("%w: invalid kind name %.64q", transport.ErrBadRequest, q.Kind)
-	case event == GetEvent || event == CallEvent:
+	case event == SetEvent && (len(q.States) < 1 || len(q.States) > MaxRows):
+		return fmt.Errorf("%w: got %d states, want 1 to %d", transport.ErrBadRequest, len(q.States), MaxRows)
+	case event == GetEvent || event == CallEvent || event == DeleteEvent || event == DropMessagesEvent:
 		return protocol.CheckKey(string(q.Key))
 	}
 	return nil

@@ -53,6 +53,10 @@ type Committer interface {
 	// Fence writes s again, and returns its new version.
 	Fence(ctx context.Context, s Snapshot) (version uint64, err error)
 
+	// Replace commits s without a run, after Load, even if that could not read the metadata. It keeps the
+	// receipts, and ends the backoff of the alarm.
+	Replace(ctx context.Context, s Snapshot) error
+
 	// Wait blocks until no reply is held.
 	Wait()
 

@@ -121,6 +121,11 @@ func (o *Memory) dropMessage(id string) bool {
 	if d == nil {
 		return false
 	}
+	o.dropLocked(d)
+	return true
+}
+
+func (o *Memory) dropLocked(d *delivery) {
 	d.dropped = true
 	d.progress.Close()
 	inBackoff := d.timer != nil && d.timer.Stop()
@@ -130,7 +135,6 @@ func (o *Memory) dropMessage(id string) bool {
 	} else {
 		d.cancel() // the attempt or the timer that is running removes it
 	}
-	return true
 }
 
 // messageLocked returns the undelivered message with the given ID, or nil.

@@ -35,9 +35,16 @@ type Outbox interface {
 	Failures() map[string]LastError
 
 	// Retry ends the backoff of a message or an alarm, and Drop deletes it. Both report whether it
-	// exists. Only a reader changes the rows that all hosts share.
+	// exists. They change only the rows of the kinds that Pending lists.
 	Retry(ctx context.Context, id string, reader bool) (found bool, err error)
 	Drop(ctx context.Context, id string, reader bool) (found bool, err error)
+
+	// RetryFailed is like Retry for every row of the kind that has failed, and counts them.
+	RetryFailed(ctx context.Context, reader bool) (int, error)
+
+	// DropMessages deletes the messages to a key of the kind, and counts them. Only the key's owner
+	// changes the rows that all hosts share.
+	DropMessages(ctx context.Context, key string, owner bool) (int, error)
 }
 
 // Config configures an [Outbox].

@@ -201,13 +201,17 @@ func (s *Schedule) retry(id string) bool {
 	if a == nil {
 		return false
 	}
+	s.retryLocked(a)
+	return true
+}
+
+func (s *Schedule) retryLocked(a *alarm) {
 	a.backoff.restart()
 	if a.index >= 0 { // otherwise it is being delivered
 		s.removeLocked(a)
 		a.due = a.at
 		s.pushLocked(a)
 	}
-	return true
 }
 
 // drop unschedules a late alarm until its time changes, and reports whether it existed.

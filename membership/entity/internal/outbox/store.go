@@ -134,46 +134,6 @@ func (o *Store) kindsInFlight() (kinds []string) {
 	return kinds
 }
 
-// Pending implements [Outbox].
-func (o *Store) Pending(ctx context.Context, limit int, reader bool) (rows []store.Message, err error) {
-	kinds := o.unhostedKinds()
-	if reader {
-		kinds = append(kinds, o.Kind)
-	}
-	for _, kind := range kinds {
-		stored, err := o.queue.Pending(ctx, kind, limit)
-		if err != nil {
-			return nil, err
-		}
-		rows = append(rows, stored...)
-	}
-	return rows, nil
-}
-
-// Retry implements [Outbox].
-func (o *Store) Retry(ctx context.Context, id string, reader bool) (bool, error) {
-	if !reader {
-		return false, nil
-	}
-	return o.queue.Retry(ctx, id)
-}
-
-// Drop implements [Outbox]. Every host forgets the row if it waits there, so that its handler does
-// not run.
-func (o *Store) Drop(ctx context.Context, id string, reader bool) (bool, error) {
-	o.mu.Lock()
-	if d := o.accepted[id]; d != nil && d.pool.take(d, func(other *delivery) bool { return other == d }) != nil {
-		d.lease = lease{} // if the deletion fails, the lease expires
-		o.removeLocked(d)
-	}
-	o.source.droppedLocked(id)
-	o.mu.Unlock()
-	if !reader {
-		return false, nil
-	}
-	return o.queue.Drop(ctx, id)
-}
-
 // ready reports whether the host should take rows, which one that drains or is cut off should not.
 func (o *Store) ready() bool {
 	p := o.router.Placement()

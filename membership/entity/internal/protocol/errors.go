@@ -27,6 +27,7 @@ var (
 	ErrMoving         = genserver.NewError("entity-moving", "keys are moving between hosts")
 	ErrOldHost        = genserver.NewError("entity-old-host", "its release is too old for this request; upgrade it")
 	ErrIncomplete     = genserver.NewError("entity-incomplete", "the result is incomplete")
+	ErrExists         = genserver.NewError("entity-exists", "the key has another state")
 	ErrNoStore        = genserver.NewError("entity-no-store", "kind has no store")
 )
 

@@ -332,19 +332,25 @@ func (c *call) giveUp(ctx context.Context, err error) error {
 			return c.router.failure(c.key, c.event, c.withStoreError(fmt.Errorf("%w: %w", protocol.ErrUnknownOutcome, cause)))
 		}
 	}
-	return c.router.failure(c.key, c.event, c.withStoreError(fmt.Errorf("%w: %v", protocol.ErrUnknownOutcome, errors.Unwrap(err))))
+	return c.router.failure(c.key, c.event, c.withStoreError(fmt.Errorf("%w: %s", protocol.ErrUnknownOutcome, causeText(errors.Unwrap(err)))))
+}
+
+// causeText returns the text of an attempt's error, for an error that states the call's outcome itself.
+func causeText(err error) string {
+	text := strings.TrimPrefix(fmt.Sprint(err), protocol.ErrUnknownOutcome.Error()+": ")
+	return strings.TrimSuffix(text, " ("+protocol.CodeOf(protocol.ErrUnknownOutcome)+")")
 }
 
 // withStoreError adds the text of the store's first failure to err, unless it has that already or is
 // the handler's own. The result matches the same errors as err.
 func (c *call) withStoreError(err error) error {
-	if c.storeErr == nil || protocol.IsVerbatim(err) || strings.Contains(err.Error(), c.storeErr.Error()) {
+	if c.storeErr == nil || protocol.IsVerbatim(err) || strings.Contains(err.Error(), causeText(c.storeErr)) {
 		return err
 	}
 	if request, ok := err.(*genserver.RequestError); ok { // callers rely on the outermost type
 		return c.router.failure(c.key, c.event, c.withStoreError(request.Err))
 	}
-	return fmt.Errorf("%w; an earlier attempt failed with: %v", err, c.storeErr)
+	return fmt.Errorf("%w; an earlier attempt failed with: %s", err, causeText(c.storeErr))
 }
 
 func (c *call) undelivered(cause error) error { return c.router.Undelivered(c.key, c.event, cause) }

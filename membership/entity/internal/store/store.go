@@ -24,8 +24,8 @@ type Backend interface {
 	Scan(ctx context.Context, visit protocol.Visitor) error
 }
 
-// A Queue holds the messages and alarms of all kinds; see entity.TxStore and entity.QueueAdmin. The
-// last three methods return errors for the operator.
+// A Queue holds the messages and alarms of all kinds; see entity.TxStore, entity.QueueAdmin and
+// entity.QueueEditor. The methods from Pending on return errors for the operator.
 type Queue interface {
 	Claim(ctx context.Context, kind string, limit int) ([]Message, error)
 	Backlog(ctx context.Context, kind string) (Backlog, error)
@@ -33,6 +33,11 @@ type Queue interface {
 	Pending(ctx context.Context, kind string, limit int) ([]Message, error)
 	Retry(ctx context.Context, id string) (found bool, err error)
 	Drop(ctx context.Context, id string) (found bool, err error)
+
+	// Has reports whether the row with the given ID exists, and belongs to kind.
+	Has(ctx context.Context, kind, id string) (bool, error)
+	RetryFailed(ctx context.Context, kind string) (int, error)
+	DropMessages(ctx context.Context, kind, key string) (int, error)
 }
 
 // Leases is the further access to a [Queue] that an entity.LeaseStore offers.

@@ -111,6 +111,8 @@ func (t *Table) checkLocked(key string) (ready bool, err error) {
 		return false, nil
 	case !t.ownsLocked(key) || !t.epoch.Routable():
 		return false, protocol.ErrRetry
+	case t.seized[key]:
+		return false, nil
 	}
 	if e := t.lookupLocked(key); e != nil && !e.tombstone() {
 		e.used = t.now()

@@ -78,6 +78,7 @@ type Table struct {
 	held           map[string]int           // the number of entries, by owner
 	leaving        map[*entry]time.Duration // since when each holder has been asked to deactivate
 	duplicates     map[string][]duplicate   // arrived states that are not merged yet, by key
+	seized         map[string]bool          // the keys that are reserved; see Seize
 	anyProvisional bool                     // an entry may be provisional
 
 	queues   map[string][]*entry // by owner; most recently used last
@@ -120,6 +121,7 @@ func New(life context.Context, config Config, p *route.Placement) *Table {
 		held:       make(map[string]int),
 		leaving:    make(map[*entry]time.Duration),
 		duplicates: make(map[string][]duplicate),
+		seized:     make(map[string]bool),
 		queues:     make(map[string][]*entry),
 		inFlight:   make(map[*Shipment]struct{}),
 		barrier:    barrier{self: config.Self, drains: make(map[string]string)},

@@ -1,0 +1,151 @@
+package entity
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/admin"
+	"github.com/clusterluck/clusterluck/transport/genserver"
+	"github.com/clusterluck/clusterluck/transport/wire"
+)
+
+// JSON is a state or a request for an [Admin], as the command clusterluck prints it. The host converts it
+// with wire.FromJSON and the type that the kind expects, so byte strings are in base64, and the keys of a
+// map are strings whatever their type.
+type JSON []byte
+
+// CBOR is a state or a request for an [Admin] that is encoded already, as in a [Snapshot] or an [Entry].
+// A state is stored byte for byte.
+type CBOR []byte
+
+// encodeInput returns a state or a request either encoded, or as JSON.
+func encodeInput(v any) (encoded, json []byte, err error) {
+	switch v := v.(type) {
+	case CBOR:
+		return v, nil, nil
+	case JSON:
+		if len(v) == 0 {
+			return nil, nil, errors.New("the JSON is empty")
+		}
+		return nil, v, nil
+	}
+	encoded, err = wire.AppendBody(nil, v, nil)
+	return encoded, nil, err
+}
+
+// Set replaces or creates the state of a key, and schedules the alarm of the new state. It works even if
+// the old state cannot be decoded. It keeps the key's receipts and the messages to it, and its version grows.
+//
+// Set stops the key's entity after its running handler, which has the same time as before a move. Calls wait
+// meanwhile, and then start the entity with the new state. Set itself runs no handler, nor Kind.Init.
+//
+// If the kind cannot read the new state, the error wraps [ErrBadState] or [ErrStateTooLarge], and
+// nothing has changed. After [ErrUnknownOutcome] or a lost reply of Node, the state may have been written.
+func (a Admin) Set(ctx context.Context, kind, key string, state any) error {
+	results, err := a.write(ctx, admin.Request{Kind: kind, Overwrite: true, Single: true}, []Item[any]{{key, state}})
+	if err == nil {
+		err = results[0].Err
+	}
+	if err != nil {
+		return fmt.Errorf("entity: set key %q: %w", key, err)
+	}
+	return nil
+}
+
+// Delete deletes the state of a key and its alarm, and reports whether it had a state. It otherwise works
+// as [Admin.Set] does. A later call or message starts the key again from the zero state. In memory mode,
+// the error wraps [ErrIncomplete] if the key has no state and its previous owner is down.
+func (a Admin) Delete(ctx context.Context, kind, key string) (found bool, err error) {
+	r, err := a.do(ctx, admin.DeleteEvent, admin.Request{Kind: kind, Key: []byte(key)})
+	return r.Found, err
+}
+
+// ImportOptions customizes [Admin.Import]. The zero value overwrites nothing.
+type ImportOptions struct {
+	// Overwrite replaces the states that exist. The default is to keep them.
+	Overwrite bool
+}
+
+// Imported is the result of [Admin.Import] for one key.
+type Imported struct {
+	// Written reports whether the state was written. If it is false and Err is nil, the key had that
+	// state already.
+	Written bool
+
+	// Err wraps [ErrExists] if the key has kept another state. It wraps [ErrBadState], [ErrStateTooLarge]
+	// or [ErrKey] if the item was refused. Any other error is a failure that a later import may not have.
+	Err error
+}
+
+// Import is like [Admin.Set] for many keys, which it writes concurrently. Without o.Overwrite it writes
+// only the keys that have no state, and disturbs no other, so it can be repeated after an interruption. If a
+// key occurs twice, the items apply in order. To import a stream, pass a few hundred items at a time.
+//
+// Import returns a result for each item. If it returns an error, as when the kind has no host, the results
+// cover only the first items, and some of the others may have been written.
+func (a Admin) Import(ctx context.Context, kind string, items []Item[any], o ImportOptions) ([]Imported, error) {
+	results, err := a.write(ctx, admin.Request{Kind: kind, Overwrite: o.Overwrite}, items)
+	if err != nil {
+		return results, fmt.Errorf("entity: import %q: %w", kind, err)
+	}
+	return results, nil
+}
+
+// write sends items in batches, each a copy of q.
+func (a Admin) write(ctx context.Context, q admin.Request, items []Item[any]) ([]Imported, error) {
+	results := make([]Imported, 0, len(items))
+	for len(results) < len(items) {
+		var refused error
+		q.States, refused = nextBatch(items[len(results):])
+		if refused != nil {
+			results = append(results, Imported{Err: refused})
+			continue
+		}
+		r, err := admin.Client(a).Do(ctx, admin.SetEvent, q)
+		if err != nil {
+			return results, err
+		}
+		if len(r.Results) != len(q.States) {
+			return results, fmt.Errorf("%w: got %d results for %d states", genserver.ErrBadReply, len(r.Results), len(q.States))
+		}
+		for _, result := range r.Results {
+			results = append(results, Imported{Written: result.Written, Err: result.Outcome.Err()})
+		}
+	}
+	return results, nil
+}
+
+// nextBatch encodes as many of the first items as fit in one request, and have distinct keys. It returns an
+// error if the first item cannot be sent.
+func nextBatch(items []Item[any]) (batch []admin.NewState, _ error) {
+	const maxBytes = MaxStateSize / 2
+	keys, size := make(map[string]bool), 0
+	for _, item := range items[:min(len(items), MaxAdminRows)] {
+		s, err := newState(item)
+		if err != nil && len(batch) == 0 {
+			return nil, err
+		}
+		size += len(s.Key) + len(s.State) + len(s.JSON)
+		if err != nil || keys[item.Key] || size > maxBytes && len(batch) > 0 {
+			break
+		}
+		keys[item.Key] = true
+		batch = append(batch, s)
+	}
+	return batch, nil
+}
+
+func newState(item Item[any]) (admin.NewState, error) {
+	if err := CheckKey(item.Key); err != nil {
+		return admin.NewState{}, err
+	}
+	state, json, err := encodeInput(item.State)
+	switch {
+	case err != nil:
+		return admin.NewState{}, fmt.Errorf("%w: %v", ErrBadState, err)
+	case len(state) > MaxStateSize:
+		return admin.NewState{}, fmt.Errorf("%w: %d bytes exceed the limit of %d", ErrStateTooLarge, len(state), MaxStateSize)
+	}
+	return admin.NewState{Key: []byte(item.Key), State: state, JSON: json}, nil
+}

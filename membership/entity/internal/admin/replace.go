@@ -1,0 +1,203 @@
+package admin
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/commit"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/dedup"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/table"
+	"github.com/clusterluck/clusterluck/transport"
+)
+
+// maxWriters limits the keys of one request that a host writes at the same time. A store commits
+// concurrent writes together.
+const maxWriters = 128
+
+// A Program is the kind's user code, applied to the states and requests of an operator.
+type Program interface {
+	// StateFromJSON returns the encoding of a state that is given as JSON. If strict is set, a field that
+	// the state's type lacks is an error even if the kind would drop it.
+	StateFromJSON(key string, json []byte, strict bool) ([]byte, error)
+
+	// CheckState returns the time of each of the kind's alarms for a state, which is empty for none. It
+	// fails if the kind cannot read the state, or could not save it.
+	CheckState(key string, state []byte) ([]store.AlarmTime, error)
+
+	// RequestFromJSON returns the encoding of a request that is given as JSON. It reports false if the
+	// type of the handler's request is not known.
+	RequestFromJSON(handler string, json []byte) (request []byte, known bool, err error)
+}
+
+// handleSet writes the states of a request, each with its own result.
+func (h *Host) handleSet(ctx context.Context, q Request) (Reply, error) {
+	results := make([]SetResult, len(q.States))
+	slots := make(chan struct{}, maxWriters)
+	var writers sync.WaitGroup
+	for i, s := range q.States {
+		slots <- struct{}{}
+		writers.Go(func() {
+			defer func() { <-slots }()
+			written, err := h.set(ctx, s, q)
+			results[i] = SetResult{Written: written, Outcome: briefOutcome(err)}
+		})
+	}
+	writers.Wait()
+	if q.Single && results[0].Written {
+		h.Log.Warn("an operator set the state of an entity", "key", string(q.States[0].Key))
+	}
+	return Reply{Results: results}, nil
+}
+
+// set writes one state. It reports false without an error if the key may not be overwritten, and has
+// that state already.
+func (h *Host) set(ctx context.Context, s NewState, q Request) (written bool, err error) {
+	key, state := string(s.Key), s.State
+	if err := protocol.CheckKey(key); err != nil {
+		return false, err
+	}
+	if s.JSON != nil {
+		if state, err = h.Program.StateFromJSON(key, s.JSON, q.Single); err != nil {
+			return false, err
+		}
+	}
+	if len(state) == 0 {
+		return false, fmt.Errorf("%w: the state is empty", protocol.ErrBadState)
+	}
+	alarms, err := h.Program.CheckState(key, state)
+	if err != nil {
+		return false, err
+	}
+
+	// An import that writes nothing must not stop the entities that are in use.
+	if held, active, _ := h.Table.Peek(key); active && !q.Overwrite {
+		if old, err := h.States.committed(ctx, key, held); err == nil && len(old) > 0 {
+			return false, keep(old, state)
+		}
+	}
+	err = h.withState(ctx, key, func(c commit.Committer, old commit.Snapshot) error {
+		if len(old.State) > 0 && !q.Overwrite {
+			return keep(old.State, state)
+		}
+		err := c.Replace(ctx, h.successor(key, old, state, alarms))
+		written = err == nil
+		return err
+	})
+	return written, err
+}
+
+// keep returns the result for a key whose old state stays.
+func keep(old, state []byte) error {
+	if bytes.Equal(old, state) {
+		return nil
+	}
+	return protocol.ErrExists
+}
+
+func (h *Host) handleDelete(ctx context.Context, q Request) (r Reply, err error) {
+	key := string(q.Key)
+	alarms, err := h.Program.CheckState(key, nil) // a pinned key has alarms without a state
+	if err != nil {
+		return Reply{}, err
+	}
+	err = h.withState(ctx, key, func(c commit.Committer, old commit.Snapshot) error {
+		if len(old.State) == 0 {
+			return nil
+		}
+		r.Found = true
+		return c.Replace(ctx, h.successor(key, old, nil, alarms))
+	})
+	if err != nil {
+		return Reply{}, err
+	}
+	if r.Found {
+		h.Log.Warn("an operator deleted the state of an entity", "key", key)
+	}
+	return r, nil
+}
+
+// successor returns the snapshot that replaces old with a state that has the given alarms. As after a
+// method, an alarm that keeps its time keeps its Tx.ID.
+func (h *Host) successor(key string, old commit.Snapshot, state []byte, alarms []store.AlarmTime) commit.Snapshot {
+	next := commit.Snapshot{State: state, Occurrences: old.Occurrences}
+	if len(alarms) == 0 {
+		// The alarm of another program, such as the next release, lasts as long as the key has a state.
+		if len(state) > 0 {
+			next.Alarm = old.Alarm
+		}
+		return next
+	}
+	before, err := h.Program.CheckState(key, old.State)
+	if err != nil { // no handler has run on the unreadable state, so its alarms are still pending
+		before = alarms
+	}
+	next.Occurrences = old.Occurrences.Advance(before, alarms, dedup.NoAlarm, time.Now(), rand.Uint64()|1)
+	for _, at := range alarms {
+		if at != 0 && (next.Alarm == 0 || at < next.Alarm) {
+			next.Alarm = at
+		}
+	}
+	return next
+}
+
+// withState is like hold, and also loads the key's state.
+func (h *Host) withState(ctx context.Context, key string, f func(commit.Committer, commit.Snapshot) error) error {
+	err := h.hold(ctx, key, func(c commit.Committer) error {
+		old, _, err := c.Load(ctx, commit.Latest, true)
+		if err != nil && !errors.Is(err, protocol.ErrBadState) { // unreadable metadata is replaced too
+			return err
+		}
+		return f(c, old)
+	})
+	if errors.Is(err, protocol.ErrConflict) { // the key's previous owner has written it
+		return protocol.ErrRetry
+	}
+	return err
+}
+
+// hold stops the entity of key, and calls f while no handler can run. It starts no entity, which an
+// unreadable state or a failing Kind.Init would prevent.
+func (h *Host) hold(ctx context.Context, key string, f func(commit.Committer) error) error {
+	if ctx.Err() != nil {
+		return fmt.Errorf("%w: nothing was changed", transport.ErrTimeout)
+	}
+	r := new(repair)
+	release, err := h.Table.Seize(ctx, key, func(state, meta string) table.Holder {
+		r.Committer = h.Commits.Open(key, state, meta, r)
+		return r
+	})
+	if err != nil {
+		return err
+	}
+	defer func() { release(r.State(), r.Meta()) }()
+	return f(r.Committer)
+}
+
+// A repair holds a key in place of an activation. It has no callers or watchers.
+type repair struct {
+	commit.Committer
+	stopping atomic.Bool
+}
+
+// Deactivate implements table.Holder. It ends a wait for the key's previous host.
+func (r *repair) Deactivate() { r.stopping.Store(true) }
+
+// Stopping implements commit.Activation.
+func (r *repair) Stopping() bool { return r.stopping.Load() }
+
+// Answer implements commit.Activation.
+func (r *repair) Answer(commit.Reply) {}
+
+// Invalidated implements commit.Activation.
+func (r *repair) Invalidated() {}
+
+// Committed implements commit.Activation.
+func (r *repair) Committed(time.Duration) {}

@@ -1,0 +1,45 @@
+package pgstore
+
+import (
+	"context"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+)
+
+// editorStatements holds the SQL of the methods of [entity.QueueEditor].
+type editorStatements struct{ has, retryFailed, dropMessages string }
+
+func newEditorStatements(fill func(string) string) editorStatements {
+	return editorStatements{
+		has: fill(`SELECT EXISTS (SELECT FROM {queue} WHERE id = $1::text AND kind = $2::bytea) WHERE {replan}`),
+
+		// The statement waits for no lock, so it cannot deadlock with a batch of commits.
+		retryFailed: fill(`UPDATE {queue} SET due = now(), attempts = 0 WHERE id = ANY (ARRAY(
+				SELECT id FROM {queue} WHERE kind = $1::bytea AND (method = '') IN (false, true) AND created <= now() AND attempts > 0
+				FOR UPDATE SKIP LOCKED
+			)) AND {replan}`),
+
+		dropMessages: fill(`DELETE FROM {queue} WHERE kind = $1::bytea AND (method = '') = false AND key = $2::bytea AND {replan}`),
+	}
+}
+
+// Has implements [entity.QueueEditor].
+func (s *TxStore) Has(ctx context.Context, kind, id string) (has bool, err error) {
+	if storage.IsHex(id) { // the server rejects some other strings
+		has, err = queryOne(ctx, s.pool, scanValue[bool], s.sql.has, id, blob([]byte(kind)))
+	}
+	return has, wrap("find row", err)
+}
+
+// RetryFailed implements [entity.QueueEditor]. It changes all rows with one statement.
+func (s *TxStore) RetryFailed(ctx context.Context, kind string) (int, error) {
+	n, err := s.pool.execCount(ctx, s.sql.retryFailed, blob([]byte(kind)))
+	s.polls.resetAll()
+	return int(n), wrap("retry failed rows", err)
+}
+
+// DropMessages implements [entity.QueueEditor]. It reads all messages to the kind.
+func (s *TxStore) DropMessages(ctx context.Context, kind, key string) (int, error) {
+	n, err := s.pool.execCount(ctx, s.sql.dropMessages, blob([]byte(kind)), blob([]byte(key)))
+	return int(n), wrap("drop messages", err)
+}

@@ -1,0 +1,112 @@
+package entity
+
+import (
+	"fmt"
+	"reflect"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+	"github.com/clusterluck/clusterluck/transport/wire"
+)
+
+// This file implements admin.Program.
+
+// CheckState implements admin.Program.
+func (p *program[S]) CheckState(key string, encoded []byte) (alarms []store.AlarmTime, err error) {
+	if len(encoded) > p.maxState {
+		return nil, fmt.Errorf("%w: %d bytes exceed the limit of %d", ErrStateTooLarge, len(encoded), p.maxState)
+	}
+	var state S
+	if err := p.kind.decode(key, encoded, &state); err != nil {
+		return nil, err
+	}
+	defer func() {
+		if v := recover(); v != nil {
+			alarms, err = nil, fmt.Errorf("%w: panic in the time of an alarm: %v", ErrBadState, v)
+		}
+	}()
+	alarms = make([]store.AlarmTime, len(p.alarms))
+	if p.mayHaveAlarms(key, len(encoded) > 0) {
+		for i, alarm := range p.alarms {
+			alarms[i] = store.AlarmTimeOf(alarm.when(&state))
+		}
+	}
+	return alarms, nil
+}
+
+// StateFromJSON implements admin.Program.
+func (p *program[S]) StateFromJSON(key string, json []byte, strict bool) ([]byte, error) {
+	var state S
+	encoded, misfit := decodeJSON(json, &state)
+	switch {
+	case misfit == nil:
+		return encoded, nil
+	case p.kind.Upgrade != nil:
+		return p.upgradeJSON(key, json, misfit)
+	case encoded != nil && !strict: // CheckState decides whether the kind drops unknown fields
+		return encoded, nil
+	}
+	return nil, fmt.Errorf("%w: %v", ErrBadState, misfit)
+}
+
+// upgradeJSON applies Kind.Upgrade to JSON that does not fit S. Only the earlier type tells how to convert it.
+func (p *program[S]) upgradeJSON(key string, json []byte, misfit error) (encoded []byte, err error) {
+	defer func() {
+		if v := recover(); v != nil {
+			err = fmt.Errorf("%w: %v; panic in Upgrade: %v", ErrBadState, misfit, v)
+		}
+	}()
+	_, err = p.kind.Upgrade(key, func(old any) error {
+		converted, err := decodeJSON(json, old)
+		if err == nil {
+			encoded = converted
+		}
+		return err
+	})
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("%w: %v; Upgrade: %v", ErrBadState, misfit, err)
+	case encoded == nil: // Upgrade has made up a state, which is not the one that the operator wants
+		return nil, fmt.Errorf("%w: %v", ErrBadState, misfit)
+	}
+	return encoded, nil
+}
+
+// decodeJSON converts JSON by the type of the pointer v, and decodes the result into v strictly. It returns
+// the encoding even if that does not fit.
+func decodeJSON(json []byte, v any) (encoded []byte, err error) {
+	encoded, err = wire.FromJSON(json, reflect.TypeOf(v))
+	if err != nil {
+		return nil, err
+	}
+	return encoded, wire.UnmarshalStrict(encoded, v)
+}
+
+// RequestFromJSON implements admin.Program.
+func (p *program[S]) RequestFromJSON(handler string, json []byte) (request []byte, known bool, err error) {
+	t := p.requestType(handler)
+	if t == nil {
+		return nil, false, nil
+	}
+	request, err = wire.FromJSON(json, t)
+	return request, true, err
+}
+
+// requestType returns the type of a handler's request, or nil.
+func (p *program[S]) requestType(handler string) reflect.Type {
+	for _, h := range p.kind.Handlers {
+		if h.name == handler {
+			return h.request
+		}
+	}
+	t, _ := p.eventRequests.Load(handler)
+	known, _ := t.(reflect.Type)
+	return known
+}
+
+// noteEvent records the request type of an event that an entity has registered.
+func (p *program[S]) noteEvent(event string, request reflect.Type) {
+	const maxEvents = 1000 // Init could derive the names from the key
+	if _, known := p.eventRequests.Load(event); !known && p.events.Add(1) <= maxEvents {
+		p.eventRequests.Store(event, request)
+	}
+}
