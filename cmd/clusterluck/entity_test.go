@@ -61,7 +61,7 @@ func TestEntityCommandsCoverTheCluster(t *testing.T) {
 	wantNoForgery(t, a, cli.ExitOK, "entity", "keys", "counter", "--largest", "1")
 	wantNoForgery(t, a, cli.ExitNotFound, "entity", "get", "counter", hostileText)
 	export := wantNoForgery(t, a, cli.ExitOK, "entity", "export", "counter")
-	if strings.Count(export, "\n") != counters+1 || !strings.Contains(export, `{"key":"7","state":300}`) || strings.Count(export, "key_base64") != 1 {
+	if strings.Count(export, "\n") != counters+1 || !strings.Contains(export, `{"key":"7","state":300`) || strings.Count(export, "key_base64") != 1 {
 		t.Errorf("the export is %s", export)
 	}
 	var keys []struct{ Key string }
@@ -97,7 +97,10 @@ func TestObserverSeesCountsButNoKeys(t *testing.T) {
 	for _, line := range []string{"entity kinds", "check", "wait --settled", "owners --kind counter 1"} {
 		wantSays(t, cli.ExitOK, observe(line))
 	}
-	for _, line := range []string{"top", "get counter 1", "call counter 1 add 1", "keys counter", "export counter", "queue counter", "retry counter 1", "drop counter 1"} {
+	for _, line := range []string{
+		"top", "get counter 1", "call counter 1 add 1", "keys counter", "export counter", "queue counter", "retry counter 1", "drop counter 1",
+		"set counter 1 1", "delete counter 1", "import counter " + saveFile(t, `{"key":"new","state":1}`), "retry counter --all", "drop counter --to 1",
+	} {
 		if out := wantSays(t, cli.ExitRefused, observe("entity "+line), "read-only"); out != "" {
 			t.Errorf("entity %s prints %q", line, out)
 		}
@@ -126,6 +129,7 @@ func TestFailingMessageIsListedAndDropped(t *testing.T) {
 	<-attempts // so the first failure is recorded
 	id := strings.Fields(strings.Split(wantNoForgery(t, a, cli.ExitOK, "entity", "queue", "mail"), "\n")[1])[0]
 	script(t, a, cli.ExitOK, "entity queue mail -o ndjson", `"method":"fail","request":42`, `"error":"x\n`)
+	script(t, a, cli.ExitOK, "entity queue mail\nentity retry mail --all\nentity drop mail --to k", "x clusterluck: forged", "retried 1 row", "dropped 0 messages")
 	script(t, a, cli.ExitOK, "entity retry mail "+id+"\nentity drop mail "+id+"\nentity queue mail", "is due now", "was dropped", "no late alarms")
 	script(t, a, cli.ExitNotFound, "entity drop mail "+id)
 	wantNoForgery(t, a, cli.ExitFailed, "entity", "call", "mail", "k", "fail", "1")

@@ -24,6 +24,10 @@ func Safe(text string) string { return shorten(defuse(text), idMax) }
 // is cut only if nobody would read it.
 func Line(text string) string { return shorten(defuse(text), lineMax) }
 
+// Reason is like [Line] for the text of an error, which it joins into one line if it has several, as those of
+// database drivers do.
+func Reason(text string) string { return Line(strings.Join(strings.Fields(text), " ")) }
+
 // Escape is like [Safe], but never shortens the text.
 func Escape(text string) string { return defuse(text) }
 

@@ -101,7 +101,7 @@ func (c Census) StoreFaults() []string {
 		if h.StoreFault == "" {
 			return ""
 		}
-		return "cannot use the store: " + cli.Line(h.StoreFault)
+		return "cannot use the store: " + cli.Reason(h.StoreFault)
 	})
 }
 

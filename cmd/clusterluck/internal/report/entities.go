@@ -72,7 +72,7 @@ func entityNotes(k membership.EntityStats) (notes []string) {
 			notes = append(notes, fmt.Sprintf(format, args...))
 		}
 	}
-	note(k.StoreFault != "", "cannot use the store: %s", cli.Line(k.StoreFault))
+	note(k.StoreFault != "", "cannot use the store: %s", cli.Reason(k.StoreFault))
 	note(k.Withdrawn, "has given up its keys")
 	note(k.StoreFault == "" && k.StoreErrors > 0, "store errors: %d", k.StoreErrors)
 	note(k.StoreClockOffset != 0, "%s", clockOffset(k.StoreClockOffset))

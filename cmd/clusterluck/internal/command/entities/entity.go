@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -16,7 +15,6 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/report"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
 // NewEntityCommand returns the command entity.
@@ -30,41 +28,13 @@ entity kinds.`,
 		Example: "  clusterluck entity kinds\n  clusterluck entity top\n  clusterluck entity get cart user:42",
 		Args:    cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			return cli.Usagef("missing subcommand: kinds, top, get, call, keys, export, queue, retry or drop")
+			return cli.Usagef("missing subcommand: kinds, top, get, call, set, delete, keys, export, import, queue, retry or drop")
 		},
 	}
 	cmd.AddCommand(newEntityKindsCommand(e), newEntityTopCommand(e), newEntityGetCommand(e), newEntityCallCommand(e),
-		newEntityKeysCommand(e), newEntityExportCommand(e), newEntityQueueCommand(e),
-		newEntityRepairCommand(e, "retry", "end the backoff of a message or an alarm", "is due now", entity.Admin.Retry),
-		newEntityRepairCommand(e, "drop", "delete a message or an alarm", "was dropped", entity.Admin.Drop))
+		newEntitySetCommand(e), newEntityDeleteCommand(e), newEntityKeysCommand(e), newEntityExportCommand(e), newEntityImportCommand(e),
+		newEntityQueueCommand(e), newEntityRetryCommand(e), newEntityDropCommand(e))
 	return cmd
-}
-
-// A jsonKey is an entity's key in JSON output, which cannot hold arbitrary bytes in a string.
-type jsonKey struct {
-	Key   string `json:"key"`
-	Bytes []byte `json:"key_base64,omitempty"` // only if the key is not valid UTF-8
-}
-
-func newJSONKey(key string) jsonKey {
-	if utf8.ValidString(key) {
-		return jsonKey{Key: key}
-	}
-	return jsonKey{key, []byte(key)}
-}
-
-// A jsonState is an entity's state in JSON output.
-type jsonState struct {
-	State any    `json:"state"`
-	CBOR  []byte `json:"state_cbor,omitempty"` // only if JSON cannot represent the state
-}
-
-func newJSONState(state []byte) jsonState {
-	var v any
-	if wire.Unmarshal(state, &v) != nil { // such as a map with struct keys
-		return jsonState{CBOR: state}
-	}
-	return jsonState{State: toJSON(v)}
 }
 
 func newEntityGetCommand(e *app.Env) *cobra.Command {
@@ -72,9 +42,10 @@ func newEntityGetCommand(e *app.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "get KIND KEY",
 		Short: "show an entity's host and its state",
-		Long: `get prints the committed state of a key as JSON, with byte strings in base64. It does not activate
-the entity or wait for its handler. It exits 5 if the key has no state, but 6 if that may be in the
-memory of a host that is down.`,
+		Long: `get prints the committed state of a key as JSON, with byte strings in base64. If the JSON alone
+does not determine the state, state_cbor has its stored form. get does not activate the entity or
+wait for its handler. It exits 5 if the key has no state, but 6 if that may be in the memory of a
+host that is down.`,
 		Example: "  clusterluck entity get cart user:42",
 		Args:    cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -107,7 +78,8 @@ func newEntityCallCommand(e *app.Env) *cobra.Command {
 		Short: "call a method, a view or an event of an entity",
 		Long: `call sends a request to the entity of a key, wherever it is, and prints the reply as JSON. It
 activates the entity, and a method or an event may create or change its state. The field names
-of the request must match the handler's, and an omitted field is zero. Only a method that takes no
+of the request must match the handler's, and an omitted field is zero. Write values as entity get
+prints them: byte strings in base64, and all map keys as strings. Only a method that takes no
 request runs without JSON. After a timeout, the call may still take effect.
 Put -- before a key or a request that starts with a dash.`,
 		Example: `  clusterluck entity call cart user:42 add '{"Item": "tea"}'`,
@@ -117,12 +89,15 @@ Put -- before a key or a request that starts with a dash.`,
 			if err != nil {
 				return err
 			}
+			if request != nil { // the host converts it by the handler's type
+				request = entity.JSON(args[3])
+			}
 			return askEntities(cmd.Context(), e, func(ctx context.Context, a entity.Admin) error {
 				body, err := a.Call(ctx, args[0], args[1], args[2], request)
 				if err != nil {
 					return err
 				}
-				return indented(*format).WriteJSON(e.Stdout, newJSONState(body).State)
+				return indented(*format).WriteJSON(e.Stdout, bodyToJSON(body))
 			})
 		},
 	}
@@ -146,6 +121,15 @@ func askEntities(ctx context.Context, e *app.Env, f func(context.Context, entity
 			return cli.Usagef("%w", err)
 		}
 		return requestError(err)
+	})
+}
+
+// askPatiently is like askEntities for a request that may wait for a handler, or change many rows.
+func askPatiently(ctx context.Context, e *app.Env, f func(context.Context, entity.Admin) error) error {
+	return askEntities(ctx, e, func(_ context.Context, a entity.Admin) error {
+		ctx, cancel := e.DrainContext(ctx)
+		defer cancel()
+		return f(ctx, a)
 	})
 }
 

@@ -23,22 +23,21 @@ const scanHelp = `
 The keys are streamed in no particular order, without activating them, and --timeout limits only the
 connection. The result is not a snapshot, but has each key that exists throughout. In memory mode the
 command fails if keys move meanwhile; run it again after clusterluck wait --settled. It exits 6 if
-the keys of a host that is down are missing. Only the exit code shows that the output is complete.`
+the keys of a host that is down are missing.`
 
 func newEntityExportCommand(e *app.Env) *cobra.Command {
 	return &cobra.Command{
-		Use:     "export KIND",
-		Short:   "print every key of a kind with its state",
-		Long:    "export prints one line of JSON for each key that has a state, with byte strings in base64." + scanHelp,
+		Use:   "export KIND",
+		Short: "print every key of a kind with its state",
+		Long: `export prints one line of JSON for each key that has a state, with byte strings in base64, which
+entity import restores exactly. The first line also has "export", the version of the format. If the
+export is complete, its last line also has "total", the number of lines.` + scanHelp,
 		Example: "  clusterluck entity export cart > carts.ndjson",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return scan(cmd.Context(), e, args[0], func(w io.Writer, x entity.Entry) error {
-				return cli.NDJSON.WriteJSON(w, struct {
-					jsonKey
-					jsonState
-				}{newJSONKey(x.Key), newJSONState(x.State)})
-			})
+			var out exportWriter
+			err := scan(cmd.Context(), e, args[0], out.add)
+			return cmp.Or(err, out.finish(e.Stdout, err == nil))
 		},
 	}
 }
@@ -54,7 +53,7 @@ func newEntityKeysCommand(e *app.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "keys KIND",
 		Short:   "list the keys of a kind",
-		Long:    "keys prints each key that has a state. The table format escapes what a terminal would obey, so use\n-o ndjson in scripts; it adds the size of each state in bytes." + scanHelp,
+		Long:    "keys prints each key that has a state. The table format escapes what a terminal would obey, so use\n-o ndjson in scripts; it adds the size of each state in bytes." + scanHelp + " Only the exit code shows that the output is complete.",
 		Example: "  clusterluck entity keys cart\n  clusterluck entity keys cart --largest 10",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {

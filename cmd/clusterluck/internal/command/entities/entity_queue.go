@@ -12,6 +12,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/report"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/settings"
 	"github.com/clusterluck/clusterluck/membership/entity"
 )
 
@@ -26,6 +27,17 @@ type queueRow struct {
 	Created  time.Time `json:"created"`
 	Attempts int       `json:"attempts"`
 	Error    string    `json:"error,omitempty"`
+}
+
+func newQueueRow(p entity.Pending) queueRow {
+	row := queueRow{
+		ID: p.ID, Kind: p.Kind, jsonKey: newJSONKey(p.Key), Alarm: p.Method == "", Method: p.Method,
+		Created: p.Created, Attempts: p.Attempts, Error: p.Error,
+	}
+	if request := bodyToJSON(p.Request); string(request) != "null" {
+		row.Request = request
+	}
+	return row
 }
 
 func newEntityQueueCommand(e *app.Env) *cobra.Command {
@@ -43,7 +55,7 @@ request of a message, if it is short. queue exits 6 if a host is missing from th
 				pending, err := a.Pending(ctx, args[0], limit)
 				rows := []queueRow{}
 				for _, p := range pending {
-					rows = append(rows, queueRow{p.ID, p.Kind, newJSONKey(p.Key), p.Method == "", p.Method, newJSONState(p.Request).State, p.Created, p.Attempts, p.Error})
+					rows = append(rows, newQueueRow(p))
 				}
 				if len(rows) == limit && limit > 0 {
 					defer e.Note("these are the oldest %d; see --limit", limit)
@@ -65,34 +77,90 @@ func writeQueue(e *app.Env, w io.Writer, rows []queueRow) error {
 	grid := cli.NewGrid("ID", "KIND", "KEY", "METHOD", ">AGE", ">ATTEMPTS", "LAST ERROR")
 	for _, r := range rows {
 		grid.Row(cli.Line(r.ID), cli.Line(r.Kind), cli.Escape(r.Key), cmp.Or(cli.Line(r.Method), "(alarm)"), report.Brief(max(e.Now().Sub(r.Created), 0)),
-			fmt.Sprint(r.Attempts), cli.Line(r.Error))
+			fmt.Sprint(r.Attempts), cli.Reason(r.Error))
 	}
 	_, err := grid.WriteTo(w)
 	return err
 }
 
-func newEntityRepairCommand(e *app.Env, name, short, result string, repair func(entity.Admin, context.Context, string, string) (bool, error)) *cobra.Command {
-	return &cobra.Command{
-		Use:   name + " KIND ID",
-		Short: short,
-		Long: name + ` takes an ID from entity queue KIND, and exits 5 if that no longer exists.
-
-A dropped message is lost. In memory mode, a handler that is already running can still commit it.
-An alarm follows from the state, so a dropped one returns when its time changes, and in memory mode
-also when its entity is next activated or moved.`,
-		Example: "  clusterluck entity " + name + " cart 6f1c0a52d3b94e7f8a10c4e5b2d79a36",
-		Args:    cobra.ExactArgs(2),
+func newEntityRetryCommand(e *app.Env) *cobra.Command {
+	all := false
+	cmd := &cobra.Command{
+		Use:   "retry KIND [ID]",
+		Short: "end the backoff of a message or an alarm, or of all that have failed",
+		Long: `retry takes an ID from entity queue KIND, and exits 5 if that no longer exists. With --all, it
+retries every message and late alarm of the kind that has failed, and --timeout is 1m by default.`,
+		Example: "  clusterluck entity retry cart 6f1c0a52d3b94e7f8a10c4e5b2d79a36\n  clusterluck entity retry cart --all",
+		Args:    cobra.RangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return askEntities(cmd.Context(), e, func(ctx context.Context, a entity.Admin) error {
-				found, err := repair(a, ctx, args[0], args[1])
-				if err != nil {
-					return err
-				} else if !found {
-					return cli.Errorf(cli.ExitNotFound, "no message or late alarm %q: see clusterluck entity queue %s", args[1], args[0])
-				}
-				_, err = fmt.Fprintln(e.Stdout, cli.Line(args[1]), result)
-				return err
+			switch hasID := len(args) == 2; {
+			case hasID == all:
+				return cli.Usagef("want either an ID or --all")
+			case hasID:
+				return repairRow(cmd.Context(), e, args[0], args[1], entity.Admin.Retry, "is due now")
+			}
+			return askPatiently(cmd.Context(), e, func(ctx context.Context, a entity.Admin) error {
+				n, err := a.RetryAll(ctx, args[0])
+				return reportCount(e, n, err, "retried "+cli.Count(n, "row"))
 			})
 		},
 	}
+	cmd.Flags().BoolVar(&all, "all", false, "every message and alarm of the kind that has failed")
+	settings.Own(cmd.Flags(), "all")
+	return cmd
+}
+
+func newEntityDropCommand(e *app.Env) *cobra.Command {
+	var key string
+	cmd := &cobra.Command{
+		Use:   "drop KIND [ID]",
+		Short: "delete a message or an alarm, or all messages to a key",
+		Long: `drop takes an ID from entity queue KIND, and exits 5 if that no longer exists. With --to, it deletes
+every message to a key while none of the key's handlers runs, which stops a key that keeps sending to
+itself. In memory mode, that covers the messages that the kind itself has sent.
+
+A dropped message is lost. In memory mode, a handler that is already running can still commit one
+that is dropped by its ID. An alarm follows from the state, so a dropped one returns when its time
+changes, or after entity set.`,
+		Example: "  clusterluck entity drop cart 6f1c0a52d3b94e7f8a10c4e5b2d79a36\n  clusterluck entity drop cart --to user:42",
+		Args:    cobra.RangeArgs(1, 2),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			switch hasID := len(args) == 2; {
+			case hasID == (key != ""):
+				return cli.Usagef("want either an ID or --to")
+			case hasID:
+				return repairRow(cmd.Context(), e, args[0], args[1], entity.Admin.Drop, "was dropped")
+			}
+			return askPatiently(cmd.Context(), e, func(ctx context.Context, a entity.Admin) error {
+				n, err := a.DropMessages(ctx, args[0], key)
+				return reportCount(e, n, err, fmt.Sprintf("dropped %s to %q", cli.Count(n, "message"), key))
+			})
+		},
+	}
+	cmd.Flags().StringVar(&key, "to", "", "`key` whose messages are all deleted")
+	settings.Own(cmd.Flags(), "to")
+	return cmd
+}
+
+// repairRow applies repair to one row, and prints its ID with the result.
+func repairRow(ctx context.Context, e *app.Env, kind, id string, repair func(entity.Admin, context.Context, string, string) (bool, error), result string) error {
+	return askEntities(ctx, e, func(ctx context.Context, a entity.Admin) error {
+		switch found, err := repair(a, ctx, kind, id); {
+		case err != nil:
+			return err
+		case !found:
+			return cli.Errorf(cli.ExitNotFound, "kind %s has no message or late alarm %q: see clusterluck entity queue %[1]s", kind, id)
+		}
+		_, err := fmt.Fprintln(e.Stdout, cli.Line(id), result)
+		return err
+	})
+}
+
+// reportCount prints the summary of a change to n rows, unless err has prevented any, and returns the first error.
+func reportCount(e *app.Env, n int, err error, summary string) error {
+	if err != nil && n == 0 {
+		return err
+	}
+	_, failed := fmt.Fprintln(e.Stdout, summary)
+	return cmp.Or(err, failed)
 }

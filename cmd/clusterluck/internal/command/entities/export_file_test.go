@@ -1,0 +1,123 @@
+package entities
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"unicode/utf16"
+
+	"github.com/clusterluck/clusterluck/membership/entity"
+)
+
+var testEntries = []entity.Entry{
+	{Key: "caf\u00e9", State: []byte("\xa1\x61N\x01")},
+	{Key: "\xff\n", State: []byte("\x42\x00\xff")},
+	{Key: "corrupt", State: []byte("\xff")},
+}
+
+func writeExport(t testing.TB, entries []entity.Entry, complete bool) string {
+	var text strings.Builder
+	var out exportWriter
+	for _, entry := range entries {
+		if err := out.add(&text, entry); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := out.finish(&text, complete); err != nil {
+		t.Fatal(err)
+	}
+	return text.String()
+}
+
+// readExport returns the keys and states of an export, formatted for a comparison.
+func readExport(x exportReader, text string) (states []string, err error) {
+	err = x.read(strings.NewReader(text), func(s exportedState) error {
+		states = append(states, fmt.Sprintf("%q %T %[2]x", s.item.Key, s.item.State))
+		return nil
+	})
+	return states, err
+}
+
+func describe(entries []entity.Entry) (states []string) {
+	for _, entry := range entries {
+		states = append(states, fmt.Sprintf("%q entity.CBOR %x", entry.Key, entry.State))
+	}
+	return states
+}
+
+func TestExportSavedAgainReadsAlike(t *testing.T) {
+	export := writeExport(t, testEntries, true)
+	wide := "\xff\xfe"
+	for _, unit := range utf16.Encode([]rune(export)) {
+		wide += string([]byte{byte(unit), byte(unit >> 8)})
+	}
+	for name, text := range map[string]string{
+		"unchanged":        export,
+		"CRLF":             strings.ReplaceAll(export, "\n", "\r\n"),
+		"CR":               strings.ReplaceAll(export, "\n", "\r"),
+		"byte order mark":  "\ufeff" + export,
+		"UTF-16":           wide,
+		"blank lines":      "\n" + strings.ReplaceAll(export, "\n", " \n\t\n"),
+		"no final newline": strings.TrimSpace(export),
+		"concatenated":     writeExport(t, testEntries[:1], true) + "\ufeff" + writeExport(t, testEntries[1:], true),
+	} {
+		if got, err := readExport(exportReader{}, text); !slices.Equal(got, describe(testEntries)) || err != nil {
+			t.Errorf("%s: got %q, %v, want %q", name, got, err, describe(testEntries))
+		}
+	}
+}
+
+func TestEveryTruncationIsRefused(t *testing.T) {
+	export := writeExport(t, testEntries, true)
+	_, withoutFirst, _ := strings.Cut(export, "\n")
+	texts := []string{withoutFirst, writeExport(t, testEntries, false)}
+	for n := range len(export) - 1 {
+		texts = append(texts, export[:n])
+	}
+	for _, text := range texts {
+		if _, err := readExport(exportReader{}, text); err == nil || !strings.Contains(err.Error(), "truncated") {
+			t.Errorf("%q: got error %v, want a truncation", text, err)
+		}
+		if _, err := readExport(exportReader{partial: true}, text); err != nil {
+			t.Errorf("%q with --partial: %v", text, err)
+		}
+	}
+}
+
+func TestMalformedExportIsRefusedWithItsLine(t *testing.T) {
+	const good = `{"key":"a","state":1}` + "\n\n"
+	for text, want := range map[string]string{
+		good + `{"state":1}`:                       `line 3: missing "key"`,
+		good + `{"key":"b"}`:                       `line 3: key "b": missing "state"`,
+		good + `{"key":"b","state":1},`:            `line 3: unexpected ","`,
+		good + "{\"key\":\"\xe9\",\"state\":1}":    "line 3: invalid UTF-8",
+		good + "clusterluck: interrupted":          "line 3: got",
+		good + "{\n\"key\": \"b\"}":                "line 3 ends in the middle of its JSON; an export has one JSON object on each line",
+		`{"key":"a","state":1,"export":2}`:         "format version 2",
+		good + `{"key":"b","state":1,"total":1}`:   "lines were added",
+		"\x1f\x8b\x08\x00\x00\x00\x00\x00\x00\x03": "compressed with gzip",
+	} {
+		if _, err := readExport(exportReader{}, text); err == nil || errors.Is(err, errTruncated) || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got error %v, want %q", text, err, want)
+		}
+	}
+}
+
+// FuzzExport reads arbitrary text, and also exports it as a key and as a state, which must come back unchanged.
+func FuzzExport(f *testing.F) {
+	f.Add(writeExport(f, testEntries, true))
+	f.Add(`{"key":"a","state":{"B":"AQ=="},"state_cbor":"oWFCQQI="}`)         // edited
+	f.Add("\xa2\x01\xf9\x3c\x00\x61\x31\x3b\xff\xff\xff\xff\xff\xff\xff\xff") // two keys that print alike, a whole float, and -2^64
+	f.Fuzz(func(t *testing.T, text string) {
+		readExport(exportReader{}, text)
+		if text == "" {
+			return
+		}
+		entries := []entity.Entry{{Key: text, State: []byte(text)}}
+		if got, err := readExport(exportReader{}, writeExport(t, entries, true)); !slices.Equal(got, describe(entries)) || err != nil {
+			t.Fatalf("got %q, %v, want %q", got, err, describe(entries))
+		}
+	})
+}
