@@ -32,7 +32,8 @@ type benchFlags struct {
 	verbose  bool
 }
 
-// add defines the flags; groups are those of --only.
+// add defines the flags. Each is the default of --time, and groups lists the values
+// of --only for the help text.
 func (b *benchFlags) add(cmd *cobra.Command, each time.Duration, groups string) {
 	flags := cmd.Flags()
 	flags.StringVar(&b.only, "only", "", "metric groups to measure, from: "+groups)
@@ -166,7 +167,8 @@ func (e *env) publish(f *result.File, b *benchFlags) error {
 	return nil
 }
 
-// exceeded turns exceeded limits into the command's error.
+// exceeded returns an error that lists the exceeded limits, or nil if there are
+// none.
 func exceeded(path string, broken []string) error {
 	if len(broken) == 0 {
 		return nil

@@ -5,7 +5,7 @@
 //
 //	go test -tags browser -run Browser .
 //
-// BROWSER_SCREENSHOTS names a folder to keep pictures of the pages in.
+// BROWSER_SCREENSHOTS names a directory in which to save screenshots.
 package main
 
 import (
@@ -29,8 +29,7 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// browser starts a browser with a profile of its own that asks nobody for
-// anything.
+// browser starts a browser with a temporary profile and no background networking.
 func browser(t *testing.T) context.Context {
 	t.Helper()
 	var path string
@@ -56,7 +55,7 @@ func browser(t *testing.T) context.Context {
 	t.Cleanup(func() {
 		stop()
 		stopAllocator()
-		_ = os.RemoveAll(profile) // children of the browser may still write to it
+		_ = os.RemoveAll(profile) // the browser's child processes may still be writing to it
 	})
 	if err := chromedp.Do(ctx); err != nil {
 		t.Fatal(err)
@@ -64,7 +63,7 @@ func browser(t *testing.T) context.Context {
 	return ctx
 }
 
-// A witness notes what a page asks the network for and what goes wrong in it.
+// A witness records a page's network requests and errors.
 type witness struct {
 	mu       sync.Mutex
 	requests []string
@@ -88,8 +87,8 @@ func (w *witness) see(ev any) {
 	}
 }
 
-// reportPages makes the pages that are tested: lines, bars, two results, and
-// names that are meant to break a page.
+// reportPages generates the pages under test: line charts, bar charts, two results,
+// and names that attempt HTML injection.
 func reportPages(t *testing.T) map[string]string {
 	t.Helper()
 	workFolder(t)
@@ -97,7 +96,8 @@ func reportPages(t *testing.T) map[string]string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Whatever text a result may hold: names of placements are checked.
+	// Inject HTML into the free-text fields. Algorithm names are validated on
+	// reading.
 	const evil = `<img src=http://127.0.0.1:9/x onerror=alert(1)>`
 	altered, fields := string(data), 0
 	for _, field := range []string{"source", "cpu", "version", "words"} {
@@ -124,8 +124,8 @@ func reportPages(t *testing.T) map[string]string {
 	return pages
 }
 
-// contrasts measures how far texts and lines stand out from the page. It returns
-// what is below the ratios of WCAG 2: 4.5 for text, 3 for what is drawn.
+// contrasts lists the elements whose contrast with the page is below the WCAG 2
+// minimum: 4.5 for text, and 3 for graphics.
 const contrasts = `(() => {
   const rgb = s => { const m = s.match(/[\d.]+/g); return m ? m.map(Number) : null; };
   const lum = c => { const f = c.slice(0, 3).map(v => { v /= 255; return v <= 0.03928 ? v / 12.92 : ((v + 0.055) / 1.055) ** 2.4; });
@@ -150,21 +150,21 @@ const contrasts = `(() => {
   return [...bad];
 })()`
 
-// tooWide lists what reaches beyond the window.
+// tooWide lists the elements that overflow the window.
 const tooWide = `[...document.querySelectorAll('main *')]
   .filter(e => !e.closest('.scroll') && e.getBoundingClientRect().right > innerWidth + 0.5)
   .map(e => e.tagName + ' ' + e.textContent.trim().slice(0, 30)).slice(0, 8)`
 
-// smallestLabel is the height of the smallest text of the plots that show.
+// smallestLabel is the height of the smallest text in the visible plots.
 const smallestLabel = `Math.min(...[...document.querySelectorAll('.plot text')]
   .filter(e => e.getClientRects().length).map(e => e.getBoundingClientRect().height))`
 
-// bare counts the figures without numbers or without a description.
+// bare counts the figures that lack a data table or a description.
 const bare = `[...document.querySelectorAll('figure')]
   .filter(f => !f.querySelector('table tbody tr') || !f.querySelector('[role=img][aria-label]')).length`
 
-// The report must be readable on a telephone and on a wide screen, by day and by
-// night, and must ask nobody for anything.
+// The report must be readable on a phone and on a wide screen, in light and dark
+// mode, and must make no network requests.
 func TestBrowserReport(t *testing.T) {
 	pages := reportPages(t)
 	ctx := browser(t)
@@ -187,7 +187,7 @@ func TestBrowserReport(t *testing.T) {
 	}
 }
 
-// look opens a page and asserts what holds for all of them.
+// look opens a page and runs the checks that apply to every page.
 func look(t *testing.T, ctx context.Context, page, scheme string, width int64) {
 	t.Helper()
 	var w witness
@@ -231,7 +231,7 @@ func look(t *testing.T, ctx context.Context, page, scheme string, width int64) {
 	}
 }
 
-// picture keeps what the page looks like, for people.
+// picture saves a screenshot if BROWSER_SCREENSHOTS is set.
 func picture(t *testing.T, ctx context.Context, name string) {
 	t.Helper()
 	folder := os.Getenv("BROWSER_SCREENSHOTS")

@@ -64,7 +64,7 @@ func newClockCommand(e *env) *cobra.Command {
 	return cmd
 }
 
-// config checks the flags.
+// config validates the flags and returns the configuration to measure.
 func (c *clockCommand) config() (measure.ClockConfig, error) {
 	mc := measure.ClockConfig{Passes: c.count, Time: c.time, Patience: c.patience, Seed: c.seed}
 	var err error
@@ -77,7 +77,7 @@ func (c *clockCommand) config() (measure.ClockConfig, error) {
 	return mc, nil
 }
 
-// clock is the clock command.
+// clock runs the clock command.
 func (e *env) clock(ctx context.Context, c *clockCommand) error {
 	mc, err := c.config()
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
-// A whole run: the seed first, a line of the table for each operation, the closing
-// words last, and a file that says what was measured on what.
+// A full run prints the seed, a table row for each operation and a summary, and
+// writes a file that records the settings and the machine.
 func TestClockMeasuresAndWrites(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow; the tests of run cover the same goroutines")
 	workFolder(t)
@@ -50,7 +50,7 @@ func TestClockMeasuresAndWrites(t *testing.T) {
 	if len(f.Words) == 0 || f.Settings.Passes != 1 || f.Settings.Time != time.Millisecond || f.Settings.Seconds <= 0 || len(f.Rows) != 2*21 {
 		t.Errorf("settings %+v, words %q, %d rows", f.Settings, f.Words, len(f.Rows))
 	}
-	// What was written is what compare and report work on.
+	// The compare and report commands accept the file.
 	if stdout, _ := expect(t, 0, "compare --all out.json out.json"); !strings.Contains(stdout, "vectorclock entries=100 clock-encode ") || !strings.Contains(stdout, "0 better, 0 worse") {
 		t.Errorf("compared with itself:\n%s", stdout)
 	}
@@ -112,8 +112,8 @@ func TestClockBudget(t *testing.T) {
 	}
 }
 
-// Clocks of another seed are others; whether they are slower is not known.
-func TestCompareOfOtherClocks(t *testing.T) {
+// Different seeds generate different clocks, so their timings cannot be compared.
+func TestCompareDoesNotJudgeDifferentClocks(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow; the tests of run cover the same goroutines")
 	workFolder(t)
 	line := "clock --entries 4 --only encode" + quick
@@ -128,8 +128,8 @@ func TestCompareOfOtherClocks(t *testing.T) {
 	}
 }
 
-// What is set for all commands and meant for run must not reach clock, and what is
-// set for clock must.
+// Global settings that are meant for run must not affect clock, but its own
+// settings must.
 func TestSettingsOfClock(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow; the tests of run cover the same goroutines")
 	workFolder(t)
@@ -180,7 +180,7 @@ func TestInterruptedClockLeavesNoFile(t *testing.T) {
 	}
 }
 
-// A result of clocks is as good as one of placements wherever results go.
+// Every report format accepts a clock result.
 func TestReportsOfClocks(t *testing.T) {
 	workFolder(t)
 	for name, want := range map[string]string{

@@ -72,7 +72,7 @@ func newCompareCommand(e *env) *cobra.Command {
 	return cmd
 }
 
-// share reads 5% or 0.05.
+// share parses a fraction written as 5% or 0.05.
 func share(text string) (float64, error) {
 	digits, percent := strings.CutSuffix(strings.TrimSpace(text), "%")
 	v, err := strconv.ParseFloat(strings.TrimSpace(digits), 64)
@@ -85,7 +85,7 @@ func share(text string) (float64, error) {
 	return v, nil
 }
 
-// compare is the compare command.
+// compare runs the compare command.
 func (e *env) compare(c *compareCommand, oldPath, newPath string) error {
 	limit := math.Inf(1)
 	if c.failOn != "" {
@@ -192,7 +192,7 @@ func (e *env) printCompare(c *compareCommand, oldPath, newPath string, res *comp
 func (e *env) compareCSV(res *compare.Result) error {
 	w := csv.NewWriter(e.stdout)
 	number := func(v float64) string { return strconv.FormatFloat(v, 'g', 6, 64) }
-	// The writer keeps its first error for Error.
+	// The writer retains its first error, which Error reports.
 	_ = w.Write([]string{"config", "metric", "unit", "better", "old", "new", "delta", "low", "high", "p", "p_holm", "limit", "exact", "verdict", "why"})
 	for _, r := range res.Rows {
 		_ = w.Write(escape.Record([]string{

@@ -29,7 +29,7 @@ func altered(t *testing.T, name string, change func(f *result.File)) {
 	}
 }
 
-// slower makes the times of rows three times as long, on a machine that was busy.
+// slower triples the timings in rows, and optionally marks them as busy.
 func slower(rows []result.Row, busy bool) {
 	for i := range rows {
 		r := &rows[i]
@@ -43,9 +43,9 @@ func slower(rows []result.Row, busy bool) {
 	}
 }
 
-// A gate that could not find out must not say that nothing differs, and must not
-// pass if it found nothing out at all.
-func TestCompareThatJudgedNothing(t *testing.T) {
+// If compare could judge no timing, it must not report that nothing differs, and
+// --fail-on must fail.
+func TestCompareFailsIfNoTimingIsJudged(t *testing.T) {
 	workFolder(t)
 	altered(t, "busy.json", func(f *result.File) { slower(f.Rows, true) })
 	altered(t, "partly.json", func(f *result.File) { slower(f.Rows[:1], true) })
@@ -81,14 +81,14 @@ func TestCompareThatJudgedNothing(t *testing.T) {
 				t.Errorf("stderr %q does not say %q", stderr, tt.warns)
 			}
 			if tt.code == 1 {
-				expect(t, 0, "compare result_a.json "+tt.file) // shown, where no gate was asked for
+				expect(t, 0, "compare result_a.json "+tt.file) // succeeds without --fail-on
 			}
 		})
 	}
 }
 
-// Nor may a gate on exact numbers pass if other keys left none of them to judge.
-func TestCompareOfExactNumbersThatJudgedNothing(t *testing.T) {
+// --fail-on must also fail if different keys leave no exact value to judge.
+func TestCompareFailsIfNoExactValueIsJudged(t *testing.T) {
 	workFolder(t)
 	only := func(keys string, factor float64, metrics ...string) func(f *result.File) {
 		return func(f *result.File) {
@@ -116,10 +116,10 @@ func TestCompareOfExactNumbersThatJudgedNothing(t *testing.T) {
 			t.Errorf("%s: stderr %q does not say %q", tt.name, stderr, tt.says)
 		}
 	}
-	expect(t, 0, "compare old.json new.json") // shown, where no gate was asked for
+	expect(t, 0, "compare old.json new.json") // succeeds without --fail-on
 }
 
-// Of moved keys 1.00 is perfect: more of them than before may be for the better.
+// The ideal for moved keys is 1.00, so an increase may be an improvement.
 func TestCompareDoesNotJudgeMovedKeys(t *testing.T) {
 	workFolder(t)
 	altered(t, "moved.json", func(f *result.File) {
@@ -141,7 +141,7 @@ func TestCompareDoesNotJudgeMovedKeys(t *testing.T) {
 	}
 }
 
-// A rise from 0 is no +100 %, and no threshold lets it pass.
+// A rise from 0 is not shown as +100%, and exceeds every threshold.
 func TestCompareNamesARiseFromZero(t *testing.T) {
 	workFolder(t)
 	altered(t, "needless.json", func(f *result.File) {
@@ -161,9 +161,9 @@ func TestCompareNamesARiseFromZero(t *testing.T) {
 	expect(t, 0, "compare result_a.json needless.json")
 }
 
-// What a difference must exceed is the logarithm of a ratio: ln 2 is twice the time.
-// A time that is not judged anyway has no say in it.
-func TestCompareSaysHowMuchTheLeastCertainTimeMustDiffer(t *testing.T) {
+// The threshold is the logarithm of a ratio, so ln 2 means twice the time. Timings
+// that are not judged do not affect it.
+func TestCompareReportsTheLargestThreshold(t *testing.T) {
 	workFolder(t)
 	altered(t, "noisy.json", func(f *result.File) { f.Rows[0].Spread.Twins = math.Ln2 })
 	altered(t, "busy.json", func(f *result.File) { f.Rows[0].Spread.Twins, f.Rows[0].Busy = math.Ln2, true })

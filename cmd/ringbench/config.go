@@ -21,10 +21,10 @@ import (
 // configMax bounds the config file: it holds a few flags, not data.
 const configMax = 1 << 20
 
-// configure sets every flag of cmd that the command line did not set. What is
-// meant for this command comes first: RINGBENCH_<COMMAND>_<FLAG>, else the
-// section of the config file named after it. Then what is meant for all:
-// RINGBENCH_<FLAG>, else the top of the file.
+// configure sets every flag of cmd that the command line did not set. In order of
+// precedence, the sources are RINGBENCH_<COMMAND>_<FLAG>, the command's section of
+// the config file, and then the global settings: RINGBENCH_<FLAG> and the top level
+// of the file.
 func (e *env) configure(cmd *cobra.Command) error {
 	file, path, err := e.readConfig(cmd)
 	if err != nil {
@@ -49,12 +49,14 @@ func (e *env) configure(cmd *cobra.Command) error {
 	return nil
 }
 
-// given reports whether a flag was set for this command, and not by a value for all commands.
+// given reports whether a flag was set for this command, rather than by a global
+// setting.
 func (e *env) given(cmd *cobra.Command, flag string) bool {
 	return cmd.Flags().Changed(flag) && !e.generic[flag]
 }
 
-// configurableFlags returns the flags of cmd, those last that go with another.
+// configurableFlags returns the configurable flags of cmd. Flags that depend on
+// another flag come last.
 func configurableFlags(cmd *cobra.Command) []*pflag.Flag {
 	var first, last []*pflag.Flag
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
@@ -69,9 +71,9 @@ func configurableFlags(cmd *cobra.Command) []*pflag.Flag {
 	return append(first, last...)
 }
 
-// idle reports whether a flag needs no value from outside the command line: it
-// has one, or it goes with a flag that is not there, or another was given in
-// its place.
+// idle reports whether a flag should ignore the environment and the config file: it
+// is already set, the flag that it depends on is not set, or a mutually exclusive
+// flag is set.
 func idle(cmd *cobra.Command, f *pflag.Flag) bool {
 	changed := func(name string) bool { return cmd.Flags().Changed(name) }
 	with := f.Annotations[annotateWith]
@@ -79,7 +81,7 @@ func idle(cmd *cobra.Command, f *pflag.Flag) bool {
 		(with != nil && !slices.ContainsFunc(with, changed))
 }
 
-// setOwn sets a flag to what is meant for it in this command.
+// setOwn sets a flag from the command's own environment variable or config section.
 func (e *env) setOwn(cmd *cobra.Command, f *pflag.Flag, file config, path string) error {
 	if idle(cmd, f) {
 		return nil
@@ -94,9 +96,9 @@ func (e *env) setOwn(cmd *cobra.Command, f *pflag.Flag, file config, path string
 	return nil
 }
 
-// setGeneric sets a flag to what is meant for all commands. What only another
-// command can use is no mistake: the flag then keeps its default. What none can
-// use is one.
+// setGeneric sets a flag from a global setting. If the value is valid only for
+// another command, the flag keeps its default. A value that no command accepts is
+// an error.
 func (e *env) setGeneric(cmd *cobra.Command, f *pflag.Flag, file config, path string) error {
 	if idle(cmd, f) || f.Annotations[annotateOwn] != nil {
 		return nil
@@ -122,7 +124,7 @@ func (e *env) setGeneric(cmd *cobra.Command, f *pflag.Flag, file config, path st
 	return nil
 }
 
-// usedElsewhere reports whether a command other than cmd takes a value.
+// usedElsewhere reports whether a command other than cmd accepts value for flag.
 func usedElsewhere(cmd *cobra.Command, flag, value string) bool {
 	return slices.ContainsFunc(cmd.Root().Commands(), func(other *cobra.Command) bool {
 		f := other.Flags().Lookup(flag)
@@ -189,8 +191,8 @@ func (e *env) readConfig(cmd *cobra.Command) (config, string, error) {
 	return file, path, nil
 }
 
-// check refuses a name that no command knows, since a misspelled flag in a file
-// would otherwise be ignored for ever.
+// check rejects a name that no command defines, since a misspelled flag in the file
+// would otherwise be silently ignored.
 func (c config) check(root *cobra.Command, path string) error {
 	known, owned := map[string]bool{}, map[string]bool{}
 	commands := map[string]*cobra.Command{}
@@ -230,7 +232,7 @@ func (c config) check(root *cobra.Command, path string) error {
 	return nil
 }
 
-// own returns what the section of a command says of a flag. Lists are joined by
+// own returns the value of a flag in a command's section. Lists are joined by
 // commas, as on the command line.
 func (c config) own(command, flag string) (string, bool) {
 	section, _ := c[command].(map[string]any)
@@ -241,7 +243,7 @@ func (c config) own(command, flag string) (string, bool) {
 	return configText(v), true
 }
 
-// top returns what the file says of a flag of all commands.
+// top returns the value of a flag at the top level of the file.
 func (c config) top(flag string) (string, bool) {
 	v := c[flag]
 	if _, section := v.(map[string]any); v == nil || section {

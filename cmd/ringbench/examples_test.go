@@ -8,8 +8,8 @@ import (
 	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
-// exitsOf are the exit codes of examples that do not exit 0, with the files and
-// settings of this test: the new result is slower, and a few keys are not even.
+// exitsOf returns the exit codes of the examples that fail with this test's files
+// and settings: the new result is slower, and small key sets are unbalanced.
 func exitsOf() map[string]int {
 	return map[string]int{
 		"compare --fail-on 5% old.json new.json":           8,
@@ -20,12 +20,13 @@ func exitsOf() map[string]int {
 	}
 }
 
-// The examples of --help must run as they stand. What a shell does is done here
-// in a small way, and a line that this shell does not know fails the test.
+// The examples in --help must run verbatim. The test emulates a small subset of the
+// shell, and fails on any other syntax.
 func TestHelpShowsExamplesThatRun(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow; other tests run the same commands")
 	workFolder(t)
-	// Shorter, not other: what an example states itself is not touched.
+	// Shorten the runs through the environment, which an example's own flags
+	// override.
 	for name, value := range map[string]string{"COUNT": "1", "TIME": "1ms", "TUNE_TIME": "1ms", "PATIENCE": "0s", "MAX_POINTS": "128", "NODES": "5", "KEYS": "seq:n=500"} {
 		t.Setenv("RINGBENCH_"+name, value)
 	}
@@ -65,15 +66,14 @@ func TestHelpShowsExamplesThatRun(t *testing.T) {
 	}
 }
 
-// A shell runs the lines of examples.
+// A shell interprets the command lines of the examples.
 type shell struct {
-	exits    map[string]int // of commands that are still to come
+	exits    map[string]int // expected exit codes of the commands that have not run yet
 	measured map[string]bool
 	ran      int
 }
 
-// run runs a line: commands joined by &&, each a pipe, each with a file for what
-// it prints.
+// run runs a command line. It supports &&, pipes and output redirection.
 func (s *shell) run(t *testing.T, line string) {
 	t.Helper()
 	for part := range strings.SplitSeq(line, " && ") {
@@ -110,7 +110,7 @@ func (s *shell) run(t *testing.T, line string) {
 func (s *shell) ringbench(t *testing.T, args, input string) string {
 	t.Helper()
 	verb, _, _ := strings.Cut(args, " ")
-	if verb == "compare" { // of results that differ, and the same everywhere
+	if verb == "compare" { // use fixed results that differ
 		copyFile(t, "result_a.json", "old.json")
 		copyFile(t, "result_b.json", "new.json")
 	}

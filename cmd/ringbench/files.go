@@ -13,7 +13,8 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/result"
 )
 
-// open opens an input file, or standard input for "-". Name is what messages call it.
+// open opens an input file, or standard input for "-". It also returns the name to
+// use in messages.
 func (e *env) open(path string) (in io.ReadCloser, name string, err error) {
 	if path == "-" {
 		return io.NopCloser(e.stdin), "stdin", nil
@@ -25,9 +26,8 @@ func (e *env) open(path string) (in io.ReadCloser, name string, err error) {
 	return f, path, nil
 }
 
-// unreadable gives the error of an input file its exit code and its text, the
-// same for every kind of file: 5 for one that is not there, 2 for one that
-// cannot be read, such as a folder.
+// unreadable wraps the error of any input file with its message and exit code: 5 if
+// the file does not exist, and 2 if it cannot be read, as with a directory.
 func unreadable(path string, err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return cli.NotFoundf("%s: no such file", path)
@@ -35,21 +35,22 @@ func unreadable(path string, err error) error {
 	return cli.Usagef("%s: %w", path, plainCause(err))
 }
 
-// fileError does so for a result or a budget file, which may also hold
-// something else.
+// fileError is like unreadable for a result or budget file, whose contents may also
+// be invalid.
 func fileError(path string, err error) error {
 	switch {
 	case errors.Is(err, budget.ErrBudget):
 		return cli.Usagef("%s: %w", path, err)
 	case errors.Is(err, result.ErrCorrupt), errors.Is(err, result.ErrSchema):
-		return cli.Usagef("%w", err) // it names the file
+		return cli.Usagef("%w", err) // err already names the file
 	default:
 		return unreadable(path, err)
 	}
 }
 
-// creatable returns the error that writing the file at path would end in: no
-// such folder, no permission, a folder of that name. It leaves nothing behind.
+// creatable returns the error that writing to path would cause, such as a missing
+// directory, a denied permission, or a directory of that name. It leaves no file
+// behind.
 func creatable(path string) error {
 	probe := func() error {
 		if info, err := os.Stat(path); err == nil {
@@ -57,7 +58,7 @@ func creatable(path string) error {
 				return errors.New("it is a directory; specify a file")
 			}
 			if !info.Mode().IsRegular() {
-				return nil // a device or a pipe, which opening would disturb
+				return nil // opening a device or a pipe could have side effects
 			}
 		}
 		target := path
@@ -76,8 +77,8 @@ func creatable(path string) error {
 	return nil
 }
 
-// plainCause takes the operation and the path out of an error of a file, since
-// the message names the file as the user does.
+// plainCause strips the operation and the path from a file error, because the
+// caller's message names the file as the user wrote it.
 func plainCause(err error) error {
 	var path *fs.PathError
 	if errors.As(err, &path) {
@@ -86,7 +87,7 @@ func plainCause(err error) error {
 	return err
 }
 
-// loadResult reads a result of run.
+// loadResult reads a result file of run or clock.
 func loadResult(path string) (*result.File, error) {
 	f, err := result.Load(path)
 	if format := formatByExtension(path); errors.Is(err, result.ErrCorrupt) && format != "" && format != "json" {

@@ -18,30 +18,30 @@ import (
 
 // Annotations of flags, which [env.configure] reads.
 const (
-	// annotateOwn marks a flag that means something else in every command, so
-	// that no value for all commands may set it.
+	// annotateOwn marks a flag whose meaning differs between commands, so global
+	// settings do not apply to it.
 	annotateOwn = "ringbench_own"
-	// annotateWith names the flag without which a flag does nothing.
+	// annotateWith names another flag without which this flag has no effect.
 	annotateWith = "ringbench_with"
-	// annotateInstead names the flags of which one may be given.
+	// annotateInstead names the flags that are mutually exclusive with this flag.
 	annotateInstead = "ringbench_instead"
 )
 
-// annotate marks flags that the command has, so it cannot fail.
+// annotate sets an annotation on the named flags, which must exist.
 func annotate(cmd *cobra.Command, annotation, value string, names ...string) {
 	for _, name := range names {
 		_ = cmd.Flags().SetAnnotation(name, annotation, strings.Fields(value))
 	}
 }
 
-// A checkedValue refuses what its command cannot use when it is set, not later,
-// so that it is known where the value came from.
+// A checkedValue validates a flag as soon as it is set, while the origin of the
+// value is still known for the error message.
 type checkedValue struct {
 	pflag.Value
-	read func(text string) (string, error) // returns how Value writes it
+	read func(text string) (string, error) // validates text, and converts it to the syntax of Value
 }
 
-// Set sets the flag.
+// Set validates text and sets the underlying value.
 func (c *checkedValue) Set(text string) error {
 	plain, err := c.read(text)
 	if err != nil {
@@ -50,14 +50,13 @@ func (c *checkedValue) Set(text string) error {
 	return c.Value.Set(plain)
 }
 
-// check lets a flag take only what read accepts, and sets it to what read
-// returns.
+// check makes a flag validate and convert its values with read.
 func check(flags *pflag.FlagSet, name string, read func(text string) (string, error)) {
 	f := flags.Lookup(name)
 	f.Value = &checkedValue{f.Value, read}
 }
 
-// checkRange bounds a whole number.
+// checkRange restricts an integer flag to the range from least to most.
 func checkRange(flags *pflag.FlagSet, name string, least, most int) {
 	check(flags, name, func(text string) (string, error) {
 		plain, err := wholeNumber(text)
@@ -78,7 +77,7 @@ func rangeText(least, most int) string {
 	return fmt.Sprintf("%d to %d", least, most)
 }
 
-// checkNumbers lets a flag hold counts separated by commas.
+// checkNumbers restricts a flag to a comma-separated list of counts up to most.
 func checkNumbers(flags *pflag.FlagSet, name string, most int64) {
 	check(flags, name, func(text string) (string, error) {
 		_, err := numbers(strings.Split(text, ","), most)
@@ -86,7 +85,7 @@ func checkNumbers(flags *pflag.FlagSet, name string, most int64) {
 	})
 }
 
-// checkNumber lets a flag hold one count.
+// checkNumber restricts a flag to a single count up to most.
 func checkNumber(flags *pflag.FlagSet, name string, most int64) {
 	check(flags, name, func(text string) (string, error) {
 		_, err := numbers([]string{text}, most)
@@ -94,7 +93,7 @@ func checkNumber(flags *pflag.FlagSet, name string, most int64) {
 	})
 }
 
-// checkChoice lets a flag be one of a few words.
+// checkChoice restricts a flag to one of choices.
 func checkChoice(flags *pflag.FlagSet, name string, choices ...string) {
 	check(flags, name, func(text string) (string, error) {
 		if !slices.Contains(choices, text) {
@@ -104,7 +103,8 @@ func checkChoice(flags *pflag.FlagSet, name string, choices ...string) {
 	})
 }
 
-// checkFloat lets a flag be a number for which ok holds; use says which.
+// checkFloat restricts a flag to the numbers that ok accepts. Use describes them in
+// the error message.
 func checkFloat(flags *pflag.FlagSet, name, use string, ok func(v float64) bool) {
 	check(flags, name, func(text string) (string, error) {
 		v, err := strconv.ParseFloat(text, 64)
@@ -118,7 +118,7 @@ func checkFloat(flags *pflag.FlagSet, name, use string, ok func(v float64) bool)
 	})
 }
 
-// checkDuration lets a flag be a time of at least least.
+// checkDuration restricts a flag to durations no shorter than least.
 func checkDuration(flags *pflag.FlagSet, name string, least time.Duration) {
 	check(flags, name, func(text string) (string, error) {
 		plain, err := duration(text)
@@ -132,14 +132,14 @@ func checkDuration(flags *pflag.FlagSet, name string, least time.Duration) {
 	})
 }
 
-// orList writes "a, b or c".
+// orList joins words as "a, b or c".
 func orList(words []string) string {
 	last := len(words) - 1
 	return strings.Join(words[:last], ", ") + " or " + words[last]
 }
 
-// plainValues makes every flag of a command that is a number, a time or a fact
-// say in words what it takes, and a whole number take 1e3 and 10k.
+// plainValues gives numeric, duration and Boolean flags readable error messages,
+// and lets integer flags accept forms such as 1e3 and 10k.
 func plainValues(flags *pflag.FlagSet) {
 	flags.VisitAll(func(f *pflag.Flag) {
 		if _, done := f.Value.(*checkedValue); done {
@@ -163,8 +163,9 @@ func plainValues(flags *pflag.FlagSet) {
 	})
 }
 
-// wholeNumber reads a count, or a number as it is: what is out of range is for
-// the command to say. A seed may use all of 64 bits, which a count may not.
+// wholeNumber converts a count such as 10k to digits. It returns a plain integer
+// unchanged, because a seed may use all 64 bits and a count may not. The command
+// checks the range.
 func wholeNumber(text string) (string, error) {
 	if _, err := strconv.Atoi(text); err == nil {
 		return text, nil
@@ -188,7 +189,8 @@ func flagError(cmd *cobra.Command, err error) error {
 	return cli.Usagef("%w", explainOutputFlag(cmd, err))
 }
 
-// valueError words the refusal of a value without what pflag and strconv say.
+// valueError rewrites the error for an invalid flag value, omitting the wording of
+// pflag and strconv.
 func valueError(bad *pflag.InvalidValueError) error {
 	cause := bad.Unwrap()
 	var number *strconv.NumError
@@ -206,7 +208,8 @@ func valueError(bad *pflag.InvalidValueError) error {
 	return fmt.Errorf("--%s %s: %s", bad.GetFlag().Name, value, why)
 }
 
-// A formatFlag is --output of a command that has a short flag for each format.
+// A formatFlag is the --output flag of a command that also has a Boolean flag for
+// each format, such as --json.
 type formatFlag struct {
 	flags  *pflag.FlagSet
 	format string
@@ -215,10 +218,11 @@ type formatFlag struct {
 // String returns the format.
 func (f *formatFlag) String() string { return f.format }
 
-// Type returns what help calls the value.
+// Type returns the name of the value's type in the help text.
 func (f *formatFlag) Type() string { return "string" }
 
-// Set sets the short flag of the format, without the mark that the user gave it.
+// Set also turns on the format's Boolean flag, without marking that flag as
+// changed.
 func (f *formatFlag) Set(format string) error {
 	f.format = format
 	if short := f.flags.Lookup(format); short != nil {
@@ -227,7 +231,8 @@ func (f *formatFlag) Set(format string) error {
 	return nil
 }
 
-// addOutput defines --output beside the short flags of its formats.
+// addOutput defines --output, which is mutually exclusive with the formats' Boolean
+// flags.
 func addOutput(cmd *cobra.Command, formats ...string) {
 	flags := cmd.Flags()
 	choices := append([]string{"table"}, formats...)

@@ -58,7 +58,7 @@ const genExample = `  ringbench gen --keys zipf:n=1e6,s=0.99 | sort | uniq -c | 
   ringbench gen --keys access --format combined:host
   ringbench gen --keys accesslog:n=1e6 -o access.log.gz`
 
-// A genCommand is the flags of gen.
+// A genCommand holds the flags of gen.
 type genCommand struct {
 	keys keyFlags
 	out  string
@@ -114,7 +114,7 @@ func (e *env) gen(ctx context.Context, g *genCommand) error {
 		return err
 	})
 	if input != nil {
-		return input // its message names the input, which is to blame
+		return input // the input is at fault, and the error already names it
 	}
 	return err
 }
@@ -128,7 +128,7 @@ type genWriter struct {
 	toTerminal bool
 }
 
-// packed writes the keys, as gzip data if pack is set.
+// packed writes the keys, compressed with gzip if pack is set.
 func (g *genWriter) packed(ctx context.Context, w io.Writer, pack bool) error {
 	if !pack {
 		return g.write(ctx, w)
@@ -143,7 +143,7 @@ func (g *genWriter) packed(ctx context.Context, w io.Writer, pack bool) error {
 func (g *genWriter) write(ctx context.Context, w io.Writer) error {
 	progress := g.env.progress("keys", g.source.Size())
 	if g.toTerminal {
-		progress.Done() // a bar would stand between the keys
+		progress.Done() // a progress bar would be interleaved with the keys
 	}
 	defer progress.Done()
 	config := keys.Config{Seed: g.flags.seed, Stdin: g.env.stdin, Progress: progress.Add}

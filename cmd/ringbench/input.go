@@ -13,7 +13,7 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// keyFlags say which keys a command works on.
+// keyFlags are the flags that select a command's keys.
 type keyFlags struct {
 	spec   string
 	format string
@@ -34,8 +34,8 @@ func (k *keyFlags) addReading(flags *pflag.FlagSet) {
 	flags.Uint64Var(&k.seed, "seed", 1, "random seed for generated keys")
 }
 
-// keySource parses the flags without reading anything. A format that is meant
-// for all commands is dropped if these keys have none.
+// keySource parses the flags without reading any input. It ignores a global
+// --format setting that does not apply to this source.
 func (e *env) keySource(k *keyFlags) (*keys.Source, error) {
 	source, err := k.source()
 	if err == nil || k.format == "" || !e.generic["format"] {
@@ -50,7 +50,7 @@ func (e *env) keySource(k *keyFlags) (*keys.Source, error) {
 	return nil, err
 }
 
-// source parses the flags.
+// source returns the key source that the flags specify.
 func (k *keyFlags) source() (*keys.Source, error) {
 	format, err := keys.ParseFormat(k.format, k.time)
 	if err != nil {
@@ -67,7 +67,7 @@ func (k *keyFlags) source() (*keys.Source, error) {
 func (k *keyFlags) path() string {
 	source, err := keys.Parse(k.spec, keys.Format{})
 	if err != nil {
-		return "" // reading the keys reports it
+		return "" // the error is reported when the keys are read
 	}
 	return source.Path()
 }
@@ -108,7 +108,7 @@ func (e *env) explainRead(source *keys.Source, skips keys.Skips) {
 	}
 }
 
-// ringFlags override what topologies leave open.
+// ringFlags set the ring options that a topology does not specify.
 type ringFlags struct {
 	layout string
 	points int
@@ -132,7 +132,7 @@ func (e *env) loadTopology(path string, r ringFlags) (*topology.Topology, *hashr
 	return t, ring, err
 }
 
-// slowPoints is the size from which a ring takes seconds to build.
+// slowPoints is the number of points above which a ring takes seconds to build.
 const slowPoints = 1 << 24
 
 // buildRing builds the ring of a topology, if that fits in memory.
@@ -200,7 +200,7 @@ func (e *env) override(t *topology.Topology, r ringFlags) error {
 	return nil
 }
 
-// onceStdin refuses to read standard input for two things at once.
+// onceStdin returns an error if more than one of the inputs is standard input.
 func onceStdin(inputs ...string) error {
 	n := 0
 	for _, in := range inputs {
@@ -214,8 +214,8 @@ func onceStdin(inputs ...string) error {
 	return nil
 }
 
-// inputError gives an error of an input its exit code: 2 for input that cannot
-// be used, 5 for a file that is not there.
+// inputError attaches an exit code to an input error: 2 for invalid input, and 5
+// for a missing file.
 func inputError(name string, err error) error {
 	var spec *keys.SpecError
 	var input *keys.InputError

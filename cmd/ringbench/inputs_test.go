@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// writeFiles writes files into the current folder.
+// writeFiles writes files to the current directory.
 func writeFiles(t *testing.T, files map[string]string) {
 	t.Helper()
 	for name, text := range files {
@@ -25,8 +25,8 @@ func writeFiles(t *testing.T, files map[string]string) {
 	}
 }
 
-// Every kind of bad input gives an error that says what and where, and its exit
-// code: 2 if it cannot be used, 5 if it is not there.
+// Every kind of bad input produces an error that names the fault and its location.
+// The exit code is 2 for invalid input, and 5 for a missing file.
 func TestBadInputs(t *testing.T) {
 	const plan = "plan --from old.txt --to new.txt "
 	const replay = "replay --trace seq:n=10 --topology old.txt "
@@ -140,7 +140,7 @@ func TestBadInputs(t *testing.T) {
 	}
 }
 
-// folder lists the current folder.
+// folder lists the current directory.
 func folder(t *testing.T) string {
 	t.Helper()
 	entries, err := os.ReadDir(".")
@@ -154,9 +154,9 @@ func folder(t *testing.T) string {
 	return strings.Join(names, " ")
 }
 
-// A file that cannot be read ends every command alike: exit 2, its name once,
-// and why. One that is not there exits 5.
-func TestUnreadableFilesEndAlike(t *testing.T) {
+// Every command reports an unreadable file in the same way: exit code 2, the name
+// once, and the cause. A missing file exits with 5.
+func TestUnreadableFilesFailConsistently(t *testing.T) {
 	workFolder(t)
 	if err := os.Mkdir("folder", 0o700); err != nil {
 		t.Fatal(err)
@@ -181,7 +181,7 @@ func TestUnreadableFilesEndAlike(t *testing.T) {
 	}
 }
 
-func TestGenPacksByName(t *testing.T) {
+func TestGenCompressesByExtension(t *testing.T) {
 	workFolder(t)
 	if _, stderr, code := ringbench(t, "gen --keys accesslog:n=50 -o log.gz"); code != 0 {
 		t.Fatalf("exit %d: %s", code, stderr)
@@ -202,8 +202,7 @@ func TestGenPacksByName(t *testing.T) {
 	}
 }
 
-// A file that is being replaced must keep its old content when the new cannot
-// be made.
+// An existing output file must keep its content if gen fails.
 func TestFailedGenKeepsTheOldFile(t *testing.T) {
 	workFolder(t)
 	writeFiles(t, map[string]string{"out.txt": "precious\n", "ends.csv": "a\n\"b\nc\"\n"})
@@ -215,8 +214,8 @@ func TestFailedGenKeepsTheOldFile(t *testing.T) {
 	}
 }
 
-// Ctrl-C while input hangs or a generator runs must end the command at once,
-// with 130, and leave no file.
+// Ctrl-C during a blocked read or a running generator must stop the command
+// immediately, with exit code 130, and leave no file.
 func TestInterruptLeavesNoFile(t *testing.T) {
 	workFolder(t)
 	before := folder(t)
@@ -252,7 +251,7 @@ func TestInterruptLeavesNoFile(t *testing.T) {
 	}
 }
 
-// An error while writing the answer must not pass for success.
+// A failure to write the output must fail the command.
 func TestWriteErrorsFail(t *testing.T) {
 	workFolder(t)
 	for _, line := range []string{
@@ -266,8 +265,7 @@ func TestWriteErrorsFail(t *testing.T) {
 	}
 }
 
-// A dash is stdin where it is read, and stdout where it is written; no file is
-// called so.
+// A dash means stdin for an input and stdout for an output, never a file named "-".
 func TestDashIsStdinOrStdout(t *testing.T) {
 	workFolder(t)
 	before := folder(t)
@@ -289,7 +287,7 @@ func TestDashIsStdinOrStdout(t *testing.T) {
 	}
 }
 
-// The README of the data says how many lines of the log are damaged.
+// The data directory's README must state the correct number of malformed log lines.
 func TestReadmeCountsTheDamagedLines(t *testing.T) {
 	readme, err := os.ReadFile(filepath.Join("data", "README.md"))
 	if err != nil {
@@ -303,8 +301,8 @@ func TestReadmeCountsTheDamagedLines(t *testing.T) {
 	}
 }
 
-// Nor may the first line be lost because the second found room.
-func TestTheFirstWriteErrorCounts(t *testing.T) {
+// A failed write must be reported even if later writes succeed.
+func TestFirstWriteErrorIsReported(t *testing.T) {
 	workFolder(t)
 	var stderr bytes.Buffer
 	if code := run(strings.Fields("plan --from old.txt --to new.txt"), strings.NewReader(""), &fullOnce{}, &stderr); code != 1 {
@@ -316,7 +314,7 @@ type fullDisk struct{}
 
 func (fullDisk) Write([]byte) (int, error) { return 0, errors.New("no room") }
 
-// A fullOnce has no room for the first write.
+// A fullOnce fails only its first write.
 type fullOnce struct{ writes int }
 
 func (f *fullOnce) Write(p []byte) (int, error) {
@@ -326,7 +324,7 @@ func (f *fullOnce) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// An id or a key may hold anything; none of it may reach the terminal raw.
+// Control characters in IDs and keys must never reach the terminal unescaped.
 func TestHostileNamesAreQuoted(t *testing.T) {
 	workFolder(t)
 	const evil = "\x1b[2Jx"
@@ -355,7 +353,7 @@ func TestHostileNamesAreQuoted(t *testing.T) {
 	}
 }
 
-// The log that ships must come out of the command that its README names.
+// The command in the README must reproduce the bundled log.
 func TestReadmeCommandRemakesTheShippedLog(t *testing.T) {
 	readme, err := os.ReadFile(filepath.Join("data", "README.md"))
 	if err != nil {

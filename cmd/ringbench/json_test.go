@@ -10,7 +10,7 @@ import (
 	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
-// paths adds the fields of a JSON value, with their kinds, to found.
+// paths adds the path and type of every field in a JSON value to found.
 func paths(prefix string, v any, found map[string]bool) {
 	switch v := v.(type) {
 	case map[string]any:
@@ -31,9 +31,9 @@ func paths(prefix string, v any, found map[string]bool) {
 	}
 }
 
-// The JSON is a contract: fields are only ever added. Add to these lists, take
-// nothing away.
-func TestJSONFieldsStay(t *testing.T) {
+// The JSON output is a contract: fields may be added to these lists, but never
+// removed.
+func TestJSONFieldsAreStable(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow; other tests run the same commands")
 	tests := []struct {
 		command string

@@ -39,7 +39,7 @@ func newListCommand(e *env) *cobra.Command {
 	return cmd
 }
 
-// A listJSON is what list knows.
+// A listJSON is the JSON output of list.
 type listJSON struct {
 	Command    string          `json:"command"`
 	Version    int             `json:"version"`
@@ -72,7 +72,7 @@ type metricJSON struct {
 	Of     string `json:"of"` // the command that measures it
 }
 
-// list is the list command.
+// list runs the list command.
 func (e *env) list(what, output string) error {
 	l := listJSON{Command: "list", Version: 1}
 	if what == "" || what == "algorithms" {
@@ -159,7 +159,7 @@ func (e *env) printList(l listJSON) error {
 	return p.err
 }
 
-// indent breaks a text that begins at column 28.
+// indent wraps s as a paragraph that starts at column 28.
 func indent(s string, width int) string {
 	return strings.ReplaceAll(report.Wrap(s, max(width-28, 40)), "\n", "\n"+strings.Repeat(" ", 28))
 }

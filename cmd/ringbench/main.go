@@ -1,15 +1,16 @@
-// Command ringbench measures placements of keys on nodes, for the keys and the
-// nodes of whoever runs it: how fast they answer, how even they are, what moves
-// when the nodes change, and what all of it costs. It measures vector clocks too.
+// Command ringbench benchmarks consistent hashing algorithms on the user's own keys
+// and nodes. It measures lookup time, load balance, key movement after membership
+// changes, and cost in memory and build time. It also benchmarks vector clocks.
 //
 // Run ringbench --help for the commands and the exit codes.
 //
-// A command is in the file of its name; bench.go has what run and clock share,
-// config.go and flags.go the settings. Of the internal packages, algo has the
-// placements, keys the sources of keys, topology the nodes; measure takes the
-// numbers, result is the file that they are in, report and compare read it. plan,
-// replay and tune do the work of their commands, golden that of verify, and budget
-// holds a result against limits.
+// Each command is in the file of the same name. The code that run and clock share
+// is in bench.go, and settings are in config.go and flags.go. Among the internal
+// packages, algo provides the placements, keys the key sources, and topology the
+// nodes. Package measure takes the measurements, result defines their file format,
+// report and compare read that file, and budget checks it against limits. Packages
+// plan, replay and tune implement the commands of those names, and golden
+// implements verify.
 package main
 
 import "os"

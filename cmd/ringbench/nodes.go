@@ -10,8 +10,8 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// addTopology defines --topology, for a command that otherwise makes up its nodes from
-// the flags that it replaces.
+// addTopology defines --topology as an alternative to the flags in replaces, from
+// which the command otherwise generates its nodes.
 func addTopology(cmd *cobra.Command, path *string, replaces ...string) {
 	cmd.Flags().StringVar(path, "topology", "", "topology `file` with your nodes, instead of --"+strings.Join(replaces, ", --")+"; see plan --help")
 	// A global value is meant for replay and verify, which have no other source of nodes.

@@ -47,7 +47,7 @@ func TestRunMeasuresTheNodesOfATopology(t *testing.T) {
 	expect(t, 2, line+"--topology own.json -o own.json")
 }
 
-func TestTuneFindsTheSameForATopologyAsForItsFlags(t *testing.T) {
+func TestTuneTopologyMatchesEquivalentFlags(t *testing.T) {
 	workFolder(t)
 	writeFiles(t, map[string]string{"nodes": "node-1\nnode-2 4\nnode-3\n"})
 	const line = "tune --peak 1.3 --keys seq:n=2000 --probes 1 --max-points 256 --time 1ms --patience 0s --output json "

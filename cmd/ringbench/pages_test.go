@@ -8,8 +8,9 @@ import (
 	"testing"
 )
 
-// documented returns the arguments of the command lines on the repository's pages that call
-// this program, by where they stand: in backquotes, and in blocks at the start of a line.
+// documented returns the arguments of the ringbench commands in the documentation,
+// by location. It finds them in inline code and at the start of lines in code
+// blocks.
 func documented(t *testing.T) map[string][]string {
 	t.Helper()
 	const call = `(?:go run \./cmd/)?ringbench((?: [^` + "`" + `#|>&\n]+)?)`
@@ -39,7 +40,7 @@ func documented(t *testing.T) map[string][]string {
 	return found
 }
 
-// Who copies a command from a page must not be told that it does not exist.
+// Every command and flag that the documentation shows must exist.
 func TestPagesNameCommandsThatExist(t *testing.T) {
 	calls := documented(t)
 	if len(calls) < 6 {
@@ -55,7 +56,7 @@ func TestPagesNameCommandsThatExist(t *testing.T) {
 			continue
 		}
 		cmd.InitDefaultHelpFlag()
-		cmd.InheritedFlags() // puts them into Flags
+		cmd.InheritedFlags() // merges them into Flags
 		for _, word := range rest {
 			name, long := strings.CutPrefix(word, "--")
 			name, _, _ = strings.Cut(name, "=")

@@ -60,7 +60,7 @@ const planExample = `  printf 'a\nb\nc\n' > old.txt && printf 'a\nb\nc\nd\n' > n
   ringbench plan --from table.json --to new.txt --drain a
   cat old.txt | ringbench plan --from - --to new.txt --layout clusterluck --points 3`
 
-// A planCommand is the flags of plan.
+// A planCommand holds the flags of plan.
 type planCommand struct {
 	from, to             string
 	fromScheme, toScheme string
@@ -98,7 +98,7 @@ func newPlanCommand(e *env) *cobra.Command {
 	return cmd
 }
 
-// markRequired marks flags that the command has, so it cannot fail.
+// markRequired marks the named flags, which must exist, as required.
 func markRequired(cmd *cobra.Command, names ...string) {
 	for _, name := range names {
 		_ = cmd.MarkFlagRequired(name)
@@ -223,7 +223,7 @@ func writeJSON(w io.Writer, v any) error {
 	return enc.Encode(v)
 }
 
-// writePlan prints a plan for a person.
+// writePlan prints a plan in human-readable form.
 func writePlan(w io.Writer, p *plan.Plan, top int, seed uint64) error {
 	t := &printer{w: w}
 	t.line("%s -> %s", describeSide(p.From), describeSide(p.To))
@@ -289,8 +289,8 @@ func weightText(w int) string {
 	return fmt.Sprint(w)
 }
 
-// planFlows prints who gives to whom: as a matrix while that is readable, else
-// as a list of the largest.
+// planFlows prints the flows of keys between nodes: as a matrix if it is small, and
+// otherwise as a list of the largest flows.
 func planFlows(t *printer, p *plan.Plan, top int) {
 	if len(p.Flows) == 0 {
 		return
@@ -387,7 +387,7 @@ func checkText(p *plan.Plan, c *plan.Check) string {
 	return fmt.Sprintf("expected %s +- %s sampling error: %s", percent(c.Exact), percent(c.Bound), verdict)
 }
 
-// planVerdict says in words what follows.
+// planVerdict returns the plan's conclusion in prose.
 func planVerdict(p *plan.Plan) string {
 	if p.Moved == 0 {
 		return "Nothing moves: both topologies give every key the same owner."

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// A screen is a terminal.
+// A screen is a fake terminal.
 type screen struct{ bytes.Buffer }
 
 func (*screen) IsTerminal() bool { return true }
@@ -31,9 +31,9 @@ func (s slow) Write(p []byte) (int, error) {
 	return s.Writer.Write(p)
 }
 
-// Whatever takes over two seconds says how long it will still take, or how fast
-// it is where nobody can know how much there is.
-func TestLongWorkTellsTheTimeLeft(t *testing.T) {
+// Work that takes over two seconds shows the time remaining, or its rate if the
+// total is unknown.
+func TestLongWorkShowsTimeRemaining(t *testing.T) {
 	workFolder(t)
 	writeFiles(t, map[string]string{"long.txt": strings.Repeat("a key of the file\n", 40_000)})
 	input := strings.Repeat("a key of stdin\n", 40_000)
@@ -70,7 +70,7 @@ func TestLongWorkTellsTheTimeLeft(t *testing.T) {
 	}
 }
 
-// IsTerminal reports whether what is written to is a terminal.
+// IsTerminal reports whether the underlying writer is a terminal.
 func (s slow) IsTerminal() bool {
 	_, yes := s.Writer.(*screen)
 	return yes

@@ -43,10 +43,10 @@ const replayExample = `  printf 'a\nb\nc\n' > nodes.txt
   echo '{"at": "12h", "op": "add", "id": "d"}' > churn.ndjson
   ringbench replay --trace access --topology nodes.txt --churn churn.ndjson --csv > load.csv`
 
-// barWidth is the width of the longest bar of a table.
+// barWidth is the width of the longest bar in a table, in characters.
 const barWidth = 30
 
-// A replayCommand is the flags of replay.
+// A replayCommand holds the flags of replay.
 type replayCommand struct {
 	topology string
 	churn    string
@@ -128,7 +128,7 @@ func (e *env) replay(cmd *cobra.Command, r *replayCommand) error {
 		config.Window = (&replayCSV{out: csv.NewWriter(e.stdout), bounded: r.bounded > 0}).window
 	}
 	if config.Window != nil && cli.IsTerminal(e.stdout) {
-		progress.Done() // a bar would stand between the rows
+		progress.Done() // a progress bar would be interleaved with the rows
 	}
 	result, err := replay.Run(cmd.Context(), ring, set, config)
 	progress.Done()
@@ -159,7 +159,7 @@ func (e *env) replay(cmd *cobra.Command, r *replayCommand) error {
 	return t.err
 }
 
-// config checks the flags that replay itself reads.
+// config validates the flags and returns the configuration of the replay.
 func (r *replayCommand) config() (replay.Config, error) {
 	c := replay.Config{Bound: r.bounded, InFlight: r.inFlight, ChurnName: r.churn}
 	if r.churn == "-" {
@@ -197,7 +197,7 @@ func (e *env) loadChurn(path string) ([]replay.Event, error) {
 	return events, nil
 }
 
-// bar draws a value on a scale that ends at most.
+// bar draws value as a bar, scaled so that most has the full width.
 func bar(value, most float64) string {
 	if most <= 0 || value <= 0 {
 		return ""

@@ -9,7 +9,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/report"
 )
 
-// writeReplay prints a replay for a person.
+// writeReplay prints a replay in human-readable form.
 func writeReplay(t *printer, r *replay.Result, top int) {
 	if r.Bound > 0 {
 		t.line("bounded at %.2f with %s in flight; %s of %s were diverted from a full owner (%s)", r.Bound, plural(r.InFlight, "request"),
@@ -81,7 +81,7 @@ func replayEvents(t *printer, r *replay.Result, top int) {
 
 func ratio(part, whole int) float64 { return float64(part) / float64(max(whole, 1)) }
 
-// replayTotals lists the nodes, the busiest for their weight first.
+// replayTotals lists the nodes in descending order of load relative to weight.
 func replayTotals(t *printer, r *replay.Result, top int) {
 	totals := slices.Clone(r.Totals)
 	slices.SortStableFunc(totals, func(a, b replay.Total) int { return cmp.Compare(overFair(b), overFair(a)) })
@@ -114,7 +114,7 @@ func overFair(n replay.Total) float64 {
 	return float64(n.Load) / n.Fair
 }
 
-// replayVerdict says in words what follows.
+// replayVerdict returns the replay's conclusion in prose.
 func replayVerdict(r *replay.Result) string {
 	var worst replay.Window
 	for _, w := range r.Windows {

@@ -58,7 +58,7 @@ func newReportCommand(e *env) *cobra.Command {
 
 func reportFormats() []string { return append(report.Formats(), "html", "svg", "png") }
 
-// format finds the format from the flags.
+// format returns the output format that the flags select.
 func (r *reportCommand) format() (string, error) {
 	if r.output != "" {
 		return r.output, nil
@@ -76,7 +76,7 @@ func (r *reportCommand) format() (string, error) {
 	return format, nil
 }
 
-// report is the report command.
+// report runs the report command.
 func (e *env) report(r *reportCommand, paths []string) error {
 	format, err := r.format()
 	if err != nil {

@@ -19,8 +19,8 @@ import (
 	"github.com/clusterluck/clusterluck/internal/textfile"
 )
 
-// interruptMax is how long a command may take to end after Ctrl-C. A command
-// stuck in a read that nothing can interrupt is left behind after that.
+// interruptMax is how long a command may take to stop after Ctrl-C. A command that
+// is blocked in an uninterruptible read is then abandoned.
 const interruptMax = 300 * time.Millisecond
 
 // An env holds the streams, environment and clock that commands use.
@@ -35,10 +35,10 @@ type env struct {
 	configFile string // the path of the config file that was read, or ""
 	args       []string
 	started    bool            // flags and arguments were accepted
-	generic    map[string]bool // flags that a value for all commands has set
+	generic    map[string]bool // flags that were set by a global setting
 }
 
-// run is the whole command. It returns the exit code.
+// run runs the program and returns its exit code.
 func run(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -111,7 +111,7 @@ func (e *env) note(format string, args ...any) {
 	fmt.Fprintf(e.stderr, "ringbench: %s\n", escape.Terminal(textfile.Shorten(fmt.Sprintf(format, args...))))
 }
 
-// progress returns a progress on stderr. It draws nothing unless stderr is a
+// progress returns a progress bar on stderr. It draws nothing unless stderr is a
 // terminal and color is on.
 func (e *env) progress(what string, total int64) *cli.Progress {
 	if !cli.Color(e.stderr, e.color, e.getenv) {
@@ -129,7 +129,7 @@ const rootExample = `  ringbench run
   ringbench run -o results.json && ringbench report results.json -o report.html
   ringbench tune --nodes 12 --peak 1.05`
 
-// newRoot returns the command tree. A tree serves one command line.
+// newRoot returns the command tree. A tree can be executed only once.
 func newRoot(e *env) *cobra.Command {
 	root := &cobra.Command{
 		Use:               "ringbench",
@@ -178,8 +178,8 @@ func explainArgs(cmd *cobra.Command) {
 	}
 }
 
-// accept fills the flags from the environment and the config file and checks
-// what cobra would check only later, so that all of it exits 2.
+// accept fills in flags from the environment and the config file. It also runs the
+// checks that cobra would run later, so that every usage error exits with 2.
 func (e *env) accept(cmd *cobra.Command) error {
 	if err := needless(cmd); err != nil {
 		return err
@@ -200,7 +200,7 @@ func (e *env) accept(cmd *cobra.Command) error {
 	return nil
 }
 
-// checkCompletion makes a shell that cobra does not know an error.
+// checkCompletion makes the completion command reject an unknown shell.
 func checkCompletion(root *cobra.Command) {
 	root.InitDefaultCompletionCmd("completion")
 	for _, cmd := range root.Commands() {

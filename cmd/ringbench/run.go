@@ -87,7 +87,7 @@ func newRunCommand(e *env) *cobra.Command {
 	addTopology(cmd, &r.topology, "nodes", "weights", "zones")
 	r.benchFlags.add(cmd, 400*time.Millisecond, "lookup,balance,moved,build,memory,replicas")
 	flags.Float64Var(&r.slowdown, "slowdown", 1, "artificial slowdown factor for lookups, for testing compare")
-	_ = flags.MarkHidden("slowdown") // the flag exists
+	_ = flags.MarkHidden("slowdown") // cannot fail: the flag exists
 	checkNumbers(flags, "nodes", hashring.MaxNodes)
 	checkNumbers(flags, "points", hashring.MaxWeight)
 	checkNumbers(flags, "probes", hashring.MaxProbes)
@@ -97,7 +97,7 @@ func newRunCommand(e *env) *cobra.Command {
 	return cmd
 }
 
-// config checks the flags.
+// config validates the flags and returns the configuration to measure.
 func (r *runCommand) config() (measure.Config, error) {
 	c := measure.Config{
 		Replicas: r.replicas, Zones: r.zones, Passes: r.count, Time: r.time,
@@ -132,8 +132,8 @@ func (r *runCommand) config() (measure.Config, error) {
 	return c, nil
 }
 
-// numbers reads counts such as 1000, 1k or 1e3, each once and in ascending
-// order.
+// numbers parses counts such as 1000, 1k or 1e3, and returns them sorted and
+// deduplicated.
 func numbers(texts []string, most int64) ([]int, error) {
 	var out []int
 	for _, text := range texts {

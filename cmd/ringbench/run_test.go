@@ -16,7 +16,7 @@ import (
 	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
-// quick makes a run as short as it can be.
+// quick holds the flags for the shortest possible run.
 const quick = " --count 1 --time 1ms --patience 0s"
 
 // expect runs a command line and fails unless it exits with code.
@@ -29,7 +29,7 @@ func expect(t *testing.T, code int, line string) (stdout, stderr string) {
 	return stdout, stderr
 }
 
-// What does not depend on the machine is pinned word for word.
+// Machine-independent output must match the golden file exactly.
 func TestRunPrintsTheSameNumbersEverywhere(t *testing.T) {
 	want, err := os.ReadFile("testdata/run_exact.golden")
 	if err != nil && !*updateTranscripts {
@@ -69,8 +69,8 @@ func TestNoiseWarningComesFirst(t *testing.T) {
 	}
 }
 
-// A whole run, timed: the seed first, a row of the table for each placement, the
-// closing words last, and a file that says what was measured on what.
+// A full run prints the seed, a table row for each placement and a summary, and
+// writes a file that records the settings and the machine.
 func TestRunMeasuresAndWrites(t *testing.T) {
 	workFolder(t)
 	stdout, stderr := expect(t, 0, "run --algo ring,jump --nodes 4,8 --keys log.txt --seed 7 -o out.json"+quick+" --keys file:log.txt")
@@ -103,7 +103,7 @@ func TestRunMeasuresAndWrites(t *testing.T) {
 	}
 }
 
-// stdout is the answer only: what --output asks for and nothing else.
+// Stdout carries only the result, in the format of --output.
 func TestRunOutputFormats(t *testing.T) {
 	workFolder(t)
 	only := testenv.Size(" --only lookup", "", "")
@@ -156,7 +156,7 @@ func TestBudget(t *testing.T) {
 	if !strings.Contains(stderr, `does not measure metric "lookup"`) || strings.Contains(stdout, "nodes") {
 		t.Errorf("a budget of what is not measured: stdout %q, stderr %q", stdout, stderr)
 	}
-	// Without different weights there is no error of them.
+	// With equal weights, the run does not measure weight-error.
 	for _, weights := range []string{"", " --weights 2"} {
 		if stdout, _ := expect(t, 2, line+"weights.json"+weights); strings.Contains(stdout, "nodes") {
 			t.Errorf("a budget of weights that are all equal was found after the run:\n%s", stdout)
@@ -169,8 +169,8 @@ func TestBudget(t *testing.T) {
 	}
 }
 
-// A run takes minutes: a file that cannot be written must be found before it,
-// and the check may leave nothing behind.
+// A run takes minutes, so an unwritable output file must be detected beforehand.
+// The check must leave no file behind.
 func TestRunChecksItsFileFirst(t *testing.T) {
 	workFolder(t)
 	if err := os.Mkdir("folder", 0o700); err != nil {
@@ -189,8 +189,8 @@ func TestRunChecksItsFileFirst(t *testing.T) {
 	}
 }
 
-// If the file cannot be written after the run all the same, neither the report
-// nor the verdict of the budget may be lost.
+// If writing the file fails after the run, the report and the budget's verdict must
+// still be printed.
 func TestLateWriteErrorKeepsReportAndVerdict(t *testing.T) {
 	workFolder(t)
 	writeFiles(t, map[string]string{
@@ -226,7 +226,7 @@ func TestLateWriteErrorKeepsReportAndVerdict(t *testing.T) {
 	}
 }
 
-// A report that cannot be made must leave the one that is there.
+// A failed report must leave the existing file intact.
 func TestFailedReportKeepsTheOldOne(t *testing.T) {
 	workFolder(t)
 	writeFiles(t, map[string]string{"report.html": "old", "new.json": `{"schema": "ringbench-result/2.0"}`})

@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// A flag beats what is meant for its command, the environment before the file,
-// and that beats what is meant for all, the environment before the file.
-func TestWhereSettingsComeFrom(t *testing.T) {
+// The order of precedence is the flag, the command's environment variable, the
+// command's config section, the global environment variable, and the global config.
+func TestSettingsPrecedence(t *testing.T) {
 	workFolder(t)
 	writeFiles(t, map[string]string{"config.json": `{"seed": 1000000, "only": "memory", "run": {"only": "balance", "nodes": [3, 5], "algo": "jump"}}`})
 	base := "run --config config.json --keys seq:n=100"
@@ -39,12 +39,12 @@ func TestWhereSettingsComeFrom(t *testing.T) {
 	}
 }
 
-// A setting for all commands that serves some of them must not break the others.
-func TestSettingsForAllBreakNoCommand(t *testing.T) {
+// A global setting that is valid for only some commands must not break the others.
+func TestGlobalSettingsBreakNoCommand(t *testing.T) {
 	const tune = "tune --peak 3 --nodes 3 --keys seq:n=500 --probes 1 --max-points 16 --time 1ms --patience 0s"
 	tests := []struct {
 		name, value, line string
-		notes             bool // whether stderr says that it is not used
+		notes             bool // stderr should note that the setting is ignored
 	}{
 		{"OUTPUT", "json", "gen --keys seq:n=3", false},
 		{"OUTPUT", "html", "list keys", true},
@@ -94,9 +94,9 @@ func TestSettingsForAllBreakNoCommand(t *testing.T) {
 	}
 }
 
-// A number that cannot be used is refused in words, and every whole number may
-// be written as a size.
-func TestNumbersOfFlags(t *testing.T) {
+// An invalid number gets a readable error, and every integer flag accepts forms
+// such as 10k.
+func TestNumericFlags(t *testing.T) {
 	bad := []struct{ line, says string }{
 		{"run --count 1.5", "--count 1.5: not a whole number; use a form such as 1000"},
 		{"run --count many", `--count "many": not a whole number; use a form such as 1000`},
@@ -128,8 +128,9 @@ func TestNumbersOfFlags(t *testing.T) {
 	}
 }
 
-// --output is the format wherever there is one; the short forms say the same.
-func TestOutputIsTheFormat(t *testing.T) {
+// --output selects the format in every command, and agrees with shorthands such as
+// --json.
+func TestOutputFlagSelectsFormat(t *testing.T) {
 	workFolder(t)
 	expect(t, 0, "verify --write short.json --keys seq:n=3 --topology old.txt")
 	for _, tt := range []struct{ line, short string }{

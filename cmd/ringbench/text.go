@@ -15,7 +15,7 @@ import (
 	"github.com/clusterluck/clusterluck/internal/escape"
 )
 
-// keyWidth is the widest that a key is shown in a table.
+// keyWidth is the maximum width of a key in a table, in characters.
 const keyWidth = 48
 
 // A printer writes lines until one fails, and keeps that error.
@@ -30,8 +30,8 @@ func (p *printer) line(format string, args ...any) {
 	}
 }
 
-// table writes rows under aligned columns; align has an l or an r for each. An
-// id that would steer the terminal is quoted.
+// table writes rows in aligned columns; align has an l or an r for each column.
+// Cells with control characters are quoted.
 func (p *printer) table(rows [][]string, align string) {
 	for _, row := range rows {
 		for i, cell := range row {
@@ -45,14 +45,15 @@ func (p *printer) table(rows [][]string, align string) {
 	}
 }
 
-// more says how many things a list left out.
+// more prints the number of items that were omitted from a list, if any.
 func (p *printer) more(n int, what, rest string) {
 	if n > 0 {
 		p.line("... and %s more%s; --json lists all", plural(n, what), rest)
 	}
 }
 
-// percent prints a share with two decimals, and more where two would hide it.
+// percent formats a fraction as a percentage with two decimals, or with more if it
+// would round to zero.
 func percent(share float64) string {
 	if share > 0 && share < 0.00005 {
 		return strconv.FormatFloat(100*share, 'g', 2, 64) + " %"
@@ -88,7 +89,8 @@ func keyText(key string) string {
 	return key
 }
 
-// describeKeys says what the keys are; seed is nil unless they depend on it.
+// describeKeys describes a key set in one line. Seed is nil unless the keys depend
+// on it.
 func describeKeys(source, format string, seed *uint64, total, distinct int) string {
 	if format != "" {
 		source += " (" + format + ")"
@@ -99,7 +101,7 @@ func describeKeys(source, format string, seed *uint64, total, distinct int) stri
 	return fmt.Sprintf("%s: %s, %s distinct", source, plural(total, "key"), report.Group(distinct))
 }
 
-// byChange orders nodes by how much their share changes, the most first.
+// byChange sorts nodes by the change in their share, largest first.
 func byChange(nodes []plan.Node) []plan.Node {
 	nodes = slices.Clone(nodes)
 	slices.SortStableFunc(nodes, func(a, b plan.Node) int {
@@ -108,7 +110,7 @@ func byChange(nodes []plan.Node) []plan.Node {
 	return nodes
 }
 
-// flowEnds returns the nodes that give and those that get, each in id order.
+// flowEnds returns the source and destination nodes of flows, each in ID order.
 func flowEnds(flows []plan.Flow) (froms, tos []string) {
 	for _, f := range flows {
 		froms = append(froms, f.From)

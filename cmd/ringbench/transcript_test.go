@@ -11,12 +11,12 @@ import (
 	"testing"
 )
 
-// updateTranscripts rewrites testdata/transcripts with what the commands print
-// now. Read the difference before you commit it.
+// updateTranscripts rewrites testdata/transcripts with the current output. Review
+// the diff before committing it.
 var updateTranscripts = flag.Bool("update-transcripts", false, "rewrite testdata/transcripts")
 
-// workFolder changes to a new folder that holds the files of testdata/in, and
-// keeps the environment of the user out.
+// workFolder changes to a temporary directory with the files of testdata/in, and
+// isolates the test from the user's environment.
 func workFolder(t *testing.T) {
 	t.Helper()
 	dir := t.TempDir()
@@ -50,8 +50,8 @@ func ringbench(t *testing.T, line string) (stdout, stderr string, code int) {
 	return out.String(), errs.String(), code
 }
 
-// transcript runs the commands of a transcript and writes down what they print:
-// what goes to stderr is marked with "! ", an exit code other than 0 is noted.
+// transcript runs the commands of a transcript and records their output. It
+// prefixes stderr lines with "! ", and notes nonzero exit codes.
 func transcript(t *testing.T, text string) string {
 	t.Helper()
 	var b strings.Builder
@@ -73,7 +73,7 @@ func transcript(t *testing.T, text string) string {
 	return b.String()
 }
 
-// What the commands print is their contract: it is pinned word for word.
+// The output of the commands is a contract, and must match the transcripts exactly.
 func TestTranscripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/transcripts/*.txt")
 	if err != nil || len(files) == 0 {

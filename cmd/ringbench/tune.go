@@ -40,10 +40,10 @@ const tuneExample = `  ringbench tune --nodes 12 --peak 1.1
   ringbench tune --nodes 6 --weights 1,2,4 --peak 1.1 --keys uuid:n=1e5
   ringbench tune --topology nodes.txt --peak 1.5`
 
-// pointsAll bounds the points of one ring that tune builds.
+// pointsAll limits the total number of points in a ring that tune builds.
 const pointsAll = 1 << 23
 
-// A tuneCommand is the flags of tune.
+// A tuneCommand holds the flags of tune.
 type tuneCommand struct {
 	nodes    string
 	topology string
@@ -55,7 +55,7 @@ type tuneCommand struct {
 	prefer   string
 	output   string
 
-	time     time.Duration // of each candidate
+	time     time.Duration // measuring time per candidate
 	patience time.Duration
 }
 
@@ -79,7 +79,7 @@ func newTuneCommand(e *env) *cobra.Command {
 	flags.StringVar(&t.prefer, "prefer", "time", "cost to minimize: time or memory")
 	flags.DurationVar(&t.patience, "patience", 5*time.Second, "maximum extra measuring time when the machine is busy")
 	flags.DurationVar(&t.time, "time", 400*time.Millisecond, "measuring time per candidate, for testing tune")
-	_ = flags.MarkHidden("time") // the flag is there
+	_ = flags.MarkHidden("time") // cannot fail: the flag exists
 	annotate(cmd, annotateOwn, "yes", "time")
 	flags.StringVar(&t.output, "output", "table", "output format: table or json")
 	checkNumber(flags, "nodes", hashring.MaxNodes)
@@ -95,8 +95,8 @@ func newTuneCommand(e *env) *cobra.Command {
 	return cmd
 }
 
-// tuneConfig checks the flags and reads the topology. It also returns the part of the
-// configuration for measuring the candidates that describes the nodes.
+// tuneConfig validates the flags and reads the topology. It also returns a partial
+// measure.Config that describes the same nodes, for measuring the candidates.
 func (e *env) tuneConfig(t *tuneCommand) (c tune.Config, mc measure.Config, err error) {
 	c.Peak = t.peak
 	points, err := numbers([]string{t.points}, hashring.MaxWeight)
@@ -142,7 +142,7 @@ func (e *env) tuneNodes(t *tuneCommand, mc *measure.Config) ([]hashring.Node, er
 	return nodes, nil
 }
 
-// mostPoints returns the largest --max-points that changes anything for nodes.
+// mostPoints returns the largest --max-points that has an effect for nodes.
 func mostPoints(nodes []hashring.Node) int {
 	weight := 0
 	for _, n := range nodes {
@@ -161,13 +161,13 @@ type tuned struct {
 	Busy   bool    `json:"lookup_busy"` // too few undisturbed batches
 }
 
-// A tuneReport is the answer of tune as JSON.
+// A tuneReport is the JSON output of tune.
 type tuneReport struct {
 	Command    string   `json:"command"`
 	Version    int      `json:"version"`
 	Seed       uint64   `json:"seed"`
 	Nodes      int      `json:"nodes"`
-	Peak       float64  `json:"peak"` // x mean; less is better
+	Peak       float64  `json:"peak"` // a multiple of the mean load; lower is better
 	Keys       string   `json:"keys"`
 	Chance     float64  `json:"chance"`
 	Hottest    float64  `json:"hottest"`
@@ -197,7 +197,7 @@ func tuneUnits() map[string]string {
 	}
 }
 
-// tune is the tune command.
+// tune runs the tune command.
 func (e *env) tune(ctx context.Context, t *tuneCommand) error {
 	c, nodes, err := e.tuneConfig(t)
 	if err != nil {
@@ -247,7 +247,7 @@ func tooLarge(err error) error {
 	return err
 }
 
-// price measures what the candidates cost, side by side.
+// price measures the lookup time and memory of all candidates in one run.
 func (e *env) price(ctx context.Context, t *tuneCommand, c tune.Config, nodes measure.Config, found *tune.Result, rep *tuneReport) error {
 	if len(found.Candidates) == 0 {
 		rep.Candidates = []tuned{}
@@ -295,11 +295,12 @@ func (e *env) price(ctx context.Context, t *tuneCommand, c tune.Config, nodes me
 	return nil
 }
 
-// alike is how many times the least lookup time another may take for memory to decide.
+// alike is the factor within which a lookup time ties with the fastest, so that
+// memory decides.
 const alike = 1.05
 
-// choose names the cheapest candidate that reaches the target and says what
-// follows.
+// choose selects the cheapest candidate that reaches the target, and writes the
+// conclusion.
 func (rep *tuneReport) choose(prefer string) {
 	fastest := math.Inf(1)
 	for i := range rep.Candidates {
@@ -358,7 +359,7 @@ func (rep *tuneReport) words(prefer string) []string {
 	return out
 }
 
-// printTune prints the answer for a person.
+// printTune prints the report in human-readable form.
 func (e *env) printTune(t *tuneCommand, rep *tuneReport) error {
 	p := &printer{w: e.stdout}
 	p.line("keys      %s", rep.Keys)

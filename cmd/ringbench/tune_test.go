@@ -8,7 +8,8 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/tune"
 )
 
-// Memory decides among lookups about as fast as the fastest, not as the one before.
+// Memory breaks the tie among candidates that are about as fast as the fastest one.
+// Ties do not chain from one candidate to the next.
 func TestTuneChoosesTheCheapest(t *testing.T) {
 	ring := func(lookup, bytes float64) tuned {
 		return tuned{Candidate: tune.Candidate{Reached: true}, Lookup: lookup, Bytes: bytes}
@@ -37,7 +38,7 @@ func TestTuneChoosesTheCheapest(t *testing.T) {
 	}
 }
 
-// A time that was measured among other work must not pass for a sound one.
+// A timing from a busy machine must be marked as unreliable.
 func TestTuneMarksDisturbedTimes(t *testing.T) {
 	var out bytes.Buffer
 	e := &env{stdout: &out}
@@ -57,8 +58,8 @@ func TestTuneMarksDisturbedTimes(t *testing.T) {
 	}
 }
 
-// Tune advises more points only where it would try them.
-func TestTuneAdvisesMorePointsWhereThereCanBe(t *testing.T) {
+// Tune suggests a larger --max-points only if that would have an effect.
+func TestTuneAdvisesMorePointsOnlyIfUsable(t *testing.T) {
 	tests := []struct {
 		name  string
 		flags tuneCommand

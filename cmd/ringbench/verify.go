@@ -29,7 +29,7 @@ const verifyExample = `  printf 'a\nb\nc 2\n' > nodes.txt
   ringbench verify --write golden.json --keys words --topology nodes.txt
   ringbench verify golden.json`
 
-// A verifyCommand is the flags of verify.
+// A verifyCommand holds the flags of verify.
 type verifyCommand struct {
 	file     string
 	write    string

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// A golden file whose owners were taken out would hold with any ring.
+// A golden file without owners would verify against any ring.
 func TestVerifyRefusesAFileWithoutOwners(t *testing.T) {
 	workFolder(t)
 	expect(t, 0, "verify --write golden.json --keys seq:n=3 --topology three.json --rf 2")

@@ -1,6 +1,6 @@
-// Package data holds the real input that ships with ringbench, so that it runs
-// on real keys from anywhere: a word list and an access log. README.md beside
-// it says where both come from and under which licence.
+// Package data embeds the input that ships with ringbench, a word list and an
+// access log, so that it has realistic keys wherever it runs. README.md in this
+// directory gives their origins and licenses.
 //
 // The package keeps no state; every call returns a new reader.
 package data
@@ -18,7 +18,7 @@ var words string
 //go:embed access.log.gz
 var access string
 
-// Words returns the word list: one English word a line, sorted.
+// Words returns the word list: one English word per line, sorted.
 func Words() (io.Reader, error) { return gzip.NewReader(strings.NewReader(words)) }
 
 // Access returns the access log, in the combined format.

@@ -27,7 +27,7 @@ func lines(t *testing.T, open func() (io.Reader, error)) []string {
 	return all
 }
 
-func TestShippedSizesAreAsTheReadmeSays(t *testing.T) {
+func TestBundledSizesMatchReadme(t *testing.T) {
 	if got := len(lines(t, data.Words)); got != 104_334 {
 		t.Errorf("the word list has %d words, README.md says 104,334", got)
 	}
@@ -36,7 +36,7 @@ func TestShippedSizesAreAsTheReadmeSays(t *testing.T) {
 	}
 }
 
-// The licence of the word list asks that its notice goes with it.
+// The word list's license requires its notice to be distributed with it.
 func TestWordListShipsItsCopyright(t *testing.T) {
 	notice, err := os.ReadFile("words.COPYRIGHT")
 	if err != nil {

@@ -1,17 +1,16 @@
-// Package accesslog makes an access log of a web shop that does not exist, in
-// the combined format of Apache and nginx.
+// Package accesslog generates the access log of a fictional web shop, in the
+// combined format of Apache and nginx.
 //
-// The log has the shape of a real one, as far as the placement of keys goes: a
-// few paths take most requests (the weight of a page is 1/rank), visitors come
-// in sessions and fetch a page's images with it, traffic follows the hour, two
-// crawlers walk everything evenly, a scanner asks for what is not there, some
-// clients have IPv6 addresses, and about one line in 700 is damaged the way
-// real ones are. All addresses are from ranges reserved for documentation and
-// benchmarks, so that none is anybody's.
+// The log is realistic in the ways that affect key placement. A few paths receive
+// most requests (a page's weight is 1/rank), visitors browse in sessions and fetch
+// each page's images, and traffic varies by hour. Two crawlers visit all pages
+// evenly, a scanner requests missing paths, some clients use IPv6, and about one
+// line in 700 is malformed. All addresses come from ranges reserved for
+// documentation and benchmarks.
 //
-// The same [Config] gives the same bytes on every platform and with every
-// version of Go: only integers are computed with, and PCG is fixed by its
-// definition. The package keeps no state.
+// The same [Config] produces the same bytes on every platform and Go version,
+// because the generator uses only integer arithmetic and PCG's output is fully
+// specified. The package keeps no state.
 package accesslog
 
 import (
@@ -24,22 +23,22 @@ import (
 )
 
 const (
-	// DefaultLines is the number of lines of the log that ships.
+	// DefaultLines is the number of lines in the bundled log.
 	DefaultLines = 45_000
 	// MaxLines is the largest number of lines of a log.
 	MaxLines = 100_000_000
 )
 
-// damage is how many lines there are to one damaged line.
+// On average, one line in damage is malformed.
 const damage = 700
 
-// Config says which log to make.
+// Config specifies the log to generate.
 type Config struct {
 	Lines int // 0 means [DefaultLines]
 	Seed  uint64
 }
 
-// Write writes a log. It returns the error of w, or one about the config.
+// Write writes a log to w. It returns an error if c is invalid or a write fails.
 func Write(w io.Writer, c Config) error {
 	if c.Lines == 0 {
 		c.Lines = DefaultLines
@@ -57,7 +56,7 @@ func Write(w io.Writer, c Config) error {
 	return b.Flush()
 }
 
-// A log is a log being made, one second of traffic at a time.
+// A log generates an access log, one second of traffic at a time.
 type log struct {
 	r        *rand.PCG
 	w        *bufio.Writer
@@ -82,14 +81,14 @@ func newLog(c Config, w *bufio.Writer) *log {
 	return g
 }
 
-// below draws from 0 to n-1.
+// below returns a random number in [0, n).
 func (g *log) below(n int) int {
 	hi, _ := bits.Mul64(g.r.Uint64(), uint64(n))
 	return int(hi)
 }
 
-// busy is the chance, in thousandths, that a session begins in a second, by
-// the hour of the day.
+// busy returns the probability, in thousandths, that a session starts in any one
+// second of the given hour.
 func busy(hour int) int {
 	return [24]int{14, 10, 7, 6, 5, 7, 12, 21, 31, 39, 44, 45, 44, 42, 44, 44, 44, 41, 42, 46, 50, 44, 33, 22}[hour]
 }
@@ -119,7 +118,7 @@ func (g *log) second() error {
 	return nil
 }
 
-// A request is one line of the log but for the client and the time.
+// A request holds the fields of a log line, except for the client and the time.
 type request struct {
 	method, uri string
 	status      int
@@ -127,7 +126,7 @@ type request struct {
 	referer     string
 }
 
-// emit writes the line of a request, and now and then a damaged one after it.
+// emit writes the line for a request, occasionally followed by a malformed line.
 func (g *log) emit(s *session, q request) error {
 	if g.left == 0 {
 		return nil
@@ -157,8 +156,8 @@ func (g *log) emit(s *session, q request) error {
 
 func (g *log) stamp() string { return g.now.Format("02/Jan/2006:15:04:05 -0700") }
 
-// damaged writes a line that holds no request: what servers log when a client
-// speaks TLS to a plain port or says nothing, or when a disk was full.
+// damaged writes a line without a valid request, as servers do when a client sends
+// TLS to a plaintext port or sends nothing, or when the disk is full.
 func (g *log) damaged(s *session) error {
 	g.left--
 	var err error

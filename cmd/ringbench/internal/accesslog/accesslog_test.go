@@ -20,9 +20,9 @@ func generate(t *testing.T, c accesslog.Config) string {
 	return b.String()
 }
 
-// The shipped log must be what the generator makes, or nobody could make it
-// again. The packed bytes may differ by compressor, the text may not.
-func TestShippedLogIsWhatTheGeneratorMakes(t *testing.T) {
+// The generator must reproduce the bundled log. Only the text is compared, because
+// the compressed bytes depend on the compressor.
+func TestGeneratorReproducesBundledLog(t *testing.T) {
 	r, err := data.Access()
 	if err != nil {
 		t.Fatal(err)
@@ -65,7 +65,7 @@ func TestLogHasTheLinesAskedFor(t *testing.T) {
 	}
 }
 
-// Nobody's address may be in the log, so that it can be shipped.
+// The log is distributed, so it must contain no real address.
 func TestLogHoldsReservedAddressesOnly(t *testing.T) {
 	for line := range strings.Lines(generate(t, accesslog.Config{Lines: 20_000, Seed: 2})) {
 		host, _, _ := strings.Cut(line, " ")

@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// A session is one client and what it is about to do.
+// A session is the state of one client.
 type session struct {
 	host, user, agent string
-	next              time.Time // when it acts again
+	next              time.Time // time of the next action
 	left              int       // pages still to see, or probes to send
-	last              string    // the page it is on
+	last              string    // the current page
 	crawl             int       // a crawler's next page plus 1; 0 for others
 	pause             int       // seconds between a crawler's pages
 	scan              bool
@@ -38,17 +38,17 @@ var probes = [...]string{
 
 var users = [...]string{"ada", "grace", "barbara", "edsger", "tony", "leslie", "niklaus", "dana"}
 
-// visitor begins the session of a person.
+// visitor starts the session of a human visitor.
 func (g *log) visitor() *session {
 	s := &session{next: g.now, left: 1 + g.below(4)}
 	if g.below(5) == 0 {
-		s.left += g.below(14) // some stay
+		s.left += g.below(14) // some visits are long
 	}
 	s.host = fmt.Sprintf("198.%d.%d.%d", 18+g.below(2), g.below(64), 1+g.below(254))
 	if g.below(7) == 0 {
 		s.host = fmt.Sprintf("2001:db8:%x:%x::%x", g.below(64), g.below(256), 1+g.below(4096))
 	}
-	// Early agents are the common ones: the lower of two draws.
+	// Taking the lower of two draws makes the first agents the most common.
 	s.agent = agents[min(g.below(len(agents)), g.below(len(agents)))]
 	if g.below(25) == 0 {
 		s.user = users[g.below(len(users))]
@@ -56,7 +56,7 @@ func (g *log) visitor() *session {
 	return s
 }
 
-// scanner begins a burst of requests for things that are not there.
+// scanner starts a burst of requests for paths that do not exist.
 func (g *log) scanner() *session {
 	return &session{
 		host: fmt.Sprintf("203.0.113.%d", 1+g.below(254)), agent: "Mozilla/5.0 zgrab/0.x",
@@ -64,7 +64,7 @@ func (g *log) scanner() *session {
 	}
 }
 
-// turn lets a session act once.
+// turn performs the next action of a session.
 func (g *log) turn(s *session) error {
 	switch {
 	case s.crawl > 0:
@@ -85,7 +85,7 @@ func (g *log) crawl(s *session) error {
 	return g.emit(s, request{method: "GET", uri: p.path, status: 200, size: p.size})
 }
 
-// view shows a page to a person: the page, then what it needs.
+// view logs a visitor's request for a page, and then those for its assets.
 func (g *log) view(s *session) error {
 	first := s.last == ""
 	s.left--
@@ -119,7 +119,7 @@ func (g *log) view(s *session) error {
 	return g.extras(s, p)
 }
 
-// extras fetches a page's pictures and calls its API.
+// extras logs the image and API requests of a product page.
 func (g *log) extras(s *session, p page) error {
 	if p.id == 0 {
 		return nil

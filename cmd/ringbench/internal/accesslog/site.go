@@ -5,22 +5,22 @@ import (
 	"sort"
 )
 
-// A page is what a visitor can look at.
+// A page is one page of the shop.
 type page struct {
 	path   string
 	size   int
-	id     int // of a product; 0 for none
-	images int // of a product
+	id     int // product ID, or 0
+	images int // number of product images
 }
 
-// A site is the pages of the shop, the most popular first.
+// A site holds the pages of the shop, the most popular first.
 type site struct {
 	pages []page
 	until []int // until[i] is the sum of the weights of pages 0 to i
 }
 
-// weightOne is the weight of the first page; that of the page of rank k is
-// weightOne / k, so that popularity follows Zipf's law with s = 1.
+// weightOne is the weight of the first page. The page of rank k has weight
+// weightOne / k, so popularity follows Zipf's law with s = 1.
 const weightOne = 1 << 30
 
 var assets = [...]page{
@@ -47,7 +47,8 @@ const (
 	posts    = 120
 )
 
-// newSite makes the pages and shuffles all but the few that every shop has.
+// newSite creates the pages and shuffles them, except for the fixed ones such as
+// /login.
 func newSite(below func(int) int) *site {
 	s := &site{}
 	for i, path := range []string{"/", "/new", "/sale", "/login", "/cart", "/about", "/help", "/terms"} {
@@ -77,13 +78,13 @@ func newSite(below func(int) int) *site {
 	return s
 }
 
-// pick draws a page by its popularity.
+// pick returns a random page, weighted by popularity.
 func (s *site) pick(below func(int) int) page {
 	at := below(s.until[len(s.until)-1])
 	return s.pages[sort.SearchInts(s.until, at+1)]
 }
 
-// word draws what somebody searches for.
+// word returns a random search query.
 func (s *site) word(below func(int) int) string {
 	return adjectives[min(below(len(adjectives)), below(len(adjectives)))] + "+" + nouns[min(below(len(nouns)), below(len(nouns)))]
 }

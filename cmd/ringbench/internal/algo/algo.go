@@ -1,10 +1,9 @@
-// Package algo is the registry of placements that ringbench measures. Each
-// entry says when to use the algorithm and what it cannot do, and makes
-// placements that all answer the same questions, so that they can be measured
-// side by side.
+// Package algo is the registry of the placement algorithms that ringbench measures.
+// Each entry describes an algorithm's uses and limits, and builds placements with a
+// common interface, so that algorithms can be compared.
 //
-// All algorithms come from hashring and hashring/compat. A [Placement] may be read
-// by many goroutines at once, and changed by one while no other uses it.
+// All algorithms come from hashring and hashring/compat. A [Placement] is safe for
+// concurrent reads, but a change requires exclusive access.
 package algo
 
 import (
@@ -20,16 +19,17 @@ import (
 // ErrCannot reports a change that an algorithm cannot make.
 var ErrCannot = errors.New("not supported by this algorithm")
 
-// A Setting is what may be tuned about an algorithm. Zero means that the
-// algorithm has no such setting.
+// A Setting holds the tunable parameters of an algorithm. Zero means that the
+// algorithm has no such parameter.
 type Setting struct {
 	Points int `json:"points"` // points per unit of weight on the ring
-	Probes int `json:"probes"` // points tried for a key
+	Probes int `json:"probes"` // probes per lookup
 	// Replicas is the length of the preference lists that a partition table stores.
 	Replicas int `json:"-"`
 }
 
-// A Removal says which nodes an algorithm can lose without moving other keys.
+// A Removal specifies which nodes an algorithm can remove without moving other
+// keys.
 type Removal string
 
 // The kinds of removal.
@@ -50,11 +50,11 @@ type Algorithm struct {
 	Points   bool // takes Setting.Points
 	Probes   bool // takes Setting.Probes
 	Weights  bool
-	Unequal  bool    // gives nodes of equal weights 1,2,3 in turn
+	Unequal  bool    // replaces equal weights with 1, 2, 3 in rotation
 	Replicas bool    // has preference lists
 	Zones    bool    // spreads replicas over zones
 	Arcs     bool    // nodes own arcs whose length is known exactly
-	Removal  Removal // which nodes it can lose
+	Removal  Removal // which nodes can be removed
 	Moves    bool    // the owner of a key depends on the nodes alone
 
 	linear      bool    // a lookup is O(nodes)
@@ -67,19 +67,19 @@ type Algorithm struct {
 
 // A Placement assigns keys to nodes.
 type Placement interface {
-	// Owner returns the id of the node of a key, "" if there is no node.
+	// Owner returns the ID of the node that owns key, or "" if there are no nodes.
 	Owner(key string) string
-	// Lookup finds the owner of every key. It is what a timed loop calls; the
-	// sum it returns keeps the compiler from leaving the work out.
+	// Lookup looks up the owner of every key, for timed loops. It returns a sum that
+	// keeps the compiler from optimizing the work away.
 	Lookup(keys []string) int
 	// Nodes returns the nodes in the order in which they were added.
 	Nodes() []hashring.Node
-	// Clone returns a placement that changes apart from this one.
+	// Clone returns an independent copy.
 	Clone() (Placement, error)
 	// Add adds a node.
 	Add(n hashring.Node) error
-	// Remove removes a node. Its error wraps ErrCannot if the algorithm can
-	// only remove others.
+	// Remove removes a node. The error wraps ErrCannot if the algorithm cannot remove
+	// that particular node.
 	Remove(id string) error
 	// Reweight changes the weight of a node.
 	Reweight(id string, weight int) error
@@ -91,7 +91,7 @@ type Placement interface {
 type Replicator interface {
 	// AppendOwners appends n distinct nodes for a key, its owner first.
 	AppendOwners(dst []string, key string, n int) []string
-	// Top finds the first n nodes of every key, as Lookup does the first.
+	// Top is like Lookup, but finds the first n nodes of every key.
 	Top(keys []string, n int) int
 }
 
@@ -138,8 +138,8 @@ func (a *Algorithm) New(nodes []hashring.Node, s Setting) (Placement, error) {
 	return p, nil
 }
 
-// Settings returns every setting of a that the lists of points and probes ask
-// for. An algorithm without a setting ignores its list.
+// Settings returns every combination of points and probes. If a lacks one of the
+// two parameters, that list is ignored.
 func (a *Algorithm) Settings(points, probes []int) []Setting {
 	if !a.Points {
 		points = []int{a.fixed.Points}
@@ -167,8 +167,8 @@ func All() []*Algorithm {
 // Known returns [All] followed by [Schemes].
 func Known() []*Algorithm { return append(All(), Schemes()...) }
 
-// Parse returns the algorithms of a list of names separated by commas, or [All]
-// for "all". The error names the known ones.
+// Parse returns the algorithms in a comma-separated list of names, or [All] for
+// "all". The error lists the known names.
 func Parse(list string) ([]*Algorithm, error) {
 	if list == "all" {
 		return All(), nil

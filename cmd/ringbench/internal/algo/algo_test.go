@@ -28,7 +28,7 @@ func keys(n int) []string {
 	return out
 }
 
-// each runs a test for a placement of every algorithm on 12 nodes.
+// each runs test on a 12-node placement of every algorithm.
 func each(t *testing.T, test func(t *testing.T, a *algo.Algorithm, p algo.Placement)) {
 	for _, a := range algo.Known() {
 		t.Run(a.Name, func(t *testing.T) {
@@ -57,7 +57,7 @@ func ids(p algo.Placement) []string {
 	return out
 }
 
-func TestEveryAlgorithmSaysWhatItIsFor(t *testing.T) {
+func TestEveryAlgorithmIsDescribed(t *testing.T) {
 	seen := map[string]bool{}
 	for _, a := range algo.Known() {
 		if seen[a.Name] {
@@ -70,9 +70,9 @@ func TestEveryAlgorithmSaysWhatItIsFor(t *testing.T) {
 	}
 }
 
-// A name that is listed but owns nothing, or owns what is not listed, would
-// spoil every balance.
-func TestOwnersAreNodesAndAllOwn(t *testing.T) {
+// Balance metrics are valid only if every owner is a listed node, and every node
+// owns keys.
+func TestOwnersAreExactlyTheNodes(t *testing.T) {
 	each(t, func(t *testing.T, a *algo.Algorithm, p algo.Placement) {
 		want := make(map[string]int)
 		for _, id := range ids(p) {
@@ -107,7 +107,7 @@ func TestLookupFindsTheOwners(t *testing.T) {
 			byLength += len(id)
 		}
 		if a.Name == "bounded" {
-			return // Owner leaves its load behind, which changes what Lookup finds
+			return // Owner keeps its leases, which changes the results of Lookup
 		}
 		if got := p.Lookup(list); got != byIndex && got != byLength {
 			t.Errorf("Lookup = %d, want the sum of indexes %d or of lengths %d", got, byIndex, byLength)
@@ -115,10 +115,10 @@ func TestLookupFindsTheOwners(t *testing.T) {
 	})
 }
 
-func TestCloneChangesApart(t *testing.T) {
+func TestCloneIsIndependent(t *testing.T) {
 	each(t, func(t *testing.T, a *algo.Algorithm, p algo.Placement) {
 		if !a.Moves {
-			return // its owners depend on its load, which a clone begins without
+			return // owners depend on the load, which a clone does not inherit
 		}
 		list := keys(2000)
 		before := owners(p, list)
@@ -147,7 +147,8 @@ func TestCloneChangesApart(t *testing.T) {
 	})
 }
 
-// All except maglev, partition and ringhash promise, at this size, that no key moves between nodes that stay.
+// At this size, all algorithms except maglev, partition and ringhash guarantee that
+// no key moves between unchanged nodes.
 func TestChangesMoveNoKeyNeedlessly(t *testing.T) {
 	each(t, func(t *testing.T, a *algo.Algorithm, p algo.Placement) {
 		if !a.Moves {
@@ -196,9 +197,9 @@ func clone(t *testing.T, p algo.Placement) algo.Placement {
 	return c
 }
 
-// What an algorithm says it cannot do must be an error, and what it says it can
-// must work, or its numbers would be of something else.
-func TestAbilitiesAreTrue(t *testing.T) {
+// Each algorithm must support exactly the operations that it declares, and return
+// an error for the others.
+func TestDeclaredCapabilities(t *testing.T) {
 	each(t, func(t *testing.T, a *algo.Algorithm, p algo.Placement) {
 		err := clone(t, p).Reweight("n3", 5)
 		if a.Weights && err != nil || !a.Weights && !errors.Is(err, algo.ErrCannot) {
@@ -247,8 +248,8 @@ func btoi(b bool) int {
 	return 0
 }
 
-// Memory is compared between results, so it must be the same every time and
-// grow with the nodes.
+// Results compare memory exactly, so it must be deterministic. It must also grow
+// with the number of nodes.
 func TestBytesAreReproducible(t *testing.T) {
 	for _, a := range algo.All() {
 		s := a.Settings([]int{40}, []int{1})[0]
@@ -295,7 +296,7 @@ func TestParse(t *testing.T) {
 	}
 }
 
-// What cannot be built is an error that names the algorithm.
+// A build error names the algorithm.
 func TestNewNamesTheAlgorithm(t *testing.T) {
 	list, err := algo.Parse("ring")
 	if err != nil {

@@ -7,11 +7,12 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// An indexed placement finds the index of a node in its list. It is made anew
-// for every change, which is what its algorithm costs to change.
+// An indexed placement adapts an algorithm that maps a key to an index into the
+// list of nodes. Every change rebuilds it, which is the real cost of a change in
+// such an algorithm.
 type indexed struct {
 	nodes   []hashring.Node
-	hash    *hashring.Snapshot // of an empty ring: the hash that a ring uses
+	hash    *hashring.Snapshot // an empty ring, used only for its hash function
 	place   hashring.Placement
 	remake  func(nodes []hashring.Node) (hashring.Placement, error)
 	lookup  func(p hashring.Placement, hash *hashring.Snapshot, keys []string) int
@@ -26,7 +27,7 @@ type locator interface {
 	comparable
 }
 
-// newIndexed makes an indexed placement of an algorithm that remake makes.
+// newIndexed returns an indexed placement that remake builds and rebuilds.
 func newIndexed[P locator](nodes []hashring.Node, removal Removal, weights bool,
 	remake func(nodes []hashring.Node) (P, error),
 ) (*indexed, error) {
@@ -50,7 +51,7 @@ func newIndexed[P locator](nodes []hashring.Node, removal Removal, weights bool,
 	return x, x.build(x.nodes)
 }
 
-// build replaces the list of nodes and the placement, or neither.
+// build replaces the nodes and the placement. On error, both are unchanged.
 func (x *indexed) build(nodes []hashring.Node) error {
 	place, err := x.remake(nodes)
 	if err != nil {

@@ -81,7 +81,8 @@ func maglev() *Algorithm {
 	}
 }
 
-// multiProbes is the number of probes of its paper, for a peak of about 1.05.
+// multiProbes is the number of probes that the paper uses, for a peak load of about
+// 1.05.
 const multiProbes = 21
 
 func multiProbe() *Algorithm {
@@ -113,7 +114,7 @@ func bounded() *Algorithm {
 // bound is the load factor of the bounded ring.
 const bound = 1.25
 
-// A boundedPlacement acquires and releases once a lookup.
+// A boundedPlacement acquires and releases one lease per lookup.
 type boundedPlacement struct {
 	*ringPlacement
 	bounded *hashring.Bounded
@@ -135,7 +136,7 @@ func (p *ringPlacement) bound() (*boundedPlacement, error) {
 	return &boundedPlacement{ringPlacement: p, bounded: b}, nil
 }
 
-// Owner puts the key on a node and leaves it there.
+// Owner acquires a lease for key and never releases it, so load accumulates.
 func (p *boundedPlacement) Owner(key string) string {
 	lease, _ := p.bounded.Acquire(key) // "" on an empty ring
 	return lease.Node
@@ -158,7 +159,7 @@ func (p *boundedPlacement) Clone() (Placement, error) {
 }
 
 func (p *boundedPlacement) Bytes() int {
-	// A padded counter a node, and its entry in two maps.
+	// Each node has a padded counter and an entry in two maps.
 	return p.ringPlacement.Bytes() + p.snap.Len()*(64+2*32)
 }
 
@@ -173,7 +174,7 @@ func anchor() *Algorithm {
 	}
 }
 
-// An anchorPlacement maps the numbers of an anchor to nodes.
+// An anchorPlacement maps AnchorHash's bucket numbers to nodes.
 type anchorPlacement struct {
 	place *hashring.Anchor
 	hash  *hashring.Snapshot
@@ -192,7 +193,7 @@ func newAnchor(nodes []hashring.Node, _ Setting) (Placement, error) {
 	return a, nil
 }
 
-// anchorCapacity leaves room for as many nodes again.
+// anchorCapacity returns a capacity that allows the number of nodes to double.
 func anchorCapacity(nodes int) int { return min(max(2*nodes, 16), hashring.MaxNodes) }
 
 func (a *anchorPlacement) Owner(key string) string {

@@ -70,7 +70,7 @@ type schemePlacement struct {
 	table   *compat.Table
 }
 
-// build replaces the nodes and the table, or neither.
+// build replaces the nodes and the table. On error, both are unchanged.
 func (p *schemePlacement) build(nodes []hashring.Node) error {
 	o, given := compat.Options{Scheme: p.scheme}, slices.Clone(nodes)
 	for i, n := range nodes {

@@ -5,9 +5,9 @@ import (
 	"unsafe"
 )
 
-// deepSize returns the bytes that v holds, following pointers, slices, strings
-// and maps; what is reachable twice counts once. It does not depend on the state
-// of the garbage collector, so it is the same in every run.
+// deepSize returns the size of v in bytes, following pointers, slices, strings and
+// maps. Shared memory counts once. The result does not depend on the garbage
+// collector, so it is the same in every run.
 func deepSize(v any) int {
 	s := sizer{seen: make(map[unsafe.Pointer]bool)}
 	value := reflect.ValueOf(v)
@@ -21,7 +21,7 @@ type sizer struct {
 	seen map[unsafe.Pointer]bool
 }
 
-// first reports whether p is met for the first time.
+// first marks p as visited, and reports whether it is new and not nil.
 func (s *sizer) first(p unsafe.Pointer) bool {
 	if p == nil || s.seen[p] {
 		return false
@@ -76,8 +76,8 @@ func (s *sizer) elements(v reflect.Value) int {
 	return size
 }
 
-// mapped counts the entries of a map, with a control byte each, at the load
-// that the runtime's tables have on average (about 3/4).
+// mapped estimates the size of a map, assuming one control byte per entry and the
+// runtime's average load factor of about 3/4.
 func (s *sizer) mapped(v reflect.Value) int {
 	entry := int(v.Type().Key().Size()+v.Type().Elem().Size()) + 1
 	size := v.Len() * entry * 4 / 3

@@ -1,5 +1,5 @@
-// Package budget holds limits on the numbers of a run, so that a build can fail
-// when a placement gets slower, larger or less even than was agreed.
+// Package budget checks the results of a run against limits, so that a build can
+// fail when a placement becomes too slow, too large or too uneven.
 package budget
 
 import (
@@ -19,7 +19,7 @@ import (
 // sizeMax bounds a budget file, in bytes.
 const sizeMax = 1 << 20
 
-// ErrBudget reports a budget that is malformed or that nothing can meet.
+// ErrBudget reports a budget that is malformed or impossible to meet.
 var ErrBudget = errors.New("invalid budget")
 
 // A Budget is a list of limits.
@@ -27,8 +27,9 @@ type Budget struct {
 	Limits []Limit `json:"limits"`
 }
 
-// A Limit bounds the rows that it matches. Algo and Metric are patterns in
-// which * stands for anything; "" matches all. A number of 0 matches all.
+// A Limit bounds the values of the rows that it matches. Algo and Metric are
+// patterns in which * is a wildcard. An empty pattern or a zero count matches every
+// row.
 type Limit struct {
 	Algo    string   `json:"algo,omitempty"`
 	Metric  string   `json:"metric"`
@@ -40,8 +41,8 @@ type Limit struct {
 	Min     *float64 `json:"min,omitempty"`
 }
 
-// A Known is what a run measures, so that a limit on anything else is found
-// before the run.
+// A Known lists the configurations and metrics that a run will measure, so that a
+// limit on anything else can be rejected before the run.
 type Known struct {
 	Algos   []string
 	Metrics []string
@@ -100,7 +101,7 @@ func (l *Limit) validate() error {
 	return l.possible(l.Metric)
 }
 
-// possible returns an error if no number of a metric can be within the limit.
+// possible returns an error if no value of metric can satisfy the limit.
 func (l *Limit) possible(metric string) error {
 	if l.Max == nil {
 		return nil
@@ -117,8 +118,8 @@ func (l *Limit) possible(metric string) error {
 	return nil
 }
 
-// Check returns an error wrapping [ErrBudget] if a limit matches nothing that
-// the run is going to measure, or something that cannot be within it.
+// Check returns an error wrapping [ErrBudget] if a limit matches nothing that the
+// run will measure, or is impossible to meet.
 func (b *Budget) Check(k Known) error {
 	for i := range b.Limits {
 		l := &b.Limits[i]
@@ -152,10 +153,11 @@ func (b *Budget) Check(k Known) error {
 	return nil
 }
 
-// lacks reports whether a limit asks for a number that is not among those known.
+// lacks reports whether asked is nonzero and missing from known.
 func lacks(known []int, asked int) bool { return asked != 0 && !slices.Contains(known, asked) }
 
-// number says which number a limit asks for, and which are known, or why none is.
+// number describes a count that the run does not measure, for an error message. It
+// lists the known counts, or gives the reason none if there are none.
 func number(asked int, of string, known []int, none string) string {
 	if len(known) == 0 {
 		return fmt.Sprintf("%d %s; %s", asked, of, none)
@@ -205,7 +207,7 @@ func (l *Limit) matches(r *result.Row) bool {
 		(l.Probes == 0 || l.Probes == r.Probes)
 }
 
-// broken returns what is wrong with a row, "" if nothing is.
+// broken describes how r violates the limit, or returns "" if it does not.
 func (l *Limit) broken(r *result.Row) string {
 	sure := ""
 	if r.Timed() {
@@ -220,7 +222,7 @@ func (l *Limit) broken(r *result.Row) string {
 	return ""
 }
 
-// by says how far a value is beyond its limit.
+// by formats the amount by which value violates limit.
 func by(value, limit float64) string {
 	if limit == 0 {
 		return fmt.Sprintf("%.4g", math.Abs(value))
@@ -228,7 +230,7 @@ func by(value, limit float64) string {
 	return fmt.Sprintf("%.1f %%", 100*math.Abs(value/limit-1))
 }
 
-// doubt says why a number is not sure, "" if it is.
+// doubt returns the reason why r is unreliable, or "".
 func doubt(r *result.Row) string {
 	switch {
 	case r.Few:

@@ -53,7 +53,7 @@ func parse(t *testing.T, limits string) *budget.Budget {
 	return b
 }
 
-// A limit on what the run does not measure would never bite.
+// A limit on something that the run does not measure would never apply.
 func TestCheck(t *testing.T) {
 	known := budget.Known{
 		Algos: []string{"ring", "jump"}, Metrics: []string{"lookup", "top3", "peak", "needless-add", "lookup-allocs"},
@@ -88,7 +88,7 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-// A budget of clocks names entries, and what a run of clocks measures.
+// A budget for clocks is checked against the measured clock sizes and metrics.
 func TestCheckClocks(t *testing.T) {
 	known := budget.Known{Algos: []string{"vectorclock"}, Metrics: []string{"clock-encode", "clock-bytes"}, Entries: []int{3, 100}}
 	for limit, says := range map[string]string{

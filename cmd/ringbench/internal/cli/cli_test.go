@@ -45,13 +45,13 @@ func TestCode(t *testing.T) {
 	}
 }
 
-// A screen is a terminal that remembers what was drawn on it.
+// A screen is a fake terminal that records its output.
 type screen struct{ bytes.Buffer }
 
 func (*screen) IsTerminal() bool { return true }
 
-// Work that is over in two seconds shows no bar, longer work shows one with the
-// time that is left, and nothing stays of it.
+// Work that finishes within two seconds shows no bar. Longer work shows one with
+// the time remaining, and erases it at the end.
 func TestProgress(t *testing.T) {
 	tests := []struct {
 		name  string

@@ -1,6 +1,5 @@
-// Package cli holds what every command of ringbench shares: exit codes, errors
-// that carry one, progress on a terminal, and the escaping of JSON output.
+// Package cli holds the code that all ringbench commands share: exit codes, errors
+// with exit codes, progress bars, and the escaping of JSON output.
 //
-// Nothing in it keeps state between calls. A [Progress] may be advanced by any
-// number of goroutines; everything else is a plain function.
+// The package keeps no state. A [Progress] is safe for concurrent use.
 package cli

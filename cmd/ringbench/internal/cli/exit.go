@@ -6,7 +6,7 @@ import (
 	"fmt"
 )
 
-// The exit codes; clusterluck has the same numbers for the same things.
+// Exit codes. They have the same meanings in the clusterluck command.
 const (
 	ExitOK          = 0
 	ExitFailed      = 1
@@ -38,8 +38,8 @@ func (e *ExitError) Error() string { return e.Err.Error() }
 // Unwrap returns the cause.
 func (e *ExitError) Unwrap() error { return e.Err }
 
-// Usagef returns an error that exits 2: the command line, the environment, the
-// config file or an input file cannot be used as it is.
+// Usagef returns an error with exit code 2, for an invalid command line,
+// environment variable, config file or input file.
 func Usagef(format string, args ...any) error {
 	return &ExitError{Code: ExitUsage, Err: fmt.Errorf(format, args...)}
 }
@@ -54,8 +54,8 @@ func Failedf(format string, args ...any) error {
 	return &ExitError{Code: ExitFailed, Err: fmt.Errorf(format, args...)}
 }
 
-// BudgetFailed returns an error that exits 8: the work was done, and what it
-// found is outside the limits that the user set.
+// BudgetFailed returns an error with exit code 8: the command completed, but its
+// results exceed the user's limits.
 func BudgetFailed(format string, args ...any) error {
 	return &ExitError{Code: ExitBudget, Err: fmt.Errorf(format, args...)}
 }

@@ -11,12 +11,12 @@ import (
 
 const (
 	progressMin   = 2 * time.Second        // shorter work shows no bar
-	progressProbe = 250 * time.Millisecond // wait before guessing how long it takes
+	progressProbe = 250 * time.Millisecond // delay before estimating the total duration
 )
 
-// A Progress shows how far some work has come and how long it will still take.
-// It draws only on a terminal, and only when the work is going to take longer
-// than two seconds. It may be advanced by any number of goroutines.
+// A Progress displays a progress bar with the estimated time remaining. It draws
+// only on a terminal, and only for work that will take longer than two seconds. It
+// is safe for concurrent use.
 type Progress struct {
 	mu    sync.Mutex
 	w     io.Writer // nil: draw nothing
@@ -27,9 +27,9 @@ type Progress struct {
 	bar   *progressbar.ProgressBar // nil until the work proves long
 }
 
-// NewProgress returns a progress for total steps of the work that what names.
-// It draws on w if w is a terminal and does nothing otherwise. A total below 1
-// means that nobody knows how many steps there are.
+// NewProgress returns a Progress with the label what, for total steps. It draws on
+// w only if w is a terminal. A total below 1 means that the number of steps is
+// unknown.
 func NewProgress(w io.Writer, what string, total int64) *Progress {
 	p := &Progress{what: what, total: total, start: time.Now()}
 	if w != nil && IsTerminal(w) {
@@ -38,7 +38,7 @@ func NewProgress(w io.Writer, what string, total int64) *Progress {
 	return p
 }
 
-// Add says that n more steps are done.
+// Add records n more completed steps.
 func (p *Progress) Add(n int64) {
 	if p == nil {
 		return
@@ -60,7 +60,7 @@ func (p *Progress) Add(n int64) {
 	_ = p.bar.Set64(p.done)
 }
 
-// Done takes the bar off the terminal.
+// Done erases the bar.
 func (p *Progress) Done() {
 	if p == nil {
 		return
@@ -73,8 +73,8 @@ func (p *Progress) Done() {
 	p.w, p.bar = nil, nil
 }
 
-// long reports whether the work will take longer than progressMin, judged by
-// how long the steps so far took.
+// long reports whether the work will take longer than progressMin at the rate so
+// far.
 func (p *Progress) long() bool {
 	elapsed := time.Since(p.start)
 	if elapsed >= progressMin {
@@ -86,8 +86,8 @@ func (p *Progress) long() bool {
 	return float64(elapsed)*float64(p.total)/float64(p.done) > float64(progressMin)
 }
 
-// left says how long the rest will take if it goes on as it went so far, or how
-// much was done and how fast if nobody knows how much there is.
+// left formats the estimated time remaining or, if the total is unknown, the number
+// of steps done and their rate.
 func (p *Progress) left() string {
 	elapsed := time.Since(p.start)
 	if p.total < 1 {
@@ -100,8 +100,8 @@ func (p *Progress) left() string {
 	return ", " + rest.Round(time.Second).String() + " left"
 }
 
-// draw makes the bar. Its own estimate is off, since it would count from the
-// moment the bar appears and not from the start of the work.
+// draw creates the bar. The bar's built-in estimate is disabled, because it would
+// measure from the bar's creation instead of the start of the work.
 func (p *Progress) draw() {
 	total := p.total
 	if total < 1 {

@@ -6,8 +6,8 @@ import (
 	"golang.org/x/term"
 )
 
-// A terminal is a writer that says itself whether somebody watches it. Files
-// are asked through their descriptor instead.
+// A terminal is a writer that reports whether it is interactive. Files are checked
+// by their descriptor instead.
 type terminal interface {
 	IsTerminal() bool
 }
@@ -24,8 +24,8 @@ func IsTerminal(w io.Writer) bool {
 	}
 }
 
-// Width returns the number of columns of the terminal w, or otherwise if w is
-// no terminal or does not say.
+// Width returns the number of columns of the terminal w. It returns otherwise if w
+// is not a terminal or its size is unknown.
 func Width(w io.Writer, otherwise int) int {
 	if f, ok := w.(interface{ Fd() uintptr }); ok {
 		if width, _, err := term.GetSize(int(f.Fd())); err == nil && width > 0 {
@@ -35,9 +35,9 @@ func Width(w io.Writer, otherwise int) int {
 	return otherwise
 }
 
-// Color reports whether to write colour, or to redraw lines, on w. The mode is
-// "always", "never" or "auto"; auto means a terminal, unless NO_COLOR is set or
-// TERM is "dumb".
+// Color reports whether to use color and redraw lines on w. The mode is "always",
+// "never" or "auto". Auto requires a terminal, with NO_COLOR unset and TERM other
+// than "dumb".
 func Color(w io.Writer, mode string, getenv func(string) string) bool {
 	switch mode {
 	case "always":

@@ -1,23 +1,25 @@
-// Package compare tells whether two results of ringbench run, or of ringbench
-// clock, differ.
+// Package compare finds the significant differences between two results of
+// ringbench run or ringbench clock.
 //
-// A time differs only if three things hold. Its samples differ by more than
-// [Floor], by a Mann-Whitney test whose p, corrected by Holm for the number of
-// rows, is below [Level]. The difference is larger than what the same code differs
-// from itself by, as recorded in either file: between twins, between the halves of
-// a run, and by three standard errors of the two medians. And it is larger than
-// [Floor]. Floor grows with the share of batches that were disturbed, with the
-// memory of the placement and for what allocates, as changes do. Everything else
-// is "~".
+// Two timings differ only if three conditions hold. First, a Mann-Whitney test
+// shows that their samples differ by more than [Floor], with a p-value below
+// [Level] after Holm's correction for the number of rows. Second, the difference
+// exceeds the noise recorded in either file: the spread between twins (two
+// instances built alike), the spread between the halves of a run, and three
+// standard errors of the two medians. Third, the difference exceeds [Floor]. The
+// floor is raised in proportion to the share of disturbed batches, for large
+// placements, and for operations that allocate. Any other pair gets the verdict
+// "~".
 //
-// Times are compared in terms of the reference that ran beside them, so that a
-// processor that clocks higher does not look like faster code. A number that is
-// exact differs if it is not the same.
+// Timings are normalized by the reference workload of their run, so that a higher
+// clock speed does not look like faster code. Exact values differ if they are
+// unequal.
 //
-// A row that nothing can be said about says why, and is never called different:
-// a time of a busy machine, of another processor, of too few samples or of a
-// lookup of other keys or an operation on other clocks, any number of nodes of
-// other weights, and one of which neither less nor more is better.
+// A row that cannot be judged states the reason, and is never reported as
+// different. This applies to timings from a busy machine or a different processor,
+// with too few samples, or on different keys or clocks; to any value measured with
+// different node weights; and to metrics for which neither lower nor higher is
+// better.
 package compare
 
 import (
@@ -32,50 +34,51 @@ import (
 )
 
 const (
-	// Level is the probability of calling any row of two equal runs different
-	// that the test alone would allow.
+	// Level is the family-wise error rate of the test alone: the probability that it
+	// reports any row of two equivalent runs as different.
 	Level = 0.01
 
-	// Floor is the smallest difference of a time that is ever called one. The
-	// addresses of code and data alone move a lookup that much.
+	// Floor is the smallest relative difference between timings that is reported.
+	// Code and data layout alone can change a lookup's time by this much.
 	Floor = 0.02
 
-	// busyFactor is what the share of disturbed batches adds to Floor. They are
-	// left out, but the caches they leave behind are not those of a quiet
-	// machine.
+	// busyFactor times the share of disturbed batches is added to Floor. Those
+	// batches are discarded, but they leave the caches in a different state than on a
+	// quiet machine.
 	busyFactor = 0.05
 
-	// A placement of more than cacheMin bytes shares the caches of the machine
-	// with whatever else runs, and may be faster or slower for minutes at a time.
-	// No run sees that of itself, so cacheFloor is added to Floor.
+	// A placement larger than cacheMin bytes competes with other processes for the
+	// caches, and may be faster or slower for minutes at a time. A single run cannot
+	// detect this, so cacheFloor is added to Floor.
 	cacheMin   = 256 << 10
 	cacheFloor = 0.03
 
-	// Builds, additions and removals allocate, and so do some operations on
-	// clocks, which depends on the state of the heap.
+	// allocFloor is added to Floor for operations that allocate, because their time
+	// depends on the state of the heap: builds, additions, removals and some clock
+	// operations.
 	allocFloor = 0.03
 
-	// errorFactor is how many standard errors two medians may be apart by
-	// chance. The errors come from few blocks, hence more than for a normal
-	// distribution.
+	// errorFactor is the number of standard errors by which two medians may differ by
+	// chance. It is higher than for a normal distribution, because the errors are
+	// estimated from few blocks.
 	errorFactor = 3
 
-	// speedSlack is how far the references may differ before that is named and
-	// added to what a time must differ by.
+	// speedSlack is the largest difference in reference speed that is tolerated. A
+	// larger one is noted, and raises the threshold for timings.
 	speedSlack = 0.03
 )
 
-// A Verdict says what became of a row.
+// A Verdict is the outcome of comparing one row.
 type Verdict string
 
-// The verdicts. Same is a "~": nothing speaks for a difference.
+// The verdicts. Same means that there is no evidence of a difference.
 const (
 	Same   Verdict = "~"
 	Better Verdict = "better"
 	Worse  Verdict = "worse"
 )
 
-// Why a row cannot be judged.
+// Reasons why a row cannot be judged.
 const (
 	whyPlace   = "another processor"
 	whyBusy    = "the machine was busy"
@@ -95,17 +98,17 @@ type Row struct {
 	Better  string  `json:"better"`
 	Old     float64 `json:"old"`
 	New     float64 `json:"new"`
-	Delta   float64 `json:"delta"` // fraction of old, 1 for a rise from 0; of times, at equal speed of the machine
+	Delta   float64 `json:"delta"` // relative change, 1 for a rise from 0; timings are adjusted for machine speed
 	Low     float64 `json:"low"`   // 95 % interval of delta; equal to it if exact
 	High    float64 `json:"high"`
-	P       float64 `json:"p"`      // of the row alone
+	P       float64 `json:"p"`      // uncorrected p-value
 	Holm    float64 `json:"p_holm"` // corrected for the number of rows
-	Limit   float64 `json:"limit"`  // what a difference must exceed
+	Limit   float64 `json:"limit"`  // threshold that the difference must exceed
 	Exact   bool    `json:"exact"`
 	Verdict Verdict `json:"verdict"`
 	Why     string  `json:"why,omitempty"` // why a row cannot be judged
 
-	least float64 // the smallest p that so many samples can have
+	least float64 // smallest p-value possible with these sample sizes
 }
 
 // A Result is the comparison of two files.
@@ -154,12 +157,12 @@ func Files(before, after *result.File) (*Result, error) {
 	return &c.out, nil
 }
 
-// Times returns the number of times that were compared, and how many of them
+// Times returns the number of timings that were compared, and how many of them
 // could not be judged.
 func (r *Result) Times() (all, blind int) { return r.count(false) }
 
-// Numbers returns the same of exact numbers, without those that no comparison
-// judges.
+// Numbers is like Times for exact values. It excludes metrics that are never
+// judged.
 func (r *Result) Numbers() (all, blind int) { return r.count(true) }
 
 func (r *Result) count(exact bool) (all, blind int) {
@@ -176,7 +179,8 @@ func (r *Result) count(exact bool) (all, blind int) {
 	return all, blind
 }
 
-// Change returns by what fraction of old a row differs, up or down: +Inf from 0.
+// Change returns the absolute relative change of a row, or +Inf for a change from
+// 0.
 func (r *Row) Change() float64 {
 	if r.Old == 0 && r.New != 0 {
 		return math.Inf(1)
@@ -184,7 +188,7 @@ func (r *Row) Change() float64 {
 	return math.Abs(r.Delta)
 }
 
-// Regressions returns the rows that are worse by more than a fraction.
+// Regressions returns the rows that got worse by a fraction greater than more.
 func (r *Result) Regressions(more float64) []Row {
 	var out []Row
 	for _, row := range r.Rows {
@@ -195,7 +199,7 @@ func (r *Result) Regressions(more float64) []Row {
 	return out
 }
 
-// direction tells whether a difference is for the better.
+// direction returns Better or Worse for a row that differs.
 func (r *Row) direction() Verdict {
 	if (r.Delta < 0) == (r.Better == "lower") {
 		return Better
@@ -207,7 +211,7 @@ func (r *Row) direction() Verdict {
 type comparer struct {
 	before, after *result.File
 	rng           *rand.Rand
-	speed         float64 // how much slower the reference ran in the new file
+	speed         float64 // ratio of the new file's reference time to the old file's
 	sameKeys      bool
 	sameWeights   bool
 	sameClocks    bool
@@ -215,7 +219,8 @@ type comparer struct {
 	out           Result
 }
 
-// row compares one row, all but the verdict of a test.
+// row compares one row. It leaves the verdict of a timing open until all p-values
+// are known.
 func (c *comparer) row(was, now *result.Row) Row {
 	row := Row{
 		Algo: now.Algo, Config: now.Config(), Metric: now.Metric, Unit: now.Unit, Better: now.Better,
@@ -239,26 +244,26 @@ func (c *comparer) row(was, now *result.Row) Row {
 		row.Why = whyKeys
 	case !c.sameClocks && now.Entries > 0:
 		row.Why = whyClock
-	case was.Few || now.Few || row.least >= Level: // before busy: no quieter machine would help
+	case was.Few || now.Few || row.least >= Level: // checked before busy, because a quieter machine would not help
 		row.Why = whyFew
 	case was.Busy || now.Busy:
 		row.Why = whyBusy
 	default:
-		// The question is not whether the samples differ at all, which a tenth
-		// of a percent can make plain, but whether they do by more than least.
+		// Test whether the samples differ by more than least. Even a difference of 0.1%
+		// can be significant in a test for any difference.
 		row.P = stats.Beyond(was.Samples, scaled(now.Samples, 1/c.speed), least)
 	}
 	return row
 }
 
-// ofKeys reports whether a time depends on the keys: it takes longer to hash
-// longer ones.
+// ofKeys reports whether a timing depends on the keys. Longer keys take longer to
+// hash.
 func ofKeys(metric string) bool {
 	return metric == "lookup" || strings.HasPrefix(metric, "top")
 }
 
-// nearOne reports whether 1 is what is best of a row. Files that were written
-// before there was a word for it say that less is better.
+// nearOne reports whether the ideal value of r is 1. Older files mark such rows as
+// lower-is-better.
 func nearOne(r *result.Row) bool {
 	return r.Better == result.NearOne || strings.HasPrefix(r.Metric, "moved-")
 }
@@ -268,7 +273,7 @@ func (c *comparer) exact(row *Row, was, now *result.Row) {
 	switch {
 	case was.Value == now.Value:
 	case was.Value == 0:
-		row.Delta = math.Copysign(1, now.Value) // from nothing: no fraction says how much, see Change
+		row.Delta = math.Copysign(1, now.Value) // a relative change from 0 is undefined; see Change
 	default:
 		row.Delta = now.Value/was.Value - 1
 	}
@@ -287,7 +292,7 @@ func (c *comparer) exact(row *Row, was, now *result.Row) {
 	}
 }
 
-// floor returns the least difference of two times that counts.
+// floor returns the smallest relative difference that is reported for two timings.
 func floor(was, now *result.Row) float64 {
 	disturbed, more := 0.0, 0.0
 	for _, r := range []*result.Row{was, now} {
@@ -306,7 +311,7 @@ func floor(was, now *result.Row) float64 {
 	return Floor + busyFactor*disturbed + more
 }
 
-// limit returns what the logarithm of a ratio of times must exceed.
+// limit returns the threshold for the logarithm of the ratio of two timings.
 func (c *comparer) limit(was, now *result.Row, least float64) float64 {
 	var errs [2]float64
 	for i, r := range []*result.Row{was, now} {
@@ -321,11 +326,11 @@ func (c *comparer) limit(was, now *result.Row, least float64) float64 {
 	return limit
 }
 
-// resamples is how many times the interval of a difference draws anew.
+// resamples is the number of bootstrap resamples for a confidence interval.
 const resamples = 500
 
-// interval returns the 95 % interval of the relative difference of two medians,
-// by drawing from both samples again and again.
+// interval returns the 95% bootstrap confidence interval of the relative difference
+// between two medians.
 func (c *comparer) interval(was, now []float64) (low, high float64) {
 	ratios := make([]float64, resamples)
 	a, b := make([]float64, len(was)), make([]float64, len(now))

@@ -45,13 +45,13 @@ func compareFiles(t *testing.T, a, b *result.File) *compare.Result {
 	return res
 }
 
-// The rules by which a time is called different, one by one: each case differs
-// from a plain one by what its name says.
-func TestVerdictOfATime(t *testing.T) {
+// Each case changes one property of a baseline comparison, to test one rule of the
+// verdict.
+func TestTimingVerdicts(t *testing.T) {
 	const same, worse, better = compare.Same, compare.Worse, compare.Better
 	tests := []struct {
 		name string
-		to   float64 // of 100 ns
+		to   float64 // the new time; the old one is 100 ns
 		edit func(a, b *result.File)
 		want compare.Verdict
 	}{
@@ -100,7 +100,7 @@ func TestVerdictOfATime(t *testing.T) {
 	}
 }
 
-func TestExactNumbersDifferIfTheyAreNotTheSame(t *testing.T) {
+func TestUnequalExactValuesDiffer(t *testing.T) {
 	a := file(exact("peak", 1.20), exact("cv", 0.1), exact("needless-add", 0), exact("bytes", 100))
 	b := file(exact("peak", 1.21), exact("cv", 0.1), exact("needless-add", 2), exact("bytes", 90))
 	want := []compare.Verdict{compare.Worse, compare.Same, compare.Worse, compare.Better}
@@ -117,9 +117,9 @@ func TestExactNumbersDifferIfTheyAreNotTheSame(t *testing.T) {
 	}
 }
 
-// One row of many that differs a little by chance must not be called different:
-// that is what the correction is for.
-func TestTheNumberOfRowsCounts(t *testing.T) {
+// Holm's correction must keep a small chance difference in one of many rows from
+// being reported.
+func TestMultipleComparisonsAreCorrected(t *testing.T) {
 	noisy := func(metric string, shift float64) result.Row {
 		r := timed(metric, 100)
 		for i := range r.Samples {
@@ -170,13 +170,13 @@ func TestNotes(t *testing.T) {
 	}
 }
 
-// The name of a row does not tell the weights where they are drawn, or where all are
-// equal: a ring of nodes of weight 2 has twice the points.
-func TestOtherWeightsAreNotJudged(t *testing.T) {
+// A row's name does not identify its weights if they are random or all equal. They
+// still matter: nodes of weight 2 have twice the points.
+func TestDifferentWeightsAreNotJudged(t *testing.T) {
 	tests := []struct {
 		name       string
 		old, now   string
-		seed       uint64 // of the new file; that of the old one is 1
+		seed       uint64 // the new file's seed; the old file's is 1
 		comparable bool
 	}{
 		{"none", "", "", 2, true},
@@ -210,9 +210,9 @@ func TestFilesWithoutACommonRow(t *testing.T) {
 	}
 }
 
-// What could not be judged must never be taken for what did not differ: it says
-// why, and is counted.
-func TestTimesThatCannotBeJudgedSayWhy(t *testing.T) {
+// A timing that cannot be judged must state the reason and be counted, so that it
+// is not mistaken for an unchanged one.
+func TestUnjudgedTimingsStateTheReason(t *testing.T) {
 	few := func(f *result.File, n int) { f.Rows[0].Samples = f.Rows[0].Samples[:n] }
 	tests := []struct {
 		name string
@@ -245,8 +245,8 @@ func TestTimesThatCannotBeJudgedSayWhy(t *testing.T) {
 	}
 }
 
-// Results of clocks are judged if the clocks are the same, and what allocates must
-// differ by more.
+// Clock results are judged only if the clocks are the same. Operations that
+// allocate have a higher threshold.
 func TestClocks(t *testing.T) {
 	clocks := func(rows ...result.Row) *result.File {
 		f := file(rows...)
@@ -259,7 +259,7 @@ func TestClocks(t *testing.T) {
 	tests := []struct {
 		name  string
 		a, b  result.Row
-		other bool // clocks
+		other bool // the files measured different clocks
 		want  compare.Verdict
 		why   string
 	}{
@@ -294,8 +294,9 @@ func TestClocks(t *testing.T) {
 	}
 }
 
-// Six samples tell one row from chance, and not one of a hundred.
-func TestSamplesMayBeTooFewForSoManyRows(t *testing.T) {
+// Six samples are enough to test one row, but not one of a hundred after Holm's
+// correction.
+func TestManyRowsNeedMoreSamples(t *testing.T) {
 	a, b := file(), file()
 	for i := range 100 {
 		was, now := timed("m"+strings.Repeat("x", i), 100), timed("m"+strings.Repeat("x", i), 300)
@@ -306,7 +307,7 @@ func TestSamplesMayBeTooFewForSoManyRows(t *testing.T) {
 		t.Errorf("%d of %d times could not be judged, want all of 100", blind, all)
 	}
 	a.Rows[1], b.Rows[1] = timed("build", 100), timed("build", 300)
-	a.Rows[2].Samples = a.Rows[2].Samples[:3] // with the samples of one other row, that one still has too few
+	a.Rows[2].Samples = a.Rows[2].Samples[:3] // too few even when paired with a larger sample
 	if r := compareFiles(t, a, b).Rows; r[1].Verdict != compare.Worse || r[2].Why == "" {
 		t.Errorf("a row of many samples is %+v, one of three %+v", r[1], r[2])
 	}
@@ -316,8 +317,8 @@ func TestSamplesMayBeTooFewForSoManyRows(t *testing.T) {
 	}
 }
 
-// Of moved keys 1.00 is perfect: a move towards it is no regression, away from
-// it neither, and old files that say less is better are read alike.
+// The ideal for moved keys is 1.00, and no change in either direction is a
+// regression. This includes old files that mark the metric as lower-is-better.
 func TestMovedKeysAreNotJudged(t *testing.T) {
 	near := exact("moved-weight", 0.29)
 	near.Better = result.NearOne
@@ -354,7 +355,7 @@ func TestRegressions(t *testing.T) {
 	}
 }
 
-// No fraction is as much as a rise from 0, however high the threshold.
+// A rise from 0 exceeds every relative threshold.
 func TestRiseFromZeroExceedsEveryThreshold(t *testing.T) {
 	res := compareFiles(t, file(exact("needless-add", 0), exact("cv", 0.1)), file(exact("needless-add", 5000), exact("cv", 0.3)))
 	if got := res.Regressions(10); len(got) != 1 || got[0].Metric != "needless-add" {

@@ -51,10 +51,10 @@ func nodesDigest(f *result.File) string {
 	return f.Settings.Topology.Digest
 }
 
-// drawn reports whether the seed decides the weights of a rule.
+// drawn reports whether a weights rule is random, and so depends on the seed.
 func drawn(weights string) bool { return strings.HasPrefix(weights, "uniform:") }
 
-// digest identifies clocks, "" for none.
+// digest returns the digest of c, or "" if c is nil.
 func digest(c *result.Clocks) string {
 	if c == nil {
 		return ""
@@ -62,7 +62,7 @@ func digest(c *result.Clocks) string {
 	return c.Digest
 }
 
-// unmatched notes rows of one file only.
+// unmatched notes the rows that appear in only one file.
 func (c *comparer) unmatched() {
 	for _, side := range []struct {
 		name      string

@@ -1,5 +1,5 @@
-// Package golden writes down which nodes own which keys, and checks later, with
-// another version or on another machine, that they still do.
+// Package golden records the owners of keys in a file, and verifies them later,
+// with another version or on another machine.
 //
 // The package keeps no state.
 package golden
@@ -25,13 +25,13 @@ import (
 // Version is the version of the files that this package writes and reads.
 const Version = 1
 
-// sizeMax is the length of the longest golden file, in bytes.
+// sizeMax is the maximum size of a golden file, in bytes.
 const sizeMax = 256 << 20
 
-// ErrFormat reports a file that is no golden file.
+// ErrFormat reports an invalid golden file.
 var ErrFormat = errors.New("not a golden file")
 
-// A File is what a golden file holds.
+// A File is the content of a golden file.
 type File struct {
 	Golden      string          `json:"golden"` // "ringbench"
 	Version     int             `json:"version"`
@@ -39,7 +39,7 @@ type File struct {
 	Points      int             `json:"points"`
 	Probes      int             `json:"probes"`
 	Fingerprint string          `json:"fingerprint"`
-	Replicas    int             `json:"replicas,omitempty"` // owners of a key, if there are as many nodes
+	Replicas    int             `json:"replicas,omitempty"` // owners per key, if there are enough nodes
 	Nodes       []Node          `json:"nodes"`
 	Keys        []Key           `json:"keys"`
 }
@@ -50,8 +50,8 @@ type Node struct {
 	MetaBase64 []byte `json:"meta_base64,omitempty"`
 }
 
-// A Key is a key, its hash and its owners, the first owner first. A key that is
-// not UTF-8 is in base64.
+// A Key records a key, its hash and its owners in order of preference. A key that
+// is not UTF-8 is in base64.
 type Key struct {
 	Key    string   `json:"key,omitempty"`
 	Base64 string   `json:"key_base64,omitempty"`
@@ -67,8 +67,8 @@ func (k Key) text() (string, error) {
 	return string(raw), err
 }
 
-// Make writes down the owners of at most count distinct keys, evenly picked
-// from the set, and replicas owners of each.
+// Make records at most count distinct keys, picked evenly from set, with replicas
+// owners for each.
 func Make(ctx context.Context, s *hashring.Snapshot, set *keys.Set, count, replicas int) (*File, error) {
 	o, f := s.Options(), s.Fingerprint()
 	file := &File{
@@ -88,7 +88,7 @@ func Make(ctx context.Context, s *hashring.Snapshot, set *keys.Set, count, repli
 		if i&0xfff == 0 && ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
-		// A count far below the product's overflow: both are below 2^32.
+		// The product cannot overflow, because both factors are below 2^32.
 		text := set.Key(int(uint64(i) * uint64(distinct) / uint64(count)))
 		k := Key{Key: text, Hash: hash(s, text), Owners: s.AppendOwners(nil, text, replicas)}
 		if !utf8.ValidString(text) {
@@ -101,7 +101,7 @@ func Make(ctx context.Context, s *hashring.Snapshot, set *keys.Set, count, repli
 
 func hash(s *hashring.Snapshot, key string) string { return fmt.Sprintf("%016x", s.Hash(key)) }
 
-// Write writes the file as JSON, a key a line so that a diff shows one.
+// Write writes the file as JSON, with one key per line for readable diffs.
 func (f *File) Write(w io.Writer) error {
 	head := *f
 	head.Keys = nil
@@ -133,8 +133,8 @@ func (f *File) Write(w io.Writer) error {
 	return err
 }
 
-// Read reads a golden file. The error wraps [ErrFormat] if it is none, or if a
-// key has too few owners to check.
+// Read reads a golden file. The error wraps [ErrFormat] if the file is invalid, or
+// if a key has too few owners to check.
 func Read(r io.Reader) (*File, error) {
 	data, err := textfile.Read(r, sizeMax)
 	if errors.As(err, new(*textfile.LimitError)) || errors.Is(err, textfile.ErrEncoding) {
@@ -160,9 +160,9 @@ func Read(r io.Reader) (*File, error) {
 	return &f, nil
 }
 
-// complete returns an error if a key has fewer owners than the file says that
-// keys have: they would hold with any ring. A file that does not say so has as
-// many as its longest list.
+// complete returns an error if a key lists fewer owners than f.Replicas, since
+// missing owners would verify against any ring. If f.Replicas is unset, the longest
+// list sets the expected length.
 func (f *File) complete() error {
 	want := max(f.Replicas, 1)
 	if f.Replicas == 0 {
@@ -195,7 +195,7 @@ func (f *File) Ring() (*hashring.Ring, error) {
 	return hashring.New(hashring.Options{Points: f.Points, Probes: f.Probes, Layout: f.Layout}, nodes...)
 }
 
-// A Difference is one thing that is not as the file says.
+// A Difference is one mismatch between a golden file and the ring.
 type Difference struct {
 	What string `json:"what"` // fingerprint, hash or owners
 	Key  string `json:"key,omitempty"`
@@ -203,8 +203,8 @@ type Difference struct {
 	Got  string `json:"got"`
 }
 
-// Check compares the file with the ring that this build makes of it. It returns
-// the first differences, at most most of them, and how many there are in all.
+// Check rebuilds the ring and compares it with the file. It returns the first
+// differences, up to the limit most, and their total number.
 func (f *File) Check(ctx context.Context, most int) (first []Difference, total int, err error) {
 	ring, err := f.Ring()
 	if err != nil {

@@ -47,7 +47,7 @@ func check(t *testing.T, text string, most int) ([]golden.Difference, int) {
 
 var nodes = []hashring.Node{{ID: "a", Weight: 2}, {ID: "b", Zone: "z", Meta: "m\xff"}, {ID: "c", Meta: "host:1"}}
 
-func TestWhatWasWrittenHolds(t *testing.T) {
+func TestWrittenFileVerifies(t *testing.T) {
 	for name, o := range map[string]hashring.Options{
 		"default": {}, "probes": {Points: 10, Probes: 3}, "clusterluck": {Layout: hashring.Clusterluck, Points: 4},
 	} {
@@ -59,9 +59,9 @@ func TestWhatWasWrittenHolds(t *testing.T) {
 	}
 }
 
-// There are as many owners as nodes at most, and a file need not say how many it
-// asked for.
-func TestShortListsHoldWhereThereAreNoMoreNodes(t *testing.T) {
+// A key cannot have more owners than there are nodes, and the replicas field is
+// optional.
+func TestFewerNodesThanReplicas(t *testing.T) {
 	more := append([]hashring.Node{{ID: "d"}}, nodes...)
 	for _, nodes := range [][]hashring.Node{nodes[:2], more} {
 		text := write(t, hashring.Options{}, keystest.Generate(t, "seq:n=9"), 9, nodes...)
@@ -124,7 +124,7 @@ func TestKeysArePickedEvenly(t *testing.T) {
 
 var owners = regexp.MustCompile(`"owners":\[[^]]*\]`)
 
-func TestFilesThatCannotBeUsed(t *testing.T) {
+func TestInvalidFiles(t *testing.T) {
 	good := write(t, hashring.Options{}, keystest.Generate(t, "seq:n=3"), 3, nodes...)
 	last := regexp.MustCompile(`,"[abc]"\]`).FindStringIndex(good) // owner of the first key
 	for name, tt := range map[string]struct{ text, want string }{

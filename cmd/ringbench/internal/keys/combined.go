@@ -30,8 +30,7 @@ type Combined struct {
 	Common            bool // the line lacks the last two fields
 }
 
-// parseCombined reads one line without its ending. The error says what is
-// wrong with the line.
+// parseCombined parses one line, without its line ending.
 func parseCombined(line string) (Combined, *lineError) {
 	var c Combined
 	rest := line
@@ -112,8 +111,8 @@ func cutOptional(s string) (text, rest string, ok bool) {
 
 func digits(s string) bool { return s != "" && strings.Trim(s, "0123456789") == "" }
 
-// cutQuoted takes a quoted string off the front of s, and the space behind it.
-// A backslash escapes the next character; \xhh escapes stay as they are.
+// cutQuoted removes a quoted string and the following space from the start of s. A
+// backslash escapes the next character; \xhh escapes are left unchanged.
 func cutQuoted(s string) (text, rest string, ok bool) {
 	if !strings.HasPrefix(s, `"`) {
 		return "", s, false

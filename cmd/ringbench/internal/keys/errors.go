@@ -5,14 +5,13 @@ import (
 	"fmt"
 )
 
-// ErrNoKeys reports input that holds no key at all.
+// ErrNoKeys reports input that contains no keys.
 var ErrNoKeys = errors.New("no keys")
 
-// ErrTooLarge reports input that is more than [Limits] allow.
+// ErrTooLarge reports input that exceeds its [Limits].
 var ErrTooLarge = errors.New("too large")
 
-// A SpecError reports a key spec or a format that cannot be used. The user must
-// change it; no input was read.
+// A SpecError reports an invalid key spec or format. No input was read.
 type SpecError struct {
 	What string // what was being parsed: "keys", "format", "time field"
 	Spec string // as the user wrote it
@@ -24,11 +23,10 @@ func (e *SpecError) Error() string { return fmt.Sprintf("%s %q: %v", e.What, e.S
 // Unwrap returns the cause.
 func (e *SpecError) Unwrap() error { return e.Err }
 
-// An InputError reports input that cannot be read to its end or holds nothing
-// of use.
+// An InputError reports input that is unreadable or contains no usable keys.
 type InputError struct {
 	Source string // the file, as the user named it
-	Line   int64  // the line where it failed; 0 if no line is to blame
+	Line   int64  // the line of the error, or 0 if none applies
 	Err    error
 }
 

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// Formats is what [ParseFormat] accepts, for messages and help.
+// Formats lists the formats that [ParseFormat] accepts, for messages and help.
 const Formats = "auto, lines, combined[:path|uri|host|user|agent], json:.FIELD[.FIELD], csv:COLUMN, fields:COLUMN, regex:PATTERN, redis"
 
 // A Format locates the key, and the time if there is one, in the lines of a
@@ -99,7 +99,7 @@ func ParseFormat(format, timeField string) (Format, error) {
 	return f.withTime()
 }
 
-// withTime checks the time field against the kind.
+// withTime checks that the time field is valid for this kind of format.
 func (f Format) withTime() (Format, error) {
 	if f.time == "" {
 		return f, nil
@@ -193,6 +193,6 @@ func checkPath(s string) error {
 // A Record is one key of the input. Its Key is valid until the next record.
 type Record struct {
 	Key  []byte
-	Line int64     // where the record starts, from 1; its number if generated
+	Line int64     // first line of the record, from 1; the sequence number of a generated key
 	Time time.Time // zero if the input has no times
 }

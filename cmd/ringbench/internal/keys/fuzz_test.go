@@ -23,8 +23,8 @@ func renderCombined(c keys.Combined) string {
 	return line + fmt.Sprintf(` "%s" "%s"`, escape(c.Referer), escape(c.Agent))
 }
 
-// FuzzParseCombined feeds arbitrary lines to the parser. What it accepts must
-// be the same when written by a server and read again.
+// FuzzParseCombined checks that any accepted line survives a round trip through
+// renderCombined.
 func FuzzParseCombined(f *testing.F) {
 	f.Add(`198.18.0.1 - - [03/Mar/2025:12:00:01 +0100] "GET /a?b HTTP/1.1" 200 12 "-" "curl/8"`)
 	f.Add(`2001:db8::1 - ada [03/Mar/2025:12:00:01 +0000] "GET / HTTP/2.0" 304 -`) // the common format
@@ -102,9 +102,8 @@ func FuzzText(f *testing.F) {
 	})
 }
 
-// FuzzSpec feeds arbitrary specs and formats to their parsers. A generator that
-// is accepted must make keys that can be written one a line, and the same ones
-// twice.
+// FuzzSpec feeds arbitrary specs and formats to their parsers. An accepted
+// generator must be deterministic, and its keys must be writable one per line.
 func FuzzSpec(f *testing.F) {
 	for _, spec := range []string{
 		"uniform:n=10,len=3", "seq:n=2^3,prefix=a", "uuid", "zipf:s=0.99,distinct=5", "hotspot:share=1,hot=1",
@@ -162,7 +161,8 @@ func take(t *testing.T, s *keys.Source, n int) []string {
 	return got
 }
 
-// FuzzParseSize checks that a size is in range and comes back from its digits.
+// FuzzParseSize checks that an accepted size is in range, and survives a round trip
+// through its decimal form.
 func FuzzParseSize(f *testing.F) {
 	for _, s := range []string{"1e6", "2^20", "1.5k", "1_000", "9G", "1e400", "2^63", "4611686018427387905"} {
 		f.Add(s)

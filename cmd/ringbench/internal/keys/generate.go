@@ -18,12 +18,12 @@ import (
 )
 
 const (
-	generateMax = 1 << 40 // keys of one generator
+	generateMax = 1 << 40 // maximum number of keys from one generator
 	prefixMax   = 1024    // bytes
 	uniformMax  = 4096    // bytes of a uniform key
 )
 
-// A generator makes n keys, one after the other.
+// A generator produces a sequence of n keys.
 type generator struct {
 	n    int64
 	next func(r *rng, i int64, dst []byte) []byte // appends key i to dst
@@ -56,23 +56,23 @@ func (g *generator) each(ctx context.Context, seed uint64, yield func(Record) er
 	return nil
 }
 
-// An rng draws from PCG, whose output is fixed by its definition. What
-// math/rand/v2 builds on top of it is not, so that is done here.
+// An rng draws directly from PCG, whose output is fully specified. The methods of
+// rand.Rand have no such guarantee, so rng implements its own.
 type rng struct{ pcg *rand.PCG }
 
 func newRNG(seed uint64) *rng { return &rng{rand.NewPCG(seed, 0x72696e6762656e63)} } // "ringbenc"
 
-// below draws from 0 to n-1. The bias is at most n/2^64.
+// below returns a random number in [0, n). The bias is at most n/2^64.
 func (r *rng) below(n int64) int64 {
 	hi, _ := bits.Mul64(r.pcg.Uint64(), uint64(n))
 	return int64(hi)
 }
 
-// float draws from [0, 1).
+// float returns a random number in [0, 1).
 func (r *rng) float() float64 { return float64(r.pcg.Uint64()>>11) / (1 << 53) }
 
-// params are the name=value parameters of a generator. Taking one removes it,
-// so that what is left is unknown.
+// params holds the name=value parameters of a generator. Reading a parameter
+// removes it, so any that remain are unknown.
 type params struct {
 	values map[string]string
 	known  []string
@@ -144,7 +144,7 @@ func (p *params) float(name string, fallback, above, most float64) float64 {
 	return f
 }
 
-// done returns the first error, an unknown parameter being one.
+// done returns the first parse error, or an error for an unknown parameter.
 func (p *params) done() error {
 	if p.err != nil {
 		return p.err
@@ -155,7 +155,7 @@ func (p *params) done() error {
 	return nil
 }
 
-// newGenerator returns the generator of a name, or nil if there is none.
+// newGenerator returns the named generator, or nil if there is none.
 func newGenerator(name, arg string) (*generator, error) {
 	makers := map[string]func(*params) *generator{
 		"uniform": uniform, "seq": sequence, "uuid": uuid, "zipf": zipfKeys, "hotspot": hotspot, "accesslog": accessLog,
@@ -174,7 +174,7 @@ func newGenerator(name, arg string) (*generator, error) {
 
 func count(p *params) int64 { return p.size("n", 1e6, 1, generateMax) }
 
-// uniform makes random keys of a length.
+// uniform generates random keys of a fixed length.
 func uniform(p *params) *generator {
 	const letters = "0123456789abcdefghijklmnopqrstuvwxyz"
 	length := int(p.size("len", 16, 1, uniformMax))
@@ -194,7 +194,7 @@ func uniform(p *params) *generator {
 	}}
 }
 
-// sequence makes prefix0, prefix1 and so on.
+// sequence generates prefix0, prefix1 and so on.
 func sequence(p *params) *generator {
 	prefix := p.text("prefix", "key-")
 	if len(prefix) > prefixMax {
@@ -209,7 +209,7 @@ func sequence(p *params) *generator {
 	}}
 }
 
-// uuid makes random (version 4) UUIDs.
+// uuid generates random (version 4) UUIDs.
 func uuid(p *params) *generator {
 	n := count(p)
 	return &generator{n: n, distinct: float64(n), length: 36, next: func(r *rng, _ int64, dst []byte) []byte {
@@ -231,7 +231,7 @@ func uuid(p *params) *generator {
 	}}
 }
 
-// distinctOf is how many keys n draws are taken from by default.
+// distinctOf returns the default size of the key space for n draws.
 func distinctOf(n int64) int64 { return max(n/10, 1000) }
 
 // zipfKeys draws key-1 most often, key-2 next, and so on.
@@ -259,7 +259,8 @@ func hotspot(p *params) *generator {
 	}}
 }
 
-// accessLog makes the lines of an access log, which a format then reads.
+// accessLog generates the lines of an access log, which are then parsed like a
+// file.
 func accessLog(p *params) *generator {
 	n := p.size("n", accesslog.DefaultLines, 1, accesslog.MaxLines)
 	return &generator{n: n, text: func(w io.Writer, seed uint64) error {

@@ -20,8 +20,8 @@ func generated(t *testing.T, spec string, seed uint64) *keys.Set {
 	return set
 }
 
-// The first keys of every generator are pinned: a spec and a seed must give the
-// same keys for ever.
+// The first keys of every generator are pinned, because the output for a spec and a
+// seed must never change.
 func TestGeneratorsArePinned(t *testing.T) {
 	tests := []struct {
 		spec string
@@ -100,7 +100,7 @@ func TestZipfFollowsItsLaw(t *testing.T) {
 			expected := n * math.Pow(float64(k), -s) / total
 			got := counts[fmt.Sprintf("key-%d", k)]
 			seen += got
-			if expected >= 5 { // below, chi-squared does not hold
+			if expected >= 5 { // the chi-squared approximation needs at least 5
 				chi += (float64(got) - expected) * (float64(got) - expected) / expected
 				cells++
 			}
@@ -115,7 +115,8 @@ func TestZipfFollowsItsLaw(t *testing.T) {
 	}
 }
 
-// One key, or a law so steep that all draws are rank 1, must not hang.
+// The generator must not hang with a single key, or with an exponent so large that
+// every draw is rank 1.
 func TestZipfAtItsEdges(t *testing.T) {
 	for _, spec := range []string{"zipf:n=100,s=0.5,distinct=1", "zipf:n=100,s=100,distinct=1e9", "zipf:n=100,s=1e-9,distinct=2^40"} {
 		for key := range generated(t, spec, 1).All() {
@@ -129,8 +130,8 @@ func TestZipfAtItsEdges(t *testing.T) {
 	}
 }
 
-// The share is a binomial: its standard error over n draws is at most 0.5 /
-// sqrt(n), of which six are allowed.
+// The count is binomial, so the share's standard error over n draws is at most 0.5
+// / sqrt(n). The tolerance is six standard errors.
 func TestHotspotGivesTheShare(t *testing.T) {
 	const n = 100_000
 	set := generated(t, "hotspot:n=1e5,hot=3,share=0.8,distinct=1e4", 1)

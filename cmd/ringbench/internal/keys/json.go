@@ -15,7 +15,7 @@ type object map[string]json.RawMessage
 
 func parseObject(line []byte) (object, *lineError) {
 	if !utf8.Valid(line) {
-		// Decoding would replace the bytes, and keys that differ would be one.
+		// Decoding would replace the invalid bytes, and so could merge distinct keys.
 		return nil, skip("invalid UTF-8 in JSON")
 	}
 	const reason = "not a JSON object"
@@ -78,9 +78,9 @@ func (o object) time(path string, p *timeParser) (time.Time, *lineError) {
 	return p.parse(strings.TrimSpace(text))
 }
 
-// jsonRecords returns the parser that takes the key, and the time unless at is
-// "", from fields of an object. If convert is not nil, it makes the key of its
-// field's text.
+// jsonRecords returns a parser that reads the key from the field key, and the time
+// from the field at unless at is "". If convert is not nil, it converts the field's
+// text to the key.
 func jsonRecords(key, at string, times *timeParser, convert func(string) string) parser {
 	return func(dst []Record, line []byte) ([]Record, *lineError) {
 		o, why := parseObject(line)
@@ -156,7 +156,8 @@ func isJSONLog(line string) bool {
 	return o.uri() != ""
 }
 
-// first returns the first of the paths that has a value, valid if valid is not nil.
+// first returns the first path that has a value. If valid is not nil, it must
+// accept that value.
 func (o object) first(paths []string, valid func(string) bool) string {
 	for _, path := range paths {
 		if text, why := o.field(path); why == nil && (valid == nil || valid(text)) {

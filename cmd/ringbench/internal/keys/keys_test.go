@@ -161,15 +161,15 @@ func TestLinesWithoutAKeyAreExplained(t *testing.T) {
 	}
 }
 
-// A quote that is never closed must cost its own line, not the rest of the file.
-func TestCSVGoesOnAfterAnOpenQuote(t *testing.T) {
+// An unclosed quote must invalidate only its own line, not the rest of the file.
+func TestCSVRecoversFromUnclosedQuote(t *testing.T) {
 	set := mustLoad(t, "k\n\"open\nb\nc\n", "csv:k")
 	if got, want := slices.Collect(set.All()), []string{"b", "c"}; !slices.Equal(got, want) {
 		t.Errorf("got keys %q, want %q", got, want)
 	}
 }
 
-func TestInputThatCannotBeUsed(t *testing.T) {
+func TestInvalidInput(t *testing.T) {
 	cut := pack(t, strings.Repeat("some line or other\n", 10_000))
 	tests := []struct {
 		name, text, format string
@@ -204,7 +204,7 @@ func TestInputThatCannotBeUsed(t *testing.T) {
 	}
 }
 
-func TestSpecsThatCannotBeUsed(t *testing.T) {
+func TestInvalidSpecs(t *testing.T) {
 	tests := []struct{ spec, format, time, want string }{
 		{"foo", "", "", "unknown source; use file:PATH"},
 		{"foo:n=1", "", "", "unknown source"},

@@ -20,7 +20,8 @@ const (
 	sampleLines = 100      // lines examined to detect a format
 )
 
-// emptyLine is why an empty line is skipped. A quoted CSV field may hold one.
+// emptyLine is the reason for skipping an empty line. A quoted CSV field may
+// contain one.
 var emptyLine = skip("empty line")
 
 // A line is a line of input without its ending.
@@ -145,8 +146,9 @@ func (l *lineReader) scan() (line, bool) {
 	return next, true
 }
 
-// A ctxReader ends a read as soon as its context is done, even while the read
-// below it hangs on a pipe or a terminal. It reads ahead by one buffer.
+// A ctxReader returns from Read as soon as its context is done, even if the
+// underlying reader is blocked on a pipe or a terminal. It reads ahead by one
+// buffer.
 type ctxReader struct {
 	ctx    context.Context
 	chunks <-chan chunk

@@ -13,9 +13,9 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/keys"
 )
 
-// The time left is estimated from the steps made, so together they must be as
-// many as were announced, for every kind of source.
-func TestProgressIsToldOfEveryStep(t *testing.T) {
+// The time remaining is estimated from the reported steps, so they must add up to
+// Size for every kind of source.
+func TestProgressReportsEveryStep(t *testing.T) {
 	text := strings.Repeat("some key\nother\n", 20_000)
 	var packed bytes.Buffer
 	z := gzip.NewWriter(&packed)

@@ -175,7 +175,7 @@ func (s *Source) fail(ctx context.Context, line int64, err error) error {
 	return &InputError{Source: s.Name(), Line: line, Err: err}
 }
 
-// nothing explains input without a single key.
+// nothing returns the error for input that contains no keys.
 func (s *Source) nothing(skips *Skips) error {
 	err := fmt.Errorf("%w: the input is empty", ErrNoKeys)
 	switch {

@@ -12,8 +12,8 @@ import (
 
 // Limits bound the memory of a [Set]. Zero means the default.
 type Limits struct {
-	Keys  int   // keys, repeated ones included; 4 bytes each; default 2^28
-	Bytes int64 // of distinct keys; default 1 GiB
+	Keys  int   // maximum keys, including repeats, at 4 bytes each; default 2^28
+	Bytes int64 // maximum memory for distinct keys; default 1 GiB
 }
 
 func (l Limits) withDefaults() Limits {
@@ -29,8 +29,8 @@ func (l Limits) withDefaults() Limits {
 // readAhead bounds the bytes of a file that have been read but not yet parsed.
 const readAhead = 512 << 10
 
-// keyOverhead is what a distinct key costs besides its bytes: its string, its
-// count and its place in the index while loading.
+// keyOverhead is the memory of a distinct key in addition to its bytes: the string
+// header, the count, and the index entry used while loading.
 const keyOverhead = 64
 
 // An origin describes where keys came from.
@@ -77,9 +77,8 @@ func (l *list[T]) add(v T) {
 
 func (l *list[T]) at(i int) T { return l.chunks[i/chunkLen][i%chunkLen] }
 
-// Load reads the whole source into a set. The errors are those of
-// [Source.Each], and one wrapping [ErrTooLarge] if the set would break its
-// limits.
+// Load reads the whole source into a set. It returns the errors of [Source.Each],
+// or an error wrapping [ErrTooLarge] if the set would exceed its limits.
 func (s *Source) Load(ctx context.Context, c Config) (*Set, error) {
 	l := &loader{limits: c.Limits.withDefaults(), source: s.Name(), index: make(map[string]uint32), timed: true}
 	if err := s.checkLength(l.limits); err != nil {
@@ -91,8 +90,8 @@ func (s *Source) Load(ctx context.Context, c Config) (*Set, error) {
 				ErrTooLarge, g.distinct, math.Ceil(need/(1<<20)), l.limits.Bytes>>20))
 		}
 	}
-	// Once a file has used a small part of the limit, find out whether the rest can fit.
-	// The bytes read so far tell whether that is in doubt.
+	// Once a file has used a small part of the limit, extrapolate from the bytes read
+	// so far, and survey the file if it may not fit.
 	var read atomic.Int64
 	size, progress, surveyed := s.Size(), c.Progress, s.gen != nil || s.Size() == 0
 	c.Progress = func(n int64) {
@@ -120,7 +119,7 @@ func (s *Source) Load(ctx context.Context, c Config) (*Set, error) {
 	return &l.set, nil
 }
 
-// checkLength refuses a generator of more keys than the limit.
+// checkLength rejects a generator that would produce more keys than the limit.
 func (s *Source) checkLength(l Limits) error {
 	if s.gen != nil && s.gen.n > int64(l.Keys) {
 		return &InputError{Source: s.Name(), Err: fmt.Errorf("%w: %d keys exceed the limit of %d; use a smaller n", ErrTooLarge, s.gen.n, l.Keys)}
@@ -174,7 +173,7 @@ func (o *origin) Format() string { return o.format }
 // the seed.
 func (o *origin) Generated() bool { return o.made }
 
-// Skips returns which lines held no key.
+// Skips returns the record of skipped lines.
 func (o *origin) Skips() Skips { return o.skips }
 
 // Len returns the number of keys, repeated ones included.
@@ -183,7 +182,7 @@ func (s *Set) Len() int { return s.order.len }
 // At returns the i-th key in input order.
 func (s *Set) At(i int) string { return s.keys[s.order.at(i)] }
 
-// Index returns which distinct key the i-th key is.
+// Index returns the index, among the distinct keys, of the i-th key in input order.
 func (s *Set) Index(i int) int { return int(s.order.at(i)) }
 
 // All returns the keys in input order.
@@ -203,7 +202,7 @@ func (s *Set) Distinct() int { return len(s.keys) }
 // Key returns the i-th distinct key, in order of first appearance.
 func (s *Set) Key(i int) string { return s.keys[i] }
 
-// Count returns how often the i-th distinct key comes.
+// Count returns the number of occurrences of the i-th distinct key.
 func (s *Set) Count(i int) int { return int(s.counts[i]) }
 
 // Timed reports whether every key has a time.
@@ -213,10 +212,11 @@ func (s *Set) Timed() bool { return s.times.len > 0 }
 // is timed.
 func (s *Set) Time(i int) time.Time { return time.Unix(0, s.times.at(i)).UTC() }
 
-// Effective returns the number of equally frequent keys that would spread as
-// unevenly by chance as these do: the square of the number of keys over the sum
-// of the squares of their counts. It equals [Set.Distinct] if no key is more
-// frequent than another, and is near 1 if one key is nearly all.
+// Effective returns the effective sample size: the number of equally frequent keys
+// whose load would vary by chance as much as that of these keys. It is the squared
+// number of keys divided by the sum of their squared counts. It equals
+// [Set.Distinct] if all keys are equally frequent, and approaches 1 if one key
+// dominates.
 func (s *Set) Effective() float64 {
 	squares := 0.0
 	for _, c := range s.counts {

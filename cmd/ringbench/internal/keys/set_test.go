@@ -49,7 +49,7 @@ func TestTimesAreRead(t *testing.T) {
 	}
 }
 
-func TestTimesThatCannotBeUsed(t *testing.T) {
+func TestInvalidTimes(t *testing.T) {
 	for at, why := range map[string]string{
 		`""`: "no time: .t is empty", `7e9`: "no time: ", `9300000000`: "no time: ", `99999999999`: "no time: ", `7e12`: "no time: ", `-1`: "no time: ", `1e400`: "no time: ",
 	} {
@@ -94,7 +94,7 @@ func TestLimitsBoundASet(t *testing.T) {
 			t.Errorf("limit on %s: got error %v, want ErrTooLarge", name, err)
 		}
 	}
-	// Repeats cost four bytes, so they do not count against the bytes.
+	// A repeated key does not count against the byte limit.
 	repeats := strings.Repeat("same\n", 1000)
 	set, err := source(t, "-", "lines", "").Load(t.Context(), keys.Config{Stdin: strings.NewReader(repeats), Limits: keys.Limits{Bytes: 100}})
 	if err != nil || set.Len() != 1000 {
@@ -102,7 +102,7 @@ func TestLimitsBoundASet(t *testing.T) {
 	}
 }
 
-func TestShippedDataIsAsTheReadmeSays(t *testing.T) {
+func TestBundledDataMatchesReadme(t *testing.T) {
 	for _, tt := range []struct {
 		spec, format     string
 		n, distinct, bad int
@@ -135,7 +135,7 @@ func TestFileIsReadByName(t *testing.T) {
 	}
 }
 
-// A read that hangs, as on a terminal, must end when the context does.
+// A blocked read, as on a terminal, must return when the context is canceled.
 func TestCancelEndsAHangingRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, w := io.Pipe()
@@ -149,12 +149,12 @@ func TestCancelEndsAHangingRead(t *testing.T) {
 		if _, err := io.WriteString(w, "a\n"); err != nil {
 			t.Fatal(err)
 		}
-		synctest.Wait() // until the read hangs
+		synctest.Wait() // until the read blocks
 		cancel()
 		if err := <-done; !errors.Is(err, context.Canceled) {
 			t.Errorf("got error %v, want context.Canceled", err)
 		}
-		if err := w.Close(); err != nil { // lets the read go, or the bubble would not end
+		if err := w.Close(); err != nil { // unblocks the read, so that the bubble can exit
 			t.Fatal(err)
 		}
 	})
@@ -187,8 +187,8 @@ func TestSkipsExplainThemselves(t *testing.T) {
 	}
 }
 
-// Lines skipped for one reason count together, whatever else is said of each.
-func TestReasonsAreFew(t *testing.T) {
+// Skipped lines are grouped by reason, even if their details differ.
+func TestSkipsAreGroupedByReason(t *testing.T) {
 	text := "a\n"
 	for i := range 4 {
 		text += strings.Repeat("x", keys.LineMax+1+i) + "\n"

@@ -11,10 +11,10 @@ import (
 // errSize explains how a size is written.
 var errSize = errors.New("not a whole number; use a form such as 1000, 1_000, 1e6, 10k, 2M, 1G or 2^20")
 
-// ParseSize reads a count: digits, optionally with "_" between them, a decimal
-// exponent (1e6, 1.5e3), a suffix k, M or G for thousands, millions or
-// thousands of millions, or a power (2^20). A small m is refused: it could mean
-// minutes. The value is at least 0 and at most 2^62.
+// ParseSize parses a count from 0 to 2^62. It accepts digits with optional "_"
+// separators, a decimal exponent (1e6, 1.5e3), a power (2^20), and the suffixes k,
+// M and G for 10^3, 10^6 and 10^9. It rejects a lowercase m, which could mean
+// minutes.
 func ParseSize(s string) (int64, error) {
 	if base, exponent, ok := strings.Cut(s, "^"); ok {
 		return parsePower(s, base, exponent)
@@ -65,8 +65,8 @@ func parsePower(s, base, exponent string) (int64, error) {
 	return bounded(s, f, v)
 }
 
-// bounded returns v unless it is out of range; f is its magnitude, which cannot
-// overflow.
+// bounded returns v, or an error if it exceeds 2^62. Since v may have overflowed, f
+// holds the same value as a float.
 func bounded(s string, f float64, v int64) (int64, error) {
 	if f > 1<<62 || v > 1<<62 {
 		return 0, fmt.Errorf("%q: more than 2^62", s)

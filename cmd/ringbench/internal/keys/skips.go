@@ -10,10 +10,10 @@ import (
 // skipsShown is the number of skipped lines that are kept in full.
 const skipsShown = 3
 
-// skipTextMax bounds what is kept of a skipped line, in bytes.
+// skipTextMax is the number of bytes that are kept of a skipped line.
 const skipTextMax = 80
 
-// Skips tells which lines of the input held no key, and why.
+// Skips records which input lines were skipped, and why.
 type Skips struct {
 	Lines int64            // lines read, the skipped ones included
 	Total int64            // lines skipped
@@ -30,8 +30,8 @@ type Skip struct {
 	Text   string // the start of the line
 }
 
-// A lineError is why a line holds no key. Its reason is one of a few; its
-// detail differs from line to line.
+// A lineError explains why a line has no key. The reason comes from a small fixed
+// set, and the detail is specific to the line.
 type lineError struct {
 	reason string
 	detail string
@@ -64,7 +64,7 @@ func (s *Skips) add(line int64, why *lineError, text []byte) {
 	}
 }
 
-// A Reason is why lines were skipped and how many were.
+// A Reason is a reason for skipping lines, with the number of lines affected.
 type Reason struct {
 	Text  string
 	Lines int64

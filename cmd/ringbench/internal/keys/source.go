@@ -12,18 +12,18 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/data"
 )
 
-// Sources is what [Parse] accepts, for messages and help.
+// Sources lists the specs that [Parse] accepts, for messages and help.
 const Sources = "file:PATH (- is stdin), words, access, uniform, seq, uuid, zipf, hotspot or accesslog"
 
-// A Source is where keys come from: a file, standard input, the data that
-// ships, or a generator.
+// A Source supplies keys from a file, standard input, the bundled data or a
+// generator.
 type Source struct {
 	spec    string
 	format  Format
 	path    string     // of a file; "-" is standard input
 	gen     *generator // nil for text
 	open    func() (io.Reader, error)
-	used    Format // what the last Each read the text as
+	used    Format // the format that the last Each used
 	notes   []string
 	summary string
 }
@@ -41,7 +41,8 @@ type Source struct {
 //	hotspot:n=,hot=,share=,distinct=  a few keys take a share of all
 //	accesslog:n=                lines of an access log
 //
-// The format applies to texts; an accesslog is one. The error is a [SpecError].
+// The format applies to text sources, including accesslog. The error is a
+// [SpecError].
 func Parse(spec string, format Format) (*Source, error) {
 	s := &Source{spec: spec, format: format}
 	name, arg, hasArg := strings.Cut(spec, ":")
@@ -81,7 +82,7 @@ func Parse(spec string, format Format) (*Source, error) {
 	return s, nil
 }
 
-// drive reports whether a spec is a path of Windows, such as C:\x.log.
+// drive reports whether a spec is a Windows path, such as C:\x.log.
 func drive(name, arg string) bool {
 	return len(name) == 1 && arg != "" && (arg[0] == '\\' || arg[0] == '/')
 }
@@ -93,7 +94,7 @@ func (s *Source) suggest(k kind) {
 	}
 }
 
-// Name returns what to call the input in a message: the file, or the spec.
+// Name returns the name of the input for messages: the file or the spec.
 func (s *Source) Name() string {
 	switch {
 	case s.path == "-":
@@ -111,7 +112,7 @@ func (s *Source) Path() string { return s.path }
 // File reports whether the source is a file or standard input.
 func (s *Source) File() bool { return s.path != "" }
 
-// Format returns what the last [Source.Each] read the text as.
+// Format returns the format that the last [Source.Each] used.
 func (s *Source) Format() string { return s.used.String() }
 
 // Summary states in one line how the last [Source.Each] read the text: the format,
@@ -122,9 +123,9 @@ func (s *Source) Summary() string { return s.summary }
 // line each.
 func (s *Source) Notes() []string { return s.notes }
 
-// Size returns how many steps reading the source takes, as [Config.Progress]
-// counts them: the bytes of a file, the keys or lines of a generator. It is 0 if
-// nobody knows it in advance, as of standard input.
+// Size returns the total number of steps that [Config.Progress] will report: the
+// bytes of a file, or the keys or lines of a generator. It returns 0 if the total
+// is unknown, as for standard input.
 func (s *Source) Size() int64 {
 	if s.gen != nil {
 		return s.gen.n
@@ -134,27 +135,28 @@ func (s *Source) Size() int64 {
 	}
 	info, err := os.Stat(s.path)
 	if err != nil || !info.Mode().IsRegular() {
-		return 0 // opening it will tell what is wrong
+		return 0 // opening the file will report the error
 	}
 	return info.Size()
 }
 
-// Config is what reading keys depends on besides the spec.
+// Config holds the options for reading a source.
 type Config struct {
-	Seed  uint64    // of generators
+	Seed  uint64    // for generators
 	Stdin io.Reader // nil: standard input is empty
-	// Limits bound what [Source.Load] holds.
+	// Limits bound the memory of [Source.Load].
 	Limits Limits
-	// Progress, if not nil, is called now and then with the number of steps made
-	// since the last call: bytes of a file, lines of a generated log, records of
-	// anything else. Another goroutine may call it, also after the end.
+	// Progress, if not nil, is called periodically with the number of steps since the
+	// last call: bytes of a file, lines of a generated log, or otherwise records. It
+	// may be called from another goroutine, even after reading has ended.
 	Progress func(n int64)
 }
 
-// stepRecords is how many records one call of Progress tells of.
+// stepRecords is the number of records between calls of Progress.
 const stepRecords = 1 << 10
 
-// counted returns yield with a count of its records for Progress.
+// counted wraps yield to report its records to Progress. Calling rest reports the
+// remainder.
 func (c Config) counted(yield func(Record) error) (counting func(Record) error, rest func()) {
 	n := int64(0)
 	counting = func(r Record) error {
@@ -167,14 +169,14 @@ func (c Config) counted(yield func(Record) error) (counting func(Record) error, 
 	return counting, func() { c.Progress(n) }
 }
 
-// A stepReader tells of the bytes that it reads, or of the lines in them.
+// A stepReader reports the number of bytes or lines that pass through it.
 type stepReader struct {
 	io.Reader
 	lines bool
 	step  func(n int64)
 }
 
-// Read reads and tells.
+// Read reads from the underlying reader and reports the progress.
 func (s *stepReader) Read(p []byte) (int, error) {
 	n, err := s.Reader.Read(p)
 	if s.lines {
@@ -185,8 +187,8 @@ func (s *stepReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Each calls yield for every record, in input order, and returns which lines
-// held none. It stops at the first error of yield and as soon as ctx is done.
+// Each calls yield for every record, in input order, and returns the skipped lines.
+// It stops when yield returns an error or ctx is done.
 //
 // The error wraps fs.ErrNotExist for a missing file and [ErrNoKeys] if no line
 // held a key; it is an [InputError] for anything wrong with the input.
@@ -210,11 +212,11 @@ func (s *Source) Each(ctx context.Context, c Config, yield func(Record) error) (
 	return s.read(ctx, newCtxReader(ctx, text), yield)
 }
 
-// Text reports whether the source is a text of its own, which [Source.WriteText]
-// can write as it is: what ships, or a generated access log.
+// Text reports whether the source is built-in text that [Source.WriteText] can copy
+// verbatim: bundled data or a generated access log.
 func (s *Source) Text() bool { return s.open != nil || (s.gen != nil && s.gen.text != nil) }
 
-// WriteText copies the text of a source to w as it is, unpacked.
+// WriteText copies the decompressed text of the source to w.
 func (s *Source) WriteText(ctx context.Context, c Config, w io.Writer) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -227,12 +229,11 @@ func (s *Source) WriteText(ctx context.Context, c Config, w io.Writer) error {
 	return err
 }
 
-// bySteps reports whether progress is told while the text is read, and not by
-// its records.
+// bySteps reports whether progress is measured on the raw text instead of in
+// records.
 func (s *Source) bySteps() bool { return s.gen == nil || s.gen.text != nil }
 
-// text opens the text of the source and tells of what is read of it, if it is
-// known how much that will be.
+// text opens the source's text. If its size is known, reads report progress.
 func (s *Source) text(c Config) (io.Reader, func(), error) {
 	r, closeText, err := s.openText(c)
 	if err == nil && c.Progress != nil && s.Size() > 0 {

@@ -135,6 +135,6 @@ func badTime(s string) *lineError {
 	return skipf(reasonTime, "%s is neither an RFC 3339, SQL, nginx or compact time nor a Unix time", textfile.Excerpt(s))
 }
 
-// sane reports whether a time is one that a log may hold; a [Set] stores times
-// as nanoseconds since 1970, which overflow in the year 2262.
+// sane reports whether a time is plausible in a log. A [Set] stores times as Unix
+// nanoseconds, which overflow in the year 2262.
 func sane(at time.Time) bool { return at.Year() >= 1900 && at.Year() < 2200 }

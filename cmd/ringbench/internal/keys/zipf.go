@@ -2,11 +2,12 @@ package keys
 
 import "math"
 
-// A zipf draws ranks 1 to n, rank k with probability proportional to 1/k^s, for
-// any s > 0. It is the rejection-inversion of Hormann and Derflinger (1996):
-// invert the integral of the density's hat, round, and reject the few draws
-// that fall between the hat and the density. It needs no table, whatever n is,
-// and about 1.1 tries a draw. The standard library's Zipf refuses s <= 1.
+// A zipf draws ranks from 1 to n, where rank k has a probability proportional to
+// 1/k^s, for any s > 0. The standard library's Zipf requires s > 1. It uses the
+// rejection-inversion method of Hormann and Derflinger (1996): invert the integral
+// of a hat function that bounds the density, round, and reject the few draws that
+// fall between the hat and the density. This needs no table, and about 1.1 attempts
+// per draw.
 type zipf struct {
 	n, s             float64
 	first, last, cut float64
@@ -26,7 +27,7 @@ func (z *zipf) next(r *rng) int64 {
 		u := z.last + r.float()*(z.first-z.last)
 		x := z.inverse(u)
 		k := min(max(math.Floor(x+0.5), 1), z.n)
-		// Near its own hat a rank is accepted without the costlier test.
+		// Accept the rank without the more expensive test if x is close enough to it.
 		if k-x <= z.cut || u >= z.integral(k+0.5)-z.density(k) {
 			return int64(k)
 		}

@@ -7,14 +7,14 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/keys"
 )
 
-// An arena is the keys that timed loops walk through, in input order: all of
-// them, again and again, if they are few, and random stretches of them if they
-// are many.
+// An arena holds the keys that timed loops iterate over, in input order. A short
+// input is repeated to fill it, and a long one is sampled in random contiguous
+// runs.
 type arena struct {
 	keys []string
 }
 
-// stretches is how many pieces of a long input an arena takes.
+// stretches is the number of runs that an arena samples from a long input.
 const stretches = 64
 
 func newArena(set *keys.Set, rng *rand.Rand) *arena {
@@ -37,7 +37,7 @@ func newArena(set *keys.Set, rng *rand.Rand) *arena {
 	return a
 }
 
-// clone copies the keys to memory of their own, one behind the other.
+// clone copies the keys into new, contiguous memory.
 func (a *arena) clone() []string {
 	size := 0
 	for _, key := range a.keys {

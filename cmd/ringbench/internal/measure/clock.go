@@ -9,34 +9,35 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/result"
 )
 
-// A ClockConfig says which clocks to measure and how thoroughly.
+// A ClockConfig specifies which clocks to measure, and for how long.
 type ClockConfig struct {
-	Entries  []int   // of clocks: 1 to [ClockEntriesMax], ascending
-	Groups   []Group // of [ClockGroups]
+	Entries  []int   // clock sizes, from 1 to [ClockEntriesMax], ascending
+	Groups   []Group // a subset of [ClockGroups]
 	Passes   int
-	Time     time.Duration // of each number of entries, over all passes
+	Time     time.Duration // per clock size, across all passes
 	Patience time.Duration // how long to repeat passes that were disturbed
 	Seed     uint64
 
-	// Begin and Step, where set, are told the number of steps and each step.
+	// Begin, if set, receives the name and step count of each phase, and Step, if
+	// set, receives its progress.
 	Begin func(what string, steps int64)
 	Step  func(steps int64)
 }
 
-// ClockAlgo is the algorithm of rows of clocks.
+// ClockAlgo is the algorithm name in the rows of a clock result.
 const ClockAlgo = "vectorclock"
 
 const (
-	repeatMax = 1 << 18 // operations on clocks of a batch, at most
+	repeatMax = 1 << 18 // maximum clock operations per batch
 
-	// As many operations are made to count allocations, less of large clocks: so
-	// many that their entries come to countedEntries, but no fewer than countedMin,
-	// lest an allocation of another goroutine show.
+	// Allocations are counted over enough operations to process countedEntries
+	// entries, clamped to this range. The minimum keeps a stray allocation by another
+	// goroutine from affecting the average.
 	countedMin, countedMax = 4, 2000
 	countedEntries         = 200_000
 )
 
-// A clockSubject is clocks of one number of entries.
+// A clockSubject holds the clocks and operations of one clock size.
 type clockSubject struct {
 	entries int
 	ops     []clockOp
@@ -83,7 +84,7 @@ func Clocks(ctx context.Context, c ClockConfig) (*Measured, error) {
 	return out, nil
 }
 
-// ops returns the operations that clocks of n entries have entries enough for.
+// ops returns the selected operations that apply to clocks of n entries.
 func (c *ClockConfig) ops(n int) []clockOp {
 	return slices.DeleteFunc(clockOps(), func(op clockOp) bool {
 		return !slices.Contains(c.Groups, op.group) || n < op.least
@@ -100,7 +101,7 @@ func (c *ClockConfig) subject(n int) (*clockSubject, error) {
 	return s, nil
 }
 
-// row returns a row of the clocks without its number.
+// row returns a result row for these clocks, without a value.
 func (s *clockSubject) row(metric string) result.Row {
 	m := describe(metric)
 	return result.Row{Algo: ClockAlgo, Entries: s.entries, Metric: metric, Unit: m.Unit, Better: m.Better}
@@ -119,8 +120,8 @@ func (s *clockSubject) rows() []*row {
 	return all
 }
 
-// build makes nothing that rows share: operations that write need clocks of their
-// own.
+// build shares nothing between rows, because operations that write need their own
+// clocks.
 func (s *clockSubject) build(t *timer, _ []string) (func(r *row) (*instance, error), error) {
 	return func(r *row) (*instance, error) {
 		op := &s.ops[slices.IndexFunc(s.ops, func(o clockOp) bool { return o.metric() == r.metric })]
@@ -133,11 +134,11 @@ func (s *clockSubject) build(t *timer, _ []string) (func(r *row) (*instance, err
 	}, nil
 }
 
-// entryBytes is about what an entry of a clock needs: a count and two times of 8
-// bytes, and a name of 36 with the 16 that point to it.
+// entryBytes is the approximate memory of a clock entry: a count and two timestamps
+// of 8 bytes each, and a 36-byte name with its string header.
 const entryBytes = 3*8 + 36 + 16
 
-// bytes returns about how much memory the clocks need.
+// bytes returns the approximate memory of the clocks.
 func (w *clockWork) bytes(entries int) int {
 	clocks := 0
 	for i := range w.turns {
@@ -147,7 +148,7 @@ func (w *clockWork) bytes(entries int) int {
 	return clocks * entries * entryBytes
 }
 
-// count takes the numbers of an operation that are the same in every run.
+// count records the deterministic metrics of an operation.
 func (s *clockSubject) count(op *clockOp, out *Measured) error {
 	w, err := newClockWork(op, s.pairs)
 	if err != nil {

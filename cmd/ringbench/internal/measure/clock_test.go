@@ -15,14 +15,14 @@ import (
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
-// What is timed must be what its name says: each operation is looked at by what
-// it returns, what it makes and what it leaves alone.
-func TestClockOperationsDoWhatTheirNamesSay(t *testing.T) {
+// Each timed operation must do what its name implies. The test checks its return
+// value, its output, and which operands it leaves unchanged.
+func TestClockOperationsMatchTheirNames(t *testing.T) {
 	type turn = measure.ClockTurn
 	alone := func(was, is *turn) bool { return is.A.Identical(&was.A) && is.B.Identical(&was.B) }
 	tests := []struct {
 		metric string
-		sum    int // of one operation; -1 if the operations differ in it
+		sum    int // result of one operation; -1 if it varies
 		holds  func(was, is *turn, each, n int) bool
 	}{
 		{"clock-increment", -1, func(was, is *turn, each, n int) bool {
@@ -94,7 +94,7 @@ func TestClockOperationsDoWhatTheirNamesSay(t *testing.T) {
 	}
 }
 
-// differ returns the number of actors that two clocks count differently.
+// differ returns the number of actors whose counts differ between two clocks.
 func differ(a, b *vectorclock.Clock) int {
 	n := 0
 	for range a.Explain(b) {
@@ -103,9 +103,9 @@ func differ(a, b *vectorclock.Clock) int {
 	return n
 }
 
-// The clocks are what the report says of them, and differ from turn to turn, lest
-// a processor learn one by heart.
-func TestClocksAreAsSaid(t *testing.T) {
+// The generated clocks must match their description in the report. They must also
+// differ between turns, so that the branch predictor cannot memorize one.
+func TestGeneratedClocksMatchDescription(t *testing.T) {
 	uuid := regexp.MustCompile(`^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$`)
 	for _, n := range []int{1, 3, 10, 100, 1000} {
 		turns, _, _, err := measure.ClockRun("clock-merge-others", n, 7, 1)
@@ -138,7 +138,7 @@ func TestClocksAreAsSaid(t *testing.T) {
 	}
 }
 
-// The same seed gives the same clocks, another one others, and the digest tells.
+// The seed determines both the clocks and their digest.
 func TestClocksFollowTheSeed(t *testing.T) {
 	clock := func(seed uint64) vectorclock.Clock {
 		turns, _, _, err := measure.ClockRun("clock-clone", 10, seed, 1)
@@ -151,8 +151,8 @@ func TestClocksFollowTheSeed(t *testing.T) {
 	if !a.Identical(&again) || a.Identical(&b) {
 		t.Error("clocks do not follow the seed")
 	}
-	// Results that were written are compared by it: it must not change unless the
-	// clocks do.
+	// Stored results are matched by this digest, so it must change only if the clocks
+	// do.
 	if got, want := measure.ClockDigest(1), "97ecd8094c2a4475"; got != want || got == measure.ClockDigest(2) {
 		t.Errorf("the digest of seed 1 is %s, want %s, and that of seed 2 %s", got, want, measure.ClockDigest(2))
 	}
@@ -210,9 +210,9 @@ func TestClockRows(t *testing.T) {
 	}
 }
 
-// What vectorclock says of allocations is what is counted: a decoder that did not
-// know the actors would show. An entry is a UUID of 16 bytes, a count of three and
-// two times of five or less, and a part of the head.
+// The allocation counts must match those that vectorclock documents; a decoder
+// without cached actors would allocate more. An encoded entry has a 16-byte UUID, a
+// 3-byte count, two timestamps of up to 5 bytes each, and its share of the header.
 func TestClockExactNumbers(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow, and measures in one goroutine")
 	m, err := measure.Clocks(t.Context(), clockConfig(200))
@@ -234,9 +234,9 @@ func TestClockExactNumbers(t *testing.T) {
 	}
 }
 
-// A clock of one entry cannot be concurrent with one of the same actor, and
-// --only leaves the rest out.
-func TestClockRowsThatAreLeftOut(t *testing.T) {
+// Clocks with one shared actor cannot be concurrent, so that row is omitted. So are
+// the groups that --only excludes.
+func TestOmittedClockRows(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow, and measures in one goroutine")
 	c := clockConfig(1, 2)
 	c.Groups = []measure.Group{measure.Compares}
@@ -260,7 +260,7 @@ func TestClockRowsThatAreLeftOut(t *testing.T) {
 	}
 }
 
-func TestClocksStopWhenToldTo(t *testing.T) {
+func TestClocksStopOnCancel(t *testing.T) {
 	for _, at := range []string{"count", "measure"} {
 		ctx, cancel := context.WithCancel(t.Context())
 		c := clockConfig(10)
@@ -277,7 +277,8 @@ func TestClocksStopWhenToldTo(t *testing.T) {
 	}
 }
 
-// Counting allocations of large clocks takes a while: it stops between operations.
+// Counting the allocations of large clocks is slow, so cancellation is checked
+// between operations.
 func TestClocksStopWithinASize(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

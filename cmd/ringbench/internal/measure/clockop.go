@@ -8,18 +8,18 @@ import (
 
 // A clockOp is one operation on clocks.
 type clockOp struct {
-	name  string // its metric without "clock-"
+	name  string // the metric's name without "clock-"
 	group Group
 	means string
-	least int // entries that it needs
-	// a and b say which clocks of a pair it works on; b is nil if one is enough.
+	least int // minimum number of entries
+	// a and b select the operands from a pair; b is nil for a unary operation.
 	a, b func(p *clockPair) []byte
-	// loop does n operations. It returns a sum of what they returned, so that
-	// none can be left out.
+	// loop runs n operations. It returns the sum of their results, so that the
+	// compiler cannot optimize them away.
 	loop func(w *clockWork, n int) (sum int, err error)
 }
 
-// metric returns the name of the operation's time.
+// metric returns the name of the operation's timing metric.
 func (o *clockOp) metric() string { return "clock-" + o.name }
 
 func mine(p *clockPair) []byte   { return p.mine }
@@ -44,24 +44,24 @@ func clockOps() []clockOp {
 	}
 }
 
-// A clockWork is what one instance of an operation works on.
+// A clockWork holds the operands of one instance of an operation.
 type clockWork struct {
-	turns   []clockTurn // a power of two of them
+	turns   []clockTurn // the length is a power of two
 	decoder vectorclock.Decoder
 }
 
-// A clockTurn is the clocks of one operation; the next takes the next turn.
+// A clockTurn holds the operands of one iteration. A loop cycles through the turns.
 type clockTurn struct {
 	own       string
 	a, b      vectorclock.Clock
-	data      []byte            // what a was decoded from
-	kept      vectorclock.Clock // what the operation made
+	data      []byte            // the encoding of a
+	kept      vectorclock.Clock // the operation's result
 	keptBytes []byte
 }
 
-// newClockWork decodes the clocks of an operation, each with a list of actors of
-// its own. Package vectorclock remembers that two lists are the same: only the
-// first operation on two clocks compares all names, and warming up does that one.
+// newClockWork decodes the operands of op, each with its own actor list. Package
+// vectorclock caches the equality of two lists, so only the first operation on two
+// clocks compares all names. That operation runs during the warm-up.
 func newClockWork(op *clockOp, pairs []clockPair) (*clockWork, error) {
 	w := &clockWork{turns: make([]clockTurn, len(pairs))}
 	for i := range pairs {
@@ -162,7 +162,7 @@ func decodes(w *clockWork, n int) (sum int, err error) {
 	return n, nil
 }
 
-// timed makes a loop one that returns how long it took.
+// timed returns a function that runs op n times and returns the elapsed time.
 func (w *clockWork) timed(op *clockOp, sum *int) func(n int) (time.Duration, error) {
 	return func(n int) (time.Duration, error) {
 		start := time.Now()

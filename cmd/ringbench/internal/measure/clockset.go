@@ -12,33 +12,32 @@ import (
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
-// What clocks are made of, as results say it.
+// Parameters of the generated clocks, which result files record.
 const (
 	ClockCountMax = 1_000_000      // the largest count of an actor
-	ClockSpan     = 24 * time.Hour // between the first time and the last
+	ClockSpan     = 24 * time.Hour // the range of the timestamps
 )
 
 // ClockEntriesMax is the largest number of entries of a clock that is timed.
 const ClockEntriesMax = 100_000
 
 const (
-	// turnEntries is how many entries the clocks have together that an operation
-	// takes in turn, so that no processor learns one clock by heart; turnsMax is
-	// the largest number of clocks. Clocks of many entries are few, for those that
-	// are taken in turn shall stay in the caches.
+	// An operation cycles through several clocks, so that the branch predictor cannot
+	// memorize one. Together they have at most turnEntries entries, so that they stay
+	// in the caches, and there are at most turnsMax of them.
 	turnEntries = 512
 	turnsMax    = 64
 
-	// loadMax is how many entries are set one by one: each costs a new list of
-	// actors. More are merged.
+	// loadMax is the most entries that are set individually, since each one copies
+	// the actor list. Larger clocks are built by merging.
 	loadMax = 16
 )
 
-// clockEnd is the end of the day of all times: the start of 2026-01-02 in UTC, in
-// Unix microseconds.
+// clockEnd is the upper bound of all timestamps: 2026-01-02T00:00:00Z, in Unix
+// microseconds.
 const clockEnd = 1_767_312_000_000_000
 
-// A clockEntry is what a clock is loaded with.
+// A clockEntry is an actor and its entry.
 type clockEntry struct {
 	actor string
 	vectorclock.Entry
@@ -68,7 +67,7 @@ func entriesOf(actors []string, rng *rand.Rand) []clockEntry {
 	return out
 }
 
-// loaded returns a clock of entries.
+// loaded returns a clock with the given entries.
 func loaded(entries []clockEntry) (c vectorclock.Clock, err error) {
 	if len(entries) > loadMax {
 		half := len(entries) / 2
@@ -87,18 +86,19 @@ func loaded(entries []clockEntry) (c vectorclock.Clock, err error) {
 	return c, nil
 }
 
-// A clockPair is the encodings of clocks that an operation works on. All but
-// others are of the same actors.
+// A clockPair holds the encoded operands of the operations. All except others have
+// the same actors.
 type clockPair struct {
-	own         string // the actor that counts events: the one in the middle
+	own         string // the middle actor, which increments use
 	mine        []byte
-	newer       []byte // mine, and one event more of own
-	left, right []byte // mine, and one event more of the actor a third, two thirds of the way
-	others      []byte // as many entries of other actors
+	newer       []byte // mine, with own incremented
+	left, right []byte // mine, incremented at one third and two thirds of the actor list
+	others      []byte // a clock of the same size with different actors
 }
 
-// clockPairs returns what the operations on clocks of n entries work on: a power
-// of two of pairs of the same actors. They depend on n and the seed alone.
+// clockPairs returns the operands for clocks of n entries. The number of pairs is a
+// power of two, and all pairs share their actors. The result depends only on n and
+// seed.
 func clockPairs(n int, seed uint64) ([]clockPair, error) {
 	rng := rand.New(rand.NewPCG(seed, uint64(n)))
 	count := 1
@@ -121,7 +121,7 @@ func clockPairs(n int, seed uint64) ([]clockPair, error) {
 		for _, c := range []struct {
 			to    *[]byte
 			clock *vectorclock.Clock
-			event string // of this actor, "" for none
+			event string // the actor to increment, or ""
 		}{
 			{&p.mine, &mine, ""}, {&p.others, &others, ""}, {&p.newer, &mine, p.own},
 			{&p.left, &mine, actors[n/3]}, {&p.right, &mine, actors[2*n/3]},
@@ -140,8 +140,8 @@ func clockPairs(n int, seed uint64) ([]clockPair, error) {
 	return pairs, nil
 }
 
-// ClockDigest identifies the clocks of a seed, so that two results can tell
-// whether they are of the same. It does not depend on how clocks are encoded.
+// ClockDigest returns a digest of the clocks that seed generates, to check that two
+// results measured the same clocks. It is independent of their encoding.
 func ClockDigest(seed uint64) string {
 	const n = 100
 	rng := rand.New(rand.NewPCG(seed, n))

@@ -10,8 +10,8 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// Digest identifies a multiset of keys and its order, so that two results can
-// tell whether they are of the same keys.
+// Digest returns a digest of the keys and their order, to check that two results
+// measured the same keys.
 func Digest(set *keys.Set) string {
 	h := sha256.New()
 	var length [8]byte

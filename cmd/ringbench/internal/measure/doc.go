@@ -1,24 +1,25 @@
-// Package measure takes the numbers of ringbench run and of ringbench clock.
+// Package measure takes the measurements of ringbench run and ringbench clock.
 //
-// Exact numbers (balance, moves, memory, faults of replicas, allocations) depend
-// on the keys and the nodes alone, or on the clocks, and are counted once. Times
-// are measured so that two runs of the same code agree on a machine that does
-// other things as well:
+// Exact metrics (balance, key movement, memory, replica faults and allocations)
+// depend only on the keys and nodes, or on the clocks, and are counted once.
+// Timings are measured so that two runs of the same code agree even on a shared
+// machine:
 //
-//   - The unit of replication is an instance: a placement or clocks built anew on
-//     memory drawn anew, since the same code on other addresses differs from
-//     itself by some percent. Each pass builds two of every configuration, called
-//     twins; what they differ by is how far the same code differs from itself.
-//   - Each instance is visited several times a pass, in random order over all
-//     configurations, so that drift hits all alike. A visit warms the caches and
-//     times a few batches of about a quarter of a millisecond.
-//   - A fixed reference, arithmetic that fills the core and touches no memory,
-//     runs just before and just after every batch. Where two hardware threads
-//     share a core, work on the other one slows a batch down a good deal,
-//     and the reference with it. A batch is quiet if both references ran at the
-//     best speed of the run within [quietSlack]; only quiet batches count.
-//   - A pass without enough quiet batches is repeated until patience ends. A row
-//     that still lacks them is marked busy, and what is busy is never compared.
+//   - The unit of replication is an instance: a placement or set of clocks built in
+//     fresh memory, since memory layout alone changes a timing by several percent.
+//     Each pass builds two instances of every configuration, called twins. The
+//     difference between twins estimates the noise.
+//   - Each pass visits every instance several times, in random order across all
+//     configurations, so that drift affects them equally. A visit warms the caches
+//     and times a few batches of about 250 microseconds.
+//   - A fixed reference workload, arithmetic that saturates the core and touches no
+//     memory, runs just before and after every batch. Work on a sibling hardware
+//     thread slows both the batch and the reference considerably. A batch is quiet
+//     if both reference runs were within [quietSlack] of the run's best speed. Only
+//     quiet batches are used.
+//   - A pass with too few quiet batches is repeated until the time allowed by
+//     Patience runs out. A row that still has too few is marked busy, and is never
+//     compared.
 //
 // A sample of a row is the median of the quiet batches of one instance; the
 // value of the row is the median of its samples.

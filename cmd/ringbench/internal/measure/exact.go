@@ -14,7 +14,7 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// count takes the numbers that are the same in every run.
+// count records the exact metrics, which are the same in every run.
 func (c *Config) count(ctx context.Context, subjects []*subject, out *Measured) error {
 	pace := c.pace()
 	pace.begin("count", len(subjects))
@@ -53,16 +53,16 @@ func (c *Config) count(ctx context.Context, subjects []*subject, out *Measured) 
 	return nil
 }
 
-// sampleMax bounds the distinct keys that moves and replicas are counted on.
-// 200,000 put the standard error of a share of 1 % at 2 % of it.
+// sampleMax limits the distinct keys on which moves and replicas are counted. With
+// 200,000 keys, a share of 1% has a relative standard error of 2%.
 const sampleMax = 200_000
 
-// A sample is some of the distinct keys, evenly taken, and how often each comes.
+// A sample is an evenly spaced subset of the distinct keys, with their counts.
 type sample struct {
 	keys    []string
 	counts  []int
 	total   int
-	squares float64 // of the counts
+	squares float64 // sum of the squared counts
 }
 
 func sampleKeys(set *keys.Set) *sample {
@@ -77,7 +77,7 @@ func sampleKeys(set *keys.Set) *sample {
 	return s
 }
 
-// owners returns the owner of every key, asking from all processors at once.
+// owners returns the owner of every key, computed in parallel.
 func (s *sample) owners(p algo.Placement) []string {
 	out := make([]string, len(s.keys))
 	parallel(len(out), func(from, to int) {
@@ -88,7 +88,8 @@ func (s *sample) owners(p algo.Placement) []string {
 	return out
 }
 
-// parallel splits n things over the processors.
+// parallel divides [0, n) into GOMAXPROCS ranges, calls do on them concurrently,
+// and waits for all calls to return.
 func parallel(n int, do func(from, to int)) {
 	var wg sync.WaitGroup
 	parts := runtime.GOMAXPROCS(0)
@@ -98,15 +99,15 @@ func parallel(n int, do func(from, to int)) {
 	wg.Wait()
 }
 
-// A load is what the nodes of a placement have to bear.
+// A load holds the number of keys on each node of a placement.
 type load struct {
 	nodes    []hashring.Node
-	keys     []float64 // by node, popularity counted
+	keys     []float64 // per node, including repeated keys
 	distinct []float64
 	fair     []float64 // share of each node by weight; sums to 1
 }
 
-// loadOf places every key.
+// loadOf places every key and counts the load of each node.
 func loadOf(p algo.Placement, set *keys.Set, moves bool) *load {
 	l := &load{nodes: p.Nodes()}
 	index := make(map[string]int, len(l.nodes))
@@ -120,7 +121,7 @@ func loadOf(p algo.Placement, set *keys.Set, moves bool) *load {
 	}
 	l.keys, l.distinct = make([]float64, len(l.nodes)), make([]float64, len(l.nodes))
 	if !moves {
-		// Where a key goes depends on those before it.
+		// A key's owner depends on the keys before it, so place them in order.
 		for key := range set.All() {
 			l.keys[index[p.Owner(key)]]++
 		}
@@ -195,16 +196,16 @@ func (s *subject) balance(p algo.Placement, set *keys.Set) []result.Row {
 	return rows
 }
 
-// peakVariance approximates the variance of the largest of n loads, each of which has the
-// given variance. Luck is the share of their spread that is due to the keys. Without luck
-// the same node is always the busiest; with only luck the peak follows a Gumbel
+// peakVariance approximates the variance of the largest of n loads, each with the
+// given variance. Luck is the fraction of their spread that is due to the choice of
+// keys. At 0, the same node is always the busiest. At 1, the peak follows a Gumbel
 // distribution, which is narrower.
 func peakVariance(variance, luck, n float64) float64 {
 	gumbel := min(math.Pi*math.Pi/(12*math.Log(n)), 1)
 	return variance * (1 - luck + luck*gumbel)
 }
 
-// sampled records the variance that the choice of keys gives the value of a row.
+// sampled returns r with the sampling error that corresponds to variance.
 func sampled(r result.Row, variance float64) result.Row {
 	if r.Detail == nil {
 		r.Detail = make(map[string]float64)
@@ -213,7 +214,7 @@ func sampled(r result.Row, variance float64) result.Row {
 	return r
 }
 
-// arcs returns the exact share of each node over its fair share.
+// arcs returns each node's exact share divided by its fair share.
 func (s *subject) arcs(a algo.Arcer, l *load) []float64 {
 	exact := make(map[string]float64, len(l.nodes))
 	for _, share := range a.Ownership() {
@@ -226,15 +227,15 @@ func (s *subject) arcs(a algo.Arcer, l *load) []float64 {
 	return out
 }
 
-// allocations returns the whole allocations of one lookup on average.
+// allocations returns the mean number of allocations per lookup, rounded down.
 func allocations(keys []string, lookup func(keys []string)) float64 {
 	keys = keys[:min(len(keys), 2000)]
 	return allocationsOf(len(keys), func() { lookup(keys) })
 }
 
-// allocationsOf returns the whole allocations of one of the n operations of do on
-// average, so that what other goroutines allocate meanwhile does not show. What
-// is allocated the first time alone is not counted.
+// allocationsOf returns the mean number of allocations of the n operations that do
+// performs. It rounds down to hide allocations by other goroutines, and calls do
+// twice to exclude one-time allocations.
 func allocationsOf(n int, do func()) float64 {
 	do()
 	var before, after runtime.MemStats
@@ -244,7 +245,7 @@ func allocationsOf(n int, do func()) float64 {
 	return math.Floor(float64(after.Mallocs-before.Mallocs) / float64(n))
 }
 
-// replicas counts the faults of preference lists.
+// replicas checks the preference lists of the sample and counts their faults.
 func (s *subject) replicas(p algo.Placement, sample *sample, n, zones int, top string) []result.Row {
 	r, ok := p.(algo.Replicator)
 	if !ok {
@@ -281,8 +282,8 @@ func (s *subject) replicas(p algo.Placement, sample *sample, n, zones int, top s
 		"twice": float64(double), "short": float64(short), "same_zone": float64(sameZone),
 		"keys": float64(len(sample.keys)),
 	}
-	// The list of a timed loop is made once for all its keys: one allocation
-	// for thousands of them is none.
+	// Top allocates one list for thousands of keys, which rounds down to zero per
+	// key.
 	rows := []result.Row{row, s.exact(top+"-allocs", allocations(sample.keys, func(keys []string) { r.Top(keys, n) }))}
 	if zoned && n > zones {
 		keys := float64(len(sample.keys))
@@ -329,7 +330,7 @@ func btoi(b bool) int {
 	return 0
 }
 
-// distinct counts the different strings of a short list.
+// distinct returns the number of distinct strings in a short list.
 func distinct(list []string) int {
 	n := 0
 	for i := range list {

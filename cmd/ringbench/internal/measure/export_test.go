@@ -9,15 +9,15 @@ import (
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
-// A ClockTurn is what one turn of an operation on clocks works on and makes.
+// A ClockTurn holds the operands and results of one iteration of a clock operation.
 type ClockTurn struct {
 	Own        string
 	A, B, Kept vectorclock.Clock
 	Bytes      []byte
 }
 
-// ClockRun does n operations of a metric and returns what they work on as it was
-// before and as it is then, and the sum of what they returned.
+// ClockRun runs n operations of a metric. It returns the operands before and after,
+// and the sum of the results.
 func ClockRun(metric string, entries int, seed uint64, n int) (before, after []ClockTurn, sum int, err error) {
 	pairs, err := clockPairs(entries, seed)
 	if err != nil {
@@ -56,7 +56,8 @@ func Medians(batches [][4]float64, least int) (samples []float64, passes []int) 
 	return samples, passes
 }
 
-// SpreadOf returns the spread of twins that alternate, two a pass.
+// SpreadOf returns the spread of samples that alternate between the two twins of
+// each pass.
 func SpreadOf(samples []float64) *result.Spread {
 	var ids []sampleID
 	for i := range samples {
@@ -65,7 +66,7 @@ func SpreadOf(samples []float64) *result.Spread {
 	return spread(samples, ids)
 }
 
-// Quiet feeds a reference with times and asks it about one.
+// Quiet records times in a reference, and reports whether ns is then quiet.
 func Quiet(times []float64, ns float64) bool {
 	r := &reference{}
 	for _, t := range times {
@@ -74,7 +75,8 @@ func Quiet(times []float64, ns float64) bool {
 	return r.quiet(ns)
 }
 
-// ReferenceRun runs the reference and returns how often it was noted.
+// ReferenceRun runs the reference n times, and returns the recorded times and the
+// best one.
 func ReferenceRun(n int) (times []float64, best float64) {
 	r := newReference()
 	for range n {
@@ -83,14 +85,14 @@ func ReferenceRun(n int) (times []float64, best float64) {
 	return r.all, r.best()
 }
 
-// A SimulatedBatch is one batch as a machine would time it.
+// A SimulatedBatch is the timing of one batch on a simulated machine.
 type SimulatedBatch struct {
 	Pass, Twin    int
 	Ns, Reference float64
 }
 
-// Simulated returns the result of a run whose batches are given, by row; memory
-// is what the placement of a row needs.
+// Simulated returns the result of a run with the given batches for each row. Memory
+// returns the size of a row's placement.
 func Simulated(passes, visits int, rows [][]SimulatedBatch, memory func(row int) int) *result.File {
 	t := &timer{pace: &pace{passes: passes}, reference: &reference{}, passes: passes}
 	f := &result.File{Schema: result.Schema}

@@ -14,21 +14,21 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// A Config says what to measure and how thoroughly.
+// A Config specifies what to measure, and for how long.
 type Config struct {
 	Algorithms []*algo.Algorithm
 	Nodes      []int
 	Points     []int
 	Probes     []int
-	Settings   []algo.Setting // instead of Points and Probes, where set
+	Settings   []algo.Setting // overrides Points and Probes if set
 	Keys       *keys.Set
 	Replicas   int // length of a preference list
-	Zones      int // zones that nodes are dealt to in turn
+	Zones      int // number of zones, assigned to nodes round-robin
 	Weights    topology.Weights
 	Topology   *topology.Topology // replaces the numbered nodes; see SetTopology
 	Groups     []Group
 	Passes     int
-	Time       time.Duration // of each configuration, over all passes
+	Time       time.Duration // per configuration, across all passes
 	Patience   time.Duration // how long to repeat passes that were disturbed
 	Seed       uint64
 
@@ -36,7 +36,8 @@ type Config struct {
 	// the tests of compare set it.
 	Slowdown float64
 
-	// Begin and Step, where set, are told the number of steps and each step.
+	// Begin, if set, receives the name and step count of each phase, and Step, if
+	// set, receives its progress.
 	Begin func(what string, steps int64)
 	Step  func(steps int64)
 }
@@ -52,11 +53,11 @@ func (c *Config) SetTopology(t *topology.Topology) {
 	c.Zones = len(zones)
 }
 
-// A Measured is what Run found.
+// A Measured holds the results of [Run] or [Clocks].
 type Measured struct {
 	Rows      []result.Row
 	Reference result.Reference
-	Skipped   []string // configurations that cannot be, and why
+	Skipped   []string // configurations that cannot be built, with the reasons
 }
 
 // A subject is one configuration to measure.
@@ -68,7 +69,7 @@ type subject struct {
 	weights string
 }
 
-// row returns a row of the configuration without its number.
+// row returns a result row for the configuration, without a value.
 func (s *subject) row(metric string) result.Row {
 	m := describe(metric)
 	return result.Row{
@@ -80,11 +81,11 @@ func (s *subject) row(metric string) result.Row {
 // title names the configuration in errors.
 func (s *subject) title() string { return fmt.Sprintf("%s with %d nodes", s.algo.Name, len(s.nodes)) }
 
-// exact returns a row of a number that is the same in every run.
+// exact returns a result row with a deterministic value.
 func (s *subject) exact(metric string, value float64) result.Row { return exactly(s, metric, value) }
 
-// Run measures every configuration. It returns an error if none can be made, if
-// they do not fit in memory, or if ctx ends.
+// Run measures every configuration. It returns an error if none can be built, if
+// they do not fit in memory, or if ctx is done.
 func Run(ctx context.Context, c Config) (*Measured, error) {
 	if err := c.fits(); err != nil {
 		return nil, err
@@ -104,7 +105,8 @@ func Run(ctx context.Context, c Config) (*Measured, error) {
 	return out, nil
 }
 
-// subjects lists the configurations that can be built and says which cannot.
+// subjects returns the configurations that can be built, and adds the others to
+// out.Skipped.
 func (c *Config) subjects(out *Measured) ([]*subject, error) {
 	var all []*subject
 	var last error
@@ -148,12 +150,12 @@ func (c *Config) nodes(n int) ([]hashring.Node, error) {
 	return nodes, nil
 }
 
-// Weighted reports whether any configuration has nodes of different weights: only
-// those have a weight-error.
+// Weighted reports whether any configuration has unequal weights. Only those have
+// the metric weight-error.
 func (c *Config) Weighted() bool {
 	return slices.ContainsFunc(c.Nodes, func(n int) bool {
 		nodes, err := c.nodes(n)
-		return err != nil || // which Run returns
+		return err != nil || // Run reports the error
 			slices.ContainsFunc(c.Algorithms, func(a *algo.Algorithm) bool { return c.weightsOf(nodes, a) != "" })
 	})
 }
@@ -178,12 +180,12 @@ func uneven(nodes []hashring.Node) bool {
 
 func (c *Config) wants(g Group) bool { return slices.Contains(c.Groups, g) }
 
-// pace returns the part of the configuration that clocks have as well.
+// pace returns the settings that Config shares with ClockConfig.
 func (c *Config) pace() *pace {
 	return &pace{passes: c.Passes, time: c.Time, patience: c.Patience, seed: c.Seed, told: c.Begin, stepped: c.Step}
 }
 
-// top returns the metric of a preference list of the configured length.
+// top returns the name of the replica lookup metric, such as "top3".
 func (c *Config) top() string { return fmt.Sprintf("top%d", c.Replicas) }
 
 func (c *Config) metricOrder() []string {

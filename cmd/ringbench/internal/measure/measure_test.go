@@ -41,7 +41,7 @@ func run(t *testing.T, c measure.Config) *measure.Measured {
 	return m
 }
 
-// value returns the number of a row and fails if there is no such row.
+// value returns the row of an algorithm and metric, and fails if there is none.
 func value(t *testing.T, m *measure.Measured, name, metric string) *result.Row {
 	t.Helper()
 	i := slices.IndexFunc(m.Rows, func(r result.Row) bool { return r.Algo == name && r.Metric == metric })
@@ -51,7 +51,7 @@ func value(t *testing.T, m *measure.Measured, name, metric string) *result.Row {
 	return &m.Rows[i]
 }
 
-// Balance is counted again here, key by key, popularity included.
+// The test recomputes the balance key by key, including repeated keys.
 func TestBalanceCountsEveryKey(t *testing.T) {
 	set := keystest.Generate(t, "zipf:n=20000,s=1")
 	m := run(t, config(t, "ring", set, measure.Balance))
@@ -83,9 +83,9 @@ func TestBalanceCountsEveryKey(t *testing.T) {
 	}
 }
 
-// Jump hash is even by construction, so chi-squared over its freedom must be
-// near 1. Over 99 degrees of freedom its standard deviation is 0.14: 0.5 to 1.5
-// is more than three of them.
+// Jump hash is uniform by construction, so its reduced chi-squared must be near 1.
+// With 99 degrees of freedom the standard deviation is 0.14, so 0.5 to 1.5 allows
+// more than three of them.
 func TestChiSquaredOfAnEvenPlacementIsOne(t *testing.T) {
 	c := config(t, "jump,ring", keystest.Generate(t, "uuid:n=50000"), measure.Balance)
 	c.Nodes = []int{100}
@@ -109,13 +109,13 @@ func TestWeightsAreFollowed(t *testing.T) {
 	if r.Weights != "1,3" || r.Value > 0.1 {
 		t.Errorf("rendezvous misses its weights %q by %v", r.Weights, r.Value)
 	}
-	// Jump knows no weights: a node of weight 1 has twice its share.
+	// Jump ignores weights, so a node of weight 1 gets twice its share.
 	if r := value(t, m, "jump", "peak"); r.Value < 1.8 {
 		t.Errorf("peak of jump over weights 1 and 3 = %v, want about 2", r.Value)
 	}
 }
 
-func TestMovesAreNeverNeedlessButForMaglev(t *testing.T) {
+func TestNoNeedlessMovesExceptMaglev(t *testing.T) {
 	m := run(t, config(t, "ring,clusterluck,jump,rendezvous,multiprobe,anchor,maglev", keystest.Generate(t, "seq:n=5000"), measure.Moved))
 	for _, r := range m.Rows {
 		needless, isNeedless := strings.CutPrefix(r.Metric, "needless-")
@@ -139,9 +139,9 @@ func TestMovesAreNeverNeedlessButForMaglev(t *testing.T) {
 	}
 }
 
-// The share that moves when a node joins must be its fair share within what
-// 16 nodes of 512 points allow: one node's share has a deviation of 4.4 %, the
-// mean of four a half of that; 10 % is more than four of those.
+// The share that moves when a node joins must be close to its fair share. With 512
+// points, one node's share has a standard deviation of 4.4%, and the mean of four
+// trials half of that. The tolerance of 10% is over four deviations.
 func TestMovedIsMeasuredAgainstTheFairShare(t *testing.T) {
 	c := config(t, "ring", keystest.Generate(t, "uuid:n=50000"), measure.Moved)
 	c.Nodes, c.Points = []int{16}, []int{512}
@@ -158,7 +158,7 @@ func TestMovedIsMeasuredAgainstTheFairShare(t *testing.T) {
 }
 
 func TestReplicasHaveNoFaults(t *testing.T) {
-	for _, replicas := range []int{3, 20} { // 20 of 10 nodes: all of them
+	for _, replicas := range []int{3, 20} { // 20 replicas of 10 nodes lists every node
 		c := config(t, "ring,clusterluck", keystest.Generate(t, "seq:n=2000"), measure.Replicas)
 		c.Replicas = replicas
 		m := run(t, c)
@@ -183,8 +183,8 @@ func TestExactRowsAreTheSameInEveryRun(t *testing.T) {
 	}
 }
 
-// A timed run must give every algorithm its rows, with two samples a pass and
-// all that compare needs.
+// A timed run must produce the rows of every algorithm, with two samples per pass
+// and every field that compare needs.
 func TestTimesHaveSamplesAndSpread(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow; smaller tests cover the concurrent counting of keys")
 	c := config(t, "all", keystest.Generate(t, "seq:n=1000"), measure.Lookup, measure.Build, measure.Replicas)
@@ -219,7 +219,7 @@ func TestTimesHaveSamplesAndSpread(t *testing.T) {
 	}
 }
 
-func TestRunStopsWhenToldTo(t *testing.T) {
+func TestRunStopsOnCancel(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	c := config(t, "ring", keystest.Generate(t, "seq:n=1000"), measure.Lookup)
 	c.Passes, c.Time = 1000, time.Hour
@@ -233,7 +233,7 @@ func TestRunStopsWhenToldTo(t *testing.T) {
 	}
 }
 
-// One configuration that cannot be must not cost the user the others.
+// A configuration that cannot be built must not prevent measuring the others.
 func TestImpossibleConfigurationsAreLeftOut(t *testing.T) {
 	c := config(t, "ring,jump", keystest.Generate(t, "seq:n=100"), measure.Memory)
 	c.Points = []int{hashring.MaxPoints}
@@ -252,7 +252,7 @@ func TestEveryRowHasAMetric(t *testing.T) {
 	for _, m := range measure.Metrics() {
 		better := "lower"
 		if strings.HasPrefix(m.Name, "moved-") {
-			better = result.NearOne // less than its share is no gift to a node
+			better = result.NearOne // moving less than the fair share is not better
 		}
 		got, ok := measure.Describe(strings.Replace(m.Name, "topN", "top5", 1))
 		if !ok || got.Unit != m.Unit || got.Better != better || got.Means == "" {
@@ -270,7 +270,7 @@ func TestEveryRowHasAMetric(t *testing.T) {
 	}
 }
 
-func TestDigestTellsKeysAndOrderApart(t *testing.T) {
+func TestDigestDependsOnKeysAndOrder(t *testing.T) {
 	digests := map[string]string{}
 	for _, spec := range []string{"seq:n=100", "seq:n=101", "uuid:n=100", "zipf:n=100,s=1"} {
 		d := measure.Digest(keystest.Generate(t, spec))
@@ -308,7 +308,7 @@ func TestSpread(t *testing.T) {
 	}{
 		{"all alike", []float64{10, 10, 10, 10, 10, 10, 10, 10}, 0, 0, 0, 0},
 		{"one twin is 10 % slower", []float64{10, 11, 10, 11, 10, 11, 10, 11}, math.Log(1.1), 0, 0, 0.001},
-		// Drift must show in the error as well, although neighbours agree.
+		// Drift must also increase the error, even though adjacent passes agree.
 		{"the second half is 10 % slower", []float64{10, 10, 10, 10, 11, 11, 11, 11}, 0, math.Log(1.1), 0.045, 0.05},
 	}
 	for _, tt := range tests {
@@ -324,8 +324,8 @@ func TestSpread(t *testing.T) {
 	}
 }
 
-// The fastest of all runs may owe its time to the clock; the eighth is what the
-// machine can do.
+// The fastest run may be an artifact of timer resolution, so the eighth fastest
+// counts as the best.
 func TestQuietIsNearTheBest(t *testing.T) {
 	times := []float64{0.5, 1, 1, 1, 1, 1, 1, 1, 1.7, 1.7, 1.7, 1.7}
 	if !measure.Quiet(times, 1.03) {

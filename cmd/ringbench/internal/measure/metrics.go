@@ -11,7 +11,7 @@ import (
 // A Group is a set of metrics that --only can name.
 type Group string
 
-// The groups of placements.
+// The metric groups for placements.
 const (
 	Lookup   Group = "lookup"
 	Balance  Group = "balance"
@@ -21,7 +21,7 @@ const (
 	Replicas Group = "replicas"
 )
 
-// The groups of clocks.
+// The metric groups for clocks.
 const (
 	Increments Group = "increment"
 	Compares   Group = "compare"
@@ -31,17 +31,17 @@ const (
 	Decodes    Group = "decode"
 )
 
-// Groups returns every group of placements.
+// Groups returns every metric group for placements.
 func Groups() []Group { return []Group{Lookup, Balance, Moved, Build, Memory, Replicas} }
 
-// ClockGroups returns every group of clocks.
+// ClockGroups returns every metric group for clocks.
 func ClockGroups() []Group { return []Group{Increments, Compares, Merges, Clones, Encodes, Decodes} }
 
-// ParseGroups reads a list of groups of placements, separated by commas; "" means
-// all.
+// ParseGroups parses a comma-separated list of metric groups for placements. The
+// empty string selects all.
 func ParseGroups(list string) ([]Group, error) { return parseGroups(list, Groups()) }
 
-// ParseClockGroups does so for groups of clocks.
+// ParseClockGroups is like [ParseGroups] for clocks.
 func ParseClockGroups(list string) ([]Group, error) { return parseGroups(list, ClockGroups()) }
 
 func parseGroups(list string, known []Group) ([]Group, error) {
@@ -77,9 +77,9 @@ type Metric struct {
 	Means  string
 }
 
-// Metrics returns every metric of placements in the order of the report. The name
-// topN stands for top3 if lists of 3 nodes are asked for. What moves and preference
-// lists are counted on 200,000 distinct keys, evenly taken, if there are more.
+// Metrics returns every placement metric, in report order. In a result, topN has
+// the number of replicas in place of N, as in top3. Moves and preference lists are
+// counted on an even sample of at most 200,000 distinct keys.
 func Metrics() []Metric {
 	return []Metric{
 		{"lookup", Lookup, "ns/op", "lower", true, "time to find the owner of a key, including hashing the key"},
@@ -107,7 +107,7 @@ func Metrics() []Metric {
 	}
 }
 
-// clockBytes is the metric of the length of an encoding.
+// clockBytes names the metric for the encoded size of a clock.
 const clockBytes = "clock-bytes"
 
 // ClockMetrics returns every metric of clocks in the order of the report.
@@ -124,7 +124,7 @@ func ClockMetrics() []Metric {
 	return all
 }
 
-// describe returns the metric of a name; top3 is described by topN.
+// describe returns the named metric. A name such as top3 matches topN.
 func describe(name string) Metric {
 	known := name
 	if strings.HasPrefix(name, "top") {
@@ -143,7 +143,7 @@ func describe(name string) Metric {
 	return m
 }
 
-// Describe returns the metric of a row, and whether there is one of that name.
+// Describe returns the named metric, and whether it exists.
 func Describe(name string) (Metric, bool) {
 	m := describe(name)
 	return m, m.Unit != ""

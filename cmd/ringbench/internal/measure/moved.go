@@ -9,19 +9,19 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// movedTrials is how many different nodes join, and how many leave, each from
-// the same start. The share of one node of a ring of 160 points is 8 % off; the
-// mean of four is 4 % off.
+// movedTrials is the number of nodes that are added, and of nodes that are removed,
+// each starting from the same placement. With 160 points, one node's share deviates
+// by about 8%, and the mean of four by 4%.
 const movedTrials = 4
 
-// A move is what a change did to the keys.
+// A move counts the keys that a change moved.
 type move struct {
-	moved    int     // keys, popularity counted
-	needless int     // keys that the change did not call for
-	optimum  float64 // keys that change hands if every node has its fair share
+	moved    int     // including repeated keys
+	needless int     // keys that moved unnecessarily
+	optimum  float64 // keys that would move in a perfectly balanced placement
 }
 
-// moved counts what moves when nodes join, leave and change weight.
+// moved measures key movement when nodes join, leave and change weight.
 func (s *subject) moved(ctx context.Context, p algo.Placement, sample *sample) ([]result.Row, error) {
 	before := sample.owners(p)
 	total := 0
@@ -89,7 +89,7 @@ type change struct {
 	make  func(p algo.Placement) error
 }
 
-// count makes the change to a copy and compares the owners.
+// count applies the change to a copy of p and compares the owners.
 func (ch change) count(p algo.Placement, before []string, sample *sample) (move, error) {
 	after, err := p.Clone()
 	if err != nil {
@@ -111,7 +111,7 @@ func (ch change) count(p algo.Placement, before []string, sample *sample) (move,
 	return m, nil
 }
 
-// adding returns the joining of a node of weight 1.
+// adding returns trials that each add a node of weight 1.
 func (s *subject) adding(algo.Placement) func(trial, total int) (change, bool) {
 	return func(trial, total int) (change, bool) {
 		n := hashring.Node{ID: fmt.Sprintf("joining-%d", trial+1), Weight: 1}
@@ -122,8 +122,8 @@ func (s *subject) adding(algo.Placement) func(trial, total int) (change, bool) {
 	}
 }
 
-// removing returns the leaving of nodes spread over the list, or of the last if
-// the algorithm can lose no other.
+// removing returns trials that each remove a node. The nodes are spread over the
+// list, unless the algorithm can remove only the last.
 func (s *subject) removing(p algo.Placement) func(trial, total int) (change, bool) {
 	nodes := p.Nodes()
 	return func(trial, total int) (change, bool) {
@@ -145,7 +145,8 @@ func (s *subject) removing(p algo.Placement) func(trial, total int) (change, boo
 	}
 }
 
-// reweighting returns the doubling of the weight of nodes spread over the list.
+// reweighting returns trials that each double the weight of a node. The nodes are
+// spread over the list.
 func (s *subject) reweighting(p algo.Placement) func(trial, total int) (change, bool) {
 	nodes := p.Nodes()
 	return func(trial, total int) (change, bool) {

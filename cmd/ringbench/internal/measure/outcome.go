@@ -8,15 +8,15 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/stats"
 )
 
-// confidence of the interval around the value of a timed row.
+// confidence is the confidence level of a timing's interval.
 const confidence = 0.95
 
-// samplesMin is how many samples a time needs to be told from chance at all.
+// samplesMin is the minimum number of samples for a usable timing.
 const samplesMin = 3
 
 func median(xs []float64) float64 { return stats.Median(xs) }
 
-// summary tells how the reference ran.
+// summary returns the statistics of the reference workload.
 func (t *timer) summary() result.Reference {
 	out := result.Reference{Best: t.reference.best(), Median: median(t.reference.all)}
 	for _, r := range t.rows {
@@ -30,12 +30,12 @@ func (t *timer) summary() result.Reference {
 	return out
 }
 
-// result turns the batches of a row into its numbers.
+// result computes the result row from the batches of r.
 func (t *timer) result(r *row) result.Row {
 	out := r.source.row(r.metric)
 	quiet, ids := t.quietSamples(r)
 	all, allIDs := medians(r.samples, func(batch) bool { return true }, 1)
-	// With too few passes nothing is said of the machine: it gave all it could.
+	// Too few passes are reported as Few, and do not imply a busy machine.
 	out.Few = len(all) < samplesMin
 	if len(quiet) < min(max(samplesMin, min(t.pace.passes, t.passes)), len(all)) {
 		quiet, ids, out.Busy = all, allIDs, true
@@ -54,17 +54,17 @@ func (t *timer) result(r *row) result.Row {
 	return out
 }
 
-// round keeps five significant digits: the clock gives no more.
+// round rounds to five significant digits, the limit of the timer's precision.
 func round(xs []float64) []float64 {
 	out := make([]float64, len(xs))
 	for i, x := range xs {
-		// What was formatted can be parsed.
+		// Parsing a formatted float cannot fail.
 		out[i], _ = strconv.ParseFloat(strconv.FormatFloat(x, 'g', 5, 64), 64)
 	}
 	return out
 }
 
-// spread tells how far the same code differs from itself within the run.
+// spread estimates the noise within a run, from repeated timings of the same code.
 func spread(samples []float64, ids []sampleID) *result.Spread {
 	var first, second, early, late []float64
 	last := 0
@@ -90,7 +90,8 @@ func spread(samples []float64, ids []sampleID) *result.Spread {
 	}
 }
 
-// apart returns by what fraction the medians of two samples differ.
+// apart returns the relative difference between the medians of a and b, as an
+// absolute log ratio.
 func apart(a, b []float64) float64 {
 	if len(a) == 0 || len(b) == 0 {
 		return 0
@@ -98,10 +99,10 @@ func apart(a, b []float64) float64 {
 	return math.Abs(math.Log(median(a) / median(b)))
 }
 
-// standardError estimates the standard error of the median of all samples, as a
-// fraction, from the medians of blocks of passes that follow each other. Slow
-// drift makes passes alike that are near in time, so that few long blocks can
-// tell a larger error than many short ones; the largest counts.
+// standardError estimates the relative standard error of the median from the
+// medians of blocks of consecutive passes. Slow drift correlates nearby passes, so
+// a few long blocks can reveal a larger error than many short ones. It tries
+// several block counts and returns the largest estimate.
 func standardError(samples []float64, ids []sampleID) float64 {
 	last, worst := 0, 0.0
 	for _, id := range ids {
@@ -126,7 +127,7 @@ func standardError(samples []float64, ids []sampleID) float64 {
 	return worst
 }
 
-// distribution describes the time of single batches, disturbed or not.
+// distribution summarizes the times of all batches, including disturbed ones.
 func (t *timer) distribution(r *row) *result.Batch {
 	out := &result.Batch{Count: len(r.samples), Ops: r.ops}
 	if len(r.samples) == 0 {

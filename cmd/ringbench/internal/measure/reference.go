@@ -6,21 +6,21 @@ import (
 )
 
 const (
-	// quietSlack is how much slower than its best the reference may run
-	// beside a batch that counts. Measured on a 2-core virtual machine: alone
-	// it stays within 1 %, beside work on the same core it is 40 % slower.
+	// quietSlack is the factor by which the reference may exceed its best time around
+	// a quiet batch. On a 2-core virtual machine, it stays within 1% when idle, and
+	// is 40% slower when other work shares the core.
 	quietSlack = 1.04
 
-	// bestRank is which of the fastest runs of the reference is the best. The
-	// very fastest may owe its time to the resolution of the clock.
+	// bestRank is the rank of the reference run that counts as the best. The fastest
+	// few may be artifacts of the timer's resolution.
 	bestRank = 8
 
 	referenceRounds = 200
 	referenceSeeds  = 64
 )
 
-// A reference is a fixed piece of work that shows how fast the machine is right
-// now. It must never change: times of two files are compared in its terms.
+// A reference is a fixed workload that measures the machine's current speed. It
+// must never change, because timings in different files are normalized by it.
 type reference struct {
 	seeds [referenceSeeds]uint64
 	sum   uint64
@@ -45,9 +45,9 @@ func mix64(x uint64) uint64 {
 	return x ^ x>>31
 }
 
-// run does the work and returns the nanoseconds that one step of it took. The
-// work has no branch that depends on data: a processor learns such branches when
-// the same work comes again and again, and would be faster without being quieter.
+// run runs the workload and returns the nanoseconds per step. The workload has no
+// data-dependent branches: the branch predictor would learn them, and the speedup
+// would be mistaken for a quieter machine.
 func (r *reference) run() float64 {
 	start := time.Now()
 	sum := uint64(0)
@@ -63,7 +63,7 @@ func (r *reference) run() float64 {
 	return ns
 }
 
-// note remembers how long a step took.
+// note records the time per step of one run.
 func (r *reference) note(ns float64) {
 	r.all = append(r.all, ns)
 	if i, _ := slices.BinarySearch(r.fast, ns); i < bestRank {
@@ -72,8 +72,8 @@ func (r *reference) note(ns float64) {
 	}
 }
 
-// best returns how fast the machine can do a step, as far as is known yet.
+// best returns the best time per step so far; see bestRank.
 func (r *reference) best() float64 { return r.fast[len(r.fast)-1] }
 
-// quiet reports whether the machine ran at its best when a step took ns.
+// quiet reports whether a time of ns per step is within quietSlack of the best.
 func (r *reference) quiet(ns float64) bool { return ns <= r.best()*quietSlack }

@@ -13,16 +13,16 @@ import (
 
 const (
 	simPasses  = 10
-	simBatches = 24 // of an instance in a pass
+	simBatches = 24 // batches per instance and pass
 	simRows    = 20
 )
 
-// A machine is a model of the one on which the command was made: a 2-core
-// virtual machine that does other things. Its numbers were measured there.
+// A machine simulates a shared 2-core virtual machine. Its parameters were measured
+// on a real one.
 type machine struct {
 	rng  *rand.Rand
-	busy float64 // share of the time that another thread is on the same core
-	mode bool    // it is there now
+	busy float64 // fraction of the time that another thread shares the core
+	mode bool    // another thread shares the core now
 }
 
 func newMachine(seed uint64) *machine {
@@ -30,15 +30,15 @@ func newMachine(seed uint64) *machine {
 	return &machine{rng: rng, busy: 0.05 + 0.5*rng.Float64()}
 }
 
-// next goes on by one batch. Other work comes and goes in stretches of about
-// thirty batches.
+// next advances the simulation by one batch. Competing work starts or stops about
+// every thirty batches.
 func (m *machine) next() {
 	if m.rng.Float64() < 1.0/30 {
 		m.mode = m.rng.Float64() < m.busy
 	}
 }
 
-// batch times one batch of work that takes ns when nothing disturbs it.
+// batch simulates the timing of one batch whose undisturbed time is ns.
 func (m *machine) batch(pass, twin int, ns float64) measure.SimulatedBatch {
 	b := measure.SimulatedBatch{
 		Pass: pass, Twin: twin,
@@ -55,11 +55,11 @@ func (m *machine) batch(pass, twin int, ns float64) measure.SimulatedBatch {
 	return b
 }
 
-// run simulates a run. Between runs every row is off by 0.4 %, a row that needs
-// much memory by 1.5 %; that one drifts by 1.5 % within a run as well. Some
-// instances of some rows lie on addresses that make them 8 % slower.
+// run simulates a run. Each row varies by 0.4% between runs. A row with a large
+// working set varies by 1.5%, and also drifts by 1.5% within a run. Some instances
+// of some rows are 8% slower because of their memory layout.
 func (m *machine) run(slowdown float64) *result.File {
-	const kept = 0.8 // of the drift of one pass that is left in the next
+	const kept = 0.8 // fraction of the drift that carries over to the next pass
 	rows := make([][]measure.SimulatedBatch, simRows)
 	base, drift := make([]float64, simRows), make([]float64, simRows)
 	for i := range rows {
@@ -100,10 +100,10 @@ func (m *machine) run(slowdown float64) *result.File {
 	})
 }
 
-// The error rates of compare, on a model of a noisy machine: equal code
-// may show a difference in one pair of twenty, and code that is a tenth slower
-// must be shown as slower every time. The rounds are seeded, so the limit also
-// holds for the few that run without -long.
+// This checks the error rates of compare on a simulated noisy machine. Identical
+// code may differ in at most one pair in twenty, and a 10% slowdown must always be
+// detected. The rounds are seeded, so the limit also holds for the few that run
+// without -long.
 func TestSimulatedPairs(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	rounds := testenv.Size(4, 40, 40)
@@ -149,14 +149,15 @@ func count(b bool) int {
 	return 0
 }
 
-// With one pass there are two samples however quiet the machine is: that must not
-// be put down to the machine. A busy one is named all the same.
+// One pass yields only two samples on any machine, which must be reported as too
+// few samples and not as a busy machine. A machine that is busy must still be
+// reported.
 func TestFewSamplesAreNotABusyMachine(t *testing.T) {
 	const quiet, busy = 1.5, 3.0
 	tests := []struct {
 		name       string
 		passes     int
-		references [2]float64 // of the twins
+		references [2]float64 // the reference time for each twin
 		few, busy  bool
 	}{
 		{"one quiet pass", 1, [2]float64{quiet, quiet}, true, false},
@@ -183,8 +184,8 @@ func TestFewSamplesAreNotABusyMachine(t *testing.T) {
 	}
 }
 
-// A run on a machine that is never quiet must say so, and compare must not judge
-// it against one that was.
+// A run on a machine that is never quiet must be marked busy, and compare must not
+// judge it against a quiet run.
 func TestSimulatedBusyRunIsNotJudged(t *testing.T) {
 	quiet := newMachine(1)
 	quiet.busy = 0

@@ -6,8 +6,7 @@ import (
 	"time"
 )
 
-// warm brings caches and free memory up to what they are when the same work has
-// been done for a while.
+// warm brings the caches and the allocator to a steady state.
 func (in *instance) warm() error {
 	if in.walk != nil {
 		in.walk()
@@ -17,12 +16,12 @@ func (in *instance) warm() error {
 	return err
 }
 
-// sizeTries is how often a batch is tried when its size is settled.
+// sizeTries is the maximum number of trial runs of one batch size.
 const sizeTries = 12
 
-// fastest returns the shortest time of n operations over at least three tries
-// that nothing disturbed, or over sizeTries. Interrupted tries would make batches
-// too short, and what a batch costs once would then weigh too much.
+// fastest returns the shortest time for n operations, after three undisturbed
+// trials or sizeTries in total. Sizing from interrupted trials would make batches
+// too small, and their fixed overhead too significant.
 func (t *timer) fastest(in *instance, n int) (time.Duration, error) {
 	least := time.Duration(math.MaxInt64)
 	calm := 0
@@ -38,14 +37,14 @@ func (t *timer) fastest(in *instance, n int) (time.Duration, error) {
 			calm++
 		}
 		if calm == 3 || took > 20*batchTime {
-			break // or too long to be a matter of interruptions
+			break // or so long that interruptions are insignificant
 		}
 	}
 	return least, nil
 }
 
-// size settles how many operations a batch has, and how many batches and visits
-// an instance gets in a pass.
+// size chooses the number of operations per batch, and the batches and visits per
+// pass.
 func (t *timer) size(in *instance) error {
 	r := in.row
 	if in.walk != nil {
@@ -69,31 +68,31 @@ func (t *timer) size(in *instance) error {
 	return nil
 }
 
-// opsFor returns how many operations of ns nanoseconds make a batch.
+// opsFor returns the batch size for operations that take ns nanoseconds each.
 func (t *timer) opsFor(r *row, ns float64) int {
 	return min(max(int(float64(batchTime)/ns), 1), r.limit)
 }
 
-// fit settles how many batches and visits an instance gets in a pass, if a batch
-// is of ops operations that take op each.
+// fit chooses the batches and visits per pass, for batches of ops operations that
+// each take the time op.
 func (t *timer) fit(r *row, ops int, op time.Duration) {
 	r.ops = ops
-	cost := op*time.Duration(ops) + 40*time.Microsecond // and the reference
+	cost := op*time.Duration(ops) + 40*time.Microsecond // including the reference runs
 	budget := time.Duration(r.share * float64(t.pace.time) / float64(2*t.pace.passes))
 	if r.kind == changing {
 		r.visits = min(max(int(budget/cost/3), 1), 3)
 		r.batches = min(max(int(budget/cost)/r.visits, 2), visitMax)
 		return
 	}
-	// Where warming up is long, it is worth more batches. Two visits at least
-	// keep drift from hitting one row alone.
+	// Amortize a long warm-up over more batches. Use at least two visits, so that
+	// drift does not affect one row alone.
 	warm := op * time.Duration(r.warmOps())
 	r.batches = min(max(int(warm/cost), visitMax), 2*visitMax)
 	r.visits = max(int(budget/(warm+cost*time.Duration(r.batches))), 2)
 }
 
-// warmOps returns how many operations warm the caches up before a visit: of
-// lookups, as many as meet every cache line of the placement about four times.
+// warmOps returns the number of warm-up operations before a visit. For lookups,
+// that is enough to touch every cache line of the placement about four times.
 func (r *row) warmOps() int {
 	if r.kind == repeating {
 		return r.ops

@@ -6,25 +6,25 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/result"
 )
 
-// A source is what rows are measured of: a placement or a clock.
+// A source is the subject of a set of rows: a placement or a clock size.
 type source interface {
-	// row returns a row of the source without its number.
+	// row returns a result row for the source, without a value.
 	row(metric string) result.Row
 	// title names the source in errors.
 	title() string
-	// build makes what the rows of one twin run on, on memory of its own, and
-	// returns what makes an instance of a row. Keys are those to walk through.
+	// build allocates the state that the rows of one twin share, and returns a
+	// function that creates an instance of a row. Lookups iterate over keys.
 	build(t *timer, keys []string) (func(r *row) (*instance, error), error)
 }
 
-// exactly returns a row of a number that is the same in every run.
+// exactly returns a result row with a deterministic value.
 func exactly(s source, metric string, value float64) result.Row {
 	r := s.row(metric)
 	r.Value, r.Exact = value, true
 	return r
 }
 
-// A pace is how thoroughly to measure, and who is told.
+// A pace holds the timing settings and the progress callbacks of a run.
 type pace struct {
 	passes         int
 	time, patience time.Duration
@@ -45,42 +45,43 @@ func (p *pace) step() {
 	}
 }
 
-// A kind is how a row is timed.
+// A kind determines how a row is warmed up and timed.
 type kind int
 
 const (
-	walking   kind = iota // walks through keys, which bring the caches up before
-	changing              // each operation makes something new, or changes a copy of its own
-	repeating             // does the same again and again
+	walking   kind = iota // looks up keys, after warming the caches with other lookups
+	changing              // each operation builds a placement or changes its own copy
+	repeating             // repeats the same operation
 )
 
-// A row is a timed number of a source, over all instances.
+// A row collects the timings of one metric of a source, across all instances.
 type row struct {
 	source  source
 	metric  string
 	kind    kind
-	share   float64 // of the time of a source
-	ops     int     // operations of a batch; 0 until the first instance sized it
-	limit   int     // operations of a batch, at most
-	batches int     // of a visit
-	visits  int     // of an instance in a pass
+	share   float64 // fraction of the source's measuring time
+	ops     int     // operations per batch; 0 until sized by the first instance
+	limit   int     // maximum operations per batch
+	batches int     // batches per visit
+	visits  int     // visits per instance and pass
 	samples []batch
-	bytes   int  // memory that it walks through
-	open    bool // wants another pass
+	bytes   int  // size of the working set
+	open    bool // needs another pass
 }
 
-// A batch is the time of one batch of one instance.
+// A batch is one timing of an instance.
 type batch struct {
 	pass, twin int
-	ns         float64 // of one operation
-	reference  float64 // of the slower of the references around it
+	ns         float64 // time per operation
+	reference  float64 // the slower of the reference times before and after
 }
 
-// An instance is one row on what was built for this pass.
+// An instance runs one row's operation on state that was built for the current
+// pass.
 type instance struct {
 	row  *row
 	twin int
-	walk func() // looks keys up to bring the caches up; nil if the row is no lookup
+	walk func() // warms the caches with lookups; nil for other operations
 	// run does n operations and returns the time they took.
 	run func(n int) (time.Duration, error)
 }
@@ -96,8 +97,8 @@ func shareOut(rows []*row) {
 	}
 }
 
-// instances builds twins of every source with open rows. Each twin has memory and
-// keys of its own.
+// instances builds two instances, the twins, of every source with open rows. Each
+// twin has its own memory and its own copy of the keys.
 func (t *timer) instances() ([]*instance, error) {
 	var all []*instance
 	for twin := range 2 {

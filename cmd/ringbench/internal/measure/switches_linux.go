@@ -2,14 +2,14 @@ package measure
 
 import "syscall"
 
-// rusageThread asks for the numbers of the calling thread (RUSAGE_THREAD).
+// rusageThread is RUSAGE_THREAD, which selects the calling thread's usage.
 const rusageThread = 1
 
-// switches returns how often the thread has given up its processor or lost it.
+// switches returns the thread's voluntary and involuntary context switches so far.
 func switches() int64 {
 	var u syscall.Rusage
 	if syscall.Getrusage(rusageThread, &u) != nil {
-		return 0 // then the reference alone tells quiet from busy
+		return 0 // only the reference can then detect disturbances
 	}
 	return int64(u.Nvcsw) + int64(u.Nivcsw)
 }

@@ -2,6 +2,6 @@
 
 package measure
 
-// switches returns 0: the system does not count them for a thread. The
-// reference alone then tells quiet from busy.
+// switches returns 0, because per-thread context switch counts are unavailable.
+// Only the reference can then detect disturbances.
 func switches() int64 { return 0 }

@@ -9,12 +9,12 @@ import (
 
 const (
 	batchTime   = 250 * time.Microsecond // short, so that most batches are quiet throughout
-	visitMax    = 6                      // batches of a visit, twice as many where warming up is long
-	warmMax     = 1 << 17                // lookups that warm the caches, at most
-	lookupMax   = 1 << 14                // lookups of a batch, at most
-	buildMax    = 4096                   // builds of a batch, at most
-	changeMax   = 512                    // additions or removals of a batch, at most: each needs a copy
-	copiedNodes = 1 << 19                // nodes in all of those copies, at most
+	visitMax    = 6                      // maximum batches per visit; doubled for a long warm-up
+	warmMax     = 1 << 17                // maximum warm-up lookups
+	lookupMax   = 1 << 14                // maximum lookups per batch
+	buildMax    = 4096                   // maximum builds per batch
+	changeMax   = 512                    // maximum additions or removals per batch; each needs a copy
+	copiedNodes = 1 << 19                // maximum total nodes in those copies
 	keysInArena = 1 << 18
 )
 
@@ -44,8 +44,8 @@ func (c *Config) rows(subjects []*subject) []*row {
 	return all
 }
 
-// build builds the placement. Rows of a twin share it and walk through keys of
-// its own.
+// build builds the placement. The rows of one twin share it, and the twin's copy of
+// the keys.
 func (s *subject) build(t *timer, keys []string) (func(r *row) (*instance, error), error) {
 	p, err := s.algo.New(s.nodes, s.setting)
 	if err != nil {
@@ -70,18 +70,17 @@ func (s *subject) instance(t *timer, r *row, p algo.Placement, keys []string) *i
 		})
 	case "remove":
 		nodes := p.Nodes()
-		id := nodes[len(nodes)-1].ID // every algorithm can lose the last node
+		id := nodes[len(nodes)-1].ID // every algorithm can remove the last node
 		in.run = changes(p, func(c algo.Placement) error { return c.Remove(id) })
 	default: // topN
-		replicator := p.(algo.Replicator) // rows asks for lists only where there are some
+		replicator := p.(algo.Replicator) // rows adds topN only for a Replicator
 		s.lookups(t, in, keys, func(keys []string) int { return replicator.Top(keys, s.config.Replicas) })
 	}
 	return in
 }
 
-// lookups makes an instance that walks through the keys from a random place. It
-// never looks at the same keys twice in a visit, as a program whose keys come
-// from elsewhere.
+// lookups makes in iterate over the keys from a random offset. A visit never
+// repeats the same keys, as in a program whose keys arrive from outside.
 func (s *subject) lookups(t *timer, in *instance, keys []string, lookup func(keys []string) int) {
 	at := 0
 	next := func(n int) []string {

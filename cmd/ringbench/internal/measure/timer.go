@@ -12,21 +12,21 @@ import (
 )
 
 const (
-	spinUp      = 200 * time.Millisecond // of the reference, to learn its best speed
+	spinUp      = 200 * time.Millisecond // time spent running the reference to find its best speed
 	garbageMax  = 32 << 20               // allocated bytes after which to collect
 	warmTries   = 3
 	pool        = 2 * garbageMax // memory that is mapped before a pass
-	wantedShare = 0.7            // of the samples of undisturbed passes, at least
+	wantedShare = 0.7            // minimum fraction of the possible samples that must be quiet
 )
 
-// A timer takes the times of a run.
+// A timer measures the timed rows of a run.
 type timer struct {
 	pace      *pace
 	rng       *rand.Rand
 	arena     *arena // nil if nothing is looked up
 	rows      []*row
 	reference *reference
-	sum       int // keeps lookups from being left out
+	sum       int // keeps lookups from being optimized away
 	passes    int
 	collected uint64 // bytes allocated up to the last collection
 }
@@ -52,7 +52,7 @@ func newTimer(p *pace, rows []*row) *timer {
 
 // time measures the rows.
 func (t *timer) time(ctx context.Context, out *Measured) error {
-	// A goroutine that changed threads would change processors with them.
+	// Stay on one thread, because changing threads would also change processors.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	// The collector runs between visits, and between batches only if garbage piles up.
@@ -72,9 +72,9 @@ func (t *timer) time(ctx context.Context, out *Measured) error {
 	return nil
 }
 
-// measure makes the passes, and then more of them for rows that were disturbed,
-// until there are none or patience ends. On a machine that is so busy that
-// patience ends early, half of the passes have to do.
+// measure runs the configured passes, and then extra passes for disturbed rows
+// until none remain or patience runs out. On a very busy machine, it may stop after
+// half of the configured passes.
 func (t *timer) measure(ctx context.Context) error {
 	end := time.Now().Add(t.expected() + t.pace.patience)
 	t.pace.begin("measure", t.pace.passes)
@@ -101,9 +101,9 @@ func (t *timer) measure(ctx context.Context) error {
 	return nil
 }
 
-// resize settles the size of batches by what the first pass measured, which is
-// closer than what was tried before it. Rows whose batches were of another size
-// make the pass again: what a batch costs once weighed differently in them.
+// resize adjusts the batch sizes from the first pass, which is more accurate than
+// the initial trials. Rows whose size changed repeat that pass, because the fixed
+// overhead per batch had a different weight in it.
 func (t *timer) resize(ctx context.Context) error {
 	again := false
 	for _, r := range t.rows {
@@ -130,8 +130,8 @@ func (t *timer) resize(ctx context.Context) error {
 	return nil
 }
 
-// expected returns how long the passes take on a quiet machine: about as long
-// again as the time that is asked for goes into warming up and the reference.
+// expected returns the duration of all passes on a quiet machine. Warm-ups and
+// reference runs roughly double the configured time.
 func (t *timer) expected() time.Duration {
 	sources := make(map[source]bool)
 	for _, r := range t.rows {
@@ -156,7 +156,7 @@ func (t *timer) reopen() bool {
 // them in random order.
 func (t *timer) pass(ctx context.Context) error {
 	debug.SetGCPercent(100)
-	debug.FreeOSMemory() // the instances of this pass shall not lie where the last ones lay
+	debug.FreeOSMemory() // so that this pass does not reuse the memory of the last
 	instances, err := t.instances()
 	if err != nil {
 		return err
@@ -194,8 +194,8 @@ func (t *timer) collect(limit uint64) bool {
 	return true
 }
 
-// plan sizes the batches of rows that are new and lists the visits of a pass in
-// random order.
+// plan sizes the batches of new rows, and returns the visits of a pass in random
+// order.
 func (t *timer) plan(instances []*instance) ([]*instance, error) {
 	var visits []*instance
 	for _, in := range instances {
@@ -228,9 +228,8 @@ func mapMemory() {
 	runtime.GC()
 }
 
-// visit warms one instance up and times its batches. A batch during which
-// another thread had the processor does not count, and the caches are warmed up
-// again behind it.
+// visit warms up one instance and times its batches. A batch with a context switch
+// is treated as disturbed, and is followed by another warm-up.
 func (t *timer) visit(in *instance) error {
 	r := in.row
 	disturbed := true
@@ -259,8 +258,7 @@ func (t *timer) visit(in *instance) error {
 	return nil
 }
 
-// warm warms an instance up, again if another thread had the processor
-// meanwhile.
+// warm warms up an instance, and retries after a context switch.
 func (t *timer) warm(in *instance) error {
 	for range warmTries {
 		if in.row.kind == changing {
@@ -290,11 +288,11 @@ func (t *timer) quietSamples(r *row) (samples []float64, passes []sampleID) {
 	return medians(r.samples, func(b batch) bool { return t.reference.quiet(b.reference) }, max(1, r.batches*r.visits/10))
 }
 
-// A sampleID says which instance a sample is of.
+// A sampleID identifies the instance that a sample came from.
 type sampleID struct{ pass, twin int }
 
-// medians returns the median of the batches of each instance that are accepted,
-// leaving out instances with fewer than least of them.
+// medians returns the median of each instance's accepted batches. It omits
+// instances with fewer than least of them.
 func medians(batches []batch, accept func(batch) bool, least int) (samples []float64, ids []sampleID) {
 	byInstance := make(map[sampleID][]float64)
 	for _, b := range batches {

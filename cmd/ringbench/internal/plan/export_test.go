@@ -1,7 +1,7 @@
 package plan
 
-// Needed reports whether a move has a reason, given the points of two nodes
-// before and after.
+// Needed reports whether a move is justified, given the points of two nodes before
+// and after.
 func Needed(fromBefore, fromAfter, toBefore, toAfter int) bool {
 	return changesOf([]Node{
 		{ID: "from", pointsFrom: fromBefore, pointsTo: fromAfter},

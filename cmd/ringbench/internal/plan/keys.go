@@ -15,35 +15,34 @@ import (
 // in 16,000 plans.
 const standardErrors = 4
 
-// Keys says what moves of a set of keys.
+// Keys reports the movement of a specific set of keys.
 type Keys struct {
 	Source   string `json:"source"`
 	Format   string `json:"format,omitempty"`
-	Seeded   bool   `json:"generated"` // and so depending on the seed
+	Seeded   bool   `json:"generated"` // the keys depend on the seed
 	Skipped  int64  `json:"skipped_lines"`
 	Total    int    `json:"keys"` // repeated ones included
 	Distinct int    `json:"distinct_keys"`
-	// Moved is how many distinct keys move, and MovedTotal how many of all.
+	// Moved is the number of distinct keys that move. MovedTotal includes repeats.
 	Moved      int `json:"moved_distinct_keys"`
 	MovedTotal int `json:"moved_keys"`
 	// Needless is how many distinct keys move between nodes that did not change.
 	Needless int `json:"needless_distinct_keys"`
-	// The checks are nil where the share of all keys is an estimate: it may
-	// be off by more than chance.
+	// The checks are nil if the plan's moved share is an estimate, whose error may
+	// exceed the sampling error.
 	DistinctCheck *Check `json:"distinct_check"`
 	TotalCheck    *Check `json:"total_check"`
-	// Effective is the number of equally frequent keys that would spread as
-	// unevenly by chance as these keys do.
+	// Effective is the effective sample size; see [keys.Set.Effective].
 	Effective float64 `json:"effective_keys"`
 	Hot       []Hot   `json:"hot_keys"` // the most frequent, moving or not; none if all are equal
 }
 
-// A Check compares the share of some keys that move with the share of all.
+// A Check compares the moved share of a sample of keys with the exact share.
 type Check struct {
-	Share  float64 `json:"share"`  // of these keys
-	Exact  float64 `json:"exact"`  // of all keys
-	Bound  float64 `json:"bound"`  // how far Share may be from Exact by chance
-	Agrees bool    `json:"agrees"` // whether it is no farther
+	Share  float64 `json:"share"`  // in the sample
+	Exact  float64 `json:"exact"`  // in the whole key space
+	Bound  float64 `json:"bound"`  // largest difference that chance explains
+	Agrees bool    `json:"agrees"` // the difference is within Bound
 }
 
 // A Hot key is one of the most frequent.
@@ -75,7 +74,7 @@ func count(ctx context.Context, from, to compat.Picker, set *keys.Tally, hot int
 		if done += int64(key.N); k.Distinct&0xfff == 0 {
 			tell()
 		}
-		// An empty ring owns nothing: both ids are then "", which is no move.
+		// If both rings are empty, both IDs are "", which is not a move.
 		was, _ := from.Owner(key.Key)
 		now, _ := to.Owner(key.Key)
 		if visit != nil {
@@ -133,7 +132,7 @@ func (h *hottest) trim() {
 	}
 }
 
-// compare holds the shares that move against the exact share of all keys.
+// compare checks the observed moved shares against the exact share.
 func (k *Keys) compare(exact float64) {
 	k.DistinctCheck = check(share(k.Moved, k.Distinct), exact, float64(k.Distinct))
 	k.TotalCheck = check(share(k.MovedTotal, k.Total), exact, k.Effective)
@@ -146,13 +145,13 @@ func share(part, whole int) float64 {
 	return float64(part) / float64(whole)
 }
 
-// check compares a sample of n independent keys with the exact share: whether a
-// key moves is a coin of that bias, so the sample's share has the standard
-// error sqrt(p(1-p)/n). One key more covers the steps of a small sample. Keys
-// of unequal frequency count as the number of equal ones with the same error.
+// check compares a sample of n independent keys with the exact share p. Each key
+// moves with probability p, so the sample's share has a standard error of
+// sqrt(p(1-p)/n). The bound allows one extra key for the granularity of small
+// samples. For keys of unequal frequency, n is the effective sample size.
 func check(sample, exact, n float64) *Check {
 	bound := standardErrors*math.Sqrt(exact*(1-exact)/n) + 1/n
-	// Nothing to move is no matter of chance.
+	// If no key or every key moves, there is no sampling error.
 	if exact == 0 || exact == 1 {
 		bound = 0
 	}

@@ -1,6 +1,6 @@
-// Package plan computes what moves when one ring takes the place of another:
-// the exact share of all keys, the least that any placement must move, and what
-// that means for a set of real keys. [Partitions] does the same for partition tables.
+// Package plan computes the key movement when one ring replaces another: the exact
+// share of keys that move, the minimum for any balanced placement, and the effect
+// on a set of real keys. [Partitions] does the same for partition tables.
 //
 // It only reads its arguments and keeps no state.
 package plan
@@ -13,23 +13,23 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// A Plan says what moves between two rings. Shares are parts of all keys, from
-// 0 to 1.
+// A Plan describes the key movement between two rings. Shares are fractions of all
+// keys, from 0 to 1.
 type Plan struct {
 	From Side `json:"from"`
 	To   Side `json:"to"`
-	// Moved is what hashring.Diff computes.
+	// Moved is the share of keys that change owner, from hashring.Diff.
 	Moved float64 `json:"moved_share"`
 	Exact bool    `json:"moved_is_exact"`
 	// Sampled is set by [Sample]: every share is then a share of the distinct Keys.
 	Sampled bool `json:"sampled,omitempty"`
-	// Optimum is the least that a placement must move which gives every node
-	// exactly its share by weight, before and after.
+	// Optimum is the minimum share that must move if every node owns exactly its
+	// weighted share, both before and after.
 	Optimum float64 `json:"optimum_share"`
 	// Ratio is Moved over Optimum. It is 0 if nothing must move.
 	Ratio float64 `json:"moved_over_optimum"`
-	// Needless is the share that goes between nodes neither of which changed.
-	// It is nil with several probes, where no flows are known.
+	// Needless is the share that moves between two unchanged nodes. It is nil with
+	// several probes, for which flows are unknown.
 	Needless *float64 `json:"needless_share"`
 	Flows    []Flow   `json:"flows"` // largest first; nil with several probes
 	Nodes    []Node   `json:"nodes"` // all of both sides, in id order
@@ -66,14 +66,15 @@ type Flow struct {
 	Share float64 `json:"share"`
 }
 
-// A Node is what becomes of one node. Its weight is 0 where it is absent.
+// A Node describes one node before and after the change. Its weight is 0 on a side
+// where it is absent.
 type Node struct {
 	ID          string  `json:"id"`
 	WeightFrom  int     `json:"weight_from"`
 	WeightTo    int     `json:"weight_to"`
 	ShareFrom   float64 `json:"share_from"`
 	ShareTo     float64 `json:"share_to"`
-	shareByFrom float64 // by weight
+	shareByFrom float64 // the fair share by weight
 	shareByTo   float64
 	pointsFrom  int
 	pointsTo    int
@@ -89,9 +90,9 @@ func DescribeRing(name string, s *hashring.Snapshot) Side {
 }
 
 // Make compares two rings. The set may be nil; hot is the number of its most
-// frequent keys to report. Progress, if not nil, is told of the keys that
-// were placed. Make returns the error of hashring.Diff if the rings cannot be
-// compared, and that of ctx once it is done.
+// frequent keys to report. Progress, if not nil, receives the number of keys
+// placed. Make returns the error of hashring.Diff if the rings cannot be compared,
+// and ctx.Err() if ctx is done.
 func Make(ctx context.Context, from, to *hashring.Snapshot, fromName, toName string, set *keys.Tally, hot int, progress func(n int64)) (*Plan, error) {
 	delta, err := hashring.Diff(from, to)
 	if err != nil {
@@ -127,7 +128,7 @@ func (p *Plan) setOptimum() {
 	for _, n := range p.Nodes {
 		p.Optimum += max(0, n.shareByTo-n.shareByFrom)
 	}
-	// The sum of many shares is off by rounding; nothing to move is exactly 0.
+	// Remove the rounding error of the sum, so that no movement is exactly 0.
 	if p.Optimum < 1e-12 {
 		p.Optimum = 0
 	}
@@ -160,7 +161,7 @@ func compare(from, to *hashring.Snapshot) []Node {
 	return nodes
 }
 
-// sideNodes lists the nodes of one side, as if it were the old one.
+// sideNodes lists the nodes of one snapshot, filling in only the From fields.
 func sideNodes(s *hashring.Snapshot) []Node {
 	total := 0
 	for _, w := range s.Weights() {
@@ -178,8 +179,8 @@ func sideNodes(s *hashring.Snapshot) []Node {
 	return nodes
 }
 
-// changes says for each node whether it has more points now (1), fewer (-1) or
-// as many as before (0).
+// changes records whether each node gained points (1), lost points (-1) or neither
+// (0).
 type changes map[string]int
 
 func changesOf(nodes []Node) changes {
@@ -195,6 +196,6 @@ func changesOf(nodes []Node) changes {
 	return c
 }
 
-// needed reports whether a key has a reason to go from one node to another: one
-// lost points or the other gained some.
+// needed reports whether a move between two nodes is justified: the source lost
+// points, or the destination gained some.
 func (c changes) needed(from, to string) bool { return c[from] < 0 || c[to] > 0 }

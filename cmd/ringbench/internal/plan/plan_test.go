@@ -47,8 +47,8 @@ var changes = []struct {
 	{"nothing", []hashring.Node{node("a", 1), node("b", 2)}, []hashring.Node{node("b", 2), node("a", 1)}, 0},
 }
 
-// The plan must state what hashring.Diff computes, no more and no less, and the
-// optimum by hand.
+// The moved share must equal that of hashring.Diff, and the optimum a value
+// computed by hand.
 func TestPlanStatesTheExactShare(t *testing.T) {
 	for _, tt := range changes {
 		for _, o := range []hashring.Options{{}, {Probes: 2}, {Layout: hashring.Clusterluck, Points: 20}} {
@@ -133,8 +133,7 @@ func TestKeysAreCountedOneByOne(t *testing.T) {
 	}
 }
 
-// Keys picked so that all of them move are no even sample, and the check must
-// say so: it is there to find that out.
+// The check must detect a biased sample, here one in which every key moves.
 func TestCheckFindsAnUnevenSample(t *testing.T) {
 	from := snapshot(t, hashring.Options{}, node("a", 1), node("b", 1))
 	to := snapshot(t, hashring.Options{}, node("a", 1), node("b", 1), node("c", 1))
@@ -151,8 +150,8 @@ func TestCheckFindsAnUnevenSample(t *testing.T) {
 	}
 }
 
-// One key in half the requests makes their share uncertain, and the bound must
-// widen to say so.
+// A key with half of the requests increases the sampling error, so the bound must
+// widen.
 func TestHotKeysWidenTheBound(t *testing.T) {
 	from := snapshot(t, hashring.Options{}, node("a", 1), node("b", 1))
 	to := snapshot(t, hashring.Options{}, node("a", 1), node("b", 1), node("c", 1))
@@ -165,8 +164,8 @@ func TestHotKeysWidenTheBound(t *testing.T) {
 	}
 }
 
-// No ring moves a key between two nodes that did not change, so the rule that
-// would find such a move is tested by itself.
+// No ring moves a key between two unchanged nodes, so the rule that detects such
+// moves is tested directly.
 func TestMovesNeedAReason(t *testing.T) {
 	tests := []struct {
 		name                                     string
@@ -187,7 +186,7 @@ func TestMovesNeedAReason(t *testing.T) {
 	}
 }
 
-// The unit of weight is no change: 40 points are 40 points.
+// Changing the unit of weight moves nothing if every node keeps its 40 points.
 func TestUnitsOfWeightMoveNothing(t *testing.T) {
 	from := snapshot(t, hashring.Options{Points: 1}, node("a", 40), node("b", 40))
 	to := snapshot(t, hashring.Options{Points: 40}, node("a", 1), node("b", 1))
@@ -232,8 +231,9 @@ func TestPlanStopsWithItsContext(t *testing.T) {
 	}
 }
 
-// The time left is estimated from the keys placed: together they must be all.
-func TestMakeTellsOfEveryKey(t *testing.T) {
+// The time remaining is estimated from the progress reports, so they must add up to
+// all keys.
+func TestMakeReportsProgressForEveryKey(t *testing.T) {
 	r, err := hashring.New(hashring.Options{}, hashring.Node{ID: "a", Weight: 1})
 	if err != nil {
 		t.Fatal(err)

@@ -18,13 +18,13 @@ import (
 	"github.com/clusterluck/clusterluck/internal/textfile"
 )
 
-// churnLineMax and churnMax bound a churn file.
+// Limits on a churn file: the bytes in a line, and the number of events.
 const (
 	churnLineMax = 1 << 16
 	churnMax     = 100_000 // events
 )
 
-// A ChurnError says what is wrong with a churn event, and where it stands.
+// A ChurnError reports an invalid churn event and its position in the file.
 type ChurnError struct {
 	File string
 	Line int
@@ -38,7 +38,7 @@ func (e *ChurnError) Unwrap() error { return e.Err }
 
 // An Event changes the nodes during a replay.
 type Event struct {
-	Line   int    // of the churn file
+	Line   int    // line in the churn file
 	Op     string // add, remove or weight
 	ID     string
 	Weight int
@@ -58,24 +58,24 @@ func (e Event) String() string {
 	return text + "at " + e.at.time.Format(time.RFC3339)
 }
 
-// when is a point of the trace: after a number of keys, at a time, or some time
-// after the first key.
+// A when is the position of an event in the trace: a number of keys, an absolute
+// time, or a duration since the first key.
 type when struct {
 	keys  int64
 	time  time.Time
 	after time.Duration
-	timed bool // by time or after
+	timed bool // time or after is set, instead of keys
 }
 
-// ReadChurn reads events, one JSON object a line; name is what errors call the
-// file. Empty lines are allowed. Every error is a [ChurnError].
+// ReadChurn reads events, one JSON object per line. Name identifies the file in
+// errors. Empty lines are allowed. Every error is a [ChurnError].
 //
 //	{"at": 1000, "op": "add", "id": "d", "weight": 2, "zone": "eu"}
 //	{"at": "2025-03-03T12:00:00Z", "op": "remove", "id": "a"}
 //	{"at": "90m", "op": "weight", "id": "b", "weight": 3}
 //
-// A number counts the keys before the event. A time or a duration since the
-// first key needs a trace with times.
+// A numeric "at" is the number of keys before the event. A time, or a duration
+// since the first key, requires a trace with timestamps.
 func ReadChurn(name string, r io.Reader) ([]Event, error) {
 	scanner := bufio.NewScanner(textfile.NewReader(r))
 	scanner.Split(textfile.ScanLines)
@@ -186,9 +186,8 @@ func parseWhen(raw json.RawMessage) (when, error) {
 	return when{keys: n}, nil
 }
 
-// place turns every event's time into the number of keys before it and puts
-// events in that order; equals stay in the order of the file. Events behind the
-// end of the trace come back as late.
+// place converts each event's time to a number of keys, and stably sorts the events
+// by it. Events after the end of the trace are returned in late.
 func place(name string, events []Event, set *keys.Set) (placed, late []Event, err error) {
 	var records []int
 	for _, e := range events {
@@ -224,8 +223,8 @@ func latest(set *keys.Set) []int {
 	return records
 }
 
-// firstAt returns the number of keys before the first one at or after a time,
-// one more than all keys if there is none. Records is the result of latest.
+// firstAt returns the index of the first key at or after the time w, or set.Len()+1
+// if there is none. Records is the result of latest.
 func firstAt(set *keys.Set, records []int, w when) int {
 	at := w.time
 	if at.IsZero() {
@@ -237,7 +236,7 @@ func firstAt(set *keys.Set, records []int, w when) int {
 	return set.Len() + 1
 }
 
-// apply changes a ring.
+// apply applies the event to r.
 func (e Event) apply(r *hashring.Ring) error {
 	switch e.Op {
 	case "add":

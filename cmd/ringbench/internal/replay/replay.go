@@ -1,4 +1,4 @@
-// Package replay sends a trace of keys through a ring whose nodes come, go and
+// Package replay sends a trace of keys through a ring while nodes join, leave and
 // change weight, and counts the load of every node over time.
 //
 // [ReadChurn] reads the changes; [Run] replays. The package keeps no state.
@@ -20,22 +20,24 @@ const WindowsMax = 10_000
 // ErrWindow reports windows that do not fit the trace.
 var ErrWindow = errors.New("invalid window")
 
-// Config says how to replay.
+// Config holds the options of a replay.
 type Config struct {
-	// Keys is the number of keys of a window, and Span its length in time. One
-	// of them may be set; without, there are ten windows of equally many keys.
+	// Keys is the number of keys per window, and Span is a window's duration. At most
+	// one may be set. The default is ten windows with equal numbers of keys.
 	Keys int
 	Span time.Duration
-	// Bound is the c of hashring.NewBounded; 0 sends every key to its owner.
+	// Bound is the load factor for hashring.NewBounded; 0 sends every key to its
+	// owner.
 	Bound float64
-	// InFlight is the number of requests that are under way at once when Bound
-	// is set: a request ends when this many later ones have begun.
+	// InFlight is the number of concurrent requests when Bound is set: a request ends
+	// when this many later ones have started.
 	InFlight  int
-	ChurnName string // what errors call the churn file
+	ChurnName string // name of the churn file in errors
 	Events    []Event
 	Progress  func(n int64) // nil, or called with the number of keys done
-	// Window, if not nil, receives each window in order as soon as it is complete, with the
-	// nodes so far. It is the only way to the loads of a window, which Run then drops.
+	// Window, if not nil, receives each window in order as soon as it is complete,
+	// with the nodes seen so far. Run then discards the window's loads, so this is
+	// the only way to read them.
 	Window func(i int, w Window, nodes []string) error
 }
 
@@ -44,34 +46,34 @@ type Result struct {
 	Keys     int           `json:"keys"`
 	Distinct int           `json:"distinct_keys"`
 	Nodes    []string      `json:"nodes"` // in order of first appearance
-	Windows  []Window      `json:"-"`     // without their lists
+	Windows  []Window      `json:"-"`     // without their per-node lists
 	Events   []Change      `json:"events"`
-	Late     []Late        `json:"late_events"` // behind the end of the trace, not applied
-	Totals   []Total       `json:"totals"`      // of Nodes, in their order
+	Late     []Late        `json:"late_events"` // after the end of the trace; not applied
+	Totals   []Total       `json:"totals"`      // in the order of Nodes
 	Bound    float64       `json:"bound"`       // 0: not bounded
 	InFlight int           `json:"in_flight"`
-	Diverted int           `json:"diverted_keys"` // that went to another node than their owner
+	Diverted int           `json:"diverted_keys"` // keys sent to a node other than their owner
 	Span     time.Duration `json:"window_ns,omitempty"`
 }
 
-// A Window is a part of the trace. Its lists are in the order of Result.Nodes
-// and may be shorter, where later nodes have not come yet.
+// A Window is a segment of the trace. Its lists are in the order of Result.Nodes,
+// but may omit nodes that join later.
 type Window struct {
 	Start    int        `json:"start_key"` // keys before the window; with Span, before its first key
 	Time     *time.Time `json:"start_time,omitempty"`
 	Keys     int        `json:"keys"`
 	Load     []int      `json:"load"`
-	Fair     []float64  `json:"fair"` // what each node would get exactly by weight
+	Fair     []float64  `json:"fair"` // each node's exact share of the keys by weight
 	Peak     Peak       `json:"peak"`
 	Owners   []int      `json:"load_by_owner,omitempty"` // without the bound
 	ByOwner  *Peak      `json:"peak_by_owner,omitempty"`
 	Diverted int        `json:"diverted_keys"`
 }
 
-// A Peak is the node with the most load for its weight.
+// A Peak identifies the node with the highest load relative to its weight.
 type Peak struct {
 	Node  string  `json:"node"`
-	Ratio float64 `json:"over_fair"` // its load over its fair load
+	Ratio float64 `json:"over_fair"` // its load divided by its fair load
 }
 
 // A Total is the load of a node over the whole trace.
@@ -82,7 +84,7 @@ type Total struct {
 	Fair   float64 `json:"fair"`
 }
 
-// A Change is an event and what it moved.
+// A Change is an applied event and the key movement that it caused.
 type Change struct {
 	At     int    `json:"at_key"` // keys before it
 	Op     string `json:"op"`
@@ -92,7 +94,7 @@ type Change struct {
 	MovedShare float64 `json:"moved_share"`
 	Exact      bool    `json:"moved_is_exact"`
 	Moved      int     `json:"moved_distinct_keys"`
-	// MovedLater is how many of the keys after the event have another owner.
+	// MovedLater is the number of keys in the rest of the trace whose owner changed.
 	MovedLater int `json:"moved_keys_after"`
 	Later      int `json:"keys_after"`
 }
@@ -104,10 +106,10 @@ type Late struct {
 	ID   string `json:"id"`
 }
 
-// Run replays a set of keys through the ring, which is changed by the events
-// and must not be used meanwhile. It returns a [ChurnError] for an event that
-// cannot be applied, before any work; an error wrapping [ErrWindow]; or that of
-// ctx as soon as it is done.
+// Run replays a set of keys through ring. The events modify ring, which must not be
+// used concurrently. Before doing any work, Run returns a [ChurnError] for an event
+// that cannot be applied, or an error wrapping [ErrWindow] for invalid windows. It
+// returns ctx.Err() as soon as ctx is done.
 func Run(ctx context.Context, ring *hashring.Ring, set *keys.Set, c Config) (*Result, error) {
 	placed, late, err := place(c.ChurnName, c.Events, set)
 	if err != nil {
@@ -131,7 +133,8 @@ func Run(ctx context.Context, ring *hashring.Ring, set *keys.Set, c Config) (*Re
 	return s.result, nil
 }
 
-// windows finds how many windows there are and where a key belongs.
+// windows returns the number of windows, and a function that maps a key's index to
+// its window.
 func (s *state) windows() (n int, of func(i int) int, err error) {
 	c, total := s.config, s.set.Len()
 	if c.Span > 0 {
@@ -147,8 +150,8 @@ func (s *state) windows() (n int, of func(i int) int, err error) {
 	return n, func(i int) int { return i / size }, nil
 }
 
-// timeWindows cuts the trace at multiples of the span. A log may be slightly
-// out of order, so every key is put by its own time.
+// timeWindows cuts the trace at multiples of the span. A log may be slightly out of
+// order, so each key is assigned by its own timestamp.
 func (s *state) timeWindows() (n int, of func(i int) int, err error) {
 	set, span := s.set, s.config.Span
 	if !set.Timed() {

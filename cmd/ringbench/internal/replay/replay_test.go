@@ -53,8 +53,7 @@ func mustRun(t *testing.T, r *hashring.Ring, set *keys.Set, c replay.Config) *re
 	return result
 }
 
-// The dumb twin: look every key up in a ring of the moment, and count.
-func TestChurnTakesTheTimesOfATrace(t *testing.T) {
+func TestChurnAcceptsTraceTimeFormats(t *testing.T) {
 	for _, at := range []string{`"2025-03-03 12:00:00"`, `"03/Mar/2025:12:00:00 +0000"`, `"20250303120000"`, `"1741003200"`, `1741003200`, `1741003200000`} {
 		events, err := replay.ReadChurn("f", strings.NewReader(`{"at":`+at+`,"op":"add","id":"d","weight":2.0}`))
 		if err != nil || events[0].String() != `add "d" at 2025-03-03T12:00:00Z` || events[0].Weight != 2 {
@@ -63,7 +62,7 @@ func TestChurnTakesTheTimesOfATrace(t *testing.T) {
 	}
 }
 
-func TestReplayCountsAsTheTwinDoes(t *testing.T) {
+func TestReplayMatchesReference(t *testing.T) {
 	set := keystest.Generate(t, "zipf:n=6000,s=0.9,distinct=500")
 	start := []hashring.Node{node("a", 1), node("b", 2), node("c", 1)}
 	events := churn(t, `{"at": 3500, "op": "weight", "id": "a", "weight": 4}
@@ -126,7 +125,7 @@ func TestReplayCountsAsTheTwinDoes(t *testing.T) {
 	}
 }
 
-func TestReplayTellsWhatAnEventMoves(t *testing.T) {
+func TestReplayReportsMovedKeys(t *testing.T) {
 	set := keystest.Generate(t, "zipf:n=4000,s=0.9,distinct=300")
 	got := mustRun(t, ring(t, node("a", 1), node("b", 1)), set, replay.Config{Events: churn(t, `{"at":1000,"op":"add","id":"c"}`)})
 	before, after := ring(t, node("a", 1), node("b", 1)), ring(t, node("a", 1), node("b", 1), node("c", 1))
@@ -160,9 +159,8 @@ func TestReplayTellsWhatAnEventMoves(t *testing.T) {
 	}
 }
 
-// With a bound, no node may hold more than its capacity of the requests under
-// way. A window as long as the requests last holds at most those of two such
-// spans, so what is checked is the number at any moment, by a twin.
+// With a bound, no node may have more requests in flight than its capacity. Each
+// window is as long as InFlight, so its load is the number in flight at its end.
 func TestBoundedReplayKeepsTheBound(t *testing.T) {
 	set := keystest.Generate(t, "hotspot:n=20000,hot=1,share=0.6,distinct=500")
 	nodes := []hashring.Node{node("a", 1), node("b", 1), node("c", 2)}
@@ -178,7 +176,7 @@ func TestBoundedReplayKeepsTheBound(t *testing.T) {
 		if fmt.Sprint(w.Owners) != fmt.Sprint(plain.Windows[i].Load[:len(w.Owners)]) || *w.ByOwner != plain.Windows[i].Peak {
 			t.Fatalf("window %d: load by owner %v (%+v), without a bound it is %v (%+v)", i, w.Owners, w.ByOwner, plain.Windows[i].Load, plain.Windows[i].Peak)
 		}
-		// At the end of a window exactly its own 100 requests are under way.
+		// At the end of a window, exactly its own 100 requests are in flight.
 		for slot, load := range w.Load {
 			weight := float64(nodes[slot].Weight)
 			if limit := math.Ceil(1.2 * 100 * weight / 4); float64(load) > limit {
@@ -224,7 +222,7 @@ func TestTimeWindowsTakeEveryKeyByItsOwnTime(t *testing.T) {
 	}
 }
 
-// Nodes are there while no key comes, too: a window without keys lists them.
+// A window without keys must still list the nodes.
 func TestEmptyWindowsListTheNodes(t *testing.T) {
 	set := keystest.Read(t, timed, "json:.k", ".t")
 	got := mustRun(t, ring(t, node("a", 1)), set, replay.Config{Span: 25 * time.Second, Events: churn(t, `{"at":1,"op":"add","id":"b"}`)})
@@ -263,7 +261,7 @@ func TestEventsComeAtTheirTime(t *testing.T) {
 	}
 }
 
-func TestChurnThatCannotBeRead(t *testing.T) {
+func TestMalformedChurn(t *testing.T) {
 	const good = `{"at":1,"op":"remove","id":"a"}` + "\n\n"
 	tests := map[string]string{
 		"":                                     `churn:1: no events; want one per line`,
@@ -292,8 +290,9 @@ func TestChurnThatCannotBeRead(t *testing.T) {
 	}
 }
 
-// A mistake in the last line must be found before any work, with its line.
-func TestChurnThatDoesNotFit(t *testing.T) {
+// An error in the last line must be reported, with its line number, before any work
+// is done.
+func TestInapplicableChurn(t *testing.T) {
 	const good = `{"at":1,"op":"add","id":"b"}` + "\n"
 	tests := []struct {
 		lines, want string
@@ -320,7 +319,7 @@ func TestChurnThatDoesNotFit(t *testing.T) {
 	}
 }
 
-func TestWindowsThatDoNotFit(t *testing.T) {
+func TestInvalidWindows(t *testing.T) {
 	lines, json := keystest.Generate(t, "seq:n=20001"), keystest.Read(t, timed, "json:.k", ".t")
 	tests := []struct {
 		name string
@@ -347,8 +346,8 @@ func TestReplayStopsWithItsContext(t *testing.T) {
 	}
 }
 
-// FuzzReadChurn feeds arbitrary files to the parser. What it accepts must be
-// refused by a replay for a stated line, or be applied.
+// FuzzReadChurn feeds arbitrary files to the parser. A replay must either apply the
+// accepted events, or reject them with a line number.
 func FuzzReadChurn(f *testing.F) {
 	f.Add(`{"at":1,"op":"add","id":"b","weight":2,"zone":"z"}`)
 	f.Add(`{"at":"1s","op":"weight","id":"a","weight":3}` + "\n\n" + `{"at":1e3,"op":"remove","id":"a"}`)

@@ -8,7 +8,7 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// A state is a replay under way.
+// A state holds a replay in progress.
 type state struct {
 	ctx     context.Context
 	ring    *hashring.Ring
@@ -17,18 +17,18 @@ type state struct {
 	result  *Result
 	slots   map[string]int // the index of a node in result.Nodes
 	window  func(i int) int
-	start   func(w int) time.Time // of a window; nil unless by time
-	owners  []int32               // of each distinct key, now
-	left    []uint32              // how often each distinct key is still to come
+	start   func(w int) time.Time // start time of a window; nil unless windows are by time
+	owners  []int32               // current owner of each distinct key
+	left    []uint32              // remaining occurrences of each distinct key
 	pending []int                 // keys of each window since the last event
 	ends    []int                 // see windowEnds
 	closed  int                   // number of complete windows
 	width   int                   // length of Load in the last of them
 	weights []int                 // by slot, up to the last node on the ring
-	weight  int                   // of the whole ring
+	weight  int                   // total weight of the ring
 
 	bounded *hashring.Bounded
-	flight  []hashring.Lease // a ring buffer of the requests under way
+	flight  []hashring.Lease // a ring buffer of the requests in flight
 }
 
 func (s *state) prepare() error {
@@ -83,8 +83,8 @@ func (s *state) slot(id string) int {
 	return slot
 }
 
-// place finds the owner of every distinct key and calls moved for those whose
-// owner is another than before.
+// place finds the owner of every distinct key, and calls moved for each key whose
+// owner changed.
 func (s *state) place(moved func(i int, owner int32)) error {
 	for i := range s.owners {
 		if i&0xfff == 0 && s.ctx.Err() != nil {
@@ -124,7 +124,7 @@ func (s *state) replay(events []Event) error {
 			}
 		}
 	}
-	for _, e := range events { // those that come after the last key
+	for _, e := range events { // events after the last key
 		if err := s.change(e, s.set.Len()); err != nil {
 			return err
 		}
@@ -238,7 +238,7 @@ func (s *state) closeWindow() (err error) {
 		at := s.start(i)
 		w.Time = &at
 	}
-	if w.Keys == 0 { // never the first; the nodes are those of the one before
+	if w.Keys == 0 { // never the first window; use the previous window's nodes
 		last := &r.Windows[i-1]
 		w.Start = last.Start + last.Keys
 		w.Load, w.Fair = make([]int, s.width), make([]float64, s.width)

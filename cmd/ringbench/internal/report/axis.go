@@ -11,7 +11,7 @@ import (
 // An axis is a [chartdraw.Range] with a linear or logarithmic scale and its own
 // ticks, which are labeled with units.
 type axis struct {
-	chartdraw.ContinuousRange // of the logarithms of values if log
+	chartdraw.ContinuousRange // holds logarithms if log is set
 	log                       bool
 	ruler                     *pen // measures the labels of a horizontal axis; nil if vertical
 	ticks                     []chartdraw.Tick
@@ -20,7 +20,8 @@ type axis struct {
 // chartdraw detects this interface at run time, and otherwise generates its own ticks.
 var _ chartdraw.TicksProvider = (*axis)(nil)
 
-// part returns where on the axis a value is: 0 at its begin, 1 at its end.
+// part returns the position of value on the axis, from 0 at its start to 1 at its
+// end.
 func (a *axis) part(value float64) float64 {
 	if a.log {
 		value = math.Log10(value)
@@ -28,13 +29,13 @@ func (a *axis) part(value float64) float64 {
 	return (value - a.Min) / (a.Max - a.Min)
 }
 
-// Translate returns how many pixels a value is from the begin of the axis.
+// Translate returns the distance of value from the start of the axis, in pixels.
 func (a *axis) Translate(value float64) int {
 	return int(math.Round(a.part(value) * float64(a.Domain)))
 }
 
-// GetTicks returns the ticks. Those whose labels would touch that of the tick
-// before have none.
+// GetTicks returns the ticks, omitting any label that would overlap the previous
+// one.
 func (a *axis) GetTicks(chartdraw.ValueFormatter) []chartdraw.Tick {
 	if a.ruler == nil {
 		return a.ticks
@@ -53,7 +54,8 @@ func (a *axis) GetTicks(chartdraw.ValueFormatter) []chartdraw.Tick {
 	return ticks
 }
 
-// grid returns a line for every tick but one at the begin, where the other axis is.
+// grid returns a grid line for every tick, except where it would cover the other
+// axis.
 func (a *axis) grid() []chartdraw.GridLine {
 	var lines []chartdraw.GridLine
 	for _, t := range a.ticks {
@@ -64,7 +66,7 @@ func (a *axis) grid() []chartdraw.GridLine {
 	return lines
 }
 
-// sizes returns the axis of numbers of nodes or entries.
+// sizes returns the axis for the number of nodes or entries.
 func (c *chart) sizes() *axis {
 	a := &axis{log: true}
 	a.Min = math.Log10(float64(slices.Min(c.nodes)) / 1.15)
@@ -75,7 +77,7 @@ func (c *chart) sizes() *axis {
 	return a
 }
 
-// names returns the axis of the names of series, the first on top.
+// names returns the axis that lists the series, the first on top.
 func (c *chart) names(name func(string) string) *axis {
 	a := &axis{}
 	a.Min, a.Max = -0.6, float64(len(c.series))-0.4
@@ -85,8 +87,8 @@ func (c *chart) names(name func(string) string) *axis {
 	return a
 }
 
-// values returns the axis of values, of which one at least is above 0. That of
-// bars begins at 0 unless it is logarithmic: their lengths are compared.
+// values returns the value axis. At least one value must be positive. A linear axis
+// for bars starts at 0, so that their lengths are comparable.
 func (c *chart) values(bars bool) *axis {
 	low, high := c.span()
 	a := &axis{log: c.logarithmic()}
@@ -132,7 +134,7 @@ func (v valueTicks) ticks(low, high float64) []chartdraw.Tick {
 	return ticks
 }
 
-// label formats a tick without digits that say nothing.
+// label formats a tick without trailing zeros.
 func (v valueTicks) label(value float64) string {
 	s := Value(value, v.unit)
 	number, unit, _ := strings.Cut(s, " ")
@@ -142,8 +144,8 @@ func (v valueTicks) label(value float64) string {
 	return strings.TrimSpace(number + " " + unit)
 }
 
-// logTicks returns 1, 2 and 5 times powers of ten, or the powers alone if those
-// are many.
+// logTicks returns 1, 2 and 5 times each power of ten, or only the powers for a
+// wide range.
 func logTicks(low, high float64) []float64 {
 	steps := []float64{1, 2, 5}
 	if high > low*1000 {

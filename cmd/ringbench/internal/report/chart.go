@@ -10,19 +10,19 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/result"
 )
 
-// A chart is one metric of one result, as a plot shows it.
+// A chart holds the data for plotting one metric of one result.
 type chart struct {
 	metric string
 	title  string
 	means  string
 	unit   string
-	nodes  []int  // or entries
+	nodes  []int  // the sizes measured, in nodes or entries
 	sized  string // "nodes" or "entries"
 	thing  string // the noun for a series
 	series []series
 }
 
-// A series is one configuration over numbers of nodes.
+// A series holds the values of one configuration at each size.
 type series struct {
 	label  string
 	points []dot
@@ -35,7 +35,7 @@ type dot struct {
 	row              *result.Row
 }
 
-// chartTitles are the metrics that are plotted, in order.
+// chartTitles returns the plotted metrics and their titles, in order.
 func chartTitles(s *sheet) [][2]string {
 	titles := [][2]string{{"lookup", "Lookup"}}
 	if top := s.top(); top != "" {
@@ -121,7 +121,7 @@ func (c *chart) logarithmic() bool {
 	return low > 0 && high > 10*low
 }
 
-// span returns the smallest and the largest value of what is drawn.
+// span returns the smallest and largest values drawn, including error bars.
 func (c *chart) span() (low, high float64) {
 	low, high = math.Inf(1), 0
 	for _, s := range c.series {

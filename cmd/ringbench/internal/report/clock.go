@@ -21,11 +21,11 @@ func operation(r *result.Row) string {
 	return name
 }
 
-// allocsOf ends the metrics that count allocations.
+// allocsOf is the suffix of the metrics that count allocations.
 const allocsOf = "-allocs"
 
-// A clockSheet is a result of clocks as a table: a line for each operation and a
-// column for each number of entries.
+// A clockSheet arranges a clock result as a table, with a line for each operation
+// and a column for each clock size.
 type clockSheet struct {
 	sizes []int
 	lines []*clockLine
@@ -225,7 +225,7 @@ func (l *clockLine) allocations() string {
 	return Group(least) + " to " + Group(most)
 }
 
-// tables lays out every number of the clocks.
+// tables returns tables of all measurements.
 func (s *clockSheet) tables() []captioned {
 	var out []captioned
 	add := func(caption, what string, tails bool, rowsOf func(l *clockLine) map[int]*result.Row) {

@@ -11,14 +11,14 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/result"
 )
 
-// clocked is a time of a clock; allocated is what it allocates.
+// clocked returns the timing row of a clock operation.
 func clocked(entries int, op string, ns float64) result.Row {
 	r := timed("vectorclock", 0, "clock-"+op, ns)
 	r.Entries = entries
 	return r
 }
 
-// loose is a time that may be off by a fifth.
+// loose returns a timing row with a 20% margin of error.
 func loose(entries int, ns float64) result.Row {
 	r := clocked(entries, "clone", ns)
 	r.Low, r.High = 0.8*ns, 1.2*ns
@@ -50,7 +50,7 @@ func sampleClocks() *result.File {
 	)
 }
 
-// table writes a table of a width.
+// table renders f in the table format.
 func table(t *testing.T, f *result.File, style report.Style) string {
 	t.Helper()
 	var b bytes.Buffer
@@ -60,8 +60,8 @@ func table(t *testing.T, f *result.File, style report.Style) string {
 	return b.String()
 }
 
-// The table has a line for each operation and a column for each number of entries,
-// and all of them at any width.
+// The table has a row for each operation and a column for each clock size, and
+// omits none at any width.
 func TestClockTable(t *testing.T) {
 	f := sampleClocks()
 	got := table(t, f, report.Style{Width: 100})
@@ -101,7 +101,7 @@ func TestClockTable(t *testing.T) {
 	}
 }
 
-// Every format says entries where it says nodes of placements.
+// For clocks, every format labels sizes as entries instead of nodes.
 func TestClockFormats(t *testing.T) {
 	f := sampleClocks()
 	for format, wants := range map[string][]string{
@@ -148,7 +148,7 @@ func TestClockFormats(t *testing.T) {
 	}
 }
 
-// A single plot shows one operation over the entries.
+// A single plot shows one operation against the number of entries.
 func TestClockPlot(t *testing.T) {
 	files := []report.Named{{Name: "c.json", File: sampleClocks()}}
 	if err := report.CheckPlot("clock-encode", files); err != nil {
@@ -175,7 +175,7 @@ func TestClockPlot(t *testing.T) {
 	}
 }
 
-// Two kinds of clocks in a file are told apart.
+// Two clock implementations in one file are reported separately.
 func TestSeveralKindsOfClocks(t *testing.T) {
 	other := clocked(3, "clone", 7)
 	other.Algo = "other-clock"

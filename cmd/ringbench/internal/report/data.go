@@ -32,7 +32,7 @@ func writeJSON(w io.Writer, files []Named) error {
 // writeCSV writes a line for each row of each file.
 func writeCSV(w io.Writer, files []Named) error {
 	out := csv.NewWriter(w)
-	// The writer keeps its first error for Error.
+	// The writer retains its first error, which Error reports.
 	_ = out.Write([]string{
 		"file", "algo", "nodes", "points", "probes", "weights", "metric", "value", "unit", "better",
 		"low", "high", "confidence", "samples", "spread", "busy", "exact", "few", "p99", "entries",
@@ -69,7 +69,7 @@ type captioned struct {
 	grid    *Grid
 }
 
-// tables lays out every number of a result.
+// tables returns tables of all measurements in a result.
 func tables(f *result.File) []captioned {
 	if ofClocks(f) {
 		return newClockSheet(f).tables()
@@ -91,7 +91,7 @@ func fullNotes(f *result.File) []string {
 	return out
 }
 
-// full lays out every metric of one number of nodes.
+// full returns a table of every metric for one cluster size.
 func (s *sheet) full(nodes int) *Grid {
 	g := &Grid{Align: "l"}
 	head := []string{"algorithm"}
@@ -211,7 +211,8 @@ func benchName(r *result.Row) string {
 	return b.String()
 }
 
-// benchUnit returns the unit of a row without spaces, which end a unit.
+// benchUnit returns the unit of a row without spaces, which the benchmark format
+// does not allow in units.
 func benchUnit(r *result.Row) string {
 	switch r.Unit {
 	case "B":

@@ -144,10 +144,10 @@ func label(r *result.Row) string {
 	return r.Algo + " (" + strings.Join(settings, ", ") + ")"
 }
 
-// A sheet is a result as tables: one for each number of nodes, with a line for
-// each configuration and a column for each metric.
+// A sheet arranges a result as one table per cluster size, with a line for each
+// configuration and a column for each metric.
 type sheet struct {
-	nodes   []int  // or entries
+	nodes   []int  // the sizes measured, in nodes or entries
 	sized   string // "nodes" or "entries"
 	metrics []string
 	lines   map[int][]*line
@@ -185,7 +185,7 @@ func newSheet(f *result.File) *sheet {
 	return s
 }
 
-// find returns the lines of a number of nodes that have a metric.
+// find returns the lines for one cluster size that have the metric.
 func (s *sheet) find(nodes int, metric string) []*line {
 	var out []*line
 	for _, l := range s.lines[nodes] {
@@ -196,7 +196,8 @@ func (s *sheet) find(nodes int, metric string) []*line {
 	return out
 }
 
-// unequal reports whether the weights of a row, a --weights rule or a topology, can differ.
+// unequal reports whether a row's weights, which come from a --weights rule or a
+// topology, can be unequal.
 func unequal(rule string) bool {
 	return rule == result.TopologyWeights || strings.ContainsAny(rule, ":=") || len(slices.Compact(strings.Split(rule, ","))) > 1
 }

@@ -149,13 +149,13 @@ func (c *chart) figure() (*figure, error) {
 		if err != nil {
 			return nil, err
 		}
-		// The drawing escapes every text that it holds.
+		// The renderer has escaped all text in the SVG.
 		*size.to = template.HTML(s)
 	}
 	return f, nil
 }
 
-// table is the numbers of the chart.
+// table returns the chart's values as a table.
 func (c *chart) table() pageTable {
 	t := pageTable{Caption: c.title, Head: []string{c.thing}, Named: true}
 	for _, n := range c.nodes {
@@ -205,7 +205,7 @@ func glyph(i int) template.HTML {
 		`<path d="M2.5 2.5l7 7m0-7l-7 7"/>`,
 		`<path d="M6 1.5v9M1.5 6h9"/>`,
 	}
-	// Only numbers are put into this text.
+	// Only numbers and constants are interpolated, so no escaping is needed.
 	return template.HTML(fmt.Sprintf(`<svg class="m" viewBox="0 0 12 12" aria-hidden="true" style="color:var(--c%d)">%s</svg>`,
 		i%len(hues()), forms[shape(i)]))
 }

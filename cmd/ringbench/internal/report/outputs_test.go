@@ -9,16 +9,16 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/result"
 )
 
-// moved is a result that counted needless moves on keys of the 1000 that it has.
+// moved returns a result whose moves were counted on a sample of its 1000 keys.
 func moved(keys, trials, needless float64) *result.File {
 	m := exact("ring", 10, "moved-add", "x optimum", 1)
 	m.Better, m.Detail = result.NearOne, map[string]float64{"keys": keys, "trials": trials}
 	return file(m, exact("ring", 10, "needless-add", "keys", needless))
 }
 
-// What is best of moved keys is said wherever the others are said to be better
-// with less, and only there.
-func TestOutputsSayWhichNumbersAreBetter(t *testing.T) {
+// The note that lower is better must mention the exception for moved keys, but only
+// if the result has that metric.
+func TestOutputsStateWhichDirectionIsBetter(t *testing.T) {
 	for _, format := range []string{"md", "html"} {
 		const plain = "Lower is better in every column."
 		const but = "Lower is better in every column except for keys moved, where 1.00 is ideal."
@@ -65,7 +65,7 @@ func TestUnreliableTimingsAreMarkedAndExplained(t *testing.T) {
 	}
 }
 
-// The 99th percentile of batches is in every output that has room for it.
+// Every detailed format includes the 99th percentile of batch times.
 func TestTailsOfBatches(t *testing.T) {
 	f := sample()
 	rows, err := csv.NewReader(strings.NewReader(write(t, "csv", f))).ReadAll()

@@ -14,15 +14,15 @@ import (
 	"github.com/go-analyze/charts/chartdraw/drawing"
 )
 
-// ink is the colour of text and axes. A page replaces it by its own.
+// ink is the color of text and axes. The HTML page substitutes its own.
 var ink = color.RGBA{0x01, 0x02, 0x03, 0xff}
 
-// faint is the colour of the grid. A page replaces it by its own.
+// faint is the color of the grid. The HTML page substitutes its own.
 var faint = color.RGBA{0xd0, 0xd1, 0xd2, 0xff}
 
-// hues tell series apart, together with the shapes of dots. They are those
-// of Okabe and Ito, which people with any colour vision can tell apart, darkened
-// or lightened until they stand out from white and from black.
+// hues returns the colors of the series, which also differ in marker shape. They
+// are the colorblind-safe Okabe-Ito palette, adjusted for contrast against both
+// white and black.
 func hues() []color.RGBA {
 	return []color.RGBA{
 		{0x00, 0x72, 0xb2, 0xff}, {0xd5, 0x5e, 0x00, 0xff}, {0x00, 0x9e, 0x73, 0xff}, {0xcc, 0x79, 0xa7, 0xff},
@@ -34,19 +34,20 @@ func hue(i int) drawing.Color { return drawing.Color(hues()[i%len(hues())]) }
 
 func hex(c color.RGBA) string { return fmt.Sprintf("#%02X%02X%02X", c.R, c.G, c.B) }
 
-// shapes is the number of shapes of dots.
+// shapes is the number of marker shapes.
 const shapes = 8
 
-// shape returns which shape a series has: those that share a hue differ in shape.
+// shape returns the marker shape of series i. Series that share a hue differ in
+// shape.
 func shape(i int) int { return (i + i/len(hues())) % shapes }
 
 // A pen wraps a chartdraw renderer. Renderers take integer coordinates, so the pen
 // scales pixels to smaller units for subpixel precision.
 type pen struct {
 	chartdraw.Renderer
-	ruler chartdraw.Renderer // measures texts for every format, so that all are laid out alike
-	units int                // of a pixel
-	size  float64            // of texts, in pixels
+	ruler chartdraw.Renderer // measures text, so that every format has the same layout
+	units int                // renderer units per pixel
+	size  float64            // font size, in pixels
 }
 
 // Renderer units per pixel.
@@ -55,8 +56,8 @@ const (
 	unitsPNG = 2
 )
 
-// newPen returns a pen for svg or png. Texts have a size, and are given the room
-// of a size that is room times as large.
+// newPen returns a pen for "svg" or "png" with the given font size. The layout
+// reserves space for text that is larger by the factor room.
 func newPen(format string, width, height int, size, room float64) *pen {
 	p := &pen{ruler: chartdraw.SVG(0, 0), units: unitsSVG, size: size}
 	provider := chartdraw.SVG
@@ -81,7 +82,7 @@ func (p *pen) SetDPI(dpi float64) { p.Renderer.SetDPI(dpi * float64(p.units)) }
 // SetStrokeWidth sets the width of lines.
 func (p *pen) SetStrokeWidth(width float64) { p.Renderer.SetStrokeWidth(width * float64(p.units)) }
 
-// SetStrokeDashArray sets the lengths of dashes and of what is between them.
+// SetStrokeDashArray sets the lengths of dashes and gaps.
 func (p *pen) SetStrokeDashArray(lengths []float64) {
 	var scaled []float64
 	for _, l := range lengths {
@@ -93,7 +94,7 @@ func (p *pen) SetStrokeDashArray(lengths []float64) {
 // MoveTo begins a path.
 func (p *pen) MoveTo(x, y int) { p.Renderer.MoveTo(x*p.units, y*p.units) }
 
-// LineTo goes on with a path.
+// LineTo extends the path.
 func (p *pen) LineTo(x, y int) { p.Renderer.LineTo(x*p.units, y*p.units) }
 
 // Text draws a string. Characters that XML forbids become U+FFFD; the SVG
@@ -108,8 +109,8 @@ func (p *pen) Text(body string, x, y int) {
 	p.Renderer.Text(body, x*p.units, y*p.units)
 }
 
-// MeasureText returns the room of a text. Its height is that of capitals: axes put
-// the middle of it beside a tick.
+// MeasureText returns the bounding box of a string. It uses the cap height, because
+// axes center the box on a tick.
 func (p *pen) MeasureText(body string) chartdraw.Box {
 	const capitals = 0.72
 	return chartdraw.Box{Right: p.ruler.MeasureText(body).Width(), Bottom: int(math.Round(capitals * p.size))}
@@ -118,7 +119,7 @@ func (p *pen) MeasureText(body string) chartdraw.Box {
 // Save does nothing: several charts share a pen.
 func (p *pen) Save(io.Writer) error { return nil }
 
-// fit returns as much of a text as a width has room for.
+// fit truncates text with an ellipsis to fit in width pixels.
 func (p *pen) fit(text string, width int) string {
 	runes := []rune(text)
 	// No letter is narrower than a pixel.
@@ -130,10 +131,10 @@ func (p *pen) fit(text string, width int) string {
 	return cut(most)
 }
 
-// A point is a place in pixels.
+// A point is a position in pixels.
 type point struct{ x, y float64 }
 
-// move returns a place on the renderer.
+// move converts a position to renderer units.
 func (p *pen) move(at point) (x, y int) {
 	return int(math.Round(at.x * float64(p.units))), int(math.Round(at.y * float64(p.units)))
 }
@@ -145,7 +146,7 @@ func (p *pen) line(style chartdraw.Style, points ...point) {
 	p.Stroke()
 }
 
-// shape draws a closed line, filled if the style has something to fill it with.
+// shape draws a polygon, filled if the style has a fill color.
 func (p *pen) shape(style chartdraw.Style, points ...point) {
 	style.WriteDrawingOptionsToRenderer(p)
 	p.path(points)
@@ -182,7 +183,7 @@ func (p *pen) finish(style chartdraw.Style) {
 	p.Stroke()
 }
 
-// dot draws a dot of a series.
+// dot draws the marker of a series.
 func (p *pen) dot(series int, at point) {
 	const radius = 3.5
 	full, hollow := chartdraw.Style{FillColor: hue(series)}, chartdraw.Style{StrokeColor: hue(series), StrokeWidth: 1}
@@ -217,8 +218,7 @@ func (p *pen) dot(series int, at point) {
 	}
 }
 
-// errorBar draws what a number may be off, from one place to another that is
-// beside or above it.
+// errorBar draws a horizontal or vertical error bar between two points.
 func (p *pen) errorBar(style chartdraw.Style, from, to point) {
 	const reach = 2.5
 	across := point{reach, 0}
@@ -231,8 +231,8 @@ func (p *pen) errorBar(style chartdraw.Style, from, to point) {
 	}
 }
 
-// svg returns the drawing as an element with the given attributes, in colours that
-// are given for those of the renderer.
+// svg returns the drawing as an SVG element with the given attributes. Colors maps
+// each renderer color to its replacement.
 func (p *pen) svg(attributes string, colors func(color.RGBA) string) (string, error) {
 	var b strings.Builder
 	if err := p.Renderer.Save(&b); err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/go-analyze/charts/chartdraw/drawing"
 )
 
-// WritePlot writes the plot of a metric as svg or png, one under the other if
-// several files have it.
+// WritePlot writes the plot of a metric as SVG or PNG. The plots of several files
+// are stacked vertically.
 func WritePlot(w io.Writer, format, metric string, files []Named) error {
 	var all []*chart
 	for _, f := range files {
@@ -53,11 +53,11 @@ func WritePlot(w io.Writer, format, metric string, files []Named) error {
 	return err
 }
 
-// svg returns the plot as an element of a page, in colours that the page
-// decides, at a size at which its text is as large as the text of the page.
+// svg returns the plot as an inline SVG element that takes its colors from the
+// page, and matches the page's font size.
 func (c *chart) svg(width, height int) (string, error) {
-	// The page has fonts of its own: the room that is left is for those that are
-	// wider than the one that the plot is laid out with.
+	// The page uses its own fonts, so leave 10% extra space in case they are wider
+	// than the font used for layout.
 	p := newPen("svg", width, height, 12, 1.1)
 	const margin = 3
 	box := chartdraw.Box{Left: margin, Right: width - margin, Top: 2 * margin, Bottom: height - margin}
@@ -71,8 +71,8 @@ func (c *chart) svg(width, height int) (string, error) {
 	return p.svg(`aria-hidden="true" focusable="false"`, func(c color.RGBA) string { return names[c] })
 }
 
-// draw draws the chart in a box of a canvas: a line for each series, or bars if
-// there is one number of nodes.
+// draw draws the chart inside box: a line for each series, or bars if only one size
+// was measured.
 func (c *chart) draw(p *pen, width, height int, box chartdraw.Box, titled bool) error {
 	g := c.frame(p)
 	g.Width, g.Height = width, height
@@ -93,15 +93,15 @@ func (c *chart) draw(p *pen, width, height int, box chartdraw.Box, titled bool) 
 	return g.Render(func(int, int) chartdraw.Renderer { return p }, io.Discard)
 }
 
-// frame returns what all charts have in common.
+// frame returns a chart with the settings that all charts share.
 func (c *chart) frame(p *pen) *chartdraw.Chart {
 	clear := chartdraw.Style{FillColor: drawing.ColorTransparent, StrokeColor: drawing.ColorTransparent}
 	text := chartdraw.Style{FontStyle: p.font(), StrokeColor: drawing.Color(ink), StrokeWidth: 0.75}
 	return &chartdraw.Chart{
 		DPI: 72, Background: clear, Canvas: clear,
 		XAxis: chartdraw.XAxis{Style: text, NameStyle: text, GridMajorStyle: chartdraw.Hidden(), GridMinorStyle: chartdraw.Hidden()},
-		// chartdraw has its first axis of y on the right. It is not drawn, and refused
-		// without a range.
+		// The primary y axis of chartdraw is on the right. It is hidden, but chartdraw
+		// still requires a range for it.
 		YAxis: chartdraw.YAxis{Style: chartdraw.Hidden(), Range: &chartdraw.ContinuousRange{Max: 1}},
 		YAxisSecondary: chartdraw.YAxis{
 			Style: text, GridMajorStyle: chartdraw.Hidden(), GridMinorStyle: chartdraw.Hidden(),
@@ -110,7 +110,7 @@ func (c *chart) frame(p *pen) *chartdraw.Chart {
 	}
 }
 
-// lines draws the values over the number of nodes or entries.
+// lines plots the values against the number of nodes or entries.
 func (c *chart) lines(p *pen, g *chartdraw.Chart) {
 	x, y := c.sizes(), c.values(false)
 	x.ruler = p
@@ -147,8 +147,8 @@ func lineStyle(i int) chartdraw.Style {
 	return style
 }
 
-// legend draws the names of lines beside the plot: inside they would cover lines.
-// It returns the width that it takes of a box.
+// legend draws the series names next to the plot, where they cannot cover any
+// lines. It returns the width that it uses.
 func (c *chart) legend(p *pen, g *chartdraw.Chart, box chartdraw.Box) int {
 	const gap, sign, space = 16, 20, 5
 	names, wide := make([]string, len(c.series)), 0
@@ -170,8 +170,8 @@ func (c *chart) legend(p *pen, g *chartdraw.Chart, box chartdraw.Box) int {
 	return gap + sign + space + wide
 }
 
-// bars draws one bar for each series, the first on top, with names that are at
-// most so wide.
+// bars draws one bar for each series, the first on top. Names are truncated to wide
+// pixels.
 func (c *chart) bars(p *pen, g *chartdraw.Chart, wide int) {
 	x, y := c.values(true), c.names(func(s string) string { return p.fit(s, wide) })
 	x.ruler = p
@@ -197,8 +197,7 @@ func (c *chart) bars(p *pen, g *chartdraw.Chart, wide int) {
 	})}
 }
 
-// A layer is what is drawn in the box that the axes leave. It makes a series of
-// chartdraw out of a function.
+// A layer adapts a function that draws in the plot area to a chartdraw series.
 type layer func(box chartdraw.Box)
 
 // GetName returns no name: the legend of chartdraw is not used.

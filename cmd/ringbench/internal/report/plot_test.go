@@ -18,7 +18,7 @@ import (
 	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
-// plotted is a drawing as XML has it.
+// plotted is a parsed SVG plot.
 type plotted struct {
 	ViewBox string `xml:"viewBox,attr"`
 	Texts   []struct {
@@ -68,7 +68,7 @@ func (p plotted) texts() []string {
 	return texts
 }
 
-// height returns where the text of a tick stands.
+// height returns the y coordinate of a tick label.
 func (p plotted) height(t *testing.T, text string) float64 {
 	t.Helper()
 	at := slices.Index(p.texts(), text)
@@ -79,7 +79,7 @@ func (p plotted) height(t *testing.T, text string) float64 {
 }
 
 // Names must be escaped exactly once.
-func TestPlotsKeepNamesText(t *testing.T) {
+func TestPlotsEscapeNames(t *testing.T) {
 	const evil = `<script>alert(1)</script>"'|*&`
 	for shape, f := range map[string]*result.File{"lines": hostile(), "bars": file(timed(evil, 10, "lookup", 20))} {
 		texts := plotSVG(t, "lookup", "<b>&amp;\x00\x1f\uffff\xff", f).texts()
@@ -99,13 +99,13 @@ func TestPlotsKeepColorNamesInLabels(t *testing.T) {
 	}
 }
 
-// A logarithmic axis must put a value where the tick of the value is, and decades
-// as far from each other as any others.
+// A logarithmic axis must align each value with its tick, and space the decades
+// evenly.
 func TestPlotsAreLogarithmic(t *testing.T) {
 	f := file(exact("ring", 10, "lookup", "ns/op", 10), exact("ring", 100, "lookup", "ns/op", 100), exact("ring", 1000, "lookup", "ns/op", 10_000))
 	p := plotSVG(t, "lookup", "a", f)
 	first, second, last := p.height(t, "10 ns"), p.height(t, "100 ns"), p.height(t, "10 us")
-	const pixel = 4 // units of the drawing
+	const pixel = 4 // in SVG units
 	if off := math.Abs((second - last) - 2*(first-second)); first <= second || off > 3*pixel {
 		t.Errorf("ticks of 10, 100 and 10,000 stand at %v, %v and %v", first, second, last)
 	}
@@ -135,7 +135,7 @@ func numbers(path string) []float64 {
 	return out
 }
 
-// Whatever numbers and names a result has, its plot stays on the canvas.
+// A plot must stay within the canvas for any values and names.
 func TestPlotsStayOnTheCanvas(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	long := strings.Repeat("long", 2000)
@@ -189,10 +189,10 @@ func TestPlotsStayOnTheCanvas(t *testing.T) {
 	}
 }
 
-// margin reports whether the margins of a picture are white: a text that is
-// larger than it was measured reaches into them.
+// margin reports whether the margins of an image are white. Text that is wider than
+// measured extends into them.
 func margin(img image.Image) (int, bool) {
-	const wide = 20 // of 24, for the last pixel of a letter
+	const wide = 20 // of the 24-pixel margin, to allow for a glyph's last pixels
 	size := img.Bounds()
 	for y := range size.Dy() {
 		for x := range wide {
@@ -206,18 +206,18 @@ func margin(img image.Image) (int, bool) {
 	return 0, true
 }
 
-// A line says from where to where a number may be.
-func TestPlotsShowWhatNumbersMayBeOff(t *testing.T) {
+// An error bar shows the confidence interval.
+func TestPlotsShowErrorBars(t *testing.T) {
 	row := timed("ring", 10, "lookup", 100)
 	row.Low, row.High = 80, 130
 	lines := plotSVG(t, "lookup", "a", file(row, timed("ring", 20, "lookup", 100)))
 	bars := plotSVG(t, "lookup", "a", file(row))
 	x := func(text string) float64 { return bars.Texts[slices.Index(bars.texts(), text)].X }
-	const room = 16 // the labels of ticks differ in width
+	const room = 16 // tolerance, because tick labels differ in width
 	for name, tt := range map[string]struct {
 		p         plotted
 		style     string
-		at        int // of the number that differs
+		at        int // index of the coordinate that differs
 		want, off float64
 	}{
 		"lines": {lines, "stroke-width:4;stroke:#0072B2", 1, (lines.height(t, "50 ns") - lines.height(t, "100 ns")), 4},
@@ -236,8 +236,8 @@ func TestPlotsShowWhatNumbersMayBeOff(t *testing.T) {
 	}
 }
 
-// A page has colours of its own, by day and by night.
-func TestPagesDecideColors(t *testing.T) {
+// Plots in an HTML page take their colors from the page, in light and dark mode.
+func TestPlotsUsePageColors(t *testing.T) {
 	_, drawing, _ := strings.Cut(write(t, "html", sample()), `<svg viewBox="0 0 2480`)
 	drawing, _, _ = strings.Cut(drawing, "</svg>")
 	seen := make(map[string]bool)
@@ -255,7 +255,7 @@ func TestPagesDecideColors(t *testing.T) {
 	}
 }
 
-// Series that share a hue must differ in what remains to those who see no hues.
+// Series that share a hue must also be distinguishable without color.
 func TestPlotsTellSeriesApart(t *testing.T) {
 	var rows []result.Row
 	const series = 16
@@ -281,13 +281,14 @@ func TestPlotsTellSeriesApart(t *testing.T) {
 	if want := 2 * 2 * series / 2; dashes != want {
 		t.Errorf("%d dashed lines, want those of half of %d series and their marks in the legend, twice: %d", dashes, series, want)
 	}
-	// Three of eight shapes are filled: of 16 series 6, no two of which may be alike.
+	// Three of the eight shapes are filled, so 6 of 16 series are, and no two may
+	// look alike.
 	if len(forms) != 6 {
 		t.Errorf("%d dots are filled and differ, want 6", len(forms))
 	}
 }
 
-// Labels of an axis must not run into each other.
+// Axis labels must not overlap.
 func TestPlotsLeaveOutLabelsThatTouch(t *testing.T) {
 	var rows []result.Row
 	for n := 1000; n < 1040; n++ {

@@ -21,8 +21,8 @@ func CheckPlot(metric string, files []Named) error {
 	return fmt.Errorf("the results contain no metric %q to plot; use %s", metric, strings.Join(known, ", "))
 }
 
-// DefaultPlot returns the metric to plot if none is asked for: the lookups of
-// placements or the encoding of clocks, or else the first that there is.
+// DefaultPlot returns the metric to plot by default: lookup for placements,
+// clock-encode for clocks, or else the first available.
 func DefaultPlot(files []Named) string {
 	known := plottable(files)
 	for _, metric := range []string{"lookup", "clock-encode"} {

@@ -104,7 +104,7 @@ func TestWrapKeepsWordsAndWidth(t *testing.T) {
 	}
 }
 
-func TestColorOnlyWhereAsked(t *testing.T) {
+func TestColorOnlyIfRequested(t *testing.T) {
 	for _, color := range []bool{false, true} {
 		var b bytes.Buffer
 		if err := report.Write(&b, "table", []report.Named{{File: sample()}}, report.Style{Color: color}); err != nil {
@@ -154,7 +154,8 @@ func TestBenchIsTheBenchmarkFormat(t *testing.T) {
 	}
 }
 
-// Names come from files that anybody may write: they must stay text.
+// hostile returns a result with markup in its names. Result files are untrusted, so
+// every format must escape it.
 func hostile() *result.File {
 	f := sample()
 	const evil = `<script>alert(1)</script>"'|*&`
@@ -260,7 +261,7 @@ func TestPlots(t *testing.T) {
 	}
 }
 
-// A disk that is full must be an error in every format.
+// Every format must report a write error, such as a full disk.
 func TestWriteErrorsAreReported(t *testing.T) {
 	for _, format := range append(report.Formats(), "html") {
 		err := report.Write(&full{room: 100}, format, []report.Named{{Name: "r", File: sample()}}, report.Style{})

@@ -10,9 +10,9 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/result"
 )
 
-// FuzzRead feeds altered results to the reader. What it accepts must become a
-// report in every format, a plot of every metric that promises one, and a
-// comparison with itself that calls nothing different: none may panic or fail.
+// FuzzRead feeds mutated results to the reader. An accepted result must render in
+// every format, plot every plottable metric, and compare as equal to itself,
+// without a panic or an error.
 func FuzzRead(f *testing.F) {
 	for _, change := range []func(*result.File){
 		func(*result.File) {},

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// ThisMachine describes the machine and the build that call it.
+// ThisMachine describes the current machine and build.
 func ThisMachine(command []string, seed uint64) Machine {
 	m := Machine{
 		CPU:       cpuModel(),
@@ -34,8 +34,7 @@ func ThisMachine(command []string, seed uint64) Machine {
 	return m
 }
 
-// LoadAverage returns the load average of the last minute, or nil where the
-// system does not tell.
+// LoadAverage returns the one-minute load average, or nil if it is unavailable.
 func LoadAverage() *float64 {
 	data, err := os.ReadFile("/proc/loadavg")
 	if err != nil {
@@ -49,8 +48,8 @@ func LoadAverage() *float64 {
 	return &load
 }
 
-// cpuModel returns the name of the processor, or its architecture where the
-// system does not tell.
+// cpuModel returns the processor's model name, or its architecture if the name is
+// unavailable.
 func cpuModel() string {
 	f, err := os.Open("/proc/cpuinfo")
 	if err != nil {

@@ -1,9 +1,9 @@
-// Package result is the file that ringbench run and ringbench clock write and
-// compare, report and budgets read: every number with its unit and direction, the
-// samples behind it, and the machine and the command that made it.
+// Package result defines the file that ringbench run and ringbench clock write, and
+// that compare, report and budgets read. It holds every measurement with its unit,
+// direction and samples, and the machine and command that produced it.
 //
-// The file only ever grows: a field keeps its name and its meaning for as long
-// as the major number of [Schema] stays.
+// Fields are only added. A field keeps its name and meaning within a major version
+// of [Schema].
 package result
 
 import (
@@ -22,15 +22,15 @@ import (
 	"github.com/clusterluck/clusterluck/internal/textfile"
 )
 
-// Schema is the schema of files written by this version. The number behind the
-// dot grows with added fields, the one before it when a reader must change.
+// Schema identifies the format that this version writes. The minor version
+// increases when fields are added, and the major version on an incompatible change.
 const Schema = "ringbench-result/1.2"
 
 // SizeMax bounds a file that Read accepts, in bytes.
 const SizeMax = 256 << 20
 
-// NearOne is what a row says of which numbers are better if 1 is perfect, and
-// less is no better than more.
+// NearOne is the value of Row.Better for a metric whose ideal is 1, so that neither
+// lower nor higher is better.
 const NearOne = "near 1"
 
 // Errors of Read and of its callers.
@@ -47,13 +47,13 @@ type File struct {
 	Machine   Machine   `json:"machine"`
 	Settings  Settings  `json:"settings"`
 	Keys      Keys      `json:"keys"`
-	Clocks    *Clocks   `json:"clocks,omitempty"` // of a result of ringbench clock, which has no keys
+	Clocks    *Clocks   `json:"clocks,omitempty"` // set by ringbench clock, which has no keys
 	Reference Reference `json:"reference"`
 	Rows      []Row     `json:"rows"`
 	Words     []string  `json:"words"` // the closing lines of the report
 }
 
-// A Machine says what the numbers were measured on.
+// A Machine describes the environment of a run.
 type Machine struct {
 	CPU       string   `json:"cpu"`
 	Cores     int      `json:"cores"`
@@ -67,7 +67,7 @@ type Machine struct {
 	LoadEnd   *float64 `json:"load_end,omitempty"`
 }
 
-// Settings are the flags that decide what the numbers mean.
+// Settings records the flags that affect the measurements.
 type Settings struct {
 	Passes   int           `json:"passes"`
 	Time     time.Duration `json:"time_ns"`
@@ -87,7 +87,7 @@ type Topology struct {
 // TopologyWeights is the value of Row.Weights for unequal weights from a topology file.
 const TopologyWeights = "topology"
 
-// Keys say which keys were placed.
+// Keys describes the keys that were placed.
 type Keys struct {
 	Source   string `json:"source"`
 	Format   string `json:"format,omitempty"`
@@ -97,17 +97,17 @@ type Keys struct {
 	Digest   string `json:"digest"` // of all keys in order
 }
 
-// Clocks say which clocks were timed.
+// Clocks describes the clocks that were timed.
 type Clocks struct {
-	Actors   string        `json:"actors"` // how they are named
+	Actors   string        `json:"actors"` // the form of the actor names
 	CountMax uint64        `json:"count_max"`
-	Span     time.Duration `json:"span_ns"` // between the first time and the last
+	Span     time.Duration `json:"span_ns"` // the range of the timestamps
 	Digest   string        `json:"digest"`
 }
 
-// A Reference is the fixed work that is timed beside every batch. Best is how
-// fast the machine can do it. A batch is quiet if the reference ran at about
-// that speed just before and just after it.
+// A Reference summarizes the fixed workload that is timed around every batch. Best
+// is its time on an undisturbed machine. A batch is quiet if the reference ran at
+// about that speed just before and just after it.
 type Reference struct {
 	Best    float64 `json:"best_ns"`
 	Median  float64 `json:"median_ns"`
@@ -128,8 +128,7 @@ func (r Reference) Busy() float64 {
 // gives a value.
 const SamplingError = "sampling_error"
 
-// A Row is one number: a metric of a configuration. It is of a placement of nodes,
-// or of a clock of entries.
+// A Row is one metric of one configuration, which is a placement or a clock size.
 type Row struct {
 	Algo    string `json:"algo"`
 	Nodes   int    `json:"nodes,omitempty"`
@@ -144,14 +143,14 @@ type Row struct {
 	Value  float64 `json:"value"`
 	Exact  bool    `json:"exact"` // the same in every run on the same keys
 
-	// Of timed rows.
+	// The following fields are set for timings.
 	Low        float64   `json:"low,omitempty"`
 	High       float64   `json:"high,omitempty"`
 	Confidence float64   `json:"confidence,omitempty"`
 	Samples    []float64 `json:"samples,omitempty"` // medians of quiet batches, one for each instance
 	Passes     []int     `json:"passes,omitempty"`  // the pass of each sample
-	All        []float64 `json:"all,omitempty"`     // the same of all batches, quiet or not
-	Busy       bool      `json:"busy,omitempty"`    // too few quiet batches: Samples are those of all
+	All        []float64 `json:"all,omitempty"`     // like Samples, but including disturbed batches
+	Busy       bool      `json:"busy,omitempty"`    // too few quiet batches; Samples include disturbed ones
 	Few        bool      `json:"few,omitempty"`     // too few passes for three samples, on any machine
 	Spread     *Spread   `json:"spread,omitempty"`
 	Batch      *Batch    `json:"batch,omitempty"`
@@ -159,15 +158,15 @@ type Row struct {
 	Detail map[string]float64 `json:"detail,omitempty"`
 }
 
-// A Spread is how far the same code differs from itself within a run, as a
-// fraction: 0.02 is 2 %.
+// A Spread is the variation between timings of the same code within a run, as a
+// fraction: 0.02 is 2%.
 type Spread struct {
-	Twins  float64 `json:"twins"`  // between two instances made alike, over all passes
+	Twins  float64 `json:"twins"`  // between two identically built instances, across all passes
 	Halves float64 `json:"halves"` // between the first half of the passes and the last
 	Error  float64 `json:"error"`  // standard error of the value, from blocks of passes
 }
 
-// Max returns the larger of the two differences.
+// Max returns the larger of Twins and Halves.
 func (s *Spread) Max() float64 {
 	if s == nil {
 		return 0
@@ -175,11 +174,10 @@ func (s *Spread) Max() float64 {
 	return max(s.Twins, s.Halves)
 }
 
-// A Batch tells how the time of single batches was distributed, in the unit of
-// the row.
+// A Batch describes the distribution of batch times, in the unit of the row.
 type Batch struct {
-	Memory int     `json:"memory"` // bytes of the placement or of the clocks that they walk through
-	Ops    int     `json:"ops"`    // operations of a batch
+	Memory int     `json:"memory"` // size of the placement or the clocks, in bytes
+	Ops    int     `json:"ops"`    // operations per batch
 	Count  int     `json:"count"`
 	Quiet  int     `json:"quiet"`
 	P50    float64 `json:"p50"`
@@ -188,7 +186,7 @@ type Batch struct {
 	Max    float64 `json:"max"`
 }
 
-// Size returns how large what a row is of is: its nodes, or its entries.
+// Size returns the row's number of nodes or, for a clock, of entries.
 func (r *Row) Size() int {
 	if r.Entries > 0 {
 		return r.Entries
@@ -196,7 +194,7 @@ func (r *Row) Size() int {
 	return r.Nodes
 }
 
-// Sized says what Size counts: "nodes" or "entries".
+// Sized returns the unit of Size: "nodes" or "entries".
 func (r *Row) Sized() string {
 	if r.Entries > 0 {
 		return "entries"
@@ -220,13 +218,13 @@ func (r *Row) Config() string {
 	return strings.Join(parts, " ")
 }
 
-// Name names a row: its configuration and its metric.
+// Name returns the row's configuration and metric.
 func (r *Row) Name() string { return r.Config() + " " + r.Metric }
 
 // Timed reports whether the row holds a measured time.
 func (r *Row) Timed() bool { return len(r.Samples) > 0 }
 
-// Find returns the row with a name.
+// Find returns the row with the given [Row.Name].
 func (f *File) Find(name string) (*Row, bool) {
 	i := slices.IndexFunc(f.Rows, func(r Row) bool { return r.Name() == name })
 	if i < 0 {

@@ -30,7 +30,7 @@ func file() *result.File {
 	}
 }
 
-// clocks is a result of ringbench clock.
+// clocks returns a result of ringbench clock.
 func clocks() *result.File {
 	f := file()
 	f.Keys = result.Keys{}
@@ -51,7 +51,7 @@ func written(t *testing.T, f *result.File) string {
 	return b.String()
 }
 
-func TestReadReturnsWhatWriteWrote(t *testing.T) {
+func TestRoundTrip(t *testing.T) {
 	for _, want := range []*result.File{file(), clocks()} {
 		text := written(t, want)
 		got, err := result.Read(strings.NewReader(text))
@@ -61,14 +61,15 @@ func TestReadReturnsWhatWriteWrote(t *testing.T) {
 		if !reflect.DeepEqual(got, want) {
 			t.Errorf("read %+v, want %+v", got, want)
 		}
-		// Neither kind has fields of the other.
+		// Clock fields appear only in clock results, and node fields only in the
+		// others.
 		if of := want.Clocks != nil; strings.Contains(text, `"entries"`) != of || strings.Contains(text, `"clocks"`) != of || strings.Contains(text, `"nodes"`) == of {
 			t.Errorf("wrote %s", text)
 		}
 	}
 }
 
-// JSON only ever grows: a file of a later minor version must be read.
+// A file of a later minor version must be readable, since those only add fields.
 func TestReadAcceptsAddedFields(t *testing.T) {
 	later := strings.Replace(written(t, file()), `"schema": "`+result.Schema+`"`, `"schema": "ringbench-result/1.9", "mood": "sunny"`, 1)
 	if _, err := result.Read(strings.NewReader(later)); err != nil {

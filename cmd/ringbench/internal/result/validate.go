@@ -48,7 +48,7 @@ func (f *File) validate() error {
 	return within("reference.best_ns", f.Reference.Best, numberMin)
 }
 
-// validateName checks what names a row and says how to read its number.
+// validateName checks the fields that identify a row, and its unit and direction.
 func (r *Row) validateName() error {
 	switch {
 	case r.Algo == "":
@@ -81,8 +81,8 @@ func (r *Row) validateName() error {
 	return nil
 }
 
-// word reports whether s is words of lower case letters and digits, one - between
-// each two and a letter first.
+// word reports whether s consists of lowercase letters and digits in groups
+// separated by single hyphens, and starts with a letter.
 func word(s string) bool {
 	after := byte('-')
 	for i := range len(s) {
@@ -143,8 +143,8 @@ func (r *Row) validateNumbers() error {
 	return nil
 }
 
-// within checks that a number is finite and in the range that a result can have.
-// The least is 0 or numberMin, for a time, which is above 0.
+// within checks that v is finite and in the valid range. Least is numberMin for a
+// time, which must be positive, and otherwise 0.
 func within(field string, v, least float64) error {
 	switch {
 	case v == 0 && least == 0, v >= numberMin && v <= numberMax:

@@ -1,8 +1,8 @@
-// Package stats holds the statistics of ringbench: what a sample says of its
-// median, whether two samples differ, and how to ask that of many rows at once.
+// Package stats provides the statistics of ringbench: confidence intervals for
+// medians, two-sample tests, and correction for multiple comparisons.
 //
-// Every function leaves its arguments as they are. Nothing assumes a normal
-// distribution: times of a computer have a hard floor and a long tail.
+// No function modifies its arguments. None assumes a normal distribution, because
+// timings have a hard lower bound and a long tail.
 package stats
 
 import (
@@ -33,10 +33,10 @@ func Quantile(xs []float64, q float64) float64 {
 	return sorted[below]*(1-part) + sorted[below+1]*part
 }
 
-// A Summary is a median with the interval that holds the true median with the
-// given confidence. The interval comes from order statistics, so it holds for
-// any distribution. With too few values for the confidence asked for it is the
-// whole range, and Confidence says what that is worth.
+// A Summary is a median with its confidence interval. The interval comes from order
+// statistics, so it is valid for any distribution. If there are too few values for
+// the requested confidence, the interval is the whole range, and Confidence is the
+// level actually achieved.
 type Summary struct {
 	N                 int
 	Median, Low, High float64
@@ -69,21 +69,20 @@ func Deviation(xs []float64) float64 {
 	return stats.StdDev(xs)
 }
 
-// Differ returns the probability that xs and ys come from one distribution and
-// yet look as different as they do (Mann-Whitney, two-sided). It is 1 if either
-// is empty or all values are equal.
+// Differ returns the p-value of a two-sided Mann-Whitney test of xs and ys. It
+// returns 1 if either is empty or all values are equal.
 func Differ(xs, ys []float64) float64 {
 	res, err := stats.MannWhitneyUTest(xs, ys, stats.LocationDiffers)
 	if err != nil {
-		return 1 // too few values, or all of them equal: nothing speaks for a difference
+		return 1 // too few values, or all equal: no evidence of a difference
 	}
 	return min(res.P, 1)
 }
 
-// Beyond returns the probability that ys look as different from xs as they do
-// although their true ratio is within 1/(1+least) and 1+least: whether ys are
-// larger than xs by more than that, or smaller, by a Mann-Whitney test in the
-// direction of the medians, doubled since the data chose the direction.
+// Beyond returns the p-value for the null hypothesis that the ratio of ys to xs is
+// between 1/(1+least) and 1+least. It runs a one-sided Mann-Whitney test in the
+// direction of the medians, and doubles the result because the data chose the
+// direction.
 func Beyond(xs, ys []float64, least float64) float64 {
 	if len(xs) == 0 || len(ys) == 0 {
 		return 1
@@ -103,9 +102,9 @@ func Beyond(xs, ys []float64, least float64) float64 {
 	return min(2*res.P, 1)
 }
 
-// Holm returns the p-values corrected for having asked len(ps) questions: the
-// probability that any of the rows called different at level a is in truth the
-// same stays below a, however the rows depend on each other.
+// Holm returns the p-values with Holm's correction for multiple comparisons. The
+// family-wise error rate then stays below the significance level, even if the tests
+// are not independent.
 func Holm(ps []float64) []float64 {
 	order := make([]int, len(ps))
 	for i := range order {
@@ -132,9 +131,8 @@ func LeastP(n, m int) float64 {
 	return min(1, 2*math.Exp(a+b-ways))
 }
 
-// ChiSquared compares observed counts with expected ones. It returns the sum of
-// squared deviations, its degrees of freedom, and the probability of a sum at
-// least as large if the counts were drawn at random with those expectations.
+// ChiSquared runs Pearson's chi-squared test on observed and expected counts. It
+// returns the statistic, its degrees of freedom, and the p-value.
 func ChiSquared(observed, expected []float64) (sum float64, freedom int, p float64) {
 	freedom = -1
 	for i, want := range expected {
@@ -151,19 +149,19 @@ func ChiSquared(observed, expected []float64) (sum float64, freedom int, p float
 	return sum, freedom, chiSquaredTail(sum, freedom)
 }
 
-// chiSquaredTail returns the probability that a sum of squares is at least as
-// large. It is a finite series: with x = sum/2 and freedom even, that of
+// chiSquaredTail returns the upper tail probability of the chi-squared
+// distribution. With x = sum/2 and even degrees of freedom, it is the sum of
 //
 //	exp(-x) * x^k / k!  for k of 0, 1, ... freedom/2-1
 //
-// and with freedom odd that for k of 1/2, 3/2, ... freedom/2-1 and erfc(sqrt(x)).
-// It is summed from the largest term to both sides until terms are too small to
-// count, about the square root of freedom of them. The incomplete gamma function
-// of go-moremath would do up to some 1300 degrees, beyond which it panics.
+// With odd degrees, k is 1/2, 3/2, ... freedom/2-1, and erfc(sqrt(x)) is added. The
+// series is summed outward from its largest term until the terms are negligible,
+// which takes about sqrt(freedom) terms. The incomplete gamma function of
+// go-moremath is not used, because it panics above about 1300 degrees.
 func chiSquaredTail(sum float64, freedom int) float64 {
 	x := sum / 2
 	if x == 0 {
-		return 1 // and has no logarithm
+		return 1 // avoid log(0)
 	}
 	first, last := float64(freedom%2)/2, float64(freedom)/2-1
 	tail := 0.0
@@ -172,7 +170,7 @@ func chiSquaredTail(sum float64, freedom int) float64 {
 	}
 	peak := min(first+math.Floor(x), last)
 	if peak < first {
-		return tail // one degree
+		return tail // one degree of freedom
 	}
 	factorial, _ := math.Lgamma(peak + 1)
 	most := math.Exp(peak*math.Log(x) - x - factorial)

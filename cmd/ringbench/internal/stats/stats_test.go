@@ -38,9 +38,9 @@ func TestQuantile(t *testing.T) {
 	}
 }
 
-// The interval must hold the true median as often as it says. 2000 samples of
-// 20 values: the standard error of the share is 0.5 %, so 93.5 % is three of
-// them below 95 %.
+// The interval must contain the true median at the stated rate. With 2000 samples
+// of 20 values, the rate has a standard error of 0.5%, so 93.5% is three standard
+// errors below 95%.
 func TestSummarizeCovers(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	const trials, truth = 2000, math.Ln2 // median of the exponential distribution
@@ -63,7 +63,7 @@ func TestSummarizeCovers(t *testing.T) {
 	}
 }
 
-func TestSummarizeOfFewValuesSaysWhatItIsWorth(t *testing.T) {
+func TestSummarizeFewValuesLowersConfidence(t *testing.T) {
 	s := stats.Summarize([]float64{1, 2, 3}, 0.95)
 	if s.Low != 1 || s.High != 3 || s.Confidence != 0.75 {
 		t.Errorf("Summarize of 3 values = %+v, want the range at confidence 0.75", s)
@@ -90,7 +90,7 @@ func TestDiffer(t *testing.T) {
 	}
 }
 
-// The question is whether two samples differ by more than some least ratio.
+// Beyond tests whether two samples differ by more than a minimum ratio.
 func TestBeyond(t *testing.T) {
 	base := []float64{100, 101, 102, 103, 104, 105, 106, 107}
 	by := func(f float64) []float64 {
@@ -121,7 +121,8 @@ func TestBeyond(t *testing.T) {
 			}
 		})
 	}
-	// Fully apart: the only such order of 16 values, in one of two directions.
+	// Disjoint samples are the most extreme ordering of 16 values, in either
+	// direction.
 	if got, want := stats.Beyond(base, by(2), 0), stats.LeastP(8, 8); math.Abs(got-want) > 1e-12 {
 		t.Errorf("Beyond of samples that do not touch = %v, want %v", got, want)
 	}
@@ -141,12 +142,12 @@ func TestHolm(t *testing.T) {
 	}
 }
 
-// The 5 % points are those of printed tables, which have three decimals; the other
+// The 5% critical values come from printed tables with three decimals. The other
 // probabilities were computed by Cephes.
 func TestChiSquared(t *testing.T) {
 	for _, tt := range []struct {
 		freedom      int
-		sum, p, most float64 // what p may be off, as a share
+		sum, p, most float64 // most is the relative tolerance of p
 	}{
 		{1, 3.841, 0.05, 1e-3},
 		{2, 5.991, 0.05, 1e-3},
@@ -161,14 +162,14 @@ func TestChiSquared(t *testing.T) {
 		{9, 60, 1.3406780484e-09, 1e-9},
 		{4999, 5600, 3.47911914947e-09, 1e-9},
 		{5000, 4900, 0.841361110332, 1e-9},
-		{5000, 100, 1, 1e-9}, // terms at the ends are too small for a float
+		{5000, 100, 1, 1e-9}, // the outermost terms underflow
 	} {
 		n := tt.freedom + 1
 		observed, expected := make([]float64, n), make([]float64, n)
 		for i := range expected {
 			expected[i], observed[i] = 100, 100
 		}
-		// All of the deviation on two counts.
+		// Put the whole deviation into two counts.
 		off := math.Sqrt(tt.sum * 100 / 2)
 		observed[0] += off
 		observed[1] -= off

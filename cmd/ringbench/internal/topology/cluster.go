@@ -55,7 +55,8 @@ func clusterCommand(head []line, i int) string {
 	case only("KEY", "NODE", "HOST", "PORT"):
 		return "inspect"
 	}
-	// Anybody may write the other headers, but clusterluck aligns their numbers to the right.
+	// The other headers are not unique to clusterluck, so also require its
+	// right-aligned numbers.
 	if i+1 == len(head) || !strings.Contains(head[i].text, "  ") {
 		return ""
 	}

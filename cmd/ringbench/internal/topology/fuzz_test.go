@@ -14,8 +14,8 @@ import (
 // pointsMax bounds the rings that fuzzing builds.
 const pointsMax = 1 << 14
 
-// FuzzParse feeds arbitrary topologies to the parser. What it accepts must make
-// a ring, and must be the same when written as JSON and read again.
+// FuzzParse feeds arbitrary topologies to the parser. An accepted one must build a
+// ring, and survive a round trip through JSON.
 func FuzzParse(f *testing.F) {
 	f.Add([]byte("a\nb 2 eu # comment\n"))
 	f.Add([]byte(`{"nodes":["a",{"id":"b","weight":2,"zone":"z"}],"options":{"points":3,"probes":2,"layout":"v1"}}`))
@@ -102,7 +102,7 @@ func FuzzParseWeights(f *testing.F) {
 		}
 		nodes, err := w.Apply(topology.Numbered(3), 1)
 		if err != nil {
-			return // it names nodes that are not there
+			return // the rule names unknown nodes
 		}
 		for _, n := range nodes {
 			if n.Weight < 1 || n.Weight > hashring.MaxWeight {

@@ -57,7 +57,7 @@ func (p *parser) jsonLines() error {
 	return p.end(dec)
 }
 
-// broken names the line at which JSON went wrong.
+// broken converts a JSON decoding error to an error with a position.
 func (p *parser) broken(dec *json.Decoder, err error) error {
 	offset := int(dec.InputOffset())
 	var syntax *json.SyntaxError
@@ -84,7 +84,7 @@ func (p *parser) broken(dec *json.Decoder, err error) error {
 	return p.at(offset, err)
 }
 
-// end refuses anything after the value.
+// end rejects any data after the value.
 func (p *parser) end(dec *json.Decoder) error {
 	at := p.next(dec)
 	if _, err := dec.Token(); err != io.EOF {
@@ -93,11 +93,12 @@ func (p *parser) end(dec *json.Decoder) error {
 	return nil
 }
 
-// ring reads what hashring encoded, fingerprint and all.
+// ring reads a ring in hashring's JSON encoding, including its fingerprint.
 func (p *parser) ring() error {
 	p.top.Form, p.top.how = Ring, "an encoded ring"
 	p.identified = true
-	// Decoding builds the ring. It also reports any error that this pass meets.
+	// Decoding builds the ring, so check its size first. Errors in this pass are
+	// ignored, because decoding reports them.
 	var size struct {
 		Points int
 		Nodes  []hashring.Node
@@ -295,8 +296,8 @@ func (p *parser) next(dec *json.Decoder) int {
 	return at
 }
 
-// strict decodes the next value and refuses fields that v lacks: a misspelled
-// "wieght" must not pass as weight 1.
+// strict decodes the next value and rejects unknown fields, so that a misspelled
+// "wieght" is not silently read as weight 1.
 func (p *parser) strict(dec *json.Decoder, v any) error {
 	at := p.next(dec)
 	var raw json.RawMessage

@@ -52,7 +52,7 @@ func (p *parser) refuse(err error) error {
 // sample returns the part of the input that is examined to suggest a command.
 func (p *parser) sample() string { return string(p.data[:min(len(p.data), sampleMax)]) }
 
-// suggest words a conversion of the parser's input.
+// suggest formats c as advice, with the command applied to the parser's input.
 func (p *parser) suggest(c conversion) string {
 	command := c.command
 	if p.name != "stdin" {

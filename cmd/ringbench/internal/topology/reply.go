@@ -13,12 +13,11 @@ import (
 	"github.com/clusterluck/clusterluck/internal/textfile"
 )
 
-// rfactor is the number of points that the original gives a node unless told
-// otherwise.
+// rfactor is the default number of points per node in the JavaScript library.
 const rfactor = 3
 
-// memberPoints is the number of points that members of a cluster have for each
-// unit of weight on layout v1, unless their ring was begun with another.
+// memberPoints is a cluster's default number of points per unit of weight in layout
+// v1.
 const memberPoints = 54
 
 // A member is a node as clusterluck prints it.
@@ -36,14 +35,14 @@ type vertex struct {
 
 var errReply = errors.New("this reply contains no topology; use the output of clusterluck inspect, nodes or weights")
 
-// reply reads what a clusterluck command printed.
+// reply reads the JSON reply of a clusterluck command.
 func (p *parser) reply(keys map[string]json.RawMessage) error {
 	p.identified = keys["data"] != nil || keys["error"] != nil
 	var failed struct {
 		Message string `json:"message"`
 	}
 	if string(keys["ok"]) != "true" {
-		// A reply without a message is as useless as one without a topology.
+		// Treat an error reply without a message like any other unrecognized reply.
 		if json.Unmarshal(keys["error"], &failed) != nil || failed.Message == "" {
 			return p.at(0, errReply)
 		}
@@ -180,8 +179,9 @@ func (p *parser) points(points []vertex) error {
 	return p.compare(points)
 }
 
-// wholeUnits states v1 weights in units of the points of a cluster or else of the
-// default number, where that comes out even. The points are the same either way.
+// wholeUnits converts v1 weights from points to units of a cluster's or hashring's
+// default number of points, if all are divisible by it. The ring's points do not
+// change.
 func (p *parser) wholeUnits() {
 	if p.top.Options.Layout != hashring.V1 {
 		return
@@ -199,8 +199,8 @@ func (p *parser) wholeUnits() {
 	}
 }
 
-// compare checks that the points of the tree are those that the layout gives
-// these nodes. A few that are not are noted; none that are is an error.
+// compare checks the listed points against those that the layout generates for
+// these nodes. A partial mismatch is noted, and a complete mismatch is an error.
 func (p *parser) compare(points []vertex) error {
 	r, err := p.top.Ring()
 	if err != nil {
@@ -227,7 +227,7 @@ func (p *parser) compare(points []vertex) error {
 // maxNotes keeps a remark about every row from flooding the terminal.
 const maxNotes = 20
 
-// warn notes the first fault with this format.
+// warn adds a warning, at most once per format string.
 func (p *parser) warn(format string, args ...any) {
 	if !p.warned[format] {
 		p.warned[format] = true

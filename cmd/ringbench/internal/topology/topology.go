@@ -22,7 +22,7 @@ import (
 	"github.com/clusterluck/clusterluck/internal/textfile"
 )
 
-// sizeMax is the length of the longest topology, in bytes.
+// sizeMax is the maximum size of a topology, in bytes.
 const sizeMax = 256 << 20
 
 // ErrEmpty reports a topology without a node.
@@ -57,20 +57,20 @@ func (e *Error) Error() string {
 // Unwrap returns the cause, such as [ErrEmpty] or [hashring.ErrDuplicate].
 func (e *Error) Unwrap() error { return e.Err }
 
-// A Form is how a topology was written.
+// A Form is the input format of a topology.
 type Form string
 
 // The forms that [Read] knows.
 const (
 	Ring        Form = "ring"       // JSON of hashring's MarshalJSON
 	JSON        Form = "json"       // {"nodes": [...], "options": {...}} or [...]
-	Text        Form = "text"       // a node a line: id, weight, zone
+	Text        Form = "text"       // one node per line: id, weight, zone
 	Table       Form = "table"      // CSV or aligned columns
 	Config      Form = "config"     // nginx or twemproxy
-	Inspect     Form = "inspect"    // what clusterluck inspect prints
-	Nodes       Form = "nodes"      // what clusterluck nodes prints
+	Inspect     Form = "inspect"    // output of clusterluck inspect
+	Nodes       Form = "nodes"      // output of clusterluck nodes
 	Partitioned Form = "partitions" // either encoding of a hashring.PartitionTable
-	Weighed     Form = "weights"    // what clusterluck weights prints
+	Weighed     Form = "weights"    // output of clusterluck weights
 )
 
 // A Topology is the nodes and options of a ring, as an input states them.
@@ -80,7 +80,7 @@ type Topology struct {
 	Options hashring.Options
 	Stated  Stated
 	Nodes   []hashring.Node // in input order
-	// Notes tell the user what the input left open and what was assumed.
+	// Notes tell the user about the assumptions made where the input was silent.
 	Notes []string
 
 	// Partitions is the partition table that the input encodes, or nil.
@@ -100,7 +100,8 @@ type Topology struct {
 	assumed bool   // the input has a layout, but does not state it
 }
 
-// Follow gives t the layout of other, if that of t is only an assumption about a cluster.
+// Follow gives t the layout of other, if t is a cluster whose layout was only
+// assumed.
 func (t *Topology) Follow(other *Topology) {
 	if t.assumed && (!other.assumed || t.Options.Layout == hashring.V1) && (other.Cluster || other.Stated.Layout) && t.Options.Layout != other.Options.Layout {
 		t.Options.Layout, t.Options.Points = other.Options.Layout, map[hashring.Layout]int{hashring.V1: memberPoints}[other.Options.Layout]
@@ -127,13 +128,12 @@ func (t *Topology) Summary() string {
 	return text + fmt.Sprintf("; skipped %d %s", t.Skipped, lines)
 }
 
-// Stated says which options the input fixes; the others are defaults.
+// Stated records which options the input specifies; the others are defaults.
 type Stated struct{ Layout, Points, Probes bool }
 
-// Load reads the topology at a path. "-" is standard input, and PATH#NAME selects an
-// nginx upstream or a twemproxy pool. The error wraps
-// fs.ErrNotExist if there is no such file, and is an [Error] if what it holds
-// is no topology.
+// Load reads the topology at a path. "-" is standard input, and PATH#NAME selects
+// an nginx upstream or a twemproxy pool. The error wraps fs.ErrNotExist if there is
+// no such file, and is an [Error] if the content is invalid.
 func Load(path string, stdin io.Reader) (*Topology, error) {
 	if path == "-" {
 		if stdin == nil {
@@ -161,7 +161,7 @@ func Path(path string) string {
 	return path
 }
 
-// Read reads a topology; name is what errors call it.
+// Read reads a topology. Name identifies it in errors.
 func Read(name string, r io.Reader) (*Topology, error) { return read(name, "", r) }
 
 func read(name, section string, r io.Reader) (*Topology, error) {
@@ -289,9 +289,10 @@ func invalid(data []byte) int {
 	return -1
 }
 
-// Override replaces options that the input leaves open; zero values and a nil
-// layout change nothing. Under layout v1 members of a cluster then have the points
-// that a cluster gives them. Override refuses to contradict the input.
+// Override sets the options that the input does not specify; zero values and a nil
+// layout change nothing. In layout v1, the members of a cluster then get a
+// cluster's default number of points. Override returns an error if an option
+// conflicts with the input.
 func (t *Topology) Override(layout *hashring.Layout, points, probes int) error {
 	contradicts := func(what string, stated, given any) error {
 		return &Error{File: t.Name, Err: fmt.Errorf("the file specifies %s %v, which conflicts with --%s %v: %w; remove the flag, or change the file",
@@ -395,7 +396,7 @@ func (p *parser) add(line int, n hashring.Node) error {
 	return nil
 }
 
-// check repeats the rules of hashring, which cannot name a line.
+// check duplicates hashring's validation of a node, so that errors can name a line.
 func check(n hashring.Node) error {
 	switch {
 	case n.ID == "":

@@ -24,7 +24,7 @@ func parse(t *testing.T, text string) *topology.Topology {
 	return top
 }
 
-func TestFormsAreToldApart(t *testing.T) {
+func TestFormsAreDetected(t *testing.T) {
 	ring, err := hashring.New(hashring.Options{Points: 40, Probes: 2}, hashring.Node{ID: "b", Weight: 2, Zone: "z", Meta: "m\xff"}, hashring.Node{ID: "a"})
 	if err != nil {
 		t.Fatal(err)
@@ -70,8 +70,9 @@ func TestFormsAreToldApart(t *testing.T) {
 	}
 }
 
-// What the original printed must give the ring it had: the very same points.
-func TestInspectOfTheOriginalGivesItsRing(t *testing.T) {
+// The inspect output of the JavaScript library must reproduce its ring, point for
+// point.
+func TestJavaScriptInspectReproducesRing(t *testing.T) {
 	for file, want := range map[string][]hashring.Node{
 		"inspect_one.json": {{ID: "foo", Weight: 3}},
 		"inspect_two.json": {{ID: "bar", Weight: 3}, {ID: "foo", Weight: 3}},
@@ -112,7 +113,7 @@ func TestInspectOfTheOriginalGivesItsRing(t *testing.T) {
 	}
 }
 
-func TestNodesOfTheOriginalSayWhatIsAssumed(t *testing.T) {
+func TestJavaScriptNodesReportAssumptions(t *testing.T) {
 	top, err := topology.Load(filepath.Join("testdata", "nodes_two.json"), nil)
 	if err != nil {
 		t.Fatal(err)
@@ -153,7 +154,7 @@ func TestOrderOfNodesRevealsTheLayout(t *testing.T) {
 	}
 }
 
-// inspect prints a ring as clusterluck inspect does.
+// inspect formats a ring as clusterluck inspect does.
 func inspect(t *testing.T, o hashring.Options, nodes ...hashring.Node) string {
 	t.Helper()
 	ring, err := hashring.New(o, nodes...)
@@ -195,8 +196,8 @@ func TestInspectOfLayoutV1(t *testing.T) {
 	}
 }
 
-// Members of a cluster have 54 points for each unit of weight, and a weight of 3
-// unless told otherwise. Whatever clusterluck prints of them gives their ring.
+// Cluster members default to weight 3, at 54 points per unit of weight. Every
+// clusterluck reply that lists them must reproduce their ring.
 func TestRepliesOfAClusterGiveItsRing(t *testing.T) {
 	v1 := hashring.V1
 	cluster, err := hashring.New(hashring.Options{Points: 54}, hashring.Node{ID: "a", Weight: 3}, hashring.Node{ID: "b", Weight: 3})
@@ -215,7 +216,7 @@ func TestRepliesOfAClusterGiveItsRing(t *testing.T) {
 	for _, tt := range tests {
 		for _, points := range []int{0, 54} {
 			if tt.name == "text" && points == 0 {
-				continue // no reply: the points are those of hashring
+				continue // not a reply, so hashring's default points apply
 			}
 			top := parse(t, tt.text)
 			if err := top.Override(tt.layout, points, 0); err != nil {
@@ -256,7 +257,7 @@ func TestInspectOfForeignPoints(t *testing.T) {
 	}
 }
 
-func TestTopologiesThatCannotBeUsed(t *testing.T) {
+func TestInvalidTopologies(t *testing.T) {
 	tests := []struct {
 		name, text string
 		want       string

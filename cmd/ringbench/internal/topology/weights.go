@@ -13,7 +13,7 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// WeightsHelp is what [ParseWeights] accepts, for messages and help.
+// WeightsHelp lists the forms that [ParseWeights] accepts, for messages and help.
 const WeightsHelp = "2 (all nodes), 1,2,4 (in rotation), a=2,b=1,*=3 (by id; * for the rest) or uniform:1-10"
 
 // Weights is a rule that gives nodes weights. The zero Weights leaves them as
@@ -27,8 +27,8 @@ type Weights struct {
 	high  int // 0: not uniform
 }
 
-// ParseWeights reads a rule: one weight for all, a list that is gone through
-// again and again, weights by id, or a range to draw from.
+// ParseWeights parses a rule: one weight for all nodes, a list that is repeated
+// cyclically, weights by ID, or a range for random weights.
 func ParseWeights(spec string) (Weights, error) {
 	w := Weights{spec: spec}
 	var err error
@@ -105,9 +105,9 @@ func (w *Weights) byID(spec string) error {
 // String returns the rule as it was given.
 func (w Weights) String() string { return w.spec }
 
-// Apply returns copies of the nodes with the weights of the rule. The seed
-// decides the draws of a uniform rule. The error wraps [hashring.ErrUnknown] if
-// the rule names a node that is not there.
+// Apply returns copies of the nodes with the rule's weights. The seed determines
+// the weights of a uniform rule. The error wraps [hashring.ErrUnknown] if the rule
+// names an unknown node.
 func (w Weights) Apply(nodes []hashring.Node, seed uint64) ([]hashring.Node, error) {
 	nodes = slices.Clone(nodes)
 	pcg := rand.NewPCG(seed, 0x77656967687473) // "weights"

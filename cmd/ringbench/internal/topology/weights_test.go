@@ -80,7 +80,7 @@ func TestZeroWeightsLeaveNodesAsTheyAre(t *testing.T) {
 	}
 }
 
-func TestWeightsThatCannotBeUsed(t *testing.T) {
+func TestInvalidWeights(t *testing.T) {
 	for spec, want := range map[string]string{
 		"": "want 1 to 65536", "0": "want 1 to 65536", "x": "want 1 to 65536", "1,,2": "want 1 to 65536", "65537": "want 1 to 65536",
 		"a=": "want 1 to 65536", "=1": "want id=weight", "a=1,b": "want id=weight", "a=1,a=2": "two weights", "*=1,*=2": "two weights",

@@ -1,9 +1,9 @@
-// Package tune looks for the settings of a ring with which no node has more than
-// a chosen multiple of its share of the user's keys.
+// Package tune searches for ring settings that keep the peak load on the user's
+// keys below a target.
 //
-// The load of a node depends on the names of the nodes, so a setting counts only
-// if it reaches the target with each of several sets of names: with one set, a
-// lucky setting would be chosen, and its luck would end when a node is replaced.
+// A node's load depends on the node names, so a setting must reach the target with
+// each of several sets of names. With a single set, a setting could pass by luck
+// and then fail when a node is replaced.
 package tune
 
 import (
@@ -21,43 +21,43 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// Names is the number of sets of node names that a setting must serve.
+// Names is the number of sets of node names that each setting is tested with.
 const Names = 5
 
-// A Config says what to look for.
+// A Config specifies a search.
 type Config struct {
 	Nodes  []hashring.Node
-	Peak   float64 // load of the fullest node over its share, at most
+	Peak   float64 // target for the busiest node's load, relative to its fair share
 	Keys   *keys.Set
 	Probes []int // numbers of probes to try
-	Points int   // points per unit of weight to try, at most
+	Points int   // maximum points per unit of weight
 
-	// Step, where set, is told of every ring that was tried, and of those that
-	// need not be; together they are [Config.Rings].
+	// Step, if set, receives the number of rings tried or skipped. The calls add up
+	// to [Config.Rings].
 	Step func(n int64)
 }
 
-// narrowMax is how many times halving may narrow the points down: from half of
-// them to a twentieth, with one for rounding.
+// narrowMax is the maximum number of bisection steps: enough to narrow the range
+// from half of the points to a twentieth, plus one for rounding.
 const narrowMax = 5
 
 // largeWeight is the total weight above which a search that cannot succeed is
 // skipped. Smaller searches are quick, and show how close each setting gets.
 const largeWeight = 1 << 13
 
-// Rings returns how many rings [Search] tries at most.
+// Rings returns the maximum number of rings that [Search] tries.
 func (c Config) Rings() int64 {
 	return int64(len(c.Probes)) * c.ringsOfProbes()
 }
 
-// ringsOfProbes is the same for one number of probes: the points doubled from 1
-// to the most, then narrowed down.
+// ringsOfProbes is like Rings for one probe count: the points double from 1 to the
+// maximum, and are then bisected.
 func (c Config) ringsOfProbes() int64 {
 	return int64(Names * (bits.Len(uint(c.Points-1)) + 1 + narrowMax))
 }
 
-// A Candidate is the fewest points that reach the target with some probes, to
-// within a tenth of them.
+// A Candidate is the setting with the fewest points, to within 10%, that reaches
+// the target with a given number of probes.
 type Candidate struct {
 	Setting algo.Setting `json:"setting"`
 	Reached bool         `json:"reached"`
@@ -65,16 +65,16 @@ type Candidate struct {
 	Median  float64      `json:"peak_median"` // over the sets of names
 }
 
-// A Result is what was found.
+// A Result is the outcome of a search.
 type Result struct {
 	Candidates []Candidate `json:"candidates"` // one for each number of probes; none if the search was skipped
-	Chance     float64     `json:"chance"`     // the peak of a placement that divides evenly, on these keys
-	Hottest    float64     `json:"hottest"`    // share of the most frequent key over that of the lightest node
+	Chance     float64     `json:"chance"`     // peak load of a perfectly even placement on these keys
+	Hottest    float64     `json:"hottest"`    // the most frequent key's share divided by the lightest node's
 }
 
-// Search looks for the fewest points with each number of probes. The peak does
-// not fall with every single point, so the fewest points are those from which
-// doubling began to reach the target, narrowed down by halving.
+// Search finds the fewest points for each number of probes. The peak load is not
+// monotonic in the points, so Search doubles them until it reaches the target, and
+// then bisects the last interval.
 func Search(ctx context.Context, c Config) (*Result, error) {
 	s := &searcher{Config: c}
 	for _, n := range c.Nodes {
@@ -113,7 +113,7 @@ func Search(ctx context.Context, c Config) (*Result, error) {
 type searcher struct {
 	Config
 	weight int
-	tried  int64 // rings, with these probes
+	tried  int64 // rings tried with the current probe count
 }
 
 func (s *searcher) step(n int64) {
@@ -123,8 +123,8 @@ func (s *searcher) step(n int64) {
 	}
 }
 
-// fewest returns the fewest points with which some probes reach the target, or
-// the most points tried if none do.
+// fewest returns the candidate with the fewest points that reaches the target with
+// the given probes, or else the largest one tried.
 func (s *searcher) fewest(ctx context.Context, probes int) (Candidate, error) {
 	var reached Candidate
 	missed := 0
@@ -142,7 +142,7 @@ func (s *searcher) fewest(ctx context.Context, probes int) (Candidate, error) {
 			return cand, nil
 		}
 	}
-	// A tenth of the points is as close as the luck of names allows.
+	// Stop within 10%; below that, the variation between node names dominates.
 	for reached.Setting.Points-missed > max(1, reached.Setting.Points/10) {
 		cand, err := s.try(ctx, (reached.Setting.Points+missed)/2, probes)
 		if err != nil {
@@ -177,8 +177,8 @@ func (s *searcher) try(ctx context.Context, points, probes int) (Candidate, erro
 	return cand, nil
 }
 
-// Rename returns the nodes under other names; the first set is the names they
-// have.
+// Rename returns the nodes with the given set of names. Set 0 is their original
+// names.
 func Rename(nodes []hashring.Node, set int) []hashring.Node {
 	if set == 0 {
 		return nodes
@@ -190,7 +190,7 @@ func Rename(nodes []hashring.Node, set int) []hashring.Node {
 	return out
 }
 
-// peak returns the load of the fullest node over its share.
+// peak returns the highest ratio of a node's load to its fair share.
 func (s *searcher) peak(ring *hashring.Snapshot) float64 {
 	parts := runtime.GOMAXPROCS(0)
 	loads := make([]map[string]int, parts)
@@ -217,13 +217,13 @@ func (s *searcher) peak(ring *hashring.Snapshot) float64 {
 	return worst
 }
 
-// over returns a load over the share of a weight.
+// over divides load by the fair share of a node with the given weight.
 func (s *searcher) over(load, weight int) float64 {
 	return float64(load) / float64(s.Keys.Len()) * float64(s.weight) / float64(weight)
 }
 
-// chance returns the peak when the hashes are divided exactly by weight: what the
-// keys alone bring about, which no setting can lower.
+// chance returns the peak load if the hash space were divided exactly by weight. It
+// is caused by the keys alone, so no setting can lower it.
 func (s *searcher) chance() float64 {
 	ends := make([]int, len(s.Nodes)) // where the share of each node ends, in units of weight
 	end := 0

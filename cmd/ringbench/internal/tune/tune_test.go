@@ -23,7 +23,7 @@ func search(t *testing.T, c tune.Config) *tune.Result {
 	return res
 }
 
-// worst counts the peak over all sets of names again, key by key.
+// worst recomputes the highest peak over all sets of names, key by key.
 func worst(t *testing.T, c tune.Config, points, probes int) float64 {
 	t.Helper()
 	weights := 0
@@ -87,9 +87,9 @@ func TestSearchFindsSettingsThatReachTheTarget(t *testing.T) {
 	}
 }
 
-// The estimate of the time left rests on the number of rings, so no search may
-// try more than it was said to, whatever the most points are.
-func TestSearchKeepsToItsRings(t *testing.T) {
+// The time remaining is estimated from Config.Rings, so no search may try more
+// rings than that, for any maximum number of points.
+func TestSearchStaysWithinRingEstimate(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow; TestTune of the command runs a smaller search")
 	set := keystest.Generate(t, "uuid:n=3000")
 	for _, points := range []int{1, 2, 3, 64, 100, 1000}[:testenv.Size(4, 6, 6)] {
@@ -109,13 +109,14 @@ func TestSearchKeepsToItsRings(t *testing.T) {
 	}
 }
 
-func TestSearchSaysWhenItCannotBe(t *testing.T) {
+func TestSearchReportsUnreachableTarget(t *testing.T) {
 	c := tune.Config{Nodes: topology.Numbered(8), Peak: 1.01, Keys: keystest.Generate(t, "uuid:n=2000"), Probes: []int{1}, Points: 64}
 	res := search(t, c)
 	if cand := res.Candidates[0]; cand.Reached || cand.Setting.Points != 64 {
 		t.Errorf("candidate %+v, want the most points, not reached", cand)
 	}
-	// 250 keys a node: chance alone gives the fullest several percent more.
+	// With 250 keys per node, chance alone overloads the busiest node by several
+	// percent.
 	if res.Chance < 1.03 || res.Chance > 1.3 {
 		t.Errorf("the keys alone give a peak of %v", res.Chance)
 	}
@@ -125,7 +126,7 @@ func TestSearchSaysWhenItCannotBe(t *testing.T) {
 	}
 }
 
-// A ring takes more weight in all than there can be nodes, and so does the search.
+// A ring's total weight may exceed MaxNodes, and the search must allow that too.
 func TestSearchTakesHeavyNodes(t *testing.T) {
 	nodes := topology.Numbered(hashring.MaxNodes/hashring.MaxWeight + 1)
 	for i := range nodes {
@@ -139,7 +140,7 @@ func TestSearchTakesHeavyNodes(t *testing.T) {
 	}
 }
 
-func TestSearchStopsWhenToldTo(t *testing.T) {
+func TestSearchStopsOnCancel(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	c := tune.Config{Nodes: topology.Numbered(8), Peak: 1.0001, Keys: keystest.Generate(t, "uuid:n=100"), Probes: []int{1}, Points: 1 << 12}
 	c.Step = func(int64) { cancel() }

@@ -1,4 +1,4 @@
-// Package keystest makes sets of keys for tests.
+// Package keystest builds key sets for tests.
 package keystest
 
 import (
@@ -9,14 +9,13 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/keys"
 )
 
-// Generate returns the keys that a generator makes of a spec such as "seq:n=9" with
-// seed 1.
+// Generate returns the keys of a generator spec such as "seq:n=9", with seed 1.
 func Generate(t testing.TB, spec string) *keys.Set {
 	t.Helper()
 	return load(t, spec, "", "", "")
 }
 
-// Read returns the keys of a text: see [keys.ParseFormat].
+// Read returns the keys in text. See [keys.ParseFormat] for the other arguments.
 func Read(t testing.TB, text, format, timeField string) *keys.Set {
 	t.Helper()
 	return load(t, "-", text, format, timeField)
