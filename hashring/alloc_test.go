@@ -10,8 +10,7 @@ import (
 	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
-// Lookups are on hot paths of their users: they must not allocate, whatever
-// path they take through the ring.
+// Lookups run on callers' hot paths, so none of their code paths may allocate.
 func TestLookupsDoNotAllocate(t *testing.T) {
 	long := strings.Repeat("long key,", 11)
 	for _, opts := range []hashring.Options{{}, {Probes: 2}, hashring.Truncated(hashring.Options{}, 36), {Layout: hashring.Clusterluck}} {
@@ -58,9 +57,9 @@ func TestLookupsDoNotAllocate(t *testing.T) {
 	}
 }
 
-// An update must cost the pages it touches, not the ring: peers that sort or
-// copy all points on every Add copy 8 bytes and more a point. Now and then one
-// copies all lines, which are less than half of the ring.
+// An update must copy only the pages that it touches, whereas libraries that sort
+// or copy all points on every Add copy at least 8 bytes per point. An occasional
+// update copies the whole lookup index, which is less than half of the ring.
 func TestUpdateCopiesLittle(t *testing.T) {
 	const adds = 40
 	r := ring(t, 1000, 1)

@@ -11,13 +11,13 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// A referenceAnchor is AnchorHash as its paper introduces it, with the list of the
-// nodes that were left kept for each node that left.
+// A referenceAnchor is the naive AnchorHash from the paper. For each removed node,
+// it stores the list of the nodes that remained.
 type referenceAnchor struct {
 	capacity int
 	present  []int
 	left     map[int][]int
-	order    []int // of leaving
+	order    []int // removed nodes, in order of removal
 }
 
 func newReferenceAnchor(capacity, n int) *referenceAnchor {
@@ -31,7 +31,7 @@ func newReferenceAnchor(capacity, n int) *referenceAnchor {
 	return ref
 }
 
-// remove puts the last node in the place of node i.
+// remove replaces node i with the last node.
 func (a *referenceAnchor) remove(i int) {
 	end := len(a.present) - 1
 	a.present[slices.Index(a.present, i)] = a.present[end]
@@ -40,7 +40,7 @@ func (a *referenceAnchor) remove(i int) {
 	a.order = append(a.order, i)
 }
 
-// add takes back the last removal: it replays all others.
+// add undoes the last removal by replaying all the others.
 func (a *referenceAnchor) add() int {
 	end := len(a.order) - 1
 	i := a.order[end]
@@ -67,9 +67,9 @@ func (a *referenceAnchor) locate(hash uint64) int {
 	}
 }
 
-// Random changes between no node and all nodes must leave the Anchor and its
-// reference in agreement, and move no key that need not move.
-func TestAnchorAgreesWithTwin(t *testing.T) {
+// Under random changes, from empty to full capacity, an Anchor must agree with the
+// reference and move no key unnecessarily.
+func TestAnchorMatchesReference(t *testing.T) {
 	tests := []struct{ capacity, n, steps int }{
 		{1, 1, 20}, {1, 0, 20}, {2, 1, 100}, {5, 5, 300}, {8, 0, 300}, {30, 20, 300}, {200, 100, 300},
 	}
@@ -80,7 +80,7 @@ func TestAnchorAgreesWithTwin(t *testing.T) {
 		}
 		ref, before := newReferenceAnchor(tt.capacity, tt.n), anchorOwners(anchor)
 		for step := range uint64(tt.steps) {
-			// A long run of one kind, so that the extremes are reached.
+			// Alternate long runs of additions and removals, to reach both extremes.
 			add := step/uint64(tt.capacity+1)%2 == 0
 			if splitMix(50, step)%4 == 0 {
 				add = !add
@@ -187,11 +187,11 @@ func TestAnchorRefusesBadChanges(t *testing.T) {
 	}
 }
 
-// An Anchor must go on as if its clone did not exist, and a clone as if the
-// original did not: each is compared with one that saw the same changes alone.
+// An Anchor and its clone must not affect each other. Each is compared with an
+// independent Anchor that received the same changes.
 func TestAnchorCloneIsIndependent(t *testing.T) {
 	const capacity = 20
-	anchors := make([]*hashring.Anchor, 4) // original, clone, each one's like
+	anchors := make([]*hashring.Anchor, 4) // the original, the clone, and a control for each
 	for i := range anchors {
 		if i == 1 {
 			anchors[i] = anchors[0].Clone()

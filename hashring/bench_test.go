@@ -8,7 +8,8 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// benchKeys are many, so that no cache or branch predictor learns them.
+// benchKeys returns enough keys that no cache or branch predictor can memorize
+// them.
 func benchKeys() []string {
 	keys := make([]string, 1<<16)
 	for i := range keys {
@@ -50,8 +51,8 @@ func BenchmarkRingOwnerBatch(b *testing.B) {
 	}
 }
 
-// BenchmarkByPoints tells which share of the keys the lines of a new ring leave to its
-// exact points.
+// BenchmarkByPoints reports the share of keys that a new ring's lookup index cannot
+// resolve, and that fall back to searching the points.
 func BenchmarkByPoints(b *testing.B) {
 	for _, nodes := range []int{100, 1000, 10_000} {
 		b.Run(fmt.Sprintf("nodes=%d", nodes), func(b *testing.B) {
@@ -103,7 +104,7 @@ func BenchmarkNew(b *testing.B) {
 	}
 }
 
-// A clone shares the pages of its ring, so each round changes the same ring.
+// A clone shares its ring's pages, so every iteration starts from the same ring.
 func BenchmarkRingUpdate(b *testing.B) {
 	for _, nodes := range []int{10, 1000, 10_000} {
 		r := ring(b, nodes, 1)
@@ -129,7 +130,7 @@ func BenchmarkBounded(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	for i := range 1000 { // so that capacities are not all one
+	for i := range 1000 { // preload, so that the capacities exceed 1
 		if _, ok := bounded.Acquire(keys[i]); !ok {
 			b.Fatal("no node")
 		}

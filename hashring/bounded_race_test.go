@@ -8,8 +8,8 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// Goroutines that race for the last room may exceed a bound by their number, no
-// further. Load only grows here, so the bound of the last unit is the largest.
+// Concurrent calls of Acquire may exceed a node's capacity by at most the number of
+// goroutines. The load only grows here, so the final capacity is the largest.
 func TestBoundedRace(t *testing.T) {
 	const racers, units = 8, 300
 	for _, c := range []float64{1, 1.25} {
@@ -68,8 +68,8 @@ func TestBoundedRace(t *testing.T) {
 	}
 }
 
-// Whatever the ring does meanwhile, what was acquired and released must leave
-// nothing behind.
+// After every lease is released, all loads must be zero, even if the ring changed
+// concurrently.
 func TestBoundedRaceWithRing(t *testing.T) {
 	const racers, rounds = 4, 400
 	r := ring(t, 6, 1)
@@ -119,8 +119,9 @@ func TestBoundedRaceWithRing(t *testing.T) {
 	}
 }
 
-// Acquire and Release are on the path of every request: they must not allocate,
-// at the owner or far beyond it. AllocsPerRun rounds down, so each run is many.
+// Acquire and Release run on every request, so they must not allocate, even when
+// Acquire skips many full nodes. AllocsPerRun rounds down, so each run makes many
+// calls.
 func TestBoundedDoesNotAllocate(t *testing.T) {
 	for _, o := range []hashring.Options{{}, {Probes: 2}} {
 		for _, c := range []float64{1, 1.25} {
@@ -138,7 +139,7 @@ func TestBoundedDoesNotAllocate(t *testing.T) {
 			for i := range keys {
 				keys[i] = "user:" + strconv.Itoa(i)
 			}
-			for _, load := range []int{0, 499, 550} { // with 499 of 500 units and c = 1 one node has room
+			for _, load := range []int{0, 499, 550} { // at a load of 499, with c = 1, only one node is below capacity
 				for i := int(b.Total()); i < load; i++ {
 					if _, ok := b.Acquire(keys[i]); !ok {
 						t.Fatal("no room")

@@ -11,7 +11,7 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// A ledger is what a Bounded must do, by the book: it counts every unit itself.
+// A ledger is a reference model of Bounded, which counts every lease itself.
 type ledger struct {
 	t      *testing.T
 	ring   *hashring.Ring
@@ -46,15 +46,15 @@ func (l *ledger) capacity(id string, load int64) int64 {
 	return up.Div(up, x.Denom()).Int64()
 }
 
-// acquire takes a unit for a key and checks that it is on the first node from
-// the key on that has room.
+// acquire acquires a lease, and checks that it is on the key's first successor that
+// is below capacity.
 func (l *ledger) acquire(key string) {
 	l.t.Helper()
 	total := int64(len(l.leases)) + 1
 	want := ""
 	for n := range l.ring.Successors(key) {
 		limit, stated := l.capacity(n.ID, total), l.b.Capacity(n.ID)
-		if stated > limit || stated < limit-1 { // one less where c has no short binary form
+		if stated > limit || stated < limit-1 { // one less if c is not exact in binary
 			l.t.Fatalf("Capacity(%q) = %d at a load of %d, want %d", n.ID, stated, total, limit)
 		}
 		if want == "" && l.loads[n.ID] < stated {
@@ -73,7 +73,7 @@ func (l *ledger) acquire(key string) {
 	l.check(lease.Node)
 }
 
-// release gives back the i-th lease.
+// release releases the i-th lease.
 func (l *ledger) release(i int) {
 	l.t.Helper()
 	lease, last := l.leases[i], len(l.leases)-1
@@ -83,7 +83,7 @@ func (l *ledger) release(i int) {
 	l.check(lease.Node)
 }
 
-// check compares the books.
+// check compares a node's load and the total load with the model.
 func (l *ledger) check(id string) {
 	l.t.Helper()
 	if got := l.b.Load(id); got != l.loads[id] {
@@ -105,8 +105,8 @@ func (l *ledger) drain() {
 	}
 }
 
-// Without races no node may ever exceed its capacity, some node must always
-// have room, and a unit goes to the first node that has.
+// Without concurrency, no node may exceed its capacity, some node must always be
+// below it, and a lease goes to the first such node.
 func TestBoundedHoldsItsBound(t *testing.T) {
 	weights := map[string][]int{
 		"one node":    {3},
@@ -125,7 +125,7 @@ func TestBoundedHoldsItsBound(t *testing.T) {
 						}
 					}
 					l, rng := newLedger(t, r, c), rand.New(rand.NewPCG(11, uint64(100*c)))
-					for range max(rounds(400), 100) { // two steps up, one step down
+					for range max(rounds(400), 100) { // on average, two acquisitions per release
 						if len(l.leases) > 0 && rng.IntN(3) == 0 {
 							l.release(rng.IntN(len(l.leases)))
 							continue
@@ -139,8 +139,8 @@ func TestBoundedHoldsItsBound(t *testing.T) {
 	}
 }
 
-// A full node must get its keys back once it has room again.
-func TestBoundedReleaseMakesRoom(t *testing.T) {
+// A full node must get its keys back once it is below capacity again.
+func TestBoundedReleaseFreesCapacity(t *testing.T) {
 	const key = "user:42"
 	r := ring(t, 4, 1)
 	b, err := hashring.NewBounded(r, 1)
@@ -162,14 +162,14 @@ func TestBoundedReleaseMakesRoom(t *testing.T) {
 			t.Errorf("with room on %q alone a unit is on %q, %v", order[i], again.Node, ok)
 		}
 	}
-	hashring.Lease{}.Release() // of no node: nothing to do
+	hashring.Lease{}.Release() // releasing the zero Lease is a no-op
 	if b.Total() != 4 {
 		t.Errorf("Total() = %d, want 4", b.Total())
 	}
 }
 
-// A Bounded must follow its ring while leases are held: they stay counted, on
-// nodes that left as well, and bounds are those of the ring as it is.
+// A Bounded must track ring changes while leases are held. The leases stay counted,
+// even on removed nodes, and capacities follow the current ring.
 func TestBoundedFollowsItsRing(t *testing.T) {
 	for _, c := range []float64{1, 1.25} {
 		r, rng := ring(t, 4, 2), rand.New(rand.NewPCG(12, 13))
@@ -210,7 +210,7 @@ func TestBoundedFollowsItsRing(t *testing.T) {
 		}
 		change("come back", r.Add(hashring.Node{ID: "n2"}))
 		some()
-		for i := 0; i < len(l.leases); { // it leaves without load and comes back with none
+		for i := 0; i < len(l.leases); { // drain the node, so that it leaves and returns without load
 			if l.leases[i].Node == "n2" {
 				l.release(i)
 			} else {
@@ -225,7 +225,7 @@ func TestBoundedFollowsItsRing(t *testing.T) {
 	}
 }
 
-// Without nodes there is no room, but what is held can be given back.
+// Acquire fails on an empty ring, but existing leases can still be released.
 func TestBoundedOverEmptyRing(t *testing.T) {
 	r := ring(t, 1, 1)
 	b, err := hashring.NewBounded(r, 1.25)
@@ -283,15 +283,15 @@ func TestNewBounded(t *testing.T) {
 	}
 }
 
-// A bound so large that nothing reaches it must leave every key at its owner.
-func TestBoundedHugeBoundIsTheRing(t *testing.T) {
+// With a bound too large to reach, every key must go to its owner.
+func TestBoundedHugeBoundKeepsOwners(t *testing.T) {
 	for _, c := range []float64{1e6, 1e19, math.MaxFloat64} {
 		r := ring(t, 5, 1)
 		b, err := hashring.NewBounded(r, c)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for i := range 10_000 { // enough for some whose owner the short way does not tell
+		for i := range 10_000 { // enough keys that some miss the fast path
 			key := strconv.Itoa(i)
 			owner, _ := r.Owner(key)
 			if l, _ := b.Acquire(key); l.Node != owner {
@@ -304,9 +304,9 @@ func TestBoundedHugeBoundIsTheRing(t *testing.T) {
 	}
 }
 
-// Racers may take all room between them, of which no test can be sure; the work
-// must still go somewhere, and be counted.
-func TestBoundedWithoutRoom(t *testing.T) {
+// Concurrent callers can fill every node, which a test cannot force, so it calls
+// the overflow path directly. The lease must still be granted and counted.
+func TestBoundedOverflow(t *testing.T) {
 	r := ring(t, 5, 1)
 	b, err := hashring.NewBounded(r, 1)
 	if err != nil {
@@ -327,7 +327,7 @@ func TestBoundedWithoutRoom(t *testing.T) {
 	}
 }
 
-// Load counts what a node still has after it left the ring.
+// Load still counts the leases of a node that has left the ring.
 func TestBoundedLoadOfANodeThatLeft(t *testing.T) {
 	r := ring(t, 5, 1)
 	b, err := hashring.NewBounded(r, 1.25)
@@ -345,9 +345,9 @@ func TestBoundedLoadOfANodeThatLeft(t *testing.T) {
 	}
 }
 
-// A goroutine may count a unit on the counter of a node that has just left and
-// come back, and so has another counter: the unit must move there.
-func TestBoundedMovesLateUnits(t *testing.T) {
+// Acquire may increment a stale counter, if the node left and rejoined
+// concurrently. The lease must then move to the node's new counter.
+func TestBoundedMovesLeaseFromStaleCounter(t *testing.T) {
 	r := ring(t, 5, 1)
 	b, err := hashring.NewBounded(r, 1.25)
 	if err != nil {
@@ -357,9 +357,9 @@ func TestBoundedMovesLateUnits(t *testing.T) {
 	early, _ := b.Acquire("key")
 	early.Release()
 	lease := b.AcquireLate("key", func() {
-		b.Forget(owner) // as a change of the ring does that saw it at zero
+		b.Forget(owner) // as a ring change does if the counter is zero
 		r.Set(hashring.Node{ID: owner, Meta: "back"})
-		b.Load("any") // sees the change, and makes a new counter
+		b.Load("any") // observes the change, and creates a new counter
 	})
 	if got := b.Load(owner); lease.Node != owner || got != 1 {
 		t.Errorf("the late unit is on %q, and the load of %q is %d; want 1", lease.Node, owner, got)

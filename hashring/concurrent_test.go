@@ -11,9 +11,9 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// Readers must never see half an update. The writer swaps two sets of nodes
-// that share none, 100 times a second: a reader that sees an id of each set in
-// one snapshot, or an owner of neither, has seen a torn ring.
+// Readers must never see a partial update. The writer swaps two disjoint sets of
+// nodes 100 times per second. A snapshot with IDs from both sets, or an owner from
+// neither, is a torn read.
 func TestReadersSeeWholeSnapshots(t *testing.T) {
 	const nodes = 20
 	updates := max(rounds(100), 20)
@@ -63,8 +63,8 @@ func TestReadersSeeWholeSnapshots(t *testing.T) {
 	wg.Wait()
 }
 
-// readWhole checks that one snapshot holds one set of nodes of one round, and
-// that its table and its nodes belong together.
+// readWhole checks that all nodes of a snapshot come from the same update, and that
+// its points match its nodes.
 func readWhole(t *testing.T, s *hashring.Snapshot, key string, nodes int) {
 	owners := s.AppendOwners(nil, key, nodes+1)
 	if len(owners) != nodes || s.Len() != nodes {
@@ -81,7 +81,7 @@ func readWhole(t *testing.T, s *hashring.Snapshot, key string, nodes int) {
 	}
 }
 
-// Writers take turns, so that no update is lost.
+// Concurrent writers are serialized, so no update is lost.
 func TestWritersLoseNothing(t *testing.T) {
 	var r hashring.Ring
 	var wg sync.WaitGroup
@@ -102,9 +102,9 @@ func TestWritersLoseNothing(t *testing.T) {
 	}
 }
 
-// A snapshot and a clone must not follow their ring, though they share its
-// pages.
-func TestSnapshotAndCloneStay(t *testing.T) {
+// A snapshot and a clone share their ring's pages, but must not see its later
+// changes.
+func TestSnapshotAndCloneAreIsolated(t *testing.T) {
 	r := ring(t, 100, 1)
 	s, c := r.Snapshot(), r.Clone()
 	points, fingerprint := slices.Collect(s.All()), s.Fingerprint()

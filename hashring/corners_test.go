@@ -13,9 +13,9 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// The largest ring whose nodes all have room in a line must use its lines, and a
-// bucket with more points than a line has room for must not be taken for a node.
-// With three nodes more there is no room for their numbers.
+// The lookup index (the lines) can represent 65,535 nodes. A ring of that size must
+// use it, without mistaking the marker of an overfull bucket for a node. With three
+// more nodes, their slots no longer fit.
 func TestLargestRingWithLines(t *testing.T) {
 	r := newRing(t, hashring.Options{Points: 1}, numbered(65_535)...)
 	if s := r.Snapshot(); !s.ByLines(s.Hash("key0")) {
@@ -26,7 +26,7 @@ func TestLargestRingWithLines(t *testing.T) {
 		for i := range 300 {
 			key := "key" + strconv.Itoa(i)
 			got, _ := r.Owner(key)
-			if want := r.AppendOwners(nil, key, 17)[0]; got != want { // a long walk goes by points
+			if want := r.AppendOwners(nil, key, 17)[0]; got != want { // a long walk bypasses the index
 				t.Fatalf("%d nodes: %s belongs to %q, by its points to %q", r.Len(), key, got, want)
 			}
 		}
@@ -42,8 +42,8 @@ func TestLargestRingWithLines(t *testing.T) {
 	check()
 }
 
-// A page of up to 511 points is sorted in parts. One that has as many as there are
-// parts, or more, must be sorted too.
+// A page of up to 511 points is sorted by splitting it into parts. Pages around and
+// above that limit must be sorted correctly too.
 func TestPagesOfAnySizeAreSorted(t *testing.T) {
 	for points := 510; points < 515; points++ {
 		opts := hashring.Truncated(hashring.Options{Points: points}, hashring.PositionBits)
@@ -53,8 +53,8 @@ func TestPagesOfAnySizeAreSorted(t *testing.T) {
 	}
 }
 
-// Positions of one bit: a page has all points at one position, and loses them or
-// the first of them. The keys of the buckets before must follow.
+// With one-bit positions, all points of a page share one position. Removing all of
+// them, or the first, must also update the owners in the preceding buckets.
 func TestPageLosesItsPoints(t *testing.T) {
 	opts := hashring.Truncated(hashring.Options{Points: 1}, hashring.PositionBits-1)
 	var halves [2][]hashring.Node
@@ -84,8 +84,9 @@ func TestPageLosesItsPoints(t *testing.T) {
 	}
 }
 
-// Under clusterluck a node may have two points at one position with others between
-// them. Of these the one must go that it has no more, not the first.
+// In the Clusterluck layout, a node may have two points at one position, with other
+// nodes' points between them. Lowering its weight must remove the right one, which
+// need not be the first.
 func TestLighterNodeLosesItsLastPoint(t *testing.T) {
 	opts := hashring.Truncated(hashring.Options{Layout: hashring.Clusterluck}, hashring.PositionBits)
 	for i := range 50 {
@@ -101,8 +102,8 @@ func TestLighterNodeLosesItsLastPoint(t *testing.T) {
 	}
 }
 
-// Two rings of one point each, at the same position but of different nodes, agree
-// about no key, however many probes it has.
+// If two rings each have one point, at the same position but of different nodes,
+// every key moves, with any number of probes.
 func TestDiffOfOnePosition(t *testing.T) {
 	opts := hashring.Truncated(hashring.Options{Points: 1, Probes: 2}, hashring.PositionBits)
 	d := delta(t, snapshotOf(t, opts, hashring.Node{ID: "a"}), snapshotOf(t, opts, hashring.Node{ID: "b"}))
@@ -111,27 +112,27 @@ func TestDiffOfOnePosition(t *testing.T) {
 	}
 }
 
-// Every part of a ring counts: points, heads of pages, lines, the bits that say
-// which are stale, and of a node its id, weight and place in the order. A node that
-// leaves takes its points along, and leaves a number of 4 bytes.
+// MemoryBytes counts the points, the page headers, the lines and their stale bits,
+// and each node's ID, weight and sort position. Removing a node frees its points,
+// and adds a 4-byte entry for its free slot.
 func TestMemoryBytesCountsEveryPart(t *testing.T) {
 	const nodes, pages, word = 10, 100, strconv.IntSize / 8
 	r := newRing(t, hashring.Options{Points: pages * 88 / nodes}, numbered(nodes)...)
-	want := pages*(88*8+3*word+8*64) + (pages*8/32+1)*4 + nodes*(2*word+4+4) + 4 // and the size of its one zone
+	want := pages*(88*8+3*word+8*64) + (pages*8/32+1)*4 + nodes*(2*word+4+4) + 4 // the last term is the node count of the only zone
 	if got := r.MemoryBytes(); got != want {
 		t.Errorf("a new ring has %d bytes, want %d", got, want)
 	}
 	r.Remove("n3")
 	want -= pages * 88 / nodes * 8
-	if got := r.MemoryBytes(); got < want+4 || got > want+16 { // what is appended to has room to spare
+	if got := r.MemoryBytes(); got < want+4 || got > want+16 { // append may allocate spare capacity
 		t.Errorf("without one node it has %d bytes, want %d and a few", got, want)
 	}
 }
 
-// A walk remembers the nodes that it saw in a bit each, once there are many.
+// A long walk tracks the visited nodes in a bitset.
 func TestLongWalkTakesLittleMemory(t *testing.T) {
 	r, dst := ring(t, 1000, 1), make([]string, 0, 20)
-	// It takes 128 bytes; the rest is for what the runtime may do meanwhile.
+	// The bitset takes 128 bytes; the rest allows for allocations by the runtime.
 	if got := testenv.Allocated(func() { r.AppendOwners(dst, "key", 20) }); got > 1<<16 {
 		t.Errorf("20 owners of 1000 allocate %d bytes", got)
 	}

@@ -15,11 +15,10 @@ import (
 	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
-// The tests of this file are of faults that other ring libraries have.
+// The tests in this file cover bugs that other ring libraries have.
 
-// Replica 1 of node "1x" and replica 11 of node "x" are one point where the
-// label of a point is the number before the id, or the id before the number
-// without a sign between them.
+// If a point's label joins its index and the node ID without a separator, replica 1
+// of node "1x" collides with replica 11 of node "x".
 func TestLabelsAreUnambiguous(t *testing.T) {
 	var nodes []hashring.Node
 	for _, id := range []string{"x", "1x", "11x", "x1", "x11", "x_1", "x_1_1", "x_", "_1", "1_", "1", "11", "1x1", "x:1", "x-1", "x#1", "x 1"} {
@@ -40,15 +39,15 @@ func TestLabelsAreUnambiguous(t *testing.T) {
 	}
 }
 
-// Two processes that add the same nodes in other orders must agree for ever.
-// With fewer positions than points most are shared by nodes, which must be
-// ordered by something else.
+// Two processes that add the same nodes in different orders must always agree. With
+// fewer positions than points, most positions are shared, so the tie-break must not
+// depend on history.
 func TestTiesDoNotDependOnHistory(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	for _, tt := range []struct {
 		opts  hashring.Options
 		nodes int
-		keep  uint8 // bits of a position
+		keep  uint8 // number of position bits to keep
 	}{
 		{hashring.Options{Points: 40}, 50, 8},
 		{hashring.Options{Points: 40, Probes: 2}, 50, 8},
@@ -75,8 +74,8 @@ func TestTiesDoNotDependOnHistory(t *testing.T) {
 	}
 }
 
-// wander leads an empty ring to n numbered nodes on a random way, with nodes
-// that come, leave their place to others, and change their weight.
+// wander brings an empty ring to n numbered nodes by a random route, with temporary
+// nodes, reused slots and weight changes.
 func wander(t *testing.T, r *hashring.Ring, rng *rand.Rand, n int) {
 	t.Helper()
 	for _, i := range rng.Perm(n + 10) {
@@ -107,8 +106,8 @@ func wander(t *testing.T, r *hashring.Ring, rng *rand.Rand, n int) {
 	}
 }
 
-// Of 320,000 points some 12 pairs share one of 2^32 positions (n^2/2 / 2^32);
-// of 2^44 positions, one pair in 340 such rings does.
+// Among 320,000 points, about 12 pairs would collide in 2^32 positions (n^2/2 /
+// 2^32). In 2^44 positions, only one such ring in 340 has a collision.
 func TestPositionsAreWiderThan32Bits(t *testing.T) {
 	skipShort(t)
 	seen := make(map[uint64]string)
@@ -125,8 +124,8 @@ func TestPositionsAreWiderThan32Bits(t *testing.T) {
 	}
 }
 
-// With a hash that is linear over GF(2), as crc32 is, the hashes of four texts
-// whose bytes cancel out cancel out too, and sequential ids crowd together.
+// If a hash is linear over GF(2), as CRC-32 is, four strings that XOR to zero have
+// hashes that XOR to zero, and sequential IDs cluster.
 func TestHashIsNotLinear(t *testing.T) {
 	const a, b, c, d = "10.0.0.11:7022", "10.0.0.12:7022", "10.0.1.11:7022", "10.0.1.12:7022"
 	for i := range len(a) {
@@ -152,10 +151,11 @@ func TestHashIsNotLinear(t *testing.T) {
 	}
 }
 
-// Sequential addresses as ids and as keys: a ring on crc32 gives its fullest
-// node 2.9 times the mean. A share's standard deviation is 1/sqrt(160) = 7.9 %
-// of the mean, and that of 1,000 keys 3.2 %; together 8.5 %. The largest of 100
-// is expected at 2.5 of them, 1.21; the bound is 4.5, 1.38.
+// With sequential addresses as IDs and keys, a CRC-32 ring gives its busiest node
+// 2.9 times the mean. Here, a share has a standard deviation of 1/sqrt(160) = 7.9%
+// of the mean, and sampling 1,000 keys adds 3.2%, for 8.5% in total. The largest of
+// 100 shares is expected at 2.5 deviations, or 1.21; the bound is 4.5 deviations,
+// or 1.38.
 func TestSequentialAddressesSpread(t *testing.T) {
 	skipShort(t)
 	const nodes, keys, bound = 100, 100_000, 1 + 4.5*0.085
@@ -182,7 +182,7 @@ func TestSequentialAddressesSpread(t *testing.T) {
 
 // Some libraries panic where nodes are few or loads are tight: "not enough room
 // to distribute partitions".
-func TestOrdinaryDataIsNoReasonToPanic(t *testing.T) {
+func TestOrdinaryInputDoesNotPanic(t *testing.T) {
 	for _, opts := range []hashring.Options{{Points: 1}, {}, {Points: 3, Probes: 2}, clusterluckOptions} {
 		for nodes := range 24 {
 			members := numbered(nodes)
@@ -235,11 +235,12 @@ func TestRemoveRemoves(t *testing.T) {
 	}
 }
 
-// A ring never changes points that a reader may see, so one that sorts all of
-// them on an Add has to copy them, and bytes allocated tell it without a clock:
-// on a ring 16 times as large such an Add allocates 16 times the bytes. An Add
-// that copies only the pages it touches allocates some 3 times as many: the list
-// of pages, and a copy of the lines that on the small ring comes more often.
+// A ring never modifies points that a reader may see, so an Add that sorted all
+// points would have to copy them. Allocated bytes therefore detect it without
+// timing: on a ring 16 times as large, it would allocate 16 times as much. An Add
+// that copies only the affected pages allocates about 3 times as much, for the page
+// list and for copies of the lookup index, which are more frequent on the small
+// ring.
 func TestAddDoesNotSortTheRing(t *testing.T) {
 	skipShort(t)
 	perAdd := func(nodes int) uint64 {
@@ -260,7 +261,7 @@ func TestAddDoesNotSortTheRing(t *testing.T) {
 	}
 }
 
-// readAll calls every read method of a ring and returns what it has of node id.
+// readAll calls every read method of a ring, and reports whether it has node id.
 func readAll(r *hashring.Ring, id string) (has bool) {
 	h := r.Hash("key")
 	r.Owner("key")
@@ -290,8 +291,8 @@ func readAll(r *hashring.Ring, id string) (has bool) {
 	return has && r.Has(id) && slices.ContainsFunc(slices.Collect(r.Nodes()), func(n hashring.Node) bool { return n.ID == id })
 }
 
-// A reader must get its answers, of the ring as it was, while a writer is in
-// the middle of an Update, however long that takes.
+// While an Update is in progress, readers must not block, and must see the previous
+// state.
 func TestReadersDoNotWaitForWriters(t *testing.T) {
 	r := newRing(t, hashring.Options{}, numbered(20)...)
 	writing, finish, written := make(chan struct{}), make(chan struct{}), make(chan error)
@@ -311,7 +312,7 @@ func TestReadersDoNotWaitForWriters(t *testing.T) {
 		if has {
 			t.Error("a reader sees the node of an unfinished Update")
 		}
-	case <-time.After(20 * time.Second): // only if it fails
+	case <-time.After(20 * time.Second): // reached only on failure
 		t.Error("a reader waits for a writer")
 	}
 	close(finish)
@@ -323,8 +324,8 @@ func TestReadersDoNotWaitForWriters(t *testing.T) {
 	}
 }
 
-// Options fix where points are, so nothing may change them once a ring has
-// nodes; and nobody else may hold its locks.
+// Options determine the positions of points, so callers must not be able to change
+// them on an existing ring. Nor may callers reach its locks.
 func TestNothingOfARingIsExposed(t *testing.T) {
 	options := reflect.TypeFor[hashring.Options]()
 	for _, typ := range []reflect.Type{reflect.TypeFor[hashring.Ring](), reflect.TypeFor[hashring.Snapshot](), reflect.TypeFor[hashring.Tx]()} {
@@ -369,9 +370,9 @@ func TestOptionsAndNodesAreCopied(t *testing.T) {
 	}
 }
 
-// Libraries that share out a fixed number of points round a small weight down
-// to none. Here a node has points for every unit of its weight, whatever the
-// others have.
+// Libraries that divide a fixed number of points among the nodes round a small
+// weight down to zero points. Here, every unit of weight has its points, regardless
+// of the other nodes.
 func TestSmallWeightsHavePoints(t *testing.T) {
 	for _, points := range []int{1, 3} {
 		nodes := numbered(40)
@@ -383,8 +384,8 @@ func TestSmallWeightsHavePoints(t *testing.T) {
 			if share.Arc == 0 {
 				t.Errorf("%d points: node %q of weight %d owns nothing", points, n.ID, n.Weight)
 			}
-			// Shares of few points are spread widely, those of many are not:
-			// five standard deviations of 1/sqrt(points).
+			// Check only nodes with many points, whose shares vary little. The tolerance
+			// is five standard deviations of 1/sqrt(points).
 			mean, k := float64(n.Weight*points)/float64(r.Points()), float64(n.Weight*points)
 			if k > 1000 && math.Abs(share.Fraction/mean-1) > 5/math.Sqrt(k) {
 				t.Errorf("%d points: node %q of weight %d owns %.4f, want %.4f", points, n.ID, n.Weight, share.Fraction, mean)

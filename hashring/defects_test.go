@@ -231,7 +231,7 @@ func TestR7DefaultSpreadIsEven(t *testing.T) {
 		t.Errorf("ten nodes own %.1f %% to %.1f %%, want %.1f %% to %.1f %%", 100*low, 100*high, 100*least, 100*most)
 	}
 	for i := range nodes {
-		nodes[i].Weight = 3 // the original's default
+		nodes[i].Weight = 3 // the JavaScript library's default
 	}
 	if low, high := spread(newRing(t, clusterluckOptions, nodes...)); low > least && high < most {
 		t.Errorf("nodes of three points own %.1f %% to %.1f %%: the bounds are too wide to tell", 100*low, 100*high)

@@ -11,7 +11,7 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// delta is Diff of two rings that can be compared.
+// delta calls Diff, and fails the test on an error.
 func delta(t *testing.T, before, after *hashring.Snapshot) *hashring.Delta {
 	t.Helper()
 	d, err := hashring.Diff(before, after)
@@ -21,30 +21,30 @@ func delta(t *testing.T, before, after *hashring.Snapshot) *hashring.Delta {
 	return d
 }
 
-// someChange returns a ring that follows s: of nodes that come, go or change
-// their weight, or of other nodes altogether.
+// someChange returns a random successor of s, in which nodes were added, removed,
+// reweighted or all replaced.
 func someChange(t *testing.T, rng *rand.Rand, s *hashring.Snapshot) *hashring.Snapshot {
 	o := s.Options()
 	switch nodes := slices.Collect(s.Nodes()); rng.IntN(5) {
-	case 0: // one node of another weight
+	case 0: // reweight one node
 		if len(nodes) > 0 {
 			nodes[0].Weight = 1 + nodes[0].Weight%3
 		}
 		return coarseRing(t, o, nodes...)
-	case 1: // one node more
+	case 1: // add one node
 		return coarseRing(t, o, append(nodes, hashring.Node{ID: "new"})...)
-	case 2: // no node
+	case 2: // remove all nodes
 		return coarseRing(t, o)
 	case 3: // disjoint
 		return coarseRing(t, o, hashring.Node{ID: "x"}, hashring.Node{ID: "y"})
-	default: // other points, weights and nodes, some shared
+	default: // different points, weights and nodes, with some overlap
 		o.Points = 1 + rng.IntN(8)
 		return coarseRing(t, o, someNodes(rng, 1+rng.IntN(8))...)
 	}
 }
 
-// A Delta says that it is exact, so each of its figures must be what comes of
-// asking both rings for the owner of every position.
+// An exact Delta must match a brute-force comparison of the owners at every
+// position.
 func TestDiffCountsPositions(t *testing.T) {
 	rng := rand.New(rand.NewPCG(6, 7))
 	wraps, none, all := 0, 0, 0
@@ -130,7 +130,7 @@ func checkMoves(t *testing.T, moves []hashring.Move, olds, news []string) {
 	}
 }
 
-// checkInverse checks that the way back moves the same keys.
+// checkInverse checks that the reverse change moves the same keys.
 func checkInverse(t *testing.T, there, back *hashring.Delta) {
 	t.Helper()
 	if there.Moved != back.Moved || there.Exact != back.Exact || len(there.Flows) != len(back.Flows) {
@@ -165,7 +165,7 @@ func TestDiff(t *testing.T) {
 				before, after := snapshotOf(t, o, tt.before...), snapshotOf(t, o, tt.after...)
 				d := delta(t, before, after)
 				wrong := !slices.Equal(d.Flows, tt.flows)
-				if o.Probes > 1 { // where a node that stays alone gets heavier, an estimate is 0 too
+				if o.Probes > 1 { // the estimate is also 0 if a sole node gains weight
 					wrong = d.Flows != nil
 				}
 				if wrong || math.Abs(d.Moved-tt.moved) > 1e-12 {
@@ -210,9 +210,9 @@ func TestDiffErrors(t *testing.T) {
 	}
 }
 
-// With probes the share that moves is computed from the lengths of gaps. While
-// nodes only come and go it must be what comes of going through all the places
-// where the probes may be; the tolerance is for rounding alone.
+// With several probes, the moved share is computed from gap lengths. If nodes are
+// only added and removed, it must match an enumeration of all probe positions. The
+// tolerance covers only rounding.
 func TestDiffWithProbesIsExact(t *testing.T) {
 	const tolerance = 1e-12
 	rng := rand.New(rand.NewPCG(8, 9))
@@ -245,21 +245,22 @@ func TestDiffWithProbesIsExact(t *testing.T) {
 	}
 }
 
-// Moved must foretell how many keys move, with several probes too. The tolerance
-// is five standard deviations of a binomial count and, where Moved is an
-// estimate, five of what that neglects: it takes it that a node that owns the
-// share s of one ring owns there just s of the keys that its own points win in
-// the other. Which nodes follow those n points is a draw. With weights that are
-// spread as gaps are, exponentially, its share is off by sqrt(2s(1-s)/n); it
-// counts where the same probe wins in both rings, which one in probes does.
-func TestDiffForetellsKeys(t *testing.T) {
+// Moved must predict how many keys move, also with several probes. The tolerance is
+// five standard deviations of a binomial count, plus five of the estimate's error
+// if Moved is an estimate. The estimate assumes that a node with share s in one
+// ring also owns a fraction s there of the keys that its n changed points win in
+// the other. In fact, the nodes that follow those points are random. Since gaps are
+// exponentially distributed, that fraction deviates by sqrt(2s(1-s)/n). This
+// matters only if the same probe wins in both rings, which has probability
+// 1/probes.
+func TestDiffPredictsMovedKeys(t *testing.T) {
 	const nodes, weight = 4, 2
 	points := max(rounds(1000), 200)
 	keys := float64(rounds(100_000))
 	tests := []struct {
 		name   string
 		change func(*hashring.Tx) error
-		differ int // points of a node with another weight, added or removed
+		differ int // points that a reweighted node gains or loses
 	}{
 		{"nothing", func(*hashring.Tx) error { return nil }, 0},
 		{"add", func(tx *hashring.Tx) error { return tx.Add(hashring.Node{ID: "new", Weight: 3}) }, 0},

@@ -14,9 +14,9 @@ import (
 	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
-// Replicas of a ring that are merged in any order must end as one. These are all
-// rings of one node or none, with each other: of a node that both have, Merge
-// keeps the larger by (Weight, Zone, Meta), Intersect the smaller.
+// Replicas of a ring must converge when merged in any order. The test merges all
+// pairs of rings with at most one node. For a node in both rings, Merge keeps the
+// larger by (Weight, Zone, Meta), and Intersect the smaller.
 func TestMergeIsAJoin(t *testing.T) {
 	rings := []*hashring.Ring{newRing(t, hashring.Options{Points: 1})}
 	for i := range 27 { // from the smallest to the largest
@@ -51,9 +51,10 @@ func TestLayoutsHaveNames(t *testing.T) {
 	}
 }
 
-// What is just at a limit is accepted. Nodes without an id are refused for that,
-// before a ring of the most nodes takes its memory.
-func TestTheMostIsAllowed(t *testing.T) {
+// Values exactly at a limit are accepted. The nodes have no IDs, so a list of
+// MaxNodes passes the size check and then fails with ErrID, before it allocates a
+// large ring.
+func TestLimitsAreInclusive(t *testing.T) {
 	most := make([]hashring.Node, hashring.MaxNodes)
 	_, ring := hashring.New(hashring.Options{}, most...)
 	_, maglev := hashring.NewMaglev(most, 0)
@@ -68,11 +69,11 @@ func TestTheMostIsAllowed(t *testing.T) {
 	if a, err := hashring.NewAnchor(hashring.MaxNodes, hashring.MaxNodes); err != nil || a.Len() != hashring.MaxNodes {
 		t.Errorf("NewAnchor of the most nodes: %v", err)
 	}
-	// An update that ends with an error lays nothing out.
+	// The update returns an error, so its points are never built.
 	enough, r := errors.New("enough"), newRing(t, hashring.Options{Points: hashring.MaxWeight})
 	const heaviest = hashring.MaxPoints / hashring.MaxWeight
 	err := r.Update(func(tx *hashring.Tx) error {
-		for i := range 3 { // each makes room for the next
+		for i := range 3 { // removing each node frees the points for the next
 			if err := tx.Set(hashring.Node{ID: strconv.Itoa(i), Weight: heaviest}); err != nil {
 				return err
 			}
@@ -95,8 +96,8 @@ func TestTheMostIsAllowed(t *testing.T) {
 	}
 }
 
-// The methods that append leave alone what is there.
-func TestAppendingKeepsWhatIsThere(t *testing.T) {
+// The Append methods must preserve the existing elements of dst.
+func TestAppendPreservesDestination(t *testing.T) {
 	nodes := numbered(9)
 	for i := range nodes {
 		nodes[i].Zone = strconv.Itoa(i % 3)
@@ -117,8 +118,7 @@ func TestAppendingKeepsWhatIsThere(t *testing.T) {
 	}
 }
 
-// A bucket may have more points than the sort by parts has room for, where
-// positions have two bits.
+// With two-bit positions, a bucket has more points than the fast sort can handle.
 func TestManyPointsAtOnePosition(t *testing.T) {
 	opts := hashring.Options{Points: 40, Probes: 1}
 	r := newRing(t, hashring.Truncated(opts, hashring.PositionBits-2))
@@ -143,8 +143,8 @@ func TestManyPointsAtOnePosition(t *testing.T) {
 	}
 }
 
-// Two points that come to a position where there was none, the first of a page,
-// are in the order of their ids, though their places in memory are not.
+// Two new points at a previously empty position, the first of a page, must be
+// ordered by node ID, even if their slots are in the opposite order.
 func TestNewPointsShareTheFirstPosition(t *testing.T) {
 	opts := hashring.Truncated(hashring.Options{Points: 1}, hashring.PositionBits-6)
 	var first, others []hashring.Node // at position 0, and elsewhere
@@ -159,7 +159,7 @@ func TestNewPointsShareTheFirstPosition(t *testing.T) {
 		}
 	}
 	r := newRing(t, opts, others...)
-	r.Remove(others[3].ID) // new nodes take these places, the last first
+	r.Remove(others[3].ID) // new nodes reuse the freed slots in reverse order
 	r.Remove(others[7].ID)
 	err := r.Update(func(tx *hashring.Tx) error { return errors.Join(tx.Add(first[0]), tx.Add(first[1])) })
 	if err != nil {
@@ -174,10 +174,10 @@ func TestNewPointsShareTheFirstPosition(t *testing.T) {
 	}
 }
 
-// Bytes must say what the collector frees when the ring goes, but for what the
-// allocator rounds up: 1 to 2 %. IDs are not counted, and are the test's.
-func TestBytesAreWhatIsHeld(t *testing.T) {
-	nodes := numbered(60_000) // for so many, what an allocator rounds up is little
+// MemoryBytes must match the ring's live heap, except for the allocator's rounding
+// of 1 to 2%. The ID strings belong to the test, and are not counted.
+func TestMemoryBytesMatchesHeap(t *testing.T) {
+	nodes := numbered(60_000) // large enough that the allocator's rounding is small
 	for i := range nodes {
 		nodes[i].Zone = "z"
 	}
@@ -204,10 +204,10 @@ func TestBytesAreWhatIsHeld(t *testing.T) {
 	runtime.KeepAlive(nodes)
 }
 
-// A node that comes takes the place of one that left, and no more room than it
-// needs if none left, or a ring whose nodes come and go would grow without end.
-func TestNodesTakeTheRoomTheyNeed(t *testing.T) {
-	const each = 160*8 + 64 // points, and what is kept of a node
+// A new node must reuse the slot of a removed one, or else allocate only its
+// own share. Otherwise a ring would grow without bound under churn.
+func TestChurnDoesNotGrowMemory(t *testing.T) {
+	const each = 160*8 + 64 // the points, and the per-node overhead
 	r := newRing(t, hashring.Options{}, numbered(200)...)
 	for i, id := range []string{"new", "newer", "newest"} {
 		before := r.MemoryBytes()
@@ -228,9 +228,9 @@ func TestNodesTakeTheRoomTheyNeed(t *testing.T) {
 	}
 }
 
-// Lookups are fast as nearly all keys are answered by one line. The others are in
-// buckets of more points than a line has room for, or just at a point: one key in
-// 50, and each probe of several may be one.
+// Lookups are fast because one line of the index resolves nearly every key. The
+// exceptions are keys in an overfull bucket or very close to a point. That is about
+// one key in 50, per probe.
 func TestLinesAnswerNearlyAllKeys(t *testing.T) {
 	const keys = 20_000
 	for probes, most := range map[int]int{1: keys / 40, 2: keys / 16} {
@@ -247,7 +247,7 @@ func TestLinesAnswerNearlyAllKeys(t *testing.T) {
 	}
 }
 
-// News of a node's metadata must not cost a copy of its points.
+// Changing a node's metadata must not copy its points.
 func TestMetadataCopiesNoPoints(t *testing.T) {
 	perUpdate := func(points int) uint64 {
 		r := newRing(t, hashring.Options{Points: points}, numbered(100)...)

@@ -12,7 +12,7 @@ import (
 	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
-// Each limit lets through what is just at it and refuses the next.
+// Each limit accepts a value exactly at the limit, and rejects the next.
 func TestDecodeLimits(t *testing.T) {
 	r := newRing(t, hashring.Options{Points: 7}, hashring.Node{ID: "a", Weight: 2}, hashring.Node{ID: "b"}, hashring.Node{ID: "c"})
 	data, err := r.MarshalBinary()
@@ -26,7 +26,7 @@ func TestDecodeLimits(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
 		limits func(int) hashring.Limits
-		binary int // what the encodings need
+		binary int // the limit that each encoding needs
 		json   int
 		want   error
 	}{
@@ -52,8 +52,8 @@ func TestDecodeLimits(t *testing.T) {
 	}
 }
 
-// The default limit of points is 1<<24, and no sum of weights may overflow its
-// way below it, or below the ring's own limit.
+// The default point limit is 1<<24. A sum of weights must not bypass it, or the
+// ring's own limit, by overflowing.
 func TestDecodeLimitsHugeSums(t *testing.T) {
 	const most = hashring.MaxWeight
 	heavy := func(n int) []hashring.Node {
@@ -80,25 +80,25 @@ func TestDecodeLimitsHugeSums(t *testing.T) {
 	}
 }
 
-// What a decoder may allocate to refuse an encoding, in bytes for each byte of
-// it and beyond. A binary node of 5 bytes becomes a Node of 56, 11 times as
-// much, and needs to be copied once to be laid out; a node in JSON of 22 bytes
-// becomes one of 80, in a slice that doubles.
+// The allocation budget for rejecting an encoding: bytes per input byte, plus a
+// constant. A 5-byte binary node decodes to a 56-byte Node, 11 times as large, and
+// is copied once to build the ring. A 22-byte JSON node decodes to 80 bytes, in a
+// slice that grows by doubling.
 const (
 	binaryAllocs = 32
 	jsonAllocs   = 64
 	flatAllocs   = 64 << 10
 )
 
-// A refused encoding must cost about what was sent, whatever it claims: counts,
-// lengths, weights and points are cheap to claim.
+// Rejecting an encoding must cost memory in proportion to its size, not to the
+// counts, lengths, weights and points that it declares.
 func TestDecodeAllocatesLittleToRefuse(t *testing.T) {
-	head := rawRing(1, 1)[:24] // all before the count
+	head := rawRing(1, 1)[:24] // everything before the node count
 	claim := func(count uint64, behind string) []byte {
 		return append(binary.AppendUvarint(append([]byte(nil), head...), count), behind...)
 	}
 	heavy := rawRing(127, 1, hashring.Node{ID: "a", Weight: hashring.MaxWeight})
-	heavy[8] ^= 1 // the fingerprint
+	heavy[8] ^= 1 // corrupt the fingerprint
 	many := binary.AppendUvarint(append([]byte(nil), head...), 50_000)
 	for i := range 50_000 {
 		many = append(many, 3, byte('0'+i/6400), byte('0'+i/80%80), byte('0'+i%80), 1, 0, 0)
@@ -123,8 +123,8 @@ func TestDecodeAllocatesLittleToRefuse(t *testing.T) {
 	}
 }
 
-// A caller who allows ten nodes must not pay for the million that a few
-// megabytes claim.
+// With a limit of ten nodes, the decoder must reject a larger count before it
+// allocates any nodes.
 func TestDecodeLimitComesBeforeNodes(t *testing.T) {
 	r := newRing(t, hashring.Options{}, numbered(3)...)
 	data, err := r.MarshalBinary()

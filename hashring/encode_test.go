@@ -25,8 +25,7 @@ var (
 	_ json.Unmarshaler           = (*hashring.Ring)(nil)
 )
 
-// encodable returns rings that between them have all that an encoding must
-// carry, by name.
+// encodable returns named rings that together cover every feature of the encodings.
 func encodable(t testing.TB) map[string]*hashring.Ring {
 	t.Helper()
 	bytes256 := make([]byte, 256)
@@ -53,8 +52,8 @@ func encodable(t testing.TB) map[string]*hashring.Ring {
 	}
 }
 
-// A ring must come back from its encoding as it was, on any ring that it is
-// decoded into, and encode to the same bytes again.
+// A ring must survive a round trip, whatever the destination ring held before, and
+// then encode to the same bytes.
 func TestEncodingRoundTrip(t *testing.T) {
 	for name, r := range encodable(t) {
 		t.Run(name, func(t *testing.T) {
@@ -100,8 +99,8 @@ func TestEncodingRoundTrip(t *testing.T) {
 	}
 }
 
-// A ring has one encoding, however it came to have its nodes, so that encodings
-// may be compared and hashed.
+// The encoding is canonical: it does not depend on the order of changes, so it can
+// be compared and hashed.
 func TestEncodingDoesNotDependOnHistory(t *testing.T) {
 	for _, opts := range []hashring.Options{{Points: 5}, {Points: 5, Probes: 2}, clusterluckOptions} {
 		want := newRing(t, opts, numbered(30)...)
@@ -136,7 +135,7 @@ func TestAppendBinaryAppends(t *testing.T) {
 	}
 }
 
-// A ring within another value must encode as a ring.
+// A ring must also round-trip as a field of another value.
 func TestJSONWithinAnotherValue(t *testing.T) {
 	type config struct {
 		Name string
@@ -156,7 +155,7 @@ func TestJSONWithinAnotherValue(t *testing.T) {
 	}
 }
 
-// sentinels are the errors that a decoder may give.
+// sentinels are the errors that a decoder may return.
 var sentinels = []error{
 	hashring.ErrEncoding, hashring.ErrVersion, hashring.ErrFingerprint, hashring.ErrOptions, hashring.ErrID, hashring.ErrWeight,
 	hashring.ErrMeta, hashring.ErrDuplicate, hashring.ErrTooManyNodes, hashring.ErrTooManyPoints,
@@ -196,8 +195,9 @@ func TestDecodeRefusesTruncation(t *testing.T) {
 	}
 }
 
-// No single bit of a binary encoding may be wrong; JSON may only say the same
-// in another way, such as with capitals in the fingerprint.
+// Every single-bit flip of a binary encoding must be rejected. A flip in JSON may
+// be accepted only if it keeps the meaning, as with an uppercase digit in the
+// fingerprint.
 func TestDecodeRefusesAlteration(t *testing.T) {
 	for _, r := range []*hashring.Ring{
 		newRing(t, hashring.Options{Points: 2, Probes: 2}, hashring.Node{ID: "a", Weight: 3, Zone: "z", Meta: "m\xff"}, hashring.Node{ID: "bc"}),
@@ -229,8 +229,8 @@ func TestDecodeRefusesAlteration(t *testing.T) {
 	}
 }
 
-// rawRing encodes nodes as they are given, however wrong, with the fingerprint
-// that they have, so that nothing else refuses them.
+// rawRing encodes nodes without validating them. It writes the matching
+// fingerprint, so that the decoder can reject only the nodes themselves.
 func rawRing(points, probes int, nodes ...hashring.Node) []byte {
 	data := append([]byte("CLHR"), 1, 0)
 	data = binary.AppendUvarint(binary.AppendUvarint(data, uint64(points)), uint64(probes))
@@ -247,8 +247,8 @@ func patched(data []byte, at, end int, by ...byte) []byte {
 	return slices.Concat(data[:at], by, data[end:])
 }
 
-// What is not in the one form is refused, also where it means the same.
-func TestDecodeRefusesOtherForms(t *testing.T) {
+// Non-canonical encodings are rejected, even if their meaning is clear.
+func TestDecodeRejectsNonCanonicalInput(t *testing.T) {
 	a, b := hashring.Node{ID: "a", Weight: 1}, hashring.Node{ID: "b", Weight: 2, Zone: "z", Meta: "m"}
 	long := strings.Repeat("x", hashring.MaxIDLen+1)
 	good := rawRing(3, 1, a, b)
@@ -304,7 +304,7 @@ func TestDecodeRefusesOtherForms(t *testing.T) {
 	}
 }
 
-func TestDecodeJSONRefusesOtherForms(t *testing.T) {
+func TestDecodeJSONRejectsNonCanonicalInput(t *testing.T) {
 	r := newRing(t, hashring.Options{Points: 3}, hashring.Node{ID: "a", Weight: 1}, hashring.Node{ID: "b", Weight: 2, Zone: "z", Meta: "m"})
 	data, err := r.MarshalJSON()
 	if err != nil {

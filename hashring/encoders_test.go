@@ -139,8 +139,8 @@ func TestNumberedEncodingsAreFrozen(t *testing.T) {
 	}
 }
 
-// FuzzNumbered feeds arbitrary bytes to the decoders of Anchor and Jump. What they accept
-// must locate keys at nodes that are present, and encode stably.
+// FuzzNumbered feeds arbitrary bytes to the decoders of Anchor and Jump. An
+// accepted value must map keys only to present nodes, and have a stable encoding.
 func FuzzNumbered(f *testing.F) {
 	f.Add([]byte(`{"version":1,"nodes":7}`))
 	for _, removed := range []string{"", "1,3", "1,1", "7", "-1", "null", "4,3,2,1,0"} {

@@ -12,8 +12,8 @@ import (
 	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
-// Every error wraps a sentinel, names the package once, says what is wrong and
-// which node or value it is, and leaves the ring as it was.
+// Every error wraps a sentinel, names the package once, and states the fault and
+// the node or value. The ring is left unchanged.
 func TestErrors(t *testing.T) {
 	long, longMeta := strings.Repeat("x", hashring.MaxIDLen+1), strings.Repeat("x", hashring.MaxMetaLen+1)
 	type ring = hashring.Ring
@@ -44,7 +44,7 @@ func TestErrors(t *testing.T) {
 	}
 	for _, tt := range []struct {
 		name string
-		call func(*ring) error // of a ring of a, weight 1, and b, weight 3
+		call func(*ring) error // called on a ring with a (weight 1) and b (weight 3)
 		want error
 		says []string
 	}{
@@ -154,8 +154,8 @@ func TestErrors(t *testing.T) {
 	}
 }
 
-// A ring of the most nodes takes no more, but still changes.
-func TestMostNodes(t *testing.T) {
+// A ring with MaxNodes nodes rejects additions, but allows other changes.
+func TestMaxNodes(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	if !testenv.Long() {
 		t.Skip("builds a ring of a million nodes; run with -long")
@@ -176,7 +176,7 @@ func TestMostNodes(t *testing.T) {
 	if r.Fingerprint() != before || r.Len() != hashring.MaxNodes {
 		t.Errorf("refused nodes changed the ring to %d nodes", r.Len())
 	}
-	err := r.Update(func(tx *hashring.Tx) error { // "first" comes in before "n7" leaves: no number is left
+	err := r.Update(func(tx *hashring.Tx) error { // "first" is added before "n7" is removed, when no slot is free
 		tx.Remove("n7")
 		return errors.Join(tx.Add(hashring.Node{ID: "first"}), tx.SetWeight("n8", 2))
 	})
@@ -185,7 +185,7 @@ func TestMostNodes(t *testing.T) {
 	if err != nil || r.Len() != hashring.MaxNodes || r.Points() != hashring.MaxNodes+1 || !r.Has("first") || r.Has("n7") || x == y {
 		t.Errorf("a node for another and a weight: error %v, then %d nodes, %d points, and owners %s and %s", err, r.Len(), r.Points(), x, y)
 	}
-	err = r.Update(func(tx *hashring.Tx) error { // both come in before anybody leaves
+	err = r.Update(func(tx *hashring.Tx) error { // both are added before any removal
 		tx.Remove("n8")
 		tx.Remove("n9")
 		return errors.Join(tx.Add(hashring.Node{ID: "a"}), tx.Add(hashring.Node{ID: "b"}))
@@ -197,8 +197,8 @@ func TestMostNodes(t *testing.T) {
 	}
 }
 
-// The error of the function is the error of Update, and undoes what went well
-// before it. A call that failed does not, if the function goes on.
+// If the function returns an error, Update returns it and rolls back all changes. A
+// failed call on the Tx does not roll back, if the function continues.
 func TestUpdateIsAllOrNothing(t *testing.T) {
 	r := newRing(t, hashring.Options{}, numbered(5)...)
 	before, mine := r.Fingerprint(), errors.New("mine")
@@ -250,8 +250,8 @@ func TestUpdateSurvivesPanic(t *testing.T) {
 	}
 }
 
-// A Tx kept beyond its Update must not change anything, and must say so.
-func TestTxIsOverAfterUpdate(t *testing.T) {
+// A Tx that is used after its Update must return errors and change nothing.
+func TestTxIsInvalidAfterUpdate(t *testing.T) {
 	r := newRing(t, hashring.Options{}, numbered(5)...)
 	var kept *hashring.Tx
 	if err := r.Update(func(tx *hashring.Tx) error { kept = tx; return nil }); err != nil {

@@ -1,15 +1,16 @@
 package hashring
 
-// Overflow takes a unit of load for a key as Acquire does when racers have
-// taken all room.
+// Overflow acquires a lease as Acquire does when concurrent callers have filled
+// every node.
 func (b *Bounded) Overflow(key string) Lease {
 	st := b.current()
 	b.total.Add(1)
 	return b.overflow(st, st.snap.hashed(key), 0)
 }
 
-// Stale returns the number of stale lines, of all lines, and of the bits that are
-// set; it panics if a line that is not stale differs from a new one.
+// Stale returns the recorded number of stale lines, the total number of lines, and
+// the number of stale bits that are set. It panics if a line that is not marked
+// stale is out of date.
 func (s *Snapshot) Stale() (stales, lines, set int) {
 	t := &s.t
 	for b := range t.lines.all {
@@ -26,8 +27,8 @@ func (s *Snapshot) Stale() (stales, lines, set int) {
 	return t.lines.stales, len(t.lines.all), set
 }
 
-// AcquireLate acquires as a goroutine does that read the ring before it changed:
-// meanwhile is called once the load is counted.
+// AcquireLate simulates an Acquire that races with a ring change. It calls
+// meanwhile after incrementing the load.
 func (b *Bounded) AcquireLate(key string, meanwhile func()) Lease {
 	st := b.current()
 	lease := b.take(st, key, b.total.Add(1))
@@ -43,12 +44,12 @@ func (b *Bounded) Forget(id string) {
 	delete(b.loads, id)
 }
 
-// Truncated returns options whose positions have their low bits cleared, so
-// that points and keys meet often.
+// Truncated returns options that clear the low bits of every position, so that
+// points and keys often collide.
 func Truncated(o Options, bits uint8) Options {
 	o.truncate = bits
 	return o
 }
 
-// ByLines reports whether the lines tell the owner of a hash, without the points.
+// ByLines reports whether the lookup index alone resolves the owner of a hash.
 func (s *Snapshot) ByLines(h uint64) bool { return s.slotOf(h) != noSlot }

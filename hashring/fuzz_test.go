@@ -12,16 +12,16 @@ import (
 	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
-// fuzzLimits keep what a fuzzed encoding may ask for small, so that many are
-// tried in a second.
+// fuzzLimits keep the decoded rings small, so that fuzzing is fast.
 var fuzzLimits = hashring.Limits{Bytes: 1 << 12, Nodes: 1 << 8, Points: 1 << 12}
 
-// pointAllocs is what an accepted encoding may cost for each point: 15 bytes to
-// keep, or 44 on Clusterluck while its labels are made, and the pages' slack.
+// pointAllocs is the allocation budget per point of an accepted encoding. It covers
+// 15 retained bytes, or 44 while the Clusterluck layout computes labels, and the
+// pages' spare capacity.
 const pointAllocs = 128
 
-// checkDecoded checks what holds of any encoding, accepted or refused, at the
-// cost of so many bytes.
+// checkDecoded checks the invariants of any decoding, successful or not, that
+// allocated cost bytes. Each is the budget per input byte.
 func checkDecoded(t *testing.T, data []byte, r *hashring.Ring, err error, cost, each uint64) {
 	t.Helper()
 	most := each*uint64(len(data)) + flatAllocs
@@ -49,10 +49,10 @@ func checkDecoded(t *testing.T, data []byte, r *hashring.Ring, err error, cost, 
 	}
 }
 
-// FuzzDecode feeds arbitrary bytes to the decoder. What it accepts must be the
-// one encoding of its ring, so it must encode to the very same bytes; what it
-// refuses must be cheap, or a peer could use up memory. Bytes are tried with
-// the fingerprint of their nodes too, or it would refuse nearly all for that.
+// FuzzDecode feeds arbitrary bytes to the decoder. Accepted input must be
+// canonical, so it must encode to the same bytes. Rejecting input must be cheap, or
+// a peer could exhaust memory. Each input is also tried with a corrected
+// fingerprint, since nearly all would otherwise fail that check.
 func FuzzDecode(f *testing.F) {
 	for _, r := range encodable(f) {
 		if data, err := r.MarshalBinary(); err == nil && len(data) <= fuzzLimits.Bytes {
@@ -81,8 +81,8 @@ func fuzzDecode(t *testing.T, data []byte) {
 	}
 }
 
-// repairBinary reads an encoding of any numbers and nodes, wrong ones as well,
-// and returns it with their fingerprint.
+// repairBinary parses an encoding without validating its values, and returns it
+// with the matching fingerprint.
 func repairBinary(data []byte) (repaired []byte, ok bool) {
 	if len(data) < 6 {
 		return nil, false
@@ -120,9 +120,9 @@ func repairBinary(data []byte) (repaired []byte, ok bool) {
 	return slices.Concat(data[:at], rawFingerprint(data[5], points, probes, nodes), data[min(at+16, len(data)):]), ok
 }
 
-// FuzzDecodeJSON feeds arbitrary text to the JSON decoder, and the same with the
-// fingerprint of its nodes. Several texts may mean one ring, so what it accepts
-// must encode to JSON of an equal ring, and that must encode to itself.
+// FuzzDecodeJSON feeds arbitrary text to the JSON decoder, with and without a
+// corrected fingerprint. JSON input is not canonical, so an accepted ring must
+// encode to JSON that decodes to an equal ring, and is then stable.
 func FuzzDecodeJSON(f *testing.F) {
 	for _, r := range encodable(f) {
 		if data, err := r.MarshalJSON(); err == nil && len(data) <= fuzzLimits.Bytes {

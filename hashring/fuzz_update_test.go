@@ -7,9 +7,10 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// FuzzUpdate turns bytes into updates of a ring and compares it with the reference
-// after each. Two bytes are one change: what, and to which of 16 nodes; a third
-// of the changes end their update. Positions of 8 bits make every tie turn up.
+// FuzzUpdate turns bytes into updates of a ring, and compares the ring with the
+// reference after each. Two bytes encode one change: the operation, and one of 16
+// nodes. A third of the changes end their update. Truncating positions to 8 bits
+// makes ties common.
 func FuzzUpdate(f *testing.F) {
 	f.Add([]byte{}, uint8(0))
 	f.Add([]byte{1, 1, 4, 2, 8, 3, 2, 1, 0, 3}, uint8(0))        // adds, then removes

@@ -16,8 +16,8 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// The types below are the recordings in testdata/clusterluck; README.md in
-// testdata says what the fields mean.
+// These types describe the recordings in testdata/clusterluck. The fields are
+// documented in testdata/README.md.
 type (
 	recordedNode struct {
 		ID   string
@@ -34,7 +34,7 @@ type (
 		Weights      []recordedPair[string, int]
 		NodesInOrder []string `json:"nodes_in_order"`
 		Tree         []recordedPoint
-		TreeSHA256   string          `json:"tree_sha256"` // instead of Tree, where that is long
+		TreeSHA256   string          `json:"tree_sha256"` // replaces Tree for large rings
 		TreeFirst    []recordedPoint `json:"tree_first3"`
 		TreeLast     []recordedPoint `json:"tree_last3"`
 	}
@@ -91,8 +91,7 @@ func (n recordedNode) node(weight int) hashring.Node {
 	return hashring.Node{ID: n.ID, Weight: weight, Meta: net.JoinHostPort(n.Host, strconv.Itoa(n.Port))}
 }
 
-// clusterluckOptions are those of the original: one point for each unit of
-// weight.
+// clusterluckOptions match the JavaScript library: one point per unit of weight.
 var clusterluckOptions = hashring.Options{Layout: hashring.Clusterluck}
 
 // recording reads a file of testdata/clusterluck.
@@ -107,9 +106,9 @@ func recording(t *testing.T, name string, into any) {
 	}
 }
 
-// replayRing makes the recorded changes. The original ignores an insert of an
-// id it has, inserts on the update of an id it lacks, ignores the removal of
-// one it lacks, and gives the weight rfactor where none is recorded.
+// replayRing applies the recorded changes with the JavaScript library's semantics.
+// Inserting an existing ID and removing an unknown one are ignored, updating an
+// unknown ID inserts it, and the default weight is rfactor.
 func replayRing(t *testing.T, ops []recordedOp, rfactor int) *hashring.Ring {
 	t.Helper()
 	r := newRing(t, clusterluckOptions)
@@ -136,17 +135,18 @@ func replayRing(t *testing.T, ops []recordedOp, rfactor int) *hashring.Ring {
 	return r
 }
 
-// nodeOrderDiffers lists the recordings whose order of nodes is not that of
-// their first points. The original collects nodes in a JavaScript object, which
-// iterates ids that look like integers first, by value. Ids of this package are
-// text, so "10" comes before "9" where its point does. The value is the order
-// that this package gives.
+// nodeOrderDiffers lists the recordings whose nodes are not in the order of their
+// first points, with the order that this package returns. The JavaScript library
+// collects nodes in an object, which iterates over integer-like keys first, in
+// numeric order. This package treats IDs as strings, so "10" precedes "9" if its
+// point does.
 var nodeOrderDiffers = map[string][]string{
 	"numeric_like_ids_nodes_order": {"10", "a", "9", "b"},
 }
 
-// checkRecorded compares a ring with a recorded one. Weights are compared as a
-// set: the original lists them as they were inserted, this package by id.
+// checkRecorded compares a ring with a recorded one. Weights are compared as a set,
+// because the JavaScript library lists them in insertion order, and this package by
+// ID.
 func checkRecorded(t *testing.T, name string, r *hashring.Ring, want recordedRing) {
 	t.Helper()
 	if r.Points() != want.Size || r.Len() != want.NumberNodes {
@@ -208,8 +208,8 @@ func checkRecorded(t *testing.T, name string, r *hashring.Ring, want recordedRin
 	}
 }
 
-// Rings of the clusterluck layout must answer as the JavaScript library did,
-// or a cluster of both would disagree on who owns a key.
+// The Clusterluck layout must match the JavaScript library, or a mixed cluster
+// would disagree about the owners of keys.
 func TestClusterluckGolden(t *testing.T) {
 	var file struct{ Cases []recordedCase }
 	recording(t, "ring_cases.json", &file)
@@ -251,8 +251,8 @@ func TestClusterluckGolden(t *testing.T) {
 	}
 }
 
-// Point i of a node has the label of id_i. The i-th unit of weight must add
-// that label and no other.
+// Point i of a node is labeled with the hash of "ID_i". The i-th unit of weight
+// must add exactly that label.
 func TestClusterluckPointLabels(t *testing.T) {
 	var file struct {
 		Vectors []struct {
@@ -274,7 +274,7 @@ func TestClusterluckPointLabels(t *testing.T) {
 	}
 	for _, v := range file.Vectors {
 		if v.ID == "" {
-			// The original takes an empty id; this package refuses it.
+			// The JavaScript library accepts an empty ID; this package rejects it.
 			if _, err := hashring.New(clusterluckOptions, hashring.Node{ID: v.ID, Weight: v.Index}); !errors.Is(err, hashring.ErrID) {
 				t.Errorf("ring of a node without id: error %v, want ErrID", err)
 			}
@@ -322,10 +322,11 @@ func recordedSetCases(t *testing.T) []recordedSets {
 	return file.Cases
 }
 
-// The original merges points: the union of a node's points is that of its
-// larger weight, the intersection that of its smaller, just as this package
-// has it. Only where a node has two addresses do they differ, and there the
-// original's answer depends on the side: TestR3MergeKeepsNodesWhole.
+// The JavaScript library merges point by point. The union of a node's points is
+// those of its larger weight, and the intersection those of its smaller weight, as
+// in this package. The two differ only if a node has two addresses, where the
+// JavaScript result depends on the order of the operands; see
+// TestR3MergeKeepsNodesWhole.
 func TestClusterluckGoldenSets(t *testing.T) {
 	for _, c := range recordedSetCases(t) {
 		if c.Name == "address_differs" {

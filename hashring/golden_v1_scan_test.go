@@ -14,8 +14,8 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// A v1Scan is layout v1 as docs/internals/ring-format.md has it, by scanning all points,
-// with its encodings. It shares no code with the package.
+// A v1Scan is a brute-force implementation of layout v1 and its encodings, written
+// from docs/internals/ring-format.md. It shares no code with the package.
 type v1Scan struct {
 	v1Ring
 	w *referenceRing
@@ -47,7 +47,7 @@ func (s *v1Scan) zoneOwners(from, n int) (ids []string) {
 	return ids[:min(n, len(ids))]
 }
 
-// answer returns the ring with its answers.
+// answer computes the golden record of the ring.
 func (s *v1Scan) answer() v1Ring {
 	r := s.v1Ring
 	r.Fingerprint = hex.EncodeToString(s.fingerprint())
@@ -86,7 +86,7 @@ func (s *v1Scan) answer() v1Ring {
 	return r
 }
 
-// edges returns hashes at points, one position before them and behind them, and
+// edges returns boundary hashes: at points, one position before and after them, and
 // at the ends of the circle.
 func (s *v1Scan) edges() []uint64 {
 	hashes := []uint64{0, 1<<64 - 1}
@@ -113,7 +113,7 @@ func v1Node(n hashring.Node) (b []byte) {
 
 func (s *v1Scan) fingerprint() []byte { return rawFingerprint(0, s.Points, s.Probes, s.nodes) }
 
-// rawFingerprint is the fingerprint of any layout.
+// rawFingerprint computes a fingerprint for any layout.
 func rawFingerprint(layout byte, points, probes int, nodes []hashring.Node) []byte {
 	var high, low uint64
 	for _, n := range nodes {
@@ -158,7 +158,7 @@ func (s *v1Scan) json() json.RawMessage {
 		s.Points, s.Probes, s.fingerprint(), strings.Join(nodes, ",")))
 }
 
-// v1Quote returns the JSON of text, or the base64 of bytes.
+// v1Quote returns the JSON encoding of a string, or of a byte slice as base64.
 func v1Quote(v any) string {
 	quoted, _ := json.Marshal(v) // neither can fail
 	return string(quoted)

@@ -20,7 +20,7 @@ import (
 
 var updateGolden = flag.Bool("update", false, "rewrite the golden files that the tests compute")
 
-// A v1Ring is a ring and what it answers, as testdata/v1.json has it.
+// A v1Ring is a ring and its expected results, as stored in testdata/v1.json.
 type v1Ring struct {
 	Name        string
 	Points      int
@@ -31,7 +31,7 @@ type v1Ring struct {
 	JSON        json.RawMessage
 	Size        int      // number of points
 	All         string   // SHA-256 of a line "label node" for each point
-	First, Last []string // lines of the first and the last points
+	First, Last []string // those lines for the first and last points
 	Arcs        []string // "node positions"; none with several probes
 	Neighbors   []v1Neighbors
 	Keys        []v1Key
@@ -48,18 +48,18 @@ type (
 	v1Key struct {
 		Key        string // quoted as in Go, so that any bytes may be a key
 		Hash       string
-		Owners     []string // four
-		ZoneOwners []string // four
-		Preceding  []string // three
+		Owners     []string // the first four
+		ZoneOwners []string // the first four
+		Preceding  []string // the first three
 	}
 	v1Hash struct{ Hash, Owner string }
 )
 
 func v1Path() string { return filepath.Join("testdata", "v1.json") }
 
-// v1Specs returns the rings of the golden file: weights, zones, ids in which
-// bytes, runes and normal forms differ, few points and many, and each number
-// of probes over the same nodes.
+// v1Specs returns the rings of the golden file. They cover weights, zones, IDs that
+// differ in bytes, runes or Unicode normalization, few and many points, and every
+// number of probes.
 func v1Specs() []v1Ring {
 	weights := []hashring.Node{{ID: "a", Weight: 1}, {ID: "b", Weight: 2}, {ID: "c", Weight: 7}, {ID: "d", Weight: 3}}
 	zones := []hashring.Node{
@@ -100,7 +100,7 @@ func v1Keys() []string {
 	return keys
 }
 
-// v1Nodes describes nodes, which need not be text.
+// v1Nodes formats nodes with quoted fields, which may hold arbitrary bytes.
 func v1Nodes(nodes []hashring.Node) (lines []string) {
 	for _, n := range nodes {
 		lines = append(lines, fmt.Sprintf("%+q weight=%d zone=%+q meta=%+q", n.ID, n.Weight, n.Zone, n.Meta))
@@ -108,7 +108,7 @@ func v1Nodes(nodes []hashring.Node) (lines []string) {
 	return lines
 }
 
-// points sets what is derived from the lines of all points.
+// points sets All, First and Last from the text lines of all points.
 func (r *v1Ring) points(lines []string) {
 	sum := sha256.Sum256([]byte(strings.Join(lines, "\n")))
 	r.All = hex.EncodeToString(sum[:])
@@ -116,7 +116,7 @@ func (r *v1Ring) points(lines []string) {
 	r.First, r.Last = lines[:n], lines[len(lines)-n:]
 }
 
-// askV1 has the package answer what is recorded, of the ring of spec.
+// askV1 builds the ring of spec with the package, and repeats the recorded queries.
 func askV1(t *testing.T, spec, recorded v1Ring) v1Ring {
 	t.Helper()
 	ring := newRing(t, hashring.Options{Points: spec.Points, Probes: spec.Probes}, spec.nodes...)
@@ -169,7 +169,7 @@ func askV1(t *testing.T, spec, recorded v1Ring) v1Ring {
 	return r
 }
 
-// compareV1 reports each field of an answer that is not as recorded.
+// compareV1 reports each field that differs from the recording.
 func compareV1(t *testing.T, who string, got, want v1Ring) {
 	t.Helper()
 	g, w := reflect.ValueOf(got), reflect.ValueOf(want)
@@ -185,14 +185,14 @@ func compareV1(t *testing.T, who string, got, want v1Ring) {
 	}
 }
 
-// The point layout, the order of answers and both encodings are API: they must
-// stay as testdata/v1.json has them. The scan is held against the file too, so
-// that neither can drift alone.
+// The point layout, the order of results and both encodings are part of the API,
+// and must match testdata/v1.json. The brute-force implementation is checked
+// against the file too, so that neither can drift alone.
 func TestV1Golden(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	specs := v1Specs()
 	if *updateGolden {
-		var rings [][]byte // one to a line
+		var rings [][]byte // one per line
 		for _, spec := range specs {
 			data, err := json.Marshal(newV1Scan(spec).answer())
 			if err != nil {

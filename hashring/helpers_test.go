@@ -8,7 +8,7 @@ import (
 	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
-// newRing returns a ring or ends the test.
+// newRing returns a ring, or fails the test.
 func newRing(t testing.TB, o hashring.Options, nodes ...hashring.Node) *hashring.Ring {
 	t.Helper()
 	r, err := hashring.New(o, nodes...)
@@ -18,7 +18,7 @@ func newRing(t testing.TB, o hashring.Options, nodes ...hashring.Node) *hashring
 	return r
 }
 
-// ring returns a ring of n nodes of one weight under the default options.
+// ring returns a ring of n nodes of the given weight, with the default options.
 func ring(t testing.TB, n, weight int) *hashring.Ring {
 	t.Helper()
 	nodes := numbered(n)
@@ -28,13 +28,13 @@ func ring(t testing.TB, n, weight int) *hashring.Ring {
 	return newRing(t, hashring.Options{}, nodes...)
 }
 
-// snapshotOf returns a ring that does not change, or ends the test.
+// snapshotOf returns the snapshot of a new ring, or fails the test.
 func snapshotOf(t *testing.T, o hashring.Options, nodes ...hashring.Node) *hashring.Snapshot {
 	t.Helper()
 	return newRing(t, o, nodes...).Snapshot()
 }
 
-// numbered returns n nodes of ids n0, n1 and so on.
+// numbered returns n nodes with the IDs n0, n1 and so on.
 func numbered(n int) []hashring.Node {
 	nodes := make([]hashring.Node, n)
 	for i := range nodes {
@@ -43,7 +43,7 @@ func numbered(n int) []hashring.Node {
 	return nodes
 }
 
-// distinct reports whether no id is there twice.
+// distinct reports whether ids has no duplicates.
 func distinct(ids []string) bool {
 	seen := make(map[string]bool, len(ids))
 	for _, id := range ids {
@@ -55,8 +55,8 @@ func distinct(ids []string) bool {
 // rounds returns how many of n rounds to run: a tenth, or all with -long.
 func rounds(n int) int { return testenv.Size(max(n/10, 1), n, n) }
 
-// skipShort skips, with -short, a test that takes long and is of a size or of
-// statistics: what a ring answers is held by smaller ones.
+// skipShort skips a slow scale or statistics test under -short. Smaller tests cover
+// correctness.
 func skipShort(t *testing.T) {
 	t.Helper()
 	if testing.Short() {

@@ -6,9 +6,9 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// The answers are those of other implementations of the paper, so that a
-// program may share its shards with programs that use those.
-func TestJumpAgreesWithOthers(t *testing.T) {
+// The expected values come from other implementations of jump hash, so that
+// programs that use them agree on shards.
+func TestJumpMatchesOtherImplementations(t *testing.T) {
 	tests := []struct {
 		hash    uint64
 		n, want int

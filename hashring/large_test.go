@@ -8,9 +8,9 @@ import (
 	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
-// A line has room for slots below 65,535. Rings around that size, and rings
-// that cross it, must answer as their own points do, by every way to ask.
-func TestRingsAroundTheLargestLine(t *testing.T) {
+// The lookup index can represent slots below 65,535. Rings near that size, and
+// rings that cross it, must agree with their points in every lookup method.
+func TestRingsAroundTheIndexLimit(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	skipShort(t)
 	added := testenv.Size(2, 5, 5)
@@ -21,13 +21,13 @@ func TestRingsAroundTheLargestLine(t *testing.T) {
 		}
 		r := newRing(t, hashring.Options{Points: 1, Probes: probes}, nodes...)
 		checkWays(t, r)
-		for i := len(nodes); i < len(nodes)+added; i++ { // across the border, one by one
+		for i := len(nodes); i < len(nodes)+added; i++ { // cross the limit one node at a time
 			if err := r.Add(hashring.Node{ID: "n" + strconv.Itoa(i)}); err != nil {
 				t.Fatal(err)
 			}
 			checkWays(t, r)
 		}
-		for i := range added + 1 { // with slots free, and back
+		for i := range added + 1 { // shrink below it again, leaving free slots
 			r.Remove("n" + strconv.Itoa(len(nodes)+added-1-i))
 			r.Remove("n" + strconv.Itoa(i))
 			checkWays(t, r)
@@ -35,8 +35,8 @@ func TestRingsAroundTheLargestLine(t *testing.T) {
 	}
 }
 
-// checkWays compares the owners that a ring gives by lines, if it has any, with
-// those that it finds by points, which a walk of more than 16 nodes does.
+// checkWays compares the owners from the lookup index, if the ring has one, with
+// those from the points. A walk of more than 16 nodes always uses the points.
 func checkWays(t *testing.T, r *hashring.Ring) {
 	t.Helper()
 	b, err := hashring.NewBounded(r, 1e6)

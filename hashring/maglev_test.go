@@ -12,8 +12,8 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// maglevSlots returns the table of a Maglev, which it reads by the least hash
-// of each slot.
+// maglevSlots reconstructs a Maglev's table by looking up the smallest hash of each
+// slot.
 func maglevSlots(m *hashring.Maglev, size int) []int {
 	slots := make([]int, size)
 	for i := range slots {
@@ -26,8 +26,9 @@ func maglevSlots(m *hashring.Maglev, size int) []int {
 	return slots
 }
 
-// referenceMaglev fills a table as the pseudocode of the paper does, from a
-// permutation of all slots for each node, with the turns of the documentation.
+// referenceMaglev fills a table with the paper's pseudocode, using a full
+// permutation of the slots for each node. Nodes take weighted turns as the
+// documentation of Maglev describes.
 func referenceMaglev(nodes []hashring.Node, size int) []int {
 	m, order, heaviest := uint64(size), placementByID(nodes), 0
 	permutation := make([][]uint64, len(nodes))
@@ -66,7 +67,7 @@ func referenceMaglev(nodes []hashring.Node, size int) []int {
 	}
 }
 
-func TestMaglevAgreesWithTwin(t *testing.T) {
+func TestMaglevMatchesReference(t *testing.T) {
 	tests := []struct {
 		name    string
 		nodes   int
@@ -158,10 +159,10 @@ func TestMaglevBalance(t *testing.T) {
 				total += placementWeight(n)
 			}
 			for i, n := range nodes {
-				// A node's turns are its share rounded, so half a slot off, or a
-				// slot too many if its share is below half. What the others have
-				// too many or too few, it lacks or gains by its weight. The last
-				// round may be cut short: one slot.
+				// A node's number of turns is its rounded share, so it is off by half a
+				// slot, or by one if the share is below a half. It also absorbs the other
+				// nodes' rounding errors in proportion to its weight. An incomplete last
+				// round accounts for one more slot.
 				share := float64(placementWeight(n)) / float64(total)
 				want := share * float64(size)
 				limit := 2 + share*float64(tt.nodes)
@@ -176,16 +177,16 @@ func TestMaglevBalance(t *testing.T) {
 	}
 }
 
-// When a node leaves, its slots must move and few others. The bounds are 1.5
-// times the mean of ten nodes that were measured: see the documentation of
-// Maglev, which states the figures.
+// When a node leaves, its slots and only a few others must move. The bounds are 1.5
+// times the measured mean over ten nodes; the documentation of Maglev states the
+// figures.
 func TestMaglevMovesFewKeysNeedlessly(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	skipShort(t)
 	tests := []struct {
 		nodes    int
 		weights  []int
-		measured float64 // of the slots
+		measured float64 // fraction of the slots
 	}{
 		{10, nil, 0.0024},
 		{100, nil, 0.0057},

@@ -7,9 +7,9 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// Adding, removing or re-weighting a node must move that node's keys and no
-// others: that is the whole promise of consistent hashing, so it is checked
-// exactly, not statistically.
+// Adding, removing or reweighting a node must move only that node's keys. This is
+// the defining guarantee of consistent hashing, so it is checked exactly, not
+// statistically.
 func TestChangeMovesOnlyItsKeys(t *testing.T) {
 	const node = "n3"
 	changes := []struct {
@@ -61,8 +61,8 @@ func TestChangeMovesOnlyItsKeys(t *testing.T) {
 	}
 }
 
-// Two processes that learn of the same nodes in another order must agree on
-// everything.
+// Two processes that learn of the same nodes in different orders must build
+// identical rings.
 func TestOrderOfChangesDoesNotMatter(t *testing.T) {
 	a, b := new(hashring.Ring), new(hashring.Ring)
 	for i := range 60 {
@@ -72,7 +72,7 @@ func TestOrderOfChangesDoesNotMatter(t *testing.T) {
 			}
 		}
 	}
-	for i := 60; i < 80; i++ { // b takes a detour
+	for i := 60; i < 80; i++ { // b also adds and removes extra nodes
 		if err := b.Set(hashring.Node{ID: "n" + strconv.Itoa(i)}); err != nil {
 			t.Fatal(err)
 		}

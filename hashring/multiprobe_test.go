@@ -8,8 +8,8 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// A referenceMultiProbe is the documentation of MultiProbe, word for word: it looks
-// at every pair of a probe and a point.
+// A referenceMultiProbe implements the documentation of MultiProbe by brute force,
+// examining every pair of a probe and a point.
 type referenceMultiProbe struct {
 	nodes  []hashring.Node
 	probes uint64
@@ -41,7 +41,7 @@ func (m *referenceMultiProbe) locate(hash uint64) int {
 	return best
 }
 
-func TestMultiProbeAgreesWithTwin(t *testing.T) {
+func TestMultiProbeMatchesReference(t *testing.T) {
 	tests := []struct {
 		name    string
 		nodes   int
@@ -83,8 +83,8 @@ func TestMultiProbeAgreesWithTwin(t *testing.T) {
 	}
 }
 
-// The paper promises a peak of 1.05 times the mean for 21 probes; 1.12 adds 5
-// standard deviations of the noise of 5000 keys a node, which are 1.4 % each.
+// The paper reports a peak of 1.05 times the mean for 21 probes. The bound of 1.12
+// adds 5 standard deviations of sampling error, each 1.4% at 5000 keys per node.
 func TestMultiProbePeak(t *testing.T) {
 	skipShort(t)
 	for _, weights := range [][]int{nil, {10}} {
@@ -107,9 +107,9 @@ func TestMultiProbePeak(t *testing.T) {
 	}
 }
 
-// With many points a node the loads follow the weights. A point's load differs
-// from the mean by 0.16 in the root mean square (measured), so that of a node of
-// w points by 0.16/sqrt(w); the bound is 5 times that and of the noise of keys.
+// With many points per node, the loads follow the weights. A point's load has a
+// measured relative standard deviation of 0.16, so that of a node with w points is
+// 0.16/sqrt(w). The bound is 5 standard deviations, including the sampling error.
 func TestMultiProbeFollowsWeights(t *testing.T) {
 	const n, keys = 20, 200_000
 	weight := func(i int) int { return []int{50, 100, 200, 400}[i%4] }

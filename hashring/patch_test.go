@@ -12,9 +12,9 @@ import (
 	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
-// Snapshots share pages and lines with those before and after them, and with
-// those of clones. Every one must go on to answer as a ring that was built of
-// its nodes and shares nothing.
+// Snapshots share pages and lines with earlier and later snapshots, and with those
+// of clones. Each must keep matching a ring that is built from scratch with its
+// nodes.
 func TestHeldSnapshotsKeepTheirOwners(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	tests := []struct {
@@ -60,8 +60,8 @@ func weighted(n int) []hashring.Node {
 	return nodes
 }
 
-// changeOne adds, removes or reweights one of about n nodes, so few points that
-// the update patches the table.
+// changeOne adds, removes or reweights one of about n nodes. The change is small
+// enough that the update patches the table instead of rebuilding it.
 func changeOne(t *testing.T, r *hashring.Ring, n int, rnd *rand.Rand) {
 	t.Helper()
 	id := fmt.Sprintf("w%d", rnd.IntN(n+n/4))
@@ -73,7 +73,7 @@ func changeOne(t *testing.T, r *hashring.Ring, n int, rnd *rand.Rand) {
 	}
 }
 
-// checkEqualReads compares what two snapshots of equal nodes answer.
+// checkEqualReads compares the lookups of two snapshots with the same nodes.
 func checkEqualReads(t *testing.T, name string, got, want *hashring.Snapshot, rnd *rand.Rand) {
 	t.Helper()
 	for range rounds(2000) {
@@ -96,9 +96,9 @@ func checkEqualReads(t *testing.T, name string, got, want *hashring.Snapshot, rn
 	}
 }
 
-// Readers beside updates that patch, for the race detector: what a snapshot
-// shares is never written again.
-func TestReadersBesidePatches(t *testing.T) {
+// Readers run concurrently with patching updates, so that the race detector can
+// verify that shared memory is never written.
+func TestReadsDuringPatches(t *testing.T) {
 	r := newRing(t, hashring.Options{}, weighted(200)...)
 	stop := make(chan struct{})
 	var wg sync.WaitGroup
@@ -115,7 +115,7 @@ func TestReadersBesidePatches(t *testing.T) {
 				}
 				s, h := r.Snapshot(), rnd.Uint64()
 				owner, ok := s.OwnerHash(h)
-				owners := s.AppendOwnersHash(nil, h, 20) // by points alone
+				owners := s.AppendOwnersHash(nil, h, 20) // bypasses the lookup index
 				if !ok || owners[0] != owner || s.AppendOwnersHash(nil, h, 3)[2] != owners[2] {
 					t.Errorf("hash %016x belongs to %q by lines and to %q by points", h, owner, owners[0])
 					return
@@ -131,8 +131,8 @@ func TestReadersBesidePatches(t *testing.T) {
 	wg.Wait()
 }
 
-// Of the lines no more than one in twelve may be stale, or lookups get slow for
-// good; what is not stale must be as in a new table.
+// At most one line in twelve may be stale, or lookups would stay slow. All other
+// lines must match those of a new table.
 func TestFewLinesAreStale(t *testing.T) {
 	nodes := max(rounds(300), 100)
 	for _, opts := range []hashring.Options{{}, {Points: 1}, {Probes: 2, Points: 20}} {
@@ -152,7 +152,8 @@ func TestFewLinesAreStale(t *testing.T) {
 	}
 }
 
-// A batch that is better laid out anew must end as the same changes one by one.
+// A batch that is large enough to rebuild the table must give the same ring as its
+// changes applied one by one.
 func TestLargeBatches(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(5, 0))
 	for range max(rounds(40), 15) {
@@ -186,8 +187,8 @@ func TestLargeBatches(t *testing.T) {
 	}
 }
 
-// All points in one bucket of eight: the walk back from the first goes around
-// the circle.
+// If all points are in one of eight buckets, walking backward from the first wraps
+// around the circle.
 func TestOneBucketHasAllPoints(t *testing.T) {
 	var nodes []hashring.Node
 	for i := 0; len(nodes) < 6; i++ {

@@ -12,8 +12,8 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// placementNodes returns n nodes whose ids are not in order. Weights are 0, or
-// repeat those given.
+// placementNodes returns n nodes with unsorted IDs. The weights cycle through those
+// given, or are 0.
 func placementNodes(n int, weights ...int) []hashring.Node {
 	nodes := make([]hashring.Node, n)
 	for i := range nodes {
@@ -25,7 +25,7 @@ func placementNodes(n int, weights ...int) []hashring.Node {
 	return nodes
 }
 
-// placementWeight returns the weight that a node counts with.
+// placementWeight returns a node's effective weight.
 func placementWeight(n hashring.Node) int { return max(n.Weight, 1) }
 
 // placementByID returns the indexes of nodes in the order of their ids.
@@ -44,7 +44,7 @@ type namedPlacement struct {
 	make func(nodes []hashring.Node) (hashring.Placement, error)
 }
 
-// namedPlacements are those that know nodes by id.
+// namedPlacements returns the placements that identify nodes by ID.
 func namedPlacements() []namedPlacement {
 	return []namedPlacement{
 		{"rendezvous", func(nodes []hashring.Node) (hashring.Placement, error) { return hashring.NewRendezvous(nodes) }},
@@ -53,7 +53,7 @@ func namedPlacements() []namedPlacement {
 	}
 }
 
-// allPlacements makes one of each on n nodes, with and without weights.
+// allPlacements builds every placement on n nodes, with and without weights.
 func allPlacements(t testing.TB, n int) map[string]hashring.Placement {
 	t.Helper()
 	all := make(map[string]hashring.Placement)
@@ -198,8 +198,8 @@ func TestPlacementRefusesBadParameters(t *testing.T) {
 	}
 }
 
-// checkPlacementError returns a check of what a constructor returned: an error
-// that says which algorithm refused and what is wrong.
+// checkPlacementError returns a function that checks a constructor's result: the
+// error must name the algorithm and the fault.
 func checkPlacementError(t *testing.T, want error, parts ...string) func(hashring.Placement, error) {
 	return func(_ hashring.Placement, err error) {
 		t.Helper()
@@ -217,7 +217,8 @@ func checkPlacementError(t *testing.T, want error, parts ...string) func(hashrin
 	}
 }
 
-// The list may come from a map or from a directory: its order must not matter.
+// The list of nodes may come from a map or from service discovery, so its order
+// must not matter.
 func TestPlacementIgnoresOrderOfNodes(t *testing.T) {
 	for _, p := range namedPlacements() {
 		for _, weights := range [][]int{nil, {3, 1, 4, 1, 5, 9}} {
@@ -270,8 +271,9 @@ func TestPlacementKeepsNoReferenceToNodes(t *testing.T) {
 	}
 }
 
-// Weight 0 means 1, and equal weights mean what no weights mean, or a list of
-// nodes of weight 2 would lose keys when one more comes with weight 1.
+// Weight 0 means 1, and any equal weights give the same placement as no weights.
+// Otherwise, adding a node of weight 1 to nodes of weight 2 would move keys between
+// them.
 func TestPlacementWeightZeroIsOne(t *testing.T) {
 	for _, p := range namedPlacements() {
 		want, err := p.make(placementNodes(20))
@@ -279,7 +281,7 @@ func TestPlacementWeightZeroIsOne(t *testing.T) {
 			t.Fatal(err)
 		}
 		weights := []int{1}
-		if p.name != "multiprobe" { // it has more points then
+		if p.name != "multiprobe" { // a higher weight gives it more points
 			weights = append(weights, 7, hashring.MaxWeight)
 		}
 		for _, w := range weights {
@@ -307,8 +309,8 @@ func TestPlacementMovesNoKeyNeedlessly(t *testing.T) {
 		others[i].Weight = 4
 	}
 	mixed := placementNodes(30, 1, 2, 3, 40)
-	// Each step changes the weight of one node; 0 stands for its absence. The
-	// weight of 4 makes weights even, which a rendezvous treats apart.
+	// Each step changes the weight of one node; 0 means that it is absent. Weight 4
+	// makes all weights equal, which is a special case for Rendezvous.
 	steps := []int{0, 4, 5, 4, 1, 30, 0, 1, hashring.MaxWeight, 3, 0}
 	for _, p := range namedPlacements() {
 		if p.name == "maglev" {
@@ -358,8 +360,8 @@ func TestPlacementMovesNoKeyNeedlessly(t *testing.T) {
 func TestPlacementBalance(t *testing.T) {
 	skipShort(t)
 	const nodes, keys = 50, 200_000
-	// Each count is binomial: 5 standard deviations are exceeded once in
-	// 1.7 million counts, so never among these fixed keys but by a bias.
+	// Each count is binomial, and exceeds 5 standard deviations once in 1.7 million.
+	// With these fixed keys, a failure therefore indicates a bias.
 	tests := map[string]float64{"jump": 5, "anchor": 5, "rendezvous": 5, "rendezvous-weighted": 5}
 	all := allPlacements(t, nodes)
 	for name, sigmas := range tests {
@@ -404,7 +406,7 @@ func TestPlacementLocateAllocatesNothing(t *testing.T) {
 	}
 }
 
-// It means something under the race detector only.
+// This test is meaningful only under the race detector.
 func TestPlacementConcurrentReaders(t *testing.T) {
 	for name, p := range allPlacements(t, 100) {
 		var readers sync.WaitGroup

@@ -17,18 +17,17 @@ func unmix(x uint64) uint64 {
 	return x ^ x>>30 ^ x>>60
 }
 
-// inverse returns the number that makes 1 when multiplied by an odd number.
+// inverse returns the multiplicative inverse of an odd number modulo 2^64.
 func inverse(odd uint64) uint64 {
-	x := odd // right in three bits, and in twice as many after each step
+	x := odd // correct in three bits; each step doubles that
 	for range 5 {
 		x *= 2 - odd*x
 	}
 	return x
 }
 
-// A point just at a probe is the nearest, and of two probes that are equally near
-// to a point the first decides. Chance brings neither about, so hashes are computed
-// that do.
+// A point exactly at a probe is the nearest, and the first of two equally near
+// probes wins. Neither happens by chance, so the test constructs such hashes.
 func TestMultiProbeDecidesTies(t *testing.T) {
 	nodes := placementNodes(20)
 	m, err := hashring.NewMultiProbe(nodes, 2)
@@ -56,8 +55,7 @@ func TestMultiProbeDecidesTies(t *testing.T) {
 	}
 }
 
-// Two ids, found by search, of which one point is the same: it belongs to the
-// lesser id.
+// These two IDs, found by search, share a point. It must belong to the lesser ID.
 func TestMultiProbeSharedPoint(t *testing.T) {
 	const greater, lesser, apart = "n2698138", "n16002343", 44_701
 	point := splitMix(xxh3.HashString(greater), 0)
@@ -73,8 +71,8 @@ func TestMultiProbeSharedPoint(t *testing.T) {
 	}
 }
 
-// Two ids, found by search, that draw the same for hash 1, and a third that draws
-// more: with even weights and with others the lesser id wins.
+// These two IDs, found by search, tie for hash 1, and the third has a worse score.
+// The lesser ID must win, with equal and with unequal weights.
 func TestRendezvousTiesGoToTheLesserID(t *testing.T) {
 	for _, weight := range []int{1, 2} {
 		nodes := []hashring.Node{{ID: "n915896", Weight: weight}, {ID: "other"}, {ID: "n2921440", Weight: weight}}
@@ -88,8 +86,8 @@ func TestRendezvousTiesGoToTheLesserID(t *testing.T) {
 	}
 }
 
-// A MultiProbe takes up to 34 bytes a point, and about as much to build it. The
-// rest is for what the runtime may do meanwhile.
+// A MultiProbe takes up to 34 bytes per point, and about as much again while it is
+// built. The rest of the limit allows for allocations by the runtime.
 func TestMultiProbeIsSmall(t *testing.T) {
 	const points = 1000
 	got := testenv.Allocated(func() {
@@ -102,8 +100,8 @@ func TestMultiProbeIsSmall(t *testing.T) {
 	}
 }
 
-// A lookup passes over the nodes above a bound that follows from the score of the
-// first. Scores about 1 are where the bound no longer fits 64 bits.
+// A lookup skips the nodes whose draw exceeds a bound derived from the first score.
+// For scores near 1, that bound no longer fits in 64 bits.
 func TestRendezvousScoresAboutOne(t *testing.T) {
 	nodes := []hashring.Node{{ID: "heavy", Weight: 2}, {ID: "light", Weight: 1}}
 	r, err := hashring.NewRendezvous(nodes)

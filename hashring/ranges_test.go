@@ -10,8 +10,8 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// A circle on which all but coarseBits of a position are cleared has so few
-// positions that a test can ask for the owner of every one.
+// A coarse circle keeps only the top coarseBits of each position, so that a test
+// can enumerate all positions.
 const (
 	coarseBits  = 8
 	coarse      = 1 << coarseBits
@@ -33,8 +33,8 @@ func coarseOwners(s *hashring.Snapshot) []string {
 	return owners
 }
 
-// someNodes draws nodes of weights 1 to 3, each of n ids with a chance of one
-// half, so that two draws share some.
+// someNodes includes each of n IDs with probability 1/2, so that two results
+// overlap. The weights are from 1 to 3.
 func someNodes(rng *rand.Rand, n int) []hashring.Node {
 	var nodes []hashring.Node
 	for i := range n {
@@ -45,8 +45,8 @@ func someNodes(rng *rand.Rand, n int) []hashring.Node {
 	return nodes
 }
 
-// eachCoarseRing calls f for many rings of either layout, from those without a
-// node to those with more points than positions.
+// eachCoarseRing calls f for many rings of both layouts, from empty ones to those
+// with more points than positions.
 func eachCoarseRing(t *testing.T, f func(*hashring.Snapshot)) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 600 {
@@ -55,8 +55,8 @@ func eachCoarseRing(t *testing.T, f func(*hashring.Snapshot)) {
 	}
 }
 
-// Ownership says that it is exact, so it must count just the positions that
-// OwnerHash gives each node.
+// Ownership is exact, so it must count exactly the positions that OwnerHash assigns
+// to each node.
 func TestOwnershipCountsPositions(t *testing.T) {
 	empty, nothing := 0, 0
 	eachCoarseRing(t, func(s *hashring.Snapshot) {
@@ -94,8 +94,8 @@ func TestOwnershipCountsPositions(t *testing.T) {
 	}
 }
 
-// Ranges must hold the positions that OwnerHash gives the node and no others,
-// in as few ranges as there can be, clockwise.
+// Ranges must cover exactly the positions that OwnerHash assigns to the node, in
+// clockwise order and with as few ranges as possible.
 func TestRangesHoldOwnedPositions(t *testing.T) {
 	wraps, whole := 0, 0
 	eachCoarseRing(t, func(s *hashring.Snapshot) {
@@ -148,8 +148,8 @@ func TestRangesHoldOwnedPositions(t *testing.T) {
 	}
 }
 
-// On a circle of all positions, which none can enumerate, the ranges must agree
-// with Owner on keys.
+// The full circle is too large to enumerate, so check that the ranges agree with
+// Owner on sample keys.
 func TestRangesHoldKeys(t *testing.T) {
 	for _, o := range []hashring.Options{{}, {Layout: hashring.Clusterluck, Points: 8}} {
 		var nodes []hashring.Node
@@ -244,12 +244,12 @@ func TestRangesErrors(t *testing.T) {
 	}
 }
 
-// probeCircle is a circle so small that a test can go through all the places
-// where the probes of a key may be, and hold a rule against all of them.
+// A probeCircle is small enough that a test can enumerate every combination of
+// probe positions.
 type probeCircle struct {
 	size  int
-	next  []int    // by position: distance to the point that a probe there finds
-	owner []string // by position: its node
+	next  []int    // by position: the distance to the next point
+	owner []string // by position: the node of that point
 }
 
 const (
@@ -271,7 +271,7 @@ func newProbeCircle(s *hashring.Snapshot) probeCircle {
 	return c
 }
 
-// winner returns the owner of a key whose probes are at these places.
+// winner returns the owner of a key with the given probe positions.
 func (c probeCircle) winner(probes []int) string {
 	if len(probes) == 0 {
 		return ""
@@ -285,7 +285,7 @@ func (c probeCircle) winner(probes []int) string {
 	return c.owner[best]
 }
 
-// each calls f with all the places where n probes may be.
+// each calls f with every combination of n probe positions.
 func (c probeCircle) each(n int, f func(probes []int)) {
 	probes := make([]int, n)
 	for {
@@ -303,9 +303,8 @@ func (c probeCircle) each(n int, f func(probes []int)) {
 	}
 }
 
-// With probes, Ownership is computed from the lengths of gaps. It must be what
-// comes of going through all places where the probes may be; the tolerance is
-// for rounding alone.
+// With several probes, Ownership is computed from gap lengths. It must match an
+// enumeration of all probe positions. The tolerance covers only rounding.
 func TestOwnershipWithProbes(t *testing.T) {
 	const tolerance = 1e-12
 	rng := rand.New(rand.NewPCG(3, 4))
@@ -329,10 +328,10 @@ func TestOwnershipWithProbes(t *testing.T) {
 	}
 }
 
-// Ownership must foretell where keys go. The tolerance is five standard
-// deviations of a binomial count: of 120 shares, one in 14,000 runs with other
-// keys would have one beyond.
-func TestOwnershipForetellsKeys(t *testing.T) {
+// Ownership must predict the distribution of keys. The tolerance is five standard
+// deviations of a binomial count, so with 120 shares, one key set in 14,000 would
+// fail by chance.
+func TestOwnershipPredictsKeys(t *testing.T) {
 	const keys = 200_000
 	for _, probes := range []int{1, 2, 3} {
 		var nodes []hashring.Node
@@ -353,6 +352,6 @@ func TestOwnershipForetellsKeys(t *testing.T) {
 	}
 }
 
-// binomialLimit returns five standard deviations of the number of n events that
-// happen with probability p each.
+// binomialLimit returns five standard deviations of a binomial distribution with n
+// trials of probability p.
 func binomialLimit(n, p float64) float64 { return 5 * math.Sqrt(n*p*(1-p)) }

@@ -15,8 +15,8 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// A referenceRing is a ring as docs/internals/ring-format.md defines it and nothing more: every
-// question is a scan of every point.
+// A referenceRing is a brute-force implementation of docs/internals/ring-format.md.
+// Every query scans all points.
 type referenceRing struct {
 	opts     hashring.Options
 	truncate uint8
@@ -27,7 +27,7 @@ type referenceRing struct {
 
 type referencePoint struct {
 	at   uint64 // 44 bits, truncated
-	text string // clusterluck
+	text string // the label, in the Clusterluck layout
 	id   string
 }
 
@@ -47,7 +47,7 @@ func referenceText(s string) (text string, h uint64) {
 	return text, h << 4
 }
 
-// lay computes all points anew.
+// lay recomputes all points.
 func (w *referenceRing) lay() {
 	w.points = nil
 	for id, n := range w.nodes {
@@ -127,9 +127,10 @@ func (w *referenceRing) before(key string) int {
 	return len(w.points) - 1
 }
 
-// distinct returns the first n distinct nodes from a point on, except one.
+// distinct returns the first n distinct nodes starting at point from, skipping the
+// node except.
 func (w *referenceRing) distinct(from, step, n int, except string) []string {
-	var ids []string // none is null in the golden file
+	var ids []string // an empty result is null in the golden file
 	for i := 0; i < len(w.points) && len(ids) < n; i++ {
 		id := w.points[((from+i*step)%len(w.points)+len(w.points))%len(w.points)].id
 		if id != except && !slices.Contains(ids, id) {
@@ -139,7 +140,7 @@ func (w *referenceRing) distinct(from, step, n int, except string) []string {
 	return ids
 }
 
-// firstOf returns the index of a point that stands where the node's first does.
+// firstOf returns the index of a node's point at the position of its first point.
 func (w *referenceRing) firstOf(id string) int {
 	text, _ := referenceText(id + "_1")
 	at := w.position(splitMix(xxh3.HashString(id), 0))
@@ -166,7 +167,7 @@ func (w *referenceRing) check(t *testing.T, r *hashring.Ring, key string) {
 		t.Fatalf("%s: Owner(%q) = %q, %v, want %q", w, key, got, ok, want)
 	}
 	if start%8 > 0 {
-		return // the rest costs much more
+		return // the remaining checks are much slower
 	}
 	for _, n := range []int{1, 3, 20} {
 		if got, want := r.AppendOwners(nil, key, n), w.distinct(start, 1, n, ""); !slices.Equal(got, want) {
@@ -181,8 +182,8 @@ func (w *referenceRing) check(t *testing.T, r *hashring.Ring, key string) {
 	}
 }
 
-// checkHash compares owners at and beside a position, where the rules for ties
-// and boundaries show. OwnerHash has no texts, so it is for V1.
+// checkHash compares the owners at and next to a position, which exercises ties and
+// boundaries. It applies only to V1, because OwnerHash cannot compare labels.
 func (w *referenceRing) checkHash(t *testing.T, r *hashring.Ring, at uint64) {
 	t.Helper()
 	if w.opts.Layout != hashring.V1 || len(w.points) == 0 {
@@ -199,7 +200,7 @@ func (w *referenceRing) checkHash(t *testing.T, r *hashring.Ring, at uint64) {
 	}
 }
 
-// checkAll compares what does not depend on a key.
+// checkAll compares the properties that do not depend on a key.
 func (w *referenceRing) checkAll(t *testing.T, r *hashring.Ring) {
 	t.Helper()
 	if r.Len() != len(w.nodes) || r.Points() != len(w.points) {
@@ -239,9 +240,9 @@ func (w *referenceRing) String() string {
 	return fmt.Sprintf("%v ring, %d probes, %d nodes, %d points, %d bits cut", w.opts.Layout, w.opts.Probes, len(w.nodes), len(w.points), w.truncate)
 }
 
-// TestRingAgreesWithScan changes rings at random and compares every answer with
-// a scan. Positions cut to 8 bits make ties and exact hits common; rings of
-// thousands of points are patched, small ones built anew.
+// TestRingAgreesWithScan changes rings at random, and compares every result with
+// the reference. Truncating positions to 8 bits makes ties and exact hits common.
+// Rings of thousands of points are patched, and small ones are rebuilt.
 func TestRingAgreesWithScan(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	pairs := 0
@@ -314,9 +315,9 @@ func changeBoth(t *testing.T, rng *rand.Rand, r *hashring.Ring, w *referenceRing
 	w.lay()
 }
 
-// Under clusterluck several points of a node may share the bits that a table
-// keeps, with another node's between them. Taking one of them off must leave
-// the others in the order of their whole positions.
+// In the Clusterluck layout, several points of a node may share a truncated
+// position, with another node's points between them. Removing one must leave the
+// others in the order of their full positions.
 func TestTiesKeepTheirOrderWhenWeightsFall(t *testing.T) {
 	opts := hashring.Options{Points: 1, Probes: 1, Layout: hashring.Clusterluck}
 	for seed := range int64(rounds(20)) {

@@ -10,8 +10,8 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// referenceRendezvous is the documentation of Rendezvous, word for word and without
-// a thought of speed.
+// referenceRendezvous implements the documentation of Rendezvous literally, without
+// optimizations.
 func referenceRendezvous(nodes []hashring.Node, hash uint64) int {
 	best := -1
 	var bestScore *big.Rat
@@ -45,7 +45,7 @@ func referenceRendezvousLog(x uint64) *big.Int {
 	return log
 }
 
-func TestRendezvousAgreesWithTwin(t *testing.T) {
+func TestRendezvousMatchesReference(t *testing.T) {
 	tests := []struct {
 		name    string
 		nodes   int
@@ -79,12 +79,12 @@ func TestRendezvousAgreesWithTwin(t *testing.T) {
 	}
 }
 
-// A lookup estimates scores and compares them exactly only where estimates are
-// close. Keys whose two best scores are within 1 part in 1000 must be right too,
-// and those, found by search, whose estimates are in the wrong order.
+// A lookup estimates scores, and compares them exactly only if the estimates are
+// close. The test covers keys whose two best scores are within 0.1%, and keys,
+// found by search, whose estimates are in the wrong order.
 func TestRendezvousDecidesCloseScores(t *testing.T) {
 	tests := []struct {
-		nodes   int // few and many nodes are searched apart
+		nodes   int // small and large clusters use different code paths
 		weights []int
 		wrong   []uint64
 	}{
@@ -127,9 +127,9 @@ func TestRendezvousDecidesCloseScores(t *testing.T) {
 	}
 }
 
-// The rule must be the weighted rendezvous of the literature: the greatest
-// -w/ln(u) wins. Scores of two nodes agree to within an error of floating point
-// once in some 10^12 keys, so never here.
+// The result must match standard weighted rendezvous hashing, where the greatest
+// -w/ln(u) wins. Two scores are within floating-point error for about one key in
+// 10^12, so not in this test.
 func TestRendezvousIsGreatestWeightOverLog(t *testing.T) {
 	nodes := placementNodes(12, 1, 2, 50)
 	r, err := hashring.NewRendezvous(nodes)
@@ -151,10 +151,10 @@ func TestRendezvousIsGreatestWeightOverLog(t *testing.T) {
 	}
 }
 
-// Among many nodes the least draws are tiny, and a node is passed over by a bound
-// that is then hardly below its score. The keys are some for which a bound that is
-// a little too low passes over the winner.
-func TestRendezvousPassesOverNoWinner(t *testing.T) {
+// With many nodes, the smallest draws are tiny, and the bound for skipping a node
+// is very close to its score. For these keys, a slightly low bound would skip the
+// winner.
+func TestRendezvousNeverSkipsTheWinner(t *testing.T) {
 	nodes := placementNodes(1000, 3, 5, 7)
 	r, err := hashring.NewRendezvous(nodes)
 	if err != nil {
@@ -167,7 +167,7 @@ func TestRendezvousPassesOverNoWinner(t *testing.T) {
 	}
 }
 
-// A node of weight 65536 beside one of weight 1 must leave that one its share.
+// A node of weight 1 must still get its share next to a node of weight 65536.
 func TestRendezvousExtremeWeights(t *testing.T) {
 	skipShort(t)
 	const keys, light = 2_000_000, 1.0 / (1 + hashring.MaxWeight)
@@ -188,8 +188,8 @@ func TestRendezvousExtremeWeights(t *testing.T) {
 	}
 }
 
-// Nodes that all weigh the same need no weights: 12 bytes a node, not 24.
-func TestRendezvousOfEvenWeightsIsSmall(t *testing.T) {
+// Equal weights are not stored, so a node takes 12 bytes instead of 24.
+func TestRendezvousWithEqualWeightsIsSmall(t *testing.T) {
 	size := func(nodes []hashring.Node) uint64 {
 		return testenv.Allocated(func() {
 			if _, err := hashring.NewRendezvous(nodes); err != nil {

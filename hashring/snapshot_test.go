@@ -9,9 +9,9 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// A snapshot can be kept, compared, written down and gone back to as a ring
-// can, and a zero one is the zero ring.
-func TestSnapshotIsAsGoodAsItsRing(t *testing.T) {
+// A snapshot can be compared, encoded and converted back to a ring. The zero
+// Snapshot equals the zero Ring.
+func TestSnapshotMatchesItsRing(t *testing.T) {
 	for name, s := range map[string]*hashring.Snapshot{
 		"zero":  {},
 		"empty": new(hashring.Ring).Snapshot(),
@@ -41,9 +41,9 @@ func TestSnapshotIsAsGoodAsItsRing(t *testing.T) {
 	}
 }
 
-// Readers that compare snapshots to see whether something changed must not be
-// told so when nothing did.
-func TestNoChangeNoSnapshot(t *testing.T) {
+// Readers detect changes by comparing snapshot pointers, so an update without a net
+// change must keep the snapshot.
+func TestNoOpUpdateKeepsSnapshot(t *testing.T) {
 	r := newRing(t, hashring.Options{}, hashring.Node{ID: "a", Weight: 2, Zone: "z"}, hashring.Node{ID: "b"})
 	before := r.Snapshot()
 	err := r.Update(func(tx *hashring.Tx) error {
@@ -71,15 +71,15 @@ func TestNoChangeNoSnapshot(t *testing.T) {
 	}
 }
 
-// However a ring grows and shrinks, its buckets must follow, so that neither
-// memory nor the length of a bucket's points runs away.
+// The number of buckets must follow the ring's size as it grows and shrinks, to
+// bound both the memory and the points per bucket.
 func TestTableFollowsSize(t *testing.T) {
 	var r hashring.Ring
 	most := max(rounds(300), 100)
 	check := func() {
 		t.Helper()
 		fresh := newRing(t, r.Options(), slices.Collect(r.Nodes())...)
-		// A quarter above a new ring of these nodes, and a page.
+		// Allow 25% and one page of difference from a new ring with these nodes.
 		if got, want := r.MemoryBytes(), fresh.MemoryBytes(); got > want+want/4+1024 || got < want-want/4-1024 {
 			t.Fatalf("with %d nodes the ring takes %d bytes, a new one %d", r.Len(), got, want)
 		}

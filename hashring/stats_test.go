@@ -11,18 +11,18 @@ import (
 	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
-// The claims below are about fixed ids and keys, so that each test passes always
-// or never. Its tolerance says how often other ids of the same kind would fail.
+// These tests use fixed IDs and keys, so they are deterministic. Each tolerance
+// determines how often other IDs of the same kind would fail.
 
-// A node with p of a circle's N random points owns a share that is distributed
-// as Beta(p, N-p): of n such nodes the squared standard deviation is
-// (n-1)/(pn+1) of the squared mean, about 1/p. Of k probes the point behind a
-// gap of y mean gaps wins k/(k-1) (1 - exp(-(k-1)y)) keys for each that it
-// would have, of which the variance is 1/(2k-1), so the square is that much
-// smaller: two probes are worth three times the points. Over several rings, it
-// is known within sqrt((2/(n-1) + 6/(pn)) / rings), where 6/p is the excess
-// kurtosis of a share; the limit is four times that, once in 16,000.
-func TestBalanceIsThatOfRandomPoints(t *testing.T) {
+// A node with p of N random points owns a share distributed as Beta(p, N-p). For n
+// such nodes, the squared coefficient of variation is (n-1)/(pn+1), or about 1/p.
+// With k probes, a point after a gap of y mean gaps wins k/(k-1) (1 - exp(-(k-1)y))
+// times the mean number of keys. That has a variance of 1/(2k-1), which scales the
+// squared coefficient: two probes are worth three times the points. Over several
+// rings, the estimate has a relative standard error of sqrt((2/(n-1) + 6/(pn)) /
+// rings), where 6/p is the excess kurtosis of a share. The limit is four standard
+// errors, which chance exceeds once in 16,000.
+func TestBalanceMatchesRandomPoints(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	skipShort(t)
 	type shape struct{ points, probes int }
@@ -55,9 +55,9 @@ func TestBalanceIsThatOfRandomPoints(t *testing.T) {
 	}
 }
 
-// largestShare returns what none of n nodes of p points exceeds, but once in
-// 10,000. A share is no wider than Gamma(p)/p, of which Chernoff's bound is
-// P(x > m) <= exp(-p(m - 1 - ln m)).
+// largestShare returns a bound that the largest share of n nodes with p points
+// exceeds once in 10,000. A share varies no more than Gamma(p)/p, whose Chernoff
+// bound is P(x > m) <= exp(-p(m - 1 - ln m)).
 func largestShare(p, n int) float64 {
 	chance := math.Log(1e4 * float64(n))
 	lo, hi := 1.0, 10.0
@@ -79,11 +79,11 @@ func namedNodes(prefix string, n int) []hashring.Node {
 	return nodes
 }
 
-// Two probes keep the busiest of 1000 nodes within 1.17 of the mean, by the
-// share of the key space, which is what the ring decides. Over 2^21 keys, 2097
-// a node, counting adds a deviation of 1/sqrt(2097) = 2.2 % to the 4.6 % that the
-// shares have, and so a tenth to the distance of the largest from the mean.
-func TestTwoProbesKeepTheBusiestNodeNear(t *testing.T) {
+// With two probes, the busiest of 1000 nodes owns at most 1.17 times the mean share
+// of the key space. Counting 2^21 keys, 2097 per node, adds a deviation of
+// 1/sqrt(2097) = 2.2% to the shares' own 4.6%. That raises the peak's distance from
+// the mean by a tenth.
+func TestTwoProbesLimitPeakLoad(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	skipShort(t)
 	const nodes, limit, keys = 1000, 1.17, 1 << 21
@@ -115,11 +115,12 @@ func TestTwoProbesKeepTheBusiestNodeNear(t *testing.T) {
 	}
 }
 
-// Ids and keys in the field are sequences: numbered hosts, addresses. Their
-// places must be as uniform as those of random ids, high bits and low, and so
-// must the distances between the places of one id and the next, or neighbors
-// would stay neighbors. The statistic is chi-squared with 255 degrees of freedom:
-// mean 255, deviation sqrt(2 x 255). The limit is five deviations either way.
+// Real IDs and keys are often sequential, such as numbered hosts and addresses.
+// Their positions must be as uniform as those of random IDs, in both the high and
+// the low bits. So must the distances between the positions of consecutive IDs, or
+// they would cluster. The statistic is chi-squared with 255 degrees of freedom,
+// with mean 255 and standard deviation sqrt(2 x 255). The limit is five deviations
+// in either direction.
 func TestPositionsAreUniform(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	skipShort(t)
@@ -157,7 +158,7 @@ func TestPositionsAreUniform(t *testing.T) {
 		for p := range snapshotOf(t, hashring.Options{Points: 1 << 15}, hashring.Node{ID: "n"}).All() {
 			points = append(points, p.Position)
 		}
-		// Their order is that of the circle, so the distances are not uniform.
+		// The points are sorted by position, so their distances are not uniform.
 		checkCells(t, "high bits", points, hashring.PositionBits-8)
 		checkCells(t, "low bits", points, 0)
 	})
@@ -174,7 +175,8 @@ func checkUniform(t *testing.T, what string, positions []uint64) {
 	checkCells(t, what+", distance to the next", steps, hashring.PositionBits-8)
 }
 
-// checkCells sorts positions into 256 cells by the eight bits from shift on.
+// checkCells runs a chi-squared test for uniformity on the eight bits of each
+// position that start at shift.
 func checkCells(t *testing.T, what string, positions []uint64, shift int) {
 	t.Helper()
 	const cells = 256
@@ -191,9 +193,9 @@ func checkCells(t *testing.T, what string, positions []uint64, shift int) {
 	}
 }
 
-// A node of weight w must own w times the keys of one of weight 1. The share of
-// a of N points is distributed as Beta(a, N-a); the limit is five standard
-// deviations, for the nodes of one weight together and for each.
+// A node of weight w must own w times as many keys as a node of weight 1. The share
+// of a points out of N is distributed as Beta(a, N-a). The limit is five standard
+// deviations, for each node and for all nodes of one weight together.
 func TestSharesAreProportionalToWeights(t *testing.T) {
 	weights := []int{1, 2, 5, 30}
 	const each = 50

@@ -207,7 +207,8 @@ func TestTiesCountsSharedPositions(t *testing.T) {
 	}
 }
 
-// Where the original leaves the winner of a tie unspecified, no golden file can pin it.
+// Where the real program leaves the winner of a tie unspecified, no golden file can
+// pin it.
 func TestEarlierNodeWinsUnspecifiedTies(t *testing.T) {
 	for _, ids := range [][]string{{"a", "unix:a"}, {"unix:a", "a"}} {
 		if id, _ := mustTable(t, compat.Options{Scheme: compat.Nginx}, hashring.NodesOf(ids...)...).Owner("key"); id != ids[0] {
@@ -230,8 +231,8 @@ func countMoves(a, b compat.Picker, counts func(from, to string) bool) float64 {
 	return float64(n) / keys
 }
 
-// The originals move about 2% and 6% of the keys here. The bounds leave room for other
-// names and keys.
+// The real programs move about 2% and 6% of the keys here. The bounds allow for
+// other names and keys.
 func TestGrowthMovesKeysBetweenOldNodes(t *testing.T) {
 	for _, tt := range []struct {
 		scheme    compat.Scheme
