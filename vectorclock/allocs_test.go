@@ -11,7 +11,8 @@ import (
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
-// What is said to allocate nothing, or once, does so at every size.
+// Operations that are documented to allocate nothing, or once, must do so at every
+// size.
 func TestAllocations(t *testing.T) {
 	for _, n := range []int{1, 10, 100, 128, 1000} {
 		var c vectorclock.Clock
@@ -34,7 +35,7 @@ func TestAllocations(t *testing.T) {
 			t.Fatal(err)
 		}
 		var dst []byte
-		most := 1.0 // the columns of a clock of few entries lie in its one piece of memory
+		most := 1.0 // a small clock's columns share a single allocation
 		if n > 128 {
 			most = 2
 		}
@@ -55,7 +56,7 @@ func TestAllocations(t *testing.T) {
 				_, _ = kept.Increment("actor-0000", 2)
 			}, most},
 		} {
-			tt.do() // what is remembered after the first time is not counted
+			tt.do() // warm up, so that cached state is not counted
 			if got := testing.AllocsPerRun(100, tt.do); got > tt.most {
 				t.Errorf("%s of %d entries allocates %v times, want %v at most", name, n, got, tt.most)
 			}
@@ -63,12 +64,12 @@ func TestAllocations(t *testing.T) {
 	}
 }
 
-// kept keeps what a test makes from being left out.
+// kept is a sink that keeps results from being optimized away.
 var kept vectorclock.Clock
 
-// The room that AppendBinary is said to need is enough for the longest form,
-// whatever is before it.
-func TestAppendBinaryNeedsNoMoreRoomThanItSays(t *testing.T) {
+// The capacity that AppendBinary documents must suffice for the longest encoding,
+// regardless of the length of dst.
+func TestAppendBinaryFitsDocumentedCapacity(t *testing.T) {
 	var c vectorclock.Clock
 	for actor, e := range map[string]vectorclock.Entry{
 		"a": {Inserted: math.MinInt64, Updated: math.MaxInt64}, "b": {Count: vectorclock.MaxCount, Inserted: math.MaxInt64, Updated: math.MinInt64},
@@ -84,21 +85,21 @@ func TestAppendBinaryNeedsNoMoreRoomThanItSays(t *testing.T) {
 	}
 }
 
-// The names of what is left after Trim are kept for long, and so must not hold
-// room for those that went.
-func TestTrimmedClocksHoldNoRoomForNames(t *testing.T) {
+// The actor list that remains after Trim is long-lived, so it must not keep
+// capacity for the removed actors.
+func TestTrimReleasesSpareCapacity(t *testing.T) {
 	const n = 1000
 	c := sized(t, rand.New(rand.NewPCG(1, 1)), n)
 	got := testenv.Allocated(func() { c.Trim(1000, vectorclock.Policy{Lower: 10}) })
-	const most = n * (8 + 40) * 5 / 4 // a place and what is returned of each entry
+	const most = n * (8 + 40) * 5 / 4 // an index and a Removed for each entry
 	if got > most || c.Len() != 10 {
 		t.Errorf("to trim %d entries to %d takes %d bytes, want at most %d", n, c.Len(), got, most)
 	}
 }
 
-// Names are compared once: that clocks have the same actors is remembered, or
-// each comparison would cost tens of times as much. Nothing but a name that
-// changes, as none may, shows whether it was looked at.
+// The equality of two actor lists is cached, or every comparison would cost tens of
+// times as much. The test mutates a name through unsafe, which is the only way to
+// observe whether it is read again.
 func TestNamesAreComparedOnce(t *testing.T) {
 	name := []byte("actor")
 	var a, b vectorclock.Clock

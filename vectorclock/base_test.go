@@ -23,7 +23,8 @@ func abc(t *testing.T, a, b, c uint64) *vectorclock.Clock {
 	return clock
 }
 
-// What is the same in the base goes and comes back; what changed since stays.
+// Compact removes the entries that equal the base's, and keeps the others. Expand
+// restores them.
 func TestCompactAndExpand(t *testing.T) {
 	base, whole := abc(t, 3, 5, 0), abc(t, 3, 6, 1)
 	c := whole.Clone()
@@ -48,8 +49,8 @@ func TestCompactAndExpand(t *testing.T) {
 	}
 }
 
-// Who counts while a clock is compacted goes on from the base.
-func TestCountingWhileCompacted(t *testing.T) {
+// An increment of a compacted clock continues from the base's count.
+func TestIncrementWhileCompacted(t *testing.T) {
 	base := abc(t, 3, 5, 0)
 	c := base.Clone()
 	if err := c.Compact(base); err != nil {
@@ -64,7 +65,7 @@ func TestCountingWhileCompacted(t *testing.T) {
 	}
 }
 
-// An entry that somebody inserts into a compacted clock does not hide what the base counts.
+// Inserting an entry into a compacted clock must not hide the base's count.
 func TestInsertWhileCompacted(t *testing.T) {
 	base := abc(t, 3, 5, 0)
 	c := base.Clone()
@@ -80,8 +81,8 @@ func TestInsertWhileCompacted(t *testing.T) {
 	}
 }
 
-// Compacted clocks must stand to each other as they did, whatever times they
-// have and with whatever entries that count nothing.
+// Compaction must preserve the ordering of clocks, regardless of timestamps and
+// zero-count entries.
 func TestCompactKeepsTheOrder(t *testing.T) {
 	base := abc(t, 1, 1, 0)
 	if err := base.Insert("z", 1); err != nil {
@@ -117,11 +118,11 @@ func TestCompactKeepsTheOrder(t *testing.T) {
 	}
 }
 
-// A delta has no entry that its base has, too: there is one for each clock.
-func TestDeltasHaveNothingTwice(t *testing.T) {
+// Deltas are canonical, so a delta that repeats an entry of its base is rejected.
+func TestDeltasAreCanonical(t *testing.T) {
 	base := abc(t, 3, 5, 0)
 	delta := binary.LittleEndian.AppendUint64([]byte("D\x01"), base.Hash())
-	delta, err := abc(t, 3, 0, 1).AppendBinary(delta) // a is as it was
+	delta, err := abc(t, 3, 0, 1).AppendBinary(delta) // a is unchanged from the base
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -134,7 +135,7 @@ func TestDeltasHaveNothingTwice(t *testing.T) {
 	}
 }
 
-// The limits of a decoder are those that it was given.
+// A Decoder enforces its configured limits.
 func TestDecoderLimits(t *testing.T) {
 	for name, form := range map[string]struct {
 		encode func(vectorclock.Clock) ([]byte, error)

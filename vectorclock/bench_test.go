@@ -92,8 +92,8 @@ func BenchmarkEncode(b *testing.B) {
 	})
 }
 
-// The first encoding of a list of actors, and memory for it: what each list
-// costs once.
+// BenchmarkFirst measures the time and memory of the first encoding of an actor
+// list, which is paid once per list.
 func BenchmarkFirst(b *testing.B) {
 	perSize(b, func(b *testing.B, n int) {
 		c := benchClock(b, n, "00")

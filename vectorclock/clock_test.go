@@ -15,8 +15,8 @@ import (
 // rounds returns how many of n rounds to run: a tenth, or all with -long.
 func rounds(n int) int { return testenv.Size(n/10, n, n) }
 
-// every returns each clock over the actors with counts 0 to most, without the
-// entry, and with an entry that counts zero.
+// every returns all clocks in which each actor is either absent or has a count from
+// 0 to most.
 func every(t *testing.T, actors []string, most uint64) []*vectorclock.Clock {
 	t.Helper()
 	all := []*vectorclock.Clock{new(vectorclock.Clock)}
@@ -37,7 +37,7 @@ func every(t *testing.T, actors []string, most uint64) []*vectorclock.Clock {
 	return all
 }
 
-// byDefinition is the order of two clocks, actor by actor.
+// byDefinition compares two clocks naively, actor by actor.
 func byDefinition(a, b *vectorclock.Clock, actors []string) vectorclock.Ordering {
 	ahead, behind := false, false
 	for _, actor := range actors {
@@ -47,7 +47,7 @@ func byDefinition(a, b *vectorclock.Clock, actors []string) vectorclock.Ordering
 	return vectorclock.OrderingOf(ahead, behind)
 }
 
-// All clocks over three actors with counts 0 to 2, each with each.
+// The test covers every pair of clocks over three actors with counts from 0 to 2.
 func TestEverySmallPair(t *testing.T) {
 	actors := []string{"a", "b", "c"}
 	all := every(t, actors, 2)
@@ -127,7 +127,7 @@ func checkDelta(t *testing.T, a, b *vectorclock.Clock) {
 	}
 }
 
-// random returns a clock of up to n entries, at times trimmed.
+// random returns a clock of up to n entries, which is sometimes trimmed.
 func random(t testing.TB, rnd *rand.Rand, n int) *vectorclock.Clock {
 	t.Helper()
 	c := new(vectorclock.Clock)
@@ -146,7 +146,7 @@ func random(t testing.TB, rnd *rand.Rand, n int) *vectorclock.Clock {
 	return c
 }
 
-// All encodings of a clock give it back, whole, and there is one of each.
+// Every encoding round-trips without loss, and is canonical.
 func TestEncodingsRoundTrip(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 1))
 	var d vectorclock.Decoder
@@ -181,9 +181,9 @@ func TestEncodingsRoundTrip(t *testing.T) {
 	}
 }
 
-// What is cut off, altered or added is refused, or is another clock whose
-// encoding it is.
-func TestDecodersRefuseWhatTheyDidNotWrite(t *testing.T) {
+// Truncated, altered or extended input must be rejected, unless it is the canonical
+// encoding of another clock.
+func TestDecodersRejectDamagedInput(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	rnd := rand.New(rand.NewPCG(2, 2))
 	for range rounds(200) {
@@ -229,8 +229,8 @@ func checkDecoded(t *testing.T, data, packed []byte) {
 	}
 }
 
-// A clone and what it is of must not see each other's writes.
-func TestCloneIsApart(t *testing.T) {
+// A clock and its clone must not see each other's writes.
+func TestCloneIsIndependent(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(3, 3))
 	for range 300 {
 		c := random(t, rnd, 8)

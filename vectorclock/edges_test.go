@@ -23,14 +23,14 @@ var forms = map[string]struct {
 	"JSON":   {vectorclock.Clock.MarshalJSON, (*vectorclock.Clock).UnmarshalJSON},
 }
 
-// Where a number takes one byte more, on either side of it, and at the ends of
-// what is allowed, a clock must still come back from each encoding.
+// Every encoding must round-trip the values on both sides of each length boundary,
+// and the extremes of the valid range.
 func TestEncodingsAtTheEdges(t *testing.T) {
 	counts := []uint64{vectorclock.MaxCount}
 	for _, bits := range []int{0, 4, 7, 8, 14, 16, 21, 24, 28, 31, 32, 48, 56, 62} {
 		counts = append(counts, 1<<bits-1, 1<<bits)
 	}
-	counts = append(counts, 23, 24) // of CBOR
+	counts = append(counts, 23, 24) // CBOR's boundary
 	times := []int64{math.MinInt64, math.MinInt64 + 1, math.MaxInt64}
 	for _, count := range counts {
 		times = append(times, int64(count), -int64(count))
@@ -69,7 +69,7 @@ func TestEncodingsAtTheEdges(t *testing.T) {
 	}
 }
 
-// Two actors in the wrong order are found wherever they stand.
+// Two actors in the wrong order are rejected at any position.
 func TestActorsAscendEverywhere(t *testing.T) {
 	const n = 20
 	ids := make([]string, n)
@@ -90,8 +90,9 @@ func TestActorsAscendEverywhere(t *testing.T) {
 	}
 }
 
-// An error says how much is left over, for who looks for the place in a stream.
-func TestErrorsSayWhatIsLeftOver(t *testing.T) {
+// An error for trailing data states its length, which helps to locate it in a
+// stream.
+func TestErrorsReportTrailingData(t *testing.T) {
 	for name, form := range forms {
 		data, err := form.encode(*abc(t, 1, 2, 3))
 		if err != nil {
@@ -113,11 +114,10 @@ func TestErrorsSayWhatIsLeftOver(t *testing.T) {
 	}
 }
 
-// A clock that was written once takes 24 bytes for each entry that it has room
-// for, and that is no more than it has entries, where it has as many as a body
-// is made for.
+// If a clock's size equals one of the body capacities, its first write allocates 24
+// bytes per entry, with no spare capacity.
 func TestFullBodiesWasteNothing(t *testing.T) {
-	const head = 152 // of a body, with what an allocation may be rounded up by
+	const head = 152 // a body's header, including the allocator's rounding
 	for _, n := range []int{4, 8, 12, 16, 24, 32, 48, 64, 96, 128} {
 		var c vectorclock.Clock
 		for i := range n {
@@ -138,9 +138,9 @@ func TestFullBodiesWasteNothing(t *testing.T) {
 	}
 }
 
-// One entry that differs must be noticed wherever it is: large clocks are
-// compared in pieces.
-func TestOneEntryIsFoundEverywhere(t *testing.T) {
+// Large clocks are compared in blocks, so a single differing entry must be detected
+// at every position.
+func TestDifferenceIsDetectedAtEveryPosition(t *testing.T) {
 	for _, n := range []int{5, 64, 130} {
 		var c vectorclock.Clock
 		for i := range n {
@@ -170,9 +170,9 @@ func TestOneEntryIsFoundEverywhere(t *testing.T) {
 	}
 }
 
-// The names of a merged clock are kept for long, and so must not hold the room
-// that uniting them took.
-func TestMergedClocksHoldNoRoom(t *testing.T) {
+// The actor list of a merged clock is long-lived, so it must not keep the spare
+// capacity of the union.
+func TestMergeKeepsNoSpareCapacity(t *testing.T) {
 	const n, clocks = 1000, 50
 	a, b := new(vectorclock.Clock), new(vectorclock.Clock)
 	for i := range n {
@@ -190,7 +190,7 @@ func TestMergedClocksHoldNoRoom(t *testing.T) {
 		merged[i] = a.Clone()
 		merged[i].Merge(b)
 	}
-	const most = clocks * n * (24 + 16) * 5 / 4 // the numbers of an entry, and the head of a name
+	const most = clocks * n * (24 + 16) * 5 / 4 // an entry's three numbers, and a string header
 	if got := testenv.Heap() - before; got > most {
 		t.Errorf("%d merged clocks hold %d bytes, want at most %d", clocks, got, most)
 	}

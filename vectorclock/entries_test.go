@@ -25,7 +25,7 @@ func single(t *testing.T, e vectorclock.Entry) *vectorclock.Clock {
 	return c
 }
 
-// larger is the order of entries by definition.
+// larger is the reference ordering of entries.
 func larger(a, b vectorclock.Entry) bool {
 	if a.Count != b.Count {
 		return a.Count > b.Count
@@ -36,8 +36,8 @@ func larger(a, b vectorclock.Entry) bool {
 	return a.Inserted > b.Inserted
 }
 
-// Of two entries for an actor, Merge keeps the larger whole and Meet the
-// smaller, also where only the times differ.
+// Of two entries for an actor, Merge keeps the larger and Meet the smaller, as a
+// whole. Timestamps break ties between counts.
 func TestTiesAreSettledByTimes(t *testing.T) {
 	var all []vectorclock.Entry
 	for i := range 27 {
@@ -66,7 +66,7 @@ func TestTiesAreSettledByTimes(t *testing.T) {
 			if (single(t, a).Hash() == single(t, b).Hash()) != (a == b) {
 				t.Errorf("%v and %v: their hashes do not tell", a, b)
 			}
-			// The same among other actors, of which the clocks have different ones.
+			// Repeat with clocks whose other actors differ.
 			x, y := single(t, a), single(t, b)
 			for actor, c := range map[string]*vectorclock.Clock{"X": x, "b": y} {
 				if _, err := c.Increment(actor, 5); err != nil {
@@ -83,8 +83,8 @@ func TestTiesAreSettledByTimes(t *testing.T) {
 	}
 }
 
-// What has another form than the one is refused, though it could be understood.
-func TestOtherFormsAreRefused(t *testing.T) {
+// Non-canonical encodings are rejected, even if their meaning is clear.
+func TestNonCanonicalInputIsRejected(t *testing.T) {
 	const uuid = "00000000-0000-4000-8000-000000000000"
 	column := "\x10\x02"
 	columns := column + column + column
@@ -156,7 +156,7 @@ func TestOtherFormsAreRefused(t *testing.T) {
 	}
 }
 
-// Names and counts that are out of bounds are refused, and change nothing.
+// Invalid names and counts are rejected, and leave the clock unchanged.
 func TestBadWritesAreRefused(t *testing.T) {
 	long := strings.Repeat("a", vectorclock.MaxActorLen+1)
 	c := single(t, vectorclock.Entry{Count: vectorclock.MaxCount})
@@ -207,8 +207,9 @@ func TestOrderings(t *testing.T) {
 	}
 }
 
-// What each write answers, and what it leaves alone.
-func TestWritesSayWhatTheyDid(t *testing.T) {
+// This checks the return values of each write method, and the state that it must
+// not change.
+func TestWriteResults(t *testing.T) {
 	c := single(t, vectorclock.Entry{Count: 3, Updated: 50, Inserted: 40})
 	dot := func(count uint64) vectorclock.Dot { return vectorclock.Dot{Actor: "a", Count: count} }
 	for _, tt := range []struct {
@@ -252,7 +253,7 @@ func TestWritesSayWhatTheyDid(t *testing.T) {
 		t.Errorf("it prints %q, want %q", got, want)
 	}
 	before := maps.Collect(c.All())
-	for actor, e := range c.All() { // goes on over what was there
+	for actor, e := range c.All() { // the iteration sees the clock as it was at the start
 		if e != before[actor] {
 			t.Errorf("%s has %v, want %v", actor, e, before[actor])
 		}
@@ -271,8 +272,7 @@ func TestWritesSayWhatTheyDid(t *testing.T) {
 	}
 }
 
-// A clock that is a value, in a field or a map, is encoded as one behind a
-// pointer.
+// A Clock value in a field or a map is encoded like a pointer to one.
 func TestClocksAreEncodedByValue(t *testing.T) {
 	c := single(t, vectorclock.Entry{Count: 3, Updated: 50, Inserted: 40})
 	want := `{"a":{"count":3,"insert":40,"time":50}}`
@@ -287,9 +287,9 @@ func TestClocksAreEncodedByValue(t *testing.T) {
 	}
 }
 
-// Clocks of the same actors that are compared one after the other must not keep
-// each other's names alive.
-func TestComparedClocksAreForgotten(t *testing.T) {
+// Comparing a chain of clocks with the same actors must not keep the earlier actor
+// lists alive.
+func TestComparedClocksAreCollected(t *testing.T) {
 	first := sized(t, rand.New(rand.NewPCG(1, 1)), 500)
 	data, err := first.MarshalBinary()
 	if err != nil {
@@ -314,7 +314,7 @@ func TestComparedClocksAreForgotten(t *testing.T) {
 	runtime.KeepAlive(last)
 }
 
-// A character that JSON escapes as a pair is one.
+// A JSON surrogate pair decodes to one character.
 func TestNamesMayBeEscaped(t *testing.T) {
 	var c vectorclock.Clock
 	if err := c.UnmarshalJSON([]byte(`{"\\\ud83d\ude00\u00e9":{"count":1,"insert":1,"time":1}}`)); err != nil {

@@ -9,7 +9,7 @@ import (
 // Two replicas write concurrently, and then one merges the other's clock.
 func Example() {
 	var a, b vectorclock.Clock
-	a.Increment("a", 1) // errors are for bad names and 2^63 events
+	a.Increment("a", 1) // fails only for an invalid name, or after 2^63 events
 	b = a.Clone()
 	fmt.Println(b.Compare(&a))
 
@@ -52,7 +52,7 @@ func ExampleClock_Trim() {
 		fmt.Println(r.Actor, r.Entry.Count)
 	}
 
-	// The clock from before knows of an event that was trimmed, and is older.
+	// The old clock has an event that c has pruned, so it only seems concurrent.
 	fmt.Println(c.Compare(&old))
 	fmt.Println(c.CompareTrimmed(&old))
 	// Output:

@@ -11,14 +11,14 @@ import (
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
-// What decoding may allocate: so many bytes for each byte of input, as the
-// documentation says, and some whatever the input, most of it for errors.
+// The allocation budget for decoding: the documented bytes per input byte, plus a
+// constant that mostly covers errors.
 const (
 	allocsEach = 64
 	allocsFlat = 16 << 10
 )
 
-// cheap fails the test if f, which reads so many bytes, allocates too much.
+// cheap fails the test if f exceeds the allocation budget for size bytes of input.
 func cheap(t *testing.T, size int, f func()) {
 	t.Helper()
 	if cost, most := testenv.Allocated(f), uint64(allocsEach*size+allocsFlat); cost > most {
@@ -26,7 +26,7 @@ func cheap(t *testing.T, size int, f func()) {
 	}
 }
 
-// refused fails the test if an error is none of the package's.
+// refused fails the test unless err wraps one of the package's sentinel errors.
 func refused(t *testing.T, err error) {
 	t.Helper()
 	for _, known := range []error{
@@ -39,7 +39,7 @@ func refused(t *testing.T, err error) {
 	t.Errorf("error %v is none of the package's", err)
 }
 
-// valid fails the test if a decoded clock is one that no writes make.
+// valid fails the test if a decoded clock violates the invariants of Clock.
 func valid(t *testing.T, c *vectorclock.Clock) {
 	t.Helper()
 	before := ""
@@ -55,7 +55,7 @@ func valid(t *testing.T, c *vectorclock.Clock) {
 	}
 }
 
-// seeds returns clocks of all kinds.
+// seeds returns varied clocks for a seed corpus.
 func seeds(f *testing.F) []*vectorclock.Clock {
 	f.Helper()
 	rnd := rand.New(rand.NewPCG(5, 5))
@@ -66,8 +66,8 @@ func seeds(f *testing.F) []*vectorclock.Clock {
 	return all
 }
 
-// fuzzStrict feeds arbitrary bytes to a decoder. What it accepts must be the one
-// encoding of a valid clock.
+// fuzzStrict feeds arbitrary bytes to a decoder. Accepted input must be the
+// canonical encoding of a valid clock.
 func fuzzStrict(f *testing.F, encode func(*vectorclock.Clock) ([]byte, error), decode func(*vectorclock.Clock, []byte) error) {
 	f.Helper()
 	for _, c := range seeds(f) {
@@ -100,8 +100,8 @@ func FuzzDecodeCBOR(f *testing.F) {
 	fuzzStrict(f, (*vectorclock.Clock).MarshalCBOR, (*vectorclock.Clock).UnmarshalCBOR)
 }
 
-// FuzzDecodeJSON feeds arbitrary bytes to the decoder of JSON, of which a clock has many: the one that
-// is written for it must come back as the same clock.
+// FuzzDecodeJSON feeds arbitrary bytes to the JSON decoder. JSON input is not
+// canonical, so an accepted clock only has to survive a round trip.
 func FuzzDecodeJSON(f *testing.F) {
 	for _, c := range seeds(f) {
 		data, err := c.MarshalJSON()
@@ -130,8 +130,8 @@ func FuzzDecodeJSON(f *testing.F) {
 	})
 }
 
-// FuzzApplyDelta feeds arbitrary bytes to a clock as a delta of it. What it
-// accepts must be the one delta to the clock that it becomes.
+// FuzzApplyDelta applies arbitrary bytes to a clock as a delta. An accepted delta
+// must be the canonical one for the resulting clock.
 func FuzzApplyDelta(f *testing.F) {
 	all := seeds(f)
 	base := all[len(all)-1]
@@ -166,13 +166,13 @@ func FuzzApplyDelta(f *testing.F) {
 	})
 }
 
-// texts encodes values that are strings.
+// texts is a codec for string values.
 var texts = vectorclock.SiblingsCodec[string]{
 	AppendValue: func(dst []byte, v string) ([]byte, error) { return append(dst, v...), nil },
 	Value:       func(data []byte) (string, error) { return string(data), nil },
 }
 
-// FuzzDecodeSiblings is fuzzStrict of Siblings.
+// FuzzDecodeSiblings is like fuzzStrict for Siblings.
 func FuzzDecodeSiblings(f *testing.F) {
 	for seed := range uint64(6) {
 		data, err := texts.Append(nil, randomSiblings(f, rand.New(rand.NewPCG(seed, 6))))
@@ -202,8 +202,9 @@ func FuzzDecodeSiblings(f *testing.F) {
 	})
 }
 
-// Few bytes can say much: names that have most in common, columns of one value,
-// and numbers of what is not there. None may cost more than is stated.
+// Small inputs can expand greatly, through shared name prefixes, constant columns,
+// and counts of entries that are not present. Each must stay within the documented
+// allocation budget.
 func TestDecodingCostsLittle(t *testing.T) {
 	var long vectorclock.Clock
 	for i := range 3000 {
@@ -226,7 +227,7 @@ func TestDecodingCostsLittle(t *testing.T) {
 		name   string
 		decode func([]byte) error
 		data   string
-		want   error // says how far the decoder came
+		want   error // shows how far decoding got
 	}{
 		{"names that have 64 bytes in common", binary, string(data), nil}, // five bytes each
 		{"entries that are not there", binary, "C\x10\xff\xff\x3f\x80\x08" + none(1024), vectorclock.ErrActor},

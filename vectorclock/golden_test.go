@@ -11,7 +11,7 @@ import (
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
-// A plain clock is the original's JSON.
+// A plain is a clock in the JavaScript library's JSON format.
 type plain map[string]struct {
 	Count  uint64 `json:"count"`
 	Insert int64  `json:"insert"`
@@ -55,7 +55,7 @@ func golden(t *testing.T, name string, into any) {
 	}
 }
 
-// differs collects the cases that differ and compares them with those that may.
+// differs checks that exactly the expected cases differ from the recordings.
 func differs(t *testing.T, got map[string]string, want map[string]string) {
 	t.Helper()
 	for _, name := range slices.Sorted(maps.Keys(got)) {
@@ -116,7 +116,7 @@ func TestGoldenSequences(t *testing.T) {
 			}
 			if have := plainOf(t, c); !maps.Equal(have, s.JSON) || c.Len() != s.Size {
 				got[seq.Name] = fmt.Sprintf("step %d, %s %s: have %v, want %v", i, s.Op, s.Node, have, s.JSON)
-				c = s.JSON.clock(t) // goes on from what the original has
+				c = s.JSON.clock(t) // continue from the JavaScript library's state
 			}
 			nodes := slices.Sorted(slices.Values(s.Nodes))
 			if have := slices.Collect(c.Actors()); !slices.Equal(have, nodes) {

@@ -7,8 +7,8 @@ import (
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
-// The encodings are frozen: what is written today must be read for ever, and
-// written alike on every platform.
+// The encodings are frozen: they must remain readable by every later version, and
+// be identical on every platform.
 func TestWireIsFrozen(t *testing.T) {
 	var plain, uuids, trimmed vectorclock.Clock
 	for i, actor := range []string{"alpha", "alpine", "b"} {
@@ -25,7 +25,7 @@ func TestWireIsFrozen(t *testing.T) {
 	trimmed.Trim(1_500_000_100_000_000, vectorclock.DefaultPolicy())
 	trimmed.Trim(1_500_000_100_000_000, vectorclock.Policy{Lower: 1, Upper: 1, Young: 5})
 	tainted := trimmed.Clone()
-	if _, err := tainted.Witness(vectorclock.Dot{Actor: "alpha", Count: 1}, 1); err != nil { // it may have been lost
+	if _, err := tainted.Witness(vectorclock.Dot{Actor: "alpha", Count: 1}, 1); err != nil { // this event may have been trimmed
 		t.Fatal(err)
 	}
 	for name, tt := range map[string]struct {

@@ -9,9 +9,9 @@ import (
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
-// Clocks are compared and merged in blocks, and stored in pieces of several
-// sizes: all sizes around theirs must answer as a map would, wherever one entry
-// differs and in whatever it does.
+// Clocks are compared and merged in blocks, and stored in several size classes. At
+// sizes around those boundaries, they must agree with a map, whichever entry and
+// field differ.
 func TestClocksOfAllSizesAgreeWithMaps(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(11, 1))
 	step := testenv.Size(11, 1, 1) // a step of 11 still reaches every kind of round
@@ -19,7 +19,7 @@ func TestClocksOfAllSizesAgreeWithMaps(t *testing.T) {
 		for round := 0; round < 60; round += step {
 			a := sized(t, rnd, n)
 			b := a.Clone()
-			if round%2 == 0 { // the same actors in a roster of their own
+			if round%2 == 0 { // the same actors, in a separate roster
 				data, err := a.MarshalBinary()
 				if err != nil {
 					t.Fatal(err)
@@ -60,7 +60,7 @@ func sized(t *testing.T, rnd *rand.Rand, n int) *vectorclock.Clock {
 	return c
 }
 
-// alter changes one number of one entry.
+// alter changes one field of one entry.
 func alter(t *testing.T, rnd *rand.Rand, c *vectorclock.Clock, n int) {
 	t.Helper()
 	actor := fmt.Sprintf("actor-%03d", rnd.IntN(n))
@@ -80,7 +80,7 @@ func alter(t *testing.T, rnd *rand.Rand, c *vectorclock.Clock, n int) {
 	}
 }
 
-// agree holds the answers on two clocks against those of maps of their entries.
+// agree checks the operations on two clocks against a map-based reference.
 func agree(t *testing.T, a, b *vectorclock.Clock) {
 	t.Helper()
 	union := make(map[string]bool)

@@ -7,8 +7,7 @@ import (
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
-// seen returns a clock that saw events at times, all of them the first of their
-// actors.
+// seen returns a clock with the first event of each actor, at the given time.
 func seen(t *testing.T, at map[string]int64) *vectorclock.Clock {
 	t.Helper()
 	c := new(vectorclock.Clock)
@@ -20,14 +19,14 @@ func seen(t *testing.T, at map[string]int64) *vectorclock.Clock {
 	return c
 }
 
-// oldest trims a clock of all but one entry.
+// oldest trims all entries except the newest.
 func oldest(c *vectorclock.Clock) []vectorclock.Removed {
 	return c.Trim(1000, vectorclock.Policy{Lower: 1, Upper: 1})
 }
 
-// What a trimmed clock remembers: each step, and what it then says of the clock
-// from before the trim, which is older.
-func TestWhatComesBackIsNotVouchedFor(t *testing.T) {
+// Each case modifies a trimmed clock, and checks the ordering and exactness that
+// CompareTrimmed reports against an older clock with the trimmed event.
+func TestCompareTrimmedAfterRestoringEntries(t *testing.T) {
 	old := seen(t, map[string]int64{"x": 5})
 	dot := vectorclock.Dot{Actor: "x", Count: 1}
 	for name, tt := range map[string]struct {
@@ -73,7 +72,7 @@ func TestWhatComesBackIsNotVouchedFor(t *testing.T) {
 		"the event, by Merge": {func(c *vectorclock.Clock) error {
 			c.Merge(old)
 			return nil
-		}, vectorclock.After, true}, // the receipt is that of nothing again
+		}, vectorclock.After, true}, // the receipt is zero again
 		"a meeting with a clock that lost nothing": {func(c *vectorclock.Clock) error {
 			c.Meet(seen(t, map[string]int64{"x": 5, "y": 20}))
 			return nil
@@ -89,7 +88,7 @@ func TestWhatComesBackIsNotVouchedFor(t *testing.T) {
 		if order, exact := c.CompareTrimmed(old); order != tt.order || exact != tt.exact {
 			t.Errorf("%s: %v %v, want %v %v", name, order, exact, tt.order, tt.exact)
 		}
-		// The same must hold of what it is once it was sent.
+		// The result must be the same after a round trip through an encoding.
 		data, err := c.MarshalCBOR()
 		if err != nil {
 			t.Fatal(err)
@@ -104,9 +103,10 @@ func TestWhatComesBackIsNotVouchedFor(t *testing.T) {
 	}
 }
 
-// An event that was lost, came back and was lost again must not cancel itself
-// out: a clock that never saw it would seem to know as much.
-func TestWhatIsLostTwiceIsNotForgotten(t *testing.T) {
+// An event that is trimmed, restored and trimmed again must not cancel out of the
+// receipt, which is an XOR. Otherwise, a clock that never saw the event would
+// compare as exactly equal.
+func TestEventTrimmedTwiceDoesNotCancelOut(t *testing.T) {
 	never := seen(t, map[string]int64{"y": 20})
 	for name, back := range map[string]func(c *vectorclock.Clock) error{
 		"by Witness": func(c *vectorclock.Clock) error {
@@ -147,9 +147,10 @@ func TestWhatIsLostTwiceIsNotForgotten(t *testing.T) {
 	}
 }
 
-// A clock that no longer vouches for what it lost is not exactly equal even to a
-// clone of itself: merging another that lost more may have changed nothing.
-func TestSharedClocksAreNotExactForIt(t *testing.T) {
+// A clock whose receipt is invalid is not exactly equal even to its own clone.
+// Either one might have merged a clock with more trimmed events, without any
+// visible change.
+func TestTaintedClockIsNotExactlyEqualToItsClone(t *testing.T) {
 	c, other := seen(t, map[string]int64{"x": 5, "k": 20}), seen(t, map[string]int64{"y": 5, "k": 20})
 	oldest(c)
 	oldest(other)
@@ -160,8 +161,9 @@ func TestSharedClocksAreNotExactForIt(t *testing.T) {
 	}
 }
 
-// What is remembered is a part of the clock.
-func TestMemoryMakesClocksDiffer(t *testing.T) {
+// The record of trimmed entries is part of a clock's identity: clocks that differ
+// only in it are not identical.
+func TestTrimRecordIsPartOfIdentity(t *testing.T) {
 	kept := seen(t, map[string]int64{"k": 20})
 	var all []*vectorclock.Clock
 	for _, lost := range []map[string]int64{{"k": 20}, {"x": 5, "k": 20}, {"x": 6, "k": 20}, {"y": 5, "k": 20}, {"x": 0, "k": 20}} {
@@ -182,7 +184,7 @@ func TestMemoryMakesClocksDiffer(t *testing.T) {
 			}
 		}
 	}
-	past := seen(t, map[string]int64{"x": -9, "k": -5}) // long before 1970
+	past := seen(t, map[string]int64{"x": -9, "k": -5}) // negative timestamps, before 1970
 	oldest(past)
 	past.Meet(seen(t, map[string]int64{"k": -5, "z": 1}))
 	if got, want := text(past), `{"":{"horizon":-9,"receipt":null},"k":{"count":1,"insert":-5,"time":-5}}`; got != want {
@@ -190,7 +192,7 @@ func TestMemoryMakesClocksDiffer(t *testing.T) {
 	}
 }
 
-// Merging clocks of which one lost nothing keeps what the other vouches for.
+// Merging with an untrimmed clock keeps the other clock's receipt valid.
 func TestMergeOfOneTrimmedClock(t *testing.T) {
 	old := seen(t, map[string]int64{"x": 5})
 	c := seen(t, map[string]int64{"x": 5, "k": 20})
@@ -208,7 +210,8 @@ func TestMergeOfOneTrimmedClock(t *testing.T) {
 	}
 }
 
-// Times at the ends of an int64 are old, or young: they stop no trim.
+// Timestamps at the limits of int64 must count as very old or very new, without
+// overflow.
 func TestTrimOfExtremeTimes(t *testing.T) {
 	c := seen(t, map[string]int64{"first": math.MinInt64, "last": math.MaxInt64, "a": 10, "b": 20, "c": 900})
 	gone := c.Trim(1000, vectorclock.Policy{Lower: 1, Upper: 2, Young: 50, Old: 5000})
@@ -235,7 +238,7 @@ func TestTrimKeepsTheActorThatItIsTold(t *testing.T) {
 	}
 }
 
-// The bounds of a policy are ages: what is just as old stays.
+// The age limits of a policy are inclusive: an entry exactly at a limit is kept.
 func TestTrimAtItsBounds(t *testing.T) {
 	const now = 1000
 	policy := vectorclock.Policy{Lower: 1, Upper: 3, Young: 100, Old: 500}
@@ -259,8 +262,8 @@ func TestTrimAtItsBounds(t *testing.T) {
 	}
 }
 
-// A ticker never gives out an event twice, though its clock was lost.
-func TestTickerGoesOnWithAnotherClock(t *testing.T) {
+// A Ticker never issues the same event twice, even if its clock was lost.
+func TestTickerContinuesWithNewClock(t *testing.T) {
 	ticker := vectorclock.Ticker{Actor: "a", Now: func() int64 { return 1 }}
 	for want := uint64(1); want < 4; want++ {
 		if d, err := ticker.Tick(new(vectorclock.Clock)); err != nil || d.Count != want {

@@ -8,11 +8,10 @@ import (
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
-// Any number of goroutines may read one clock, cloning included, while clones of
-// it are written. What readers remember of a clock, they remember for all, and
-// all of them are the first to ask: the race detector must see nothing of it, and
-// nobody another clock.
-func TestReadersBesideWritersOfClones(t *testing.T) {
+// Any number of goroutines may read and clone a clock while its clones are written.
+// Reads fill shared caches, and here all readers race to fill them first. The race
+// detector must report nothing, and every reader must get the same results.
+func TestConcurrentReadsWhileClonesAreWritten(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(8, 8))
 	source, other := random(t, rnd, 200), random(t, rnd, 200)
 	data, err := source.MarshalBinary()
@@ -22,7 +21,7 @@ func TestReadersBesideWritersOfClones(t *testing.T) {
 	want, hash := source.Compare(other), source.Hash()
 	for range 20 {
 		shared, alike := new(vectorclock.Clock), new(vectorclock.Clock)
-		for _, c := range []*vectorclock.Clock{shared, alike} { // nothing is remembered of them
+		for _, c := range []*vectorclock.Clock{shared, alike} { // decode, so that their caches are empty
 			if err := c.UnmarshalJSON([]byte(text(source))); err != nil {
 				t.Fatal(err)
 			}

@@ -75,8 +75,8 @@ func TestRenamedDotsAreFrozen(t *testing.T) {
 	}
 }
 
-// However often the actor started over, and in whatever order the replicas merge, they
-// end with every value once.
+// Replicas must converge on exactly one copy of every value, however often the
+// actor lost its state, and in any merge order.
 func TestSyncValuesConverges(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 500 {

@@ -13,8 +13,8 @@ import (
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
-// A naive store knows the number of writes of each actor, and the values that
-// are left with the events that wrote them.
+// A naive is a reference model of Siblings. It holds each actor's number of writes,
+// and the live values by dot.
 type naive struct {
 	known map[string]uint64
 	live  map[vectorclock.Dot]string
@@ -37,7 +37,8 @@ func (n *naive) put(context map[string]uint64, actor, value string) {
 	n.live[vectorclock.Dot{Actor: actor, Count: n.known[actor]}] = value
 }
 
-// sync keeps what both have, and what only one has and the other never knew.
+// sync keeps the values that both sides have, and those of one side that the other
+// has never seen.
 func (n *naive) sync(o *naive) {
 	live := make(map[vectorclock.Dot]string)
 	for _, two := range [][2]*naive{{n, o}, {o, n}} {
@@ -65,7 +66,7 @@ func counts(c vectorclock.Clock) map[string]uint64 {
 	return m
 }
 
-// siblingOps are the operations that are put to the laws of Siblings.
+// siblingOps are the operations under test, which mutants replace.
 type siblingOps struct {
 	clone func(s *siblings) *siblings
 	put   func(s *siblings, context *vectorclock.Clock, actor, value string)
@@ -102,9 +103,9 @@ const (
 	lawBounded    = "as many values as writers at most"
 )
 
-// siblingLaws runs programs over replicas that take writes with contexts read
-// anywhere and any time before, and sync now and then, beside the naive store.
-// It returns how each law that breaks breaks first.
+// siblingLaws runs random programs on replicas and on the naive model. The replicas
+// accept writes with any earlier context from any replica, and sync occasionally.
+// It returns the first violation of each law.
 func siblingLaws(ops siblingOps, programs int) map[string]string {
 	broken := make(map[string]string)
 	for seed := range uint64(programs) {
@@ -174,7 +175,7 @@ func (p *siblingProgram) run() {
 	p.algebra()
 }
 
-// algebra checks what holds of syncing any replicas.
+// algebra checks the algebraic laws of Sync.
 func (p *siblingProgram) algebra() {
 	sync := func(a, b *siblings) *siblings {
 		c := p.ops.clone(a)
@@ -196,7 +197,8 @@ func (p *siblingProgram) algebra() {
 	same(lawAbsorbs, sync(sync(a, b), b), sync(a, b))
 }
 
-// explode has writers who read before they write, through one server.
+// explode checks for sibling explosion: writers that use their latest context,
+// through one server, must never leave more values than there are writers.
 func explode(ops siblingOps, writers, rounds int, broken map[string]string) {
 	rnd := rand.New(rand.NewPCG(1, uint64(writers)))
 	store, contexts := new(siblings), make([]vectorclock.Clock, writers)
@@ -218,7 +220,7 @@ func TestSiblingsKeepTheLaws(t *testing.T) {
 	}
 }
 
-// signs returns a sync that writes a value of its own when it should not.
+// signs returns a faulty sync that writes an extra value whenever when is true.
 func signs(when func(s, o *siblings) bool) func(s, o *siblings) bool {
 	return func(s, o *siblings) bool {
 		write := when(s, o)
@@ -230,7 +232,7 @@ func signs(when func(s, o *siblings) bool) func(s, o *siblings) bool {
 	}
 }
 
-// Each law must be able to fail.
+// Each law must catch a mutant that violates it.
 func TestEachSiblingLawFindsItsMutant(t *testing.T) {
 	for law, breakIt := range map[string]func(*siblingOps){
 		lawPut: func(o *siblingOps) {
@@ -285,7 +287,7 @@ func TestReconcileLeavesOneValue(t *testing.T) {
 		}
 	}
 	join := func(values []string) string { return fmt.Sprint(values) }
-	for range 2 { // the second time there is nothing to do
+	for range 2 { // the second call is a no-op
 		if err := store.Reconcile("a", join); err != nil {
 			t.Fatal(err)
 		}
@@ -296,9 +298,9 @@ func TestReconcileLeavesOneValue(t *testing.T) {
 	}
 }
 
-// A context made by hand can cover a write without what that came in place of.
-// Sync must still learn that it is gone.
-func TestSyncLearnsWhatIsGone(t *testing.T) {
+// A hand-built context can cover a write without covering the value that the write
+// superseded. Sync must still drop that value.
+func TestSyncDropsSupersededValues(t *testing.T) {
 	put := ourSiblings().put
 	var a siblings
 	put(&a, new(vectorclock.Clock), "a", "old")
@@ -317,7 +319,7 @@ func TestSyncLearnsWhatIsGone(t *testing.T) {
 	}
 }
 
-// A Put that is refused changes nothing.
+// A rejected Put changes nothing.
 func TestBadPutsAreRefused(t *testing.T) {
 	var s siblings
 	put := ourSiblings().put
@@ -340,8 +342,9 @@ func TestBadPutsAreRefused(t *testing.T) {
 	}
 }
 
-// A value that a write covered is let go, though its actor is still known.
-func TestCoveredValuesAreLetGo(t *testing.T) {
+// A superseded value must be garbage collected, although its actor stays in the
+// context.
+func TestSupersededValuesAreCollected(t *testing.T) {
 	var s vectorclock.Siblings[*[1 << 10]byte]
 	put := func(actor string) weak.Pointer[[1 << 10]byte] {
 		context, value := s.Context(), new([1 << 10]byte)

@@ -14,7 +14,8 @@ import (
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
-// randomSiblings returns what a few replicas wrote, with and without contexts.
+// randomSiblings returns the result of random writes by a few replicas, with and
+// without contexts.
 func randomSiblings(t testing.TB, rnd *rand.Rand) *siblings {
 	t.Helper()
 	var a, b siblings
@@ -54,9 +55,9 @@ func TestSiblingsEncodingRoundTrips(t *testing.T) {
 	}
 }
 
-// What is cut off, altered or added is refused, or is the encoding of other
-// siblings.
-func TestSiblingsDecoderRefusesWhatItDidNotWrite(t *testing.T) {
+// Truncated, altered or extended input must be rejected, unless it is the canonical
+// encoding of other siblings.
+func TestSiblingsDecoderRejectsDamagedInput(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(5, 4))
 	check := func(data []byte) {
 		t.Helper()
@@ -169,7 +170,7 @@ func TestSiblingsErrors(t *testing.T) {
 	}
 }
 
-// An error of a value says which event it is of, so that it can be looked up.
+// An error in encoding or decoding a value names the value's dot.
 func TestSiblingsErrorsNameTheEvent(t *testing.T) {
 	var s siblings
 	for _, v := range []string{"first", "bad", "third"} {
@@ -200,8 +201,8 @@ func TestSiblingsErrorsNameTheEvent(t *testing.T) {
 	}
 }
 
-// A context may have an entry that counts nothing, and an actor may have written
-// as often as there are numbers: neither may make siblings that cannot be sent.
+// Siblings must be encodable even if a context has a zero-count entry, or an entry
+// at MaxCount.
 func TestSiblingsOfAnyContextCanBeSent(t *testing.T) {
 	var context vectorclock.Clock
 	if err := context.Insert("idle", 1); err != nil {

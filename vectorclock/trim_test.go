@@ -13,13 +13,12 @@ import (
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
-// A replica has a clock that it trims, and one that it does not, which is the
-// truth.
+// A replica has a trimmed clock, and an untrimmed one as the ground truth.
 type replica struct{ trimmed, whole vectorclock.Clock }
 
 func (r *replica) clone() replica { return replica{r.trimmed.Clone(), r.whole.Clone()} }
 
-// trimOps are the operations that are put to the laws of trimming.
+// trimOps are the operations under test, which mutants replace.
 type trimOps struct {
 	trim    func(c *vectorclock.Clock, now int64, p vectorclock.Policy) []vectorclock.Removed
 	compare func(a, b *vectorclock.Clock) (order vectorclock.Ordering, exact bool)
@@ -42,16 +41,16 @@ const (
 	lawDominance     = "an older clock is never after a newer one that was trimmed"
 )
 
-// A tally counts the verdicts on pairs.
+// A tally counts the outcomes of comparing pairs of clocks.
 type tally struct {
 	pairs, exacts    int
-	conflicts, plain int // conflicts that are none, as told, and by the plain order
-	concurrent       int // pairs that are
-	hidden           int // of those, pairs that are told to be in order, not exactly
+	conflicts, plain int // false conflicts from CompareTrimmed, and from Compare
+	concurrent       int // truly concurrent pairs
+	hidden           int // concurrent pairs reported as ordered, but inexact
 }
 
-// trimLaws runs random histories of increments, merges and trims. It returns how
-// each law that breaks breaks first.
+// trimLaws runs random histories of increments, merges and trims. It returns the
+// first violation of each law.
 func trimLaws(t *testing.T, ops trimOps, histories int) (broken map[string]string, sum tally) {
 	t.Helper()
 	broken = make(map[string]string)
@@ -82,14 +81,14 @@ func trimLaws(t *testing.T, ops trimOps, histories int) (broken map[string]strin
 				r.whole.Merge(&o.whole)
 			case 2, 3:
 				checkTrim(t, ops, &r.trimmed, now, policy, breaks)
-			case 4: // an entry that counts nothing
+			case 4: // a zero-count entry
 				insert(t, r, fmt.Sprintf("actor%d", rnd.IntN(actors*len(replicas))), now)
 			case 5: // compacted against an earlier state, trimmed, and expanded again
 				if base := states[:]; len(base) > 0 {
 					compacted(t, ops, r, &base[rnd.IntN(len(base))].whole, now, policy)
 				}
 			default:
-				// An actor counts at one replica, or its events would not be one.
+				// Each actor writes at only one replica, or its dots would not be unique.
 				tick(t, r, rnd.IntN(actors)*len(replicas)+at, now+skew*int64(at))
 			}
 			states = append(states, r.clone())
@@ -134,7 +133,7 @@ func (s *tally) count(truth, got, plain vectorclock.Ordering, exact bool) {
 	}
 }
 
-// checkTrim trims a clock and looks at what went.
+// checkTrim trims a clock and checks the removed entries against the laws.
 func checkTrim(t *testing.T, ops trimOps, c *vectorclock.Clock, now int64, p vectorclock.Policy, breaks func(law, format string, args ...any)) {
 	t.Helper()
 	before, twin := maps.Collect(c.All()), c.Clone()
@@ -197,8 +196,8 @@ func rebuilt(t *testing.T, c *vectorclock.Clock) *vectorclock.Clock {
 	return made
 }
 
-// Trimmed clocks stand beside clocks that nobody trims. Conflicts that are none
-// must be fewer than the plain order finds.
+// Trimmed clocks are checked against untrimmed ones. CompareTrimmed must report
+// fewer false conflicts than Compare.
 func TestTrimmedClocksAgainstTrueHistories(t *testing.T) {
 	histories := testenv.Size(60, 400, 400)
 	broken, sum := trimLaws(t, ourTrim(), histories)
@@ -215,7 +214,7 @@ func TestTrimmedClocksAgainstTrueHistories(t *testing.T) {
 	}
 }
 
-// Each law must be able to fail.
+// Each law must catch a mutant that violates it.
 func TestEachTrimLawFindsItsMutant(t *testing.T) {
 	type (
 		clock   = vectorclock.Clock
@@ -247,7 +246,7 @@ func TestEachTrimLawFindsItsMutant(t *testing.T) {
 		},
 		lawBounds: func(o *trimOps) {
 			o.trim = func(c *clock, now int64, p policy) removed {
-				p.Young = 0 // as the original, which looks at the age of the oldest alone
+				p.Young = 0 // like the JavaScript library, which checks only the oldest entry's age
 				return trim(c, now, p)
 			}
 		},
@@ -306,8 +305,8 @@ func insert(t *testing.T, r *replica, actor string, now int64) {
 	}
 }
 
-// compacted trims the replica's clock while it is compacted, if it has seen what
-// the base has.
+// compacted compacts the replica's clock against base, trims it, and expands it
+// again. It does nothing unless the clock descends from base.
 func compacted(t *testing.T, ops trimOps, r *replica, base *vectorclock.Clock, now int64, p vectorclock.Policy) {
 	t.Helper()
 	err := r.trimmed.Compact(base)
@@ -321,8 +320,8 @@ func compacted(t *testing.T, ops trimOps, r *replica, base *vectorclock.Clock, n
 	r.trimmed.Expand(base)
 }
 
-// tick counts an event of an actor. It goes by the untrimmed clock, as an actor
-// that lost its memory must by a floor.
+// tick records an event of an actor. It takes the count from the untrimmed clock,
+// just as an actor whose entry was trimmed must use a floor.
 func tick(t *testing.T, r *replica, actor int, now int64) {
 	t.Helper()
 	name := fmt.Sprintf("actor%d", actor)

@@ -25,7 +25,7 @@ func (r *run[C]) comesBack() string {
 	return ""
 }
 
-// canonical compares the encodings of what was reached on two ways.
+// canonical checks that merging in either order gives the same encoding.
 func (r *run[C]) canonical(p, q state[C]) string {
 	if r.impl.Encode == nil || r.impl.Decode == nil {
 		return ""
@@ -43,7 +43,7 @@ func (r *run[C]) canonical(p, q state[C]) string {
 	}
 	back, err := r.impl.Decode(one)
 	if err != nil {
-		return "" // another law
+		return "" // another law reports this
 	}
 	if again, err := r.impl.Encode(back); err != nil || !bytes.Equal(again, one) {
 		return fmt.Sprintf("%x re-encodes to %x after decoding (error: %v)", one, again, err)
@@ -51,9 +51,9 @@ func (r *run[C]) canonical(p, q state[C]) string {
 	return ""
 }
 
-// strict cuts encodings short and flips their bits: what is decoded still must
-// encode to the same bytes. A cut may be the encoding of another clock, where
-// entries follow each other and nothing says how many there are.
+// strict truncates an encoding and flips its bits. Any input that still decodes
+// must encode to the same bytes. A truncation can be valid if the encoding is a
+// sequence of entries without a count.
 func (r *run[C]) strict() string {
 	if r.impl.Encode == nil || r.impl.Decode == nil || r.impl.Loose {
 		return ""
@@ -82,7 +82,8 @@ func (r *run[C]) strict() string {
 	return ""
 }
 
-// leads applies the delta from a clock to its merge with another.
+// leads checks that applying the delta from p to the merge of p and q yields that
+// merge.
 func (r *run[C]) leads(p, q state[C]) string {
 	if r.impl.Delta == nil || r.impl.Apply == nil {
 		return ""
@@ -103,7 +104,7 @@ func (r *run[C]) leads(p, q state[C]) string {
 	return r.same(got, m)
 }
 
-// ofOneBase applies a delta from one clock to another.
+// ofOneBase checks that a delta is rejected by a clock other than its base.
 func (r *run[C]) ofOneBase(p, q state[C]) string {
 	if r.impl.Delta == nil || r.impl.Apply == nil || r.same(p.clock, q.clock) == "" {
 		return ""

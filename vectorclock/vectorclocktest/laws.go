@@ -6,15 +6,15 @@ import (
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
-// A law is one thing that holds of all clocks. broken returns how the clocks of a
-// run break it, or "".
+// A law is a property of all clocks. Its function broken describes a violation in a
+// run, or returns "".
 type law[C any] struct {
 	name   string
 	broken func(*run[C]) string
 }
 
-// laws is the table of all laws. Those of codecs and meets hold trivially where
-// the implementation has none.
+// laws returns all laws. Those for optional operations, such as Encode and Meet,
+// pass if the implementation lacks them.
 func laws[C any]() []law[C] {
 	return []law[C]{
 		{"order is pointwise", (*run[C]).pointwise},
@@ -48,7 +48,7 @@ func laws[C any]() []law[C] {
 	}
 }
 
-// pairs makes a check of all pairs of clocks.
+// pairs returns a law that applies check to all pairs of clocks.
 func pairs[C any](check func(r *run[C], p, q state[C]) string) func(*run[C]) string {
 	return func(r *run[C]) string {
 		for _, p := range r.states {
@@ -62,8 +62,8 @@ func pairs[C any](check func(r *run[C], p, q state[C]) string) func(*run[C]) str
 	}
 }
 
-// triples makes a check of all pairs of clocks, each with a third that lies
-// between them in the program or with the last.
+// triples returns a law that applies check to all pairs of clocks, each with three
+// choices of a third clock.
 func triples[C any](check func(r *run[C], p, q, s state[C]) string) func(*run[C]) string {
 	return func(r *run[C]) string {
 		n := len(r.states)
@@ -80,7 +80,7 @@ func triples[C any](check func(r *run[C], p, q, s state[C]) string) func(*run[C]
 	}
 }
 
-// order is the order by definition.
+// order is the reference ordering of two models.
 func order(a, b model) vectorclock.Ordering {
 	ahead, behind := false, false
 	for _, actor := range actors {
@@ -99,7 +99,7 @@ func (r *run[C]) merge(a, b C) C {
 	return m
 }
 
-// same returns how two clocks differ in any entry, or "".
+// same describes the first entry in which two clocks differ, or returns "".
 func (r *run[C]) same(a, b C) string {
 	for _, actor := range actors {
 		if r.impl.Entry != nil {
@@ -119,7 +119,8 @@ func (r *run[C]) same(a, b C) string {
 	return ""
 }
 
-// counted returns where a clock does not count what it should, or "".
+// counted describes the first count in which a clock differs from its model, or
+// returns "".
 func (r *run[C]) counted(c C, m model) string {
 	for _, actor := range actors {
 		if got := r.impl.Count(c, actor); got != m[actor] {

@@ -48,7 +48,7 @@ func TestVectorclockKeepsTheLaws(t *testing.T) {
 	vectorclocktest.Check(t, json, 3, programs/4)
 }
 
-// A recorder is a test that remembers what failed.
+// A recorder is a Failer that records its failures.
 type recorder struct{ said []string }
 
 func (*recorder) Helper() {}
@@ -57,7 +57,7 @@ func (r *recorder) Errorf(format string, args ...any) {
 	r.said = append(r.said, fmt.Sprintf(format, args...))
 }
 
-// by makes a merge out of what becomes of two entries for an actor.
+// by builds a Merge function from a function that combines two entries.
 func by(merge func(x, y entry) entry) func(a, b clock) (clock, bool) {
 	return func(a, b clock) (clock, bool) {
 		m := a.Clone()
@@ -73,7 +73,7 @@ func by(merge func(x, y entry) entry) func(a, b clock) (clock, bool) {
 	}
 }
 
-// meetBy makes a meet out of what becomes of two entries for an actor.
+// meetBy builds a Meet function from a function that combines two entries.
 func meetBy(meet func(x, y entry) entry) func(a, b clock) clock {
 	return func(a, b clock) clock {
 		m := new(vectorclock.Clock)
@@ -97,7 +97,7 @@ func average(x, y entry) entry {
 	return entry{Count: max(x.Count, y.Count), Inserted: (x.Inserted + y.Inserted) / 2, Updated: (x.Updated + y.Updated) / 2}
 }
 
-// near compares clocks that are one event apart as equal.
+// near is a faulty comparison that treats counts one apart as equal.
 func near(a, b clock) vectorclock.Ordering {
 	ahead, behind := false, false
 	for _, actor := range vectorclocktest.Actors() {
@@ -107,7 +107,8 @@ func near(a, b clock) vectorclock.Ordering {
 	return vectorclock.OrderingOf(ahead, behind)
 }
 
-// mutants break one law each, as libraries in use do.
+// mutants returns a mutation that violates each law, modeled on bugs in real
+// libraries.
 func mutants() map[string]func(*impl) {
 	encodings := byte(0)
 	ticks := func(i *impl, when func(a, b clock) bool) {
@@ -143,7 +144,7 @@ func mutants() map[string]func(*impl) {
 			}
 		},
 		"events are covered in order": func(i *impl) {
-			i.Covers = func(c clock, d vectorclock.Dot) bool { return c.Count(d.Actor) == d.Count } // the last alone
+			i.Covers = func(c clock, d vectorclock.Dot) bool { return c.Count(d.Actor) == d.Count } // only the latest event
 		},
 		"a delta leads from its base to the clock": func(i *impl) {
 			i.Apply = func(base clock, _ []byte) (clock, error) { return base, nil }
@@ -178,7 +179,7 @@ func mutants() map[string]func(*impl) {
 				if y.Count > x.Count || y.Count == x.Count && y.Updated > x.Updated {
 					return y
 				}
-				return x // of entries inserted at two times its own, as the original has it
+				return x // keep the receiver's insertion time, like the JavaScript library
 			})
 		},
 		"merge associates":    func(i *impl) { i.Merge = by(average) },
@@ -248,7 +249,7 @@ func mutants() map[string]func(*impl) {
 	}
 }
 
-// breaks reports whether any of some random programs breaks a law.
+// breaks reports whether any of 400 random programs violates the named law.
 func breaks(i impl, name string) bool {
 	rnd := rand.New(rand.NewPCG(1, 1))
 	for range 400 {
@@ -266,9 +267,10 @@ func breaks(i impl, name string) bool {
 	return false
 }
 
-// Some laws look at more than what their mutant breaks: these break only that.
-func TestLawsFindWhatIsHardToSee(t *testing.T) {
-	decoded := make(map[clock]bool) // clocks that came out of an encoding
+// Some laws check more than their main mutant violates. These mutants violate only
+// the additional conditions.
+func TestLawsFindSubtleMutants(t *testing.T) {
+	decoded := make(map[clock]bool) // clocks that Decode returned
 	for _, tt := range []struct {
 		name, law string
 		breakIt   func(*impl)
@@ -337,8 +339,8 @@ func TestLawsFindWhatIsHardToSee(t *testing.T) {
 	}
 }
 
-// Check names the law, the seed and the program of what it finds.
-func TestCheckSaysWhatBroke(t *testing.T) {
+// Check reports the law, the seed and the program of each violation.
+func TestCheckReportsViolations(t *testing.T) {
 	broken := ours()
 	mutants()["increment is after"](&broken)
 	var r recorder
@@ -348,8 +350,8 @@ func TestCheckSaysWhatBroke(t *testing.T) {
 	}
 }
 
-// The time goes back in some programs of Check, as it does on machines.
-func TestCheckTurnsTheTimeBack(t *testing.T) {
+// Some of Check's programs move the time backward, as real clocks can.
+func TestCheckMovesTimeBackward(t *testing.T) {
 	broken := ours()
 	increment := broken.Increment
 	broken.Increment = func(c clock, actor string, now int64) clock {
@@ -365,8 +367,8 @@ func TestCheckTurnsTheTimeBack(t *testing.T) {
 	}
 }
 
-// What is decoded though it was cut short is said with how much it lacks.
-func TestStrictSaysWhatIsMissing(t *testing.T) {
+// If Decode accepts truncated input, the report states how many bytes were missing.
+func TestStrictReportsMissingBytes(t *testing.T) {
 	broken := ours()
 	decode := broken.Decode
 	broken.Decode = func(data []byte) (clock, error) {
@@ -381,8 +383,8 @@ func TestStrictSaysWhatIsMissing(t *testing.T) {
 	}
 }
 
-// An encoding may be entries one after another, without their number: a part of it is
-// the encoding of a clock that has seen less.
+// An encoding may be a sequence of entries without a count, so that a prefix
+// encodes a clock with fewer entries.
 func TestEncodingsMayHaveNoHeader(t *testing.T) {
 	plain := ours()
 	plain.Encode = func(c clock) ([]byte, error) {
@@ -413,7 +415,7 @@ func TestEncodingsMayHaveNoHeader(t *testing.T) {
 	vectorclocktest.Check(t, plain, 1, 60)
 }
 
-// Each law must be able to fail: for each there is a clock that breaks it.
+// Each law must catch a mutant that violates it.
 func TestEachLawFindsItsMutant(t *testing.T) {
 	all := mutants()
 	for _, name := range vectorclocktest.Names() {
@@ -434,7 +436,7 @@ func TestEachLawFindsItsMutant(t *testing.T) {
 	}
 }
 
-// A program of a failure can be run again, alone.
+// A failing program can be rerun on its own.
 func TestBrokenRunsOneLawOnOneProgram(t *testing.T) {
 	broken := ours()
 	mutants()["increment is after"](&broken)

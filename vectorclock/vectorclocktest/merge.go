@@ -2,8 +2,8 @@ package vectorclocktest
 
 import "fmt"
 
-// leaves looks at the arguments of a merge, and again once the merged clock was
-// incremented, which must not be one of them then.
+// leaves checks that Merge does not modify its arguments, and that incrementing its
+// result does not either.
 func (r *run[C]) leaves(p, q state[C]) string {
 	r.impl.Merge(p.clock, q.clock)
 	a, b := r.impl.Clone(p.clock), r.impl.Clone(q.clock)

@@ -42,8 +42,8 @@ func (r *run[C]) antisymmetric(p, q state[C]) string {
 	return ""
 }
 
-// onEveryPath compares what came out of an encoding, twice to use what was
-// remembered the first time, and clones.
+// onEveryPath checks that originals, clones and decoded clocks compare alike. It
+// compares twice, to exercise any cache that the first comparison fills.
 func (r *run[C]) onEveryPath(p, q state[C]) string {
 	want := r.compare(p.clock, q.clock)
 	for range 2 {
@@ -58,8 +58,8 @@ func (r *run[C]) onEveryPath(p, q state[C]) string {
 	return ""
 }
 
-// covers looks whether a clock that counts n events of an actor has seen the first
-// n, and no other.
+// covers checks that a clock with count n for an actor covers exactly that actor's
+// first n events.
 func (r *run[C]) covers() string {
 	if r.impl.Covers == nil {
 		return ""
@@ -114,8 +114,8 @@ func (r *run[C]) timeStays() string {
 	return ""
 }
 
-// apart looks whether a clock is still what it was after its clone was
-// incremented, and a clone after what it was cloned from was.
+// apart checks that incrementing a clone does not change the original, and vice
+// versa.
 func (r *run[C]) apart() string {
 	for _, s := range r.steps {
 		if diff := r.counted(s.before.clock, s.before.model); diff != "" {

@@ -51,8 +51,8 @@ const (
 // the 16th are ignored.
 type Program []Op
 
-// programMax is the number of steps after which a program ends: laws look at all
-// pairs of its clocks.
+// programMax limits the steps of a program, because laws examine all pairs of its
+// clocks.
 const programMax = 16
 
 var actors = []string{"a", "b", "c", "d0000000-0000-4000-8000-000000000000"}
@@ -63,14 +63,14 @@ func Actors() []string { return append([]string(nil), actors...) }
 // random returns a program of 4 to 12 steps.
 func random(rnd *rand.Rand) Program {
 	p := make(Program, 4+rnd.IntN(9))
-	waits := [...]int8{-1, 0, 0, 0, 1, 7} // often none: ties are where clocks go wrong
+	waits := [...]int8{-1, 0, 0, 0, 1, 7} // often zero, because equal timestamps expose bugs
 	for i := range p {
 		p[i] = Op{Kind(rnd.IntN(int(Kinds))), uint8(rnd.IntN(256)), uint8(rnd.IntN(256)), uint8(rnd.IntN(256)), waits[rnd.IntN(len(waits))]}
 	}
 	return p
 }
 
-// A model is what a clock should have counted.
+// A model holds the expected counts of a clock.
 type model map[string]uint64
 
 func (m model) merge(o model) model {
@@ -81,21 +81,21 @@ func (m model) merge(o model) model {
 	return out
 }
 
-// A state is a clock that a program made.
+// A state is a clock that a program built, with its model.
 type state[C any] struct {
 	clock C
 	model model
-	forms []C // the clock itself, a clone, and what comes out of its encoding
+	forms []C // the clock itself, a clone, and a decoded copy
 }
 
-// A step is what one increment did.
+// A step records one increment.
 type step[C any] struct {
 	before, after state[C]
 	actor         string
-	old           C // a clone of before.clock, made first
+	old           C // a clone of before.clock, taken before the increment
 }
 
-// A run is what a program made.
+// A run holds the states and steps of one program.
 type run[C any] struct {
 	impl   *Implementation[C]
 	states []state[C]
@@ -126,7 +126,8 @@ func (impl *Implementation[C]) play(p Program) *run[C] {
 	return r
 }
 
-// forms returns a clock in several forms.
+// forms returns c, a clone of it and, if the implementation has an encoding, a
+// decoded copy.
 func (impl *Implementation[C]) forms(c C) []C {
 	all := []C{c, impl.Clone(c)}
 	if impl.Encode != nil && impl.Decode != nil {

@@ -16,7 +16,7 @@ func Vectorclock() Implementation[*vectorclock.Clock] {
 		Clone: clone,
 		Increment: func(c clock, actor string, now int64) clock {
 			if _, err := c.Increment(actor, now); err != nil {
-				panic(err) // the actors of programs have names, and count little
+				panic(err) // programs use valid actor names and small counts
 			}
 			return c
 		},
