@@ -126,7 +126,8 @@ func fill(f *os.File, exact fs.FileMode, write func(io.Writer) error) (err error
 	return f.Sync()
 }
 
-// cause takes the temporary name out of an error, since the user never gave it.
+// cause strips the temporary file's name from an error, since the user never
+// specified it.
 func cause(err error) error {
 	var path *fs.PathError
 	if errors.As(err, &path) {

@@ -19,7 +19,7 @@ func text(s string) func(io.Writer) error {
 	}
 }
 
-// files lists the names in a folder, so that a temporary file left behind shows.
+// files lists the names in a directory, to detect leftover temporary files.
 func files(t *testing.T, dir string) string {
 	t.Helper()
 	entries, err := os.ReadDir(dir)
@@ -58,7 +58,7 @@ func TestWriteReplacesWhole(t *testing.T) {
 	}
 }
 
-// A report that cannot be finished must not cost the user the one before it.
+// A failed write must leave the previous file intact.
 func TestWriteKeepsTheOldFileWhenWritingFails(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "report.html")
@@ -105,7 +105,7 @@ func TestWriteCleansUpWhenWritingPanics(t *testing.T) {
 	}
 }
 
-func TestWriteNamesWhatIsWrong(t *testing.T) {
+func TestWriteErrorsNameTheCause(t *testing.T) {
 	dir := t.TempDir()
 	for _, path := range []string{filepath.Join(dir, "none", "report.html"), dir} {
 		err := atomicfile.Write(path, text("x"))
@@ -120,7 +120,7 @@ func TestWriteNamesWhatIsWrong(t *testing.T) {
 
 func TestWriteKeepsLinksAndModes(t *testing.T) {
 	if runtime.GOOS == "windows" {
-		return // links need a privilege there, and modes mean less
+		return // on Windows, links need a privilege and modes differ
 	}
 	dir := t.TempDir()
 	target, link := filepath.Join(dir, "target"), filepath.Join(dir, "link")

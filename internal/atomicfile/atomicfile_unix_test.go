@@ -13,8 +13,8 @@ import (
 	"github.com/clusterluck/clusterluck/internal/atomicfile"
 )
 
-// What is no regular file, such as /dev/stdout, is written to. A bug here would
-// replace it, so the test has a pipe of its own.
+// A special file, such as /dev/stdout, is written directly. A bug here would
+// replace the file, so the test uses its own named pipe.
 func TestWriteWritesToDevices(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "pipe")
 	if err := syscall.Mkfifo(path, 0o600); err != nil {

@@ -11,10 +11,9 @@ import (
 	"testing"
 )
 
-// checkCommands reads the commands of the pages and finds those that name a
-// package, a file, a module, a make target or a test that does not exist.
-// Commands count from the repository's root, as a reader of the README types
-// them, until a cd.
+// checkCommands finds documented commands that name a missing package, file,
+// module, make target or test. Paths are relative to the repository's root, until a
+// cd changes the directory.
 func checkCommands(repo *tree) []string {
 	targets := makeTargets(repo)
 	var findings []string
@@ -62,8 +61,9 @@ func (p page) commands() (all []block) {
 	return all
 }
 
-// shellCommands splits a line into commands and each into words. It knows no
-// quotes beyond pairs in one line; our pages need no more.
+// shellCommands splits a line into commands, and each command into words. It
+// supports only quotes that close on the same line, which is enough for the
+// documentation.
 func shellCommands(line string) [][]string {
 	line = shellNote.ReplaceAllString(shellPrompt.ReplaceAllString(line, ""), "")
 	commands := [][]string{nil}
@@ -90,7 +90,7 @@ func makeTargets(fsys fs.FS) map[string]bool {
 	return targets
 }
 
-// checkCommand returns what one command names that does not exist.
+// checkCommand returns a finding for each missing item that a command names.
 func checkCommand(repo *tree, targets map[string]bool, dir string, words []string) (findings []string) {
 	switch {
 	case words[0] == "go":
@@ -107,7 +107,7 @@ func checkCommand(repo *tree, targets map[string]bool, dir string, words []strin
 	return findings
 }
 
-// checkGo returns what the arguments of a go command name that does not exist.
+// checkGo is like checkCommand for the arguments of the go command.
 func checkGo(repo *tree, dir string, args []string) (findings []string) {
 	if len(args) > 1 && args[0] == "-C" {
 		dir = path.Join(dir, args[1])
@@ -123,7 +123,7 @@ func checkGo(repo *tree, dir string, args []string) (findings []string) {
 		switch {
 		case isModfile && missing(repo, path.Join(dir, modfile)):
 			findings = append(findings, word+": no such file")
-		case program: // the arguments of go run's program are its own, but for files of the repository
+		case program: // in the program's own arguments, check only repository paths
 			file := path.Join(dir, word)
 			if top, _, _ := strings.Cut(file, "/"); strings.Contains(word, "/") && exists(repo, top) && missing(repo, file) {
 				findings = append(findings, file+": no such file")
@@ -142,8 +142,8 @@ func checkGo(repo *tree, dir string, args []string) (findings []string) {
 	return findings
 }
 
-// checkPackage returns a finding unless dir, or for a pattern "x/..." x,
-// exists and holds Go.
+// checkPackage returns a finding unless dir exists and contains Go files. For a
+// pattern "x/...", only x must exist.
 func checkPackage(fsys fs.FS, dir string) []string {
 	tree, isTree := packageTree(dir)
 	if !exists(fsys, tree) {
@@ -165,9 +165,9 @@ func packageTree(pattern string) (dir string, isTree bool) {
 	return path.Clean(dir), isTree
 }
 
-// checkPatterns returns the patterns of a go test that choose no function of
-// the packages it names: go test then runs nothing and exits with 0. It passes
-// over packages that are not in the repository, and over "work".
+// checkPatterns finds go test patterns that match no function in the named
+// packages, in which case go test runs nothing and exits with 0. It skips packages
+// outside the repository, and the pattern "work".
 func checkPatterns(repo *tree, dir, args string) (findings []string) {
 	var packages []string
 	for _, word := range strings.Fields(testPattern.ReplaceAllString(args, "")) {
@@ -187,7 +187,7 @@ func checkPatterns(repo *tree, dir, args string) (findings []string) {
 	}
 	kinds := map[string]string{"run": "^(Test|Fuzz|Example)", "bench": "^Benchmark", "fuzz": "^Fuzz"}
 	for _, m := range testPattern.FindAllStringSubmatch(args, -1) {
-		top, _, _ := strings.Cut(m[2], "/") // the rest chooses among subtests
+		top, _, _ := strings.Cut(m[2], "/") // the rest selects subtests
 		chosen, err := regexp.Compile(top)
 		if err != nil {
 			findings = append(findings, fmt.Sprintf("%s: %v", m[0], err))

@@ -6,19 +6,20 @@
 //
 //   - modules: every go.mod is known, its go line, requirements and replaces
 //     are as the table says, and go.work lists it or must not;
-//   - imports: the arrows of docs/internals/architecture.md, the packages that must not
-//     touch the network, the clock or a lock, and what the Go command links;
+//   - imports: the dependency rules of docs/internals/architecture.md, the packages
+//     that must not use the network, the clock or a lock, and the modules that are
+//     linked;
 //   - sources: sizes, doc comments, no init, no skipped or sleeping test,
 //     ASCII, struct fields that are private to a group of files;
 //   - documents: links, anchors, commands, code blocks and paths resolve, and
 //     benchmark summaries agree with the generated tables;
 //   - references: the pages that comments, messages, scripts and alerts name exist.
 //
-// A check is a function from a file tree to findings. Each is run over the
-// real tree and over small trees with a planted fault, so that each is known
-// to be able to fail. The planted trees are written in the tests: a testdata
-// folder with a go.mod in it would be left out of the module's zip file.
+// A check is a function from a file tree to findings. Each runs on the real tree,
+// and on small trees with an injected fault to prove that it can fail. Those trees
+// are defined in the tests, because a testdata directory with a go.mod would be
+// left out of the module's zip file.
 //
-// The tests also pass where the root module is alone, as in a module cache:
-// what needs the whole repository is checked where go.work is present.
+// The tests also pass on the root module alone, as in a module cache. Checks that
+// need the whole repository run only if it is present.
 package tidy

@@ -18,7 +18,7 @@ type block struct {
 	lines []string
 }
 
-// A page is one Markdown file, its prose apart from its code blocks.
+// A page is one Markdown file, split into prose and code blocks.
 type page struct {
 	name   string
 	prose  []string // line i of the file; empty inside blocks
@@ -80,7 +80,7 @@ type link struct {
 	target string
 }
 
-// links returns the links of the page, those in code apart.
+// links returns the links of the page, except those inside code.
 func (p page) links() (all []link) {
 	for i, line := range p.prose {
 		line = codeSpan.ReplaceAllString(line, "code")
@@ -135,7 +135,8 @@ func (p page) anchors() []string {
 	return all
 }
 
-// checkLinks follows each link inside the repository, down to the heading.
+// checkLinks checks that each link within the repository leads to an existing file
+// and heading.
 func checkLinks(repo *tree) []string {
 	var findings []string
 	for _, p := range repo.pages {
@@ -242,9 +243,8 @@ func TestCheckIndex(t *testing.T) {
 
 var pathSpan = regexp.MustCompile("`(\\.?[A-Za-z0-9_-][A-Za-z0-9_./-]*/(?:[A-Za-z0-9_.-]+\\.(?:go|md|json|mod|sh|txt)|))`")
 
-// checkPaths finds files and folders that a page names in backquotes, with a
-// slash in the name, and that do not exist. Names count from the repository's
-// root or from the page's folder.
+// checkPaths finds paths in backquotes that contain a slash and do not exist. A
+// path may be relative to the repository's root or to the page's directory.
 func checkPaths(repo *tree) []string {
 	var findings []string
 	for _, p := range repo.pages {
@@ -280,8 +280,8 @@ func TestCheckPaths(t *testing.T) {
 	})
 }
 
-// checkBlocks finds Go blocks that no test runs: the lines of each must stand
-// together in a file of examples. Indentation does not count.
+// checkBlocks finds Go code blocks that no test runs. The lines of each block must
+// appear consecutively in an example file, ignoring indentation.
 func checkBlocks(repo *tree) []string {
 	var examples []string
 	for _, s := range repo.sources {

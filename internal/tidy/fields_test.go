@@ -18,7 +18,7 @@ func checkFields(repo *tree) []string { return checkComponents(repo, components)
 func checkComponents(repo *tree, all []component) (findings []string) {
 	uses := make(map[string][]fieldUse)
 	for _, c := range all {
-		if !exists(repo.FS, c.dir) { // the root module is alone
+		if !exists(repo.FS, c.dir) { // only the root module is present
 			continue
 		}
 		for _, name := range c.files {

@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// listed returns the modules that "go list -m all" lists in a new module that
-// imports hashring from the root module in dir and nothing else, the two
-// modules themselves left out. The lines of more are added to its go.mod.
+// listed returns the output of "go list -m all" for a new module that imports only
+// hashring from the root module in dir. It omits those two modules. The lines in
+// more are added to the new go.mod.
 func listed(t *testing.T, dir, more string) []string {
 	t.Helper()
 	scratch := plant(t, map[string]string{
@@ -22,7 +22,7 @@ func listed(t *testing.T, dir, more string) []string {
 			t.Fatal(err)
 		}
 	}
-	env := []string{"GOWORK=off", "GOFLAGS=" + os.Getenv("GOFLAGS") + " -mod=mod"} // other flags would compile all anew
+	env := []string{"GOWORK=off", "GOFLAGS=" + os.Getenv("GOFLAGS") + " -mod=mod"} // different flags would recompile everything
 	if _, err := goCommand(scratch, env, "build", "./..."); err != nil {
 		t.Fatal(err)
 	}
@@ -40,8 +40,8 @@ func listed(t *testing.T, dir, more string) []string {
 	return modules
 }
 
-// Who imports the ring gets the ring: the whole list is pinned, so that any
-// new name in it is a decision.
+// The dependencies of a module that imports hashring are pinned, so that adding one
+// is a deliberate decision.
 func TestFootprint(t *testing.T) {
 	dir := repository(t)
 	if got := listed(t, dir, ""); !slices.Equal(got, ringListed) {
@@ -57,8 +57,8 @@ func TestFootprint(t *testing.T) {
 	}
 }
 
-// A library that any package of the root requires must show.
-func TestListedShowsWhatIsRequired(t *testing.T) {
+// The list must include a module that any package of the root module requires.
+func TestListedIncludesRequirements(t *testing.T) {
 	dir := plant(t, map[string]string{
 		"go.mod":        "module " + project + "\n\ngo 1.24\n\nrequire example.com/heavy v0.0.0\n",
 		"hashring/a.go": "package hashring\n",

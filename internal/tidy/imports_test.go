@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// checkImports holds each file's imports against the rule of its package.
+// checkImports checks each file's imports against its package's rule.
 func checkImports(repo *tree) []string {
 	var findings []string
 	unruled := map[string]bool{}
@@ -40,8 +40,9 @@ func ruleOf(dir string) (packageRule, bool) {
 			best = rule
 		}
 	}
-	// The libraries list each of their packages, so that a new one is placed
-	// in the picture by hand. The commands and programs are trees.
+	// Every library package needs its own rule, so that a new one is placed in the
+	// architecture deliberately. The rule of a command also covers its
+	// subdirectories.
 	lib := below(dir, "hashring") || below(dir, "vectorclock") || below(dir, "transport") || below(dir, "membership") || below(dir, "observe")
 	return best, best.dir != "" && (!lib || best.dir == dir)
 }
@@ -156,13 +157,14 @@ func TestCheckImports(t *testing.T) {
 	})
 }
 
-// clockNames are what the time package offers that reads the clock.
+// clockNames are the functions of package time that use the clock.
 var clockNames = map[string]bool{
 	"Now": true, "Since": true, "Until": true, "Sleep": true, "After": true, "AfterFunc": true,
 	"Tick": true, "NewTicker": true, "NewTimer": true,
 }
 
-// checkClock looks for a clock in the packages that must not have one.
+// checkClock finds uses of the clock in packages that must take the time as an
+// argument.
 func checkClock(repo *tree) []string {
 	var findings []string
 	for _, s := range repo.sources {
@@ -181,7 +183,7 @@ func checkClock(repo *tree) []string {
 	return findings
 }
 
-// isName reports whether the expression is the plain name.
+// isName reports whether e is the identifier name.
 func isName(e ast.Expr, name string) bool {
 	id, ok := e.(*ast.Ident)
 	return ok && id.Name == name

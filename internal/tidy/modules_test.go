@@ -18,7 +18,7 @@ func (m module) importPath() string {
 	return path.Join(project, m.dir)
 }
 
-// A goMod is what "go mod edit -json" prints of a go.mod.
+// A goMod is the output of "go mod edit -json".
 type goMod struct {
 	Module    struct{ Path string }
 	Go        string
@@ -32,8 +32,8 @@ type goMod struct {
 	}
 }
 
-// goCommand runs the Go command in dir and returns what it prints. What env
-// sets wins over the environment.
+// goCommand runs the go command in dir and returns its output. The variables in env
+// override the environment.
 func goCommand(dir string, env []string, args ...string) (string, error) {
 	cmd := exec.Command("go", args...)
 	cmd.Dir = dir
@@ -46,7 +46,8 @@ func goCommand(dir string, env []string, args ...string) (string, error) {
 	return out.String(), nil
 }
 
-// checkModules holds each go.mod below dir, and go.work, against the table.
+// checkModules checks go.work and each go.mod below dir against the table of
+// modules.
 func checkModules(dir string) []string {
 	var findings []string
 	note := func(format string, args ...any) { findings = append(findings, fmt.Sprintf(format, args...)) }
@@ -92,7 +93,7 @@ func checkModules(dir string) []string {
 	return findings
 }
 
-// goJSON runs the Go command and decodes what it prints.
+// goJSON runs the go command and decodes its output.
 func goJSON(dir string, v any, args ...string) error {
 	out, err := goCommand(dir, nil, args...)
 	if err != nil {
@@ -101,7 +102,7 @@ func goJSON(dir string, v any, args ...string) error {
 	return json.Unmarshal([]byte(out), v)
 }
 
-// faults returns what in a go.mod differs from the table.
+// faults returns the differences between a go.mod and the table.
 func (m module) faults(mod goMod) (faults []string) {
 	note := func(format string, args ...any) { faults = append(faults, fmt.Sprintf(format, args...)) }
 	if mod.Module.Path != m.importPath() {
@@ -151,10 +152,10 @@ func relative(from, to string) string {
 	return rel
 }
 
-// checkLinked asks the Go command what the packages and tests of each module
-// in the workspace are built from, in all, and holds it against the table.
-// The modules outside the workspace are left to their own: to load them would
-// fetch every library that bench compares with.
+// checkLinked lists the transitive dependencies of each workspace module, including
+// those of its tests, and checks them against the table. It skips modules outside
+// the workspace, because loading them would download every library that bench
+// compares with.
 func checkLinked(dir string) []string {
 	var findings []string
 	fsys := os.DirFS(dir)
@@ -165,7 +166,7 @@ func checkLinked(dir string) []string {
 		}
 		var env []string
 		if m.dir == "." || !whole(fsys) {
-			env = []string{"GOWORK=off"} // what a user of the root alone gets
+			env = []string{"GOWORK=off"} // as a user of only the root module would build it
 		}
 		out, err := goCommand(at, env, "list", "-deps", "-test", "-f", "{{with .Module}}{{.Path}} {{end}}{{.ImportPath}}", "./...")
 		if err != nil {
@@ -177,8 +178,8 @@ func checkLinked(dir string) []string {
 	return findings
 }
 
-// linkFaults reads lines of "module package" and returns those that the
-// module must not be built from. Lines of the standard library have one word.
+// linkFaults reads lines of "module package", and returns a finding for each
+// dependency that m may not have. Lines for the standard library have no module.
 func (m module) linkFaults(list string) (faults []string) {
 	seen := map[string]bool{}
 	for line := range strings.Lines(list) {
@@ -222,7 +223,7 @@ func TestLinked(t *testing.T) {
 	}
 }
 
-// plant writes a tree to a new folder and returns the folder.
+// plant writes a tree to a temporary directory, and returns its path.
 func plant(t *testing.T, tree map[string]string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -238,10 +239,10 @@ func plant(t *testing.T, tree map[string]string) string {
 	return dir
 }
 
-// ringMod is a go.mod of the root as it should be.
+// ringMod is a valid go.mod for the root module.
 const ringMod = "module " + project + "\n\ngo 1.24\n\nrequire (\n\tgithub.com/zeebo/xxh3 v1.1.0\n\texample.com/x v1.0.0 // indirect\n)\n"
 
-// fuzzMod is a go.mod of a nested module as it should be.
+// fuzzMod is a valid go.mod for a nested module.
 const fuzzMod = "module " + project + "/fuzz\n\ngo 1.26.0\n\nrequire " + project + " v0.0.0\nrequire example.com/any v1.2.3\n\nreplace " + project + " => ..\n"
 
 func TestCheckModules(t *testing.T) {
@@ -362,7 +363,7 @@ func TestCheckLinked(t *testing.T) {
 	}
 }
 
-// A sibling may be reached only along the table's own lines.
+// A module may depend only on the sibling modules that the table allows.
 func TestLinkFaults(t *testing.T) {
 	row := func(dir string) module {
 		return modules[slices.IndexFunc(modules, func(m module) bool { return m.dir == dir })]

@@ -11,7 +11,7 @@ const (
 
 // A module is one row of the table of modules. A nil list allows anything.
 type module struct {
-	dir      string   // below the repository's root
+	dir      string   // relative to the repository's root
 	goLine   string   // the go directive
 	work     bool     // listed in go.work
 	released bool     // pins its siblings instead of replacing them; see docs/internals/releasing.md
@@ -77,19 +77,19 @@ var ringListed = []string{
 	"golang.org/x/sys v0.30.0",
 }
 
-// A packageRule says what the packages at and below dir may import. The rule
-// with the longest dir applies; a package without a rule is a finding.
+// A packageRule lists the allowed imports of the packages at and below dir. The
+// rule with the longest dir applies; a package without a rule is a finding.
 type packageRule struct {
 	dir      string
 	may      []string // packages of this repository; "x/..." is x and all below
-	testMay  []string // further ones for test files
-	external []string // modules of others, by import path; nil: any
-	deny     []string // packages of the standard library; "x/..." is x and all below
+	testMay  []string // additional packages for test files
+	external []string // third-party modules, by import path; nil allows any
+	deny     []string // forbidden standard packages; "x/..." is x and all below
 	noClock  bool     // must take the time as an argument
 }
 
-// packageRules are the arrows of docs/internals/architecture.md. They point down: a
-// package lists the packages below it.
+// packageRules encode the dependency graph of docs/internals/architecture.md. Each
+// package lists the lower-level packages that it may import.
 var packageRules = []packageRule{
 	{
 		dir: "hashring", external: []string{"github.com/zeebo/xxh3", "github.com/dgryski/go-jump", "golang.org/x/sys"},
@@ -219,8 +219,8 @@ func cliRule(dir string, own ...string) packageRule {
 	return packageRule{dir: path.Join(root, dir), may: may, testMay: []string{"transport/transporttest", root + "/internal/..."}}
 }
 
-// pure is the rule of a package that computes and does nothing else: what it
-// does is a function of its arguments, so that a simulation can replay it.
+// pure is the rule of a deterministic package without I/O, clock or locks, which a
+// simulation can therefore replay.
 func pure(dir string, may ...string) packageRule {
 	return packageRule{
 		dir: dir, may: may, external: []string{}, noClock: true,
@@ -258,8 +258,8 @@ func hashes(r packageRule) packageRule {
 	return r
 }
 
-// everyExported is what programs on top of the packages may import: own, and
-// each package that a stranger could import too.
+// everyExported returns the allowed imports of a program built on the libraries:
+// own, and every public package.
 func everyExported(own string) []string {
 	return []string{
 		own, "hashring", "hashring/compat", "vectorclock", "vectorclock/vectorclocktest",

@@ -66,7 +66,8 @@ func TestCheckSizes(t *testing.T) {
 	})
 }
 
-// checkASCII finds letters that look like others, and marks nobody can type.
+// checkASCII finds non-ASCII and control characters, which can be confusable or
+// hard to type.
 func checkASCII(repo *tree) []string {
 	var findings []string
 	for _, s := range repo.sources {
@@ -90,8 +91,8 @@ func TestCheckASCII(t *testing.T) {
 	})
 }
 
-// checkDocs finds packages and exported names without a doc comment. The
-// comment of a group speaks for each constant, variable and type in it.
+// checkDocs finds packages and exported names without a doc comment. A group's
+// comment covers every constant, variable and type in it.
 func checkDocs(repo *tree) []string {
 	var findings []string
 	documented := map[string]bool{}
@@ -132,7 +133,7 @@ func undocumented(decl ast.Decl) (ids []*ast.Ident) {
 	}
 	switch decl := decl.(type) {
 	case *ast.FuncDecl:
-		isError := decl.Recv != nil && decl.Name.Name == "Error" // its name says it all
+		isError := decl.Recv != nil && decl.Name.Name == "Error" // needs no comment
 		if decl.Recv == nil || ast.IsExported(receiver(decl)) && !isError {
 			bare(decl.Name, decl.Doc)
 		}
@@ -198,7 +199,7 @@ func TestCheckDocs(t *testing.T) {
 	})
 }
 
-// checkInit finds init functions: what they do, no caller asked for.
+// checkInit finds init functions, which have side effects that no caller requested.
 func checkInit(repo *tree) []string {
 	var findings []string
 	for _, s := range repo.sources {

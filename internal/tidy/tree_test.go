@@ -32,10 +32,10 @@ func load(fsys fs.FS) *tree {
 	return t
 }
 
-// A check looks at a tree and returns what is wrong, as "path:line: what".
+// A check returns its findings in a tree, each as "path:line: message".
 type check func(*tree) []string
 
-// treeRules are the checks that need no more than the files.
+// treeRules are the checks that only read files.
 var treeRules = []struct {
 	name  string
 	check check
@@ -84,9 +84,9 @@ func repository(t *testing.T) string {
 	return dir
 }
 
-// whole reports whether fsys is a whole repository rather than the root
-// module alone. A module cache holds the root with its go.work, but no folder
-// of another module.
+// whole reports whether fsys is the whole repository rather than the root module
+// alone. A module cache holds the root with its go.work, but no directory of
+// another module.
 func whole(fsys fs.FS) bool {
 	return exists(fsys, "go.work") && slices.ContainsFunc(modules[1:], func(m module) bool { return exists(fsys, m.dir) })
 }
@@ -97,8 +97,8 @@ func exists(fsys fs.FS, name string) bool {
 	return err == nil
 }
 
-// missing reports whether name ought to be in fsys and is not. Where the root
-// module lies alone, what other modules hold is not missed.
+// missing reports whether name should be in fsys but is not. If only the root
+// module is present, the files of other modules do not count as missing.
 func missing(fsys fs.FS, name string) bool {
 	return !exists(fsys, name) && (whole(fsys) || moduleOf(name).dir == ".")
 }
@@ -134,7 +134,7 @@ func files(fsys fs.FS, keep func(name string) bool) []string {
 		return nil
 	})
 	if err != nil {
-		panic(fmt.Sprintf("walk: %v", err)) // os.DirFS and MapFS of our own tests
+		panic(fmt.Sprintf("walk: %v", err)) // the tests' own file systems do not fail
 	}
 	return names
 }
@@ -160,8 +160,8 @@ type source struct {
 
 var generatedLine = regexp.MustCompile(`(?m)^// Code generated .* DO NOT EDIT\.$`)
 
-// sources parses the Go files of fsys whatever their build tags. Files in
-// testdata are data. A file that does not parse is a finding.
+// sources parses the Go files of fsys, ignoring build tags and skipping testdata. A
+// file that does not parse is a finding.
 func sources(fsys fs.FS) (parsed []source, findings []string) {
 	names := files(fsys, func(name string) bool {
 		return path.Ext(name) == ".go" && !strings.Contains("/"+name, "/testdata/")
@@ -181,7 +181,7 @@ func sources(fsys fs.FS) (parsed []source, findings []string) {
 	return parsed, findings
 }
 
-// at returns a finding at a place in the source.
+// at formats a finding at a position in the source.
 func (s source) at(pos token.Pos, format string, args ...any) string {
 	return fmt.Sprintf("%s:%d: %s", s.name, s.set.Position(pos).Line, fmt.Sprintf(format, args...))
 }
@@ -210,8 +210,8 @@ func TestBroken(t *testing.T) {
 	})
 }
 
-// A planted case is a tree and what the check must say about it, as the start
-// of each finding in order. A case without wants must be clean.
+// A planted is a test case: a tree, and a prefix of each expected finding, in
+// order. A case without wants must have no findings.
 type planted struct {
 	name  string
 	tree  map[string]string
@@ -232,7 +232,8 @@ func (c check) run(t *testing.T, cases []planted) {
 	}
 }
 
-// compare checks that each finding starts as wanted, and that none is left.
+// compare checks that findings and wants have the same length, and that each
+// finding starts with its want.
 func compare(t *testing.T, findings, wants []string) {
 	t.Helper()
 	for i := range max(len(findings), len(wants)) {

@@ -1,6 +1,6 @@
-// Command typecheck says whether packages and their tests would compile on other
-// platforms. It reads them and all that they import from source, which takes a small part
-// of the time that compiling for each platform does.
+// Command typecheck reports whether packages and their tests would compile on other
+// platforms. It type-checks them and their dependencies from source, which is much
+// faster than compiling for each platform.
 //
 //	go run ./internal/tidy/typecheck windows/amd64,darwin/arm64 work
 //
@@ -39,8 +39,8 @@ func main() {
 	os.Exit(code)
 }
 
-// A listed package is what go list says of it. A package and its variant for a test have
-// two import paths.
+// A listed is a package as go list reports it. A package and its test variant have
+// different import paths.
 type listed struct {
 	ImportPath, Dir string
 	GoFiles         []string
@@ -53,10 +53,11 @@ type listed struct {
 	}
 }
 
-// ours reports whether the package is one of this repository.
+// ours reports whether the package belongs to this repository.
 func (p listed) ours() bool { return p.Module != nil && (p.Module.Main || p.Module.Replace != nil) }
 
-// check returns what does not compile of the packages that go list finds in dir with args.
+// check returns the type errors, for platform, of the packages that go list finds
+// in dir with args.
 func check(dir, platform string, args []string) error {
 	system, arch, _ := strings.Cut(platform, "/")
 	list := exec.Command("go", append([]string{"list", "-deps", "-test", "-json=ImportPath,Dir,GoFiles,ImportMap,Standard,Module"}, args...)...)
@@ -76,18 +77,18 @@ func check(dir, platform string, args []string) error {
 			return errors.Join(c.errs...)
 		case err != nil:
 			return fmt.Errorf("go list: %w", err)
-		case p.ImportPath != "unsafe" && !strings.HasSuffix(p.ImportPath, ".test"): // which is the main package of a test
+		case p.ImportPath != "unsafe" && !strings.HasSuffix(p.ImportPath, ".test"): // skip the generated main packages of tests
 			c.add(p)
 		}
 	}
 }
 
-// A checker checks packages one after another, each after those that it imports.
+// A checker type-checks packages in dependency order.
 type checker struct {
 	set   *token.FileSet
 	sizes types.Sizes
 	done  map[string]*types.Package
-	errs  []error // of our own packages
+	errs  []error // only for this repository's packages
 }
 
 func (c *checker) add(p listed) {
@@ -107,16 +108,16 @@ func (c *checker) add(p listed) {
 	}
 	config := types.Config{
 		Importer: importer{c.done, p.ImportMap}, Sizes: c.sizes, Error: note,
-		IgnoreFuncBodies: !p.ours(), // their authors compile them
+		IgnoreFuncBodies: !p.ours(), // dependencies are assumed to compile
 	}
 	if p.Module != nil && p.Module.GoVersion != "" {
 		config.GoVersion = "go" + p.Module.GoVersion
 	}
 	path, _, _ := strings.Cut(p.ImportPath, " ")
-	c.done[p.ImportPath], _ = config.Check(path, c.set, files, nil) // note has the errors
+	c.done[p.ImportPath], _ = config.Check(path, c.set, files, nil) // errors are collected by note
 }
 
-// An importer knows the packages that were checked, by the paths of one package's source.
+// An importer resolves one package's imports to packages that are already checked.
 type importer struct {
 	done  map[string]*types.Package
 	paths map[string]string

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// A fault must be found in the file of one platform, in a test, and where two packages
-// meet; and nothing where there is none.
+// The check must find errors in platform-specific files, in tests, and across
+// packages, and must accept correct code.
 func TestCheck(t *testing.T) {
 	t.Setenv("GOWORK", "off")
 	dir := t.TempDir()
