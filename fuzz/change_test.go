@@ -13,7 +13,8 @@ import (
 	"github.com/leanovate/gopter/prop"
 )
 
-// What is undone must leave no trace, or a ring would depend on its history.
+// Undoing a change must restore the ring exactly, or a ring would depend on its
+// history.
 func TestChangesCanBeUndone(t *testing.T) {
 	props := gopter.NewProperties(lawful(400, 8))
 	stranger := func(n hashring.Node) hashring.Node { n.ID = "stranger"; return n }
@@ -57,8 +58,8 @@ func TestChangesCanBeUndone(t *testing.T) {
 	props.TestingRun(t)
 }
 
-// The points of a weight must be some of those of the next, or a node that gets
-// heavier would give keys away. Nobody else's points may change.
+// A node's points at one weight must be a subset of those at the next, or raising
+// its weight would take keys from it. The points of other nodes must not change.
 func TestWeightAddsPoints(t *testing.T) {
 	props := gopter.NewProperties(lawful(400, 6))
 	props.Property("prefix", prop.ForAll(
@@ -112,9 +113,9 @@ func TestOrderDoesNotMatter(t *testing.T) {
 	props.TestingRun(t)
 }
 
-// An Update must do what its calls would do one by one, answer as they would,
-// and do nothing at all if it fails.
-func TestUpdateIsItsChanges(t *testing.T) {
+// An Update must have the same effects and results as its calls made one by one,
+// and no effect if it fails.
+func TestUpdateMatchesIndividualChanges(t *testing.T) {
 	props := gopter.NewProperties(lawful(400, 9))
 	props.Property("one by one", prop.ForAll(
 		func(o hashring.Options, x []hashring.Node, changes []change) string {
@@ -157,13 +158,13 @@ func TestUpdateIsItsChanges(t *testing.T) {
 	props.TestingRun(t)
 }
 
-// A snapshot and a clone share pages with their ring and must not share its
-// changes, nor it theirs.
-func TestClonesAreApart(t *testing.T) {
+// A snapshot and a clone share pages with their ring, but changes to one must not
+// affect the others.
+func TestClonesAreIndependent(t *testing.T) {
 	props := gopter.NewProperties(lawful(400, 14))
 	props.Property("isolation", prop.ForAll(isolation,
 		genOptions(), genNodes(), genChanges(), genChanges(), genChanges()))
-	// Light nodes that only come and go take the places of one another.
+	// Nodes of weight 1 that are only added and removed reuse each other's slots.
 	props.Property("isolation of places", prop.ForAll(
 		func(o hashring.Options, x []hashring.Node, before, first, second []change) string {
 			light := slices.Clone(x)
@@ -180,8 +181,9 @@ func TestClonesAreApart(t *testing.T) {
 	props.TestingRun(t)
 }
 
-// isolation changes a ring, then it and its clone each in another way, and tells
-// what either did to the other, or to a snapshot of both.
+// isolation changes a ring, and then changes it and its clone differently. It
+// describes any effect of one on the other or on their common snapshot, or returns
+// "".
 func isolation(o hashring.Options, x []hashring.Node, before, first, second []change) string {
 	r := ring(o, x)
 	applyEach(r, before)
@@ -199,7 +201,7 @@ func isolation(o hashring.Options, x []hashring.Node, before, first, second []ch
 	}{{"ring", r, first}, {"clone", clone, second}} {
 		alone := ring(o, now)
 		applyEach(alone, got.changes)
-		for _, r := range []*hashring.Ring{got.ring, alone} { // it may take a place that the other has taken
+		for _, r := range []*hashring.Ring{got.ring, alone} { // the new node may reuse a slot that the other ring also reused
 			if err := r.Set(hashring.Node{ID: "last"}); err != nil {
 				return err.Error()
 			}

@@ -13,7 +13,7 @@ import (
 	"github.com/leanovate/gopter/prop"
 )
 
-// genProgram draws programs of less than 16 steps.
+// genProgram generates programs of fewer than 16 steps.
 func genProgram() gopter.Gen {
 	return gen.SliceOf(gen.Struct(reflect.TypeFor[vectorclocktest.Op](), map[string]gopter.Gen{
 		"Kind":  gen.UInt8Range(0, uint8(vectorclocktest.Kinds)-1).Map(func(k uint8) vectorclocktest.Kind { return vectorclocktest.Kind(k) }),
@@ -24,8 +24,8 @@ func genProgram() gopter.Gen {
 	}))
 }
 
-// The laws of a clock hold for any program. That each can fail is tested beside
-// them, in package vectorclocktest.
+// The clock laws must hold for any program. Package vectorclocktest tests that each
+// law can fail.
 func TestClocksKeepTheLaws(t *testing.T) {
 	props := gopter.NewProperties(lawful(200, 16))
 	for _, name := range vectorclocktest.Names() {
@@ -36,16 +36,16 @@ func TestClocksKeepTheLaws(t *testing.T) {
 	props.TestingRun(t)
 }
 
-// A message is one step of a history: a replica counts an event, or hears from
-// another in one of several ways.
+// A message is one step of a history: a replica records an event, or receives
+// another replica's clock in one of several encodings.
 type message struct {
 	From, To uint8
-	How      uint8 // 0 to 2: an event of To; then a way of sending
+	How      uint8 // 0 to 2: an event at To; otherwise the encoding to send
 	Wait     uint8
-	Trim     uint8 // lower bound of entries that To is trimmed to, above 3 not at all
+	Trim     uint8 // Policy.Lower for trimming To; above 3, it is not trimmed
 }
 
-const ways = 8 // of message.How
+const ways = 8 // number of values of message.How
 
 func genMessages() gopter.Gen {
 	return gen.SliceOf(gen.Struct(reflect.TypeFor[message](), map[string]gopter.Gen{
@@ -54,8 +54,8 @@ func genMessages() gopter.Gen {
 	}))
 }
 
-// A witness is a replica with its clock, the same clock trimmed now and then, and
-// the truth: the events that it has seen.
+// A witness is a replica. It has a clock, a copy that is trimmed occasionally, and
+// the set of events that it has seen as the ground truth.
 type witness struct {
 	clock, trimmed vectorclock.Clock
 	seen           map[vectorclock.Dot]bool
@@ -65,7 +65,7 @@ func (w *witness) copy() *witness {
 	return &witness{w.clock.Clone(), w.trimmed.Clone(), maps.Clone(w.seen)}
 }
 
-// order is how the events that two have seen stand to each other.
+// order returns the true ordering of two replicas, from their sets of events.
 func (w *witness) order(o *witness) vectorclock.Ordering {
 	ahead, behind := false, false
 	for d := range w.seen {
@@ -77,7 +77,8 @@ func (w *witness) order(o *witness) vectorclock.Ordering {
 	return vectorclock.OrderingOf(ahead, behind)
 }
 
-// send makes to hear all that from has seen.
+// send delivers the state of from to the replica to, in the encoding that how
+// selects.
 func send(from, to *witness, how uint8) {
 	for d := range from.seen {
 		to.seen[d] = true
@@ -93,7 +94,7 @@ func send(from, to *witness, how uint8) {
 		must(0, heard.UnmarshalJSON(must(from.clock.MarshalJSON())))
 	case 6:
 		must(0, heard.UnmarshalCBOR(must(from.clock.MarshalCBOR())))
-	default: // a delta to what both have together
+	default: // a delta from the receiver's clock to the merge of both
 		sum := to.clock.Clone()
 		sum.Merge(&from.clock)
 		must(0, to.clock.ApplyDelta(must(sum.AppendDelta(nil, &to.clock))))
@@ -102,7 +103,7 @@ func send(from, to *witness, how uint8) {
 	to.clock.Merge(&heard)
 }
 
-// history plays messages and returns all states that replicas were in.
+// history runs the messages, and returns every intermediate state of the replicas.
 func history(ms []message) (all []*witness) {
 	replicas := make([]*witness, 4)
 	for i := range replicas {
@@ -114,7 +115,7 @@ func history(ms []message) (all []*witness) {
 		to := replicas[m.To]
 		if m.How < 3 {
 			d := must(to.clock.Increment(fmt.Sprintf("replica-%d-%d", m.To, m.How), now))
-			must(to.trimmed.Witness(d, now)) // it may have trimmed its own count
+			must(to.trimmed.Witness(d, now)) // the trimmed clock may have lost this actor's count
 			to.seen[d] = true
 		} else {
 			send(replicas[m.From], to, m.How)
@@ -127,10 +128,10 @@ func history(ms []message) (all []*witness) {
 	return all
 }
 
-// Clocks must say of any two states of any history what the sets of events that
-// were seen say; a trimmed clock, only what it says is exact, and never that the
-// older of two states is the newer.
-func TestClocksTellTheHistory(t *testing.T) {
+// For any two states of any history, the clocks must order them as their sets of
+// events do. A trimmed clock must be right whenever it reports an exact result, and
+// must never order an older state after a newer one.
+func TestClocksMatchEventHistory(t *testing.T) {
 	pairs := func(check func(a, b *witness) string) any {
 		return func(ms []message) string {
 			states := history(ms)
@@ -173,7 +174,7 @@ func TestClocksTellTheHistory(t *testing.T) {
 	props.TestingRun(t)
 }
 
-// A planted bug in each must show.
+// The generated histories must expose each injected bug.
 func TestHistoriesFindMutants(t *testing.T) {
 	found := map[string]bool{}
 	for seed := range int64(40) {
@@ -200,8 +201,8 @@ func TestHistoriesFindMutants(t *testing.T) {
 	}
 }
 
-// A Ticker must never use an event twice, whatever clock it is given: its actor
-// may have come back with an older one.
+// A Ticker must never reuse an event, even if its actor restarts with an older
+// clock.
 func TestTickersNeverRepeatAnEvent(t *testing.T) {
 	props := gopter.NewProperties(lawful(200, 30))
 	props.Property("fresh dots", prop.ForAll(func(which []uint8) string {

@@ -1,9 +1,9 @@
-// Package fuzz holds property tests: laws that must hold for any input, each
-// with the reason for it, checked on generated cases with a fixed seed.
+// Package fuzz holds property tests. Each states a law and the reason for it, and
+// checks it on generated cases with a fixed seed.
 //
-// They live in a module of their own, never released, so that the library
-// that generates and shrinks the cases (gopter) enters nobody's module graph.
-// Native fuzz targets stand beside the code that they fuzz.
+// They are in a separate, unreleased module, so that gopter, which generates and
+// shrinks the cases, stays out of users' module graphs. Native fuzz targets are in
+// the packages that they test.
 //
 // A failure prints its seed. To repeat it, or to try another one:
 //

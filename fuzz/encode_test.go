@@ -10,9 +10,9 @@ import (
 	"github.com/leanovate/gopter/prop"
 )
 
-// What is stored must come back as it was, in either encoding, into a new ring
-// or over an old one; and equal rings must have equal bytes, so that bytes can
-// be compared and signed.
+// A ring must survive a round trip in either encoding, whether decoded into a new
+// ring or over an existing one. Equal rings must have equal encodings, so that
+// those can be compared and signed.
 func TestDecodeUndoesEncode(t *testing.T) {
 	codecs := []struct {
 		name   string

@@ -13,8 +13,7 @@ import (
 	"github.com/leanovate/gopter/gen"
 )
 
-// seed is fixed so that a red build stays red; a failure prints the seed to
-// pass back.
+// seed is fixed, so that failures are reproducible. A failure prints the seed.
 var seed = flag.Int64("seed", 1, "seed for property tests")
 
 // lawful returns parameters for properties whose cases have fewer than size
@@ -27,14 +26,13 @@ func lawful(cases, size int) *gopter.TestParameters {
 	return params
 }
 
-// genID draws one of nine ids: few enough that two rings often share nodes. They
-// are of different lengths, and some begin as others do, so that a label or an
-// encoding that is ambiguous shows.
+// genID generates one of nine IDs, so that two rings often share nodes. Some are
+// prefixes of others, to expose ambiguous labels or encodings.
 func genID() gopter.Gen {
 	return gen.OneConstOf("a", "b", "b1", "b11", "c", "d", "node-1", "node-10", "node-11")
 }
 
-// genNode draws nodes whose weights, zones and metadata often agree.
+// genNode generates nodes whose weights, zones and metadata often coincide.
 func genNode() gopter.Gen {
 	return gen.Struct(reflect.TypeFor[hashring.Node](), map[string]gopter.Gen{
 		"ID":     genID(),
@@ -44,12 +42,12 @@ func genNode() gopter.Gen {
 	})
 }
 
-// genNodes draws lists of nodes; of those with one id the last counts.
+// genNodes generates lists of nodes. If an ID repeats, its last node wins.
 func genNodes() gopter.Gen { return gen.SliceOf(genNode()) }
 
-// genOptions draws options of both layouts, with one and more probes, of which
-// some differ in one field only. A ring of 40 points a weight has several pages,
-// most others have one.
+// genOptions generates options with both layouts and one or several probes. Some
+// differ in only one field. A ring with 40 points per unit of weight has several
+// pages; most others have one.
 func genOptions() gopter.Gen {
 	return gen.OneConstOf(
 		hashring.Options{Points: 1},
@@ -62,7 +60,7 @@ func genOptions() gopter.Gen {
 	)
 }
 
-// genSalt draws what tells the keys of one case from those of another.
+// genSalt generates a salt that gives each case different keys.
 func genSalt() gopter.Gen { return gen.UInt16() }
 
 // salted returns 60 keys.
@@ -74,7 +72,7 @@ func salted(salt uint16) []string {
 	return keys
 }
 
-// distinct returns the last node of each id, by id.
+// distinct returns the last node with each ID, sorted by ID.
 func distinct(nodes []hashring.Node) []hashring.Node {
 	byID := make(map[string]hashring.Node)
 	for _, n := range nodes {
@@ -93,13 +91,14 @@ func distinct(nodes []hashring.Node) []hashring.Node {
 	return unique
 }
 
-// ring returns a ring of the nodes. A generated ring is valid, so that an error
-// is a failure, which gopter reports as the property's.
+// ring returns a ring of the nodes. Generated input is valid, so an error panics,
+// which gopter reports as a failure of the property.
 func ring(o hashring.Options, nodes []hashring.Node) *hashring.Ring {
 	return must(hashring.New(o, distinct(nodes)...))
 }
 
-// must returns v. gopter catches the panic and shrinks the case.
+// must returns v, or panics if err is not nil. Gopter recovers and shrinks the
+// case.
 func must[T any](v T, err error) T {
 	if err != nil {
 		panic(err)
@@ -107,8 +106,7 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// same tells in what two rings differ that must be equal in every respect, or
-// returns "".
+// same describes the first observable difference between two rings, or returns "".
 func same(a, b *hashring.Ring) string {
 	switch {
 	case !a.Equal(b) || !b.Equal(a):
@@ -138,7 +136,7 @@ type change struct {
 	Node hashring.Node
 }
 
-// genChanges draws lists of changes, of which some fail.
+// genChanges generates lists of changes, some of which fail.
 func genChanges() gopter.Gen {
 	return gen.SliceOf(gen.Struct(reflect.TypeFor[change](), map[string]gopter.Gen{
 		"Kind": gen.IntRange(0, 4),
@@ -146,7 +144,7 @@ func genChanges() gopter.Gen {
 	}))
 }
 
-// changer is what [hashring.Ring] and [hashring.Tx] have in common.
+// changer holds the methods that [hashring.Ring] and [hashring.Tx] have in common.
 type changer interface {
 	Set(hashring.Node) error
 	Add(hashring.Node) error
@@ -170,7 +168,7 @@ func (c change) apply(r changer) error {
 			return errNotThere
 		}
 		return nil
-	default: // always refused
+	default: // always rejected
 		c.Node.Weight = hashring.MaxWeight + 1
 		return r.Set(c.Node)
 	}

@@ -13,9 +13,9 @@ import (
 func merge(a, b *hashring.Ring) *hashring.Ring     { return must(a.Merge(b)) }
 func intersect(a, b *hashring.Ring) *hashring.Ring { return must(a.Intersect(b)) }
 
-// Merge and Intersect must be the join and the meet of a lattice, or processes
-// that merge the same rings in different orders, or twice, would disagree for
-// ever.
+// Merge and Intersect must be the join and the meet of a lattice. Otherwise,
+// processes that merge the same rings in different orders, or twice, would never
+// converge.
 func TestMergeAndIntersectAreALattice(t *testing.T) {
 	props := gopter.NewProperties(lawful(200, 8))
 	for _, operation := range []struct {
@@ -63,7 +63,7 @@ func TestMergeAndIntersectAreALattice(t *testing.T) {
 	props.TestingRun(t)
 }
 
-// weighs orders nodes of one id as the documentation of Merge does.
+// weighs reports whether a is greater than b in the order that Merge documents.
 func weighs(a, b hashring.Node) bool {
 	if a.Weight != b.Weight {
 		return a.Weight > b.Weight
@@ -74,9 +74,9 @@ func weighs(a, b hashring.Node) bool {
 	return a.Meta > b.Meta
 }
 
-// A lattice law cannot tell a merge from an intersection. Merge must be the least
-// upper bound of both rings, Intersect the greatest lower one: each node is one
-// of the operands' and is not outweighed, or does not outweigh, the other.
+// The lattice laws are symmetric in merge and intersection, so check the direction
+// too. Merge must be the least upper bound, and Intersect the greatest lower bound:
+// each resulting node is the greater, or the lesser, of the operands' nodes.
 func TestMergeIsTheLeastUpperBound(t *testing.T) {
 	props := gopter.NewProperties(lawful(400, 8))
 	props.Property("merge", prop.ForAll(
@@ -112,7 +112,8 @@ func TestMergeIsTheLeastUpperBound(t *testing.T) {
 	props.TestingRun(t)
 }
 
-// bothHave tells of a node of m that neither a nor b has just so.
+// bothHave describes a node of m that equals the node in neither a nor b, or
+// returns "". Unless either is set, its ID must also be in both.
 func bothHave(m, a, b *hashring.Ring, either bool) string {
 	for n := range m.Nodes() {
 		x, inA := a.Get(n.ID)
@@ -124,8 +125,8 @@ func bothHave(m, a, b *hashring.Ring, either bool) string {
 	return ""
 }
 
-// Fingerprints stand for rings on the wire, so they must agree just if the rings
-// are equal. Two nodes at most make equal rings common.
+// Fingerprints stand in for rings on the wire, so they must be equal exactly if the
+// rings are. Using at most two nodes makes equal rings common.
 func TestFingerprintsAgreeWithEqual(t *testing.T) {
 	equal, unequal := 0, 0
 	props := gopter.NewProperties(lawful(3000, 3))

@@ -10,10 +10,10 @@ import (
 	"github.com/leanovate/gopter/prop"
 )
 
-// A change must move only the keys that a node gains or loses: that is the whole
-// promise of consistent hashing, so it is checked exactly. With several changes
-// at once a key may move only from a node that left or got lighter, or to one
-// that came or got heavier.
+// A change must move only the keys that a node gains or loses. This is the defining
+// guarantee of consistent hashing, so it is checked exactly. After several changes,
+// a key may move only from a node that left or lost weight, or to one that joined
+// or gained weight.
 func TestKeysMoveOnlyWhereNeeded(t *testing.T) {
 	moved, stayed := 0, 0
 	props := gopter.NewProperties(lawful(1500, 8))
@@ -46,17 +46,17 @@ func TestKeysMoveOnlyWhereNeeded(t *testing.T) {
 	}
 }
 
-// weight returns the weight of a node, 0 if the ring lacks it. An empty ring has
-// the owner "", of no weight.
+// weight returns a node's weight, or 0 if it is absent. That includes "", the owner
+// in an empty ring.
 func weight(s *hashring.Snapshot, id string) int {
 	n, _ := s.Get(id)
 	return n.Weight
 }
 
-// Copies of keys must not move needlessly either: where one node comes, goes or
-// changes its weight, the others keep their order of preference. With several
-// probes the order starts from the point that wins, so it is not held to that;
-// the order of predecessors has no probes.
+// Replicas must not move unnecessarily either: when one node joins, leaves or
+// changes weight, the others keep their relative order in every preference list.
+// With several probes, the list starts at the winning point, so it is exempt. The
+// list of predecessors does not use probes.
 func TestPreferenceMovesOneNodeOnly(t *testing.T) {
 	props := gopter.NewProperties(lawful(1000, 8))
 	props.Property("order of the others", prop.ForAll(

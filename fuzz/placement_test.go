@@ -23,7 +23,7 @@ func hashes(salt uint16) []uint64 {
 	return hashes
 }
 
-// A named placement answers with an index into a list of nodes.
+// A named is a placement and the list of nodes that its indexes refer to.
 type named struct {
 	hashring.Placement
 	nodes []hashring.Node
@@ -41,7 +41,7 @@ func (p named) owner(hash uint64) string {
 	return p.nodes[i].ID
 }
 
-// byName are the placements that know nodes by their names.
+// byName returns the placements that identify nodes by ID.
 func byName() []struct {
 	name    string
 	minimal bool // moves no key needlessly
@@ -59,8 +59,9 @@ func byName() []struct {
 	}
 }
 
-// Placements by name promise what a ring does: no key moves but from a node that
-// left or got lighter, or to one that came or got heavier. Maglev alone does not.
+// These placements, except Maglev, give the same guarantee as a ring: a key moves
+// only from a node that left or lost weight, or to one that joined or gained
+// weight.
 func TestPlacementsMoveOnlyWhereNeeded(t *testing.T) {
 	props := gopter.NewProperties(lawful(400, 8))
 	for _, p := range byName() {
@@ -87,7 +88,7 @@ func TestPlacementsMoveOnlyWhereNeeded(t *testing.T) {
 	props.TestingRun(t)
 }
 
-// Answers go by the ids of the nodes, not by their order in the list.
+// Owners depend on the node IDs, not on the order of the list.
 func TestPlacementsIgnoreOrder(t *testing.T) {
 	props := gopter.NewProperties(lawful(200, 8))
 	for _, p := range byName() {
@@ -109,7 +110,7 @@ func TestPlacementsIgnoreOrder(t *testing.T) {
 	props.TestingRun(t)
 }
 
-// Another node takes keys from all, and no other key moves.
+// Adding a node moves keys only to that node.
 func TestJumpMovesOnlyToTheNewNode(t *testing.T) {
 	props := gopter.NewProperties(lawful(1000, 1))
 	props.Property("jump", prop.ForAll(
@@ -126,8 +127,8 @@ func TestJumpMovesOnlyToTheNewNode(t *testing.T) {
 	props.TestingRun(t)
 }
 
-// An Anchor lets any node go and the last that went return: no other key may
-// move, and what is undone leaves no trace.
+// An Anchor can remove any node, and restore the last one removed. Only that node's
+// keys may move, and undoing a change must restore every owner.
 func TestAnchorMovesOnlyWhereNeeded(t *testing.T) {
 	props := gopter.NewProperties(lawful(500, 30))
 	props.Property("anchor", prop.ForAll(

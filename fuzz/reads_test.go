@@ -11,8 +11,8 @@ import (
 	"github.com/leanovate/gopter/prop"
 )
 
-// faulty tells what is wrong with a list of n nodes of a ring: it must hold as
-// many as there are, each once.
+// faulty checks that list has n distinct nodes of r, or all of them if r has fewer.
+// It describes the fault, or returns "".
 func faulty(r *hashring.Ring, list []string, n int) string {
 	if want := max(0, min(n, r.Len())); len(list) != want {
 		return fmt.Sprintf("%d of %d nodes: %v", len(list), want, list)
@@ -25,8 +25,9 @@ func faulty(r *hashring.Ring, list []string, n int) string {
 	return ""
 }
 
-// Copies belong on distinct nodes, the owner first, and a longer list must only
-// add to a shorter one, or more copies would mean to move those there are.
+// A key's replicas must be distinct nodes, starting with the owner. A longer list
+// must extend a shorter one, or raising the replication factor would move existing
+// replicas.
 func TestOwnersAreDistinctAndGrow(t *testing.T) {
 	props := gopter.NewProperties(lawful(500, 9))
 	for _, read := range []struct {
@@ -67,9 +68,9 @@ func TestOwnersAreDistinctAndGrow(t *testing.T) {
 	props.TestingRun(t)
 }
 
-// Zones must be spread as far as they go and no further: first the nodes that
-// each add a zone, in the order of preference, then those passed over. More
-// copies than zones are no fault.
+// The list must first have one node from each zone, in order of preference, and
+// then the nodes that were skipped. Asking for more replicas than zones is not an
+// error.
 func TestZonesAreSpread(t *testing.T) {
 	props := gopter.NewProperties(lawful(1000, 9))
 	props.Property("distinct zones first", prop.ForAll(
@@ -97,8 +98,8 @@ func TestZonesAreSpread(t *testing.T) {
 	props.TestingRun(t)
 }
 
-// A walk around the circle must come by every node once, and where it can be
-// asked for in two ways, the ways must agree.
+// A walk around the circle must visit every node once, and equivalent methods must
+// agree.
 func TestWalksVisitEachNodeOnce(t *testing.T) {
 	props := gopter.NewProperties(lawful(500, 9))
 	props.Property("from a key", prop.ForAll(
@@ -154,8 +155,8 @@ func TestWalksVisitEachNodeOnce(t *testing.T) {
 	props.TestingRun(t)
 }
 
-// Shares must cover the circle, and Diff must be the difference of two Ownerships
-// where one node comes.
+// The shares must sum to 1. When one node joins, Diff must equal the change in
+// Ownership.
 func TestSharesAddUp(t *testing.T) {
 	const rounding = 1e-9
 	props := gopter.NewProperties(lawful(500, 8))

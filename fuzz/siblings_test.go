@@ -12,13 +12,13 @@ import (
 	"github.com/leanovate/gopter/prop"
 )
 
-// A request is one step of stores that take writes: a client reads at a replica,
-// writes at one what it read before, or two replicas sync.
+// A request is one step of a replicated store: a client reads from a replica, a
+// client writes with an earlier context, or two replicas sync.
 type request struct {
 	Kind    uint8 // 0: read at From; 1: sync From to To; else write at To
 	From    uint8
 	To      uint8
-	Context uint8 // which of the contexts that were read the write has
+	Context uint8 // index of the earlier context that a write uses
 }
 
 func genRequests() gopter.Gen {
@@ -32,13 +32,13 @@ type (
 	store = vectorclock.Siblings[string]
 )
 
-// A truth is what a replica's store should be: the writes that it knows of.
+// A truth is the reference model of a replica: the writes that it has seen.
 type truth struct {
 	seen dots
-	over map[vectorclock.Dot]dots // of all replicas: what each write came in place of
+	over map[vectorclock.Dot]dots // the writes that each write supersedes; shared by all replicas
 }
 
-// live returns the values that no known write came in place of.
+// live returns the values that no known write supersedes.
 func (r *truth) live() map[vectorclock.Dot]string {
 	live := make(map[vectorclock.Dot]string)
 	for d := range r.seen {
@@ -57,9 +57,9 @@ var storeCodec = vectorclock.SiblingsCodec[string]{
 	Value:       func(data []byte) (string, error) { return string(data), nil },
 }
 
-// Siblings must hold exactly the values that no write came in place of, whatever
-// was read, written and synced in between.
-func TestSiblingsTellTheHistory(t *testing.T) {
+// Siblings must hold exactly the values that no write supersedes, after any
+// sequence of reads, writes and syncs.
+func TestSiblingsMatchWriteHistory(t *testing.T) {
 	props := gopter.NewProperties(lawful(200, 40))
 	props.Property("live values", prop.ForAll(func(rs []request) string {
 		return siblingHistory(rs, (*store).Sync)
@@ -67,7 +67,7 @@ func TestSiblingsTellTheHistory(t *testing.T) {
 	props.TestingRun(t)
 }
 
-// A sync that keeps the values of one side alone must be found out.
+// The property must catch a sync that keeps the values of only one side.
 func TestSiblingHistoriesFindMutants(t *testing.T) {
 	for name, sync := range map[string]func(s, o *store) bool{
 		"the other's values alone": func(s, o *store) bool {
@@ -85,8 +85,8 @@ func TestSiblingHistoriesFindMutants(t *testing.T) {
 	}
 }
 
-// siblingHistory plays requests and returns where a store is not what it should
-// be, or "".
+// siblingHistory runs the requests, and describes the first difference between a
+// store and its model, or returns "".
 func siblingHistory(rs []request, sync func(s, o *store) bool) string {
 	type context struct {
 		clock vectorclock.Clock

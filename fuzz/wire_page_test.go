@@ -43,9 +43,8 @@ func unhex(t *testing.T, s string) []byte {
 	return b
 }
 
-// The frames of the page must be what their diagnostic notation says, what the
-// parser takes, and what is written of what it read. There must be one of each
-// kind.
+// Each example frame on the page must match its diagnostic notation, parse, and
+// encode to the same bytes again. There must be an example of every kind.
 func TestWirePageExamples(t *testing.T) {
 	kinds := make(map[wire.Kind]bool)
 	for _, row := range regexp.MustCompile("(?m)^\\| `(\\[.*\\])` \\| `([0-9a-f]+)` \\|$").FindAllStringSubmatch(wirePage(t), -1) {
@@ -68,8 +67,8 @@ func TestWirePageExamples(t *testing.T) {
 	}
 }
 
-// What the page says is refused must be, and for no other reason: with its one
-// fault mended each must be taken.
+// Each invalid frame on the page must be rejected for the stated reason only: once
+// its single fault is fixed, it must be accepted.
 func TestWirePageRefusals(t *testing.T) {
 	mended := map[string]string{
 		"821318": "821305", "8213184000": "82131840", "82131805": "821305", "9f1305ff": "821305", "82c11305": "821305",
@@ -91,7 +90,7 @@ func TestWirePageRefusals(t *testing.T) {
 	}
 }
 
-// vectors returns the lines of the page's text blocks: names and bytes.
+// vectors returns the test vectors in the page's text blocks, by name.
 func vectors(t *testing.T) map[string][]byte {
 	all := make(map[string][]byte)
 	for _, line := range regexp.MustCompile("(?m)^([a-z0-9 ]{11}) ([0-9a-f]+)$").FindAllStringSubmatch(wirePage(t), -1) {
@@ -100,7 +99,7 @@ func vectors(t *testing.T) map[string][]byte {
 	return all
 }
 
-// The handshake of the page, done from the page with a Noise library.
+// An independent Noise library must reproduce the page's handshake vectors.
 func TestWirePageHandshake(t *testing.T) {
 	v := vectors(t)
 	same := func(name string, got []byte) {
@@ -149,7 +148,7 @@ func TestWirePageHandshake(t *testing.T) {
 	same("key r to i", back[:])
 }
 
-// The records of the page, sealed from the page with the standard library.
+// The standard library's AES-GCM must reproduce the page's record vectors.
 func TestWirePageRecords(t *testing.T) {
 	v := vectors(t)
 	gcm := must(cipher.NewGCM(must(aes.NewCipher(v["key i to r"]))))
@@ -177,8 +176,8 @@ func TestWirePageRecords(t *testing.T) {
 	}
 }
 
-// Whoever writes a server must know which codes the callers take for more than text, and
-// which of them make a caller send its request again.
+// The page must tell a server's author which error codes callers interpret, and
+// which of those make a caller retry the request.
 func TestWirePageCodes(t *testing.T) {
 	_, table, _ := strings.Cut(wirePage(t), "\n## Error codes\n")
 	table, _, _ = strings.Cut(table, "\n## ")
@@ -205,7 +204,7 @@ func TestWirePageCodes(t *testing.T) {
 	}
 }
 
-// The limits of the page are those of the package.
+// The limits on the page must match the package's constants.
 func TestWirePageLimits(t *testing.T) {
 	page := wirePage(t)
 	for what, n := range map[string]int{
@@ -228,7 +227,7 @@ func TestWirePageLimits(t *testing.T) {
 	}
 }
 
-// grouped writes n as people do.
+// grouped formats n with thousands separators.
 func grouped(n int) string {
 	if n < 1000 {
 		return strconv.Itoa(n)

@@ -16,8 +16,8 @@ import (
 	"github.com/leanovate/gopter/prop"
 )
 
-// A field is what a message of any kind may have, few values of each so that
-// forms of every length turn up.
+// A field holds generated values for the fields of any kind of message, chosen so
+// that every encoded length occurs.
 type field struct {
 	Kind, Lane, Mode, Dsts int
 	HasSize, Null, Spelt   bool
@@ -66,7 +66,7 @@ func (f field) message() wire.Msg {
 	return m
 }
 
-// parsed returns the message in the one frame that is b.
+// parsed parses b, which must be exactly one frame.
 func parsed(b []byte) (m wire.Msg, err error) {
 	body, rest, ok, err := wire.ParseFrame(b, wire.FrameMax)
 	if err != nil || !ok || len(rest) > 0 {
@@ -75,9 +75,9 @@ func parsed(b []byte) (m wire.Msg, err error) {
 	return m, wire.Parse(body, &m)
 }
 
-// A message must survive its way, or two nodes would disagree about what was
-// said; and it must have one encoding, or a signature or a cache over frames
-// would take one message for two.
+// A message must survive a round trip, or two nodes would disagree about its
+// content. Its encoding must also be canonical, or a signature or a cache of frames
+// would treat one message as two.
 func TestWireMessages(t *testing.T) {
 	plain := must(cbor.CoreDetEncOptions().EncMode())
 	props := gopter.NewProperties(lawful(3000, 40))
@@ -129,8 +129,7 @@ func TestWireMessages(t *testing.T) {
 	props.TestingRun(t)
 }
 
-// A stream of frames must give the same frames however it is cut into reads: the
-// network cuts where it likes.
+// A stream must yield the same frames however the network splits it into reads.
 func TestWireFramesInPieces(t *testing.T) {
 	props := gopter.NewProperties(lawful(1000, 30))
 	props.Property("frames", prop.ForAll(func(bodies [][]byte, cuts []uint8) string {
@@ -175,7 +174,8 @@ func TestWireFramesInPieces(t *testing.T) {
 	props.TestingRun(t)
 }
 
-// A value must come back from a body, and equal values must be equal bytes.
+// A value must survive a round trip through a body, and equal values must have
+// equal encodings.
 func TestWireBodies(t *testing.T) {
 	type inner struct {
 		Name  string         `cbor:"name"`

@@ -9,13 +9,13 @@ import (
 	"strings"
 )
 
-// A count is how often something was tried or found.
+// A count is a named number that a check reports, such as its cases or faults.
 type count struct {
 	What string  `json:"what"`
 	N    float64 `json:"n"`
 }
 
-// counts are in the order in which they were first told.
+// counts holds counts in order of first appearance.
 type counts []count
 
 func (c *counts) add(what string, n float64) {
@@ -29,7 +29,7 @@ func (c *counts) add(what string, n float64) {
 	*c = append(*c, count{what, n})
 }
 
-// objectMax is how much text may be one JSON object.
+// objectMax is the maximum size of a JSON object in a check's output.
 const objectMax = 64 << 10
 
 var (
@@ -41,12 +41,12 @@ var (
 	mutants   = regexp.MustCompile(`^(Killed|Timed out): (\d+), (Lived|Not viable): (\d+), (Not covered|Skipped): (\d+)`)
 )
 
-// read adds up what a check says that it did. It may say it in attributes
-// of tests, in a JSON object of numbers that begins a line, or as gopter, go test -fuzz and
-// gremlins do.
+// read sums the counts in a check's output. It recognizes test attributes, JSON
+// objects of numbers that start a line, and the output of gopter, go test -fuzz and
+// gremlins.
 func (c *counts) read(r io.Reader, seen func(line string)) error {
 	var last float64  // executions of a fuzz target so far
-	var object string // as much of it as was read
+	var object string // the JSON object read so far
 	lines := bufio.NewReader(r)
 	for {
 		line, err := lines.ReadString('\n')
@@ -65,7 +65,7 @@ func (c *counts) read(r io.Reader, seen func(line string)) error {
 		} else if target.MatchString(line) {
 			c.add("fuzz targets", 1)
 			last = 0
-		} else if begin.MatchString(line) { // it is started again for more
+		} else if begin.MatchString(line) { // a new fuzzing run restarts its count
 			last = 0
 		} else if m := execs.FindStringSubmatch(line); m != nil {
 			n, _ := strconv.ParseFloat(m[1], 64)
@@ -90,8 +90,8 @@ func (c *counts) read(r io.Reader, seen func(line string)) error {
 	}
 }
 
-// object adds the numbers of a JSON object, in their order, and reports false if text is
-// none. Values of other types are left out.
+// object adds the numbers of a JSON object in order, ignoring other values. It
+// reports false if text is not valid JSON.
 func (c *counts) object(text string) bool {
 	if !json.Valid([]byte(text)) {
 		return false
@@ -100,7 +100,7 @@ func (c *counts) object(text string) bool {
 	for d.Token(); d.More(); {
 		key, _ := d.Token()
 		var value any
-		_ = d.Decode(&value) // it is valid
+		_ = d.Decode(&value) // validated above
 		if n, ok := value.(float64); ok {
 			c.add(key.(string), n)
 		}

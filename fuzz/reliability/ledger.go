@@ -52,7 +52,7 @@ func (l ledger) write(file string) error {
 	return os.WriteFile(file, append(data, '\n'), 0o666)
 }
 
-// with returns the ledger with e in place of the entry that the check had.
+// with returns a copy of the ledger in which e replaces its check's entry.
 func (l ledger) with(e entry) ledger {
 	l = append(slices.DeleteFunc(slices.Clone(l), func(old entry) bool { return old.Check == e.Check }), e)
 	at := func(e entry) int { return slices.IndexFunc(checks, func(c check) bool { return c.name == e.Check }) }
@@ -128,7 +128,7 @@ func (e entry) summary(c check) string {
 	return text
 }
 
-// grouped writes 1234567 as 1,234,567.
+// grouped formats 1234567 as 1,234,567.
 func grouped(n float64) string {
 	s := strconv.FormatFloat(math.Round(n), 'f', 0, 64)
 	for i := len(s) - 3; i > 0; i -= 3 {

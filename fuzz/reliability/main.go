@@ -56,7 +56,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	return 0
 }
 
-// update renews the rows of the chosen checks, or the page alone.
+// update reruns the chosen checks or, if pageOnly is set, only regenerates the
+// page.
 func update(ctx context.Context, chosen []check, pageOnly bool, stderr io.Writer) error {
 	top, err := output("git", "rev-parse", "--show-toplevel")
 	if err != nil {
@@ -77,7 +78,7 @@ func update(ctx context.Context, chosen []check, pageOnly bool, stderr io.Writer
 	return errors.Join(errs...)
 }
 
-// writeAgain writes the page of the ledger as it is.
+// writeAgain regenerates the page from the existing ledger.
 func writeAgain(top string) error {
 	l, err := readLedger(filepath.Join(top, ledgerFile))
 	if err != nil {
@@ -102,14 +103,16 @@ func choose(names string) ([]check, error) {
 	return chosen, nil
 }
 
-// The files that are written; what they hold does not change what is checked.
+// The output files. Their contents do not affect any check.
 const (
 	page       = "RELIABILITY.md"
 	ledgerFile = "fuzz/reliability/ledger.json"
 )
 
-// commitOf returns the last commit that changed a file in top, but for those that are written
-// here: they may differ from it and be committed meanwhile. Those of the pathspecs may differ.
+// commitOf returns the last commit that changed the repository in top, or an error
+// if there are uncommitted changes. It ignores the output files, which may be
+// changed or committed during a run. The exclusion pathspecs in but allow further
+// uncommitted changes.
 func commitOf(top string, but ...string) (string, error) {
 	files := []string{"--", ":/", ":!/" + page, ":!/" + ledgerFile}
 	status := append([]string{"-C", top, "status", "--porcelain", "--untracked-files=all"}, files...)
@@ -123,25 +126,26 @@ func commitOf(top string, but ...string) (string, error) {
 	return output("git", append([]string{"-C", top, "log", "-1", "--format=%h", "--abbrev=7"}, files...)...)
 }
 
-// errUnfit reports a run that says nothing of the claim.
+// errUnfit reports a run that is not valid evidence for its claim.
 var errUnfit = errors.New("result not recorded")
 
-// renew runs a check and writes ledger and page. An error says that the check failed, or
-// could not be run. What was interrupted is not written, nor what is not of one commit.
+// renew runs a check, and updates the ledger and the page. It returns an error if
+// the check fails or cannot run. It records nothing if the run is interrupted, or
+// if the source changes during it.
 func renew(ctx context.Context, c check, top string, stderr io.Writer) error {
 	commit, err := commitOf(top)
 	if err != nil {
 		return err
 	}
 	if _, err := readLedger(filepath.Join(top, ledgerFile)); err != nil {
-		return err // now, not when hours have passed
+		return err // fail now, not after hours
 	}
 	began := time.Now()
 	found, failure := c.run(ctx, top, stderr)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	after, err := commitOf(top, ":!/*/testdata/fuzz/*") // where a fuzz target writes what made it fail
+	after, err := commitOf(top, ":!/*/testdata/fuzz/*") // where a fuzz target saves failing inputs
 	if err == nil && after != commit {
 		err = fmt.Errorf("HEAD moved to %s from %s", after, commit)
 	}
@@ -156,7 +160,7 @@ func renew(ctx context.Context, c check, top string, stderr io.Writer) error {
 		Seconds: int(time.Since(began).Seconds()), Failed: failure != nil, Counts: found,
 	}
 	fmt.Fprintf(stderr, "%s: %s\n", c.name, e.summary(c))
-	l, err := readLedger(filepath.Join(top, ledgerFile)) // again: another run may have written it
+	l, err := readLedger(filepath.Join(top, ledgerFile)) // reread, because another run may have written it
 	if err != nil {
 		return err
 	}
@@ -164,8 +168,9 @@ func renew(ctx context.Context, c check, top string, stderr io.Writer) error {
 	return errors.Join(failure, l.write(filepath.Join(top, ledgerFile)), l.writePage(top))
 }
 
-// run runs the command of a check and counts what it did. The output is kept in a file: it
-// took long, and says more than the counts, such as which changes of the code no test noticed.
+// run runs a check's command and returns its counts. It saves the output in a file,
+// because the run is slow and the output has more detail, such as which mutants
+// survived.
 func (c check) run(ctx context.Context, top string, stderr io.Writer) (counts, error) {
 	log, err := os.CreateTemp("", "reliability-"+c.name+"-*.log")
 	if err != nil {

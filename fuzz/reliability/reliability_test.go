@@ -58,7 +58,7 @@ func TestCountsAreAddedUp(t *testing.T) {
 }
 
 func TestExitCodes(t *testing.T) {
-	t.Chdir(t.TempDir()) // no clone, so that no check can begin
+	t.Chdir(t.TempDir()) // outside a clone, so that no check can start
 	for args, want := range map[string]int{"-h": 0, "-list": 0, "-page": 1, "-what": 2, "-only nothing": 2, "power": 2} {
 		if got := run(t.Context(), strings.Fields(args), io.Discard, io.Discard); got != want {
 			t.Errorf("%s ends with %d, want %d", args, got, want)
@@ -89,7 +89,7 @@ func TestSummary(t *testing.T) {
 	}
 }
 
-func TestFailuresAreTold(t *testing.T) {
+func TestFailuresAreReported(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	var stderr bytes.Buffer
 	c := check{name: "x", command: `echo '{"seeds":3}'; exit 1`}
@@ -109,9 +109,10 @@ func TestFailuresAreTold(t *testing.T) {
 	}
 }
 
-// A row names a commit, so that it must not tell of a run during which the files changed, or of
-// one that did less than the row claims. What a failing fuzz target writes is no such change.
-func TestRowsAreOfTheirCommit(t *testing.T) {
+// A row names a commit, so a run must not be recorded if files changed during it,
+// or if it did less than the row claims. Inputs saved by a failing fuzz target do
+// not count as changes.
+func TestRowsMatchTheirCommit(t *testing.T) {
 	tests := []struct {
 		name, command, needs string
 		written              bool
@@ -146,7 +147,8 @@ func TestRowsAreOfTheirCommit(t *testing.T) {
 	}
 }
 
-// A renewed row takes the place of the old one, whatever the order of the runs.
+// A new result replaces the old row, and the order of rows does not depend on the
+// order of runs.
 func TestRowsKeepTheirOrder(t *testing.T) {
 	var l ledger
 	for _, i := range []int{2, 0, 1, 0} {
@@ -157,8 +159,9 @@ func TestRowsKeepTheirOrder(t *testing.T) {
 	}
 }
 
-// The page must say what the ledger holds, and commands that are still those of the checks.
-func TestPageIsThatOfTheLedger(t *testing.T) {
+// The page must match the ledger, and the ledger's commands must match the current
+// checks.
+func TestPageMatchesLedger(t *testing.T) {
 	top := filepath.Join("..", "..")
 	l, err := readLedger(filepath.Join(top, ledgerFile))
 	if err != nil {
@@ -184,7 +187,7 @@ func TestPageIsThatOfTheLedger(t *testing.T) {
 	}
 }
 
-// A ledger that cannot be read says nothing, and must not make a page that says so.
+// An unreadable ledger must not cause the page to be overwritten.
 func TestBrokenLedgerKeepsThePage(t *testing.T) {
 	top := t.TempDir()
 	if err := os.MkdirAll(filepath.Dir(filepath.Join(top, ledgerFile)), 0o777); err != nil {
