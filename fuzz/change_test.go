@@ -16,7 +16,7 @@ import (
 // Undoing a change must restore the ring exactly, or a ring would depend on its
 // history.
 func TestChangesCanBeUndone(t *testing.T) {
-	props := gopter.NewProperties(lawful(400, 8))
+	props := gopter.NewProperties(propertyParams(400, 8))
 	stranger := func(n hashring.Node) hashring.Node { n.ID = "stranger"; return n }
 	props.Property("add, then remove", prop.ForAll(
 		func(o hashring.Options, x []hashring.Node, n hashring.Node) string {
@@ -61,7 +61,7 @@ func TestChangesCanBeUndone(t *testing.T) {
 // A node's points at one weight must be a subset of those at the next, or raising
 // its weight would take keys from it. The points of other nodes must not change.
 func TestWeightAddsPoints(t *testing.T) {
-	props := gopter.NewProperties(lawful(400, 6))
+	props := gopter.NewProperties(propertyParams(400, 6))
 	props.Property("prefix", prop.ForAll(
 		func(o hashring.Options, x []hashring.Node, n hashring.Node) string {
 			x = append(x, n)
@@ -91,7 +91,7 @@ func TestWeightAddsPoints(t *testing.T) {
 
 // Processes learn of nodes in different orders, and must agree.
 func TestOrderDoesNotMatter(t *testing.T) {
-	props := gopter.NewProperties(lawful(300, 8))
+	props := gopter.NewProperties(propertyParams(300, 8))
 	props.Property("insertion order", prop.ForAll(
 		func(o hashring.Options, x []hashring.Node, order uint64) string {
 			nodes, r := distinct(x), ring(o, nil)
@@ -116,7 +116,7 @@ func TestOrderDoesNotMatter(t *testing.T) {
 // An Update must have the same effects and results as its calls made one by one,
 // and no effect if it fails.
 func TestUpdateMatchesIndividualChanges(t *testing.T) {
-	props := gopter.NewProperties(lawful(400, 9))
+	props := gopter.NewProperties(propertyParams(400, 9))
 	props.Property("one by one", prop.ForAll(
 		func(o hashring.Options, x []hashring.Node, changes []change) string {
 			single, batch := ring(o, x), ring(o, x)
@@ -161,7 +161,7 @@ func TestUpdateMatchesIndividualChanges(t *testing.T) {
 // A snapshot and a clone share pages with their ring, but changes to one must not
 // affect the others.
 func TestClonesAreIndependent(t *testing.T) {
-	props := gopter.NewProperties(lawful(400, 14))
+	props := gopter.NewProperties(propertyParams(400, 14))
 	props.Property("isolation", prop.ForAll(isolation,
 		genOptions(), genNodes(), genChanges(), genChanges(), genChanges()))
 	// Nodes of weight 1 that are only added and removed reuse each other's slots.

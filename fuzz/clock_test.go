@@ -27,7 +27,7 @@ func genProgram() gopter.Gen {
 // The clock laws must hold for any program. Package vectorclocktest tests that each
 // law can fail.
 func TestClocksKeepTheLaws(t *testing.T) {
-	props := gopter.NewProperties(lawful(200, 16))
+	props := gopter.NewProperties(propertyParams(200, 16))
 	for _, name := range vectorclocktest.Names() {
 		props.Property(name, prop.ForAll(func(p []vectorclocktest.Op) string {
 			return vectorclocktest.Broken(vectorclocktest.Vectorclock(), name, p)
@@ -145,7 +145,7 @@ func TestClocksMatchEventHistory(t *testing.T) {
 			return ""
 		}
 	}
-	props := gopter.NewProperties(lawful(200, 30))
+	props := gopter.NewProperties(propertyParams(200, 30))
 	props.Property("order", prop.ForAll(pairs(func(a, b *witness) string {
 		if got, want := a.clock.Compare(&b.clock), a.order(b); got != want {
 			return fmt.Sprintf("%v, want %v", got, want)
@@ -196,7 +196,7 @@ func TestHistoriesFindMutants(t *testing.T) {
 	}
 	for _, mutant := range []string{"the plain order of trimmed clocks", "all verdicts are exact"} {
 		if !found[mutant] {
-			t.Errorf("%s: no history shows that it is wrong", mutant)
+			t.Errorf("%s: no history detects this mutant", mutant)
 		}
 	}
 }
@@ -204,7 +204,7 @@ func TestHistoriesFindMutants(t *testing.T) {
 // A Ticker must never reuse an event, even if its actor restarts with an older
 // clock.
 func TestTickersNeverRepeatAnEvent(t *testing.T) {
-	props := gopter.NewProperties(lawful(200, 30))
+	props := gopter.NewProperties(propertyParams(200, 30))
 	props.Property("fresh dots", prop.ForAll(func(which []uint8) string {
 		now := int64(0)
 		ticker := vectorclock.Ticker{Actor: "a", Now: func() int64 { return now }}

@@ -29,7 +29,7 @@ func TestDecodeUndoesEncode(t *testing.T) {
 			func(r *hashring.Ring, data []byte) error { return json.Unmarshal(data, r) },
 		},
 	}
-	props := gopter.NewProperties(lawful(300, 8))
+	props := gopter.NewProperties(propertyParams(300, 8))
 	for _, codec := range codecs {
 		props.Property(codec.name, prop.ForAll(
 			func(o hashring.Options, x []hashring.Node, p hashring.Options, y []hashring.Node, changes []change) string {

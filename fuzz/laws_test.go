@@ -16,10 +16,10 @@ import (
 // seed is fixed, so that failures are reproducible. A failure prints the seed.
 var seed = flag.Int64("seed", 1, "seed for property tests")
 
-// lawful returns parameters for properties whose cases have fewer than size
+// propertyParams returns parameters for properties whose cases have fewer than size
 // nodes or changes. The number of cases is a fifth of cases by default, three
 // times cases with -long=moderate, and 50 times cases with -long.
-func lawful(cases, size int) *gopter.TestParameters {
+func propertyParams(cases, size int) *gopter.TestParameters {
 	params := gopter.DefaultTestParametersWithSeed(*seed)
 	params.MinSuccessfulTests = testenv.Size(cases/5, 3*cases, 50*cases)
 	params.MaxSize = size

@@ -17,7 +17,7 @@ func intersect(a, b *hashring.Ring) *hashring.Ring { return must(a.Intersect(b))
 // processes that merge the same rings in different orders, or twice, would never
 // converge.
 func TestMergeAndIntersectAreALattice(t *testing.T) {
-	props := gopter.NewProperties(lawful(200, 8))
+	props := gopter.NewProperties(propertyParams(200, 8))
 	for _, operation := range []struct {
 		name string
 		op   func(a, b *hashring.Ring) *hashring.Ring
@@ -63,8 +63,8 @@ func TestMergeAndIntersectAreALattice(t *testing.T) {
 	props.TestingRun(t)
 }
 
-// weighs reports whether a is greater than b in the order that Merge documents.
-func weighs(a, b hashring.Node) bool {
+// outranks reports whether a is greater than b in the order that Merge documents.
+func outranks(a, b hashring.Node) bool {
 	if a.Weight != b.Weight {
 		return a.Weight > b.Weight
 	}
@@ -78,13 +78,13 @@ func weighs(a, b hashring.Node) bool {
 // too. Merge must be the least upper bound, and Intersect the greatest lower bound:
 // each resulting node is the greater, or the lesser, of the operands' nodes.
 func TestMergeIsTheLeastUpperBound(t *testing.T) {
-	props := gopter.NewProperties(lawful(400, 8))
+	props := gopter.NewProperties(propertyParams(400, 8))
 	props.Property("merge", prop.ForAll(
 		func(o hashring.Options, x, y []hashring.Node) string {
 			a, b := ring(o, x), ring(o, y)
 			m := merge(a, b)
 			for _, n := range append(distinct(x), distinct(y)...) {
-				if got, ok := m.Get(n.ID); !ok || weighs(n, got) {
+				if got, ok := m.Get(n.ID); !ok || outranks(n, got) {
 					return fmt.Sprintf("of %v the merge has %v, %v", n, got, ok)
 				}
 			}
@@ -96,7 +96,7 @@ func TestMergeIsTheLeastUpperBound(t *testing.T) {
 			m := intersect(a, b)
 			for n := range a.Nodes() {
 				other, both := b.Get(n.ID)
-				if got, ok := m.Get(n.ID); ok != both || ok && (weighs(got, n) || weighs(got, other)) {
+				if got, ok := m.Get(n.ID); ok != both || ok && (outranks(got, n) || outranks(got, other)) {
 					return fmt.Sprintf("of %v and %v the intersection has %v, %v", n, other, got, ok)
 				}
 			}
@@ -129,7 +129,7 @@ func bothHave(m, a, b *hashring.Ring, either bool) string {
 // rings are. Using at most two nodes makes equal rings common.
 func TestFingerprintsAgreeWithEqual(t *testing.T) {
 	equal, unequal := 0, 0
-	props := gopter.NewProperties(lawful(3000, 3))
+	props := gopter.NewProperties(propertyParams(3000, 3))
 	props.Property("equal rings, equal fingerprints, and no others", prop.ForAll(
 		func(o, p hashring.Options, x, y []hashring.Node) string {
 			if len(x) > 0 && len(y) > 0 {

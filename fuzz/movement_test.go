@@ -16,7 +16,7 @@ import (
 // or gained weight.
 func TestKeysMoveOnlyWhereNeeded(t *testing.T) {
 	moved, stayed := 0, 0
-	props := gopter.NewProperties(lawful(1500, 8))
+	props := gopter.NewProperties(propertyParams(1500, 8))
 	movement := func(o hashring.Options, x []hashring.Node, changes []change, salt uint16) string {
 		r := ring(o, x)
 		before := r.Snapshot()
@@ -58,7 +58,7 @@ func weight(s *hashring.Snapshot, id string) int {
 // With several probes, the list starts at the winning point, so it is exempt. The
 // list of predecessors does not use probes.
 func TestPreferenceMovesOneNodeOnly(t *testing.T) {
-	props := gopter.NewProperties(lawful(1000, 8))
+	props := gopter.NewProperties(propertyParams(1000, 8))
 	props.Property("order of the others", prop.ForAll(
 		func(o hashring.Options, x []hashring.Node, c []change, salt uint16) string {
 			if len(c) == 0 {

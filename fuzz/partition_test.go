@@ -158,7 +158,7 @@ func movesFault(was, now *hashring.PartitionTable, moves []hashring.PartitionMov
 // Every table is balanced and follows the zone rule, whatever its history, and the order
 // of the nodes never matters.
 func TestPartitionTablesAreEven(t *testing.T) {
-	props := gopter.NewProperties(lawful(800, 8))
+	props := gopter.NewProperties(propertyParams(800, 8))
 	props.Property("new and rebalanced", prop.ForAll(func(seed uint64) string {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		nodes, partitions, replicas := drawNodes(rng, 20), 1+rng.IntN(1<<rng.IntN(9)), 1+rng.IntN(7)
@@ -242,7 +242,7 @@ func leastCost(was *hashring.PartitionTable, nodes []hashring.Node, cost func(co
 }
 
 func TestRebalanceMovesTheMinimum(t *testing.T) {
-	props := gopter.NewProperties(lawful(2000, 8))
+	props := gopter.NewProperties(propertyParams(2000, 8))
 	props.Property("against an exhaustive search", prop.ForAll(func(seed uint64) string {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		was := must(hashring.NewPartitionTable(drawNodes(rng, 5), 1+rng.IntN(9), 1+rng.IntN(4)))
@@ -285,7 +285,7 @@ func TestNewPartitionTableMovesLittle(t *testing.T) {
 // The balanced lookup takes the first node of each zone, then the second, and so on, also
 // after a ring has changed.
 func TestBalancedOwnersAreEven(t *testing.T) {
-	props := gopter.NewProperties(lawful(1000, 9))
+	props := gopter.NewProperties(propertyParams(1000, 9))
 	props.Property("round by round", prop.ForAll(func(o hashring.Options, seed uint64, n int) string {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		var r *hashring.Ring
@@ -317,7 +317,7 @@ func TestBalancedOwnersAreEven(t *testing.T) {
 
 // Each of the top nodes is the owner once those before it are removed.
 func TestRendezvousTopIsTheFailoverOrder(t *testing.T) {
-	props := gopter.NewProperties(lawful(500, 9))
+	props := gopter.NewProperties(propertyParams(500, 9))
 	props.Property("against Locate", prop.ForAll(func(seed uint64, n int) string {
 		nodes := drawNodes(rand.New(rand.NewPCG(seed, 0)), 80)
 		r := must(hashring.NewRendezvous(nodes))

@@ -63,7 +63,7 @@ func byName() []struct {
 // only from a node that left or lost weight, or to one that joined or gained
 // weight.
 func TestPlacementsMoveOnlyWhereNeeded(t *testing.T) {
-	props := gopter.NewProperties(lawful(400, 8))
+	props := gopter.NewProperties(propertyParams(400, 8))
 	for _, p := range byName() {
 		if !p.minimal {
 			continue
@@ -90,7 +90,7 @@ func TestPlacementsMoveOnlyWhereNeeded(t *testing.T) {
 
 // Owners depend on the node IDs, not on the order of the list.
 func TestPlacementsIgnoreOrder(t *testing.T) {
-	props := gopter.NewProperties(lawful(200, 8))
+	props := gopter.NewProperties(propertyParams(200, 8))
 	for _, p := range byName() {
 		props.Property(p.name, prop.ForAll(
 			func(x []hashring.Node, order uint64, salt uint16) string {
@@ -112,7 +112,7 @@ func TestPlacementsIgnoreOrder(t *testing.T) {
 
 // Adding a node moves keys only to that node.
 func TestJumpMovesOnlyToTheNewNode(t *testing.T) {
-	props := gopter.NewProperties(lawful(1000, 1))
+	props := gopter.NewProperties(propertyParams(1000, 1))
 	props.Property("jump", prop.ForAll(
 		func(n int, salt uint16) string {
 			was, now := must(hashring.NewJump(n)), must(hashring.NewJump(n+1))
@@ -130,7 +130,7 @@ func TestJumpMovesOnlyToTheNewNode(t *testing.T) {
 // An Anchor can remove any node, and restore the last one removed. Only that node's
 // keys may move, and undoing a change must restore every owner.
 func TestAnchorMovesOnlyWhereNeeded(t *testing.T) {
-	props := gopter.NewProperties(lawful(500, 30))
+	props := gopter.NewProperties(propertyParams(500, 30))
 	props.Property("anchor", prop.ForAll(
 		func(capacity, nodes int, removals []int, salt uint16) string {
 			a := must(hashring.NewAnchor(capacity, min(capacity, nodes)))

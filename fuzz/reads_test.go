@@ -29,7 +29,7 @@ func faulty(r *hashring.Ring, list []string, n int) string {
 // must extend a shorter one, or raising the replication factor would move existing
 // replicas.
 func TestOwnersAreDistinctAndGrow(t *testing.T) {
-	props := gopter.NewProperties(lawful(500, 9))
+	props := gopter.NewProperties(propertyParams(500, 9))
 	for _, read := range []struct {
 		name string
 		list func(r *hashring.Ring, dst []string, key string, n int) []string
@@ -72,7 +72,7 @@ func TestOwnersAreDistinctAndGrow(t *testing.T) {
 // then the nodes that were skipped. Asking for more replicas than zones is not an
 // error.
 func TestZonesAreSpread(t *testing.T) {
-	props := gopter.NewProperties(lawful(1000, 9))
+	props := gopter.NewProperties(propertyParams(1000, 9))
 	props.Property("distinct zones first", prop.ForAll(
 		func(o hashring.Options, x []hashring.Node, salt uint16, n int) string {
 			r := ring(o, x)
@@ -101,7 +101,7 @@ func TestZonesAreSpread(t *testing.T) {
 // A walk around the circle must visit every node once, and equivalent methods must
 // agree.
 func TestWalksVisitEachNodeOnce(t *testing.T) {
-	props := gopter.NewProperties(lawful(500, 9))
+	props := gopter.NewProperties(propertyParams(500, 9))
 	props.Property("from a key", prop.ForAll(
 		func(o hashring.Options, x []hashring.Node, salt uint16, stop int) string {
 			r := ring(o, x)
@@ -159,7 +159,7 @@ func TestWalksVisitEachNodeOnce(t *testing.T) {
 // Ownership.
 func TestSharesAddUp(t *testing.T) {
 	const rounding = 1e-9
-	props := gopter.NewProperties(lawful(500, 8))
+	props := gopter.NewProperties(propertyParams(500, 8))
 	props.Property("ownership", prop.ForAll(
 		func(o hashring.Options, x []hashring.Node) string {
 			r := ring(o, x)

@@ -57,7 +57,7 @@ func drawSmallChange(seed uint64) (was *hashring.PartitionTable, nodes []hashrin
 }
 
 func TestReassignSpreadsTheFewestMoves(t *testing.T) {
-	props := gopter.NewProperties(lawful(1000, 8))
+	props := gopter.NewProperties(propertyParams(1000, 8))
 	props.Property("against an exhaustive search", prop.ForAll(func(seed uint64) string {
 		was, nodes := drawSmallChange(seed)
 		now, _, err := was.Reassign(nodes)
@@ -103,7 +103,7 @@ func matchMoves(was *hashring.PartitionTable, donors []string) (matched int) {
 // zone. The moves then fit into distinct partitions exactly if a matching exists. This
 // reaches tables that are too large for the exhaustive search.
 func TestGrowthMovesOneReplicaIfAMatchingExists(t *testing.T) {
-	props := gopter.NewProperties(lawful(1000, 8))
+	props := gopter.NewProperties(propertyParams(1000, 8))
 	props.Property("against a bipartite matching", prop.ForAll(func(seed uint64) string {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		zones, weights := 2+rng.IntN(4), 1+rng.IntN(3)
@@ -196,7 +196,7 @@ func ownersOf(t *hashring.PartitionTable) []string {
 }
 
 func TestReassignChoosesTheBestSurvivors(t *testing.T) {
-	props := gopter.NewProperties(lawful(2000, 8))
+	props := gopter.NewProperties(propertyParams(2000, 8))
 	props.Property("against an exhaustive search", prop.ForAll(func(seed uint64) string {
 		was, nodes := drawSmallChange(seed)
 		now, _, err := was.Reassign(nodes)
@@ -240,7 +240,7 @@ func reassignFault(was, now *hashring.PartitionTable, moves []hashring.Partition
 // The guarantees hold after any history, with any seed and with drained nodes, and the
 // order of the nodes never matters.
 func TestReassignKeepsDataAvailable(t *testing.T) {
-	props := gopter.NewProperties(lawful(800, 8))
+	props := gopter.NewProperties(propertyParams(800, 8))
 	props.Property("over several changes", prop.ForAll(func(seed uint64) string {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		nodes := drawNodes(rng, 20)

@@ -60,7 +60,7 @@ var storeCodec = vectorclock.SiblingsCodec[string]{
 // Siblings must hold exactly the values that no write supersedes, after any
 // sequence of reads, writes and syncs.
 func TestSiblingsMatchWriteHistory(t *testing.T) {
-	props := gopter.NewProperties(lawful(200, 40))
+	props := gopter.NewProperties(propertyParams(200, 40))
 	props.Property("live values", prop.ForAll(func(rs []request) string {
 		return siblingHistory(rs, (*store).Sync)
 	}, genRequests()))
@@ -76,11 +76,11 @@ func TestSiblingHistoriesFindMutants(t *testing.T) {
 		},
 		"its own values alone": func(_, _ *store) bool { return false },
 	} {
-		params := lawful(200, 40)
+		params := propertyParams(200, 40)
 		params.Workers = 1
 		holds := prop.ForAll(func(rs []request) string { return siblingHistory(rs, sync) }, genRequests())
 		if holds.Check(params).Passed() {
-			t.Errorf("%s: no history shows that it is wrong", name)
+			t.Errorf("%s: no history detects this mutant", name)
 		}
 	}
 }

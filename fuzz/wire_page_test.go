@@ -85,7 +85,7 @@ func TestWirePageRefusals(t *testing.T) {
 			t.Errorf("%s is taken", row[1])
 		}
 		if err := wire.Parse(unhex(t, mended[row[1]]), new(wire.Msg)); err != nil {
-			t.Errorf("%s, with its fault mended as %q, is refused: %v", row[1], mended[row[1]], err)
+			t.Errorf("%s, fixed to %q, is still rejected: %v", row[1], mended[row[1]], err)
 		}
 	}
 }
@@ -186,7 +186,7 @@ func TestWirePageCodes(t *testing.T) {
 		code, undone := row[1], row[2] == "no"
 		listed[code] = true
 		if got := transport.NotDelivered(&transport.RemoteError{Code: code}); got != undone {
-			t.Errorf("NotDelivered says %v of code %q, which the page says may be of a request that was handled: %s", got, code, row[2])
+			t.Errorf("NotDelivered = %v for code %q, but the page's answer to whether the handler may have run is %s", got, code, row[2])
 		}
 	}
 	source, err := os.ReadFile("../transport/errors.go")

@@ -80,7 +80,7 @@ func parsed(b []byte) (m wire.Msg, err error) {
 // would treat one message as two.
 func TestWireMessages(t *testing.T) {
 	plain := must(cbor.CoreDetEncOptions().EncMode())
-	props := gopter.NewProperties(lawful(3000, 40))
+	props := gopter.NewProperties(propertyParams(3000, 40))
 	props.Property("come back", prop.ForAll(func(f field) string {
 		m := f.message()
 		b := wire.Append(nil, &m)
@@ -131,7 +131,7 @@ func TestWireMessages(t *testing.T) {
 
 // A stream must yield the same frames however the network splits it into reads.
 func TestWireFramesInPieces(t *testing.T) {
-	props := gopter.NewProperties(lawful(1000, 30))
+	props := gopter.NewProperties(propertyParams(1000, 30))
 	props.Property("frames", prop.ForAll(func(bodies [][]byte, cuts []uint8) string {
 		var stream []byte
 		for _, b := range bodies {
@@ -184,7 +184,7 @@ func TestWireBodies(t *testing.T) {
 		List  []uint64       `cbor:"list"`
 		On    bool           `cbor:"on"`
 	}
-	props := gopter.NewProperties(lawful(1000, 20))
+	props := gopter.NewProperties(propertyParams(1000, 20))
 	props.Property("come back", prop.ForAll(func(v inner) string {
 		b := must(wire.Marshal(v))
 		var back inner

@@ -101,7 +101,7 @@ func TestAnchorMatchesReference(t *testing.T) {
 			after := anchorOwners(anchor)
 			for i, now := range after {
 				if want := ref.locate(splitMix(52, uint64(i))); now != want {
-					t.Fatalf("capacity %d, step %d: key %d is of node %d, of node %d by the paper", tt.capacity, step, i, now, want)
+					t.Fatalf("capacity %d, step %d: key %d is on node %d, want %d", tt.capacity, step, i, now, want)
 				}
 				if was := before[i]; was != now && (add && now != changed || !add && was != changed) {
 					t.Fatalf("capacity %d, step %d: key %d moved from %d to %d when node %d changed", tt.capacity, step, i, was, now, changed)
@@ -223,7 +223,7 @@ func TestAnchorCloneIsIndependent(t *testing.T) {
 		}
 		for i, name := range []string{"original", "clone"} {
 			if !slices.Equal(anchorOwners(anchors[i]), anchorOwners(anchors[i+2])) {
-				t.Fatalf("step %d: the %s answers otherwise than one that saw its changes alone", step, name)
+				t.Fatalf("step %d: the %s differs from its control", step, name)
 			}
 		}
 	}

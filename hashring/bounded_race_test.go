@@ -27,7 +27,7 @@ func TestBoundedRace(t *testing.T) {
 				for i := range units {
 					lease, ok := l.b.Acquire(strconv.Itoa(i % 9))
 					if !ok {
-						t.Errorf("no room for unit %d", i)
+						t.Errorf("Acquire %d failed", i)
 					}
 					leases[g] = append(leases[g], lease)
 				}

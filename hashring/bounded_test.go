@@ -159,7 +159,7 @@ func TestBoundedReleaseFreesCapacity(t *testing.T) {
 		l.Release()
 		again, ok := b.Acquire(key)
 		if !ok || again.Node != order[i] {
-			t.Errorf("with room on %q alone a unit is on %q, %v", order[i], again.Node, ok)
+			t.Errorf("only %q has capacity, but Acquire = %q, %v", order[i], again.Node, ok)
 		}
 	}
 	hashring.Lease{}.Release() // releasing the zero Lease is a no-op

@@ -46,7 +46,7 @@ func TestReadersSeeWholeSnapshots(t *testing.T) {
 				}
 				readWhole(t, r.Snapshot(), strconv.Itoa(i), nodes)
 				if id, ok := r.Owner(strconv.Itoa(i)); !ok || len(id) < 3 {
-					t.Errorf("Owner beside a writer = %q, %v", id, ok)
+					t.Errorf("Owner during an update = %q, %v", id, ok)
 				}
 			}
 		}()

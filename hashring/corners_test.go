@@ -42,8 +42,8 @@ func TestLargestRingWithLines(t *testing.T) {
 	check()
 }
 
-// A page of up to 511 points is sorted by splitting it into parts. Pages around and
-// above that limit must be sorted correctly too.
+// A page of up to 511 points uses a counting sort, and a larger one a fallback.
+// Pages on both sides of that limit must be sorted correctly.
 func TestPagesOfAnySizeAreSorted(t *testing.T) {
 	for points := 510; points < 515; points++ {
 		opts := hashring.Truncated(hashring.Options{Points: points}, hashring.PositionBits)

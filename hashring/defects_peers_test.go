@@ -130,14 +130,14 @@ func TestHashIsNotLinear(t *testing.T) {
 	const a, b, c, d = "10.0.0.11:7022", "10.0.0.12:7022", "10.0.1.11:7022", "10.0.1.12:7022"
 	for i := range len(a) {
 		if a[i]^b[i]^c[i]^d[i] != 0 {
-			t.Fatal("the four texts do not cancel out")
+			t.Fatal("the four strings do not XOR to zero")
 		}
 	}
 	for _, layout := range []hashring.Layout{hashring.V1, hashring.Clusterluck} {
 		opts := hashring.Options{Layout: layout, Points: 1}
 		r := newRing(t, opts)
 		if r.Hash(a)^r.Hash(b)^r.Hash(c)^r.Hash(d) == 0 {
-			t.Errorf("%v: the hashes of four keys that cancel out cancel out", layout)
+			t.Errorf("%v: the key hash is linear: four hashes XOR to zero", layout)
 		}
 		sum := uint64(0)
 		for _, id := range []string{a, b, c, d} {
@@ -146,7 +146,7 @@ func TestHashIsNotLinear(t *testing.T) {
 			}
 		}
 		if sum == 0 {
-			t.Errorf("%v: the positions of four nodes that cancel out cancel out", layout)
+			t.Errorf("%v: the node hash is linear: four positions XOR to zero", layout)
 		}
 	}
 }
@@ -366,7 +366,7 @@ func TestOptionsAndNodesAreCopied(t *testing.T) {
 		t.Errorf("Options = %v, want %v", r.Options(), want)
 	}
 	if r.Fingerprint() != before || fmt.Sprint(r.Owner("key")) != owner || !r.Has("n0") {
-		t.Errorf("the ring changed with what it was made of (%v)", opts)
+		t.Errorf("the ring aliases its arguments (%v)", opts)
 	}
 }
 

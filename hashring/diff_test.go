@@ -96,7 +96,7 @@ func checkFlows(t *testing.T, flows []hashring.Flow, counts map[hashring.Flow]in
 			t.Fatalf("flow %+v, want %v", f, want)
 		}
 		if i > 0 && flows[i-1].Fraction < f.Fraction {
-			t.Fatalf("flow %+v stands before the larger %+v", flows[i-1], f)
+			t.Fatalf("flow %+v precedes the larger %+v", flows[i-1], f)
 		}
 	}
 }
@@ -107,7 +107,7 @@ func checkMoves(t *testing.T, moves []hashring.Move, olds, news []string) {
 	for i, m := range moves {
 		next := moves[(i+1)%len(moves)]
 		if len(moves) > 1 && (m.Last+1)%(1<<hashring.PositionBits) == next.First && m.From == next.From && m.To == next.To {
-			t.Fatalf("%+v goes on in %+v and is not joined to it", m, next)
+			t.Fatalf("the adjacent moves %+v and %+v are not merged", m, next)
 		}
 		if last := i == len(moves)-1; !last && (m.First > m.Last || m.Last >= next.First) {
 			t.Fatalf("%+v is not before %+v", m, next)
@@ -134,7 +134,7 @@ func checkMoves(t *testing.T, moves []hashring.Move, olds, news []string) {
 func checkInverse(t *testing.T, there, back *hashring.Delta) {
 	t.Helper()
 	if there.Moved != back.Moved || there.Exact != back.Exact || len(there.Flows) != len(back.Flows) {
-		t.Fatalf("there %+v, back %+v", there, back)
+		t.Fatalf("the change is %+v, but its reverse is %+v", there, back)
 	}
 	for _, f := range there.Flows {
 		if !slices.Contains(back.Flows, hashring.Flow{From: f.To, To: f.From, Fraction: f.Fraction}) {

@@ -64,10 +64,10 @@ func TestLimitsAreInclusive(t *testing.T) {
 		}
 	}
 	if j, err := hashring.NewJump(hashring.MaxNodes); err != nil || j.Len() != hashring.MaxNodes {
-		t.Errorf("NewJump of the most nodes: %v", err)
+		t.Errorf("NewJump with MaxNodes: %v", err)
 	}
 	if a, err := hashring.NewAnchor(hashring.MaxNodes, hashring.MaxNodes); err != nil || a.Len() != hashring.MaxNodes {
-		t.Errorf("NewAnchor of the most nodes: %v", err)
+		t.Errorf("NewAnchor with MaxNodes: %v", err)
 	}
 	// The update returns an error, so its points are never built.
 	enough, r := errors.New("enough"), newRing(t, hashring.Options{Points: hashring.MaxWeight})
@@ -78,14 +78,14 @@ func TestLimitsAreInclusive(t *testing.T) {
 				return err
 			}
 			if err := tx.Set(hashring.Node{ID: "more"}); !errors.Is(err, hashring.ErrTooManyPoints) {
-				t.Errorf("a point more than the most: %v", err)
+				t.Errorf("exceeding MaxPoints: %v, want ErrTooManyPoints", err)
 			}
 			tx.Remove(strconv.Itoa(i))
 		}
 		return enough
 	})
 	if err != enough {
-		t.Errorf("as many points as there may be: %v", err)
+		t.Errorf("at the point limit: %v", err)
 	}
 	one, err := hashring.NewBounded(newRing(t, hashring.Options{}, hashring.Node{ID: "a"}), 0x1p63)
 	if err != nil {
@@ -118,7 +118,7 @@ func TestAppendPreservesDestination(t *testing.T) {
 	}
 }
 
-// With two-bit positions, a bucket has more points than the fast sort can handle.
+// With two-bit positions, the points are too clustered for the counting sort.
 func TestManyPointsAtOnePosition(t *testing.T) {
 	opts := hashring.Options{Points: 40, Probes: 1}
 	r := newRing(t, hashring.Truncated(opts, hashring.PositionBits-2))
@@ -187,7 +187,7 @@ func TestMemoryBytesMatchesHeap(t *testing.T) {
 		t.Helper()
 		held, said := testenv.Heap()-before, r.MemoryBytes()
 		if off := math.Abs(float64(held-said)) / float64(held); off > 0.025 {
-			t.Errorf("%s: it holds %d bytes and says %d", what, held, said)
+			t.Errorf("%s: the heap holds %d bytes, but MemoryBytes = %d", what, held, said)
 		}
 	}
 	check("new")
@@ -204,8 +204,8 @@ func TestMemoryBytesMatchesHeap(t *testing.T) {
 	runtime.KeepAlive(nodes)
 }
 
-// A new node must reuse the slot of a removed one, or else allocate only its
-// own share. Otherwise a ring would grow without bound under churn.
+// A new node must reuse the slot of a removed one if there is any, and allocate no
+// more than it needs, or a ring would grow without bound under churn.
 func TestChurnDoesNotGrowMemory(t *testing.T) {
 	const each = 160*8 + 64 // the points, and the per-node overhead
 	r := newRing(t, hashring.Options{}, numbered(200)...)

@@ -274,6 +274,6 @@ func TestTxIsInvalidAfterUpdate(t *testing.T) {
 		t.Error("Remove after the update reports that it removed a node")
 	}
 	if kept.Len() != 5 || !kept.Has("n1") || r.Fingerprint() != before {
-		t.Error("the update that is over changed")
+		t.Error("the finished Tx changed")
 	}
 }

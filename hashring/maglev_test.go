@@ -95,7 +95,7 @@ func TestMaglevMatchesReference(t *testing.T) {
 				t.Errorf("table is\n%v\nby the pseudocode\n%v", got, want)
 			}
 			if last := m.Locate(math.MaxUint64); last != want[tt.size-1] {
-				t.Errorf("the greatest hash is of node %d, its slot of %d", last, want[tt.size-1])
+				t.Errorf("the greatest hash is on node %d, want %d", last, want[tt.size-1])
 			}
 		})
 	}

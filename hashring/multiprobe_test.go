@@ -76,7 +76,7 @@ func TestMultiProbeMatchesReference(t *testing.T) {
 			for i := range uint64(rounds(int(tt.keys))) {
 				hash := splitMix(40, i)
 				if got, want := m.Locate(hash), ref.locate(hash); got != want {
-					t.Fatalf("hash %#x is of node %d, of node %d by the rule", hash, got, want)
+					t.Fatalf("hash %#x is on node %d, want %d", hash, got, want)
 				}
 			}
 		})

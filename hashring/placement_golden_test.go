@@ -84,7 +84,7 @@ func TestPlacementGolden(t *testing.T) {
 			}
 			for i, want := range c.Owners {
 				if got := p.Locate(hashes[i]); got != want {
-					t.Errorf("hash %#x is of %d, pinned to %d", hashes[i], got, want)
+					t.Errorf("hash %#x is on node %d, want %d", hashes[i], got, want)
 				}
 			}
 			var answers []byte

@@ -240,7 +240,7 @@ func TestPlacementIgnoresOrderOfNodes(t *testing.T) {
 				for i := range uint64(rounds(20_000)) {
 					hash := splitMix(5, i)
 					if a, b := nodes[first.Locate(hash)].ID, shuffled[second.Locate(hash)].ID; a != b {
-						t.Fatalf("%s with weights %v: hash %#x is of %s, and of %s when the nodes are shuffled", p.name, weights, hash, a, b)
+						t.Fatalf("%s with weights %v: hash %#x is on %s, but on %s when the nodes are shuffled", p.name, weights, hash, a, b)
 					}
 				}
 			}
@@ -292,7 +292,7 @@ func TestPlacementWeightZeroIsOne(t *testing.T) {
 			for i := range uint64(rounds(10_000)) {
 				hash := splitMix(7, i)
 				if a, b := got.Locate(hash), want.Locate(hash); a != b {
-					t.Fatalf("%s: hash %#x is of node %d if all weigh %d, of %d if they have no weight", p.name, hash, a, w, b)
+					t.Fatalf("%s: hash %#x is on node %d if all weights are %d, but on node %d without weights", p.name, hash, a, w, b)
 				}
 			}
 		}

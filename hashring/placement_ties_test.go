@@ -41,7 +41,7 @@ func TestMultiProbeDecidesTies(t *testing.T) {
 		t.Helper()
 		hash := unmix(mixed)
 		if got, want := m.Locate(hash), ref.locate(hash); got != want {
-			t.Errorf("%s: hash %#x is of node %d, of node %d by the rule", what, hash, got, want)
+			t.Errorf("%s: hash %#x is on node %d, want %d", what, hash, got, want)
 		}
 	}
 	for _, a := range ref.points {
@@ -116,7 +116,7 @@ func TestRendezvousScoresAboutOne(t *testing.T) {
 			continue
 		}
 		if got, want := r.Locate(hash), referenceRendezvous(nodes, hash); got != want {
-			t.Errorf("hash %#x is of node %d, of node %d by the rule", hash, got, want)
+			t.Errorf("hash %#x is on node %d, want %d", hash, got, want)
 		}
 	}
 }

@@ -110,7 +110,7 @@ func TestRangesHoldOwnedPositions(t *testing.T) {
 			for j, r := range ranges {
 				total += r.Len()
 				if next := ranges[(j+1)%len(ranges)].First; len(ranges) > 1 && (r.Last+1)%(1<<hashring.PositionBits) == next {
-					t.Fatalf("%v goes on in the range behind it and is not joined to it", r)
+					t.Fatalf("%v is not merged with the adjacent range", r)
 				}
 				if r.First > r.Last {
 					wraps++

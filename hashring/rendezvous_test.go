@@ -72,7 +72,7 @@ func TestRendezvousMatchesReference(t *testing.T) {
 			for i := range uint64(rounds(int(tt.keys))) {
 				hash := splitMix(30, i)
 				if got, want := r.Locate(hash), referenceRendezvous(nodes, hash); got != want {
-					t.Fatalf("hash %#x is of node %d, of node %d by the rule", hash, got, want)
+					t.Fatalf("hash %#x is on node %d, want %d", hash, got, want)
 				}
 			}
 		})
@@ -121,7 +121,7 @@ func TestRendezvousDecidesCloseScores(t *testing.T) {
 		}
 		for _, hash := range hashes {
 			if got, want := r.Locate(hash), referenceRendezvous(nodes, hash); got != want {
-				t.Errorf("hash %#x is of node %d of %d, of node %d by the rule", hash, got, tt.nodes, want)
+				t.Errorf("hash %#x is on node %d of %d, want %d", hash, got, tt.nodes, want)
 			}
 		}
 	}
@@ -146,7 +146,7 @@ func TestRendezvousIsGreatestWeightOverLog(t *testing.T) {
 			}
 		}
 		if got := r.Locate(hash); got != best {
-			t.Fatalf("hash %#x is of node %d, the greatest -w/ln(u) is of node %d", hash, got, best)
+			t.Fatalf("hash %#x is on node %d, but node %d has the greatest -w/ln(u)", hash, got, best)
 		}
 	}
 }
@@ -162,7 +162,7 @@ func TestRendezvousNeverSkipsTheWinner(t *testing.T) {
 	}
 	for _, hash := range []uint64{0xc8e191cb0c189108, 0xf9f915356013f7ac, 0x92b130d35bab1f49, 0x5e62573616ef2f55} {
 		if got, want := r.Locate(hash), referenceRendezvous(nodes, hash); got != want {
-			t.Errorf("hash %#x is of node %d, of node %d by the rule", hash, got, want)
+			t.Errorf("hash %#x is on node %d, want %d", hash, got, want)
 		}
 	}
 }

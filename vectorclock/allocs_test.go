@@ -81,7 +81,7 @@ func TestAppendBinaryFitsDocumentedCapacity(t *testing.T) {
 	const before, actors = 1000, 2 * 3
 	dst := make([]byte, before, before+actors+2*24+55)
 	if got := testing.AllocsPerRun(10, func() { _, _ = c.AppendBinary(dst) }); got > 0 {
-		t.Errorf("it allocates %v times behind %d bytes, with room for the longest form", got, before)
+		t.Errorf("AppendBinary allocates %v times after %d bytes, with the documented capacity", got, before)
 	}
 }
 
@@ -109,10 +109,10 @@ func TestNamesAreComparedOnce(t *testing.T) {
 		}
 	}
 	if got := a.Compare(&b); got != vectorclock.Equal {
-		t.Fatalf("the first time they are %v", got)
+		t.Fatalf("first Compare = %v, want Equal", got)
 	}
 	name[0] = 'A'
 	if got := a.Compare(&b); got != vectorclock.Equal {
-		t.Errorf("the second time they are %v: it looked at their names again", got)
+		t.Errorf("second Compare = %v, want the cached Equal", got)
 	}
 }

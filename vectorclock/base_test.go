@@ -57,7 +57,7 @@ func TestIncrementWhileCompacted(t *testing.T) {
 		t.Fatal(err)
 	}
 	if d, err := c.IncrementFrom("a", base.Count("a"), 9); err != nil || d != (vectorclock.Dot{Actor: "a", Count: 4}) {
-		t.Errorf("it counts %v, %v", d, err)
+		t.Errorf("IncrementFrom = %v, %v", d, err)
 	}
 	c.Expand(base)
 	if c.Compare(base) != vectorclock.After || c.Count("a") != 4 || c.Count("b") != 5 {

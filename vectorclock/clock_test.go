@@ -175,7 +175,7 @@ func TestEncodingsRoundTrip(t *testing.T) {
 			}
 			again, err := codec.encode(&back)
 			if err != nil || !bytes.Equal(again, data) {
-				t.Fatalf("%s: %x is encoded anew as %x, %v", name, data, again, err)
+				t.Fatalf("%s: %x is encoded again as %x, %v", name, data, again, err)
 			}
 		}
 	}
@@ -219,12 +219,12 @@ func checkDecoded(t *testing.T, data, packed []byte) {
 	var c vectorclock.Clock
 	if err := c.UnmarshalBinary(data); err == nil {
 		if again, err := c.MarshalBinary(); err != nil || !bytes.Equal(again, data) {
-			t.Fatalf("%x was accepted, and is %x, %v", data, again, err)
+			t.Fatalf("%x was accepted, but encodes as %x, %v", data, again, err)
 		}
 	}
 	if err := c.UnmarshalCBOR(packed); err == nil {
 		if again, err := c.MarshalCBOR(); err != nil || !bytes.Equal(again, packed) {
-			t.Fatalf("CBOR %x was accepted, and is %x, %v", packed, again, err)
+			t.Fatalf("CBOR %x was accepted, but encodes as %x, %v", packed, again, err)
 		}
 	}
 }
@@ -258,7 +258,7 @@ func TestCloneIsIndependent(t *testing.T) {
 				t.Fatal(err)
 			}
 			if after, err := d.MarshalBinary(); err != nil || !bytes.Equal(after, before) {
-				t.Fatalf("a write to a clone changed what it is of: %s", text(&d))
+				t.Fatalf("a write to a clone changed the original: %s", text(&d))
 			}
 			if err := write(&d); err != nil && !errors.Is(err, vectorclock.ErrCount) {
 				t.Fatal(err)
@@ -269,7 +269,7 @@ func TestCloneIsIndependent(t *testing.T) {
 			d = c.Clone()
 		}
 		if after, err := c.MarshalBinary(); err != nil || !bytes.Equal(after, before) {
-			t.Fatalf("a write to a clone changed what it is of: %s", text(c))
+			t.Fatalf("a write to a clone changed the original: %s", text(c))
 		}
 	}
 }

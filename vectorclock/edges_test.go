@@ -107,7 +107,7 @@ func TestErrorsReportTrailingData(t *testing.T) {
 		}
 	}
 	if _, err := texts.Decode([]byte("S\x01\x00{}}")); err == nil || !strings.Contains(err.Error(), ": 3 unexpected bytes") {
-		t.Errorf("siblings with three bytes behind them: %v", err)
+		t.Errorf("siblings with three trailing bytes: %v", err)
 	}
 	if _, err := texts.Decode([]byte("S\x01\x01\x00\x01a\x09\x03\x00\x00")); err == nil || !strings.Contains(err.Error(), "3 values for 9 writes, with 2 bytes left") {
 		t.Errorf("a writer of three values in two bytes: %v", err)

@@ -64,7 +64,7 @@ func TestTiesAreSettledByTimes(t *testing.T) {
 				t.Errorf("%v and %v: Identical %v", a, b, got)
 			}
 			if (single(t, a).Hash() == single(t, b).Hash()) != (a == b) {
-				t.Errorf("%v and %v: their hashes do not tell", a, b)
+				t.Errorf("%v and %v: Hash disagrees with equality", a, b)
 			}
 			// Repeat with clocks whose other actors differ.
 			x, y := single(t, a), single(t, b)
@@ -203,7 +203,7 @@ func TestOrderings(t *testing.T) {
 		}
 	}
 	if got := vectorclock.Ordering(9).String(); got != "Ordering(9)" {
-		t.Errorf("an ordering that is none prints %q", got)
+		t.Errorf("an invalid Ordering prints as %q", got)
 	}
 }
 
@@ -235,7 +235,7 @@ func TestWriteResults(t *testing.T) {
 	}
 	c.Remove("other")
 	if _, err := c.Witness(vectorclock.Dot{}, 1); !errors.Is(err, vectorclock.ErrActor) {
-		t.Errorf("an event of nobody: %v", err)
+		t.Errorf("an event without an actor: %v", err)
 	}
 	if back, err := c.Set("a", 9, 70, 1); err != nil || back {
 		t.Errorf("set to what it counts: back %v, %v", back, err)
@@ -268,7 +268,7 @@ func TestWriteResults(t *testing.T) {
 		t.Fatal(err)
 	}
 	if e, _ := c.Entry("none"); e != (vectorclock.Entry{Count: 2, Updated: -7, Inserted: 1}) {
-		t.Errorf("the first event of an entry of none is %v", e)
+		t.Errorf("after its first event, the zero-count entry is %v", e)
 	}
 }
 

@@ -36,7 +36,7 @@ func refused(t *testing.T, err error) {
 			return
 		}
 	}
-	t.Errorf("error %v is none of the package's", err)
+	t.Errorf("error %v wraps no error of the package", err)
 }
 
 // valid fails the test if a decoded clock violates the invariants of Clock.
@@ -45,7 +45,7 @@ func valid(t *testing.T, c *vectorclock.Clock) {
 	before := ""
 	for actor, e := range c.All() {
 		if actor == "" || actor <= before || len(actor) > vectorclock.MaxActorLen || e.Count > vectorclock.MaxCount {
-			t.Errorf("a clock with actor %q behind %q and %v was decoded", actor, before, e)
+			t.Errorf("decoded an invalid clock: actor %q after %q, with %v", actor, before, e)
 		}
 		before = actor
 	}

@@ -80,7 +80,7 @@ func TestCompareTrimmedAfterRestoringEntries(t *testing.T) {
 	} {
 		c := seen(t, map[string]int64{"x": 5, "y": 20})
 		if gone := oldest(c); len(gone) != 1 || gone[0].Actor != "x" {
-			t.Fatalf("%v went", gone)
+			t.Fatalf("Trim removed %v", gone)
 		}
 		if err := tt.do(c); err != nil {
 			t.Fatal(err)
@@ -95,7 +95,7 @@ func TestCompareTrimmedAfterRestoringEntries(t *testing.T) {
 		}
 		var sent vectorclock.Clock
 		if err := sent.UnmarshalCBOR(data); err != nil || !sent.Identical(c) || sent.Hash() != c.Hash() {
-			t.Fatalf("%s: sent, it is %s, %v", name, text(&sent), err)
+			t.Fatalf("%s: after a round trip, the clock is %s, %v", name, text(&sent), err)
 		}
 		if order, exact := sent.CompareTrimmed(old); order != tt.order || exact != tt.exact {
 			t.Errorf("%s, and sent: %v %v, want %v %v", name, order, exact, tt.order, tt.exact)
@@ -138,10 +138,10 @@ func TestEventTrimmedTwiceDoesNotCancelOut(t *testing.T) {
 				t.Fatal(err)
 			}
 			if gone := oldest(c); len(gone) != 1 || gone[0].Actor != "x" {
-				t.Fatalf("%s: %v went", name, gone)
+				t.Fatalf("%s: Trim removed %v", name, gone)
 			}
 			if order, exact := c.CompareTrimmed(never); exact {
-				t.Errorf("%s, an entry before %v: %v, exactly", name, entry, order)
+				t.Errorf("%s, with a zero-count entry %v: %v is exact, want inexact", name, entry, order)
 			}
 		}
 	}
@@ -176,7 +176,7 @@ func TestTrimRecordIsPartOfIdentity(t *testing.T) {
 	all = append(all, &tainted)
 	for i, a := range all {
 		if !a.Equal(kept) {
-			t.Errorf("%s shows more than it should", text(a))
+			t.Errorf("%s is not Equal to the clock of the kept entry", text(a))
 		}
 		for j, b := range all {
 			if a.Identical(b) != (i == j) || (a.Hash() == b.Hash()) != (i == j) {
@@ -188,7 +188,7 @@ func TestTrimRecordIsPartOfIdentity(t *testing.T) {
 	oldest(past)
 	past.Meet(seen(t, map[string]int64{"k": -5, "z": 1}))
 	if got, want := text(past), `{"":{"horizon":-9,"receipt":null},"k":{"count":1,"insert":-5,"time":-5}}`; got != want {
-		t.Errorf("it met, and is %s, want %s", got, want)
+		t.Errorf("after Meet, the clock is %s, want %s", got, want)
 	}
 }
 
@@ -220,7 +220,7 @@ func TestTrimOfExtremeTimes(t *testing.T) {
 		actors = append(actors, r.Actor)
 	}
 	if got := len(gone); got != 3 || c.Has("first") || c.Has("a") || c.Has("b") {
-		t.Errorf("%v went", actors)
+		t.Errorf("Trim removed %v", actors)
 	}
 	if gone := c.Trim(1000, vectorclock.Policy{Lower: -5, Upper: -5, Young: math.MinInt64, Old: math.MinInt64}); len(gone) != 2 || c.Len() != 0 {
 		t.Errorf("with bounds below zero %v went, want all", gone)
@@ -231,7 +231,7 @@ func TestTrimKeepsTheActorThatItIsTold(t *testing.T) {
 	c := seen(t, map[string]int64{"me": 1, "a": 10, "b": 20})
 	gone := c.Trim(1000, vectorclock.Policy{Upper: 1, Keep: "me"})
 	if len(gone) != 2 || !c.Has("me") {
-		t.Errorf("%v went", gone)
+		t.Errorf("Trim removed %v", gone)
 	}
 	if d, err := c.Increment("me", 2000); err != nil || d.Count != 2 {
 		t.Errorf("it counts on at %v, %v", d, err)

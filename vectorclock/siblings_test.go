@@ -273,7 +273,7 @@ func TestEachSiblingLawFindsItsMutant(t *testing.T) {
 		broken := ourSiblings()
 		breakIt(&broken)
 		if got := siblingLaws(broken, 60); got[law] == "" {
-			t.Errorf("%s: its mutant keeps it, and breaks %v", law, got)
+			t.Errorf("%s: the mutant passes this law, and violates %v", law, got)
 		}
 	}
 }
@@ -312,7 +312,7 @@ func TestSyncDropsSupersededValues(t *testing.T) {
 	}
 	put(&a, &seenB, "c", "newer")
 	if !a.Sync(&b) {
-		t.Error("nothing changed, it says")
+		t.Error("Sync reports no change")
 	}
 	if got := values(&a); len(got) != 1 || got[vectorclock.Dot{Actor: "c", Count: 1}] != "newer" {
 		t.Errorf("it holds %v", got)
@@ -356,7 +356,7 @@ func TestSupersededValuesAreCollected(t *testing.T) {
 	covered, left := put("a"), put("b")
 	runtime.GC()
 	if covered.Value() != nil || left.Value() == nil {
-		t.Errorf("covered value gone: %v, the other there: %v", covered.Value() == nil, left.Value() != nil)
+		t.Errorf("superseded value collected: %v, live value retained: %v", covered.Value() == nil, left.Value() != nil)
 	}
 	runtime.KeepAlive(&s)
 }

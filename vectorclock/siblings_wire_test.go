@@ -50,7 +50,7 @@ func TestSiblingsEncodingRoundTrips(t *testing.T) {
 			t.Fatalf("%v came back as %v, %v", values(s), values(&back), err)
 		}
 		if again, err := texts.Append(nil, &back); err != nil || !bytes.Equal(again, data) {
-			t.Fatalf("%x is encoded anew as %x, %v", data, again, err)
+			t.Fatalf("%x is encoded again as %x, %v", data, again, err)
 		}
 	}
 }
@@ -66,7 +66,7 @@ func TestSiblingsDecoderRejectsDamagedInput(t *testing.T) {
 			return
 		}
 		if again, err := texts.Append(nil, &s); err != nil || !bytes.Equal(again, data) {
-			t.Fatalf("%x was accepted, and is %x, %v", data, again, err)
+			t.Fatalf("%x was accepted, but encodes as %x, %v", data, again, err)
 		}
 	}
 	for range 100 {

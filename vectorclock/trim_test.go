@@ -293,7 +293,7 @@ func TestEachTrimLawFindsItsMutant(t *testing.T) {
 		broken := ourTrim()
 		breakIt(&broken)
 		if got, _ := trimLaws(t, broken, 40); got[law] == "" {
-			t.Errorf("%s: its mutant keeps it, and breaks %v", law, got)
+			t.Errorf("%s: the mutant passes this law, and violates %v", law, got)
 		}
 	}
 }
@@ -358,6 +358,6 @@ func TestTrimIsIdempotentAndOrdersTies(t *testing.T) {
 		t.Errorf("of four of one age %q go, want %q", gone, want)
 	}
 	if again := c.Trim(10, policy); again != nil {
-		t.Errorf("trimmed again at the same time: %v goes", again)
+		t.Errorf("a second Trim at the same time removed %v", again)
 	}
 }

@@ -103,7 +103,7 @@ func (e *env) checkResultFile(b *benchFlags) error {
 	if err := e.protectInputs("-o", b.out, b.budget); err != nil {
 		return err
 	}
-	return creatable(b.out)
+	return checkWritable(b.out)
 }
 
 // fill runs the measurement and stores its rows and environment in f.

@@ -222,7 +222,7 @@ func look(t *testing.T, ctx context.Context, page, scheme string, width int64) {
 		t.Errorf("%d figures lack a table or a description", n)
 	}
 	if n := evaluate[int](t, ctx, `document.querySelectorAll('main img, script, iframe, object').length`); n > 0 {
-		t.Errorf("%d elements came out of a name", n)
+		t.Errorf("a name injected %d elements", n)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()

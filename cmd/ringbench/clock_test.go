@@ -32,7 +32,7 @@ func TestClockMeasuresAndWrites(t *testing.T) {
 		}
 	}
 	if strings.Contains(stdout, "nodes") || strings.Contains(stdout, "keys") {
-		t.Errorf("the report speaks of nodes or keys:\n%s", stdout)
+		t.Errorf("the report mentions nodes or keys:\n%s", stdout)
 	}
 	if !strings.Contains(stderr, "wrote out.json") {
 		t.Errorf("stderr says %q", stderr)
@@ -121,7 +121,7 @@ func TestCompareDoesNotJudgeDifferentClocks(t *testing.T) {
 	expect(t, 0, line+" -o two.json --seed 2")
 	stdout, _ := expect(t, 0, "compare --all --verbose one.json two.json")
 	if n := strings.Count(stdout, "  other clocks\n"); n != 3 || !strings.Contains(stdout, "The files used different clocks") {
-		t.Errorf("%d of 3 rows are of other clocks:\n%s", n, stdout)
+		t.Errorf("%d rows are marked as other clocks, want 3:\n%s", n, stdout)
 	}
 	if _, stderr := expect(t, 2, "compare one.json result_a.json"); !strings.Contains(stderr, "no rows in common") {
 		t.Errorf("stderr %q", stderr)
@@ -148,10 +148,10 @@ func TestSettingsOfClock(t *testing.T) {
 	}
 	t.Setenv("RINGBENCH_CLOCK_ENTRIES", "6")
 	if stdout, _ := expect(t, 0, line); !strings.Contains(stdout, "6 entries") || strings.Contains(stdout, "7 entries") {
-		t.Errorf("the environment of clock does not beat its section:\n%s", stdout)
+		t.Errorf("the environment variable of clock does not override its section:\n%s", stdout)
 	}
 	if stdout, _ := expect(t, 0, line+" --entries 9"); !strings.Contains(stdout, "9 entries") || strings.Contains(stdout, "6 entries") {
-		t.Errorf("a flag does not beat the environment:\n%s", stdout)
+		t.Errorf("a flag does not override the environment:\n%s", stdout)
 	}
 	if _, stderr := expect(t, 2, "clock --config bad.json"); !strings.Contains(stderr, `unknown metric group "memory"`) {
 		t.Errorf("stderr %q", stderr)
@@ -176,7 +176,7 @@ func TestInterruptedClockLeavesNoFile(t *testing.T) {
 		t.Errorf("exit %d, want 130; stderr %s", code, errs.String())
 	}
 	if after := folder(t); after != before {
-		t.Errorf("left %s, before %s", after, before)
+		t.Errorf("the directory has %s, want %s", after, before)
 	}
 }
 
@@ -195,7 +195,7 @@ func TestReportsOfClocks(t *testing.T) {
 	}
 	expect(t, 0, "report clock_a.json --plot clock-encode -o c.png")
 	if svg, _ := expect(t, 0, "report clock_a.json --output svg"); !strings.Contains(svg, ">clock-encode</text>") {
-		t.Errorf("the plot of clocks is not of clock-encode unless told:\n%.2000s", svg)
+		t.Errorf("the default plot of clocks is not clock-encode:\n%.2000s", svg)
 	}
 	both, _ := expect(t, 0, "report clock_a.json result_a.json --output md")
 	if !strings.Contains(both, "## Time per operation") || !strings.Contains(both, "## 100 nodes") {

@@ -75,7 +75,7 @@ func TestCompareFailsIfNoTimingIsJudged(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			stdout, stderr := expect(t, tt.code, "compare --fail-on 5% result_a.json "+tt.file)
 			if text := strings.Join(strings.Fields(stdout), " "); !strings.Contains(text, tt.says) {
-				t.Errorf("it does not say %q:\n%s", tt.says, stdout)
+				t.Errorf("the output lacks %q:\n%s", tt.says, stdout)
 			}
 			if !strings.Contains(stderr, tt.warns) || tt.warns == "" && stderr != "" {
 				t.Errorf("stderr %q does not say %q", stderr, tt.warns)
@@ -136,7 +136,7 @@ func TestCompareDoesNotJudgeMovedKeys(t *testing.T) {
 		"96 rows: 0 better, 0 worse, 90 unchanged, 6 not judged.",
 	} {
 		if !strings.Contains(text, want) {
-			t.Errorf("it does not say %q:\n%s", want, stdout)
+			t.Errorf("the output lacks %q:\n%s", want, stdout)
 		}
 	}
 }
@@ -153,7 +153,7 @@ func TestCompareNamesARiseFromZero(t *testing.T) {
 	})
 	stdout, stderr := expect(t, 8, "compare --fail-on 100% result_a.json needless.json")
 	if want := "Largest regression: jump nodes=10 needless-add, from 0 to 5,000."; !strings.Contains(strings.Join(strings.Fields(stdout), " "), want) {
-		t.Errorf("it does not say %q:\n%s", want, stdout)
+		t.Errorf("the output lacks %q:\n%s", want, stdout)
 	}
 	if want := "jump nodes=10 needless-add: from 0 to 5,000"; !strings.Contains(stderr, want) {
 		t.Errorf("stderr %q does not say %q", stderr, want)
@@ -169,10 +169,10 @@ func TestCompareReportsTheLargestThreshold(t *testing.T) {
 	altered(t, "busy.json", func(f *result.File) { f.Rows[0].Spread.Twins, f.Rows[0].Busy = math.Ln2, true })
 	stdout, _ := expect(t, 0, "compare --verbose result_a.json noisy.json")
 	if want := "The noisiest timing would have to change by 100.00 % to be significant."; !strings.Contains(strings.Join(strings.Fields(stdout), " "), want) {
-		t.Errorf("it does not say %q:\n%s", want, stdout)
+		t.Errorf("the output lacks %q:\n%s", want, stdout)
 	}
 	if stdout, _ := expect(t, 0, "compare --verbose result_a.json busy.json"); strings.Contains(stdout, "would have to change") {
-		t.Errorf("a time that is not judged counts:\n%s", stdout)
+		t.Errorf("an unjudged timing affects the threshold:\n%s", stdout)
 	}
 }
 

@@ -71,10 +71,10 @@ func configurableFlags(cmd *cobra.Command) []*pflag.Flag {
 	return append(first, last...)
 }
 
-// idle reports whether a flag should ignore the environment and the config file: it
+// skipSettings reports whether a flag should ignore the environment and the config file: it
 // is already set, the flag that it depends on is not set, or a mutually exclusive
 // flag is set.
-func idle(cmd *cobra.Command, f *pflag.Flag) bool {
+func skipSettings(cmd *cobra.Command, f *pflag.Flag) bool {
 	changed := func(name string) bool { return cmd.Flags().Changed(name) }
 	with := f.Annotations[annotateWith]
 	return f.Changed || slices.ContainsFunc(f.Annotations[annotateInstead], changed) ||
@@ -83,7 +83,7 @@ func idle(cmd *cobra.Command, f *pflag.Flag) bool {
 
 // setOwn sets a flag from the command's own environment variable or config section.
 func (e *env) setOwn(cmd *cobra.Command, f *pflag.Flag, file config, path string) error {
-	if idle(cmd, f) {
+	if skipSettings(cmd, f) {
 		return nil
 	}
 	name := envName(cmd.Name() + "_" + f.Name)
@@ -100,7 +100,7 @@ func (e *env) setOwn(cmd *cobra.Command, f *pflag.Flag, file config, path string
 // another command, the flag keeps its default. A value that no command accepts is
 // an error.
 func (e *env) setGeneric(cmd *cobra.Command, f *pflag.Flag, file config, path string) error {
-	if idle(cmd, f) || f.Annotations[annotateOwn] != nil {
+	if skipSettings(cmd, f) || f.Annotations[annotateOwn] != nil {
 		return nil
 	}
 	origin := envName(f.Name)

@@ -48,10 +48,10 @@ func fileError(path string, err error) error {
 	}
 }
 
-// creatable returns the error that writing to path would cause, such as a missing
+// checkWritable returns the error that writing to path would cause, such as a missing
 // directory, a denied permission, or a directory of that name. It leaves no file
 // behind.
-func creatable(path string) error {
+func checkWritable(path string) error {
 	probe := func() error {
 		if info, err := os.Stat(path); err == nil {
 			if info.IsDir() {

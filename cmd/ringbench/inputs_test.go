@@ -246,7 +246,7 @@ func TestInterruptLeavesNoFile(t *testing.T) {
 			t.Fatal(err)
 		}
 		if after := folder(t); after != before {
-			t.Errorf("%s: left %s, before %s", line, after, before)
+			t.Errorf("%s: the directory has %s, want %s", line, after, before)
 		}
 	}
 }
@@ -283,7 +283,7 @@ func TestDashIsStdinOrStdout(t *testing.T) {
 		t.Errorf("gen -o - printed %q", stdout)
 	}
 	if after := folder(t); after != before {
-		t.Errorf("left %s, before %s", after, before)
+		t.Errorf("the directory has %s, want %s", after, before)
 	}
 }
 
@@ -367,6 +367,6 @@ func TestReadmeCommandRemakesTheShippedLog(t *testing.T) {
 	made, _, code := ringbench(t, command)
 	shipped, _, _ := ringbench(t, "gen --keys access")
 	if code != 0 || made != shipped {
-		t.Errorf("ringbench %s: exit %d, %d bytes; %d ship", command, code, len(made), len(shipped))
+		t.Errorf("ringbench %s: exit %d, %d bytes, want the %d bundled bytes", command, code, len(made), len(shipped))
 	}
 }

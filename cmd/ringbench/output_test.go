@@ -90,7 +90,7 @@ func TestMixedUpOutputFlagsNameTheRightOne(t *testing.T) {
 		}
 	}
 	if after := folder(t); after != before {
-		t.Errorf("left %s, before %s", after, before)
+		t.Errorf("the directory has %s, want %s", after, before)
 	}
 	if _, stderr := expect(t, 0, plan+"--format csv:host"); !strings.Contains(stderr, "no effect without --keys") {
 		t.Errorf("got %q, want a warning about --format", stderr)

@@ -127,7 +127,7 @@ func (e *env) checkTableFlags(cmd *cobra.Command, p *planCommand, from, to *topo
 	if err := e.protectInputs("--write", p.table.write, topology.Path(p.from), topology.Path(p.to), p.keys.path()); err != nil {
 		return err
 	}
-	return creatable(p.table.write)
+	return checkWritable(p.table.write)
 }
 
 // tableBefore returns the table that from encodes, or builds one over its nodes. An

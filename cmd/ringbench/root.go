@@ -181,7 +181,7 @@ func explainArgs(cmd *cobra.Command) {
 // accept fills in flags from the environment and the config file. It also runs the
 // checks that cobra would run later, so that every usage error exits with 2.
 func (e *env) accept(cmd *cobra.Command) error {
-	if err := needless(cmd); err != nil {
+	if err := checkDependentFlags(cmd); err != nil {
 		return err
 	}
 	if err := checkFormatMixups(cmd); err != nil {
@@ -217,8 +217,8 @@ func checkCompletion(root *cobra.Command) {
 	}
 }
 
-// needless rejects a command-line flag that has no effect without another flag.
-func needless(cmd *cobra.Command) error {
+// checkDependentFlags rejects a command-line flag that has no effect without another flag.
+func checkDependentFlags(cmd *cobra.Command) error {
 	var bad error
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		for _, with := range f.Annotations[annotateWith] {

@@ -185,7 +185,7 @@ func TestRunChecksItsFileFirst(t *testing.T) {
 	}
 	expect(t, 2, "run --keys nowhere -o out.json") // the check passes, the run fails
 	if after := folder(t); after != before {
-		t.Errorf("left %s, before %s", after, before)
+		t.Errorf("the directory has %s, want %s", after, before)
 	}
 }
 

@@ -21,17 +21,17 @@ func TestSettingsPrecedence(t *testing.T) {
 	t.Setenv("RINGBENCH_NODES", "7")
 	stdout, _ = expect(t, 0, top)
 	if !strings.Contains(stdout, "\n7 nodes") || strings.Contains(stdout, "\n3 nodes") {
-		t.Errorf("the environment for all does not beat the top of the file:\n%s", stdout)
+		t.Errorf("the global environment variable does not override the global config:\n%s", stdout)
 	}
 	stdout, _ = expect(t, 0, base)
 	if strings.Contains(stdout, "\n7 nodes") || !strings.Contains(stdout, "\n3 nodes") {
-		t.Errorf("the section of run does not beat the environment for all:\n%s", stdout)
+		t.Errorf("the run section does not override the global environment variable:\n%s", stdout)
 	}
 	t.Setenv("RINGBENCH_RUN_NODES", "8")
 	t.Setenv("RINGBENCH_CONFIG", "config.json")
 	stdout, _ = expect(t, 0, "run --keys seq:n=100")
 	if !strings.Contains(stdout, "\n8 nodes") || strings.Contains(stdout, "\n3 nodes") || strings.Contains(stdout, "\n7 nodes") {
-		t.Errorf("the environment of run does not beat its section:\n%s", stdout)
+		t.Errorf("the environment variable of run does not override its section:\n%s", stdout)
 	}
 	stdout, _ = expect(t, 0, base+" --nodes 9")
 	if !strings.Contains(stdout, "\n9 nodes") || strings.Contains(stdout, "\n8 nodes") {

@@ -53,7 +53,7 @@ func TestTuneMarksDisturbedTimes(t *testing.T) {
 		"1 of the lookup times had too few undisturbed batches and are marked with a question mark: do not rely on them.",
 	} {
 		if !strings.Contains(text, want) {
-			t.Errorf("it does not say %q:\n%s", want, out.String())
+			t.Errorf("the output lacks %q:\n%s", want, out.String())
 		}
 	}
 }

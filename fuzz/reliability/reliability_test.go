@@ -95,7 +95,7 @@ func TestFailuresAreReported(t *testing.T) {
 	c := check{name: "x", command: `echo '{"seeds":3}'; exit 1`}
 	found, err := c.run(context.Background(), t.TempDir(), &stderr)
 	if err == nil {
-		t.Fatal("the command failed, and nobody was told")
+		t.Fatal("the command failed, but no error was returned")
 	}
 	_, log, _ := strings.Cut(stderr.String(), "its output is in ")
 	if said, err := os.ReadFile(strings.TrimSpace(log)); err != nil || !strings.Contains(string(said), "seeds") {
@@ -172,7 +172,7 @@ func TestPageMatchesLedger(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := l.markdown(); got != string(want) {
-		t.Errorf("%s is not that of the ledger: go run ./fuzz/reliability -page writes it\n%s", page, got)
+		t.Errorf("%s does not match the ledger: regenerate it with go run ./fuzz/reliability -page\n%s", page, got)
 	}
 	if len(l) == 0 {
 		t.Errorf("%s is empty", ledgerFile)
@@ -180,7 +180,7 @@ func TestPageMatchesLedger(t *testing.T) {
 	for _, e := range l {
 		i := slices.IndexFunc(checks, func(c check) bool { return c.name == e.Check && c.command == e.Command })
 		if i < 0 {
-			t.Errorf("%s was done by %q, which is no check's command now: take it out, run -page, commit, and run it again", e.Check, e.Command)
+			t.Errorf("%s was recorded with the outdated command %q: remove its entry, run -page, commit, and rerun the check", e.Check, e.Command)
 		} else if text := e.summary(checks[i]); !e.Failed && strings.Contains(text, "?") {
 			t.Errorf("%s shows a count that its run did not report: %s", e.Check, text)
 		}

@@ -113,7 +113,7 @@ func TestWriteErrorsNameTheCause(t *testing.T) {
 			t.Errorf("Write(%s) = %v, want an error that names it", path, err)
 		}
 		if err != nil && strings.Contains(err.Error(), ".tmp") {
-			t.Errorf("the error tells of a temporary file: %v", err)
+			t.Errorf("the error names a temporary file: %v", err)
 		}
 	}
 }

@@ -346,7 +346,7 @@ func TestCheckReportsViolations(t *testing.T) {
 	var r recorder
 	vectorclocktest.Check(&r, broken, 7, 20)
 	if !slices.ContainsFunc(r.said, func(s string) bool { return strings.HasPrefix(s, "increment is after: seed 7, program ") }) {
-		t.Errorf("it says %q", r.said)
+		t.Errorf("reported %q", r.said)
 	}
 }
 
@@ -363,7 +363,7 @@ func TestCheckMovesTimeBackward(t *testing.T) {
 	var r recorder
 	vectorclocktest.Check(&r, broken, 1, 60)
 	if !slices.ContainsFunc(r.said, func(s string) bool { return strings.HasPrefix(s, "increment counts one: ") }) {
-		t.Errorf("of a clock that stops when the time goes back it says %q", r.said)
+		t.Errorf("for a clock that ignores increments at earlier times, Check reported %q", r.said)
 	}
 }
 
@@ -379,7 +379,7 @@ func TestStrictReportsMissingBytes(t *testing.T) {
 	}
 	const want = "Decode accepted 431000 truncated by 2 bytes"
 	if got := vectorclocktest.Broken(broken, "decoding is strict", nil); got != want {
-		t.Errorf("it says %q, want %q", got, want)
+		t.Errorf("reported %q, want %q", got, want)
 	}
 }
 
@@ -427,12 +427,12 @@ func TestEachLawFindsItsMutant(t *testing.T) {
 		broken := ours()
 		breakIt(&broken)
 		if !breaks(broken, name) {
-			t.Errorf("%s: its mutant keeps it", name)
+			t.Errorf("%s: the mutant passes this law", name)
 		}
 		delete(all, name)
 	}
 	for name := range all {
-		t.Errorf("%s: a mutant of no law", name)
+		t.Errorf("%s: the mutant names an unknown law", name)
 	}
 }
 
@@ -442,9 +442,9 @@ func TestBrokenRunsOneLawOnOneProgram(t *testing.T) {
 	mutants()["increment is after"](&broken)
 	p := vectorclocktest.Program{{Kind: vectorclocktest.Increment}}
 	if got := vectorclocktest.Broken(broken, "increment is after", p); got == "" {
-		t.Error("an increment that does nothing keeps the law")
+		t.Error("a no-op Increment passes the law")
 	}
 	if got := vectorclocktest.Broken(ours(), "increment is after", p); got != "" {
-		t.Errorf("ours breaks it: %s", got)
+		t.Errorf("vectorclock violates the law: %s", got)
 	}
 }

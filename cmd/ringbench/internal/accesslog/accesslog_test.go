@@ -38,10 +38,10 @@ func TestGeneratorReproducesBundledLog(t *testing.T) {
 	ours, theirs := strings.Split(made, "\n"), strings.Split(string(shipped), "\n")
 	for i := range min(len(ours), len(theirs)) {
 		if ours[i] != theirs[i] {
-			t.Fatalf("line %d: the generator makes %q, %q ships", i+1, ours[i], theirs[i])
+			t.Fatalf("line %d: generated %q, want the bundled %q", i+1, ours[i], theirs[i])
 		}
 	}
-	t.Fatalf("the generator makes %d lines, %d ship", len(ours), len(theirs))
+	t.Fatalf("generated %d lines, want the %d bundled lines", len(ours), len(theirs))
 }
 
 func TestLogDependsOnSeedAlone(t *testing.T) {

@@ -83,7 +83,7 @@ func TestOwnersAreExactlyTheNodes(t *testing.T) {
 		}
 		for _, id := range owners(p, keys(5000)) {
 			if _, ok := want[id]; !ok {
-				t.Fatalf("owner %q is no node", id)
+				t.Fatalf("owner %q is not a node", id)
 			}
 			want[id]++
 		}

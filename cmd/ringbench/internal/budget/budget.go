@@ -215,23 +215,23 @@ func (l *Limit) broken(r *result.Row) string {
 	}
 	switch {
 	case l.Max != nil && r.Value > *l.Max:
-		return fmt.Sprintf("%s: %.4g %s%s; the maximum is %v, exceeded by %s%s", r.Name(), r.Value, r.Unit, sure, *l.Max, by(r.Value, *l.Max), doubt(r))
+		return fmt.Sprintf("%s: %.4g %s%s; the maximum is %v, exceeded by %s%s", r.Name(), r.Value, r.Unit, sure, *l.Max, excess(r.Value, *l.Max), unreliableReason(r))
 	case l.Min != nil && r.Value < *l.Min:
-		return fmt.Sprintf("%s: %.4g %s%s; the minimum is %v, missed by %s%s", r.Name(), r.Value, r.Unit, sure, *l.Min, by(r.Value, *l.Min), doubt(r))
+		return fmt.Sprintf("%s: %.4g %s%s; the minimum is %v, missed by %s%s", r.Name(), r.Value, r.Unit, sure, *l.Min, excess(r.Value, *l.Min), unreliableReason(r))
 	}
 	return ""
 }
 
-// by formats the amount by which value violates limit.
-func by(value, limit float64) string {
+// excess formats the amount by which value violates limit.
+func excess(value, limit float64) string {
 	if limit == 0 {
 		return fmt.Sprintf("%.4g", math.Abs(value))
 	}
 	return fmt.Sprintf("%.1f %%", 100*math.Abs(value/limit-1))
 }
 
-// doubt returns the reason why r is unreliable, or "".
-func doubt(r *result.Row) string {
+// unreliableReason returns the reason why r is unreliable, or "".
+func unreliableReason(r *result.Row) string {
 	switch {
 	case r.Few:
 		return "; too few samples to be reliable: use a larger --count"

@@ -131,7 +131,7 @@ func TestMultipleComparisonsAreCorrected(t *testing.T) {
 	a, b := file(noisy("lookup", 0)), file(noisy("lookup", 0.065))
 	alone := compareFiles(t, a, b).Rows[0]
 	if alone.P >= compare.Level || alone.P < compare.Level/100 {
-		t.Fatalf("p = %v: the case is no longer one between", alone.P)
+		t.Fatalf("p = %v: the case is no longer borderline", alone.P)
 	}
 	for i := range 120 {
 		name := "m" + strings.Repeat("x", i)

@@ -52,7 +52,7 @@ func TestGeneratorsDependOnTheSeed(t *testing.T) {
 			t.Errorf("%s: two seeds made the same keys", spec)
 		}
 		if !one.Generated() {
-			t.Errorf("%s: does not say that it is generated", spec)
+			t.Errorf("%s: Generated reports false", spec)
 		}
 	}
 }
@@ -74,7 +74,7 @@ func TestUUIDsAreVersion4(t *testing.T) {
 	form := regexp.MustCompile(`^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$`)
 	for key := range generated(t, "uuid:n=100", 1).All() {
 		if !form.MatchString(key) {
-			t.Fatalf("%q is no UUID of version 4", key)
+			t.Fatalf("%q is not a version 4 UUID", key)
 		}
 	}
 }

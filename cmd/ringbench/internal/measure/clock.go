@@ -50,7 +50,7 @@ func Clocks(ctx context.Context, c ClockConfig) (*Measured, error) {
 	if err := c.fits(); err != nil {
 		return nil, err
 	}
-	p := &pace{passes: c.Passes, time: c.Time, patience: c.Patience, seed: c.Seed, told: c.Begin, stepped: c.Step}
+	p := &pace{passes: c.Passes, time: c.Time, patience: c.Patience, seed: c.Seed, onBegin: c.Begin, onStep: c.Step}
 	out := &Measured{}
 	var rows []*row
 	steps := 0

@@ -86,7 +86,7 @@ func TestClockOperationsMatchTheirNames(t *testing.T) {
 				}
 				for i := range after {
 					if !tt.holds(&before[i], &after[i], each, n) {
-						t.Errorf("%d entries: turn %d does not do it", n, i)
+						t.Errorf("%d entries: turn %d has the wrong result", n, i)
 					}
 				}
 			}
@@ -126,10 +126,10 @@ func TestGeneratedClocksMatchDescription(t *testing.T) {
 				}
 			}
 			if !slices.Equal(slices.Collect(turns[i].A.Actors()), slices.Collect(turns[0].A.Actors())) {
-				t.Error("clocks that are taken in turn are of different actors")
+				t.Error("the turns have different actors")
 			}
 			if i > 0 && (turns[i].A.Equal(&turns[0].A) || turns[i].B.Equal(&turns[0].B)) {
-				t.Errorf("turn %d is turn 0 again", i)
+				t.Errorf("turn %d repeats turn 0", i)
 			}
 		}
 		if span := time.Duration(last-first) * time.Microsecond; span > measure.ClockSpan || n == 1000 && span < measure.ClockSpan*9/10 {
@@ -203,7 +203,7 @@ func TestClockRows(t *testing.T) {
 		t.Errorf("rows %q, want %q", got, want)
 	}
 	if !slices.Equal(begun, []string{"count", "measure"}) || steps != int64(10*len(c.Entries)+c.Passes) {
-		t.Errorf("told of %q and %d steps", begun, steps)
+		t.Errorf("progress reported %q and %d steps", begun, steps)
 	}
 	if m.Reference.Best <= 0 || m.Reference.Batches == 0 {
 		t.Errorf("reference %+v", m.Reference)
@@ -311,6 +311,6 @@ func TestClockGroups(t *testing.T) {
 		t.Errorf("ParseClockGroups of a group of placements = %v", err)
 	}
 	if _, err := measure.ParseGroups("compare"); err == nil {
-		t.Error("ParseGroups knows groups of clocks")
+		t.Error("ParseGroups accepts clock groups")
 	}
 }

@@ -80,7 +80,7 @@ func sampleKeys(set *keys.Set) *sample {
 // owners returns the owner of every key, computed in parallel.
 func (s *sample) owners(p algo.Placement) []string {
 	out := make([]string, len(s.keys))
-	parallel(len(out), func(from, to int) {
+	parallelRanges(len(out), func(from, to int) {
 		for i := from; i < to; i++ {
 			out[i] = p.Owner(s.keys[i])
 		}
@@ -88,9 +88,9 @@ func (s *sample) owners(p algo.Placement) []string {
 	return out
 }
 
-// parallel divides [0, n) into GOMAXPROCS ranges, calls do on them concurrently,
+// parallelRanges divides [0, n) into GOMAXPROCS ranges, calls do on them concurrently,
 // and waits for all calls to return.
-func parallel(n int, do func(from, to int)) {
+func parallelRanges(n int, do func(from, to int)) {
 	var wg sync.WaitGroup
 	parts := runtime.GOMAXPROCS(0)
 	for part := range parts {
@@ -128,7 +128,7 @@ func loadOf(p algo.Placement, set *keys.Set, moves bool) *load {
 		return l
 	}
 	owner := make([]int32, set.Distinct())
-	parallel(len(owner), func(from, to int) {
+	parallelRanges(len(owner), func(from, to int) {
 		for i := from; i < to; i++ {
 			owner[i] = int32(index[p.Owner(set.Key(i))])
 		}

@@ -182,7 +182,7 @@ func (c *Config) wants(g Group) bool { return slices.Contains(c.Groups, g) }
 
 // pace returns the settings that Config shares with ClockConfig.
 func (c *Config) pace() *pace {
-	return &pace{passes: c.Passes, time: c.Time, patience: c.Patience, seed: c.Seed, told: c.Begin, stepped: c.Step}
+	return &pace{passes: c.Passes, time: c.Time, patience: c.Patience, seed: c.Seed, onBegin: c.Begin, onStep: c.Step}
 }
 
 // top returns the name of the replica lookup metric, such as "top3".

@@ -263,7 +263,7 @@ func TestEveryRowHasAMetric(t *testing.T) {
 		}
 	}
 	if _, ok := measure.Describe("latency"); ok {
-		t.Error("Describe knows latency")
+		t.Error("Describe accepts the unknown metric latency")
 	}
 	if _, err := measure.ParseGroups("lookup,latency"); err == nil || !strings.Contains(err.Error(), "balance") {
 		t.Errorf("ParseGroups of an unknown group = %v, want the known ones", err)

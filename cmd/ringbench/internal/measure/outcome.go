@@ -84,15 +84,15 @@ func spread(samples []float64, ids []sampleID) *result.Spread {
 		}
 	}
 	return &result.Spread{
-		Twins:  apart(first, second),
-		Halves: apart(early, late),
+		Twins:  medianDifference(first, second),
+		Halves: medianDifference(early, late),
 		Error:  standardError(samples, ids),
 	}
 }
 
-// apart returns the relative difference between the medians of a and b, as an
+// medianDifference returns the relative difference between the medians of a and b, as an
 // absolute log ratio.
-func apart(a, b []float64) float64 {
+func medianDifference(a, b []float64) float64 {
 	if len(a) == 0 || len(b) == 0 {
 		return 0
 	}

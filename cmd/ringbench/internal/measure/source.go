@@ -29,19 +29,19 @@ type pace struct {
 	passes         int
 	time, patience time.Duration
 	seed           uint64
-	told           func(what string, steps int64) // or nil
-	stepped        func(steps int64)              // or nil
+	onBegin        func(what string, steps int64) // or nil
+	onStep         func(steps int64)              // or nil
 }
 
 func (p *pace) begin(what string, steps int) {
-	if p.told != nil {
-		p.told(what, int64(steps))
+	if p.onBegin != nil {
+		p.onBegin(what, int64(steps))
 	}
 }
 
 func (p *pace) step() {
-	if p.stepped != nil {
-		p.stepped(1)
+	if p.onStep != nil {
+		p.onStep(1)
 	}
 }
 

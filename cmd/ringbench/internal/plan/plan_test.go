@@ -92,7 +92,7 @@ func TestKeysAgreeWithTheExactShare(t *testing.T) {
 				k := p.Keys
 				if !p.Exact {
 					if k.DistinctCheck != nil || k.TotalCheck != nil || k.Needless != 0 {
-						t.Errorf("%s, %d probes, %s: held against an estimate: %+v", tt.name, o.Probes, set.Source(), k)
+						t.Errorf("%s, %d probes, %s: checked against an estimate: %+v", tt.name, o.Probes, set.Source(), k)
 					}
 					continue
 				}
@@ -244,7 +244,7 @@ func TestMakeReportsProgressForEveryKey(t *testing.T) {
 			t.Fatal(err)
 		}
 		if told != int64(set.Distinct()) {
-			t.Errorf("%s: told of %d keys of %d", spec, told, set.Distinct())
+			t.Errorf("%s: progress reported %d keys, want %d", spec, told, set.Distinct())
 		}
 	}
 }

@@ -43,7 +43,7 @@ type Event struct {
 	ID     string
 	Weight int
 	Zone   string
-	at     when
+	at     tracePosition
 }
 
 // String describes the event and its position in the trace.
@@ -58,9 +58,9 @@ func (e Event) String() string {
 	return text + "at " + e.at.time.Format(time.RFC3339)
 }
 
-// A when is the position of an event in the trace: a number of keys, an absolute
+// A tracePosition is the position of an event in the trace: a number of keys, an absolute
 // time, or a duration since the first key.
-type when struct {
+type tracePosition struct {
 	keys  int64
 	time  time.Time
 	after time.Duration
@@ -160,30 +160,30 @@ func parseEvent(text []byte) (Event, error) {
 	return e, err
 }
 
-func parseWhen(raw json.RawMessage) (when, error) {
+func parseWhen(raw json.RawMessage) (tracePosition, error) {
 	var text string
 	if json.Unmarshal(raw, &text) == nil {
 		if at, err := time.Parse(time.RFC3339Nano, text); err == nil {
-			return when{time: at, timed: true}, nil
+			return tracePosition{time: at, timed: true}, nil
 		}
 		if after, err := time.ParseDuration(text); err == nil && after >= 0 {
-			return when{after: after, timed: true}, nil
+			return tracePosition{after: after, timed: true}, nil
 		}
 		// A short number in quotes is more likely a count of keys than a time in 1970.
 		if at, ok := keys.ParseTime(text); ok && at.Year() > 1970 {
-			return when{time: at, timed: true}, nil
+			return tracePosition{time: at, timed: true}, nil
 		}
-		return when{}, fmt.Errorf("at %q: want a number of keys, a time with an unambiguous date, such as 2025-03-31 12:00:00, or a duration since the first key", text)
+		return tracePosition{}, fmt.Errorf("at %q: want a number of keys, a time with an unambiguous date, such as 2025-03-31 12:00:00, or a duration since the first key", text)
 	}
 	n, err := keys.ParseSize(string(raw))
 	// No trace has this many keys, so it is a Unix time.
 	if at, ok := keys.ParseTime(string(raw)); ok && at.Year() > 2001 && (err != nil || n > 1e9) {
-		return when{time: at, timed: true}, nil
+		return tracePosition{time: at, timed: true}, nil
 	}
 	if err != nil {
-		return when{}, fmt.Errorf("at %s: want a number of keys, a time (RFC 3339) or a duration since the first key", raw)
+		return tracePosition{}, fmt.Errorf("at %s: want a number of keys, a time (RFC 3339) or a duration since the first key", raw)
 	}
-	return when{keys: n}, nil
+	return tracePosition{keys: n}, nil
 }
 
 // place converts each event's time to a number of keys, and stably sorts the events
@@ -225,7 +225,7 @@ func latest(set *keys.Set) []int {
 
 // firstAt returns the index of the first key at or after the time w, or set.Len()+1
 // if there is none. Records is the result of latest.
-func firstAt(set *keys.Set, records []int, w when) int {
+func firstAt(set *keys.Set, records []int, w tracePosition) int {
 	at := w.time
 	if at.IsZero() {
 		at = set.Time(0).Add(w.after)

@@ -113,7 +113,7 @@ func TestReplayMatchesReference(t *testing.T) {
 				share = window.Fair[slot]
 			}
 			if load != loads[w][id] || math.Abs(share-fair[w][id]) > 1e-6 {
-				t.Errorf("window %d: %s has %d keys, fair %.3f; the twin says %d, %.3f", w, id, load, share, loads[w][id], fair[w][id])
+				t.Errorf("window %d: %s has %d keys, fair %.3f; want %d, %.3f", w, id, load, share, loads[w][id], fair[w][id])
 			}
 			if share > 0 {
 				peak = max(peak, float64(load)/share)
@@ -180,7 +180,7 @@ func TestBoundedReplayKeepsTheBound(t *testing.T) {
 		for slot, load := range w.Load {
 			weight := float64(nodes[slot].Weight)
 			if limit := math.Ceil(1.2 * 100 * weight / 4); float64(load) > limit {
-				t.Fatalf("window %d: %s has %d of 100 requests under way, its capacity is %v", i, got.Nodes[slot], load, limit)
+				t.Fatalf("window %d: %s has %d of 100 requests in flight, want at most %v", i, got.Nodes[slot], load, limit)
 			}
 		}
 	}

@@ -78,10 +78,10 @@ func TestClockTable(t *testing.T) {
 		}
 	}
 	if strings.Contains(got, "nodes") || strings.Contains(got, "\x1b") || strings.Contains(got, "~") {
-		t.Errorf("the table speaks of nodes, of marks, or is coloured:\n%s", got)
+		t.Errorf("the table mentions nodes or marks, or uses color:\n%s", got)
 	}
 	if strings.Index(got, "\nentry size (B)") < strings.Index(got, "\nclone ") {
-		t.Errorf("the bytes stand among the operations:\n%s", got)
+		t.Errorf("the size row is among the operations:\n%s", got)
 	}
 	narrow := table(t, f, report.Style{Width: 40})
 	for line := range strings.Lines(narrow) {

@@ -91,6 +91,6 @@ func TestTailsOfBatches(t *testing.T) {
 		}
 	}
 	if got := write(t, "table", f); strings.Contains(got, "p99") {
-		t.Error("the table of a terminal has no room for p99")
+		t.Error("the terminal table includes p99")
 	}
 }

@@ -251,7 +251,7 @@ func TestPlotsUsePageColors(t *testing.T) {
 		delete(seen, want)
 	}
 	if len(seen) > 0 {
-		t.Errorf("a drawing of a page has the colours %v", seen)
+		t.Errorf("an inline plot has the fixed colors %v", seen)
 	}
 }
 

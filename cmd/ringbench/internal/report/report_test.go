@@ -140,13 +140,13 @@ func TestBenchIsTheBenchmarkFormat(t *testing.T) {
 		line = strings.TrimSuffix(line, "\n")
 		if !strings.HasPrefix(line, "Benchmark") {
 			if !regexp.MustCompile(`^[a-z]+: .|^Unit \S+ better=lower assume=exact$`).MatchString(line) {
-				t.Errorf("%q is no configuration line", line)
+				t.Errorf("%q is not a configuration line", line)
 			}
 			continue
 		}
 		lines++
 		if !benchLine.MatchString(line) {
-			t.Errorf("%q is no benchmark line", line)
+			t.Errorf("%q is not a benchmark line", line)
 		}
 	}
 	if want := 6*20 + 8; lines != want {
@@ -194,7 +194,7 @@ func TestHTMLIsOnePageThatLoadsNothing(t *testing.T) {
 				t.Errorf("%d figures, %d tables", figures, n)
 			}
 			if strings.Contains(page, "#000000") || strings.Contains(page, "#010203") {
-				t.Error("a drawing has black lines or text, which nobody sees on a dark page")
+				t.Error("a plot has black lines or text, which are invisible in dark mode")
 			}
 		})
 	}
@@ -254,7 +254,7 @@ func TestPlots(t *testing.T) {
 		}
 	}
 	if err := report.CheckPlot("needless-add", []report.Named{{File: file(exact("ring", 10, "needless-add", "keys", 0))}}); err == nil {
-		t.Error("a plot of zeros was promised")
+		t.Error("CheckPlot accepts a metric that is all zeros")
 	}
 	if err := report.CheckPlot("latency", named); err == nil || !strings.Contains(err.Error(), "latency") {
 		t.Errorf("CheckPlot of no metric = %v", err)

@@ -106,7 +106,7 @@ func TestJavaScriptInspectReproducesRing(t *testing.T) {
 		i := 0
 		for point := range ring.All() {
 			if point.Label != printed.Data.Tree[i].Key {
-				t.Errorf("%s: point %d is %s, the original printed %s", file, i, point.Label, printed.Data.Tree[i].Key)
+				t.Errorf("%s: point %d is %s, but the JavaScript library printed %s", file, i, point.Label, printed.Data.Tree[i].Key)
 			}
 			i++
 		}

@@ -45,7 +45,7 @@ func TestWeights(t *testing.T) {
 			t.Errorf("%s: changed the nodes it was given", tt.spec)
 		}
 		if w.String() != tt.spec {
-			t.Errorf("%s: calls itself %s", tt.spec, w)
+			t.Errorf("%s: String returns %s", tt.spec, w)
 		}
 	}
 }

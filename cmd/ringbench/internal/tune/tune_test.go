@@ -98,12 +98,12 @@ func TestSearchStaysWithinRingEstimate(t *testing.T) {
 			steps := int64(0)
 			c.Step = func(n int64) {
 				if steps += n; n < 0 {
-					t.Errorf("at most %d points, peak %v: %d rings more than said", points, peak, -n)
+					t.Errorf("at most %d points, peak %v: %d rings more than estimated", points, peak, -n)
 				}
 			}
 			search(t, c)
 			if steps != c.Rings() {
-				t.Errorf("at most %d points, peak %v: %d rings, said %d", points, peak, steps, c.Rings())
+				t.Errorf("at most %d points, peak %v: %d rings, want %d", points, peak, steps, c.Rings())
 			}
 		}
 	}
