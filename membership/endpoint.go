@@ -68,6 +68,9 @@ type State struct {
 	// Drains reports whether the node's release can be told to drain its entities, and
 	// drains a member before it removes it for an [Operator].
 	Drains bool `json:"drains,omitempty"`
+	// StoreHealth reports whether the node's release watches the stores of its entities. Otherwise
+	// EntityStats.StoreFault is empty even while a store fails.
+	StoreHealth bool `json:"store_health,omitempty"`
 	// Client reports whether the node is a client, which Members does not count. See
 	// Config.Client.
 	Client bool `json:"client,omitempty"`
@@ -92,7 +95,7 @@ func (c *Cluster) State() State {
 	s := State{
 		ID: c.cfg.ID, Addr: c.Addr(), Ring: v.ring, Alone: v.alone, Out: v.out, Members: 1,
 		Layout: o.Layout.String(), Points: max(o.Points, 1), Digest: v.digest.Placement,
-		EntityKinds: c.entities.Len(), Drains: true, Client: c.cfg.Client, MinMembers: c.cfg.MinMembers,
+		EntityKinds: c.entities.Len(), Drains: true, StoreHealth: true, Client: c.cfg.Client, MinMembers: c.cfg.MinMembers,
 	}
 	if v.alone && !s.Client {
 		return s

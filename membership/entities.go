@@ -192,6 +192,32 @@ type MemberEntities struct {
 	Outdated bool `json:"outdated,omitempty"`
 	// Error is the reason why the member's statistics are unknown, or empty. Kinds is then empty.
 	Error string `json:"error,omitempty"`
+	// StoreHealthUnknown reports whether the member's release is too old for State.StoreHealth.
+	StoreHealthUnknown bool `json:"store_health_unknown,omitempty"`
+}
+
+// A DrainState is the progress of a member's drain. It is empty if the member is not being drained.
+type DrainState string
+
+// The states of a drain.
+const (
+	Draining DrainState = "draining" // a host is still handing its entities over
+	Drained  DrainState = "drained"  // the drained hosts hold nothing
+)
+
+// Drain returns the state of the member's drain, and the kinds that it applies to.
+func (m MemberEntities) Drain() (state DrainState, kinds []string) {
+	for _, k := range m.Kinds {
+		if !k.Draining {
+			continue
+		}
+		kinds = append(kinds, k.Kind)
+		if k.Settling || k.summary().States > 0 {
+			state = Draining
+		}
+		state = cmp.Or(state, Drained)
+	}
+	return state, kinds
 }
 
 // Census returns the entity statistics of the whole cluster, sorted by member. It lists the members

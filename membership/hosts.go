@@ -88,9 +88,9 @@ func newPeers(k genserver.Kernel, members func(context.Context) ([]Member, error
 		return hostMembers(listed), err
 	}
 	p.Report = func(ctx context.Context, id string) (hosts.Report, error) {
-		kinds, drains, err := Operator{Kernel: k, Node: id}.entityStats(ctx)
-		report := hosts.Report{Drains: drains}
-		for _, s := range kinds {
+		stats, err := Operator{Kernel: k, Node: id}.entityStats(ctx)
+		report := hosts.Report{Drains: !stats.Outdated}
+		for _, s := range stats.Kinds {
 			report.Kinds = append(report.Kinds, s.summary())
 		}
 		return report, err
@@ -117,18 +117,19 @@ func hostStatus(s Status) hosts.Status {
 	return hosts.Unheard
 }
 
-// entityStats is like [Operator.Entities], but works with every release. It also returns State.Drains.
-func (o Operator) entityStats(ctx context.Context) (kinds []EntityStats, drains bool, err error) {
+// entityStats is like [Operator.Entities], but works with every release, and tells them apart.
+func (o Operator) entityStats(ctx context.Context) (hosts.MemberStats[EntityStats], error) {
 	s, err := o.State(ctx)
+	stats := hosts.MemberStats[EntityStats]{Node: o.Node, Outdated: !s.Drains, StoreHealthUnknown: !s.StoreHealth}
 	if err == nil && s.EntityKinds > 0 {
-		kinds, err = o.Entities(ctx)
+		stats.Kinds, err = o.Entities(ctx)
 	}
-	return kinds, s.Drains, err
+	return stats, err
 }
 
 // collectEntities implements [Operator.Census].
 func collectEntities(ctx context.Context, p hosts.Peers) (all []MemberEntities, err error) {
-	found, err := hosts.Collect(ctx, p, func(ctx context.Context, id string) ([]EntityStats, bool, error) {
+	found, err := hosts.Collect(ctx, p, func(ctx context.Context, id string) (hosts.MemberStats[EntityStats], error) {
 		return Operator{Kernel: p.Kernel, Node: id}.entityStats(ctx)
 	})
 	for _, m := range found {

@@ -13,11 +13,12 @@ type MemberStats[S any] struct {
 	Kinds    []S
 	Outdated bool
 	Error    string
+
+	StoreHealthUnknown bool
 }
 
-// A StatsFunc requests the statistics of a connected member, and reports whether its release
-// can be told to drain.
-type StatsFunc[S any] func(ctx context.Context, id string) (kinds []S, drains bool, err error)
+// A StatsFunc requests the statistics of a connected member.
+type StatsFunc[S any] func(ctx context.Context, id string) (MemberStats[S], error)
 
 // Collect returns the statistics of the members that host entities, and an error text for each
 // running member that did not reply and each host that is down.
@@ -46,12 +47,10 @@ func collectOne[S any](ctx context.Context, p Peers, m Member, stats StatsFunc[S
 		return s
 	}
 	p.connect(ctx, m)
-	kinds, drains, err := stats(ctx, m.ID)
+	reply, err := stats(ctx, m.ID)
 	if err != nil {
 		s.Error = fmt.Sprint("it did not reply: ", errors.Unwrap(err))
 		return s
 	}
-	s.Kinds = append(s.Kinds, kinds...)
-	s.Outdated = !drains
-	return s
+	return reply
 }
