@@ -19,6 +19,12 @@ import (
 
 const problems = `[...document.querySelectorAll('#problems li')].map(li => li.textContent)`
 
+// tableRow returns an expression for the text of the row that has the given key.
+func tableRow(table, key string) string {
+	return fmt.Sprintf(`[...[...document.querySelectorAll('#%s tr')].find(tr => tr.key === %q)?.cells ?? []]`, table, key) +
+		`.map(td => td.textContent).join(' | ').replaceAll('\u00a0', ' ')`
+}
+
 // pods starts n nodes with the names of Kubernetes pods on an in-memory network, and returns
 // them with the URL of the first one's page.
 func pods(t *testing.T, n int) (nodes []*membership.Cluster, nw *transporttest.Network, page string) {
@@ -136,9 +142,7 @@ func TestBrowserShowsLoadBacklogAndHandoffs(t *testing.T) {
 	nodes, _, page := pods(t, 1)
 	chromium := browser(t)
 	const hidden = `!document.getElementById('hosted').checkVisibility() && !document.getElementById('wrong').checkVisibility()`
-	row := func(n int) string {
-		return fmt.Sprintf(`[...document.querySelectorAll('#entities tr:nth-child(%d) td')].map(td => td.textContent).join(' | ').replaceAll('\u00a0', ' ')`, n)
-	}
+	row := func(kind string) string { return tableRow("entities", kind) }
 	for _, width := range []int64{1366, 800, 390} {
 		b := open(t, chromium, page, "light", width)
 		b.until(`document.querySelector('#shares div') && `+hidden, 10*time.Second)
@@ -153,12 +157,15 @@ func TestBrowserShowsLoadBacklogAndHandoffs(t *testing.T) {
 				Settling: true, Moving: 120, MovedOut: 4500, Discarded: lost.Load(),
 			}
 		})
-		b.until(`/^order<b> \| 1,204 active, 88,000 dormant \| 2[3-6]\d calls.s, mean 3 ms, slowest 4 s \| /.test(`+row(1)+`)`, 30*time.Second)
-		b.until(row(1)+`.endsWith('| 137 calls waiting, 12 messages (6 min), 1 late alarm (2 s) | in progress, 120 moving, 4,500 out | none')`, time.Second)
-		b.until(row(2)+` === 'cart | 1 active, 2 dormant | 0 calls/s | none | 3 moving, 4 in, 5 out | 6 merged, 7 discarded, 8 expired, 9 conflicts, 10 refused'`, time.Second)
-		lost.Store(3) // a new loss is a problem, unlike the old ones of cart
-		b.until(problems+`.join() === 'Kind order<b>: lost 3 states in the last minute; a handler or commit took 4 s; 137 calls are waiting; `+
-			`a message has been undelivered for 6 min'`, 10*time.Second)
+		b.until(`/^order<b> \| 1,204 active, 88,000 dormant \| 2[3-6]\d calls.s, mean 3 ms, slowest 4 s \| /.test(`+row("order<b>")+`)`, 30*time.Second)
+		b.until(row("order<b>")+`.endsWith('| 137 calls waiting, 12 messages (6 min), 1 late alarm (2 s) | in progress, 120 moving, 4,500 out | none')`, time.Second)
+		b.until(row("cart")+` === 'cart | 1 active, 2 dormant | 0 calls/s | none | 3 moving, 4 in, 5 out | 6 merged, 7 discarded, 8 expired, 9 conflicts, 10 refused'`, time.Second)
+		lost.Store(3)
+		for _, want := range []string{
+			"lost 3 states in the last minute", "137 calls waiting", "12 undelivered messages, the oldest for 6 min; 1 late alarm, by up to 2 s",
+		} {
+			b.until(fmt.Sprintf(`%s.some(p => p.startsWith('Kind order<b> on ') && p.endsWith(%q))`, problems, want), 10*time.Second)
+		}
 		b.readable(fmt.Sprint("entities-", width))
 		cancelCart()
 		cancelOrder()
@@ -175,8 +182,8 @@ func TestBrowserShowsAFailingStore(t *testing.T) {
 			Kind: "cart", Store: true, StoreFault: "disk <b>full", Withdrawn: true, BacklogUnknown: true, StoreClockOffset: -45 * time.Second,
 		}
 	})()
-	b.until(problems+`.join() === "Kind cart: cannot use its store: disk <b>full; has given its keys to other hosts; `+
-		`the store's clock differs by 45 s"`, 30*time.Second)
+	b.until(problems+`.map(p => p.replace(/ on [^:]*/, '')).join() === "Kind cart: cannot use its store: disk <b>full; `+
+		`has given its keys to other hosts,Kind cart: the store's clock differs by 45 s"`, 30*time.Second)
 	b.until(`document.getElementById('entities').textContent.includes('queue\u00a0unknown')`, 10*time.Second)
 	b.quiet()
 }

@@ -13,7 +13,8 @@
 //	readyz           readiness probe; see [Handler.Ready]
 //	ui               the live page
 //	metrics          Config.Metrics, if set
-//	api/v1/state     members, links, GenServers and entity counts
+//	api/v1/state     the cluster's problems, members and entity totals, and this node's
+//	                 links, GenServers and entity counts
 //	api/v1/ring      the arcs of the ring
 //	api/v1/owners    the owners of ?key=K, or with &kind=KIND the host of that entity
 //	api/v1/plan      the keys that ?insert=ID, ?update=ID or ?remove=ID would move
@@ -25,6 +26,13 @@
 // The probes and the page's static files are open, and reveal nothing about the cluster.
 // For the other routes, [Config] must choose between a token, loopback clients only, and
 // the program's own access control.
+//
+// # Load
+//
+// The page and api/v1/state describe every member. All requests share one survey of the
+// members, which is repeated at most every 2 seconds, or every 25 ms per member if that is
+// longer. A survey sends each member two calls and a ping, and checks that the members agree
+// as [membership.Cluster.WaitConverged] does. Without requests there are no surveys.
 //
 // # Shutdown
 //

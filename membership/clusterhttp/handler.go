@@ -66,8 +66,7 @@ func (c Config) validate() error {
 }
 
 // A Handler serves HTTP requests about one node. Create one with [New]. It is safe for
-// concurrent use, and does not need to be closed: its one goroutine, which tracks whether
-// the members agree, ends with the node.
+// concurrent use, and does not need to be closed: its goroutines end with the node.
 type Handler struct {
 	cluster   *membership.Cluster
 	prefix    string
@@ -75,6 +74,7 @@ type Handler struct {
 	draining  atomic.Bool
 	planning  sync.Mutex // one plan at a time, because each copies the ring
 	rings     ringCache
+	surveyor  surveyor
 	grace     gracePeriod
 	shutdowns shutdowns
 }
@@ -89,6 +89,8 @@ func New(c *membership.Cluster, config Config) (*Handler, error) {
 		return nil, fmt.Errorf("clusterhttp: %w", err)
 	}
 	h := &Handler{cluster: c, prefix: config.Prefix, grace: gracePeriod{started: make(chan struct{}, 1)}}
+	h.surveyor.cluster = c
+	h.surveyor.agree = func(ctx context.Context) bool { return h.waiting(ctx) == "" }
 	g := &guard{token: config.Token, loopbackOnly: config.LoopbackOnly}
 	h.routes = map[string]http.Handler{
 		"":               http.HandlerFunc(redirectToPage),

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
@@ -23,17 +22,24 @@ type state struct {
 	Alone    bool      `json:"alone"`
 	Agree    bool      `json:"agree"`             // all members that are alive have the same ring
 	Waiting  string    `json:"waiting,omitempty"` // the members that are behind, if Agree is false
-	Sentence string    `json:"sentence"`          // a human-readable summary, including the members that are down
+	Sentence string    `json:"sentence"`          // a human-readable summary of the whole cluster
 	Trouble  bool      `json:"trouble"`           // Sentence reports a problem
+
+	Sentences []string `json:"sentences"` // the parts of Sentence
 
 	Layout      string                   `json:"layout"`
 	Fingerprint string                   `json:"fingerprint"` // of the ring: /api/v1/ring has changed if this has
 	Members     []member                 `json:"members"`
 	Links       []membership.Link        `json:"links"`
-	Servers     []membership.Server      `json:"servers"`
-	Entities    []membership.EntityStats `json:"entities"`
+	Servers     []server                 `json:"servers"`
+	Entities    []membership.EntityStats `json:"entities"` // of this node
 
-	Unhosted []string `json:"kinds_without_host,omitempty"`
+	Unhosted []string    `json:"kinds_without_host,omitempty"`
+	Problems []problem   `json:"problems"` // of the entities on any member, the most severe first
+	Kinds    []kindTotal `json:"kinds"`
+
+	Surveyed       time.Time     `json:"surveyed,omitzero"` // when the other members were asked
+	SurveyInterval time.Duration `json:"survey_interval_ns"`
 }
 
 // A member is a ring member with its fraction of the keys.
@@ -42,34 +48,41 @@ type member struct {
 	Share float64 `json:"share"`
 }
 
+// A server is a GenServer of this node.
+type server struct {
+	membership.Server
+	Internal bool `json:"internal,omitempty"` // it belongs to this module, not to the program
+}
+
 func (h *Handler) state(w http.ResponseWriter, r *http.Request) { reply(w, h.look(r.Context())) }
 
-// look returns the node's current state.
+// look returns the state of the cluster. The node's own part is current, and the rest is that of
+// the latest survey.
 func (h *Handler) look(ctx context.Context) state {
-	var links []membership.Link
+	survey := h.surveyor.latest(ctx)
 	var waiting string
-	var both sync.WaitGroup
-	both.Go(func() {
-		ctx, cancel := context.WithTimeout(ctx, answerTime)
-		defer cancel()
-		links = h.cluster.Links(ctx)
-	})
-	both.Go(func() { waiting = h.waiting(ctx) })
-	both.Wait()
+	stillAgreed := survey.agreed && survey.digest == h.cluster.State().Digest && h.cluster.CheckRouting() == nil
+	if !stillAgreed {
+		waiting = h.waiting(ctx)
+	}
 	ring := h.cluster.Ring()
 	shares, print := h.rings.shares(ring), ring.Fingerprint()
 	now := h.cluster.State()
 	v := state{
 		Time: time.Now(), Node: now.ID, Addr: now.Addr, Ring: now.Ring, Alone: now.Alone,
 		Agree: waiting == "", Waiting: waiting, Layout: now.Layout, Fingerprint: hex.EncodeToString(print[:]),
-		Members: []member{}, Links: append([]membership.Link{}, links...), Servers: append([]membership.Server{}, h.cluster.Servers()...),
+		Members: []member{}, Links: h.links(survey), Servers: h.servers(),
 		Entities: append([]membership.EntityStats{}, h.cluster.Entities()...),
+		Surveyed: survey.time, SurveyInterval: surveyInterval(now.Members),
 	}
 	members := h.cluster.Members()
-	v.Unhosted = membership.KindsWithoutHost(members, v.Entities)
 	for _, m := range members {
 		v.Members = append(v.Members, member{m, shares[m.ID]})
 	}
+	overview := newOverview(survey, members, now.ID, v.Entities)
+	diagnosis := diagnose(overview, now.ID)
+	v.Unhosted, v.Kinds, v.Problems = overview.unhosted, overview.totals(survey.history), diagnosis.problems
+
 	v.Sentence, v.Trouble = v.say(h.cluster.Out())
 	if now.Client {
 		v.Sentence, v.Trouble = v.sayClient()
@@ -77,38 +90,47 @@ func (h *Handler) look(ctx context.Context) state {
 	if broken := v.brokenPaths(); broken != "" {
 		v.Sentence, v.Trouble = v.Sentence+" "+broken, true
 	}
-	if len(v.Unhosted) > 0 {
-		v.Sentence, v.Trouble = v.Sentence+" "+v.unhosted(), true
-	}
-	if fault := v.storeFault(); fault != "" {
-		v.Sentence, v.Trouble = v.Sentence+" "+fault, true
-	}
+	v.addDiagnosis(diagnosis)
 	return v
 }
 
-// storeFault returns a sentence about the kinds whose store the node cannot use, or "" if there are none.
-func (v *state) storeFault() string {
-	var kinds []string
-	for _, e := range v.Entities {
-		if e.StoreFault != "" {
-			kinds = append(kinds, safeID(e.Kind))
-		}
+// addDiagnosis extends the headline. If only the entities have trouble, it omits that the members
+// agree, which would read as good news.
+func (v *state) addDiagnosis(d diagnosis) {
+	if v.Trouble || !d.trouble() {
+		v.Sentences = []string{v.Sentence}
 	}
-	switch len(kinds) {
-	case 0:
-		return ""
-	case 1:
-		return fmt.Sprintf("This node cannot use the store of the entity kind %s.", kinds[0])
-	}
-	return fmt.Sprintf("This node cannot use the stores of the entity kind %s and %d more.", kinds[0], len(kinds)-1)
+	v.Sentences = append(v.Sentences, d.sentences...)
+	v.Sentence = strings.Join(v.Sentences, " ")
+	v.Trouble = v.Trouble || d.trouble()
 }
 
-// unhosted returns a sentence about the kinds that have no host.
-func (v *state) unhosted() string {
-	if len(v.Unhosted) > 1 {
-		return fmt.Sprintf("The entity kind %s and %d more have no host.", safeID(v.Unhosted[0]), len(v.Unhosted)-1)
+// links returns the node's current links, with the round-trip times of a survey.
+func (h *Handler) links(s survey) []membership.Link {
+	withoutPings, cancel := context.WithCancel(context.Background())
+	cancel()
+	links := []membership.Link{}
+	for _, l := range h.cluster.Links(withoutPings) {
+		if l.Connected {
+			l.RoundTrip = s.roundTrips[l.Node]
+		}
+		links = append(links, l)
 	}
-	return fmt.Sprintf("The entity kind %s has no host.", safeID(v.Unhosted[0]))
+	return links
+}
+
+func (h *Handler) servers() []server {
+	servers := []server{}
+	for _, s := range h.cluster.Servers() {
+		servers = append(servers, server{s, internalServer(s.Name)})
+	}
+	return servers
+}
+
+// internalServer reports whether a server is run by package membership or by package entity, whose
+// servers have names such as "$cart:host".
+func internalServer(name string) bool {
+	return name == membership.EndpointName || name == "gossip" || strings.HasPrefix(name, "$") && strings.Contains(name, ":")
 }
 
 // brokenPaths returns a sentence about the live members that the node cannot reach

@@ -22,9 +22,20 @@ function duration(ns) {
 
 const shortList = 12; // the rows of a table that is not expanded
 const longQueue = 100; // the waiting messages that count as a problem
+const graphIntervals = 60; // the survey intervals that a graph covers
+
+// severities maps the severity of a problem to the state that has its color.
+const severities = { critical: 'down', warning: 'suspect', notice: 'unheard' };
+
+// labels has the words with which the table of members shows each type of problem.
+const labels = {
+  'store-fault': 'store failing', 'lost-states': 'lost states', 'failing-handlers': 'calls failing', overload: 'overloaded',
+  'store-errors': 'store errors', withdrawn: 'store recovering', blocked: 'slow', draining: 'draining', drained: 'drained',
+  'no-reply': 'no statistics', 'older-release': 'older release',
+};
 
 let now; // the last reply from api/v1/state
-let samples = []; // the time and the entity statistics of the last minute's replies
+let samples = []; // the time and this node's entity statistics in the latest replies
 let events = []; // the newest first
 let flows = []; // of the last preview
 let seen = new Date();
@@ -66,14 +77,16 @@ function update(parent, tag, items, render) {
 }
 
 // fill shows the rows that match the filter, or the first few of them and a button for the
-// rest. The filter searches a row's terms, and keeps a row that has none.
+// rest. The filter searches a row's terms, and keeps a row that has none. A cell is a text, a
+// number, or a function that draws it.
 function fill(table, rows) {
   const found = rows.filter(row => !row.terms || matches(row.terms));
   update(table.tBodies[0], 'tr', table.expanded ? found : found.slice(0, shortList), (tr, row) => row.cells.forEach((text, j) => {
     const td = tr.cells[j] ?? tr.insertCell(), th = table.tHead.rows[0].cells[j];
     td.dataset.label = th.textContent;
     if (th.className) td.className = th.className;
-    say(td, typeof text === 'number' ? number(text) : text);
+    if (typeof text === 'function') text(td);
+    else say(td, typeof text === 'number' ? number(text) : text);
   }));
   const [note, button] = table.nextElementSibling.children;
   say(note, rows.length === 0 ? 'None' : found.length < rows.length ? `The filter matches ${number(found.length)} of ${number(rows.length)}.` : '');
@@ -94,45 +107,61 @@ function growth(kind, counter, seconds) {
   return { total, rate: elapsed > 0 ? total / elapsed : undefined };
 }
 
-// faults returns the problems of a kind of entity. The state of each selects its color.
-function faults(e) {
-  const recent = (counter, state, what) => {
-    const n = growth(e.kind, counter, 60).total;
-    return n > 0 && { state, text: what(n) + ' in the last minute' };
+const list = (...parts) => parts.filter(Boolean).map(part => part.replaceAll(' ', '\u00a0')).join(', ') || 'none';
+const some = (n, one, many = one) => n > 0 && count(n, one, many);
+
+// worst returns the state of the most severe of some problems, which the node has sorted.
+const worst = found => found.some(p => p.severity !== 'notice') ? severities[found[0].severity] : undefined;
+
+const backlog = e => list(some(e.waiting, 'call waiting', 'calls waiting'), e.backlog_unknown && 'queue unknown',
+  e.messages && `${count(e.messages, 'message')} (${duration(e.oldest_message_ns ?? 0)})`,
+  e.late_alarms && `${count(e.late_alarms, 'late alarm')} (${duration(e.oldest_alarm_ns ?? 0)})`);
+
+// graph draws a kind's rates in a cell, on one scale, with the present at the right edge.
+function graph(td, history) {
+  if (!td.firstChild) td.append($('graph').content.cloneNode(true));
+  const interval = now.survey_interval_ns / 1e6, span = graphIntervals * interval, end = Date.parse(now.time);
+  const peak = Math.max(0, ...history.flatMap(s => [s.calls_per_s, s.failures_per_s]));
+  const x = time => (100 * (1 - (end - time) / span)).toFixed(2);
+  const y = rate => (100 * (1 - rate / (peak || 1))).toFixed(2);
+  for (const series of ['calls', 'failures']) {
+    // A rate is the mean since the previous sample, so it is a bar that ends at its own.
+    const bars = history.map((s, i) => {
+      const to = Date.parse(s.time), previous = i > 0 ? Date.parse(history[i - 1].time) : 0;
+      const from = to - previous <= 3 * interval ? previous : to - interval; // no page was open meanwhile
+      const rate = s[series + '_per_s'];
+      return rate > 0 ? `M${x(from)} 100V${Math.min(y(rate), 94)}H${x(to)}V100Z` : ''; // a rare failure stays visible
+    });
+    td.querySelector('.' + series).setAttribute('d', bars.join(''));
+  }
+  say(td.querySelector('small'), `last ${duration(span * 1e6)}, peak ${number(peak)}/s`);
+}
+
+function kindRow(k) {
+  const latest = k.history.at(-1), replied = k.hosts + k.draining + k.without_store > 0;
+  const measured = latest && Date.parse(now.surveyed) - Date.parse(latest.time) < 1000;
+  return {
+    key: k.kind, state: worst(now.problems.filter(p => p.kind === k.kind)), terms: [k.kind],
+    cells: [
+      k.kind, list(some(k.hosts, 'serving'), some(k.draining, 'drained'), some(k.without_store, 'without a store'), some(k.unknown, 'unknown')),
+      replied ? list(number(k.active) + ' active', number(k.dormant) + ' dormant', some(k.moving, 'moving')) : 'unknown',
+      !replied ? 'unknown' : !measured ? 'measuring' : list(number(latest.calls_per_s) + ' calls/s', some(latest.failures_per_s, 'failure/s', 'failures/s'),
+        k.mean_ns && 'mean ' + duration(k.mean_ns), k.slowest_ns && 'slowest ' + duration(k.slowest_ns)),
+      replied ? backlog(k) : 'unknown', td => graph(td, k.history),
+    ],
   };
-  const warn = (condition, text) => condition && { state: 'suspect', text };
-  return [
-    e.store_fault && { state: 'down', text: 'cannot use its store: ' + e.store_fault },
-    recent('bad_states', 'down', n => 'failed to read a state ' + count(n, 'time')),
-    recent('discarded', 'down', n => 'lost ' + count(n, 'state')),
-    recent('crashed', 'down', n => count(n, 'handler') + ' panicked'),
-    recent('killed', 'down', n => 'killed ' + count(n, 'hung handler')),
-    recent('refused', 'suspect', n => 'refused ' + count(n, 'call')),
-    recent('merged', 'suspect', n => 'merged ' + count(n, 'duplicate state')),
-    !e.store_fault && recent('store_errors', 'suspect', n => count(n, 'store operation') + ' failed'),
-    warn(e.withdrawn, 'has given its keys to other hosts'),
-    warn(e.store_clock_offset_ns, `the store's clock differs by ${duration(Math.abs(e.store_clock_offset_ns ?? 0))}`),
-    warn(e.slowest_ns >= second, `a handler or commit took ${duration(e.slowest_ns ?? 0)}`),
-    warn(e.waiting >= longQueue, `${number(e.waiting ?? 0)} calls are waiting`),
-    warn(e.oldest_message_ns >= 60 * second, `a message has been undelivered for ${duration(e.oldest_message_ns ?? 0)}`),
-    warn(e.oldest_alarm_ns >= 10 * second, `an alarm is late by ${duration(e.oldest_alarm_ns ?? 0)}`),
-  ].filter(Boolean);
 }
 
 function entityRow(e) {
-  const list = (...parts) => parts.filter(Boolean).map(part => part.replaceAll(' ', '\u00a0')).join(', ') || 'none';
-  const some = (n, one, many = one) => n > 0 && count(n, one, many);
   const calls = growth(e.kind, 'calls', 5), busy = growth(e.kind, 'busy_ns', 5);
   const name = e.kind + (e.draining ? ' (draining)' : '');
   return {
-    key: e.kind, state: faults(e)[0]?.state, terms: [name],
+    key: e.kind, state: worst(now.problems.filter(p => p.kind === e.kind && p.nodes?.includes(now.node))), terms: [name],
     cells: [
       name, list(number(e.active) + ' active', number(e.dormant) + ' dormant'),
       list(calls.rate === undefined ? 'measuring' : number(calls.rate) + ' calls/s', calls.total && busy.total && 'mean ' + duration(busy.total / calls.total),
         e.slowest_ns && 'slowest ' + duration(e.slowest_ns)),
-      list(some(e.waiting, 'call waiting', 'calls waiting'), e.backlog_unknown && 'queue unknown',
-        e.messages && `${count(e.messages, 'message')} (${duration(e.oldest_message_ns ?? 0)})`,
-        e.late_alarms && `${count(e.late_alarms, 'late alarm')} (${duration(e.oldest_alarm_ns ?? 0)})`),
+      backlog(e),
       list(e.settling && 'in progress', some(e.moving, 'moving'), some(e.moved_in, 'in'), some(e.moved_out, 'out')),
       list(some(e.merged, 'merged'), some(e.discarded, 'discarded'), some(e.expired, 'expired'), some(e.conflicts, 'conflict', 'conflicts'),
         some(e.refused, 'refused'), some(e.crashed, 'crashed'), some(e.killed, 'killed')),
@@ -140,12 +169,12 @@ function entityRow(e) {
   };
 }
 
-// problems returns one line for each kind of trouble, so the list stays short in any cluster.
+// problems returns a few lines for each type of trouble, so the list stays short in any cluster.
 // The filter does not apply to it.
 function problems() {
   const names = ids => ids.slice(0, 4).join(', ') + (ids.length > 4 ? ` and ${number(ids.length - 4)} more` : '');
-  const list = [];
-  const group = (key, state, ids, text) => ids.length > 0 && list.push({ key, state, text: `${text(ids.length)}: ${names(ids)}` });
+  const lines = [];
+  const group = (key, state, ids, text) => ids.length > 0 && lines.push({ key, state, text: `${text(ids.length)}: ${names(ids)}` });
   for (const status of Object.keys(states).slice(0, -1)) {
     const members = now.members.filter(m => m.status === status);
     group(status, status, members.map(m => m.id), n => `${count(n, 'member is', 'members are')} ${states[status]}, with ${percent(sum(members))} of the keys`);
@@ -153,11 +182,22 @@ function problems() {
   group('unreachable', 'down', now.links.filter(l => l.unreachable).map(l => l.node), n => `This node cannot reach ${count(n, 'live member')}`);
   group('relayed', 'suspect', now.links.filter(l => l.via).map(l => l.node), n => `This node reaches ${count(n, 'member')} only through a relay`);
   group('mailbox', 'suspect', now.servers.filter(s => s.waiting >= longQueue).map(s => s.name), n => `${count(n, 'server has', 'servers have')} a long queue`);
-  for (const e of now.entities) {
-    const found = faults(e);
-    if (found.length > 0) list.push({ key: 'kind ' + e.kind, state: found[0].state, text: `Kind ${e.kind}: ${found.map(f => f.text).join('; ')}` });
+  for (const type of new Set(now.problems.map(p => p.type))) {
+    const found = now.problems.filter(p => p.type === type), state = severities[found[0].severity];
+    lines.push(...found.slice(0, 3).map(p => ({ key: `${type} ${p.kind}`, state, text: p.text })));
+    group('more ' + type, state, found.slice(3).map(p => p.kind), n => `The same applies to ${count(n, 'more kind')}`);
   }
-  return urgentFirst(list);
+  return urgentFirst(lines);
+}
+
+// memberRow shows a live member in the color of its worst problem, which sorts it near the top.
+function memberRow(m) {
+  const found = now.problems.filter(p => labels[p.type] && p.nodes.includes(m.id)), zone = m.zone ?? '';
+  const state = [...new Set([states[m.status] ?? m.status, ...found.map(p => labels[p.type])])].join(', ');
+  return {
+    key: m.id, state: m.status === 'alive' && worst(found) || m.status, share: m.share,
+    terms: [m.id, state, m.addr, zone], cells: [m.id, state, percent(m.share), m.weight, m.addr, zone],
+  };
 }
 
 // chart draws a bar for each member's share of the keys. It fades the bars that the filter
@@ -186,10 +226,9 @@ function show() {
 
   $('hosted').hidden = now.entities.length === 0;
   fill($('entities'), urgentFirst(now.entities.map(entityRow)));
-  const members = now.members.map(m => {
-    const state = states[m.status] ?? m.status, zone = m.zone ?? '';
-    return { key: m.id, state: m.status, share: m.share, terms: [m.id, state, m.addr, zone], cells: [m.id, state, percent(m.share), m.weight, m.addr, zone] };
-  });
+  $('totals').hidden = now.kinds.length === 0;
+  fill($('kinds'), urgentFirst(now.kinds.map(kindRow)));
+  const members = now.members.map(memberRow);
   chart(members);
   fill($('members'), urgentFirst(members));
   $('members').classList.toggle('zoneless', !now.members.some(m => m.zone));
@@ -201,17 +240,27 @@ function show() {
     };
   })));
   fill($('events'), events);
-  fill($('servers'), urgentFirst(now.servers.map(s => ({
-    key: s.name, state: s.waiting >= longQueue ? 'suspect' : '', terms: [s.name], cells: [s.name, s.waiting, s.handled, s.failed, s.lost, s.crashes],
-  }))));
+  const servers = urgentFirst(now.servers.map(s => ({
+    key: s.name, state: s.waiting >= longQueue ? 'suspect' : '', internal: s.internal, terms: [s.name],
+    cells: [s.name, s.waiting, s.handled, s.failed, s.lost, s.crashes],
+  })));
+  $('own-servers').hidden = servers.every(s => s.internal);
+  fill($('servers'), servers.filter(s => !s.internal));
+  fill($('internal-servers'), servers.filter(s => s.internal));
   $('previewed').hidden = flows.length === 0;
   fill($('flows'), flows);
   update($('ids'), 'option', now.members.map(m => ({ key: m.id })), (option, m) => { option.value ||= m.key; });
 }
 
-function headline(text, trouble) {
-  say($('sentence'), text);
+// headline shows each sentence on a line of its own.
+function headline(sentences, trouble) {
+  const text = sentences.join(' ');
+  if ($('sentence').textContent !== plain(text)) {
+    const line = sentence => Object.assign(document.createElement('span'), { textContent: plain(sentence) });
+    $('sentence').replaceChildren(...sentences.flatMap(sentence => [' ', line(sentence)]).slice(1));
+  }
   $('sentence').classList.toggle('trouble', trouble);
+  $('sentence').classList.toggle('long', text.length > 160);
   document.title = plain(text);
 }
 
@@ -259,17 +308,17 @@ async function refresh() {
     now = await ask('api/v1/state');
     seen = new Date();
     const time = performance.now();
-    samples = [...samples.filter(s => time - s.time < 60e3), { time, kinds: new Map(now.entities.map(e => [e.kind, e])) }];
+    samples = [...samples.filter(s => time - s.time < 10e3), { time, kinds: new Map(now.entities.map(e => [e.kind, e])) }];
     document.body.classList.remove('stale');
-    headline(now.sentence, now.trouble);
+    headline(now.sentences, now.trouble);
     show();
     if (!before || placement(before) !== placement(now)) await owners();
     await pollEvents();
     fill($('events'), events);
   } catch (error) {
     document.body.classList.add('stale');
-    headline(error.message === 'token' ? 'The node rejected the token: open this page again with ?token=TOKEN.'
-      : `No response from this node since ${seen.toLocaleTimeString()}. Retrying.`, true);
+    headline([error.message === 'token' ? 'The node rejected the token: open this page again with ?token=TOKEN.'
+      : `No response from this node since ${seen.toLocaleTimeString()}. Retrying.`], true);
   }
   asking = false;
 }

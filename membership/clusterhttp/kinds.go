@@ -1,0 +1,173 @@
+package clusterhttp
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/internal/hostmeta"
+)
+
+// A host is the host of one kind on one member.
+type host struct {
+	node string
+	membership.EntityStats
+	activity
+}
+
+// A kindTotal describes a kind of entity across its hosts.
+type kindTotal struct {
+	Kind string `json:"kind"`
+
+	// Each running host counts toward one of these. The remaining fields omit the unknown ones.
+	Hosts        int `json:"hosts"` // that can serve calls
+	Draining     int `json:"draining"`
+	WithoutStore int `json:"without_store"`
+	Unknown      int `json:"unknown"` // that have not replied
+
+	Active  int           `json:"active"`
+	Dormant int           `json:"dormant"`
+	Moving  int           `json:"moving"`
+	Waiting int           `json:"waiting"`
+	Mean    time.Duration `json:"mean_ns"` // of the recent runs of handlers
+	Slowest time.Duration `json:"slowest_ns"`
+
+	Messages       int           `json:"messages"`
+	OldestMessage  time.Duration `json:"oldest_message_ns"`
+	LateAlarms     int           `json:"late_alarms"`
+	OldestAlarm    time.Duration `json:"oldest_alarm_ns"`
+	BacklogUnknown bool          `json:"backlog_unknown,omitempty"` // no host has measured the store's queue
+
+	History []sample `json:"history"` // oldest first
+
+	activity
+	withdrawn bool // some host has given up its keys
+}
+
+// totalOf adds up hosts of one kind.
+func totalOf(hosts []host) (t kindTotal) {
+	var storedMessages, storedAlarms int
+	var measured bool
+	for _, h := range hosts {
+		switch {
+		case h.Draining:
+			t.Draining++
+		case h.Withdrawn || h.StoreFault != "":
+			t.WithoutStore++
+		default:
+			t.Hosts++
+		}
+		t.withdrawn = t.withdrawn || h.Withdrawn
+		t.Active += h.Active
+		t.Dormant += h.Dormant
+		t.Moving += h.Moving
+		t.Waiting += h.Waiting
+		t.Slowest = max(t.Slowest, h.Slowest)
+		t.lastMinute.add(h.lastMinute)
+		t.ongoing.add(h.ongoing)
+
+		t.OldestMessage = max(t.OldestMessage, h.OldestMessage)
+		t.OldestAlarm = max(t.OldestAlarm, h.OldestAlarm)
+		t.BacklogUnknown = t.BacklogUnknown || h.BacklogUnknown
+		if h.Store { // all such hosts report the same queue
+			storedMessages = max(storedMessages, h.Messages)
+			storedAlarms = max(storedAlarms, h.LateAlarms)
+			measured = measured || !h.BacklogUnknown
+		} else {
+			t.Messages += h.Messages
+			t.LateAlarms += h.LateAlarms
+		}
+	}
+	t.Messages += storedMessages
+	t.LateAlarms += storedAlarms
+	t.BacklogUnknown = t.BacklogUnknown && !measured
+	if t.ongoing[calls] > 0 {
+		t.Mean = time.Duration(t.ongoing[busy] / t.ongoing[calls])
+	}
+	return t
+}
+
+// An overview is a survey, restricted to the members that are still running.
+type overview struct {
+	reports  []memberReport    // of the members that replied, sorted by ID
+	hosts    map[string][]host // by kind, sorted by member
+	missing  []membership.Member
+	silent   []string // the live members in missing that were asked
+	pending  []string // the live members that have yet to be asked, or to be asked again
+	unhosted []string
+}
+
+// newOverview combines a survey with the node's own statistics, which are more recent.
+func newOverview(s survey, members []membership.Member, self string, own []membership.EntityStats) overview {
+	o := overview{hosts: make(map[string][]host)}
+	var stats []membership.EntityStats
+	for _, m := range members {
+		report, asked := s.members[m.ID]
+		if m.ID == self {
+			report.MemberEntities = membership.MemberEntities{Node: self, Kinds: own}
+			asked = true
+		}
+		switch {
+		case m.ID != self && !running(m):
+		case !asked || report.Error != "":
+			o.addMissing(m, asked)
+		default:
+			o.add(report)
+			stats = append(stats, report.Kinds...)
+		}
+	}
+	o.unhosted = membership.KindsWithoutHost(members, stats)
+	if len(stats) == 0 && !slices.ContainsFunc(members, func(m membership.Member) bool { return len(m.EntityKinds()) > 0 }) {
+		o.pending = nil // a cluster without entities has nothing to report
+	}
+	return o
+}
+
+func (o *overview) add(report memberReport) {
+	o.reports = append(o.reports, report)
+	for _, stats := range report.Kinds {
+		o.hosts[stats.Kind] = append(o.hosts[stats.Kind], host{report.Node, stats, report.recent[stats.Kind]})
+	}
+	if report.unmeasured {
+		o.pending = append(o.pending, report.Node)
+	}
+}
+
+func (o *overview) addMissing(m membership.Member, asked bool) {
+	o.missing = append(o.missing, m)
+	switch {
+	case m.Status != membership.StatusAlive: // the headline already names a suspect
+	case asked:
+		o.silent = append(o.silent, m.ID)
+	default:
+		o.pending = append(o.pending, m.ID)
+	}
+}
+
+// totals returns the totals of every known kind, sorted by kind.
+func (o *overview) totals(history map[string][]sample) []kindTotal {
+	kinds := slices.Concat(slices.Collect(maps.Keys(o.hosts)), o.unhosted)
+	for _, m := range o.missing {
+		for _, kind := range m.EntityKinds() {
+			// The member may announce an abbreviation of a kind that is already listed.
+			if !slices.ContainsFunc(kinds, func(known string) bool { return hostmeta.Label(known) == hostmeta.Label(kind) }) {
+				kinds = append(kinds, kind)
+			}
+		}
+	}
+	slices.Sort(kinds)
+	totals := []kindTotal{}
+	for _, kind := range slices.Compact(kinds) {
+		t := totalOf(o.hosts[kind])
+		t.Kind = kind
+		t.History = append([]sample{}, history[kind]...)
+		for _, m := range o.missing {
+			if m.Hosts(kind) {
+				t.Unknown++
+			}
+		}
+		totals = append(totals, t)
+	}
+	return totals
+}

@@ -1,0 +1,82 @@
+package clusterhttp
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// A subject is a noun phrase for one or more members.
+type subject struct {
+	name        string
+	capitalized string // empty if name is used as it is, as IDs are
+	plural      bool
+}
+
+// leading returns the subject as the start of a sentence.
+func (s subject) leading() string { return cmp.Or(s.capitalized, s.name) }
+
+// does returns the start of a sentence with the verb that agrees with the subject.
+func (s subject) does(singular, plural string) string {
+	if s.plural {
+		return s.leading() + " " + plural
+	}
+	return s.leading() + " " + singular
+}
+
+func kindsPhrase(kinds []string) string {
+	return "the entity kind " + safeID(kinds[0]) + when(len(kinds) > 1, fmt.Sprintf(" and %d more", len(kinds)-1))
+}
+
+// list names the first few of one or more members.
+func list(nodes []string) string {
+	const most = 4
+	var names []string
+	for _, id := range nodes[:min(len(nodes), most)] {
+		names = append(names, safeID(id))
+	}
+	if len(nodes) > most {
+		names = append(names, fmt.Sprint(len(nodes)-most, " more"))
+	}
+	last := len(names) - 1
+	if last == 0 {
+		return names[0]
+	}
+	return strings.Join(names[:last], ", ") + " and " + names[last]
+}
+
+// clauses joins the parts that are not empty.
+func clauses(parts ...string) string {
+	return strings.Join(slices.DeleteFunc(parts, func(c string) bool { return c == "" }), "; ")
+}
+
+func when(condition bool, text string) string {
+	if condition {
+		return text
+	}
+	return ""
+}
+
+// count formats a number of things, with commas between the thousands.
+func count[N int | uint64](n N, noun string) string {
+	digits := fmt.Sprint(n)
+	for i := len(digits) - 3; i > 0; i -= 3 {
+		digits = digits[:i] + "," + digits[i:]
+	}
+	return digits + " " + noun + when(n != 1, "s")
+}
+
+// brief formats a duration in its largest unit, as the page's script does.
+func brief(d time.Duration) string {
+	switch {
+	case d >= 2*time.Hour:
+		return fmt.Sprintf("%.0f h", d.Hours())
+	case d >= 2*time.Minute:
+		return fmt.Sprintf("%.0f min", d.Minutes())
+	case d >= time.Second:
+		return fmt.Sprintf("%.0f s", d.Seconds())
+	}
+	return fmt.Sprintf("%d ms", d.Milliseconds())
+}
