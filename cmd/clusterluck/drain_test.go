@@ -158,9 +158,21 @@ func TestLastHostIsDrainedOnlyWithTheFlag(t *testing.T) {
 	script(t, a, cli.ExitOK, "check\nentity kinds")
 
 	script(t, a, cli.ExitOK, "drain b --allow-last-host", "b is drained")
-	script(t, b, cli.ExitOK, "status", "kinds without a host: cart")
+	for _, n := range nodes {
+		script(t, n, cli.ExitOK, "status", "; drained: b; kinds without a host: cart", "a alive 3", "b alive,drained 3")
+		script(t, n, cli.ExitOK, "members", "a alive 3", "b alive,drained 3")
+		script(t, n, cli.ExitOK, "status -o ndjson", `"state":"alive"`, `"drain":"drained","drain_kinds":["cart"]`)
+		script(t, n, cli.ExitOK, "members -o ndjson", `"status":"alive"`, `"drain":"drained","drain_kinds":["cart"]`)
+	}
 	script(t, b, cli.ExitDegraded, "check", "kinds without a host: cart", "kind cart has no host", "--undo")
 	script(t, b, cli.ExitDegraded, "check -o ndjson", `"kinds_without_host":["cart"]`)
 	script(t, b, cli.ExitDegraded, "entity kinds", "kind cart has no host")
 	script(t, a, cli.ExitOK, "drain b --undo\ncheck\nentity kinds")
+	script(t, a, cli.ExitOK, "members", "b alive 3")
+}
+
+func TestStatusShowsAnUnfinishedDrain(t *testing.T) {
+	nodes := formRing(t, "a", "b")
+	nodes[1].ReportEntities(func() membership.EntityStats { return membership.EntityStats{Kind: "cart", Draining: true, Dormant: 9} })
+	script(t, nodes[0], cli.ExitOK, "status", "; draining: b", "b alive,draining 3")
 }

@@ -19,6 +19,7 @@ import (
 type memberRow struct {
 	membership.Member
 	report.Placement
+	drainStatus
 }
 
 // NewMembersCommand returns the command members.
@@ -28,7 +29,8 @@ func NewMembersCommand(e *app.Env) *cobra.Command {
 		Use:   "members",
 		Short: "list the members with their states, weights, zones and addresses",
 		Long: `members lists the ring's members by ID, including those that are down, as the connected node sees
-them. JSON output adds each member's metadata. For key shares and convergence, use status.`,
+them. STATE also shows whether a member's entities are draining or drained. JSON output adds each
+member's metadata. For key shares and convergence, use status.`,
 		Example: "  clusterluck members\n  clusterluck -H 10.0.0.7:7022 members -o json",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -37,11 +39,12 @@ them. JSON output adds each member's metadata. For key shares and convergence, u
 				if err != nil {
 					return err
 				}
+				drains, _ := fetchDrains(ctx, c.Operator, members)
 				rows := make([]memberRow, len(members))
 				for i, m := range members {
-					rows[i] = memberRow{m, p}
+					rows[i] = memberRow{m, p, drains[m.ID]}
 				}
-				return format.Answer(e.Stdout, rows, func(w io.Writer) error { return writeMembers(e, w, members, p) })
+				return format.Answer(e.Stdout, rows, func(w io.Writer) error { return writeMembers(e, w, rows, p) })
 			})
 		},
 	}
@@ -49,19 +52,11 @@ them. JSON output adds each member's metadata. For key shares and convergence, u
 	return cmd
 }
 
-func writeMembers(e *app.Env, w io.Writer, members []membership.Member, p report.Placement) error {
+func writeMembers(e *app.Env, w io.Writer, members []memberRow, p report.Placement) error {
 	grid := cli.NewGrid("NODE", "STATE", ">WEIGHT", "ZONE", "ADDRESS")
 	for _, m := range members {
-		grid.Row(cli.Safe(m.ID), statusCell(e, m.Status), strconv.Itoa(m.Weight), cli.Safe(cmp.Or(m.Zone, "-")), cli.Line(m.Addr))
+		grid.Row(cli.Safe(m.ID), stateCell(e, m.Status, m.drainStatus), strconv.Itoa(m.Weight), cli.Safe(cmp.Or(m.Zone, "-")), cli.Line(m.Addr))
 	}
 	_, err := p.AddLayout(grid).WriteTo(w)
 	return err
-}
-
-// statusCell returns a member's status as a table cell, in red unless the member is alive.
-func statusCell(e *app.Env, s membership.Status) string {
-	if s == membership.StatusAlive {
-		return string(s)
-	}
-	return e.Red(cli.Safe(string(s)))
 }

@@ -31,6 +31,7 @@ type memberStatus struct {
 	Linked      bool              `json:"linked"`                  // to the node that was asked
 	Via         string            `json:"via,omitempty"`           // the member that relays that link
 	Unreachable bool              `json:"unreachable,omitempty"`   // it is alive, but the node that was asked cannot connect to it
+	drainStatus
 }
 
 // A statusReply is what status prints.
@@ -44,7 +45,7 @@ type statusReply struct {
 	Members []memberStatus `json:"members"`
 	report.Placement
 
-	Unhosted []string `json:"kinds_without_host,omitempty"` // as far as the node can tell by itself
+	Unhosted []string `json:"kinds_without_host,omitempty"`
 }
 
 // NewStatusCommand returns the command status.
@@ -56,7 +57,8 @@ func NewStatusCommand(e *app.Env) *cobra.Command {
 		Long: `status shows one node's view of the cluster. The first line reports whether the live members
 have the same ring. OWNS is the member's share of the keys, RTT is the ping time from the connected
 node, and QUEUE is the number of casts queued for the member. LAST SEEN names the relay if the
-direct path to a member is broken. To query every member, use check.`,
+direct path to a member is broken. STATE also shows whether a member's entities are draining or
+drained. To compare the views of all members, use check.`,
 		Example: "  clusterluck status\n  clusterluck -H 10.0.0.7:7022 status -o json",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -83,26 +85,29 @@ func status(ctx context.Context, o membership.Operator) (s statusReply, err erro
 		return s, err
 	}
 	s = statusReply{Node: o.Node, Ring: v.Ring, Alone: v.Alone, Behind: []string{}, Placement: report.PlacementOf(v.State)}
+
+	// A hung member delays both the census and the check for agreement, so they run together.
+	var drains map[string]drainStatus
+	var census report.Census
+	var fetching sync.WaitGroup
+	fetching.Go(func() { drains, census = fetchDrains(ctx, o, v.Listed) })
+	var late []string
 	if v.Alone {
-		if s.Why, err = whyAlone(ctx, o); err != nil {
-			return s, err
-		}
+		s.Why, err = whyAlone(ctx, o)
 	} else {
-		late, err := report.Behind(ctx, o, v.Listed)
-		if err != nil {
-			return s, err
-		}
-		s.Behind = append(s.Behind, late...)
+		late, err = report.Behind(ctx, o, v.Listed)
 	}
-	s.Agree = len(s.Behind) == 0
-	kinds, err := report.EntitiesOf(ctx, o, v.State)
+	fetching.Wait()
 	if err != nil {
 		return s, err
 	}
-	s.Unhosted = membership.KindsWithoutHost(v.Listed, kinds)
+	s.Behind = append(s.Behind, late...)
+	s.Agree = len(s.Behind) == 0
+	s.Unhosted = census.Unhosted(v.Listed)
 	shares := v.Shares()
 	for _, m := range v.Listed {
 		row := memberStatus{ID: m.ID, Addr: m.Addr, State: m.Status, Weight: m.Weight, Owns: shares[m.ID], Linked: m.ID == o.Node}
+		row.drainStatus = drains[m.ID]
 		if i := slices.IndexFunc(links, func(l membership.Link) bool { return l.Node == m.ID }); i >= 0 {
 			row.Linked, row.Queued = links[i].Connected, links[i].Queued
 			row.Via, row.Unreachable = links[i].Via, links[i].Unreachable
@@ -162,7 +167,7 @@ func writeStatus(e *app.Env, w io.Writer, s statusReply) error {
 		if m.RoundTrip > 0 {
 			rtt = fmt.Sprintf("%.1f ms", m.RoundTrip)
 		}
-		grid.Row(cli.Safe(m.ID), statusCell(e, m.State), fmt.Sprint(m.Weight), cli.Percent(m.Owns), rtt, fmt.Sprint(m.Queued), lastSeen(e, s.Node, m), cli.Line(m.Addr))
+		grid.Row(cli.Safe(m.ID), stateCell(e, m.State, m.drainStatus), fmt.Sprint(m.Weight), cli.Percent(m.Owns), rtt, fmt.Sprint(m.Queued), lastSeen(e, s.Node, m), cli.Line(m.Addr))
 	}
 	_, err := s.AddLayout(grid).WriteTo(w)
 	return err
@@ -225,11 +230,30 @@ func (s statusReply) sentence() string {
 	case len(quiet) > 0:
 		text = fmt.Sprintf("%s: %d of %d members are up, and they agree", ring, n-len(silent), n)
 	}
-	parts := slices.Concat([]string{text}, quiet, s.brokenPaths())
+	parts := slices.Concat([]string{text}, quiet, s.brokenPaths(), s.drains())
 	if len(s.Unhosted) > 0 {
 		parts = append(parts, "kinds without a host: "+report.List(s.Unhosted))
 	}
 	return strings.Join(parts, "; ")
+}
+
+// drains lists the members by the state of their drain, as in "drained: b, c".
+func (s statusReply) drains() (parts []string) {
+	const unknown = "drain unknown"
+	ids := make(map[membership.DrainState][]string)
+	for _, m := range s.Members {
+		state := m.Drain
+		if m.Unknown {
+			state = unknown
+		}
+		ids[state] = append(ids[state], m.ID)
+	}
+	for _, state := range []membership.DrainState{membership.Draining, membership.Drained, unknown} {
+		if len(ids[state]) > 0 {
+			parts = append(parts, fmt.Sprintf("%s: %s", state, report.List(ids[state])))
+		}
+	}
+	return parts
 }
 
 // brokenPaths lists the members that the node cannot reach directly, as in "relayed: b, c".
