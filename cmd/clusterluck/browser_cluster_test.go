@@ -29,6 +29,11 @@ func tableRow(table, key string) string {
 // them with the URL of the first one's page.
 func pods(t *testing.T, n int) (nodes []*membership.Cluster, nw *transporttest.Network, page string) {
 	t.Helper()
+	return podsWithProfile(t, n, membership.LAN)
+}
+
+func podsWithProfile(t *testing.T, n int, profile membership.Profile) (nodes []*membership.Cluster, nw *transporttest.Network, page string) {
+	t.Helper()
 	nw = transporttest.New(1)
 	t.Cleanup(func() {
 		var closing sync.WaitGroup // each node waits for its frozen peers
@@ -43,6 +48,7 @@ func pods(t *testing.T, n int) (nodes []*membership.Cluster, nw *transporttest.N
 		host := fmt.Sprintf("10.244.%d.%d", i%7, 10+i)
 		config := membership.Config{
 			ID: id, Addr: host + ":7022", Network: nw.Host(host), Cookie: cookie, Zone: fmt.Sprintf("eu-central-1%c", 'a'+i%3),
+			Profile: profile,
 		}
 		if i > 0 {
 			config.Join = []string{nodes[0].Addr()}

@@ -84,7 +84,7 @@ func startFaultyService(t *testing.T, nodes []*membership.Cluster) *faultyServic
 func TestBrowserShowsFaultsOfOtherNodes(t *testing.T) {
 	for _, n := range []int{3, 200} {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
-			nodes, _, page := pods(t, n)
+			nodes, _, page := podsWithProfile(t, n, membership.WAN) // a busy machine must not make members suspect
 			service := startFaultyService(t, nodes[:3])
 			chromium := browser(t)
 			b := open(t, chromium, page, "light", 1366)
