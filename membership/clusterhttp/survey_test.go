@@ -24,6 +24,9 @@ import (
 
 const allAgree = "All 3 nodes agree."
 
+// elapse lets fake time pass.
+func elapse(d time.Duration) { <-time.After(d) }
+
 // A clusterState is the part of api/v1/state that describes the whole cluster.
 type clusterState struct {
 	Sentence string
@@ -72,7 +75,7 @@ func (p page) state() (s clusterState) {
 
 // watch polls as an open page does, and returns the last state.
 func (p page) watch(d time.Duration) clusterState {
-	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(time.Second) {
+	for end := time.Now().Add(d); time.Now().Before(end); elapse(time.Second) {
 		p.state()
 	}
 	return p.state()
@@ -126,7 +129,7 @@ func withBoards(t *testing.T, test func(*testing.T, *boards)) {
 		for _, c := range b.Nodes() {
 			b.host(c)
 		}
-		time.Sleep(5 * time.Second)
+		elapse(5 * time.Second)
 		test(t, b)
 	})
 }
@@ -137,7 +140,7 @@ func (b *boards) host(c *membership.Cluster) {
 		Name: "board", MaxQueue: 4, Store: brokenStore{b.store, b.broken[c.ID()]},
 		Handlers: []entity.Handler[string]{
 			entity.Handle(score, func(_ context.Context, tx *entity.Tx[string], d time.Duration) (int, error) {
-				time.Sleep(d)
+				elapse(d)
 				*tx.State = fmt.Sprint("secret-state ", time.Now().UnixNano())
 				return 0, nil
 			}),
@@ -168,7 +171,7 @@ func (b *boards) load(owner string, every, d time.Duration) (stop func()) {
 	ctx, cancel := context.WithCancel(b.t.Context())
 	var calls sync.WaitGroup
 	calls.Go(func() {
-		for ; ctx.Err() == nil; time.Sleep(every) {
+		for ; ctx.Err() == nil; elapse(every) {
 			calls.Go(func() {
 				ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 				defer cancel()
@@ -185,7 +188,7 @@ func (b *boards) load(owner string, every, d time.Duration) (stop func()) {
 func TestEveryPageShowsAnOverloadUntilItIsOver(t *testing.T) {
 	withBoards(t, func(t *testing.T, b *boards) {
 		stop := b.load("n2", 100*time.Millisecond, 200*time.Millisecond)
-		time.Sleep(5 * time.Second)
+		elapse(5 * time.Second)
 		const overloaded = " is overloaded with calls to the entity kind board."
 		p := newPage(t, b.Node("n1"))
 		p.want(0, "n2"+overloaded) // even in the first reply
@@ -291,7 +294,7 @@ func TestRatesSurviveTheRestartOfAHost(t *testing.T) {
 	withBoards(t, func(t *testing.T, b *boards) {
 		defer b.load("n2", 100*time.Millisecond, 0)()
 		defer b.load("n3", 100*time.Millisecond, 0)()
-		time.Sleep(time.Minute) // the counters grow, so a wrong difference would be large
+		elapse(time.Minute) // the counters grow, so a wrong difference would be large
 		p := newPage(t, b.Node("n1"))
 		before := len(p.watch(10 * time.Second).Kinds[0].History)
 		b.hosts["n3"].Close()
@@ -355,14 +358,14 @@ func (p page) viewedBy(c *clustertest.Cluster, viewers int, period time.Duration
 	var pages sync.WaitGroup
 	for i := range viewers {
 		pages.Go(func() {
-			time.Sleep(time.Duration(i) * time.Second / time.Duration(viewers))
+			elapse(time.Duration(i) * time.Second / time.Duration(viewers))
 			for range period / time.Second {
 				p.get("/api/v1/state")
-				time.Sleep(time.Second)
+				elapse(time.Second)
 			}
 		})
 	}
-	time.Sleep(period)
+	elapse(period)
 	after := trafficOf(c)
 	pages.Wait()
 	return traffic{after.commands - before.commands, after.gossip - before.gossip, after.bytes - before.bytes}
@@ -377,7 +380,7 @@ func TestOpenPagesAddBoundedLoad(t *testing.T) {
 			n.ReportEntities(func() membership.EntityStats { return membership.EntityStats{Kind: "board"} })
 		}
 		p := newPage(t, c.Node("n1"))
-		time.Sleep(period) // the cluster settles
+		elapse(period) // the cluster settles
 		idle := p.viewedBy(c, 0, period)
 		p.viewedBy(c, 1, period) // the connections open
 		one := p.viewedBy(c, 1, period)
