@@ -216,7 +216,7 @@ func cliRule(dir string, own ...string) packageRule {
 	for _, p := range append(own, "internal/cli", "internal/client", "internal/settings", "internal/circle") {
 		may = append(may, path.Join(root, p))
 	}
-	return packageRule{dir: path.Join(root, dir), may: may, testMay: []string{"transport/transporttest", root + "/internal/..."}}
+	return packageRule{dir: path.Join(root, dir), may: may, testMay: []string{"transport/transporttest", "membership/entity/storetest", root + "/internal/..."}}
 }
 
 // pure is the rule of a deterministic package without I/O, clock or locks, which a
