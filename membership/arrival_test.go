@@ -9,7 +9,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
-// seeded returns a configuration whose nodes have no disks, and the seeds that the map has for them.
+// seeded returns a configuration for diskless nodes. The map lists each node's seeds by ID.
 func seeded(seeds map[string][]string) clustertest.Config {
 	return clustertest.Config{Node: func(c *membership.Config) {
 		noDisk(c)
@@ -34,7 +34,8 @@ func (w *world) startTogether(nodes []string, joined func(*membership.Cluster)) 
 	together(waits...)
 }
 
-// Newcomers that are nearer to each other than to the members must not pass for the cluster.
+// New nodes that have lower latency to each other than to the members must not converge on a
+// ring of their own.
 func TestNewcomersWaitForDistantSeeds(t *testing.T) {
 	all := []string{"n1", "n2", "x", "y"}
 	for name, seeds := range map[string]map[string][]string{
@@ -63,7 +64,7 @@ func TestNewcomersWaitForDistantSeeds(t *testing.T) {
 	}
 }
 
-func TestJoiningWaitsOnlyForSeedsThatMatter(t *testing.T) {
+func TestJoinWaitsForSilentSeedOnlyOnFirstStart(t *testing.T) {
 	all := []string{"x", "y", "z"}
 	tests := []struct {
 		name        string

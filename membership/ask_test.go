@@ -15,8 +15,9 @@ import (
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
-// A plan that was looked at must not be carried out on a ring that nobody looked at.
-func TestOperatorsCommitToOneRing(t *testing.T) {
+// A plan that the operator has reviewed must not be applied to a ring that has changed
+// since.
+func TestOperatorCommitRejectsStaleState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transporttest.New(1)
 		defer network.Close()
@@ -46,7 +47,7 @@ func TestOperatorsCommitToOneRing(t *testing.T) {
 	})
 }
 
-func TestANodeThatHasMetNobodyIsBehindItself(t *testing.T) {
+func TestUnjoinedNodeReportsItselfBehind(t *testing.T) {
 	joining := clustertest.Config{Node: func(c *membership.Config) { c.Dir, c.Join = "", []string{"nobody:7022"} }}
 	bubble(t, joining, 0, func(w *world) {
 		c := w.Add("n1")
@@ -61,7 +62,7 @@ func TestANodeThatHasMetNobodyIsBehindItself(t *testing.T) {
 	})
 }
 
-func TestOperatorsLearnWhoIsBehind(t *testing.T) {
+func TestOperatorListsMembersThatAreBehind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transporttest.New(1)
 		defer network.Close()

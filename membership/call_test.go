@@ -13,7 +13,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// In a large ring a node has links to eight members, and its keys belong to all.
+// In a large ring a node has links to only eight members, but any member can own a key.
 func TestMembersWithoutLinksCanBeCalled(t *testing.T) {
 	servers(t, 24, func(w *world) {
 		ctx, cancel := context.WithTimeout(w.Context(), time.Minute)
@@ -30,8 +30,9 @@ func TestMembersWithoutLinksCanBeCalled(t *testing.T) {
 	})
 }
 
-// An answer is one, whatever it says: the next member would do the work again.
-func TestErrorsOfHandlersEndCallsByKey(t *testing.T) {
+// A handler's error is a reply. Failing over to the next replica would run the request
+// twice.
+func TestCallKeyDoesNotFailOverAfterHandlerError(t *testing.T) {
 	said := map[string]error{"own": errors.New("no"), "denied": transport.ErrDenied}
 	handled := 0
 	refuse := func(c *membership.Cluster) (*genserver.Server, error) {
@@ -45,7 +46,7 @@ func TestErrorsOfHandlersEndCallsByKey(t *testing.T) {
 	}
 	bubble(t, clustertest.Config{Node: noDisk}, 3, func(w *world) {
 		for why := range said {
-			for i := range 9 { // some belong to n1 itself
+			for i := range 9 { // n1 owns some of these keys
 				handled = 0
 				k := membership.KeyCall{Key: fmt.Sprint(i), Server: "refuse", Event: "ask", Value: why, Copies: 3, Idempotent: true}
 				if _, err := membership.CallKey[int](w.Context(), w.Node("n1"), k); handled != 1 || err == nil {
@@ -56,8 +57,9 @@ func TestErrorsOfHandlersEndCallsByKey(t *testing.T) {
 	}, refuse)
 }
 
-// A link that a call opened is closed when it is idle: that is no trouble, and nothing to show.
-func TestLinksAreThoseThatThereAreToBe(t *testing.T) {
+// A link that was opened for a call closes when it is idle. That is not a fault, so Links must
+// not list it as disconnected.
+func TestLinksOmitsClosedIdleLinks(t *testing.T) {
 	servers(t, 24, func(w *world) {
 		n1 := w.Node("n1")
 		before := len(n1.Links(w.Context()))

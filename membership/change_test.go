@@ -16,7 +16,7 @@ func node(id string, weight int) membership.Node {
 	return membership.Node{ID: id, Addr: id + ":7022", Weight: weight}
 }
 
-func TestInsertedNodesAreToldAndConnected(t *testing.T) {
+func TestInsertedNodesJoinAndConnect(t *testing.T) {
 	ring(t, 2, func(w *world) {
 		w.Add("n3")
 		w.Add("n4")
@@ -57,7 +57,7 @@ func TestInsertOfAMemberChangesNothing(t *testing.T) {
 	})
 }
 
-func TestUpdateChangesWeightsAndInsertsOthers(t *testing.T) {
+func TestUpdateChangesWeightsAndInsertsUnknownNodes(t *testing.T) {
 	ring(t, 3, func(w *world) {
 		w.Add("n4")
 		w.ok("update", w.Node("n1").Update(w.Context(), membership.Node{ID: "n2", Weight: 30}, node("n4", 2)))
@@ -75,9 +75,9 @@ func TestUpdateChangesWeightsAndInsertsOthers(t *testing.T) {
 	})
 }
 
-// Somebody mistyped where a node is, or it moved while it was away.
-func TestUpdateTellsWhereAMemberIs(t *testing.T) {
-	strangers(t, 3, func(w *world) {
+// The address may have been mistyped, or the node may have moved while it was down.
+func TestUpdateCorrectsMemberAddress(t *testing.T) {
+	standalone(t, 3, func(w *world) {
 		w.meet("n1", "n2")
 		w.ok("insert", w.Node("n1").Insert(w.Context(), membership.Node{ID: "n3", Addr: "elsewhere:7022"}))
 		pass(time.Minute)
@@ -87,9 +87,9 @@ func TestUpdateTellsWhereAMemberIs(t *testing.T) {
 	})
 }
 
-// The original tells a removed node nothing: it keeps its ring and its connections,
-// and what it sends still arrives.
-func TestRemovedNodesAreToldAndDisconnected(t *testing.T) {
+// The JavaScript library does not notify a removed node, which keeps its ring and its
+// connections, and can still send messages.
+func TestRemovedNodesAreNotifiedAndDisconnected(t *testing.T) {
 	ring(t, 4, func(w *world) {
 		if took := w.since(func() { w.ok("remove", w.Node("n1").Remove(w.Context(), "n3", "n4")) }); took > 50*time.Millisecond {
 			t.Errorf("they were told after %v", took)
@@ -116,7 +116,7 @@ func TestRemovedNodesAreToldAndDisconnected(t *testing.T) {
 	})
 }
 
-func TestRemoveOfStrangersChangesNothing(t *testing.T) {
+func TestRemovingUnknownNodeChangesNothing(t *testing.T) {
 	ring(t, 2, func(w *world) {
 		before := w.Node("n1").Clock()
 		w.ok("remove", w.Node("n1").Remove(w.Context(), "nobody"))
@@ -126,8 +126,9 @@ func TestRemoveOfStrangersChangesNothing(t *testing.T) {
 	})
 }
 
-// The original accepts it, and the node becomes a ghost: in no ring but its own view.
-func TestNodesDoNotRemoveThemselves(t *testing.T) {
+// The JavaScript library allows this, and the node then considers itself a member of a
+// ring that no longer lists it.
+func TestNodeCannotRemoveItself(t *testing.T) {
 	ring(t, 2, func(w *world) {
 		if err := w.Node("n1").Remove(w.Context(), "n2", "n1"); !errors.Is(err, membership.ErrSelf) {
 			t.Errorf("n1 removed itself: %v", err)
@@ -136,7 +137,7 @@ func TestNodesDoNotRemoveThemselves(t *testing.T) {
 	})
 }
 
-func TestWeightsAreChecked(t *testing.T) {
+func TestInvalidWeightsAreRejected(t *testing.T) {
 	ring(t, 2, func(w *world) {
 		for _, weight := range []int{-1, membership.MaxWeight + 1} {
 			for what, f := range map[string]func() error{
@@ -152,8 +153,8 @@ func TestWeightsAreChecked(t *testing.T) {
 	})
 }
 
-// The original keeps the ring of the last who changed it, whole: one of the two nodes
-// is gone, in each of 100 runs.
+// The JavaScript library keeps the whole ring of the last writer, and lost one of the two
+// nodes in each of 100 runs.
 func TestConcurrentInsertsAreBothKept(t *testing.T) {
 	ring(t, 4, func(w *world) {
 		together(
@@ -164,8 +165,9 @@ func TestConcurrentInsertsAreBothKept(t *testing.T) {
 	})
 }
 
-// The original drops what one side did, and cuts off the nodes that it inserted.
-func TestBothSidesOfAPartitionKeepWhatTheyDid(t *testing.T) {
+// The JavaScript library discards the changes of one side, and disconnects the nodes that
+// this side inserted.
+func TestChangesOnBothSidesOfPartitionSurvive(t *testing.T) {
 	ring(t, 4, func(w *world) {
 		w.Partition("n3", "n4")
 		w.WaitAgree()
@@ -183,12 +185,12 @@ func TestBothSidesOfAPartitionKeepWhatTheyDid(t *testing.T) {
 	})
 }
 
-// Two who do opposite things at the same moment get one answer, the same everywhere,
-// and everybody is told that there was a conflict.
-func TestConflictsHaveOneOutcomeAndAreTold(t *testing.T) {
+// Conflicting concurrent changes resolve the same way on every member, and every member
+// emits a Conflict event.
+func TestConflictsResolveIdenticallyAndEmitEvents(t *testing.T) {
 	for round := range 10 {
 		ring(t, 4, func(w *world) {
-			for i, id := range []string{"n1", "n3"} { // so that both have had a part in it
+			for i, id := range []string{"n1", "n3"} { // both writers have an earlier operation on n4
 				w.ok("update", w.Node(id).Update(w.Context(), membership.Node{ID: "n4", Weight: 10 + i}))
 				w.WaitAgree()
 			}
@@ -211,10 +213,10 @@ func TestConflictsHaveOneOutcomeAndAreTold(t *testing.T) {
 	}
 }
 
-// Every member changes the ring, one after the other, as fast as each hears of the
-// last change. The original takes most of these for concurrent, and the clocks of the
-// machines decide.
-func TestLaterChangesWin(t *testing.T) {
+// The members take turns changing the ring, each as soon as it has received the previous
+// change. The JavaScript library treats most of these changes as concurrent, and orders
+// them by wall clock.
+func TestCausallyLaterChangesWin(t *testing.T) {
 	ring(t, 4, func(w *world) {
 		for round := range 25 {
 			at := w.Node(fmt.Sprintf("n%d", 1+round%3))
@@ -234,9 +236,9 @@ func TestLaterChangesWin(t *testing.T) {
 	})
 }
 
-// Insertion is not transitive: whom else the inserted node has met stays out.
-func TestInsertTakesNobodyAlong(t *testing.T) {
-	strangers(t, 4, func(w *world) {
+// Inserting a node does not insert the other members of that node's ring.
+func TestInsertIsNotTransitive(t *testing.T) {
+	standalone(t, 4, func(w *world) {
 		w.meet("n1", "n2")
 		w.meet("n3", "n4")
 		w.ok("insert", w.Node("n1").Insert(w.Context(), node("n3", 0)))

@@ -61,7 +61,7 @@ func newChurner(tb testing.TB, config core.Config) *churner {
 	return c
 }
 
-// do gives a node an input, and delivers all messages that follow from it.
+// do applies an input to a node, and delivers all resulting messages.
 func (c *churner) do(n *core.Node, input func(*core.Output)) {
 	for c.step(n, input); len(c.queue) > 0; c.queue = c.queue[1:] {
 		c.queue[0]()
@@ -88,7 +88,8 @@ func (c *churner) step(n *core.Node, input func(*core.Output)) {
 	}
 }
 
-// pass lets a twentieth of a probe interval pass.
+// pass advances the clock by a twentieth of a probe interval, and ticks the nodes that are
+// due.
 func (c *churner) pass() {
 	c.now = c.now.Add(50 * time.Millisecond)
 	for _, n := range c.nodes {
@@ -98,7 +99,7 @@ func (c *churner) pass() {
 	}
 }
 
-// join starts a node, and returns when it has the tables of the first.
+// join starts a node, and returns once its placement table matches that of the first node.
 func (c *churner) join(id string) {
 	n := core.New(c.now, c.config, core.State{Rec: liveness.Rec{Node: id}}, c.rng, new(core.Output))
 	others := c.nodes

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// A handshake has room for only some IDs of a ring that merged often.
-func TestPartialClaimIsNotTakenForAnotherRing(t *testing.T) {
+// A ring that has merged often has more ring IDs than fit in a handshake.
+func TestPartialClaimIsNotMistakenForAnotherRing(t *testing.T) {
 	sent, ok := parseClaim(claim{name: 1, ids: []uint64{1, 2, 3, 4, 5}}.encode())
 	if !ok {
 		t.Fatal("a claim does not parse")

@@ -366,7 +366,7 @@ func TestClientLeavesARemovedMember(t *testing.T) {
 	}
 }
 
-func TestClientDoesNotFallBackToAnEvictedMember(t *testing.T) {
+func TestClientDoesNotFallBackToEvictedMember(t *testing.T) {
 	for name, forgetAfter := range map[string]time.Duration{"with a tombstone": 0, "forgotten": time.Second} {
 		t.Run(name, func(t *testing.T) {
 			evicting := func(c *membership.Config) {
@@ -385,7 +385,7 @@ func TestClientDoesNotFallBackToAnEvictedMember(t *testing.T) {
 					w.Errorf("CheckRouting() = %v, want ErrTooFewMembers", err)
 				}
 
-				// The operator gives up the other side.
+				// The operator abandons the other side of the partition.
 				w.ok("remove", w.Node("n3").Remove(w.Context(), "n1", "n2"))
 				pass(30 * time.Second)
 				w.wantRouted(client, "n3")

@@ -9,8 +9,9 @@ import (
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 )
 
-// withClockAhead runs a test of n1 and n2, and of n3, whose clock is an hour ahead. It
-// goes on from the disk of a node that was an hour further: times never go back.
+// withClockAhead runs a test on n1, n2 and n3, where the clock of n3 is an hour ahead. To
+// get that skew, n3 starts from a state that was saved an hour in the future, since a
+// node's timestamps never decrease.
 func withClockAhead(t *testing.T, test func(w *world, disk string)) {
 	dir := t.TempDir()
 	future := func(c *membership.Config) {
@@ -37,9 +38,9 @@ func withClockAhead(t *testing.T, test func(w *world, disk string)) {
 	})
 }
 
-// In the original the clock that is ahead wins every conflict, with the whole ring that
-// its node had; and one that is behind undoes a removal.
-func TestClocksThatAreAheadDecideNothing(t *testing.T) {
+// In the JavaScript library, the node whose clock is ahead wins every conflict with its
+// whole ring, and a node whose clock is behind can undo a removal.
+func TestFastClockDoesNotOverrideOtherChanges(t *testing.T) {
 	withClockAhead(t, func(w *world, _ string) {
 		w.ok("insert", w.Node("n3").Insert(w.Context(), node("x", 0)))
 		w.WaitAgree()
@@ -56,9 +57,9 @@ func TestClocksThatAreAheadDecideNothing(t *testing.T) {
 	})
 }
 
-// A node whose clock was ahead is followed by one whose clock is right, and that knows
-// nothing of its past. Others must not take it for old news.
-func TestClocksThatAreSetBack(t *testing.T) {
+// A node whose clock was ahead restarts with a correct clock and no saved state. The other
+// members must not discard its new records as stale.
+func TestNodeRejoinsAfterClockIsSetBack(t *testing.T) {
 	withClockAhead(t, func(w *world, disk string) {
 		w.Kill("n3")
 		w.WaitAgree()

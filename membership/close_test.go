@@ -12,9 +12,9 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// A bubble panics if anything is left when its test returns: goroutines, or timers that
-// wake some. So this is a test of what Close leaves.
-func TestCloseEndsEverything(t *testing.T) {
+// A synctest bubble panics if goroutines remain when its test returns, so this test also
+// checks that Close leaks none.
+func TestCloseEndsPendingCallsAndGoroutines(t *testing.T) {
 	ringOnDisk(t, 4, func(w *world) {
 		stuck := w.Add("stuck")
 		w.Partition("stuck")
@@ -62,8 +62,8 @@ func TestCloseEndsEverything(t *testing.T) {
 	})
 }
 
-// Nobody answers at the address, and a node that closes has no reason to wait for it.
-func TestCloseEndsMeetingsAtOnce(t *testing.T) {
+// The address is unresponsive, and Close must not wait for the dial to time out.
+func TestCloseInterruptsMeetAndConnect(t *testing.T) {
 	ring(t, 2, func(w *world) {
 		w.Add("far")
 		w.Partition("far")
@@ -88,7 +88,7 @@ func TestCloseEndsMeetingsAtOnce(t *testing.T) {
 	})
 }
 
-func TestTheContextClosesTheNode(t *testing.T) {
+func TestCancelingContextClosesNode(t *testing.T) {
 	ring(t, 2, func(w *world) {
 		ctx, cancel := context.WithCancel(w.Context())
 		c, err := membership.Start(ctx, membership.Config{ID: "x", Addr: "n1:1", Insecure: true, Network: w.Network().Host("n1")})
@@ -103,7 +103,7 @@ func TestTheContextClosesTheNode(t *testing.T) {
 	})
 }
 
-// Behind the address of a container or a router, others dial what the node advertises.
+// A node behind NAT or in a container must be dialed at its advertised address.
 func TestAdvertisedAddressesAreDialed(t *testing.T) {
 	c := clustertest.Config{Node: func(c *membership.Config) {
 		if c.ID == "n2" {

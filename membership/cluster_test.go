@@ -12,7 +12,7 @@ import (
 
 var cookie = transport.NewCookie()
 
-// start runs a node that looks for a ring at join, if that is given.
+// start starts a node with the given seed addresses, if any.
 func start(t *testing.T, n *transporttest.Network, id string, join ...string) *membership.Cluster {
 	t.Helper()
 	c, err := membership.Start(t.Context(), membership.Config{
@@ -24,7 +24,7 @@ func start(t *testing.T, n *transporttest.Network, id string, join ...string) *m
 	return c
 }
 
-// A machine has many addresses, at all of which its nodes may listen.
+// A machine is a host whose listeners report the wildcard address.
 type machine struct{ *transporttest.Host }
 
 func (m machine) Listen(string) (net.Listener, error) {
@@ -36,8 +36,9 @@ type everywhere struct{ net.Listener }
 
 func (everywhere) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv6unspecified, Port: 7022} }
 
-// Members dial what a node says of itself: "all addresses" would be each member's own.
-func TestWhoListensEverywhereIsFoundSomewhere(t *testing.T) {
+// Members dial the address that a node advertises. With a wildcard address, each would
+// dial its own host.
+func TestWildcardListenerAdvertisesConcreteAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transporttest.New(1)
 		defer network.Close()

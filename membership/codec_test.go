@@ -17,8 +17,8 @@ import (
 
 func fixed() *rand.Rand { return rand.New(rand.NewPCG(1, 1)) }
 
-// examples are one message of each kind, all of whose fields hold something. The last ones add
-// the fields for epochs, Fork, and further ring IDs.
+// examples returns one message of each kind, with nonzero fields. The last ones add the fields
+// for epochs, Fork, and further ring IDs.
 func examples() []core.Message {
 	f := filler{rng: fixed()}
 	f.author = placement.NewAuthor(f.rng)
@@ -54,7 +54,7 @@ func examples() []core.Message {
 	)
 }
 
-// A filler sets values to something that is not zero.
+// A filler sets every field of a value to nonzero data.
 type filler struct {
 	rng    *rand.Rand
 	author placement.Author
@@ -101,9 +101,9 @@ func (f *filler) fill(v reflect.Value) {
 	}
 }
 
-// Whatever a field holds must arrive: one that the codec forgets would be missed by
-// clusters alone, and only at times.
-func TestMessagesArriveWhole(t *testing.T) {
+// Every field must survive encoding. A field that the codec omits would cause only
+// intermittent failures in running clusters.
+func TestMessagesRoundTrip(t *testing.T) {
 	seen := make(map[byte]bool)
 	for _, m := range examples() {
 		data, err := appendMessage(nil, m)
@@ -126,8 +126,9 @@ func TestMessagesArriveWhole(t *testing.T) {
 	}
 }
 
-// Names take most of a small message, and docs/internals/protocol.md has numbers.
-func TestKeysAreNumbers(t *testing.T) {
+// String keys would make up most of a small message, and docs/internals/protocol.md
+// specifies integer keys.
+func TestMessageKeysAreIntegers(t *testing.T) {
 	var names func(v reflect.Value) []string
 	names = func(v reflect.Value) (found []string) {
 		switch v.Kind() {
@@ -163,7 +164,7 @@ func TestKeysAreNumbers(t *testing.T) {
 }
 
 // The custom encoder must match the CBOR library, and both must decode alike.
-func TestProbesAreEncodedAsByTheLibrary(t *testing.T) {
+func TestProbeEncodingMatchesCBORLibrary(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	number := func() uint64 { return rng.Uint64() >> rng.IntN(65) }
 	for range testenv.Size(2000, 20_000, 20_000) {
@@ -184,7 +185,7 @@ func TestProbesAreEncodedAsByTheLibrary(t *testing.T) {
 			t.Fatalf("%x is read as %+v", got, back)
 		}
 	}
-	for _, other := range []string{"a2010505070506", "a105180501", "a1011805", "a10100"} { // a key twice, out of order, a long 5, a 0
+	for _, other := range []string{"a2010505070506", "a105180501", "a1011805", "a10100"} { // duplicate key, unsorted keys, overlong 5, explicit 0
 		data, err := hex.DecodeString(other)
 		if err != nil {
 			t.Fatal(err)
@@ -195,7 +196,7 @@ func TestProbesAreEncodedAsByTheLibrary(t *testing.T) {
 	}
 }
 
-// equal is reflect.DeepEqual, but for entries and records, of which the hash counts.
+// equal is like reflect.DeepEqual, except that it compares entries and records by hash.
 func equal(a, b reflect.Value) bool {
 	if a.Type() != b.Type() {
 		return false
@@ -227,9 +228,9 @@ func equal(a, b reflect.Value) bool {
 	return a.Equal(b)
 }
 
-// An entry is written as bytes. A map in their place would be one without an id, which a node
-// would pass on, and nobody can read that.
-func TestEntriesHaveIDs(t *testing.T) {
+// Entries and records are encoded as byte strings. A CBOR map in their place would decode to
+// a value without an ID, which the node would forward and no peer could parse.
+func TestEntriesWithoutIDAreRejected(t *testing.T) {
 	for _, body := range []string{
 		"\x05\xa1\x02\xa0", "\x05\xa1\x03\xa0", // Hello: entry, record
 		"\x06\xa1\x02\xa0", "\x06\xa1\x03\x81\xa0", "\x06\xa1\x04\x81\xa0", // Rumor: entry, list of entries, of records
@@ -241,8 +242,8 @@ func TestEntriesHaveIDs(t *testing.T) {
 	}
 }
 
-// FuzzParseMessage feeds what a broken member may send. Nothing of it may panic, and
-// what is read must be what is written again.
+// FuzzParseMessage checks that no input makes the parser panic, and that every accepted
+// message survives a round trip.
 func FuzzParseMessage(f *testing.F) {
 	for _, m := range examples() {
 		data, err := appendMessage(nil, m)
@@ -267,10 +268,10 @@ func FuzzParseMessage(f *testing.F) {
 	})
 }
 
-// Each part of a message has the sender's own entry again, and the marks of its ring. Those of a
-// node that left and came back thousands of times, or of a ring that came about from thousands,
-// must not be sent with each single item: most would get lost.
-func TestPartsAreMostlyNews(t *testing.T) {
+// Each part of a split message repeats the sender's own entry and its ring IDs. These are large
+// for a node that has rejoined thousands of times, or a ring that has merged thousands of times.
+// They must not then be repeated for every item, or most parts would be dropped.
+func TestSplitMessagesHaveBoundedOverhead(t *testing.T) {
 	defer SetBodyMax(4 << 10)()
 	rng := fixed()
 	var self *placement.Entry
@@ -310,9 +311,9 @@ func TestPartsAreMostlyNews(t *testing.T) {
 	}
 }
 
-// Members that begin at once may take a table past the limit, and so may two rings that
-// meet. What was written then must be read again, or no member could start.
-func TestStatesOfMoreIdsThanTheLimitAreRead(t *testing.T) {
+// Concurrent joins, or a merge of two rings, can take a table past its ID limit. The saved
+// state must still load, or no member could restart.
+func TestStateBeyondIDLimitLoads(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	author := placement.NewAuthor(fixed())
 	state := core.State{Rec: liveness.Rec{Node: "a"}}

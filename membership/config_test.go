@@ -16,7 +16,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
-// A configuration or a node that is printed by mistake tells no cookie, and no key that signs.
+// Printing a Config or a Cluster by mistake must not reveal a cookie or a signing key.
 func TestSecretsAreNotPrinted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transporttest.New(1)
@@ -31,7 +31,7 @@ func TestSecretsAreNotPrinted(t *testing.T) {
 			t.Fatal(err)
 		}
 		n.Close()
-		synctest.Wait() // what follows the end of its context has run, too: nothing of the node changes any more
+		synctest.Wait() // let the node's goroutines finish, so that printing it does not race
 		for _, value := range []any{n, c, &c} {
 			text := fmt.Sprintf("%v %+v %#v", value, value, value)
 			if strings.Contains(text, "clk1-") || strings.Contains(text, strings.Trim(fmt.Sprint(private[:8]), "[]")) || !strings.Contains(text, "ada") {
@@ -41,7 +41,7 @@ func TestSecretsAreNotPrinted(t *testing.T) {
 	})
 }
 
-func TestConfigurationsAreChecked(t *testing.T) {
+func TestInvalidConfigIsRejected(t *testing.T) {
 	ring(t, 0, func(w *world) {
 		taken, err := w.Network().Host("h").Listen("h:1")
 		w.ok("listen", err)
@@ -77,7 +77,7 @@ func TestConfigurationsAreChecked(t *testing.T) {
 		} {
 			c := good
 			change(&c)
-			ofOthers := strings.Contains(want, "already in use") || strings.Contains(want, "directory") // not of the configuration
+			ofOthers := strings.Contains(want, "already in use") || strings.Contains(want, "directory") // errors of the environment are not ErrConfig
 			n, err := membership.Start(w.Context(), c)
 			if err == nil || !strings.Contains(err.Error(), want) || errors.Is(err, membership.ErrConfig) == ofOthers {
 				t.Errorf("%v, which does not say %q, or is no ErrConfig", err, want)
@@ -98,8 +98,8 @@ func TestConfigurationsAreChecked(t *testing.T) {
 	})
 }
 
-// Every part of a node has to take the longest id that one of them does.
-func TestNodesOfTheLongestIDMeet(t *testing.T) {
+// Every layer of a node must accept the same maximum ID length.
+func TestNodeWithLongestIDJoins(t *testing.T) {
 	long := strings.Repeat("x", 255)
 	longest := clustertest.Config{Node: func(c *membership.Config) {
 		if c.Dir = ""; c.ID == "x" {
@@ -116,9 +116,9 @@ func TestNodesOfTheLongestIDMeet(t *testing.T) {
 	})
 }
 
-// What cannot be in a ring is refused before any of it is done, also when the command
-// comes from elsewhere. To remove the settings would change the ring of all.
-func TestChangesAreChecked(t *testing.T) {
+// An invalid batch of changes is rejected before any of it is applied, even if it comes
+// from a remote operator. Removing the settings entry would change every member's ring.
+func TestInvalidChangesAreRejectedAtomically(t *testing.T) {
 	type nodes = []membership.Node
 	tests := map[string]membership.Changes{
 		"no id":               {Insert: nodes{{Addr: "x:1"}}},
@@ -163,8 +163,9 @@ func TestInsertedNodesHaveTheDefaultWeight(t *testing.T) {
 	})
 }
 
-// It is one of the settings of the ring, which a node with others does not change.
-func TestRingsHaveADefaultWeight(t *testing.T) {
+// The default weight is a setting of the ring. A node that joins with a different default
+// does not change it.
+func TestDefaultWeightIsRingSetting(t *testing.T) {
 	layout := clustertest.Config{Node: func(c *membership.Config) {
 		c.Dir, c.Layout.Weight = "", map[string]int{"n1": 4, "n2": 7}[c.ID]
 	}}
@@ -183,9 +184,9 @@ func TestRingsHaveADefaultWeight(t *testing.T) {
 	})
 }
 
-// A ring that is too large would be one that no member can compute: all would go on with
-// the one before, and their members with keys that belong to nobody.
-func TestRingsDoNotOutgrowTheirLimit(t *testing.T) {
+// No member could build a ring that exceeds the point limit. All would keep using the
+// previous ring, in which new members own no keys.
+func TestChangesBeyondPointLimitAreRejected(t *testing.T) {
 	dense := clustertest.Config{Node: func(c *membership.Config) { c.Dir, c.Weight, c.Layout.Points = "", 1, 1<<16 }}
 	bubble(t, dense, 2, func(w *world) {
 		n1, most := w.Node("n1"), hashring.MaxPoints>>16
@@ -204,8 +205,8 @@ func TestRingsDoNotOutgrowTheirLimit(t *testing.T) {
 	})
 }
 
-// Nor does a node that is alone begin one that is too large.
-func TestRingsDoNotBeginBeyondTheirLimit(t *testing.T) {
+// The point limit also applies to a standalone node.
+func TestStandaloneNodeEnforcesPointLimit(t *testing.T) {
 	const most = hashring.MaxPoints >> 16
 	heavy := clustertest.Config{Node: func(c *membership.Config) {
 		c.Dir, c.Weight, c.Layout.Points = "", 5, 1<<16

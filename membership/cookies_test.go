@@ -20,7 +20,8 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// A record is what everybody said, for a look whether a secret is in it.
+// A record collects log output and error messages, so that a test can search them, for
+// example for secrets.
 type record struct {
 	mu   sync.Mutex
 	text strings.Builder
@@ -46,7 +47,7 @@ func (r *record) noSecrets(t *testing.T, cookies ...string) {
 	}
 }
 
-// echoNode starts a node at a port of this machine, with a server that answers.
+// echoNode starts a node on a loopback port, with an echo server.
 func echoNode(t *testing.T, id, dir, cookie string, log io.Writer) *membership.Cluster {
 	t.Helper()
 	config := processConfig(id, cookie)
@@ -67,8 +68,8 @@ func echoNode(t *testing.T, id, dir, cookie string, log io.Writer) *membership.C
 	return c
 }
 
-// callAll has all nodes call each other until the function that it returns is called,
-// which says how many calls there were.
+// callAll makes all nodes call each other in a loop until stop is called. stop returns the
+// number of calls.
 func callAll(t *testing.T, nodes []*membership.Cluster) (stop func() int64) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var calls atomic.Int64
@@ -93,8 +94,8 @@ func callAll(t *testing.T, nodes []*membership.Cluster) (stop func() int64) {
 	}
 }
 
-// rotated waits until nodes were told so many times that a cookie is rotated, and
-// returns the last reason.
+// rotated waits until each node has emitted the given number of Rotated events, and
+// returns the Why of the last one.
 func rotated(t *testing.T, times int, nodes ...*membership.Cluster) (why string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
@@ -125,8 +126,8 @@ func cookieID(t *testing.T, cookie string) string {
 	return id
 }
 
-// Nobody who is there may be kept out by a rotation, not for one call, and nobody who
-// has only the old cookie may come in after it.
+// A rotation must not fail a single call between running members. Afterward, a node that
+// has only the old cookie must be rejected.
 func TestCookiesRotateUnderLoad(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -215,8 +216,8 @@ func TestCookiesRotateUnderLoad(t *testing.T) {
 	said.noSecrets(t, cookie, fresh)
 }
 
-// A rotation that is half done goes on from any member, and from a tool; but people who
-// may only look learn not even the ids.
+// An admin client can continue a rotation through any member. An observer cannot even list
+// the cookie IDs.
 func TestOperatorsRotateCookies(t *testing.T) {
 	bubble(t, clustertest.Config{Node: func(c *membership.Config) { c.Dir, c.Cookie = "", cookie }}, 2, func(w *world) {
 		n1, n2 := w.Node("n1"), w.Node("n2")
@@ -237,7 +238,8 @@ func TestOperatorsRotateCookies(t *testing.T) {
 		for _, c := range w.Nodes() {
 			w.ok("add", c.SetCookies(w.Context(), cookie, fresh))
 		}
-		// Before all have it nobody dials with it, or those that lack it would turn the node away.
+		// No node dials with a cookie that is only accepted, since nodes that lack it would reject
+		// the connection.
 		w.ok("accept", admin.RotateCookie(w.Context(), cookieID(t, fresh), membership.CookieAccepted))
 		pass(time.Second)
 		for _, c := range w.Nodes() {
@@ -266,8 +268,8 @@ func TestOperatorsRotateCookies(t *testing.T) {
 	})
 }
 
-// A file that was not brought up to date must not bring back what was dropped, perhaps
-// because it is known to others.
+// An outdated cookie file must not restore a dropped cookie, which may have been dropped
+// because it leaked.
 func TestDroppedCookiesAreRefused(t *testing.T) {
 	bubble(t, clustertest.Config{Node: func(c *membership.Config) { c.Dir, c.Cookie = "", cookie }}, 2, func(w *world) {
 		n1, fresh := w.Node("n1"), transport.NewCookie()

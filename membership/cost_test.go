@@ -11,7 +11,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
-// spent returns what the network carried during f.
+// spent returns the network traffic during f.
 func (w *world) spent(f func()) (segments, bytes int) {
 	before := w.Network().Stats(transporttest.Any, transporttest.Any)
 	f()
@@ -19,14 +19,15 @@ func (w *world) spent(f func()) (segments, bytes int) {
 	return after.Segments - before.Segments, after.Bytes - before.Bytes
 }
 
-// The original sends its whole ring once a second, changed or not.
+// The JavaScript library sends its whole ring once a second, whether or not it has
+// changed.
 func TestIdleCostDoesNotGrowWithTheRing(t *testing.T) {
 	for _, nodes := range []int{4, 16} {
 		ring(t, nodes, func(w *world) {
 			pass(30 * time.Second)
 			before := w.Node("n1").Clock()
 			_, bytes := w.spent(func() { pass(20 * time.Second) })
-			if rate := bytes / 20 / nodes; rate > 130 { // a ping and its ack, sealed
+			if rate := bytes / 20 / nodes; rate > 130 { // one encrypted ping and its ack
 				t.Errorf("each of %d idle nodes sends %d bytes a second", nodes, rate)
 			}
 			if after := w.Node("n1").Clock(); !after.Equal(before) {
@@ -36,8 +37,9 @@ func TestIdleCostDoesNotGrowWithTheRing(t *testing.T) {
 	}
 }
 
-// The original sends one insertion to each node several times, the ring with it.
-func TestChangesAreSentOnceToEach(t *testing.T) {
+// The JavaScript library sends each insertion to every node several times, together with
+// the whole ring.
+func TestChangeIsSentOncePerMember(t *testing.T) {
 	const nodes = 12
 	ring(t, nodes, func(w *world) {
 		pass(30 * time.Second)
@@ -52,9 +54,9 @@ func TestChangesAreSentOnceToEach(t *testing.T) {
 	})
 }
 
-// The original keeps up to 1024 old rings for a node that is away, and sends them all
-// when it is back.
-func TestNothingOldWaitsForThoseWhoAreAway(t *testing.T) {
+// The JavaScript library queues up to 1024 old rings for a node that is down, and sends
+// them all when it returns.
+func TestNoGossipIsQueuedForDownMembers(t *testing.T) {
 	ring(t, 3, func(w *world) {
 		w.Kill("n3")
 		w.WaitAgree()
@@ -73,8 +75,8 @@ func TestNothingOldWaitsForThoseWhoAreAway(t *testing.T) {
 	})
 }
 
-// A ring of more nodes than have links to each other.
-func TestLargerRings(t *testing.T) {
+// The ring is too large for a full mesh.
+func TestRingWithSparseMesh(t *testing.T) {
 	nodes := testenv.Size(20, 30, 30)
 	ring(t, 1, func(w *world) {
 		var meets []func()
@@ -104,11 +106,11 @@ func TestLargerRings(t *testing.T) {
 	})
 }
 
-func TestTheMeshLimitSaysWhoHasLinks(t *testing.T) {
+func TestMeshLimitDeterminesLinkCount(t *testing.T) {
 	for limit, want := range map[int]int{0: 8, 20: 19} {
 		config := clustertest.Config{Node: func(c *membership.Config) { c.Dir, c.MeshLimit = "", limit }}
 		bubble(t, config, 20, func(w *world) {
-			pass(2 * time.Minute) // links to others than neighbours close
+			pass(2 * time.Minute) // idle links to non-neighbors close
 			for _, c := range w.Nodes() {
 				links := 0
 				for _, p := range c.Kernel().Peers() {

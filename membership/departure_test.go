@@ -22,7 +22,7 @@ type fakeHost struct {
 	mu     sync.Mutex
 	stats  membership.EntityStats
 	drains int
-	lost   int // the states that it held when its node was first out
+	lost   int // the number of states that it held when its node first left the ring
 }
 
 func (w *world) host(id, kind string, states int, slow time.Duration) *fakeHost {
@@ -105,7 +105,7 @@ func operated(t *testing.T, test func(w *world, at func(id string) membership.Op
 	})
 }
 
-// eachWayOut runs a test for each request that takes n2 out of the ring.
+// eachWayOut runs a test once for each kind of request that takes n2 out of the ring.
 func eachWayOut(t *testing.T, test func(w *world, out func(ctx context.Context, discard bool) error)) {
 	n2 := membership.Changes{Remove: []string{"n2"}}
 	for _, way := range []struct {
@@ -202,7 +202,7 @@ func TestHostThatCannotDrainDepartsOnlyEmpty(t *testing.T) {
 	})
 }
 
-func TestRemovedHostsAreNoReceivers(t *testing.T) {
+func TestRemovedHostsDoNotReceiveStates(t *testing.T) {
 	operated(t, func(w *world, at func(string) membership.Operator) {
 		a, b := w.host("n2", "cart", 7, time.Second), w.host("n3", "cart", 8, 3*time.Second)
 		both := membership.Changes{Remove: []string{"n2", "n3"}}

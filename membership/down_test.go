@@ -11,7 +11,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
-// since returns how long it takes until the nodes agree again after f.
+// since returns the time from calling f until the nodes agree again.
 func (w *world) since(f func()) time.Duration {
 	w.Helper()
 	start := time.Now()
@@ -20,8 +20,8 @@ func (w *world) since(f func()) time.Duration {
 	return time.Since(start)
 }
 
-// The original never notices.
-func TestKilledNodesAreDownAtOnce(t *testing.T) {
+// The JavaScript library never detects a killed node.
+func TestKilledNodesAreDetectedQuickly(t *testing.T) {
 	ring(t, 6, func(w *world) {
 		if took := w.since(func() { w.Kill("n2", "n5") }); took > 2*time.Second {
 			t.Errorf("two of six nodes were killed, and all know after %v", took)
@@ -29,8 +29,8 @@ func TestKilledNodesAreDownAtOnce(t *testing.T) {
 	})
 }
 
-// The original fills its memory with what it sends to a process that hangs.
-func TestNodesThatHangAreDown(t *testing.T) {
+// The JavaScript library buffers messages for a hung process until it runs out of memory.
+func TestHungNodeIsDeclaredDown(t *testing.T) {
 	ring(t, 5, func(w *world) {
 		w.Network().Freeze("n3")
 		pass(20 * time.Second)
@@ -46,9 +46,9 @@ func TestNodesThatHangAreDown(t *testing.T) {
 	})
 }
 
-// Dead is not removed: nobody's keys move, and the node needs no help to come back,
-// however long it was away.
-func TestDownNodesKeepTheirPlace(t *testing.T) {
+// A node that is down stays in the ring. No keys move, and it rejoins without an operator,
+// however long it was down.
+func TestDownNodesStayInRing(t *testing.T) {
 	ring(t, 3, func(w *world) {
 		before := w.Node("n1").Ring()
 		w.Kill("n2")
@@ -64,7 +64,7 @@ func TestDownNodesKeepTheirPlace(t *testing.T) {
 	})
 }
 
-// echo starts a server that says where it is.
+// echo starts a server that replies with the ID of its node.
 func echo(c *membership.Cluster) (*genserver.Server, error) {
 	return genserver.Start(c.Kernel(), "echo", func(_ context.Context, s *genserver.Server) error {
 		genserver.Handle(s, "where", func(context.Context, genserver.From, struct{}) (string, error) { return c.ID(), nil })
@@ -72,7 +72,7 @@ func echo(c *membership.Cluster) (*genserver.Server, error) {
 	})
 }
 
-func TestCallsByKeyGoToTheNextThatIsAlive(t *testing.T) {
+func TestCallKeyFailsOverToNextLiveReplica(t *testing.T) {
 	servers(t, 4, func(w *world) {
 		client := w.Node("n1")
 		key := "a"
@@ -96,7 +96,7 @@ func TestCallsByKeyGoToTheNextThatIsAlive(t *testing.T) {
 			if owner == "n1" {
 				return
 			}
-			w.Partition(owner) // its connections stay open, and silent
+			w.Partition(owner) // its connections stay open but carry no data
 			w.WaitAgree()
 		}
 		ctx, cancel := context.WithTimeout(w.Context(), time.Second)
@@ -107,14 +107,14 @@ func TestCallsByKeyGoToTheNextThatIsAlive(t *testing.T) {
 	})
 }
 
-// servers is ring of nodes that run a server each.
+// servers is like ring, but each node runs the echo server.
 func servers(t *testing.T, n int, test func(*world)) {
 	t.Helper()
 	bubble(t, clustertest.Config{Node: noDisk}, n, test, echo)
 }
 
-// What is cast to a member that is away waits for it, in order.
-func TestCastsToMembersThatAreAwayWait(t *testing.T) {
+// Casts to a member that is down are queued, and delivered in order when it returns.
+func TestCastsToDownMemberAreQueued(t *testing.T) {
 	var got []int
 	count := func(c *membership.Cluster) (*genserver.Server, error) {
 		return genserver.Start(c.Kernel(), "count", func(_ context.Context, s *genserver.Server) error {
@@ -145,7 +145,7 @@ func TestCastsToMembersThatAreAwayWait(t *testing.T) {
 	}, count)
 }
 
-func TestEvictionRemovesWhoIsDownForLong(t *testing.T) {
+func TestEvictionRemovesLongDownMembers(t *testing.T) {
 	evict := func(c *membership.Config) {
 		c.Dir = ""
 		c.Eviction = membership.Eviction{After: time.Minute, Side: membership.MajorityStays, Readmit: c.ID == "n5"}
@@ -164,8 +164,9 @@ func TestEvictionRemovesWhoIsDownForLong(t *testing.T) {
 	})
 }
 
-// Few nodes have the key of an operator, and only those may evict.
-func TestWhoeverMayEvictDoes(t *testing.T) {
+// In a ring with operator keys, only the few nodes that hold a key can evict, so any one
+// of them must suffice.
+func TestSingleMemberWithEvictionEnabledEvicts(t *testing.T) {
 	evict := func(c *membership.Config) {
 		if c.Dir = ""; c.ID == "n3" {
 			c.Eviction = membership.Eviction{After: time.Minute, Side: membership.MajorityStays}
@@ -178,7 +179,7 @@ func TestWhoeverMayEvictDoes(t *testing.T) {
 	})
 }
 
-func TestReadmittedNodesHaveTheirOldWeight(t *testing.T) {
+func TestReadmittedNodeKeepsItsWeight(t *testing.T) {
 	evicting := clustertest.Config{Node: func(c *membership.Config) {
 		c.Dir = ""
 		c.Eviction = membership.Eviction{After: time.Minute, Side: membership.MajorityStays, Readmit: true}
@@ -199,8 +200,8 @@ func TestReadmittedNodesHaveTheirOldWeight(t *testing.T) {
 	})
 }
 
-// A node without a disk has forgotten that it was in the ring, and so what became of it.
-func TestEvictedNodesWithoutADiskComeBack(t *testing.T) {
+// A diskless node does not remember that it was a member, or that it was evicted.
+func TestEvictedDisklessNodeRejoinsOnlyWithReadmit(t *testing.T) {
 	for _, readmit := range []bool{true, false} {
 		evicting := clustertest.Config{Node: func(c *membership.Config) {
 			c.Dir, c.Join = "", []string{"n1:7022"}
@@ -221,8 +222,8 @@ func TestEvictedNodesWithoutADiskComeBack(t *testing.T) {
 	}
 }
 
-// The meeting that brings an evicted node back may fail, as any other.
-func TestEvictedNodesTryAgain(t *testing.T) {
+// The Meet that readmits an evicted node can fail like any other, and must be retried.
+func TestEvictedNodeRetriesReadmission(t *testing.T) {
 	evicting := clustertest.Config{Node: func(c *membership.Config) {
 		c.Join = []string{"n1:7022"}
 		c.Eviction = membership.Eviction{After: time.Minute, Side: membership.MajorityStays, Readmit: true}
@@ -243,7 +244,7 @@ func TestEvictedNodesTryAgain(t *testing.T) {
 			t.Fatal("n4 is back over a network that is cut")
 		}
 		w.Heal()
-		pass(3 * time.Minute) // a node looks for members once a minute at least
+		pass(3 * time.Minute) // a node retries its seeds at least once a minute
 		w.wantRing("n1 n2 n3 n4", "n1", "n4")
 	})
 }

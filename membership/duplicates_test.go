@@ -10,8 +10,8 @@ import (
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
-// In the original, points of one id lead to two addresses.
-func TestASecondNodeOfTheSameIDIsTurnedAway(t *testing.T) {
+// In the JavaScript library, the ring points of one ID would map to two addresses.
+func TestDuplicateNodeIDIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transporttest.New(1)
 		defer network.Close()
@@ -43,9 +43,9 @@ func TestASecondNodeOfTheSameIDIsTurnedAway(t *testing.T) {
 	})
 }
 
-// The first that a second process finds may be the one that has its id: two that were
-// started alike, for example.
-func TestASecondNodeThatFindsTheFirstIsTold(t *testing.T) {
+// The seed of a duplicate may be the very node whose ID it has, for example if both were
+// started with the same configuration.
+func TestDuplicateThatDialsOriginalReportsClash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transporttest.New(1)
 		defer network.Close()

@@ -16,7 +16,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
-// operator connects to a node as a tool does that is no member.
+// operator connects to a node as a client with the given role.
 func operator(t *testing.T, network *transporttest.Network, role transport.Role, to *membership.Cluster) membership.Operator {
 	t.Helper()
 	k, err := transport.Start(t.Context(), transport.Config{ID: "tool", Role: role, Cookie: cookie, Network: network.Host("tool")})
@@ -31,7 +31,7 @@ func operator(t *testing.T, network *transporttest.Network, role transport.Role,
 	return membership.Operator{Kernel: k, Node: id}
 }
 
-func TestOperatorsCommandNodes(t *testing.T) {
+func TestOperatorCommands(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transporttest.New(1)
 		defer network.Close()
@@ -80,8 +80,9 @@ func TestOperatorsCommandNodes(t *testing.T) {
 	})
 }
 
-// Programs print these, and what stands inside them must not look like something else.
-func TestJSONHasNamesOfOneKind(t *testing.T) {
+// Programs print these values, so nested fields must follow the same lowercase naming as
+// the others.
+func TestJSONKeysStartInLowercase(t *testing.T) {
 	for _, v := range []any{
 		membership.State{}, membership.Member{Meta: map[string]string{}}, membership.Settings{},
 		membership.Explanation{Operations: []membership.Operation{{}}, Evidence: []membership.Event{{Body: []byte("x")}}},
@@ -96,7 +97,7 @@ func TestJSONHasNamesOfOneKind(t *testing.T) {
 	}
 }
 
-func TestObserversChangeNothing(t *testing.T) {
+func TestObserversCannotMakeChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transporttest.New(1)
 		defer network.Close()
@@ -124,8 +125,8 @@ func TestObserversChangeNothing(t *testing.T) {
 	})
 }
 
-// Events tell which cookie is used. That is for those who can have it.
-func TestObserversLearnNoCookieIDs(t *testing.T) {
+// Rotated events name the cookie in use. Only roles that hold the cookie may see its ID.
+func TestObserversCannotSeeCookieIDs(t *testing.T) {
 	bubble(t, clustertest.Config{Node: func(c *membership.Config) { c.Cookie = cookie }}, 2, func(w *world) {
 		n1 := w.Node("n1")
 		accepted, _ := n1.Kernel().CookieIDs()
@@ -134,7 +135,7 @@ func TestObserversLearnNoCookieIDs(t *testing.T) {
 			o := operator(w.T, w.Network(), role, n1)
 			events, err := o.Events(w.Context(), 0)
 			w.ok("events", err)
-			why, err := o.Why(w.Context(), "") // what is about no node
+			why, err := o.Why(w.Context(), "") // the events that concern no particular node
 			w.ok("why", err)
 			for _, told := range []any{events, why} {
 				text, err := json.Marshal(told)

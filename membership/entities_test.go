@@ -58,7 +58,7 @@ func TestEntityTotalsOutliveTheirHosts(t *testing.T) {
 	})
 }
 
-func TestLossIsOneEvent(t *testing.T) {
+func TestReportDiscardedEmitsOneEvent(t *testing.T) {
 	bubble(t, clustertest.Config{Node: func(c *membership.Config) { c.Cookie = cookie }}, 1, func(w *world) {
 		n := w.Node("n1")
 		n.ReportDiscarded("cart", 0, "no loss")

@@ -13,9 +13,9 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 )
 
-// What the original tells by process, conflict, leave, close and flushing, and what it
-// does not tell at all.
-func TestWhatHappensIsTold(t *testing.T) {
+// The events cover the JavaScript library's process, conflict, leave, close and flushing,
+// and changes that it does not report.
+func TestEachChangeEmitsEvent(t *testing.T) {
 	ring(t, 4, func(w *world) {
 		n1, n4 := w.Node("n1"), w.Node("n4")
 		var seen uint64
@@ -56,7 +56,7 @@ func TestWhatHappensIsTold(t *testing.T) {
 	})
 }
 
-func TestEventsAreNumberedAndEnd(t *testing.T) {
+func TestEventsAreSequentialAndEndOnClose(t *testing.T) {
 	ring(t, 2, func(w *world) {
 		c := w.Node("n1")
 		read := make(chan error, 1)
@@ -85,8 +85,8 @@ func TestEventsAreNumberedAndEnd(t *testing.T) {
 	})
 }
 
-func TestReadersThatMissEventsAreTold(t *testing.T) {
-	strangers(t, 1, func(w *world) {
+func TestLaggingReaderGetsResync(t *testing.T) {
+	standalone(t, 1, func(w *world) {
 		c := w.Node("n1")
 		for i := range 5000 {
 			w.ok("update", c.Update(w.Context(), membership.Node{ID: "n1", Weight: 1 + i%2}))
@@ -106,8 +106,9 @@ func TestReadersThatMissEventsAreTold(t *testing.T) {
 	})
 }
 
-// A reader may come back to a process that was started again, and counts anew.
-func TestReadersFromBeforeARestartAreTold(t *testing.T) {
+// A reader may reconnect to a process that has restarted, and whose sequence numbers start
+// at 1 again.
+func TestReaderFromBeforeRestartGetsResync(t *testing.T) {
 	ring(t, 2, func(w *world) {
 		c := w.Node("n1")
 		o := membership.Operator{Kernel: w.Node("n2").Kernel(), Node: "n1"}
@@ -129,8 +130,9 @@ func TestReadersFromBeforeARestartAreTold(t *testing.T) {
 	})
 }
 
-// What members said is not kept for ever because few things happen.
-func TestMessagesThatAreKeptAreFew(t *testing.T) {
+// The event log is bounded in bytes as well as in count, so large broadcasts do not pile
+// up in a quiet cluster.
+func TestEventLogBoundsBroadcastBytes(t *testing.T) {
 	const size, kept = 50 << 10, 8 << 20
 	ring(t, 2, func(w *world) {
 		before := testenv.Heap()
@@ -156,11 +158,11 @@ func TestMessagesThatAreKeptAreFew(t *testing.T) {
 	})
 }
 
-// A node that came into a ring of thousands has as many events to keep for readers
-// that may come late.
-func TestEventsThatAreKeptAreSmall(t *testing.T) {
-	const kept, most = 4096, 100 // bytes of each; as they are given to readers they have 176
-	strangers(t, 1, func(w *world) {
+// A node that joins a ring of thousands retains an event for each member, for readers that
+// start late.
+func TestRetainedEventsAreCompact(t *testing.T) {
+	const kept, most = 4096, 100 // most is in bytes per event; an expanded Event takes 176
+	standalone(t, 1, func(w *world) {
 		c := w.Node("n1")
 		before := testenv.Heap()
 		for i := range kept {
@@ -172,7 +174,8 @@ func TestEventsThatAreKeptAreSmall(t *testing.T) {
 	})
 }
 
-// A broadcast is one event at each member, whether it is there or back within seconds.
+// A broadcast causes one event on each member, including a member that is cut off for a
+// few seconds.
 func TestBroadcastsReachEachMemberOnce(t *testing.T) {
 	ring(t, 5, func(w *world) {
 		w.Partition("n4")
@@ -202,13 +205,13 @@ func TestBroadcastsReachEachMemberOnce(t *testing.T) {
 	})
 }
 
-// A broadcast is sent again for seconds after the call has returned.
-func TestBroadcastsMayReuseTheirBuffer(t *testing.T) {
+// A broadcast may be retransmitted for seconds after the call has returned.
+func TestBroadcastCopiesItsBuffer(t *testing.T) {
 	ring(t, 2, func(w *world) {
 		buffer := []byte("first")
 		w.ok("broadcast", w.Node("n1").Broadcast(w.Context(), "", buffer))
 		copy(buffer, "other")
-		w.Restart("n2") // and it knows nothing of it any more
+		w.Restart("n2") // it loses the broadcast, and must fetch it again
 		pass(9 * time.Second)
 		if got := events(w.Node("n2"), membership.Message); len(got) != 1 || string(got[0].Body) != "first" {
 			t.Errorf("n2 got %+v", got)
@@ -216,8 +219,8 @@ func TestBroadcastsMayReuseTheirBuffer(t *testing.T) {
 	})
 }
 
-func TestMetadataIsKnownHereAtOnce(t *testing.T) {
-	strangers(t, 1, func(w *world) {
+func TestSetMetaIsVisibleLocallyOnReturn(t *testing.T) {
+	standalone(t, 1, func(w *world) {
 		c := w.Node("n1")
 		for i := range 1000 {
 			want := fmt.Sprint(i)
@@ -229,7 +232,7 @@ func TestMetadataIsKnownHereAtOnce(t *testing.T) {
 	})
 }
 
-func TestMetadataIsKnownEverywhere(t *testing.T) {
+func TestMetadataReachesAllMembers(t *testing.T) {
 	ring(t, 3, func(w *world) {
 		w.ok("change metadata", w.Node("n2").SetMeta(w.Context(), map[string]string{"role": "storage"}))
 		w.WaitAgree()
@@ -246,7 +249,7 @@ func TestMetadataIsKnownEverywhere(t *testing.T) {
 	})
 }
 
-func TestWhyTellsWhatWasDone(t *testing.T) {
+func TestWhyListsOperationsAndEvidence(t *testing.T) {
 	ring(t, 3, func(w *world) {
 		w.ok("update", w.Node("n1").Update(w.Context(), membership.Node{ID: "n3", Weight: 9}))
 		w.Kill("n3")
@@ -261,7 +264,7 @@ func TestWhyTellsWhatWasDone(t *testing.T) {
 	})
 }
 
-func TestPlansAreMadeAndTakenBack(t *testing.T) {
+func TestPlanCommitAndRevert(t *testing.T) {
 	ring(t, 3, func(w *world) {
 		c := w.Node("n1")
 		before := c.Ring()

@@ -1,14 +1,14 @@
 package membership
 
-// SetBodyMax has messages go as streams that are longer than n bytes and have no parts. It
-// returns what undoes that.
+// SetBodyMax sets the maximum size of a gossip message to n bytes. Longer messages that
+// cannot be split are sent as streams. It returns a function that restores the limit.
 func SetBodyMax(n int) (undo func()) {
 	was := bodyMax
 	bodyMax = n
 	return func() { bodyMax = was }
 }
 
-// Waiting returns how much there is that the gossip server has not been able to do yet.
+// Waiting returns the number of work items that are queued for the gossip server.
 func (c *Cluster) Waiting() int {
 	c.inbox.mu.Lock()
 	defer c.inbox.mu.Unlock()

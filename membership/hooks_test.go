@@ -14,7 +14,7 @@ import (
 )
 
 func TestRingChanges(t *testing.T) {
-	strangers(t, 3, func(w *world) {
+	standalone(t, 3, func(w *world) {
 		ctx, n := w.Context(), w.Node("n1")
 		first := n.Ring()
 		slow, stop := iter.Pull2(n.RingChanges(ctx))

@@ -89,7 +89,7 @@ func TestAddressOfAMemberGoesToAnotherRing(t *testing.T) {
 	tests := []struct {
 		name, ours, theirs string
 		others             []string // members of the other ring
-		pad                int      // IDs this long leave no room for the ring in the handshake
+		pad                int      // IDs this long leave no space for the ring's identity in the handshake
 	}{
 		{name: "standalone", ours: "prod", theirs: "staging"},
 		{name: "with a member", ours: "prod", theirs: "staging", others: []string{"db-2"}},
@@ -176,7 +176,7 @@ func TestLinkBetweenRingsCarriesOnlyCommandsAndMeetings(t *testing.T) {
 	}
 }
 
-func TestNamesakeOfAnotherRingIsNoDuplicate(t *testing.T) {
+func TestSameIDInAnotherRingIsNotDuplicate(t *testing.T) {
 	for _, rings := range [][2]string{{"prod", "staging"}, {"", ""}} {
 		onCampus(t, fmt.Sprintf("%q", rings), func(s campus) {
 			a0 := s.pod(rings[0], "db-0", "a0")

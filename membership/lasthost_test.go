@@ -35,7 +35,7 @@ func TestLastHostDrainsOnlyIfAllowed(t *testing.T) {
 		o.AllowLastHost = true
 		w.ok("drain", o.Drain(w.Context()))
 		w.wantHost(carts, 1, 0, true)
-		w.ok("repeated drain", at("n2").Drain(w.Context())) // it takes no further host
+		w.ok("repeated drain", at("n2").Drain(w.Context())) // it removes no further host
 		if got := membership.KindsWithoutHost(w.Node("n1").Members(), w.Node("n2").Entities()); !slices.Equal(got, []string{"cart"}) {
 			w.Errorf("KindsWithoutHost() = %q, want cart", got)
 		}
@@ -103,7 +103,7 @@ type olderKernel struct {
 }
 
 func (k olderKernel) Call(ctx context.Context, node, name string, m transport.Message) (transport.Answer, error) {
-	switch { // the body begins with the event
+	switch { // the body begins with the event name
 	case bytes.Contains(m.Body, []byte("offer")):
 		return transport.Answer{}, transport.ErrNoHandler
 	case bytes.Contains(m.Body, []byte("drain")):

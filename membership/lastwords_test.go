@@ -10,9 +10,9 @@ import (
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
-// A node that was busy finds all at once in its mailbox what another said before it died,
-// and that the link is gone. It must not take the last words for a new link.
-func TestLastWordsAreNoNewLink(t *testing.T) {
+// A busy node may find both a dead peer's last message and the link-down event in its
+// mailbox. It must not treat that message as evidence of a new link.
+func TestLastMessageOfDeadPeerIsNotNewLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network, cookie := transporttest.New(1), transport.NewCookie()
 		defer network.Close()
@@ -37,7 +37,7 @@ func TestLastWordsAreNoNewLink(t *testing.T) {
 		busy := make(chan struct{})
 		a.do(func(*gossip, time.Time) { <-busy })
 		synctest.Wait()
-		a.do(func(*gossip, time.Time) {}) // is in the mailbox before what b says
+		a.do(func(*gossip, time.Time) {}) // queued ahead of b's message
 		if err := b.Broadcast(t.Context(), "last words", nil); err != nil {
 			t.Fatal(err)
 		}
@@ -45,7 +45,7 @@ func TestLastWordsAreNoNewLink(t *testing.T) {
 		network.Kill("b")
 		b.Kernel().Abort()
 		b.Close()
-		time.Sleep(delay + delay/2) // the link is gone, and b not dialed again yet
+		time.Sleep(delay + delay/2) // the link is down, and b has not been redialed yet
 		close(busy)
 
 		began := time.Now()

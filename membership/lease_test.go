@@ -10,17 +10,17 @@ import (
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 )
 
-// Both sides of a partition are as large, and only one gets the lease.
-func TestTheSideWithTheLeaseEvicts(t *testing.T) {
+// The two sides of the partition are the same size, and only one acquires the lease.
+func TestSideWithLeaseEvicts(t *testing.T) {
 	var mu sync.Mutex
 	holder, asked := "", make(map[string]int)
 	lease := func(id string) func(context.Context) bool {
 		return func(ctx context.Context) bool {
-			pass(3 * time.Second) // as a slow database: the node must go on meanwhile
+			pass(3 * time.Second) // like a slow database; the node must keep running meanwhile
 			mu.Lock()
 			defer mu.Unlock()
 			asked[id]++
-			if holder == "" && (id == "n3" || asked["n3"] > 0) { // n3 comes first
+			if holder == "" && (id == "n3" || asked["n3"] > 0) { // n3 acquires it first
 				holder = id
 			}
 			return holder == id
@@ -46,7 +46,7 @@ func TestTheSideWithTheLeaseEvicts(t *testing.T) {
 				}
 			}
 			mu.Lock()
-			holder = "" // it is free again, too late
+			holder = "" // the lease is released, but the losing side must not ask again
 			mu.Unlock()
 		}
 		mu.Lock()

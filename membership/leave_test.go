@@ -18,9 +18,9 @@ func (w *world) leave(id string) (acks int) {
 	return acks
 }
 
-// The original tells two nodes, and waits for neither: if both die then, the others
-// have the node for ever.
-func TestFarewellsOutliveThoseWhoHeardThem(t *testing.T) {
+// The JavaScript library notifies two nodes and waits for neither. If both then crash, the
+// others keep the departed node permanently.
+func TestLeaveSurvivesCrashOfTwoMembers(t *testing.T) {
 	ring(t, 6, func(w *world) {
 		if acks := w.leave("n6"); acks < 3 {
 			t.Errorf("a node left a ring of six and %d confirmed it", acks)
@@ -31,9 +31,9 @@ func TestFarewellsOutliveThoseWhoHeardThem(t *testing.T) {
 	})
 }
 
-// In the original a node that left is deaf: it can join another ring, and meet whom it
-// likes, and nobody hears of it.
-func TestWhoLeftMayMeetAgain(t *testing.T) {
+// In the JavaScript library, a node that has left stops receiving messages, so a later
+// join or meet has no effect.
+func TestNodeCanMeetAgainAfterLeave(t *testing.T) {
 	ring(t, 3, func(w *world) {
 		for range 3 {
 			w.leave("n3")
@@ -53,8 +53,9 @@ func TestWhoLeftMayMeetAgain(t *testing.T) {
 	})
 }
 
-// A node that leaves while it comes in must not be in a moment later, and stay there dead.
-func TestNodesMayLeaveWhileTheyJoin(t *testing.T) {
+// If a node leaves while it is joining, the join must not complete afterward and leave a
+// dead member in the ring.
+func TestLeaveDuringJoin(t *testing.T) {
 	join := clustertest.Config{Node: func(c *membership.Config) {
 		if c.ID == "n2" {
 			c.Join = []string{"n1:7022"}
@@ -74,8 +75,8 @@ func TestNodesMayLeaveWhileTheyJoin(t *testing.T) {
 	}
 }
 
-// The event can be read when Leave has returned. The original's is over by then.
-func TestLeavingIsAnEvent(t *testing.T) {
+// The event can still be read after Leave returns, unlike in the JavaScript library.
+func TestLeaveEmitsEvents(t *testing.T) {
 	ring(t, 2, func(w *world) {
 		w.leave("n2")
 		if left := events(w.Node("n2"), membership.Left); len(left) != 1 {
@@ -92,9 +93,9 @@ func TestLeavingIsAnEvent(t *testing.T) {
 	})
 }
 
-// In the original the file of a node that left still has the old ring: it comes back as
-// a ghost.
-func TestWhoLeftStaysOutAfterARestart(t *testing.T) {
+// In the JavaScript library, a node that has left still has the old ring on disk, and
+// considers itself a member after a restart.
+func TestLeaveSurvivesRestart(t *testing.T) {
 	ringOnDisk(t, 3, func(w *world) {
 		w.leave("n3")
 		w.Restart("n3")
@@ -106,8 +107,8 @@ func TestWhoLeftStaysOutAfterARestart(t *testing.T) {
 	})
 }
 
-func TestLeavingNobodyEndsAtOnce(t *testing.T) {
-	strangers(t, 1, func(w *world) {
+func TestStandaloneLeaveReturnsImmediately(t *testing.T) {
+	standalone(t, 1, func(w *world) {
 		start := time.Now()
 		if acks := w.leave("n1"); acks != 0 || time.Since(start) > 0 {
 			t.Errorf("%d nodes confirmed that a node left nobody, after %v", acks, time.Since(start))
@@ -118,9 +119,9 @@ func TestLeavingNobodyEndsAtOnce(t *testing.T) {
 	})
 }
 
-// Who cannot reach the others leaves nevertheless. They are told when they hear of the
-// node again.
-func TestLeavingBehindAPartition(t *testing.T) {
+// A node that cannot reach the other members leaves anyway. They learn of it on their next
+// contact with the node.
+func TestLeaveDuringPartition(t *testing.T) {
 	ring(t, 4, func(w *world) {
 		w.Partition("n3")
 		w.Partition("n4")
@@ -142,8 +143,8 @@ func TestLeavingBehindAPartition(t *testing.T) {
 	})
 }
 
-// Members that are down confirm nothing, and hold nobody up.
-func TestLeavingARingOfTheDead(t *testing.T) {
+// Members that are down do not acknowledge a leave, and do not delay it.
+func TestLeaveWithMembersDown(t *testing.T) {
 	ring(t, 4, func(w *world) {
 		w.Kill("n1", "n2")
 		w.WaitAgree()
@@ -151,15 +152,15 @@ func TestLeavingARingOfTheDead(t *testing.T) {
 		if acks := w.leave("n3"); acks != 1 || time.Since(start) > time.Second {
 			t.Errorf("%d nodes confirmed it, after %v", acks, time.Since(start))
 		}
-		acks, err := w.Node("n4").Leave(w.Context()) // the dead may come back, and list it
+		acks, err := w.Node("n4").Leave(w.Context()) // an error, since the down members may return and still list n4
 		if acks != 0 || !errors.Is(err, membership.ErrNoAnswer) || time.Since(start) > 10*time.Second {
 			t.Errorf("%d dead nodes confirmed it, after %v: %v", acks, time.Since(start), err)
 		}
 	})
 }
 
-// The original can be stopped and started, and is deaf then.
-func TestClosedNodesStartAgain(t *testing.T) {
+// A node of the JavaScript library receives no messages after it is stopped and started.
+func TestClosedNodeRestarts(t *testing.T) {
 	ringOnDisk(t, 3, func(w *world) {
 		w.ok("close", w.Node("n3").Close())
 		w.WaitAgree()

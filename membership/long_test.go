@@ -11,10 +11,10 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// What members tell each other may be longer than one message can be: when many nodes with
-// long names are inserted on one side of a partition, and when a node meets them.
-func TestLongNewsArrive(t *testing.T) {
-	strangers(t, 3, func(w *world) {
+// Gossip can exceed the size of one message, for example after many nodes with long names
+// were inserted on one side of a partition, or when a new node joins such a ring.
+func TestOversizedGossipIsSplitAndDelivered(t *testing.T) {
+	standalone(t, 3, func(w *world) {
 		w.meet("n1", "n2")
 		w.Partition("n2")
 		nodes := make([]membership.Node, 600)
@@ -36,10 +36,10 @@ func TestLongNewsArrive(t *testing.T) {
 	})
 }
 
-// What is known of one node may be longer, too: of one that left and came back thousands of
-// times. It has no parts, and goes as a stream.
-func TestLongEntriesArrive(t *testing.T) {
-	defer membership.SetBodyMax(40)() // fewer than an entry has
+// A single entry can also exceed the limit, if its node has left and rejoined thousands of
+// times. It cannot be split, so it is sent as a stream.
+func TestOversizedEntryIsStreamed(t *testing.T) {
+	defer membership.SetBodyMax(40)() // smaller than any entry
 	ring(t, 3, func(w *world) {
 		w.leave("n3")
 		w.wantRing("n1 n2", "n1", "n2")
@@ -52,8 +52,8 @@ func TestLongEntriesArrive(t *testing.T) {
 	})
 }
 
-// A broadcast that is too long must not vanish.
-func TestBroadcastsHaveALimit(t *testing.T) {
+// An oversized broadcast must return an error, not be dropped silently.
+func TestBroadcastSizeLimit(t *testing.T) {
 	ring(t, 2, func(w *world) {
 		for _, n := range []int{membership.MaxBroadcast, membership.MaxBroadcast + 1} {
 			err := w.Node("n1").Broadcast(w.Context(), "", make([]byte, n))

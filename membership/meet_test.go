@@ -13,8 +13,8 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-func TestNodesThatMeetHaveOneRing(t *testing.T) {
-	strangers(t, 2, func(w *world) {
+func TestMeetFormsOneRing(t *testing.T) {
+	standalone(t, 2, func(w *world) {
 		w.meet("n1", "n2")
 		if got := ids(w.Node("n2")); got != "n1 n2" {
 			t.Errorf("the meeting is over, and the other side knows %q", got)
@@ -31,7 +31,7 @@ func TestNodesThatMeetHaveOneRing(t *testing.T) {
 }
 
 func TestMeetingIsTransitive(t *testing.T) {
-	strangers(t, 4, func(w *world) {
+	standalone(t, 4, func(w *world) {
 		w.meet("n1", "n2")
 		w.meet("n3", "n4")
 		w.meet("n2", "n3")
@@ -39,11 +39,11 @@ func TestMeetingIsTransitive(t *testing.T) {
 	})
 }
 
-// The original loses all but one of them for ever: what the others answer is taken for
-// older than the meeting with the next.
+// The JavaScript library permanently loses all but one of the nodes, because it treats
+// each reply as older than the next meet.
 func TestBackToBackMeetsFormOneRing(t *testing.T) {
 	for round := range testenv.Size(6, 100, 100) {
-		strangers(t, 8, func(w *world) {
+		standalone(t, 8, func(w *world) {
 			var meets []func()
 			for i := 1; i < 8; i++ {
 				meets = append(meets, func() { w.meet("n1", name(i)) })
@@ -60,8 +60,8 @@ func TestBackToBackMeetsFormOneRing(t *testing.T) {
 	}
 }
 
-func TestAllMeetOneAtTheSameMoment(t *testing.T) {
-	strangers(t, 8, func(w *world) {
+func TestConcurrentMeetsWithOneNode(t *testing.T) {
+	standalone(t, 8, func(w *world) {
 		var meets []func()
 		for i := 1; i < 8; i++ {
 			meets = append(meets, func() { w.meet(name(i), "n1") })
@@ -71,10 +71,10 @@ func TestAllMeetOneAtTheSameMoment(t *testing.T) {
 	})
 }
 
-// Two rings that meet become one, from whichever side, and what is done meanwhile
-// holds. The original loses the change in one of four runs.
-func TestRingsThatMeetBecomeOne(t *testing.T) {
-	strangers(t, 6, func(w *world) {
+// Two rings merge whichever side initiates, and a concurrent change survives. The
+// JavaScript library loses that change in one of four runs.
+func TestMeetMergesRings(t *testing.T) {
+	standalone(t, 6, func(w *world) {
 		for _, pair := range []string{"n1 n2", "n2 n3", "n4 n5", "n5 n6"} {
 			from, to, _ := strings.Cut(pair, " ")
 			w.meet(from, to)
@@ -93,7 +93,7 @@ func TestRingsThatMeetBecomeOne(t *testing.T) {
 	})
 }
 
-func TestMembersThatMeetChangeNothing(t *testing.T) {
+func TestMeetBetweenMembersChangesNothing(t *testing.T) {
 	ring(t, 3, func(w *world) {
 		before := w.Node("n3").Clock()
 		w.meet("n1", "n2")
@@ -104,9 +104,9 @@ func TestMembersThatMeetChangeNothing(t *testing.T) {
 	})
 }
 
-// The original says nothing, and keeps the connection open.
-func TestNodesOfOtherRingsDoNotMeet(t *testing.T) {
-	strangers(t, 2, func(w *world) {
+// The JavaScript library reports no error, and keeps the connection open.
+func TestMeetRejectsDifferentRingName(t *testing.T) {
+	standalone(t, 2, func(w *world) {
 		w.ok("join", w.Node("n1").Join(w.Context(), "one"))
 		w.ok("join", w.Node("n2").Join(w.Context(), "other"))
 		if err := w.Node("n1").Meet(w.Context(), "n2:7022"); !errors.Is(err, membership.ErrOtherRing) {
@@ -117,7 +117,7 @@ func TestNodesOfOtherRingsDoNotMeet(t *testing.T) {
 	})
 }
 
-func TestMeetingsThatFailSayWhy(t *testing.T) {
+func TestMeetErrorsNameTheCause(t *testing.T) {
 	c := clustertest.Config{Node: func(c *membership.Config) {
 		if c.ID == "n3" {
 			c.Cookie = transport.NewCookie()
@@ -143,8 +143,8 @@ func TestMeetingsThatFailSayWhy(t *testing.T) {
 	})
 }
 
-func TestMeetingsEndWithTheirContext(t *testing.T) {
-	strangers(t, 2, func(w *world) {
+func TestMeetHonorsContextDeadline(t *testing.T) {
+	standalone(t, 2, func(w *world) {
 		w.Partition("n2")
 		ctx, cancel := context.WithTimeout(w.Context(), time.Second)
 		defer cancel()
@@ -156,8 +156,8 @@ func TestMeetingsEndWithTheirContext(t *testing.T) {
 	})
 }
 
-func TestJoinGivesTheRingItsName(t *testing.T) {
-	strangers(t, 3, func(w *world) {
+func TestJoinSetsRingName(t *testing.T) {
+	standalone(t, 3, func(w *world) {
 		w.ok("join", w.Node("n1").Join(w.Context(), "mine"))
 		w.meet("n2", "n1")
 		w.wantRing("n1 n2", "n1", "n2")

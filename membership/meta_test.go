@@ -64,7 +64,7 @@ func TestSetMetaKey(t *testing.T) {
 	})
 }
 
-func TestChangedEventsSayWhatChanged(t *testing.T) {
+func TestChangedEventsDescribeTheChange(t *testing.T) {
 	const board, cart = membership.ReservedMetaPrefix + "entity/board", membership.ReservedMetaPrefix + "entity/cart"
 	ringOnDisk(t, 2, func(w *world) {
 		for _, change := range []map[string]string{

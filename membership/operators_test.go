@@ -12,8 +12,8 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// withOperator runs a test of n1, which has the key of an operator, of n2 and n3, which
-// know him, and of a node that has the cookie and heeds nobody.
+// withOperator runs a test on three nodes that trust one operator key, with which only n1
+// can sign. A node added as "evil" has the cookie but checks no signatures.
 func withOperator(t *testing.T, test func(w *world)) {
 	seed := make([]byte, ed25519.SeedSize)
 	key := ed25519.NewKeyFromSeed(seed)
@@ -29,8 +29,8 @@ func withOperator(t *testing.T, test func(w *world)) {
 	bubble(t, clustertest.Config{Node: node}, 3, test)
 }
 
-// Settings are the operator's, also those that a ring begins with.
-func TestOnlyOperatorsBeginRings(t *testing.T) {
+// Settings need an operator's signature, including the initial settings of a ring.
+func TestFoundingRingRequiresOperatorKey(t *testing.T) {
 	withOperator(t, func(w *world) {
 		w.Add("n4")
 		w.Add("n5")
@@ -48,7 +48,7 @@ func TestOnlyOperatorsBeginRings(t *testing.T) {
 	})
 }
 
-func TestOnlyOperatorsChangeTheRing(t *testing.T) {
+func TestChangingOtherMembersRequiresOperatorKey(t *testing.T) {
 	withOperator(t, func(w *world) {
 		n1, n2, n3 := w.Node("n1"), w.Node("n2"), w.Node("n3")
 		ctx := w.Context()
@@ -75,9 +75,9 @@ func TestOnlyOperatorsChangeTheRing(t *testing.T) {
 	})
 }
 
-// Whoever has the cookie can connect as a node or as an admin. A node that has the key must
-// not sign what he asks it for.
-func TestNobodyElseUsesTheKeyOfANode(t *testing.T) {
+// Anyone who has the cookie can connect as a node or as an admin. A node that holds the key
+// must not sign such remote requests.
+func TestNodeDoesNotSignRemoteRequests(t *testing.T) {
 	withOperator(t, func(w *world) {
 		n1, n2, ctx := w.Node("n1"), w.Node("n2"), w.Context()
 		insert := membership.Changes{Insert: []membership.Node{node("x", 0)}}
@@ -103,8 +103,8 @@ func TestNobodyElseUsesTheKeyOfANode(t *testing.T) {
 	})
 }
 
-// Whoever has the cookie can come into the ring, and that is all.
-func TestUnsignedChangesDoNotCount(t *testing.T) {
+// The cookie lets a node join the ring, but not change other members.
+func TestUnsignedChangesAreIgnored(t *testing.T) {
 	withOperator(t, func(w *world) {
 		evil := w.Add("evil")
 		w.meet("evil", "n2")
@@ -129,9 +129,9 @@ func TestUnsignedChangesDoNotCount(t *testing.T) {
 	})
 }
 
-// A state from before there were operators, or one that somebody changed, says nothing
-// that they did not sign.
-func TestStatesAreCheckedWhenTheyAreLoaded(t *testing.T) {
+// A saved state may predate the operator keys, or may have been edited. Its unsigned
+// changes are ignored.
+func TestSignaturesAreVerifiedOnLoad(t *testing.T) {
 	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 	var operators []ed25519.PublicKey
 	config := clustertest.Config{Node: func(c *membership.Config) { c.Operators = operators }}

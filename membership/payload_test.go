@@ -11,7 +11,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-func TestBinaryTextIsRefused(t *testing.T) {
+func TestInvalidUTF8IsRejected(t *testing.T) {
 	ring(t, 2, func(w *world) {
 		c := w.Node("n1")
 		for _, meta := range []map[string]string{{"key": "\xff"}, {"\xff": "value"}} {

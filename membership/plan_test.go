@@ -11,8 +11,9 @@ import (
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 )
 
-// What is on its way to the disk has changed the ring for a plan, though nobody sees it.
-func TestOfTwoPlansForOneRingOneIsMade(t *testing.T) {
+// A change that is still being saved is not visible yet, but it already invalidates other
+// plans.
+func TestOnlyOneOfTwoConcurrentPlansCommits(t *testing.T) {
 	ringOnDisk(t, 2, func(w *world) {
 		c := w.Node("n1")
 		plan := func(id string) *membership.Plan {
@@ -29,7 +30,7 @@ func TestOfTwoPlansForOneRingOneIsMade(t *testing.T) {
 	})
 }
 
-func TestPlansThatWereNotMadeTakeNothingBack(t *testing.T) {
+func TestRevertOfUncommittedPlanChangesNothing(t *testing.T) {
 	ring(t, 2, func(w *world) {
 		c := w.Node("n1")
 		p, err := c.Plan(membership.Changes{Insert: []membership.Node{node("x", 1)}})
@@ -44,7 +45,7 @@ func TestPlansThatWereNotMadeTakeNothingBack(t *testing.T) {
 	})
 }
 
-func TestPlansTakeBackWhatWasDoneSince(t *testing.T) {
+func TestRevertRestoresWeightAfterLaterChange(t *testing.T) {
 	ring(t, 2, func(w *world) {
 		c := w.Node("n1")
 		w.ok("insert", c.Insert(w.Context(), node("x", 7)))
@@ -63,10 +64,10 @@ func TestPlansTakeBackWhatWasDoneSince(t *testing.T) {
 	})
 }
 
-// A node that is given no weight gets that of the ring, and a plan must not say otherwise.
-func TestPlansSayWhatWillMove(t *testing.T) {
+// A node without a weight gets the ring's default, and the plan must predict that.
+func TestPlanPredictsMovedKeys(t *testing.T) {
 	layout := clustertest.Config{Node: func(c *membership.Config) { c.Dir, c.Layout.Weight = "", 9 }}
-	for _, n := range []int{1, 2} { // one alone has no settings yet but its own
+	for _, n := range []int{1, 2} { // a standalone node has only its own settings
 		bubble(t, layout, n, func(w *world) {
 			c := w.Node("n1")
 			before := c.Ring()
@@ -82,8 +83,8 @@ func TestPlansSayWhatWillMove(t *testing.T) {
 	}
 }
 
-// What others change while a plan is made is not part of it.
-func TestPlansOfNothingMoveNothing(t *testing.T) {
+// Changes that are made concurrently with Plan must not appear in its delta.
+func TestEmptyPlanMovesNoKeys(t *testing.T) {
 	ring(t, 1, func(w *world) {
 		c := w.Node("n1")
 		together(

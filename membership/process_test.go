@@ -15,9 +15,9 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 )
 
-// Environment of a process that is a node and no test.
+// These environment variables make the test binary run as a node.
 const (
-	nodeEnv   = "CLUSTERLUCK_TEST_NODE" // its id
+	nodeEnv   = "CLUSTERLUCK_TEST_NODE" // the node's ID
 	dirEnv    = "CLUSTERLUCK_TEST_DIR"
 	joinEnv   = "CLUSTERLUCK_TEST_JOIN"
 	cookieEnv = "CLUSTERLUCK_TEST_COOKIE"
@@ -27,7 +27,7 @@ func TestMain(m *testing.M) {
 	if os.Getenv(nodeEnv) == "" {
 		os.Exit(m.Run())
 	}
-	if err := beNode(); err != nil {
+	if err := runNode(); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
@@ -37,9 +37,9 @@ func processConfig(id, cookie string) membership.Config {
 	return membership.Config{ID: id, Addr: "127.0.0.1:0", Cookie: cookie, Profile: membership.Local}
 }
 
-// beNode is a node until the standard input ends, and prints what happens to it. Each
-// line that it reads is a node to insert: its id and its address.
-func beNode() error {
+// runNode runs a node until standard input is closed, and prints its events. Each input
+// line holds the ID and the address of a node to insert.
+func runNode() error {
 	config := processConfig(os.Getenv(nodeEnv), os.Getenv(cookieEnv))
 	config.Dir = os.Getenv(dirEnv)
 	if join := os.Getenv(joinEnv); join != "" {
@@ -67,7 +67,7 @@ func beNode() error {
 	return c.Close()
 }
 
-// A process is a node of its own.
+// A process is a node that runs in a child process.
 type process struct {
 	t     *testing.T
 	id    string
@@ -83,7 +83,7 @@ func startProcess(t *testing.T, id, dir, join string) *process {
 	p.cmd.Env = append(os.Environ(), nodeEnv+"="+id, dirEnv+"="+dir, joinEnv+"="+join, cookieEnv+"="+cookie)
 	p.cmd.Stderr = os.Stderr
 	var err error
-	if p.stdin, err = p.cmd.StdinPipe(); err != nil { // it ends with this process
+	if p.stdin, err = p.cmd.StdinPipe(); err != nil { // the child exits when this pipe closes
 		t.Fatal(err)
 	}
 	stdout, err := p.cmd.StdoutPipe()
@@ -123,13 +123,13 @@ func (p *process) wait(prefix string) string {
 	}
 }
 
-// kill sends SIGKILL and waits for the end.
+// kill sends SIGKILL and waits for the process to exit.
 func (p *process) kill() {
 	_ = p.cmd.Process.Kill()
 	_ = p.cmd.Wait()
 }
 
-// waitForDisk waits until the newest state in a directory knows where a node is.
+// waitForDisk waits until a state file in dir contains addr.
 func waitForDisk(t *testing.T, dir, addr string) {
 	t.Helper()
 	late := time.After(30 * time.Second)
@@ -147,9 +147,9 @@ func waitForDisk(t *testing.T, dir, addr string) {
 	}
 }
 
-// Three processes with sockets, disks and clocks of their own. One is killed and comes
-// back at another port with the weight that it had; it is killed again, and removed while
-// it is away. It hears of that, and nothing that it does then changes the ring.
+// Three processes use real sockets, disks and clocks. One is killed, and restarts on
+// another port with its old weight. It is then killed again, and removed while it is down.
+// After a restart it learns of the removal, and its later changes do not affect the ring.
 func TestProcesses(t *testing.T) {
 	c, err := membership.Start(t.Context(), processConfig("n1", cookie))
 	if err != nil {

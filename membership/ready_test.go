@@ -17,7 +17,7 @@ func callKey(n *membership.Cluster) error {
 	return err
 }
 
-func TestNodeThatIsOutRoutesNoKeys(t *testing.T) {
+func TestFormerMemberRoutesNoKeys(t *testing.T) {
 	ring(t, 3, func(w *world) {
 		w.ok("remove", w.Node("n1").Remove(w.Context(), "n2"))
 		_, err := w.Node("n3").Leave(w.Context())

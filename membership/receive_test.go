@@ -11,8 +11,8 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
 
-// pairOf returns a member that has a link to another, and what that says of itself. Both
-// are the same each time.
+// pairOf returns a member that is linked to another, and the other's Hello. The result is
+// deterministic.
 func pairOf(now time.Time) (*core.Node, *core.Hello) {
 	var out core.Output
 	state := func(id string) core.State { return core.State{Rec: liveness.Rec{Node: id, Addr: id + ":1"}} }
@@ -21,7 +21,7 @@ func pairOf(now time.Time) (*core.Node, *core.Hello) {
 	a.LinkUp(now, "b", &out)
 	b.LinkUp(now, "a", &out)
 	a.Meet(now, "b", &out)
-	for range 10 { // what each says to the other
+	for range 10 { // deliver their messages to each other
 		said := out.Sends
 		out = core.Output{}
 		for _, s := range said {
@@ -37,8 +37,8 @@ func pairOf(now time.Time) (*core.Node, *core.Hello) {
 	return a, out.Sends[0].Msg.(*core.Hello)
 }
 
-// FuzzReceive feeds a member what another that it trusts may say. It may believe what it
-// likes of that, and must go on.
+// FuzzReceive sends a member arbitrary messages from an authenticated peer. The member may
+// accept their contents, but must keep running and send only valid messages.
 func FuzzReceive(f *testing.F) {
 	now := time.UnixMilli(1e12)
 	_, hello := pairOf(now)
@@ -48,7 +48,7 @@ func FuzzReceive(f *testing.F) {
 	for _, m := range examples() {
 		v := reflect.ValueOf(m).Elem()
 		if r := v.FieldByName("Ring"); r.IsValid() && r.Type() == reflect.TypeFor[core.Identity]() {
-			r.Set(reflect.ValueOf(hello.Ring)) // or nothing of it counts
+			r.Set(reflect.ValueOf(hello.Ring)) // otherwise the message is ignored
 		}
 		if s := v.FieldByName("Self"); s.IsValid() {
 			s.Set(reflect.ValueOf(hello.Self))
@@ -59,7 +59,7 @@ func FuzzReceive(f *testing.F) {
 		}
 		f.Add(data)
 	}
-	f.Add([]byte{kindMeet, 0xa2, 6, 0x81, 0xf6, 7, 0xf5}) // marks with null among them
+	f.Add([]byte{kindMeet, 0xa2, 6, 0x81, 0xf6, 7, 0xf5}) // a list with null in it
 	f.Fuzz(func(t *testing.T, data []byte) {
 		m, err := parseMessage(data)
 		if err != nil {
@@ -82,9 +82,9 @@ func FuzzReceive(f *testing.F) {
 	})
 }
 
-// A node whose gossip server crashes must not stay there as one that answers and does
-// nothing.
-func TestNodeEndsWithItsGossip(t *testing.T) {
+// If its gossip server panics, a node must shut down rather than keep accepting
+// connections without gossiping.
+func TestGossipPanicClosesNode(t *testing.T) {
 	c, err := Start(t.Context(), Config{ID: "a", Addr: "127.0.0.1:0", Insecure: true})
 	if err != nil {
 		t.Fatal(err)

@@ -266,7 +266,8 @@ func TestSeedWithoutJoinIsRedialedQuickly(t *testing.T) {
 	})
 }
 
-// The two may meet each other first, and then lose against the record of their own departure.
+// The two may join each other first. Their recorded departures then take precedence over that
+// join.
 func TestNodesThatLeftRejoinTogether(t *testing.T) {
 	for trial := range 20 {
 		onSite(t, func(s *site) {

@@ -7,11 +7,11 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 )
 
-// In the original the next change that a removed node makes brings it back, and
-// throws out whoever came since.
-func TestRemovedNodesChangeNothing(t *testing.T) {
+// In the JavaScript library, the next change by a removed node restores that node, and
+// drops every node that has joined since.
+func TestChangesByRemovedNodeAreIgnored(t *testing.T) {
 	ring(t, 4, func(w *world) {
-		w.Partition("n4") // so that it is not told
+		w.Partition("n4") // so that it does not learn of its removal
 		w.WaitAgree()
 		w.ok("remove", w.Node("n1").Remove(w.Context(), "n4"))
 		w.Add("late")
@@ -31,9 +31,9 @@ func TestRemovedNodesChangeNothing(t *testing.T) {
 	})
 }
 
-// In the original a meeting with a node that was removed while it was dead fails, until
-// the other one restarts.
-func TestRemovedNodesComeBackByMeeting(t *testing.T) {
+// In the JavaScript library, a meet with a node that was removed while it was down fails
+// until the other node restarts.
+func TestRemovedNodeRejoinsByMeet(t *testing.T) {
 	ring(t, 3, func(w *world) {
 		for _, from := range []string{"n3 n1", "n2 n3"} {
 			w.Kill("n3")
@@ -49,7 +49,7 @@ func TestRemovedNodesComeBackByMeeting(t *testing.T) {
 	})
 }
 
-func TestRemovedNodesComeBackByInsertion(t *testing.T) {
+func TestRemovedNodeRejoinsByInsert(t *testing.T) {
 	ring(t, 3, func(w *world) {
 		w.ok("remove", w.Node("n1").Remove(w.Context(), "n3"))
 		w.wantRing("n3", "n3")
@@ -58,9 +58,9 @@ func TestRemovedNodesComeBackByInsertion(t *testing.T) {
 	})
 }
 
-// The original's node comes back from its file as a ghost: it believes that it is a
-// member, and nobody else does.
-func TestNodesRemovedWhileAwayAreToldWhenBack(t *testing.T) {
+// In the JavaScript library, the node restarts from its file and considers itself a
+// member, although no other node does.
+func TestNodeRemovedWhileDownIsNotifiedOnRestart(t *testing.T) {
 	ringOnDisk(t, 3, func(w *world) {
 		w.Kill("n3")
 		w.WaitAgree()
@@ -86,11 +86,11 @@ func TestNodesRemovedWhileAwayAreToldWhenBack(t *testing.T) {
 	})
 }
 
-// Somebody is removed beside a meeting that would bring him back: the original unites
-// the two rings, and so undoes the removal in two of three runs.
-func TestRemovalsHoldBesideMeetings(t *testing.T) {
+// A node is removed concurrently with a meet that could restore it. The JavaScript library
+// takes the union of the two rings, which undoes the removal in two of three runs.
+func TestRemovalSurvivesConcurrentMeet(t *testing.T) {
 	for range 10 {
-		strangers(t, 5, func(w *world) {
+		standalone(t, 5, func(w *world) {
 			for _, id := range []string{"n2", "n3", "n4"} {
 				w.meet("n1", id)
 			}
@@ -105,16 +105,16 @@ func TestRemovalsHoldBesideMeetings(t *testing.T) {
 	}
 }
 
-// A node whose disk was put back from an old copy knows members who were removed since.
-// What it says of them is old news, and stays that.
-func TestOldDisksBringNobodyBack(t *testing.T) {
+// A node that was restored from an old backup lists members that have since been removed.
+// Its entries for them are stale, and must not take effect.
+func TestStaleStateDoesNotRestoreRemovedNodes(t *testing.T) {
 	ringOnDisk(t, 4, func(w *world) {
-		w.Kill("n3") // its disk is the old copy
+		w.Kill("n3") // its state serves as the old backup
 		w.WaitAgree()
 		w.ok("remove", w.Node("n1").Remove(w.Context(), "n4"))
 		w.ok("update", w.Node("n1").Update(w.Context(), membership.Node{ID: "n2", Weight: 9}))
 		w.Kill("n1", "n2", "n4")
-		pass(48 * time.Hour) // the original forgets after a day what it has seen
+		pass(48 * time.Hour) // the JavaScript library forgets its history after a day
 		for _, id := range []string{"n3", "n4", "n2", "n1"} {
 			w.Restart(id)
 		}
@@ -125,7 +125,7 @@ func TestOldDisksBringNobodyBack(t *testing.T) {
 	})
 }
 
-func TestNodesThatWereRemovedMayFoundARing(t *testing.T) {
+func TestRemovedNodesCanFormNewRing(t *testing.T) {
 	ring(t, 4, func(w *world) {
 		w.ok("remove", w.Node("n1").Remove(w.Context(), "n3", "n4"))
 		w.WaitAgree()
@@ -137,7 +137,7 @@ func TestNodesThatWereRemovedMayFoundARing(t *testing.T) {
 	})
 }
 
-// A node that leaves, but was removed before it heard of that, is out as it wished.
+// Leave succeeds on a node that has been removed but has not learned of it yet.
 func TestRemovedNodesCanLeave(t *testing.T) {
 	ring(t, 3, func(w *world) {
 		w.Partition("n3")

@@ -12,7 +12,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 )
 
-func TestTheWholeClusterRestartsFromItsDisks(t *testing.T) {
+func TestWholeClusterRestartsFromDisk(t *testing.T) {
 	ringOnDisk(t, 3, func(w *world) {
 		w.ok("update", w.Node("n1").Update(w.Context(), membership.Node{ID: "n2", Weight: 7}))
 		pass(5 * time.Second)
@@ -29,10 +29,10 @@ func TestTheWholeClusterRestartsFromItsDisks(t *testing.T) {
 	})
 }
 
-// What a command did is on disk when it returns.
-func TestCommandsOutliveTheirNode(t *testing.T) {
+// A change is on disk by the time its call returns.
+func TestLocalChangeSurvivesCrash(t *testing.T) {
 	ringOnDisk(t, 2, func(w *world) {
-		w.Partition("n1") // nobody else knows of it
+		w.Partition("n1") // no other node receives the change
 		w.ok("insert", w.Node("n1").Insert(w.Context(), node("n3", 4)))
 		if got := ids(w.Restart("n1")); got != "n1 n2 n3" {
 			t.Errorf("a node that was killed after an insertion knows %q", got)
@@ -40,8 +40,8 @@ func TestCommandsOutliveTheirNode(t *testing.T) {
 	})
 }
 
-// What others did is written down after a while; a node that ends must not wait for that.
-func TestClosedNodesRememberAllTheyKnew(t *testing.T) {
+// Changes from other members are saved after a delay, so Close must flush them.
+func TestCloseSavesRemoteChanges(t *testing.T) {
 	ringOnDisk(t, 2, func(w *world) {
 		w.ok("insert", w.Node("n2").Insert(w.Context(), node("n3", 4)))
 		pass(100 * time.Millisecond)
@@ -53,7 +53,7 @@ func TestClosedNodesRememberAllTheyKnew(t *testing.T) {
 	})
 }
 
-func TestNodesWithoutTheirDisksAreTakenBack(t *testing.T) {
+func TestDisklessNodeRejoinsAfterRestart(t *testing.T) {
 	ring(t, 3, func(w *world) {
 		w.ok("update", w.Node("n1").Update(w.Context(), membership.Node{ID: "n2", Weight: 7}))
 		w.Kill("n2")
@@ -68,9 +68,9 @@ func TestNodesWithoutTheirDisksAreTakenBack(t *testing.T) {
 	})
 }
 
-// In the original others go on dialing the old address; an operator must remove the
-// node and insert it.
-func TestNodesMayComeBackAtAnotherAddress(t *testing.T) {
+// In the JavaScript library, members keep dialing the old address until an operator
+// removes the node and inserts it again.
+func TestNodeRestartsAtNewAddress(t *testing.T) {
 	for _, disk := range []bool{true, false} {
 		addr := map[string]string{}
 		c := clustertest.Config{Node: func(c *membership.Config) {
@@ -91,7 +91,7 @@ func TestNodesMayComeBackAtAnotherAddress(t *testing.T) {
 					t.Errorf("with its disk %t: %s has n2 at %s, %s", disk, id, m.Addr, m.Status)
 				}
 			}
-			w.Network().Refuse("n3") // so that n3 must find n2 by itself
+			w.Network().Refuse("n3") // so that n3 must dial n2
 			w.Restart("n3")
 			pass(time.Minute)
 			w.wantMesh()
@@ -99,9 +99,10 @@ func TestNodesMayComeBackAtAnotherAddress(t *testing.T) {
 	}
 }
 
-// A node that moved, died and was set up anew where it first was knows nobody, and is looked
-// for where it was last. Update says where it is, though its entry says so already.
-func TestUpdateFindsWhoIsBackWhereItWas(t *testing.T) {
+// A node moves, loses its state, and restarts at its first address. It knows no members, and
+// they dial its last address. Update must redirect them, although the node's entry already
+// holds the first address.
+func TestUpdateRedirectsToOriginalAddress(t *testing.T) {
 	addr := "n3:7022"
 	c := clustertest.Config{Node: func(c *membership.Config) {
 		if c.ID == "n3" {
@@ -125,9 +126,10 @@ func TestUpdateFindsWhoIsBackWhereItWas(t *testing.T) {
 	})
 }
 
-// dirs starts one node, has it write some states, and ends it; then change may do
-// something to its directory before the node is started there again.
-func dirs(t *testing.T, change func(dir string), test func(w *world, dir string, start func() error)) {
+// withClosedNode starts two nodes, makes n2 save its state several times, and closes it.
+// It then calls change with the directory of n2, and runs test, whose start function
+// restarts n2 in that directory.
+func withClosedNode(t *testing.T, change func(dir string), test func(w *world, dir string, start func() error)) {
 	t.Helper()
 	var dir string
 	c := clustertest.Config{Node: func(c *membership.Config) { dir = c.Dir }}
@@ -153,9 +155,9 @@ func states(dir string) []string {
 	return paths
 }
 
-// The original's process dies of some of these, and says of the others that a file is
-// no JSON.
-func TestDamagedStatesAreErrorsThatHelp(t *testing.T) {
+// The JavaScript library crashes on some of these files, and reports the others only as
+// invalid JSON.
+func TestCorruptStateErrorExplainsRecovery(t *testing.T) {
 	damage := map[string]func(string) error{
 		"empty":     func(p string) error { return os.Truncate(p, 0) },
 		"cut short": func(p string) error { return os.Truncate(p, 20) },
@@ -175,7 +177,7 @@ func TestDamagedStatesAreErrorsThatHelp(t *testing.T) {
 					}
 				}
 			}
-			dirs(t, all, func(w *world, dir string, start func() error) {
+			withClosedNode(t, all, func(w *world, dir string, start func() error) {
 				err := start()
 				if err == nil || !strings.Contains(err.Error(), dir) || !strings.Contains(err.Error(), "remove both files to start as a new node") {
 					t.Fatalf("both states are damaged: %v", err)
@@ -189,16 +191,16 @@ func TestDamagedStatesAreErrorsThatHelp(t *testing.T) {
 	}
 }
 
-func TestOneDamagedStateIsNoReasonToStop(t *testing.T) {
+func TestNodeStartsWithOneCorruptStateFile(t *testing.T) {
 	one := func(dir string) {
 		if err := os.Truncate(states(dir)[0], 10); err != nil {
 			t.Fatal(err)
 		}
 	}
-	dirs(t, one, func(w *world, _ string, start func() error) { w.ok("start", start()) })
+	withClosedNode(t, one, func(w *world, _ string, start func() error) { w.ok("start", start()) })
 }
 
-func TestDirectoriesOfOthersAreRefused(t *testing.T) {
+func TestUnusableOrForeignDirIsRejected(t *testing.T) {
 	ringOnDisk(t, 1, func(w *world) {
 		file := filepath.Join(w.TempDir(), "file")
 		w.ok("write", os.WriteFile(file, nil, 0o600))
@@ -236,7 +238,7 @@ func TestDirectoriesOfOthersAreRefused(t *testing.T) {
 func readOnly(t *testing.T) string {
 	t.Helper()
 	if os.Geteuid() == 0 {
-		return "/proc/self" // where not even root can
+		return "/proc/self" // not writable even by root
 	}
 	dir := filepath.Join(t.TempDir(), "dir")
 	if err := os.Mkdir(dir, 0o500); err != nil {
@@ -245,9 +247,9 @@ func readOnly(t *testing.T) string {
 	return dir
 }
 
-// A disk that is full stops no node. Changes that it would have to remember are
-// refused; those of others it learns as before; and it says so once.
-func TestFullDisks(t *testing.T) {
+// A full disk does not stop a node. It rejects local changes, which it could not save,
+// still applies remote ones, and reports each outage once.
+func TestNodeSurvivesFullDisk(t *testing.T) {
 	var dir string
 	c := clustertest.Config{Node: func(c *membership.Config) {
 		if c.ID == "n1" {
@@ -257,14 +259,14 @@ func TestFullDisks(t *testing.T) {
 	bubble(t, c, 2, func(w *world) {
 		n1 := w.Node("n1")
 		block := filepath.Join(dir, "state.new")
-		if _, err := os.Stat("/dev/full"); err == nil { // Linux has a disk that is always full
+		if _, err := os.Stat("/dev/full"); err == nil { // every write to /dev/full fails with ENOSPC
 			w.ok("fill the disk", os.Symlink("/dev/full", block))
 			if err := n1.Insert(w.Context(), node("n3", 0)); err == nil || !strings.Contains(err.Error(), "free some disk space") {
 				t.Errorf("a change when the disk is full: %v", err)
 			}
-			pass(time.Minute) // the link is gone after the first attempt
+			pass(time.Minute) // the first attempt removes the symlink
 		}
-		// A directory of this name keeps the file from being made.
+		// A directory with this name prevents the file from being created.
 		w.ok("block the disk", os.MkdirAll(filepath.Join(block, "x"), 0o700))
 		if err := n1.Insert(w.Context(), node("n3", 0)); err == nil || !strings.Contains(err.Error(), block) {
 			t.Errorf("a change that is not on disk: %v", err)
@@ -281,7 +283,7 @@ func TestFullDisks(t *testing.T) {
 		for _, e := range events(n1, membership.Unsaved, membership.Saved) {
 			told = append(told, e.Kind)
 		}
-		for i, kind := range told { // once for each time, however long it took
+		for i, kind := range told { // one pair of events for each outage, however long
 			if want := [...]membership.EventKind{membership.Unsaved, membership.Saved}[i%2]; kind != want {
 				t.Errorf("of a disk that was full for a while n1 told %v", told)
 			}
@@ -292,9 +294,9 @@ func TestFullDisks(t *testing.T) {
 	})
 }
 
-// Two processes of one id, each on one side of a partition: after it, members have one
-// of them, all the same, and the other is told.
-func TestTwinsFromBehindAPartition(t *testing.T) {
+// Two processes with the same ID run on opposite sides of a partition. After it heals, all
+// members agree on one of them, and the other emits a Clash event.
+func TestDuplicateIDAcrossPartition(t *testing.T) {
 	c := clustertest.Config{Node: func(c *membership.Config) {
 		c.Dir = ""
 		if c.ID == "twin" {

@@ -12,8 +12,8 @@ import (
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 )
 
-// The ring that members show must be the one that a program makes of the same nodes.
-func TestTheRingIsThatOfItsMembers(t *testing.T) {
+// A member's ring must equal the ring that package hashring builds from the same nodes.
+func TestRingMatchesHashringOfMembers(t *testing.T) {
 	layouts := map[string]struct {
 		membership.Layout
 		want hashring.Options
@@ -57,8 +57,9 @@ func TestLookupsAllocateNothing(t *testing.T) {
 	})
 }
 
-// Nobody may have looked at the ring between two that the node was in.
-func TestTheRingForgetsThatOfBefore(t *testing.T) {
+// The cached ring must be replaced even if Ring is not called between leaving one cluster
+// and joining the next.
+func TestRingIsRebuiltAfterSwitchingClusters(t *testing.T) {
 	ring(t, 3, func(w *world) {
 		c := w.Node("n3")
 		c.Ring()
@@ -74,7 +75,7 @@ func TestTheRingForgetsThatOfBefore(t *testing.T) {
 	})
 }
 
-func TestOwnersAreFoundWhereTheyAre(t *testing.T) {
+func TestFindOwnersMatchesOwners(t *testing.T) {
 	ring(t, 4, func(w *world) {
 		c := w.Node("n1")
 		for i := range 50 {
@@ -98,8 +99,9 @@ func TestOwnersAreFoundWhereTheyAre(t *testing.T) {
 	})
 }
 
-// Both sides of a partition may make a change that fits, and the two together may not.
-func TestARingOfTooManyPointsCanBeMended(t *testing.T) {
+// Each side of a partition can make a change that is within the point limit, while the two
+// together exceed it.
+func TestRingBeyondPointLimitCanBeRepaired(t *testing.T) {
 	ring(t, 2, func(w *world) {
 		n1, n2 := w.Node("n1"), w.Node("n2")
 		before, last := n1.Settings(), n1.Ring()

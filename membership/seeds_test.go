@@ -13,10 +13,9 @@ import (
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 )
 
-// Five nodes with disks change the ring while they are killed, cut off from each other
-// and started again, and while the network loses what they say. In the end all agree,
-// and each change that a node confirmed holds. A seed can be run again by its name, but
-// goroutines take turns as they like.
+// Five nodes with disks change the ring under crashes, restarts, partitions and packet
+// loss. In the end all must agree, and every acknowledged change must be in effect. A seed
+// can be rerun by its subtest name, but it does not fix goroutine scheduling.
 func TestSeeds(t *testing.T) {
 	seeds := testenv.Size(2, 10, 500)
 	for seed := uint64(1); seed <= uint64(seeds); seed++ {
@@ -34,11 +33,11 @@ func TestSeeds(t *testing.T) {
 	t.Attr("seeds", strconv.Itoa(seeds))
 }
 
-// A program does what its dice say, and keeps account of it.
+// A program performs random steps, and records them.
 type program struct {
 	*world
 	dice    *rand.Rand
-	weights map[string]int // that the last change of each node gave to its own part of the ring; 0: removed
+	weights map[string]int // the last weight written for each member's placeholder node; 0 means removed
 	dead    []string
 	did     []string
 }
@@ -49,7 +48,7 @@ func (p *program) step() {
 	say := func(format string, args ...any) { p.did = append(p.did, fmt.Sprintf(format, args...)) }
 	switch n := p.dice.IntN(20); {
 	case n < 12 && !dead:
-		part := "of-" + id // that nobody else changes, so that the last change must hold
+		part := "of-" + id // only this node writes it, so its last change must win
 		p.weights[part] = p.dice.IntN(5)
 		say("%s gives %s the weight %d", id, part, p.weights[part])
 		if p.weights[part] == 0 {

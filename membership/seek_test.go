@@ -15,7 +15,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
-func TestNodesThatAreToldOfEachOtherFormARing(t *testing.T) {
+func TestNodesWithSharedSeedsFormRing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transporttest.New(1)
 		defer network.Close()
@@ -41,7 +41,7 @@ func TestNodesThatAreToldOfEachOtherFormARing(t *testing.T) {
 	})
 }
 
-// To remove a node must mean something, also if its start script names a member.
+// A removal must last, even if the removed node's configuration lists a member as a seed.
 func TestRemovedNodeDoesNotRejoinByItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transporttest.New(1)
@@ -62,7 +62,7 @@ func TestRemovedNodeDoesNotRejoinByItself(t *testing.T) {
 			t.Error("b is back without a restart")
 		}
 		b.Close()
-		b = start(t, network, "b", "a:7022") // and it remembers nothing
+		b = start(t, network, "b", "a:7022") // without saved state
 		defer b.Close()
 		time.Sleep(time.Minute)
 		if !b.Alone() || len(a.Members()) != 1 {
@@ -77,9 +77,9 @@ func TestRemovedNodeDoesNotRejoinByItself(t *testing.T) {
 	})
 }
 
-// A member whose configuration names a node that was removed is no less a member: it says
-// nothing else, and goes on looking, such as for one that takes over the address.
-func TestSeedsMayBeRemoved(t *testing.T) {
+// A member whose seed is removed stays a member. It keeps dialing the seed's address, and
+// meets a node that takes the address over.
+func TestRemovingSeedKeepsOtherMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transporttest.New(1)
 		defer network.Close()
@@ -96,7 +96,7 @@ func TestSeedsMayBeRemoved(t *testing.T) {
 		if err := c.Remove(ctx, "a"); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(5 * time.Minute) // in which both look for a
+		time.Sleep(5 * time.Minute) // b and c keep dialing a
 		if !a.Alone() || len(b.Members()) != 2 || len(c.Members()) != 2 {
 			t.Errorf("a has members %v, b %v, c %v", a.Members(), b.Members(), c.Members())
 		}
@@ -113,16 +113,16 @@ func TestSeedsMayBeRemoved(t *testing.T) {
 	})
 }
 
-func TestSeedsAreChecked(t *testing.T) {
+func TestSeedWithoutPortIsRejected(t *testing.T) {
 	_, err := membership.Start(t.Context(), membership.Config{ID: "a", Addr: "127.0.0.1:0", Cookie: cookie, Join: []string{"nowhere"}})
 	if !errors.Is(err, membership.ErrConfig) {
 		t.Errorf("a seed without a port is taken: %v", err)
 	}
 }
 
-// Whoever left and met others again looks for members as before: clusters that began apart
-// find each other by that.
-func TestSearchGoesOnAfterLeaveAndMeet(t *testing.T) {
+// A node that leaves and then meets another resumes dialing its seeds. That is how
+// clusters that started separately merge.
+func TestSeedDialingResumesAfterLeaveAndMeet(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transporttest.New(1)
 		defer network.Close()
@@ -152,7 +152,7 @@ func TestSearchGoesOnAfterLeaveAndMeet(t *testing.T) {
 	})
 }
 
-// A routed network has a further name for a host.
+// A routed is a host that can also reach a:7022 as outside:7022.
 type routed struct{ *transporttest.Host }
 
 func (r routed) Dial(ctx context.Context, addr string) (net.Conn, error) {
@@ -162,9 +162,9 @@ func (r routed) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return r.Host.Dial(ctx, addr)
 }
 
-// The first node of a cluster may be told to join itself by an address that it does not
-// know as its own. Nobody else will come there.
-func TestFirstNodeKnowsItselfByAnyAddress(t *testing.T) {
+// The first node of a cluster may have a seed address that it does not know to be its own.
+// It must not wait for another node there.
+func TestFirstNodeRecognizesItselfAsSeed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transporttest.New(1)
 		defer network.Close()
@@ -183,13 +183,13 @@ func TestFirstNodeKnowsItselfByAnyAddress(t *testing.T) {
 	})
 }
 
-// Members that are looked for by IP address may say that they are at a host name. To meet
-// them again and again would cost a handshake and a write each time.
-func TestMembersAreMetOnceByWhateverAddress(t *testing.T) {
+// A seed that is listed by IP address may advertise a host name. It must still be
+// recognized as a member, since each repeated Meet costs a handshake and a disk write.
+func TestSeedWithOtherAdvertisedAddressIsNotMetRepeatedly(t *testing.T) {
 	noDNS(t)
 	for _, join := range [][]string{
 		{"a:7022", "b:7022"},
-		{"a:7022", "b:7022", "srv:nowhere.example"}, // is looked up by itself, and leads to nobody
+		{"a:7022", "b:7022", "srv:nowhere.example"}, // resolved separately, and never found
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			network := transporttest.New(1)
@@ -213,7 +213,7 @@ func TestMembersAreMetOnceByWhateverAddress(t *testing.T) {
 	}
 }
 
-// named starts a node on a host that says that it is at a name of its own.
+// named starts a node on host that advertises the address <id>.example:7022.
 func named(t *testing.T, network *transporttest.Network, id, host string, log io.Writer, join ...string) *membership.Cluster {
 	t.Helper()
 	c, err := membership.Start(t.Context(), membership.Config{
@@ -226,8 +226,9 @@ func named(t *testing.T, network *transporttest.Network, id, host string, log io
 	return c
 }
 
-// noDNS has all lookups fail at once until the test ends. The first is made here: package
-// net keeps a channel from it, which only the bubble that made it could use.
+// noDNS makes all DNS lookups fail immediately until the test ends. It performs the first
+// lookup itself, outside any synctest bubble: package net creates a channel then, which
+// would be usable only in the bubble that created it.
 func noDNS(t *testing.T) {
 	was := net.DefaultResolver
 	t.Cleanup(func() { net.DefaultResolver = was })
@@ -239,9 +240,9 @@ func noDNS(t *testing.T) {
 	}
 }
 
-// A member may move and keep its name. Who is at its old address now is another, and to be
-// met: nobody else may know of it.
-func TestWhoeverTakesOverAnAddressIsMet(t *testing.T) {
+// A member may move to another host and keep its advertised name. A new node at its old
+// seed address must be met, since no other member may know of it.
+func TestNewNodeAtOldSeedAddressIsMet(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transporttest.New(1)
 		defer network.Close()

@@ -8,7 +8,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 )
 
-func TestAllMembersFollowNewSettings(t *testing.T) {
+func TestSettingsReachAllMembers(t *testing.T) {
 	ring(t, 3, func(w *world) {
 		want := membership.Settings{
 			Layout:    membership.Layout{Rule: hashring.Clusterluck, Points: 2, Copies: 3},
@@ -39,9 +39,9 @@ func TestAllMembersFollowNewSettings(t *testing.T) {
 	})
 }
 
-// The policy is there for those to whom a lost key is worse than a dead member, or the
-// other way round: the later change must not matter.
-func TestThePolicyDecidesConflicts(t *testing.T) {
+// Under AddWins and RemoveWins the order of the two changes must not matter. Users choose
+// by whether a wrongly removed member or a dead one is worse for them.
+func TestPolicyResolvesConflicts(t *testing.T) {
 	for policy, want := range map[membership.Policy]string{
 		membership.LatestWins: "n1 n2 n3 x",
 		membership.AddWins:    "n1 n2 n3 x y",

@@ -14,9 +14,9 @@ import (
 
 var update = flag.Bool("update", false, "write testdata/messages.txt anew")
 
-// Members of different versions must understand each other, and so must those that
-// somebody else writes by docs/internals/protocol.md: what is on the wire does not change.
-func TestMessagesAreWhatTheyWere(t *testing.T) {
+// The wire format must not change. Nodes of different releases depend on it, as do
+// independent implementations of docs/internals/protocol.md.
+func TestWireFormatMatchesGoldenFile(t *testing.T) {
 	var text strings.Builder
 	text.WriteString("# One message of each kind, in the order of docs/internals/protocol.md, as it is sent. Those after READY also show later fields.\n")
 	for _, m := range examples() {

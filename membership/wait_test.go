@@ -14,7 +14,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
-func TestWaitConvergedSaysWhoIsMissing(t *testing.T) {
+func TestWaitConvergedNamesLaggingMembers(t *testing.T) {
 	ring(t, 3, func(w *world) {
 		n1 := w.Node("n1")
 		w.ok("wait", n1.WaitConverged(w.Context()))
@@ -31,8 +31,8 @@ func TestWaitConvergedSaysWhoIsMissing(t *testing.T) {
 	})
 }
 
-// In a large ring a node has links to eight members, and must hear of the others through
-// them.
+// In a large ring a node has links to only eight members, and must learn the state of the
+// others through them.
 func TestWaitConvergedWaitsForAllAndOpensNoLinks(t *testing.T) {
 	ring(t, 24, func(w *world) {
 		links := func() (n int) {
@@ -55,7 +55,7 @@ func TestWaitConvergedWaitsForAllAndOpensNoLinks(t *testing.T) {
 		var waits []func()
 		for _, c := range w.Nodes() {
 			waits = append(waits, func() {
-				for { // until it has heard of the change itself
+				for { // until this node has received the change
 					if _, in := c.Member("x"); in {
 						break
 					}
@@ -78,9 +78,9 @@ func TestWaitConvergedWaitsForAllAndOpensNoLinks(t *testing.T) {
 	})
 }
 
-// A program waits before it serves. It must come to that also on the first node, and on
-// one that somebody took out of the ring.
-func TestWaitConvergedEndsForNodesThatStayAlone(t *testing.T) {
+// Programs call WaitConverged before they serve. It must also return on the first node of
+// a cluster, and on a node that has left or was removed.
+func TestWaitConvergedReturnsOnStandaloneNodes(t *testing.T) {
 	joining := clustertest.Config{Node: func(c *membership.Config) { c.Dir, c.Join = "", []string{"n1:7022"} }}
 	wait := func(w *world, what, id string) {
 		w.Helper()
@@ -101,7 +101,7 @@ func TestWaitConvergedEndsForNodesThatStayAlone(t *testing.T) {
 	})
 }
 
-func TestWaitConvergedWaitsForNobodyUnheardOf(t *testing.T) {
+func TestWaitConvergedIgnoresNeverSeenMembers(t *testing.T) {
 	ring(t, 2, func(w *world) {
 		w.ok("insert", w.Node("n1").Insert(w.Context(), node("x", 0)))
 		ctx, cancel := context.WithTimeout(w.Context(), time.Minute)

@@ -13,20 +13,20 @@ import (
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 )
 
-// A world is a test and the nodes that it is about.
+// A world combines a test with its cluster.
 type world struct {
 	*testing.T
 	*clustertest.Cluster
 }
 
-// ring runs a test of n nodes, "n1" and so on, that are in one ring and have no disks.
+// ring runs a test on n diskless nodes, "n1" and so on, that form one ring.
 func ring(t *testing.T, n int, test func(*world)) {
 	t.Helper()
 	bubble(t, clustertest.Config{Node: noDisk}, n, test)
 }
 
-// strangers is ring of nodes that have met nobody.
-func strangers(t *testing.T, n int, test func(*world)) {
+// standalone is like ring, but the nodes have not met each other.
+func standalone(t *testing.T, n int, test func(*world)) {
 	t.Helper()
 	bubble(t, clustertest.Config{Node: noDisk}, 0, func(w *world) {
 		for i := range n {
@@ -36,13 +36,14 @@ func strangers(t *testing.T, n int, test func(*world)) {
 	})
 }
 
-// ringOnDisk is ring of nodes that have disks.
+// ringOnDisk is like ring, but the nodes save their state.
 func ringOnDisk(t *testing.T, n int, test func(*world)) {
 	t.Helper()
 	bubble(t, clustertest.Config{}, n, test)
 }
 
-// bubble is ring of nodes that are configured by c, and have servers.
+// bubble runs a test in a synctest bubble, on a ring of n nodes that are configured by c
+// and run the given servers.
 func bubble(t *testing.T, c clustertest.Config, n int, test func(*world), servers ...clustertest.StartFunc) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) { test(&world{t, c.New(t, n, servers...)}) })
@@ -52,7 +53,7 @@ func noDisk(c *membership.Config) { c.Dir = "" }
 
 func name(i int) string { return "n" + string(rune('1'+i)) }
 
-// ok fails the test if what it says could not be done.
+// ok fails the test if err is not nil. The message starts with what.
 func (w *world) ok(what string, err error) {
 	w.Helper()
 	if err != nil {
@@ -60,13 +61,13 @@ func (w *world) ok(what string, err error) {
 	}
 }
 
-// meet has one node meet another.
+// meet calls Meet on node from with the address of node to.
 func (w *world) meet(from, to string) {
 	w.Helper()
 	w.ok(from+" meets "+to, w.Node(from).Meet(w.Context(), to+":7022"))
 }
 
-// together runs functions that begin at the same moment, and returns when all have.
+// together runs the functions concurrently, and waits for all of them.
 func together(fs ...func()) {
 	var wait sync.WaitGroup
 	for _, f := range fs {
@@ -75,7 +76,7 @@ func together(fs ...func()) {
 	wait.Wait()
 }
 
-// ids returns the members that a node knows, such as "n1 n2".
+// ids returns the IDs of a node's members, such as "n1 n2".
 func ids(c *membership.Cluster) string {
 	var ids []string
 	for _, m := range c.Members() {
@@ -84,7 +85,8 @@ func ids(c *membership.Cluster) string {
 	return strings.Join(ids, " ")
 }
 
-// wantRing waits until the nodes agree, and checks who is in the ring of some of them.
+// wantRing waits until all nodes agree, and checks that the given nodes list exactly the
+// members in want.
 func (w *world) wantRing(want string, nodes ...string) {
 	w.Helper()
 	w.WaitAgree()
@@ -95,7 +97,7 @@ func (w *world) wantRing(want string, nodes ...string) {
 	}
 }
 
-// events returns what a node was told so far, of some kinds.
+// events returns the events of the given kinds that a node has emitted so far.
 func events(c *membership.Cluster, kinds ...membership.EventKind) []membership.Event {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Millisecond)
 	defer cancel()
@@ -108,7 +110,7 @@ func events(c *membership.Cluster, kinds ...membership.EventKind) []membership.E
 	return events
 }
 
-// pass lets time pass.
+// pass sleeps for d.
 func pass(d time.Duration) { <-time.After(d) }
 
 func weight(c *membership.Cluster, id string) int {

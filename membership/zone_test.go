@@ -11,14 +11,14 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// zoneOf is where the nodes of these tests are: three in each of two racks.
+// zoneOf assigns the six nodes of these tests to two racks, three to each.
 func zoneOf(id string) string { return "rack " + string('1'+(id[1]-'1')%2) }
 
 func withZones(c *membership.Config) {
 	c.Dir, c.Zone = "", zoneOf(c.ID)
 }
 
-// A rack that fails must leave a copy of each key.
+// Every key must keep a replica when one rack fails.
 func TestCopiesAreSpreadOverZones(t *testing.T) {
 	bubble(t, clustertest.Config{Node: withZones}, 6, func(w *world) {
 		w.WaitAgree()
@@ -80,8 +80,8 @@ func TestBalancedCallsFailOverAlongBalancedOwners(t *testing.T) {
 	})
 }
 
-// People know where a node is that they insert, and a node may be moved.
-func TestOperatorsSayWhereNodesAre(t *testing.T) {
+// An operator can set a node's zone on insertion, and change it later.
+func TestInsertAndUpdateSetZone(t *testing.T) {
 	bubble(t, clustertest.Config{Node: withZones}, 2, func(w *world) {
 		n1, n2 := w.Node("n1"), w.Node("n2")
 		want := func(id, zone string) {
