@@ -35,7 +35,7 @@ func TestCallToADormantKeyTakesOneRoundTrip(t *testing.T) {
 	withVariants(t, methodVariants, 2, entity.Kind[tally]{MaxActive: limit, Idle: time.Minute}, func(t *testing.T, f *fixture) {
 		keys := f.keysOf("n2", limit+1)
 		for i := 0; len(keys) < limit+2; i++ {
-			if key := "50%40@é/" + strconv.Itoa(i); f.Node("n2").Owner(key) == "n2" {
+			if key := "50%40@\u00e9/" + strconv.Itoa(i); f.Node("n2").Owner(key) == "n2" {
 				keys = append(keys, key)
 			}
 		}
