@@ -11,7 +11,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// A counter counts casts and says when there were enough.
+// A counter counts casts down, and signals done when left reaches zero.
 type counter struct {
 	deaf
 	left atomic.Int64
@@ -46,7 +46,7 @@ func BenchmarkCast(b *testing.B) {
 	}
 }
 
-// A clerk answers calls one by one on its own goroutine, as a server does.
+// A clerk queues calls for a single goroutine to answer, as a server does.
 type clerk struct {
 	deaf
 	calls chan transport.Delivery
@@ -54,7 +54,7 @@ type clerk struct {
 
 func (c *clerk) Deliver(d *transport.Delivery) bool { c.calls <- *d; return true }
 
-// Each call is answered by a goroutine of its own, or all by one.
+// BenchmarkCall compares a service that replies from one goroutine per call with one that replies from a single goroutine.
 func BenchmarkCall(b *testing.B) {
 	x, y := node(b, "a", nil), node(b, "b", nil)
 	c := &clerk{calls: make(chan transport.Delivery, 4096)}
@@ -73,7 +73,7 @@ func BenchmarkCall(b *testing.B) {
 	}
 }
 
-// benchmarkCalls makes calls, n at once.
+// benchmarkCalls makes calls from n concurrent callers.
 func benchmarkCalls(b *testing.B, x *transport.Kernel, server string, n int) {
 	b.ReportAllocs()
 	m := transport.Message{Body: make([]byte, 64)}

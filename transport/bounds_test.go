@@ -10,10 +10,9 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// A member that reports drops without end, of two servers in turn, or under ever
-// new names and codes, does not fill the memory of a node whose OnEvent is slow.
-// None of the drops is lost on the way.
-func TestEventsThatWaitAreBounded(t *testing.T) {
+// A peer that floods a node with drop reports must not exhaust its memory while OnEvent is slow. The reports alternate between
+// two servers, or each has a new server name or code. Coalescing the events must preserve the total count.
+func TestPendingEventsAreBounded(t *testing.T) {
 	const n = 20_000
 	tests := []struct {
 		name string
@@ -25,10 +24,10 @@ func TestEventsThatWaitAreBounded(t *testing.T) {
 		}, 10},
 		{"of ever new servers", func(i int) wire.Msg {
 			return named(wire.KindDropped, fmt.Sprint("box", i), wire.Msg{Count: 3, Code: []byte("overload")})
-		}, 2100}, // what is being told, and as much that waits
+		}, 2100}, // one batch being delivered, and one pending
 		{"for ever new reasons", func(i int) wire.Msg {
 			return named(wire.KindDropped, "box", wire.Msg{Count: 3, Code: fmt.Append(nil, "code", i)})
-		}, 2100}, // what is being told, and as much that waits
+		}, 2100}, // one batch being delivered, and one pending
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -73,9 +72,8 @@ func TestEventsThatWaitAreBounded(t *testing.T) {
 	}
 }
 
-// Nodes that came by themselves and are gone are remembered for a while, but not
-// without end; those that the program named are not forgotten for them.
-func TestStrangersAreForgotten(t *testing.T) {
+// A node remembers only a limited number of peers that dialed it and then disconnected. Peers added with Know are never evicted.
+func TestDisconnectedInboundPeersAreEvicted(t *testing.T) {
 	bubble(t, func(w *world) {
 		const most = 5
 		a := w.start("a", nil)
@@ -85,7 +83,7 @@ func TestStrangersAreForgotten(t *testing.T) {
 			id := fmt.Sprint("n", i)
 			b := w.start(id, nil)
 			w.connect(b, "a")
-			if i != 3 { // this one stays
+			if i != 3 { // n3 stays connected
 				b.Abort()
 			}
 			settle()

@@ -14,7 +14,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
-// A world is some nodes on a network in memory, inside a bubble.
+// A world is a set of nodes on an in-memory network, inside a synctest bubble.
 type world struct {
 	t      *testing.T
 	net    *transporttest.Network
@@ -23,8 +23,7 @@ type world struct {
 	events map[string][]transport.Event
 }
 
-// bubble runs a test in a bubble. The nodes that it started are closed in the
-// end; goroutines that are left make the bubble panic.
+// bubble runs test in a synctest bubble, and then closes the nodes that it started. A leaked goroutine makes the bubble panic.
 func bubble(t *testing.T, test func(*world)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -39,7 +38,7 @@ func bubble(t *testing.T, test func(*world)) {
 	})
 }
 
-// start starts a node that listens at its name, port 1.
+// start starts a node that listens on id:1. If change is not nil, it edits the configuration first.
 func (w *world) start(id string, change func(*transport.Config)) *transport.Kernel {
 	w.t.Helper()
 	c := transport.Config{ID: id, Addr: id + ":1", Cookie: cookie, Network: w.net.Host(id)}
@@ -59,7 +58,7 @@ func (w *world) start(id string, change func(*transport.Config)) *transport.Kern
 	return k
 }
 
-// seen returns the events of a kind that a node was told.
+// seen returns the events of the given kind that node id has received.
 func (w *world) seen(id string, kind transport.EventKind) []transport.Event {
 	settle()
 	w.mu.Lock()
@@ -67,8 +66,8 @@ func (w *world) seen(id string, kind transport.EventKind) []transport.Event {
 	return slices.DeleteFunc(slices.Clone(w.events[id]), func(e transport.Event) bool { return e.Kind != kind })
 }
 
-// drops returns how many casts were reported to a node as dropped, by server and
-// reason. Reports of one kind may come in one event or in several.
+// drops returns the number of casts reported to node id as dropped, keyed by "server reason". It sums the events, because reports
+// may or may not be coalesced.
 func (w *world) drops(id string) map[string]uint64 {
 	sums := make(map[string]uint64)
 	for _, e := range w.seen(id, transport.Dropped) {
@@ -85,11 +84,11 @@ func (w *world) connect(from *transport.Kernel, to string) {
 	}
 }
 
-// A recorder keeps what it is given, and refuses it while it is full.
+// A recorder is a service that stores its deliveries, and rejects them while it is full.
 type recorder struct {
 	name string
 	mu   sync.Mutex
-	room int // messages that it still takes; less than 0: any number
+	room int // remaining capacity in messages; negative means unlimited
 	got  []transport.Delivery
 	full []transport.LinkID
 	downs,
@@ -120,7 +119,7 @@ func (r *recorder) Cancel(transport.CallRef) { r.mu.Lock(); r.cancels++; r.mu.Un
 
 func (r *recorder) LinkDown(transport.LinkID) { r.mu.Lock(); r.downs++; r.mu.Unlock() }
 
-// take gives r room for n messages more.
+// take sets r's remaining capacity to n messages, and resumes the links that it rejected.
 func (r *recorder) take(n int) {
 	r.mu.Lock()
 	r.room = n
@@ -132,16 +131,16 @@ func (r *recorder) take(n int) {
 	}
 }
 
-// pass lets time pass in the bubble.
+// pass sleeps for d of the bubble's fake time.
 func pass(d time.Duration) { <-time.After(d) }
 
-// settle lets everything happen that is under way.
+// settle waits until in-flight messages have been delivered and all goroutines are blocked.
 func settle() {
 	pass(100 * time.Millisecond)
 	synctest.Wait()
 }
 
-// bodies returns what arrived so far.
+// bodies returns the bodies received so far.
 func (r *recorder) bodies() []string {
 	settle()
 	r.mu.Lock()
@@ -167,8 +166,7 @@ func (r *recorder) calls() []transport.CallRef {
 	return out
 }
 
-// Two nodes that dial each other in the same instant must end up with one
-// connection, and not with none, two, or one that changes.
+// Two nodes that dial each other simultaneously must end up with exactly one connection, which is never replaced.
 func TestNodesThatDialEachOtherShareOneConnection(t *testing.T) {
 	for i := range 50 {
 		bubble(t, func(w *world) {
@@ -206,9 +204,8 @@ func TestNodesThatDialEachOtherShareOneConnection(t *testing.T) {
 	}
 }
 
-// A service that is full must not keep other services of the node from their
-// messages, nor calls from their answers, and gets its own in order later.
-func TestFullServiceHoldsUpNobodyElse(t *testing.T) {
+// A full service must not block messages to the node's other services, or replies. It later receives its own messages in order.
+func TestFullServiceDoesNotBlockOtherServices(t *testing.T) {
 	bubble(t, func(w *world) {
 		a, b := w.start("a", nil), w.start("b", nil)
 		w.connect(a, "b")
@@ -238,8 +235,8 @@ func TestFullServiceHoldsUpNobodyElse(t *testing.T) {
 	})
 }
 
-// What a busy service may hold on a connection is bounded: then senders wait,
-// nothing is lost, and calls to others still have their answers.
+// The window bounds a busy service's backlog on a connection. When it is used up, senders block and nothing is lost. The opposite
+// direction keeps working.
 func TestSendersWaitForBusyService(t *testing.T) {
 	bubble(t, func(w *world) {
 		const window, size, n = 1 << 20, 10_000, 1000
@@ -280,7 +277,7 @@ func TestSendersWaitForBusyService(t *testing.T) {
 		slow.take(0)
 		for i := 0; ; i++ {
 			if err := a.Cast(ctx, "b", "slow", transport.Message{Body: make([]byte, size)}); err != nil {
-				break // the sender's own deadline
+				break // the sender's deadline expired
 			}
 			if i > window {
 				w.t.Fatal("senders never wait")
@@ -289,7 +286,7 @@ func TestSendersWaitForBusyService(t *testing.T) {
 	})
 }
 
-// contextFor returns a context of the test that ends after d.
+// contextFor returns the test's context with a timeout of d.
 func contextFor(w *world, d time.Duration) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(w.t.Context(), d)
 }

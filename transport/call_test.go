@@ -17,9 +17,8 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// A long cast goes in chunks behind everything else; what is sent after it to
-// the same server must not overtake it.
-func TestLongRequestsKeepTheirPlace(t *testing.T) {
+// A large cast is sent in low-priority chunks. Later messages to the same server must still not overtake it.
+func TestLargeRequestsKeepTheirOrder(t *testing.T) {
 	pair(t, func(w *world, a, b *transport.Kernel) {
 		box := record(w, b, "box", -1)
 		other := record(w, b, "other", -1)
@@ -51,7 +50,7 @@ func TestCastToSeveralServers(t *testing.T) {
 	pair(t, func(w *world, a, b *transport.Kernel) {
 		var boxes []*recorder
 		var names []string
-		for i := range 1500 { // more than one frame takes
+		for i := range 1500 { // more names than fit in one frame
 			names = append(names, fmt.Sprintf("box%04d%s", i, strings.Repeat("x", 200)))
 			boxes = append(boxes, record(w, b, names[i], -1))
 		}
@@ -64,7 +63,7 @@ func TestCastToSeveralServers(t *testing.T) {
 				w.t.Fatalf("server %d got %d messages", i, len(box.got))
 			}
 		}
-		for range 40 { // enough for the window to be granted anew
+		for range 40 { // enough to need new window credit
 			if err := a.CastMulti(w.t.Context(), "b", names[:10], transport.Message{Body: make([]byte, 60_000)}); err != nil {
 				w.t.Fatal(err)
 			}
@@ -78,7 +77,7 @@ func TestCastToSeveralServers(t *testing.T) {
 	})
 }
 
-// What cannot be sent is refused before anything is.
+// An invalid request is rejected before any of it is sent.
 func TestUnsendableRequests(t *testing.T) {
 	pair(t, func(w *world, a, b *transport.Kernel) {
 		record(w, b, "box", -1)
@@ -119,7 +118,7 @@ func TestUnsendableRequests(t *testing.T) {
 	})
 }
 
-// An error of a server keeps its identity, its text and its data.
+// A server's error reaches the caller with its code, text and data.
 func TestErrorsCrossTheWire(t *testing.T) {
 	pair(t, func(w *world, a, b *transport.Kernel) {
 		box := record(w, b, "box", -1)
@@ -140,7 +139,7 @@ func TestErrorsCrossTheWire(t *testing.T) {
 	})
 }
 
-// Codes of this package are told from those that servers make up.
+// KnownCode distinguishes this package's error codes from those that servers define.
 func TestKnownCode(t *testing.T) {
 	for code, known := range map[string]bool{"no-server": true, "closed": true, "empty": false, "handler:closed": false, "": false} {
 		if transport.KnownCode(code) != known {
@@ -149,9 +148,9 @@ func TestKnownCode(t *testing.T) {
 	}
 }
 
-// A call ends at its deadline, its server learns that, and a late answer
-// reaches nobody, above all no later call in the same slot.
-func TestLateAnswersReachNobody(t *testing.T) {
+// A call ends at its deadline, and the server is notified. A late reply is discarded: it must not reach a later call that reuses
+// the slot.
+func TestLateRepliesAreDiscarded(t *testing.T) {
 	pair(t, func(w *world, a, b *transport.Kernel) {
 		box := record(w, b, "box", -1)
 		start := time.Now()
@@ -194,8 +193,7 @@ func TestLateAnswersReachNobody(t *testing.T) {
 	})
 }
 
-// Streams go both ways beside a call, at the reader's pace, and their ends and
-// failures arrive.
+// A call can carry a stream in each direction. The reader sets the pace, and sees the source's EOF or error.
 func TestStreams(t *testing.T) {
 	pair(t, func(w *world, a, b *transport.Kernel) {
 		box := record(w, b, "box", -1)
@@ -250,7 +248,7 @@ func TestClosedStreamStopsItsWriter(t *testing.T) {
 	})
 }
 
-// A shortReader returns little at a time.
+// A shortReader returns at most 1,000 bytes per read.
 type shortReader struct{ r io.Reader }
 
 func (r *shortReader) Read(p []byte) (int, error) { return r.r.Read(p[:min(len(p), 1000)]) }
@@ -284,7 +282,7 @@ func iotestErr(err error) io.Reader { return errReader{err} }
 
 func (r errReader) Read([]byte) (int, error) { return 0, r.err }
 
-// An answer over the limit is an error for both sides.
+// A reply over the size limit fails both Reply and Call.
 func TestAnswerOverTheLimit(t *testing.T) {
 	pair(t, func(w *world, a, b *transport.Kernel) {
 		box := record(w, b, "box", -1)
@@ -302,8 +300,7 @@ func TestAnswerOverTheLimit(t *testing.T) {
 	})
 }
 
-// A deadline that has passed ends a call before it is sent, also if its context has
-// not noticed.
+// A call whose deadline has passed is not sent, even if its context is not done yet.
 func TestCallsAfterTheirDeadlineAreNotSent(t *testing.T) {
 	bubble(t, func(w *world) {
 		a, b := w.start("a", nil), w.start("b", nil)
@@ -319,14 +316,14 @@ func TestCallsAfterTheirDeadlineAreNotSent(t *testing.T) {
 	})
 }
 
-// A lateContext has a deadline that is now, and has not ended.
+// A lateContext reports the current time as its deadline, but is not done.
 type lateContext struct{ context.Context }
 
 func (lateContext) Deadline() (time.Time, bool) { return time.Now(), true }
 
-// A call that waited for room when its connection broke was not sent. It may wait for
-// the next one, if it was told to.
-func TestCallsThatWaitForRoomGoOnWithTheNextConnection(t *testing.T) {
+// A call that was blocked on flow control when its connection broke has not been sent. With Message.Wait, it goes out on the next
+// connection.
+func TestBlockedCallsMoveToTheNextConnection(t *testing.T) {
 	bubble(t, func(w *world) {
 		a := w.start("a", nil)
 		b := w.start("b", func(c *transport.Config) { c.Window = 256 << 10 })
@@ -335,7 +332,7 @@ func TestCallsThatWaitForRoomGoOnWithTheNextConnection(t *testing.T) {
 		w.connect(a, "b")
 		ctx, cancel := contextFor(w, time.Second)
 		defer cancel()
-		for range 20 { // more than there is room for
+		for range 20 { // more than the window holds
 			go a.Cast(ctx, "b", "box", transport.Message{Body: make([]byte, 50_000)})
 		}
 		settle()
@@ -359,16 +356,16 @@ func TestCallsThatWaitForRoomGoOnWithTheNextConnection(t *testing.T) {
 	})
 }
 
-// Calls whose deadlines are close together end nearly in time, and many at once: to look
-// through all of them for each that is late would take a core, and make all of them late.
-func TestManyCallsEndTogether(t *testing.T) {
+// Calls with nearly equal deadlines time out in batches, slightly late. One scan of the call table per expired call would occupy
+// a core and delay them all.
+func TestCallTimeoutsAreBatched(t *testing.T) {
 	testenv.SkipUnderRace(t, "needs 20,000 goroutines; smaller tests cover call deadlines")
 	const n, most = 20_000, 3 * time.Millisecond
 	pair(t, func(w *world, a, b *transport.Kernel) {
 		b.Register("hole", &hole{})
 		start := time.Now().Add(time.Second)
 		var wait sync.WaitGroup
-		var looks sync.Map // by the time in the bubble, which stands still while all that is late ends
+		var looks sync.Map // one key per scan, since fake time does not advance during a scan
 		for i := range n {
 			wait.Go(func() {
 				at := start.Add(time.Duration(i) * time.Microsecond)
@@ -386,7 +383,7 @@ func TestManyCallsEndTogether(t *testing.T) {
 	})
 }
 
-// due is a context that has a deadline and leaves it to others to keep it.
+// due is a context that reports a deadline but does not enforce it.
 type due struct {
 	context.Context
 	at time.Time

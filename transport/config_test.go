@@ -13,8 +13,8 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// What is wrong with a cookie is said in one way, and by the package that was called.
-func TestErrorsOfCookies(t *testing.T) {
+// Every function that takes a cookie reports an invalid one as this package's ErrConfig.
+func TestInvalidCookieErrors(t *testing.T) {
 	_, start := transport.Start(t.Context(), transport.Config{ID: "a", Cookie: "short"})
 	_, derive := transport.DeriveCookie("short", transport.RoleObserver)
 	_, id := transport.CookieID("")
@@ -25,10 +25,10 @@ func TestErrorsOfCookies(t *testing.T) {
 	}
 }
 
-// A configuration or a node that is printed by mistake tells no cookie.
+// Printing a Config or a Kernel must not reveal a cookie.
 func TestCookiesAreNotPrinted(t *testing.T) {
 	k := node(t, "ada", func(c *transport.Config) { c.AcceptCookies = []string{transport.NewCookie()} })
-	k.Close() // nothing of it changes any more
+	k.Close() // so that printing does not race with the node
 	c := transport.Config{ID: "ada", Cookie: cookie, AcceptCookies: []string{cookie}}
 	for _, value := range []any{k, c, &c, struct{ C transport.Config }{c}} {
 		for _, format := range []string{"%v", "%+v", "%#v", "%s", "%q"} {
@@ -39,7 +39,7 @@ func TestCookiesAreNotPrinted(t *testing.T) {
 	}
 }
 
-// Who wants to wait for ever gives the longest duration there is.
+// The maximum Duration works as an unlimited timeout, without overflow.
 func TestLongestDurations(t *testing.T) {
 	bubble(t, func(w *world) {
 		a := w.start("a", func(c *transport.Config) { c.CallTimeout, c.DrainTimeout = math.MaxInt64, math.MaxInt64 })

@@ -25,7 +25,7 @@ func TestConformanceInMemory(t *testing.T) {
 	transporttest.Conformance(t, transporttest.Harness{Fabric: memory, Bubble: true})
 }
 
-// Nodes may be as far apart as two cities.
+// The suite must also pass with the latency between two cities.
 func TestConformanceOverADistance(t *testing.T) {
 	if !testenv.Long() {
 		t.Skip("repeats TestConformanceInMemory, whose size is fixed; run with -long")
@@ -64,8 +64,7 @@ func TestConformanceThroughARelay(t *testing.T) {
 	})
 }
 
-// A certificate names the host by which others dial the node, which need not be an
-// address.
+// The certificate must name the host that peers dial, which may be a DNS name instead of an IP address.
 func TestCertificateNamesTheDialedHost(t *testing.T) {
 	certificates := mutualTLS(t, "localhost")
 	secure := func(c *transport.Config) { c.TLS, c.Advertise = certificates, "localhost:0" }
@@ -79,8 +78,7 @@ func TestCertificateNamesTheDialedHost(t *testing.T) {
 	}
 }
 
-// mutualTLS returns a configuration with one certificate, for a host, that all nodes
-// show and trust.
+// mutualTLS returns a configuration with one self-signed certificate for host, which all nodes present and trust.
 func mutualTLS(t *testing.T, host string) *tls.Config {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -115,8 +113,7 @@ func mutualTLS(t *testing.T, host string) *tls.Config {
 	}
 }
 
-// Under random faults nothing is done twice, nothing hangs, and nothing is lost
-// without a word.
+// Under random faults, no request is delivered twice, nothing hangs, and every loss is reported.
 func TestSeeds(t *testing.T) {
 	n := testenv.Size(5, 100, 3000)
 	transporttest.Seeds(t, 1, n)

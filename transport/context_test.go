@@ -11,10 +11,9 @@ import (
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
-// Whoever waits when a context ends is told so in the words of this package,
-// whatever it waits for.
-func TestContextsEndWithErrorsOfThePackage(t *testing.T) {
-	long := transport.Message{Body: make([]byte, 1<<20)} // more than may be sent ahead
+// Every blocking operation returns ErrTimeout or ErrCanceled when its context ends.
+func TestContextErrorsMapToPackageErrors(t *testing.T) {
+	long := transport.Message{Body: make([]byte, 1<<20)} // more than may be sent without credit
 	waits := map[string]func(context.Context, *transport.Kernel) error{
 		"ping": func(ctx context.Context, k *transport.Kernel) error {
 			_, err := k.Ping(ctx, "b")
@@ -36,7 +35,7 @@ func TestContextsEndWithErrorsOfThePackage(t *testing.T) {
 			record(w, w.start("b", nil), "box", -1)
 			w.connect(a, "b")
 			w.net.Set("a", "b", transporttest.Faults{Buffer: 4 << 20})
-			w.net.Set("b", "a", transporttest.Faults{Hold: true}) // b takes all, and is not heard
+			w.net.Set("b", "a", transporttest.Faults{Hold: true}) // b receives everything, but its replies are held
 			defer w.net.Heal("a", "b")
 
 			late, cancel := context.WithTimeout(context.Background(), time.Second)
@@ -53,8 +52,8 @@ func TestContextsEndWithErrorsOfThePackage(t *testing.T) {
 	}
 }
 
-// Connect waits for a connection that is there and still busy with what was queued.
-func TestConnectSaysWhereItConnectedTo(t *testing.T) {
+// Connect times out while an existing connection is still flushing queued casts. The error must name the address.
+func TestConnectTimeoutNamesTheAddress(t *testing.T) {
 	bubble(t, func(w *world) {
 		a := w.start("a", nil)
 		w.net.Host("b")
@@ -65,7 +64,7 @@ func TestConnectSaysWhereItConnectedTo(t *testing.T) {
 			}
 		}
 		record(w, w.start("b", func(c *transport.Config) { c.Window = 256 << 10 }), "box", 0)
-		<-time.After(10 * time.Second) // a connects, and b takes no more than its window
+		<-time.After(10 * time.Second) // a connects, and fills b's window
 
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
@@ -76,8 +75,8 @@ func TestConnectSaysWhereItConnectedTo(t *testing.T) {
 	})
 }
 
-// A call that was given up before it began must not do anything.
-func TestCallWithAContextThatHasEndedIsNotSent(t *testing.T) {
+// A call whose context is already canceled must not be sent.
+func TestCallWithCanceledContextIsNotSent(t *testing.T) {
 	bubble(t, func(w *world) {
 		a := w.start("a", nil)
 		box := record(w, w.start("b", nil), "box", -1)

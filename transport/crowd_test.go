@@ -12,7 +12,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// A tally counts the casts that arrive whole.
+// A tally counts the casts whose body has the expected size.
 type tally struct {
 	deaf
 	size int
@@ -26,10 +26,9 @@ func (c *tally) Deliver(d *transport.Delivery) bool {
 	return true
 }
 
-// A stranger who trickles bytes and two nodes that send long messages at once do
-// not disturb each other: in the original they shared a buffer, and of what the
-// nodes sent a third was lost.
-func TestCrowdIsServed(t *testing.T) {
+// An unauthenticated client that trickles bytes and two nodes that send large messages concurrently must not interfere. In the
+// JavaScript library they shared a buffer, and a third of the nodes' messages were lost.
+func TestConcurrentSendersDoNotInterfere(t *testing.T) {
 	const n, size = 30, 1 << 20
 	box := &tally{size: size}
 	a := node(t, "a", nil)
@@ -73,8 +72,7 @@ func TestCrowdIsServed(t *testing.T) {
 	await(t, "all long casts arrived", func() bool { return box.got.Load() == 2*n })
 }
 
-// A node that hangs costs what its window and its queue may hold, and no more:
-// the rest waits at its senders, or is dropped and reported.
+// A hung peer costs no more memory than its window and its queue. Further casts block their senders, or are dropped and reported.
 func TestHungNodeIsBounded(t *testing.T) {
 	bubble(t, func(w *world) {
 		const n, size, most = 2000, 10_000, 100
@@ -98,24 +96,23 @@ func TestHungNodeIsBounded(t *testing.T) {
 		if s := sent.Load(); s*size > 1<<20 || s == 0 {
 			w.t.Errorf("%d casts were taken for a node that hangs", s)
 		}
-		<-done // the connection was given up, and the queue takes the rest
+		<-done // the connection has timed out, and the remaining casts go to the queue
 		pass(time.Second)
 		s := a.Stats()
 		if s.QueuedCasts != most || s.Dropped["queue"]+s.Unconfirmed != n-most {
-			w.t.Errorf("%d casts are queued, %d were dropped and %d are doubtful, of %d", s.QueuedCasts, s.Dropped["queue"], s.Unconfirmed, n)
+			w.t.Errorf("%d casts are queued, %d were dropped and %d are unconfirmed, of %d", s.QueuedCasts, s.Dropped["queue"], s.Unconfirmed, n)
 		}
 		w.net.Thaw("b")
 		pass(20 * time.Second)
 		if got := len(box.bodies()); got < most || uint64(got) > most+s.Unconfirmed {
-			w.t.Errorf("%d casts arrived after the thaw, want %d and what was doubtful, %d", got, most, s.Unconfirmed)
+			w.t.Errorf("%d casts arrived after the thaw, want %d plus at most %d unconfirmed", got, most, s.Unconfirmed)
 		}
 	})
 }
 
-// A node that died and was removed is nobody's concern until it comes back, and is
-// a node like any other then.
+// A dead node that was dropped is neither remembered nor dialed. If it returns, it is treated like any other node.
 func TestRemovedNodeComesBack(t *testing.T) {
-	for _, returns := range []string{"a", "b"} { // who dials
+	for _, returns := range []string{"a", "b"} { // the node that dials
 		pair(t, func(w *world, a, b *transport.Kernel) {
 			a.Keep("b", "")
 			w.net.Kill("b")

@@ -13,8 +13,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/internal/testenv"
 )
 
-// told returns the events of connections to a node, in order: + for one that is
-// there, - for one that is gone.
+// told returns the link events for node that id has received, in order: + for LinkUp and - for LinkDown.
 func (w *world) told(id, node string) (signs string) {
 	settle()
 	w.mu.Lock()
@@ -31,15 +30,15 @@ func (w *world) told(id, node string) (signs string) {
 	return signs
 }
 
-// A connection may end while the next is there already. Whoever is told must not
-// take the end of the old one for that of the new.
-func TestConnectionsAreToldOneAfterTheOther(t *testing.T) {
+// A new connection may open while the old one is still draining. The old one's LinkDown must come before the new one's LinkUp, or
+// it would appear to refer to the new one.
+func TestLinkEventsAlternate(t *testing.T) {
 	pair(t, func(w *world, a, b *transport.Kernel) {
 		box := record(w, a, "box", -1)
 		end := make(chan error, 1)
 		go func() { _, err := b.Call(w.t.Context(), "a", "box", body("slow")); end <- err }()
 		call := box.calls()[0]
-		a.Drop("b", false) // the connection stays until b has its answer
+		a.Drop("b", false) // the connection stays open until b has its reply
 		settle()
 		w.connect(a, "b")
 		for _, at := range [][2]string{{"a", "b"}, {"b", "a"}} {
@@ -60,9 +59,8 @@ func TestConnectionsAreToldOneAfterTheOther(t *testing.T) {
 	})
 }
 
-// An OnEvent that takes long, and a node that comes and goes, must not fill the
-// memory. In the end it knows of each connection that is there, and how many were not
-// told apart.
+// A flapping peer must not exhaust memory while OnEvent is slow. OnEvent still learns the final link state, and the number of
+// connections that were coalesced.
 func TestLinksThatFlapDoNotFillTheMemory(t *testing.T) {
 	testenv.SkipUnderRace(t, "needs 1,200 connections to reach the limit; smaller tests cover reconnection")
 	bubble(t, func(w *world) {
@@ -111,8 +109,8 @@ func TestLinksThatFlapDoNotFillTheMemory(t *testing.T) {
 	})
 }
 
-// An OnEvent or a log that never returns must not keep the program from ending.
-func TestCloseDoesNotWaitForEverToTell(t *testing.T) {
+// An OnEvent or a logger that never returns must not block Close or Abort indefinitely.
+func TestCloseDoesNotHangOnBlockedOnEvent(t *testing.T) {
 	for name, end := range map[string]func(*transport.Kernel){"Close": func(k *transport.Kernel) { k.Close() }, "Abort": (*transport.Kernel).Abort} {
 		bubble(t, func(w *world) {
 			read := make(chan struct{})
@@ -127,7 +125,7 @@ func TestCloseDoesNotWaitForEverToTell(t *testing.T) {
 			go func() { end(a); close(ended) }()
 			select {
 			case <-ended:
-			case <-time.After(16 * time.Second): // thrice the drain timeout, and a little
+			case <-time.After(16 * time.Second): // just over three drain timeouts
 				w.t.Errorf("%s waits for OnEvent and the log", name)
 			}
 			close(read)
@@ -139,15 +137,15 @@ func TestCloseDoesNotWaitForEverToTell(t *testing.T) {
 	}
 }
 
-// A reluctant log takes nothing until it is closed.
+// A reluctant is a log writer that blocks until the channel is closed.
 type reluctant chan struct{}
 
 func (r reluctant) Write(p []byte) (int, error) { <-r; return len(p), nil }
 
-// Members can make up the ids of nodes, too.
-func TestLossesOfEverNewNodesAreBounded(t *testing.T) {
+// Peers can also invent node IDs, so pending loss events must stay bounded when each names a new node.
+func TestLossEventsForManyNodesAreBounded(t *testing.T) {
 	bubble(t, func(w *world) {
-		const n, most = 10_000, 4200 // what is being told, and as much that waits
+		const n, most = 10_000, 4200 // one batch being delivered, and one pending
 		open := make(chan struct{})
 		events, sum := 0, uint64(0)
 		a := w.start("a", func(c *transport.Config) {
@@ -164,7 +162,7 @@ func TestLossesOfEverNewNodesAreBounded(t *testing.T) {
 	})
 }
 
-// A courier is a log that sends what it is told to another node.
+// A courier is a log writer that casts each line to node b.
 type courier struct {
 	k atomic.Pointer[transport.Kernel]
 }
@@ -176,8 +174,8 @@ func (c *courier) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// A log may use the node that it belongs to.
-func TestLogsMaySendWhatTheyAreTold(t *testing.T) {
+// A node's logger may send through that node without deadlock.
+func TestLoggerMayUseItsOwnNode(t *testing.T) {
 	var log courier
 	a := node(t, "a", func(c *transport.Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
 	b := node(t, "b", nil)

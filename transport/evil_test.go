@@ -20,14 +20,14 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// An evil peer has the cookie and says what it likes.
+// An evil is a fake peer that has the cookie and sends arbitrary frames.
 type evil struct {
 	t    *testing.T
 	conn net.Conn
 	s    *session.Session
 }
 
-// newEvil connects to a node as a member.
+// newEvil connects a fake peer to k in the node role, with a random instance ID.
 func newEvil(t *testing.T, k *transport.Kernel) *evil {
 	t.Helper()
 	var instance [16]byte
@@ -37,7 +37,7 @@ func newEvil(t *testing.T, k *transport.Kernel) *evil {
 	return newEvilAs(t, k, instance)
 }
 
-// newEvilAs is newEvil for one start of a node, which may connect again.
+// newEvilAs is like newEvil with a given instance ID, so that the same process can appear to reconnect.
 func newEvilAs(t *testing.T, k *transport.Kernel, instance [16]byte) *evil {
 	t.Helper()
 	c, err := net.Dial("tcp", k.Addr())
@@ -57,8 +57,8 @@ func newEvilAs(t *testing.T, k *transport.Kernel, instance [16]byte) *evil {
 	return &evil{t, c, s}
 }
 
-// say seals bytes of the stream of frames and sends them. What the node says in
-// between is not read, and an error is what the node thinks of it.
+// say encrypts and sends raw frame bytes. It reads nothing, and ignores write errors, because the node may have closed the
+// connection in response.
 func (e *evil) say(stream []byte) {
 	sealed, err := e.s.Seal(nil, stream)
 	if err != nil {
@@ -68,8 +68,8 @@ func (e *evil) say(stream []byte) {
 	_, _ = e.conn.Write(sealed)
 }
 
-// isCutOff reports whether the node closes the connection, or has. The end of
-// what it says is not that.
+// isCutOff reports whether the node closes the connection within the given time. The end of the encrypted stream alone does not
+// count.
 func (e *evil) isCutOff(within time.Duration) bool {
 	e.conn.SetReadDeadline(time.Now().Add(within))
 	_, err := e.s.Read(nil)
@@ -98,7 +98,7 @@ func named(kind wire.Kind, name string, m wire.Msg) wire.Msg {
 
 func frame(body ...byte) []byte { return wire.AppendFrame(nil, body) }
 
-// flood returns n messages.
+// flood returns the encoding of the n messages that m generates.
 func flood(n int, m func(i int) wire.Msg) []byte {
 	var b []byte
 	for i := range n {
@@ -108,8 +108,8 @@ func flood(n int, m func(i int) wire.Msg) []byte {
 	return b
 }
 
-// A member that breaks the protocol is cut off, and one that is only odd is put
-// up with; neither harms the node, nor what others do with it.
+// A peer that violates the protocol is disconnected, while unusual but legal input is tolerated. Neither harms the node or its
+// other peers.
 func TestEvilMembers(t *testing.T) {
 	stream := wire.Msg{Kind: wire.KindOpen, Mode: wire.ModeCallStream, Sid: 1, TTL: 1000, Dst: wire.Name{Text: []byte("hole")}, Body: []byte{}}
 	halfSent := func(i int) wire.Msg {
@@ -215,8 +215,7 @@ func heap() int64 {
 	return int64(m.HeapAlloc)
 }
 
-// Streams of frames that are nearly right: a node neither panics nor stops
-// serving others, whatever a member sends.
+// A node must neither panic nor stop serving other peers when it receives randomly mutated frames.
 func TestMutatedFrames(t *testing.T) {
 	good, victim := node(t, "good", nil), node(t, "victim", nil)
 	victim.Register("echo", &echo{casts: make(chan string, 1<<20)})
@@ -268,8 +267,8 @@ func TestMutatedFrames(t *testing.T) {
 	}
 }
 
-// Without the cookie nothing is learnt: no byte, no difference between causes.
-func TestStrangersLearnNothing(t *testing.T) {
+// A client without the cookie receives no bytes, so it cannot tell why it was rejected.
+func TestUnauthenticatedClientsGetNoResponse(t *testing.T) {
 	victim := node(t, "victim", nil)
 	other, err := transport.Start(t.Context(), transport.Config{ID: "stranger", Addr: "127.0.0.1:0", Cookie: transport.NewCookie()})
 	if err != nil {

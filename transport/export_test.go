@@ -5,24 +5,24 @@ import (
 	"time"
 )
 
-// Unacked is the list of requests that may be lost, for a test against a model.
+// Unacked exposes the list of unacknowledged requests, for a test against a model.
 type Unacked struct{ u unacked }
 
-// Push notes n requests that were sent.
+// Push records n sent requests.
 func (u *Unacked) Push(server string, cast bool, n int) {
 	u.u.push(requestRun{server, cast, uint32(n)})
 }
 
-// Ack notes how many arrived.
+// Ack records an acknowledgment of n requests.
 func (u *Unacked) Ack(n uint64) bool { return u.u.ack(n) }
 
-// Casts returns what may be lost.
+// Casts returns the number of unacknowledged casts per server.
 func (u *Unacked) Casts() map[string]int { return u.u.casts() }
 
-// RememberAtMost bounds the nodes that came by themselves and are gone.
+// RememberAtMost limits the number of disconnected inbound peers that k remembers.
 func (k *Kernel) RememberAtMost(n int) { k.unnamedMax = n }
 
-// Watchers returns how many monitors of other nodes k has.
+// Watchers returns the number of monitors that other nodes have on k's servers.
 func Watchers(k *Kernel) (n int) {
 	k.registry.mu.Lock()
 	defer k.registry.mu.Unlock()
@@ -35,8 +35,8 @@ func Watchers(k *Kernel) (n int) {
 // Report hands an event to OnEvent as the kernel does.
 func (k *Kernel) Report(e Event) { k.report(e) }
 
-// EndLongCast ends a long cast whose last chunk was taken, and breaks its connection just
-// before or after that. It returns what the cast returns.
+// EndLongCast finishes a large cast whose last chunk has been sent, and breaks the connection just before or just after that. It
+// returns the cast's result.
 func (k *Kernel) EndLongCast(node, server string, breakFirst bool) error {
 	l := k.peer(node).current()
 	o, _, err := l.outs.open(streamNormal, server, 0)
@@ -51,15 +51,14 @@ func (k *Kernel) EndLongCast(node, server string, breakFirst bool) error {
 	return err
 }
 
-// CastAtLinkUp casts to a node in the moment in which the link to it comes up: others may
-// have been told of that, and it takes no casts yet.
+// CastAtLinkUp casts to node while its link is coming up: LinkUp may have been reported, but the link does not accept casts yet.
 func (k *Kernel) CastAtLinkUp(ctx context.Context, node, server string, m Message) error {
 	p := k.peer(node)
 	p.mu.Lock()
 	l := p.direct.Swap(nil)
 	cast := make(chan error, 1)
 	go func() { cast <- p.cast(ctx, []string{server}, &m) }()
-	<-time.After(time.Millisecond) // by then it waits for p
+	<-time.After(time.Millisecond) // until the cast blocks on p.mu
 	p.direct.Store(l)
 	p.mu.Unlock()
 	return <-cast

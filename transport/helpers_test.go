@@ -9,26 +9,25 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// await waits until cond holds, and ends the test if it does not in time. It is for
-// tests on the real clock.
+// await polls until cond is true, and fails the test after 20 seconds. It is for tests on the real clock.
 func await(t *testing.T, what string, cond func() bool) {
 	t.Helper()
 	const patience = 20 * time.Second
 	for deadline := time.Now().Add(patience); !cond(); {
 		if time.Now().After(deadline) {
-			t.Fatalf("waited %v in vain until %s", patience, what)
+			t.Fatalf("timed out after %v waiting until %s", patience, what)
 		}
 		<-time.After(time.Millisecond)
 	}
 }
 
-// awaitLinks waits until the node has so many links.
+// awaitLinks waits until k has the given number of links.
 func awaitLinks(t *testing.T, k *transport.Kernel, links int) {
 	t.Helper()
 	await(t, "the number of links is right", func() bool { return k.Stats().Links == links })
 }
 
-// awaitBytes waits until the node has read so much of what an evil peer said.
+// awaitBytes waits until k has read at least n bytes from the fake peer "evil".
 func awaitBytes(t *testing.T, k *transport.Kernel, n uint64) {
 	t.Helper()
 	await(t, "all that was sent is read", func() bool {
@@ -66,7 +65,7 @@ func pair(t *testing.T, test func(w *world, a, b *transport.Kernel)) {
 
 func body(s string) transport.Message { return transport.Message{Body: []byte(s)} }
 
-// reported returns how many casts to a server a node was told were dropped, or may be lost.
+// reported returns the number of casts to server that were reported to node id as dropped or unconfirmed.
 func reported(w *world, id, server string) (n uint64) {
 	for _, kind := range []transport.EventKind{transport.Unconfirmed, transport.Dropped} {
 		for _, e := range w.seen(id, kind) {
@@ -93,7 +92,7 @@ func within(t *testing.T, d time.Duration, what string, f func()) {
 	}
 }
 
-// A deaf service does not hear that callers gave up, nor that links are gone.
+// deaf provides no-op Cancel and LinkDown methods for test services to embed.
 type deaf struct{}
 
 func (deaf) Cancel(transport.CallRef)  {}
@@ -115,7 +114,7 @@ func (e *echo) Deliver(d *transport.Delivery) bool {
 	return true
 }
 
-// A hole takes everything and answers nothing.
+// A hole is a service that accepts every message and never replies.
 type hole struct {
 	deaf
 	taken atomic.Int64
@@ -126,7 +125,7 @@ func (h *hole) Deliver(*transport.Delivery) bool {
 	return true
 }
 
-// A wall is always full.
+// A wall is a service that is always full.
 type wall struct {
 	deaf
 	asked chan struct{}
@@ -142,7 +141,7 @@ func (w *wall) Deliver(*transport.Delivery) bool {
 	return false
 }
 
-// A gate keeps the reader of a connection until it is opened.
+// A gate is a service that blocks the connection's reader until open is closed.
 type gate struct {
 	deaf
 	reached, open chan struct{}

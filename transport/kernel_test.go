@@ -51,7 +51,7 @@ func TestCallReachesAnotherNode(t *testing.T) {
 	}
 }
 
-// More than the socket takes at once is written in order, by whoever may wait.
+// Concurrent calls that exceed the socket buffer must arrive intact.
 func TestManyLongCallsOverTCP(t *testing.T) {
 	a, b := node(t, "a", func(c *transport.Config) { c.CallTimeout = time.Minute }), node(t, "b", nil)
 	b.Register("echo", &echo{})
@@ -73,8 +73,8 @@ func TestManyLongCallsOverTCP(t *testing.T) {
 	wait.Wait()
 }
 
-// A node that listens at any port can say at which host others find it.
-func TestAdvertisedHostHasThePortThatWasTaken(t *testing.T) {
+// If Advertise has port 0, the node advertises that host with the port that it listens on.
+func TestAdvertiseUsesTheBoundPort(t *testing.T) {
 	a, b := node(t, "a", nil), node(t, "b", func(c *transport.Config) { c.Advertise = "localhost:0" })
 	if !strings.HasPrefix(b.Addr(), "localhost:") {
 		t.Errorf("others are to dial %s, want localhost", b.Addr())

@@ -13,7 +13,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// A start is a call of a StartFunc that the test has yet to end.
+// A start is a call of a StartFunc that the test has yet to complete by calling done.
 type start struct {
 	name string
 	done func()

@@ -11,9 +11,9 @@ import (
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
-// A node that says farewell and is then gone without a word must not keep its
-// next start from talking, nor the other side from closing.
-func TestSilenceAfterAFarewell(t *testing.T) {
+// A node that sends GOAWAY and then goes silent must neither block its restarted process from connecting nor delay the peer's
+// Close.
+func TestSilenceAfterGoAway(t *testing.T) {
 	pair(t, func(w *world, a, b *transport.Kernel) {
 		a.Register("echo", &echo{})
 		for _, way := range [][2]string{{"a", "b"}, {"b", "a"}} {
@@ -21,11 +21,11 @@ func TestSilenceAfterAFarewell(t *testing.T) {
 		}
 		go b.Close()
 		pass(15 * time.Millisecond)
-		w.net.Cut("a", "b") // its GOAWAY is here, and our answer is lost
+		w.net.Cut("a", "b") // b's GOAWAY has arrived, and a's answer is lost
 		w.net.Kill("b")
 		settle()
 		if p, _ := a.Peer("b"); p.Connected {
-			w.t.Fatal("the farewell did not arrive")
+			w.t.Fatal("the GOAWAY did not arrive")
 		}
 		w.net.Heal("a", "b")
 		b = w.start("b", nil)
@@ -40,20 +40,19 @@ func TestSilenceAfterAFarewell(t *testing.T) {
 	})
 }
 
-// What a hung node can cost a close is the drain timeout twice, and an abort
-// nothing, whatever ends already.
-func TestClosingBesideAHungNode(t *testing.T) {
+// A hung peer delays Close by at most twice the drain timeout, and Abort not at all, even if a shutdown is already in progress.
+func TestCloseWithAHungPeer(t *testing.T) {
 	const drain = 5 * time.Second
 	tests := []struct {
 		name  string
-		begin func(w *world, a, b *transport.Kernel) // before the end
+		begin func(w *world, a, b *transport.Kernel) // runs before end
 		end   func(a *transport.Kernel)
 		want  time.Duration
 	}{
 		{"close", nil, func(a *transport.Kernel) { a.Close() }, 2 * drain},
 		{"abort", nil, (*transport.Kernel).Abort, 0},
 		{"close with a full socket", func(w *world, a, _ *transport.Kernel) {
-			for range 5 { // as much as may wait to be written
+			for range 5 { // fills the write queue
 				a.Cast(w.t.Context(), "b", "box", transport.Message{Body: make([]byte, 60_000)})
 			}
 		}, func(a *transport.Kernel) { a.Close() }, 2 * drain},
@@ -89,7 +88,7 @@ func TestClosingBesideAHungNode(t *testing.T) {
 	}
 }
 
-// A prompt answers each call before Deliver returns.
+// A prompt is a service that replies to each call before Deliver returns.
 type prompt struct{ deaf }
 
 func (prompt) Deliver(d *transport.Delivery) bool {
@@ -99,17 +98,16 @@ func (prompt) Deliver(d *transport.Delivery) bool {
 	return true
 }
 
-// An answer that the reader keeps back for a moment belongs to what is written before
-// a connection ends. Who ends it must not ask for it over and over: in a bubble no time
-// passes then.
-func TestLeavingWaitsForAnswersThatAreKeptBack(t *testing.T) {
+// Replies that the reader is still buffering must be written before a graceful close. The closing goroutine must block for them,
+// not poll: in a bubble, a busy loop would stop the clock.
+func TestDropWaitsForBufferedReplies(t *testing.T) {
 	pair(t, func(w *world, a, b *transport.Kernel) {
 		g := newGate()
 		b.Register("prompt", prompt{})
 		b.Register("gate", g)
 		b.Register("hole", &hole{})
 		w.net.Set("a", "b", transporttest.Faults{Rate: 1 << 20, MSS: 1400})
-		for range 2 { // the second write waits for room in the socket
+		for range 2 { // the second write blocks on the full socket
 			a.Cast(w.t.Context(), "b", "hole", transport.Message{Body: make([]byte, 60_000)})
 			pass(time.Millisecond)
 		}
@@ -117,10 +115,10 @@ func TestLeavingWaitsForAnswersThatAreKeptBack(t *testing.T) {
 		defer cancel()
 		end := make(chan error, 1)
 		go func() { _, err := a.Call(ctx, "b", "prompt", body("x")); end <- err }()
-		synctest.Wait() // and then in one batch with it the cast that keeps the reader
+		synctest.Wait() // so that the call is batched with the next cast, which blocks b's reader
 		a.Cast(ctx, "b", "gate", body("x"))
 		pass(10 * time.Millisecond)
-		go b.Drop("a", false) // its farewell is said before the reader comes to the two
+		go b.Drop("a", false) // b sends GOAWAY before it reads the call and the cast
 		<-g.reached
 		pass(7 * time.Second)
 		close(g.open)
@@ -130,8 +128,7 @@ func TestLeavingWaitsForAnswersThatAreKeptBack(t *testing.T) {
 	})
 }
 
-// A node that is aborted knows that it is closed, and not what became of the calls that
-// it had sent.
+// After Abort, a call that was in flight may have been handled, so it is not NotDelivered. A call made afterward is.
 func TestCallsOfAnAbortedNodeMayHaveBeenHandled(t *testing.T) {
 	pair(t, func(w *world, a, b *transport.Kernel) {
 		box := record(w, b, "box", -1)

@@ -12,7 +12,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// A slowReader yields a byte a second.
+// A slowReader returns one byte per second.
 type slowReader struct{ left int }
 
 func (r *slowReader) Read(p []byte) (int, error) {
@@ -25,9 +25,8 @@ func (r *slowReader) Read(p []byte) (int, error) {
 	return 1, nil
 }
 
-// A link is idle when nothing at all is under way on it, not when no request was
-// sent for a while.
-func TestIdleMeansThatNothingIsUnderWay(t *testing.T) {
+// A link is idle only when it has no open call, stream or monitor, however long ago the last request was sent.
+func TestLinkWithOpenWorkIsNotIdle(t *testing.T) {
 	tests := []struct {
 		name  string
 		begin func(w *world, a, b *transport.Kernel) (end func())
@@ -82,14 +81,14 @@ func TestIdleMeansThatNothingIsUnderWay(t *testing.T) {
 				end := tt.begin(w, a, b)
 				pass(19 * time.Second)
 				if len(w.seen("a", transport.LinkDown)) > 0 {
-					w.t.Error("closed in the midst of it")
+					w.t.Error("closed while in use")
 				}
 				if end != nil {
 					end()
 				}
 				pass(10 * time.Second)
 				if len(w.seen("a", transport.LinkDown)) == 0 {
-					w.t.Error("open though nothing is under way any more")
+					w.t.Error("still open although it is idle")
 				}
 			})
 		})
@@ -104,13 +103,12 @@ func TestIdleMeansThatNothingIsUnderWay(t *testing.T) {
 	})
 }
 
-// Whoever drops a node in order has the streams that are open to their ends, in
-// both directions and on whichever side the drop began.
+// A graceful Drop lets open streams finish, in both directions, whichever side calls it.
 func TestDropWaitsForStreams(t *testing.T) {
 	for _, dropper := range []string{"a", "b"} {
 		pair(t, func(w *world, a, b *transport.Kernel) {
 			box := record(w, b, "box", -1)
-			const size = 2 << 20 // more than may be under way
+			const size = 2 << 20 // more than a stream's window
 			data := make([]byte, size)
 			var answer []byte
 			go func() {
@@ -138,14 +136,14 @@ func TestDropWaitsForStreams(t *testing.T) {
 	}
 }
 
-// Calls that are given up, answered just then or not, must neither keep a link
-// open for ever nor let one close under a call that is under way.
-func TestGivenUpCallsDoNotMiscountThoseUnderWay(t *testing.T) {
+// A cancellation that races with its reply must not corrupt the count of open calls. The link would otherwise never become idle,
+// or close during a call.
+func TestCanceledCallsKeepTheOpenCallCount(t *testing.T) {
 	bubble(t, func(w *world) {
 		a, b := w.start("a", func(c *transport.Config) { c.IdleTimeout = 3 * time.Second }), w.start("b", nil)
 		w.connect(a, "b")
 		box := record(w, a, "box", -1)
-		for range 5 { // the caller gives up while the answer is on its way
+		for range 5 { // the caller cancels while the reply is in flight
 			ctx, cancel := contextFor(w, time.Minute)
 			done := make(chan struct{})
 			go func() { defer close(done); b.Call(ctx, "a", "box", body("x")) }()
@@ -166,18 +164,17 @@ func TestGivenUpCallsDoNotMiscountThoseUnderWay(t *testing.T) {
 		}
 		pass(10 * time.Second)
 		if len(w.seen("a", transport.LinkDown)) == 0 {
-			w.t.Error("the link is open though nothing is under way any more")
+			w.t.Error("the link is still open although it is idle")
 		}
 	})
 }
 
-// With QuietIdle a program that watches over nodes itself pays nothing for connections
-// that carry nothing. While it waits for a node, that is watched all the same.
-func TestQuietLinksAreWatchedWhileTheyAreUsed(t *testing.T) {
+// With QuietIdle, an idle connection carries no pings. It is still pinged while a request or a monitor depends on the peer.
+func TestQuietLinksArePingedWhileInUse(t *testing.T) {
 	tests := []struct {
 		name string
 		use  func(w *world, a *transport.Kernel)
-		down bool // the connection is given up when the node is silent
+		down bool // whether the connection times out once the peer is silent
 	}{
 		{"a call", func(w *world, a *transport.Kernel) {
 			ctx, cancel := contextFor(w, time.Hour)
@@ -205,7 +202,7 @@ func TestQuietLinksAreWatchedWhileTheyAreUsed(t *testing.T) {
 				before, _ := a.Peer("b")
 				pass(time.Hour)
 				if after, _ := a.Peer("b"); after.BytesIn != before.BytesIn || after.BytesOut != before.BytesOut {
-					w.t.Errorf("%d bytes were said in an idle hour", after.BytesIn+after.BytesOut-before.BytesIn-before.BytesOut)
+					w.t.Errorf("%d bytes were exchanged in an idle hour", after.BytesIn+after.BytesOut-before.BytesIn-before.BytesOut)
 				}
 				w.net.Cut("a", "b")
 				tt.use(w, a)
@@ -218,8 +215,8 @@ func TestQuietLinksAreWatchedWhileTheyAreUsed(t *testing.T) {
 	}
 }
 
-// An idle link forgets its calls, but not which answers are too late.
-func TestLateAnswersFindNoLaterCall(t *testing.T) {
+// An idle link frees its call table, but must still discard late replies to earlier calls.
+func TestLateReplyAfterIdleIsDiscarded(t *testing.T) {
 	pair(t, func(w *world, a, b *transport.Kernel) {
 		box := record(w, b, "box", -1)
 		if _, err := a.Call(w.t.Context(), "b", "box", body("first")); !errors.Is(err, transport.ErrTimeout) {
@@ -241,8 +238,8 @@ func TestLateAnswersFindNoLaterCall(t *testing.T) {
 	})
 }
 
-// Links share what they read into: those that are idle keep nothing of it.
-func TestIdleLinksKeepNoInput(t *testing.T) {
+// Read buffers are pooled, and an idle link must not hold one.
+func TestIdleLinksHoldNoReadBuffer(t *testing.T) {
 	const n, most = 20, 400 << 10
 	victim := node(t, "victim", nil)
 	victim.Register("prompt", prompt{})
@@ -255,7 +252,7 @@ func TestIdleLinksKeepNoInput(t *testing.T) {
 		if _, err := k.Call(t.Context(), "victim", "prompt", transport.Message{}); err != nil {
 			t.Fatal(err)
 		}
-		heap() // twice, and the pools are empty
+		heap() // two collections empty the pools
 		heap()
 	}
 	if grew := heap() - before; grew > most {
@@ -263,11 +260,11 @@ func TestIdleLinksKeepNoInput(t *testing.T) {
 	}
 }
 
-// goroutines returns how many there are. runtime.NumGoroutine also counts one that
-// has ended, until its thread puts it away; a list of stacks does not.
+// goroutines returns the number of live goroutines, from a stack dump. runtime.NumGoroutine can also count one that has just
+// exited.
 func goroutines() int {
 	buf := make([]byte, 1<<20)
-	return bytes.Count(buf[:runtime.Stack(buf, true)], []byte("\ngoroutine ")) + 1 // the first begins the text
+	return bytes.Count(buf[:runtime.Stack(buf, true)], []byte("\ngoroutine ")) + 1 // the first has no preceding newline
 }
 
 // An idle link has one goroutine at each end.

@@ -15,10 +15,9 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// BenchmarkIdleLinks tells what a connection costs that carries nothing, at each of its
-// ends: memory with the stacks of its goroutines, and what a second takes of processor
-// and garbage. An operation is a second of silence. Connections rest after eight, and
-// what the last half of the seconds took is told:
+// BenchmarkIdleLinks measures the cost of an idle connection at each end: memory including goroutine stacks, and CPU time and
+// garbage per second. One operation is one idle second. Links take eight seconds to become idle, so the rates cover only the
+// second half of the run:
 //
 //	go test -run '^$' -bench IdleLinks -benchtime 30x ./transport
 func BenchmarkIdleLinks(b *testing.B) {
@@ -43,7 +42,7 @@ func benchmarkIdleLinks(b *testing.B, n int, quiet bool) {
 			}
 		}
 	}
-	for _, k := range nodes { // one that was never used costs less
+	for _, k := range nodes { // use every link, since one that was never used costs less
 		for _, to := range nodes {
 			if k != to {
 				k.Call(b.Context(), to.ID(), "echo", transport.Message{Body: make([]byte, 100)})
@@ -56,7 +55,7 @@ func benchmarkIdleLinks(b *testing.B, n int, quiet bool) {
 	var began time.Duration
 	half := (b.N + 1) / 2
 	for i := range b.N {
-		if i == b.N-half { // they rest by now, if it takes long enough
+		if i == b.N-half { // the links are idle by now, if b.N is large enough
 			start, began = usage(), processor()
 		}
 		<-time.After(time.Second)
@@ -71,14 +70,14 @@ func benchmarkIdleLinks(b *testing.B, n int, quiet bool) {
 	b.ReportMetric(0, "ns/op")
 }
 
-// A use is what the process takes, after a garbage collection.
+// A use is a snapshot of the process's resources, taken after garbage collection.
 type use struct {
 	memory, stack, garbage uint64 // bytes
 	goroutines             int
 }
 
 func usage() use {
-	for range 4 { // what pools keep is gone, and stacks are short
+	for range 4 { // empties the pools and shrinks the stacks
 		runtime.GC()
 	}
 	var m runtime.MemStats
@@ -86,18 +85,17 @@ func usage() use {
 	return use{m.HeapAlloc + m.StackInuse, m.StackInuse, m.TotalAlloc, runtime.NumGoroutine()}
 }
 
-// processor returns how much of it the process took so far.
+// processor returns the CPU time that the process has used so far.
 func processor() time.Duration {
 	var r syscall.Rusage
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &r)
 	return time.Duration(r.Utime.Nano() + r.Stime.Nano())
 }
 
-// A process that stood still has not heard its nodes because it did not listen. It must
-// not give them up for that.
-func TestNodeThatStoodStillKeepsItsLinks(t *testing.T) {
+// A process that was paused has received nothing meanwhile. It must not mistake that for silent peers and close its links.
+func TestPausedNodeKeepsItsLinks(t *testing.T) {
 	const every = 200 * time.Millisecond
-	if addr := os.Getenv("STAND_STILL"); addr != "" { // the process
+	if addr := os.Getenv("STAND_STILL"); addr != "" { // the child process
 		k := node(t, "still", func(c *transport.Config) { c.PingEvery, c.PingTimeout = every, 3*every })
 		if _, err := k.Connect(t.Context(), addr); err != nil {
 			t.Fatal(err)
@@ -113,7 +111,7 @@ func TestNodeThatStoodStillKeepsItsLinks(t *testing.T) {
 			}
 		}
 	})
-	still := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestNodeThatStoodStillKeepsItsLinks$")
+	still := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestPausedNodeKeepsItsLinks$")
 	still.Env = append(os.Environ(), "STAND_STILL="+k.Addr())
 	stdin, err := still.StdinPipe()
 	if err == nil {

@@ -10,8 +10,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/internal/testenv"
 )
 
-// The list of what may be lost agrees with a plain one, whatever is sent and
-// acknowledged, in whatever order.
+// The list of unacknowledged requests must match a plain slice under random sends and acknowledgments.
 func TestUnackedAgreesWithAList(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for round := range testenv.Size(20, 200, 200) {

@@ -526,9 +526,8 @@ func TestExplicitWindowDoesNotGrow(t *testing.T) {
 	})
 }
 
-// Random transfers run over a path with jitter, are canceled, and lose their connection.
-// Whatever completes must be intact, no peer may violate the protocol, and the budget must
-// be whole in the end.
+// Random transfers run over a path with jitter, are canceled, and lose their connection. Completed transfers must be intact, no
+// peer may violate the protocol, and all window growth must be returned in the end.
 func TestWindowsUnderFaults(t *testing.T) {
 	small := func(c *transport.Config) { c.Window, c.WindowMax = 256<<10, 1<<20 }
 	data := make([]byte, 2<<20)

@@ -16,7 +16,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// A keeper keeps the bodies of its casts, and says when it has so many.
+// A keeper stores the bodies of its casts, and closes done when it has want of them.
 type keeper struct {
 	deaf
 	mu   sync.Mutex
@@ -34,8 +34,7 @@ func (k *keeper) Deliver(d *transport.Delivery) bool {
 	return true
 }
 
-// Bodies stay as they arrived, however frames and records are cut: memory that
-// is read into again has been let go of.
+// A delivered body must never be overwritten by a later read, wherever frames and records are split.
 func TestBodiesAreNotOverwritten(t *testing.T) {
 	const n = 400
 	r := rand.New(rand.NewPCG(1, 2))
@@ -65,8 +64,7 @@ func TestBodiesAreNotOverwritten(t *testing.T) {
 	}
 }
 
-// A long message costs its own length in memory, and not that of the input
-// around it.
+// Receiving a large message allocates about its own length, not that of a whole read buffer.
 func TestLongMessagesCostTheirLength(t *testing.T) { testCastsCostTheirLength(t, 100, 64<<10) }
 
 // A cast of medium length is copied out of the read buffer, which must then be reused.
@@ -75,7 +73,7 @@ func TestMediumCastsCostTheirLength(t *testing.T) { testCastsCostTheirLength(t, 
 func testCastsCostTheirLength(t *testing.T, n, size int) {
 	victim := node(t, "victim", nil)
 	least := uint64(1 << 62)
-	for range 5 { // other goroutines and the collector add to what is counted
+	for range 5 { // take the minimum, since other goroutines also allocate
 		k := &keeper{want: n, done: make(chan struct{})}
 		victim.Register("keeper", k)
 		e := newEvil(t, victim)

@@ -11,7 +11,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
-// A monitor fires once, with the reason, for each way in which a server ends.
+// A monitor fires exactly once, with the reason, however the server ends.
 func TestMonitorsTellWhyAServerEnded(t *testing.T) {
 	tests := []struct {
 		name string
@@ -60,8 +60,7 @@ func TestMonitorsTellWhyAServerEnded(t *testing.T) {
 	})
 }
 
-// A node that is away for longer than MaxRetries allows is given up, and what
-// waited for it is reported: the event that the original's list asks for.
+// After MaxRetries failed dials, the kernel emits GaveUp and reports the queued casts as dropped.
 func TestGivesUpAfterMaxRetries(t *testing.T) {
 	bubble(t, func(w *world) {
 		a := w.start("a", func(c *transport.Config) { c.MaxRetries = 3 })
@@ -92,9 +91,8 @@ func TestGivesUpAfterMaxRetries(t *testing.T) {
 	})
 }
 
-// The pause between attempts grows, within its bounds, and never becomes a
-// loop, not even when the node hangs up at once.
-func TestReconnectsWithPauses(t *testing.T) {
+// The reconnect backoff grows within its limits, and never becomes a busy loop, even if the peer rejects each dial immediately.
+func TestReconnectsWithBackoff(t *testing.T) {
 	bubble(t, func(w *world) {
 		a := w.start("a", nil)
 		b := w.start("b", func(c *transport.Config) {
@@ -118,9 +116,8 @@ func TestReconnectsWithPauses(t *testing.T) {
 	})
 }
 
-// Who knows that a node is worth another attempt need not wait for the pause to end,
-// but cannot make it a loop either.
-func TestDialNowCutsThePauseShort(t *testing.T) {
+// DialNow skips the rest of the backoff, but is rate-limited so that it cannot cause a busy loop.
+func TestDialNowSkipsTheBackoff(t *testing.T) {
 	bubble(t, func(w *world) {
 		a := w.start("a", nil)
 		b := w.start("b", func(c *transport.Config) {
@@ -195,8 +192,7 @@ func TestIdleLinksClose(t *testing.T) {
 	})
 }
 
-// A host that is cut off without a word is noticed by pings, and calls to it
-// fail then and not at their deadlines.
+// Pings detect a silent partition, so calls fail at the ping timeout instead of their deadlines.
 func TestSilentNodesAreNoticed(t *testing.T) {
 	pair(t, func(w *world, a, b *transport.Kernel) {
 		record(w, b, "box", -1)
@@ -218,7 +214,7 @@ func TestSilentNodesAreNoticed(t *testing.T) {
 	})
 }
 
-// Two nodes of one id cannot both be reached; the second is told so.
+// A node that dials another node with its own ID is rejected with the code "same-id".
 func TestSameIDIsRefused(t *testing.T) {
 	bubble(t, func(w *world) {
 		a := w.start("a", nil)
@@ -236,7 +232,7 @@ func TestSameIDIsRefused(t *testing.T) {
 	})
 }
 
-// A node that restarts on another port is reachable there as soon as it says so.
+// A node that restarts on another port is reachable there as soon as it has connected.
 func TestRestartOnAnotherPort(t *testing.T) {
 	pair(t, func(w *world, a, b *transport.Kernel) {
 		a.Keep("b", "")
@@ -256,9 +252,8 @@ func TestRestartOnAnotherPort(t *testing.T) {
 	})
 }
 
-// A node that is kept is dialed where the program says, such as by a name that follows
-// it, also after it connected from somewhere else.
-func TestKeptNodesAreDialedWhereTheProgramSays(t *testing.T) {
+// A kept node is dialed at the address given to Keep, such as a service name, even after it has connected from another address.
+func TestKeptNodesAreDialedAtTheGivenAddress(t *testing.T) {
 	bubble(t, func(w *world) {
 		a := w.start("a", nil)
 		a.Keep("b", "service:1")
@@ -276,7 +271,7 @@ func TestKeptNodesAreDialedWhereTheProgramSays(t *testing.T) {
 	})
 }
 
-// A kept node of which the program says no host is dialed where it came from last.
+// If a kept node's address has no host, the node is dialed at the host that it last connected from.
 func TestKeptNodesWithoutAHostAreFollowed(t *testing.T) {
 	for name, keep := range map[string]func(a *transport.Kernel){
 		"kept": func(a *transport.Kernel) { a.Keep("b", ":1") },
@@ -301,8 +296,8 @@ func TestKeptNodesWithoutAHostAreFollowed(t *testing.T) {
 	}
 }
 
-// Casts that a break may have lost are reported, by server, and no others.
-func TestBreaksReportWhatTheyMayHaveLost(t *testing.T) {
+// When a connection breaks, its unacknowledged casts are reported as Unconfirmed, by server.
+func TestBreakReportsUnconfirmedCasts(t *testing.T) {
 	pair(t, func(w *world, a, b *transport.Kernel) {
 		box := record(w, b, "box", -1)
 		for range 200 {
@@ -328,9 +323,8 @@ func TestBreaksReportWhatTheyMayHaveLost(t *testing.T) {
 	})
 }
 
-// A break ends everything that needs the connection, at once: pings, streams
-// in both directions, and services learn it.
-func TestBreaksEndWhatIsUnderWay(t *testing.T) {
+// A broken connection immediately fails its calls, pings and streams, and services on both sides get LinkDown.
+func TestBreakFailsWorkInFlight(t *testing.T) {
 	pair(t, func(w *world, a, b *transport.Kernel) {
 		box := record(w, b, "box", -1)
 		back := record(w, a, "back", -1)
@@ -378,9 +372,8 @@ func TestBreaksEndWhatIsUnderWay(t *testing.T) {
 	})
 }
 
-// A stream whose reader does not read breaks with its link too, and a call that
-// waits for room in its service is forgotten.
-func TestBreaksEndWhatWaits(t *testing.T) {
+// A broken connection also ends a stream whose reader is stalled, and discards calls that are backlogged for a full service.
+func TestBreakEndsStalledWork(t *testing.T) {
 	pair(t, func(w *world, a, b *transport.Kernel) {
 		box, full := record(w, b, "box", -1), record(w, b, "full", 0)
 		source := &countingReader{r: endless{}, closed: make(chan struct{})}
@@ -406,9 +399,8 @@ func TestBreaksEndWhatWaits(t *testing.T) {
 	})
 }
 
-// A name that a service gave up can be taken again, and what waited for the
-// old service is refused.
-func TestUnregisterRefusesWhatWaits(t *testing.T) {
+// Unregister rejects the service's backlogged requests, and frees its name.
+func TestUnregisterRejectsTheBacklog(t *testing.T) {
 	pair(t, func(w *world, a, b *transport.Kernel) {
 		full := record(w, b, "box", 0)
 		result := make(chan error, 1)
@@ -417,7 +409,7 @@ func TestUnregisterRefusesWhatWaits(t *testing.T) {
 			a.Cast(w.t.Context(), "b", "box", body("x"))
 		}
 		settle()
-		b.Unregister("box", &recorder{}, nil) // somebody else's name
+		b.Unregister("box", &recorder{}, nil) // no effect: the name belongs to another service
 		if _, ok := b.Lookup("box"); !ok {
 			w.t.Fatal("a service lost its name to another's Unregister")
 		}
@@ -437,11 +429,10 @@ func TestUnregisterRefusesWhatWaits(t *testing.T) {
 	})
 }
 
-// A restarted node takes the place of its former self at once, although the
-// connection of that one never ended.
+// A restarted node's connection immediately replaces the half-open connection of its previous process.
 func TestRestartReplacesHalfOpenLink(t *testing.T) {
 	pair(t, func(w *world, a, b *transport.Kernel) {
-		w.net.Cut("a", "b") // so that nothing tells of the end
+		w.net.Cut("a", "b") // so that a does not see the close
 		b.Abort()
 		settle()
 		w.net.Heal("a", "b")
@@ -458,13 +449,13 @@ func TestRestartReplacesHalfOpenLink(t *testing.T) {
 	})
 }
 
-// The same node may find its connection broken before the other side does: the
-// other side asks on the old one, and takes the new one when nothing answers.
+// A node may redial before its peer has noticed that the old connection is broken. The peer pings the old one, and accepts the
+// new one if there is no answer.
 func TestRedialOverHalfOpenLink(t *testing.T) {
 	pair(t, func(w *world, a, b *transport.Kernel) {
 		a.Keep("b", "")
 		w.net.CutOneWay("a", "b")
-		a.Drop("b", true) // b is not told
+		a.Drop("b", true) // b does not see the close
 		settle()
 		w.net.Heal("a", "b")
 		b.Register("echo", &echo{})
@@ -478,9 +469,8 @@ func TestRedialOverHalfOpenLink(t *testing.T) {
 	})
 }
 
-// What was delivered before a close in order is not reported as doubtful, on
-// whichever side the close began.
-func TestOrderlyCloseLosesNothing(t *testing.T) {
+// Casts delivered before a graceful close are not reported as Unconfirmed, whichever side closes.
+func TestGracefulCloseLosesNothing(t *testing.T) {
 	for _, closer := range []string{"a", "b"} {
 		pair(t, func(w *world, a, b *transport.Kernel) {
 			box := record(w, b, "box", -1)

@@ -17,10 +17,10 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// A talker answers every call with so many bytes.
+// A talker replies to every call with a body of that many bytes.
 type talker int
 
-var talk = make([]byte, 2<<20) // shared, as many calls may wait
+var talk = make([]byte, 2<<20) // shared, since many replies may be queued
 
 func (s talker) Deliver(d *transport.Delivery) bool {
 	d.Call.Reply(talk[:s])
@@ -30,14 +30,13 @@ func (s talker) Deliver(d *transport.Delivery) bool {
 func (talker) Cancel(transport.CallRef)  {}
 func (talker) LinkDown(transport.LinkID) {}
 
-// A member that makes a node say much, or keep much, and takes nothing of it is
-// cut off before that fills the memory.
-func TestMembersThatTakeNothing(t *testing.T) {
+// A peer that triggers a lot of output and never reads it is disconnected before the output exhausts memory.
+func TestPeersThatDoNotReadAreDisconnected(t *testing.T) {
 	const monitors = 30_000
 	tests := []struct {
 		name   string
 		stream []byte
-		opens  int // monitors
+		opens  int // number of monitors that the stream opens
 	}{
 		{"news of servers that end", flood(monitors, func(i int) wire.Msg { return named(wire.KindMonitor, "wall", wire.Msg{Corr: uint64(i)}) }), monitors},
 		{"answers, and calls that fail for want of room", flood(60_000, func(i int) wire.Msg { return named(wire.KindCall, "talker", wire.Msg{Corr: uint64(i), TTL: 60_000}) }), 0},
@@ -58,10 +57,9 @@ func TestMembersThatTakeNothing(t *testing.T) {
 	}
 }
 
-// Answers that come faster than the connection takes them, to a member that does read,
-// cost neither the connection nor the other calls: those that find no room fail alone.
-func TestAnswersWithoutRoomFailAlone(t *testing.T) {
-	for size, calls := range map[talker]int{60 << 10: 1500, 900 << 10: 100} { // in a frame each, and in chunks
+// If replies to a slow reader overflow the write queue, only those calls fail. The connection and the other calls are unaffected.
+func TestOverflowingRepliesFailOnlyTheirCalls(t *testing.T) {
+	for size, calls := range map[talker]int{60 << 10: 1500, 900 << 10: 100} { // single-frame replies, and chunked ones
 		bubble(t, func(w *world) {
 			a := w.start("a", func(c *transport.Config) { c.BodyMax = 4 << 20 })
 			b := w.start("b", func(c *transport.Config) { c.BodyMax = 1 << 20 })
@@ -70,7 +68,7 @@ func TestAnswersWithoutRoomFailAlone(t *testing.T) {
 			busy := newGate()
 			a.Register("busy", busy)
 			b.Cast(w.t.Context(), "a", "busy", body("wait"))
-			<-busy.reached // a reads nothing for now
+			<-busy.reached // a's reader is now blocked
 			ends := make(chan error, calls)
 			for range calls {
 				go func() {
@@ -111,8 +109,8 @@ func TestAnswersWithoutRoomFailAlone(t *testing.T) {
 	}
 }
 
-// A member that takes long to read what it asked for is not taken for one that is gone.
-func TestLongAnswersOnSlowLinesAreNoSilence(t *testing.T) {
+// A peer that is slow to receive its replies must not be mistaken for a dead one.
+func TestLargeRepliesOnASlowPathDoNotTimeOut(t *testing.T) {
 	bubble(t, func(w *world) {
 		a, b := w.start("a", nil), w.start("b", nil)
 		w.connect(a, "b")
@@ -132,12 +130,12 @@ func TestLongAnswersOnSlowLinesAreNoSilence(t *testing.T) {
 	})
 }
 
-// A peer that never tells what it has is sent no more than can be accounted for.
+// Senders block once too many requests are unacknowledged, even if the peer keeps granting credit.
 func TestRequestsWaitToBeAcknowledged(t *testing.T) {
 	victim := node(t, "victim", nil)
 	e := newEvil(t, victim)
 	awaitLinks(t, victim, 1)
-	go func() { // reads, and lets more come
+	go func() { // reads and grants credit, but never acknowledges
 		var b []byte
 		for granted := 0; ; {
 			var err error
@@ -167,7 +165,7 @@ func TestRequestsWaitToBeAcknowledged(t *testing.T) {
 		}
 	}()
 	await(t, "as many are sent as may be", func() bool { return sent.Load() >= most })
-	<-time.After(200 * time.Millisecond) // for more than may be sent
+	<-time.After(200 * time.Millisecond) // time for any excess to be sent
 	e.conn.Close()
 	<-done
 	if n := sent.Load(); n > most+1<<16 {
@@ -175,7 +173,7 @@ func TestRequestsWaitToBeAcknowledged(t *testing.T) {
 	}
 }
 
-// What streams left that have ended, and that nobody reads, does not fill the memory.
+// Streams that have ended but were never read must not exhaust memory.
 func TestEndedStreamsAreBounded(t *testing.T) {
 	testenv.SkipUnderRace(t, "needs 75 MiB of streams to reach the limit; smaller tests cover streams")
 	const n, most = 300, 24 << 20
@@ -198,7 +196,7 @@ func TestEndedStreamsAreBounded(t *testing.T) {
 	}
 }
 
-// A hoard keeps streams and reads none.
+// A hoard is a service that keeps its streams and never reads them.
 type hoard struct {
 	hole
 	streams []io.Reader

@@ -12,17 +12,17 @@ import (
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
-// Urgent requests arrive before others that were sent earlier, and what a break may
-// have lost is counted in the order of arrival.
-func TestUrgentCastsKeepTheAccount(t *testing.T) {
+// Urgent requests overtake earlier ones, so unacknowledged casts must be tracked in wire order, not in the order of the Cast
+// calls.
+func TestLossReportsAccountForUrgentCasts(t *testing.T) {
 	pair(t, func(w *world, a, b *transport.Kernel) {
 		normal, urgent := record(w, b, "normal", -1), record(w, b, "urgent", -1)
 		w.net.Set("a", "b", transporttest.Faults{Rate: 64 << 10, MSS: 1400})
-		for range 2 { // the second write waits for room in the socket
+		for range 2 { // the second write blocks on the full socket
 			a.Cast(w.t.Context(), "b", "normal", transport.Message{Body: make([]byte, 60_000)})
 			pass(time.Millisecond)
 		}
-		for range 128 { // so all this is one batch, urgent first
+		for range 128 { // so these form one batch, with the urgent casts first
 			a.Cast(w.t.Context(), "b", "normal", transport.Message{Body: make([]byte, 500)})
 			a.Cast(w.t.Context(), "b", "urgent", transport.Message{Body: []byte("x"), Urgent: true})
 		}
@@ -36,7 +36,7 @@ func TestUrgentCastsKeepTheAccount(t *testing.T) {
 	})
 }
 
-// A long cast of which half arrived is reported.
+// A large cast that only partly arrived is reported as lost.
 func TestHalfALongCastIsReported(t *testing.T) {
 	pair(t, func(w *world, a, b *transport.Kernel) {
 		box, other := record(w, b, "box", -1), record(w, b, "other", -1)
@@ -61,9 +61,9 @@ func TestHalfALongCastIsReported(t *testing.T) {
 	})
 }
 
-// A break beside the very end of a long cast is told once: by an error, after which the
-// cast is sent anew, or by an event.
-func TestBreakAtTheEndOfALongCastIsTold(t *testing.T) {
+// A break just before or after the end of a large cast is reported exactly once: either by an error, which lets the cast be
+// resent, or by an event.
+func TestBreakAtTheEndOfALargeCastIsReportedOnce(t *testing.T) {
 	for _, breakFirst := range []bool{true, false} {
 		pair(t, func(w *world, a, b *transport.Kernel) {
 			err := a.EndLongCast("b", "box", breakFirst)
@@ -74,9 +74,9 @@ func TestBreakAtTheEndOfALongCastIsTold(t *testing.T) {
 	}
 }
 
-// A long cast from the queue that a break tears goes back to the queue and is sent by
-// the next connection, which nobody has to ask for. It is not doubtful then.
-func TestQueueAsksForTheNextConnection(t *testing.T) {
+// A large queued cast that is interrupted by a break returns to the queue, and triggers a redial. It is then sent once, and not
+// reported as Unconfirmed.
+func TestRequeuedCastTriggersARedial(t *testing.T) {
 	bubble(t, func(w *world) {
 		a, b := w.start("a", nil), w.start("b", nil)
 		box := record(w, b, "box", -1)
@@ -100,7 +100,7 @@ func TestQueueAsksForTheNextConnection(t *testing.T) {
 	})
 }
 
-// A long cast to several servers that was queued reaches none of them twice.
+// A large queued multicast that is interrupted by a break reaches none of its servers twice.
 func TestQueuedLongMultiCastComesOnce(t *testing.T) {
 	bubble(t, func(w *world) {
 		a, b := w.start("a", nil), w.start("b", nil)
@@ -137,8 +137,8 @@ func TestQueuedLongMultiCastComesOnce(t *testing.T) {
 	})
 }
 
-// Dropping a node while its queue is being sent reports all that is not sent.
-func TestDropReportsWhatIsQueued(t *testing.T) {
+// Dropping a node while its queue is being flushed reports all unsent casts.
+func TestDropReportsQueuedCasts(t *testing.T) {
 	bubble(t, func(w *world) {
 		a, b := w.start("a", nil), w.start("b", nil)
 		box := record(w, b, "box", -1)
@@ -161,8 +161,7 @@ func TestDropReportsWhatIsQueued(t *testing.T) {
 	})
 }
 
-// A node that connects while the end of its last connection is cleaned up is not
-// forgotten.
+// A node that reconnects while its previous connection is being cleaned up must stay in the peer table.
 func TestNodeIsKnownWhileItReconnects(t *testing.T) {
 	net := transporttest.New(1)
 	defer net.Close()
@@ -178,7 +177,7 @@ func TestNodeIsKnownWhileItReconnects(t *testing.T) {
 	nodes[1].Register("echo", &echo{})
 	for i := range testenv.Size(300, 3000, 3000) {
 		if _, err := nodes[0].Connect(t.Context(), "b:1"); err != nil {
-			continue // b still has the old link: duplicate
+			continue // rejected as a duplicate: b still has the old link
 		}
 		if _, err := nodes[0].Call(t.Context(), "b", "echo", transport.Message{}); err != nil {
 			t.Fatalf("round %d: connected, and then: %v", i, err)
@@ -187,8 +186,7 @@ func TestNodeIsKnownWhileItReconnects(t *testing.T) {
 	}
 }
 
-// A call ends in time also when it waits for room, or for the credit of a long
-// body.
+// CallTimeout also applies while a call is blocked on flow control, whether its body is small or large.
 func TestCallTimeoutCoversTheSending(t *testing.T) {
 	pair(t, func(w *world, a, b *transport.Kernel) {
 		record(w, b, "box", 0)
@@ -207,13 +205,12 @@ func TestCallTimeoutCoversTheSending(t *testing.T) {
 	})
 }
 
-// A cast that is about to be sent from the queue when its link breaks, and the
-// node comes back in the same instant, keeps its place before those in the queue
-// and those that are sent later.
+// A cast has been taken from the queue when its link breaks, and the peer restarts at the same instant. The cast must still
+// arrive before the other queued casts and before later ones.
 func TestQueueKeepsItsOrderAcrossARestart(t *testing.T) {
-	const sent = 11 // casts that the window of the first start takes
+	const sent = 11 // casts that fit in the first process's window
 	for i := range 20 {
-		for _, queued := range []int{sent + 1, sent + 4} { // one is about to be sent; the queue is empty then, or not
+		for _, queued := range []int{sent + 1, sent + 4} { // one is about to be sent, with or without more behind it
 			bubble(t, func(w *world) {
 				a := w.start("a", nil)
 				a.Know("b", "b:1")
@@ -226,7 +223,7 @@ func TestQueueKeepsItsOrderAcrossARestart(t *testing.T) {
 				b := w.start("b", func(c *transport.Config) { c.Window = 512 << 10 })
 				record(w, b, "box", 0)
 				pass(6 * time.Second)
-				w.net.Cut("a", "b") // so that nothing tells of the end
+				w.net.Cut("a", "b") // so that a does not see the close
 				b.Abort()
 				settle()
 				w.net.Heal("a", "b")

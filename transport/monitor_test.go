@@ -11,7 +11,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// A monitor that is read when its connection is gone already watches nothing.
+// A MONITOR message that is processed after its connection has ended must not register a monitor.
 func TestMonitorsOfDeadLinksAreForgotten(t *testing.T) {
 	victim := node(t, "victim", nil)
 	g := newGate()
@@ -31,8 +31,8 @@ func TestMonitorsOfDeadLinksAreForgotten(t *testing.T) {
 	}
 }
 
-// A node that monitors more than its peer bears is told so, and keeps the connection and
-// the monitors that it has. Each that ends makes room for another.
+// A monitor beyond the per-connection limit fails with ErrOverload. The connection and the existing monitors are unaffected, and
+// stopping one frees its slot.
 func TestMonitorsBeyondTheLimitAreRefused(t *testing.T) {
 	pair(t, func(w *world, a, b *transport.Kernel) {
 		const most = 1 << 16
@@ -45,7 +45,7 @@ func TestMonitorsBeyondTheLimitAreRefused(t *testing.T) {
 		stop := monitor()
 		for i := range most - 1 {
 			if monitor(); i%4096 == 0 {
-				settle() // the race detector bears 8,128 goroutines
+				settle() // the race detector allows at most 8,128 goroutines
 			}
 		}
 		settle()
@@ -54,7 +54,7 @@ func TestMonitorsBeyondTheLimitAreRefused(t *testing.T) {
 		if len(downs) != 1 || !errors.Is(downs[0], transport.ErrOverload) || transport.Watchers(b) != most {
 			w.t.Fatalf("%d monitors are there and %d ended; want %d, and one that ended for want of room", transport.Watchers(b), len(downs), most)
 		}
-		for range 3000 { // each must find the place that was left
+		for range 3000 { // each new monitor must get the freed slot
 			stop()
 			stop = monitor()
 		}
@@ -65,7 +65,7 @@ func TestMonitorsBeyondTheLimitAreRefused(t *testing.T) {
 	})
 }
 
-// Ending many monitors costs no more than making them.
+// Stopping many monitors must not take quadratic time.
 func TestManyMonitorsEndQuickly(t *testing.T) {
 	testenv.SkipUnderRace(t, "needs 60,000 monitors; smaller tests cover monitors")
 	const n = 60_000
@@ -85,8 +85,8 @@ func TestManyMonitorsEndQuickly(t *testing.T) {
 	}
 }
 
-// The number of a monitor may be used again once it ended, and not before.
-func TestNumbersOfMonitors(t *testing.T) {
+// A monitor's ID may be reused only after that monitor has ended.
+func TestMonitorIDReuse(t *testing.T) {
 	monitor, end := named(wire.KindMonitor, "hole", wire.Msg{Corr: 1}), wire.Msg{Kind: wire.KindDemonitor, Corr: 1}
 	for cut, stream := range map[bool][]byte{false: messages(monitor, end, monitor, end, end), true: messages(monitor, monitor)} {
 		victim := node(t, "victim", nil)

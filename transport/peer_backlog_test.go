@@ -21,8 +21,7 @@ func (e *evil) reset() {
 	e.conn.Close()
 }
 
-// The answer to a call that the kernel kept may be what finds the connection
-// broken. That ends the connection, and nothing else.
+// Rejecting a backlogged call may be the write that discovers a broken connection. That must not deadlock.
 func TestRefusalFindsTheLinkBroken(t *testing.T) {
 	for i := range 20 {
 		victim := node(t, fmt.Sprint("victim", i), nil)
@@ -39,8 +38,8 @@ func TestRefusalFindsTheLinkBroken(t *testing.T) {
 	}
 }
 
-// Long bodies are held back like other requests: what a busy service is kept is
-// bounded by bytes that arrived, not by frames that announced them.
+// Large bodies are subject to flow control too. A busy service's backlog is limited by body bytes, not only by the frames that
+// announce the bodies.
 func TestSendersOfLongBodiesWaitForBusyService(t *testing.T) {
 	for _, size := range []int{100 << 10, 1 << 20} {
 		bubble(t, func(w *world) {
@@ -80,9 +79,8 @@ func TestSendersOfLongBodiesWaitForBusyService(t *testing.T) {
 	}
 }
 
-// A sender whose connection breaks again and again gets a window with each. What
-// is kept of it for a busy service is bounded all the same, and each cast arrives
-// or is reported.
+// A sender gets a new window with each connection. Repeated reconnects must not grow a busy service's backlog without limit, and
+// each cast must arrive or be reported.
 func TestBreaksDoNotAddUpWindows(t *testing.T) {
 	bubble(t, func(w *world) {
 		const window, size = 256 << 10, 20_000
@@ -115,8 +113,7 @@ func TestBreaksDoNotAddUpWindows(t *testing.T) {
 	})
 }
 
-// Casts that the kernel keeps when the connection is gone are counted when
-// nothing becomes of them.
+// Backlogged casts of a closed connection are counted and reported as Lost if they are never delivered.
 func TestLostCastsAreCounted(t *testing.T) {
 	pair(t, func(w *world, a, b *transport.Kernel) {
 		full := record(w, b, "full", 0)
@@ -146,8 +143,7 @@ func TestLostCastsAreCounted(t *testing.T) {
 	})
 }
 
-// A service that forgets a connection when it is gone still gets what came over
-// it.
+// Backlogged casts are still delivered after their connection has ended, even if the service has discarded its earlier LinkID.
 func TestCastsOutliveTheirConnection(t *testing.T) {
 	pair(t, func(w *world, a, b *transport.Kernel) {
 		box := record(w, b, "box", 0)
@@ -167,9 +163,8 @@ func TestCastsOutliveTheirConnection(t *testing.T) {
 	})
 }
 
-// What waits for a service keeps no more memory than it has bytes, however small
-// a part of the input it is.
-func TestKeptMessagesPinNothing(t *testing.T) {
+// A small backlogged message must not pin the large read buffer that it arrived in.
+func TestBackloggedMessagesDoNotPinReadBuffers(t *testing.T) {
 	victim := node(t, "victim", nil)
 	victim.Register("hole", &hole{})
 	victim.Register("wall", newWall())
@@ -185,7 +180,7 @@ func TestKeptMessagesPinNothing(t *testing.T) {
 	}
 }
 
-// An urgent request does not wait for a body that is still on its way.
+// An urgent request overtakes a large body that is still in flight.
 func TestUrgentRequestsPassLongBodies(t *testing.T) {
 	pair(t, func(w *world, a, b *transport.Kernel) {
 		box := record(w, b, "box", -1)
@@ -205,8 +200,8 @@ func TestUrgentRequestsPassLongBodies(t *testing.T) {
 	})
 }
 
-// A long request to nobody is answered before its body is sent.
-func TestLongRequestToNobodyEndsAtOnce(t *testing.T) {
+// A large request to a missing server fails before its body has been sent.
+func TestLargeRequestToMissingServerFailsEarly(t *testing.T) {
 	pair(t, func(w *world, a, b *transport.Kernel) {
 		w.net.Set("a", "b", transporttest.Faults{Rate: 1 << 20, MSS: 1400})
 		m := transport.Message{Body: make([]byte, 4<<20)}
@@ -224,7 +219,7 @@ func TestLongRequestToNobodyEndsAtOnce(t *testing.T) {
 	})
 }
 
-// Nor do the chunks of a stream that nobody reads.
+// The unread chunks of a stream must not pin the read buffers that they arrived in.
 func TestUnreadChunksPinNothing(t *testing.T) {
 	victim := node(t, "victim", nil)
 	victim.Register("hole", &hole{})
@@ -241,9 +236,8 @@ func TestUnreadChunksPinNothing(t *testing.T) {
 	}
 }
 
-// A call that its caller gives up while it waits for a busy service must never
-// reach the service.
-func TestCallsGivenUpWhileTheyWaitAreForgotten(t *testing.T) {
+// A call that times out in a busy service's backlog must never reach the service.
+func TestCanceledBackloggedCallsAreDiscarded(t *testing.T) {
 	for _, urgent := range []bool{false, true} {
 		bubble(t, func(w *world) {
 			a, b := w.start("a", nil), w.start("b", nil)
@@ -261,7 +255,7 @@ func TestCallsGivenUpWhileTheyWaitAreForgotten(t *testing.T) {
 				}
 				ctx, cancel := contextFor(w, time.Second)
 				defer cancel()
-				size := []int{5, 100_000}[i%2] // one that is whole at once, and one that comes in chunks
+				size := []int{5, 100_000}[i%2] // a single-frame body, or a chunked one
 				go a.Call(ctx, "b", "box", transport.Message{Body: make([]byte, size), Urgent: urgent})
 				settle()
 			}
@@ -275,8 +269,7 @@ func TestCallsGivenUpWhileTheyWaitAreForgotten(t *testing.T) {
 	}
 }
 
-// Long bodies that are whole, and must stay behind one that is not, must not keep
-// that one from going on.
+// Complete large bodies that are queued behind an incomplete one must not use up the credit that it needs.
 func TestLongBodiesDoNotWaitForEachOther(t *testing.T) {
 	bubble(t, func(w *world) {
 		a := w.start("a", nil)
@@ -295,9 +288,8 @@ func TestLongBodiesDoNotWaitForEachOther(t *testing.T) {
 	})
 }
 
-// Copies of a cast to several servers that wait for one of them take memory, though
-// they take nothing of the window.
-func TestCopiesThatWaitAreBounded(t *testing.T) {
+// A multicast's copies in the backlog of one busy server use memory but no window, so they need a limit of their own.
+func TestBackloggedMulticastCopiesAreBounded(t *testing.T) {
 	bubble(t, func(w *world) {
 		const window, size, n = 256 << 10, 20_000, 200
 		a := w.start("a", nil)
@@ -318,15 +310,14 @@ func TestCopiesThatWaitAreBounded(t *testing.T) {
 	})
 }
 
-// A tap is a stream without end that tells when it is closed.
+// A tap is an endless stream that records whether it was closed.
 type tap struct{ closed atomic.Bool }
 
 func (t *tap) Read(p []byte) (int, error) { return len(p), nil }
 func (t *tap) Close() error               { t.closed.Store(true); return nil }
 
-// What a caller streams beside a call that it gives up ends with the call, also
-// while that waits for a busy service.
-func TestStreamsOfCallsGivenUpEnd(t *testing.T) {
+// A request stream is closed when its call times out, even if the call is still in a busy service's backlog.
+func TestStreamsOfCanceledCallsAreClosed(t *testing.T) {
 	pair(t, func(w *world, a, b *transport.Kernel) {
 		record(w, b, "full", 0)
 		streams := []*tap{{}, {}, {}}
@@ -345,8 +336,8 @@ func TestStreamsOfCallsGivenUpEnd(t *testing.T) {
 	})
 }
 
-// A byte of a stream that nobody reads does not keep the memory of thousands.
-func TestShortStreamsThatWaitAreShort(t *testing.T) {
+// An unread stream of one byte must not hold a full-size buffer.
+func TestSmallUnreadStreamsUseLittleMemory(t *testing.T) {
 	const n, most = 4000, 12 << 20
 	victim := node(t, "victim", nil)
 	victim.Register("wall", newWall())
@@ -367,7 +358,7 @@ func TestShortStreamsThatWaitAreShort(t *testing.T) {
 	}
 }
 
-// A latch is full at first, and keeps who delivers after that until it is opened.
+// A latch is a service that rejects its first two deliveries, and blocks later ones until open is closed.
 type latch struct {
 	deaf
 	link    chan transport.LinkID
@@ -378,9 +369,9 @@ type latch struct {
 
 func (l *latch) Deliver(d *transport.Delivery) bool {
 	switch l.asked.Add(1) {
-	case 1: // by the reader
+	case 1: // the reader's first attempt
 		return false
-	case 2: // to keep the message
+	case 2: // the retry as the message enters the backlog
 		l.link <- d.Link
 		return false
 	}
@@ -390,9 +381,8 @@ func (l *latch) Deliver(d *transport.Delivery) bool {
 
 func (l *latch) Cancel(transport.CallRef) { l.cancels.Add(1) }
 
-// A service that is given a call in the moment in which the caller gives it up
-// learns so.
-func TestCallsGivenUpWhileTheyAreDelivered(t *testing.T) {
+// If a call is canceled while Deliver is running, the service must still get exactly one Cancel.
+func TestCallCanceledDuringDeliver(t *testing.T) {
 	for _, broken := range []bool{false, true} {
 		pair(t, func(w *world, a, b *transport.Kernel) {
 			s := &latch{link: make(chan transport.LinkID, 1), open: make(chan struct{})}
@@ -415,7 +405,7 @@ func TestCallsGivenUpWhileTheyAreDelivered(t *testing.T) {
 	}
 }
 
-// Nodes that are gone are forgotten also if their casts waited longer.
+// A disconnected client is forgotten even if its casts stay in a backlog after the connection has ended.
 func TestPeersAreForgottenAfterTheirCasts(t *testing.T) {
 	bubble(t, func(w *world) {
 		a := w.start("a", nil)
@@ -435,9 +425,9 @@ func TestPeersAreForgottenAfterTheirCasts(t *testing.T) {
 	})
 }
 
-// A cast that is offered to its service when the node closes, and that the service
-// has no room for, is reported like those behind it.
-func TestCastsThatWaitWhenTheNodeClosesAreReported(t *testing.T) {
+// If the node closes while a backlogged cast is being offered, and the service rejects it, the cast is reported as lost like
+// those behind it.
+func TestBackloggedCastsAreReportedOnClose(t *testing.T) {
 	pair(t, func(w *world, a, b *transport.Kernel) {
 		s := &refuser{latch{link: make(chan transport.LinkID, 1), open: make(chan struct{})}}
 		b.Register("latch", s)
@@ -460,7 +450,7 @@ func TestCastsThatWaitWhenTheNodeClosesAreReported(t *testing.T) {
 	})
 }
 
-// A refuser is a latch that takes nothing.
+// A refuser is a latch that rejects every delivery.
 type refuser struct{ latch }
 
 func (r *refuser) Deliver(d *transport.Delivery) bool {
@@ -468,7 +458,7 @@ func (r *refuser) Deliver(d *transport.Delivery) bool {
 	return false
 }
 
-// A polite is a latch that forgets the calls that were given up, as services should.
+// A polite is a latch that calls Forget on canceled calls, as services should.
 type polite struct{ latch }
 
 func (p *polite) Cancel(call transport.CallRef) {
@@ -476,9 +466,9 @@ func (p *polite) Cancel(call transport.CallRef) {
 	call.Forget()
 }
 
-// A call that is given up while its service takes it is counted off once: a link must
-// not seem idle under another call.
-func TestCallsGivenUpWhileTheyAreDeliveredCountOnce(t *testing.T) {
+// A call that is canceled during Deliver is subtracted from the open calls only once. Otherwise the link would look idle during
+// another call.
+func TestCallCanceledDuringDeliverIsCountedOnce(t *testing.T) {
 	bubble(t, func(w *world) {
 		a, b := w.start("a", nil), w.start("b", func(c *transport.Config) { c.IdleTimeout = 3 * time.Second })
 		w.connect(b, "a")
@@ -491,7 +481,7 @@ func TestCallsGivenUpWhileTheyAreDeliveredCountOnce(t *testing.T) {
 		link := <-s.link
 		settle()
 		go link.Resume("latch")
-		pass(2 * time.Second) // the caller gives up
+		pass(2 * time.Second) // the call times out
 		ctx, cancel = contextFor(w, time.Minute)
 		defer cancel()
 		end := make(chan error, 1)

@@ -9,7 +9,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// guest starts a node that only looks, under an id of its choice.
+// guest starts a client with the observer role on host. Its id may be that of an existing node.
 func (w *world) guest(id, host string) *transport.Kernel {
 	w.t.Helper()
 	derived, err := transport.DeriveCookie(cookie, transport.RoleObserver)
@@ -28,9 +28,8 @@ func (w *world) guest(id, host string) *transport.Kernel {
 	return k
 }
 
-// Whoever may only look cannot take the place of a node, whether that is
-// connected or away, by saying that it has its id.
-func TestGuestsCannotPoseAsNodes(t *testing.T) {
+// An observer cannot impersonate a node by claiming its ID, whether or not that node is connected.
+func TestObserversCannotImpersonateNodes(t *testing.T) {
 	for _, away := range []bool{false, true} {
 		pair(t, func(w *world, a, b *transport.Kernel) {
 			box := record(w, b, "box", -1)
@@ -62,7 +61,7 @@ func TestGuestsCannotPoseAsNodes(t *testing.T) {
 	}
 }
 
-// What a server ends with may be the text of a panic, which is not for those who only look.
+// A server's exit reason may contain the text of a panic, which observers must not see.
 func TestObserversMayNotMonitor(t *testing.T) {
 	bubble(t, func(w *world) {
 		a, g := w.start("a", nil), w.guest("g", "here")
@@ -79,9 +78,8 @@ func TestObserversMayNotMonitor(t *testing.T) {
 	})
 }
 
-// A guest that was there first is in nobody's way: not of the node that has the
-// id, and not of other guests.
-func TestGuestsAreKeptApart(t *testing.T) {
+// A connected client must not block a node, or another client, that has the same ID.
+func TestClientsDoNotConflictByID(t *testing.T) {
 	bubble(t, func(w *world) {
 		a := w.start("a", nil)
 		a.Register("echo", &echo{})

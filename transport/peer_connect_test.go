@@ -16,8 +16,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// hangUp answers the next connection to a host as a node does, says yes to it, and
-// closes it.
+// hangUp acts as node id for one connection: it completes the handshake, accepts the connection with an ACK, and closes it.
 func (w *world) hangUp(id string) {
 	l, err := w.net.Host(id).Listen(id + ":1")
 	if err != nil {
@@ -47,9 +46,8 @@ func (w *world) hangUp(id string) {
 	c.Write(yes)
 }
 
-// A call must not wait for a connection that nobody makes, because one broke at
-// the moment in which it was made.
-func TestCallsDoNotWaitForNobody(t *testing.T) {
+// If a connection breaks just as it is established, calls must fail or redial. They must not wait for a dial that never starts.
+func TestCallsDoNotHangAfterAnImmediateDisconnect(t *testing.T) {
 	for i := range testenv.Size(20, 100, 100) {
 		bubble(t, func(w *world) {
 			a := w.start("a", nil)
@@ -70,9 +68,8 @@ func TestCallsDoNotWaitForNobody(t *testing.T) {
 	}
 }
 
-// A call that waits goes on trying with pauses that grow, as for a node that is
-// kept.
-func TestWaitingCallsPause(t *testing.T) {
+// A call with Message.Wait redials with backoff, as for a kept node, and stops when the call ends.
+func TestWaitingCallsRedialWithBackoff(t *testing.T) {
 	bubble(t, func(w *world) {
 		a := w.start("a", nil)
 		a.Know("b", "b:1")
@@ -93,8 +90,8 @@ func TestWaitingCallsPause(t *testing.T) {
 	})
 }
 
-// Calls that fail by themselves are not what MaxRetries bounds.
-func TestFailedCallsGiveNothingUp(t *testing.T) {
+// Single dials for calls that do not wait must not count toward MaxRetries.
+func TestFailedCallsDoNotCountTowardMaxRetries(t *testing.T) {
 	bubble(t, func(w *world) {
 		a := w.start("a", func(c *transport.Config) { c.MaxRetries = 3 })
 		a.Know("b", "b:1")
@@ -113,8 +110,7 @@ func TestFailedCallsGiveNothingUp(t *testing.T) {
 	})
 }
 
-// A node that had dialed this one before Connect found it is as well known as one that
-// Connect dialed.
+// Connect makes a peer permanently known, even if it reuses a connection that the peer dialed.
 func TestConnectedNodesAreRemembered(t *testing.T) {
 	bubble(t, func(w *world) {
 		a, b := w.start("a", nil), w.start("b", nil)
@@ -130,13 +126,13 @@ func TestConnectedNodesAreRemembered(t *testing.T) {
 	})
 }
 
-// Connect fails when its one attempt has, also if there was a connection when it began.
+// Connect fails after one failed dial, even if a connection existed when it was called.
 func TestConnectTriesOnce(t *testing.T) {
 	bubble(t, func(w *world) {
 		a, b := w.start("a", nil), w.start("b", func(c *transport.Config) { c.Window = 256 << 10 })
 		record(w, b, "box", 0)
 		a.Know("b", "nowhere:1")
-		for range 50 { // more than b takes, so that Connect waits behind them
+		for range 50 { // more than b's window, so that Connect waits behind them
 			a.Cast(w.t.Context(), "b", "box", transport.Message{Body: make([]byte, 20_000)})
 		}
 		w.connect(b, "a")
@@ -150,8 +146,7 @@ func TestConnectTriesOnce(t *testing.T) {
 	})
 }
 
-// Who drops a node while it is being dialed is not connected to it a moment
-// later.
+// Dropping a node cancels a dial in progress, so it cannot become connected afterward.
 func TestDropEndsADial(t *testing.T) {
 	for _, after := range []time.Duration{10, 60, 110, 160, 210, 260} { // at each step of the handshake
 		bubble(t, func(w *world) {
@@ -181,7 +176,7 @@ func TestDropEndsADial(t *testing.T) {
 	}
 }
 
-// An address that worked is not given up for one that the node claims.
+// An address that was dialed successfully is not replaced by the one that the peer advertises.
 func TestDialedAddressIsKept(t *testing.T) {
 	bubble(t, func(w *world) {
 		a := w.start("a", nil)
@@ -196,7 +191,7 @@ func TestDialedAddressIsKept(t *testing.T) {
 	})
 }
 
-// A cast that the queue can never hold does not empty it.
+// A cast larger than the whole queue is rejected without evicting the queued casts.
 func TestCastLargerThanTheQueue(t *testing.T) {
 	bubble(t, func(w *world) {
 		a := w.start("a", func(c *transport.Config) { c.QueueBytes = 1000 })
@@ -220,7 +215,7 @@ func TestCastLargerThanTheQueue(t *testing.T) {
 	})
 }
 
-// A context that has ended closes the node; Start and Close do not collide.
+// A canceled context closes the node, without a race between Start and Close.
 func TestStartWithAContextThatEnded(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -234,7 +229,7 @@ func TestStartWithAContextThatEnded(t *testing.T) {
 	}
 }
 
-// Start says so when its address is taken, and the node that has it goes on.
+// Start fails on an address in use, without affecting the node that listens there.
 func TestPortInUse(t *testing.T) {
 	a := node(t, "a", nil)
 	a.Register("echo", &echo{})
@@ -248,13 +243,13 @@ func TestPortInUse(t *testing.T) {
 	}
 }
 
-// Who is turned away hears so by the first message: an ACK before it would say yes.
-func TestTurnedAwayWithoutAYes(t *testing.T) {
+// A rejected connection must get GOAWAY as its first message, because an ACK would signal acceptance.
+func TestDuplicateConnectionGetsGoAwayFirst(t *testing.T) {
 	victim := node(t, "victim", nil)
 	instance := [16]byte{1}
 	first := newEvilAs(t, victim, instance)
 	awaitLinks(t, victim, 1)
-	go first.answerPings() // so that the connection is kept
+	go first.answerPings() // so that the first connection is considered alive
 	b, err := newEvilAs(t, victim, instance).s.Read(nil)
 	if err != nil {
 		t.Fatal(err)

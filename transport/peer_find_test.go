@@ -43,7 +43,7 @@ func TestNodesAreFoundWhenTheyAreCalled(t *testing.T) {
 	})
 }
 
-// A ping or a monitor may be the first thing that a node wants of another.
+// Config.Find is also consulted when the first request to a node is a ping or a monitor.
 func TestNodesAreFoundWhenTheyAreWatched(t *testing.T) {
 	bubble(t, func(w *world) {
 		where := map[string]string{"b": "b:1", "c": "c:1"}

@@ -14,9 +14,9 @@ import (
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
-// What the queue drops is the oldest that is not urgent, by count and by bytes,
-// and each is reported; the rest arrives in order, urgent requests first.
-func TestQueueDropsTheOldestAndSaysSo(t *testing.T) {
+// A full queue drops its oldest non-urgent casts, by count or by bytes, and reports each. The rest arrive in order, urgent ones
+// first.
+func TestQueueDropsAndReportsTheOldest(t *testing.T) {
 	tests := []struct {
 		name       string
 		len, bytes int
@@ -24,7 +24,7 @@ func TestQueueDropsTheOldestAndSaysSo(t *testing.T) {
 		want       int // normal casts that arrive
 	}{
 		{"by count", 100, 1 << 20, 10, 90},
-		{"by bytes", 1000, 10_000, 197, 40}, // 200 with the name; 10 urgent ones stay
+		{"by bytes", 1000, 10_000, 197, 40}, // 200 bytes with the name; 10 urgent casts stay
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -75,7 +75,7 @@ func TestQueueDropsTheOldestAndSaysSo(t *testing.T) {
 	}
 }
 
-// A queue that is being sent when the connection breaks goes on with the next.
+// If the connection breaks while the queue is being flushed, the flush continues on the next connection.
 func TestQueueSurvivesBreaks(t *testing.T) {
 	bubble(t, func(w *world) {
 		a := w.start("a", func(c *transport.Config) { c.QueueLen = 100_000 })
@@ -109,9 +109,9 @@ func TestQueueSurvivesBreaks(t *testing.T) {
 	})
 }
 
-// A cast that was taken from the queue and could not be sent goes back to its
-// place. What a full service held when its link broke is still delivered.
-func TestQueueGoesOnWhereItWas(t *testing.T) {
+// A dequeued cast that could not be sent returns to the front of the queue. A full service's backlog is still delivered after the
+// break.
+func TestQueueResumesInOrder(t *testing.T) {
 	bubble(t, func(w *world) {
 		a := w.start("a", nil)
 		a.Know("b", "b:1")
@@ -135,7 +135,7 @@ func TestQueueGoesOnWhereItWas(t *testing.T) {
 	})
 }
 
-// Closing reports what still waits for a node that never came.
+// Close reports the casts that are queued for an unreachable node as dropped.
 func TestCloseReportsTheQueue(t *testing.T) {
 	bubble(t, func(w *world) {
 		a := w.start("a", nil)
@@ -156,7 +156,7 @@ func TestCloseReportsTheQueue(t *testing.T) {
 	})
 }
 
-// NoQueue casts are for news that is stale when it is late.
+// A NoQueue cast to a disconnected node is dropped instead of queued.
 func TestNoQueueCastsAreDropped(t *testing.T) {
 	bubble(t, func(w *world) {
 		a := w.start("a", nil)
@@ -174,8 +174,7 @@ func TestNoQueueCastsAreDropped(t *testing.T) {
 	})
 }
 
-// A call that waits is sent when the node comes, and one that does not wait
-// fails as soon as an attempt to connect does.
+// A call with Message.Wait is sent when the node appears. One without it fails as soon as a dial does.
 func TestCallsToAnAbsentNode(t *testing.T) {
 	bubble(t, func(w *world) {
 		a := w.start("a", nil)
@@ -245,8 +244,8 @@ func TestConnectFromBothSides(t *testing.T) {
 	}
 }
 
-// A node may say that it is elsewhere than where it was found, such as at a host name.
-func TestConnectFindsWhoIsConnectedByAnotherAddress(t *testing.T) {
+// Connect finds an existing connection even if the peer advertises another address, such as a host name.
+func TestConnectReusesConnectionWithAnotherAddress(t *testing.T) {
 	bubble(t, func(w *world) {
 		a := w.start("a", nil)
 		b := w.start("b", func(c *transport.Config) { c.Advertise = "b.example:1" })
@@ -258,8 +257,7 @@ func TestConnectFindsWhoIsConnectedByAnotherAddress(t *testing.T) {
 	})
 }
 
-// A cast that must not wait for a connection does wait for those that were queued
-// before it, once there is one: it is neither dropped nor does it overtake them.
+// Once the node is connected, a NoQueue cast waits behind the queued casts. It is not dropped, and does not overtake them.
 func TestNoQueueCastsStayBehindTheQueue(t *testing.T) {
 	bubble(t, func(w *world) {
 		a := w.start("a", nil)
@@ -287,7 +285,7 @@ func TestNoQueueCastsStayBehindTheQueue(t *testing.T) {
 	})
 }
 
-// Whoever is told of a new link may cast at once, without time to wait.
+// Once LinkUp has been reported, a cast must succeed even if its context allows no waiting.
 func TestCastsThatDoNotWaitUseANewLink(t *testing.T) {
 	a, b := node(t, "a", nil), node(t, "b", nil)
 	if _, err := a.Connect(t.Context(), b.Addr()); err != nil {
@@ -302,7 +300,7 @@ func TestCastsThatDoNotWaitUseANewLink(t *testing.T) {
 	}
 }
 
-// An empty address is none, and not a reason to forget the one that is known.
+// Know with an empty address must not erase the known address.
 func TestKnowWithoutAnAddressKeepsTheKnownOne(t *testing.T) {
 	bubble(t, func(w *world) {
 		a := w.start("a", nil)

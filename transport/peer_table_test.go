@@ -10,10 +10,10 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// Casts that wait for room when their link breaks may find that the node was
-// forgotten meanwhile. What is taken then arrives or is reported all the same.
+// Casts that are blocked when their link breaks may find that the peer has been evicted meanwhile. Every cast that returned nil
+// must still arrive or be reported.
 func TestCastsAreNotForgottenWithTheirNode(t *testing.T) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // so that the link has ended before its senders look
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // so that the link has ended before its senders wake
 	bubble(t, func(w *world) {
 		a := w.start("a", nil)
 		a.RememberAtMost(0)

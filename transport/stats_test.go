@@ -11,7 +11,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// A logBook keeps the lines that are logged: each comes in one write.
+// A logBook records log lines, one per write.
 type logBook struct {
 	mu   sync.Mutex
 	said []string
@@ -24,16 +24,16 @@ func (l *logBook) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// lines returns those with a text in them.
+// lines returns the recorded lines that contain with.
 func (l *logBook) lines(with string) []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(l.said), func(line string) bool { return !strings.Contains(line, with) })
 }
 
-// Strangers are counted, those closed unread too, and make one line in the log for
-// each address and minute. Whoever has the cookie and is refused makes one each.
-func TestStrangersAreCounted(t *testing.T) {
+// Unauthenticated connections are counted, including throttled ones, and logged once per address and minute. Each rejection of an
+// authenticated peer is logged.
+func TestFailedHandshakesAreCounted(t *testing.T) {
 	bubble(t, func(w *world) {
 		var log logBook
 		a := w.start("a", func(c *transport.Config) {

@@ -14,7 +14,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// reads answers each call with a stream of what the caller streamed.
+// reads is a service that reads the request stream, and sends it back as the reply stream.
 type reads struct{ deaf }
 
 func (reads) Deliver(d *transport.Delivery) bool {
@@ -117,8 +117,8 @@ func TestWindowsSuitEarlierWriters(t *testing.T) {
 	t.Errorf("the stream stalled after %d bytes, with %d bytes of credit", sent, credit[1])
 }
 
-// What makes way for calls must come to its end all the same, however long it is.
-func TestStreamsBesideCallsEnd(t *testing.T) {
+// Large bodies and streams yield to calls, but must still complete, whatever their length.
+func TestTransfersCompleteDuringCalls(t *testing.T) {
 	a, b := node(t, "a", nil), node(t, "b", nil)
 	for name, s := range map[string]transport.Service{"reads": reads{}, "echo": &echo{}} {
 		if err := b.Register(name, s); err != nil {
@@ -162,7 +162,7 @@ func TestStreamsBesideCallsEnd(t *testing.T) {
 	calls.Wait()
 }
 
-// answerPings shows that the connection is alive, until it ends.
+// answerPings replies to every PING until the connection ends.
 func (e *evil) answerPings() {
 	for m := range e.frames {
 		if m.Kind == wire.KindPing {
@@ -171,8 +171,8 @@ func (e *evil) answerPings() {
 	}
 }
 
-// A node that dials and is turned away can have nothing done on that connection.
-func TestOthersConnectionsServeNothing(t *testing.T) {
+// Requests on a connection that was rejected as a duplicate must not be served.
+func TestRejectedConnectionsServeNothing(t *testing.T) {
 	victim := node(t, "victim", nil)
 	victim.Register("hole", &hole{})
 	first := newEvilAs(t, victim, [16]byte{1})
@@ -188,8 +188,7 @@ func TestOthersConnectionsServeNothing(t *testing.T) {
 	}
 }
 
-// Long requests that wait for a busy service must not keep long answers from the
-// same node.
+// Large requests that are blocked on a busy service must not block large replies in the same direction.
 func TestLongAnswersDoNotWaitForLongRequests(t *testing.T) {
 	bubble(t, func(w *world) {
 		a, b := w.start("a", nil), w.start("b", nil)
@@ -215,7 +214,7 @@ func TestLongAnswersDoNotWaitForLongRequests(t *testing.T) {
 	})
 }
 
-// What is told of a broken link may end links.
+// A monitor's callback may call Drop without deadlock.
 func TestMonitorsMayDropTheNode(t *testing.T) {
 	bubble(t, func(w *world) {
 		a, b := w.start("a", nil), w.start("b", nil)
@@ -234,10 +233,9 @@ func TestMonitorsMayDropTheNode(t *testing.T) {
 	})
 }
 
-// Callers that stream to a server that is behind with its reading do nothing wrong.
-// Those for whose streams there is no room are told so, and the others come to their
-// ends.
-func TestStreamsThatWaitToBeRead(t *testing.T) {
+// Streaming to a server that reads slowly is not a protocol violation. Calls beyond the buffer limit fail with ErrOverload, and
+// the others complete.
+func TestUnreadStreamsOverloadWithoutDisconnect(t *testing.T) {
 	bubble(t, func(w *world) {
 		const n, size = 1000, 40 << 10
 		a := w.start("a", nil)

@@ -118,7 +118,7 @@ func BenchmarkInlineCall(b *testing.B) {
 	}
 }
 
-// BenchmarkRemote is two nodes in one process, connected over loopback.
+// BenchmarkRemote measures calls and casts between two nodes in one process, connected over loopback.
 func BenchmarkRemote(b *testing.B) {
 	ctx := context.Background()
 	here, there := loopback(b, "here"), loopback(b, "there")

@@ -16,7 +16,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// An order is a request with something of each kind in it.
+// An order is a request with fields of many kinds.
 type order struct {
 	ID    string            `cbor:"id"`
 	Count int               `cbor:"count"`
@@ -33,7 +33,7 @@ func echo[T any](s *genserver.Server, event string) {
 	genserver.Handle(s, event, func(_ context.Context, _ genserver.From, v T) (T, error) { return v, nil })
 }
 
-// roundTrip sends a T and fails the test unless the same T returns.
+// roundTrip sends v to the echo server, and fails the test unless the reply equals v.
 func roundTrip[T any](p *place, event string, v T) {
 	p.t.Helper()
 	if got, err := call[T](p, "echo", event, v); err != nil || !reflect.DeepEqual(got, v) {
@@ -41,7 +41,7 @@ func roundTrip[T any](p *place, event string, v T) {
 	}
 }
 
-func TestValuesSurviveBothWays(t *testing.T) {
+func TestValuesRoundTrip(t *testing.T) {
 	everywhereAndTCP(t, func(p *place) {
 		p.start("echo", func(_ context.Context, s *genserver.Server) error {
 			echo[string](s, "string")
@@ -75,8 +75,7 @@ func TestValuesSurviveBothWays(t *testing.T) {
 	})
 }
 
-// A caller and a handler that name different types understand each other as far
-// as the encodings do, on one node as between two.
+// If caller and handler use different types, values convert as their encodings allow, both locally and between nodes.
 func TestTypesThatDifferAreConvertedAlike(t *testing.T) {
 	type brief struct {
 		ID    string `cbor:"id"`
@@ -113,10 +112,10 @@ func TestTypesThatDifferAreConvertedAlike(t *testing.T) {
 	})
 }
 
-func TestWhatCannotBeEncodedFailsTheCall(t *testing.T) {
+func TestUnencodableValuesFailTheCall(t *testing.T) {
 	everywhere(t, func(p *place) {
 		if p.here == p.there && !p.here.EncodeLocal() {
-			return // values pass as they are
+			return // local values are not encoded
 		}
 		p.start("srv", func(_ context.Context, s *genserver.Server) error {
 			genserver.Handle(s, "chan", func(context.Context, genserver.From, any) (chan int, error) { return make(chan int), nil })
@@ -152,7 +151,7 @@ func TestMissingServersAndEventsFailAtOnce(t *testing.T) {
 	})
 }
 
-func TestNamesOfNodesAndServersReferToThem(t *testing.T) {
+func TestRefsSelectNodeAndServer(t *testing.T) {
 	bubble(t, func(w *world) {
 		for _, id := range []string{"a", "b"} {
 			start(w, w.nodes[id], "who", func(_ context.Context, s *genserver.Server) error {
@@ -251,7 +250,7 @@ func TestCallsTimeOutEachAtItsDeadline(t *testing.T) {
 	})
 }
 
-// A patient context has a deadline and does not end.
+// A patient context reports a deadline but does not enforce it.
 type patient struct {
 	context.Context
 	at time.Time
@@ -259,9 +258,8 @@ type patient struct {
 
 func (c *patient) Deadline() (time.Time, bool) { return c.at, true }
 
-// Calls in a row share one look at the clock. None may end early for that, and
-// none much later.
-func TestCallsInARowTimeOutOnTime(t *testing.T) {
+// Consecutive calls share one clock reading. That must not make any of them time out early, or much too late.
+func TestConsecutiveCallsTimeOutOnTime(t *testing.T) {
 	everywhere(t, func(p *place) {
 		s := p.start("srv", hello)
 		s.Pause()
@@ -280,8 +278,8 @@ func TestCallsInARowTimeOutOnTime(t *testing.T) {
 	})
 }
 
-// A call that its caller gave up while it waited must not be handled later.
-func TestCallsThatWereGivenUpAreNotHandled(t *testing.T) {
+// A call that times out or is canceled in the mailbox must not be handled later.
+func TestAbandonedCallsAreNotHandled(t *testing.T) {
 	everywhere(t, func(p *place) {
 		var l log[int]
 		s := p.start("srv", recorder(&l, nil))
@@ -305,7 +303,7 @@ func TestCallsThatWereGivenUpAreNotHandled(t *testing.T) {
 	})
 }
 
-// With EncodeLocal two sides of a call share no memory, and without it they do.
+// A local caller and handler share memory unless EncodeLocal is set.
 func TestLocalMessagesAreSharedUnlessEncoded(t *testing.T) {
 	everywhere(t, func(p *place) {
 		var req, rep *order
@@ -328,8 +326,7 @@ func TestLocalMessagesAreSharedUnlessEncoded(t *testing.T) {
 	})
 }
 
-// Many callers give up at random moments around the answer: each call must end
-// once, be handled at most once, and a reply must be its own.
+// Many calls time out at about the time of their reply. Each must end once, be handled at most once, and get only its own reply.
 func TestCallsEndOnceAndAreHandledAtMostOnce(t *testing.T) {
 	everywhere(t, func(p *place) {
 		const callers, each = 16, 100
@@ -378,12 +375,12 @@ func TestCallsEndOnceAndAreHandledAtMostOnce(t *testing.T) {
 			}
 		}
 		if answered.Load() == 0 || failed.Load() == 0 {
-			p.t.Errorf("%d calls answered and %d failed: the test looks at one case only", answered.Load(), failed.Load())
+			p.t.Errorf("%d calls answered and %d failed: the test covers only one outcome", answered.Load(), failed.Load())
 		}
 	})
 }
 
-func TestRepliesThatComeLater(t *testing.T) {
+func TestDeferredReplies(t *testing.T) {
 	everywhere(t, func(p *place) {
 		kept := make(chan genserver.From, 10)
 		p.start("srv", func(_ context.Context, s *genserver.Server) error {
@@ -480,7 +477,7 @@ func TestPanicInAsyncCrashesTheServer(t *testing.T) {
 	})
 }
 
-// A handler may keep its context for as long as it likes.
+// A handler may keep its context after the call has ended.
 func TestContextsOutliveTheirCalls(t *testing.T) {
 	everywhere(t, func(p *place) {
 		kept := make(chan context.Context, 300)
@@ -575,7 +572,7 @@ func TestMultiCallYieldsWhatEachServerReplied(t *testing.T) {
 		n := 0
 		for range genserver.MultiCall[int](w.t.Context(), w.nodes["a"], refs, "work", 7) {
 			if n++; n == len(refs)-1 {
-				break // the slow one is given up
+				break // cancels the slow call
 			}
 		}
 		settle()
@@ -589,7 +586,7 @@ func TestMultiCallYieldsWhatEachServerReplied(t *testing.T) {
 	})
 }
 
-// A context that ends in 292 years, as far away as a duration can be, is not over.
+// A deadline at the maximum Duration, 292 years away, must not overflow into the past.
 func TestLongestDeadline(t *testing.T) {
 	everywhere(t, func(p *place) {
 		p.start("srv", hello)

@@ -35,7 +35,7 @@ func TestMessagesOfOneSenderKeepTheirOrder(t *testing.T) {
 	})
 }
 
-func TestCastsToNobodyAreReported(t *testing.T) {
+func TestCastsToMissingServerAreReported(t *testing.T) {
 	everywhere(t, func(p *place) {
 		err := cast(p, "nobody", "x", 1)
 		if p.here == p.there {
@@ -49,7 +49,7 @@ func TestCastsToNobodyAreReported(t *testing.T) {
 	})
 }
 
-func TestCastsThatWaitAtTheEndAreReported(t *testing.T) {
+func TestQueuedCastsAreReportedOnKill(t *testing.T) {
 	everywhere(t, func(p *place) {
 		s := p.start("srv", hello)
 		s.Pause()
@@ -69,7 +69,7 @@ func TestCastsThatWaitAtTheEndAreReported(t *testing.T) {
 	})
 }
 
-func TestAbcastReachesAllThatCanBeReached(t *testing.T) {
+func TestAbcastReachesAllReachableServers(t *testing.T) {
 	bubble(t, func(w *world) {
 		var l log[int]
 		refs := []string{"one", "two@b", "gone", "two@nowhere", "one@b", "one@nowhere"}
@@ -107,7 +107,7 @@ func TestAbcastReachesAllThatCanBeReached(t *testing.T) {
 	})
 }
 
-// A picky kernel does not send to some servers.
+// A picky kernel fails every CastMulti that includes the server named not.
 type picky struct {
 	genserver.Kernel
 	not string
@@ -120,8 +120,8 @@ func (k picky) CastMulti(ctx context.Context, node string, names []string, m tra
 	return k.Kernel.CastMulti(ctx, node, names, m)
 }
 
-// Of many servers of one node only those are listed that were not sent to.
-func TestAbcastListsWhatItDidNotSend(t *testing.T) {
+// If a send to one node fails partway, the error lists only the servers that were not sent to.
+func TestAbcastListsOnlyUnsentRefs(t *testing.T) {
 	bubble(t, func(w *world) {
 		var names []string
 		for i := range 300 {
@@ -176,7 +176,7 @@ func TestErrorsOfCastsAreCountedAndObserved(t *testing.T) {
 	})
 }
 
-// Casts that wait for room outlive the connection that they came over.
+// Casts that are backlogged behind a full mailbox survive a reset of their connection.
 func TestWaitingCastsOutliveTheirConnection(t *testing.T) {
 	bubble(t, func(w *world) {
 		var l log[int]

@@ -15,8 +15,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// forward is an init whose handler of "via" calls the servers of a list, one
-// after the other, each by the one before.
+// forward returns an init function whose "via" handler calls the first server of a path, passing on the rest of the path.
 func forward(k genserver.Kernel) func(context.Context, *genserver.Server) error {
 	return func(_ context.Context, s *genserver.Server) error {
 		genserver.Handle(s, "via", func(ctx context.Context, _ genserver.From, path []string) (string, error) {
@@ -86,9 +85,8 @@ func TestCallCyclesFailAtOnce(t *testing.T) {
 	})
 }
 
-// A server that left a call to be answered later is free, so that calling it is
-// no cycle.
-func TestServersThatAnswerLaterCanBeCalledBack(t *testing.T) {
+// A server that has deferred its reply is free to handle messages, so calling it is not a cycle.
+func TestServerWithDeferredReplyCanBeCalledBack(t *testing.T) {
 	everywhere(t, func(p *place) {
 		for _, name := range []string{"x", "y"} {
 			p.start(name, forward(p.there))
@@ -101,7 +99,7 @@ func TestServersThatAnswerLaterCanBeCalledBack(t *testing.T) {
 				p.t.Errorf("%v: replied %q, %v", path, got, err)
 			}
 		}
-		// Whoever waits for x waits for what x left to a goroutine.
+		// y stays blocked while x calls it back, so this is a cycle.
 		_, err := call[string](p, "y", "via", []string{"x", "y"})
 		if err == nil || !strings.Contains(err.Error(), transport.ErrCallCycle.Error()) {
 			p.t.Errorf("a cycle over a server that waits: %v", err)
@@ -109,10 +107,9 @@ func TestServersThatAnswerLaterCanBeCalledBack(t *testing.T) {
 	})
 }
 
-// A handler may leave the rest of its work to a goroutine by hand. What that
-// sends says at once that the server does not wait for it, though the handler may
-// not have returned yet.
-func TestDetachedContextsAreNotOfTheHandler(t *testing.T) {
+// A handler may start a goroutine itself instead of using Async. Calls made with a detached context do not list the server as
+// blocked, even if the handler has not returned yet.
+func TestDetachedContextsAreNotCycles(t *testing.T) {
 	everywhere(t, func(p *place) {
 		p.nodes["e"].Know("a", "a:1")
 		p.nodes["a"].Know("e", "e:1")
@@ -131,7 +128,7 @@ func TestDetachedContextsAreNotOfTheHandler(t *testing.T) {
 		}
 		p.start("x", func(ctx context.Context, s *genserver.Server) error {
 			genserver.Handle(s, "async", func(ctx context.Context, from genserver.From, _ any) (string, error) {
-				defer func() { <-arrived }() // it returns when its goroutine has made the call
+				defer func() { <-arrived }() // return only after the goroutine has made its call
 				return genserver.Async(ctx, from, work)
 			})
 			genserver.Handle(s, "by hand", func(ctx context.Context, from genserver.From, _ any) (string, error) {
@@ -146,7 +143,7 @@ func TestDetachedContextsAreNotOfTheHandler(t *testing.T) {
 				return "", genserver.Later
 			})
 			genserver.Handle(s, "after", func(ctx context.Context, from genserver.From, _ any) (string, error) {
-				time.AfterFunc(time.Second, func() { // the context itself knows that its handler has returned
+				time.AfterFunc(time.Second, func() { // no Detach is needed once the handler has returned
 					go func() { <-arrived }()
 					got, err := work(ctx)
 					if err != nil {
@@ -167,9 +164,8 @@ func TestDetachedContextsAreNotOfTheHandler(t *testing.T) {
 	})
 }
 
-// Servers on other nodes that wait for a call wait for what it leaves to a
-// goroutine, too.
-func TestDetachedContextsKeepWhoWaits(t *testing.T) {
+// Servers on other nodes that are blocked on a call stay in its call chain when the handler continues in a goroutine.
+func TestDetachedContextsKeepBlockedCallers(t *testing.T) {
 	bubble(t, func(w *world) {
 		start(w, w.nodes["a"], "v", func(_ context.Context, s *genserver.Server) error {
 			genserver.Handle(s, "go", func(ctx context.Context, _ genserver.From, _ any) (string, error) {
@@ -187,14 +183,14 @@ func TestDetachedContextsKeepWhoWaits(t *testing.T) {
 	})
 }
 
-// A handler that has answered early keeps only its own server waiting.
-func TestHandlersThatAnsweredEarly(t *testing.T) {
+// After a handler has replied early, only its own server is still blocked. Calling the caller is not a cycle.
+func TestCallChainAfterEarlyReply(t *testing.T) {
 	everywhere(t, func(p *place) {
 		var l log[string]
 		note := func(what string, err error) { l.add(fmt.Sprint(what, " ", err == nil)) }
 		p.start("x", func(ctx context.Context, s *genserver.Server) error {
 			genserver.Handle(s, "early", func(ctx context.Context, from genserver.From, _ any) (string, error) {
-				from.Reply("early") // which ends the context
+				from.Reply("early") // cancels the context
 				ctx = context.WithoutCancel(ctx)
 				_, err := genserver.Call[string](ctx, p.there, "w", "hello", nil)
 				note("the caller", err)
@@ -239,8 +235,7 @@ func (k *counting) Call(ctx context.Context, node, name string, m transport.Mess
 	return k.Kernel.Call(ctx, node, name, m)
 }
 
-// Each end notices a cycle by itself: the caller before it sends anything, the
-// server before the message waits.
+// Both ends detect a cycle independently: the caller before it sends, and the server before it queues the message.
 func TestBothEndsNoticeCycles(t *testing.T) {
 	bubble(t, func(w *world) {
 		start(w, w.nodes["a"], "x", forward(w.nodes["a"]))
@@ -283,8 +278,7 @@ func TestACallFromACastIsNoCycle(t *testing.T) {
 
 type ownKey struct{}
 
-// What init started may call the server when it is there. Whether a goroutine that
-// a cast's handler started may, says Detach.
+// A goroutine started by init may call the server once it is running. One started by a cast's handler needs Detach to do so.
 func TestGoroutinesMayCallTheirServer(t *testing.T) {
 	everywhere(t, func(p *place) {
 		ends := make(chan error, 2)
@@ -313,14 +307,13 @@ func TestGoroutinesMayCallTheirServer(t *testing.T) {
 	})
 }
 
-// Two calls that cross are no chain: nobody notices, and each ends at its
-// deadline.
-func TestCallsThatCrossTimeOut(t *testing.T) {
+// Two servers that call each other in independent chains deadlock undetected, until the calls time out.
+func TestCrossingCallsTimeOut(t *testing.T) {
 	everywhere(t, func(p *place) {
 		cross := func(other string) func(context.Context, *genserver.Server) error {
 			return func(ctx context.Context, s *genserver.Server) error {
 				genserver.Handle(s, "cross", func(ctx context.Context, _ genserver.From, _ any) (string, error) {
-					pass(time.Millisecond) // until the other has its call
+					pass(time.Millisecond) // until the other server is in its handler
 					return genserver.Call[string](ctx, p.there, other, "hello", nil)
 				})
 				return hello(ctx, s)
@@ -352,9 +345,9 @@ func TestCallsThatCrossTimeOut(t *testing.T) {
 	})
 }
 
-// Requests are allocated many at once, so that a request that kept its caller's
-// would keep all of its neighbours' callers, and theirs, without end.
-func TestServersThatCallEachOtherKeepNothing(t *testing.T) {
+// Requests are allocated in chunks. If a request kept a pointer to its caller's request, each chunk would retain the previous
+// ones indefinitely.
+func TestMutualCallsDoNotLeak(t *testing.T) {
 	bubble(t, func(w *world) {
 		k := w.nodes["a"]
 		p := &place{w, k, k}
@@ -371,7 +364,7 @@ func TestServersThatCallEachOtherKeepNothing(t *testing.T) {
 			}
 		}
 		both(200)
-		for range 20 { // so that the two servers' chunks do not begin together
+		for range 20 { // so that the two servers' chunks are not aligned
 			if _, err := call[string](p, "x", "via", nil); err != nil {
 				p.t.Fatal(err)
 			}
@@ -384,7 +377,7 @@ func TestServersThatCallEachOtherKeepNothing(t *testing.T) {
 	})
 }
 
-func TestTracesTravel(t *testing.T) {
+func TestTracesPropagate(t *testing.T) {
 	everywhere(t, func(p *place) {
 		trace := map[string]string{"traceparent": "00-1-2-01", "tenant": "x"}
 		var seen log[map[string]string]

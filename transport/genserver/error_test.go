@@ -14,13 +14,13 @@ import (
 
 var errEmpty = genserver.NewError("empty", "the queue is empty")
 
-// An ownError has a code without knowing this package.
+// An ownError has a Code method but does not depend on package genserver.
 type ownError struct{ left int }
 
 func (e *ownError) Error() string { return fmt.Sprintf("%d are left", e.left) }
 func (e *ownError) Code() string  { return "own" }
 
-func TestErrorsAreFoundByTheirCode(t *testing.T) {
+func TestErrorsMatchByCode(t *testing.T) {
 	long := strings.Repeat("long-", 20)
 	everywhereAndTCP(t, func(p *place) {
 		fails := map[string]error{
@@ -79,10 +79,9 @@ func TestErrorsAreFoundByTheirCode(t *testing.T) {
 	})
 }
 
-// What became of a request that a handler made must not be said of the call to
-// the handler: a caller would believe that its own was never handled, and send it
-// again.
-func TestErrorsOfNestedRequestsAreNotTheCallers(t *testing.T) {
+// The failure of a handler's nested request must not match as the failure of the outer call. The caller would conclude that its
+// call was not delivered, and retry it.
+func TestNestedRequestErrorsAreDistinct(t *testing.T) {
 	everywhereAndTCP(t, func(p *place) {
 		p.start("front", func(_ context.Context, s *genserver.Server) error {
 			genserver.Handle(s, "ask", func(ctx context.Context, _ genserver.From, ref string) (int, error) {
@@ -104,7 +103,7 @@ func TestErrorsOfNestedRequestsAreNotTheCallers(t *testing.T) {
 				p.t.Errorf("%v does not tell what failed", err)
 			}
 		}
-		_, err := call[int](p, "front", "ask", "back") // a code that says nothing of requests
+		_, err := call[int](p, "front", "ask", "back") // an application's error code passes through
 		want(p.t, err, errEmpty)
 	})
 }
@@ -125,9 +124,9 @@ func TestContextErrorsOfHandlersHaveCodes(t *testing.T) {
 	})
 }
 
-// A request that its handler cannot read was delivered if the handler says so, and
-// not if nobody asked it.
-func TestWhoRefusesIsKnown(t *testing.T) {
+// A request that fails to decode counts as delivered if the handler did the decoding, and as not delivered if the handler never
+// ran.
+func TestDecodeErrorIsDeliveredOnlyIfHandlerRan(t *testing.T) {
 	everywhere(t, func(p *place) {
 		p.start("srv", func(_ context.Context, s *genserver.Server) error {
 			genserver.Handle(s, "typed", func(context.Context, genserver.From, int) (int, error) { return 0, nil })
@@ -147,13 +146,12 @@ func TestWhoRefusesIsKnown(t *testing.T) {
 	})
 }
 
-// A failure that is a nil pointer, as a function that declares one and returns it
-// as an error makes it.
+// A failure is an error whose Error method panics on a nil pointer, such as a typed nil returned as an error.
 type failure struct{ text string }
 
 func (f *failure) Error() string { return f.text }
 
-// A hostile error panics whatever it is asked.
+// A hostile error panics in every method.
 type hostile struct{}
 
 func (hostile) Error() string { panic("no text") }
@@ -162,7 +160,7 @@ func (hostile) Unwrap() error { panic("no cause") }
 func (hostile) Is(error) bool { panic("no kind") }
 func (hostile) As(any) bool   { panic("no type") }
 
-// What an error says is code of its author's, which may panic.
+// An error's methods are application code, and may panic.
 func TestErrorsThatPanicFailTheCall(t *testing.T) {
 	for name, bad := range map[string]error{"nil pointer": (*failure)(nil), "hostile": hostile{}} {
 		everywhere(t, func(p *place) {

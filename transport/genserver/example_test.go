@@ -121,7 +121,7 @@ func ExampleAsync() {
 		genserver.Handle(s, "price", func(ctx context.Context, from genserver.From, item string) (int, error) {
 			asked++
 			return genserver.Async(ctx, from, func(ctx context.Context) (int, error) {
-				return len(item), nil // after a slow question to a shop
+				return len(item), nil // in a real program, a slow lookup
 			})
 		})
 		genserver.Handle(s, "asked", func(context.Context, genserver.From, any) (int, error) { return asked, nil })

@@ -14,15 +14,15 @@ import (
 	"github.com/fxamacker/cbor/v2"
 )
 
-// seeds are bodies and headers with what each is.
+// seeds is the seed corpus of headers and bodies.
 var seeds = []struct{ hdr, body []byte }{
 	{nil, []byte{0x82, 0x65, 'h', 'e', 'l', 'l', 'o', 0xf6}},                                         // a request
-	{[]byte{0xa1, 0x01, 0x81, 0x63, 'x', '@', 'a'}, []byte{0x82, 0x61, 'x', 0x01}},                   // from a server that waits
+	{[]byte{0xa1, 0x01, 0x81, 0x63, 'x', '@', 'a'}, []byte{0x82, 0x61, 'x', 0x01}},                   // with a call chain
 	{[]byte{0xa1, 0x01, 0x81, 0x65, 's', 'r', 'v', '@', 'a'}, []byte{0x82, 0x61, 'x', 0x01}},         // from the server itself
 	{[]byte{0xa1, 0x02, 0xa1, 0x61, 'k', 0x61, 'v'}, []byte{0x82, 0x65, 'e', 'r', 'r', 'o', 'r', 0}}, // with a trace
-	{[]byte{0xa0}, []byte{0x82, 0x78, 0x18}},                                                         // an event cut off
-	{[]byte{0xff}, []byte{0x82, 0x61, 'x', 0x9f, 0xff}},                                              // a list without an end
-	{nil, []byte{0x82, 0x61, 'x', 0x9b, 0x7f, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff}},             // a list that lies
+	{[]byte{0xa0}, []byte{0x82, 0x78, 0x18}},                                                         // a truncated event name
+	{[]byte{0xff}, []byte{0x82, 0x61, 'x', 0x9f, 0xff}},                                              // an indefinite-length array
+	{nil, []byte{0x82, 0x61, 'x', 0x9b, 0x7f, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff}},             // an array with a false length
 	{nil, nil},
 	{nil, nestedBody(wire.NestMax)},
 	{nil, nestedBody(wire.NestMax + 1)},
@@ -33,7 +33,7 @@ func nestedBody(depth int) []byte {
 	return slices.Concat([]byte{0x82, 0x61, 'x'}, bytes.Repeat([]byte{0x81}, depth), []byte{0})
 }
 
-// An arrival is what a handler was given.
+// An arrival records the input of a handler.
 type arrival struct {
 	event string
 	value any
@@ -41,9 +41,8 @@ type arrival struct {
 	trace map[string]string
 }
 
-// FuzzDeliver gives a server messages as a kernel does, from a node that may send
-// anything. What is handled must be what the encoder wrote, what the encoder
-// wrote must be handled, and the server must live.
+// FuzzDeliver delivers arbitrary messages to a server, as a kernel does. A handled message must match the reference decoder,
+// every message that the encoder can produce must be handled, and the server must survive.
 func FuzzDeliver(f *testing.F) {
 	for _, s := range seeds {
 		f.Add(s.hdr, s.body)
@@ -117,7 +116,7 @@ func decode(body []byte) (event string, value any, ok bool) {
 	return event, value, ok && event != "" && len(event) <= wire.NameMax
 }
 
-// decodeHeader reads a header in the plain way.
+// decodeHeader is the reference decoder for a header.
 func decodeHeader(hdr []byte) (trace map[string]string, ok bool) {
 	if len(hdr) == 0 {
 		return nil, true
@@ -130,15 +129,15 @@ func decodeHeader(hdr []byte) (trace map[string]string, ok bool) {
 	return h.Trace, err == nil
 }
 
-// equal compares decoded values. NaN is like itself.
+// equal compares decoded values, treating NaN as equal to itself.
 func equal(a, b any) bool {
 	x, errX := wire.Marshal(a)
 	y, errY := wire.Marshal(b)
 	return errX == nil && errY == nil && string(x) == string(y) || reflect.DeepEqual(a, b)
 }
 
-// FuzzCall sends any bytes from one node to another as a call, with a stream, a
-// deadline and a lane. It must be answered once, in time, and the next call too.
+// FuzzCall sends arbitrary bytes between two nodes as a call, with or without a stream and urgent priority. The call must end
+// before its deadline, and the next call must succeed.
 func FuzzCall(f *testing.F) {
 	for _, s := range seeds {
 		f.Add(s.hdr, s.body, []byte(nil), false)

@@ -136,7 +136,7 @@ func TestInlineHandlerCrashesOnlyItsServer(t *testing.T) {
 	}
 }
 
-func TestInlineHandlerSeesItsCallerGiveUp(t *testing.T) {
+func TestInlineHandlerSeesCancellation(t *testing.T) {
 	waits := map[string]func(context.Context){
 		"Done": func(ctx context.Context) { <-ctx.Done() },
 		"Err": func(ctx context.Context) {

@@ -37,7 +37,7 @@ func intercepted(t *testing.T, test func(t *testing.T, setup func(...transport.I
 	}
 }
 
-// An ending is one call of a done function.
+// An ending records one call of an interceptor's done function.
 type ending struct {
 	transport.RequestInfo
 	err  error
@@ -71,7 +71,7 @@ const workTime = 300 * time.Millisecond
 
 var errDatabase = genserver.NewError("database", "database is down")
 
-// slowly returns a handler that ends with f after workTime.
+// slowly returns a handler that sleeps for workTime, and then returns the result of f.
 func slowly(f func() (any, error)) handlerFunc {
 	return func(context.Context, genserver.From, any) (any, error) {
 		pass(workTime)

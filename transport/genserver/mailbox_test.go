@@ -19,8 +19,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// A held server runs the handler of "hold" until release is called, so that what
-// is sent meanwhile waits.
+// A held server blocks in its "hold" handler until release is called, so messages accumulate in its mailbox.
 type held struct {
 	*genserver.Server
 	log     log[string]
@@ -53,7 +52,7 @@ func hold(p *place, box genserver.Mailbox) *held {
 	return h
 }
 
-// lost returns the events that the observer was told were lost, by error.
+// lost returns the number of lost messages reported to the observer, by error text.
 func (h *held) lost() map[string]int {
 	counts := make(map[string]int)
 	for _, o := range h.seen.list() {
@@ -72,14 +71,13 @@ func letters(n int) []string {
 	return all
 }
 
-// Each policy is put to six casts and a call where three messages fit, by their
-// number or by their bytes.
+// Each policy receives six casts and a call in a mailbox that holds three messages, limited by count or by bytes.
 func TestMailboxPolicies(t *testing.T) {
 	tests := []struct {
 		name    string
 		policy  genserver.Policy
 		handled []string
-		errs    []error // of the casts, if the caller is told
+		errs    []error // results of the casts, for a local sender
 		call    error
 		lost    map[error]int
 	}{
@@ -108,7 +106,7 @@ func TestMailboxPolicies(t *testing.T) {
 					h := hold(p, box)
 					for i, letter := range letters(6) {
 						err := cast(p, "srv", "put", strings.Repeat(letter, 4))
-						if remote { // the loss is reported to its kernel
+						if remote { // the loss is reported by an event instead
 							want(p.t, err, nil)
 						} else {
 							want(p.t, err, tt.errs[i])
@@ -155,7 +153,7 @@ func TestMailboxPolicies(t *testing.T) {
 	}
 }
 
-// A call that made room for others must end, at once.
+// A call that is evicted from the mailbox must fail immediately.
 func TestDroppedCallsFailAtOnce(t *testing.T) {
 	everywhere(t, func(p *place) {
 		hold(p, genserver.Mailbox{Len: 1, Policy: genserver.DropOldest})
@@ -178,7 +176,7 @@ func TestDroppedCallsFailAtOnce(t *testing.T) {
 	})
 }
 
-// What has to wait for room must arrive complete and in order.
+// Messages that block on a full mailbox must all arrive, in order.
 func TestBlockedSendersKeepTheirOrder(t *testing.T) {
 	for name, box := range map[string]genserver.Mailbox{"len": {Len: 1}, "more": {Len: 5}, "bytes": {Bytes: 7}} {
 		t.Run(name, func(t *testing.T) {
@@ -219,8 +217,7 @@ func TestBlockedSendersKeepTheirOrder(t *testing.T) {
 	}
 }
 
-// Casts that a node has taken over wait for room also when their sender is gone:
-// it was told that they arrived.
+// Casts that a node has acknowledged stay backlogged after their sender disconnects, because the sender considers them delivered.
 func TestCastsOutliveTheirConnection(t *testing.T) {
 	bubble(t, func(w *world) {
 		p := &place{w, w.nodes["a"], w.nodes["b"]}
@@ -240,9 +237,8 @@ func TestCastsOutliveTheirConnection(t *testing.T) {
 	})
 }
 
-// A call that timed out while its kernel kept it for want of room must not be
-// handled when there is some.
-func TestCallsThatAreLateAreNotHandled(t *testing.T) {
+// A call that timed out in the kernel's backlog must not be handled once the mailbox has space.
+func TestExpiredBackloggedCallsAreNotHandled(t *testing.T) {
 	bubble(t, func(w *world) {
 		p := &place{w, w.nodes["a"], w.nodes["b"]}
 		h := hold(p, genserver.Mailbox{Len: 1})
@@ -257,7 +253,7 @@ func TestCallsThatAreLateAreNotHandled(t *testing.T) {
 			}()
 		}
 		settle()
-		w.net.Hold("a", "b") // so that no CANCEL tells of it
+		w.net.Hold("a", "b") // so that no CANCEL arrives
 		pass(2 * time.Second)
 		for range n {
 			want(p.t, <-ends, transport.ErrTimeout)
@@ -274,7 +270,7 @@ func TestCallsThatAreLateAreNotHandled(t *testing.T) {
 	})
 }
 
-// Who comes later must not overtake who waits for room, though there is some.
+// A new sender must not overtake blocked senders, even if the mailbox has free space.
 func TestBlockedSendersAreNotOvertaken(t *testing.T) {
 	bubble(t, func(w *world) {
 		p := &place{w, w.nodes["a"], w.nodes["a"]}
@@ -296,7 +292,7 @@ func TestBlockedSendersAreNotOvertaken(t *testing.T) {
 				}
 			})
 			settle()
-			if letter == "k" { // ten were sent, two of them wait: one step makes room that is not used yet
+			if letter == "k" { // two senders are blocked; one step frees a slot, too few to wake them
 				step <- struct{}{}
 				settle()
 			}
@@ -305,7 +301,7 @@ func TestBlockedSendersAreNotOvertaken(t *testing.T) {
 			step <- struct{}{}
 			settle()
 		}
-		if got := s.Stats(); got.Waiting != 7 { // a quarter was free, so that two who waited got in, and one was handled
+		if got := s.Stats(); got.Waiting != 7 { // a quarter became free, so two blocked senders got in; then one more was handled
 			p.t.Errorf("stats are %+v", got)
 		}
 		close(step)
@@ -316,12 +312,11 @@ func TestBlockedSendersAreNotOvertaken(t *testing.T) {
 	})
 }
 
-// A full server must hear everybody: neither another node nor callers beside it may
-// keep a node waiting for ever.
-func TestWhoWaitsForRoomTakesTurns(t *testing.T) {
+// A full mailbox must admit senders fairly. Neither another node nor local senders may starve a node.
+func TestBlockedSendersTakeTurns(t *testing.T) {
 	for _, tt := range []struct {
 		other string
-		size  int // of what a says
+		size  int // of node a's messages
 	}{{"b", 0}, {"c", 0}, {"b", 2000}, {"c", 2000}} {
 		t.Run(fmt.Sprint(tt.other, tt.size), func(t *testing.T) {
 			other, says := tt.other, map[string][]byte{"a": make([]byte, tt.size)}
@@ -366,9 +361,8 @@ func TestWhoWaitsForRoomTakesTurns(t *testing.T) {
 	}
 }
 
-// A node whose turn it is may have nothing to say any more. That must not keep those
-// behind it waiting.
-func TestATurnThatNobodyTakesIsPassedOn(t *testing.T) {
+// When a node's turn comes, its backlogged call may have expired. That must not block the senders behind it.
+func TestUnusedTurnIsPassedOn(t *testing.T) {
 	bubble(t, func(w *world) {
 		p := &place{w, w.nodes["a"], w.nodes["b"]}
 		h := hold(p, genserver.Mailbox{Len: 1})
@@ -391,8 +385,8 @@ func TestATurnThatNobodyTakesIsPassedOn(t *testing.T) {
 	})
 }
 
-// Messages that wait for room when the policy changes are refused only if there is none.
-func TestWhoWaitsWhenThePolicyChanges(t *testing.T) {
+// Messages that are blocked when the policy changes are still admitted once the mailbox has space.
+func TestBlockedSendersSurvivePolicyChange(t *testing.T) {
 	for _, policy := range []genserver.Policy{genserver.Reject, genserver.DropNewest, genserver.DropOldest} {
 		bubble(t, func(w *world) {
 			w.node("c", nil)
@@ -416,8 +410,8 @@ func TestWhoWaitsWhenThePolicyChanges(t *testing.T) {
 	}
 }
 
-// Newcomers do not keep out for ever those who wait since before the policy changed.
-func TestWhoWaitsWhenThePolicyChangesHasItsTurn(t *testing.T) {
+// New messages must not starve a sender that has been blocked since before the policy changed.
+func TestBlockedSendersAreNotStarvedAfterPolicyChange(t *testing.T) {
 	for _, policy := range []genserver.Policy{genserver.Reject, genserver.DropNewest, genserver.DropOldest} {
 		for _, node := range []string{"a", "b"} {
 			bubble(t, func(w *world) { overtake(w, node, policy) })
@@ -425,8 +419,8 @@ func TestWhoWaitsWhenThePolicyChangesHasItsTurn(t *testing.T) {
 	}
 }
 
-// overtake has a node wait for room in a mailbox of b that gets another policy, and then a new
-// message for each that is handled.
+// overtake blocks a cast from node on a full mailbox of b, changes the policy, and then sends a new message for each one handled.
+// The blocked cast must be handled eventually.
 func overtake(w *world, node string, policy genserver.Policy) {
 	turn, handled := make(chan struct{}), make(map[string]bool)
 	s := (&place{w, w.nodes["b"], w.nodes["b"]}).start("srv", func(_ context.Context, s *genserver.Server) error {
@@ -452,7 +446,7 @@ func overtake(w *world, node string, policy genserver.Policy) {
 	for range 100 {
 		turn <- struct{}{}
 		settle()
-		put("b", "new") // may be refused
+		put("b", "new") // may be rejected
 	}
 	if !handled["waits"] {
 		w.t.Errorf("policy %d: a message of %s that waited was not handled while a hundred others were", policy, node)
@@ -461,8 +455,8 @@ func overtake(w *world, node string, policy genserver.Policy) {
 	close(turn)
 }
 
-// A server that is told to stop handles what waits, also if a handler pauses it.
-func TestNothingIsLostToAPauseAtTheEnd(t *testing.T) {
+// A stopping server drains its mailbox, even if a handler pauses it.
+func TestStopDrainsDespitePause(t *testing.T) {
 	everywhere(t, func(p *place) {
 		var handled log[string]
 		s := p.start("srv", func(_ context.Context, s *genserver.Server) error {
@@ -489,8 +483,8 @@ func TestNothingIsLostToAPauseAtTheEnd(t *testing.T) {
 	})
 }
 
-// Calls that wait when a server is killed are counted, and told to its observer, as casts are.
-func TestCallsThatAreLeftAreCounted(t *testing.T) {
+// Like casts, calls that are still queued when a server is killed are counted and reported to its observer.
+func TestQueuedCallsAreCountedOnKill(t *testing.T) {
 	everywhere(t, func(p *place) {
 		h := hold(p, genserver.Mailbox{})
 		for _, limit := range []time.Duration{time.Second, time.Minute} {
@@ -510,7 +504,7 @@ func TestCallsThatAreLeftAreCounted(t *testing.T) {
 	})
 }
 
-// What a message of another node brings beside its value takes memory, too.
+// The trace of a remote message uses memory too, so it counts toward the mailbox's bytes.
 func TestTracesCountForTheMailbox(t *testing.T) {
 	bubble(t, func(w *world) {
 		h := hold(&place{w, w.nodes["b"], w.nodes["b"]}, genserver.Mailbox{})
@@ -545,9 +539,8 @@ func TestUrgentMessagesAreDroppedLast(t *testing.T) {
 	})
 }
 
-// A cast that gives up at the moment when there is room is either refused or
-// handled, not both.
-func TestCastsThatGiveUpAreNotHandled(t *testing.T) {
+// A cast that times out just as space becomes free is either rejected or handled, never both.
+func TestTimedOutCastsAreNotHandled(t *testing.T) {
 	bubble(t, func(w *world) {
 		p := &place{w, w.nodes["a"], w.nodes["a"]}
 		both := make(map[bool]int)
@@ -571,7 +564,7 @@ func TestCastsThatGiveUpAreNotHandled(t *testing.T) {
 	})
 }
 
-func TestBlockedSendersGiveUp(t *testing.T) {
+func TestBlockedSendersTimeOut(t *testing.T) {
 	bubble(t, func(w *world) {
 		p := &place{w, w.nodes["a"], w.nodes["a"]}
 		h := hold(p, genserver.Mailbox{Len: 1})
@@ -604,8 +597,8 @@ func TestBlockedSendersGiveUp(t *testing.T) {
 	})
 }
 
-// Whoever waits and gives up is lost too, and the observer is told.
-func TestWhatIsGivenUpIsObserved(t *testing.T) {
+// A message that times out while queued or blocked is reported to the observer as lost.
+func TestTimedOutMessagesAreObserved(t *testing.T) {
 	everywhere(t, func(p *place) {
 		h := hold(p, genserver.Mailbox{Len: 1})
 		send := func(f func(ctx context.Context) error) {
@@ -622,7 +615,7 @@ func TestWhatIsGivenUpIsObserved(t *testing.T) {
 		}
 		send(ask) // in the mailbox
 		wants := map[string]int{transport.ErrTimeout.Error(): 1}
-		if p.here == p.there { // others wait in the kernel
+		if p.here == p.there { // remote messages would wait in the kernel instead
 			send(ask)
 			send(func(ctx context.Context) error { return genserver.Cast(ctx, p.here, p.ref("srv"), "put", "b") })
 			wants[transport.ErrTimeout.Error()]++
@@ -630,7 +623,7 @@ func TestWhatIsGivenUpIsObserved(t *testing.T) {
 		}
 		h.release()
 		got := h.lost()
-		if n := got[transport.ErrCanceled.Error()]; p.here != p.there && n > 0 { // its caller said so before the time was over
+		if n := got[transport.ErrCanceled.Error()]; p.here != p.there && n > 0 { // the caller's CANCEL arrived before the deadline
 			delete(got, transport.ErrCanceled.Error())
 			got[transport.ErrTimeout.Error()] += n
 		}
@@ -643,8 +636,8 @@ func TestWhatIsGivenUpIsObserved(t *testing.T) {
 	})
 }
 
-// Senders that gave up must not be remembered for as long as the server hangs.
-func TestSendersThatGaveUpAreForgotten(t *testing.T) {
+// The messages of senders that timed out must be freed even while the server hangs.
+func TestTimedOutSendersAreFreed(t *testing.T) {
 	bubble(t, func(w *world) {
 		p := &place{w, w.nodes["a"], w.nodes["a"]}
 		hold(p, genserver.Mailbox{Len: 1})
@@ -666,7 +659,7 @@ func TestSendersThatGaveUpAreForgotten(t *testing.T) {
 			cancel()
 		}
 		collect()
-		if got := freed.Load(); got < n/2 { // the rest is what came since the line last grew
+		if got := freed.Load(); got < n/2 { // the rest arrived since the wait queue last grew
 			p.t.Errorf("%d messages of %d are free", got, n)
 		}
 	})
@@ -711,8 +704,8 @@ func TestBlockedSendersLearnThatTheServerStops(t *testing.T) {
 	})
 }
 
-// A server that casts to itself must not wait for itself.
-func TestACastToItselfDoesNotWaitForRoom(t *testing.T) {
+// A server that casts to its own full mailbox must fail instead of deadlocking.
+func TestCastToSelfDoesNotBlock(t *testing.T) {
 	everywhere(t, func(p *place) {
 		s := p.start("srv", func(_ context.Context, s *genserver.Server) error {
 			genserver.Handle(s, "fill", func(ctx context.Context, _ genserver.From, _ any) (int, error) {
@@ -738,7 +731,7 @@ func TestACastToItselfDoesNotWaitForRoom(t *testing.T) {
 	})
 }
 
-// A server that stops takes nothing more, however much room it has.
+// A stopping server accepts no new messages, even if its mailbox has space.
 func TestACastToItselfFailsWhenItStops(t *testing.T) {
 	everywhere(t, func(p *place) {
 		p.start("srv", func(_ context.Context, s *genserver.Server) error {
@@ -792,8 +785,8 @@ func TestUrgentMessagesOvertake(t *testing.T) {
 	})
 }
 
-// An urgent message overtakes those that the server has taken over to run next.
-func TestUrgentMessagesOvertakeWhatIsReadyToRun(t *testing.T) {
+// An urgent message overtakes even the batch that the server has already dequeued.
+func TestUrgentMessagesOvertakeTheCurrentBatch(t *testing.T) {
 	everywhere(t, func(p *place) {
 		var l log[string]
 		step := make(chan struct{})
@@ -827,9 +820,8 @@ func TestUrgentMessagesOvertakeWhatIsReadyToRun(t *testing.T) {
 	})
 }
 
-// The bounds hold for what was taken over to run, too: a mailbox that has just
-// begun on a batch has room for one message more each time it has run one.
-func TestMailboxCountsWhatIsReadyToRun(t *testing.T) {
+// The mailbox's limits include the dequeued batch, so each handled message frees exactly one slot.
+func TestMailboxCountsTheCurrentBatch(t *testing.T) {
 	everywhere(t, func(p *place) {
 		step := make(chan struct{})
 		s := p.start("srv", func(_ context.Context, s *genserver.Server) error {
@@ -871,7 +863,7 @@ func TestMailboxCountsWhatIsReadyToRun(t *testing.T) {
 	})
 }
 
-// A tick is left out while the one before it waits.
+// A tick is skipped while the previous one is still queued.
 func TestTicksDoNotPileUp(t *testing.T) {
 	bubble(t, func(w *world) {
 		var l log[int]
@@ -889,8 +881,8 @@ func TestTicksDoNotPileUp(t *testing.T) {
 	})
 }
 
-// What was handled must be let go of, though more waits behind it.
-func TestHandledMessagesAreLetGoOf(t *testing.T) {
+// Handled messages must be freed even while more are queued behind them.
+func TestHandledMessagesAreFreed(t *testing.T) {
 	everywhere(t, func(p *place) {
 		const n = 1000
 		gate := make(chan int)
@@ -929,8 +921,8 @@ func TestHandledMessagesAreLetGoOf(t *testing.T) {
 	})
 }
 
-// What strangers call their events must not be kept.
-func TestNamesOfEventsAreNotKept(t *testing.T) {
+// Unknown event names from other nodes must not be retained.
+func TestUnknownEventNamesAreNotRetained(t *testing.T) {
 	k := loopback(t, "a")
 	s, err := genserver.Start(k, "srv", func(_ context.Context, s *genserver.Server) error {
 		return s.SetMailbox(genserver.Mailbox{Len: -1})

@@ -10,12 +10,11 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// Short messages that wait in a long mailbox keep little more than their own memory,
-// also if they came amid many others: those that went to a server that was quicker, over
-// the same connection or another.
-func TestMessagesThatWaitKeepLittle(t *testing.T) {
+// Small messages in a long mailbox must not pin the read buffers that they shared with traffic for a faster server, on the same
+// connection or another.
+func TestQueuedMessagesDoNotPinReadBuffers(t *testing.T) {
 	const n, most = 1000, 12 << 20
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // so that connections share what they read into
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // so that connections share pooled read buffers
 	for _, busy := range []string{"a", "c"} {
 		bubble(t, func(w *world) {
 			w.node("c", nil)

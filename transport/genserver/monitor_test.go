@@ -63,8 +63,7 @@ func TestMonitorsLearnThatANodeIsGone(t *testing.T) {
 	})
 }
 
-// A monitor that a handler stops must not call back, though the news waits
-// already.
+// A monitor that a handler stops must not call back, even if its notification is already queued.
 func TestServersStopTheirMonitors(t *testing.T) {
 	everywhere(t, func(p *place) {
 		other := p.start("other", nothing)
@@ -86,8 +85,7 @@ func TestServersStopTheirMonitors(t *testing.T) {
 	})
 }
 
-// A server's monitor calls back between its messages, not beside them, and ends
-// with the server.
+// A server's monitor calls back between messages, never concurrently with a handler, and ends with the server.
 func TestServersMonitorOthers(t *testing.T) {
 	everywhere(t, func(p *place) {
 		var l log[string]

@@ -15,13 +15,11 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// The tests of this file are of what makes the JavaScript clusterluck 2.0.1 die,
-// hang, lose messages or go deaf, as far as it is not the subject of another
-// file. transport/testdata/javascript_defects.md lists all such defects and the tests of each.
+// The tests in this file cover defects that make the JavaScript clusterluck 2.0.1 crash, hang, lose messages or stop responding,
+// except those that other files cover. transport/testdata/javascript_defects.md lists all such defects and the tests of each.
 
-// There, an event "error" from another node kills the process, and "pause" makes
-// the server deaf.
-func TestEventNamesHaveNoMeaningOfTheirOwn(t *testing.T) {
+// In the JavaScript library, an "error" event from another node kills the process, and "pause" stops the server from responding.
+func TestNoEventNameIsSpecial(t *testing.T) {
 	names := []string{
 		"error", "pause", "resume", "stop", "idle", "newListener", "__proto__", "constructor", "toString", "children", "later", "\x00",
 		strings.Repeat("x", 255),
@@ -55,8 +53,8 @@ func TestEventNamesHaveNoMeaningOfTheirOwn(t *testing.T) {
 	})
 }
 
-// There, servers named after what every object has confuse the node.
-func TestServerNamesHaveNoMeaningOfTheirOwn(t *testing.T) {
+// In the JavaScript library, servers named after properties of Object.prototype confuse the node.
+func TestNoServerNameIsSpecial(t *testing.T) {
 	everywhere(t, func(p *place) {
 		for _, name := range []string{"error", "__proto__", "constructor", "toString", "ping", "message", " ", "a/b"} {
 			_, err := call[string](p, name, "hello", nil)
@@ -69,7 +67,7 @@ func TestServerNamesHaveNoMeaningOfTheirOwn(t *testing.T) {
 	})
 }
 
-// There, a server that was stopped and started again is deaf.
+// In the JavaScript library, a server that was stopped and started again receives nothing.
 func TestAServerThatStoppedCanBeStartedAgain(t *testing.T) {
 	everywhere(t, func(p *place) {
 		for range 3 {
@@ -84,8 +82,7 @@ func TestAServerThatStoppedCanBeStartedAgain(t *testing.T) {
 	})
 }
 
-// There, a message that cannot be decoded is dropped and its caller waits for
-// ever, or the node dies.
+// In the JavaScript library, an undecodable message either crashes the node, or is dropped while its caller waits indefinitely.
 func TestGarbageIsRefusedAtOnce(t *testing.T) {
 	good, err := wire.Marshal([]any{"hello", nil})
 	if err != nil {
@@ -144,9 +141,8 @@ func TestGarbageIsRefusedAtOnce(t *testing.T) {
 	})
 }
 
-// There, a call whose peer goes away hangs until its timeout, by default for
-// ever.
-func TestCallsFailWhenTheNodeGoes(t *testing.T) {
+// In the JavaScript library, a call whose peer disappears hangs until its timeout, which is unlimited by default.
+func TestCallsFailWhenTheNodeGoesDown(t *testing.T) {
 	bubble(t, func(w *world) {
 		start(w, w.nodes["b"], "srv", recorder(new(log[int]), make(chan struct{})))
 		end := make(chan error, 1)
@@ -166,7 +162,7 @@ func TestCallsFailWhenTheNodeGoes(t *testing.T) {
 	})
 }
 
-// The server must learn it too: nobody waits for its answer any more.
+// When the caller's node goes down, the contexts of its calls' handlers are canceled.
 func TestHandlersLearnThatTheCallerIsGone(t *testing.T) {
 	bubble(t, func(w *world) {
 		var ended log[string]
@@ -200,8 +196,7 @@ func TestHandlersLearnThatTheCallerIsGone(t *testing.T) {
 	})
 }
 
-// There, a stream that stalls is dropped after 30 s, and its handler is never
-// told.
+// In the JavaScript library, a stalled stream is dropped after 30 s without notice to its handler.
 func TestStreamsThatStallTimeOut(t *testing.T) {
 	everywhere(t, func(p *place) {
 		read := make(chan error, 1)
@@ -221,7 +216,7 @@ func TestStreamsThatStallTimeOut(t *testing.T) {
 		_, err := genserver.CallReader[int64](p.t.Context(), p.here, p.ref("srv"), "read", nil, r)
 		want(p.t, err, transport.ErrTimeout)
 		took(p.t, begin, 5*time.Second)
-		pipe.Write([]byte("y")) // a read that was under way gets it; the next must fail
+		pipe.Write([]byte("y")) // a read in flight consumes this; the next must fail
 		pipe.Close()
 		if err := <-read; err == nil && p.here != p.there {
 			p.t.Error("the handler took a broken stream for a complete one")
@@ -229,7 +224,7 @@ func TestStreamsThatStallTimeOut(t *testing.T) {
 	})
 }
 
-// There, a large value takes long, and a buffer travels as a list of decimals.
+// In the JavaScript library, large values are slow, and a buffer is sent as a list of decimal numbers.
 func TestLargeValues(t *testing.T) {
 	everywhereAndTCP(t, func(p *place) {
 		p.start("echo", func(_ context.Context, s *genserver.Server) error {
@@ -254,8 +249,8 @@ func TestLargeValues(t *testing.T) {
 	})
 }
 
-// Casts and calls sent while a node was away arrive after it returns, in order;
-// there, a call that had timed out was handled all the same.
+// Casts sent while a node is unreachable arrive in order after it returns, but a call that timed out meanwhile does not. The
+// JavaScript library delivers such a call anyway.
 func TestMessagesWaitForANodeThatReturns(t *testing.T) {
 	bubble(t, func(w *world) {
 		var l log[int]
@@ -285,7 +280,7 @@ func TestMessagesWaitForANodeThatReturns(t *testing.T) {
 	})
 }
 
-// There, a port in use ends the process with a TypeError.
+// In the JavaScript library, a port in use ends the process with a TypeError.
 func TestAnAddressInUseIsAnError(t *testing.T) {
 	bubble(t, func(w *world) {
 		k, err := transport.Start(w.t.Context(), transport.Config{

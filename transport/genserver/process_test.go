@@ -27,8 +27,7 @@ func loopback(tb testing.TB, id string) *transport.Kernel {
 	return k
 }
 
-// servesFor is the variable of the environment that makes this program a node
-// with a server in place of the tests.
+// servesFor names the environment variable that makes the test binary run serve instead of the tests. Its value is the cookie.
 const servesFor = "GENSERVER_TEST_COOKIE"
 
 func TestMain(m *testing.M) {
@@ -42,7 +41,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// serve is a node whose server says hello, until its standard input ends.
+// serve runs a node with a greeter server until standard input is closed.
 func serve(cookie string) error {
 	k, err := transport.Start(context.Background(), transport.Config{ID: "b", Addr: "127.0.0.1:0", Cookie: cookie})
 	if err != nil {
@@ -57,8 +56,7 @@ func serve(cookie string) error {
 	return err
 }
 
-// The example of docs/tutorials/tour.md: one call, to a server here and to one in another
-// process.
+// This is the example of docs/tutorials/tour.md: the same call goes to a local server and to one in another process.
 func TestHelloIsAnsweredByAnotherProcess(t *testing.T) {
 	self, err := os.Executable()
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// Who may only look must not get further because a server forgot to ask.
-func TestObserversMayOnlyLook(t *testing.T) {
+// Observers are denied by default, so a server that forgets to check the role exposes nothing.
+func TestObserversReachOnlyAllowedEvents(t *testing.T) {
 	bubble(t, func(w *world) {
 		cookie := transport.NewCookie()
 		w.node("s", func(c *transport.Config) { c.Insecure, c.Cookie = false, cookie })

@@ -17,26 +17,24 @@ import (
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
-// A route is what must keep its order.
+// A route is a sending node and a server. Casts on one route must stay in order.
 type route struct{ from, server string }
 
-// A program is some servers with small mailboxes on two nodes, what they are
-// sent, and what became of it.
+// A program runs servers with small mailboxes on two nodes, and records the messages sent and their outcomes.
 type program struct {
 	*world
 	seed uint64
 
 	mu    sync.Mutex
-	sent  map[route]int   // casts
-	got   map[route][]int // casts, as they were handled
-	runs  map[string]int  // of the handlers of calls, by call
+	sent  map[route]int   // number of casts sent
+	got   map[route][]int // casts in the order handled
+	runs  map[string]int  // number of handler runs per call
 	calls int
-	fine  int // calls that were answered
+	fine  int // number of calls that succeeded
 }
 
-// Under breaks of the connection each call ends once and in time, casts arrive in
-// order and at most once, and none is stranded: what is lost is reported. A test of
-// one seed can be run again by its name. Odd seeds use inline servers.
+// While connections break, each call ends once and on time, casts arrive in order and at most once, and every lost cast is
+// reported. Each seed is a subtest that can be rerun by name. Odd seeds use inline servers.
 func TestServersUnderFaults(t *testing.T) {
 	n := testenv.Size[uint64](20, 200, 200)
 	calls, fine := 0, 0
@@ -56,7 +54,7 @@ func TestServersUnderFaults(t *testing.T) {
 		})
 	}
 	if fine == 0 || fine == calls {
-		t.Errorf("%d calls of %d were answered: the test looks at one case only", fine, calls)
+		t.Errorf("%d calls of %d were answered: the test covers only one outcome", fine, calls)
 	}
 }
 
@@ -96,7 +94,7 @@ func (p *program) run() {
 	p.check(servers)
 }
 
-// server is an init of a server that is slow at times.
+// server returns the init function of a server that is occasionally slow.
 func (p *program) server(ref string) func(context.Context, *genserver.Server) error {
 	d := p.dice("server", ref)
 	work := func() {
@@ -174,7 +172,7 @@ func (p *program) callsTo(r route) {
 		case errors.Is(err, errEmpty) && runs != 1:
 			p.t.Errorf("call %s failed with %v and was handled %d times", id, err, runs)
 		case transport.NotDelivered(err):
-			p.runs[id]++ // so that it fails if it is handled yet
+			p.runs[id]++ // so that check fails if the call is handled after all
 		}
 		p.mu.Unlock()
 	}
@@ -229,7 +227,7 @@ func (p *program) check(servers map[string]*genserver.Server) {
 	}
 }
 
-// told returns how many casts the sender was told that it lost, or may have.
+// told returns the number of casts on r that were reported to the sender as dropped or unconfirmed.
 func (p *program) told(r route) int {
 	p.world.mu.Lock()
 	defer p.world.mu.Unlock()

@@ -16,7 +16,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// hello is the init of docs/tutorials/tour.md.
+// hello is the init function from docs/tutorials/tour.md.
 func hello(_ context.Context, s *genserver.Server) error {
 	genserver.Handle(s, "hello", func(context.Context, genserver.From, any) (string, error) { return "world", nil })
 	return nil
@@ -35,7 +35,7 @@ func TestHelloIsAnsweredByWorldEverywhere(t *testing.T) {
 	})
 }
 
-func TestStartRefuses(t *testing.T) {
+func TestStartErrors(t *testing.T) {
 	bubble(t, func(w *world) {
 		k := w.nodes["a"]
 		start(w, k, "taken", nothing)
@@ -73,11 +73,11 @@ func TestStartRefuses(t *testing.T) {
 				w.t.Errorf("%s: error is %v, want %v", tt.name, err, tt.want)
 			}
 		}
-		start(w, k, "free", nothing) // nothing is left of those that failed
+		start(w, k, "free", nothing) // the failed starts left the name free
 	})
 }
 
-func TestStartWithoutANameMakesOne(t *testing.T) {
+func TestStartGeneratesMissingName(t *testing.T) {
 	bubble(t, func(w *world) {
 		t := w.t
 		s, other := start(w, w.nodes["a"], "", hello), start(w, w.nodes["a"], "", hello)
@@ -111,7 +111,7 @@ func TestMessagesWaitForInit(t *testing.T) {
 	})
 }
 
-func TestStopHandlesWhatWaits(t *testing.T) {
+func TestStopDrainsTheMailbox(t *testing.T) {
 	for _, paused := range []bool{false, true} {
 		everywhere(t, func(p *place) {
 			var l log[int]
@@ -143,7 +143,7 @@ func TestStopHandlesWhatWaits(t *testing.T) {
 	}
 }
 
-func TestStopTakesNothingNew(t *testing.T) {
+func TestStopRejectsNewMessages(t *testing.T) {
 	everywhere(t, func(p *place) {
 		hold := make(chan struct{})
 		s := p.start("srv", recorder(new(log[int]), hold))
@@ -167,7 +167,7 @@ func TestStopTakesNothingNew(t *testing.T) {
 	})
 }
 
-func TestStopWaitsForAnswersThatComeLater(t *testing.T) {
+func TestStopWaitsForDeferredReplies(t *testing.T) {
 	everywhere(t, func(p *place) {
 		s := p.start("srv", func(_ context.Context, s *genserver.Server) error {
 			genserver.Handle(s, "slow", func(ctx context.Context, from genserver.From, n int) (int, error) {
@@ -219,7 +219,7 @@ func TestStopKillsWhenItsContextEnds(t *testing.T) {
 		if errors.Is(one, transport.ErrNoServer) {
 			one, two = two, one
 		}
-		want(p.t, one, transport.ErrStopped) // it ran
+		want(p.t, one, transport.ErrStopped) // the call whose handler was running
 		want(p.t, two, transport.ErrNoServer)
 		if transport.NotDelivered(one) || !transport.NotDelivered(two) {
 			p.t.Errorf("delivered: %v, %v", one, two)
@@ -279,8 +279,8 @@ func TestKillEndsTheContextOfTheHandler(t *testing.T) {
 	})
 }
 
-// A server that has ended has done what OnStop registered, however it ended.
-func TestOnStopRunsBeforeTheEnd(t *testing.T) {
+// The OnStop functions have run by the time Done is closed, whatever ended the server.
+func TestOnStopRunsBeforeDone(t *testing.T) {
 	for event, reason := range map[string]error{"panic": transport.ErrCrashed, "async": transport.ErrCrashed, "stop": transport.ErrStopped} {
 		everywhere(t, func(p *place) {
 			var did log[string]
@@ -319,8 +319,8 @@ func TestOnStopRunsBeforeTheEnd(t *testing.T) {
 	}
 }
 
-// A handler may wait for the end of its server while something else crashes that.
-func TestHandlersThatWaitForTheEndOfACrash(t *testing.T) {
+// A handler may be blocked in Stop of its own server while an Async goroutine crashes that server.
+func TestHandlerInStopDuringACrash(t *testing.T) {
 	bubble(t, func(w *world) {
 		p := &place{w, w.nodes["a"], w.nodes["a"]}
 		s := p.start("srv", func(_ context.Context, s *genserver.Server) error {
@@ -373,9 +373,9 @@ func TestOnStopRunsInReverseAndSurvivesPanics(t *testing.T) {
 	})
 }
 
-// Who stops a server that ends already waits for what OnStop registered, as the first
-// does: the process may exit next, or the name be used anew.
-func TestStopWaitsForAnEndThatHasBegun(t *testing.T) {
+// Stop waits for the OnStop functions even if the server is already terminating, because the caller may exit or reuse the name
+// next.
+func TestStopWaitsForTerminationInProgress(t *testing.T) {
 	ends := map[string]func(w *world, s *genserver.Server){
 		"stop":  func(w *world, s *genserver.Server) { go s.Stop(w.t.Context()) },
 		"crash": func(w *world, s *genserver.Server) { genserver.Cast(w.t.Context(), w.nodes["a"], "srv", "crash", nil) },
@@ -401,7 +401,7 @@ func TestStopWaitsForAnEndThatHasBegun(t *testing.T) {
 	}
 }
 
-// A slowKernel does something before it gives a name back.
+// A slowKernel runs a hook before it first unregisters a name.
 type slowKernel struct {
 	*transport.Kernel
 	before func()
@@ -447,8 +447,8 @@ func TestKillDoesNotWaitForOnStop(t *testing.T) {
 	})
 }
 
-// Who loses patience with what OnStop registered does not change why the server ended.
-func TestAKillAfterACrashLeavesTheReason(t *testing.T) {
+// A Stop that times out on an OnStop function does not change the server's exit reason.
+func TestKillAfterCrashKeepsTheReason(t *testing.T) {
 	bubble(t, func(w *world) {
 		k, hang := w.nodes["a"], make(chan struct{})
 		defer close(hang)
@@ -470,9 +470,8 @@ func TestAKillAfterACrashLeavesTheReason(t *testing.T) {
 	})
 }
 
-// The process must survive whatever a handler does, and each call must end at
-// once: the one that crashed the server, one to be answered later, and one that
-// waits.
+// The process must survive any crash of a handler. Three calls must fail immediately: the one that crashed the server, a deferred
+// one, and a queued one.
 func TestCrashFailsCallsAtOnce(t *testing.T) {
 	crashes := map[string]func(){
 		"panic":     func() { panic("kaboom") },
@@ -535,8 +534,8 @@ func TestCrashFailsCallsAtOnce(t *testing.T) {
 	}
 }
 
-// Nothing that a server was given may be kept when it has ended.
-func TestServersThatEndedKeepNothing(t *testing.T) {
+// A terminated server must not retain the values of its timers.
+func TestTerminatedServersRetainNothing(t *testing.T) {
 	bubble(t, func(w *world) {
 		var freed atomic.Int32
 		given := func() *order {
@@ -563,8 +562,7 @@ func TestServersThatEndedKeepNothing(t *testing.T) {
 	})
 }
 
-// Casts from many goroutines must all arrive, each sender's in order, whatever
-// pauses come between.
+// Casts from many goroutines must all arrive, in order per sender, while the server is repeatedly paused and resumed.
 func TestPauseAndResumeLoseNothing(t *testing.T) {
 	for _, policy := range []genserver.Mailbox{{}, {Len: 3}, {Bytes: 40}} {
 		everywhere(t, func(p *place) {
@@ -638,7 +636,7 @@ func TestCallsWaitDuringAPause(t *testing.T) {
 	})
 }
 
-// A handler that nobody could reach must not be missing in silence.
+// Registering a handler under an invalid event name must not fail silently.
 func TestABadEventNameAfterInitIsACrash(t *testing.T) {
 	everywhere(t, func(p *place) {
 		s := p.start("srv", func(_ context.Context, s *genserver.Server) error {

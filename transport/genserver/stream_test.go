@@ -17,7 +17,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// A closer notes that it was closed.
+// A closer is a reader that records whether it was closed.
 type closer struct {
 	io.Reader
 	closed atomic.Bool
@@ -28,7 +28,7 @@ func (c *closer) Close() error {
 	return nil
 }
 
-// random returns n bytes that look like nothing.
+// random returns n deterministic pseudorandom bytes.
 func random(n int) []byte {
 	b := make([]byte, n)
 	rand.NewChaCha8([32]byte{1}).Read(b)
@@ -65,7 +65,7 @@ func streams(sent *closer) func(context.Context, *genserver.Server) error {
 	}
 }
 
-func TestStreamsOfCallers(t *testing.T) {
+func TestRequestStreams(t *testing.T) {
 	everywhereAndTCP(t, func(p *place) {
 		p.start("srv", streams(nil))
 		for _, n := range []int{0, 1, 1000, 3 << 20} {
@@ -87,7 +87,7 @@ func TestStreamsOfCallers(t *testing.T) {
 	})
 }
 
-func TestStreamsOfHandlers(t *testing.T) {
+func TestReplyStreams(t *testing.T) {
 	everywhere(t, func(p *place) {
 		data := random(3 << 20)
 		sent := &closer{Reader: bytes.NewReader(data)}
@@ -132,8 +132,8 @@ func TestStreamsOfHandlers(t *testing.T) {
 	})
 }
 
-// A stream that nobody wants must be closed, wherever it ends up.
-func TestStreamsThatNobodyReadsAreClosed(t *testing.T) {
+// A reply stream that is never read must be closed on every path.
+func TestUnreadReplyStreamsAreClosed(t *testing.T) {
 	everywhere(t, func(p *place) {
 		for name, use := range map[string]func() error{
 			"the caller asks for the reply alone": func() error {
@@ -184,8 +184,8 @@ func TestStreamsThatNobodyReadsAreClosed(t *testing.T) {
 	})
 }
 
-// The stream of a caller stays the caller's: he may go on with it.
-func TestStreamsOfCallersStayOpen(t *testing.T) {
+// A request stream is never closed for the caller, which may go on using it.
+func TestRequestStreamsStayOpen(t *testing.T) {
 	everywhere(t, func(p *place) {
 		p.start("srv", streams(nil))
 		for _, event := range []string{"sum", "first", "nothing"} {
@@ -209,8 +209,7 @@ func (b bomb) Close() error {
 	panic("no end")
 }
 
-// Streams to other nodes are read by goroutines of the kernel, and a panic there
-// would be the end of the process.
+// The kernel's goroutines read streams that go to other nodes, so an unrecovered panic in Read would end the process.
 func TestStreamsThatPanic(t *testing.T) {
 	bubble(t, func(w *world) {
 		p := &place{w, w.nodes["a"], w.nodes["b"]}
@@ -258,7 +257,7 @@ func TestStreamsThatBreak(t *testing.T) {
 	})
 }
 
-// A handler that reads later must not read what has become the caller's again.
+// A handler must not be able to read the request stream after the call has ended, because the caller owns it again.
 func TestStreamsEndWithTheirCall(t *testing.T) {
 	everywhere(t, func(p *place) {
 		late := make(chan error, 1)
@@ -282,7 +281,7 @@ func TestStreamsEndWithTheirCall(t *testing.T) {
 	})
 }
 
-func TestReadersThatAnswerLater(t *testing.T) {
+func TestStreamHandlerWithDeferredReply(t *testing.T) {
 	everywhere(t, func(p *place) {
 		p.start("srv", func(_ context.Context, s *genserver.Server) error {
 			genserver.HandleReader(s, "count", func(ctx context.Context, from genserver.From, _ any, body io.Reader) (int64, error) {

@@ -23,7 +23,7 @@ type family struct {
 	log log[string]
 
 	mu   sync.Mutex
-	fail map[string]int // how often the init of a child fails from now on
+	fail map[string]int // number of upcoming init calls that fail, per child
 }
 
 func (f *family) failing(name string) bool {
@@ -33,7 +33,7 @@ func (f *family) failing(name string) bool {
 	return f.fail[name] >= 0
 }
 
-// child is a server that counts, and that can be made to crash.
+// child returns a child that counts calls, and that crashes, stops or hangs on request.
 func (f *family) child(name string, restart genserver.Restart) genserver.Child {
 	return genserver.Child{Name: name, Restart: restart, Init: func(_ context.Context, s *genserver.Server) error {
 		if f.failing(name) {
@@ -59,7 +59,7 @@ func (f *family) child(name string, restart genserver.Restart) genserver.Child {
 	}}
 }
 
-// supervised starts three children, and forgets that it logged that.
+// supervised starts a supervisor with the children x, y and z, and clears their starts from the log.
 func supervised(p *place, g genserver.Group, restarts ...genserver.Restart) (*family, *genserver.Server) {
 	p.t.Helper()
 	f := &family{place: p, fail: make(map[string]int)}
@@ -75,7 +75,7 @@ func supervised(p *place, g genserver.Group, restarts ...genserver.Restart) (*fa
 	return f, s
 }
 
-// expect compares what happened since the last call.
+// expect compares the log with want, and clears it. An entry +x is a start of x, and -x is a stop.
 func (f *family) expect(want string) {
 	f.t.Helper()
 	f.log.list()
@@ -113,7 +113,7 @@ func TestStrategies(t *testing.T) {
 			for _, name := range []string{"x", "y", "z"} {
 				n := 3
 				if strings.Contains(does, "+"+name) {
-					n = 1 // its state is new
+					n = 1 // the restart reset its state
 				}
 				if got, err := call[int](p, name, "count", nil); got != n || err != nil {
 					p.t.Errorf("strategy %d: %s counts %d, %v, want %d", strategy, name, got, err, n)
@@ -170,8 +170,7 @@ func TestTemporaryChildrenEndWithTheGroup(t *testing.T) {
 	})
 }
 
-// Every message that waits for a server must survive its crash, though the one
-// that crashed it is not tried again.
+// Queued messages must survive a crash and restart. The message that caused the crash is not retried.
 func TestMessagesSurviveARestart(t *testing.T) {
 	for _, strategy := range []genserver.Strategy{genserver.OneForOne, genserver.OneForAll} {
 		everywhere(t, func(p *place) {
@@ -228,8 +227,8 @@ func TestSupervisorsGiveUp(t *testing.T) {
 	})
 }
 
-// A pause is not the next incarnation's.
-func TestAPausedChildIsRestartedAwake(t *testing.T) {
+// A pause does not carry over to the next incarnation.
+func TestPausedChildRestartsUnpaused(t *testing.T) {
 	everywhere(t, func(p *place) {
 		f := &family{place: p, fail: make(map[string]int)}
 		var first *genserver.Server
@@ -251,7 +250,7 @@ func TestAPausedChildIsRestartedAwake(t *testing.T) {
 		if got, err := call[int](p, "y", "count", nil); got != 2 || err != nil {
 			p.t.Errorf("it counts %d, %v", got, err)
 		}
-		first.Pause() // of an incarnation that is gone
+		first.Pause() // has no effect: this incarnation has ended
 		if got, err := call[int](p, "y", "count", nil); got != 3 || err != nil {
 			p.t.Errorf("it counts %d, %v", got, err)
 		}
@@ -289,10 +288,10 @@ func TestInitThatFailsAtARestartIsTriedAgain(t *testing.T) {
 	}
 }
 
-// A crowded kernel says of some names that they are taken.
+// A crowded kernel fails registrations with ErrNameTaken.
 type crowded struct {
 	genserver.Kernel
-	taken atomic.Int32 // how often from now on
+	taken atomic.Int32 // number of upcoming registrations that fail
 }
 
 func (k *crowded) Register(name string, s transport.Service) error {
@@ -302,8 +301,7 @@ func (k *crowded) Register(name string, s transport.Service) error {
 	return k.Kernel.Register(name, s)
 }
 
-// The name of a child that was stopped is free until it is restarted, so that another
-// server may have it then.
+// A stopped child's name is free until its restart, so another server may take it meanwhile.
 func TestAChildWhoseNameIsTakenIsTriedAgain(t *testing.T) {
 	for taken, does := range map[int32]string{1: "-y +y", 5: "-y -z -x"} {
 		bubble(t, func(w *world) {
@@ -348,23 +346,22 @@ func TestSupervisorsOfSupervisors(t *testing.T) {
 		f.expect("+w +x +y +z")
 		f.crash("x")
 		f.expect("-x +x")
-		f.crash("x") // once too often for inner, so that outer restarts it
+		f.crash("x") // exceeds inner's intensity, so outer restarts inner
 		f.expect("-x -y -z +x +y +z")
 		if got, err := call[int](p, "x", "count", nil); got != 1 || err != nil {
 			p.t.Errorf("x counts %d, %v", got, err)
 		}
 		f.crash("y")
 		f.expect("-y +y")
-		f.crash("y") // and once too often for outer
+		f.crash("y") // exceeds outer's intensity too
 		<-s.Done()
 		f.expect("-y -x -z -w")
 		want(p.t, s.Err(), genserver.ErrGaveUp)
 	})
 }
 
-// A server can be stopped after a crash, though a call that was to be answered
-// later was open in the moment of the crash.
-func TestServersThatWereRestartedStop(t *testing.T) {
+// A restarted server can be stopped, even if a deferred call was open when its previous incarnation ended.
+func TestRestartedServerCanBeStopped(t *testing.T) {
 	for name, how := range map[string]func(f *family){
 		"crash":   func(f *family) { cast(f.place, "w", "crash", nil) },
 		"sibling": func(f *family) { f.crash("x") },
@@ -397,7 +394,7 @@ func TestServersThatWereRestartedStop(t *testing.T) {
 				cast(p, "w", "wait", nil)
 				settle()
 				s.Resume()
-				settle() // "later" was handled, and "wait" is
+				settle() // "later" has been handled, and "wait" is running
 				how(f)
 			} else {
 				how(f)
@@ -448,8 +445,7 @@ func TestChildrenThatHangAreKilled(t *testing.T) {
 	}
 }
 
-// Stop leaves a child that has crashed to the supervisor, or it would lose what waits for
-// the next incarnation.
+// Stop must leave a crashed child to its supervisor. Otherwise the messages queued for the next incarnation would be lost.
 func TestStopAfterACrashLosesNothing(t *testing.T) {
 	bubble(t, func(w *world) {
 		p := &place{w, w.nodes["a"], w.nodes["a"]}
@@ -480,8 +476,7 @@ func TestStopAfterACrashLosesNothing(t *testing.T) {
 	})
 }
 
-// A child that crashes while its supervisor waits for its end has ended: nobody is left
-// to say what follows.
+// A child that crashes while its supervisor is stopping it must terminate, without waiting for a restart decision.
 func TestChildrenThatCrashWhileTheyStop(t *testing.T) {
 	bubble(t, func(w *world) {
 		p := &place{w, w.nodes["a"], w.nodes["a"]}
@@ -496,8 +491,8 @@ func TestChildrenThatCrashWhileTheyStop(t *testing.T) {
 	})
 }
 
-// Nor does a supervisor that restarts a group wait for a child that somebody kills meanwhile.
-func TestChildrenThatAreKilledWhileTheyAreHalted(t *testing.T) {
+// A supervisor that is restarting a group must not keep waiting for a child that is killed meanwhile.
+func TestChildKilledDuringGroupRestart(t *testing.T) {
 	bubble(t, func(w *world) {
 		p := &place{w, w.nodes["a"], w.nodes["a"]}
 		f := &family{place: p, fail: make(map[string]int)}
@@ -525,11 +520,11 @@ func TestChildrenThatAreKilledWhileTheyAreHalted(t *testing.T) {
 	})
 }
 
-// Somebody may stop a child while its supervisor restarts the group. Before that it handles
-// what waits, and stays away if it is Transient; later the next incarnation does.
-func TestChildrenThatAreStoppedWhileTheyAreHalted(t *testing.T) {
+// A child may be stopped around a group restart. If Stop comes first, the child drains its mailbox, and is not restarted if it is
+// Transient. If Stop comes second, the next incarnation handles the queued messages.
+func TestChildStoppedDuringGroupRestart(t *testing.T) {
 	for _, tt := range []struct {
-		first   bool // it is stopped before the other crashes
+		first   bool // y is stopped before x crashes
 		restart genserver.Restart
 		does    string
 	}{
@@ -568,8 +563,8 @@ func TestChildrenThatAreStoppedWhileTheyAreHalted(t *testing.T) {
 	}
 }
 
-// What an incarnation registered with OnStop may outlast its time. The next one runs then, and
-// must not end with it, whoever stops it meanwhile.
+// An incarnation's OnStop function may outlast its shutdown timeout. When it finally returns, that must not terminate the next
+// incarnation, even if that one or the supervisor is being stopped.
 func TestIncarnationsThatEndLate(t *testing.T) {
 	for name, crash := range map[string]bool{"halted": false, "crashed": true} {
 		for _, stopped := range []string{"y", "sup"} {
@@ -611,7 +606,7 @@ func TestIncarnationsThatEndLate(t *testing.T) {
 	}
 }
 
-// waiter is a child that also waits, and passes on its servers.
+// waiter returns a child with an additional "wait" handler that blocks on gate. Each incarnation sends its Server to servers.
 func (f *family) waiter(name string, restart genserver.Restart, gate <-chan struct{}, servers chan<- *genserver.Server) genserver.Child {
 	c := f.child(name, restart)
 	init := c.Init
@@ -627,9 +622,9 @@ func (f *family) waiter(name string, restart genserver.Restart, gate <-chan stru
 	return c
 }
 
-// A handler may wait for the end of a child that is halted before its own server is.
-func TestChildrenThatStopEachOtherWhileTheyAreHalted(t *testing.T) {
-	for _, late := range []bool{false, true} { // y is given up
+// During a group restart, a handler may be blocked in Stop of a sibling that the supervisor halts first.
+func TestChildStopsSiblingDuringGroupRestart(t *testing.T) {
+	for _, late := range []bool{false, true} { // whether y exceeds its shutdown timeout
 		bubble(t, func(w *world) { stopEachOther(w, late) })
 	}
 }
@@ -666,9 +661,9 @@ func stopEachOther(w *world, late bool) {
 	f.expect(does)
 }
 
-// A supervisor ends its children one after the other, each with its own time, and
-// its own supervisor must not lose patience before.
-func TestSupervisorsOfChildrenThatHang(t *testing.T) {
+// A supervisor stops its children in sequence, each with its own timeout. By default, its parent must wait for the sum of those
+// timeouts.
+func TestNestedSupervisorWithHungChildren(t *testing.T) {
 	for shutdown, took := range map[time.Duration]time.Duration{0: 10 * time.Second, 3 * time.Second: 3 * time.Second} {
 		for _, how := range []string{"restart", "stop", "kill"} {
 			everywhere(t, func(p *place) {
@@ -726,8 +721,8 @@ func TestSupervisorsOfChildrenThatHang(t *testing.T) {
 	}
 }
 
-// A goroutine of Async that panics must not let the next incarnation begin beside
-// what the one before does still, nor tell that one that it was stopped.
+// After a panic in an Async goroutine, the next incarnation waits for the previous one to finish, up to the shutdown timeout. The
+// previous one's exit reason must be the crash, not a stop.
 func TestTheNextIncarnationWaitsForTheLast(t *testing.T) {
 	for busy, want := range map[time.Duration]string{0: "+x -x +x", time.Second: "+x -x +x", time.Minute: "+x +x -x"} {
 		everywhere(t, func(p *place) {
@@ -773,7 +768,7 @@ func TestTheNextIncarnationWaitsForTheLast(t *testing.T) {
 	}
 }
 
-// Monitors are told of each crash, while the name stays taken.
+// Monitors are notified of each crash, although the name stays registered.
 func TestMonitorsOfSupervisedServers(t *testing.T) {
 	everywhere(t, func(p *place) {
 		f, _ := supervised(p, genserver.Group{})
@@ -789,7 +784,7 @@ func TestMonitorsOfSupervisedServers(t *testing.T) {
 	})
 }
 
-// Children that are restarted because of another have lost their state too.
+// Children that are restarted because a sibling crashed lose their state too, so their monitors are notified.
 func TestMonitorsOfSiblings(t *testing.T) {
 	everywhere(t, func(p *place) {
 		f, _ := supervised(p, genserver.Group{Strategy: genserver.OneForAll})
@@ -803,8 +798,7 @@ func TestMonitorsOfSiblings(t *testing.T) {
 	})
 }
 
-// An incarnation that is still busy with its end when the next begins must not tell
-// monitors of that one that it ended.
+// An incarnation that finishes terminating after the next has started must not notify the next one's monitors.
 func TestMonitorsOfTheNextIncarnation(t *testing.T) {
 	for event, why := range map[string]error{"": transport.ErrStopped, "crash": transport.ErrCrashed} {
 		everywhere(t, func(p *place) {
@@ -842,9 +836,9 @@ func TestMonitorsOfTheNextIncarnation(t *testing.T) {
 	}
 }
 
-// A crash of which the supervisor hears when the next incarnation runs already must not
-// be taken for one of that: not by its monitors, nor by those who stop it.
-func TestACrashThatIsToldLate(t *testing.T) {
+// A crash that reaches the supervisor after the next incarnation has started must not be attributed to that incarnation, by its
+// monitors or by Stop.
+func TestLateCrashReportDoesNotAffectNextIncarnation(t *testing.T) {
 	bubble(t, func(w *world) {
 		p := &place{w, w.nodes["a"], w.nodes["a"]}
 		f := &family{place: p, fail: make(map[string]int)}
@@ -896,8 +890,7 @@ func TestACrashThatIsToldLate(t *testing.T) {
 	})
 }
 
-// What a handler left to a goroutine before it crashed may call the server that
-// was restarted: nobody waits for it there.
+// A goroutine started by a handler that later crashed may call the restarted server. That is not a call cycle.
 func TestGoroutinesOfACrashedServerMayCallTheNext(t *testing.T) {
 	everywhere(t, func(p *place) {
 		end := make(chan error, 1)
@@ -918,7 +911,7 @@ func TestGoroutinesOfACrashedServerMayCallTheNext(t *testing.T) {
 	})
 }
 
-func TestSupervisorsThatCannotBe(t *testing.T) {
+func TestInvalidGroups(t *testing.T) {
 	bubble(t, func(w *world) {
 		f := &family{place: &place{w, w.nodes["a"], w.nodes["a"]}, fail: make(map[string]int)}
 		good := f.child("x", 0)
@@ -941,8 +934,7 @@ func TestSupervisorsThatCannotBe(t *testing.T) {
 	})
 }
 
-// Crashes at the same moment, and in any order, must leave every child running
-// once.
+// After concurrent crashes in any order, each child must be running exactly once.
 func TestManyCrashesAtOnce(t *testing.T) {
 	for _, strategy := range []genserver.Strategy{genserver.OneForOne, genserver.OneForAll, genserver.RestForOne} {
 		everywhere(t, func(p *place) {
@@ -977,8 +969,7 @@ func TestManyCrashesAtOnce(t *testing.T) {
 	}
 }
 
-// A child that may take as long as it likes must not be killed because a sum of such
-// times overflows.
+// Children with the maximum Shutdown must not be killed early because the sum of their timeouts overflows.
 func TestChildrenWithTheLongestShutdown(t *testing.T) {
 	for _, n := range []int{1, 2} {
 		bubble(t, func(w *world) {
@@ -1005,9 +996,8 @@ func TestChildrenWithTheLongestShutdown(t *testing.T) {
 	}
 }
 
-// A child that is killed while its supervisor restarts it with another ends, or its next
-// incarnation goes on: none is left that nobody knows.
-func TestKillBesideARestart(t *testing.T) {
+// A child that is killed during a group restart either terminates or is restarted. No incarnation may be orphaned.
+func TestKillRacesWithRestart(t *testing.T) {
 	bubble(t, func(w *world) {
 		k := w.nodes["a"]
 		for round := range 20 {

@@ -13,7 +13,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// answering is an init whose handler of "get" returns n.
+// answering returns an init function whose "get" handler returns n.
 func answering(n int) func(context.Context, *genserver.Server) error {
 	return func(_ context.Context, s *genserver.Server) error {
 		genserver.Handle(s, "get", func(context.Context, genserver.From, any) (int, error) { return n, nil })

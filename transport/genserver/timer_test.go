@@ -49,7 +49,7 @@ func TestTimersSendAndStop(t *testing.T) {
 	})
 }
 
-func TestTicksHaveAMillisecondBetweenThem(t *testing.T) {
+func TestTickIntervalIsAtLeastAMillisecond(t *testing.T) {
 	bubble(t, func(w *world) {
 		for _, d := range []time.Duration{0, -time.Second, time.Microsecond} {
 			var l log[int]
@@ -66,9 +66,8 @@ func TestTicksHaveAMillisecondBetweenThem(t *testing.T) {
 	})
 }
 
-// Ticks that were stopped while they waited must not be handled, and a full
-// mailbox must not hold timers up.
-func TestTicksThatWait(t *testing.T) {
+// A queued tick whose timer is stopped must not be handled, and a full mailbox must not block timers.
+func TestQueuedTicks(t *testing.T) {
 	bubble(t, func(w *world) {
 		var l log[int]
 		var stop func()
@@ -91,7 +90,7 @@ func TestTicksThatWait(t *testing.T) {
 	})
 }
 
-// A call may wait for a tick. A server that stops must handle both.
+// A deferred reply may depend on a tick, so a stopping server must still handle ticks.
 func TestTicksAnswerCallsOfAServerThatStops(t *testing.T) {
 	everywhere(t, func(p *place) {
 		s := p.start("srv", func(_ context.Context, s *genserver.Server) error {
@@ -126,8 +125,7 @@ func TestTicksAnswerCallsOfAServerThatStops(t *testing.T) {
 	})
 }
 
-// Messages that push others out of a mailbox must leave ticks there: nobody would send
-// them again.
+// DropOldest must not evict ticks, because they are never resent.
 func TestTicksAreNotDroppedToMakeRoom(t *testing.T) {
 	bubble(t, func(w *world) {
 		var l log[int]

@@ -11,7 +11,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// A tap is a service that keeps what arrives, and answers calls with 7.
+// A tap is a service that records its deliveries, and answers calls with 7.
 type tap struct{ log log[transport.Delivery] }
 
 func (t *tap) Deliver(d *transport.Delivery) bool {
@@ -27,7 +27,7 @@ func (t *tap) LinkDown(transport.LinkID) {}
 
 // The bytes of bodies and headers are part of the format: other programs write
 // and read them.
-func TestBodiesAndHeadersAreAsTheFormatSays(t *testing.T) {
+func TestBodiesAndHeadersMatchTheFormat(t *testing.T) {
 	bubble(t, func(w *world) {
 		raw := new(tap)
 		if err := w.nodes["b"].Register("raw", raw); err != nil {
@@ -74,7 +74,7 @@ func TestBodiesAndHeadersAreAsTheFormatSays(t *testing.T) {
 	})
 }
 
-// The chain goes on over nodes, the first caller first.
+// The call chain is carried across nodes, and lists the outermost caller first.
 func TestTheChainNamesTheFirstCallerFirst(t *testing.T) {
 	bubble(t, func(w *world) {
 		raw := new(tap)
@@ -97,9 +97,9 @@ func TestTheChainNamesTheFirstCallerFirst(t *testing.T) {
 	})
 }
 
-// A long byte slice is not copied out of its message. Handlers may change theirs all
-// the same, and append to it, though the message went to several servers.
-func TestLongBytesBelongToTheirHandler(t *testing.T) {
+// A large byte slice is not copied out of its message. Each handler may still modify it and append to it, even if the message
+// went to several servers.
+func TestHandlersOwnLargeByteSlices(t *testing.T) {
 	everywhereAndTCP(t, func(p *place) {
 		const size = 40_000
 		names := []string{"a", "b", "c"}
@@ -125,7 +125,7 @@ func TestLongBytesBelongToTheirHandler(t *testing.T) {
 			refs = append(refs, p.ref(name))
 		}
 		for range 3 {
-			if p.here.EncodeLocal() || p.here.ID() != p.there.ID() { // else the servers would share it
+			if p.here.EncodeLocal() || p.here.ID() != p.there.ID() { // otherwise the servers would share the slice
 				if err := genserver.Abcast(context.Background(), p.here, refs, "fill", body); err != nil {
 					p.t.Fatal(err)
 				}

@@ -15,18 +15,17 @@ import (
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
-// A world is some nodes on a network in memory, inside a bubble of fake time.
+// A world is a set of nodes, usually on an in-memory network inside a synctest bubble.
 type world struct {
 	t     *testing.T
-	net   *transporttest.Network // nil: nodes talk over TCP, in real time
+	net   *transporttest.Network // nil for TCP in real time
 	nodes map[string]*transport.Kernel
 
 	mu     sync.Mutex
 	events map[string][]transport.Event
 }
 
-// bubble runs a test in a world with the nodes a and b, which know each other.
-// A goroutine that is left at the end makes the test fail.
+// bubble runs test in a synctest bubble, with nodes a and b that know each other's address. A leaked goroutine fails the test.
 func bubble(t *testing.T, test func(w *world)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -36,7 +35,7 @@ func bubble(t *testing.T, test func(w *world)) {
 	})
 }
 
-// inWorld runs a test with nodes on the network.
+// inWorld runs test with nodes a and b on net, or on TCP if net is nil.
 func inWorld(t *testing.T, net *transporttest.Network, test func(w *world)) {
 	t.Helper()
 	w := &world{t: t, net: net, nodes: make(map[string]*transport.Kernel), events: make(map[string][]transport.Event)}
@@ -52,7 +51,7 @@ func inWorld(t *testing.T, net *transporttest.Network, test func(w *world)) {
 	test(w)
 }
 
-// node starts a node.
+// node starts a node whose events w records. If change is not nil, it edits the configuration first.
 func (w *world) node(id string, change func(*transport.Config)) *transport.Kernel {
 	w.t.Helper()
 	c := transport.Config{ID: id, Addr: "127.0.0.1:0", Insecure: true}
@@ -75,11 +74,10 @@ func (w *world) node(id string, change func(*transport.Config)) *transport.Kerne
 	return k
 }
 
-// know lets one node know where another is.
+// know gives node from the address of node to.
 func (w *world) know(from, to string) { w.nodes[from].Know(to, w.nodes[to].Addr()) }
 
-// dropped returns how many casts to a server the node was told were thrown away,
-// by reason.
+// dropped returns the number of casts to server that were reported to node as dropped, by reason.
 func (w *world) dropped(node, server string) map[string]int {
 	settle()
 	w.mu.Lock()
@@ -93,14 +91,14 @@ func (w *world) dropped(node, server string) map[string]int {
 	return counts
 }
 
-// A place is where a caller is, seen from the server it calls.
+// A place is a pair of kernels, for a caller and a server. They are the same kernel in a local test.
 type place struct {
 	*world
-	here  genserver.Kernel // the caller's
-	there genserver.Kernel // the server's
+	here  genserver.Kernel // the caller's kernel
+	there genserver.Kernel // the server's kernel
 }
 
-// ref returns what the caller calls a server.
+// ref returns the reference by which the caller addresses the named server.
 func (p *place) ref(name string) string {
 	if p.here.ID() == p.there.ID() {
 		return name
@@ -108,7 +106,7 @@ func (p *place) ref(name string) string {
 	return name + "@" + p.there.ID()
 }
 
-// start starts a server there, and kills it in the end.
+// start starts a server on p.there, and kills it when the test ends.
 func (p *place) start(name string, init func(ctx context.Context, s *genserver.Server) error) *genserver.Server {
 	p.t.Helper()
 	return start(p.world, p.there, name, init)
@@ -124,8 +122,7 @@ func start(w *world, k genserver.Kernel, name string, init func(ctx context.Cont
 	return s
 }
 
-// everywhere runs a test with a caller beside the server, with one whose kernel
-// encodes local messages, and with one on another node. All must see the same.
+// everywhere runs test three times: with a local caller, with a local caller under EncodeLocal, and with a remote caller.
 func everywhere(t *testing.T, test func(p *place)) {
 	t.Helper()
 	for _, tt := range []struct {
@@ -135,7 +132,7 @@ func everywhere(t *testing.T, test func(p *place)) {
 		t.Run(tt.name, func(t *testing.T) {
 			bubble(t, func(w *world) {
 				w.node("e", func(c *transport.Config) { c.EncodeLocal = true })
-				if tt.here != tt.there { // so that no test measures how long connecting takes
+				if tt.here != tt.there { // connect first, so that no test's timing includes the dial
 					if _, err := w.nodes["a"].Connect(context.Background(), "b:1"); err != nil {
 						t.Fatal(err)
 					}
@@ -146,8 +143,7 @@ func everywhere(t *testing.T, test func(p *place)) {
 	}
 }
 
-// everywhereAndTCP is everywhere, and over the system's own network. Such a test
-// can neither let time pass nor wait until all is quiet.
+// everywhereAndTCP is like everywhere, and also runs test over real TCP. Such a test cannot use pass or settle.
 func everywhereAndTCP(t *testing.T, test func(p *place)) {
 	t.Helper()
 	everywhere(t, test)
@@ -156,7 +152,7 @@ func everywhereAndTCP(t *testing.T, test func(p *place)) {
 	})
 }
 
-// call calls with the kernel's time limit of five seconds.
+// call makes a call with the kernel's default timeout of five seconds.
 func call[Rep any](p *place, server, event string, req any) (Rep, error) {
 	return genserver.Call[Rep](context.Background(), p.here, p.ref(server), event, req)
 }
@@ -173,8 +169,7 @@ func want(t *testing.T, err, target error) {
 	}
 }
 
-// took fails the test unless d has passed since start, and what the network in
-// memory takes for a few messages.
+// took fails the test unless d has passed since start. It allows 100 µs more for the in-memory network's latency.
 func took(t *testing.T, start time.Time, d time.Duration) {
 	t.Helper()
 	if got := time.Since(start); got < d || got > d+100*time.Microsecond {
@@ -182,17 +177,16 @@ func took(t *testing.T, start time.Time, d time.Duration) {
 	}
 }
 
-// pass lets time pass in a bubble.
+// pass sleeps for d of the bubble's fake time.
 func pass(d time.Duration) { <-time.After(d) }
 
-// settle lets what was sent arrive, and be handled.
+// settle waits until in-flight messages have been delivered and handled.
 func settle() {
 	pass(time.Millisecond)
 	synctest.Wait()
 }
 
-// collect frees what nobody refers to, and gives cleanups, which run by
-// themselves, time to do so.
+// collect runs the garbage collector, and gives the asynchronous cleanups time to run.
 func collect() {
 	for range 5 {
 		runtime.GC()
@@ -209,7 +203,7 @@ func heap() int64 {
 	return int64(m.HeapAlloc)
 }
 
-// A log collects what handlers saw.
+// A log is a list of values that is safe for concurrent use.
 type log[T any] struct {
 	mu  sync.Mutex
 	all []T
@@ -228,8 +222,7 @@ func (l *log[T]) list() []T {
 	return slices.Clone(l.all)
 }
 
-// recorder is an init whose handler of "put" logs numbers, and whose handler of
-// "hold" returns when it may.
+// recorder returns an init function whose "put" handler logs numbers, and whose "hold" handler blocks until hold is ready.
 func recorder(l *log[int], hold <-chan struct{}) func(context.Context, *genserver.Server) error {
 	return func(_ context.Context, s *genserver.Server) error {
 		genserver.Handle(s, "put", func(_ context.Context, _ genserver.From, n int) (int, error) {

@@ -65,7 +65,7 @@ func TestConnAddresses(t *testing.T) {
 	})
 }
 
-// What each end sees when the other one, or its own owner, ends the stream.
+// This test checks what each end sees after Close, CloseWrite and CloseRead.
 func TestConnEnds(t *testing.T) {
 	both(t, func(t *testing.T, n *transporttest.Network) {
 		t.Log("close: the bytes, then the end")
@@ -122,7 +122,7 @@ func TestConnEnds(t *testing.T) {
 
 func second[T any](_ T, err error) error { return err }
 
-// awaitErr writes until that fails, which must be with want.
+// awaitErr reads c to EOF, and then writes until a write fails. The error must be want.
 func awaitErr(t *testing.T, c net.Conn, want error) {
 	t.Helper()
 	readErr(t, c, io.EOF)
@@ -167,15 +167,14 @@ func TestConnBackPressure(t *testing.T) {
 	})
 }
 
-// However little is read, a writer that waits gets that much room; what was
-// lost or came twice gives back what it took, once.
-func TestConnRoom(t *testing.T) {
+// Each byte read frees one byte of buffer for a blocked writer. A lost or duplicated segment frees its space exactly once.
+func TestConnBufferAccounting(t *testing.T) {
 	const buffer = 100
 	tests := []struct {
 		name  string
 		f     faults
 		reads int
-		room  int // after that, of a full buffer
+		room  int // bytes that can then be written to the full buffer
 	}{
 		{"nothing read", faults{Buffer: buffer}, 0, 0},
 		{"a byte read", faults{Buffer: buffer}, 1, 1},
@@ -211,7 +210,7 @@ func TestConnRoom(t *testing.T) {
 	}
 }
 
-// A buffer may become smaller than what is in it. A write of nothing needs no room.
+// The buffer may shrink below its contents. An empty write must still not block.
 func TestConnWritesNothingIntoAFullBuffer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := transporttest.New(1)
@@ -223,7 +222,7 @@ func TestConnWritesNothingIntoAFullBuffer(t *testing.T) {
 	})
 }
 
-// What wakes a reader and what wakes a writer must not share an instant.
+// A reader and a writer must never be woken at the same fake instant.
 func TestConnReaderAndWriterWakeApart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := transporttest.New(1)
@@ -250,8 +249,7 @@ func TestConnReaderAndWriterWakeApart(t *testing.T) {
 	})
 }
 
-// Deadlines fail calls exactly when they should: never before, and after no
-// more than a lane's turn, whether they were set before the call or during it.
+// A deadline fails a call no earlier than it is due and at most one turn later, whether it was set before the call or during it.
 func TestConnDeadlines(t *testing.T) {
 	const ms = time.Millisecond
 	tests := []struct {
@@ -300,8 +298,7 @@ func TestConnDeadlines(t *testing.T) {
 	}
 }
 
-// A deadline that has passed fails a read even if there is something to read,
-// and one that is lifted lets the reader have it.
+// An expired deadline fails a read even if data is available. Clearing the deadline makes the data readable.
 func TestConnDeadlineBeforeData(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := transporttest.New(1)
@@ -322,7 +319,7 @@ func TestConnDeadlineBeforeData(t *testing.T) {
 	})
 }
 
-// All methods at once, for the race detector; then Close must end what waits.
+// All methods run concurrently, for the race detector. Then Close must unblock every pending call.
 func TestConnConcurrentUse(t *testing.T) {
 	both(t, func(t *testing.T, n *transporttest.Network) {
 		n.Set("*", "*", transporttest.Faults{ShortRead: 0.5, Split: 0.1, Duplicate: 0.1})
@@ -365,8 +362,7 @@ func TestConnConcurrentUse(t *testing.T) {
 	})
 }
 
-// Two writers at once: each Write arrives in one piece, even if it had to wait
-// for room.
+// Concurrent writes are not interleaved, even if they block on a full buffer.
 func TestConnWritesDoNotMix(t *testing.T) {
 	both(t, func(t *testing.T, n *transporttest.Network) {
 		const size = 3 * transporttest.BufferDefault / 2
@@ -484,7 +480,7 @@ func TestListenerCloseResetsItsBacklog(t *testing.T) {
 	})
 }
 
-// The backlog holds 128; who comes later is answered once there is room.
+// The backlog holds 128 connections. A later dial succeeds once Accept has made space.
 func TestBacklogIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := transporttest.New(1)
@@ -547,7 +543,7 @@ func ExampleNetwork_Set() {
 	n := transporttest.New(1)
 	defer n.Close()
 	a, b := n.Host("a"), n.Host("b")
-	n.Set("a", "b", transporttest.Faults{Corrupt: 1}) // and nothing from b to a
+	n.Set("a", "b", transporttest.Faults{Corrupt: 1}) // the direction from b to a is unaffected
 
 	l, err := b.Listen("b:7000")
 	if err != nil {

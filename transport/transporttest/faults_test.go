@@ -25,8 +25,8 @@ func TestDelayAndRate(t *testing.T) {
 	tests := []struct {
 		name  string
 		f     faults
-		sizes []int           // written at once
-		want  []time.Duration // when each has arrived
+		sizes []int           // lengths of consecutive writes
+		want  []time.Duration // arrival time of each write
 	}{
 		{"nothing set", faults{}, []int{10, 10}, []time.Duration{0, 0}},
 		{"delay", faults{DelayMin: 5 * ms, DelayMax: 5 * ms}, []int{10, 10}, []time.Duration{5 * ms, 5 * ms}},
@@ -59,8 +59,7 @@ func TestDelayAndRate(t *testing.T) {
 	}
 }
 
-// A new rate is for what is sent from then on: what waits for the old one holds up
-// neither other connections nor new ones.
+// A new rate applies to later writes. Data queued at the old rate must not delay other connections or new dials.
 func TestRateChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := transporttest.New(1)
@@ -103,8 +102,8 @@ func TestDelayKeepsOrder(t *testing.T) {
 	})
 }
 
-// Segments carry their number; what arrives must differ from what was sent by
-// exactly the faults that were counted, and each fault must have happened.
+// Each segment holds its sequence number. The received data must differ from the sent data by exactly the counted faults, and
+// each fault must have occurred.
 func TestSegmentFaults(t *testing.T) {
 	const segments, size = 2000, 8
 	tests := []struct {
@@ -195,12 +194,12 @@ func TestSegmentFaults(t *testing.T) {
 	}
 }
 
-// Faults that a stream must not notice: pieces, and reads cut short.
-func TestPiecesKeepTheStream(t *testing.T) {
+// Segmentation, splitting and short reads must not change the byte stream.
+func TestFragmentationKeepsTheStream(t *testing.T) {
 	tests := []struct {
 		name  string
 		f     faults
-		reads int // at least
+		reads int // minimum number of reads
 		check func(st transporttest.Stats) bool
 	}{
 		{"MSS", faults{MSS: 100}, 1, func(st transporttest.Stats) bool { return st.Segments == 100 }},
@@ -250,8 +249,8 @@ func TestPiecesKeepTheStream(t *testing.T) {
 	}
 }
 
-// A cut is silent: what was under way or is sent is gone, writers feel it only
-// when their buffer is full, and dials wait. After it there is a hole.
+// A cut is silent: data in flight and new writes are lost, writers notice only when their buffer fills, and dials hang. After
+// Heal, the stream has a gap.
 func TestCut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := transporttest.New(1)
@@ -287,7 +286,7 @@ func TestCut(t *testing.T) {
 		b.SetReadDeadline(time.Time{})
 		time.Sleep(2 * time.Millisecond)
 		write(t, a, string(make([]byte, transporttest.BufferDefault)))
-		n.Cut("a", "b") // with all of it under way
+		n.Cut("a", "b") // while all of it is in flight
 		n.Heal("a", "b")
 		read(t, b, string(make([]byte, transporttest.BufferDefault)))
 		write(t, a, string(make([]byte, transporttest.BufferDefault)))
@@ -300,12 +299,12 @@ func TestCut(t *testing.T) {
 		read(t, a, "back")
 		var writer sync.WaitGroup
 		writer.Go(func() { write(t, a, string(make([]byte, 200_000))) })
-		read(t, b, string(make([]byte, 200_000))) // the room has come back
+		read(t, b, string(make([]byte, 200_000))) // the buffer space has been released
 		writer.Wait()
 	})
 }
 
-// A dial that nobody answers asks again, and gives up after 127 seconds.
+// An unanswered dial retries, and times out after 127 seconds.
 func TestDialIntoACut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := transporttest.New(1)
@@ -352,7 +351,7 @@ func TestCutOneWay(t *testing.T) {
 		b.SetReadDeadline(time.Now().Add(time.Hour))
 		readErr(t, b, os.ErrDeadlineExceeded)
 
-		// That a has read it travels the way that is cut.
+		// a's acknowledgments travel in the cut direction, so b's buffer fills.
 		b.SetWriteDeadline(time.Now().Add(time.Second))
 		go io.Copy(io.Discard, a)
 		wrote, err := b.Write(make([]byte, 1<<20))
@@ -365,7 +364,7 @@ func TestCutOneWay(t *testing.T) {
 	})
 }
 
-// What a hold keeps back arrives after it, whole and in order.
+// Held data arrives after Heal, complete and in order.
 func TestHold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := transporttest.New(1)
@@ -431,8 +430,8 @@ func TestReset(t *testing.T) {
 	})
 }
 
-// A killed host is gone at once for itself, and for its peers as soon as its
-// resets reach them. Its name can start anew.
+// A killed host's own calls fail immediately, and its peers' calls fail when its resets arrive. The name can be used for a new
+// host.
 func TestKill(t *testing.T) {
 	both(t, func(t *testing.T, n *transporttest.Network) {
 		a, b := connect(t, n, "a", "b")
@@ -465,7 +464,7 @@ func TestKill(t *testing.T) {
 		if err := second(n.Host("a").Dial(context.Background(), "b:7000")); !errors.Is(err, syscall.ECONNREFUSED) {
 			t.Errorf("dial to the killed host: %v", err)
 		}
-		n.Kill("b") // once more does nothing
+		n.Kill("b") // a second Kill has no effect
 
 		if n.Host("b") == killed {
 			t.Fatal("the killed host lives on")
@@ -476,7 +475,7 @@ func TestKill(t *testing.T) {
 	})
 }
 
-// A kill that a cut hides is noticed when the peer next sends through.
+// If a cut hides a kill, the peer gets a reset when it next writes after Heal.
 func TestKillBehindACut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := transporttest.New(1)
@@ -493,8 +492,8 @@ func TestKillBehindACut(t *testing.T) {
 	})
 }
 
-// A frozen host takes connections and bytes and does nothing with them; none
-// of its calls returns, not even for a deadline. All goes on when it thaws.
+// A frozen host still queues connections and bytes, but none of its calls returns, even at a deadline. They all continue after
+// Thaw.
 func TestFreeze(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := transporttest.New(1)
@@ -552,8 +551,7 @@ func connectLate(t *testing.T, n *transporttest.Network, l net.Listener) (net.Co
 	return c, err
 }
 
-// Closing returns on a frozen host, but the peer learns of it after the thaw;
-// a kill ends what hangs.
+// Close returns on a frozen host, but the peer sees it only after Thaw. Kill ends the host's blocked calls.
 func TestFreezeThenCloseOrKill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := transporttest.New(1)
@@ -583,8 +581,8 @@ func TestFreezeThenCloseOrKill(t *testing.T) {
 	})
 }
 
-// A reset and the answer to a dial that come in a freeze are noticed after it.
-func TestFreezeHidesWhatHappens(t *testing.T) {
+// A frozen host notices a reset, or the completion of its dial, only after Thaw.
+func TestFreezeDefersNetworkEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := transporttest.New(1)
 		defer n.Close()
@@ -620,7 +618,7 @@ func TestFreezeHidesWhatHappens(t *testing.T) {
 	})
 }
 
-// Changes add up, for links made before and after; the last one decides.
+// Changes are applied in order, to both existing and future links.
 func TestChangeAndAny(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := transporttest.New(1)

@@ -13,8 +13,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
-// turn is the longest time that a lane's turn can add to an event, with up to
-// 15 hosts.
+// turn is the longest delay that the network adds to an event to give it a unique instant, with up to 15 hosts.
 const turn = time.Microsecond
 
 // connect returns both ends of a connection that host a dials to host b.
@@ -54,7 +53,7 @@ func both(t *testing.T, test func(t *testing.T, n *transporttest.Network)) {
 	})
 }
 
-// write writes all of text or ends the test.
+// write writes all of text, or fails the test.
 func write(t *testing.T, c net.Conn, text string) {
 	t.Helper()
 	if n, err := c.Write([]byte(text)); n != len(text) || err != nil {
@@ -62,7 +61,7 @@ func write(t *testing.T, c net.Conn, text string) {
 	}
 }
 
-// read reads as many bytes as want has, and they must be want.
+// read reads len(want) bytes, and fails the test unless they equal want.
 func read(t *testing.T, c net.Conn, want string) {
 	t.Helper()
 	got := make([]byte, len(want))
@@ -89,7 +88,7 @@ func readErr(t *testing.T, c net.Conn, want error) []byte {
 	}
 }
 
-// collect reads c to its end in a goroutine. What it returns waits for that.
+// collect reads c to EOF in a goroutine. The returned function waits for the result.
 func collect(c net.Conn) func() ([]byte, error) {
 	var all []byte
 	var err error
@@ -101,7 +100,7 @@ func collect(c net.Conn) func() ([]byte, error) {
 	}
 }
 
-// between fails unless a thing took from min to min and slack.
+// between fails the test unless took is between min and min+slack.
 func between(t *testing.T, what string, took, min, slack time.Duration) {
 	t.Helper()
 	if took < min || took > min+slack {

@@ -13,8 +13,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
-// play lets four hosts talk over links with every fault for two seconds, and
-// returns the trace and the counts.
+// play runs traffic among four hosts for two seconds, over links with every fault, and returns the trace hash and the statistics.
 func play(t *testing.T, seed uint64) (trace uint64, st transporttest.Stats) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -39,7 +38,7 @@ func play(t *testing.T, seed uint64) (trace uint64, st transporttest.Stats) {
 		start := time.Now()
 		for i, c := range conns {
 			asks := i%2 == 0
-			work.Go(func() { // a reader, which answers now and then
+			work.Go(func() { // a reader, which occasionally answers
 				buf := make([]byte, 4096)
 				for {
 					k, err := c.Read(buf)
@@ -51,7 +50,7 @@ func play(t *testing.T, seed uint64) (trace uint64, st transporttest.Stats) {
 					}
 				}
 			})
-			work.Go(func() { // all who ask write at the same instants
+			work.Go(func() { // all clients write at the same instants
 				if !asks {
 					return
 				}
@@ -92,9 +91,8 @@ func TestSameSeedSameDeliveries(t *testing.T) {
 	}
 }
 
-// Each direction of each connection has dice of its own, and they are the
-// seed's.
-func TestDiceDifferByEndAndSeed(t *testing.T) {
+// Each direction of each connection has its own random source, derived from the seed.
+func TestRandomFaultsDifferByEndAndSeed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		arrived := map[string]string{}
 		for _, seed := range []uint64{1, 2} {
@@ -122,7 +120,7 @@ func TestDiceDifferByEndAndSeed(t *testing.T) {
 	})
 }
 
-// No two ends may be woken in the same instant, though all write in the same.
+// No two ends may be woken at the same instant, even if all write simultaneously.
 func TestLanesKeepInstantsApart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := transporttest.New(1)
@@ -171,8 +169,7 @@ func TestLanesKeepInstantsApart(t *testing.T) {
 	})
 }
 
-// The end of the bubble proves that a closed network leaves no goroutine,
-// whatever waited in it.
+// Closing the network must unblock every pending call. The bubble detects leaked goroutines.
 func TestCloseEndsAll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := transporttest.New(1)

@@ -9,11 +9,10 @@ import (
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
-// aloneEnv is set in a process that runs one test of the suites, which may fail.
+// aloneEnv is set in the child process that runs a single subtest, which may be expected to fail.
 const aloneEnv = "TRANSPORTTEST_ALONE"
 
-// alone runs the calling test again in a process of its own, but of its subtests only
-// one, and returns what that prints and whether it fails.
+// alone reruns one subtest of the calling test in a child process, and returns its output and exit error.
 func alone(t *testing.T, subtest string) (string, error) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$/^"+subtest+"$", "-test.timeout=1m")
@@ -22,7 +21,7 @@ func alone(t *testing.T, subtest string) (string, error) {
 	return string(out), err
 }
 
-// A test of the suite that ends early ends its calls too, which would go on for ever.
+// If the suite's rotation test fails early, it must stop its background calls, which would otherwise run forever.
 func TestRotationEndsItsCallsWhenItFails(t *testing.T) {
 	if os.Getenv(aloneEnv) != "" {
 		transporttest.Conformance(t, transporttest.Harness{Bubble: true, Fabric: func() transporttest.Fabric {
@@ -38,7 +37,7 @@ func TestRotationEndsItsCallsWhenItFails(t *testing.T) {
 	}
 }
 
-// Not every seed has every fault: that is asked of many together. Seed 584 loses nothing.
+// The check that every fault occurred applies only to many seeds together. Seed 584 loses nothing, and must pass alone.
 func TestASeedCanRunAlone(t *testing.T) {
 	if os.Getenv(aloneEnv) != "" {
 		transporttest.Seeds(t, 584, 20)

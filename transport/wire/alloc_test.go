@@ -7,13 +7,12 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// One allocation a message would be more work than all of the message: what is
-// said to allocate nothing must do so for every kind.
+// One allocation per message would cost more than encoding it. Functions documented as allocation-free must be so for every kind.
 func TestAllocations(t *testing.T) {
 	dst := make([]byte, 0, wire.FrameMax)
 	none := func(what string, do func()) {
 		t.Helper()
-		do() // what is remembered after the first time is not counted
+		do() // warm up caches
 		if got := testing.AllocsPerRun(100, do); got != 0 {
 			t.Errorf("%s allocates %v times", what, got)
 		}
@@ -59,7 +58,7 @@ func TestAllocations(t *testing.T) {
 	})
 }
 
-// appendSame is appendEach for texts that are strings already.
+// appendSame is like appendEach, but uses existing strings so that no conversion allocates.
 func appendSame(dst []byte, m *wire.Msg, why string) []byte {
 	switch m.Kind {
 	case wire.KindError:

@@ -8,8 +8,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 )
 
-// calls returns small calls whose numbers differ, so that no branch predictor
-// learns one.
+// calls returns small calls with varying field sizes, to defeat the branch predictor.
 func calls(n, bodyLen int) []wire.Msg {
 	all := make([]wire.Msg, n)
 	for i := range all {
@@ -21,7 +20,7 @@ func calls(n, bodyLen int) []wire.Msg {
 	return all
 }
 
-// arrayCall is a CALL as the library writes and reads it.
+// arrayCall is a CALL message as a struct for the CBOR library.
 type arrayCall struct {
 	_    struct{} `cbor:",toarray"`
 	Kind uint8
@@ -93,7 +92,7 @@ func BenchmarkParseCall(b *testing.B) {
 	}
 }
 
-// BenchmarkParse is of one message of each kind.
+// BenchmarkParse parses one message of each kind.
 func BenchmarkParse(b *testing.B) {
 	seen := map[wire.Kind]bool{}
 	for _, m := range samples() {
@@ -124,7 +123,7 @@ func BenchmarkParseFrame(b *testing.B) {
 	}
 }
 
-// BenchmarkBody is of a small struct and of a text, the commonest bodies.
+// BenchmarkBody encodes and decodes a small struct and a string, the most common bodies.
 func BenchmarkBody(b *testing.B) {
 	type request struct {
 		Name  string

@@ -18,7 +18,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// An order is a body as programs have them.
+// An order is a typical application body.
 type order struct {
 	ID    uint64            `cbor:"1,keyasint"`
 	Item  string            `cbor:"item"`
@@ -28,7 +28,7 @@ type order struct {
 	Raw   []byte            `cbor:"raw"`
 }
 
-// Equal values must be equal bytes, whatever a map's order, and come back.
+// Equal values must encode to equal bytes, regardless of map order, and must round-trip.
 func TestMarshalIsDeterministic(t *testing.T) {
 	o := order{
 		ID: 1 << 40, Item: "caf\u00e9", Price: 1.5, Tags: map[string]string{"a": "1", "bb": "2", "c": "3", "": "4"},
@@ -59,7 +59,7 @@ func TestMarshalIsDeterministic(t *testing.T) {
 	}
 }
 
-func TestMarshalRefusesWhatHasNoForm(t *testing.T) {
+func TestMarshalRefusesUnencodableValues(t *testing.T) {
 	for _, v := range []any{func() {}, make(chan int), new(big.Int).Lsh(big.NewInt(1), 64), []any{1, complex(1, 1)}} {
 		if b, err := wire.Marshal(v); err == nil || b != nil {
 			t.Errorf("%T is encoded as %x", v, b)
@@ -74,9 +74,8 @@ func TestMarshalRefusesWhatHasNoForm(t *testing.T) {
 	}
 }
 
-// A buffer that is used again for another caller must not share memory with
-// what the last caller got.
-func TestAppendValueOwnsNothing(t *testing.T) {
+// The result must not alias a pooled buffer that a later call reuses.
+func TestAppendValueDoesNotAliasPooledBuffers(t *testing.T) {
 	one, err := wire.AppendValue(make([]byte, 0, 8), "one")
 	if err != nil {
 		t.Fatal(err)
@@ -89,15 +88,15 @@ func TestAppendValueOwnsNothing(t *testing.T) {
 	}
 }
 
-// head is the head of an item in the form of 4 bytes.
+// head returns a CBOR head with a 4-byte argument.
 func head(major byte, n int) []byte {
 	return binary.BigEndian.AppendUint32([]byte{major<<5 | 26}, uint32(n))
 }
 
-// nested is a 0 inside so many arrays.
+// nested returns a 0 inside n nested arrays.
 func nested(n int) []byte { return append(bytes.Repeat([]byte{0x81}, n), 0) }
 
-// listed is an array of so many zeros, paired a map of so many numbers.
+// listed returns an array of n zeros, and paired returns a map with n integer keys.
 func listed(n int) []byte { return append(head(4, n), make([]byte, n)...) }
 
 func paired(n int) []byte {
@@ -144,8 +143,7 @@ func TestUnmarshalRefuses(t *testing.T) {
 	}
 }
 
-// A struct is filled by names in their case alone: else one field could be said
-// twice.
+// Field names are case-sensitive. Otherwise a body could set one field twice.
 func TestUnmarshalIntoStruct(t *testing.T) {
 	var v struct {
 		A int `cbor:"a"`
@@ -165,15 +163,14 @@ func TestUnmarshalIntoStruct(t *testing.T) {
 	}
 }
 
-// What an empty interface may cost: so many bytes for each byte of a body, as
-// the documentation says, and some whatever the body, most of it for errors.
+// Decoding into an empty interface may allocate allocsEach bytes per input byte, as documented, plus a constant allocsFlat that
+// is mostly for errors.
 const (
 	allocsEach = 192
 	allocsFlat = 1 << 10
 )
 
-// allocated returns the bytes that f allocates: the least of three times, as the
-// rest of the process allocates too.
+// allocated returns the bytes that f allocates. It takes the minimum of three runs, because other goroutines allocate too.
 func allocated(f func()) uint64 {
 	least := uint64(math.MaxUint64)
 	for range 3 {
@@ -186,7 +183,7 @@ func allocated(f func()) uint64 {
 	return least
 }
 
-// hostile returns bodies that are meant to cost more than their sender paid.
+// hostile returns bodies crafted to allocate much more than their size.
 func hostile() map[string][]byte {
 	all := map[string][]byte{
 		"deep":                  nested(1 << 16),
@@ -240,7 +237,7 @@ func TestUnmarshalMemoryIsBounded(t *testing.T) {
 	}
 }
 
-// What a program wrote for itself it must be able to read, or it could not go on from it.
+// UnmarshalOwn has no length limit, because a program must be able to read back the data that it stored.
 func TestUnmarshalOwnTakesAnyLength(t *testing.T) {
 	var list, pairs any
 	if err := errors.Join(wire.UnmarshalOwn(listed(wire.ItemsMax+1), &list), wire.UnmarshalOwn(paired(wire.ItemsMax+1), &pairs)); err != nil {
@@ -251,7 +248,7 @@ func TestUnmarshalOwnTakesAnyLength(t *testing.T) {
 	}
 }
 
-// Nor with types of its own: a declared length counts for nothing.
+// Allocation is also bounded for concrete types: a declared length is never trusted.
 func TestUnmarshalMemoryOfTypesIsBounded(t *testing.T) {
 	type element struct{ A, B, C, D, E, F, G, H uint64 } // 64 bytes
 	for name, tt := range map[string]struct {

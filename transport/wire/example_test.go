@@ -15,7 +15,7 @@ func Example() {
 	}
 	stream := wire.AppendCall(nil, 7, wire.Name{Text: []byte("greeter")}, 5000, wire.LaneNormal, nil, body)
 	stream = wire.AppendAck(stream, 12)
-	stream = stream[:len(stream)-1] // the last byte is still on its way
+	stream = stream[:len(stream)-1] // the last byte has not arrived yet
 
 	var m wire.Msg
 	for {

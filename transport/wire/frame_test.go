@@ -45,18 +45,17 @@ func TestParseFrame(t *testing.T) {
 	}
 }
 
-// A frame's body is the caller's: appending to it must not write over the next
-// frame.
-func TestFrameBodyEndsWhereItEnds(t *testing.T) {
+// Appending to a frame's body must not overwrite the next frame.
+func TestFrameBodyHasNoSpareCapacity(t *testing.T) {
 	stream := wire.AppendFrame(wire.AppendFrame(nil, []byte("one")), []byte("two"))
 	first, rest, _, _ := wire.ParseFrame(stream, wire.FrameMax)
-	_ = append(first, 0xff) // one byte, for which there is room
+	_ = append(first, 0xff) // one byte would fit in the underlying array
 	if second, _, _, _ := wire.ParseFrame(rest, wire.FrameMax); string(second) != "two" {
 		t.Errorf("the second frame is %q", second)
 	}
 }
 
-// A frame built in place is the frame that AppendFrame copies together.
+// A frame built in place must equal the one that AppendFrame builds.
 func TestBeginAndEndFrame(t *testing.T) {
 	for _, n := range []int{0, 1, 255, 256, 1 << 16, wire.FrameMax} {
 		content := bytes.Repeat([]byte{7}, n)

@@ -11,18 +11,16 @@ import (
 	"github.com/fxamacker/cbor/v2"
 )
 
-// FuzzParseFrame feeds arbitrary streams to the parser. What it accepts must
-// append back to the very bytes it came from; what it waits for must be within
-// the limit, or a peer could make the reader grow its buffer without end; and
-// what it refuses must be over it.
+// FuzzParseFrame feeds arbitrary streams to the parser. Accepted frames must re-encode to the same bytes. It must wait only for
+// frames within the limit, so that a peer cannot grow the reader's buffer indefinitely, and reject only frames over it.
 func FuzzParseFrame(f *testing.F) {
 	const limit = 1 << 10
 	f.Add([]byte(nil))
 	f.Add([]byte{0, 0, 0})                      // half a length
-	f.Add([]byte{0xff, 0xff, 0xff, 0xff, 1})    // a length that lies
-	f.Add([]byte{0x80, 0, 0, 0, 1})             // one that is negative in 32 bits
-	f.Add([]byte{0, 0, 4, 0})                   // the longest, not here yet
-	f.Add(append([]byte{0, 0, 4, 1}, 1, 2))     // one longer
+	f.Add([]byte{0xff, 0xff, 0xff, 0xff, 1})    // a false length
+	f.Add([]byte{0x80, 0, 0, 0, 1})             // a length that is negative in 32 bits
+	f.Add([]byte{0, 0, 4, 0})                   // the maximum length, without its body
+	f.Add(append([]byte{0, 0, 4, 1}, 1, 2))     // one byte over the limit
 	f.Add(wire.AppendFrame(nil, []byte("one"))) // a frame
 	f.Add(append(wire.AppendFrame(wire.AppendFrame(nil, []byte("one")), nil), 0, 0, 0, 2, 1))
 
@@ -53,18 +51,15 @@ func FuzzParseFrame(f *testing.F) {
 	})
 }
 
-// FuzzParse feeds arbitrary bytes to the parser of messages. It must take what
-// the judge takes, who knows the page and the library and not the code, and
-// nothing else. What it takes must be written again as the very bytes that it
-// came from, unless there were elements that it does not know; these apart, it
-// must then be the same message.
+// FuzzParse feeds arbitrary bytes to Parse, which must accept exactly the inputs that the reference validator accepts. An
+// accepted message must re-encode to the same bytes. If it had unknown elements, it must re-encode to an equal message.
 func FuzzParse(f *testing.F) {
 	judge := newJudge(f)
 	for _, m := range samples() {
 		f.Add(body(f, wire.Append(nil, &m)))
 	}
-	f.Add([]byte{0x85, 4, 0, 0xf6, 0x40, 0})                       // a lane that need not be there
-	f.Add([]byte{0x85, 4, 0, 0xf6, 0x40, 2})                       // a lane that is not
+	f.Add([]byte{0x85, 4, 0, 0xf6, 0x40, 0})                       // an explicit default lane
+	f.Add([]byte{0x85, 4, 0, 0xf6, 0x40, 2})                       // an invalid lane
 	f.Add([]byte{0x86, 19, 5, 0xa1, 0x61, 'a', 0x81, 0xf6, 0, 20}) // elements of a later version
 	f.Add([]byte{0x82, 24, 40, 0xfb, 0, 0, 0, 0, 0, 0, 0, 0})      // a kind of a later version
 	f.Add([]byte{0x82, 19, 24, 5})                                 // a number in a longer form
@@ -113,9 +108,8 @@ func count(t *testing.T, j *judge, b []byte) int {
 	return len(all)
 }
 
-// FuzzUnmarshal feeds arbitrary bodies to the decoder. It must never allocate
-// more than it says, and take no two items. What it takes of the types that a
-// body may hold must be encoded to something that it takes for the same.
+// FuzzUnmarshal feeds arbitrary bodies to the decoder. It must stay within its documented allocation limit, and reject trailing
+// bytes. A decoded value must re-encode to bytes that round-trip.
 func FuzzUnmarshal(f *testing.F) {
 	for _, b := range hostile() {
 		if len(b) < 1<<8 {
@@ -130,7 +124,7 @@ func FuzzUnmarshal(f *testing.F) {
 		f.Add(b)
 	}
 	f.Add([]byte{0xa2, 0x61, 'a', 1, 0x61, 'a', 2}) // a key twice
-	f.Add([]byte{0x61, 0xff})                       // no UTF-8
+	f.Add([]byte{0x61, 0xff})                       // invalid UTF-8
 	f.Add([]byte{0xa1, 0xf9, 0x7e, 0, 0})           // NaN as a key
 
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -163,9 +157,8 @@ func FuzzUnmarshal(f *testing.F) {
 	})
 }
 
-// FuzzParseRecordHeader feeds arbitrary headers to the parser. What it takes must
-// be of a type that there is and no shorter than a tag, as its reader cuts the
-// tag off, and must be written again as the same bytes.
+// FuzzParseRecordHeader feeds arbitrary headers to the parser. An accepted header must have a known type and a length of at least
+// a tag, which the reader strips, and must re-encode to the same bytes.
 func FuzzParseRecordHeader(f *testing.F) {
 	f.Add(wire.AppendRecordHeader(nil, wire.RecordData, wire.RecordTag))
 	f.Add(wire.AppendRecordHeader(nil, wire.RecordFin, wire.RecordMax))
@@ -189,9 +182,8 @@ func FuzzParseRecordHeader(f *testing.F) {
 	})
 }
 
-// FuzzParsePreamble feeds arbitrary bytes to the first parser that a stranger
-// meets. What it takes must be written again as the same bytes, and two sides
-// that have a version in common must both speak it.
+// FuzzParsePreamble feeds arbitrary bytes to the first parser that unauthenticated input reaches. An accepted preamble must
+// re-encode to the same bytes, and Common must return the highest version that both sides support.
 func FuzzParsePreamble(f *testing.F) {
 	node := wire.AppendPreamble(nil, wire.Preamble{Max: 1, Min: 1, Role: wire.RoleNode})
 	f.Add(node, node)

@@ -26,9 +26,8 @@ func many(f func(m *wire.Msg)) {
 	}
 }
 
-// The envelope has its own encoder for speed. It must be what the library
-// writes of the same array.
-func TestAppendWritesWhatTheLibraryWrites(t *testing.T) {
+// Messages have a hand-written encoder for speed. Its output must match the CBOR library's encoding of the same array.
+func TestAppendMatchesTheLibrary(t *testing.T) {
 	many(func(m *wire.Msg) {
 		prefix := []byte("before")
 		got := wire.Append(prefix, m)
@@ -97,9 +96,8 @@ func TestAppendOfEachKindAgreesWithAppend(t *testing.T) {
 	})
 }
 
-// What is written must be read as the same, into a Msg that held another
-// message before: nothing of that may stay.
-func TestParseReadsWhatAppendWrites(t *testing.T) {
+// Messages must round-trip, even into a reused Msg, which must keep nothing of its previous contents.
+func TestMessagesRoundTrip(t *testing.T) {
 	var again wire.Msg
 	many(func(m *wire.Msg) {
 		b := body(t, wire.Append(nil, m))
@@ -122,8 +120,7 @@ func TestParseReadsWhatAppendWrites(t *testing.T) {
 	})
 }
 
-// A field of another kind must stay zero: a reader of Corr must not find the
-// number of a stream in it.
+// Fields that a kind does not use must stay zero. For example, a stream's ID must not appear in Corr.
 func TestParseLeavesOtherFieldsZero(t *testing.T) {
 	var m wire.Msg
 	if err := wire.Parse(body(t, wire.AppendData(nil, 9, []byte("x"))), &m); err != nil {
@@ -142,8 +139,7 @@ func TestParseLeavesOtherFieldsZero(t *testing.T) {
 	}
 }
 
-// A Msg that is used again and again must not keep the memory of an old frame:
-// names in the part of Dsts that is not in use would.
+// A reused Msg must not pin an old frame through names in the spare capacity of Dsts.
 func TestParseKeepsNoOldFrameAlive(t *testing.T) {
 	var m wire.Msg
 	many := wire.AppendMulti(nil, []wire.Name{name("a"), name("b"), name("c")}, 0, nil, nil)
@@ -160,9 +156,8 @@ func TestParseKeepsNoOldFrameAlive(t *testing.T) {
 	}
 }
 
-// The slices of a message share the frame's memory, and appending to one must
-// not write over the next.
-func TestParsedSlicesEndWhereTheyEnd(t *testing.T) {
+// A message's slices alias the frame, so appending to one must not overwrite the next.
+func TestParsedSlicesHaveNoSpareCapacity(t *testing.T) {
 	b := body(t, wire.AppendCall(nil, 1, name("counter"), 1, 0, []byte("hdr"), []byte("body")))
 	var m wire.Msg
 	if err := wire.Parse(b, &m); err != nil {
@@ -170,7 +165,7 @@ func TestParsedSlicesEndWhereTheyEnd(t *testing.T) {
 	}
 	before := string(b)
 	for _, s := range [][]byte{m.Dst.Text, m.Hdr} {
-		if _ = append(s, 0xff); string(b) != before { // one byte, for which there is room
+		if _ = append(s, 0xff); string(b) != before { // one byte would fit in the underlying array
 			t.Errorf("appending to %q changed the message to %x", s, b)
 		}
 	}
@@ -179,8 +174,7 @@ func TestParsedSlicesEndWhereTheyEnd(t *testing.T) {
 	}
 }
 
-// Whatever keeps to the limits must fit into a frame, or a sender could not
-// know what it may send.
+// Every message within the field limits must fit in a frame, so that senders need no further check.
 func TestLongestMessagesFitTheFrame(t *testing.T) {
 	long := name(strings.Repeat("n", wire.NameMax))
 	m := wire.Msg{
@@ -209,10 +203,10 @@ func TestLongestMessagesFitTheFrame(t *testing.T) {
 	}
 }
 
-// Codes and texts come from users and from panics. Whatever they are, the
-// frame must be one that the peer takes: it would close the connection.
-func TestAppendMendsCodesAndTexts(t *testing.T) {
-	bad := "\xff" + strings.Repeat("\u20ac", wire.TextMax) // no limit falls between two characters
+// Codes and texts come from applications and panics. They must be sanitized, because the peer closes the connection on an invalid
+// frame.
+func TestAppendSanitizesCodesAndTexts(t *testing.T) {
+	bad := "\xff" + strings.Repeat("\u20ac", wire.TextMax) // every limit falls inside a character
 	tests := []struct{ name, code, text, wantCode, wantText string }{
 		{"as they are", "overload", "mailbox is full", "overload", "mailbox is full"},
 		{"none", "", "", "", ""},
@@ -224,14 +218,14 @@ func TestAppendMendsCodesAndTexts(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			// Who calls Cut wants to know what the peer will see.
+			// Cut must return exactly what the peer will see.
 			if code, text := wire.Cut(tt.code, wire.CodeMax), wire.Cut(tt.text, wire.TextMax); code != tt.wantCode || text != tt.wantText {
 				t.Errorf("Cut returns code %q and text %q, want %q and %q", code, text, tt.wantCode, tt.wantText)
 			}
 			for _, k := range []wire.Kind{wire.KindError, wire.KindDown, wire.KindGoAway, wire.KindDropped, wire.KindEnd} {
 				wantCode, wantText := tt.wantCode, tt.wantText
 				if k == wire.KindEnd && tt.code == "" {
-					wantCode = "unknown" // else it would say that the stream is complete
+					wantCode = "unknown" // an empty code would mean that the stream is complete
 				}
 				m := wire.Msg{Kind: k, Code: []byte(tt.code), Text: []byte(tt.text)}
 				for _, b := range [][]byte{wire.Append(nil, &m), appendEach(nil, &m)} {
@@ -248,9 +242,8 @@ func TestAppendMendsCodesAndTexts(t *testing.T) {
 	}
 }
 
-// A stream that its writer broke off must never be taken for a complete one,
-// however little the writer says of why.
-func TestEndIsCompleteOnlyIfNothingIsWrong(t *testing.T) {
+// An aborted stream must never look complete, even if its END has an empty code or only a text.
+func TestEndIsCompleteOnlyWithoutError(t *testing.T) {
 	tests := []struct {
 		name     string
 		frame    []byte
@@ -272,8 +265,8 @@ func TestEndIsCompleteOnlyIfNothingIsWrong(t *testing.T) {
 	refused(t, []byte{0x84, 9, 1, 0xf6, 0x60}, wire.ErrMalformed, "END with a text and no code")
 }
 
-// An unknown kind cannot be written with what it carries; that it is written as
-// something a reader ignores keeps a mistake from closing the connection.
+// The fields of an unknown kind cannot be encoded. Append writes a message that readers ignore, so that the mistake does not
+// close the connection.
 func TestAppendOfUnknownKind(t *testing.T) {
 	for _, k := range []wire.Kind{32, 200, 255} {
 		var m wire.Msg
@@ -296,9 +289,8 @@ func TestKindString(t *testing.T) {
 	}
 }
 
-// The error must say where, as it is all that an implementer of the other end
-// has.
-func TestMessageErrorSaysWhere(t *testing.T) {
+// The error must give the offset, which is all that the implementer of a peer has for debugging.
+func TestMessageErrorHasTheOffset(t *testing.T) {
 	b := body(t, wire.AppendCall(nil, 7, name("counter"), 5000, 0, nil, []byte("body")))
 	b[11] = 0x3a // the TTL becomes negative
 	var m wire.Msg

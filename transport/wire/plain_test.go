@@ -12,7 +12,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// plainValues are of the types that take the short way, and at the edges of it.
+// plainValues returns boundary values of the types that have a fast path.
 func plainValues() []any {
 	values := []any{struct{}{}, true, false, []byte(nil), []byte{}, "", "text", "\u00e4\U0001f600", strings.Repeat("x", 70_000)}
 	for _, n := range []uint64{0, 1, 23, 24, 255, 256, math.MaxUint16, math.MaxUint16 + 1, math.MaxInt32, math.MaxUint32, math.MaxUint32 + 1, math.MaxInt64, math.MaxUint64} {
@@ -24,8 +24,7 @@ func plainValues() []any {
 	return values
 }
 
-// The short way of plain types writes the same bytes and reads the same values as
-// the library does, which gets the same value as a type of another name.
+// The fast path for basic types must match the CBOR library, which is reached by converting the value to a named type.
 func TestPlainTypesAgreeWithTheLibrary(t *testing.T) {
 	type other struct{ v any }
 	named := func(v any) any { // the same value in a type that the library handles
@@ -62,7 +61,7 @@ func TestPlainTypesAgreeWithTheLibrary(t *testing.T) {
 		}
 		checkPlain(t, got[len("before"):], v, named(v))
 	}
-	r := rand.New(rand.NewPCG(1, 2)) // anything at all, into every type
+	r := rand.New(rand.NewPCG(1, 2)) // random bytes, decoded into every type
 	for range testenv.Size(2000, 20_000, 20_000) {
 		data := make([]byte, r.IntN(12))
 		for i := range data {
@@ -77,8 +76,7 @@ func TestPlainTypesAgreeWithTheLibrary(t *testing.T) {
 	}
 }
 
-// checkPlain decodes data as the type of v and as that of named, which must
-// give the same.
+// checkPlain decodes data into the types of v and of named, and requires the same result.
 func checkPlain(t *testing.T, data []byte, v, named any) {
 	t.Helper()
 	got, want := reflect.New(reflect.TypeOf(v)), reflect.New(reflect.TypeOf(named))
@@ -92,7 +90,8 @@ func checkPlain(t *testing.T, data []byte, v, named any) {
 	}
 }
 
-// Who takes bytes without a copy must get all of them or be told to use the library.
+// ParseBytes returns a complete, nonempty byte string without copying. For any other input it reports false, and the caller falls
+// back to Unmarshal.
 func TestParseBytes(t *testing.T) {
 	for _, tt := range []struct {
 		name, in, want string

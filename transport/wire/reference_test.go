@@ -9,20 +9,18 @@ import (
 	"github.com/fxamacker/cbor/v2"
 )
 
-// schema is the table of docs/internals/wire-format.md, a letter an element behind the
-// kind: u an unsigned integer, 4 one of 32 bits, i an index, n a name or
-// an index, B a body, C a chunk, E data or null, H a header or null,
-// c a code, t a text, s a name, D names.
-// An x is left to the code of acceptable.
+// schema encodes the message table of docs/internals/wire-format.md, with one letter for each element after the kind: u is an
+// unsigned integer, 4 a 32-bit one, i an index, n a name or an index, B a body, C a chunk, E data or null, H a header or null, c
+// a code, t a text, s a name, and D a list of names. The method accepts checks each x separately.
 var schema = map[uint64]string{
 	1: "un4HB", 2: "uB", 3: "uctE", 4: "nHB", 5: "un", 6: "uxuxxxxx", 7: "uC", 8: "uu", 9: "uxx", 10: "un", 11: "uct",
 	12: "u", 13: "uu", 14: "uu", 15: "ctE", 16: "DHB", 17: "u", 18: "is", 19: "u", 20: "nuct", 32: "", 33: "u",
 }
 
-// A judge says what Parse must take, by the library and the table: slowly, and
-// from the page instead of the code.
+// A judge is a slow reference validator for messages. It follows the specification, using schema and the CBOR library, and shares
+// no code with Parse.
 type judge struct {
-	well  cbor.DecMode // well-formed within limits
+	well  cbor.DecMode // checks well-formedness within the limits
 	plain cbor.EncMode
 }
 
@@ -42,7 +40,7 @@ func newJudge(t testing.TB) *judge {
 	return &judge{well, plain}
 }
 
-// accepts reports whether b is a message that Parse must take.
+// accepts reports whether Parse must accept b.
 func (j *judge) accepts(b []byte) bool {
 	var all []cbor.RawMessage
 	if len(b) > wire.FrameMax || len(b) == 0 || b[0]>>5 != 4 || j.well.Unmarshal(b, &all) != nil || !shortest(b) || len(all) == 0 {
@@ -75,7 +73,7 @@ func (j *judge) accepts(b []byte) bool {
 	return true
 }
 
-// open judges what of an OPEN depends on its mode.
+// open validates the elements of an OPEN that depend on its mode.
 func (j *judge) open(all []cbor.RawMessage) bool {
 	mode, ok := j.uint(all[1], 4)
 	server, body := null(all[3]), null(all[7])
@@ -135,7 +133,7 @@ func (j *judge) uint(e cbor.RawMessage, most uint64) (n uint64, ok bool) {
 	return n, e[0]>>5 == 0 && j.well.Unmarshal(e, &n) == nil && n <= most
 }
 
-// string judges a byte string, major 2, or a text, major 3.
+// string reports whether e is a byte string (major type 2) or a text string (major type 3) of least to most bytes.
 func (j *judge) string(e cbor.RawMessage, major byte, least, most int) bool {
 	if e[0]>>5 != major {
 		return false

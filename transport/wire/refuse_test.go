@@ -12,8 +12,8 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// refused parses b and fails the test unless it is refused with an error that
-// says so, and leaves nothing behind.
+// refused fails the test unless Parse rejects b with a MessageError that wraps want, and clears the Msg. A nil want matches any
+// cause.
 func refused(t *testing.T, b []byte, want error, why string) {
 	t.Helper()
 	m := wire.Msg{Corr: 77, Dsts: make([]wire.Name, 1)}
@@ -31,8 +31,7 @@ func refused(t *testing.T, b []byte, want error, why string) {
 	}
 }
 
-// A connection that breaks, or a peer that lies about lengths, cuts a message
-// anywhere.
+// A message truncated at any offset, or with a wrong element count, must be rejected.
 func TestParseRefusesTruncation(t *testing.T) {
 	for _, m := range samples() {
 		b := body(t, wire.Append(nil, &m))
@@ -48,7 +47,7 @@ func TestParseRefusesTruncation(t *testing.T) {
 		fewer := elements(&m)
 		least := len(fewer)
 		if laned(m.Kind) && m.Lane != 0 {
-			least-- // without its lane it is a message
+			least-- // the lane is optional
 		}
 		for n := range least {
 			refused(t, library(t, fewer[:n]), wire.ErrMalformed, fmt.Sprintf("%d elements of %v", n, m.Kind))
@@ -56,10 +55,10 @@ func TestParseRefusesTruncation(t *testing.T) {
 	}
 }
 
-// A wide encodes like the library, but for one head: the one whose turn it is
-// is written in a longer form, or as indefinite, which changes no value.
+// A wide encodes like the CBOR library, except that it writes one selected head in a longer or indefinite form. The value is
+// unchanged.
 type wide struct {
-	turn int // counts down at each head
+	turn int // number of heads before the selected one
 	info byte
 }
 
@@ -125,8 +124,7 @@ func (w *wide) string(dst []byte, major byte, s string) []byte {
 	return append(w.head(dst, major, uint64(len(s))), s...)
 }
 
-// A number in a longer form than it needs is the same number to a library, so
-// that a message would have many encodings.
+// Only the shortest form of a number is valid. Otherwise one message would have many encodings.
 func TestParseRefusesLongAndIndefiniteForms(t *testing.T) {
 	judge, tried := newJudge(t), 0
 	for _, m := range samples() {
@@ -135,7 +133,7 @@ func TestParseRefusesLongAndIndefiniteForms(t *testing.T) {
 			plain := (&wide{turn: -1}).item(nil, v)
 			w := wide{turn: turn, info: 27}
 			if w.item(nil, v); w.turn >= 0 {
-				break // no head has that number
+				break // every head has been tried
 			}
 			for _, info := range []byte{24, 25, 26, 27, 28, 29, 30, indefinite} {
 				b := (&wide{turn: turn, info: info}).item(nil, v)
@@ -154,8 +152,8 @@ func TestParseRefusesLongAndIndefiniteForms(t *testing.T) {
 	}
 }
 
-// Each element must be of its type. What is put in its place is well-formed, so
-// that only the type is wrong; where it happens to fit, the judge says so.
+// Each element is replaced with well-formed values of other types. Parse must reject the message unless the reference validator
+// accepts it.
 func TestParseRefusesWrongTypes(t *testing.T) {
 	judge, refusals, fits := newJudge(t), 0, 0
 	others := []any{
@@ -185,7 +183,7 @@ func TestParseRefusesWrongTypes(t *testing.T) {
 	}
 }
 
-// A tag says that what follows means something else.
+// CBOR tags change the meaning of an item, and are not allowed anywhere.
 func TestParseRefusesTags(t *testing.T) {
 	b := body(t, wire.AppendAck(nil, 5))
 	refused(t, slices.Concat(b[:2], []byte{0xc1}, b[2:]), wire.ErrMalformed, "a tag before an element")
@@ -193,8 +191,8 @@ func TestParseRefusesTags(t *testing.T) {
 	refused(t, []byte{0x83, 19, 5, 0xc1, 0}, wire.ErrMalformed, "a tag in an unknown element")
 }
 
-// What is as long as it may be is taken, and what is one longer is not.
-func TestParseKeepsLimits(t *testing.T) {
+// A field at its limit is accepted, and one just over the limit is rejected.
+func TestParseEnforcesLimits(t *testing.T) {
 	text := func(n int) string { return strings.Repeat("t", n) }
 	tests := []struct {
 		name string
@@ -239,8 +237,8 @@ func TestParseKeepsLimits(t *testing.T) {
 	refused(t, make([]byte, wire.FrameMax+1), wire.ErrFrameTooLarge, "longer than a frame")
 }
 
-// Lengths are compared as 64 bits: in 32 they would be small or negative.
-func TestParseRefusesLengthsThatLie(t *testing.T) {
+// Lengths must be compared as 64-bit values. Truncated to 32 bits, they could be small or negative.
+func TestParseRefusesFalseLengths(t *testing.T) {
 	for _, n := range []uint64{5, 0xff, 1 << 16, 1<<31 - 1, 1 << 31, 1<<32 - 1, 1 << 32, 1<<63 - 1, 1 << 63, 1<<64 - 1} {
 		for _, major := range []byte{2, 3, 4, 5} {
 			head := (&wide{turn: -1}).head(nil, major, n)
@@ -253,8 +251,7 @@ func TestParseRefusesLengthsThatLie(t *testing.T) {
 	}
 }
 
-// A later version may add elements and kinds. This one passes over them, if
-// they are well-formed and not deeper than it bears.
+// A later version may add elements and kinds. This version skips them if they are well-formed and within the nesting limit.
 func TestParseSkipsTheUnknown(t *testing.T) {
 	deep := func(n int) (v any) {
 		for v = uint64(1); n > 0; n-- {
@@ -272,7 +269,7 @@ func TestParseSkipsTheUnknown(t *testing.T) {
 	for _, m := range samples() {
 		v := elements(&m)
 		if laned(m.Kind) && m.Lane == 0 {
-			v = append(v, uint64(0)) // what follows would be the lane
+			v = append(v, uint64(0)) // otherwise the first extra element would be the lane
 		}
 		var got wire.Msg
 		if err := wire.Parse(library(t, append(v, more...)), &got); err != nil || !equal(&m, &got) {
@@ -296,7 +293,7 @@ func TestParseSkipsTheUnknown(t *testing.T) {
 	}
 }
 
-// What no encoder writes must be refused in what is skipped, too.
+// Malformed CBOR must be rejected even in elements that are skipped.
 func TestParseRefusesMalformedUnknown(t *testing.T) {
 	for _, tt := range []struct {
 		name string

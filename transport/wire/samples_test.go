@@ -12,7 +12,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 )
 
-// kinds are all that version 1 defines.
+// kinds lists the message kinds of version 1.
 var kinds = func() (all []wire.Kind) {
 	for k := range wire.Kind(255) {
 		if k.Known() {
@@ -22,11 +22,10 @@ var kinds = func() (all []wire.Kind) {
 	return all
 }()
 
-// name is a name spelt out.
+// name returns a Name that is sent as text, not as an index.
 func name(text string) wire.Name { return wire.Name{Text: []byte(text)} }
 
-// samples returns messages of every kind, with the fields that may be absent
-// and without them.
+// samples returns messages of every kind, with and without their optional fields.
 func samples() []wire.Msg {
 	long := wire.Name{Index: wire.NamesMax - 1}
 	body, hdr, code, text := []byte("body"), []byte{0xa0}, []byte("no-server"), []byte("nobody serves it, and this text is longer than what fits on a stack \u00e9")
@@ -68,7 +67,7 @@ func samples() []wire.Msg {
 	return all
 }
 
-// random draws a message that keeps to the limits.
+// random returns a random message within the limits.
 func random(rnd *rand.Rand) wire.Msg {
 	number := func() uint64 { return rnd.Uint64() >> rnd.IntN(64) }
 	some := func(most int) []byte {
@@ -126,8 +125,8 @@ func random(rnd *rand.Rand) wire.Msg {
 	return m
 }
 
-// elements returns what docs/internals/wire-format.md says that m's array holds: uint64,
-// string, []byte, nil and arrays of these.
+// elements returns the array that docs/internals/wire-format.md specifies for m. Its elements are uint64, string, []byte, nil, or
+// arrays of these.
 func elements(m *wire.Msg) []any {
 	k := uint64(m.Kind)
 	dst := func(n wire.Name) any {
@@ -211,7 +210,7 @@ func laned(k wire.Kind) bool {
 	return k == wire.KindCall || k == wire.KindCast || k == wire.KindOpen || k == wire.KindMulti
 }
 
-// library returns the core deterministic encoding of v as the library has it.
+// library returns the CBOR library's core deterministic encoding of v.
 func library(t testing.TB, v any) []byte {
 	t.Helper()
 	mode, err := cbor.CoreDetEncOptions().EncMode()
@@ -225,13 +224,13 @@ func library(t testing.TB, v any) []byte {
 	return b
 }
 
-// equal reports whether two messages say the same: where their kind does not
-// use a field, both have none, and no bytes are not empty bytes.
+// equal reports whether two messages have the same kind and elements. It ignores fields that the kind does not use, and
+// distinguishes null from empty bytes.
 func equal(m, n *wire.Msg) bool {
 	return m.Kind == n.Kind && reflect.DeepEqual(elements(m), elements(n))
 }
 
-// body returns the body of the one frame that is b.
+// body returns the body of b, which must be exactly one frame.
 func body(t testing.TB, b []byte) []byte {
 	t.Helper()
 	inner, rest, ok, err := wire.ParseFrame(b, wire.FrameMax)

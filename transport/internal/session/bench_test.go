@@ -8,8 +8,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/internal/session"
 )
 
-// BenchmarkHandshake runs both ends over a socket of the loopback: two key pairs,
-// two Diffie-Hellmans and three messages.
+// BenchmarkHandshake runs both ends over a loopback socket: two key pairs, two Diffie-Hellman operations and three messages.
 func BenchmarkHandshake(b *testing.B) {
 	for _, secure := range []bool{false, true} {
 		b.Run(fmt.Sprintf("tls=%v", secure), func(b *testing.B) {
@@ -36,8 +35,7 @@ func BenchmarkHandshake(b *testing.B) {
 	}
 }
 
-// BenchmarkRefuse is what a stranger costs: a first message that no cookie
-// verifies.
+// BenchmarkRefuse measures the cost of rejecting a first message that matches no cookie.
 func BenchmarkRefuse(b *testing.B) {
 	rec := record(b)
 	for _, cookies := range []int{1, 8} {
@@ -75,8 +73,7 @@ func BenchmarkSeal(b *testing.B) {
 	}
 }
 
-// BenchmarkRead reads records from memory that hands out as much as is asked for,
-// as a busy socket does.
+// BenchmarkRead reads records from an in-memory source that fills every read, as a busy socket does.
 func BenchmarkRead(b *testing.B) {
 	for _, size := range sizes {
 		b.Run(fmt.Sprintf("bytes=%d", size), func(b *testing.B) {
@@ -109,7 +106,7 @@ func BenchmarkRead(b *testing.B) {
 	}
 }
 
-// queued is a connection whose input is put in between reads.
+// queued is a connection whose input is refilled between reads.
 type queued struct {
 	tape
 	rest []byte
@@ -124,8 +121,8 @@ func (c *queued) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// BenchmarkStretch is what a node pays at its start for a cookie that people chose, and
-// whoever tests guesses for each of them.
+// BenchmarkStretch measures the key stretching of a passphrase cookie. A node pays it once at startup, and an attacker once per
+// guess.
 func BenchmarkStretch(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {

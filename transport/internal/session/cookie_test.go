@@ -35,8 +35,7 @@ func TestNewCookie(t *testing.T) {
 	}
 }
 
-// What is no cookie must be refused: a typing mistake must not make another
-// secret of a generated one.
+// Malformed cookies must be rejected. In particular, a mistyped generated cookie must not be accepted as a different secret.
 func TestUnusableCookies(t *testing.T) {
 	tests := []struct {
 		name, cookie string
@@ -74,8 +73,7 @@ func TestUnusableCookies(t *testing.T) {
 	}
 }
 
-// What is made of a cookie is part of version 1. These keys were computed with the
-// Argon2id and HKDF of OpenSSL.
+// Key derivation is part of format version 1. These keys were computed with OpenSSL's Argon2id and HKDF.
 const (
 	stretchedLong  = "d0475ebfb3adabf456a778032d8784e98dace39ac3a7bdcf933dfe5ea7d9543d"
 	stretchedShort = "4c1cbc482d90ea686ffe0bbb5c50c129ed8cdd9fe049ced55e61b0842d6b714b"
@@ -201,8 +199,7 @@ func TestRotation(t *testing.T) {
 	}
 }
 
-// No form of a secret may show in what people read: errors, warnings, log lines,
-// and secrets printed by mistake.
+// No encoding of a secret may appear in errors, warnings, log lines, or a formatted Secrets value.
 func TestSecretsAreNeverShown(t *testing.T) {
 	testenv.SkipUnderRace(t, "Argon2id is slow; other tests cover concurrent handshakes")
 	chosen := "swordfish-swordfish"
@@ -266,8 +263,8 @@ func TestSecretsAreNeverShown(t *testing.T) {
 	}
 }
 
-// The id of a generated cookie is a plain hash of its text. One of a cookie that people
-// chose must cost who guesses as much as a handshake does.
+// The ID of a generated cookie is a plain hash of its text. The ID of a passphrase is computed after stretching, so it makes
+// guessing no cheaper than a handshake does.
 func TestCookieID(t *testing.T) {
 	plain := func(text string) string {
 		sum := sha256.Sum256([]byte(text))

@@ -15,10 +15,10 @@ import (
 	"github.com/flynn/noise"
 )
 
-// said is a payload by its keys, as a peer with the right cookie might send it.
+// said is a handshake payload as a map of CBOR keys, so that tests can craft invalid ones.
 type said map[uint64]any
 
-// with returns s with some keys changed; nil leaves one out.
+// with returns a copy of s with the changes applied. A nil value deletes the key.
 func (s said) with(changes said) said {
 	out := said{}
 	for _, m := range []said{s, changes} {
@@ -31,20 +31,20 @@ func (s said) with(changes said) said {
 	return out
 }
 
-// greeting returns what a peer sends first.
+// greeting frames a handshake message: the preamble, the length, and the message.
 func greeting(preamble, message []byte) []byte {
 	b := binary.BigEndian.AppendUint16(append([]byte(nil), preamble...), uint16(len(message)))
 	return append(b, message...)
 }
 
-// hello returns the greeting of an initiator who has the cookie and says p.
+// hello returns the first message of an initiator that has the cookie and sends payload p.
 func hello(t testing.TB, preamble wire.Preamble, p any) []byte {
 	t.Helper()
 	_, b := begin(t, preamble, p)
 	return b
 }
 
-// begin returns the same, and the handshake to go on with.
+// begin is like hello, and also returns the handshake state.
 func begin(t testing.TB, preamble wire.Preamble, p any) (*noise.HandshakeState, []byte) {
 	t.Helper()
 	psk, _ := secrets(t, cookie).PSK(0, session.Role(preamble.Role))
@@ -68,8 +68,8 @@ func begin(t testing.TB, preamble wire.Preamble, p any) (*noise.HandshakeState, 
 
 var nodePreamble = wire.Preamble{Max: 1, Min: 1, Role: 1}
 
-// Holding the cookie does not excuse from the format.
-func TestWhatAnInitiatorMaySay(t *testing.T) {
+// The payload is validated even if the initiator has the cookie.
+func TestInitiatorPayloadValidation(t *testing.T) {
 	fine := said{1: "ada", 2: "bob", 3: make([]byte, 16)}
 	nested := any(1)
 	for range 20 {
@@ -79,7 +79,7 @@ func TestWhatAnInitiatorMaySay(t *testing.T) {
 		name     string
 		preamble wire.Preamble
 		payload  any
-		want     error // of the responder; nil: it answers and waits for the first record
+		want     error // the responder's error; nil if it answers and waits for the first record
 	}{
 		{"the least", nodePreamble, fine, nil},
 		{"more than version 1 knows", nodePreamble, fine.with(said{99: "later"}), nil},
@@ -163,8 +163,8 @@ func TestFirstRecordMustBeFin(t *testing.T) {
 	}
 }
 
-// answerWith plays a responder that has the cookie and answers with a payload, and
-// returns what the initiator makes of it.
+// answerWith acts as a responder that has the cookie and sends the payload that answer returns. It returns the initiator's
+// result.
 func answerWith(t *testing.T, i *session.Local, to string, preamble wire.Preamble, answer func(heard, own []byte) any) (s *session.Session, err error) {
 	t.Helper()
 	ci, cr := net.Pipe()
@@ -196,13 +196,13 @@ func answerWith(t *testing.T, i *session.Local, to string, preamble wire.Preambl
 		t.Fatal(rerr)
 	}
 	cr.Write(greeting(own, message))
-	io.CopyN(io.Discard, cr, 19) // its first record, or the end
+	io.CopyN(io.Discard, cr, 19) // the initiator's first record, or EOF
 	cr.Close()
 	<-done
 	return s, err
 }
 
-func TestWhatAResponderMaySay(t *testing.T) {
+func TestResponderPayloadValidation(t *testing.T) {
 	tests := []struct {
 		name     string
 		preamble wire.Preamble
@@ -236,14 +236,14 @@ func TestWhatAResponderMaySay(t *testing.T) {
 	}
 }
 
-// What cannot be said in a handshake is an error before anything is sent.
-func TestWhatANodeCannotSay(t *testing.T) {
+// A local payload that is invalid or too long causes an error before anything is sent.
+func TestLocalPayloadValidation(t *testing.T) {
 	tests := []struct {
 		name   string
 		change func(l *session.Local)
 		to     string
 		valid  bool
-		want   error // of Initiate
+		want   error // the error of Initiate
 	}{
 		{"all together just fits", func(l *session.Local) { l.App = make([]byte, 256); l.Addr = strings.Repeat("a", 165) }, "bob", true, nil},
 		{"all together is too long", func(l *session.Local) { l.App = make([]byte, 256); l.Addr = strings.Repeat("a", 250) }, "bob", false, session.ErrTooLong},
@@ -274,9 +274,8 @@ func TestWhatANodeCannotSay(t *testing.T) {
 	}
 }
 
-// A node that answers must be able to: what it says of itself is checked before it
-// is asked, by Validate, and again when it is.
-func TestResponderThatIsTooLongAnswersNothing(t *testing.T) {
+// Respond checks the length of its own payload again, in case Validate was not called.
+func TestResponderWithOversizedPayloadSendsNothing(t *testing.T) {
 	l := local(t, "bob", cookie)
 	l.Addr = strings.Repeat("a", 500)
 	c := play(hello(t, nodePreamble, said{1: "ada", 3: make([]byte, 16)}))

@@ -8,7 +8,7 @@ import (
 	"github.com/flynn/noise"
 )
 
-// What tests of this package see beyond its exported names.
+// Internal constants, exported for tests.
 
 const (
 	GreetingMax  = greetingMax
@@ -20,10 +20,10 @@ const (
 	AccountsMax  = accountsMax
 )
 
-// SetRandom lets l take its ephemeral keys from r.
+// SetRandom makes l draw its ephemeral keys from r.
 func (l *Local) SetRandom(r io.Reader) { l.random = r }
 
-// SetRekey lets the sessions of l change keys every so many records.
+// SetRekey sets the number of records after which l's sessions change keys.
 func (l *Local) SetRekey(every uint64) { l.rekeyEvery = every }
 
 // NewNoise begins a handshake as Initiate and Respond do.
@@ -37,7 +37,7 @@ func (s *Session) Conn() net.Conn { return s.conn }
 // Equal reports whether s and t accept the same cookies in the same order.
 func (s *Secrets) Equal(t *Secrets) bool { return slices.Equal(s.list, t.list) }
 
-// Insecure reports whether the key is one that everyone knows.
+// Insecure reports whether s uses the publicly known key.
 func (s *Secrets) Insecure() bool { return s.insecure }
 
 // PSK returns the key of role r of cookie i of s; the cookie in use is 0.
@@ -50,7 +50,7 @@ func NewRecords(c net.Conn, send, receive [keyLen]byte, rekeyEvery uint64) *Sess
 	return newSession(c, c, Peer{Remote: "peer"}, noise.UnsafeNewCipherState(newSuite(), send, 0), noise.UnsafeNewCipherState(newSuite(), receive, 0), rekeyEvery)
 }
 
-// Held returns the bytes of buffer that s holds for what it receives.
+// Held returns the size of s's receive buffer.
 func (s *Session) Held() int { return len(s.pending.buf()) }
 
 // DecodePayload reads a payload as both ends do, and returns its sender and code.
@@ -62,17 +62,17 @@ func DecodePayload(b []byte) (Peer, string, error) {
 	return p.peer(), p.Code, nil
 }
 
-// AppendPayload encodes what l says of itself, and to whom.
+// AppendPayload encodes l's handshake payload, addressed to the node to.
 func (l *Local) AppendPayload(to string) ([]byte, error) {
 	p := l.payload()
 	p.To = to
 	return p.encode()
 }
 
-// AddressOf is what a gate counts by.
+// AddressOf returns the key under which a gate counts connections from a.
 func AddressOf(a net.Addr) string { return addressOf(a) }
 
-// Remembered returns how many addresses g remembers failures of.
+// Remembered returns the number of addresses for which g remembers failures.
 func (g *Gate) Remembered() int {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -19,9 +19,8 @@ func memory() int64 {
 	return int64(m.HeapInuse + m.StackInuse)
 }
 
-// Real sockets that say nothing, from one process that holds both ends: they cost
-// less than 64 MiB together, and are closed. Their time is cut to a second here,
-// and a busy machine is given five more; [TestIdleSocketsAreBounded] is exact.
+// Idle real sockets, with both ends in this process, must cost less than 64 MiB in total and be closed. The handshake timeout is
+// one second here, with five seconds of slack for a busy machine; [TestIdleSocketsAreBounded] is exact.
 func TestIdleSocketsCostLittle(t *testing.T) {
 	count := testenv.Size(500, 2000, 5000) // 2,000 stay below a limit of 4,096 descriptors
 	l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -11,17 +11,17 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// FuzzFirstMessage plays anything to a responder. Only the genuine message is
-// answered; nothing makes a session, as the genuine first record follows no other.
+// FuzzFirstMessage feeds arbitrary bytes to a responder. Only the genuine message is answered. No input yields a session, because
+// the recorded first record is invalid in any other handshake.
 func FuzzFirstMessage(f *testing.F) {
 	rec := record(f)
 	f.Add(rec.greet)
-	f.Add(rec.greet[:len(rec.greet)-1])            // the end is missing
+	f.Add(rec.greet[:len(rec.greet)-1])            // truncated
 	f.Add(append(bytes.Clone(rec.greet), 0))       // a byte too many
 	f.Add(rec.answer)                              // reflected
-	f.Add([]byte("CLUK\x01\x01\x01\x00\xff\xff"))  // a length that lies
-	f.Add([]byte("CLUK\x02\x02\x01\x00\x00\x30"))  // a version of the future
-	f.Add([]byte("GET / HTTP/1.1\r\nHost: x\r\n")) // somebody else's protocol
+	f.Add([]byte("CLUK\x01\x01\x01\x00\xff\xff"))  // a false length
+	f.Add([]byte("CLUK\x02\x02\x01\x00\x00\x30"))  // a future version
+	f.Add([]byte("GET / HTTP/1.1\r\nHost: x\r\n")) // another protocol
 	f.Fuzz(func(t *testing.T, in []byte) {
 		c := play(in)
 		s, err := session.Respond(t.Context(), c, rec.r)
@@ -34,8 +34,8 @@ func FuzzFirstMessage(f *testing.F) {
 	})
 }
 
-// FuzzAnswer plays anything to an initiator whose first message is always the
-// same. Only the genuine answer is followed by a first record.
+// FuzzAnswer feeds arbitrary bytes to an initiator whose first message is fixed. Only the genuine answer makes it send a first
+// record.
 func FuzzAnswer(f *testing.F) {
 	rec := record(f)
 	f.Add(rec.answer)
@@ -43,7 +43,7 @@ func FuzzAnswer(f *testing.F) {
 	flagged := bytes.Clone(rec.answer)
 	flagged[7] ^= 1 // in the clear, but repeated inside
 	f.Add(flagged)
-	f.Add(append(bytes.Clone(rec.answer), rec.r2i...)) // ahead of its time
+	f.Add(append(bytes.Clone(rec.answer), rec.r2i...)) // records sent too early
 	f.Add(rec.greet)                                   // reflected
 	f.Add([]byte("CLUK\x01\x01\x01\x00\x04\x01"))      // too long
 	f.Fuzz(func(t *testing.T, in []byte) {
@@ -58,8 +58,8 @@ func FuzzAnswer(f *testing.F) {
 	})
 }
 
-// FuzzPayload decodes anything as what an authenticated peer says. What is taken
-// is within the limits, and what this node can say comes out as it went in.
+// FuzzPayload decodes arbitrary bytes as an authenticated peer's payload. An accepted payload must be within the limits, and must
+// round-trip if this node can encode it.
 func FuzzPayload(f *testing.F) {
 	plain, err := local(f, "ada", cookie).AppendPayload("bob")
 	if err != nil {
@@ -67,12 +67,12 @@ func FuzzPayload(f *testing.F) {
 	}
 	f.Add(plain)
 	f.Add(plain[:len(plain)-1])
-	f.Add([]byte{0xa2, 1, 0x61, 'a', 3, 0x40}) // an instance of no bytes
+	f.Add([]byte{0xa2, 1, 0x61, 'a', 3, 0x40}) // an empty instance ID
 	f.Add(append(append([]byte{0xa3, 1, 0x61, 'a', 3, 0x50}, make([]byte, 16)...), append([]byte{7, 0x59, 1, 1}, make([]byte, 257)...)...))
 	f.Add(append([]byte{0xa1, 3, 0x50}, make([]byte, 16)...))              // no id
 	f.Add([]byte{0xbf, 0xff})                                              // of indefinite length
 	f.Add([]byte{0xa2, 1, 0x61, 'a', 1, 0x61, 'b'})                        // a key twice
-	f.Add([]byte{0xa1, 7, 0x5b, 0, 0, 0, 0, 0xff, 0xff, 0xff, 0xff})       // a length that lies
+	f.Add([]byte{0xa1, 7, 0x5b, 0, 0, 0, 0, 0xff, 0xff, 0xff, 0xff})       // a false length
 	f.Add(append([]byte{0xb8, 12}, append(plain[1:], 24, 99, 0xf6, 0)...)) // a key of a later version
 	f.Fuzz(func(t *testing.T, in []byte) {
 		p, code, err := session.DecodePayload(in)
@@ -85,7 +85,7 @@ func FuzzPayload(f *testing.F) {
 		l := &session.Local{ID: p.ID, Instance: p.Instance, Addr: p.Addr, App: p.App, Caps: p.Caps, Window: p.Window}
 		again, err := l.AppendPayload("")
 		if err != nil {
-			return // what was said more sparingly than we do may be too long for us
+			return // our encoding may exceed the limit where a more compact one did not
 		}
 		q, _, err := session.DecodePayload(again)
 		if err != nil || q.ID != p.ID || q.Instance != p.Instance || q.Addr != p.Addr || !bytes.Equal(q.App, p.App) || q.Caps != p.Caps || q.Window != p.Window {
@@ -94,19 +94,18 @@ func FuzzPayload(f *testing.F) {
 	})
 }
 
-// FuzzRecords plays anything to a reader, in pieces. It reads what genuine records
-// the input begins with, and nothing else.
+// FuzzRecords feeds arbitrary bytes to a reader, in pieces. It must return exactly the genuine records at the start of the input.
 func FuzzRecords(f *testing.F) {
 	s := sender(2)
 	plain := [][]byte{[]byte("one"), noiseBytes(600), []byte("three"), nil}
 	records := [][]byte{seal(f, s, plain[0]), seal(f, s, plain[1]), seal(f, s, plain[2]), closed(f, s)}
 	whole := bytes.Join(records, nil)
 	f.Add(whole, uint16(1))
-	f.Add(whole[:len(whole)-19], uint16(100))                                                       // no farewell
+	f.Add(whole[:len(whole)-19], uint16(100))                                                       // no close record
 	f.Add(bytes.Join([][]byte{records[0], records[0]}, nil), uint16(700))                           // replayed
 	f.Add(bytes.Join([][]byte{records[1], records[0]}, nil), uint16(700))                           // out of order
-	f.Add(append(bytes.Clone(records[0]), 1, 0xff, 0xff, 0), uint16(7))                             // a length that lies
-	f.Add(wire.AppendRecordHeader(bytes.Clone(records[0]), wire.RecordClose, 16), uint16(7))        // a farewell without a tag
+	f.Add(append(bytes.Clone(records[0]), 1, 0xff, 0xff, 0), uint16(7))                             // a false length
+	f.Add(wire.AppendRecordHeader(bytes.Clone(records[0]), wire.RecordClose, 16), uint16(7))        // a close record without a tag
 	f.Add(append(wire.AppendRecordHeader(nil, wire.RecordFin, 16), records[3][3:]...), uint16(100)) // a type changed
 	f.Fuzz(func(t *testing.T, in []byte, size uint16) {
 		var pieces [][]byte
@@ -122,7 +121,7 @@ func FuzzRecords(f *testing.F) {
 	})
 }
 
-// FuzzCookie takes anything for a generated cookie. Only what was generated is one.
+// FuzzCookie parses arbitrary text as a generated cookie. Only the canonical encoding of a key is accepted.
 func FuzzCookie(f *testing.F) {
 	observer, err := session.DeriveRole(cookie, session.Observer)
 	if err != nil {
@@ -132,7 +131,7 @@ func FuzzCookie(f *testing.F) {
 	f.Add(observer[5:])
 	f.Add(cookie[5:] + "=")
 	f.Add("observer-")
-	f.Add(cookie[5:len(cookie)-1] + "z") // bits set that no byte has
+	f.Add(cookie[5:len(cookie)-1] + "z") // nonzero padding bits
 	f.Add(strings.ToUpper(cookie[5:]))
 	f.Fuzz(func(t *testing.T, in string) {
 		s, err := session.NewSecrets("clk1-"+in, nil, session.SecretOptions{})

@@ -16,8 +16,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// A hall is a listener in memory. What is put into fail is what the next calls
-// of Accept return.
+// A hall is an in-memory listener. Errors sent to fail are returned by the next calls of Accept.
 type hall struct {
 	conns  chan net.Conn
 	fail   chan error
@@ -48,7 +47,7 @@ func (h *hall) Accept() (net.Conn, error) {
 func (h *hall) Close() error   { h.once.Do(func() { close(h.closed) }); return nil }
 func (h *hall) Addr() net.Addr { return address("hall") }
 
-// A caller is the accepted end of a connection from an address.
+// A caller is an accepted connection with a chosen remote address.
 type caller struct {
 	net.Conn
 	from address
@@ -56,21 +55,21 @@ type caller struct {
 
 func (c caller) RemoteAddr() net.Addr { return c.from }
 
-// dial connects from an address to the hall.
+// dial connects to the listener from the given address.
 func (h *hall) dial(from string) net.Conn {
 	c, accepted := net.Pipe()
 	h.conns <- caller{accepted, address(from)}
 	return c
 }
 
-// A visit is a connection of a test and when the other end closed it.
+// A visit is a client connection that reports, on ended, how long it took the other end to close it.
 type visit struct {
 	net.Conn
 	start time.Time
 	ended chan time.Duration
 }
 
-// visit connects and waits, in a goroutine of its own, for the other end to close.
+// visit connects from the given address, and waits in a goroutine for the other end to close.
 func (h *hall) visit(from string) visit {
 	v := visit{h.dial(from), time.Now(), make(chan time.Duration, 1)}
 	go func() {
@@ -80,8 +79,7 @@ func (h *hall) visit(from string) visit {
 	return v
 }
 
-// serve runs a gate over a hall until the test ends. Who is authenticated stays
-// connected until then.
+// serve runs a gate on a new hall until the test ends. Authenticated sessions stay open until then.
 func serve(t *testing.T, c session.GateConfig, l *session.Local) (*session.Gate, *hall) {
 	t.Helper()
 	h, g := newHall(), session.NewGate(c)
@@ -113,9 +111,8 @@ func serve(t *testing.T, c session.GateConfig, l *session.Local) (*session.Gate,
 	return g, h
 }
 
-// 5,000 sockets that say nothing: at most 256 are read, at most 1,024 wait, the
-// rest is closed at once, oldest first, and all are gone after 5 s. An address
-// has at most 16 of those that are read.
+// Of 5,000 idle sockets, at most 256 are read and at most 1,024 wait. The rest are closed immediately, oldest first, and all are
+// closed after 5 s.
 func TestIdleSocketsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, h := serve(t, session.GateConfig{}, local(t, "bob", cookie))
@@ -149,8 +146,7 @@ func TestIdleSocketsAreBounded(t *testing.T) {
 	})
 }
 
-// One address cannot fill the house, also not from many addresses of one network
-// of IPv6.
+// A single address, or a single IPv6 /64, can occupy only 16 of the handshake slots.
 func TestAddressesAreLimited(t *testing.T) {
 	tests := []struct {
 		name    string
@@ -181,8 +177,7 @@ func TestAddressesAreLimited(t *testing.T) {
 	}
 }
 
-// While others fill all their places and the queue, a node from elsewhere gets
-// in at once, again and again.
+// While a flood uses up its addresses' slots and the queue, a node from another address must still connect without delay.
 func TestGoodHandshakesDuringAFlood(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, h := serve(t, session.GateConfig{}, local(t, "bob", cookie))
@@ -213,9 +208,8 @@ func TestGoodHandshakesDuringAFlood(t *testing.T) {
 	})
 }
 
-// If one address has taken all of its own places, those that are free next go to
-// the newest that wait: they have time left. The others are closed when theirs is
-// over, whether a place becomes free at that moment or not.
+// When an address has used all its slots, a freed slot goes to its newest waiting connection, which has the most time left. The
+// others are closed at their deadlines, even if a slot is freed at that moment.
 func TestNewestIsServedFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, h := serve(t, session.GateConfig{}, local(t, "bob", cookie))
@@ -244,8 +238,7 @@ func TestNewestIsServedFirst(t *testing.T) {
 	})
 }
 
-// Who sends a byte now and then keeps his place no longer than who sends none.
-// The time that a connection waits counts.
+// A client that trickles bytes is closed at the same deadline as a silent one. Time spent in the queue counts toward it.
 func TestSlowTalkersAreCutOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, h := serve(t, session.GateConfig{}, local(t, "bob", cookie))
@@ -277,12 +270,12 @@ func TestSlowTalkersAreCutOff(t *testing.T) {
 		if s.Failed[session.ReasonTimeout]+s.Expired != 40 || s.Failed[session.ReasonTimeout] < 16 {
 			t.Errorf("%+v", s)
 		}
-		time.Sleep(time.Second) // until all of them have noticed
+		time.Sleep(time.Second) // until all writers have seen the close
 	})
 }
 
-// An error of Accept never ends the service. The pauses double up to a second,
-// and start anew after a success; each frees a socket of those that wait.
+// An Accept error never ends Serve. The backoff doubles up to a second, and is reset by a success. Each error also closes one
+// waiting connection, to free a descriptor.
 func TestAcceptErrorsBackOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, h := serve(t, session.GateConfig{}, local(t, "bob", cookie))
@@ -314,8 +307,7 @@ func TestAcceptErrorsBackOff(t *testing.T) {
 	})
 }
 
-// The end of the context, or of the listener, ends all that is not authenticated,
-// and leaves nothing behind: the bubble would see it.
+// Canceling the context or closing the listener closes all unauthenticated connections. The bubble detects leaked goroutines.
 func TestServeEnds(t *testing.T) {
 	for _, byContext := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
@@ -359,8 +351,7 @@ func TestServeEnds(t *testing.T) {
 	}
 }
 
-// Two listeners share the limits of a gate. When one is closed, what waits there
-// for a place that the other's connections hold is closed too.
+// Two listeners share a gate's limits. Closing one also closes its connections that are waiting for a slot held by the other's.
 func TestGateOfTwoListeners(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := session.NewGate(session.GateConfig{Reading: 1})

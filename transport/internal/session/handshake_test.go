@@ -16,7 +16,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-func TestHandshakeTellsEachEndOfTheOther(t *testing.T) {
+func TestHandshakeExchangesPeerInfo(t *testing.T) {
 	i, r := local(t, "ada", cookie), local(t, "bob", cookie)
 	a, b := pair(t, i, r)
 	check := func(p session.Peer, l *session.Local, initiator bool) {
@@ -40,8 +40,7 @@ func TestHandshakeTellsEachEndOfTheOther(t *testing.T) {
 	}
 }
 
-// Whoever is not wanted is refused at once, and one who does not know a key
-// hears nothing at all.
+// An unwanted peer is rejected immediately, and one without a valid key receives no bytes at all.
 func TestHandshakeRefuses(t *testing.T) {
 	observe, err := session.DeriveRole(cookie, session.Observer)
 	if err != nil {
@@ -53,7 +52,7 @@ func TestHandshakeRefuses(t *testing.T) {
 		change func(i, r *session.Local)
 		to     string
 		i, r   error
-		silent bool // not a byte may be answered
+		silent bool // the responder must send nothing
 	}{
 		{"another cookie", func(i, _ *session.Local) { *i = *local(t, "ada", other) }, "bob", session.ErrRefused, session.ErrAuth, true},
 		{"a role whose key it lacks", func(i, _ *session.Local) {
@@ -106,7 +105,7 @@ func TestHandshakeRefuses(t *testing.T) {
 	}
 }
 
-// The word of an Admit that knows no codes reaches the peer, cut to fit.
+// An Admit error without a status code reaches the peer as "denied", with its text truncated to fit.
 func TestAdmitTellsThePeerWhy(t *testing.T) {
 	i, r := local(t, "ada", cookie), local(t, "bob", cookie)
 	r.Admit = func(p session.Peer) error {
@@ -123,8 +122,8 @@ func TestAdmitTellsThePeerWhy(t *testing.T) {
 	}
 }
 
-// The key of the handshake is that of the initiator's role, so the initiator can
-// trust what answers no more than that, and never more than it claims.
+// The handshake uses the key of the initiator's role. The initiator therefore sees the responder in the lesser of that role and
+// the role that the responder claims.
 func TestRoleIsTheLesserOfKeyAndClaim(t *testing.T) {
 	derived := func(r session.Role) string {
 		c, err := session.DeriveRole(cookie, r)
@@ -160,14 +159,14 @@ func TestRoleIsTheLesserOfKeyAndClaim(t *testing.T) {
 	}
 }
 
-// recording is what both ends wrote during one handshake and one exchange.
+// recording holds the bytes that both ends wrote during one handshake and one exchange.
 type recording struct {
 	i, r          *session.Local
-	greet, answer []byte // the greetings
-	i2r, r2i      []byte // the records
+	greet, answer []byte // the handshake messages
+	i2r, r2i      []byte // the records, initiator to responder and back
 }
 
-// record runs a session from ada to bob, whose ephemeral keys are fixed.
+// record runs and records a session from ada to bob, with fixed ephemeral keys.
 func record(t testing.TB) recording {
 	t.Helper()
 	rec := recording{i: local(t, "ada", cookie), r: local(t, "bob", cookie)}
@@ -197,13 +196,12 @@ func record(t testing.TB) recording {
 	return rec
 }
 
-// Whoever recorded a session and plays it again gets an answer, as its first
-// message is genuine, and no further: the records do not fit the new handshake.
+// A replayed session gets an answer, because its first message is genuine. It then fails, because the recorded records do not
+// match the new handshake's keys.
 func TestReplayedSessionIsRefused(t *testing.T) {
 	rec := record(t)
 
-	// With the very same ephemeral key, which a responder never uses twice, the
-	// recording is accepted: the test would see it.
+	// As a control, the recording is accepted if the responder reuses its ephemeral key, which a real one never does.
 	s, err := session.Respond(t.Context(), play(rec.greet, rec.i2r), rec.r)
 	if err != nil {
 		t.Fatal(err)
@@ -224,9 +222,8 @@ func TestReplayedSessionIsRefused(t *testing.T) {
 	}
 }
 
-// The first message alone is genuine when replayed. It must not bring out more
-// than an answer.
-func TestReplayedFirstMessageWaitsInVain(t *testing.T) {
+// A replayed first message is genuine, but must yield only an answer and then a timeout, never a session.
+func TestReplayedFirstMessageTimesOut(t *testing.T) {
 	rec := record(t)
 	rec.r.SetRandom(nil)
 	synctest.Test(t, func(t *testing.T) {
@@ -243,22 +240,21 @@ func TestReplayedFirstMessageWaitsInVain(t *testing.T) {
 	})
 }
 
-// A message 1 that comes back to its sender passes the cryptography, as both ends
-// have the same key. The instance gives it away.
+// A first message reflected to its sender passes authentication, because both ends share the key. The instance ID detects it.
 func TestReflectionIsRefused(t *testing.T) {
 	rec := record(t)
 	rec.i.SetRandom(nil)
 	if _, err := session.Respond(t.Context(), play(rec.greet, rec.i2r), rec.i); !errors.Is(err, session.ErrSelf) {
 		t.Errorf("the first message, reflected: %v", err)
 	}
-	// What a node wrote is no answer to it.
+	// A node's own first message is not a valid answer.
 	rec.i.SetRandom(fill(0x20))
 	if _, err := session.Initiate(t.Context(), play(rec.greet), rec.i, "bob"); !errors.Is(err, session.ErrAuth) {
 		t.Errorf("the first message as its own answer: %v", err)
 	}
 }
 
-// What is said in the clear is part of what is authenticated.
+// The preamble is sent unencrypted, but is authenticated.
 func TestPreambleCannotBeDowngraded(t *testing.T) {
 	rec := record(t)
 	for at := range wire.PreambleLen {
@@ -285,8 +281,8 @@ func TestPreambleCannotBeDowngraded(t *testing.T) {
 	}
 }
 
-// One who speaks no version of ours is refused on his first eight bytes.
-func TestVersionsThatDoNotMeet(t *testing.T) {
+// A peer with no version in common is rejected after its eight-byte preamble.
+func TestIncompatibleVersions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, p := range []wire.Preamble{{Max: 9, Min: 2, Role: 1}, {Max: 255, Min: 255, Role: 1}} {
 			ci, cr := net.Pipe()
@@ -332,9 +328,8 @@ func TestHandshakeEndsWithItsContext(t *testing.T) {
 	})
 }
 
-// A peer that is silent has refused nothing. It is given 5 s, or what the
-// connection has left.
-func TestSilenceIsNoRefusal(t *testing.T) {
+// A silent peer causes a timeout, not ErrRefused. The limit is 5 s, or the connection's own deadline if that is earlier.
+func TestSilentPeerTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, own := range []time.Duration{0, 3 * time.Second} {
 			ci, cr := net.Pipe()

@@ -15,13 +15,13 @@ import (
 
 var seed = flag.Int64("seed", 1, "seed of alterations")
 
-// cookie is the one of the vectors.
+// cookie is the cookie of the test vectors.
 const cookie = "clk1-aaaqeayeaudaocajbifqydiob4ibceqtcqkrmfyydenbwha5dypq"
 
-// other is a generated cookie that differs.
+// other is a second generated cookie.
 const other = "clk1-777777ybaeaqcaibaeaqcaibaeaqcaibaeaqcaibaeaqcaibaeaq"
 
-// secrets returns secrets of generated cookies.
+// secrets returns Secrets that use one cookie and also accept the others.
 func secrets(t testing.TB, use string, accept ...string) *session.Secrets {
 	t.Helper()
 	s, err := session.NewSecrets(use, accept, session.SecretOptions{})
@@ -31,7 +31,7 @@ func secrets(t testing.TB, use string, accept ...string) *session.Secrets {
 	return s
 }
 
-// local returns a node of a name, with an instance made of its first letter.
+// local returns the handshake configuration of node id, with an instance ID derived from id.
 func local(t testing.TB, id string, use string, accept ...string) *session.Local {
 	t.Helper()
 	s := secrets(t, use, accept...)
@@ -41,7 +41,7 @@ func local(t testing.TB, id string, use string, accept ...string) *session.Local
 	}
 }
 
-// fill is a source of "random" bytes that count up.
+// fill is a deterministic stand-in for a random source. Each read returns bytes that count up from its value.
 type fill byte
 
 func (f fill) Read(p []byte) (int, error) {
@@ -51,7 +51,7 @@ func (f fill) Read(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// outcome is what one end of a handshake made of it.
+// outcome is the result of a handshake at one end.
 type outcome struct {
 	s   *session.Session
 	err error
@@ -69,7 +69,7 @@ func shake(ctx context.Context, ci, cr net.Conn, i, r *session.Local, to string)
 	return initiator, responder
 }
 
-// pair returns the two ends of a session over memory.
+// pair returns the two ends of a session over a net.Pipe.
 func pair(t testing.TB, i, r *session.Local) (*session.Session, *session.Session) {
 	t.Helper()
 	ci, cr := net.Pipe()
@@ -99,8 +99,7 @@ func loopback(t testing.TB) (dialed, accepted net.Conn) {
 	return dialed, accepted
 }
 
-// A tape is a connection whose input is fixed: pieces that arrive one by one, then
-// its end. Its output is kept.
+// A tape is a connection that returns fixed input, one piece per read, and then EOF. It records its output.
 type tape struct {
 	in     [][]byte
 	out    bytes.Buffer
@@ -129,13 +128,13 @@ func (c *tape) SetDeadline(time.Time) error      { return nil }
 func (c *tape) SetReadDeadline(time.Time) error  { return nil }
 func (c *tape) SetWriteDeadline(time.Time) error { return nil }
 
-// An address is one of a network in memory.
+// An address is a net.Addr on the in-memory network.
 type address string
 
 func (a address) Network() string { return "memory" }
 func (a address) String() string  { return string(a) }
 
-// A tap passes everything on and keeps what was written.
+// A tap wraps a connection, and records the bytes written to it.
 type tap struct {
 	net.Conn
 	mu   sync.Mutex

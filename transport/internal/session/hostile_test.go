@@ -27,9 +27,8 @@ func times(t *testing.T, n int) iter.Seq[int] {
 	}
 }
 
-// alter returns b changed in one of the ways in which somebody between two ends
-// can change it, and what was done. Strange is what he may put in its place. The
-// result differs from b.
+// alter returns a copy of b with one random change that an attacker on the path could make, and a description of the change. It
+// may splice in bytes from strange. The result always differs from b.
 func alter(r *rand.Rand, b, strange []byte) ([]byte, string) {
 	for {
 		out := bytes.Clone(b)
@@ -73,7 +72,7 @@ func alter(r *rand.Rand, b, strange []byte) ([]byte, string) {
 	}
 }
 
-// No altered first message brings out a byte, let alone a session.
+// An altered first message gets no response and yields no session.
 func TestAlteredFirstMessages(t *testing.T) {
 	rec := record(t)
 	r := rand.New(rand.NewPCG(uint64(*seed), 10))
@@ -87,7 +86,7 @@ func TestAlteredFirstMessages(t *testing.T) {
 	}
 }
 
-// No altered answer is taken, and no first record is sent after it.
+// An altered answer is rejected, and the initiator sends no first record.
 func TestAlteredAnswers(t *testing.T) {
 	rec := record(t)
 	r := rand.New(rand.NewPCG(uint64(*seed), 11))
@@ -99,7 +98,7 @@ func TestAlteredAnswers(t *testing.T) {
 			t.Fatalf("seed %d, number %d, %s: %v, %d bytes sent, closed %v", *seed, n, what, err, c.out.Len(), c.closed)
 		}
 	}
-	// It is the alterations that were refused.
+	// As a control, the unaltered answer is accepted.
 	if _, err := session.Initiate(t.Context(), play(rec.answer, rec.r2i), rec.i, "bob"); err != nil {
 		t.Error(err)
 	}
@@ -112,7 +111,7 @@ func TestAlteredFirstRecords(t *testing.T) {
 	for n := range times(t, testenv.Size(100, 1000, 200_000)) {
 		altered, what := alter(r, rec.i2r[:19], rec.r2i)
 		if len(altered) > 19 && bytes.Equal(altered[:19], rec.i2r[:19]) {
-			continue // what follows is for Read to judge
+			continue // the first record is intact; Read checks the rest
 		}
 		s, err := session.Respond(t.Context(), play(rec.greet, altered), rec.r)
 		if err == nil || s != nil {
@@ -121,8 +120,7 @@ func TestAlteredFirstRecords(t *testing.T) {
 	}
 }
 
-// A reader of an altered stream gets what was sent before the alteration, and
-// then an error: nothing else, nothing twice, and no farewell.
+// The reader of an altered stream gets exactly the data before the alteration, and then an error other than io.EOF.
 func TestAlteredStreams(t *testing.T) {
 	const every = 5
 	r := rand.New(rand.NewPCG(uint64(*seed), 13))
@@ -145,8 +143,7 @@ func TestAlteredStreams(t *testing.T) {
 	}
 }
 
-// stream seals a few records and a close record, and returns them and what each
-// holds.
+// stream seals a few data records and a close record. It returns the records and their plaintexts.
 func stream(t testing.TB, r *rand.Rand, s *session.Session) (records, plain [][]byte) {
 	for range 1 + r.IntN(12) {
 		p := noiseBytes(1 + r.IntN(30))
@@ -183,7 +180,7 @@ func alterRecords(r *rand.Rand, records, back [][]byte) ([]byte, string) {
 		default:
 			altered, what := alter(r, whole, bytes.Join(back, nil))
 			if bytes.HasPrefix(altered, whole) {
-				continue // behind the end
+				continue // the change is after the close record
 			}
 			return altered, what
 		}
@@ -193,7 +190,7 @@ func alterRecords(r *rand.Rand, records, back [][]byte) ([]byte, string) {
 	}
 }
 
-// intact returns how many records begin an altered stream as they were.
+// intact returns the number of unchanged records at the start of an altered stream.
 func intact(records [][]byte, altered []byte) int {
 	for n, record := range records {
 		rest, ok := bytes.CutPrefix(altered, record)
@@ -205,8 +202,8 @@ func intact(records [][]byte, altered []byte) int {
 	return len(records)
 }
 
-// Everything that strangers send is refused without a byte, whatever it is.
-func TestStrangersHearNothing(t *testing.T) {
+// Random input from an unauthenticated client is rejected without any response.
+func TestRandomInputGetsNoResponse(t *testing.T) {
 	l := local(t, "bob", cookie, other)
 	r := rand.New(rand.NewPCG(uint64(*seed), 14))
 	preamble := wire.AppendPreamble(nil, wire.Preamble{Max: 1, Min: 1, Role: 1})
@@ -215,7 +212,7 @@ func TestStrangersHearNothing(t *testing.T) {
 		for i := range in {
 			in[i] = byte(r.Uint32())
 		}
-		switch r.IntN(3) { // else it would hardly get beyond the first bytes
+		switch r.IntN(3) { // often add a valid prefix, so that parsing gets past the first bytes
 		case 0:
 			copy(in, preamble)
 		case 1:
@@ -234,13 +231,13 @@ func TestStrangersHearNothing(t *testing.T) {
 	}
 }
 
-// A responder reads no more of a stranger than a greeting has, wherever it ends.
+// A responder reads at most GreetingMax bytes from an unauthenticated client.
 func TestResponderReadsAGreetingAtMost(t *testing.T) {
 	preamble := wire.AppendPreamble(nil, wire.Preamble{Max: 1, Min: 1, Role: 1})
 	tests := []struct {
 		name string
 		in   []byte
-		left int // bytes that are not read
+		left int // bytes that must remain unread
 	}{
 		{"no preamble", []byte("GET / HTTP/1.1\r\n\r\n" + string(make([]byte, 5000))), 5018 - session.GreetingMax},
 		{"a length that lies", append(bytes.Clone(preamble), append([]byte{0xff, 0xff}, make([]byte, 5000)...)...), 5010 - session.GreetingMax},

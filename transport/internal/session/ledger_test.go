@@ -15,8 +15,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/internal/session"
 )
 
-// Failures take tokens: 100 at once, 20 a second. Handshakes that succeed take
-// none, and other addresses are not concerned.
+// Failed handshakes are rate-limited per address, with a burst of 100 and a rate of 20 per second. Successful ones use no tokens.
 func TestFailuresTakeTokens(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, h := serve(t, session.GateConfig{}, local(t, "bob", cookie))
@@ -62,7 +61,7 @@ func TestFailuresTakeTokens(t *testing.T) {
 		if s := g.Stats(); s.Authenticated != 302 {
 			t.Errorf("%+v", s)
 		}
-		// A long time gives no more than all tokens.
+		// The bucket refills only up to the burst size.
 		time.Sleep(time.Hour)
 		for range 150 {
 			try("10.0.0.1:1", other)
@@ -73,9 +72,8 @@ func TestFailuresTakeTokens(t *testing.T) {
 	})
 }
 
-// The gate closes what fails, whatever the handshake did, and leaves alone what
-// does not.
-func TestGateClosesWhatFails(t *testing.T) {
+// The gate closes a connection whose handshake function returns an error, and leaves the others open.
+func TestGateClosesFailedConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, g := newHall(), session.NewGate(session.GateConfig{})
 		done, kept := make(chan error), make(chan net.Conn, 1)
@@ -105,9 +103,8 @@ func TestGateClosesWhatFails(t *testing.T) {
 	})
 }
 
-// An address that runs out of tokens while connections of it wait is not served
-// any more.
-func TestThoseWhoWaitNeedTokensToo(t *testing.T) {
+// When an address runs out of tokens, its waiting connections are throttled too.
+func TestWaitingConnectionsNeedTokens(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, h := serve(t, session.GateConfig{Burst: 10, Rate: 1}, local(t, "bob", cookie))
 		var visits []visit
@@ -115,7 +112,7 @@ func TestThoseWhoWaitNeedTokensToo(t *testing.T) {
 			visits = append(visits, h.visit("10.0.0.1:1"))
 		}
 		synctest.Wait()
-		for _, v := range visits[:16] { // those that are read
+		for _, v := range visits[:16] { // the connections being read
 			v.Close()
 			synctest.Wait()
 		}
@@ -125,7 +122,7 @@ func TestThoseWhoWaitNeedTokensToo(t *testing.T) {
 	})
 }
 
-// What is remembered of strangers is bounded, and is forgotten.
+// The gate tracks a bounded number of failing addresses, and forgets them over time.
 func TestGateForgetsAddresses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, h := serve(t, session.GateConfig{}, local(t, "bob", cookie))
@@ -136,7 +133,7 @@ func TestGateForgetsAddresses(t *testing.T) {
 		}
 		for n := range 3 * session.AccountsMax {
 			fail(n)
-			if n%(session.AccountsMax*3/2) == 0 { // more than are remembered of one turn
+			if n%(session.AccountsMax*3/2) == 0 { // each generation sees more addresses than it can hold
 				time.Sleep(90 * time.Second)
 			}
 			if got := g.Remembered(); got > 2*session.AccountsMax {
@@ -153,8 +150,7 @@ func TestGateForgetsAddresses(t *testing.T) {
 	})
 }
 
-// A line for each address and minute, at debug level, with the number of
-// failures that it stands for.
+// Failures are logged at debug level, at most once per address and minute, with their count.
 func TestFailuresAreLoggedOnceAMinute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var lines bytes.Buffer
@@ -190,8 +186,8 @@ func TestFailuresAreLoggedOnceAMinute(t *testing.T) {
 	})
 }
 
-// Who plays back the first message that one node sent another is refused for what it says,
-// but is a stranger all the same.
+// A replayed first message that was meant for another node is genuine, but does not prove that its sender has the cookie.
+// Rejecting it must use a token.
 func TestRefusedRecordingsTakeTokens(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ci, cr := net.Pipe()
@@ -211,8 +207,8 @@ func TestRefusedRecordingsTakeTokens(t *testing.T) {
 	})
 }
 
-// A peer that proved the cookie and is turned away takes no tokens: nodes that
-// dial each other at once, or are asked to come later, would lock each other out.
+// A peer that has proved the cookie uses no token when it is rejected. Otherwise nodes that dial each other simultaneously, or
+// are told to retry later, would lock each other out.
 func TestRefusedPeersTakeNoTokens(t *testing.T) {
 	for _, code := range []string{"duplicate", "no code", "wrong-node", "self"} {
 		synctest.Test(t, func(t *testing.T) {

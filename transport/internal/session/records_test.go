@@ -32,8 +32,8 @@ func TestSealTakesAsFewRecordsAsPossible(t *testing.T) {
 	}
 }
 
-// The stream is the same however the network cuts it.
-func TestReadWhateverThePieces(t *testing.T) {
+// The plaintext is the same however the network fragments the stream.
+func TestReadIsIndependentOfFragmentation(t *testing.T) {
 	r := rand.New(rand.NewPCG(uint64(*seed), 2))
 	for range testenv.Size(20, 200, 200) {
 		s := sender(7)
@@ -58,7 +58,7 @@ func TestReadWhateverThePieces(t *testing.T) {
 	}
 }
 
-// Records that verify and are out of place are refused like any other.
+// An authentic record whose type or content is invalid at that point ends the session.
 func TestRecordsOutOfPlace(t *testing.T) {
 	tests := []struct {
 		name  string
@@ -90,8 +90,8 @@ func TestRecordsOutOfPlace(t *testing.T) {
 	}
 }
 
-// A key seals 2^20 records, then comes the next: that is part of version 1, so it
-// is held against the definition. The count of records goes on.
+// The key changes after 2^20 records, and the nonce keeps counting. That is part of version 1, so the test compares with the
+// Noise library directly.
 func TestRekey(t *testing.T) {
 	const every = 1 << 20
 	s, buf := sender(0), []byte(nil)
@@ -121,8 +121,7 @@ func seal1(t testing.TB, s *session.Session, dst []byte) []byte {
 	return sealed
 }
 
-// Both ends change keys at the same record, each direction for itself, or the
-// stream ends.
+// Both ends must rekey at the same record, independently in each direction. A mismatch ends the stream.
 func TestRekeyBothEnds(t *testing.T) {
 	i, r := local(t, "ada", cookie), local(t, "bob", cookie)
 	i.SetRekey(3)
@@ -173,7 +172,7 @@ func TestIdleSessionHoldsLittle(t *testing.T) {
 	}
 }
 
-// watched looks at its session before each read.
+// watched is a tape that calls look with its session before each read.
 type watched struct {
 	*tape
 	s    *session.Session
@@ -185,7 +184,7 @@ func (c *watched) Read(p []byte) (int, error) {
 	return c.tape.Read(p)
 }
 
-// What a record costs: the nonce that flynn/noise allocates, at either end.
+// A record costs one allocation at each end: the nonce that flynn/noise allocates.
 func TestRecordsAllocateANonceEach(t *testing.T) {
 	s, plain := sender(0), noiseBytes(1000)
 	buf := make([]byte, 0, 4096)
@@ -220,7 +219,7 @@ func TestBacklogIsReadInLongSlabs(t *testing.T) {
 	tests := []struct {
 		name        string
 		pieces      [][]byte
-		reads, held int // at most
+		reads, held int // upper limits
 	}{
 		{"all at once", [][]byte{bytes.Join(records, nil)}, 2 + n/4, session.LongSlabLen},
 		{"one by one", records, 2 * n, session.SlabLen},
@@ -245,7 +244,7 @@ func TestBacklogIsReadInLongSlabs(t *testing.T) {
 
 // Each buffer may end at any offset of a record: in its header, its body or its tag.
 func TestBuffersEndAtEveryOffset(t *testing.T) {
-	const short, sealedShort = 13, 32 // a record's plaintext, and its length
+	const short, sealedShort = 13, 32 // a record's plaintext length and sealed length
 	plain := noiseBytes((2*session.SlabLen + session.LongSlabLen) / sealedShort * short)
 	for shift := range sealedShort {
 		// The second odd record follows the move to the long slab, which aligns the records again.

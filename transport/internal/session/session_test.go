@@ -19,7 +19,7 @@ var (
 	keyIn  = [32]byte([]byte("key of the way from bob to ada.."))
 )
 
-// sender returns a session that seals, to be opened by receiver.
+// sender returns a session whose output receiver can open. The argument is the rekey interval, in records.
 func sender(every uint64) *session.Session {
 	return session.NewRecords(play(), keyOut, keyIn, every)
 }
@@ -29,7 +29,7 @@ func receiver(every uint64, pieces ...[]byte) *session.Session {
 	return session.NewRecords(play(pieces...), keyIn, keyOut, every)
 }
 
-// seal seals each part apart.
+// seal seals each part separately, and returns the concatenated records.
 func seal(t testing.TB, s *session.Session, parts ...[]byte) (sealed []byte) {
 	t.Helper()
 	for _, plain := range parts {
@@ -41,7 +41,7 @@ func seal(t testing.TB, s *session.Session, parts ...[]byte) (sealed []byte) {
 	return sealed
 }
 
-// closed returns what CloseWrite writes.
+// closed calls CloseWrite, and returns the close record that it wrote.
 func closed(t testing.TB, s *session.Session) []byte {
 	t.Helper()
 	c := s.Conn().(*tape)
@@ -52,7 +52,7 @@ func closed(t testing.TB, s *session.Session) []byte {
 	return bytes.Clone(c.out.Bytes())
 }
 
-// noiseBytes returns n bytes that repeat nowhere soon.
+// noiseBytes returns n deterministic pseudorandom bytes.
 func noiseBytes(n int) []byte {
 	b := make([]byte, n)
 	r := rand.New(rand.NewPCG(uint64(n), 1))
@@ -62,8 +62,7 @@ func noiseBytes(n int) []byte {
 	return b
 }
 
-// Only a close record is a farewell. The end of the connection can be made by
-// anybody who can cut it.
+// Only a close record ends a stream cleanly. An EOF without one is an error, because an attacker can cut the connection.
 func TestEndWithoutCloseIsAFailure(t *testing.T) {
 	s := sender(0)
 	sealed, end := seal(t, s, []byte("one"), []byte("two")), closed(t, s)
@@ -90,7 +89,7 @@ func TestEndWithoutCloseIsAFailure(t *testing.T) {
 		t.Errorf("after the end: %v", err)
 	}
 	if r.Conn().(*tape).closed {
-		t.Error("a farewell of the peer closes the way to it")
+		t.Error("the peer's close record closed the connection for writing")
 	}
 }
 
@@ -110,8 +109,7 @@ type failing struct{ tape }
 
 func (*failing) Write(p []byte) (int, error) { return len(p) / 2, errors.New("cable cut") }
 
-// A write that failed may have sent half a record: whatever followed would not
-// verify.
+// A failed write may have sent half a record, so no later record could be verified.
 func TestNothingIsSealedAfterAFailedWrite(t *testing.T) {
 	s := session.NewRecords(&failing{}, keyOut, keyIn, 0)
 	if n, err := s.Write(seal(t, s, []byte("x"))); n != 10 || err == nil {
@@ -121,13 +119,13 @@ func TestNothingIsSealedAfterAFailedWrite(t *testing.T) {
 		t.Error("seals after a failed write")
 	}
 	if s.CloseWrite() == nil {
-		t.Error("takes leave after a failed write")
+		t.Error("CloseWrite succeeds after a failed write")
 	}
 }
 
-// Before the first record is verified, nothing that it announces counts: a
-// replayed message 1 and a header must not cost a slab, or a wait.
-func TestFirstRecordCannotAnnounceMuch(t *testing.T) {
+// The length in the first record's header is not trusted. A replayed first message and a forged header must not make the
+// responder allocate a slab or wait for more input.
+func TestFirstRecordLengthIsLimited(t *testing.T) {
 	rec := record(t)
 	c := play(rec.greet, wire.AppendRecordHeader(nil, wire.RecordFin, 20), []byte("never read"))
 	if _, err := session.Respond(t.Context(), c, rec.r); !errors.Is(err, session.ErrRecord) {
@@ -138,7 +136,7 @@ func TestFirstRecordCannotAnnounceMuch(t *testing.T) {
 	}
 }
 
-// A caller must be able to tell whether Read will wait, to flush before it does.
+// Buffered tells a caller whether Read would block, so that it can flush first.
 func TestBuffered(t *testing.T) {
 	s := sender(0)
 	one, two := seal(t, s, []byte("one")), seal(t, s, []byte("second"))
@@ -165,8 +163,8 @@ func TestBuffered(t *testing.T) {
 	}
 }
 
-// A deadline that passes, even within a record, loses nothing.
-func TestReadGoesOnAfterADeadline(t *testing.T) {
+// A read deadline that expires, even in the middle of a record, loses no data.
+func TestReadResumesAfterADeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := pair(t, local(t, "ada", cookie), local(t, "bob", cookie))
 		sealed := seal(t, a, []byte("late"))
@@ -186,7 +184,7 @@ func TestReadGoesOnAfterADeadline(t *testing.T) {
 	})
 }
 
-// Close ends both ends' waiting, from any goroutine.
+// Close, from any goroutine, unblocks Read at both ends.
 func TestCloseEndsRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := pair(t, local(t, "ada", cookie), local(t, "bob", cookie))

@@ -43,7 +43,7 @@ func certificate(t testing.TB, name string) (tls.Certificate, *x509.CertPool) {
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}, pool
 }
 
-// A TLS pair trusts one certificate that both ends show.
+// tlsPair returns an initiator and a responder that both present and trust one certificate.
 func tlsPair(t testing.TB) (i, r *session.Local) {
 	t.Helper()
 	cert, pool := certificate(t, "pipe") // net.Pipe's address
@@ -76,7 +76,7 @@ func TestSessionInsideTLS(t *testing.T) {
 	}
 }
 
-// The end of TLS is no farewell either: only the close record is.
+// A TLS close_notify is not a clean end of the stream either: only the close record is.
 func TestEndOfTLSIsAFailure(t *testing.T) {
 	i, r := tlsPair(t)
 	a, b := pair(t, i, r)
@@ -118,12 +118,11 @@ func TestTLSFailures(t *testing.T) {
 	}
 }
 
-// Somebody with a certificate that the initiator takes stands in the middle, and
-// passes on what both ends say inside TLS. The cookie is bound to each end's own
-// TLS session, so that the handshake fails.
+// An attacker whose certificate the initiator accepts relays the bytes between two TLS sessions. The handshake must fail, because
+// it is bound to each end's own TLS session.
 func TestManInTheMiddleOfTLS(t *testing.T) {
 	i, r := tlsPair(t)
-	i.TLS.RootCAs, i.TLS.InsecureSkipVerify = nil, true // takes any certificate
+	i.TLS.RootCAs, i.TLS.InsecureSkipVerify = nil, true // accepts any certificate
 	r.TLS.ClientAuth = tls.NoClientCert
 	stranger, _ := certificate(t, "pipe")
 

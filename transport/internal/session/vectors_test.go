@@ -17,8 +17,7 @@ func unhex(t testing.TB, s string) []byte {
 	return b
 }
 
-// These bytes were produced twice by independent code. An implementation that
-// gives others does not speak version 1.
+// Two independent implementations produced these vectors. Any implementation of version 1 must reproduce them.
 func TestVectors(t *testing.T) {
 	s := secrets(t, cookie)
 	psk, _ := s.PSK(0, session.Node)
@@ -62,9 +61,8 @@ func TestVectors(t *testing.T) {
 	same("k_r2i", r2i[:], "07ba9526a73cc39ee3e0f128b65ee0982d520914a7b5d4702e979711b2a55137")
 }
 
-// The whole of a session, byte for byte, with the keys of [TestVectors]: what a
-// second implementation has to send and to understand. They were opened by another
-// implementation of Noise, from the keys alone.
+// These vectors are a complete session with the keys of [TestVectors], for checking a second implementation. Another
+// implementation of Noise decrypted them from the keys alone.
 func TestSessionVectors(t *testing.T) {
 	rec := record(t)
 	for _, v := range []struct {
