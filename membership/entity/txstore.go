@@ -270,7 +270,7 @@ type QueueAdmin interface {
 
 // A QueueEditor is a [QueueAdmin] that finds rows by their kind and key. The stores of this module
 // implement it. With any other QueueAdmin, an [Admin] can retry and drop only the [MaxAdminRows] oldest
-// rows of a kind. So it is with a type whose inherited methods of [LeaseStore] fail their check.
+// rows of a kind. That limit also applies to a type whose inherited methods of [LeaseStore] fail their check.
 type QueueEditor interface {
 	QueueAdmin
 

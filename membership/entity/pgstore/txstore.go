@@ -10,8 +10,8 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
 )
 
-// A TxStore is a [Store] that is also an [entity.LeaseStore] and [entity.QueueAdmin]. It
-// is safe for concurrent use.
+// A TxStore is a [Store] that is also an [entity.LeaseStore], [entity.QueueEditor] and
+// [entity.BulkStore]. It is safe for concurrent use.
 type TxStore struct {
 	Store
 	fetches, versions *reader

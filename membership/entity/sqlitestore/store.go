@@ -27,8 +27,8 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-// A Store is an [entity.LeaseStore], [entity.Scanner] and [entity.QueueAdmin] in an SQLite
-// file. Any number of kinds and processes can share the file. A Store uses at most five
+// A Store is an [entity.LeaseStore], [entity.Scanner], [entity.QueueEditor] and [entity.BulkStore]
+// in an SQLite file. Any number of kinds and processes can share the file. A Store uses at most five
 // connections at the same time, and is safe for concurrent use.
 type Store struct {
 	db      *sql.DB

@@ -14,8 +14,8 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
 )
 
-// Memory is an [entity.LeaseStore], [entity.Scanner] and [entity.QueueAdmin] in the
-// memory of one process. Give the same Memory to every host of a test cluster. It
+// Memory is an [entity.LeaseStore], [entity.Scanner], [entity.QueueEditor] and [entity.BulkStore]
+// in the memory of one process. Give the same Memory to every host of a test cluster. It
 // is safe for concurrent use.
 //
 // It starts no goroutines, and follows the fake clock inside a testing/synctest

@@ -62,7 +62,7 @@ func classify(owner string, r Reply, err error, once bool) (again bool, _ error)
 	case once && !transport.NotDelivered(err):
 		return false, fmt.Errorf("%w: no reply from host %s: %v", protocol.ErrUnknownOutcome, owner, errors.Unwrap(err))
 	}
-	return protocol.Unreachable(err), err
+	return protocol.Unreachable(err) || errors.Is(err, transport.ErrNoServer), err // a node that has restarted has no gateway yet
 }
 
 // moved reports whether a host has turned a request back, because it does not serve the key now.
@@ -110,13 +110,18 @@ func (g *Gateway) toOwners(ctx context.Context, event string, q Request) (Reply,
 	}
 }
 
-// checkOwners returns the reason that no key of a kind can be written now, if there is one.
+// checkOwners returns the reason that the keys of a kind cannot be written now, if there is one.
 func (g *Gateway) checkOwners(p *route.Placement, kind string) error {
 	if err := g.cluster.CheckRouting(); err != nil {
 		return err
 	}
 	if p.Ring.Len() == 0 {
 		return noHost(kind)
+	}
+	for _, host := range p.Hosts {
+		if host.Instance.Mode == protocol.Unmarked { // it has no gateway
+			return oldHost(host.ID)
+		}
 	}
 	return nil
 }
@@ -129,9 +134,6 @@ func (g *Gateway) sendStates(ctx context.Context, event string, q Request, owner
 		q.States = append(q.States, all[i])
 	}
 	r, err := Client{g.cluster.Kernel(), owner}.Do(ctx, event, q)
-	if errors.Is(err, transport.ErrNoServer) { // the first release with entities has no gateway
-		err = oldHost(owner)
-	}
 	again, err := classify(owner, r, err, q.Overwrite)
 	if err == nil && len(r.Results) != len(indexes) {
 		err = fmt.Errorf("%w: host %s sent %d results for %d states", genserver.ErrBadReply, owner, len(r.Results), len(indexes))
