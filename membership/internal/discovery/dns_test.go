@@ -18,21 +18,21 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/discovery"
 )
 
-// Types of records, and codes of answers.
+// DNS record types and response codes.
 const (
 	typeA, typeAAAA, typeSRV = 1, 28, 33
 	serverFailure, noName    = 2, 3
 )
 
-// A server answers DNS queries on loopback, over UDP and TCP, as RFC 1035 says.
+// A server answers DNS queries (RFC 1035) on loopback, over UDP and TCP.
 type server struct {
 	t   *testing.T
 	udp net.PacketConn
 	tcp net.Listener
 
 	mu      sync.Mutex
-	records map[string][][]byte // as they stand in an answer behind the name, by name and type
-	codes   map[string]byte     // in place of records, by name
+	records map[string][][]byte // encoded records without their name field, by name and type
+	codes   map[string]byte     // response codes to return instead of records, by name
 	queries map[string]int      // by network
 }
 
@@ -57,7 +57,8 @@ func serve(t *testing.T) *server {
 	return s
 }
 
-// resolver asks this server, whatever the machine is told to ask.
+// resolver returns a resolver that queries s, regardless of the system's DNS
+// configuration.
 func (s *server) resolver() *net.Resolver {
 	return &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
 		var d net.Dialer
@@ -76,13 +77,13 @@ func (s *server) packets() {
 			return
 		}
 		answer := s.answer("udp", query[:n])
-		if len(answer) > 1232 { // what Go's resolver takes
+		if len(answer) > 1232 { // the largest UDP response that Go's resolver accepts
 			answer = answer[:12+len(question(query))]
 			answer[2] |= 2 // truncated
 			copy(answer[6:8], []byte{0, 0})
 		}
 		if answer != nil {
-			_, _ = s.udp.WriteTo(answer, from) // the test ends with a query under way
+			_, _ = s.udp.WriteTo(answer, from) // fails if the test ends with a query in flight
 		}
 	}
 }
@@ -110,12 +111,12 @@ func question(query []byte) []byte {
 	return query[12 : 12+bytes.IndexByte(query[12:], 0)+5]
 }
 
-// key is the name and type under which a record is kept.
+// key returns the key of s.records for a name and a type.
 func key(name string, typ uint16) string {
 	return string(binary.BigEndian.AppendUint16(domain(name), typ))
 }
 
-// domain returns a name as it stands in a message.
+// domain returns a name in DNS wire format.
 func domain(name string) []byte {
 	var b []byte
 	for label := range strings.SplitSeq(strings.TrimSuffix(name, "."), ".") {
@@ -124,7 +125,7 @@ func domain(name string) []byte {
 	return append(b, 0)
 }
 
-// answer returns the answer to a query; nil is silence.
+// answer returns the response to a query, or nil to send none.
 func (s *server) answer(network string, query []byte) []byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -143,8 +144,8 @@ func (s *server) answer(network string, query []byte) []byte {
 	return answer
 }
 
-// set gives a name these addresses, or if it is that of a service these targets, such
-// as "db-0.test. 7".
+// set replaces the records of a name. Each value is an IP address or an SRV target and
+// port, such as "db-0.test. 7".
 func (s *server) set(name string, values ...string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -174,7 +175,8 @@ func (s *server) set(name string, values ...string) {
 	}
 }
 
-// refuse answers for a name with a code; 0 is silence.
+// refuse makes queries for a name fail with a response code. With code 0 they get no
+// response.
 func (s *server) refuse(name string, code byte) {
 	s.set(name)
 	s.mu.Lock()
@@ -182,9 +184,8 @@ func (s *server) refuse(name string, code byte) {
 	s.codes[string(domain(name))] = code
 }
 
-// Go's resolver and a server on loopback understand each other, and the finder makes
-// of it what it should: names end with a dot, so that the search list of this machine
-// does not matter.
+// The finder uses Go's resolver against a DNS server on loopback. Names end with a dot, so
+// that the machine's search list has no effect.
 func TestDNS(t *testing.T) {
 	s := serve(t)
 	s.set("db.test.", "127.1.0.1", "127.1.0.2", "fd00::1")
@@ -204,7 +205,7 @@ func TestDNS(t *testing.T) {
 
 	tests := []struct {
 		seed  string
-		want  string // some address
+		want  string // one of the expected addresses
 		count int
 		err   string
 	}{
@@ -248,7 +249,7 @@ func TestDNS(t *testing.T) {
 	s.mu.Unlock()
 }
 
-// The pods of a service come, move and go.
+// The pods of a service are added, moved and removed.
 func TestChangingAnswers(t *testing.T) {
 	s := serve(t)
 	f, err := discovery.New(discovery.Config{Seeds: []string{"db.test.:7"}, Resolver: s.resolver(), PauseMin: time.Millisecond, PauseMax: time.Millisecond})
@@ -260,7 +261,7 @@ func TestChangingAnswers(t *testing.T) {
 	defer cancel()
 	for a := range f.Answers(ctx) {
 		if len(a.Addrs) != len(steps[0]) {
-			continue // asked before the last change
+			continue // the lookup preceded the last change
 		}
 		for _, ip := range steps[0] {
 			if !slices.Contains(a.Addrs, ip+":7") {

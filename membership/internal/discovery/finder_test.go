@@ -17,13 +17,13 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/discovery"
 )
 
-// names is a resolver: addresses by name, and targets by service. A name whose only
-// address is "silent" is never answered.
+// names is a fake resolver that maps names to addresses, and services to targets. A lookup
+// of a name whose only address is "silent" hangs.
 type names struct {
 	mu      sync.Mutex
 	records map[string][]string
-	asked   int // lookups
-	busy    int // that are under way
+	asked   int // total lookups
+	busy    int // lookups in flight
 }
 
 func (n *names) underWay() int {
@@ -165,7 +165,7 @@ func TestAnswers(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			bubble(t, discovery.Config{Seeds: tt.seeds}, tt.names, func(t *testing.T, f *discovery.Finder, _ *names) {
 				got := answers(t, f, len(tt.want))
-				for i := range got { // which of the targets is first is a matter of chance
+				for i := range got { // the order of the targets is random
 					got[i] = strings.NewReplacer("lookup a:", "lookup X:", "lookup c:", "lookup X:").Replace(got[i])
 				}
 				if !slices.Equal(got, tt.want) {
@@ -176,7 +176,7 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
-// A network in memory has its own names, and DNS knows nothing of them.
+// An in-memory network has its own host names, which DNS cannot resolve.
 func TestVerbatimNamesAreNotLookedUp(t *testing.T) {
 	c := discovery.Config{Seeds: []string{"a:7", "b:7"}, Own: []string{"b:7"}, Verbatim: true}
 	bubble(t, c, nil, func(t *testing.T, f *discovery.Finder, n *names) {
@@ -186,7 +186,7 @@ func TestVerbatimNamesAreNotLookedUp(t *testing.T) {
 	})
 }
 
-func TestNewRefusesWhatIsNoSeed(t *testing.T) {
+func TestNewRejectsInvalidSeeds(t *testing.T) {
 	const (
 		address = `: want a host and a port, such as "db.example:7022"`
 		service = `: want a service name without a port, such as "srv:db.example"`
@@ -203,9 +203,9 @@ func TestNewRefusesWhatIsNoSeed(t *testing.T) {
 	}
 }
 
-// A node that listens on all addresses of its machine is at each of them, and finds
-// itself under the name of its own service.
-func TestOwnAddressesAreLeftOut(t *testing.T) {
+// A node that listens on the wildcard address is reachable at every local address, and its
+// own service name resolves to it.
+func TestOwnAddressesAreOmitted(t *testing.T) {
 	machine := func() ([]net.Addr, error) {
 		return []net.Addr{
 			&net.IPNet{IP: net.IPv4(127, 0, 0, 1), Mask: net.CIDRMask(8, 32)},
@@ -242,13 +242,14 @@ func TestOwnAddressesAreLeftOut(t *testing.T) {
 	}
 }
 
-// All nodes see the same names. Did they dial in one order, the first address would
-// get them all. The order is a function of the source, not of that of DNS.
-func TestOrderIsDrawn(t *testing.T) {
+// All nodes resolve the same names. If they dialed in the same order, the first address
+// would receive every join. The order must depend on Config.Rand, and not on the order of
+// the DNS response.
+func TestAddressOrderIsShuffled(t *testing.T) {
 	zone := map[string][]string{"a": {"10.0.0.1"}, "b": {"10.0.0.2"}, "c": {"10.0.0.3"}}
 	zone["db"] = []string{"10.0.0.1", "10.0.0.2", "10.0.0.3"}
 	zone["_clusterluck._tcp.db"] = []string{"a 7", "b 7", "c 7"}
-	for i := range 40 { // more than are looked up at once
+	for i := range 40 { // more targets than one round resolves
 		zone["_clusterluck._tcp.many"] = append(zone["_clusterluck._tcp.many"], fmt.Sprintf("a %d", i+1))
 	}
 	for _, name := range []string{"db:7", "srv:db", "srv:many"} {
@@ -280,8 +281,8 @@ func TestOrderIsDrawn(t *testing.T) {
 	}
 }
 
-// Each seed yields all of its addresses: the lookup of another that has the same one may
-// hang.
+// Each seed yields all of its addresses, even those shared with another seed, since the
+// other seed's lookup may hang.
 func TestSeedsShareAddresses(t *testing.T) {
 	c := discovery.Config{Seeds: []string{"x:7", "y:7"}}
 	records := map[string][]string{"x": {"10.0.0.1", "10.0.0.2"}, "y": {"10.0.0.2", "10.0.0.3"}}
@@ -304,8 +305,8 @@ func TestSilentTargetDoesNotDelayOthers(t *testing.T) {
 	})
 }
 
-// A service of many targets costs a bounded number of lookups at a time, and no
-// target is left out for ever.
+// A service with many targets costs a bounded number of lookups per round, and every
+// target is eventually resolved.
 func TestLargeService(t *testing.T) {
 	zone := make(map[string][]string)
 	for i := range 100 {

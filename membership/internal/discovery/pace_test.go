@@ -11,13 +11,13 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/discovery"
 )
 
-// within reports whether a pause is what it should be, give or take a half.
+// within reports whether pause is within 50% of want.
 func within(pause, want time.Duration) bool { return pause >= want/2 && pause <= want*3/2 }
 
-// A node that is alone asks often, for the others are just starting, and ever less
-// often, for they may not come; one that is not, seldom; one that is alone again, at
-// once.
-func TestPauses(t *testing.T) {
+// A standalone node repeats its lookups quickly at first, since its peers may just be
+// starting, and then backs off. A member repeats them rarely. A node that becomes
+// standalone again repeats them immediately.
+func TestLookupBackoff(t *testing.T) {
 	const s = time.Second
 	want := []time.Duration{s / 2, s, 2 * s, 4 * s, 8 * s, 10 * s, 10 * s, time.Minute, time.Minute}
 	var runs [][]time.Duration
@@ -33,7 +33,7 @@ func TestPauses(t *testing.T) {
 				}
 				switch len(pauses) {
 				case 7:
-					for i := range 9 { // to say it again does not put off the next lookup
+					for i := range 9 { // repeated calls must not postpone the next lookup
 						time.AfterFunc(time.Duration(i)*3*s, func() { f.Hurry(false) })
 					}
 				case len(want):
@@ -64,9 +64,9 @@ func TestPauses(t *testing.T) {
 	}
 }
 
-// A DNS server that does not answer holds up its own names alone, and not the end of
-// the search.
-func TestSilentNames(t *testing.T) {
+// An unresponsive DNS server delays only its own names. It delays neither the other seeds
+// nor cancellation.
+func TestHangingLookupDelaysOnlyItsSeed(t *testing.T) {
 	c := discovery.Config{Seeds: []string{"db:7", "10.0.0.1:7"}}
 	bubble(t, c, map[string][]string{"db": {"silent"}}, func(t *testing.T, f *discovery.Finder, n *names) {
 		start, others := time.Now(), 0

@@ -13,8 +13,8 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/merkle"
 )
 
-// pair returns two members that watch each other, and how to let them ping each other
-// once.
+// pair returns two detectors that watch each other, and a function that makes each probe
+// the other once.
 func pair() (a, b *liveness.Detector, round func()) {
 	now := epoch
 	rng := rand.New(rand.NewPCG(1, 1))
@@ -40,10 +40,10 @@ func pair() (a, b *liveness.Detector, round func()) {
 	}
 }
 
-// An idle cluster does nothing else all day.
-func TestIdleRoundAllocatesMessagesAlone(t *testing.T) {
+// Probing is the only work of an idle cluster, so it must be cheap.
+func TestIdleRoundAllocatesOnlyMessages(t *testing.T) {
 	_, _, round := pair()
-	const messages = 4 // two pings and their answers
+	const messages = 4 // two pings and two acks
 	if n := testing.AllocsPerRun(1000, round); n > messages {
 		t.Errorf("%v allocations for %d messages", n, messages)
 	}
@@ -81,7 +81,7 @@ func TestIdleDetectorIsSmall(t *testing.T) {
 			d.Up(epoch, node, &out)
 		}
 		now := epoch
-		for range 20 { // some three calls a second
+		for range 20 { // about three calls a second
 			out.Sends = out.Sends[:0]
 			d.Tick(now, &out)
 			for _, s := range out.Sends {
@@ -101,8 +101,9 @@ func TestIdleDetectorIsSmall(t *testing.T) {
 	runtime.KeepAlive(detectors)
 }
 
-// sparse runs a large cluster in which members have 8 links each, for a while in
-// which some are killed, and returns what is wrong in the end.
+// sparse runs a cluster with 8 links per member for the duration most, and kills some
+// members along the way. It returns the world, and a description of any remaining
+// disagreement.
 func sparse(members, kill int, most time.Duration) (*world, string) {
 	w := newWorld(1)
 	w.sparse = true
@@ -114,16 +115,16 @@ func sparse(members, kill int, most time.Duration) (*world, string) {
 	return w, w.disagreement()
 }
 
-// News of a death go from neighbour to neighbour, and reach everybody.
-func TestSparseClusterFollowsDeaths(t *testing.T) {
+// Gossip about a crash travels from neighbor to neighbor, and reaches every member.
+func TestSparseClusterDetectsCrashes(t *testing.T) {
 	members, kill := testenv.Size(200, 1000, 1000), testenv.Size(2, 10, 10)
 	if _, broken := sparse(members, kill, 10*time.Second); broken != "" {
 		t.Error(broken)
 	}
 }
 
-// 10,000 members for a minute, in which 20 are killed, should take one core some 20 s.
-// Nearly all of that are the news of deaths: with -short there are two.
+// Simulating 10,000 members for a minute with 20 crashes should take about 20 s on one
+// core. Nearly all of that is gossip about the crashes, so -short has only two.
 func BenchmarkSparse(b *testing.B) {
 	kill := 20
 	if testing.Short() {
@@ -145,8 +146,8 @@ func BenchmarkSparse(b *testing.B) {
 	}
 }
 
-// How fast a death is known, by what happened, in virtual time. Each run is another
-// cluster: -benchtime 100x.
+// BenchmarkDetection reports the detection latency for each kind of failure, in virtual
+// time. Each iteration uses a new cluster, so run it with -benchtime 100x.
 func BenchmarkDetection(b *testing.B) {
 	for _, how := range []string{"killed", "silent", "half-silent"} {
 		for _, links := range []string{"all", "8"} {
@@ -190,8 +191,9 @@ func detection(seed uint64, how string, sparse bool, n int) (took []time.Duratio
 	return took
 }
 
-// How often a node that lives is taken for dead, by Alpha and by what is wrong in a
-// cluster of 64: docs/internals/design.md has the results. Each run is a minute.
+// BenchmarkAlpha reports the false positive rate in a cluster of 64, for each Alpha and
+// kind of fault. Each iteration simulates a minute. docs/internals/design.md has the
+// results.
 func BenchmarkAlpha(b *testing.B) {
 	for _, trouble := range []string{"loss=25%", "loss=40%", "pauses=3s"} {
 		for _, alpha := range []float64{0.25, 0.5, 0.75, 1, 1.5, 2} {
@@ -219,7 +221,8 @@ func BenchmarkAlpha(b *testing.B) {
 	}
 }
 
-// alarms counts how often nodes were taken for dead, by however many members.
+// alarms returns the number of times that a node was declared down. Declarations within a
+// second of each other count as one.
 func (w *world) alarms() (n int) {
 	last := make(map[*process]time.Duration)
 	for _, f := range w.falls {

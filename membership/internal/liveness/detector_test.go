@@ -10,8 +10,8 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/merkle"
 )
 
-// What a member says of itself is one record after the other, and nothing after its
-// farewell.
+// A member publishes a new record of itself for each change or refutation, and none after
+// it has left.
 func TestSelf(t *testing.T) {
 	r := newRig(t, "a")
 	first := *r.d.Self()
@@ -54,8 +54,7 @@ func TestSelf(t *testing.T) {
 	r.want("me", liveness.Alive)
 }
 
-// Doubts that a member had before it began anew must end too: nobody else may have
-// them.
+// Suspicions in a restored table must time out too, since no other member may hold them.
 func TestRestore(t *testing.T) {
 	var recs merkle.Map[*liveness.Rec]
 	recs.Set(&liveness.Rec{Node: "a", Epoch: 1, Status: liveness.Suspect})
@@ -76,8 +75,9 @@ func TestRestore(t *testing.T) {
 	}
 }
 
-// The table has an end, so that a member cannot fill the memory of others. That is beyond the
-// ids of a ring: members that refused different records would differ for ever.
+// The table is bounded, so that one member cannot exhaust the memory of the others. The bound
+// exceeds a ring's ID limit, because members that rejected different records would never
+// converge.
 func TestRecordsAreBounded(t *testing.T) {
 	r := newRig(t)
 	for i := range 1<<16 + 1<<12 + 10 {
@@ -91,8 +91,8 @@ func TestRecordsAreBounded(t *testing.T) {
 	}
 }
 
-// The same seed gives the same run, whatever the order of maps.
-func TestRunsRepeat(t *testing.T) {
+// The same seed gives the same run, regardless of map iteration order.
+func TestRunsAreDeterministic(t *testing.T) {
 	run := func() uint64 {
 		w := newWorld(3)
 		w.converged(32)
@@ -106,9 +106,9 @@ func TestRunsRepeat(t *testing.T) {
 	}
 }
 
-// A process that yields its id may go on for a while. If it and the others told each
-// other of their records whenever they heard of one, they would do nothing else.
-func TestWhoIsBelowIsToldOnceAPeriod(t *testing.T) {
+// A process that has given up its ID may keep running for a while. If each of its stale
+// records triggered a reply, the exchange would never end.
+func TestStaleRecordIsCorrectedOncePerInterval(t *testing.T) {
 	r := newRig(t, "a")
 	current := &liveness.Rec{Node: "a", UID: liveness.UID{1}, Epoch: 5}
 	r.d.Learn(r.now, current, &r.out)
@@ -127,7 +127,7 @@ func TestWhoIsBelowIsToldOnceAPeriod(t *testing.T) {
 	}
 }
 
-func TestProcessThatYieldsIsQuiet(t *testing.T) {
+func TestYieldedDuplicateIsSilent(t *testing.T) {
 	r := newRig(t, "a")
 	for range 2 {
 		dup := *r.d.Self()
@@ -147,12 +147,12 @@ func TestProcessThatYieldsIsQuiet(t *testing.T) {
 	}
 }
 
-// Users hear of what changes for them, and not of each objection.
+// Output.Changes reports changes of status, metadata or epoch, but not every refutation.
 func TestChanges(t *testing.T) {
 	r := newRig(t)
 	for _, rec := range []liveness.Rec{
 		{Node: "a", Epoch: 1},
-		{Node: "a", Epoch: 1, Inc: 1}, // nobody here doubted it
+		{Node: "a", Epoch: 1, Inc: 1}, // a refutation of a suspicion that this member never had
 		{Node: "a", Epoch: 1, Inc: 2, Meta: []byte("m")},
 		{Node: "a", Epoch: 1, Inc: 2, Meta: []byte("m"), Status: liveness.Suspect},
 		{Node: "a", Epoch: 1, Inc: 3, Meta: []byte("m")},
@@ -170,9 +170,9 @@ func TestChanges(t *testing.T) {
 	}
 }
 
-// A former self may have begun more than once, and is dead all the same. Only who
-// answers lives.
-func TestFormerSelvesAreNoClash(t *testing.T) {
+// An earlier process with this ID may have had several epochs, and is still dead. Only a
+// process that responds with a higher epoch is a live duplicate.
+func TestPreviousProcessesAreNotDuplicates(t *testing.T) {
 	self := func(r *rig, uid byte, born uint64, ahead uint64) *liveness.Rec {
 		rec := *r.d.Self()
 		rec.Epoch += ahead
@@ -221,8 +221,8 @@ func TestFormerSelvesAreNoClash(t *testing.T) {
 	}
 }
 
-// Of two that began in the same millisecond one must yield, and one only.
-func TestTwinsOfOneMillisecond(t *testing.T) {
+// Of two duplicates that started in the same millisecond, exactly one must give up the ID.
+func TestDuplicatesWithEqualStartTime(t *testing.T) {
 	for _, uid := range []liveness.UID{{0: 0, 15: 1}, {0: 255, 1: 255}} {
 		r := newRig(t)
 		for range 2 {
@@ -236,8 +236,9 @@ func TestTwinsOfOneMillisecond(t *testing.T) {
 	}
 }
 
-// An objection needs no new life; a farewell that is none of this life does.
-func TestWhatOthersSayOfSelf(t *testing.T) {
+// A member refutes Suspect and Down with a new incarnation. Refuting Left takes a new
+// epoch.
+func TestRefutationOfEachStatus(t *testing.T) {
 	for status, want := range map[liveness.Status]liveness.Rec{
 		liveness.Suspect: {Inc: 1}, liveness.Down: {Inc: 1}, liveness.Left: {Epoch: 1},
 	} {
@@ -252,8 +253,9 @@ func TestWhatOthersSayOfSelf(t *testing.T) {
 	}
 }
 
-// Members that start together must not probe together, nor at the edge of a round.
-func TestTurnsAreSpread(t *testing.T) {
+// Members that start together must not probe at the same time, or near the boundary of a
+// round.
+func TestProbesAreStaggered(t *testing.T) {
 	least, most := time.Second, time.Duration(0)
 	for seed := range uint64(200) {
 		d := liveness.New(epoch, liveness.Config{}, liveness.Rec{Node: "me"}, rand.New(rand.NewPCG(seed, 1)))
@@ -266,7 +268,7 @@ func TestTurnsAreSpread(t *testing.T) {
 }
 
 func TestOutputIsEmpty(t *testing.T) {
-	for lists := range 1 << 6 { // each bit is one that has something
+	for lists := range 1 << 6 { // each bit makes one slice nonempty
 		o := liveness.Output{
 			Sends: make([]liveness.Send, lists&1), Recs: make([]*liveness.Rec, lists>>1&1),
 			Accusations: make([]liveness.Accusation, lists>>2&1), Dials: make([]string, lists>>3&1),
@@ -278,8 +280,8 @@ func TestOutputIsEmpty(t *testing.T) {
 	}
 }
 
-// Incarnations end, too.
-func TestLastIncarnation(t *testing.T) {
+// When the incarnation number is exhausted, the member starts a new epoch.
+func TestIncarnationOverflow(t *testing.T) {
 	r := newRig(t, "a")
 	before := *r.d.Self()
 	rec := before

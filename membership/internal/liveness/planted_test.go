@@ -11,7 +11,7 @@ import "testing"
 func TestPlantedBugIsFound(t *testing.T) {
 	for seed, left := uint64(0), true; left; seed++ {
 		left = false
-		for _, p := range promises {
+		for _, p := range properties {
 			if seed >= p.seeds {
 				continue
 			}

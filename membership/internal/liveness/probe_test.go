@@ -13,7 +13,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/merkle"
 )
 
-// Who is not watched is not probed; who is, in each round.
+// A member probes the nodes that it watches, in turn, and no others.
 func TestWatch(t *testing.T) {
 	r := newRig(t, "a", "b", "c")
 	r.d.Watch("me")
@@ -29,8 +29,9 @@ func TestWatch(t *testing.T) {
 	}
 }
 
-// Helpers ask for others, pass the answer on, and say so if there is none yet.
-func TestHelp(t *testing.T) {
+// A member that receives a PingReq pings the target and forwards its Ack, or sends a Nack
+// if none arrives in time.
+func TestIndirectProbe(t *testing.T) {
 	r := newRig(t, "a", "b")
 	last := func() liveness.Send { return r.out.Sends[len(r.out.Sends)-1] }
 	r.d.Receive(r.now, "a", &liveness.PingReq{Seq: 5, Target: "b"}, &r.out)
@@ -74,12 +75,12 @@ func TestHelp(t *testing.T) {
 	}
 }
 
-// What a member asks for others, or tells them, must not pass for an answer to what it
-// asks for itself.
-func TestAnswersAreToldApart(t *testing.T) {
+// The Ack for an indirect probe, or for a ping that only carries a record, must not
+// complete one of the member's own probes.
+func TestAcksMatchTheirProbes(t *testing.T) {
 	r := newRig(t, "a", "b", "c", "gone")
 	last := func() liveness.Send { return r.out.Sends[len(r.out.Sends)-1] }
-	r.d.Broke(r.now, "gone", false, &r.out) // so that it asks for that
+	r.d.Broke(r.now, "gone", false, &r.out) // starts a probe of that node
 	r.d.Receive(r.now, "a", &liveness.PingReq{Seq: 5, Target: "b"}, &r.out)
 	r.d.Receive(r.now, "b", &liveness.Ack{Seq: last().Msg.(*liveness.Ping).Seq, Reach: true}, &r.out)
 	if ack, _ := last().Msg.(*liveness.Ack); last().To != "a" || ack == nil {
@@ -87,7 +88,7 @@ func TestAnswersAreToldApart(t *testing.T) {
 	}
 	r.d.Broke(r.now, "b", false, &r.out)
 	r.d.Learn(r.now, &liveness.Rec{Node: "c", Epoch: 0}, &r.out)
-	r.d.Learn(r.now, &liveness.Rec{Node: "c", UID: liveness.UID{1}}, &r.out) // which is below c
+	r.d.Learn(r.now, &liveness.Rec{Node: "c", UID: liveness.UID{1}}, &r.out) // older than the current record of c
 	r.d.Receive(r.now, "c", &liveness.Ack{Seq: last().Msg.(*liveness.Ping).Seq, Reach: true}, &r.out)
 	r.pass(1100*time.Millisecond, func(id string) bool { return id == "a" || id == "c" })
 	if n := len(r.out.Accusations); n != 2 {
@@ -95,9 +96,9 @@ func TestAnswersAreToldApart(t *testing.T) {
 	}
 }
 
-// A helper says once that there is no answer, when there is still time to hear of it, and
-// has room for others after a Period.
-func TestHelpEnds(t *testing.T) {
+// A helper sends one Nack, early enough to reach the requester in time, and frees the
+// request's slot after a probe interval.
+func TestIndirectProbeExpires(t *testing.T) {
 	r := newRig(t, "a")
 	for i := range 64 {
 		r.d.Receive(r.now, "a", &liveness.PingReq{Seq: uint32(i), Target: "far"}, &r.out)
@@ -118,8 +119,8 @@ func TestHelpEnds(t *testing.T) {
 	}
 }
 
-// A member that asks for endless help, or for help with endless names, gets little.
-func TestHelpIsBounded(t *testing.T) {
+// A flood of PingReqs for arbitrary targets causes a bounded number of dials.
+func TestIndirectProbesAreBounded(t *testing.T) {
 	r := newRig(t, "a")
 	for i := range 10_000 {
 		r.d.Receive(r.now, "a", &liveness.PingReq{Seq: uint32(i), Target: fmt.Sprint("x", i)}, &r.out)
@@ -129,9 +130,9 @@ func TestHelpIsBounded(t *testing.T) {
 	}
 }
 
-// A member that cannot dial a node which others reach must not ask them after each attempt,
-// for to ask begins the next one.
-func TestWhoCannotDialAsksNowAndThen(t *testing.T) {
+// A member that cannot dial a node that others can reach must not start an indirect probe
+// after each failed dial, since each probe starts another dial.
+func TestFailedDialsDoNotLoop(t *testing.T) {
 	r := newRig(t, "a", "b", "c")
 	r.d.Broke(r.now, "a", false, &r.out)
 	const periods = 10
@@ -150,9 +151,9 @@ func TestWhoCannotDialAsksNowAndThen(t *testing.T) {
 	}
 }
 
-// Members that count together must not drive each other on, nor hold each other up: their
-// rounds would be shorter than a Period, or longer.
-func TestNobodyCountsAheadOfTheFirst(t *testing.T) {
+// Members synchronize their round counters. That must neither speed the counters up nor
+// slow them down, or rounds would not last one probe interval.
+func TestRoundCounterKeepsPace(t *testing.T) {
 	names := [...]string{"a", "b", "c"}
 	var members [len(names)]*liveness.Detector
 	now := epoch
@@ -163,7 +164,7 @@ func TestNobodyCountsAheadOfTheFirst(t *testing.T) {
 	var round uint32
 	const minutes = 10
 	for i := range minutes * 60 * 100 {
-		now = now.Add(9_999_937 * time.Nanosecond) // no part of a step
+		now = now.Add(9_999_937 * time.Nanosecond) // not a divisor of the counter's step
 		from, to := i%len(names), (i+1+i/len(names)%2)%len(names)
 		var out liveness.Output
 		for _, d := range members {
@@ -178,9 +179,10 @@ func TestNobodyCountsAheadOfTheFirst(t *testing.T) {
 	}
 }
 
-// All members must agree whose turn it is to probe whom: the one 1 + r mod n places ahead in
-// round r. If one went by another order, it would take over the wrong turns of silent nodes.
-func TestWhoseTurnItIs(t *testing.T) {
+// All members must agree on the probe schedule: in round r, each probes the member 1 + r mod
+// n places ahead. A member with a different order would take over the wrong turns from
+// unresponsive nodes.
+func TestProbeSchedule(t *testing.T) {
 	circle := strings.Fields("me a b c d e f")
 	r := newRig(t, circle[1:]...)
 	slices.SortFunc(circle, func(a, b string) int { return cmp.Compare(merkle.Place(a), merkle.Place(b)) })
@@ -196,8 +198,9 @@ func TestWhoseTurnItIs(t *testing.T) {
 	}
 }
 
-// A member that counts wildly must not stop others from probing, nor send them back.
-func TestCountGoesRound(t *testing.T) {
+// A peer with an erratic round counter must neither stop a member's probes nor move its
+// counter backward.
+func TestRoundCounterWrapsAround(t *testing.T) {
 	r := newRig(t, "a", "b", "c")
 	receive := func(count uint32) uint32 {
 		r.d.Receive(r.now, "a", &liveness.Ping{Round: count}, &r.out)
@@ -221,7 +224,8 @@ func TestCountGoesRound(t *testing.T) {
 	}
 }
 
-// A member that was ill waits longer for others, and gets well as they answer.
+// A member with poor local health uses longer timeouts, and recovers as its probes
+// succeed.
 func TestHealth(t *testing.T) {
 	r := newRig(t, "a", "b", "c", "d")
 	noticed := func() time.Duration {
@@ -242,9 +246,9 @@ func TestHealth(t *testing.T) {
 	}
 }
 
-// A member that stood still distrusts itself for as many Periods as it missed: it gives
-// others so much longer to answer.
-func TestPatienceAfterStandingStill(t *testing.T) {
+// After a pause, a member raises its local health multiplier by the number of probe
+// intervals that it missed, which lengthens its probe timeout.
+func TestPauseExtendsProbeTimeout(t *testing.T) {
 	for stood, ill := range map[time.Duration]int{
 		0: 0, 1500 * time.Millisecond: 2, 2 * time.Second: 2, 3 * time.Second: 3, time.Minute: 8,
 	} {
@@ -258,8 +262,8 @@ func TestPatienceAfterStandingStill(t *testing.T) {
 	}
 }
 
-// If those that were asked for help say nothing either, the fault may be here.
-func TestSilentHelpersMakeAMemberPatient(t *testing.T) {
+// If the helpers of an indirect probe do not reply either, the fault may be local.
+func TestMissingNacksExtendProbeTimeout(t *testing.T) {
 	for _, helpless := range []bool{false, true} {
 		r := newRig(t, "a", "b", "c", "d", "e")
 		r.rtt, r.helpless = time.Millisecond, helpless
@@ -273,8 +277,9 @@ func TestSilentHelpersMakeAMemberPatient(t *testing.T) {
 	}
 }
 
-// So it may if three others that live, or most of few, do not reach this member.
-func TestMemberThatIsNotReachedAccusesNobody(t *testing.T) {
+// The fault may also be local if three live peers, or a majority of a small cluster,
+// report that they cannot reach this member.
+func TestUnreachableMemberSuspectsNoOne(t *testing.T) {
 	for unreached, accuses := range map[int]bool{2: true, 3: false} {
 		r := newRig(t, "a", "b", "c", "d", "e", "f", "g")
 		r.pass(20*time.Second, all)
@@ -291,9 +296,9 @@ func TestMemberThatIsNotReachedAccusesNobody(t *testing.T) {
 	}
 }
 
-// A member that gets its turn late again and again runs on a machine that has too much to
-// do. Others answer in time all the same, and it must not flood them with doubts.
-func TestLateMemberIsPatient(t *testing.T) {
+// A member whose ticks are repeatedly late is on an overloaded machine. Its peers may be
+// replying in time, so it must be slower to suspect them.
+func TestLateTicksDelaySuspicion(t *testing.T) {
 	accused := func(late time.Duration) time.Duration {
 		r := newRig(t, "a", "b", "c", "d")
 		began := r.now
@@ -311,7 +316,7 @@ func TestLateMemberIsPatient(t *testing.T) {
 	}
 }
 
-// What comes while the member is late once does not make it later.
+// One delay counts once, however many messages arrive during it.
 func TestOneDelayCountsOnce(t *testing.T) {
 	patience := func(pings int) time.Duration {
 		r := newRig(t, "a", "b", "c", "d")
@@ -326,10 +331,10 @@ func TestOneDelayCountsOnce(t *testing.T) {
 	}
 }
 
-// While one node is doubted, the others are probed as often as before.
-func TestTurnOfDoubtedNodeIsTakenOver(t *testing.T) {
+// While one node is a suspect, the others are probed as often as before.
+func TestSuspectDoesNotReduceOtherProbes(t *testing.T) {
 	r := newRig(t, "a", "b", "c")
-	r.d.Resize(1 << 30) // so that a has a minute
+	r.d.Resize(1 << 30) // extends the suspicion timeout to about a minute
 	r.accuse("a", "b", false)
 	r.pass(time.Second, silentOnly("a"))
 	for range 12 {
@@ -341,8 +346,8 @@ func TestTurnOfDoubtedNodeIsTakenOver(t *testing.T) {
 	}
 }
 
-// A node that objected is left alone until it has its turn again.
-func TestObjectionEndsProbes(t *testing.T) {
+// A node that has refuted a suspicion is not probed again until its next turn.
+func TestRefutationEndsProbes(t *testing.T) {
 	r := newRig(t, "a", "b", "c", "d", "e", "f", "g", "h")
 	for len(r.out.Accusations) == 0 {
 		r.pass(10*time.Millisecond, silentOnly("a"))
@@ -355,8 +360,9 @@ func TestObjectionEndsProbes(t *testing.T) {
 	}
 }
 
-// Members of other zones are asked first: their way to a node may be another.
-func TestHelpersAreOfDifferentZones(t *testing.T) {
+// Helpers in other zones are preferred, since they may have a different network path to
+// the target.
+func TestHelpersSpanZones(t *testing.T) {
 	r := newRig(t, "a", "b", "c", "d", "e", "f", "g", "h")
 	for _, id := range strings.Fields("b c d e f g h") {
 		zone := map[string]string{"b": "x", "c": "y"}[id]
@@ -374,8 +380,8 @@ func TestHelpersAreOfDifferentZones(t *testing.T) {
 	}
 }
 
-// Three are asked at a time, however many zones there are.
-func TestHelpersAreThree(t *testing.T) {
+// An indirect probe uses three helpers at a time, however many zones there are.
+func TestIndirectProbeUsesThreeHelpers(t *testing.T) {
 	r := newRig(t, "a", "b", "c", "d", "e", "f")
 	for _, id := range strings.Fields("b c d e f") {
 		r.d.Learn(r.now, &liveness.Rec{Node: id, Epoch: 1, Inc: 1, Zone: id}, &r.out)
@@ -386,7 +392,7 @@ func TestHelpersAreThree(t *testing.T) {
 	}
 }
 
-// A probe that waits for a link begins once there is one.
+// A probe that is waiting for a link starts as soon as the link is up.
 func TestProbeWaitsForLink(t *testing.T) {
 	r := newRig(t, "a", "b")
 	r.d.Broke(r.now, "a", false, &r.out)
@@ -399,7 +405,7 @@ func TestProbeWaitsForLink(t *testing.T) {
 	}
 }
 
-func TestSecondPingIsAnsweredToo(t *testing.T) {
+func TestAckOfRetriedPingEndsProbe(t *testing.T) {
 	r := newRig(t, "a", "b")
 	r.d.Unwatch("b")
 	for count[*liveness.Ping](r, "a") == 0 {
@@ -411,7 +417,7 @@ func TestSecondPingIsAnsweredToo(t *testing.T) {
 	}
 }
 
-// Without anybody to help, a dial for each probe is enough.
+// With no helpers available, each probe dials its target only once.
 func TestNodeWithoutLinkIsDialedOnce(t *testing.T) {
 	r := newRig(t, "a")
 	r.d.Broke(r.now, "a", false, &r.out)
@@ -421,7 +427,7 @@ func TestNodeWithoutLinkIsDialedOnce(t *testing.T) {
 	}
 }
 
-// One answer that took long does not change what is usual.
+// One slow reply has little effect on the smoothed round-trip time.
 func TestRoundTripsAreAveraged(t *testing.T) {
 	r := newRig(t, "a")
 	r.rtt = time.Millisecond
@@ -441,9 +447,9 @@ func TestRoundTripsAreAveraged(t *testing.T) {
 	}
 }
 
-// A ping is sent again after three round trips, but not before a 20th of a Period and
-// not after half of one. Round trips may grow.
-func TestPingIsSentAgain(t *testing.T) {
+// A ping is retried after three round-trip times, clamped to between 1/20 and 1/2 of a
+// probe interval. The estimate follows a growing round-trip time.
+func TestPingRetryDelay(t *testing.T) {
 	again := func(r *rig, to string) time.Duration {
 		wait := func(n int) time.Time {
 			for count[*liveness.Ping](r, to) < n {
@@ -487,8 +493,8 @@ func TestPingIsSentAgain(t *testing.T) {
 	}
 }
 
-// Each probe that fails asks six others in two goes: the first three may have the same
-// trouble.
+// A failing probe asks six helpers in two batches, since the first three may be affected
+// by the same fault.
 func TestHelpersAreAskedTwice(t *testing.T) {
 	r := newRig(t, strings.Fields("a b c d e f g h i j k l m n")...)
 	r.rtt = time.Millisecond
@@ -500,7 +506,7 @@ func TestHelpersAreAskedTwice(t *testing.T) {
 	if n := count[*liveness.PingReq](r, ""); n != 6 {
 		t.Errorf("asks %d others", n)
 	}
-	for i := range 5 { // it begins with another each time
+	for i := range 5 { // the first helper differs each time
 		few := newRig(t, "a", "b", "c")
 		few.rtt = time.Millisecond
 		few.pass(time.Duration(20+i)*time.Second, all)
@@ -518,8 +524,9 @@ func TestHelpersAreAskedTwice(t *testing.T) {
 	}
 }
 
-// A silent node does not keep a member from probing the others in the next Period.
-func TestTurnsFollowEachOther(t *testing.T) {
+// An unresponsive node does not keep a member from probing the others in the next probe
+// interval.
+func TestUnresponsiveNodeDoesNotStallSchedule(t *testing.T) {
 	r := newRig(t, "a", "b", "c")
 	r.rtt = time.Millisecond
 	idle := 0
@@ -535,9 +542,9 @@ func TestTurnsFollowEachOther(t *testing.T) {
 	}
 }
 
-// However many probes end at once, one call is enough: who comes late to it would be late
-// again for each further one, and so distrust itself more.
-func TestProbesThatEndTogether(t *testing.T) {
+// One Tick must handle all probes that expire together. Otherwise a single late Tick would
+// count as late once for each probe, and degrade local health too much.
+func TestOneTickExpiresAllDueProbes(t *testing.T) {
 	r := newRig(t, "a", "b", "c", "d", "e", "f")
 	for _, id := range strings.Fields("a b c") {
 		r.d.Broke(r.now, id, false, &r.out)
@@ -551,7 +558,8 @@ func TestProbesThatEndTogether(t *testing.T) {
 	}
 }
 
-// A member tells another whether it reaches it. Once may be chance.
+// An Ack reports whether its sender can reach the receiver directly. A single failed ping
+// does not clear the flag.
 func TestReach(t *testing.T) {
 	r := newRig(t, "a", "b")
 	reach := func() bool {
@@ -607,7 +615,7 @@ func TestLateMemberOpensNoLinksForIndirectProbes(t *testing.T) {
 }
 
 // An overloaded member's probes mostly succeed. In a sparse mesh that must not restore its pace.
-func TestOverloadedMemberStaysPatient(t *testing.T) {
+func TestOverloadKeepsHealthMultiplierRaised(t *testing.T) {
 	for members, want := range map[int]int{5: 0, 100: 3} {
 		r := newRig(t, "a", "b", "c", "d")
 		r.d.Resize(members)

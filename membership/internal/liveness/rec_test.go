@@ -12,8 +12,8 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 )
 
-// drawRec draws records of one node with few values for each field, so that many pairs
-// share most of them.
+// drawRec returns a random record of one node. Each field has few possible values, so that
+// many pairs differ in only a few fields.
 func drawRec(rng *rand.Rand) *liveness.Rec {
 	return &liveness.Rec{
 		Node: "n", UID: liveness.UID{byte(rng.IntN(2))}, Born: uint64(rng.IntN(2)), Epoch: 1 + uint64(rng.IntN(2)),
@@ -21,9 +21,9 @@ func drawRec(rng *rand.Rand) *liveness.Rec {
 	}
 }
 
-// Records must have a total order, or members that heard the same would differ for
-// ever. What a node says last must win: a farewell over all else of its epoch, an
-// objection over doubts.
+// Records must be totally ordered, or members that received the same records would never
+// converge. A node's latest statement must win: Left supersedes everything else in its
+// epoch, and a refutation supersedes a suspicion.
 func order(seed uint64) string {
 	rng := rand.New(rand.NewPCG(seed, 3))
 	for range 20_000 {
@@ -53,7 +53,7 @@ func TestOrder(t *testing.T) {
 	}
 	a, b := liveness.Rec{Node: "n", UID: liveness.UID{1}, Inc: 9}, liveness.Rec{Node: "n", UID: liveness.UID{2}}
 	if a.Newer(&b) || !b.Newer(&a) {
-		t.Error("of two processes in one epoch the one with the lesser UID wins") // not so elsewhere
+		t.Error("of two processes in one epoch, the one with the greater UID must win")
 	}
 }
 
@@ -133,13 +133,13 @@ func TestParseRec(t *testing.T) {
 	}
 }
 
-// FuzzParseRec feeds arbitrary bytes to the parser. What it accepts must have that
-// one encoding: members compare tables by the hashes of encodings. It must be within
-// the limits, or a record could fill a message.
+// FuzzParseRec checks that an accepted record has exactly one encoding, since members
+// compare tables by the hashes of encodings. The record must also be within the size
+// limits, or it could fill a message.
 func FuzzParseRec(f *testing.F) {
 	f.Add([]byte(nil))
-	f.Add([]byte{1, 0x80, 0})                         // a length in two bytes that needs one
-	f.Add([]byte{1, 0xff, 0xff, 0xff, 0xff, 0x0f, 1}) // a length that lies
+	f.Add([]byte{1, 0x80, 0})                         // an overlong encoding of a length
+	f.Add([]byte{1, 0xff, 0xff, 0xff, 0xff, 0x0f, 1}) // a length beyond the end of the input
 	f.Add(liveness.AppendRec(nil, &liveness.Rec{
 		Node: "n1", UID: liveness.UID{1, 2}, Born: 1 << 40, Epoch: 1 << 41, Inc: 3, Status: liveness.Down,
 		Addr: "10.0.0.1:7022", Zone: "z", Meta: []byte{0xff},
@@ -161,7 +161,7 @@ func FuzzParseRec(f *testing.F) {
 	})
 }
 
-// The codec of messages encodes records as it does any value that has these methods.
+// The message codec encodes records through MarshalBinary and UnmarshalBinary.
 func TestRecBinary(t *testing.T) {
 	r := liveness.Rec{Node: "a", UID: liveness.UID{0xab}, Epoch: 3, Status: liveness.Left}
 	data, err := r.MarshalBinary()

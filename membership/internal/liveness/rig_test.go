@@ -9,17 +9,17 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 )
 
-// A rig is one detector whose surroundings are the test.
+// A rig runs one detector, and simulates its peers.
 type rig struct {
 	t   *testing.T
 	d   *liveness.Detector
 	now time.Time
 	out liveness.Output
-	rtt time.Duration // after which others answer
+	rtt time.Duration // the delay of the peers' replies
 
-	unreached bool     // others say that this member does not reach them
-	helpless  bool     // others answer for themselves alone
-	due       []answer // in that order
+	unreached bool     // peers report that they cannot reach this member
+	helpless  bool     // peers ignore indirect probe requests
+	due       []answer // pending replies, in order of arrival
 }
 
 type answer struct {
@@ -28,7 +28,8 @@ type answer struct {
 	msg  liveness.Message
 }
 
-// newRig returns a member "me" that watches others and has links to them.
+// newRig returns a rig for the member "me", which watches the others and is linked to
+// them.
 func newRig(t *testing.T, others ...string) *rig { return newRigOf(t, liveness.Config{}, others...) }
 
 func newRigOf(t *testing.T, c liveness.Config, others ...string) *rig {
@@ -44,8 +45,9 @@ func newRigOf(t *testing.T, c liveness.Config, others ...string) *rig {
 	return r
 }
 
-// pass has time pass, and answers for those of which answers is true: that they live,
-// and that others do not. A test that waits for ever fails, and a member that never rests.
+// pass advances time by d. Each peer for which answers returns true acks pings, and nacks
+// indirect probes. pass fails the test after a simulated hour, or if the detector
+// busy-loops.
 func (r *rig) pass(d time.Duration, answers func(id string) bool) {
 	r.t.Helper()
 	end := r.now.Add(d)
@@ -91,8 +93,8 @@ func (r *rig) pass(d time.Duration, answers func(id string) bool) {
 	}
 }
 
-// patience returns how long the member asks for a node that has just lost its link and is
-// silent, before it accuses the node.
+// patience breaks the link to a node, lets the node stay silent, and returns the time
+// until the member accuses it.
 func (r *rig) patience(node string) time.Duration {
 	r.t.Helper()
 	began := r.now
@@ -103,7 +105,7 @@ func (r *rig) patience(node string) time.Duration {
 	return r.now.Sub(began)
 }
 
-// want compares what the member holds of a node.
+// want checks the status that the member has for a node.
 func (r *rig) want(node string, want liveness.Status) {
 	r.t.Helper()
 	if rec, _ := r.d.Records().Get(node); rec == nil || rec.Status != want {
@@ -122,7 +124,8 @@ func all(string) bool { return true }
 
 func silentOnly(id string) func(string) bool { return func(to string) bool { return to != id } }
 
-// count returns how many messages of a kind went to a node.
+// count returns the number of messages of type M sent to a node, or to all nodes if to is
+// empty.
 func count[M liveness.Message](r *rig, to string) (n int) {
 	for _, s := range r.out.Sends {
 		if _, ok := s.Msg.(M); ok && (to == "" || s.To == to) {

@@ -9,8 +9,8 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 )
 
-// A node that is doubted must hear of it first: it has little time to object.
-func TestDoubtedNodeHearsFirst(t *testing.T) {
+// A suspect must be notified directly, since it has little time to refute.
+func TestSuspectIsNotifiedDirectly(t *testing.T) {
 	r := newRig(t, "a", "b", "c")
 	r.pass(20*time.Second, func(id string) bool { return id != "a" || len(r.out.Accusations) > 0 })
 	if len(r.out.Accusations) == 0 || r.out.Accusations[0].Target != "a" || r.out.Accusations[0].From != "me" {
@@ -27,8 +27,7 @@ func TestDoubtedNodeHearsFirst(t *testing.T) {
 	}
 }
 
-// Hard evidence is a link that ended and a next one that is refused. Either alone
-// says little.
+// Hard evidence is a broken link followed by a refused dial. Neither is enough alone.
 func TestHardEvidence(t *testing.T) {
 	tests := []struct {
 		name   string
@@ -94,8 +93,8 @@ func TestHardEvidence(t *testing.T) {
 	}
 }
 
-// A process that is killed may still take a connection, and drop it a moment later. That
-// must not hide its death until the next turn.
+// A process that is being killed may still accept a connection, and drop it a moment
+// later. That must not hide the crash until the next probe.
 func TestDyingProcessIsDialedAgain(t *testing.T) {
 	r := newRig(t, "a", "b", "c")
 	r.d.Broke(r.now, "a", true, &r.out)
@@ -123,8 +122,8 @@ func TestDyingProcessIsDialedAgain(t *testing.T) {
 	}
 }
 
-// A quorum is three, or a majority of those that can speak: with three members, both
-// that are left.
+// A quorum is three accusers, or a majority of the possible ones. In a cluster of three,
+// it is both survivors.
 func TestQuorum(t *testing.T) {
 	for members, want := range map[int]int{2: 1, 3: 2, 4: 2, 5: 3, 6: 3, 100: 3} {
 		t.Run(fmt.Sprint(members), func(t *testing.T) {
@@ -139,7 +138,7 @@ func TestQuorum(t *testing.T) {
 			}
 			r.d.Broke(r.now, "n0", true, &r.out)
 			r.d.Unreachable(r.now, "n0", true, &r.out)
-			r.pass(900*time.Millisecond, all) // until it is this member's turn to speak
+			r.pass(900*time.Millisecond, all) // until it is this member's turn to accuse
 			r.want("n0", liveness.Down)
 			if len(r.out.Accusations) != 1 {
 				t.Errorf("says %v, want one accusation", r.out.Accusations)
@@ -148,8 +147,7 @@ func TestQuorum(t *testing.T) {
 	}
 }
 
-// A member that has just come watches few others yet, and must not take the word of one
-// for that of all.
+// A new member watches only a few peers, and must not treat a single accuser as a quorum.
 func TestQuorumOfNewcomer(t *testing.T) {
 	r := newRig(t, "a")
 	r.d.Resize(100)
@@ -158,9 +156,10 @@ func TestQuorumOfNewcomer(t *testing.T) {
 	r.want("b", liveness.Suspect)
 }
 
-// Unanswered, a node is down once it had its time, and not before. That is shorter
-// the more others accuse it: 6 times Alpha * log10(members) Periods, at the least 1.
-func TestPatience(t *testing.T) {
+// A suspect that does not refute is declared down when its suspicion times out, and not
+// before. Each further accuser shortens the timeout, from 6 down to 1 times Alpha *
+// log10(members) probe intervals.
+func TestSuspicionTimeout(t *testing.T) {
 	tests := []struct {
 		reporters string
 		least     time.Duration
@@ -176,7 +175,7 @@ func TestPatience(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.reporters, func(t *testing.T) {
 			r := newRig(t, "a", "b", "c", "d", "e", "f", "hard")
-			r.d.Unwatch("a") // the member does not look for itself
+			r.d.Unwatch("a") // the member does not probe a itself
 			for _, from := range strings.Fields(tt.reporters) {
 				r.accuse("a", from, from == "hard")
 			}
@@ -191,9 +190,9 @@ func TestPatience(t *testing.T) {
 	}
 }
 
-// One that accuses a member whatever it says must not keep the whole cluster busy with
-// the answers.
-func TestObjectionsAreBounded(t *testing.T) {
+// A peer that accuses a member repeatedly must not make it flood the cluster with
+// refutations.
+func TestRefutationsAreRateLimited(t *testing.T) {
 	r := newRig(t, "a")
 	for range 100 {
 		r.accuse("me", "a", true)
@@ -203,16 +202,16 @@ func TestObjectionsAreBounded(t *testing.T) {
 	}
 }
 
-// A member that stood still has not read yet what others answered meanwhile. It must
-// neither judge by the time that it missed nor at once.
-func TestMemberThatStoodStill(t *testing.T) {
+// A member that was paused has not yet read the messages that arrived meanwhile. It must
+// not count the pause toward timeouts, or accuse anyone immediately afterward.
+func TestPauseDoesNotExpireSuspicions(t *testing.T) {
 	r := newRig(t, "a", "b", "c", "d", "e", "f")
 	r.d.Unwatch("a")
-	r.accuse("a", "b", false) // a has 6 Periods
+	r.accuse("a", "b", false) // a has a timeout of 6 intervals
 	r.accuse("c", "d", false)
 	r.accuse("c", "e", false)
 	r.accuse("c", "f", false)
-	r.accuse("c", "b", false) // c has one, and half of one until those speak that did not accuse it
+	r.accuse("c", "b", false) // c has one interval, plus half of one on members that did not accuse it
 	r.pass(1490*time.Millisecond, silentOnly("c"))
 	r.want("c", liveness.Suspect)
 	r.now = r.now.Add(time.Minute)
@@ -236,8 +235,8 @@ func TestMemberThatStoodStill(t *testing.T) {
 	r.want("a", liveness.Down)
 }
 
-// Where few are left, fewer are enough: the dead say nothing.
-func TestTheDeadAreNoWitnesses(t *testing.T) {
+// Members that are down cannot accuse, so they do not count toward the quorum.
+func TestQuorumExcludesDownMembers(t *testing.T) {
 	r := newRig(t, "a", "b", "c", "d", "e")
 	for _, id := range strings.Fields("c d e") {
 		r.d.Broke(r.now, id, true, &r.out)
@@ -252,8 +251,9 @@ func TestTheDeadAreNoWitnesses(t *testing.T) {
 	r.want("a", liveness.Down)
 }
 
-// In a small cluster all who can accuse a node are as good as four, and so is the only one.
-func TestPatienceOfFew(t *testing.T) {
+// In a small cluster, the timeout reaches its minimum once all possible accusers have
+// accused the node, even if there is only one.
+func TestSuspicionTimeoutInSmallCluster(t *testing.T) {
 	for _, others := range []string{"a", "a b"} {
 		t.Run(others, func(t *testing.T) {
 			r := newRig(t, strings.Fields(others)...)
@@ -269,7 +269,7 @@ func TestPatienceOfFew(t *testing.T) {
 	}
 }
 
-// People want to know who did not reach a node that is down.
+// Operators need to know which members failed to reach a node that is down.
 func TestReasonNamesTheAccusers(t *testing.T) {
 	for reporters, want := range map[string]string{"b c": "suspicion timed out; reported by b, c", "": "suspicion timed out; reported by another member"} {
 		r := newRig(t, "a", "b", "c", "d")
@@ -285,7 +285,7 @@ func TestReasonNamesTheAccusers(t *testing.T) {
 	}
 }
 
-func TestPatienceGrowsWithAlpha(t *testing.T) {
+func TestSuspicionTimeoutGrowsWithAlpha(t *testing.T) {
 	r := newRigOf(t, liveness.Config{Alpha: 2}, "a", "b", "c", "d", "e", "f")
 	r.d.Resize(100)
 	r.d.Unwatch("a")
@@ -296,9 +296,9 @@ func TestPatienceGrowsWithAlpha(t *testing.T) {
 	r.want("a", liveness.Down)
 }
 
-// Who accused a node first says that it is down, and the others only if nobody does:
-// one after the other, and soon.
-func TestMembersSayInTurnThatANodeIsDown(t *testing.T) {
+// The first accuser declares the suspect down. The others do so only if no declaration
+// arrives, one after another at short intervals.
+func TestDownDeclarationsAreStaggered(t *testing.T) {
 	others := strings.Fields("a b c d e f g h i j k l")
 	var least, most time.Duration
 	for i, id := range others {
@@ -325,7 +325,7 @@ func TestMembersSayInTurnThatANodeIsDown(t *testing.T) {
 	r.want("a", liveness.Down)
 }
 
-// One accuser is one, however often and in whatever words.
+// An accuser counts once, however often it accuses, with or without hard evidence.
 func TestAccusersAreCountedOnce(t *testing.T) {
 	r := newRig(t, "a", "b", "c", "d", "e", "f")
 	for i := range 6 {
@@ -337,8 +337,8 @@ func TestAccusersAreCountedOnce(t *testing.T) {
 	r.want("a", liveness.Suspect)
 }
 
-// What is settled is left alone.
-func TestNobodyAsksForTheDead(t *testing.T) {
+// A node that is already down is neither dialed nor probed indirectly.
+func TestDownNodeIsNotProbedIndirectly(t *testing.T) {
 	r := newRig(t, "a", "b", "c")
 	r.d.Broke(r.now, "a", true, &r.out)
 	r.d.Learn(r.now, &liveness.Rec{Node: "a", Epoch: 1, Status: liveness.Down}, &r.out)
@@ -356,9 +356,9 @@ func TestNobodyAsksForTheDead(t *testing.T) {
 	}
 }
 
-// What others accuse a few look at, each at another node first; the next few only if
-// that is not settled after more than a Period.
-func TestFewLookAtOnce(t *testing.T) {
+// Only a few members verify each accusation, and they differ from suspect to suspect. The
+// next few do so only if the suspicion is still open after more than a probe interval.
+func TestFewMembersVerifyEachAccusation(t *testing.T) {
 	others := strings.Fields("a b c d e f g h i j k l")
 	r := newRig(t, others...)
 	looked := 0
@@ -380,13 +380,13 @@ func TestFewLookAtOnce(t *testing.T) {
 		return n
 	}
 	before, after := later(1200*time.Millisecond), later(1300*time.Millisecond)
-	if before > looked+4 || after < before+2 { // a few have their turn anyway
+	if before > looked+4 || after < before+2 { // a few are due for a regular probe anyway
 		t.Errorf("has looked at %d, %d and %d of them after 1, 1200 and 1300 ms", looked, before, after)
 	}
 }
 
-// Once four accuse a node, nobody else need look.
-func TestNobodyLooksAtWhatIsClear(t *testing.T) {
+// Once four members have accused a node, no other member needs to verify it.
+func TestConfirmedAccusationIsNotVerified(t *testing.T) {
 	others := strings.Fields("a b c d e f g h i j k l")
 	for reporters, looks := range map[int]bool{3: true, 4: false} {
 		looked := 0
@@ -404,8 +404,8 @@ func TestNobodyLooksAtWhatIsClear(t *testing.T) {
 	}
 }
 
-// Hard evidence is about the incarnation that it was found at.
-func TestObjectionEndsEvidence(t *testing.T) {
+// Hard evidence applies only to the incarnation at which it was observed.
+func TestRefutationDiscardsHardEvidence(t *testing.T) {
 	spoke := 0
 	for _, id := range strings.Fields("a b c d e f g h i j k l") {
 		r := newRig(t, strings.Fields("a b c d e f g h i j k l")...)
@@ -424,8 +424,8 @@ func TestObjectionEndsEvidence(t *testing.T) {
 	}
 }
 
-// Whoever talks to a member hears what that holds against it.
-func TestNodesHearWhatIsHeldAgainstThem(t *testing.T) {
+// A node that contacts a member receives that member's Suspect or Down record of it.
+func TestSuspectReceivesItsOwnRecord(t *testing.T) {
 	r := newRig(t, "a", "b")
 	r.accuse("a", "b", false)
 	r.out.Sends = nil
@@ -441,9 +441,9 @@ func TestNodesHearWhatIsHeldAgainstThem(t *testing.T) {
 	}
 }
 
-// An answer may say that others are alive again, and that is news for everybody. What it
-// says of doubts others tell.
-func TestNewsThatComeWithAnswers(t *testing.T) {
+// A refutation that arrives with an Ack is gossiped on. A suspicion is not, since other
+// members spread it.
+func TestRecordsPiggybackedOnAcks(t *testing.T) {
 	r := newRig(t, "a", "b", "c")
 	r.d.Receive(r.now, "a", &liveness.Ack{Recs: []*liveness.Rec{{Node: "b", Epoch: 1, Status: liveness.Suspect}}}, &r.out)
 	if len(r.out.Recs) != 0 {
@@ -462,8 +462,9 @@ func TestNewsThatComeWithAnswers(t *testing.T) {
 	}
 }
 
-// Who has doubted a node for half a Period needs no more time to believe it.
-func TestDownAfterDoubt(t *testing.T) {
+// A member that has suspected a node for half a probe interval accepts a Down record
+// immediately.
+func TestDownRecordAfterSuspicion(t *testing.T) {
 	for after, want := range map[time.Duration]liveness.Status{400 * time.Millisecond: liveness.Suspect, 600 * time.Millisecond: liveness.Down} {
 		r := newRig(t, "a", "b", "c")
 		r.pass(time.Minute, all)
@@ -474,9 +475,9 @@ func TestDownAfterDoubt(t *testing.T) {
 	}
 }
 
-// The news that a node is down is believed at once by who has no link to it any more,
-// and otherwise after half a Period; it is passed on once.
-func TestNewsOfDown(t *testing.T) {
+// A member that has lost its link to a node accepts the node's Down record immediately,
+// and otherwise after half a probe interval. It forwards the record once.
+func TestDownRecordFromPeer(t *testing.T) {
 	down := &liveness.Rec{Node: "a", Epoch: 1, Status: liveness.Down}
 	r := newRig(t, "a", "b")
 	if first, again := r.d.Learn(r.now, down, &r.out), r.d.Learn(r.now, down, &r.out); !first || again {
@@ -496,8 +497,8 @@ func TestNewsOfDown(t *testing.T) {
 	r.want("a", liveness.Down)
 }
 
-// Once four members accuse a node, it does not matter what a fifth says.
-func TestEnoughHaveSaidSo(t *testing.T) {
+// Once four members have accused a node, a fifth does not add its accusation.
+func TestFourAccusersSuffice(t *testing.T) {
 	r := newRig(t, "a", "b", "c", "d", "e")
 	for _, from := range strings.Fields("b c d e") {
 		r.accuse("a", from, false)

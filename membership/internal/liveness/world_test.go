@@ -10,39 +10,38 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/merkle"
 )
 
-// epoch is when every simulation begins.
+// epoch is the start time of every simulation.
 var epoch = time.UnixMilli(1_700_000_000_000)
 
-// A world runs detectors over a simulated network, as a function of its seed: one
-// goroutine, a virtual clock, a heap of events. What package core does for a
-// detector is here in its shortest form: links that are dialed again, news that goes
-// once to everybody, or from neighbour to neighbour in a sparse world, and a
-// comparison of tables where the sums that go with pings differ.
+// A world runs detectors over a simulated network. It is deterministic for a given seed,
+// using one goroutine, a virtual clock and an event heap. It stands in for package core
+// with minimal versions of redialing, gossip (sent directly to all members, or between
+// neighbors in a sparse world), and anti-entropy when the digests on pings differ.
 type world struct {
 	now    time.Duration
 	rng    *rand.Rand
 	events []event
-	count  uint64 // of events so far
+	count  uint64 // the number of events scheduled so far
 	procs  []*process
-	at     map[string]*process // who listens at the address of an id
+	at     map[string]*process // the process that listens at each ID's address
 	config liveness.Config
 	sparse bool
 
-	delay  time.Duration // of each message, and half of it more by chance
-	loss   float64       // chance of a message to be lost
-	repeat bool          // as TCP does, lost messages are sent again and hold up what follows
+	delay  time.Duration // the latency of a message, plus up to 50% jitter
+	loss   float64       // the probability that a message is lost
+	repeat bool          // retransmit lost messages and delay later ones, as TCP does
 	cut    func(from, to *process) bool
 
-	sent      int    // messages
-	trace     uint64 // sums up all that happened
+	sent      int    // the number of messages sent
+	trace     uint64 // a hash of all status changes
 	falls     []fall
-	suspected int           // times that a member had a node as suspect
+	suspected int           // the number of times that a member marked a node as suspect
 	lonely    time.Duration // the longest time that a member was not pinged
 	changed   func(observer *process, c liveness.Change)
 	clashed   func(p *process, c liveness.Clash)
 }
 
-// A fall is when a member held that a node is down.
+// A fall records that a member marked a node as down.
 type fall struct {
 	at       time.Duration
 	observer *process
@@ -61,31 +60,31 @@ type process struct {
 	id    string
 	d     *liveness.Detector
 	out   liveness.Output
-	skew  time.Duration // of its clock
+	skew  time.Duration // the offset of its clock
 
-	dead    bool          // nothing runs any more, and dials are refused
-	silent  bool          // nothing comes out any more, and nothing refuses dials
-	stalled time.Duration // until when it stands still
-	slow    time.Duration // what it may take to get to something
-	busy    time.Duration // until when it has something to do
-	pinged  time.Duration // when it was last
-	later   []event       // what happens to it meanwhile
+	dead    bool          // crashed: dials to it are refused
+	silent  bool          // unresponsive: it sends nothing, and dials to it time out
+	stalled time.Duration // the time at which its pause ends
+	slow    time.Duration // the maximum delay before it handles an event
+	busy    time.Duration // the time at which it has handled its backlog
+	pinged  time.Duration // the time at which it was last pinged
+	later   []event       // the events queued during a pause
 
 	ends    map[string]*end
-	list    []*end // in the order in which they were made
+	list    []*end // the ends, in order of creation
 	tick    time.Duration
 	syncing bool
 }
 
-// An end is one side of a link, or of what was one or may be.
+// An end is one side of a link, whether or not the link is up.
 type end struct {
-	peer    *process // whom it leads to; nil if there never was a link
+	peer    *process // the other side; nil if the link was never up
 	id      string
 	up      bool
-	wanted  bool // dialed again whenever it is down
+	wanted  bool // redialed whenever it is down
 	dialing bool
 	pause   time.Duration
-	last    time.Duration // when the last message arrives
+	last    time.Duration // the arrival time of the last message sent
 }
 
 type event struct {
@@ -94,7 +93,7 @@ type event struct {
 	kind     kind
 	to, from *process
 	msg      any
-	sum      uint64 // of the sender's table; with pings and acks
+	sum      uint64 // the digest of the sender's table, on pings and acks
 }
 
 type kind uint8
@@ -103,8 +102,8 @@ const (
 	tick kind = iota
 	deliver
 	linkUp
-	linkBroke  // hard
-	linkSilent // the transport gave it up
+	linkBroke  // closed by the peer's system
+	linkSilent // timed out by the transport
 	dialRefused
 	dialTimedOut
 	redial
@@ -112,14 +111,15 @@ const (
 	script
 )
 
-// news is what members tell each other beside probes.
+// news is a gossip message.
 type news struct {
 	recs        []*liveness.Rec
 	accusations []liveness.Accusation
-	few         bool // it came from a comparison, and goes on to three others
+	few         bool // learned through anti-entropy, and forwarded to only three peers
 }
 
-// table is a step of a comparison: two that only ask, two that carry records.
+// A table is one message of an anti-entropy exchange. The first two steps are empty, and
+// the last two carry records.
 type table struct {
 	step int
 	recs merkle.Map[*liveness.Rec]
@@ -133,7 +133,7 @@ func newWorld(seed uint64) *world {
 	}
 }
 
-// start begins a process that knows itself alone.
+// start starts a process that knows no other member.
 func (w *world) start(rec liveness.Rec, skew time.Duration) *process {
 	p := &process{w: w, index: len(w.procs), id: rec.Node, skew: skew, ends: make(map[string]*end), tick: -1}
 	p.d = liveness.New(p.clock(), w.config, rec, rand.New(rand.NewPCG(w.rng.Uint64(), 2)))
@@ -142,8 +142,9 @@ func (w *world) start(rec liveness.Rec, skew time.Duration) *process {
 	return p
 }
 
-// converged makes n processes that know each other and are linked: each with each,
-// or with neighbours at some distances in a circle. They begin within 10 s.
+// converged starts n processes that know each other. They are linked in a full mesh, or in
+// a sparse world to neighbors at fixed distances around a circle. Their start times are
+// spread over about 10 s.
 func (w *world) converged(n int) {
 	var recs merkle.Map[*liveness.Rec]
 	for i := range n {
@@ -237,11 +238,11 @@ func (w *world) pop() event {
 	return first
 }
 
-// in runs a function after some time.
+// in schedules f to run after d.
 func (w *world) in(d time.Duration, f func()) { w.after(d, event{kind: script, msg: f}) }
 
-// pass lets some time pass. It panics if members do not rest: where half of them die,
-// the others have some 70 events a second each.
+// pass advances time by d. It panics if the members busy-loop. For comparison, when half
+// of them crash, each survivor handles about 70 events a second.
 func (w *world) pass(d time.Duration) {
 	until, most := w.now+d, w.count+500*uint64(len(w.procs))*uint64(d/time.Second+1)
 	for len(w.events) > 0 && w.events[0].at <= until {
@@ -299,7 +300,7 @@ func (p *process) sendOn(e *end, msg any) {
 	w.after(d, sent)
 }
 
-// crash ends a process; its system closes the links and refuses new ones.
+// crash kills a process. Its operating system closes its links and refuses new ones.
 func (w *world) crash(p *process) {
 	for _, e := range p.list {
 		if d, ok := w.travel(p, e.peer); e.up && ok {
@@ -309,8 +310,8 @@ func (w *world) crash(p *process) {
 	p.dead = true
 }
 
-// restart begins a process in place of one that ended, with the record that it
-// remembers, or an empty one. It dials all others.
+// restart replaces a dead process with a new one, which starts from the given saved or
+// empty record, and dials all former peers.
 func (w *world) restart(last *process, rec liveness.Rec, skew time.Duration) *process {
 	rec.Node = last.id
 	p := w.start(liveness.Boot(epoch.Add(w.now+skew), rec, w.rng), skew)
@@ -325,7 +326,7 @@ func (w *world) restart(last *process, rec liveness.Rec, skew time.Duration) *pr
 	return p
 }
 
-// giveUp ends the links on which nothing arrives, as the transport does after 15 s.
+// giveUp closes the links that carry no data, as the transport does after 15 s.
 func (w *world) giveUp() {
 	for _, p := range w.procs {
 		for _, e := range p.list {
@@ -336,8 +337,8 @@ func (w *world) giveUp() {
 	}
 }
 
-// disagreement returns in what the members that run differ from each other, or from
-// the truth: that those and no others are alive. It returns "" if in nothing.
+// disagreement describes how the running members differ from each other, or from the true
+// set of live nodes. It returns "" if they do not.
 func (w *world) disagreement() string {
 	var first *process
 	for _, p := range w.procs {
@@ -357,8 +358,8 @@ func (w *world) disagreement() string {
 	return ""
 }
 
-// stall has a process stand still for a while. What comes to it waits. When it goes
-// on, its timers fire before it has read anything.
+// stall pauses a process for d, and queues its events. When it resumes, its timers fire
+// before it handles the queue.
 func (w *world) stall(p *process, d time.Duration) {
 	if !p.running() || p.stalled > w.now {
 		return
@@ -378,7 +379,7 @@ func (w *world) stall(p *process, d time.Duration) {
 	})
 }
 
-// handle has something happen to a process.
+// handle delivers an event to a process.
 func (p *process) handle(e event) {
 	w := p.w
 	switch {
@@ -398,7 +399,7 @@ func (p *process) handle(e event) {
 		return
 	case e.kind == tick:
 		if e.at != p.tick {
-			return // there is an earlier one, or was
+			return // the tick has been rescheduled
 		}
 		p.tick = -1
 	}
@@ -447,7 +448,7 @@ func (p *process) linkEvent(now time.Time, e event) {
 	}
 }
 
-// about returns the id of the node that an event of a link is about.
+// about returns the ID of the peer that a link event concerns.
 func (e *event) about() string {
 	if id, ok := e.msg.(string); ok {
 		return id
@@ -455,7 +456,7 @@ func (e *event) about() string {
 	return e.from.id
 }
 
-// again has a link dialed after a pause that grows.
+// again schedules a redial with exponential backoff.
 func (p *process) again(e *end) {
 	if e.wanted {
 		e.pause = min(max(2*e.pause, time.Second), 30*time.Second)
@@ -463,7 +464,7 @@ func (p *process) again(e *end) {
 	}
 }
 
-// dial tries to make a link to whoever listens at the address of an id.
+// dial tries to connect to the process that listens at the address of e.id.
 func (w *world) dial(p *process, e *end) {
 	if e.dialing || e.up {
 		return
@@ -507,7 +508,7 @@ func (p *process) receive(now time.Time, e event) {
 	}
 }
 
-// hear takes news, and passes on what is news here too.
+// handleGossip applies a gossip message, and forwards the updates that were new.
 func (p *process) handleGossip(now time.Time, from *process, m *news) {
 	fresh := news{few: m.few}
 	for _, r := range m.recs {
@@ -525,8 +526,8 @@ func (p *process) handleGossip(now time.Time, from *process, m *news) {
 	}
 }
 
-// compare is a step of a comparison of tables: question, sums, records, and what the
-// other lacks.
+// compare handles one step of anti-entropy: request, digests, records, or the records that
+// the peer lacks.
 func (p *process) compare(now time.Time, from *process, m *table) {
 	answer := &table{step: m.step + 1}
 	if m.step >= 2 {
@@ -556,7 +557,8 @@ func (p *process) compare(now time.Time, from *process, m *table) {
 	}
 }
 
-// tell sends news to everybody linked but one, or to a few by chance.
+// tell sends gossip to all linked peers except but. If m.few is set in a full mesh, it
+// picks three at random.
 func (p *process) tell(m *news, but *process) {
 	if m.few && !p.w.sparse {
 		for range 3 {
@@ -573,8 +575,8 @@ func (p *process) tell(m *news, but *process) {
 	}
 }
 
-// note keeps what a member holds of others, for the tests, and dials whoever it can
-// when a node came back: what kept them apart may be over.
+// note records a status change for the tests. When a node comes back up, it redials all
+// wanted links, since a partition may have healed.
 func (p *process) note(c liveness.Change) {
 	w := p.w
 	w.changed(p, c)
@@ -595,7 +597,7 @@ func (p *process) note(c liveness.Change) {
 	}
 }
 
-// settle carries out what the detector wants.
+// settle executes the detector's output.
 func (p *process) settle() {
 	w, out := p.w, &p.out
 	for _, s := range out.Sends {

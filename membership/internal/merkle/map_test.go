@@ -18,8 +18,8 @@ type item struct {
 func (i item) Key() string  { return i.key }
 func (i item) Hash() uint64 { return xxh3.HashString(fmt.Sprint(i.key, "=", i.value)) }
 
-// A Go map beside the Map must agree with it after every write, and clones must
-// stay what they were.
+// The Map must agree with a built-in map after every write, and earlier clones must not
+// change.
 func TestMapAgreesWithGoMap(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	var m merkle.Map[item]
@@ -70,8 +70,8 @@ func TestMapAgreesWithGoMap(t *testing.T) {
 	}
 }
 
-// Sums must lead to every item that differs, and to no bucket without one.
-func TestSumsFindWhatDiffers(t *testing.T) {
+// Comparing Merkle hashes must find every item that differs, and no bucket without one.
+func TestSumsLocateDifferences(t *testing.T) {
 	var a merkle.Map[item]
 	for i := range 500 {
 		a.Set(item{fmt.Sprint("n", i), 0})

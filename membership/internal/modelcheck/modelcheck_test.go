@@ -15,11 +15,11 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
 
-// seed is fixed so that a red build stays red.
+// The default seed is fixed, so that failures are reproducible.
 var seed = flag.Uint64("seed", 1, "seed of the walks by chance")
 
-// Whatever users do, and whichever messages and disks are lost, late or out of date,
-// no removal is undone, no operation lost, and the nodes agree in the end.
+// Under any commands, and with lost, late or stale messages and disks, no removal is
+// undone, no operation is lost, and the nodes eventually agree.
 //
 // Run it with -long after a change to the protocol. That checks 18 million transitions,
 // and prints progress to standard error once a second.
@@ -50,9 +50,9 @@ func TestRulesHold(t *testing.T) {
 	}
 }
 
-// The same must hold far from the beginning, where no search gets in time: with an
-// operation and a crash more, and under each policy.
-func TestRulesHoldFarOut(t *testing.T) {
+// Random walks check the same rules at depths that the exhaustive search cannot reach,
+// with one more operation and crash, and under each policy.
+func TestRulesHoldInRandomWalks(t *testing.T) {
 	transitions := testenv.Size(1000, 5000, 200_000)
 	for i, sc := range modelcheck.Scopes() {
 		sc.Ops, sc.Policy = sc.Ops+1, placement.Policy(i%3)
@@ -70,9 +70,9 @@ func TestRulesHoldFarOut(t *testing.T) {
 	}
 }
 
-// A fault must be told with the shortest way to it. Here a node leaves and then meets
-// both of the others, who were to stay apart.
-func TestSearchTellsTheShortestWay(t *testing.T) {
+// A violation must be reported with the shortest trace that leads to it. Here a node
+// leaves and then meets both of the others, which merges rings that must stay separate.
+func TestSearchReportsShortestTrace(t *testing.T) {
 	sc := modelcheck.Scope{
 		Begin: []modelcheck.Step{{Do: modelcheck.Meet, A: 0, B: 1}},
 		May:   []modelcheck.Step{{Do: modelcheck.Leave}, {Do: modelcheck.Meet, A: 0, B: 1}, {Do: modelcheck.Meet, A: 0, B: 2}},
@@ -95,8 +95,9 @@ func TestSearchTellsTheShortestWay(t *testing.T) {
 	}
 }
 
-// Where nothing can happen there is one state, and the search says that this was all.
-func TestSearchComesToAnEnd(t *testing.T) {
+// A scope without enabled actions has one state, and the search reports that it is
+// complete.
+func TestSearchTerminates(t *testing.T) {
 	r := modelcheck.Search(modelcheck.Scope{Begin: []modelcheck.Step{{Do: modelcheck.Meet, A: 0, B: 1}}}, 1000, nil)
 	if want := (modelcheck.Result{States: 1, Done: true}); r != want {
 		t.Errorf("a search where nothing can happen: %+v, want %+v", r, want)

@@ -13,12 +13,12 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
 
-// golden is one entry, byte by byte: what members of this version send and keep on
-// disk, those of the next must read.
+// golden is the encoding of one entry. Later releases must be able to read what this one
+// sends and stores.
 const golden = "0162" + // the id b
 	"530101" + // siblings, version 1, one writer
-	"0024" + "39663630363763342d636161372d343139612d396338392d333930323438393265333234" + // its name
-	"01" + "01" + "15" + // it wrote one operation, whose value is there, of 21 bytes
+	"0024" + "39663630363763342d636161372d343139612d396338392d333930323438393265333234" + // its actor ID
+	"01" + "01" + "15" + // counter 1, with one value of 21 bytes
 	"02" + "019ca9450a000000" + "0161" + // met, at 2026-03-01 12:00 UTC, by a
 	"03" + "08686f73743a313233" // weight 3, at host:123
 
@@ -30,9 +30,8 @@ func TestGoldenEntry(t *testing.T) {
 	}
 }
 
-// What was written must come back from the wire and from disk as it was, or
-// members would differ for ever.
-func TestParseEntryOfAppendEntry(t *testing.T) {
+// An entry must survive encoding unchanged, or members would never converge.
+func TestEntryRoundTrip(t *testing.T) {
 	settings := placement.Settings{Weight: 3, Copies: 2, Layout: "v1", PointsPerWeight: 54, Policy: placement.AddWins}
 	for seed := range seeds(100) {
 		h := newHistory(seed, 3)
@@ -66,9 +65,9 @@ func TestParseEntryOfAppendEntry(t *testing.T) {
 	}
 }
 
-// An entry must have one encoding, or members that hold the same would have other
-// sums.
-func TestParseEntryRefusesOtherForms(t *testing.T) {
+// An entry must have exactly one encoding, or members with equal entries would have
+// different hashes.
+func TestParseEntryRejectsNonCanonicalEncodings(t *testing.T) {
 	tests := []struct{ name, old, new string }{
 		{"a byte behind the operation", "1502019ca9450a00000001610308686f73743a313233", "1602019ca9450a00000001610308686f73743a31323300"},
 		{"a byte behind the entry", "686f73743a313233", "686f73743a31323300"},
@@ -93,8 +92,8 @@ func TestParseEntryRefusesOtherForms(t *testing.T) {
 	}
 }
 
-// The settings and the cookies have entries too, of which members must hold the same.
-func TestParseEntryOfWhatIsNoNode(t *testing.T) {
+// The settings and the cookies are also stored as entries, on which members must agree.
+func TestParseSettingsAndCookieEntries(t *testing.T) {
 	settings, later := &placement.Settings{Weight: 3}, placement.More("").With(9, "later")
 	cookies := func(n, more int) placement.Op {
 		return placement.Op{More: placement.More("").With(placement.FieldCookies, strings.Repeat("c", 9*n+more))}
@@ -126,7 +125,7 @@ func TestParseEntryOfWhatIsNoNode(t *testing.T) {
 	}
 }
 
-// The codec of messages encodes entries as it does any value that has these methods.
+// The message codec encodes entries through MarshalBinary and UnmarshalBinary.
 func TestEntryBinary(t *testing.T) {
 	author := placement.NewAuthor(rand.New(rand.NewPCG(1, 1)))
 	e := author.Write(start, nil, "b", placement.Op{})
@@ -143,8 +142,9 @@ func TestEntryBinary(t *testing.T) {
 	}
 }
 
-// Everybody may have written at once, and all of it must arrive.
-func TestParseEntryOfManyConflicts(t *testing.T) {
+// Every member may write the same entry concurrently, and all those operations must
+// survive encoding.
+func TestParseEntryWithManyConflicts(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	var e *placement.Entry
 	for range 500 {
@@ -157,9 +157,9 @@ func TestParseEntryOfManyConflicts(t *testing.T) {
 	}
 }
 
-// An entry that claims to have as many operations as it has bytes must not get memory for
-// them: a message of 16 MiB could take more than a GiB.
-func TestParseEntryAllocatesLittleForClaims(t *testing.T) {
+// The parser must not allocate for an operation count that the input merely claims. A 16
+// MiB message could otherwise take more than 1 GiB.
+func TestParseEntryBoundsAllocation(t *testing.T) {
 	const size = 1 << 18
 	data := binary.AppendUvarint([]byte("\x01bS\x01\x01\x00\x01a"), size)
 	data = append(binary.AppendUvarint(data, size), make([]byte, size)...)
@@ -170,7 +170,7 @@ func TestParseEntryAllocatesLittleForClaims(t *testing.T) {
 	}
 }
 
-// What Check lets pass must be accepted by all members; nothing else may be.
+// Check must accept exactly the operations that all members accept.
 func TestCheck(t *testing.T) {
 	long, far := strings.Repeat("a", placement.MaxIDLen), strings.Repeat("a", placement.MaxAddrLen)
 	tests := []struct {
@@ -204,9 +204,9 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-// FuzzParseEntry feeds arbitrary bytes to the parser, as two entries. What it
-// accepts must append back to the very bytes it came from, and entries must merge
-// to the same in either order, though no honest member would hold them.
+// FuzzParseEntry parses arbitrary bytes as two entries. An accepted entry must encode to
+// its original bytes, and the two must merge to the same result in either order, even if
+// no correct member could have written them.
 func FuzzParseEntry(f *testing.F) {
 	whole, err := hex.DecodeString(golden)
 	if err != nil {
@@ -220,8 +220,8 @@ func FuzzParseEntry(f *testing.F) {
 	f.Add(whole, other)
 	f.Add(other, bytes.Replace(whole, []byte("host"), []byte("tsoh"), 1)) // one dot, two operations
 	f.Add(whole, bytes.Replace(whole, []byte("host"), []byte("tsoh"), 1))
-	f.Add([]byte("\x01bS\x01\x00"), []byte("\x04$cfgS\x01\x00")) // nothing is known
-	f.Add([]byte("\x01bS\x01\x01\x00\x01a\x02\x00"), whole)      // all is replaced
+	f.Add([]byte("\x01bS\x01\x00"), []byte("\x04$cfgS\x01\x00")) // an empty causal context
+	f.Add([]byte("\x01bS\x01\x01\x00\x01a\x02\x00"), whole)      // every operation is superseded
 
 	f.Fuzz(func(t *testing.T, one, two []byte) {
 		var entries [2]*placement.Entry

@@ -19,14 +19,14 @@ var start = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 // seeds returns how many seeds to try: n with -long, otherwise a tenth of n.
 func seeds(n uint64) uint64 { return testenv.Size(n/10, n, n) }
 
-// A history is what happened to the entry of one id at some members that hear of
-// each other by chance, and beside it what each of them must know: the operations
-// that it heard of, and for each of those which it came in place of.
+// A history simulates one entry on several members that gossip at random. As a reference
+// model, it tracks the operations that each member has seen, and those that each operation
+// supersedes.
 type history struct {
 	rng      *rand.Rand
 	members  []*member
 	replaced map[vectorclock.Dot][]vectorclock.Dot
-	seen     []*placement.Entry // all that anybody ever held
+	seen     []*placement.Entry // every version that any member has held
 }
 
 type member struct {
@@ -49,7 +49,8 @@ var reasons = []placement.Reason{
 	placement.Inserted, placement.Met, placement.Updated, placement.Removed, placement.Left, placement.Evicted,
 }
 
-// step has a member write, hear of another's entry, or begin anew as after a crash.
+// step makes a random member write, merge another member's entry, or lose its state in a
+// crash.
 func (h *history) step() {
 	m := h.members[h.rng.IntN(len(h.members))]
 	switch h.rng.IntN(8) {
@@ -71,8 +72,8 @@ func (h *history) step() {
 	}
 }
 
-// want returns the operations that a member must have: those it heard of that
-// nothing it heard of came in place of.
+// want returns the operations that a member must hold: those it has seen, except any that
+// another of them supersedes.
 func (h *history) want(m *member) map[vectorclock.Dot]bool {
 	left := maps.Clone(m.heard)
 	for dot := range m.heard {
@@ -83,9 +84,9 @@ func (h *history) want(m *member) map[vectorclock.Dot]bool {
 	return left
 }
 
-// Members must hold just the operations that no later one came in place of,
-// whatever clocks say: nothing that was replaced comes back, and nothing is lost.
-func TestMergeKeepsWhatNothingReplaced(t *testing.T) {
+// Members must hold exactly the operations that have not been superseded, regardless of
+// clock skew. No superseded operation returns, and no other is lost.
+func TestMergeKeepsUnsupersededOperations(t *testing.T) {
 	conflicts, runs := 0, seeds(300)
 	for seed := range runs {
 		h := newHistory(seed, 4)
@@ -110,8 +111,8 @@ func TestMergeKeepsWhatNothingReplaced(t *testing.T) {
 	}
 }
 
-// Merge must be a join, or members that heard the same in another order would
-// differ for ever.
+// Merge must be a semilattice join, or members that receive the same entries in different
+// orders would never converge.
 func TestMergeIsJoin(t *testing.T) {
 	same := func(t *testing.T, law string, a, b *placement.Entry) {
 		t.Helper()
@@ -153,8 +154,8 @@ func show(e *placement.Entry) string {
 	return s
 }
 
-// Idle members hear the same again and again. That must cost no memory.
-func TestMergeOfNothingNewAllocatesNothing(t *testing.T) {
+// Idle members receive the same entries repeatedly, so that case must not allocate.
+func TestRedundantMergeDoesNotAllocate(t *testing.T) {
 	h := newHistory(1, 3)
 	a, b := &h.members[0].author, &h.members[1].author
 	one := a.Write(start, nil, "x", placement.Op{Reason: placement.Inserted})
@@ -181,9 +182,9 @@ func TestMergeOfNothingNewAllocatesNothing(t *testing.T) {
 	}
 }
 
-// An operation comes in place of what its author knew, also if the author's clock
-// is far behind, and a late copy of the old one changes nothing.
-func TestLaterOperationWinsWhateverClocksSay(t *testing.T) {
+// An operation supersedes those that its author has seen, even if the author's clock is
+// far behind. A late copy of a superseded operation changes nothing.
+func TestCausalOrderOverridesClockSkew(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	for _, skew := range []time.Duration{-10 * time.Minute, -time.Hour, 0, time.Hour, -100 * 365 * 24 * time.Hour} {
 		early, late := placement.NewAuthor(rng), placement.NewAuthor(rng)
@@ -197,8 +198,7 @@ func TestLaterOperationWinsWhateverClocksSay(t *testing.T) {
 	}
 }
 
-// A policy must have one winner whatever the order in which operations came, and
-// it must be the one that the policy promises.
+// Each policy must pick its documented winner, in whatever order the operations arrive.
 func TestWinner(t *testing.T) {
 	rng := rand.New(rand.NewPCG(2, 1))
 	write := func(at time.Duration, r placement.Reason) *placement.Entry {
@@ -242,15 +242,15 @@ func TestWinner(t *testing.T) {
 	}
 }
 
-// Whoever began a ring first has the word about it, until somebody changes its settings.
-// Of nodes the last word holds.
-func TestFirstOfFoundedSettingsHold(t *testing.T) {
+// Of concurrent founding settings, the earliest win. For updated settings and for nodes,
+// the latest operation wins.
+func TestEarliestFoundingSettingsWin(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	write := func(after time.Duration, id string, op placement.Op) *placement.Entry {
 		author := placement.NewAuthor(rng)
 		return author.Write(start.Add(after), nil, id, op)
 	}
-	for range 5 { // names of authors must not decide
+	for range 5 { // the result must not depend on the random author IDs
 		for _, tt := range []struct {
 			name         string
 			winner, also *placement.Entry
@@ -277,7 +277,7 @@ func TestFirstOfFoundedSettingsHold(t *testing.T) {
 	}
 }
 
-// What was done says whether the node is in the ring.
+// An operation's reason determines whether the node is in the ring.
 func TestReasons(t *testing.T) {
 	for reason, in := range map[placement.Reason]bool{
 		placement.Inserted: true, placement.Met: true, placement.Updated: true, placement.Founded: true,
@@ -290,8 +290,9 @@ func TestReasons(t *testing.T) {
 	}
 }
 
-// Most ids that are asked for are in no table.
-func TestNilEntryKnowsNothing(t *testing.T) {
+// A lookup of an unknown ID returns a nil entry, so its methods must accept a nil
+// receiver.
+func TestNilEntryIsEmpty(t *testing.T) {
 	var e *placement.Entry
 	dot, op := e.Winner(placement.Latest)
 	if e.Present(placement.Latest) || e.Len() != 0 || e.Hash() != 0 || e.Latest() != 0 || e.Context().Len() != 0 || dot.Count != 0 || op.Kind != 0 {
@@ -299,9 +300,9 @@ func TestNilEntryKnowsNothing(t *testing.T) {
 	}
 }
 
-// A node that was removed from one ring and founds another must not be back in the
-// first when the two touch, whatever the time and the policy.
-func TestOthersWinOverTheNodeItself(t *testing.T) {
+// A node that was removed from one ring and founds another must not reenter the first when
+// the two make contact, under any timestamps and policy.
+func TestRemovalWinsOverConcurrentSelfJoin(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	for _, own := range []placement.Reason{placement.Met, placement.Founded} {
 		operator, node := placement.NewAuthor(rng), placement.NewAuthor(rng)
@@ -315,8 +316,8 @@ func TestOthersWinOverTheNodeItself(t *testing.T) {
 	}
 }
 
-// Of operations at one instant the greater dot must win, everywhere.
-func TestWinnerOfEqualTimes(t *testing.T) {
+// If timestamps are equal, the greater dot must win on every member.
+func TestWinnerWithEqualTimestamps(t *testing.T) {
 	for seed := range uint64(50) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		var all *placement.Entry
@@ -334,7 +335,7 @@ func TestWinnerOfEqualTimes(t *testing.T) {
 	}
 }
 
-// A node is refused exactly as long as it does not know of its removal.
+// A removed node is fenced until it has seen its removal, and no longer.
 func TestFenced(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 1))
 	op, node := placement.NewAuthor(rng), placement.NewAuthor(rng)
@@ -366,13 +367,13 @@ func TestFenced(t *testing.T) {
 	}
 }
 
-// If a fault gave one dot two operations, members must still come to agree.
-func TestMergeOfOneDotWithTwoOperations(t *testing.T) {
+// Members must converge even if a fault has assigned one dot to two different operations.
+func TestMergeWithReusedDot(t *testing.T) {
 	for seed := range seeds(100) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		author := placement.NewAuthor(rng)
 		var forks []*placement.Entry
-		for i := range 12 { // more than eight conflicts are compared in another way
+		for i := range 12 { // more than eight conflicts take a different code path
 			dup, other := author, placement.NewAuthor(rng)
 			e := dup.Write(start, nil, "b", placement.Op{Reason: reasons[rng.IntN(len(reasons))], Weight: uint16(rng.IntN(3))})
 			if i%3 > 0 {
@@ -402,8 +403,8 @@ func TestMergeOfOneDotWithTwoOperations(t *testing.T) {
 	}
 }
 
-// The same, if there are many conflicts beside it.
-func TestMergeOfOneDotAmongManyConflicts(t *testing.T) {
+// A reused dot must also converge in an entry with many other concurrent operations.
+func TestMergeWithReusedDotAmongManyConflicts(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	author := placement.NewAuthor(rng)
 	dup := author
@@ -419,7 +420,8 @@ func TestMergeOfOneDotAmongManyConflicts(t *testing.T) {
 	}
 }
 
-// Members compare their tables by hashes, so these must tell ids apart.
+// Members compare tables by hash, so entries that differ only in their ID must hash
+// differently.
 func TestHashCoversTheID(t *testing.T) {
 	author := placement.NewAuthor(rand.New(rand.NewPCG(1, 1)))
 	dup := author
@@ -430,9 +432,9 @@ func TestHashCoversTheID(t *testing.T) {
 	}
 }
 
-// An author that finds operations in its name that it does not remember must not use
-// their dots again.
-func TestAuthorGoesOnAboveWhatItFinds(t *testing.T) {
+// An author that finds its own operations beyond its counter, as after a restore, must not
+// reuse their dots.
+func TestAuthorSkipsUsedDots(t *testing.T) {
 	author := placement.NewAuthor(rand.New(rand.NewPCG(1, 1)))
 	restored := author
 	var e *placement.Entry
@@ -445,7 +447,7 @@ func TestAuthorGoesOnAboveWhatItFinds(t *testing.T) {
 	}
 }
 
-// No clock may take an author back in time, and none may stop it.
+// An author's timestamps must keep increasing, whatever the wall clock does.
 func TestAuthorTimes(t *testing.T) {
 	rng := rand.New(rand.NewPCG(4, 1))
 	author, ahead := placement.NewAuthor(rng), placement.NewAuthor(rng)
@@ -455,7 +457,7 @@ func TestAuthorTimes(t *testing.T) {
 		t.Errorf("%v ahead after an operation from a clock an hour ahead", got)
 	}
 	last := author.Last()
-	for i := range 200_000 { // more than the counter of a millisecond has room for
+	for i := range 200_000 { // enough to overflow the logical counter of one millisecond
 		now := start.Add(time.Duration(rng.IntN(20_000)-10_000) * time.Second)
 		if i == 150_000 {
 			author.Observe(math.MaxUint64 - 10)
@@ -474,7 +476,7 @@ func TestAuthorTimes(t *testing.T) {
 	}
 }
 
-// Names of authors must differ, or dots would not be unique; and be UUIDs.
+// Author IDs must be UUIDs, and distinct, or dots would not be unique.
 func TestNewAuthor(t *testing.T) {
 	rng := rand.New(rand.NewPCG(5, 1))
 	seen := map[string]bool{}

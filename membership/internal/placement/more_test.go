@@ -12,8 +12,8 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
 
-// What a later version says of a node, one of this version must keep, whatever it is: or
-// the two would compare their tables for ever.
+// A node must preserve unknown fields from later releases, or the tables of old and new
+// nodes would never match.
 func TestUnknownFieldsAreKept(t *testing.T) {
 	author := placement.NewAuthor(rand.New(rand.NewPCG(1, 1)))
 	more := placement.More("").With(200, "later").With(placement.FieldZone, "rack 7")
@@ -48,7 +48,8 @@ func TestMoreWith(t *testing.T) {
 	}
 }
 
-// An operation has one encoding, or equal members would take each other for different.
+// An operation must have exactly one encoding, or equal tables would have different
+// hashes.
 func TestFieldsHaveOneEncoding(t *testing.T) {
 	author := placement.NewAuthor(rand.New(rand.NewPCG(1, 1)))
 	for name, more := range map[string]placement.More{
@@ -76,7 +77,7 @@ func TestFieldsHaveLimits(t *testing.T) {
 		most  int
 	}{
 		{placement.FieldZone, 255},
-		{9, 4096 - 3}, // behind its number and its length
+		{9, 4096 - 3}, // excluding the bytes for the field's number and length
 	}
 	for _, tt := range tests {
 		for more := range 2 {
@@ -115,9 +116,9 @@ func TestRotate(t *testing.T) {
 	}
 }
 
-// Both sides of a partition may have rotated. What either dropped, because somebody had
-// it who should not, must not be accepted again; and one must be in use.
-func TestCookiesOfTwoDecisions(t *testing.T) {
+// Both sides of a partition may rotate cookies. A cookie that either side dropped may have
+// leaked, and must not become merely accepted again. One cookie must remain in use.
+func TestConcurrentCookieRotations(t *testing.T) {
 	rng, now := rand.New(rand.NewPCG(1, 1)), start
 	write := func(cookies ...placement.Cookie) *placement.Entry {
 		author := placement.NewAuthor(rng)

@@ -11,9 +11,9 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
 
-// A forger has the cookie, and so can send any entry to anybody. What an operator signed
-// must stay as it is all the same.
-func TestForgedEntriesAreNotLawful(t *testing.T) {
+// An attacker with the cookie can send any entry to any member, but must not be able to
+// alter an operator's signed changes.
+func TestForgedEntriesAreUnauthorized(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	public, private, err := ed25519.GenerateKey(nil)
 	if err != nil {
@@ -42,16 +42,18 @@ func TestForgedEntriesAreNotLawful(t *testing.T) {
 	older.Key = private
 	beside := placement.Merge(settings, older.Write(start, nil, placement.Config, placement.Op{Reason: placement.Updated, By: "a", Settings: new(placement.Settings)}))
 
-	// backdated is an entry whose newest operation claims to be as old as that of another.
+	// backdated returns e with the timestamp of its newest operation replaced by that of as.
 	backdated := func(e, as *placement.Entry) *placement.Entry {
 		at := func(e *placement.Entry) []byte { return binary.BigEndian.AppendUint64(nil, e.Latest()) }
 		return parse(bytes.Replace(placement.AppendEntry(nil, e), at(e), at(as), 1))
 	}
-	// replayed is the same operation with its time and signature, under the name of another.
+	// replayed returns e with the same operation, timestamp and signature, but the forger as
+	// its author.
 	replayed := func(e *placement.Entry) *placement.Entry {
 		return parse(bytes.Replace(placement.AppendEntry(nil, e), []byte(operator.Actor), []byte(forger.Actor), 1))
 	}
-	// erased is an entry that claims to know all that the operator did, and has nothing of it.
+	// erased returns an entry whose causal context covers all of the operator's operations,
+	// but which holds none.
 	erased := func(id string) *placement.Entry {
 		data := append([]byte{byte(len(id))}, id...)
 		data = append(data, 'S', 1, 1, 0, byte(len(operator.Actor)))
@@ -81,10 +83,10 @@ func TestForgedEntriesAreNotLawful(t *testing.T) {
 	}
 }
 
-// What a node says of itself may take the place of what an operator decided, and be all that
-// others know of it. Whoever writes next must be heeded by a member that missed that, though
-// clocks went back.
-func TestWhatFollowsADecisionThatIsGoneIsLawful(t *testing.T) {
+// A node's own operation can supersede an operator's, so that later writers never see the
+// signed one. A member that missed the node's operation must still accept their writes, even
+// if their clocks are behind.
+func TestSuccessorOfSupersededSignedOperationIsAuthorized(t *testing.T) {
 	public, private, err := ed25519.GenerateKey(nil)
 	if err != nil {
 		t.Fatal(err)
@@ -107,8 +109,9 @@ func TestWhatFollowsADecisionThatIsGoneIsLawful(t *testing.T) {
 	}
 }
 
-// Where nobody signs, a clock that is ahead spreads no further than to who has it.
-func TestClocksThatAreAheadDoNotSpread(t *testing.T) {
+// Without signatures, one node's fast clock does not advance the timestamps of other
+// authors.
+func TestFastClockDoesNotSpread(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	x, a := placement.NewAuthor(rng), placement.NewAuthor(rng)
 	met := x.Write(start.Add(time.Hour), nil, "x", placement.Op{Reason: placement.Met, By: "x"})

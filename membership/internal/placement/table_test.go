@@ -45,8 +45,8 @@ func TestTable(t *testing.T) {
 	}
 }
 
-// Members that are full must go on taking what others wrote, or they would differ
-// for ever. Only new ids of their own are refused.
+// A full table must still merge entries from other members, or the tables would never
+// converge. Only local writes of new IDs are rejected.
 func TestTableRoom(t *testing.T) {
 	author := placement.NewAuthor(rand.New(rand.NewPCG(1, 1)))
 	var table placement.Table

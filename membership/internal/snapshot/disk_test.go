@@ -15,18 +15,17 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/snapshot"
 )
 
-// errDead is what a process gets from a disk after the moment at which it was to
-// die.
+// errDead is returned by every disk operation after the simulated crash.
 var errDead = errors.New("the process is dead")
 
-// A disk does what is written in memory, and on the platter only what it is told
-// to sync. When the power goes, each name in a directory and each block of a file
-// is as it was left at some time since, on its own.
+// A disk is a simulated file system that makes writes durable only when they are synced.
+// After a power loss, each directory entry and each file block independently holds some
+// value that it has had since its last sync.
 type disk struct {
 	rng    *rand.Rand
 	root   *node
-	steps  int     // that the process has left; below 0: no end
-	faulty float64 // how many of the steps fail
+	steps  int     // operations left before the crash; negative means no crash
+	faulty float64 // the probability that an operation fails
 	locked bool
 }
 
@@ -39,18 +38,18 @@ type node struct {
 	names map[string]*entry // of a directory
 
 	memory, platter []byte // of a file
-	lost            bool   // a sync failed: what is in memory only stays there
+	lost            bool   // a sync failed, so the cached data never becomes durable
 }
 
-// An entry is what a name in a directory stands for.
+// An entry is a directory entry.
 type entry struct {
-	now  *node   // nil: nothing
-	past []*node // since the last sync
+	now  *node   // nil if the name does not exist
+	past []*node // its earlier targets since the last sync
 }
 
 func folder() *node { return &node{names: map[string]*entry{}} }
 
-// step returns why the process gets no further.
+// step counts one disk operation, and returns its injected error, if any.
 func (d *disk) step() error {
 	if d.steps == 0 {
 		return errDead
@@ -62,8 +61,8 @@ func (d *disk) step() error {
 	return nil
 }
 
-// restart ends the process, and with it its locks. If the power goes too, what was
-// not synced may be lost.
+// restart ends the process, which releases its lock. If power is set, unsynced data may
+// also be lost.
 func (d *disk) restart(power bool) {
 	d.locked = false
 	if power {
@@ -91,7 +90,7 @@ func (d *disk) lose(n *node) {
 	n.memory, n.platter, n.lost = left, left, false
 }
 
-// at returns the directory of a path and the last part of the path.
+// at returns the parent directory of a path, and the path's last element.
 func (d *disk) at(name string) (*node, string, error) {
 	dir, base := path.Split(name)
 	n := d.root
@@ -108,7 +107,7 @@ func (d *disk) at(name string) (*node, string, error) {
 	return n, base, nil
 }
 
-// get returns what a path stands for.
+// get returns the file or directory at a path.
 func (d *disk) get(name string) (*node, error) {
 	dir, base, err := d.at(name)
 	if err != nil {
@@ -123,7 +122,7 @@ func (d *disk) get(name string) (*node, error) {
 	return nil, fs.ErrNotExist
 }
 
-// set makes a name stand for something else; nil: for nothing.
+// set points a path to a node, or removes the path if the node is nil.
 func (d *disk) set(name string, to *node) error {
 	dir, base, err := d.at(name)
 	if err != nil {
@@ -222,7 +221,7 @@ func (u unlock) Close() error {
 	return nil
 }
 
-// A file is open.
+// A file is an open file of a disk.
 type file struct {
 	d *disk
 	n *node
@@ -239,7 +238,7 @@ func (f *file) Write(b []byte) (int, error) {
 
 func (f *file) Sync() error {
 	if err := f.d.step(); err != nil {
-		f.n.lost = true // as Linux does: the next sync says all is well
+		f.n.lost = true // as on Linux, the next sync reports success
 		return err
 	}
 	if !f.n.lost {

@@ -8,21 +8,22 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/snapshot"
 )
 
-// The layout is on people's disks: a change of it needs a new version.
+// Released nodes have stored files in this layout, so any change needs a new format
+// version.
 func TestFileLayout(t *testing.T) {
 	const want = "cluckmem" + // magic
 		"\x00\x00\x00\x01" + // version
 		"\x00\x00\x00\x00\x00\x00\x00\x07" + // sequence
 		"\x00\x00\x00\x00\x00\x00\x00\x09" + // length
-		"\xe3\x06\x92\x83" + // CRC32C, by its check value
-		"\x61\xec\xeb\xf2" + // CRC32C of all before
+		"\xe3\x06\x92\x83" + // CRC32C of the state: the standard check value
+		"\x61\xec\xeb\xf2" + // CRC32C of the preceding header
 		"123456789"
 	if got := snapshot.AppendFile(nil, 1, 7, []byte("123456789")); string(got) != want {
 		t.Errorf("file is %q, want %q", got, want)
 	}
 }
 
-func TestParseFileSaysWhatIsWrong(t *testing.T) {
+func TestParseFileDescribesDamage(t *testing.T) {
 	whole := snapshot.AppendFile(nil, 1, 7, []byte("the state"))
 	edit := func(at int, b byte) []byte {
 		file := bytes.Clone(whole)
@@ -58,17 +59,17 @@ func TestParseFileSaysWhatIsWrong(t *testing.T) {
 	}
 }
 
-// FuzzParseFile feeds arbitrary files to the parser. What it accepts must be the
-// very file that its state makes, or two files would stand for one state and a
-// byte of one of them would be checked by nothing.
+// FuzzParseFile checks that an accepted file is exactly the encoding of its state.
+// Otherwise two files could hold the same state, and some byte would be covered by no
+// check.
 func FuzzParseFile(f *testing.F) {
 	whole := snapshot.AppendFile(nil, 1, 7, []byte("the state"))
 	f.Add([]byte(nil))
 	f.Add(whole)
 	f.Add(snapshot.AppendFile(nil, snapshot.Version, 0, nil))
-	f.Add(whole[:len(whole)-1])                        // cut short
-	f.Add(append(bytes.Clone(whole), 0))               // and too long
-	f.Add(append(whole[:20:20], whole[headerEnd:]...)) // without half of its header
+	f.Add(whole[:len(whole)-1])                        // truncated
+	f.Add(append(bytes.Clone(whole), 0))               // with a trailing byte
+	f.Add(append(whole[:20:20], whole[headerEnd:]...)) // with half of the header missing
 
 	f.Fuzz(func(t *testing.T, file []byte) {
 		seq, state, err := snapshot.ParseFile(file)

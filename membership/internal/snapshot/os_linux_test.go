@@ -13,8 +13,8 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/snapshot"
 )
 
-// A disk that is full takes no state, and costs none: the node finds the last one
-// that was saved, and goes on saving once there is room.
+// A save on a full disk fails without harming the previous state, and saves succeed again
+// once there is space.
 func TestDiskFull(t *testing.T) {
 	dir := t.TempDir()
 	store, _, err := snapshot.Open(dir, snapshot.OS{})
@@ -43,8 +43,8 @@ func TestDiskFull(t *testing.T) {
 	}
 }
 
-// asNobody runs f without the rights of root on files, if this is root. They
-// belong to the thread, which ends with its goroutine.
+// asNobody runs f with the file permissions of the user nobody, if the test runs as root.
+// The change applies only to a locked thread, which exits with its goroutine.
 func asNobody(t *testing.T, f func()) {
 	t.Helper()
 	done := make(chan error)

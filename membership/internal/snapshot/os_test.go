@@ -11,7 +11,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/snapshot"
 )
 
-func TestStatesOutliveTheirStore(t *testing.T) {
+func TestStateSurvivesReopen(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "not", "there", "yet")
 	for i, want := range []string{"", "one", "two", "three"} {
 		store, found, err := snapshot.Open(dir, snapshot.OS{})
@@ -30,9 +30,9 @@ func TestStatesOutliveTheirStore(t *testing.T) {
 	}
 }
 
-// What another program, or a process that was killed, left under the name of the
-// file that is being written must not become part of it.
-func TestSaveOverRemains(t *testing.T) {
+// A leftover temporary file, from a killed process or another program, must not become
+// part of the next state.
+func TestSaveOverwritesLeftoverTempFile(t *testing.T) {
 	dir := t.TempDir()
 	store, _, err := snapshot.Open(dir, snapshot.OS{})
 	if err != nil {
@@ -50,8 +50,8 @@ func TestSaveOverRemains(t *testing.T) {
 	}
 }
 
-// Two nodes that write to one directory would undo each other's states.
-func TestOneStoreHasTheDirectory(t *testing.T) {
+// Two nodes that share a directory would overwrite each other's states.
+func TestDirectoryLockIsExclusive(t *testing.T) {
 	dir := t.TempDir()
 	first, _, err := snapshot.Open(dir, snapshot.OS{})
 	if err != nil {

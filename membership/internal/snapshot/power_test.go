@@ -18,15 +18,14 @@ var seed = flag.Uint64("seed", 1, "seed of the first disk")
 
 const home = "/var/lib/node"
 
-// stateOf returns the n-th state of a node. Its length differs from that of the
-// one before.
+// stateOf returns a node's n-th state. Consecutive states differ in length.
 func stateOf(n uint64) []byte {
 	return bytes.Repeat(binary.BigEndian.AppendUint64(nil, n), 1+int(n%7))
 }
 
-// life is what a node does from its start until it dies or has saved a few states.
-// It returns what went wrong. Of the states, known is the newest that others may
-// have heard of, found or saved, and tried the newest that was given to Save.
+// life runs one process until it crashes or has saved a few states, and returns any
+// violation. known is the newest state that was loaded or saved, and so may have been
+// gossiped. tried is the newest state passed to Save.
 func life(d *disk, known, tried *uint64) error {
 	store, found, err := snapshot.Open(home, d)
 	if errors.Is(err, errDead) || errors.Is(err, syscall.EIO) || errors.Is(err, syscall.ENOSPC) {
@@ -58,8 +57,8 @@ func life(d *disk, known, tried *uint64) error {
 	return nil
 }
 
-// Whatever the moment at which a process is killed or the power goes, the node
-// finds the last state that it was told is saved, or a newer one, and whole.
+// Whenever the process is killed or the power fails, the next start must load an intact
+// state that is at least as new as the last acknowledged save.
 func TestPowerCuts(t *testing.T) {
 	for _, faulty := range []float64{0, 0.1} {
 		t.Run(fmt.Sprintf("faulty=%v", faulty), func(t *testing.T) {
@@ -86,8 +85,8 @@ func TestPowerCuts(t *testing.T) {
 	}
 }
 
-// A store that fails goes on as soon as the disk does, and the node has not lost
-// anything meanwhile.
+// After failed saves, a store works again as soon as the disk does, and no acknowledged
+// state is lost.
 func TestSaveAfterFailures(t *testing.T) {
 	for s := range uint64(50) {
 		d := newDisk(s)

@@ -12,8 +12,8 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/snapshot"
 )
 
-// saved returns a disk on which a node saved some states, the paths of the newest
-// file and of the one before, and what they hold.
+// saved returns a disk on which the given states were saved in order, and the paths of the
+// newest state file and of the previous one.
 func saved(t *testing.T, states ...string) (d *disk, newest, before string) {
 	t.Helper()
 	d = newDisk(1)
@@ -36,7 +36,7 @@ func saved(t *testing.T, states ...string) (d *disk, newest, before string) {
 	return d, newest, before
 }
 
-// overwrite puts bytes in place of those of a file; nil removes it.
+// overwrite replaces the contents of a file, or removes the file if they are nil.
 func (d *disk) overwrite(t *testing.T, name string, file []byte) {
 	t.Helper()
 	n := &node{memory: file, platter: file}
@@ -57,8 +57,8 @@ func (d *disk) content(t *testing.T, name string) []byte {
 	return b
 }
 
-// Whichever byte of the newest file is altered or is the last that is left, the
-// node gets the state before and is told; and never a state that nobody saved.
+// If the newest file is corrupted or truncated at any byte, Open returns the previous
+// state with a warning, and never a state that was not saved.
 func TestDamageAtEveryByte(t *testing.T) {
 	d, newest, _ := saved(t, "one", "two", "three")
 	whole := d.content(t, newest)
@@ -86,9 +86,9 @@ func TestDamageAtEveryByte(t *testing.T) {
 	}
 }
 
-// A node goes on after each kind of disorder in its directory, is told of it once,
-// and finds good order after its next two states.
-func TestDisorderIsToldAndMended(t *testing.T) {
+// Open recovers from each kind of damage to the directory with one warning, and the next
+// two saves repair the directory.
+func TestDamageIsReportedAndRepaired(t *testing.T) {
 	tests := []struct {
 		name     string
 		disorder func(t *testing.T, d *disk, newest, before string)
@@ -158,9 +158,9 @@ func TestDisorderIsToldAndMended(t *testing.T) {
 	}
 }
 
-// What cannot be read is not taken for nothing: a node that forgot its promises
-// must not start as if it had made none.
-func TestOpenRefuses(t *testing.T) {
+// An unreadable state must be an error, not an empty state. Otherwise the node would start
+// without changes that it has acknowledged.
+func TestOpenRejectsUnusableState(t *testing.T) {
 	later := snapshot.AppendFile(nil, 1, 9, []byte("of tomorrow"))
 	later[11] = snapshot.Version + 1
 	binary.BigEndian.PutUint32(later[32:], crc32.Checksum(later[:32], crc32.MakeTable(crc32.Castagnoli)))
@@ -223,8 +223,8 @@ func TestFirstStartFindsNothing(t *testing.T) {
 	}
 }
 
-// A disk that a user may not read above his own directory is a usual one. What he
-// may not read in it must not count as lost: that would be undone by a chmod.
+// An unreadable parent directory is common, and must be tolerated. An unreadable state
+// file must be an error rather than count as lost, since a chmod would bring it back.
 func TestOpenWithoutPermission(t *testing.T) {
 	d, newest, _ := saved(t, "one", "two")
 	for _, tt := range []struct{ path, want string }{
@@ -250,7 +250,7 @@ func TestOpenWithoutPermission(t *testing.T) {
 	}
 }
 
-// A guarded disk has a file or a directory that may not be opened.
+// A guarded is a disk on which one path cannot be opened.
 type guarded struct {
 	*disk
 	path string

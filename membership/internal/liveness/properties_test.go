@@ -11,44 +11,44 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 )
 
-// A promise is what detectors keep to in some kind of trouble. broken runs the
-// trouble and returns what they did not keep to, or "". The comment of each says
-// where its bound comes from; a Period is 1 s.
-type promise struct {
+// A property is a guarantee that the detectors give under one kind of fault. broken
+// simulates the fault, and returns a description of the violation, or "". The comment on
+// each such function explains its bound. The probe interval is 1 s.
+type property struct {
 	name   string
 	seeds  uint64
 	broken func(seed uint64) string
 }
 
-var promises = []promise{
-	{"a process that was killed is down within 100 ms", 20, killed},
-	{"so is half of a cluster within 3 Periods", 3, halfKilled},
-	{"nobody goes without a probe for two Periods", 5, rounds},
-	{"a host that fell silent is down after a few Periods", 20, silent},
-	{"so is half of the hosts, if they fall silent at once", 3, halfSilent},
-	{"a quarter of all messages may be lost", 5, func(seed uint64) string { return lossy(seed, false) }},
-	{"a quarter of all packets may be sent again", 5, func(seed uint64) string { return lossy(seed, true) }},
-	{"members that stand still for 8 s at a time harm nobody else", 5, stalls},
-	{"anybody may stand still for 2 s", 5, pauses},
-	{"who is slow is told from who is dead", 3, slow},
-	{"one liar brings down nobody", 2, liar},
-	{"partitions heal, and the sides keep their own", 5, split},
-	{"partitions heal too while links wait", 3, shortSplit},
-	{"members far from each other say no more", 1, farAway},
-	{"a member that is cut off finds itself alone", 3, cutOff},
-	{"a node that comes and goes is followed, and remembered for it", 3, flapping},
-	{"of two processes with one id the later yields", 10, duplicates},
+var properties = []property{
+	{"a killed process is down within 100 ms", 20, killed},
+	{"half of a cluster is down within 3 intervals of being killed", 3, halfKilled},
+	{"every member is probed at least every two intervals", 5, rounds},
+	{"an unresponsive host is down after a few intervals", 20, silent},
+	{"half of the hosts are down after they stop responding together", 3, halfSilent},
+	{"25% message loss causes no false positive", 5, func(seed uint64) string { return lossy(seed, false) }},
+	{"25% packet retransmission causes no false positive", 5, func(seed uint64) string { return lossy(seed, true) }},
+	{"members that stall for 8 s at a time cause no false suspicion", 5, stalls},
+	{"pauses of 2 s cause no false positive", 5, pauses},
+	{"slow members are distinguished from dead ones", 3, slow},
+	{"one false accuser brings down no member", 2, liar},
+	{"partitions heal, and no side declares its own members down", 5, split},
+	{"partitions heal before their links time out", 3, shortSplit},
+	{"high latency adds no messages", 1, farAway},
+	{"an isolated member declares all others down", 3, cutOff},
+	{"a flapping node is tracked and penalized", 3, flapping},
+	{"the later of two duplicates gives up the ID", 10, duplicates},
 	{"clocks may be an hour apart", 5, clocks},
-	{"a node may begin anew with a disk of long ago", 5, staleDisk},
-	{"links that work one way only are worked around", 3, oneWay},
-	{"who hears little accuses nobody", 5, halfDeaf},
-	{"three liars bring down few", 2, liars},
-	{"who left stays so until it begins anew", 5, leaves},
-	{"what a node says last holds", 1, order},
+	{"a node may restart from an old backup", 5, staleDisk},
+	{"indirect probes bypass one-way links", 3, oneWay},
+	{"a member that receives little rarely accuses others", 5, halfDeaf},
+	{"three false accusers bring down few members", 2, liars},
+	{"a node that left stays left until it restarts", 5, leaves},
+	{"a node's latest record wins", 1, order},
 }
 
-func TestPromises(t *testing.T) {
-	for _, p := range promises {
+func TestProperties(t *testing.T) {
+	for _, p := range properties {
 		t.Run(p.name, func(t *testing.T) {
 			for seed := range testenv.Size(1, p.seeds, p.seeds) {
 				if broken := p.broken(seed); broken != "" {
@@ -74,8 +74,8 @@ func killed(seed uint64) string {
 	if broken := w.disagreement(); broken != "" {
 		return fmt.Sprintf("%d members: %s", n, broken)
 	}
-	// Each member dials once, and the few that speak are heard by all; from each
-	// neighbour, where links are few.
+	// Each member dials once, and the few that report the crash send to all. In a sparse mesh
+	// each report arrives from every neighbor.
 	most := 6*n + 20
 	if w.sparse {
 		most *= 8
@@ -86,8 +86,8 @@ func killed(seed uint64) string {
 	return ""
 }
 
-// Those that are left can vote against a sixteenth of all in a Period, and three of
-// them must vote against each of the dead.
+// Each survivor may accuse a sixteenth of the members per probe interval, and each dead
+// member needs three accusers.
 func halfKilled(seed uint64) string {
 	w := newWorld(seed)
 	w.converged(64)
@@ -99,12 +99,12 @@ func halfKilled(seed uint64) string {
 	return w.disagreement()
 }
 
-// Each node is probed once in a round, early in one and late in the next at worst. Where
-// members pick by chance it takes 5 Periods in one case of a hundred.
+// Each node is probed once per round: at worst early in one round and late in the next.
+// With random targets, 1% of the gaps would last 5 probe intervals.
 func rounds(seed uint64) string {
 	w := newWorld(seed)
 	w.converged([]int{2, 3, 16, 64, 128}[seed])
-	w.pass(10 * time.Second) // until all count rounds together
+	w.pass(10 * time.Second) // until the round counters are synchronized
 	w.lonely = 0
 	w.pass(60 * time.Second)
 	if w.lonely > 2*time.Second {
@@ -113,14 +113,14 @@ func rounds(seed uint64) string {
 	return ""
 }
 
-// Each node is probed once in a round, so that it takes two Periods at most until
-// somebody notices. A probe takes one more, and then the node has log10(n) to object.
-// memberlist takes 6 to 12 s; the target is at most 0.6 times that.
+// Each node is probed once per round, so a probe starts within two intervals. The probe
+// takes one more, and the node then has log10(n) intervals to refute. memberlist takes 6
+// to 12 s; the target is at most 0.6 times that.
 func silent(seed uint64) string {
 	w := newWorld(seed)
 	n := []int{16, 32, 64, 128}[seed%4]
 	w.converged(n)
-	at := 10*time.Second + time.Duration(w.rng.Int64N(5e9)) // until all count rounds together
+	at := 10*time.Second + time.Duration(w.rng.Int64N(5e9)) // until the round counters are synchronized
 	w.pass(at)
 	w.procs[w.rng.IntN(n)].silent = true
 	w.pass(3*time.Second + time.Duration(max(1, math.Log10(float64(n)))*float64(time.Second)) + 50*time.Millisecond)
@@ -155,7 +155,7 @@ func lossy(seed uint64, repeat bool) string {
 	return w.anyFall(func(fall) bool { return true })
 }
 
-// anyFall describes the first of the falls that a condition holds for.
+// anyFall describes the first down declaration that satisfies of, or returns "".
 func (w *world) anyFall(of func(fall) bool) string {
 	if i := slices.IndexFunc(w.falls, of); i >= 0 {
 		return w.falls[i].String()
@@ -188,8 +188,8 @@ func stalls(seed uint64) string {
 	return wrong
 }
 
-// A node has the Period of a probe and Alpha * log10(64) = 1.8 more to object, which
-// is 2.8 s.
+// A paused node has one interval for the probe and Alpha * log10(64) = 1.8 intervals to
+// refute, which is 2.8 s in all.
 func pauses(seed uint64) string {
 	w := newWorld(seed)
 	w.converged(64)
@@ -198,7 +198,8 @@ func pauses(seed uint64) string {
 	return w.anyFall(func(fall) bool { return true })
 }
 
-// pauses has each process stand still for up to most, some ten times a minute.
+// pauses pauses each process about ten times a minute, for a random duration of up to
+// most.
 func (w *world) pauses(most time.Duration) {
 	for _, p := range w.procs {
 		var again func()
@@ -210,8 +211,8 @@ func (w *world) pauses(most time.Duration) {
 	}
 }
 
-// Members that take up to 2 s to get to a message cannot answer in time. After some
-// false alarms the others know that.
+// Members that take up to 2 s to process a message cannot reply in time. After a few false
+// positives, the others adapt to that.
 func slow(seed uint64) string {
 	w := newWorld(seed)
 	w.converged(64)
@@ -255,8 +256,9 @@ func split(seed uint64) string {
 	return w.anyFall(func(f fall) bool { return !far(f.observer, f.target) })
 }
 
-// A partition may end before the links across it are given up. Each side has the other
-// as down then, so that nobody there has a turn; but one of them is reminded in each.
+// A partition may heal before the links across it time out. Each side then has the other
+// as down, and does not probe it. But each round also pings one member that is down, which
+// lets it refute.
 func shortSplit(seed uint64) string {
 	w := newWorld(seed)
 	w.converged(32)
@@ -267,8 +269,8 @@ func shortSplit(seed uint64) string {
 	return w.disagreement()
 }
 
-// A round trip of 300 to 450 ms is that between continents. Members learn it, and then
-// a ping and its answer in each Period are all.
+// A round trip of 300 to 450 ms is typical between continents. Once members have measured
+// it, each sends only one ping and one ack per probe interval.
 func farAway(seed uint64) string {
 	w := newWorld(seed)
 	w.delay = 150 * time.Millisecond
@@ -282,9 +284,9 @@ func farAway(seed uint64) string {
 	return ""
 }
 
-// A member that reaches nobody does not know whether it is the others or itself. It
-// is slow to judge, but once its links are given up, after 15 s, it has the word of
-// the transport, too.
+// A member that reaches no peer cannot tell whether the fault is its own, so it is slow to
+// declare them down. After 15 s the transport closes the silent links, which adds
+// evidence.
 func cutOff(seed uint64) string {
 	w := newWorld(seed)
 	w.converged(16)
@@ -299,8 +301,8 @@ func cutOff(seed uint64) string {
 	return ""
 }
 
-// Each end and each beginning is known everywhere after 100 ms. What is above 3 is
-// better not relied on, says Penalty; half of it is worn off in each minute.
+// Every crash and restart is known to all members within 100 ms. A node with a penalty
+// above 3 is considered unreliable, and the penalty halves every minute.
 func flapping(seed uint64) string {
 	w := newWorld(seed)
 	w.converged(16)
@@ -329,8 +331,8 @@ func flapping(seed uint64) string {
 	return ""
 }
 
-// Each process hears of the other and goes above it, and so each learns that the
-// other lives. Half of the members have links to one of them, half to the other.
+// Each of two duplicates receives the other's record and supersedes it, and so learns that
+// the other is alive. Half of the members are linked to each.
 func duplicates(seed uint64) string {
 	w := newWorld(seed)
 	w.converged(16)
@@ -360,8 +362,8 @@ func duplicates(seed uint64) string {
 	return w.disagreement()
 }
 
-// Clocks make epochs, and nothing else. A process whose clock is behind that of its
-// predecessor hears of it, and goes above it.
+// Wall clocks determine only epochs. A process whose clock is behind its predecessor's
+// receives the predecessor's record, and picks a higher epoch.
 func clocks(seed uint64) string {
 	w := newWorld(seed)
 	w.converged(8)
@@ -372,7 +374,7 @@ func clocks(seed uint64) string {
 		}
 		w.crash(last)
 		if i >= 2 {
-			w.pass(time.Second) // it is down before it comes back
+			w.pass(time.Second) // it is declared down before it restarts
 		}
 		w.restart(last, liveness.Rec{}, skew)
 		w.pass(time.Second)
@@ -383,8 +385,8 @@ func clocks(seed uint64) string {
 	return ""
 }
 
-// A disk that was restored has an old epoch on it, and the same UID. The clock may
-// have been set back, too.
+// A restored backup has an old epoch and the same UID. The clock may have been set back,
+// too.
 func staleDisk(seed uint64) string {
 	w := newWorld(seed)
 	w.converged(8)
@@ -403,8 +405,8 @@ func staleDisk(seed uint64) string {
 	return w.disagreement()
 }
 
-// Two members that do not reach each other reach others that do. Of the three that are
-// asked at most two have the same trouble, so nobody is even doubted.
+// Two members that cannot reach each other use indirect probes. At most two of the three
+// helpers have the same fault, so no member is even suspected.
 func oneWay(seed uint64) string {
 	w := newWorld(seed)
 	w.converged(16)
@@ -418,10 +420,10 @@ func oneWay(seed uint64) string {
 	return ""
 }
 
-// A member that hears 3 of 31 others, while all hear it, is what keeps other
-// detectors busy for ever. It learns from those that it does hear that the rest do
-// not reach it, and from those that object to its doubts. It then doubts a node in half
-// a minute, and not one in every five seconds.
+// One member receives from only 3 of its 31 peers, while all receive from it. Other
+// detectors would raise false suspicions indefinitely. This member learns of its fault
+// from the three peers and from refutations, and then suspects a node about every 30 s
+// instead of every 5 s.
 func halfDeaf(seed uint64) string {
 	w := newWorld(seed)
 	w.converged(32)
@@ -440,13 +442,13 @@ func halfDeaf(seed uint64) string {
 	return w.anyFall(func(f fall) bool { return f.target.index != 0 })
 }
 
-// lie has some members accuse all others, ten times in ten Periods.
+// lie makes the liars accuse all other members, once per probe interval for ten intervals.
 func (w *world) lie(liars []*process) {
 	for i := range 10 {
 		w.in(time.Duration(i)*time.Second, func() {
 			var lies news
 			for _, target := range w.procs[len(liars):] {
-				for i := range 3 { // one liar says it three times
+				for i := range 3 { // a sole liar repeats its accusation three times
 					r := target.d.Self()
 					lies.accusations = append(lies.accusations, liveness.Accusation{
 						Target: target.id, UID: r.UID, Epoch: r.Epoch, Inc: r.Inc, From: liars[i%len(liars)].id, Hard: true,
@@ -459,7 +461,7 @@ func (w *world) lie(liars []*process) {
 	w.pass(10 * time.Second)
 }
 
-// Hard evidence is what three have, and a node may object to what one says.
+// Hard evidence needs three accusers, so a node can refute a single false one.
 func liar(seed uint64) string {
 	w := newWorld(seed)
 	w.converged(64)
@@ -467,8 +469,8 @@ func liar(seed uint64) string {
 	return w.anyFall(func(fall) bool { return true })
 }
 
-// Three members are a quorum. But each may accuse only a sixteenth of 64 members in a
-// Period, so that four go down in each, and come back.
+// Three members are a quorum. But each may accuse only a sixteenth of the 64 members per
+// probe interval, so four are declared down in each interval, and then refute.
 func liars(seed uint64) string {
 	w := newWorld(seed)
 	w.converged(64)
@@ -480,7 +482,8 @@ func liars(seed uint64) string {
 	return w.disagreement()
 }
 
-// A node that leaves closes its links like one that dies.
+// A node that leaves closes its links just as a crashed node does, but must be reported as
+// left.
 func leaves(seed uint64) string {
 	w := newWorld(seed)
 	w.converged(16)
