@@ -255,7 +255,7 @@ function show() {
 // headline shows each sentence on a line of its own.
 function headline(sentences, trouble) {
   const text = sentences.join(' ');
-  if ($('sentence').textContent !== plain(text)) {
+  if ($('sentence').textContent !== plain(text) || !$('sentence').firstElementChild) {
     const line = sentence => Object.assign(document.createElement('span'), { textContent: plain(sentence) });
     $('sentence').replaceChildren(...sentences.flatMap(sentence => [' ', line(sentence)]).slice(1));
   }
