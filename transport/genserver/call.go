@@ -262,7 +262,7 @@ func (ep *endpoint) beginCall(ctx context.Context, event string, value any, stre
 			return localCall{}, transport.ErrTimeout
 		}
 	}
-	slot := ep.slots.Get().(*slot)
+	slot := ep.slots.get()
 	var waiter *sender // nil unless the mailbox is full
 
 	ep.mu.Lock()
@@ -290,7 +290,7 @@ func (ep *endpoint) beginCall(ctx context.Context, event string, value any, stre
 		waits, err := ep.offer(lane, item{event: event, value: value, req: r, size: size}, waiter)
 		if err != nil {
 			r.forget()
-			ep.slots.Put(slot)
+			ep.slots.put(slot)
 			return localCall{}, err
 		}
 		if !waits {
@@ -332,7 +332,7 @@ func (r *request) abandon(caller context.Context) {
 func (c localCall) result() (any, error) {
 	value, err := c.slot.value, c.slot.err
 	c.slot.value, c.slot.err = nil, nil
-	c.req.ep.slots.Put(c.slot)
+	c.req.ep.slots.put(c.slot)
 	if c.waiter != nil {
 		c.req.ep.dequeueSender(c.waiter)
 	}

@@ -20,9 +20,9 @@ type endpoint struct {
 	k     Kernel
 	name  string
 	node  string
-	addr  string        // name@node
-	owner owner         // nil unless the server is supervised
-	slots sync.Pool     // of *slot
+	addr  string // name@node
+	owner owner  // nil unless the server is supervised
+	slots slots
 	done  chan struct{} // closed when the endpoint has ended
 
 	encode             bool // the kernel has EncodeLocal set
@@ -71,7 +71,6 @@ func newEndpoint(k Kernel, name string) *endpoint {
 	ep.calls = newOpenCalls(&ep.box)
 	ep.deadlines = newDeadlines(limit, ep.expire)
 	ep.outgoing, ep.incoming = interceptsOutgoing(k), slices.ContainsFunc(interceptorsOf(k), hasIncoming)
-	ep.slots.New = func() any { return &slot{end: make(chan struct{}, 1)} }
 	return ep
 }
 

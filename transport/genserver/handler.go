@@ -99,7 +99,8 @@ type handler interface {
 	serve(ctx context.Context, from *From, it *item) (any, error)
 }
 
-// handlers is a server's handler table. It is copied on write, so dispatch reads it without a lock.
+// handlers is a server's handler table. Once init has returned, it is copied on write, so dispatch reads
+// it without a lock.
 type handlers struct {
 	byEvent    map[string]handler
 	fallback   func(ctx context.Context, from From, event string, req Payload) (any, error)
@@ -154,8 +155,10 @@ func (s *Server) register(event string, h handler) {
 func (s *Server) changeHandlers(f func(h *handlers)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	old := s.handlers.Load()
-	next := &handlers{byEvent: maps.Clone(old.byEvent), fallback: old.fallback, observable: old.observable}
+	next := s.handlers.Load()
+	if s.begun { // no message is dispatched earlier, and a copy per handler would make init quadratic
+		next = &handlers{byEvent: maps.Clone(next.byEvent), fallback: next.fallback, observable: next.observable}
+	}
 	if next.byEvent == nil {
 		next.byEvent = make(map[string]handler)
 	}

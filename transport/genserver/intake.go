@@ -1,6 +1,10 @@
 package genserver
 
-import "github.com/clusterluck/clusterluck/transport"
+import (
+	"reflect"
+
+	"github.com/clusterluck/clusterluck/transport"
+)
 
 // An intake amortizes the allocations for an endpoint's incoming messages. The endpoint's
 // lock guards it.
@@ -36,17 +40,19 @@ type inbound struct {
 // server that is rarely called holds few unused ones. The zero value is ready for use.
 type allocator[T any] struct {
 	free      []T // the unused part of the current chunk
-	allocated int // stops counting once chunks have reached chunkMax
+	allocated int // stops counting once chunks have reached chunkBytes
 }
 
-// chunkMax is the largest number of values allocated at once.
-const chunkMax = 64
+// chunkBytes limits the size of a chunk, which an idle server keeps. With the allocator's header, it
+// is a size class of the runtime.
+const chunkBytes = 2048 - 8
 
 // next returns a zero value, and starts a new chunk if the current one is used up.
 func (a *allocator[T]) next() *T {
 	if len(a.free) == 0 {
 		a.free = make([]T, max(a.allocated/4, 1))
-		a.allocated = min(a.allocated+len(a.free), 4*chunkMax)
+		most := chunkBytes / int(reflect.TypeFor[T]().Size())
+		a.allocated = min(a.allocated+len(a.free), 4*most)
 	}
 	t := &a.free[0]
 	a.free = a.free[1:]

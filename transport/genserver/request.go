@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -61,6 +62,31 @@ type slot struct {
 	end   chan struct{} // has capacity 1; signaled when the call ends
 	value any
 	err   error
+}
+
+// slots holds the unused slots of an endpoint. A server with one caller at a time does without the
+// pool, which allocates 128 bytes per CPU again after every garbage collection.
+type slots struct {
+	first atomic.Pointer[slot]
+	more  sync.Pool
+}
+
+func (p *slots) get() *slot {
+	if p.first.Load() != nil { // concurrent callers usually find none, and then need not write
+		if s := p.first.Swap(nil); s != nil {
+			return s
+		}
+	}
+	if s, ok := p.more.Get().(*slot); ok {
+		return s
+	}
+	return &slot{end: make(chan struct{}, 1)}
+}
+
+func (p *slots) put(s *slot) {
+	if p.first.Load() != nil || !p.first.CompareAndSwap(nil, s) {
+		p.more.Put(s)
+	}
 }
 
 // A kind distinguishes the uses of a request.
