@@ -11,13 +11,14 @@ import (
 // an older ring. A cluster that has served for longer may be meeting a leftover of its predecessor.
 const newcomerAge = 5 * time.Minute
 
-// An entry is a key that the host holds. The package comment lists its conditions.
+// An entry is a key that the host holds. The package comment lists its conditions. It fills a size
+// class of 64 bytes, so data that few keys have belongs in a map of the table.
 type entry struct {
 	key      string
 	state    string        // encoded; empty while active, and if the key has no state
 	meta     string        // an encoded dedup.Meta; empty while active, and if that is zero
 	used     time.Duration // Table.now at the last call, or somewhat later
-	holder   Holder
+	held     bool          // it is in Table.holders
 	inFlight bool
 
 	// provisional marks a state that was created on a standalone node, which may be a member that
@@ -98,7 +99,7 @@ func (t *Table) Peek(key string) (state string, active, ok bool) {
 	case e == nil:
 		return "", false, true
 	}
-	return e.committedState(), e.holder != nil, true
+	return t.committedStateLocked(e), e.held, true
 }
 
 func (t *Table) checkLocked(key string) (ready bool, err error) {
@@ -116,7 +117,7 @@ func (t *Table) checkLocked(key string) (ready bool, err error) {
 	}
 	if e := t.lookupLocked(key); e != nil && !e.tombstone() {
 		e.used = t.now()
-		_, merging := e.holder.(*merge)
+		_, merging := t.holders[e].(*merge)
 		return !e.inFlight && !merging, nil
 	}
 	if !t.availableLocked(key) {
@@ -143,9 +144,9 @@ func (t *Table) lookupLocked(key string) *entry {
 	return t.entries[key] // a state may leave a tombstone
 }
 
-func (e *entry) committedState() string {
-	if e.holder != nil {
-		return e.holder.State()
+func (t *Table) committedStateLocked(e *entry) string {
+	if e.held {
+		return t.holders[e].State()
 	}
 	return e.state
 }
@@ -170,24 +171,24 @@ func (t *Table) removeLocked(e *entry) {
 
 func (t *Table) holdLocked(e *entry, h Holder) {
 	delete(t.tombstones, e)
-	e.holder = h
+	t.holders[e] = h
+	e.held = true
 	e.state = ""
-	t.active++
 }
 
 func (t *Table) releaseLocked(e *entry, state string) {
-	e.holder = nil
+	delete(t.holders, e)
+	e.held = false
 	e.state = state
-	t.active--
 	delete(t.leaving, e)
 	t.placeLocked(e)
 }
 
 // deactivateLocked asks the holder of e, if it has one, to release it.
 func (t *Table) deactivateLocked(e *entry) {
-	if _, asked := t.leaving[e]; e.holder != nil && !asked {
+	if _, asked := t.leaving[e]; e.held && !asked {
 		t.leaving[e] = t.now()
-		e.holder.Deactivate()
+		t.holders[e].Deactivate()
 	}
 }
 

@@ -56,7 +56,7 @@ func (t *Table) addLossLocked(n int, cause string) {
 func (t *Table) Close() {
 	t.mu.Lock()
 	for e := range t.leaving {
-		if m, ok := e.holder.(*merge); ok {
+		if m, ok := t.holders[e].(*merge); ok {
 			t.endMergeLocked(m)
 		}
 	}

@@ -37,7 +37,7 @@ func (t *Table) addDuplicateLocked(e *entry, d duplicate) {
 		t.counts.Merged++
 	}
 	t.duplicates[e.key] = append(t.duplicates[e.key], d)
-	if e.holder != nil {
+	if e.held {
 		t.deactivateLocked(e)
 	} else {
 		t.placeLocked(e)
@@ -95,7 +95,7 @@ func (t *Table) runMerge(m *merge, here duplicate, duplicates []duplicate) {
 
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if m.entry.holder == m {
+	if t.holders[m.entry] == m {
 		t.config.Alarms.Set(key, alarm)
 		t.endMergeLocked(m)
 	}
@@ -119,7 +119,7 @@ func (t *Table) mergeTwo(key string, here, arrived duplicate) (merged string, lo
 func (t *Table) advanceMerge(m *merge, state string, lost bool) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if m.entry.holder != m {
+	if t.holders[m.entry] != m {
 		return false
 	}
 	m.state = state
@@ -134,7 +134,7 @@ func (t *Table) advanceMerge(m *merge, state string, lost bool) bool {
 // abandonMerge releases the key of a merge that is stuck, with the result so far.
 func (t *Table) abandonMerge(m *merge) {
 	t.mu.Lock()
-	stuck := m.entry.holder == m
+	stuck := t.holders[m.entry] == m
 	if stuck {
 		t.counts.Killed++
 		t.endMergeLocked(m)

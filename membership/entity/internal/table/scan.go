@@ -68,7 +68,7 @@ func (s *scanReader) fill() {
 		if !t.ownsLocked(e.key) || t.expireLocked(e, now) {
 			continue
 		}
-		if state := (protocol.State{Key: e.key, Data: e.committedState()}); state.Data != "" {
+		if state := (protocol.State{Key: e.key, Data: t.committedStateLocked(e)}); state.Data != "" {
 			b.States = append(b.States, state)
 			size += state.Size()
 		}

@@ -32,7 +32,7 @@ func (t *Table) publishLocked() {
 	holdsForeignKeys := len(t.entries) != t.held[t.config.Self]
 	s := Stats{
 		Counts:    t.counts,
-		Active:    t.active,
+		Active:    len(t.holders),
 		Dormant:   t.dormantLocked(),
 		Moving:    t.moving,
 		Settling:  holdsForeignKeys || t.failover.waiting() || t.awaitsKeysLocked(),

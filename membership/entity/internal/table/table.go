@@ -74,6 +74,7 @@ type Table struct {
 	changed  chan struct{}
 
 	entries        map[string]*entry
+	holders        map[*entry]Holder        // of the active keys
 	tombstones     map[*entry]time.Duration // how long after its last call each is kept
 	held           map[string]int           // the number of entries, by owner
 	leaving        map[*entry]time.Duration // since when each holder has been asked to deactivate
@@ -91,8 +92,8 @@ type Table struct {
 	failover failover
 	losses   losses
 
-	active, moving int // entries that have a holder, and states that are queued or in flight
-	counts         Counts
+	moving int // states that are queued or in flight
+	counts Counts
 
 	// Apply holds mu for O(keys) time, so Stats reads a copy under a lock of its own.
 	statsMu   sync.Mutex
@@ -117,6 +118,7 @@ func New(life context.Context, config Config, p *route.Placement) *Table {
 		started:    time.Now(),
 		changed:    make(chan struct{}),
 		entries:    make(map[string]*entry),
+		holders:    make(map[*entry]Holder),
 		tombstones: make(map[*entry]time.Duration),
 		held:       make(map[string]int),
 		leaving:    make(map[*entry]time.Duration),
@@ -210,7 +212,7 @@ func (t *Table) reassignLocked() {
 		stays := owner == t.config.Self && !closing
 		switch {
 		case stays || e.inFlight:
-		case e.holder != nil:
+		case e.held:
 			t.deactivateLocked(e)
 		default:
 			t.placeLocked(e)

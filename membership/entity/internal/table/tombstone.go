@@ -12,13 +12,13 @@ import (
 // no count and under no limit.
 
 // tombstone reports whether e is a tombstone.
-func (e *entry) tombstone() bool { return e.holder == nil && e.state == "" }
+func (e *entry) tombstone() bool { return !e.held && e.state == "" }
 
 // statesLocked returns the number of entries that are not tombstones.
 func (t *Table) statesLocked() int { return len(t.entries) - len(t.tombstones) }
 
 // dormantLocked returns the number of states that are neither active nor moving.
-func (t *Table) dormantLocked() int { return t.statesLocked() - t.active - t.moving }
+func (t *Table) dormantLocked() int { return t.statesLocked() - len(t.holders) - t.moving }
 
 // buryLocked makes an entry that has no state a tombstone, and reports true. If it has no recent
 // receipts, it removes the entry instead.
