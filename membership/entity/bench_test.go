@@ -2,10 +2,8 @@ package entity_test
 
 import (
 	"context"
-	"runtime"
 	"strconv"
 	"testing"
-	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
@@ -48,6 +46,16 @@ func startNode(t testing.TB, id, cookie string) *membership.Cluster {
 	}
 	t.Cleanup(func() { node.Close() })
 	return node
+}
+
+// startPair starts a cluster of two nodes.
+func startPair(t testing.TB) (a, b *membership.Cluster) {
+	cookie := transport.NewCookie()
+	a, b = startNode(t, "a", cookie), startNode(t, "b", cookie)
+	if err := a.Meet(t.Context(), b.Addr()); err != nil {
+		t.Fatal(err)
+	}
+	return a, b
 }
 
 func startHost(t testing.TB, node *membership.Cluster, k entity.Kind[tally]) *entity.Host {
@@ -109,55 +117,9 @@ func BenchmarkRemoteCall(b *testing.B) {
 		maxActive int
 	}{{"active", len(keys)}, {"dormant", len(keys) / 4}} {
 		b.Run("key="+tt.name, func(b *testing.B) {
-			cookie := transport.NewCookie()
-			caller, owner := startNode(b, "a", cookie), startNode(b, "b", cookie)
-			if err := caller.Meet(b.Context(), owner.Addr()); err != nil {
-				b.Fatal(err)
-			}
+			caller, owner := startPair(b)
 			startHost(b, owner, benchKind(methodModel, entity.Kind[tally]{Store: storetest.NewMemory(), MaxActive: tt.maxActive}))
 			benchCalls(b, keys, func(ctx context.Context, key string) (int, error) { return benchAdd.Call(ctx, caller, key, 1) })
 		})
 	}
-}
-
-// BenchmarkMemory reports the memory of an entity with two handlers and a state of one number, in
-// memory mode: while it is active, after a given number of calls, and once it is dormant.
-func BenchmarkMemory(b *testing.B) {
-	for _, calls := range []int{1, 300} {
-		b.Run("key=active/calls="+strconv.Itoa(calls), func(b *testing.B) {
-			heap, stack := memoryPerKey(b, entity.Kind[tally]{}, 2000, calls)
-			b.ReportMetric(heap, "heap-B/key")
-			b.ReportMetric(stack, "stack-B/key")
-		})
-	}
-	b.Run("key=dormant", func(b *testing.B) {
-		heap, _ := memoryPerKey(b, entity.Kind[tally]{MaxActive: 1}, 100_000, 1)
-		b.ReportMetric(heap, "heap-B/key")
-	})
-}
-
-// memoryPerKey calls n keys of a kind with methods, and returns the growth of the live heap and of the
-// goroutine stacks, divided by n.
-func memoryPerKey(t testing.TB, k entity.Kind[tally], n, calls int) (heap, stack float64) {
-	inUse := func() (m runtime.MemStats) {
-		runtime.GC()
-		runtime.GC() // frees what the first has removed from sync.Pools
-		runtime.ReadMemStats(&m)
-		return m
-	}
-	k.Idle = time.Hour
-	node := startNode(t, "a", transport.NewCookie())
-	startHost(t, node, benchKind(methodModel, k))
-	before := inUse()
-	for i := range n {
-		key := "user:" + strconv.Itoa(i)
-		for range calls {
-			if _, err := benchAdd.Call(context.Background(), node, key, 1); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
-	after := inUse()
-	perKey := func(before, after uint64) float64 { return (float64(after) - float64(before)) / float64(n) }
-	return perKey(before.HeapAlloc, after.HeapAlloc), perKey(before.StackInuse, after.StackInuse)
 }

@@ -72,21 +72,16 @@ func (e *Entity[S]) handleTimer(ctx context.Context, from genserver.From, h *act
 	if fn == nil || from.IsCall() || !isLocal(from) { // only the server's own timer may send the event
 		return transport.ErrDenied
 	}
-	err := e.run(ctx, h, func(ctx context.Context) error { return fn(ctx, &e.instance.state) })
+	err := e.instance.activation.Handle(ctx, h, func(ctx context.Context, effects *actor.Effects) error {
+		e.deleted = false
+		err := fn(ctx, &e.instance.state)
+		effects.Deleted = e.deleted
+		return err
+	})
 	if err != nil && err != protocol.ErrRetry {
 		e.instance.program.guard.Log.Warn("entity timer failed", "key", e.Key(), "err", err)
 	}
 	return err
-}
-
-// run passes a handler or a timer function to the activation's pipeline.
-func (e *Entity[S]) run(ctx context.Context, h *actor.Handler, fn func(context.Context) error) error {
-	return e.instance.activation.Handle(ctx, h, func(ctx context.Context, effects *actor.Effects) error {
-		e.deleted = false
-		err := fn(ctx)
-		effects.Deleted = e.deleted
-		return err
-	})
 }
 
 // Update registers fn as the handler of an event that may change the state. The update is
@@ -122,14 +117,19 @@ func Peek[S, Req, Rep any](e *Entity[S], event string, fn func(context.Context, 
 
 // register makes fn the handler of an event.
 func register[S, Req, Rep any](e *Entity[S], event string, style actor.Style, fn func(context.Context, *S, Req) (Rep, error)) {
-	in, handler := e.instance, &actor.Handler{Style: style}
-	in.program.noteEvent(event, reflect.TypeFor[Req]())
+	e.instance.program.noteEvent(event, reflect.TypeFor[Req]())
+
+	// With many active entities each of these is a cache miss, and the misses overlap only if no
+	// pointer has to be loaded through another.
+	a, state, handler := e.instance.activation, &e.instance.state, &actor.Handler{Style: style}
 	serve := func(ctx context.Context, _ genserver.From, req Req) (rep Rep, err error) {
-		err = e.run(ctx, handler, func(ctx context.Context) (err error) {
-			rep, err = fn(ctx, &in.state, req)
+		err = a.Handle(ctx, handler, func(ctx context.Context, effects *actor.Effects) (err error) {
+			e.deleted = false
+			rep, err = fn(ctx, state, req)
+			effects.Deleted = e.deleted
 			return err
 		})
 		return rep, err
 	}
-	genserver.Handle(in.activation.Server(), event, isolate(in.program.cluster.Kernel(), serve))
+	genserver.Handle(a.Server(), event, isolate(e.instance.program.cluster.Kernel(), serve))
 }

@@ -67,7 +67,7 @@ func (p *harnessed[S]) intercept(h Handler[S]) runFunc[S] {
 		err = p.hooks.Run(harness.Run{
 			Context: tx.t.ctx, Kind: p.kind.Name, Key: tx.Key(), Name: h.name,
 			View:     h.prefix == protocol.ViewPrefix,
-			Delivery: h.isAlarm() || tx.t.message != "",
+			Delivery: h.isAlarm() || tx.t.delivery != nil,
 			Trial:    func() harness.Outcome { return p.trial(h, tx, request) },
 			Real: func() harness.Outcome {
 				var err error
@@ -100,7 +100,9 @@ func (p *harnessed[S]) outcome(tx *Tx[S], effects actor.Effects, err error) harn
 	if err != nil || !p.hooks.Strict {
 		return o
 	}
-	o.Messages = tx.t.messages
+	if tx.t.sent != nil {
+		o.Messages = tx.t.sent.messages
+	}
 	if len(effects.Result) > 0 && effects.Result[0] == protocol.ResultReply {
 		o.Reply = effects.Result[1:]
 	}

@@ -2,7 +2,6 @@ package entity
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -77,32 +76,36 @@ func (in *instance[S]) registerHandlers() {
 // register passes the calls of an event to the activation's pipeline, each with a new transaction.
 func (in *instance[S]) register(event string, style actor.Style, run runFunc[S]) {
 	a, handler := in.activation, &actor.Handler{Style: style}
-	genserver.Handle(a.Server(), event, func(ctx context.Context, from genserver.From, inv protocol.Invocation) ([]byte, error) {
-		return a.Invoke(ctx, from, &inv, handler, func(ctx context.Context, effects *actor.Effects) (err error) {
-			*effects, err = in.transact(ctx, &inv, run)
-			return err
+	genserver.Handle(a.Server(), event, func(ctx context.Context, from genserver.From, inv *protocol.Invocation) ([]byte, error) {
+		return a.Invoke(ctx, from, inv, handler, func(ctx context.Context, effects *actor.Effects) error {
+			return in.transact(ctx, run, effects)
 		})
 	})
 }
 
-// transact runs a handler in a transaction.
-func (in *instance[S]) transact(ctx context.Context, inv *protocol.Invocation, run runFunc[S]) (actor.Effects, error) {
-	tx := &Tx[S]{State: &in.state, t: transaction{
-		ctx: ctx, cluster: in.program.cluster, key: in.activation.Key(),
-		id: inv.Message, client: inv.Client, seq: inv.Seq,
-		message: inv.Message, retries: inv.Retries, counted: inv.Counted,
-	}}
+// transact runs a handler in a transaction, and fills in its effects if it succeeds.
+func (in *instance[S]) transact(ctx context.Context, run runFunc[S], effects *actor.Effects) error {
+	// A handler may keep its context, so a Tx cannot be reused.
+	tx := &Tx[S]{State: &in.state}
+	inv := in.activation.Invocation()
+	tx.t.begin(ctx, in.program.cluster, in.activation.Key(), inv)
 	defer func() { tx.t.ended = true }()
-	effects, err := run(tx, inv.Request)
-	if err := cmp.Or(err, tx.t.err); err != nil {
-		return actor.Effects{}, err
+	outcome, err := run(tx, inv.Request)
+	if err != nil {
+		return err
+	}
+	if sent := tx.t.sent; sent != nil {
+		if sent.err != nil {
+			return sent.err
+		}
+		outcome.Messages = sent.messages
 	}
 	if tx.State != &in.state && !tx.t.deleted { // the handler has replaced the pointer
 		in.state = *tx.State
 	}
-	effects.Messages = tx.t.messages
-	effects.Deleted = tx.t.deleted
-	return effects, nil
+	outcome.Deleted = tx.t.deleted
+	*effects = outcome
+	return nil
 }
 
 // runAlarm runs the earliest alarm if it is due. A delivery can be repeated or late, so it need not be.
@@ -118,8 +121,7 @@ func (in *instance[S]) runAlarm(tx *Tx[S], _ []byte) (actor.Effects, error) {
 	if wait := time.Until(at); wait > 0 {
 		return actor.Effects{Result: protocol.Early(wait), Skipped: true}, nil
 	}
-	tx.t.beginAlarm(at)
-	tx.t.id = in.alarmID(i, at)
+	tx.t.beginAlarm(in.alarmID(i, at), at, in.activation.Invocation())
 
 	alarm := in.program.alarms[i]
 	if _, err := alarm.run(tx, nil); err != nil {

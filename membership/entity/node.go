@@ -1,7 +1,9 @@
 package entity
 
 import (
+	"maps"
 	"sync"
+	"sync/atomic"
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/admin"
@@ -12,9 +14,34 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// nodes maps each running *membership.Cluster that has used entities to its *node. It exists because
+// nodes holds the node of each running cluster member that has used entities. It exists because
 // [Method.Call] and [Start] receive only the cluster.
-var nodes sync.Map
+var nodes nodeMap
+
+// A nodeMap is copied on write, because every call of a method reads it. The zero value is empty.
+type nodeMap struct {
+	mu      sync.Mutex // held while current is replaced
+	current atomic.Pointer[map[*membership.Cluster]*node]
+}
+
+func (m *nodeMap) get(c *membership.Cluster) *node {
+	if current := m.current.Load(); current != nil {
+		return (*current)[c]
+	}
+	return nil
+}
+
+// change applies f to a copy of the map, which then replaces it.
+func (m *nodeMap) change(f func(map[*membership.Cluster]*node)) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	next := make(map[*membership.Cluster]*node)
+	if current := m.current.Load(); current != nil {
+		maps.Copy(next, *current)
+	}
+	f(next)
+	m.current.Store(&next)
+}
 
 // A node is what the hosts and callers on one cluster member share. It lasts until that closes.
 type node struct {
@@ -30,23 +57,33 @@ type node struct {
 }
 
 func nodeOf(c *membership.Cluster) *node {
-	if n, ok := nodes.Load(c); ok {
-		return n.(*node)
+	if n := nodes.get(c); n != nil {
+		return n
 	}
-	n, loaded := nodes.LoadOrStore(c, &node{
+	return addNode(c)
+}
+
+// addNode creates the node of c, unless another goroutine has just done so.
+func addNode(c *membership.Cluster) *node {
+	n := &node{
 		cluster:   c,
 		routes:    route.NewRegistry(c),
 		announcer: route.NewAnnouncer(c),
 		exchange:  handoff.NewExchange(c.Kernel()),
 		gateway:   admin.NewGateway(c),
-	})
-	if !loaded {
+	}
+	nodes.change(func(all map[*membership.Cluster]*node) {
+		if other := all[c]; other != nil {
+			n = other
+			return
+		}
+		all[c] = n
 		go func() {
 			<-c.Kernel().Done()
-			nodes.Delete(c)
+			nodes.change(func(all map[*membership.Cluster]*node) { delete(all, c) })
 		}()
-	}
-	return n.(*node)
+	})
+	return n
 }
 
 // serve starts the servers that the node's hosts share, unless they run.

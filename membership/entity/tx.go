@@ -58,19 +58,21 @@ func (tx *Tx[S]) ID() string {
 // the message. One that a move has interrupted can count too. [Admin.Retry] restarts the count in store
 // mode. With a store that is not a [LeaseStore], the count is only an estimate: it can miss the first
 // attempt, and grows while a message waits.
-func (tx *Tx[S]) Attempt() int { return max(tx.t.retries, 0) + 1 }
+func (tx *Tx[S]) Attempt() int {
+	if tx.t.delivery == nil {
+		return 1
+	}
+	return max(tx.t.delivery.retries, 0) + 1
+}
 
 // Age returns the time since the message was sent, or since the alarm became due. It depends on the
 // clocks of the hosts, but not on that of the store. For a call it returns 0.
 func (tx *Tx[S]) Age() time.Duration {
-	since := tx.t.alarm
-	if since.IsZero() {
-		since = protocol.MessageTime(tx.t.message)
-	}
-	if since.IsZero() {
+	d := tx.t.delivery
+	if d == nil || d.since.IsZero() {
 		return 0
 	}
-	return max(time.Since(since), 0)
+	return max(time.Since(d.since), 0)
 }
 
 // Delete deletes the state and its alarms when the transaction commits. The next call or
@@ -93,31 +95,49 @@ func (tx *Tx[S]) transaction() *transaction {
 	return &tx.t
 }
 
-// A transaction is the part of a Tx that does not depend on the state's type.
+// A transaction is the part of a Tx that does not depend on the state's type. Every run allocates one,
+// so the parts that most runs lack are separate.
 type transaction struct {
 	ctx         context.Context // of the attempt
 	cluster     *membership.Cluster
 	key, id     string
 	client, seq uint64
+	delivery    *delivery // nil for a call
+	sent        *outgoing // nil until the first Send
 
-	// These fields describe a delivery; see protocol.Invocation.
-	message string
-	retries int
-	counted int64
-	alarm   time.Time // if the handler is that of an alarm
-
-	messages                  []store.Message
-	bytes                     int   // of the messages
-	err                       error // of the first invalid message
 	deleted, continued, ended bool
-	small                     [14]byte // holds a short result
+	small                     [13]byte // holds a short result
 }
 
-// beginAlarm makes t the run of the alarm that is due at the given time.
-func (t *transaction) beginAlarm(at time.Time) {
-	t.alarm = at
-	if at.After(time.UnixMicro(t.counted)) {
-		t.retries = 0 // the key has replaced the alarm whose attempts were counted
+// A delivery describes the message or the alarm that a transaction handles.
+type delivery struct {
+	since   time.Time // when it was sent or became due; zero if that is unknown
+	retries int
+}
+
+// outgoing holds the messages that a transaction has sent.
+type outgoing struct {
+	messages []store.Message
+	bytes    int   // of their requests
+	err      error // of the first invalid message
+}
+
+// begin makes a zero t the run of an invocation.
+func (t *transaction) begin(ctx context.Context, cluster *membership.Cluster, key string, inv *protocol.Invocation) {
+	t.ctx, t.cluster, t.key = ctx, cluster, key
+	t.client, t.seq = inv.Client, inv.Seq
+	if inv.Message != "" {
+		t.id = inv.Message
+		t.delivery = &delivery{since: protocol.MessageTime(inv.Message), retries: inv.Retries}
+	}
+}
+
+// beginAlarm makes t the run of the alarm with the given ID, which is due at the given time.
+func (t *transaction) beginAlarm(id string, at time.Time, inv *protocol.Invocation) {
+	t.id = id
+	t.delivery = &delivery{since: at, retries: inv.Retries}
+	if at.After(time.UnixMicro(inv.Counted)) {
+		t.delivery.retries = 0 // the key has replaced the alarm whose attempts were counted
 	}
 }
 
@@ -157,21 +177,25 @@ func NodeOf(ctx context.Context) *membership.Cluster {
 // send adds a message, whose request was encoded with the given error. An invalid message fails the
 // transaction.
 func (t *transaction) send(kind, key, method string, request []byte, encodeErr error) {
-	t.bytes += len(request)
+	if t.sent == nil {
+		t.sent = new(outgoing)
+	}
+	sent := t.sent
+	sent.bytes += len(request)
 	err := cmp.Or(protocol.CheckName("kind", kind), protocol.CheckName("method", method), CheckKey(key))
 	var body []byte
 	switch {
 	case err != nil:
 	case encodeErr != nil:
 		err = fmt.Errorf("%w: %w", transport.ErrBadRequest, encodeErr)
-	case len(t.messages) == MaxMessages || t.bytes > protocol.MaxMessageBytes:
+	case len(sent.messages) == MaxMessages || sent.bytes > protocol.MaxMessageBytes:
 		err = fmt.Errorf("%w: the messages of one transaction exceed the limit of %d, or of %d bytes", transport.ErrTooLarge, MaxMessages, protocol.MaxMessageBytes)
 	default:
 		body, err = wire.AppendBody(make([]byte, 0, len(request)+8), &protocol.MessageBody{Request: request, Trace: protocol.MessageTrace(t.ctx)}, nil)
 	}
 	if err != nil {
-		t.err = cmp.Or(t.err, fmt.Errorf("cannot send %q to the kind %q: %w", method, kind, err))
+		sent.err = cmp.Or(sent.err, fmt.Errorf("cannot send %q to the kind %q: %w", method, kind, err))
 		return
 	}
-	t.messages = append(t.messages, store.Message{ID: protocol.NewMessageID(), Kind: kind, Key: key, Method: method, Body: body})
+	sent.messages = append(sent.messages, store.Message{ID: protocol.NewMessageID(), Kind: kind, Key: key, Method: method, Body: body})
 }

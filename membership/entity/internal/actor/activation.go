@@ -111,7 +111,7 @@ func (a *Activation) init(ctx context.Context, s *genserver.Server, accepting fu
 	a.instance = c.Program.Instantiate(a)
 	// A stored state is left to the first call, which may have to read it anyway. But a pinned key
 	// gets no call, and only loading schedules its alarm.
-	if !c.Mode.Durable() || c.Pinned[a.key] && c.Program.HasAlarms() {
+	if !a.pool.durable || c.Pinned[a.key] && c.Program.HasAlarms() {
 		if _, err := a.prepare(ctx, commit.Cached); err != nil {
 			return err
 		}

@@ -19,21 +19,25 @@ import (
 
 // Invoke handles the call of a method or a view, or of the key's alarm. It returns the same as a
 // genserver handler, which is genserver.Later while the reply is held.
+//
+// A local caller reuses inv once it has a reply, which a group commit can send before Invoke returns.
+// So inv is read only to copy it, and fn must use [Activation.Invocation].
 func (a *Activation) Invoke(ctx context.Context, from genserver.From, inv *protocol.Invocation, h *Handler, fn Func) ([]byte, error) {
 	if !from.IsCall() {
 		return nil, genserver.ErrNotCall
 	}
-	delivery := h.delivered || inv.Message != ""
-	if delivery { // its time in the mailbox does not count
+	r := a.beginRun()
+	defer a.endRun()
+	if inv != nil { // null decodes to the zero invocation
+		r.Invocation = *inv
+	}
+	r.Delivery = h.delivered || r.Invocation.Message != ""
+	if r.Delivery { // its time in the mailbox does not count
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, protocol.InvokeTimeout)
 		defer cancel()
 	}
-	r := a.beginRun()
-	defer a.endRun()
-	r.Invocation = *inv
-	r.Delivery = delivery
-	r.Context, r.From, r.Seen = ctx, from, inv.Seen
+	r.Context, r.From, r.Seen = ctx, from, r.Invocation.Seen
 
 	returned := false
 	defer func() {
@@ -52,6 +56,10 @@ func (a *Activation) Invoke(ctx context.Context, from genserver.From, inv *proto
 		return nil, err
 	}
 }
+
+// Invocation returns the invocation of the running method, view or alarm. It is valid until the
+// handler returns.
+func (a *Activation) Invocation() *protocol.Invocation { return &a.run.Invocation }
 
 // failCrashed answers the call whose user code is ending the entity's goroutine, as runtime.Goexit does.
 // The run can no longer commit. If the server's crash answered instead, the caller would not know that,
@@ -302,7 +310,7 @@ func (a *Activation) commit(ctx context.Context, h *Handler) error {
 	a.saved = r.Snapshot
 	a.alarms, a.nextAlarms = a.nextAlarms, a.alarms
 	// Entity.Delete promises to stop the entity. In memory mode that also frees the key.
-	if len(r.State) == 0 && (!h.repeatable || !a.pool.config.Mode.Durable()) {
+	if len(r.State) == 0 && (!h.repeatable || !a.pool.durable) {
 		a.stop()
 	}
 	return err

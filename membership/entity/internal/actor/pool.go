@@ -50,6 +50,7 @@ type Stats struct {
 // A Pool runs the activations of one host. It is safe for concurrent use.
 type Pool struct {
 	config    Config
+	durable   bool // the result of config.Mode.Durable
 	life      context.Context
 	started   time.Time
 	waiters   waiters
@@ -85,6 +86,7 @@ type slot struct {
 func NewPool(life context.Context, config Config) *Pool {
 	return &Pool{
 		config:       config,
+		durable:      config.Mode.Durable(),
 		life:         life,
 		started:      time.Now(),
 		activations:  make(map[string]*Activation),

@@ -18,6 +18,9 @@ import (
 
 // prepare readies the decoded state for a handler, and reports whether it has just been loaded.
 func (a *Activation) prepare(ctx context.Context, need commit.Freshness) (loaded bool, err error) {
+	if !a.stale && !a.pool.durable { // only this activation can change a state in memory
+		return false, nil
+	}
 	s, loaded, err := a.committer.Load(ctx, need, a.stale)
 	if err == nil && loaded {
 		err = a.adopt(ctx, s)

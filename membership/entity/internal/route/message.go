@@ -138,7 +138,7 @@ func (m *Message) begin(c *call, host Host) (any, error) {
 		}
 	}
 	m.sending = &host
-	inv := c.inv
+	inv := newRequest(&c.inv)
 	c.receipts = keepsReceipts(host.Instance)
 	if !c.receipts {
 		return inv, nil

@@ -60,37 +60,22 @@ type call struct {
 	inv        protocol.Invocation // the request under the other policies
 	message    *Message            // numbers the call and decides its repetition, if it is not nil
 
-	receipts bool // the last attempt went to a host that keeps receipts
-	crashes  int
-	cutoff   time.Time // without a deadline, no attempt begins later
+	intercepted bool // it runs inside the outgoing interceptors
+	receipts    bool // the last attempt went to a host that keeps receipts
+	crashes     int
+	cutoff      time.Time // without a deadline, no attempt begins later
 
 	cancel context.CancelFunc // of the timeout that limit has added, if any
 
 	storeErr error // the first failure of the store that a host has reported
 }
 
-// run makes a call inside the node's outgoing interceptors, which see it once.
+// run makes the attempts of a call, inside the node's outgoing interceptors. The first attempt assumes
+// that the entity is active.
 func run[Rep any](ctx context.Context, c *call) (Rep, error) {
-	if c.router.intercepts {
-		return intercept[Rep](ctx, *c) // the copy keeps c on the stack of other callers
+	if c.router.intercepts && !c.intercepted {
+		return intercept[Rep](ctx, c)
 	}
-	return retry[Rep](ctx, c)
-}
-
-func intercept[Rep any](ctx context.Context, c call) (rep Rep, err error) {
-	r := c.router
-	owner, _ := r.Placement().HostOf(c.key)
-	ref := protocol.EntityServer(r.kind, c.key, owner.Suffix)
-	err = genserver.Intercept(ctx, r.cluster.Kernel(), ref, c.event, func(ctx context.Context) (err error) {
-		fresh := c // an interceptor may repeat the call
-		rep, err = retry[Rep](ctx, &fresh)
-		return err
-	})
-	return rep, err
-}
-
-// retry makes the attempts of a call. The first assumes that the entity is active.
-func retry[Rep any](ctx context.Context, c *call) (Rep, error) {
 	defer c.close()
 	var zero Rep
 	var backoff flow.Backoff
@@ -131,6 +116,21 @@ func retry[Rep any](ctx context.Context, c *call) (Rep, error) {
 		owner, active = c.router.Placement().HostOf(c.key)
 		active = active && !transport.NotDelivered(err)
 	}
+}
+
+// intercept runs a call inside the node's outgoing interceptors, which see it once.
+func intercept[Rep any](ctx context.Context, original *call) (rep Rep, err error) {
+	c := *original // the copy keeps the original on the stack of other callers
+	c.intercepted = true
+	r := c.router
+	owner, _ := r.Placement().HostOf(c.key)
+	ref := protocol.EntityServer(r.kind, c.key, owner.Suffix)
+	err = genserver.Intercept(ctx, r.cluster.Kernel(), ref, c.event, func(ctx context.Context) (err error) {
+		fresh := c // an interceptor may repeat the call
+		rep, err = run[Rep](ctx, &fresh)
+		return err
+	})
+	return rep, err
 }
 
 // limit gives a call under atMostOnce the node's CallTimeout for all its remaining steps, unless it
@@ -175,15 +175,23 @@ func attempt[Rep any](ctx context.Context, c *call, host Host) (rep Rep, err err
 	} else {
 		rep, err = genserver.Call[Rep](ctx, r.cluster.Kernel(), ref, c.event, request)
 	}
-	if err == nil {
-		return rep, nil
+	if err != nil {
+		return rep, c.attemptError(err)
 	}
+	if c.policy != atMostOnce {
+		recycle(request.(*protocol.Invocation))
+	}
+	return rep, nil
+}
+
+// attemptError returns the error of an attempt, with a refusal by the entity as an overload.
+func (c *call) attemptError(err error) error {
 	for _, refusal := range []error{protocol.ErrShed, protocol.ErrFull} {
 		if errors.Is(err, refusal) && protocol.HandlerError(err) == nil {
-			return rep, c.undelivered(fmt.Errorf("%w: %w", transport.ErrOverload, refusal))
+			return c.undelivered(fmt.Errorf("%w: %w", transport.ErrOverload, refusal))
 		}
 	}
-	return rep, err
+	return err
 }
 
 // request returns the request of an attempt at a host. It numbers a call that gets a receipt.
@@ -197,12 +205,12 @@ func (c *call) request(host Host) (any, error) {
 	c.receipts = c.policy == ExactlyOnce && host.Instance.Stored()
 	if c.receipts {
 		c.router.calls.attempt(c.key, &c.inv)
-		return c.inv, nil
+		return newRequest(&c.inv), nil
 	}
 	if c.inv.InDoubt {
 		return nil, c.undelivered(fmt.Errorf("%w: host %s has no Store", protocol.ErrConfig, host.ID))
 	}
-	anonymous := c.inv
+	anonymous := newRequest(&c.inv)
 	anonymous.Client = 0
 	return anonymous, nil
 }
