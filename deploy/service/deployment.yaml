@@ -47,6 +47,8 @@ spec:
             - {name: CLUSTERLUCK_EVICT_AFTER, value: 5m}
             - {name: CLUSTERLUCK_READMIT, value: "true"}
             - {name: CLUSTERLUCK_FORGET_AFTER, value: 1h}
+            # The garbage collector does not know the container's memory limit. Change the two together.
+            - {name: GOMEMLIMIT, value: 450MiB}
             # With this key in the secret, the example keeps its states in PostgreSQL.
             - name: DATABASE_URL
               valueFrom: {secretKeyRef: {name: carts, key: database-url, optional: true}}
