@@ -106,6 +106,8 @@ func withBank(t *testing.T, n int, stored bool, k entity.Kind[account], test fun
 		if stored {
 			b.store = &faultyStore{Memory: storetest.NewMemory()}
 			b.kind.Store = b.store
+			// A host checks its store at random times, and a delayed commit outlasts its node.
+			t.Cleanup(func() { elapse(b.store.delay) })
 		}
 		b.Cluster = clustertest.Config{Node: func(c *membership.Config) { c.Dir = "" }}.New(t, n)
 		for _, c := range b.Nodes() {

@@ -54,7 +54,7 @@ func (s *seizure) try(hold func(state, meta string) Holder) (acquired bool, chan
 	}
 
 	e := t.entries[s.key]
-	if e != nil && e.holder != nil {
+	if e != nil && e.held {
 		t.deactivateLocked(e)
 		return false, t.changed, nil
 	}
