@@ -14,12 +14,11 @@ import (
 
 const points = 160
 
-// block is the number of keys of one operation: a benchmark calls the loop that
-// an adapter has for its rival, so that no interface call is timed.
+// block is the number of keys per benchmark operation. Each operation runs an adapter's own loop, so that no per-key interface
+// call is timed.
 const block = 1024
 
-// sizes returns the numbers of nodes with which a peer is built. Those that are
-// built node by node need a minute for 1000 nodes.
+// sizes returns the numbers of nodes to build p with. A peer that is built node by node would need a minute for 1000.
 func sizes(p peer.Peer) []int {
 	switch {
 	case p.Bulk && (p.NodesMax == 0 || p.NodesMax >= 1000):
@@ -28,7 +27,7 @@ func sizes(p peer.Peer) []int {
 	return []int{10, 100}
 }
 
-// each runs a benchmark for every contender that can do the work, and size.
+// each runs a sub-benchmark for every size of every contender for which can reports true.
 func each(b *testing.B, can func(peer.Placement) bool, run func(b *testing.B, pl peer.Placement, ks []string)) {
 	ks := keys.Mixed(1<<18, 1)
 	for _, p := range peer.All() {
@@ -72,8 +71,7 @@ func BenchmarkTop3(b *testing.B) {
 	})
 }
 
-// BenchmarkFloor is the hash of a key and one load from a table as large as the
-// hot part of our ring.
+// BenchmarkFloor measures the lower bound: hashing a key, and one load from a table as large as our ring's lookup index.
 func BenchmarkFloor(b *testing.B) {
 	ks := keys.Mixed(1<<18, 1)
 	for _, n := range []int{10, 100, 1000} {

@@ -60,9 +60,8 @@ func main() {
 	os.Exit(run(os.Args[1:], os.Stdout, os.Stderr))
 }
 
-// server returns what a process does that this command starts beside itself to
-// measure what goes from one process to another, nil for any other command line.
-// It ends with its standard input.
+// server returns the main function of the helper process that args select, or nil for an ordinary command line. This command
+// starts such helpers for benchmarks between processes. Each exits when its standard input is closed.
 func server(args []string) func(io.Reader, io.Writer) error {
 	switch {
 	case len(args) == 2 && args[0] == pair.Flag:
@@ -75,8 +74,7 @@ func server(args []string) func(io.Reader, io.Writer) error {
 	return nil
 }
 
-// groups is the table of what can be compared. Register a group by adding its
-// line.
+// groups lists the benchmark groups. Add a new group here.
 func groups() []report.Group {
 	return []report.Group{
 		ring.Group(),
@@ -89,7 +87,7 @@ func groups() []report.Group {
 	}
 }
 
-// config is the command line.
+// config holds the parsed command line.
 type config struct {
 	groups      []report.Group
 	match       *regexp.Regexp
@@ -165,7 +163,7 @@ func parse(args []string, stderr io.Writer) (c config, err error) {
 	return c, err
 }
 
-// choose returns the groups of a list of names, all if it is empty.
+// choose returns the groups in a comma-separated list of names, or all groups if the list is empty.
 func choose(only string) ([]report.Group, error) {
 	all := groups()
 	if only == "" {
@@ -198,7 +196,7 @@ func list(c config, w io.Writer) {
 	}
 }
 
-// compare runs the works and writes what they found.
+// compare runs the selected benchmarks and writes the report.
 func (c config) compare(stdout, stderr io.Writer) (report.Report, error) {
 	r := report.Report{
 		Command: strings.Join(append([]string{"go -C bench run ./cmd/compare"}, c.args...), " "),
@@ -222,13 +220,12 @@ func (c config) compare(stdout, stderr io.Writer) (report.Report, error) {
 	r.Machine.LoadAfter = report.Load()
 	err := errors.Join(errs...)
 	if err != nil {
-		c.md = "" // what was there is better than a part
+		c.md = "" // keep the old tables instead of writing partial ones
 	}
 	return r, errors.Join(c.write(r, stdout), err)
 }
 
-// measure runs the works of a group that the command line asks for. One that fails
-// does not keep the others from being measured.
+// measure runs the benchmarks of g that match -run. A failure of one does not stop the others.
 func (c config) measure(g report.Group, logf func(string, ...any)) ([]report.Row, error) {
 	works := g.Works(report.Env{Count: c.count, Quick: c.quick, Nodes: c.nodes, JoinRate: c.joins, Logf: logf})
 	if g.Done != nil {
@@ -254,10 +251,8 @@ func (c config) measure(g report.Group, logf func(string, ...any)) ([]report.Row
 	return all, errors.Join(errs...)
 }
 
-// readDoc returns the document that is to hold the tables. It is read before
-// anything is measured, so that a bad path costs no minutes, and again
-// afterwards, so that what was edited meanwhile stays. A file that does not
-// exist is made.
+// readDoc returns the contents of the Markdown file for the tables, and creates the file if needed. It is called before the run,
+// so that a bad path fails early, and again afterward, so that edits made meanwhile are kept.
 func readDoc(path string) (string, error) {
 	if path == "" {
 		return "", nil

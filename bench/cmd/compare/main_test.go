@@ -16,7 +16,7 @@ import (
 	"github.com/clusterluck/clusterluck/bench/internal/pair"
 )
 
-// The test binary also is the second process of a measurement.
+// The test binary also serves as the helper process of a benchmark.
 func TestMain(m *testing.M) {
 	if serve := server(os.Args[1:]); serve != nil {
 		if err := serve(os.Stdin, os.Stdout); err != nil {
@@ -58,7 +58,7 @@ func TestBadUsageIsStatus2AndMeasuresNothing(t *testing.T) {
 }
 
 // The overview and each group's page must show commands that compare accepts.
-func TestPageHasCommandsThatAreUnderstood(t *testing.T) {
+func TestPageCommandsAreValid(t *testing.T) {
 	files := []string{"benchmarks.md"}
 	for _, name := range names(groups()) {
 		files = append(files, "benchmarks/"+name+".md")
@@ -163,8 +163,8 @@ func TestListNamesEveryGoal(t *testing.T) {
 	}
 }
 
-// The status must follow from the rows, whatever the machine made of them.
-func TestStatusFollowsFromTheRows(t *testing.T) {
+// The exit status must agree with the rows' statuses, whichever goals this machine meets.
+func TestExitStatusMatchesTheRows(t *testing.T) {
 	code, stdout, stderr := command("-only", "ring", "-quick", "-count", "1", "-json", "-run", "^(owner|top 3), 10 nodes")
 	var r struct {
 		Rows []struct {
@@ -193,8 +193,8 @@ func TestStatusFollowsFromTheRows(t *testing.T) {
 	}
 }
 
-// Only the command lines that this command gives itself make it serve.
-func TestServersAreForItsOwnUse(t *testing.T) {
+// Only the exact internal command lines select a helper process.
+func TestOnlyInternalFlagsSelectAServer(t *testing.T) {
 	for _, args := range [][]string{{pair.Flag, "nats"}, {flood.Flag}, {nodehost.Flag, "memberlist"}} {
 		if server(args) == nil {
 			t.Errorf("%q does not serve", args)
@@ -207,7 +207,7 @@ func TestServersAreForItsOwnUse(t *testing.T) {
 	}
 }
 
-// The numbers of two processes must come out as those of one do.
+// A benchmark between two processes must produce a value for every contender.
 func TestTransportIsMeasuredInTwoProcesses(t *testing.T) {
 	code, stdout, stderr := command("-only", "transport", "-quick", "-json", "-run", "^calls, 64")
 	var r struct {
@@ -234,7 +234,7 @@ func TestTransportIsMeasuredInTwoProcesses(t *testing.T) {
 	}
 }
 
-// Floods come from a third process, and their rows must have numbers too.
+// The flood benchmarks use a third process, and must produce values too.
 func TestFloodsAreMeasuredFromAThirdProcess(t *testing.T) {
 	code, stdout, stderr := command("-only", "transport", "-quick", "-json", "-run", "wrong cookies|idle sockets")
 	var r struct {
@@ -256,8 +256,7 @@ func TestFloodsAreMeasuredFromAThirdProcess(t *testing.T) {
 	}
 }
 
-// Clusters are processes of their own, and their rows must have numbers of both
-// systems.
+// Clusters run in child processes, and each row must list both systems.
 func TestClustersAreMeasuredSideBySide(t *testing.T) {
 	code, stdout, stderr := command("-only", "membership", "-quick", "-json", "-run", "^(idle|broadcasts)")
 	var r struct {
@@ -283,7 +282,7 @@ func TestClustersAreMeasuredSideBySide(t *testing.T) {
 	}
 }
 
-// A report that cannot be written must be refused before minutes are spent.
+// An unwritable output file must be rejected before any benchmark runs.
 func TestUnwritableDocumentIsRefusedFirst(t *testing.T) {
 	code, stdout, stderr := command("-md", filepath.Join(t.TempDir(), "no", "such", "folder.md"))
 	if code != exitFailed || stdout != "" || strings.Contains(stderr, "building") || !strings.Contains(stderr, "folder.md") {

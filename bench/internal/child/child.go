@@ -1,7 +1,7 @@
-// Package child runs another process that answers lines with lines.
+// Package child runs a child process that answers each line of input with a line of output.
 //
-// A child must end when its standard input does. That is how it ends with its
-// parent, whatever ended the parent: the system closes the pipe.
+// A child must exit when its standard input is closed. It then never outlives its parent, because the operating system closes the
+// pipe however the parent ends.
 package child
 
 import (
@@ -16,20 +16,19 @@ import (
 )
 
 const (
-	endMax  = 2 * time.Second // for a child to end by itself, before it is killed
+	endMax  = 2 * time.Second // time for a child to exit before it is killed
 	tailMax = 2 << 10         // bytes of standard error that are kept
-	lineMax = 16 << 20        // bytes of an answer
+	lineMax = 16 << 20        // maximum length of an answer, in bytes
 )
 
-// A Child is a running process. One goroutine asks at a time; Kill may be called
-// by any.
+// A Child is a running process. It is not safe for concurrent use, except for Kill.
 type Child struct {
 	cmd   *exec.Cmd
 	in    io.WriteCloser
 	lines chan string
 	tail  tail
 	ended chan struct{}
-	err   error // of the process, once ended is closed
+	err   error // the result of Wait; valid once ended is closed
 }
 
 // Start starts a process. Its standard streams must not be set.
@@ -63,8 +62,7 @@ func Start(cmd *exec.Cmd) (*Child, error) {
 // PID returns the id of the process.
 func (c *Child) PID() int { return c.cmd.Process.Pid }
 
-// Ask writes a line, unless it is empty, and returns the line that comes back.
-// After an error the child has been killed.
+// Ask writes line, unless it is empty, and waits up to limit for a line in reply. It kills the child on any error.
 func (c *Child) Ask(line string, limit time.Duration) (string, error) {
 	if line != "" {
 		if _, err := io.WriteString(c.in, line+"\n"); err != nil {
@@ -84,7 +82,7 @@ func (c *Child) Ask(line string, limit time.Duration) (string, error) {
 	}
 }
 
-// died kills the child and says what it wrote last.
+// died kills the child, and returns err with the end of the child's standard error.
 func (c *Child) died(err error) error {
 	c.Kill()
 	if said := strings.TrimSpace(c.tail.String()); said != "" {
@@ -100,8 +98,7 @@ func (c *Child) Kill() {
 	c.drain(nil)
 }
 
-// drain waits for the end, or until the timer fires, and throws away what is
-// still said.
+// drain discards output until the process exits or limit fires, and reports whether it exited.
 func (c *Child) drain(limit <-chan time.Time) bool {
 	for {
 		select {
@@ -114,8 +111,7 @@ func (c *Child) drain(limit <-chan time.Time) bool {
 	}
 }
 
-// Stop closes the standard input and waits for the process to end. One that does
-// not is killed.
+// Stop closes the child's standard input and waits for it to exit. It kills the child after endMax.
 func (c *Child) Stop() error {
 	c.in.Close()
 	t := time.NewTimer(endMax)

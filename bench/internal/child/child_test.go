@@ -12,7 +12,7 @@ import (
 	"github.com/clusterluck/clusterluck/bench/internal/child"
 )
 
-// The test binary is the child as well; its argument says which.
+// The test binary also serves as the child. Its argument selects the behavior.
 func TestMain(m *testing.M) {
 	if len(os.Args) == 2 {
 		switch os.Args[1] {
@@ -59,8 +59,8 @@ func TestChildAnswersAndEndsWithItsInput(t *testing.T) {
 	}
 }
 
-// A child that does not answer, or does not end, must not be waited for.
-func TestDeafChildIsKilled(t *testing.T) {
+// A child that does not answer, or does not exit, is killed after a timeout.
+func TestUnresponsiveChildIsKilled(t *testing.T) {
 	c := start(t, "deaf")
 	if _, err := c.Ask("a", 10*time.Millisecond); err == nil || !strings.Contains(err.Error(), "within 10ms") {
 		t.Errorf("error %v, want one about the time", err)
@@ -71,7 +71,7 @@ func TestDeafChildIsKilled(t *testing.T) {
 	}
 }
 
-func TestDeathIsExplainedByWhatTheChildWrote(t *testing.T) {
+func TestErrorIncludesTheChildsStderr(t *testing.T) {
 	c := start(t, "dies")
 	if _, err := c.Ask("", 10*time.Second); err == nil || !strings.Contains(err.Error(), "out of luck") {
 		t.Errorf("error %v, want what the child wrote", err)

@@ -10,7 +10,7 @@ import (
 )
 
 // A contender that breaks a law may be fast only because it does.
-func TestContendersKeepTheLaws(t *testing.T) {
+func TestContendersObeyTheLaws(t *testing.T) {
 	for _, c := range contenders() {
 		t.Run(c.name, func(t *testing.T) { c.laws(t, 200) })
 	}
@@ -37,7 +37,7 @@ func TestContendersAgree(t *testing.T) {
 }
 
 // Every contender must compute the result that the name of a workload implies.
-func TestLoopsDoWhatTheyAreCalled(t *testing.T) {
+func TestLoopsComputeTheirWorkloads(t *testing.T) {
 	keys := make([]string, 7)
 	const n = 10
 	count := int(entries(n, rand.New(rand.NewPCG(seed, n)))[n/2].count)
@@ -99,8 +99,8 @@ func TestColdDecodeMissesTheCaches(t *testing.T) {
 	}
 }
 
-// Every work has a row at every size.
-func TestWorksAreOfAllSizes(t *testing.T) {
+// Every workload is listed at every size.
+func TestEveryWorkloadHasEverySize(t *testing.T) {
 	if got, want := len(works(report.Env{})), len(sizes)*(len(goals)+3); got != want {
 		t.Errorf("%d works, want %d", got, want)
 	}

@@ -66,7 +66,7 @@ func (mapCalls) count(c mapClock, a actor) uint64 { return c[a.name] }
 func (mapCalls) appendTo(dst []byte, c mapClock) []byte {
 	data, err := json.Marshal(c)
 	if err != nil {
-		panic(err) // a map of numbers
+		panic(err) // a map of numbers always encodes
 	}
 	return append(dst, data...)
 }

@@ -20,9 +20,9 @@ type state struct {
 	Calls int
 	Data  []byte
 
-	Received int `cbor:",omitempty"` // messages
+	Received int `cbor:",omitempty"` // number of messages received
 
-	Due int64 `cbor:",omitempty"` // of the alarm, in Unix nanoseconds; 0 if there is none
+	Due int64 `cbor:",omitempty"` // the alarm's time in Unix nanoseconds; 0 if there is none
 }
 
 // newKind returns the measured kind, with the default limits.

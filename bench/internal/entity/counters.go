@@ -48,7 +48,7 @@ type operation func(ctx context.Context, caller, key int) (int, error)
 // A scenario selects the workload, the database and the alternative.
 type scenario struct {
 	baseline baseline
-	size     int // of a state
+	size     int // bytes per state
 	sqlite   bool
 	oneHost  bool          // instead of durableHosts
 	remote   bool          // no call comes from the key's owner
@@ -71,11 +71,11 @@ type setup struct {
 	closers []func()
 	server  *pgServer // nil for SQLite
 	dir     string    // for SQLite's files
-	hosts   *cluster  // of ours
+	hosts   *cluster  // the cluster that serves ours
 
-	ours, older *counter // older may be nil
+	ours, older *counter // methods, and entity.Update; older may be nil
 	rivals      []*counter
-	created     int // the keys that every contender has written
+	created     int // number of keys that every contender has written
 }
 
 func (s *setup) atClose(f func()) { s.closers = append(s.closers, f) }

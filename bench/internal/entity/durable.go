@@ -36,7 +36,7 @@ type load struct {
 	scenario
 }
 
-// durable holds what the works share: the server, and the contenders of the latest scenario.
+// durable holds the state shared by the benchmarks: the database server, and the contenders of the latest scenario.
 type durable struct {
 	env    report.Env
 	keys   int
@@ -109,7 +109,7 @@ func (l load) goals() []string {
 	return []string{atLeast(l.rate), atLeast(l.cpu) + " per CPU second"}
 }
 
-// work returns a work that is skipped if it needs PostgreSQL and that is not installed.
+// work returns a benchmark that is skipped if it needs PostgreSQL and PostgreSQL is not installed.
 func (d *durable) work(name string, run func() ([]report.Row, error), goals ...string) report.Work {
 	return report.Work{Name: name, Goals: goals, Run: func() ([]report.Row, error) {
 		rows, err := run()

@@ -7,7 +7,7 @@ import (
 	"github.com/clusterluck/clusterluck/bench/internal/report"
 )
 
-// The works check their own replies and counts of states. Speed is not tested here.
+// The benchmarks check their own replies and counts of states. Speed is not tested here.
 func TestEveryRowHasAValue(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes about 15 seconds")

@@ -16,7 +16,7 @@ var errNoPostgres = errors.New("needs Linux and PostgreSQL's server programs")
 // A pgServer is a running PostgreSQL server.
 type pgServer struct {
 	url  string
-	cpu  func() time.Duration // of all its processes
+	cpu  func() time.Duration // CPU time of all the server's processes
 	stop func()
 }
 

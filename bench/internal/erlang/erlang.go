@@ -1,7 +1,5 @@
-// Package erlang measures two nodes of Erlang/OTP, a gen_server called and cast
-// from the other node. Both are processes of erl that run clk_bench.erl, which is
-// compiled into their memory: nothing is written to the disk, and no port mapper
-// is started.
+// Package erlang benchmarks calls and casts to a gen_server between two Erlang/OTP nodes. Both nodes are erl processes that
+// compile clk_bench.erl in memory. Nothing is written to disk, and epmd is not started.
 package erlang
 
 import (
@@ -22,7 +20,7 @@ import (
 //go:embed clk_bench.erl
 var source string
 
-// loader compiles the source, which it finds in the environment, form by form.
+// loader is the Erlang expression that compiles the source in $CLK_BENCH, and runs one of its functions.
 const loader = `F = fun F(Text, Line, Forms) ->
 	case erl_scan:tokens([], Text, Line) of
 		{done, {ok, Tokens, Next}, Rest} -> {ok, Form} = erl_parse:parse_form(Tokens), F(Rest, Next, [Form | Forms]);
@@ -38,10 +36,10 @@ var ErrMissing = errors.New("erl is not installed; on Debian it is in the packag
 
 const (
 	startMax = 20 * time.Second
-	slack    = 20 * time.Second // beyond the time that a work is given
+	slack    = 20 * time.Second // added to each command's timeout
 )
 
-// Nodes is two connected nodes. One goroutine uses it at a time.
+// Nodes is a pair of connected Erlang nodes. It is not safe for concurrent use.
 type Nodes struct{ server, client *child.Child }
 
 // Start starts both nodes on loopback. It returns an error wrapping [ErrMissing]
@@ -69,8 +67,7 @@ func Start() (*Nodes, error) {
 	return n, nil
 }
 
-// start starts a node that runs a function of the module and waits until it is
-// ready. The port is that of the serving node.
+// start starts a node that runs the named function of the module, and waits until it is ready. The port is the server node's.
 func start(erl, name, run, port string, args ...string) (*child.Child, error) {
 	cmd := exec.Command(erl, append([]string{
 		"-noshell", "-name", name + "@127.0.0.1", "-setcookie", "clk_bench",
@@ -88,7 +85,7 @@ func start(erl, name, run, port string, args ...string) (*child.Child, error) {
 	return c, err
 }
 
-// ask has the client do a work and returns its numbers.
+// ask sends a benchmark command to the client node, and parses the want numbers of its answer.
 func (n *Nodes) ask(limit time.Duration, want int, work string, args ...int) ([]float64, error) {
 	line := work
 	for _, a := range args {
@@ -111,7 +108,7 @@ func (n *Nodes) ask(limit time.Duration, want int, work string, args ...int) ([]
 	return out, nil
 }
 
-// Latency is [load.Latency].
+// Latency is the Erlang equivalent of [load.Latency].
 func (n *Nodes) Latency(d time.Duration) (load.Times, error) {
 	x, err := n.ask(d, 3, "latency", ms(d))
 	if err != nil {
@@ -120,7 +117,7 @@ func (n *Nodes) Latency(d time.Duration) (load.Times, error) {
 	return load.Times{P50: x[0], P99: x[1], Calls: int(x[2])}, nil
 }
 
-// Rate is [load.Rate], with an Erlang process for each caller.
+// Rate is the Erlang equivalent of [load.Rate], with one Erlang process per caller.
 func (n *Nodes) Rate(outstanding int, d time.Duration) (load.Calls, error) {
 	x, err := n.ask(d, 2, "rate", outstanding, ms(d))
 	if err != nil {
@@ -129,7 +126,7 @@ func (n *Nodes) Rate(outstanding int, d time.Duration) (load.Calls, error) {
 	return load.Calls{Calls: int(x[0]), Warm: outstanding, Took: time.Duration(x[1])}, nil
 }
 
-// OneWay is [load.OneWay]. The casts arrive, or the work fails.
+// OneWay is the Erlang equivalent of [load.OneWay]. It fails unless all casts arrive.
 func (n *Nodes) OneWay(size, count int) (load.Flow, error) {
 	x, err := n.ask(0, 2, "oneway", size, count)
 	if err != nil {
@@ -138,7 +135,7 @@ func (n *Nodes) OneWay(size, count int) (load.Flow, error) {
 	return load.Flow{Sent: int(x[0]), Delivered: int(x[0]), Took: time.Duration(x[1])}, nil
 }
 
-// Beside is [load.Beside]; the transfer is casts of 64 KiB.
+// Beside is the Erlang equivalent of [load.Beside]. The transfer consists of 64 KiB casts.
 func (n *Nodes) Beside(bytes int, d time.Duration) (load.Times, float64, error) {
 	x, err := n.ask(d, 5, "beside", bytes, ms(d))
 	if err != nil {
@@ -147,10 +144,10 @@ func (n *Nodes) Beside(bytes int, d time.Duration) (load.Times, float64, error) 
 	return load.Times{P50: x[0], P99: x[1], Calls: int(x[2])}, x[3] / x[4] * 1e9, nil
 }
 
-// Calls makes calls to a gen_server of the same node.
+// Calls times count calls to a gen_server on the same node.
 func (n *Nodes) Calls(count int) (time.Duration, error) { return n.local("local_call", count) }
 
-// Casts makes casts to a gen_server of the same node.
+// Casts times count casts to a gen_server on the same node.
 func (n *Nodes) Casts(count int) (time.Duration, error) { return n.local("local_cast", count) }
 
 func (n *Nodes) local(work string, count int) (time.Duration, error) {
@@ -164,14 +161,14 @@ func (n *Nodes) local(work string, count int) (time.Duration, error) {
 // PIDs returns the ids of both processes.
 func (n *Nodes) PIDs() []int { return []int{n.server.PID(), n.client.PID()} }
 
-// Kill ends both nodes at once.
+// Kill kills both nodes.
 func (n *Nodes) Kill() {
 	n.client.Kill()
 	n.server.Kill()
 }
 
-// Close ends both nodes.
+// Close stops both nodes gracefully.
 func (n *Nodes) Close() error { return errors.Join(n.client.Stop(), n.server.Stop()) }
 
-// ms returns whole milliseconds, at least one.
+// ms converts d to whole milliseconds, with a minimum of one.
 func ms(d time.Duration) int { return max(int(d.Milliseconds()), 1) }

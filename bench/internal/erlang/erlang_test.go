@@ -8,9 +8,8 @@ import (
 	"github.com/clusterluck/clusterluck/bench/internal/erlang"
 )
 
-// Where erl is installed, every work must run; where it is not, the error must
-// say so, since the comparison then leaves the row out.
-func TestNodesMeasureOrSayWhatIsMissing(t *testing.T) {
+// If erl is installed, every benchmark must run. Otherwise Start must return ErrMissing, so that the comparison omits Erlang.
+func TestBenchmarksRunIfErlIsInstalled(t *testing.T) {
 	n, err := erlang.Start()
 	if errors.Is(err, erlang.ErrMissing) {
 		t.Log(err)

@@ -1,11 +1,8 @@
-// Package flood knocks at a node of package transport with a wrong cookie, or
-// holds idle connections to it, from a process of its own, so that its work does
-// not slow the caller beside it more than any neighbour would.
+// Package flood floods a transport node on loopback with handshakes that use a wrong cookie, or with idle connections. It runs in
+// its own process, so that it competes with the measured caller only for the machine's CPUs.
 //
-// Every connection that knocks sends the first message of a true handshake with
-// another cookie, recorded once, so that an attempt costs the attacker next to
-// nothing and the node as much as it can cost: it looks genuine until its key is
-// tried.
+// Each handshake attempt replays one recorded first message of a real handshake with another cookie. That costs the sender almost
+// nothing and the node as much as possible, because the message looks valid until its key is checked.
 package flood
 
 import (
@@ -22,17 +19,16 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// Flag is the first argument of a flooding process. It is for this program's own
-// use.
+// Flag is the first argument of the flooding process. It is for internal use.
 const Flag = "-flood"
 
 const (
-	sources   = 64 // addresses that attempts come from, 127.0.0.2 and up
+	sources   = 64 // number of source addresses, from 127.0.0.2 up
 	openMax   = 512
-	answerMax = 15 * time.Second // how long an order may take
+	answerMax = 15 * time.Second // timeout of a command
 )
 
-// What the flooding process can be told to do.
+// The commands of the flooding process.
 const (
 	doKnock = "knock"
 	doHold  = "hold"
@@ -40,33 +36,32 @@ const (
 	doEnd   = "end"
 )
 
-// An order says what to do and where; without an address, at a listener of the
-// flooding process.
+// An order is a command to the flooding process. If Addr is empty, the target is a listener in that process.
 type order struct {
 	Do    string `json:"do"`
 	Addr  string `json:"addr,omitempty"`
-	Hello []byte `json:"hello,omitempty"` // what to knock with
-	N     int    `json:"n,omitempty"`     // knocks a second, or connections to hold
+	Hello []byte `json:"hello,omitempty"` // the handshake message to replay
+	N     int    `json:"n,omitempty"`     // attempts per second, or connections to hold
 
 	Patience time.Duration `json:"patience,omitempty"`
 }
 
-// A Count is what became of attempts.
+// A Count holds the outcomes of connection attempts.
 type Count struct {
 	Tried    int           `json:"tried"`
-	Closed   int           `json:"closed"`   // without a byte, as it must be
-	Answered int           `json:"answered"` // with a byte or more
+	Closed   int           `json:"closed"`   // closed without a reply, as required
+	Answered int           `json:"answered"` // got at least one byte in reply
 	Open     int           `json:"open"`     // not closed in time
 	Failed   int           `json:"failed"`   // could not connect
 	Skipped  int           `json:"skipped"`  // not tried, since too many were open
-	Held     int           `json:"held"`     // open now, their time not over
-	Took     time.Duration `json:"took"`     // from the first knock to the end
+	Held     int           `json:"held"`     // still open, within their time limit
+	Took     time.Duration `json:"took"`     // from the first attempt until End
 }
 
-// Came returns how many attempts came through.
+// Came returns the number of attempts that connected.
 func (c Count) Came() int { return c.Tried - c.Failed }
 
-// Rate returns how many came through in a second.
+// Rate returns the number of attempts that connected per second.
 func (c Count) Rate() float64 { return float64(c.Came()) / c.Took.Seconds() }
 
 // Plus returns the sum of two counts.
@@ -77,7 +72,7 @@ func (c Count) Plus(o Count) Count {
 	}
 }
 
-// Hello records the first message of a node that has a cookie of its own.
+// Hello records the first handshake message of a node with a new random cookie.
 func Hello() ([]byte, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -100,7 +95,7 @@ func Hello() ([]byte, error) {
 	return firstMessage(c)
 }
 
-// firstMessage reads until nothing more comes: the initiator now waits.
+// firstMessage reads from c until the initiator pauses to wait for an answer.
 func firstMessage(c net.Conn) ([]byte, error) {
 	var hello []byte
 	buf := make([]byte, 4096)
@@ -121,15 +116,15 @@ func firstMessage(c net.Conn) ([]byte, error) {
 	}
 }
 
-// A Flooder is a process that knocks.
+// A Flooder controls the flooding process.
 type Flooder struct {
-	// Patience is how long a connection may stay open before it counts as left
-	// open. A node closes within 5 s; Start sets 6 s.
+	// Patience is how long a connection may stay open before it is counted as Open. A node closes it within 5 s. The default is 6
+	// s.
 	Patience time.Duration
 	child    *child.Child
 }
 
-// Start starts the process. It does nothing yet.
+// Start starts the flooding process, which is idle until Begin or Hold.
 func Start() (*Flooder, error) {
 	self, err := os.Executable()
 	if err != nil {
@@ -142,27 +137,23 @@ func Start() (*Flooder, error) {
 	return &Flooder{6 * time.Second, c}, nil
 }
 
-// Begin begins to knock that often a second. Without an address it knocks at a
-// listener of its own that closes every connection: what is slow then is slowed
-// by the attempts alone.
+// Begin starts sending hello to addr, on the given number of new connections per second. If addr is empty, the process floods its
+// own listener, which closes every connection. That is the control for the cost of sharing the machine.
 func (f *Flooder) Begin(addr string, hello []byte, second int) error {
 	_, err := f.give(order{Do: doKnock, Addr: addr, Hello: hello, N: second, Patience: f.Patience})
 	return err
 }
 
-// Hold begins to open n connections that send nothing, without an address to a
-// listener of its own that closes them.
+// Hold starts opening n idle connections to addr. If addr is empty, they go to the process's own listener, which closes them.
 func (f *Flooder) Hold(addr string, n int) error {
 	_, err := f.give(order{Do: doHold, Addr: addr, N: n, Patience: f.Patience})
 	return err
 }
 
-// Look waits until all that are to be held have been opened, and returns what
-// became of them so far.
+// Look waits until Hold has opened all its connections, and returns the outcomes so far.
 func (f *Flooder) Look() (Count, error) { return f.give(order{Do: doLook}) }
 
-// End stops knocking and returns what became of all attempts since Begin or Hold,
-// once the last has been decided.
+// End stops the flood, waits until every attempt has an outcome, and returns the totals since Begin or Hold.
 func (f *Flooder) End() (Count, error) { return f.give(order{Do: doEnd}) }
 
 // Close ends the process.

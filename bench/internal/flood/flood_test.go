@@ -12,7 +12,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// The test binary is the flooding process as well.
+// The test binary also serves as the flooding process.
 func TestMain(m *testing.M) {
 	if len(os.Args) == 2 && os.Args[1] == flood.Flag {
 		if err := flood.Serve(os.Stdin, os.Stdout); err != nil {
@@ -45,7 +45,7 @@ func knock(t *testing.T, addr string, hello []byte, seen <-chan struct{}) flood.
 	return c
 }
 
-// listen returns an address whose connections are answered by f.
+// listen starts a listener that calls f after the first read of each connection. It signals seen for each connection.
 func listen(t *testing.T, f func(net.Conn)) (addr string, seen <-chan struct{}) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -72,7 +72,7 @@ func listen(t *testing.T, f func(net.Conn)) (addr string, seen <-chan struct{}) 
 	return l.Addr().String(), accepted
 }
 
-// Whoever answers a stranger must be found out, or "0 answered" says nothing.
+// A reply to an attempt must be detected. Otherwise a result of "0 answered" would prove nothing.
 func TestAnswersAreCounted(t *testing.T) {
 	addr, seen := listen(t, func(c net.Conn) { c.Write([]byte("x")) })
 	if c := knock(t, addr, []byte("hello"), seen); c.Answered < 5 || c.Answered != c.Tried || c.Closed != 0 {
@@ -98,8 +98,8 @@ func TestFloodAtItsOwnListenerIsClosed(t *testing.T) {
 	}
 }
 
-// What is recorded must be what a node sends to begin, and a node with another
-// cookie must turn it away, or the flood is of noise.
+// The recorded message must be a real first message that a node with another cookie rejects. Otherwise the flood would be mere
+// noise.
 func TestHelloIsRefusedByAnotherCookie(t *testing.T) {
 	hello, err := flood.Hello()
 	if err != nil {
@@ -126,7 +126,7 @@ func TestHelloIsRefusedByAnotherCookie(t *testing.T) {
 	}
 }
 
-// start starts a flooding process that is patient for a moment only.
+// start starts a flooding process with a Patience of one second.
 func start(t *testing.T) *flood.Flooder {
 	t.Helper()
 	f, err := flood.Start()
@@ -138,9 +138,8 @@ func start(t *testing.T) *flood.Flooder {
 	return f
 }
 
-// Attempts that were not made must be seen, or a flood of 400 a second passes for
-// one of 1000.
-func TestAttemptsThatAreLeftOutAreCounted(t *testing.T) {
+// Skipped attempts must be counted. Otherwise a flood of 400 per second could pass for one of 1,000.
+func TestSkippedAttemptsAreCounted(t *testing.T) {
 	f := start(t)
 	f.Patience = time.Minute
 	release := make(chan struct{})
@@ -167,8 +166,7 @@ func TestAttemptsThatAreLeftOutAreCounted(t *testing.T) {
 	}
 }
 
-// Idle connections must be told apart by what becomes of them: closed, answered,
-// left open, or never opened.
+// Idle connections are counted by outcome: closed, answered, left open, or failed to connect.
 func TestIdleConnectionsAreCounted(t *testing.T) {
 	const n = 50
 	tests := []struct {
@@ -187,7 +185,7 @@ func TestIdleConnectionsAreCounted(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer l.Close()
-			held := make(chan net.Conn, n) // what nobody holds would be closed by the collector
+			held := make(chan net.Conn, n) // keeps the garbage collector from closing them
 			go func() {
 				for {
 					c, err := l.Accept()
@@ -218,7 +216,7 @@ func TestIdleConnectionsAreCounted(t *testing.T) {
 	if c, err := f.End(); err != nil || c.Closed != n {
 		t.Errorf("%+v, %v, want all closed by the flooding process itself", c, err)
 	}
-	if err := f.Hold("127.0.0.1:1", n); err != nil { // nobody listens there
+	if err := f.Hold("127.0.0.1:1", n); err != nil { // a closed port
 		t.Fatal(err)
 	}
 	if c, err := f.End(); err != nil || c.Failed != n || c.Came() != 0 {

@@ -12,14 +12,14 @@ import (
 	"time"
 )
 
-// attempts is what the flooding process does at a time.
+// attempts is a flood in progress. The flooding process runs one at a time.
 type attempts interface {
-	opened() // waits until no more are begun, unless they go on for ever
-	end()    // waits until all have been decided
+	opened() // waits until all connections are open, if their number is fixed
+	end()    // stops the flood, and waits for every outcome
 	count() Count
 }
 
-// Serve is the flooding process: it carries out orders until they end.
+// Serve is the main function of the flooding process. It executes commands from in until EOF.
 func Serve(in io.Reader, out io.Writer) error {
 	orders, say := json.NewDecoder(in), json.NewEncoder(out)
 	var now attempts
@@ -53,7 +53,7 @@ func Serve(in io.Reader, out io.Writer) error {
 	}
 }
 
-// begin begins what is ordered.
+// begin starts the flood that o describes.
 func begin(o order) (attempts, error) {
 	t := tries{patience: o.Patience}
 	if o.Addr == "" {
@@ -72,8 +72,7 @@ func begin(o order) (attempts, error) {
 	return f, nil
 }
 
-// closeAll closes every connection, after it has read what it sends first if it
-// sends anything.
+// closeAll accepts and closes every connection on l. If sends is set, it first reads from the connection once.
 func closeAll(l net.Listener, sends bool) {
 	for {
 		c, err := l.Accept()
@@ -89,22 +88,22 @@ func closeAll(l net.Listener, sends bool) {
 	}
 }
 
-// tries counts what becomes of attempts.
+// tries opens connections and counts their outcomes.
 type tries struct {
-	patience time.Duration // for a connection to be closed
-	own      net.Listener  // nil if there is an address
+	patience time.Duration // time for the target to close a connection
+	own      net.Listener  // the process's own listener; nil if the order has an address
 
 	tried, closed, answered, left, failed, held, skipped atomic.Int64
 }
 
-// over ends what the listener of this process is for.
+// over closes the process's own listener, if there is one.
 func (t *tries) over() {
 	if t.own != nil {
 		t.own.Close()
 	}
 }
 
-// dial connects from one of the sources.
+// dial makes attempt n, from the next source address in rotation.
 func (t *tries) dial(n int, addr string) (net.Conn, bool) {
 	t.tried.Add(1)
 	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, byte(2+n%sources))}, Timeout: t.patience}
@@ -118,7 +117,8 @@ func (t *tries) dial(n int, addr string) (net.Conn, bool) {
 	return c, true
 }
 
-// decide waits for what the other side does with a connection.
+// decide waits until the target answers, closes c, or runs out of time, and counts that outcome. late reports that the write
+// timed out.
 func (t *tries) decide(c net.Conn, late bool) {
 	n, err := c.Read(make([]byte, 64))
 	t.held.Add(-1)
@@ -140,18 +140,18 @@ func (t *tries) count() Count {
 	}
 }
 
-// knocking is attempts with a wrong cookie.
+// knocking is a flood of handshakes with a wrong cookie.
 type knocking struct {
 	order
 	*tries
 	start   time.Time
 	stop    chan struct{}
 	running sync.WaitGroup
-	open    chan struct{} // has room for as many as may be open
+	open    chan struct{} // semaphore that limits the open connections
 	took    time.Duration
 }
 
-// pace starts one attempt at once, and every millisecond what is due.
+// pace starts one attempt immediately, and then, every millisecond, as many as the rate requires.
 func (f *knocking) pace() {
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
@@ -162,7 +162,7 @@ func (f *knocking) pace() {
 			select {
 			case f.open <- struct{}{}:
 				f.running.Go(func() { f.attempt(source) })
-			default: // all are open
+			default: // openMax connections are open
 				f.skipped.Add(1)
 			}
 		}
@@ -175,7 +175,7 @@ func (f *knocking) pace() {
 	}
 }
 
-// attempt knocks once.
+// attempt opens one connection, sends the recorded handshake message, and counts the outcome.
 func (f *knocking) attempt(n int) {
 	defer func() { <-f.open }()
 	if c, ok := f.dial(n, f.Addr); ok {
@@ -199,7 +199,7 @@ func (f *knocking) count() Count {
 	return c
 }
 
-// holding is connections that send nothing.
+// holding is a flood of idle connections.
 type holding struct {
 	*tries
 	opening, running sync.WaitGroup
@@ -207,11 +207,11 @@ type holding struct {
 
 const (
 	openers = 4               // goroutines that open connections
-	openFor = 5 * time.Second // what is not open by then is not opened
+	openFor = 5 * time.Second // no connection is opened after this time
 )
 
-// hold begins to open n connections. Go itself raises the limit of open files to
-// the highest that the system allows; what is beyond cannot be connected.
+// hold starts opening o.N connections. The Go runtime raises the limit on open files to the system's maximum; dials beyond that
+// fail.
 func hold(o order, t *tries) *holding {
 	h, start := &holding{tries: t}, time.Now()
 	for opener := range openers {

@@ -1,4 +1,4 @@
-// Package keys makes the keys and the node ids that every measurement uses.
+// Package keys generates the keys and node IDs for all benchmarks.
 package keys
 
 import (
@@ -18,13 +18,12 @@ import (
 //go:embed words.txt
 var words string
 
-// Mixed returns n distinct keys: a third random UUIDs, a third "user:N", a
-// third one to three English words. The same seed gives the same keys.
+// Mixed returns n distinct keys: a third random UUIDs, a third "user:N", and a third of one to three English words. The same seed
+// gives the same keys.
 //
-// The order is a random permutation, so that no predictor and no cache learns
-// from one key where the next one lies on a ring. The bytes of the keys stand
-// in one block in the order of the slice, so that the hardware prefetches them
-// and the cost of reading a key is small and the same for every contender.
+// The keys are shuffled, so that one key's position on a ring tells branch predictors and caches nothing about the next. Their
+// bytes are contiguous and in slice order, so the hardware prefetches them, and reading a key costs every contender equally
+// little.
 func Mixed(n int, seed uint64) []string {
 	rnd := rand.New(rand.NewPCG(seed, 0x6b657973))
 	list := strings.Fields(words)
@@ -77,8 +76,7 @@ func phrase(list []string, i int) string {
 	case i < n:
 		return list[i]
 	case i < n+n*n:
-		// The multiplier spreads first words over the list: neighbours of one
-		// first word are n/2.6 places apart.
+		// The multiplier spreads the first words over the list: consecutive phrases start with words about n/2.6 places apart.
 		i -= n
 		return list[(i*1553)%n] + " " + list[i/n]
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/clusterluck/clusterluck/bench/internal/keys"
 )
 
-// A key that came twice would be looked up from a warm cache the second time.
+// A duplicate key would be looked up from a warm cache the second time.
 func TestMixedKeysAreDistinctAndRepeatable(t *testing.T) {
 	const n = 100_000
 	ks := keys.Mixed(n, 1)

@@ -1,17 +1,12 @@
-// Package load puts a load on one pair of processes and says what it took.
+// Package load generates load on a pair of processes, and measures it.
 //
-// What would make a number wrong, and what is done about it:
+// It guards against these sources of error:
 //
-//   - A reply that belongs to another call: each request carries a number that
-//     no other does, and each reply is compared with its request.
-//   - Casts that are accepted and lost: the server counts, and only what it
-//     counted is in a rate. What was sent and did not arrive is stated.
-//   - Casts that are accepted and not yet there: the clock stops when the last
-//     has arrived, not when it was sent.
-//   - Cold connections, pools and branches: each sample begins with calls that
-//     are not counted, a tenth of the time or a few.
-//   - A system that hangs: whoever samples kills the server after a limit, and
-//     the calls fail.
+//   - Mismatched replies: each request carries a unique number, and each reply is compared with its request.
+//   - Lost casts: a rate includes only the casts that the server counted. Losses are reported.
+//   - Casts in flight: the clock stops when the last cast has arrived, not when it was sent.
+//   - Cold connections, pools and branches: each sample starts with untimed calls, either a few or for a tenth of its duration.
+//   - A hung system: the caller of this package kills the server after a timeout, which fails the calls.
 package load
 
 import (
@@ -27,23 +22,23 @@ import (
 	"github.com/clusterluck/clusterluck/bench/internal/system"
 )
 
-// Small is the size of the requests of calls.
+// Small is the size of a call's request, in bytes.
 const Small = 64
 
-// A Pair is what is loaded: calls, casts, and what the server counted of them.
+// A Pair is the system under load: a client, and access to the server's count of casts.
 type Pair interface {
 	system.Client
 	Expect(n int) error
 	Wait(idle, limit time.Duration) (system.Tally, error)
 }
 
-// Times is how long calls took, in nanoseconds.
+// Times summarizes the latencies of calls, in nanoseconds.
 type Times struct {
 	P50, P99 float64
 	Calls    int
 }
 
-// caller makes calls with numbers of its own.
+// A caller makes calls with unique sequence numbers.
 type caller struct {
 	c        system.Client
 	req, rep []byte
@@ -58,7 +53,7 @@ func newCaller(c system.Client, id int) *caller {
 	return r
 }
 
-// call makes one call and compares the reply.
+// call makes one call, and checks that the reply equals the request.
 func (c *caller) call() error {
 	binary.BigEndian.PutUint64(c.req, c.next)
 	c.next++
@@ -73,8 +68,7 @@ func (c *caller) call() error {
 	return nil
 }
 
-// Latency makes calls one after the other until the time is over, and a tenth of
-// it before that.
+// Latency times sequential calls for d, after a warm-up of d/10.
 func Latency(p Pair, d time.Duration) (Times, error) {
 	c := newCaller(p, 1)
 	for end := time.Now().Add(d / 10); time.Now().Before(end); {
@@ -86,7 +80,7 @@ func Latency(p Pair, d time.Duration) (Times, error) {
 	return latency(c, func() bool { return time.Now().After(end) })
 }
 
-// latency makes calls until done says so, and at least one.
+// latency times sequential calls until done reports true. It makes at least one.
 func latency(c *caller, done func() bool) (Times, error) {
 	took := make([]float64, 0, 1<<14)
 	for {
@@ -108,18 +102,17 @@ func Quantiles(took []float64) Times {
 	return Times{took[n/2], took[min(n*99/100, n-1)], n}
 }
 
-// Calls is how many calls were answered in what time.
+// Calls holds the number of calls that completed in a sample, and the sample's duration.
 type Calls struct {
 	Calls int
-	Warm  int // before the time began
+	Warm  int // warm-up calls, not included in Calls
 	Took  time.Duration
 }
 
-// Rate returns the calls of a second.
+// Rate returns the number of calls per second.
 func (c Calls) Rate() float64 { return float64(c.Calls) / c.Took.Seconds() }
 
-// Rate keeps that many calls outstanding, each made by a goroutine that waits for
-// its reply.
+// Rate measures throughput for d, with outstanding goroutines that each make one call at a time.
 func Rate(p Pair, outstanding int, d time.Duration) (Calls, error) {
 	return rate(outstanding, d, func(id int) func() error { return newCaller(p, id).call })
 }
@@ -188,27 +181,27 @@ func rate(outstanding int, d time.Duration, newCall func(id int) func() error) (
 	}
 }
 
-// A Flow is what became of casts.
+// A Flow holds the outcomes of a series of casts.
 type Flow struct {
-	Sent      int // accepted by the caller's side
-	Refused   int // refused by it, with an error
-	Reported  int // lost after it had accepted them, and said so
+	Sent      int // accepted by the client
+	Refused   int // rejected by the client, with an error
+	Reported  int // accepted, and later reported as lost
 	Delivered int
 	Took      time.Duration // from before the first was sent until the last arrived
 }
 
-// Rate returns the casts of a second that arrived.
+// Rate returns the number of casts delivered per second.
 func (f Flow) Rate() float64 { return float64(f.Delivered) / f.Took.Seconds() }
 
-// Lost returns how many were accepted and did not arrive.
+// Lost returns the number of casts that were accepted but not delivered.
 func (f Flow) Lost() int { return f.Sent - f.Delivered }
 
-// Silent returns how many of those that were lost nobody was told of. What may
-// have arrived and did is reported too, so that it may be less than none.
+// Silent returns the number of lost casts that were not reported. Reported can exceed Lost, because it includes unconfirmed casts
+// that did arrive, so the result is clamped at zero.
 func (f Flow) Silent() int { return max(f.Lost()-f.Reported, 0) }
 
-// Waits for casts: they are taken as lost when none came for idleMax, which is longer
-// than a busy machine holds them up, and the server must have answered after waitMax.
+// Timeouts for casts. The remaining casts count as lost once none has arrived for idleMax, which exceeds the stalls of a busy
+// machine. The server must report its count within waitMax.
 const (
 	idleMax = 2 * time.Second
 	waitMax = 20 * time.Second
@@ -217,7 +210,7 @@ const (
 // warm is how many calls are made before casts or a transfer.
 const warm = 16
 
-// warmUp makes calls that are not counted. Their numbers are those of no other.
+// warmUp makes untimed calls, with sequence numbers that no timed caller uses.
 func warmUp(p Pair) error {
 	c := newCaller(p, 0)
 	for range warm {
@@ -228,8 +221,7 @@ func warmUp(p Pair) error {
 	return nil
 }
 
-// OneWay casts n messages as fast as the caller's side takes them and waits until
-// they have arrived.
+// OneWay sends n casts of size bytes as fast as the client accepts them, and waits until they have arrived.
 func OneWay(p Pair, size, n int) (f Flow, err error) {
 	if err := warmUp(p); err != nil {
 		return f, err
@@ -269,12 +261,11 @@ func OneWay(p Pair, size, n int) (f Flow, err error) {
 	return f, nil
 }
 
-// chunk is the size of the messages of a transfer that has no stream.
+// chunk is the message size for transfers by clients that have no stream.
 const chunk = 64 << 10
 
-// Transfer moves n bytes to the server, by a stream if there is one, else by
-// casts of 64 KiB, and returns when they are there. It returns how many did not
-// arrive.
+// Transfer sends n bytes to the server, as a stream if the client has one and otherwise as 64 KiB casts, and waits until they
+// have arrived. It returns the number of bytes lost.
 func Transfer(p Pair, n int) (lost int, err error) {
 	if s, ok := unwrap(p).(system.Streamer); ok {
 		return 0, s.Stream(n)
@@ -302,9 +293,8 @@ func Transfers(p Pair, n int, d time.Duration) (float64, error) {
 	}
 }
 
-// Beside makes calls one after the other while bytes are transferred on the same
-// pair, again and again until the time is over. It returns the times of the calls
-// and the bytes a second of the transfers.
+// Beside times sequential calls while it repeats transfers of n bytes on the same pair for d. It returns the calls' latencies and
+// the transfers' bytes per second.
 func Beside(p Pair, n int, d time.Duration) (t Times, rate float64, err error) {
 	if err := warmUp(p); err != nil {
 		return t, 0, err

@@ -12,17 +12,17 @@ import (
 	"github.com/clusterluck/clusterluck/bench/internal/system"
 )
 
-// fake is a pair within the process, with faults.
+// fake is an in-process Pair with injected faults.
 type fake struct {
 	sink     system.Sink
 	calls    atomic.Int64
 	casts    int
-	badReply int64 // the call that is answered wrongly; 0: none
-	lose     int   // every so many-th cast; 0: none
+	badReply int64 // number of the call that gets a wrong reply; 0 for none
+	lose     int   // lose every nth cast; 0 for none
 	refuse   int
 	lie      bool // delivers shorter bodies
-	reports  int  // losses that the system says it had
-	told     int  // times it was asked
+	reports  int  // losses that the system reports during a sample
+	told     int  // number of calls to Reported
 }
 
 func (f *fake) Call(_, req []byte) ([]byte, error) {
@@ -64,8 +64,7 @@ func (f *fake) Wait(idle, _ time.Duration) (system.Tally, error) { return f.sink
 
 const short = 5 * time.Millisecond
 
-// A reply that belongs to another call must end the measurement, whoever waits
-// for it.
+// A reply that belongs to another call must fail every kind of measurement.
 func TestWrongReplyIsAnError(t *testing.T) {
 	const enough = time.Second // for a hundred calls, on a busy machine too
 	if _, err := load.Latency(&fake{badReply: 100}, enough); err == nil {
@@ -87,13 +86,13 @@ func TestCallsAreCounted(t *testing.T) {
 	}
 	f.calls.Store(0)
 	rate, err := load.Rate(&f, 4, 20*time.Millisecond)
-	// What the callers did to warm up is counted apart.
+	// Warm-up calls are counted separately.
 	if err != nil || rate.Warm != 4 || int64(rate.Calls+rate.Warm) != f.calls.Load() || rate.Took < 20*time.Millisecond {
 		t.Errorf("%+v, %v after %d calls", rate, err, f.calls.Load())
 	}
 }
 
-// What is lost must be seen, and what the system said of it set off.
+// Lost casts must be counted, and reported ones subtracted from the silent losses.
 func TestLossesAreCounted(t *testing.T) {
 	tests := []struct {
 		name                                  string
@@ -123,14 +122,13 @@ func TestLossesAreCounted(t *testing.T) {
 	}
 }
 
-// oneWay casts n messages of 100 bytes, and does not take the time to wait for lost ones.
+// oneWay casts n messages of 100 bytes in a bubble, so that waiting for lost ones takes no real time.
 func oneWay(t *testing.T, to *fake, n int) (f load.Flow, err error) {
 	synctest.Test(t, func(*testing.T) { f, err = load.OneWay(to, 100, n) })
 	return f, err
 }
 
-// Casts and transfers come after calls, which are compared like all and change no
-// count.
+// OneWay first makes warm-up calls. Their replies are checked, and they do not affect the counts.
 func TestCallsWarmUpForCasts(t *testing.T) {
 	var f fake
 	if x, err := load.OneWay(&f, 100, 100); err != nil || f.calls.Load() == 0 || x.Sent != 100 || x.Delivered != 100 {
@@ -141,8 +139,8 @@ func TestCallsWarmUpForCasts(t *testing.T) {
 	}
 }
 
-// The clock stops at the last arrival, not when the loss was certain.
-func TestRateOfCastsEndsWithTheLast(t *testing.T) {
+// The clock stops at the last arrival, not after the timeout for lost casts.
+func TestCastTimingEndsAtTheLastArrival(t *testing.T) {
 	f, err := oneWay(t, &fake{lose: 2}, 10)
 	if err != nil || f.Took > 250*time.Millisecond {
 		t.Errorf("took %v, %v, want less than the time that losses are waited for", f.Took, err)

@@ -5,23 +5,20 @@ import (
 	"time"
 )
 
-// A Clock says which time is measured.
+// A Clock selects the kind of time that is measured.
 type Clock uint8
 
 const (
-	// Thread is the CPU time of the measuring thread: what other processes of a
-	// shared machine take is not in it. It is for work of one goroutine.
+	// Thread is the CPU time of the measuring thread, which excludes other processes on a shared machine. It suits work in one
+	// goroutine.
 	Thread Clock = iota
-	// Process is the CPU time of all threads: work that a contender hands to
-	// other goroutines counts in full.
+	// Process is the CPU time of all threads, so it includes work that a contender hands to other goroutines.
 	Process
-	// Wall is the time that passes. It is for work that several goroutines
-	// share, and for what might wait.
+	// Wall is elapsed real time. It suits work that is spread over several goroutines, or that may block.
 	Wall
 )
 
-// Now returns what the clock shows; only differences mean anything. Where the
-// system has no clock of CPU time, it is the wall's.
+// Now returns the clock's reading. Only differences are meaningful. It falls back to wall time on systems without CPU clocks.
 func (c Clock) Now() time.Duration {
 	read := threadTime
 	if c == Process {
@@ -33,8 +30,7 @@ func (c Clock) Now() time.Duration {
 	return time.Duration(time.Now().UnixNano())
 }
 
-// Time returns how long run takes by the clock. Where the system has no clock of
-// CPU time, it is the wall's.
+// Time returns the duration of run on c. It falls back to wall time on systems without CPU clocks.
 func (c Clock) Time(run func()) time.Duration {
 	switch c {
 	case Thread:

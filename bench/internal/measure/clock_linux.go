@@ -21,9 +21,8 @@ func threadTime() (time.Duration, bool) { return cpuTime(unix.CLOCK_THREAD_CPUTI
 // processTime returns the CPU time of all threads of this process.
 func processTime() (time.Duration, bool) { return cpuTime(unix.CLOCK_PROCESS_CPUTIME_ID) }
 
-// OfProcess returns the CPU time that all threads of another process have taken;
-// ok is false if the system does not tell.
+// OfProcess returns the CPU time of all threads of process pid. ok is false if it is unavailable.
 func OfProcess(pid int) (t time.Duration, ok bool) {
-	const ofAllThreads = 2 // of the three clocks that the kernel has for a process, the scheduler's
+	const ofAllThreads = 2 // CPUCLOCK_SCHED, the scheduler's clock for a process
 	return cpuTime(int32(^pid<<3 | ofAllThreads))
 }

@@ -6,8 +6,7 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// A Floor is the least that a lookup in a table can cost: hash the key, load
-// one word. It has no contents worth loading.
+// A Floor is the lower bound for a table lookup: it hashes the key and loads one word. The table's contents are meaningless.
 type Floor struct{ lines [][8]uint64 }
 
 // NewFloor returns a floor over a table of about the given number of bytes, in
@@ -15,7 +14,7 @@ type Floor struct{ lines [][8]uint64 }
 func NewFloor(bytes int) *Floor {
 	f := &Floor{make([][8]uint64, max(bytes/64, 1))}
 	for i := range f.lines {
-		f.lines[i][0] = uint64(i) & 7 // written, so that the pages exist
+		f.lines[i][0] = uint64(i) & 7 // touch the pages, so that they are mapped
 	}
 	return f
 }

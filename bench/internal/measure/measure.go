@@ -1,27 +1,19 @@
 // Package measure times contenders side by side.
 //
-// The machine is shared, so absolute times are noise and ratios are the result.
-// Samples of all contenders are interleaved, round by round, each round starting
-// with another contender; a ratio is the median over the rounds of the ratios
-// within a round. What would make a number wrong, and what is done about it:
+// The machine is shared, so ratios are more reliable than absolute times. The contenders' samples are interleaved in rounds, and
+// each round starts with a different contender. A ratio is the median of the per-round ratios. The package guards against these
+// sources of error:
 //
-//   - Dead code: every loop returns a sum of what the lookups returned, is
-//     called through a func value, and its sum goes to [Keep].
-//   - Other processes: work of one goroutine is measured in CPU time, so that
-//     what they take is not in it. What they drive from the caches is.
-//   - Frequency drift and neighbours: they change within seconds, a round takes
-//     less than one; the order within a round turns.
-//   - Garbage of the contender before: the collector is off while rounds run,
-//     and runs between two when there is much to collect. Contenders that
-//     allocate gain by it: they do not pay for collecting.
-//   - Cold caches: each sample is preceded by an untimed run of the same
-//     contender over other keys, since the contender before has driven its
-//     tables from the caches.
-//   - Warm keys: keys are many, each is read once a sample, and they stream
-//     through the cache in order of memory, alike for all; see package keys.
-//   - The clock: a sample takes milliseconds, reading the clock less than 1 us.
-//   - TLB: tables are ordinary Go heap, with 4 KiB or huge pages as the kernel
-//     decides, alike for all; the floor's table is too.
+//   - Dead code: every loop is called through a func value, and returns a sum of its results, which is passed to [Keep].
+//   - Other processes: single-goroutine work is measured in CPU time, which excludes their time but not their effect on the
+//     caches.
+//   - Frequency drift and noisy neighbors: these change over seconds, while a round takes less than one, and its order rotates.
+//   - The previous contender's garbage: the collector is off during rounds, and runs between them when enough has accumulated.
+//     This favors contenders that allocate, because they do not pay for collection.
+//   - Cold caches: the previous contender has evicted this one's tables, so each sample follows an untimed run over other keys.
+//   - Warm keys: there are many keys, and each is read once per sample, in memory order for all contenders. See package keys.
+//   - Clock overhead: a sample takes milliseconds, and reading the clock less than 1 us.
+//   - TLB: all tables, including the lower bound's, are on the ordinary Go heap, with whichever page size the kernel chooses.
 package measure
 
 import (
@@ -36,37 +28,35 @@ import (
 // A Contender runs a workload over keys.
 type Contender struct {
 	Name string
-	// Run does the work for every key and returns what keeps it alive.
+	// Run does the work for every key, and returns a checksum that prevents dead-code elimination.
 	Run func(keys []string) int
-	// Clock is the clock of its samples.
+	// Clock selects the clock for the contender's samples. The default is Thread.
 	Clock Clock
 }
 
-// A Series is what was measured of one contender, a sample a round.
+// A Series holds the measurements of one contender, one sample per round.
 type Series struct {
 	Name    string
 	Samples []float64
 }
 
-// A Plan says how long and how often to measure.
+// A Plan sets the number and length of the samples.
 type Plan struct {
 	Rounds int
-	// Sample is the time that one sample should take, except that no sample
-	// takes more than all keys.
+	// Sample is the target duration of one sample. A sample is shorter if it runs out of keys.
 	Sample time.Duration
-	// CostMax is the cost of an operation beyond which a contender is dropped,
-	// so that it does not eat the time of all others. 0 means no limit.
+	// CostMax is the time per operation above which a contender is dropped, so that it does not dominate the run. 0 means no
+	// limit.
 	CostMax time.Duration
 }
 
-// Keep makes the compiler believe that n is needed.
+// Keep prevents the compiler from eliminating the computation of its argument.
 //
 //go:noinline
 func Keep(int) {}
 
-// Lookups measures contenders over the keys and returns the time of an
-// operation in nanoseconds, in the order given; a contender that was dropped has
-// no samples.
+// Lookups measures the contenders over the keys, and returns their nanoseconds per operation, in the order given. A dropped
+// contender has no samples.
 func Lookups(p Plan, keys []string, cs []Contender) []Series {
 	out := make([]Series, len(cs))
 	sizes := make([]int, len(cs))
@@ -90,8 +80,7 @@ func Lookups(p Plan, keys []string, cs []Contender) []Series {
 	return out
 }
 
-// garbage reports whether so much was allocated since it last said so that it
-// is worth collecting.
+// garbage reports whether 512 MiB have been allocated since it last reported true. It keeps the total at that time in last.
 func garbage(last *uint64) bool {
 	const much = 512 << 20
 	var m runtime.MemStats
@@ -113,9 +102,8 @@ func sample(keys []string, size, round int, c Contender) float64 {
 	return float64(took.Nanoseconds()) / float64(size)
 }
 
-// size returns the number of keys that take about the time of a sample, 0 if
-// the contender is too slow. It takes the best of three trials, so that a
-// contender is not dropped for what another process did.
+// size returns the number of keys that fill one sample, or 0 if the contender exceeds CostMax. It takes the best of three trials,
+// so that noise from another process does not drop a contender.
 func (p Plan) size(keys []string, c Contender) int {
 	for n := 64; ; n *= 4 {
 		n = min(n, len(keys))
@@ -139,11 +127,10 @@ type Action struct {
 	// Prepare runs before each timing. It may be nil.
 	Prepare func() error
 	Run     func() error
-	// Again says how often Run is timed in a row for one sample, of which the
-	// mean is taken. 0 means 1. Prepare runs once before all.
+	// Again is the number of consecutive calls of Run in one sample, which is their mean. Prepare runs once before them all. 0
+	// means 1.
 	Again int
-	// Clock is the clock of its samples; [Thread] is taken as [Process], since
-	// an action may start goroutines.
+	// Clock selects the clock for the action's samples. [Thread] is treated as [Process], because an action may start goroutines.
 	Clock Clock
 }
 

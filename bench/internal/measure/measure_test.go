@@ -11,12 +11,11 @@ import (
 	"github.com/clusterluck/clusterluck/bench/internal/measure"
 )
 
-// A contender that does the work twice must measure about twice as slow: what
-// else would the ratios be worth? The tolerance leaves room for a busy machine;
-// the median of 25 interleaved rounds is far within it.
+// A contender that does the work twice must measure about twice as slow. The tolerance allows for a busy machine; the median of
+// 25 interleaved rounds is normally well within it.
 func TestLookupsMeasureTwiceTheWorkAsTwiceTheTime(t *testing.T) {
 	f := measure.NewFloor(1 << 12)
-	// More keys than fit a sample, so that the two run over different numbers.
+	// There are more keys than fit in a sample, so the two contenders get different sample sizes.
 	ks := keys.Mixed(1<<18, 1)
 	s := measure.Lookups(measure.Plan{Rounds: 25, Sample: time.Millisecond}, ks, []measure.Contender{
 		{Name: "once", Run: f.Owners},
@@ -27,8 +26,8 @@ func TestLookupsMeasureTwiceTheWorkAsTwiceTheTime(t *testing.T) {
 	}
 }
 
-// A contender beyond the limit must be dropped, not waited for.
-func TestLookupsDropWhatIsTooSlow(t *testing.T) {
+// A contender that exceeds CostMax must be dropped.
+func TestLookupsDropSlowContenders(t *testing.T) {
 	f := measure.NewFloor(1 << 12)
 	ks := keys.Mixed(1<<10, 1)
 	slow := func(ks []string) (n int) {
@@ -64,8 +63,8 @@ func TestMedianOfRatios(t *testing.T) {
 	}
 }
 
-// The clock of another process must be the one that this process has of itself.
-func TestOfProcessIsThatOfTheProcess(t *testing.T) {
+// OfProcess of this process must agree with the Process clock.
+func TestOfProcessMatchesTheProcessClock(t *testing.T) {
 	at, ok := measure.OfProcess(os.Getpid())
 	if own := measure.Process.Now(); ok && (at <= 0 || at > own || own-at > time.Second) {
 		t.Errorf("%v, want a little less than %v", at, own)

@@ -2,8 +2,7 @@ package measure
 
 import "runtime"
 
-// Heap returns the bytes of live heap objects after two collections, so that
-// finalizers of the first are gone as well.
+// Heap returns the bytes of live heap objects. It collects twice, so that objects with finalizers are freed too.
 func Heap() int {
 	runtime.GC()
 	runtime.GC()
@@ -20,17 +19,16 @@ func Stacks() int {
 	return int(m.StackInuse)
 }
 
-// Allocs returns the allocations of one call of run, over n operations, for
-// each operation. No other goroutine may allocate meanwhile.
+// Allocs returns the allocations per operation of run, which performs n operations. No other goroutine may allocate meanwhile.
 func Allocs(n int, run func()) float64 {
 	allocs, _ := Allocated(n, run)
 	return allocs
 }
 
-// Allocated is Allocs, and also returns the bytes of an operation.
+// Allocated is like Allocs, and also returns the bytes per operation.
 func Allocated(n int, run func()) (allocs, bytes float64) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	run() // what is allocated once and kept does not count
+	run() // exclude one-time allocations
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	run()

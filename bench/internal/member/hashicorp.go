@@ -19,7 +19,7 @@ func hashicorp() System {
 	}
 }
 
-// leaveMax is how long memberlist may try to spread its farewell.
+// leaveMax is how long memberlist may take to broadcast its leave message.
 const leaveMax = 10 * time.Second
 
 type listNode struct {
@@ -69,14 +69,14 @@ func (n *listNode) Broadcast(_ context.Context, body []byte) error {
 
 func (n *listNode) Abort() { _ = n.Shutdown() }
 
-// A message is a broadcast of a user: none replaces another.
+// A message is a user broadcast. It never invalidates another.
 type message []byte
 
 func (message) Invalidates(memberlist.Broadcast) bool { return false }
 func (m message) Message() []byte                     { return m }
 func (message) Finished()                             {}
 
-// delegate hears what memberlist has to say, and passes broadcasts on that are new.
+// delegate receives memberlist's callbacks, and relays broadcasts that it has not seen before.
 type delegate struct {
 	config Config
 	queue  memberlist.TransmitLimitedQueue
@@ -100,7 +100,7 @@ func (d *delegate) NotifyMsg(body []byte) {
 	}
 }
 
-// spread queues a broadcast unless the node has had it.
+// spread queues a broadcast for gossip unless the node has already seen it, and reports whether it was new.
 func (d *delegate) spread(body []byte) bool {
 	d.mu.Lock()
 	known := d.heard[string(body)]

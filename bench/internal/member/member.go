@@ -1,8 +1,7 @@
-// Package member runs single nodes of the systems whose clusters are compared.
+// Package member runs a single node of either of the compared membership systems.
 //
-// A node tells what it sees of others while it sees it: by the delegates of
-// memberlist, and by the events of this project. What it is asked to do returns
-// when the system says that it is done, which need not be when others know.
+// A node reports changes of other members as it observes them, through memberlist's delegates or this project's events. Its
+// methods return when the local system considers them complete, which may be before other nodes know.
 package member
 
 import (
@@ -14,14 +13,13 @@ import (
 	"github.com/clusterluck/clusterluck/bench/internal/packetloss"
 )
 
-// A Config says who a node is, and whom it tells what.
+// A Config holds a node's identity and callbacks.
 type Config struct {
-	Index  int // names the node
+	Index  int // determines the node's ID
 	Host   *packetloss.Host
-	Secret string // that all nodes of a cluster share, if they use one
-	// Saw is told when the node changes its mind of another: whether that is there, or
-	// taken for dead or known to have left, which memberlist does not tell apart. Heard
-	// is told of broadcasts of others. Both are called by goroutines of the node.
+	Secret string // the cluster's shared secret, if the system uses one
+	// Saw is called when another node comes up or goes down. Down covers both failed and left, which memberlist does not
+	// distinguish. Heard is called for each broadcast from another node. Both are called from the node's goroutines.
 	Saw   func(about int, up bool)
 	Heard func(body []byte)
 }
@@ -31,28 +29,27 @@ type Node interface {
 	Addr() string
 	// Meet joins the cluster of another node.
 	Meet(ctx context.Context, addr string) error
-	// Leave says farewell. The node goes on running.
+	// Leave announces a graceful leave. The node keeps running.
 	Leave(ctx context.Context) error
-	// Broadcast sends 8 bytes to all.
+	// Broadcast sends an 8-byte body to all other members.
 	Broadcast(ctx context.Context, body []byte) error
-	// Abort ends the node as the death of its process does: without a word, and with
-	// its sockets.
+	// Abort simulates a crash: it closes the node's sockets without an announcement.
 	Abort()
 }
 
-// A System is a way to be a member.
+// A System is a membership implementation.
 type System struct {
 	Name string
 	Note string
 	Ours bool
-	// Start starts a node that knows nobody.
+	// Start starts a node that is not yet in a cluster.
 	Start func(Config) (Node, error)
 }
 
-// Systems returns ours and the rival.
+// Systems returns this project's implementation and memberlist, in that order.
 func Systems() []System { return []System{ours(), hashicorp()} }
 
-// ByName returns a system.
+// ByName returns the system with the given name.
 func ByName(name string) (System, error) {
 	for _, s := range Systems() {
 		if s.Name == name {
@@ -65,7 +62,7 @@ func ByName(name string) (System, error) {
 // Name returns the id of a node.
 func Name(index int) string { return fmt.Sprintf("node-%05d", index) }
 
-// index returns which node an id names.
+// index is the inverse of [Name].
 func index(name string) (int, bool) {
 	digits, ok := strings.CutPrefix(name, "node-")
 	i, err := strconv.Atoi(digits)

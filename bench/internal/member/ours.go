@@ -7,7 +7,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 )
 
-// ours is this project with the settings that a user gets, and no directory.
+// ours returns this project's implementation, with default settings and no data directory.
 func ours() System {
 	return System{
 		Name: "membership", Ours: true, Start: startOurs,
@@ -33,8 +33,7 @@ func startOurs(c Config) (Node, error) {
 	return &luckNode{m, cancel}, nil
 }
 
-// watch tells what the node sees. Its first events may come before the watch
-// begins: those are read too.
+// watch forwards the node's events to c's callbacks, including events from before it was called.
 func watch(ctx context.Context, m *membership.Cluster, c Config) {
 	for e := range m.EventsSince(ctx, 0) {
 		if e.Kind == membership.Message {
@@ -54,8 +53,7 @@ func watch(ctx context.Context, m *membership.Cluster, c Config) {
 		}
 		switch e.Kind {
 		case membership.Entered, membership.Up:
-			// A member is there once it is in the ring and alive, in whatever order the
-			// two become known.
+			// A member is up once it is both in the ring and alive, whichever becomes known first.
 			if m, ok := m.Member(e.Node); ok && m.Status == membership.StatusAlive {
 				c.Saw(about, true)
 			}
@@ -77,7 +75,7 @@ func (n *luckNode) Broadcast(ctx context.Context, body []byte) error {
 func (n *luckNode) Abort() {
 	n.cancel()
 	n.Kernel().Abort()
-	go func() { // it has no way left to tell anybody
+	go func() { // the kernel is aborted, so Close cannot announce a leave
 		late := time.AfterFunc(time.Minute, func() { panic("member: a node does not close") })
 		defer late.Stop()
 		_ = n.Close()

@@ -12,29 +12,28 @@ import (
 )
 
 const (
-	calmMax = 40 * time.Second // for a new cluster to come to rest
-	tries   = 4                // to gather a cluster: memberlist may take a minute if it loses the wrong packet
-	spare   = 4                // nodes that come later
+	calmMax = 40 * time.Second // time for a new cluster to become idle
+	tries   = 4                // attempts to form a cluster: one lost packet can cost memberlist a minute
+	spare   = 4                // capacity for nodes that join later
 )
 
-// A cluster is nodes of one system: most in one process, and some that have a
-// process of their own each.
+// A cluster is a set of nodes of one system. Most share one process, and the "lone" ones have a process each.
 type cluster struct {
 	system member.System
 	secret string
-	seed   string // an address to meet
+	seed   string // the address that nodes join through
 	rough  bool
-	limit  time.Duration       // for all to see what happens
+	limit  time.Duration       // time for all nodes to observe a change
 	gap    time.Duration       // between two joins; 0 if all nodes join at once
-	size   int                 // nodes that were started, those that are gone included
-	here   int                 // nodes that are there
-	most   *nodehost.Process   // the first nodes
-	lone   []*nodehost.Process // each of the others, in order
-	first  int                 // index of the first of them
-	alone  int64               // bytes of memory that the first nodes took together before they met
+	size   int                 // number of nodes started, including those that have ended
+	here   int                 // number of running nodes
+	most   *nodehost.Process   // the shared process, with the lowest indexes
+	lone   []*nodehost.Process // the lone nodes' processes, in order
+	first  int                 // index of the first lone node
+	alone  int64               // heap and stack bytes of the shared process's nodes before they joined
 }
 
-// An apartError is a cluster whose nodes do not find together, or of which one ends.
+// An apartError reports that a cluster did not converge, or that one of its processes failed.
 type apartError struct {
 	system member.System
 	err    error
@@ -45,10 +44,10 @@ func (e *apartError) Error() string { return e.system.Name + ": " + e.err.Error(
 // Unwrap returns the cause.
 func (e *apartError) Unwrap() error { return e.err }
 
-// errLate reports nodes that are all there, and too slow.
+// errLate reports that all nodes are running, but did not converge in time.
 var errLate = errors.New("did not converge")
 
-// meetMax returns how long all nodes may take to see each other.
+// meetMax returns the time limit for a cluster to converge.
 func (b *bench) meetMax() time.Duration {
 	if b.env.Quick {
 		return 4 * time.Second
@@ -56,7 +55,8 @@ func (b *bench) meetMax() time.Duration {
 	return 10 * time.Second
 }
 
-// gather starts a cluster and waits until it has come to rest.
+// gather starts a cluster of many nodes in one process and lone nodes in their own, and waits until it is idle. It starts over if
+// the cluster does not converge in time. rough enables fault injection.
 func (b *bench) gather(s member.System, many, lone int, rough bool) (*cluster, error) {
 	for range tries {
 		c, took, err := b.meet(s, many, lone, rough)
@@ -78,7 +78,7 @@ func (b *bench) gather(s member.System, many, lone int, rough bool) (*cluster, e
 	return nil, &apartError{s, fmt.Errorf("%d nodes %w within %v, %d times", many+lone, errLate, b.meetMax(), tries)}
 }
 
-// pair gathers a cluster of each system.
+// pair starts one cluster of each system concurrently.
 func (b *bench) pair(many, lone int, rough bool) (pair [2]*cluster, err error) {
 	var all []func() error
 	for i, s := range member.Systems() {
@@ -93,7 +93,7 @@ func (b *bench) pair(many, lone int, rough bool) (pair [2]*cluster, err error) {
 	return pair, err
 }
 
-// together runs all at the same time.
+// together runs the functions concurrently, and joins their errors.
 func together(all ...func() error) error {
 	errs := make([]error, len(all))
 	var wait sync.WaitGroup
@@ -104,13 +104,13 @@ func together(all ...func() error) error {
 	return errors.Join(errs...)
 }
 
-// meet starts a cluster, and returns how long it took from when all nodes were told
-// of the first until all saw each other. It is 0 if not all did in time.
+// meet starts a cluster, and returns the time from the start of the joins until all nodes see each other. The time is 0 if they
+// did not converge within the limit.
 func (b *bench) meet(s member.System, many, lone int, rough bool) (c *cluster, took time.Duration, err error) {
 	return form(&cluster{system: s, rough: rough, limit: b.meetMax()}, many, lone)
 }
 
-// form is meet for a cluster of which system, limit, and optionally rough and gap are set.
+// form is like meet, for a cluster whose system and limit, and optionally rough and gap, are already set.
 func form(c *cluster, many, lone int) (_ *cluster, took time.Duration, err error) {
 	s := c.system
 	c.secret, c.first = transport.NewCookie(), many
@@ -173,8 +173,8 @@ func (c *cluster) start(p *nodehost.Process, nodes, size int) error {
 	return nil
 }
 
-// all has every process do something at the same time. It returns the answer that
-// tells of the last event, or of one that did not happen.
+// all calls f concurrently for every running process. It returns the answer with the latest Ended time, or one whose event did
+// not happen, with Missed summed over all answers.
 func (c *cluster) all(f func(p *nodehost.Process, first, nodes int) (nodehost.Answer, error)) (nodehost.Answer, error) {
 	answers, errs := make([]nodehost.Answer, 1+len(c.lone)), make([]error, 1+len(c.lone))
 	var wait sync.WaitGroup
@@ -199,8 +199,7 @@ func (c *cluster) all(f func(p *nodehost.Process, first, nodes int) (nodehost.An
 	return last, errors.Join(errs...)
 }
 
-// together waits until all nodes see each other, and returns how long after begun
-// that was.
+// together waits until all nodes see each other, and returns the time since begun, or 0 on timeout.
 func (c *cluster) together(begun int64) (time.Duration, error) {
 	a, err := c.all(func(p *nodehost.Process, _, _ int) (nodehost.Answer, error) {
 		return p.Do(nodehost.Order{See: c.here - 1, Limit: c.limit})
@@ -208,7 +207,7 @@ func (c *cluster) together(begun int64) (time.Duration, error) {
 	return since(begun, a.Ended), err
 }
 
-// missed waits until no other node sees one any more.
+// missed waits until all other nodes consider node down, and returns the time since begun, or 0 on timeout.
 func (c *cluster) missed(node int, begun int64, limit time.Duration) (time.Duration, error) {
 	a, err := c.all(func(p *nodehost.Process, _, _ int) (nodehost.Answer, error) {
 		return p.Do(nodehost.Order{Miss: true, First: node, Limit: limit})
@@ -223,10 +222,10 @@ func since(begun, ended int64) time.Duration {
 	return max(time.Duration(ended-begun), 1)
 }
 
-// calm waits until the nodes do no more than they do when nothing happens: a new
-// cluster may go on opening connections, or spreading what it knows.
+// calm waits until the cluster's CPU use has dropped to its idle level. A new cluster may still be opening connections or
+// gossiping.
 func (c *cluster) calm() error {
-	const window, share = 250 * time.Millisecond, 0.004 // of a core, a node
+	const window, share = 250 * time.Millisecond, 0.004 // share is the fraction of a core per node
 	quiet := 0
 	for end := time.Now().Add(calmMax); quiet < 2 && time.Now().Before(end); {
 		a, err := c.most.Do(nodehost.Order{Idle: window})
@@ -241,7 +240,7 @@ func (c *cluster) calm() error {
 	return nil
 }
 
-// kill ends the process of a lone node, and returns when.
+// kill kills the process of lone node i, and returns the node's index and the time of the kill.
 func (c *cluster) kill(i int) (node int, begun int64) {
 	p := c.lone[i]
 	c.lone[i] = nil
@@ -251,7 +250,7 @@ func (c *cluster) kill(i int) (node int, begun int64) {
 	return c.first + i, begun
 }
 
-// stop ends the processes of clusters. Some may be nil.
+// stop kills the processes of all clusters that are not nil.
 func stop(all []*cluster) {
 	for _, c := range all {
 		if c != nil {

@@ -12,21 +12,21 @@ import (
 )
 
 const (
-	deathMax = 40 * time.Second       // until everybody must know
-	breath   = 300 * time.Millisecond // between two deaths
+	deathMax = 40 * time.Second       // time for all survivors to detect a failure
+	breath   = 300 * time.Millisecond // pause between two failures
 )
 
 type deathGoals struct {
-	killed float64 // ms until the last survivor knows of a process that was killed
-	times  float64 // how much longer memberlist takes
-	silent float64 // of what memberlist takes to find a node that says nothing any more
+	killed float64 // limit in ms for the last survivor to detect a killed process
+	times  float64 // required speedup over memberlist
+	silent float64 // limit on the time to detect an unresponsive node, relative to memberlist's
 }
 
-// A toll is how many nodes of a cluster die in which way.
+// A toll is the number of nodes that fail in each way.
 type toll struct{ killed, broken, frozen int }
 
-// tollOf leaves enough nodes of a small cluster alive. What takes memberlist ten
-// seconds, it does less often.
+// tollOf returns the failures for a cluster of n nodes. It leaves enough nodes of a small cluster alive, and gives memberlist
+// fewer trials, because each takes it about ten seconds.
 func (b *bench) tollOf(system, n int) toll {
 	t := [2]toll{ours: {6, 6, 2}, rival: {2, 0, 2}}[system]
 	if n < 32 {
@@ -38,13 +38,11 @@ func (b *bench) tollOf(system, n int) toll {
 	return t
 }
 
-// deaths measures how long it takes until all survivors know that a node is gone:
-// one whose process is killed, one whose sockets break as if it had been, and one
-// that is frozen, so that its sockets stay and nothing answers.
+// deaths measures the time until all survivors detect a failed node. The node's process is killed, or only its sockets are
+// closed, or it is frozen, so that its sockets stay open but it does not respond.
 //
-// Nothing else happens while a process is killed or sockets break; the clusters that were
-// tried before are still there. Nodes are then frozen in all clusters at once: that takes
-// seconds, in which both wait for timers.
+// Kills and socket failures are measured one at a time, while the clusters of earlier trials stay idle. Nodes are then frozen in
+// all clusters concurrently, because those trials spend seconds waiting for timers.
 func (b *bench) deaths(g deathGoals) report.Work {
 	run := func() ([]report.Row, error) {
 		sizes := b.sizes()
@@ -82,16 +80,16 @@ func (b *bench) deaths(g deathGoals) report.Work {
 		fmt.Sprintf("unresponsive node: ours/memberlist <= %gx", g.silent))
 }
 
-// dying is a cluster whose nodes die one after the other.
+// dying is a cluster whose nodes are made to fail one after the other.
 type dying struct {
 	*cluster
 	system int
 	found  *samples
-	lost   int // lone nodes that are gone
+	lost   int // number of lone nodes that have been ended
 	logf   func(string, ...any)
 }
 
-// note waits until all survivors know of a death.
+// note waits until all survivors have detected the failure of node, and records the time under what.
 func (d *dying) note(what string, node int, begun int64) error {
 	took, err := d.missed(node, begun, deathMax)
 	d.found.took(d.system, what, orLimit(took, deathMax))
@@ -113,7 +111,7 @@ func (d *dying) kill(n int) error {
 	return nil
 }
 
-// abort ends nodes that share a process with others.
+// abort closes the sockets of n nodes in the shared process, one after the other.
 func (d *dying) abort(n int) error {
 	for i := range n {
 		a, err := d.most.Do(nodehost.Order{Abort: true, First: i + 1})

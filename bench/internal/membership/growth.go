@@ -72,7 +72,7 @@ func (r *growing) add(what, unit string, value, limit float64) {
 
 // settle waits until the cluster is idle. It has converged the given time after the last join.
 func (r *growing) settle(converged time.Duration) error {
-	const perNode, perProcess = 0.001, 0.01 // shares of a core that count as idle
+	const perNode, perProcess = 0.001, 0.01 // fractions of a core that count as idle
 	r.add("converged after the last join", "s", converged.Seconds(), -1)
 	took := converged
 	for ; took < growthMax; took += window {

@@ -9,16 +9,15 @@ import (
 )
 
 type idleGoals struct {
-	cpu, garbage, sent float64 // of what memberlist takes
-	memory             float64 // likewise, in a cluster of memoryAt
+	cpu, garbage, sent float64 // limits, relative to memberlist's
+	memory             float64 // likewise, at memoryAt nodes only
 }
 
-// meshMax is up to how many members ours has a connection between any two, so that
-// their number is known.
+// meshMax is the largest size at which our cluster is a full mesh, so that its number of connections is known.
 const meshMax = 16
 
-// idle measures what a cluster takes in which nothing happens. Both systems are
-// there at the same time, and the process of each is watched.
+// idle measures the CPU, garbage, traffic and memory of an idle cluster. Both systems run at the same time, in separate
+// processes.
 func (b *bench) idle(n int, g idleGoals) report.Work {
 	run := func() ([]report.Row, error) {
 		s := new(samples)
@@ -43,7 +42,7 @@ func (b *bench) idle(n int, g idleGoals) report.Work {
 	return b.work(fmt.Sprintf("idle, %d nodes", n), run, goals...)
 }
 
-// memoryAt is the size of the cluster whose memory is judged.
+// memoryAt is the cluster size at which memory has a goal.
 const memoryAt = 128
 
 func memoryRows(n int, g idleGoals, s *samples) []report.Row {
@@ -60,7 +59,7 @@ func memoryRows(n int, g idleGoals, s *samples) []report.Row {
 	return []report.Row{heap, resident, link}
 }
 
-// rest watches a cluster of each system.
+// rest starts an idle cluster of each system, and adds their resource use to s.
 func (b *bench) rest(n, rounds int, s *samples) error {
 	clusters, err := b.pair(n, 0, false)
 	if err != nil {
@@ -108,7 +107,7 @@ func (b *bench) rest(n, rounds int, s *samples) error {
 	return nil
 }
 
-// later is a row that a quick run has no time for.
+// later returns a placeholder row for a benchmark that a quick run skips.
 func (b *bench) later(name string) report.Row {
 	r := report.NewRow(name, "")
 	r.Status = report.Skipped

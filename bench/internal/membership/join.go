@@ -9,7 +9,7 @@ import (
 	"github.com/clusterluck/clusterluck/bench/internal/report"
 )
 
-// guests returns how many nodes come and go in each round.
+// guests returns the number of nodes that join and leave in each round.
 func (b *bench) guests() int {
 	if b.env.Quick {
 		return 1
@@ -18,13 +18,13 @@ func (b *bench) guests() int {
 }
 
 type joinGoals struct {
-	all    float64 // of what memberlist takes until all see each other
-	spread float64 // the slowest round by the median
-	one    float64 // ms until all see one that joins
-	leave  float64 // ms until nobody sees one that leaves
+	all    float64 // limit on the time to converge, relative to memberlist's
+	spread float64 // limit on the slowest round, relative to the median
+	one    float64 // limit in ms for all nodes to see a join
+	leave  float64 // limit in ms for all nodes to see a leave
 }
 
-// joins measures how long it takes until all nodes know who comes and who goes.
+// joins measures the time for joins and leaves to reach all nodes.
 func (b *bench) joins(n int, g joinGoals) report.Work {
 	name := fmt.Sprintf("join, %d nodes", n)
 	run := func() ([]report.Row, error) {
@@ -43,7 +43,7 @@ func (b *bench) joins(n int, g joinGoals) report.Work {
 		fmt.Sprintf("one: ours <= %g ms", g.one), fmt.Sprintf("leave: ours <= %g ms", g.leave))
 }
 
-// join gathers a cluster, and then has some nodes come and go, one after the other.
+// join times the formation of a cluster, and then the joins and leaves of a few more nodes, one at a time.
 func (b *bench) join(system, n int, s *samples) error {
 	c, took, err := b.meet(member.Systems()[system], n, 0, false)
 	if err != nil {
@@ -67,8 +67,8 @@ func (b *bench) join(system, n int, s *samples) error {
 	return nil
 }
 
-// visit has a node come, leave and end. Its name is new: memberlist would have to refute first
-// that a node of an old name has left.
+// visit times the join and leave of one node, and then stops it. The node has a new name, because with an old one memberlist
+// would first have to refute the earlier leave.
 func (c *cluster) visit(system int, s *samples) error {
 	guest := c.size
 	do := func(o nodehost.Order) (nodehost.Answer, error) {

@@ -1,8 +1,7 @@
 // Package membership compares package membership with memberlist.
 //
-// Each cluster is processes of its own: most nodes share one, and those that are
-// killed or frozen have one each. The nodes of both systems tell what they see when
-// they see it, by one clock.
+// Each cluster runs in its own child processes. Most nodes share one, and those that are killed or frozen have one each. The
+// nodes of both systems timestamp each change as they observe it, with the machine's clock.
 package membership
 
 import (
@@ -37,10 +36,10 @@ const caveats = `Caveats:
 - Memory is the growth of the process since before its first node started.
 `
 
-// bench is what the works share.
+// bench holds the state shared by the benchmarks.
 type bench struct{ env report.Env }
 
-// works is the table of goals.
+// works lists the benchmarks with their goals.
 func (b *bench) works(env report.Env) []report.Work {
 	b.env = env
 	var works []report.Work
@@ -62,12 +61,12 @@ func (b *bench) works(env report.Env) []report.Work {
 	)
 }
 
-// work is a work that goes on when the rival's cluster falls apart, or when ours does not find
-// together in time: its goals are missed then.
+// work returns a benchmark that tolerates two failures. If memberlist's cluster fails, the row is skipped. If ours does not
+// converge in time, the goals are missed. Any other failure is an error.
 func (b *bench) work(name string, run func() ([]report.Row, error), goals ...string) report.Work {
 	return report.Work{Name: name, Goals: goals, Run: func() ([]report.Row, error) {
 		rows, err := run()
-		apart, ok := errors.AsType[*apartError](err) // the first, which is of ours if both fell apart
+		apart, ok := errors.AsType[*apartError](err) // the first one, which is ours if both clusters failed
 		if !ok || apart.system.Ours && !errors.Is(apart, errLate) {
 			return rows, err
 		}
@@ -81,7 +80,7 @@ func (b *bench) work(name string, run func() ([]report.Row, error), goals ...str
 	}}
 }
 
-// sizes returns how many nodes clusters have.
+// sizes returns the cluster sizes to measure.
 func (b *bench) sizes() []int {
 	if b.env.Nodes > 0 {
 		return []int{b.env.Nodes}
@@ -92,7 +91,7 @@ func (b *bench) sizes() []int {
 	return []int{8, 32, 64, 128}
 }
 
-// rounds returns how often a cluster of each system is tried.
+// rounds returns the number of trials per system.
 func (b *bench) rounds() int {
 	if b.env.Quick {
 		return 1
@@ -100,7 +99,7 @@ func (b *bench) rounds() int {
 	return b.env.Count
 }
 
-// samples are the numbers of both systems, by what was measured.
+// samples holds the measurements of both systems, keyed by metric name.
 type samples struct{ series [2]map[string][]float64 }
 
 // Indices of the systems.
@@ -118,12 +117,12 @@ func (s *samples) add(system int, what string, x float64) {
 
 func (s *samples) took(system int, what string, d time.Duration) { s.add(system, what, float64(d)) }
 
-// of returns the numbers of a system. What was not measured has none.
+// of returns a system's samples of the metric what. The series is empty if it was not measured.
 func (s *samples) of(system int, what string) measure.Series {
 	return measure.Series{Name: member.Systems()[system].Name, Samples: s.series[system][what]}
 }
 
-// median returns the median alone, where the systems were not tried in pairs.
+// median returns a series that holds only the median, for trials that are not paired between the systems.
 func (s *samples) median(system int, what string) measure.Series {
 	x := s.of(system, what)
 	if len(x.Samples) > 0 {
@@ -132,7 +131,7 @@ func (s *samples) median(system int, what string) measure.Series {
 	return x
 }
 
-// row begins a row with what both systems reached.
+// row returns a row with both systems' values of the metric what.
 func (s *samples) row(work, unit, what string) report.Row {
 	r := report.NewRow(work, unit)
 	for i, system := range member.Systems() {
@@ -153,13 +152,13 @@ func (s *samples) row(work, unit, what string) report.Row {
 	return r
 }
 
-// atMost judges a row by how much of what the rival takes ours may take.
+// atMost gives r the goal that our value is at most times memberlist's.
 func (s *samples) atMost(r report.Row, times float64, what string) report.Row {
 	r.AtMost(times, "memberlist", s.of(ours, what), s.of(rival, what))
 	return r
 }
 
-// below judges a row by a limit for the worst sample of ours, and shows that of the rival.
+// below gives r the goal that our worst sample is at most limit. The row also shows memberlist's worst sample.
 func (s *samples) below(r report.Row, limit float64, what string) report.Row {
 	own := s.of(ours, what)
 	if len(own.Samples) == 0 {
@@ -171,7 +170,7 @@ func (s *samples) below(r report.Row, limit float64, what string) report.Row {
 	return r
 }
 
-// orLimit returns a duration, or the limit if it did not come to its end.
+// orLimit returns d, or limit if d is 0, which means that the trial timed out.
 func orLimit(d, limit time.Duration) time.Duration {
 	if d == 0 {
 		return limit

@@ -10,7 +10,7 @@ import (
 	"github.com/clusterluck/clusterluck/bench/internal/report"
 )
 
-// Every work must have a name and goals, and names tell works apart.
+// Every benchmark must have a unique name and at least one goal.
 func TestWorksAreListed(t *testing.T) {
 	for _, quick := range []bool{false, true} {
 		seen := make(map[string]bool)
@@ -23,9 +23,9 @@ func TestWorksAreListed(t *testing.T) {
 	}
 }
 
-// A rival that falls apart is left out. If ours is slow to find together it misses its goals; if
-// it ends it does not work, which is no missed goal.
-func TestClustersThatFallApart(t *testing.T) {
+// A failure of memberlist's cluster skips the row. If ours converges too slowly, it misses its goals. If ours crashes, that is an
+// error.
+func TestClusterFailures(t *testing.T) {
 	b := &bench{env: report.Env{Logf: func(string, ...any) {}}}
 	fall := func(why error, systems ...member.System) ([]report.Row, error) {
 		return b.work("w", func() ([]report.Row, error) {
@@ -77,8 +77,8 @@ func TestRowsCompareBoth(t *testing.T) {
 	}
 }
 
-// A tenth of none is none: there is nothing to compare if both took nobody for dead.
-func TestBlameIsJudgedIfThereWasAny(t *testing.T) {
+// The ratio of false positives is inconclusive if neither system had any.
+func TestFalsePositiveGoal(t *testing.T) {
 	for _, tt := range []struct {
 		ours, rival float64
 		want        report.Status
@@ -96,7 +96,7 @@ func TestBlameIsJudgedIfThereWasAny(t *testing.T) {
 	}
 }
 
-func TestTimesThatDidNotCome(t *testing.T) {
+func TestZeroDurationMeansTimeout(t *testing.T) {
 	if since(5, 0) != 0 || since(5, 5) != 1 || since(5, 9) != 4 {
 		t.Error("0 must mean never, and never anything else")
 	}

@@ -9,12 +9,12 @@ import (
 	"github.com/clusterluck/clusterluck/bench/internal/report"
 )
 
-// troubled is how many nodes a cluster has that is put to the test.
+// troubled is the cluster size for the broadcast, packet-loss and stall benchmarks.
 const troubled = 64
 
 const quickNote = "not measured: skipped in a quick run"
 
-// size returns how many nodes a cluster has that is put to the test.
+// size returns troubled, or a smaller cluster size in a quick run.
 func (b *bench) size() int {
 	if b.env.Quick {
 		return 8
@@ -22,7 +22,7 @@ func (b *bench) size() int {
 	return troubled
 }
 
-// both has a cluster of each system go through the same at the same time.
+// both starts a cluster of each system, and runs f on both concurrently.
 func (b *bench) both(many, lone int, rough bool, f func(system int, c *cluster) error) error {
 	clusters, err := b.pair(many, lone, rough)
 	if err != nil {
@@ -31,7 +31,7 @@ func (b *bench) both(many, lone int, rough bool, f func(system int, c *cluster) 
 	defer stop(clusters[:])
 	try := func(i int) func() error {
 		return func() error {
-			// What the beginning brought does not count.
+			// Discard the false positives from the cluster's formation.
 			if _, err := clusters[i].most.Do(nodehost.Order{Falls: true}); err != nil {
 				return err
 			}
@@ -41,7 +41,7 @@ func (b *bench) both(many, lone int, rough bool, f func(system int, c *cluster) 
 	return together(try(ours), try(rival))
 }
 
-// casts is how many messages are broadcast, and what lies between two.
+// casts returns the command that sends the broadcasts, and waits up to limit for them.
 func (b *bench) casts(limit time.Duration) nodehost.Order {
 	o := nodehost.Order{Casts: 100, Gap: 50 * time.Millisecond, Limit: limit}
 	if b.env.Quick {
@@ -50,7 +50,7 @@ func (b *bench) casts(limit time.Duration) nodehost.Order {
 	return o
 }
 
-// spread notes how long broadcasts took, and how many of a hundred reached all.
+// spread records the latencies of broadcasts, and the percentage that reached all nodes.
 func (s *samples) spread(system int, took []int64) {
 	reached := 0
 	for _, t := range took {
@@ -62,7 +62,7 @@ func (s *samples) spread(system int, took []int64) {
 	s.add(system, "reached", 100*float64(reached)/float64(len(took)))
 }
 
-// broadcasts measures messages of a user to all nodes. limit is in ms.
+// broadcasts measures the time for a user message to reach all nodes. limit is in ms.
 func (b *bench) broadcasts(limit float64) report.Work {
 	run := func() ([]report.Row, error) {
 		s := new(samples)
@@ -141,8 +141,7 @@ func (b *bench) losses(traffic float64) report.Work {
 		fmt.Sprintf("broadcasts of 100 that reach all at %.0f %%: ours = 100", 100*more))
 }
 
-// stalls measures what is held of healthy nodes while others stand still for 8
-// seconds, go on for one, and so on.
+// stalls counts false positives about healthy nodes while other nodes repeatedly pause for 8 seconds and run for one.
 func (b *bench) stalls(part float64) report.Work {
 	const slow, times, still, goes = 8, 5, 8 * time.Second, time.Second
 	name := fmt.Sprintf("%d of %d nodes stall for %v at a time", slow, troubled, still)
@@ -173,8 +172,7 @@ func (b *bench) stalls(part float64) report.Work {
 		fmt.Sprintf("false positives: ours/memberlist <= %gx; at healthy nodes: ours <= 0", part))
 }
 
-// blame counts how often a healthy node was taken for dead: lone nodes were not
-// healthy.
+// blame counts how often a healthy node was declared down, by any node and by healthy nodes. The lone nodes are the stalled ones.
 func (c *cluster) blame(system int, s *samples) error {
 	var falls []nodehost.Fall
 	for _, p := range append([]*nodehost.Process{c.most}, c.lone...) {
@@ -191,7 +189,7 @@ func (c *cluster) blame(system int, s *samples) error {
 	return nil
 }
 
-// blamed returns the rows of what blame counted.
+// blamed returns the rows for the false positives that blame counted.
 func (s *samples) blamed(name string, part float64) []report.Row {
 	all := s.row(name+": false positives", "", "all")
 	all.Goal = fmt.Sprintf("ours/memberlist <= %gx", part)
@@ -204,11 +202,11 @@ func (s *samples) blamed(name string, part float64) []report.Row {
 	return []report.Row{all, healthy}
 }
 
-// partition measures how long it takes until all see all again after nothing went
-// from one half to the other for longer than memberlist tries to reach the dead.
+// partition measures the time to reconverge after a partition into two halves. The partition lasts longer than memberlist keeps
+// contacting dead nodes.
 func (b *bench) partition(limit float64) report.Work {
 	const nodes, lasts = 32, 45 * time.Second
-	healMax := [2]time.Duration{ours: 50 * time.Second, rival: 15 * time.Second} // memberlist does not try any more
+	healMax := [2]time.Duration{ours: 50 * time.Second, rival: 15 * time.Second} // memberlist has stopped trying by then
 	name := fmt.Sprintf("two halves of %d nodes reconverge after a partition of %v", nodes, lasts)
 	run := func() ([]report.Row, error) {
 		if b.env.Quick {

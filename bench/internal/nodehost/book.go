@@ -5,33 +5,33 @@ import (
 	"time"
 )
 
-// A sight is what a node holds of another, and since when.
+// A sight is one node's view of another: whether it is up, and since when.
 type sight struct {
-	at int64 // unix ns; 0: it never heard of it
+	at int64 // Unix nanoseconds; 0 if the node was never seen
 	up bool
 }
 
-// A Fall is a node that another took for dead, or heard that it left.
+// A Fall records that node By saw node About go down or leave.
 type Fall struct {
 	By    int `json:"by"`
 	About int `json:"about"`
 }
 
-// fallsMax is how many falls are kept: a count beyond that means nothing new.
+// fallsMax limits the number of falls that are recorded.
 const fallsMax = 1 << 16
 
-// A book has what the nodes of a process see. Its memory is there before the nodes
-// are, so that it is not taken for theirs.
+// A book records the observations of the nodes in a process. It is allocated before the nodes, so that its memory is not
+// attributed to them.
 type book struct {
 	mu    sync.Mutex
-	seen  [][]sight // by who sees, then by whom it sees
-	ups   []int     // how many each sees
-	since []int64   // when that last changed
+	seen  [][]sight // indexed by observer, then by subject
+	ups   []int     // number of nodes that each observer sees as up
+	since []int64   // time of the last change of ups
 	falls []Fall
 	casts []cast
 }
 
-// A cast is a broadcast, and who has it.
+// A cast records a broadcast's start time, its latest arrival, and its number of receivers.
 type cast struct {
 	begun, last int64
 	heard       int
@@ -78,8 +78,7 @@ func (b *book) heard(n int) {
 	}
 }
 
-// everybody returns when the last of the nodes came to see that many others, if all
-// do.
+// everybody reports whether each of nodes sees exactly others nodes as up, and the time at which the last one got there.
 func (b *book) everybody(nodes []int, others int) (at int64, ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -92,7 +91,7 @@ func (b *book) everybody(nodes []int, others int) (at int64, ok bool) {
 	return at, true
 }
 
-// agreed returns when the last of the nodes came to see a node so, if all do.
+// agreed reports whether all of nodes see node about in the state up, and the time at which the last one did.
 func (b *book) agreed(nodes []int, about int, up bool) (at int64, ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

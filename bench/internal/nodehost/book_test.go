@@ -2,8 +2,8 @@ package nodehost
 
 import "testing"
 
-// The last to learn something is what is measured.
-func TestBookKnowsWhenTheLastSawIt(t *testing.T) {
+// The measured time is that of the last node to observe a change.
+func TestBookReportsTheLastObservation(t *testing.T) {
 	b := newBook(3)
 	if _, ok := b.everybody([]int{0, 1}, 1); ok {
 		t.Error("all see one other before anybody saw anything")
@@ -17,7 +17,7 @@ func TestBookKnowsWhenTheLastSawIt(t *testing.T) {
 	if !ok || at != b.seen[1][0].at {
 		t.Errorf("all see one other since %d (%v), want %d, when the second did", at, ok, b.seen[1][0].at)
 	}
-	b.saw(1, 0, true) // again: no news
+	b.saw(1, 0, true) // a repeated observation changes nothing
 	if again, _ := b.everybody([]int{0, 1}, 1); again != at {
 		t.Errorf("what was known already moved the time from %d to %d", at, again)
 	}
@@ -42,5 +42,5 @@ func TestBookCountsFalls(t *testing.T) {
 	if len(b.falls) != 2 || b.falls[0].By != 1 || b.falls[1].By != 0 || b.falls[0].About != 2 {
 		t.Errorf("falls are %+v, want that 1 and 0 lost 2", b.falls)
 	}
-	b.saw(0, 9, true) // of a node beyond the size nothing is kept
+	b.saw(0, 9, true) // an index beyond the size is ignored
 }

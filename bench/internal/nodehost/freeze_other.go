@@ -4,5 +4,5 @@ package nodehost
 
 import "errors"
 
-// Freeze stops the process where it is, or lets it go on.
+// Freeze is not supported on this platform.
 func (p *Process) Freeze(bool) error { return errors.ErrUnsupported }

@@ -4,8 +4,8 @@ package nodehost
 
 import "syscall"
 
-// Freeze stops the process where it is, or lets it go on. Its sockets stay: others
-// can connect, and what they send is taken, but nothing answers.
+// Freeze suspends the process if on is true, and resumes it otherwise. Its sockets still accept connections and data, but nothing
+// responds.
 func (p *Process) Freeze(on bool) error {
 	if on {
 		return syscall.Kill(p.PID(), syscall.SIGSTOP)

@@ -11,10 +11,10 @@ import (
 	"github.com/clusterluck/clusterluck/bench/internal/child"
 )
 
-// spare is what a process may take to answer beyond what it was given.
+// spare is added to the timeout of every command.
 const spare = 40 * time.Second
 
-// A Process is a child process that hosts nodes. One goroutine uses it at a time.
+// A Process is a child process that hosts nodes. It is not safe for concurrent use.
 type Process struct{ child *child.Child }
 
 // Start starts a process that runs nodes of a system.
@@ -30,7 +30,7 @@ func Start(system string) (*Process, error) {
 	return &Process{c}, nil
 }
 
-// Do has the process carry out an order.
+// Do sends a command to the process, and returns its answer.
 func (p *Process) Do(o Order) (a Answer, err error) {
 	line, err := json.Marshal(o)
 	if err != nil {

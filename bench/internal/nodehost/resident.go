@@ -5,8 +5,7 @@ import (
 	"os"
 )
 
-// resident returns the bytes of this process that are in memory, 0 if the system
-// does not tell.
+// resident returns the resident set size of this process in bytes, or 0 if it is unavailable.
 func resident() int64 {
 	data, err := os.ReadFile("/proc/self/statm")
 	if err != nil {

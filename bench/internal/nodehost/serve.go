@@ -19,24 +19,23 @@ import (
 	"github.com/clusterluck/clusterluck/bench/internal/packetloss"
 )
 
-// Flag is the first argument of a process that runs nodes; the name of their system
-// is the second. It is for this program's own use.
+// Flag is the first argument of the child process. The second is the name of the system. It is for internal use.
 const Flag = "-nodehost"
 
-// meetMax is how long a node may take to meet another.
+// meetMax is the timeout of one node's join.
 const meetMax = 20 * time.Second
 
-// A process is what runs nodes.
+// A process is the state of the child process.
 type process struct {
 	system member.System
 	net    *packetloss.Net
 	book   *book
 	nodes  map[int]member.Node
-	empty  Memory // what the process had before the first node
-	falls  int    // that were told
+	empty  Memory // memory in use before the first node started
+	falls  int    // number of falls already reported
 }
 
-// Serve runs nodes as it is ordered, until the orders end.
+// Serve is the main function of the child process. It runs nodes of the named system, and executes commands from in until EOF.
 func Serve(name string, in io.Reader, out io.Writer) error {
 	s, err := member.ByName(name)
 	if err != nil {
@@ -98,7 +97,7 @@ func (p *process) obey(o Order) (a Answer, err error) {
 	return a, err
 }
 
-// here returns the nodes of this process.
+// here returns the sorted indexes of this process's nodes.
 func (p *process) here() []int {
 	nodes := make([]int, 0, len(p.nodes))
 	for i := range p.nodes {
@@ -128,8 +127,7 @@ func (p *process) start(o Order) (addrs []string, err error) {
 	return addrs, nil
 }
 
-// meet has nodes meet one, and returns how many did not. If their joins are paced, each
-// retries for up to o.Limit.
+// meet makes nodes join through o.Addr, and returns how many failed. If the joins are paced, each retries for up to o.Limit.
 func (p *process) meet(o Order) (missed int) {
 	errs, limit := make([]error, o.Meet), meetMax
 	if o.Gap > 0 {
@@ -158,10 +156,9 @@ func (p *process) meet(o Order) (missed int) {
 	return missed
 }
 
-// until waits for what the book says, and returns when it came to say so; 0 if it
-// did not in time.
+// until polls look until it reports true, and returns the timestamp that it gave, or 0 after limit.
 func (p *process) until(limit time.Duration, look func() (int64, bool)) int64 {
-	every := max(2*time.Millisecond, time.Duration(len(p.book.seen))*50*time.Microsecond) // the book has the exact times
+	every := max(2*time.Millisecond, time.Duration(len(p.book.seen))*50*time.Microsecond) // polling can be coarse, since the book has exact times
 	for end := time.Now().Add(limit); ; time.Sleep(every) {
 		if at, ok := look(); ok {
 			return at
@@ -172,8 +169,7 @@ func (p *process) until(limit time.Duration, look func() (int64, bool)) int64 {
 	}
 }
 
-// idle does nothing, and returns what the nodes took meanwhile. What counting takes
-// is outside of what is counted.
+// idle sleeps for d, and returns the nodes' resource use in that time. It excludes the cost of reading the counters.
 func (p *process) idle(d time.Duration) Usage {
 	var m runtime.MemStats
 	var u Usage
@@ -189,10 +185,10 @@ func (p *process) idle(d time.Duration) Usage {
 	return u
 }
 
-// read returns what the process has now.
+// read returns the process's current memory use.
 func read() Memory {
 	runtime.GC()
-	debug.FreeOSMemory() // what was garbage counts for nobody
+	debug.FreeOSMemory() // so that freed memory is not counted as resident
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	return Memory{int64(m.HeapAlloc), int64(m.StackInuse), resident(), runtime.NumGoroutine()}
@@ -203,7 +199,7 @@ func (p *process) memory() Memory {
 	return Memory{m.Heap - p.empty.Heap, m.Stack - p.empty.Stack, m.Resident - p.empty.Resident, m.Routines - p.empty.Routines}
 }
 
-// broadcast has the nodes broadcast in turn, and waits until all have everything.
+// broadcast sends o.Casts broadcasts from the nodes in rotation, and waits up to o.Limit until all nodes have received them.
 func (p *process) broadcast(o Order) (took []int64, share float64, err error) {
 	nodes := p.here()
 	p.book.mu.Lock()

@@ -12,7 +12,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// serve runs a process's side in this one, and returns what gives it orders.
+// serve runs Serve in this process, and returns a function that sends it a command.
 func serve(t *testing.T, system string) func(nodehost.Order) nodehost.Answer {
 	in, orders := io.Pipe()
 	answers, out := io.Pipe()
@@ -40,12 +40,12 @@ func serve(t *testing.T, system string) func(nodehost.Order) nodehost.Answer {
 	}
 }
 
-// What is measured of one system must be measured of the other, by the same orders.
-func TestBothSystemsObey(t *testing.T) {
+// Both systems must support the same commands and yield the same measurements.
+func TestBothSystemsExecuteCommands(t *testing.T) {
 	for _, s := range member.Systems() {
 		t.Run(s.Name, func(t *testing.T) {
 			t.Parallel()
-			const limit = 50 * time.Second // memberlist repairs what got lost after half a minute
+			const limit = 50 * time.Second // memberlist repairs lost updates only after half a minute
 			do := serve(t, s.Name)
 			start := do(nodehost.Order{Start: 4, Size: 5, Secret: transport.NewCookie()})
 			if len(start.Addrs) != 4 || start.Nodes != 4 {
@@ -63,7 +63,7 @@ func TestBothSystemsObey(t *testing.T) {
 			if a := do(nodehost.Order{Idle: time.Second}); a.CPU <= 0 || a.Sent <= 0 || a.Garbage == 0 || a.Over < time.Second {
 				t.Errorf("a second of 4 nodes took %+v", a.Usage)
 			}
-			// Here both systems share a process: what the other gives back counts, too.
+			// Both systems share a process here, so memory freed by the other one can make the values negative.
 			if a := do(nodehost.Order{Memory: true}); a.Heap == 0 || a.Routines == 0 {
 				t.Errorf("4 nodes have %+v", a.Memory)
 			}

@@ -8,14 +8,13 @@ import (
 	"time"
 )
 
-// Pauses before a lost segment is sent again.
+// Limits on the retransmission timeout.
 const (
 	againMin = 200 * time.Millisecond
 	againMax = 120 * time.Second
 )
 
-// backlogMax is how much a connection takes while nothing gets through, as the
-// buffers of the system would.
+// backlogMax limits the bytes that a connection buffers behind a lost segment, like a socket's send buffer.
 const backlogMax = 1 << 20
 
 // segmentMax is the payload of a TCP segment on Ethernet. Writes that wait are coalesced up to
@@ -24,8 +23,7 @@ const segmentMax = 1448
 
 var errFull = errors.New("nothing gets through")
 
-// A conn delivers what is written late if some of it is lost. It reads as the
-// connection below does.
+// A conn delays its writes as TCP would under packet loss. Reads go straight to the underlying connection.
 type conn struct {
 	net.Conn
 	host *Host
@@ -34,7 +32,7 @@ type conn struct {
 	to      int      // the node at the far end; -1 until it is known
 	backlog [][]byte // segments behind a lost one
 	size    int
-	pause   time.Duration // before the first of them is sent again
+	pause   time.Duration // the current retransmission timeout
 	closed  bool
 	ended   bool
 }
@@ -46,8 +44,7 @@ func (c *conn) lost() bool {
 	return c.host.net.lost(c.host.node, c.to)
 }
 
-// Write sends a segment, or keeps it for later. A caller that sends on and on while
-// nothing gets through has an error where it would have to wait.
+// Write sends b as a segment, or queues it for retransmission. If the backlog is full, it returns an error instead of blocking.
 func (c *conn) Write(b []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -78,7 +75,7 @@ func (c *conn) later(pause time.Duration) {
 	time.AfterFunc(c.pause, c.again)
 }
 
-// again sends what is waiting, up to the next segment that is lost.
+// again retransmits the backlog, up to the next segment that is lost.
 func (c *conn) again() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -107,7 +104,7 @@ func (c *conn) again() {
 	}
 }
 
-// Read returns what arrived, until the connection is closed at this end.
+// Read reads from the underlying connection. After Close it returns net.ErrClosed, even while the backlog is still being sent.
 func (c *conn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if err != nil && errors.Is(err, os.ErrDeadlineExceeded) {
@@ -120,7 +117,7 @@ func (c *conn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// SetDeadline sets the deadline for reads: a write does not wait.
+// SetDeadline sets only the read deadline, because writes do not wait for the backlog.
 func (c *conn) SetDeadline(t time.Time) error { return c.SetReadDeadline(t) }
 
 // SetReadDeadline sets the deadline for reads.
@@ -136,8 +133,7 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 // SetWriteDeadline does nothing.
 func (c *conn) SetWriteDeadline(time.Time) error { return nil }
 
-// Close closes this end at once. The other learns of it when what was written before
-// has arrived, and the end itself.
+// Close closes this end immediately. The peer sees the close only after the backlog, and the simulated FIN, have been delivered.
 func (c *conn) Close() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -148,7 +144,7 @@ func (c *conn) Close() error {
 	if len(c.backlog) == 0 && !c.lost() {
 		return c.end()
 	}
-	_ = c.Conn.SetReadDeadline(time.Unix(1, 0)) // whoever reads is to return
+	_ = c.Conn.SetReadDeadline(time.Unix(1, 0)) // unblocks readers
 	if len(c.backlog) == 0 {
 		c.backlog = [][]byte{nil}
 		c.later(againMin)

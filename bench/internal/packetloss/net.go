@@ -1,15 +1,11 @@
-// Package packetloss gives nodes the sockets of this machine and, if asked to, loses
-// what they send.
+// Package packetloss provides loopback sockets with optional packet loss and partitions.
 //
-// Loopback loses nothing, and what root could do to it differs from system to
-// system. So packets are lost before they are sent, and connections do what TCP
-// does about losses: they deliver late. A segment that is lost is sent again after
-// 200 ms, then after twice as long, and later writes wait behind it and are coalesced.
-// That is the timer of Linux on a short path. Lost acknowledgments and fast retransmit
-// are not modeled.
+// Loopback loses nothing, and the privileged tools that could change that differ between systems. So this package drops datagrams
+// before they are sent, and delays stream data as TCP would. A lost segment is retransmitted after 200 ms, with the timeout
+// doubling on each further loss, as on Linux over a short path. Later writes wait behind it and are coalesced. Lost
+// acknowledgments and fast retransmit are not modeled.
 //
-// All nodes of a [Net] are in one process. Without losses they have the sockets as
-// they are.
+// All nodes of a [Net] are in one process. If faults are disabled, they use the plain sockets.
 package packetloss
 
 import (
@@ -20,29 +16,28 @@ import (
 	"sync/atomic"
 )
 
-// A Net is what lies between nodes. Its methods may be called by any number of
-// goroutines.
+// A Net is the network between the nodes of a process. It is safe for concurrent use.
 type Net struct {
 	rough  bool
 	loss   atomic.Uint64 // float64 bits
-	cut    atomic.Bool   // nodes of odd index from those of even index
-	across atomic.Int64  // when a connection between the two was last opened, unix ns
+	cut    atomic.Bool   // odd and even nodes are partitioned
+	across atomic.Int64  // Unix nanoseconds of the first connection across a healed partition
 
 	mu     sync.Mutex
-	byPort map[int]int // the node that has a local port
+	byPort map[int]int // maps a local port to its node
 
-	sent   atomic.Int64   // bytes of packets, and of streams that are counted as they are written
-	stream atomic.Int64   // of these, those of streams
-	tcp    []*net.TCPConn // whose bytes the system counts
+	sent   atomic.Int64   // bytes of datagrams, and of streams that are counted in Write
+	stream atomic.Int64   // bytes of memberlist's short-lived streams
+	tcp    []*net.TCPConn // connections whose bytes the kernel counts
 }
 
-// New returns a network. Only a rough one can lose anything.
+// New returns a network. Loss and partitions have an effect only if rough is true.
 func New(rough bool) *Net { return &Net{rough: rough, byPort: make(map[int]int)} }
 
-// SetLoss has each packet and segment lost with a probability.
+// SetLoss sets the probability that a datagram or segment is lost.
 func (n *Net) SetLoss(p float64) { n.loss.Store(math.Float64bits(p)) }
 
-// Cut parts nodes of odd index from those of even index, or ends that.
+// Cut starts or ends a partition between the nodes of odd and of even index.
 func (n *Net) Cut(on bool) {
 	if !on {
 		n.across.Store(0)
@@ -50,11 +45,11 @@ func (n *Net) Cut(on bool) {
 	n.cut.Store(on)
 }
 
-// Across returns when the first connection was opened between the two sides since
-// the end of the cut, in nanoseconds since 1970; 0 if none was.
+// Across returns the time of the first connection between the two sides after the partition ended, in Unix nanoseconds, or 0 if
+// there was none.
 func (n *Net) Across() int64 { return n.across.Load() }
 
-// lost draws whether something gets lost between two nodes.
+// lost decides whether a packet between two nodes is lost, by the partition or at random.
 func (n *Net) lost(from, to int) bool {
 	if n.cut.Load() && apart(from, to) {
 		return true
@@ -66,9 +61,8 @@ func (n *Net) lost(from, to int) bool {
 // apart reports whether two nodes are on different sides of a cut.
 func apart(a, b int) bool { return a >= 0 && b >= 0 && (a^b)&1 == 1 }
 
-// Sent returns how many bytes all nodes have sent, what streams carry included, and
-// how much of it streams have carried that were not open all the time. Headers of
-// packets and segments are not in it.
+// Sent returns the total payload bytes that all nodes have sent, and the part of it that short-lived streams carried. It excludes
+// IP, TCP and UDP headers.
 func (n *Net) Sent() (all, brief int64) {
 	brief = n.stream.Load()
 	all = n.sent.Load()
@@ -86,7 +80,7 @@ func (n *Net) owns(port, node int) {
 	n.byPort[port] = node
 }
 
-// node returns which node has an address; -1 if that is not known.
+// node returns the index of the node that owns address a, or -1 if it is unknown.
 func (n *Net) node(a net.Addr) int {
 	var port int
 	switch a := a.(type) {
@@ -103,7 +97,7 @@ func (n *Net) node(a net.Addr) int {
 	return -1
 }
 
-// A Host is the network as one node has it.
+// A Host is one node's access to the network.
 type Host struct {
 	net  *Net
 	node int

@@ -32,8 +32,8 @@ func pair(t *testing.T, n *packetloss.Net) (dialed, accepted net.Conn, addr stri
 	return dialed, accepted, l.Addr().String()
 }
 
-// A connection loses nothing, whatever the network does.
-func TestStreamsAreWhole(t *testing.T) {
+// A stream delivers all its bytes in order, despite packet loss.
+func TestStreamsSurvivePacketLoss(t *testing.T) {
 	n := packetloss.New(true)
 	a, b, _ := pair(t, n)
 	n.SetLoss(0.3)
@@ -101,7 +101,7 @@ func TestWaitingWritesAreCoalesced(t *testing.T) {
 	}
 }
 
-func TestCutHoldsBackAndDialsWait(t *testing.T) {
+func TestCutDelaysWritesAndDials(t *testing.T) {
 	n := packetloss.New(true)
 	a, b, addr := pair(t, n)
 	n.Cut(true)
@@ -138,7 +138,7 @@ func TestCutHoldsBackAndDialsWait(t *testing.T) {
 	}
 }
 
-// Packets are lost for good, and both protocols count what they send.
+// A lost datagram is not retransmitted, but is counted as sent.
 func TestPacketsAreLost(t *testing.T) {
 	n := packetloss.New(true)
 	a, _, err := n.Host(0).Packets()
@@ -167,8 +167,8 @@ func TestPacketsAreLost(t *testing.T) {
 	}
 }
 
-// On a calm network a node has the system's own connection, which counts for itself.
-func TestCalmNetworkCounts(t *testing.T) {
+// With faults disabled, a node gets a plain TCP connection, whose bytes the kernel counts.
+func TestBytesAreCountedWithoutFaults(t *testing.T) {
 	n := packetloss.New(false)
 	a, b, _ := pair(t, n)
 	if _, ok := a.(*net.TCPConn); !ok {

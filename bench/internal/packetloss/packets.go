@@ -11,10 +11,10 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Packets starts the transport that memberlist has by default, on a free port of
-// loopback, with this network's losses. It returns its address.
+// Packets starts memberlist's default transport on a free loopback port, with this network's faults. It returns the transport and
+// its address.
 func (h *Host) Packets() (memberlist.NodeAwareTransport, string, error) {
-	const tries = 10 // the port that is free for one protocol may be taken for the other
+	const tries = 10 // a port that is free for TCP may be in use for UDP
 	var t *memberlist.NetTransport
 	var err error
 	for range tries {
@@ -42,12 +42,12 @@ type packets struct {
 }
 
 func (p *packets) accept() {
-	for c := range p.NetTransport.StreamCh() { // it is never closed: the goroutine stays with the process
+	for c := range p.NetTransport.StreamCh() { // never closed, so this goroutine lives as long as the process
 		p.streams <- p.wrap(c)
 	}
 }
 
-// wrap counts what is written, since these streams are short.
+// wrap counts the bytes in Write, because these streams are closed before Sent could query the kernel.
 func (p *packets) wrap(c net.Conn) net.Conn {
 	if p.host.net.rough {
 		c = &conn{Conn: c, host: p.host, to: -1}

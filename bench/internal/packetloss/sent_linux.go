@@ -12,7 +12,7 @@ func written(c *net.TCPConn) (n int64) {
 	if err != nil {
 		return 0
 	}
-	_ = raw.Control(func(fd uintptr) { // of a closed one nothing is known
+	_ = raw.Control(func(fd uintptr) { // a closed connection counts as 0
 		if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
 			n = int64(info.Bytes_sent - info.Bytes_retrans)
 		}

@@ -4,6 +4,5 @@ package packetloss
 
 import "net"
 
-// written returns how many bytes were written to a connection: the system does not
-// tell.
+// written returns 0, because the byte count of a connection is available only on Linux.
 func written(*net.TCPConn) int64 { return 0 }

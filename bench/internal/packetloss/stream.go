@@ -30,7 +30,7 @@ func (h *Host) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return h.wrap(c), nil
 }
 
-// knock waits until a request to connect, and the answer, get through.
+// knock waits until a simulated SYN and its answer both get through, retrying with exponential backoff.
 func (h *Host) knock(ctx context.Context, to int) error {
 	for pause := time.Second; h.net.lost(h.node, to) || h.net.lost(to, h.node); pause *= 2 {
 		select {
@@ -42,8 +42,8 @@ func (h *Host) knock(ctx context.Context, to int) error {
 	return nil
 }
 
-// wrap returns the connection itself if nothing can get lost, so that it is as fast
-// as it would be, and has the system count what it carries.
+// wrap adds fault injection to c. If faults are disabled, it returns c itself, at full speed, and registers it so that Sent can
+// query its byte count.
 func (h *Host) wrap(c net.Conn) net.Conn {
 	if h.net.rough {
 		return &conn{Conn: c, host: h, to: -1}

@@ -1,9 +1,7 @@
-// Package pair holds the two processes of a measurement: this one, which calls,
-// and a child of it, which serves.
+// Package pair runs the two processes of a benchmark: this one is the client, and a child process is the server.
 //
-// The child is the same program, started with [Flag] and the name of a system,
-// so that nothing else needs to be built. It answers [Serve]'s few questions in
-// lines of JSON and ends with its standard input.
+// The child is the same program, started with [Flag] and the name of a system, so nothing else needs to be built. It answers JSON
+// commands, one per line, and exits when its standard input is closed. See [Serve].
 package pair
 
 import (
@@ -23,8 +21,7 @@ import (
 	"github.com/clusterluck/clusterluck/bench/internal/system"
 )
 
-// Flag is the first argument of a serving process; the name of the system is the
-// second. It is for this program's own use.
+// Flag is the first argument of the server process. The second is the name of the system. It is for internal use.
 const Flag = "-serve"
 
 // startMax is how long the serving process may take to listen.
@@ -38,20 +35,19 @@ type Pair struct {
 	proxy net.Listener // nil on plain loopback
 }
 
-// question is a line to the serving process.
+// question is a command to the server process.
 type question struct {
-	Expect int           `json:"expect,omitempty"` // how many casts will come
-	Idle   time.Duration `json:"idle,omitempty"`   // wait for them, and no longer than this after the last
+	Expect int           `json:"expect,omitempty"` // number of casts to expect
+	Idle   time.Duration `json:"idle,omitempty"`   // wait for the casts, until none has arrived for this long
 }
 
-// answer is a line of the serving process.
+// answer is a reply from the server process.
 type answer struct {
 	Addr string `json:"addr,omitempty"`
 	system.Tally
 }
 
-// Serve is the serving process: it says where it listens, answers questions and
-// returns when they end.
+// Serve is the main function of the server process. It writes its address to out, and then answers commands from in until EOF.
 func Serve(name string, in io.Reader, out io.Writer) error {
 	s, err := system.ByName(name)
 	if err != nil {
@@ -84,8 +80,7 @@ func Serve(name string, in io.Reader, out io.Writer) error {
 			return err
 		}
 	}
-	// The server is not closed: the process ends, and some would wait for
-	// their clients.
+	// The server is not closed, because the process exits next, and some servers would wait for their clients.
 	return nil
 }
 
@@ -131,8 +126,7 @@ func (p *Pair) Expect(n int) error {
 	return err
 }
 
-// Wait waits for the casts that are expected, and no longer than idle after the
-// last, and returns what arrived.
+// Wait waits until the expected casts have arrived, or none has arrived for idle, and returns the server's count.
 func (p *Pair) Wait(idle, limit time.Duration) (system.Tally, error) {
 	a, err := p.put(question{Idle: idle}, limit)
 	return a.Tally, err
@@ -141,8 +135,7 @@ func (p *Pair) Wait(idle, limit time.Duration) (system.Tally, error) {
 // PID returns the id of the serving process.
 func (p *Pair) PID() int { return p.child.PID() }
 
-// Kill ends the serving process at once, so that calls fail that would wait for
-// ever.
+// Kill kills the server process, so that hung calls fail.
 func (p *Pair) Kill() { p.child.Kill() }
 
 // Close ends the client and the serving process.
@@ -151,12 +144,12 @@ func (p *Pair) Close() error {
 	closed := make(chan struct{})
 	go func() {
 		defer close(closed)
-		_ = p.Client.Close() // some report that the connection is closed
+		_ = p.Client.Close() // some clients report that the connection is already closed
 	}()
 	err := p.child.Stop()
 	select {
 	case <-closed:
-	case <-time.After(time.Second): // a client that waits for its server is left to itself
+	case <-time.After(time.Second): // abandon a client that hangs waiting for its server
 	}
 	return err
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/clusterluck/clusterluck/bench/internal/system"
 )
 
-// The test binary is the serving process as well.
+// The test binary also serves as the server process.
 func TestMain(m *testing.M) {
 	if len(os.Args) == 3 && os.Args[1] == pair.Flag {
 		if err := pair.Serve(os.Args[2], os.Stdin, os.Stdout); err != nil {
@@ -37,8 +37,7 @@ func remote() (all []system.System) {
 	return all
 }
 
-// Every system must answer with what it got and deliver what it took, or its
-// numbers mean nothing.
+// Every system must echo its calls and deliver the casts that it accepts. Otherwise its results would be meaningless.
 func TestEverySystemAnswersAndDelivers(t *testing.T) {
 	for _, s := range remote() {
 		t.Run(s.Name, func(t *testing.T) {
@@ -121,8 +120,7 @@ func each(b *testing.B, systems []system.System, outstanding int, run func(b *te
 	}
 }
 
-// BenchmarkCall times calls from one process to another; what is allocated is of
-// the caller's side.
+// BenchmarkCall times calls between two processes. The allocations are the client's only.
 func BenchmarkCall(b *testing.B) {
 	for _, outstanding := range []int{1, 64, 1024} {
 		b.Run(fmt.Sprintf("outstanding=%d", outstanding), func(b *testing.B) {

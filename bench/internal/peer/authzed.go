@@ -5,9 +5,8 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// authzed: a sorted array of 72-byte virtual nodes under a read-write lock. It
-// sorts the whole array for every node added, and FindN makes a map and a slice
-// for every lookup, also for one owner.
+// authzedPeer is a sorted array of 72-byte virtual nodes under a read-write lock. It sorts the whole array for every node added,
+// and FindN allocates a map and a slice for every lookup, even for one owner.
 func authzedPeer() Peer {
 	return Peer{
 		Name: "authzed", Module: "github.com/authzed/consistent",

@@ -9,9 +9,8 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// lafikl: ten points a node, which cannot be changed, hashed with BLAKE2b, under
-// a read-write lock. It is the one rival with loads that are bounded request by
-// request.
+// lafiklPeer has a fixed ten points per node, hashed with BLAKE2b, under a read-write lock. It is the only alternative that
+// bounds loads per request.
 func lafiklPeer() Peer {
 	return Peer{
 		Name: "lafikl", Module: "github.com/lafikl/consistent", Kind: Other,
@@ -46,7 +45,7 @@ func (l *lafiklRing) Owners(keys []string) (n int) {
 	return n
 }
 
-// NewBoundedLafikl returns a contender that holds as many requests as asked.
+// NewBoundedLafikl returns a contender that keeps held requests in flight.
 func NewBoundedLafikl(nodes []string, held int, keys []string) Bounder {
 	l := &lafiklRing{r: lafikl.New(), window: make([]string, held)}
 	for _, id := range nodes {
@@ -72,9 +71,8 @@ func (l *lafiklRing) Rounds(keys []string) {
 	}
 }
 
-// buraksezer: keys fall into a fixed number of partitions by modulo, and only
-// partitions are placed on a ring, with bounded loads. A lookup is a hash and
-// one lookup in a map. It keeps its default of 20 replicas.
+// buraksezerPeer maps keys to a fixed number of partitions by modulo, and places only the partitions on a ring, with bounded
+// loads. A lookup is a hash and a map access. It keeps its default of 20 virtual nodes.
 func buraksezerPeer() Peer {
 	return Peer{
 		Name: "buraksezer", Module: "github.com/buraksezer/consistent", Kind: Other, Bulk: true, NodesMax: 1000,

@@ -5,9 +5,8 @@ import (
 	"github.com/zeromicro/go-zero/core/hash"
 )
 
-// go-zero: sorted 64-bit hashes and a map from hash to a list of nodes, under a
-// read-write lock. Keys and nodes are of type any and are turned to strings by
-// reflection. It sorts all hashes for every node added.
+// goZeroPeer uses sorted 64-bit hashes and a map from hash to a list of nodes, under a read-write lock. Keys and nodes have type
+// any, and are converted to strings by reflection. It sorts all hashes for every node added.
 func goZeroPeer() Peer {
 	return Peer{
 		Name: "go-zero", Module: "github.com/zeromicro/go-zero",

@@ -6,13 +6,12 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// xxh3Low is xxh3 for rivals whose circle has 32 bits.
+// xxh3Low returns the low 32 bits of xxh3, for libraries with a 32-bit ring.
 func xxh3Low(b []byte) uint32 { return uint32(xxh3.Hash(b)) }
 
-// groupcache: a sorted []int of 32-bit hashes and a map from hash to node. It
-// has no lock and no way to remove a node. With xxh3 in place of its default
-// crc32 it is faster and spreads better. Of 1.6 million points some 300 share a
-// hash; the node added last gets it.
+// groupcachePeer uses a sorted []int of 32-bit hashes and a map from hash to node. It has no lock, and cannot remove a node. With
+// xxh3 instead of its default crc32, it is faster and more even. About 300 of 1.6 million points collide, and the node added last
+// wins each collision.
 func groupcachePeer() Peer {
 	return Peer{
 		Name: "groupcache", Module: "github.com/golang/groupcache",
@@ -42,9 +41,8 @@ func (g *groupcache) Add(id string) error {
 	return nil
 }
 
-// galaxycache: groupcache's ring after years of change: 32-bit hashes, ties
-// settled by name, several owners of a key by hashing the key several times
-// (not by walking the circle). It has no lock and no way to remove a node.
+// galaxycachePeer is a fork of groupcache's ring. It uses 32-bit hashes, breaks ties by name, and finds several owners by
+// rehashing the key instead of walking the ring. It has no lock, and cannot remove a node.
 func galaxycachePeer() Peer {
 	return Peer{
 		Name: "galaxycache", Module: "github.com/vimeo/galaxycache",

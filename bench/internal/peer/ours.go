@@ -45,8 +45,7 @@ func (h *Hashring) Owner(key string) string {
 	return id
 }
 
-// Owners goes through the Ring, which loads its snapshot for every key: that
-// is what a program that also changes the ring does.
+// Owners looks keys up through the Ring, which loads its snapshot for every key, as in a program that also changes the ring.
 func (h *Hashring) Owners(keys []string) (n int) {
 	for _, k := range keys {
 		id, _ := h.R.Owner(k)
@@ -55,7 +54,7 @@ func (h *Hashring) Owners(keys []string) (n int) {
 	return n
 }
 
-// Top returns the first n nodes of a key, until the next call.
+// Top returns the first n nodes of a key. The result is valid until the next call.
 func (h *Hashring) Top(key string, n int) []string {
 	h.dst = h.R.AppendOwners(h.dst[:0], key, n)
 	return h.dst
@@ -80,14 +79,14 @@ func (h *Hashring) Remove(id string) error {
 	return nil
 }
 
-// A BoundedHashring takes and gives back leases.
+// A BoundedHashring is the contender that acquires and releases leases of a hashring.Bounded.
 type BoundedHashring struct {
 	b      *hashring.Bounded
 	window []hashring.Lease
 	next   int
 }
 
-// NewBoundedHashring returns a contender that holds as many leases as asked.
+// NewBoundedHashring returns a contender that keeps held leases at all times, with the load factor c.
 func NewBoundedHashring(h *Hashring, c float64, held int, keys []string) (*BoundedHashring, error) {
 	b, err := hashring.NewBounded(h.R, c)
 	if err != nil {
@@ -100,7 +99,7 @@ func NewBoundedHashring(h *Hashring, c float64, held int, keys []string) (*Bound
 	return w, nil
 }
 
-// Rounds gives back the oldest lease and takes a new one, for every key.
+// Rounds releases the oldest lease and acquires a new one, for every key.
 func (w *BoundedHashring) Rounds(keys []string) {
 	for _, k := range keys {
 		w.window[w.next].Release()

@@ -29,18 +29,16 @@ const (
 	ScalarRendezvous = "scalar rendezvous"
 )
 
-// A Kind says whether a contender counts as a rival of the ring.
+// A Kind determines whether the goals compare our ring with a contender.
 type Kind uint8
 
 const (
 	// Ours is this project's ring.
 	Ours Kind = iota
-	// Ring is a rival that places each node on a circle at as many points as
-	// asked: the kind that goals compare with.
+	// Ring is a library that places each node on a ring at the requested number of points. The goals compare with this kind.
 	Ring
-	// Other is another answer to the same question, such as a rendezvous
-	// hash, or a ring whose number of points is fixed. It is shown and not
-	// counted.
+	// Other is a different algorithm, such as rendezvous hashing, or a ring with a fixed number of points. It is shown, but
+	// excluded from the goals.
 	Other
 )
 
@@ -52,21 +50,19 @@ func (k Kind) String() string {
 // A Peer is a contender and how to build it.
 type Peer struct {
 	Name   string // as tables show it
-	Module string // module path; empty for what is written here
+	Module string // module path; empty for our own baselines
 	Kind   Kind
 	// Array is set for a ring that keeps its points in one sorted array.
 	Array bool
-	// Bulk is set for a peer that takes all nodes in one call and lays them
-	// out once; the others are built node by node.
+	// Bulk is set for a peer that takes all nodes in one call. The others are built node by node.
 	Bulk bool
 	// NodesMax is the largest number of nodes the peer is built with. 0 means
 	// no limit.
 	NodesMax int
-	// Note says what a reader of the table must know about the peer.
+	// Note describes the peer in the tables.
 	Note string
-	// New builds the peer with a number of points for each node. A peer that
-	// is built node by node asks the clock between nodes and gives up with a
-	// [SlowError].
+	// New builds the peer with the given number of points per node. A peer that is built node by node checks c between nodes, and
+	// returns a [SlowError] if its time is up.
 	New func(nodes []string, points int, c Clock) (Placement, error)
 }
 
@@ -79,7 +75,7 @@ type Placement interface {
 	Owners(keys []string) int
 }
 
-// A Replicated placement also answers with several nodes.
+// A Replicated placement can also return several nodes for a key.
 type Replicated interface {
 	// Top returns n distinct nodes for a key.
 	Top(key string, n int) []string
@@ -87,22 +83,21 @@ type Replicated interface {
 	Tops(keys []string, n int) int
 }
 
-// An Adder takes one more node.
+// An Adder is a placement that can add a node.
 type Adder interface{ Add(id string) error }
 
-// A Remover loses a node.
+// A Remover is a placement that can remove a node.
 type Remover interface{ Remove(id string) error }
 
 // A Bounder is a ring with bounded loads.
 type Bounder interface {
-	// Rounds takes a node for every key and gives back the one that has been held
-	// longest, so that as many are held all the time.
+	// Rounds acquires a node for every key and releases the oldest one, so that the total load stays constant.
 	Rounds(keys []string)
 }
 
 // A SlowError reports a peer that was not built in time.
 type SlowError struct {
-	Done, All int // nodes added, nodes to add
+	Done, All int // nodes added, and nodes in total
 	Took      time.Duration
 }
 
@@ -110,14 +105,14 @@ func (e *SlowError) Error() string {
 	return fmt.Sprintf("stopped after %.1f s of CPU time with %d of %d nodes added", e.Took.Seconds(), e.Done, e.All)
 }
 
-// A Clock bounds the CPU time a build may take: a busy machine must not decide
-// which rivals take part. The zero Clock never ends.
+// A Clock limits the CPU time of a build. It does not use wall time, so that a busy machine cannot exclude a contender. The zero
+// Clock has no limit.
 type Clock struct{ start, limit time.Duration }
 
-// Within returns a clock that starts now and ends after d.
+// Within returns a Clock that expires after d of CPU time from now.
 func Within(d time.Duration) Clock { return Clock{measure.Process.Now(), d} }
 
-// each adds the nodes one by one until the clock ends.
+// each adds the nodes one by one, and returns a SlowError if c expires first.
 func (c Clock) each(nodes []string, add func(id string) error) error {
 	for i, id := range nodes {
 		if took := measure.Process.Now() - c.start; c.limit > 0 && took > c.limit {

@@ -22,7 +22,7 @@ func build(t *testing.T, p peer.Peer, nodes []string) peer.Placement {
 	return pl
 }
 
-// Two builds must agree, or a rival's samples would not be of one thing.
+// Two builds of a contender must agree, or its samples would not be comparable.
 func TestPeersAreDeterministic(t *testing.T) {
 	nodes, ks := keys.Nodes(10), keys.Mixed(2000, 1)
 	for _, p := range peer.All() {
@@ -37,10 +37,8 @@ func TestPeersAreDeterministic(t *testing.T) {
 	}
 }
 
-// Every node must own keys, and only nodes may. 20 nodes share 20,000 keys; the
-// bound is far from what an even placement gives, and catches an adapter that
-// hashes the wrong thing or builds with one point a node. lafikl has 10 points a
-// node, hence its bound.
+// Every node must own keys, and every owner must be a node. With 20 nodes and 20,000 keys, the loose bound catches an adapter
+// that hashes the wrong value or uses one point per node. lafikl has only 10 points per node, so its bound is looser.
 func TestPeersSpreadKeysOverAllNodes(t *testing.T) {
 	nodes, ks := keys.Nodes(20), keys.Mixed(20_000, 1)
 	for _, p := range peer.All() {
@@ -113,9 +111,8 @@ func TestTopIsDistinctAndStartsWithTheOwner(t *testing.T) {
 	}
 }
 
-// An added node must own keys, and after it is gone a ring must be as it was:
-// otherwise the update goals would time something else. The others move keys
-// needlessly, which is their nature and not the adapter's.
+// An added node must own keys, and removing it must restore a ring's placement. Otherwise the update benchmarks would time
+// something else. Contenders of kind Other may move more keys, by design.
 func TestAddAndRemoveTakeEffect(t *testing.T) {
 	nodes, ks := keys.Nodes(10), keys.Mixed(3000, 1)
 	for _, p := range peer.All() {
@@ -207,7 +204,7 @@ func TestBuraksezerIsNotChargedForCopies(t *testing.T) {
 	}
 }
 
-// A build that is over time must stop and say how far it came.
+// A build that exceeds its time limit must stop and report its progress.
 func TestSlowBuildsStop(t *testing.T) {
 	for _, p := range peer.All() {
 		if p.Kind == peer.Other || p.Bulk {

@@ -13,11 +13,10 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// What follows is not a ring: no points, and other costs when nodes come and
-// go. It is shown and not counted.
+// The contenders in this file are not rings: they have no virtual nodes, and different costs for adding and removing nodes. They
+// are shown, but excluded from the goals.
 
-// mpchash: one point a node, 21 probes a key, which spreads keys about as evenly
-// as 400 points a node.
+// mpchashPeer uses one point per node and 21 probes per key, which is about as even as 400 points per node.
 func mpchashPeer() Peer {
 	return Peer{
 		Name: "mpchash", Module: "github.com/dgryski/go-mpchash", Kind: Other, Bulk: true,
@@ -64,7 +63,7 @@ func (m *ourMaglev) Owners(keys []string) (n int) {
 	return n
 }
 
-// go-maglev: the usual table of 65,537 entries, for any number of nodes.
+// maglevPeer uses the usual table of 65,537 entries, for any number of nodes.
 func maglevPeer() Peer {
 	return Peer{
 		Name: GoMaglev, Module: "github.com/dgryski/go-maglev", Kind: Other, Bulk: true,
@@ -89,8 +88,8 @@ func (m *goMaglev) Owners(keys []string) (n int) {
 	return n
 }
 
-// kkdai/maglev keeps the permutation of every node, 8 bytes an entry: 524 KB a
-// node with a table of 65,537, so that it is built for 100 nodes at most.
+// kkdaiPeer stores every node's permutation at 8 bytes per entry. That is 524 KB per node for a table of 65,537, so it is limited
+// to 100 nodes.
 func kkdaiPeer() Peer {
 	return Peer{
 		Name: "kkdai/maglev", Module: "github.com/kkdai/maglev", Kind: Other, Bulk: true, NodesMax: 100,
@@ -117,7 +116,7 @@ func (m *kkdaiMaglev) Owners(keys []string) (n int) {
 	return n
 }
 
-// go-jump: no memory at all, but only the last node can leave.
+// jumpPeer is jump hash, which needs no memory, but can remove only the last node.
 func jumpPeer() Peer {
 	return Peer{
 		Name: "go-jump", Module: "github.com/dgryski/go-jump", Kind: Other, Bulk: true,
@@ -141,7 +140,7 @@ func (j *goJump) Owners(keys []string) (n int) {
 	return n
 }
 
-// doublejump: go-jump twice, so that any node can leave.
+// doublejumpPeer applies jump hash twice, so that any node can be removed.
 func doublejumpPeer() Peer {
 	return Peer{
 		Name: "doublejump", Module: "github.com/edwingeng/doublejump/v2", Kind: Other,
@@ -178,8 +177,7 @@ func (d *doubleJump) Remove(id string) error {
 	return nil
 }
 
-// go-rendezvous: the highest of n hashes, O(n) a lookup. Its Remove always
-// panics, so that it is not offered.
+// rendezvousPeer takes the highest of n hashes, in O(n) per lookup. The library's Remove always panics, so the adapter has none.
 func rendezvousPeer() Peer {
 	return Peer{
 		Name: GoRendezvous, Module: "github.com/dgryski/go-rendezvous", Kind: Other, Bulk: true,
@@ -206,8 +204,7 @@ func (r *goRendezvous) Add(id string) error {
 	return nil
 }
 
-// nspcc/hrw sorts the caller's nodes for every key, in place, and hashes every
-// node again. It is built for 100 nodes at most.
+// hrwPeer rehashes and sorts all nodes in place for every key, so it is limited to 100 nodes.
 func hrwPeer() Peer {
 	return Peer{
 		Name: "nspcc/hrw", Module: "github.com/nspcc-dev/hrw/v2", Kind: Other, Bulk: true, NodesMax: 100,

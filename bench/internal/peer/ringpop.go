@@ -5,9 +5,8 @@ import (
 	"github.com/uber/ringpop-go/membership"
 )
 
-// ringpop: a red-black tree of points under a read-write lock. After every
-// change it walks the whole tree for two checksums, which its users cannot turn
-// off and which is most of what adding a node costs.
+// ringpopPeer is a red-black tree of points under a read-write lock. After every change it walks the whole tree for two
+// checksums, which cannot be disabled and dominate the cost of adding a node.
 func ringpopPeer() Peer {
 	return Peer{
 		Name: "ringpop", Module: "github.com/uber/ringpop-go",
@@ -25,7 +24,7 @@ func ringpopPeer() Peer {
 	}
 }
 
-// A member is a node as several rivals want it.
+// A member implements the node interfaces of several libraries.
 type member string
 
 func (m member) GetAddress() string          { return string(m) }

@@ -5,9 +5,8 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// serialx: sorted hash keys behind an interface and a map from key to node. Its
-// default hash is MD5; the documented NewWithHashAndWeights takes another one,
-// here xxh3. Add and Remove return a new ring that is laid out from nothing.
+// serialxPeer uses sorted hash keys behind an interface, and a map from key to node. Its default hash is MD5, which the
+// documented NewWithHashAndWeights replaces with xxh3 here. Add and Remove build a new ring from scratch.
 func serialxPeer() Peer {
 	return Peer{
 		Name: "serialx", Module: "github.com/serialx/hashring",
@@ -23,7 +22,7 @@ func serialxPeer() Peer {
 	}
 }
 
-// A key64 is a position; serialx wants an interface and so allocates each.
+// A key64 is a position on the ring. serialx requires an interface, so each one is allocated.
 type key64 uint64
 
 func (k key64) Less(o hashring.HashKey) bool { return k < o.(key64) }

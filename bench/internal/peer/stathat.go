@@ -2,9 +2,8 @@ package peer
 
 import "stathat.com/c/consistent"
 
-// stathat: sorted 32-bit hashes and a map from hash to node, under a read-write
-// lock. Its hash is crc32 and cannot be changed. It sorts all hashes for every
-// node added; Set takes many nodes and adds them one by one.
+// stathatPeer uses sorted 32-bit hashes and a map from hash to node, under a read-write lock. Its hash is always crc32. It sorts
+// all hashes for every node added, even in Set.
 func stathatPeer() Peer {
 	return Peer{
 		Name: "stathat", Module: "stathat.com/c/consistent",

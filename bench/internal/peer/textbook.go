@@ -7,11 +7,8 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// textbook is no module: it is the ring that one writes in an afternoon, the
-// positions in one sorted array, the owners in a second one, and a binary
-// search. It has no lock, no map and no way to change. It is shown so that a
-// reader sees what of a ratio is the merit of ours and what the fault of a
-// rival.
+// textbookPeer is our own minimal ring: a sorted array of positions, a parallel array of owners, and a binary search. It is
+// immutable, with no lock or map. It shows how much of a speedup comes from our design, and how much from a library's overhead.
 func textbookPeer() Peer {
 	return Peer{
 		Name: "textbook", Kind: Other, Bulk: true,

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// A Machine is where and with what a comparison ran.
+// A Machine describes the hardware and software of a run.
 type Machine struct {
 	CPU    string `json:"cpu"`
 	Cores  int    `json:"cores"`
@@ -21,8 +21,7 @@ type Machine struct {
 	Modules    map[string]string `json:"modules"`
 }
 
-// ThisMachine describes the machine. It does not fail: what cannot be found out
-// is "unknown".
+// ThisMachine describes this machine. Values that cannot be determined are "unknown".
 func ThisMachine() Machine {
 	return Machine{
 		CPU:        cpu(),
@@ -73,7 +72,7 @@ func commit() string {
 	return out
 }
 
-// modules returns the versions of what is linked in.
+// modules returns the versions of the linked modules, by path.
 func modules() map[string]string {
 	out := make(map[string]string)
 	if info, ok := debug.ReadBuildInfo(); ok {

@@ -8,16 +8,14 @@ import (
 	"strings"
 )
 
-// markers returns the lines between which a group's block stands in a document.
+// markers returns the lines that delimit a group's generated block in a document.
 func markers(group string) (begin, end string) {
 	return "<!-- compare " + group + ": begin, generated, do not edit -->",
 		"<!-- compare " + group + ": end -->"
 }
 
-// Splice returns the document with the block of each group of the report in
-// place of the one it had. What is outside the markers stays as it is; the block
-// of a group that the document lacks is appended. It returns an error if a
-// marker stands alone, and then no document.
+// Splice replaces each group's generated block in doc, or appends the block if doc has none. Text outside the markers is
+// unchanged. It returns an error and an empty string if a marker is unpaired.
 func (r Report) Splice(doc string) (string, error) {
 	for _, g := range r.Groups() {
 		begin, end := markers(g)

@@ -1,4 +1,4 @@
-// Package report holds what a comparison found and writes it out.
+// Package report holds benchmark results, checks them against goals, and formats them.
 package report
 
 import (
@@ -10,54 +10,49 @@ import (
 	"github.com/clusterluck/clusterluck/bench/internal/measure"
 )
 
-// An Env is what a workload may use.
+// An Env holds the options of a run.
 type Env struct {
-	// Count is the number of rounds of what is slow; lookups get three times
-	// as many.
+	// Count is the number of rounds for slow benchmarks. Lookups get three times as many.
 	Count int
-	// Quick asks for a run of two minutes: shorter samples, no 10,000 nodes, and
-	// builds that are given up early.
+	// Quick selects a run of about two minutes: shorter samples, no 10,000-node rings, and shorter time limits for builds.
 	Quick bool
 	// Nodes replaces the cluster sizes of the membership group, if it is not 0.
 	Nodes int
 	// JoinRate is the number of nodes that join a growing cluster per second.
 	JoinRate float64
-	// Logf reports progress, a line a call.
+	// Logf reports progress, one line per call.
 	Logf func(format string, args ...any)
 }
 
-// A Group is the workloads of one package.
+// A Group is the set of benchmarks for one package.
 type Group struct {
 	Name string
-	// Works returns the workloads in the order in which they run. They may
-	// share state; nothing is built before the first runs.
+	// Works returns the benchmarks in the order in which they run. They may share state, but build nothing until the first one
+	// runs.
 	Works func(Env) []Work
-	// Done is called after the last work that ran, if it is not nil. It gives
-	// back what the works share.
+	// Done, if not nil, is called after the last benchmark, to release the shared state.
 	Done func()
-	// Caveats is the text above the group's table; empty stands for that of work
-	// of one process.
+	// Caveats is the text above the group's table. The default is the text for single-process benchmarks.
 	Caveats string
 }
 
-// A Work measures something and returns the rows that it found.
+// A Work is one benchmark. Run measures it and returns its rows.
 type Work struct {
 	Name string
-	// Goals says what must hold, one line each, for -list.
+	// Goals describes the benchmark's goals for -list, one per element.
 	Goals []string
 	Run   func() ([]Row, error)
 }
 
-// A Status says how a row stands to its goal.
+// A Status is the result of checking a row against its goal.
 type Status string
 
 const (
 	// Met is the status of a row that reaches its goal.
 	Met Status = "met"
-	// MetInPart is the status of a row that reaches its goal against the rivals
-	// that could be measured, where others could not.
+	// MetInPart is the status of a row that reaches its goal, but for which some alternatives could not be measured.
 	MetInPart Status = "met in part"
-	// Missed is the status of a row that does not.
+	// Missed is the status of a row that does not reach its goal.
 	Missed Status = "missed"
 	// Shown is the status of a row without a goal.
 	Shown Status = "shown"
@@ -87,15 +82,14 @@ type Row struct {
 	Group string `json:"group"`
 	Work  string `json:"work"`
 	Unit  string `json:"unit"`
-	// Rival is the best contender that counts, and its value.
+	// Rival and RivalValue are the name and value of the best alternative that the goal considers.
 	Rival      string `json:"rival,omitempty"`
 	RivalValue Num    `json:"rival_value"`
 	Ours       Num    `json:"ours"`
 	// Base and BaseValue are the other side of a ratio that is not against Rival.
 	Base      string `json:"base,omitempty"`
 	BaseValue Num    `json:"base_value"`
-	// Ratio is the median over the rounds of what RatioOf names, with its
-	// extremes.
+	// Ratio is the median of the per-round ratios that RatioOf names. RatioLow and RatioHigh are their extremes.
 	RatioOf   string `json:"ratio_of,omitempty"`
 	Ratio     Num    `json:"ratio"`
 	RatioLow  Num    `json:"ratio_low"`
@@ -104,13 +98,13 @@ type Row struct {
 	Floor     Num    `json:"floor"`
 	Goal      string `json:"goal,omitempty"`
 	Status    Status `json:"status"`
-	partial   bool   // a rival that counts could not be measured
+	partial   bool   // an alternative that the goal considers could not be measured
 	Note      string `json:"note,omitempty"`
 	// Peers is every contender's value, ours included.
 	Peers []Value `json:"peers,omitempty"`
 }
 
-// A Value is what one contender reached.
+// A Value is one contender's result: the median and range of its samples.
 type Value struct {
 	Name  string `json:"name"`
 	Kind  string `json:"kind"`
@@ -128,7 +122,7 @@ func NewRow(work, unit string) Row {
 	}
 }
 
-// unit returns how many nanoseconds, or whatever a series counts, one unit of a row has.
+// unit returns the divisor that converts a series to the named unit: nanoseconds per unit for a time, and otherwise 1.
 func unit(name string) float64 {
 	switch name {
 	case "us":
@@ -144,7 +138,7 @@ func unit(name string) float64 {
 // SetOurs sets our value from a series of nanoseconds.
 func (r *Row) SetOurs(s measure.Series) { r.Ours = Num(s.Median() / unit(r.Unit)) }
 
-// SetFloor sets the floor from a series of nanoseconds.
+// SetFloor sets the lower bound from a series of nanoseconds.
 func (r *Row) SetFloor(s measure.Series) { r.Floor = Num(s.Median() / unit(r.Unit)) }
 
 // SetRatio sets the ratio from a series with a ratio for each round.
@@ -205,8 +199,7 @@ func (r *Row) Against(times float64, ours measure.Series, rivals []measure.Serie
 	}
 }
 
-// AtMost compares ours with a base that it may exceed times at most. Without
-// either the row is not measured.
+// AtMost sets and checks the goal that ours/base is at most times. The row is skipped if either series is empty.
 func (r *Row) AtMost(times float64, name string, ours, base measure.Series) {
 	r.SetOurs(ours)
 	r.Goal = fmt.Sprintf("ours/%s <= %gx", name, times)
@@ -218,7 +211,7 @@ func (r *Row) AtMost(times float64, name string, ours, base measure.Series) {
 	r.Judge(float64(r.Ratio) <= times)
 }
 
-// Below compares a value of ours with a limit.
+// Below sets and checks the goal that ours is at most limit.
 func (r *Row) Below(limit, ours float64) {
 	r.Ours = Num(ours)
 	r.Goal = fmt.Sprintf("ours <= %g", limit)
@@ -228,7 +221,7 @@ func (r *Row) Below(limit, ours float64) {
 	r.Judge(ours <= limit)
 }
 
-// Judge sets the status of a row whose goal is met or not.
+// Judge sets the row's status according to whether its goal is met.
 func (r *Row) Judge(ok bool) {
 	switch {
 	case !ok:
@@ -240,8 +233,8 @@ func (r *Row) Judge(ok bool) {
 	}
 }
 
-// Without notes the rivals that count and could not be measured, and why: call it
-// before the row is judged.
+// Without records the alternatives that could not be measured, and the reason. Call it before Judge, which then reports MetInPart
+// instead of Met.
 func (r *Row) Without(rivals []string, why string) {
 	if len(rivals) > 0 {
 		r.partial = true

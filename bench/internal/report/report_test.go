@@ -16,7 +16,7 @@ func series(name string, xs ...float64) measure.Series {
 	return measure.Series{Name: name, Samples: xs}
 }
 
-// The verdict is what the exit code rests on.
+// The exit status of compare depends on these verdicts.
 func TestRowVerdicts(t *testing.T) {
 	ours := series("ours", 10, 20, 10)
 	tests := []struct {
@@ -214,8 +214,7 @@ func TestSpliceRefusesALoneMarker(t *testing.T) {
 	}
 }
 
-// What holds for work in one process does not for two, so that a group may have
-// its own caveats.
+// A group can replace the default caveats, which apply only to single-process benchmarks.
 func TestGroupHasItsOwnCaveats(t *testing.T) {
 	r := report.Report{Rows: []report.Row{report.NewRow("a", "ns"), report.NewRow("b", "ns")}, Caveats: map[string]string{"two": "Caveats: of two.\n"}}
 	r.Rows[0].Group, r.Rows[1].Group = "one", "two"

@@ -72,7 +72,7 @@ func (r Row) value(n Num) string {
 // Median formats the median of a series in the row's unit.
 func (r Row) Median(s measure.Series) string { return r.value(Num(s.Median() / unit(r.Unit))) }
 
-// rival returns the name and value of the best rival, or "-".
+// rival returns the name and value of the best alternative, or "-".
 func (r Row) rival() string {
 	if r.Rival == "" {
 		return "-"
@@ -98,7 +98,7 @@ func (r Row) cells() []string {
 
 var header = [...]string{"benchmark", "best alternative", "ours", "ratio (range)", "lower bound", "goal", "status"}
 
-// Text writes the table for people.
+// Text writes the report as a plain-text table.
 func (r Report) Text(w io.Writer) error {
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(tw, strings.Join(header[:], "\t"))

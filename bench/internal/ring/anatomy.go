@@ -12,10 +12,8 @@ import (
 	"github.com/clusterluck/clusterluck/bench/internal/report"
 )
 
-// anatomy shows where the time of a lookup goes. Each step does what the one
-// before does and one thing more, over tables of random contents that are as
-// large as those of the ring. It has no goal: it explains the distance between
-// ours and the floor.
+// anatomy breaks down the time of a lookup. Each step adds one operation to the previous one, on random tables of the same size
+// as the ring's. It has no goal, and explains the gap between our ring and the lower bound.
 func (b *bench) anatomy(n int) report.Work {
 	name := fmt.Sprintf("lookup cost by step, %s nodes", size(n))
 	run := func() ([]report.Row, error) {
@@ -60,7 +58,7 @@ const (
 
 type hotLine [line / 8]uint64
 
-// tables holds what a lookup reads.
+// tables mimics the data that a lookup reads.
 type tables struct {
 	flat []hotLine
 	ids  []string
@@ -80,7 +78,7 @@ func newTables(n int) *tables {
 	return t
 }
 
-// slot ranks a place in a line and returns the slot found, as hashring does.
+// slot finds the rank of a position within the cache line and returns the node's slot, as hashring does.
 func (l *hotLine) slot(rest uint64) uint64 {
 	x := rest >> (64 - placeBits) * lanesOne
 	before := (x+l[0])&lanesCarry + (x+l[1])&lanesCarry + (x+l[2])&lanesCarry + (x+l[3])&lanesCarry

@@ -9,7 +9,7 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// build compares laying out 1000 nodes at once.
+// build compares bulk builds of 1000 nodes.
 func (b *bench) build(times float64) report.Work {
 	const name, n = "bulk build, 1000 nodes", 1000
 	run := func() ([]report.Row, error) {
@@ -39,8 +39,8 @@ func (b *bench) build(times float64) report.Work {
 	return report.Work{Name: name, Run: run, Goals: []string{fmt.Sprintf("alternative/ours >= %gx", times)}}
 }
 
-// nodewise compares our bulk build with the rivals that can only be built node
-// by node. Each of those is built once, since it takes up to a minute.
+// nodewise compares our bulk build with the libraries that can only be built node by node. Each of those is built once, since it
+// takes up to a minute.
 func (b *bench) nodewise(times float64) report.Work {
 	const name, n = "build, alternatives node by node, 1000 nodes", 1000
 	run := func() ([]report.Row, error) {
@@ -69,7 +69,7 @@ func (b *bench) nodewise(times float64) report.Work {
 				guessed[m.Name] = true
 				note = m.why + "; extrapolated linearly, an underestimate"
 			}
-			// The same sample stands for every round.
+			// The single sample is repeated for every round.
 			s := measure.Series{Name: m.Name}
 			for range ours[0].Samples {
 				s.Samples = append(s.Samples, float64(took.Nanoseconds()))
@@ -80,8 +80,7 @@ func (b *bench) nodewise(times float64) report.Work {
 		row.Against(times, ours[0], rivals)
 		row.Note = "libraries with a bulk call are excluded; each of the others is built once"
 		if row.Status == report.Missed && guessed[row.Rival] {
-			// The guess is a lower bound: it can show that the goal is met, not
-			// that it is missed.
+			// The extrapolation is a lower bound: it can show that the goal is met, but not that it is missed.
 			row.Status = report.Skipped
 			row.Note += "; the fastest was stopped early, so the ratio is only a lower bound"
 		}

@@ -11,10 +11,8 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// bounded compares taking and giving back a node under bounded loads with a
-// plain lookup in the same ring: with nothing else held, which is the goal, and
-// with 1000 leases held all the time, ten a node where 13 is the most, so that
-// many keys' owners are full.
+// bounded compares an acquire and release under bounded loads with a plain lookup in the same ring. The goal applies with no
+// other leases held. A second row holds 1000 leases, ten per node against a capacity of 13, so that many keys' owners are full.
 func (b *bench) bounded() report.Work {
 	const name, n, times, bound, held = "bounded load, acquire + release, 100 nodes", 100, 3, 1.25, 1000
 	run := func() ([]report.Row, error) {
@@ -53,10 +51,9 @@ func (b *bench) bounded() report.Work {
 	return report.Work{Name: name, Run: run, Goals: []string{fmt.Sprintf("ours/Owner <= %dx", times)}}
 }
 
-// balance states how even the load is: the largest share over the mean. That
-// hangs on the ids by chance, so it is the median over nine sets of ids. Ours is
-// computed exactly from the ring; the rivals' is of one set and counted over
-// keys, which by chance alone adds to it.
+// balance measures the largest node's share of the keys, relative to the mean. That depends on the IDs, so ours is the median
+// over nine sets of IDs, computed exactly from the ring. The alternatives use one set and sampled keys, which adds sampling
+// error.
 func (b *bench) balance() report.Work {
 	const name, n, limit, probes, sets = "max/mean load, 1000 nodes, 2 probes", 1000, 1.17, 2, 9
 	run := func() ([]report.Row, error) {
@@ -93,7 +90,7 @@ func (b *bench) balance() report.Work {
 	return report.Work{Name: name, Run: run, Goals: []string{fmt.Sprintf("ours <= %g", limit)}}
 }
 
-// counted adds what the keys of a million users give for each contender.
+// counted adds each contender's max/mean load to row, counted over 2^20 keys.
 func (b *bench) counted(f *fleet, row *report.Row) {
 	least := report.None()
 	for _, m := range f.members {

@@ -27,7 +27,7 @@ func (b *bench) owner(n int, times, floorTimes float64) report.Work {
 		f.absent(&row)
 		row.Against(times, o.ours, o.rivals)
 
-		// The floor is near, so that ours and the floor take turns alone.
+		// The lower bound is close to ours, so the two are interleaved in a run of their own.
 		both := measure.Lookups(b.lookups(), b.keys(), []measure.Contender{
 			{Name: "hashring", Run: f.ours().Owners},
 			{Name: "lower bound", Run: measure.NewFloor(hot).Owners},
@@ -68,7 +68,7 @@ func (b *bench) top(n int, times float64) report.Work {
 	return report.Work{Name: name, Run: run, Goals: []string{fmt.Sprintf("alternative/ours >= %gx", times)}}
 }
 
-// allocations counts what each lookup of ours allocates; the rivals' are shown.
+// allocations counts the allocations of each of our lookup methods. The alternatives' counts are shown for reference.
 func (b *bench) allocations() report.Work {
 	const name, n = "allocations per lookup", 1000
 	run := func() ([]report.Row, error) {

@@ -10,13 +10,11 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// line is the size of what a lookup reads of a bucket: one cache line.
+// line is the size of a cache line, which is all that a lookup reads of a bucket.
 const line = 64
 
-// HotBytes returns the size of the part of a snapshot that lookups read: the
-// lines of its buckets and the bits that say which are stale. The package has no
-// call for it, so this looks at the snapshot's layout, and fails if that has
-// changed.
+// HotBytes returns the size of the part of a snapshot that lookups read: the buckets' cache lines and the bitmap of stale ones.
+// Package hashring does not export that, so HotBytes uses reflection, and fails if the layout has changed.
 func HotBytes(s *hashring.Snapshot) (int, error) {
 	table := reflect.ValueOf(s).Elem().FieldByName("t")
 	if !table.IsValid() {
@@ -33,8 +31,7 @@ func HotBytes(s *hashring.Snapshot) (int, error) {
 	return direct.Len()*int(direct.Type().Elem().Size()) + stale.Len()*int(stale.Type().Elem().Size()), nil
 }
 
-// memory compares the heap that a built ring holds, for each point, and states
-// how much of ours lookups touch.
+// memory compares the heap per point of the built rings, and reports how much of ours lookups read.
 func (b *bench) memory() report.Work {
 	const name, n, limit, hotLimit = "memory per point, 1000 nodes", 1000, 15, 7
 	run := func() ([]report.Row, error) {

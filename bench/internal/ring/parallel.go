@@ -12,7 +12,7 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// halves runs both halves of the keys at once.
+// halves returns a function that runs both halves of its keys concurrently.
 func halves(run func([]string) int) func([]string) int {
 	return func(keys []string) int {
 		var sum atomic.Int64
@@ -26,8 +26,7 @@ func halves(run func([]string) int) func([]string) int {
 	}
 }
 
-// parallel compares two goroutines that look up at once: wall time over the
-// number of keys of both.
+// parallel compares lookups from two concurrent goroutines, as wall time divided by their total keys.
 func (b *bench) parallel(times float64) report.Work {
 	const name, n = "owner, 2 goroutines, 100 nodes", 100
 	run := func() ([]report.Row, error) {
@@ -53,12 +52,11 @@ func (b *bench) parallel(times float64) report.Work {
 	return report.Work{Name: name, Run: run, Goals: []string{fmt.Sprintf("alternative/ours >= %gx", times)}}
 }
 
-// writerTimes is how much slower a reader may get beside a writer.
+// writerTimes limits the slowdown of a reader by a concurrent writer.
 const writerTimes = 1.1
 
-// writer compares a reader beside a writer with a reader alone, for one reader
-// and for two; the floor, which shares nothing, shows what the machine itself
-// loses when two goroutines run.
+// writer compares one and two readers with and without a concurrent writer. The lower bound, which has no shared writes, shows
+// how well the machine itself scales to two goroutines.
 func (b *bench) writer() report.Work {
 	const name, n, rate = "owner with a concurrent writer, 100 nodes", 100, 100
 	run := func() ([]report.Row, error) {
@@ -71,7 +69,7 @@ func (b *bench) writer() report.Work {
 			return nil, err
 		}
 		ours, floor, ks := f.ours(), measure.NewFloor(hot), b.keys()
-		passes := 12 // some 250 ms, so that a sample sees 25 updates
+		passes := 12 // about 250 ms, so that a sample spans 25 updates
 		if b.env.Quick {
 			passes = 3
 		}
@@ -119,8 +117,7 @@ func (b *bench) writer() report.Work {
 	return report.Work{Name: name, Run: run, Goals: []string{fmt.Sprintf("ours/serial <= %gx", writerTimes)}}
 }
 
-// write changes the ring at a rate, in updates a second, until the returned
-// function is called, which waits for the last update.
+// write updates the ring rate times per second until stop is called. stop waits for the last update.
 func write(r *hashring.Ring, rate int) (stop func()) {
 	done := make(chan struct{})
 	var wg sync.WaitGroup
@@ -134,7 +131,7 @@ func write(r *hashring.Ring, rate int) (stop func()) {
 				return
 			case <-tick.C:
 				if !r.Remove("late") {
-					// The ring has room and lacks the node: this cannot fail.
+					// This cannot fail: the node is absent, and the ring is far below its limits.
 					_ = r.Add(hashring.Node{ID: "late"})
 				}
 			}

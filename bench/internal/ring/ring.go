@@ -16,15 +16,14 @@ import (
 const (
 	points = 160
 	seed   = 1
-	// costMax drops a contender from a lookup that takes it longer.
+	// costMax is the time per lookup above which a contender is dropped.
 	costMax = 20 * time.Microsecond
 )
 
 // Group returns the ring's comparisons.
 func Group() report.Group { return report.Group{Name: "ring", Works: works} }
 
-// works is the table of what is measured, by size, so that each set of rings is
-// built once and dropped before the next.
+// works lists the benchmarks, ordered by ring size, so that each set of rings is built once and freed before the next.
 func works(env report.Env) []report.Work {
 	b := &bench{env: env}
 	ws := []report.Work{
@@ -41,7 +40,7 @@ func works(env report.Env) []report.Work {
 	return append(ws, b.schemes()...)
 }
 
-// bench is what the works share.
+// bench holds the state shared by the benchmarks.
 type bench struct {
 	env   report.Env
 	mixed []string
@@ -56,7 +55,7 @@ func (b *bench) keys() []string {
 	return b.mixed
 }
 
-// lookups returns the plan for what takes nanoseconds.
+// lookups returns the sampling plan for operations that take nanoseconds.
 func (b *bench) lookups() measure.Plan {
 	p := measure.Plan{Rounds: 3 * b.env.Count, Sample: 25 * time.Millisecond, CostMax: costMax}
 	if b.env.Quick {
@@ -75,13 +74,13 @@ type fleet struct {
 type member struct {
 	peer.Peer
 	pl    peer.Placement
-	took  time.Duration // of CPU time, the collector's included, to build
-	bytes int           // of heap that the built placement holds
+	took  time.Duration // CPU time of the build, including garbage collection
+	bytes int           // live heap of the built placement
 	err   error
 	why   string // why it was not built, for tables
 }
 
-// of returns the fleet of n nodes, building it if another size was current.
+// of returns the fleet of n nodes. Only the latest size is cached.
 func (b *bench) of(n int) (*fleet, error) {
 	if b.fleet != nil && len(b.fleet.nodes) == n {
 		return b.fleet, nil
@@ -126,9 +125,8 @@ func (m *member) build(nodes []string, limit time.Duration) {
 	m.bytes = measure.Heap() - before
 }
 
-// nodewise returns how long the member takes to add all nodes one by one; if it
-// was stopped, a time that it would certainly have exceeded: an added node never
-// costs less than the mean of those before it, since it sorts more points.
+// nodewise returns the time to add all nodes one by one. If the build was stopped, it extrapolates linearly. That is a lower
+// bound, because each further node sorts more points than the previous ones.
 func (m *member) nodewise() (took time.Duration, stopped bool) {
 	var slow *peer.SlowError
 	if errors.As(m.err, &slow) {
@@ -147,8 +145,8 @@ func (f *fleet) ours() *peer.Hashring {
 	return nil
 }
 
-// contenders returns what run makes of each member; run returns nil for one that
-// cannot do the work.
+// contenders returns a contender for each built member, and those members. run returns a member's loop, or nil if it does not
+// support the workload.
 func (f *fleet) contenders(run func(*member) func([]string) int) (cs []measure.Contender, of []*member) {
 	for _, m := range f.members {
 		if m.pl == nil {
@@ -161,13 +159,13 @@ func (f *fleet) contenders(run func(*member) func([]string) int) (cs []measure.C
 	return cs, of
 }
 
-// outcome sorts series by what they are to a goal.
+// outcome holds our series and those of the alternatives that a goal considers.
 type outcome struct {
 	ours   measure.Series
 	rivals []measure.Series
 }
 
-// judge adds all series to the row and returns ours and the rivals that count.
+// judge adds all series to the row, and returns ours and those of kind peer.Ring.
 func judge(row *report.Row, of []*member, all []measure.Series) (o outcome) {
 	for i, m := range of {
 		note := m.Note
@@ -185,8 +183,8 @@ func judge(row *report.Row, of []*member, all []measure.Series) (o outcome) {
 	return o
 }
 
-// absent adds the members that were not built to the row, and names those that
-// would have counted in its note: without them the verdict is kinder.
+// absent adds the members that were not built to the row. Its note names those that the goal would have considered, because their
+// absence may flatter the result.
 func (f *fleet) absent(row *report.Row) {
 	var missing []string
 	for _, m := range f.members {
@@ -201,7 +199,7 @@ func (f *fleet) absent(row *report.Row) {
 	row.Without(missing, "not built in time")
 }
 
-// size prints a number of nodes.
+// size formats a number of nodes, with a thousands separator from 10,000.
 func size(n int) string {
 	if n >= 10_000 {
 		return strconv.Itoa(n/1000) + "," + fmt.Sprintf("%03d", n%1000)

@@ -11,10 +11,9 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// The floor's table is as large as HotBytes says, so that a wrong answer would
-// make every ratio to the floor wrong. A line of 64 bytes holds about ten
-// points, never more than fifteen.
-func TestHotBytesIsThePartThatLookupsRead(t *testing.T) {
+// HotBytes sizes the lower bound's table, so an error would distort every ratio to it. A 64-byte line holds about ten points, and
+// never more than fifteen.
+func TestHotBytesIsPlausible(t *testing.T) {
 	h, err := peer.NewHashring(keys.Nodes(1000), hashring.Options{Points: points})
 	if err != nil {
 		t.Fatal(err)
@@ -32,8 +31,7 @@ func TestHotBytesIsThePartThatLookupsRead(t *testing.T) {
 	}
 }
 
-// A build that was stopped must count as long as it surely takes, not as long as
-// it ran.
+// A stopped build must be reported with its extrapolated time, not with the time that it ran.
 func TestStoppedBuildsAreExtrapolated(t *testing.T) {
 	m := member{err: &peer.SlowError{Done: 250, All: 1000, Took: 2 * time.Second}, took: 2 * time.Second}
 	if took, stopped := m.nodewise(); took != 8*time.Second || !stopped {
@@ -102,7 +100,7 @@ func TestRendezvousGoalFollowsTheCPU(t *testing.T) {
 	}
 }
 
-// Every work must have a name and goals, and names tell works apart.
+// Every benchmark must have a unique name and at least one goal.
 func TestWorksAreListed(t *testing.T) {
 	seen := make(map[string]bool)
 	for _, w := range Group().Works(report.Env{}) {

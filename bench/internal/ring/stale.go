@@ -9,9 +9,8 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 )
 
-// stale shows what lookups cost while nodes come and go: updates leave lines
-// stale until one of them packs all anew. All other figures are of new rings. It
-// has no goal.
+// stale measures lookups after updates, which leave lines of the index stale until a later update rebuilds it. All other
+// benchmarks use new rings. It has no goal.
 func (b *bench) stale() report.Work {
 	const name, n = "owner after nodes were added, 1000 nodes", 1000
 	run := func() ([]report.Row, error) {

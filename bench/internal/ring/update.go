@@ -9,9 +9,8 @@ import (
 	"github.com/clusterluck/clusterluck/bench/internal/report"
 )
 
-// batch is how many changes of ours make one sample, since one alone is over
-// before the caches are warm. A rival's change takes milliseconds and is one
-// sample.
+// batch is the number of our updates in one sample, because a single one ends before the caches are warm. An alternative's update
+// takes milliseconds, and is a sample by itself.
 const batch = 16
 
 // update compares adding or removing one node of 1000.
@@ -58,10 +57,8 @@ func (b *bench) update(what string, times float64) report.Work {
 	return report.Work{Name: name, Run: run, Goals: []string{fmt.Sprintf("array alternative/ours >= %gx", times)}}
 }
 
-// change returns the action of adding or removing nodes beyond those of the
-// fleet. Whatever was added is removed before the next sample by the peers that
-// can; the others grow by a node a round, half a percent in all. undo removes
-// what the last round left.
+// change returns the action that adds or removes extra nodes. A peer that supports removal loses the added nodes before the next
+// sample. The others grow by one node per round, half a percent in total. undo removes the nodes left by the last round.
 func change(m *member, what string) (a measure.Action, undo func() error, ok bool) {
 	adder, adds := m.pl.(peer.Adder)
 	remover, removes := m.pl.(peer.Remover)

@@ -1,7 +1,6 @@
 package system
 
-// channel is the floor of a message within a process: a goroutine that owns a
-// state, reached by a channel.
+// channel is the lower bound for messages within a process: a goroutine that receives from a channel.
 func channel() System {
 	return System{
 		Name: "channel", Kind: Floor,
@@ -10,15 +9,14 @@ func channel() System {
 	}
 }
 
-// request is what a caller sends to a goroutine: the bytes and where the answer
-// goes.
+// A request is a call to the channel server: the body, and the channel for the reply.
 type request struct {
 	body  []byte
 	reply chan []byte
 }
 
-// goroutine is a server made of nothing but channels. Calls and casts have a
-// goroutine each, since a select would cost more than a channel does.
+// goroutine is a server built only from channels. Calls and casts have a goroutine each, because a select would cost more than a
+// receive.
 type goroutine struct {
 	calls chan request
 	casts chan []byte

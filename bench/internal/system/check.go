@@ -7,11 +7,10 @@ import (
 	"time"
 )
 
-// replyMax is how long a system with deadlines waits for a reply. It is far
-// above any latency, since a call that times out ends the measurement.
+// replyMax is the call timeout for systems that need one. It is far above any latency, because a timeout ends the measurement.
 const replyMax = 3 * time.Second
 
-// localBody is what local calls and casts carry.
+// localBody returns the 64-byte payload of local calls and casts.
 func localBody() []byte { return bytes.Repeat([]byte{'x'}, 64) }
 
 // same returns an error unless the reply is the request.
@@ -24,8 +23,8 @@ func same(rep, req []byte) error {
 
 var errLocalCasts = errors.New("local casts were lost: none was handled for 3 s")
 
-// A tally counts local casts down and says when the last was handled. Only one
-// goroutine handles at a time, after whoever sent, so that a plain counter does.
+// A tally counts local casts down, and signals when the last has been handled. A plain counter suffices: handlers run one at a
+// time, and expect happens before the first send.
 type tally struct {
 	left int
 	done chan struct{}

@@ -1,15 +1,10 @@
-// Package system holds ways for two processes to talk, each behind the same
-// few calls, so that one harness can load them all.
+// Package system adapts messaging systems to one interface, so that the same harness can benchmark them all.
 //
-// A [System] serves in one process and is dialed from another. What is sent is
-// always a byte string; what is called answers with the bytes that it got, and
-// what is cast goes to a [Sink], which counts. Each adapter uses its system as
-// its documentation shows, with default settings: no Nagle, and one connection a
-// pair unless the system knows only pools. A note on a System says where it had a
-// choice.
+// A [System] serves in one process and is dialed from another. A call echoes its request, and a cast goes to a [Sink], which
+// counts it. Each adapter follows its system's documentation, with default settings: Nagle's algorithm is off, and a pair has one
+// connection unless the system requires a pool. A System's Note records the choices that the adapter made.
 //
-// Ours always encrypts. So do the rivals, where they can: each is there twice,
-// with TLS 1.3 and plain, and what is plain counts for no goal between processes.
-// The certificate is made by the serving process and goes to the other in the
-// address.
+// clusterluck always encrypts. Each alternative that can encrypt is listed twice, with TLS 1.3 and without, and the unencrypted
+// one is excluded from the goals between processes. The server generates the certificate, and passes it to the client as part of
+// its address.
 package system

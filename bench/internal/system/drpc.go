@@ -31,7 +31,7 @@ const (
 	drpcOrder = "/bench.Bench/Order"
 )
 
-// drpcEncoding is what its generator writes for protobuf.
+// drpcEncoding is the protobuf encoding that drpc's code generator would emit.
 type drpcEncoding struct{}
 
 func (drpcEncoding) Marshal(m drpc.Message) ([]byte, error) { return proto.Marshal(m.(proto.Message)) }

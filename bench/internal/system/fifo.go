@@ -2,8 +2,7 @@ package system
 
 import "sync"
 
-// A fifo is the calls that wait for replies which come in order. The zero value
-// is ready.
+// A fifo matches pending calls with replies that arrive in request order. The zero value is ready to use.
 type fifo[T any] struct {
 	mu      sync.Mutex
 	waiting []chan answer[T]
@@ -16,8 +15,8 @@ type answer[T any] struct {
 	err  error
 }
 
-// call takes a place, sends under the lock, which orders the requests, and
-// waits.
+// call enqueues the caller and sends its request while holding order, so that the queue matches the order of the requests. It
+// then waits for the reply.
 func (f *fifo[T]) call(order *sync.Mutex, send func() error) (body T, err error) {
 	c, ok := f.spare.Get().(chan answer[T])
 	if !ok {
@@ -44,7 +43,7 @@ func (f *fifo[T]) join(c chan answer[T]) error {
 	return f.err
 }
 
-// answer ends the call that has waited longest; with an error, all.
+// answer completes the oldest pending call. If err is not nil, it fails all of them.
 func (f *fifo[T]) answer(body T, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

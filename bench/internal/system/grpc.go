@@ -27,8 +27,7 @@ const (
 	grpcOrders  = "/" + grpcService + "/Orders"
 )
 
-// grpcUnary is gRPC with a stream of HTTP/2 for each call, as nearly all of its
-// users have it.
+// grpcUnary is gRPC with one HTTP/2 stream per call, its most common use.
 func grpcUnary() []System {
 	return withTLS(System{
 		Name:  "grpc unary",
@@ -58,7 +57,7 @@ func grpcStream() []System {
 	})
 }
 
-// grpcServes returns the options of a server that is reached by the wire.
+// grpcServes returns the server options for w: TLS credentials, or none if w is nil.
 func grpcServes(w *wire) []grpc.ServerOption {
 	if w == nil {
 		return nil
@@ -66,7 +65,7 @@ func grpcServes(w *wire) []grpc.ServerOption {
 	return []grpc.ServerOption{grpc.Creds(credentials.NewTLS(w.server()))}
 }
 
-// grpcDials returns the option of a client of such a server.
+// grpcDials returns the client credentials for w.
 func grpcDials(w *wire) grpc.DialOption {
 	if w == nil {
 		return grpc.WithTransportCredentials(insecure.NewCredentials())
@@ -139,7 +138,7 @@ func grpcServeRead(_ any, s grpc.ServerStream) error {
 	return s.SendMsg(wrapperspb.Int64(n))
 }
 
-// grpcClient calls unary and casts into a stream that it keeps open.
+// grpcClient makes unary calls, and sends casts on one long-lived client stream.
 type grpcClient struct {
 	conn *grpc.ClientConn
 	take grpc.ClientStream

@@ -1,7 +1,6 @@
 package system
 
-// The messages of actors in the same process: pointers that are passed on, not
-// copied.
+// Messages for local actors, which are passed by pointer without copying.
 type (
 	localCall struct{ body []byte }
 	localCast struct{ body []byte }

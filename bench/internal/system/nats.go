@@ -11,8 +11,8 @@ import (
 	"github.com/clusterluck/clusterluck/bench/internal/system/orderpb"
 )
 
-// natsServer is NATS: the broker and the service share the serving process, and
-// the service is connected to the broker by loopback, as everyone is.
+// natsServer is NATS. The broker and the service share the server process, and the service connects to the broker over loopback
+// like any client.
 func natsServer() []System {
 	return withTLS(System{
 		Name:  "nats",

@@ -20,7 +20,7 @@ func netRPC() []System {
 	})
 }
 
-// netRPCWindow is how many casts may be on their way.
+// netRPCWindow limits the casts in flight.
 const netRPCWindow = 1024
 
 // netRPCServer is the service; rpc finds its methods by reflection.
@@ -38,7 +38,7 @@ func (s *netRPCServer) Order(req, rep *Order) error {
 	return nil
 }
 
-// Take takes a cast.
+// Take counts a cast.
 func (s *netRPCServer) Take(body *[]byte, _ *struct{}) error {
 	s.sink.Take(*body)
 	return nil
@@ -67,7 +67,7 @@ func serveNetRPC(w *wire, sink *Sink) (*Server, error) {
 
 type netRPCClient struct {
 	*rpc.Client
-	window chan *rpc.Call // the casts on their way come back here
+	window chan *rpc.Call // receives the casts as they complete
 	sent   int
 }
 
@@ -93,7 +93,7 @@ func (c *netRPCClient) Cast(body []byte) error {
 	return nil
 }
 
-// settle waits for n casts.
+// settle waits for n casts to complete.
 func (c *netRPCClient) settle(n int) error {
 	for range n {
 		call := <-c.window

@@ -13,8 +13,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// genServer is this project: a kernel on each side, and a server that is called
-// and cast.
+// genServer is this project: a kernel on each side, and a server that handles the calls and casts.
 func genServer() System {
 	return System{
 		Name: "genserver", Kind: Ours,
@@ -63,11 +62,11 @@ func borrowingHandler() System {
 	}
 }
 
-// The serving node, its servers and their events.
+// The names of the server's node and of its servers.
 const (
 	oursNode = "server"
 	oursEcho = "bench"
-	oursBulk = "bulk" // apart, since a handler that reads a stream keeps its server busy
+	oursBulk = "bulk" // a separate server, because reading a stream blocks it
 )
 
 // serveOurs starts the serving node. Its address is followed by its cookie.
@@ -141,7 +140,7 @@ func (c *oursClient) Cast(body []byte) error {
 func (c *oursClient) Flush() error { return nil }
 func (c *oursClient) Close() error { return c.kernel.Close() }
 
-// Reported counts the casts that the kernel said were lost, or may be.
+// Reported returns the number of casts that the kernel counted as dropped or unconfirmed.
 func (c *oursClient) Reported() int {
 	s := c.kernel.Stats()
 	n := s.Unconfirmed
@@ -151,7 +150,7 @@ func (c *oursClient) Reported() int {
 	return int(n)
 }
 
-// Stream sends n bytes beside a call, whose reply says how many were read.
+// Stream sends n bytes as the request stream of a call, whose reply is the number of bytes read.
 func (c *oursClient) Stream(n int) error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -162,12 +161,12 @@ func (c *oursClient) Stream(n int) error {
 	return err
 }
 
-// letters reads as the same letter for ever.
+// letters is an endless reader of one repeated letter.
 type letters struct{}
 
 var manyLetters = bytes.Repeat([]byte{'x'}, 64<<10)
 
-// Read copies as many as p and manyLetters have, as a file would.
+// Read copies up to 64 KiB into p, as a read from a file would.
 func (letters) Read(p []byte) (int, error) { return copy(p, manyLetters), nil }
 
 // oursLocal is a server of the same node.

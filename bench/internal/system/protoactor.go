@@ -23,7 +23,7 @@ func protoActor() []System {
 	}, serveProtoActor, dialProtoActor)
 }
 
-// protoSystem starts a system of actors that listens.
+// protoSystem starts an actor system with remoting enabled.
 func protoSystem(w *wire) (*actor.ActorSystem, *remote.Remote) {
 	s := protoQuiet()
 	r := remote.NewRemote(s, remote.Configure(loopback, 0, remote.WithServerOptions(grpcServes(w)...), remote.WithDialOptions(grpcDials(w))))
@@ -31,7 +31,7 @@ func protoSystem(w *wire) (*actor.ActorSystem, *remote.Remote) {
 	return s, r
 }
 
-// protoQuiet starts a system of actors that logs nothing.
+// protoQuiet starts an actor system that logs nothing.
 func protoQuiet() *actor.ActorSystem {
 	return actor.NewActorSystem(actor.WithLoggerFactory(func(*actor.ActorSystem) *slog.Logger {
 		return slog.New(slog.DiscardHandler)

@@ -5,11 +5,10 @@ import (
 	"time"
 )
 
-// A Sink counts the casts that arrive. The zero value is ready. Any number of
-// goroutines may use it.
+// A Sink counts the casts that arrive. The zero value is ready to use. It is safe for concurrent use.
 type Sink struct {
 	count, bytes, target atomic.Int64
-	reached              atomic.Int64 // Unix time in ns at which count was target
+	reached              atomic.Int64 // Unix nanoseconds at which count reached target
 }
 
 // Take counts a message.
@@ -20,23 +19,23 @@ func (s *Sink) Take(body []byte) {
 	}
 }
 
-// Expect begins to count anew, towards n messages.
+// Expect resets the counts, and sets the target to n messages.
 func (s *Sink) Expect(n int) {
-	s.target.Store(-1) // what is late does not hit the new target
+	s.target.Store(-1) // so that a late message cannot hit a target during the reset
 	s.count.Store(0)
 	s.bytes.Store(0)
 	s.reached.Store(0)
 	s.target.Store(int64(n))
 }
 
-// A Tally is what a sink has counted.
+// A Tally is a snapshot of a Sink's counts.
 type Tally struct {
 	Count int   `json:"count"`
 	Bytes int   `json:"bytes"`
-	Last  int64 `json:"last"` // Unix time in ns of the last message, to 1 ms if some are missing
+	Last  int64 `json:"last"` // Unix nanoseconds of the last arrival; accurate to 1 ms if some are missing
 }
 
-// Wait returns when what was expected has come, or when nothing came for idle.
+// Wait returns the counts once the expected messages have arrived, or none has arrived for idle.
 func (s *Sink) Wait(idle time.Duration) Tally {
 	now := time.Now()
 	last, seen := now, s.count.Load()

@@ -7,7 +7,7 @@ import (
 	"github.com/clusterluck/clusterluck/bench/internal/system/orderpb"
 )
 
-// A Kind says what a system is to the goals.
+// A Kind is a system's role in the goals.
 type Kind string
 
 const (
@@ -15,13 +15,12 @@ const (
 	Ours Kind = "ours"
 	// Variant is this project with an opt-in feature.
 	Variant Kind = "ours, opt-in"
-	// Rival is a system that goals are set against. It encrypts if it can.
+	// Rival is an alternative that the goals compare with. It encrypts if it can.
 	Rival Kind = "alternative"
-	// Plain is a rival that could encrypt and does not. It is shown beside its
-	// encrypted variant and counts only for what stays within a process.
+	// Plain is the unencrypted variant of an alternative that can encrypt. It is shown for reference, and the goals consider it
+	// only within a process.
 	Plain Kind = "plain"
-	// Floor is the least that a message can cost: bytes on a socket, or a
-	// channel.
+	// Floor is a lower bound: raw bytes on a socket, or a channel.
 	Floor Kind = "lower bound"
 )
 
@@ -35,7 +34,7 @@ const (
 	Borrowing = "borrowing handler"
 )
 
-// A System is a way for two processes, or two goroutines, to talk.
+// A System is a messaging implementation between processes or goroutines.
 type System struct {
 	Name string
 	Kind Kind
@@ -53,34 +52,32 @@ type System struct {
 	Serve func(*Sink) (*Server, error)
 	// Dial connects to a server of another process.
 	Dial func(addr string) (Client, error)
-	// Local starts a server for its own process. It is nil for a system that
-	// always takes the network.
+	// Local starts a server in the calling process. It is nil for a system that always uses the network.
 	Local func() (Local, error)
 }
 
 // A Server is the serving side of a system.
 type Server struct {
-	Addr  string // what Dial takes, without spaces
+	Addr  string // the argument for Dial; it contains no spaces
 	Close func()
 }
 
 // A Client is the calling side of a system.
 type Client interface {
-	// Call sends a request and returns the reply, which may use the memory of
-	// rep. Any number of goroutines may call at once, up to CallsMax.
+	// Call sends a request and returns the reply, which may reuse the memory of rep. It is safe for concurrent use, up to
+	// CallsMax calls.
 	Call(rep, req []byte) ([]byte, error)
 	// Cast sends a message to the sink of the server. One goroutine casts at a
 	// time; others may call meanwhile. The body must not change afterwards.
 	Cast(body []byte) error
-	// Flush sends what Cast has kept back.
+	// Flush sends the casts that the client has buffered.
 	Flush() error
 	Close() error
 }
 
-// A Reporter is a client that is told of casts that were lost after it had taken
-// them.
+// A Reporter is a client that learns of casts that were lost after it accepted them.
 type Reporter interface {
-	// Reported returns how many there were.
+	// Reported returns the total number of such casts.
 	Reported() int
 }
 

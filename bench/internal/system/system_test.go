@@ -7,7 +7,7 @@ import (
 	"github.com/clusterluck/clusterluck/bench/internal/system"
 )
 
-func TestNamesTellSystemsApart(t *testing.T) {
+func TestSystemsHaveUniqueNames(t *testing.T) {
 	seen := make(map[string]bool)
 	ours := 0
 	for _, s := range system.All() {
@@ -29,7 +29,7 @@ func TestNamesTellSystemsApart(t *testing.T) {
 
 // Local loops check their replies and count their casts, so that it suffices to
 // run them.
-func TestLocalCallsAndCastsComeThrough(t *testing.T) {
+func TestLocalCallsAndCastsSucceed(t *testing.T) {
 	for _, s := range system.All() {
 		if s.Local == nil {
 			continue

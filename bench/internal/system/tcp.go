@@ -12,15 +12,15 @@ import (
 	"sync"
 )
 
-// The frame of the raw systems: u32 length of the body, u64 id, body. The id 0
-// is a cast; any other is echoed.
+// The raw TCP systems use frames of a uint32 body length, a uint64 ID, and the body. ID 0 marks a cast, and any other frame is
+// echoed.
 const (
 	rawHeader = 12
-	rawChunk  = 64 << 10 // a writer with as much writes, a reader reads as much
+	rawChunk  = 64 << 10 // the size of read buffers, and the threshold for flushing writes
 )
 
-// pingPong is one call at a time, written and read by the caller itself: what
-// loopback and the system calls cost.
+// pingPong makes one call at a time, with the caller writing and reading the socket itself. It measures the cost of loopback and
+// the system calls.
 func pingPong() System {
 	return System{
 		Name: "tcp ping-pong", Kind: Floor, CallsMax: 1,
@@ -36,8 +36,7 @@ func pingPong() System {
 	}
 }
 
-// multiplexed is any number of calls over one connection: what every system that
-// shares a connection must do at least.
+// multiplexed makes concurrent calls over one connection. It is the minimum work of any system that shares a connection.
 func multiplexed() System {
 	return System{
 		Name: "tcp multiplexed", Kind: Floor,
@@ -67,8 +66,7 @@ func serveRaw(sink *Sink) (*Server, error) {
 	return &Server{Addr: l.Addr().String(), Close: func() { l.Close() }}, nil
 }
 
-// echoRaw answers until the connection breaks. It writes when the requests that
-// have arrived are used up, or when there is a chunk to write.
+// echoRaw serves c until it fails. It flushes its replies when no more requests are buffered, or when they reach rawChunk bytes.
 func echoRaw(c net.Conn, sink *Sink) {
 	r := bufio.NewReaderSize(c, rawChunk)
 	var body, out []byte
@@ -144,16 +142,16 @@ type rawClient struct {
 	conn net.Conn
 
 	mu      sync.Mutex
-	room    sync.Cond // signalled when the writer took what was to be written
+	room    sync.Cond // signaled when the writer has taken the pending output
 	out     []byte
 	spare   []byte
 	writing bool
 	err     error
 	slots   []rawSlot
-	free    []int // indexes of slots
+	free    []int // indexes of unused slots
 }
 
-// rawSlot is where a call waits.
+// A rawSlot holds one pending call.
 type rawSlot struct {
 	rep   []byte
 	ready chan error
@@ -196,7 +194,7 @@ func (c *rawClient) read() {
 	}
 }
 
-// fail ends all calls.
+// fail fails all pending and future calls with err.
 func (c *rawClient) fail(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -236,9 +234,8 @@ func (c *rawClient) Call(rep, req []byte) ([]byte, error) {
 	return rep, err
 }
 
-// write writes what there is, unless somebody is writing, who then does it. It
-// lets others run first if there are any, who may have something to add. The
-// lock is held before and after.
+// write flushes c.out, unless another goroutine is writing and will do so. If the caller is not alone, it yields first, so that
+// other callers can add to the batch. c.mu must be held, and is released while writing.
 func (c *rawClient) write(alone bool) {
 	if c.writing {
 		return
@@ -265,7 +262,7 @@ func (c *rawClient) write(alone bool) {
 	c.room.Broadcast()
 }
 
-// Cast keeps the message until there is a chunk of them.
+// Cast buffers the message, and flushes when the buffer reaches rawChunk bytes.
 func (c *rawClient) Cast(body []byte) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

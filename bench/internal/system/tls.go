@@ -15,9 +15,8 @@ import (
 	"time"
 )
 
-// A wire is how two processes reach each other: plain TCP if it is nil, else TLS
-// 1.3 with AES-GCM. Both have its one certificate and trust no other. Both have
-// the key as well, since some systems listen on either side.
+// A wire holds the credentials for TLS 1.3 with AES-GCM. A nil wire means plain TCP. Both processes trust only its certificate,
+// and both have the key, because some systems listen on both sides.
 type wire struct {
 	cert tls.Certificate
 	pool *x509.CertPool
@@ -51,7 +50,7 @@ func wireOf(der []byte, key any) (*wire, error) {
 	return w, nil
 }
 
-// text returns what parseWire takes, without spaces.
+// text encodes the certificate and key for parseWire, without spaces.
 func (w *wire) text() (string, error) {
 	key, err := x509.MarshalPKCS8PrivateKey(w.cert.PrivateKey)
 	encode := base64.RawURLEncoding.EncodeToString
@@ -72,7 +71,7 @@ func parseWire(text string) (*wire, error) {
 	return wireOf(der, key)
 }
 
-// server returns the settings of who listens, nil if the wire is plain.
+// server returns the listener's TLS configuration, or nil if w is nil.
 func (w *wire) server() *tls.Config {
 	if w == nil {
 		return nil
@@ -80,8 +79,8 @@ func (w *wire) server() *tls.Config {
 	return &tls.Config{Certificates: []tls.Certificate{w.cert}, MinVersion: tls.VersionTLS13}
 }
 
-// client returns the settings of who dials, nil if the wire is plain. Go has no
-// setting for the cipher of TLS 1.3, so that what was agreed is checked.
+// client returns the dialer's TLS configuration, or nil if w is nil. Go cannot configure TLS 1.3 cipher suites, so the
+// configuration verifies the negotiated one.
 func (w *wire) client() *tls.Config {
 	if w == nil {
 		return nil
@@ -114,9 +113,8 @@ func (w *wire) dial(addr string) (net.Conn, error) {
 	return tls.Dial("tcp", addr, w.client())
 }
 
-// withTLS returns a rival that can encrypt as two systems: the encrypted one, which
-// counts, and the plain one, which is shown. What it does within a process is the
-// plain one's.
+// withTLS returns two variants of an alternative: the encrypted one, which the goals consider, and the plain one, which is shown
+// for reference. Only the plain one keeps s.Local.
 func withTLS(s System, serve func(*wire, *Sink) (*Server, error), dial func(*wire, string) (Client, error)) []System {
 	plain, sealed := s, s
 	plain.Kind, plain.Encrypted = Plain, s.Name+" tls"

@@ -14,27 +14,27 @@ import (
 	"github.com/clusterluck/clusterluck/bench/internal/system"
 )
 
-// recorder passes connections on to an address and keeps what goes there.
+// A recorder stores the bytes that clients send through a proxy.
 type recorder struct {
 	mu   sync.Mutex
 	sent bytes.Buffer
 }
 
-// Write keeps what it is given.
+// Write appends p to the recording.
 func (r *recorder) Write(p []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.sent.Write(p)
 }
 
-// saw reports whether the bytes went by.
+// saw reports whether the recording contains p.
 func (r *recorder) saw(p []byte) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return bytes.Contains(r.sent.Bytes(), p)
 }
 
-// before returns a recorder and the address of a listener that passes on to to.
+// before starts a recording proxy in front of the address to, and returns the recorder and the proxy's address.
 func before(t *testing.T, to string) (*recorder, string) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -80,11 +80,11 @@ func serve(t *testing.T, s system.System, sink *system.Sink) string {
 	return server.Addr
 }
 
-// protoActor answers at the address that it chose itself and tells a client of
-// failures by silence, so that nothing can stand between its processes.
+// protoActor cannot be tested through a proxy: it replies to the address that its peer advertises, and reports no connection
+// failures to a client.
 const protoActor = "protoactor"
 
-// encrypted runs a test for each plain system and its encrypted variant, but protoActor.
+// encrypted runs a subtest for each plain system and its encrypted variant, except protoActor.
 func encrypted(t *testing.T, run func(t *testing.T, plain, sealed system.System)) {
 	n := 0
 	for _, s := range system.All() {
@@ -106,9 +106,8 @@ func encrypted(t *testing.T, run func(t *testing.T, plain, sealed system.System)
 	}
 }
 
-// What counts as encrypted must not show its messages to whoever listens; that
-// the plain variant shows them proves that somebody listened.
-func TestTwinsHideWhatTheySend(t *testing.T) {
+// An encrypted variant must not expose its messages on the wire. The plain variant must, which proves that the recording works.
+func TestEncryptedVariantsHideTheirMessages(t *testing.T) {
 	body := []byte("a body that is sent by nobody else and cannot come about by chance")
 	encrypted(t, func(t *testing.T, plain, sealed system.System) {
 		for _, s := range []system.System{plain, sealed} {
@@ -141,9 +140,8 @@ func TestTwinsHideWhatTheySend(t *testing.T) {
 	})
 }
 
-// Who has another certificate must not be talked to, or encryption costs less
-// than it should.
-func TestTwinsRefuseAnotherCertificate(t *testing.T) {
+// A client must reject an unknown certificate. Skipping verification would make its encryption unfairly cheap.
+func TestEncryptedVariantsRefuseAnotherCertificate(t *testing.T) {
 	encrypted(t, func(t *testing.T, _, sealed system.System) {
 		var sink system.Sink
 		addr, _, _ := strings.Cut(serve(t, sealed, &sink), "#")
@@ -164,8 +162,7 @@ func TestTwinsRefuseAnotherCertificate(t *testing.T) {
 	})
 }
 
-// Whoever finds TLS at the port of protoActor knows that its calls are encrypted:
-// it has one port for all.
+// protoActor uses one port for everything, so a TLS handshake at that port shows that its calls are encrypted.
 func TestProtoActorListensForTLS(t *testing.T) {
 	for _, s := range system.All() {
 		if !strings.HasPrefix(s.Name, protoActor) {

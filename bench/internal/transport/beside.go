@@ -11,13 +11,13 @@ import (
 )
 
 const (
-	bulk       = 64 << 20 // bytes of a transfer
-	besideOver = 6        // how much longer than idle the slowest calls may take
+	bulk       = 64 << 20 // bytes per transfer
+	besideOver = 6        // limit on the p99 latency, relative to an idle connection
 	besideRate = 450      // MB/s that the transfer must reach in every round
 )
 
-// beside measures calls while bytes are transferred on the same pair. Alternatives
-// count only for the throughput, and the plain ones are left out.
+// beside measures call latency during a bulk transfer on the same pair. Only the throughput goal compares with alternatives, and
+// the plain ones are omitted.
 func (b *bench) beside() report.Work {
 	const name = "call during a 64 MiB transfer"
 	run := func() ([]report.Row, error) {
@@ -65,7 +65,7 @@ func (b *bench) beside() report.Work {
 
 var slowestGoal = fmt.Sprintf("ours >= %d MB/s", besideRate)
 
-// slowestRound judges the lowest throughput, which shows whether the pacer is steady.
+// slowestRound checks the throughput of the slowest round, which shows whether the pacer is steady.
 func slowestRound(rates measure.Series) report.Row {
 	r := report.NewRow("throughput of that transfer, slowest round", "MB/s")
 	r.Ours, r.Goal = report.Num(rates.Low()), slowestGoal

@@ -14,7 +14,7 @@ const (
 	floorName = "tcp multiplexed"
 )
 
-// latency compares the time of a call while there is no other.
+// latency compares the latency of one call at a time.
 func (b *bench) latency() report.Work {
 	const name = "call, 1 outstanding"
 	run := func() ([]report.Row, error) {
@@ -40,8 +40,7 @@ func (b *bench) latency() report.Work {
 		latencyGoal.lines("p50: alternative/ours >= %gx"), fmt.Sprintf("p50: ours/lower bound <= %gx", floorTimes))}
 }
 
-// rate compares how many calls are answered in a second while so many are
-// outstanding.
+// rate compares the calls per second, with the given number of calls outstanding.
 func (b *bench) rate(outstanding int, g goal) report.Work {
 	return b.calls(fmt.Sprintf("calls, %d outstanding", outstanding), "", g,
 		func() []*rig { return b.remote(outstanding) },

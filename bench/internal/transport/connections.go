@@ -41,7 +41,7 @@ func (b *bench) connections(limit float64) report.Work {
 				links++
 			}
 		}
-		time.Sleep(4 * b.sample()) // the goroutines of the handshakes end
+		time.Sleep(4 * b.sample()) // until the handshake goroutines have exited
 		grown := measure.Heap() + measure.Stacks() - before
 		r := report.NewRow(name, "kB")
 		r.Below(limit, float64(grown)/1000/float64(links))

@@ -33,7 +33,7 @@ const distanceCaveats = `Caveats:
 - The small calls have 64 bytes, and run one at a time on the same connection.
 `
 
-// limitedOver is how much longer than idle the slowest calls may take on a full link.
+// limitedOver limits the p99 latency on a saturated link, relative to an idle one.
 const limitedOver = 2
 
 // distant compares the throughput of streams at a round-trip time, alone and with

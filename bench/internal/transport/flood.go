@@ -14,15 +14,15 @@ import (
 )
 
 const (
-	knocks      = 1000 // attempts a second
-	floodOver   = 2    // how much longer than idle the slowest calls may take
-	floodMemory = 64   // MiB that the serving process may grow by
-	enough      = 0.9  // of the attempts must come through, or nothing is judged
+	knocks      = 1000 // attempts per second
+	floodOver   = 2    // limit on the p99 latency, relative to no flood
+	floodMemory = 64   // limit on the server's memory growth, in MiB
+	enough      = 0.9  // fraction of the attempts that must connect for the goals to apply
 	settle      = 100 * time.Millisecond
 )
 
-// harass samples our pair beside a flooding process. The memory of what the pair
-// did before would hide what it grows by, so that it is a new one.
+// harass samples our pair with take, which gets a flooding process. It restarts the pair first, because memory left from
+// earlier benchmarks would hide the server's growth.
 func (b *bench) harass(take func(goPair, *flood.Flooder) ([]float64, error)) ([]*result, error) {
 	var ours []*rig
 	for _, r := range b.remote(1) {
@@ -45,14 +45,13 @@ func (b *bench) harass(take func(goPair, *flood.Flooder) ([]float64, error)) ([]
 	})
 }
 
-// address returns where our server listens.
+// address returns our server's socket address, without the cookie.
 func address(p goPair) string {
 	addr, _, _ := strings.Cut(p.Addr, "/")
 	return addr
 }
 
-// floods is what became of attempts in all rounds, and the least that came
-// through in one.
+// floods holds the attempts' outcomes summed over all rounds, and the size or rate of the weakest round's flood.
 type floods struct {
 	flood.Count
 	least float64
@@ -65,7 +64,7 @@ func (s *floods) add(c flood.Count, came float64) {
 	s.Count, s.least = s.Plus(c), min(s.least, came)
 }
 
-// hole returns an error if a stranger got an answer.
+// hole returns an error if an unauthenticated client got a reply.
 func (s *floods) hole() error {
 	if s.Answered > 0 {
 		return fmt.Errorf("%d of %d unauthenticated clients got a reply", s.Answered, s.Came())
@@ -73,7 +72,7 @@ func (s *floods) hole() error {
 	return nil
 }
 
-// flood measures our calls while strangers knock with a wrong cookie.
+// flood measures our call latency during a flood of handshakes with a wrong cookie.
 func (b *bench) flood() report.Work {
 	name := fmt.Sprintf("call under %d wrong cookies per second", knocks)
 	run := func() ([]report.Row, error) {
@@ -92,9 +91,8 @@ func (b *bench) flood() report.Work {
 		fmt.Sprintf("p99: ours/idle <= %gx", float64(floodOver)), "answered: ours <= 0", fmt.Sprintf("memory: ours <= %d MiB", floodMemory)}}
 }
 
-// knocked takes one sample: times without the flood, with as many connections to
-// another listener, and with the flood, and the growth of the serving process in
-// MiB.
+// knocked takes one sample, in the layout that besiege expects. It measures the latency without a flood, with a control flood to
+// another listener, and with the real flood, and the server's memory growth in MiB.
 func (b *bench) knocked(p goPair, f *flood.Flooder, hello []byte, sum *floods) ([]float64, error) {
 	idle, err := p.Latency(b.sample())
 	if err != nil {
@@ -113,7 +111,7 @@ func (b *bench) knocked(p goPair, f *flood.Flooder, hello []byte, sum *floods) (
 	return []float64{busy.P50, busy.P99, idle.P50, idle.P99, elsewhere.P99, memory.most()}, nil
 }
 
-// under measures calls under a flood.
+// under measures call latency while f floods addr.
 func (b *bench) under(p goPair, f *flood.Flooder, addr string, hello []byte) (load.Times, flood.Count, error) {
 	if err := f.Begin(addr, hello, knocks); err != nil {
 		return load.Times{}, flood.Count{}, err
@@ -124,7 +122,7 @@ func (b *bench) under(p goPair, f *flood.Flooder, addr string, hello []byte) (lo
 	return t, c, errors.Join(err, stopErr)
 }
 
-// floodRows makes rows of what was sampled.
+// floodRows returns the rows of the handshake flood.
 func (b *bench) floodRows(name string, results []*result, sum floods) []report.Row {
 	s := besiege(name, results)
 	addNote(&s.p99.row, fmt.Sprintf("%.0f attempts per second arrived in the slowest round; %d of %d were skipped because too many were open",
@@ -137,7 +135,7 @@ func (b *bench) floodRows(name string, results []*result, sum floods) []report.R
 	return []report.Row{b.done(s.p50), b.done(s.p99), b.done(s.elsewhere), answered, b.done(s.memory)}
 }
 
-// A siege has the rows of calls beside strangers, whatever these do.
+// A siege holds the rows that both flood benchmarks share.
 type siege struct {
 	at                          func(what, unit string, n int) *table
 	p50, p99, elsewhere, memory *table
@@ -156,15 +154,15 @@ func besiege(name string, results []*result) siege {
 	return s
 }
 
-// slowest makes a row of other slowest times, beside those without strangers.
+// slowest returns a row that compares value n of the samples, a p99 latency, with the p99 without a flood.
 func (s siege) slowest(what string, n int) *table {
 	t := s.at(what, "us", n)
 	t.row.RelativeTo("idle", t.ours, s.at("", "us", 3).ours)
 	return t
 }
 
-// unlessEnough takes back what was judged of a flood that was too small, but not
-// that something happened which must not happen at all.
+// unlessEnough marks the rows as not measured if the flood was too small. A missed count goal, such as zero answered attempts,
+// stays missed.
 func unlessEnough(came, want float64, what string, rows ...*report.Row) {
 	if came >= enough*want {
 		return
@@ -176,7 +174,7 @@ func unlessEnough(came, want float64, what string, rows ...*report.Row) {
 	}
 }
 
-// unjudged takes back what a row was judged.
+// unjudged marks row as not measured, for the given reason.
 func unjudged(row *report.Row, why string) {
 	row.Status = report.Skipped
 	addNote(row, "not measured: "+why)

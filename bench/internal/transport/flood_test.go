@@ -11,8 +11,8 @@ import (
 	"github.com/clusterluck/clusterluck/bench/internal/system"
 )
 
-// Memory that was given back must count: it was needed.
-func TestGrowthIsThatOfThePeak(t *testing.T) {
+// Memory counts toward the growth even if it has been freed again.
+func TestGrowthMeasuresThePeak(t *testing.T) {
 	g := watchGrowth(os.Getpid())
 	block := make([]byte, 48<<20)
 	for i := 0; i < len(block); i += 1 << 10 {
@@ -27,12 +27,12 @@ func TestGrowthIsThatOfThePeak(t *testing.T) {
 	}
 }
 
-// ours returns results of our rig alone, a round each.
+// ours returns results for our rig only, with one sample per round.
 func ours(rounds ...[]float64) []*result {
 	return []*result{{rig: &rig{name: "genserver", kind: system.Ours}, samples: rounds}}
 }
 
-// statuses returns the status of each row that has a goal, by the end of its name.
+// statuses returns the status of each row that has a goal, keyed by the last part of its name.
 func statuses(rows []report.Row) map[string]report.Status {
 	out := make(map[string]report.Status)
 	for _, r := range rows {
@@ -43,15 +43,14 @@ func statuses(rows []report.Row) map[string]report.Status {
 	return out
 }
 
-// A flood that is too small proves nothing, and memory that cannot be read is not
-// little memory. An answer is wrong in any case.
-func TestFloodsAreJudgedIfTheyWereFloods(t *testing.T) {
+// Goals are skipped if the flood was too small, or the memory is unknown. An answered attempt always misses its goal.
+func TestFloodGoalsNeedAFullFlood(t *testing.T) {
 	const met, missed, skipped = report.Met, report.Missed, report.Skipped
 	unknown := peakMemory(-1)
 	tests := []struct {
 		name                  string
 		rate                  float64
-		wrong                 int // answered, or left open
+		wrong                 int // attempts that were answered, or left open
 		memory                float64
 		p99, never, memoryRow report.Status
 	}{
@@ -85,8 +84,8 @@ func TestFloodsAreJudgedIfTheyWereFloods(t *testing.T) {
 	}
 }
 
-// A stranger that hears anything is a hole, not a slow call.
-func TestAnsweredStrangersFail(t *testing.T) {
+// A reply to an unauthenticated client is a security failure, so it is an error and not just a missed goal.
+func TestReplyToUnauthenticatedClientIsAnError(t *testing.T) {
 	var sum floods
 	sum.add(flood.Count{Tried: 5, Closed: 5}, 5)
 	if err := sum.hole(); err != nil {
@@ -98,8 +97,8 @@ func TestAnsweredStrangersFail(t *testing.T) {
 	}
 }
 
-// What a quick run does not wait for must not pass for met.
-func TestQuickRunDoesNotJudgeWhatIsLeftOpen(t *testing.T) {
+// A quick run does not wait for the sockets to close, so it must not report that goal as met.
+func TestQuickRunSkipsTheOpenSocketsGoal(t *testing.T) {
 	b := &bench{env: env(1)}
 	b.env.Quick = true
 	var sum floods

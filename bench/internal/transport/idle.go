@@ -9,10 +9,10 @@ import (
 	"github.com/clusterluck/clusterluck/bench/internal/report"
 )
 
-// sockets is how many connections strangers open that send nothing.
+// sockets is the number of idle, unauthenticated connections.
 const sockets = 5000
 
-// idle measures our calls while strangers hold connections that send nothing.
+// idle measures our call latency while unauthenticated clients hold idle connections.
 func (b *bench) idle() report.Work {
 	name := fmt.Sprintf("call with %d idle sockets", sockets)
 	run := func() ([]report.Row, error) {
@@ -27,9 +27,9 @@ func (b *bench) idle() report.Work {
 		fmt.Sprintf("p99: ours/idle <= %gx", float64(floodOver)), "open after 6 s: ours <= 0", fmt.Sprintf("memory: ours <= %d MiB", floodMemory)}}
 }
 
-// crowded takes one sample: times without the sockets, while as many are opened to
-// another listener, while they are opened, and while they are open, and the growth
-// of the serving process in MiB. A quick run does not wait for their end.
+// crowded takes one sample. It measures the latency without the sockets, while as many are opened to a control listener, while
+// they are being opened, and while they are open, and the server's memory growth in MiB. A quick run does not wait for them to
+// close.
 func (b *bench) crowded(p goPair, f *flood.Flooder, sum *floods) ([]float64, error) {
 	idle, err := p.Latency(b.sample())
 	if err != nil {
@@ -66,7 +66,7 @@ func (b *bench) crowded(p goPair, f *flood.Flooder, sum *floods) ([]float64, err
 	return []float64{busy.P50, busy.P99, idle.P50, idle.P99, elsewhere.P99, memory.most(), opening.P99}, nil
 }
 
-// opening measures calls while the sockets are opened, and returns when they are.
+// opening measures call latency while the sockets are being opened, and returns once all have been.
 func (b *bench) opening(p goPair, f *flood.Flooder, addr string) (load.Times, error) {
 	if err := f.Hold(addr, sockets); err != nil {
 		return load.Times{}, err
@@ -76,7 +76,7 @@ func (b *bench) opening(p goPair, f *flood.Flooder, addr string) (load.Times, er
 	return t, errors.Join(err, lookErr)
 }
 
-// idleRows makes rows of what was sampled.
+// idleRows returns the rows of the idle-socket flood.
 func (b *bench) idleRows(name string, results []*result, sum floods) []report.Row {
 	s := besiege(name, results)
 	addNote(&s.p99.row, fmt.Sprintf("%d sockets were opened in all rounds, and %d were still open after the calls: above its limit, the node closes the oldest",

@@ -13,7 +13,7 @@ import (
 
 const localFloor = "channel"
 
-// A localLoader calls and casts within a process, and says how long it took.
+// A localLoader times calls and casts within a process.
 type localLoader interface {
 	Calls(n int) (time.Duration, error)
 	Casts(n int) (time.Duration, error)
@@ -37,7 +37,7 @@ func timed(n int, f func(int) error) (time.Duration, error) {
 	return time.Since(start), err
 }
 
-// erlangLocal is the localLoader of Erlang, whose processes are elsewhere.
+// erlangLocal is the localLoader of Erlang, which runs in child processes.
 type erlangLocal struct{ *erlang.Nodes }
 
 // local compares calls and casts within a process.
@@ -87,8 +87,8 @@ func (b *bench) local() report.Work {
 		[]string{"allocations of a call: ours <= 0", "allocations of a cast: ours <= 0"})}
 }
 
-// cost returns the nanoseconds of an operation, over about half the time of a
-// sample and after some that do not count.
+// cost returns the nanoseconds per operation. Untimed runs first calibrate the count, so that the timed run takes about half a
+// sample.
 func (b *bench) cost(work func(int) (time.Duration, error)) (float64, error) {
 	goal := b.sample() / 2
 	for n := 256; ; n *= 4 {
@@ -106,7 +106,7 @@ func (b *bench) cost(work func(int) (time.Duration, error)) (float64, error) {
 	}
 }
 
-// allocations counts what calls and casts allocate, on both sides.
+// allocations returns rows for the allocations of local calls and casts, by caller and server together.
 func allocations(rigs []*rig, up map[*rig]localLoader) []report.Row {
 	var rows []report.Row
 	for _, what := range []string{"call", "cast"} {
@@ -139,7 +139,7 @@ func allocations(rigs []*rig, up map[*rig]localLoader) []report.Row {
 	return rows
 }
 
-// allocated returns the allocations of an operation, to a tenth, and the bytes.
+// allocated returns the allocations per operation, rounded to a tenth, and the bytes per operation.
 func allocated(work func(int) error) (allocs, bytes float64, err error) {
 	const n = 20_000
 	allocs, bytes = measure.Allocated(n, func() {

@@ -8,16 +8,16 @@ import (
 	"strings"
 )
 
-// growth is what a process grows by. The peak counts, not what is left
-// afterwards: memory that a flood took must have been there.
+// growth tracks the memory growth of a process. It uses the peak, because memory that is freed after a flood was still needed
+// during it.
 type growth struct {
 	pid    int
-	before float64 // MiB; NaN where the system does not tell
+	before float64 // MiB; NaN if unavailable
 }
 
-// watchGrowth begins to watch a process.
+// watchGrowth resets the peak memory of process pid, and records it as the baseline.
 func watchGrowth(pid int) growth {
-	const ofPeak = "5" // has the kernel set the peak to what is resident
+	const ofPeak = "5" // resets the peak to the current resident size; see proc(5)
 	err := os.WriteFile(processFile(pid, "clear_refs"), []byte(ofPeak), 0)
 	if err != nil {
 		return growth{pid, math.NaN()}
@@ -25,12 +25,10 @@ func watchGrowth(pid int) growth {
 	return growth{pid, peakMemory(pid)}
 }
 
-// most returns how much more memory the process had than at first, at its peak,
-// in MiB; NaN where the system does not tell.
+// most returns the growth of the peak memory since watchGrowth, in MiB, or NaN if it is unavailable.
 func (g growth) most() float64 { return peakMemory(g.pid) - g.before }
 
-// peakMemory returns the most memory that a process had in MiB, NaN where the
-// system does not tell.
+// peakMemory returns the peak resident memory of a process in MiB, or NaN if it is unavailable.
 func peakMemory(pid int) float64 {
 	data, err := os.ReadFile(processFile(pid, "status"))
 	if err != nil {
@@ -51,8 +49,7 @@ func processFile(pid int, name string) string {
 	return filepath.Join("/proc", strconv.Itoa(pid), name)
 }
 
-// grewAtMost judges what our serving process grew by in the round in which it
-// grew most, in MiB.
+// grewAtMost sets and checks the goal that our server grew by at most limit MiB in every round.
 func (t *table) grewAtMost(limit float64) {
 	high := t.ours.High()
 	t.row.Below(limit, high)

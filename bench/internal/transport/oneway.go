@@ -8,15 +8,14 @@ import (
 	"github.com/clusterluck/clusterluck/bench/internal/report"
 )
 
-// Bounds of a sample of casts.
+// Limits on the size of a sample of casts.
 const (
 	castsMax  = 2 << 20
 	bytesMax  = 256 << 20
-	lossCasts = 64 << 20 // bytes that a system is sent which loses some
+	lossCasts = 64 << 20 // bytes per sample for a system that loses casts
 )
 
-// oneWay compares how many casts arrive in a second, and counts those that do
-// not.
+// oneWay compares the casts delivered per second, and counts the lost ones.
 func (b *bench) oneWay(label string, size int, g goal) report.Work {
 	name := "one way, " + label
 	run := func() ([]report.Row, error) {
@@ -56,8 +55,8 @@ func (b *bench) oneWay(label string, size int, g goal) report.Work {
 	return report.Work{Name: name, Run: run, Goals: append(g.lines(fasterGoal), "silently lost: ours <= 0")}
 }
 
-// casts returns how many casts of a size take about the time of a sample. It is
-// found out once for a rig, so that all rounds have the same number.
+// casts returns the number of casts of the given size that fill one sample. It is calibrated once per rig, so that all rounds
+// send the same number.
 func (b *bench) casts(r *rig, size int) (int, error) {
 	if n := r.counts[size]; n > 0 {
 		return n, nil
@@ -87,8 +86,8 @@ type costly struct {
 	cpu time.Duration
 }
 
-// flow sends casts to a rig. After a loss its processes are stopped, since some
-// systems lose their connection with the messages.
+// flow sends n casts through a rig. After a loss it stops the rig's processes, because some systems drop the connection along
+// with the messages.
 func flow(r *rig, size, n int) (f costly, err error) {
 	err = r.use(func(l loader) (err error) {
 		f.cpu, err = cpu(l, func() (err error) {
@@ -106,7 +105,7 @@ func flow(r *rig, size, n int) (f costly, err error) {
 	return f, err
 }
 
-// flowSum is what became of all casts of a rig.
+// flowSum holds the outcomes of a rig's casts, summed over all rounds.
 type flowSum struct {
 	name                               string
 	sent, refused, delivered, reported int
@@ -117,7 +116,7 @@ func (s *flowSum) add(f load.Flow) {
 	s.delivered, s.reported = s.delivered+f.Delivered, s.reported+f.Reported
 }
 
-// lossNotes says which rigs did not deliver all.
+// lossNotes returns notes on the rigs that lost or refused casts.
 func lossNotes(all []*flowSum) (notes []string) {
 	for _, s := range all {
 		if s.sent != s.delivered {

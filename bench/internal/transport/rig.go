@@ -22,8 +22,7 @@ type loader interface {
 	Rate(outstanding int, d time.Duration) (load.Calls, error)
 	OneWay(size, n int) (load.Flow, error)
 	Beside(bytes int, d time.Duration) (load.Times, float64, error)
-	// PIDs returns the ids of the processes that serve, and of those that call if
-	// it is not this one.
+	// PIDs returns the IDs of the system's child processes: the server, and the client if it is not this process.
 	PIDs() []int
 	// Kill ends the serving process at once. Another goroutine may call it.
 	Kill()
@@ -43,19 +42,18 @@ func (p goPair) Beside(n int, d time.Duration) (load.Times, float64, error) {
 // PIDs returns the id of the serving process.
 func (p goPair) PIDs() []int { return []int{p.PID()} }
 
-// A rig is a contender and its processes, which are started when they are
-// needed.
+// A rig is a contender and its processes, which are started on demand.
 type rig struct {
 	name, note string
 	kind       system.Kind
 	codec      string // empty if it cannot send structs
-	withTLS    *rig   // the same with encryption, of a plain one
+	withTLS    *rig   // for a plain system, its encrypted variant
 	callsMax   int
-	start      func() (loader, error) // nil: it does not go to other processes
+	start      func() (loader, error) // nil if the system is local only
 	local      func() (localLoader, error)
 	up         loader
-	gone       error         // why it can never be started
-	limit      time.Duration // of a sample; 0: sampleMax
+	gone       error         // why it cannot be started at all
+	limit      time.Duration // timeout of a sample; 0 means sampleMax
 	counts     map[int]int
 }
 
@@ -77,7 +75,7 @@ func rigs() []*rig {
 			}
 		}
 		if i := slices.IndexFunc(all, func(o *rig) bool { return o.name == s.Encrypted }); i >= 0 {
-			r.withTLS = all[i] // it stands before
+			r.withTLS = all[i] // the encrypted variant is listed first
 		}
 		all = append(all, r)
 	}
@@ -120,8 +118,7 @@ func erlangRig() *rig {
 
 const erlangName = "erlang"
 
-// remote returns the rigs that go to other processes and may have that many calls
-// outstanding.
+// remote returns the rigs that work between processes and allow the given number of outstanding calls.
 func (b *bench) remote(outstanding int) (out []*rig) {
 	for _, r := range b.all() {
 		if r.start != nil && (r.callsMax == 0 || r.callsMax >= outstanding) {
@@ -131,9 +128,8 @@ func (b *bench) remote(outstanding int) (out []*rig) {
 	return out
 }
 
-// use runs f with the rig's processes, which it starts if there are none. They
-// are killed if f takes too long, and stopped after an error, so that the next
-// sample begins with new ones.
+// use runs f with the rig's processes, starting them if needed. They are killed if f times out, and stopped after an error, so
+// that the next sample starts new ones.
 func (r *rig) use(f func(loader) error) error {
 	if r.gone != nil {
 		return r.gone
@@ -143,7 +139,7 @@ func (r *rig) use(f func(loader) error) error {
 		switch {
 		case errors.Is(err, erlang.ErrMissing):
 			r.gone = err
-		case err != nil: // some must choose a port before they listen, and may lose it
+		case err != nil: // retry once: some systems choose a port before listening, and may lose it
 			up, err = r.start()
 		}
 		if err != nil {
@@ -171,12 +167,12 @@ func (r *rig) stop() {
 	if r.up == nil {
 		return
 	}
-	_ = r.up.Close() // it was killed, or fails now: it is gone either way
+	_ = r.up.Close() // the processes are gone even if Close fails
 	r.up = nil
 }
 
-// cpu returns the CPU time that the rig's processes take while f runs, this one
-// included, 0 if the system does not tell.
+// cpu returns the CPU time that this process and the rig's processes use while f runs. A child whose time is unavailable counts
+// as 0.
 func cpu(l loader, f func() error) (time.Duration, error) {
 	sum := func() time.Duration {
 		t := measure.Process.Now()

@@ -1,15 +1,12 @@
-// Package transport compares package transport and its servers with other ways
-// for two processes to talk.
+// Package transport compares packages transport and genserver with other messaging systems.
 //
-// Every contender is two processes on loopback: this one calls, a child of it
-// serves. All pairs stay up, and their samples take turns round by round, each
-// round starting with another pair; a ratio is the median over the rounds of the
-// ratios within a round. Everything is wall time, since a message costs both
-// processes; the collector runs as it does by default, since garbage is part of
-// what a message costs.
+// Every contender is a pair of processes on loopback: this one is the client, and a child is the server. All pairs stay running,
+// and their samples are interleaved in rounds, each starting with a different pair. A ratio is the median of the per-round
+// ratios. Times are wall time, because a message costs both processes. The garbage collector runs as usual, because garbage is
+// part of that cost.
 //
-// Ours encrypts; so do the rivals that count, where they can. The plain ones are
-// shown beside them, with their ratio.
+// clusterluck encrypts, and so do the alternatives that the goals consider, if they can. Their unencrypted variants are shown for
+// reference.
 package transport
 
 import (
@@ -42,7 +39,7 @@ const caveats = `Caveats:
 - CPU is the sum of client and server, and excludes other processes. It varies less than the rates.
 `
 
-// bench is what the works share.
+// bench holds the state shared by the benchmarks.
 type bench struct {
 	env  report.Env
 	rigs []*rig
@@ -77,7 +74,7 @@ func (b *bench) sample() time.Duration {
 	return 250 * time.Millisecond
 }
 
-// all returns the rigs, which are made when they are first asked for.
+// all returns the rigs, creating them on first use.
 func (b *bench) all() []*rig {
 	if b.rigs == nil {
 		b.rigs = rigs()
@@ -92,9 +89,8 @@ func (b *bench) close() {
 	}
 }
 
-// turns samples the rigs, one after the other, round by round. A rig that fails is
-// out, and its result says why; if it is ours, turns returns the error. take
-// returns the numbers of a sample, always as many.
+// turns samples the rigs in rotating order, round by round. take returns the values of one sample, always the same number. A rig
+// that fails is skipped in later rounds, and its result holds the error. If one of ours fails, turns returns the error.
 func (b *bench) turns(rigs []*rig, take func(*rig) ([]float64, error)) ([]*result, error) {
 	results := make([]*result, len(rigs))
 	for i, r := range rigs {
@@ -122,14 +118,14 @@ func (b *bench) turns(rigs []*rig, take func(*rig) ([]float64, error)) ([]*resul
 	return results, nil
 }
 
-// result is what turns found of a rig.
+// A result holds one rig's samples, or the error that ended them.
 type result struct {
 	rig     *rig
 	samples [][]float64 // by round
 	err     error
 }
 
-// series returns the n-th number of each sample. A rig that is out has none.
+// series returns value n of each sample. The series is empty if the rig failed.
 func (r *result) series(n int) measure.Series {
 	s := measure.Series{Name: r.rig.name}
 	if r.err == nil {
@@ -140,20 +136,19 @@ func (r *result) series(n int) measure.Series {
 	return s
 }
 
-// A table is a row in the making: the series of every contender, and which of
-// them count.
+// A table is a row under construction, with the contenders' series grouped by their role in the goal.
 type table struct {
 	row    report.Row
 	ours   measure.Series
 	floor  measure.Series
 	rivals []measure.Series
-	plain  []measure.Series // of the same rivals without encryption
+	plain  []measure.Series // the same alternatives without encryption
 
-	variants []measure.Series // of ours
+	variants []measure.Series // our opt-in variants
 }
 
-// fill adds the n-th number of each result to a new row. counts says which rivals
-// count, floor names the contender below which nothing can go.
+// fill starts a row from value n of each result. floor names the lower bound, and counts selects the alternatives that the goal
+// considers.
 func fill(work, unit string, results []*result, n int, floor string, counts func(*rig) bool) *table {
 	t := &table{row: report.NewRow(work, unit)}
 	var out []string
@@ -191,8 +186,7 @@ func fill(work, unit string, results []*result, n int, floor string, counts func
 
 const fasterGoal = "ours/alternative >= %gx"
 
-// faster judges rates, of which the higher are better: ours must be at least
-// times the best of the rivals.
+// faster sets and checks a throughput goal: our rate must be at least times that of the best alternative.
 func (t *table) faster(times float64) {
 	t.row.Goal = fmt.Sprintf(fasterGoal, times)
 	best, ok := highest(t.rivals)
@@ -211,8 +205,7 @@ func (t *table) faster(times float64) {
 	}
 }
 
-// sooner judges times, of which the lower are better: the best of the rivals must
-// take at least times as long as ours.
+// sooner sets and checks a latency goal: the best alternative must take at least times as long as ours.
 func (t *table) sooner(times float64) {
 	t.row.Against(times, t.ours, t.rivals)
 	if best, ok := measure.Best(t.encrypted()); ok {
@@ -223,7 +216,7 @@ func (t *table) sooner(times float64) {
 	}
 }
 
-// encrypted returns the rivals that encrypt if the best is the one that does not, else none.
+// encrypted returns the other alternatives if the best one is Erlang, which does not encrypt, and otherwise nil.
 func (t *table) encrypted() []measure.Series {
 	if t.row.Rival != erlangName {
 		return nil
@@ -242,7 +235,7 @@ func (t *table) note(what string, best measure.Series) {
 	addNote(&t.row, what+" "+best.Name+", with "+t.row.Median(best))
 }
 
-// addNote adds to what a row's note says.
+// addNote appends notes to the row's note.
 func addNote(row *report.Row, notes ...string) {
 	if row.Note != "" {
 		notes = append([]string{row.Note}, notes...)
@@ -261,7 +254,7 @@ func highest(all []measure.Series) (best measure.Series, ok bool) {
 	return best, ok
 }
 
-// done logs the ratios of the rounds and returns the row.
+// done returns the finished row of t. If the row has per-round ratios, it first logs them with their median and the row's status.
 func (b *bench) done(t *table) report.Row {
 	if len(t.row.Ratios) > 0 {
 		var all strings.Builder

@@ -14,12 +14,12 @@ import (
 
 func env(count int) report.Env { return report.Env{Count: count, Logf: func(string, ...any) {}} }
 
-// named says that the named contenders count.
+// named returns a predicate that selects the named contenders.
 func named(names ...string) func(*rig) bool {
 	return func(r *rig) bool { return slices.Contains(names, r.name) }
 }
 
-// three returns ours, a floor and two rivals, without processes.
+// three returns rigs of three kinds, without processes: ours, a lower bound, and two alternatives.
 func three() []*rig {
 	return []*rig{
 		{name: "genserver", kind: system.Ours}, {name: floorName, kind: system.Floor},
@@ -52,8 +52,8 @@ func TestTurnsRotateAndPair(t *testing.T) {
 	}
 }
 
-// A rival that fails is left out and named; ours must not fail.
-func TestTurnsLeaveOutWhatFails(t *testing.T) {
+// An alternative that fails is omitted and named in the note. A failure of ours is an error.
+func TestTurnsOmitFailedAlternatives(t *testing.T) {
 	b := &bench{env: env(2)}
 	fail := func(name string) ([]*result, error) {
 		return b.turns(three(), func(r *rig) ([]float64, error) {
@@ -78,7 +78,7 @@ func TestTurnsLeaveOutWhatFails(t *testing.T) {
 	}
 }
 
-// Of rates the highest is the best, and only those that the goal names count.
+// A rate is compared with the highest among the alternatives that the goal selects.
 func TestRatesAreJudgedAgainstTheFastest(t *testing.T) {
 	rates := map[string][]float64{"genserver": {30, 60}, floorName: {90, 90}, "nats": {10, 20}, "ttrpc": {20, 20}}
 	b, i := &bench{env: env(2)}, make(map[string]int)
@@ -118,8 +118,7 @@ func (l lossy) OneWay(_, n int) (load.Flow, error) {
 func (lossy) PIDs() []int  { return nil }
 func (lossy) Close() error { return nil }
 
-// What ours loses in silence is no matter of speed: the work fails. What it loses and
-// reports, or what a rival loses, is a number.
+// A silent loss of ours fails the benchmark. A reported loss, or a loss by an alternative, is only recorded.
 func TestSilentLossFails(t *testing.T) {
 	for _, tt := range []struct {
 		name        string
@@ -144,8 +143,9 @@ func TestSilentLossFails(t *testing.T) {
 	}
 }
 
-// Whatever is fastest counts, also if it does not encrypt; the best that does is named then.
-func TestErlangCounts(t *testing.T) {
+// The fastest alternative sets the ratio even if it is Erlang, which does not encrypt. The note then names the best encrypted
+// one.
+func TestErlangCanBeTheBestAlternative(t *testing.T) {
 	rates := map[string]float64{"genserver": 10, "drpc tls": 20, erlangName: 40}
 	b := &bench{env: env(1)}
 	for name := range rates {
@@ -227,7 +227,7 @@ func (s *stuck) Close() error {
 	return nil
 }
 
-// What hangs must be killed, stopped and started anew for the next sample.
+// A rig that hangs must be killed, and restarted for the next sample.
 func TestRigThatHangsIsKilled(t *testing.T) {
 	var up []*stuck
 	r := &rig{name: "a", limit: 20 * time.Millisecond, start: func() (loader, error) {
@@ -244,9 +244,8 @@ func TestRigThatHangsIsKilled(t *testing.T) {
 	}
 }
 
-// What is plain must count for no goal, however fast it is, and must be named with
-// its ratio.
-func TestPlainTwinsAreNotedAndDoNotCount(t *testing.T) {
+// An unencrypted variant never affects a goal, however fast it is, but the note must name the best one.
+func TestPlainVariantsAreNotedButNotJudged(t *testing.T) {
 	sealed := &rig{name: "nats tls", kind: system.Rival}
 	rigs := []*rig{
 		{name: "genserver", kind: system.Ours}, sealed, {name: "nats", kind: system.Plain, withTLS: sealed},
@@ -278,8 +277,8 @@ func TestPlainTwinsAreNotedAndDoNotCount(t *testing.T) {
 	}
 }
 
-// A plain system that has lost its encrypted variant would be missed in the notes.
-func TestEveryPlainRigHasItsTwin(t *testing.T) {
+// A plain system without a link to its encrypted variant would be missing from the notes.
+func TestEveryPlainRigHasAnEncryptedVariant(t *testing.T) {
 	plain := 0
 	for _, r := range rigs() {
 		if r.kind != system.Plain {
@@ -295,7 +294,7 @@ func TestEveryPlainRigHasItsTwin(t *testing.T) {
 	}
 }
 
-// Every work must have a name and goals, and names tell works apart.
+// Every benchmark must have a unique name and at least one goal.
 func TestWorksAreListed(t *testing.T) {
 	seen := make(map[string]bool)
 	g := Group()
