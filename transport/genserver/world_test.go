@@ -169,7 +169,7 @@ func want(t *testing.T, err, target error) {
 	}
 }
 
-// took fails the test unless d has passed since start. It allows 100 µs more for the in-memory network's latency.
+// took fails the test unless d has passed since start. It allows 100 us more for the in-memory network's latency.
 func took(t *testing.T, start time.Time, d time.Duration) {
 	t.Helper()
 	if got := time.Since(start); got < d || got > d+100*time.Microsecond {
