@@ -9,12 +9,13 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
 
-// Members that may evict take turns, or each would remove a dead one without knowing of the
-// others: that is a conflict, and throws a node out again that came back after the first.
+// Members that may evict take turns. Otherwise each would evict the dead member
+// concurrently, which is a conflict, and which would remove a node that had rejoined after
+// the first eviction.
 func TestMembersEvictInTurn(t *testing.T) {
 	tests := []struct {
 		name        string
-		after, back time.Duration // since x was killed: when it is to be evicted, and y comes back
+		after, back time.Duration // measured from the crash of x: when x is evicted, and when y returns
 	}{
 		{"they wait for the ring to come to rest, longer than they have to", 5 * time.Second, 0},
 		{"somebody comes back just before", time.Minute, 55 * time.Second},
@@ -47,8 +48,9 @@ func TestMembersEvictInTurn(t *testing.T) {
 	}
 }
 
-// A member that stood still has heard nothing meanwhile: the time does not count against others.
-func TestNobodyEvictsAfterStandingStill(t *testing.T) {
+// A paused member has received nothing, so its pause must not count toward the eviction of
+// others.
+func TestPausedMemberDoesNotEvictOnResume(t *testing.T) {
 	for _, down := range []time.Duration{20 * time.Second, 59 * time.Second} {
 		w := newWorld(t, core.Config{RemoveDownAfter: time.Minute, SplitBrain: core.AnyStays}, "a", "b", "c", "e")
 		for _, other := range w.names[1:] {
@@ -68,8 +70,9 @@ func TestNobodyEvictsAfterStandingStill(t *testing.T) {
 	}
 }
 
-// A process that leaves its id to another hears little, and must not judge who is away.
-func TestWhoYieldsEvictsNobody(t *testing.T) {
+// A process that has given up its ID to a duplicate receives little gossip, so it must not
+// evict.
+func TestYieldedDuplicateDoesNotEvict(t *testing.T) {
 	for _, yields := range []bool{false, true} {
 		w := newWorld(t, core.Config{RemoveDownAfter: time.Minute, SplitBrain: core.AnyStays}, "a", "b")
 		if err := w.meet("a", "b"); err != nil {
@@ -97,9 +100,9 @@ func TestWhoYieldsEvictsNobody(t *testing.T) {
 	}
 }
 
-// Both sides must hold the same member for the oldest, whatever the clock says that one of them
-// starts with.
-func TestOldestIsWhoWasItBefore(t *testing.T) {
+// Both sides of a partition must agree on the oldest member, even if a member restarts with a
+// wrong clock.
+func TestOldestMemberIsStableUnderClockSkew(t *testing.T) {
 	w := newWorld(t, core.Config{RemoveDownAfter: time.Minute, SplitBrain: core.OldestStays}, "a")
 	for _, other := range []string{"b", "c"} {
 		w.run(time.Second)

@@ -8,14 +8,14 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/core"
 )
 
-// Ids are never forgotten, so that a ring takes only so many. Whoever comes after that
-// must hear of it, and people some time before.
-func TestRingTakesSoManyIDs(t *testing.T) {
+// Without ForgetAfter, IDs are never forgotten, so the table can fill up. A Crowded event
+// must warn of that, and further IDs must be rejected with ErrFull.
+func TestIDLimit(t *testing.T) {
 	w := newWorld(t, core.Config{MaxEntries: 8}, "a", "b", "c")
 	if err := w.meet("a", "b"); err != nil {
 		t.Fatal(err)
 	}
-	many := ghosts("g", 3) // and two that say how the ring began
+	many := ghosts("g", 3) // two more entries hold the ring's ID and settings
 	if d := w.command("a", func(m *member, out *core.Output) core.Ticket { return m.Insert(w.now, many[:1], out) }); d.Err != nil {
 		t.Fatal(d.Err)
 	}
@@ -39,8 +39,8 @@ func TestRingTakesSoManyIDs(t *testing.T) {
 	}
 }
 
-// What a node remembers of rings that it left must not grow with how often it does.
-func TestPastDoesNotGrow(t *testing.T) {
+// A node's record of its former rings must not grow each time it joins and leaves.
+func TestRepeatedLeavesDoNotGrowState(t *testing.T) {
 	w := newWorld(t, core.Config{Durable: true}, "a", "b")
 	past := func() int { return len(w.nodes["a"].disk.Past.RingIDs) }
 	first := 0

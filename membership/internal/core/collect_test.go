@@ -62,7 +62,7 @@ func (w *world) collections(name string) uint64 {
 	return core.Collections(w.nodes[name].Identity().Era)
 }
 
-// restart replaces a process by one that starts from a disk.
+// restart kills a node, and starts it again from the given saved state.
 func (w *world) restart(name string, disk *core.State) {
 	w.kill(name)
 	w.start(name, *disk)
@@ -87,7 +87,7 @@ func TestCollectionForgetsAllButRemovals(t *testing.T) {
 	w.must(w.rejoin(left, "c"))
 }
 
-func TestOldDisk(t *testing.T) {
+func TestRestartFromOldBackup(t *testing.T) {
 	for behind := 1; behind <= 3; behind++ {
 		t.Run(fmt.Sprint(behind, " collections behind"), func(t *testing.T) {
 			w := collecting(t, core.Config{}, "a", "b", "c", "gone")

@@ -11,7 +11,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 )
 
-// A pair is two nodes that are linked, and whose clocks differ.
+// A pair is two linked nodes with separate clocks.
 type pair struct {
 	nodes  [2]*core.Node
 	clocks [2]time.Time
@@ -57,7 +57,7 @@ func (p *pair) carryOut(i int, out *core.Output) {
 	}
 }
 
-// run lets time pass, a hundredth of a second at a time.
+// run advances both clocks by d, in steps of 10 ms.
 func (p *pair) run(d time.Duration) {
 	for ; d > 0; d -= 10 * time.Millisecond {
 		for i, n := range p.nodes {
@@ -74,7 +74,7 @@ func (p *pair) run(d time.Duration) {
 	}
 }
 
-// answered reports whether a time is on its way to the first node, which asked for it.
+// answered reports whether a reply to the first node's time request is in flight.
 func (p *pair) answered() bool {
 	return slices.ContainsFunc(p.mail[0], func(m core.Message) bool {
 		probe, ok := m.(*core.Probe)
@@ -91,7 +91,7 @@ func (p *pair) want(t *testing.T, a, b string) {
 	}
 }
 
-func TestClocksThatDriftAreReportedOnce(t *testing.T) {
+func TestClockDriftIsReportedOnce(t *testing.T) {
 	p := newPair()
 	p.clocks[1] = p.clocks[1].Add(55 * time.Second)
 	p.run(5 * time.Minute)
@@ -107,8 +107,9 @@ func TestClocksThatDriftAreReportedOnce(t *testing.T) {
 	p.want(t, ahead+"; b is in time", behind+"; a is in time")
 }
 
-// A process that stood still reads old messages. They say nothing about clocks.
-func TestOldAnswersAreNoDrift(t *testing.T) {
+// A process that was paused reads stale replies, which must not be taken as evidence of
+// clock drift.
+func TestStaleRepliesDoNotIndicateDrift(t *testing.T) {
 	p := newPair()
 	for waited := 0; !p.answered(); waited++ {
 		if p.run(10 * time.Millisecond); waited > 20_000 {

@@ -88,7 +88,7 @@ func TestMeetingMergesAFork(t *testing.T) {
 		eachFork(t, false, func(w *world) {
 			w.must(w.meet(pair[:1], pair[1:]))
 			w.run(10 * time.Second)
-			w.must(w.meet("b", "c")) // unless it has followed by itself
+			w.must(w.meet("b", "c")) // in case b has not followed automatically
 			w.run(5 * time.Second)
 			w.agree("a:1 b:1 c:1 d:1 e:1", "a", "b", "c", "d", "e")
 		})
@@ -139,7 +139,7 @@ func TestOldBackupsDoNotOutrankTheRing(t *testing.T) {
 		w.start(name, *backups[name])
 	}
 	w.run(10 * time.Second)
-	_ = w.rejoin("a", "c") // it fails, because a contests
+	_ = w.rejoin("a", "c") // fails, because a contests it
 	w.partition()
 	w.run(30 * time.Second)
 	if w.count("c", core.Ousted, "c") > 0 || w.ring("a") != w.ring("c") {

@@ -8,9 +8,10 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 )
 
-// A node may be put into the ring long before it runs. Hundreds of them must not come
-// between those that do run, and one that runs must hear that it is a member.
-func TestNodesThatDoNotRunKeepNobodyApart(t *testing.T) {
+// A node may be inserted long before it starts. Hundreds of such nodes must not disconnect
+// the running members from each other, and an inserted node that is running must learn
+// that it is a member.
+func TestNeverStartedMembersDoNotBlockGossip(t *testing.T) {
 	w := newWorld(t, core.Config{}, "a", "b", "c")
 	if err := w.meet("a", "b"); err != nil {
 		t.Fatal(err)
@@ -28,8 +29,8 @@ func TestNodesThatDoNotRunKeepNobodyApart(t *testing.T) {
 	w.agree(w.ring("a"), "a", "b", "c")
 }
 
-// Nor must they keep the others from evicting one that is dead.
-func TestNodesThatDoNotRunEvictNobody(t *testing.T) {
+// Members that have never started must not prevent the eviction of a dead member.
+func TestNeverStartedMembersDoNotBlockEviction(t *testing.T) {
 	for _, side := range []core.SplitBrain{core.AnyStays, core.MajorityStays, core.OldestStays} {
 		w := newWorld(t, core.Config{RemoveDownAfter: time.Minute, SplitBrain: side}, "a", "b", "c")
 		for _, other := range []string{"b", "c"} {

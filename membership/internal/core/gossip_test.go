@@ -20,7 +20,7 @@ func sparseWorld(t *testing.T) *world {
 	return w
 }
 
-// join starts a node, which meets the first.
+// join starts a node and makes it meet the world's first node.
 func (w *world) join(name string) {
 	w.t.Helper()
 	w.start(name, core.State{Rec: liveness.Rec{Node: name}})

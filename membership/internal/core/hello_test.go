@@ -7,8 +7,8 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/core"
 )
 
-// The link between two members comes up while all that either sends is lost. Whichever messages
-// get through afterward, the Hello is repeated until the two agree, and then no longer.
+// The link between two members comes up while all their messages are lost. Whichever messages
+// get through afterward, the Hello is repeated until the two agree, and then stops.
 func TestHelloIsRepeatedUntilAgreement(t *testing.T) {
 	w := newWorld(t, core.Config{}, "a", "b")
 	w.must(w.meet("a", "b"))

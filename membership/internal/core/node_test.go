@@ -25,9 +25,9 @@ func TestMeetMakesOneRing(t *testing.T) {
 	w.agree("a:1 b:1 c:1", "a", "b", "c")
 }
 
-// Who is asked to meet a node lets it into its ring. Once that is done the node must know
-// all that are in it: it would not find them when it is told to remove one, and do nothing.
-func TestWhoWasMetKnowsTheRing(t *testing.T) {
+// When Meet returns, the node that was met must know all members. Otherwise a Remove on
+// that node would not find its target, and would silently do nothing.
+func TestMetNodeKnowsAllMembers(t *testing.T) {
 	w := newWorld(t, core.Config{Durable: true}, "a", "b", "c")
 	if err := w.meet("a", "b"); err != nil {
 		t.Fatal(err)
@@ -46,9 +46,9 @@ func TestWhoWasMetKnowsTheRing(t *testing.T) {
 	w.agree("a:1 c:1", "a", "c")
 }
 
-// One node that meets seven others at the same instant loses them in the original,
-// six times of six.
-func TestMeetingsAtOnceFormOneRing(t *testing.T) {
+// In the JavaScript library, a node that meets seven others simultaneously lost members in
+// six of six runs.
+func TestConcurrentMeetsFormOneRing(t *testing.T) {
 	names, want := make([]string, 8), make([]string, 8)
 	for i := range names {
 		names[i] = fmt.Sprint("n", i)
@@ -68,7 +68,7 @@ func TestMeetingsAtOnceFormOneRing(t *testing.T) {
 	}
 }
 
-func TestTwoRingsThatMeetBecomeOne(t *testing.T) {
+func TestMeetMergesTwoRings(t *testing.T) {
 	w := newWorld(t, core.Config{}, "a", "b", "c", "x", "y", "z")
 	for _, pair := range [][2]string{{"a", "b"}, {"a", "c"}, {"x", "y"}, {"x", "z"}} {
 		if err := w.meet(pair[0], pair[1]); err != nil {
@@ -85,7 +85,7 @@ func TestTwoRingsThatMeetBecomeOne(t *testing.T) {
 	w.agree("a:1 b:1 c:5 x:1 y:1 z:1", "a", "b", "c", "x", "y", "z")
 }
 
-func TestRemovedNodeIsToldAndOut(t *testing.T) {
+func TestRemovedNodeIsNotified(t *testing.T) {
 	w := newWorld(t, core.Config{}, "a", "b", "c")
 	w.meet("a", "b")
 	w.meet("a", "c")
@@ -99,7 +99,7 @@ func TestRemovedNodeIsToldAndOut(t *testing.T) {
 		t.Error("c does not know that it was removed")
 	}
 
-	// What it does now is its own affair, until it meets again.
+	// Its changes do not affect the former ring until it meets that ring again.
 	w.insert("c", "d", 1)
 	w.run(5 * time.Second)
 	w.agree("a:1 b:1", "a", "b")
@@ -110,8 +110,9 @@ func TestRemovedNodeIsToldAndOut(t *testing.T) {
 	w.agree("a:1 b:1 c:1 d:1", "a", "b", "c")
 }
 
-// A node that was removed while it was down comes back with its old table, and must
-// not bring itself back with it, nor what it does before it hears.
+// A node that was removed while it was down restarts with its old table. That table must
+// not restore it, and the changes that it makes before it learns of the removal must be
+// ignored.
 func TestNodeRemovedWhileDownIsFenced(t *testing.T) {
 	w := newWorld(t, core.Config{Durable: true}, "a", "b", "c")
 	w.meet("a", "b")
@@ -136,7 +137,7 @@ func TestNodeRemovedWhileDownIsFenced(t *testing.T) {
 		t.Error("c does not know that it was removed")
 	}
 
-	// Not even by putting members into a ring of its own.
+	// Inserting the members into a ring of its own does not restore it either.
 	w.insert("c", "a", 1)
 	w.run(10 * time.Second)
 	w.agree("a:1 b:1", "a", "b")
@@ -173,7 +174,7 @@ func TestInsertedNodeLearnsItsRing(t *testing.T) {
 	w.agree("a:1 b:1 c:3", "a", "b", "c")
 }
 
-func TestNodeWithoutItsDiskComesBack(t *testing.T) {
+func TestNodeRejoinsAfterLosingState(t *testing.T) {
 	w := newWorld(t, core.Config{}, "a", "b", "c")
 	w.meet("a", "b")
 	w.meet("a", "c")
@@ -186,10 +187,9 @@ func TestNodeWithoutItsDiskComesBack(t *testing.T) {
 	w.agree("a:1 b:1 c:4", "a", "b", "c")
 }
 
-// Changes on both sides of a partition must all be there after it, as many days as
-// it took.
+// Changes on both sides of a partition must survive it, even if it lasts for days.
 func TestPartitionLosesNothing(t *testing.T) {
-	const minute = time.Minute // a slow cluster, for ten days are many periods
+	const minute = time.Minute // a long probe interval keeps ten simulated days cheap
 	const day = 24 * time.Hour
 	w := newWorld(t, core.Config{Period: minute, Liveness: liveness.Config{Period: minute}}, "a", "b", "c", "d")
 	for _, name := range []string{"b", "c", "d"} {
@@ -232,7 +232,7 @@ func TestConflictsAreReportedByAll(t *testing.T) {
 	}
 }
 
-func TestCommandsOfOthersRingsAreRefused(t *testing.T) {
+func TestDifferentRingNameIsRejected(t *testing.T) {
 	w := newWorld(t, core.Config{}, "a", "b", "x", "y")
 	for _, name := range []string{"a", "b"} {
 		w.command(name, func(m *member, out *core.Output) core.Ticket { return m.Join(w.now, "one", out) })
@@ -273,8 +273,9 @@ func TestBroadcastReachesEachOnce(t *testing.T) {
 	}
 }
 
-// What finds no room on a link is lost, and a burst may take the room of its own repair.
-func TestBroadcastsAreOfferedUntilTheyAreThere(t *testing.T) {
+// A message is dropped if its link is full, and a burst can also crowd out its own
+// retransmission.
+func TestBroadcastIsOfferedUntilDelivered(t *testing.T) {
 	w := newWorld(t, core.Config{}, "a", "b")
 	w.meet("a", "b")
 	w.run(time.Second)
@@ -284,7 +285,7 @@ func TestBroadcastsAreOfferedUntilTheyAreThere(t *testing.T) {
 		switch m := m.(type) {
 		case *core.Have, *core.Want:
 		case *core.Broadcast:
-			kind += fmt.Sprint(m.Pass) // as it was sent first, and as it is sent again
+			kind += fmt.Sprint(m.Pass) // tells the first transmission from a retransmission
 		default:
 			return false
 		}
@@ -299,9 +300,9 @@ func TestBroadcastsAreOfferedUntilTheyAreThere(t *testing.T) {
 	}
 }
 
-// A member that stood still for minutes passes on the broadcasts that it finds waiting,
-// which all others have had.
-func TestOldBroadcastsAreNoNews(t *testing.T) {
+// A member that was paused for minutes forwards its queued broadcasts, which all others
+// have already delivered.
+func TestOldBroadcastsAreNotRedelivered(t *testing.T) {
 	w := newWorld(t, core.Config{}, "a", "b")
 	w.meet("a", "b")
 	receive := func(seq uint64) int {
@@ -322,9 +323,9 @@ func TestOldBroadcastsAreNoNews(t *testing.T) {
 	}
 }
 
-// A member that missed a farewell still lists the node that left, and must not bring
-// two rings together by it.
-func TestWhoMissedAFarewellJoinsNoRings(t *testing.T) {
+// A member that missed a leave still lists the departed node. That must not merge its ring
+// with the node's new ring.
+func TestMissedLeaveDoesNotMergeRings(t *testing.T) {
 	w := newWorld(t, core.Config{}, "a", "b", "c", "x")
 	w.meet("a", "b")
 	w.meet("a", "c")
@@ -348,9 +349,9 @@ func TestWhoMissedAFarewellJoinsNoRings(t *testing.T) {
 	w.agree("c:1 x:1", "c", "x")
 }
 
-// Two nodes that lost their disks find each other before anybody else does: they must
-// not be a ring of their own for ever.
-func TestNodesWithoutTheirDisksFindTheirRing(t *testing.T) {
+// Two nodes lose their state, and meet each other before any member reaches them. They
+// must not remain a separate ring.
+func TestNodesThatLostStateRejoinTheirRing(t *testing.T) {
 	w := newWorld(t, core.Config{}, "a", "b", "c", "d")
 	for _, name := range []string{"b", "c", "d"} {
 		w.meet("a", name)
@@ -370,8 +371,8 @@ func TestNodesWithoutTheirDisksFindTheirRing(t *testing.T) {
 	w.agree("a:1 b:1 c:1 d:1", w.names...)
 }
 
-// Whoever was removed cannot come back with a ring of others.
-func TestOustedNodeDoesNotComeBackWithOthers(t *testing.T) {
+// A removed node cannot return by joining another ring that then merges with the old one.
+func TestRemovedNodeDoesNotReturnThroughMerge(t *testing.T) {
 	w := newWorld(t, core.Config{}, "a", "b", "c", "x")
 	w.meet("a", "b")
 	w.meet("a", "c")
@@ -389,8 +390,8 @@ func TestOustedNodeDoesNotComeBackWithOthers(t *testing.T) {
 	}
 }
 
-// To insert a node is not to meet it: whom it knows is not brought along.
-func TestInsertedNodeOfAnotherRingBringsNobody(t *testing.T) {
+// Unlike Meet, Insert does not bring in the other members of the node's ring.
+func TestInsertDoesNotMergeRings(t *testing.T) {
 	w := newWorld(t, core.Config{}, "a", "b", "x", "y")
 	w.meet("a", "b")
 	w.meet("x", "y")
@@ -408,9 +409,9 @@ func TestInsertedNodeOfAnotherRingBringsNobody(t *testing.T) {
 	w.agree("a:1 b:1 x:1 y:1", "a", "b", "x", "y")
 }
 
-// Whom a newcomer meets need not be a neighbour of it in a ring of many: the link
-// must be there until the meeting has ended, and not for longer.
-func TestMeetingsEndInARingOfMany(t *testing.T) {
+// In a sparse mesh, the member that a new node meets need not become its neighbor. The
+// link must be kept until the meeting ends, and no longer.
+func TestMeetInSparseMeshReleasesItsLink(t *testing.T) {
 	const limit, nodes, neighbours = 4, 24, 8
 	names := make([]string, nodes)
 	for i := range names {
@@ -434,10 +435,10 @@ func TestMeetingsEndInARingOfMany(t *testing.T) {
 	}
 }
 
-// A node left while nobody could hear it. Meanwhile one member removed it, and another
-// gave it a new weight, which counts. What it says of its leaving must be heard, though
-// it does not know that it was also removed: then it learns that it is in the ring.
-func TestNodeThatLeftIsHeardThoughRemoved(t *testing.T) {
+// A node leaves during a partition. Meanwhile one member removes it, and another updates
+// its weight, which wins. The node's leave must be accepted although the node is unaware
+// of the removal, so that it then learns that it is a member.
+func TestLeaveIsAcceptedDespiteConcurrentRemoval(t *testing.T) {
 	w := newWorld(t, core.Config{}, "a", "b", "c")
 	w.meet("a", "b")
 	w.meet("a", "c")
@@ -454,9 +455,9 @@ func TestNodeThatLeftIsHeardThoughRemoved(t *testing.T) {
 	w.agree("a:1 b:1 c:5", "a", "b", "c")
 }
 
-// An old message that comes late may make a member seem to be in another ring. That must
-// pass, or the member would hear of changes and broadcasts only when it is compared with.
-func TestOldNewsAreForgotten(t *testing.T) {
+// A delayed message can make a member appear to be in another ring. That state must
+// expire, or the member would receive changes and broadcasts only through anti-entropy.
+func TestStaleRingIdentityExpires(t *testing.T) {
 	w := newWorld(t, core.Config{}, "a", "b")
 	w.meet("a", "b")
 	w.run(10 * time.Second)
@@ -470,8 +471,8 @@ func TestOldNewsAreForgotten(t *testing.T) {
 	}
 }
 
-// Once there is one link between the sides of a partition that is over, all know the same
-// within two seconds, whether everybody has a link to everybody or to few.
+// Once one link connects the sides of a healed partition, all members agree within two
+// seconds, in a full or a sparse mesh.
 func TestPartitionsHealFast(t *testing.T) {
 	for _, n := range []int{6, 30} {
 		names := make([]string, n)

@@ -16,8 +16,8 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
 
-// operated returns a node with the key of an operator, which has put b into its ring, its
-// configuration, and the time.
+// operated returns a node that holds an operator key and has inserted b, with its
+// configuration and the current time.
 func operated() (*core.Node, core.Config, time.Time) {
 	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 	config := core.Config{Operators: []ed25519.PublicKey{key.Public().(ed25519.PublicKey)}, Sign: key}
@@ -28,10 +28,10 @@ func operated() (*core.Node, core.Config, time.Time) {
 	return a, config, now
 }
 
-// Whoever has the cookie can say of himself what he likes, also that it is the end of time.
-// Operators must be able to decide about everybody after that, about him too, and in
-// another life of the node.
-func TestNobodyEndsTimeForOperators(t *testing.T) {
+// Any node with the cookie can write its own entry with the maximum timestamp. An operator
+// must still be able to change every entry afterward, including that one, and also after a
+// restart.
+func TestMaxTimestampDoesNotBlockOperators(t *testing.T) {
 	var out core.Output
 	a, config, now := operated()
 
@@ -57,8 +57,9 @@ func TestNobodyEndsTimeForOperators(t *testing.T) {
 	}
 }
 
-// An operator himself can end it. What nobody would take over must not seem to be done.
-func TestChangesThatDoNotCountFail(t *testing.T) {
+// An operator can exhaust the timestamps of an entry. A later change, which the members
+// would reject, must then return an error.
+func TestChangeThatMembersWouldRejectFails(t *testing.T) {
 	var out core.Output
 	a, config, now := operated()
 
@@ -79,9 +80,9 @@ func TestChangesThatDoNotCountFail(t *testing.T) {
 	}
 }
 
-// A member can claim that another wrote operations which nobody has. The other must go on
-// all the same, and what it writes must count.
-func TestNobodyEndsAnAuthor(t *testing.T) {
+// A member can claim that another author wrote operations that do not exist. That author
+// must still be able to make changes that take effect.
+func TestInflatedCounterDoesNotBlockAuthor(t *testing.T) {
 	for _, claim := range []uint64{100, math.MaxInt64 - 1, math.MaxInt64} {
 		var out core.Output
 		a, _, now := operated()
@@ -109,7 +110,7 @@ func TestNobodyEndsAnAuthor(t *testing.T) {
 	}
 }
 
-// ringIDs returns those of a node's ring.
+// ringIDs returns the ring IDs in a node's table.
 func ringIDs(t *testing.T, n *core.Node) (ringIDs []uint64) {
 	t.Helper()
 	for e := range n.Entries().All() {

@@ -10,9 +10,9 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
 
-// A node that joins, leaves at once, and comes back as another process must wait for
-// no timer, and neither must the others: they hear of each step as fast as of the first.
-func TestComeLeaveAndComeBack(t *testing.T) {
+// A node joins, leaves immediately, and rejoins as a new process. No step may wait for a
+// timer, on that node or on the others.
+func TestJoinLeaveAndRejoinWithoutDelay(t *testing.T) {
 	names := []string{"a", "b", "c", "d", "e", "f", "g"}
 	w := newWorld(t, core.Config{}, append(names, "x")...)
 	for _, name := range names[1:] {
@@ -57,9 +57,9 @@ func TestComeLeaveAndComeBack(t *testing.T) {
 	}
 }
 
-// A node that was out of the ring may have moved meanwhile. Who puts it back says where it
-// is, and that counts until it speaks for itself.
-func TestWhoIsPutBackIsLookedForWhereItIs(t *testing.T) {
+// A node may move while it is out of the ring. The address in its insertion applies until
+// the node announces its own.
+func TestReinsertedNodeIsDialedAtInsertedAddress(t *testing.T) {
 	w := newWorld(t, core.Config{}, "a", "b", "c")
 	w.meet("a", "b")
 	w.meet("a", "c")
@@ -78,9 +78,9 @@ func TestWhoIsPutBackIsLookedForWhereItIs(t *testing.T) {
 	}
 }
 
-// A member that looks for its ring by itself may reach a node before the word does that it
-// was removed. That brings it back as little as if it asked for itself.
-func TestSearchesBringNobodyBack(t *testing.T) {
+// A member's seed search may reach a removed node before the notice of its removal does.
+// That must not readmit the node, just as the node's own search would not.
+func TestSeedSearchDoesNotReadmitRemovedNode(t *testing.T) {
 	for _, durable := range []bool{false, true} {
 		w := newWorld(t, core.Config{Durable: durable}, "a", "b", "c")
 		w.meet("a", "b")
@@ -109,15 +109,15 @@ func TestSearchesBringNobodyBack(t *testing.T) {
 	}
 }
 
-// Whoever looks for a ring waits for the first word of a member. That may be lost, such as
-// for want of room, on a link that stays.
-func TestSearchesEndThoughTheFirstWordIsLost(t *testing.T) {
-	for _, returns := range []bool{false, true} { // c is a member that starts again
-		loseFirstWord(t, returns)
+// A seed search waits for the member's Hello. The Hello can be dropped on a link that
+// stays up, for example if a queue is full.
+func TestSeedSearchSurvivesLostHello(t *testing.T) {
+	for _, returns := range []bool{false, true} { // whether c is a member that restarts
+		loseFirstHello(t, returns)
 	}
 }
 
-func loseFirstWord(t *testing.T, returns bool) {
+func loseFirstHello(t *testing.T, returns bool) {
 	w := newWorld(t, core.Config{Durable: true}, "a", "b", "c")
 	w.meet("a", "b")
 	if returns {
@@ -142,9 +142,9 @@ func loseFirstWord(t *testing.T, returns bool) {
 	w.agree("a:1 b:1 c:1", "a", "b", "c")
 }
 
-// Who asks two sides of a partition to meet learns from one of them that it removed the other.
-// That comes back all the same, as it was asked for.
-func TestMeetingsBringBackWhoTheOtherSideRemoved(t *testing.T) {
+// A node meets both sides of a partition, and learns from one side that it has removed the
+// other. The removed node is readmitted, since it was met explicitly.
+func TestMeetReadmitsNodeRemovedByOtherSide(t *testing.T) {
 	w := newWorld(t, core.Config{}, "a", "b", "c")
 	if err := w.meet("a", "b"); err != nil {
 		t.Fatal(err)
@@ -173,9 +173,9 @@ func TestMeetingsBringBackWhoTheOtherSideRemoved(t *testing.T) {
 	w.agree("a:1 b:1 c:1", "a", "b", "c")
 }
 
-// A node that was removed while it was away may come back and look for its ring before
-// anybody tells it. It must hear that it is out, not that the others are.
-func TestWhoIsOutIsNotToldThatOthersAre(t *testing.T) {
+// A node that was removed while it was down may search its seeds before it learns of the
+// removal. It must be told that it was removed, not that the members are in another ring.
+func TestRemovedNodeDoesNotReportMembersAsForeign(t *testing.T) {
 	w := newWorld(t, core.Config{Durable: true}, "a", "b", "c")
 	w.meet("a", "b")
 	w.meet("a", "c")
@@ -198,9 +198,9 @@ func TestWhoIsOutIsNotToldThatOthersAre(t *testing.T) {
 	}
 }
 
-// A member may look for another where nobody knows it to be, such as by a name. That the
-// other was once out of the ring is over.
-func TestWhoCameBackIsNoStranger(t *testing.T) {
+// A seed search may reach a member at an address that is not in the table, such as a DNS
+// name. That the member once left the ring must no longer matter.
+func TestRejoinedMemberIsNotForeign(t *testing.T) {
 	w := newWorld(t, core.Config{}, "a", "b", "c")
 	w.meet("a", "b")
 	w.meet("a", "c")
@@ -220,9 +220,9 @@ func TestWhoCameBackIsNoStranger(t *testing.T) {
 	}
 }
 
-// A node that was removed remembers it on its disk. It may find a member first that has
-// yet to hear of it: that lets nobody in who knows better.
-func TestRemovedNodeHoldsToWhatItKnows(t *testing.T) {
+// A removed node has saved its removal. It must stay out even if its seed search first
+// reaches a member that has not learned of the removal.
+func TestSavedRemovalOverridesStaleMember(t *testing.T) {
 	w := newWorld(t, core.Config{Durable: true}, "a", "b", "c")
 	w.meet("a", "b")
 	w.meet("a", "c")
@@ -246,9 +246,9 @@ func TestRemovedNodeHoldsToWhatItKnows(t *testing.T) {
 	}
 }
 
-// A node that left may run on. A member that lost its disk and looks for the others there
-// must not bring it back with it.
-func TestWhoLeftIsNotFoundBySearches(t *testing.T) {
+// A node that has left may keep running. A member that has lost its state and uses that
+// node as a seed must not bring it back into the ring.
+func TestSeedSearchDoesNotReadmitDepartedNode(t *testing.T) {
 	w := newWorld(t, core.Config{}, "a", "b", "c")
 	w.meet("a", "b")
 	w.meet("a", "c")
@@ -275,9 +275,10 @@ func TestWhoLeftIsNotFoundBySearches(t *testing.T) {
 	}
 }
 
-// Who was met begins a ring with the marks of who asked. If that one leaves before it is in,
-// whom it meets next has nothing to do with that ring.
-func TestWhoLeftWhileItMetJoinsNoRings(t *testing.T) {
+// A node that is met founds a ring with the requester's ring IDs. If the requester leaves
+// before the meeting completes, the next node that it meets must not be merged with that
+// ring.
+func TestLeaveDuringMeetDoesNotMergeRings(t *testing.T) {
 	for _, durable := range []bool{false, true} {
 		w := newWorld(t, core.Config{Durable: durable}, "a", "b", "c")
 		w.dial("b", 1, "a", false)

@@ -13,10 +13,10 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
 
-// What one command does once it is on disk may ask for the next save, while others that
-// were written with it have yet to count. They belong to that save too, or a crash after
-// it would undo what was confirmed.
-func TestSavesHaveAllThatIsConfirmed(t *testing.T) {
+// Committing one saved change can request the next save while other changes from the same
+// save are still uncommitted. The next save must include them, or a crash would undo
+// acknowledged changes.
+func TestSaveIncludesAllAcknowledgedChanges(t *testing.T) {
 	now := time.UnixMilli(1_700_000_000_000)
 	rec := liveness.Rec{Node: "a"}
 	var out core.Output
@@ -34,9 +34,9 @@ func TestSavesHaveAllThatIsConfirmed(t *testing.T) {
 	}
 }
 
-// The next save may also be asked for before the node has heard who met it, in the same
-// step. That belongs to it too: the save takes the place of all others.
-func TestSavesHaveAllThatIsKnown(t *testing.T) {
+// The next save can also be requested in the same step as, and before, the merge of a
+// meeting peer's entries. It must include them, since it replaces all earlier saves.
+func TestSaveIncludesAllKnownEntries(t *testing.T) {
 	now := time.UnixMilli(1_700_000_000_000)
 	var out core.Output
 	b := core.New(now, core.Config{}, core.State{Rec: liveness.Rec{Node: "b"}}, rand.New(rand.NewPCG(2, 2)), &out)
@@ -45,7 +45,7 @@ func TestSavesHaveAllThatIsKnown(t *testing.T) {
 	b.Meet(now, "a", &out)
 	meet := out.Sends[0].Msg
 	a := core.New(now, core.Config{Durable: true}, core.State{Rec: liveness.Rec{Node: "a"}}, rand.New(rand.NewPCG(1, 1)), &out)
-	a.Update(now, []core.Member{{ID: "a", Weight: 7}}, &out) // which is written once the node has a ring
+	a.Update(now, []core.Member{{ID: "a", Weight: 7}}, &out) // written once the node has a ring
 	a.Receive(now, "b", meet, &out)
 	seq := out.Save.Seq
 	out = core.Output{}
@@ -60,9 +60,9 @@ func TestSavesHaveAllThatIsKnown(t *testing.T) {
 	}
 }
 
-// The first state that a node saves in a ring must say which ring that is: it may be the
-// last that gets to the disk.
-func TestFirstSaveInARingSaysWhich(t *testing.T) {
+// The first state that a node saves as a member must include the ring ID, since it may be
+// the last state that reaches the disk.
+func TestFirstSaveIncludesRingID(t *testing.T) {
 	w := newWorld(t, core.Config{Durable: true}, "a", "b")
 	w.dial("a", 1, "b", false)
 	w.do("a", func(m *member, out *core.Output) { m.Meet(w.now, "b", out) })
@@ -83,9 +83,9 @@ func TestFirstSaveInARingSaysWhich(t *testing.T) {
 	}
 }
 
-// Who is asked to meet by a member that knows it to be out is a member once that is on
-// disk. It must not be thrown out meanwhile by those who have yet to hear of it.
-func TestMeetingsOutlastRefusals(t *testing.T) {
+// A removed node that a member meets is readmitted once that is saved. Until then, members
+// that are unaware of the meeting must not oust it.
+func TestReadmissionIsNotUndoneWhileSaving(t *testing.T) {
 	w := newWorld(t, core.Config{Durable: true}, "a", "b", "c")
 	w.meet("a", "b")
 	w.meet("a", "c")
@@ -104,10 +104,10 @@ func TestMeetingsOutlastRefusals(t *testing.T) {
 	}
 }
 
-// A node that was removed, and has a ring of its own now, is met by two members at once.
-// The second meeting must wait until what the first makes of the node is on disk: the
-// node is out of that ring before.
-func TestMeetingsAtOnceWaitForTheDisk(t *testing.T) {
+// A removed node has formed its own ring, and two members meet it simultaneously. The
+// second meeting must wait until the first one's readmission is saved, since the node
+// counts as removed until then.
+func TestConcurrentMeetsWaitForSave(t *testing.T) {
 	w := newWorld(t, core.Config{Durable: true}, "a", "b", "c", "d")
 	w.meet("a", "b")
 	w.meet("a", "c")
@@ -127,9 +127,9 @@ func TestMeetingsAtOnceWaitForTheDisk(t *testing.T) {
 	}
 }
 
-// Members that nobody has heard of do not know yet that they are members. Who put them into
-// a ring must tell them, also if it crashes and comes back in between.
-func TestRestoredRingsInviteTheirMembers(t *testing.T) {
+// Inserted nodes that have never been contacted do not know that they are members. The
+// inserting node must invite them, even if it crashes and restarts first.
+func TestInvitationsSurviveRestart(t *testing.T) {
 	names := []string{"a", "b", "c", "d", "e", "f"}
 	w := newWorld(t, core.Config{Durable: true, MeshLimit: 2}, names...)
 	var all []core.Member
@@ -143,9 +143,9 @@ func TestRestoredRingsInviteTheirMembers(t *testing.T) {
 	w.agree("a:3 b:3 c:3 d:3 e:3 f:3", names...)
 }
 
-// A member may say that it is elsewhere while the link to it is up. It is to be found there
-// when the link breaks, which may be the last that is heard of it.
-func TestLinksFollowTheirMembers(t *testing.T) {
+// A member can announce a new address while its link is up. It must be redialed there if
+// the link breaks, since no further announcement may arrive.
+func TestRedialUsesAnnouncedAddress(t *testing.T) {
 	w := newWorld(t, core.Config{}, "a", "b")
 	w.meet("a", "b")
 	w.run(5 * time.Second)
@@ -156,9 +156,9 @@ func TestLinksFollowTheirMembers(t *testing.T) {
 	}
 }
 
-// A state that waits for the disk may hold what was refused because the one before it could
-// not be written. It must not get there: a crash would bring that back.
-func TestRefusedCommandsAreInNoSave(t *testing.T) {
+// A queued save may hold changes that were rejected because the previous save failed. It
+// must be replaced, or a crash would restore those changes.
+func TestRejectedChangesAreNotSaved(t *testing.T) {
 	now := time.UnixMilli(1_700_000_000_000)
 	var out core.Output
 	n := core.New(now, core.Config{Durable: true}, core.State{Rec: liveness.Rec{Node: "a"}}, rand.New(rand.NewPCG(1, 1)), &out)
@@ -177,9 +177,9 @@ func TestRefusedCommandsAreInNoSave(t *testing.T) {
 	}
 }
 
-// A node that is told to leave while it comes into a ring waits for its disk, which may
-// have that already. A ring that it began meanwhile would lack its own entry and the mark.
-func TestNobodyBeginsARingWhileLeaving(t *testing.T) {
+// A Leave during a join waits for the disk, which may already hold the join. A ring that
+// the node founded meanwhile would lack the node's own entry and its ring ID.
+func TestRingIsNotFoundedWhileLeaving(t *testing.T) {
 	now := time.UnixMilli(1_700_000_000_000)
 	var out core.Output
 	n := core.New(now, core.Config{Durable: true}, core.State{Rec: liveness.Rec{Node: "a"}}, rand.New(rand.NewPCG(1, 1)), &out)

@@ -9,9 +9,9 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
 
-// The settings are those of who began the ring, until somebody changes them. A node that
-// is configured in another way and meets the ring must not change where keys belong.
-func TestSettingsAreThoseOfTheOldestRing(t *testing.T) {
+// A ring keeps its founder's settings until they are changed explicitly. A node with a
+// different configuration that joins must not change the owners of keys.
+func TestMergeKeepsSettingsOfOldestRing(t *testing.T) {
 	for _, layout := range []string{"", "clusterluck"} {
 		other := map[string]string{"": "clusterluck", "clusterluck": ""}[layout]
 		w := newWorld(t, core.Config{Settings: placement.Settings{Layout: layout}}, "a", "b")

@@ -10,9 +10,9 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/core"
 )
 
-// Nodes must come to the same when links take no message that could be divided: they
-// meet, tell each other what they did apart, and let in a node that knows nothing.
-func TestSmallestMessagesAreEnough(t *testing.T) {
+// Nodes must converge even if every message is split into its smallest parts. They meet,
+// exchange the changes made during a partition, and admit a new node.
+func TestConvergesWithFullySplitMessages(t *testing.T) {
 	w := newWorld(t, core.Config{}, "a", "b", "c")
 	w.narrow = true
 	if err := w.meet("a", "b"); err != nil {
@@ -39,7 +39,7 @@ func TestSmallestMessagesAreEnough(t *testing.T) {
 	w.agree(strings.Join(want, " "), "a", "b", "c")
 }
 
-// ghosts are nodes that do not run.
+// ghosts returns n members that never start.
 func ghosts(prefix string, n int) (nodes []core.Member) {
 	for i := range n {
 		id := fmt.Sprintf("%s%03d", prefix, i)

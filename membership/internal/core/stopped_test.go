@@ -82,7 +82,7 @@ func TestStoppedMembersAreEvicted(t *testing.T) {
 	}
 }
 
-// Stopped members help neither side of a partition, whichever side saw them stop.
+// Stopped members count toward neither side of a partition, whichever side saw them stop.
 func TestStoppedMembersAreOnNoSide(t *testing.T) {
 	const whole = "a:1 b:1 c:1 d:1 e:1 f:1"
 	tests := []struct {

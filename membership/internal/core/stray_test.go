@@ -46,7 +46,7 @@ func TestMeetOnAStrayOutlivesTheReportOfItsEviction(t *testing.T) {
 			}
 			w.must(w.meet("x", "a"))
 			w.run(10 * time.Second)
-			for _, name := range strays[1:] { // unless they have followed by themselves
+			for _, name := range strays[1:] { // in case they have not followed automatically
 				w.must(w.meet(name, "a"))
 			}
 			w.run(10 * time.Second)

@@ -14,9 +14,9 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
 
-// A world runs nodes over links that deliver all in order after a millisecond, and
-// that are there whenever both ends run and nothing keeps them apart. Faults of
-// every other kind are package sim's.
+// A world runs nodes over links that deliver messages in order after one millisecond. A
+// link can be established whenever both nodes run and are not partitioned. Package sim
+// covers all other faults.
 type world struct {
 	t      *testing.T
 	now    time.Time
@@ -25,11 +25,11 @@ type world struct {
 	seq    int
 	names  []string
 	nodes  map[string]*member
-	apart  func(a, b string) bool // no link between the two
+	apart  func(a, b string) bool // reports whether the two are partitioned
 	config core.Config
-	narrow bool                                   // links take the smallest messages only
-	loses  func(from string, m core.Message) bool // says that a message is lost; nil: none is
-	behind time.Duration                          // of the clock that a node starts with; it is set right at once
+	narrow bool                                   // split every message into its smallest parts
+	loses  func(from string, m core.Message) bool // reports whether to drop a message; nil drops none
+	behind time.Duration                          // how far a node's clock is behind at startup only
 	frozen map[string][]func(m *member, out *core.Output)
 }
 
@@ -39,7 +39,7 @@ type member struct {
 	life   int
 	links  map[string]bool
 	kept   map[string]bool
-	addrs  map[string]string // of nodes, as it last said for their links
+	addrs  map[string]string // the address that it last requested for each link
 	events []core.Event
 	done   map[core.Ticket]core.Done
 	disk   *core.State
@@ -79,7 +79,7 @@ func (w *world) after(d time.Duration, do func()) {
 	heap.Push(&w.queue, event{w.now.Add(d), w.seq, do})
 }
 
-// start runs a node from a state. It has no links yet.
+// start starts a node from a saved state, without links.
 func (w *world) start(name string, s core.State) *member {
 	if !slices.Contains(w.names, name) {
 		w.names = append(w.names, name)
@@ -99,7 +99,7 @@ func (w *world) start(name string, s core.State) *member {
 	return m
 }
 
-// kill ends a node without a word.
+// kill crashes a node.
 func (w *world) kill(name string) {
 	m := w.nodes[name]
 	m.life = -m.life
@@ -117,7 +117,7 @@ func (w *world) running(name string) *member {
 	return nil
 }
 
-// do gives a running node an input and carries out what it wants.
+// do applies an input to a running node, and executes its output.
 func (w *world) do(name string, input func(m *member, out *core.Output)) {
 	m := w.running(name)
 	if m == nil {
@@ -132,10 +132,10 @@ func (w *world) do(name string, input func(m *member, out *core.Output)) {
 	w.carryOut(m, &out)
 }
 
-// freeze has a node stand still.
+// freeze pauses a node. Its inputs are queued until thaw.
 func (w *world) freeze(name string) { w.frozen = map[string][]func(*member, *core.Output){name: nil} }
 
-// thaw has a node go on: it looks at the time before it reads what came meanwhile.
+// thaw resumes a paused node, which gets a tick before its queued inputs.
 func (w *world) thaw(name string) {
 	inputs := w.frozen[name]
 	delete(w.frozen, name)
@@ -198,7 +198,7 @@ func (w *world) carryOut(m *member, out *core.Output) {
 	})
 }
 
-// parts returns a message as it goes over a link.
+// parts returns the parts in which a message is sent.
 func (w *world) parts(m core.Message) (parts []core.Message) {
 	if w.narrow {
 		for _, part := range core.Split(m) {
@@ -211,8 +211,8 @@ func (w *world) parts(m core.Message) (parts []core.Message) {
 	return parts
 }
 
-// dial connects two nodes, or says that it did not work, again and again if the
-// link is kept.
+// dial connects two nodes, or reports the failure to the dialer. If again is set, it
+// retries for as long as the dialer keeps the link.
 func (w *world) dial(from string, life int, to string, again bool) {
 	m, other := w.running(from), w.running(to)
 	if m == nil || m.life != life || m.links[to] || again && !m.kept[to] {
@@ -247,7 +247,8 @@ func (w *world) cut(a, b string, hard bool) {
 	}
 }
 
-// partition keeps groups of nodes apart; without one, all are together again.
+// partition separates the given groups of nodes. With no arguments, it heals the
+// partition.
 func (w *world) partition(groups ...[]string) {
 	side := func(name string) int {
 		return slices.IndexFunc(groups, func(g []string) bool { return slices.Contains(g, name) })
@@ -262,7 +263,7 @@ func (w *world) partition(groups ...[]string) {
 	}
 }
 
-// run lets time pass.
+// run advances the simulated time by d.
 func (w *world) run(d time.Duration) {
 	end := w.now.Add(d)
 	for steps := 0; len(w.queue) > 0 && !w.queue[0].at.After(end); steps++ {
@@ -278,7 +279,8 @@ func (w *world) run(d time.Duration) {
 	w.now = end
 }
 
-// command has a node do something and returns how that ends, within some periods.
+// command runs f on a node, and returns the result of its ticket. It fails the test after
+// 20 simulated seconds.
 func (w *world) command(name string, f func(m *member, out *core.Output) core.Ticket) core.Done {
 	w.t.Helper()
 	var ticket core.Ticket
@@ -325,7 +327,7 @@ func (w *world) update(by, id string, weight uint16) error {
 	}).Err
 }
 
-// ring says whom a node has in its ring, with weights, as "a:1 b:2".
+// ring returns a node's members with their weights, such as "a:1 b:2".
 func (w *world) ring(name string) string {
 	m := w.nodes[name]
 	if m.Alone() {
@@ -341,7 +343,7 @@ func (w *world) ring(name string) string {
 	return strings.Join(ids, " ")
 }
 
-// agree fails the test unless each of the nodes has the ring, and equal tables.
+// agree fails the test unless all the named nodes have the given ring and equal digests.
 func (w *world) agree(ring string, names ...string) {
 	w.t.Helper()
 	for _, name := range names {
@@ -354,7 +356,8 @@ func (w *world) agree(ring string, names ...string) {
 	}
 }
 
-// count returns how many events of a kind a node had about another.
+// count returns the number of events of a kind that node name has emitted about the given
+// node.
 func (w *world) count(name string, kind core.EventKind, about string) (n int) {
 	for _, e := range w.nodes[name].events {
 		if e.Kind == kind && e.Node == about {

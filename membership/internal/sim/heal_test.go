@@ -10,10 +10,10 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/sim/world"
 )
 
-// Two nodes lose their disks and their addresses. One meets members of two rings, and
-// learns from the second that the other is out, which only their operators can tell
-// that one: nobody could know that before (I10).
-func TestHelpThatMakesMoreHelpNecessary(t *testing.T) {
+// Two nodes lose their state and change addresses. One of them meets members of two rings,
+// and learns from the second ring that the other node was removed. Only then does it
+// become apparent that the other node needs an operator's help too (I10).
+func TestRepairThatRequiresFurtherRepair(t *testing.T) {
 	const s = time.Second
 	anew := int(sim.EmptyDisk | sim.Elsewhere)
 	plan := sim.Plan{Core: core.Config{Durable: true}, End: 20 * s, Steps: []sim.Step{
@@ -39,9 +39,9 @@ func TestHelpThatMakesMoreHelpNecessary(t *testing.T) {
 	}
 }
 
-// Seeds that found a fault, in the protocol or in the simulation. A change of [sim.DrawFaults]
-// makes other plans of them, which may find nothing.
-func TestSeedsThatFailedOnce(t *testing.T) {
+// These seeds once found a bug in the protocol or in the simulator. A change to
+// [sim.DrawFaults] maps them to different plans, which may no longer cover those bugs.
+func TestRegressionSeeds(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	for _, seed := range []uint64{2323, 4285, 9893, 30909, 44692, 101371, 103476, 106810, 107280, 111767, 117146} {
 		if _, failure := sim.Play(sim.DrawFaults(seed), nil); failure != nil {
@@ -51,7 +51,7 @@ func TestSeedsThatFailedOnce(t *testing.T) {
 	for _, seed := range []uint64{
 		116053573870, 252318432120, 337604175059, 337604185848, 337604189748, 381192361150, 747566240589, 763041270008, 809522268423, 809522288864,
 		988473691742, 550000001000, 550000003266, 550000005786,
-		1000080, 1001293, 1047378, 1054745, 1066371, 1068652, 1078559, 1106851, 1120589, 1165582, 1239875, 1315106, 1324832, // of DrawMerge
+		1000080, 1001293, 1047378, 1054745, 1066371, 1068652, 1078559, 1106851, 1120589, 1165582, 1239875, 1315106, 1324832, // seeds for DrawMerge
 		550000143754, 550000154241,
 	} {
 		if _, failure := sim.Play(sim.Draw(seed), nil); failure != nil {
@@ -60,9 +60,9 @@ func TestSeedsThatFailedOnce(t *testing.T) {
 	}
 }
 
-// Two rings form apart, and a member of one has a member of the other as its seed. They
-// merge at its next look, up to 90 s later. The checker must wait for that merge before
-// it treats the cluster as idle (I10) or times a removal (I7).
+// Two rings form separately, and a member of one has a member of the other as its seed.
+// They merge at its next seed search, up to 90 s later. The checker must wait for that
+// merge before it treats the cluster as idle (I10) or times a removal (I7).
 func TestLateMergeIsNotIdleness(t *testing.T) {
 	const s = time.Second
 	plan := sim.Plan{

@@ -12,9 +12,9 @@ import (
 
 var from = flag.Uint64("seed", 0, "first seed of the clusters to run; with -long, 0 draws a new range")
 
-// Each seed is a cluster with its operators and its faults. What must hold is listed
-// with the type Invariant. The full size simulates 100,000 node-hours.
-func TestClustersKeepTheirPromises(t *testing.T) {
+// Each seed generates a cluster, operator commands and faults. Type Invariant lists the
+// checked properties. The full size simulates 100,000 node-hours.
+func TestInvariantsHold(t *testing.T) {
 	seeds := sim.Seeds{From: *from, N: testenv.Size[uint64](50, 1000, 48_000)}
 	if *from == 0 && testenv.Size(false, false, true) {
 		seeds.From = sim.NewRange()
@@ -34,8 +34,8 @@ func TestClustersKeepTheirPromises(t *testing.T) {
 	}
 }
 
-// checkVariety sees that all that is drawn also happens: a fault that never strikes
-// proves nothing.
+// checkVariety checks that every kind of generated step actually runs, since a fault that
+// never occurs tests nothing.
 func checkVariety(t *testing.T, s *sim.Stats) {
 	for verb, n := range s.Steps {
 		least := s.Runs / 10
@@ -51,15 +51,15 @@ func checkVariety(t *testing.T, s *sim.Stats) {
 	}
 	least := 2 * float64(s.Runs)
 	if s.Runs < 1000 {
-		least *= 0.75 // few are not the mean
+		least *= 0.75 // a small sample can fall short of the mean
 	}
 	if hours := s.Time.Hours(); hours < least {
 		t.Errorf("%d runs are %.1f node-hours", s.Runs, hours)
 	}
 }
 
-// A failure must be there again when its seed is run again, with a log to look at.
-func TestRunsRepeatThemselves(t *testing.T) {
+// A failure must reproduce when its seed is rerun, with or without logging.
+func TestRunsAreDeterministic(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	for seed := range testenv.Size[uint64](3, 30, 30) {
 		first, _ := sim.Play(sim.Draw(seed), nil)
@@ -74,8 +74,8 @@ func TestRunsRepeatThemselves(t *testing.T) {
 	}
 }
 
-// Every survivor of a large cluster must know of every crash, and a node must not
-// cost more where there are more of them.
+// Every survivor in a large cluster must learn of every crash, and the cost per node must
+// not grow with the cluster.
 func TestLargeClusters(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	r := sim.Scale{Seed: 1, Nodes: 300, Time: 30 * time.Second, Crashes: 10}.Run()

@@ -13,13 +13,14 @@ var stresses = []struct {
 	sim.Stress
 	breaks sim.Invariant
 }{
-	// With a quarter of all packets lost, about this many segments or their ACKs are.
+	// At 25% packet loss, about this share of segments, or their ACKs, is lost.
 	{"loss", sim.Stress{Nodes: 64, For: 30 * time.Second, Loss: 400}, sim.BoundedInLoss},
-	// The idle cluster takes a quarter of the processor, and its joins several times all of it.
+	// The idle cluster uses a quarter of the processor, and the joins need several times its
+	// capacity.
 	{"overload", sim.Stress{Nodes: 64, For: 6 * time.Second, Joins: 64, MessageCost: 900 * time.Microsecond}, sim.Recovers},
 }
 
-func TestLoadDoesNotFeedOnItself(t *testing.T) {
+func TestLoadDoesNotCauseFeedbackLoop(t *testing.T) {
 	testenv.SkipUnderRace(t, "slow, and starts no goroutines")
 	for _, s := range stresses {
 		t.Run(s.name, func(t *testing.T) {

@@ -14,7 +14,7 @@ func TestCommand(t *testing.T) {
 		name string
 		args string
 		code int
-		want string // expression for the output and the errors together
+		want string // regular expression for stdout and stderr combined
 	}{
 		{"many seeds end with a table", "-from 0 -n 3 -workers 1", 0, `(?s)^repeat this range with -from 0 -n 3\n3 seeds in .*node hours.*messages sent`},
 		{"a range is drawn unless it is given", "-n 0", 0, `(?s)-from [1-9]\d{9,} -n 0.* [1-9]\d{9,}  first seed`},

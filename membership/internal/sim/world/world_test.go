@@ -14,15 +14,15 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/sim/world"
 )
 
-// A counter is a process that keeps a link to some nodes, and counts aloud on all
-// of its links, ten times a second.
+// A counter is a process that keeps links to some nodes, and sends an increasing number on
+// each of its links ten times a second.
 type counter struct {
 	host   *world.Host
 	next   time.Time
 	said   uint64
 	linked map[string]bool
 	heard  map[string][]uint64
-	told   []string // what happened to links, in order
+	told   []string // link events, in order
 	saves  uint64
 	saved  uint64
 	errs   int
@@ -78,7 +78,7 @@ func (c *counter) Tick(now time.Time, out *core.Output) {
 	out.Save = &core.Save{Seq: c.saves, State: core.State{Ring: fmt.Sprint(c.saves), Rec: liveness.Rec{Node: c.host.Node}}}
 }
 
-// count returns a world of counters, each of which keeps a link to all before it.
+// count returns a world of n counters, each of which keeps a link to all earlier ones.
 func count(seed uint64, n int, edit func(*world.Config)) *world.World {
 	var w *world.World
 	c := world.Config{Boot: func(h *world.Host, now time.Time, s core.State, _ *rand.Rand, out *core.Output) world.Process {
@@ -133,9 +133,9 @@ func TestLinksDeliverEverythingInOrder(t *testing.T) {
 	}
 }
 
-// Both dial at the same time; one link must come of it, and both must be told
-// once.
-func TestDialsThatCrossMakeOneLink(t *testing.T) {
+// Two hosts dial each other simultaneously. That must result in one link, and one LinkUp
+// on each side.
+func TestSimultaneousDialsMakeOneLink(t *testing.T) {
 	for seed := range uint64(200) {
 		w := count(seed, 2, func(c *world.Config) { c.Latency = world.Range{Min: time.Millisecond, Max: 3 * time.Millisecond} })
 		a, b := w.Hosts()[0], w.Hosts()[1]
@@ -148,7 +148,7 @@ func TestDialsThatCrossMakeOneLink(t *testing.T) {
 	}
 }
 
-func TestKilledProcessesAreNoticedAtOnce(t *testing.T) {
+func TestKillBreaksLinksImmediately(t *testing.T) {
 	w := count(1, 2, nil)
 	a, b := w.Hosts()[0], w.Hosts()[1]
 	w.Run(time.Second, nil)
@@ -166,9 +166,9 @@ func TestKilledProcessesAreNoticedAtOnce(t *testing.T) {
 	}
 }
 
-// A machine without power says nothing, so that only silence tells. When it is
-// back, it resets what it does not know.
-func TestLostPowerIsNoticedBySilence(t *testing.T) {
+// A machine that loses power sends nothing, so its links end only by timeout. After a
+// reboot, it resets the connections that it does not recognize.
+func TestPowerLossIsDetectedByTimeout(t *testing.T) {
 	w := count(1, 2, nil)
 	a, b := w.Hosts()[0], w.Hosts()[1]
 	w.Run(time.Second, nil)
@@ -247,9 +247,8 @@ func TestStalledProcessesCatchUp(t *testing.T) {
 	wantTold(t, a, "up b")
 }
 
-// What a restart finds must be the last state that was saved, or the one that was
-// being written.
-func TestDisksKeepWhatWasSaved(t *testing.T) {
+// A restart must find the last saved state, or the state that was being written.
+func TestDiskKeepsSavedState(t *testing.T) {
 	newer := 0
 	for seed := range uint64(100) {
 		w := count(seed, 1, func(c *world.Config) { c.Write = world.Range{Min: time.Millisecond, Max: 250 * time.Millisecond} })
@@ -287,7 +286,7 @@ func TestDisksKeepWhatWasSaved(t *testing.T) {
 	}
 }
 
-func TestFullDisksSaySo(t *testing.T) {
+func TestFullDiskFailsSaves(t *testing.T) {
 	w := count(1, 1, nil)
 	h := w.Hosts()[0]
 	h.Disk.Err = errors.New("no space left")
@@ -316,7 +315,7 @@ func TestClocksDrift(t *testing.T) {
 	}
 }
 
-// harm lets everything go wrong that a world has.
+// harm runs a world of four counters through every kind of fault.
 func harm(seed uint64, after func(*world.Host, *world.Cause, *core.Output)) *world.World {
 	w := count(seed, 4, func(c *world.Config) { c.After = after })
 	h := w.Hosts()
@@ -334,9 +333,9 @@ func harm(seed uint64, after func(*world.Host, *world.Cause, *core.Output)) *wor
 	return w
 }
 
-// A process must be told of one link to a node at a time, whatever happens, and in
-// the end of one to each node.
-func TestLinksComeAndGoInTurn(t *testing.T) {
+// Under any faults, LinkUp and LinkDown must alternate for each peer, and in the end every
+// pair must be linked.
+func TestLinkEventsAlternate(t *testing.T) {
 	for seed := range testenv.Size[uint64](4, 20, 20) {
 		linked := map[string]bool{}
 		w := harm(seed, func(h *world.Host, c *world.Cause, _ *core.Output) {
@@ -365,7 +364,7 @@ func TestLinksComeAndGoInTurn(t *testing.T) {
 	}
 }
 
-func TestRunsAreFunctionsOfTheirSeed(t *testing.T) {
+func TestRunsAreDeterministic(t *testing.T) {
 	seen := map[uint64]bool{}
 	seeds := testenv.Size(3, 8, 8)
 	for seed := range uint64(seeds) {
@@ -386,9 +385,9 @@ func TestRunsAreFunctionsOfTheirSeed(t *testing.T) {
 	}
 }
 
-// While a host dials one process of an id, another may dial the host. Whichever link
-// stays, the host must be able to dial again when that breaks.
-func TestAttemptsEndWhenTwinsDial(t *testing.T) {
+// While a host dials one process, a duplicate with the same ID may dial the host.
+// Whichever link survives, the host must be able to redial when it breaks.
+func TestRedialAfterDuplicatesRace(t *testing.T) {
 	for seed := range uint64(200) {
 		w := count(seed, 2, func(c *world.Config) { c.Latency = world.Range{Min: time.Millisecond, Max: 90 * time.Millisecond} })
 		a, b := w.Hosts()[0], w.Hosts()[1]
@@ -417,9 +416,9 @@ func TestAttemptsEndWhenTwinsDial(t *testing.T) {
 	}
 }
 
-// A process may die before it learns of a link that it asked for. The other end has the link
-// by then, and must lose it as it loses any other: else the node could never be linked again.
-func TestLinksOfWhoDiedUnawareEnd(t *testing.T) {
+// A process may die before it learns that its dial has succeeded. The peer already has the
+// link, and must see it break as usual, or the two could never reconnect.
+func TestLinkEndsIfDialerDiesBeforeLinkUp(t *testing.T) {
 	for _, power := range []bool{false, true} {
 		w := count(1, 2, nil)
 		a, b := w.Hosts()[0], w.Hosts()[1]
@@ -441,9 +440,9 @@ func TestLinksOfWhoDiedUnawareEnd(t *testing.T) {
 	}
 }
 
-// Who connects to an address gets there, though an attempt is under way that began when
-// nothing got through, or a link is left whose other end is gone.
-func TestConnectIsNotHeldUp(t *testing.T) {
+// Connect must succeed even if a dial that began during a cut is still in flight, or a
+// half-open link remains.
+func TestConnectIgnoresStaleDialsAndLinks(t *testing.T) {
 	w := count(1, 2, nil)
 	a, b := w.Hosts()[0], w.Hosts()[1]
 	alone := func() {
