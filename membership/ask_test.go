@@ -36,10 +36,10 @@ func TestOperatorCommitRejectsStaleState(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := o.Commit(ctx, insert("y"), before); !errors.Is(err, membership.ErrChanged) {
-			t.Errorf("a commit to the ring of before ends with %v", err)
+			t.Errorf("Commit with a stale state returned %v, want ErrChanged", err)
 		}
 		if _, ok := a.Member("y"); ok {
-			t.Error("it was made all the same")
+			t.Error("the rejected change was applied")
 		}
 		if _, ok := a.Member("x"); !ok {
 			t.Error("the first was not made")
@@ -57,7 +57,7 @@ func TestUnjoinedNodeReportsItselfBehind(t *testing.T) {
 			t.Errorf("%q are behind, error %v, want n1", behind, err)
 		}
 		if err := c.WaitConverged(ctx); err == nil || !strings.Contains(err.Error(), "no cluster joined yet") {
-			t.Errorf("to wait ends with %v", err)
+			t.Errorf("WaitConverged returned %v", err)
 		}
 	})
 }

@@ -92,14 +92,14 @@ func TestUpdateCorrectsMemberAddress(t *testing.T) {
 func TestRemovedNodesAreNotifiedAndDisconnected(t *testing.T) {
 	ring(t, 4, func(w *world) {
 		if took := w.since(func() { w.ok("remove", w.Node("n1").Remove(w.Context(), "n3", "n4")) }); took > 50*time.Millisecond {
-			t.Errorf("they were told after %v", took)
+			t.Errorf("the removed nodes were notified after %v", took)
 		}
 		w.wantRing("n1 n2", "n1", "n2")
 		w.wantRing("n3", "n3")
 		w.wantRing("n4", "n4")
 		out := events(w.Node("n3"), membership.Ousted)
 		if len(out) != 1 || out[0].By != "n1" || out[0].Reason != "removed" {
-			t.Errorf("n3 was told %+v", out)
+			t.Errorf("n3 emitted %+v", out)
 		}
 		pass(10 * time.Second)
 		for _, c := range w.Nodes() {
@@ -203,7 +203,7 @@ func TestConflictsResolveIdenticallyAndEmitEvents(t *testing.T) {
 			for _, id := range []string{"n1", "n2", "n3"} {
 				told := events(w.Node(id), membership.Conflict)
 				if len(told) != 1 || told[0].Node != "n4" {
-					t.Errorf("round %d: %s was told %+v", round, id, told)
+					t.Errorf("round %d: %s emitted %+v", round, id, told)
 				}
 				if got := ids(w.Node(id)); got != first {
 					t.Errorf("round %d: n1 has %q, %s has %q", round, first, id, got)

@@ -48,12 +48,12 @@ func TestCloseEndsPendingCallsAndGoroutines(t *testing.T) {
 		}
 		for range 4 {
 			if err := <-ended; !errors.Is(err, transport.ErrClosed) && !errors.Is(err, context.DeadlineExceeded) {
-				t.Errorf("what went on when the node was closed ended with %v", err)
+				t.Errorf("a call that was pending during Close returned %v", err)
 			}
 		}
 		for _, err := range []error{c.Insert(w.Context(), node("x", 0)), c.SetMeta(w.Context(), nil)} {
 			if !errors.Is(err, transport.ErrClosed) || !strings.HasPrefix(err.Error(), "membership: ") {
-				t.Errorf("a closed node does what it is told, or does not say who refuses: %v", err)
+				t.Errorf("a closed node returned %v, want ErrClosed with the package prefix", err)
 			}
 		}
 		if n := c.Waiting(); n > 0 {
@@ -71,7 +71,7 @@ func TestCloseInterruptsMeetAndConnect(t *testing.T) {
 		ended := make(chan time.Time, 2)
 		try := func(what string, f func() error) {
 			if err := f(); !errors.Is(err, transport.ErrClosed) {
-				t.Errorf("to %s while the node closes ends with %v", what, err)
+				t.Errorf("%s during Close returned %v", what, err)
 			}
 			ended <- time.Now()
 		}
@@ -82,7 +82,7 @@ func TestCloseInterruptsMeetAndConnect(t *testing.T) {
 		w.ok("close", c.Close())
 		for range 2 {
 			if took := (<-ended).Sub(start); took > 100*time.Millisecond {
-				t.Errorf("it went on for %v", took)
+				t.Errorf("the call returned %v after Close began", took)
 			}
 		}
 	})
@@ -112,7 +112,7 @@ func TestAdvertisedAddressesAreDialed(t *testing.T) {
 	}}
 	bubble(t, c, 2, func(w *world) {
 		if m, _ := w.Node("n1").Member("n2"); m.Addr != "outside:80" || w.Node("n2").Addr() != "outside:80" {
-			t.Errorf("n2 says that it is at %s, and n1 has it at %s", w.Node("n2").Addr(), m.Addr)
+			t.Errorf("n2 advertises %s, and n1 lists it at %s", w.Node("n2").Addr(), m.Addr)
 		}
 	})
 }

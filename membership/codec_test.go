@@ -260,7 +260,7 @@ func FuzzParseMessage(f *testing.F) {
 		}
 		again, err := appendMessage(nil, m)
 		if err != nil {
-			t.Fatalf("%T was read and cannot be written: %v", m, err)
+			t.Fatalf("a parsed %T cannot be encoded: %v", m, err)
 		}
 		if back, err := parseMessage(again); err != nil || !equal(reflect.ValueOf(back), reflect.ValueOf(m)) {
 			t.Fatalf("%+v comes back as %+v, %v", m, back, err)

@@ -80,7 +80,7 @@ func TestInvalidConfigIsRejected(t *testing.T) {
 			ofOthers := strings.Contains(want, "already in use") || strings.Contains(want, "directory") // errors of the environment are not ErrConfig
 			n, err := membership.Start(w.Context(), c)
 			if err == nil || !strings.Contains(err.Error(), want) || errors.Is(err, membership.ErrConfig) == ofOthers {
-				t.Errorf("%v, which does not say %q, or is no ErrConfig", err, want)
+				t.Errorf("got %v, want an error that contains %q and wraps ErrConfig only for an invalid Config", err, want)
 				if err == nil {
 					w.ok("close", n.Close())
 				}
@@ -92,7 +92,7 @@ func TestInvalidConfigIsRejected(t *testing.T) {
 		w.ok("start", err)
 		m := n.Members()
 		if len(m) != 1 || m[0].Weight != 3 || m[0].Addr != "h:2" || m[0].Status != membership.StatusAlive || !n.Alone() || n.RingName() != "" {
-			t.Errorf("a node that met nobody has %+v", m)
+			t.Errorf("a standalone node has the members %+v", m)
 		}
 		w.ok("close", n.Close())
 	})

@@ -111,7 +111,7 @@ func rotated(t *testing.T, times int, nodes ...*membership.Cluster) (why string)
 			}
 		}
 		if left > 0 {
-			t.Fatalf("%s was not told of %d rotations", c.ID(), left)
+			t.Fatalf("%s is missing %d Rotated events", c.ID(), left)
 		}
 	}
 	return why
@@ -143,12 +143,12 @@ func TestCookiesRotateUnderLoad(t *testing.T) {
 	refused := func(what string, err, want error, late ...string) {
 		t.Helper()
 		if !errors.Is(err, want) {
-			t.Fatalf("%s ends with %v", what, err)
+			t.Fatalf("%s: got %v", what, err)
 		}
 		fmt.Fprintln(said, err)
 		for _, id := range []string{"n1", "n2", "n3"} {
 			if strings.Contains(err.Error(), id) != slices.Contains(late, id) {
-				t.Errorf("%s ends with %q, which should name %v", what, err, late)
+				t.Errorf("%s: got %q, want it to name %v", what, err, late)
 			}
 		}
 	}
@@ -176,7 +176,7 @@ func TestCookiesRotateUnderLoad(t *testing.T) {
 	refused("to drop the old cookie too early", n1.RotateCookie(ctx, oldID, membership.CookieDropped), membership.ErrCookie)
 	ok("use the new cookie", n1.RotateCookie(ctx, freshID, membership.CookieUsed))
 	if why := rotated(t, 1, nodes...); why != "cookie "+freshID+" is in use" {
-		t.Errorf("the members are told that %s", why)
+		t.Errorf("the Rotated event has the reason %s", why)
 	}
 	list, err := n3.Cookies(ctx)
 	ok("cookies", err)
@@ -233,7 +233,7 @@ func TestOperatorsRotateCookies(t *testing.T) {
 		}
 		admin, observer := tool(transport.RoleAdmin), tool(transport.RoleObserver)
 		if _, err := observer.Cookies(w.Context()); !errors.Is(err, transport.ErrDenied) {
-			t.Errorf("an observer asks for cookies: %v", err)
+			t.Errorf("an observer's Cookies returned %v, want ErrDenied", err)
 		}
 		for _, c := range w.Nodes() {
 			w.ok("add", c.SetCookies(w.Context(), cookie, fresh))
@@ -252,7 +252,7 @@ func TestOperatorsRotateCookies(t *testing.T) {
 			t.Errorf("a tool sees %v, %v", list, err)
 		}
 		if err := admin.RotateCookie(w.Context(), "0123456789abcdef", membership.CookieUsed); !errors.Is(err, membership.ErrBehind) || !strings.Contains(err.Error(), "n1, n2") {
-			t.Errorf("to use a cookie that nobody has ends with %v", err)
+			t.Errorf("using a cookie that no member has returned %v", err)
 		}
 		w.ok("use", admin.RotateCookie(w.Context(), cookieID(t, fresh), membership.CookieUsed))
 		pass(time.Second)
@@ -281,7 +281,7 @@ func TestDroppedCookiesAreRefused(t *testing.T) {
 		w.ok("drop", n1.RotateCookie(w.Context(), cookieID(t, cookie), membership.CookieDropped))
 		pass(time.Second)
 		if err := n1.SetCookies(w.Context(), cookie); !errors.Is(err, membership.ErrConfig) {
-			t.Errorf("to have the dropped cookie alone ends with %v", err)
+			t.Errorf("SetCookies with only the dropped cookie returned %v", err)
 		}
 		if accepted, _ := n1.Kernel().CookieIDs(); !slices.Equal(accepted, []string{cookieID(t, fresh)}) {
 			t.Errorf("n1 accepts %v", accepted)

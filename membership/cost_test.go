@@ -101,7 +101,7 @@ func TestRingWithSparseMesh(t *testing.T) {
 			}
 		}
 		if took := w.since(func() { w.Kill("n7", "n9") }); took > 10*time.Second {
-			t.Errorf("that two were killed all know after %v", took)
+			t.Errorf("two crashes were detected by all after %v", took)
 		}
 	})
 }

@@ -24,7 +24,7 @@ func (w *world) since(f func()) time.Duration {
 func TestKilledNodesAreDetectedQuickly(t *testing.T) {
 	ring(t, 6, func(w *world) {
 		if took := w.since(func() { w.Kill("n2", "n5") }); took > 2*time.Second {
-			t.Errorf("two of six nodes were killed, and all know after %v", took)
+			t.Errorf("two of six nodes were killed, and all detected it after %v", took)
 		}
 	})
 }

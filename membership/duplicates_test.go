@@ -35,10 +35,10 @@ func TestDuplicateNodeIDIsRejected(t *testing.T) {
 		}
 		time.Sleep(5 * time.Second)
 		if told := events(dup, membership.Clash); len(told) != 1 || !dup.Alone() {
-			t.Errorf("the second b is told %d times, and is alone: %t", len(told), dup.Alone())
+			t.Errorf("the duplicate emitted %d Clash events; standalone: %t", len(told), dup.Alone())
 		}
 		if m, _ := a.Member("b"); m.Addr != "b:7022" || m.Status != membership.StatusAlive {
-			t.Errorf("a holds of b: %+v", m)
+			t.Errorf("a lists b as %+v", m)
 		}
 	})
 }
@@ -60,7 +60,7 @@ func TestDuplicateThatDialsOriginalReportsClash(t *testing.T) {
 		defer dup.Close()
 		time.Sleep(5 * time.Second)
 		if told := events(dup, membership.Clash); len(told) != 1 {
-			t.Errorf("the second a is told %d times", len(told))
+			t.Errorf("the duplicate emitted %d Clash events, want 1", len(told))
 		}
 	})
 }

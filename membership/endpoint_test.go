@@ -46,7 +46,7 @@ func TestOperatorCommands(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := o.Join(ctx, "other"); !errors.Is(err, membership.ErrJoined) {
-			t.Errorf("joining another ring ends with %v", err)
+			t.Errorf("joining another ring returned %v, want ErrJoined", err)
 		}
 		if err := o.Apply(ctx, membership.Changes{Update: []membership.Node{{ID: "b", Weight: 6}}}); err != nil {
 			t.Fatal(err)
@@ -119,7 +119,7 @@ func TestObserversCannotMakeChanges(t *testing.T) {
 			"rotate":    func() error { return o.RotateCookie(ctx, "", membership.CookieUsed) },
 		} {
 			if err := do(); !errors.Is(err, transport.ErrDenied) {
-				t.Errorf("%s of an observer ends with %v", what, err)
+				t.Errorf("%s by an observer returned %v, want ErrDenied", what, err)
 			}
 		}
 	})

@@ -30,7 +30,7 @@ func TestEachChangeEmitsEvent(t *testing.T) {
 				got = append(got, strings.TrimSpace(fmt.Sprintf("%s %s %s %s", e.Kind, e.Node, e.By, e.Reason)))
 			}
 			if !slices.Contains(got, want) {
-				t.Errorf("n1 was told %q, want %q", got, want)
+				t.Errorf("n1 emitted %q, want %q", got, want)
 			}
 		}
 		told("entered n4 n4 met")
@@ -80,7 +80,7 @@ func TestEventsAreSequentialAndEndOnClose(t *testing.T) {
 		w.ok("close", c.Close())
 		w.ok("read events until the node is closed", <-read)
 		if len(events(c, membership.Down)) != 1 {
-			t.Error("the end of a node takes events from its readers")
+			t.Error("the retained events are not readable after Close")
 		}
 	})
 }
@@ -200,7 +200,7 @@ func TestBroadcastsReachEachMemberOnce(t *testing.T) {
 		}
 		alone := w.Add("alone")
 		if err := alone.Broadcast(w.Context(), "greeting", nil); !errors.Is(err, membership.ErrAlone) {
-			t.Errorf("a broadcast to nobody: %v", err)
+			t.Errorf("Broadcast on a standalone node returned %v, want ErrAlone", err)
 		}
 	})
 }
@@ -256,7 +256,7 @@ func TestWhyListsOperationsAndEvidence(t *testing.T) {
 		w.WaitAgree()
 		why := w.Node("n2").Why("n3")
 		if len(why.Operations) != 1 || why.Operations[0].By != "n1" || why.Operations[0].Weight != 9 || !why.Operations[0].Holds {
-			t.Errorf("of what was done to n3 it says %+v", why.Operations)
+			t.Errorf("Why lists the operations %+v for n3", why.Operations)
 		}
 		if last := why.Evidence[len(why.Evidence)-1]; !why.Present || why.Status != membership.StatusDown || last.Kind != membership.Down || last.Why == "" {
 			t.Errorf("n3 is %s because of %+v", why.Status, last)

@@ -35,7 +35,7 @@ func TestSideWithLeaseEvicts(t *testing.T) {
 		pass(50 * time.Second)
 		mu.Lock()
 		if len(asked) != 0 {
-			t.Errorf("asked for the lease with nobody to evict: %v", asked)
+			t.Errorf("the lease was requested with no member to evict: %v", asked)
 		}
 		mu.Unlock()
 		for range 2 {

@@ -80,15 +80,15 @@ func TestLeaveEmitsEvents(t *testing.T) {
 	ring(t, 2, func(w *world) {
 		w.leave("n2")
 		if left := events(w.Node("n2"), membership.Left); len(left) != 1 {
-			t.Errorf("n2 was told %+v", left)
+			t.Errorf("n2 emitted %+v", left)
 		}
 		w.WaitAgree()
 		out := events(w.Node("n1"), membership.Exited)
 		if len(out) != 1 || out[0].Node != "n2" || out[0].By != "n2" || out[0].Reason != "left" {
-			t.Errorf("n1 was told %+v", out)
+			t.Errorf("n1 emitted %+v", out)
 		}
 		if c := w.Node("n2"); !c.Alone() || c.RingName() != "" {
-			t.Errorf("who left is in ring %q", c.RingName())
+			t.Errorf("the node that left is in ring %q", c.RingName())
 		}
 	})
 }
@@ -111,10 +111,10 @@ func TestStandaloneLeaveReturnsImmediately(t *testing.T) {
 	standalone(t, 1, func(w *world) {
 		start := time.Now()
 		if acks := w.leave("n1"); acks != 0 || time.Since(start) > 0 {
-			t.Errorf("%d nodes confirmed that a node left nobody, after %v", acks, time.Since(start))
+			t.Errorf("Leave on a standalone node returned %d acknowledgments after %v", acks, time.Since(start))
 		}
 		if !w.Node("n1").Out() {
-			t.Error("a node that was told to leave does not say that it is out")
+			t.Error("Out is false after Leave")
 		}
 	})
 }
@@ -128,11 +128,11 @@ func TestLeaveDuringPartition(t *testing.T) {
 		ctx, cancel := context.WithTimeout(w.Context(), time.Second)
 		defer cancel()
 		if acks, err := w.Node("n3").Leave(ctx); acks != 0 || !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("%d nodes behind a partition confirmed a farewell: %v", acks, err)
+			t.Errorf("Leave during a partition returned %d acknowledgments: %v", acks, err)
 		}
 		start := time.Now()
 		if acks, err := w.Node("n4").Leave(w.Context()); acks != 0 || !errors.Is(err, membership.ErrNoAnswer) || time.Since(start) > 10*time.Second {
-			t.Errorf("%d nodes behind a partition confirmed a farewell in %v: %v", acks, time.Since(start), err)
+			t.Errorf("Leave during a partition returned %d acknowledgments after %v: %v", acks, time.Since(start), err)
 		}
 		w.wantRing("n3", "n3")
 		w.Heal()
@@ -172,7 +172,7 @@ func TestClosedNodeRestarts(t *testing.T) {
 		w.ok("update", w.Node("n3").Update(w.Context(), membership.Node{ID: "n1", Weight: 5}))
 		w.WaitAgree()
 		if got := weight(w.Node("n2"), "n1"); got != 5 {
-			t.Errorf("what the node does when it is back arrives as %d", got)
+			t.Errorf("an update by the restarted node arrived as weight %d, want 5", got)
 		}
 	})
 }

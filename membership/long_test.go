@@ -65,7 +65,7 @@ func TestBroadcastSizeLimit(t *testing.T) {
 				}
 			}
 			if fits := n <= membership.MaxBroadcast; fits != (heard == 1) || fits != (err == nil) || err != nil && !errors.Is(err, transport.ErrTooLarge) {
-				w.Errorf("%d bytes: heard %d times, error %v", n, heard, err)
+				w.Errorf("%d bytes: delivered %d times, error %v", n, heard, err)
 			}
 		}
 	})

@@ -134,7 +134,7 @@ func TestMeetErrorsNameTheCause(t *testing.T) {
 		} {
 			err := w.Node("n1").Meet(w.Context(), addr)
 			if err == nil || !strings.Contains(err.Error(), want) {
-				t.Errorf("meeting %s: %v, which does not say %q", addr, err, want)
+				t.Errorf("meeting %s: got %v, want it to contain %q", addr, err, want)
 			}
 		}
 		if took := time.Since(start); took > time.Minute {
@@ -162,7 +162,7 @@ func TestJoinSetsRingName(t *testing.T) {
 		w.meet("n2", "n1")
 		w.wantRing("n1 n2", "n1", "n2")
 		if got := w.Node("n2").RingName(); got != "mine" {
-			t.Errorf("who meets a node of ring %q is in %q", "mine", got)
+			t.Errorf("after meeting a node of ring %q, the node is in %q", "mine", got)
 		}
 		err := w.Node("n2").Join(w.Context(), "another")
 		if !errors.Is(err, membership.ErrJoined) || !strings.Contains(err.Error(), "'mine'") {

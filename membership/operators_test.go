@@ -42,7 +42,7 @@ func TestFoundingRingRequiresOperatorKey(t *testing.T) {
 		w.wantRing("n1 n2 n3 n4 n5", "n1", "n4", "n5")
 		for _, c := range w.Nodes() {
 			if told := events(c, membership.Unsigned); len(told) > 0 {
-				t.Errorf("%s is told %v", c.ID(), told)
+				t.Errorf("%s emitted %v", c.ID(), told)
 			}
 		}
 	})
@@ -56,7 +56,7 @@ func TestChangingOtherMembersRequiresOperatorKey(t *testing.T) {
 			"remove": n2.Remove(ctx, "n3"), "insert": n2.Insert(ctx, node("x", 0)), "update": n2.Update(ctx, node("n3", 9)),
 		} {
 			if !errors.Is(err, membership.ErrUnsigned) {
-				t.Errorf("to %s others without a key ends with %v", what, err)
+				t.Errorf("%s of another member without a key returned %v, want ErrUnsigned", what, err)
 			}
 		}
 		w.ok("update oneself", n2.Update(ctx, node("n2", 5)))
@@ -90,7 +90,7 @@ func TestNodeDoesNotSignRemoteRequests(t *testing.T) {
 				"rotate":    o.RotateCookie(ctx, "0123456789abcdef", membership.CookieAccepted),
 			} {
 				if !errors.Is(err, membership.ErrUnsigned) {
-					t.Errorf("%s from elsewhere ends with %v", what, err)
+					t.Errorf("a remote %s returned %v, want ErrUnsigned", what, err)
 				}
 			}
 			if _, err := o.State(ctx); err != nil {
@@ -123,7 +123,7 @@ func TestUnsignedChangesAreIgnored(t *testing.T) {
 				told = append(told, e.Node+" "+e.Reason+" by "+e.By)
 			}
 			if got := strings.Join(told, ", "); len(told) != 3 || !strings.Contains(got, "n3 removed by evil") {
-				t.Errorf("%s is told: %s", id, got)
+				t.Errorf("%s emitted: %s", id, got)
 			}
 		}
 	})
@@ -144,7 +144,7 @@ func TestSignaturesAreVerifiedOnLoad(t *testing.T) {
 		w.Restart("n1")
 		w.wantRing("n1", "n1")
 		if told := events(w.Node("n1"), membership.Unsigned); len(told) != 2 || told[0].Node+told[1].Node != "$cfgx" {
-			t.Errorf("it is told %v", told)
+			t.Errorf("got the Unsigned events %v", told)
 		}
 	})
 }

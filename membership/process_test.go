@@ -112,13 +112,13 @@ func (p *process) wait(prefix string) string {
 		select {
 		case line, ok := <-p.lines:
 			if !ok {
-				p.t.Fatalf("%s ended before it said %q", p.id, prefix)
+				p.t.Fatalf("%s exited before it printed %q", p.id, prefix)
 			}
 			if strings.HasPrefix(line, prefix) {
 				return line
 			}
 		case <-late:
-			p.t.Fatalf("%s does not say %q", p.id, prefix)
+			p.t.Fatalf("%s did not print %q", p.id, prefix)
 		}
 	}
 }
@@ -167,7 +167,7 @@ func TestProcesses(t *testing.T) {
 				return
 			}
 		}
-		t.Fatalf("n1 was not told that %s is %s", node, kind)
+		t.Fatalf("n1 emitted no event for %s of kind %s", node, kind)
 	}
 
 	disk := t.TempDir()

@@ -77,7 +77,7 @@ func FuzzReceive(f *testing.F) {
 			}
 		}
 		if own, _ := a.Entries().Get("a"); !a.Alone() && !own.Present(placement.Latest) {
-			t.Fatal("goes on in a ring that it is out of")
+			t.Fatal("the node stays in a ring that no longer lists it")
 		}
 	})
 }
@@ -93,7 +93,7 @@ func TestGossipPanicClosesNode(t *testing.T) {
 	select {
 	case <-c.closed:
 	case <-time.After(10 * time.Second):
-		t.Error("the node goes on without its gossip server")
+		t.Error("the node keeps running without its gossip server")
 	}
 	if err := c.Close(); err != nil {
 		t.Error(err)

@@ -68,12 +68,12 @@ func TestNodeRemovedWhileDownIsNotifiedOnRestart(t *testing.T) {
 		pass(time.Hour)
 		back := w.Restart("n3")
 		if got := ids(back); got != "n1 n2 n3" {
-			t.Errorf("before it hears of anybody n3 has %q", got)
+			t.Errorf("before contacting any member, n3 has the ring %q", got)
 		}
 		w.wantRing("n3", "n3")
 		w.wantRing("n1 n2", "n1", "n2")
 		if out := events(back, membership.Ousted); len(out) != 1 || out[0].By != "n1" {
-			t.Errorf("n3 was told %+v", out)
+			t.Errorf("n3 emitted %+v", out)
 		}
 		w.Kill("n3")
 		if back = w.Restart("n3"); !back.Out() || w.Node("n1").Out() {

@@ -119,7 +119,7 @@ func TestUpdateRedirectsToOriginalAddress(t *testing.T) {
 		w.Restart("n3")
 		pass(time.Minute)
 		if !w.Node("n3").Alone() {
-			t.Fatal("n3 was found where nobody looks for it")
+			t.Fatal("n3 was found at an address that no member should dial")
 		}
 		w.ok("update", w.Node("n1").Update(w.Context(), membership.Node{ID: "n3", Addr: addr}))
 		w.wantRing("n1 n2 n3", "n1", "n2", "n3")
@@ -217,7 +217,7 @@ func TestUnusableOrForeignDirIsRejected(t *testing.T) {
 			return err.Error()
 		}
 		if got := start("a", "r", taken); !strings.Contains(got, "in use") {
-			t.Errorf("of a directory that another process has: %s", got)
+			t.Errorf("a directory in use by another node: %s", got)
 		}
 		w.ok("close", first.Close())
 		for _, tt := range []struct{ id, ring, dir, want string }{
@@ -285,11 +285,11 @@ func TestNodeSurvivesFullDisk(t *testing.T) {
 		}
 		for i, kind := range told { // one pair of events for each outage, however long
 			if want := [...]membership.EventKind{membership.Unsaved, membership.Saved}[i%2]; kind != want {
-				t.Errorf("of a disk that was full for a while n1 told %v", told)
+				t.Errorf("with a temporarily full disk, n1 emitted %v", told)
 			}
 		}
 		if len(told) < 2 || len(told) > 4 {
-			t.Errorf("of a disk that was full for a while n1 told %v", told)
+			t.Errorf("with a temporarily full disk, n1 emitted %v", told)
 		}
 	})
 }
@@ -317,12 +317,12 @@ func TestDuplicateIDAcrossPartition(t *testing.T) {
 			}
 		}
 		if told := events(w.Node("n2"), membership.Clash); len(told) != 1 {
-			t.Errorf("who has the id no more was told %+v", told)
+			t.Errorf("the process that gave up its ID emitted %+v", told)
 		}
 		before := w.Network().Stats("*", "*").Bytes
 		pass(time.Minute)
 		if rate := (w.Network().Stats("*", "*").Bytes - before) / 60; rate > 5000 {
-			t.Errorf("they go on talking about it: %d bytes a second", rate)
+			t.Errorf("gossip about the duplicate continues at %d bytes a second", rate)
 		}
 	})
 }

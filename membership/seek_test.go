@@ -69,7 +69,7 @@ func TestRemovedNodeDoesNotRejoinByItself(t *testing.T) {
 			t.Errorf("b is back after a restart: %v", a.Members())
 		}
 		if !b.Out() {
-			t.Error("b was told that it is removed, and does not say that it is out")
+			t.Error("Out is false after b learned of its removal")
 		}
 		if err := b.Meet(t.Context(), "a:7022"); err != nil || len(a.Members()) != 2 {
 			t.Errorf("meeting again: %v; a has members %v", err, a.Members())
@@ -207,7 +207,7 @@ func TestSeedWithOtherAdvertisedAddressIsNotMetRepeatedly(t *testing.T) {
 			said.mu.Lock()
 			defer said.mu.Unlock()
 			if met := strings.Count(said.text.String(), `msg="joined through seed"`); met > 4 || strings.Contains(said.text.String(), "seed rejected") {
-				t.Errorf("looking for %q, the two met %d times; the log says:\n%.2000s", join, met, said.text.String())
+				t.Errorf("with the seeds %q, the two met %d times; log:\n%.2000s", join, met, said.text.String())
 			}
 		})
 	}

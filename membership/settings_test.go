@@ -18,11 +18,11 @@ func TestSettingsReachAllMembers(t *testing.T) {
 		o := membership.Operator{Kernel: w.Node("n2").Kernel(), Node: "n1"}
 		w.ok("configure", o.Configure(w.Context(), want))
 		if got, err := o.Settings(w.Context()); err != nil || got != want {
-			t.Errorf("n1 says %+v, error %v", got, err)
+			t.Errorf("n1 returned %+v, error %v", got, err)
 		}
 		w.WaitAgree()
 		if told := len(events(w.Node("n3"), membership.Configured)); told != before+1 {
-			t.Errorf("n3 was told of new settings %d times", told-before)
+			t.Errorf("n3 emitted %d Configured events, want 1", told-before)
 		}
 		for _, c := range w.Nodes() {
 			if ring := c.Ring().Options(); c.Settings() != want || ring.Layout != hashring.Clusterluck || ring.Points != 2 {

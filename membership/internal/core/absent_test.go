@@ -41,7 +41,7 @@ func TestMembersEvictInTurn(t *testing.T) {
 					t.Errorf("%s has x in the ring", name)
 				}
 				if n := w.count(name, core.Conflict, "x"); n > 0 {
-					t.Errorf("%s heard of %d conflicts about x", name, n)
+					t.Errorf("%s emitted %d conflicts about x", name, n)
 				}
 			}
 		})

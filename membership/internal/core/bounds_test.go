@@ -20,7 +20,7 @@ func TestIDLimit(t *testing.T) {
 		t.Fatal(d.Err)
 	}
 	if n := w.count("b", core.Crowded, ""); n != 0 {
-		t.Errorf("%d alarms with room for three", n)
+		t.Errorf("got %d Crowded events with three IDs free, want none", n)
 	}
 	w.command("a", func(m *member, out *core.Output) core.Ticket { return m.Insert(w.now, many[1:], out) })
 	w.run(time.Second)
@@ -57,6 +57,6 @@ func TestRepeatedLeavesDoNotGrowState(t *testing.T) {
 		}
 	}
 	if n := past(); n != first || n == 0 {
-		t.Errorf("remembers %d marks after 20 times, %d after the first", n, first)
+		t.Errorf("the node remembers %d ring IDs after 20 leaves, and %d after the first", n, first)
 	}
 }

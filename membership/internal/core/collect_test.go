@@ -333,7 +333,7 @@ func TestSearchKeepsRingIfTheOtherRemovedTheNode(t *testing.T) {
 
 	w.start("a", *backup)
 	if err := w.rejoin("c", "a"); !errors.Is(err, core.ErrRemoved) {
-		t.Errorf("the search ends with %v, want ErrRemoved", err)
+		t.Errorf("the seed search returned %v, want ErrRemoved", err)
 	}
 	if n := w.count("c", core.Reloaded, "c"); n > 0 {
 		t.Errorf("c discarded its ring %d times", n)

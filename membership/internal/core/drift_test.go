@@ -86,7 +86,7 @@ func (p *pair) want(t *testing.T, a, b string) {
 	t.Helper()
 	for i, want := range [...]string{a, b} {
 		if got := strings.Join(p.drifts[i], "; "); got != want {
-			t.Errorf("%s says %q, want %q", pairNames[i], got, want)
+			t.Errorf("%s reported %q, want %q", pairNames[i], got, want)
 		}
 	}
 }
@@ -113,7 +113,7 @@ func TestStaleRepliesDoNotIndicateDrift(t *testing.T) {
 	p := newPair()
 	for waited := 0; !p.answered(); waited++ {
 		if p.run(10 * time.Millisecond); waited > 20_000 {
-			t.Fatal("nobody asks for the time")
+			t.Fatal("no node requested the time")
 		}
 	}
 	for i := range p.clocks {

@@ -20,7 +20,7 @@ func TestNeverStartedMembersDoNotBlockGossip(t *testing.T) {
 	w.command("a", func(m *member, out *core.Output) core.Ticket { return m.Insert(w.now, many, out) })
 	w.run(10 * time.Second)
 	if w.nodes["c"].Alone() {
-		t.Error("a node that was inserted has not heard of it")
+		t.Error("the inserted node has not joined")
 	}
 	if err := w.update("b", "b", 7); err != nil {
 		t.Fatal(err)

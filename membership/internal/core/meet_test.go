@@ -70,7 +70,7 @@ func TestSearchIgnoresWelcomeThatCarriesRemoval(t *testing.T) {
 		return welcome.Ticket
 	})
 	if c := w.nodes["c"]; !errors.Is(done.Err, core.ErrRemoved) || !c.StaysOut() {
-		t.Errorf("the search ends with %v and the ring [%s], want ErrRemoved and no ring", done.Err, w.ring("c"))
+		t.Errorf("the seed search returned %v with the ring [%s], want ErrRemoved and no ring", done.Err, w.ring("c"))
 	}
 }
 

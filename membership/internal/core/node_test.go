@@ -150,7 +150,7 @@ func TestLeaveAndMeetAgain(t *testing.T) {
 	w.run(time.Second)
 	d := w.command("c", func(m *member, out *core.Output) core.Ticket { return m.Leave(w.now, out) })
 	if d.Err != nil || d.Acks != 2 {
-		t.Errorf("Leave ends with %v and %d confirmations, want 2", d.Err, d.Acks)
+		t.Errorf("Leave returned %v with %d acknowledgments, want 2", d.Err, d.Acks)
 	}
 	w.run(time.Second)
 	w.agree("a:1 b:1", "a", "b")
@@ -199,7 +199,7 @@ func TestPartitionLosesNothing(t *testing.T) {
 	w.partition([]string{"a", "b"}, []string{"c", "d"})
 	w.run(time.Hour)
 	if w.count("a", core.Down, "c") != 1 || w.count("d", core.Down, "b") != 1 {
-		t.Error("the sides do not take each other for down")
+		t.Error("the sides have not declared each other down")
 	}
 	w.insert("a", "x", 1)
 	w.update("b", "b", 2)
@@ -245,10 +245,10 @@ func TestDifferentRingNameIsRejected(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := w.meet("a", "x"); !errors.Is(err, core.ErrOtherRing) {
-		t.Errorf("meeting of another ring ends with %v", err)
+		t.Errorf("Meet with another ring returned %v, want ErrOtherRing", err)
 	}
 	if err := w.command("a", func(m *member, out *core.Output) core.Ticket { return m.Join(w.now, "two", out) }).Err; !errors.Is(err, core.ErrJoined) {
-		t.Errorf("Join in a ring ends with %v", err)
+		t.Errorf("Join on a member returned %v, want ErrJoined", err)
 	}
 	w.run(3 * time.Second)
 	w.agree("a:1 b:1", "a", "b")
@@ -312,14 +312,14 @@ func TestOldBroadcastsAreNotRedelivered(t *testing.T) {
 		return w.count("a", core.Heard, "x")
 	}
 	if receive(7) != 1 || receive(8) != 2 {
-		t.Error("a does not hear a new broadcast")
+		t.Error("a did not deliver a new broadcast")
 	}
 	w.run(10 * time.Minute)
 	if n := receive(7); n != 2 {
-		t.Error("a hears a broadcast again after ten minutes")
+		t.Error("a delivered a broadcast again after ten minutes")
 	}
 	if n := receive(9); n != 3 {
-		t.Error("a does not hear the next broadcast after ten minutes")
+		t.Error("a did not deliver the next broadcast after ten minutes")
 	}
 }
 
@@ -335,7 +335,7 @@ func TestMissedLeaveDoesNotMergeRings(t *testing.T) {
 		w.after(time.Second, func() { w.do("c", func(m *member, out *core.Output) { m.Cancel(w.now, 1, out) }) })
 		return m.Leave(w.now, out)
 	}); d.Acks != 1 {
-		t.Fatalf("%d confirm the farewell", d.Acks)
+		t.Fatalf("got %d acknowledgments of the leave, want 1", d.Acks)
 	}
 	w.partition([]string{"c", "x"}, []string{"a"}, []string{"b"})
 	if err := w.meet("c", "x"); err != nil {
@@ -400,7 +400,7 @@ func TestInsertDoesNotMergeRings(t *testing.T) {
 	w.agree("a:1 b:1 x:1", "a", "b")
 	w.agree("x:1 y:1", "x", "y")
 	if w.count("a", core.Foreign, "x") == 0 {
-		t.Error("a does not say that x is in another ring")
+		t.Error("a did not report that x is in another ring")
 	}
 	if err := w.meet("a", "x"); err != nil {
 		t.Fatal(err)
@@ -467,7 +467,7 @@ func TestStaleRingIdentityExpires(t *testing.T) {
 	w.do("a", func(m *member, out *core.Output) { m.Broadcast(w.now, "topic", nil, out) })
 	w.run(5 * time.Millisecond)
 	if n := w.count("b", core.Heard, "a"); n != 1 {
-		t.Errorf("b heard %d broadcasts of a at once, want 1", n)
+		t.Errorf("b immediately delivered %d broadcasts from a, want 1", n)
 	}
 }
 

@@ -40,7 +40,7 @@ func TestMaxTimestampDoesNotBlockOperators(t *testing.T) {
 	self := evil.Write(now, nil, "evil", placement.Op{Reason: placement.Met, By: "evil"})
 	a.Receive(now, "evil", &core.Rumor{Ring: core.Identity{RingIDs: ringIDs(t, a)}, Self: self}, &out)
 	if e, _ := a.Entries().Get("evil"); e == nil {
-		t.Fatal("the node has not heard of it")
+		t.Fatal("the node did not merge the entry")
 	}
 	for range 2 {
 		for weight := range uint16(5) {

@@ -41,7 +41,7 @@ func TestJoinLeaveAndRejoinWithoutDelay(t *testing.T) {
 		soon("to join", func() error { return w.meet("x", "a") })
 		for _, name := range names {
 			if !alive(name) {
-				t.Errorf("%s has not heard that x is there", name)
+				t.Errorf("%s has not learned that x joined", name)
 			}
 		}
 		soon("to leave", func() error {
@@ -49,7 +49,7 @@ func TestJoinLeaveAndRejoinWithoutDelay(t *testing.T) {
 		})
 		for _, name := range names {
 			if alive(name) {
-				t.Errorf("%s has not heard that x left", name)
+				t.Errorf("%s has not learned that x left", name)
 			}
 		}
 		w.kill("x")
@@ -73,7 +73,7 @@ func TestReinsertedNodeIsDialedAtInsertedAddress(t *testing.T) {
 	w.run(5 * time.Second)
 	for _, name := range []string{"a", "c"} {
 		if addr := w.nodes[name].addrs["b"]; addr != "elsewhere:1" {
-			t.Errorf("%s looks for b at %q", name, addr)
+			t.Errorf("%s dials b at %q", name, addr)
 		}
 	}
 }
@@ -94,7 +94,7 @@ func TestSeedSearchDoesNotReadmitRemovedNode(t *testing.T) {
 		w.run(time.Second)
 		w.partition()
 		if err := w.rejoin("b", "c"); !errors.Is(err, core.ErrRemoved) {
-			t.Errorf("the search ends with %v", err)
+			t.Errorf("the seed search returned %v", err)
 		}
 		w.run(3 * time.Second)
 		w.agree("a:1 b:1", "a", "b")
@@ -136,7 +136,7 @@ func loseFirstHello(t *testing.T, returns bool) {
 		return true
 	}
 	if err := w.rejoin("c", "a"); err != nil || lost != 1 {
-		t.Errorf("returns: %v: the search ends with %v, with %d messages lost", returns, err, lost)
+		t.Errorf("returns: %v: the seed search returned %v, with %d messages lost", returns, err, lost)
 	}
 	w.run(time.Second)
 	w.agree("a:1 b:1 c:1", "a", "b", "c")
@@ -167,7 +167,7 @@ func TestMeetReadmitsNodeRemovedByOtherSide(t *testing.T) {
 	w.run(time.Minute)
 	for other, ticket := range tickets {
 		if done, ok := w.nodes["c"].done[ticket]; !ok || done.Err != nil {
-			t.Errorf("the meeting with %s ends with %v", other, done.Err)
+			t.Errorf("the meeting with %s returned %v", other, done.Err)
 		}
 	}
 	w.agree("a:1 b:1 c:1", "a", "b", "c")
@@ -187,11 +187,11 @@ func TestRemovedNodeDoesNotReportMembersAsForeign(t *testing.T) {
 	}
 	w.start("c", *w.nodes["c"].disk)
 	if err := w.rejoin("c", "a"); !errors.Is(err, core.ErrRemoved) {
-		t.Errorf("the search ends with %v", err)
+		t.Errorf("the seed search returned %v", err)
 	}
 	w.run(time.Second)
 	if n := w.count("c", core.Foreign, "a"); n > 0 {
-		t.Error("c was told that a is in another ring")
+		t.Error("c reported that a is in another ring")
 	}
 	if !w.nodes["c"].Alone() || w.count("c", core.Ousted, "c") != 1 {
 		t.Error("c does not know that it was removed")
@@ -213,10 +213,10 @@ func TestRejoinedMemberIsNotForeign(t *testing.T) {
 	}
 	w.run(time.Second)
 	if err := w.rejoin("b", "c"); err != nil {
-		t.Errorf("the search ends with: %v", err)
+		t.Errorf("the seed search returned %v", err)
 	}
 	if w.count("b", core.Foreign, "c") > 0 {
-		t.Error("b was told that c is in another ring")
+		t.Error("b reported that c is in another ring")
 	}
 }
 
@@ -238,7 +238,7 @@ func TestSavedRemovalOverridesStaleMember(t *testing.T) {
 	w.partition()
 	w.start("c", *w.nodes["c"].disk)
 	if err := w.rejoin("c", "b"); !errors.Is(err, core.ErrRemoved) {
-		t.Errorf("the search ends with %v", err)
+		t.Errorf("the seed search returned %v", err)
 	}
 	w.run(3 * time.Second)
 	if !w.nodes["c"].Alone() || w.ring("b") != "a:1 b:1" {
@@ -260,10 +260,10 @@ func TestSeedSearchDoesNotReadmitDepartedNode(t *testing.T) {
 	}
 	w.start("b", core.State{Rec: liveness.Rec{Node: "b"}})
 	if err := w.rejoin("b", "c"); !errors.Is(err, core.ErrOut) {
-		t.Errorf("the search ends with %v", err)
+		t.Errorf("the seed search returned %v", err)
 	}
 	if err := w.rejoin("b", "a"); err != nil {
-		t.Errorf("the search of a member ends with %v", err)
+		t.Errorf("the seed search at a member returned %v", err)
 	}
 	w.run(10 * time.Second)
 	w.agree("a:1 b:1", "a", "b")
@@ -271,7 +271,7 @@ func TestSeedSearchDoesNotReadmitDepartedNode(t *testing.T) {
 		t.Error("c left and is back")
 	}
 	if err := w.meet("b", "c"); err != nil {
-		t.Errorf("the meeting that somebody asks for ends with %v", err)
+		t.Errorf("the explicit Meet returned %v", err)
 	}
 }
 

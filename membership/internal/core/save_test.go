@@ -55,7 +55,7 @@ func TestSaveIncludesAllKnownEntries(t *testing.T) {
 	}
 	for e := range a.Entries().All() {
 		if saved, _ := out.Save.State.Entries.Get(e.Key()); placement.Merge(saved, e) != saved {
-			t.Errorf("the next save lacks what a knows of %s", e.Key())
+			t.Errorf("the next save lacks a's entry for %s", e.Key())
 		}
 	}
 }
@@ -78,7 +78,7 @@ func TestFirstSaveIncludesRingID(t *testing.T) {
 			}
 		}
 		if ringIDs == 0 {
-			t.Errorf("the first state of %s in the ring has %d entries, and none that says which ring it is", name, m.disk.Entries.Len())
+			t.Errorf("the first saved state of %s as a member has %d entries, but no ring ID", name, m.disk.Entries.Len())
 		}
 	}
 }
@@ -95,7 +95,7 @@ func TestReadmissionIsNotUndoneWhileSaving(t *testing.T) {
 	w.run(time.Second)
 	w.start("c", *w.nodes["c"].disk)
 	if err := w.meet("a", "c"); err != nil {
-		t.Errorf("the meeting ends with %v", err)
+		t.Errorf("Meet returned %v", err)
 	}
 	w.run(3 * time.Second)
 	w.agree("a:1 b:1 c:1", "a", "b", "c")
@@ -123,7 +123,7 @@ func TestConcurrentMeetsWaitForSave(t *testing.T) {
 	w.run(20 * time.Second)
 	w.agree("a:1 b:1 c:1 d:1", "a", "b", "c", "d")
 	if n := w.count("c", core.Exited, "c"); n != 1 {
-		t.Errorf("c came out of a ring %d times, want once", n)
+		t.Errorf("c exited a ring %d times, want once", n)
 	}
 }
 
@@ -152,7 +152,7 @@ func TestRedialUsesAnnouncedAddress(t *testing.T) {
 	w.do("b", func(m *member, out *core.Output) { m.SetMeta(w.now, "b:2", "", nil, out) })
 	w.run(time.Second)
 	if got := w.nodes["a"].addrs["b"]; got != "b:2" {
-		t.Errorf("a looks for b at %s, want b:2", got)
+		t.Errorf("a dials b at %s, want b:2", got)
 	}
 }
 
@@ -172,7 +172,7 @@ func TestRejectedChangesAreNotSaved(t *testing.T) {
 	}
 	for _, d := range out.Done {
 		if d.Err == nil {
-			t.Error("a command ends well that is on no disk")
+			t.Error("a command succeeded although it was not saved")
 		}
 	}
 }

@@ -97,7 +97,7 @@ func TestHangingLookupDelaysOnlyItsSeed(t *testing.T) {
 			}
 		}
 		if n.underWay() > 0 {
-			t.Error("a lookup goes on after the search")
+			t.Error("a lookup is still in flight after the search ended")
 		}
 	})
 }

@@ -18,11 +18,11 @@ func TestSelf(t *testing.T) {
 	r.d.Change(r.now, "x:1", "z", []byte("m"), &r.out)
 	r.d.Change(r.now, "x:1", "z", []byte("m"), &r.out) // no change
 	if self := r.d.Self(); self.Inc != 1 || self.Addr != "x:1" || self.Zone != "z" || string(self.Meta) != "m" || len(r.out.Recs) != 1 {
-		t.Errorf("after one change %+v, told %d times", self, len(r.out.Recs))
+		t.Errorf("after one change the record is %+v, and was gossiped %d times", self, len(r.out.Recs))
 	}
 	r.d.Learn(r.now, &first, &r.out)
 	if r.d.Self().Inc != 1 {
-		t.Error("objects to what it said before")
+		t.Error("the member refuted its own earlier record")
 	}
 	r.accuse("me", "a", false)
 	if self := r.d.Self(); self.Inc != 2 || len(r.out.Recs) != 2 {
@@ -33,14 +33,14 @@ func TestSelf(t *testing.T) {
 	r.d.Change(r.now, "y", "", nil, &r.out)
 	r.d.Leave(r.now, &r.out)
 	if self := r.d.Self(); self.Inc != 2 || self.Status != liveness.Left || len(r.out.Recs) != 3 {
-		t.Errorf("after its farewell %+v, told %d times", self, len(r.out.Recs))
+		t.Errorf("after Leave the record is %+v, and %d records were gossiped", self, len(r.out.Recs))
 	}
 	r.want("me", liveness.Left)
 	sent := len(r.out.Sends)
 	r.pass(time.Minute, all)
 	r.d.Tick(r.now, &r.out)
 	if len(r.out.Sends) != sent {
-		t.Errorf("probes others after its farewell: %v", r.out.Sends[sent:])
+		t.Errorf("the member probes after Leave: %v", r.out.Sends[sent:])
 	}
 	r.d.Receive(r.now, "a", &liveness.Ping{Seq: 9}, &r.out)
 	if last := r.out.Sends[len(r.out.Sends)-1]; last.To != "a" || last.Msg.(*liveness.Ack).Seq != 9 {
@@ -64,7 +64,7 @@ func TestRestore(t *testing.T) {
 	r.d.Restore(&recs)
 	r.d.Resize(3)
 	if self := r.d.Self(); self.Epoch != 1<<50+1 {
-		t.Errorf("goes on with epoch %d, below its former self", self.Epoch)
+		t.Errorf("got epoch %d, want one above the restored record's", self.Epoch)
 	}
 	r.want("a", liveness.Suspect)
 	r.pass(10*time.Second, all)
@@ -87,7 +87,7 @@ func TestRecordsAreBounded(t *testing.T) {
 		t.Errorf("%d records", n)
 	}
 	if !r.d.Learn(r.now, &liveness.Rec{Node: "5", Epoch: 2}, &r.out) {
-		t.Error("a full table refuses news of a node that it has")
+		t.Error("a full table rejected an update of a known node")
 	}
 }
 
@@ -123,7 +123,7 @@ func TestStaleRecordIsCorrectedOncePerInterval(t *testing.T) {
 		}
 	}
 	if told != 2 {
-		t.Errorf("a is told %d times in 2 Periods that there is a newer record of its id", told)
+		t.Errorf("a was sent the newer record of its ID %d times in 2 probe intervals, want 2", told)
 	}
 }
 
@@ -140,7 +140,7 @@ func TestYieldedDuplicateIsSilent(t *testing.T) {
 	rec, _ := r.d.Records().Get("me")
 	r.d.Receive(r.now, "a", &liveness.Ping{Seq: 1, Recs: []*liveness.Rec{rec}}, &r.out)
 	if ack := r.out.Sends[len(r.out.Sends)-1].Msg.(*liveness.Ack); len(ack.Recs) != 0 {
-		t.Errorf("it still says %+v of itself", ack.Recs[0])
+		t.Errorf("the yielded process still sends its record %+v", ack.Recs[0])
 	}
 	if next := r.d.Deadline(); next.Before(r.now.Add(time.Minute)) {
 		t.Errorf("it has plans for %v", next)
@@ -248,7 +248,7 @@ func TestRefutationOfEachStatus(t *testing.T) {
 		said.Status = status
 		r.d.Learn(r.now, &said, &r.out)
 		if self := r.d.Self(); self.Epoch != before.Epoch+want.Epoch || self.Inc != want.Inc || self.Status != liveness.Alive {
-			t.Errorf("said to be %s it goes from %+v to %+v", status, before, self)
+			t.Errorf("after being reported as %s, the record went from %+v to %+v", status, before, self)
 		}
 	}
 }

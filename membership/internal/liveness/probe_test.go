@@ -57,7 +57,7 @@ func TestIndirectProbe(t *testing.T) {
 		}
 	}
 	if nacks != 1 {
-		t.Errorf("says %d times that there is no answer yet, in %+v", nacks, r.out.Sends)
+		t.Errorf("sent %d Nacks, in %+v", nacks, r.out.Sends)
 	}
 	r.d.Up(r.now, "far", &r.out)
 	ping, _ = last().Msg.(*liveness.Ping)
@@ -92,7 +92,7 @@ func TestAcksMatchTheirProbes(t *testing.T) {
 	r.d.Receive(r.now, "c", &liveness.Ack{Seq: last().Msg.(*liveness.Ping).Seq, Reach: true}, &r.out)
 	r.pass(1100*time.Millisecond, func(id string) bool { return id == "a" || id == "c" })
 	if n := len(r.out.Accusations); n != 2 {
-		t.Errorf("accuses %+v, want both that are gone", r.out.Accusations)
+		t.Errorf("got the accusations %+v, want one for each dead node", r.out.Accusations)
 	}
 }
 
@@ -109,7 +109,7 @@ func TestIndirectProbeExpires(t *testing.T) {
 	}{{399 * time.Millisecond, 0}, {401 * time.Millisecond, 64}, {1100 * time.Millisecond, 64}} {
 		r.pass(epoch.Add(tt.after).Sub(r.now), nobody)
 		if n := count[*liveness.Nack](r, "a"); n != tt.nacks {
-			t.Errorf("says %d times within %v that there is no answer, want %d", n, tt.after, tt.nacks)
+			t.Errorf("sent %d Nacks within %v, want %d", n, tt.after, tt.nacks)
 		}
 	}
 	r.out.Dials = nil
@@ -210,10 +210,10 @@ func TestRoundCounterWrapsAround(t *testing.T) {
 	for range 1000 {
 		ahead := count + 1<<30
 		if got := receive(ahead); got != ahead {
-			t.Fatalf("counts %d after it heard %d, and %d before", got, ahead, count)
+			t.Fatalf("the round counter is %d after receiving %d; it was %d before", got, ahead, count)
 		}
 		if got := receive(count); got != ahead {
-			t.Fatalf("goes from %d to %d, for somebody was behind", ahead, got)
+			t.Fatalf("the round counter went from %d to %d because a peer was behind", ahead, got)
 		}
 		count = ahead
 	}
@@ -238,7 +238,7 @@ func TestHealth(t *testing.T) {
 	}
 	r.now = r.now.Add(20 * time.Second)
 	if ill := noticed(); ill < 6*time.Second {
-		t.Errorf("accuses a silent node after %v, just after it stood still itself", ill)
+		t.Errorf("accused a silent node after only %v, right after its own pause", ill)
 	}
 	r.pass(30*time.Second, all)
 	if well := noticed(); well > 5500*time.Millisecond {
@@ -257,7 +257,7 @@ func TestPauseExtendsProbeTimeout(t *testing.T) {
 		r.d.Tick(r.now, &r.out)
 		want := time.Duration(ill+1) * 31 * time.Second / 32
 		if got := r.patience("a"); got < want || got > want+20*time.Millisecond {
-			t.Errorf("after it stood still for %v it accuses a node after %v, want %v", stood, got, want)
+			t.Errorf("after a pause of %v, the member accused a node after %v, want %v", stood, got, want)
 		}
 	}
 }
@@ -291,7 +291,7 @@ func TestUnreachableMemberSuspectsNoOne(t *testing.T) {
 		r.d.Broke(r.now, "a", false, &r.out)
 		r.pass(1100*time.Millisecond, silentOnly("a"))
 		if got := len(r.out.Accusations) > 0; got != accuses {
-			t.Errorf("%d others do not reach it, and it accuses a silent node: %t", unreached, got)
+			t.Errorf("with %d peers unable to reach the member, it accused a silent node: %t", unreached, got)
 		}
 	}
 }
@@ -304,7 +304,7 @@ func TestLateTicksDelaySuspicion(t *testing.T) {
 		began := r.now
 		for calls := 0; len(r.out.Accusations) == 0; calls++ {
 			if calls == 1000 {
-				t.Fatalf("accuses no silent node within %v", r.now.Sub(began))
+				t.Fatalf("no silent node was accused within %v", r.now.Sub(began))
 			}
 			r.now = r.d.Deadline().Add(late)
 			r.d.Tick(r.now, &r.out)
@@ -312,7 +312,7 @@ func TestLateTicksDelaySuspicion(t *testing.T) {
 		return r.now.Sub(began)
 	}
 	if quick, slow := accused(0), accused(100*time.Millisecond); quick > 3*time.Second || slow < quick*3/2 {
-		t.Errorf("accuses a silent node after %v, and after %v if it is always late", quick, slow)
+		t.Errorf("a silent node was accused after %v, and after %v with late ticks", quick, slow)
 	}
 }
 
@@ -341,7 +341,7 @@ func TestSuspectDoesNotReduceOtherProbes(t *testing.T) {
 		r.out.Sends = nil
 		r.pass(time.Second, silentOnly("a"))
 		if count[*liveness.Ping](r, "b")+count[*liveness.Ping](r, "c") == 0 {
-			t.Errorf("probes nobody but a doubted node in the Period before %v", r.now.Sub(epoch))
+			t.Errorf("only the suspect was probed in the interval before %v", r.now.Sub(epoch))
 		}
 	}
 }
@@ -376,7 +376,7 @@ func TestHelpersSpanZones(t *testing.T) {
 	}
 	b, c, asked := count[*liveness.PingReq](r, "b"), count[*liveness.PingReq](r, "c"), count[*liveness.PingReq](r, "")
 	if asked == 0 || 3*b != asked || 3*c != asked {
-		t.Errorf("asks b %d and c %d times of %d, want each time", b, c, asked)
+		t.Errorf("b was a helper %d times and c %d times, in %d requests; want both in every batch", b, c, asked)
 	}
 }
 
@@ -388,7 +388,7 @@ func TestIndirectProbeUsesThreeHelpers(t *testing.T) {
 	}
 	r.d.Broke(r.now, "a", false, &r.out)
 	if n := count[*liveness.PingReq](r, ""); n != 3 {
-		t.Errorf("asks %d others", n)
+		t.Errorf("sent %d indirect probe requests", n)
 	}
 }
 
@@ -413,7 +413,7 @@ func TestAckOfRetriedPingEndsProbe(t *testing.T) {
 	}
 	r.pass(800*time.Millisecond, all)
 	if pings, asked := count[*liveness.Ping](r, "a"), count[*liveness.PingReq](r, ""); pings != 2 || asked != 0 {
-		t.Errorf("the second ping is answered, and it sends %d, and asks %d others", pings, asked)
+		t.Errorf("with the retry acknowledged, got %d pings and %d indirect probe requests, want 2 and 0", pings, asked)
 	}
 }
 
@@ -504,7 +504,7 @@ func TestHelpersAreAskedTwice(t *testing.T) {
 		r.pass(10*time.Millisecond, silentOnly("a"))
 	}
 	if n := count[*liveness.PingReq](r, ""); n != 6 {
-		t.Errorf("asks %d others", n)
+		t.Errorf("sent %d indirect probe requests", n)
 	}
 	for i := range 5 { // the first helper differs each time
 		few := newRig(t, "a", "b", "c")
@@ -514,7 +514,7 @@ func TestHelpersAreAskedTwice(t *testing.T) {
 			few.pass(10*time.Millisecond, silentOnly("a"))
 		}
 		if b, n := count[*liveness.PingReq](few, "b"), count[*liveness.PingReq](few, ""); b != 2 || n != 4 {
-			t.Errorf("where there are two others it asks %d times, b %d times", n, b)
+			t.Errorf("with two helpers, sent %d indirect probe requests, %d of them to b", n, b)
 		}
 	}
 	r.out.Sends = nil
@@ -554,7 +554,7 @@ func TestOneTickExpiresAllDueProbes(t *testing.T) {
 		r.d.Tick(r.now, &r.out)
 	}
 	if n := len(r.out.Accusations); n != 3 || !r.d.Deadline().After(r.now) {
-		t.Errorf("accuses %d of 3 silent nodes, and wants to be called again after %v", n, r.d.Deadline().Sub(r.now))
+		t.Errorf("accused %d of 3 silent nodes, and the next deadline is in %v", n, r.d.Deadline().Sub(r.now))
 	}
 }
 
@@ -577,7 +577,7 @@ func TestReach(t *testing.T) {
 			}
 		}
 		if got := reach(); got != want {
-			t.Errorf("says that it reaches a: %t, want %t", got, want)
+			t.Errorf("the Ack has Reach %t, want %t", got, want)
 		}
 	}
 	r.pass(5*time.Second, all)

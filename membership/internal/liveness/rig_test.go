@@ -52,7 +52,7 @@ func (r *rig) pass(d time.Duration, answers func(id string) bool) {
 	r.t.Helper()
 	end := r.now.Add(d)
 	if r.now.Sub(epoch) > time.Hour {
-		r.t.Fatal("what the test waits for does not happen within an hour")
+		r.t.Fatal("the awaited condition did not occur within a simulated hour")
 	}
 	for steps := 0; ; steps++ {
 		if steps == 10_000 {

@@ -23,7 +23,7 @@ func TestSuspectIsNotifiedDirectly(t *testing.T) {
 		}
 	}
 	if told == 0 {
-		t.Error("a is not told that it is doubted")
+		t.Error("a was not sent its Suspect record")
 	}
 }
 
@@ -112,13 +112,13 @@ func TestDyingProcessIsDialedAgain(t *testing.T) {
 		if r.now.Sub(epoch) == 50*time.Millisecond {
 			r.d.Unreachable(r.now, "a", true, &r.out)
 			if len(r.out.Accusations) == 0 {
-				t.Error("its machine refuses connections, and nobody hears of it")
+				t.Error("a refused dial caused no accusation")
 			}
 			r.d.Broke(r.now, "a", true, &r.out)
 		}
 	}
 	if took := r.now.Sub(epoch); took != 175*time.Millisecond {
-		t.Errorf("goes on for %v, want 50 ms and four times more after the link broke again", took)
+		t.Errorf("redialing lasted %v, want 50 ms and four more dials after the link broke again", took)
 	}
 }
 
@@ -141,7 +141,7 @@ func TestQuorum(t *testing.T) {
 			r.pass(900*time.Millisecond, all) // until it is this member's turn to accuse
 			r.want("n0", liveness.Down)
 			if len(r.out.Accusations) != 1 {
-				t.Errorf("says %v, want one accusation", r.out.Accusations)
+				t.Errorf("got %v, want one accusation", r.out.Accusations)
 			}
 		})
 	}
@@ -198,7 +198,7 @@ func TestRefutationsAreRateLimited(t *testing.T) {
 		r.accuse("me", "a", true)
 	}
 	if n := len(r.out.Recs); n != 3 {
-		t.Errorf("objects %d times to one member in a Period", n)
+		t.Errorf("sent %d refutations for one accuser in a probe interval, want 3", n)
 	}
 }
 
@@ -223,13 +223,13 @@ func TestPauseDoesNotExpireSuspicions(t *testing.T) {
 	r.pass(900*time.Millisecond, silentOnly("c"))
 	r.want("c", liveness.Suspect)
 	if len(r.out.Accusations) != accused {
-		t.Errorf("accuses %+v at once", r.out.Accusations[accused:])
+		t.Errorf("sent the accusations %+v immediately after the pause", r.out.Accusations[accused:])
 	}
 	r.pass(1100*time.Millisecond, silentOnly("c"))
 	r.want("c", liveness.Down)
 	r.want("a", liveness.Suspect)
 	if len(r.out.Accusations) == accused {
-		t.Error("never says that b refuses connections")
+		t.Error("the member never reported that b refuses connections")
 	}
 	r.pass(4*time.Second, all)
 	r.want("a", liveness.Down)
@@ -315,7 +315,7 @@ func TestDownDeclarationsAreStaggered(t *testing.T) {
 		}
 	}
 	if least != 6500*time.Millisecond || most <= least || most > 6600*time.Millisecond {
-		t.Errorf("says so after %v to %v, want some steps of 25 ms after 6.5 s", least, most)
+		t.Errorf("declared nodes down after %v to %v, want steps of 25 ms from 6.5 s", least, most)
 	}
 	r := newRig(t, "a", "b", "c", "d", "e", "f", "g")
 	r.patience("a")
@@ -330,7 +330,7 @@ func TestAccusersAreCountedOnce(t *testing.T) {
 	r := newRig(t, "a", "b", "c", "d", "e", "f")
 	for i := range 6 {
 		if novel := r.accuse("a", "b", i > 0); novel != (i < 2) {
-			t.Errorf("accusation %d is news: %t", i+1, novel)
+			t.Errorf("accusation %d is new: %t", i+1, novel)
 		}
 		r.pass(100*time.Millisecond, all)
 	}
@@ -345,14 +345,14 @@ func TestDownNodeIsNotProbedIndirectly(t *testing.T) {
 	r.want("a", liveness.Down)
 	r.out.Dials, r.out.Sends = nil, nil
 	if r.accuse("a", "b", true) {
-		t.Error("it is news that a dead node is accused")
+		t.Error("an accusation of a node that is down counts as new")
 	}
 	r.d.Unreachable(r.now, "a", false, &r.out)
 	r.d.Up(r.now, "a", &r.out)
 	r.d.Broke(r.now, "a", true, &r.out)
 	r.pass(10*time.Second, silentOnly("a"))
 	if n := count[*liveness.PingReq](r, ""); n != 0 || len(r.out.Dials) != 0 {
-		t.Errorf("asks others %d times, and dials %v", n, r.out.Dials)
+		t.Errorf("sent %d indirect probe requests, and dialed %v", n, r.out.Dials)
 	}
 }
 
@@ -370,7 +370,7 @@ func TestFewMembersVerifyEachAccusation(t *testing.T) {
 		looked += min(count[*liveness.Ping](r, id), 1)
 	}
 	if looked == 0 || looked > 8 {
-		t.Errorf("looks at %d of 12 nodes at once, want some four", looked)
+		t.Errorf("immediately verified %d of 12 suspects, want about four", looked)
 	}
 	later := func(d time.Duration) (n int) {
 		r.pass(epoch.Add(d).Sub(r.now), all)
@@ -399,7 +399,7 @@ func TestConfirmedAccusationIsNotVerified(t *testing.T) {
 			looked += count[*liveness.Ping](r, id)
 		}
 		if looked > 0 != looks {
-			t.Errorf("of 12 nodes with %d accusers it looks at %d", reporters, looked)
+			t.Errorf("of 12 suspects with %d accusers each, verified %d", reporters, looked)
 		}
 	}
 }
@@ -416,7 +416,7 @@ func TestRefutationDiscardsHardEvidence(t *testing.T) {
 		r.d.Learn(r.now, &liveness.Rec{Node: id, Epoch: 1, Inc: 1}, &r.out)
 		r.pass(500*time.Millisecond, all)
 		if len(r.out.Accusations) != 0 {
-			t.Errorf("accuses %s, which objected: %+v", id, r.out.Accusations)
+			t.Errorf("accused %s after its refutation: %+v", id, r.out.Accusations)
 		}
 	}
 	if spoke == 0 || spoke == 12 {
@@ -458,7 +458,7 @@ func TestRecordsPiggybackedOnAcks(t *testing.T) {
 	r.out.Sends = nil
 	r.d.Receive(r.now, "a", &liveness.Ping{Recs: []*liveness.Rec{&self}}, &r.out)
 	if ack := r.out.Sends[0].Msg.(*liveness.Ack); len(ack.Recs) != 1 || ack.Recs[0] != r.d.Self() {
-		t.Errorf("answers one that doubts it with %+v", ack)
+		t.Errorf("replied to a suspicion of itself with %+v", ack)
 	}
 }
 
@@ -481,7 +481,7 @@ func TestDownRecordFromPeer(t *testing.T) {
 	down := &liveness.Rec{Node: "a", Epoch: 1, Status: liveness.Down}
 	r := newRig(t, "a", "b")
 	if first, again := r.d.Learn(r.now, down, &r.out), r.d.Learn(r.now, down, &r.out); !first || again {
-		t.Errorf("it is news: %t, then %t", first, again)
+		t.Errorf("the record is new: %t, then %t", first, again)
 	}
 	r.want("a", liveness.Suspect)
 	r.pass(499*time.Millisecond, silentOnly("a"))
@@ -489,7 +489,7 @@ func TestDownRecordFromPeer(t *testing.T) {
 	r.pass(time.Millisecond, silentOnly("a"))
 	r.want("a", liveness.Down)
 	if len(r.out.Recs) != 0 {
-		t.Errorf("tells others %+v, which they told it", r.out.Recs[0])
+		t.Errorf("gossiped %+v, which it had learned from a peer", r.out.Recs[0])
 	}
 	r = newRig(t, "a", "b", "c", "d", "e")
 	r.d.Broke(r.now, "a", true, &r.out)
@@ -506,7 +506,7 @@ func TestFourAccusersSuffice(t *testing.T) {
 	r.pass(1200*time.Millisecond, silentOnly("a"))
 	r.want("a", liveness.Suspect)
 	if len(r.out.Accusations) != 0 {
-		t.Errorf("says so too: %+v", r.out.Accusations)
+		t.Errorf("added a fifth accusation: %+v", r.out.Accusations)
 	}
 	r.d.Learn(r.now, &liveness.Rec{Node: "a", Epoch: 1, Inc: 1}, &r.out)
 	if p := r.d.Penalty(r.now, "a"); p != 1 {
@@ -517,13 +517,13 @@ func TestFourAccusersSuffice(t *testing.T) {
 	}
 	r.pass(1200*time.Millisecond, silentOnly("b"))
 	if len(r.out.Accusations) != 1 {
-		t.Errorf("three say that they do not reach b; this member says it too: %+v", r.out.Accusations)
+		t.Errorf("with three accusers of b, got the accusations %+v, want one", r.out.Accusations)
 	}
 	r.accuse("c", "a", false)
 	r.accuse("c", "d", false)
 	r.accuse("c", "e", false)
 	r.d.Learn(r.now, &liveness.Rec{Node: "c", Epoch: 1, Inc: 1}, &r.out)
 	if p := r.d.Penalty(r.now, "c"); p != 0 {
-		t.Errorf("c objected to three members, and has a penalty of %v", p)
+		t.Errorf("c refuted three accusers, and has a penalty of %v", p)
 	}
 }

@@ -244,7 +244,7 @@ func FuzzParseEntry(f *testing.F) {
 			t.Fatalf("%v and %v merge to %v or to %v", show(a), show(b), show(ab), show(ba))
 		}
 		if _, err := placement.ParseEntry(placement.AppendEntry(nil, ab)); err != nil {
-			t.Fatalf("what was merged is refused: %v", err)
+			t.Fatalf("the merged entry does not parse: %v", err)
 		}
 	})
 }

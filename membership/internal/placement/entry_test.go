@@ -133,7 +133,7 @@ func TestMergeIsJoin(t *testing.T) {
 			same(t, "commutative", ab, placement.Merge(b, a))
 			same(t, "associative", placement.Merge(ab, c), placement.Merge(a, placement.Merge(b, c)))
 			if placement.Merge(a, a) != a || placement.Merge(ab, a) != ab || placement.Merge(ab, b) != ab {
-				t.Fatalf("merging what is known makes a new entry of %v", show(ab))
+				t.Fatalf("merging a known entry created a new entry for %v", show(ab))
 			}
 			if grown := placement.Merge(a, ab); grown != ab && grown != a {
 				t.Fatalf("merging all that is known makes a third entry of %v and %v", show(a), show(ab))
@@ -173,7 +173,7 @@ func TestRedundantMergeDoesNotAllocate(t *testing.T) {
 	} {
 		allocs := testing.AllocsPerRun(100, func() {
 			if placement.Merge(tt.mine, tt.news) != tt.mine {
-				t.Errorf("%s is news", tt.name)
+				t.Errorf("merging %s changed the entry", tt.name)
 			}
 		})
 		if allocs != 0 {
@@ -192,7 +192,7 @@ func TestCausalOrderOverridesClockSkew(t *testing.T) {
 		removed := late.Write(start.Add(skew), inserted, "b", placement.Op{Reason: placement.Removed})
 		for p := placement.Latest; p <= placement.RemoveWins; p++ {
 			if placement.Merge(inserted, removed).Present(p) || placement.Merge(removed, inserted).Present(p) {
-				t.Errorf("policy %d, clock %v off: a removal was undone by what it came in place of", p, skew)
+				t.Errorf("policy %d, clock %v off: a removal was undone by the operation that it superseded", p, skew)
 			}
 		}
 	}
@@ -310,7 +310,7 @@ func TestRemovalWinsOverConcurrentSelfJoin(t *testing.T) {
 		founded := node.Write(start.Add(time.Hour), nil, "b", placement.Op{Reason: own})
 		for p := placement.Latest; p <= placement.RemoveWins; p++ {
 			if placement.Merge(removed, founded).Present(p) {
-				t.Errorf("policy %d: what the node did itself (%d) wins over its removal", p, own)
+				t.Errorf("policy %d: the node's own operation (%d) wins over its removal", p, own)
 			}
 		}
 	}
@@ -396,7 +396,7 @@ func TestMergeWithReusedDot(t *testing.T) {
 			}
 			for _, e := range forks {
 				if placement.Merge(got, e) != got {
-					t.Fatalf("seed %d: an entry that was merged is news again", seed)
+					t.Fatalf("seed %d: merging an entry a second time changed the result", seed)
 				}
 			}
 		}

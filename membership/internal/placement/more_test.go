@@ -131,7 +131,7 @@ func TestConcurrentCookieRotations(t *testing.T) {
 	for _, e := range []*placement.Entry{placement.Merge(one, two), placement.Merge(two, one)} {
 		got := e.Cookies(placement.Latest)
 		if want := []placement.Cookie{{a, placement.CookieDropped}, {c, placement.CookieUsed}, {d, placement.CookieDropped}}; !slices.Equal(got, want) {
-			t.Errorf("together they say %v", got)
+			t.Errorf("the merged cookies are %v", got)
 		}
 	}
 }

@@ -104,7 +104,7 @@ func TestSuccessorOfSupersededSignedOperationIsAuthorized(t *testing.T) {
 		"an operator": author(private).Write(start, left, "x", placement.Op{Reason: placement.Updated, Weight: 5, By: "a"}),
 	} {
 		if !placement.Authorized(decided, placement.Merge(decided, next), []ed25519.PublicKey{public}) {
-			t.Errorf("what %s writes is refused by who missed that x left", name)
+			t.Errorf("the write by %s is rejected by a member that missed the leave of x", name)
 		}
 	}
 }

@@ -18,7 +18,7 @@ func TestTable(t *testing.T) {
 		known, _ := table.Get(id)
 		e := author.Write(start, known, id, placement.Op{Reason: r})
 		if old, cur, changed := table.Merge(e); old != known || cur != e || !changed {
-			t.Errorf("Merge of news about %q: %v, %v, %v", id, old, cur, changed)
+			t.Errorf("Merge of an update for %q: %v, %v, %v", id, old, cur, changed)
 		}
 		if old, cur, changed := table.Merge(e); old != e || cur != e || changed {
 			t.Errorf("Merge of the same about %q: %v, %v, %v", id, old, cur, changed)
@@ -65,7 +65,7 @@ func TestTableRoom(t *testing.T) {
 		}
 	}
 	if table.Room(0, placement.DefaultLimit-4) == nil {
-		t.Error("there is room beyond the default limit")
+		t.Error("Room allows more than the default limit")
 	}
 }
 

@@ -34,7 +34,7 @@ func TestDiskFull(t *testing.T) {
 		t.Errorf("error %v, want %s", err, want)
 	}
 	if err := store.Save(1, []byte("three")); err != nil {
-		t.Errorf("with room again: %v", err)
+		t.Errorf("with free space again: %v", err)
 	}
 	store.Close()
 	_, found, err := snapshot.Open(dir, snapshot.OS{})

@@ -107,7 +107,7 @@ func of(h *world.Host) *counter { return h.Process().(*counter) }
 func wantTold(t *testing.T, h *world.Host, want ...string) {
 	t.Helper()
 	if got := of(h).told; !slices.Equal(got, want) {
-		t.Errorf("%s was told %q, want %q", h.Node, got, want)
+		t.Errorf("%s got the link events %q, want %q", h.Node, got, want)
 	}
 	of(h).told = nil
 }
@@ -118,16 +118,16 @@ func TestLinksDeliverEverythingInOrder(t *testing.T) {
 	for _, h := range w.Hosts() {
 		c := of(h)
 		if len(c.heard) != 4 || len(c.told) != 4 {
-			t.Errorf("%s hears %d others of 4 and was told %q", h.Node, len(c.heard), c.told)
+			t.Errorf("%s received from %d of 4 peers, with the link events %q", h.Node, len(c.heard), c.told)
 		}
 		for from, heard := range c.heard {
 			for i := 1; i < len(heard); i++ {
 				if heard[i] != heard[i-1]+1 {
-					t.Fatalf("%s heard %d after %d from %s", h.Node, heard[i], heard[i-1], from)
+					t.Fatalf("%s received %d after %d from %s", h.Node, heard[i], heard[i-1], from)
 				}
 			}
 			if len(heard) < 580 {
-				t.Errorf("%s heard %d numbers of %s in a minute, want about 600", h.Node, len(heard), from)
+				t.Errorf("%s received %d numbers from %s in a minute, want about 600", h.Node, len(heard), from)
 			}
 		}
 	}
@@ -162,7 +162,7 @@ func TestKillBreaksLinksImmediately(t *testing.T) {
 	w.Kill(a, false)
 	w.Run(6*time.Second, nil)
 	if told := of(b).told; len(told) < 3 || told[0] != "down a true" || told[1] != "failed a true" {
-		t.Errorf("b was told %q, want a break and refused attempts", told)
+		t.Errorf("b got the link events %q, want a break and refused dials", told)
 	}
 }
 
@@ -205,7 +205,7 @@ func TestShortCutsOnlyDelay(t *testing.T) {
 	w.Run(20*time.Second, nil)
 	heard := of(b).heard["a"]
 	if last := heard[len(heard)-1]; int(last-heard[0]) != len(heard)-1 || len(heard) < 195 {
-		t.Errorf("after the cut b has heard %d numbers up to %d", len(heard), last)
+		t.Errorf("after the cut b has received %d numbers, up to %d", len(heard), last)
 	}
 	wantTold(t, a, "up b")
 }
@@ -216,10 +216,10 @@ func TestLongCutsEndTheLinkAtBothEnds(t *testing.T) {
 	w.Run(time.Second, nil)
 	cut(w, a, b, 16*time.Second)
 	if told := of(b).told; len(told) < 2 || told[1] != "down a false" {
-		t.Errorf("b hears nothing and was told %q", told)
+		t.Errorf("b receives nothing, and got the link events %q", told)
 	}
 	if told := of(a).told; len(told) != 2 || told[1] != "down b true" {
-		t.Errorf("a hears b, which gives up, and was told %q", told)
+		t.Errorf("a still receives from b, which times out; a got the link events %q", told)
 	}
 	w.Run(90*time.Second, nil)
 	if !of(a).linked["b"] || !of(b).linked["a"] {
@@ -242,7 +242,7 @@ func TestStalledProcessesCatchUp(t *testing.T) {
 	}
 	w.Run(7*time.Second, nil)
 	if got := len(of(b).heard["a"]) - heard; got < 55 || got > 65 {
-		t.Errorf("b heard %d numbers in 6 seconds, of which it was stalled for 5", got)
+		t.Errorf("b received %d numbers in 6 seconds, of which it was stalled for 5", got)
 	}
 	wantTold(t, a, "up b")
 }
@@ -350,7 +350,7 @@ func TestLinkEventsAlternate(t *testing.T) {
 			case c.What == world.LinkUp || c.What == world.LinkDown:
 				linked[link] = c.What == world.LinkUp
 			case c.What == world.Receive && !linked[link]:
-				t.Errorf("seed %d: %s hears %s without a link", seed, h.Node, c.Node)
+				t.Errorf("seed %d: %s received from %s without a link", seed, h.Node, c.Node)
 			}
 		})
 		w.Run(w.Now()+time.Minute, nil)
@@ -426,7 +426,7 @@ func TestLinkEndsIfDialerDiesBeforeLinkUp(t *testing.T) {
 			w.Run(w.Now()+10*time.Microsecond, nil)
 		}
 		if of(b).linked["a"] {
-			t.Fatal("both ends were told at once")
+			t.Fatal("both ends got LinkUp at the same time")
 		}
 		w.Stall(b, 5*time.Second)
 		w.Run(time.Second, nil)
@@ -488,6 +488,6 @@ func TestConnectIsNotRedirected(t *testing.T) {
 	})
 	w.Run(2*time.Second+w.DialTimeout, nil)
 	if !of(b).linked["a"] {
-		t.Errorf("b has no link to a; it was told %q", of(b).told)
+		t.Errorf("b has no link to a; its link events are %q", of(b).told)
 	}
 }
