@@ -13,7 +13,7 @@ import (
 
 // A counter counts casts down, and signals done when left reaches zero.
 type counter struct {
-	deaf
+	baseService
 	left atomic.Int64
 	done chan struct{}
 }
@@ -46,18 +46,18 @@ func BenchmarkCast(b *testing.B) {
 	}
 }
 
-// A clerk queues calls for a single goroutine to answer, as a server does.
-type clerk struct {
-	deaf
+// A serialEcho queues calls for a single goroutine to answer, as a server does.
+type serialEcho struct {
+	baseService
 	calls chan transport.Delivery
 }
 
-func (c *clerk) Deliver(d *transport.Delivery) bool { c.calls <- *d; return true }
+func (c *serialEcho) Deliver(d *transport.Delivery) bool { c.calls <- *d; return true }
 
 // BenchmarkCall compares a service that replies from one goroutine per call with one that replies from a single goroutine.
 func BenchmarkCall(b *testing.B) {
 	x, y := node(b, "a", nil), node(b, "b", nil)
-	c := &clerk{calls: make(chan transport.Delivery, 4096)}
+	c := &serialEcho{calls: make(chan transport.Delivery, 4096)}
 	go func() {
 		for d := range c.calls {
 			d.Call.Reply(d.Body)

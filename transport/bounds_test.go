@@ -49,7 +49,7 @@ func TestPendingEventsAreBounded(t *testing.T) {
 				m := tt.m(i)
 				b = wire.Append(b, &m)
 			}
-			newEvil(t, victim).say(b)
+			newFakePeer(t, victim).send(b)
 			counted := func() (sum uint64) {
 				for n := range maps.Values(victim.Stats().Dropped) {
 					sum += n

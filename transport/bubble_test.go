@@ -217,7 +217,7 @@ func TestFullServiceDoesNotBlockOtherServices(t *testing.T) {
 			}
 			got, err := a.Call(w.t.Context(), "b", "echo", transport.Message{Body: fmt.Append(nil, i)})
 			if err != nil || string(got.Body) != fmt.Sprint(i) {
-				w.t.Fatalf("call %d beside a full service: %q, %v", i, got.Body, err)
+				w.t.Fatalf("call %d while another service is full: %q, %v", i, got.Body, err)
 			}
 		}
 		if got := slow.bodies(); len(got) != 3 {

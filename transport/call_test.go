@@ -72,7 +72,7 @@ func TestCastToSeveralServers(t *testing.T) {
 			w.t.Errorf("%d of 41 casts arrived, or the link broke", n)
 		}
 		if drops := w.drops("a"); len(drops) != 1 || drops["nobody no-server"] != 1 {
-			w.t.Errorf("the cast to nobody was reported as %v", drops)
+			w.t.Errorf("the cast to a missing server was reported as %v", drops)
 		}
 	})
 }
@@ -169,7 +169,7 @@ func TestLateRepliesAreDiscarded(t *testing.T) {
 			stop()
 		}()
 		if _, err = a.Call(ctx, "b", "box", body("given up")); !errors.Is(err, transport.ErrCanceled) || !errors.Is(err, context.Canceled) {
-			w.t.Fatalf("a call that was given up: %v", err)
+			w.t.Fatalf("a canceled call: %v", err)
 		}
 		result := make(chan string, 1)
 		go func() {
@@ -178,7 +178,7 @@ func TestLateRepliesAreDiscarded(t *testing.T) {
 		}()
 		calls := box.calls()
 		if len(calls) != 4 || box.cancels != 3 {
-			w.t.Fatalf("the server saw %d calls and %d that were given up", len(calls), box.cancels)
+			w.t.Fatalf("the server saw %d calls and %d cancellations", len(calls), box.cancels)
 		}
 		for i, c := range calls {
 			c.Reply(fmt.Append(nil, "answer ", i))
@@ -311,7 +311,7 @@ func TestCallsAfterTheirDeadlineAreNotSent(t *testing.T) {
 			w.t.Errorf("the call ended with %v", err)
 		}
 		if got := box.bodies(); len(got) != 0 {
-			w.t.Errorf("it arrived all the same: %q", got)
+			w.t.Errorf("the expired call was delivered: %q", got)
 		}
 	})
 }

@@ -14,7 +14,7 @@ import (
 
 // A tally counts the casts whose body has the expected size.
 type tally struct {
-	deaf
+	baseService
 	size int
 	got  atomic.Int64
 }
@@ -127,7 +127,7 @@ func TestRemovedNodeComesBack(t *testing.T) {
 				w.t.Errorf("a removed node is known as %+v, or dialed", p)
 			}
 			if drops := w.drops("a"); drops["box closed"] != 1 {
-				w.t.Errorf("what was queued for it was reported as %v", drops)
+				w.t.Errorf("its queued cast was reported as %v", drops)
 			}
 			b = w.start("b", nil)
 			box := record(w, b, "box", -1)

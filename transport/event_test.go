@@ -117,7 +117,7 @@ func TestCloseDoesNotHangOnBlockedOnEvent(t *testing.T) {
 			var told atomic.Int64
 			a := w.start("a", func(c *transport.Config) {
 				c.OnEvent = func(transport.Event) { told.Add(1); <-read }
-				c.Logger = slog.New(slog.NewTextHandler(reluctant(read), nil))
+				c.Logger = slog.New(slog.NewTextHandler(blockedWriter(read), nil))
 			})
 			w.connect(w.start("b", nil), "a")
 			settle()
@@ -137,10 +137,10 @@ func TestCloseDoesNotHangOnBlockedOnEvent(t *testing.T) {
 	}
 }
 
-// A reluctant is a log writer that blocks until the channel is closed.
-type reluctant chan struct{}
+// A blockedWriter is a log writer that blocks until the channel is closed.
+type blockedWriter chan struct{}
 
-func (r reluctant) Write(p []byte) (int, error) { <-r; return len(p), nil }
+func (r blockedWriter) Write(p []byte) (int, error) { <-r; return len(p), nil }
 
 // Peers can also invent node IDs, so pending loss events must stay bounded when each names a new node.
 func TestLossEventsForManyNodesAreBounded(t *testing.T) {
@@ -162,12 +162,12 @@ func TestLossEventsForManyNodesAreBounded(t *testing.T) {
 	})
 }
 
-// A courier is a log writer that casts each line to node b.
-type courier struct {
+// A castingWriter is a log writer that casts each line to node b.
+type castingWriter struct {
 	k atomic.Pointer[transport.Kernel]
 }
 
-func (c *courier) Write(p []byte) (int, error) {
+func (c *castingWriter) Write(p []byte) (int, error) {
 	if k := c.k.Load(); k != nil {
 		k.Cast(context.Background(), "b", "log", transport.Message{Body: p})
 	}
@@ -176,7 +176,7 @@ func (c *courier) Write(p []byte) (int, error) {
 
 // A node's logger may send through that node without deadlock.
 func TestLoggerMayUseItsOwnNode(t *testing.T) {
-	var log courier
+	var log castingWriter
 	a := node(t, "a", func(c *transport.Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
 	b := node(t, "b", nil)
 	e := &echo{casts: make(chan string, 100)}

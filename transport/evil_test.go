@@ -20,25 +20,25 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// An evil is a fake peer that has the cookie and sends arbitrary frames.
-type evil struct {
+// A fakePeer has the cookie, and sends arbitrary frames.
+type fakePeer struct {
 	t    *testing.T
 	conn net.Conn
 	s    *session.Session
 }
 
-// newEvil connects a fake peer to k in the node role, with a random instance ID.
-func newEvil(t *testing.T, k *transport.Kernel) *evil {
+// newFakePeer connects a fake peer to k in the node role, with a random instance ID.
+func newFakePeer(t *testing.T, k *transport.Kernel) *fakePeer {
 	t.Helper()
 	var instance [16]byte
 	for i := range instance {
 		instance[i] = byte(rand.N(256))
 	}
-	return newEvilAs(t, k, instance)
+	return newFakePeerAs(t, k, instance)
 }
 
-// newEvilAs is like newEvil with a given instance ID, so that the same process can appear to reconnect.
-func newEvilAs(t *testing.T, k *transport.Kernel, instance [16]byte) *evil {
+// newFakePeerAs is like newFakePeer with a given instance ID, so that the same process can appear to reconnect.
+func newFakePeerAs(t *testing.T, k *transport.Kernel, instance [16]byte) *fakePeer {
 	t.Helper()
 	c, err := net.Dial("tcp", k.Addr())
 	if err != nil {
@@ -54,12 +54,12 @@ func newEvilAs(t *testing.T, k *transport.Kernel, instance [16]byte) *evil {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &evil{t, c, s}
+	return &fakePeer{t, c, s}
 }
 
-// say encrypts and sends raw frame bytes. It reads nothing, and ignores write errors, because the node may have closed the
+// send encrypts and sends raw frame bytes. It reads nothing, and ignores write errors, because the node may have closed the
 // connection in response.
-func (e *evil) say(stream []byte) {
+func (e *fakePeer) send(stream []byte) {
 	sealed, err := e.s.Seal(nil, stream)
 	if err != nil {
 		e.t.Fatal(err)
@@ -70,7 +70,7 @@ func (e *evil) say(stream []byte) {
 
 // isCutOff reports whether the node closes the connection within the given time. The end of the encrypted stream alone does not
 // count.
-func (e *evil) isCutOff(within time.Duration) bool {
+func (e *fakePeer) isCutOff(within time.Duration) bool {
 	e.conn.SetReadDeadline(time.Now().Add(within))
 	_, err := e.s.Read(nil)
 	for err == nil {
@@ -187,13 +187,13 @@ func TestEvilMembers(t *testing.T) {
 				t.Fatal(err)
 			}
 			before := heap()
-			e := newEvil(t, victim)
-			e.say(tt.stream)
+			e := newFakePeer(t, victim)
+			e.send(tt.stream)
 			if tt.cut && !e.isCutOff(5*time.Second) {
 				t.Error("the evil member is still connected")
 			}
 			if !tt.cut {
-				if e.say(wire.AppendPing(nil, 1, 0)); e.isCutOff(50 * time.Millisecond) {
+				if e.send(wire.AppendPing(nil, 1, 0)); e.isCutOff(50 * time.Millisecond) {
 					t.Error("a member that did nothing wrong was cut off")
 				}
 			}
@@ -253,8 +253,8 @@ func TestMutatedFrames(t *testing.T) {
 				b = append(b[:at:at], append(bytes.Clone(b[at:min(at+r.IntN(16), len(b))]), b[at:]...)...)
 			}
 		}
-		e := newEvil(t, victim)
-		e.say(b)
+		e := newFakePeer(t, victim)
+		e.send(b)
 		e.conn.Close()
 		if round%50 == 0 {
 			if _, err := good.Call(t.Context(), "victim", "echo", body("x")); err != nil {

@@ -92,15 +92,15 @@ func within(t *testing.T, d time.Duration, what string, f func()) {
 	}
 }
 
-// deaf provides no-op Cancel and LinkDown methods for test services to embed.
-type deaf struct{}
+// baseService provides no-op Cancel and LinkDown methods for test services to embed.
+type baseService struct{}
 
-func (deaf) Cancel(transport.CallRef)  {}
-func (deaf) LinkDown(transport.LinkID) {}
+func (baseService) Cancel(transport.CallRef)  {}
+func (baseService) LinkDown(transport.LinkID) {}
 
 // An echo answers each call with its body, on a goroutine of its own.
 type echo struct {
-	deaf
+	baseService
 	casts chan string
 }
 
@@ -116,7 +116,7 @@ func (e *echo) Deliver(d *transport.Delivery) bool {
 
 // A hole is a service that accepts every message and never replies.
 type hole struct {
-	deaf
+	baseService
 	taken atomic.Int64
 }
 
@@ -127,7 +127,7 @@ func (h *hole) Deliver(*transport.Delivery) bool {
 
 // A wall is a service that is always full.
 type wall struct {
-	deaf
+	baseService
 	asked chan struct{}
 }
 
@@ -143,7 +143,7 @@ func (w *wall) Deliver(*transport.Delivery) bool {
 
 // A gate is a service that blocks the connection's reader until open is closed.
 type gate struct {
-	deaf
+	baseService
 	reached, open chan struct{}
 }
 

@@ -30,7 +30,7 @@ func TestCallReachesAnotherNode(t *testing.T) {
 	start := time.Now()
 	_, err := a.Call(t.Context(), "b", "nobody", transport.Message{})
 	if !errors.Is(err, transport.ErrNoServer) || time.Since(start) > 100*time.Millisecond {
-		t.Fatalf("a call to nobody: %v after %v", err, time.Since(start))
+		t.Fatalf("a call to a missing server: %v after %v", err, time.Since(start))
 	}
 	big := make([]byte, 5<<20)
 	for i := range big {

@@ -89,7 +89,7 @@ func TestCloseWithAHungPeer(t *testing.T) {
 }
 
 // A prompt is a service that replies to each call before Deliver returns.
-type prompt struct{ deaf }
+type prompt struct{ baseService }
 
 func (prompt) Deliver(d *transport.Delivery) bool {
 	if !d.Call.IsZero() {

@@ -160,7 +160,7 @@ func TestCanceledCallsKeepTheOpenCallCount(t *testing.T) {
 		pass(15 * time.Second)
 		box.calls()[5].Reply(nil)
 		if err := <-end; err != nil {
-			w.t.Errorf("a call under way ended with %v", err)
+			w.t.Errorf("a call in flight ended with %v", err)
 		}
 		pass(10 * time.Second)
 		if len(w.seen("a", transport.LinkDown)) == 0 {
@@ -208,7 +208,7 @@ func TestQuietLinksArePingedWhileInUse(t *testing.T) {
 				tt.use(w, a)
 				pass(20 * time.Second)
 				if downs := len(w.seen("a", transport.LinkDown)); downs > 0 != tt.down {
-					w.t.Errorf("the silent node was given up %d times", downs)
+					w.t.Errorf("the link to the silent node went down %d times", downs)
 				}
 			})
 		})

@@ -31,7 +31,7 @@ func (w *world) route(a, b string, rtt time.Duration, rate int) {
 // A sink counts the bytes of requests and their streams. It answers an empty call with an
 // endless stream.
 type sink struct {
-	deaf
+	baseService
 	bytes atomic.Int64
 	reply []byte
 }
@@ -334,7 +334,7 @@ func TestTransfersTakeTurns(t *testing.T) {
 
 // A staller reads the first bytes of each stream quickly, and then stops until resume is closed.
 type staller struct {
-	deaf
+	baseService
 	first  int64
 	resume chan struct{}
 }

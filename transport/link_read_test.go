@@ -18,7 +18,7 @@ import (
 
 // A keeper stores the bodies of its casts, and closes done when it has want of them.
 type keeper struct {
-	deaf
+	baseService
 	mu   sync.Mutex
 	got  [][]byte
 	want int
@@ -41,7 +41,7 @@ func TestBodiesAreNotOverwritten(t *testing.T) {
 	victim := node(t, "victim", nil)
 	k := &keeper{want: n, done: make(chan struct{})}
 	victim.Register("keeper", k)
-	e := newEvil(t, victim)
+	e := newFakePeer(t, victim)
 	var stream []byte
 	var want [][]byte
 	for i := range n {
@@ -53,7 +53,7 @@ func TestBodiesAreNotOverwritten(t *testing.T) {
 	for len(stream) > 0 {
 		most := []int{5, 300, 20_000, 65_519, 200_000}[r.IntN(5)]
 		cut := min(len(stream), 1+r.IntN(most))
-		e.say(stream[:cut])
+		e.send(stream[:cut])
 		stream = stream[cut:]
 	}
 	<-k.done
@@ -76,7 +76,7 @@ func testCastsCostTheirLength(t *testing.T, n, size int) {
 	for range 5 { // take the minimum, since other goroutines also allocate
 		k := &keeper{want: n, done: make(chan struct{})}
 		victim.Register("keeper", k)
-		e := newEvil(t, victim)
+		e := newFakePeer(t, victim)
 		sealed, err := e.s.Seal(nil, flood(n, func(int) wire.Msg { return named(wire.KindCast, "keeper", wire.Msg{Body: make([]byte, size)}) }))
 		if err != nil {
 			t.Fatal(err)
@@ -105,16 +105,16 @@ func TestRecordsEndAtEveryOffsetOfALongFrame(t *testing.T) {
 	victim := node(t, "victim", nil)
 	s := &echo{casts: make(chan string, 3)}
 	victim.Register("echo", s)
-	e := newEvil(t, victim)
+	e := newFakePeer(t, victim)
 	step := testenv.Size(499, 31, 1)
 	for cut := 1; cut < len(long); cut++ {
 		if cut > edge && cut < len(long)-edge && cut%step != 0 {
 			continue
 		}
 		for _, joined := range []int{0, 2, len(short)} { // bytes of the next frame in the last record
-			e.say(slices.Concat(short, long[:cut]))
-			e.say(slices.Concat(long[cut:], short[:joined]))
-			e.say(short[joined:])
+			e.send(slices.Concat(short, long[:cut]))
+			e.send(slices.Concat(long[cut:], short[:joined]))
+			e.send(short[joined:])
 			within(t, 20*time.Second, "delivery", func() {
 				for i, want := range []string{"short", string(body), "short"} {
 					if <-s.casts != want {
@@ -139,7 +139,7 @@ func TestAlteredLongFrameIsNotDelivered(t *testing.T) {
 		t.Run(fmt.Sprint("byte=", at), func(t *testing.T) {
 			victim, h := node(t, "victim", nil), new(hole)
 			victim.Register("hole", h)
-			e := newEvil(t, victim)
+			e := newFakePeer(t, victim)
 			var sealed []byte
 			for _, plain := range [][]byte{long[:head], long[head:], long[:head], long[head:]} {
 				var err error
@@ -161,8 +161,8 @@ func TestAlteredLongFrameIsNotDelivered(t *testing.T) {
 
 // The length prefix alone makes the reader allocate, so it is checked against the limit first.
 func TestOverlongHeadEndsTheLink(t *testing.T) {
-	e := newEvil(t, node(t, "victim", nil))
-	e.say(binary.BigEndian.AppendUint32(nil, wire.FrameMax+1))
+	e := newFakePeer(t, node(t, "victim", nil))
+	e.send(binary.BigEndian.AppendUint32(nil, wire.FrameMax+1))
 	if !e.isCutOff(20 * time.Second) {
 		t.Error("the node waits for the rest of a frame that exceeds the limit")
 	}

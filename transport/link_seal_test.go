@@ -19,7 +19,7 @@ type sentFrame struct {
 }
 
 // readFrames reads until n messages of the given kind have arrived, and returns them.
-func readFrames(t *testing.T, e *evil, kind wire.Kind, n int) (frames []sentFrame) {
+func readFrames(t *testing.T, e *fakePeer, kind wire.Kind, n int) (frames []sentFrame) {
 	t.Helper()
 	e.conn.SetReadDeadline(time.Now().Add(20 * time.Second))
 	var stream []byte
@@ -65,7 +65,7 @@ func TestLongFramesEndInTheirOwnRecord(t *testing.T) {
 	for part := range slices.Chunk(sizes, 11) { // each part fits in the peer's window
 		t.Run(fmt.Sprint("from=", part[0]), func(t *testing.T) {
 			k := node(t, "sender", nil)
-			e := newEvil(t, k)
+			e := newFakePeer(t, k)
 			awaitLinks(t, k, 1)
 			for i, size := range part {
 				if err := k.Cast(t.Context(), "evil", "box", transport.Message{Body: bytes.Repeat([]byte{byte(i)}, size)}); err != nil {

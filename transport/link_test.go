@@ -55,7 +55,7 @@ func TestMonitorsTellWhyAServerEnded(t *testing.T) {
 			settle()
 		}
 		if len(got) != 2 || !errors.Is(got[0], transport.ErrNoServer) || !errors.Is(got[1], transport.ErrUnknownNode) {
-			w.t.Errorf("monitors of nobody and of an unknown node got %v", got)
+			w.t.Errorf("monitors of a missing server and of an unknown node got %v", got)
 		}
 	})
 }
@@ -75,7 +75,7 @@ func TestGivesUpAfterMaxRetries(t *testing.T) {
 			w.t.Errorf("%d attempts, want 3", n)
 		}
 		if n := len(w.seen("a", transport.GaveUp)); n != 1 {
-			w.t.Errorf("given up %d times, want once", n)
+			w.t.Errorf("%d GaveUp events, want 1", n)
 		}
 		if drops := w.drops("a"); len(drops) != 1 || drops["box gave-up"] != 5 {
 			w.t.Errorf("the queue was reported as %v", drops)
@@ -367,7 +367,7 @@ func TestBreakFailsWorkInFlight(t *testing.T) {
 			clear(buf[:n])
 		}
 		if box.downs != 1 || back.downs != 1 {
-			w.t.Errorf("services learnt of %d and %d breaks, want 1 each", box.downs, back.downs)
+			w.t.Errorf("the services got %d and %d calls of LinkDown, want 1 each", box.downs, back.downs)
 		}
 	})
 }

@@ -47,9 +47,9 @@ func TestPeersThatDoNotReadAreDisconnected(t *testing.T) {
 			w := newWall()
 			victim.Register("wall", w)
 			victim.Register("talker", talker(60<<10))
-			e := newEvil(t, victim)
+			e := newFakePeer(t, victim)
 			awaitLinks(t, victim, 1)
-			e.say(tt.stream)
+			e.send(tt.stream)
 			await(t, "the monitors are there", func() bool { return transport.Watchers(victim) >= tt.opens })
 			victim.Unregister("wall", w, errors.New(strings.Repeat("x", wire.TextMax)))
 			awaitLinks(t, victim, 0)
@@ -88,7 +88,7 @@ func TestOverflowingRepliesFailOnlyTheirCalls(t *testing.T) {
 			settle()
 			close(busy.open)
 			if err := <-refused; !errors.Is(err, transport.ErrOverload) && !errors.Is(err, transport.ErrTooLarge) {
-				w.t.Errorf("a request that is too long, and whose refusal finds no room: %v", err)
+				w.t.Errorf("an oversized request while the write queue is full: %v", err)
 			}
 			answered := 0
 			for range calls {
@@ -133,7 +133,7 @@ func TestLargeRepliesOnASlowPathDoNotTimeOut(t *testing.T) {
 // Senders block once too many requests are unacknowledged, even if the peer keeps granting credit.
 func TestRequestsWaitToBeAcknowledged(t *testing.T) {
 	victim := node(t, "victim", nil)
-	e := newEvil(t, victim)
+	e := newFakePeer(t, victim)
 	awaitLinks(t, victim, 1)
 	go func() { // reads and grants credit, but never acknowledges
 		var b []byte
@@ -150,7 +150,7 @@ func TestRequestsWaitToBeAcknowledged(t *testing.T) {
 				b = b[n:]
 			}
 			if granted > 1<<18 {
-				e.say(wire.AppendCredit(nil, 0, uint64(granted)))
+				e.send(wire.AppendCredit(nil, 0, uint64(granted)))
 				granted = 0
 			}
 		}
@@ -179,7 +179,7 @@ func TestEndedStreamsAreBounded(t *testing.T) {
 	const n, most = 300, 24 << 20
 	victim := node(t, "victim", func(c *transport.Config) { c.Window = 256 << 10 })
 	victim.Register("hoard", &hoard{})
-	e := newEvil(t, victim)
+	e := newFakePeer(t, victim)
 	awaitLinks(t, victim, 1)
 	before := heap()
 	for sid := range uint64(n) {
@@ -187,9 +187,9 @@ func TestEndedStreamsAreBounded(t *testing.T) {
 		for range 16 {
 			b = wire.AppendData(b, sid, make([]byte, wire.ChunkMax))
 		}
-		e.say(wire.Append(b, &wire.Msg{Kind: wire.KindEnd, Sid: sid}))
+		e.send(wire.Append(b, &wire.Msg{Kind: wire.KindEnd, Sid: sid}))
 	}
-	e.say(wire.AppendPing(nil, 1, 0))
+	e.send(wire.AppendPing(nil, 1, 0))
 	awaitBytes(t, victim, n*16*wire.ChunkMax)
 	if grew := heap() - before; grew > most {
 		t.Errorf("%d streams of 256 KiB that ended take %d bytes", n, grew)

@@ -56,7 +56,7 @@ func TestHalfALongCastIsReported(t *testing.T) {
 		pass(time.Minute)
 		wait.Wait()
 		if len(box.bodies()) == 0 && err == nil && reported(w, "a", "box") == 0 {
-			w.t.Error("the long cast is lost, and nobody was told")
+			w.t.Error("the large cast was lost without an error or an event")
 		}
 	})
 }

@@ -16,9 +16,9 @@ func TestMonitorsOfDeadLinksAreForgotten(t *testing.T) {
 	victim := node(t, "victim", nil)
 	g := newGate()
 	victim.Register("gate", g)
-	e := newEvil(t, victim)
+	e := newFakePeer(t, victim)
 	awaitLinks(t, victim, 1)
-	e.say(messages(
+	e.send(messages(
 		named(wire.KindMonitor, "gate", wire.Msg{Corr: 1}), named(wire.KindCast, "gate", wire.Msg{}),
 		named(wire.KindMonitor, "gate", wire.Msg{Corr: 2})))
 	<-g.reached
@@ -73,11 +73,11 @@ func TestManyMonitorsEndQuickly(t *testing.T) {
 	g := newGate()
 	close(g.open)
 	victim.Register("gate", g)
-	e := newEvil(t, victim)
+	e := newFakePeer(t, victim)
 	start := flood(n, func(i int) wire.Msg { return named(wire.KindMonitor, "gate", wire.Msg{Corr: uint64(i)}) })
 	end := flood(n, func(i int) wire.Msg { return wire.Msg{Kind: wire.KindDemonitor, Corr: uint64(n - 1 - i)} })
 	within(t, 10*time.Second, "making and ending many monitors", func() {
-		e.say(append(append(start, end...), messages(named(wire.KindCast, "gate", wire.Msg{}))...))
+		e.send(append(append(start, end...), messages(named(wire.KindCast, "gate", wire.Msg{}))...))
 		<-g.reached
 	})
 	if left := transport.Watchers(victim); left > 0 {
@@ -91,8 +91,8 @@ func TestMonitorIDReuse(t *testing.T) {
 	for cut, stream := range map[bool][]byte{false: messages(monitor, end, monitor, end, end), true: messages(monitor, monitor)} {
 		victim := node(t, "victim", nil)
 		victim.Register("hole", &hole{})
-		e := newEvil(t, victim)
-		if e.say(stream); e.isCutOff(50*time.Millisecond) != cut {
+		e := newFakePeer(t, victim)
+		if e.send(stream); e.isCutOff(50*time.Millisecond) != cut {
 			t.Errorf("cut off: %v, want %v", !cut, cut)
 		}
 	}

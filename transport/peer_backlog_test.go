@@ -16,7 +16,7 @@ import (
 )
 
 // reset ends the connection so that the node's next write fails.
-func (e *evil) reset() {
+func (e *fakePeer) reset() {
 	e.conn.(*net.TCPConn).SetLinger(0)
 	e.conn.Close()
 }
@@ -28,8 +28,8 @@ func TestRefusalFindsTheLinkBroken(t *testing.T) {
 		full, g := newWall(), newGate()
 		victim.Register("full", full)
 		victim.Register("gate", g)
-		e := newEvil(t, victim)
-		e.say(messages(named(wire.KindCall, "full", wire.Msg{Corr: 1, TTL: 60_000}), named(wire.KindCast, "gate", wire.Msg{})))
+		e := newFakePeer(t, victim)
+		e.send(messages(named(wire.KindCall, "full", wire.Msg{Corr: 1, TTL: 60_000}), named(wire.KindCast, "gate", wire.Msg{})))
 		<-g.reached // so that the reader does not see the reset first
 		e.reset()
 		within(t, 5*time.Second, "Unregister", func() { victim.Unregister("full", full, nil) })
@@ -168,12 +168,12 @@ func TestBackloggedMessagesDoNotPinReadBuffers(t *testing.T) {
 	victim := node(t, "victim", nil)
 	victim.Register("hole", &hole{})
 	victim.Register("wall", newWall())
-	e := newEvil(t, victim)
+	e := newFakePeer(t, victim)
 	before := heap()
 	for range 200 {
-		e.say(messages(named(wire.KindCast, "hole", wire.Msg{Body: make([]byte, 64_000)}), named(wire.KindCast, "wall", wire.Msg{Body: make([]byte, 30)})))
+		e.send(messages(named(wire.KindCast, "hole", wire.Msg{Body: make([]byte, 64_000)}), named(wire.KindCast, "wall", wire.Msg{Body: make([]byte, 30)})))
 	}
-	e.say(wire.AppendPing(nil, 1, 0))
+	e.send(wire.AppendPing(nil, 1, 0))
 	awaitBytes(t, victim, 200*64_000)
 	if grew := heap() - before; grew > 3<<20 {
 		t.Errorf("200 messages of 30 bytes keep %d bytes", grew)
@@ -223,12 +223,12 @@ func TestLargeRequestToMissingServerFailsEarly(t *testing.T) {
 func TestUnreadChunksPinNothing(t *testing.T) {
 	victim := node(t, "victim", nil)
 	victim.Register("hole", &hole{})
-	e := newEvil(t, victim)
+	e := newFakePeer(t, victim)
 	awaitLinks(t, victim, 1)
-	e.say(messages(named(wire.KindOpen, "hole", wire.Msg{Mode: wire.ModeCallStream, Sid: 1, Corr: 1, TTL: 60_000, Body: []byte{}})))
+	e.send(messages(named(wire.KindOpen, "hole", wire.Msg{Mode: wire.ModeCallStream, Sid: 1, Corr: 1, TTL: 60_000, Body: []byte{}})))
 	before := heap()
 	for range 200 {
-		e.say(append(messages(named(wire.KindCast, "hole", wire.Msg{Body: make([]byte, 64_000)})), wire.AppendData(nil, 1, make([]byte, 30))...))
+		e.send(append(messages(named(wire.KindCast, "hole", wire.Msg{Body: make([]byte, 64_000)})), wire.AppendData(nil, 1, make([]byte, 30))...))
 	}
 	awaitBytes(t, victim, 200*64_000)
 	if grew := heap() - before; grew > 3<<20 {
@@ -341,15 +341,15 @@ func TestSmallUnreadStreamsUseLittleMemory(t *testing.T) {
 	const n, most = 4000, 12 << 20
 	victim := node(t, "victim", nil)
 	victim.Register("wall", newWall())
-	e := newEvil(t, victim)
+	e := newFakePeer(t, victim)
 	awaitLinks(t, victim, 1)
 	before := heap()
 	for i := range n {
 		sid := uint64(i + 1)
 		b := messages(named(wire.KindOpen, "wall", wire.Msg{Mode: wire.ModeCallStream, Sid: sid, Corr: sid, TTL: 60_000, Body: []byte{}}))
-		e.say(append(wire.AppendData(b, sid, []byte{1}), messages(wire.Msg{Kind: wire.KindEnd, Sid: sid})...))
+		e.send(append(wire.AppendData(b, sid, []byte{1}), messages(wire.Msg{Kind: wire.KindEnd, Sid: sid})...))
 	}
-	e.say(wire.AppendPing(nil, 1, 0))
+	e.send(wire.AppendPing(nil, 1, 0))
 	if e.isCutOff(50 * time.Millisecond) {
 		t.Fatal("the member was cut off")
 	}
@@ -360,7 +360,7 @@ func TestSmallUnreadStreamsUseLittleMemory(t *testing.T) {
 
 // A latch is a service that rejects its first two deliveries, and blocks later ones until open is closed.
 type latch struct {
-	deaf
+	baseService
 	link    chan transport.LinkID
 	open    chan struct{}
 	asked   atomic.Int32
@@ -458,10 +458,10 @@ func (r *refuser) Deliver(d *transport.Delivery) bool {
 	return false
 }
 
-// A polite is a latch that calls Forget on canceled calls, as services should.
-type polite struct{ latch }
+// A forgettingLatch is a latch that calls Forget on canceled calls, as services should.
+type forgettingLatch struct{ latch }
 
-func (p *polite) Cancel(call transport.CallRef) {
+func (p *forgettingLatch) Cancel(call transport.CallRef) {
 	p.latch.Cancel(call)
 	call.Forget()
 }
@@ -472,7 +472,7 @@ func TestCallCanceledDuringDeliverIsCountedOnce(t *testing.T) {
 	bubble(t, func(w *world) {
 		a, b := w.start("a", nil), w.start("b", func(c *transport.Config) { c.IdleTimeout = 3 * time.Second })
 		w.connect(b, "a")
-		s := &polite{latch{link: make(chan transport.LinkID, 1), open: make(chan struct{})}}
+		s := &forgettingLatch{latch{link: make(chan transport.LinkID, 1), open: make(chan struct{})}}
 		b.Register("latch", s)
 		box := record(w, b, "box", -1)
 		ctx, cancel := contextFor(w, time.Second)
@@ -491,7 +491,7 @@ func TestCallCanceledDuringDeliverIsCountedOnce(t *testing.T) {
 		pass(15 * time.Second)
 		box.calls()[0].Reply(nil)
 		if err := <-end; err != nil || s.cancels.Load() != 1 {
-			w.t.Errorf("another call ended with %v; %d calls were given up", err, s.cancels.Load())
+			w.t.Errorf("another call ended with %v; %d calls were canceled", err, s.cancels.Load())
 		}
 	})
 }

@@ -85,7 +85,7 @@ func TestWaitingCallsRedialWithBackoff(t *testing.T) {
 		}
 		pass(time.Minute)
 		if n := len(w.seen("a", transport.DialFailed)); n > 36 {
-			w.t.Errorf("%d attempts, also when nobody waits", n)
+			w.t.Errorf("%d attempts: dialing continued after the call ended", n)
 		}
 	})
 }
@@ -100,7 +100,7 @@ func TestFailedCallsDoNotCountTowardMaxRetries(t *testing.T) {
 			pass(time.Second)
 		}
 		if n := len(w.seen("a", transport.GaveUp)); n > 0 {
-			w.t.Errorf("given up %d times, though nobody tried for longer than a call", n)
+			w.t.Errorf("%d GaveUp events from calls that do not wait, want none", n)
 		}
 		a.Keep("b", "")
 		pass(time.Minute)
@@ -247,10 +247,10 @@ func TestPortInUse(t *testing.T) {
 func TestDuplicateConnectionGetsGoAwayFirst(t *testing.T) {
 	victim := node(t, "victim", nil)
 	instance := [16]byte{1}
-	first := newEvilAs(t, victim, instance)
+	first := newFakePeerAs(t, victim, instance)
 	awaitLinks(t, victim, 1)
 	go first.answerPings() // so that the first connection is considered alive
-	b, err := newEvilAs(t, victim, instance).s.Read(nil)
+	b, err := newFakePeerAs(t, victim, instance).s.Read(nil)
 	if err != nil {
 		t.Fatal(err)
 	}

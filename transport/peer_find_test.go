@@ -22,7 +22,7 @@ func TestNodesAreFoundWhenTheyAreCalled(t *testing.T) {
 			t.Errorf("call to a node that can be found: %v", err)
 		}
 		if err := call("c"); !errors.Is(err, transport.ErrUnknownNode) {
-			t.Errorf("call to a node that nobody knows: %v", err)
+			t.Errorf("call to an unknown node: %v", err)
 		}
 
 		b.Close()
@@ -54,7 +54,7 @@ func TestNodesAreFoundWhenTheyAreWatched(t *testing.T) {
 			t.Errorf("ping of a node that can be found: %v", err)
 		}
 		if _, err := a.Ping(context.Background(), "d"); !errors.Is(err, transport.ErrUnknownNode) {
-			t.Errorf("ping of a node that nobody knows: %v", err)
+			t.Errorf("ping of an unknown node: %v", err)
 		}
 		var down error
 		stop := a.Monitor("c", "box", func(err error) { down = err })

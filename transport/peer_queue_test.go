@@ -202,7 +202,7 @@ func TestCallsToAnAbsentNode(t *testing.T) {
 		m := body("x")
 		m.Wait = true
 		if _, err := a.Call(w.t.Context(), "b", "echo", m); !errors.Is(err, transport.ErrTimeout) || !transport.NotDelivered(err) {
-			w.t.Errorf("a call that waited in vain: %v", err)
+			w.t.Errorf("a waiting call to a dead node: %v", err)
 		}
 	})
 }
@@ -318,7 +318,7 @@ func TestKnowWithoutAnAddressKeepsTheKnownOne(t *testing.T) {
 		box := record(w, w.start("b", nil), "box", -1)
 		pass(time.Minute)
 		if got := box.bodies(); len(got) != 1 {
-			t.Errorf("%q arrived, want what was queued", got)
+			t.Errorf("%q arrived, want the queued cast", got)
 		}
 	})
 }

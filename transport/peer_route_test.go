@@ -180,7 +180,7 @@ func (c *counted) Read(p []byte) (int, error) {
 
 // A source answers each call with its stream.
 type source struct {
-	deaf
+	baseService
 	stream io.Reader
 }
 

@@ -98,7 +98,7 @@ func TestPendingRestrictionHoldsRequests(t *testing.T) {
 		}
 		g.set(&transport.Restriction{Pending: true})
 		if err := a.Cast(context.Background(), "b", "log", body("never")); !errors.Is(err, transport.ErrNotConnected) {
-			t.Errorf("cast that waits for a decision in vain returns %v", err)
+			t.Errorf("a cast under a restriction that stays pending returns %v", err)
 		}
 	})
 }

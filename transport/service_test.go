@@ -10,7 +10,7 @@ import (
 
 // A serviceFunc passes every request to a function.
 type serviceFunc struct {
-	deaf
+	baseService
 	deliver func(*transport.Delivery)
 }
 
@@ -35,7 +35,7 @@ func TestWakeWaitsForTheEndOfTheRecord(t *testing.T) {
 			t.Error("Wake on a copy of the Delivery was deferred")
 		}
 	}})
-	newEvil(t, k).say(flood(casts, func(int) wire.Msg { return named(wire.KindCast, "s", wire.Msg{}) }))
+	newFakePeer(t, k).send(flood(casts, func(int) wire.Msg { return named(wire.KindCast, "s", wire.Msg{}) }))
 	within(t, time.Minute, "waking", func() { <-wake })
 	if delivered != casts {
 		t.Errorf("woken after %d requests, want %d", delivered, casts)

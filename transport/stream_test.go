@@ -15,7 +15,7 @@ import (
 )
 
 // reads is a service that reads the request stream, and sends it back as the reply stream.
-type reads struct{ deaf }
+type reads struct{ baseService }
 
 func (reads) Deliver(d *transport.Delivery) bool {
 	call, stream := d.Call, d.Stream
@@ -58,7 +58,7 @@ func TestStreamsBeyondTheLimitWait(t *testing.T) {
 }
 
 // frames returns the messages that the node sends, until it is silent for 10 s.
-func (e *evil) frames(yield func(*wire.Msg) bool) {
+func (e *fakePeer) frames(yield func(*wire.Msg) bool) {
 	var b []byte
 	for {
 		e.conn.SetReadDeadline(time.Now().Add(10 * time.Second))
@@ -86,16 +86,16 @@ func TestWindowsSuitEarlierWriters(t *testing.T) {
 	const reserve, size, window = 208 << 10, 8 << 20, 256 << 10
 	k, s := node(t, "node", func(c *transport.Config) { c.Window, c.WindowMax = window, 32<<20 }), new(sink)
 	k.Register("sink", s)
-	e := newEvil(t, k)
+	e := newFakePeer(t, k)
 	open := messages(named(wire.KindOpen, "sink", wire.Msg{Mode: wire.ModeCallStream, Sid: 1, Corr: 1, TTL: 60_000, Body: []byte{}}))
 	cast := messages(named(wire.KindCast, "sink", wire.Msg{Body: make([]byte, wire.ChunkMax)}))
-	e.say(open)
+	e.send(open)
 	credit, sent := map[uint64]int{0: window - len(open), 1: 256 << 10}, 0
 	for m := range e.frames {
 		switch m.Kind {
 		case wire.KindPing:
 			pass(10 * time.Millisecond) // a long path, so that windows could grow
-			e.say(wire.AppendPong(nil, m.Seq, 0))
+			e.send(wire.AppendPong(nil, m.Seq, 0))
 		case wire.KindCredit:
 			credit[m.Sid] += int(m.Count)
 		}
@@ -103,10 +103,10 @@ func TestWindowsSuitEarlierWriters(t *testing.T) {
 			t.Fatalf("the window for requests grew to %d bytes", credit[0])
 		}
 		for ; credit[1] > reserve && sent < size; sent += wire.ChunkMax {
-			e.say(wire.AppendData(nil, 1, make([]byte, wire.ChunkMax)))
+			e.send(wire.AppendData(nil, 1, make([]byte, wire.ChunkMax)))
 			credit[1] -= wire.ChunkMax
 			if credit[0] > 0 {
-				e.say(cast)
+				e.send(cast)
 				credit[0] -= len(cast)
 			}
 		}
@@ -163,10 +163,10 @@ func TestTransfersCompleteDuringCalls(t *testing.T) {
 }
 
 // answerPings replies to every PING until the connection ends.
-func (e *evil) answerPings() {
+func (e *fakePeer) answerPings() {
 	for m := range e.frames {
 		if m.Kind == wire.KindPing {
-			e.say(messages(wire.Msg{Kind: wire.KindPong, Seq: m.Seq}))
+			e.send(messages(wire.Msg{Kind: wire.KindPong, Seq: m.Seq}))
 		}
 	}
 }
@@ -175,13 +175,13 @@ func (e *evil) answerPings() {
 func TestRejectedConnectionsServeNothing(t *testing.T) {
 	victim := node(t, "victim", nil)
 	victim.Register("hole", &hole{})
-	first := newEvilAs(t, victim, [16]byte{1})
+	first := newFakePeerAs(t, victim, [16]byte{1})
 	awaitLinks(t, victim, 1)
 	go first.answerPings()
-	second := newEvilAs(t, victim, [16]byte{1})
-	second.say(messages(named(wire.KindMonitor, "hole", wire.Msg{Corr: 1}), named(wire.KindCast, "hole", wire.Msg{Body: []byte("x")})))
+	second := newFakePeerAs(t, victim, [16]byte{1})
+	second.send(messages(named(wire.KindMonitor, "hole", wire.Msg{Corr: 1}), named(wire.KindCast, "hole", wire.Msg{Body: []byte("x")})))
 	if !second.isCutOff(3 * time.Second) {
-		t.Error("a connection that was turned away stays")
+		t.Error("a rejected connection stays open")
 	}
 	if n := transport.Watchers(victim); n != 0 {
 		t.Errorf("it left %d monitors", n)

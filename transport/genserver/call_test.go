@@ -407,7 +407,7 @@ func TestDeferredReplies(t *testing.T) {
 		}
 		from, ends := keep()
 		if !from.IsCall() {
-			p.t.Error("a call says it is none")
+			p.t.Error("IsCall is false for a call")
 		}
 		pass(time.Second)
 		if err := from.Reply(7); err != nil {
@@ -443,7 +443,7 @@ func TestDeferredReplies(t *testing.T) {
 		from = <-kept
 		want(p.t, from.Reply(1), genserver.ErrNotCall)
 		if from.IsCall() {
-			p.t.Error("a cast says it is a call")
+			p.t.Error("IsCall is true for a cast")
 		}
 		if got, err := call[int](p, "srv", "early", nil); got != 2 || err != nil {
 			p.t.Errorf("the reply from inside the handler is %d, %v", got, err)

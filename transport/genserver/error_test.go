@@ -100,7 +100,7 @@ func TestNestedRequestErrorsAreDistinct(t *testing.T) {
 				p.t.Errorf("%v is taken for an error of the outer call", err)
 			}
 			if !strings.Contains(err.Error(), ref) {
-				p.t.Errorf("%v does not tell what failed", err)
+				p.t.Errorf("%v does not name the nested request", err)
 			}
 		}
 		_, err := call[int](p, "front", "ask", "back") // an application's error code passes through

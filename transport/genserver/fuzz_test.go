@@ -84,7 +84,7 @@ func FuzzDeliver(f *testing.F) {
 		switch {
 		case got == nil:
 			if again, err := wire.Marshal([]any{event, value}); whole && goodHeader && err == nil && string(again) == string(body) {
-				t.Fatalf("the encoder wrote %x, and nobody got it", body)
+				t.Fatalf("the valid message %x was not handled", body)
 			}
 		case !goodHeader:
 			t.Fatalf("the header %x was taken", hdr)

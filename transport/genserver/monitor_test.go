@@ -42,7 +42,7 @@ func TestMonitorsLearnWhyAServerEnds(t *testing.T) {
 		var downs log[genserver.Down]
 		stop := genserver.Monitor(p.here, p.ref("nobody"), downs.add)
 		if got := downs.list(); len(got) != 1 || !errors.Is(got[0].Err, transport.ErrNoServer) {
-			p.t.Errorf("monitors of nobody were told %v", got)
+			p.t.Errorf("the monitor of a missing server got %v", got)
 		}
 		stop()
 	})
@@ -94,7 +94,7 @@ func TestServersMonitorOthers(t *testing.T) {
 			genserver.Handle(s, "watch", func(_ context.Context, _ genserver.From, name string) (bool, error) {
 				stop := s.Monitor(p.ref(name), func(d genserver.Down) {
 					if busy {
-						p.t.Error("called beside a handler")
+						p.t.Error("the monitor ran concurrently with a handler")
 					}
 					l.add(d.Ref)
 				})

@@ -188,7 +188,7 @@ func TestHandlersLearnThatTheCallerIsGone(t *testing.T) {
 		w.nodes["a"].Abort()
 		got := ended.list()
 		if slices.Sort(got); !slices.Equal(got, []string{"later", "wait"}) {
-			w.t.Errorf("learnt it: %v", got)
+			w.t.Errorf("handlers whose context ended: %v", got)
 		}
 		if got := s.Stats(); got.Handled != 2 || got.Apart != 0 || got.Waiting != 0 {
 			w.t.Errorf("stats are %+v", got)

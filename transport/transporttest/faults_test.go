@@ -416,7 +416,7 @@ func TestReset(t *testing.T) {
 		n.Reset("a", "b")
 		for _, end := range []net.Conn{a, b, c, d} {
 			if got := readErr(t, end, syscall.ECONNRESET); len(got) > 0 {
-				t.Errorf("read %q, which was under way", got)
+				t.Errorf("read %q, which was in flight at the reset", got)
 			}
 			if _, err := end.Write([]byte("x")); !errors.Is(err, syscall.ECONNRESET) {
 				t.Errorf("write after the reset: %v", err)

@@ -84,7 +84,7 @@ func TestAppendValueDoesNotAliasPooledBuffers(t *testing.T) {
 		t.Fatal(err)
 	}
 	if string(one) != "\x63one" {
-		t.Errorf("what was appended became %q", one)
+		t.Errorf("the first result changed to %q", one)
 	}
 }
 
@@ -152,7 +152,7 @@ func TestUnmarshalIntoStruct(t *testing.T) {
 		t.Errorf("a field of another case, and one that is unknown: %+v, %v", v, err)
 	}
 	if err := wire.Unmarshal([]byte{0xa2, 0x61, 'a', 1, 0x61, 'a', 2}, &v); err == nil {
-		t.Errorf("a field said twice is taken for %d", v.A)
+		t.Errorf("a duplicate field is accepted, as %d", v.A)
 	}
 	if err := wire.Unmarshal([]byte{0xa1, 0x61, 'a', 0x61, 'x'}, &v); err == nil || !strings.HasPrefix(err.Error(), "wire: decode body into *struct") {
 		t.Errorf("a text for a number: %v", err)
@@ -233,7 +233,7 @@ func TestUnmarshalMemoryIsBounded(t *testing.T) {
 		}
 	}
 	if dearest < allocsEach/2*strconv.IntSize/64 { // pointers are half as long on some platforms
-		t.Errorf("the dearest body costs %.0f bytes a byte: the stated factor %d is not tried", dearest, allocsEach)
+		t.Errorf("the most expensive body allocates only %.0f bytes per byte, which does not test the documented factor %d", dearest, allocsEach)
 	}
 }
 

@@ -31,7 +31,7 @@ func FuzzParseFrame(f *testing.F) {
 			body, next, ok, err := wire.ParseFrame(rest, limit)
 			over := len(rest) >= wire.FrameHeaderLen && binary.BigEndian.Uint32(rest) > limit
 			if over != errors.Is(err, wire.ErrFrameTooLarge) || over != (err != nil) {
-				t.Fatalf("a frame that begins with %x is judged with %v", rest[:min(4, len(rest))], err)
+				t.Fatalf("a frame that begins with %x: got error %v", rest[:min(4, len(rest))], err)
 			}
 			if err != nil || !ok {
 				if !bytes.Equal(next, rest) {
@@ -69,7 +69,7 @@ func FuzzParse(f *testing.F) {
 		m := wire.Msg{Corr: 77, Dsts: make([]wire.Name, 1), Body: []byte("what was here before")}
 		err := wire.Parse(b, &m)
 		if want := judge.accepts(b); want != (err == nil) {
-			t.Fatalf("%x is judged with %v, want taken: %v", b, err, want)
+			t.Fatalf("%x: got error %v, want accepted: %v", b, err, want)
 		}
 		if err != nil {
 			var e *wire.MessageError
@@ -171,7 +171,7 @@ func FuzzParseRecordHeader(f *testing.F) {
 		typ, n, err := wire.ParseRecordHeader(b)
 		fits := len(b) >= 3 && b[0] >= 1 && b[0] <= 3 && (b[1] > 0 || b[2] >= 16)
 		if fits != (err == nil) || err != nil && !errors.Is(err, wire.ErrMalformed) {
-			t.Fatalf("%x is judged with %v, want taken: %v", b, err, fits)
+			t.Fatalf("%x: got error %v, want accepted: %v", b, err, fits)
 		}
 		if err != nil {
 			return
@@ -195,7 +195,7 @@ func FuzzParsePreamble(f *testing.F) {
 		p, err := wire.ParsePreamble(a)
 		fits := len(a) == 8 && string(a[:4]) == "CLUK" && a[5] >= 1 && a[5] <= a[4] && a[6] >= 1 && a[6] <= 3
 		if fits != (err == nil) || err != nil && !errors.Is(err, wire.ErrMalformed) {
-			t.Fatalf("%x is judged with %v, want taken: %v", a, err, fits)
+			t.Fatalf("%x: got error %v, want accepted: %v", a, err, fits)
 		}
 		if err != nil {
 			return

@@ -32,7 +32,7 @@ func TestAppendMatchesTheLibrary(t *testing.T) {
 		prefix := []byte("before")
 		got := wire.Append(prefix, m)
 		if !bytes.HasPrefix(got, prefix) {
-			t.Fatalf("%v: what was in dst is gone", m.Kind)
+			t.Fatalf("%v: the prefix in dst was overwritten", m.Kind)
 		}
 		if got, want := body(t, got[len(prefix):]), library(t, elements(m)); !bytes.Equal(got, want) {
 			t.Errorf("%v is written as %x, want %x", m.Kind, got, want)

@@ -141,7 +141,7 @@ func TestParseRefusesLongAndIndefiniteForms(t *testing.T) {
 					tried++
 					refused(t, b, wire.ErrMalformed, fmt.Sprintf("head %d of %v with info %d", turn, m.Kind, info))
 					if judge.accepts(b) {
-						t.Errorf("the judge takes %x", b)
+						t.Errorf("the reference validator accepts %x", b)
 					}
 				}
 			}
@@ -179,7 +179,7 @@ func TestParseRefusesWrongTypes(t *testing.T) {
 		}
 	}
 	if refusals < 1000 || fits < 200 {
-		t.Errorf("%d were refused and %d fit: too few to say anything", refusals, fits)
+		t.Errorf("only %d inputs were rejected and %d accepted: too few for coverage", refusals, fits)
 	}
 }
 

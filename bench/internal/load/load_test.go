@@ -110,7 +110,7 @@ func TestLossesAreCounted(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			f, err := oneWay(t, tt.f, 100)
 			if err != nil || f.Sent != tt.sent || f.Refused != tt.refused || f.Delivered != tt.delivered || f.Lost() != tt.lost || f.Silent() != tt.quiet {
-				t.Errorf("%+v, %d lost, %d in silence, %v", f, f.Lost(), f.Silent(), err)
+				t.Errorf("%+v, %d lost, %d silently, %v", f, f.Lost(), f.Silent(), err)
 			}
 		})
 	}

@@ -101,6 +101,6 @@ func TestZeroDurationMeansTimeout(t *testing.T) {
 		t.Error("0 must mean never, and never anything else")
 	}
 	if orLimit(0, time.Second) != time.Second || orLimit(3, time.Second) != 3 {
-		t.Error("what did not come counts as the limit")
+		t.Error("orLimit must replace only 0 with the limit")
 	}
 }

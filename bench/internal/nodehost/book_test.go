@@ -19,7 +19,7 @@ func TestBookReportsTheLastObservation(t *testing.T) {
 	}
 	b.saw(1, 0, true) // a repeated observation changes nothing
 	if again, _ := b.everybody([]int{0, 1}, 1); again != at {
-		t.Errorf("what was known already moved the time from %d to %d", at, again)
+		t.Errorf("a repeated observation moved the time from %d to %d", at, again)
 	}
 }
 

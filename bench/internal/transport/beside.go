@@ -45,15 +45,15 @@ func (b *bench) beside() report.Work {
 		if len(p99.ours.Samples) > 0 {
 			p99.row.AtMost(besideOver, "idle", p99.ours, idle.ours)
 		}
-		rows := []report.Row{b.done(p50), b.done(p99)}
+		rows := []report.Row{b.finishRow(p50), b.finishRow(p99)}
 		for i, what := range []struct{ name, unit string }{
 			{name + ", p50 over idle", "x"}, {name + ", p99 over idle", "x"},
 		} {
-			rows = append(rows, b.done(fill(what.name, what.unit, results, 2+i, floorName, none)))
+			rows = append(rows, b.finishRow(fill(what.name, what.unit, results, 2+i, floorName, none)))
 		}
 		rate := fill("throughput of that transfer", "MB/s", results, 4, floorName, encrypted)
 		rate.faster(1)
-		return append(rows, b.done(rate), slowestRound(rate.ours)), nil
+		return append(rows, b.finishRow(rate), slowestRound(rate.ours)), nil
 	}
 	goals := []string{
 		fmt.Sprintf("p99: ours/idle <= %gx", float64(besideOver)),

@@ -34,7 +34,7 @@ func (b *bench) latency() report.Work {
 		over.row.SetFloor(p50.floor)
 		over.row.AtMost(floorTimes, "lower bound", p50.ours, p50.floor)
 		p99 := fill(name+", p99", "us", results, 1, floorName, latencyGoal.counts)
-		return append(b.judge(p50, latencyGoal, (*table).sooner), b.done(over), b.done(p99)), nil
+		return append(b.judge(p50, latencyGoal, (*table).sooner), b.finishRow(over), b.finishRow(p99)), nil
 	}
 	return report.Work{Name: name, Run: run, Goals: append(
 		latencyGoal.lines("p50: alternative/ours >= %gx"), fmt.Sprintf("p50: ours/lower bound <= %gx", floorTimes))}
@@ -82,7 +82,7 @@ func (b *bench) calls(name, note string, g goal, rigs func() []*rig, sample func
 		if note != "" {
 			addNote(&t.row, note)
 		}
-		return append(b.judge(t, g, (*table).faster), b.done(fill(name+cpuOf+"call", "us", results, 1, floorName, none))), nil
+		return append(b.judge(t, g, (*table).faster), b.finishRow(fill(name+cpuOf+"call", "us", results, 1, floorName, none))), nil
 	}
 	return report.Work{Name: name, Run: run, Goals: g.lines(fasterGoal)}
 }

@@ -56,7 +56,7 @@ func (b *bench) distant(rtt time.Duration) report.Work {
 		for i, work := range []string{name, name + ", with small calls"} {
 			t := fill(work, "MB/s", results, i, "", rivals)
 			t.faster(1)
-			rows = append(rows, b.done(t))
+			rows = append(rows, b.finishRow(t))
 		}
 		return rows, nil
 	}
@@ -85,7 +85,7 @@ func (b *bench) limited() report.Work {
 		over.row.AtMost(limitedOver, "idle", over.ours, fill("", "ms", results, 1, "", none).ours)
 		over.row.Peers = nil // the same as in the first row
 		rate := fill("throughput of that stream", "MB/s", results, 2, "", none)
-		return []report.Row{b.done(p99), b.done(over), b.done(rate)}, nil
+		return []report.Row{b.finishRow(p99), b.finishRow(over), b.finishRow(rate)}, nil
 	}
 	goals := []string{"p99: " + report.Speedup(1), fmt.Sprintf("p99: ours/idle <= %gx", float64(limitedOver))}
 	return report.Work{Name: name, Run: run, Goals: goals}

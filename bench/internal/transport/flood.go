@@ -21,9 +21,9 @@ const (
 	settle      = 100 * time.Millisecond
 )
 
-// harass samples our pair with take, which gets a flooding process. It restarts the pair first, because memory left from
+// sampleWithFlooder samples our pair with take, which gets a flooding process. It restarts the pair first, because memory left from
 // earlier benchmarks would hide the server's growth.
-func (b *bench) harass(take func(goPair, *flood.Flooder) ([]float64, error)) ([]*result, error) {
+func (b *bench) sampleWithFlooder(take func(goPair, *flood.Flooder) ([]float64, error)) ([]*result, error) {
 	var ours []*rig
 	for _, r := range b.remote(1) {
 		if r.kind == system.Ours {
@@ -64,8 +64,8 @@ func (s *floods) add(c flood.Count, came float64) {
 	s.Count, s.least = s.Plus(c), min(s.least, came)
 }
 
-// hole returns an error if an unauthenticated client got a reply.
-func (s *floods) hole() error {
+// checkNoReplies returns an error if an unauthenticated client got a reply.
+func (s *floods) checkNoReplies() error {
 	if s.Answered > 0 {
 		return fmt.Errorf("%d of %d unauthenticated clients got a reply", s.Answered, s.Came())
 	}
@@ -81,19 +81,19 @@ func (b *bench) flood() report.Work {
 			return nil, fmt.Errorf("record a handshake: %w", err)
 		}
 		var sum floods
-		results, err := b.harass(func(p goPair, f *flood.Flooder) ([]float64, error) { return b.knocked(p, f, hello, &sum) })
+		results, err := b.sampleWithFlooder(func(p goPair, f *flood.Flooder) ([]float64, error) { return b.sampleHandshakeFlood(p, f, hello, &sum) })
 		if err != nil {
 			return nil, err
 		}
-		return b.floodRows(name, results, sum), sum.hole()
+		return b.floodRows(name, results, sum), sum.checkNoReplies()
 	}
 	return report.Work{Name: name, Run: run, Goals: []string{
 		fmt.Sprintf("p99: ours/idle <= %gx", float64(floodOver)), "answered: ours <= 0", fmt.Sprintf("memory: ours <= %d MiB", floodMemory)}}
 }
 
-// knocked takes one sample, in the layout that besiege expects. It measures the latency without a flood, with a control flood to
+// sampleHandshakeFlood takes one sample for newFloodTables. It measures the latency without a flood, with a control flood to
 // another listener, and with the real flood, and the server's memory growth in MiB.
-func (b *bench) knocked(p goPair, f *flood.Flooder, hello []byte, sum *floods) ([]float64, error) {
+func (b *bench) sampleHandshakeFlood(p goPair, f *flood.Flooder, hello []byte, sum *floods) ([]float64, error) {
 	idle, err := p.Latency(b.sample())
 	if err != nil {
 		return nil, err
@@ -124,7 +124,7 @@ func (b *bench) under(p goPair, f *flood.Flooder, addr string, hello []byte) (lo
 
 // floodRows returns the rows of the handshake flood.
 func (b *bench) floodRows(name string, results []*result, sum floods) []report.Row {
-	s := besiege(name, results)
+	s := newFloodTables(name, results)
 	addNote(&s.p99.row, fmt.Sprintf("%.0f attempts per second arrived in the slowest round; %d of %d were skipped because too many were open",
 		sum.least, sum.Skipped, sum.Skipped+sum.Tried))
 	answered := report.NewRow(name+", answered", "")
@@ -132,19 +132,19 @@ func (b *bench) floodRows(name string, results []*result, sum floods) []report.R
 	answered.Note = fmt.Sprintf("of %d attempts %d were closed without a reply, %d were still open after 6 s, %d could not connect",
 		sum.Tried, sum.Closed, sum.Open, sum.Failed)
 	unlessEnough(sum.least, knocks, "attempts per second", &s.p99.row, &answered, &s.memory.row)
-	return []report.Row{b.done(s.p50), b.done(s.p99), b.done(s.elsewhere), answered, b.done(s.memory)}
+	return []report.Row{b.finishRow(s.p50), b.finishRow(s.p99), b.finishRow(s.elsewhere), answered, b.finishRow(s.memory)}
 }
 
-// A siege holds the rows that both flood benchmarks share.
-type siege struct {
+// floodTables holds the rows that both flood benchmarks share.
+type floodTables struct {
 	at                          func(what, unit string, n int) *table
 	p50, p99, elsewhere, memory *table
 }
 
-// besiege makes rows from samples that start with the latencies under the flood, those
+// newFloodTables makes rows from samples that start with the latencies under the flood, those
 // without it, the p99 of the control, and the memory growth in MiB.
-func besiege(name string, results []*result) siege {
-	s := siege{at: func(what, unit string, n int) *table { return fill(name+what, unit, results, n, "", none) }}
+func newFloodTables(name string, results []*result) floodTables {
+	s := floodTables{at: func(what, unit string, n int) *table { return fill(name+what, unit, results, n, "", none) }}
 	s.p50, s.p99, s.memory = s.at(", p50", "us", 0), s.at(", p99", "us", 1), s.at(", memory", "MiB", 5)
 	s.p50.row.RelativeTo("idle", s.p50.ours, s.at("", "us", 2).ours)
 	s.p99.row.AtMost(floodOver, "idle", s.p99.ours, s.at("", "us", 3).ours)
@@ -155,7 +155,7 @@ func besiege(name string, results []*result) siege {
 }
 
 // slowest returns a row that compares value n of the samples, a p99 latency, with the p99 without a flood.
-func (s siege) slowest(what string, n int) *table {
+func (s floodTables) slowest(what string, n int) *table {
 	t := s.at(what, "us", n)
 	t.row.RelativeTo("idle", t.ours, s.at("", "us", 3).ours)
 	return t

@@ -23,7 +23,7 @@ func TestGrowthMeasuresThePeak(t *testing.T) {
 		t.Errorf("grew by %v MiB, want 48 or more", got)
 	}
 	if again := watchGrowth(os.Getpid()).most(); runtime.GOOS == "linux" && !(again < 8) {
-		t.Errorf("grew by %v MiB since it was watched anew, want next to nothing", again)
+		t.Errorf("grew by %v MiB since the peak was reset, want less than 8", again)
 	}
 }
 
@@ -88,11 +88,11 @@ func TestFloodGoalsNeedAFullFlood(t *testing.T) {
 func TestReplyToUnauthenticatedClientIsAnError(t *testing.T) {
 	var sum floods
 	sum.add(flood.Count{Tried: 5, Closed: 5}, 5)
-	if err := sum.hole(); err != nil {
-		t.Errorf("nobody was answered: %v", err)
+	if err := sum.checkNoReplies(); err != nil {
+		t.Errorf("error although no attempt was answered: %v", err)
 	}
 	sum.add(flood.Count{Tried: 5, Closed: 4, Answered: 1}, 5)
-	if sum.hole() == nil {
+	if sum.checkNoReplies() == nil {
 		t.Error("one was answered, and there is no error")
 	}
 }

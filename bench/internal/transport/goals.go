@@ -55,11 +55,11 @@ func (b *bench) judge(t *table, g goal, by func(t *table, times float64)) []repo
 		if times, ok := g.variants[s.Name]; ok {
 			v := t.withOurs(s)
 			by(v, times)
-			variants = append(variants, b.done(v))
+			variants = append(variants, b.finishRow(v))
 		}
 	}
 	by(t, g.times)
-	return append([]report.Row{b.done(t)}, variants...)
+	return append([]report.Row{b.finishRow(t)}, variants...)
 }
 
 // withOurs returns a copy of t that compares the variant s with the same alternatives.

@@ -17,20 +17,20 @@ func (b *bench) idle() report.Work {
 	name := fmt.Sprintf("call with %d idle sockets", sockets)
 	run := func() ([]report.Row, error) {
 		var sum floods
-		results, err := b.harass(func(p goPair, f *flood.Flooder) ([]float64, error) { return b.crowded(p, f, &sum) })
+		results, err := b.sampleWithFlooder(func(p goPair, f *flood.Flooder) ([]float64, error) { return b.sampleIdleSockets(p, f, &sum) })
 		if err != nil {
 			return nil, err
 		}
-		return b.idleRows(name, results, sum), sum.hole()
+		return b.idleRows(name, results, sum), sum.checkNoReplies()
 	}
 	return report.Work{Name: name, Run: run, Goals: []string{
 		fmt.Sprintf("p99: ours/idle <= %gx", float64(floodOver)), "open after 6 s: ours <= 0", fmt.Sprintf("memory: ours <= %d MiB", floodMemory)}}
 }
 
-// crowded takes one sample. It measures the latency without the sockets, while as many are opened to a control listener, while
+// sampleIdleSockets takes one sample. It measures the latency without the sockets, while as many are opened to a control listener, while
 // they are being opened, and while they are open, and the server's memory growth in MiB. A quick run does not wait for them to
 // close.
-func (b *bench) crowded(p goPair, f *flood.Flooder, sum *floods) ([]float64, error) {
+func (b *bench) sampleIdleSockets(p goPair, f *flood.Flooder, sum *floods) ([]float64, error) {
 	idle, err := p.Latency(b.sample())
 	if err != nil {
 		return nil, err
@@ -78,7 +78,7 @@ func (b *bench) opening(p goPair, f *flood.Flooder, addr string) (load.Times, er
 
 // idleRows returns the rows of the idle-socket flood.
 func (b *bench) idleRows(name string, results []*result, sum floods) []report.Row {
-	s := besiege(name, results)
+	s := newFloodTables(name, results)
 	addNote(&s.p99.row, fmt.Sprintf("%d sockets were opened in all rounds, and %d were still open after the calls: above its limit, the node closes the oldest",
 		sum.Came(), sum.Held))
 	opening := s.slowest(", p99, while the sockets are opened", 6)
@@ -90,5 +90,5 @@ func (b *bench) idleRows(name string, results []*result, sum floods) []report.Ro
 		unjudged(&open, "a quick run does not wait for them to close")
 	}
 	unlessEnough(sum.least, sockets, "sockets", &s.p99.row, &open, &s.memory.row)
-	return []report.Row{b.done(s.p50), b.done(s.p99), b.done(opening), b.done(s.elsewhere), open, b.done(s.memory)}
+	return []report.Row{b.finishRow(s.p50), b.finishRow(s.p99), b.finishRow(opening), b.finishRow(s.elsewhere), open, b.finishRow(s.memory)}
 }

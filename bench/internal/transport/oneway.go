@@ -50,7 +50,7 @@ func (b *bench) oneWay(label string, size int, g goal) report.Work {
 				err = fmt.Errorf("ours silently lost %.0f messages in a round", most)
 			}
 		}
-		return append(rows, b.done(fill(name+cpuOf+"message", "us", results, 2, floorName, none)), b.done(lost)), err
+		return append(rows, b.finishRow(fill(name+cpuOf+"message", "us", results, 2, floorName, none)), b.finishRow(lost)), err
 	}
 	return report.Work{Name: name, Run: run, Goals: append(g.lines(fasterGoal), "silently lost: ours <= 0")}
 }

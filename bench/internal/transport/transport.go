@@ -254,8 +254,8 @@ func highest(all []measure.Series) (best measure.Series, ok bool) {
 	return best, ok
 }
 
-// done returns the finished row of t. If the row has per-round ratios, it first logs them with their median and the row's status.
-func (b *bench) done(t *table) report.Row {
+// finishRow returns the finished row of t. If the row has per-round ratios, it first logs them with their median and the row's status.
+func (b *bench) finishRow(t *table) report.Row {
 	if len(t.row.Ratios) > 0 {
 		var all strings.Builder
 		for _, r := range t.row.Ratios {

@@ -281,7 +281,7 @@ func TestCookieID(t *testing.T) {
 		t.Errorf("the id of a chosen cookie is %q, %v", id, err)
 	}
 	if _, err := session.CookieID("clk1-typo"); !errors.Is(err, session.ErrCookie) || strings.Contains(err.Error(), "typo") {
-		t.Errorf("the id of what is no cookie ends with %v", err)
+		t.Errorf("CookieID of a malformed cookie returned %v", err)
 	}
 }
 

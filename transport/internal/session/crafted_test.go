@@ -15,13 +15,13 @@ import (
 	"github.com/flynn/noise"
 )
 
-// said is a handshake payload as a map of CBOR keys, so that tests can craft invalid ones.
-type said map[uint64]any
+// rawPayload is a handshake payload as a map of CBOR keys, so that tests can craft invalid ones.
+type rawPayload map[uint64]any
 
 // with returns a copy of s with the changes applied. A nil value deletes the key.
-func (s said) with(changes said) said {
-	out := said{}
-	for _, m := range []said{s, changes} {
+func (s rawPayload) with(changes rawPayload) rawPayload {
+	out := rawPayload{}
+	for _, m := range []rawPayload{s, changes} {
 		for k, v := range m {
 			if out[k] = v; v == nil {
 				delete(out, k)
@@ -70,7 +70,7 @@ var nodePreamble = wire.Preamble{Max: 1, Min: 1, Role: 1}
 
 // The payload is validated even if the initiator has the cookie.
 func TestInitiatorPayloadValidation(t *testing.T) {
-	fine := said{1: "ada", 2: "bob", 3: make([]byte, 16)}
+	fine := rawPayload{1: "ada", 2: "bob", 3: make([]byte, 16)}
 	nested := any(1)
 	for range 20 {
 		nested = []any{nested}
@@ -82,24 +82,24 @@ func TestInitiatorPayloadValidation(t *testing.T) {
 		want     error // the responder's error; nil if it answers and waits for the first record
 	}{
 		{"the least", nodePreamble, fine, nil},
-		{"more than version 1 knows", nodePreamble, fine.with(said{99: "later"}), nil},
+		{"more than version 1 knows", nodePreamble, fine.with(rawPayload{99: "later"}), nil},
 		{"a newer version beside ours", wire.Preamble{Max: 9, Min: 1, Role: 1}, fine, nil},
 		{"flags of later", wire.Preamble{Max: 1, Min: 1, Role: 1, Flags: 0x80}, fine, nil},
-		{"the longest app", nodePreamble, fine.with(said{7: make([]byte, 256)}), nil},
-		{"a longer app", nodePreamble, fine.with(said{7: make([]byte, 257)}), session.ErrMalformed},
-		{"more than 512 bytes", nodePreamble, fine.with(said{99: make([]byte, 500)}), session.ErrMalformed},
-		{"no id", nodePreamble, fine.with(said{1: nil}), session.ErrMalformed},
-		{"an empty id", nodePreamble, fine.with(said{1: ""}), session.ErrMalformed},
-		{"an id that is no text", nodePreamble, fine.with(said{1: []byte("ada")}), session.ErrMalformed},
+		{"the longest app", nodePreamble, fine.with(rawPayload{7: make([]byte, 256)}), nil},
+		{"a longer app", nodePreamble, fine.with(rawPayload{7: make([]byte, 257)}), session.ErrMalformed},
+		{"more than 512 bytes", nodePreamble, fine.with(rawPayload{99: make([]byte, 500)}), session.ErrMalformed},
+		{"no id", nodePreamble, fine.with(rawPayload{1: nil}), session.ErrMalformed},
+		{"an empty id", nodePreamble, fine.with(rawPayload{1: ""}), session.ErrMalformed},
+		{"an id that is no text", nodePreamble, fine.with(rawPayload{1: []byte("ada")}), session.ErrMalformed},
 		{"an id that is no UTF-8", nodePreamble, []byte{0xa1, 1, 0x61, 0xff}, session.ErrMalformed},
-		{"no instance", nodePreamble, fine.with(said{3: nil}), session.ErrMalformed},
-		{"a short instance", nodePreamble, fine.with(said{3: make([]byte, 15)}), session.ErrMalformed},
-		{"a long instance", nodePreamble, fine.with(said{3: make([]byte, 17)}), session.ErrMalformed},
-		{"nested deeply", nodePreamble, fine.with(said{99: nested}), session.ErrMalformed},
+		{"no instance", nodePreamble, fine.with(rawPayload{3: nil}), session.ErrMalformed},
+		{"a short instance", nodePreamble, fine.with(rawPayload{3: make([]byte, 15)}), session.ErrMalformed},
+		{"a long instance", nodePreamble, fine.with(rawPayload{3: make([]byte, 17)}), session.ErrMalformed},
+		{"nested deeply", nodePreamble, fine.with(rawPayload{99: nested}), session.ErrMalformed},
 		{"nothing", nodePreamble, []byte{}, session.ErrMalformed},
 		{"something behind", nodePreamble, []byte{0xa0, 0xa0}, session.ErrMalformed},
-		{"another name", nodePreamble, fine.with(said{2: "eve"}), session.ErrWrongNode},
-		{"no name", nodePreamble, fine.with(said{2: nil}), nil},
+		{"another name", nodePreamble, fine.with(rawPayload{2: "eve"}), session.ErrWrongNode},
+		{"no name", nodePreamble, fine.with(rawPayload{2: nil}), nil},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -139,7 +139,7 @@ func TestFirstRecordMustBeFin(t *testing.T) {
 				_, err := session.Respond(t.Context(), cr, local(t, "bob", cookie))
 				done <- err
 			}()
-			hs, first := begin(t, nodePreamble, said{1: "ada", 3: make([]byte, 16)})
+			hs, first := begin(t, nodePreamble, rawPayload{1: "ada", 3: make([]byte, 16)})
 			ci.Write(first)
 			b := make([]byte, session.GreetingMax)
 			n, err := ci.Read(b)
@@ -206,27 +206,27 @@ func TestResponderPayloadValidation(t *testing.T) {
 	tests := []struct {
 		name     string
 		preamble wire.Preamble
-		changes  said
+		changes  rawPayload
 		want     error
 	}{
 		{"the least", nodePreamble, nil, nil},
-		{"more than version 1 knows", nodePreamble, said{99: 1}, nil},
-		{"another node", nodePreamble, said{1: "eve"}, session.ErrWrongNode},
-		{"this node", nodePreamble, said{3: []byte("ada-------------")}, session.ErrSelf},
-		{"that this is another node", nodePreamble, said{10: "wrong-node"}, session.ErrWrongNode},
-		{"that this is the same", nodePreamble, said{10: "self"}, session.ErrSelf},
-		{"that another preamble came", nodePreamble, said{8: []byte("CLUK\x09\x01\x01\x00")}, session.ErrAuth},
-		{"that it sent another preamble", nodePreamble, said{9: []byte("CLUK\x01\x01\x02\x00")}, session.ErrAuth},
-		{"nothing of preambles", nodePreamble, said{8: nil, 9: nil}, session.ErrAuth},
+		{"more than version 1 knows", nodePreamble, rawPayload{99: 1}, nil},
+		{"another node", nodePreamble, rawPayload{1: "eve"}, session.ErrWrongNode},
+		{"this node", nodePreamble, rawPayload{3: []byte("ada-------------")}, session.ErrSelf},
+		{"that this is another node", nodePreamble, rawPayload{10: "wrong-node"}, session.ErrWrongNode},
+		{"that this is the same", nodePreamble, rawPayload{10: "self"}, session.ErrSelf},
+		{"that another preamble came", nodePreamble, rawPayload{8: []byte("CLUK\x09\x01\x01\x00")}, session.ErrAuth},
+		{"that it sent another preamble", nodePreamble, rawPayload{9: []byte("CLUK\x01\x01\x02\x00")}, session.ErrAuth},
+		{"nothing of preambles", nodePreamble, rawPayload{8: nil, 9: nil}, session.ErrAuth},
 		{"no version of ours", wire.Preamble{Max: 3, Min: 2, Role: 1}, nil, session.ErrVersion},
-		{"no id", nodePreamble, said{1: nil}, session.ErrMalformed},
-		{"a long code", nodePreamble, said{10: strings.Repeat("x", 65)}, session.ErrMalformed},
+		{"no id", nodePreamble, rawPayload{1: nil}, session.ErrMalformed},
+		{"a long code", nodePreamble, rawPayload{10: strings.Repeat("x", 65)}, session.ErrMalformed},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s, err := answerWith(t, local(t, "ada", cookie), "bob", tt.preamble, func(heard, own []byte) any {
-					return said{1: "bob", 3: make([]byte, 16), 8: heard, 9: own}.with(tt.changes)
+					return rawPayload{1: "bob", 3: make([]byte, 16), 8: heard, 9: own}.with(tt.changes)
 				})
 				if (err == nil) != (s != nil) || !errors.Is(err, tt.want) {
 					t.Errorf("%v, want %v", err, tt.want)
@@ -278,7 +278,7 @@ func TestLocalPayloadValidation(t *testing.T) {
 func TestResponderWithOversizedPayloadSendsNothing(t *testing.T) {
 	l := local(t, "bob", cookie)
 	l.Addr = strings.Repeat("a", 500)
-	c := play(hello(t, nodePreamble, said{1: "ada", 3: make([]byte, 16)}))
+	c := play(hello(t, nodePreamble, rawPayload{1: "ada", 3: make([]byte, 16)}))
 	if _, err := session.Respond(t.Context(), c, l); !errors.Is(err, session.ErrTooLong) || c.out.Len() > 0 {
 		t.Errorf("%v, %d bytes answered", err, c.out.Len())
 	}

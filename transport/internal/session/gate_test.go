@@ -16,19 +16,19 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// A hall is an in-memory listener. Errors sent to fail are returned by the next calls of Accept.
-type hall struct {
+// A memListener is an in-memory listener. Errors sent to fail are returned by the next calls of Accept.
+type memListener struct {
 	conns  chan net.Conn
 	fail   chan error
 	closed chan struct{}
 	once   sync.Once
 }
 
-func newHall() *hall {
-	return &hall{conns: make(chan net.Conn), fail: make(chan error, 100), closed: make(chan struct{})}
+func newMemListener() *memListener {
+	return &memListener{conns: make(chan net.Conn), fail: make(chan error, 100), closed: make(chan struct{})}
 }
 
-func (h *hall) Accept() (net.Conn, error) {
+func (h *memListener) Accept() (net.Conn, error) {
 	select {
 	case err := <-h.fail:
 		return nil, err
@@ -44,8 +44,8 @@ func (h *hall) Accept() (net.Conn, error) {
 	}
 }
 
-func (h *hall) Close() error   { h.once.Do(func() { close(h.closed) }); return nil }
-func (h *hall) Addr() net.Addr { return address("hall") }
+func (h *memListener) Close() error   { h.once.Do(func() { close(h.closed) }); return nil }
+func (h *memListener) Addr() net.Addr { return address("hall") }
 
 // A caller is an accepted connection with a chosen remote address.
 type caller struct {
@@ -56,7 +56,7 @@ type caller struct {
 func (c caller) RemoteAddr() net.Addr { return c.from }
 
 // dial connects to the listener from the given address.
-func (h *hall) dial(from string) net.Conn {
+func (h *memListener) dial(from string) net.Conn {
 	c, accepted := net.Pipe()
 	h.conns <- caller{accepted, address(from)}
 	return c
@@ -70,7 +70,7 @@ type visit struct {
 }
 
 // visit connects from the given address, and waits in a goroutine for the other end to close.
-func (h *hall) visit(from string) visit {
+func (h *memListener) visit(from string) visit {
 	v := visit{h.dial(from), time.Now(), make(chan time.Duration, 1)}
 	go func() {
 		io.Copy(io.Discard, v.Conn)
@@ -80,9 +80,9 @@ func (h *hall) visit(from string) visit {
 }
 
 // serve runs a gate on a new hall until the test ends. Authenticated sessions stay open until then.
-func serve(t *testing.T, c session.GateConfig, l *session.Local) (*session.Gate, *hall) {
+func serve(t *testing.T, c session.GateConfig, l *session.Local) (*session.Gate, *memListener) {
 	t.Helper()
-	h, g := newHall(), session.NewGate(c)
+	h, g := newMemListener(), session.NewGate(c)
 	ctx, cancel := context.WithCancel(context.Background())
 	var mu sync.Mutex
 	var sessions []*session.Session
@@ -311,7 +311,7 @@ func TestAcceptErrorsBackOff(t *testing.T) {
 func TestServeEnds(t *testing.T) {
 	for _, byContext := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
-			h, g := newHall(), session.NewGate(session.GateConfig{})
+			h, g := newMemListener(), session.NewGate(session.GateConfig{})
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			done := make(chan error)
@@ -355,9 +355,9 @@ func TestServeEnds(t *testing.T) {
 func TestGateOfTwoListeners(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := session.NewGate(session.GateConfig{Reading: 1})
-		halls, done := []*hall{newHall(), newHall()}, make(chan error)
+		listeners, done := []*memListener{newMemListener(), newMemListener()}, make(chan error)
 		bob := local(t, "bob", cookie)
-		for _, h := range halls {
+		for _, h := range listeners {
 			go func() {
 				done <- g.Serve(t.Context(), h, func(ctx context.Context, c net.Conn) error {
 					_, err := session.Respond(ctx, c, bob)
@@ -365,22 +365,22 @@ func TestGateOfTwoListeners(t *testing.T) {
 				})
 			}()
 		}
-		first, second := halls[0].visit("10.0.0.1:1"), halls[1].visit("10.0.0.2:1")
+		first, second := listeners[0].visit("10.0.0.1:1"), listeners[1].visit("10.0.0.2:1")
 		synctest.Wait()
 		if s := g.Stats(); s.Reading != 1 || s.Waiting != 1 {
 			t.Errorf("%+v", s)
 		}
-		halls[1].Close()
+		listeners[1].Close()
 		if err := <-done; !errors.Is(err, net.ErrClosed) {
 			t.Error(err)
 		}
 		if d := <-second.ended; d != 0 {
-			t.Errorf("what waited was closed after %v", d)
+			t.Errorf("the waiting connection was closed after %v", d)
 		}
 		if d := <-first.ended; d != session.HandshakeMax {
-			t.Errorf("what was read was closed after %v", d)
+			t.Errorf("the connection in its handshake was closed after %v", d)
 		}
-		halls[0].Close()
+		listeners[0].Close()
 		<-done
 	})
 }

@@ -75,7 +75,7 @@ func TestFailuresTakeTokens(t *testing.T) {
 // The gate closes a connection whose handshake function returns an error, and leaves the others open.
 func TestGateClosesFailedConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h, g := newHall(), session.NewGate(session.GateConfig{})
+		h, g := newMemListener(), session.NewGate(session.GateConfig{})
 		done, kept := make(chan error), make(chan net.Conn, 1)
 		go func() {
 			done <- g.Serve(t.Context(), h, func(_ context.Context, c net.Conn) error {
@@ -89,7 +89,7 @@ func TestGateClosesFailedConnections(t *testing.T) {
 		bad, good := h.visit("bad:1"), h.visit("good:1")
 		time.Sleep(time.Minute)
 		if d := <-bad.ended; d != 0 {
-			t.Errorf("what failed was closed after %v", d)
+			t.Errorf("the failed connection was closed after %v", d)
 		}
 		if s := g.Stats(); s.Failed[session.ReasonOther] != 1 || s.Authenticated != 1 || s.Reading != 0 {
 			t.Errorf("%+v", s)
@@ -97,7 +97,7 @@ func TestGateClosesFailedConnections(t *testing.T) {
 		h.Close()
 		<-done
 		if len(good.ended) > 0 {
-			t.Error("what did not fail was closed")
+			t.Error("the authenticated connection was closed")
 		}
 		(<-kept).Close()
 	})

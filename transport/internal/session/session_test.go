@@ -159,7 +159,7 @@ func TestBuffered(t *testing.T) {
 		}
 	}
 	if _, err := r.Read(nil); !errors.Is(err, io.ErrUnexpectedEOF) {
-		t.Errorf("what Wait found is lost: %v", err)
+		t.Errorf("Read returned %v, want the error that Wait found", err)
 	}
 }
 
