@@ -9,7 +9,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// This example, shown in docs/tutorials/tour.md, calls one server locally and remotely.
+// This example, shown in docs/how-to/call-a-server.md, calls one server locally and remotely.
 func Example_callsBetweenNodes() {
 	ctx := context.Background()
 	cookie := transport.NewCookie()

@@ -7,7 +7,7 @@ import (
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
-// This example, shown in README.md and docs/tutorials/tour.md, compares two versions of a value.
+// This example, shown in README.md, compares two versions of a value.
 func Example_clock() {
 	var mine, theirs vectorclock.Clock // the versions of one value on two replicas
 	// Check the error unless the actor is a constant: an empty actor is rejected, and the write goes unrecorded.

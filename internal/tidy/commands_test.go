@@ -22,6 +22,10 @@ func checkCommands(repo *tree) []string {
 			dir := "."
 			for i, line := range b.lines {
 				for _, words := range shellCommands(line) {
+					// TestTutorialPages in examples/pages runs a tutorial's other commands.
+					if p.tutorial() && !strings.HasPrefix(line, "go get ") {
+						continue
+					}
 					if words[0] == "cd" && len(words) == 2 {
 						dir = path.Join(dir, words[1])
 					}

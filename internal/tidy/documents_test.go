@@ -25,6 +25,9 @@ type page struct {
 	blocks []block
 }
 
+// tutorial reports whether the page is a tutorial, which works in a module of its own.
+func (p page) tutorial() bool { return below(p.name, "docs/tutorials") }
+
 // pages returns the Markdown files of fsys.
 func pages(fsys fs.FS) []page {
 	names := files(fsys, func(name string) bool {
@@ -281,10 +284,14 @@ func TestCheckPaths(t *testing.T) {
 }
 
 // checkBlocks finds Go code blocks that no test runs. The lines of each block must
-// appear consecutively in an example file, ignoring indentation.
+// appear consecutively in an example file, ignoring indentation. A reader saves
+// the blocks of a tutorial as they are, so each must be a whole file.
 func checkBlocks(repo *tree) []string {
-	var examples []string
+	var examples, tutorialFiles []string
 	for _, s := range repo.sources {
+		if below(s.name, "examples/tutorials") {
+			tutorialFiles = append(tutorialFiles, s.text)
+		}
 		if s.test && strings.Contains(path.Base(s.name), "example") {
 			examples = append(examples, outdent(strings.Split(s.text, "\n")))
 		}
@@ -293,6 +300,12 @@ func checkBlocks(repo *tree) []string {
 	for _, p := range repo.pages {
 		for _, b := range p.blocks {
 			if b.lang != "go" {
+				continue
+			}
+			if p.tutorial() {
+				if !slices.Contains(tutorialFiles, strings.Join(b.lines, "\n")+"\n") && whole(repo) {
+					findings = append(findings, fmt.Sprintf("%s:%d: Go block equals no file of examples/tutorials", p.name, b.line))
+				}
 				continue
 			}
 			code := outdent(b.lines)
@@ -333,6 +346,14 @@ func TestCheckBlocks(t *testing.T) {
 				"README.md": "\n- item\n  ```go\n  r := h()\n  ```\n",
 			},
 			wants: []string{"README.md:4: Go block"},
+		},
+		{
+			name: "a tutorial shows a whole file, and then only a part",
+			tree: map[string]string{
+				"go.work": "", "fuzz/go.mod": "", "examples/tutorials/a/main.go": "package main\n\nfunc main() {}\n",
+				"docs/tutorials/a.md": "```go\npackage main\n\nfunc main() {}\n```\n```go\nfunc main() {}\n```\n",
+			},
+			wants: []string{"docs/tutorials/a.md:7: Go block equals no file"},
 		},
 	})
 }

@@ -56,7 +56,7 @@ func serve(cookie string) error {
 	return err
 }
 
-// This is the example of docs/tutorials/tour.md: the same call goes to a local server and to one in another process.
+// This is the example of docs/how-to/call-a-server.md: the same call goes to a local server and to one in another process.
 func TestHelloIsAnsweredByAnotherProcess(t *testing.T) {
 	self, err := os.Executable()
 	if err != nil {

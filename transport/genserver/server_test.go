@@ -16,7 +16,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// hello is the init function from docs/tutorials/tour.md.
+// hello is the init function of a server that answers "hello" with "world".
 func hello(_ context.Context, s *genserver.Server) error {
 	genserver.Handle(s, "hello", func(context.Context, genserver.From, any) (string, error) { return "world", nil })
 	return nil

@@ -1,0 +1,242 @@
+//go:build unix
+
+package pages_test
+
+import (
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// A session runs the commands of one tutorial. It differs from a reader's shell in three ways:
+// a workspace supplies the modules, nodes listen on free ports, and curl is emulated.
+type session struct {
+	t        *testing.T
+	dir      string               // the working directory
+	env      []string             // the environment of every command
+	database string               // the URL that replaces the page's DATABASE_URL
+	terminal string               // the number of the current terminal
+	nodes    map[string]*exec.Cmd // the running nodes, by terminal
+	addrs    map[string]string    // the real address for each address on the page
+}
+
+var (
+	addrPattern    = regexp.MustCompile(`127\.0\.0\.1:\d+`)
+	servingPattern = regexp.MustCompile(`msg=serving http=(\S+) addr=(\S+)\n`)
+	elapsedPattern = regexp.MustCompile(`\t[\d.]+s\n`)
+)
+
+func newSession(t *testing.T) *session {
+	env := slices.DeleteFunc(os.Environ(), func(v string) bool {
+		return strings.HasPrefix(v, "CLUSTERLUCK_") || strings.HasPrefix(v, "DATABASE_URL=")
+	})
+	return &session{
+		t:        t,
+		dir:      t.TempDir(),
+		env:      append(env, "GOWORK="),
+		database: os.Getenv("TUTORIAL_DATABASE_URL"),
+		nodes:    make(map[string]*exec.Cmd),
+		addrs:    make(map[string]string),
+	}
+}
+
+// runBlock runs each line of a shell block, and checks that the lines print want.
+func (s *session) runBlock(block, want string) {
+	lines := strings.Split(strings.TrimSpace(block), "\n")
+	if last := lines[len(lines)-1]; strings.HasPrefix(last, "CLUSTERLUCK_") {
+		s.runLines(lines[:len(lines)-1])
+		s.startNode(strings.Fields(last), want)
+		return
+	}
+
+	// Requests that only read are repeated, because gossip and alarms take time.
+	readOnly := !slices.ContainsFunc(lines, func(line string) bool {
+		return !strings.HasPrefix(line, "curl http") && !strings.HasPrefix(line, "sleep ")
+	})
+	want = elapsedPattern.ReplaceAllString(want, "\n")
+	var got string
+	matches := func() bool {
+		got = elapsedPattern.ReplaceAllString(s.runLines(lines), "\n")
+		return got == want
+	}
+	if matches() || readOnly && eventually(matches) {
+		return
+	}
+	s.t.Fatalf("%sprinted:\n%swant:\n%s", block, got, want)
+}
+
+func (s *session) runLines(lines []string) string {
+	var out strings.Builder
+	for _, line := range lines {
+		words := strings.Fields(line)
+		switch {
+		case words[0] == "mkdir":
+			must(s.t, os.Mkdir(filepath.Join(s.dir, words[1]), 0o755))
+		case words[0] == "cd":
+			s.dir = filepath.Join(s.dir, words[1])
+		case words[0] == "curl":
+			out.WriteString(s.curl(words[1:]))
+		case words[0] == "sleep": // runBlock polls instead
+		case strings.HasPrefix(line, "export DATABASE_URL="):
+			s.env = append(s.env, "DATABASE_URL="+s.database)
+		case strings.HasPrefix(line, "go mod init "):
+			s.runGo(words[1:]...)
+			s.createWorkspace()
+		case strings.HasPrefix(line, "go get "), line == "go mod tidy": // the workspace has the modules
+		case words[0] == "go":
+			out.WriteString(s.runGo(words[1:]...))
+		default:
+			s.t.Fatalf("unknown command %q", line)
+		}
+	}
+	return out.String()
+}
+
+// createWorkspace joins the new module to the repository's. Module examples requires the database drivers.
+func (s *session) createWorkspace() {
+	args := []string{"work", "init", "."}
+	for _, module := range []string{".", "transport", "membership", "observe", "examples"} {
+		dir, err := filepath.Abs(filepath.Join("../..", module))
+		must(s.t, err)
+		args = append(args, dir)
+	}
+	s.runGo(args...)
+}
+
+// runGo runs the go command, and returns its standard output.
+func (s *session) runGo(args ...string) string {
+	var stderr strings.Builder
+	cmd := exec.Command("go", args...)
+	cmd.Dir, cmd.Env, cmd.Stderr = s.dir, s.env, &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		s.t.Fatalf("%v: %v\n%s%s", cmd, err, out, &stderr)
+	}
+	return string(out)
+}
+
+// curl sends a request, and returns the body of the response. It supports the flags -X and -d.
+func (s *session) curl(args []string) string {
+	method := http.MethodGet
+	var form []string
+	for ; len(args) > 1; args = args[2:] {
+		switch args[0] {
+		case "-X":
+			method = args[1]
+		case "-d":
+			method = http.MethodPost
+			form = append(form, args[1])
+		default:
+			s.t.Fatalf("unknown flag of curl: %s", args[0])
+		}
+	}
+	req, err := http.NewRequest(method, s.realAddrs(args[0]), strings.NewReader(strings.Join(form, "&")))
+	must(s.t, err)
+	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	req.Close = true
+	resp, err := http.DefaultClient.Do(req)
+	must(s.t, err)
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	must(s.t, err)
+	return string(body)
+}
+
+// startNode starts a program in the current terminal, and waits until it has logged each line
+// of want. The words are the program's variables, followed by its path.
+func (s *session) startNode(words []string, want string) {
+	if s.nodes[s.terminal] != nil {
+		s.t.Fatalf("terminal %s is busy", s.terminal)
+	}
+	log, err := os.Create(filepath.Join(s.t.TempDir(), "log"))
+	must(s.t, err)
+	defer log.Close()
+	cmd := exec.Command(words[len(words)-1])
+	cmd.Dir, cmd.Stderr = s.dir, log
+	// The node generates its cookie in the user's configuration directory.
+	cmd.Env = slices.Concat(s.env, []string{
+		"HOME=" + s.dir, "XDG_CONFIG_HOME=" + s.dir, "CLUSTERLUCK_PORT=0", "CLUSTERLUCK_HTTP=127.0.0.1:0",
+	})
+	nodeAddr, httpAddr := "127.0.0.1:7022", "127.0.0.1:7080"
+	for _, variable := range words[:len(words)-1] {
+		switch name, value, _ := strings.Cut(variable, "="); name {
+		case "CLUSTERLUCK_PORT":
+			nodeAddr = "127.0.0.1:" + value
+		case "CLUSTERLUCK_HTTP":
+			httpAddr = value
+		default:
+			cmd.Env = append(cmd.Env, s.realAddrs(variable))
+		}
+	}
+	must(s.t, cmd.Start())
+	s.nodes[s.terminal] = cmd
+	s.t.Cleanup(func() {
+		cmd.Process.Kill()
+		cmd.Wait()
+	})
+
+	var got []byte
+	logged := func() bool {
+		got, err = os.ReadFile(log.Name())
+		must(s.t, err)
+		serving := servingPattern.FindSubmatch(got)
+		if serving == nil {
+			return false
+		}
+		s.addrs[httpAddr], s.addrs[nodeAddr] = string(serving[1]), string(serving[2])
+		for line := range strings.Lines(s.realAddrs(want)) {
+			if !strings.Contains(string(got), line) {
+				return false
+			}
+		}
+		return true
+	}
+	if !eventually(logged) {
+		s.t.Fatalf("%s logged:\n%swant these lines:\n%s", words, got, want)
+	}
+}
+
+// stopNode signals the node in the current terminal, and waits until it exits.
+func (s *session) stopNode(signal syscall.Signal) {
+	cmd := s.nodes[s.terminal]
+	if cmd == nil {
+		s.t.Fatalf("no node runs in terminal %s", s.terminal)
+	}
+	delete(s.nodes, s.terminal)
+	must(s.t, cmd.Process.Signal(signal))
+	if err := cmd.Wait(); err != nil && signal == syscall.SIGINT {
+		s.t.Fatalf("after Ctrl-C in terminal %s: %v", s.terminal, err)
+	}
+}
+
+// realAddrs replaces the page's addresses in text with those that the nodes listen on.
+func (s *session) realAddrs(text string) string {
+	return addrPattern.ReplaceAllStringFunc(text, func(addr string) string {
+		if s.addrs[addr] == "" {
+			s.t.Fatalf("no node listens on %s", addr)
+		}
+		return s.addrs[addr]
+	})
+}
+
+// eventually reports whether ok returns true within a minute.
+func eventually(ok func() bool) bool {
+	deadline := time.Now().Add(time.Minute)
+	poll := time.NewTicker(50 * time.Millisecond)
+	defer poll.Stop()
+	for !ok() {
+		if time.Now().After(deadline) {
+			return false
+		}
+		<-poll.C
+	}
+	return true
+}

@@ -1,0 +1,51 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/transport/genserver"
+)
+
+// counter returns the function that sets up a node's server, which counts visits by key.
+func counter(id string) func(context.Context, *genserver.Server) error {
+	return func(_ context.Context, s *genserver.Server) error {
+		visits := make(map[string]int) // needs no lock: one handler runs at a time
+		genserver.Handle(s, "visit", func(_ context.Context, _ genserver.From, key string) (string, error) {
+			visits[key]++
+			return fmt.Sprintf("node %s counted visit %d", id, visits[key]), nil
+		})
+		return nil
+	}
+}
+
+// routes returns the HTTP API of a node.
+func routes(node *membership.Cluster) http.Handler {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /members", func(w http.ResponseWriter, _ *http.Request) {
+		for _, m := range node.Members() {
+			fmt.Fprintln(w, m.ID, m.Status)
+		}
+	})
+	mux.HandleFunc("GET /owners/{key}", func(w http.ResponseWriter, r *http.Request) {
+		fmt.Fprintln(w, node.Owners(r.PathValue("key"), 2))
+	})
+	mux.HandleFunc("POST /visits/{key}", func(w http.ResponseWriter, r *http.Request) {
+		key := r.PathValue("key")
+		reply, err := membership.CallKey[string](r.Context(), node, membership.KeyCall{
+			Key:    key, // selects the node
+			Server: "counter",
+			Event:  "visit",
+			Value:  key, // the handler's argument
+			Copies: 2,   // if the owner is unreachable, try the next node
+		})
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusBadGateway)
+			return
+		}
+		fmt.Fprintln(w, reply)
+	})
+	return mux
+}
