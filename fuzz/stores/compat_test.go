@@ -2,18 +2,21 @@ package stores_test
 
 import (
 	"context"
+	"database/sql"
 	"maps"
 	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/sqlitestore"
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// The files in testdata/format1 hold what a host of commit 2090a02 stored, in SQLite and in
-// PostgreSQL 15. Never regenerate them: a new format gets a new directory. The keys are:
+// Never regenerate the files in testdata/format1: a new format gets a new directory. sqlite.db and
+// postgres.sql hold what a host of commit 2090a02 stored, in SQLite and in PostgreSQL 15. The keys are:
 //
 //   - "plain\xff", with a balance of 7 and the receipt of its call;
 //   - "deleted", which had a balance;
@@ -33,11 +36,7 @@ var (
 )
 
 func TestFormat1SQLiteOpens(t *testing.T) {
-	data, err := os.ReadFile("testdata/format1/sqlite.db")
-	must(t, err)
-	path := newFile(t)
-	must(t, os.WriteFile(path, data, 0o600))
-	store, db := openSQLite(t, path)
+	store, db := openSQLiteFixture(t, "sqlite.db")
 	checkFormat1(t, store)
 	var due int64
 	must(t, db.QueryRow(`SELECT due FROM clusterluck_entities_queue`).Scan(&due))
@@ -92,4 +91,51 @@ func checkFormat1(t *testing.T, store fullStore) {
 			t.Errorf("deposit to %q = %d, %v, want %d", key, got, err, balance+1)
 		}
 	}
+}
+
+// sqlite-salted.db holds the records that a host of commit e4d690eb adds to those of sqlite.db: the
+// store's ID and clock, and the salt of an alarm that was set for a time in the past. The alarm belongs
+// to the key "overdue", whose balance is 107, and its handler has failed under the ID alarmID.
+func TestFormat1SQLiteKeepsStoreAndAlarmIDs(t *testing.T) {
+	const storeID, alarmID = "LFOA3BCW", "6a4d3a29765415d5065b727770553b59"
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	store, _ := openSQLiteFixture(t, "sqlite-salted.db")
+	node, err := membership.Start(ctx, membership.Config{ID: "a", Addr: "127.0.0.1:0", Cookie: transport.NewCookie()})
+	must(t, err)
+	defer node.Close()
+
+	type run struct {
+		id      string
+		balance int
+	}
+	runs := make(chan run, 16)
+	_, err = entity.Start(ctx, node, entity.Kind[savings]{Name: "savings", Store: store, Handlers: []entity.Handler[savings]{
+		entity.Alarm(func(s *savings) time.Time { return s.Due }, func(_ context.Context, tx *entity.Tx[savings]) error {
+			runs <- run{tx.ID(), tx.State.Balance}
+			tx.State.Due = time.Time{}
+			return nil
+		}),
+	}})
+	must(t, err)
+	select {
+	case got := <-runs:
+		if want := (run{alarmID, 107}); got != want {
+			t.Errorf("the alarm ran with %+v, want %+v", got, want)
+		}
+	case <-ctx.Done():
+		t.Fatal("the alarm did not run")
+	}
+	if record, err := store.Fetch(ctx, "$store", "id"); err != nil || string(record.State) != storeID {
+		t.Errorf("the store's ID is %q, %v, want %q", record.State, err, storeID)
+	}
+}
+
+// openSQLiteFixture opens a copy of a file in testdata/format1.
+func openSQLiteFixture(t *testing.T, name string) (*sqlitestore.Store, *sql.DB) {
+	data, err := os.ReadFile(filepath.Join("testdata", "format1", name))
+	must(t, err)
+	path := newFile(t)
+	must(t, os.WriteFile(path, data, 0o600))
+	return openSQLite(t, path)
 }

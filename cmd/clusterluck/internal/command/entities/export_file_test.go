@@ -3,6 +3,7 @@ package entities
 import (
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -45,6 +46,18 @@ func describe(entries []entity.Entry) (states []string) {
 		states = append(states, fmt.Sprintf("%q entity.CBOR %x", entry.Key, entry.State))
 	}
 	return states
+}
+
+// The fixture was written by commit e4d690eb. Never regenerate it: a new format gets a new directory.
+func TestFormat1ExportOpens(t *testing.T) {
+	export, err := os.ReadFile("testdata/format1/export.ndjson")
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := readExport(exportReader{}, string(export))
+	if want := describe(testEntries); err != nil || !slices.Equal(got, want) {
+		t.Errorf("got %q, %v, want %q", got, err, want)
+	}
 }
 
 func TestExportSavedAgainReadsAlike(t *testing.T) {
