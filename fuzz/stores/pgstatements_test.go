@@ -98,6 +98,36 @@ func TestPostgresStatements(t *testing.T) {
 		}
 	})
 
+	// If each read repeated its part of a slow batch, the load on the server would multiply just when
+	// it is overloaded.
+	t.Run("reads that find no free connection keep their slow batch", func(t *testing.T) {
+		const reads = 40
+		var hook queryHook
+		config := pgstore.Config{Table: newTable().Table, MaxConns: 2} // one is for reads
+		store := openTx(t, s.open(t, hook.install), config)
+		var all, waiting sync.WaitGroup
+		var statements atomic.Int64
+		waiting.Add(reads)
+		hook.set(func(sql string) {
+			statements.Add(1)
+			waiting.Wait()
+			if isBatchedRead(sql) {
+				<-time.After(600 * time.Millisecond) // counts as a stall
+			}
+		})
+		for range reads {
+			all.Go(func() {
+				if _, err := store.Fetch(waitingContext{t.Context(), sync.OnceFunc(waiting.Done)}, "kind", "key"); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		all.Wait()
+		if n := statements.Load(); n > reads/2 {
+			t.Errorf("%d reads took %d statements", reads, n)
+		}
+	})
+
 	for name, stalls := range map[string]func(sql string) bool{
 		"read":  func(sql string) bool { return !isBatchedRead(sql) },
 		"batch": isBatchedRead,

@@ -1,6 +1,7 @@
 package pgstore
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -21,7 +22,7 @@ const (
 	// up no others, and a distant server gets several statements per round trip.
 	readGap = time.Millisecond
 
-	// readStall is the time after which the reads of a batch stop waiting for its statement.
+	// readStall is the time after which the reads of a batch use free connections for statements of their own.
 	readStall = 250 * time.Millisecond
 )
 
@@ -45,6 +46,7 @@ type readBatch struct {
 	ids   []byte        // concatenated; guarded by reader.mu while the batch is open
 	ready chan struct{} // holds one; signaled when there is no reason to wait longer
 
+	stalled chan struct{} // closed once the statement has run for readStall
 	done    chan struct{}
 	results []readResult // by position; set before done is closed, and nil after a failure
 }
@@ -61,14 +63,28 @@ func (r *reader) read(ctx context.Context, kind, key string) (entity.Record, err
 		defer r.landed()
 		return r.readAlone(ctx, id)
 	}
-	select {
-	case <-b.done:
-		if b.results != nil && !b.results[position].omitted && ctx.Err() == nil {
-			return b.results[position].record, nil
+
+	// A stalled batch may have a silent connection, which another statement avoids. But the server may
+	// also be slow for all, so a read keeps waiting for its batch until it has a slot.
+	stalled := b.stalled
+	var slots chan<- struct{}
+	for {
+		select {
+		case <-stalled:
+			stalled = nil
+			slots = r.pool.slots
+		case slots <- struct{}{}:
+			defer r.pool.releaseSlot()
+			return r.readInSlot(ctx, id)
+		case <-b.done:
+			if b.results != nil && !b.results[position].omitted && ctx.Err() == nil {
+				return b.results[position].record, nil
+			}
+			return r.readAlone(ctx, id)
+		case <-ctx.Done():
+			return r.readAlone(ctx, id) // describes the error
 		}
-	case <-ctx.Done(): // readAlone describes the error
 	}
-	return r.readAlone(ctx, id)
 }
 
 // join adds id to the open batch. It returns nil if the caller should send its own statement
@@ -82,7 +98,7 @@ func (r *reader) join(id []byte) (b *readBatch, position int) {
 			r.sentLocked()
 			return nil, 0
 		}
-		r.open = &readBatch{ready: make(chan struct{}, 1), done: make(chan struct{})}
+		r.open = &readBatch{ready: make(chan struct{}, 1), stalled: make(chan struct{}), done: make(chan struct{})}
 		go r.send(r.open, wait)
 	}
 	b = r.open
@@ -137,12 +153,10 @@ func (r *reader) send(b *readBatch, wait time.Duration) {
 	defer r.pool.releaseSlot()
 
 	// The statement continues after a stall, so that the pool notices a silent connection.
-	stall := time.AfterFunc(readStall, func() { close(b.done) })
-	results := r.readAll(ctx, b.ids)
-	if stall.Stop() {
-		b.results = results
-		close(b.done)
-	}
+	stall := time.AfterFunc(readStall, func() { close(b.stalled) })
+	defer stall.Stop()
+	b.results = r.readAll(ctx, b.ids)
+	close(b.done)
 }
 
 func (r *reader) seal(b *readBatch) {
@@ -174,7 +188,25 @@ func (r *reader) readAll(ctx context.Context, ids []byte) []readResult {
 }
 
 func (r *reader) readAlone(ctx context.Context, id []byte) (entity.Record, error) {
-	return queryOne(ctx, r.pool, func(rows *sql.Rows, record *entity.Record) error { return r.scan(rows, record) }, r.queries().one, id)
+	if err := r.pool.takeSlot(ctx); err != nil {
+		return entity.Record{}, err
+	}
+	defer r.pool.releaseSlot()
+	return r.readInSlot(ctx, id)
+}
+
+// readInSlot is like readAlone for a caller that holds a slot.
+func (r *reader) readInSlot(ctx context.Context, id []byte) (entity.Record, error) {
+	scan := func(rows *sql.Rows, record *entity.Record) error { return r.scan(rows, record) }
+	var records []entity.Record
+	err := storage.Repeat(ctx, lostRace, func() (err error) {
+		records, err = queryInSlot(ctx, r.pool, scan, r.queries().one, id)
+		return err
+	})
+	if len(records) == 0 {
+		return entity.Record{}, cmp.Or(err, sql.ErrNoRows)
+	}
+	return records[0], nil
 }
 
 func (r *reader) queries() queries {
