@@ -3,6 +3,7 @@
 package stores_test
 
 import (
+	"context"
 	"database/sql"
 	"errors"
 	"fmt"
@@ -209,5 +210,35 @@ func TestPostgresLockedRowsDoNotDelayOtherKeys(t *testing.T) {
 			})
 			swap(t, store, 0, "not locked")
 		})
+	}
+}
+
+// REINDEX and CREATE INDEX block all writes to their table.
+func TestPostgresLockedQueueDoesNotBlockOtherWrites(t *testing.T) {
+	s := newServer(t)
+	admin, c := s.open(t), newTable()
+	store := openTx(t, s.open(t), c)
+	var all sync.WaitGroup
+	defer all.Wait() // after the rollback
+	tx, err := admin.Begin()
+	must(t, err)
+	defer tx.Rollback()
+	_, err = tx.Exec(`LOCK TABLE ` + c.Table + `_queue IN SHARE MODE`)
+	must(t, err)
+
+	// There are more alarms than connections for writes, and each arrives alone.
+	for i := range 10 {
+		all.Go(func() {
+			alarm := entity.Commit{Kind: "kind", Key: fmt.Sprint(i), SetAlarm: true, Alarm: year2200}
+			if _, err := store.Commit(t.Context(), alarm); err != nil {
+				t.Error(err)
+			}
+		})
+		<-time.After(200 * time.Millisecond)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	defer cancel()
+	if _, err := store.Commit(ctx, entity.Commit{Kind: "kind", Key: "no alarm", State: []byte{1}}); err != nil {
+		t.Errorf("a write that does not use the queue failed: %v", err)
 	}
 }

@@ -18,10 +18,11 @@ import (
 const contentionPeriod = 5 * time.Second
 
 // A writeFunc sends a batch as one statement, and sets the versions of the writes that succeeded.
+// Stalled reports that an earlier batch is overdue.
 //
 // It takes no context, because a sent write must never be canceled. A cancellation ends the
 // server's wait for a synchronous standby, and exposes a commit that a failover would lose.
-type writeFunc func(*statements, *sql.Conn, []*storage.Write) error
+type writeFunc func(s *statements, conn *sql.Conn, batch []*storage.Write, stalled bool) error
 
 // A sender connects a [storage.Batcher] to the server.
 type sender struct {
@@ -41,11 +42,11 @@ func (s *sender) open(ctx context.Context, stalled bool) (storage.SendFunc, erro
 	}
 	return func(batch []*storage.Write) {
 		defer session.release()
-		s.send(session, batch)
+		s.send(session, batch, stalled)
 	}, nil
 }
 
-func (s *sender) send(session *session, batch []*storage.Write) {
+func (s *sender) send(session *session, batch []*storage.Write, stalled bool) {
 	// Some locks, such as that of an uncommitted insertion, show only to a write that waits for them.
 	// Such writes take turns, so that they occupy one connection in all.
 	if len(batch) == 1 && batch[0].Blocked {
@@ -63,7 +64,7 @@ func (s *sender) send(session *session, batch []*storage.Write) {
 	if len(batch) == 0 {
 		return
 	}
-	err := session.run(context.Background(), func() error { return s.write(s.sql, session.conn, batch) })
+	err := session.run(context.Background(), func() error { return s.write(s.sql, session.conn, batch, stalled) })
 	switch {
 	case err == nil:
 	case sqlState(err) == lockNotAvailable:

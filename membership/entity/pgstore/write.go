@@ -21,7 +21,7 @@ var errMissingRow = errors.New("a row is missing")
 var errOtherResult = errors.New("got the result of another statement")
 
 // swap is the writeFunc of a Store.
-func (s *statements) swap(conn *sql.Conn, batch []*storage.Write) error {
+func (s *statements) swap(conn *sql.Conn, batch []*storage.Write, _ bool) error {
 	return markMissingRow(query(conn, batch, s.swapMany, s.swapArgs(batch)))
 }
 
@@ -47,8 +47,10 @@ func (s *statements) swapArgs(batch []*storage.Write) []any {
 }
 
 // commit is the writeFunc of a TxStore. schema.sql describes the arguments.
-func (s *statements) commit(conn *sql.Conn, batch []*storage.Write) error {
-	if len(batch) == 1 {
+func (s *statements) commit(conn *sql.Conn, batch []*storage.Write, stalled bool) error {
+	// A plain statement locks its tables before it can set a lock timeout. During a REINDEX of the queue,
+	// such statements would occupy every connection, and block the writes that do not use the queue.
+	if len(batch) == 1 && !stalled {
 		if statement, args := s.lone(batch[0]); statement != "" {
 			return queryLone(conn, batch[0], statement, args)
 		}
