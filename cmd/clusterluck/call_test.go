@@ -23,8 +23,8 @@ type total struct {
 	Raw   []byte         `cbor:"raw"`
 }
 
-// Requests are JSON here and CBOR there: numbers must stay whole, and answers have keys and
-// bytes that JSON does not.
+// The command converts JSON requests to CBOR. Integers must stay integers, and replies may
+// hold map keys and byte strings that JSON lacks.
 func TestCallsReachServers(t *testing.T) {
 	nodes := formRing(t, "a", "b")
 	cast := make(chan string, 1)
@@ -49,7 +49,7 @@ func TestCallsReachServers(t *testing.T) {
 	}
 	wantSays(t, cli.ExitOK, append(a, "cast", "sum@b", "note", `"hello"`))
 	if got := <-cast; got != "hello" {
-		t.Errorf("the cast says %q", got)
+		t.Errorf("the cast delivered %q", got)
 	}
 	wantSays(t, cli.ExitOK, append(a, "servers", "b"), "sum", "gossip")
 	wantSays(t, cli.ExitNotFound, append(a, "call", "sum", "add"), `no server "sum@a"`)
@@ -60,7 +60,7 @@ func TestCallsReachServers(t *testing.T) {
 	wantSays(t, cli.ExitTimeout, append(a, "call", "sum@b", "never", "--timeout", timeToConnect), "request timed out")
 }
 
-func TestWaitEndsWhenTheMembersAreThere(t *testing.T) {
+func TestWaitReturnsOnceMembersAreUp(t *testing.T) {
 	nodes := formRing(t, "a", "b")
 	a := to(nodes[0])
 	wantSays(t, cli.ExitOK, append(a, "wait", "--nodes", "2", "--agree"), "2 members up, and they agree")

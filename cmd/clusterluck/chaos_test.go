@@ -16,9 +16,10 @@ import (
 	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
-// Some seconds over each kind of network, with 8 faults in all, or 30 with -long. Where
-// namespaces cannot be made, the first run logs the reason and uses loopback too.
-func TestChaosOfSomeSeconds(t *testing.T) {
+// This runs chaos for a few seconds on each kind of network, with 8 faults in all, or 30
+// with -long. If namespaces are unavailable, the first run logs the reason and also uses
+// loopback.
+func TestShortChaosRun(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	var runs sync.WaitGroup
 	faults := make([]int, 2)
@@ -32,7 +33,7 @@ func TestChaosOfSomeSeconds(t *testing.T) {
 			code := execute(context.Background(), e)
 			var got history.Totals
 			if err := json.Unmarshal(stdout.Bytes(), &got); err != nil || code != 0 || got.Violations > 0 || got.Acknowledged == 0 {
-				t.Errorf("exits %d and says %s%s", code, &stdout, &stderr)
+				t.Errorf("exits %d and prints %s%s", code, &stdout, &stderr)
 			}
 			t.Logf("%s", &stderr)
 			faults[i] = got.Faults
@@ -47,7 +48,8 @@ func TestChaosOfSomeSeconds(t *testing.T) {
 	}
 }
 
-// A history that breaks a promise is named, and decides the exit code.
+// A history that violates an invariant is reported with that invariant's name, and fails
+// the command.
 func TestChaosCheck(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "run.ndjson")
 	history := `{"at":0,"run":{"seed":7,"nodes":["a"],"down":1,"settle":1}}
@@ -67,7 +69,7 @@ func TestChaosCheck(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, stderr, code := command(t, "", "chaos", "check", path); code != tt.code || !strings.Contains(stderr, tt.says) {
-			t.Errorf("%q: exits %d and says %s", tt.lines, code, stderr)
+			t.Errorf("%q: exits %d and prints %s", tt.lines, code, stderr)
 		}
 	}
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
-// Two sides of a partition change the ring. Who reaches both must learn who lacks what, and
-// since when.
-func TestCheckTellsWhatDiffers(t *testing.T) {
+// Both sides of a partition change the ring. From a client that reaches both, check must
+// report which member lacks which change, and since when.
+func TestCheckReportsDifferences(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transporttest.New(1)
 		defer network.Close()
@@ -62,11 +62,11 @@ func TestCheckTellsWhatDiffers(t *testing.T) {
 			"d differs: it has a change that a and others lack: d removed c, 30s ago",
 		} {
 			if !strings.Contains(out, text) {
-				t.Errorf("check does not say %q:\n%s", text, out)
+				t.Errorf("the output of check lacks %q:\n%s", text, out)
 			}
 		}
 		if out := ask(cli.ExitOK, "status"); !strings.Contains(out, "3 of 4 members are up, and they agree; down: d") {
-			t.Errorf("status says\n%s", out)
+			t.Errorf("status printed\n%s", out)
 		}
 	})
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/command/access"
 )
 
-// choices are the values of flags that have few.
+// choices lists the valid values of enumerated flags.
 var choices = map[string][]string{
 	"color":      {"auto", "always", "never"},
 	"layout":     {"v1", "clusterluck"},
@@ -20,8 +20,8 @@ var choices = map[string][]string{
 	"role":       {"observer", "admin"},
 }
 
-// completeFlags has the values of flags complete, for a command line that asks for that alone:
-// cobra keeps what it is told here for as long as the process runs.
+// completeFlags registers the completion of flag values. It does so only for a completion
+// request, because cobra keeps the registrations for the life of the process.
 func completeFlags(e *app.Env, cmd *cobra.Command) {
 	if len(e.Args) == 0 || !strings.HasPrefix(e.Args[0], cobra.ShellCompRequestCmd) {
 		return
@@ -39,7 +39,7 @@ func completeFlags(e *app.Env, cmd *cobra.Command) {
 		case kind == "file" || kind == "folder":
 			values = app.CompleteFile
 		}
-		_ = cmd.RegisterFlagCompletionFunc(f.Name, values) // it exists, and has none yet
+		_ = cmd.RegisterFlagCompletionFunc(f.Name, values) // cannot fail: the flag exists and is not yet registered
 	}
 	cmd.LocalNonPersistentFlags().VisitAll(complete)
 	cmd.PersistentFlags().VisitAll(complete)

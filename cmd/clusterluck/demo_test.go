@@ -14,8 +14,8 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
 )
 
-// The processes of demo, soak and serve run this binary, and so do tests that need a process: it is
-// the command unless its arguments are those of a test.
+// The child processes of demo, soak, serve and some tests run this binary. It acts as the command
+// unless its arguments are test flags.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && !strings.HasPrefix(os.Args[1], "-test.") {
 		os.Exit(run(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
@@ -72,7 +72,8 @@ func TestReadmeQuotesTheDemo(t *testing.T) {
 	}
 }
 
-// The demo is what most people see first: it must say all that it says, and leave nothing.
+// The demo is what most users see first. It must print all of the expected output, and
+// leave no files behind.
 func TestDemo(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	ctx, stop := context.WithCancel(t.Context())
@@ -89,7 +90,7 @@ func TestDemo(t *testing.T) {
 		stdout.WriteString(lines.Text() + "\n")
 		if line, ok := strings.CutPrefix(lines.Text(), "  clusterluck "); ok {
 			if status, errs, _ := command(t, "", strings.Fields(line)...); !strings.Contains(status, "all 3 members agree") {
-				t.Errorf("%s says %s%s", line, status, errs)
+				t.Errorf("%s printed %s%s", line, status, errs)
 			}
 			if table, errs, _ := command(t, "", strings.Fields(strings.TrimSuffix(line, "status")+"entities d")...); !strings.Contains(table, "\nvisits ") {
 				t.Errorf("entities prints %s%s, want a row for the counters", table, errs)
@@ -105,16 +106,16 @@ func TestDemo(t *testing.T) {
 	got = strings.ReplaceAll(got, "c 0 ", "c zero ")
 	got = strings.ReplaceAll(withoutNumbers(got), "c zero ", "c 0 ")
 	if got != demoOutput {
-		t.Errorf("says\n%s\nwant\n%s", &stdout, demoOutput)
+		t.Errorf("printed\n%s\nwant\n%s", &stdout, demoOutput)
 	}
 	if left, err := os.ReadDir(os.Getenv("TMPDIR")); err != nil || len(left) > 0 {
 		t.Errorf("leaves %v, %v", left, err)
 	}
 }
 
-// What is printed to somebody who is gone ends a process. The folders of the nodes, in which there
-// are cookies, must not outlast it.
-func TestDemoEndsWithItsReader(t *testing.T) {
+// A write to a closed pipe normally kills the process. The demo must still remove the nodes'
+// directories, which contain cookies.
+func TestDemoCleansUpWhenOutputCloses(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	cmd := exec.Command(os.Args[0], "demo", "--keep")
 	stdout, err := cmd.StdoutPipe()
@@ -128,7 +129,7 @@ func TestDemoEndsWithItsReader(t *testing.T) {
 		t.Errorf("%q, %v", line, err)
 	}
 	_ = stdout.Close()
-	_ = cmd.Wait() // it fails
+	_ = cmd.Wait() // a failure is expected
 	if left, err := os.ReadDir(os.Getenv("TMPDIR")); err != nil || len(left) > 0 {
 		t.Errorf("leaves %v, %v", left, err)
 	}

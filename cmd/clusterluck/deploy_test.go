@@ -44,8 +44,8 @@ func TestSecretsStayOutOfImagesAndCommits(t *testing.T) {
 	}
 }
 
-// What is deployed must be a command line that serve takes.
-func TestDeployFilesNameFlagsThatExist(t *testing.T) {
+// The command lines in the deployment files must be valid for serve.
+func TestDeployFilesUseValidFlags(t *testing.T) {
 	find := func(file, pattern string) string {
 		t.Helper()
 		m := regexp.MustCompile(pattern).FindStringSubmatch(deployed(t, file))

@@ -126,7 +126,7 @@ func TestFailingMessageIsListedAndDropped(t *testing.T) {
 	}
 	script(t, a, cli.ExitOK, "entity call mail k send 42")
 	<-attempts
-	<-attempts // so the first failure is recorded
+	<-attempts // by now the first failure is recorded
 	id := strings.Fields(strings.Split(wantNoForgery(t, a, cli.ExitOK, "entity", "queue", "mail"), "\n")[1])[0]
 	script(t, a, cli.ExitOK, "entity queue mail -o ndjson", `"method":"fail","request":42`, `"error":"x\n`)
 	script(t, a, cli.ExitOK, "entity queue mail\nentity retry mail --all\nentity drop mail --to k", "x clusterluck: forged", "retried 1 row", "dropped 0 messages")

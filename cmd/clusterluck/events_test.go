@@ -8,7 +8,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/clusterhttp"
 )
 
-func TestEventsAreAList(t *testing.T) {
+func TestEventsPrintsJSONArray(t *testing.T) {
 	var list []clusterhttp.Event
 	out := wantSays(t, cli.ExitOK, append(to(node(t, "a")), "events", "-o", "json"))
 	if err := json.Unmarshal([]byte(out), &list); err != nil {

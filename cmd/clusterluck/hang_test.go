@@ -11,8 +11,8 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 )
 
-// A machine may take connections and never say a word. No command may wait for it for longer
-// than it was told to.
+// A host may accept connections and never reply. No command may wait for it beyond its
+// timeout.
 func TestNoCommandHangs(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -29,7 +29,7 @@ func TestNoCommandHangs(t *testing.T) {
 	} {
 		began := time.Now()
 		line := append([]string{"-H", host, "-p", port, "-a", cookie, "--timeout", "100ms"}, args...)
-		if args[0] == "wait" { // which has one of its own
+		if args[0] == "wait" { // wait has its own --timeout
 			line = append(line[:6:6], "wait", "--timeout", "100ms")
 		}
 		wantSays(t, cli.ExitTimeout, line, "no response from "+l.Addr().String())
@@ -39,7 +39,7 @@ func TestNoCommandHangs(t *testing.T) {
 	}
 }
 
-// Ctrl-C must end what waits for a line, such as of a terminal.
+// Ctrl-C must interrupt a command that is waiting for a line of input.
 func TestReadersOfStdinEndWhenInterrupted(t *testing.T) {
 	for _, args := range [][]string{{}, {"owners", "--file", "-"}} { // not nil, which makes cobra read os.Args
 		stdin, typist := io.Pipe()
@@ -53,7 +53,7 @@ func TestReadersOfStdinEndWhenInterrupted(t *testing.T) {
 	}
 }
 
-func TestCompletionsAreThere(t *testing.T) {
+func TestShellCompletion(t *testing.T) {
 	nodes := formRing(t, "ams-1", "ams-2")
 	for _, shell := range []string{"bash", "zsh", "fish", "powershell"} {
 		wantSays(t, cli.ExitOK, []string{"-H", "x", "-p", "1", "-a", cookie, "completion", shell}, "__complete")

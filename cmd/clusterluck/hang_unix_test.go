@@ -17,8 +17,9 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/harness/stage"
 )
 
-// Whoever ends a command that watches a node does not wait for that, which may have frozen.
-func TestNoCommandWaitsForAFarewell(t *testing.T) {
+// An interrupted command must not wait for a graceful close, since the node that it watches
+// may be frozen.
+func TestInterruptDoesNotWaitForFrozenNode(t *testing.T) {
 	path := cookieFile(t)
 	p := startServe(t, "--port", "0", "--http", "off", "--cookie-file", path)
 	if _, stderr, code := command(t, "", append(p.at(path), "insert", "b", "127.0.0.1", "1")...); code != cli.ExitOK {
@@ -52,7 +53,8 @@ func TestNoCommandWaitsForAFarewell(t *testing.T) {
 	}
 }
 
-// Ctrl-C reaches all processes of a terminal. The nodes of a soak end when it says so.
+// Ctrl-C reaches every process on the terminal. The nodes of a soak must ignore it, and
+// exit only when the soak stops them.
 func TestStageNodesOutliveCtrlC(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	s, remove, err := stage.NewTemp()
@@ -69,7 +71,7 @@ func TestStageNodesOutliveCtrlC(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for range 3 { // the node that answers has had the one before
+	for range 3 { // each reply shows that the node survived the previous signal
 		if err := node.Signal(os.Interrupt); err != nil {
 			t.Fatal(err)
 		}

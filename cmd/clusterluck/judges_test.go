@@ -1,7 +1,7 @@
 //go:build browser
 
-// The tests of this file ask programs that read what this one writes: promtool, of Debian's
-// package prometheus, and systemd-analyze.
+// The tests in this file check the command's output and deployment files with external
+// tools: promtool, from the Debian package prometheus, and systemd-analyze.
 package main
 
 import (
@@ -13,7 +13,7 @@ import (
 	"testing"
 )
 
-func TestPromtoolTakesTheMetrics(t *testing.T) {
+func TestPromtoolAcceptsMetrics(t *testing.T) {
 	nodes, _ := startRing(t)
 	w, err := http.Get(strings.TrimSuffix(nodes[0].page, "/ui") + "/metrics")
 	if err != nil {
@@ -27,9 +27,9 @@ func TestPromtoolTakesTheMetrics(t *testing.T) {
 	}
 }
 
-func TestPromtoolTakesTheAlerts(t *testing.T) {
+func TestPromtoolAcceptsAlerts(t *testing.T) {
 	for _, args := range [][]string{
-		{"check", "config", "--syntax-only", deploy + "prometheus.yaml"}, // the token is on the machine that it is for
+		{"check", "config", "--syntax-only", deploy + "prometheus.yaml"}, // the token file exists only on the target machine
 		{"check", "rules", "--lint-fatal", deploy + "alerts.yaml"},
 	} {
 		if said, err := exec.Command("promtool", args...).CombinedOutput(); err != nil {
@@ -38,8 +38,8 @@ func TestPromtoolTakesTheAlerts(t *testing.T) {
 	}
 }
 
-// systemd wants to see the program that a unit names.
-func TestSystemdTakesTheUnit(t *testing.T) {
+// systemd-analyze requires the unit's program to exist.
+func TestSystemdAcceptsUnit(t *testing.T) {
 	unit := filepath.Join(t.TempDir(), "clusterluck.service")
 	text := strings.Replace(deployed(t, "clusterluck.service"), "/usr/local/bin/clusterluck", os.Args[0], 1)
 	if err := os.WriteFile(unit, []byte(text), 0o600); err != nil {

@@ -1,5 +1,5 @@
-// Command clusterluck runs a node of a cluster, and tells nodes what to do: as an
-// interactive shell, as commands for scripts, and as a page in the browser.
+// Command clusterluck runs cluster nodes, and inspects and administers running clusters.
+// It offers an interactive shell, commands for scripts, and a live web page.
 //
 // Run clusterluck --help for the commands and the exit codes, and clusterluck demo
 // to see a cluster.

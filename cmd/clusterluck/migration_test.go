@@ -9,7 +9,7 @@ import (
 
 var codeSpan = regexp.MustCompile("`([^`\n]+)`")
 
-// migrationPage returns the pieces of code on docs/reference/javascript.md.
+// migrationPage returns the text of docs/reference/javascript.md, and its code spans.
 func migrationPage(t *testing.T) (text string, code []string) {
 	t.Helper()
 	page, err := os.ReadFile("../../docs/reference/javascript.md")
@@ -22,8 +22,9 @@ func migrationPage(t *testing.T) (text string, code []string) {
 	return string(page), code
 }
 
-// All that the original has is on the page: where it is here, or that it is not.
-func TestMigrationPageLeavesNothingOut(t *testing.T) {
+// The page must name every feature of the JavaScript library, with its equivalent or a
+// note that there is none.
+func TestMigrationPageIsComplete(t *testing.T) {
 	text, code := migrationPage(t)
 	word := regexp.MustCompile(`\w+`)
 	named := make(map[string]bool)

@@ -17,7 +17,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/clusterhttp"
 )
 
-// formRing starts nodes that are in one ring, and know it.
+// formRing starts nodes, and waits until they have converged on one ring.
 func formRing(t *testing.T, ids ...string) (nodes []*membership.Cluster) {
 	t.Helper()
 	for _, id := range ids {
@@ -48,7 +48,7 @@ func converge(t *testing.T, nodes []*membership.Cluster, n int) {
 	}
 }
 
-// kill ends a node without a farewell, and waits until another has noticed.
+// kill crashes victim, and waits until witness declares it down.
 func kill(t *testing.T, victim, witness *membership.Cluster) {
 	t.Helper()
 	victim.Kernel().Abort()
@@ -62,13 +62,14 @@ func kill(t *testing.T, victim, witness *membership.Cluster) {
 	t.Fatalf("%s does not notice that %s is dead", witness.ID(), victim.ID())
 }
 
-// wantSays runs a command and checks its exit code and what it says, on both streams.
+// wantSays runs a command, and checks its exit code and that stdout or stderr contains
+// each text. It returns stdout.
 func wantSays(t *testing.T, code int, args []string, says ...string) string {
 	t.Helper()
 	stdout, stderr, got := command(t, "", args...)
 	for _, text := range says {
 		if !strings.Contains(stdout+stderr, text) {
-			t.Errorf("%v does not say %q:\n%s%s", args[6:], text, stdout, stderr)
+			t.Errorf("the output of %v lacks %q:\n%s%s", args[6:], text, stdout, stderr)
 		}
 	}
 	if got != code {
@@ -77,7 +78,7 @@ func wantSays(t *testing.T, code int, args []string, says ...string) string {
 	return stdout
 }
 
-func TestStatusAndCheckTellWhoIsMissing(t *testing.T) {
+func TestStatusAndCheckReportDownMember(t *testing.T) {
 	nodes := formRing(t, "a", "b", "c")
 	a := to(nodes[0])
 	wantSays(t, cli.ExitOK, append(a, "status"), `ring "ring": all 3 members agree`, "this node")
@@ -116,8 +117,8 @@ type keyOwners struct {
 	Owners []string `json:"owners"`
 }
 
-// The command places keys itself: it must come to what the node does.
-func TestOwnersAreThoseOfTheNode(t *testing.T) {
+// The command computes owners locally, and must get the same result as the node.
+func TestOwnersMatchTheNode(t *testing.T) {
 	nodes := formRing(t, "a", "b", "c")
 	keys := []string{"", "user:1", "user:2", "\x1b[31m", "d", "e", "f"}
 	out, stderr, code := command(t, strings.Join(keys[1:], "\n"), append(to(nodes[0]), "owners", keys[0], "--file", "-", "--copies", "2", "-o", "ndjson")...)
@@ -131,7 +132,7 @@ func TestOwnersAreThoseOfTheNode(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, want := strings.Join(p.Owners, " "), strings.Join(nodes[1].Owners(key, 2), " "); p.Key != key || got != want {
-			t.Errorf("key %q belongs to %s, the command says %q belongs to %s", key, want, p.Key, got)
+			t.Errorf("key %q belongs to %s, but the command reports that %q belongs to %s", key, want, p.Key, got)
 		}
 		owner := ""
 		for point := range nodes[0].Ring().All() {
@@ -147,7 +148,7 @@ func TestOwnersAreThoseOfTheNode(t *testing.T) {
 	wantSays(t, cli.ExitNotFound, append(to(nodes[0]), "owners", "--file", "no-such-file"), "no-such-file")
 }
 
-func TestWhyTellsWhatWasDone(t *testing.T) {
+func TestWhyExplainsRemoval(t *testing.T) {
 	nodes := formRing(t, "a", "b", "c")
 	if err := nodes[1].Remove(t.Context(), "c"); err != nil {
 		t.Fatal(err)
@@ -174,8 +175,9 @@ func TestWhyTellsWhatWasDone(t *testing.T) {
 	}
 }
 
-// Who wants the first news alone must not wait for the second.
-func TestEventsEndWithTheirReader(t *testing.T) {
+// When the reader of the output exits, as head does, the command must exit without waiting
+// for another event.
+func TestEventsExitsWhenOutputCloses(t *testing.T) {
 	a := node(t, "a")
 	if err := a.Insert(t.Context(), membership.Node{ID: "b", Addr: "127.0.0.1:1"}); err != nil {
 		t.Fatal(err)
@@ -198,16 +200,16 @@ func TestEventsEndWithTheirReader(t *testing.T) {
 		t.Fatal(err)
 	}
 	if code := <-ended; code != cli.ExitOK {
-		t.Errorf("exits %d and says %s", code, &said)
+		t.Errorf("exits %d and prints %s", code, &said)
 	}
 }
 
-// A terminal answers what it is asked.
+// A person is an input stream that claims to be a terminal.
 type person struct{ io.Reader }
 
 func (person) IsTerminal() bool { return true }
 
-func TestPlansAreMadeWhenTheyAreCommitted(t *testing.T) {
+func TestPlanTakesEffectOnCommit(t *testing.T) {
 	nodes := formRing(t, "a", "b", "c")
 	a, home := to(nodes[0]), t.TempDir()
 	at := func(code int, stdin io.Reader, says string, args ...string) {
@@ -216,7 +218,7 @@ func TestPlansAreMadeWhenTheyAreCommitted(t *testing.T) {
 		var out strings.Builder
 		e := &app.Env{Stdin: stdin, Stdout: &out, Stderr: &out, Now: time.Now, Args: append(a, args...), Getenv: func(string) string { return "" }}
 		if got := execute(t.Context(), e); got != code || !strings.Contains(out.String(), says) {
-			t.Errorf("%v exits %d and says\n%s\nwant %d and %q", args, got, &out, code, says)
+			t.Errorf("%v exits %d and prints\n%s\nwant %d and %q", args, got, &out, code, says)
 		}
 	}
 	nobody := strings.NewReader("")
@@ -225,7 +227,7 @@ func TestPlansAreMadeWhenTheyAreCommitted(t *testing.T) {
 	at(cli.ExitUsage, nobody, "add --yes", "commit")
 	at(cli.ExitFailed, person{strings.NewReader("n\n")}, "nothing was changed", "commit")
 	if len(nodes[0].Members()) != 3 {
-		t.Fatal("the ring changed though nobody agreed")
+		t.Fatal("the ring changed without confirmation")
 	}
 	at(cli.ExitOK, person{strings.NewReader("y\n")}, "done: remove c", "commit")
 	if _, ok := nodes[0].Member("c"); ok {
@@ -235,7 +237,7 @@ func TestPlansAreMadeWhenTheyAreCommitted(t *testing.T) {
 
 	at(cli.ExitFailed, person{strings.NewReader("\n")}, "and reassign their keys? [y/N]", "remove", "b", "127.0.0.1", "1")
 	if _, ok := nodes[0].Member("b"); !ok {
-		t.Error("b is removed though nobody agreed")
+		t.Error("b was removed without confirmation")
 	}
 	at(cli.ExitOK, nobody, "FROM", "plan", "update", "b", "9")
 	if err := nodes[0].Insert(t.Context(), membership.Node{ID: "x", Addr: "127.0.0.1:1"}); err != nil {

@@ -85,7 +85,7 @@ func TestPagesNameCommandsThatExist(t *testing.T) {
 			continue
 		}
 		cmd.InitDefaultHelpFlag()
-		cmd.InheritedFlags() // puts them into Flags
+		cmd.InheritedFlags() // merges the inherited flags into Flags
 		for _, word := range rest {
 			name, long := strings.CutPrefix(word, "--")
 			name, _, _ = strings.Cut(name, "=")

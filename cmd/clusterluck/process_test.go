@@ -18,15 +18,16 @@ import (
 
 // A process is a node that clusterluck serve runs.
 type process struct {
-	addr, page string // as it says them
+	addr, page string // as it prints them
 	config     string // its user's config directory
 	cmd        *exec.Cmd
 	mu         sync.Mutex
 	said       strings.Builder
-	ended      chan struct{} // closed when it has said all
+	ended      chan struct{} // closed at the end of its output
 }
 
-// cookieFile writes a cookie that costs no time to stretch.
+// cookieFile writes a generated cookie, which needs no stretching, and returns the file's
+// path.
 func cookieFile(t *testing.T) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "cookie")
@@ -64,7 +65,8 @@ var (
 	shows   = regexp.MustCompile(`^clusterluck: the live page is at (\S+)`)
 )
 
-// read closes up when the process has said where the node listens, and then the page, if any.
+// read collects the process's output. It closes up once the process has printed the node's
+// address, and the page's if there is one.
 func (p *process) read(stderr io.Reader, up chan<- struct{}, page bool) {
 	defer close(p.ended)
 	for lines := bufio.NewScanner(stderr); lines.Scan(); {
@@ -83,14 +85,14 @@ func (p *process) read(stderr io.Reader, up chan<- struct{}, page bool) {
 	}
 }
 
-// text returns what the process has said so far.
+// text returns the process's output so far.
 func (p *process) text() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.said.String()
 }
 
-// until waits until the process has said something.
+// until waits until the process's output contains what.
 func (p *process) until(t *testing.T, what string) {
 	t.Helper()
 	for !strings.Contains(p.text(), what) {
@@ -105,7 +107,7 @@ func (p *process) until(t *testing.T, what string) {
 // wait returns the exit code.
 func (p *process) wait() int {
 	<-p.ended
-	_ = p.cmd.Wait() // the state says it
+	_ = p.cmd.Wait() // the exit code is in ProcessState
 	return p.cmd.ProcessState.ExitCode()
 }
 

@@ -13,10 +13,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A typist runs the command on a terminal of its own, types, and sees what is printed.
+// A typist runs the command on a pseudo-terminal, sends it keys, and reads its output.
 type typist struct {
 	*testing.T
-	keys *os.File // the other end of the terminal
+	keys *os.File // the master side of the terminal
 	cmd  *exec.Cmd
 
 	mu   sync.Mutex
@@ -32,7 +32,7 @@ func typeTo(t *testing.T, config string, args ...string) *typist {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Through RawConn, as Fd would make reads block for ever.
+	// Use RawConn, because Fd would switch the file to blocking mode.
 	var n uint32
 	raw, err := keys.SyscallConn()
 	if err == nil {
@@ -98,7 +98,7 @@ func (p *typist) write(keys string) {
 	}
 }
 
-// see waits until something is printed, and returns what was printed up to it.
+// see waits until the output contains want, and returns the output up to that point.
 func (p *typist) see(want string) string {
 	p.Helper()
 	late := false
@@ -129,16 +129,16 @@ func (p *typist) line(text, want string) string {
 	return p.see(want)
 }
 
-// ended waits for the end of the command and returns its exit code.
+// ended waits for the command to exit, and returns its exit code.
 func (p *typist) ended() int {
 	p.Helper()
 	timeout := time.AfterFunc(time.Minute, func() { _ = p.cmd.Process.Kill() })
 	defer timeout.Stop()
-	_ = p.cmd.Wait() // the code says it
+	_ = p.cmd.Wait() // the exit code is in ProcessState
 	return p.cmd.ProcessState.ExitCode()
 }
 
-// modes returns how the terminal is set.
+// modes describes the terminal's echo and line-buffering modes.
 func (p *typist) modes() string {
 	p.Helper()
 	raw, err := p.keys.SyscallConn()

@@ -125,6 +125,6 @@ func TestCertificateWithoutClientAuthIsReported(t *testing.T) {
 	}
 	_, stderr, code := command(t, "", append(append(a.at(cookie), tlsFlags(dir, "a")...), "status")...)
 	if code != cli.ExitRefused || !strings.Contains(stderr, "clientAuth") {
-		t.Errorf("status exits %d and says %q", code, stderr)
+		t.Errorf("status exits %d and prints %q", code, stderr)
 	}
 }

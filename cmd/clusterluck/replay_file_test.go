@@ -9,23 +9,23 @@ import (
 	"testing"
 )
 
-// What the original said where it gave no JSON.
+// Placeholders for the JavaScript clusterluck's replies that were not JSON.
 const (
 	saidNothing      = "no answer"
 	saidUsage        = "usage"
 	saidDisconnected = "disconnected"
 )
 
-// A step is a command of a recorded session and what the original answered.
+// A step is one command of a recorded session, with the JavaScript clusterluck's reply.
 type step struct {
-	section string // what the recording says of the commands from here on
-	flags   string // that the command was started with
+	section string // the heading that the command appears under
+	flags   string // the flags that preceded the command
 	command string
 	said    string // JSON as it was printed, or one of the constants
 }
 
-// readSession reads a recorded session. A command stands after "$ cli" or, within a shell,
-// after ">"; what follows it was printed.
+// readSession reads a recorded session. A command follows "$ cli" or, within a shell, ">".
+// The lines after it are its output.
 func readSession(t *testing.T, name string) (steps []step) {
 	t.Helper()
 	data, err := os.ReadFile(filepath.Join("testdata", "sessions", name+".txt"))
@@ -77,7 +77,7 @@ func splitFlags(line string) (flags, command string) {
 	return strings.TrimSpace(strings.Join(words[:n], "")), strings.Join(words[n:], "")
 }
 
-// saidBy returns what the original answered, of all that was printed.
+// saidBy extracts the reply from the output of the JavaScript clusterluck.
 func saidBy(printed string) string {
 	switch {
 	case strings.Contains(printed, "Usage: ") || strings.Contains(printed, "Commands:\n"):
@@ -92,7 +92,7 @@ func saidBy(printed string) string {
 	return printed[start : end+3]
 }
 
-// A difference is a reply that is not what the original gave.
+// A difference is a reply that differs from the recorded one.
 type difference struct {
 	Session  string          `json:"session"`
 	Command  string          `json:"command"`
@@ -101,7 +101,7 @@ type difference struct {
 	Reason   string          `json:"reason"`
 }
 
-// same reports whether two are about the same reply, whatever their reasons.
+// same reports whether two differences are equal, ignoring their reasons.
 func (d difference) same(o difference) bool {
 	return d.Session == o.Session && d.Command == o.Command && sameJSON(d.Original, o.Original) && sameJSON(d.Ours, o.Ours)
 }
@@ -111,11 +111,11 @@ func sameJSON(a, b []byte) bool {
 	return json.Compact(&x, a) == nil && json.Compact(&y, b) == nil && bytes.Equal(x.Bytes(), y.Bytes())
 }
 
-// value returns a reply as JSON: itself, or the words that stand for it.
+// value returns a reply as JSON. A placeholder becomes a JSON string.
 func value(said string) json.RawMessage {
 	if strings.HasPrefix(said, "{") {
 		return json.RawMessage(said)
 	}
-	text, _ := json.Marshal(said) // a string always has a form
+	text, _ := json.Marshal(said) // encoding a string cannot fail
 	return text
 }

@@ -22,14 +22,14 @@ import (
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
-// updateReplay rewrites replay_differs.json with the differences of now. Those that are new
-// have no reason yet, and fail until somebody gives one.
+// updateReplay rewrites replay_differs.json with the current differences. New ones have no
+// reason, and fail the test until one is added.
 var updateReplay = flag.Bool("update-replay", false, "rewrite testdata/replay_differs.json")
 
 const differsFile = "testdata/replay_differs.json"
 
-// What was recorded of the original must be answered the same here, but for differences
-// that are listed with a reason.
+// The replies must match the recorded sessions of the JavaScript clusterluck, except for
+// the differences that are listed with a reason.
 func TestRecordedSessions(t *testing.T) {
 	var listed, found []difference
 	data, err := os.ReadFile(differsFile)
@@ -79,7 +79,7 @@ func TestRecordedSessions(t *testing.T) {
 func (o *original) replay(name string, steps []step) (differ []difference) {
 	section := ""
 	for _, step := range steps {
-		if section == "" || step.section != section && name == "shell" { // elsewhere each part goes on from the last
+		if section == "" || step.section != section && name == "shell" { // in other sessions, each section continues from the previous one
 			o.reset()
 		}
 		switch section = step.section; {
@@ -96,15 +96,15 @@ func (o *original) replay(name string, steps []step) (differ []difference) {
 		o.settle()
 		ours := o.run(step)
 		if !equal(step, ours) {
-			command := strings.TrimPrefix(step.flags+" "+step.command, "-I foo -H localhost -p 7022 -a cookie ") // which most have
+			command := strings.TrimPrefix(step.flags+" "+step.command, "-I foo -H localhost -p 7022 -a cookie ") // the flags that most commands have
 			differ = append(differ, difference{name, command, value(step.said), value(ours), ""})
 		}
 	}
 	return differ
 }
 
-// equal reports whether a reply is the recorded one, to the byte; but for the order of
-// weights, which is by id here and by chance there.
+// equal reports whether a reply matches the recorded one byte for byte. It ignores the
+// order of weights, which is sorted by ID here and arbitrary in the recording.
 func equal(s step, ours string) bool {
 	if s.said == ours || s.command != "weights" {
 		return s.said == ours
@@ -113,18 +113,18 @@ func equal(s step, ours string) bool {
 	return json.Unmarshal([]byte(s.said), &a) == nil && json.Unmarshal([]byte(ours), &b) == nil && reflect.DeepEqual(a, b)
 }
 
-// An original has the nodes that the recorded commands were given to.
+// An original runs nodes that stand in for those of the recorded sessions.
 type original struct {
 	t      *testing.T
 	net    *transporttest.Network
 	nodes  map[string]*membership.Cluster
-	cookie string // of the node that was started last
+	cookie string // the cookie of the node that was started last
 	links  *app.Links
-	settle func() // lets the nodes do what a command leads to
+	settle func() // waits for the effects of a command
 }
 
-// start starts a node, foo at port 7022 or bar at 7023. A cookie that is not a generated one
-// costs a tenth of a second, so that nodes run for as long as they can.
+// start starts a node, foo at port 7022 or bar at 7023. Stretching a passphrase takes 100
+// ms, so the replay reuses nodes where it can.
 func (o *original) start(id, cookie string) {
 	c := membership.Config{
 		ID: id, Addr: map[string]string{"foo": "localhost:7022", "bar": "localhost:7023"}[id], Ring: "ring",
@@ -138,10 +138,10 @@ func (o *original) start(id, cookie string) {
 	o.nodes[id], o.cookie = node, cookie
 }
 
-// reset makes the nodes as they were when they started.
+// reset returns the nodes to their initial state.
 func (o *original) reset() {
 	for _, node := range o.nodes {
-		_, _ = node.Leave(context.Background()) // those who were inserted do not run, and confirm nothing
+		_, _ = node.Leave(context.Background()) // fails, since the inserted nodes do not run and cannot confirm
 		if err := node.Join(context.Background(), "ring"); err != nil {
 			o.t.Fatal(err)
 		}
@@ -163,7 +163,7 @@ func (o *original) close() {
 	o.net.Close()
 }
 
-// run runs a command and returns its reply, or what stands for it.
+// run runs a command, and returns its reply or a placeholder.
 func (o *original) run(step step) string {
 	args, err := shell.Split(step.flags + " " + step.command)
 	if err != nil {

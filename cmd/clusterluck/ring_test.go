@@ -14,7 +14,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 )
 
-func TestPicturesTakeHostileIDs(t *testing.T) {
+func TestHostileIDsAreEscaped(t *testing.T) {
 	nodes := formRing(t, `<script>"a&`, "b\x1b[2J\u202e")
 	file := filepath.Join(t.TempDir(), "ring.svg")
 	wantSays(t, cli.ExitOK, append(to(nodes[0]), "ring", "--svg", file), "ring.svg")
@@ -34,12 +34,12 @@ func TestPicturesTakeHostileIDs(t *testing.T) {
 			t.Error("an id is an element of the picture")
 		}
 	}
-	// So can the address of a member that was inserted, which errors name.
+	// The address of an inserted member can be hostile too, and errors include it.
 	if err := nodes[0].Insert(t.Context(), membership.Node{ID: "x", Addr: "no\x1bcwhere.invalid:1"}); err != nil {
 		t.Fatal(err)
 	}
 	if _, stderr, _ := command(t, "", append(to(nodes[0]), "servers", "x")...); strings.Contains(stderr, "\x1b") || !strings.Contains(stderr, "cwhere.invalid") {
-		t.Errorf("an error writes what a terminal obeys: %q", stderr)
+		t.Errorf("an error contains unescaped control characters: %q", stderr)
 	}
 	if err := nodes[0].Remove(t.Context(), "x"); err != nil {
 		t.Fatal(err)
@@ -47,7 +47,7 @@ func TestPicturesTakeHostileIDs(t *testing.T) {
 	for _, args := range [][]string{{"ring"}, {"status"}, {"check"}, {"events"}, {"top", "--interval", "100ms"}, {"status", "-o", "json"}} {
 		out := wantSays(t, cli.ExitOK, append(to(nodes[0]), args...))
 		if strings.ContainsAny(out, "\x1b\u202e") {
-			t.Errorf("%v writes what a terminal obeys: %q", args, out)
+			t.Errorf("%v printed unescaped control characters: %q", args, out)
 		}
 	}
 }

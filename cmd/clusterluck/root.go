@@ -19,7 +19,8 @@ import (
 	"github.com/clusterluck/clusterluck/internal/buildinfo"
 )
 
-// run is the whole command. It returns the exit code.
+// run runs the command with the process's environment and signals, and returns the exit
+// code.
 func run(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -27,7 +28,8 @@ func run(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	return execute(ctx, e)
 }
 
-// execute executes the command line and prints the error, if any, on stderr.
+// execute runs the command line in e, prints any error on stderr, and returns the exit
+// code.
 func execute(ctx context.Context, e *app.Env) int {
 	root := newRoot(e)
 	root.SetArgs(e.Args)
@@ -47,8 +49,8 @@ const rootExample = `  clusterluck demo                                         
   clusterluck members                                          # list the members
   clusterluck -H 10.0.0.7:7022 status                          # query a node on another machine`
 
-// newRoot returns the command tree. A tree serves one command line: one that is used
-// again remembers its flags.
+// newRoot returns the command tree. Use each tree for one command line only, since it
+// retains its flag values.
 func newRoot(e *app.Env) *cobra.Command {
 	root := &cobra.Command{
 		Use:               "clusterluck",
@@ -77,7 +79,8 @@ func newRoot(e *app.Env) *cobra.Command {
 	return root
 }
 
-// explainArgs has commands that are given other arguments than they take say which these are.
+// explainArgs makes cmd and its subcommands show their expected arguments when they are given
+// the wrong ones.
 func explainArgs(cmd *cobra.Command) {
 	for _, sub := range cmd.Commands() {
 		explainArgs(sub)

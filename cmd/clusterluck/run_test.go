@@ -13,10 +13,11 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 )
 
-// cookie was generated: one that people chose takes a tenth of a second to stretch.
+// cookie is a generated cookie, which avoids the 100 ms that stretching a passphrase
+// takes.
 const cookie = "clk1-3md22w3c52lxsvf3pwqfxnjp2viliabadezgl2gbx7gojttwnvha"
 
-// node starts a node on loopback that ends with the test.
+// node starts a node on loopback, and closes it when the test ends.
 func node(t *testing.T, id string, join ...string) *membership.Cluster {
 	t.Helper()
 	c, err := membership.Start(t.Context(), membership.Config{
@@ -29,11 +30,11 @@ func node(t *testing.T, id string, join ...string) *membership.Cluster {
 	return c
 }
 
-// command runs a command line as a user would, with settings of its own, and returns what
-// it wrote and its exit code.
+// command runs a command line with an empty config directory, and returns its output and
+// exit code.
 func command(t *testing.T, stdin string, args ...string) (stdout, stderr string, code int) {
 	t.Helper()
-	t.Setenv("XDG_CONFIG_HOME", t.TempDir()) // not those of whoever runs the tests
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir()) // isolate the test from the user's own settings
 	var out, errs bytes.Buffer
 	e := &app.Env{
 		Stdin: strings.NewReader(stdin), Stdout: &out, Stderr: &errs, Now: time.Now, Args: args,
@@ -47,13 +48,13 @@ func command(t *testing.T, stdin string, args ...string) (stdout, stderr string,
 // time. Handshakes count towards it, and are slow on a busy machine under the race detector.
 const timeToConnect = "2s"
 
-// to returns the flags that name a node.
+// to returns the flags that connect to a node.
 func to(c *membership.Cluster) []string {
 	host, port, _ := strings.Cut(c.Addr(), ":")
 	return []string{"-H", host, "-p", port, "-a", cookie}
 }
 
-func TestEachFailureHasItsCode(t *testing.T) {
+func TestExitCodeOfEachFailure(t *testing.T) {
 	a := node(t, "a")
 	other, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -88,20 +89,20 @@ func TestEachFailureHasItsCode(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			_, stderr, code := command(t, "", tt.args...)
 			if code != tt.code || !strings.Contains(stderr, tt.says) {
-				t.Errorf("exits %d and says %q, want %d and %q", code, stderr, tt.code, tt.says)
+				t.Errorf("exits %d and prints %q, want %d and %q", code, stderr, tt.code, tt.says)
 			}
 		})
 	}
 }
 
-func TestHelpLeavesOutHowToReachANodeWhereNoneIsAsked(t *testing.T) {
+func TestHelpOmitsUnusedConnectionFlags(t *testing.T) {
 	for _, tt := range []struct {
 		command string
 		asks    bool
 	}{{"status", true}, {"demo", false}, {"soak", false}, {"chaos", false}, {"version", false}} {
 		stdout, _, _ := command(t, "", tt.command, "--help")
 		if got := strings.Contains(stdout, "--hostname"); got != tt.asks || !strings.Contains(stdout, "--color") {
-			t.Errorf("help of %s has --hostname: %v, want %v; it says:\n%s", tt.command, got, tt.asks, stdout)
+			t.Errorf("help of %s has --hostname: %v, want %v; output:\n%s", tt.command, got, tt.asks, stdout)
 		}
 	}
 }

@@ -108,7 +108,7 @@ func TestDialFailuresAreExplained(t *testing.T) {
 			Network: dialFunc(func(context.Context) error { return tt.err }),
 		}
 		if code := execute(t.Context(), e); code != tt.code || !strings.Contains(stderr.String(), tt.says) {
-			t.Errorf("%v: exits %d and says %q, want %d and %q", tt.err, code, &stderr, tt.code, tt.says)
+			t.Errorf("%v: exits %d and prints %q, want %d and %q", tt.err, code, &stderr, tt.code, tt.says)
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/command/trial"
 )
 
-func TestMetricsKeepToTheConventions(t *testing.T) {
+func TestMetricsPassLint(t *testing.T) {
 	page, err := trial.LivePage(t.Context(), node(t, "a"))
 	if err != nil {
 		t.Fatal(err)

@@ -14,13 +14,14 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// at returns the flags that lead to the node of a process.
+// at returns the flags that connect to the process's node.
 func (p *process) at(cookieFile string) []string {
 	host, port, _ := strings.Cut(p.addr, ":")
 	return []string{"-H", host, "-p", port, "--cookie-file", cookieFile}
 }
 
-// Without flags a node has a cookie that its user's other commands find, and nobody else.
+// Without flags, serve generates a cookie that the same user's other commands find, and
+// that no other user can read.
 func TestServeNeedsNoFlags(t *testing.T) {
 	p := startServe(t, "--port", "0")
 	path := filepath.Join(p.config, "clusterluck", "cookie")
@@ -29,7 +30,7 @@ func TestServeNeedsNoFlags(t *testing.T) {
 		t.Fatalf("the cookie file is %v, %v", info, err)
 	}
 	if stdout, stderr, code := command(t, "", append(p.at(path), "status")...); code != 0 || !strings.Contains(stdout, p.addr) {
-		t.Errorf("status exits %d and says %s%s", code, stdout, stderr)
+		t.Errorf("status exits %d and prints %s%s", code, stdout, stderr)
 	}
 	w, err := http.Get(strings.TrimSuffix(p.page, "/ui") + "/readyz")
 	if err != nil {
@@ -37,12 +38,12 @@ func TestServeNeedsNoFlags(t *testing.T) {
 	}
 	defer w.Body.Close()
 	if body, _ := io.ReadAll(w.Body); string(body) != "ready\n" {
-		t.Errorf("/readyz says %q", body)
+		t.Errorf("/readyz returned %q", body)
 	}
 }
 
-// Whoever is to be shown the page from elsewhere needs the token. It is in a file that
-// nobody else can read, and not in the log.
+// Remote access to the page needs the token. The token is written to a private file, and
+// not to the log.
 func TestServeKeepsTheTokenOutOfTheLog(t *testing.T) {
 	dir := t.TempDir()
 	p := startServe(t, "--port", "0", "--http", "0.0.0.0:0", "--cookie-file", cookieFile(t), "--data-dir", dir)
@@ -50,7 +51,7 @@ func TestServeKeepsTheTokenOutOfTheLog(t *testing.T) {
 	data, err := os.ReadFile(path)
 	token := strings.TrimSpace(string(data))
 	if err != nil || len(token) < 16 || strings.Contains(p.text(), token) || !strings.Contains(p.text(), path) {
-		t.Fatalf("token %q, %v; says %s", token, err, p.text())
+		t.Fatalf("token %q, %v; output: %s", token, err, p.text())
 	}
 	if info, err := os.Stat(path); err != nil || runtime.GOOS != "windows" && info.Mode().Perm() != 0o600 {
 		t.Errorf("the file of the token has mode %v, %v", info.Mode(), err)
@@ -63,12 +64,12 @@ func TestServeKeepsTheTokenOutOfTheLog(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _ = w.Body.Close(); w.StatusCode != want {
-			t.Errorf("/ui%s says %d, want %d", query, w.StatusCode, want)
+			t.Errorf("/ui%s returned %d, want %d", query, w.StatusCode, want)
 		}
 	}
 }
 
-func TestServeSaysWhatToDo(t *testing.T) {
+func TestServeErrorsSuggestRemedy(t *testing.T) {
 	used, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -116,13 +117,13 @@ func TestServeSaysWhatToDo(t *testing.T) {
 			args := append([]string{"serve", "--port", "0", "--http", "127.0.0.1:0", "--cookie-file", cookie}, tt.args...)
 			_, stderr, code := command(t, "", args...)
 			if code != tt.code || !strings.Contains(stderr, tt.says) {
-				t.Errorf("exits %d and says %q, want %d and %q", code, stderr, tt.code, tt.says)
+				t.Errorf("exits %d and prints %q, want %d and %q", code, stderr, tt.code, tt.says)
 			}
 		})
 	}
 }
 
-// newCookie puts a cookie before those that a file has.
+// newCookie prepends a new cookie to a cookie file.
 func newCookie(t *testing.T, path string) {
 	t.Helper()
 	old, err := os.ReadFile(path)
@@ -134,8 +135,8 @@ func newCookie(t *testing.T, path string) {
 	}
 }
 
-// What others dial has the port that was taken, when the node may listen at any.
-func TestServeAdvertisesAnyPort(t *testing.T) {
+// With --port 0, the advertised address must have the port that was actually bound.
+func TestServeAdvertisesBoundPort(t *testing.T) {
 	for advertise, want := range map[string]string{"db.example": "db.example", "[::1]": "::1"} {
 		p := startServe(t, "--port", "0", "--http", "off", "--cookie-file", cookieFile(t), "--advertise", advertise)
 		if host, port, _ := net.SplitHostPort(p.addr); host != want || port == "0" {

@@ -12,8 +12,8 @@ import (
 	"testing"
 )
 
-// A cookie file with a new cookie before the old one lets in those who have either.
-func TestServeReadsCookiesAgain(t *testing.T) {
+// With a new cookie ahead of the old one in its file, a node accepts both.
+func TestServeReloadsCookies(t *testing.T) {
 	path := cookieFile(t)
 	p := startServe(t, "--port", "0", "--http", "off", "--cookie-file", path)
 	old := filepath.Join(t.TempDir(), "old")
@@ -35,8 +35,8 @@ func TestServeReadsCookiesAgain(t *testing.T) {
 	}
 }
 
-// A cookie that no node can start with must not come into one that runs.
-func TestServeReadsNoCookiesForPeople(t *testing.T) {
+// A reload must reject a derived cookie, just as startup does.
+func TestServeReloadRejectsDerivedCookie(t *testing.T) {
 	path := cookieFile(t)
 	p := startServe(t, "--port", "0", "--http", "off", "--cookie-file", path)
 	old, err := os.ReadFile(path)
@@ -55,11 +55,11 @@ func TestServeReadsNoCookiesForPeople(t *testing.T) {
 	}
 	p.until(t, "cookies")
 	if !strings.Contains(p.text(), "keeping the previous cookies") {
-		t.Errorf("the node says %s", p.text())
+		t.Errorf("the node logged %s", p.text())
 	}
 }
 
-func TestServeEndsInOrder(t *testing.T) {
+func TestServeShutsDownGracefully(t *testing.T) {
 	p := startServe(t, "--port", "0", "--http", "127.0.0.1:0", "--cookie-file", cookieFile(t))
 	if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
@@ -70,7 +70,7 @@ func TestServeEndsInOrder(t *testing.T) {
 }
 
 // Ctrl-C on "clusterluck serve 2>&1 | tee log" ends the reader of the log too.
-func TestServeSurvivesTheReaderOfItsLog(t *testing.T) {
+func TestServeSurvivesClosedLogPipe(t *testing.T) {
 	cmd := exec.Command(os.Args[0], "serve", "--port", "0", "--http", "off", "--cookie-file", cookieFile(t))
 	cmd.Env = append(os.Environ(), "XDG_CONFIG_HOME="+t.TempDir())
 	log, err := cmd.StderrPipe()

@@ -20,8 +20,9 @@ import (
 	"github.com/clusterluck/clusterluck/internal/textfile"
 )
 
-// oneLine accepts no arguments, or one that is a whole command line, which scripts of the
-// original have: clusterluck 'insert --weight 5 a localhost 7023'.
+// oneLine accepts no arguments, or a single one that holds a whole command line, as in
+// scripts for the JavaScript clusterluck: clusterluck 'insert --weight 5 a localhost
+// 7023'.
 func oneLine(root *cobra.Command, args []string) error {
 	if len(args) == 0 || len(args) == 1 && strings.ContainsAny(args[0], " \t") {
 		return nil
@@ -32,11 +33,11 @@ func oneLine(root *cobra.Command, args []string) error {
 	return cli.Usagef("unknown command %q", args[0])
 }
 
-// runSession runs several command lines over one connection: those that a person types, or that
-// stdin has.
+// runSession runs several command lines over one connection. It reads them interactively, or
+// from stdin as a script.
 func runSession(e *app.Env, cmd *cobra.Command, args []string) (err error) {
 	if e.Links != nil && len(args) == 0 {
-		return cmd.Help() // a line that has flags alone
+		return cmd.Help() // a line within a session that has only flags
 	}
 	s := session{env: e, flags: givenFlags(e, cmd)}
 	if e.Links == nil {
@@ -59,10 +60,10 @@ func runSession(e *app.Env, cmd *cobra.Command, args []string) (err error) {
 // A session runs command lines, each with a command tree of its own.
 type session struct {
 	env   *app.Env
-	flags []*pflag.Flag // that it was started with: they hold for all lines
+	flags []*pflag.Flag // the flags that it was started with, which apply to every line
 }
 
-// givenFlags returns the flags of the command line that all commands have.
+// givenFlags returns the global flags that were set on the command line.
 func givenFlags(e *app.Env, cmd *cobra.Command) (flags []*pflag.Flag) {
 	cmd.PersistentFlags().VisitAll(func(f *pflag.Flag) {
 		if e.Finder.Origins[f.Name] == settings.FromCommandLine {
@@ -72,8 +73,8 @@ func givenFlags(e *app.Env, cmd *cobra.Command) (flags []*pflag.Flag) {
 	return flags
 }
 
-// with returns the words of a line after the flags of the session, but for those that mean
-// something else to the command of the line.
+// with prepends the session's flags to the words of a line. It omits flags that the line's
+// command defines with another meaning.
 func (s *session) with(words []string) (args []string) {
 	e := *s.env
 	cmd, rest, err := newRoot(&e).Find(words)
@@ -91,8 +92,8 @@ func (s *session) with(words []string) (args []string) {
 	return append(args, words...)
 }
 
-// wordsOf returns the words of a line. It may begin with the name of the program, as in what
-// people copy from help and from messages.
+// wordsOf splits a line into words. It drops a leading program name, so that users can paste
+// commands from help and from messages.
 func wordsOf(line string) ([]string, error) {
 	words, err := shell.Split(line)
 	if len(words) > 0 && words[0] == "clusterluck" {
@@ -119,8 +120,8 @@ func (s *session) line(ctx context.Context, text string) error {
 // scriptLineMax limits the length of a line of a script, in bytes.
 const scriptLineMax = 1 << 20
 
-// script runs the lines of stdin up to the first that fails, and returns how many it has
-// read. Lines that begin with # count for nothing.
+// script runs the lines of stdin until one fails, and returns the number of lines read. It
+// skips lines that begin with #.
 func (s *session) script(ctx context.Context) (n int, err error) {
 	for text, err := range textfile.Lines(cli.Until(ctx, s.env.Stdin), scriptLineMax) {
 		if errors.As(err, new(*textfile.LimitError)) || errors.Is(err, textfile.ErrEncoding) {
@@ -148,8 +149,8 @@ func (s *session) script(ctx context.Context) (n int, err error) {
 	return n, nil
 }
 
-// talk runs the lines that a person types, until they end it. Signals are for a line, and not
-// for the session: Ctrl-C ends what runs, and SIGTERM the session as well.
+// talk runs an interactive session until the user ends it. Ctrl-C interrupts only the running
+// command, while SIGTERM also ends the session.
 func (s *session) talk(ctx context.Context) error {
 	ctx, stop := signal.NotifyContext(context.WithoutCancel(ctx), syscall.SIGTERM)
 	defer stop()
@@ -192,10 +193,10 @@ func interruptible[T any](ctx context.Context, f func(context.Context) (T, error
 	return f(ctx)
 }
 
-// interactive reports whether a person is at both ends.
+// interactive reports whether both stdin and stdout are terminals.
 func interactive(e *app.Env) bool { return cli.IsTerminal(e.Stdin) && cli.IsTerminal(e.Stdout) }
 
-// newExitCommand returns what ends a session.
+// newExitCommand returns the command exit, which ends a session.
 func newExitCommand(e *app.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "exit",

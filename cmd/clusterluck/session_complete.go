@@ -14,8 +14,8 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/shell"
 )
 
-// complete returns what the word before the cursor can go on as. It asks the command tree as
-// a shell would, so that all commands, flags and ids of nodes complete here as they do there.
+// complete returns the completions of the word before the cursor. It queries the command tree
+// as a shell would, so commands, flags and node IDs complete the same way in both.
 func (s *session) complete(line string, pos int) (head string, candidates []string, tail string) {
 	runes := []rune(line)
 	before, tail := string(runes[:pos]), string(runes[pos:])
@@ -36,7 +36,7 @@ func (s *session) complete(line string, pos int) (head string, candidates []stri
 		return before, nil, tail
 	}
 	lines := strings.Split(strings.TrimSpace(out.String()), "\n")
-	last := lines[len(lines)-1] // ":" and what a shell is to do
+	last := lines[len(lines)-1] // ":" followed by cobra's completion directive
 	directive, _ := strconv.Atoi(strings.TrimPrefix(last, ":"))
 	for _, line := range lines[:len(lines)-1] {
 		word, _, _ := strings.Cut(line, "\t") // a description follows

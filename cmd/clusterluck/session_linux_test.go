@@ -29,9 +29,10 @@ func openShell(t *testing.T, c *membership.Cluster, config string) *typist {
 	return p
 }
 
-// SIGHUP also says that the terminal is gone: then nobody can see the node or end it.
+// SIGHUP is also sent when the terminal closes. The node must then exit, since the user
+// can no longer see or stop it.
 func TestServeEndsWithItsTerminal(t *testing.T) {
-	heard := make(chan os.Signal, 1) // a process that does not ignore SIGHUP starts others that do not, also under nohup
+	heard := make(chan os.Signal, 1) // handling SIGHUP keeps children from inheriting nohup's ignored signal
 	signal.Notify(heard, syscall.SIGHUP)
 	defer signal.Stop(heard)
 	p := typeTo(t, t.TempDir(), "serve", "--port", "0", "--http", "off")
@@ -49,7 +50,7 @@ func TestServeEndsWithItsTerminal(t *testing.T) {
 }
 
 func TestDemoEndsWithItsTerminal(t *testing.T) {
-	heard := make(chan os.Signal, 1) // see above
+	heard := make(chan os.Signal, 1) // as in the previous test
 	signal.Notify(heard, syscall.SIGHUP)
 	defer signal.Stop(heard)
 	t.Setenv("TMPDIR", t.TempDir())
@@ -80,7 +81,7 @@ func TestShellCompletes(t *testing.T) {
 	p.write("\r")
 	p.see(`"id": "alpha"`)
 	p.see("> ")
-	p.write("remove b\t") // an id that harms terminals is not offered
+	p.write("remove b\t") // an ID with control characters is not offered
 	p.see("remove 'beta two' ")
 	p.write("\t")
 	p.see("10.0.0.2 ")
@@ -97,7 +98,7 @@ func TestShellCompletes(t *testing.T) {
 	p.write("wei\t\t") // weight or weights
 	p.see("weight")
 	p.see("weights")
-	p.see("> weight") // the line again, below the choice
+	p.see("> weight") // the line is redrawn below the candidates
 	p.write("\x03")   // Ctrl-C drops it
 	p.see("^C")
 	p.see("> ")
@@ -138,7 +139,7 @@ func TestShellRemembersLinesWithoutSecrets(t *testing.T) {
 	p.see(`"id": "alpha"`)
 }
 
-func TestShellOutlivesMistakesAndNodes(t *testing.T) {
+func TestShellSurvivesErrorsAndNodeFailures(t *testing.T) {
 	a := node(t, "alpha")
 	p := openShell(t, a, t.TempDir())
 	p.line("statsu", "did you mean status?")
@@ -153,7 +154,7 @@ func TestShellOutlivesMistakesAndNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer other.Close()
-	p.line("-p "+to(other)[3]+" ping", "cookie") // who refuses this session does not end its connection
+	p.line("-p "+to(other)[3]+" ping", "cookie") // another node's refusal does not close the session's connection
 	if text := p.line("ping", "pong"); strings.Contains(text, "Disconnected") {
 		t.Errorf("a node that refuses the session ends its connection: %s", text)
 	}
@@ -188,8 +189,8 @@ func TestShellOutlivesMistakesAndNodes(t *testing.T) {
 	}
 }
 
-// A machine that takes connections and says nothing must not hold the person up.
-func TestShellConnectsForAsLongAsOneWants(t *testing.T) {
+// Ctrl-C must interrupt a connection attempt to a host that accepts and never replies.
+func TestShellConnectIsInterruptible(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -205,7 +206,7 @@ func TestShellConnectsForAsLongAsOneWants(t *testing.T) {
 	began := time.Now()
 	p.write("\x03")
 	p.see("each command will try to reconnect")
-	if took := time.Since(began); took > 3*time.Second { // a handshake may take 5
+	if took := time.Since(began); took > 3*time.Second { // the handshake timeout is 5 s
 		t.Errorf("Ctrl-C takes %v", took)
 	}
 	p.line("exit", "")
@@ -214,14 +215,14 @@ func TestShellConnectsForAsLongAsOneWants(t *testing.T) {
 	}
 }
 
-// Commands read answers themselves: the terminal must be as they expect it.
-func TestShellLetsCommandsAsk(t *testing.T) {
+// Commands can prompt the user, so the shell must restore the terminal's mode for them.
+func TestCommandsCanPromptInShell(t *testing.T) {
 	a := node(t, "alpha")
 	p := openShell(t, a, t.TempDir())
 	p.line("insert beta 10.0.0.2 7022", "> ")
 	p.line("plan remove beta", "> ")
 	p.line("commit", "[y/N] ")
-	p.line("yes", "yes\r\n") // which the terminal shows
+	p.line("yes", "yes\r\n") // the terminal echoes the answer
 	p.see("done")
 	p.see("> ")
 	if _, ok := a.Member("beta"); ok {

@@ -21,7 +21,7 @@ func TestSessionsKeepTheirConfigFile(t *testing.T) {
 		args  []string
 	}{{"status\nstatus", []string{"--config", config}}, {"", []string{"--config", config, "status -o table"}}} {
 		if stdout, stderr, code := command(t, tt.stdin, tt.args...); code != 0 || !strings.Contains(stdout, "a is standalone") {
-			t.Errorf("%q exits %d and says %s%s", tt, code, stdout, stderr)
+			t.Errorf("%q exits %d and prints %s%s", tt, code, stdout, stderr)
 		}
 	}
 }
@@ -47,14 +47,14 @@ func TestScriptsStopAtTheFirstError(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			stdout, stderr, code := command(t, tt.script, to(a)...)
 			if code != tt.code || stdout != tt.says || !strings.Contains(stderr, tt.adds) {
-				t.Errorf("exits %d and says %q and %q, want %d, %q and %q", code, stdout, stderr, tt.code, tt.says, tt.adds)
+				t.Errorf("exits %d and prints %q and %q, want %d, %q and %q", code, stdout, stderr, tt.code, tt.says, tt.adds)
 			}
 		})
 	}
 	if stdout, stderr, code := command(t, "wait --nodes 1", append(to(a), "--timeout", "1ns")...); code != 0 {
-		t.Errorf("wait has the --timeout of the session: it exits %d and says %s%s", code, stdout, stderr)
+		t.Errorf("wait has the --timeout of the session: it exits %d and prints %s%s", code, stdout, stderr)
 	}
 	if stdout, _, code := command(t, "", to(a)...); code != 0 || !strings.Contains(stdout, "Usage:") {
-		t.Errorf("without a line it exits %d and says %q", code, stdout)
+		t.Errorf("without a line it exits %d and prints %q", code, stdout)
 	}
 }

@@ -32,12 +32,12 @@ func (h home) says(code int, want string, args ...string) string {
 		Getenv: func(name string) string { return h.env[name] },
 	}
 	if got := execute(h.t.Context(), e); got != code || !strings.Contains(out.String(), want) {
-		h.t.Errorf("%v exits %d and says\n%s\nwant %d and %q", args, got, &out, code, want)
+		h.t.Errorf("%v exits %d and prints\n%s\nwant %d and %q", args, got, &out, code, want)
 	}
 	return out.String()
 }
 
-func TestContextsLeadToNodes(t *testing.T) {
+func TestContextSelectsNode(t *testing.T) {
 	a := node(t, "a")
 	h := home{t, t.TempDir(), map[string]string{}}
 	host, port, _ := strings.Cut(a.Addr(), ":")
@@ -85,8 +85,8 @@ func TestContextsLeadToNodes(t *testing.T) {
 	}
 }
 
-// Names such as ring are those of a command and of a flag of another.
-func TestConfigFilesMayNameCommandsAndFlagsAlike(t *testing.T) {
+// A name such as ring is both a command and a flag of another command.
+func TestConfigKeyMayNameCommandOrFlag(t *testing.T) {
 	h := home{t, t.TempDir(), map[string]string{}}
 	config := filepath.Join(h.dir, "config.json")
 	for _, tt := range []struct {
@@ -109,7 +109,7 @@ func TestConfigFilesMayNameCommandsAndFlagsAlike(t *testing.T) {
 	}
 }
 
-func TestConfigShowTellsOriginsAndNoSecrets(t *testing.T) {
+func TestConfigShowReportsOriginsAndHidesSecrets(t *testing.T) {
 	h := home{t, t.TempDir(), map[string]string{"CLUSTERLUCK_KEY": cookie, "CLUSTERLUCK_PORT": "7099"}}
 	out := h.says(cli.ExitOK, "CLUSTERLUCK_PORT", "config", "show", "--origin")
 	if strings.Contains(out, cookie) || !strings.Contains(out, "(a cookie)") || !strings.Contains(out, "7099") {
@@ -117,26 +117,26 @@ func TestConfigShowTellsOriginsAndNoSecrets(t *testing.T) {
 	}
 	h.says(cli.ExitOK, "pfactor", "config", "show", "serve")
 	home{t, h.dir, nil}.says(cli.ExitOK, filepath.Join(h.dir, "clusterluck", "cookie"), "config", "show")
-	h.env["CLUSTERLUCK_TIMEOUT"] = "1s" // of an answer, for which wait has no flag
+	h.env["CLUSTERLUCK_TIMEOUT"] = "1s" // the request timeout, which is not the --timeout of wait
 	h.says(cli.ExitOK, "1m0s", "config", "show", "wait")
 	h.says(cli.ExitUsage, "unknown command", "config", "show", "nothing")
 }
 
-// What config show says of a command is what that command does.
-func TestConfigShowKnowsWhichContextCounts(t *testing.T) {
+// The values that config show reports must be those that the command uses.
+func TestConfigShowAppliesTheRightContext(t *testing.T) {
 	h := home{t, t.TempDir(), map[string]string{}}
 	h.says(cli.ExitOK, "", "context", "add", "prod", "-H", "prod.example")
 	h.says(cli.ExitOK, "", "context", "add", "test", "-H", "test.example")
 	h.says(cli.ExitOK, "", "context", "use", "prod")
 	h.says(cli.ExitOK, "prod.example", "config", "show", "status")
 	if out := h.says(cli.ExitOK, "127.0.0.1", "config", "show", "serve"); strings.Contains(out, "prod.example") {
-		t.Errorf("serve takes no host from a context, but config show says\n%s", out)
+		t.Errorf("serve takes no host from a context, but config show printed\n%s", out)
 	}
 	h.env["CLUSTERLUCK_CONTEXT"] = "test"
 	h.says(cli.ExitOK, "test.example", "config", "show", "status")
 }
 
-func TestCookiesAreMadeAndDerived(t *testing.T) {
+func TestCookieNewAndDerive(t *testing.T) {
 	a := node(t, "a")
 	h := home{t, t.TempDir(), nil}
 	if made := strings.TrimSpace(h.says(cli.ExitOK, "clk1-", "cookie", "new")); made == strings.TrimSpace(h.says(cli.ExitOK, "clk1-", "cookie", "new")) {
@@ -154,7 +154,7 @@ func TestCookiesAreMadeAndDerived(t *testing.T) {
 	h.says(cli.ExitRefused, "role", append(look, "commit", "--yes")...)
 }
 
-// The members of a ring come to a new cookie while they run, and the old one leads nowhere.
+// The running members switch to a new cookie, and then reject the old one.
 func TestCookiesAreRotated(t *testing.T) {
 	next := transport.NewCookie()
 	nodes := formRing(t, "a", "b")
@@ -190,8 +190,8 @@ func TestCookiesAreRotated(t *testing.T) {
 	}
 }
 
-// Who runs rotate again may have a cookie that members have dropped meanwhile.
-func TestRotationsThatEndHalfWaySayHowToGoOn(t *testing.T) {
+// An operator who reruns rotate may be using a cookie that the members have since dropped.
+func TestInterruptedRotationExplainsHowToResume(t *testing.T) {
 	next := transport.NewCookie()
 	nodes := formRing(t, "a", "b")
 	for _, c := range nodes {

@@ -16,16 +16,16 @@ import (
 	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
-func TestSoakOfSomeSeconds(t *testing.T) {
+func TestShortSoakRun(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	stdout, stderr, code := command(t, "", "soak", "--nodes", "3", "--for", testenv.Size("2s", "4s", "4s"), "--every", "1500ms")
 	if code != 0 || !strings.Contains(stdout, " 0 lost, 0 wrong replies") || strings.Contains(stdout, ": 0 killed, ") {
-		t.Errorf("exits %d and says %s%s", code, stdout, stderr)
+		t.Errorf("exits %d and prints %s%s", code, stdout, stderr)
 	}
 }
 
-// newSoak starts a soak that kills a node each half second, with one caller. Each process goes
-// through start before it runs.
+// newSoak starts a soak that has one caller and kills a node every half second. It calls start
+// before it runs each process.
 func newSoak(t *testing.T, start func(dir string, cmd *exec.Cmd)) *soak.Run {
 	t.Helper()
 	t.Setenv("TMPDIR", t.TempDir())
@@ -52,8 +52,8 @@ func newSoak(t *testing.T, start func(dir string, cmd *exec.Cmd)) *soak.Run {
 	return r
 }
 
-// Of two increments that are gone the only caller was told of one at least.
-func TestSoakMissesIncrements(t *testing.T) {
+// With a single caller, at least one of the last two increments was acknowledged.
+func TestSoakDetectsLostIncrements(t *testing.T) {
 	cut := false
 	r := newSoak(t, func(dir string, _ *exec.Cmd) {
 		path := filepath.Join(dir, "counter.log")
@@ -80,7 +80,7 @@ func TestSoakNoticesCrashes(t *testing.T) {
 	}
 }
 
-// Whoever interrupts it wants no report, and waits for no node.
+// An interrupted soak returns without a report, and without waiting for its nodes.
 func TestSoakEndsWhenInterrupted(t *testing.T) {
 	var started []*exec.Cmd
 	r := newSoak(t, func(_ string, cmd *exec.Cmd) { started = append(started, cmd) })
@@ -93,7 +93,7 @@ func TestSoakEndsWhenInterrupted(t *testing.T) {
 	}
 	began := time.Now()
 	if _, err := r.Soak(ctx); !errors.Is(err, context.Canceled) {
-		t.Errorf("ends with %v", err)
+		t.Errorf("Soak returned %v, want context.Canceled", err)
 	}
 	if took := time.Since(began); took > 3*time.Second {
 		t.Errorf("takes %v", took)

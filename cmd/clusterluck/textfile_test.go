@@ -48,7 +48,7 @@ func TestInputsInEveryEncoding(t *testing.T) {
 
 func TestOwnersStreamsAFile(t *testing.T) {
 	owners := append(to(node(t, "a")), "owners", "--file", "-", "-o")
-	const batch = 1 << 20 / (64 + 1024) // keys: a batch has 1 MiB, and counts 64 more bytes for each
+	const batch = 1 << 20 / (64 + 1024) // keys per batch, which has 1 MiB and counts 64 extra bytes per key
 	for _, n := range []int{0, 2 * batch, 2*batch + 1} {
 		key := "user:" + strings.Repeat("k", 1019) // a table shortens it
 		for _, format := range []string{"table", "ndjson", "json"} {

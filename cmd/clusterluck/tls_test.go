@@ -18,13 +18,14 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 )
 
-// certificates writes a CA and a certificate of it for each name into a new folder.
+// certificates writes a CA, and a certificate signed by it for each name, into a new
+// directory.
 func certificates(t *testing.T, names ...string) string {
 	t.Helper()
 	return issue(t, func(*x509.Certificate) {}, names...)
 }
 
-// issue is certificates with a change to each certificate except the CA's.
+// issue is like certificates, but applies change to each certificate except the CA's.
 func issue(t *testing.T, change func(*x509.Certificate), names ...string) (folder string) {
 	t.Helper()
 	folder = t.TempDir()
@@ -64,7 +65,7 @@ func issue(t *testing.T, change func(*x509.Certificate), names ...string) (folde
 	return folder
 }
 
-// Nodes that use TLS let in who has a certificate of theirs beside the cookie, and no other.
+// Nodes that use TLS require a certificate from their CA in addition to the cookie.
 func TestServeWithTLS(t *testing.T) {
 	cookie, folder := cookieFile(t), certificates(t, "a", "b", "tool")
 	flags := func(name string) []string {
@@ -78,15 +79,15 @@ func TestServeWithTLS(t *testing.T) {
 	b.until(t, `msg="joined through seed"`)
 	stdout, stderr, code := command(t, "", append(append(a.at(cookie), flags("tool")...), "status")...)
 	if code != cli.ExitOK || !strings.Contains(stdout, b.addr) {
-		t.Errorf("status exits %d and says %s%s", code, stdout, stderr)
+		t.Errorf("status exits %d and prints %s%s", code, stdout, stderr)
 	}
 	if _, stderr, code := command(t, "", append(a.at(cookie), "status")...); code != cli.ExitRefused {
-		t.Errorf("without a certificate status exits %d and says %s", code, stderr)
+		t.Errorf("without a certificate status exits %d and prints %s", code, stderr)
 	}
 	other := certificates(t, "tool")
 	_, stderr, code = command(t, "", append(a.at(cookie), "--tls-ca", filepath.Join(folder, "ca.pem"),
 		"--tls-cert", filepath.Join(other, "tool.pem"), "--tls-key", filepath.Join(other, "tool.key"), "status")...)
 	if code != cli.ExitRefused {
-		t.Errorf("with a certificate of somebody else status exits %d and says %s", code, stderr)
+		t.Errorf("with a certificate of somebody else status exits %d and prints %s", code, stderr)
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 )
 
-// A screen is a terminal that is closed after some pages.
+// A screen is a fake terminal that calls full after a number of pages.
 type screen struct {
 	bytes.Buffer
 	pages int
@@ -28,7 +28,7 @@ func (s *screen) Write(p []byte) (int, error) {
 	return s.Buffer.Write(p)
 }
 
-func TestTopGoesOnOnATerminal(t *testing.T) {
+func TestTopRefreshesOnTerminal(t *testing.T) {
 	a := formRing(t, "a", "b")[0]
 	ctx, cancel := context.WithCancel(t.Context())
 	s := &screen{pages: 3, full: cancel}

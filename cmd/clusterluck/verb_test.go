@@ -13,8 +13,9 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// The replies themselves are held against those of the original: see TestRecordedSessions.
-func TestVerbsExitWithWhatBecameOfThem(t *testing.T) {
+// TestRecordedSessions compares the replies themselves with those of the JavaScript
+// clusterluck.
+func TestVerbExitCodes(t *testing.T) {
 	a := node(t, "a")
 	tests := []struct {
 		name string
@@ -45,13 +46,13 @@ func TestVerbsExitWithWhatBecameOfThem(t *testing.T) {
 			}
 			stdout, stderr, code := command(t, "", append(to(a), args...)...)
 			if code != tt.code || !strings.Contains(stdout, tt.says) || !strings.Contains(stderr, tt.adds) || (tt.says == "") != (stdout == "") {
-				t.Errorf("exits %d and says %q and %q, want %d, %q and %q", code, stdout, stderr, tt.code, tt.says, tt.adds)
+				t.Errorf("exits %d and prints %q and %q, want %d, %q and %q", code, stdout, stderr, tt.code, tt.says, tt.adds)
 			}
 		})
 	}
 }
 
-// A node that has another cookie is there, but lets nobody in.
+// A node with another cookie is reachable, so the exit code must be that for a refusal.
 func TestMeetWithAnotherCookieIsRefused(t *testing.T) {
 	a := node(t, "a")
 	stranger, err := transport.Start(t.Context(), transport.Config{ID: "b", Addr: "127.0.0.1:0", Cookie: "another cookie of some length"})
@@ -61,26 +62,27 @@ func TestMeetWithAnotherCookieIsRefused(t *testing.T) {
 	defer stranger.Abort()
 	host, port, _ := strings.Cut(stranger.Addr(), ":")
 	if _, stderr, code := command(t, "", append(to(a), "meet", "b", host, port)...); code != cli.ExitRefused || !strings.Contains(stderr, "give both nodes the same cookie") {
-		t.Errorf("exits %d and says %q", code, stderr)
+		t.Errorf("exits %d and prints %q", code, stderr)
 	}
 }
 
-// A node whose other members are all away must be able to leave before the command ends.
-func TestLeaveDoesNotWaitForTheDead(t *testing.T) {
+// A node must be able to leave within the command's timeout even if all other members are
+// down.
+func TestLeaveDoesNotWaitForDownMembers(t *testing.T) {
 	a := node(t, "a")
 	if _, stderr, code := command(t, "", append(to(a), "insert", "ghost", "127.0.0.1", "1")...); code != 0 {
 		t.Fatal(stderr)
 	}
 	stdout, stderr, code := command(t, "", append(to(a), "--timeout", timeToConnect, "leave")...)
 	if code != 0 || !strings.Contains(stdout, `"ok": true`) || !strings.Contains(stderr, "no member has confirmed it") {
-		t.Errorf("exits %d and says %q and %q", code, stdout, stderr)
+		t.Errorf("exits %d and prints %q and %q", code, stdout, stderr)
 	}
 	if !a.Alone() {
 		t.Error("the node is still in the ring")
 	}
 }
 
-func TestVerbsHaveOtherForms(t *testing.T) {
+func TestVerbOutputFormats(t *testing.T) {
 	a := node(t, "a")
 	if _, stderr, code := command(t, "", append(to(a), "insert", "b\x1b[2J", "10.0.0.2", "7022", "-w", "5")...); code != 0 {
 		t.Fatal(stderr)
@@ -109,10 +111,11 @@ func TestVerbsHaveOtherForms(t *testing.T) {
 	}
 }
 
-// The examples of help run as they stand, one after the other: all but leave, which ends it.
-func TestVerbsShowExamplesThatRun(t *testing.T) {
+// The examples in the help must run unchanged, in order. The one for leave runs last, since
+// it ends the ring.
+func TestVerbExamplesRun(t *testing.T) {
 	a := node(t, "ams-1")
-	codes := map[string]int{"meet": cli.ExitUnreachable} // nobody listens there
+	codes := map[string]int{"meet": cli.ExitUnreachable} // nothing listens at that address
 	e := new(app.Env)
 	var examples []string
 	for _, verb := range append(ring.NewReadCommands(e), ring.NewChangeCommands(e)...) {

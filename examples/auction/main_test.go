@@ -23,8 +23,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// The program runs as it is started by hand, with real processes. The machine may be busy, so
-// the limit on the delay is left to TestSaleSurvivesACrash.
+// The program runs as a user would start it, with real processes. The machine may be busy, so
+// only TestSaleSurvivesACrash checks the limit on the delay.
 func TestRun(t *testing.T) {
 	t.Setenv("AUCTION_MAIN", "1")
 	var out strings.Builder

@@ -27,7 +27,7 @@ const (
 
 // A sale records the acknowledged calls of one run, to compare them with the stored states.
 type sale struct {
-	prefix string // of all keys, so that runs can share a database
+	prefix string // the prefix of all keys, so that runs can share a database
 	lots   []*record
 	mu     sync.Mutex // guards the bids of the records
 }

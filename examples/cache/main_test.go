@@ -24,7 +24,7 @@ n2 crashed: 413 hits, 187 loaded
 once more:  600 hits,   0 loaded
 `
 
-func TestOnlyTheKeysOfADeadNodeAreLoadedAgain(t *testing.T) {
+func TestOnlyCrashedNodesKeysAreReloaded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clustertest.New(t, 1)
 		nodes := []*membership.Cluster{c.Node("n1"), c.Add("n2"), c.Add("n3"), c.Add("n4")}
@@ -103,7 +103,7 @@ func write(t *testing.T, c *membership.Cluster, key string, stop *atomic.Bool) {
 	}
 }
 
-// The program runs as it is started by hand, on loopback.
+// The program runs as a user would start it, on loopback.
 func TestRun(t *testing.T) {
 	var out strings.Builder
 	if err := run(t.Context(), &out); err != nil {

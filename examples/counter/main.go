@@ -29,8 +29,8 @@ func run(ctx context.Context, stdout, stderr io.Writer) int {
 	return 0
 }
 
-// counter is the init of the server: its state is one number, which only its
-// handlers see, one at a time.
+// counter is the server's init function. Its state is one number, which needs no lock
+// because handlers run one at a time.
 func counter(_ context.Context, s *genserver.Server) error {
 	total := 0
 	genserver.Handle(s, "add", func(_ context.Context, _ genserver.From, n int) (int, error) {
@@ -53,7 +53,7 @@ func start(ctx context.Context, id string) (*transport.Kernel, error) {
 	return k, nil
 }
 
-// addTo adds to a counter, wherever it is.
+// addTo adds n to the counter at ref, which may be local or remote.
 func addTo(ctx context.Context, out io.Writer, k *transport.Kernel, ref string, n int) error {
 	total, err := genserver.Call[int](ctx, k, ref, "add", n)
 	if err != nil {
@@ -63,7 +63,7 @@ func addTo(ctx context.Context, out io.Writer, k *transport.Kernel, ref string, 
 	return nil
 }
 
-// count runs two nodes, and lets each count on both.
+// count starts two nodes, and makes each add to both counters.
 func count(ctx context.Context, out io.Writer) error {
 	a, err := start(ctx, "a")
 	if err != nil {

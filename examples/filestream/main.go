@@ -41,20 +41,20 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	return 0
 }
 
-// errExists is found by its code on the node of the caller, too.
+// errExists has a code, so errors.Is matches it on the caller's node.
 var errExists = genserver.NewError("exists", "the file already exists")
 
-// A receipt says what arrived.
+// A receipt holds the size and the checksum of an uploaded file.
 type receipt struct {
 	Bytes int64  `cbor:"bytes"`
 	Sum   string `cbor:"sum"`
 }
 
-// store is the init of a server that keeps files in a folder. It works in
-// goroutines, so that several files are on their way at once.
+// store returns the init function of a server that keeps files in dir. Uploads run in
+// their own goroutines, so that several can be in flight at once.
 func store(dir string) func(ctx context.Context, s *genserver.Server) error {
 	return func(_ context.Context, s *genserver.Server) error {
-		root, err := os.OpenRoot(dir) // no name leads out of it
+		root, err := os.OpenRoot(dir) // file names cannot escape dir
 		if err != nil {
 			return err
 		}
@@ -74,17 +74,17 @@ func store(dir string) func(ctx context.Context, s *genserver.Server) error {
 					f.Close()
 					return 0, nil, err
 				}
-				return info.Size(), f, nil // closed when it has been read
+				return info.Size(), f, nil // the stream closes f after reading it
 			})
 		return nil
 	}
 }
 
-// put writes a file whole or not at all. Of several that put the same name at
-// once one succeeds.
+// put writes a file atomically. Of several concurrent puts with the same name, exactly one
+// succeeds.
 func put(root *os.Root, name string, body io.Reader) (receipt, error) {
 	if _, err := root.Stat(name); err == nil {
-		return receipt{}, errExists // before the work is done; Link decides
+		return receipt{}, errExists // fail early; Link below is the authoritative check
 	}
 	part := name + "." + rand.Text() + ".part"
 	f, err := root.Create(part)
@@ -94,7 +94,7 @@ func put(root *os.Root, name string, body io.Reader) (receipt, error) {
 	sum := sha256.New()
 	n, err := io.Copy(io.MultiWriter(f, sum), body)
 	if err = errors.Join(err, f.Close()); err == nil {
-		err = root.Link(part, name) // unlike Rename, it replaces nothing
+		err = root.Link(part, name) // unlike Rename, Link fails if the name exists
 	}
 	if errors.Is(err, fs.ErrExist) {
 		err = errExists
@@ -136,14 +136,14 @@ func send(ctx context.Context, out io.Writer, path string) error {
 	}
 	defer f.Close()
 	name := filepath.Base(path)
-	ctx, cancel := context.WithTimeout(ctx, time.Hour) // without a deadline a call has five seconds
+	ctx, cancel := context.WithTimeout(ctx, time.Hour) // without a deadline, a call times out after five seconds
 	defer cancel()
 	got, err := genserver.CallReader[receipt](ctx, here, "files@there", "put", name, f)
 	if err != nil {
 		return err
 	}
 	fmt.Fprintf(out, "uploaded %d bytes of %s, sha256 %s\n", got.Bytes, name, got.Sum)
-	again, err := os.Open(path) // the first has been read to its end
+	again, err := os.Open(path) // the upload has consumed the first reader
 	if err != nil {
 		return err
 	}

@@ -16,7 +16,7 @@ import (
 	"testing"
 )
 
-func TestFilesArriveWhole(t *testing.T) {
+func TestFilesRoundTrip(t *testing.T) {
 	for _, size := range []int{0, 1, 300_000, 20 << 20} {
 		data := make([]byte, size)
 		rand.NewChaCha8([32]byte{1}).Read(data)
@@ -35,7 +35,7 @@ func TestFilesArriveWhole(t *testing.T) {
 	}
 }
 
-// Those who put the same name at once must not overwrite each other.
+// Concurrent puts with the same name must not overwrite each other.
 func TestOneOfManyPutsWins(t *testing.T) {
 	root, err := os.OpenRoot(t.TempDir())
 	if err != nil {
@@ -48,7 +48,7 @@ func TestOneOfManyPutsWins(t *testing.T) {
 	for i := range cap(won) {
 		done.Go(func() {
 			text := strconv.Itoa(i)
-			first := sync.OnceFunc(func() { ready.Done(); ready.Wait() }) // all are past the first look
+			first := sync.OnceFunc(func() { ready.Done(); ready.Wait() }) // wait until every put has passed the early check
 			_, err := put(root, "name", readerFunc(func(p []byte) (int, error) {
 				first()
 				return copy(p, text), io.EOF
@@ -78,7 +78,7 @@ type readerFunc func(p []byte) (int, error)
 
 func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
-func TestRunRefuses(t *testing.T) {
+func TestRunRejectsBadArguments(t *testing.T) {
 	for _, tt := range []struct {
 		args []string
 		code int

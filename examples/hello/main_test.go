@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// TestMain lets the test run the program as processes of its own.
+// TestMain lets the tests run the program as child processes.
 func TestMain(m *testing.M) {
 	if os.Getenv("HELLO_MAIN") != "" {
 		main()
@@ -26,7 +26,7 @@ func command(t *testing.T, args ...string) *exec.Cmd {
 	return c
 }
 
-// The same call is answered on the spot and from another process.
+// The same call works locally and from another process.
 func TestHelloInTwoProcesses(t *testing.T) {
 	server := command(t, "serve", "127.0.0.1:0")
 	pipe, err := server.StdoutPipe()
@@ -42,13 +42,13 @@ func TestHelloInTwoProcesses(t *testing.T) {
 		said = append(said, lines.Text())
 	}
 	if len(said) != 2 || said[1] != "greeter: world, says ada to you on ada" {
-		t.Fatalf("the serving process said %q", said)
+		t.Fatalf("the serving process printed %q", said)
 	}
 	addr := strings.TrimPrefix(said[0], "listening on ")
 	start := time.Now()
 	got, err := command(t, "call", addr).Output()
 	if err != nil || string(got) != "greeter@ada: world, says ada to you on bob\n" {
-		t.Errorf("the calling process said %q, %v", got, err)
+		t.Errorf("the calling process printed %q, %v", got, err)
 	}
 	t.Logf("the calling process took %v", time.Since(start))
 	if err := server.Process.Signal(os.Interrupt); err != nil {

@@ -33,8 +33,8 @@ import (
 
 const (
 	queueNode = "n1"
-	jobTime   = 50 * time.Millisecond // that a job takes
-	idleTime  = 5 * time.Millisecond  // after which a free worker asks again
+	jobTime   = 50 * time.Millisecond // the duration of a job
+	idleTime  = 5 * time.Millisecond  // the polling interval of an idle worker
 )
 
 func main() { os.Exit(run(context.Background(), os.Stdout, os.Stderr)) }
@@ -48,7 +48,7 @@ func run(ctx context.Context, stdout, stderr io.Writer) int {
 		}
 	}()
 	if err == nil {
-		err = work(ctx, stdout, nodes[0], nodes[1].Kernel().Abort) // as kill -9 ends a process
+		err = work(ctx, stdout, nodes[0], nodes[1].Kernel().Abort) // Abort acts like kill -9
 	}
 	if err != nil {
 		fmt.Fprintf(stderr, "jobs: %v\n", err)
@@ -57,8 +57,8 @@ func run(ctx context.Context, stdout, stderr io.Writer) int {
 	return 0
 }
 
-// startNodes starts nodes that are in one ring, and what runs on them. It returns those
-// that it started also if it fails.
+// startNodes starts nodes that form one ring, and their servers. On failure it also
+// returns the nodes that it has started, so that the caller can close them.
 func startNodes(ctx context.Context, ids ...string) ([]*membership.Cluster, error) {
 	var nodes []*membership.Cluster
 	for _, id := range ids {
@@ -79,26 +79,26 @@ func startNodes(ctx context.Context, ids ...string) ([]*membership.Cluster, erro
 	return nodes, nodes[0].WaitConverged(ctx)
 }
 
-// startServer starts what a node is there for: the queue, or a worker with a supervisor.
+// startServer starts the queue on the queue's node, and a supervised worker on any other.
 func startServer(c *membership.Cluster) (*genserver.Server, error) {
 	if c.ID() == queueNode {
 		return genserver.Start(c.Kernel(), "queue", startQueue)
 	}
 	return genserver.Start(c.Kernel(), "supervisor", genserver.Supervise(genserver.Group{
-		Intensity: 1000, // within 5 s: bad jobs end by triesMax, and must not take the worker with them
+		Intensity: 1000, // restarts per 5 s; high, because triesMax already limits the crashes of a bad job
 		Children:  []genserver.Child{{Name: "worker", Init: startWorker}},
 	}))
 }
 
-// startWorker is the init of a worker. It runs anew after a crash, and so the worker
-// asks for jobs again.
+// startWorker is the worker's init function. It runs again after each crash, so the worker
+// resumes pulling jobs.
 func startWorker(_ context.Context, s *genserver.Server) error {
 	const queue = "queue@" + queueNode
 	genserver.Handle(s, "pull", func(ctx context.Context, _ genserver.From, _ struct{}) (struct{}, error) {
 		for {
 			l, err := genserver.Call[lease](ctx, s.Kernel(), queue, "take", nil)
 			if err != nil {
-				return struct{}{}, err // no job, or no queue: the next tick asks again
+				return struct{}{}, err // no job, or the queue is unreachable; the next tick retries
 			}
 			r := result{Lease: l, Factor: largestFactor(l.Number)}
 			_, err = genserver.Call[struct{}](ctx, s.Kernel(), queue, "done", r)
@@ -111,9 +111,10 @@ func startWorker(_ context.Context, s *genserver.Server) error {
 	return nil
 }
 
-// largestFactor returns the largest prime factor of n. It has a bug: 1 has none.
+// largestFactor returns the largest prime factor of n. It has a deliberate bug: it panics
+// for 1, which has no prime factor.
 func largestFactor(n int) int {
-	time.Sleep(jobTime) // stands for work that takes long
+	time.Sleep(jobTime) // simulates slow work
 	var factors []int
 	for f := 2; n > 1; f++ {
 		for ; n%f == 0; n /= f {
@@ -123,7 +124,7 @@ func largestFactor(n int) int {
 	return factors[len(factors)-1]
 }
 
-// work has jobs done while a node dies, and prints who did what.
+// work submits jobs, kills a node while they run, and prints which node completed each.
 func work(ctx context.Context, out io.Writer, c *membership.Cluster, kill func()) error {
 	numbers := []int{360, 97, 1001, 64, 2026, 8191, 30030, 1, 77, 121, 5040, 65537}
 	if _, err := genserver.Call[struct{}](ctx, c.Kernel(), "queue", "add", numbers); err != nil {

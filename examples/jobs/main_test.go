@@ -13,7 +13,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// Whichever worker crashes, or dies with its node, each job that can be done has one result.
+// Every valid job gets exactly one result, even if workers crash or their node dies.
 func TestJobsOutliveTheirNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clustertest.New(t, 4, startServer)
@@ -68,7 +68,7 @@ func TestJobsOutliveTheirNode(t *testing.T) {
 	})
 }
 
-// However often bad jobs crash the only worker, it goes on with the good ones.
+// The only worker still completes the good jobs, however often bad jobs crash it.
 func TestBadJobsDoNotEndTheWorker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := clustertest.New(t, 2, startServer).Node(queueNode).Kernel()
@@ -89,8 +89,8 @@ func TestBadJobsDoNotEndTheWorker(t *testing.T) {
 	})
 }
 
-// A worker that is too late, or says it twice, changes nothing.
-func TestOnlyTheLastLeaseCounts(t *testing.T) {
+// A late or duplicate result is rejected.
+func TestOnlyLatestLeaseIsValid(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := clustertest.New(t, 1, startServer).Node(queueNode).Kernel()
 		ask := func(event string, value any) error {
@@ -129,7 +129,7 @@ func TestOnlyTheLastLeaseCounts(t *testing.T) {
 	})
 }
 
-// The program runs as it is started by hand, on loopback.
+// The program runs as a user would start it, on loopback.
 func TestRun(t *testing.T) {
 	var out, errs strings.Builder
 	if code := run(t.Context(), &out, &errs); code != 0 {

@@ -9,11 +9,11 @@ import (
 )
 
 const (
-	leaseTime = 500 * time.Millisecond // several times what a job takes
-	triesMax  = 3                      // a job that crashes whoever takes it must end too
+	leaseTime = 500 * time.Millisecond // several times the duration of a job
+	triesMax  = 3                      // abandons a job that crashes every worker
 )
 
-// Errors of the queue. They have codes, so that workers on other nodes know them.
+// These errors have codes, so errors.Is matches them on the workers' nodes.
 var (
 	errEmpty = genserver.NewError("empty", "the queue is empty")
 	errLate  = genserver.NewError("late", "the lease has expired")
@@ -22,35 +22,35 @@ var (
 // A lease gives a job to one worker for leaseTime.
 type lease struct {
 	Job    int `cbor:"job"`
-	Try    int `cbor:"try"` // counts the leases of the job: only the last is good
+	Try    int `cbor:"try"` // the attempt number; only a job's latest lease is valid
 	Number int `cbor:"number"`
 }
 
-// A result is what a worker hands in.
+// A result is a worker's answer for a job.
 type result struct {
 	Lease  lease `cbor:"lease"`
 	Factor int   `cbor:"factor"`
 }
 
-// A record says what became of a job.
+// A record holds the state and the history of a job.
 type record struct {
 	Number int      `cbor:"number"`
 	Factor int      `cbor:"factor"`
-	By     string   `cbor:"by"`    // the node whose result it is; empty if the job was given up
-	Tries  []string `cbor:"tries"` // the nodes that had it, the last one last
+	By     string   `cbor:"by"`    // the node that produced the result; empty if the job was abandoned
+	Tries  []string `cbor:"tries"` // the nodes that leased it, in order
 	Leased bool     `cbor:"leased"`
 }
 
-// A queue is the state of the server "queue". It needs no lock: handlers run one at a
-// time. It is in memory, on one node; jobs that must outlive that node belong on a disk.
+// A queue is the state of the server "queue". It needs no lock, because handlers run one
+// at a time. It is held in memory on one node, so its jobs do not survive that node.
 type queue struct {
 	records []record
-	waiting []int            // jobs that nobody has
-	open    int              // jobs that have not ended
-	callers []genserver.From // who wait until there is none
+	waiting []int            // jobs that are not leased
+	open    int              // the number of unfinished jobs
+	callers []genserver.From // callers that wait for all jobs to finish
 }
 
-// startQueue is the init of the queue.
+// startQueue is the queue's init function.
 func startQueue(_ context.Context, s *genserver.Server) error {
 	q := new(queue)
 	genserver.Handle(s, "add", func(_ context.Context, _ genserver.From, numbers []int) (struct{}, error) {
@@ -80,12 +80,12 @@ func startQueue(_ context.Context, s *genserver.Server) error {
 			return q.report(), nil
 		}
 		q.callers = append(q.callers, from)
-		return nil, genserver.Later // end answers
+		return nil, genserver.Later // q.end sends the reply
 	})
 	return nil
 }
 
-// take gives the job that has waited longest to a node.
+// take leases the job that has waited longest to a node.
 func (q *queue) take(node string) (lease, error) {
 	if len(q.waiting) == 0 {
 		return lease{}, errEmpty
@@ -98,7 +98,7 @@ func (q *queue) take(node string) (lease, error) {
 	return lease{Job: job, Try: len(r.Tries), Number: r.Number}, nil
 }
 
-// holds reports whether a lease is still good.
+// holds reports whether a lease is still valid.
 func (q *queue) holds(l lease) bool {
 	if l.Job < 0 || l.Job >= len(q.records) {
 		return false
@@ -107,8 +107,8 @@ func (q *queue) holds(l lease) bool {
 	return r.Leased && len(r.Tries) == l.Try
 }
 
-// expire ends a lease if there is no result yet. The queue need not know why: whether
-// the worker crashed, its node died or the network did, the job is for another.
+// expire ends a lease that has produced no result, and requeues the job unless it has used
+// all its attempts. It does not matter whether the worker, its node or the network failed.
 func (q *queue) expire(l lease) {
 	if !q.holds(l) {
 		return
@@ -121,9 +121,9 @@ func (q *queue) expire(l lease) {
 	q.waiting = append(q.waiting, l.Job)
 }
 
-// done records a result. One that comes after its lease has ended is refused, for the
-// job may be with somebody else by then: so each job has one result at most, however
-// many workers did it.
+// done records a result. It rejects a result whose lease has expired, because another
+// worker may hold the job by then. Each job therefore has at most one result, however many
+// workers ran it.
 func (q *queue) done(node string, r result) error {
 	if !q.holds(r.Lease) {
 		return errLate
@@ -134,17 +134,17 @@ func (q *queue) done(node string, r result) error {
 	return nil
 }
 
-// end counts a job that ended, and answers those who wait for the last.
+// end counts a finished job. After the last one, it replies to the waiting callers.
 func (q *queue) end() {
 	if q.open--; q.open > 0 {
 		return
 	}
 	for _, from := range q.callers {
-		_ = from.Reply(q.report()) // who does not wait any more needs no answer
+		_ = from.Reply(q.report()) // fails only if the caller has stopped waiting
 	}
 	q.callers = nil
 }
 
-// report returns a copy of the records: what a local caller gets is not encoded, and the
-// queue goes on to change its own.
+// report returns a copy of the records. A reply to a local caller is not encoded, so it
+// must not share memory with the queue.
 func (q *queue) report() []record { return slices.Clone(q.records) }

@@ -91,7 +91,7 @@ func TestWritesAreSyncedByTwo(t *testing.T) {
 
 // A node whose disk fails shuts down, so that the others notice. It can restart once the
 // disk works.
-func TestNodeEndsWithItsDisk(t *testing.T) {
+func TestNodeShutsDownWhenItsDiskFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
 		n1 := client{c.Node("n1")}
@@ -113,7 +113,7 @@ func TestNodeEndsWithItsDisk(t *testing.T) {
 }
 
 // A node whose disk hangs also shuts down, or clients would keep trying it first.
-func TestNodeEndsWhenItsDiskHangs(t *testing.T) {
+func TestNodeShutsDownWhenItsDiskHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
 		release := make(chan struct{})
@@ -132,14 +132,14 @@ func TestNodeEndsWhenItsDiskHangs(t *testing.T) {
 		}
 		close(release)
 		if <-ended == nil {
-			t.Error("the store goes on without its node once the disk answers")
+			t.Error("the store keeps running without its node after the disk recovers")
 		}
 	})
 }
 
 // A replica that fails during read repair does not count, and the read uses the third.
 // Each of the two fails in turn, because either may reply first.
-func TestReadOutlastsAFailedRepair(t *testing.T) {
+func TestReadSurvivesFailedRepair(t *testing.T) {
 	for _, broken := range [][]string{{"n2"}, {"n3"}, {"n2", "n3"}} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newCluster(t, 3)

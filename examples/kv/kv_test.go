@@ -76,7 +76,7 @@ func waitAll(t *testing.T, c cluster) {
 type adder struct {
 	client
 	acked map[string][]string // by key
-	count atomic.Int64        // of acked
+	count atomic.Int64        // the number of acknowledged words
 }
 
 // union returns the words of all values.
@@ -225,10 +225,10 @@ func TestNewOwnersCatchUpBeforeTheyServe(t *testing.T) {
 		}
 		old := fingerprint(before)
 		if _, err := genserver.Call[[]byte](t.Context(), last.node.Kernel(), "kv", "get", entry{Ring: old, Key: "cart"}); !errors.Is(err, errBehind) {
-			t.Errorf("who has the old ring reads with %v", err)
+			t.Errorf("a read with the old ring returned %v", err)
 		}
 		if _, err := genserver.Call[struct{}](t.Context(), last.node.Kernel(), "kv", "list", old); !errors.Is(err, errBehind) {
-			t.Errorf("who has the old ring catches up with %v", err)
+			t.Errorf("a sync with the old ring returned %v", err)
 		}
 	})
 }
@@ -305,7 +305,7 @@ func TestReadRepairs(t *testing.T) {
 }
 
 // Anti-entropy repairs a stale replica without any read.
-func TestNodesSyncNowAndThen(t *testing.T) {
+func TestAntiEntropyRepairsStaleReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, owners := missWrite(t)
 		time.Sleep(2 * syncTime)
@@ -350,7 +350,7 @@ func TestNodeSyncsAfterARestart(t *testing.T) {
 				c.Kill(all[copies : copies+dead]...)
 				c.Restart(all[0])
 				if got, err := firstAnswer(t, client{c.Node(all[0])}, "cart"); fmt.Sprint(got) != "[=milk]" || err != nil {
-					t.Errorf("the owner that missed the write says %v, %v", got, err)
+					t.Errorf("the owner that missed the write returned %v, %v", got, err)
 				}
 			})
 		})
@@ -358,7 +358,7 @@ func TestNodeSyncsAfterARestart(t *testing.T) {
 }
 
 // Three of five nodes resume after a restart without waiting for the two dead ones.
-func TestMajorityGoesOnAfterRestarts(t *testing.T) {
+func TestMajorityResumesAfterRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 5)
 		waitAll(t, c)
@@ -376,7 +376,7 @@ func TestMajorityGoesOnAfterRestarts(t *testing.T) {
 
 // A replica that was removed and reinserted while it was down sees an unchanged ring. The
 // writes in between may be on two unreachable members, so it must wait for them.
-func TestNodeThatMissedARingWaitsForTheDead(t *testing.T) {
+func TestNodeThatMissedRingChangeWaitsForDeadMembers(t *testing.T) {
 	for _, how := range []string{"killed", "cut off"} {
 		t.Run(how, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -420,7 +420,7 @@ func TestNodeThatMissedARingWaitsForTheDead(t *testing.T) {
 }
 
 // A restarted node skips dead members, but not two live ones that do not reply.
-func TestNodeThatStartsWaitsForTheLiving(t *testing.T) {
+func TestRestartedNodeWaitsForLiveMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
 		waitAll(t, c)
@@ -430,7 +430,7 @@ func TestNodeThatStartsWaitsForTheLiving(t *testing.T) {
 		}
 		c.Restart("n3")
 		if got, err := firstAnswer(t, client{c.Node("n3")}, "cart"); !errors.Is(err, errBehind) {
-			t.Errorf("a node that has read nobody says %v, %v", got, err)
+			t.Errorf("a node that has pulled from no member returned %v, %v", got, err)
 		}
 	})
 }
@@ -443,11 +443,11 @@ func TestNodeThatStartsInAMinorityWaits(t *testing.T) {
 		c.Restart(all[0])
 		back := client{c.Node(all[0])}
 		if got, err := firstAnswer(t, back, "cart"); !errors.Is(err, errBehind) {
-			t.Errorf("one of two says %v, %v", got, err)
+			t.Errorf("with two of five nodes up, got %v, %v", got, err)
 		}
 		c.Restart(all[1])
 		if got, err := firstAnswer(t, back, "cart"); fmt.Sprint(got) != "[=milk]" || err != nil {
-			t.Errorf("one of three says %v, %v", got, err)
+			t.Errorf("with three of five nodes up, got %v, %v", got, err)
 		}
 	})
 }
@@ -466,7 +466,7 @@ func TestNodeSyncsAfterAPartition(t *testing.T) {
 			}
 			c.Heal()
 			if got, err := firstAnswer(t, n3, key); fmt.Sprint(got) != "[=milk]" {
-				t.Errorf("after the partition n3 says of %s: %v, %v", key, got, err)
+				t.Errorf("after the partition, n3's read of %s returned %v, %v", key, got, err)
 			}
 			waitAll(t, c)
 		}
@@ -474,7 +474,7 @@ func TestNodeSyncsAfterAPartition(t *testing.T) {
 }
 
 // Three of five nodes resume after a brief partition without waiting for the two dead ones.
-func TestMajorityGoesOnAfterAPartition(t *testing.T) {
+func TestMajorityResumesAfterPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 5)
 		waitAll(t, c)
@@ -493,10 +493,10 @@ func TestMajorityGoesOnAfterAPartition(t *testing.T) {
 }
 
 // A returning node tolerates one failing member but not two, and pulls from each only once.
-func TestNodeComesBackThoughOneMemberFails(t *testing.T) {
+func TestNodeResumesDespiteOneFailingMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
-		var failing atomic.Value // the ids of members
+		var failing atomic.Value // the IDs of the failing members
 		var lists atomic.Int64
 		failing.Store("")
 		c := clustertest.New(t, copies, func(node *membership.Cluster) (*genserver.Server, error) {
@@ -529,14 +529,14 @@ func TestNodeComesBackThoughOneMemberFails(t *testing.T) {
 			failing.Store(ids)
 			time.Sleep(2 * patience)
 			if _, err := ask(t, n1, "n1", "cart"); (err == nil) != (answered > 0) || lists.Load() != int64(answered) {
-				t.Errorf("while %q fail, n1 says %v, and has read others %d times", ids, err, lists.Load())
+				t.Errorf("while %q fail, n1 returned %v, and has pulled from others %d times", ids, err, lists.Load())
 			}
 		}
 	})
 }
 
 // A sync from before the latest partition does not let a node resume.
-func TestSyncsOfBeforeACutDoNotCount(t *testing.T) {
+func TestSyncFromBeforePartitionIsIgnored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		st := &store{node: newCluster(t, 3).Node("n1"), cut: 2}
 		for _, tt := range []struct{ synced, want int }{{1, 2}, {2, 0}} {
@@ -548,7 +548,7 @@ func TestSyncsOfBeforeACutDoNotCount(t *testing.T) {
 }
 
 // A replica that hangs during read repair leaves time to repair the third.
-func TestReadOutlastsASilentOwner(t *testing.T) {
+func TestReadSurvivesHungReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clustertest.New(t, copies, func(node *membership.Cluster) (*genserver.Server, error) {
 			return genserver.Start(node.Kernel(), "kv", func(_ context.Context, s *genserver.Server) error {
@@ -587,11 +587,11 @@ func TestMinorityRefusesWithTwoOwners(t *testing.T) {
 		c.Partition(two...)
 		c.WaitAgree()
 		if err := inside.put(t.Context(), "cart", "milk", vectorclock.Clock{}); !errors.Is(err, errQuorum) {
-			t.Errorf("two of five said %v, want %v", err, errQuorum)
+			t.Errorf("two of five returned %v, want %v", err, errQuorum)
 		}
 		outside := client{c.Node(inside.node.Owners("cart", copies)[quorum])}
 		if err := outside.put(t.Context(), "cart", "tea", vectorclock.Clock{}); !errors.Is(err, errQuorum) {
-			t.Errorf("three of five, with one owner, said %v, want %v", err, errQuorum)
+			t.Errorf("three of five, with one owner, returned %v, want %v", err, errQuorum)
 		}
 		c.Heal()
 		waitAll(t, c)
@@ -620,7 +620,7 @@ func TestMinorityRefuses(t *testing.T) {
 		for i, key := range keys {
 			wait.Go(func() {
 				if err := inside.put(t.Context(), key, "unnoticed", none); !errors.Is(err, errQuorum) {
-					t.Errorf("the side with owner %d, which had not noticed, said %v", i, err)
+					t.Errorf("the side with owner %d, which had not detected the partition, returned %v", i, err)
 				}
 			})
 		}
@@ -628,13 +628,13 @@ func TestMinorityRefuses(t *testing.T) {
 		c.WaitAgree()
 		for _, key := range keys {
 			if err := inside.put(t.Context(), key, "refused", none); !errors.Is(err, errQuorum) {
-				t.Errorf("the side with one owner said %v", err)
+				t.Errorf("the side with one owner returned %v", err)
 			}
 			if _, _, err := inside.get(t.Context(), key); !errors.Is(err, errQuorum) {
-				t.Errorf("a read on the side with one owner said %v", err)
+				t.Errorf("a read on the side with one owner returned %v", err)
 			}
 			if err := outside.put(t.Context(), key, "taken", none); err != nil {
-				t.Errorf("the side with two owners said %v", err)
+				t.Errorf("the side with two owners returned %v", err)
 			}
 		}
 		c.Heal()
@@ -671,7 +671,7 @@ func TestNodeCatchesUpBeforeItServes(t *testing.T) {
 		c.Restart("n2")
 		time.Sleep(time.Minute)
 		if _, err := ask(t, n1, "n2", "cart"); !errors.Is(err, errBehind) {
-			t.Errorf("without its disk and n3, n2 said %v", err)
+			t.Errorf("without its disk and n3, n2 returned %v", err)
 		}
 
 		c.Restart("n3")
@@ -685,14 +685,14 @@ func TestNodeCatchesUpBeforeItServes(t *testing.T) {
 		}
 		c.Kill("n1")
 		if got, _, err := (client{c.Node("n3")}).get(t.Context(), "cart"); fmt.Sprint(got) != "[milk]" {
-			t.Errorf("of those who caught up the key has %v, %v", got, err)
+			t.Errorf("after the nodes caught up, the key has %v, %v", got, err)
 		}
 	})
 }
 
 // While a member is down, no node can sync with a new ring. Each waits for that member
 // without pulling from the others repeatedly.
-func TestNodesWaitForOneThatIsAway(t *testing.T) {
+func TestSyncWaitsForDownMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 4)
 		c.Kill("n4")
@@ -720,7 +720,7 @@ func TestNodesWaitForOneThatIsAway(t *testing.T) {
 }
 
 // A node whose sync is slow serves once it completes.
-func TestManyKeysTakeTheirTime(t *testing.T) {
+func TestSlowSyncCompletes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		c := clustertest.New(t, copies, func(node *membership.Cluster) (*genserver.Server, error) {
@@ -782,7 +782,7 @@ func TestLongValuesAreRefused(t *testing.T) {
 }
 
 // A node that was out of the ring serves only after it has the writes that it missed.
-func TestNodeCatchesUpWhenItComesAgain(t *testing.T) {
+func TestNodeCatchesUpAfterRejoining(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 4)
 		owners := c.Node("n1").Owners("cart", 2)
@@ -800,7 +800,7 @@ func TestNodeCatchesUpWhenItComesAgain(t *testing.T) {
 		}
 		got, err := ask(t, owner, owners[0], "cart")
 		if fmt.Sprint(got) != "[=milk]" && !errors.Is(err, errBehind) {
-			t.Errorf("who comes again says %v, %v", got, err)
+			t.Errorf("the rejoined node returned %v, %v", got, err)
 		}
 	})
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
-// The program runs here over a network in memory.
+// The program runs on an in-memory network here.
 func TestShow(t *testing.T) {
 	const want = `a and b wrote concurrently, creating siblings: ["eggs" "milk"]
 c read both siblings and replaced them while a was down: ["eggs and milk"]
@@ -29,7 +29,7 @@ c cannot write without a quorum: too few owners of the key are reachable
 	})
 }
 
-// The program runs as it is started by hand, on loopback.
+// The program runs as a user would start it, on loopback.
 func TestRun(t *testing.T) {
 	var out, errs strings.Builder
 	if code := run(t.Context(), &out, &errs); code != 0 {

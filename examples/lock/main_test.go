@@ -167,7 +167,7 @@ func TestInvalidSemaphoreIsRefused(t *testing.T) {
 	})
 }
 
-// The program runs as it is started by hand, on loopback.
+// The program runs as a user would start it, on loopback.
 func TestRun(t *testing.T) {
 	want := regexp.MustCompile(`^a holds the lock with token 1, and is paused
 b holds the lock with token 2, and writes

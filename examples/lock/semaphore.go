@@ -41,7 +41,7 @@ type slots struct {
 
 // A request is the argument of every method.
 type request struct {
-	Token uint64        `cbor:"token"` // of the lease to renew or release
+	Token uint64        `cbor:"token"` // identifies the lease to renew or release
 	Slots int           `cbor:"slots"`
 	TTL   time.Duration `cbor:"ttl"`
 }

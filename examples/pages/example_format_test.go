@@ -16,8 +16,8 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// What follows is a second implementation, written from docs/internals/ring-format.md
-// and linked from there. The tests below compare it with the package.
+// This file is an independent implementation of docs/internals/ring-format.md, which links
+// to it. The tests below compare it with package hashring.
 
 const golden = 0x9e3779b97f4a7c15 // 2^64 divided by the golden ratio
 
@@ -32,8 +32,8 @@ func point(id string, i int) uint64 {
 	return mix(xxh3.HashString(id)+uint64(i+1)*golden) >> 20
 }
 
-// owner returns the node that owns a key. It looks at every point: slow, and
-// easy to compare with.
+// owner returns the node that owns a key. It scans every point, which is slow but easy to
+// verify.
 func owner(points map[string]int, probes int, key string) (best string) {
 	nearest, hash := uint64(1<<44), xxh3.HashString(key)
 	for range probes {
@@ -41,7 +41,7 @@ func owner(points map[string]int, probes int, key string) (best string) {
 		if distance < nearest { // not <=: the earlier probe wins a tie
 			best, nearest = id, distance
 		}
-		hash = mix(hash + golden) // the next probe's
+		hash = mix(hash + golden) // the hash of the next probe
 	}
 	return best
 }
@@ -102,7 +102,7 @@ func text(b []byte, s string) []byte {
 
 // fingerprint returns the fingerprint of a ring of encoded nodes.
 func fingerprint(layout, points, probes uint64, nodes ...[]byte) [16]byte {
-	var high, low uint64 // sums without carry between them
+	var high, low uint64 // two separate sums, with no carry between them
 	for _, n := range nodes {
 		h := xxh3.Hash128(n)
 		high, low = high+h.Hi, low+h.Lo
@@ -137,7 +137,7 @@ func Example_format() {
 	// 434c48520100a00101afebfb9b64f5aee4fd830cfc2848f0f9020161010000016202017a016d
 }
 
-// The second implementation must answer as the package does.
+// The independent implementation must return the same owners as the package.
 func TestFormat(t *testing.T) {
 	const keys = 300
 	random := rand.New(rand.NewPCG(1, 2))

@@ -49,7 +49,8 @@ func owners(nodes []hashring.Node, partitions int, salt uint64) []int {
 	return owners
 }
 
-// The rules and the encoding of docs/internals/ring-format.md give the bytes of the package.
+// Following the rules and the encoding in docs/internals/ring-format.md must give the same
+// bytes as the package.
 func TestFormatPartitions(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 200 {

@@ -80,7 +80,7 @@ func readKeys(name string, stdin io.Reader) ([]string, error) {
 	return keys, nil
 }
 
-// report places the keys, takes a node out and prints what changed.
+// report assigns the keys to nodes, removes one node, and prints which keys moved.
 func report(out io.Writer, keys, nodes []string, leave string) error {
 	ring := new(hashring.Ring)
 	for _, id := range nodes {

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// The output is pinned whole: it changes only if the placement of keys does,
-// and that must never change.
+// The test pins the whole output. It changes only if key placement changes, which must
+// never happen.
 func TestRun(t *testing.T) {
 	const want = `499 keys on 4 nodes
   ams-1     150 keys, 30.1 %; share of the key space: 27.5 %
@@ -30,7 +30,7 @@ fra-1 leaves
 	}
 }
 
-func TestRunRefuses(t *testing.T) {
+func TestRunRejectsBadInput(t *testing.T) {
 	tests := []struct {
 		name  string
 		args  []string
@@ -54,7 +54,7 @@ func TestRunRefuses(t *testing.T) {
 				t.Errorf("exit %d, want %d", code, tt.code)
 			}
 			if !strings.Contains(errs.String(), tt.says) {
-				t.Errorf("said %q, want %q in it", errs.String(), tt.says)
+				t.Errorf("printed %q, want %q in it", errs.String(), tt.says)
 			}
 			if out.Len() > 0 {
 				t.Errorf("printed %q on stdout", out.String())

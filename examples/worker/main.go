@@ -29,14 +29,14 @@ func run(ctx context.Context, stdout, stderr io.Writer) int {
 	return 0
 }
 
-// A result is what became of a job.
+// A result is the reply to a job.
 type result struct {
 	Job    string `cbor:"job"`
 	Square int    `cbor:"square"`
-	Start  int    `cbor:"start"` // which start of the worker did it
+	Start  int    `cbor:"start"` // the instance of the worker that ran it, counted from 1
 }
 
-// worker is the init of the server. It runs anew at each start.
+// worker returns the server's init function, which runs again at each restart.
 func worker(starts *int) func(ctx context.Context, s *genserver.Server) error {
 	return func(_ context.Context, s *genserver.Server) error {
 		*starts++
@@ -44,7 +44,7 @@ func worker(starts *int) func(ctx context.Context, s *genserver.Server) error {
 		genserver.Handle(s, "square", func(_ context.Context, _ genserver.From, job string) (result, error) {
 			n, err := strconv.Atoi(job)
 			if err != nil {
-				panic(err) // a bug: such jobs were not thought of
+				panic(err) // a deliberate bug: invalid jobs are not handled
 			}
 			return result{job, n * n, start}, nil
 		})
@@ -52,7 +52,7 @@ func worker(starts *int) func(ctx context.Context, s *genserver.Server) error {
 	}
 }
 
-// work gives jobs to a supervised worker and prints what became of them.
+// work sends jobs to a supervised worker, and prints the outcome of each.
 func work(ctx context.Context, out io.Writer, jobs ...string) error {
 	k, err := transport.Start(ctx, transport.Config{ID: "here", Cookie: transport.NewCookie()})
 	if err != nil {
@@ -79,7 +79,7 @@ func work(ctx context.Context, out io.Writer, jobs ...string) error {
 		case errors.Is(err, transport.ErrCrashed):
 			fmt.Fprintf(out, "job %s crashed the worker\n", job)
 			fmt.Fprintf(out, "monitor: %s is down\n", (<-downs).Ref)
-			watch() // a monitor tells of one crash
+			watch() // a monitor reports only one crash, so renew it
 		case err != nil:
 			return err
 		default:
@@ -95,7 +95,7 @@ func work(ctx context.Context, out io.Writer, jobs ...string) error {
 		fmt.Fprintf(out, "%s running: %v, restarts: %d\n", c.Name, c.Running, c.Restarts)
 	}
 
-	for range 2 { // one crash too many
+	for range 2 { // exceed the restart limit
 		if _, err := genserver.Call[result](ctx, k, "worker", "square", "x"); err == nil {
 			return errors.New("a non-numeric job succeeded")
 		}

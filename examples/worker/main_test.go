@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestTheWorkerIsStartedAgain(t *testing.T) {
+func TestWorkerIsRestarted(t *testing.T) {
 	const want = `job 2: 4, from worker instance 1
 job 3: 9, from worker instance 1
 job four crashed the worker
@@ -14,7 +14,7 @@ job 5: 25, from worker instance 2
 worker running: true, restarts: 1
 supervisor: supervisor exceeded its restart limit
 `
-	for range 20 { // whatever the scheduler does
+	for range 20 { // the output must not depend on scheduling
 		var out, errs bytes.Buffer
 		if code := run(t.Context(), &out, &errs); code != 0 {
 			t.Fatalf("exit %d: %s", code, errs.String())
@@ -25,7 +25,7 @@ supervisor: supervisor exceeded its restart limit
 	}
 }
 
-func TestEachCrashIsSeen(t *testing.T) {
+func TestEachCrashIsReported(t *testing.T) {
 	const want = `job x crashed the worker
 monitor: worker is down
 job y crashed the worker

@@ -17,8 +17,8 @@ func TestMembersEvictInTurn(t *testing.T) {
 		name        string
 		after, back time.Duration // measured from the crash of x: when x is evicted, and when y returns
 	}{
-		{"they wait for the ring to come to rest, longer than they have to", 5 * time.Second, 0},
-		{"somebody comes back just before", time.Minute, 55 * time.Second},
+		{"eviction waits for the ring to be stable", 5 * time.Second, 0},
+		{"another member returns just before", time.Minute, 55 * time.Second},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -46,7 +46,7 @@ func TestHardEvidence(t *testing.T) {
 			r.d.Broke(r.now, "a", false, &r.out)
 			r.d.Unreachable(r.now, "a", true, &r.out)
 		}, liveness.Alive},
-		{"nobody answered the dial", func(r *rig) {
+		{"the dial timed out", func(r *rig) {
 			r.d.Broke(r.now, "a", true, &r.out)
 			r.d.Unreachable(r.now, "a", false, &r.out)
 		}, liveness.Alive},
@@ -55,7 +55,7 @@ func TestHardEvidence(t *testing.T) {
 			r.d.Up(r.now, "a", &r.out)
 			r.d.Unreachable(r.now, "a", true, &r.out)
 		}, liveness.Alive},
-		{"the node began anew meanwhile", func(r *rig) {
+		{"the node restarted meanwhile", func(r *rig) {
 			r.d.Broke(r.now, "a", true, &r.out)
 			r.d.Learn(r.now, &liveness.Rec{Node: "a", Epoch: 2}, &r.out)
 			r.d.Unreachable(r.now, "a", true, &r.out)
@@ -75,7 +75,7 @@ func TestHardEvidence(t *testing.T) {
 				r.accuse("a", from, true)
 			}
 		}, liveness.Alive},
-		{"the accuser is doubted itself", func(r *rig) {
+		{"the accuser is itself a suspect", func(r *rig) {
 			r.d.Learn(r.now, &liveness.Rec{Node: "b", Epoch: 1, Status: liveness.Suspect}, &r.out)
 			r.accuse("a", "b", true)
 		}, liveness.Alive},

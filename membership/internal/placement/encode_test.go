@@ -74,9 +74,9 @@ func TestParseEntryRejectsNonCanonicalEncodings(t *testing.T) {
 		{"a number in two bytes", "1502019ca9450a000000016103", "1602019ca9450a00000001618300"},
 		{"a number in three bytes", "1502019ca9450a000000016103", "1702019ca9450a0000000161c88100"},
 		{"an operation that ends early", "1502019ca9450a00000001610308686f73743a313233", "0b02019ca9450a0000000161"},
-		{"a reason that nobody knows", "1502019c", "1508019c"},
+		{"an unknown reason", "1502019c", "1508019c"},
 		{"no reason", "1502019c", "1500019c"},
-		{"a removal with what is no further field", "1502019ca9450a00000001610308", "1505019ca9450a00000001610309"},
+		{"a removal with an invalid extra field", "1502019ca9450a00000001610308", "1505019ca9450a00000001610309"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -104,8 +104,8 @@ func TestParseSettingsAndCookieEntries(t *testing.T) {
 		ok       bool
 	}{
 		{"settings", placement.Config, placement.Op{Settings: settings}, true},
-		{"settings and what a later version says", placement.Config, placement.Op{Settings: settings, More: later}, true},
-		{"what a later version says of no settings", placement.Config, placement.Op{Reason: placement.Removed, More: later}, true},
+		{"settings with an unknown field", placement.Config, placement.Op{Settings: settings, More: later}, true},
+		{"an unknown field without settings", placement.Config, placement.Op{Reason: placement.Removed, More: later}, true},
 		{"all cookies that there can be", placement.Keys, cookies(64, 0), true},
 		{"a cookie more", placement.Keys, cookies(65, 0), false},
 		{"half a cookie", placement.Keys, cookies(1, 4), false},
@@ -187,7 +187,7 @@ func TestCheck(t *testing.T) {
 		{"a long author", "b", placement.Op{By: long + "a"}, placement.ErrID},
 		{"a long address", "b", placement.Op{Addr: far + "a"}, placement.ErrAddr},
 		{"a negative number", placement.Config, placement.Op{Settings: &placement.Settings{Copies: -1}}, placement.ErrSettings},
-		{"a policy that nobody knows", placement.Config, placement.Op{Settings: &placement.Settings{Policy: 3}}, placement.ErrSettings},
+		{"an unknown policy", placement.Config, placement.Op{Settings: &placement.Settings{Policy: 3}}, placement.ErrSettings},
 		{"a long layout", placement.Config, placement.Op{Settings: &placement.Settings{Layout: long + "a"}}, placement.ErrSettings},
 	}
 	for _, tt := range tests {

@@ -349,10 +349,10 @@ func TestFenced(t *testing.T) {
 		want       bool
 	}{
 		{"a member", inserted, inserted, false},
-		{"a node that nobody knows", nil, inserted, false},
+		{"an unknown node", nil, inserted, false},
 		{"removed, and does not know", removed, inserted, true},
 		{"removed, and has written since", removed, updated, true},
-		{"removed beside what it wrote", placement.Merge(removed, updated), updated, true},
+		{"removed concurrently with its write", placement.Merge(removed, updated), updated, true},
 		{"removed, and without an entry", removed, nil, true},
 		{"removed, and knows", removed, removed, false},
 		{"came back after its removal", removed, back, false},

@@ -66,14 +66,14 @@ func TestForgedEntriesAreUnauthorized(t *testing.T) {
 	}{
 		"signed":                          {nil, inserted, true},
 		"signed, after another":           {inserted, removed, true},
-		"the word of the node":            {removed, back, true},
+		"written by the node itself":      {removed, back, true},
 		"the same, at no later time":      {removed, backdated(back, removed), false},
-		"settings beside older ones":      {settings, beside, true},
-		"a mark":                          {nil, write(&forger, nil, "$ring:0123456789abcdef", placement.Op{Reason: placement.Founded, By: "c"}), true},
+		"concurrent with older settings":  {settings, beside, true},
+		"a ring ID":                       {nil, write(&forger, nil, "$ring:0123456789abcdef", placement.Op{Reason: placement.Founded, By: "c"}), true},
 		"not signed":                      {nil, write(&forger, nil, "b", placement.Op{Reason: placement.Inserted, By: "a"}), false},
 		"an eviction":                     {inserted, write(&forger, inserted, "b", placement.Op{Reason: placement.Evicted, By: "a"}), false},
 		"settings by what has their name": {settings, write(&forger, settings, placement.Config, placement.Op{Reason: placement.Updated, By: placement.Config, Settings: new(placement.Settings)}), false},
-		"said again":                      {removed, replayed(inserted), false},
+		"replayed":                        {removed, replayed(inserted), false},
 		"gone":                            {settings, erased(placement.Config), false},
 	} {
 		merged := placement.Merge(tt.old, parse(placement.AppendEntry(nil, tt.new)))

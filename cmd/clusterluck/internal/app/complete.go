@@ -12,7 +12,8 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/client"
 )
 
-// completionTime is what looking for ids may take while somebody waits with a finger on Tab.
+// completionTime limits the requests for a shell completion, during which the user is
+// waiting.
 const completionTime = 500 * time.Millisecond
 
 // AskBriefly is like [Env.Ask] for a completion: it has a short timeout, and ignores errors.
@@ -26,7 +27,8 @@ func (e *Env) AskBriefly(f func(context.Context, *client.Client) error) {
 	_ = e.Ask(context.Background(), f)
 }
 
-// CompleteNode completes an argument that is the id of a member, if the node answers soon.
+// CompleteNode completes a member ID as the first argument, if the node replies within
+// completionTime.
 func (e *Env) CompleteNode(cmd *cobra.Command, args []string, begun string) ([]string, cobra.ShellCompDirective) {
 	if len(args) > 0 {
 		return nil, cobra.ShellCompDirectiveNoFileComp
@@ -34,7 +36,7 @@ func (e *Env) CompleteNode(cmd *cobra.Command, args []string, begun string) ([]s
 	return e.CompleteNodes(cmd, args, begun)
 }
 
-// CompleteNodes completes any number of ids.
+// CompleteNodes completes any number of member IDs, omitting those already given.
 func (e *Env) CompleteNodes(_ *cobra.Command, args []string, _ string) (ids []string, _ cobra.ShellCompDirective) {
 	e.AskBriefly(func(ctx context.Context, c *client.Client) error {
 		members, err := c.Members(ctx)
@@ -48,7 +50,7 @@ func (e *Env) CompleteNodes(_ *cobra.Command, args []string, _ string) (ids []st
 	return ids, cobra.ShellCompDirectiveNoFileComp
 }
 
-// CompleteFile leaves an argument to the shell, which completes files.
+// CompleteFile lets the shell complete an argument as a file name.
 func CompleteFile(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 	return nil, cobra.ShellCompDirectiveDefault
 }

@@ -27,7 +27,7 @@ func (e *Env) Confirm(ctx context.Context, yes bool, question string) error {
 	if read == nil {
 		read = e.readLine
 	}
-	text, _ := read(ctx, question+"? [y/N] ") // Ctrl-C says no, too
+	text, _ := read(ctx, question+"? [y/N] ") // Ctrl-C counts as no
 	if text = strings.ToLower(strings.TrimSpace(text)); text == "y" || text == "yes" {
 		return nil
 	}
@@ -37,7 +37,8 @@ func (e *Env) Confirm(ctx context.Context, yes bool, question string) error {
 	return cli.Errorf(cli.ExitFailed, "not confirmed: nothing was changed")
 }
 
-// readLine reads a line of stdin after a prompt. If ctx ends first the process is about to.
+// readLine prints a prompt and reads a line from stdin. If ctx ends first, it abandons the
+// read, since the process is about to exit.
 func (e *Env) readLine(ctx context.Context, prompt string) (string, error) {
 	fmt.Fprint(e.Stderr, prompt)
 	answer := make(chan string, 1)
@@ -50,7 +51,7 @@ func (e *Env) readLine(ctx context.Context, prompt string) (string, error) {
 	}
 }
 
-// readAnswer reads a line byte by byte: what follows it is for others.
+// readAnswer reads one line without buffering, so that it consumes no later input.
 func (e *Env) readAnswer() string {
 	var line []byte
 	for b := make([]byte, 1); ; {

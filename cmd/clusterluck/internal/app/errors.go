@@ -15,8 +15,8 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// plain returns the error of a request as people need it: who did not do what was asked, and
-// what may help. Others are for people already.
+// plain rewrites the error of a request for the user: it names the node that failed, and
+// suggests a remedy. It returns other errors unchanged.
 func (e *Env) plain(err error) error {
 	var request *genserver.RequestError
 	if !errors.As(err, &request) || errors.As(err, new(*cli.ExitError)) || errors.As(err, new(*PrintedError)) {

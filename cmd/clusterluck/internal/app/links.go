@@ -13,7 +13,7 @@ import (
 // Links are the connections of a session. They outlive the lines that use them.
 type Links struct {
 	to      map[Target]*client.Client
-	tools   map[Target]client.Tool // that made them, by all but the address
+	tools   map[Target]client.Tool // the tools that own the connections, by credentials
 	Verbose bool                   // report each connection and disconnection
 	Ended   bool                   // the user has ended the session
 }
@@ -27,7 +27,7 @@ func NewLinks() *Links {
 // connection, and reconnects if that has closed.
 func (l *Links) Dial(e *Env) func(context.Context) (*client.Client, error) {
 	where := e.Target
-	where.Instance, where.Timeout = "", 0 // they do not matter to the connection
+	where.Instance, where.Timeout = "", 0 // these do not identify the connection
 	return func(ctx context.Context) (*client.Client, error) {
 		c := l.to[where]
 		if c != nil && c.Connected() {
@@ -45,7 +45,7 @@ func (l *Links) Dial(e *Env) func(context.Context) (*client.Client, error) {
 		defer cancel()
 		c, err = tool.Dial(ctx, e.Target.Addr())
 		if err != nil {
-			if cli.Code(err) == cli.ExitRefused && !l.use(tool) { // the file may have another cookie the next time
+			if cli.Code(err) == cli.ExitRefused && !l.use(tool) { // drop the tool, so that the next command rereads the cookie file
 				tool.Abort()
 				delete(l.tools, e.Target.credentials())
 			}
@@ -76,7 +76,7 @@ func (t *Target) credentials() Target {
 	return c
 }
 
-// use reports whether a tool has a connection that works.
+// use reports whether a tool has a live connection.
 func (l *Links) use(tool client.Tool) bool {
 	for _, c := range l.to {
 		if c.Operator.Kernel == tool.Kernel && c.Connected() {
@@ -92,7 +92,7 @@ func (l *Links) tell(e *Env, format, node string) {
 	}
 }
 
-// partMax is how long nodes may take to say farewell to who does not wait for them.
+// partMax limits the graceful close of the connections when Close is not patient.
 const partMax = time.Second
 
 // Close closes the connections. If patient is set, it waits up to 10 s for each node to

@@ -13,8 +13,8 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/settings"
 )
 
-// ReadConfig reads the config file that the command line, the environment or the user's
-// config directory has.
+// ReadConfig reads the config file named by --config or CLUSTERLUCK_CONFIG, or else the
+// one in the user's config directory.
 func (e *Env) ReadConfig() (*settings.Config, error) {
 	path, must := e.ConfigPath, e.ConfigPath != ""
 	if !must {
@@ -77,7 +77,8 @@ func Fill(f *settings.Finder, flags *pflag.FlagSet) error {
 	return nil
 }
 
-// FinderOf returns what fills the flags of a command.
+// FinderOf returns the Finder that fills in the flags of cmd from the environment and the
+// config file.
 func (e *Env) FinderOf(cmd *cobra.Command, file *settings.Config) settings.Finder {
 	return settings.Finder{
 		Getenv: e.Getenv, Config: file, Context: cmp.Or(e.ContextName, e.Getenv(settings.EnvName("context"))), Section: cmd.Name(),

@@ -16,7 +16,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/nodeconf"
 )
 
-// defaultPort is where nodes listen unless told otherwise, as those of the original.
+// defaultPort is the default port of a node, as in the JavaScript clusterluck.
 const defaultPort = 7022
 
 // A Target holds the connection flags: the node that a command is for, and the credentials.
@@ -47,10 +47,10 @@ func (t *Target) Flags(f *pflag.FlagSet) {
 	f.DurationVar(&t.Timeout, "timeout", 5*time.Second, "maximum time to wait for the node")
 }
 
-// settle refuses values that cannot be, and decides which cookie is used where several are
-// given, by where they are from. Two that count as much contradict each other.
+// settle validates the flags. If several credentials are given, it keeps the one whose
+// source has the highest precedence. Two of equal precedence are an error.
 func (t *Target) settle(from map[string]settings.Origin) error {
-	t.Hostname = strings.Trim(t.Hostname, "[]") // of an IPv6 address
+	t.Hostname = strings.Trim(t.Hostname, "[]") // the brackets of an IPv6 address
 	if t.Port < 0 || t.Port > 65535 {
 		return cli.Usagef("--port %d: want 0 to 65535", t.Port)
 	}
@@ -83,7 +83,7 @@ func (t *Target) settle(from map[string]settings.Origin) error {
 // Addr returns the address of the node, as "host:port".
 func (t *Target) Addr() string { return net.JoinHostPort(t.Hostname, strconv.Itoa(t.Port)) }
 
-// Cookie returns the cookie to use, empty if there is to be none.
+// Cookie returns the cookie to use, or "" with --insecure.
 func (t *Target) Cookie() (string, error) {
 	switch {
 	case t.Insecure:
@@ -115,7 +115,7 @@ func (e *Env) Ask(ctx context.Context, f func(context.Context, *client.Client) e
 	e.observer = c.Observer
 	if e.Links == nil {
 		defer func() {
-			if err != nil { // nothing is on its way, and the node may not answer
+			if err != nil { // no cast is in flight, and the node may be unresponsive
 				c.Abort()
 			} else {
 				c.Close()
@@ -144,15 +144,15 @@ func (e *Env) dial(ctx context.Context) (*client.Client, error) {
 	return c, nil
 }
 
-// checkInstance says so if a node is not the one that was expected.
+// checkInstance warns if the node's ID differs from --instance.
 func (e *Env) checkInstance(c *client.Client) {
 	if want := e.Target.Instance; want != "" && want != c.Node {
 		e.Note("the node at %s is %q, not %q", c.Addr, c.Node, want)
 	}
 }
 
-// tool starts what connects to nodes, with the cookie that the flags name. Call it before a
-// timeout starts: stretching a passphrase can take seconds on a busy machine.
+// tool starts a [client.Tool] with the credentials in the flags. Call it before a timeout
+// starts: stretching a passphrase can take seconds on a busy machine.
 func (e *Env) tool(ctx context.Context) (t client.Tool, err error) {
 	cookie, err := e.Target.Cookie()
 	if err != nil {

@@ -12,9 +12,9 @@ import (
 	"github.com/clusterluck/clusterluck/membership/clusterhttp"
 )
 
-// Each member must be as large as it is on rings of all sizes: in the numbers and, by the
-// angles of its arcs, in the picture.
-func TestArcsAreAsLargeAsShares(t *testing.T) {
+// For rings of any size, each member's share must match both its arc lengths and the
+// angles in the picture.
+func TestArcsMatchShares(t *testing.T) {
 	for _, points := range []int{1, 50, 2000} {
 		r, err := hashring.New(hashring.Options{Points: points}, hashring.Node{ID: "a"}, hashring.Node{ID: "b", Weight: 3})
 		if err != nil {
@@ -38,7 +38,7 @@ func TestArcsAreAsLargeAsShares(t *testing.T) {
 			if got := float64(sums[s.ID]) / float64(all); math.Abs(got-s.Fraction) > most {
 				t.Errorf("with %d points %s has %.6f of the circle, and owns %.6f", points, s.ID, got, s.Fraction)
 			}
-			if math.Abs(drawn[i]-s.Fraction) > most+0.01 { // by the decimals of each point
+			if math.Abs(drawn[i]-s.Fraction) > most+0.01 { // allows for the rounding of coordinates
 				t.Errorf("with %d points %s is drawn as %.6f of the circle, and owns %.6f", points, s.ID, drawn[i], s.Fraction)
 			}
 		}

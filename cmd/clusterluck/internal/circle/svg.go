@@ -15,27 +15,27 @@ import (
 	"github.com/clusterluck/clusterluck/membership/clusterhttp"
 )
 
-// Measures of the picture, in its own units.
+// Dimensions of the picture, in SVG user units.
 const (
 	size = 1 << hashring.PositionBits
 
 	wheelCenter = 210
 	wheelOuter  = 200
 	wheelInner  = 130
-	nameMax     = 26  // letters of a name that fit left of the bars without touching the circle
-	letter      = 8   // width of one
-	barLength   = 220 // of the longest
+	nameMax     = 26  // characters of a name that fit between the circle and the bars
+	letter      = 8   // width of a character
+	barLength   = 220 // length of the longest bar
 	barHeight   = 22
-	barsMax     = 40 // members that have a bar; the others are in the circle
+	barsMax     = 40 // members that get a bar; the rest appear only in the circle
 )
 
-// Draw writes a ring as SVG: the circle, and a bar for each member. The title is a text of
-// the program.
+// Draw writes a ring as SVG: the circle, and a bar for each member. The title must be
+// trusted text, not input from a node.
 func Draw(to io.Writer, title string, ring *hashring.Snapshot) error {
 	w := bufio.NewWriter(to)
 	shares := ring.Ownership()
 	height := max(2*wheelCenter, 60+barHeight*min(len(shares), barsMax+1))
-	longest := len("Share") // letters left of the bars
+	longest := len("Share") // the width of the label column, in characters
 	for _, s := range shares[:min(len(shares), barsMax)] {
 		longest = max(longest, min(utf8.RuneCountInString(s.ID), nameMax))
 	}
@@ -73,11 +73,11 @@ func Draw(to io.Writer, title string, ring *hashring.Snapshot) error {
 
 func xmlText(text string) string {
 	var b strings.Builder
-	_ = xml.EscapeText(&b, []byte(text)) // a Builder takes all
+	_ = xml.EscapeText(&b, []byte(text)) // writing to a Builder cannot fail
 	return b.String()
 }
 
-// A stroke is an arc by where it begins and ends on the circle, 0 to 1.
+// A stroke is an arc, given by its start and end as fractions of the circle.
 type stroke struct{ from, to float64 }
 
 // strokesOf returns the arcs of each node.
@@ -111,11 +111,11 @@ func (a stroke) draw(w io.Writer) {
 		x1, y1, wheelOuter, wheelOuter, x2, y2, x3, y3, wheelInner, wheelInner, x4, y4)
 }
 
-// colorOf returns one of n colours that are far apart: hues around the circle, of two
-// shades in turn.
+// colorOf returns the i-th of n distinct colors, which have evenly spaced hues and
+// alternate between two shades.
 func colorOf(i, n int) string {
 	light := [...]float64{0.45, 0.65}[i%2]
-	channel := func(k float64) int { // of HSL, with a saturation of 0.55, from blue on
+	channel := func(k float64) int { // converts HSL to RGB, with saturation 0.55 and hues starting at blue
 		k = math.Mod(k+7+12*float64(i)/float64(n), 12)
 		return int(math.Round(255 * (light - 0.55*min(light, 1-light)*max(-1, min(k-3, 9-k, 1)))))
 	}

@@ -52,10 +52,11 @@ func Errorf(code int, format string, args ...any) error {
 	return &ExitError{Code: code, Err: fmt.Errorf(format, args...)}
 }
 
-// Usagef returns an error that exits 2: something that was given cannot be used.
+// Usagef returns an error with the code ExitUsage, for an invalid flag, argument or file.
 func Usagef(format string, args ...any) error { return Errorf(ExitUsage, format, args...) }
 
-// Code returns the exit code of an error: its own, or what the cause says.
+// Code returns the exit code for an error: the code of an [ExitError], or else one derived
+// from the cause.
 func Code(err error) int {
 	var exit *ExitError
 	var dns *net.DNSError

@@ -11,7 +11,7 @@ import (
 	"github.com/clusterluck/clusterluck/internal/escape"
 )
 
-// A Format is the form in which a command prints its answer. It is a flag's value.
+// A Format is the output format of a command. It implements [pflag.Value].
 type Format string
 
 // Formats.
@@ -21,7 +21,7 @@ const (
 	Table  Format = "table"
 )
 
-// Flag adds the flag -o for f to those of a command.
+// Flag adds the -o flag, which sets f and defaults to fallback.
 func (f *Format) Flag(flags *pflag.FlagSet, fallback Format) {
 	*f = fallback
 	flags.VarP(f, "output", "o", "output `format`: json, table or ndjson")
@@ -30,7 +30,7 @@ func (f *Format) Flag(flags *pflag.FlagSet, fallback Format) {
 // String returns the format's name.
 func (f *Format) String() string { return string(*f) }
 
-// Type returns what help calls a value.
+// Type returns the name of the value in the help text.
 func (f *Format) Type() string { return "format" }
 
 // Set sets the format by its name.
@@ -43,8 +43,9 @@ func (f *Format) Set(name string) error {
 	return fmt.Errorf("format %q: use json, table or ndjson", name)
 }
 
-// WriteJSON writes a value as JSON, on one line unless f is JSON. What could harm a
-// terminal stands as \u escapes: control characters, and those that change the direction.
+// WriteJSON writes a value as JSON, on one line unless f is JSON. It writes control
+// characters and bidirectional overrides as \u escapes, so that the output is safe for a
+// terminal.
 func (f Format) WriteJSON(w io.Writer, value any) error {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)

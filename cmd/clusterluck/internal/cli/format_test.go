@@ -9,7 +9,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 )
 
-func TestJSONHarmsNoTerminal(t *testing.T) {
+func TestJSONEscapesControlCharacters(t *testing.T) {
 	const hostile = "\x1b[2J\u009b2J\u202eevil\u2028\U000e0001<b>&\x00 \u00fc \U0001f600"
 	for _, format := range []cli.Format{cli.JSON, cli.NDJSON} {
 		var b strings.Builder
@@ -26,7 +26,7 @@ func TestJSONHarmsNoTerminal(t *testing.T) {
 			t.Errorf("%s: %q reads as %q: %v", format, b.String(), back, err)
 		}
 		if !strings.Contains(b.String(), "<b>&\\u0000 \u00fc") {
-			t.Errorf("%s escapes what is harmless: %s", format, b.String())
+			t.Errorf("%s escapes harmless characters: %s", format, b.String())
 		}
 		if lines := strings.Count(b.String(), "\n"); (format == cli.NDJSON) != (lines == 1) {
 			t.Errorf("%s has %d lines", format, lines)
@@ -34,7 +34,7 @@ func TestJSONHarmsNoTerminal(t *testing.T) {
 	}
 }
 
-func TestFormatsHaveNames(t *testing.T) {
+func TestFormatSet(t *testing.T) {
 	f := cli.Table
 	if err := f.Set("ndjson"); err != nil || f != cli.NDJSON {
 		t.Errorf("ndjson sets %q: %v", f, err)

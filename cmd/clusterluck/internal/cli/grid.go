@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// A Grid prints rows whose columns are aligned. Cells are texts of the program: those of
-// others go through [Safe] first.
+// A Grid prints a table with aligned columns. It does not escape cells, so pass untrusted
+// text through [Safe] first.
 type Grid struct {
 	heads []string
 	right []bool
@@ -24,7 +24,7 @@ func NewGrid(heads ...string) *Grid {
 	return t
 }
 
-// Row adds a row. Cells that are left out are empty.
+// Row adds a row. Missing cells are empty.
 func (t *Grid) Row(cells ...string) { t.rows = append(t.rows, cells) }
 
 // Column adds a column to the right of the existing rows. Its heading is as for [NewGrid].

@@ -7,18 +7,19 @@ import (
 	"time"
 )
 
-// ErrUnread is the cause of the end of a context of [WhileRead].
+// ErrUnread is the cause with which [WhileRead] cancels its context.
 var ErrUnread = errors.New("the output pipe was closed")
 
-// unreadPause is the time between two looks whether somebody reads.
+// unreadPause is the interval between checks for a closed pipe.
 const unreadPause = 200 * time.Millisecond
 
-// WhileRead returns a context that also ends when nobody is left to read a stream, such as a
-// pipe to head. A command that waits for news would learn that only when it has some.
+// WhileRead returns a context that is also canceled when the reader of an output stream
+// exits, as head does. Otherwise a command that waits for events would notice only at its
+// next write.
 func WhileRead(ctx context.Context, stream any) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	if s, ok := stream.(interface{ Fd() uintptr }); ok {
-		fd := s.Fd() // whoever has the stream may close it once the command has ended
+		fd := s.Fd() // read it now: the caller may close the stream once the command ends
 		go func() {
 			for !unread(fd) {
 				select {
@@ -33,8 +34,8 @@ func WhileRead(ctx context.Context, stream any) (context.Context, context.Cancel
 	return ctx, func() { cancel(nil) }
 }
 
-// Until returns what reads a stream until ctx ends. A read that waits then goes on for as long as
-// the process, and what it reads is lost.
+// Until returns a reader of stream whose reads return when ctx ends. A blocked read of stream
+// then continues in the background, and its data is discarded.
 func Until(ctx context.Context, stream io.Reader) io.Reader {
 	return readerFunc(func(p []byte) (int, error) {
 		type result struct {

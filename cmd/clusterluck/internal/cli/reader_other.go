@@ -2,5 +2,6 @@
 
 package cli
 
-// unread says no: who writes next learns it.
+// unread always returns false on this platform, where only the next write detects a closed
+// pipe.
 func unread(uintptr) bool { return false }

@@ -2,8 +2,8 @@ package cli
 
 import "golang.org/x/term"
 
-// IsTerminal reports whether a person is at the other end of a stream: a file that is a
-// terminal, or what says so itself.
+// IsTerminal reports whether a stream is a terminal. It uses the stream's IsTerminal
+// method if there is one, and otherwise its file descriptor.
 func IsTerminal(stream any) bool {
 	switch s := stream.(type) {
 	case interface{ IsTerminal() bool }:
@@ -14,8 +14,8 @@ func IsTerminal(stream any) bool {
 	return false
 }
 
-// Color reports whether to write colour, or to redraw lines, on a stream. The mode is
-// "always", "never" or "auto": on a terminal, unless NO_COLOR is set or TERM is "dumb".
+// Color reports whether to use color and redraw lines on a stream. The mode is "always",
+// "never" or "auto". Auto means on a terminal, unless NO_COLOR is set or TERM is "dumb".
 func Color(stream any, mode string, getenv func(string) string) bool {
 	switch mode {
 	case "always":
@@ -26,7 +26,7 @@ func Color(stream any, mode string, getenv func(string) string) bool {
 	return getenv("NO_COLOR") == "" && getenv("TERM") != "dumb" && IsTerminal(stream)
 }
 
-// Size returns the size of a terminal, and 80 by 24 if it does not say.
+// Size returns the size of a terminal, or 80 by 24 if it is unknown.
 func Size(stream any) (columns, lines int) {
 	if s, ok := stream.(interface{ Fd() uintptr }); ok {
 		if columns, lines, err := term.GetSize(int(s.Fd())); err == nil && columns > 0 && lines > 0 {

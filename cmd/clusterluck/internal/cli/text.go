@@ -9,19 +9,19 @@ import (
 	"github.com/mattn/go-runewidth"
 )
 
-// How many columns a text of somebody else has at most in what people read.
+// The maximum widths of untrusted text in the output, in columns.
 const (
 	idMax   = 48
 	lineMax = 400
 )
 
-// Safe returns a text of somebody else, such as the id of a node, as a terminal can show
-// it: what would move the cursor, change colours or turn the direction of reading is
-// written as an escape, and a long text loses its middle.
+// Safe makes untrusted text, such as a node ID, safe to print on a terminal. It escapes
+// characters that could move the cursor, change colors or reverse the text direction, and
+// elides the middle of long text.
 func Safe(text string) string { return shorten(defuse(text), idMax) }
 
-// Line is Safe for what must be there to its end, such as an address, a path or a reason. It
-// is cut only if nobody would read it.
+// Line is like [Safe] with a much greater width limit, for text that is useful only in full,
+// such as an address, a path or a reason.
 func Line(text string) string { return shorten(defuse(text), lineMax) }
 
 // Reason is like [Line] for the text of an error, which it joins into one line if it has several, as those of
@@ -31,11 +31,11 @@ func Reason(text string) string { return Line(strings.Join(strings.Fields(text),
 // Escape is like [Safe], but never shortens the text.
 func Escape(text string) string { return defuse(text) }
 
-// Cut returns the first columns of a text.
+// Cut truncates text to the given width in columns.
 func Cut(text string, columns int) string { return runewidth.Truncate(text, columns, "") }
 
-// Message returns a message that may have texts of others in it, some of them escaped already:
-// it escapes what a terminal would obey, including line breaks, and leaves backslashes.
+// Message escapes the unprintable characters in a message, including line breaks. It leaves
+// backslashes unchanged, since parts of the message may already be escaped.
 func Message(text string) string {
 	var b strings.Builder
 	for _, r := range text {
@@ -77,8 +77,8 @@ func escapeRune(r rune) string {
 	return fmt.Sprintf(`\u%04x`, r)
 }
 
-// shorten takes out the middle of a text that is wider than width columns: ids often
-// begin alike.
+// shorten elides the middle of text that is wider than width columns. It keeps the end
+// because IDs often share a prefix.
 func shorten(text string, width int) string {
 	if Width(text) <= width {
 		return text
@@ -89,14 +89,14 @@ func shorten(text string, width int) string {
 	for w := 3 + Width(head); tail > 0 && w+runewidth.RuneWidth(rest[tail-1]) <= width; tail-- {
 		w += runewidth.RuneWidth(rest[tail-1])
 	}
-	// Marks that stand on a letter that was cut off would land on the dots.
+	// Skip combining marks whose base character was cut, since they would attach to the dots.
 	for tail < len(rest) && runewidth.RuneWidth(rest[tail]) == 0 {
 		tail++
 	}
 	return head + "..." + string(rest[tail:])
 }
 
-// Count returns a number with its noun, which takes an s if there is not one.
+// Count returns n followed by the noun, with a plural s unless n is 1.
 func Count(n int, noun string) string {
 	if n == 1 {
 		return "1 " + noun
@@ -104,19 +104,19 @@ func Count(n int, noun string) string {
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-// Percent returns a share of 0 to 1 as people read it.
+// Percent formats a fraction from 0 to 1 as a percentage.
 func Percent(share float64) string { return fmt.Sprintf("%.1f%%", 100*share) }
 
-// Escapes of [Red].
+// The ANSI escape sequences that [Red] uses.
 const (
 	red   = "\x1b[31m"
 	plain = "\x1b[0m"
 )
 
-// Red returns a text in red.
+// Red returns text wrapped in the escape sequences for red.
 func Red(text string) string { return red + text + plain }
 
 var uncolored = strings.NewReplacer(red, "", plain, "")
 
-// Width returns how many columns of a terminal a text takes.
+// Width returns the width of text in terminal columns, ignoring the sequences of [Red].
 func Width(text string) int { return runewidth.StringWidth(uncolored.Replace(text)) }

@@ -9,18 +9,18 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 )
 
-// hostile are ids that a node may have, and that would harm who prints them as they are.
+// hostile lists valid node IDs that are unsafe or awkward to print unescaped.
 var hostile = []string{
 	"a\x1b[2J\x1b]0;title\ab", // clears the screen
-	"a\u009b31mb",             // the same in one character
-	"user\u202egnp.exe",       // turns the direction of reading
+	"a\u009b31mb",             // an escape sequence that starts with the one-character CSI
+	"user\u202egnp.exe",       // reverses the text direction
 	"a\nb c",                  // looks like two nodes
-	"\U000e0041tag",           // cannot be seen
+	"\U000e0041tag",           // invisible
 	strings.Repeat("long", 60),
-	"\u05d0\u05d1\u05d2", // letters that are read from the right, and do no harm
+	"\u05d0\u05d1\u05d2", // harmless right-to-left letters
 }
 
-func TestSafeTextHarmsNoTerminal(t *testing.T) {
+func TestSafeEscapesAndShortens(t *testing.T) {
 	for _, id := range hostile {
 		got := cli.Safe(id)
 		if i := strings.IndexFunc(got, func(r rune) bool { return !unicode.IsPrint(r) }); i >= 0 || cli.Width(got) > 48 {
@@ -54,7 +54,7 @@ func TestGridIsAligned(t *testing.T) {
 	}
 }
 
-func TestAnswersOfManyAreLines(t *testing.T) {
+func TestNDJSONPrintsOneElementPerLine(t *testing.T) {
 	list := []int{1, 2}
 	for format, want := range map[cli.Format]string{cli.JSON: "[\n  1,\n  2\n]\n", cli.NDJSON: "1\n2\n"} {
 		var b bytes.Buffer

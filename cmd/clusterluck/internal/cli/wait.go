@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Wait waits for a moment, or until ctx ends, and returns why that did.
+// Wait sleeps for d. If ctx ends first, it returns ctx.Err().
 func Wait(ctx context.Context, d time.Duration) error {
 	select {
 	case <-time.After(d):

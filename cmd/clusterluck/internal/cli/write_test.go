@@ -10,7 +10,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 )
 
-func TestFilesAreReplacedWhole(t *testing.T) {
+func TestWriteFileIsAtomic(t *testing.T) {
 	dir := t.TempDir()
 	path, link := filepath.Join(dir, "file"), filepath.Join(dir, "link")
 	if err := os.Symlink(path, link); err != nil {
@@ -27,7 +27,7 @@ func TestFilesAreReplacedWhole(t *testing.T) {
 	}
 	broken := errors.New("broken")
 	if err := cli.WriteFile(link, write("half", broken)); !errors.Is(err, broken) {
-		t.Errorf("a write that fails ends with %v", err)
+		t.Errorf("a failing write returned %v", err)
 	}
 	if data, err := os.ReadFile(path); err != nil || string(data) != "old" {
 		t.Errorf("the file has %q after it, error %v", data, err)
@@ -40,6 +40,6 @@ func TestFilesAreReplacedWhole(t *testing.T) {
 		t.Errorf("the file has %q and mode %v, errors %v, %v", data, info.Mode(), err, failed)
 	}
 	if entries, err := os.ReadDir(dir); err != nil || len(entries) != 2 {
-		t.Errorf("the folder has %v, error %v", entries, err)
+		t.Errorf("the directory has %v, error %v", entries, err)
 	}
 }

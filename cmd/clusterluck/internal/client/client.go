@@ -1,5 +1,5 @@
-// Package client connects to a node as an operator's tool does: it is no member, and asks
-// one that is.
+// Package client connects to a node as an admin or observer client, which sends requests
+// to members without joining the ring.
 package client
 
 import (
@@ -13,13 +13,13 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// A Config says which node, and what proves that the caller may ask it.
+// A Config holds the address of a node, and the client's credentials.
 type Config struct {
 	Addr            string // "host:port"
-	Cookie          string // empty: the node runs without one
+	Cookie          string // empty for a node that runs with --insecure
 	AllowWeakCookie bool
-	TLS             *tls.Config       // nil: without
-	Network         transport.Network // nil: TCP
+	TLS             *tls.Config       // nil disables TLS
+	Network         transport.Network // nil means TCP
 }
 
 // A Client is connected to a node.
@@ -43,14 +43,14 @@ func Dial(ctx context.Context, c Config) (*Client, error) {
 	return client, nil
 }
 
-// A Tool connects to nodes that have the same cookie. A cookie that people chose takes a
-// tenth of a second to stretch, once for each Tool.
+// A Tool is a client kernel, which can connect to any node that accepts its cookie.
+// Stretching a passphrase takes about 100 ms, once for each Tool.
 type Tool struct {
 	*transport.Kernel
 	observer bool
 }
 
-// Start returns what connects to nodes as c says, but for the address.
+// Start starts a Tool with the credentials and the network in c. It ignores c.Addr.
 func Start(ctx context.Context, c Config) (Tool, error) {
 	role := transport.RoleAdmin
 	if strings.HasPrefix(c.Cookie, "clk1-observer-") {
@@ -63,7 +63,8 @@ func Start(ctx context.Context, c Config) (Tool, error) {
 	return Tool{k, role == transport.RoleObserver}, err
 }
 
-// Dial connects to a node. To close the client ends the tool, and with it all connections.
+// Dial connects to a node. Closing the client closes the Tool, and with it all of the
+// Tool's connections.
 func (t Tool) Dial(ctx context.Context, addr string) (*Client, error) {
 	id, err := t.Connect(ctx, addr)
 	if err != nil {
@@ -72,10 +73,10 @@ func (t Tool) Dial(ctx context.Context, addr string) (*Client, error) {
 	return &Client{membership.Operator{Kernel: t.Kernel, Node: id}, addr, t.observer}, nil
 }
 
-// kernel returns what the client sends with.
+// kernel returns the kernel of the client's Tool.
 func (c *Client) kernel() *transport.Kernel { return c.Operator.Kernel.(*transport.Kernel) }
 
-// At connects to another node as well, and returns what asks that one. The connection ends
+// At connects to a further node, and returns an Operator for it. The connection closes
 // with the client.
 func (c *Client) At(ctx context.Context, addr string) (membership.Operator, error) {
 	id, err := c.kernel().Connect(ctx, addr)
@@ -85,20 +86,21 @@ func (c *Client) At(ctx context.Context, addr string) (membership.Operator, erro
 	return membership.Operator{Kernel: c.Operator.Kernel, Node: id}, nil
 }
 
-// Close ends the [Tool] that dialed, and with it all of its connections. What was cast arrives
-// first: that may take 10 s if a node does not say farewell.
+// Close closes the client's [Tool] and all of its connections. It first flushes pending casts,
+// which can take 10 s if a node does not acknowledge the close.
 func (c *Client) Close() { _ = c.kernel().Close() }
 
-// Abort is Close for who has cast nothing: it waits for nobody.
+// Abort is like Close, but does not wait for pending casts or for the nodes.
 func (c *Client) Abort() { c.kernel().Abort() }
 
-// Connected reports whether the connection is still there.
+// Connected reports whether the connection is still open.
 func (c *Client) Connected() bool {
 	p, ok := c.kernel().Peer(c.Node)
 	return ok && p.Connected
 }
 
-// suffix tells tools apart: a node holds one connection to each id.
+// suffix returns a random suffix for a Tool's ID. IDs must be unique, because a node keeps
+// one connection per ID.
 func suffix() string {
 	var b [6]byte
 	_, _ = rand.Read(b[:]) // it never fails

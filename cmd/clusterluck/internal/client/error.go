@@ -11,13 +11,13 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// A dialError says in words why a node cannot be connected to.
+// A dialError explains to the user why a connection to a node failed.
 type dialError struct {
 	addr string
 	err  error
 }
 
-// dialed returns the error of a connection for people, with the exit code for it.
+// dialed wraps a connection error with an explanation and an exit code.
 func dialed(addr string, err error) error {
 	d := &dialError{addr, err}
 	if cli.Code(err) == cli.ExitFailed {
@@ -42,7 +42,7 @@ func (e *dialError) Error() string {
 		return fmt.Sprintf("the service at %s is not a clusterluck node; see --port", e.addr)
 	}
 	cause := e.err
-	for next := errors.Unwrap(cause); next != nil; next = errors.Unwrap(cause) { // who wrapped it names the address again
+	for next := errors.Unwrap(cause); next != nil; next = errors.Unwrap(cause) { // the wrappers only repeat the address
 		cause = next
 	}
 	return fmt.Sprintf("no node at %s: %v", e.addr, cause)

@@ -18,7 +18,7 @@ func Brief(d time.Duration) string {
 	return strings.Replace(d.Round(unit).String(), "\u00b5", "u", 1)
 }
 
-// RingTitle names a ring in the first line of what is printed about it.
+// RingTitle returns the name of a ring for the first line of a report.
 func RingTitle(name string) string {
 	if name == "" {
 		return "the ring"
@@ -26,7 +26,7 @@ func RingTitle(name string) string {
 	return `ring "` + cli.Safe(name) + `"`
 }
 
-// listMax is how many ids a sentence has.
+// listMax is the number of IDs that [List] prints in full.
 const listMax = 6
 
 // List formats IDs for a sentence, and abbreviates a long list.

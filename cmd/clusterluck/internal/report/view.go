@@ -54,8 +54,7 @@ func FetchView(ctx context.Context, o membership.Operator) (v View, err error) {
 	return v, nil
 }
 
-// agreeTime is for how long members may be on their way to one ring before a node is asked no
-// longer whether they have it.
+// agreeTime is how long [Behind] waits for the members to converge.
 const agreeTime = time.Second
 
 // Behind returns the members that have not confirmed a node's ring. If the node does not reply in
@@ -75,7 +74,7 @@ func Behind(ctx context.Context, o membership.Operator, members []membership.Mem
 	return ids, nil
 }
 
-// Shares returns the part of all keys that each member owns.
+// Shares returns the fraction of all keys that each member owns.
 func (v View) Shares() map[string]float64 {
 	shares := make(map[string]float64, len(v.Listed))
 	for _, s := range v.Snapshot.Ownership() {

@@ -17,13 +17,13 @@ type Witness struct {
 	ID      string            `json:"id"`
 	Addr    string            `json:"addr"`
 	Weight  int               `json:"weight"`          // as the first member that lists it reports
-	Error   string            `json:"error,omitempty"` // why it says nothing
+	Error   string            `json:"error,omitempty"` // the reason that it did not reply
 	Digest  string            `json:"digest,omitempty"`
 	Members int               `json:"members"`
-	Missed  []string          `json:"missed"`    // members that do not answer it
-	Clock   map[string]uint64 `json:"clock"`     // how many changes of each process it has seen
-	Differs []string          `json:"differs"`   // from what most members have, in words
-	MissBy  []string          `json:"missed_by"` // members that it does not answer
+	Missed  []string          `json:"missed"`    // the members that it cannot reach
+	Clock   map[string]uint64 `json:"clock"`     // its vector clock: the changes seen from each process
+	Differs []string          `json:"differs"`   // descriptions of its differences from the majority
+	MissBy  []string          `json:"missed_by"` // the members that cannot reach it
 
 	Entities []membership.EntityStats `json:"entities,omitempty"`
 

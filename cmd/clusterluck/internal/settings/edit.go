@@ -20,7 +20,7 @@ func (c *Config) Contexts() ([]string, error) {
 	return slices.Sorted(maps.Keys(all)), nil
 }
 
-// Context returns what a context sets, by the names of flags and as a command line has it.
+// Context returns the flag values of a context by flag name, in command-line form.
 func (c *Config) Context(name string) (map[string]string, error) {
 	all, err := c.top.object(contextsKey)
 	if err != nil {
@@ -40,7 +40,7 @@ func (c *Config) Context(name string) (map[string]string, error) {
 	return plains, nil
 }
 
-// SetContext adds a context, or replaces it. Nothing is written: see [Config.Encode].
+// SetContext adds or replaces a context in memory. Use [Config.Encode] to save the change.
 func (c *Config) SetContext(name string, values map[string]string) error {
 	return c.editContexts(func(all object) error {
 		raw, err := json.Marshal(values)
@@ -49,7 +49,8 @@ func (c *Config) SetContext(name string, values map[string]string) error {
 	})
 }
 
-// RemoveContext removes a context. If it is in use, none is afterwards.
+// RemoveContext removes a context. If it was the current one, no context is current
+// afterward.
 func (c *Config) RemoveContext(name string) error {
 	err := c.editContexts(func(all object) error {
 		if _, ok := all[name]; !ok {
@@ -64,7 +65,7 @@ func (c *Config) RemoveContext(name string) error {
 	return err
 }
 
-// UseContext says which context is in use.
+// UseContext makes the named context the current one.
 func (c *Config) UseContext(name string) error {
 	if _, err := c.Context(name); err != nil {
 		return err
@@ -86,8 +87,7 @@ func (c *Config) editContexts(edit func(all object) error) error {
 	return err
 }
 
-// Encode returns the file as it is to be written. What this package does not know is in it
-// as it was read.
+// Encode returns the contents of the file. Unknown keys are preserved.
 func (c *Config) Encode() ([]byte, error) {
 	data, err := json.MarshalIndent(c.top, "", "  ")
 	return append(data, '\n'), err

@@ -1,10 +1,10 @@
-// Package settings finds what a command line leaves out: in the environment, in the
-// config file, and in the context that is in use.
+// Package settings fills in the flags that a command line omits, from the environment, the
+// config file and the current context.
 //
-// A config file is a JSON object. Its keys are names of flags, for all commands that have
-// them, or names of commands with such an object each: some names are both, and the value
-// tells which is meant. "contexts" has objects by name, and "context" says which of them is
-// in use:
+// A config file is a JSON object. A key is either a flag name, which applies to every
+// command with that flag, or a command name with an object of flags for that command. If a
+// name is both, the type of the value decides. "contexts" holds named objects of flags, and
+// "context" names the current one:
 //
 //	{"timeout": "2s", "serve": {"weight": 5}, "contexts": {"prod": {"hostname": "10.0.0.7"}}, "context": "prod"}
 package settings
@@ -24,7 +24,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/nodeconf"
 )
 
-// Keys of a config file that are no flags.
+// The keys of a config file that are not flags.
 const (
 	contextKey  = "context"
 	contextsKey = "contexts"
@@ -41,7 +41,7 @@ type Config struct {
 
 type object map[string]json.RawMessage
 
-// Dir returns the folder of this user's settings.
+// Dir returns the directory of this user's settings.
 func Dir() (string, error) {
 	dir, err := os.UserConfigDir()
 	if err != nil {
@@ -50,8 +50,8 @@ func Dir() (string, error) {
 	return filepath.Join(dir, "clusterluck"), nil
 }
 
-// Read reads a config file. One that does not exist, or is in a folder that this user may not
-// enter, as the home of another, is empty, unless it must be there.
+// Read reads a config file. Unless must is set, it returns an empty config if the file does
+// not exist or its directory is inaccessible, as another user's home is.
 func Read(path string, must bool) (*Config, error) {
 	c := &Config{Path: path, top: make(object)}
 	data, err := textfile.ReadFile(path, sizeMax)
@@ -69,13 +69,14 @@ func Read(path string, must bool) (*Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("config file %s: %w", path, err)
 	}
-	if c.top == nil { // the file has null
+	if c.top == nil { // the file contains null
 		c.top = make(object)
 	}
 	return c, nil
 }
 
-// object returns an object within another, empty if there is none.
+// object returns the nested object with the given key, or an empty object if there is
+// none.
 func (o object) object(key string) (object, error) {
 	in := make(object)
 	if raw, ok := o[key]; ok && string(raw) != "null" {
@@ -86,7 +87,7 @@ func (o object) object(key string) (object, error) {
 	return in, nil
 }
 
-// section returns what the file has for a command alone.
+// section returns the file's section for a command, or nil if there is none.
 func (c *Config) section(command string) (object, error) {
 	if !isObject(c.top[command]) {
 		return nil, nil
@@ -96,16 +97,16 @@ func (c *Config) section(command string) (object, error) {
 
 func isObject(raw json.RawMessage) bool { return len(raw) > 0 && raw[0] == '{' }
 
-// An Origin says where the value of a flag is from.
+// An Origin is the source of a flag's value.
 type Origin string
 
-// Origins that are no file and no variable.
+// The origins other than a file or an environment variable.
 const (
 	FromCommandLine Origin = "command line"
 	FromDefault     Origin = "default"
 )
 
-// Rank says how much an origin counts: that of the command line most, a default not at all.
+// Rank returns the precedence of an origin, from 0 for a default to 3 for the command line.
 func (o Origin) Rank() int {
 	switch {
 	case o == FromCommandLine:
@@ -118,12 +119,12 @@ func (o Origin) Rank() int {
 	return 1
 }
 
-// own marks flags that [Own] was called for.
+// own is the annotation that [Own] sets on a flag.
 const own = "own"
 
-// Own says that a flag of a command has the name of one that all commands have, and another
-// meaning: what is set for all commands does not count for it.
-func Own(flags *pflag.FlagSet, name string) { _ = flags.SetAnnotation(name, own, nil) } // it is there
+// Own marks a command's flag as private to it, for example because it shadows a global flag
+// with another meaning. Settings that apply to all commands do not affect it.
+func Own(flags *pflag.FlagSet, name string) { _ = flags.SetAnnotation(name, own, nil) } // cannot fail: the flag exists
 
 // Owns reports whether [Own] was called for a flag.
 func Owns(flags *pflag.FlagSet, name string) bool {
@@ -139,9 +140,9 @@ func Owns(flags *pflag.FlagSet, name string) bool {
 type Finder struct {
 	Getenv  func(string) string
 	Config  *Config
-	Context string // in place of the one that the file names
-	Section string // the command: its values come before those for all
-	Here    bool   // the command is for this machine, which contexts say nothing about
+	Context string // overrides the file's current context
+	Section string // the command, whose section overrides the top level
+	Here    bool   // the command runs a local node, so contexts do not apply
 	Origins map[string]Origin
 
 	levels map[string]int // the precedence of each flag's value
@@ -150,8 +151,9 @@ type Finder struct {
 // EnvName returns the variable that sets a flag.
 func EnvName(flag string) string { return nodeconf.EnvName(flag) }
 
-// Fill sets the flags that the command line did not. The first of these counts: the
-// environment, the command's part of the config file, the file itself, the context.
+// Fill sets the flags that the command line omitted. In order of precedence, it uses the
+// environment, the command's section of the config file, the file's top level, and the
+// context.
 func (f *Finder) Fill(flags *pflag.FlagSet) error {
 	if f.Origins == nil {
 		f.Origins = make(map[string]Origin)
@@ -210,7 +212,7 @@ func (f *Finder) set(flags *pflag.FlagSet, flag *pflag.Flag, value string, from 
 	return nil
 }
 
-// plain returns a JSON value as it would stand on a command line.
+// plain returns a JSON value in command-line form.
 func plain(raw json.RawMessage) string {
 	var text string
 	if json.Unmarshal(raw, &text) == nil {
@@ -241,8 +243,8 @@ func (f *Finder) context() (object, error) {
 	return all.object(name)
 }
 
-// Current returns the name of the context that is in use, empty if there is none.
+// Current returns the name of the current context, or "" if there is none.
 func (c *Config) Current() (name string) {
-	_ = json.Unmarshal(c.top[contextKey], &name) // empty if it is no text
+	_ = json.Unmarshal(c.top[contextKey], &name) // name stays empty if the value is not a string
 	return name
 }

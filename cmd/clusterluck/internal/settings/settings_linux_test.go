@@ -10,9 +10,10 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/settings"
 )
 
-// A service may not look into any home, nor may who became another user and kept HOME. Neither
-// has settings there, and a file that somebody may not read is an error all the same.
-func TestHomesThatAreOutOfReach(t *testing.T) {
+// A system service may have no access to home directories, and neither has a user who switched
+// accounts and kept HOME. That means no settings, but an unreadable file in an accessible
+// directory is still an error.
+func TestInaccessibleHomeDirectory(t *testing.T) {
 	home := t.TempDir()
 	if err := os.Chmod(filepath.Dir(home), 0o711); err != nil {
 		t.Fatal(err)
@@ -34,13 +35,13 @@ func TestHomesThatAreOutOfReach(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := readAsNobody(path, tt.must); (err != nil) != tt.fails {
-			t.Errorf("in a folder of mode %v, must %v: %v", tt.mode, tt.must, err)
+			t.Errorf("in a directory of mode %v, must %v: %v", tt.mode, tt.must, err)
 		}
 	}
 }
 
-// readAsNobody reads settings without the rights of root, if this is root. They belong to the
-// thread, which ends with its goroutine.
+// readAsNobody reads a config file with the file permissions of the user nobody, if the test
+// runs as root. The change applies only to a locked thread, which exits with its goroutine.
 func readAsNobody(path string, must bool) error {
 	done := make(chan error)
 	go func() {

@@ -9,8 +9,8 @@ import (
 	"github.com/clusterluck/clusterluck/membership/nodeconf"
 )
 
-// Unknown returns the keys of the file that are neither a command, with an object, nor a flag
-// of any, in order: most are typing mistakes.
+// Unknown returns, in sorted order, the keys of the file that are neither a command's section
+// nor a flag of any command. These are usually typos.
 func (c *Config) Unknown(root *cobra.Command) (keys []string) {
 	known := map[string]bool{contextKey: true, contextsKey: true}
 	var visit func(*cobra.Command)

@@ -19,14 +19,14 @@ import (
 // historyMax limits the size of the history file, in bytes. Every session trims the file.
 const historyMax = 16 << 20
 
-// A history keeps lines in a file that only this user can read. Sessions that run at once add
-// to the same one.
+// A history stores lines in a file that only this user can read. Concurrent sessions append
+// to the same file.
 type history struct {
-	path string // empty: nothing is kept
+	path string // empty disables the file
 	note func(format string, args ...any)
 }
 
-// openHistory reads what earlier sessions kept: as much as a liner.State holds.
+// openHistory loads the lines of earlier sessions, up to liner.HistoryLimit.
 func openHistory(line *liner.State, note func(format string, args ...any)) history {
 	dir, err := settings.Dir()
 	if err != nil {
@@ -52,7 +52,8 @@ func openHistory(line *liner.State, note func(format string, args ...any)) histo
 	return history{path, note}
 }
 
-// Remember keeps a line, unless it has a secret, or begins with a space to say that it has.
+// Remember adds a line to the history, unless it may contain a secret or begins with a
+// space.
 func (t *Terminal) Remember(text string) {
 	text = strings.TrimRight(text, " \t")
 	if text == "" || secret(text) {
@@ -73,8 +74,8 @@ func (t *Terminal) Remember(text string) {
 	}
 }
 
-// secret reports whether a line may have a cookie in it. It would rather forget a line too
-// many: whatever looks like the flag -a, also behind other letters, counts.
+// secret reports whether a line may contain a cookie. It errs toward true: any group of
+// short flags that includes -a counts.
 func secret(text string) bool {
 	if strings.HasPrefix(text, " ") || strings.Contains(text, "clk1-") {
 		return true

@@ -1,5 +1,5 @@
-// Package shell reads the lines that a person types: it edits, completes and remembers them,
-// and splits them into words.
+// Package shell reads interactive command lines, with editing, completion and history, and
+// splits them into words.
 package shell
 
 import (
@@ -13,16 +13,16 @@ import (
 // ErrAborted reports that Ctrl-C dropped the line.
 var ErrAborted = liner.ErrPromptAborted
 
-// A Terminal edits lines. It is in a mode of its own while it does so, and in that of before
-// while commands run, which may ask something themselves.
+// A Terminal is a line editor. It puts the terminal in raw mode while it reads a line, and
+// restores the original mode while commands run, since they may prompt too.
 type Terminal struct {
 	line            *liner.State
 	before, editing liner.ModeApplier
 	history         history
 }
 
-// Open returns the terminal of stdin and stdout. complete returns what the word before the
-// cursor can go on as, and note tells the person something. Close must be called in the end.
+// Open returns a Terminal for stdin and stdout. complete returns the completions of the word
+// before the cursor, and note prints a message for the user. The caller must call Close.
 func Open(complete func(line string, pos int) (head string, words []string, tail string), note func(format string, args ...any)) (*Terminal, error) {
 	before, err := liner.TerminalMode()
 	if err != nil {
@@ -39,10 +39,10 @@ func Open(complete func(line string, pos int) (head string, words []string, tail
 	return t, nil
 }
 
-// Close leaves the terminal as it was.
+// Close restores the terminal's original mode.
 func (t *Terminal) Close() error { return t.line.Close() }
 
-// Read reads a line after a prompt. It gives up when ctx ends.
+// Read prints a prompt and reads a line. It returns early if ctx ends.
 func (t *Terminal) Read(ctx context.Context, prompt string) (string, error) {
 	if err := t.editing.ApplyMode(); err != nil {
 		return "", fmt.Errorf("terminal: %w", err)
@@ -52,7 +52,7 @@ func (t *Terminal) Read(ctx context.Context, prompt string) (string, error) {
 		err  error
 	}
 	done := make(chan input, 1)
-	go func() { // it waits for a key until the process ends, if nobody waits for it
+	go func() { // if ctx ends first, this goroutine stays blocked until a key or the exit
 		text, err := t.line.Prompt(prompt)
 		done <- input{text, err}
 	}()

@@ -6,13 +6,13 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 )
 
-// Split splits a line into words as a shell does: text in quotes is one word, a \ takes
-// the next character as it is, but not in single quotes. Nothing else has a meaning.
+// Split splits a line into words as a shell does. Quoted text is one word, and a backslash
+// escapes the next character, except in single quotes. No other character is special.
 func Split(line string) ([]string, error) {
 	var (
 		words  []string
 		word   strings.Builder
-		quote  rune // that is open
+		quote  rune // the open quote, if any
 		inWord bool
 		escape bool
 	)
@@ -51,7 +51,7 @@ func Split(line string) ([]string, error) {
 	return words, nil
 }
 
-// Quote returns a word as [Split] reads it.
+// Quote quotes a word, if necessary, so that [Split] returns it unchanged.
 func Quote(word string) string {
 	if !strings.ContainsAny(word, ` '"\`) {
 		return word

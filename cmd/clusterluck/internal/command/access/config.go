@@ -12,7 +12,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/nodeconf"
 )
 
-// A settingLine is the value of a flag, and where it is from.
+// A settingLine is the value of a flag, and the source of that value.
 type settingLine struct {
 	Flag   string          `json:"flag"`
 	Value  string          `json:"value"`
@@ -69,7 +69,7 @@ func completeCommand(cmd *cobra.Command, args []string, _ string) (names []strin
 	return names, cobra.ShellCompDirectiveNoFileComp
 }
 
-// settingsOf returns the flags of a command as it would have them now.
+// settingsOf returns the effective value of each flag of cmd.
 func settingsOf(e *app.Env, cmd *cobra.Command) (lines []settingLine, err error) {
 	file, err := e.ReadConfig()
 	if err != nil {
@@ -91,7 +91,7 @@ func settingsOf(e *app.Env, cmd *cobra.Command) (lines []settingLine, err error)
 		case f.Name == "key" && value != "":
 			value = "(a cookie)"
 		case f.Name == "cookie-file" && value == "" && flags.Lookup("key").Value.String() == "":
-			value, _ = nodeconf.DefaultCookieFile() // empty where there can be none
+			value, _ = nodeconf.DefaultCookieFile() // empty if there is no config directory
 		case f.Name == "context" && value == "" && file.Current() != "":
 			value, from = file.Current(), settings.Origin(file.Path)
 		}

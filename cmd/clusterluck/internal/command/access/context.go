@@ -18,8 +18,8 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/settings"
 )
 
-// unfilled has a command run with the flags of its command line alone: it must also work
-// where the config file names a context that does not exist.
+// unfilled returns a pre-run hook that takes flags only from the command line, so that the
+// command works even if the config file names a context that does not exist.
 func unfilled(e *app.Env) func(*cobra.Command, []string) error {
 	return func(*cobra.Command, []string) error {
 		e.Started = true
@@ -72,7 +72,7 @@ records the path of a cookie file but never the cookie.`,
 	return cmd
 }
 
-// contextValues returns the flags that a context remembers.
+// contextValues returns the flags to store in a context.
 func contextValues(flags *pflag.FlagSet) (map[string]string, error) {
 	commandLine := settings.Finder{Getenv: func(string) string { return "" }, Config: new(settings.Config)}
 	err := app.Fill(&commandLine, flags)
@@ -85,7 +85,7 @@ func contextValues(flags *pflag.FlagSet) (map[string]string, error) {
 		case "key":
 			err = cli.Usagef("a context cannot store a cookie: write the cookie to a file and use --cookie-file")
 		case "config", "context", "color":
-		case "cookie-file", "tls-ca", "tls-cert", "tls-key": // commands run in any folder
+		case "cookie-file", "tls-ca", "tls-cert", "tls-key": // later commands may run in another directory
 			path, failed := filepath.Abs(f.Value.String())
 			values[f.Name] = path
 			err = errors.Join(err, failed)
@@ -99,7 +99,7 @@ func contextValues(flags *pflag.FlagSet) (map[string]string, error) {
 	return values, err
 }
 
-// A contextLine is what context ls prints of one.
+// A contextLine is one row of context ls.
 type contextLine struct {
 	Name  string            `json:"name"`
 	InUse bool              `json:"in_use"`
@@ -126,7 +126,7 @@ func newContextListCommand(e *app.Env) *cobra.Command {
 				if err != nil {
 					return cli.Usagef("%w", err)
 				}
-				delete(values, "key") // if somebody wrote one there
+				delete(values, "key") // never print a cookie, even one that was added by hand
 				lines = append(lines, contextLine{name, name == c.Current(), values})
 			}
 			return format.Answer(e.Stdout, lines, func(w io.Writer) error { return writeContexts(w, lines) })
@@ -187,7 +187,7 @@ func CompleteContext(e *app.Env) cobra.CompletionFunc {
 		if err != nil {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		names, _ := c.Contexts() // there is nobody to tell
+		names, _ := c.Contexts() // a completion cannot report errors
 		return names, cobra.ShellCompDirectiveNoFileComp
 	}
 }

@@ -72,7 +72,7 @@ not reveal the cluster's cookie. Derive it again after rotating the cluster's co
 	return cmd
 }
 
-// giveCookie prints a cookie, or writes it to a new file and tells its id.
+// giveCookie prints a cookie, or writes it to a new file and prints its ID.
 func giveCookie(e *app.Env, cookie, file string) error {
 	if file == "" {
 		_, err := fmt.Fprintln(e.Stdout, cookie)

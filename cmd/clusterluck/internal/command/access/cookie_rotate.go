@@ -54,7 +54,7 @@ Without an argument, rotate lists the IDs of the cookies that the members have.`
 				if *format == cli.Table {
 					return r.run(ctx, *yes)
 				}
-				r.out = e.Stderr // a program reads the other
+				r.out = e.Stderr // stdout is reserved for machine-readable output
 				if err := r.run(ctx, *yes); err != nil {
 					return err
 				}
@@ -68,7 +68,8 @@ Without an argument, rotate lists the IDs of the cookies that the members have.`
 	return cmd
 }
 
-// cookieID returns the id of the cookie in a file, or the id itself.
+// cookieID returns the ID of the cookie in the file named text. If there is no such file
+// and text has the length of an ID, it returns text.
 func cookieID(text string) (string, error) {
 	if _, err := os.Stat(text); err != nil && len(text) == 16 {
 		return text, nil
@@ -93,15 +94,16 @@ func writeCookies(w io.Writer, cookies []membership.Cookie) error {
 	return err
 }
 
-// A rotation brings the members to the cookie with an id.
+// A rotation switches all members to the cookie with the given ID.
 type rotation struct {
 	*app.Env
-	out io.Writer // what was done
+	out io.Writer // receives progress messages
 	o   membership.Operator
 	id  string
 }
 
-// cookies asks for the cookies of all members. That takes some seconds if one is silent.
+// cookies fetches the cookies of all members. That takes several seconds if a member is
+// unresponsive.
 func (r rotation) cookies(ctx context.Context) ([]membership.Cookie, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.Target.Timeout)
 	defer cancel()
@@ -162,7 +164,7 @@ func (r rotation) step(ctx context.Context, id string, to membership.CookiePhase
 	return err
 }
 
-// follow waits until all members have come into the phase of a cookie.
+// follow waits until every member has applied the current phase of a cookie.
 func (r rotation) follow(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, r.Target.Timeout)
 	defer cancel()

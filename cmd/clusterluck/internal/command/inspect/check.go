@@ -20,17 +20,17 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 )
 
-// A checkReply is what check prints.
+// A checkReply is the output of check.
 type checkReply struct {
 	Ring     string            `json:"ring"`
-	Agree    bool              `json:"agree"` // all that answer have the same ring
+	Agree    bool              `json:"agree"` // all members that replied have the same ring
 	Degraded bool              `json:"degraded"`
 	Nodes    []*report.Witness `json:"nodes"`
 	report.Placement
 
-	Handoffs    []string `json:"handoffs,omitempty"` // the unfinished ones, in words
+	Handoffs    []string `json:"handoffs,omitempty"` // descriptions of the unfinished handoffs
 	Unhosted    []string `json:"kinds_without_host,omitempty"`
-	StoreFaults []string `json:"store_faults,omitempty"` // in words
+	StoreFaults []string `json:"store_faults,omitempty"` // descriptions of the stores' faults
 	Restart     *restart `json:"restart,omitempty"`
 }
 
@@ -134,7 +134,8 @@ func (r *checkReply) writeEntityNotes(notes *strings.Builder) {
 	}
 }
 
-// runCheck asks all members that the node knows, and those that these know.
+// runCheck queries every member that the connected node lists, and every member that those
+// list in turn.
 func runCheck(ctx context.Context, e *app.Env, c *client.Client) (r checkReply, err error) {
 	first := report.NewWitness(c.Node, c.Addr)
 	first.Operator = c.Operator
@@ -166,10 +167,10 @@ func runCheck(ctx context.Context, e *app.Env, c *client.Client) (r checkReply, 
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return r, ctx.Err()
 	}
-	return r, nil // what was found by the deadline is worth more than that it passed
+	return r, nil // a partial result is more useful than a deadline error
 }
 
-// judge says who differs from what most have.
+// judge finds the most common ring, and records how each member differs from it.
 func (r *checkReply) judge(ctx context.Context, e *app.Env, asked *report.Witness) {
 	votes := make(map[string]int)
 	for _, w := range r.Nodes {
@@ -200,7 +201,7 @@ func (r *checkReply) judge(ctx context.Context, e *app.Env, asked *report.Witnes
 	}
 }
 
-// sentence says in one line how the members are.
+// sentence returns the one-line summary of the check.
 func (r checkReply) sentence() string {
 	title := report.RingTitle(r.Ring)
 	var silent, differ, missed []string

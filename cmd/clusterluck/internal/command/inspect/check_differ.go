@@ -12,10 +12,12 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 )
 
-// differencesMax is how many differences are explained: each takes two questions.
+// differencesMax limits the number of differences that are explained, since each takes two
+// requests.
 const differencesMax = 8
 
-// differences says in words what a member has otherwise than another.
+// differences describes how the ring of w differs from that of most, the majority's
+// witness.
 func differences(ctx context.Context, e *app.Env, w, most *report.Witness) (lines []string) {
 	if w.State.Alone {
 		return []string{"it is not in a ring: it left, was removed or lost its state; run meet on it to rejoin"}
@@ -46,7 +48,8 @@ func differences(ctx context.Context, e *app.Env, w, most *report.Witness) (line
 	return lines
 }
 
-// differing returns the members that two do not have alike.
+// differing returns the IDs that are missing from one list, or whose weight or zone
+// differs.
 func differing(a, b []membership.Member) (ids []string) {
 	type place struct {
 		weight int
@@ -70,7 +73,8 @@ func differing(a, b []membership.Member) (ids []string) {
 	return slices.Compact(ids)
 }
 
-// difference says which of two has not heard what was done to a node, and when that was.
+// difference reports which of two members lacks the latest change to a node, and when that
+// change was made.
 func difference(e *app.Env, id string, mine, theirs membership.Explanation, other string) string {
 	here, there := holding(mine), holding(theirs)
 	if here.Time.After(there.Time) {
@@ -79,7 +83,7 @@ func difference(e *app.Env, id string, mine, theirs membership.Explanation, othe
 	return fmt.Sprintf("it has not received this change: %s", deed(e, id, there))
 }
 
-// holding returns the operation that counts, a zero one if there is none.
+// holding returns the winning operation, or the zero Operation if there is none.
 func holding(x membership.Explanation) membership.Operation {
 	for _, op := range x.Operations {
 		if op.Holds {
@@ -89,7 +93,7 @@ func holding(x membership.Explanation) membership.Operation {
 	return membership.Operation{}
 }
 
-// deed says what was done to a node, by whom and when.
+// deed describes an operation on a node, with its author and time.
 func deed(e *app.Env, id string, op membership.Operation) string {
 	id, by := cli.Safe(id), cli.Safe(op.By)
 	when := e.Ago(op.Time)
@@ -110,7 +114,7 @@ func deed(e *app.Env, id string, op membership.Operation) string {
 	return fmt.Sprintf("%s %s %s, %s", by, cli.Safe(op.Reason), id, when) // removed, evicted
 }
 
-// behindBy says whose changes a clock lacks.
+// behindBy describes the changes that one of two vector clocks lacks, by process.
 func behindBy(clock, other map[string]uint64) string {
 	var missing, more []string
 	for actor, n := range other {

@@ -18,7 +18,7 @@ const drainTime = 2 * time.Second
 // A drainStatus describes the drain of a member's entities.
 type drainStatus struct {
 	Drain   membership.DrainState `json:"drain,omitempty"`
-	Kinds   []string              `json:"drain_kinds,omitempty"`   // that Drain applies to
+	Kinds   []string              `json:"drain_kinds,omitempty"`   // the kinds that Drain applies to
 	Unknown bool                  `json:"drain_unknown,omitempty"` // the member is alive, but did not reply
 }
 

@@ -52,7 +52,7 @@ each event. With -f and -o json, the output is a stream of objects instead of an
 	return cmd
 }
 
-// pastEvents prints the events that the node has.
+// pastEvents prints the node's retained events.
 func pastEvents(ctx context.Context, e *app.Env, c *client.Client, format cli.Format) error {
 	var found []membership.Event
 	err := readEvents(ctx, e, c, false, func(x membership.Event) error {
@@ -76,18 +76,18 @@ func pastEvents(ctx context.Context, e *app.Env, c *client.Client, format cli.Fo
 	})
 }
 
-// newestTime is for how long a node is asked whether it has more events, at first.
+// newestTime is the initial timeout of a request for events when not following.
 const newestTime = 200 * time.Millisecond
 
-// readEvents has tell told of events from the oldest that there is. That it has no more a node says
-// shortly before it would be too late: without follow it is given little time for that, and more
-// if its answer does not come.
+// readEvents calls tell for each event, starting with the oldest retained one. Requests are long
+// polls: a node without further events replies just before the deadline. Without follow, the
+// deadline therefore starts short, and grows if the reply misses it.
 func readEvents(ctx context.Context, e *app.Env, c *client.Client, follow bool, tell func(membership.Event) error) error {
 	patience := e.Target.Timeout
 	if !follow {
 		patience = min(patience, newestTime)
 	}
-	again := false // one answer in a row may be late, but not the first
+	again := false // whether to retry after a timeout: once in a row, and not for the first request
 	for last := uint64(0); ; {
 		events, err := eventsAfter(ctx, c, last, patience)
 		switch {
@@ -122,5 +122,5 @@ func writeEvent(w io.Writer, x membership.Event) error {
 	return err
 }
 
-// clock writes a time as people read it, in the zone of this machine.
+// clock formats a time in the local time zone.
 func clock(t time.Time) string { return t.Local().Format("2006-01-02 15:04:05") }

@@ -16,7 +16,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// A slow node answers nobody who gives it less than a second.
+// A slow is a kernel whose calls time out unless they allow about a second.
 type slow struct{ genserver.Kernel }
 
 func (s slow) Call(ctx context.Context, node, name string, m transport.Message) (transport.Answer, error) {
@@ -27,9 +27,9 @@ func (s slow) Call(ctx context.Context, node, name string, m transport.Message) 
 	return s.Kernel.Call(ctx, node, name, m)
 }
 
-// An answer that is late does not say that there is no more: a node has thousands of events, of
-// which an answer has some hundreds.
-func TestEventsAreAll(t *testing.T) {
+// A late reply must not be taken for the end of the events. A node retains thousands, and one
+// reply holds only a few hundred.
+func TestEventsAreCompleteWithSlowNode(t *testing.T) {
 	cookie := transport.NewCookie()
 	a, err := membership.Start(t.Context(), membership.Config{ID: "a", Addr: "127.0.0.1:0", Cookie: cookie, Profile: membership.Local})
 	if err != nil {

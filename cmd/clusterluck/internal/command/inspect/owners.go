@@ -21,16 +21,15 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 )
 
-// A keyOwners says where a key belongs.
+// A keyOwners is the placement of one key.
 type keyOwners struct {
 	Key    string   `json:"key"`
-	Hash   string   `json:"hash"`   // 16 hexadecimal digits, of which the first 11 are the key's place on the circle
-	Point  string   `json:"point"`  // the first point from there on: the owner's
-	Owners []string `json:"owners"` // in the order in which copies are looked for
+	Hash   string   `json:"hash"`   // 16 hex digits, of which the first 11 are the key's position on the ring
+	Point  string   `json:"point"`  // the first point at or after that position, which is the owner's
+	Owners []string `json:"owners"` // the preference list, owner first
 }
 
-// copiesDefault is how many owners are printed where the ring does not say how many copies
-// a key is meant to have.
+// copiesDefault is the number of owners to print if the ring sets no replication factor.
 const copiesDefault = 3
 
 // NewOwnersCommand returns the command owners.
@@ -75,7 +74,7 @@ func printOwners(ctx context.Context, e *app.Env, keys []string, path string, ou
 	out.w = e.Stdout
 	size := 0
 	flush := func(last bool) error {
-		if out.ring == nil { // so that a fault at the start of the file is reported without a node
+		if out.ring == nil { // fetched lazily, so that an error early in the file is reported without a node
 			if err := e.Ask(ctx, func(ctx context.Context, c *client.Client) error { return out.fetch(ctx, c) }); err != nil {
 				return err
 			}
@@ -209,7 +208,7 @@ func ringOf(v report.View, kind string) (*hashring.Snapshot, error) {
 	return ring.Snapshot(), nil
 }
 
-// write prints a batch, which may be empty only if it is the only one.
+// write prints a batch, which may be empty only if it is the sole batch.
 func (o *ownersWriter) write(keys []string, last bool) error {
 	var b strings.Builder
 	places := place(o.ring, o.points, keys, o.copies, o.balanced)

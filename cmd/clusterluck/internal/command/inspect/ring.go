@@ -14,14 +14,14 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/report"
 )
 
-// A ringShare is the part of a ring that a member has.
+// A ringShare is one member's share of the ring.
 type ringShare struct {
 	ID     string  `json:"id"`
 	Weight int     `json:"weight"`
 	Zone   string  `json:"zone,omitempty"`
 	Points int     `json:"points"`
-	Owns   float64 `json:"owns"` // of all keys, 0 to 1
-	Fair   float64 `json:"fair"` // what it would own if keys went by weight exactly
+	Owns   float64 `json:"owns"` // the fraction of all keys, 0 to 1
+	Fair   float64 `json:"fair"` // the ideal fraction for its weight
 	report.Placement
 }
 
@@ -45,7 +45,7 @@ func NewRingCommand(e *app.Env) *cobra.Command {
 				switch file {
 				case "":
 					return format.Answer(e.Stdout, shares, func(w io.Writer) error { return writeRing(w, shares, report.PlacementOf(v.State)) })
-				case "-", "/dev/stdout": // which may be a file to append to
+				case "-", "/dev/stdout": // stdout may be a file that is open for appending
 					return circle.Draw(e.Stdout, report.RingTitle(v.Ring), v.Snapshot)
 				}
 				if err := cli.WritePublicFile(file, func(w io.Writer) error { return circle.Draw(w, report.RingTitle(v.Ring), v.Snapshot) }); err != nil {

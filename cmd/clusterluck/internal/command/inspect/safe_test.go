@@ -11,9 +11,9 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 )
 
-// A member that was taken over may answer anything. What it calls a status, a reason or a layout
-// must not move the cursor of whoever asks.
-func TestNoAnswerReachesTheTerminalAsItIs(t *testing.T) {
+// A compromised member can send any text as a status, a reason or a layout. Control characters
+// in it must be escaped before they reach the user's terminal.
+func TestRepliesAreEscapedForTerminal(t *testing.T) {
 	const evil = "\x1b[2J"
 	e := &app.Env{Stdout: io.Discard, Stderr: io.Discard, Color: "never", Now: time.Now}
 	written := func(write func(io.Writer) error) string {

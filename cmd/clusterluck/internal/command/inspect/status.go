@@ -18,29 +18,29 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 )
 
-// A memberStatus is a line of status.
+// A memberStatus is one row of the output of status.
 type memberStatus struct {
 	ID          string            `json:"id"`
 	Addr        string            `json:"addr"`
 	State       membership.Status `json:"state"`
 	Weight      int               `json:"weight"`
-	Owns        float64           `json:"owns"`                    // of all keys, 0 to 1
-	RoundTrip   float64           `json:"round_trip_ms,omitempty"` // from the node that was asked
-	Queued      int               `json:"queued"`                  // casts that wait for a connection
-	Silent      time.Time         `json:"silent_since,omitzero"`   // if it does not answer
-	Linked      bool              `json:"linked"`                  // to the node that was asked
+	Owns        float64           `json:"owns"`                    // the fraction of all keys, 0 to 1
+	RoundTrip   float64           `json:"round_trip_ms,omitempty"` // measured from the connected node
+	Queued      int               `json:"queued"`                  // casts queued until it connects
+	Silent      time.Time         `json:"silent_since,omitzero"`   // set if it is unresponsive
+	Linked      bool              `json:"linked"`                  // it has a link to the connected node
 	Via         string            `json:"via,omitempty"`           // the member that relays that link
-	Unreachable bool              `json:"unreachable,omitempty"`   // it is alive, but the node that was asked cannot connect to it
+	Unreachable bool              `json:"unreachable,omitempty"`   // it is alive, but the connected node cannot reach it
 	drainStatus
 }
 
-// A statusReply is what status prints.
+// A statusReply is the output of status.
 type statusReply struct {
-	Node    string         `json:"node"` // that was asked
+	Node    string         `json:"node"` // the connected node
 	Ring    string         `json:"ring"`
 	Alone   bool           `json:"alone"`
-	Why     string         `json:"why,omitempty"` // it is alone
-	Agree   bool           `json:"agree"`         // all members that answer have the same ring
+	Why     string         `json:"why,omitempty"` // the reason that it is standalone
+	Agree   bool           `json:"agree"`         // all members that replied have the same ring
 	Behind  []string       `json:"behind"`
 	Members []memberStatus `json:"members"`
 	report.Placement
@@ -118,7 +118,7 @@ func status(ctx context.Context, o membership.Operator) (s statusReply, err erro
 	return s, s.missed(ctx, o)
 }
 
-// whyAlone says how a node came to be in no ring, as far as its process has seen it.
+// whyAlone explains why a node is standalone, based on the events of its current process.
 func whyAlone(ctx context.Context, o membership.Operator) (string, error) {
 	why, err := o.Why(ctx, o.Node)
 	for _, e := range slices.Backward(why.Evidence) {
@@ -132,7 +132,8 @@ func whyAlone(ctx context.Context, o membership.Operator) (string, error) {
 	return "it has not joined a cluster since it started; if it has seeds (--meet), see its log for the reason", err
 }
 
-// missed asks since when members are silent, some at a time.
+// missed sets Silent for each unresponsive member, with a bounded number of concurrent
+// requests.
 func (s statusReply) missed(ctx context.Context, o membership.Operator) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -190,10 +191,10 @@ func lastSeen(e *app.Env, asked string, m memberStatus) string {
 	case m.Linked:
 		return "no ping reply"
 	}
-	return "indirectly" // a member of a large ring has links to some
+	return "indirectly" // a sparse mesh has no link to most members
 }
 
-// sentence says whether the members agree.
+// sentence returns the first line of status, which reports whether the members agree.
 func (s statusReply) sentence() string {
 	ring := report.RingTitle(s.Ring)
 	if s.Alone {
@@ -276,8 +277,8 @@ func (s statusReply) brokenPaths() (parts []string) {
 	return parts
 }
 
-// silentSince returns when a member that does not answer was first missed, by the events
-// about it: zero if the node has seen none.
+// silentSince returns the start of a member's current outage according to its events, or
+// the zero time if they show none.
 func silentSince(events []membership.Event) (t time.Time) {
 	for _, e := range slices.Backward(events) {
 		switch e.Kind {

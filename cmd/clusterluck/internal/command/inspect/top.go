@@ -46,7 +46,7 @@ their slow keys, run clusterluck entity top.`,
 	return cmd
 }
 
-// A sample is what a node had to do at one moment.
+// A sample is a snapshot of a node's activity.
 type sample struct {
 	at       time.Time
 	state    membership.State
@@ -73,7 +73,7 @@ func takeSample(ctx context.Context, e *app.Env, o membership.Operator) (s sampl
 	return s, err
 }
 
-// Escapes that draw a page over the last one.
+// ANSI escape sequences for redrawing the screen in place.
 const (
 	cursorHome = "\x1b[H"
 	eraseLine  = "\x1b[K"
@@ -110,8 +110,8 @@ func runTop(ctx context.Context, e *app.Env, c *client.Client, id string, interv
 	return err
 }
 
-// redrawn returns a page as it is drawn over the last one, cut to the size of the terminal:
-// one that scrolls would lose its head.
+// redrawn returns the output that draws a page over the previous one. It crops the page to
+// the terminal, since scrolling would hide the header.
 func redrawn(page string, columns, lines int) string {
 	var b strings.Builder
 	b.WriteString(cursorHome)
@@ -124,11 +124,11 @@ func redrawn(page string, columns, lines int) string {
 	return b.String() + eraseBelow
 }
 
-// writeTop writes a page: what is now, and what happened since the last sample.
+// writeTop writes one page, with the current values and the rates since the last sample.
 func writeTop(w io.Writer, last, now sample) {
 	seconds := max(now.at.Sub(last.at).Seconds(), 0.001)
 	rate := func(now, last uint64) string {
-		if now < last { // it began anew
+		if now < last { // the counter was reset
 			last = 0
 		}
 		return fmt.Sprintf("%.0f", float64(now-last)/seconds)
@@ -147,7 +147,7 @@ func writeTop(w io.Writer, last, now sample) {
 			state = "no link"
 		}
 		was := before[l.Node]
-		if !was.Since.Equal(l.Since) { // another connection counts from 0
+		if !was.Since.Equal(l.Since) { // a new connection's counters start at 0
 			was = membership.Link{}
 		}
 		links.Row(cli.Safe(l.Node), state, milliseconds(l.RoundTrip), fmt.Sprint(l.Queued), fmt.Sprint(l.Calls), rate(l.BytesIn, was.BytesIn), rate(l.BytesOut, was.BytesOut))

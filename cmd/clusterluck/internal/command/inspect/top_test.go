@@ -8,7 +8,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 )
 
-// A page that is wider or longer than the terminal would scroll, and lose its head.
+// A page that is wider or longer than the terminal would scroll, and hide its header.
 func TestPagesFitTheTerminal(t *testing.T) {
 	for _, tt := range []struct {
 		columns, lines int
@@ -24,7 +24,7 @@ func TestPagesFitTheTerminal(t *testing.T) {
 	}
 }
 
-func TestRatesAreOfOneConnection(t *testing.T) {
+func TestRatesRestartWithNewConnection(t *testing.T) {
 	then := time.Now()
 	last := sample{at: then, links: []membership.Link{{Node: "b", Since: then, BytesIn: 1000}}, servers: []membership.Server{{Name: "s", Handled: 10}}}
 	now := sample{

@@ -18,10 +18,10 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 )
 
-// A wanted is what wait waits for.
+// A wanted is the condition that wait waits for.
 type wanted struct {
-	nodes int  // members that answer, at least
-	agree bool // on one ring, all that answer
+	nodes int  // the minimum number of live members
+	agree bool // all live members have the same ring
 
 	settled bool   // no handoff of entities is unfinished
 	restart string // the member that must be safe to restart, if any
@@ -62,7 +62,8 @@ imply --agree.`,
 	return cmd
 }
 
-// pause returns the time between two looks. A look at the entities involves every member.
+// pause returns the polling interval. It is longer for entities, since checking them
+// involves every member.
 func (w wanted) pause() time.Duration {
 	if w.settled || w.restart != "" {
 		return 5 * app.PollInterval
@@ -105,17 +106,18 @@ func await(ctx context.Context, e *app.Env, want wanted, patience time.Duration)
 			return nil
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case all.Err() != nil, code == cli.ExitTimeout && time.Until(end) < app.PollInterval: // a call may end before all does
+		case all.Err() != nil, code == cli.ExitTimeout && time.Until(end) < app.PollInterval: // a request can time out just before all does
 			return cli.Errorf(cli.ExitTimeout, "waited for %v: %s", patience, missing)
 		case code != cli.ExitUnreachable && code != cli.ExitTimeout && code != cli.ExitFailed:
-			return err // it will not be better in a moment
+			return err // retrying would not help
 		}
 		missing = "the node does not respond: " + app.Cause(err)
-		_ = cli.Wait(all, app.PollInterval) // the end of all is seen above
+		_ = cli.Wait(all, app.PollInterval) // the switch above handles the end of all
 	}
 }
 
-// look says what a node found, or what is missing.
+// look checks the condition once. It returns a description of the result if the condition
+// holds, and otherwise of what is lacking.
 func (w wanted) look(ctx context.Context, o membership.Operator, patience time.Duration) (found, lack string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()

@@ -18,9 +18,9 @@ import (
 	"github.com/clusterluck/clusterluck/membership/clusterhttp"
 )
 
-// A whyReply is what why prints as JSON.
+// A whyReply is the JSON output of why.
 type whyReply struct {
-	Asked       string                 `json:"asked"` // the node that believes it
+	Asked       string                 `json:"asked"` // the connected node, whose view this is
 	ID          string                 `json:"id"`
 	Present     bool                   `json:"present"` // in the ring
 	State       membership.Status      `json:"state"`
@@ -66,7 +66,7 @@ another member.`,
 	return cmd
 }
 
-// explainMember says in words what a node believes of another.
+// explainMember describes the view that the node asked has of a member.
 func explainMember(e *app.Env, asked string, x membership.Explanation) string {
 	var b strings.Builder
 	id := cli.Safe(x.ID)

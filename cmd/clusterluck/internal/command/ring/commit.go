@@ -64,7 +64,7 @@ ring has changed since the plan was made.` + drainHelp,
 	return cmd
 }
 
-// commit makes a plan and forgets it.
+// commit applies a plan, and deletes its file.
 func commit(ctx context.Context, e *app.Env, o membership.Operator, p plan, path string) error {
 	digest, err := strconv.ParseUint(p.Digest, 16, 64)
 	if err != nil {
@@ -91,7 +91,7 @@ func commit(ctx context.Context, e *app.Env, o membership.Operator, p plan, path
 	return err
 }
 
-// deeds says what a plan does.
+// deeds describes the steps of a plan.
 func (p plan) deeds() string {
 	var deeds []string
 	for _, s := range p.Steps {
@@ -104,7 +104,7 @@ func (p plan) deeds() string {
 	return strings.Join(deeds, ", ")
 }
 
-// planFile is where the last plan is.
+// planFile returns the path of the saved plan.
 func planFile() (string, error) {
 	dir, err := settings.Dir()
 	if err != nil {

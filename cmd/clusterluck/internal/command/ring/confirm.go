@@ -9,8 +9,8 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 )
 
-// ConfirmDepartures has a person confirm the commands that take nodes out of the ring. Scripts need no
-// --yes for these: those of the original have none.
+// ConfirmDepartures makes the commands that take nodes out of the ring prompt an interactive user.
+// Scripts need no --yes, since scripts written for the JavaScript clusterluck do not pass it.
 func ConfirmDepartures(e *app.Env, root *cobra.Command) {
 	for _, cmd := range root.Commands() {
 		what := ""

@@ -18,15 +18,15 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 )
 
-// A plan is a change that was looked at, and the ring that it is for.
+// A plan is a previewed change, with the state of the ring that it applies to.
 type plan struct {
 	Made   time.Time  `json:"made"`
-	Node   string     `json:"node"` // that is to make the change
+	Node   string     `json:"node"` // the node that must apply it
 	Ring   string     `json:"ring"`
-	Digest string     `json:"digest"` // of the ring
+	Digest string     `json:"digest"` // the digest of the ring
 	Alone  bool       `json:"alone"`
 	Steps  []planStep `json:"steps"`
-	Moved  float64    `json:"moved"` // share of all keys that get another owner, 0 to 1
+	Moved  float64    `json:"moved"` // the fraction of all keys that change owner, 0 to 1
 	Flows  []flow     `json:"flows"`
 
 	Entities []membership.Holding `json:"entities,omitempty"` // on the nodes that are removed or updated
@@ -36,7 +36,7 @@ func (p plan) removes(id string) bool {
 	return slices.Contains(p.Steps, planStep{Do: "remove", ID: id})
 }
 
-// A planStep is what is done to one node.
+// A planStep is the change to one node.
 type planStep struct {
 	Do     string `json:"do"` // insert, update or remove
 	ID     string `json:"id"`
@@ -74,7 +74,7 @@ func (p plan) changes() (x membership.Changes, err error) {
 	return x, nil
 }
 
-// A flow is the share of all keys that goes from one member to another.
+// A flow is the fraction of all keys that moves from one member to another.
 type flow struct {
 	From  string  `json:"from"`
 	To    string  `json:"to"`
@@ -156,7 +156,7 @@ func planCommand(e *app.Env, use, short, example string, parse func([]string) (m
 	return cmd
 }
 
-// makePlan asks the node what changes would do to the ring that it has.
+// makePlan asks the node for the effect of the changes on its current ring.
 func makePlan(ctx context.Context, e *app.Env, o membership.Operator, x membership.Changes) (p plan, before report.View, err error) {
 	for range report.FetchAttempts {
 		if before, err = report.FetchView(ctx, o); err != nil {
@@ -164,7 +164,7 @@ func makePlan(ctx context.Context, e *app.Env, o membership.Operator, x membersh
 		}
 		known := x.Remove
 		for _, n := range x.Update {
-			if n.Addr == "" { // it cannot be inserted
+			if n.Addr == "" { // without an address, it must already be a member
 				known = append(slices.Clip(known), n.ID)
 			}
 		}
@@ -220,10 +220,10 @@ func newPlan(e *app.Env, node string, x membership.Changes, s membership.State, 
 	return p
 }
 
-// matrixMax is how many members a matrix has columns for.
+// matrixMax is the maximum number of member columns in the matrix of flows.
 const matrixMax = 10
 
-// writePlan prints who would give how many keys to whom.
+// writePlan prints the fraction of keys that would move between each pair of members.
 func writePlan(w io.Writer, p plan, before report.View) error {
 	if len(p.Flows) == 0 {
 		_, err := fmt.Fprintf(w, "%s: no key would move\n", report.RingTitle(before.Ring))

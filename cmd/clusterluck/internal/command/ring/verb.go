@@ -22,13 +22,13 @@ import (
 // A verb is a command that the JavaScript clusterluck has, too. It accepts the same
 // arguments and prints the same replies, because scripts depend on them.
 type verb struct {
-	use   string // with its arguments, of which the optional ones stand in brackets
+	use   string // the usage line, with optional arguments in brackets
 	other string // the JavaScript form, if use differs from it
 	short string
 	long  string
 	try   string                         // examples, one per line, without the name of the program
-	least int                            // how many arguments it needs
-	most  int                            // how many it reads; more are ignored, as by the original
+	least int                            // the minimum number of arguments
+	most  int                            // the maximum; more are ignored, as in the JavaScript clusterluck
 	force bool                           // has --force
 	exits bool                           // takes nodes out of the ring, and has --discard
 	sized bool                           // has --weight
@@ -36,13 +36,13 @@ type verb struct {
 	do    func(context.Context, *client.Client, *request) (data any, err error)
 }
 
-// every is the verb.most of those that take any number of nodes.
+// every is the value of verb.most for verbs that take any number of nodes.
 const every = math.MaxInt
 
-// A request is what a verb was given.
+// A request holds the arguments and flags of a verb.
 type request struct {
 	args   []string
-	nodes  []membership.Node // that args name, if they do
+	nodes  []membership.Node // the nodes that args name, if any
 	weight int               // 0: not given
 	note   func(format string, args ...any)
 
@@ -50,7 +50,7 @@ type request struct {
 	draining func() (context.Context, context.CancelFunc) // see [app.Env.DrainContext]
 }
 
-// A reply is what a verb prints.
+// A reply is the JSON output of a verb.
 type reply struct {
 	OK    bool     `json:"ok"`
 	Data  any      `json:"data,omitempty"`
@@ -59,11 +59,11 @@ type reply struct {
 
 type problem struct {
 	Message string `json:"message"`
-	IsError bool   `json:"_error"` // always; the original's mark of what was an Error
+	IsError bool   `json:"_error"` // always true; the JavaScript library marks a serialized Error with it
 }
 
-// A takenError is what became of a command that the node took. The original replies that
-// it is ok then, and says no more.
+// A takenError is a failure that occurred after the node accepted the command. The JSON
+// reply is still ok, because the JavaScript clusterluck reports only acceptance.
 type takenError struct{ error }
 
 // Unwrap returns the cause.
@@ -140,8 +140,8 @@ func newVerb(e *app.Env, v verb) *cobra.Command {
 	return cmd
 }
 
-// writeReply prints what a node said to a verb, and returns what the exit code follows from. If
-// there is no reply it prints nothing.
+// writeReply prints the node's reply to a verb, and returns the error that determines the exit
+// code. It prints nothing if the node did not reply.
 func writeReply(e *app.Env, format cli.Format, data any, err error) error {
 	failed := err != nil && !errors.As(err, new(*takenError))
 	if err = app.RemoteError(err); err != nil && !errors.As(err, new(*cli.ExitError)) {
@@ -164,7 +164,7 @@ func writeReply(e *app.Env, format cli.Format, data any, err error) error {
 	return errors.Join(format.WriteJSON(e.Stdout, r), err)
 }
 
-// printData prints the data of a reply for people.
+// printData prints the data of a reply in the table format.
 func printData(e *app.Env, data any) error {
 	if data == nil {
 		data = "ok"

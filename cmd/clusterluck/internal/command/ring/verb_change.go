@@ -13,7 +13,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// changingVerbs are those that change the ring.
+// changingVerbs returns the verbs that change the ring.
 func changingVerbs() []verb {
 	return []verb{
 		{
@@ -92,9 +92,9 @@ func meet(ctx context.Context, c *client.Client, r *request) (any, error) {
 	return nil, nil
 }
 
-// unmet says in one line why a node was not met. What the network says comes without a code,
-// behind the words of all who passed it on: its end is the reason. Other errors it returns as
-// they are, such as what a disk says, which has no code either.
+// unmet turns a remote node's failure to connect to addr into a one-line error. Such a
+// failure has no error code, so it is recognized by its text, whose last part is the cause.
+// Other errors, including disk errors, which have no code either, are returned unchanged.
 func unmet(addr string, err error) error {
 	var remote *transport.RemoteError
 	if !errors.As(err, &remote) || remote.Code != "" || !strings.Contains(remote.Text, "transport: connect to ") {
@@ -133,7 +133,7 @@ func leave(ctx context.Context, c *client.Client, r *request) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		if err := cli.Wait(ctx, 20*time.Millisecond); err != nil { // it has just been told to wait no longer
+		if err := cli.Wait(ctx, 20*time.Millisecond); err != nil { // the node has only just received the cancellation
 			return nil, err
 		}
 	}

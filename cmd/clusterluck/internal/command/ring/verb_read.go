@@ -13,7 +13,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 )
 
-// readingVerbs are those that change nothing.
+// readingVerbs returns the verbs that only query the ring.
 func readingVerbs() []verb {
 	return []verb{
 		{
@@ -52,7 +52,7 @@ and weights, use members.`,
 	}
 }
 
-// An address is a node as the original prints it.
+// An address is a node in the JSON form of the JavaScript clusterluck.
 type address struct {
 	ID   string `json:"id"`
 	Host string `json:"host"`
@@ -64,7 +64,7 @@ func addressOf(m membership.Member) address {
 	if err != nil {
 		return address{ID: m.ID, Host: m.Addr}
 	}
-	n, _ := strconv.Atoi(port) // 0 for the name of a service
+	n, _ := strconv.Atoi(port) // 0 if the port is a service name
 	return address{m.ID, host, n}
 }
 
@@ -72,13 +72,13 @@ func (a address) cells() []string {
 	return []string{cli.Safe(a.ID), cli.Safe(a.Host), strconv.Itoa(a.Port)}
 }
 
-// A point is one of the ring's, as the original prints it.
+// A point is a point of the ring in the JSON form of the JavaScript clusterluck.
 type point struct {
 	Key   string  `json:"key"`
 	Value address `json:"value"`
 }
 
-// A tree is what inspect prints.
+// A tree is the output of inspect.
 type tree struct {
 	RFactor int     `json:"rfactor"`
 	PFactor int     `json:"pfactor"`
@@ -158,7 +158,7 @@ func has(ctx context.Context, c *client.Client, r *request) (any, error) {
 	return slices.ContainsFunc(members, func(m membership.Member) bool { return m.ID == r.args[0] }), nil
 }
 
-// member returns a node of the ring.
+// member returns the member with the given ID, or an error if there is none.
 func member(ctx context.Context, c *client.Client, id string) (membership.Member, error) {
 	members, err := c.Members(ctx)
 	if err != nil {

@@ -39,7 +39,7 @@ func listen(e *app.Env, s *serveFlags) (*web, error) {
 		w.token, err = readToken(s.tokenFile)
 	} else if !l.Addr().(*net.TCPAddr).IP.IsLoopback() {
 		w.token = rand.Text()
-		if !cli.IsTerminal(e.Stderr) { // but a log, which others may read
+		if !cli.IsTerminal(e.Stderr) { // stderr is a log, which others may read
 			w.file, err = keepToken(s.dataDir, w.token)
 		}
 	}

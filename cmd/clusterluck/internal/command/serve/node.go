@@ -69,7 +69,8 @@ func nodeConfig(e *app.Env, s *serveFlags) (c membership.Config, err error) {
 	return c, err
 }
 
-// expect warns of ids in --meet that no member has: somebody else may listen there.
+// expect warns about each ID in --meet that is not a member after the node has joined,
+// since a different node may be listening at that address.
 func (s *serveFlags) expect(ctx context.Context, c *membership.Cluster, log *slog.Logger) {
 	if c.WaitConverged(ctx) != nil {
 		return
@@ -92,8 +93,8 @@ func newLogger(e *app.Env, format string) (*slog.Logger, error) {
 	return nil, cli.Usagef("--log-format %q: use text or json", format)
 }
 
-// ownCookies returns the cookies of a node, that which it uses first. There are none with
-// --insecure.
+// ownCookies returns the node's cookies, starting with the one that it dials with. It
+// returns none with --insecure.
 func ownCookies(e *app.Env) ([]string, error) {
 	cookies, err := findCookies(e)
 	if err := nodeconf.CheckNodeCookies(cookies); err != nil {
@@ -102,7 +103,8 @@ func ownCookies(e *app.Env) ([]string, error) {
 	return cookies, err
 }
 
-// findCookies finds them, and makes one where nobody has one yet.
+// findCookies reads the cookies that the flags name, and generates the default cookie file
+// if it does not exist yet.
 func findCookies(e *app.Env) ([]string, error) {
 	path := e.Target.CookieFile
 	if e.Target.Insecure || e.Target.Key != "" {

@@ -23,7 +23,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// serveFlags are what the flags of serve say of a node.
+// serveFlags holds the values of the flags of serve.
 type serveFlags struct {
 	id, host, advertise string
 	ring, layout        string

@@ -116,7 +116,7 @@ func runChaos(ctx context.Context, e *app.Env, c chaos.Config, path string, loop
 	return err
 }
 
-// recordChaos runs the nodes, and writes down what happens to them.
+// recordChaos runs the cluster under faults, and writes its history.
 func recordChaos(ctx context.Context, e *app.Env, c chaos.Config, to io.Writer, loopback bool) (err error) {
 	var why error
 	if loopback {
@@ -146,7 +146,7 @@ func recordChaos(ctx context.Context, e *app.Env, c chaos.Config, to io.Writer, 
 	return errors.Join(run.Storm(ctx), w.Flush())
 }
 
-// judgeHistory says what a history is in numbers, and which promises it breaks.
+// judgeHistory prints the totals of a history, and the invariants that it violates.
 func judgeHistory(e *app.Env, path string, format cli.Format) error {
 	f, err := os.Open(path)
 	if errors.Is(err, os.ErrNotExist) {

@@ -42,26 +42,27 @@ and another drains. It prints the time that each step takes, and cleans up when 
 	return cmd
 }
 
-// NewStageCommand is what the processes of demo, soak and chaos run.
+// NewStageCommand returns the hidden command that the child processes of demo, soak and
+// chaos run.
 func NewStageCommand(e *app.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:    "stage-node SETUP",
 		Hidden: true,
 		Args:   cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			signal.Ignore(os.Interrupt) // Ctrl-C is for the process that started this one, and ends it
+			signal.Ignore(os.Interrupt) // the parent process handles Ctrl-C, and stops this one
 			return stage.Play(cmd.Context(), args[0], e.Getenv(stage.CookieEnv), e.Stdin, e.Stdout, LivePage)
 		},
 	}
 }
 
-// watched runs f, which has folders to remove in the end, until ctx ends, the terminal is closed,
-// or nobody is left to read the answer. By themselves the last two end the process on the spot.
+// watched runs f with a context that also ends when the terminal or the output pipe is closed. By
+// default those would kill the process before f could remove its directories.
 func watched(ctx context.Context, e *app.Env, f func(context.Context) error) error {
 	broken := make(chan os.Signal, 1)
-	signal.Notify(broken, syscall.SIGPIPE) // writes have an error instead
+	signal.Notify(broken, syscall.SIGPIPE) // makes writes return an error instead
 	defer signal.Stop(broken)
-	if !signal.Ignored(syscall.SIGHUP) { // which nohup does
+	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores it
 		open, stop := signal.NotifyContext(ctx, syscall.SIGHUP)
 		defer stop()
 		ctx = open
@@ -75,7 +76,7 @@ func watched(ctx context.Context, e *app.Env, f func(context.Context) error) err
 	return err
 }
 
-// A show is a demo that runs.
+// A show is a running demo.
 type show struct {
 	*app.Env
 	stage *stage.Stage
@@ -83,8 +84,8 @@ type show struct {
 	tool  *client.Client // connected to the first node
 }
 
-// runDemo runs the show. Each step says what it does before it is done, so that nobody looks
-// at a screen that stands still.
+// runDemo runs the demo. Each step announces itself before it starts, so that the user is
+// not left waiting without output.
 func runDemo(ctx context.Context, e *app.Env, keep bool) error {
 	s, remove, err := stage.NewTemp()
 	if err != nil {
@@ -115,7 +116,7 @@ func runDemo(ctx context.Context, e *app.Env, keep bool) error {
 
 func (d *show) say(format string, args ...any) { fmt.Fprintf(d.Stdout, format+"\n", args...) }
 
-// took returns a time as people read it.
+// took returns the elapsed time, rounded for display.
 func took(since time.Time) time.Duration {
 	t := time.Since(since)
 	switch {
@@ -169,12 +170,13 @@ func (d *show) start(ctx context.Context) error {
 	return nil
 }
 
-// at returns the operator of one of the nodes.
+// at returns an Operator for one of the nodes.
 func (d *show) at(n *stage.Node) membership.Operator {
 	return membership.Operator{Kernel: d.tool.Operator.Kernel, Node: n.ID}
 }
 
-// until looks again and again until ok says so.
+// until polls ok until it returns true, for at most 30 seconds. On failure, the error
+// starts with what.
 func until(ctx context.Context, what string, ok func(context.Context) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
@@ -188,7 +190,7 @@ func until(ctx context.Context, what string, ok func(context.Context) bool) erro
 	return nil
 }
 
-// agree waits until all nodes know the same ring, and that all are there.
+// agree waits until all nodes have the same ring, with every node in it and none down.
 func (d *show) agree(ctx context.Context) error {
 	return until(ctx, "the nodes do not agree", func(ctx context.Context) bool {
 		var digests []uint64
@@ -203,7 +205,7 @@ func (d *show) agree(ctx context.Context) error {
 	})
 }
 
-// share says what the ring is for.
+// share prints how the ring distributes keys among the nodes.
 func (d *show) share(ctx context.Context) error {
 	const keys = 3000
 	owned := make(map[string]int)
@@ -231,7 +233,7 @@ func (d *show) count(ctx context.Context, calls int) (answered map[string]int, m
 		if err != nil {
 			return nil, 0, err
 		}
-		for _, id := range owners { // the next has a copy
+		for _, id := range owners { // fail over to the next replica
 			began := time.Now()
 			if _, err = genserver.Call[counter.Count](ctx, d.tool.Operator.Kernel, counter.Name+"@"+id, counter.Add, uint64(i)); err == nil {
 				times = append(times, time.Since(began))
@@ -266,7 +268,7 @@ func (d *show) tally(answered map[string]int) string {
 	return strings.Join(parts, ", ")
 }
 
-// kill ends the last node, and waits until the others know.
+// kill kills the last node, and waits until the others report it down.
 func (d *show) kill(ctx context.Context) error {
 	victim := d.nodes[len(d.nodes)-1]
 	d.say("\nKilling process %d, node %s, with SIGKILL.", victim.PID(), victim.ID)
@@ -292,7 +294,7 @@ func (d *show) kill(ctx context.Context) error {
 	return nil
 }
 
-// restart brings the node back.
+// restart restarts the killed node from its data directory.
 func (d *show) restart(ctx context.Context) error {
 	back := d.nodes[len(d.nodes)-1]
 	d.say("\nRestarting node %s from its data directory.", back.ID)

@@ -117,7 +117,7 @@ func (d *show) placed(ctx context.Context) (string, error) {
 // A visitLoad increments all counters in rounds, and checks every reply.
 type visitLoad struct {
 	add    func(ctx context.Context, key string) (int, error)
-	rounds int // completed, so also the value of every counter
+	rounds int // the number of completed rounds, which is also the value of every counter
 }
 
 func (l *visitLoad) round(ctx context.Context) error {

@@ -1,6 +1,7 @@
-// Package chaos has nodes count, in processes of their own, while their processes, disks
-// and network fail and an operator changes the ring. All that happens goes into a history,
-// which is judged by package history.
+// Package chaos runs counters on a cluster of processes, while it injects process, disk
+// and network faults and an operator changes the ring. It records everything in a history,
+// which package history checks. A run alternates between storms, which are rounds of
+// faults, and calm periods.
 package chaos
 
 import (
@@ -21,51 +22,52 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// stormMax is how long a storm lasts, but for what goes on beyond its end.
+// stormMax is the maximum length of a storm. Faults that start within a storm may outlast
+// it.
 const stormMax = 15 * time.Second
 
-// Limits of a run, which are in its history.
+// The time limits of a run, which its history records.
 const (
 	downMax   = 5 * time.Second  // until a dead node is reported down
-	settleMax = 15 * time.Second // until nothing is left of a trouble
+	settleMax = 15 * time.Second // until the cluster has recovered from a fault
 )
 
-// A Config says how long, and what to draw from.
+// A Config holds the parameters of a run.
 type Config struct {
 	For     time.Duration
 	Seed    uint64
 	Nodes   int
 	Callers int
 	Net     lan.Net
-	Log     string // the logs of nodes go to files whose names begin so; empty: nowhere
+	Log     string // the path prefix of the nodes' log files; empty disables logs
 	Say     func(format string, args ...any)
 }
 
-// A Run is a run that is under way.
+// A Run is a chaos run in progress.
 type Run struct {
 	Config
 	ids     []string
 	nodes   map[string]*stage.Node
-	kills   map[string]*sync.Mutex // of each node one at a time
+	kills   map[string]*sync.Mutex // serializes the kills of each node
 	history *history.Writer
-	tool    *transport.Kernel // of the operator and the watchers: its way is never in trouble
+	tool    *transport.Kernel // for the operator and the watchers; exempt from network faults
 	caller  *transport.Kernel
 	planner *planner
-	ring    map[string]int // as the operator left it: weights
+	ring    map[string]int // the weights that the operator has set
 
 	mu           sync.Mutex
-	latest       map[string]look // of each node
-	number       int             // of faults
+	latest       map[string]look // the latest view of each node
+	number       int             // the number of faults so far
 	acknowledged atomic.Uint64
 }
 
-// A look is a view and when it was asked for.
+// A look is a node's view, with the time at which it was requested.
 type look struct {
 	at   time.Duration
 	view history.View
 }
 
-// New starts the nodes, which meet each other. What happens from then on goes to w.
+// New starts the nodes and forms a cluster of them. The run's history is written to w.
 func New(ctx context.Context, c Config, s *stage.Stage, w *history.Writer) (*Run, error) {
 	r := &Run{
 		Config: c, nodes: make(map[string]*stage.Node), kills: make(map[string]*sync.Mutex), history: w, ring: make(map[string]int),
@@ -146,7 +148,7 @@ func (r *Run) add(s *stage.Stage, id string, join []string) error {
 	return nil
 }
 
-// Close ends the nodes.
+// Close stops the nodes.
 func (r *Run) Close() {
 	for _, k := range []*transport.Kernel{r.tool, r.caller} {
 		if k != nil {
@@ -160,8 +162,8 @@ func (r *Run) Close() {
 	ends.Wait()
 }
 
-// Storm lets one storm after the other happen, with a calm after each, until the time is
-// over or ctx ends.
+// Storm runs storms, each followed by a calm period, until the run's time is up or ctx
+// ends.
 func (r *Run) Storm(ctx context.Context) error {
 	began := time.Now()
 	watching, stop := context.WithCancel(ctx)
@@ -176,7 +178,7 @@ func (r *Run) Storm(ctx context.Context) error {
 	}
 	others.Go(func() { r.stalls(watching) })
 	r.settle(ctx, false)
-	for n := 1; (n == 1 || time.Since(began) < r.For) && ctx.Err() == nil; n++ { // a run without a storm shows nothing
+	for n := 1; (n == 1 || time.Since(began) < r.For) && ctx.Err() == nil; n++ { // always run at least one storm
 		storm := r.planner.storm(min(r.For, stormMax))
 		r.Say("%v of %v, %d faults, %d increments acknowledged; round %d: %v", time.Since(began).Round(time.Second), r.For, r.count(), r.acknowledged.Load(), n, storm)
 		if err := r.runStorm(ctx, storm); err != nil {
@@ -187,7 +189,7 @@ func (r *Run) Storm(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// runStorm does what is planned for a storm.
+// runStorm executes the faults and the operator's orders of one storm.
 func (r *Run) runStorm(ctx context.Context, s Storm) error {
 	began := time.Now()
 	errs := make(chan error, len(s.Steps))
@@ -214,9 +216,10 @@ func (r *Run) runStorm(ctx context.Context, s Storm) error {
 	return nil
 }
 
-// settle waits until all nodes agree on what the operator made of the ring. If it is too
-// late for that the history shows why: the operator then goes on from what there is. A long
-// calm lasts until then in any case, to show that all stays well.
+// settle waits until all nodes agree on the ring that the operator has set. If they miss
+// the time limit, the history shows the violation, and the operator continues from the
+// actual ring. If long is set, settle waits out the whole limit, to check that the cluster
+// stays healthy.
 func (r *Run) settle(ctx context.Context, long bool) {
 	began := r.history.Now()
 	for (long || !r.agree(began)) && cli.Wait(ctx, 100*time.Millisecond) == nil {
@@ -232,7 +235,8 @@ func (r *Run) settle(ctx context.Context, long bool) {
 	}
 }
 
-// adopt takes the ring of the first node that is in one for what the operator wants.
+// adopt replaces the operator's expected ring with the ring of the first node that is in a
+// cluster.
 func (r *Run) adopt() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -244,7 +248,7 @@ func (r *Run) adopt() {
 	}
 }
 
-// agree reports whether all nodes have said since a moment what they should.
+// agree reports whether every node has reported the expected view since the given time.
 func (r *Run) agree(since time.Duration) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -17,7 +17,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 )
 
-// kinds returns the faults that are possible here.
+// kinds returns the kinds of fault that this system and network support.
 func (r *Run) kinds() []Kind {
 	kinds := []Kind{Kill, Kill, Off, Deaf, Mute, Way, Split, Loss, Delay, Flip}
 	if r.Net.Packets() {
@@ -26,7 +26,7 @@ func (r *Run) kinds() []Kind {
 	return append(kinds, processKinds...)
 }
 
-// fault has something go wrong for as long as the step says. Its error ends the run.
+// fault injects the step's fault, and records its start and end. An error ends the run.
 func (r *Run) fault(ctx context.Context, s Step) error {
 	f := history.Fault{N: r.next(), Kind: string(s.Kind), Nodes: r.concerned(s), Text: s.String()}
 	if s.Kind == Kill || s.Kind == Stop || s.Kind == Off {
@@ -43,7 +43,7 @@ func (r *Run) fault(ctx context.Context, s Step) error {
 	return nil
 }
 
-// concerned returns the nodes that a fault hits, or whose ways.
+// concerned returns the nodes whose processes or links a fault affects.
 func (r *Run) concerned(s Step) []string {
 	switch s.Kind {
 	case Split:
@@ -54,7 +54,7 @@ func (r *Run) concerned(s Step) []string {
 	return []string{s.Node}
 }
 
-// inject has a fault happen, and returns when it is over.
+// inject applies a fault, and returns when it is over.
 func (r *Run) inject(ctx context.Context, s Step) error {
 	n := r.nodes[s.Node]
 	switch {
@@ -72,11 +72,11 @@ func (r *Run) inject(ctx context.Context, s Step) error {
 	return nil
 }
 
-// hamper limits a process for as long as the step says. That it ends meanwhile is no error here:
-// the history has it.
+// hamper applies a process fault for the duration of the step. If the process exits meanwhile,
+// that is not an error here, since the history records it.
 func hamper(ctx context.Context, pid int, s Step) error {
 	if pid == 0 {
-		return nil // it is still starting, and 0 would be this process
+		return nil // the node is still starting, and PID 0 would target this process
 	}
 	end, err := limit(pid, s.Kind)
 	if err == nil {
@@ -89,8 +89,8 @@ func hamper(ctx context.Context, pid int, s Step) error {
 	return err
 }
 
-// kill kills a node and starts it again. On a slow machine the start may take until the next
-// kill is due, which waits for it.
+// kill kills a node and restarts it. On a slow machine the restart may last until the node's
+// next kill is due, which then waits.
 func (r *Run) kill(ctx context.Context, n *stage.Node, away time.Duration) error {
 	r.kills[n.ID].Lock()
 	defer r.kills[n.ID].Unlock()
@@ -110,7 +110,7 @@ func (r *Run) kill(ctx context.Context, n *stage.Node, away time.Duration) error
 	return nil
 }
 
-// fill leaves no room on the disk of a node.
+// fill fills the disk of a node for the given time.
 func (r *Run) fill(ctx context.Context, n *stage.Node, long time.Duration) (err error) {
 	path := filepath.Join(n.Folder(), "ballast")
 	n.Host().Do(func() {
@@ -133,7 +133,7 @@ func (r *Run) fill(ctx context.Context, n *stage.Node, long time.Duration) (err 
 	return err
 }
 
-// troubles returns what a fault of the network is to that.
+// troubles returns the network faults that implement the step.
 func (s Step) troubles(all []string) []lan.Trouble {
 	t := lan.Trouble{}
 	self := []string{s.Node}
@@ -164,8 +164,7 @@ func (s Step) troubles(all []string) []lan.Trouble {
 	return []lan.Trouble{from, to}
 }
 
-// order does what the operator wants, by asking one member after the other until one says
-// that it is done.
+// order executes an operator's order. It tries the members in turn until one confirms it.
 func (r *Run) order(ctx context.Context, o Order) {
 	for at := o.Via; ctx.Err() == nil; at++ {
 		via := r.ids[at%len(r.ids)]
@@ -190,7 +189,7 @@ func (r *Run) order(ctx context.Context, o Order) {
 	}
 }
 
-// command asks a member for a change, and notes what it is.
+// command sends an order to the member c.Via, and records the kind of change in c.
 func (r *Run) command(o Order, c *history.Change) error {
 	ctx, cancel := context.WithTimeout(context.Background(), callMax)
 	defer cancel()
@@ -223,5 +222,6 @@ func (r *Run) command(o Order, c *history.Change) error {
 	return member.Apply(ctx, membership.Changes{Update: []membership.Node{{ID: o.Node, Weight: o.Weight}}})
 }
 
-// errUnasked reports a member that did not say what it knows, and was asked for nothing.
+// errUnasked reports that a member did not answer the preliminary query, so the change was
+// not sent.
 var errUnasked = errors.New("the member does not respond")

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// A fatal is a context that ends with a process, which it kills when somebody waits for it.
+// A fatal is a context whose Done method kills a process, and then reports cancellation.
 type fatal struct {
 	context.Context
 	cmd *exec.Cmd
@@ -23,7 +23,8 @@ func (f fatal) Done() <-chan struct{} {
 	return ended
 }
 
-// A process that dies under a fault must not end the run, or nobody would judge why.
+// A process that dies during a fault must not abort the run, or the history of its death
+// would never be checked.
 func TestProcessesMayDieUnderFaults(t *testing.T) {
 	for _, kind := range processKinds {
 		cmd := exec.Command("sleep", "60")

@@ -8,17 +8,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// processKinds are the faults of processes that this system has, beside their end.
+// processKinds lists the process faults that this system supports, other than Kill.
 var processKinds = []Kind{Stop, Stop, Disk, Files}
 
-// limit keeps a process from running, from writing files, or from opening any, until end is
-// called.
+// limit prevents a process from running, from writing files, or from opening files, until
+// end is called.
 func limit(pid int, kind Kind) (end func() error, err error) {
 	if kind == Stop {
 		return func() error { return syscall.Kill(pid, syscall.SIGCONT) }, syscall.Kill(pid, syscall.SIGSTOP)
 	}
 	what := unix.RLIMIT_NOFILE
-	if kind == Disk { // of a host that has none of its own
+	if kind == Disk { // for a host without a disk of its own
 		what = unix.RLIMIT_FSIZE
 	}
 	var was, now unix.Rlimit
@@ -26,7 +26,7 @@ func limit(pid int, kind Kind) (end func() error, err error) {
 		return nil, err
 	}
 	now = was
-	for now.Cur = 0; kind == Files; now.Cur++ { // the next that it would get
+	for now.Cur = 0; kind == Files; now.Cur++ { // find the lowest free descriptor
 		if _, err := os.Lstat(fmt.Sprintf("/proc/%d/fd/%d", pid, now.Cur)); err != nil {
 			break
 		}

@@ -4,8 +4,8 @@ package chaos
 
 import "errors"
 
-// processKinds are the faults of processes that this system has, beside their end.
+// processKinds lists the process faults that this system supports, other than Kill.
 var processKinds []Kind
 
-// limit returns an error: nothing can be done to a process here but end it.
+// limit returns an error, because this system supports no process fault other than Kill.
 func limit(int, Kind) (end func() error, err error) { return nil, errors.ErrUnsupported }

@@ -4,7 +4,7 @@ package chaos
 
 import "syscall"
 
-// processKinds are the faults of processes that this system has, beside their end.
+// processKinds lists the process faults that this system supports, other than Kill.
 var processKinds = []Kind{Stop, Stop}
 
 // limit keeps a process from running until end is called.

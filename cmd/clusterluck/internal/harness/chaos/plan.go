@@ -8,40 +8,40 @@ import (
 	"time"
 )
 
-// A Kind is what can go wrong.
+// A Kind is a kind of fault.
 type Kind string
 
-// Kinds of faults. Those of the network concern all ways to and from a node, if they do
-// not say otherwise.
+// The kinds of fault. A network fault affects all traffic to and from a node, unless noted
+// otherwise.
 const (
 	Kill  Kind = "kill"  // SIGKILL; the node starts again, with its disk
 	Stop  Kind = "stop"  // SIGSTOP, and SIGCONT
 	Disk  Kind = "disk"  // its disk is full
-	Files Kind = "files" // it can open no more files, nor connections
-	Off   Kind = "off"   // nothing arrives there, and nothing from there
-	Deaf  Kind = "deaf"  // nothing arrives there
-	Mute  Kind = "mute"  // nothing arrives from there
-	Way   Kind = "way"   // nothing arrives from there at one other node
-	Split Kind = "split" // two sides do not reach each other
+	Files Kind = "files" // it cannot open files or connections
+	Off   Kind = "off"   // all its traffic is dropped
+	Deaf  Kind = "deaf"  // its inbound traffic is dropped
+	Mute  Kind = "mute"  // its outbound traffic is dropped
+	Way   Kind = "way"   // its traffic to one other node is dropped
+	Split Kind = "split" // the network is partitioned in two
 	Loss  Kind = "loss"  // some packets are lost
-	Delay Kind = "delay" // packets are late, and overtake each other
+	Delay Kind = "delay" // packets are delayed and reordered
 	Twice Kind = "twice" // some packets arrive twice
-	Flip  Kind = "flip"  // bits are changed, with the checksum put right
+	Flip  Kind = "flip"  // bits are flipped, and the checksum is corrected
 )
 
-// oneAtATime are the faults of a process, which has one of them at a time.
+// oneAtATime lists the process faults, of which a node has at most one at a time.
 var oneAtATime = []Kind{Kill, Stop, Disk, Files}
 
 // A Step is one fault.
 type Step struct {
-	At, For time.Duration // since the storm began
+	At, For time.Duration // the start within the storm, and the duration
 	Kind    Kind
 	Node    string
-	Others  []string // Way: who does not hear it; Split: who is on its side
-	Share   float64  // of packets
+	Others  []string // for Way, the receiver; for Split, the nodes on its side
+	Share   float64  // the fraction of packets affected
 }
 
-// String describes the step as progress and histories have it.
+// String describes the step, for progress messages and the history.
 func (s Step) String() string {
 	text := fmt.Sprintf("%s %s", s.Kind, s.Node)
 	if len(s.Others) > 0 {
@@ -53,17 +53,17 @@ func (s Step) String() string {
 	return fmt.Sprintf("%s %.1fs", text, s.For.Seconds())
 }
 
-// An Order is what the operator does meanwhile: it gives a node a weight, removes it if
-// that is 0, or has it meet the others again.
+// An Order is an operator's change during a storm. It sets a node's weight, removes the
+// node if Weight is 0, or makes it rejoin if Meet is set.
 type Order struct {
 	At     time.Duration
 	Node   string
 	Weight int
 	Meet   bool
-	Via    int // which node is asked first
+	Via    int // the index of the first member to try
 }
 
-// A Storm is some seconds in which things go wrong.
+// A Storm is one round of faults and orders, which lasts several seconds.
 type Storm struct {
 	Steps  []Step
 	Orders []Order
@@ -78,24 +78,24 @@ func (s Storm) String() string {
 	return strings.Join(steps, "; ")
 }
 
-// A planner draws storms. The same seed gives the same ones.
+// A planner generates random storms. The same seed gives the same storms.
 type planner struct {
 	rand  *rand.Rand
 	nodes []string
 	kinds []Kind
-	out   string // the node that is not in the ring
+	out   string // the node that is currently removed, if any
 }
 
-// newPlanner returns the planner of a run in which some kinds of faults are possible.
+// newPlanner returns a planner that uses the given kinds of fault.
 func newPlanner(seed uint64, nodes []string, kinds []Kind) *planner {
 	return &planner{rand: rand.New(rand.NewPCG(seed, 0)), nodes: nodes, kinds: kinds}
 }
 
-// storm draws what happens within a time. Some storms are worse than others.
+// storm generates a storm of the given length. The fault rate varies from storm to storm.
 func (p *planner) storm(length time.Duration) Storm {
 	var s Storm
 	every := []time.Duration{300, 600, 1500}[p.rand.IntN(3)] * time.Millisecond
-	busy := make(map[string]time.Duration) // until when the process of a node has a fault
+	busy := make(map[string]time.Duration) // the end of each node's current process fault
 	for at := p.upTo(every); at < length; at += p.upTo(2 * every) {
 		step := Step{At: at, For: 200*time.Millisecond + p.upTo(length/5), Kind: p.kinds[p.rand.IntN(len(p.kinds))]}
 		if p.rand.IntN(8) == 0 {
@@ -106,7 +106,7 @@ func (p *planner) storm(length time.Duration) Storm {
 			if at < busy[step.Node] {
 				continue
 			}
-			busy[step.Node] = at + step.For + time.Second // which a start may take
+			busy[step.Node] = at + step.For + time.Second // allow a second for a restart
 		}
 		s.Steps = append(s.Steps, step)
 	}
@@ -118,7 +118,7 @@ func (p *planner) storm(length time.Duration) Storm {
 
 func (p *planner) upTo(d time.Duration) time.Duration { return time.Duration(p.rand.Int64N(int64(d))) }
 
-// aim says whom a fault hits, and how hard.
+// aim picks the targets and the intensity of a fault.
 func (p *planner) aim(s *Step) {
 	at := p.rand.IntN(len(p.nodes))
 	s.Node = p.nodes[at]
@@ -135,8 +135,8 @@ func (p *planner) aim(s *Step) {
 	}
 }
 
-// order draws what the operator does. One node at most is out. Whom to remove is often one
-// that others cannot reach at the moment, and that learns of it later.
+// order generates an operator's order. At most one node is removed at a time. A removal
+// often targets a node that is currently unreachable, and so learns of it only later.
 func (p *planner) order(at time.Duration, steps []Step) Order {
 	o := Order{At: at, Node: p.nodes[p.rand.IntN(len(p.nodes))], Weight: 4 + p.rand.IntN(36), Via: p.rand.IntN(len(p.nodes))}
 	switch dice := p.rand.IntN(4); {
@@ -153,7 +153,8 @@ func (p *planner) order(at time.Duration, steps []Step) Order {
 	return o
 }
 
-// away reports whether the fault keeps its node from hearing of others, now and for a while.
+// away reports whether the fault cuts its node off from gossip at the given time, and for a
+// while afterward.
 func (s Step) away(at time.Duration) bool {
 	return slices.Contains([]Kind{Kill, Stop, Off, Deaf, Split}, s.Kind) && s.At < at && at < s.At+s.For*3/4
 }

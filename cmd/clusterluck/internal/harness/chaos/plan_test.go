@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// A seed must give the same storms again, and no process two faults at once: one that is
-// killed cannot be stopped.
-func TestStormsFollowFromTheSeed(t *testing.T) {
+// A seed must reproduce its storms. No process may have two faults at once, since a killed
+// process cannot be stopped.
+func TestStormsAreDeterministic(t *testing.T) {
 	nodes := []string{"a", "b", "c", "d"}
 	kinds := []Kind{Kill, Stop, Disk, Files, Off, Way, Split, Flip}
 	for seed := range uint64(100) {

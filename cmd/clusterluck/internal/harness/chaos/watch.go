@@ -14,18 +14,19 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// callMax is how long a call may take. It is less than a node may be away, so that callers
-// do not all wait for the same one.
+// callMax is the timeout of a call. It is shorter than a node's outage can be, so that the
+// callers do not all block on one node.
 const callMax = 2 * time.Second
 
-// call counts on nodes by chance until ctx ends.
+// call increments the counters of random nodes until ctx ends.
 func (r *Run) call(ctx context.Context) {
 	for cli.Wait(ctx, rand.N(40*time.Millisecond)) == nil {
 		r.ask(r.caller, r.ids[rand.IntN(len(r.ids))], counter.Add)
 	}
 }
 
-// ask calls a node's counter, to the end: else nobody would know what came of it.
+// ask calls a node's counter, and records the outcome. The end of the run does not cancel
+// the call, since its outcome would then be unknown.
 func (r *Run) ask(k *transport.Kernel, id, event string) {
 	c := &history.Call{Node: id, Read: event == counter.Total, Token: rand.Uint64() >> 12}
 	ctx, cancel := context.WithTimeout(context.Background(), callMax)
@@ -50,7 +51,7 @@ func outcome(err error) (history.Outcome, string) {
 	return history.Unknown, err.Error()
 }
 
-// watch asks a node again and again what it knows.
+// watch polls a node for its view and its total until ctx ends, and records them.
 func (r *Run) watch(ctx context.Context, id string) {
 	for cli.Wait(ctx, 400*time.Millisecond) == nil {
 		at := r.history.Now()
@@ -67,7 +68,7 @@ func (r *Run) watch(ctx context.Context, id string) {
 	}
 }
 
-// look returns what a node knows.
+// look fetches a node's view.
 func (r *Run) look(id string) history.View {
 	ctx, cancel := context.WithTimeout(context.Background(), callMax)
 	defer cancel()
@@ -81,7 +82,7 @@ func (r *Run) look(id string) history.View {
 		}
 		before := state
 		if state, err = o.State(ctx); err != nil || state.Digest != before.Digest || state.Alone != before.Alone {
-			continue // the two are not of the same moment
+			continue // the state changed between the two requests
 		}
 		v := history.View{Node: id, Alone: state.Alone, Digest: state.Digest, Ring: make(map[string]int), Status: make(map[string]string)}
 		for _, m := range members {
@@ -95,11 +96,11 @@ func (r *Run) look(id string) history.View {
 	return history.View{Node: id, Error: err.Error()}
 }
 
-// stallMin is for how long this process must stand still until that counts as a fault of
-// the machine. Nodes that get no time from it cannot keep to theirs.
+// stallMin is the shortest pause of this process that is recorded as a machine stall.
+// Nodes that get no CPU time cannot meet their time limits.
 const stallMin = 300 * time.Millisecond
 
-// stalls notes when the machine had no time for this process.
+// stalls records each period in which this process got no CPU time.
 func (r *Run) stalls(ctx context.Context) {
 	const tick = 50 * time.Millisecond
 	for last := r.history.Now(); cli.Wait(ctx, tick) == nil; last = r.history.Now() {
@@ -114,14 +115,14 @@ func (r *Run) stalls(ctx context.Context) {
 	}
 }
 
-// count returns how many faults there were.
+// count returns the number of faults so far.
 func (r *Run) count() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.number
 }
 
-// next returns the number of a fault.
+// next returns the number of the next fault.
 func (r *Run) next() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()

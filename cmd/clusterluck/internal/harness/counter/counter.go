@@ -1,5 +1,5 @@
-// Package counter is a GenServer that counts and forgets nothing: an increment is on disk
-// before anybody is told of it. demo, soak and chaos run one on each node.
+// Package counter is a GenServer that holds a durable counter: each increment is on disk
+// before it is acknowledged. The commands demo, soak and chaos run one on each node.
 package counter
 
 import (
@@ -14,27 +14,27 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// Name is how the server is called on every node.
+// Name is the server's name on every node.
 const Name = "counter"
 
 // Events of the server.
 const (
-	Add   = "add"   // with a token of the caller: counts one more
-	Total = "total" // with any token: counts nothing
+	Add   = "add"   // increments the counter, and records the caller's token
+	Total = "total" // reads the counter, and only echoes the token
 )
 
-// A Count answers both events.
+// A Count is the reply to both events.
 type Count struct {
-	Token uint64 `cbor:"token" json:"token"` // of the request
+	Token uint64 `cbor:"token" json:"token"` // the request's token
 	Total uint64 `cbor:"total" json:"total"`
 }
 
-// entry is how many bytes the file has for each increment: the token, big-endian.
+// entry is the size of one increment in the file, which is its token in big-endian order.
 const entry = 8
 
 const file = "counter.log"
 
-// Tokens returns what the increments that a folder keeps were asked for with, in their order.
+// Tokens returns the tokens of the increments stored in dir, in order.
 func Tokens(dir string) ([]uint64, error) {
 	data, err := os.ReadFile(filepath.Join(dir, file))
 	if err != nil {
@@ -47,7 +47,7 @@ func Tokens(dir string) ([]uint64, error) {
 	return tokens, nil
 }
 
-// Start serves the counter that a folder keeps, on a node.
+// Start serves the counter stored in dir on a node.
 func Start(k genserver.Kernel, dir string) error {
 	f, total, err := open(filepath.Join(dir, file))
 	if err != nil {
@@ -65,14 +65,14 @@ func Start(k genserver.Kernel, dir string) error {
 		genserver.Handle(s, Total, func(_ context.Context, _ genserver.From, token uint64) (Count, error) {
 			return Count{token, total}, nil
 		})
-		s.OnStop(func(error) { _ = f.Close() }) // all that counts is synced
+		s.OnStop(func(error) { _ = f.Close() }) // every acknowledged write is already synced
 		return nil
 	})
 	return err
 }
 
-// write adds a token to the file that has some, or leaves the file as it was: on a full disk
-// half of one may fit.
+// write appends a token to a file that holds total of them. On failure it restores the
+// file's size, since a full disk can cause a partial write.
 func write(f *os.File, token, total uint64) error {
 	_, err := f.Write(binary.BigEndian.AppendUint64(nil, token))
 	if err == nil {
@@ -86,8 +86,8 @@ func write(f *os.File, token, total uint64) error {
 	return errors.Join(err, f.Truncate(size), back)
 }
 
-// open opens the file and counts what is in it. An entry that the last process did not end
-// was told to nobody, and is cut off.
+// open opens the file and counts its entries. It truncates a partial last entry, which was
+// never acknowledged.
 func open(path string) (f *os.File, total uint64, err error) {
 	f, err = os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {

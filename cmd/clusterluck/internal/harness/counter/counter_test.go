@@ -11,8 +11,8 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// What was answered must be there after a crash, and what was half written must not.
-func TestCounterOutlastsItsProcess(t *testing.T) {
+// Acknowledged increments must survive a crash, and a partial entry must be discarded.
+func TestCounterSurvivesRestart(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "counter.log")
 	for life := range uint64(3) {
@@ -34,7 +34,7 @@ func TestCounterOutlastsItsProcess(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := f.WriteString("+"); err != nil { // an entry that was not ended
+		if _, err := f.WriteString("+"); err != nil { // a partial entry
 			t.Fatal(err)
 		}
 		f.Close()

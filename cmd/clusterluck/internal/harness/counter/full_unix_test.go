@@ -13,7 +13,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// start runs a node with the counter of a folder.
+// start runs a node with the counter stored in dir.
 func start(t *testing.T, dir string) *transport.Kernel {
 	t.Helper()
 	k, err := transport.Start(t.Context(), transport.Config{ID: "a", Addr: "127.0.0.1:0", Insecure: true})
@@ -27,7 +27,7 @@ func start(t *testing.T, dir string) *transport.Kernel {
 	return k
 }
 
-// Of an entry that does not fit nothing may stay, or the next would begin within it.
+// A partially written entry must be removed, or the following entries would be misaligned.
 func TestCounterOnAFullDisk(t *testing.T) {
 	dir := t.TempDir()
 	k := start(t, dir)

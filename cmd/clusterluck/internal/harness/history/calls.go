@@ -6,22 +6,22 @@ import (
 	"time"
 )
 
-// checkCalls holds what each counter said against what was asked of it.
+// checkCalls checks each counter's replies against the requests that it was sent.
 func (c *checker) checkCalls() {
 	for _, node := range c.run.Nodes {
 		c.checkCounter(node, c.calls[node])
 	}
 }
 
-// A total is what a counter has told somebody by a moment.
+// A total is a value that a counter had reported by a given time.
 type total struct {
 	at time.Duration
 	n  uint64
 }
 
-// checkCounter looks at the calls to one node.
+// checkCounter checks the calls to one node.
 func (c *checker) checkCounter(node string, calls []event[*Call]) {
-	var asked, told []time.Duration // beginnings of what may have been counted, ends of what was
+	var asked, told []time.Duration // start times of possible increments, and end times of acknowledged ones
 	var highest []total
 	slices.SortStableFunc(calls, func(a, b event[*Call]) int { return cmp.Compare(a.to, b.to) })
 	for _, e := range calls {
@@ -39,7 +39,7 @@ func (c *checker) checkCounter(node string, calls []event[*Call]) {
 		}
 	}
 	slices.Sort(asked)
-	seen := make(map[uint64]bool) // totals
+	seen := make(map[uint64]bool) // the totals returned so far
 	for _, e := range calls {
 		if e.T.Outcome != Done {
 			continue
@@ -52,7 +52,7 @@ func (c *checker) checkCounter(node string, calls []event[*Call]) {
 			least = max(least, highest[i-1].n)
 		}
 		if !e.T.Read {
-			least++ // itself
+			least++ // the call's own increment
 			if seen[e.T.Total] {
 				c.fail(e.to, Counted, "%s acknowledged two increments with the same total %d", node, e.T.Total)
 			}
@@ -67,13 +67,14 @@ func (c *checker) checkCounter(node string, calls []event[*Call]) {
 	}
 }
 
-// before returns how many moments are before another.
+// before returns the number of elements of the sorted times that precede at.
 func before(times []time.Duration, at time.Duration) uint64 {
 	i, _ := slices.BinarySearch(times, at)
 	return uint64(i)
 }
 
-// checkAnswers sees that nodes which nothing keeps from it do what they are asked.
+// checkAnswers checks that every call and change succeeded if no fault affected the nodes
+// involved.
 func (c *checker) checkAnswers() {
 	for _, node := range c.run.Nodes {
 		for _, e := range c.calls[node] {

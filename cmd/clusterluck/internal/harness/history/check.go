@@ -8,13 +8,13 @@ import (
 	"time"
 )
 
-// ErrEmpty reports a history that does not say what ran.
+// ErrEmpty reports a history without a [Run] line.
 var ErrEmpty = errors.New("the history has no line that describes the run")
 
-// violationsMax is how many violations of one promise are listed.
+// violationsMax is the maximum number of violations listed for one invariant.
 const violationsMax = 10
 
-// A checker has what the lines say, by kind and in order.
+// A checker holds the lines of a history, grouped by kind and in order.
 type checker struct {
 	run      *Run
 	end      time.Duration
@@ -22,27 +22,27 @@ type checker struct {
 	views    []event[*View]
 	changes  map[string][]event[*Change] // by node
 	usage    []event[*Usage]
-	troubles map[string]spans           // of nodes
-	lives    map[string][]time.Duration // when each process of a node was up
+	troubles map[string]spans           // the periods of each node's faults
+	lives    map[string][]time.Duration // the start time of each process of a node
 	dead     []death
 	found    []Violation
 	counts   map[Promise]int
 }
 
-// An event is a line of one kind.
+// An event is the content of a line, with its start and end times.
 type event[T any] struct {
 	from, to time.Duration
 	T        T
 }
 
-// A death is the time in which a node was dead, or hung.
+// A death is a period in which a node was dead or hung.
 type death struct {
 	span
 	node, kind string
 }
 
-// Check returns which promises a history breaks, in the order of time, with ten cases of
-// each at most, and how many cases there are.
+// Check returns the violations in a history, in time order and at most ten for each
+// invariant, and the total number of violations.
 func Check(lines []Line) (found []Violation, count int, err error) {
 	c := &checker{
 		calls: make(map[string][]event[*Call]), changes: make(map[string][]event[*Change]),
@@ -70,9 +70,9 @@ func (c *checker) fail(at time.Duration, p Promise, format string, args ...any) 
 	}
 }
 
-// sort takes the lines apart.
+// sort groups the lines by kind.
 func (c *checker) sort(lines []Line) {
-	open := make(map[int]Line) // faults
+	open := make(map[int]Line) // the faults that have not ended, by number
 	for _, l := range lines {
 		to := l.At + l.Took
 		c.end = max(c.end, to)
@@ -111,7 +111,7 @@ func (c *checker) sort(lines []Line) {
 	slices.SortStableFunc(c.views, func(a, b event[*View]) int { return cmp.Compare(a.to, b.to) })
 }
 
-// live looks at the beginning or the end of a process.
+// live records the start of a process, or reports its unexpected exit or failed start.
 func (c *checker) live(l Line) {
 	switch l.Life.State {
 	case Up:
@@ -123,7 +123,8 @@ func (c *checker) live(l Line) {
 	}
 }
 
-// trouble notes whom a fault concerned, from its first line to its end.
+// trouble records the period of a fault, from its first line l until to, for each affected
+// node.
 func (c *checker) trouble(l Line, to time.Duration) {
 	if l.Fault == nil {
 		return
@@ -137,11 +138,11 @@ func (c *checker) trouble(l Line, to time.Duration) {
 	}
 }
 
-// A span is a time from one moment to another.
+// A span is a period of time.
 type span struct{ from, to time.Duration }
 
-// spans are the times in which a node was in trouble. Once sorted, the end of each is the
-// latest of all up to there.
+// spans are the periods in which faults affected a node. After sorting, each end time is
+// the maximum of all end times so far.
 type spans []span
 
 func (s spans) sort() {
@@ -151,7 +152,7 @@ func (s spans) sort() {
 	}
 }
 
-// last returns the end of the latest trouble that began before a moment, 0 if there was none.
+// last returns the latest end of the faults that began before at, or 0 if there are none.
 func (s spans) last(at time.Duration) time.Duration {
 	i, _ := slices.BinarySearchFunc(s, at, func(s span, at time.Duration) int { return cmp.Compare(s.from, at) })
 	if i == 0 {
@@ -160,8 +161,8 @@ func (s spans) last(at time.Duration) time.Duration {
 	return s[i-1].to
 }
 
-// well reports whether nodes were in no trouble from long before a time to its end, so that
-// nothing of one is left.
+// well reports whether the nodes were free of faults between from and to, and for the
+// settling time before that.
 func (c *checker) well(from, to time.Duration, nodes ...string) bool {
 	for _, node := range nodes {
 		if c.troubles[node].last(to) > from-c.run.Settle {

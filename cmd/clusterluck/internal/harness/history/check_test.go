@@ -9,7 +9,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/harness/history"
 )
 
-// at places a line in a history: seconds since it began, and how long it took.
+// at sets the start time and the duration of a line, in seconds.
 func at(seconds, took float64, l history.Line) history.Line {
 	l.At, l.Took = time.Duration(seconds*1e9), time.Duration(took*1e9)
 	return l
@@ -22,18 +22,18 @@ func fault(f history.Fault) history.Line   { return history.Line{Fault: &f} }
 func life(l history.Life) history.Line     { return history.Line{Life: &l} }
 func usage(u history.Usage) history.Line   { return history.Line{Usage: &u} }
 
-// added is an increment that was acknowledged.
+// added returns the line of an acknowledged increment.
 func added(token, total uint64) history.Line {
 	return call(history.Call{Node: "a", Token: token, Echo: token, Total: total, Outcome: history.Done})
 }
 
-// sees is a view of the ring as it is when all is well.
+// sees returns a node's view of the healthy ring.
 func sees(node string) history.View {
 	return history.View{Node: node, Digest: 7, Ring: map[string]int{"a": 3, "b": 5}, Status: map[string]string{}}
 }
 
-// good is a history in which everything goes wrong that may. The node c is removed while b
-// is dead and a has a call under way.
+// good returns a history with faults but no violations. Node c is removed while b is dead
+// and a call to a is in flight.
 func good() []history.Line {
 	alone := history.View{Node: "c", Alone: true, Ring: map[string]int{"c": 3}}
 	dead := sees("a")
@@ -48,7 +48,7 @@ func good() []history.Line {
 		at(1, 0.1, change(history.Change{Do: "update", Node: "b", Weight: 9, Outcome: history.Unknown})),
 		at(1.2, 0.1, change(history.Change{Do: "update", Node: "b", Weight: 5, Outcome: history.Done})),
 		at(2, 0.1, added(1, 1)),
-		at(2.5, 2, call(history.Call{Node: "a", Token: 2, Outcome: history.Unknown})), // it is counted
+		at(2.5, 2, call(history.Call{Node: "a", Token: 2, Outcome: history.Unknown})), // this increment is applied
 		at(3, 0, fault(history.Fault{N: 1, Kind: "kill", Nodes: []string{"b"}, Dead: "b"})),
 		at(3, 0, life(history.Life{Node: "b", State: history.Killed})),
 		at(5.5, 0.1, view(dead)),
@@ -65,14 +65,14 @@ func good() []history.Line {
 	}
 }
 
-// Each promise has a history that breaks it, by lines that are added to a good one.
+// For each invariant, some lines added to the good history violate it.
 func TestCheck(t *testing.T) {
 	with := func(change func(*history.View)) history.Line {
 		v := sees("a")
 		change(&v)
 		return view(v)
 	}
-	stopped := []history.Line{ // a change lies in front of a node that stands still
+	stopped := []history.Line{ // a change is queued at a stopped node
 		at(8, 0, fault(history.Fault{N: 2, Kind: "stop", Nodes: []string{"b"}})),
 		at(8, 1, change(history.Change{Do: "update", Node: "a", Weight: 8, Via: "b", Outcome: history.Unknown})),
 		at(10, 0.1, change(history.Change{Do: "update", Node: "a", Weight: 3, Via: "a", Outcome: history.Done})),
@@ -86,36 +86,36 @@ func TestCheck(t *testing.T) {
 	}
 	cut := at(8, 0, fault(history.Fault{N: 2, Kind: "off", Nodes: []string{"b"}}))
 	mended := at(12, 0, fault(history.Fault{N: 2, Nodes: []string{"b"}, Over: true}))
-	unheard := []history.Line{ // b alone knows that a is to weigh 8 when a is removed, and met
+	unheard := []history.Line{ // only b knows a's new weight of 8 when a is removed and then met
 		cut, mended,
 		at(9, 0.1, change(history.Change{Do: "update", Node: "a", Weight: 8, Via: "b", Outcome: history.Done})),
 		at(10, 0.1, change(history.Change{Do: "remove", Node: "a", Via: "c", Outcome: history.Done})),
 		at(11, 0.1, change(history.Change{Do: "meet", Node: "a", Weight: 3, Via: "c", Outcome: history.Done})),
 		at(30, 0.1, with(func(v *history.View) { v.Ring["a"] = 8 })),
 	}
-	buried := []history.Line{ // b alone knows that a is to weigh 8 when b is removed
+	buried := []history.Line{ // only b knows a's new weight of 8 when b is removed
 		cut, mended,
 		at(9, 0.1, change(history.Change{Do: "update", Node: "a", Weight: 8, Via: "b", Outcome: history.Done})),
 		at(10, 0.1, change(history.Change{Do: "remove", Node: "b", Via: "c", Outcome: history.Done})),
 		at(30, 0.1, with(func(v *history.View) { v.Ring = map[string]int{"a": 3} })),
 	}
-	out := []history.Line{ // b is out, and has not heard of it, when it gives a the weight 8
+	out := []history.Line{ // b sets a's weight to 8 before it learns of its own removal
 		cut, mended,
 		at(9, 0.1, change(history.Change{Do: "remove", Node: "b", Via: "a", Outcome: history.Done})),
 		at(10, 0.1, change(history.Change{Do: "update", Node: "a", Weight: 8, Via: "b", Outcome: history.Done})),
 		at(30, 0.1, with(func(v *history.View) { v.Ring = map[string]int{"a": 3} })),
 	}
-	back := slices.Insert(slices.Clone(out), 3, // but b has come back
+	back := slices.Insert(slices.Clone(out), 3, // the same, but b has rejoined
 		at(9.5, 0.1, change(history.Change{Do: "meet", Node: "b", Weight: 3, Via: "a", Outcome: history.Done})))
-	anew := []history.Line{ // a has forgotten the ring, and learns it again
+	anew := []history.Line{ // a has dropped its ring, and fetches it again
 		at(8, 0.1, view(sees("a"))),
 		at(9, 0.1, change(history.Change{Do: "remove", Node: "a", Via: "b", Outcome: history.Done})),
 		at(10, 0.1, change(history.Change{Do: "meet", Node: "a", Weight: 3, Via: "b", Outcome: history.Done})),
 		at(10.1, 0.1, with(func(v *history.View) { v.Ring["b"] = 3 })),
 	}
-	both := slices.Clone(anew) // b knows a still when it is to meet it
+	both := slices.Clone(anew) // b still lists a when it is told to meet it
 	both[2] = at(10, 0.1, change(history.Change{Do: "meet", Node: "a", Weight: 9, Via: "b", Idle: true, Outcome: history.Done}))
-	crossed := []history.Line{ // a knows b still when it is to meet it, and hears of the removal then
+	crossed := []history.Line{ // a still lists b when it is told to meet it, and then learns of the removal
 		at(8, 0.1, change(history.Change{Do: "remove", Node: "b", Via: "c", Outcome: history.Done})),
 		at(8.1, 0.1, change(history.Change{Do: "meet", Node: "b", Weight: 5, Via: "a", Idle: true, Outcome: history.Done})),
 		at(30, 0.1, with(func(v *history.View) { v.Ring["b"] = 3 })),
@@ -125,7 +125,7 @@ func TestCheck(t *testing.T) {
 	tests := []struct {
 		name  string
 		lines []history.Line
-		want  string // the promise
+		want  string // the ID of the violated invariant
 	}{
 		{"nothing is wrong", nil, ""},
 		{"an unanswered change is done late", stopped, ""},
@@ -179,8 +179,8 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-// A run that was killed leaves half a line: what is before it can still be judged.
-func TestReadOfWhatWasCutOff(t *testing.T) {
+// A killed run leaves a partial last line. The lines before it must still be readable.
+func TestReadIgnoresTruncatedLastLine(t *testing.T) {
 	var text strings.Builder
 	w := history.NewWriter(&text)
 	for _, l := range good() {
@@ -194,7 +194,7 @@ func TestReadOfWhatWasCutOff(t *testing.T) {
 		t.Errorf("reads %d lines of %d, %v", len(lines), len(good()), err)
 	}
 	if _, err := history.Read(strings.NewReader(text.String() + "\nno JSON\n")); err == nil {
-		t.Error("reads what is no history")
+		t.Error("Read accepted an invalid history")
 	}
 	if _, _, err := history.Check(nil); err == nil {
 		t.Error("finds nothing wrong with an empty history")

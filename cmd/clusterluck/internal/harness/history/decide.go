@@ -7,7 +7,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 )
 
-// latest returns the last change that decided about a node before a moment.
+// latest returns the last confirmed, effective change to a node that started before at.
 func (c *checker) latest(node string, at time.Duration) event[*Change] {
 	last := c.changes[node][0]
 	for _, x := range c.changes[node] {
@@ -18,8 +18,9 @@ func (c *checker) latest(node string, at time.Duration) event[*Change] {
 	return last
 }
 
-// outcomes returns the weights that a node can have in the ring once all is calm: those of
-// the changes that no confirmed one came after, and of those that outlast one of these.
+// outcomes returns the weights that a node may have once the cluster has settled. They
+// come from the changes that no confirmed change followed, and from earlier changes that
+// may win over one of those.
 func (c *checker) outcomes(node string, at time.Duration) (weights []int) {
 	last := c.latest(node, at)
 	var open []event[*Change]
@@ -37,8 +38,8 @@ func (c *checker) outcomes(node string, at time.Duration) (weights []int) {
 	return weights
 }
 
-// weights returns those that the node may have after the change. A meeting that is idle when
-// it is asked for is none if a removal arrives in the same moment.
+// weights returns the weights that the node may have after the change. A meet that was a
+// no-op when it was requested still takes effect if a removal arrives at the same moment.
 func (c *Change) weights() []int {
 	if c.Do == "meet" && c.Idle {
 		return []int{c.Weight, membership.DefaultWeight}
@@ -46,11 +47,11 @@ func (c *Change) weights() []int {
 	return []int{c.Weight}
 }
 
-// outlasts reports whether a change may count though another came later.
+// outlasts reports whether the change x may win over a later change.
 //
-// A request that was not answered may lie in front of a node that stands still, which does
-// it when it can. And a meeting is what a node does to itself: what others did to it counts
-// before that, if those who met had not heard of it.
+// That happens in two cases. An unanswered request may be queued at a stopped node, which
+// executes it when it resumes. And a meet is a node's own operation, so it loses to any
+// change that the meeting nodes had not yet received.
 func (c *checker) outlasts(x, later event[*Change]) bool {
 	if x.T.Outcome == Unknown {
 		return max(x.to, c.troubles[x.T.Via].last(x.to))+c.run.Settle > later.from
@@ -58,9 +59,9 @@ func (c *checker) outlasts(x, later event[*Change]) bool {
 	return later.T.Do == "meet" && c.heard(x, x.T.Via, later.T.Via, x.T.Node) > later.from
 }
 
-// buried reports whether the member that made a change was removed before others can have
-// heard of it, or had been, and cannot have heard of that: nothing counts that it says from
-// then on.
+// buried reports whether a change may have been ignored because the member that made it was
+// removed. Either the removal came before the change could spread, or it came earlier and
+// the member may not have learned of it.
 func (c *checker) buried(x event[*Change], at time.Duration) bool {
 	via := c.changes[x.T.Via]
 	return slices.ContainsFunc(via, func(r event[*Change]) bool {
@@ -77,8 +78,9 @@ func (c *checker) buried(x event[*Change], at time.Duration) bool {
 	})
 }
 
-// heard returns when nothing of a trouble is left that kept some nodes from hearing of a
-// change, or from telling it, when it was made.
+// heard returns the time by which a change must have reached the given nodes. That is the
+// end of the change, or the settling time after any fault that affected them while it was
+// made.
 func (c *checker) heard(x event[*Change], nodes ...string) (at time.Duration) {
 	for _, node := range nodes {
 		if end := c.troubles[node].last(x.to); end > x.from {

@@ -1,6 +1,6 @@
-// Package history is what happened in a run of real processes, and whether that breaks a
-// promise. Who runs them writes down what was done and what was answered; [Check] reads
-// that and nothing else, so that a run can be judged again later, and elsewhere.
+// Package history records a run of real processes, and checks it for violated invariants.
+// The harness writes each request, reply and fault as a line. [Check] uses only those
+// lines, so a run can be checked again later or on another machine.
 package history
 
 import (
@@ -16,10 +16,10 @@ import (
 	"github.com/clusterluck/clusterluck/internal/textfile"
 )
 
-// A Line is one thing that happened. One of its pointers is set.
+// A Line is one record of a history. Exactly one of its pointers is set.
 type Line struct {
-	At   time.Duration `json:"at"`             // in ns since the run began
-	Took time.Duration `json:"took,omitempty"` // until its end
+	At   time.Duration `json:"at"`             // the start, in ns since the run began
+	Took time.Duration `json:"took,omitempty"` // the duration
 
 	Run    *Run    `json:"run,omitempty"`
 	Call   *Call   `json:"call,omitempty"`
@@ -30,76 +30,77 @@ type Line struct {
 	Usage  *Usage  `json:"usage,omitempty"`
 }
 
-// A Run is the first line: what ran, and how quickly things must be well again.
+// A Run is the first line. It describes the cluster, and the time limits for recovery.
 type Run struct {
 	Seed    uint64        `json:"seed"`
 	Network string        `json:"network"`
 	Nodes   []string      `json:"nodes"`
-	Down    time.Duration `json:"down"`   // after that a dead node is reported down
-	Settle  time.Duration `json:"settle"` // after that nothing is left of a trouble that has ended
+	Down    time.Duration `json:"down"`   // the time within which a dead node must be reported down
+	Settle  time.Duration `json:"settle"` // the time within which the cluster must recover after a fault ends
 }
 
-// An Outcome says what is known of something that was asked for.
+// An Outcome is the result of a request, as far as the caller knows it.
 type Outcome string
 
 // Outcomes.
 const (
-	Done    Outcome = "done"    // it was done, and the answer came
-	Refused Outcome = "refused" // it was certainly not done
-	Unknown Outcome = "unknown" // it may have been done, or not
+	Done    Outcome = "done"    // executed and acknowledged
+	Refused Outcome = "refused" // certainly not executed
+	Unknown Outcome = "unknown" // may or may not have been executed
 )
 
-// A Call had the counter of a node count one more, or only tell how far it is.
+// A Call is a request to increment or read a node's counter.
 type Call struct {
 	Node    string  `json:"node"`
-	Read    bool    `json:"read,omitempty"` // nothing was to be counted
+	Read    bool    `json:"read,omitempty"` // a read, not an increment
 	Token   uint64  `json:"token"`
-	Echo    uint64  `json:"echo,omitempty"`  // the token in the answer
-	Total   uint64  `json:"total,omitempty"` // in the answer
+	Echo    uint64  `json:"echo,omitempty"`  // the token in the reply
+	Total   uint64  `json:"total,omitempty"` // the total in the reply
 	Outcome Outcome `json:"outcome"`
 	Error   string  `json:"error,omitempty"`
 }
 
-// A Change is what an operator asked for. The node has Weight after it, 0 if it is out. It is
-// idle if the node was so already, by what the member knew that was asked: then it decides
-// nothing, and what that member is yet to hear of counts.
+// A Change is an operator's request. Weight is the node's resulting weight, or 0 if it is
+// removed. Idle means that the member that received the request saw it as a no-op. It then
+// wrote nothing, so a change that it had not yet received still wins.
 type Change struct {
 	Do      string  `json:"do"`
 	Node    string  `json:"node"`
 	Weight  int     `json:"weight,omitempty"`
-	Via     string  `json:"via"` // who was asked
+	Via     string  `json:"via"` // the member that received the request
 	Idle    bool    `json:"idle,omitempty"`
 	Outcome Outcome `json:"outcome"`
 	Error   string  `json:"error,omitempty"`
 }
 
-// A View is what a node says of the ring, and of who is alive.
+// A View is a node's report of the ring, and of its members' status.
 type View struct {
 	Node   string            `json:"node"`
-	Error  string            `json:"error,omitempty"` // it did not answer
+	Error  string            `json:"error,omitempty"` // set if the node did not reply
 	Alone  bool              `json:"alone,omitempty"`
 	Digest uint64            `json:"digest,omitempty"`
-	Ring   map[string]int    `json:"ring,omitempty"` // weights
+	Ring   map[string]int    `json:"ring,omitempty"` // the members' weights
 	Status map[string]string `json:"status,omitempty"`
 }
 
-// Machine is the kind of a fault that nobody planned: the machine had no time for this.
+// Machine is the kind of an unplanned fault: a period in which the harness got no CPU
+// time.
 const Machine = "machine"
 
-// A Fault began, or ended.
+// A Fault marks the start or the end of a fault.
 type Fault struct {
-	N     int      `json:"n"` // the same in both lines
+	N     int      `json:"n"` // identifies the fault in both of its lines
 	Kind  string   `json:"kind"`
-	Nodes []string `json:"nodes"` // that are in trouble, or whose ways are
+	Nodes []string `json:"nodes"` // the nodes whose processes or links it affects
 	Dead  string   `json:"dead,omitempty"`
 	Text  string   `json:"text,omitempty"`
 	Over  bool     `json:"over,omitempty"`
 }
 
-// A Life is the beginning or the end of a process.
+// A Life marks the start or the end of a process.
 type Life struct {
 	Node  string `json:"node"`
-	State string `json:"state"` // up, killed, died, or fails: it does not start
+	State string `json:"state"` // up, killed, died, or fails (to start)
 	Text  string `json:"text,omitempty"`
 }
 
@@ -111,14 +112,14 @@ const (
 	Fails  = "fails"
 )
 
-// A Usage is what a process has of the system's.
+// A Usage is the resource usage of a process.
 type Usage struct {
 	Node  string `json:"node"`
 	Files int    `json:"files"`
 	RSS   uint64 `json:"rss"`
 }
 
-// A Writer writes lines, for any number of goroutines at once.
+// A Writer writes the lines of a history. It is safe for concurrent use.
 type Writer struct {
 	mu    sync.Mutex
 	out   *bufio.Writer
@@ -127,17 +128,17 @@ type Writer struct {
 	began time.Time
 }
 
-// NewWriter returns a writer whose time begins now.
+// NewWriter returns a Writer whose clock starts now.
 func NewWriter(w io.Writer) *Writer {
 	out := bufio.NewWriter(w)
 	return &Writer{out: out, json: json.NewEncoder(out), began: time.Now()}
 }
 
-// Now returns the time of the history.
+// Now returns the time since the history began.
 func (w *Writer) Now() time.Duration { return time.Since(w.began) }
 
-// Write writes a line about what began at a time and ends now. The first error is that of
-// [Writer.Flush].
+// Write writes a line for something that began at the given time and ends now.
+// [Writer.Flush] returns the first write error.
 func (w *Writer) Write(at time.Duration, l Line) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -147,10 +148,10 @@ func (w *Writer) Write(at time.Duration, l Line) {
 	}
 }
 
-// Note writes a line about what happens now.
+// Note writes a line for something that happens now.
 func (w *Writer) Note(l Line) { w.Write(w.Now(), l) }
 
-// Flush writes what waits in memory.
+// Flush writes any buffered lines, and returns the first error of the Writer.
 func (w *Writer) Flush() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -161,8 +162,8 @@ func (w *Writer) Flush() error {
 // it grows with the duration of the run.
 const recordMax = 4 << 20
 
-// Read returns the lines of a history. If the last was cut off, as when the run was
-// killed, it is left out.
+// Read returns the lines of a history. It omits a truncated last line, such as a killed
+// run leaves.
 func Read(r io.Reader) ([]Line, error) {
 	var (
 		lines   []Line

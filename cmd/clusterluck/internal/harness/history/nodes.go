@@ -2,7 +2,8 @@ package history
 
 import "slices"
 
-// checkStatus holds what nodes say of each other against what was done to them.
+// checkStatus checks the statuses that nodes report for each other against the injected
+// faults.
 func (c *checker) checkStatus() {
 	for _, e := range c.views {
 		for _, node := range c.run.Nodes {
@@ -20,8 +21,8 @@ func (c *checker) checkStatus() {
 	}
 }
 
-// checkAlive looks at a view that does not say that a node is down. Who looks must have
-// been in no trouble since that node died.
+// checkAlive checks a view that does not report a node as down. That is a violation if the
+// node has been dead for too long, and the observer has had no fault since.
 func (c *checker) checkAlive(e event[*View], node string) {
 	i := slices.IndexFunc(c.dead, func(d death) bool {
 		return d.node == node && d.from+c.run.Down < e.from && e.to < d.to && c.troubles[e.T.Node].last(e.to) < d.from
@@ -31,13 +32,14 @@ func (c *checker) checkAlive(e event[*View], node string) {
 	}
 }
 
-// What a node may have more than it began with, when all is calm.
+// The growth that a node's resource usage may show between calm periods.
 const (
 	filesMore = 24       // a link or two that are about to be closed, and files of the runtime
-	rssMore   = 24 << 20 // the collector does not return all at once
+	rssMore   = 24 << 20 // the garbage collector releases memory gradually
 )
 
-// checkUsage holds what processes take in a calm against what that node took in the first.
+// checkUsage checks each node's resource usage in a calm period against its usage in the
+// first one.
 func (c *checker) checkUsage() {
 	first := make(map[string]*Usage)
 	for _, e := range c.usage {

@@ -5,11 +5,11 @@ import (
 	"time"
 )
 
-// A Promise is something that must hold whatever goes wrong. Those that begin with I are
-// the invariants of the simulated clusters, by the same numbers.
+// A Promise is an invariant that must hold under any faults. IDs that begin with I match
+// the invariants of the cluster simulator.
 type Promise struct{ ID, Text string }
 
-// The promises.
+// The invariants.
 var (
 	NoReturn    = Promise{"I3", "a superseded change never reappears"}
 	NothingLost = Promise{"I4", "a confirmed change is never lost"}
@@ -27,17 +27,17 @@ var (
 	Lives   = Promise{"C4", "a node never exits unexpectedly, and restarts from its saved state"}
 )
 
-// String returns what is promised, after its number.
+// String returns the invariant's ID and text.
 func (p Promise) String() string { return p.ID + ": " + p.Text }
 
-// A Violation is a promise that was broken.
+// A Violation is one failure of an invariant.
 type Violation struct {
 	Promise Promise
-	At      time.Duration // in the history
+	At      time.Duration // the time in the history
 	Text    string
 }
 
-// String returns when it was, what was promised, and how it shows.
+// String returns the time, the invariant and the details of the violation.
 func (v Violation) String() string {
 	return fmt.Sprintf("%.3f s: %v: %s", v.At.Seconds(), v.Promise, v.Text)
 }

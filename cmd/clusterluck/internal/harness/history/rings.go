@@ -8,15 +8,15 @@ import (
 	"time"
 )
 
-// A watch is what has been seen of the views so far.
+// A watch is the state that checkRings keeps about earlier views.
 type watch struct {
-	since  time.Duration             // when the last calm began
-	digest event[*View]              // the first view that was taken late in it
-	lives  map[string]int            // how often each node had been started
-	seen   map[string]map[string]int // by who looks and whom it sees: which change it has seen
+	since  time.Duration             // the start of the latest calm period
+	digest event[*View]              // the first view taken after the cluster had settled in that period
+	lives  map[string]int            // the number of times that each node had been started
+	seen   map[string]map[string]int // by observer and then by node: the index of the last change seen
 }
 
-// checkRings holds what nodes say of the ring against what operators did to it.
+// checkRings checks the rings that nodes report against the operator's changes.
 func (c *checker) checkRings() {
 	w := watch{lives: make(map[string]int), seen: make(map[string]map[string]int)}
 	for _, e := range c.views {
@@ -26,7 +26,7 @@ func (c *checker) checkRings() {
 		}
 		life, _ := slices.BinarySearch(c.lives[v.Node], e.from)
 		if v.Alone || w.seen[v.Node] == nil || w.lives[v.Node] != life {
-			w.seen[v.Node] = make(map[string]int) // it may have to learn again what it had not written down
+			w.seen[v.Node] = make(map[string]int) // it may have lost changes that it had not saved
 		}
 		w.lives[v.Node] = life
 		if !v.Alone {
@@ -39,7 +39,7 @@ func (c *checker) checkRings() {
 	}
 }
 
-// compare sees that all views of a calm are of the same ring.
+// compare checks that all views in one calm period have the same ring digest.
 func (w *watch) compare(c *checker, e event[*View], since time.Duration) {
 	if e.T.Alone {
 		return
@@ -51,8 +51,8 @@ func (w *watch) compare(c *checker, e event[*View], since time.Duration) {
 	}
 }
 
-// checkRing sees that a node holds of each other what some change made of it, and goes
-// from earlier changes to later ones.
+// checkRing checks that each weight in a view results from some change, and that the
+// observer never goes back to an earlier change.
 func (c *checker) checkRing(e event[*View], seen map[string]int) {
 	for _, node := range slices.Sorted(maps.Keys(e.T.Ring)) {
 		if !slices.Contains(c.run.Nodes, node) {
@@ -61,7 +61,7 @@ func (c *checker) checkRing(e event[*View], seen map[string]int) {
 	}
 	c.forget(e, seen)
 	for _, node := range c.run.Nodes {
-		weight, changes, from := e.T.Ring[node], c.changes[node], seen[node] // a weight of 0 is none
+		weight, changes, from := e.T.Ring[node], c.changes[node], seen[node] // a weight of 0 means absent
 		made := func(x event[*Change]) bool {
 			return slices.Contains(x.T.weights(), weight) && x.T.Outcome != Refused && x.from <= e.to
 		}
@@ -69,7 +69,7 @@ func (c *checker) checkRing(e event[*View], seen map[string]int) {
 		if i := slices.IndexFunc(changes[from:], made); i >= 0 {
 			seen[node] += i
 		} else if slices.ContainsFunc(changes[:from], late) {
-			continue // it was done after that which was seen first
+			continue // it may have taken effect after the change that was seen first
 		} else if slices.ContainsFunc(changes[:from], made) {
 			if c.anew(e, seen) {
 				c.checkRing(e, seen)
@@ -82,8 +82,8 @@ func (c *checker) checkRing(e event[*View], seen map[string]int) {
 	}
 }
 
-// forget begins anew with a node that was removed and came back since its last view: it had
-// forgotten the ring, and learns it again from those whom it meets.
+// forget resets what an observer has seen, if it was removed and has rejoined since its
+// last view. It dropped its ring then, and fetches it again from the members that it meets.
 func (c *checker) forget(e event[*View], seen map[string]int) {
 	self := e.T.Node
 	own := c.changes[self][seen[self]:]
@@ -95,8 +95,8 @@ func (c *checker) forget(e event[*View], seen map[string]int) {
 	}
 }
 
-// anew is [checker.forget] for a node that came back with the weight that it had. Whether it
-// has forgotten the ring shows only when it has something else of it.
+// anew is like [checker.forget], for an observer that rejoined with its old weight. That it
+// dropped its ring shows only when its view of another node goes back.
 func (c *checker) anew(e event[*View], seen map[string]int) bool {
 	self, removed := e.T.Node, false
 	for i, x := range c.changes[self] {
@@ -113,7 +113,7 @@ func (c *checker) anew(e event[*View], seen map[string]int) bool {
 	return false
 }
 
-// place says what a weight in the ring is to people.
+// place describes a weight for messages.
 func place(weight int) string {
 	if weight == 0 {
 		return "no ring entry"
@@ -125,15 +125,15 @@ func say(e event[*Change]) string {
 	return fmt.Sprintf("%s to %s at %.3f s", e.T.Do, place(e.T.Weight), e.from.Seconds())
 }
 
-// calm returns since when there was no trouble anywhere and nobody changed anything, or -1
-// if there is something of that at the moment.
+// calm returns the start of the current period without faults or changes, or -1 if a fault
+// or a change is in progress.
 func (c *checker) calm(at time.Duration) time.Duration {
 	var since time.Duration
 	for _, node := range c.run.Nodes {
 		since = max(since, c.troubles[node].last(at))
 		changes := c.changes[node]
 		i, _ := slices.BinarySearchFunc(changes, at, func(x event[*Change], at time.Duration) int { return cmp.Compare(x.from, at) })
-		since = max(since, changes[i-1].to) // they come one after the other
+		since = max(since, changes[i-1].to) // changes do not overlap
 	}
 	if since > at {
 		return -1
@@ -141,8 +141,8 @@ func (c *checker) calm(at time.Duration) time.Duration {
 	return since
 }
 
-// checkSettled holds a view that was taken long after the last trouble against the ring
-// that must have come out of all changes.
+// checkSettled checks a view that was taken after the cluster settled against the ring
+// that all the changes must produce.
 func (c *checker) checkSettled(e event[*View]) {
 	v := e.T
 	own := c.outcomes(v.Node, e.from)

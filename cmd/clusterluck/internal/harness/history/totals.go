@@ -2,35 +2,35 @@ package history
 
 import "time"
 
-// Totals are a history in numbers. Their names stay.
+// Totals summarizes a history. Its JSON keys are stable.
 type Totals struct {
 	Seed    uint64  `json:"seed"`
 	Network string  `json:"network"`
 	Nodes   int     `json:"nodes"`
 	Seconds float64 `json:"seconds"`
 
-	Faults   int `json:"faults"` // all of the following
+	Faults   int `json:"faults"` // the sum of the counts below
 	Kills    int `json:"kills"`
 	Stops    int `json:"stops"`
 	Disks    int `json:"disks_full"`
 	Files    int `json:"files_exhausted"`
-	Cuts     int `json:"cuts"` // of all ways, of those in one direction, or of one
+	Cuts     int `json:"cuts"` // full, one-way and single-link cuts
 	Splits   int `json:"splits"`
 	Losses   int `json:"losses"`
 	Delays   int `json:"delays"`
 	Repeats  int `json:"repeats"`
 	BitFlips int `json:"bit_flips"`
 
-	Stalls       int `json:"machine_stalls"` // no faults: the machine had no time
-	Changes      int `json:"changes"`        // by the operator, that were confirmed
-	Acknowledged int `json:"acknowledged"`   // increments
+	Stalls       int `json:"machine_stalls"` // periods without CPU time, which are not counted as faults
+	Changes      int `json:"changes"`        // the operator's confirmed changes
+	Acknowledged int `json:"acknowledged"`   // acknowledged increments
 	Unanswered   int `json:"unanswered"`
 	Refused      int `json:"refused"`
 	Views        int `json:"views"`
 	Violations   int `json:"violations"`
 }
 
-// Sum adds up a history. It knows of no violations: see [Check].
+// Sum computes the totals of a history. It does not count violations; see [Check].
 func Sum(lines []Line) Totals {
 	var t Totals
 	kinds := map[string]*int{

@@ -9,8 +9,8 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/harness/lan"
 )
 
-// A process must end with the one that started it also if it is stopped: it could not see
-// that a pipe is closed.
+// A child process must die with its parent even if it is stopped, and so cannot notice
+// that its pipe has closed.
 func TestStoppedProcessesEndWithTheNetwork(t *testing.T) {
 	for _, open := range []func() (lan.Net, error){func() (lan.Net, error) { n, _, err := lan.Open(); return n, err }, lan.Loopback} {
 		n, err := open()
@@ -30,7 +30,7 @@ func TestStoppedProcessesEndWithTheNetwork(t *testing.T) {
 		if err := cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 			t.Fatal(err)
 		}
-		late := time.AfterFunc(10*time.Second, func() { t.Error("it goes on"); _ = cmd.Process.Kill() })
+		late := time.AfterFunc(10*time.Second, func() { t.Error("the stopped process is still running"); _ = cmd.Process.Kill() })
 		n.Close()
 		if err := cmd.Wait(); err == nil {
 			t.Error("it ended by itself")

@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Open returns a network: namespaces where this process may make them, loopback elsewhere.
-// In that case why says what it lacks.
+// Open returns a network of namespaces if this process may create them. Otherwise it
+// returns a loopback network, and the reason in why.
 func Open() (n Net, why error, err error) {
 	s := &netSwitch{ended: make(chan struct{})}
 	if _, why = s.Add("", ""); why == nil {
@@ -26,11 +26,11 @@ func Open() (n Net, why error, err error) {
 	return n, why, err
 }
 
-// diskSize is what a host's disk holds.
+// diskSize is the capacity of a host's disk, in bytes.
 const diskSize = 16 << 20
 
-// settle gives the host a thread in namespaces of its own. They are there as long as the
-// thread is, or a process that was started by it.
+// settle gives the host a thread in its own network and mount namespaces. They exist as
+// long as that thread does, or any process that it started.
 func (h *Host) settle(addr netip.Addr, dir string, ended <-chan struct{}) (tun *os.File, err error) {
 	ready := make(chan error)
 	alone(func() {
@@ -60,7 +60,7 @@ func (h *Host) settle(addr netip.Addr, dir string, ended <-chan struct{}) (tun *
 	return tun, <-ready
 }
 
-// serve runs what the host is asked to do.
+// serve runs the functions passed to [Host.Do].
 func (h *Host) serve(ended <-chan struct{}) {
 	for {
 		select {
@@ -72,7 +72,7 @@ func (h *Host) serve(ended <-chan struct{}) {
 	}
 }
 
-// mount gives this thread, and what it starts, a small disk in a folder.
+// mount mounts a small tmpfs at dir, which only this thread and its child processes see.
 func mount(dir string) error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("mount namespace: %w", err)
@@ -83,8 +83,8 @@ func mount(dir string) error {
 	return nil
 }
 
-// connect makes the only interfaces of this thread's namespace. What the system sends
-// over one is read from the file.
+// connect sets up the loopback and TUN interfaces of this thread's namespace. The returned
+// file carries the packets of the TUN interface.
 func connect(addr netip.Addr) (*os.File, error) {
 	fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
 	if err != nil {
@@ -138,7 +138,7 @@ func up(addr netip.Addr) error {
 	return nil
 }
 
-// dialFrom connects from a namespace.
+// dialFrom dials addr from within the network namespace ns.
 func dialFrom(ctx context.Context, ns int, addr string) (conn net.Conn, err error) {
 	done := make(chan struct{})
 	alone(func() {
@@ -151,7 +151,7 @@ func dialFrom(ctx context.Context, ns int, addr string) (conn net.Conn, err erro
 	return conn, err
 }
 
-// alone runs a function on a thread that ends with it. It begins soon.
+// alone runs f asynchronously on a dedicated thread, which exits when f returns.
 func alone(f func()) {
 	go func() {
 		runtime.LockOSThread()
@@ -159,7 +159,8 @@ func alone(f func()) {
 			f()
 			return
 		}
-		// The main thread stays as long as the process. While it is held, another is found.
+		// The main thread never exits. Keep it locked here, so that the new goroutine gets another
+		// thread.
 		found := make(chan struct{})
 		go func() {
 			runtime.LockOSThread()
@@ -171,7 +172,8 @@ func alone(f func()) {
 	}()
 }
 
-// Bind has a process that is not started yet end with the thread that starts it.
+// Bind configures cmd, which must not have started, to be killed when the thread that
+// starts it exits.
 func Bind(cmd *exec.Cmd) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
 }

@@ -7,16 +7,16 @@ import (
 	"os/exec"
 )
 
-// Open returns a network: namespaces where this process may make them, loopback elsewhere.
-// In that case why says what it lacks.
+// Open returns a loopback network, because namespaces require Linux, and that reason in
+// why.
 func Open() (n Net, why error, err error) {
 	n, err = Loopback()
 	return n, errors.New("network namespaces require Linux"), err
 }
 
-// alone runs a function beside others. No process ends with its thread here.
+// alone runs f in a new goroutine. This system cannot tie a child process to a thread.
 func alone(f func()) { go f() }
 
-// Bind has a process that is not started yet end with the thread that starts it, where
-// the system can do that.
+// Bind does nothing on this system. On Linux, it makes cmd die with the thread that starts
+// it.
 func Bind(*exec.Cmd) {}

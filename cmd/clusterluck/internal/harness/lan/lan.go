@@ -1,9 +1,9 @@
-// Package lan is a network for processes of this machine that fails as it is told to.
+// Package lan connects local processes through a network with injectable faults.
 //
-// As root on Linux each host has a network namespace of its own, and a switch in this
-// process carries its packets: see [Open]. Elsewhere hosts are on loopback and dial
-// through a relay, which carries their streams. Nothing of either has a name in the
-// system, so that nothing is left of it when this process ends, whatever ends it.
+// With root privileges on Linux, each host has its own network namespace, and a switch in
+// this process forwards its packets; see [Open]. Otherwise hosts listen on loopback, and
+// dial through a relay that forwards their streams. Neither creates a named system
+// resource, so nothing is left behind however this process exits.
 package lan
 
 import (
@@ -16,31 +16,31 @@ import (
 	"time"
 )
 
-// A Trouble is what goes wrong on the ways from some hosts to others.
+// A Trouble is a fault that affects the traffic from some hosts to others.
 type Trouble struct {
-	From, To []string // hosts; nil: all
+	From, To []string // host names; nil means all hosts
 
-	Cut   bool          // nothing arrives
-	Loss  float64       // this share of the packets is lost; of a stream, is late
-	Twice float64       // arrives twice; not in a stream
-	Flip  float64       // arrives with one bit of its content changed
-	Delay time.Duration // packets take up to that, each another time, so that they overtake each other
+	Cut   bool          // drop all traffic
+	Loss  float64       // the fraction of packets dropped; a relay delays the data instead
+	Twice float64       // the fraction of packets duplicated; a relay ignores it
+	Flip  float64       // the fraction of packets with one payload bit flipped
+	Delay time.Duration // the maximum random delay per packet, which also reorders packets
 }
 
-// concerns reports whether the way between two hosts is among those of t. What has no
-// name is in no trouble.
+// concerns reports whether t affects the traffic from one host to another. Unnamed hosts
+// are never affected.
 func (t *Trouble) concerns(from, to string) bool {
 	return from != "" && to != "" && (t.From == nil || slices.Contains(t.From, from)) && (t.To == nil || slices.Contains(t.To, to))
 }
 
-// weather is the troubles that there are.
+// weather is the set of active faults.
 type weather struct {
 	mu       sync.RWMutex
 	troubles []*Trouble
 	changed  chan struct{} // closed when troubles change
 }
 
-// add begins a trouble. The function that it returns ends it.
+// add activates a fault, and returns a function that ends it.
 func (w *weather) add(t Trouble) (end func()) {
 	w.set(func() { w.troubles = append(w.troubles, &t) })
 	return func() {
@@ -58,13 +58,13 @@ func (w *weather) set(change func()) {
 	w.changed = make(chan struct{})
 }
 
-// A fate is what becomes of one packet.
+// A fate is the effect of the active faults on one packet.
 type fate struct {
 	lost, twice, flip bool
 	delay             time.Duration
 }
 
-// draw draws the fate of a packet.
+// draw picks the fate of a packet at random, and reports whether its path is cut.
 func (w *weather) draw(from, to string) (f fate, cut bool) {
 	w.mu.RLock()
 	defer w.mu.RUnlock()
@@ -83,33 +83,33 @@ func (w *weather) draw(from, to string) (f fate, cut bool) {
 	return f, cut
 }
 
-// A Net is the network.
+// A Net is a network of hosts with injectable faults.
 type Net interface {
-	// Kind says in a few words what carries the traffic.
+	// Kind returns a short description of the implementation.
 	Kind() string
-	// Add adds a host. The folder is the host's disk: see [Host].
+	// Add adds a host whose disk is the directory dir; see [Host].
 	Add(name, dir string) (*Host, error)
-	// Disturb begins a trouble, until end is called.
+	// Disturb activates a fault until end is called.
 	Disturb(t Trouble) (end func())
-	// Packets reports whether packets are carried, not streams.
+	// Packets reports whether the network forwards packets rather than streams.
 	Packets() bool
-	// Close ends the network. Processes on its hosts should have ended.
+	// Close shuts the network down. Stop the processes on its hosts first.
 	Close()
 }
 
-// A Host is where a process runs.
+// A Host is a simulated machine on a [Net].
 type Host struct {
 	Name  string
-	Addr  string // to listen on
-	Relay string // address of the relay that a process there must dial through; see [Through]
-	Disk  bool   // its folder is a small disk of its own, that can be filled
+	Addr  string // the address to listen on
+	Relay string // the relay that its processes must dial through; see [Through]
+	Disk  bool   // its directory is a small separate file system, which can be filled
 
 	do   chan func()
 	dial func(ctx context.Context, addr string) (net.Conn, error)
 }
 
-// Do runs a function on the host: a process that it starts runs there, and is killed
-// when this process ends.
+// Do runs f on the host's thread. A process that f starts runs on the host, and is killed
+// when this process exits.
 func (h *Host) Do(f func()) {
 	done := make(chan struct{})
 	h.do <- func() { defer close(done); f() }
@@ -121,5 +121,6 @@ func (h *Host) Dial(ctx context.Context, addr string) (net.Conn, error) { return
 
 var errNoListener = errors.New("a simulated host can only dial, not listen")
 
-// Listen returns an error: it makes the host a network that a kernel can dial with.
+// Listen always returns an error. It exists so that a Host implements [transport.Network],
+// for kernels that only dial.
 func (h *Host) Listen(string) (net.Listener, error) { return nil, errNoListener }

@@ -12,7 +12,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/harness/lan"
 )
 
-// echo answers what it reads, on a host, until the test ends.
+// echo runs an echo server on a host until the test ends.
 func echo(t *testing.T, h *lan.Host) {
 	t.Helper()
 	var l net.Listener
@@ -33,7 +33,7 @@ func echo(t *testing.T, h *lan.Host) {
 	}()
 }
 
-// say sends a word and returns what comes back.
+// say sends a word, and returns the echo.
 func say(t *testing.T, conn net.Conn, word string, within time.Duration) (string, error) {
 	t.Helper()
 	if _, err := io.WriteString(conn, word); err != nil {
@@ -47,8 +47,8 @@ func say(t *testing.T, conn net.Conn, word string, within time.Duration) (string
 	return string(back), err
 }
 
-// Both networks do what they are told, and nothing else. Where namespaces cannot be made
-// both are loopback, and the log says why.
+// Both kinds of network inject exactly the requested faults. If namespaces are
+// unavailable, both use loopback, and the test logs the reason.
 func TestNetworks(t *testing.T) {
 	best, why, err := lan.Open()
 	if err != nil {
@@ -77,7 +77,7 @@ func testNetwork(t *testing.T, n lan.Net) {
 	}
 	a, b, c := hosts[0], hosts[1], hosts[2]
 	if _, err := a.Dial(t.Context(), b.Addr); !errors.Is(err, syscall.ECONNREFUSED) {
-		t.Errorf("where nobody listens a dial ends with %v", err)
+		t.Errorf("dialing an address without a listener returned %v", err)
 	}
 	echo(t, b)
 	conn, err := a.Dial(t.Context(), b.Addr)
@@ -87,12 +87,12 @@ func testNetwork(t *testing.T, n lan.Net) {
 	defer conn.Close()
 	const soon, long = 100 * time.Millisecond, 10 * time.Second
 	if got, err := say(t, conn, "hello", long); got != "hello" {
-		t.Fatalf("hears %q, %v", got, err)
+		t.Fatalf("received %q, %v", got, err)
 	}
 
 	end := n.Disturb(lan.Trouble{From: []string{"b"}, To: []string{"a"}, Cut: true})
 	if got, err := say(t, conn, "still there?", soon); err == nil {
-		t.Errorf("hears %q through a cut", got)
+		t.Errorf("received %q through a cut", got)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), soon)
 	defer cancel()
@@ -110,7 +110,7 @@ func testNetwork(t *testing.T, n lan.Net) {
 	}
 	back := make([]byte, len("still there?"))
 	if _, err := io.ReadFull(conn, back); err != nil || string(back) != "still there?" {
-		t.Errorf("what was cut off arrives as %q, %v", back, err)
+		t.Errorf("the data held up by the cut arrived as %q, %v", back, err)
 	}
 
 	defer n.Disturb(lan.Trouble{From: []string{"b"}, Flip: 1})()

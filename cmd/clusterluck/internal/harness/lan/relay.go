@@ -17,7 +17,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// A relay carries streams between processes on loopback.
+// A relay forwards TCP streams between processes on loopback.
 type relay struct {
 	weather
 	listener net.Listener
@@ -27,7 +27,8 @@ type relay struct {
 	close    context.CancelFunc
 }
 
-// Loopback returns a network of this machine's loopback, which needs no privilege.
+// Loopback returns a network on this machine's loopback interface, which needs no
+// privileges.
 func Loopback() (Net, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -56,20 +57,21 @@ func (r *relay) Close() {
 	_ = r.listener.Close()
 }
 
-// Add implements [Net]. The host's disk is a folder like any other.
+// Add implements [Net]. The host's disk is an ordinary directory.
 func (r *relay) Add(name, _ string) (*Host, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, err
 	}
-	addr := l.Addr().String() // nobody else gets it soon
+	addr := l.Addr().String() // the system is unlikely to reuse this port soon
 	r.addrs.Store(addr, name)
 	h := &Host{Name: name, Addr: addr, Relay: r.listener.Addr().String(), do: r.do}
 	h.dial = Through(h.Relay, name).Dial
 	return h, l.Close()
 }
 
-// serve starts processes. They end with the thread that did that: see [Bind].
+// serve runs the functions passed to [Host.Do] on one thread, so that the processes they
+// start die with it; see [Bind].
 func (r *relay) serve() {
 	for {
 		select {
@@ -81,13 +83,14 @@ func (r *relay) serve() {
 	}
 }
 
-// A wish is what a process writes to the relay first: who wants to reach what.
+// A wish is the first message to the relay. It names the dialing host and the target
+// address.
 type wish struct {
 	From string `json:"from"`
 	To   string `json:"to"`
 }
 
-// Answers to a wish.
+// The relay's replies to a wish.
 const (
 	connected = iota
 	refused
@@ -100,14 +103,14 @@ func (r *relay) accept() {
 			return
 		}
 		if err != nil {
-			time.Sleep(10 * time.Millisecond) // such as a lack of file descriptors
+			time.Sleep(10 * time.Millisecond) // back off, for example if file descriptors are exhausted
 			continue
 		}
 		go r.connect(conn)
 	}
 }
 
-// connect fulfils a wish, and carries the stream.
+// connect reads a wish, dials its target, and forwards the stream.
 func (r *relay) connect(conn net.Conn) {
 	defer conn.Close()
 	in := bufio.NewReader(conn)
@@ -136,7 +139,7 @@ func (r *relay) connect(conn net.Conn) {
 	ways.Wait()
 }
 
-// pass waits while the way from one host to another is cut. It reports false if the
+// pass waits while the path from one host to another is cut. It returns false if the
 // network is closed meanwhile.
 func (r *relay) pass(from, to string) bool {
 	for {
@@ -154,10 +157,10 @@ func (r *relay) pass(from, to string) bool {
 	}
 }
 
-// late is how long something takes that was lost: it is sent again.
+// late is the delay that stands in for the retransmission of a lost packet.
 const late = 200 * time.Millisecond
 
-// carry copies a stream until it ends, and does to it what the weather wants.
+// carry copies a stream until it ends, and applies the active faults to it.
 func (r *relay) carry(in io.Reader, out io.Writer, from, to string) {
 	buf := make([]byte, 16<<10)
 	for {
@@ -181,11 +184,11 @@ func (r *relay) carry(in io.Reader, out io.Writer, from, to string) {
 	}
 }
 
-// through dials by way of a relay.
+// through is a network that dials through a relay.
 type through struct{ relay, name string }
 
-// Through returns the network of a process that runs on a host of that name. Without a
-// relay it is nil: the system's own.
+// Through returns the network for a process on the named host. If relay is empty it
+// returns nil, which selects plain TCP.
 func Through(relay, name string) transport.Network {
 	if relay == "" {
 		return nil
@@ -196,8 +199,8 @@ func Through(relay, name string) transport.Network {
 // Listen implements [transport.Network].
 func (t through) Listen(addr string) (net.Listener, error) { return net.Listen("tcp", addr) }
 
-// Dial implements [transport.Network]. It returns what the relay is told: that nobody
-// listens, or nothing for a long time.
+// Dial implements [transport.Network]. Like a direct dial, it is refused if nothing
+// listens at addr, and hangs while the path is cut.
 func (t through) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", t.relay)
 	if err != nil {

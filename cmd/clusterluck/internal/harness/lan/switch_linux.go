@@ -10,15 +10,15 @@ import (
 	"time"
 )
 
-// A netSwitch carries packets between hosts that have namespaces of their own.
+// A netSwitch forwards packets between hosts that have their own network namespaces.
 type netSwitch struct {
 	weather
-	hosts sync.Map // of *port by netip.Addr
+	hosts sync.Map // netip.Addr to *port
 	count byte
 	ended chan struct{}
 }
 
-// A port is the end of a host's wire in this process.
+// A port is the switch's end of a host's TUN device.
 type port struct {
 	name string
 	tun  *os.File
@@ -39,7 +39,7 @@ func (s *netSwitch) Close() {
 	s.hosts.Range(func(_, p any) bool { _ = p.(*port).tun.Close(); return true })
 }
 
-// subnet is that of all hosts. Nobody outside of the namespaces sees it.
+// subnet holds the addresses of all hosts. It is invisible outside the namespaces.
 var subnet = netip.MustParsePrefix("10.77.0.0/24")
 
 // Add implements [Net].
@@ -59,7 +59,7 @@ func (s *netSwitch) Add(name, dir string) (*Host, error) {
 	return h, nil
 }
 
-// carry reads what a host sends, until its port is closed.
+// carry forwards the packets that a host sends, until its port is closed.
 func (s *netSwitch) carry(from *port) {
 	buf := make([]byte, 1<<16)
 	for {
@@ -75,7 +75,7 @@ func (s *netSwitch) carry(from *port) {
 	}
 }
 
-// send delivers a packet, or does to it what the weather wants.
+// send delivers a packet, subject to the active faults.
 func (s *netSwitch) send(packet []byte, from, to *port) {
 	f, cut := s.draw(from.name, to.name)
 	if cut || f.lost {
@@ -88,7 +88,7 @@ func (s *netSwitch) send(packet []byte, from, to *port) {
 		late := append([]byte(nil), packet...)
 		time.AfterFunc(f.delay, func() { _, _ = to.tun.Write(late) })
 	} else {
-		_, _ = to.tun.Write(packet) // a host whose queue is full loses it, as others do
+		_, _ = to.tun.Write(packet) // a full queue drops the packet, as on a real host
 	}
 	if f.twice {
 		again := append([]byte(nil), packet...)
@@ -96,8 +96,8 @@ func (s *netSwitch) send(packet []byte, from, to *port) {
 	}
 }
 
-// flip changes a bit of what a TCP packet carries, and its checksum, so that the program
-// at the other end gets to see it. A packet that carries nothing is left alone.
+// flip flips one bit in the payload of a TCP packet, and corrects the checksum so that the
+// receiving program sees the change. It leaves a packet without payload unchanged.
 func flip(packet []byte) {
 	const tcp = 6
 	head := int(packet[0]&15) * 4
@@ -110,7 +110,7 @@ func flip(packet []byte) {
 		return
 	}
 	at := data + rand.IntN(len(segment)-data)
-	word := func() uint32 { // that the byte is in, as the checksum sees it
+	word := func() uint32 { // the 16-bit checksum word that contains the byte
 		if at|1 == len(segment) {
 			return uint32(segment[at]) << 8
 		}

@@ -8,20 +8,21 @@ import (
 	"testing"
 )
 
-// packet returns a TCP packet that carries some bytes, with its checksum.
+// packet returns a TCP packet with a payload of data bytes and a valid checksum.
 func packet(data int) []byte {
 	p := make([]byte, 20+32+data)
-	p[0], p[9] = 0x45, 6 // version and length of the head; TCP
+	p[0], p[9] = 0x45, 6 // IP version and header length; protocol TCP
 	for i := 12; i < len(p); i++ {
 		p[i] = byte(rand.Uint32())
 	}
-	p[20+12] = 8 << 4 // 32 bytes of head
+	p[20+12] = 8 << 4 // a 32-byte TCP header
 	p[20+16], p[20+17] = 0, 0
 	binary.BigEndian.PutUint16(p[20+16:], ^checksum(p))
 	return p
 }
 
-// checksum adds up a segment and its pseudo header, all ones if the checksum in it is right.
+// checksum returns the ones' complement sum of a segment and its pseudo-header, which is all
+// ones for a valid segment.
 func checksum(p []byte) uint16 {
 	sum := uint32(6 + len(p) - 20)
 	for i := 12; i < len(p); i++ {

@@ -7,11 +7,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// What is started on the main thread does not end with the function that started it.
+// The main thread never exits, so a process that is started on it would not be killed when
+// the function returns.
 func TestAloneIsNotOnTheMainThread(t *testing.T) {
 	threads, end := make(chan int), make(chan struct{})
 	defer close(end)
-	for range 100 { // held at the same time, so that every idle thread gets one
+	for range 100 { // all are held at once, so that every idle thread is tried
 		alone(func() { threads <- unix.Gettid(); <-end })
 		if <-threads == os.Getpid() {
 			t.Fatal("on the main thread")

@@ -2,25 +2,26 @@ package soak
 
 import "sync"
 
-// An outcome is what a caller knows of an increment.
+// An outcome is the result of an increment, as far as the caller knows it.
 type outcome byte
 
 const (
-	asked        outcome = iota // it has no answer yet
-	acknowledged                // it was answered
-	unanswered                  // it may have been counted, or not
-	refused                     // it certainly reached no node
-	found                       // the node has it in the end
+	asked        outcome = iota // in flight
+	acknowledged                // confirmed by a reply
+	unanswered                  // may or may not have been applied
+	refused                     // certainly not delivered
+	found                       // present in the node's file at the end
 	outcomes
 )
 
-// A ledger has every increment that one node was asked for. The node writes down the token of
-// each, so that one that is lost is missed whatever became of the others. It takes a byte each.
+// A ledger records every increment that was sent to one node, in one byte each. The node stores
+// each increment's token, so a lost increment is detected even if an unanswered one makes up
+// the total.
 type ledger struct {
-	first uint64 // token; ledgers have no token in common
+	first uint64 // the first token; ledgers use disjoint ranges
 
 	mu   sync.Mutex
-	rows []outcome // by token
+	rows []outcome // indexed by token - first
 	sums [outcomes]uint64
 }
 
@@ -32,7 +33,7 @@ func (l *ledger) open() uint64 {
 	return l.first + uint64(len(l.rows)-1)
 }
 
-// close says what became of an increment.
+// close records the outcome of an increment.
 func (l *ledger) close(token uint64, o outcome) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -40,7 +41,7 @@ func (l *ledger) close(token uint64, o outcome) {
 	l.sums[o]++
 }
 
-// add adds up the increments of which an outcome is known.
+// add adds the ledger's counts of each outcome to r.
 func (l *ledger) add(r *Report) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -49,14 +50,15 @@ func (l *ledger) add(r *Report) {
 	r.Refused += l.sums[refused]
 }
 
-// audit returns how many acknowledged increments are not among those that the node has, and how
-// many of these nobody made, or made once only.
+// audit compares the ledger with the tokens that the node has stored. It returns the number of
+// acknowledged increments that are missing, and the number of stored ones that were duplicated,
+// refused or never sent.
 func (l *ledger) audit(tokens []uint64) (lost, invented uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	lost = l.sums[acknowledged]
 	for _, token := range tokens {
-		row := token - l.first // of a token from elsewhere it is beyond all
+		row := token - l.first // out of range for a token of another ledger
 		if row >= uint64(len(l.rows)) || l.rows[row] == refused || l.rows[row] == found {
 			invented++
 			continue

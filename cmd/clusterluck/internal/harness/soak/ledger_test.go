@@ -2,12 +2,12 @@ package soak
 
 import "testing"
 
-// An increment that was counted and never answered must not stand in for one that was lost.
-func TestLedgerMissesEachIncrement(t *testing.T) {
+// An increment that was applied but not acknowledged must not mask a lost one.
+func TestLedgerDetectsEachLostIncrement(t *testing.T) {
 	const first = 1 << 56
 	tests := []struct {
 		name           string
-		has            []uint64 // of 0 and 1, which are acknowledged, 2, which is unanswered, and 3, which was refused
+		has            []uint64 // the stored tokens: 0 and 1 were acknowledged, 2 unanswered, and 3 refused
 		lost, invented uint64
 	}{
 		{"all", []uint64{0, 1, 2}, 0, 0},

@@ -9,7 +9,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/harness/stage"
 )
 
-// A memory is how much each process had, second by second.
+// A memory holds the RSS of each process, sampled once a second.
 type memory struct{ samples [][]uint64 }
 
 func (m *memory) watch(ctx context.Context, nodes []*stage.Node) {
@@ -24,8 +24,9 @@ func (m *memory) watch(ctx context.Context, nodes []*stage.Node) {
 	}
 }
 
-// compare returns what a node had in the second minute and in the last, or nothing if the
-// run had fewer than four. It is the median, since one that has just started has less.
+// compare returns the median RSS of a node in the second minute and in the last, or zeros
+// if the run was shorter than four minutes. It uses the median because a node that has
+// just restarted uses less.
 func (m *memory) compare() (early, late uint64) {
 	const minute = 60
 	if len(m.samples) < 4*minute-5 {

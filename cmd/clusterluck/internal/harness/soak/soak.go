@@ -1,5 +1,6 @@
-// Package soak has a cluster of processes count while they are killed and started again,
-// one after the other, and holds what they answer against what they have in the end.
+// Package soak increments counters on a cluster of processes while it kills and restarts
+// them one at a time. At the end it checks the replies against the nodes' stored
+// increments.
 package soak
 
 import (
@@ -18,33 +19,33 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
-// A Config says how long, and how rough.
+// A Config holds the parameters of a run.
 type Config struct {
 	For     time.Duration
 	Nodes   int
-	Every   time.Duration // between two kills
-	Away    time.Duration // from a kill to the next start
+	Every   time.Duration // the interval between kills
+	Away    time.Duration // the time from a kill to the restart
 	Callers int
 }
 
-// callMax is how long a call may take. It is more than a node is away for, so that calls
-// wait for its return.
+// callMax is the timeout of a call. It is longer than a node's downtime, so that calls
+// wait for the restart.
 const callMax = 5 * time.Second
 
-// A Report says what happened.
+// A Report holds the results of a run.
 type Report struct {
 	Kills        int    `json:"kills"`
-	Acknowledged uint64 `json:"acknowledged"`           // increments that were answered
-	Unanswered   uint64 `json:"unanswered"`             // that may have been counted, or not
-	Refused      uint64 `json:"refused"`                // that certainly reached no node
-	Wrong        uint64 `json:"wrong"`                  // answers to another call, and totals that fell
-	Lost         uint64 `json:"lost"`                   // acknowledged increments that no node has in the end
-	Invented     uint64 `json:"invented"`               // increments that nobody made
-	RSSEarly     uint64 `json:"memory_early,omitempty"` // bytes of a node in the second minute; 0 in a short run
-	RSSLate      uint64 `json:"memory_late,omitempty"`  // in the last
+	Acknowledged uint64 `json:"acknowledged"`           // increments that were confirmed
+	Unanswered   uint64 `json:"unanswered"`             // increments that may or may not have been applied
+	Refused      uint64 `json:"refused"`                // increments that were certainly not delivered
+	Wrong        uint64 `json:"wrong"`                  // replies to another call, and totals that decreased
+	Lost         uint64 `json:"lost"`                   // acknowledged increments that are missing at the end
+	Invented     uint64 `json:"invented"`               // increments that were applied without a request
+	RSSEarly     uint64 `json:"memory_early,omitempty"` // a node's RSS in the second minute, in bytes; 0 in a short run
+	RSSLate      uint64 `json:"memory_late,omitempty"`  // the same in the last minute
 }
 
-// Err returns what was not as it must be.
+// Err returns the failures in the report, or nil if there are none.
 func (r Report) Err() error {
 	var errs []error
 	add := func(n uint64, what string) {
@@ -61,11 +62,11 @@ func (r Report) Err() error {
 	return errors.Join(errs...)
 }
 
-// A Run is a soak that is under way.
+// A Run is a soak in progress.
 type Run struct {
 	Config
 	nodes  []*stage.Node
-	kernel *transport.Kernel // calls the nodes, and is none
+	kernel *transport.Kernel // the client that calls the nodes
 	ledger []*ledger         // by node
 
 	wrong atomic.Uint64
@@ -73,7 +74,7 @@ type Run struct {
 	rss   memory
 }
 
-// New starts the nodes, which meet each other.
+// New starts the nodes and forms a cluster of them.
 func New(ctx context.Context, c Config, s *stage.Stage) (*Run, error) {
 	r := &Run{Config: c}
 	var err error
@@ -104,7 +105,7 @@ func New(ctx context.Context, c Config, s *stage.Stage) (*Run, error) {
 	return r, nil
 }
 
-// Close ends the nodes.
+// Close stops the nodes.
 func (r *Run) Close() {
 	r.kernel.Abort()
 	for _, n := range r.nodes {
@@ -112,17 +113,17 @@ func (r *Run) Close() {
 	}
 }
 
-// Soak calls and kills until the time is over, and then looks at what there is. It gives up
-// when ctx ends.
+// Soak sends calls and kills nodes until the run's time is up, and then audits the
+// counters. It returns early if ctx ends.
 func (r *Run) Soak(ctx context.Context) (Report, error) {
 	storm, cancel := context.WithTimeout(ctx, r.For)
 	defer cancel()
 	var callers, watchers sync.WaitGroup
 	for range r.Callers {
 		callers.Go(func() {
-			last := make([]uint64, len(r.nodes)) // totals that this caller was told
+			last := make([]uint64, len(r.nodes)) // the last total that this caller received from each node
 			for storm.Err() == nil {
-				r.call(ctx, last) // one that has begun is ended: else nobody would know what came of it
+				r.call(ctx, last) // uses ctx, so that the end of the run does not make the outcome unknown
 			}
 		})
 	}
@@ -137,7 +138,7 @@ func (r *Run) Soak(ctx context.Context) (Report, error) {
 	return r.settle(ctx)
 }
 
-// kill kills one node after the other, and starts each again.
+// kill kills and restarts the nodes in turn.
 func (r *Run) kill(ctx context.Context) error {
 	for i := 0; cli.Wait(ctx, r.Every-r.Away) == nil; i++ {
 		n := r.nodes[i%len(r.nodes)]
@@ -154,7 +155,7 @@ func (r *Run) kill(ctx context.Context) error {
 	return nil
 }
 
-// alive returns an error if a node has ended though nobody ended it.
+// alive returns an error if a node has exited unexpectedly.
 func alive(n *stage.Node) error {
 	if last, died := n.Died(); died {
 		return fmt.Errorf("node %s exited unexpectedly: %s", n.ID, last)
@@ -162,7 +163,7 @@ func alive(n *stage.Node) error {
 	return nil
 }
 
-// call has a node count, by chance one of them.
+// call increments the counter of a random node.
 func (r *Run) call(ctx context.Context, last []uint64) {
 	i := rand.IntN(len(r.nodes))
 	token := r.ledger[i].open()
@@ -176,14 +177,13 @@ func (r *Run) call(ctx context.Context, last []uint64) {
 		last[i] = got.Total
 	case transport.NotDelivered(err):
 		r.ledger[i].close(token, refused)
-		_ = cli.Wait(ctx, time.Millisecond) // such as while the counter is not there yet
+		_ = cli.Wait(ctx, time.Millisecond) // back off, for example while the counter has not started yet
 	default:
 		r.ledger[i].close(token, unanswered)
 	}
 }
 
-// settle has each node answer once more, and compares what it has on disk with what callers
-// know.
+// settle waits until each node replies, and compares its stored increments with its ledger.
 func (r *Run) settle(ctx context.Context) (Report, error) {
 	report := r.Now()
 	for i, n := range r.nodes {
@@ -205,7 +205,7 @@ func (r *Run) settle(ctx context.Context) (Report, error) {
 	return report, nil
 }
 
-// answers waits until a node, which may just have started, says its total.
+// answers waits until a node, which may have just started, returns its total.
 func (r *Run) answers(ctx context.Context, n *stage.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*callMax)
 	defer cancel()
@@ -217,7 +217,7 @@ func (r *Run) answers(ctx context.Context, n *stage.Node) error {
 	}
 }
 
-// Now returns what is known so far.
+// Now returns the results so far.
 func (r *Run) Now() Report {
 	report := Report{Wrong: r.wrong.Load(), Kills: int(r.kills.Load())}
 	for _, l := range r.ledger {

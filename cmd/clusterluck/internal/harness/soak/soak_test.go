@@ -6,7 +6,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/harness/soak"
 )
 
-func TestReportSaysWhatIsWrong(t *testing.T) {
+func TestReportErr(t *testing.T) {
 	tests := []struct {
 		name   string
 		report soak.Report

@@ -1,5 +1,6 @@
-// Package stage runs nodes as processes of their own, to be killed and started again. The
-// processes end with the one that started them, whatever ended it: they read its pipe.
+// Package stage runs nodes as child processes that can be killed and restarted. Each child
+// exits when its standard input closes, so none outlives the parent, however the parent
+// ends.
 package stage
 
 import (
@@ -25,13 +26,14 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 )
 
-// CookieEnv is how a process gets the cookie: nobody else sees it there.
+// CookieEnv is the environment variable that passes the cookie to a child, which keeps it
+// out of the process list.
 const CookieEnv = "CLUSTERLUCK_STAGE_COOKIE"
 
-// A Setup is what a process is told on its command line, as JSON.
+// A Setup is the configuration of a child process, passed as JSON on its command line.
 type Setup struct {
 	ID   string   `json:"id"`
-	Addr string   `json:"addr"` // to listen on
+	Addr string   `json:"addr"` // the address to listen on
 	Dir  string   `json:"dir"`
 	Join []string `json:"join,omitempty"`
 	Page bool     `json:"page,omitempty"` // serve the live page too
@@ -39,8 +41,8 @@ type Setup struct {
 	Visits bool `json:"visits,omitempty"` // run the gateway of package visits
 
 	Profile membership.Profile `json:"profile,omitempty"`
-	Relay   string             `json:"relay,omitempty"` // to dial through: see [lan.Through]
-	Log     string             `json:"log,omitempty"`   // file that the node's log is added to
+	Relay   string             `json:"relay,omitempty"` // the relay to dial through; see [lan.Through]
+	Log     string             `json:"log,omitempty"`   // the file to append the node's log to
 	TLS     string             `json:"tls,omitempty"`   // directory with ca.pem, node.pem and node.key
 }
 
@@ -60,7 +62,7 @@ func (s Setup) config(cookie string) (membership.Config, error) {
 		return c, nil
 	}
 	f, err := os.OpenFile(s.Log, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
-	c.Logger = slog.New(slog.NewTextHandler(f, nil)) // the file is open as long as the process is there
+	c.Logger = slog.New(slog.NewTextHandler(f, nil)) // the file stays open until the process exits
 	return c, err
 }
 
@@ -75,7 +77,7 @@ func loadTLS(dir string) (*tls.Config, error) {
 	}, errors.Join(certErr, caErr)
 }
 
-// A Ready is what a process says when its node listens.
+// A Ready is the message that a child prints once its node is listening.
 type Ready struct {
 	Addr string `json:"addr"`
 	Page string `json:"page,omitempty"`
@@ -86,7 +88,8 @@ var errNoCookie = errors.New("this command is internal to demo, soak and chaos")
 // A PageFunc serves the live page of a node, and returns its address.
 type PageFunc func(ctx context.Context, c *membership.Cluster) (url string, err error)
 
-// Play is such a process: it runs the node that setup describes until in ends.
+// Play is the main function of a child process. It runs the node that setup describes
+// until in is closed.
 func Play(ctx context.Context, setup string, cookie string, in io.Reader, out io.Writer, page PageFunc) error {
 	if cookie == "" {
 		return errNoCookie
@@ -127,30 +130,30 @@ func Play(ctx context.Context, setup string, cookie string, in io.Reader, out io
 	if err := json.NewEncoder(out).Encode(r); err != nil {
 		return err
 	}
-	<-c.Kernel().Done() // it ends with ctx, too
+	<-c.Kernel().Done() // the kernel also closes when ctx ends
 	if ctx.Err() == nil {
 		return errors.New("the node stopped unexpectedly")
 	}
 	return nil
 }
 
-// A Stage starts the processes, and ends them.
+// A Stage starts and stops the child processes.
 type Stage struct {
-	Command func(setup string) *exec.Cmd // runs [Play]
+	Command func(setup string) *exec.Cmd // returns a command that runs [Play]
 	Cookie  string
-	Dir     string // of all nodes
+	Dir     string // the parent of the nodes' directories
 }
 
-// A Node is a process that runs a node.
+// A Node is a node that runs in a child process.
 type Node struct {
 	ID    string
-	Addr  string // of its node
+	Addr  string // the address that it listens on
 	Page  string // address of its live page, if it has one
 	setup Setup
 	stage *Stage
-	host  *lan.Host // nil: this machine as it is
+	host  *lan.Host // nil means this machine's own network
 	mu    sync.Mutex
-	life  *life // nil while it does not run
+	life  *life // nil while it is not running
 }
 
 // A life is one process of a node.
@@ -158,10 +161,10 @@ type life struct {
 	cmd   *exec.Cmd
 	stdin io.Closer
 	said  *tail
-	gone  chan struct{} // closed when it has ended
+	gone  chan struct{} // closed when the process has exited
 }
 
-// readyMax is how long a process may take to listen.
+// readyMax is the time limit for a process to start listening.
 const readyMax = 20 * time.Second
 
 // Start starts a node with the given seeds. A demo node also serves the live page and the
@@ -170,10 +173,10 @@ func (s *Stage) Start(id string, demo bool, join ...string) (*Node, error) {
 	return s.StartOn(nil, Setup{ID: id, Addr: "127.0.0.1:0", Join: join, Page: demo, Visits: demo})
 }
 
-// Folder returns where a node has its disk.
+// Folder returns the data directory of a node.
 func (s *Stage) Folder(id string) string { return filepath.Join(s.Dir, id) }
 
-// StartOn starts a node on a host, in its folder. Without a host it is on loopback.
+// StartOn starts a node on a host, or on loopback if host is nil.
 func (s *Stage) StartOn(host *lan.Host, setup Setup) (*Node, error) {
 	setup.Dir = s.Folder(setup.ID)
 	if host != nil {
@@ -183,7 +186,8 @@ func (s *Stage) StartOn(host *lan.Host, setup Setup) (*Node, error) {
 	return n, n.Start()
 }
 
-// Start starts the process again, with the disk and the address that it had.
+// Start starts the node's process. After a restart it has the same data directory and
+// address.
 func (n *Node) Start() error {
 	setup, err := json.Marshal(n.setup)
 	if err != nil {
@@ -229,20 +233,20 @@ func (n *Node) Start() error {
 		n.Kill()
 		return fmt.Errorf("node %s failed to start: %w%s", n.ID, err, l.said)
 	}
-	if n.Addr == "" { // it stays the same, and others read it meanwhile
+	if n.Addr == "" { // set only once, since other goroutines read it
 		n.Addr, n.setup.Addr = r.Addr, r.Addr
 	}
 	n.Page = r.Page
 	return nil
 }
 
-// await waits for the end of the process, which has written all that is read of it.
+// await waits for the process to exit, and closes l.gone.
 func (l *life) await() {
 	defer close(l.gone)
-	_ = l.cmd.Wait() // it was killed, or says on stderr what is wrong
+	_ = l.cmd.Wait() // it was killed, or has reported its error on stderr
 }
 
-// PID returns the id of the process, 0 if it does not run.
+// PID returns the process ID, or 0 if the node is not running.
 func (n *Node) PID() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -252,7 +256,8 @@ func (n *Node) PID() int {
 	return n.life.cmd.Process.Pid
 }
 
-// Died reports whether the process has ended though nobody ended it, and what it said.
+// Died reports whether the process has exited unexpectedly, and returns its exit status
+// and last output.
 func (n *Node) Died() (last string, died bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -267,10 +272,10 @@ func (n *Node) Died() (last string, died bool) {
 	}
 }
 
-// Kill ends the process at once, as kill -9 does, and returns when it is gone.
+// Kill kills the process, as kill -9 does, and waits for it to exit.
 func (n *Node) Kill() { n.end(true) }
 
-// Stop has the node say farewell, and returns when the process is gone.
+// Stop shuts the node down gracefully, and waits for the process to exit.
 func (n *Node) Stop() { n.end(false) }
 
 func (n *Node) end(kill bool) {
@@ -290,7 +295,7 @@ func (n *Node) end(kill bool) {
 	<-l.gone
 }
 
-// tail keeps the last that a process wrote.
+// tail keeps the last 2 KiB of a process's output.
 type tail struct {
 	mu   sync.Mutex
 	text []byte
@@ -305,7 +310,7 @@ func (t *tail) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// String returns the text, after a separator.
+// String returns the output as a suffix for an error message, or "" if there is none.
 func (t *tail) String() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -10,10 +10,10 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// A process that goes on without its node would look well to whoever watches processes.
+// A process that outlived its node would look healthy to a process supervisor.
 func TestProcessesEndWithTheirNode(t *testing.T) {
 	for _, byItself := range []bool{true, false} {
-		in, stop := io.Pipe() // as long as it is open the process is wanted
+		in, stop := io.Pipe() // the process runs until this pipe is closed
 		ends := func(_ context.Context, c *membership.Cluster) (string, error) {
 			if byItself {
 				return "", c.Close()
@@ -22,7 +22,7 @@ func TestProcessesEndWithTheirNode(t *testing.T) {
 		}
 		setup := `{"id": "a", "addr": "127.0.0.1:0", "dir": "` + t.TempDir() + `", "page": true}`
 		if err := stage.Play(t.Context(), setup, transport.NewCookie(), in, io.Discard, ends); (err != nil) != byItself {
-			t.Errorf("the node ended by itself: %v; the process says %v", byItself, err)
+			t.Errorf("the node closed by itself: %v; Play returned %v", byItself, err)
 		}
 	}
 }

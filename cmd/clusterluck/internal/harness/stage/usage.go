@@ -9,14 +9,14 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/harness/lan"
 )
 
-// Folder returns where the node has its disk, as it and its host see it.
+// Folder returns the node's data directory, as seen from its host.
 func (n *Node) Folder() string { return n.setup.Dir }
 
-// Host returns where the node runs, nil if that is this machine as it is.
+// Host returns the host that the node runs on, or nil for this machine's own network.
 func (n *Node) Host() *lan.Host { return n.host }
 
-// Usage returns how many files the process has open, and its memory in bytes; 0 where the
-// system does not tell, or while there is no process.
+// Usage returns the number of open files of the process, and its RSS in bytes. It returns
+// zeros if the system has no /proc, or if the node is not running.
 func (n *Node) Usage() (files int, rss uint64) {
 	pid := n.PID()
 	if pid == 0 {
