@@ -32,6 +32,7 @@ type written struct {
 	shown  bool // it has appeared in a table
 	done   bool // it has taken effect; otherwise it is only about to be saved
 	void   bool // its save failed, so it never took effect
+	exited bool // it has put its node out of a ring
 	before set  // the operations on the key that it supersedes
 }
 
@@ -94,6 +95,14 @@ func (l *ledger) note(e *placement.Entry, host, boot int, done bool) (fresh []*w
 	}
 	l.counted[e.Key()].Merge(e.Context())
 	return fresh, None, ""
+}
+
+// noteExit records that a node has come out of a ring by the given entry.
+func (l *ledger) noteExit(own *placement.Entry, p placement.Policy) {
+	dot, _ := own.Winner(p)
+	if w := l.byDot[dot]; w != nil {
+		w.exited = true
+	}
 }
 
 func visible(e *placement.Entry, dot vectorclock.Dot) bool {

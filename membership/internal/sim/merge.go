@@ -64,7 +64,9 @@ func (r *Run) checkExpulsion(h *world.Host, v *view, e core.Event) {
 		return
 	}
 	dot, op := e.Entry.Winner(v.policy)
-	told := op.By == h.Node // it was forgotten, and has evicted itself
+	// A node that was forgotten evicts itself because of the message. An eviction by which it has
+	// come out of a ring before is not the sender's doing, unless the message carries it.
+	told := op.By == h.Node && !r.ledger.byDot[dot].exited
 	for carried := range entriesOf(c.Msg) {
 		told = told || carried != nil && carried.Key() == h.Node && visible(carried, dot)
 	}

@@ -155,6 +155,7 @@ func (r *Run) watchResets(h *world.Host, v *view, events []core.Event) {
 			r.note(h, e.Entry, true)
 			r.checkOut(h, v, e)
 			r.checkExpulsion(h, v, e)
+			r.ledger.noteExit(e.Entry, v.policy)
 			v.owed = nil
 		case core.Reloaded:
 			r.watchReload(h, v)
