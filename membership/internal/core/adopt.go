@@ -80,11 +80,11 @@ func (n *Node) adoptEpoch(now time.Time, in invitation, out *Output) {
 	n.undoCollection(now, out)
 
 	// A node that the other ring has forgotten may be a member of this one.
-	related := slices.DeleteFunc(slices.Clone(in.epoch.Tombs), func(t *placement.Entry) bool {
+	shared := slices.DeleteFunc(slices.Clone(in.epoch.Tombs), func(t *placement.Entry) bool {
 		e := n.entry(t.Key())
 		return t.Hash() != e.Hash() && !t.Supersedes(e)
 	})
-	n.advance(now, in.epoch, related, out)
+	n.advance(now, in.epoch, shared, out)
 }
 
 // recordAdoption adds a to the entry of a ring ID, unless that already leads out of the epoch.

@@ -167,15 +167,16 @@ type invitation struct {
 	ring       Identity // has the sender's ring IDs
 	ringIDs    []*placement.Entry
 	self, peer *placement.Entry
-	ticket     Ticket // of this node's own meeting, if the message answers one
-	meeting    bool   // the two nodes are to be in one ring
-	explicit   bool   // even if this node is out of the sender's
+	entries    []*placement.Entry // of a Welcome
+	ticket     Ticket             // of this node's own meeting, if the message answers one
+	meeting    bool               // the two nodes are to be in one ring
+	explicit   bool               // even if this node is out of the sender's
 }
 
 // invitation returns the invitation of a Meet that the node with the ID self has received.
 func (m *Meet) invitation(self, from string) invitation {
 	ring := Identity{RingIDs: m.MoreIDs}.with(m.RingIDs)
-	return invitation{from, m.Era, ring, m.RingIDs, m.Self, entryFor(self, m.Peer), 0, true, !m.Auto}
+	return invitation{from, m.Era, ring, m.RingIDs, m.Self, entryFor(self, m.Peer), nil, 0, true, !m.Auto}
 }
 
 // entryFor returns e if it is an entry of id, and nil otherwise.

@@ -13,10 +13,17 @@ import (
 // tells the other that it is out, and neither is lagging. A node therefore contests such a
 // claim with a Fork message, and the sides stay separate. They merge only by the nodes of the
 // smaller side giving up their ring and joining the larger one, which is left undisturbed.
+//
+// A node contests the eviction of a live peer as it does its own. The other side has no claim
+// against a node that joined during the partition, or that it has inserted again. Such a node
+// would otherwise merge both tables, and pass on the evictions as a trusted member.
 
 // restoreGrace is the number of Periods after its start in which a node claims no side but itself.
 // Nodes that were restored from old backups together look like a side until their ring finds them.
 const restoreGrace = 30
+
+// linkGrace is the number of Periods that a node has, after changing sides, to link to its new side.
+const linkGrace = 5
 
 // A Side describes the members that are alive on one side of a fork.
 type Side struct {
@@ -67,8 +74,8 @@ func (n *Node) sides(other string) (most, least Side) {
 	return most, least
 }
 
-// contests reports whether the claim of a node that this one is out comes from the other side of
-// a fork. tomb is the sender's entry for this node, or nil if the sender has forgotten it.
+// contests reports whether the claim that this node or a live peer is out comes from the other side
+// of a fork. tomb is the sender's entry for that node, or nil if the sender has forgotten it.
 func (n *Node) contests(from string, tomb *placement.Entry) bool {
 	_, op := tomb.Winner(n.settings.Policy)
 	switch {
@@ -80,9 +87,8 @@ func (n *Node) contests(from string, tomb *placement.Entry) bool {
 		return true
 	}
 	// The other side may consist of nodes that this one has forgotten, has never known, or has
-	// inserted again. Only a link that had agreement shows that the sender is on this side.
-	p := n.peers.get(from)
-	trusted := p != nil && p.agreed && n.present(op.By)
+	// inserted again.
+	trusted := n.onThisSide(from) && n.present(op.By)
 	return !trusted && n.selfSufficient(from)
 }
 
@@ -120,15 +126,21 @@ func (n *Node) contestsInvitation(in invitation) bool {
 		return false // the meeting would fail, because an older release ignores Fork
 	}
 	own := n.entry(n.id)
-	gap := in.epoch.id() > n.ring.Era && !n.follows(in.epoch) && !n.adopted(in)
+	later := in.epoch.id() > n.ring.Era && !n.adopted(in)
+	next := later && n.follows(in.epoch) // accepting would merge the deleted tombstones
+	gap := later && !next                // accepting would drop the tables
 	deleted := in.epoch.tomb(n.id)
 	switch {
-	case !in.peer.Present(n.settings.Policy) && placement.Fenced(in.peer, own):
+	case next && n.defendsPeers(in.from, in.epoch.Tombs):
+		return true
+	case (next || in.epoch.id() == n.ring.Era) && n.defendsPeers(in.from, in.entries):
+		return true
+	case n.claimsOut(in.peer):
 		return n.contests(in.from, in.peer)
-	case in.epoch.id() != n.ring.Era && deleted.Supersedes(own):
+	case next && n.claimsOut(deleted), in.epoch.id() != n.ring.Era && deleted.Supersedes(own):
 		return n.contests(in.from, deleted)
 	case gap && handlesForks && n.leave == nil && n.diverged(in):
-		return true // accepting would drop the tables, so the larger side must be known first
+		return true // the larger side must be known first
 	}
 	// A member that merely lags is listed by the entry that it has. Otherwise it is forgotten, has
 	// changed sides, or the other side has inserted it again.
@@ -148,21 +160,76 @@ func (n *Node) diverged(in invitation) bool {
 	// The sender has admitted it again. Meanwhile its ring has merged with one that the sender does
 	// not know, or its entry has changed on this side too.
 	unknown := func(id uint64) bool { return !slices.Contains(in.ring.RingIDs, id) }
-	seen, listed := own.Context(), in.peer.Context()
-	concurrent := slices.ContainsFunc(slices.Collect(seen.Actors()), listed.Has) && !listed.Descends(seen)
+	concurrent := related(own, in.peer) && !in.peer.Context().Descends(own.Context())
 	return concurrent || slices.ContainsFunc(n.ring.RingIDs, unknown)
 }
 
-// contestEntries contests gossip that would put this node out, and reports whether it did. The
-// other entries then come from the same side, and must not be merged either.
+// contestEntries contests gossip that would put this node or a live peer out, and reports whether
+// it did. The other entries then come from the same side, and must not be merged either.
 func (n *Node) contestEntries(now time.Time, from string, entries []*placement.Entry, out *Output) bool {
-	for _, e := range entries {
-		if e.Key() == n.id && n.ousts(e) && n.contests(from, e) {
-			n.contest(now, from, false, out)
-			return true
-		}
+	contested := func(e *placement.Entry) bool { return e.Key() == n.id && n.ousts(e) && n.contests(from, e) }
+	if !slices.ContainsFunc(entries, contested) && !n.defendsPeers(from, entries) {
+		return false
 	}
-	return false
+	n.contest(now, from, false, out)
+	return true
+}
+
+// defendsPeers reports whether the entries hold an eviction of a live peer that this node contests.
+// Only a link with agreement shows that a peer is live, because records may come from an old disk.
+func (n *Node) defendsPeers(from string, entries []*placement.Entry) bool {
+	return slices.ContainsFunc(entries, func(e *placement.Entry) bool {
+		if e.Key() == from || !n.evictsMember(e) {
+			return false
+		}
+		p := n.peers.get(e.Key())
+		return p != nil && p.up && p.agreed && !p.unidentified && n.contests(from, e)
+	})
+}
+
+// postpones reports whether a node that has just changed sides must ignore gossip for now. It may
+// hold the evictions of the former side, which the node cannot contest before it has its new links.
+// Anti-entropy repeats the entries.
+func (n *Node) postpones(now time.Time, from string, entries []*placement.Entry) bool {
+	if !now.Before(n.changedSides.Add(linkGrace*n.cfg.Period)) || n.onThisSide(from) {
+		return false
+	}
+	return slices.ContainsFunc(entries, func(e *placement.Entry) bool {
+		r, known := n.det.Records().Get(e.Key())
+		return known && r.Status == liveness.Alive && n.evictsMember(e)
+	})
+}
+
+// onThisSide reports whether a peer's placement table has equaled this node's, and their link has
+// had agreement since. Agreement alone proves less, because harmless gossip crosses a fork.
+func (n *Node) onThisSide(id string) bool {
+	p := n.peers.get(id)
+	return p != nil && p.agreed && p.matched
+}
+
+// evictsMember reports whether merging e would evict another member.
+func (n *Node) evictsMember(e *placement.Entry) bool {
+	id := e.Key()
+	if e.Present(n.settings.Policy) || id == n.id || !n.present(id) {
+		return false
+	}
+	mine := n.entry(id)
+	if !related(mine, e) {
+		return false // it was evicted from a ring that this one is merging with
+	}
+	_, op := placement.Merge(mine, e).Winner(n.settings.Policy)
+	return op.Reason == placement.Evicted && op.By != id // a node evicts itself to change sides
+}
+
+// related reports whether two entries have an author in common.
+func related(a, b *placement.Entry) bool {
+	return slices.ContainsFunc(slices.Collect(a.Context().Actors()), b.Context().Has)
+}
+
+// claimsOut reports whether e shows this node as out, by an operation that the node has not seen.
+// A concurrent operation in its own entry may still win over that one.
+func (n *Node) claimsOut(e *placement.Entry) bool {
+	return !e.Present(n.settings.Policy) && placement.Fenced(e, n.entry(n.id))
 }
 
 // ousts reports whether merging an entry of this node would put it out of the ring.

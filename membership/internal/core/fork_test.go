@@ -203,3 +203,25 @@ func TestReadmissionDoesNotVouchForItsMessage(t *testing.T) {
 	})
 	w.agree("c:1 d:1 e:1", larger...)
 }
+
+// Node x was evicted from one ring, and has joined another. When the two merge, the eviction that it
+// remembers puts it out. That is no claim of a fork, so it applies whichever member reports the merge.
+func TestRememberedEvictionAppliesAfterAMerge(t *testing.T) {
+	w := newWorld(t, core.Config{Durable: true, RemoveDownAfter: 2 * time.Second}, "a", "b", "x", "y")
+	w.must(errors.Join(w.meet("b", "a"), w.meet("x", "a")))
+	w.run(2 * time.Second)
+	w.partition([]string{"a", "b"})
+	w.run(time.Minute)
+	w.partition()
+	w.run(time.Minute)
+	w.must(w.meet("x", "y"))
+	w.run(2 * time.Second)
+	w.agree("x:1 y:1", "x", "y")
+
+	w.must(w.meet("y", "a"))
+	w.run(5 * time.Second)
+	w.agree("a:1 b:1 y:1", "a", "b", "y")
+	if got := w.count("x", core.Ousted, "x"); got != 2 {
+		t.Errorf("x was put out %d times, want 2", got)
+	}
+}

@@ -22,7 +22,7 @@ func (n *Node) agree(now time.Time, id string) {
 	if p == nil || p.agreed || !n.seen(id) || n.absent.has(id) {
 		return
 	}
-	p.agreed, p.forked = true, false
+	p.agreed, p.matched, p.forked = true, false, false
 	p.greeted, p.helloBackoff = now, n.cfg.Period
 }
 

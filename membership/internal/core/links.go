@@ -52,6 +52,7 @@ type peer struct {
 	drifts       bool      // a Drifted event was emitted for it, and no InTime since
 
 	agreed   bool      // see [Node.agree]
+	matched  bool      // the placement hashes have been equal since it last gained agreement
 	forked   bool      // it is on the other side of a fork
 	forkedAt time.Time // since when
 

@@ -313,7 +313,7 @@ func (n *Node) handleWelcome(now time.Time, from string, m *Welcome, out *Output
 	}
 	meeting := n.meetingWith(from, m.Ticket)
 	ring := Identity{RingIDs: m.MoreIDs}.with(m.RingIDs)
-	in := invitation{from, m.Era, ring, m.RingIDs, m.Self, entryFor(n.id, m.Peer), m.Ticket, meeting != nil, n.meetingExplicitly(from)}
+	in := invitation{from, m.Era, ring, m.RingIDs, m.Self, entryFor(n.id, m.Peer), m.Entries, m.Ticket, meeting != nil, n.meetingExplicitly(from)}
 	if n.contestsInvitation(in) {
 		if meeting != nil && meeting.auto {
 			n.endMeeting(now, meeting, ErrRemoved, out)

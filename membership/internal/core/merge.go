@@ -224,8 +224,11 @@ func (n *Node) applyRemoval(now time.Time, out *Output) {
 		}
 		return continues
 	})
-	weight := n.weight
+	weight, changing := n.weight, n.changing
 	n.reset(now, ErrOut, append(links, host), out)
+	if changing {
+		n.changedSides = now
+	}
 	// Leave does not take this path. So a Left tombstone is from an earlier run, and the node may rejoin.
 	n.staysOut = op.Reason != placement.Left && !returns
 	if host != "" && !slices.Contains(links, host) {

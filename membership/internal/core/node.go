@@ -75,30 +75,31 @@ type Node struct {
 	live     liveness.Output // the output of det that is not yet drained
 	spare    []liveness.Send // a reusable buffer for live.Sends
 
-	peers      peers
-	around     neighbours
-	pending    pendingGossip
-	flooded    [urgent + 1]time.Time // by priority: when the whole burst of floods is available again
-	syncAt     time.Time             // when to compare tables with a peer whose digest differs; zero if none does
-	synced     time.Time             // when the last Sync was sent
-	transfer   transfer
-	load       load
-	writes     writes
-	gc         collector
-	meets      []*meeting
-	leave      *leaving
-	absent     absences
-	foreignIDs []string        // listed members that are in another ring
-	placed     map[string]life // members whose entry has a newer address than this incarnation's record
-	broadcasts broadcasts
-	audience   audience
-	tickets    Ticket
-	moved      bool     // the node has new ring IDs, and has not told unidentified peers yet
-	refusals   []uint64 // hashes of the unauthorized entries that were reported
-	ousted     bool     // the node's entry is a tombstone, and it has not yet reset
-	changing   bool     // it is out because it changes sides; see [Node.changeSides]
-	weight     uint16   // its weight before it was removed, for readmission; 0: Config.Weight
-	staysOut   bool     // it must not rejoin automatically
+	peers        peers
+	around       neighbours
+	pending      pendingGossip
+	flooded      [urgent + 1]time.Time // by priority: when the whole burst of floods is available again
+	syncAt       time.Time             // when to compare tables with a peer whose digest differs; zero if none does
+	synced       time.Time             // when the last Sync was sent
+	transfer     transfer
+	load         load
+	writes       writes
+	gc           collector
+	meets        []*meeting
+	leave        *leaving
+	absent       absences
+	foreignIDs   []string        // listed members that are in another ring
+	placed       map[string]life // members whose entry has a newer address than this incarnation's record
+	broadcasts   broadcasts
+	audience     audience
+	tickets      Ticket
+	moved        bool      // the node has new ring IDs, and has not told unidentified peers yet
+	refusals     []uint64  // hashes of the unauthorized entries that were reported
+	ousted       bool      // the node's entry is a tombstone, and it has not yet reset
+	changing     bool      // it is out because it changes sides; see [Node.changeSides]
+	changedSides time.Time // when it last gave up its ring for the larger side of a fork
+	weight       uint16    // its weight before it was removed, for readmission; 0: Config.Weight
+	staysOut     bool      // it must not rejoin automatically
 }
 
 // New returns a node that resumes from s, which is the state of a [Save] or, for a first run,

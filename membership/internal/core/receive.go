@@ -166,7 +166,7 @@ func (n *Node) admit(now time.Time, from string, ring Identity, self *placement.
 	if !current {
 		return false
 	}
-	if n.contestEntries(now, from, entries, out) {
+	if n.contestEntries(now, from, entries, out) || n.postpones(now, from, entries) {
 		return false
 	}
 	if p := n.peers.get(from); p != nil {
@@ -292,7 +292,8 @@ func (n *Node) handleNotMember(now time.Time, from string, m *NotMember, out *Ou
 		n.refuse(m.Entry, out)
 		return // a refutation would only make the sender repeat it
 	}
-	if n.contestEntries(now, from, []*placement.Entry{m.Entry}, out) {
+	if (n.claimsOut(m.Entry) || n.ousts(m.Entry)) && n.contests(from, m.Entry) {
+		n.contest(now, from, false, out)
 		return
 	}
 	n.takeTombstone(now, from, m.Entry, m.Ring.Era, out)

@@ -32,8 +32,9 @@ func (n *Node) handleDigest(now time.Time, from string, d Digest, out *Output) {
 		return
 	}
 	mine := n.Digest()
-	if !p.agreed && d.Placement == mine.Placement {
+	if d.Placement == mine.Placement {
 		n.agree(now, from)
+		p.matched = true
 	}
 	p.told, p.digest = d.Placement != mine.Placement || d.Liveness != mine.Liveness, d
 	if d.Broadcasts != mine.Broadcasts {
