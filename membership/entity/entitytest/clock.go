@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
 const (
@@ -41,7 +42,8 @@ func (e *Env) RunUntilIdle() {
 	}
 }
 
-// Advance moves the clock forward by d, runs each alarm at its time, and then runs until idle.
+// Advance moves the clock forward by d, runs each alarm at its time, and then runs until idle. If
+// the clock is between two microseconds, as it is after a call in a cluster, Advance stops at a whole one.
 //
 // Its cost depends on the number of alarms and not on d, because it stops the hosts between alarms.
 // Calls from other goroutines find no host meanwhile. In a cluster it restarts the running nodes
@@ -55,7 +57,7 @@ func (e *Env) Advance(d time.Duration) {
 		e.t.Fatalf("entitytest: cannot advance by the negative duration %v", d)
 	}
 	e.referee.beginStep()
-	end := time.Now().Add(d)
+	end := endOfAdvance(time.Now(), d)
 	for time.Now().Before(end) {
 		if time.Until(end) > idleTimeout {
 			e.RunUntilIdle()
@@ -69,6 +71,16 @@ func (e *Env) Advance(d time.Duration) {
 		e.idleUntil(next)
 	}
 	e.RunUntilIdle()
+}
+
+// endOfAdvance returns the time at which an advance by d ends. A store rounds the time of an alarm up to a
+// microsecond, so an alarm for now plus d needs the end to be rounded likewise.
+func endOfAdvance(now time.Time, d time.Duration) time.Time {
+	end := now.Add(d)
+	if now.Nanosecond()%int(time.Microsecond) == 0 { // a test can stop a nanosecond before an alarm
+		return end
+	}
+	return store.AlarmTimeOf(end).Time()
 }
 
 // AdvanceToAlarm advances the clock to [Env.NextAlarm], and runs until idle. It fails the test if no

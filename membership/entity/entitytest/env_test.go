@@ -45,6 +45,20 @@ func TestCallDeliversMessages(t *testing.T) {
 	})
 }
 
+// A store rounds the time of an alarm up to a microsecond, and the latencies of a cluster leave the clock between two.
+func TestAdvanceRunsAnAlarmAtItsEnd(t *testing.T) {
+	eachConfig(t, func(t *testing.T, c entitytest.Config) {
+		env := c.Start(t, accounts, inboxes)
+		env.Advance(time.Until(time.Now().Truncate(time.Second).Add(time.Second)))
+		env.Advance(time.Nanosecond)
+		entitytest.Seed(env, accounts, "a", Account{Plan: "pro", TrialEnds: time.Now().Add(30 * day)})
+		env.Advance(time.Until(entitytest.State(env, accounts, "a").TrialEnds))
+		if got := entitytest.State(env, accounts, "a").Plan; got != "free" {
+			t.Errorf("the plan is %q at the end of the trial, want free", got)
+		}
+	})
+}
+
 func TestSentNeedsNoReceiver(t *testing.T) {
 	eachConfig(t, func(t *testing.T, c entitytest.Config) {
 		env := c.Start(t, accounts)
