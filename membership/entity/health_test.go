@@ -292,6 +292,39 @@ func TestSharedOutageIsReportedAndMovesNoKey(t *testing.T) {
 	}
 }
 
+// Each attempt runs the handler and asks the store, so calls that wait out an outage must not multiply the load.
+func TestCallsBackOffWhileTheStoreFails(t *testing.T) {
+	for _, fault := range []*storeFault{readOnly, diskFull} { // a write has had no effect, or is in doubt
+		t.Run(fault.name, func(t *testing.T) {
+			withLinks(t, methodModel, 1, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
+				link := f.links["n1"]
+				link.fault.Store(fault)
+				began := time.Now()
+				if _, err := f.callWithin(time.Minute, "n1", "k", "inc", 0); err == nil {
+					t.Fatal("a call succeeded during the outage")
+				}
+				if waited := time.Since(began); waited < time.Minute-time.Second {
+					t.Errorf("the call gave up after %v of its minute", waited)
+				}
+				// Pauses of at least a second allow 60 attempts, and those at both ends are shorter.
+				if attempts := f.host("n1").Stats().Calls; attempts < 10 || attempts > 75 {
+					t.Errorf("the call made %d attempts in a minute, want 10 to 75", attempts)
+				}
+
+				const outage = 30 * time.Second
+				time.AfterFunc(outage, func() { link.fault.Store(nil) })
+				began = time.Now()
+				if _, err := f.callWithin(time.Minute, "n1", "k", "inc", 0); err != nil {
+					t.Fatalf("a call did not outlast the outage: %v", err)
+				}
+				if late := time.Since(began) - outage; late > 2100*time.Millisecond {
+					t.Errorf("the call succeeded %v after the outage, want at most 2 s", late)
+				}
+			})
+		})
+	}
+}
+
 // The errors of pgx have a line for each attempt to connect, and commands show the fault in a table.
 func TestStoreFaultIsOneLine(t *testing.T) {
 	withLinks(t, methodModel, 1, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {

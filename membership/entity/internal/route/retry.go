@@ -33,6 +33,13 @@ const (
 	maxReserve = 500 * time.Millisecond
 )
 
+// The pauses after failures of the store double from firstStorePause to maxStorePause. They are longer
+// than other pauses, because each attempt runs the handler and adds to the load of the store.
+const (
+	firstStorePause = 50 * time.Millisecond
+	maxStorePause   = 2 * time.Second
+)
+
 // A Policy selects the failures of an attempt that are followed by another.
 type Policy int
 
@@ -67,7 +74,8 @@ type call struct {
 
 	cancel context.CancelFunc // of the timeout that limit has added, if any
 
-	storeErr error // the first failure of the store that a host has reported
+	storeErr     error        // the first failure of the store that a host has reported
+	storeBackoff flow.Backoff // between the attempts that the store has failed
 }
 
 // run makes the attempts of a call, inside the node's outgoing interceptors. The first attempt assumes
@@ -79,7 +87,8 @@ func run[Rep any](ctx context.Context, c *call) (Rep, error) {
 	defer c.close()
 	var zero Rep
 	var backoff flow.Backoff
-	owner, active := c.router.Placement().HostOf(c.key)
+	placement := c.router.Placement()
+	owner, active := placement.HostOf(c.key)
 	for failures := 0; ; failures++ {
 		var rep Rep
 		var began time.Time
@@ -107,13 +116,18 @@ func run[Rep any](ctx context.Context, c *call) (Rep, error) {
 			again = false
 		}
 		reserve := c.noteStoreFailure(err, began)
-		if again && failures > 0 { // the first failure is usually just a dormant entity
+		switch {
+		case !again || failures == 0: // the first failure is usually just a dormant entity
+		case storeFailed(err):
+			c.awaitStore(ctx, placement)
+		default:
 			backoff.Wait(ctx, flow.PollMax, nil)
 		}
 		if !again || c.expired(ctx, reserve) {
 			return zero, c.giveUp(ctx, err)
 		}
-		owner, active = c.router.Placement().HostOf(c.key)
+		placement = c.router.Placement()
+		owner, active = placement.HostOf(c.key)
 		active = active && !transport.NotDelivered(err)
 	}
 }
@@ -288,11 +302,30 @@ func badRequestDetail(err error) string {
 	return strings.TrimPrefix(detail, transport.ErrBadRequest.Error()+": ")
 }
 
+// storeFailed reports whether a host has reported a failure of its store, with or without a known outcome.
+func storeFailed(err error) bool {
+	return errors.Is(err, protocol.ErrStore) || errors.Is(err, protocol.ErrUnknownOutcome)
+}
+
+// awaitStore pauses after a failure of the store. The pause ends when the placement of the last attempt is
+// outdated, because another host may be able to write.
+func (c *call) awaitStore(ctx context.Context, last *Placement) {
+	limit := maxStorePause
+	if deadline, bounded := ctx.Deadline(); bounded {
+		// A store that recovers shortly before the deadline still gets an attempt.
+		limit = min(limit, max(time.Until(deadline)/2, flow.PollMax))
+	}
+	if c.storeBackoff == 0 {
+		c.storeBackoff = flow.Backoff(firstStorePause / 2) // Wait doubles it first
+	}
+	c.storeBackoff.Wait(ctx, limit, last.Outdated)
+}
+
 // noteStoreFailure remembers a failure of the store, and after one returns the time that another
 // attempt needs. One that the deadline cut short would make the outcome unknown, although the
 // call has had no effect. The attempt's start is zero if it was not recorded.
 func (c *call) noteStoreFailure(err error, began time.Time) (reserve time.Duration) {
-	if !errors.Is(err, protocol.ErrStore) && !errors.Is(err, protocol.ErrUnknownOutcome) {
+	if !storeFailed(err) {
 		return 0
 	}
 	if c.storeErr == nil { // a later failure may only be that the time ran out
