@@ -45,7 +45,8 @@ type statusReply struct {
 	Members []memberStatus `json:"members"`
 	report.Placement
 
-	Unhosted []string `json:"kinds_without_host,omitempty"`
+	Unhosted    []string `json:"kinds_without_host,omitempty"`
+	StoreFaults []string `json:"store_faults,omitempty"` // in words, as check prints them
 }
 
 // NewStatusCommand returns the command status.
@@ -104,6 +105,7 @@ func status(ctx context.Context, o membership.Operator) (s statusReply, err erro
 	s.Behind = append(s.Behind, late...)
 	s.Agree = len(s.Behind) == 0
 	s.Unhosted = census.Unhosted(v.Listed)
+	s.StoreFaults = census.StoreFaults()
 	shares := v.Shares()
 	for _, m := range v.Listed {
 		row := memberStatus{ID: m.ID, Addr: m.Addr, State: m.Status, Weight: m.Weight, Owns: shares[m.ID], Linked: m.ID == o.Node}
@@ -234,6 +236,12 @@ func (s statusReply) sentence() string {
 	parts := slices.Concat([]string{text}, quiet, s.brokenPaths(), s.drains())
 	if len(s.Unhosted) > 0 {
 		parts = append(parts, "kinds without a host: "+report.List(s.Unhosted))
+	}
+	if len(s.StoreFaults) > 0 { // an outage gives every kind a fault, and the sentence has room for one
+		parts = append(parts, s.StoreFaults[0])
+	}
+	if len(s.StoreFaults) > 1 {
+		parts = append(parts, "clusterluck check lists "+cli.Count(len(s.StoreFaults)-1, "more store fault"))
 	}
 	return strings.Join(parts, "; ")
 }
