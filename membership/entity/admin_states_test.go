@@ -58,6 +58,7 @@ func TestSetRefusesWhatTheKindCannotRead(t *testing.T) {
 			{entity.JSON(`{"Balance": "1"}`), entity.ErrBadState},
 			{entity.JSON(`{`), entity.ErrBadState},
 			{entity.JSON(nil), entity.ErrBadState},
+			{entity.JSON("null\n"), entity.ErrBadState}, // as jq prints for a member that does not exist
 			{entity.CBOR(nil), entity.ErrBadState},
 			{entity.CBOR{0xff}, entity.ErrBadState},
 			{account{Due: time.Now()}, entity.ErrStateTooLarge},

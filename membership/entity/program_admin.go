@@ -38,6 +38,8 @@ func (p *program[S]) StateFromJSON(key string, json []byte, strict bool) ([]byte
 	var state S
 	encoded, misfit := decodeJSON(json, &state)
 	switch {
+	case misfit == nil && isStrayNull(encoded, &state):
+		return nil, fmt.Errorf("%w: got null, want a %T; delete the key to reset it", ErrBadState, state)
 	case misfit == nil:
 		return encoded, nil
 	case p.kind.Upgrade != nil:
@@ -46,6 +48,17 @@ func (p *program[S]) StateFromJSON(key string, json []byte, strict bool) ([]byte
 		return encoded, nil
 	}
 	return nil, fmt.Errorf("%w: %v", ErrBadState, misfit)
+}
+
+// isStrayNull reports whether encoded is null, although the state that it has decoded to is not saved as null.
+// Tools print null for a missing value, and it would silently reset the state.
+func isStrayNull(encoded []byte, state any) bool {
+	const null = "\xf6"
+	if string(encoded) != null {
+		return false
+	}
+	saved, err := wire.Marshal(state)
+	return err != nil || string(saved) != null
 }
 
 // upgradeJSON applies Kind.Upgrade to JSON that does not fit S. Only the earlier type tells how to convert it.
