@@ -9,7 +9,6 @@ type check struct {
 	command string // run by bash in the repository's root
 	shown   string // the counts on the page, as a template for [entry.summary]
 	needs   string // text that the output must contain for the run to count
-	old     string // a commit whose result the page marks as old, because the code has changed much since
 }
 
 const long = "go test -count=1 -v -timeout 3h "
@@ -17,7 +16,7 @@ const long = "go test -count=1 -v -timeout 3h "
 var checks = []check{
 	{name: "membership-simulation", alias: "simulation",
 		what:    "Simulated clusters keep their invariants under crashes, disk loss and partitions",
-		command: "go run ./membership/internal/sim/cmd -n 48000 -for 3h -json /dev/stdout",
+		command: "go run ./membership/internal/sim/cmd -n 100000 -for 3h -json /dev/stdout",
 		shown:   "{seeds} clusters, {node hours} node-hours, {faults} faults"},
 	{name: "membership-model", alias: "search",
 		what:    "No explored interleaving of a three-node model violates the membership rules",
@@ -103,18 +102,4 @@ var checks = []check{
 		what:    "`.ci/run` fails on a fault such as a forbidden import, a broken command in a page or a Windows build error",
 		command: "scripts/sabotage.sh",
 		shown:   "{faults} faults, {noticed} detected"},
-	mutation("hashring", "./hashring"),
-	mutation("vectorclock", "./vectorclock"),
-	mutation("wire", "./transport/wire"),
-	mutation("placement", "./membership/internal/placement"),
-	mutation("liveness", "./membership/internal/liveness"),
-}
-
-// mutation returns the check that measures the mutation score of a package.
-func mutation(name, dir string) check {
-	return check{name: "mutation-" + name, alias: "mutants-" + name,
-		what:    "The tests of " + name + " detect at least 90% of its mutants",
-		command: "scripts/mutate.sh " + dir,
-		shown:   "{killed} killed, {lived} survived, {timed out} timed out",
-		old:     "deecf99"}
 }

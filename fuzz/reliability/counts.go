@@ -38,12 +38,10 @@ var (
 	law       = regexp.MustCompile(`^\+ .*: OK, passed (\d+) tests`)
 	begin     = regexp.MustCompile(`^fuzz: elapsed: .*, gathering baseline coverage: 0/`)
 	execs     = regexp.MustCompile(`^fuzz: elapsed: .*, execs: (\d+) `)
-	mutants   = regexp.MustCompile(`^(Killed|Timed out): (\d+), (Lived|Not viable): (\d+), (Not covered|Skipped): (\d+)`)
 )
 
 // read sums the counts in a check's output. It recognizes test attributes, JSON
-// objects of numbers that start a line, and the output of gopter, go test -fuzz and
-// gremlins.
+// objects of numbers that start a line, and the output of gopter and go test -fuzz.
 func (c *counts) read(r io.Reader, seen func(line string)) error {
 	var last float64  // executions of a fuzz target so far
 	var object string // the JSON object read so far
@@ -71,11 +69,6 @@ func (c *counts) read(r io.Reader, seen func(line string)) error {
 			n, _ := strconv.ParseFloat(m[1], 64)
 			c.add("executions", n-last)
 			last = n
-		} else if m := mutants.FindStringSubmatch(line); m != nil {
-			for i := 1; i < len(m); i += 2 {
-				n, _ := strconv.ParseFloat(m[i+1], 64)
-				c.add(strings.ToLower(m[i]), n)
-			}
 		} else if object != "" || strings.HasPrefix(line, "{") {
 			if object += line; c.object(object) || len(object) > objectMax {
 				object = ""

@@ -67,7 +67,7 @@ func (l ledger) writePage(top string) error {
 const intro = `# Reliability
 
 This page records the latest long run of each check. Every run passed unless its row says **FAILED**, which takes a single violation.
-A row describes the commit that it names. **Old** marks a result whose code has changed substantially since.
+A row describes the commit that it names.
 
 | check | claim | tested with | commit |
 |---|---|---|---|
@@ -77,7 +77,7 @@ const usage = `
 ## Repeating a check
 
 ` + "`go run ./fuzz/reliability -only NAME`" + ` runs a check and updates its row. [The ledger](fuzz/reliability/ledger.json) has all the counts.
-[CI](docs/internals/testing.md#tiers) runs shorter versions of every check except ci-faults and the [mutation tests](docs/internals/testing.md#testing-the-tests).
+[CI](docs/internals/testing.md#tiers) runs shorter versions of every check except ci-faults.
 These are the commands, with their running times on two shared cores:
 
 `
@@ -119,11 +119,8 @@ func (e entry) summary(c check) string {
 		}
 		return grouped(e.Counts[i].N)
 	})
-	switch {
-	case e.Failed:
+	if e.Failed {
 		return "**FAILED**: " + text
-	case c.old != "" && c.old == e.Commit:
-		return "**Old**: " + text
 	}
 	return text
 }

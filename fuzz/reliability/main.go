@@ -169,8 +169,8 @@ func renew(ctx context.Context, c check, top string, stderr io.Writer) error {
 }
 
 // run runs a check's command and returns its counts. It saves the output in a file,
-// because the run is slow and the output has more detail, such as which mutants
-// survived.
+// because the run is slow and the output has more detail, such as the seeds
+// that failed.
 func (c check) run(ctx context.Context, top string, stderr io.Writer) (counts, error) {
 	log, err := os.CreateTemp("", "reliability-"+c.name+"-*.log")
 	if err != nil {

@@ -38,11 +38,6 @@ func TestCountsAreAddedUp(t *testing.T) {
 				"fuzz: elapsed: 0s, gathering baseline coverage: 12/12 completed, now fuzzing with 2 workers\nfuzz: elapsed: 2s, execs: 6000 (1/sec), new\n",
 			counts{{"fuzz targets", 1}, {"executions", 7500}},
 		},
-		{
-			"gremlins of two packages",
-			"Killed: 24, Lived: 1, Not covered: 0\nTimed out: 2, Not viable: 0, Skipped: 0\nKilled: 6, Lived: 0, Not covered: 3\n",
-			counts{{"killed", 30}, {"lived", 1}, {"not covered", 3}, {"timed out", 2}, {"not viable", 0}, {"skipped", 0}},
-		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -80,11 +75,11 @@ func TestOnlyAcceptsNamesAndAliases(t *testing.T) {
 }
 
 func TestSummary(t *testing.T) {
-	c := check{shown: "{kills} kills, {memory:MB}", old: "aaa"}
+	c := check{shown: "{kills} kills, {memory:MB}"}
 	found := counts{{"seed", 226916594501}, {"memory", 20385792}, {"kills", 1147}}
-	for commit, want := range map[string]string{"aaa": "**Old**: 1,147 kills, 20.4 MB", "bbb": "1,147 kills, 20.4 MB"} {
-		if got := (entry{Commit: commit, Counts: found}).summary(c); got != want {
-			t.Errorf("at commit %s: got %q, want %q", commit, got, want)
+	for failed, want := range map[bool]string{true: "**FAILED**: 1,147 kills, 20.4 MB", false: "1,147 kills, 20.4 MB"} {
+		if got := (entry{Failed: failed, Counts: found}).summary(c); got != want {
+			t.Errorf("failed %t: got %q, want %q", failed, got, want)
 		}
 	}
 }
