@@ -25,7 +25,7 @@ func TestRunCopiesAFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	err = run(t.Context(), &out, source, destination)
-	if want := "copied and verified 1 states, 0 deleted keys, 0 messages, 0 alarms\n"; out.String() != want || err != nil {
+	if want := "copied and verified 1 state, 0 deleted keys, 0 messages, 0 alarms\n"; out.String() != want || err != nil {
 		t.Errorf("got %q and error %v, want %q", out.String(), err, want)
 	}
 }

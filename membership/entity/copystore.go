@@ -141,7 +141,16 @@ func checkCopyFinished(ctx context.Context, s Store) error {
 
 // String returns the counts in words.
 func (s CopyStats) String() string {
-	return fmt.Sprintf("%d states, %d deleted keys, %d messages, %d alarms", s.States, s.Deleted, s.Messages, s.Alarms)
+	return fmt.Sprintf("%s, %s, %s, %s",
+		plural(s.States, "state"), plural(s.Deleted, "deleted key"), plural(s.Messages, "message"), plural(s.Alarms, "alarm"))
+}
+
+// plural returns n and the noun, with an "s" unless n is 1.
+func plural(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
 }
 
 // A copyEnd is the source or the destination of a copy.

@@ -23,5 +23,5 @@ func ExampleCopyStore() {
 		log.Fatal(err) // the hosts refuse the destination until a further call has succeeded
 	}
 	fmt.Println(copied)
-	// Output: 1 states, 0 deleted keys, 0 messages, 0 alarms
+	// Output: 1 state, 0 deleted keys, 0 messages, 0 alarms
 }
