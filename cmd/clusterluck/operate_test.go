@@ -156,7 +156,7 @@ func TestWhyExplainsRemoval(t *testing.T) {
 	converge(t, nodes[:2], 2)
 	a := to(nodes[0])
 	wantSays(t, cli.ExitOK, append(a, "why", "c"), "c is not in the ring", "b removed c", "c is no longer in the ring: removed by b")
-	wantSays(t, cli.ExitOK, append(a, "why", "b"), "b is in the ring and is up, according to a", "b joined the ring through a member")
+	wantSays(t, cli.ExitOK, append(a, "why", "b"), "b is in the ring and is up, according to a", "b joined the ring by meeting another node")
 	converge(t, nodes[2:], 1)
 	wantSays(t, cli.ExitOK, append(to(nodes[2]), "status"), "c is standalone: b removed it from the ring")
 	fresh := to(node(t, "new"))

@@ -50,7 +50,8 @@ func sentence(e membership.Event) string {
 	case membership.Entered, membership.Exited, membership.Reweighted, membership.Conflict, membership.Ousted:
 		text += how(safeID(e.Reason), e.Node, by)
 	}
-	if e.Why != "" && e.Change == "" { // the cause of a change is only the member that reported it
+	// If the event has a Change, Why only names the member that reported it, so omit it.
+	if e.Why != "" && e.Change == "" {
 		text += " (" + safeLine(e.Why) + ")"
 	}
 	return text
@@ -62,7 +63,7 @@ func how(reason, node, by string) string {
 	case reason == "":
 		return ""
 	case reason == "met":
-		return ": it joined through a member"
+		return ": it met another node" // also true of a seed, which enters the ring when the first node contacts it
 	case by == "" || by == safeID(node):
 		return ": " + reason
 	}

@@ -101,7 +101,7 @@ func deed(e *app.Env, id string, op membership.Operation) string {
 	case "":
 		return fmt.Sprintf("no change to %s is recorded", id)
 	case "met":
-		return fmt.Sprintf("%s joined the ring through a member, %s", id, when)
+		return fmt.Sprintf("%s joined the ring by meeting another node, %s", id, when)
 	case "founded":
 		return fmt.Sprintf("%s created the ring, %s", id, when)
 	case "left":
