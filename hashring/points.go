@@ -84,7 +84,9 @@ func (t *table) seek(h uint64) cursor {
 // lowerBound returns the cursor of the first point in the page of h that is at or after
 // the position of h. If there is none, the cursor is past the end of that page.
 func (t *table) lowerBound(h uint64) cursor {
-	h |= t.noise // points are assigned to pages by table.end, so round h up alike
+	// Set the low bits as table.end does when it assigns a point to a page, so that both select the
+	// same page.
+	h |= t.noise
 	bucket, rest := bits.Mul64(h, t.buckets)
 	page := int(bucket >> pageShift)
 	return cursor{page, lowerBound(t.pages[page], h&^t.noise, bucket<<(64-pageShift)|rest>>pageShift)}

@@ -398,7 +398,8 @@ type Config struct {
 // Sign. Package fmt does not call Format for a Config held in an unexported struct
 // field, so printing such a struct reveals them.
 func (c Config) Format(f fmt.State, verb rune) {
-	type fields Config // has no Format
+	// The new type lacks the Format method, so printing it does not recurse.
+	type fields Config
 	fmt.Fprintf(f, fmt.FormatString(f, verb), fields(c.public()))
 }
 

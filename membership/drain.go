@@ -121,7 +121,9 @@ func (o Operator) guard(ctx context.Context, what string, ids []string, change f
 	switch {
 	case err != nil:
 		return err
-	case s.Drains, what != cmdLeave && slices.Contains(ids, o.Node): // the latter fails with ErrSelf
+	case s.Drains, what != cmdLeave && slices.Contains(ids, o.Node):
+		// No drain is needed here: either the node drains by itself, or it is asked to remove itself,
+		// which fails with ErrSelf.
 		return change()
 	}
 	return hosts.NewDeparture(o.peers(), ids, o.Discard).Run(ctx, what, change)

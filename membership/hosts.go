@@ -39,7 +39,8 @@ func (c *Cluster) endpointDrains(s *genserver.Server) {
 		return c.drainer.Awaited(ids), nil
 	})
 	answer(s, cmdDrain, func(ctx context.Context, q hosts.DrainRequest) (struct{}, error) {
-		ctx, cancel := early(ctx) // so that the caller learns how many states are left
+		// Give up before the caller does, so that it gets the error with the number of states left.
+		ctx, cancel := early(ctx)
 		defer cancel()
 		return none, c.drainer.Drain(ctx, q)
 	})

@@ -238,7 +238,8 @@ func (c *Cluster) restrict(link transport.LinkID) *transport.Restriction {
 		case q.Incoming: // an unidentified peer may be a plain kernel
 			return rel == unidentified || q.Server == EndpointName
 		}
-		listed, _ := c.lists(id) // a command for a member must not go to its namesake
+		// A command that is meant for a member must not go to a foreign node with the same ID.
+		listed, _ := c.lists(id)
 		return q.Server == EndpointName && !listed
 	}
 	return r
@@ -261,7 +262,8 @@ func (g *gossip) screen(link transport.LinkID, m core.Message) bool {
 	latest, rel := g.identities.of(link.Node())
 	switch {
 	case latest == link:
-	case latest == transport.LinkID{}: // a last message, which the end of its link has overtaken
+	case latest == transport.LinkID{}:
+		// The link has ended, and its LinkDown was handled before this last message.
 		rel = g.identities.ofHandshake(link.Peer())
 	case latest.Peer().Instance != link.Peer().Instance:
 		return false // from a process that has been replaced

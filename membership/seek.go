@@ -75,7 +75,10 @@ type seeker struct {
 	// The following fields serve [seeker.checkSeeds].
 	listed   map[string][]string // the last addresses of each seed
 	lookedUp bool                // every seed has been looked up
-	tried    map[string]bool     // the addresses whose attempt has ended since the node reached a member; nil before that
+
+	// tried is nil until the node reaches a member. From then on, it records each address
+	// whose attempt has ended.
+	tried map[string]bool
 }
 
 // A seedAddr is one address of a seed.
@@ -189,7 +192,9 @@ func (s *seeker) dialNext(ctx context.Context) bool {
 	for len(s.queue) > 0 && len(s.dialing) < maxSeedDials && s.refreshFilter(ctx) {
 		at := s.queue[0]
 		s.queue = s.queue[1:]
-		self := at.addr == s.addr && s.reached.Load() // before that, a wrong Advertise could hide the only seed
+		// Skip this node's own address only once it has reached a member. Until then, a wrong
+		// Advertise could equal the address of the only seed.
+		self := at.addr == s.addr && s.reached.Load()
 		if self || s.dialing[at.addr] || !s.filter.WorthDialing(at.addr, s.contacts[at]) {
 			continue
 		}
@@ -254,7 +259,8 @@ func (s *seeker) finish(r seedResult) {
 		s.log.Error("cannot rejoin the cluster; staying standalone", "err", err)
 	case persistent && errors.Is(err, transport.ErrRefused):
 		s.log.Warn("seed rejected this node; check that the cookie matches, the node ID is unique, and any proxy can reach the seed", "err", err)
-	case persistent: // the seed has given its reason, so the cookie matches
+	case persistent:
+		// The seed sent a reason, which requires a completed handshake, so the cookie matches.
 		s.log.Warn("seed rejected this node", "err", err)
 	case err != nil:
 		level := slog.LevelInfo

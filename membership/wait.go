@@ -243,7 +243,9 @@ func (h *holders) askOnce(c *Cluster) {
 	h.mu.Lock()
 	var ask hadAsk
 	for _, id := range h.missing(c) {
-		if !linked[id] { // the time shrinks at each hop, so that polling cannot sustain itself
+		// Only a neighbor can ask an unlinked member. Its time shrinks at each hop, so that polling
+		// cannot sustain itself.
+		if !linked[id] {
 			ask.Wait = max(time.Until(h.until)-period/20, 0)
 		}
 	}

@@ -220,7 +220,8 @@ type Config struct {
 // omitted. Package fmt does not call it for a Config held in an unexported field
 // of another struct, so printing such a struct reveals the cookies.
 func (c Config) Format(f fmt.State, verb rune) {
-	type fields Config // has no Format
+	// The new type lacks the Format method, so printing it does not recurse.
+	type fields Config
 	fmt.Fprintf(f, fmt.FormatString(f, verb), fields(c.public()))
 }
 

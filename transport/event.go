@@ -319,7 +319,9 @@ func (q *events) add(l *link, e *Event) {
 	of := topic{kind: e.Kind, node: e.Node}
 	switch e.Kind {
 	case Refused:
-		if full { // unauthenticated clients control their number
+		// Drop these events when the queue is full, because unauthenticated clients can cause any
+		// number of them.
+		if full {
 			return
 		}
 	case LinkUp:

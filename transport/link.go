@@ -95,7 +95,9 @@ func (l *link) read() {
 		<-l.before
 	}
 	switch err := l.in.run(); err {
-	case errNotReader: // its successor has inherited the task, so Close does not wait for a service
+	case errNotReader:
+		// Another goroutine has taken over reading, and with it the task that Close waits for. Close thus
+		// never waits for a service.
 		return
 	case errRelieved:
 		l.start()

@@ -60,7 +60,9 @@ func (o *outbox) lockForData(ctx context.Context, p *pacer) (int, time.Time, err
 			return n, now, nil
 		case wait > 0:
 			limit = &timeLimit{deadline: now.Add(wait)}
-		case len(p.marks) == 0: // the limit has dropped below the bytes that have no mark
+		case len(p.marks) == 0:
+			// The limit is now below the bytes sent since the last mark. Send a mark, so that the peer
+			// confirms them.
 			*b = o.link.appendMark(*b, p.mark(now))
 			o.flushSoon()
 			continue

@@ -337,7 +337,8 @@ func (k *Kernel) admit(peer Peer) error {
 
 // checkPeer applies Config.Admit, and rejects a peer that has this node's ID.
 func (k *Kernel) checkPeer(peer Peer) error {
-	if k.config.Admit != nil { // first: its reason is the more specific one
+	// Ask Admit first, because it gives a more specific reason for a rejection.
+	if k.config.Admit != nil {
 		if err := k.config.Admit(peer); err != nil {
 			return err
 		}
@@ -502,7 +503,8 @@ func (p *peer) open() {
 	case p.queue.len == 0:
 		p.direct.Store(p.link)
 	default:
-		p.draining = p.k.spawn(p.drain) // fails only if the kernel is closing, which reports the queue
+		// spawn fails only if the kernel is closing, which reports the queued casts as dropped.
+		p.draining = p.k.spawn(p.drain)
 	}
 	p.changed.broadcast()
 }

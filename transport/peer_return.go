@@ -147,7 +147,9 @@ func (l *link) quiesce(ctx context.Context) bool {
 	k := l.k
 	ctx, cancel := context.WithTimeout(ctx, k.relay.After)
 	defer cancel()
-	_, _ = k.Call(ctx, l.peer.id, relayName, Message{Urgent: true}) // a node without the service does not pause
+	// Ask the peer to pause its requests. The error is ignored, because a peer without the relay
+	// service simply does not pause.
+	_, _ = k.Call(ctx, l.peer.id, relayName, Message{Urgent: true})
 	l.pauseBriefly()
 	for range polls {
 		if !sleep(ctx, k.relay.pauseTime()/(polls+5)) {

@@ -114,7 +114,8 @@ func (l *link) findOtherPath() *route {
 		s.order = relaysFirst
 	}
 	if l.isRelayed() {
-		_ = s.run(k.ctx) // worked has the result
+		// The result is recorded in worked.
+		_ = s.run(k.ctx)
 	} else {
 		_, _ = s.tryRelays(k.ctx)
 	}

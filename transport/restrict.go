@@ -107,7 +107,9 @@ func (p *peer) usable(servers []string, cast bool) (*link, error) {
 		return l, nil
 	case r.Pending && age < p.k.config.CallTimeout:
 		return nil, nil
-	case age > 4*p.k.config.Backoff.Min && p.locate() && p.vacate(): // exempt requests get time to lift the restriction
+	case age > 4*p.k.config.Backoff.Min && p.locate() && p.vacate():
+		// The link is replaced only after a delay, which gives the exempt requests time to lift the
+		// restriction.
 		return nil, nil
 	}
 	return nil, fmt.Errorf("%w: %s", ErrNotConnected, r.Reason)

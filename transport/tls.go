@@ -46,7 +46,8 @@ func lacksUsage(certs []tls.Certificate, usage x509.ExtKeyUsage) bool {
 			return false
 		}
 		leaf, err := x509.ParseCertificate(c.Certificate[0])
-		return err != nil || // the handshake reports it
+		// Accept a certificate that does not parse, and let the handshake report it.
+		return err != nil ||
 			len(leaf.ExtKeyUsage)+len(leaf.UnknownExtKeyUsage) == 0 ||
 			slices.Contains(leaf.ExtKeyUsage, usage) || slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageAny)
 	})

@@ -71,7 +71,8 @@ func (s *Siblings[V]) rename(from, other *Siblings[V], key func(V) string) {
 // hasRenamed reports whether a value of the dot was given a new dot.
 func (s *Siblings[V]) hasRenamed(d Dot) bool {
 	if s.writers[len(s.writers)-1].actor < "~" {
-		return false // without hashing
+		// Renamed actors start with "~", and the sorted writers have none. This saves hashing d.
+		return false
 	}
 	prefix := renamedPrefix(d)
 	i, _ := s.search(prefix)

@@ -139,7 +139,8 @@ func (c *Clock) Witness(d Dot, at int64) (news bool, err error) {
 		return false, nil
 	}
 	if e.Count == 0 {
-		e.Updated = at // the time that Insert recorded belongs to no event
+		// The entry has had no event, so its timestamp is only the time of Insert. Replace it.
+		e.Updated = at
 	}
 	c.advance(i, e, d.Count, at)
 	return true, nil

@@ -58,7 +58,8 @@ func (h *Handler) watchAgreement() {
 	closed := h.cluster.Kernel().Done()
 	for {
 		select {
-		case <-h.grace.started: // the check below covers it
+		case <-h.grace.started:
+			// Discard a pending signal, because agreement is about to be checked anyway.
 		default:
 		}
 		updated, out := h.cluster.Updated(), h.cluster.Out()

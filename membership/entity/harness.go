@@ -81,7 +81,8 @@ func (p *harnessed[S]) intercept(h Handler[S]) runFunc[S] {
 
 // trial runs h in a copy of tx, as a host does whose commit then fails.
 func (p *harnessed[S]) trial(h Handler[S], tx *Tx[S], request []byte) harness.Outcome {
-	tx.ID() // both runs need the same
+	// Generate the ID before tx is copied, so that both runs see the same one.
+	tx.ID()
 	copied := &Tx[S]{State: new(S), t: tx.t}
 	defer func() { copied.t.ended = true }()
 	data, err := p.encode(nil, tx.State)

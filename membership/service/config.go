@@ -99,7 +99,8 @@ type Config struct {
 
 // Format implements [fmt.Formatter]. It omits Token and the node's secrets.
 func (c Config) Format(f fmt.State, verb rune) {
-	type fields Config // has no Format
+	// The new type lacks the Format method, so printing it does not recurse.
+	type fields Config
 	c.Token = ""
 	fmt.Fprintf(f, fmt.FormatString(f, verb), fields(c))
 }

@@ -118,7 +118,8 @@ func (ep *endpoint) offer(lane int, it item, s *sender) (waits bool, err error) 
 	box := &ep.box
 	policy, full := box.policy(), !box.hasCapacity(it.size)
 	turn := it.from != nil && box.hasTurn(it.from.link)
-	if full && turn { // it is ahead of the blocked senders
+	// It is this link's turn, so the request goes ahead of the blocked senders if it fits.
+	if full && turn {
 		full = !box.fits(it.size)
 	}
 	switch {

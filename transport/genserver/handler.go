@@ -156,7 +156,9 @@ func (s *Server) changeHandlers(f func(h *handlers)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	next := s.handlers.Load()
-	if s.begun { // no message is dispatched earlier, and a copy per handler would make init quadratic
+	// Copy the table only once dispatching has begun. A copy for each handler that init adds would
+	// take quadratic time.
+	if s.begun {
 		next = &handlers{byEvent: maps.Clone(next.byEvent), fallback: next.fallback, observable: next.observable}
 	}
 	if next.byEvent == nil {

@@ -78,7 +78,8 @@ func (s *Server) intercept(ctx context.Context, from *From, it *item) (any, erro
 		return s.dispatchIntercepted(ctx, from, it, from.call.more.outcome)
 	}
 	from.cast = &outcome{ep: s.ep}
-	s.cast = from.cast // a crash ends it
+	// Record the cast's outcome, so that crash can end it if the handler panics.
+	s.cast = from.cast
 	value, err := s.dispatchIntercepted(ctx, from, it, from.cast)
 	s.cast = nil
 	from.cast.returned(err)

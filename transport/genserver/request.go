@@ -157,7 +157,9 @@ func (r *request) finish(state uint32, value any, err error) bool {
 		r.more.stream.Close()
 	}
 	if !remote && r.more != nil {
-		r.more.caller.Store(nil) // r's chunk would retain it
+		// Release the caller's context. Requests are allocated in chunks, so r can stay reachable long
+		// after the call.
+		r.more.caller.Store(nil)
 	}
 	switch {
 	case r.slot != nil:

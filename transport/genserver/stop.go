@@ -116,7 +116,8 @@ func (ep *endpoint) abort(s *Server, reason error, permanent bool) bool {
 // handle, which the caller must fail. ep is locked.
 func (ep *endpoint) detach() []*request {
 	ep.last, ep.inc = ep.inc, nil
-	ep.draining = ep.draining || ep.owner == nil // only a supervisor starts another
+	// Without a supervisor no incarnation follows, so accept no more requests.
+	ep.draining = ep.draining || ep.owner == nil
 	return ep.calls.takeStarted(ep.box.detach())
 }
 

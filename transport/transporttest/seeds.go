@@ -311,7 +311,8 @@ func (p *program) serve(name, server string) {
 		a := p.randFor("answer", id)
 		time.Sleep(time.Duration(a.IntN(30)) * time.Millisecond)
 		switch a.IntN(10) {
-		case 0: // never
+		case 0:
+			// Never answer the call.
 		case 1:
 			_ = in.Call.Fail("own-code", "", nil)
 		case 2:

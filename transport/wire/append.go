@@ -92,7 +92,8 @@ func AppendReply(dst []byte, corr uint64, body []byte) []byte {
 // correlation ID corr. The data may be nil. The code and text are sanitized as by
 // [Cut].
 func AppendError(dst []byte, corr uint64, code, text string, data []byte) []byte {
-	return appendError(dst, corr, []byte(code), []byte(text), data) // copies neither
+	// The compiler does not copy the strings for these conversions.
+	return appendError(dst, corr, []byte(code), []byte(text), data)
 }
 
 func appendError(dst []byte, corr uint64, code, text, data []byte) []byte {

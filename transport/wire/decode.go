@@ -34,7 +34,8 @@ func (d *valueDecoder) root(data []byte, v any, strict bool) (err error) {
 	}()
 	to := reflect.ValueOf(v)
 	if to.Kind() != reflect.Pointer || to.IsNil() {
-		return d.library.Unmarshal(data, v) // for its error
+		// Let the library produce its usual error for an invalid target.
+		return d.library.Unmarshal(data, v)
 	}
 	p := planOf(to.Type())
 	if d.match(p.elem, data, 0, 0) == len(data) {

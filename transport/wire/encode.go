@@ -136,7 +136,8 @@ func (e *valueEncoder) value(p *plan, v reflect.Value, depth int) error {
 		if _, err := checkItem(e.out[start:], depth, ItemsMax); err != nil {
 			return fmt.Errorf("output of %v.MarshalCBOR: %w", p.typ, err)
 		}
-		e.suspect = e.suspect || e.foreign && isContainer(e.out[start]) // it can have any keys
+		// A container from a custom MarshalCBOR can have map keys of any type.
+		e.suspect = e.suspect || e.foreign && isContainer(e.out[start])
 		return nil
 	}
 	return p.err

@@ -196,8 +196,9 @@ func (b planner) planKind(p *plan) {
 	p.omit(names)
 }
 
-// hideOpaqueFields omits fields such as an exported mutex, if the struct has other
-// fields, so that those are still encoded as fields.
+// hideOpaqueFields removes from the plan the fields whose types have no encodable field, such
+// as an exported sync.Mutex, and appends them to omitted. The rest of the struct is then encoded
+// as usual. If all fields are opaque, it changes nothing.
 func (p *plan) hideOpaqueFields(omitted []omittedField) []omittedField {
 	opaque := func(f field) bool {
 		q := f.plan

@@ -157,7 +157,8 @@ func (e *Env) configure(c *membership.Config) {
 	handler := slog.NewTextHandler(e.referee, &slog.HandlerOptions{Level: slog.LevelWarn})
 	c.Logger = slog.New(handler)
 	if e.config.Strict {
-		c.CallTimeout = 10 * time.Second // twice the default, for two runs
+		// Strict runs each handler twice, so double the default timeout.
+		c.CallTimeout = 10 * time.Second
 	}
 }
 

@@ -101,7 +101,9 @@ func (s *session) discard() { storage.Discard(s.conn) }
 
 // examineDriver decides whether the pool's statements need transactions.
 func (p *pool) examineDriver(ctx context.Context) error {
-	p.pinned.Store(false) // a transaction would hide the split
+	// Test without a transaction, which would hide that the driver splits a statement into two round
+	// trips.
+	p.pinned.Store(false)
 	splits, err := p.splitsStatements(ctx)
 	p.pinned.Store(splits)
 	return err

@@ -25,7 +25,9 @@ func (s *Store) open(ctx context.Context, _ bool) (storage.SendFunc, error) {
 			tx.fail(err)
 		} else if err := tx.commit(); err != nil {
 			for _, w := range batch {
-				w.Version, w.Err = 0, err // the log may hold the transaction all the same
+				// The outcome is unknown: the write-ahead log may hold the transaction although the
+				// commit failed.
+				w.Version, w.Err = 0, err
 			}
 		}
 	}, nil

@@ -271,7 +271,8 @@ func (c *Client) check(s *source, ring Identity) error {
 	case c.tables.foreign(ring.Name):
 	case c.pinned.sharesID(ring), s.seed && (c.Loading() || len(c.pinned.RingIDs) == 0):
 		return nil
-	case len(c.pinned.RingIDs) == 0 && c.tables.present(s.id): // the standalone node that it follows
+	case len(c.pinned.RingIDs) == 0 && c.tables.present(s.id):
+		// The client follows a standalone node, and s is that node.
 		return nil
 	}
 	return ErrOtherRing

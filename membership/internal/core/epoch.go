@@ -137,7 +137,9 @@ func (n *Node) inEpoch(now time.Time, from string, epoch uint64, out *Output) bo
 	switch {
 	case epoch > n.ring.Era:
 		n.send(from, &Ready{Ring: n.ring}, out)
-	case !n.Loading() || n.entry(from) != nil || epoch == n.gc.epoch.Parent: // a missing entry must mean that the peer is out
+	case !n.Loading() || n.entry(from) != nil || epoch == n.gc.epoch.Parent:
+		// The peer takes a Welcome without its entry to mean that it is out, so a node that is still
+		// loading must not send one by mistake.
 		n.welcome(from, 0, out)
 	}
 	return false
@@ -291,7 +293,9 @@ func (n *Node) expel(now time.Time, own *placement.Entry, out *Output) {
 		n.write(now, []operation{{n.id, n.entry(n.id), op}}, nil, func(time.Time, error, *Output) {}, out)
 	default:
 		_, op := n.entry(n.id).Winner(n.settings.Policy)
-		n.table.Set(own) // a merge could let an operation win that a deleted tombstone superseded
+		// Replace the entry instead of merging it. A merge could revive an operation that a collected
+		// tombstone had superseded.
+		n.table.Set(own)
 		n.ousted, n.weight = true, op.Weight
 	}
 }

@@ -63,7 +63,9 @@ func (n *Node) Leave(now time.Time, out *Output) Ticket {
 	if n.around.sparse {
 		n.leave.need = min(n.leave.need, max(n.peers.up, 1))
 	}
-	known := placement.Merge(n.known(n.id), n.past.entry(n.ring, nil)) // or an operation from an earlier stay could win
+	// Supersede the operations of an earlier stay in this ring too, or one of them could win over the
+	// leave.
+	known := placement.Merge(n.known(n.id), n.past.entry(n.ring, nil))
 	n.write(now, []operation{{n.id, known, placement.Op{Kind: placement.Tomb, Reason: placement.Left}}}, nil,
 		func(now time.Time, err error, out *Output) {
 			if err != nil {

@@ -318,7 +318,9 @@ func (n *Node) keep(p *peer, out *Output) {
 	p.kept = true
 	out.Links = append(out.Links, LinkOp{Op: Keep, Node: p.id, Addr: n.addrOf(p.id)})
 	if _, heard := n.det.Records().Get(p.id); heard {
-		n.det.Watch(p.id) // otherwise statusChanged does, when its first record arrives
+		// A peer without a record is not watched yet: statusChanged starts that when its first record
+		// arrives.
+		n.det.Watch(p.id)
 	}
 }
 

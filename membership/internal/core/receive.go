@@ -267,18 +267,22 @@ func (n *Node) handleOutRumor(now time.Time, from string, m *Rumor, out *Output)
 		p.unidentified = true
 	}
 	mine := n.entry(from)
-	current := (mine != nil || n.gc.epoch == nil) && binds(m.Self, m.Ring.Era, mine, n.gc.epoch) // else it may have been collected
+	// An entry that is not current may be one that this ring has already collected.
+	current := (mine != nil || n.gc.epoch == nil) && binds(m.Self, m.Ring.Era, mine, n.gc.epoch)
 	current = current && !moot(m.Self, m.Ring.Era, mine, n.ring.Era, n.settings.Policy)
 	if current && (n.present(from) || !placement.Fenced(mine, m.Self)) {
 		n.take(now, m.Self, m.Pass, from, out)
 	}
-	n.welcomeIfListed(from, out) // an operation that it lacks may keep it a member
+	// The sender may still be a member by an operation that it has not seen. If so, tell it.
+	n.welcomeIfListed(from, out)
 }
 
 // handleNotMember merges a member's claim that this node is out. If the node is still a member
 // by the merged entry, it replies with that entry, because the sender has missed an operation.
 func (n *Node) handleNotMember(now time.Time, from string, m *NotMember, out *Output) {
-	defer n.disagree(from) // the earlier agreement shows which side the sender is on
+	// Clear the link's agreement last, because the code below uses it to tell which side of a fork the
+	// sender is on.
+	defer n.disagree(from)
 	if m.Entry == nil || m.Entry.Key() != n.id || !n.ring.sharesID(m.Ring) || !binds(m.Entry, m.Ring.Era, n.entry(n.id), n.gc.epoch) {
 		return
 	}

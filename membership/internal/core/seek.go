@@ -53,7 +53,8 @@ type SeedFilter struct {
 // SeedFilter returns the filter for the node's current state. It costs O(members).
 func (n *Node) SeedFilter() SeedFilter {
 	if n.Isolated() {
-		return SeedFilter{staysOut: n.StaysOut()} // no record is evidence of who is at an address now
+		// An isolated node's records may be stale, so they cannot show who is at an address now.
+		return SeedFilter{staysOut: n.StaysOut()}
 	}
 	return n.liveSeeds()
 }

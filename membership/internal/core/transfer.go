@@ -143,7 +143,8 @@ func (n *Node) handleItems(now time.Time, from string, m *Items, out *Output) {
 // members may urgently lack. That excludes the remains of former members that this node
 // never knew: a ring may have thousands, and anti-entropy spreads them too.
 func (n *Node) mergeItems(now time.Time, from string, m *Items, out *Output) {
-	known := n.load.fresh && from == n.load.from // to all other members
+	// A new member's first load holds only items that all other members already know.
+	known := n.load.fresh && from == n.load.from
 	for _, e := range m.Entries {
 		if e.Key() != n.id && (known || n.entry(e.Key()) == nil && !e.Present(n.settings.Policy)) {
 			n.merge(now, e, out)

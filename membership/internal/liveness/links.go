@@ -89,7 +89,8 @@ func (d *Detector) reportCrash(node string, out *Output) {
 		d.accuse(node, true, out)
 	}
 	if s := d.suspicions[node]; d.status(node) < Down && (s == nil || s.lacks(Accusation{From: d.self.Node, Hard: true})) {
-		d.timers.add(d.now+d.cfg.Period/4, speak, node) // muted or over quota, so retry
+		// The report was not made, because this member is muted or has used its quota. Try again later.
+		d.timers.add(d.now+d.cfg.Period/4, speak, node)
 	}
 }
 

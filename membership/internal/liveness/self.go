@@ -32,7 +32,8 @@ func (d *Detector) learnOfSelf(r *Rec, out *Output) (novel bool) {
 		if old, _ := d.recs.Get(r.Node); !r.Newer(old) {
 			return false
 		}
-		d.recs.Set(r) // from a successor, which this member does not contest
+		// r belongs to a later process with this ID, which a member that has ended does not contest.
+		d.recs.Set(r)
 		return true
 	}
 	own := r.UID == d.self.UID && r.Born == d.self.Born

@@ -67,8 +67,9 @@ func (w *world) judge(i, k uint8) {
 	}
 }
 
-// judgeMeeting checks that a removal is not concurrent with a meeting whose other side had
-// seen it. Otherwise a skewed clock could undo the meeting.
+// judgeMeeting checks that a node which rejoins through a peer supersedes any removal that the
+// peer had seen. If the two operations were concurrent, a skewed clock could let the removal
+// win, and undo the meeting.
 func (w *world) judgeMeeting(e eid, removal rid) {
 	if w.records[removal].reason < placement.Removed {
 		return

@@ -37,7 +37,8 @@ func (r *Run) alarm(arg uint64) {
 	case judges:
 		r.judge(i)
 		return
-	case leases: // no side holds it, so that only a decision without a second side may evict
+	case leases:
+		// Always deny the lease, so that a node evicts only if it needs none.
 		r.world.Do(r.world.Hosts()[i], func(_ world.Process, now time.Time, out *core.Output) { r.views[i].node.Leased(now, false, out) })
 		return
 	case follows:

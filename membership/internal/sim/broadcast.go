@@ -84,7 +84,8 @@ func (r *Run) judge(n int) {
 	c := r.calls[n]
 	for _, l := range append(c.to, c.from) {
 		h, t := r.world.Hosts()[l.host], r.trouble[l.host]
-		if t.now > 0 || t.since >= c.at || r.listener(h) != l || !r.lists(h, h) { // the last: it is leaving
+		// A host that does not list itself is leaving.
+		if t.now > 0 || t.since >= c.at || r.listener(h) != l || !r.lists(h, h) {
 			return
 		}
 	}

@@ -250,7 +250,7 @@ func (r *Run) checkRecords(h *world.Host, v *view) {
 		id := incarnation{cur.Node, cur.UID, cur.Epoch, cur.Inc}
 		if !r.incarnations[id] {
 			r.incarnations[id] = true
-			if cur.Node != h.Node && (cur.Epoch != 0 || cur.Status != liveness.Down) { // a placeholder has no epoch
+			if cur.Node != h.Node && (cur.Epoch != 0 || cur.Status != liveness.Down) { // other members may write a down record with epoch 0
 				r.fail(Authorship, "%s has %s, which %s never wrote", h.Node, sayRec(cur), cur.Node)
 			}
 		}

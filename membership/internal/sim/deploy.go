@@ -106,7 +106,8 @@ func (r *Run) reuse(s Step) {
 	r.stop(Manner(s.N)&PowerLoss, h)
 	r.world.Assign(foreign, h.Addr)
 	r.start(foreign)
-	r.succeed(foreign, Step{Do: Configure, Other: foreign.Index}) // which founds its ring
+	// Configure makes the standalone node found a ring of its own.
+	r.succeed(foreign, Step{Do: Configure, Other: foreign.Index})
 	others := slices.DeleteFunc(slices.Clone(r.slots), func(o *world.Host) bool { return o == h })
 	if took, in := r.await(downIn[1]+5*second, func() bool { return r.believer(others, h) == nil }); !in {
 		r.fail(RingsApart, "%s lists %s as alive %v after a foreign node took its address", r.believer(others, h).Node, h.Node, took)
@@ -141,7 +142,8 @@ func (r *Run) scaleDown(s Step) {
 		listed := func(h *world.Host) bool {
 			return slices.ContainsFunc(r.slots[:s.Host], func(o *world.Host) bool { return r.lists(o, h) })
 		}
-		most := c.RemoveDownAfter + 30*second // for the wait until membership is stable, and the turns
+		// The margin covers the wait for stable membership, and for each member's turn to evict.
+		most := c.RemoveDownAfter + 30*second
 		if _, in := r.await(most, func() bool { return !slices.ContainsFunc(stopped, listed) }); !in {
 			r.fail(Evicts, "%d of %d members stopped, and not all are evicted after %v", len(stopped), len(r.slots), most)
 		}

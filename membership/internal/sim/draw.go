@@ -51,7 +51,8 @@ func DrawMerge(seed uint64) Plan {
 	for i := range p.Hosts {
 		p.Hosts[i].Skew.Offset /= 1000 // a clock that is far ahead postpones collection
 	}
-	first := 1 + d.IntN(members-1) // of the second group
+	// first is the index of the first member on the second side of the split.
+	first := 1 + d.IntN(members-1)
 	split := Step{At: 5 * second, Do: Split, N: 1<<first - 1, For: 60*second + d.upTo(40*second)}
 	related := d.chance(60)
 	for i := 1; i < members; i++ {

@@ -155,7 +155,8 @@ func (r *Run) traffic() (sent, most uint64) {
 	periods := 5 + int(r.plan.Rest/second)
 	before, searches, collections := r.world.Counts[world.Sent], r.Stats.Searches, r.Stats.Collections
 	r.pass(r.world.Now() + time.Duration(periods)*second)
-	rounds := periods + periods/1000 + 1          // by the fastest clock
+	// Count the probe rounds of the host with the fastest clock.
+	rounds := periods + periods/1000 + 1
 	most = uint64(2*rounds*len(r.members())) + 20 // one ack may be late, and cause indirect probes
 	most += uint64(searchMax * (r.Stats.Searches - searches))
 	most += r.collectionTraffic(r.Stats.Collections-collections, rounds)
@@ -284,7 +285,8 @@ func (r *Run) expel(by, dead *world.Host) {
 	r.await(healsIn, func() bool { return !r.waiting() && r.differ() == "" })
 	r.start(dead)
 	v := &r.views[dead.Index]
-	if !v.node.Alone() { // it has a disk
+	// Only a node with a disk remembers its ring after a restart.
+	if !v.node.Alone() {
 		_, in := r.await(healsIn, v.node.Alone)
 		most := 2*r.world.Latency.Max + time.Millisecond // one round trip: its Hello, and the NotMember
 		if took := v.exited - v.greeted; !in || took > most {

@@ -80,7 +80,8 @@ func (l *Local) respond(conn, raw net.Conn, binding []byte) (*Session, error) {
 	switch {
 	case verdict != nil && err == nil:
 		return nil, fmt.Errorf("node %q %w: %w", peer.ID, ErrRejected, verdict)
-	case verdict != nil: // without the FIN, the first message may be a replay
+	case verdict != nil:
+		// Without the FIN, the first message may be a replay, so do not report ErrRejected for this peer.
 		return nil, fmt.Errorf("node %q: %w", peer.ID, verdict)
 	case err != nil:
 		return nil, err

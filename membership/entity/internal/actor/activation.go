@@ -225,7 +225,8 @@ func (a *Activation) Waiting() int {
 		return 0
 	}
 	stats := s.Stats()
-	a.countOverloads(stats.Overloads) // the watchdog samples too rarely to report an overload
+	// Count refused calls here too, because the watchdog alone would report them late.
+	a.countOverloads(stats.Overloads)
 	return stats.Waiting + max(stats.Apart-a.watchers.len(), 0)
 }
 

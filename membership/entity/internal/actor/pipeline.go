@@ -131,7 +131,8 @@ func (a *Activation) serve(ctx context.Context, h *Handler, fn Func) error {
 	}
 	a.end(len(a.saved.State))
 
-	isPoll := a.run.Seen != nil // stopping after it would make its watch spin
+	// A watch's poll does not stop the entity: the watch would poll again at once, in a loop.
+	isPoll := a.run.Seen != nil
 	if a.pool.config.DormantAfterCall && !h.background && !isPoll {
 		a.stop()
 	}
@@ -141,7 +142,8 @@ func (a *Activation) serve(ctx context.Context, h *Handler, fn Func) error {
 // admit sheds a call that would miss its deadline. The caller passes began to the shedder.
 func (a *Activation) admit(ctx context.Context, h *Handler) (began time.Time, err error) {
 	var held flow.Estimate
-	if h.repeatable { // only its reply waits for a group commit
+	// Only the reply of a repeatable handler is held for a group commit.
+	if h.repeatable {
 		held, err = a.committer.Admit(ctx, &a.run.Invocation)
 		if err != nil {
 			return began, err
@@ -276,7 +278,8 @@ func (a *Activation) rollBack(h *Handler, failure error) error {
 		a.run.Result = a.failureResult(failure)
 		return nil
 	}
-	if failure == genserver.Later || errors.Is(failure, protocol.ErrRetry) { // neither may take effect
+	// A handler must not defer its reply or request a retry, so hide these errors from errors.Is.
+	if failure == genserver.Later || errors.Is(failure, protocol.ErrRetry) {
 		return fmt.Errorf("entity: invalid result of a handler: %v", failure)
 	}
 	return failure

@@ -33,7 +33,8 @@ type poll struct {
 func (w *watchers) add(ctx context.Context, from genserver.From, limit, keyLimit int) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if n := len(w.polls); n == cap(w.polls) || n >= limit { // rarely enough to take amortized O(1)
+	// Remove canceled polls only when the slice is full, so that add takes amortized O(1).
+	if n := len(w.polls); n == cap(w.polls) || n >= limit {
 		w.polls = slices.DeleteFunc(w.polls, func(p poll) bool { return p.ctx.Err() != nil })
 	}
 	switch {

@@ -83,7 +83,8 @@ func (g *Gateway) toOwners(ctx context.Context, event string, q Request) (Reply,
 		switch err := g.checkOwners(p, q.Kind); {
 		case err != nil && first:
 			return Reply{}, err
-		case err != nil: // the other results stand
+		case err != nil:
+			// Earlier rounds have decided some states. Keep their results, and fail only the others.
 			for i := range results {
 				if open[i] {
 					results[i].Outcome = briefOutcome(err)

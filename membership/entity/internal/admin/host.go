@@ -72,7 +72,9 @@ type InStore struct {
 }
 
 func (s InStore) committed(ctx context.Context, key, _ string) ([]byte, error) {
-	mayCreate, _ := s.Table.MayCreate(key) // before the read, or an import could come between
+	// Ask before reading. In the other order, a state that is imported between the two steps would
+	// appear not to exist.
+	mayCreate, _ := s.Table.MayCreate(key)
 	r, err := s.Store.Read(ctx, key)
 	if err == nil && r.Version == 0 && !mayCreate { // it may be in another host's memory
 		return nil, protocol.ErrRetry

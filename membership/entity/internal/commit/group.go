@@ -37,9 +37,12 @@ func needsWrite(r *Run) bool {
 	switch {
 	case r.Changed || len(r.Messages) > 0:
 		return true
-	case r.Repeated: // a receipt can be visible before it is replicated, and a new write proves that it is
+	case r.Repeated:
+		// A receipt can be readable before the database has replicated it. A new write that succeeds
+		// proves that it is replicated.
 		return true
-	case inv.Client != 0 && inv.InDoubt: // its receipt must exclude the attempt in doubt
+	case inv.Client != 0 && inv.InDoubt:
+		// An earlier attempt may still commit. Writing this run's receipt prevents that.
 		return true
 	}
 	return inv.Store != "" && !r.Result.Failed() // the message must be consumed
@@ -47,7 +50,8 @@ func needsWrite(r *Run) bool {
 
 func (c *storeCommitter) Commit(ctx context.Context, r *Run) error {
 	if r.Repeated && r.Invocation.Store != "" {
-		return nil // consuming the copy of a message would fail its whole group
+		// The message's row is already consumed. Consuming it again would fail the whole group.
+		return nil
 	}
 	c.mu.Lock()
 	write := needsWrite(r) || c.erasesReceiptsLocked(r)
@@ -58,7 +62,8 @@ func (c *storeCommitter) Commit(ctx context.Context, r *Run) error {
 	case !write && r.Fresh:
 		c.mu.Unlock()
 		return nil
-	case c.broken: // the run rests on a commit that has failed
+	case c.broken:
+		// The run started from a state whose commit has since failed.
 		c.mu.Unlock()
 		return protocol.ErrConflict
 	case r.Deferred:

@@ -53,7 +53,9 @@ func (c *memoryCommitter) Admit(_ context.Context, inv *protocol.Invocation) (fl
 	switch {
 	case inv.Client != 0 && inv.Message == "": // the client expects a receipt, so its placement is out of date
 		return 0, protocol.ErrRetry
-	case inv.Store != "" && !inv.Deletes: // its row would be delivered forever
+	case inv.Store != "" && !inv.Deletes:
+		// The caller will not delete the message's row, and this host cannot, so the message would be
+		// delivered forever.
 		return 0, protocol.ErrOtherStore
 	}
 	return 0, nil
@@ -97,7 +99,9 @@ func needsReceipt(r *Run) bool {
 		return false
 	case inv.Store != "":
 		return !r.Result.Failed()
-	case inv.Client != 0: // after a failure, the receipt must exclude the attempt in doubt
+	case inv.Client != 0:
+		// A failure needs a receipt only to keep an earlier attempt, which is in doubt, from running
+		// later.
 		return !r.Result.Failed() || inv.InDoubt
 	}
 	return false

@@ -121,7 +121,9 @@ func (c *storeCommitter) Load(ctx context.Context, need Freshness, stale bool) (
 func (c *storeCommitter) fetch(ctx context.Context) (store.Record, error) {
 	backoff := flow.Backoff(flow.PollMax)
 	for {
-		mayCreate, changed := c.mode.MayCreate(c.key) // before the read, or an import could come between
+		// Ask before reading. In the other order, a state that is imported between the two steps would
+		// appear not to exist.
+		mayCreate, changed := c.mode.MayCreate(c.key)
 		r, err := c.mode.Client.Read(ctx, c.key)
 		if err != nil || mayCreate || r.Version > 0 {
 			return r, err
@@ -247,7 +249,8 @@ func (c *storeCommitter) Deduplicate(r *Run) (err error) {
 		r.Result, r.Repeated, err = c.meta.Lookup(inv)
 	case c.consumed.Has(inv.Message):
 		r.Result, r.Repeated = protocol.Result{protocol.ResultReply}, true
-	case c.meta.HasRow(inv.Message): // before the key was imported
+	case c.meta.HasRow(inv.Message):
+		// The message ran in memory mode, before the key was imported into the store.
 		r.Result, r.Repeated = protocol.Result{protocol.ResultConsumed}, true
 	}
 	return err

@@ -84,7 +84,8 @@ func (c *coordinator) join(epoch table.Epoch) *sharedSurvey {
 func (c *coordinator) run() {
 	for {
 		select {
-		case <-time.After(linger): // for the requests of other hosts
+		case <-time.After(linger):
+			// The pause lets the requests of other hosts join this survey.
 		case <-c.settler.life.Done():
 		}
 		c.mu.Lock()

@@ -103,7 +103,8 @@ func (w *witness) findStranger(ctx context.Context, peers []string, previous str
 	defer cancel()
 	mark, err := store.WriteMark(writing, w.store.Identity)
 	if err != nil {
-		return previous // the monitor reports a store that fails
+		// Keep the previous result. Reporting a failing store is the monitor's job.
+		return previous
 	}
 
 	var readers sync.Map // the IDs of the peers that have read the mark

@@ -128,7 +128,8 @@ func (m *Meter) collectLocked(window int64) Usage {
 	switch {
 	case m.timing:
 		m.chargeLocked()
-	case m.running: // it was expected to be fast
+	case m.running:
+		// A handler is still running, but was not timed because it was expected to be fast.
 		m.startTimingLocked()
 	}
 	// Reading the queue is costly with many keys, so skip those that are evidently idle, and not

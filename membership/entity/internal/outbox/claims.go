@@ -48,9 +48,12 @@ func (c *claimer) claim(limit int) time.Duration {
 	switch {
 	case len(rows) == 0:
 		return pollInterval
-	case len(rows) < limit: // more are likely to follow
+	case len(rows) < limit:
+		// Rows are arriving, so poll again soon.
 		return pollInterval / 10
-	case saturated: // or one key would postpone its whole backlog at once
+	case saturated:
+		// Pause briefly. Otherwise the whole backlog of one busy key would be claimed and postponed at
+		// once.
 		return 2 * time.Millisecond
 	}
 	return 0

@@ -27,7 +27,8 @@ func (o *Memory) Detach(sending bool) (parcel []protocol.ParcelMessage) {
 			ID: d.ID, Kind: d.Kind, Key: []byte(d.Key), Method: d.Method, Body: d.Body,
 			Age: time.Since(d.Created), Failures: d.backoff.failures,
 		}
-		if size+m.Size()+protocol.MaxDoubtBytes > protocol.MaxParcelBytes { // the largest must be delivered from here
+		// Skip a message that does not fit. One that fits no parcel must be delivered by this host.
+		if size+m.Size()+protocol.MaxDoubtBytes > protocol.MaxParcelBytes {
 			continue
 		}
 		var ok bool

@@ -102,10 +102,12 @@ func (l *leaser) takeScheduled() time.Time {
 		}
 	}
 	for batch := range slices.Chunk(requeued, maxChanges) {
-		_, _ = l.reschedule(l.Life, batch) // after a failure, they only keep their places
+		// A failure is harmless: the rows keep their present places in the queue.
+		_, _ = l.reschedule(l.Life, batch)
 		l.sweepWithin(0)
 	}
-	_, _ = l.acquire(changes) // after a failure, the search finds them
+	// A failure is harmless: the search of the queue finds the rows later.
+	_, _ = l.acquire(changes)
 	return next
 }
 

@@ -210,7 +210,8 @@ func (l *leaser) takePage(free int) error {
 		s.found = true
 		s.position = due[examined-1].Due
 		page := [2]string{due[0].ID, due[examined-1].ID}
-		repeated = leased == 0 && page == s.lastPage // its rows are locked
+		// The same page again, with no row leased, means that its rows are locked.
+		repeated = leased == 0 && page == s.lastPage
 		s.lastPage = page
 	}
 	if len(s.resumed) == 0 && s.position.Before(s.reached) {

@@ -173,7 +173,9 @@ func (m *Message) end(c *call, err error) (again bool) {
 		m.doubt = nil
 		return true
 	case protocol.Retryable(err), transport.NotDelivered(err):
-		return !errors.Is(err, protocol.ErrFull) // otherwise the handler would run in a loop
+		// ErrFull comes after the handler has run, so repeating the attempt at once would run it in a
+		// loop.
+		return !errors.Is(err, protocol.ErrFull)
 	}
 	m.lost = errors.Is(err, protocol.ErrExpired) || !keepsReceipts(host.Instance)
 	m.doubt = m.newDoubtLocked(*host)

@@ -117,7 +117,8 @@ func run[Rep any](ctx context.Context, c *call) (Rep, error) {
 		}
 		reserve := c.noteStoreFailure(err, began)
 		switch {
-		case !again || failures == 0: // the first failure is usually just a dormant entity
+		case !again || failures == 0:
+			// The first retry needs no backoff: usually the entity was only dormant, and had to be activated.
 		case storeFailed(err):
 			c.awaitStore(ctx, placement)
 		default:
@@ -134,7 +135,9 @@ func run[Rep any](ctx context.Context, c *call) (Rep, error) {
 
 // intercept runs a call inside the node's outgoing interceptors, which see it once.
 func intercept[Rep any](ctx context.Context, original *call) (rep Rep, err error) {
-	c := *original // the copy keeps the original on the stack of other callers
+	// Work on a copy, which may escape to the heap. Calls without interceptors then keep the original
+	// on the stack.
+	c := *original
 	c.intercepted = true
 	r := c.router
 	owner, _ := r.Placement().HostOf(c.key)
@@ -287,7 +290,8 @@ func (c *call) transient(ctx context.Context, err error) bool {
 	switch {
 	case errors.Is(err, protocol.ErrShed) && !bounded: // only the attempt would have missed its deadline
 		return true
-	case errors.Is(err, transport.ErrOverload) && c.inv.InDoubt: // the outcome is worth waiting for
+	case errors.Is(err, transport.ErrOverload) && c.inv.InDoubt:
+		// An earlier attempt may have committed, and only another attempt can find out.
 		return true
 	}
 	return errors.Is(err, transport.ErrTimeout) || errors.Is(err, protocol.ErrStore) || errors.Is(err, protocol.ErrConflict)
@@ -388,7 +392,7 @@ func (c *call) withStoreError(err error) error {
 	if c.storeErr == nil || protocol.IsVerbatim(err) || strings.Contains(err.Error(), causeText(c.storeErr)) {
 		return err
 	}
-	if request, ok := err.(*genserver.RequestError); ok { // callers rely on the outermost type
+	if request, ok := err.(*genserver.RequestError); ok { // callers expect a RequestError, unwrapped
 		return c.router.failure(c.key, c.event, c.withStoreError(request.Err))
 	}
 	return fmt.Errorf("%w; an earlier attempt failed with: %s", err, causeText(c.storeErr))

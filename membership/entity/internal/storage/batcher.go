@@ -355,7 +355,8 @@ func (b *Batcher) take() []*Write {
 
 // failQueued ends a worker that got no connection, and fails the writes that waited for it.
 func (b *Batcher) failQueued(err error) {
-	if errors.Is(err, context.DeadlineExceeded) { // not the deadline of any caller
+	// The deadline is the batcher's own, so callers must not match it with errors.Is.
+	if errors.Is(err, context.DeadlineExceeded) {
 		err = fmt.Errorf("the database was not available within %v: %v", openTimeout, err)
 	}
 	b.mu.Lock()

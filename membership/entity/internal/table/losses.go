@@ -44,7 +44,8 @@ func (t *Table) addLossLocked(n int, cause string) {
 		l.timer.Stop()
 	case cause == CauseOut && t.statesLocked() == 0:
 		l.timer.Reset(0)
-	case cause == CauseOut: // a handler may delay its state
+	case cause == CauseOut:
+		// Some states are still held by running handlers. Wait for them, to report all losses together.
 		l.timer.Reset(StuckAfter + lossQuiet)
 	case t.now()-l.since < lossDelayMax:
 		l.timer.Reset(lossQuiet)

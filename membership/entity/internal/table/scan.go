@@ -54,7 +54,8 @@ func (s *scanReader) fill() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.epoch.Ring != s.ring || t.life.Err() != nil {
-		s.ended = true // without the final byte, so the caller sees the cut
+		// End without the final byte, so that the caller sees that the scan is incomplete.
+		s.ended = true
 		return
 	}
 	b := protocol.Batch{From: t.config.Instance.Name, To: t.config.Instance.Name}

@@ -45,7 +45,8 @@ func (s *seizure) try(hold func(state, meta string) Holder) (acquired bool, chan
 	if !s.reserved && t.seized[s.key] {
 		return false, t.changed, nil
 	}
-	delete(t.seized, s.key) // the reservation applies only to others
+	// Lift the reservation during the check, because it must block only other callers.
+	delete(t.seized, s.key)
 	ready, err := t.checkLocked(s.key)
 	s.reserved = true
 	t.seized[s.key] = true

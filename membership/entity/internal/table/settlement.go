@@ -60,7 +60,9 @@ func (t *Table) Settle(s Settlement, busy map[string]bool, onlyStores bool) bool
 // MayCreate reports whether no other host can hold the state of key in memory. If not, that may
 // change once changed is closed.
 func (t *Table) MayCreate(key string) (ok bool, changed <-chan struct{}) {
-	t.Current() // the node may have just joined a cluster that has hosts in memory mode
+	// Wait for the table to apply the current membership: the node may have just joined a cluster that
+	// has hosts in memory mode.
+	t.Current()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return !t.mode.statesInMemory() || t.barrier.passed(key), t.changed

@@ -190,7 +190,9 @@ func (w *World) answer(h *Host, attempt uint64) {
 	case to.name != p.name || to == h: // another node has the address now
 	case w.rejectsDuplicate(to, h):
 	case !w.accept(to, h, p):
-		p.dialing = false // there is a link, or about to be one; else the next attempt makes one
+		// The dial lost to a link that exists or is about to. Try again later, in case that link
+		// fails.
+		p.dialing = false
 		p.try++
 		w.queue.push(event{at: w.now + int64(redialMin), kind: dialStart, host: h, arg: p.attempt()})
 		return
@@ -227,7 +229,8 @@ func (w *World) accept(to, from *Host, dialer *peer) bool {
 	} else if p.dialing && to.name < from.name && w.addrs[p.addr] == from && from.Addr == p.addr {
 		return false // its own attempt is about to arrive
 	}
-	if l := p.link; l != nil { // to an earlier start of the node, or to a duplicate of it
+	// An existing link leads to an earlier run of the dialer, or to a duplicate of it. Close it.
+	if l := p.link; l != nil {
 		w.part(l, l.side(to), true)
 		w.fall(l, uint8(l.side(to)), false)
 	}

@@ -219,7 +219,7 @@ func (w *World) resume(h *Host, boot uint64) {
 // tick calls a process if its deadline has passed.
 func (w *World) tick(h *Host, at int64) {
 	if h.process == nil || at != h.next {
-		return // the process asked for an earlier call since
+		return // the process has ended, or an earlier tick has replaced this one
 	}
 	h.next = 0
 	switch {
