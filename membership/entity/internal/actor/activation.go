@@ -71,7 +71,7 @@ func (a *Activation) Server() *genserver.Server { return a.server }
 
 // start starts the server, whose Init runs on behalf of caller, which may be nil. It calls accepting,
 // possibly twice, once the server queues calls or has failed. That does not wait for user code.
-func (a *Activation) start(caller context.Context, accepting func()) {
+func (a *Activation) start(accepting func(), caller context.Context) {
 	defer accepting()
 	c := &a.pool.config
 	_, err := genserver.Start(c.Kernel, protocol.EntityServer(c.Kind, a.key, ""), func(ctx context.Context, s *genserver.Server) error {

@@ -231,7 +231,7 @@ func (p *Pool) tryActivate(key string, caller context.Context) (_ *Activation, c
 
 	a, changed, err := p.acquireLocked(key, caller)
 	if a != nil {
-		go a.start(caller, func() {})
+		go a.start(func() {}, caller)
 	}
 	return a, changed, err
 }

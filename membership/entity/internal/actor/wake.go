@@ -26,7 +26,7 @@ func (p *Pool) Wake(name string, done func()) {
 	for {
 		a, wait := p.tryWake(key)
 		if a != nil {
-			a.start(nil, done)
+			a.start(done, nil)
 			return
 		}
 		if wait == nil {
