@@ -2,12 +2,10 @@ package entities
 
 import (
 	"context"
-	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -153,40 +151,6 @@ func exact(v any) (any, error) {
 		}
 	}
 	return v, nil
-}
-
-// toJSON returns a decoded answer as JSON can have it: keys become text, and so do numbers
-// that are none.
-func toJSON(v any) any {
-	switch v := v.(type) {
-	case map[any]any:
-		m := make(map[string]any, len(v))
-		for key, value := range v {
-			m[keyToJSON(key)] = toJSON(value)
-		}
-		return m
-	case []any:
-		list := make([]any, len(v))
-		for i := range v {
-			list[i] = toJSON(v[i])
-		}
-		return list
-	case float64:
-		if math.IsNaN(v) || math.IsInf(v, 0) {
-			return fmt.Sprint(v)
-		}
-	}
-	return v
-}
-
-// keyToJSON returns a map's key as text. A byte string is in base64, like a value.
-func keyToJSON(key any) string {
-	if text, ok := key.(string); ok {
-		return text
-	} else if b, ok := key.(interface{ Bytes() []byte }); ok {
-		return base64.StdEncoding.EncodeToString(b.Bytes())
-	}
-	return fmt.Sprint(toJSON(key))
 }
 
 // completeServer completes SERVER[@NODE], of the node that is asked up to the @.

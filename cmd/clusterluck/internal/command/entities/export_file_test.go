@@ -118,6 +118,15 @@ func TestMalformedExportIsRefusedWithItsLine(t *testing.T) {
 	}
 }
 
+func TestKeysThatPrintAlikeAreAllShown(t *testing.T) {
+	// The keys are the integer 1, the texts "1" and "1 (uint64)", and the float 1.
+	const state = "\xa4\x01\x61a\x61\x31\x61b\x6a1 (uint64)\x61c\xf9\x3c\x00\x61d"
+	const want = `{"1":"b","1 (float64)":"d","1 (uint64)":"c","1 (uint64) 2":"a"}`
+	if got := bodyToJSON([]byte(state)); string(got) != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
 // FuzzExport reads arbitrary text, and also exports it as a key and as a state, which must come back unchanged.
 func FuzzExport(f *testing.F) {
 	f.Add(writeExport(f, testEntries, true))
