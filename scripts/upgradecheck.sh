@@ -2,7 +2,8 @@
 # Starts a three-node cluster of each release on loopback, and upgrades it to the
 # working tree one node at a time, over the same data directories. Exits 1 if a
 # node or a client of either version fails, misses a change, or disagrees about
-# the owners of keys.
+# the owners of keys. A release that can forget former members is also upgraded
+# after it has done so.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . scripts/released.sh
@@ -75,6 +76,22 @@ expect() {
 # reweigh old|new NODE TARGET WEIGHT changes a weight through a node.
 reweigh() { ask "$1" "$2" update "$3" 127.0.0.1 "$(cat "$dir/$3.port")" "$4" >/dev/null; }
 
+# forget old|new NODE MEMBER... makes a node leave through the client of that
+# version, and waits until the members have collected its tombstone.
+forget() {
+	local member
+	ask "$1" "$2" leave >/dev/null
+	stop "$2"
+	for member in "${@:3}"; do
+		for _ in {1..300}; do
+			ask "$1" "$member" why "$2" -o json >"$dir/why"
+			grep -q '"state": *"unheard"' "$dir/why" && continue 2
+			sleep 0.1
+		done
+		die "node $member did not forget node $2"
+	done
+}
+
 step() { echo "${release:0:7}: $*"; }
 
 seq -f 'key-%g' 300 >"$tmp/keys"
@@ -129,6 +146,38 @@ for release in $releases; do
 	reweigh new a b 2
 	start new c
 	expect "a:1 b:2 c:3" a b c
+	ask old a check >/dev/null
+	ask new a check >/dev/null
+	stop a
+	stop b
+	stop c
+
+	"$tmp/old" serve --help >"$dir/help"
+	grep -q -e --forget-after "$dir/help" || continue
+	dir=$tmp/$release.collected
+	mkdir "$dir"
+	forgetting=(--forget-after 1s)
+
+	step "old nodes collect a tombstone"
+	start old a --ring upgrade --weight 1 "${forgetting[@]}"
+	start old b --weight 2 --meet "$(addr a)" "${forgetting[@]}"
+	start old c --weight 3 --meet "$(addr a)" "${forgetting[@]}"
+	start old d --weight 4 --meet "$(addr a)" "${forgetting[@]}"
+	expect "a:1 b:2 c:3 d:4" a b c d
+	forget old d a b c
+	expect "a:1 b:2 c:3" a b c
+
+	step "that cluster is upgraded, and collects again after each node"
+	for upgraded in a:e:new b:f:old c:g:new; do
+		IFS=: read -r member visitor version <<<"$upgraded"
+		stop "$member"
+		start new "$member" "${forgetting[@]}"
+		expect "a:1 b:2 c:3" a b c
+		start "$version" "$visitor" --weight 4 --meet "$(addr c)" "${forgetting[@]}"
+		expect "a:1 b:2 c:3 $visitor:4" a b c "$visitor"
+		forget "$version" "$visitor" a b c
+		expect "a:1 b:2 c:3" a b c
+	done
 	ask old a check >/dev/null
 	ask new a check >/dev/null
 	stop a
