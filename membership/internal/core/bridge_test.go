@@ -112,3 +112,30 @@ func (w *world) checkIntact(side ...string) {
 		}
 	}
 }
+
+// Nodes a and b are restored together from backups that predate the eviction of b. They find each
+// other first, but a is still a member, and must not defend b against its own ring.
+func TestRestoredMemberAcceptsTheEvictionOfARestoredPeer(t *testing.T) {
+	w := newWorld(t, core.Config{Durable: true, RemoveDownAfter: 2 * time.Second, SplitBrain: core.AnyStays}, "a", "b")
+	w.must(w.meet("b", "a"))
+	w.run(2 * time.Second)
+	backups := map[string]*core.State{"a": w.nodes["a"].disk, "b": w.nodes["b"].disk}
+	w.kill("b")
+	w.run(time.Minute)
+	w.fresh("c")
+	w.must(w.meet("c", "a"))
+	w.run(time.Minute)
+
+	w.kill("a")
+	w.partition([]string{"c"})
+	w.start("a", *backups["a"])
+	w.start("b", *backups["b"])
+	w.run(3 * time.Second)
+	w.partition()
+	w.run(time.Minute)
+
+	w.checkIntact("a", "c")
+	if w.ring("a") != w.ring("c") || strings.Contains(w.ring("a"), "b") {
+		t.Errorf("a has the ring [%s], and c has [%s]; want the same, without b", w.ring("a"), w.ring("c"))
+	}
+}

@@ -20,6 +20,7 @@ import (
 
 // restoreGrace is the number of Periods after its start in which a node claims no side but itself.
 // Nodes that were restored from old backups together look like a side until their ring finds them.
+// See also [Node.defendsPeers].
 const restoreGrace = 30
 
 // linkGrace is the number of Periods that a node has, after changing sides, to link to its new side.
@@ -83,13 +84,18 @@ func (n *Node) contests(from string, tomb *placement.Entry) bool {
 		return false
 	case op.Reason == placement.Removed:
 		return n.exclusionOf(from) == Evicted
-	case n.exclusionOf(from) != 0 || n.exclusionOf(op.By) != 0:
+	case n.opposes(from, op):
 		return true
 	}
 	// The other side may consist of nodes that this one has forgotten, has never known, or has
 	// inserted again.
 	trusted := n.onThisSide(from) && n.present(op.By)
 	return !trusted && n.selfSufficient(from)
+}
+
+// opposes reports whether this side has evicted or removed the sender of an operation, or its author.
+func (n *Node) opposes(from string, op placement.Op) bool {
+	return n.exclusionOf(from) != 0 || n.exclusionOf(op.By) != 0
 }
 
 // exclusionOf returns the reason why a node is out of this ring, or 0 if it is not known to be.
@@ -116,7 +122,7 @@ func (n *Node) selfSufficient(other string) bool {
 }
 
 // contestsInvitation reports whether an invitation comes from the other side of a fork.
-func (n *Node) contestsInvitation(in invitation) bool {
+func (n *Node) contestsInvitation(now time.Time, in invitation) bool {
 	if n.Alone() || in.self == nil || !n.ring.sharesID(in.ring) {
 		return false
 	}
@@ -131,9 +137,9 @@ func (n *Node) contestsInvitation(in invitation) bool {
 	gap := later && !next                // accepting would drop the tables
 	deleted := in.epoch.tomb(n.id)
 	switch {
-	case next && n.defendsPeers(in.from, in.epoch.Tombs):
+	case next && n.defendsPeers(now, in.from, in.epoch.Tombs):
 		return true
-	case (next || in.epoch.id() == n.ring.Era) && n.defendsPeers(in.from, in.entries):
+	case (next || in.epoch.id() == n.ring.Era) && n.defendsPeers(now, in.from, in.entries):
 		return true
 	case n.claimsOut(in.peer):
 		return n.contests(in.from, in.peer)
@@ -168,7 +174,7 @@ func (n *Node) diverged(in invitation) bool {
 // it did. The other entries then come from the same side, and must not be merged either.
 func (n *Node) contestEntries(now time.Time, from string, entries []*placement.Entry, out *Output) bool {
 	contested := func(e *placement.Entry) bool { return e.Key() == n.id && n.ousts(e) && n.contests(from, e) }
-	if !slices.ContainsFunc(entries, contested) && !n.defendsPeers(from, entries) {
+	if !slices.ContainsFunc(entries, contested) && !n.defendsPeers(now, from, entries) {
 		return false
 	}
 	n.contest(now, from, false, out)
@@ -177,14 +183,26 @@ func (n *Node) contestEntries(now time.Time, from string, entries []*placement.E
 
 // defendsPeers reports whether the entries hold an eviction of a live peer that this node contests.
 // Only a link with agreement shows that a peer is live, because records may come from an old disk.
-func (n *Node) defendsPeers(from string, entries []*placement.Entry) bool {
+//
+// A node that has just resumed from its disk may share an outdated ring with that peer. It therefore
+// defends the peer only against a side that its table shows as out.
+func (n *Node) defendsPeers(now time.Time, from string, entries []*placement.Entry) bool {
+	maybeRestored := n.resumed && n.startedRecently(now)
 	return slices.ContainsFunc(entries, func(e *placement.Entry) bool {
 		if e.Key() == from || !n.evictsMember(e) {
+			return false
+		}
+		if _, op := e.Winner(n.settings.Policy); maybeRestored && !n.opposes(from, op) {
 			return false
 		}
 		p := n.peers.get(e.Key())
 		return p != nil && p.up && p.agreed && !p.unidentified && n.contests(from, e)
 	})
+}
+
+// startedRecently reports whether the node is within its [restoreGrace].
+func (n *Node) startedRecently(now time.Time) bool {
+	return now.Before(n.started.Add(restoreGrace * n.cfg.Period))
 }
 
 // postpones reports whether a node that has just changed sides must ignore gossip for now. It may
@@ -242,7 +260,7 @@ func (n *Node) contest(now time.Time, to string, reply bool, out *Output) {
 	n.noteFork(now, to, out)
 	_, side := n.sides(to)
 	m := &Fork{Ring: n.ring, Peer: n.entry(to), Listed: n.present(to), Side: side, Meeting: n.meetingExplicitly(to), Reply: reply}
-	if !m.Meeting && now.Before(n.started.Add(restoreGrace*n.cfg.Period)) {
+	if !m.Meeting && n.startedRecently(now) {
 		m.Side = Side{1, n.id}
 	}
 	n.send(to, m, out)

@@ -184,7 +184,7 @@ func (n *Node) handleMeet(now time.Time, from string, m *Meet, out *Output) {
 	ring := Identity{RingIDs: m.MoreIDs}.with(m.RingIDs)
 	sameRing := n.ring.sharesID(ring) // also if this node was out of that ring once, and returned
 	reject := func(why RejectReason) { n.send(from, &Reject{m.Ticket, why, n.ring.Name}, out) }
-	if n.contestsInvitation(m.invitation(n.id, from)) {
+	if n.contestsInvitation(now, m.invitation(n.id, from)) {
 		if m.Auto {
 			reject(Outside)
 		}
@@ -314,7 +314,7 @@ func (n *Node) handleWelcome(now time.Time, from string, m *Welcome, out *Output
 	meeting := n.meetingWith(from, m.Ticket)
 	ring := Identity{RingIDs: m.MoreIDs}.with(m.RingIDs)
 	in := invitation{from, m.Era, ring, m.RingIDs, m.Self, entryFor(n.id, m.Peer), m.Entries, m.Ticket, meeting != nil, n.meetingExplicitly(from)}
-	if n.contestsInvitation(in) {
+	if n.contestsInvitation(now, in) {
 		if meeting != nil && meeting.auto {
 			n.endMeeting(now, meeting, ErrRemoved, out)
 		}

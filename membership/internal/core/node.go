@@ -62,6 +62,7 @@ type Node struct {
 	rng *rand.Rand
 
 	started time.Time // of the process; zero once the node has dropped the tables that it started with
+	resumed bool      // it started with a ring from its disk
 
 	ring     Identity
 	table    placement.Table // empty if and only if the node is alone
@@ -115,6 +116,7 @@ func New(now time.Time, c Config, s State, rng *rand.Rand, out *Output) *Node {
 	if ringIDs := ringIDsOf(&n.table); n.present(n.id) {
 		n.noteRingIDs(ringIDs)
 		n.setEpoch(now, s.Era)
+		n.resumed = true
 	} else if n.table.Len() > 0 {
 		n.past, n.table = n.past.exit(n.entry(n.id), ringIDs, s.Era.id()), placement.Table{}
 	}
