@@ -308,7 +308,8 @@ func (n *Node) takeTombstone(now time.Time, from string, tomb *placement.Entry, 
 	own := n.entry(n.id)
 	n.take(now, tomb, PassFew, from, out)
 	// If the ring forgot the node before it wrote tomb, the node must not bring its old entry back.
-	if n.ousted && n.leave == nil && epoch != n.ring.Era && !tomb.Supersedes(own) && own.Present(n.settings.Policy) {
+	// A node that stays in the ring needs that entry's history.
+	if n.mustReset() && epoch != n.ring.Era && !tomb.Supersedes(own) && own.Present(n.settings.Policy) {
 		n.table.Set(tomb)
 	}
 }

@@ -190,10 +190,19 @@ func (n *Node) settle(now time.Time, out *Output) {
 	}
 }
 
-// applyRemoval makes the node standalone if its own entry is a tombstone, unless a staged write is
-// about to make it a member again. An evicted node that may return then starts a meeting.
+// mustReset reports whether the node's own entry is a tombstone, and the node is neither leaving nor
+// about to become a member again by a staged write.
+func (n *Node) mustReset() bool {
+	if !n.ousted || n.leave != nil {
+		return false
+	}
+	return len(n.writes.staged) == 0 || !n.known(n.id).Present(n.settings.Policy)
+}
+
+// applyRemoval makes the node standalone if it must reset. An evicted node that may return then
+// starts a meeting.
 func (n *Node) applyRemoval(now time.Time, out *Output) {
-	if !n.ousted || n.leave != nil || len(n.writes.staged) > 0 && n.known(n.id).Present(n.settings.Policy) {
+	if !n.mustReset() {
 		return
 	}
 	own := n.entry(n.id)
