@@ -302,7 +302,7 @@ func (n *Node) expel(now time.Time, own *placement.Entry, out *Output) {
 
 // takeTombstone merges the entry by which a member in the given epoch regards this node as out.
 func (n *Node) takeTombstone(now time.Time, from string, tomb *placement.Entry, epoch uint64, out *Output) {
-	if epoch != n.ring.Era && !n.present(from) && !n.ousts(tomb) {
+	if !n.uncollectedSince(epoch) && !n.present(from) && !n.ousts(tomb) {
 		return // it would change nothing, but may hold operations whose tombstones are gone
 	}
 	own := n.entry(n.id)
@@ -312,6 +312,16 @@ func (n *Node) takeTombstone(now time.Time, from string, tomb *placement.Entry, 
 	if n.mustReset() && epoch != n.ring.Era && !tomb.Supersedes(own) && own.Present(n.settings.Policy) {
 		n.table.Set(tomb)
 	}
+}
+
+// uncollectedSince reports whether it is certain that no collection has deleted an entry of this node
+// since the given epoch.
+func (n *Node) uncollectedSince(epoch uint64) bool {
+	if epoch == n.ring.Era {
+		return true
+	}
+	own := n.gc.epoch
+	return own != nil && own.Parent == epoch && own.tomb(n.id) == nil
 }
 
 // discard drops the tables, which may hold operations whose tombstones are gone, so that the

@@ -305,7 +305,8 @@ func (n *Node) handleNotMember(now time.Time, from string, m *NotMember, out *Ou
 		n.confirmLeave(now, from, l.ticket, out) // the rejection shows that the sender knows of the leave
 		return
 	}
-	if own := n.entry(n.id); own.Present(n.settings.Policy) {
+	// If the claim was not merged, the sender would reject the reply with the same claim, without end.
+	if own := n.entry(n.id); own.Present(n.settings.Policy) && !placement.Fenced(m.Entry, own) {
 		n.send(from, &Rumor{Ring: n.ring, Self: own}, out)
 	}
 }
