@@ -5,7 +5,7 @@
 //
 //	go test -tags browser -run Browser .
 //
-// BROWSER_SCREENSHOTS names a folder to keep pictures of the page in.
+// BROWSER_SCREENSHOTS names a directory in which to save screenshots.
 package main
 
 import (
@@ -32,7 +32,8 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// browser starts a browser with a profile of its own that asks nobody for anything.
+// browser starts a browser with a temporary profile and no background networking.
+// Ringbench has a copy, because sharing it would add chromedp to the root module.
 func browser(t *testing.T) context.Context {
 	t.Helper()
 	var path string
@@ -58,7 +59,7 @@ func browser(t *testing.T) context.Context {
 	t.Cleanup(func() {
 		stop()
 		stopAllocator()
-		_ = os.RemoveAll(profile) // children of the browser may still write to it
+		_ = os.RemoveAll(profile) // the browser's child processes may still be writing to it
 	})
 	if err := chromedp.Do(ctx); err != nil {
 		t.Fatal(err)
@@ -66,7 +67,7 @@ func browser(t *testing.T) context.Context {
 	return ctx
 }
 
-// A tab shows the page of one node, and notes what it asks others for and what goes wrong.
+// A tab shows the page of one node, and records its errors and its requests to other origins.
 type tab struct {
 	*testing.T
 	ctx       context.Context
@@ -75,7 +76,7 @@ type tab struct {
 	errors    []string
 }
 
-// open opens a page in a tab of its own, in a scheme and a width.
+// open opens a page in a new tab, with the given color scheme and viewport width.
 func open(t *testing.T, browser context.Context, page, scheme string, width int64) *tab {
 	t.Helper()
 	ctx, stop := chromedp.NewContext(browser)
@@ -119,7 +120,7 @@ func (b *tab) see(ev any, origin string) {
 	}
 }
 
-// quiet asserts that the page asked nobody else, and that nothing went wrong in it.
+// quiet asserts that the page made no request to another origin, and had no error.
 func (b *tab) quiet() {
 	b.Helper()
 	b.mu.Lock()
@@ -153,18 +154,18 @@ func (b *tab) until(condition string, most time.Duration) time.Duration {
 	return time.Since(start)
 }
 
-// picture keeps what the page looks like, for people.
+// picture saves a screenshot, if BROWSER_SCREENSHOTS is set.
 func (b *tab) picture(name string) {
 	b.Helper()
-	folder := os.Getenv("BROWSER_SCREENSHOTS")
-	if folder == "" {
+	dir := os.Getenv("BROWSER_SCREENSHOTS")
+	if dir == "" {
 		return
 	}
 	png, err := chromedp.Run(b.ctx, chromedp.FullScreenshot(100))
 	if err != nil {
 		b.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(folder, name), png, 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, name), png, 0o600); err != nil {
 		b.Fatal(err)
 	}
 }
@@ -178,8 +179,8 @@ func (b *tab) press(keys string) {
 
 const evil = "<img src=http://127.0.0.1:9/x onerror=alert(1)>\u202e\"'"
 
-// startRing starts three nodes, each a process, one of a name that would harm a page. The first
-// is that whose page is looked at.
+// startRing starts three node processes. The last one's ID attempts HTML injection.
+// The tests open the page of the first.
 func startRing(t *testing.T, flags ...string) (nodes []*process, cookie string) {
 	cookie = cookieFile(t)
 	for _, id := range []string{"ams-1", "fra-1", evil} {
@@ -210,8 +211,8 @@ const drawn = `fetch('api/v1/state').then(r => r.json()).then(({ members }) => {
   });
 })`
 
-// contrasts returns the texts that stand out from the page by less than 4.5, as WCAG 2 has
-// it. The browser turns any colour into numbers by drawing it.
+// contrasts lists the texts whose contrast with the page is below the WCAG 2 minimum of
+// 4.5. It converts each CSS color to RGB by drawing it on a canvas.
 const contrasts = `(() => {
   const pen = new OffscreenCanvas(1, 1).getContext('2d', { willReadFrequently: true });
   const lum = color => {
@@ -232,8 +233,8 @@ const tooWide = `[...document.querySelectorAll('body *')]
     e.matches('section, td, button') && e.scrollWidth > e.clientWidth + 1))
   .map(e => e.tagName + ' ' + e.textContent.trim().slice(0, 30)).slice(0, 8)`
 
-// The page must be readable on a telephone and on a wide screen, by day and by night, show
-// the whole ring, and ask nobody but its node.
+// The page must be readable on a phone and on a wide screen, in the light and the dark scheme.
+// It must show the whole ring, and send requests only to its node.
 func TestBrowserPage(t *testing.T) {
 	nodes, _ := startRing(t)
 	ctx := browser(t)
@@ -255,10 +256,10 @@ func TestBrowserPage(t *testing.T) {
 					t.Errorf("too faint to read: %q", faint)
 				}
 				if evaluate[bool](b, `document.body.textContent.includes('\u202e')`) {
-					t.Error("a name turns the direction of reading")
+					t.Error("a node ID changes the text direction")
 				}
 				if n := evaluate[int](b, `document.querySelectorAll('img, iframe, object, body script').length`); n > 0 {
-					t.Errorf("%d elements came out of a name", n)
+					t.Errorf("a node ID injected %d elements", n)
 				}
 				b.picture(fmt.Sprintf("%s-%d.png", scheme, width))
 				b.quiet()
@@ -267,7 +268,7 @@ func TestBrowserPage(t *testing.T) {
 	}
 }
 
-// All that the mouse can do, the keyboard can.
+// Every control must be usable with the keyboard.
 func TestBrowserKeyboard(t *testing.T) {
 	nodes, _ := startRing(t)
 	b := open(t, browser(t), nodes[0].page, "light", 1366)
@@ -279,7 +280,7 @@ func TestBrowserKeyboard(t *testing.T) {
 				return
 			}
 		}
-		t.Fatalf("no tab leads to %s", element)
+		t.Fatalf("the Tab key never focuses %s", element)
 	}
 	reach("#filter")
 	b.press("FRA\r")
@@ -299,8 +300,8 @@ func TestBrowserKeyboard(t *testing.T) {
 	b.quiet()
 }
 
-// Who looks at the page must see within two seconds that a node died, and need not load the
-// page again when its own node comes back.
+// The page must show within two seconds that a node died, and must recover without a
+// reload when its own node restarts.
 func TestBrowserSeesNodesDieAndReturn(t *testing.T) {
 	nodes, cookie := startRing(t)
 	b := open(t, browser(t), nodes[0].page, "light", 1366)
@@ -325,11 +326,11 @@ func TestBrowserSeesNodesDieAndReturn(t *testing.T) {
 	b.until(`(window.before = `+told+`) >= 0`, time.Second)
 	startServe(t, "--id", "fra-1", "--port", "0", "--http", "off", "--cookie-file", cookie, "--meet", nodes[2].addr)
 	b.until(agreed, 10*time.Second)
-	b.until(told+` > window.before`, time.Second) // others may have been told of since
+	b.until(told+` > window.before`, time.Second) // other events may have arrived since
 }
 
-// A proxy says by itself that a node is away. Events that were shown are not shown again when it
-// is back.
+// While a node is down, its proxy answers with an error. When the node returns, the page
+// must not repeat the events that it already shows.
 func TestBrowserBehindAProxy(t *testing.T) {
 	nodes, cookie := startRing(t, "--http-token-file", tokenFile(t))
 	to, err := url.Parse(strings.Split(nodes[0].page, "/ui")[0])

@@ -18,14 +18,14 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// evil is an id that would harm a page which does not take it as text.
+// evil is a node ID that attempts HTML injection.
 const evil = `<img src=x onerror=alert(1)>"'&` + "\u202e\u2028"
 
-// cluster starts nodes that have met, and waits until they agree.
+// cluster starts a cluster, and waits until it converges.
 func cluster(t *testing.T, ids ...string) []*membership.Cluster {
 	t.Helper()
 	var nodes []*membership.Cluster
-	cookie := transport.NewCookie() // one that a person made up takes each node a second to stretch
+	cookie := transport.NewCookie() // key stretching of a passphrase would take each node a second
 	for _, id := range ids {
 		config := membership.Config{ID: id, Addr: "127.0.0.1:0", Cookie: cookie, Profile: membership.Local}
 		if len(nodes) > 0 {
@@ -58,7 +58,7 @@ func serve(t *testing.T, c *membership.Cluster, token string) (*clusterhttp.Hand
 	return p, s.URL
 }
 
-// get returns the answer to a request with some headers: name, value, ...
+// get sends a GET request and returns the response. Headers alternate between name and value.
 func get(t *testing.T, url string, headers ...string) (code int, body string, h http.Header) {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
@@ -107,8 +107,8 @@ type picture struct {
 	Arcs   [][2]uint64
 }
 
-// The arcs must be the whole circle, each as long as what its node owns.
-func TestArcsAreTheShares(t *testing.T) {
+// The arcs must cover the whole circle, in proportion to the nodes' shares.
+func TestArcsMatchShares(t *testing.T) {
 	_, url := serve(t, cluster(t, "a", "b", evil)[1], "")
 	now := decode[state](t, url+"/api/v1/state")
 	ring := decode[picture](t, url+"/api/v1/ring")
@@ -126,18 +126,19 @@ func TestArcsAreTheShares(t *testing.T) {
 		}
 	}
 	if now.Sentence != "All 3 nodes agree." || !now.Agree {
-		t.Errorf("says %q, agree %v", now.Sentence, now.Agree)
+		t.Errorf("got sentence %q, agree %v", now.Sentence, now.Agree)
 	}
 }
 
-// Readiness must fail while the node still answers, or clients are sent to one that ends.
+// Readiness must fail while the node still serves, so that no client is routed to a node
+// that is shutting down.
 func TestReadiness(t *testing.T) {
 	nodes := cluster(t, "a", "b")
 	p, url := serve(t, nodes[1], "")
 	ready := func(want int, when string) {
 		t.Helper()
 		if code, body, _ := get(t, url+"/readyz"); code != want {
-			t.Errorf("%s: /readyz says %d, %s", when, code, body)
+			t.Errorf("%s: /readyz returned %d, %s", when, code, body)
 		}
 	}
 	ready(200, "two agree")
@@ -149,9 +150,9 @@ func TestReadiness(t *testing.T) {
 			break
 		}
 	}
-	for code := 200; code == 200; code, _, _ = get(t, url+"/readyz") { // it hears of it a moment later
+	for code := 200; code == 200; code, _, _ = get(t, url+"/readyz") { // the node learns of its removal asynchronously
 		if t.Context().Err() != nil {
-			t.Fatal("a node that was removed stays ready")
+			t.Fatal("a removed node stays ready")
 		}
 	}
 	if err := nodes[1].Meet(t.Context(), nodes[0].Addr()); err != nil {
@@ -159,17 +160,17 @@ func TestReadiness(t *testing.T) {
 	}
 	for code := 503; code != 200; code, _, _ = get(t, url+"/readyz") {
 		if t.Context().Err() != nil {
-			t.Fatal("a node that came back does not get ready")
+			t.Fatal("a node that rejoined does not become ready")
 		}
 	}
 	p.Drain()
 	ready(503, "ending")
 	if code, _, _ := get(t, url+"/healthz"); code != 200 {
-		t.Errorf("/healthz says %d while the node ends", code)
+		t.Errorf("/healthz returned %d during shutdown", code)
 	}
 }
 
-func TestWhoMayLook(t *testing.T) {
+func TestAccessControl(t *testing.T) {
 	c := cluster(t, "a")[0]
 	_, local := serve(t, c, "")
 	const token = "the+token/of+this/test=="
@@ -178,7 +179,7 @@ func TestWhoMayLook(t *testing.T) {
 	_, _, h := get(t, far+"/ui?token="+token)
 	cookie, _, _ := strings.Cut(h.Get("Set-Cookie"), ";")
 	if !strings.Contains(h.Get("Set-Cookie"), "HttpOnly; SameSite=Lax") || h.Get("Location") != "ui" {
-		t.Errorf("the token is answered with %q", h)
+		t.Errorf("got response headers %q for the token", h)
 	}
 	for scheme, want := range map[string]bool{"http": false, "https": true, "HTTPS": true, "https, http": true} {
 		if _, _, h := get(t, far+"/ui?token="+token, "X-Forwarded-Proto", scheme); strings.Contains(h.Get("Set-Cookie"), "; Secure") != want {
@@ -224,7 +225,7 @@ func TestWhoMayLook(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			code, body, h := get(t, tt.url, tt.headers...)
 			if code != tt.code || code >= 400 && strings.Contains(body, c.Addr()) {
-				t.Errorf("says %d, want %d: %s", code, tt.code, body)
+				t.Errorf("got status %d, want %d: %s", code, tt.code, body)
 			}
 			if !strings.HasPrefix(h.Get("Content-Security-Policy"), "default-src 'self';") || h.Get("X-Content-Type-Options") != "nosniff" {
 				t.Errorf("headers %q", h)
@@ -233,7 +234,7 @@ func TestWhoMayLook(t *testing.T) {
 	}
 }
 
-// Without a script the page is its tables, and an id in them is text.
+// Without JavaScript the page shows its tables, with node IDs escaped.
 func TestPageWithoutScript(t *testing.T) {
 	_, url := serve(t, cluster(t, "a", evil)[0], "")
 	_, body, _ := get(t, url+"/ui")
@@ -243,7 +244,7 @@ func TestPageWithoutScript(t *testing.T) {
 		}
 	}
 	if strings.Contains(body, "<img") {
-		t.Error("an id became an element")
+		t.Error("a node ID injected an element")
 	}
 }
 
@@ -291,9 +292,9 @@ func TestEventsStream(t *testing.T) {
 	t.Fatalf("the stream ended: %v", lines.Err())
 }
 
-// A node that was started again counts its events from 1. Who has seen some of before must miss
-// none of them, however many they are.
-func TestEventsOfAnotherProcess(t *testing.T) {
+// A restarted node numbers its events from 1. A client that resumes with an event ID of the
+// previous process must receive every event of the new one.
+func TestEventsResumeAfterRestart(t *testing.T) {
 	_, url := serve(t, cluster(t, "a", "b")[0], "")
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
@@ -325,8 +326,9 @@ func TestEventsOfAnotherProcess(t *testing.T) {
 	}
 }
 
-// Tunnels to two nodes end at two ports of one machine, and may begin at the same one of each.
-func TestCookiesAreOfThePortInTheBrowser(t *testing.T) {
+// Tunnels to two nodes have different local ports, but the nodes may listen on the same port.
+// The cookie's name must therefore use the port that the browser sees.
+func TestCookieNameUsesBrowserPort(t *testing.T) {
 	_, url := serve(t, cluster(t, "a")[0], "0123456789abcdef")
 	for _, host := range []string{"localhost:7081", "localhost:7082"} {
 		_, _, h := get(t, url+"/ui?token=0123456789abcdef", "Host", host)
@@ -347,7 +349,7 @@ func TestPlans(t *testing.T) {
 		Error string
 	}
 	now := decode[state](t, url+"/api/v1/state")
-	p := decode[plan](t, url+"/api/v1/plan?remove=a") // the node that is asked
+	p := decode[plan](t, url+"/api/v1/plan?remove=a") // the node that serves the request
 	if math.Abs(p.Moved-now.Members[0].Share) > 1e-12 || len(p.Flows) != 2 || p.Flows[0].From != "a" {
 		t.Errorf("without a: %+v; it has %v", p, now.Members[0].Share)
 	}
@@ -356,7 +358,7 @@ func TestPlans(t *testing.T) {
 		"insert=d&weight=99999999": "from 1 to", "update=x&weight=2": "unknown",
 	} {
 		if p := decode[plan](t, url+"/api/v1/plan?"+query); !strings.Contains(p.Error, says) {
-			t.Errorf("%q: says %q, want %q", query, p.Error, says)
+			t.Errorf("%q: got error %q, want %q", query, p.Error, says)
 		}
 	}
 	if after := decode[state](t, url+"/api/v1/state"); len(after.Members) != 3 {
@@ -364,7 +366,7 @@ func TestPlans(t *testing.T) {
 	}
 }
 
-// A ring of many arcs is drawn with 2,048 at most, which still are the whole circle.
+// A large ring is drawn with at most 2,048 arcs, which still cover the whole circle.
 func TestLargeRingsAreDrawnCoarsely(t *testing.T) {
 	c := cluster(t, "a")[0]
 	nodes := make([]membership.Node, 40)
@@ -385,8 +387,8 @@ func TestLargeRingsAreDrawnCoarsely(t *testing.T) {
 		t.Errorf("%d arcs of %d in a circle of %d, exact %v", len(ring.Arcs), all, ring.Circle, ring.Exact)
 	}
 	for _, m := range decode[state](t, url+"/api/v1/state").Members {
-		// A node of 108 points wins and loses parts of the circle by chance. The ids are
-		// fixed, and so is the ring: its worst is 0.17 off.
+		// Sampling adds a random error to the share of a node with 108 points. The IDs
+		// are fixed, so the result is too: the largest error is 0.17.
 		if got := float64(sums[m.ID]) / float64(all); math.Abs(got-m.Share) > 0.2*m.Share {
 			t.Errorf("%s has %v of the circle, and a share of %v", m.ID, got, m.Share)
 		}

@@ -19,7 +19,7 @@ import (
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
-// fails runs what is to fail a test, and returns what the test would have said.
+// fails runs a function that must fail its test, and returns the failure message.
 func fails(t *testing.T, f func(testing.TB)) string {
 	t.Helper()
 	r := &recorded{TB: t}
@@ -32,7 +32,7 @@ func fails(t *testing.T, f func(testing.TB)) string {
 	return strings.Join(r.said, "\n")
 }
 
-// A recorded test notes how it fails, in place of the test that it is part of.
+// A recorded test records its failure instead of failing the enclosing test.
 type recorded struct {
 	testing.TB
 	said []string
@@ -65,7 +65,7 @@ func TestKilledNodesAreDownUntilTheyRestart(t *testing.T) {
 			t.Errorf("after the kill: %s", got)
 		}
 		if err := first.Meet(t.Context(), "n1:7022"); err == nil {
-			t.Error("a node that was killed meets others")
+			t.Error("Meet succeeded on a killed node")
 		}
 		c.Restart("n2")
 		c.WaitAgree()
@@ -75,14 +75,14 @@ func TestKilledNodesAreDownUntilTheyRestart(t *testing.T) {
 	})
 }
 
-// A handler goes on when its server is killed. It may still write to the node's disk, which
-// cannot be removed meanwhile.
+// A handler keeps running after its server is killed. It may still write to the node's disk,
+// so the cleanup must wait for it before removing the disk.
 func TestHandlersEndBeforeDisksAreRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var ended atomic.Bool
-		t.Cleanup(func() { // after that of the cluster
+		t.Cleanup(func() { // runs after the cluster's cleanup
 			if !ended.Load() {
-				t.Error("a handler runs when the cluster has ended")
+				t.Error("a handler is still running after the cluster's cleanup")
 			}
 		})
 		c := clustertest.New(t, 1, func(node *membership.Cluster) (*genserver.Server, error) {
@@ -105,8 +105,7 @@ func TestHandlersEndBeforeDisksAreRemoved(t *testing.T) {
 	})
 }
 
-// A node that is killed keeps what it had on its disk at that moment, and no longer
-// once that is wiped.
+// A killed node restarts with the state on its disk, unless the disk is wiped.
 func TestDisks(t *testing.T) {
 	t.Run("as it is given", func(t *testing.T) { testDisks(t, nil) })
 	t.Run("in a directory", func(t *testing.T) {
@@ -136,11 +135,11 @@ func testDisks(t *testing.T, configure func(*membership.Config)) {
 	})
 }
 
-// A node that waits when it is killed leaves its disk as it was, whatever it does once
-// its connections break.
-func TestDisksAreOfTheMomentOfTheKill(t *testing.T) {
+// Kill preserves the disk as it was at that moment, even if a blocked node writes to it
+// after its connections break.
+func TestKillSnapshotsDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var disk string // the last that n1 was given
+		var disk string // n1's latest directory
 		c := clustertest.Config{Node: func(c *membership.Config) {
 			if c.ID == "n1" {
 				disk = c.Dir
@@ -168,7 +167,7 @@ func TestDisksAreOfTheMomentOfTheKill(t *testing.T) {
 		c.Kill("n1")
 		c.Restart("n1")
 		if got, err := os.ReadFile(filepath.Join(disk, "note")); string(got) != "connected" {
-			t.Errorf("the disk says %q, %v", got, err)
+			t.Errorf("the disk holds %q, %v", got, err)
 		}
 	})
 }
@@ -179,7 +178,7 @@ func save(t *testing.T, name, text string) {
 	}
 }
 
-func TestWipeSaysWhatItCannotWipe(t *testing.T) {
+func TestWipeErrors(t *testing.T) {
 	own := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		got := fails(t, func(t testing.TB) {
@@ -188,7 +187,7 @@ func TestWipeSaysWhatItCannotWipe(t *testing.T) {
 			c.Wipe("n1")
 		})
 		if want := "cannot wipe node n1: Config.Node set its Dir to " + own; !strings.Contains(got, want) {
-			t.Errorf("%q does not say %q", got, want)
+			t.Errorf("%q does not contain %q", got, want)
 		}
 	})
 }
@@ -211,7 +210,7 @@ func TestPartitionsAndHeal(t *testing.T) {
 			}
 		}
 		if err := c.Node("late").Meet(t.Context(), "n1:7022"); err == nil {
-			t.Error("a new node meets one behind a partition")
+			t.Error("Meet succeeded across a partition")
 		}
 		c.Heal()
 		c.WaitAgree()
@@ -220,12 +219,12 @@ func TestPartitionsAndHeal(t *testing.T) {
 		}
 		c.WaitAgree()
 		if got, want := members(c.Node("n3")), "late alive, n1 alive, n2 alive, n3 alive, n4 alive, n5 alive"; got != want {
-			t.Errorf("after it n3 knows %s", got)
+			t.Errorf("after Heal n3 knows %s", got)
 		}
 	})
 }
 
-func TestLossyNetworksLose(t *testing.T) {
+func TestLossyNetworkDropsData(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clustertest.Config{Seed: 7}.New(t, 3)
 		c.Lossy(0.2)
@@ -238,7 +237,7 @@ func TestLossyNetworksLose(t *testing.T) {
 		c.WaitAgree()
 		time.Sleep(time.Minute)
 		if after := c.Network().Stats(transporttest.Any, transporttest.Any).Lost; after > lost+3 {
-			t.Errorf("%d pieces were lost, %d of them after Heal", after, after-lost)
+			t.Errorf("%d segments were lost, %d of them after Heal", after, after-lost)
 		}
 	})
 }
@@ -260,7 +259,7 @@ func TestConfiguredNodes(t *testing.T) {
 	})
 }
 
-func TestFailuresSayWhoDiffersInWhat(t *testing.T) {
+func TestConvergenceErrorNamesDifferences(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clustertest.New(t, 4)
 		c.Kill("n4")
@@ -279,7 +278,7 @@ func TestFailuresSayWhoDiffersInWhat(t *testing.T) {
 		err = c.Agree()
 		for _, want := range []string{"n1 has weight 7 for n3, but n2 has 3", "n1 has n9, which n2 lacks", "n2 sees n1 as down, but can reach it"} {
 			if err == nil || !strings.Contains(err.Error(), want) {
-				t.Errorf("%v\ndoes not say %q", err, want)
+				t.Errorf("%v\ndoes not contain %q", err, want)
 			}
 		}
 	})
@@ -304,7 +303,7 @@ func TestMisuseIsExplained(t *testing.T) {
 			}},
 		} {
 			if got := fails(t, func(t testing.TB) { misuse.do(clustertest.New(t, 2)) }); !strings.Contains(got, misuse.want) {
-				t.Errorf("%q does not say %q", got, misuse.want)
+				t.Errorf("%q does not contain %q", got, misuse.want)
 			}
 		}
 	})
