@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/leanovate/gopter"
 	"github.com/leanovate/gopter/gen"
 	"github.com/leanovate/gopter/prop"
@@ -102,7 +103,7 @@ func TestOrderDoesNotMatter(t *testing.T) {
 					return err.Error()
 				}
 			}
-			return same(r, ring(o, x)) + same(must(hashring.New(o, nodes...)), r)
+			return same(r, ring(o, x)) + same(testenv.Must(hashring.New(o, nodes...)), r)
 		}, genOptions(), genNodes(), gen.UInt64()))
 	props.Property("history", prop.ForAll(
 		func(o hashring.Options, x []hashring.Node, changes []change) string {

@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/vectorclock"
 	"github.com/clusterluck/clusterluck/vectorclock/vectorclocktest"
 	"github.com/leanovate/gopter"
@@ -89,15 +90,15 @@ func send(from, to *witness, how uint8) {
 	case 3:
 		heard = from.clock.Clone()
 	case 4:
-		must(0, heard.UnmarshalBinary(must(from.clock.MarshalBinary())))
+		testenv.Must(0, heard.UnmarshalBinary(testenv.Must(from.clock.MarshalBinary())))
 	case 5:
-		must(0, heard.UnmarshalJSON(must(from.clock.MarshalJSON())))
+		testenv.Must(0, heard.UnmarshalJSON(testenv.Must(from.clock.MarshalJSON())))
 	case 6:
-		must(0, heard.UnmarshalCBOR(must(from.clock.MarshalCBOR())))
+		testenv.Must(0, heard.UnmarshalCBOR(testenv.Must(from.clock.MarshalCBOR())))
 	default: // a delta from the receiver's clock to the merge of both
 		sum := to.clock.Clone()
 		sum.Merge(&from.clock)
-		must(0, to.clock.ApplyDelta(must(sum.AppendDelta(nil, &to.clock))))
+		testenv.Must(0, to.clock.ApplyDelta(testenv.Must(sum.AppendDelta(nil, &to.clock))))
 		return
 	}
 	to.clock.Merge(&heard)
@@ -114,8 +115,8 @@ func history(ms []message) (all []*witness) {
 		now += int64(m.Wait)
 		to := replicas[m.To]
 		if m.How < 3 {
-			d := must(to.clock.Increment(fmt.Sprintf("replica-%d-%d", m.To, m.How), now))
-			must(to.trimmed.Witness(d, now)) // the trimmed clock may have lost this actor's count
+			d := testenv.Must(to.clock.Increment(fmt.Sprintf("replica-%d-%d", m.To, m.How), now))
+			testenv.Must(to.trimmed.Witness(d, now)) // the trimmed clock may have lost this actor's count
 			to.seen[d] = true
 		} else {
 			send(replicas[m.From], to, m.How)
@@ -212,7 +213,7 @@ func TestTickersNeverRepeatAnEvent(t *testing.T) {
 		used := make(map[vectorclock.Dot]bool)
 		for _, w := range which {
 			c := states[int(w)%len(states)].Clone()
-			d := must(ticker.Tick(&c))
+			d := testenv.Must(ticker.Tick(&c))
 			if used[d] {
 				return fmt.Sprintf("%v is used twice", d)
 			}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/leanovate/gopter"
 	"github.com/leanovate/gopter/prop"
 )
@@ -35,13 +36,13 @@ func TestDecodeUndoesEncode(t *testing.T) {
 			func(o hashring.Options, x []hashring.Node, p hashring.Options, y []hashring.Node, changes []change) string {
 				r := ring(o, x)
 				applyEach(r, changes)
-				data := must(codec.encode(r))
-				decoded := must(codec.decode(data, hashring.Limits{}))
+				data := testenv.Must(codec.encode(r))
+				decoded := testenv.Must(codec.decode(data, hashring.Limits{}))
 				over := ring(p, y)
 				if err := codec.over(over, data); err != nil {
 					return err.Error()
 				}
-				if again := must(codec.encode(over)); !bytes.Equal(again, data) {
+				if again := testenv.Must(codec.encode(over)); !bytes.Equal(again, data) {
 					return "equal rings have different bytes"
 				}
 				return same(decoded, r) + same(over, r)

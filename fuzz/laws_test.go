@@ -94,16 +94,7 @@ func distinct(nodes []hashring.Node) []hashring.Node {
 // ring returns a ring of the nodes. Generated input is valid, so an error panics,
 // which gopter reports as a failure of the property.
 func ring(o hashring.Options, nodes []hashring.Node) *hashring.Ring {
-	return must(hashring.New(o, distinct(nodes)...))
-}
-
-// must returns v, or panics if err is not nil. Gopter recovers and shrinks the
-// case.
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
+	return testenv.Must(hashring.New(o, distinct(nodes)...))
 }
 
 // same describes the first observable difference between two rings, or returns "".

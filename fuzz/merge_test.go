@@ -6,12 +6,13 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/leanovate/gopter"
 	"github.com/leanovate/gopter/prop"
 )
 
-func merge(a, b *hashring.Ring) *hashring.Ring     { return must(a.Merge(b)) }
-func intersect(a, b *hashring.Ring) *hashring.Ring { return must(a.Intersect(b)) }
+func merge(a, b *hashring.Ring) *hashring.Ring     { return testenv.Must(a.Merge(b)) }
+func intersect(a, b *hashring.Ring) *hashring.Ring { return testenv.Must(a.Intersect(b)) }
 
 // Merge and Intersect must be the join and the meet of a lattice. Otherwise,
 // processes that merge the same rings in different orders, or twice, would never

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/leanovate/gopter"
 	"github.com/leanovate/gopter/gen"
 	"github.com/leanovate/gopter/prop"
@@ -167,7 +168,7 @@ func TestPartitionTablesAreEven(t *testing.T) {
 			slices.Reverse(r)
 			return r
 		}
-		table, twin := must(hashring.NewPartitionTable(nodes, partitions, replicas)), must(hashring.NewPartitionTable(reversed(), partitions, replicas))
+		table, twin := testenv.Must(hashring.NewPartitionTable(nodes, partitions, replicas)), testenv.Must(hashring.NewPartitionTable(reversed(), partitions, replicas))
 		for range 4 {
 			if fault := tableFault(table); fault != "" {
 				return fault
@@ -180,7 +181,7 @@ func TestPartitionTablesAreEven(t *testing.T) {
 			}
 			nodes = changed(rng, nodes, 20)
 			next, moves, err := table.Rebalance(nodes)
-			if fault := movesFault(table, must(next, err), moves); fault != "" {
+			if fault := movesFault(table, testenv.Must(next, err), moves); fault != "" {
 				return fault
 			}
 			table = next
@@ -245,10 +246,10 @@ func TestRebalanceMovesTheMinimum(t *testing.T) {
 	props := gopter.NewProperties(propertyParams(2000, 8))
 	props.Property("against an exhaustive search", prop.ForAll(func(seed uint64) string {
 		rng := rand.New(rand.NewPCG(seed, 0))
-		was := must(hashring.NewPartitionTable(drawNodes(rng, 5), 1+rng.IntN(9), 1+rng.IntN(4)))
+		was := testenv.Must(hashring.NewPartitionTable(drawNodes(rng, 5), 1+rng.IntN(9), 1+rng.IntN(4)))
 		nodes := changed(rng, was.Nodes(), 5)
 		_, moves, err := was.Rebalance(nodes)
-		copies := slices.DeleteFunc(must(moves, err), func(m hashring.PartitionMove) bool { return m.To == "" })
+		copies := slices.DeleteFunc(testenv.Must(moves, err), func(m hashring.PartitionMove) bool { return m.To == "" })
 		if want := leastCost(was, nodes, func(copies int) int { return copies }); len(copies) != want {
 			return fmt.Sprintf("%v to %v: %d new replicas, want %d", was.Nodes(), nodes, len(copies), want)
 		}
@@ -271,9 +272,9 @@ func TestNewPartitionTableMovesLittle(t *testing.T) {
 			for i := range nodes {
 				nodes[i] = hashring.Node{ID: fmt.Sprint(rng.Uint64()), Weight: 1 + rng.IntN(c.weights), Zone: fmt.Sprint(i % c.zones)}
 			}
-			without := must(hashring.NewPartitionTable(nodes[:c.nodes], c.partitions, c.replicas))
-			with := must(hashring.NewPartitionTable(nodes, c.partitions, c.replicas))
-			moved += len(must(without.Moves(with)))
+			without := testenv.Must(hashring.NewPartitionTable(nodes[:c.nodes], c.partitions, c.replicas))
+			with := testenv.Must(hashring.NewPartitionTable(nodes, c.partitions, c.replicas))
+			moved += len(testenv.Must(without.Moves(with)))
 			least += len(with.PartitionsOf(nodes[c.nodes].ID))
 		}
 		if moved > 2*least {
@@ -297,7 +298,7 @@ func TestBalancedOwnersAreEven(t *testing.T) {
 			if r == nil {
 				r = ring(o, nodes)
 			}
-			must(0, r.Replace(nodes...))
+			testenv.Must(0, r.Replace(nodes...))
 		}
 		for _, key := range salted(uint16(seed))[:10] {
 			rounds, seen := make([][]string, r.Len()), make(map[string]int)
@@ -320,14 +321,14 @@ func TestRendezvousTopIsTheFailoverOrder(t *testing.T) {
 	props := gopter.NewProperties(propertyParams(500, 9))
 	props.Property("against Locate", prop.ForAll(func(seed uint64, n int) string {
 		nodes := drawNodes(rand.New(rand.NewPCG(seed, 0)), 80)
-		r := must(hashring.NewRendezvous(nodes))
+		r := testenv.Must(hashring.NewRendezvous(nodes))
 		for _, h := range hashes(uint16(seed))[:5] {
 			top, left := r.AppendTop([]int{-7}, h, n), slices.Clone(nodes)
 			if top[0] != -7 || len(top)-1 != max(0, min(n, len(nodes))) {
 				return fmt.Sprintf("top %d of %d nodes: %v", n, len(nodes), top)
 			}
 			for _, node := range top[1:] {
-				i := must(hashring.NewRendezvous(left)).Locate(h)
+				i := testenv.Must(hashring.NewRendezvous(left)).Locate(h)
 				if left[i] != nodes[node] {
 					return fmt.Sprintf("hash %#x: got %v, want %v", h, nodes[node], left[i])
 				}

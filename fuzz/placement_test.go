@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/leanovate/gopter"
 	"github.com/leanovate/gopter/gen"
 	"github.com/leanovate/gopter/prop"
@@ -52,10 +53,10 @@ func byName() []struct {
 		minimal bool
 		place   func([]hashring.Node) hashring.Placement
 	}{
-		{"rendezvous", true, func(n []hashring.Node) hashring.Placement { return must(hashring.NewRendezvous(n)) }},
-		{"multi-probe", true, func(n []hashring.Node) hashring.Placement { return must(hashring.NewMultiProbe(n, 0)) }},
-		{"multi-probe of 1", true, func(n []hashring.Node) hashring.Placement { return must(hashring.NewMultiProbe(n, 1)) }},
-		{"maglev", false, func(n []hashring.Node) hashring.Placement { return must(hashring.NewMaglev(n, 251)) }},
+		{"rendezvous", true, func(n []hashring.Node) hashring.Placement { return testenv.Must(hashring.NewRendezvous(n)) }},
+		{"multi-probe", true, func(n []hashring.Node) hashring.Placement { return testenv.Must(hashring.NewMultiProbe(n, 0)) }},
+		{"multi-probe of 1", true, func(n []hashring.Node) hashring.Placement { return testenv.Must(hashring.NewMultiProbe(n, 1)) }},
+		{"maglev", false, func(n []hashring.Node) hashring.Placement { return testenv.Must(hashring.NewMaglev(n, 251)) }},
 	}
 }
 
@@ -115,7 +116,7 @@ func TestJumpMovesOnlyToTheNewNode(t *testing.T) {
 	props := gopter.NewProperties(propertyParams(1000, 1))
 	props.Property("jump", prop.ForAll(
 		func(n int, salt uint16) string {
-			was, now := must(hashring.NewJump(n)), must(hashring.NewJump(n+1))
+			was, now := testenv.Must(hashring.NewJump(n)), testenv.Must(hashring.NewJump(n+1))
 			for _, h := range hashes(salt) {
 				from, to := was.Locate(h), now.Locate(h)
 				if from != to && to != n || from >= n || (from < 0) != (n == 0) {
@@ -133,7 +134,7 @@ func TestAnchorMovesOnlyWhereNeeded(t *testing.T) {
 	props := gopter.NewProperties(propertyParams(500, 30))
 	props.Property("anchor", prop.ForAll(
 		func(capacity, nodes int, removals []int, salt uint16) string {
-			a := must(hashring.NewAnchor(capacity, min(capacity, nodes)))
+			a := testenv.Must(hashring.NewAnchor(capacity, min(capacity, nodes)))
 			for _, i := range removals {
 				was := a.Clone()
 				changed, there := i, a.Has(i)
@@ -164,7 +165,7 @@ func TestAnchorMovesOnlyWhereNeeded(t *testing.T) {
 		}, gen.IntRange(1, 12), gen.IntRange(0, 12), gen.SliceOf(gen.IntRange(-6, 12)), genSalt()))
 	props.Property("add undoes remove", prop.ForAll(
 		func(capacity int, removals []int, salt uint16) string {
-			a := must(hashring.NewAnchor(capacity, capacity))
+			a := testenv.Must(hashring.NewAnchor(capacity, capacity))
 			states := []*hashring.Anchor{a.Clone()}
 			var gone []int
 			for _, i := range removals {

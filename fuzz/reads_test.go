@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/leanovate/gopter"
 	"github.com/leanovate/gopter/gen"
 	"github.com/leanovate/gopter/prop"
@@ -180,7 +181,7 @@ func TestSharesAddUp(t *testing.T) {
 			if err := r.Add(n); err != nil {
 				return err.Error()
 			}
-			d, gained := must(hashring.Diff(before, r.Snapshot())), 0.0
+			d, gained := testenv.Must(hashring.Diff(before, r.Snapshot())), 0.0
 			for _, share := range r.Ownership() {
 				if share.ID == n.ID {
 					gained = share.Fraction

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/leanovate/gopter"
 	"github.com/leanovate/gopter/gen"
 	"github.com/leanovate/gopter/prop"
@@ -53,7 +54,7 @@ func drawSmallChange(seed uint64) (was *hashring.PartitionTable, nodes []hashrin
 		from = drawNodes(rng, 7)
 		nodes = changed(rng, from, 7)
 	}
-	return must(hashring.NewSeededPartitionTable(from, 1+rng.IntN(7), 1+rng.IntN(4), rng.Uint64N(3))), nodes
+	return testenv.Must(hashring.NewSeededPartitionTable(from, 1+rng.IntN(7), 1+rng.IntN(4), rng.Uint64N(3))), nodes
 }
 
 func TestReassignSpreadsTheFewestMoves(t *testing.T) {
@@ -62,7 +63,7 @@ func TestReassignSpreadsTheFewestMoves(t *testing.T) {
 		was, nodes := drawSmallChange(seed)
 		now, _, err := was.Reassign(nodes)
 		got := 0
-		for _, n := range arrivals(was, must(now, err)) {
+		for _, n := range arrivals(was, testenv.Must(now, err)) {
 			got += disruption(n)
 		}
 		if want := leastCost(was, nodes, disruption); got != want {
@@ -114,10 +115,10 @@ func TestGrowthMovesOneReplicaIfAMatchingExists(t *testing.T) {
 		for i := range nodes {
 			nodes[i] = hashring.Node{ID: fmt.Sprint("n", i), Weight: 1 + rng.IntN(weights), Zone: fmt.Sprint(i % zones)}
 		}
-		was := must(hashring.NewSeededPartitionTable(nodes[:old], 1+rng.IntN(200), zones, seed))
+		was := testenv.Must(hashring.NewSeededPartitionTable(nodes[:old], 1+rng.IntN(200), zones, seed))
 		now, moves, err := was.Reassign(nodes)
 		var donors []string
-		for _, m := range must(moves, err) {
+		for _, m := range testenv.Must(moves, err) {
 			donors = append(donors, m.From)
 		}
 		if most := slices.Max(arrivals(was, now)); most > 1 && matchMoves(was, donors) == len(moves) {
@@ -200,7 +201,7 @@ func TestReassignChoosesTheBestSurvivors(t *testing.T) {
 	props.Property("against an exhaustive search", prop.ForAll(func(seed uint64) string {
 		was, nodes := drawSmallChange(seed)
 		now, _, err := was.Reassign(nodes)
-		choice := newOwnerChoice(was, must(now, err))
+		choice := newOwnerChoice(was, testenv.Must(now, err))
 		if got, want := choice.cost(ownersOf(was), ownersOf(now)), choice.least(ownersOf(was), nil); got != want {
 			return fmt.Sprintf("%v to %v: the owners %v cost %d, want %d", was, nodes, ownersOf(now), got, want)
 		}
@@ -221,17 +222,17 @@ func reassignFault(was, now *hashring.PartitionTable, moves []hashring.Partition
 		}
 	}
 	_, fewest, err := was.Rebalance(active)
-	if len(moves) != len(must(fewest, err)) {
+	if len(moves) != len(testenv.Must(fewest, err)) {
 		return fmt.Sprintf("got %d moves, but Rebalance needs %d", len(moves), len(fewest))
 	}
 
 	// The second step evens out the owners, and a third changes nothing.
 	second, moves, err := now.Reassign(active)
-	if fault := tableFault(must(second, err)); fault != "" || len(moves) > 0 {
+	if fault := tableFault(testenv.Must(second, err)); fault != "" || len(moves) > 0 {
 		return fmt.Sprintf("the second step has the moves %v: %s", moves, fault)
 	}
 	third, _, err := second.Reassign(active)
-	if must(third, err).Fingerprint() != second.Fingerprint() {
+	if testenv.Must(third, err).Fingerprint() != second.Fingerprint() {
 		return "the third step changes the table"
 	}
 	return ""
@@ -244,7 +245,7 @@ func TestReassignKeepsDataAvailable(t *testing.T) {
 	props.Property("over several changes", prop.ForAll(func(seed uint64) string {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		nodes := drawNodes(rng, 20)
-		was := must(hashring.NewSeededPartitionTable(nodes, 1+rng.IntN(1<<rng.IntN(9)), 1+rng.IntN(7), rng.Uint64N(3)))
+		was := testenv.Must(hashring.NewSeededPartitionTable(nodes, 1+rng.IntN(1<<rng.IntN(9)), 1+rng.IntN(7), rng.Uint64N(3)))
 		if fault := tableFault(was); fault != "" {
 			return fault
 		}
@@ -257,13 +258,13 @@ func TestReassignKeepsDataAvailable(t *testing.T) {
 				active = active[1:]
 			}
 			now, moves, err := was.Reassign(nodes, drain...)
-			if fault := reassignFault(was, must(now, err), moves, active); fault != "" {
+			if fault := reassignFault(was, testenv.Must(now, err), moves, active); fault != "" {
 				return fault
 			}
 			reversed := slices.Clone(nodes)
 			slices.Reverse(reversed)
 			other, _, err := was.Reassign(reversed, drain...)
-			if must(other, err).Fingerprint() != now.Fingerprint() {
+			if testenv.Must(other, err).Fingerprint() != now.Fingerprint() {
 				return "the order of the nodes changes the table"
 			}
 			was = now

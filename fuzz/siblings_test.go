@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/vectorclock"
 	"github.com/leanovate/gopter"
 	"github.com/leanovate/gopter/gen"
@@ -101,14 +102,14 @@ func siblingHistory(rs []request, sync func(s, o *store) bool) string {
 		case 0:
 			contexts = append(contexts, context{stores[r.From].Context(), maps.Clone(truths[r.From].seen)})
 		case 1:
-			sent := must(storeCodec.Decode(must(storeCodec.Append(nil, &stores[r.From]))))
+			sent := testenv.Must(storeCodec.Decode(testenv.Must(storeCodec.Append(nil, &stores[r.From]))))
 			sync(s, &sent)
 			maps.Copy(want.seen, truths[r.From].seen)
 		default:
 			c := &contexts[int(r.Context)%len(contexts)]
 			actor := fmt.Sprintf("replica-%d", r.To)
 			value := fmt.Sprint(vectorclock.Dot{Actor: actor, Count: max(counted(s, actor), c.clock.Count(actor)) + 1})
-			d := must(s.Put(&c.clock, actor, value))
+			d := testenv.Must(s.Put(&c.clock, actor, value))
 			maps.Copy(want.seen, c.seen)
 			want.seen[d], over[d] = true, c.seen
 		}

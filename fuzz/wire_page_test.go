@@ -17,6 +17,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/wire"
 	"github.com/flynn/noise"
@@ -112,14 +113,14 @@ func TestWirePageHandshake(t *testing.T) {
 	if cookie == nil {
 		t.Fatal("the page has no cookie")
 	}
-	same("input key", must(base32.StdEncoding.WithPadding(base32.NoPadding).DecodeString(strings.ToUpper(cookie[1]))))
-	psk := must(hkdf.Key(sha256.New, v["input key"], []byte("clk-go psk v1"), "role=node", 32))
+	same("input key", testenv.Must(base32.StdEncoding.WithPadding(base32.NoPadding).DecodeString(strings.ToUpper(cookie[1]))))
+	psk := testenv.Must(hkdf.Key(sha256.New, v["input key"], []byte("clk-go psk v1"), "role=node", 32))
 	same("psk node", psk)
 	preamble := wire.AppendPreamble(nil, wire.Preamble{Max: 1, Min: 1, Role: wire.RoleNode})
 	same("prologue", slices.Concat([]byte("clk-go handshake v1\x00"), preamble, []byte{0}))
 
 	side := func(initiator bool, ephemeral string) *noise.HandshakeState {
-		return must(noise.NewHandshakeState(noise.Config{
+		return testenv.Must(noise.NewHandshakeState(noise.Config{
 			CipherSuite: noise.NewCipherSuite(noise.DH25519, noise.CipherAESGCM, noise.HashSHA256),
 			Random:      bytes.NewReader(v[ephemeral]), Pattern: noise.HandshakeNN, Initiator: initiator,
 			Prologue: v["prologue"], PresharedKey: psk,
@@ -151,7 +152,7 @@ func TestWirePageHandshake(t *testing.T) {
 // The standard library's AES-GCM must reproduce the page's record vectors.
 func TestWirePageRecords(t *testing.T) {
 	v := vectors(t)
-	gcm := must(cipher.NewGCM(must(aes.NewCipher(v["key i to r"]))))
+	gcm := testenv.Must(cipher.NewGCM(testenv.Must(aes.NewCipher(v["key i to r"]))))
 	nonce := func(n uint64) []byte { return binary.BigEndian.AppendUint64(make([]byte, 4), n) }
 	for n, record := range []struct {
 		name  string

@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/transport/wire"
 	"github.com/fxamacker/cbor/v2"
 	"github.com/leanovate/gopter"
@@ -79,7 +80,7 @@ func parsed(b []byte) (m wire.Msg, err error) {
 // content. Its encoding must also be canonical, or a signature or a cache of frames
 // would treat one message as two.
 func TestWireMessages(t *testing.T) {
-	plain := must(cbor.CoreDetEncOptions().EncMode())
+	plain := testenv.Must(cbor.CoreDetEncOptions().EncMode())
 	props := gopter.NewProperties(propertyParams(3000, 40))
 	props.Property("come back", prop.ForAll(func(f field) string {
 		m := f.message()
@@ -103,7 +104,7 @@ func TestWireMessages(t *testing.T) {
 		if err := cbor.Unmarshal(b, &v); err != nil {
 			return fmt.Sprintf("%x: %v", b, err)
 		}
-		if again := must(plain.Marshal(v)); !bytes.Equal(again, b) {
+		if again := testenv.Must(plain.Marshal(v)); !bytes.Equal(again, b) {
 			return fmt.Sprintf("%x is written by the library as %x", b, again)
 		}
 		return ""
@@ -120,7 +121,7 @@ func TestWireMessages(t *testing.T) {
 	props.Property("differ where they say something else", prop.ForAll(func(f, g field) string {
 		m, n := f.message(), g.message()
 		a, b := wire.Append(nil, &m), wire.Append(nil, &n)
-		x, y := must(parsed(a)), must(parsed(b))
+		x, y := testenv.Must(parsed(a)), testenv.Must(parsed(b))
 		if reflect.DeepEqual(x, y) != bytes.Equal(a, b) {
 			return fmt.Sprintf("%x and %x", a, b)
 		}
@@ -186,7 +187,7 @@ func TestWireBodies(t *testing.T) {
 	}
 	props := gopter.NewProperties(propertyParams(1000, 20))
 	props.Property("come back", prop.ForAll(func(v inner) string {
-		b := must(wire.Marshal(v))
+		b := testenv.Must(wire.Marshal(v))
 		var back inner
 		if err := wire.Unmarshal(b, &back); err != nil {
 			return fmt.Sprintf("%x: %v", b, err)
@@ -195,7 +196,7 @@ func TestWireBodies(t *testing.T) {
 		if err := wire.Unmarshal(b, &free); err != nil {
 			return fmt.Sprintf("%x: %v", b, err)
 		}
-		if again := must(wire.AppendValue([]byte("x"), free)); !bytes.Equal(again[1:], b) {
+		if again := testenv.Must(wire.AppendValue([]byte("x"), free)); !bytes.Equal(again[1:], b) {
 			return fmt.Sprintf("%x is %x without its type", b, again[1:])
 		}
 		if !reflect.DeepEqual(back, v) {

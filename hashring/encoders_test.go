@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 // through passes v, as a field of a struct, through every standard encoder, and gives
@@ -47,7 +48,7 @@ func through[T any](v T, check func(encoder string, got T, err error)) {
 func survives[T any](t *testing.T, v T) {
 	t.Helper()
 	through(v, func(encoder string, got T, err error) {
-		if err != nil || !bytes.Equal(must(json.Marshal(got)), must(json.Marshal(v))) || len(must(json.Marshal(v))) <= len("{}") {
+		if err != nil || !bytes.Equal(testenv.Must(json.Marshal(got)), testenv.Must(json.Marshal(v))) || len(testenv.Must(json.Marshal(v))) <= len("{}") {
 			t.Errorf("%s of %T: got %v, %v; want %v", encoder, v, got, err, v)
 		}
 	})
@@ -64,8 +65,8 @@ func isRejected[T any](t *testing.T, v T) {
 
 func TestStandardEncodersLoseNothing(t *testing.T) {
 	nodes := []hashring.Node{{ID: "b<&\x01\uffff", Weight: 2, Meta: "\xff"}, {ID: "a\ufffe", Zone: "z"}}
-	r, table, anchor := newRing(t, hashring.Options{Probes: 2}, nodes...), partitionTable(t, nodes, 8, 2), must(hashring.NewAnchor(8, 5))
-	must(0, anchor.Remove(1))
+	r, table, anchor := newRing(t, hashring.Options{Probes: 2}, nodes...), partitionTable(t, nodes, 8, 2), testenv.Must(hashring.NewAnchor(8, 5))
+	testenv.Must(0, anchor.Remove(1))
 	survives(t, r)
 	survives(t, r.Snapshot())
 	survives(t, *r.Snapshot())
@@ -76,21 +77,21 @@ func TestStandardEncodersLoseNothing(t *testing.T) {
 	survives(t, anchor)
 	survives(t, *anchor)
 	survives(t, new(hashring.Anchor))
-	survives(t, *must(hashring.NewJump(7)))
+	survives(t, *testenv.Must(hashring.NewJump(7)))
 	survives(t, hashring.Options{Layout: hashring.Clusterluck, Points: 3})
 	survives(t, hashring.Move{Range: hashring.Range{First: 1, Last: 2}, From: "a", To: "b"})
-	isRejected(t, *must(hashring.NewRendezvous(nodes)))
-	isRejected(t, *must(hashring.NewMaglev(nodes, 7)))
-	isRejected(t, *must(hashring.NewMultiProbe(nodes, 0)))
-	isRejected(t, must(hashring.NewBounded(r, 2)))
+	isRejected(t, *testenv.Must(hashring.NewRendezvous(nodes)))
+	isRejected(t, *testenv.Must(hashring.NewMaglev(nodes, 7)))
+	isRejected(t, *testenv.Must(hashring.NewMultiProbe(nodes, 0)))
+	isRejected(t, testenv.Must(hashring.NewBounded(r, 2)))
 
-	d := must(hashring.Diff(ring(t, 2, 1).Snapshot(), ring(t, 3, 1).Snapshot()))
+	d := testenv.Must(hashring.Diff(ring(t, 2, 1).Snapshot(), ring(t, 3, 1).Snapshot()))
 	through(d, func(encoder string, got *hashring.Delta, err error) {
-		if _, err := must(got, err).Moves(); !reflect.DeepEqual(got.Flows, d.Flows) || !errors.Is(err, errors.ErrUnsupported) {
+		if _, err := testenv.Must(got, err).Moves(); !reflect.DeepEqual(got.Flows, d.Flows) || !errors.Is(err, errors.ErrUnsupported) {
 			t.Errorf("%s of a Delta: got the flows %v, and %v from Moves", encoder, got.Flows, err)
 		}
 	})
-	if err := json.Unmarshal(must(json.Marshal(r)), new(hashring.Ring).Snapshot()); !errors.Is(err, errors.ErrUnsupported) {
+	if err := json.Unmarshal(testenv.Must(json.Marshal(r)), new(hashring.Ring).Snapshot()); !errors.Is(err, errors.ErrUnsupported) {
 		t.Errorf("decoding into a shared snapshot = %v, want ErrUnsupported", err)
 	}
 }
@@ -99,7 +100,7 @@ func TestStandardEncodersLoseNothing(t *testing.T) {
 func TestRingPassedByValueIsRejected(t *testing.T) {
 	type config struct{ Ring hashring.Ring }
 	c := new(config)
-	must(0, c.Ring.Add(hashring.Node{ID: "a"}))
+	testenv.Must(0, c.Ring.Add(hashring.Node{ID: "a"}))
 	byValue := reflect.ValueOf(c).Elem().Interface() // go vet rejects a plain copy
 	for name, marshal := range map[string]func(any) ([]byte, error){"json": json.Marshal, "xml": xml.Marshal} {
 		if data, err := marshal(byValue); !errors.Is(err, errors.ErrUnsupported) {
@@ -113,28 +114,28 @@ func TestRingPassedByValueIsRejected(t *testing.T) {
 
 // The encoding drops the part of the history that was undone, which must not matter.
 func TestDecodedAnchorContinuesAlike(t *testing.T) {
-	rng, a := rand.New(rand.NewPCG(1, 2)), must(hashring.NewAnchor(12, 7))
+	rng, a := rand.New(rand.NewPCG(1, 2)), testenv.Must(hashring.NewAnchor(12, 7))
 	for range 1000 {
 		var b hashring.Anchor
-		must(0, b.UnmarshalJSON(must(a.MarshalJSON())))
+		testenv.Must(0, b.UnmarshalJSON(testenv.Must(a.MarshalJSON())))
 		if node := rng.IntN(12); a.Has(node) {
-			must(0, errors.Join(a.Remove(node), b.Remove(node)))
-		} else if x, y := must(a.Add()), must(b.Add()); x != y {
+			testenv.Must(0, errors.Join(a.Remove(node), b.Remove(node)))
+		} else if x, y := testenv.Must(a.Add()), testenv.Must(b.Add()); x != y {
 			t.Fatalf("Add = %d after decoding, want %d", y, x)
 		}
 		for range 50 {
 			if h := rng.Uint64(); a.Locate(h) != b.Locate(h) {
-				t.Fatalf("%s: Locate(%#x) = %d after decoding, want %d", must(a.MarshalJSON()), h, b.Locate(h), a.Locate(h))
+				t.Fatalf("%s: Locate(%#x) = %d after decoding, want %d", testenv.Must(a.MarshalJSON()), h, b.Locate(h), a.Locate(h))
 			}
 		}
 	}
 }
 
 func TestNumberedEncodingsAreFrozen(t *testing.T) {
-	a := must(hashring.NewAnchor(8, 5))
-	must(0, errors.Join(a.Remove(1), a.Remove(3)))
+	a := testenv.Must(hashring.NewAnchor(8, 5))
+	testenv.Must(0, errors.Join(a.Remove(1), a.Remove(3)))
 	const want = `[{"version":1,"capacity":8,"nodes":5,"removed":[1,3]},{"version":1,"nodes":7}]`
-	if got := must(json.Marshal([]any{a, must(hashring.NewJump(7))})); string(got) != want {
+	if got := testenv.Must(json.Marshal([]any{a, testenv.Must(hashring.NewJump(7))})); string(got) != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
@@ -155,11 +156,11 @@ func FuzzNumbered(f *testing.F) {
 			if err := p.UnmarshalJSON(data); err != nil && (sentinelOf(err) == nil || p.Len() != 0) {
 				t.Fatalf("%T: error %v wraps no error of the package, or changed the value", p, err)
 			}
-			node, encoded := p.Locate(1<<63), must(p.MarshalJSON())
+			node, encoded := p.Locate(1<<63), testenv.Must(p.MarshalJSON())
 			if a, ok := p.(*hashring.Anchor); (node < 0) != (p.Len() == 0) || ok && node >= 0 && !a.Has(node) {
 				t.Fatalf("%s locates a key at node %d", encoded, node)
 			}
-			if err := p.UnmarshalJSON(encoded); err != nil || p.Locate(1<<63) != node || !bytes.Equal(must(p.MarshalJSON()), encoded) {
+			if err := p.UnmarshalJSON(encoded); err != nil || p.Locate(1<<63) != node || !bytes.Equal(testenv.Must(p.MarshalJSON()), encoded) {
 				t.Fatalf("%s does not decode to itself: %v", encoded, err)
 			}
 		}

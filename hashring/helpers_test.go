@@ -77,11 +77,3 @@ func splitMixFinish(x uint64) uint64 {
 	x ^= x >> 31
 	return x
 }
-
-// must returns v, and panics on an error in a test's setup.
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 // The expected values come from other implementations of jump hash, so that
@@ -51,7 +52,7 @@ func TestJumpMovesKeysToTheNewNodeOnly(t *testing.T) {
 // inverse. The results must agree all the same.
 func TestJumpMatchesGuava(t *testing.T) {
 	for _, n := range []int{1, 11, 100, 100_001} {
-		j := must(hashring.NewJump(n))
+		j := testenv.Must(hashring.NewJump(n))
 		for i := range uint64(5000) {
 			hash, want := splitMix(7, i), 0
 			for state, next := hash, 0.0; next >= 0 && next < float64(n); {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 func reassigned(t testing.TB, table *hashring.PartitionTable, nodes []hashring.Node, drain ...string) (*hashring.PartitionTable, []hashring.PartitionMove) {
@@ -77,7 +78,7 @@ func TestDrainedNodeStaysListed(t *testing.T) {
 	checkOwnersHaveData(t, table, next)
 
 	var decoded hashring.PartitionTable
-	must(0, decoded.UnmarshalBinary(must(next.MarshalBinary())))
+	testenv.Must(0, decoded.UnmarshalBinary(testenv.Must(next.MarshalBinary())))
 	if _, moves := reassigned(t, &decoded, nodes, "n0"); len(moves) > 0 {
 		t.Errorf("draining the node again has the moves %v, want none", moves)
 	}

@@ -10,12 +10,13 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/zeebo/xxh3"
 )
 
 func seededTable(t testing.TB, nodes []hashring.Node, partitions, replicas int, seed uint64) *hashring.PartitionTable {
 	t.Helper()
-	return must(hashring.NewSeededPartitionTable(nodes, partitions, replicas, seed))
+	return testenv.Must(hashring.NewSeededPartitionTable(nodes, partitions, replicas, seed))
 }
 
 // checkCountsEven checks that each count is within five standard deviations of the mean, for
@@ -53,11 +54,11 @@ func TestSeededTableIsIndependentOfThePlacementAbove(t *testing.T) {
 	for name, upper := range map[string]hashring.Placement{
 		"table":        partitionTable(t, nodes, 8, 1),
 		"seeded table": seededTable(t, nodes, 8, 1, 1),
-		"anchor":       must(hashring.NewAnchor(8, 8)),
-		"jump":         must(hashring.NewJump(8)),
-		"maglev":       must(hashring.NewMaglev(nodes, 0)),
-		"multi-probe":  must(hashring.NewMultiProbe(nodes, 0)),
-		"rendezvous":   must(hashring.NewRendezvous(nodes)),
+		"anchor":       testenv.Must(hashring.NewAnchor(8, 8)),
+		"jump":         testenv.Must(hashring.NewJump(8)),
+		"maglev":       testenv.Must(hashring.NewMaglev(nodes, 0)),
+		"multi-probe":  testenv.Must(hashring.NewMultiProbe(nodes, 0)),
+		"rendezvous":   testenv.Must(hashring.NewRendezvous(nodes)),
 	} {
 		var hashes []uint64
 		for i := range 16_000 {
@@ -80,7 +81,7 @@ func TestDerivedTablesKeepTheSeed(t *testing.T) {
 	table := seededTable(t, nodes[:4], 64, 2, 7)
 	next, _ := reassigned(t, table, nodes)
 	rebalanced, _, err := table.Rebalance(nodes)
-	for _, derived := range []*hashring.PartitionTable{next, must(rebalanced, err)} {
+	for _, derived := range []*hashring.PartitionTable{next, testenv.Must(rebalanced, err)} {
 		if derived.Seed() != 7 || derived.Partition("key") != table.Partition("key") {
 			t.Errorf("%v has the key in partition %d, want %d", derived, derived.Partition("key"), table.Partition("key"))
 		}
@@ -92,11 +93,11 @@ func TestDerivedTablesKeepTheSeed(t *testing.T) {
 
 func TestSeededEncodingsGolden(t *testing.T) {
 	table := seededTable(t, zoned(11, 3, 2), 16, 3, 0xfedcba9876543210)
-	goldenFile(t, "partitions_v2.bin", must(table.MarshalBinary()))
-	goldenFile(t, "partitions_v2.json", must(table.MarshalJSON()))
+	goldenFile(t, "partitions_v2.bin", testenv.Must(table.MarshalBinary()))
+	goldenFile(t, "partitions_v2.json", testenv.Must(table.MarshalJSON()))
 	var fromBinary, fromJSON hashring.PartitionTable
-	must(0, fromBinary.UnmarshalBinary(must(os.ReadFile("testdata/partitions_v2.bin"))))
-	must(0, fromJSON.UnmarshalJSON(must(os.ReadFile("testdata/partitions_v2.json"))))
+	testenv.Must(0, fromBinary.UnmarshalBinary(testenv.Must(os.ReadFile("testdata/partitions_v2.bin"))))
+	testenv.Must(0, fromJSON.UnmarshalJSON(testenv.Must(os.ReadFile("testdata/partitions_v2.json"))))
 	for _, got := range []hashring.PartitionTable{fromBinary, fromJSON} {
 		for i := range 100 {
 			key := fmt.Sprint("user:", i)
@@ -109,7 +110,7 @@ func TestSeededEncodingsGolden(t *testing.T) {
 
 func TestDecodersRejectADamagedSeed(t *testing.T) {
 	table := seededTable(t, hashring.NodesOf("a", "b"), 2, 2, 1)
-	data, text := must(table.MarshalBinary()), string(must(table.MarshalJSON()))
+	data, text := testenv.Must(table.MarshalBinary()), string(testenv.Must(table.MarshalJSON()))
 	for i := range data {
 		flipped := slices.Clone(data)
 		flipped[i] ^= 1

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/zeebo/xxh3"
 )
 
@@ -18,7 +19,7 @@ import (
 
 func partitionTable(t testing.TB, nodes []hashring.Node, partitions, replicas int) *hashring.PartitionTable {
 	t.Helper()
-	return must(hashring.NewPartitionTable(nodes, partitions, replicas))
+	return testenv.Must(hashring.NewPartitionTable(nodes, partitions, replicas))
 }
 
 // zoned returns n nodes whose zones and weights repeat after the given numbers of nodes.
@@ -56,7 +57,7 @@ func TestPartitionTableLookupsAgree(t *testing.T) {
 	if got := table.AppendReplicas(table.AppendReplicas(nil, -1), 271); got != nil || table.PartitionsOf("absent") != nil {
 		t.Errorf("a missing partition has replicas %v, and a missing node has partitions %v", got, table.PartitionsOf("absent"))
 	}
-	rendezvous, top := must(hashring.NewRendezvous(nodes)), make([]int, 0, 3)
+	rendezvous, top := testenv.Must(hashring.NewRendezvous(nodes)), make([]int, 0, 3)
 	if n := testing.AllocsPerRun(100, func() {
 		table.Owner("key")
 		table.PartitionOwner(1)
@@ -113,9 +114,9 @@ func TestPartitionTableRejectsInvalidArguments(t *testing.T) {
 func goldenFile(t *testing.T, name string, data []byte) {
 	t.Helper()
 	if *updateGolden {
-		must(0, os.WriteFile("testdata/"+name, data, 0o644))
+		testenv.Must(0, os.WriteFile("testdata/"+name, data, 0o644))
 	}
-	if want := must(os.ReadFile("testdata/" + name)); !bytes.Equal(data, want) {
+	if want := testenv.Must(os.ReadFile("testdata/" + name)); !bytes.Equal(data, want) {
 		t.Errorf("%s differs: got\n%q\nwant\n%q", name, data, want)
 	}
 }
@@ -131,18 +132,18 @@ func TestPartitionGolden(t *testing.T) {
 		table := partitionTable(t, nodes[:c[2]], c[0], c[1])
 		next, moves, err := table.Rebalance(nodes[1:])
 		out = fmt.Appendf(out, "partitions=%d replicas=%d nodes=%d zones=%d weights=%d new=%x rebalanced=%x moves=%d\n",
-			c[0], c[1], c[2], c[3], c[4], table.Fingerprint(), must(next, err).Fingerprint(), len(moves))
+			c[0], c[1], c[2], c[3], c[4], table.Fingerprint(), testenv.Must(next, err).Fingerprint(), len(moves))
 	}
 	goldenFile(t, "partitions_v1.txt", out)
 
 	nodes := zoned(11, 3, 2)
 	nodes[0].Meta, nodes[1].Meta = "10.0.0.1:7000", "\xff"
 	table := partitionTable(t, nodes, 16, 3)
-	goldenFile(t, "partitions_v1.bin", must(table.MarshalBinary()))
-	goldenFile(t, "partitions_v1.json", must(table.MarshalJSON()))
+	goldenFile(t, "partitions_v1.bin", testenv.Must(table.MarshalBinary()))
+	goldenFile(t, "partitions_v1.json", testenv.Must(table.MarshalJSON()))
 	var fromBinary, fromJSON hashring.PartitionTable
-	must(0, fromBinary.UnmarshalBinary(must(os.ReadFile("testdata/partitions_v1.bin"))))
-	must(0, fromJSON.UnmarshalJSON(must(os.ReadFile("testdata/partitions_v1.json"))))
+	testenv.Must(0, fromBinary.UnmarshalBinary(testenv.Must(os.ReadFile("testdata/partitions_v1.bin"))))
+	testenv.Must(0, fromJSON.UnmarshalJSON(testenv.Must(os.ReadFile("testdata/partitions_v1.json"))))
 	for _, got := range []hashring.PartitionTable{fromBinary, fromJSON} {
 		if got.Fingerprint() != table.Fingerprint() || !slices.Equal(got.Nodes(), nodes) {
 			t.Errorf("decoded %v, want %v", got, table)
@@ -160,10 +161,10 @@ func TestLoneNodeOfAZoneHoldsEveryPartition(t *testing.T) {
 
 func TestPartitionDecodersRejectDamage(t *testing.T) {
 	table := partitionTable(t, hashring.NodesOf("a", "b"), 2, 2)
-	data, text := must(table.MarshalBinary()), string(must(table.MarshalJSON()))
+	data, text := testenv.Must(table.MarshalBinary()), string(testenv.Must(table.MarshalJSON()))
 	check := func(what string, err, want error) {
 		t.Helper()
-		if err == nil || sentinelOf(err) == nil || want != nil && !errors.Is(err, want) || !bytes.Equal(must(table.MarshalBinary()), data) {
+		if err == nil || sentinelOf(err) == nil || want != nil && !errors.Is(err, want) || !bytes.Equal(testenv.Must(table.MarshalBinary()), data) {
 			t.Errorf("%s: got %v and %v, want %v and an unchanged table", what, err, table, want)
 		}
 	}
@@ -199,8 +200,8 @@ func TestPartitionDecodersRejectDamage(t *testing.T) {
 // the computed one, or nearly every input would fail for that.
 func FuzzPartitionTable(f *testing.F) {
 	for _, table := range []*hashring.PartitionTable{{}, partitionTable(f, nil, 3, 2), partitionTable(f, zoned(4, 2, 2), 5, 3), seededTable(f, zoned(4, 2, 2), 5, 2, 7)} {
-		f.Add(must(table.MarshalBinary()))
-		f.Add(must(table.MarshalJSON()))
+		f.Add(testenv.Must(table.MarshalBinary()))
+		f.Add(testenv.Must(table.MarshalJSON()))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		var table, again hashring.PartitionTable
@@ -211,7 +212,7 @@ func FuzzPartitionTable(f *testing.F) {
 		err := decode(data)
 		if errors.Is(err, hashring.ErrFingerprint) {
 			var computed, stored []byte
-			must(fmt.Sscanf(err.Error(), "hashring: decode: computed fingerprint %x, stored fingerprint %x", &computed, &stored))
+			testenv.Must(fmt.Sscanf(err.Error(), "hashring: decode: computed fingerprint %x, stored fingerprint %x", &computed, &stored))
 			if data = bytes.Replace(data, fmt.Appendf(nil, "%x", stored), fmt.Appendf(nil, "%x", computed), 1); isBinary {
 				data = slices.Concat(data[:5], computed, data[21:])
 			}
@@ -223,16 +224,16 @@ func FuzzPartitionTable(f *testing.F) {
 			}
 			return
 		}
-		encoded := must(table.MarshalBinary())
+		encoded := testenv.Must(table.MarshalBinary())
 		if isBinary && !bytes.Equal(encoded, data) {
 			t.Fatalf("encodes to %x, want %x", encoded, data)
 		}
-		if err := json.Unmarshal(must(json.Marshal(table)), &again); err != nil || !bytes.Equal(must(again.MarshalBinary()), encoded) {
+		if err := json.Unmarshal(testenv.Must(json.Marshal(table)), &again); err != nil || !bytes.Equal(testenv.Must(again.MarshalBinary()), encoded) {
 			t.Fatalf("JSON changes the table: %v", err)
 		}
 		if n := table.Partitions(); n > 0 && n < 1000 {
 			next, _, err := table.Rebalance(table.Nodes())
-			if _, moves, _ := must(next, err).Rebalance(table.Nodes()); len(moves) > 0 || table.Locate(1<<64-1) >= table.Len() {
+			if _, moves, _ := testenv.Must(next, err).Rebalance(table.Nodes()); len(moves) > 0 || table.Locate(1<<64-1) >= table.Len() {
 				t.Fatalf("a rebalanced table needs the moves %v, or Locate is out of range", moves)
 			}
 			_, fewest, _ := table.Rebalance(table.Nodes())

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 func BenchmarkPlacementLocate(b *testing.B) {
@@ -101,7 +102,7 @@ func BenchmarkPartitionMovement(b *testing.B) {
 						nodes[j].ID += fmt.Sprint("-", i)
 					}
 					with := partitionTable(b, nodes, size[0], c[0])
-					moved += len(must(partitionTable(b, nodes[:size[1]], size[0], c[0]).Moves(with)))
+					moved += len(testenv.Must(partitionTable(b, nodes[:size[1]], size[0], c[0]).Moves(with)))
 					least += len(with.PartitionsOf(nodes[size[1]].ID))
 				}
 				b.ReportMetric(float64(moved)/float64(least), "x-minimum")

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
@@ -130,7 +131,7 @@ func BenchmarkDecode(b *testing.B) {
 
 func BenchmarkUnmarshalBinary(b *testing.B) {
 	perSize(b, func(b *testing.B, n int) {
-		data := must(benchClock(b, n, "00").MarshalBinary())
+		data := testenv.Must(benchClock(b, n, "00").MarshalBinary())
 		for b.Loop() {
 			if err := kept.UnmarshalBinary(data); err != nil {
 				b.Fatal(err)

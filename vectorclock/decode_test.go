@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
@@ -16,15 +17,15 @@ func TestUnmarshalBinaryDoesNotAliasInput(t *testing.T) {
 		var buf []byte
 		var got, want [12]vectorclock.Clock
 		for i := range got {
-			must(want[i].Increment(fmt.Sprintf(format, i/2%5), int64(i))) // hits, misses and evictions
-			buf = must(want[i].AppendBinary(buf[:0]))
+			testenv.Must(want[i].Increment(fmt.Sprintf(format, i/2%5), int64(i))) // hits, misses and evictions
+			buf = testenv.Must(want[i].AppendBinary(buf[:0]))
 			if err := got[i].UnmarshalBinary(buf); err != nil {
 				t.Fatal(err)
 			}
 		}
 		clear(buf)
 		for i := range got {
-			if g, w := must(got[i].MarshalBinary()), must(want[i].MarshalBinary()); string(g) != string(w) || got[i].String() != want[i].String() {
+			if g, w := testenv.Must(got[i].MarshalBinary()), testenv.Must(want[i].MarshalBinary()); string(g) != string(w) || got[i].String() != want[i].String() {
 				t.Errorf("clock %d is %v (%x), want %v (%x)", i, got[i], g, want[i], w)
 			}
 		}
@@ -35,9 +36,9 @@ func TestUnmarshalBinaryDoesNotAliasInput(t *testing.T) {
 func TestUnmarshalBinaryDoesNotCacheLargeInput(t *testing.T) {
 	var large vectorclock.Clock
 	for i := range 1000 {
-		must(large.Increment(fmt.Sprintf("%04d", i)+strings.Repeat("x", 1000), 1))
+		testenv.Must(large.Increment(fmt.Sprintf("%04d", i)+strings.Repeat("x", 1000), 1))
 	}
-	data := must(large.MarshalBinary())
+	data := testenv.Must(large.MarshalBinary())
 	heap := func() int {
 		runtime.GC() // once only: a second collection would empty the pool
 		var m runtime.MemStats

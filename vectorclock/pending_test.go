@@ -10,6 +10,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/vectorclock"
 )
 
@@ -31,14 +32,14 @@ func (s specimen) build(t *testing.T, settled bool) *vectorclock.Clock {
 	c := s.origin.Clone()
 	if settled {
 		var err error
-		if c, err = new(vectorclock.Decoder).Decode(must(s.origin.MarshalBinary())); err != nil {
+		if c, err = new(vectorclock.Decoder).Decode(testenv.Must(s.origin.MarshalBinary())); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if s.floor > 0 {
-		must(c.IncrementFrom(s.actor, s.floor, s.now))
+		testenv.Must(c.IncrementFrom(s.actor, s.floor, s.now))
 	} else if s.actor != "" {
-		must(c.Increment(s.actor, s.now))
+		testenv.Must(c.Increment(s.actor, s.now))
 	}
 	return &c
 }
@@ -54,13 +55,6 @@ func (s specimen) model() model {
 	return m
 }
 
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
 // specimens returns two related clocks. Their values are drawn from small ranges, so
 // that pending writes often tie with, catch up with or overtake the other clock.
 func specimens(rnd *rand.Rand) (a, b specimen, actor func() string) {
@@ -69,7 +63,7 @@ func specimens(rnd *rand.Rand) (a, b specimen, actor func() string) {
 	favorites := []int{0, n - 1, rnd.IntN(n), rnd.IntN(n + 1)}
 	actor = func() string { return name(favorites[rnd.IntN(len(favorites))]) }
 	set := func(c *vectorclock.Clock, actor string) {
-		must(c.Set(actor, rnd.Uint64N(4), rnd.Int64N(4), rnd.Int64N(2)))
+		testenv.Must(c.Set(actor, rnd.Uint64N(4), rnd.Int64N(4), rnd.Int64N(2)))
 	}
 	a.origin = new(vectorclock.Clock)
 	for i := range n {
@@ -135,10 +129,10 @@ func operations(actor string, count uint64, now int64) map[string]func(c, o *vec
 		"Trim":           func(c, _ clock) any { return c.Trim(now+1, vectorclock.Policy{Lower: int(count)}) },
 		"Witness":        func(c, _ clock) any { return all(c.Witness(dot, now)) },
 
-		"UnmarshalBinary": func(c, o clock) any { return c.UnmarshalBinary(must(o.MarshalBinary())) },
-		"UnmarshalCBOR":   func(c, o clock) any { return c.UnmarshalCBOR(must(o.MarshalCBOR())) },
-		"UnmarshalJSON":   func(c, o clock) any { return c.UnmarshalJSON(must(o.MarshalJSON())) },
-		"UnmarshalText":   func(c, o clock) any { return c.UnmarshalText(must(o.MarshalText())) },
+		"UnmarshalBinary": func(c, o clock) any { return c.UnmarshalBinary(testenv.Must(o.MarshalBinary())) },
+		"UnmarshalCBOR":   func(c, o clock) any { return c.UnmarshalCBOR(testenv.Must(o.MarshalCBOR())) },
+		"UnmarshalJSON":   func(c, o clock) any { return c.UnmarshalJSON(testenv.Must(o.MarshalJSON())) },
+		"UnmarshalText":   func(c, o clock) any { return c.UnmarshalText(testenv.Must(o.MarshalText())) },
 		"ApplyDelta": func(c, o clock) any {
 			delta, _ := o.AppendDelta(nil, c) // after an error, ApplyDelta gets invalid input
 			return c.ApplyDelta(delta)
@@ -167,7 +161,7 @@ func TestEveryMethodIsTestedWithPendingWrites(t *testing.T) {
 // write to a clock is pending or not. It must not change the clocks that share the body.
 func TestPendingWritesAreInvisible(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(28, 6))
-	state := func(c *vectorclock.Clock) string { return string(must(c.MarshalBinary())) }
+	state := func(c *vectorclock.Clock) string { return string(testenv.Must(c.MarshalBinary())) }
 	for round := range rounds(2000) {
 		a, b, actor := specimens(rnd)
 		origins := state(a.origin) + state(b.origin)
@@ -192,7 +186,7 @@ func TestPendingWritesMatchModel(t *testing.T) {
 	for round := range rounds(10_000) {
 		a, b, _ := specimens(rnd)
 		c, o, m, n := a.build(t, false), b.build(t, false), a.model(), b.model()
-		decoded := must(new(vectorclock.Decoder).Decode(must(c.MarshalBinary())))
+		decoded := testenv.Must(new(vectorclock.Decoder).Decode(testenv.Must(c.MarshalBinary())))
 		if !maps.Equal(maps.Collect(c.All()), m) || !maps.Equal(maps.Collect(decoded.All()), m) {
 			t.Fatalf("round %d: got %s, decoded as %s, want %v", round, text(c), text(&decoded), m)
 		}
@@ -224,20 +218,20 @@ func TestPendingWritesDoNotAllocate(t *testing.T) {
 	for _, n := range []int{3, 1000} {
 		origin := new(vectorclock.Clock)
 		for i := range n {
-			must(origin.Increment(fmt.Sprint(i), 1))
+			testenv.Must(origin.Increment(fmt.Sprint(i), 1))
 		}
 		between := origin.Clone() // ahead of the columns of kept, behind its pending write
-		must(between.Set("1", 2, 2, 2))
+		testenv.Must(between.Set("1", 2, 2, 2))
 		var dst []byte
 		got := testing.AllocsPerRun(10, func() {
 			c := origin.Clone()
-			must(c.Increment("1", 2))
+			testenv.Must(c.Increment("1", 2))
 			kept = c.Clone()
-			must(kept.Increment("1", 3))
+			testenv.Must(kept.Increment("1", 3))
 			if kept.Compare(&c) != vectorclock.After || kept.Merge(&between) || kept.Merge(&c) || kept.Hash() == c.Hash() {
 				t.Errorf("%d entries: the second increment is lost", n)
 			}
-			dst = must(kept.AppendBinary(dst[:0]))
+			dst = testenv.Must(kept.AppendBinary(dst[:0]))
 		})
 		if got > 0 {
 			t.Errorf("%d entries: got %v allocations, want 0", n, got)

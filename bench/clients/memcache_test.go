@@ -18,12 +18,13 @@ import (
 
 	"github.com/clusterluck/clusterluck/hashring"
 	"github.com/clusterluck/clusterluck/hashring/compat"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 func TestPlacementsThroughGomemcache(t *testing.T) {
-	ketama := must(compat.New(compat.Options{Scheme: compat.Libmemcached},
+	ketama := testenv.Must(compat.New(compat.Options{Scheme: compat.Libmemcached},
 		hashring.Node{ID: "a"}, hashring.Node{ID: "b", Weight: 3}, hashring.Node{ID: "c"}, hashring.Node{ID: "d"}))
-	for name, p := range map[string]compat.Picker{"ring": must(ring(ids)), "table": ketama} {
+	for name, p := range map[string]compat.Picker{"ring": testenv.Must(ring(ids)), "table": ketama} {
 		t.Run(name, func(t *testing.T) {
 			servers := startMemcached(t)
 			client := memcacheClient(t, p, servers)
@@ -63,7 +64,7 @@ func TestPlacementsThroughGomemcache(t *testing.T) {
 // gomemcache does not eject servers, so the keys of a dead server fail until the
 // application removes it from the ring.
 func TestGomemcacheWithServerDown(t *testing.T) {
-	servers, r := startMemcached(t), must(hashring.FromIDs(ids...))
+	servers, r := startMemcached(t), testenv.Must(hashring.FromIDs(ids...))
 	client := memcacheClient(t, r, servers)
 	storeAll(t, client)
 	want := filter(func(key string) bool { id, _ := r.Owner(key); return id != "b" })
@@ -91,7 +92,7 @@ func TestGomemcacheWithServerDown(t *testing.T) {
 
 // startMemcached starts one server on a Unix socket, and the others on TCP.
 func startMemcached(t *testing.T) map[string]server {
-	name := must(user.Current()).Username // memcached requires -u if it runs as root
+	name := testenv.Must(user.Current()).Username // memcached requires -u if it runs as root
 	socket := filepath.Join(t.TempDir(), "s")
 	servers := map[string]server{ids[0]: start(t, "unix", socket, "memcached", "-u", name, "-s", socket)}
 	for _, id := range ids[1:] {
@@ -102,7 +103,7 @@ func startMemcached(t *testing.T) map[string]server {
 }
 
 func memcacheClient(t *testing.T, p compat.Picker, servers map[string]server) *memcache.Client {
-	client := memcache.NewFromSelector(must(compat.NewSelector(p, addresses(servers))))
+	client := memcache.NewFromSelector(testenv.Must(compat.NewSelector(p, addresses(servers))))
 	client.Timeout = 30 * time.Second
 	t.Cleanup(func() { client.Close() })
 	return client

@@ -14,6 +14,7 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 	"github.com/clusterluck/clusterluck/hashring/compat"
 	"github.com/clusterluck/clusterluck/internal/golden"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 var (
@@ -47,7 +48,7 @@ func TestRingThroughGoRedis(t *testing.T) {
 	servers := startRedis(t)
 	client := redisRing(t, servers, ring)
 	setAll(t, client)
-	r := must(ring(ids))
+	r := testenv.Must(ring(ids))
 	owner := func(key string) string {
 		id, _ := r.Owner(compat.HashTag(key))
 		return id
@@ -68,7 +69,7 @@ func TestRingThroughGoRedis(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for i, value := range must(client.MGet(t.Context(), tagged...).Result()) {
+	for i, value := range testenv.Must(client.MGet(t.Context(), tagged...).Result()) {
 		if value != tagged[i] {
 			t.Errorf("MGET returned %v for %q", value, tagged[i])
 		}
@@ -85,7 +86,7 @@ func TestRingThroughGoRedis(t *testing.T) {
 // The ring gains a node before the client does. Keys stay readable until SetAddrs.
 func TestGoRedisWithARingThatChanges(t *testing.T) {
 	addrs := addresses(startRedis(t))
-	r, known := must(hashring.FromIDs(ids[1:]...)), maps.Clone(addrs)
+	r, known := testenv.Must(hashring.FromIDs(ids[1:]...)), maps.Clone(addrs)
 	delete(known, ids[0])
 	client := redis.NewRing(&redis.RingOptions{
 		Addrs:             known,
@@ -149,7 +150,7 @@ func redisRing(t *testing.T, servers map[string]server, build builder) *redis.Ri
 	o := &redis.RingOptions{Addrs: addresses(servers), HeartbeatFrequency: 20 * time.Millisecond, MaxRetries: -1, DialerRetries: 1}
 	if build != nil {
 		o.NewConsistentHash = func(shards []string) redis.ConsistentHash {
-			return compat.Shards{Picker: must(build(slices.Sorted(slices.Values(shards))))}
+			return compat.Shards{Picker: testenv.Must(build(slices.Sorted(slices.Values(shards))))}
 		}
 	}
 	client := redis.NewRing(o)
@@ -159,7 +160,7 @@ func redisRing(t *testing.T, servers map[string]server, build builder) *redis.Ri
 
 func awaitShards(t *testing.T, client *redis.Ring, n int) {
 	t.Helper()
-	if !eventually(func() bool { return client.Len() == n }) {
+	if !testenv.Eventually(30*time.Second, func() bool { return client.Len() == n }) {
 		t.Fatalf("the client has %d live shards, want %d", client.Len(), n)
 	}
 }
@@ -195,11 +196,4 @@ func hits(t *testing.T, client redis.Cmdable) (found []string) {
 
 func filter(keep func(key string) bool) []string {
 	return slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return !keep(key) })
-}
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
 }

@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 // A server is a redis-server or memcached process that ends with the test.
@@ -31,7 +33,7 @@ func start(t *testing.T, network, addr, program string, args ...string) server {
 	}
 	s := server{addr, sync.OnceFunc(func() { cmd.Process.Kill(); cmd.Wait() })}
 	t.Cleanup(s.kill)
-	listens := eventually(func() bool {
+	listens := testenv.Eventually(30*time.Second, func() bool {
 		conn, err := net.Dial(network, addr)
 		if err == nil {
 			conn.Close()
@@ -54,19 +56,6 @@ func freePort(t *testing.T) (addr, port string) {
 	}
 	defer l.Close()
 	return l.Addr().String(), fmt.Sprint(l.Addr().(*net.TCPAddr).Port)
-}
-
-// eventually polls done for up to 30 seconds, and reports whether it became true.
-func eventually(done func() bool) bool {
-	tick, deadline := time.Tick(10*time.Millisecond), time.After(30*time.Second)
-	for !done() {
-		select {
-		case <-tick:
-		case <-deadline:
-			return false
-		}
-	}
-	return true
 }
 
 func addresses(servers map[string]server) map[string]string {

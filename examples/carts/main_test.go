@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 const token = "token-of-the-carts-test"
@@ -90,7 +92,7 @@ func start(t *testing.T, id, cookie string, env ...string) *process {
 	})
 	m := p.awaitLog(t, `serving http=(\S+) addr=(\S+)\n`)
 	p.url, p.addr = "http://"+m[1], m[2]
-	eventually(t, id+" to be ready", func() bool { return strings.HasPrefix(p.request(t, "GET /cluster/readyz"), "200 ") })
+	testenv.Await(t, 3*time.Minute, id+" to be ready", func() bool { return strings.HasPrefix(p.request(t, "GET /cluster/readyz"), "200 ") })
 	return p
 }
 
@@ -103,7 +105,7 @@ func (p *process) signal(t *testing.T, s syscall.Signal) {
 
 func (p *process) awaitLog(t *testing.T, pattern string) (match []string) {
 	t.Helper()
-	eventually(t, pattern, func() bool {
+	testenv.Await(t, 3*time.Minute, pattern, func() bool {
 		match = regexp.MustCompile(pattern).FindStringSubmatch(read(t, p.log))
 		return match != nil
 	})
@@ -151,16 +153,5 @@ func write(t *testing.T, path, text string) {
 	t.Helper()
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
-	}
-}
-
-// eventually polls done, because the other processes run in real time.
-func eventually(t *testing.T, what string, done func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(3 * time.Minute)
-	for tick := time.Tick(50 * time.Millisecond); !done(); <-tick {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting for %s", what)
-		}
 	}
 }

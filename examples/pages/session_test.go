@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 // A session runs the commands of one tutorial. It differs from a reader's shell in three ways:
@@ -67,7 +69,7 @@ func (s *session) runBlock(block, want string) {
 		got = elapsedPattern.ReplaceAllString(s.runLines(lines), "\n")
 		return got == want
 	}
-	if matches() || readOnly && eventually(matches) {
+	if matches() || readOnly && testenv.Eventually(time.Minute, matches) {
 		return
 	}
 	s.t.Fatalf("%sprinted:\n%swant:\n%s", block, got, want)
@@ -199,7 +201,7 @@ func (s *session) startNode(words []string, want string) {
 		}
 		return true
 	}
-	if !eventually(logged) {
+	if !testenv.Eventually(time.Minute, logged) {
 		s.t.Fatalf("%s logged:\n%swant these lines:\n%s", words, got, want)
 	}
 }
@@ -225,18 +227,4 @@ func (s *session) realAddrs(text string) string {
 		}
 		return s.addrs[addr]
 	})
-}
-
-// eventually reports whether ok returns true within a minute.
-func eventually(ok func() bool) bool {
-	deadline := time.Now().Add(time.Minute)
-	poll := time.NewTicker(50 * time.Millisecond)
-	defer poll.Stop()
-	for !ok() {
-		if time.Now().After(deadline) {
-			return false
-		}
-		<-poll.C
-	}
-	return true
 }

@@ -16,6 +16,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 const token = "token-of-the-service-test"
@@ -40,7 +42,7 @@ func TestServiceInThreeProcesses(t *testing.T) {
 
 	var key, traceID string
 	n := 0
-	eventually(t, "a key that b owns", func() bool {
+	testenv.Await(t, time.Minute, "a key that b owns", func() bool {
 		n++
 		key, traceID = fmt.Sprint("user:", n), fmt.Sprintf("%032x", n)
 		return a.visit(t, key, traceID).Node == "b"
@@ -53,7 +55,7 @@ func TestServiceInThreeProcesses(t *testing.T) {
 	c.signal(t)
 	c.await(t, "/cluster/readyz", "503 not ready")
 	c.await(t, "/cluster/metrics", "\nclusterluck_ready 0\n")
-	eventually(t, "a second visit through the draining process", func() bool {
+	testenv.Await(t, time.Minute, "a second visit through the draining process", func() bool {
 		got := c.visit(t, key, "")
 		return got.Node == "b" && got.Visits > 1
 	})
@@ -61,7 +63,7 @@ func TestServiceInThreeProcesses(t *testing.T) {
 	// Members show a node as stopped only if it shut down gracefully.
 	spans := b.stop(t)
 	a.await(t, "/cluster/metrics", `clusterluck_members{status="stopped"} 1`)
-	eventually(t, "failover to a replica", func() bool { return a.visit(t, key, "").Visits > 0 })
+	testenv.Await(t, time.Minute, "failover to a replica", func() bool { return a.visit(t, key, "").Visits > 0 })
 	checkTrace(t, append(spans, a.stop(t)...), traceID)
 
 	c.signal(t)
@@ -168,7 +170,7 @@ func start(t *testing.T, id string, args ...string) *process {
 			t.Logf("log of %s:\n%s", id, readLog())
 		}
 	})
-	eventually(t, id+" to serve", func() bool { return serving.MatchString(readLog()) })
+	testenv.Await(t, time.Minute, id+" to serve", func() bool { return serving.MatchString(readLog()) })
 	m := serving.FindStringSubmatch(readLog())
 	p.url, p.addr = "http://"+m[1], m[2]
 	return p
@@ -226,7 +228,7 @@ func (p *process) get(t *testing.T, path string) string {
 // await waits until the response to path contains want.
 func (p *process) await(t *testing.T, path, want string) {
 	t.Helper()
-	eventually(t, fmt.Sprintf("%q at %s of %s", want, path, p.id), func() bool { return strings.Contains(p.get(t, path), want) })
+	testenv.Await(t, time.Minute, fmt.Sprintf("%q at %s of %s", want, path, p.id), func() bool { return strings.Contains(p.get(t, path), want) })
 }
 
 // visit sends a visit, as part of a trace if traceID is not empty. It returns the zero count
@@ -243,15 +245,4 @@ func (p *process) visit(t *testing.T, key, traceID string) (c count) {
 		}
 	}
 	return c
-}
-
-// eventually polls done, because the other processes run in real time.
-func eventually(t *testing.T, what string, done func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(time.Minute)
-	for tick := time.Tick(20 * time.Millisecond); !done(); <-tick {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting for %s", what)
-		}
-	}
 }

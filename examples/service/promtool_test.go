@@ -6,12 +6,15 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 func TestPromtoolAcceptsServiceMetrics(t *testing.T) {
 	p := start(t, "a")
 	// The histograms have no series before the first request.
-	eventually(t, "a visit", func() bool { return p.visit(t, "user:42", "").Visits > 0 })
+	testenv.Await(t, time.Minute, "a visit", func() bool { return p.visit(t, "user:42", "").Visits > 0 })
 	p.await(t, "/cluster/metrics", "clusterluck_handler_duration_seconds_bucket")
 
 	check := exec.CommandContext(t.Context(), "promtool", "check", "metrics")

@@ -1,5 +1,6 @@
-// Package testenv lets a test choose its size, measure memory, and declare that
-// it skips under the race detector. Only test files may import it.
+// Package testenv lets a test choose its size, measure memory, wait for another
+// process, and declare that it skips under the race detector. Only test files may
+// import it.
 //
 // Importing it adds the -long flag to the test binary:
 //

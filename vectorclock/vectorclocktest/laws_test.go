@@ -22,13 +22,6 @@ type (
 
 func ours() impl { return vectorclocktest.Vectorclock() }
 
-func must(c clock, err error) clock {
-	if err != nil {
-		panic(err)
-	}
-	return c
-}
-
 func TestVectorclockKeepsTheLaws(t *testing.T) {
 	programs := testenv.Size(60, 600, 600)
 	vectorclocktest.Check(t, ours(), 1, programs)
@@ -164,7 +157,7 @@ func mutants() map[string]func(*impl) {
 		"time never goes back": func(i *impl) {
 			i.Increment = func(c clock, actor string, now int64) clock {
 				_, err := c.Set(actor, c.Count(actor)+1, now, now)
-				return must(c, err)
+				return testenv.Must(c, err)
 			}
 		},
 		"clone is apart": func(i *impl) { i.Clone = func(c clock) clock { return c } },
