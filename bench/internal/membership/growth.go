@@ -23,6 +23,9 @@ const (
 // growth grows a cluster to n nodes at a fixed rate, which may overload the machine. Once the
 // cluster is idle, it adds one more node, and then kills 2% of the nodes at once. The goals are
 // absolute, so memberlist does not run.
+//
+// It never forces a garbage collection, and so does not measure memory: the nodes share one
+// heap, whose collection stalls all of them at once.
 func (b *bench) growth(n int, g growthGoals) report.Work {
 	run := func() ([]report.Row, error) {
 		victims := max(n/50, 1)
@@ -101,11 +104,10 @@ func (r *growing) joinOne() error {
 	if err := r.start(r.most, 1, 0); err != nil {
 		return err
 	}
-	before, err := r.most.Do(nodehost.Order{Memory: true}) // so that no collection falls into the window
+	before, err := r.most.Do(nodehost.Order{})
 	if err != nil {
 		return err
 	}
-	r.add("resident memory per node", "kB", float64(before.Resident)/1000/float64(before.Nodes), -1)
 	met, err := r.most.Do(nodehost.Order{Meet: 1, First: guest, Addr: r.seed})
 	if err != nil {
 		return err
