@@ -103,7 +103,7 @@ func (w *world) advance(i uint8, next uint16) {
 // receive handles a message from any epoch.
 func (w *world) receive(e envelope) {
 	n := &w.s.node[e.to]
-	alone, before := w.alone(e.to), n.epoch
+	alone, epochBefore, ringsBefore := w.alone(e.to), n.epoch, n.ringIDs
 	switch {
 	case alone:
 		n.epoch = e.epoch
@@ -120,15 +120,26 @@ func (w *world) receive(e envelope) {
 	w.settle(e.to)
 	if w.alone(e.to) {
 		n.epoch = 0
-	} else if alone || n.epoch != before {
-		n.restored = n.restored || w.outdated(n.epoch)
+		return
 	}
+
+	// A node that enters a past epoch of a ring is as outdated as one that was restored to it. All
+	// rings share their first epoch, so a merge can do that without a change of epoch.
+	entered := n.ringIDs &^ ringsBefore
+	if alone || n.epoch != epochBefore {
+		entered = n.ringIDs
+	}
+	n.restored = n.restored || w.outdated(entered, n.epoch)
 }
 
-// outdated reports whether any node is, or has been, in a later epoch.
-func (w *world) outdated(epoch uint16) bool {
-	return slices.ContainsFunc(w.s.node[:], func(o node) bool { return w.later(o.epoch, epoch) }) ||
-		slices.ContainsFunc(w.s.views[:w.s.nviews], func(v vid) bool { return w.later(w.views[v].epoch, epoch) })
+// outdated reports whether a node with one of the ring IDs is, or has been, in a later epoch.
+func (w *world) outdated(ringIDs, epoch uint16) bool {
+	if ringIDs == 0 {
+		return false
+	}
+	isAhead := func(o node) bool { return o.ringIDs&ringIDs != 0 && w.later(o.epoch, epoch) }
+	wasAhead := func(v vid) bool { return w.views[v].ringIDs&ringIDs != 0 && w.later(w.views[v].epoch, epoch) }
+	return slices.ContainsFunc(w.s.node[:], isAhead) || slices.ContainsFunc(w.s.views[:w.s.nviews], wasAhead)
 }
 
 // acrossEpochs handles a member's message from another epoch.
@@ -229,13 +240,20 @@ func (w *world) recordAdoption(a adoption) {
 	}
 }
 
-// adopted is core's function of that name, for a single adoption.
+// adopted is core's function of that name, for a single adoption per ring ID.
 func (w *world) adopted(e envelope) bool {
 	n := &w.s.node[e.to]
-	return slices.ContainsFunc(w.s.adoptions[:], func(a adoption) bool {
+	var adopters uint16
+	for _, a := range w.s.adoptions {
 		covers := w.later(a.to, n.epoch) && w.epochs[a.from].count <= w.epochs[n.epoch].count+1
-		return a.ringIDs&n.ringIDs&e.ringIDs != 0 && covers && (e.epoch == a.to || w.epochs[e.epoch].parent == a.to)
-	})
+		if covers && (e.epoch == a.to || w.epochs[e.epoch].parent == a.to) {
+			adopters |= a.ringIDs
+		}
+	}
+
+	// Every common ring ID needs an adoption: the history of any other may include real collections.
+	common := n.ringIDs & e.ringIDs
+	return common != 0 && common&^adopters == 0
 }
 
 // adoptEpoch is core's function of that name.

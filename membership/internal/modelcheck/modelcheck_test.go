@@ -16,12 +16,12 @@ import (
 )
 
 // The default seed is fixed, so that failures are reproducible.
-var seed = flag.Uint64("seed", 1, "seed of the walks by chance")
+var seed = flag.Uint64("seed", 1, "seed of the random walks")
 
 // Under any commands, and with lost, late or stale messages and disks, no removal is
 // undone, no operation is lost, and the nodes eventually agree.
 //
-// Run it with -long after a change to the protocol. That checks 18 million transitions,
+// Run it with -long after a change to the protocol. That checks over 20 million transitions,
 // and prints progress to standard error once a second.
 func TestRulesHold(t *testing.T) {
 	transitions := testenv.Size(5000, 100_000, 1_000_000)

@@ -65,6 +65,10 @@ func Scopes() []Scope {
 			Begin: []Step{{Meet, a, b}, {Insert, c, e}, {Evict, c, e}, {Collect, c, e}, {Insert, c, d}, {Evict, c, d}, {Collect, c, d}},
 			May:   []Step{{Meet, a, c}, {Meet, c, b}, {Update, b, a}, {Insert, b, d}}, Ops: 3, Falls: []Do{Restart}, Crash: 1,
 		},
+		{
+			Name: "a new ring merges with a disk from before two collections", Begin: slices.Concat(aged, []Step{{Collect, a, d}, {Collect, a, e}}),
+			May: []Step{{Evict, a, c}, {Update, c, b}}, Ops: 2, Falls: []Do{Restore}, Crash: 1,
+		},
 	}
 }
 
