@@ -136,7 +136,7 @@ func (g *triangle) testCut(cuts []lan.Trouble) {
 	for _, heal := range heals {
 		heal()
 	}
-	g.awaitStatus("a", "all 3 members agree\n")
+	g.awaitStatus("a", "all 3 members agree; drained: a\n")
 	g.nodes["a"].Kill()
 	visitAll("c", 3)
 	g.Attr("cuts", "1")
