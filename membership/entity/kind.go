@@ -110,7 +110,8 @@ type Kind[S any] struct {
 	// no update. The delay ends early if the member refuses connections, as after a crash of
 	// its process, or if it restarts or is removed. A negative value disables the delay, which
 	// suits caches and rate limits. The default is 15 seconds for a kind with Handlers, and
-	// otherwise no delay.
+	// otherwise no delay. After a rollout to a Store, it still applies to the messages that a
+	// draining host holds in memory.
 	FailoverDelay time.Duration
 
 	// HangTimeout is how long a handler, a timer function or Init may run while no caller

@@ -42,6 +42,8 @@ type Forwarder struct {
 	messages Messages
 	hurried  func() bool // reports whether a drain is about to run out of time
 
+	failoverDelay time.Duration
+
 	// forwarding is held by the goroutine that sends parcels, and guards number.
 	forwarding sync.Mutex
 	number     uint64
@@ -59,10 +61,10 @@ type lastParcel struct {
 }
 
 // NewForwarder returns the forwarder of a host.
-func NewForwarder(instance protocol.Instance, s *Sender, m Messages, hurried func() bool) *Forwarder {
+func NewForwarder(instance protocol.Instance, s *Sender, m Messages, failoverDelay time.Duration, hurried func() bool) *Forwarder {
 	return &Forwarder{
 		instance: instance, self: s.peers.kernel.ID(), sender: s, messages: m, hurried: hurried,
-		senders: make(map[string]*lastParcel),
+		failoverDelay: failoverDelay, senders: make(map[string]*lastParcel),
 	}
 }
 
@@ -128,7 +130,10 @@ func (f *Forwarder) send(heir route.Host, sending bool) (sent, taken bool) {
 	f.number++
 	parcel := protocol.Parcel{From: f.instance.Name, To: heir.Instance.Name, Number: f.number, Messages: messages}
 	f.sender.table.SetParcel(heir.ID)
-	reply, inDoubt := deliver[protocol.AdoptReply](f.sender, heir.ID, protocol.AdoptEvent, parcel)
+	reply, inDoubt := deliver[protocol.AdoptReply](f.sender, heir.ID, protocol.AdoptEvent, parcel, false)
+	for inDoubt && f.awaitReturn(heir) {
+		reply, inDoubt = deliver[protocol.AdoptReply](f.sender, heir.ID, protocol.AdoptEvent, parcel, true)
+	}
 	f.sender.table.SetParcel("")
 	if inDoubt { // taking them back could make them take effect twice
 		f.sender.peers.log.Warn("entity message may be lost", "count", len(messages), "err", fmt.Errorf("host %s has not confirmed that it adopted them", heir.ID))
@@ -141,6 +146,32 @@ func (f *Forwarder) send(heir route.Host, sending bool) (sent, taken bool) {
 		f.messages.Reattach(messages)
 	}
 	return true, reply.Taken
+}
+
+// awaitReturn gives an heir that is down the failover delay, and reports whether the same instance has
+// come back. It waits only between two hosts in store mode. Their table starts no delay, because
+// no state depends on one; in all other cases, deliver has waited for it.
+func (f *Forwarder) awaitReturn(heir route.Host) bool {
+	if !f.instance.Stored() || !heir.Instance.Stored() {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(f.sender.life, f.failoverDelay)
+	defer cancel()
+	var backoff flow.Backoff
+	for !f.hurried() {
+		epoch, changed := f.sender.table.Current()
+		if _, live := epoch.Peers[heir.ID]; live {
+			// Ask for the instance, because a host that drains no longer announces it.
+			instance, err := f.sender.peers.instanceOf(ctx, heir.ID)
+			if err == nil {
+				return instance == heir.Instance.Name
+			}
+		}
+		if !backoff.Wait(ctx, flow.PollMax, changed) {
+			return false
+		}
+	}
+	return false
 }
 
 // HandleAdopt is the handler of protocol.AdoptEvent. It takes each parcel once, however often its sender
