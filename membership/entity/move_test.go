@@ -80,6 +80,32 @@ func TestDrainOfASenderLetsItsMessageFinish(t *testing.T) {
 	})
 }
 
+// A relay that closes ends the calls through it that outlast its drain. That cancels the handler of a
+// slow message, which must then run again, and take effect once.
+func TestMessageOutlastsItsRelay(t *testing.T) {
+	var runs atomic.Int64
+	withBanks(t, 3, slowAccounts(&runs), func(t *testing.T, b *bank) {
+		runs.Store(0)
+		b.drain("n3")
+		from, to := b.keyOf("n1"), b.keyOf("n2")
+		b.Network().Cut("n1", "n2")
+		elapse(10 * time.Second)
+		if p, _ := b.Node("n1").Kernel().Peer("n2"); p.Via != "n3" {
+			t.Fatalf("the link from n1 to n2 has the relay %q, want n3", p.Via)
+		}
+
+		b.change(from, func(tx *accountTx) { slowDeposit.Send(tx, to, 20*time.Second) })
+		elapse(500 * time.Millisecond)
+		b.Network().Heal("n1", "n2")
+		b.Node("n3").Close()
+		elapse(2 * time.Minute)
+		b.wantBalance(to, 1)
+		if runs.Load() > 2 {
+			t.Errorf("the handler ran %d times, want at most twice", runs.Load())
+		}
+	})
+}
+
 // Waiting for a message's handler must not cost the key's state.
 func TestDrainKillsASlowMessageBeforeItsDeadline(t *testing.T) {
 	withBanks(t, 2, slowAccounts(new(atomic.Int64)), func(t *testing.T, b *bank) {

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"math/bits"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/transport"
 )
 
 // This file holds the work with which the schedules check progress: a backlog, an alarm that keeps
@@ -157,6 +159,7 @@ func (s *schedule) startSlowMessage(c caller) (check func()) {
 	if s.model == initModel || s.faulty || s.rand.IntN(3) != 0 {
 		return func() {}
 	}
+	s.awaitDirectLinks()
 	r := scheduleRequest{ID: s.nextID()}
 	s.expect(r.message(), expectation{key: slowKey, outcome: s.callOnce(c, sendSlow, "k1", r), message: true})
 	elapse(time.Second)
@@ -166,5 +169,21 @@ func (s *schedule) startSlowMessage(c caller) (check func()) {
 				s.errorf("a slow message ran %d times during the drains, want once", runs)
 			}
 		})
+	}
+}
+
+// awaitDirectLinks waits until the links that a stall has moved to a relay are direct again. A relay
+// that leaves gives the calls through it less time than slowWork; see TestMessageOutlastsItsRelay.
+func (s *schedule) awaitDirectLinks() {
+	deadline := time.Now().Add(time.Minute)
+	isRelayed := func(p transport.PeerInfo) bool { return p.Via != "" }
+	for _, n := range s.cluster.Nodes() {
+		for slices.ContainsFunc(n.Kernel().Peers(), isRelayed) {
+			if time.Now().After(deadline) {
+				s.errorf("%s still has a relayed link a minute after the last stall", n.ID())
+				return
+			}
+			elapse(100 * time.Millisecond)
+		}
 	}
 }
