@@ -51,10 +51,9 @@ func rolloutScalingAndEviction(n *namespace) {
 		n.await("the disruption budget to allow an eviction", func() bool { return n.evict(pods[0]) == nil })
 		n.settle("eviction", 5)
 	})
-	n.await("the ring to forget "+first, func() bool {
-		out, _ := n.kubelet.command(n.kubelet.list()[0], "/clusterluck", "why", first).CombinedOutput()
-		return strings.Contains(string(out), "has no record of node")
-	})
+	for _, p := range n.kubelet.list() {
+		n.await(p.Metadata.Name+" to forget "+first, func() bool { return n.hasForgotten(p, first) })
+	}
 	l.finish("failed-calls")
 }
 
@@ -148,6 +147,21 @@ func (n *namespace) apply(manifest, from, to string) {
 func (n *namespace) evict(p *pod) error {
 	eviction := map[string]any{"apiVersion": "policy/v1", "kind": "Eviction", "metadata": map[string]any{"name": p.Metadata.Name}}
 	return n.call("POST", n.kubelet.url("pods/"+p.Metadata.Name+"/eviction"), eviction, new(any))
+}
+
+// hasForgotten reports whether a pod has neither a ring entry nor a liveness record of a node. A pod
+// that saw the node leave still has the events, so the command why does not fail there.
+func (n *namespace) hasForgotten(p *pod, id string) bool {
+	out, err := n.kubelet.command(p, "/clusterluck", "why", "-o", "json", id).CombinedOutput()
+	if err != nil {
+		return strings.Contains(string(out), "has no record of node")
+	}
+	var why struct {
+		Epoch      uint64
+		Operations []any
+	}
+	n.must(json.Unmarshal(out, &why))
+	return why.Epoch == 0 && len(why.Operations) == 0
 }
 
 // step runs kubectl, and waits for the result.
