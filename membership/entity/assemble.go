@@ -62,7 +62,7 @@ func (h *Host) assemble(n *node, o options, program code, guard *actor.Guard) {
 	})
 	h.sender = handoff.NewSender(h.life, peers, h.table)
 	h.receiver = handoff.NewReceiver(instance, parts.destination)
-	h.forwarder = handoff.NewForwarder(instance, h.sender, parts.messages, o.failoverDelay, h.pool.DrainHurried)
+	h.forwarder = handoff.NewForwarder(instance, h.sender, parts.messages, h.pool.DrainHurried)
 	h.settler = handoff.NewSettler(h.life, instance, router, peers, n.exchange, h.table)
 	h.drainer = handoff.NewDrainer(handoff.DrainerConfig{
 		Life: h.life, Instance: instance, Router: router, Announcer: n.announcer,

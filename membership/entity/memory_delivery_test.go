@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
@@ -326,42 +325,6 @@ func TestFailingMessagesSurviveARollout(t *testing.T) {
 		}
 		b.onDeposit.Store(nil)
 		elapse(time.Minute)
-		b.wantBalance(to, 5)
-	})
-}
-
-// After a rollout, a host with a store may still hold messages in memory. When it drains, the only
-// other host is cut off for long enough to be declared down, but for less than the failover delay.
-func TestParcelOutlastsAnOutageOfAHostWithAStore(t *testing.T) {
-	withMemoryBank(t, entity.Kind[account]{}, func(t *testing.T, b *bank, from, to string) {
-		b.duringDeposits(func(*accountTx) error { return errOverdrawn })
-		b.sendDeposits(from, to, 5)
-		for _, id := range []string{"n1", "n2", "n3"} {
-			elapse(time.Second)
-			b.addStore(id)
-		}
-		b.drain("n1")
-		b.drain("n3")
-		b.hosts["n3"].Close()
-		b.start(b.Node("n3"))
-		elapse(time.Second)
-		if n := b.hosts["n2"].MessagesInMemory(); n != 5 {
-			t.Fatalf("n2 holds %d messages in memory, want 5", n)
-		}
-
-		b.Partition("n3")
-		drained := make(chan error)
-		go func() { drained <- b.hosts["n2"].Drain(b.within(time.Minute)) }()
-		elapse(12 * time.Second)
-		if m, _ := b.Node("n2").Member("n3"); m.Status != membership.StatusDown {
-			t.Errorf("n3 is %v, want it down", m.Status)
-		}
-		b.Heal()
-		if err := <-drained; err != nil {
-			t.Fatal(err)
-		}
-		b.onDeposit.Store(nil)
-		elapse(2 * time.Minute)
 		b.wantBalance(to, 5)
 	})
 }

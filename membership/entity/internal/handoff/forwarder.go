@@ -42,8 +42,6 @@ type Forwarder struct {
 	messages Messages
 	hurried  func() bool // reports whether a drain is about to run out of time
 
-	failoverDelay time.Duration
-
 	// forwarding is held by the goroutine that sends parcels, and guards number.
 	forwarding sync.Mutex
 	number     uint64
@@ -61,10 +59,10 @@ type lastParcel struct {
 }
 
 // NewForwarder returns the forwarder of a host.
-func NewForwarder(instance protocol.Instance, s *Sender, m Messages, failoverDelay time.Duration, hurried func() bool) *Forwarder {
+func NewForwarder(instance protocol.Instance, s *Sender, m Messages, hurried func() bool) *Forwarder {
 	return &Forwarder{
 		instance: instance, self: s.peers.kernel.ID(), sender: s, messages: m, hurried: hurried,
-		failoverDelay: failoverDelay, senders: make(map[string]*lastParcel),
+		senders: make(map[string]*lastParcel),
 	}
 }
 
@@ -127,14 +125,7 @@ func (f *Forwarder) send(heir route.Host, sending bool) (sent, taken bool) {
 		return false, false
 	}
 
-	f.number++
-	parcel := protocol.Parcel{From: f.instance.Name, To: heir.Instance.Name, Number: f.number, Messages: messages}
-	f.sender.table.SetParcel(heir.ID)
-	reply, inDoubt := deliver[protocol.AdoptReply](f.sender, heir.ID, protocol.AdoptEvent, parcel, false)
-	for inDoubt && f.awaitReturn(heir) {
-		reply, inDoubt = deliver[protocol.AdoptReply](f.sender, heir.ID, protocol.AdoptEvent, parcel, true)
-	}
-	f.sender.table.SetParcel("")
+	reply, inDoubt := f.deliver(heir, messages)
 	if inDoubt { // taking them back could make them take effect twice
 		f.sender.peers.log.Warn("entity message may be lost", "count", len(messages), "err", fmt.Errorf("host %s has not confirmed that it adopted them", heir.ID))
 	}
@@ -148,30 +139,15 @@ func (f *Forwarder) send(heir route.Host, sending bool) (sent, taken bool) {
 	return true, reply.Taken
 }
 
-// awaitReturn gives an heir that is down the failover delay, and reports whether the same instance has
-// come back. It waits only between two hosts in store mode. Their table starts no delay, because
-// no state depends on one; in all other cases, deliver has waited for it.
-func (f *Forwarder) awaitReturn(heir route.Host) bool {
-	if !f.instance.Stored() || !heir.Instance.Stored() {
-		return false
+// deliver sends messages as the next parcel. The reply is empty if the heir has already withdrawn.
+func (f *Forwarder) deliver(heir route.Host, messages []protocol.ParcelMessage) (_ protocol.AdoptReply, inDoubt bool) {
+	if !f.sender.table.OpenParcel(heir) {
+		return protocol.AdoptReply{}, false
 	}
-	ctx, cancel := context.WithTimeout(f.sender.life, f.failoverDelay)
-	defer cancel()
-	var backoff flow.Backoff
-	for !f.hurried() {
-		epoch, changed := f.sender.table.Current()
-		if _, live := epoch.Peers[heir.ID]; live {
-			// Ask for the instance, because a host that drains no longer announces it.
-			instance, err := f.sender.peers.instanceOf(ctx, heir.ID)
-			if err == nil {
-				return instance == heir.Instance.Name
-			}
-		}
-		if !backoff.Wait(ctx, flow.PollMax, changed) {
-			return false
-		}
-	}
-	return false
+	defer f.sender.table.CloseParcel()
+	f.number++
+	parcel := protocol.Parcel{From: f.instance.Name, To: heir.Instance.Name, Number: f.number, Messages: messages}
+	return deliver[protocol.AdoptReply](f.sender, heir.ID, protocol.AdoptEvent, parcel)
 }
 
 // HandleAdopt is the handler of protocol.AdoptEvent. It takes each parcel once, however often its sender
@@ -185,8 +161,8 @@ func (f *Forwarder) HandleAdopt(_ context.Context, from genserver.From, p protoc
 			return protocol.AdoptReply{}, err
 		}
 	}
-	if p.To != f.instance.Name { // it is for an earlier host on this node
-		return protocol.AdoptReply{}, nil
+	if p.To != f.instance.Name {
+		return protocol.AdoptReply{}, protocol.ErrReplaced
 	}
 	epoch, _ := f.sender.table.Current()
 

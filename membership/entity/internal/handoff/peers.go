@@ -9,7 +9,6 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/flow"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/transport"
-	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
 // redialMax is the longest interval between the dials of a silent member.
@@ -30,14 +29,6 @@ func NewPeers(k *transport.Kernel, kind string, log *slog.Logger) *Peers {
 
 // server returns the reference of the kind's host server on a node.
 func (p *Peers) server(node string) string { return protocol.HostServer(p.kind) + "@" + node }
-
-// instanceOf asks the host on a node for the name of its instance.
-func (p *Peers) instanceOf(ctx context.Context, node string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second) // the caller repeats the request
-	defer cancel()
-	status, err := genserver.Call[protocol.Status](ctx, p.kernel, p.server(node), protocol.StatusEvent, protocol.StatusRequest{})
-	return status.Instance, err
-}
 
 // warn logs the failure of a call to another host, at most once a minute. It omits the failures
 // that are normal while members come and go.

@@ -116,7 +116,7 @@ func (s *Sender) runLane(to string, lane int) {
 		}
 		body = protocol.AppendBatch(slices.Grow(body[:0], shipment.Size), shipment.Batch)
 		began := time.Now()
-		reply, _ := deliver[protocol.HandoffReply](s, to, protocol.HandoffEvent, body, false)
+		reply, _ := deliver[protocol.HandoffReply](s, to, protocol.HandoffEvent, body)
 		slow := time.Since(began) >= laneTime
 
 		refused, more := s.table.Unseal(&shipment, reply)
@@ -138,17 +138,17 @@ func (s *Sender) runLane(to string, lane int) {
 
 // deliver sends a batch or a parcel until its outcome is known. After a timeout the receiver may have
 // taken it, so the only safe step is to repeat it to the same receiver. The reply is empty if no attempt
-// was delivered, or if the receiver is gone. A receiver that has drained has not taken it, but one that
-// is down may have, which inDoubt reports. The caller sets delivered if an earlier call ended in doubt.
-func deliver[Rep any](s *Sender, to, event string, body any, delivered bool) (_ Rep, inDoubt bool) {
+// was delivered, or if the receiver is gone. In the second case the receiver may have taken it, which
+// inDoubt reports.
+func deliver[Rep any](s *Sender, to, event string, body any) (_ Rep, inDoubt bool) {
 	var none Rep
 	var backoff flow.Backoff
 	timeout := 5 * time.Second
+	delivered := false
 	for {
 		epoch, live, silent := s.table.Peer(to)
 		if !live && !(silent && delivered) {
-			_, down := epoch.Down[to]
-			return none, delivered && down
+			return none, delivered
 		}
 		ctx, cancel := context.WithTimeout(epoch.Context, timeout)
 		reply, err := genserver.Call[Rep](ctx, s.peers.kernel, s.peers.server(to), event, body)
@@ -156,11 +156,14 @@ func deliver[Rep any](s *Sender, to, event string, body any, delivered bool) (_ 
 		if err == nil {
 			return reply, false
 		}
+		if errors.Is(err, transport.ErrNoServer) || errors.Is(err, protocol.ErrReplaced) {
+			return none, delivered
+		}
 		s.peers.warn(to, err)
 		if !transport.NotDelivered(err) {
 			delivered = true
 		}
-		if !delivered || errors.Is(err, transport.ErrNoServer) {
+		if !delivered {
 			return none, false
 		}
 		if errors.Is(err, transport.ErrTimeout) { // the link may be slow

@@ -53,6 +53,10 @@ var (
 
 	// ErrNotHosted reports that a forwarded request reached a node without a host of its kind.
 	ErrNotHosted = genserver.NewError("entity-not-hosted", "the node does not host the kind")
+
+	// ErrReplaced reports a parcel for an earlier host on the same node. The present host does not
+	// know whether that one took it.
+	ErrReplaced = genserver.NewError("entity-replaced", "the host has been replaced")
 )
 
 // CodeOf returns the code by which errors.Is matches err on another node, or "".

@@ -15,7 +15,8 @@ const minInheritedDelay = 250 * time.Millisecond
 // failover implements Kind.FailoverDelay. A member that is declared down may still hold states,
 // even if it was draining and so no longer announced as a host. It is silent until the delay
 // expires, it is no longer down, or its process is known to have ended. Meanwhile the host neither
-// settles, nor completes a drain, nor takes back a batch that the member may have received.
+// settles nor completes a drain, and keeps repeating a batch or a parcel that the member may have
+// received.
 type failover struct {
 	enabled bool
 	silent  map[string]*silence
@@ -109,9 +110,10 @@ func (t *Table) followFailoverLocked(old *route.Placement) {
 	}
 }
 
-// startSilenceLocked starts the delay of a member that is down, if it may hold states in memory.
+// startSilenceLocked starts the delay of a member that is down, if it may hold states in memory or
+// the open parcel.
 func (t *Table) startSilenceLocked(id string, delay time.Duration) {
-	if !t.mode.mayHoldStates(t.epoch.Down[id]) {
+	if !t.mode.mayHoldStates(t.epoch.Down[id]) && id != t.parcelTo {
 		return
 	}
 	ctx, cancel := context.WithTimeout(t.life, delay)

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
@@ -181,12 +182,29 @@ func (t *Table) returningLocked() bool {
 	return false
 }
 
-// SetParcel records the node to which a parcel of messages is in flight, or "" if none is. Like a
-// batch, that keeps the receiver from completing a drain.
-func (t *Table) SetParcel(to string) {
+// OpenParcel records that a parcel of messages is in flight to a host, and reports false if that host
+// is no longer in the placement. Like a batch, the parcel keeps its receiver from completing a drain,
+// so a receiver that vanishes without a reply has not handed the messages on.
+func (t *Table) OpenParcel(to route.Host) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.parcelTo = to
+	if t.epoch.Hosts[to.ID].Instance.Name != to.Instance.Name {
+		return false
+	}
+	t.parcelTo = to.ID
+	return true
+}
+
+// CloseParcel undoes OpenParcel, and ends a failover delay that ran only for the parcel.
+func (t *Table) CloseParcel() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	to := t.parcelTo
+	t.parcelTo = ""
+	if t.failover.silent[to] != nil && !t.mode.mayHoldStates(t.epoch.Down[to]) {
+		t.endSilenceLocked(to)
+		t.notifyLocked()
+	}
 }
 
 // sendingLocked reports whether a batch or a parcel is in flight to a node.
