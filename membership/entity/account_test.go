@@ -101,6 +101,12 @@ func loseReply(commit func() error) error { return errors.Join(commit(), io.ErrU
 // withBank runs test on n hosts. The handlers of k are added to the standard ones.
 func withBank(t *testing.T, n int, stored bool, k entity.Kind[account], test func(t *testing.T, b *bank)) {
 	synctest.Test(t, func(t *testing.T) {
+		// A test that stops early can leave handlers asleep. The bubble would then panic, and end all other tests.
+		t.Cleanup(func() {
+			if t.Failed() {
+				elapse(time.Hour)
+			}
+		})
 		b := &bank{t: t, kind: k, hosts: make(map[string]*entity.Host)}
 		b.kind.Name, b.kind.Handlers = "account", append(b.handlers(), k.Handlers...)
 		if stored {
