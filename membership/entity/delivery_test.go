@@ -65,7 +65,7 @@ func (j *journal) wantDoubling(t *testing.T, atLeast int) {
 		t.Errorf("got %d runs, want at least %d", len(runs), atLeast)
 	}
 	for i := 1; i < len(runs); i++ {
-		got := runs[i].at.Sub(runs[i-1].at).Round(time.Microsecond) // the resolution of a store
+		got := runs[i].at.Sub(runs[i-1].at)
 		want := time.Second << (i - 1)
 		if runs[i].attempt != i+1 || got < want || got > want+time.Second {
 			t.Fatalf("run %d is attempt %d, %v after the last, want %v", i+1, runs[i].attempt, got, want)
@@ -239,6 +239,33 @@ func TestAlarmHasOneSchedule(t *testing.T) {
 				j.wantDoubling(t, 7)
 			})
 		})
+	}
+}
+
+// A store keeps times in microseconds, but an attempt can begin and fail at any nanosecond.
+func TestStoreResolutionShortensNoBackoff(t *testing.T) {
+	fractions := []time.Duration{0, 1, 499, 999}
+	for _, offset := range fractions {
+		for _, takes := range fractions {
+			t.Run(fmt.Sprintf("begins at %v, takes %v", offset, takes), func(t *testing.T) {
+				withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+					var j journal
+					b.onDeposit.Store(j.hook(takes, errOverdrawn))
+					elapse(time.Until(time.Now().Truncate(time.Second).Add(time.Second + offset)))
+					b.flood("src", "dst", 1)
+					elapse(20 * time.Second)
+
+					j.wantDoubling(t, 5)
+					runs := j.all()
+					for i := 1; i < len(runs); i++ {
+						failed := runs[i-1].at.Add(takes)
+						if got, want := runs[i].at.Sub(failed), time.Second<<(i-1); got < want {
+							t.Errorf("run %d began %v after the last failed, want at least %v", i+1, got, want)
+						}
+					}
+				})
+			})
+		}
 	}
 }
 

@@ -366,10 +366,23 @@ func (l *leaser) returns() (count int, changes []store.QueueChange) {
 		seen[d.ID] = true
 		changes = append(changes, store.QueueChange{
 			ID: d.ID, OldDue: d.lease.due, OldAttempts: d.lease.attempts,
-			Delay: max(time.Until(d.dueAgain), 0), Attempts: d.backoff.failures,
+			Delay: delayUntil(d.dueAgain), Attempts: d.backoff.failures,
 		})
 	}
 	return len(changes), changes
+}
+
+// delayUntil returns the Delay that makes a row due no earlier than t. A store truncates both its clock
+// and the Delay to microseconds, so the plain difference could be almost two microseconds short.
+func delayUntil(t time.Time) time.Duration {
+	now := time.Now()
+	delay := t.Sub(now)
+	if delay <= 0 {
+		return 0
+	}
+	// Count from the start of the current microsecond, as the store does, and round up.
+	delay += time.Duration(now.Nanosecond()) % time.Microsecond
+	return (delay + time.Microsecond - 1).Truncate(time.Microsecond)
 }
 
 // returnAll returns the rows of a host that has closed, if the store still answers. Otherwise their
