@@ -3,7 +3,7 @@ module github.com/clusterluck/clusterluck/observe
 go 1.26.0
 
 require (
-	github.com/clusterluck/clusterluck/membership v0.0.0-20261228074832-94f772da6b68
+	github.com/clusterluck/clusterluck/membership v0.0.0-20261228122027-cd29e5f76ebe
 	github.com/clusterluck/clusterluck/transport v0.0.0-20261227195208-983c2ab69cce
 	github.com/prometheus/client_golang v1.25.0
 	go.opentelemetry.io/otel v1.48.0
