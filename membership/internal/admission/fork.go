@@ -27,6 +27,16 @@ type Census struct {
 	Settles bool // The side reaches all of them, or is going to evict the others.
 }
 
+// Crossed reports whether a node has entered the ring of a peer since it found that peer on the other
+// side of a fork, as it does by following a member of its own side. The finding is then outdated, and the
+// upper bound of the side must include the peer. then and now are the node's ring at the two times.
+func Crossed(then, now, peer message.Identity) bool {
+	sameAsPeer := func(ring message.Identity) bool {
+		return ring.Epoch == peer.Epoch && slices.Equal(ring.RingIDs, peer.RingIDs)
+	}
+	return sameAsPeer(now) && !sameAsPeer(then)
+}
+
 // Claim decides whether a node contests the claim that it, or a live peer, is out. tomb is the
 // sender's entry for that node, or nil if the sender has forgotten it.
 func (f *Facts) Claim(from string, tomb *placement.Entry) Verdict {
@@ -191,6 +201,10 @@ func (f *Facts) claimsOut(e *placement.Entry) bool {
 func (f *Facts) Fork(from string, m *message.Fork, repeated bool) Verdict {
 	if f.Leaving || !f.Ring.SharesID(m.Ring) || m.Peer != EntryFor(f.ID, m.Peer) {
 		return rule("no-common-ring", Ignore)
+	}
+	if m.Reply && f.Peer(from).Crossed {
+		// If the fork persists, one of the two contests it again.
+		return rule("crossed", Ignore)
 	}
 	// A node compares its upper bound with the other's lower bound, so the larger side never yields.
 	own := f.Census(from, nil).Most

@@ -253,6 +253,7 @@ var decisions = []struct {
 		return s.Fork("you", &s.fork, s.flag)
 	}, []row{
 		{"no-common-ring", admission.Ignore, 0, func(s *scene) { s.senderIn(2) }},
+		{"crossed", admission.Ignore, 0, func(s *scene) { s.peers["you"] = admission.Peer{Crossed: true}; s.fork.Reply = true }},
 		{"larger-side", admission.Contest, 0, func(s *scene) { s.majority(); s.fork.Meeting = true }},
 		{"answered", admission.Stay, 0, func(s *scene) { s.majority(); s.fork.Reply = true }},
 		{"explicit", admission.ChangeSides, 0, func(s *scene) { s.fork.Meeting = true }},
@@ -355,6 +356,27 @@ func TestSalvagedNeverRestoresASupersededOperation(t *testing.T) {
 		}
 		if got := s.Salvaged(s.in, admission.Homes{2}, tt.e); got.Hash() != tt.want.Hash() {
 			t.Errorf("%s: got %d operations with the context %v, want %d with %v", tt.name, got.Len(), got.Context(), tt.want.Len(), tt.want.Context())
+		}
+	}
+}
+
+func TestCrossed(t *testing.T) {
+	ring := func(epoch uint64, ids ...uint64) message.Identity {
+		return message.Identity{Epoch: epoch, RingIDs: ids}
+	}
+	for _, c := range []struct {
+		name      string
+		then, now message.Identity
+		want      bool
+	}{
+		{"entered the peer's epoch", ring(0, 1, 2), ring(7, 1, 2), true},
+		{"gained the peer's ring ID", ring(7, 1), ring(7, 1, 2), true},
+		{"forked within one epoch", ring(7, 1, 2), ring(7, 1, 2), false},
+		{"collected on its own side", ring(0, 1, 2), ring(8, 1, 2), false},
+		{"merged with a third ring", ring(7, 1), ring(7, 1, 3), false},
+	} {
+		if got := admission.Crossed(c.then, c.now, ring(7, 1, 2)); got != c.want {
+			t.Errorf("%s: got %v, want %v", c.name, got, c.want)
 		}
 	}
 }

@@ -110,6 +110,7 @@ func (m *Mesh) NoteFork(now time.Time, id string, out *effect.Output) {
 		return
 	}
 	p.Unidentified = true
+	p.forkedIn = m.replica.Ring
 	if p.trust != forked {
 		p.trust, p.forkedAt = forked, now
 		const why = "it is on the other side of a partition in which both sides evicted; meet it to merge the two"
@@ -120,6 +121,11 @@ func (m *Mesh) NoteFork(now time.Time, id string, out *effect.Output) {
 // ForkedFor reports whether a peer has been known to be on the other side of a fork for at least d.
 func (p *Peer) ForkedFor(now time.Time, d time.Duration) bool {
 	return p.trust == forked && !now.Before(p.forkedAt.Add(d))
+}
+
+// crossed reports whether this node has entered the ring of a peer since it found that peer forked.
+func (m *Mesh) crossed(p *Peer) bool {
+	return p.trust == forked && admission.Crossed(p.forkedIn, m.replica.Ring, p.ring)
 }
 
 // Sides returns the bounds of this node's side of a fork, without the node other. They are those
@@ -147,7 +153,7 @@ func (m *Mesh) sides(other string, counts func(*Peer) bool) (most, least message
 		case id == other, !known, r.Status >= liveness.Down, m.Foreign(id):
 		case p == nil:
 			most.Add(id)
-		case p.trust != forked:
+		case p.trust != forked, m.crossed(p):
 			most.Add(id)
 			if p.wanted() {
 				neighbors++
@@ -171,6 +177,7 @@ func (m *Mesh) Facts(id string) (f admission.Peer) {
 	if p := m.peers.get(id); p != nil {
 		f.Identified, f.Agreed, f.Confirmed = !p.Unidentified, p.Member() && p.agreed(), p.trust == confirmed
 		f.Ring = p.ring
+		f.Crossed = m.crossed(p)
 		f.Unrelated = len(p.ring.RingIDs) > 0 && !m.replica.Ring.SharesID(p.ring)
 		f.HandlesForks = p.features&message.FeatureForks != 0
 	}

@@ -82,6 +82,7 @@ type Peer struct {
 	timed        time.Time     // when its clock was last checked
 
 	ring        message.Identity // from its last Hello
+	forkedIn    message.Identity // this node's ring when it last found the peer forked
 	features    message.Features // from its last Hello or Meet
 	epoch       uint64           // the epoch that it last stated
 	toldEpoch   uint64           // the epoch that this node last sent it, because the two differed
