@@ -56,7 +56,7 @@ func TestVitessRefusesGapLocks(t *testing.T) {
 func TestVitessCommitTouchesOneShard(t *testing.T) {
 	v := newVitess(t)
 	v.applyVSchema(mysqlstore.VSchema(""))
-	store := awaitMySQLStore(t, v.open(t, interpolate), "")
+	store := awaitMySQLStore(t, v.open(t), "") // the driver prepares statements, which can involve the first shard
 	must(t, store.EnableDocuments(t.Context()))
 
 	for own, other := range map[string]string{lowShard: highShard, highShard: lowShard} {

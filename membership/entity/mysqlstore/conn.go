@@ -121,13 +121,24 @@ func (c conn) execAll(statements []string) error {
 }
 
 func query[T any](c conn, scan func(*sql.Rows, *T) error, statement string, args ...any) ([]T, error) {
-	return storage.Query(c.ctx, c.session.Conn, scan, c.fill(statement), args...)
+	statement = c.fill(statement)
+	if !c.vitess() {
+		return storage.Query(c.ctx, c.session.Conn, scan, statement, args...)
+	}
+	// The driver may prepare a query that has arguments. The gateway then asks the first shard for the
+	// types of its columns, so every read would depend on that shard.
+	statement, err := inline(statement, args)
+	if err != nil {
+		return nil, err
+	}
+	return storage.Query(c.ctx, c.session.Conn, scan, statement)
 }
 
 // ask evaluates expressions on the server that holds a row ID, whether or not the row exists.
 func (c conn) ask(id, expressions string, dest ...any) error {
-	row := c.session.Conn.QueryRowContext(c.ctx, c.fill(`SELECT `+expressions+`, COUNT(*) FROM {table} WHERE id = ?`), []byte(id))
-	return row.Scan(append(dest, new(int))...)
+	scan := func(rows *sql.Rows, count *int) error { return rows.Scan(append(dest, count)...) }
+	_, err := storage.First(query(c, scan, `SELECT `+expressions+`, COUNT(*) FROM {table} WHERE id = ?`, []byte(id)))
+	return err
 }
 
 // now returns the time, in Unix microseconds, of the server that holds a row ID. It fails on a replica.
