@@ -278,7 +278,7 @@ func entityPart(name string, parts ...string) packageRule {
 	r := packageRule{
 		dir:     internal + name,
 		may:     []string{"membership", "membership/internal/hostmeta", "hashring", "transport", "transport/genserver", "transport/wire"},
-		testMay: []string{"membership/entity", "membership/entity/storetest", "membership/clustertest", "transport/transporttest"},
+		testMay: []string{"membership/entity", "membership/entity/storetest", "membership/clustertest", "transport/transporttest", internal + "route"},
 	}
 	for _, part := range parts {
 		r.may = append(r.may, internal+part)
