@@ -340,13 +340,13 @@ func TestDeliveriesDoNotSpinBehindFailingCommits(t *testing.T) {
 		wg.Wait()
 		s.readOnly.Store(false)
 		elapse(time.Second)
-		if runs := len(alarms.all()); runs > 7 {
-			t.Errorf("got %d runs of the alarm, want at most 7", runs)
+		if runs := len(alarms.all()); runs == 0 || runs > 7 {
+			t.Errorf("got %d runs of the alarm, want 1 to 7", runs)
 		}
 		// A message alternates between two backoffs: one for its own failures, and one for the
 		// conflicts, which are not attempts. Each allows 7 runs in a minute, and they share that minute.
-		if runs := len(deposits.all()); runs > 9*messages {
-			t.Errorf("got %d runs of %d messages, want at most 9 each", runs, messages)
+		if runs := len(deposits.all()); runs < messages || runs > 9*messages {
+			t.Errorf("got %d runs of %d messages, want 1 to 9 each", runs, messages)
 		}
 		for _, run := range deposits.all() {
 			if run.attempt > 7 {
@@ -458,6 +458,9 @@ func TestMessagesWorkWithoutLeases(t *testing.T) {
 }
 
 func TestBacklogsDelayNoOtherKey(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
 	withBanks(t, 2, entity.Kind[account]{Idle: time.Second}, func(t *testing.T, b *bank) {
 		var alarms, retried journal
 		fail := retried.hook(0, errOverdrawn)
@@ -494,6 +497,9 @@ func TestBacklogsDelayNoOtherKey(t *testing.T) {
 }
 
 func TestSlowAlarmsDelayNoOtherKey(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
 	withBanks(t, 1, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		var quick journal
 		record := quick.hook(0, nil)

@@ -246,7 +246,7 @@ func TestOverloadedMethodShedsLoad(t *testing.T) {
 		wg.Wait()
 		failed := slices.DeleteFunc(errs, func(err error) bool { return err == nil })
 		refused := len(failed)
-		if other := slices.DeleteFunc(failed, entity.SafeToRetry); refused > 420 || len(other) > 0 {
+		if other := slices.DeleteFunc(failed, entity.SafeToRetry); refused == 0 || refused > 420 || len(other) > 0 {
 			t.Errorf("%d calls failed, want about 400 and all refused; others: %v", refused, other)
 		}
 	})
@@ -459,10 +459,12 @@ func TestWatchOfATimeDependentViewDoesNotSpin(t *testing.T) {
 	withBank(t, 1, true, k, func(t *testing.T, b *bank) {
 		b.remind("a", time.Hour)
 		n := 0
-		for range left.Watch(b.within(2*time.Second), b.Node("n1"), "a", struct{}{}) {
-			n++
+		for _, err := range left.Watch(b.within(2*time.Second), b.Node("n1"), "a", struct{}{}) {
+			if err == nil {
+				n++
+			}
 		}
-		if n > 50 {
+		if n == 0 || n > 50 {
 			t.Errorf("an unchanged state yielded %d replies and %d fetches in 2 s", n, b.store.fetches.Load())
 		}
 		elapse(time.Second)

@@ -65,6 +65,9 @@ func incKinds(t *testing.T, hosts []*entity.Host, keys, want int) {
 
 // Hosts that ask for themselves need 4n^2 calls per kind.
 func TestRestartCostsLinearlyManyCallsForAllKinds(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
 	n, kinds := testenv.Size(12, 64, 64), testenv.Size(3, 10, 10)
 	synctest.Test(t, func(t *testing.T) {
 		var calls atomic.Int64
@@ -93,8 +96,9 @@ func TestRestartCostsLinearlyManyCallsForAllKinds(t *testing.T) {
 		startKinds(t, cluster.Restart("n2"), kinds)
 		incKinds(t, hosts[0], 2*n, 3)
 		elapse(5 * time.Second)
-		if t.Logf("%d calls among %d hosts with %d kinds", calls.Load(), n, kinds); calls.Load() > int64(15*n) {
-			t.Errorf("got %d calls, want at most %d", calls.Load(), 15*n)
+		t.Logf("%d calls among %d hosts with %d kinds", calls.Load(), n, kinds)
+		if got := calls.Load(); got == 0 || got > int64(15*n) {
+			t.Errorf("got %d calls, want 1 to %d", got, 15*n)
 		}
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/wire"
@@ -342,8 +343,11 @@ func TestUndeliverableMessageIsCounted(t *testing.T) {
 		withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 			m := entity.Method[int, int]{Kind: "other", Name: "m"}
 			k := entity.Kind[account]{Name: "other", Handlers: []entity.Handler[account]{entity.Handle(m, func(context.Context, *accountTx, int) (int, error) { return 0, nil })}}
+			var wantErr error
+			want := 1
 			if name != "memory" {
 				k.Store = storetest.NewMemory()
+				wantErr, want = protocol.ErrOtherStore, 0 // the sender refuses it
 			}
 			h, err := entity.Start(t.Context(), b.Node("n1"), k)
 			if err != nil {
@@ -352,8 +356,9 @@ func TestUndeliverableMessageIsCounted(t *testing.T) {
 			_, err = b.run("a", func(_ context.Context, tx *accountTx) ([]byte, error) { m.Send(tx, "x", 1); return nil, nil })
 			elapse(time.Minute)
 			rows, _ := b.store.Pending(t.Context(), "other", 9)
-			if err == nil && len(rows) > 0 && h.Stats().Messages+b.hosts["n1"].Stats().Messages == 0 {
-				t.Errorf("%s: the call succeeded, the message is stranded with %d attempts, and no metric counts it", name, rows[0].Attempts)
+			counted := h.Stats().Messages + b.hosts["n1"].Stats().Messages
+			if !errors.Is(err, wantErr) || len(rows) != want || int(counted) != want {
+				t.Errorf("%s: got %v, %d stranded messages and a count of %d, want %v and %d", name, err, len(rows), counted, wantErr, want)
 			}
 		})
 	}

@@ -169,6 +169,9 @@ func (c *timerCluster) wantPunctual() int {
 }
 
 func TestIdleNodeMakesFewStatements(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
 	for _, withHandlers := range []int{timerKinds, 1} {
 		t.Run(fmt.Sprint(withHandlers, " kinds with handlers"), func(t *testing.T) {
 			withTimers(t, withHandlers, func(t *testing.T, c *timerCluster) {
@@ -177,8 +180,8 @@ func TestIdleNodeMakesFewStatements(t *testing.T) {
 				elapse(period)
 				rate := float64(c.store.calls.Load()) / period.Seconds() / timerNodes
 				t.Logf("%.2f calls per second and node", rate)
-				if rate > 3 {
-					t.Errorf("got %.2f calls per second and node, want at most 3", rate)
+				if rate == 0 || rate > 3 {
+					t.Errorf("got %.2f calls per second and node, want some, and at most 3", rate)
 				}
 			})
 		})
