@@ -14,6 +14,9 @@ import (
 )
 
 func TestRetryAllEndsEveryBackoff(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
 	withBanks(t, 3, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		refuse := func(*accountTx) error { return errOverdrawn }
 		b.onDeposit.Store(&refuse)

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/transport"
@@ -31,19 +32,20 @@ func TestSetAndDeleteMoveTheAlarm(t *testing.T) {
 		t.Skip("too slow for -short")
 	}
 	withBanks(t, 3, entity.Kind[account]{}, func(t *testing.T, b *bank) {
-		due := time.Now().Add(time.Hour)
+		delay := testenv.Size(5*time.Minute, time.Hour, time.Hour)
+		due := time.Now().Add(delay)
 		b.set("new", account{Balance: 1, Due: due})
 		b.wantState("new", 1, false)
-		b.remind("cleared", time.Hour)
+		b.remind("cleared", delay)
 		b.set("cleared", entity.JSON(`{"Balance": 2}`))
-		b.remind("deleted", time.Hour)
+		b.remind("deleted", delay)
 		for _, want := range []bool{true, false} {
 			if found, err := b.admin().Delete(t.Context(), "account", "deleted"); found != want || err != nil {
 				t.Errorf("Delete = %t, %v, want %t", found, err, want)
 			}
 		}
 		b.drain("n3")
-		elapse(2 * time.Hour)
+		elapse(2 * delay)
 		if got, want := fmt.Sprint(b.stored()), "map[cleared:2 new:1001]"; got != want {
 			t.Errorf("the balances are %s, want %s", got, want)
 		}

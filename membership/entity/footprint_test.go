@@ -14,6 +14,9 @@ import (
 
 // The buffers of an entity's server grow with its calls, separately for local and remote ones.
 func TestBusyEntityStaysSmall(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
 	const most = 12_000
 	if heap, _ := memoryPerKey(t, entity.Kind[tally]{}, 100, 120, 50); heap > most {
 		t.Errorf("an active entity takes %.0f bytes of heap, want at most %d", heap, most)

@@ -594,6 +594,9 @@ func TestStoreThatRejectsTheProbesStillCountsAsHealthy(t *testing.T) {
 }
 
 func TestOneHostTakesOverFromAllOthers(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
 	withLinks(t, methodModel, 7, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 		for id, l := range f.links {
 			if id != "n7" {
@@ -613,6 +616,9 @@ func TestOneHostTakesOverFromAllOthers(t *testing.T) {
 }
 
 func TestRolloutOutlastsAnOutage(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
 	eachModel(t, func(t *testing.T, m model) {
 		withLinks(t, m, 0, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 			const keys = 30

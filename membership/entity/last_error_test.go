@@ -129,6 +129,9 @@ func TestErrorsFollowADrain(t *testing.T) {
 }
 
 func TestLongRetryAfterIsNotStuckAndHidesNothing(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
 	for _, batches := range []int{0, 1, 11} { // the last has more rows than a measurement reads
 		t.Run(strconv.Itoa(batches), func(t *testing.T) {
 			withBanks(t, 2, entity.Kind[account]{}, func(t *testing.T, b *bank) {

@@ -52,6 +52,9 @@ func (b *bank) startDrain(id string, timeout time.Duration) <-chan error {
 
 // The receiver is cut off for long enough to be declared down, but for less than the failover delay.
 func TestParcelOutlastsAnOutageOfItsReceiver(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
 	const outage = 12 * time.Second
 	for _, timeout := range []time.Duration{time.Minute, 16 * time.Second, 10 * time.Second} {
 		t.Run(timeout.String(), func(t *testing.T) {

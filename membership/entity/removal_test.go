@@ -11,6 +11,9 @@ import (
 )
 
 func TestDownHostIsProtectedDuringTheFailoverDelay(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
 	const delay = time.Minute
 	for _, tt := range []struct {
 		name, drained    string

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/entity"
 )
 
@@ -55,7 +56,7 @@ func TestDeletedKeyLosesTheRepliesInItsReceipts(t *testing.T) {
 						t.Errorf("three minutes after the deletion, the metadata is %q", meta)
 					}
 					commits := b.store.commits.Load()
-					elapse(time.Hour)
+					elapse(testenv.Size(5*time.Minute, time.Hour, time.Hour))
 					if s := b.hosts["n1"].Stats(); b.store.commits.Load() != commits || s.LateAlarms != 0 {
 						t.Errorf("%d further commits, and %d late alarms", b.store.commits.Load()-commits, s.LateAlarms)
 					}

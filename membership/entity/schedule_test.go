@@ -76,8 +76,11 @@ var scheduleVariants = [11]variant{
 func TestSchedulesOfPlannedChangesLoseNothing(t *testing.T) {
 	count := cmp.Or(*schedules, testenv.Size[uint64](uint64(len(scheduleVariants)), 1000, 1000))
 	first, last := *firstSchedule, *firstSchedule+count-1
-	if *scheduleSeed != 0 {
+	switch {
+	case *scheduleSeed != 0:
 		first, last = *scheduleSeed, *scheduleSeed
+	case testing.Short() && *schedules == 0 && first == 1:
+		first, last = 3, 7 // these have every model and mode, and faults, but no long job
 	}
 	totals := make(map[string]int)
 	for seed := first; seed <= last; seed++ {

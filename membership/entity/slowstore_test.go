@@ -220,6 +220,9 @@ func TestCheckOfLeasesOutlastsPassingErrors(t *testing.T) {
 }
 
 func TestHostThatIsCutOffGivesUpItsKeysInTime(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
 	for _, fault := range storeFaults {
 		t.Run(fault.name, func(t *testing.T) {
 			withLinks(t, methodModel, 3, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/entity"
 )
 
@@ -189,6 +190,9 @@ func TestKilledHandlerKeepsItsTurnForAWhile(t *testing.T) {
 }
 
 func TestMaxRateHoldsForTheCluster(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
 	const rate, count = 20, 600
 	withBanks(t, 3, entity.Kind[account]{MaxRate: rate}, func(t *testing.T, b *bank) {
 		var j journal
@@ -268,7 +272,7 @@ func TestKeysWithBacklogsTakeTurns(t *testing.T) {
 		t.Skip("too slow for -short")
 	}
 	const limit, total = 4, 2000
-	for _, keys := range []int{8, 50} {
+	for _, keys := range []int{8, 50}[:testenv.Size(1, 2, 2)] {
 		t.Run(strconv.Itoa(keys), func(t *testing.T) {
 			withBanks(t, 1, entity.Kind[account]{MaxDeliveries: limit}, func(t *testing.T, b *bank) {
 				var messages, alarms journal
@@ -351,6 +355,9 @@ func TestRowsThatFailTogetherReturnApart(t *testing.T) {
 }
 
 func TestFaultsOfTheHostAreNoAttempts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
 	type order struct{ Amount, Fee int }
 	sent := entity.Method[order, int]{Kind: "account", Name: "order"}
 	outdated := entity.Handle(entity.Method[struct{ Amount int }, int]{Kind: "account", Name: "order"},
@@ -436,6 +443,9 @@ func TestDefaultLimitsMakeNoFanOutWait(t *testing.T) {
 
 // Messages to new keys arrive a little faster than they run, so the search never reaches the end of the queue.
 func TestBacklogGetsTurnsDuringAnOverload(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
 	withBank(t, 1, true, entity.Kind[account]{MaxRate: 10}, func(t *testing.T, b *bank) {
 		var hot journal
 		b.onDeposit.Store(new(func(tx *accountTx) error {

@@ -10,10 +10,26 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership/entity"
 )
 
 func TestMemoryConforms(t *testing.T) {
+	for _, c := range checks {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				if err := c.run(t.Context(), NewMemory()); err != nil {
+					t.Error(err)
+				}
+			})
+		})
+	}
+}
+
+func TestMemoryConformsOnTheRealClock(t *testing.T) {
+	if !testenv.Long() {
+		t.Skip("waits for several seconds; use -long")
+	}
 	t.Parallel()
 	Conformance(t, func(*testing.T) entity.Store { return NewMemory() })
 }

@@ -17,7 +17,7 @@ func TestNoStateIsDuplicatedOrLost(t *testing.T) {
 	states := 0
 	var unused []string
 	for i, m := range []Model{
-		{Restarting: testenv.Size(2, hosts, hosts)},
+		{Restarting: testenv.Size(1, hosts, hosts)},
 		{Restarting: testenv.Size(1, 2, 2), Pausing: true},
 		{Restarting: testenv.Size(0, 1, 1), Shared: true},
 		{Pausing: true, Shared: testenv.Size(false, true, true)},

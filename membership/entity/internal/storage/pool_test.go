@@ -118,6 +118,9 @@ func queryFor(p *Pool, d, timeout time.Duration) int64 {
 }
 
 func TestPoolSettles(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
 	const s = time.Second
 	for _, tt := range []struct {
 		name                      string
