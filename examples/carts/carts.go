@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log"
 	"net/http"
+	"time"
 	"unicode/utf8"
 
 	"github.com/clusterluck/clusterluck/membership"
@@ -33,6 +34,9 @@ var carts = entity.Kind[Cart]{Name: "cart", Handlers: []entity.Handler[Cart]{
 	}),
 }}
 
+// callTimeout limits a client's wait. It outlasts the failover delay of memory mode, which is 15 s.
+const callTimeout = 30 * time.Second
+
 func routes(node *membership.Cluster) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /carts/{user}/{item}", func(w http.ResponseWriter, r *http.Request) {
@@ -41,11 +45,15 @@ func routes(node *membership.Cluster) http.Handler {
 			http.Error(w, "invalid item: want at most 255 bytes of UTF-8", http.StatusBadRequest)
 			return
 		}
-		quantity, err := add.Call(r.Context(), node, r.PathValue("user"), item)
+		ctx, cancel := context.WithTimeout(r.Context(), callTimeout)
+		defer cancel()
+		quantity, err := add.Call(ctx, node, r.PathValue("user"), item)
 		reply(w, quantity, err)
 	})
 	mux.HandleFunc("GET /carts/{user}", func(w http.ResponseWriter, r *http.Request) {
-		cart, err := items.Call(r.Context(), node, r.PathValue("user"), struct{}{})
+		ctx, cancel := context.WithTimeout(r.Context(), callTimeout)
+		defer cancel()
+		cart, err := items.Call(ctx, node, r.PathValue("user"), struct{}{})
 		reply(w, cart, err)
 	})
 	return mux
@@ -54,7 +62,7 @@ func routes(node *membership.Cluster) http.Handler {
 func reply(w http.ResponseWriter, value any, err error) {
 	switch {
 	case errors.Is(err, entity.ErrKey):
-		http.Error(w, err.Error(), http.StatusBadRequest)
+		http.Error(w, "invalid user", http.StatusBadRequest)
 	case err != nil:
 		log.Printf("request failed: %q", err) // not for the client: it can name the database and its user
 		http.Error(w, "the cart is unavailable", http.StatusServiceUnavailable)

@@ -9,9 +9,9 @@
 //	curl -X POST http://127.0.0.1:7080/carts/ada/tea
 //	curl http://127.0.0.1:7081/carts/ada
 //
-// Ctrl-C hands an instance's carts to the other. With DATABASE_URL set to a PostgreSQL database,
-// they survive crashes too. The route /carts has no access control. The directory deploy/service
-// runs this program on Kubernetes.
+// Ctrl-C hands an instance's carts to the other. With DATABASE_URL set to a PostgreSQL or MySQL
+// database (see store.go), they survive crashes too. The route /carts has no access control. The
+// directory deploy/service runs this program on Kubernetes.
 package main
 
 import (

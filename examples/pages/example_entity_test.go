@@ -135,7 +135,9 @@ func Example_idempotencyKey() {
 	startHost(ctx, node, carts, store)
 	user := "user:42"
 	serve := func(w http.ResponseWriter, r *http.Request) {
-		n, err := add.CallWithID(r.Context(), node, user, r.Header.Get("Idempotency-Key"), r.FormValue("item"))
+		ctx, cancel := context.WithTimeout(r.Context(), 10*time.Second)
+		defer cancel()
+		n, err := add.CallWithID(ctx, node, user, r.Header.Get("Idempotency-Key"), r.FormValue("item"))
 		switch {
 		case err == nil:
 			fmt.Fprintln(w, n) // a repetition gets the same reply
@@ -143,10 +145,13 @@ func Example_idempotencyKey() {
 			w.WriteHeader(http.StatusNoContent)
 		case errors.Is(err, entity.ErrKey), errors.Is(err, transport.ErrBadRequest): // no retry can succeed
 			http.Error(w, "invalid request", http.StatusBadRequest)
+		case errors.Is(err, entity.ErrRequestID): // add a case for each error of your handler
+			http.Error(w, "the request ID was used for another request", http.StatusUnprocessableEntity)
 		case errors.Is(err, entity.ErrUnknownOutcome), entity.SafeToRetry(err):
 			http.Error(w, "send the request again", http.StatusServiceUnavailable)
-		default: // such as the handler's refusal, or entity.ErrRequestID
-			http.Error(w, err.Error(), http.StatusUnprocessableEntity)
+		default:
+			log.Printf("request failed: %q", err) // not for the client: it can hold internal details
+			http.Error(w, "internal error", http.StatusInternalServerError)
 		}
 	}
 	for _, sent := range []struct{ id, item string }{{"a", "tea"}, {"b", "tea"}, {"a", "tea"}, {"a", "milk"}, {"c", "%ff"}} {

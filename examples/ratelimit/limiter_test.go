@@ -1,12 +1,14 @@
 package main
 
 import (
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/membership/entity/entitytest"
 )
 
@@ -28,5 +30,25 @@ func TestLimitEndsWithItsWindow(t *testing.T) {
 		get(http.StatusTooManyRequests, "10")
 		env.Advance(10 * time.Second)
 		get(http.StatusOK, "")
+	})
+}
+
+func TestRequestsEndInAnOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		// The kind has no host, so every call waits.
+		node := clustertest.New(t, 1).Nodes()[0]
+		for _, r := range []*http.Request{
+			httptest.NewRequest("GET", "/ada", nil),
+		} {
+			w, begin := httptest.NewRecorder(), time.Now()
+			handler(node).ServeHTTP(w, r)
+			if waited := time.Since(begin); waited > callTimeout {
+				t.Errorf("%s took %v, want at most %v", r.URL, waited, callTimeout)
+			}
+			const want = "503 try again later\n"
+			if got := fmt.Sprint(w.Code, " ", w.Body); got != want {
+				t.Errorf("%s = %q, want %q", r.URL, got, want)
+			}
+		}
 	})
 }

@@ -30,6 +30,9 @@ import (
 
 const limit, period = 5, time.Minute
 
+// callTimeout limits a client's wait.
+const callTimeout = 10 * time.Second
+
 // A window counts the requests of one key until it ends.
 type window struct {
 	Count int
@@ -53,9 +56,14 @@ var limiter = entity.Kind[window]{Name: "limiter", Idle: period, Expire: 2 * per
 
 func handler(node *membership.Cluster) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		switch used, err := take.Call(r.Context(), node, r.URL.Path, struct{}{}); {
+		ctx, cancel := context.WithTimeout(r.Context(), callTimeout)
+		defer cancel()
+		switch used, err := take.Call(ctx, node, r.URL.Path, struct{}{}); {
+		case errors.Is(err, entity.ErrKey):
+			http.Error(w, "invalid key", http.StatusBadRequest)
 		case err != nil:
-			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+			log.Printf("request failed: %q", err) // not for the client: it can name internal addresses
+			http.Error(w, "try again later", http.StatusServiceUnavailable)
 		case used.Count > limit:
 			w.Header().Set("Retry-After", fmt.Sprint(int(time.Until(used.End).Seconds())+1))
 			http.Error(w, "too many requests", http.StatusTooManyRequests)

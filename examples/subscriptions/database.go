@@ -4,46 +4,30 @@ import (
 	"context"
 	"database/sql"
 	"encoding/json"
+	"errors"
 	"fmt"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/mysqlstore"
 	"github.com/clusterluck/clusterluck/membership/entity/pgstore"
 	"github.com/clusterluck/clusterluck/membership/entity/sqlitestore"
 	"github.com/clusterluck/clusterluck/membership/service"
+	"github.com/go-sql-driver/mysql"
 	_ "github.com/jackc/pgx/v5/stdlib"
 	_ "modernc.org/sqlite"
 )
 
 const pageSize = 50
 
-// Both databases accept every statement in this file.
-const (
-	schema = `
-		CREATE TABLE IF NOT EXISTS customers (email text PRIMARY KEY, name text NOT NULL);
-		CREATE INDEX IF NOT EXISTS subscriptions_by_status
-			ON clusterluck_entities_docs ((doc->>'Status'), key) WHERE kind = 'subscription';
-		CREATE INDEX IF NOT EXISTS subscriptions_by_key
-			ON clusterluck_entities_docs (key) WHERE kind = 'subscription'`
-
-	// A new customer has no document until the enqueued message has run.
-	selectAll = `
-		SELECT c.email, c.name, coalesce(d.doc, '{"Status": "starting"}') FROM customers c
-		LEFT JOIN clusterluck_entities_docs d ON d.kind = 'subscription' AND d.key = c.email
-		WHERE c.email > $1 ORDER BY c.email LIMIT $2`
-
-	selectByStatus = `
-		SELECT c.email, c.name, d.doc FROM clusterluck_entities_docs d JOIN customers c ON c.email = d.key
-		WHERE d.kind = 'subscription' AND d.doc->>'Status' = $3 AND d.key > $1 ORDER BY d.key LIMIT $2`
-)
-
 // A database holds both the table of customers and the entities.
 type database struct {
-	pool     *sql.DB
-	store    *service.Store
-	postgres bool
+	pool    *sql.DB
+	store   *service.Store
+	driver  string
+	dialect dialect
 }
 
-// sqlStore is the part of both stores that this program uses.
+// sqlStore is the part of the SQL stores that this program uses.
 type sqlStore interface {
 	entity.Store
 	EnableDocuments(context.Context) error
@@ -58,12 +42,18 @@ type Customer struct {
 
 // newDatabase does not connect yet, so the service can start while the database is down.
 func newDatabase(o options) (*database, error) {
-	db := &database{postgres: o.postgres != ""}
-	driver, source := "sqlite", o.sqlite+"?_pragma=busy_timeout(5000)&_txlock=immediate"
-	if db.postgres {
-		driver, source = "pgx", o.postgres
+	db := &database{driver: "sqlite", dialect: postgresDialect}
+	source := o.sqlite + "?_pragma=busy_timeout(5000)&_txlock=immediate"
+	switch {
+	case o.postgres != "" && o.mysql != "":
+		return nil, errors.New("got both -postgres and -mysql, want at most one")
+	case o.postgres != "":
+		db.driver, source = "pgx", o.postgres
+	case o.mysql != "":
+		db.driver, source = "mysql", o.mysql
+		db.dialect = mysqlDialect
 	}
-	pool, err := sql.Open(driver, source)
+	pool, err := sql.Open(db.driver, source)
 	if err != nil {
 		return nil, err
 	}
@@ -77,9 +67,12 @@ func newDatabase(o options) (*database, error) {
 func (db *database) open(ctx context.Context) (entity.Store, error) {
 	var store sqlStore
 	var err error
-	if db.postgres {
+	switch db.driver {
+	case "pgx":
 		store, err = pgstore.NewTx(ctx, db.pool, pgstore.Config{})
-	} else {
+	case "mysql":
+		store, err = mysqlstore.New(ctx, db.pool, mysqlstore.Config{})
+	default:
 		store, err = sqlitestore.New(ctx, db.pool, sqlitestore.Config{})
 	}
 	if err != nil {
@@ -88,9 +81,14 @@ func (db *database) open(ctx context.Context) (entity.Store, error) {
 	if err := store.EnableDocuments(ctx); err != nil {
 		return nil, err
 	}
-	if _, err := db.pool.ExecContext(ctx, schema); err != nil {
-		// With ErrStore the service tries again: another instance may be creating the same table.
-		return nil, fmt.Errorf("%w: creating the schema: %w", entity.ErrStore, err)
+	// MySQL has no ADD COLUMN IF NOT EXISTS, so every start after the first gets this error.
+	duplicateColumn := &mysql.MySQLError{Number: 1060}
+	for _, statement := range db.dialect.schema {
+		_, err := db.pool.ExecContext(ctx, statement)
+		if err != nil && !errors.Is(err, duplicateColumn) {
+			// With ErrStore the service tries again: another instance may be creating the same table.
+			return nil, fmt.Errorf("%w: creating the schema: %w", entity.ErrStore, err)
+		}
 	}
 	return store, nil
 }
@@ -110,7 +108,7 @@ func (db *database) signUp(ctx context.Context, email, name, card string) (bool,
 	if err := start.Enqueue(ctx, store.(sqlStore).In(tx), email, card); err != nil {
 		return false, err
 	}
-	result, err := tx.ExecContext(ctx, `INSERT INTO customers VALUES ($1, $2) ON CONFLICT DO NOTHING`, email, name)
+	result, err := tx.ExecContext(ctx, db.dialect.insert, email, name)
 	if err != nil {
 		return false, err
 	}
@@ -122,9 +120,9 @@ func (db *database) signUp(ctx context.Context, email, name, card string) (bool,
 
 // customers returns the page of customers that follows an address. An empty status matches all.
 func (db *database) customers(ctx context.Context, status, after string) ([]Customer, error) {
-	query, args := selectAll, []any{after, pageSize}
+	query, args := db.dialect.selectAll, []any{after, pageSize}
 	if status != "" {
-		query, args = selectByStatus, append(args, status)
+		query, args = db.dialect.selectByStatus, []any{status, after, pageSize}
 	}
 	rows, err := db.pool.QueryContext(ctx, query, args...)
 	if err != nil {

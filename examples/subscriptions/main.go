@@ -1,14 +1,15 @@
 // Command subscriptions is a billing service whose entities work with its own SQL tables:
 //
 //   - A sign-up inserts a customer and enqueues a message, in one transaction (database.go).
-//   - The admin page joins the customers with the subscriptions' documents (database.go).
+//   - The admin page joins the customers with the subscriptions' documents (dialect.go).
 //   - A form that is submitted twice buys one seat, because it has a request ID (routes.go).
 //   - Payments stay within the rate limit of a mock provider (payment.go).
 //
-// Run it on SQLite or on PostgreSQL, and open http://127.0.0.1:7080/ in a browser:
+// Run it on SQLite, PostgreSQL or MySQL, and open http://127.0.0.1:7080/ in a browser:
 //
 //	go run ./examples/subscriptions
 //	go run ./examples/subscriptions -postgres postgres://localhost/billing
+//	go run ./examples/subscriptions -mysql 'app:secret@tcp(localhost)/billing'
 //
 // The page has no access control. The environment configures the node, as in examples/carts.
 package main
@@ -29,14 +30,15 @@ import (
 )
 
 type options struct {
-	sqlite, postgres string
-	period           time.Duration
+	sqlite, postgres, mysql string
+	period                  time.Duration
 }
 
 func main() {
 	var o options
 	flag.StringVar(&o.sqlite, "sqlite", "subscriptions.db", "SQLite `file`")
 	flag.StringVar(&o.postgres, "postgres", "", "`URL` of a PostgreSQL database to use instead")
+	flag.StringVar(&o.mysql, "mysql", "", "`DSN` of a MySQL or MariaDB database to use instead")
 	flag.DurationVar(&o.period, "period", time.Minute, "billing period, at least 1s")
 	flag.Parse()
 	if flag.NArg() > 0 || o.period < time.Second {

@@ -19,10 +19,13 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-var postgresURL = flag.String("database", "", "`URL` of an empty PostgreSQL database for TestRun to use instead of SQLite")
+var (
+	postgresURL = flag.String("database", "", "`URL` of an empty PostgreSQL database for TestRun to use instead of SQLite")
+	mysqlDSN    = flag.String("mysql", "", "`DSN` of an empty MySQL database for TestRun to use instead of SQLite")
+)
 
 func TestRun(t *testing.T) {
-	o := options{sqlite: filepath.Join(t.TempDir(), "test.db"), postgres: *postgresURL, period: time.Hour}
+	o := options{sqlite: filepath.Join(t.TempDir(), "test.db"), postgres: *postgresURL, mysql: *mysqlDSN, period: time.Hour}
 	s := serve(t, o)
 	s.post("/sign-up?email=a@example.com&name=<A>&card=valid", "303 signed up")
 	s.post("/sign-up?email=b@example.com&name=B&card=expired", "303 signed up")

@@ -1,17 +1,22 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log"
 	"net/http"
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
 )
+
+// requestTimeout limits a client's wait while the database is down.
+const requestTimeout = 10 * time.Second
 
 func routes(node *membership.Cluster, db *database) http.Handler {
 	mux := http.NewServeMux()
@@ -44,7 +49,16 @@ func routes(node *membership.Cluster, db *database) http.Handler {
 		_, err := cancel.CallWithID(r.Context(), node, r.FormValue("email"), r.FormValue("request"), none{})
 		reply(w, "canceled", err)
 	})
-	return http.NewCrossOriginProtection().Handler(mux)
+	return http.NewCrossOriginProtection().Handler(withDeadline(mux))
+}
+
+// withDeadline bounds the calls and the SQL statements of each request.
+func withDeadline(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		ctx, stop := context.WithTimeout(r.Context(), requestTimeout)
+		defer stop()
+		next.ServeHTTP(w, r.WithContext(ctx))
+	})
 }
 
 // require reports whether each field holds a short line of text, and rejects the request otherwise.
@@ -70,8 +84,12 @@ func reply(w http.ResponseWriter, result string, err error) {
 		w.Header().Set("Location", "/")
 		w.WriteHeader(http.StatusSeeOther)
 		fmt.Fprintln(w, result)
-	case errors.Is(err, errNoSubscription), errors.Is(err, entity.ErrRequestID), errors.Is(err, entity.ErrKey):
-		http.Error(w, err.Error(), http.StatusUnprocessableEntity)
+	case errors.Is(err, errNoSubscription):
+		http.Error(w, errNoSubscription.Error(), http.StatusUnprocessableEntity)
+	case errors.Is(err, entity.ErrRequestID):
+		http.Error(w, "the request ID was used for another request", http.StatusUnprocessableEntity)
+	case errors.Is(err, entity.ErrKey):
+		http.Error(w, "invalid email", http.StatusUnprocessableEntity)
 	default:
 		log.Printf("request failed: %q", err) // not for the client: it can name the database and its user
 		http.Error(w, "send the request again", http.StatusServiceUnavailable)

@@ -2,10 +2,13 @@ package main
 
 import (
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/membership/entity/entitytest"
 )
 
@@ -40,4 +43,25 @@ func TestEachPeriodIsChargedOnceWithinTheRate(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestRequestsEndInAnOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		// The kind has no host, so every call waits.
+		node := clustertest.New(t, 1).Nodes()[0]
+		for _, r := range []*http.Request{
+			httptest.NewRequest("POST", "/add-seat?email=a", nil),
+			httptest.NewRequest("POST", "/cancel?email=a", nil),
+		} {
+			w, begin := httptest.NewRecorder(), time.Now()
+			routes(node, nil).ServeHTTP(w, r)
+			if waited := time.Since(begin); waited > requestTimeout {
+				t.Errorf("%s took %v, want at most %v", r.URL, waited, requestTimeout)
+			}
+			const want = "503 send the request again\n"
+			if got := fmt.Sprint(w.Code, " ", w.Body); got != want {
+				t.Errorf("%s = %q, want %q", r.URL, got, want)
+			}
+		}
+	})
 }

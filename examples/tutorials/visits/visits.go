@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"log"
 	"net/http"
 
 	"github.com/clusterluck/clusterluck/membership"
@@ -42,7 +43,8 @@ func routes(node *membership.Cluster) http.Handler {
 			Copies: 2,   // if the owner is unreachable, try the next node
 		})
 		if err != nil {
-			http.Error(w, err.Error(), http.StatusBadGateway)
+			log.Printf("visit failed: %q", err) // not for the client: it can name internal addresses
+			http.Error(w, "the visit failed", http.StatusBadGateway)
 			return
 		}
 		fmt.Fprintln(w, reply)
