@@ -123,15 +123,7 @@ type csvReader struct {
 // eachCSV calls yield for every record of a CSV text.
 func (r *reading) eachCSV(ctx context.Context, f Format, yield func(Record) error) error {
 	c := &csvReader{reading: r, delimiter: f.delimiter, at: -1}
-	if first, ok := r.lines.peek(0); ok { // Excel's declaration of the delimiter
-		if d, ok := sepLine(string(first.text)); ok {
-			c.delimiter = cmp.Or(c.delimiter, d)
-			r.lines.drop(1)
-		}
-	}
-	if f.numbered() {
-		c.startNumbered(f)
-	} else if err := c.startNamed(f); err != nil {
+	if err := c.start(f); err != nil {
 		return err
 	}
 	var previous []string // the last record
@@ -141,36 +133,70 @@ func (r *reading) eachCSV(ctx context.Context, f Format, yield func(Record) erro
 			return r.lines.err
 		}
 		fields, used, why := c.next(first)
-		var record Record
-		if why == nil && c.delimiter == '|' && bytes.ContainsAny(first.text, "-(") && decoration.Match(first.text) {
-			why = skip("table rule or row count")
-		}
-		if why == nil && c.delimiter == space && first.text[0] == '#' {
-			why = skip(reasonComment)
-		}
-		if why == nil && c.header != nil {
-			if header, err := c.nextTable(first.n, fields, previous, gap); err != nil {
+		if why == nil {
+			var err error
+			if why, err = c.notData(first, fields, previous, gap); err != nil {
 				return err
-			} else if header {
-				why = skip("header of another table")
 			}
 		}
+		var record Record
 		if why == nil {
 			record, why = c.record(first.n, fields)
 			previous = fields
 		}
 		gap = why != nil
-		if why == nil && len(c.header) > 1 && len(fields) == 1 && bytes.IndexByte(first.text, c.delimiter) < 0 {
-			c.warnOnce("narrow", "line %d has 1 field, but the header has %d; using it as a key", first.n, len(c.header))
-		}
 		if why != nil {
 			r.skips.add(first.n, why, first.text)
-		} else if err := yield(record); err != nil {
+			r.lines.drop(used)
+			continue
+		}
+		c.checkNarrow(first, fields)
+		if err := yield(record); err != nil {
 			return err
 		}
 		r.lines.drop(used)
 	}
 	return ctx.Err()
+}
+
+// start consumes the lines above the first record, and selects the delimiter and the columns.
+func (c *csvReader) start(f Format) error {
+	if first, ok := c.lines.peek(0); ok { // Excel's declaration of the delimiter
+		if d, ok := sepLine(string(first.text)); ok {
+			c.delimiter = cmp.Or(c.delimiter, d)
+			c.lines.drop(1)
+		}
+	}
+	if f.numbered() {
+		c.startNumbered(f)
+		return nil
+	}
+	return c.startNamed(f)
+}
+
+// notData returns the reason to skip a row that is a rule, a comment or a header, and nil
+// for any other row. Its error is that of [csvReader.nextTable].
+func (c *csvReader) notData(l line, fields, previous []string, gap bool) (*lineError, error) {
+	switch {
+	case c.delimiter == '|' && bytes.ContainsAny(l.text, "-(") && decoration.Match(l.text):
+		return skip("table rule or row count"), nil
+	case c.delimiter == space && l.text[0] == '#':
+		return skip(reasonComment), nil
+	case c.header == nil:
+		return nil, nil
+	}
+	header, err := c.nextTable(l.n, fields, previous, gap)
+	if err != nil || !header {
+		return nil, err
+	}
+	return skip("header of another table"), nil
+}
+
+// checkNarrow warns if a line below a header of several columns has no delimiter.
+func (c *csvReader) checkNarrow(l line, fields []string) {
+	if len(c.header) > 1 && len(fields) == 1 && bytes.IndexByte(l.text, c.delimiter) < 0 {
+		c.warnOnce("narrow", "line %d has 1 field, but the header has %d; using it as a key", l.n, len(c.header))
+	}
 }
 
 // nextTable reports whether a row is a header with other columns, and if so finds the

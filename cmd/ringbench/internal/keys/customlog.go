@@ -50,13 +50,7 @@ var methods = []string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS
 // Envoy, HAProxy and Squid.
 func parseCustom(line string) (c Combined, ok bool) {
 	tokens := tokenize(line)
-	request := slices.IndexFunc(tokens, func(t token) bool { return t.open == '"' && c.parseRequest(t.text) == nil })
-	for i := 1; request < 0 && i < len(tokens); i++ {
-		method, target := tokens[i-1].text, tokens[i].text
-		if slices.Contains(methods, method) && (strings.HasPrefix(target, "/") || strings.Contains(target, "://") || method == "CONNECT") {
-			c.Method, c.URI, request = method, target, i
-		}
-	}
+	request := c.findRequest(tokens)
 	if request < 0 {
 		return c, false
 	}
@@ -64,6 +58,32 @@ func parseCustom(line string) (c Combined, ok bool) {
 	if c.Time, stamp = findTime(tokens); stamp < 0 {
 		return c, false
 	}
+	c.findClient(tokens, request, stamp)
+	return c, true
+}
+
+// findRequest sets the method and the target of c, and returns the index of the
+// token that holds the target, or -1.
+func (c *Combined) findRequest(tokens []token) int {
+	for i, t := range tokens {
+		if t.open == '"' && c.parseRequest(t.text) == nil {
+			return i
+		}
+	}
+	for i := 1; i < len(tokens); i++ {
+		method, target := tokens[i-1].text, tokens[i].text
+		plausible := strings.HasPrefix(target, "/") || strings.Contains(target, "://") || method == "CONNECT"
+		if plausible && slices.Contains(methods, method) {
+			c.Method, c.URI = method, target
+			return i
+		}
+	}
+	return -1
+}
+
+// findClient sets the host, the user and the agent of c. The indexes of the request
+// and of the time identify the layout of the line.
+func (c *Combined) findClient(tokens []token, request, stamp int) {
 	var quoted []string // after the request
 	for _, t := range tokens[request+1:] {
 		if t.open == '"' {
@@ -92,7 +112,6 @@ func parseCustom(line string) (c Combined, ok bool) {
 	if agent < len(quoted) {
 		c.Agent = quoted[agent]
 	}
-	return c, true
 }
 
 // findTime returns the time of a log line and the index of its token, or -1. It
@@ -103,30 +122,45 @@ func findTime(tokens []token) (time.Time, int) {
 			if (t.open == '[') != bracketed {
 				continue
 			}
-			if seconds, _, ok := strings.Cut(t.text, "."); ok && len(seconds) == 10 && digits(seconds) { // nginx's $msec
-				if at, ok := (&timeParser{numeric: true}).number(t.text); ok {
-					return at, i
-				}
-			}
-			if len(t.text) < len(time.DateOnly) || !strings.ContainsAny(t.text, "-/") || t.open != '[' && !digits(t.text[:2]) {
-				continue
-			}
-			// The time of day and the zone may be separate tokens.
-			text := t.text
-			for _, next := range tokens[i+1 : min(i+3, len(tokens))] {
-				clock := text == t.text && !strings.Contains(text, ":") && strings.Count(next.text, ":") >= 2
-				zone := len(next.text) == 5 && strings.ContainsAny(next.text[:1], "+-")
-				if t.open != 0 || !clock && !zone {
-					break
-				}
-				text += " " + next.text
-			}
-			if at, why := new(timeParser).date(text); why == nil && sane(at) {
+			if at, ok := leadingTime(tokens[i:]); ok {
 				return at, i
 			}
 		}
 	}
 	return time.Time{}, -1
+}
+
+// leadingTime parses the time that starts at the first token.
+func leadingTime(tokens []token) (time.Time, bool) {
+	t := tokens[0]
+	if seconds, _, ok := strings.Cut(t.text, "."); ok && len(seconds) == 10 && digits(seconds) { // nginx's $msec
+		if at, ok := (&timeParser{numeric: true}).number(t.text); ok {
+			return at, true
+		}
+	}
+	likeDate := len(t.text) >= len(time.DateOnly) && strings.ContainsAny(t.text, "-/") && (t.open == '[' || digits(t.text[:2]))
+	if !likeDate {
+		return time.Time{}, false
+	}
+	text := t.text
+	if t.open == 0 {
+		text = completeDate(text, tokens[1:])
+	}
+	at, why := new(timeParser).date(text)
+	return at, why == nil && sane(at)
+}
+
+// completeDate appends the time of day and the zone to a date, if they follow it as separate tokens.
+func completeDate(date string, following []token) string {
+	for i, next := range following[:min(2, len(following))] {
+		clock := i == 0 && !strings.Contains(date, ":") && strings.Count(next.text, ":") >= 2
+		zone := len(next.text) == 5 && strings.ContainsAny(next.text[:1], "+-")
+		if !clock && !zone {
+			break
+		}
+		date += " " + next.text
+	}
+	return date
 }
 
 // firstAddress returns the first IP address among the tokens, without its port.

@@ -64,36 +64,18 @@ func unprefix(line []byte) []byte { return line[len(prefixPattern.Find(line)):] 
 // openEnvelope makes the reader unwrap every line if f fits the wrapped lines
 // better than the whole ones. Formats that fit any text read lines as they are.
 func (r *reading) openEnvelope(f Format) {
-	fits := func(s string) bool { return isLog(s) || isMonitor(s) || isJSONLog(s) || isDirective(s) }
-	switch f.kind {
-	case kindLines, kindRegexp:
+	if f.kind == kindLines || f.kind == kindRegexp {
 		return
-	case kindJSON:
-		fits = func(s string) bool {
-			o, _ := parseObject([]byte(s))
-			_, why := o.field(f.key[1:])
-			return why == nil
-		}
-	case kindCSV:
-		fits = func(s string) bool { return !isObject(s) }
 	}
 	sample := r.lines.sample()
-	best := matching(sample, fits)
+	best := matching(sample, f.fits)
 	for _, open := range []func([]byte) []byte{unprefix, unwrap} {
-		var inner []string
-		changed := 0
-		for _, s := range sample {
-			text := string(open([]byte(s)))
-			if f.kind == kindCSV && !fits(text) {
-				text = s // JSON after a prefix is no evidence against the envelopes of other lines
-			}
-			if inner = append(inner, text); text != s && fits(text) {
-				changed++
-			}
-		}
+		inner, changed := f.openSample(sample, open)
 		// An access log also parses with its prefix, but the prefix has a host and a time of its own.
-		tie := changed > 0 && r.lines.open == nil && (f.kind == kindAuto || f.kind == kindCombined)
-		if n := matching(inner, fits); (n > best || n == best && tie) && (f.kind != kindAuto || recognize(inner).kind != kindLines) {
+		winsTie := changed && r.lines.open == nil && (f.kind == kindAuto || f.kind == kindCombined)
+		n := matching(inner, f.fits)
+		better := n > best || n == best && winsTie
+		if better && (f.kind != kindAuto || recognize(inner).kind != kindLines) {
 			best, r.lines.open = n, open
 		}
 	}
@@ -102,4 +84,32 @@ func (r *reading) openEnvelope(f Format) {
 			r.lines.pending[i].unwrap(r.lines.open)
 		}
 	}
+}
+
+// fits reports whether a line could be in the format f.
+func (f Format) fits(s string) bool {
+	switch f.kind {
+	case kindJSON:
+		o, _ := parseObject([]byte(s))
+		_, why := o.field(f.key[1:])
+		return why == nil
+	case kindCSV:
+		return !isObject(s)
+	}
+	return isLog(s) || isMonitor(s) || isJSONLog(s) || isDirective(s)
+}
+
+// openSample applies open to each line. It reports whether any line changed and then fits f.
+func (f Format) openSample(sample []string, open func([]byte) []byte) (inner []string, changed bool) {
+	for _, s := range sample {
+		text := string(open([]byte(s)))
+		if f.kind == kindCSV && !f.fits(text) {
+			text = s // JSON after a prefix is no evidence against the envelopes of other lines
+		}
+		inner = append(inner, text)
+		if text != s && f.fits(text) {
+			changed = true
+		}
+	}
+	return inner, changed
 }

@@ -28,17 +28,7 @@ func (c *Config) fits() error {
 				if c.wants(Lookup) || c.wants(Build) || c.wants(Replicas) {
 					held += 2 * bytes
 				}
-				if c.wants(Moved) || c.wants(Build) {
-					bytes *= 3
-				}
-				if c.wants(Build) {
-					// The copies of a warm-up are not collected until its batch has run.
-					bytes += 2 * 160 * float64(min(n*changeMax, copiedNodes))
-				}
-				if a.Arcs && (c.wants(Balance) || c.wants(Moved)) {
-					bytes += size.DiffBytes() / 2 // Ownership needs less than Diff
-				}
-				working = max(working, bytes)
+				working = max(working, c.workingBytes(a, n, size, bytes))
 			}
 		}
 		if err := memory.Check(held + working + pool); err != nil {
@@ -46,6 +36,23 @@ func (c *Config) fits() error {
 		}
 	}
 	return nil
+}
+
+// workingBytes estimates the memory that changes and exact metrics need for one
+// configuration of n nodes, given the bytes of one instance.
+func (c *Config) workingBytes(a *algo.Algorithm, n int, size topology.Size, instance float64) float64 {
+	bytes := instance
+	if c.wants(Moved) || c.wants(Build) {
+		bytes *= 3
+	}
+	if c.wants(Build) {
+		// The copies of a warm-up are not collected until its batch has run.
+		bytes += 2 * 160 * float64(min(n*changeMax, copiedNodes))
+	}
+	if a.Arcs && (c.wants(Balance) || c.wants(Moved)) {
+		bytes += size.DiffBytes() / 2 // Ownership needs less than Diff
+	}
+	return bytes
 }
 
 func (c *Config) settings(a *algo.Algorithm) []algo.Setting {

@@ -49,28 +49,57 @@ func findHeader(head []line) *header {
 	var best *header
 	titles := true // no line so far is a valid node
 	for i, l := range head {
-		text := uncommented(l.text)
-		if len(l.text) > 1 && l.text[0] == '#' && strings.Contains(separators, l.text[1:2]) && l.text[1] != '\t' {
-			text = l.text // a column of row numbers
-		}
+		text := headerText(l.text)
 		all := candidates(text)
-		// A header further down belongs to another table.
-		if best != nil && len(best.names) > 1 && len(all) == 0 && filled(best.cells(text)) > 1 && len(best.cells(text)) == len(best.names) {
-			break
+		if best != nil && len(all) == 0 && best.matchesRow(text) {
+			break // a header further down belongs to another table
 		}
+		// A single word such as "host" is also a valid node.
+		wordIsNode := !titles || i == len(head)-1 || text != l.text
 		for _, h := range all {
-			// A single word such as "host" is also a valid node.
-			if len(h.names) == 1 && (!titles || i == len(head)-1 || text != l.text) {
+			if len(h.names) == 1 && wordIsNode {
 				continue
 			}
-			if best == nil || h.roles() > best.roles() || h.roles() == best.roles() && best.line < l.number && filled(h.names) > filled(best.names) {
-				h.line, best = l.number, h
+			h.line = l.number
+			if best == nil || h.outranks(best) {
+				best = h
 			}
 		}
-		fields := strings.Fields(uncommented(l.text))
-		titles = titles && len(fields) != 1 && (len(fields) == 0 || !integer(fields[1]))
+		titles = titles && !likeListedNode(l.text)
 	}
 	return best
+}
+
+// headerText returns a line without its comment. A leading # that names a column of
+// row numbers does not start a comment.
+func headerText(text string) string {
+	if len(text) > 1 && text[0] == '#' && strings.Contains(separators, text[1:2]) && text[1] != '\t' {
+		return text
+	}
+	return uncommented(text)
+}
+
+// matchesRow reports whether a line has as many cells as h has columns, and fills several of them.
+func (h *header) matchesRow(text string) bool {
+	if len(h.names) < 2 {
+		return false
+	}
+	cells := h.cells(text)
+	return filled(cells) > 1 && len(cells) == len(h.names)
+}
+
+// outranks reports whether h is a more plausible header than one that was found before it.
+func (h *header) outranks(earlier *header) bool {
+	if h.roles() != earlier.roles() {
+		return h.roles() > earlier.roles()
+	}
+	return h.line > earlier.line && filled(h.names) > filled(earlier.names)
+}
+
+// likeListedNode reports whether a line is a single word, or starts with a word and a weight.
+func likeListedNode(text string) bool {
+	fields := strings.Fields(uncommented(text))
+	return len(fields) == 1 || len(fields) > 1 && integer(fields[1])
 }
 
 // candidates returns the readings of a line as a header, in order of preference.

@@ -53,35 +53,54 @@ func (p *parser) rows(text string, first int, h *header) error {
 // aligned reads the rows of an aligned table that starts on line first. The table may
 // continue below a title and the same header, as nodetool's does for each data center.
 func (p *parser) aligned(text string, first int, h *header) error {
-	const titleLines = 5
 	all := slices.Collect(lines(text))
-	repeats := func(l line) bool {
-		return slices.Equal(strings.Fields(l.text), strings.Fields(strings.Join(h.names, " ")))
-	}
-	isRow := func(l line) bool { return len(h.cells(uncommented(l.text))) == len(h.names) }
 	for i := 0; i < len(all); i++ {
 		l := all[i]
-		number, gap := first+l.number-1, i > 0 && l.number > all[i-1].number+1
-		next := all[i:min(i+titleLines+1, len(all))]
-		if n := slices.IndexFunc(next, repeats); n == 0 || n > 0 && (gap || strings.Contains(l.text, ": ")) && len(h.names) > 3 && !slices.ContainsFunc(next[:n], isRow) {
-			i, p.top.Skipped = i+n, p.top.Skipped+n
-			if again := alignedHeader(all[i].text, phrase); len(again.names) == len(h.names) {
-				h.starts = again.starts
+		gap := i > 0 && l.number > all[i-1].number+1
+		if title, ok := h.repeatsIn(all[i:], gap); ok {
+			p.top.Skipped += title
+			i += title
+			if err := p.continueTable(first+all[i].number-1, all[i:], h); err != nil {
+				return err
 			}
-			if i+1 < len(all) && p.otherKind(h.cells(all[i+1].text), h) {
-				return p.onLine(first+all[i].number-1, errors.New("a second table with another kind of resource starts here; keep only the table of nodes"))
-			}
-			p.note(repeatedHeader, first+all[i].number-1)
 			continue
 		}
 		if gap && len(h.names) > 2 && strings.HasPrefix(l.text, "Note: ") {
 			p.top.Skipped++
 			continue
 		}
-		if err := p.row(number, h.cells(uncommented(l.text)), h, gap); err != nil {
+		if err := p.row(first+l.number-1, h.cells(uncommented(l.text)), h, gap); err != nil {
 			return err
 		}
 	}
+	return nil
+}
+
+// repeatsIn reports whether rest starts with h again, possibly below a title, and returns
+// the number of lines of that title. Gap reports that an empty line precedes rest.
+func (h *header) repeatsIn(rest []line, gap bool) (title int, ok bool) {
+	const titleLines = 5
+	words := strings.Fields(strings.Join(h.names, " "))
+	repeats := func(l line) bool { return slices.Equal(strings.Fields(l.text), words) }
+	title = slices.IndexFunc(rest[:min(titleLines+1, len(rest))], repeats)
+	if title <= 0 {
+		return 0, title == 0
+	}
+	isRow := func(l line) bool { return len(h.cells(uncommented(l.text))) == len(h.names) }
+	startsTitle := gap || strings.Contains(rest[0].text, ": ")
+	return title, startsTitle && len(h.names) > 3 && !slices.ContainsFunc(rest[:title], isRow)
+}
+
+// continueTable adopts the column positions of a repeated header, which is the first line
+// of rest and has the given number.
+func (p *parser) continueTable(number int, rest []line, h *header) error {
+	if again := alignedHeader(rest[0].text, phrase); len(again.names) == len(h.names) {
+		h.starts = again.starts
+	}
+	if len(rest) > 1 && p.otherKind(h.cells(rest[1].text), h) {
+		return p.onLine(number, errors.New("a second table with another kind of resource starts here; keep only the table of nodes"))
+	}
+	p.note(repeatedHeader, number)
 	return nil
 }
 
