@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
@@ -21,15 +20,8 @@ func (m *Memory) ScanDocuments(ctx context.Context, kind, cursor string, limit i
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	var keys []string
-	for n := range m.documents {
-		if n.kind == kind && n.key >= cursor {
-			keys = append(keys, n.key)
-		}
-	}
-	slices.Sort(keys)
 	size := 0
-	for _, key := range keys {
+	for _, key := range keysFrom(m.documents, kind, cursor) {
 		if len(page) == limit || size >= storage.PageBytes {
 			return page, key, nil // not the first key, so not empty
 		}

@@ -269,22 +269,31 @@ func (m *Memory) Scan(ctx context.Context, kind, cursor string, limit int) (page
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	size := 0
+	for _, key := range keysFrom(m.records, kind, cursor) {
+		state := m.records[name{kind, key}].State
+		if len(state) == 0 {
+			continue
+		}
+		if len(page) == limit || size >= storage.PageBytes {
+			return page, key, nil // not the first key, so not empty
+		}
+		page = append(page, entity.Entry{Key: key, State: bytes.Clone(state)})
+		size += len(key) + len(state)
+	}
+	return page, "", nil
+}
+
+// keysFrom returns the keys of a kind in table, in order and starting at cursor.
+func keysFrom[V any](table map[name]V, kind, cursor string) []string {
 	var keys []string
-	for n, r := range m.records {
-		if n.kind == kind && n.key >= cursor && len(r.State) > 0 {
+	for n := range table {
+		if n.kind == kind && n.key >= cursor {
 			keys = append(keys, n.key)
 		}
 	}
 	slices.Sort(keys)
-	size := 0
-	for _, key := range keys {
-		if len(page) == limit || size >= storage.PageBytes {
-			return page, key, nil // not the first key, so not empty
-		}
-		state := m.records[name{kind, key}].State
-		page, size = append(page, entity.Entry{Key: key, State: bytes.Clone(state)}), size+len(key)+len(state)
-	}
-	return page, "", nil
+	return keys
 }
 
 // reached returns the first limit rows of a kind whose time, as selected by at, has come.

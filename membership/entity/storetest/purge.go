@@ -2,7 +2,6 @@ package storetest
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
@@ -15,13 +14,7 @@ func (m *Memory) Purge(ctx context.Context, kind, cursor string, age time.Durati
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	var keys []string
-	for n := range m.deleted {
-		if n.kind == kind && n.key >= cursor {
-			keys = append(keys, n.key)
-		}
-	}
-	slices.Sort(keys)
+	keys := keysFrom(m.deleted, kind, cursor)
 	if len(keys) > storage.BulkRows {
 		keys, next = keys[:storage.BulkRows], keys[storage.BulkRows]
 	}
