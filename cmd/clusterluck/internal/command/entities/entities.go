@@ -29,15 +29,7 @@ and late alarms. For the whole cluster, and for single keys, see clusterluck ent
 		Example: "  clusterluck entities\n  clusterluck entities ams-2 -o json",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			id := ""
-			if len(args) > 0 {
-				id = args[0]
-			}
-			return e.Ask(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				o, err := report.OperatorAt(ctx, c, id)
-				if err != nil {
-					return err
-				}
+			return askNode(cmd.Context(), e, args, func(ctx context.Context, o membership.Operator) error {
 				state, err := o.State(ctx)
 				if err != nil {
 					return err
@@ -59,4 +51,19 @@ and late alarms. For the whole cluster, and for single keys, see clusterluck ent
 	}
 	format.Flag(cmd.Flags(), cli.Table)
 	return cmd
+}
+
+// askNode is like [app.Env.Ask] for the member that an optional NODE argument names.
+func askNode(ctx context.Context, e *app.Env, args []string, f func(context.Context, membership.Operator) error) error {
+	id := ""
+	if len(args) > 0 {
+		id = args[0]
+	}
+	return e.Ask(ctx, func(ctx context.Context, c *client.Client) error {
+		o, err := report.OperatorAt(ctx, c, id)
+		if err != nil {
+			return err
+		}
+		return f(ctx, o)
+	})
 }

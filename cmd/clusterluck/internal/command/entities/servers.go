@@ -10,7 +10,6 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/client"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/report"
 	"github.com/clusterluck/clusterluck/membership"
 )
@@ -27,15 +26,7 @@ without running a handler. The row $KIND/* sums up the entities of a kind, witho
 		Example: "  clusterluck servers\n  clusterluck servers ams-2",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			id := ""
-			if len(args) > 0 {
-				id = args[0]
-			}
-			return e.Ask(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				o, err := report.OperatorAt(ctx, c, id)
-				if err != nil {
-					return err
-				}
+			return askNode(cmd.Context(), e, args, func(ctx context.Context, o membership.Operator) error {
 				servers, err := o.Servers(ctx)
 				if err != nil {
 					return err

@@ -69,28 +69,41 @@ it stops needs only wait --settled.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return e.Ask(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				r, err := runCheck(ctx, e, c)
-				if err == nil && cmd.Flags().Changed("restart") {
-					err = r.judgeRestart(node)
+				if err != nil {
+					return err
 				}
-				if err == nil {
-					err = format.Answer(e.Stdout, r, func(w io.Writer) error { return writeCheck(e, w, r) })
+				if cmd.Flags().Changed("restart") {
+					if err := r.judgeRestart(node); err != nil {
+						return err
+					}
 				}
-				if err == nil && r.Degraded {
-					err = cli.Errorf(cli.ExitDegraded, "the cluster is degraded")
-				} else if err == nil && r.Restart != nil && !r.Restart.Safe {
-					err = cli.Errorf(cli.ExitDegraded, "%s cannot restart safely now", cli.Safe(node))
-				} else if err == nil && r.Restart == nil && len(r.Parked) > 0 {
-					err = cli.Errorf(cli.ExitDegraded, "messages or alarms are parked")
-				} else if err == nil && r.Restart == nil && len(r.Undeliverable) > 0 {
-					err = cli.Errorf(cli.ExitDegraded, "messages are undeliverable")
+				if err := format.Answer(e.Stdout, r, func(w io.Writer) error { return writeCheck(e, w, r) }); err != nil {
+					return err
 				}
-				return err
+				return r.exitError(node)
 			})
 		},
 	}
 	format.Flag(cmd.Flags(), cli.Table)
 	restartFlag(cmd, &node, "`node` that must be safe to restart")
 	return cmd
+}
+
+// exitError returns the error with which check exits, or nil. Node is the value of --restart.
+func (r *checkReply) exitError(node string) error {
+	switch {
+	case r.Degraded:
+		return cli.Errorf(cli.ExitDegraded, "the cluster is degraded")
+	case r.Restart != nil && !r.Restart.Safe:
+		return cli.Errorf(cli.ExitDegraded, "%s cannot restart safely now", cli.Safe(node))
+	case r.Restart != nil:
+		return nil // stuck messages must not hold up the rollout that repairs them
+	case len(r.Parked) > 0:
+		return cli.Errorf(cli.ExitDegraded, "messages or alarms are parked")
+	case len(r.Undeliverable) > 0:
+		return cli.Errorf(cli.ExitDegraded, "messages are undeliverable")
+	}
+	return nil
 }
 
 func restartFlag(cmd *cobra.Command, node *string, help string) {
