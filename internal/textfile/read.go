@@ -28,7 +28,8 @@ func (e *LimitError) Error() string {
 // [*fs.PathError], so they name the file.
 func ReadFile(path string, limit int64) ([]byte, error) { return readFile(path, limit, Read) }
 
-// ReadRawFile is like [ReadFile], but does not decode the contents.
+// ReadRawFile is like [ReadFile], but does not decode the contents. A released version of
+// cmd/clusterluck calls it, and must still build with this module.
 func ReadRawFile(path string, limit int64) ([]byte, error) { return readFile(path, limit, readRaw) }
 
 func readFile(path string, limit int64, read func(io.Reader, int64) ([]byte, error)) ([]byte, error) {
