@@ -15,7 +15,7 @@ func TestGossipPanicClosesNode(t *testing.T) {
 	c.do(func(*gossip, time.Time) { panic("a planted bug") })
 	select {
 	case <-c.closed:
-	case <-time.After(10 * time.Second):
+	case <-time.After(time.Minute):
 		t.Error("the node keeps running without its gossip server")
 	}
 	if err := c.Close(); err != nil {

@@ -64,8 +64,15 @@ func (e *fakePeer) send(stream []byte) {
 	if err != nil {
 		e.t.Fatal(err)
 	}
-	e.conn.SetWriteDeadline(time.Now().Add(5 * time.Second))
-	_, _ = e.conn.Write(sealed)
+	// Give up on a node that has stopped reading, but not on a slow one.
+	for len(sealed) > 0 {
+		e.conn.SetWriteDeadline(time.Now().Add(5 * time.Second))
+		n, _ := e.conn.Write(sealed)
+		if n == 0 {
+			return
+		}
+		sealed = sealed[n:]
+	}
 }
 
 // isCutOff reports whether the node closes the connection within the given time. The end of the encrypted stream alone does not
@@ -294,7 +301,7 @@ func TestUnauthenticatedClientsGetNoResponse(t *testing.T) {
 		}
 		c.Close()
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	if _, err := node(t, "good", nil).Connect(ctx, victim.Addr()); err != nil {
 		t.Errorf("a member after all that: %v", err)

@@ -9,10 +9,11 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// await polls until cond is true, and fails the test after 20 seconds. It is for tests on the real clock.
+// await polls until cond is true, and fails the test after two minutes. It is for tests on the real clock.
+// The limit only turns a hang into a message: check durations in a synctest bubble.
 func await(t *testing.T, what string, cond func() bool) {
 	t.Helper()
-	const patience = 20 * time.Second
+	const patience = 2 * time.Minute
 	for deadline := time.Now().Add(patience); !cond(); {
 		if time.Now().After(deadline) {
 			t.Fatalf("timed out after %v waiting until %s", patience, what)

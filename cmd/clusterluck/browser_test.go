@@ -284,14 +284,14 @@ func TestBrowserKeyboard(t *testing.T) {
 	}
 	reach("#key")
 	b.press("user:42")
-	b.until(`/^In the ring, user:42 belongs to .*; next in its preference list: /.test(document.querySelector('#owners').textContent)`, 2*time.Second)
+	b.until(`/^In the ring, user:42 belongs to .*; next in its preference list: /.test(document.querySelector('#owners').textContent)`, 30*time.Second)
 	reach("#filter")
 	b.press("FRA\r")
-	b.until(`document.querySelectorAll('#shares [data-faded]').length === 2 && `+column("members", 1)+`.join() === 'fra-1'`, 5*time.Second)
+	b.until(`document.querySelectorAll('#shares [data-faded]').length === 2 && `+column("members", 1)+`.join() === 'fra-1'`, 30*time.Second)
 	b.press("\b\b\b")
 	reach("#who")
 	b.press("ams-1\r")
-	b.until(`document.querySelectorAll('#flows tbody tr').length === 2`, 2*time.Second)
+	b.until(`document.querySelectorAll('#flows tbody tr').length === 2`, 30*time.Second)
 	moved := `document.querySelector('#moved').textContent.split(' %')[0]`
 	if share := `document.querySelector('#members tr:nth-child(2) td:nth-child(3)').textContent.split(' %')[0]`; !evaluate[bool](b, moved+" === "+share) {
 		t.Errorf("without a node that owns %s, %s of the keys move", evaluate[string](b, share), evaluate[string](b, moved))
@@ -310,7 +310,7 @@ func TestBrowserSeesNodesDieAndReturn(t *testing.T) {
 	nodes[1].kill()
 	b.until(`document.querySelector('h1').textContent.startsWith('fra-1 is down')`, 2*time.Second-time.Since(start))
 	t.Logf("a killed node shows after %v", time.Since(start))
-	b.until(`document.querySelectorAll('#shares .down').length === 1`, time.Second)
+	b.until(`document.querySelectorAll('#shares .down').length === 1`, 30*time.Second)
 	b.picture("down.png")
 	b.quiet()
 
@@ -323,10 +323,10 @@ func TestBrowserSeesNodesDieAndReturn(t *testing.T) {
 	b.until(`document.querySelector('h1').textContent.startsWith('fra-1 is ') && !document.body.matches('.stale')`, 10*time.Second)
 	evaluate[bool](b, expandEvents)
 	told := column("events", 2) + `.filter(id => id === 'fra-1').length`
-	b.until(`(window.before = `+told+`) >= 0`, time.Second)
+	b.until(`(window.before = `+told+`) >= 0`, 30*time.Second)
 	startServe(t, "--id", "fra-1", "--port", "0", "--http", "off", "--cookie-file", cookie, "--meet", nodes[2].addr)
 	b.until(agreed, 10*time.Second)
-	b.until(told+` > window.before`, time.Second) // other events may have arrived since
+	b.until(told+` > window.before`, 30*time.Second) // other events may have arrived since
 }
 
 // While a node is down, its proxy answers with an error. When the node returns, the page
@@ -359,7 +359,7 @@ func TestBrowserBehindAProxy(t *testing.T) {
 	b.until(agreed, 10*time.Second)
 	evaluate[bool](b, expandEvents)
 	const entered = `[...document.querySelectorAll('#events tr')].filter(tr => tr.textContent.includes('fra-1 entered the ring')).length`
-	b.until(entered+` === 1`, 5*time.Second)
+	b.until(entered+` === 1`, 30*time.Second)
 	if !evaluate[bool](b, `document.querySelector('#events td').textContent.includes(new Date().getFullYear())`) {
 		t.Errorf("an event has no date: %s", evaluate[string](b, `document.querySelector('#events td').textContent`))
 	}

@@ -57,21 +57,21 @@ func TestCallsReachServers(t *testing.T) {
 	wantSays(t, cli.ExitNotFound, append(a, "call", "sum@c", "add"), `no member "c"`)
 	wantSays(t, cli.ExitUsage, append(a, "call", "sum@b", "add", "{n: 1}"), "want JSON")
 	wantSays(t, cli.ExitUsage, append(a, "call", "sum@b", "add", `"text"`), "could not be decoded")
-	wantSays(t, cli.ExitTimeout, append(a, "call", "sum@b", "never", "--timeout", timeToConnect), "request timed out")
+	wantTimeout(t, append(a, "call", "sum@b", "never"), "request timed out")
 }
 
 func TestWaitReturnsOnceMembersAreUp(t *testing.T) {
 	nodes := formRing(t, "a", "b")
 	a := to(nodes[0])
 	wantSays(t, cli.ExitOK, append(a, "wait", "--nodes", "2", "--agree"), "2 members up, and they agree")
-	wantSays(t, cli.ExitTimeout, append(a, "wait", "--nodes", "3", "--timeout", timeToConnect), "2 members up, want 3")
-	wantSays(t, cli.ExitTimeout, []string{"-H", "127.0.0.1", "-p", "1", "-a", cookie, "wait", "--timeout", "400ms"}, "connection refused")
+	wantTimeout(t, append(a, "wait", "--nodes", "3"), "2 members up, want 3")
+	wantTimeout(t, []string{"-H", "127.0.0.1", "-p", "1", "-a", cookie, "wait"}, "connection refused")
 	wantSays(t, cli.ExitRefused, append(a, "-a", transport.NewCookie(), "wait"), "cookie")
 
 	var out strings.Builder
 	e := &app.Env{
 		Stdout: &out, Stderr: io.Discard, Getenv: func(string) string { return "" },
-		Args: append(a, "wait", "--nodes", "3", "--agree", "--timeout", "20s"),
+		Args: append(a, "wait", "--nodes", "3", "--agree", "--timeout", "2m"),
 	}
 	late := make(chan int)
 	go func() { late <- execute(t.Context(), e) }()

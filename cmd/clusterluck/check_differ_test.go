@@ -7,7 +7,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
@@ -34,9 +33,8 @@ func TestCheckReportsDifferences(t *testing.T) {
 		}
 		ask := func(code int, args ...string) string {
 			var out strings.Builder
-			e := &app.Env{Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out, Now: time.Now, Network: network.Host("ops")}
-			e.Getenv = func(string) string { return "" }
-			e.Args = append([]string{"-H", "a", "-p", "7022", "-a", cookie}, args...)
+			e := simulatedEnv(t, network, args...)
+			e.Stdout, e.Stderr = &out, &out
 			if got := execute(context.Background(), e); got != code {
 				t.Errorf("%v exits %d, want %d", args, got, code)
 			}

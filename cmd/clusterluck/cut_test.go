@@ -101,7 +101,7 @@ func startTriangle(t *testing.T, secure bool) *triangle {
 }
 
 func (g *triangle) testCut(cuts []lan.Trouble) {
-	const keys, limit = 200, 5 * time.Second
+	const keys = 200
 	visitAll := func(from string, want int) {
 		g.Helper()
 		for i := range keys {
@@ -117,15 +117,13 @@ func (g *triangle) testCut(cuts []lan.Trouble) {
 		heals = append(heals, g.net.Disturb(cut))
 	}
 	began := time.Now()
-	for _, err := g.call("a", visits.Add, ofB); err != nil; _, err = g.call("a", visits.Add, ofB) {
-		if time.Since(began) > limit {
-			g.Fatalf("calls from a to b still fail %v after the cut: %v", time.Since(began), err)
-		}
-	}
-	took := time.Since(began)
-	if g.Logf("calls succeed again after %v", took); took > limit {
-		g.Errorf("calls succeed again after %v, want at most %v", took, limit)
-	}
+	// The cut lasts, so only a relay can end this wait. TestCutLinkIsRelayedUntilItHeals in
+	// membership limits its duration, on a fake clock.
+	testenv.Await(g.T, time.Minute, "a call from a to b to succeed", func() bool {
+		_, err := g.call("a", visits.Add, ofB)
+		return err == nil
+	})
+	g.Logf("calls succeed again after %v", time.Since(began))
 	visitAll("b", 2)
 	g.awaitStatus("a", "relayed: b")
 	g.awaitStatus("b", "via c")

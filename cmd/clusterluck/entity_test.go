@@ -153,7 +153,7 @@ func TestCheckAndWaitTellWhetherANodeCanRestart(t *testing.T) {
 	const handoff, slow = "a handoff of kind cart is unfinished on c", "cart: 3 calls waiting, and the slowest took 4s"
 	script(t, a, cli.ExitOK, "check", handoff)
 	script(t, a, cli.ExitDegraded, "check --restart b", handoff)
-	script(t, a, cli.ExitTimeout, "wait --settled --timeout "+timeToConnect, handoff)
+	wantTimeout(t, append(to(a), "wait", "--settled"), handoff)
 	script(t, a, cli.ExitOK, "servers c", "$cart/* 3", slow)
 	script(t, a, cli.ExitOK, "top c --interval 100ms", "$cart/* 3", slow)
 }
@@ -214,7 +214,7 @@ func TestRestartIsUnsafeAtTheMinimumOfMembers(t *testing.T) {
 	converge(t, nodes, 2)
 	const risk = "without b, fewer than the minimum of 2 members would be live"
 	script(t, nodes[1], cli.ExitDegraded, "check --restart b", risk)
-	script(t, a, cli.ExitTimeout, "wait --restart b --timeout "+timeToConnect, risk)
+	wantTimeout(t, append(to(a), "wait", "--restart", "b"), risk)
 	converge(t, append(nodes, node(t, "c", a.Addr())), 3)
 	script(t, a, cli.ExitOK, "wait --restart b\ncheck --restart b")
 }

@@ -3,40 +3,115 @@ package main
 import (
 	"context"
 	"io"
-	"net"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
+
+// simulatedNode starts the node a on a simulated network, for a test on a fake clock.
+func simulatedNode(t *testing.T) (*membership.Cluster, *transporttest.Network) {
+	t.Helper()
+	network := transporttest.New(1)
+	t.Cleanup(func() { _ = network.Close() })
+	a, err := membership.Start(t.Context(), membership.Config{ID: "a", Addr: "a:7022", Cookie: cookie, Network: network.Host("a")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = a.Close() })
+	return a, network
+}
+
+// simulatedEnv returns the environment of a command that connects to the host a of a
+// simulated network. Its output is discarded.
+func simulatedEnv(t *testing.T, network *transporttest.Network, args ...string) *app.Env {
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir()) // isolate the test from the user's own settings
+	return &app.Env{
+		Args:  append([]string{"-H", "a", "-p", "7022", "-a", cookie}, args...),
+		Stdin: strings.NewReader(""), Stdout: io.Discard, Stderr: io.Discard,
+		Now: time.Now, Getenv: func(string) string { return "" }, Network: network.Host("ops"),
+	}
+}
 
 // A host may accept connections and never reply. No command may wait for it beyond its
 // timeout.
 func TestNoCommandHangs(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	host, port, err := net.SplitHostPort(l.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, args := range [][]string{
-		{"status"}, {"check"}, {"owners", "k"}, {"why", "a"}, {"plan", "remove", "a"}, {"wait"}, {"events", "-f"}, {"top"}, {"servers"}, {"entities"},
-		{"call", "s", "e"}, {"cast", "s", "e"}, {"cookie", "rotate"}, {"ring"}, {"nodes"},
-	} {
-		began := time.Now()
-		line := append([]string{"-H", host, "-p", port, "-a", cookie, "--timeout", "100ms"}, args...)
-		if args[0] == "wait" { // wait has its own --timeout
-			line = append(line[:6:6], "wait", "--timeout", "100ms")
+	const timeout = 100 * time.Millisecond
+	synctest.Test(t, func(t *testing.T) {
+		network := transporttest.New(1)
+		defer network.Close()
+		l, err := network.Host("a").Listen("a:7022")
+		if err != nil {
+			t.Fatal(err)
 		}
-		wantSays(t, cli.ExitTimeout, line, "no response from "+l.Addr().String())
-		if took := time.Since(began); took > 3*time.Second {
-			t.Errorf("%v takes %v", args, took)
+		defer l.Close()
+		for _, args := range [][]string{
+			{"status"}, {"check"}, {"owners", "k"}, {"why", "a"}, {"plan", "remove", "a"}, {"wait"}, {"events", "-f"}, {"top"}, {"servers"}, {"entities"},
+			{"call", "s", "e"}, {"cast", "s", "e"}, {"cookie", "rotate"}, {"ring"}, {"nodes"},
+		} {
+			var out strings.Builder
+			e := simulatedEnv(t, network, append(args, "--timeout", timeout.String())...)
+			e.Stdout, e.Stderr = &out, &out
+			began := time.Now()
+			code := execute(t.Context(), e)
+			if code != cli.ExitTimeout || !strings.Contains(out.String(), "no response from a:7022") {
+				t.Errorf("%v exits %d, want %d and no response:\n%s", args, code, cli.ExitTimeout, &out)
+			}
+			if took := time.Since(began); took != timeout {
+				t.Errorf("%v takes %v, want %v", args, took, timeout)
+			}
 		}
-	}
+	})
+}
+
+// An interrupted command must not wait for a graceful close, since the node that it watches
+// may be frozen.
+func TestInterruptDoesNotWaitForFrozenNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, network := simulatedNode(t)
+		session := simulatedEnv(t, network)
+		session.Stdin = strings.NewReader("events -f")
+		for name, e := range map[string]*app.Env{"command": simulatedEnv(t, network, "events", "-f"), "session": session} {
+			ctx, interrupt := context.WithCancel(t.Context())
+			ended := make(chan int, 1)
+			go func() { ended <- execute(ctx, e) }()
+			time.Sleep(time.Minute) // a command that cannot connect has exited with another code by now
+			network.Freeze("a")
+			began := time.Now()
+			interrupt()
+			code := <-ended
+			if took := time.Since(began); code != cli.ExitInterrupted || took > time.Second {
+				t.Errorf("the %s exits %d after %v, want %d within 1s", name, code, took, cli.ExitInterrupted)
+			}
+			network.Thaw("a")
+		}
+	})
+}
+
+// A node must be able to leave within the command's timeout even if all other members are
+// down.
+func TestLeaveDoesNotWaitForDownMembers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, network := simulatedNode(t)
+		if code := execute(t.Context(), simulatedEnv(t, network, "insert", "ghost", "ghost", "7022")); code != cli.ExitOK {
+			t.Fatalf("insert exits %d", code)
+		}
+		var stdout, stderr strings.Builder
+		e := simulatedEnv(t, network, "--timeout", "2s", "leave")
+		e.Stdout, e.Stderr = &stdout, &stderr
+		code := execute(t.Context(), e)
+		if code != cli.ExitOK || !strings.Contains(stdout.String(), `"ok": true`) || !strings.Contains(stderr.String(), "no member has confirmed it") {
+			t.Errorf("exits %d and prints %q and %q", code, &stdout, &stderr)
+		}
+		if !a.Alone() {
+			t.Error("the node is still in the ring")
+		}
+	})
 }
 
 // Ctrl-C must interrupt a command that is waiting for a line of input.

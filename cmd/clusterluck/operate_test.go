@@ -34,7 +34,7 @@ func formRing(t *testing.T, ids ...string) (nodes []*membership.Cluster) {
 // converge waits until nodes agree on a ring of n members.
 func converge(t *testing.T, nodes []*membership.Cluster, n int) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	for _, c := range nodes {
 		for e := range c.EventsSince(ctx, 0) {
@@ -52,7 +52,7 @@ func converge(t *testing.T, nodes []*membership.Cluster, n int) {
 func kill(t *testing.T, victim, witness *membership.Cluster) {
 	t.Helper()
 	victim.Kernel().Abort()
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	for e := range witness.EventsSince(ctx, 0) {
 		if e.Kind == membership.Down && e.Node == victim.ID() {
@@ -189,7 +189,7 @@ func TestEventsExitsWhenOutputCloses(t *testing.T) {
 	defer w.Close()
 	var said strings.Builder
 	e := &app.Env{Stdin: r, Stdout: w, Stderr: &said, Now: time.Now, Args: append(to(a), "events", "-f"), Getenv: func(string) string { return "" }}
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	ended := make(chan int)
 	go func() { ended <- execute(ctx, e) }()

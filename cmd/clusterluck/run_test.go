@@ -44,9 +44,22 @@ func command(t *testing.T, stdin string, args ...string) (stdout, stderr string,
 	return out.String(), errs.String(), code
 }
 
-// timeToConnect is the --timeout of a command that is to reach its nodes and then run out of
-// time. Handshakes count towards it, and are slow on a busy machine under the race detector.
-const timeToConnect = "2s"
+// wantTimeout runs a command that is to reach its nodes, run out of time, and print says.
+// Handshakes count toward --timeout and are slow on a busy machine, so a command that fails
+// in another way is run again with more time.
+func wantTimeout(t *testing.T, args []string, says string) {
+	t.Helper()
+	for timeout := 500 * time.Millisecond; ; timeout *= 4 {
+		stdout, stderr, code := command(t, "", append(args, "--timeout", timeout.String())...)
+		if code == cli.ExitTimeout && strings.Contains(stdout+stderr, says) {
+			return
+		}
+		if code == cli.ExitOK || timeout > 30*time.Second {
+			t.Errorf("%v exits %d with a timeout of %v, want %d and %q:\n%s%s", args[6:], code, timeout, cli.ExitTimeout, says, stdout, stderr)
+			return
+		}
+	}
+}
 
 // to returns the flags that connect to a node.
 func to(c *membership.Cluster) []string {

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/transport"
@@ -221,11 +220,10 @@ func TestShellConnectIsInterruptible(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	began := time.Now()
 	p.write("\x03")
-	p.see("each command will try to reconnect")
-	if took := time.Since(began); took > 3*time.Second { // the handshake timeout is 5 s
-		t.Errorf("Ctrl-C takes %v", took)
+	// If Ctrl-C were ignored, the attempt would end with the handshake's timeout instead.
+	if cause := p.see("each command will try to reconnect"); !strings.Contains(cause, "canceled") && !strings.Contains(cause, "interrupt") {
+		t.Errorf("the attempt to connect ended with %q, want an interruption", cause)
 	}
 	p.line("exit", "")
 	if code := p.ended(); code != 0 {

@@ -212,7 +212,7 @@ func TestInterruptedRotationExplainsHowToResume(t *testing.T) {
 	if err := nodes[1].SetCookies(t.Context(), cookie); err != nil {
 		t.Fatal(err)
 	}
-	h.says(cli.ExitTimeout, "run the command again with the new cookie in --cookie-file", append(a, "--timeout", timeToConnect, "cookie", "rotate", id, "--yes")...)
+	wantTimeout(t, append(a, "cookie", "rotate", id, "--yes"), "run the command again with the new cookie in --cookie-file")
 }
 
 func TestUnknownVariableIsReportedOnce(t *testing.T) {

@@ -91,11 +91,12 @@ func TestSoakEndsWhenInterrupted(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	began := time.Now()
-	if _, err := r.Soak(ctx); !errors.Is(err, context.Canceled) {
-		t.Errorf("Soak returned %v, want context.Canceled", err)
+	r.For, r.Every = time.Hour, time.Hour // a soak that ignores the interruption outlasts the test
+	// An attempt to reach the killed nodes would add to the error or to the counts.
+	if _, err := r.Soak(ctx); !errors.Is(err, context.Canceled) || err.Error() != context.Canceled.Error() {
+		t.Errorf("Soak returned %v, want only context.Canceled", err)
 	}
-	if took := time.Since(began); took > 3*time.Second {
-		t.Errorf("takes %v", took)
+	if got := r.Now(); got != (soak.Report{}) {
+		t.Errorf("got the counts %+v, want none", got)
 	}
 }

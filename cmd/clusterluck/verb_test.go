@@ -66,22 +66,6 @@ func TestMeetWithAnotherCookieIsRefused(t *testing.T) {
 	}
 }
 
-// A node must be able to leave within the command's timeout even if all other members are
-// down.
-func TestLeaveDoesNotWaitForDownMembers(t *testing.T) {
-	a := node(t, "a")
-	if _, stderr, code := command(t, "", append(to(a), "insert", "ghost", "127.0.0.1", "1")...); code != 0 {
-		t.Fatal(stderr)
-	}
-	stdout, stderr, code := command(t, "", append(to(a), "--timeout", timeToConnect, "leave")...)
-	if code != 0 || !strings.Contains(stdout, `"ok": true`) || !strings.Contains(stderr, "no member has confirmed it") {
-		t.Errorf("exits %d and prints %q and %q", code, stdout, stderr)
-	}
-	if !a.Alone() {
-		t.Error("the node is still in the ring")
-	}
-}
-
 func TestVerbOutputFormats(t *testing.T) {
 	a := node(t, "a")
 	if _, stderr, code := command(t, "", append(to(a), "insert", "b\x1b[2J", "10.0.0.2", "7022", "-w", "5")...); code != 0 {

@@ -263,7 +263,7 @@ func TestPageWithoutScriptListsAbsentMembersFirst(t *testing.T) {
 func TestEventsStream(t *testing.T) {
 	c := cluster(t, "a", "b\r\n\r\ndata: x")[0]
 	_, url := serve(t, c, "")
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	r, _ := http.NewRequestWithContext(ctx, http.MethodGet, url+"/api/v1/events?after=5", nil)
 	r.Header.Set("Last-Event-ID", "1")
@@ -296,7 +296,7 @@ func TestEventsStream(t *testing.T) {
 // previous process must receive every event of the new one.
 func TestEventsResumeAfterRestart(t *testing.T) {
 	_, url := serve(t, cluster(t, "a", "b")[0], "")
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	first := func(after string) (id, data string) {
 		t.Helper()

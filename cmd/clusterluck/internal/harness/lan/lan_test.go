@@ -85,7 +85,7 @@ func testNetwork(t *testing.T, n lan.Net) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	const soon, long = 100 * time.Millisecond, 10 * time.Second
+	const soon, long = 100 * time.Millisecond, time.Minute
 	if got, err := say(t, conn, "hello", long); got != "hello" {
 		t.Fatalf("received %q, %v", got, err)
 	}
