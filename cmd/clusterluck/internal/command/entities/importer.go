@@ -167,7 +167,7 @@ func (im *importer) importSource(ctx context.Context, source *importSource) erro
 	case err != nil:
 		return fmt.Errorf("%s: %w; the import stopped after %v", source.name, err, im.counts)
 	case !source.reader.exact && !source.reader.endsLong && !im.partial:
-		im.env.Note(`the export has no "total", as those of earlier releases, so a missing line would go unnoticed`)
+		im.env.Note(`the export has no "total" (it was filtered, or an earlier release wrote it), so a missing line would go unnoticed`)
 	}
 	return nil
 }
