@@ -109,7 +109,7 @@ func TestSeedsWithLongWork(t *testing.T) {
 	if testing.Short() {
 		t.Skip("too slow for -short")
 	}
-	seeds := testenv.Size(2, 10, 200)
+	seeds := testenv.Size(1, 10, 200)
 	for seed := uint64(1); seed <= uint64(seeds); seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			var links census

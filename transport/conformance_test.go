@@ -49,10 +49,16 @@ func TestConformanceOverTCP(t *testing.T) {
 }
 
 func TestConformanceOverTLS(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
 	transporttest.Conformance(t, transporttest.Harness{Fabric: transporttest.Loopback, TLS: mutualTLS(t, "127.0.0.1")})
 }
 
 func TestConformanceThroughARelay(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
 	t.Run("memory", func(t *testing.T) {
 		if !testenv.Long() {
 			t.Skip("repeats the suite over TLS; run with -long")

@@ -94,6 +94,9 @@ func processor() time.Duration {
 
 // A process that was paused has received nothing meanwhile. It must not mistake that for silent peers and close its links.
 func TestPausedNodeKeepsItsLinks(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
 	const every = 200 * time.Millisecond
 	if addr := os.Getenv("STAND_STILL"); addr != "" { // the child process
 		k := node(t, "still", func(c *transport.Config) { c.PingEvery, c.PingTimeout = every, 3*every })

@@ -75,6 +75,9 @@ func TestReadmeQuotesTheDemo(t *testing.T) {
 // The demo is what most users see first. It must print all of the expected output, and
 // leave no files behind.
 func TestDemo(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
 	t.Setenv("TMPDIR", t.TempDir())
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()

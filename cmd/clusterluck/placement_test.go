@@ -10,14 +10,15 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 )
 
 // ringbench must rebuild the live ring from every list of members: a plan from the
 // list to the node's own ring moves nothing.
 func TestRingbenchRebuildsRingFromMemberLists(t *testing.T) {
-	if testing.Short() {
-		t.Skip("too slow for -short")
+	if !testenv.Long() {
+		t.Skip("builds ringbench and runs it a hundred times; run with -long")
 	}
 	dir := t.TempDir()
 	ringbench, live := filepath.Join(dir, "ringbench.exe"), filepath.Join(dir, "live.json")

@@ -31,6 +31,9 @@ func openShell(t *testing.T, c *membership.Cluster, config string) *typist {
 // SIGHUP is also sent when the terminal closes. The node must then exit, since the user
 // can no longer see or stop it.
 func TestServeEndsWithItsTerminal(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
 	heard := make(chan os.Signal, 1) // handling SIGHUP keeps children from inheriting nohup's ignored signal
 	signal.Notify(heard, syscall.SIGHUP)
 	defer signal.Stop(heard)

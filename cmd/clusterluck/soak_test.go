@@ -17,6 +17,9 @@ import (
 )
 
 func TestShortSoakRun(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
 	t.Setenv("TMPDIR", t.TempDir())
 	stdout, stderr, code := command(t, "", "soak", "--nodes", "3", "--for", testenv.Size("2s", "4s", "4s"), "--every", "1500ms")
 	if code != 0 || !strings.Contains(stdout, " 0 lost, 0 wrong replies") || strings.Contains(stdout, ": 0 killed, ") {
@@ -54,6 +57,9 @@ func newSoak(t *testing.T, start func(dir string, cmd *exec.Cmd)) *soak.Run {
 
 // With a single caller, at least one of the last two increments was acknowledged.
 func TestSoakDetectsLostIncrements(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
 	cut := false
 	r := newSoak(t, func(dir string, _ *exec.Cmd) {
 		path := filepath.Join(dir, "counter.log")
@@ -70,6 +76,9 @@ func TestSoakDetectsLostIncrements(t *testing.T) {
 }
 
 func TestSoakNoticesCrashes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
 	var started []*exec.Cmd
 	r := newSoak(t, func(_ string, cmd *exec.Cmd) { started = append(started, cmd) })
 	if err := started[1].Process.Kill(); err != nil {

@@ -77,6 +77,9 @@ func TestClockOutputFormats(t *testing.T) {
 }
 
 func TestClockBudget(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
 	testenv.SkipUnderRace(t, "slow; the tests of run cover the same goroutines")
 	workFolder(t)
 	writeFiles(t, map[string]string{

@@ -23,6 +23,9 @@ func exitsOf() map[string]int {
 // The examples in --help must run verbatim. The test emulates a small subset of the
 // shell, and fails on any other syntax.
 func TestHelpShowsExamplesThatRun(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
 	testenv.SkipUnderRace(t, "slow; other tests run the same commands")
 	workFolder(t)
 	// Shorten the runs through the environment, which an example's own flags

@@ -34,6 +34,9 @@ func paths(prefix string, v any, found map[string]bool) {
 // The JSON output is a contract: fields may be added to these lists, but never
 // removed.
 func TestJSONFieldsAreStable(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
 	testenv.SkipUnderRace(t, "slow; other tests run the same commands")
 	tests := []struct {
 		command string

@@ -9,13 +9,15 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
 // Running out of memory cannot be recovered from, so this test uses a subprocess.
 // Memory limits are detected only on Linux.
 func TestWorkThatExceedsMemoryIsRefused(t *testing.T) {
-	if testing.Short() {
-		t.Skip("too slow for -short")
+	if !testenv.Long() {
+		t.Skip("builds the command and fills hundreds of megabytes; run with -long")
 	}
 	program := filepath.Join(t.TempDir(), "ringbench")
 	if out, err := exec.Command("go", "build", "-buildvcs=false", "-o", program, ".").CombinedOutput(); err != nil {

@@ -48,6 +48,9 @@ func TestRunMeasuresTheNodesOfATopology(t *testing.T) {
 }
 
 func TestTuneTopologyMatchesEquivalentFlags(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
 	workFolder(t)
 	writeFiles(t, map[string]string{"nodes": "node-1\nnode-2 4\nnode-3\n"})
 	const line = "tune --peak 1.3 --keys seq:n=2000 --probes 1 --max-points 256 --time 1ms --patience 0s --output json "

@@ -321,6 +321,9 @@ func TestNoiseIsNotRanked(t *testing.T) {
 }
 
 func TestReplicasThatCrowdAZoneAreReported(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
 	const run = "run --nodes 9 --only replicas --keys seq:n=2000" + quick
 	for flags, crowded := range map[string]bool{" --algo ring --rf 5": true, " --algo ring --rf 4": false, " --algo partition --rf 5": false} {
 		stdout, _ := expect(t, 0, run+flags)

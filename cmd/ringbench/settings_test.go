@@ -41,6 +41,9 @@ func TestSettingsPrecedence(t *testing.T) {
 
 // A global setting that is valid for only some commands must not break the others.
 func TestGlobalSettingsBreakNoCommand(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
 	const tune = "tune --peak 3 --nodes 3 --keys seq:n=500 --probes 1 --max-points 16 --time 1ms --patience 0s"
 	tests := []struct {
 		name, value, line string

@@ -16,6 +16,9 @@ import (
 // It stops where a page first needs PostgreSQL, unless TUTORIAL_DATABASE_URL names an empty
 // database. TestPostgresTutorial in fuzz/stores sets that variable.
 func TestTutorialPages(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
 	names, err := filepath.Glob("../../docs/tutorials/*.md")
 	if err != nil || len(names) == 0 {
 		t.Fatalf("found no tutorials: %v", err)

@@ -63,6 +63,9 @@ func TestLimitIsSharedAndSurvivesAStop(t *testing.T) {
 
 // A terminal sends SIGINT to the whole process group, so all three drain at once.
 func TestCtrlCStopsAllProcesses(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
 	p := start(t)
 	for key := range 20 {
 		expect(t, p.urls[key%3], key, "200 4 left")

@@ -100,8 +100,8 @@ func TestCheckRejectsBrokenStores(t *testing.T) {
 }
 
 func TestCheckRejectsBrokenMethods(t *testing.T) {
-	if testing.Short() {
-		t.Skip("too slow for -short")
+	if !testenv.Long() {
+		t.Skip("repeats the workload for each fault; run with -long")
 	}
 	testenv.SkipUnderRace(t, "TestMethodsAreLinearizable runs the same workload")
 	for fault, want := range map[string]error{

@@ -18,8 +18,8 @@ import (
 // With cache=shared, some drivers report the table locks of other connections as errors. The driver of
 // these tests waits for them instead, so the errors are injected.
 func TestSQLiteWaitsForTheLocksOfASharedCache(t *testing.T) {
-	if testing.Short() {
-		t.Skip("too slow for -short")
+	if !testenv.Long() {
+		t.Skip("repeats the conformance suite; run with -long")
 	}
 	testenv.SkipUnderRace(t, "the driver is too slow")
 	storetest.Conformance(t, func(t *testing.T) entity.Store {

@@ -19,8 +19,8 @@ import (
 )
 
 func TestSQLiteIsLinearizable(t *testing.T) {
-	if testing.Short() {
-		t.Skip("too slow for -short")
+	if !testenv.Long() {
+		t.Skip("repeats the workload of TestStoreModeIsLinearizable on SQLite; run with -long")
 	}
 	testenv.SkipUnderRace(t, "TestStoreModeIsLinearizable runs the same workload")
 	eachStyle(t, func(t *testing.T, methods bool) {

@@ -21,6 +21,9 @@ type sqlStore interface {
 var greet = entity.Method[string, struct{}]{Kind: "kind", Name: "greet"}
 
 func TestSQLiteBesideApplicationTables(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
 	t.Parallel()
 	store, db := openSQLite(t, newFile(t)+"?_pragma=foreign_keys(1)")
 	checkEnqueueInTransactions(t, store, db)

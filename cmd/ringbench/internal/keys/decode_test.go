@@ -97,6 +97,9 @@ type endless string
 func (e endless) Read(p []byte) (int, error) { return copy(p, e), nil }
 
 func TestOversizedInputIsRejected(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
 	for name, tt := range map[string]struct {
 		in   io.Reader
 		want string
