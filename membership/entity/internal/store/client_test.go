@@ -112,6 +112,7 @@ func TestWithoutKey(t *testing.T) {
 		{"row ann: ann is locked", "ann", "row KEY: KEY is locked"},
 		{`row "a\nb" is locked`, "a\nb", "row KEY is locked"},
 		{"error: cannot write e", "e", "error: cannot write KEY"},
+		{"code 53100", "0", "code 53100"},
 		{"disk full", "", "disk full"},
 	} {
 		if got := withoutKey(tt.text, tt.key); got != tt.want {

@@ -101,9 +101,9 @@ func withoutKey(text, key string) string {
 		if !found {
 			break
 		}
-		previous, _ := utf8.DecodeLastRuneInString(before)
-		next, _ := utf8.DecodeRuneInString(after)
 		b.WriteString(before)
+		previous, _ := utf8.DecodeLastRuneInString(b.String())
+		next, _ := utf8.DecodeRuneInString(after)
 		if isAlphanumeric(previous) || isAlphanumeric(next) {
 			b.WriteString(key)
 		} else {
