@@ -5,6 +5,7 @@ package stores_test
 import (
 	"context"
 	"crypto/sha256"
+	"database/sql"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -141,15 +142,14 @@ func runOnVitess(t *testing.T, v *vitess, faults func(*processRun)) {
 		faults(p)
 		// Until then, a message may be committed but not yet in the queue.
 		eventually(t, 3*time.Minute, func() error {
-			rows, err := db.Query(`SHOW UNRESOLVED TRANSACTIONS`)
-			if err != nil {
+			var id, state, began, participants string
+			switch err := db.QueryRow(`SHOW UNRESOLVED TRANSACTIONS`).Scan(&id, &state, &began, &participants); {
+			case errors.Is(err, sql.ErrNoRows):
+				return nil
+			case err != nil:
 				return err
 			}
-			defer rows.Close()
-			if rows.Next() {
-				return errors.New("a two-phase commit is unresolved")
-			}
-			return rows.Err()
+			return fmt.Errorf("the two-phase commit %s of %s with %s is unresolved, in the state %s", id, began, participants, state)
 		})
 	})
 }

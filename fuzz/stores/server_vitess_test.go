@@ -220,10 +220,12 @@ func (v *vitess) crashShard(shard string) {
 	}
 }
 
+// restartShard recovers a shard as the manual says. A tablet that restarts as the primary stops looking for
+// interrupted two-phase commits when its server becomes writable, so only a failover gets them resolved.
 func (v *vitess) restartShard(shard string) {
 	v.startTablets(v.shards[shard]...)
 	v.electPrimary(shard)
-	v.awaitShards()
+	v.failOver(shard)
 }
 
 // split moves the rows of a shard to two shards that addShards has started. It then deletes the old
