@@ -194,6 +194,7 @@ func (s *service) announce() {
 func (s *service) startHosts(ctx context.Context) error {
 	starting, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+	s.background.Go(func() { s.reportSlowJoin(starting) })
 	hosts := make([]*entity.Host, len(s.Kinds))
 	var all sync.WaitGroup
 	for i, kind := range s.Kinds {
@@ -210,6 +211,18 @@ func (s *service) startHosts(ctx context.Context) error {
 	all.Wait()
 	s.hosts = slices.DeleteFunc(hosts, func(h *entity.Host) bool { return h == nil })
 	return context.Cause(starting)
+}
+
+// joinPatience is the time after which a service logs that its hosts are waiting for the cluster.
+const joinPatience = 10 * time.Second
+
+// reportSlowJoin logs why the node has not converged within joinPatience, unless starting ends first.
+func (s *service) reportSlowJoin(starting context.Context) {
+	ctx, cancel := context.WithTimeout(starting, joinPatience)
+	defer cancel()
+	if err := s.node.WaitConverged(ctx); err != nil && starting.Err() == nil {
+		s.log.Warn("waiting for the cluster before hosting entities", "err", err)
+	}
 }
 
 // watch fails the service when server stops.

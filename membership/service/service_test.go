@@ -491,3 +491,18 @@ func TestShutdownLetsALongHandlerFinish(t *testing.T) {
 		}
 	})
 }
+
+func TestSlowJoinIsLogged(t *testing.T) {
+	for id, want := range map[string]int{"a": 0, "b": 1} { // only a is its own seed
+		inWorld(t, func(w *world) {
+			var log strings.Builder // the handler serializes the writes
+			alone := w.start(id, func(c *service.Config) { c.Node.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+			w.pass(time.Minute)
+			alone.signal()
+			alone.wait()
+			if got := strings.Count(log.String(), "waiting for the cluster"); got != want {
+				w.Errorf("%s has logged the wait %d times, want %d:\n%s", id, got, want, &log)
+			}
+		})
+	}
+}
