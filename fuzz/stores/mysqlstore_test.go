@@ -33,6 +33,7 @@ func TestMySQLStore(t *testing.T) {
 			"privileges":            checkMySQLPrivileges,
 			"locks":                 checkMySQLLocks,
 			"cut off before COMMIT": checkMySQLAbandonedLocks,
+			"shared updates":        checkMySQLSharedUpdates,
 			"rows read":             checkMySQLRowsRead,
 		} {
 			t.Run(name, func(t *testing.T) { check(t, s) })

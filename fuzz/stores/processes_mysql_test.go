@@ -228,12 +228,12 @@ func newLossyRelay(t *testing.T, port int, lose *atomic.Int64, c *counts) *relay
 }
 
 // acknowledgesCommit reports whether a reply is the OK packet of a COMMIT, or of a statement that has
-// changed one row outside a transaction.
+// changed rows outside a transaction.
 func acknowledgesCommit(request, reply []byte) bool {
 	const header, prepare, inTransaction = 4, 0x16, 1
 	if len(request) <= header || request[header] == prepare || len(reply) < header+7 || reply[header] != 0 {
 		return false
 	}
 	changed, status := reply[header+1], reply[header+3]
-	return bytes.HasSuffix(request, []byte("COMMIT")) || changed == 1 && status&inTransaction == 0
+	return bytes.HasSuffix(request, []byte("COMMIT")) || changed > 0 && status&inTransaction == 0
 }

@@ -15,6 +15,9 @@ const (
 	// A statement names at most statementRows rows. From 1,000, MariaDB turns a list into a join.
 	statementRows = 500
 
+	// A CASE has at most maxCases branches, because the server tries them in turn for each row.
+	maxCases = 128
+
 	// An INSERT takes no further row once it has statementBytes.
 	statementBytes = 1 << 20
 )

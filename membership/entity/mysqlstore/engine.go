@@ -50,6 +50,9 @@ type dialect struct {
 // replicas set only innodb_read_only.
 const replicaCondition = `(CONCAT(@@global.read_only) NOT IN ('0', 'OFF') OR @@global.innodb_read_only)`
 
+// unguarded precedes a statement with the syntax for several tables, which MariaDB mistakes for a change of all rows.
+const unguarded = `/*M! SET STATEMENT sql_safe_updates = 0 FOR */ `
+
 func serverDialect(s settings) dialect {
 	isolation := "transaction_isolation"
 	if s[isolation] == "" {
@@ -65,9 +68,8 @@ func serverDialect(s settings) dialect {
 		read:    `SELECT `,
 		replica: replicaCondition,
 		// The join yields a row for a missing key too, which a replica may not have received yet.
-		lookup: `(SELECT 1) AS one LEFT JOIN {table} FORCE INDEX (PRIMARY) ON`,
-		// MariaDB mistakes this form for a deletion of all rows.
-		delete:     `/*M! SET STATEMENT sql_safe_updates = 0 FOR */ DELETE %[1]s FROM %[1]s FORCE INDEX (PRIMARY)`,
+		lookup:     `(SELECT 1) AS one LEFT JOIN {table} FORCE INDEX (PRIMARY) ON`,
+		delete:     unguarded + `DELETE %[1]s FROM %[1]s FORCE INDEX (PRIMARY)`,
 		loneWrites: true,
 	}
 }

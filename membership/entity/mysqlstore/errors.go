@@ -70,6 +70,14 @@ func readOnly(err error) bool {
 	return errors.Is(err, errReplica) || slices.Contains([]int{byOption, byTransaction, byMode, cannotLock, byTable}, number(err))
 }
 
+// refused reports whether err shows that a statement outside a transaction has had no effect. Other errors
+// can come from its commit.
+func refused(err error) bool {
+	const signal, failedCheck, failedConstraint = 1644, 3819, 4025 // from the application's triggers and constraints
+	known := []int{commandDenied, noSuchTable, duplicateEntry, signal, failedCheck, failedConstraint}
+	return transient(err) || readOnly(err) || slices.Contains(known, number(err))
+}
+
 // unusable reports whether err is a fault of the connection, which a new one may not have.
 func unusable(err error) bool {
 	if commit, ok := errors.AsType[commitError](err); ok {

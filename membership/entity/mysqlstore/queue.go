@@ -89,8 +89,6 @@ func (c conn) moveRows(rows []queued, mode lockMode, m move) (moved []queued, _ 
 			moved = append(moved, q)
 		}
 	}
-	// The server tries the cases in turn for each row.
-	const maxCases = 128
 	for rows := range slices.Chunk(moved, maxCases) {
 		var dues, attempts []any
 		for _, q := range rows {

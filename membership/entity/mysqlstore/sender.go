@@ -12,7 +12,7 @@ import (
 // send writes a batch, and decides the fate of each write.
 func (sh *shard) send(session *storage.Session, writes []*storage.Write, stalled bool) {
 	// A lone statement has no lock timeout. If one is waiting, further ones could occupy every connection.
-	if len(writes) == 1 && !stalled && sh.sendLone(session, writes[0]) {
+	if !stalled && sh.sendLone(session, writes) {
 		return
 	}
 	writes = sh.refuseUndeliverable(writes)
@@ -47,35 +47,6 @@ func (sh *shard) send(session *storage.Session, writes []*storage.Write, stalled
 	default:
 		sh.db.Fail(b.writes, err, true)
 	}
-}
-
-// sendLone tries to write an existing state with one statement, and reports whether that has settled w.
-func (sh *shard) sendLone(session *storage.Session, w *storage.Write) bool {
-	c := sh.conn(context.Background(), session)
-	onlyState := len(w.Send) == 0 && len(w.Consume) == 0 && !w.SetAlarm && !w.SetDocument
-	if !c.loneWrites || !onlyState || w.Old == 0 || len(w.State) == 0 || w.Blocked {
-		return false
-	}
-	set, args := `state = ?`, []any{w.State}
-	if !w.Swap {
-		set, args = `state = ?, meta = ?`, append(args, blob(w.Meta))
-	}
-	var changed int // a row that matches always changes
-	err := session.Run(c.ctx, func() (err error) {
-		changed, err = c.exec(`UPDATE {table} SET version = version + 1, deleted = NULL, `+set+` WHERE id = ? AND version = ? AND NOT {replica}`,
-			append(args, w.ID[:], int64(w.Old))...)
-		return err
-	})
-	switch {
-	case err != nil:
-		refused := transient(err) || readOnly(err) || number(err) == commandDenied || number(err) == noSuchTable
-		sh.db.Fail([]*storage.Write{w}, err, refused)
-	case changed == 0:
-		return false // a transaction tells a conflict from a replica
-	default:
-		w.Version = w.Old + 1
-	}
-	return true
 }
 
 // refuseUndeliverable fails the writes that send to a shard which is down, and returns the others.

@@ -1,0 +1,84 @@
+package mysqlstore
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+)
+
+// sendLone tries to write existing states with one statement outside a transaction, which saves four
+// round trips. It reports whether that has settled the writes. Otherwise it has had no effect.
+func (sh *shard) sendLone(session *storage.Session, writes []*storage.Write) bool {
+	c := sh.conn(context.Background(), session)
+	if !c.loneWrites || !fitOneStatement(writes) {
+		return false
+	}
+	statement, args := updateOne(writes[0])
+	if len(writes) > 1 {
+		statement, args = updateAllOrNone(writes)
+	}
+	var changed int // a row that matches always changes
+	err := session.Run(c.ctx, func() (err error) {
+		changed, err = c.exec(statement, args...)
+		return err
+	})
+	switch {
+	case err == nil && changed == len(writes):
+		for _, w := range writes {
+			w.Version = w.Old + 1
+		}
+	case err == nil && changed == 0:
+		return false // a transaction tells a conflict from a lock or a replica
+	case err == nil:
+		sh.db.Fail(writes, fmt.Errorf("the server has changed %d rows, want 0 or %d", changed, len(writes)), false)
+	default:
+		sh.db.Fail(writes, err, refused(err))
+	}
+	return true
+}
+
+// fitOneStatement reports whether the writes are few, and only replace existing states.
+func fitOneStatement(writes []*storage.Write) bool {
+	for _, w := range writes {
+		onlyState := len(w.Send) == 0 && len(w.Consume) == 0 && !w.SetAlarm && !w.SetDocument
+		if !onlyState || w.Old == 0 || len(w.State) == 0 || w.Blocked || w.Swap != writes[0].Swap {
+			return false
+		}
+	}
+	return len(writes) <= maxCases
+}
+
+func updateOne(w *storage.Write) (statement string, args []any) {
+	set, args := `state = ?`, []any{w.State}
+	if !w.Swap {
+		set, args = `state = ?, meta = ?`, append(args, blob(w.Meta))
+	}
+	statement = `UPDATE {table} SET version = version + 1, deleted = NULL, ` + set + ` WHERE id = ? AND version = ? AND NOT {replica}`
+	return statement, append(args, w.ID[:], int64(w.Old))
+}
+
+// updateAllOrNone returns a statement that first locks and counts the rows which have their expected
+// versions. It changes them only if none is missing, so it waits for no row, and its count is the result
+// of every write.
+func updateAllOrNone(writes []*storage.Write) (statement string, args []any) {
+	var ids, versions, states, metas []any
+	for _, w := range writes {
+		ids = append(ids, w.ID[:])
+		versions = append(versions, w.ID[:], int64(w.Old))
+		states = append(states, w.ID[:], w.State)
+		metas = append(metas, w.ID[:], blob(w.Meta))
+	}
+	byID := `CASE id` + strings.Repeat(` WHEN ? THEN ?`, len(writes)) + ` END`
+	expected := `id IN ` + params(len(writes)) + ` AND version = ` + byID
+	locked := `SELECT COUNT(*) AS n FROM {table} AS l FORCE INDEX (PRIMARY) WHERE ` + expected + string(skipLocked)
+	set, values := `state = `+byID, states
+	if !writes[0].Swap {
+		set, values = set+`, meta = `+byID, append(values, metas...)
+	}
+	statement = unguarded + `UPDATE (` + locked + `) AS locked STRAIGHT_JOIN {table} FORCE INDEX (PRIMARY)` +
+		` SET version = version + 1, deleted = NULL, ` + set + ` WHERE n = ? AND NOT {replica} AND ` + expected
+	return statement, slices.Concat(ids, versions, values, []any{len(writes)}, ids, versions)
+}
