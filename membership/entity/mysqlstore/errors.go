@@ -1,7 +1,6 @@
 package mysqlstore
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"reflect"
@@ -29,27 +28,44 @@ const (
 	deadlock        = 1213
 )
 
-// number returns the number of an error from the server, or 0 for any other. The driver's error has no
-// method for it, and its text can contain a user's data.
-func number(err error) int {
+// fromServer returns the struct of the first error from the server that err wraps. The driver's error has
+// no methods for its fields, and its text can contain a user's data.
+func fromServer(err error) (_ reflect.Value, found bool) {
 	switch wrapper := err.(type) {
-	case nil:
-		return 0
 	case interface{ Unwrap() error }:
-		return number(wrapper.Unwrap())
+		return fromServer(wrapper.Unwrap())
 	case interface{ Unwrap() []error }:
-		n := 0
 		for _, err := range wrapper.Unwrap() {
-			n = cmp.Or(n, number(err))
-		}
-		return n
-	}
-	if v := reflect.Indirect(reflect.ValueOf(err)); v.Kind() == reflect.Struct {
-		if field := v.FieldByName("Number"); field.CanUint() {
-			return int(field.Uint())
+			if v, found := fromServer(err); found {
+				return v, true
+			}
 		}
 	}
-	return 0
+	v := reflect.Indirect(reflect.ValueOf(err))
+	return v, v.Kind() == reflect.Struct && v.FieldByName("Number").CanUint()
+}
+
+// number returns the number of an error from the server, or 0 for any other.
+func number(err error) int {
+	v, found := fromServer(err)
+	if !found {
+		return 0
+	}
+	return int(v.FieldByName("Number").Uint())
+}
+
+// stateClass returns the first two characters of the SQLSTATE of an error from the server, or "" if it has none.
+func stateClass(err error) string {
+	v, found := fromServer(err)
+	if !found {
+		return ""
+	}
+	if field := v.FieldByName("SQLState"); field.IsValid() {
+		if state, ok := field.Interface().([5]byte); ok {
+			return string(state[:2])
+		}
+	}
+	return ""
 }
 
 // A commitError is the failure of a COMMIT, whose outcome is unknown. It hides the server's number: Vitess
@@ -73,8 +89,15 @@ func readOnly(err error) bool {
 // refused reports whether err shows that a statement outside a transaction has had no effect. Other errors
 // can come from its commit.
 func refused(err error) bool {
-	const signal, failedCheck, failedConstraint = 1644, 3819, 4025 // from the application's triggers and constraints
-	known := []int{commandDenied, noSuchTable, duplicateEntry, signal, failedCheck, failedConstraint}
+	// A commit evaluates no SQL, so these come from the statement or the application's triggers and constraints.
+	const cardinality, data, integrity, syntaxOrAccess, userDefined = "21", "22", "23", "42", "45"
+	switch stateClass(err) {
+	case cardinality, data, integrity, syntaxOrAccess, userDefined:
+		return true
+	}
+	// Some such errors have a general class, and a driver may report none.
+	const truncated, noDefault, wrongType, signal, failedCheck, failedConstraint = 1265, 1364, 1366, 1644, 3819, 4025
+	known := []int{commandDenied, noSuchTable, duplicateEntry, truncated, noDefault, wrongType, signal, failedCheck, failedConstraint}
 	return transient(err) || readOnly(err) || slices.Contains(known, number(err))
 }
 

@@ -36,3 +36,34 @@ func TestErrorClasses(t *testing.T) {
 		}
 	}
 }
+
+// A stateError is a serverError with a SQLSTATE.
+type stateError struct {
+	serverError
+	SQLState [5]byte
+}
+
+func TestRefused(t *testing.T) {
+	withState := func(number uint16, state string) error {
+		return &stateError{serverError{number}, [5]byte([]byte(state))}
+	}
+	for _, tt := range []struct {
+		err  error
+		want bool
+	}{
+		{withState(1406, "22001"), true},
+		{withState(1366, "HY000"), true},
+		{storage.NoEffect(withState(30001, "45000")), true},
+		{&serverError{duplicateEntry}, true},
+
+		// These can follow the commit.
+		{withState(1180, "HY000"), false},
+		{withState(1317, "70100"), false},
+		{withState(1053, "08S01"), false},
+		{errors.New("invalid connection"), false},
+	} {
+		if got := refused(tt.err); got != tt.want {
+			t.Errorf("refused(%v) = %v, want %v", tt.err, got, tt.want)
+		}
+	}
+}

@@ -62,7 +62,7 @@ func updateOne(w *storage.Write) (statement string, args []any) {
 
 // updateAllOrNone returns a statement that first locks and counts the rows which have their expected
 // versions. It changes them only if none is missing, so it waits for no row, and its count is the result
-// of every write.
+// of every write. The name of the count has a prefix, because the application may have added columns.
 func updateAllOrNone(writes []*storage.Write) (statement string, args []any) {
 	var ids, versions, states, metas []any
 	for _, w := range writes {
@@ -73,12 +73,12 @@ func updateAllOrNone(writes []*storage.Write) (statement string, args []any) {
 	}
 	byID := `CASE id` + strings.Repeat(` WHEN ? THEN ?`, len(writes)) + ` END`
 	expected := `id IN ` + params(len(writes)) + ` AND version = ` + byID
-	locked := `SELECT COUNT(*) AS n FROM {table} AS l FORCE INDEX (PRIMARY) WHERE ` + expected + string(skipLocked)
+	locked := `SELECT COUNT(*) AS clusterluck_count FROM {table} AS l FORCE INDEX (PRIMARY) WHERE ` + expected + string(skipLocked)
 	set, values := `state = `+byID, states
 	if !writes[0].Swap {
 		set, values = set+`, meta = `+byID, append(values, metas...)
 	}
 	statement = unguarded + `UPDATE (` + locked + `) AS locked STRAIGHT_JOIN {table} FORCE INDEX (PRIMARY)` +
-		` SET version = version + 1, deleted = NULL, ` + set + ` WHERE n = ? AND NOT {replica} AND ` + expected
+		` SET version = version + 1, deleted = NULL, ` + set + ` WHERE clusterluck_count = ? AND NOT {replica} AND ` + expected
 	return statement, slices.Concat(ids, versions, values, []any{len(writes)}, ids, versions)
 }
