@@ -26,7 +26,7 @@ func (n *Node) handleFork(now time.Time, from string, m *message.Fork, out *effe
 	if p == nil {
 		return
 	}
-	v := n.facts(now).Fork(from, m, p.ForkedFor(now, n.cfg.Period/2))
+	v := n.facts(now).Fork(from, m, n.mesh.ForkedFor(now, p, n.cfg.Period/2))
 	if v.Action == admission.Ignore {
 		return
 	}

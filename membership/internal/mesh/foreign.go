@@ -110,6 +110,9 @@ func (m *Mesh) NoteFork(now time.Time, id string, out *effect.Output) {
 		return
 	}
 	p.Unidentified = true
+	if m.crossed(p) {
+		p.forkedAt = now // this is another fork
+	}
 	p.forkedIn = m.replica.Ring
 	if p.trust != forked {
 		p.trust, p.forkedAt = forked, now
@@ -119,8 +122,8 @@ func (m *Mesh) NoteFork(now time.Time, id string, out *effect.Output) {
 }
 
 // ForkedFor reports whether a peer has been known to be on the other side of a fork for at least d.
-func (p *Peer) ForkedFor(now time.Time, d time.Duration) bool {
-	return p.trust == forked && !now.Before(p.forkedAt.Add(d))
+func (m *Mesh) ForkedFor(now time.Time, p *Peer, d time.Duration) bool {
+	return p.trust == forked && !m.crossed(p) && !now.Before(p.forkedAt.Add(d))
 }
 
 // crossed reports whether this node has entered the ring of a peer since it found that peer forked.
