@@ -94,13 +94,10 @@ func (f *Facts) Rejection(from string, why message.RejectReason) Verdict {
 	switch {
 	case why == message.OtherRing, why == message.Full, why == message.StaysOut:
 		return Verdict{"refused", Reject, why}
-	case why == message.Evicted && f.remembersRemoval(from):
-		// The sender knows only of a concurrent eviction. An explicit Meet would merge the two rings.
-		return Verdict{"removal-remembered", StayOut, message.Removed}
 	case why == message.Evicted && f.Alone && f.Readmit:
 		// A node without a disk has no other way to learn of its eviction.
 		return rule("readmit", Rejoin)
-	case why == message.Evicted && f.strayFrom(from) && f.Readmit:
+	case why == message.Evicted && f.strayFrom(from) && f.Readmit && !f.remembersRemoval(from):
 		// The merge puts out the other strays, which then rejoin like any evicted node.
 		return rule("stray-returns", Rejoin)
 	case why == message.Evicted && f.strayFrom(from):
@@ -112,11 +109,10 @@ func (f *Facts) Rejection(from string, why message.RejectReason) Verdict {
 	return rule("busy", Ignore)
 }
 
-// remembersRemoval reports whether an operator has removed this node from the ring of a member, and
-// the node has been in another ring since.
+// remembersRemoval reports whether an operator has removed this node from the ring of a member. The
+// member may know only of a concurrent eviction, and an explicit Meet would undo both.
 func (f *Facts) remembersRemoval(member string) bool {
-	peer := f.Peer(member)
-	return !f.Alone && peer.Unrelated && Removal(f.Past.Entry(peer.Ring, nil), f.Policy) == message.Removed
+	return Removal(f.Past.Entry(f.Peer(member).Ring, nil), f.Policy) == message.Removed
 }
 
 // strayFrom reports whether a node is a stray, given that the ring of a member has evicted it.

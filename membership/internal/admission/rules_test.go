@@ -165,14 +165,14 @@ var decisions = []struct {
 		return s.Rejection("you", s.why)
 	}, []row{
 		{"refused", admission.Reject, message.Full, func(s *scene) { s.why = message.Full }},
-		{"removal-remembered", admission.StayOut, message.Removed, func(s *scene) {
+		{"readmit", admission.Rejoin, 0, func(s *scene) { s.alone(); s.why, s.Readmit = message.Evicted, true }},
+		{"stray-returns", admission.Rejoin, 0, func(s *scene) { s.stray(); s.why, s.Readmit = message.Evicted, true }},
+		{"stray-stops", admission.Abdicate, message.Evicted, func(s *scene) { s.stray(); s.why = message.Evicted }},
+		{"stray-stops", admission.Abdicate, message.Evicted, func(s *scene) {
 			s.stray()
 			s.Past = s.Past.With(s.op(nil, "me", removed, "third"), s.in.Reserved, 0)
 			s.why, s.Readmit = message.Evicted, true
 		}},
-		{"readmit", admission.Rejoin, 0, func(s *scene) { s.alone(); s.why, s.Readmit = message.Evicted, true }},
-		{"stray-returns", admission.Rejoin, 0, func(s *scene) { s.stray(); s.why, s.Readmit = message.Evicted, true }},
-		{"stray-stops", admission.Abdicate, message.Evicted, func(s *scene) { s.stray(); s.why = message.Evicted }},
 		{"removed", admission.StayOut, message.Evicted, func(s *scene) { delete(s.table, "you"); s.why = message.Evicted }},
 		{"removed", admission.StayOut, message.Evicted, func(s *scene) { s.alone(); s.why = message.Evicted }},
 		{"removed", admission.StayOut, message.Removed, func(s *scene) { s.alone(); s.why, s.Readmit = message.Removed, true }},
