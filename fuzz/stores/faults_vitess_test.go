@@ -141,17 +141,28 @@ func runOnVitess(t *testing.T, v *vitess, faults func(*processRun)) {
 	p.run(func() {
 		faults(p)
 		// Until then, a message may be committed but not yet in the queue.
-		eventually(t, 3*time.Minute, func() error {
-			var id, state, began, participants string
-			switch err := db.QueryRow(`SHOW UNRESOLVED TRANSACTIONS`).Scan(&id, &state, &began, &participants); {
-			case errors.Is(err, sql.ErrNoRows):
-				return nil
-			case err != nil:
-				return err
-			}
-			return fmt.Errorf("the two-phase commit %s of %s with %s is unresolved, in the state %s", id, began, participants, state)
-		})
+		eventually(t, 3*time.Minute, func() error { return checkResolved(db) })
 	})
+}
+
+// checkResolved returns an error while an interrupted two-phase commit may still take effect. One that is
+// rolled back cannot, and Vitess keeps its record permanently if a split has retired one of its shards.
+func checkResolved(db *sql.DB) error {
+	rows, err := db.Query(`SHOW UNRESOLVED TRANSACTIONS`)
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	for rows.Next() {
+		var id, state, began, participants string
+		if err := rows.Scan(&id, &state, &began, &participants); err != nil {
+			return err
+		}
+		if state != "ROLLBACK" {
+			return fmt.Errorf("the two-phase commit %s of %s with %s is unresolved, in the state %s", id, began, participants, state)
+		}
+	}
+	return rows.Err()
 }
 
 func TestVitessProcessesAreLinearizable(t *testing.T) {

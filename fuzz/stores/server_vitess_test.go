@@ -249,7 +249,13 @@ func (v *vitess) requests(shard string) int {
 	resp, err := http.Get("http://" + loopback(v.shards[shard][0].webPort) + "/debug/vars")
 	must(v.t, err)
 	defer resp.Body.Close()
-	var vars struct{ Queries struct{ TotalCount int } }
+	var vars struct {
+		Queries struct {
+			TotalCount int
+			Histograms map[string]struct{ Count int }
+		}
+	}
 	must(v.t, json.NewDecoder(resp.Body).Decode(&vars))
-	return vars.Queries.TotalCount
+	// The gateway reads the definitions of new tables in the background.
+	return vars.Queries.TotalCount - vars.Queries.Histograms["GetSchema"].Count
 }
