@@ -30,8 +30,14 @@ func TestVitessConformance(t *testing.T) {
 	storetest.Conformance(t, func(t *testing.T) entity.Store {
 		tables++
 		table := fmt.Sprint("t", tables)
-		v.applyVSchema(mysqlstore.VSchema(table))
-		return awaitMySQLStore(t, db, table)
+		var store *mysqlstore.Store
+		eventually(t, time.Minute, func() (err error) {
+			// The gateway can lose an update while it rebuilds its VSchema for the previous test's tables.
+			v.applyVSchema(mysqlstore.VSchema(table))
+			store, err = mysqlstore.New(t.Context(), db, mysqlstore.Config{Table: table})
+			return err
+		})
+		return store
 	})
 }
 
