@@ -3,6 +3,7 @@ package admission
 import (
 	"encoding/binary"
 	"slices"
+	"time"
 
 	"github.com/clusterluck/clusterluck/membership/internal/message"
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
@@ -52,6 +53,9 @@ func (f *Facts) catchUpRelated(in Invitation) Verdict {
 	case f.follows(in.Epoch):
 		// Two members have collected at once, and the greater ID wins.
 		return rule("sibling", Switch)
+	case f.overtaken(in):
+		// Dropping the tables cannot be undone, and the sender repeats an invitation that is current.
+		return rule("overtaken", Ignore)
 	case f.merelyMerged(in):
 		// From here on, the tables may hold operations whose tombstones are gone. This node, however,
 		// has not missed those collections: its ring has merged with nodes that have.
@@ -68,6 +72,14 @@ func (f *Facts) catchUpRelated(in Invitation) Verdict {
 // follows reports whether a later epoch is a child or a sibling of the node's own.
 func (f *Facts) follows(later *message.Epoch) bool {
 	return later.Parent == f.Ring.Epoch || f.Epoch != nil && later.Parent == f.Epoch.Parent
+}
+
+// overtaken reports whether the sender of an invitation has since changed to this node's ring: its
+// last Hello shows this node's epoch, and a ring ID that the invitation lacks.
+func (f *Facts) overtaken(in Invitation) bool {
+	last := f.Peer(in.From).Ring
+	gained := func(id uint64) bool { return !slices.Contains(in.Ring.RingIDs, id) }
+	return last.Epoch == f.Ring.Epoch && slices.ContainsFunc(last.RingIDs, gained)
 }
 
 // readmits reports whether a ring's entry for this node shows an admission that the node has not seen.
@@ -143,6 +155,14 @@ func (f *Facts) Salvaged(in Invitation, unaffected Homes, e *placement.Entry) *p
 		}
 	}
 	return part
+}
+
+// JustLeft reports whether an entry holds nothing but a leave that is younger than limit. If that is
+// within the retention time, the missed collections have not outdated it, whatever its author's home.
+func JustLeft(e *placement.Entry, now time.Time, limit time.Duration) bool {
+	_, op := e.Winner(placement.Latest)
+	age := now.Sub(placement.Time(e.Latest()))
+	return e.Len() == 1 && op.Reason == placement.Left && age.Abs() < limit
 }
 
 // entry returns the sender's entry for id, if the invitation to the node self shows it or its absence.

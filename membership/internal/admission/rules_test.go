@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/clusterluck/clusterluck/membership/internal/admission"
 	"github.com/clusterluck/clusterluck/membership/internal/message"
@@ -202,6 +203,7 @@ var decisions = []struct {
 		}},
 		{"child", admission.Advance, 0, func(s *scene) { s.senderEpoch(epoch(1)) }},
 		{"sibling", admission.Switch, 0, func(s *scene) { s.ownEpoch(epoch(1)); s.senderEpoch(&message.Epoch{ID: 1<<32 + 1}) }},
+		{"overtaken", admission.Ignore, 0, func(s *scene) { s.mergedWithOutdated(); s.peers["you"] = admission.Peer{Ring: s.Ring} }},
 		{"merged-with-outdated", admission.Salvage, 0, func(s *scene) { s.mergedWithOutdated() }},
 		{"lagging", admission.Reload, 0, func(s *scene) { s.senderEpoch(epoch(2)) }},
 		{"readmitted", admission.Discard, 0, func(s *scene) { s.senderEpoch(epoch(2)); s.claim(inserted) }},
@@ -356,6 +358,30 @@ func TestSalvagedNeverRestoresASupersededOperation(t *testing.T) {
 		}
 		if got := s.Salvaged(s.in, admission.Homes{2}, tt.e); got.Hash() != tt.want.Hash() {
 			t.Errorf("%s: got %d operations with the context %v, want %d with %v", tt.name, got.Len(), got.Context(), tt.want.Len(), tt.want.Context())
+		}
+	}
+}
+
+func TestJustLeft(t *testing.T) {
+	s := newScene()
+	admitted := s.table["third"]
+	leave := s.op(admitted, "third", left, "third")
+	tests := []struct {
+		name string
+		e    *placement.Entry
+		age  time.Duration
+		want bool
+	}{
+		{"a recent leave", leave, time.Second, true},
+		{"from a clock that is slightly fast", leave, -time.Second, true},
+		{"an old leave", leave, time.Hour, false},
+		{"from a wrong clock", leave, -time.Hour, false},
+		{"an eviction", s.op(admitted, "third", evicted, "you"), time.Second, false},
+		{"with another operation", placement.Merge(leave, s.op(admitted, "third", placement.Updated, "you")), time.Second, false},
+	}
+	for _, tt := range tests {
+		if got := admission.JustLeft(tt.e, s.now.Add(tt.age), time.Minute); got != tt.want {
+			t.Errorf("%s: got %t, want %t", tt.name, got, tt.want)
 		}
 	}
 }

@@ -11,6 +11,10 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
 
+// leaveGrace is the number of Periods for which a leave survives a reload. It is far below the
+// retention time, because a crowded ring collects early.
+const leaveGrace = 30
+
 // setEpoch puts the node into an epoch, and starts the wait for the next collection.
 func (n *Node) setEpoch(now time.Time, e *message.Epoch) {
 	n.replica.Epoch, n.replica.Ring.Epoch = e, e.Number()
@@ -147,7 +151,13 @@ func (n *Node) reload(now time.Time, how admission.Action, in admission.Invitati
 		n.undoCollection(now, out)
 	}
 	f := n.facts(now)
-	salvaged := func(e *placement.Entry) *placement.Entry { return f.Salvaged(in, unaffected, e) }
+	recent := min(n.cfg.ForgetAfter, leaveGrace*n.cfg.Period)
+	salvaged := func(e *placement.Entry) *placement.Entry {
+		if len(unaffected) > 0 && admission.JustLeft(e, now, recent) {
+			return e // the merged ring has confirmed the leave, and the sender's may not know of it
+		}
+		return f.Salvaged(in, unaffected, e)
+	}
 	n.discard(now, in, n.replica.Survivors(salvaged), out)
 	if how == admission.Salvage {
 		n.mergeCarried(now, out)
