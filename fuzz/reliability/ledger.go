@@ -18,7 +18,7 @@ import (
 // An entry is the last run of a check.
 type entry struct {
 	Check   string `json:"check"`
-	Command string `json:"command"` // as it was run
+	Command string `json:"command"` // as it was run, without a repeated range of seeds
 	Commit  string `json:"commit"`
 	Date    string `json:"date"`
 	Seconds int    `json:"seconds"`
@@ -60,6 +60,21 @@ func (l ledger) with(e entry) ledger {
 	return l
 }
 
+// commandFor returns the command for the next run of a check. After a failure the simulator
+// repeats its range of seeds, because a new range could pass without a fix.
+func (l ledger) commandFor(c check) string {
+	i := slices.IndexFunc(l, func(e entry) bool { return e.Check == c.name && e.Failed })
+	if i < 0 {
+		return c.command
+	}
+	for _, n := range l[i].Counts {
+		if n.What == "first seed" {
+			return fmt.Sprintf("%s -from %.0f", c.command, n.N)
+		}
+	}
+	return c.command
+}
+
 func (l ledger) writePage(top string) error {
 	return os.WriteFile(filepath.Join(top, page), []byte(l.markdown()), 0o666)
 }
@@ -77,6 +92,7 @@ const usage = `
 ## Repeating a check
 
 ` + "`go run ./fuzz/reliability -only NAME`" + ` runs a check and updates its row. [The ledger](fuzz/reliability/ledger.json) has all the counts.
+The simulator draws a new range of seeds, unless its last run failed: it then repeats that range. The ledger has the first seed.
 [CI](docs/internals/testing.md#tiers) runs shorter versions of every check except ci-faults.
 The kubernetes check needs root, buildah, PostgreSQL, and etcd, CoreDNS and the programs of Kubernetes on the PATH; ` + "`.ci/run kubernetes`" + ` installs them for its own run.
 The checks on MySQL and Vitess likewise need the programs that ` + "`.ci/run mysql vitess`" + ` installs.

@@ -137,11 +137,14 @@ func renew(ctx context.Context, c check, top string, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if _, err := readLedger(filepath.Join(top, ledgerFile)); err != nil {
+	earlier, err := readLedger(filepath.Join(top, ledgerFile))
+	if err != nil {
 		return err // fail now, not after hours
 	}
+	next := c
+	next.command = earlier.commandFor(c)
 	began := time.Now()
-	found, failure := c.run(ctx, top, stderr)
+	found, failure := next.run(ctx, top, stderr)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}

@@ -144,6 +144,25 @@ func TestRowsMatchTheirCommit(t *testing.T) {
 
 // A new result replaces the old row, and the order of rows does not depend on the
 // order of runs.
+func TestFailedSeedsAreRepeated(t *testing.T) {
+	c := check{name: "churn", command: "sim"}
+	seeds := counts{{What: "first seed", N: 602476452255}}
+	tests := []struct {
+		last entry
+		want string
+	}{
+		{entry{Check: "churn", Failed: true, Counts: seeds}, "sim -from 602476452255"},
+		{entry{Check: "churn", Counts: seeds}, "sim"},
+		{entry{Check: "churn", Failed: true}, "sim"},
+		{entry{Check: "other", Failed: true, Counts: seeds}, "sim"},
+	}
+	for _, tt := range tests {
+		if got := (ledger{tt.last}).commandFor(c); got != tt.want {
+			t.Errorf("after %+v: got %q, want %q", tt.last, got, tt.want)
+		}
+	}
+}
+
 func TestRowsKeepTheirOrder(t *testing.T) {
 	var l ledger
 	for _, i := range []int{2, 0, 1, 0} {
