@@ -197,6 +197,7 @@ func TestCheckOfLeasesOutlastsPassingErrors(t *testing.T) {
 		wantStart, wantClaims bool
 	}{
 		{"one error", 1, errors.New("connection reset"), true, false},
+		{"an outage of a few seconds", 6, entity.ErrStore, true, false},
 		{"an outage", 1000, entity.ErrStore, false, false},
 		{"a wrapper that forbids leases", 1000, errors.ErrUnsupported, true, true},
 	} {

@@ -41,24 +41,30 @@ var errOtherRow = errors.New("the row that Reschedule returns is not the one tha
 
 // ProbeLeases checks that a store's leases return a message as it was committed, and reports whether they
 // apply QueueChange.Mark. It repeats the check after an error that may pass. If the store stays
-// unavailable, the error wraps ErrStore.
+// unavailable for its timeout, the error wraps ErrStore.
 func ProbeLeases(ctx context.Context, b Backend, l Leases) (marks bool, _ error) {
 	const (
-		maxTries   = 4
+		minTries   = 4
 		firstPause = 100 * time.Millisecond
 	)
+	deadline := time.Now().Add(TimeoutOf(b))
+	unavailable := false
 	for try := 1; ; try++ {
 		marks, err := probeLeases(ctx, probeBackend{b, TimeoutOf(b)}, l)
+
+		// Other errors alone may mean that the store rejects the check, and then waiting only delays the start.
+		unavailable = unavailable || errors.Is(err, protocol.ErrStore)
+		mayRecover := unavailable && time.Now().Before(deadline)
 		switch {
 		case err == nil, errors.Is(err, errOtherRow):
 			return marks, err
 		case ctx.Err() != nil, errors.Is(err, context.DeadlineExceeded):
 			return false, noEffect(err)
-		case try == maxTries:
+		case try >= minTries && !mayRecover:
 			return false, err
 		}
 		select {
-		case <-time.After(firstPause << try):
+		case <-time.After(firstPause << min(try, minTries)):
 		case <-ctx.Done():
 		}
 	}
