@@ -191,7 +191,7 @@ func TestCallsToAnAbsentNode(t *testing.T) {
 			_, err := a.Call(w.t.Context(), "b", "echo", m)
 			result <- err
 		}()
-		pass(2 * time.Second)
+		pass(time.Second) // much later, the backoff can outlast the call
 		b := w.start("b", nil)
 		b.Register("echo", &echo{})
 		if err := <-result; err != nil {
