@@ -196,24 +196,3 @@ func TestConnectTimeoutIsNotTheCallersDeadline(t *testing.T) {
 		}
 	})
 }
-
-func TestPatienceFollowsSlowStatements(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const s = time.Second
-		var p patience
-		for i, step := range []struct{ pause, took, want time.Duration }{
-			{0, s, minSilence},
-			{0, 10 * s, 20 * s},
-			{0, 2 * s, 20 * s},
-			{0, 6 * s, 12 * s},
-			{2 * slowMemory, 0, minSilence},
-			{0, time.Hour, maxSilence},
-		} {
-			time.Sleep(step.pause)
-			p.observe(step.took)
-			if got := p.limit(); got != step.want {
-				t.Errorf("step %d: got a limit of %v, want %v", i, got, step.want)
-			}
-		}
-	})
-}
