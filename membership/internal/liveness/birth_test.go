@@ -41,3 +41,15 @@ func TestNewcomerIsBornAfterTheProcessThatItFinds(t *testing.T) {
 		}
 	}
 }
+
+// Members would take the second run for the first, and drop its broadcasts as duplicates.
+func TestRunsFromOneBackupHaveDifferentEpochs(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 1))
+	backup := liveness.Boot(epoch, liveness.Rec{Node: "me"}, rng)
+	slow := epoch.Add(-time.Hour)
+	first := liveness.Boot(slow, backup, rng)
+	second := liveness.Boot(slow.Add(11270*time.Millisecond), backup, rng)
+	if first.Epoch == second.Epoch || min(first.Epoch, second.Epoch) <= backup.Epoch {
+		t.Errorf("got epochs %d and %d, want different ones above %d", first.Epoch, second.Epoch, backup.Epoch)
+	}
+}

@@ -53,13 +53,24 @@ type Rec struct {
 func Boot(now time.Time, last Rec, rng *rand.Rand) Rec {
 	ms := uint64(max(now.UnixMilli(), 1))
 	last.Born = max(last.Born+1, ms) // a clone with a slow clock must not precede its original
-	last.Epoch, last.Inc, last.Status = max(last.Epoch+1, ms), 0, Alive
+	last.Epoch, last.Inc, last.Status = nextEpoch(last.Epoch, ms), 0, Alive
 	if last.UID == (UID{}) {
 		for i := range last.UID {
 			last.UID[i] = byte(rng.Uint32())
 		}
 	}
 	return last
+}
+
+// nextEpoch returns the epoch of a run that starts at ms, in Unix milliseconds, after the saved one.
+func nextEpoch(saved, ms uint64) uint64 {
+	if ms >= saved {
+		return max(saved+1, ms)
+	}
+	// The clock is behind. With a fixed step, every run from the same backup would get the same
+	// epoch, and with it the broadcast IDs that members have already seen.
+	const spread = 1000
+	return saved + 1 + ms%spread
 }
 
 // Key returns the node's id.

@@ -73,7 +73,8 @@ func TestBoot(t *testing.T) {
 		{"later", now.Add(time.Second), 6000},
 		{"in the same millisecond", now, 5001},
 		{"with a clock that was set back", now.Add(-time.Second), 5001},
-		{"with a clock before 1970", time.Unix(-9, 0), 5001},
+		{"with that clock a little later", now.Add(-750 * time.Millisecond), 5251},
+		{"with a clock before 1970", time.Unix(-9, 0), 5002},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
