@@ -1,12 +1,14 @@
 package storage
 
 import (
+	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 )
 
 const (
-	// The limit of a patience is twice the duration of a recent slow statement, within these bounds.
+	// The limit of a patience is twice the duration of the slowest recent statement, within these bounds.
 	minSilence = 2 * time.Second
 	maxSilence = time.Minute
 
@@ -18,8 +20,8 @@ const (
 // statements that succeed, so that a slow server is not mistaken for a dead one again and again. The
 // zero value is ready, and is safe for concurrent use.
 type patience struct {
-	highest atomic.Pointer[raisedLimit]
-	latest  atomic.Pointer[raisedLimit] // takes over when highest expires
+	raising sync.Mutex
+	raised  atomic.Pointer[[]raisedLimit] // highest first; never modified once it is stored
 }
 
 type raisedLimit struct {
@@ -27,31 +29,37 @@ type raisedLimit struct {
 	until time.Time
 }
 
-// current returns the limit, or minSilence if r is nil or has expired.
-func (r *raisedLimit) current() time.Duration {
-	if r != nil && time.Now().Before(r.until) {
-		return r.limit
-	}
-	return minSilence
-}
-
 func (p *patience) limit() time.Duration {
-	return max(p.highest.Load().current(), p.latest.Load().current())
+	raised := p.raised.Load()
+	if raised == nil {
+		return minSilence
+	}
+	now := time.Now()
+	for _, r := range *raised {
+		if now.Before(r.until) {
+			return r.limit
+		}
+	}
+	p.raised.CompareAndSwap(raised, nil) // all have expired
+	return minSilence
 }
 
 // observe records the duration of a statement that has succeeded.
 func (p *patience) observe(took time.Duration) {
-	wanted := min(2*took, maxSilence)
+	// Rounding keeps the number of distinct limits small.
+	wanted := min(2*took, maxSilence).Round(time.Second / 10)
 	if wanted <= minSilence {
 		return
 	}
-	raised := &raisedLimit{limit: wanted, until: time.Now().Add(slowMemory + wanted)}
-	p.latest.Store(raised)
-	for {
+	p.raising.Lock()
+	defer p.raising.Unlock()
+	now := time.Now()
+	var raised []raisedLimit
+	if old := p.raised.Load(); old != nil {
 		// A quicker statement does not show that the slower ones have ended.
-		old := p.highest.Load()
-		if wanted < old.current() || p.highest.CompareAndSwap(old, raised) {
-			return
-		}
+		obsolete := func(r raisedLimit) bool { return r.limit <= wanted || now.After(r.until) }
+		raised = slices.DeleteFunc(slices.Clone(*old), obsolete)
 	}
+	raised = append(raised, raisedLimit{limit: wanted, until: now.Add(slowMemory + wanted)})
+	p.raised.Store(&raised)
 }

@@ -49,6 +49,9 @@ func TestPatienceFollowsSlowStatements(t *testing.T) {
 			{0, 10 * s, 20 * s},
 			{0, 2 * s, 20 * s},
 			{0, 6 * s, 20 * s},
+			{slowMemory, 9 * s, 20 * s},
+			{0, 2 * s, 20 * s},
+			{30 * s, 0, 18 * s}, // the slowest statement has expired
 			{2 * slowMemory, 0, minSilence},
 			{0, time.Hour, maxSilence},
 		} {

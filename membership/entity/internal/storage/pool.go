@@ -18,6 +18,9 @@ const (
 	// trustPeriod is the time after a reply during which a write needs no ping before it.
 	trustPeriod = 100 * time.Millisecond
 
+	// slowHandover is the time to get a connection above which the server itself may be slow.
+	slowHandover = minSilence / 2
+
 	// sweepInterval limits the rate of sweeps while a server stays unusable.
 	sweepInterval = time.Second
 
@@ -191,6 +194,9 @@ func (p *Pool) connect(ctx context.Context) (*sql.Conn, error) {
 	limit := p.SilenceLimit()
 	for began := time.Now(); time.Since(began) < p.config.ConnectTimeout; {
 		conn, err := p.takeOrWait(ctx, limit)
+		if err == nil && p.mayBeSlow(time.Since(began)) && p.measure(ctx, conn, 2*limit) != nil {
+			err = errSilent
+		}
 		switch {
 		case err == nil:
 			return conn, nil
@@ -203,7 +209,7 @@ func (p *Pool) connect(ctx context.Context) (*sql.Conn, error) {
 				p.Sweep(nil)
 			}
 			// The driver's ping may only be slow. The same limit would then destroy each connection in turn.
-			limit = min(2*limit, maxSilence)
+			limit = min(max(2*limit, p.SilenceLimit()), maxSilence)
 		case err != errIdle:
 			p.doubted.Store(true)
 			return nil, noConnection(err)
@@ -220,13 +226,28 @@ func (p *Pool) takeOrWait(ctx context.Context, limit time.Duration) (*sql.Conn, 
 	if p.idle() == 0 {
 		return p.opener.wait(ctx)
 	}
-	limited, cancel := context.WithTimeout(ctx, limit)
+	return p.takeIdle(ctx, limit)
+}
+
+// takeIdle takes an idle connection within limit.
+func (p *Pool) takeIdle(ctx context.Context, limit time.Duration) (*sql.Conn, error) {
+	// A pgxpool pings a connection for its oldest waiter, which has the least time left. A deadline
+	// would destroy that connection, whereas a cancellation lets the ping continue until the deadline.
+	limited, cancel := context.WithTimeout(ctx, 2*limit)
 	defer cancel()
+	giveUp := time.AfterFunc(limit, cancel)
+	defer giveUp.Stop()
 	conn, err := p.take(limited)
 	if err != nil && limited.Err() != nil {
 		return nil, errSilent
 	}
 	return conn, err
+}
+
+// mayBeSlow reports whether a caller's wait for a connection may be the first sign of a slow server.
+// The driver may have pinged that connection, or a nested pool may have opened it.
+func (p *Pool) mayBeSlow(waited time.Duration) bool {
+	return waited > slowHandover && !p.repliedWithin(waited) && p.SilenceLimit() == minSilence
 }
 
 // idle returns the number of connections that may be idle.
@@ -250,8 +271,8 @@ func (p *Pool) open() (*sql.Conn, error) {
 	switch {
 	case err != nil && ctx.Err() != nil:
 		err = p.timedOut()
-	case err == nil && time.Since(began) > minSilence/2:
-		err = p.measure(conn)
+	case err == nil && time.Since(began) > slowHandover:
+		err = p.measure(context.Background(), conn, max(p.config.ConnectTimeout, maxSilence))
 	}
 	if err != nil {
 		p.failure.Store(&err)
@@ -260,11 +281,11 @@ func (p *Pool) open() (*sql.Conn, error) {
 	return conn, nil
 }
 
-// measure times a round trip on a connection that was slow to open, and discards it after an error. If
-// the server is slow too, no caller may have the time to find that out: its first attempt would end at the
+// measure times a round trip on a connection, and discards the connection after an error. If
+// the server is slow, no caller may have the time to find that out: its first attempt would end at the
 // silence limit, and cost the connection that its second one needs.
-func (p *Pool) measure(conn *sql.Conn) error {
-	ctx, cancel := context.WithTimeout(context.Background(), max(p.config.ConnectTimeout, maxSilence))
+func (p *Pool) measure(ctx context.Context, conn *sql.Conn, limit time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	began := time.Now()
 	err := p.pingOrDiscard(ctx, conn)
@@ -333,10 +354,7 @@ func (p *Pool) Sweeps() uint64 { return p.sweeps.Load() }
 
 func (p *Pool) testIdle(taken chan<- struct{}, gathered <-chan struct{}) {
 	// No caller waits for the test, so it can allow more time than the statement that has failed.
-	limit := 2 * p.SilenceLimit()
-	taking, cancel := context.WithTimeout(context.Background(), limit)
-	defer cancel()
-	conn, err := p.take(taking)
+	conn, err := p.takeIdle(context.Background(), 2*p.SilenceLimit())
 	taken <- struct{}{}
 	if err != nil {
 		return
@@ -346,7 +364,11 @@ func (p *Pool) testIdle(taken chan<- struct{}, gathered <-chan struct{}) {
 		p.config.Discard(conn) // the test of a silent connection would not end, and would use up that limit
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	// The check may take two round trips, so a slow server must first raise the limit.
+	if err := p.measure(context.Background(), conn, 2*p.SilenceLimit()); err != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 2*p.SilenceLimit())
 	defer cancel()
 	began := time.Now()
 	if err := p.config.Check(ctx, conn); err != nil {

@@ -20,6 +20,7 @@ type fakeServer struct {
 	connect, latency atomic.Int64 // durations
 	opened, closed   atomic.Int64
 	silenced         atomic.Int64 // connections up to this number never reply
+	likePgx          atomic.Bool  // a handover takes a round trip, and any statement but a ping takes two
 }
 
 type fakeConn struct {
@@ -49,8 +50,19 @@ func (c *fakeConn) wait(ctx context.Context, d time.Duration) error {
 	}
 }
 
-func (c *fakeConn) ExecContext(ctx context.Context, _ string, _ []driver.NamedValue) (driver.Result, error) {
-	return driver.ResultNoRows, c.wait(ctx, time.Millisecond+time.Duration(c.server.latency.Load()))
+func (c *fakeConn) ExecContext(ctx context.Context, statement string, _ []driver.NamedValue) (driver.Result, error) {
+	latency := time.Duration(c.server.latency.Load())
+	if c.server.likePgx.Load() && statement != "SELECT 1" {
+		latency *= 2
+	}
+	return driver.ResultNoRows, c.wait(ctx, time.Millisecond+latency)
+}
+
+func (c *fakeConn) ResetSession(ctx context.Context) error {
+	if c.server.likePgx.Load() && c.wait(ctx, time.Duration(c.server.latency.Load())) != nil {
+		return driver.ErrBadConn
+	}
+	return nil
 }
 
 func (c *fakeConn) IsValid() bool { return !c.broken }
@@ -172,6 +184,32 @@ func TestSweepKeepsConnectionsThatWork(t *testing.T) {
 			t.Errorf("the sweep closed %d connections and kept %d, want %d and %d", closed, idle, silent, working)
 		}
 	})
+}
+
+func TestSlowHandoverCostsNoConnection(t *testing.T) {
+	for _, tt := range []struct {
+		name    string
+		latency time.Duration
+		use     func(*Pool) error
+	}{
+		{"query", 1500 * time.Millisecond, func(p *Pool) error { return query(p, time.Minute) }},
+		{"sweep", 2500 * time.Millisecond, func(p *Pool) error { p.Sweep(nil); return nil }},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			withPool(t, func(t *testing.T, s *fakeServer, p *Pool) {
+				queryFor(p, time.Second, time.Minute)
+				s.likePgx.Store(true)
+				s.latency.Store(int64(tt.latency))
+				if err := tt.use(p); err != nil {
+					t.Fatal(err)
+				}
+				<-time.After(time.Minute)
+				if closed := s.closed.Load(); closed > 0 {
+					t.Errorf("%d working connections were closed", closed)
+				}
+			})
+		})
+	}
 }
 
 func TestOneConnectionServesAllWhileOthersOpen(t *testing.T) {
