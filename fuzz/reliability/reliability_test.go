@@ -142,8 +142,6 @@ func TestRowsMatchTheirCommit(t *testing.T) {
 	}
 }
 
-// A new result replaces the old row, and the order of rows does not depend on the
-// order of runs.
 func TestFailedSeedsAreRepeated(t *testing.T) {
 	c := check{name: "churn", command: "sim"}
 	seeds := counts{{What: "first seed", N: 602476452255}}
@@ -163,6 +161,8 @@ func TestFailedSeedsAreRepeated(t *testing.T) {
 	}
 }
 
+// A new result replaces the old row, and the order of rows does not depend on the
+// order of runs.
 func TestRowsKeepTheirOrder(t *testing.T) {
 	var l ledger
 	for _, i := range []int{2, 0, 1, 0} {
