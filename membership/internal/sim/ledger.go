@@ -105,6 +105,16 @@ func (l *ledger) noteExit(own *placement.Entry, p placement.Policy) {
 	}
 }
 
+// restatesExit reports whether w is the eviction that a forgotten node writes for itself, in place
+// of its deleted tombstone. Everything that it supersedes is collected, so a ring loses nothing with it.
+func (l *ledger) restatesExit(w *written, collected func(*written) bool) bool {
+	if w.op.Reason != placement.Evicted || w.op.By != w.key {
+		return false
+	}
+	stillMatters := func(o *written) bool { return w.before.has(o.index) && !collected(o) }
+	return !slices.ContainsFunc(l.byKey[w.key], stillMatters)
+}
+
 func visible(e *placement.Entry, dot vectorclock.Dot) bool {
 	for d := range e.Ops() {
 		if d == dot {

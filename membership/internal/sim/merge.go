@@ -50,7 +50,9 @@ func (r *Run) checkReloads() {
 	for _, h := range r.members() {
 		v := &r.views[h.Index]
 		for _, w := range v.owed {
-			if e, _ := v.entries.Get(w.key); !e.Context().Covers(w.dot) && !r.collected(w) {
+			e, _ := v.entries.Get(w.key)
+			forgotten := r.collected(w) || r.ledger.restatesExit(w, r.collected)
+			if !e.Context().Covers(w.dot) && !forgotten {
 				r.fail(NothingLost, "%s lost %v when it reloaded the ring", h.Node, w)
 			}
 		}
