@@ -194,8 +194,11 @@ func (p *Pool) connect(ctx context.Context) (*sql.Conn, error) {
 	limit := p.SilenceLimit()
 	for began := time.Now(); time.Since(began) < p.config.ConnectTimeout; {
 		conn, err := p.takeOrWait(ctx, limit)
-		if err == nil && p.mayBeSlow(time.Since(began)) && p.measure(ctx, conn, 2*limit) != nil {
-			err = errSilent
+		if err == nil && p.mayBeSlow(time.Since(began)) {
+			failure := p.measure(ctx, conn, 2*limit)
+			if failure != nil {
+				err = errSilent // the connection is discarded, and another may work
+			}
 		}
 		switch {
 		case err == nil:
