@@ -89,7 +89,8 @@ func (f *Facts) readmits(listing *placement.Entry) bool {
 }
 
 // adopted reports whether adoptions lead to the epoch of an invitation. That must hold for every
-// common ring ID: the history of any other may include real collections.
+// common ring ID: the history of any other may include real collections. An ID whose entry the
+// sender lacks counts as adopted, because it has reached the sender's ring only by an unfinished merge.
 func (f *Facts) adopted(in Invitation) bool {
 	common := false
 	for _, e := range in.Reserved {
@@ -101,7 +102,19 @@ func (f *Facts) adopted(in Invitation) bool {
 		}
 		common = true
 	}
-	return common
+	return common || f.incomplete(in)
+}
+
+// incomplete reports whether an invitation to a later epoch names a ring ID from the node's table
+// without its entry, which may hold an adoption. Gossip spreads an ID ahead of its entry.
+func (f *Facts) incomplete(in Invitation) bool {
+	if in.Epoch.Number() <= f.Ring.Epoch {
+		return false
+	}
+	shown := message.Identity{}.With(in.Reserved)
+	return slices.ContainsFunc(in.Ring.RingIDs, func(id uint64) bool {
+		return !slices.Contains(shown.RingIDs, id) && f.Entry(message.RingIDKey(id)) != nil
+	})
 }
 
 // leadsTo reports whether the adoptions in the entry of a ring ID lead from the node's epoch to a
@@ -215,7 +228,7 @@ func (f *Facts) Survives(e *placement.Entry) bool { return !f.Epoch.Tomb(e.Key()
 // members follow with their tables.
 //
 // It is an operation on the entry of each of the ring's IDs. Every Meet or Welcome that shows
-// a member a common ring ID therefore shows it the adoption too.
+// a member the entry of a common ring ID therefore shows it the adoption too.
 type Adoption struct{ From, To uint64 } // epoch IDs
 
 const adoptionLen = 16

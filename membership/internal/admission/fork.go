@@ -76,12 +76,16 @@ func (f *Facts) selfSufficient(other string, disregard Homes) bool {
 	return 2*int(side.Live) > census.Voters && census.Settles
 }
 
-// ContestInvitation decides whether a Meet or Welcome comes from the other side of a fork.
+// ContestInvitation decides whether a Meet or Welcome comes from the other side of a fork. It
+// ignores one by which the node cannot tell yet.
 func (f *Facts) ContestInvitation(in Invitation) Verdict {
 	handlesForks := f.Peer(in.From).HandlesForks
 	switch {
 	case f.Alone || in.Self == nil || !f.Ring.SharesID(in.Ring):
 		return rule("no-common-ring", Accept)
+	case f.incomplete(in) && f.adopted(in) && !f.Waited:
+		// The missing entry may show that this node is outdated. The sender repeats the invitation.
+		return rule("incomplete", Ignore)
 	case in.Explicit && !handlesForks:
 		// The meeting would fail, because the sender ignores Fork.
 		return rule("older-release", Accept)

@@ -201,6 +201,7 @@ var decisions = []struct {
 			s.senderEpoch(epoch(3))
 			s.in.Reserved[0] = s.write(nil, message.RingIDKey(1), admission.Adoption{To: 3 << 32}.Op("you"))
 		}},
+		{"adopted", admission.Adopt, 0, func(s *scene) { s.incomplete() }},
 		{"child", admission.Advance, 0, func(s *scene) { s.senderEpoch(epoch(1)) }},
 		{"sibling", admission.Switch, 0, func(s *scene) { s.ownEpoch(epoch(1)); s.senderEpoch(&message.Epoch{ID: 1<<32 + 1}) }},
 		{"overtaken", admission.Ignore, 0, func(s *scene) { s.mergedWithOutdated(); s.peers["you"] = admission.Peer{Ring: s.Ring} }},
@@ -226,6 +227,8 @@ var decisions = []struct {
 		return s.ContestInvitation(s.in)
 	}, []row{
 		{"no-common-ring", admission.Accept, 0, func(s *scene) { s.majority(); s.claim(evicted); s.senderIn(2) }},
+		{"incomplete", admission.Ignore, 0, func(s *scene) { s.incomplete() }},
+		{"incomplete", admission.Ignore, 0, func(s *scene) { s.incomplete(); s.senderEpoch(epoch(1)) }},
 		{"older-release", admission.Accept, 0, func(s *scene) { s.majority(); s.claim(evicted); s.in.Explicit = true; delete(s.peers, "you") }},
 		{"evicts-peer", admission.Contest, 0, func(s *scene) { s.majority(); s.evictThird(); s.peers["third"] = admission.Peer{Agreed: true} }},
 		{"puts-out", admission.Contest, 0, func(s *scene) { s.majority(); s.claim(evicted) }},
@@ -235,6 +238,10 @@ var decisions = []struct {
 		{"merged-with-outdated", admission.Accept, 0, func(s *scene) { s.majority(); s.mergedWithOutdated() }},
 		{"other-entry", admission.Contest, 0, func(s *scene) { s.majority(); s.senderEpoch(epoch(2)); s.in.Peer = nil }},
 		{"harmless", admission.Accept, 0, func(s *scene) { s.majority(); s.senderEpoch(epoch(2)) }},
+		{"harmless", admission.Accept, 0, func(s *scene) { s.incomplete(); s.Waited = true }},
+		{"harmless", admission.Accept, 0, func(s *scene) { s.incomplete(); s.Ring.RingIDs = []uint64{1, 2} }},
+		{"harmless", admission.Accept, 0, func(s *scene) { s.incomplete(); s.ownEpoch(epoch(2)) }},
+		{"harmless", admission.Accept, 0, func(s *scene) { s.incomplete(); delete(s.table, message.RingIDKey(1)) }},
 	}},
 	{"ContestEntries", func(s *scene) admission.Verdict {
 		return s.ContestEntries("you", append(s.in.Entries, s.in.Peer))

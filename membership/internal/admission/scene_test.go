@@ -114,6 +114,14 @@ func (s *scene) stray() {
 	delete(s.table, "you")
 }
 
+// incomplete gives the sender a later epoch, and this node's ring ID without its entry.
+func (s *scene) incomplete() {
+	s.table[message.RingIDKey(1)] = s.in.Reserved[0]
+	s.senderIn(2)
+	s.in.Ring.RingIDs = []uint64{1, 2}
+	s.senderEpoch(epoch(2))
+}
+
 // mergedWithOutdated makes the node a member of another ring, which has merged with a copy of the
 // sender's from before two collections.
 func (s *scene) mergedWithOutdated() {

@@ -15,10 +15,23 @@ import (
 // retention time, because a crowded ring collects early.
 const leaveGrace = 30
 
+// adoptionGrace is the number of Periods for which a node waits for an adoption. The only node that
+// has it may have died.
+const adoptionGrace = 20
+
 // setEpoch puts the node into an epoch, and starts the wait for the next collection.
 func (n *Node) setEpoch(now time.Time, e *message.Epoch) {
 	n.replica.Epoch, n.replica.Ring.Epoch = e, e.Number()
+	n.adoptionDue = time.Time{}
 	n.collector.Begin(now)
+}
+
+// awaitAdoption records that the node has ignored an invitation that may lack an adoption. The first
+// one in an epoch starts the [adoptionGrace].
+func (n *Node) awaitAdoption(now time.Time) {
+	if n.adoptionDue.IsZero() {
+		n.adoptionDue = now.Add(adoptionGrace * n.cfg.Period)
+	}
 }
 
 // catchUp brings the node into the epoch of an invitation, and reports whether it is in it. The

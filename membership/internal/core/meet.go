@@ -72,7 +72,12 @@ func (n *Node) handleMeet(now time.Time, from string, m *message.Meet, out *effe
 	}
 	f := n.facts(now)
 	in := f.FromMeet(from, m)
-	if f.ContestInvitation(in).Action == admission.Contest {
+	switch f.ContestInvitation(in).Action {
+	case admission.Ignore:
+		n.awaitAdoption(now)
+		reject(message.Busy)
+		return
+	case admission.Contest:
 		if m.Auto {
 			reject(message.Removed)
 		}
@@ -130,7 +135,11 @@ func (n *Node) handleWelcome(now time.Time, from string, m *message.Welcome, out
 	f := n.facts(now)
 	in := f.FromWelcome(from, m, own != nil)
 	in.Returning = own != nil && own.Returning
-	if f.ContestInvitation(in).Action == admission.Contest {
+	switch f.ContestInvitation(in).Action {
+	case admission.Ignore:
+		n.awaitAdoption(now)
+		return
+	case admission.Contest:
 		if own != nil && own.Auto {
 			n.meetings.End(now, own, effect.ErrRemoved, out)
 		}

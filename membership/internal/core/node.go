@@ -50,6 +50,8 @@ type stay struct {
 	notifier   string // the peer that reported that
 	changing   bool   // the node wrote the tombstone itself; see [Node.changeSides]
 
+	adoptionDue time.Time // see [Node.awaitAdoption]
+
 	changedSides time.Time          // when it last gave up its ring for the larger side of a fork
 	weight       uint16             // its weight before it was removed, for readmission; 0: Config.Weight
 	staysOut     bool               // it must not rejoin automatically
