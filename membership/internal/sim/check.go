@@ -68,6 +68,7 @@ func (r *Run) note(h *world.Host, e *placement.Entry, done bool) {
 		r.fail(broke, "%s", text)
 	}
 	for _, w := range fresh {
+		w.table = r.views[h.Index].entries
 		r.checkAsked(h, w)
 	}
 }

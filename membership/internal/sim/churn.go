@@ -96,6 +96,7 @@ func (r *Run) watchEpoch(h *world.Host, v *view) {
 	}
 	if r.epochs[epoch.ID] == nil {
 		r.epochs[epoch.ID] = epoch
+		r.epochBegan = r.world.Now()
 		r.Stats.Collections++
 		r.world.Logf("          epoch %s begins:%s", sayEpoch(epoch), sayAll(epoch.Tombs, sayEntry))
 		for _, t := range epoch.Tombs {

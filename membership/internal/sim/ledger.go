@@ -34,7 +34,17 @@ type written struct {
 	void   bool // its save failed, so it never took effect
 	exited bool // it has put its node out of a ring
 	before set  // the operations on the key that it supersedes
+
+	table merkle.Map[*placement.Entry] // of its node, before it wrote
 }
+
+// in reports whether a table holds w, or has superseded it.
+func (w *written) in(table *merkle.Map[*placement.Entry]) bool {
+	e, _ := table.Get(w.key)
+	return e.Context().Covers(w.dot)
+}
+
+func (w *written) evictsAnother() bool { return w.op.Reason == placement.Evicted && w.op.By != w.key }
 
 // A set is a bitmap of small integers.
 type set []uint64
@@ -113,6 +123,21 @@ func (l *ledger) restatesExit(w *written, collected func(*written) bool) bool {
 	}
 	stillMatters := func(o *written) bool { return w.before.has(o.index) && !collected(o) }
 	return !slices.ContainsFunc(l.byKey[w.key], stillMatters)
+}
+
+// lostFork reports whether w is an eviction by the losing side of a fork: a concurrent eviction of its
+// author has prevailed. Keeping w would expel a member of the winning side, against I7 and I25.
+func (l *ledger) lostFork(w *written, prevailed func(*written) bool) bool {
+	if !w.evictsAnother() {
+		return false
+	}
+	history := l.byKey[w.op.By]
+	return slices.ContainsFunc(history, func(o *written) bool {
+		concurrent := !o.in(&w.table) && !w.in(&o.table)
+		// An eviction from another ring, or one that was collected before the author returned, is no fork.
+		shared := func(earlier *written) bool { return o.before.has(earlier.index) && earlier.in(&w.table) }
+		return o.evictsAnother() && concurrent && slices.ContainsFunc(history, shared) && prevailed(o)
+	})
 }
 
 func visible(e *placement.Entry, dot vectorclock.Dot) bool {

@@ -1,7 +1,9 @@
 package sim
 
 import (
+	"math/rand/v2"
 	"testing"
+	"time"
 
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
@@ -25,6 +27,49 @@ func TestRestatesExit(t *testing.T) {
 		l.byKey["me"] = []*written{{index: 0}, {index: 1}, w}
 		collected := func(o *written) bool { return o.index < tt.collected }
 		if got := l.restatesExit(w, collected); got != tt.want {
+			t.Errorf("%s: got %t, want %t", tt.name, got, tt.want)
+		}
+	}
+}
+
+func TestLostFork(t *testing.T) {
+	// The node me evicts you, and you evict me. Each row changes one fact.
+	type fork struct {
+		mine, yours *written
+		prevailed   bool
+		entries     map[*written]*placement.Entry
+	}
+	tests := []struct {
+		name   string
+		change func(f *fork)
+		want   bool
+	}{
+		{"the other side has won", func(f *fork) {}, true},
+		{"it has not", func(f *fork) { f.prevailed = false }, false},
+		{"an operator's removal", func(f *fork) { f.mine.op.Reason = placement.Removed }, false},
+		{"the author has left", func(f *fork) { f.yours.op.Reason = placement.Left }, false},
+		{"it has evicted itself", func(f *fork) { f.yours.op.By = "me" }, false},
+		{"it was evicted earlier", func(f *fork) { f.mine.table.Set(f.entries[f.yours]) }, false},
+		{"it was evicted later", func(f *fork) { f.yours.table.Set(f.entries[f.mine]) }, false},
+		{"it was evicted from another ring", func(f *fork) { f.yours.before = nil }, false},
+	}
+	for _, tt := range tests {
+		l := newLedger()
+		f := &fork{prevailed: true, entries: make(map[*written]*placement.Entry)}
+		rng := rand.New(rand.NewPCG(1, 2))
+		write := func(old *placement.Entry, key string, op placement.Op) *written {
+			author := placement.NewAuthor(rng)
+			e := author.Write(time.Unix(1e9, 0), old, key, op)
+			fresh, _, _ := l.note(e, 0, 0, true)
+			f.entries[fresh[0]] = e
+			return fresh[0]
+		}
+		joined := f.entries[write(nil, "me", placement.Op{Reason: placement.Met, By: "me"})]
+		f.yours = write(joined, "me", placement.Op{Reason: placement.Evicted, By: "you"})
+		f.mine = write(nil, "you", placement.Op{Reason: placement.Evicted, By: "me"})
+		f.mine.table.Set(joined)
+		tt.change(f)
+		if got := l.lostFork(f.mine, func(*written) bool { return f.prevailed }); got != tt.want {
 			t.Errorf("%s: got %t, want %t", tt.name, got, tt.want)
 		}
 	}

@@ -49,10 +49,9 @@ func (r *Run) watchReload(h *world.Host, v *view) {
 func (r *Run) checkReloads() {
 	for _, h := range r.members() {
 		v := &r.views[h.Index]
+		prevailed := func(w *written) bool { return w.in(&v.entries) || r.collected(w) }
 		for _, w := range v.owed {
-			e, _ := v.entries.Get(w.key)
-			forgotten := r.collected(w) || r.ledger.restatesExit(w, r.collected)
-			if !e.Context().Covers(w.dot) && !forgotten {
+			if !prevailed(w) && !r.ledger.restatesExit(w, r.collected) && !r.ledger.lostFork(w, prevailed) {
 				r.fail(NothingLost, "%s lost %v when it reloaded the ring", h.Node, w)
 			}
 		}

@@ -14,6 +14,12 @@ import (
 // plus the time to detect a dead link.
 const healsIn = 2*30*second + 15*second
 
+// agreesIn bounds the time in which a change reaches all members of a healthy cluster (I2).
+func agreesIn(members int) time.Duration {
+	rounds := math.Log(float64(max(members, 1)))/math.Log(3) + 6
+	return time.Duration(rounds * float64(second))
+}
+
 // heal restarts the stopped hosts, and waits until the cluster converges (I10).
 func (r *Run) heal() {
 	r.world.Logf("all faults are healed")
@@ -125,8 +131,10 @@ func (r *Run) rest() {
 			}
 		}
 	}
-	if why := r.differ(); why != "" {
-		r.fail(Heals, "in an idle cluster, %s", why)
+	// A tombstone can expire in an idle cluster. Its collection spreads as any other change does.
+	spreading := r.epochBegan + agreesIn(len(r.cluster())) - r.world.Now()
+	if _, in := r.await(spreading, func() bool { return r.differ() == "" }); !in {
+		r.fail(Heals, "in an idle cluster, %s", r.differ())
 	}
 	r.checkReloads()
 	r.checkStrays()
@@ -207,7 +215,7 @@ func (r *Run) change() {
 		r.command(h, Step{Do: Update, Host: h.Index, Other: members[(i+1)%len(members)].Index, N: 5 + i})
 		r.command(h, Step{Do: Broadcast, Host: h.Index, Other: h.Index})
 	}
-	most := time.Duration((math.Log(float64(len(members)))/math.Log(3) + 6) * float64(second))
+	most := agreesIn(len(members))
 	r.pass(r.world.Now() + second/10)
 	if _, in := r.await(most, func() bool { return r.differ() == "" }); !in {
 		r.fail(AgreeSoon, "not converged %v after three changes: %s", most, r.differ())

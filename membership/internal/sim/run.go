@@ -37,6 +37,7 @@ type Run struct {
 	helped       map[pair]bool // lost pairs that the operator has reconnected
 	calm         bool          // all faults are healed, and the cluster has converged
 	changed      time.Duration // when a placement table last changed
+	epochBegan   time.Duration // when a ring last collected
 	slots        []*world.Host // the current host of each slot
 	published    []string      // by slot of a deployment: the address that discovery returns
 	spares       []*world.Host // that no step has used yet
