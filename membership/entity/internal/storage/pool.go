@@ -192,11 +192,13 @@ func (p *Pool) callerLeft(ctx context.Context) {
 // connect returns an idle connection, or waits for one. Its error matches [entity.ErrStore].
 func (p *Pool) connect(ctx context.Context) (*sql.Conn, error) {
 	limit := p.SilenceLimit()
+	rejected := false // a ping has failed with an error, which the caller must see if it recurs
 	for began := time.Now(); time.Since(began) < p.config.ConnectTimeout; {
 		conn, err := p.takeOrWait(ctx, limit)
-		if err == nil && p.mayBeSlow(time.Since(began)) {
+		if err == nil && !rejected && p.mayBeSlow(time.Since(began)) {
 			failure := p.measure(ctx, conn, 2*limit)
 			if failure != nil {
+				rejected = failure != errSilent
 				err = errSilent // the connection is discarded, and another may work
 			}
 		}
@@ -221,7 +223,7 @@ func (p *Pool) connect(ctx context.Context) (*sql.Conn, error) {
 	return nil, noConnection(p.timedOut())
 }
 
-// errSilent reports that the driver has not handed over an idle connection in time.
+// errSilent reports that the driver has not handed over an idle connection in time, or that a ping has timed out.
 var errSilent = errors.New("an idle connection is silent")
 
 // takeOrWait takes an idle connection within limit, or waits for the opener if there is none.
@@ -276,6 +278,9 @@ func (p *Pool) open() (*sql.Conn, error) {
 		err = p.timedOut()
 	case err == nil && time.Since(began) > slowHandover:
 		err = p.measure(context.Background(), conn, max(p.config.ConnectTimeout, maxSilence))
+		if err == errSilent {
+			err = p.timedOut()
+		}
 	}
 	if err != nil {
 		p.failure.Store(&err)
@@ -296,7 +301,7 @@ func (p *Pool) measure(ctx context.Context, conn *sql.Conn, limit time.Duration)
 	case err == nil:
 		p.patience.observe(2 * time.Since(began)) // a statement that is not yet prepared takes two round trips
 	case ctx.Err() != nil:
-		return p.timedOut()
+		return errSilent
 	}
 	return err
 }

@@ -21,7 +21,10 @@ type fakeServer struct {
 	opened, closed   atomic.Int64
 	silenced         atomic.Int64 // connections up to this number never reply
 	likePgx          atomic.Bool  // a handover takes a round trip, and any statement but a ping takes two
+	noBackend        atomic.Bool  // connections open, but their statements fail, as behind a proxy
 }
+
+var errNoBackend = errors.New("no backend")
 
 type fakeConn struct {
 	driver.Conn
@@ -55,7 +58,11 @@ func (c *fakeConn) ExecContext(ctx context.Context, statement string, _ []driver
 	if c.server.likePgx.Load() && statement != "SELECT 1" {
 		latency *= 2
 	}
-	return driver.ResultNoRows, c.wait(ctx, time.Millisecond+latency)
+	err := c.wait(ctx, time.Millisecond+latency)
+	if err == nil && c.server.noBackend.Load() {
+		return nil, errNoBackend
+	}
+	return driver.ResultNoRows, err
 }
 
 func (c *fakeConn) ResetSession(ctx context.Context) error {
@@ -231,6 +238,25 @@ func TestConnectTimeoutIsNotTheCallersDeadline(t *testing.T) {
 		err := query(p, time.Hour)
 		if !errors.Is(err, entity.ErrStore) || errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "ConnectTimeout") {
 			t.Errorf("got error %v, want only ErrStore, with the name of the setting", err)
+		}
+	})
+}
+
+func TestFailingPingsAfterASilentConnection(t *testing.T) {
+	withPool(t, func(t *testing.T, s *fakeServer, p *Pool) {
+		if err := query(p, time.Second); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		s.likePgx.Store(true)
+		s.silenced.Store(s.opened.Load())
+		s.noBackend.Store(true)
+
+		if err := query(p, 2*time.Minute); !errors.Is(err, errNoBackend) {
+			t.Errorf("got %v, want the server's error", err)
+		}
+		if n := s.opened.Load(); n > poolConns {
+			t.Errorf("one query opened %d connections", n)
 		}
 	})
 }
