@@ -150,6 +150,16 @@ func (r *Run) collected(w *written) bool {
 	return false
 }
 
+// collectedBefore reports whether one of the collections that led to an epoch has deleted an operation.
+func (r *Run) collectedBefore(epoch *message.Epoch, w *written) bool {
+	for ; epoch != nil; epoch = r.epochs[epoch.Parent] {
+		if tombOf(epoch, w.key).Context().Covers(w.dot) {
+			return true
+		}
+	}
+	return false
+}
+
 // epochOf returns the epoch that a message invites its receiver into, or nil.
 func epochOf(m message.Message) *message.Epoch {
 	switch m := m.(type) {

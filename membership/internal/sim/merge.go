@@ -49,9 +49,11 @@ func (r *Run) watchReload(h *world.Host, v *view) {
 func (r *Run) checkReloads() {
 	for _, h := range r.members() {
 		v := &r.views[h.Index]
-		prevailed := func(w *written) bool { return w.in(&v.entries) || r.collected(w) }
+		// The losing side of a fork collects too, so only the member's own epochs show which has won.
+		prevailed := func(w *written) bool { return w.in(&v.entries) || r.collectedBefore(v.epoch, w) }
 		for _, w := range v.owed {
-			if !prevailed(w) && !r.ledger.restatesExit(w, r.collected) && !r.ledger.lostFork(w, prevailed) {
+			forgotten := r.collected(w) || r.ledger.restatesExit(w, r.collected)
+			if !w.in(&v.entries) && !forgotten && !r.ledger.lostFork(w, prevailed) {
 				r.fail(NothingLost, "%s lost %v when it reloaded the ring", h.Node, w)
 			}
 		}
