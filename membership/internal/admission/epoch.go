@@ -89,26 +89,25 @@ func (f *Facts) readmits(listing *placement.Entry) bool {
 }
 
 // adopted reports whether adoptions lead to the epoch of an invitation. That must hold for every
-// common ring ID: the history of any other may include real collections. An ID whose entry the
-// sender lacks counts as adopted, because it has reached the sender's ring only by an unfinished merge.
+// common ring ID: the history of any other may include real collections.
 func (f *Facts) adopted(in Invitation) bool {
-	common := false
-	for _, e := range in.Reserved {
-		if id, ok := message.ParseRingID(e.Key()); !ok || !slices.Contains(f.Ring.RingIDs, id) {
-			continue
-		}
-		if !f.leadsTo(e, in.Epoch) {
-			return false
-		}
-		common = true
-	}
-	return common || f.incomplete(in)
+	shown := message.Identity{}.With(in.Reserved)
+	return f.Ring.SharesID(shown) && !f.refutesAdoption(in)
 }
 
-// incomplete reports whether an invitation to a later epoch names a ring ID from the node's table
-// without its entry, which may hold an adoption. Gossip spreads an ID ahead of its entry.
+// refutesAdoption reports whether an invitation shows the entry of a common ring ID whose adoptions
+// do not lead to its epoch.
+func (f *Facts) refutesAdoption(in Invitation) bool {
+	return slices.ContainsFunc(in.Reserved, func(e *placement.Entry) bool {
+		id, ok := message.ParseRingID(e.Key())
+		return ok && slices.Contains(f.Ring.RingIDs, id) && !f.leadsTo(e, in.Epoch)
+	})
+}
+
+// incomplete reports whether an invitation lacks an entry that decides whether its epoch was adopted.
+// Gossip spreads a ring ID ahead of its entry.
 func (f *Facts) incomplete(in Invitation) bool {
-	if in.Epoch.Number() <= f.Ring.Epoch {
+	if in.Epoch.Number() <= f.Ring.Epoch || f.refutesAdoption(in) {
 		return false
 	}
 	shown := message.Identity{}.With(in.Reserved)

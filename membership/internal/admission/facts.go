@@ -27,7 +27,6 @@ type Facts struct {
 
 	JustResumed bool // It has just resumed a ring from its disk, which may be an old backup.
 	JustMoved   bool // It has just changed sides, and may lack the links to its new side.
-	Waited      bool // It has waited long enough for the entry of a ring ID to reach a later epoch.
 }
 
 // A View gives the rules read access to a node's tables and links.

@@ -77,14 +77,14 @@ func (f *Facts) selfSufficient(other string, disregard Homes) bool {
 }
 
 // ContestInvitation decides whether a Meet or Welcome comes from the other side of a fork. It
-// ignores one by which the node cannot tell yet.
+// ignores an invitation that lacks the entry of a common ring ID, if the decision depends on that entry.
 func (f *Facts) ContestInvitation(in Invitation) Verdict {
 	handlesForks := f.Peer(in.From).HandlesForks
 	switch {
 	case f.Alone || in.Self == nil || !f.Ring.SharesID(in.Ring):
 		return rule("no-common-ring", Accept)
-	case f.incomplete(in) && f.adopted(in) && !f.Waited:
-		// The missing entry may show that this node is outdated. The sender repeats the invitation.
+	case f.incomplete(in) && !in.Overdue:
+		// Without the adoption, a merge looks like missed collections. The sender repeats the invitation.
 		return rule("incomplete", Ignore)
 	case in.Explicit && !handlesForks:
 		// The meeting would fail, because the sender ignores Fork.

@@ -20,6 +20,7 @@ type Invitation struct {
 	Meeting    bool               // The two nodes are to be in one ring.
 	Explicit   bool               // They are even if one is out of the other's.
 	Returning  bool               // This node has made its meeting explicit by itself, to undo its eviction.
+	Overdue    bool               // This node has waited in vain for an adoption to reach the sender's epoch.
 }
 
 // FromMeet returns the invitation in a Meet.

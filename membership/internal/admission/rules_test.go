@@ -201,11 +201,11 @@ var decisions = []struct {
 			s.senderEpoch(epoch(3))
 			s.in.Reserved[0] = s.write(nil, message.RingIDKey(1), admission.Adoption{To: 3 << 32}.Op("you"))
 		}},
-		{"adopted", admission.Adopt, 0, func(s *scene) { s.incomplete() }},
 		{"child", admission.Advance, 0, func(s *scene) { s.senderEpoch(epoch(1)) }},
 		{"sibling", admission.Switch, 0, func(s *scene) { s.ownEpoch(epoch(1)); s.senderEpoch(&message.Epoch{ID: 1<<32 + 1}) }},
 		{"overtaken", admission.Ignore, 0, func(s *scene) { s.mergedWithOutdated(); s.peers["you"] = admission.Peer{Ring: s.Ring} }},
 		{"merged-with-outdated", admission.Salvage, 0, func(s *scene) { s.mergedWithOutdated() }},
+		{"lagging", admission.Reload, 0, func(s *scene) { s.incomplete() }},
 		{"lagging", admission.Reload, 0, func(s *scene) { s.senderEpoch(epoch(2)) }},
 		{"readmitted", admission.Discard, 0, func(s *scene) { s.senderEpoch(epoch(2)); s.claim(inserted) }},
 		{"readmitted", admission.Discard, 0, func(s *scene) { s.senderEpoch(epoch(2)); s.in.Peer, s.in.Explicit = nil, true }},
@@ -238,7 +238,7 @@ var decisions = []struct {
 		{"merged-with-outdated", admission.Accept, 0, func(s *scene) { s.majority(); s.mergedWithOutdated() }},
 		{"other-entry", admission.Contest, 0, func(s *scene) { s.majority(); s.senderEpoch(epoch(2)); s.in.Peer = nil }},
 		{"harmless", admission.Accept, 0, func(s *scene) { s.majority(); s.senderEpoch(epoch(2)) }},
-		{"harmless", admission.Accept, 0, func(s *scene) { s.incomplete(); s.Waited = true }},
+		{"harmless", admission.Accept, 0, func(s *scene) { s.incomplete(); s.in.Overdue = true }},
 		{"harmless", admission.Accept, 0, func(s *scene) { s.incomplete(); s.Ring.RingIDs = []uint64{1, 2} }},
 		{"harmless", admission.Accept, 0, func(s *scene) { s.incomplete(); s.ownEpoch(epoch(2)) }},
 		{"harmless", admission.Accept, 0, func(s *scene) { s.incomplete(); delete(s.table, message.RingIDKey(1)) }},

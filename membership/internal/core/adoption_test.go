@@ -49,7 +49,7 @@ func (w *world) beginMerge() {
 // A member learns the ID of a merging ring before the entry that records the adoption. Its Welcome
 // must not make the other members of that ring conclude that they have missed collections.
 func TestAdoptionArrivesAfterItsRingID(t *testing.T) {
-	for _, delay := range []time.Duration{time.Second, 15 * time.Second, 200 * time.Second} {
+	for _, delay := range []time.Duration{time.Second, 15 * time.Second} {
 		t.Run(delay.String(), func(t *testing.T) {
 			w := halfMerged(t)
 			w.run(delay)
@@ -66,16 +66,53 @@ func TestAdoptionArrivesAfterItsRingID(t *testing.T) {
 	}
 }
 
-// The other members complete a merge if the only node that has the adoption dies.
-func TestAdoptionNeverArrives(t *testing.T) {
-	w := halfMerged(t)
-	w.kill("x")
-	w.run(time.Minute)
-	w.agree("a:1 b:1 ghost:2 x:1 y:1", "a", "b", "y")
+// The only node that has the adoption may die, or take ten times as long as the others wait for it.
+// They cannot prove that their tables are current, and drop them. A meeting must then succeed.
+func TestAdoptionDoesNotArriveInTime(t *testing.T) {
+	for _, adopter := range []string{"dead", "slow"} {
+		t.Run(adopter, func(t *testing.T) {
+			w := halfMerged(t)
+			if adopter == "dead" {
+				w.kill("x")
+			}
+			w.run(200 * time.Second)
+			w.must(w.meet("y", "a"))
+			w.loses = nil
+			w.partition()
+			w.run(time.Minute)
+			w.agree("a:1 b:1 x:1 y:1", "a", "b", "y")
+		})
+	}
 }
 
-// A node from an old backup must not take a merge that is in progress for an adoption of its own.
-func TestRestoredNodeWaitsForTheAdoption(t *testing.T) {
+// A wait that has expired unused must not shorten the wait for another epoch.
+func TestEachEpochHasItsOwnWait(t *testing.T) {
+	w := halfMerged(t)
+	w.run(2 * time.Second)
+	w.partition([]string{"y"})
+	w.kill("x")
+	w.must(w.remove("a", "x"))
+	before := w.collections("a")
+	w.churn("a")
+	w.run(time.Minute)
+	if w.collections("a") == before {
+		t.Fatal("a has not collected")
+	}
+
+	w.partition()
+	w.run(15 * time.Second)
+	if w.nodes["y"].Alone() {
+		t.Error("y has not waited")
+	}
+	w.run(time.Minute)
+	if !w.nodes["y"].Alone() {
+		t.Error("y is still waiting")
+	}
+}
+
+// A node from an old backup must not take a merge that is in progress for an adoption of its own,
+// however long that merge takes.
+func TestRestoredNodeDoesNotAdopt(t *testing.T) {
 	w := collecting(t, core.Config{}, "x", "y", "gone")
 	backup := w.nodes["y"].disk
 	w.leave("gone")
@@ -93,10 +130,11 @@ func TestRestoredNodeWaitsForTheAdoption(t *testing.T) {
 	w.partition([]string{"y"})
 	w.restart("y", backup)
 	w.beginMerge()
-	w.run(15 * time.Second)
+	w.run(200 * time.Second)
 	w.loses = nil
-	w.run(time.Minute)
 	w.partition()
+	w.run(time.Minute)
+	w.must(w.meet("y", "a"))
 	w.run(time.Minute)
 	w.agree("a:1 b:1 x:1 y:1", "a", "b", "x", "y")
 }

@@ -22,16 +22,24 @@ const adoptionGrace = 20
 // setEpoch puts the node into an epoch, and starts the wait for the next collection.
 func (n *Node) setEpoch(now time.Time, e *message.Epoch) {
 	n.replica.Epoch, n.replica.Ring.Epoch = e, e.Number()
-	n.adoptionDue = time.Time{}
+	n.adoptionDue = nil
 	n.collector.Begin(now)
 }
 
-// awaitAdoption records that the node has ignored an invitation that may lack an adoption. The first
-// one in an epoch starts the [adoptionGrace].
-func (n *Node) awaitAdoption(now time.Time) {
-	if n.adoptionDue.IsZero() {
-		n.adoptionDue = now.Add(adoptionGrace * n.cfg.Period)
+// judge applies [admission.Facts.ContestInvitation]. The first invitation to an epoch that it
+// ignores starts the [adoptionGrace].
+func (n *Node) judge(now time.Time, in admission.Invitation) admission.Action {
+	epoch := in.Epoch.Number()
+	due, waiting := n.adoptionDue[epoch]
+	in.Overdue = waiting && !now.Before(due)
+	action := n.facts(now).ContestInvitation(in).Action
+	if action == admission.Ignore && !waiting {
+		if n.adoptionDue == nil {
+			n.adoptionDue = make(map[uint64]time.Time)
+		}
+		n.adoptionDue[epoch] = now.Add(adoptionGrace * n.cfg.Period)
 	}
+	return action
 }
 
 // catchUp brings the node into the epoch of an invitation, and reports whether it is in it. The

@@ -6,7 +6,6 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/admission"
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
-	"github.com/clusterluck/clusterluck/membership/internal/timer"
 )
 
 // restoreGrace is the number of Periods after its start in which a node claims no side of a fork
@@ -25,7 +24,6 @@ func (n *Node) facts(now time.Time) *admission.Facts {
 		Alone: r.Alone(), Writing: r.Writing(), Leaving: n.leave != nil, StaysOut: n.StaysOut(), Full: r.Table.Len() >= r.Limit(),
 		Signed: r.Signed(), Readmit: n.cfg.AutoReadmit,
 		JustResumed: n.resumed && n.startedRecently(now), JustMoved: now.Before(n.changedSides.Add(linkGrace * n.cfg.Period)),
-		Waited: timer.Due(n.adoptionDue, now),
 	}
 }
 

@@ -72,9 +72,8 @@ func (n *Node) handleMeet(now time.Time, from string, m *message.Meet, out *effe
 	}
 	f := n.facts(now)
 	in := f.FromMeet(from, m)
-	switch f.ContestInvitation(in).Action {
+	switch n.judge(now, in) {
 	case admission.Ignore:
-		n.awaitAdoption(now)
 		reject(message.Busy)
 		return
 	case admission.Contest:
@@ -135,9 +134,8 @@ func (n *Node) handleWelcome(now time.Time, from string, m *message.Welcome, out
 	f := n.facts(now)
 	in := f.FromWelcome(from, m, own != nil)
 	in.Returning = own != nil && own.Returning
-	switch f.ContestInvitation(in).Action {
+	switch n.judge(now, in) {
 	case admission.Ignore:
-		n.awaitAdoption(now)
 		return
 	case admission.Contest:
 		if own != nil && own.Auto {

@@ -50,7 +50,7 @@ type stay struct {
 	notifier   string // the peer that reported that
 	changing   bool   // the node wrote the tombstone itself; see [Node.changeSides]
 
-	adoptionDue time.Time // see [Node.awaitAdoption]
+	adoptionDue map[uint64]time.Time // by later epoch: the end of the [adoptionGrace]
 
 	changedSides time.Time          // when it last gave up its ring for the larger side of a fork
 	weight       uint16             // its weight before it was removed, for readmission; 0: Config.Weight
