@@ -3,7 +3,7 @@ module github.com/clusterluck/clusterluck/observe
 go 1.26.0
 
 require (
-	github.com/clusterluck/clusterluck/membership v0.0.0-20261229232425-209750b077bf
+	github.com/clusterluck/clusterluck/membership v0.0.0-20261229234127-ff06a9103bd1
 	github.com/clusterluck/clusterluck/transport v0.0.0-20261229085032-7b641259148f
 	github.com/prometheus/client_golang v1.25.0
 	go.opentelemetry.io/otel v1.48.0
