@@ -6,7 +6,7 @@ require (
 	github.com/chromedp/cdproto v0.162.1
 	github.com/chromedp/chromedp v0.24.8
 	github.com/clusterluck/clusterluck v0.0.0-20261229111647-d96eb9fecba8
-	github.com/clusterluck/clusterluck/membership v0.0.0-20261229232434-37d91e8ae7c2
+	github.com/clusterluck/clusterluck/membership v0.0.0-20261229234130-49322a17ed91
 	github.com/clusterluck/clusterluck/transport v0.0.0-20261229085037-f570cdd8655a
 	github.com/mattn/go-runewidth v0.0.33
 	github.com/peterh/liner v1.2.3
@@ -21,7 +21,7 @@ require (
 	github.com/beorn7/perks v1.0.1 // indirect
 	github.com/cespare/xxhash/v2 v2.3.0 // indirect
 	github.com/clipperhouse/uax29/v2 v2.7.0 // indirect
-	github.com/clusterluck/clusterluck/observe v0.0.0-20261229232434-37d91e8ae7c2
+	github.com/clusterluck/clusterluck/observe v0.0.0-20261229234130-49322a17ed91
 	github.com/dgryski/go-jump v0.0.0-20211018200510-ba001c3ffce0 // indirect
 	github.com/flynn/noise v1.1.0 // indirect
 	github.com/fxamacker/cbor/v2 v2.10.0 // indirect
