@@ -247,7 +247,6 @@ func TestFailingPingsAfterASilentConnection(t *testing.T) {
 		if err := query(p, time.Second); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(time.Minute)
 		s.likePgx.Store(true)
 		s.silenced.Store(s.opened.Load())
 		s.noBackend.Store(true)
