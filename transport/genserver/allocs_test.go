@@ -6,6 +6,7 @@ import (
 	"context"
 	"math"
 	"runtime"
+	"runtime/debug"
 	"testing"
 
 	"github.com/clusterluck/clusterluck/transport/genserver"
@@ -57,6 +58,9 @@ func TestAllocationsWithoutInterceptors(t *testing.T) {
 // copy, also if the cast has waited in the backlog.
 func TestMediumCastIsAllocatedOnce(t *testing.T) {
 	const n, size = 500, 8000
+	// A collection empties the pools, and refilling them would count toward the casts.
+	percent := debug.SetGCPercent(-1)
+	defer debug.SetGCPercent(percent)
 	for _, mailbox := range []int{n, 1} {
 		inWorld(t, nil, func(w *world) {
 			p := &place{w, w.nodes["a"], w.nodes["b"]}
@@ -66,7 +70,7 @@ func TestMediumCastIsAllocatedOnce(t *testing.T) {
 			})
 			var body any = make([]byte, size)
 			least := uint64(math.MaxUint64)
-			for range 5 { // the first round grows the buffers, and the collector empties pools
+			for range 5 { // the first round grows the buffers
 				var before, after runtime.MemStats
 				runtime.ReadMemStats(&before)
 				for range n {
