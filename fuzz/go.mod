@@ -3,45 +3,23 @@ module github.com/clusterluck/clusterluck/fuzz
 go 1.26.0
 
 require (
-	github.com/anishathalye/porcupine v1.3.1
 	github.com/clusterluck/clusterluck v0.0.0
-	github.com/clusterluck/clusterluck/membership v0.0.0
 	github.com/clusterluck/clusterluck/transport v0.0.0
 	github.com/flynn/noise v1.1.0
 	github.com/fxamacker/cbor/v2 v2.10.0
-	github.com/go-sql-driver/mysql v1.10.0
-	github.com/jackc/pgx/v5 v5.13.0
 	github.com/leanovate/gopter v0.2.9 // later versions add hundreds of unused modules to the graph
-	github.com/lib/pq v1.12.3
 )
 
-require modernc.org/sqlite v1.63.0
-
 require (
-	filippo.io/edwards25519 v1.2.0 // indirect
 	github.com/dgryski/go-jump v0.0.0-20211018200510-ba001c3ffce0 // indirect
-	github.com/dustin/go-humanize v1.1.0 // indirect
-	github.com/google/uuid v1.6.0 // indirect
-	github.com/jackc/pgpassfile v1.0.0 // indirect
-	github.com/jackc/pgservicefile v0.0.0-20240606120523-5a60cdf6a761 // indirect
-	github.com/jackc/puddle/v2 v2.2.3 // indirect
-	github.com/mattn/go-isatty v0.0.24 // indirect
-	github.com/ncruces/go-strftime v1.1.0 // indirect
-	github.com/remyoudompheng/bigfft v0.0.0-20230129092748-24d4a6f8daec // indirect
+	github.com/kr/pretty v0.3.0 // indirect
 	github.com/rogpeppe/go-internal v1.16.0 // indirect
 	github.com/x448/float16 v0.8.4 // indirect
 	github.com/zeebo/xxh3 v1.2.1 // indirect
 	golang.org/x/crypto v0.62.0 // indirect
-	golang.org/x/sync v0.25.0 // indirect
 	golang.org/x/sys v0.51.0 // indirect
-	golang.org/x/text v0.45.0 // indirect
-	modernc.org/libc v1.80.1 // indirect
-	modernc.org/mathutil v1.7.1 // indirect
-	modernc.org/memory v1.12.1 // indirect
 )
 
 replace github.com/clusterluck/clusterluck => ..
 
 replace github.com/clusterluck/clusterluck/transport => ../transport
-
-replace github.com/clusterluck/clusterluck/membership => ../membership

@@ -14,7 +14,7 @@ import (
 // TestTutorialPages follows each tutorial in a new module, and compares the output with the page.
 //
 // It stops where a page first needs PostgreSQL, unless TUTORIAL_DATABASE_URL names an empty
-// database. TestPostgresTutorial in fuzz/stores sets that variable.
+// database. TestPostgresTutorial in integration/stores sets that variable.
 func TestTutorialPages(t *testing.T) {
 	if testing.Short() {
 		t.Skip("too slow for -short")

@@ -55,7 +55,8 @@ var modules = []module{
 	},
 	{dir: "cmd/ringbench", goLine: "1.26", work: true, released: true, siblings: []string{"."}},
 	{dir: "cmd/clusterluck", goLine: "1.26", work: true, released: true, siblings: []string{".", "transport", "membership", "observe"}},
-	{dir: "fuzz", goLine: "1.26", work: true, siblings: []string{".", "transport", "membership"}},
+	{dir: "fuzz", goLine: "1.26", work: true, siblings: []string{".", "transport"}},
+	{dir: "integration", goLine: "1.26", work: true, siblings: []string{".", "transport", "membership"}},
 	{dir: "examples", goLine: "1.26", work: true, siblings: []string{".", "transport", "membership", "observe"}},
 	{dir: "bench", goLine: "1.26.5", siblings: []string{".", "transport", "membership"}},
 	{dir: "tools", goLine: "1.26", siblings: []string{}},
@@ -226,6 +227,7 @@ var packageRules = []packageRule{
 	cliRule("internal/harness", "internal/harness/...", "internal/visits"),
 	cliRule("internal"),
 	{dir: "fuzz", may: everyExported("fuzz/...")},
+	{dir: "integration", may: everyExported("integration/...")},
 	{dir: "examples", may: everyExported("examples/...")},
 	{dir: "bench", may: append(everyExported("bench/..."), "internal/golden")},
 	// The golden files must come from the real programs, never from hashring/compat.

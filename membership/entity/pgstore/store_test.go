@@ -12,7 +12,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity"
 )
 
-// The tests that need a server are in fuzz/stores, so that this module requires no driver.
+// The tests that need a server are in integration/stores, so that this module requires no driver.
 
 func TestNewValidatesTableName(t *testing.T) {
 	longest := strings.Repeat("a", 63)

@@ -2,7 +2,7 @@ package sqlitestore
 
 import "testing"
 
-// The tests that need a database are in fuzz/stores, so that this module requires no driver.
+// The tests that need a database are in integration/stores, so that this module requires no driver.
 
 func TestVersionsWithTheWALResetBug(t *testing.T) {
 	for version, want := range map[string]bool{

@@ -116,7 +116,7 @@ func TestRowsMatchTheirCommit(t *testing.T) {
 		{"a file changes", "echo y >a", "", false},
 		{"a file is new", "echo y >b", "", false},
 		{"another commit", "echo y >a && git commit -qam again", "", false},
-		{"the ledger is committed", "echo [] >fuzz/reliability/ledger.json && git add . && git commit -qm ledger", "", true},
+		{"the ledger is committed", "echo [] >integration/reliability/ledger.json && git add . && git commit -qm ledger", "", true},
 		{"a target fails", "mkdir -p sub/testdata/fuzz/FuzzA && echo y >sub/testdata/fuzz/FuzzA/1; exit 1", "", true},
 		{"the run was as it must be", "echo '{\"network\":\"namespaces\"}'", "namespaces", true},
 		{"the run was another one", "echo '{\"network\":\"loopback\"}'", "namespaces", false},
@@ -128,7 +128,7 @@ func TestRowsMatchTheirCommit(t *testing.T) {
 				t.Setenv(name, "test")
 			}
 			top := t.TempDir()
-			setup := exec.Command("bash", "-euc", "git init -q; mkdir -p fuzz/reliability; echo x >a; git add a; git commit -qm first")
+			setup := exec.Command("bash", "-euc", "git init -q; mkdir -p integration/reliability; echo x >a; git add a; git commit -qm first")
 			setup.Dir = top
 			if out, err := setup.CombinedOutput(); err != nil {
 				t.Fatalf("%v\n%s", err, out)
@@ -186,7 +186,7 @@ func TestPageMatchesLedger(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := l.markdown(); got != string(want) {
-		t.Errorf("%s does not match the ledger: regenerate it with go run ./fuzz/reliability -page\n%s", page, got)
+		t.Errorf("%s does not match the ledger: regenerate it with go run ./integration/reliability -page\n%s", page, got)
 	}
 	if len(l) == 0 {
 		t.Errorf("%s is empty", ledgerFile)

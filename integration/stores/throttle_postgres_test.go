@@ -63,7 +63,7 @@ func TestPostgresProcessesKeepToARate(t *testing.T) {
 	const rate = 20
 	count := testenv.Size(200, 2000, 2000)
 	programs := t.TempDir()
-	runIn(t, root, "go", "build", "-buildvcs=false", "-o", filepath.Join(programs, "host"), "./fuzz/stores/testdata/throttle")
+	runIn(t, root, "go", "build", "-buildvcs=false", "-o", filepath.Join(programs, "host"), "./integration/stores/testdata/throttle")
 	service := &limitedService{rate: rate, perSecond: make(map[int64]int), accepted: make(map[string]bool)}
 	mock := httptest.NewServer(service)
 	defer mock.Close()

@@ -91,7 +91,7 @@ A row describes the commit that it names.
 const usage = `
 ## Repeating a check
 
-` + "`go run ./fuzz/reliability -only NAME`" + ` runs a check and updates its row. [The ledger](fuzz/reliability/ledger.json) has all the counts.
+` + "`go run ./integration/reliability -only NAME`" + ` runs a check and updates its row. [The ledger](integration/reliability/ledger.json) has all the counts.
 The simulator draws a new range of seeds, unless its last run failed: it then repeats that range. The ledger has the first seed.
 [CI](docs/internals/testing.md#tiers) runs shorter versions of every check except ci-faults.
 The kubernetes check needs root, buildah, PostgreSQL, and etcd, CoreDNS and the programs of Kubernetes on the PATH; ` + "`.ci/run kubernetes`" + ` installs them for its own run.

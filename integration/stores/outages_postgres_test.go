@@ -22,7 +22,7 @@ import (
 // Each subtest runs three services under load through a fault of their database, with no operator.
 func TestPostgresServicesSurviveOutages(t *testing.T) {
 	programs := t.TempDir()
-	runIn(t, root, "go", "build", "-buildvcs=false", "-o", filepath.Join(programs, "host"), "./fuzz/stores/testdata/service")
+	runIn(t, root, "go", "build", "-buildvcs=false", "-o", filepath.Join(programs, "host"), "./integration/stores/testdata/service")
 	runIn(t, root, "go", "build", "-buildvcs=false", "-o", programs, "./cmd/clusterluck")
 
 	for _, tt := range []struct {

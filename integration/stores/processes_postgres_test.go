@@ -97,7 +97,7 @@ func rollOutStore(t *testing.T, old, current string, surge bool) {
 // buildPrograms returns two directories with the programs host and clusterluck: those of
 // memoryRelease, and those of this checkout.
 func buildPrograms(t *testing.T) (old, current string) {
-	const host = "./fuzz/stores/testdata/host"
+	const host = "./integration/stores/testdata/host"
 	tree := t.TempDir()
 	runIn(t, root, "git", "archive", "-o", filepath.Join(tree, "tree.tar"), memoryRelease)
 	runIn(t, tree, "tar", "-xf", "tree.tar")

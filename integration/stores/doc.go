@@ -2,10 +2,10 @@
 // The tests are in this unreleased module because they need a linearizability checker
 // (porcupine) and database drivers.
 //
-//	go test ./fuzz/stores                                 in memory and on SQLite
-//	go test -tags postgres -run Postgres ./fuzz/stores    on PostgreSQL
-//	go test -tags mysql -run MySQL ./fuzz/stores          on MySQL and MariaDB
-//	go test -tags vitess -run Vitess ./fuzz/stores        on Vitess; add -timeout 1h
+//	go test ./integration/stores                                 in memory and on SQLite
+//	go test -tags postgres -run Postgres ./integration/stores    on PostgreSQL
+//	go test -tags mysql -run MySQL ./integration/stores          on MySQL and MariaDB
+//	go test -tags vitess -run Vitess ./integration/stores        on Vitess; add -timeout 1h
 //
 // The second command needs Linux, PgBouncer and PostgreSQL's programs, on the PATH
 // or where Debian installs them. It starts its own servers on loopback, in

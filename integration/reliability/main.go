@@ -106,7 +106,7 @@ func choose(names string) ([]check, error) {
 // The output files. Their contents do not affect any check.
 const (
 	page       = "RELIABILITY.md"
-	ledgerFile = "fuzz/reliability/ledger.json"
+	ledgerFile = "integration/reliability/ledger.json"
 )
 
 // commitOf returns the last commit that changed the repository in top, or an error
