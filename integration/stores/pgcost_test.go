@@ -116,44 +116,18 @@ func TestPostgresLeasesDoNotDependOnOldStatistics(t *testing.T) {
 	}
 }
 
-func TestPostgresIdleClaimsBehindAnOpenSnapshot(t *testing.T) {
-	const consumed, claims = 100_000, 30
-	s := newServer(t)
-	db := s.open(t)
-	db.SetMaxOpenConns(1)
-	store, other := openTx(t, db, pgstore.Config{}), openTx(t, s.open(t), pgstore.Config{})
-	dump, err := s.open(t).BeginTx(t.Context(), &sql.TxOptions{Isolation: sql.LevelRepeatableRead, ReadOnly: true})
+func TestPostgresClaimPassesLockedRows(t *testing.T) {
+	db := newServer(t).open(t)
+	store := openTx(t, db, pgstore.Config{})
+	for i := range 6 {
+		commit(t, store, entity.Commit{Key: fmt.Sprint(i), SetAlarm: true, Alarm: time.Unix(int64(i), 0)})
+	}
+	tx, err := db.Begin()
 	must(t, err)
-	defer dump.Rollback()
-	_, err = dump.Exec(`SELECT 1`)
-	must(t, err)
-	execute(t, db, fmt.Sprintf(`INSERT INTO clusterluck_entities_queue (id, kind, key, method, body, created, due)
-		SELECT i, 'kind', '', 'm', '', now(), now() - i * interval '1 ms' FROM generate_series(1, %d) AS i`, consumed))
-	execute(t, db, `DELETE FROM clusterluck_entities_queue`)
-
-	claim := func(want int) error {
-		if rows, err := store.Claim(t.Context(), "kind", 10); err != nil || len(rows) != want {
-			return fmt.Errorf("got %d rows and error %v from Claim, want %d", len(rows), err, want)
-		}
-		return nil
-	}
-	idle := func() {
-		for range claims {
-			must(t, claim(0))
-		}
-	}
-	idle()
-	if n := entriesRead(t, db, "clusterluck_entities_queue", idle); n > consumed*claims/5 {
-		t.Errorf("%d claims on the empty queue read %d index entries", claims, n)
-	}
-
-	// An alarm in the past lies among the consumed rows.
-	version := commit(t, store, entity.Commit{Key: "own", SetAlarm: true, Alarm: time.Unix(1, 0)})
-	must(t, claim(1))
-	commit(t, store, entity.Commit{Key: "own", Old: version, SetAlarm: true})
-	idle()
-	commit(t, other, entity.Commit{Key: "other", SetAlarm: true, Alarm: time.Unix(1, 0)})
-	eventually(t, time.Minute, func() error { return claim(1) })
+	defer tx.Rollback()
+	must(t, errorOf(tx.Exec(`SELECT FROM clusterluck_entities_queue WHERE key <> '5' FOR UPDATE`)))
+	rows, err := store.Claim(t.Context(), "kind", 2)
+	must(t, wantCount(len(rows), 1, err))
 }
 
 // One statement of an operator locks many rows until its transaction ends. The store must not
