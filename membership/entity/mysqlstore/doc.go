@@ -21,5 +21,6 @@
 //   - Set read_only on every replica. Reads and writes fail on such a server.
 //   - Do not put a proxy in between that caches reads, sends them to replicas, or repeats writes.
 //
-// The file schema.sql in this directory defines the tables. See docs/how-to/use-mysql.md.
+// The file schema.sql in this directory defines the tables, and [Migrate] upgrades them. See
+// docs/how-to/use-mysql.md.
 package mysqlstore

@@ -128,6 +128,7 @@ func examine(ctx context.Context, db *sql.DB, c Config) (*engine, []idRange, err
 	}
 	e.fill = strings.NewReplacer(
 		"{table}", "`"+c.Table+"`", "{queue}", "`"+c.Table+"_queue`", "{docs}", "`"+c.Table+"_docs`", "{key}", "`key`",
+		"{requests}", "`"+c.Table+"_requests`",
 		"SELECT ", e.read, "{replica}", e.replica, "{stale}", stale,
 		// UNIX_TIMESTAMP(NOW(6)) is ambiguous when daylight saving time ends.
 		"{now}", `TIMESTAMPDIFF(MICROSECOND, '1970-01-01 00:00:00', UTC_TIMESTAMP(6))`,

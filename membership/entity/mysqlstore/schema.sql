@@ -1,5 +1,6 @@
--- The schema of package mysqlstore. New creates the first two tables, and the first kind with documents
--- the third, unless they exist. To run it yourself, replace the prefix of each name with your table's name.
+-- The schema of package mysqlstore, for a new database. It equals the result of the files in the directory
+-- migrations, which also upgrade an existing one. New creates the first three tables, and the first kind with
+-- documents the last. To run it yourself, replace the prefix of each name with your table's name.
 -- Times are microseconds since 1970. The columns named size let a page end before its rows are read.
 
 CREATE TABLE IF NOT EXISTS `clusterluck_entities` (
@@ -28,9 +29,27 @@ CREATE TABLE IF NOT EXISTS `clusterluck_entities_queue` (
 	attempts BIGINT NOT NULL,
 	size     BIGINT NOT NULL,
 	body     LONGBLOB NOT NULL,
+
+	pos        BIGINT NOT NULL DEFAULT -1, -- the position of the key on the ring, while the row is ready
+	status     VARBINARY(16),
+	status_due BIGINT,                     -- status and crashes apply only while this equals due
+	crashes    SMALLINT NOT NULL DEFAULT 0,
+	last_error BLOB,
+
 	PRIMARY KEY (id),
 	INDEX by_due (kind, due),
-	INDEX by_age (kind, alarm, created, id)
+	INDEX by_age (kind, alarm, created, id),
+	INDEX by_pos (kind, pos, due)
+) ENGINE = InnoDB ROW_FORMAT = DYNAMIC;
+
+CREATE TABLE IF NOT EXISTS `clusterluck_entities_requests` (
+	home    VARBINARY(32) NOT NULL, -- the id of the state of the key
+	name    VARBINARY(16) NOT NULL, -- a hash of the request ID
+	content VARBINARY(8) NOT NULL,  -- a hash of the request
+	expires BIGINT NOT NULL,
+	result  LONGBLOB NOT NULL,
+	PRIMARY KEY (home, name),
+	INDEX by_expiry (expires)
 ) ENGINE = InnoDB ROW_FORMAT = DYNAMIC;
 
 -- MySQL and MariaDB each read their own collation. The common utf8mb4_bin ignores trailing spaces.

@@ -41,17 +41,18 @@ type Config struct {
 type Store struct {
 	engine *engine
 	shards *shardMap
+	schema *storage.SchemaWatch
 
 	identified atomic.Bool // the record of the store's ID is known to exist
 }
 
-const defaultTable = "clusterluck_entities"
+const defaultTable = storage.DefaultTable
 
 var tableName = regexp.MustCompile(`^[a-z_][a-z0-9_]{0,52}$`)
 
 // New checks the server's settings and the user's privileges, creates the tables unless they exist, and
 // returns a store that uses them. Several processes may call New at the same time. The caller closes db,
-// after the hosts that use the store have stopped.
+// after the hosts that use the store have stopped. Existing tables are left to [Migrate].
 //
 // A sharded keyspace must have the tables of [VSchema], and New tries a commit across all its shards.
 // On Vitess, the connections that the store has used keep the transaction_mode TWOPC.
@@ -68,8 +69,8 @@ func New(ctx context.Context, db *sql.DB, c Config) (*Store, error) {
 
 func open(ctx context.Context, db *sql.DB, c Config) (*Store, error) {
 	c.Table = cmp.Or(c.Table, defaultTable)
-	if !tableName.MatchString(c.Table) {
-		return nil, fmt.Errorf("invalid Config.Table %q: want 1 to 53 lowercase letters, digits and underscores, not starting with a digit", c.Table)
+	if err := checkTable(c.Table); err != nil {
+		return nil, err
 	}
 	if err := storage.CheckConnections(c.MaxConns, c.ConnectTimeout); err != nil {
 		return nil, err
@@ -82,13 +83,27 @@ func open(ctx context.Context, db *sql.DB, c Config) (*Store, error) {
 		return nil, fmt.Errorf("check server: %w", err)
 	}
 	s := &Store{engine: e, shards: newShardMap(e, ranges)}
+	if err := s.createRequestsIfNew(ctx); err != nil {
+		return nil, err
+	}
 	if err := s.prepare(ctx, statesTable, queueTable); err != nil {
 		return nil, err
 	}
 	if err := s.checkShards(ctx); err != nil {
 		return nil, fmt.Errorf("check server: %w", err)
 	}
+	s.schema, err = storage.WatchSchema(ctx, s.detect)
+	if err != nil {
+		return nil, fmt.Errorf("check tables: %w", err)
+	}
 	return s, nil
+}
+
+func checkTable(name string) error {
+	if !tableName.MatchString(name) {
+		return fmt.Errorf("invalid Config.Table %q: want 1 to 53 lowercase letters, digits and underscores, not starting with a digit", name)
+	}
+	return nil
 }
 
 // Load implements [entity.Store].

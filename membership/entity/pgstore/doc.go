@@ -36,7 +36,7 @@
 // return it, and a failover before the standby has caught up loses it. Acknowledged
 // updates and fencing tokens are not affected.
 //
-// The file schema.sql in this directory defines the tables. See
+// The file schema.sql in this directory defines the tables, and [Migrate] upgrades them. See
 // docs/how-to/use-postgresql.md for privileges, pool sizes and PgBouncer, and
 // docs/reference/stores.md for the tables and their maintenance.
 package pgstore

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
-	_ "embed"
 	"errors"
 	"fmt"
 	"regexp"
@@ -14,7 +13,7 @@ import (
 )
 
 const (
-	defaultTable = "clusterluck_entities"
+	defaultTable = storage.DefaultTable
 
 	// The server truncates names at maxName bytes. NewTx adds suffixes of up to 10.
 	maxName   = 63
@@ -22,11 +21,6 @@ const (
 )
 
 var tableName = regexp.MustCompile(`^([a-z_][a-z0-9_]{0,62}\.)?([a-z_][a-z0-9_]{0,62})$`)
-
-// schemaSQL starts with the statement that creates the table of New.
-//
-//go:embed schema.sql
-var schemaSQL string
 
 // A table is the name of a store's table, with the schema in which it was found.
 type table struct{ schema, name string }
@@ -86,7 +80,8 @@ func openTable(ctx context.Context, p *storage.DB, name string) (table, error) {
 
 // createTable creates the table of New with its index, unless another process has just done so.
 func createTable(ctx context.Context, p *storage.DB, quoted string) error {
-	create, _, _ := strings.Cut(schemaSQL[strings.Index(schemaSQL, "CREATE TABLE"):], ";")
+	tables := storage.Migration(migrationFiles, storage.TablesFile, defaultTable)
+	create, _, _ := strings.Cut(tables[strings.Index(tables, "CREATE TABLE"):], ";")
 	return alter(ctx, p.SQL, func(tx *sql.Tx) error {
 		// Unlike to_regclass, this statement does not rely on a cache that predates the lock.
 		if _, err := tx.ExecContext(ctx, strings.Replace(create, quote(defaultTable), quoted, 1)); err != nil {
@@ -155,7 +150,7 @@ func checkLogged(ctx context.Context, p *storage.DB, quoted string) error {
 	return fmt.Errorf("table %s is unlogged or temporary, so a crash would empty it", name)
 }
 
-// extend runs schema.sql, unless everything that it creates exists.
+// extend runs the first migration, unless everything that it creates exists. A new queue gets the others too.
 func (t table) extend(ctx context.Context, p *storage.DB) error {
 	const query = `SELECT
 		(SELECT count(*) FROM pg_attribute WHERE attrelid = to_regclass($1) AND attname IN ('meta', 'deleted')) +
@@ -172,9 +167,18 @@ func (t table) extend(ctx context.Context, p *storage.DB) error {
 		if err := tx.QueryRowContext(ctx, query, t.quoted(""), t.schema, t.name).Scan(&complete); err != nil || complete {
 			return err
 		}
+		var hasQueue bool
+		err := tx.QueryRowContext(ctx, `SELECT EXISTS (SELECT FROM pg_tables WHERE schemaname::text = $1 AND tablename::text = $2)`,
+			t.schema, t.name+"_queue").Scan(&hasQueue)
+		if err != nil {
+			return err
+		}
+		script := t.wholeSchema()
+		if hasQueue {
+			script = t.migration(storage.TablesFile)
+		}
 		// While ALTER TABLE waits for its lock, it blocks every other user of the table.
-		_, err := tx.ExecContext(ctx, `SET LOCAL lock_timeout = '2s'; SET LOCAL search_path = `+quote(t.schema)+`;`+
-			strings.ReplaceAll(schemaSQL, defaultTable, t.name))
+		_, err = tx.ExecContext(ctx, `SET LOCAL lock_timeout = '2s'; SET LOCAL search_path = `+quote(t.schema)+`;`+script)
 		return err
 	})
 }
@@ -190,11 +194,9 @@ func (t table) revise(ctx context.Context, p *storage.DB) error {
 		return err
 	}
 	const end = "END $$;"
-	create, _, _ := strings.Cut(schemaSQL[strings.Index(schemaSQL, "CREATE OR REPLACE FUNCTION"):], end)
-	err = alter(ctx, p.SQL, func(tx *sql.Tx) error {
-		_, err := tx.ExecContext(ctx, `SET LOCAL search_path = `+quote(t.schema)+`;`+strings.ReplaceAll(create+end, defaultTable, t.name))
-		return err
-	})
+	tables := t.migration(storage.TablesFile)
+	create, _, _ := strings.Cut(tables[strings.Index(tables, "CREATE OR REPLACE FUNCTION"):], end)
+	err = t.runScript(ctx, p.SQL, create+end)
 	// An event trigger or a provider's policy may forbid even the owner to change the schema.
 	if err != nil && ctx.Err() == nil && !unusable(err) {
 		return nil

@@ -36,7 +36,7 @@ func newDocumentStatements(fill func(string) string, table string) documentState
 
 // EnableDocuments implements [entity.DocumentStore].
 func (s *Store) EnableDocuments(ctx context.Context) error {
-	err := s.createTables(ctx, s.sql.documentSchema)
+	err := s.update(ctx, func(tx *transaction) error { return tx.execAll(s.sql.documentSchema) })
 	if err != nil && locked(err) {
 		err = storage.Unavailable(err)
 	}

@@ -116,6 +116,15 @@ func (t *transaction) exec(statement string, args ...any) (changed bool, err err
 	return n > 0, err
 }
 
+func (t *transaction) execAll(statements []string) error {
+	for _, statement := range statements {
+		if _, err := t.exec(statement); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // change runs a statement, and counts the rows that it changed.
 func (t *transaction) change(statement string, args ...any) (int64, error) {
 	stmt, err := t.prepare(statement)

@@ -1,0 +1,165 @@
+package mysqlstore
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"embed"
+	"fmt"
+	"io/fs"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+)
+
+//go:embed migrations
+var migrationFiles embed.FS
+
+// A change of the schema blocks its table while it waits for the lock, for a second. It makes alterTries
+// attempts, and lets the hosts catch up for alterPause after each.
+const (
+	alterTries = 12
+	alterPause = 4 * time.Second
+)
+
+// The numbers of the errors that reveal the schema.
+const (
+	unknownColumn   = 1054
+	duplicateColumn = 1060
+	duplicateIndex  = 1061
+	unknownIndex    = 1176
+)
+
+// Migrations returns the numbered SQL files that create and upgrade the tables, for goose, golang-migrate
+// or the mysql client, given the store's Config.Table. Each file accepts a database that already has its
+// objects. None has a step down, because earlier releases work on the migrated tables.
+//
+// On Vitess, use [Migrate].
+func Migrations(table string) (fs.FS, error) {
+	table = cmp.Or(table, defaultTable)
+	if err := checkTable(table); err != nil {
+		return nil, fmt.Errorf("mysqlstore: %w", err)
+	}
+	return storage.Migrations(migrationFiles, table), nil
+}
+
+// Migrate applies the [Migrations] that the tables of c lack, while hosts keep using them. The hosts notice
+// within a minute. Several processes may call Migrate at the same time. Unless nothing is missing, it needs
+// the privileges ALTER and CREATE. On Vitess, apply the current [VSchema] first.
+//
+// It blocks the queue for a second at a time, and fails if a transaction holds that table for about a minute.
+// After any error the store still works, and another call resumes the work.
+func Migrate(ctx context.Context, db *sql.DB, c Config) error {
+	s, err := New(ctx, db, c)
+	if err != nil {
+		return err
+	}
+	for _, file := range []string{storage.StatusFile, storage.IndexFile, storage.RequestsFile} {
+		if err := s.migrate(ctx, file); err != nil {
+			return startError(fmt.Errorf("migrate table %s: %s: %w", s.engine.config.Table, file, err))
+		}
+	}
+	return nil
+}
+
+// migrate applies a file until every shard has its objects.
+func (s *Store) migrate(ctx context.Context, file string) error {
+	for try := 1; ; try++ {
+		if done, err := s.has(ctx, file); done || err != nil {
+			return err
+		}
+		err := s.alter(ctx, file)
+		switch n := number(err); {
+		case err == nil:
+			return nil
+		case s.outsideVSchema(err):
+			return fmt.Errorf("add the tables of mysqlstore.VSchema to the VSchema of the keyspace %s: %w", s.engine.keyspace, err)
+		case try == alterTries:
+			return err
+		case n == duplicateColumn, n == duplicateIndex: // another process, or an earlier attempt on some of the shards
+		case transient(err):
+			if ended := storage.Sleep(ctx, alterPause); ended != nil {
+				return fmt.Errorf("%w: %w", ended, err)
+			}
+		default:
+			return err
+		}
+	}
+}
+
+// definition matches the statement of a file that changes the schema. Vitess cannot run the others.
+var definition = regexp.MustCompile("ALTER TABLE `[^']*|CREATE TABLE [^;]*")
+
+// alter makes one attempt at a file. It bypasses the store's pool, which limits the time of a statement.
+func (s *Store) alter(ctx context.Context, file string) error {
+	conn, err := s.engine.db.Conn(ctx)
+	if err != nil {
+		return err
+	}
+	defer storage.Discard(conn) // the application must not inherit the timeout
+	if _, err := conn.ExecContext(ctx, `SET SESSION lock_wait_timeout = 1`); err != nil {
+		return err
+	}
+	placeholders := strings.NewReplacer("`_queue`", "{queue}", "`_requests`", "{requests}")
+	statement := placeholders.Replace(definition.FindString(storage.Migration(migrationFiles, file, "")))
+	if _, err := conn.ExecContext(ctx, s.engine.fill(statement)); err != nil {
+		return err
+	}
+	return s.probe(ctx, file)
+}
+
+// createRequestsIfNew gives a new store its table of requests. That precedes the queue, whose absence
+// identifies a new store. Privileges and a VSchema that omit the table remain sufficient.
+func (s *Store) createRequestsIfNew(ctx context.Context) error {
+	exists, err := s.exists(ctx, queueTable)
+	if err == nil && !exists {
+		err = s.alter(ctx, storage.RequestsFile)
+	}
+	if err == nil || s.outsideVSchema(err) || number(err) == commandDenied {
+		return nil
+	}
+	return fmt.Errorf("prepare the tables of %s: %w", s.engine.config.Table, err)
+}
+
+// outsideVSchema reports whether err shows that the VSchema lacks the table of requests.
+func (s *Store) outsideVSchema(err error) bool {
+	return err != nil && s.engine.vitess() && strings.Contains(err.Error(), s.engine.config.Table+"_requests not found")
+}
+
+func (s *Store) detect(ctx context.Context) (has storage.Schema, err error) {
+	has.Index, err = s.has(ctx, storage.IndexFile)
+	has.Status = has.Index
+	if err == nil && !has.Index {
+		has.Status, err = s.has(ctx, storage.StatusFile)
+	}
+	if err == nil {
+		has.Requests, err = s.has(ctx, storage.RequestsFile)
+	}
+	return has, err
+}
+
+// has reports whether the store can use the objects of a file on every shard.
+func (s *Store) has(ctx context.Context, file string) (bool, error) {
+	err := s.probe(ctx, file)
+	switch n := number(err); {
+	case n == unknownColumn, n == unknownIndex, n == noSuchTable, n == commandDenied, s.outsideVSchema(err):
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// probe looks for a missing row with the objects of a file. Vitess would answer a query of the catalog from
+// one shard only.
+func (s *Store) probe(ctx context.Context, file string) error {
+	statement := map[string]string{
+		storage.StatusFile:   `SELECT pos FROM {queue} WHERE id = x'00' AND home = ?`,
+		storage.IndexFile:    `SELECT pos FROM {queue} FORCE INDEX (by_pos) WHERE kind = x'00' AND pos = -2 AND home = ?`,
+		storage.RequestsFile: `SELECT expires FROM {requests} WHERE home = ?`,
+	}[file]
+	_, err := askAll(ctx, s.shards, reading(func(c conn) ([]int64, error) {
+		return query(c, storage.ScanValue[int64], statement, []byte(c.shard.unusedRef().home))
+	}))
+	return err
+}

@@ -1,0 +1,164 @@
+package pgstore
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"embed"
+	"errors"
+	"fmt"
+	"io/fs"
+	"strings"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+)
+
+//go:embed migrations
+var migrationFiles embed.FS
+
+// Migrations returns the numbered SQL files that create and upgrade the tables, for goose, golang-migrate
+// or psql. Each file accepts a database that already has its objects. None has a step down, because earlier
+// releases work on the migrated tables.
+//
+// The argument is the store's Config.Table without its schema, which the tool's search_path selects.
+func Migrations(table string) (fs.FS, error) {
+	if err := (Config{Table: table}).validate(maxTxName); err != nil {
+		return nil, fmt.Errorf("pgstore: %w", err)
+	}
+	if strings.Contains(table, ".") {
+		return nil, fmt.Errorf("pgstore: invalid table %q: omit the schema, and put it in the search_path of the migration tool", table)
+	}
+	return storage.Migrations(migrationFiles, cmp.Or(table, defaultTable)), nil
+}
+
+// Migrate applies the [Migrations] that the tables of c lack, while hosts keep using them. The hosts notice
+// within a minute. Several processes may call Migrate at the same time. Unless nothing is missing, it needs
+// two connections, and a role that owns the tables.
+//
+// It blocks the queue for less than a second at a time, and fails if a transaction holds that table for
+// about a minute. Building the index waits for the database's open transactions, until ctx ends. After any
+// error the store still works, and another call resumes the work.
+func Migrate(ctx context.Context, db *sql.DB, c Config) error {
+	s, err := NewTx(ctx, db, c)
+	if err != nil {
+		return err
+	}
+	if s.schema.Current() == (storage.Schema{Status: true, Index: true, Requests: true}) {
+		return nil
+	}
+	if err := s.migrate(ctx, db); err != nil {
+		return startError(fmt.Errorf("migrate table %s: %w", s.table, err))
+	}
+	return nil
+}
+
+func (s *TxStore) migrate(ctx context.Context, db *sql.DB) error {
+	if db.Stats().MaxOpenConnections == 1 {
+		return errors.New("the sql.DB allows 1 open connection, want at least 2")
+	}
+	lock, err := lockMigrations(ctx, db)
+	if err != nil {
+		return fmt.Errorf("wait for other migrations: %w", err)
+	}
+	defer lock.Rollback()
+
+	has, err := s.detect(ctx)
+	if err != nil {
+		return err
+	}
+	t := s.table
+	if err := t.runScript(ctx, db, t.migration(storage.StatusFile)); err != nil {
+		return fmt.Errorf("%s: %w", storage.StatusFile, err)
+	}
+	if !has.Index {
+		if err := t.buildIndex(ctx, db); err != nil {
+			return fmt.Errorf("%s: %w", storage.IndexFile, err)
+		}
+	}
+	if err := t.runScript(ctx, db, t.migration(storage.RequestsFile)); err != nil {
+		return fmt.Errorf("%s: %w", storage.RequestsFile, err)
+	}
+	return nil
+}
+
+// lockMigrations returns a transaction that excludes other calls of Migrate. A session's lock would not
+// work behind a pooler. It polls, because the build of an index would wait for a waiting statement in turn.
+func lockMigrations(ctx context.Context, db *sql.DB) (*sql.Tx, error) {
+	for {
+		tx, err := db.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelReadCommitted})
+		if err != nil {
+			return nil, err
+		}
+		// The lock's key is "clustmig" in ASCII.
+		var locked bool
+		err = tx.QueryRowContext(ctx, `SELECT pg_try_advisory_xact_lock(x'636c7573746d6967'::bigint)`).Scan(&locked)
+		if locked {
+			// This also releases the snapshot of the query, for which the build would wait.
+			_, err = tx.ExecContext(ctx, `SET LOCAL idle_in_transaction_session_timeout = 0`)
+			if err == nil {
+				return tx, nil
+			}
+		}
+		tx.Rollback()
+		if err != nil {
+			return nil, err
+		}
+		if err := storage.Sleep(ctx, 200*time.Millisecond); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// buildIndex builds the index on positions, in place of the invalid one that a failed build leaves.
+func (t table) buildIndex(ctx context.Context, db *sql.DB) error {
+	if _, err := db.ExecContext(ctx, `DROP INDEX CONCURRENTLY IF EXISTS `+t.quoted("_queue_pos")); err != nil {
+		return err
+	}
+	// The statement cannot share a transaction with a change of the search_path.
+	_, err := db.ExecContext(ctx, strings.Replace(t.migration(storage.IndexFile), quote(t.name+"_queue"), t.quoted("_queue"), 1))
+	return err
+}
+
+// migration returns the text of a file for t, without the annotations for goose.
+func (t table) migration(file string) string {
+	var text strings.Builder
+	for line := range strings.Lines(storage.Migration(migrationFiles, file, t.name)) {
+		if !strings.HasPrefix(line, "-- +goose") {
+			text.WriteString(line)
+		}
+	}
+	return text.String()
+}
+
+// wholeSchema returns all migrations as a script that can run in a transaction. It is the body of schema.sql.
+func (t table) wholeSchema() string {
+	_, index, _ := strings.Cut(t.migration(storage.IndexFile), "CREATE INDEX CONCURRENTLY ")
+	index = `-- Building this index would block writes, so a queue that has rows needs ` + storage.IndexFile + ` instead.
+DO $$
+BEGIN
+	IF NOT EXISTS (SELECT FROM ` + quote(t.name+"_queue") + `) THEN
+		CREATE INDEX ` + index + `	END IF;
+END $$;
+`
+	return strings.Join([]string{t.migration(storage.TablesFile), t.migration(storage.StatusFile), index, t.migration(storage.RequestsFile)}, "\n")
+}
+
+// runScript runs statements in the schema of t, in one transaction.
+func (t table) runScript(ctx context.Context, db *sql.DB, script string) error {
+	return alter(ctx, db, func(tx *sql.Tx) error {
+		_, err := tx.ExecContext(ctx, `SET LOCAL search_path = `+quote(t.schema)+`;`+script)
+		return err
+	})
+}
+
+// detect reads the catalog, which needs no lock on the tables.
+func (s *TxStore) detect(ctx context.Context) (storage.Schema, error) {
+	const query = `SELECT
+		EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass($1) AND attname = 'pos'),
+		EXISTS (SELECT FROM pg_index WHERE indrelid = to_regclass($1) AND indexrelid = to_regclass($2) AND indisvalid),
+		coalesce(has_table_privilege(to_regclass($3), 'SELECT'), false)`
+	return storage.QueryOne(ctx, s.pool, func(rows *sql.Rows, has *storage.Schema) error {
+		return rows.Scan(&has.Status, &has.Index, &has.Requests)
+	}, query, s.table.quoted("_queue"), s.table.quoted("_queue_pos"), s.table.quoted("_requests"))
+}
