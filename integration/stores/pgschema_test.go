@@ -74,7 +74,7 @@ func TestPostgresSchema(t *testing.T) {
 		s := newServer(t)
 		execute(t, s.open(t), string(dump))
 		owner := s.open(t)
-		execute(t, owner, `CREATE ROLE app;`+manualBlock(t, "sql", "GRANT"))
+		execute(t, owner, `CREATE ROLE app; GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA public TO app`)
 		for i, db := range []*sql.DB{s.open(t, setting("role", "app")), owner} {
 			commit(t, openTx(t, db, pgstore.Config{}), entity.Commit{Key: fmt.Sprint(i)})
 			var revised bool
