@@ -4,7 +4,7 @@
 //
 // Package entity defines and documents the interfaces that a database implements. It adapts them to
 // [Backend] and [Queue], whose types mirror the exported ones, so that the documentation can stay
-// with the API. The package has no lock.
+// with the API.
 package store
 
 import (

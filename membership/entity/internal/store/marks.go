@@ -1,0 +1,66 @@
+package store
+
+import "time"
+
+// This file alone knows the marks by which schema 1 holds a status. A mark is the microseconds past the
+// second of a row's Due; see entity.QueueChange. Any other change of Due erases it, as when an operator
+// retries the row. Hosts write marks on schema 2 too, because hosts of earlier releases may share the queue.
+
+// The marks are part of the stored format.
+const (
+	markRunning   = 731_400 // plus the earlier crashes
+	markCrashed   = 731_410 // plus the crashes
+	markPoison    = 731_420 // parked because of its crashes
+	markPostponed = 731_430
+)
+
+// MaxCrashes is the number of crashes at which a row is parked.
+const MaxCrashes = 4
+
+// Decode returns r with the status and the crashes that count. Those are the stored ones, unless a writer
+// that does not know their columns has changed the row.
+func Decode(r Row) Row {
+	if !r.StatusDue.IsZero() && r.StatusDue.Equal(r.Due) {
+		return r
+	}
+	r.Status, r.Crashes = decodeMark(r.Due, r.Attempts)
+	if r.Status == StatusWaiting {
+		r.Error = "" // it may be that of the key's previous alarm
+	}
+	return r
+}
+
+func decodeMark(due time.Time, attempts int) (_ Status, crashes int) {
+	switch mark := due.Nanosecond() / int(time.Microsecond); {
+	case Parked(due, attempts) && mark == markPoison:
+		return StatusParked, MaxCrashes
+	case Parked(due, attempts):
+		return StatusParked, 0
+	case mark >= markRunning && mark < markRunning+MaxCrashes && attempts > 0: // every lease has an attempt
+		return StatusRunning, mark - markRunning
+	case mark > markCrashed && mark < markCrashed+MaxCrashes:
+		return StatusCrashed, mark - markCrashed
+	case mark == markPostponed:
+		return StatusPostponed, 0
+	case attempts > 0:
+		return StatusFailed, 0
+	}
+	return StatusWaiting, 0
+}
+
+// MarkFor returns the QueueChange.Mark of a status, or 0 if it has none.
+func MarkFor(s Status, crashes int) int {
+	switch {
+	case s == StatusRunning:
+		return markRunning + min(crashes, MaxCrashes-1)
+	case s == StatusParked && crashes >= MaxCrashes:
+		return markPoison
+	case s == StatusParked:
+		return 0
+	case s == StatusPostponed:
+		return markPostponed
+	case crashes > 0:
+		return markCrashed + min(crashes, MaxCrashes-1)
+	}
+	return 0
+}

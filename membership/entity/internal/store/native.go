@@ -1,0 +1,144 @@
+package store
+
+import (
+	"context"
+	"sync"
+	"time"
+)
+
+// Native connects one of this module's stores to the hosts in its process. The store embeds it under an
+// unexported alias, and calls [Bind]. It has no exported method, so it adds nothing to the store's API.
+type Native struct {
+	owner any
+	table Table
+
+	listeners sync.Map // of *listener
+}
+
+type listener struct {
+	kind     string
+	enqueued func(key string)
+}
+
+// An embedder is a store that embeds [Native], or a wrapper that embeds such a store.
+type embedder interface{ nativePart() *Native }
+
+func (n *Native) nativePart() *Native { return n }
+
+// Bind declares t to be the queue of owner, which is a pointer to the store that embeds n.
+func Bind(n *Native, owner any, t Table) {
+	n.owner = owner
+	n.table = t
+}
+
+// A Forwarder is a test's wrapper that keeps its hosts on the [Table] of the store inside it. Its methods
+// use only standard types, so that the tests of other modules can implement them.
+type Forwarder interface {
+	// NativeStore returns the wrapped store, which may be another Forwarder, or nil to select the adapter.
+	NativeStore() any
+
+	// AroundQueue is called instead of the Table's method with the name op. It may call run, which returns
+	// the number of rows in the result. If it returns an error, that result is discarded.
+	AroundQueue(ctx context.Context, op string, run func(context.Context) (rows int, err error)) error
+}
+
+// TableOf returns the queue of one of this module's stores, or of a [Forwarder]. It returns nil for any other
+// wrapper, whose methods the Table would bypass.
+func TableOf(s any) Table {
+	if f, ok := s.(Forwarder); ok {
+		if t := TableOf(f.NativeStore()); t != nil {
+			return Intercept(t, f.AroundQueue)
+		}
+		return nil
+	}
+	if e, ok := s.(embedder); ok && e.nativePart().owner == s {
+		return e.nativePart().table
+	}
+	return nil
+}
+
+// Enqueued tells the hosts in this process that a message without a delay has been added to the queue,
+// perhaps by a transaction that has yet to commit. It does not block.
+func Enqueued(n *Native, kind, key string) {
+	for l := range n.listeners.Range {
+		if l := l.(*listener); l.kind == kind {
+			l.enqueued(key)
+		}
+	}
+}
+
+// Listen passes the keys of a kind from [Enqueued] to a function that does not block, until life ends. The
+// signal is only a hint, so it also passes through a wrapper that embeds the store.
+func Listen(life context.Context, s any, kind string, enqueued func(key string)) {
+	switch s := s.(type) {
+	case embedder:
+		l := &listener{kind, enqueued}
+		s.nativePart().listeners.Store(l, nil)
+		context.AfterFunc(life, func() { s.nativePart().listeners.Delete(l) })
+	case Forwarder:
+		Listen(life, s.NativeStore(), kind, enqueued)
+	}
+}
+
+// An Interceptor is a function like Forwarder.AroundQueue.
+type Interceptor = func(ctx context.Context, op string, run func(context.Context) (rows int, err error)) error
+
+// Intercept returns a Table that passes each call of t through around.
+func Intercept(t Table, around Interceptor) Table { return intercepted{t, around} }
+
+type intercepted struct {
+	table  Table
+	around Interceptor
+}
+
+func (t intercepted) Check(ctx context.Context) (lacks string, err error) {
+	err = t.around(ctx, "Check", func(ctx context.Context) (_ int, err error) {
+		lacks, err = t.table.Check(ctx)
+		return 0, err
+	})
+	return lacks, err
+}
+
+func (t intercepted) Scheduled(ctx context.Context, q ScheduledQuery) (rows []Row, now time.Time, err error) {
+	rows, err = t.read(ctx, "Scheduled", func(ctx context.Context) (rows []Row, err error) {
+		rows, now, err = t.table.Scheduled(ctx, q)
+		return rows, err
+	})
+	return rows, now, err
+}
+
+func (t intercepted) Ready(ctx context.Context, q ReadyQuery) (rows []Row, now time.Time, err error) {
+	rows, err = t.read(ctx, "Ready", func(ctx context.Context) (rows []Row, err error) {
+		rows, now, err = t.table.Ready(ctx, q)
+		return rows, err
+	})
+	return rows, now, err
+}
+
+func (t intercepted) Change(ctx context.Context, changes []Change) ([]Row, error) {
+	return t.read(ctx, "Change", func(ctx context.Context) ([]Row, error) { return t.table.Change(ctx, changes) })
+}
+
+func (t intercepted) List(ctx context.Context, kind string, limit int) ([]Row, error) {
+	return t.read(ctx, "List", func(ctx context.Context) ([]Row, error) { return t.table.List(ctx, kind, limit) })
+}
+
+func (t intercepted) Measure(ctx context.Context, kind string) (b Backlog, err error) {
+	err = t.around(ctx, "Measure", func(ctx context.Context) (_ int, err error) {
+		b, err = t.table.Measure(ctx, kind)
+		return 0, err
+	})
+	return b, err
+}
+
+// read intercepts a call that returns rows.
+func (t intercepted) read(ctx context.Context, op string, call func(context.Context) ([]Row, error)) (rows []Row, err error) {
+	err = t.around(ctx, op, func(ctx context.Context) (_ int, err error) {
+		rows, err = call(ctx)
+		return len(rows), err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return rows, nil
+}

@@ -1,0 +1,80 @@
+package store
+
+import (
+	"context"
+	"time"
+)
+
+// MaxArcs limits the arcs of one [ReadyQuery].
+const MaxArcs = 256
+
+// A Table is the queue of one of this module's stores on schema 2. Together with [Leases], whose Upcoming
+// polls it, it is all that the scheduler needs. It is safe for concurrent use.
+//
+// A header is a [Row] without Body and Error. Times are those of the store, in whole microseconds.
+type Table interface {
+	// Check reads the catalog, and returns "" if the other methods can be used. Otherwise it tells the
+	// operator what the database lacks, and how to add it. A host calls it at its start, each minute, and
+	// after an error of another method.
+	Check(ctx context.Context) (lacks string, err error)
+
+	// Scheduled returns the headers of rows that have no position, in the order of Due, and the store's time.
+	Scheduled(ctx context.Context, q ScheduledQuery) (headers []Row, now time.Time, err error)
+
+	// Ready returns the headers of rows whose positions lie in some arcs, in the order of Pos and Due, and
+	// the store's time. It includes rows that are not due.
+	Ready(ctx context.Context, q ReadyQuery) (headers []Row, now time.Time, err error)
+
+	// Change is like Leases.Reschedule. It returns the headers of the changed rows with their new values, and
+	// with the bodies that were requested.
+	Change(ctx context.Context, changes []Change) ([]Row, error)
+
+	// List is like Queue.Pending, and returns whole rows.
+	List(ctx context.Context, kind string, limit int) ([]Row, error)
+
+	// Measure examines the first [MaxCount] messages, and as many alarms, whose Created has come, in that
+	// order. It counts the [Parked] ones only as such. The ages are the greatest of [Row.Age]. For a row
+	// whose stored status does not count, it may assume StatusRunning.
+	Measure(ctx context.Context, kind string) (Backlog, error)
+}
+
+// A ScheduledQuery selects rows for [Table.Scheduled].
+type ScheduledQuery struct {
+	Kind   string
+	From   time.Time     // the earliest Due, or the zero time
+	Within time.Duration // from now until the latest Due
+	Newest bool          // reverses the order
+	Limit  int
+}
+
+// A ReadyQuery selects rows for [Table.Ready].
+type ReadyQuery struct {
+	Kind  string
+	Arcs  []Arc     // 1 to MaxArcs, disjoint and ascending
+	From  time.Time // the earliest Due, or the zero time; it spares the store the rows that are deleted
+	Limit int       // of all arcs together
+}
+
+// An Arc is the positions from First to Last, inclusive. It does not wrap around.
+type Arc struct{ First, Last int64 }
+
+// A Change is a conditional change of one row. It always sets the row's StatusDue to its new Due.
+type Change struct {
+	QueueChange
+
+	// IfScheduled adds the condition that the row has no position.
+	IfScheduled bool
+
+	// Due, unless it is zero, is the exact new Due. Delay and Mark are then ignored.
+	Due time.Time
+
+	// These are the row's new values.
+	Pos     int64
+	Status  Status
+	Crashes int
+
+	// SetError replaces the last error with Error, which is stored as NULL if it is empty. It is valid
+	// UTF-8 of at most MaxErrorLen bytes, without U+0000.
+	SetError bool
+	Error    string
+}
