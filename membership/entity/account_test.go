@@ -2,8 +2,6 @@ package entity_test
 
 import (
 	"context"
-	"errors"
-	"io"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -14,7 +12,6 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
@@ -57,47 +54,6 @@ type bank struct {
 	onAlarm   atomic.Pointer[func(*accountTx) error]
 }
 
-// A faultyStore delays its commits, and can replace their outcome.
-type faultyStore struct {
-	*storetest.Memory
-	delay            time.Duration
-	commits, fetches atomic.Int64
-	fault            atomic.Pointer[func(commit func() error) error]
-	rejectsKey       atomic.Pointer[string] // all commits of this key fail
-}
-
-func (s *faultyStore) Fetch(ctx context.Context, kind, key string) (entity.Record, error) {
-	s.fetches.Add(1)
-	return s.Memory.Fetch(ctx, kind, key)
-}
-
-func (s *faultyStore) Commit(ctx context.Context, c entity.Commit) (version uint64, err error) {
-	if c.Kind == deposit.Kind { // the host also probes the store, under a kind of its own
-		s.commits.Add(1)
-	}
-	if key := s.rejectsKey.Load(); key != nil && *key == c.Key {
-		return 0, io.ErrUnexpectedEOF
-	}
-	commit := func() (err error) {
-		if s.delay > 0 {
-			elapse(s.delay)
-		}
-		version, err = s.Memory.Commit(context.WithoutCancel(ctx), c)
-		return err
-	}
-	if fault := s.fault.Swap(nil); fault != nil {
-		err = (*fault)(commit)
-	} else {
-		err = commit()
-	}
-	return version, err
-}
-
-// failNext replaces the next commit.
-func (s *faultyStore) failNext(fault func(commit func() error) error) { s.fault.Store(&fault) }
-
-func loseReply(commit func() error) error { return errors.Join(commit(), io.ErrUnexpectedEOF) }
-
 // withBank runs test on n hosts. The handlers of k are added to the standard ones.
 func withBank(t *testing.T, n int, stored bool, k entity.Kind[account], test func(t *testing.T, b *bank)) {
 	synctest.Test(t, func(t *testing.T) {
@@ -110,7 +66,7 @@ func withBank(t *testing.T, n int, stored bool, k entity.Kind[account], test fun
 		b := &bank{t: t, kind: k, hosts: make(map[string]*entity.Host)}
 		b.kind.Name, b.kind.Handlers = "account", append(b.handlers(), k.Handlers...)
 		if stored {
-			b.store = &faultyStore{Memory: storetest.NewMemory()}
+			b.store = newFaultyStore()
 			b.kind.Store = b.store
 			// A host checks its store at random times, and a delayed commit outlasts its node.
 			t.Cleanup(func() { elapse(b.store.delay) })

@@ -14,17 +14,10 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 )
 
-// A hookedStore calls a function before each bulk write, and fails with its error.
-type hookedStore struct {
-	*storetest.Memory
-	beforeWrite func(entity.Rows) error
-}
-
-func (s hookedStore) WriteRows(ctx context.Context, rows entity.Rows) error {
-	if err := s.beforeWrite(rows); err != nil {
-		return err
-	}
-	return s.Memory.WriteRows(ctx, rows)
+// beforeBulkWrites returns m with a hook that calls f before each bulk write, and fails with its error.
+func beforeBulkWrites(m *storetest.Memory, f func(entity.Rows) error) *faultyStore {
+	s := &faultyStore{Memory: m}
+	return s.before(opWriteRows, func(_ context.Context, op storeOp) error { return f(op.rows) })
 }
 
 // filledStore returns a store with n accounts, each with an alarm in an hour.
@@ -99,12 +92,12 @@ func TestCopiedServiceContinues(t *testing.T) {
 func TestInterruptedCopyIsRefusedAndRepeatable(t *testing.T) {
 	withBank(t, 0, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		from, to, writes := filledStore(t, 2500), storetest.NewMemory(), 0
-		failing := hookedStore{to, func(entity.Rows) error {
+		failing := beforeBulkWrites(to, func(entity.Rows) error {
 			if writes++; writes == 4 {
 				return io.ErrUnexpectedEOF
 			}
 			return nil
-		}}
+		})
 		if _, err := entity.CopyStore(t.Context(), entity.CopyConfig{From: from, To: failing}); !errors.Is(err, io.ErrUnexpectedEOF) {
 			t.Fatalf("got error %v, want that of the store", err)
 		}
@@ -139,16 +132,16 @@ func testCopyStoreNamesMistakes(t *testing.T) {
 	running, identified, sealed := filledStore(t, 1), filledStore(t, 1), filledStore(t, 1)
 	sealed.Swap(t.Context(), "$store", "id", 0, []byte("sealed/ABCDEFGH"))
 	identified.Swap(t.Context(), "$store", "id", 0, []byte("ABCDEFGH"))
-	hostWrites := hookedStore{storetest.NewMemory(), func(entity.Rows) error {
+	hostWrites := beforeBulkWrites(storetest.NewMemory(), func(entity.Rows) error {
 		commitTo(t, running, entity.Commit{Key: "0", State: []byte{0xa0}})
 		return nil
-	}}
-	damagesRows := hookedStore{storetest.NewMemory(), func(rows entity.Rows) error {
+	})
+	damagesRows := beforeBulkWrites(storetest.NewMemory(), func(rows entity.Rows) error {
 		for i := range rows.Queue {
 			rows.Queue[i].Attempts++
 		}
 		return nil
-	}}
+	})
 	for want, c := range map[string]entity.CopyConfig{
 		"must each be a BulkStore":     {From: filledStore(t, 1)},
 		"the source is empty":          {From: storetest.NewMemory(), To: filledStore(t, 1)},

@@ -101,29 +101,6 @@ func (b *bank) restart(id string, store entity.Store) {
 // A claimOnlyStore hides the optional interfaces of a store.
 type claimOnlyStore struct{ entity.TxStore }
 
-// A severableStore is one host's access to a store. Once it is cut, the host can change nothing, as
-// if its process had crashed.
-type severableStore struct {
-	*faultyStore
-	cut atomic.Bool
-}
-
-var errCut = fmt.Errorf("%w: connection refused", entity.ErrStore)
-
-func (s *severableStore) Commit(ctx context.Context, c entity.Commit) (uint64, error) {
-	if s.cut.Load() {
-		return 0, errCut
-	}
-	return s.faultyStore.Commit(ctx, c)
-}
-
-func (s *severableStore) Reschedule(ctx context.Context, changes []entity.QueueChange) ([]entity.Message, error) {
-	if s.cut.Load() {
-		return nil, errCut
-	}
-	return s.faultyStore.Reschedule(ctx, changes)
-}
-
 func TestWaitingMessagesDoNotBackOff(t *testing.T) {
 	withBank(t, 3, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		const count = 200
@@ -153,7 +130,7 @@ func TestWaitingMessagesDoNotBackOff(t *testing.T) {
 func TestMessagesOutliveTheCrashOfTheirHolder(t *testing.T) {
 	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		const count = 200
-		link := &severableStore{faultyStore: b.store}
+		link := b.store.link()
 		b.restart("n1", link)
 		var j journal
 		b.onDeposit.Store(j.hook(time.Second, nil))
@@ -173,9 +150,9 @@ func TestMessagesOutliveTheCrashOfTheirHolder(t *testing.T) {
 func TestMessageThatCrashesItsHostIsParkedAlone(t *testing.T) {
 	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
 		const poison, count = 1_000_000, 50
-		var link atomic.Pointer[severableStore]
+		var link atomic.Pointer[faultyStore]
 		reconnect := func() {
-			link.Store(&severableStore{faultyStore: b.store})
+			link.Store(b.store.link())
 			b.restart("n1", link.Load())
 		}
 		reconnect()
@@ -273,27 +250,12 @@ func TestStoreResolutionShortensNoBackoff(t *testing.T) {
 	}
 }
 
-// A readOnlyStore refuses commits once it is told to.
-type readOnlyStore struct {
-	*faultyStore
-	readOnly atomic.Bool
-	refusal  time.Duration // the time that a refused commit takes
-}
-
-func (s *readOnlyStore) Commit(ctx context.Context, c entity.Commit) (uint64, error) {
-	if s.readOnly.Load() {
-		elapse(s.refusal)
-		return 0, fmt.Errorf("%w: the database is read-only", entity.ErrStore)
-	}
-	return s.faultyStore.Commit(ctx, c)
-}
-
 // withQueues runs test on one host, once with a store that leases and once with one that only claims.
-func withQueues(t *testing.T, test func(t *testing.T, b *bank, s *readOnlyStore)) {
+func withQueues(t *testing.T, test func(t *testing.T, b *bank, s *faultyStore)) {
 	for _, name := range []string{"leases", "claims"} {
 		t.Run(name, func(t *testing.T) {
 			withBank(t, 1, true, entity.Kind[account]{Idle: time.Second}, func(t *testing.T, b *bank) {
-				s := &readOnlyStore{faultyStore: b.store}
+				s := b.store.link()
 				if name == "leases" {
 					b.restart("n1", s)
 				} else {
@@ -306,7 +268,7 @@ func withQueues(t *testing.T, test func(t *testing.T, b *bank, s *readOnlyStore)
 }
 
 func TestAlarmDoesNotSpinWhileCommitsFail(t *testing.T) {
-	withQueues(t, func(t *testing.T, b *bank, s *readOnlyStore) {
+	withQueues(t, func(t *testing.T, b *bank, s *faultyStore) {
 		var j journal
 		b.onAlarm.Store(j.hook(time.Millisecond, nil))
 		b.remind("a", time.Second)
@@ -325,7 +287,8 @@ func TestAlarmDoesNotSpinWhileCommitsFail(t *testing.T) {
 func TestDeliveriesDoNotSpinBehindFailingCommits(t *testing.T) {
 	const messages, callers = 10, 20
 	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
-		s := &readOnlyStore{faultyStore: b.store, refusal: 50 * time.Millisecond}
+		s := b.store.link()
+		s.refusal = 50 * time.Millisecond
 		b.restart("n1", s)
 		var alarms, deposits journal
 		b.onAlarm.Store(alarms.hook(time.Millisecond, nil))
@@ -357,7 +320,7 @@ func TestDeliveriesDoNotSpinBehindFailingCommits(t *testing.T) {
 }
 
 func TestDroppedAlarmStaysDropped(t *testing.T) {
-	withQueues(t, func(t *testing.T, b *bank, s *readOnlyStore) {
+	withQueues(t, func(t *testing.T, b *bank, s *faultyStore) {
 		var j journal
 		b.onAlarm.Store(j.hook(0, errOverdrawn))
 		b.remind("a", time.Second)
@@ -447,7 +410,7 @@ func TestSlowMeasurementOfTheBacklogDelaysNoAlarm(t *testing.T) {
 }
 
 func TestMessagesWorkWithoutLeases(t *testing.T) {
-	withQueues(t, func(t *testing.T, b *bank, _ *readOnlyStore) {
+	withQueues(t, func(t *testing.T, b *bank, _ *faultyStore) {
 		b.onDeposit.Store(new(journal).hook(0, errOverdrawn))
 		b.flood("src", "dst", 100)
 		elapse(5 * time.Second)

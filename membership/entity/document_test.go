@@ -38,36 +38,31 @@ func accountDocument(a *account) any {
 	return a.Balance
 }
 
-// A constrainedStore counts the writes of documents, and rejects the document of rejectedBalance.
-type constrainedStore struct {
-	*faultyStore
-	writes atomic.Int64
-}
-
-func (s *constrainedStore) Commit(ctx context.Context, c entity.Commit) (uint64, error) {
-	if c.SetDocument {
-		s.writes.Add(1)
-	}
-	if string(c.Document) == fmt.Sprint(rejectedBalance) {
-		return 0, fmt.Errorf("%w: it violates a constraint", entity.ErrDocument)
-	}
-	return s.faultyStore.Commit(ctx, c)
-}
-
 // A documentBank is a bank of two hosts whose accounts have documents.
 type documentBank struct {
 	*bank
-	constrained *constrainedStore
-	operator    entity.Admin
+	writes   *atomic.Int64 // of documents
+	operator entity.Admin
 }
 
 func withDocumentBank(t *testing.T, k entity.Kind[account], test func(t *testing.T, b documentBank)) {
 	withBank(t, 2, true, k, func(t *testing.T, plain *bank) {
-		b := documentBank{plain, &constrainedStore{faultyStore: plain.store}, entity.Admin{Kernel: plain.Node("n1").Kernel(), Node: "n1"}}
-		b.kind.Store = b.constrained
+		b := documentBank{plain, new(atomic.Int64), entity.Admin{Kernel: plain.Node("n1").Kernel(), Node: "n1"}}
+		b.store.before(opCommit, b.constrain)
 		b.deployDocument(accountDocument)
 		test(t, b)
 	})
+}
+
+// constrain counts the writes of documents, and rejects the document of rejectedBalance.
+func (b documentBank) constrain(_ context.Context, op storeOp) error {
+	if op.commit.SetDocument {
+		b.writes.Add(1)
+	}
+	if string(op.commit.Document) == fmt.Sprint(rejectedBalance) {
+		return fmt.Errorf("%w: it violates a constraint", entity.ErrDocument)
+	}
+	return nil
 }
 
 // deployDocument restarts each host with the given Kind.Document.
@@ -113,7 +108,7 @@ func TestDocumentFollowsItsState(t *testing.T) {
 		b.remind("k", time.Hour) // on the record of the dormant key
 		b.deployDocument(accountDocument)
 		b.remind("k", time.Second) // on the stored record
-		if n := b.constrained.writes.Load(); n != 1 {
+		if n := b.writes.Load(); n != 1 {
 			t.Errorf("an unchanged document was written %d times", n)
 		}
 		elapse(5 * time.Second)
@@ -219,7 +214,7 @@ func TestRolloutToAStoreWritesDocuments(t *testing.T) {
 		}
 		b.deposit("k", 1, 1)
 		b.deposit("rejected", rejectedBalance, rejectedBalance)
-		b.kind.Store = b.constrained
+		b.kind.Store = b.store
 		b.deployDocument(accountDocument)
 		b.wantDocuments(documents{"k": "1"})
 		b.wantBalance("rejected", rejectedBalance)

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
@@ -19,50 +18,28 @@ import (
 // A dormantBank is a bank whose account "key" has a balance of 5, and has just become dormant.
 type dormantBank struct {
 	*bank
-	reads *keyReadCounter
-	runs  atomic.Int64 // of deposit, since the account became dormant
+	silent atomic.Bool  // the store replies to nothing
+	reads  atomic.Int64 // of the account
+	runs   atomic.Int64 // of deposit, since the account became dormant
 }
 
-// A keyReadCounter counts the reads of the account "key".
-type keyReadCounter struct {
-	*faultyStore
-	count  atomic.Int64
-	silent atomic.Bool // no read or write gets a reply
-}
-
-func (s *keyReadCounter) Fetch(ctx context.Context, kind, key string) (entity.Record, error) {
-	if key == "key" {
-		s.count.Add(1)
+// intercept is the hook of the bank's store.
+func (b *dormantBank) intercept(ctx context.Context, op storeOp, run func() error) error {
+	if op.name == opFetch && op.key == "key" {
+		b.reads.Add(1)
 	}
-	if s.silent.Load() {
+	if b.silent.Load() {
 		<-ctx.Done()
-		return entity.Record{}, ctx.Err()
+		return ctx.Err()
 	}
-	return s.faultyStore.Fetch(ctx, kind, key)
-}
-
-func (s *keyReadCounter) Commit(ctx context.Context, c entity.Commit) (uint64, error) {
-	if s.silent.Load() {
-		<-ctx.Done()
-		return 0, ctx.Err()
-	}
-	return s.faultyStore.Commit(ctx, c)
-}
-
-func (s *keyReadCounter) FetchVersion(ctx context.Context, kind, key string) (uint64, error) {
-	if key == "key" {
-		s.count.Add(1)
-	}
-	return s.faultyStore.FetchVersion(ctx, kind, key)
+	return run()
 }
 
 func withDormantBank(t *testing.T, k entity.Kind[account], test func(t *testing.T, b *dormantBank)) {
 	k.Idle = time.Second
-	reads := &keyReadCounter{faultyStore: &faultyStore{Memory: storetest.NewMemory()}}
-	k.Store = reads
-	withBank(t, 1, false, k, func(t *testing.T, bank *bank) {
-		b := &dormantBank{bank: bank, reads: reads}
-		b.store = reads.faultyStore
+	withBank(t, 1, true, k, func(t *testing.T, bank *bank) {
+		b := &dormantBank{bank: bank}
+		b.store.around(b.intercept)
 		b.addMember("n2") // for the operator, and as a second caller
 		b.onDeposit.Store(new(func(*accountTx) error {
 			b.runs.Add(1)
@@ -90,13 +67,13 @@ func (b *dormantBank) awaitDormancy() {
 	if n := b.hosts["n1"].Stats().Active; n != 0 {
 		b.t.Fatalf("%d entities are still active", n)
 	}
-	b.reads.count.Store(0)
+	b.reads.Store(0)
 	b.runs.Store(0)
 }
 
 func (b *dormantBank) wantCounts(reads, runs int64) {
 	b.t.Helper()
-	if gotReads, gotRuns := b.reads.count.Load(), b.runs.Load(); gotReads != reads || gotRuns != runs {
+	if gotReads, gotRuns := b.reads.Load(), b.runs.Load(); gotReads != reads || gotRuns != runs {
 		b.t.Errorf("got %d reads and %d runs, want %d and %d", gotReads, gotRuns, reads, runs)
 	}
 }
@@ -309,8 +286,8 @@ func TestFailedWriteLeavesNoDormantRecord(t *testing.T) {
 // A write to a silent store has an unknown outcome. A read fails cleanly, and its error names the cause.
 func TestDormantRecordIsNotUsedWhileTheStoreIsSilent(t *testing.T) {
 	withDormantBank(t, entity.Kind[account]{}, func(t *testing.T, b *dormantBank) {
-		b.reads.silent.Store(true)
-		defer b.reads.silent.Store(false)
+		b.silent.Store(true)
+		defer b.silent.Store(false)
 		if _, err := deposit.Call(b.within(2*time.Second), b.Node("n1"), "other", 1); err == nil {
 			t.Fatal("a call has succeeded on a silent store")
 		}
@@ -326,10 +303,10 @@ func TestDormantRecordIsNotUsedWhileTheStoreIsSilent(t *testing.T) {
 func TestActiveKeyIsReadFirstWhileTheStoreIsDown(t *testing.T) {
 	withDormantBank(t, entity.Kind[account]{}, func(t *testing.T, b *dormantBank) {
 		b.kind.Idle = time.Hour
-		b.restart("n1", b.reads)
+		b.restart("n1", b.store)
 		b.deposit("key", 1, 6)
-		b.reads.silent.Store(true)
-		defer b.reads.silent.Store(false)
+		b.silent.Store(true)
+		defer b.silent.Store(false)
 		if _, err := deposit.Call(b.within(2*time.Second), b.Node("n1"), "other", 1); err == nil {
 			t.Fatal("a call has succeeded on a silent store")
 		}

@@ -3,7 +3,7 @@ package entity_test
 import (
 	"context"
 	"errors"
-	"io"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -203,37 +203,23 @@ func TestStateOfAFirstNodeStopsYieldingOnceItHasSettled(t *testing.T) {
 	})
 }
 
-// A lossyTxStore loses the replies to its writes while lossy is set.
-type lossyTxStore struct {
-	*storetest.Memory
-	lossy atomic.Bool
-}
-
-func (s *lossyTxStore) Commit(ctx context.Context, c entity.Commit) (uint64, error) {
-	version, err := s.Memory.Commit(ctx, c)
-	if s.lossy.Load() {
-		return 0, io.ErrUnexpectedEOF
-	}
-	return version, err
-}
-
 func TestRolloutToAStoreKeepsEveryState(t *testing.T) {
 	withVariants(t, memoryVariants, 3, entity.Kind[tally]{}, func(t *testing.T, f *fixture) {
 		f.incAll("n1", 40, 1)
-		store := &brokenStore{Store: storetest.NewMemory()}
-		f.kind.Store = store
-		loseReplies := store.swaps.Store
-		if f.model == methodModel {
-			store := &lossyTxStore{Memory: storetest.NewMemory()}
-			f.kind.Store, loseReplies = store, store.lossy.Store
-		}
+		var lossy atomic.Bool
+		f.kind.Store = newFaultyStore().around(func(_ context.Context, op storeOp, run func() error) error {
+			if op.writes() && slices.Contains(op.kinds, f.kind.Name) && lossy.Load() {
+				return loseReply(run)
+			}
+			return run()
+		})
 		for i, id := range []string{"n1", "n2", "n3"} {
 			f.drain(id)
 			f.host(id).Close()
-			loseReplies(true) // the first imports have an unknown outcome
+			lossy.Store(true) // the first imports have an unknown outcome
 			f.start(f.Node(id))
 			elapse(50 * time.Millisecond)
-			loseReplies(false)
+			lossy.Store(false)
 			f.incAll(id, 40, i+2)
 			if s := f.host(id).Stats(); s.Discarded != 0 {
 				t.Errorf("%s discarded %d states", id, s.Discarded)

@@ -197,24 +197,17 @@ func TestCopyStoreSealsItsSource(t *testing.T) {
 	})
 }
 
-// A refusingStore fails a number of writes.
-type refusingStore struct {
-	*storetest.Memory
-	refusals int
-}
-
-func (s *refusingStore) Swap(ctx context.Context, kind, key string, old uint64, state []byte) (uint64, error) {
-	if s.refusals > 0 {
-		s.refusals--
-		return 0, readOnly.err
-	}
-	return s.Memory.Swap(ctx, kind, key, old, state)
-}
-
 func TestCopyStoreReportsASourceThatItCannotSeal(t *testing.T) {
 	for refusals, unsealed := range map[int]bool{1: false, 100: true} {
 		synctest.Test(t, func(t *testing.T) {
-			from := &refusingStore{filledStore(t, 1), refusals}
+			from, swaps := &faultyStore{Memory: filledStore(t, 1)}, 0
+			from.before(opSwap, func(context.Context, storeOp) error {
+				swaps++
+				if swaps <= refusals {
+					return readOnly.err
+				}
+				return nil
+			})
 			got, err := entity.CopyStore(t.Context(), entity.CopyConfig{From: from, To: storetest.NewMemory(), Logger: slog.New(slog.DiscardHandler)})
 			if want := (entity.CopyStats{States: 1, Alarms: 1, Unsealed: unsealed}); got != want || err != nil {
 				t.Errorf("with %d refusals, CopyStore = %v, %v, want %v", refusals, got, err, want)

@@ -84,25 +84,19 @@ func TestParkedErrorOfAnotherKindsAttemptIsKept(t *testing.T) {
 	})
 }
 
-// A slowErrorStore is slow to write the records of errors, and fails to before a given time.
-type slowErrorStore struct {
-	*storetest.Memory
-	repaired time.Time
-}
-
-func (s slowErrorStore) Commit(ctx context.Context, c entity.Commit) (uint64, error) {
-	if strings.HasPrefix(c.Key, "errors/") {
-		elapse(5 * time.Second)
-		if time.Now().Before(s.repaired) {
-			return 0, errors.New("disk is full")
-		}
-	}
-	return s.Memory.Commit(ctx, c)
-}
-
 func TestParkedErrorsReachASlowAndFailingStore(t *testing.T) {
 	withBank(t, 2, true, entity.Kind[account]{MaxAttempts: 2}, func(t *testing.T, b *bank) {
-		slow := slowErrorStore{b.store.Memory, time.Now().Add(30 * time.Second)}
+		repaired := time.Now().Add(30 * time.Second)
+		slow := b.store.link().before(opCommit, func(_ context.Context, op storeOp) error {
+			if !strings.HasPrefix(op.key, "errors/") {
+				return nil
+			}
+			elapse(5 * time.Second)
+			if time.Now().Before(repaired) {
+				return errors.New("disk is full")
+			}
+			return nil
+		})
 		b.restart("n1", slow)
 		b.restart("n2", slow)
 		b.failByKey()

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
 
@@ -66,7 +65,7 @@ func (b *bank) loseNextReply(key string, also func(*accountTx)) *atomic.Int64 {
 func (b *bank) addStore(id string) {
 	b.t.Helper()
 	if b.store == nil {
-		b.store = &faultyStore{Memory: storetest.NewMemory()}
+		b.store = newFaultyStore()
 		b.kind.Store = b.store
 	}
 	b.drain(id)

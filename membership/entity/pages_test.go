@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 	"github.com/clusterluck/clusterluck/transport"
 )
 
@@ -21,24 +20,12 @@ func (b *bank) fillStore(n int, state string) {
 	}
 }
 
-// A slowPager takes far longer than a CallTimeout for each page.
-type slowPager struct{ *storetest.Memory }
-
-func (s slowPager) wait(ctx context.Context) {
-	select {
-	case <-time.After(time.Minute):
-	case <-ctx.Done():
+// slowPages is a hook that makes each page take far longer than a CallTimeout.
+func slowPages(ctx context.Context, op storeOp, run func() error) error {
+	if op.name == opScan || op.name == opPurge {
+		_ = spend(ctx, time.Minute) // run reports the end of ctx
 	}
-}
-
-func (s slowPager) Scan(ctx context.Context, kind, cursor string, limit int) ([]entity.Entry, string, error) {
-	s.wait(ctx)
-	return s.Memory.Scan(ctx, kind, cursor, limit)
-}
-
-func (s slowPager) Purge(ctx context.Context, kind, cursor string, age time.Duration) (int, string, error) {
-	s.wait(ctx)
-	return s.Memory.Purge(ctx, kind, cursor, age)
+	return run()
 }
 
 func TestScanWithoutAStoreOutlastsItsHosts(t *testing.T) {
@@ -46,7 +33,7 @@ func TestScanWithoutAStoreOutlastsItsHosts(t *testing.T) {
 		const keys = 2500
 		b.fillStore(keys, "\xa0")
 		b.hosts["n1"].Close()
-		b.restart("n2", slowPager{b.store.Memory})
+		b.restart("n2", b.store.link().around(slowPages))
 		web := b.AddClient("web")
 		b.WaitAgree()
 
@@ -108,7 +95,7 @@ func TestPurgeRemovesOnlyOldDeletedKeys(t *testing.T) {
 	withBank(t, 1, true, entity.Kind[account]{Idle: 24 * time.Hour}, func(t *testing.T, b *bank) {
 		const unused = 2100
 		b.fillStore(unused, "")
-		b.restart("n1", slowPager{b.store.Memory})
+		b.restart("n1", b.store.link().around(slowPages))
 		for _, key := range []string{"live", "active", "recent"} {
 			b.deposit(key, 5, 5)
 		}

@@ -233,21 +233,21 @@ func TestStartWarnsOfAStoreThatIgnoresMarks(t *testing.T) {
 // A crashingBank gives each host its own link to the store, which a crash cuts.
 type crashingBank struct {
 	*bank
-	links   map[string]*atomic.Pointer[severableStore]
+	links   map[string]*atomic.Pointer[faultyStore]
 	crashes int
 }
 
 func newCrashingBank(b *bank) *crashingBank {
-	c := &crashingBank{bank: b, links: make(map[string]*atomic.Pointer[severableStore])}
+	c := &crashingBank{bank: b, links: make(map[string]*atomic.Pointer[faultyStore])}
 	for id := range b.hosts {
-		c.links[id] = new(atomic.Pointer[severableStore])
+		c.links[id] = new(atomic.Pointer[faultyStore])
 		c.reconnect(id)
 	}
 	return c
 }
 
 func (c *crashingBank) reconnect(id string) {
-	c.links[id].Store(&severableStore{faultyStore: c.store})
+	c.links[id].Store(c.store.link())
 	c.restart(id, c.links[id].Load())
 }
 

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,72 +14,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 )
-
-// A meteredStore counts the calls of a store, except those that measure the backlog of a kind.
-type meteredStore struct {
-	entity.LeaseStore
-	calls, reschedules atomic.Int64
-	beforeUpcoming     atomic.Pointer[func(context.Context, entity.QueueQuery) error]
-}
-
-func (s *meteredStore) Load(ctx context.Context, kind, key string) ([]byte, uint64, error) {
-	s.calls.Add(1)
-	return s.LeaseStore.Load(ctx, kind, key)
-}
-
-func (s *meteredStore) Swap(ctx context.Context, kind, key string, old uint64, state []byte) (uint64, error) {
-	s.calls.Add(1)
-	return s.LeaseStore.Swap(ctx, kind, key, old, state)
-}
-
-func (s *meteredStore) Fetch(ctx context.Context, kind, key string) (entity.Record, error) {
-	s.calls.Add(1)
-	return s.LeaseStore.Fetch(ctx, kind, key)
-}
-
-func (s *meteredStore) Commit(ctx context.Context, c entity.Commit) (uint64, error) {
-	s.calls.Add(1)
-	return s.LeaseStore.Commit(ctx, c)
-}
-
-func (s *meteredStore) Claim(ctx context.Context, kind string, limit int) ([]entity.Message, error) {
-	s.calls.Add(1)
-	return s.LeaseStore.Claim(ctx, kind, limit)
-}
-
-func (s *meteredStore) Backlog(ctx context.Context, kind string) (entity.Backlog, error) {
-	if kind == "$store" { // measures the clock
-		s.calls.Add(1)
-	}
-	return s.LeaseStore.Backlog(ctx, kind)
-}
-
-func (s *meteredStore) Upcoming(ctx context.Context, q entity.QueueQuery) ([]entity.QueueEntry, time.Time, error) {
-	s.calls.Add(1)
-	if before := s.beforeUpcoming.Load(); before != nil {
-		if err := (*before)(ctx, q); err != nil {
-			return nil, time.Time{}, err
-		}
-	}
-	return s.LeaseStore.Upcoming(ctx, q)
-}
-
-func (s *meteredStore) Reschedule(ctx context.Context, changes []entity.QueueChange) ([]entity.Message, error) {
-	s.calls.Add(1)
-	s.reschedules.Add(1)
-	return s.LeaseStore.Reschedule(ctx, changes)
-}
-
-func (s *meteredStore) Kinds(ctx context.Context) ([]string, error) {
-	s.calls.Add(1)
-	return s.LeaseStore.Kinds(ctx)
-}
-
-func (s *meteredStore) hook(f func(context.Context, entity.QueueQuery) error) {
-	s.beforeUpcoming.Store(&f)
-}
 
 const (
 	timerNodes = 3
@@ -91,7 +25,7 @@ const (
 type timerCluster struct {
 	*clustertest.Cluster
 	t     *testing.T
-	store *meteredStore
+	store *faultyStore
 	hosts map[string][]*entity.Host // by kind
 
 	mu       sync.Mutex
@@ -109,7 +43,7 @@ func setTimer(kind string) entity.Method[time.Duration, bool] {
 // withTimers runs test on an idle cluster. Only the first withHandlers kinds have handlers.
 func withTimers(t *testing.T, withHandlers int, test func(*testing.T, *timerCluster)) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &timerCluster{t: t, store: &meteredStore{LeaseStore: storetest.NewMemory()}, hosts: make(map[string][]*entity.Host)}
+		c := &timerCluster{t: t, store: newFaultyStore(), hosts: make(map[string][]*entity.Host)}
 		c.Cluster = clustertest.Config{Node: func(c *membership.Config) { c.Dir = "" }}.New(t, timerNodes)
 		for i := range timerKinds {
 			k := entity.Kind[timer]{Name: "t" + strconv.Itoa(i), Store: c.store, Idle: time.Millisecond}
@@ -176,9 +110,9 @@ func TestIdleNodeMakesFewStatements(t *testing.T) {
 		t.Run(fmt.Sprint(withHandlers, " kinds with handlers"), func(t *testing.T) {
 			withTimers(t, withHandlers, func(t *testing.T, c *timerCluster) {
 				const period = 5 * time.Minute // has several audits of each host
-				c.store.calls.Store(0)
+				c.store.operations.Store(0)
 				elapse(period)
-				rate := float64(c.store.calls.Load()) / period.Seconds() / timerNodes
+				rate := float64(c.store.operations.Load()) / period.Seconds() / timerNodes
 				t.Logf("%.2f calls per second and node", rate)
 				if rate == 0 || rate > 3 {
 					t.Errorf("got %.2f calls per second and node, want some, and at most 3", rate)
@@ -190,9 +124,9 @@ func TestIdleNodeMakesFewStatements(t *testing.T) {
 
 func TestAlarmsOfDormantKeysArePunctual(t *testing.T) {
 	withTimers(t, timerKinds, func(t *testing.T, c *timerCluster) {
-		c.store.reschedules.Store(0)
+		c.store.changes.Store(0)
 		alarms := c.wantPunctual()
-		if n := int(c.store.reschedules.Load()); n != alarms {
+		if n := int(c.store.changes.Load()); n != alarms {
 			t.Errorf("got %d attempts to lease %d alarms, want one each", n, alarms)
 		}
 	})
@@ -209,17 +143,17 @@ func TestOneKindDoesNotDelayThePollsOfOthers(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withTimers(t, timerKinds, func(t *testing.T, c *timerCluster) {
-				c.store.hook(func(ctx context.Context, q entity.QueueQuery) error {
-					if slices.Contains(q.Kinds, "t0") {
+				c.store.before(opPoll, func(ctx context.Context, op storeOp) error {
+					if slices.Contains(op.kinds, "t0") {
 						return fault(ctx)
 					}
 					return nil
 				})
 				c.wantPunctual()
 
-				c.store.calls.Store(0)
+				c.store.operations.Store(0)
 				elapse(time.Minute)
-				if rate := c.store.calls.Load() / 60 / timerNodes; rate > 6 {
+				if rate := c.store.operations.Load() / 60 / timerNodes; rate > 6 {
 					t.Errorf("got %d calls per second and node, want the other kinds to share their polls again", rate)
 				}
 			})
@@ -240,9 +174,9 @@ func TestPollsOmitKindsThatHaveStopped(t *testing.T) {
 		for _, h := range c.hosts["t0"] {
 			h.Close()
 		}
-		c.store.hook(func(_ context.Context, q entity.QueueQuery) error {
-			if slices.Contains(q.Kinds, "t0") {
-				t.Errorf("got a poll of the kinds %q", q.Kinds)
+		c.store.before(opPoll, func(_ context.Context, op storeOp) error {
+			if slices.Contains(op.kinds, "t0") {
+				t.Errorf("got a poll of the kinds %q", op.kinds)
 			}
 			return nil
 		})
@@ -254,9 +188,9 @@ func TestPollsOmitKindsThatHaveStopped(t *testing.T) {
 			}
 		}
 		synctest.Wait()
-		c.store.calls.Store(0)
+		c.store.operations.Store(0)
 		elapse(time.Minute)
-		if n := c.store.calls.Load(); n > 0 {
+		if n := c.store.operations.Load(); n > 0 {
 			t.Errorf("got %d calls after all hosts closed", n)
 		}
 	})

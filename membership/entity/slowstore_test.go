@@ -12,83 +12,10 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
-	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 )
 
-// A slowStore is healthy, but each of its operations takes some time.
-type slowStore struct {
-	*storetest.Memory
-	latency       atomic.Int64
-	operations    atomic.Int64
-	claims        atomic.Int64
-	leaseFailures atomic.Int64 // the number of calls of Reschedule that are yet to fail
-	leaseError    error
-}
-
-// slowly runs op after half of the store's latency, and returns after the other half.
-func slowly[T any](ctx context.Context, s *slowStore, op func() (T, error)) (result T, err error) {
-	s.operations.Add(1)
-	travel := func() error {
-		select {
-		case <-time.After(time.Duration(s.latency.Load()) / 2):
-		case <-ctx.Done():
-		}
-		return ctx.Err()
-	}
-	if err := travel(); err != nil {
-		return result, err
-	}
-	reply, err := op()
-	if err := travel(); err != nil {
-		return result, err
-	}
-	return reply, err
-}
-
-func (s *slowStore) Load(ctx context.Context, kind, key string) ([]byte, uint64, error) {
-	r, err := s.Fetch(ctx, kind, key)
-	return r.State, r.Version, err
-}
-
-func (s *slowStore) Swap(ctx context.Context, kind, key string, old uint64, state []byte) (uint64, error) {
-	return slowly(ctx, s, func() (uint64, error) { return s.Memory.Swap(ctx, kind, key, old, state) })
-}
-
-func (s *slowStore) Fetch(ctx context.Context, kind, key string) (entity.Record, error) {
-	return slowly(ctx, s, func() (entity.Record, error) { return s.Memory.Fetch(ctx, kind, key) })
-}
-
-func (s *slowStore) Commit(ctx context.Context, c entity.Commit) (uint64, error) {
-	return slowly(ctx, s, func() (uint64, error) { return s.Memory.Commit(ctx, c) })
-}
-
-func (s *slowStore) Claim(ctx context.Context, kind string, limit int) ([]entity.Message, error) {
-	s.claims.Add(1)
-	return slowly(ctx, s, func() ([]entity.Message, error) { return s.Memory.Claim(ctx, kind, limit) })
-}
-
-func (s *slowStore) Upcoming(ctx context.Context, q entity.QueueQuery) (rows []entity.QueueEntry, now time.Time, err error) {
-	rows, err = slowly(ctx, s, func() (rows []entity.QueueEntry, err error) {
-		rows, now, err = s.Memory.Upcoming(ctx, q)
-		return rows, err
-	})
-	return rows, now, err
-}
-
-func (s *slowStore) Reschedule(ctx context.Context, changes []entity.QueueChange) ([]entity.Message, error) {
-	if s.leaseFailures.Add(-1) >= 0 {
-		return nil, s.leaseError
-	}
-	return slowly(ctx, s, func() ([]entity.Message, error) { return s.Memory.Reschedule(ctx, changes) })
-}
-
-func (s *slowStore) WriteRows(ctx context.Context, rows entity.Rows) error {
-	_, err := slowly(ctx, s, func() (any, error) { return nil, s.Memory.WriteRows(ctx, rows) })
-	return err
-}
-
-func newSlowStore(latency time.Duration) *slowStore {
-	s := &slowStore{Memory: storetest.NewMemory()}
+func newSlowStore(latency time.Duration) *faultyStore {
+	s := newFaultyStore()
 	s.latency.Store(int64(latency))
 	return s
 }
@@ -203,9 +130,13 @@ func TestCheckOfLeasesOutlastsPassingErrors(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			withBank(t, 0, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
-				s := newSlowStore(0)
-				s.leaseError = tt.err
-				s.leaseFailures.Store(tt.failures)
+				s := newFaultyStore()
+				s.before(opChange, func(context.Context, storeOp) error {
+					if s.changes.Load() <= tt.failures {
+						return tt.err
+					}
+					return nil
+				})
 				b.kind.Store = s
 				_, err := entity.Start(t.Context(), b.Add("n1"), b.kind)
 				if tt.wantStart && err != nil || !tt.wantStart && !errors.Is(err, entity.ErrStore) {

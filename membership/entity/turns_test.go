@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -212,36 +211,25 @@ func TestMaxRateHoldsForTheCluster(t *testing.T) {
 	})
 }
 
-// A countingStore counts the rows that are leased, renewed or returned.
-type countingStore struct {
-	*faultyStore
-	changes atomic.Int64
-}
-
-func (s *countingStore) Reschedule(ctx context.Context, changes []entity.QueueChange) ([]entity.Message, error) {
-	s.changes.Add(int64(len(changes)))
-	return s.faultyStore.Reschedule(ctx, changes)
-}
-
 func TestBacklogBehindARateStaysInTheStore(t *testing.T) {
 	if testing.Short() {
 		t.Skip("too slow for -short")
 	}
 	withBank(t, 1, true, entity.Kind[account]{MaxRate: 10}, func(t *testing.T, b *bank) {
-		s := &countingStore{faultyStore: b.store}
+		s := b.store.link()
 		b.restart("n1", s)
 		var j journal
 		b.onDeposit.Store(j.hook(0, nil))
 		b.fanOut("k", 2000)
 		elapse(30 * time.Second)
-		if runs, changes := len(j.all()), s.changes.Load(); runs < 290 || changes > 400 {
+		if runs, changes := len(j.all()), s.changedRows.Load(); runs < 290 || changes > 400 {
 			t.Errorf("got %d runs and %d changes of rows in 30s, want about 300 of each", runs, changes)
 		}
 	})
 }
 
 func TestLimitsHoldWithoutLeases(t *testing.T) {
-	withQueues(t, func(t *testing.T, b *bank, s *readOnlyStore) {
+	withQueues(t, func(t *testing.T, b *bank, s *faultyStore) {
 		b.kind.MaxRate = 10
 		b.restart("n1", b.kind.Store)
 		var j journal
