@@ -1,5 +1,7 @@
 package fuzz_test
 
+//lint:file-ignore SA1019 Rebalance is deprecated, but its results are frozen.
+
 import (
 	"fmt"
 	"maps"

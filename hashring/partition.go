@@ -27,7 +27,7 @@ const (
 // the partitions hold data that takes time to copy, use a [Planner] instead.
 //
 // Each partition has its replicas on distinct nodes, and the first is its owner. The
-// tables of [NewPartitionTable] and [PartitionTable.Rebalance] guarantee the following:
+// tables of [NewPartitionTable] guarantee the following:
 //
 //   - The numbers of a partition's replicas in any two zones differ by at most one,
 //     except that a zone cannot hold more replicas than it has nodes. With at least as
@@ -180,13 +180,16 @@ func (t *PartitionTable) fill(sorted []placedNode, was rows) {
 // those replicas, Rebalance also changes as few owners as possible. It does not change t.
 //
 // Rebalance may give a partition an owner that has no copy of it yet, and may move several
-// replicas of one partition at once. If partitions hold data, use a [Planner].
+// replicas of one partition at once.
 //
 // The result depends only on t and the set of nodes. Because it depends on t, it differs
 // from that of [NewPartitionTable]: compute it in one place and distribute it, or have
 // every process apply the same changes in the same order.
 //
-// Its cost and errors are those of NewPartitionTable.
+// Its guarantees, cost and errors are those of NewPartitionTable.
+//
+// Deprecated: Use [PartitionTable.Reassign], which moves as few replicas and prefers owners
+// that have the data, or a [Planner] if the data takes time to copy.
 func (t *PartitionTable) Rebalance(nodes []Node) (*PartitionTable, []PartitionMove, error) {
 	next, sorted, err := newPartitionTable(nodes, t.partitions, t.replicas, t.seed)
 	if err != nil {
@@ -221,6 +224,7 @@ func (t *PartitionTable) renumbered(n int, id func(int) string) rows {
 // Moves returns the replicas that are on another node in next than in t, in ascending
 // order of partition. A change of owner between two nodes that hold the partition in
 // both tables copies no data and is not listed; [PartitionTable.AppendReplicas] shows it.
+// Nodes of the same zone are paired first, so that as few moves as possible cross zones.
 //
 // The error wraps [ErrOptions] if the tables have different numbers of partitions or
 // different seeds, because their partitions then contain different keys.
@@ -233,25 +237,48 @@ func (t *PartitionTable) Moves(next *PartitionTable) ([]PartitionMove, error) {
 	}
 	was := t.renumbered(len(next.nodes), func(i int) string { return next.nodes[i].ID })
 	var moves []PartitionMove
+	var lost, gained []Node
 	for p := range t.partitions {
-		pair := len(moves)
+		lost, gained = lost[:0], gained[:0]
 		for at, node := range was.row(p) {
 			if !slices.Contains(next.held.row(p), node) {
-				moves = append(moves, PartitionMove{Partition: p, From: t.nodes[t.held.row(p)[at]].ID})
+				lost = append(lost, t.nodes[t.held.row(p)[at]])
 			}
 		}
 		for _, node := range next.held.row(p) {
-			if slices.Contains(was.row(p), node) {
-				continue
+			if !slices.Contains(was.row(p), node) {
+				gained = append(gained, next.nodes[node])
 			}
-			if pair == len(moves) {
-				moves = append(moves, PartitionMove{Partition: p})
-			}
-			moves[pair].To = next.nodes[node].ID
-			pair++
 		}
+		moves = appendMoves(moves, p, lost, gained)
 	}
 	return moves, nil
+}
+
+// appendMoves pairs the nodes that lose and gain a partition, within each zone first. It
+// overwrites both lists.
+func appendMoves(moves []PartitionMove, partition int, lost, gained []Node) []PartitionMove {
+	unpaired := lost[:0]
+	for _, from := range lost {
+		at := slices.IndexFunc(gained, func(to Node) bool { return to.Zone == from.Zone })
+		if at < 0 {
+			unpaired = append(unpaired, from)
+			continue
+		}
+		moves = append(moves, PartitionMove{partition, from.ID, gained[at].ID})
+		gained = slices.Delete(gained, at, at+1)
+	}
+	for i := range max(len(unpaired), len(gained)) {
+		move := PartitionMove{Partition: partition}
+		if i < len(unpaired) {
+			move.From = unpaired[i].ID
+		}
+		if i < len(gained) {
+			move.To = gained[i].ID
+		}
+		moves = append(moves, move)
+	}
+	return moves
 }
 
 // Locate returns the owner of the key with the given hash, as an index into

@@ -16,7 +16,7 @@ import (
 // The new table follows the rules for zones and replica shares of a [PartitionTable].
 // Within those rules, Reassign has these goals, in order of priority:
 //
-//  1. It creates as few new replicas as possible, as [PartitionTable.Rebalance] does.
+//  1. It creates as few new replicas as possible.
 //  2. It spreads the new replicas over the partitions, so that a partition moves only one
 //     replica wherever the same number of moves allows it. The search for such a table is
 //     bounded; docs/internals/ring-format.md describes its limits.

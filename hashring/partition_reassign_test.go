@@ -144,3 +144,18 @@ func TestReassignGolden(t *testing.T) {
 	}
 	goldenFile(t, "reassign_v1.txt", out)
 }
+
+// A caller that applies the moves one at a time must keep a replica in every zone.
+func TestMovesStayWithinZones(t *testing.T) {
+	nodes := inZones(6, 3)
+	_, moves, err := testenv.Must(hashring.NewPartitionTable(nodes[:3], 60, 3)).Reassign(nodes[3:])
+	if err != nil || len(moves) != 180 {
+		t.Fatalf("got %d moves, %v; want 180", len(moves), err)
+	}
+	successors := map[string]string{"n0": "n3", "n1": "n4", "n2": "n5"}
+	for _, m := range moves {
+		if m.To != successors[m.From] {
+			t.Fatalf("%+v leaves its zone", m)
+		}
+	}
+}
