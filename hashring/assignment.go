@@ -21,7 +21,7 @@ const maxCopyID = 1 << 62
 //	Assignment{Replicas: 3, Partitions: make([]PartitionState, 1024)}
 //
 // Copies of an Assignment share its slices. It is safe for concurrent use as long as
-// nothing modifies it; of its methods, only [Assignment.Complete] does.
+// nothing modifies it; of its methods, only [Assignment.Complete] and [Assignment.Fail] do.
 type Assignment struct {
 	// Replicas is the wanted replication factor, from 1 to [MaxReplicas]. It may be
 	// changed between any two steps. It has no default, because the planner drops the
@@ -36,6 +36,11 @@ type Assignment struct {
 	// the other fields, so that no ID is used twice.
 	LastCopyID int64 `json:"last_copy_id,omitempty"`
 
+	// PlanID is a checksum of the targets and of the inputs that they were planned for. The
+	// planner sets it, and plans again if it no longer matches. Store it with the other
+	// fields. The default of 0 matches no plan.
+	PlanID uint64 `json:"plan_id,omitempty,string"`
+
 	// Partitions lists the state of each partition, by its number. Its length must be 1 to
 	// [MaxPartitions].
 	Partitions []PartitionState `json:"partitions"`
@@ -45,23 +50,33 @@ type Assignment struct {
 // partition that has yet to be created.
 type PartitionState struct {
 	// Holders lists the IDs of the nodes that have a complete replica, owner first. While
-	// the partition moves, it can be longer or shorter than the replication factor.
+	// the partition moves, it can be longer or shorter than the replication factor. It
+	// includes the nodes that are away, whose replicas may be stale.
 	Holders []string `json:"holders,omitempty"`
 
-	// Copies lists the copies in flight. Report a finished one with [Assignment.Complete].
-	// If one fails, retry it, or remove it so that the planner schedules it again.
+	// Copies lists the copies in flight. Report a finished one with [Assignment.Complete],
+	// and a failed one with [Assignment.Fail].
 	Copies []PartitionCopy `json:"copies,omitempty"`
 
-	// Target lists the nodes that the planner intends to hold the partition, and is empty
-	// if they all do. The planner sets and revises it. Store it with the other fields: if
-	// sizes differ, convergence depends on it, and it distinguishes a partition whose
-	// restore has failed from a new one.
+	// Failures lists the copies that have failed. The planner removes them when the target
+	// is complete, or when either end is dead or away. Clear it to retry the copies that the
+	// planner has given up.
+	Failures []PartitionCopy `json:"failures,omitempty"`
+
+	// Target lists the nodes that the planner intends to hold the partition, owner first,
+	// and is empty once they do. The planner sets and revises it. Store it with the other
+	// fields: if sizes differ, convergence depends on it, and it distinguishes a partition
+	// whose restore has failed from a new one.
 	Target []string `json:"target,omitempty"`
 
 	// Size is the load that each replica puts on its node, in any unit that all tables of
 	// a plan share, such as bytes. The default is the mean of the sizes that are set, or
 	// 1 if none is.
 	Size int64 `json:"size,omitempty"`
+
+	// Empty makes a Size of 0 mean no load, rather than the default size. It has no effect on
+	// any other Size. The default is false.
+	Empty bool `json:"empty,omitempty"`
 }
 
 // A PartitionCopy is an incomplete replica that a node is receiving.
@@ -116,18 +131,40 @@ func (a Assignment) Owner(key string) (id string, ok bool) {
 // Have the node report it, rather than look it up in a: a step can cancel a copy and start
 // another to the same node, which a late report of the first must not complete.
 func (a *Assignment) Complete(partition int, node string, copyID int64) bool {
-	if partition < 0 || partition >= len(a.Partitions) {
+	state, _ := a.endCopy(partition, node, copyID)
+	if state == nil {
 		return false
 	}
-	state := &a.Partitions[partition]
-	at := slices.IndexFunc(state.Copies, func(c PartitionCopy) bool { return c.To == node && c.ID == copyID })
-	if at < 0 {
-		return false
-	}
-	// New slices leave a caller's loop over the old ones intact.
-	state.Copies = slices.Concat(state.Copies[:at], state.Copies[at+1:])
 	state.Holders = slices.Concat(state.Holders, []string{node})
 	return true
+}
+
+// Fail records that a copy has failed, and that node has discarded its data. The next step
+// tries another source or destination; see [Planner]. The arguments and the result are those
+// of [Assignment.Complete].
+func (a *Assignment) Fail(partition int, node string, copyID int64) bool {
+	state, failed := a.endCopy(partition, node, copyID)
+	if state == nil {
+		return false
+	}
+	state.Failures = slices.Concat(state.Failures, []PartitionCopy{failed})
+	return true
+}
+
+// endCopy removes a copy in flight. It returns a nil state if there is no such copy.
+func (a *Assignment) endCopy(partition int, node string, copyID int64) (*PartitionState, PartitionCopy) {
+	if partition < 0 || partition >= len(a.Partitions) {
+		return nil, PartitionCopy{}
+	}
+	state := &a.Partitions[partition]
+	for at, c := range state.Copies {
+		if c.To == node && c.ID == copyID {
+			// A new slice leaves a caller's loop over the old one intact.
+			state.Copies = slices.Concat(state.Copies[:at], state.Copies[at+1:])
+			return state, c
+		}
+	}
+	return nil, PartitionCopy{}
 }
 
 // Split returns an assignment with twice as many partitions. The keys of partition p are
@@ -224,6 +261,7 @@ func (a Assignment) validate() error {
 func (s PartitionState) clone() PartitionState {
 	s.Holders = slices.Clone(s.Holders)
 	s.Copies = slices.Clone(s.Copies)
+	s.Failures = slices.Clone(s.Failures)
 	s.Target = slices.Clone(s.Target)
 	return s
 }

@@ -50,6 +50,35 @@ func benchmarkChanges(b *testing.B, empty hashring.Assignment, nodes []hashring.
 	}
 }
 
+// BenchmarkPlannerStep times one limited step while 50 nodes become 100. Following the stored
+// plan should be ten times as fast as planning again.
+func BenchmarkPlannerStep(b *testing.B) {
+	nodes := inZones(100, 3)
+	for _, sizes := range []string{"equal", "skewed"} {
+		table := hashring.Assignment{Replicas: 3, Partitions: make([]hashring.PartitionState, 16_384)}
+		if sizes == "skewed" {
+			setSkewedSizes(table)
+		}
+		table, _ = runPlan(hashring.Planner{Nodes: nodes[:50]}, table)
+		p := hashring.Planner{Nodes: nodes, MaxCopiesPerNode: 2}
+		table = testenv.Must(p.Next(table)).Assignments[0]
+		for partition, state := range table.Partitions {
+			for _, c := range state.Copies {
+				table.Complete(partition, c.To, c.ID)
+			}
+		}
+		step := func(b *testing.B) {
+			b.ReportAllocs()
+			for b.Loop() {
+				testenv.Must(p.Next(table))
+			}
+		}
+		b.Run("sizes="+sizes+"/plan=stored", step)
+		table.PlanID = 0
+		b.Run("sizes="+sizes+"/plan=new", step)
+	}
+}
+
 // runPlan steps until the plan is done, and completes every copy at once.
 func runPlan(p hashring.Planner, table hashring.Assignment) (_ hashring.Assignment, steps int) {
 	for {

@@ -3,7 +3,7 @@ package hashring
 import "slices"
 
 // balanceCounts brings every load within its quota at the lowest total price. All sizes
-// must be 1, and the scheme must have the lowest price for its present loads.
+// must be 0 or 1, and the scheme must have the lowest price for its present loads.
 //
 // It is the successive shortest path algorithm for a minimum-cost flow, like
 // [assigner.balance], whose choices are frozen. It differs in having prices and rows of

@@ -60,6 +60,7 @@ func TestCompleteIgnoresAPartitionNumberFromBeforeASplit(t *testing.T) {
 func TestPlannerDoesNotCreateAPartitionWhoseRestoreFailed(t *testing.T) {
 	for name, fail := range map[string]func(*controller){
 		"the destination fails":       func(c *controller) { c.planner.Dead = []string{"n1"} },
+		"the copy fails":              func(c *controller) { c.tables[0].Fail(0, "n1", 0) },
 		"the caller removes the copy": func(c *controller) { c.tables[0].Partitions[0].Copies = nil },
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -20,6 +20,9 @@ type controller struct {
 	tables  []hashring.Assignment
 	last    hashring.Step
 	actions []hashring.Action // of all steps
+
+	fails     func(partition int, c hashring.PartitionCopy) bool // selects the copies that fail; may be nil
+	forgetful bool                                               // PlanID is not stored
 }
 
 func (c *controller) live(id string) bool {
@@ -29,6 +32,12 @@ func (c *controller) live(id string) bool {
 
 func (c *controller) liveOf(ids []string) []string {
 	return slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return !c.live(id) })
+}
+
+func (c *controller) away(id string) bool { return slices.Contains(c.planner.Away, id) }
+
+func (c *controller) presentOf(ids []string) []string {
+	return slices.DeleteFunc(c.liveOf(ids), c.away)
 }
 
 func (c *controller) active() []hashring.Node {
@@ -101,11 +110,17 @@ func (c *controller) step() {
 		}
 	}
 	c.checkTotals(step)
+	c.checkCapacity(step)
 
 	stored, _ := json.Marshal(step.Assignments)
 	c.tables = nil
 	if err := json.Unmarshal(stored, &c.tables); err != nil {
 		c.t.Fatal(err)
+	}
+	if c.forgetful {
+		for t := range c.tables {
+			c.tables[t].PlanID = 0
+		}
 	}
 	c.last = step
 	c.actions = append(c.actions, step.Actions...)
@@ -119,6 +134,9 @@ func (c *controller) actionFault(was, now hashring.PartitionState, actions []has
 	}
 	for _, a := range actions {
 		inFlight := hashring.PartitionCopy{From: a.From, To: a.Node, ID: a.CopyID}
+		if a.Kind != hashring.ActionCancel && c.away(a.Node) {
+			return "a node that is away has to act"
+		}
 		switch a.Kind {
 		case hashring.ActionCreate:
 			if len(was.Holders) > 0 {
@@ -130,7 +148,7 @@ func (c *controller) actionFault(was, now hashring.PartitionState, actions []has
 			if !slices.Contains(data, a.From) || !slices.Contains(idsOfNodes(c.active()), a.Node) {
 				return "a copy has an invalid source or destination"
 			}
-			if !local(a.From) && slices.ContainsFunc(data, local) {
+			if !local(a.From) && slices.ContainsFunc(c.presentOf(data), local) && len(was.Failures) == 0 {
 				return "a copy crosses zones needlessly"
 			}
 			copies = append(copies, inFlight)
@@ -142,7 +160,7 @@ func (c *controller) actionFault(was, now hashring.PartitionState, actions []has
 			}
 			owner = a.Node
 		case hashring.ActionDrop:
-			if a.Node == owner || len(now.Copies) > 0 {
+			if a.Node == owner || len(copies) > 0 || slices.ContainsFunc(data, c.away) {
 				return "the owner is dropped, or a holder before its replacement is complete"
 			}
 			data = slices.DeleteFunc(data, func(id string) bool { return id == a.Node })
@@ -160,15 +178,17 @@ func (c *controller) actionFault(was, now hashring.PartitionState, actions []has
 func (c *controller) stateFault(was, now hashring.PartitionState, replicas int, unavailable bool) string {
 	had, has := c.liveOf(was.Holders), c.liveOf(now.Holders)
 	switch {
-	case unavailable != (len(has) == 0):
+	case unavailable != (len(c.presentOf(has)) == 0):
 		return "wrong entry in Unavailable"
 	case unavailable && !slices.Equal(was.Holders, now.Holders):
 		return "the dead holders of an unavailable partition are forgotten"
 	case !unavailable && len(has) != len(now.Holders):
 		return "a dead node remains a holder"
+	case !unavailable && c.away(has[0]):
+		return "the owner is away"
 	case len(has) < min(len(had), replicas):
 		return "too few replicas remain"
-	case now.Size != was.Size:
+	case now.Size != was.Size || now.Empty != was.Empty:
 		return "the size changed"
 	}
 	active := idsOfNodes(c.active())
@@ -178,7 +198,7 @@ func (c *controller) stateFault(was, now hashring.PartitionState, replicas int, 
 		}
 	}
 	for _, inFlight := range now.Copies {
-		if !c.live(inFlight.To) || inFlight.From != "" && !slices.Contains(has, inFlight.From) {
+		if !c.live(inFlight.To) || c.away(inFlight.To) || inFlight.From != "" && !slices.Contains(c.presentOf(has), inFlight.From) {
 			return "a copy that cannot finish remains"
 		}
 	}
@@ -209,7 +229,9 @@ func (c *controller) checkTotals(step hashring.Step) {
 			c.t.Fatalf("%+v exceeds a limit of %+v: %d copies, by node %v", a, c.planner, total, busy)
 		}
 	}
-	if step.Done != (total == 0) {
+	created := slices.ContainsFunc(step.Actions, func(a hashring.Action) bool { return a.Kind == hashring.ActionCreate })
+	mayContinue := total > 0 || created && len(step.Stuck) > 0
+	if step.Done && total > 0 || !step.Done && !mayContinue {
 		c.t.Fatalf("Done is %v with %d copies in flight", step.Done, total)
 	}
 	drained := slices.DeleteFunc(c.liveOf(c.planner.Draining), func(id string) bool { return holding[id] })
@@ -219,13 +241,53 @@ func (c *controller) checkTotals(step hashring.Step) {
 	}
 }
 
-// finish completes every copy, or with a generator, about half of them.
+// checkCapacity checks that every node that gets more data has the space for it.
+func (c *controller) checkCapacity(step hashring.Step) {
+	c.t.Helper()
+	loads, unset := c.loads(step.Assignments), c.defaultSize()
+	for _, a := range step.Actions {
+		adds := a.Kind == hashring.ActionCopy || a.Kind == hashring.ActionCreate
+		capacity, limited := c.planner.Capacity[a.Node]
+		if adds && limited && loads[a.Node] > capacity && sizeOf(c.tables[a.Table].Partitions[a.Partition], unset) > 0 {
+			c.t.Fatalf("%+v leads to a load of %d, with a capacity of %d", a, loads[a.Node], capacity)
+		}
+	}
+}
+
+// loads returns the total size of the replicas that each node holds or receives.
+func (c *controller) loads(tables []hashring.Assignment) map[string]int64 {
+	loads, unset := make(map[string]int64), c.defaultSize()
+	for _, table := range tables {
+		for _, state := range table.Partitions {
+			for _, id := range state.Holders {
+				loads[id] += sizeOf(state, unset)
+			}
+			for _, inFlight := range state.Copies {
+				loads[inFlight.To] += sizeOf(state, unset)
+			}
+		}
+	}
+	return loads
+}
+
+func sizeOf(state hashring.PartitionState, unset int64) int64 {
+	if state.Empty {
+		return state.Size
+	}
+	return cmp.Or(state.Size, unset)
+}
+
+// finish ends every copy, or with a generator, about half of them.
 func (c *controller) finish(rng *rand.Rand) {
 	for t := range c.tables {
 		for p, state := range c.tables[t].Partitions {
 			for _, inFlight := range state.Copies {
-				if (rng == nil || rng.IntN(2) == 0) && !c.tables[t].Complete(p, inFlight.To, inFlight.ID) {
-					c.t.Fatalf("Complete rejects the copy %+v of partition %d", inFlight, p)
+				end := c.tables[t].Complete
+				if c.fails != nil && c.fails(p, inFlight) {
+					end = c.tables[t].Fail
+				}
+				if (rng == nil || rng.IntN(2) == 0) && !end(p, inFlight.To, inFlight.ID) {
+					c.t.Fatalf("the report of the copy %+v of partition %d is rejected", inFlight, p)
 				}
 			}
 		}
@@ -235,9 +297,19 @@ func (c *controller) finish(rng *rand.Rand) {
 // converge steps until the plan is done, and checks the result.
 func (c *controller) converge(rng *rand.Rand) {
 	c.t.Helper()
+	c.settle(rng)
+	if len(c.last.Stuck) > 0 {
+		c.t.Fatalf("the plan is stuck at %+v", c.last.Stuck)
+	}
+	c.checkBalance()
+}
+
+// settle steps until the plan is done, and checks that it stays done.
+func (c *controller) settle(rng *rand.Rand) {
+	c.t.Helper()
 	c.step()
 	for steps := 0; !c.last.Done; steps++ {
-		if steps == 2000 {
+		if steps == 2000 && c.fails == nil || steps == 20_000 {
 			c.t.Fatalf("the plan does not converge: %+v", c.last.Actions)
 		}
 		c.finish(rng)
@@ -248,7 +320,6 @@ func (c *controller) converge(rng *rand.Rand) {
 	if len(c.last.Actions) > 0 || !reflect.DeepEqual(c.last.Assignments, done.Assignments) {
 		c.t.Fatalf("a step after Done has the actions %+v", c.last.Actions)
 	}
-	c.checkBalance()
 }
 
 // checkBalance checks the zone rule and the bound on imbalance.
@@ -266,7 +337,7 @@ func (c *controller) checkBalance() {
 			if len(placed) != min(table.Replicas, len(active)) || len(state.Holders) > table.Replicas || !c.wellSpread(placed) {
 				c.t.Fatalf("partition %d ends on %v, with %d replicas and %+v", p, state.Holders, table.Replicas, c.planner)
 			}
-			size := float64(cmp.Or(state.Size, unset))
+			size := float64(sizeOf(state, unset))
 			largest = max(largest, size)
 			for _, id := range placed {
 				excess[id] += size
@@ -277,7 +348,7 @@ func (c *controller) checkBalance() {
 		}
 	}
 	for id, e := range excess {
-		if math.Abs(e) > largest-1e-6 {
+		if largest > 0 && math.Abs(e) > largest-1e-6 {
 			c.t.Fatalf("node %s is %g from its share, and the largest size is %g; %+v", id, e, largest, c.planner)
 		}
 	}
@@ -285,9 +356,10 @@ func (c *controller) checkBalance() {
 
 func (c *controller) defaultSize() int64 {
 	var sum, known int64
-	for t, table := range c.tables {
-		for p, state := range table.Partitions {
-			if state.Size > 0 && !slices.Contains(c.last.Unavailable[t], p) {
+	for _, table := range c.tables {
+		for _, state := range table.Partitions {
+			unused := len(state.Holders)+len(state.Copies)+len(state.Failures)+len(state.Target) == 0
+			if state.Size > 0 && (unused || slices.ContainsFunc(state.Holders, c.live)) {
 				sum += state.Size
 				known++
 			}

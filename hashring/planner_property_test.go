@@ -69,6 +69,7 @@ func drawSizes(rng *rand.Rand, a hashring.Assignment) {
 	}[rng.IntN(3)]
 	for p := range a.Partitions {
 		a.Partitions[p].Size = size()
+		a.Partitions[p].Empty = p%2 == 0
 	}
 }
 
@@ -123,6 +124,7 @@ func TestPlannerIsSafeThroughChangesAndFailures(t *testing.T) {
 	forSeeds(t, testenv.Size(40, 400, 10_000), func(t *testing.T, rng *rand.Rand) {
 		sized := rng.IntN(2) == 0
 		c := drawController(t, rng, sized)
+		c.forgetful = rng.IntN(2) == 0
 		for range 12 {
 			c.step()
 			c.finish(rng)
@@ -154,7 +156,11 @@ func TestPlannerCopiesNoMoreInSmallSteps(t *testing.T) {
 		fast := *slow
 		fast.planner.MaxCopies, fast.planner.MaxCopiesPerNode = 0, 0
 		fast.converge(nil)
+		slow.forgetful = rng.IntN(2) == 0
 		slow.converge(rng)
+		if got, want := slow.count(hashring.ActionPromote), fast.count(hashring.ActionPromote); got > want && !slow.forgetful {
+			t.Errorf("changed %d owners in small steps, and %d at once", got, want)
+		}
 		if got, want := slow.copiedSize(), fast.copiedSize(); got > want {
 			t.Errorf("copied %d in small steps, and %d at once", got, want)
 		}
@@ -179,11 +185,7 @@ func (c *controller) copiedSize() (sum int64) {
 		if a.Kind != hashring.ActionCopy {
 			continue
 		}
-		if size := c.tables[a.Table].Partitions[a.Partition].Size; size > 0 {
-			sum += size
-		} else {
-			sum += unset
-		}
+		sum += sizeOf(c.tables[a.Table].Partitions[a.Partition], unset)
 	}
 	return sum
 }

@@ -20,9 +20,8 @@ const (
 
 // A demand is a partition as the solvers see it.
 type demand struct {
+	rowShape
 	size    int64
-	width   int // the number of replicas to place
-	rule    zoneRule
 	bids    []bid   // the nodes with a price of their own, cheapest first
 	closed  bool    // no other node is eligible
 	sources []int32 // the zones in which a new copy is local
@@ -33,9 +32,6 @@ type bid struct {
 	node  int32
 	price price
 }
-
-// A loadQuota is a node's share of the load, rounded down and up.
-type loadQuota struct{ lo, hi int64 }
 
 // A scheme is a candidate for the target of a plan. Once populated, its rows always follow
 // the zone rule; the solvers transfer replicas between nodes until the loads are even.
@@ -94,7 +90,7 @@ const anyZone = -1
 // admits any. The candidates are the active nodes of zone.
 func (s *scheme) addAny(p int, candidates []int32, zone int32) bool {
 	full := len(s.rows[p]) == s.demands[p].width
-	if full || len(candidates) == 0 || zone != anyZone && !s.admitsZone(p, zone) {
+	if full || len(candidates) == 0 || zone != anyZone && !s.admitsZone(s.rows[p], s.demands[p].rule, zone) {
 		return false
 	}
 	first := s.draw(p, candidates)
@@ -102,7 +98,8 @@ func (s *scheme) addAny(p int, candidates []int32, zone int32) bool {
 		return false
 	}
 	second := s.draw(p, candidates)
-	if s.excess(second) < s.excess(first) {
+	// Empty partitions change no load, so they would all prefer the same nodes.
+	if s.demands[p].size > 0 && s.excess(second) < s.excess(first) {
 		first = second
 	}
 	s.add(p, first)
@@ -129,23 +126,7 @@ func (s *scheme) add(p int, node int32) {
 }
 
 func (s *scheme) admits(p int, node int32) bool {
-	row := s.rows[p]
-	return len(row) < s.demands[p].width && !slices.Contains(row, node) && s.admitsZone(p, s.zones[node])
-}
-
-// admitsZone reports whether an incomplete row may have one more node of a zone.
-func (s *scheme) admitsZone(p int, zone int32) bool {
-	row, rule := s.rows[p], s.demands[p].rule
-	if n := s.inZone(row, zone); n != rule.level {
-		return n < rule.level
-	}
-	spare := rule.spare
-	for i, node := range row {
-		if s.inZone(row[:i], s.zones[node]) == rule.level {
-			spare--
-		}
-	}
-	return spare > 0
+	return s.extends(s.rows[p], s.demands[p].rowShape, node)
 }
 
 // canTransfer reports whether a complete row still follows the zone rule, and has distinct
@@ -187,10 +168,14 @@ func (s *scheme) price(p int, node int32) price {
 // excess returns the load of a node above its share.
 func (s *scheme) excess(node int32) int64 { return s.loads[node] - s.quotas[node].lo }
 
-// holdings returns the demands of each node's replicas.
+// holdings returns the demands of each node's replicas, except the empty ones, whose
+// transfer would balance nothing.
 func (s *scheme) holdings() [][]int32 {
 	held := make([][]int32, s.active)
 	for p, row := range s.rows {
+		if s.demands[p].size == 0 {
+			continue
+		}
 		for _, node := range row {
 			held[node] = append(held[node], int32(p))
 		}

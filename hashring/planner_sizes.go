@@ -25,6 +25,17 @@ type sweepRule struct {
 	snug bool
 }
 
+// A drift is the imbalance that starts no copies, in fractions of a node's share.
+type drift struct {
+	soft float64 // beyond it, leveling starts if a single transfer helps
+	hard float64 // beyond it, and beyond the largest size, leveling starts in any case
+}
+
+// newDrift returns the drift for a [Planner.Tolerance].
+func newDrift(tolerance float64) drift {
+	return drift{soft: cmp.Or(tolerance, 0.05), hard: tolerance}
+}
+
 // rankBids orders the equally priced bids of each demand that has more bids than replicas,
 // so that [scheme.populate] omits the fullest nodes. The largest demands choose first,
 // which leaves the small ones to even out the loads without copies.
@@ -53,32 +64,31 @@ func (s *scheme) rankBids() {
 }
 
 // balanceSizes brings every load to less than the largest size from its share, and closer
-// where single transfers can. Applied to its own result, it changes nothing.
-func (s *scheme) balanceSizes() {
+// where single transfers can. It adds no copies if the loads are within the allowed drift,
+// as those of its own result are.
+func (s *scheme) balanceSizes(allowed drift) {
 	if s.active == 0 {
 		return
 	}
 	l := leveler{scheme: s, order: slices.Clone(s.all)}
-	var load int64
+	var load, filled int64
 	for _, d := range s.demands {
 		load += d.size * int64(d.width)
 		l.mean += d.size
+		filled += min(d.size, 1)
 		l.largest = max(l.largest, d.size)
 	}
-	l.mean /= int64(len(s.demands))
+	l.mean /= filled
 	// With few partitions on each node, the mean size alone would tolerate too much.
 	l.tolerance = max(min(2*l.mean, load/int64(s.active)/10), 1)
 	slices.SortFunc(l.order, l.byExcess)
 
-	// The cheapest kinds of transfer go first. Further sweeps with the same rule would each
-	// scan every replica to find a few more.
-	for _, rule := range []sweepRule{
-		{priceInFlight, true}, {priceCrossing, true}, {priceCrossing, false}, {priceLocal, true}, {priceRemote, true},
-	} {
-		if l.sweep(rule) {
-			l.sweep(rule)
-		}
+	// The cheapest kinds of transfer go first. These only redirect copies that are needed anyway.
+	l.sweepTwice(sweepRule{priceInFlight, true}, sweepRule{priceCrossing, true}, sweepRule{priceCrossing, false})
+	if l.withinBound(allowed.hard) && !l.improvable(allowed.soft) {
+		return
 	}
+	l.sweepTwice(sweepRule{priceLocal, true}, sweepRule{priceRemote, true})
 	unrestricted := sweepRule{markup: priceRemote}
 	for l.sweep(unrestricted) {
 	}
@@ -86,6 +96,50 @@ func (s *scheme) balanceSizes() {
 	// A sweep leaves both nodes between their previous excesses, so it keeps the bound.
 	for l.sweep(unrestricted) {
 	}
+}
+
+// sweepTwice applies each rule up to twice. Further sweeps would each scan every replica to
+// find a few more transfers.
+func (l *leveler) sweepTwice(rules ...sweepRule) {
+	for _, rule := range rules {
+		if l.sweep(rule) {
+			l.sweep(rule)
+		}
+	}
+}
+
+// withinBound reports whether every load differs from its share by less than the largest size,
+// or else by at most a fraction of the share, without exceeding the node's capacity.
+func (l *leveler) withinBound(fraction float64) bool {
+	for node, q := range l.quotas {
+		load := l.loads[node]
+		distance := max(load-q.hi, q.lo-load)
+		tolerated := float64(distance) < math.Floor(fraction*float64(q.lo)) && load <= q.limit
+		if distance >= l.largest && !tolerated {
+			return false
+		}
+	}
+	return true
+}
+
+// improvable reports whether some transfer would be worthwhile even if both loads were closer
+// by a fraction of the smaller share. Leveling leaves no worthwhile transfer at all, so the
+// loads must drift that far before it starts again.
+func (l *leveler) improvable(fraction float64) bool {
+	held := l.holdings()
+	for _, from := range l.order {
+		for _, to := range l.order {
+			gap := l.excess(from) - l.excess(to)
+			if l.loads[from] <= l.quotas[from].limit {
+				gap -= int64(2 * fraction * float64(min(l.quotas[from].lo, l.quotas[to].lo)))
+			}
+			helps := func(p int32) bool { return l.justifies(gap, l.demands[p].size) && l.canTransfer(int(p), from, to) }
+			if l.justifies(gap, 0) && slices.ContainsFunc(held[from], helps) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func (l *leveler) byExcess(a, b int32) int {
@@ -133,6 +187,9 @@ func (l *leveler) sweep(rule sweepRule) (moved bool) {
 func (l *leveler) offers(rule sweepRule) [][]int32 {
 	held := make([][]int32, l.active)
 	for p, row := range l.rows {
+		if l.demands[p].size == 0 {
+			continue
+		}
 		unstarted := func(node int32) bool { return l.price(p, node) >= priceLocal }
 		if rule.markup < priceLocal && len(l.demands[p].bids) == len(row) && !slices.ContainsFunc(row, unstarted) {
 			continue
@@ -169,13 +226,16 @@ func (l *leveler) receiver(p int, from int32, rule sweepRule) int32 {
 }
 
 // worthwhile reports whether a transfer of the given size gains enough to justify a copy.
-// The tolerance also keeps small changes of the sizes from moving data.
 func (l *leveler) worthwhile(size int64, from, to int32, rule sweepRule) bool {
 	above, below := l.excess(from), -l.excess(to)
 	if rule.snug && size > min(above, below)+l.mean {
 		return false
 	}
-	gap := above + below
+	return l.justifies(above+below, size)
+}
+
+// justifies reports whether a difference in excess justifies a transfer of the given size.
+func (l *leveler) justifies(gap, size int64) bool {
 	return gap >= l.tolerance && 2*gap >= 3*size
 }
 

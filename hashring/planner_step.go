@@ -5,55 +5,83 @@ import (
 	"slices"
 )
 
-// A stepper derives the actions that are safe now from the target of a plan.
+// A stepper derives the actions that are safe now from the targets of a plan. It keeps the
+// holders of each shard up to date with those actions.
 type stepper struct {
 	*survey
 	result   Step
-	inFlight int    // the number of copies
-	busy     []int  // by node: the copies that it sends or receives
-	owned    []int  // by node: the shards that it owns
-	needs    []need // the copies that have yet to start
-	holding  []bool // by node: it holds or receives a partition after this step
-	deferred bool   // some copies wait for a later step
+	inFlight int     // the number of copies
+	usage    []usage // by node
+	needs    []need  // the copies that have yet to start
 }
 
-// A need is a replica of the target whose copy has yet to start.
-type need struct {
-	shard   int32
-	node    int32
-	urgency uint64 // lower is more urgent
+// A usage is the state of one node after the actions so far.
+type usage struct {
+	replicas int   // that it holds or receives
+	load     int64 // their total size
+	planned  int64 // its load at the end of the plan
+	owned    int   // the shards that it owns
+	busy     int   // the copies that it sends or receives
+	failures int   // the failed copies to it
 }
 
-// step returns the next step toward the given replicas and owners of each shard.
-func (s *survey) step(targets, owners [][]int32) Step {
-	n := len(s.nodes)
-	st := stepper{survey: s, busy: make([]int, n), owned: make([]int, n), holding: make([]bool, n)}
+// step returns the next step toward the target of each shard.
+func (s *survey) step() Step {
+	st := stepper{survey: s, usage: make([]usage, len(s.nodes))}
 	for _, table := range s.tables {
 		table.Partitions = make([]PartitionState, len(table.Partitions))
 		st.result.Assignments = append(st.result.Assignments, table)
 	}
 	for i := range s.unavailable {
+		st.carryOver(&s.unavailable[i])
 		st.keepUnavailable(&s.unavailable[i])
 	}
-	for p, target := range targets {
-		st.reviewCopies(p, target)
+	for p := range s.shards {
+		st.carryOver(&s.shards[p])
 	}
-	// A replica is copied only from a partition that drops nothing in this step, so the
-	// copies can be chosen first. They are listed last, after the drops have freed space.
-	copies := st.startCopies()
-	for p, target := range targets {
-		st.settleHolders(&s.shards[p], target, owners[p])
-	}
-	st.result.Actions = append(st.result.Actions, copies...)
-
-	for node := s.active; node < n; node++ {
-		if !st.holding[node] {
-			st.result.Drained = append(st.result.Drained, s.nodes[node].id)
+	var unused []int
+	for p := range s.shards {
+		switch sh := &s.shards[p]; {
+		case len(sh.holders) == 0:
+			unused = append(unused, p)
+		case slices.ContainsFunc(sh.holders, s.present):
+			st.advance(sh)
+			st.listNeeds(p)
+		default:
+			st.keepUnavailable(sh)
 		}
 	}
-	// If any copy were waiting, at least one would be in flight.
-	st.result.Done = st.inFlight == 0
+	// New replicas come last, after the drops have freed space.
+	for _, p := range unused {
+		st.create(p)
+	}
+	st.startCopies()
+	st.summarize()
 	return st.result
+}
+
+// summarize completes the checksums and reports of the step.
+func (s *stepper) summarize() {
+	r := &s.result
+	id := s.planID(r.Assignments)
+	for t := range r.Assignments {
+		r.Assignments[t].PlanID = id
+	}
+	for node := s.active; node < len(s.nodes); node++ {
+		if s.usage[node].replicas == 0 {
+			r.Drained = append(r.Drained, s.nodes[node].id)
+		}
+	}
+	for _, partitions := range r.Unavailable {
+		slices.Sort(partitions)
+	}
+	slices.SortFunc(r.Stuck, func(a, b Obstacle) int {
+		return cmp.Or(cmp.Compare(a.Table, b.Table), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Node, b.Node))
+	})
+	// If any copy could start, at least one would be in flight. But a new partition may have
+	// taken the space that another was waiting for, which only the next step works around.
+	full := slices.ContainsFunc(r.Stuck, func(o Obstacle) bool { return o.Kind == ObstacleFull })
+	r.Done = s.inFlight == 0 && !(full && r.creates())
 }
 
 // next returns the state of a shard after this step.
@@ -61,31 +89,70 @@ func (s *stepper) next(sh *shard) *PartitionState {
 	return &s.result.Assignments[sh.table].Partitions[sh.partition]
 }
 
-func (sh *shard) copyAction(kind ActionKind, c PartitionCopy) Action {
-	return Action{Kind: kind, Table: sh.table, Partition: sh.partition, Node: c.To, From: c.From, CopyID: c.ID}
+func (s *stepper) act(sh *shard, kind ActionKind, node int32, from string) {
+	s.actOnCopy(sh, kind, PartitionCopy{From: from, To: s.nodes[node].id})
 }
 
-func (s *stepper) cancel(sh *shard, c PartitionCopy) {
-	s.result.Actions = append(s.result.Actions, sh.copyAction(ActionCancel, c))
-}
-
-func (s *stepper) act(sh *shard, kind ActionKind, node, from string) {
-	a := Action{Kind: kind, Table: sh.table, Partition: sh.partition, Node: node, From: from}
+func (s *stepper) actOnCopy(sh *shard, kind ActionKind, c PartitionCopy) {
+	a := Action{Kind: kind, Table: sh.table, Partition: sh.partition, Node: c.To, From: c.From, CopyID: c.ID}
 	s.result.Actions = append(s.result.Actions, a)
 }
 
-// keepUnavailable carries over a partition that has no live holder.
-func (s *stepper) keepUnavailable(sh *shard) {
-	*s.next(sh) = PartitionState{Holders: slices.Clone(sh.state.Holders), Size: sh.state.Size}
-	if len(sh.state.Holders) == 0 {
-		s.next(sh).Target = restoreTarget(sh.state)
+// countReplica adds a replica to the usage of a node, or removes it if n is -1.
+func (s *stepper) countReplica(sh *shard, node int32, n int) {
+	s.usage[node].replicas += n
+	s.usage[node].load += int64(n) * sh.size
+}
+
+// countCopy is like countReplica, for a copy in flight.
+func (s *stepper) countCopy(sh *shard, c PartitionCopy, n int) {
+	to := s.number(c.To)
+	s.countReplica(sh, to, n)
+	s.inFlight += n
+	s.usage[to].busy += n
+	if c.From != "" {
+		s.usage[s.number(c.From)].busy += n
+	}
+}
+
+// carryOver counts the replicas of a shard, and cancels the copies that cannot finish.
+func (s *stepper) carryOver(sh *shard) {
+	next := s.next(sh)
+	next.Size, next.Empty = sh.state.Size, sh.state.Empty
+	if len(sh.holders) > 0 {
+		s.usage[sh.holders[0]].owned++
+	}
+	for _, node := range sh.holders {
+		s.countReplica(sh, node, 1)
+	}
+	for _, node := range sh.target {
+		s.usage[node].planned += sh.size
 	}
 	for _, c := range sh.state.Copies {
 		if s.viable(sh, c) {
-			s.recordCopy(sh, c)
+			next.Copies = append(next.Copies, c)
+			s.countCopy(sh, c, 1)
 		} else {
-			s.cancel(sh, c)
+			s.actOnCopy(sh, ActionCancel, c)
 		}
+	}
+	for _, c := range sh.state.Failures {
+		// An outage explains a failure, so a node that returns gets new attempts.
+		to := s.number(c.To)
+		if s.present(to) && s.present(s.number(c.From)) && !containsAll(sh.holders, sh.target) {
+			next.Failures = append(next.Failures, c)
+			s.usage[to].failures++
+		}
+	}
+}
+
+// keepUnavailable keeps the holders of a partition that no node can serve.
+func (s *stepper) keepUnavailable(sh *shard) {
+	s.next(sh).Holders = slices.Clone(sh.state.Holders)
+	if len(sh.state.Holders) == 0 {
+		s.next(sh).Target = restoreTarget(sh.state)
+	} else {
+		s.storeTarget(sh)
 	}
 	if s.result.Unavailable == nil {
 		s.result.Unavailable = make(map[int][]int)
@@ -96,152 +163,73 @@ func (s *stepper) keepUnavailable(sh *shard) {
 // restoreTarget returns the nodes that last received a partition without holders. If their
 // copies fail, this record keeps the partition from being created empty.
 func restoreTarget(state *PartitionState) (ids []string) {
-	if len(state.Copies) == 0 {
-		return slices.Clone(state.Target)
-	}
-	for _, c := range state.Copies {
+	for _, c := range slices.Concat(state.Copies, state.Failures) {
 		ids = append(ids, c.To)
+	}
+	if len(ids) == 0 {
+		return slices.Clone(state.Target)
 	}
 	return ids
 }
 
-// recordCopy counts a copy that is in flight after this step.
-func (s *stepper) recordCopy(sh *shard, c PartitionCopy) {
-	next := s.next(sh)
-	next.Copies = append(next.Copies, c)
-	s.inFlight++
-	to := s.number(c.To)
-	s.busy[to]++
-	s.holding[to] = true
-	if c.From != "" {
-		s.busy[s.number(c.From)]++
+// storeTarget records the target of a shard, unless its active holders are that target.
+func (s *stepper) storeTarget(sh *shard) {
+	if len(sh.target) == 0 {
+		return
+	}
+	reached := sh.holders[0] == sh.target[0] && containsAll(sh.holders, sh.target)
+	if !reached || len(without(sh.holders, s.draining)) > len(sh.target) {
+		s.next(sh).Target = s.ids(sh.target)
 	}
 }
 
-// reviewCopies keeps the copies that lead to the target, cancels the others, and lists
-// those that are missing.
-func (s *stepper) reviewCopies(p int, target []int32) {
+// create creates the replicas of a new partition, as far as any node can take them.
+func (s *stepper) create(p int) {
 	sh := &s.shards[p]
-	next := s.next(sh)
-	next.Size = sh.state.Size
-	if len(sh.holders) == 0 {
-		return // a new partition has nothing to copy
+	row := slices.Clone(s.attainable(sh))
+	for node := s.substitute(sh, row); node != noNode; node = s.substitute(sh, row) {
+		row = append(row, node)
 	}
-	s.owned[sh.holders[0]]++
-	for _, c := range sh.state.Copies {
-		if s.viable(sh, c) && slices.Contains(target, s.number(c.To)) {
-			s.recordCopy(sh, c)
+	if len(row) == 0 {
+		for _, node := range sh.target {
+			s.report(sh, node)
+		}
+		s.keepUnavailable(sh)
+		return
+	}
+	for _, node := range row {
+		s.act(sh, ActionCreate, node, "")
+		s.countReplica(sh, node, 1)
+	}
+	s.setHolders(sh, row)
+	s.listNeeds(p)
+}
+
+// advance cancels the copies of a shard that are no longer wanted, changes its owner, and
+// drops the replicas that have been replaced.
+func (s *stepper) advance(sh *shard) {
+	row, next := s.attainable(sh), s.next(sh)
+	copies := next.Copies
+	next.Copies = nil
+	for _, c := range copies {
+		if slices.Contains(row, s.number(c.To)) {
+			next.Copies = append(next.Copies, c)
 		} else {
-			s.cancel(sh, c)
+			s.actOnCopy(sh, ActionCancel, c)
+			s.countCopy(sh, c, -1)
 		}
-	}
-	replicas := len(sh.holders) + len(next.Copies)
-	for _, node := range target {
-		receiving := slices.ContainsFunc(next.Copies, func(c PartitionCopy) bool { return c.To == s.nodes[node].id })
-		if !receiving && !slices.Contains(sh.holders, node) {
-			s.needs = append(s.needs, need{int32(p), node, s.urgency(p, replicas)})
-			replicas++
-		}
-	}
-}
-
-// urgency ranks a copy for a shard that has the given number of replicas without it,
-// complete or not. Repairs come first, the fewest replicas first. Then come partitions
-// that already take extra space, then drains, and then the other moves. Ties are shuffled,
-// but keep the copies of a partition together.
-func (s *stepper) urgency(p, replicas int) uint64 {
-	sh := &s.shards[p]
-	wanted := s.tables[sh.table].Replicas
-	rank := MaxReplicas + 2
-	switch {
-	case replicas < wanted:
-		rank = replicas
-	case len(sh.holders)+len(s.next(sh).Copies) > wanted:
-		rank = MaxReplicas
-	case slices.ContainsFunc(sh.holders, s.draining):
-		rank = MaxReplicas + 1
-	}
-	return uint64(rank)<<56 | partitionKey(p)>>8
-}
-
-// startCopies starts the most urgent copies that the limits allow.
-func (s *stepper) startCopies() (actions []Action) {
-	slices.SortFunc(s.needs, func(a, b need) int {
-		return cmp.Or(cmp.Compare(a.urgency, b.urgency), cmp.Compare(a.shard, b.shard), cmp.Compare(a.node, b.node))
-	})
-	actions = make([]Action, 0, min(len(s.needs), cmp.Or(s.planner.MaxCopies, len(s.needs))))
-	reached := func(count, limit int) bool { return limit > 0 && count >= limit }
-	for _, n := range s.needs {
-		if reached(s.inFlight, s.planner.MaxCopies) {
-			break
-		}
-		sh := &s.shards[n.shard]
-		from := s.source(sh, n.node)
-		if reached(max(s.busy[from], s.busy[n.node]), s.planner.MaxCopiesPerNode) {
-			continue
-		}
-		table := &s.result.Assignments[sh.table]
-		table.LastCopyID++
-		c := PartitionCopy{From: s.nodes[from].id, To: s.nodes[n.node].id, ID: table.LastCopyID}
-		s.recordCopy(sh, c)
-		actions = append(actions, sh.copyAction(ActionCopy, c))
-	}
-	s.deferred = len(actions) < len(s.needs)
-	return actions
-}
-
-// source returns the least busy holder in the zone of to, or in any zone if there is none.
-func (s *stepper) source(sh *shard, to int32) int32 {
-	remote := func(node int32) bool { return s.zones[node] != s.zones[to] }
-	return slices.MinFunc(sh.holders, func(a, b int32) int {
-		return cmp.Or(falseFirst(remote(a), remote(b)), cmp.Compare(s.busy[a], s.busy[b]))
-	})
-}
-
-// settleHolders sets the holders of a shard: it creates a new partition, changes the
-// owner, and drops the replicas that have been replaced. planned holds the owner of the
-// target, or nothing if there is no active node.
-func (s *stepper) settleHolders(sh *shard, target, planned []int32) {
-	next := s.next(sh)
-	var holders []int32
-	switch {
-	case len(sh.holders) == 0:
-		holders = slices.Clone(target)
-		for _, node := range holders {
-			s.act(sh, ActionCreate, s.nodes[node].id, "")
-		}
-	case slices.ContainsFunc(target, func(node int32) bool { return !slices.Contains(sh.holders, node) }):
-		holders = slices.Clone(sh.holders)
-		next.Target = s.ids(target)
-	default:
-		holders = s.retained(sh, target)
 	}
 
-	previous := ""
-	if len(sh.state.Holders) > 0 {
-		previous = sh.state.Holders[0]
+	kept := sh.holders
+	if len(row) == len(sh.target) && len(sh.holders) > len(row) && containsAll(sh.holders, row) {
+		kept = s.retained(sh, row)
 	}
-	owner := s.owner(s.number(previous), holders, target, planned)
-	if id := s.nodes[owner].id; id != previous {
-		s.act(sh, ActionPromote, id, previous)
-		s.owned[owner]++
-		if len(sh.holders) > 0 {
-			s.owned[sh.holders[0]]--
-		}
+	// A node that is away cannot drop its replica, which is too stale to replace another.
+	if at := slices.IndexFunc(sh.holders, s.away); at >= 0 && len(kept) < len(sh.holders) {
+		s.report(sh, sh.holders[at])
+		kept = sh.holders
 	}
-	at := slices.Index(holders, owner)
-	copy(holders[1:], holders[:at])
-	holders[0] = owner
-	next.Holders = s.ids(holders)
-
-	for _, node := range holders {
-		s.holding[node] = true
-	}
-	for _, node := range sh.holders {
-		if !slices.Contains(holders, node) {
-			s.act(sh, ActionDrop, s.nodes[node].id, "")
-		}
-	}
+	s.setHolders(sh, kept)
 }
 
 // retained returns the holders that remain once the target is complete. If there are too
@@ -249,32 +237,75 @@ func (s *stepper) settleHolders(sh *shard, target, planned []int32) {
 func (s *stepper) retained(sh *shard, target []int32) []int32 {
 	kept := slices.Clone(target)
 	for len(kept) < min(len(sh.holders), s.tables[sh.table].Replicas) {
-		others := slices.DeleteFunc(slices.Clone(sh.holders), func(node int32) bool { return slices.Contains(kept, node) })
+		others := without(sh.holders, func(node int32) bool { return slices.Contains(kept, node) })
 		kept = append(kept, slices.MinFunc(others, func(a, b int32) int {
 			return cmp.Compare(s.inZone(kept, s.zones[a]), s.inZone(kept, s.zones[b]))
 		}))
 	}
 	// The holders keep their order.
-	return slices.DeleteFunc(slices.Clone(sh.holders), func(node int32) bool { return !slices.Contains(kept, node) })
+	return without(sh.holders, func(node int32) bool { return !slices.Contains(kept, node) })
 }
 
-// owner returns the holder that owns a shard after this step. present is its owner so far,
-// or noNode.
-func (s *stepper) owner(present int32, holders, target, planned []int32) int32 {
-	ready := len(planned) > 0 && slices.Contains(holders, planned[0])
-	// While copies wait, the target can still change, and an optional promotion might
-	// have to be undone.
-	premature := s.deferred && slices.Contains(target, present)
-	if slices.Contains(holders, present) && (!ready || premature) {
-		return present
+// setHolders chooses the owner among the new holders of a shard, and drops the other replicas.
+func (s *stepper) setHolders(sh *shard, holders []int32) {
+	previous := ""
+	if len(sh.holders) > 0 {
+		previous = sh.state.Holders[0]
+		s.usage[sh.holders[0]].owned--
 	}
-	if ready {
-		return planned[0]
+	owner := s.owner(sh, holders, previous)
+	s.usage[owner].owned++
+	if s.nodes[owner].id != previous {
+		s.act(sh, ActionPromote, owner, previous)
 	}
-	leaving := func(node int32) bool { return !slices.Contains(target, node) }
-	return slices.MinFunc(holders, func(a, b int32) int {
-		return cmp.Or(falseFirst(leaving(a), leaving(b)), cmp.Compare(s.owned[a], s.owned[b]))
+	for _, node := range sh.holders {
+		if !slices.Contains(holders, node) {
+			s.act(sh, ActionDrop, node, "")
+			s.countReplica(sh, node, -1)
+		}
+	}
+	if holders[0] != owner {
+		holders = slices.Clone(holders) // the target may share the slice
+		moveToFront(holders, owner)
+	}
+	sh.holders = holders
+	s.next(sh).Holders = s.ids(holders)
+	s.storeTarget(sh)
+}
+
+// owner returns the planned owner if it can serve, or else the previous one, or else the
+// holder that owns the fewest shards.
+func (s *stepper) owner(sh *shard, holders []int32, previous string) int32 {
+	candidates := without(holders, s.away)
+	if len(sh.target) > 0 && slices.Contains(candidates, sh.target[0]) {
+		return sh.target[0]
+	}
+	if s.nodes[candidates[0]].id == previous {
+		return candidates[0]
+	}
+	leaving := func(node int32) bool { return !slices.Contains(sh.target, node) }
+	return slices.MinFunc(candidates, func(a, b int32) int {
+		return cmp.Or(falseFirst(leaving(a), leaving(b)), cmp.Compare(s.usage[a].owned, s.usage[b].owned))
 	})
+}
+
+// without returns the nodes that omit does not select. If that is all of them, it returns
+// the same slice.
+func without(nodes []int32, omit func(int32) bool) []int32 {
+	if !slices.ContainsFunc(nodes, omit) {
+		return nodes
+	}
+	return slices.DeleteFunc(slices.Clone(nodes), omit)
+}
+
+func containsAll(nodes, wanted []int32) bool {
+	return !slices.ContainsFunc(wanted, func(node int32) bool { return !slices.Contains(nodes, node) })
+}
+
+// moveToFront makes node the first of its row, and keeps the order of the others.
+func moveToFront(row []int32, node int32) {
+	copy(row[1:], row[:slices.Index(row, node)])
+	row[0] = node
 }
 
 // falseFirst compares two booleans.

@@ -9,119 +9,16 @@ import (
 // maxTotalSize limits the total size of all replicas, so that no sum of loads overflows.
 const maxTotalSize = 1 << 60
 
-// A fleet numbers the live nodes of a plan: first the active ones, which may receive
-// replicas, and then the draining ones, each in order of ID.
-type fleet struct {
-	nodes   []placedNode
-	active  int
-	numbers map[string]int32 // by ID
-	zones   []int32          // by node
-	members [][]int32        // by zone: its active nodes
-}
-
-func newFleet(p Planner) (*fleet, error) {
-	sorted, err := placedNodes(p.Nodes)
-	if err != nil {
-		return nil, err
-	}
-	draining, err := listedIDs("Draining", p.Draining, sorted)
-	if err != nil {
-		return nil, err
-	}
-	dead, err := listedIDs("Dead", p.Dead, sorted)
-	if err != nil {
-		return nil, err
-	}
-	var active, leaving []placedNode
-	for _, n := range sorted {
-		switch {
-		case dead[n.id]:
-		case draining[n.id]:
-			leaving = append(leaving, n)
-		default:
-			active = append(active, n)
-		}
-	}
-
-	f := &fleet{nodes: slices.Concat(active, leaving), active: len(active), numbers: make(map[string]int32)}
-	zones := make(map[string]int32)
-	for i, n := range f.nodes {
-		name := p.Nodes[n.index].Zone
-		zone, ok := zones[name]
-		if !ok {
-			zone = int32(len(zones))
-			zones[name] = zone
-			f.members = append(f.members, nil)
-		}
-		f.numbers[n.id] = int32(i)
-		f.zones = append(f.zones, zone)
-		if i < f.active {
-			f.members[zone] = append(f.members[zone], int32(i))
-		}
-	}
-	return f, nil
-}
-
-// listedIDs returns the IDs of a field as a set. Each must be among the sorted nodes.
-func listedIDs(field string, ids []string, sorted []placedNode) (map[string]bool, error) {
-	set := make(map[string]bool, len(ids))
-	for _, id := range ids {
-		_, listed := slices.BinarySearchFunc(sorted, id, func(n placedNode, id string) int { return cmp.Compare(n.id, id) })
-		if !listed {
-			return nil, fmt.Errorf("node %q is in %s but not in Nodes: %w", id, field, ErrUnknown)
-		}
-		set[id] = true
-	}
-	return set, nil
-}
-
-// number returns the number of a live node, or noNode.
-func (f *fleet) number(id string) int32 {
-	if node, ok := f.numbers[id]; ok {
-		return node
-	}
-	return noNode
-}
-
-// live returns the numbers of the live nodes among ids.
-func (f *fleet) live(ids []string) []int32 {
-	nodes := make([]int32, 0, len(ids))
-	for _, id := range ids {
-		if node := f.number(id); node != noNode {
-			nodes = append(nodes, node)
-		}
-	}
-	return nodes
-}
-
-func (f *fleet) ids(nodes []int32) []string {
-	ids := make([]string, len(nodes))
-	for i, node := range nodes {
-		ids[i] = f.nodes[node].id
-	}
-	return ids
-}
-
-func (f *fleet) draining(node int32) bool { return int(node) >= f.active }
-
-// inZone counts the nodes of row that are in a zone.
-func (f *fleet) inZone(row []int32, zone int32) (n int) {
-	for _, node := range row {
-		if f.zones[node] == zone {
-			n++
-		}
-	}
-	return n
-}
-
 // A survey is the checked input of a step, in terms of the numbers of a fleet.
 type survey struct {
 	*fleet
 	planner     Planner
 	tables      []Assignment
-	shards      []shard // the partitions to place
-	unavailable []shard // the partitions that cannot be placed
-	seed        uint64  // of the tie-breaks
+	shapes      []rowShape // by table
+	shards      []shard    // the partitions to place
+	unavailable []shard    // the partitions that cannot be placed
+	seed        uint64     // of the tie-breaks
+	unit        int64      // the size of all shards that are not empty; 1 if they differ, and 0 if there are none
 }
 
 // A shard is a partition of any table.
@@ -129,7 +26,8 @@ type shard struct {
 	table, partition int
 	state            *PartitionState // the caller's; must not be modified
 	holders          []int32         // the live ones
-	size             int64           // 1 if all sizes are equal
+	target           []int32         // the planned holders, owner first
+	size             int64           // 0 if it is empty
 }
 
 func newSurvey(p Planner, tables []Assignment) (*survey, error) {
@@ -138,6 +36,9 @@ func newSurvey(p Planner, tables []Assignment) (*survey, error) {
 	}
 	if p.MaxCopiesPerNode < 0 {
 		return nil, fmt.Errorf("invalid MaxCopiesPerNode %d: %w", p.MaxCopiesPerNode, ErrOptions)
+	}
+	if !(p.Tolerance >= 0 && p.Tolerance <= 1) { // also rejects NaN
+		return nil, fmt.Errorf("got Tolerance %v, want 0 to 1: %w", p.Tolerance, ErrOptions)
 	}
 	f, err := newFleet(p)
 	if err != nil {
@@ -160,11 +61,12 @@ func (s *survey) addTable(t int) {
 	table := s.tables[t]
 	// Tables that are planned apart would otherwise all prefer the same nodes.
 	s.seed = mix64(s.seed) ^ table.Seed
+	s.shapes = append(s.shapes, s.shape(table.Replicas))
 	s.shards = slices.Grow(s.shards, len(table.Partitions))
 	for p := range table.Partitions {
 		state := &table.Partitions[p]
 		sh := shard{table: t, partition: p, state: state, holders: s.live(state.Holders), size: state.Size}
-		unused := len(state.Holders) == 0 && len(state.Copies) == 0 && len(state.Target) == 0
+		unused := len(state.Holders) == 0 && len(state.Copies) == 0 && len(state.Failures) == 0 && len(state.Target) == 0
 		creatable := unused && s.active > 0
 		if len(sh.holders) > 0 || creatable {
 			s.shards = append(s.shards, sh)
@@ -174,34 +76,44 @@ func (s *survey) addTable(t int) {
 	}
 }
 
-// resolveSizes applies the default size, and reduces equal sizes to 1.
+// resolveSizes applies the default size, and sets the unit.
 func (s *survey) resolveSizes() error {
 	sum, known := 0.0, 0
+	first, equal := int64(0), true
 	for _, sh := range s.shards {
 		if sh.size > 0 {
 			sum += float64(sh.size)
 			known++
+			first = cmp.Or(first, sh.size)
+			equal = equal && sh.size == first
 		}
 	}
-	mean := int64(min(sum/float64(max(known, 1)), maxTotalSize))
+	mean := max(int64(min(sum/float64(max(known, 1)), maxTotalSize)), 1)
+	if equal && known > 0 {
+		mean = first // without a rounding error
+	}
+	resolve := func(sh *shard) {
+		if sh.size == 0 && !sh.state.Empty {
+			sh.size = mean
+		}
+	}
+	for i := range s.unavailable {
+		resolve(&s.unavailable[i])
+	}
 
-	first, equal := int64(0), true
 	room := int64(maxTotalSize)
 	for i := range s.shards {
 		sh := &s.shards[i]
-		first = cmp.Or(first, sh.size)
-		equal = equal && (sh.size == 0 || sh.size == first)
-		sh.size = cmp.Or(sh.size, mean, 1)
+		resolve(sh)
+		s.unit = max(s.unit, sh.size)
 		replicas := int64(s.tables[sh.table].Replicas)
 		if sh.size > room/replicas {
 			return fmt.Errorf("the total Size of all replicas exceeds the limit of 2^60: %w", ErrOptions)
 		}
 		room -= sh.size * replicas
 	}
-	if equal {
-		for i := range s.shards {
-			s.shards[i].size = 1
-		}
+	if !equal {
+		s.unit = 1
 	}
 	return nil
 }
@@ -209,12 +121,13 @@ func (s *survey) resolveSizes() error {
 // viable reports whether a copy of sh can still finish, and its destination may keep it.
 func (s *survey) viable(sh *shard, c PartitionCopy) bool {
 	to := s.number(c.To)
-	if to == noNode {
+	if !s.present(to) {
 		return false
 	}
-	// A partition that has no live holder needs any replica that it can get.
-	if s.draining(to) && len(sh.holders) > 0 {
+	// An unavailable partition needs any replica that it can get.
+	if s.draining(to) && slices.ContainsFunc(sh.holders, s.present) {
 		return false
 	}
-	return c.From == "" || slices.Contains(sh.holders, s.number(c.From))
+	from := s.number(c.From)
+	return c.From == "" || s.present(from) && slices.Contains(sh.holders, from)
 }

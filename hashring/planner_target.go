@@ -1,10 +1,88 @@
 package hashring
 
 import (
-	"math/big"
+	"math"
 	"slices"
-	"strconv"
+
+	"github.com/zeebo/xxh3"
 )
+
+// loadPlan sets the target of each shard from the stored plan, and reports whether that plan
+// was made for the present inputs.
+func (s *survey) loadPlan() bool {
+	id := s.planID(s.tables)
+	if slices.ContainsFunc(s.tables, func(a Assignment) bool { return a.PlanID != id }) {
+		return false
+	}
+	for i := range s.shards {
+		sh := &s.shards[i]
+		if len(sh.state.Target) > 0 {
+			sh.target = s.live(sh.state.Target)
+		} else {
+			sh.target = without(sh.holders, s.draining)
+		}
+		// A partition that could not be created stores no target. Any row shows whether it
+		// can be now.
+		for node := int32(0); len(sh.holders) == 0 && int(node) < s.active; node++ {
+			if s.extends(sh.target, s.shapes[sh.table], node) {
+				sh.target = append(sh.target, node)
+			}
+		}
+	}
+	return true
+}
+
+// planID returns a nonzero checksum of the targets and of everything that they depend on.
+// It does not change when a copy ends, unless that restores a partition.
+func (s *survey) planID(tables []Assignment) uint64 {
+	var sum uint64
+	add := func(values ...uint64) {
+		for _, v := range values {
+			sum = mix64(sum+golden) ^ v
+		}
+	}
+	add(uint64(s.active), uint64(len(s.unavailable)), math.Float64bits(s.planner.Tolerance))
+	for i, n := range s.nodes {
+		add(xxh3.HashString(n.id), uint64(n.weight), uint64(s.zones[i]), uint64(s.capacities[i]))
+	}
+	for _, table := range tables {
+		add(uint64(table.Replicas), uint64(len(table.Partitions)))
+	}
+	for i := range s.shards {
+		sh := &s.shards[i]
+		state := &tables[sh.table].Partitions[sh.partition]
+		// Complete and Fail only move a node between these lists, which preserves the total.
+		var nodes, owner uint64
+		for _, id := range slices.Backward(state.Holders) {
+			owner = xxh3.HashString(id)
+			nodes += owner
+		}
+		for _, c := range state.Copies {
+			nodes += xxh3.HashString(c.To)
+		}
+		for _, c := range state.Failures {
+			nodes += xxh3.HashString(c.To)
+		}
+		add(uint64(sh.size), nodes, owner)
+		for _, id := range state.Target {
+			add(xxh3.HashString(id))
+		}
+	}
+	return max(sum, 1)
+}
+
+// makePlan sets the target of each shard. It ignores absences and failed copies, which are
+// temporary: the steps work around them.
+func (s *survey) makePlan() {
+	replicas := s.placeReplicas()
+	owners := s.placeOwners(replicas)
+	for p, row := range replicas.rows {
+		if len(row) > 0 {
+			moveToFront(row, owners.rows[p][0])
+		}
+		s.shards[p].target = row
+	}
+}
 
 // placeReplicas returns the nodes that should hold each shard in the end.
 //
@@ -15,8 +93,8 @@ func (s *survey) placeReplicas() *scheme {
 	for i := range s.shards {
 		demands[i] = s.replicaDemand(&s.shards[i])
 	}
-	quotas := s.divideLoad(demands)
-	sized := slices.ContainsFunc(demands, func(d demand) bool { return d.size != 1 })
+	quotas := s.divideLoad(demands, s.unit)
+	sized := slices.ContainsFunc(demands, func(d demand) bool { return d.size > 1 })
 
 	previous := s.resume(demands, quotas, sized)
 	if previous != nil && slices.Max(previous.volumes()) == 0 {
@@ -26,7 +104,12 @@ func (s *survey) placeReplicas() *scheme {
 	if sized {
 		fresh.rankBids()
 		fresh.populate(nil)
-		fresh.balanceSizes()
+		allowed := newDrift(s.planner.Tolerance)
+		if previous != nil {
+			// A plan that ended just within the tolerance would start again with the next noise.
+			allowed = drift{allowed.soft / 4, allowed.hard / 4}
+		}
+		fresh.balanceSizes(allowed)
 	} else {
 		fresh.populate(nil)
 		fresh.balanceCounts()
@@ -45,7 +128,7 @@ func (s *survey) resume(demands []demand, quotas []loadQuota, sized bool) *schem
 	previous := newScheme(s.fleet, demands, quotas, s.seed)
 	previous.populate(func(p int) []int32 { return slices.DeleteFunc(s.live(s.shards[p].state.Target), s.draining) })
 	if sized {
-		previous.balanceSizes()
+		previous.balanceSizes(newDrift(s.planner.Tolerance))
 	} else if !previous.withinQuotas() {
 		return nil // balanceCounts is exact only from the cheapest rows
 	}
@@ -53,7 +136,11 @@ func (s *survey) resume(demands []demand, quotas []loadQuota, sized bool) *schem
 }
 
 func (s *survey) replicaDemand(sh *shard) demand {
-	d := demand{size: sh.size, width: min(s.tables[sh.table].Replicas, s.active)}
+	// If all partitions are empty, their numbers are balanced.
+	d := demand{rowShape: s.shapes[sh.table], size: 1}
+	if s.unit > 0 {
+		d.size = sh.size / s.unit
+	}
 	d.bids = make([]bid, 0, len(sh.holders)+len(sh.state.Copies))
 	for _, node := range sh.holders {
 		if !s.draining(node) {
@@ -64,8 +151,8 @@ func (s *survey) replicaDemand(sh *shard) demand {
 		}
 	}
 	for _, c := range sh.state.Copies {
-		if s.viable(sh, c) {
-			d.bids = append(d.bids, bid{s.number(c.To), priceInFlight})
+		if to := s.number(c.To); s.viable(sh, c) && !s.draining(to) {
+			d.bids = append(d.bids, bid{to, priceInFlight})
 		}
 	}
 	return d
@@ -75,8 +162,9 @@ func (s *survey) replicaDemand(sh *shard) demand {
 // problem again, with one replica that must be among those just placed.
 func (s *survey) placeOwners(replicas *scheme) *scheme {
 	demands := make([]demand, len(s.shards))
+	shape := s.shape(1)
 	for p, sh := range s.shards {
-		d := demand{size: 1, width: min(1, s.active), closed: true}
+		d := demand{rowShape: shape, size: 1, closed: true}
 		d.bids = make([]bid, len(replicas.rows[p]))
 		for i, node := range replicas.rows[p] {
 			d.bids[i] = bid{node, s.ownerPrice(&sh, node)}
@@ -84,7 +172,7 @@ func (s *survey) placeOwners(replicas *scheme) *scheme {
 		slices.SortStableFunc(d.bids, func(a, b bid) int { return int(a.price - b.price) })
 		demands[p] = d
 	}
-	owners := newScheme(s.fleet, demands, s.divideLoad(demands), s.seed)
+	owners := newScheme(s.fleet, demands, s.divideLoad(demands, 0), s.seed)
 	owners.populate(nil)
 	owners.balanceCounts()
 	return owners
@@ -99,42 +187,4 @@ func (s *survey) ownerPrice(sh *shard, node int32) price {
 		return priceHeld
 	}
 	return priceLocal
-}
-
-// divideLoad sets the zone rule of each demand, and returns the share of each active node.
-// That is the sum of its shares of the demands of each width.
-func (f *fleet) divideLoad(demands []demand) []loadQuota {
-	var totals [MaxReplicas + 1]int64
-	for _, d := range demands {
-		totals[d.width] += d.size
-	}
-	var rules [MaxReplicas + 1]zoneRule
-	exact := make([]big.Rat, f.active)
-	zoneOf := func(node int) string { return strconv.Itoa(int(f.zones[node])) }
-	for width, total := range totals {
-		if width == 0 || total == 0 {
-			continue
-		}
-		shares := newShares(f.nodes[:f.active], zoneOf, 1, width)
-		rules[width] = shares.rule
-		for node, fraction := range shares.fractions {
-			share := big.NewRat(fraction.part, fraction.whole)
-			share.Mul(share, big.NewRat(total, 1))
-			exact[node].Add(&exact[node], share)
-		}
-	}
-	for p := range demands {
-		demands[p].rule = rules[demands[p].width]
-	}
-
-	quotas := make([]loadQuota, f.active)
-	for node := range quotas {
-		share := &exact[node]
-		floor := new(big.Int).Quo(share.Num(), share.Denom()).Int64()
-		quotas[node] = loadQuota{lo: floor, hi: floor}
-		if !share.IsInt() {
-			quotas[node].hi++
-		}
-	}
-	return quotas
 }

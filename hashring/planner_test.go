@@ -268,6 +268,11 @@ func TestPlannerRejectsInvalidInput(t *testing.T) {
 		{"repeated node", hashring.Planner{Nodes: hashring.NodesOf("a", "a")}, valid, hashring.ErrDuplicate},
 		{"unknown draining node", hashring.Planner{Nodes: nodes, Draining: []string{"x"}}, valid, hashring.ErrUnknown},
 		{"unknown dead node", hashring.Planner{Nodes: nodes, Dead: []string{"x"}}, valid, hashring.ErrUnknown},
+		{"unknown absent node", hashring.Planner{Nodes: nodes, Away: []string{"x"}}, valid, hashring.ErrUnknown},
+		{"capacity of an unknown node", hashring.Planner{Capacity: map[string]int64{"x": 1}}, valid, hashring.ErrUnknown},
+		{"negative capacity", hashring.Planner{Nodes: nodes, Capacity: map[string]int64{"n0": -1}}, valid, hashring.ErrOptions},
+		{"tolerance in percent", hashring.Planner{Tolerance: 5}, valid, hashring.ErrOptions},
+		{"tolerance that is not a number", hashring.Planner{Tolerance: math.NaN()}, valid, hashring.ErrOptions},
 		{"negative limit", hashring.Planner{MaxCopies: -1}, valid, hashring.ErrOptions},
 		{"negative limit per node", hashring.Planner{MaxCopiesPerNode: -1}, valid, hashring.ErrOptions},
 		{"no partitions", hashring.Planner{}, hashring.Assignment{}, hashring.ErrOptions},
@@ -333,10 +338,12 @@ func TestAssignmentRejectsInvalidUse(t *testing.T) {
 
 // Controllers store this form, so it must not change.
 func TestAssignmentJSON(t *testing.T) {
-	const stored = `{"replicas":2,"seed":"18446744073709551615","last_copy_id":7,"partitions":[` +
-		`{"holders":["a","b"],"copies":[{"from":"b","to":"c","id":7}],"target":["a","c"],"size":5},{}]}`
-	want := hashring.Assignment{Replicas: 2, Seed: math.MaxUint64, LastCopyID: 7, Partitions: []hashring.PartitionState{
+	const stored = `{"replicas":2,"seed":"18446744073709551615","last_copy_id":7,"plan_id":"9","partitions":[` +
+		`{"holders":["a","b"],"copies":[{"from":"b","to":"c","id":7}],"target":["a","c"],"size":5},{},` +
+		`{"failures":[{"from":"a","to":"b","id":6}],"empty":true}]}`
+	want := hashring.Assignment{Replicas: 2, Seed: math.MaxUint64, LastCopyID: 7, PlanID: 9, Partitions: []hashring.PartitionState{
 		{Holders: []string{"a", "b"}, Copies: []hashring.PartitionCopy{{From: "b", To: "c", ID: 7}}, Target: []string{"a", "c"}, Size: 5}, {},
+		{Failures: []hashring.PartitionCopy{{From: "a", To: "b", ID: 6}}, Empty: true},
 	}}
 	var got hashring.Assignment
 	if err := json.Unmarshal([]byte(stored), &got); err != nil || !reflect.DeepEqual(got, want) {

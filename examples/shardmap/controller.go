@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 
@@ -23,22 +24,30 @@ type controller struct {
 	table   hashring.Assignment
 
 	// These fields stand in for the controller's database and for the disks of the nodes.
-	saved []byte
-	disks map[replica]map[string]bool
+	saved   []byte
+	disks   map[replica]map[string]int // the version of each key
+	version int                        // of the latest writes
 }
 
-// reshard loads the keys, applies a change, and prints each step.
-func reshard(out io.Writer, keys []string, ch change) error {
+// reshard loads the keys, applies a change, and prints each step. It writes the saved
+// table to stateFile, unless that is "".
+func reshard(out io.Writer, keys []string, ch change, stateFile string) error {
 	c, err := newController(ch.nodes, keys)
 	if err != nil {
 		return err
 	}
 	c.planner.Nodes = append(c.planner.Nodes, inZones(ch.join)...)
 	c.planner.Draining = ch.leave
+	c.planner.Away = ch.restart
 	for n := 1; ; n++ {
 		step, err := c.advance()
 		if err != nil {
 			return err
+		}
+		if stateFile != "" {
+			if err := os.WriteFile(stateFile, c.saved, 0o666); err != nil {
+				return err
+			}
 		}
 		if lost := step.Unavailable[0]; len(lost) > 0 {
 			return fmt.Errorf("no live node holds the partitions %v", lost)
@@ -47,16 +56,23 @@ func reshard(out io.Writer, keys []string, ch change) error {
 			return err
 		}
 		printStep(out, n, step)
+		if n == 1 && len(ch.restart) > 0 {
+			c.write(keys) // the nodes that are away miss these writes
+			c.catchUp()
+			fmt.Fprintln(out, "restarted and caught up:", ch.restart)
+		}
 		if n == 1 && len(ch.fail) > 0 {
 			fmt.Fprintln(out, "failed:", ch.fail)
 			c.fail(ch.fail)
-			continue
+		}
+		if n == 1 && len(ch.restart)+len(ch.fail) > 0 {
+			continue // a change of the nodes calls for a step
 		}
 		if step.Done {
 			fmt.Fprintf(out, "drained: %v; all %d keys were on their owners after every step\n", step.Drained, len(keys))
 			return nil
 		}
-		c.finishCopies()
+		c.finishCopies(out, ch.unreadable)
 	}
 }
 
@@ -65,18 +81,13 @@ func newController(ids, keys []string) (*controller, error) {
 	c := &controller{
 		planner: hashring.Planner{Nodes: inZones(ids), MaxCopiesPerNode: 2},
 		table:   hashring.Assignment{Replicas: 2, Partitions: make([]hashring.PartitionState, 8)},
-		disks:   make(map[replica]map[string]bool),
+		disks:   make(map[replica]map[string]int),
 	}
 	// The first step of a new table creates its partitions.
 	if _, err := c.advance(); err != nil {
 		return nil, err
 	}
-	for _, key := range keys {
-		p := c.table.Partition(key)
-		for _, node := range c.table.Partitions[p].Holders {
-			c.disks[replica{node, p}][key] = true
-		}
-	}
+	c.write(keys)
 	return c, nil
 }
 
@@ -103,7 +114,7 @@ func (c *controller) advance() (hashring.Step, error) {
 	for _, a := range step.Actions {
 		switch r := (replica{a.Node, a.Partition}); a.Kind {
 		case hashring.ActionCreate, hashring.ActionCopy:
-			c.disks[r] = make(map[string]bool)
+			c.disks[r] = make(map[string]int)
 		case hashring.ActionCancel, hashring.ActionDrop:
 			delete(c.disks, r)
 		case hashring.ActionPromote:
@@ -113,20 +124,52 @@ func (c *controller) advance() (hashring.Step, error) {
 	return step, nil
 }
 
-// finishCopies lets the data of every copy in flight arrive. A real controller calls
-// Complete whenever a node reports a finished copy, with the ID from that report.
-func (c *controller) finishCopies() {
+// finishCopies ends every copy in flight. A real controller calls Complete or Fail whenever a
+// node reports the end of a copy, with the ID from that report.
+func (c *controller) finishCopies(out io.Writer, unreadable []string) {
 	for p, state := range c.table.Partitions {
 		for _, inFlight := range state.Copies {
+			if slices.Contains(unreadable, inFlight.From) {
+				fmt.Fprintf(out, "copy failed: partition %d: %s -> %s\n", p, inFlight.From, inFlight.To)
+				delete(c.disks, replica{inFlight.To, p})
+				c.table.Fail(p, inFlight.To, inFlight.ID)
+				continue
+			}
 			maps.Copy(c.disks[replica{inFlight.To, p}], c.disks[replica{inFlight.From, p}])
 			c.table.Complete(p, inFlight.To, inFlight.ID)
 		}
 	}
 }
 
+// write stores a new version of every key on the holders that are not away.
+func (c *controller) write(keys []string) {
+	c.version++
+	for _, key := range keys {
+		p := c.table.Partition(key)
+		for _, node := range c.table.Partitions[p].Holders {
+			if !slices.Contains(c.planner.Away, node) {
+				c.disks[replica{node, p}][key] = c.version
+			}
+		}
+	}
+}
+
+// catchUp gives the nodes that are away the writes that they have missed. Only then may they
+// own partitions again.
+func (c *controller) catchUp() {
+	for p, state := range c.table.Partitions {
+		for _, node := range state.Holders {
+			if slices.Contains(c.planner.Away, node) {
+				maps.Copy(c.disks[replica{node, p}], c.disks[replica{state.Holders[0], p}])
+			}
+		}
+	}
+	c.planner.Away = nil
+}
+
 // fail destroys the data of some nodes, and marks them as dead.
 func (c *controller) fail(ids []string) {
-	maps.DeleteFunc(c.disks, func(r replica, _ map[string]bool) bool { return slices.Contains(ids, r.node) })
+	maps.DeleteFunc(c.disks, func(r replica, _ map[string]int) bool { return slices.Contains(ids, r.node) })
 	c.planner.Dead = ids
 }
 
@@ -138,8 +181,8 @@ func (c *controller) readAll(keys []string) error {
 	}
 	for _, key := range keys {
 		owner, _ := table.Owner(key)
-		if !c.disks[replica{owner, table.Partition(key)}][key] {
-			return fmt.Errorf("key %q is not on its owner %q", key, owner)
+		if c.disks[replica{owner, table.Partition(key)}][key] != c.version {
+			return fmt.Errorf("key %q is missing or stale on its owner %q", key, owner)
 		}
 	}
 	return nil
@@ -153,5 +196,8 @@ func printStep(out io.Writer, n int, step hashring.Step) {
 			nodes = a.From + " -> " + a.Node
 		}
 		fmt.Fprintf(out, "  %-7s partition %d: %s\n", a.Kind, a.Partition, nodes)
+	}
+	for _, o := range step.Stuck {
+		fmt.Fprintf(out, "  stuck   partition %d: %s (%s)\n", o.Partition, o.Node, o.Kind)
 	}
 }

@@ -2,8 +2,13 @@ package main
 
 import (
 	"bytes"
+	"encoding/json"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/clusterluck/clusterluck/hashring"
 )
 
 func TestRun(t *testing.T) {
@@ -16,8 +21,8 @@ func TestRun(t *testing.T) {
   copy    partition 4: ams-1 -> ams-3
 failed: [ams-1]
 step 2
-  cancel  partition 0: ams-2 -> ams-3
   cancel  partition 4: ams-1 -> ams-3
+  cancel  partition 0: ams-2 -> ams-3
   promote partition 1: ams-1 -> fra-2
   promote partition 4: ams-1 -> fra-2
   promote partition 5: ams-1 -> fra-1
@@ -26,6 +31,7 @@ step 3
   copy    partition 4: fra-2 -> ams-3
   copy    partition 1: fra-2 -> ams-3
 step 4
+  promote partition 1: fra-2 -> ams-3
   copy    partition 7: fra-2 -> ams-3
   copy    partition 5: fra-1 -> ams-3
   copy    partition 0: fra-1 -> fra-2
@@ -33,7 +39,6 @@ step 5
   drop    partition 0: fra-1
   promote partition 5: fra-1 -> ams-3
   drop    partition 5: fra-1
-  promote partition 7: fra-2 -> ams-3
   copy    partition 3: fra-1 -> fra-2
 step 6
   drop    partition 3: fra-1
@@ -45,6 +50,22 @@ drained: [fra-1]; all 499 keys were on their owners after every step
 	}
 	if out.String() != want {
 		t.Errorf("printed\n%s\nwant\n%s", out.String(), want)
+	}
+}
+
+func TestRunDrainsDespiteARestartAndFailedCopies(t *testing.T) {
+	state := filepath.Join(t.TempDir(), "state.json")
+	var out bytes.Buffer
+	run([]string{"-leave", "fra-1", "-restart", "ams-1", "-unreadable", "fra-1", "-state", state, "keys.txt"}, nil, &out, &out)
+	for _, want := range []string{"restarted and caught up", "copy failed", "drained: [fra-1]; all 499 keys"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("printed %s, want %q in it", &out, want)
+		}
+	}
+	var table hashring.Assignment
+	data, _ := os.ReadFile(state)
+	if err := json.Unmarshal(data, &table); err != nil || table.LastCopyID != 8 {
+		t.Errorf("stored %s, %v; want two attempts for each of 4 replicas", data, err)
 	}
 }
 
@@ -83,8 +104,9 @@ func TestRunRejectsBadInput(t *testing.T) {
 
 func TestRunReportsWhatNoPlanCanAchieve(t *testing.T) {
 	for args, want := range map[string]string{
-		"-nodes a -leave a keys.txt":    "drained: []",
-		"-nodes a,b -fail a,b keys.txt": "no live node holds the partitions",
+		"-nodes a -join b -unreadable a keys.txt": "stuck   partition 0: b (failed)",
+		"-nodes a -leave a keys.txt":              "drained: []",
+		"-nodes a,b -fail a,b keys.txt":           "no live node holds the partitions",
 	} {
 		var out bytes.Buffer
 		run(strings.Fields(args), nil, &out, &out)
