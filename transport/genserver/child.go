@@ -17,7 +17,7 @@ type child struct {
 
 	ep       *endpoint // nil before the first start, and once the child is retired
 	phase    phase
-	begun    bool      // see childState
+	begun    bool      // its Init has succeeded at least once, or it is retired
 	attempts int       // starts, including those that failed
 	inited   int       // the last attempt whose Init succeeded
 	since    time.Time // when the last start ended
@@ -46,6 +46,12 @@ func (e exit) isOutdated() bool { return e.start != 0 && e.ep.started() != e.sta
 func (c *child) crashed(ep *endpoint, start int, reason error) { c.report(exit{ep, start, reason}) }
 
 func (c *child) ended(ep *endpoint, reason error) { c.report(exit{ep, 0, reason}) }
+
+func (c *child) isRestart() bool {
+	c.v.mu.Lock()
+	defer c.v.mu.Unlock()
+	return c.begun || c.v.restarted
+}
 
 // report passes an exit to the supervisor, and ends the endpoint if no restart follows.
 func (c *child) report(e exit) {

@@ -46,9 +46,10 @@ type endpoint struct {
 	deadlines deadlines
 	intake    intake
 	stats     Stats
-	starts    int     // number of incarnations so far
-	last      *Server // the previous incarnation, until its OnStop functions have run
-	reason    error   // why the endpoint ended
+	starts    int         // number of incarnations so far
+	last      *Server     // the previous incarnation, until its OnStop functions have run
+	gap       *time.Timer // non-nil from the end of an incarnation until the next one serves
+	reason    error       // why the endpoint ended
 	monitors  map[*monitor]struct{}
 }
 
@@ -57,6 +58,9 @@ type endpoint struct {
 type owner interface {
 	crashed(ep *endpoint, start int, reason error)
 	ended(ep *endpoint, reason error)
+
+	// isRestart reports whether the child, or a supervisor above it, has run before.
+	isRestart() bool
 }
 
 // callTimeout applies if the kernel has no CallTimeout.

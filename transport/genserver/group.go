@@ -86,10 +86,12 @@ type Group struct {
 
 	// Backoff delays each restart, so that the children can wait out an outage of a
 	// dependency. The delay doubles with each failure of a child, and starts again at
-	// Backoff.Min once that child has run for Period. Messages for the waiting children are
-	// queued. The default, the zero value, restarts them at once.
+	// Backoff.Min once that child has run for 20 seconds, or for Period if that is set. Messages
+	// for the waiting children are queued until their mailboxes are full; see [Block]. The
+	// default, the zero value, restarts them at once.
 	//
-	// A child's first start is not repeated: if it fails, so does the start of the supervisor.
+	// When a tree first starts, a child that fails to start fails its supervisor. When a nested
+	// supervisor is restarted, it repeats such starts, and its own start waits for them.
 	Backoff transport.Backoff
 }
 
@@ -116,7 +118,7 @@ func Supervise(g Group) func(ctx context.Context, s *Server) error {
 		if err := g.validate(); err != nil {
 			return err
 		}
-		v := newSupervisor(s, g.withDefaults())
+		v := newSupervisor(s, g)
 		s.OnStop(v.shutDown)
 		if err := v.boot(ctx); err != nil {
 			return err
@@ -140,6 +142,9 @@ type ChildStatus struct {
 }
 
 const shutdownTime = 5 * time.Second
+
+// healthyTime outlasts the timeouts with which a child usually notices that its dependency is still down.
+const healthyTime = 20 * time.Second
 
 func (g Group) withDefaults() Group {
 	delays := g.Backoff != transport.Backoff{}

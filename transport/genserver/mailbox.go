@@ -21,6 +21,7 @@ type mailbox struct {
 	consumer *consumer // nil between incarnations
 	asleep   bool      // the consumer waits on its wake channel
 	paused   bool
+	stalled  bool  // a restart is taking long, so Block acts as Reject; see stall.go
 	filled   uint8 // bit i is set if lanes[i] may have items
 	bypassed bool  // under DropOldest, a new message got in ahead of the blocked senders
 	limits   Mailbox
@@ -93,7 +94,12 @@ func (b *mailbox) drain() (items []item) {
 // setLimits replaces the limits and the policy, whose defaults must be filled in.
 func (b *mailbox) setLimits(m Mailbox) { b.limits = m }
 
-func (b *mailbox) policy() Policy { return b.limits.Policy }
+func (b *mailbox) policy() Policy {
+	if b.stalled && b.limits.Policy == Block {
+		return Reject
+	}
+	return b.limits.Policy
+}
 
 // setPaused stops or resumes the starting of runs. The caller must interrupt the consumer.
 func (b *mailbox) setPaused(paused bool) { b.paused = paused }
@@ -419,17 +425,17 @@ func (b *mailbox) admit() (turn transport.LinkID) {
 
 // refuseSenders rejects all blocked senders. After unlocking, the caller must fail the
 // returned calls and resume the returned connections.
-func (b *mailbox) refuseSenders() (calls []*request, links []transport.LinkID) {
+func (b *mailbox) refuseSenders(why error) (calls []*request, links []transport.LinkID) {
 	for _, s := range b.senders {
 		switch {
 		case s.gone:
 		case s.link != transport.LinkID{}:
 			links = append(links, s.link)
 		case s.admitted != nil:
-			s.gone, s.err = true, transport.ErrNoServer
+			s.gone, s.err = true, why
 			close(s.admitted)
 		default:
-			s.gone, s.err = true, transport.ErrNoServer
+			s.gone, s.err = true, why
 			calls = append(calls, s.item.req)
 		}
 	}

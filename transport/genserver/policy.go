@@ -42,6 +42,10 @@ const (
 	// CallTimeout. Blocked senders are admitted in FIFO order. Messages from other
 	// nodes are buffered by the transport, whose flow control slows the remote senders.
 	// A server's cast to itself never blocks; it fails with [transport.ErrOverload].
+	//
+	// While a supervised server waits for Group.Backoff, or once its restart has taken a
+	// second, Block acts as [Reject], also for the senders that were blocked. Their
+	// messages would otherwise hold up those for the node's other servers.
 	Block Policy = iota
 
 	// Reject rejects the new message with [transport.ErrOverload].

@@ -149,6 +149,7 @@ func (s *Server) main(init func(context.Context, *Server) error) {
 		s.crash(err)
 		return
 	}
+	s.endGap()
 	s.ready <- nil
 	s.ready = nil
 	if err := s.guard(s.loop); err != nil {

@@ -43,7 +43,7 @@ func (s *Server) Stop(ctx context.Context) error {
 	}
 	ep.draining = true
 	ep.box.setPaused(false)
-	refused, links := ep.box.refuseSenders()
+	refused, links := ep.box.refuseSenders(transport.ErrNoServer)
 	wake := ep.box.interrupt()
 	ep.mu.Unlock()
 	rouse(wake)
@@ -118,6 +118,9 @@ func (ep *endpoint) detach() []*request {
 	ep.last, ep.inc = ep.inc, nil
 	// Without a supervisor no incarnation follows, so accept no more requests.
 	ep.draining = ep.draining || ep.owner == nil
+	if !ep.draining {
+		ep.beginGapLocked()
+	}
 	return ep.calls.takeStarted(ep.box.detach())
 }
 
@@ -348,8 +351,9 @@ func (ep *endpoint) endLocked(reason error) {
 	ep.over, ep.draining, ep.reason = true, true, reason
 	ep.stale.Store(true)
 	ep.deadlines.stop()
+	ep.endGapLocked()
 	items := ep.box.drain()
-	calls, links := ep.box.refuseSenders()
+	calls, links := ep.box.refuseSenders(transport.ErrNoServer)
 	ep.mu.Unlock()
 
 	ep.k.Unregister(ep.name, ep, reason)

@@ -18,7 +18,7 @@ const (
 // A childState holds the facts about a child that decide its next step.
 type childState struct {
 	phase   phase
-	begun   bool // its Init has succeeded at least once, or it is retired
+	begun   bool // its first start no longer holds up those of the later children
 	delayed bool // its backoff has not expired
 }
 

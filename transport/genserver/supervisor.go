@@ -1,6 +1,7 @@
 package genserver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,9 @@ import (
 type supervisor struct {
 	s     *Server
 	group Group
+
+	restarted    bool          // it replaces a supervisor that had started
+	healthyAfter time.Duration // how long a child must run for its backoff to start again
 
 	mu       sync.Mutex // precedes the locks of the endpoints; no user code runs under it
 	changed  sync.Cond  // signaled after every decision
@@ -37,7 +41,8 @@ const (
 )
 
 func newSupervisor(s *Server, g Group) *supervisor {
-	v := &supervisor{s: s, group: g}
+	v := &supervisor{s: s, group: g.withDefaults(), healthyAfter: cmp.Or(g.Period, healthyTime)}
+	v.restarted = s.ep.owner != nil && s.ep.owner.isRestart()
 	v.changed.L = &v.mu
 	for _, c := range g.Children {
 		v.children = append(v.children, &child{Child: c, v: v})
@@ -45,8 +50,8 @@ func newSupervisor(s *Server, g Group) *supervisor {
 	return v
 }
 
-// boot starts the children in order, and returns when each has started once. It fails if one
-// does not, or if ctx ends first.
+// boot starts the children in order, and returns when each has started once. It fails if ctx
+// ends first, or if a start fails and is not repeated.
 func (v *supervisor) boot(ctx context.Context) error {
 	defer context.AfterFunc(ctx, func() {
 		v.mu.Lock()
@@ -94,7 +99,7 @@ func (v *supervisor) advanceLocked() {
 	now := time.Now()
 	states := make([]childState, len(v.children))
 	for i, c := range v.children {
-		states[i] = childState{phase: c.phase, begun: c.begun, delayed: now.Before(c.notBefore)}
+		states[i] = childState{phase: c.phase, begun: c.begun || c.failures > 0, delayed: now.Before(c.notBefore)}
 	}
 	for _, i := range v.group.Strategy.due(states) {
 		if c := v.children[i]; c.phase == doomed {
@@ -108,9 +113,12 @@ func (v *supervisor) advanceLocked() {
 // beginHaltLocked ends the incarnation of a doomed child in the background.
 func (v *supervisor) beginHaltLocked(c *child) {
 	c.phase = halting
-	ep := c.ep
+	ep, delayed := c.ep, time.Now().Before(c.notBefore)
 	go func() {
 		again := c.halt(ep)
+		if delayed && ep != nil {
+			ep.stall()
+		}
 		v.mu.Lock()
 		defer v.mu.Unlock()
 		c.phase = waiting
@@ -155,7 +163,7 @@ func (v *supervisor) startedLocked(c *child, ep *endpoint, err error) []exit {
 	case err == nil:
 		c.phase = running
 		v.updateGraceLocked()
-	case !c.begun:
+	case !c.begun && !v.repeatsFirstStarts():
 		v.failLocked(fmt.Errorf("child %q: %w", c.Name, err))
 	case v.stage == finishing:
 		// This was its last attempt, and the children that depend on it get none.
@@ -164,6 +172,12 @@ func (v *supervisor) startedLocked(c *child, ep *endpoint, err error) []exit {
 		v.restartLocked(c)
 	}
 	return exits
+}
+
+// repeatsFirstStarts reports whether the backoff covers a child's first start. When a program starts,
+// a failure is probably permanent. In a tree that has run before, it is probably an outage.
+func (v *supervisor) repeatsFirstStarts() bool {
+	return v.restarted && v.group.Backoff != transport.Backoff{}
 }
 
 // never is the end of a backoff that does not expire.
@@ -220,7 +234,7 @@ func (v *supervisor) restartLocked(failed *child) {
 		return
 	}
 
-	if now.Sub(failed.since) >= v.group.Period {
+	if now.Sub(failed.since) >= v.healthyAfter {
 		failed.failures = 0
 	}
 	failed.failures++

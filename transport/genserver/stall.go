@@ -1,0 +1,57 @@
+package genserver
+
+import (
+	"time"
+
+	"github.com/clusterluck/clusterluck/transport"
+)
+
+// Backpressure needs a reader. In the gap between two incarnations there is none, and the requests
+// that wait for a full mailbox would use up the window that all servers of a connection share. A
+// mailbox therefore stalls during a backoff or a slow restart: it keeps its messages, and rejects
+// those that do not fit.
+
+// stallAfter is the length of a gap that blocked senders wait out.
+const stallAfter = time.Second
+
+// beginGapLocked records that an incarnation has ended. A failed Init continues the gap before it.
+func (ep *endpoint) beginGapLocked() {
+	if ep.gap == nil {
+		ep.gap = time.AfterFunc(stallAfter, ep.stall)
+	}
+}
+
+func (ep *endpoint) endGapLocked() {
+	stopTimer(&ep.gap)
+	ep.box.stalled = false
+}
+
+// endGap records that the init function of s has succeeded.
+func (s *Server) endGap() {
+	s.ep.mu.Lock()
+	defer s.ep.mu.Unlock()
+	if s.ep.inc == s { // an abandoned Init may return late
+		s.ep.endGapLocked()
+	}
+}
+
+// stall rejects the blocked senders, and blocks no others until the gap ends.
+func (ep *endpoint) stall() {
+	ep.mu.Lock()
+	if ep.gap == nil {
+		ep.mu.Unlock()
+		return
+	}
+	ep.box.stalled = true
+	for _, s := range ep.box.senders {
+		if !s.gone && s.link == (transport.LinkID{}) { // a connection offers its requests again
+			ep.stats.Overloads++
+		}
+	}
+	calls, links := ep.box.refuseSenders(transport.ErrOverload)
+	ep.mu.Unlock()
+	for _, r := range calls {
+		ep.settle(r, answered, nil, transport.ErrOverload)
+	}
+	ep.resumeLinks(links)
+}
