@@ -18,7 +18,7 @@ import (
 
 // Lock order, from first to last:
 //
-//  1. the mutex of one call to [Kernel.Monitor]
+//  1. monitor.mu, or registry.telling
 //  2. Kernel.mu
 //  3. peer.mu; two peers are locked together only under Kernel.mu
 //  4. outbox.mu, then outStreams.mu; or backlog.mu, then inStreams.mu

@@ -138,7 +138,7 @@ func (l *link) fail(err error) {
 		l.ins.fail(fmt.Errorf("%w: %w", ErrNodeDown, err))
 		longCasts := l.outs.fail(fmt.Errorf("%w: %w", ErrNodeDown, err))
 		l.pings.fail(fmt.Errorf("%w: %w", ErrNodeDown, err))
-		down := func() { l.monitors.fail(fmt.Errorf("%w: %w", ErrNodeDown, err)) }
+		down := func() { l.monitors.fail(l, fmt.Errorf("%w: %w", ErrNodeDown, err)) }
 		if !l.k.spawn(down) { // a callback may end links, including this one
 			l.k.spawnLoose(down)
 		}

@@ -316,8 +316,8 @@ func (in *inbox) handle(m *wire.Msg, n int) error {
 	case wire.KindDown:
 		in.flush() // the callback may be slow
 		in.spawnInline()
-		if down := l.monitors.take(m.Corr); down != nil {
-			down(&RemoteError{Code: string(m.Code), Text: string(m.Text)})
+		if mon := l.monitors.take(m.Corr); mon != nil {
+			mon.handleDown(registration{l, m.Corr}, &RemoteError{Code: string(m.Code), Text: string(m.Text)})
 		}
 	case wire.KindDemonitor:
 		l.k.registry.unwatch(CallRef{l, m.Corr})

@@ -7,9 +7,9 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
-// A retired link carries no new requests, but stays open beside its successor until its calls,
-// streams and monitors have ended. Each end sends a GOAWAY behind its last request. The peer
-// reads the next link only after that frame, so requests stay in order.
+// A retired link carries no new requests, but stays open beside its successor until its calls and
+// streams have ended and its monitors have moved. Each end sends a GOAWAY behind its last request.
+// The peer reads the next link only after that frame, so requests stay in order.
 //
 // Every link that ends while both nodes keep running is retired first, unless the program drops it.
 // An idle link is no exception, because a request of the peer may be on its way.
@@ -72,6 +72,7 @@ func (l *link) retire(why retirement) {
 		l.tellRetired()
 	}
 	l.out.endRequests(func(b []byte) []byte { return wire.AppendGoAway(b, codeRetired, why.text, data) })
+	l.k.spawn(l.moveMonitors)
 }
 
 // tellRetired reports LinkDown for a retired link, which may stay open for long. Most direct ones
@@ -97,9 +98,12 @@ func (l *link) closeRetired(why retirement) {
 		return
 	}
 	unit := l.k.timeUnit()
-	for wait := unit / 16; l.isNeeded(); wait = min(2*wait, unit) {
+	// Monitors delay a closing relay only briefly, because they may have no other path.
+	patience := 3 * unit
+	for wait := unit / 16; l.isNeeded(patience > 0); wait = min(2*wait, unit) {
 		if l.losesRelay() {
 			wait = unit / 16 // the relay is waiting
+			patience -= wait
 		}
 		if !l.lasts(wait) {
 			return
@@ -136,13 +140,12 @@ func (l *link) yieldIfDead() {
 	}
 }
 
-// isNeeded reports whether a retired link must stay open. Monitors do not delay a relay that is
-// closing, because they would not end by themselves.
-func (l *link) isNeeded() bool {
-	if l.losesRelay() {
-		return l.isWorking(l.k.now())
+// isNeeded reports whether a retired link must stay open.
+func (l *link) isNeeded(forMonitors bool) bool {
+	if forMonitors {
+		return l.isBusy(l.k.now())
 	}
-	return l.isBusy(l.k.now())
+	return l.isWorking(l.k.now())
 }
 
 // losesRelay reports whether this node dialed l through a relay whose link is closing.

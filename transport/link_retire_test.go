@@ -19,7 +19,8 @@ func wantRelaying(w *world, want int) {
 }
 
 // The link is never unused: long polls overlap in both directions, and a stream and a monitor
-// are open. They all finish on the relay, while new requests take the direct path in order.
+// are open. The calls and the stream finish on the relay, while the monitor moves to the direct path,
+// and new requests take it in order.
 func TestOpenWorkStaysOnARetiredLink(t *testing.T) {
 	for target, changeB := range map[string]func(*transport.Config){"with Relay": relayVia("c"), "without Relay": nil} {
 		t.Run("target "+target, func(t *testing.T) {
@@ -61,12 +62,14 @@ func TestOpenWorkStaysOnARetiredLink(t *testing.T) {
 				if _, err := io.CopyN(io.Discard, got.Stream, 4<<20); err != nil {
 					w.t.Errorf("reading the stream: %v", err)
 				}
-				got.Stream.Close()
-				pass(time.Minute)
 				wantRelaying(w, 1)
-				stop()
+				if s := a.Stats(); s.Links != 4 || s.Relayed != 1 {
+					w.t.Errorf("got %d links, %d relayed; want one to each relay and two to b", s.Links, s.Relayed)
+				}
+				got.Stream.Close()
 				pass(2 * time.Second)
 				wantRelaying(w, 0)
+				stop()
 				for _, id := range []string{"a", "b"} {
 					if lost := append(w.seen(id, transport.Unconfirmed), w.seen(id, transport.Dropped)...); len(lost) > 0 {
 						w.t.Errorf("%s reported %+v", id, lost[0])
@@ -93,7 +96,13 @@ func TestEndOfARetiredLinkAffectsOnlyItsWork(t *testing.T) {
 			triangle(t, relayVia("c"), func(w *world, a, b *transport.Kernel) {
 				detour(w, a)
 				down := make(chan error, 1)
-				a.Monitor("b", "echo", func(err error) { down <- err })
+				record(w, b, "box", 0) // accepts nothing, so the call stays open
+				ctx, cancel := contextFor(w, time.Hour)
+				defer cancel()
+				go func() {
+					_, err := a.Call(ctx, "b", "box", body(""))
+					down <- err
+				}()
 				w.net.Heal("a", "b")
 				pass(11 * time.Second)
 				wantVia(w, a, "b", "")
@@ -102,10 +111,10 @@ func TestEndOfARetiredLinkAffectsOnlyItsWork(t *testing.T) {
 				select {
 				case err := <-down:
 					if !errors.Is(err, transport.ErrNodeDown) {
-						w.t.Errorf("the monitor got %v, want ErrNodeDown", err)
+						w.t.Errorf("the call got %v, want ErrNodeDown", err)
 					}
 				case <-time.After(time.Minute):
-					w.t.Error("the monitor did not fire")
+					w.t.Error("the call did not fail")
 				}
 				if tt.connected {
 					recovers(w, a, "b", time.Millisecond)

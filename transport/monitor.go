@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"sync"
-	"sync/atomic"
 
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
@@ -13,12 +12,12 @@ import (
 type monitors struct {
 	mu   sync.Mutex
 	last uint64
-	open map[uint64]func(error)
+	open map[uint64]*monitor
 	err  error
 }
 
 // add returns the ID of a new monitor. It fails with ErrOverload at the peer's limit.
-func (m *monitors) add(down func(error)) (uint64, error) {
+func (m *monitors) add(mon *monitor) (uint64, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.err != nil {
@@ -28,20 +27,20 @@ func (m *monitors) add(down func(error)) (uint64, error) {
 		return 0, fmt.Errorf("more than %d monitors: %w", watchersMax, ErrOverload)
 	}
 	if m.open == nil {
-		m.open = make(map[uint64]func(error))
+		m.open = make(map[uint64]*monitor)
 	}
 	m.last++
-	m.open[m.last] = down
+	m.open[m.last] = mon
 	return m.last, nil
 }
 
-// take removes a monitor and returns its callback, or nil if it has ended.
-func (m *monitors) take(corr uint64) func(error) {
+// take removes and returns a monitor, or nil if it has ended.
+func (m *monitors) take(corr uint64) *monitor {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	down := m.open[corr]
+	mon := m.open[corr]
 	delete(m.open, corr)
-	return down
+	return mon
 }
 
 // silence disables the callback of a monitor, which still counts toward the limit. It
@@ -63,14 +62,27 @@ func (m *monitors) len() int {
 	return len(m.open)
 }
 
-func (m *monitors) fail(err error) {
+// list returns the monitors that have not ended.
+func (m *monitors) list() (open []*monitor) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, mon := range m.open {
+		if mon != nil {
+			open = append(open, mon)
+		}
+	}
+	return open
+}
+
+// fail ends the monitors of l, and refuses new ones.
+func (m *monitors) fail(l *link, err error) {
 	m.mu.Lock()
 	open := m.open
 	m.open, m.err = nil, err
 	m.mu.Unlock()
-	for _, down := range open {
-		if down != nil {
-			down(err)
+	for corr, mon := range open {
+		if mon != nil {
+			mon.handleDown(registration{l, corr}, err)
 		}
 	}
 }
@@ -88,61 +100,113 @@ func (m *monitors) fail(err error) {
 //   - [ErrName] if name is invalid.
 //   - [ErrClosed] if this kernel is closed.
 //
+// When a connection is replaced without breaking, as after [Kernel.Release] or on the way
+// back from a relay, the monitor moves to the new one, and misses no termination.
+//
 // Calling stop cancels the monitor: down is not called afterward, although a call
 // in progress may still be running. Monitor does not block, and down must not
 // block for long.
 func (k *Kernel) Monitor(node, name string, down func(error)) (stop func()) {
 	ctx, cancel := context.WithTimeoutCause(context.Background(), k.config.CallTimeout, ErrTimeout)
-	var over atomic.Bool // down was called, or must not be
-	report := func(err error, sent bool) {
-		if over.CompareAndSwap(false, true) {
-			down(&RequestError{Node: node, Server: name, Err: err, Sent: sent})
-		}
-	}
-	var mu sync.Mutex // held from checking over until demonitor is set
-	var demonitor func()
-	begin := func(l *link) error {
-		mu.Lock()
-		defer mu.Unlock()
-		if over.Load() {
-			return nil
-		}
-		corr, err := l.monitors.add(func(err error) { report(err, true) })
-		if err != nil {
-			return err
-		}
-		l.use()
-		if !l.out.sendMonitor(name, corr) {
-			l.monitors.take(corr)
-			return errClosing
-		}
-		demonitor = func() {
-			if l.monitors.silence(corr) {
-				l.out.control(func(b []byte) []byte { return wire.AppendDemonitor(b, corr) })
-				l.monitors.take(corr) // a new MONITOR now follows the DEMONITOR, within the limit
-			}
-		}
-		return nil
-	}
+	m := &monitor{node: node, name: name, down: down}
 	started := k.spawn(func() {
 		defer cancel()
-		if err := k.beginMonitor(ctx, node, name, begin); err != nil {
-			report(err, false)
+		if err := k.beginMonitor(ctx, node, name, m.begin); err != nil {
+			m.report(err, false)
 		}
 	})
 	if !started {
 		cancel()
-		report(ErrClosed, false)
+		m.report(ErrClosed, false)
 	}
 	return func() {
-		over.Store(true)
+		m.end()
 		cancel()
-		mu.Lock()
-		defer mu.Unlock()
-		if demonitor != nil {
-			demonitor()
-		}
 	}
+}
+
+// A monitor is the state of one call of [Kernel.Monitor].
+type monitor struct {
+	node, name string
+	down       func(error)
+
+	mu      sync.Mutex
+	over    bool         // down was called, or must not be
+	current registration // the one whose end is reported
+	next    registration // its successor during a move; see monitor_move.go
+}
+
+// A registration is a monitor's entry on one link. The zero value is none.
+type registration struct {
+	link *link
+	corr uint64
+}
+
+// begin makes the first registration.
+func (m *monitor) begin(l *link) (err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !m.over {
+		m.current, err = m.registerLocked(l)
+	}
+	return err
+}
+
+func (m *monitor) registerLocked(l *link) (registration, error) {
+	corr, err := l.monitors.add(m)
+	if err != nil {
+		return registration{}, err
+	}
+	l.use()
+	if !l.out.sendMonitor(m.name, corr) {
+		l.monitors.take(corr)
+		return registration{}, errClosing
+	}
+	return registration{l, corr}, nil
+}
+
+// handleDown handles the end of a registration, by a DOWN or with its link.
+func (m *monitor) handleDown(r registration, err error) {
+	m.mu.Lock()
+	current := r == m.current
+	if r == m.next {
+		// The move is off. If the server has terminated, the current link has the exact reason.
+		m.next = registration{}
+	}
+	m.mu.Unlock()
+	if current {
+		m.report(err, true)
+	}
+}
+
+func (m *monitor) report(err error, sent bool) {
+	if m.end() {
+		m.down(&RequestError{Node: m.node, Server: m.name, Err: err, Sent: sent})
+	}
+}
+
+// end cancels the registrations. It reports false if the monitor had ended.
+func (m *monitor) end() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.over {
+		return false
+	}
+	m.over = true
+	m.current.cancel()
+	m.next.cancel()
+	m.current, m.next = registration{}, registration{}
+	return true
+}
+
+// cancel sends a DEMONITOR. It reports false if the registration had ended.
+func (r registration) cancel() bool {
+	if r.link == nil || !r.link.monitors.silence(r.corr) {
+		return false
+	}
+	r.link.out.control(func(b []byte) []byte { return wire.AppendDemonitor(b, r.corr) })
+	r.link.monitors.take(r.corr) // a new MONITOR now follows the DEMONITOR, within the limit
+	return true
 }
 
 // beginMonitor calls begin with a link to node, and again with the next one if that is closing.
@@ -175,6 +239,8 @@ type watched struct {
 // watch adds a remote monitor of name. It reports false if no such service is
 // registered. An error is a protocol violation.
 func (r *registry) watch(name string, w CallRef) (bool, error) {
+	r.telling.Lock()
+	defer r.telling.Unlock()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	of := &w.link.watched

@@ -169,6 +169,8 @@ func (k *Kernel) DialNow(id string) {
 // closes once the calls, streams and monitors of both nodes on it have ended, however long that
 // takes. New requests of either node open another connection, if the address is known again or
 // Config.Find has it. Requests that are waiting for a connection keep waiting in that case too.
+// Monitors move to the next connection once there is one.
+//
 // Release does not block. If the other node runs an earlier release, the connection closes as by Drop.
 func (k *Kernel) Release(id string) {
 	p := k.holdKnown(id)

@@ -14,7 +14,11 @@ type registry struct {
 	mu       sync.Mutex
 	services directory
 	watchers map[string]map[CallRef]struct{} // monitors of other nodes
-	closed   bool
+
+	// telling is read-locked from the removal of watchers until their DOWN frames are queued. A new
+	// monitor waits for that, so that one which is moving cannot overtake its own DOWN.
+	telling sync.RWMutex
+	closed  bool
 
 	starters atomic.Pointer[map[string]*StartFunc] // by label; see keyed.go
 }
@@ -70,15 +74,18 @@ func (k *Kernel) Unregister(name string, s Service, reason error) {
 		reason = ErrStopped
 	}
 	r := k.registry
+	r.telling.RLock()
 	r.mu.Lock()
 	if r.services.get(name) != s {
 		r.mu.Unlock()
+		r.telling.RUnlock()
 		return
 	}
 	r.services.remove(name)
 	watchers := r.takeWatchers(name)
 	r.mu.Unlock()
 	tellDown(watchers, reason)
+	r.telling.RUnlock()
 	for _, p := range k.backlogged() { // including disconnected nodes, whose backlogs remain
 		p.backlog.resume(name)
 	}
@@ -93,6 +100,8 @@ func (k *Kernel) Down(name string, s Service, reason error) {
 		reason = ErrStopped
 	}
 	r := k.registry
+	r.telling.RLock()
+	defer r.telling.RUnlock()
 	r.mu.Lock()
 	var watchers map[CallRef]struct{}
 	if r.services.get(name) == s {

@@ -23,15 +23,16 @@ import (
 // [ErrNodeDown]. Requests made in the last part of that time wait, and use whichever
 // connection remains.
 //
-// A relayed connection tests the direct path every ten times After, and new requests move
-// there once it delivers large packets. Open calls, streams and monitors stay on the relay
+// A relayed connection tests the direct path every ten times After, and new requests and
+// monitors move there once it delivers large packets. Open calls and streams stay on the relay
 // until they end. The first test comes within After if the node was unreachable until then,
 // or if its address changes. It is delayed, by up to 320 times After, for a path that keeps
 // breaking.
 //
 // When the connection to a relay is released or closes gracefully, new requests move to another
 // path. A relay that shuts down keeps carrying the open calls and streams for at most
-// DrainTimeout. Those that outlast it fail with [ErrNodeDown], and so do the monitors.
+// DrainTimeout. Those that outlast it fail with [ErrNodeDown], and so do monitors that find no
+// other path within three times After.
 //
 // A kernel relays at most 256 connections, and 64 for one node. A relayed connection
 // never carries another one.

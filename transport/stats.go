@@ -10,7 +10,8 @@ import (
 // the Reason of the corresponding [Event]; beyond 64 distinct reasons, the rest
 // are counted under "others". The counts of casts omit Config.BestEffort.
 type Stats struct {
-	// Peers is the number of known peers, and Links the number that are connected.
+	// Peers is the number of known peers, and Links the number of open connections to them.
+	// A peer can have several while calls and streams finish on those that were replaced.
 	Peers, Links int
 
 	// Relayed is the number of those links that pass through a relay, and Relaying the
@@ -132,14 +133,17 @@ func (k *Kernel) Stats() Stats {
 		s.Throttled, s.Evicted, s.Expired = g.Throttled, g.Evicted, g.Expired
 	}
 	s.Relaying = k.relay.len()
-	for _, p := range k.Peers() {
-		s.Peers++
-		if p.Connected {
-			s.Links++
+	for _, l := range k.links() {
+		if !l.attached.Load() || l.isGone() {
+			continue
 		}
-		if p.Via != "" {
+		s.Links++
+		if l.isRelayed() {
 			s.Relayed++
 		}
+	}
+	for _, p := range k.Peers() {
+		s.Peers++
 		s.QueuedCasts += p.Queued
 		s.QueuedBytes += p.QueuedBytes
 		s.CallsInFlight += p.Calls
