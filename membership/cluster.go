@@ -47,6 +47,7 @@ type Cluster struct {
 	view    atomic.Pointer[view]
 	ring    ringCache
 	holders holders
+	blocked blockedEviction
 
 	identities identity.Table
 	paths      *paths.Tracker

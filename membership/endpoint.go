@@ -86,6 +86,9 @@ type State struct {
 	CollectionBlockers int `json:"collection_blockers,omitempty"`
 	// MinMembers is the node's Config.MinMembers.
 	MinMembers int `json:"min_members,omitempty"`
+	// EvictionBlocked explains why Eviction.Side forbids an eviction that is overdue, with the
+	// counts and the remedy. It is empty otherwise. Its wording may change.
+	EvictionBlocked string `json:"eviction_blocked,omitempty"`
 }
 
 // State returns a summary of this node's view of the cluster.
@@ -108,6 +111,9 @@ func (c *Cluster) State() State {
 				s.Down++
 			}
 		}
+	}
+	if s.Down > 0 { // the reason can be a probe interval older than the view
+		s.EvictionBlocked = c.blocked.String()
 	}
 	return s
 }

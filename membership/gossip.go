@@ -189,6 +189,7 @@ func (g *gossip) executeOutput(now time.Time) {
 	g.followYield()
 	g.publish() // not every change has an event
 	g.trackContact()
+	g.watchEviction(now)
 	g.paths.SetOverloaded(g.node.Overloaded())
 	g.arm(now)
 }

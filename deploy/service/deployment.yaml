@@ -45,6 +45,8 @@ spec:
             # A pod's name never returns, so its ID must leave the ring, and later be forgotten.
             - {name: CLUSTERLUCK_LEAVE_ON_EXIT, value: "true"}
             - {name: CLUSTERLUCK_EVICT_AFTER, value: 5m}
+            # Dead pods can outnumber their replacements, which would then never be a majority.
+            - {name: CLUSTERLUCK_EVICT_QUORUM, value: "2"}
             - {name: CLUSTERLUCK_READMIT, value: "true"}
             - {name: CLUSTERLUCK_FORGET_AFTER, value: 1h}
             # The garbage collector does not know the container's memory limit. Change the two together.

@@ -159,9 +159,9 @@ var packageRules = []packageRule{
 	entityPart("protocol"),
 	{
 		dir: "membership/service", may: []string{"membership", "membership/clusterhttp", "membership/entity", "transport", "transport/genserver", "hashring", "membership/nodeconf"},
-		testMay: []string{"membership/entity/storetest", "transport/transporttest"}, external: []string{},
+		testMay: []string{"membership/clustertest", "membership/entity/storetest", "transport/transporttest"}, external: []string{},
 	},
-	{dir: "membership/nodeconf", may: []string{"transport"}, external: []string{}},
+	{dir: "membership/nodeconf", may: []string{"membership", "transport"}, external: []string{}},
 	{
 		dir: "membership/entity/entitytest",
 		may: []string{

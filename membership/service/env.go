@@ -74,7 +74,7 @@ func (e *environment) node() membership.Config {
 			Rule:   value(e, "layout", hashring.V1, hashring.ParseLayout),
 			Copies: e.aliased("replicas", "pfactor", 2), Weight: e.aliased("default-weight", "rfactor", membership.DefaultWeight),
 		},
-		Eviction:    membership.Eviction{After: e.duration("evict-after"), Readmit: value(e, "readmit", false, strconv.ParseBool)},
+		Eviction:    e.eviction(),
 		ForgetAfter: e.duration("forget-after"),
 		Logger:      slog.New(slog.NewTextHandler(os.Stderr, nil)),
 	}
@@ -97,6 +97,15 @@ func (e *environment) node() membership.Config {
 		}
 	}
 	return c
+}
+
+func (e *environment) eviction() membership.Eviction {
+	quorum := value(e, "evict-quorum", 0, parseInt)
+	side, err := nodeconf.EvictionSide(e.text("evict-side"), quorum, nodeconf.EnvName)
+	e.errs = append(e.errs, err)
+	return membership.Eviction{
+		After: e.duration("evict-after"), Side: side, Quorum: quorum, Readmit: value(e, "readmit", false, strconv.ParseBool),
+	}
 }
 
 // addr returns the address to listen on. A host may include the port.

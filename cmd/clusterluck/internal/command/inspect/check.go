@@ -37,6 +37,8 @@ type checkReply struct {
 	Paused []string       `json:"paused_kinds,omitempty"`
 
 	Undeliverable map[string]int `json:"undeliverable,omitempty"` // messages, by kind
+
+	EvictionBlocked string `json:"eviction_blocked,omitempty"` // the reason that one member gives
 }
 
 // A restart says whether a member can restart now.
@@ -224,6 +226,7 @@ func (r *checkReply) judge(ctx context.Context, e *app.Env, asked *report.Witnes
 	}
 	for _, w := range r.Nodes {
 		r.Degraded = r.Degraded || w.Error != "" || len(w.Differs) > 0 || len(w.MissBy) > 0
+		r.EvictionBlocked = cmp.Or(r.EvictionBlocked, w.State.EvictionBlocked) // w then misses members, so r is degraded
 	}
 }
 
@@ -257,6 +260,9 @@ func (r checkReply) sentence() string {
 	}
 	if len(missed) > 0 {
 		text += "; some members cannot reach each other"
+	}
+	if r.EvictionBlocked != "" {
+		text += "; eviction is blocked"
 	}
 	if len(r.Unhosted) > 0 {
 		text += "; kinds without a host: " + report.List(r.Unhosted)
@@ -302,6 +308,9 @@ func writeCheck(e *app.Env, w io.Writer, r checkReply) error {
 	}
 	if _, err := fmt.Fprintf(w, "%s\n\n", r.sentence()); err != nil {
 		return err
+	}
+	if r.EvictionBlocked != "" {
+		fmt.Fprintf(&notes, "eviction is blocked: %s\n", cli.Line(r.EvictionBlocked))
 	}
 	r.writeEntityNotes(&notes)
 	report.AddWeights(grid, weights)

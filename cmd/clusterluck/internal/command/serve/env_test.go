@@ -49,7 +49,9 @@ func TestServiceReadsTheEnvironmentOfServe(t *testing.T) {
 		"layout=clusterluck replicas=4 default-weight=5", "pfactor=4 rfactor=5 replicas=4",
 		"meet=b@10.0.0.8:1,dns+srv:db evict-after=5m readmit=true forget-after=1h leave-on-exit=true",
 		"http=off http-token-file=TOKEN log-format=json", "cookie-file=COOKIES", "key=short allow-weak-cookie=true", "insecure=true",
+		"evict-quorum=2", "evict-side=quorum evict-quorum=3", "evict-side=oldest", "evict-side=any", "evict-side=majority",
 
+		"! evict-side=lease", "! evict-side=quorum", "! evict-quorum=-1", "! evict-side=any evict-quorum=2",
 		"! host=a:1 port=2", "! host=a:1 hostname=b:2", "! host=:1", "! port=65536", "! advertise=a/b", "! weight=x", "! layout=x",
 		"! replicas=1 pfactor=3", "! evict-after=-1s", "! forget-after=-1s", "! readmit=yes", "! log-format=xml", "! http-token-file=COOKIES",
 		"! cookie-file=EMPTY", "! key=k cookie-file=COOKIES", "! insecure=1 key=k", "! insecure=1 cookie-file=COOKIES",

@@ -38,6 +38,10 @@ func nodeConfig(e *app.Env, s *serveFlags) (c membership.Config, err error) {
 	if s.evictAfter < 0 {
 		return c, cli.Usagef("invalid --evict-after %v: want a positive duration, or 0 to disable eviction", s.evictAfter)
 	}
+	side, err := nodeconf.EvictionSide(s.evictSide, s.evictQuorum, func(flag string) string { return "--" + flag })
+	if err != nil {
+		return c, cli.Usagef("%w", err)
+	}
 	if s.forgetAfter < 0 {
 		return c, cli.Usagef("invalid --forget-after %v: want a positive duration, or 0 to remember all nodes", s.forgetAfter)
 	}
@@ -46,8 +50,9 @@ func nodeConfig(e *app.Env, s *serveFlags) (c membership.Config, err error) {
 		Advertise: advertise, MinMembers: s.minMembers, NoRelay: s.noRelay,
 		AllowWeakCookie: e.Target.Weak, Insecure: e.Target.Insecure,
 		Ring: s.ring, Dir: s.dataDir, Zone: s.zone, Weight: s.weight,
-		Layout:   membership.Layout{Rule: layout, Copies: s.replicas, Weight: s.defaultWeight},
-		Eviction: membership.Eviction{After: s.evictAfter, Readmit: s.readmit}, ForgetAfter: s.forgetAfter,
+		Layout:      membership.Layout{Rule: layout, Copies: s.replicas, Weight: s.defaultWeight},
+		Eviction:    membership.Eviction{After: s.evictAfter, Side: side, Quorum: s.evictQuorum, Readmit: s.readmit},
+		ForgetAfter: s.forgetAfter,
 	}
 	for _, text := range s.meet {
 		_, seed := nodeconf.Seed(text)

@@ -37,6 +37,8 @@ type serveFlags struct {
 	http, tokenFile     string
 	logFormat           string
 	evictAfter          time.Duration
+	evictSide           string
+	evictQuorum         int
 	forgetAfter         time.Duration
 	readmit             bool
 	leaveOnExit         bool
@@ -90,7 +92,9 @@ func (s *serveFlags) register(f *pflag.FlagSet) {
 	f.IntVar(&s.minMembers, "min-members", 0, "number of live members, including this node, below which it is not ready (default no minimum)")
 	f.StringVar(&s.dataDir, "data-dir", "", "`directory` that stores the node's state across restarts")
 	f.StringVar(&s.zone, "zone", "", "failure domain of this node, such as a rack")
-	f.DurationVar(&s.evictAfter, "evict-after", 0, "time after which a majority removes members that are down or stopped (default never)")
+	f.DurationVar(&s.evictAfter, "evict-after", 0, "time after which members that are down or stopped are removed (default never)")
+	f.StringVar(&s.evictSide, "evict-side", "", "`side` of a partition that may evict: majority, quorum, oldest or any (default majority, or quorum with --evict-quorum)")
+	f.IntVar(&s.evictQuorum, "evict-quorum", 0, "number of live members that may evict the others, instead of a majority")
 	f.DurationVar(&s.forgetAfter, "forget-after", 0, "time after which the ring forgets nodes that left or were evicted, if all members set it (default never)")
 	f.BoolVar(&s.readmit, "readmit", false, "rejoin automatically after this node has been evicted")
 	f.BoolVar(&s.leaveOnExit, "leave-on-exit", false, "leave the ring on shutdown, so that this node's keys move to other members")
