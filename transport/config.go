@@ -34,7 +34,7 @@ type Backoff struct {
 	Min, Max time.Duration
 }
 
-// A Config configures a [Kernel]. ID is required, and so is either Cookie or
+// A Config configures a [Kernel]. ID is required, and so is one of Cookie, Keys and
 // Insecure. Any other field that is zero takes its default.
 type Config struct {
 	// ID is the name of this node. It must be unique in the cluster, and must be 1
@@ -71,6 +71,10 @@ type Config struct {
 
 	// InsecureAnywhere lets an Insecure node listen on any address.
 	InsecureAnywhere bool
+
+	// Keys, if not nil, authenticates peers by their public keys instead of a cookie.
+	// Cookie, AcceptCookies, Insecure and TLS must then not be set.
+	Keys *Keys
 
 	// Role is the role in which this node connects to others. The default is
 	// [RoleNode].
@@ -230,9 +234,9 @@ func (c Config) Format(f fmt.State, verb rune) {
 	fmt.Fprintf(f, fmt.FormatString(f, verb), fields(c.public()))
 }
 
-// public returns c without its cookies.
+// public returns c without its secrets.
 func (c Config) public() Config {
-	c.Cookie, c.AcceptCookies = "", nil
+	c.Cookie, c.AcceptCookies, c.Keys = "", nil, nil
 	return c
 }
 
@@ -309,7 +313,7 @@ func (c *Config) validate() error {
 		}
 	}
 	switch {
-	case c.Cookie == "" && !c.Insecure:
+	case c.Cookie == "" && !c.Insecure && c.Keys == nil:
 		return fmt.Errorf("transport: %w: missing Cookie; generate one with NewCookie", ErrConfig)
 	case c.Backoff.Max < c.Backoff.Min:
 		return fmt.Errorf("transport: %w: Backoff.Max (%v) must not be less than Backoff.Min (%v); set both", ErrConfig, c.Backoff.Max, c.Backoff.Min)
@@ -322,10 +326,7 @@ func (c *Config) validate() error {
 	case len(c.App) > appMax:
 		return fmt.Errorf("transport: %w: App of %d bytes exceeds the limit of %d", ErrConfig, len(c.App), appMax)
 	}
-	if err := c.Relay.validate(); err != nil {
-		return err
-	}
-	return c.validateInsecure()
+	return cmp.Or(c.Relay.validate(), c.validateKeys(), c.validateInsecure())
 }
 
 const appMax = 256 // bytes of Config.App

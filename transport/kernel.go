@@ -87,13 +87,13 @@ func Start(ctx context.Context, c Config) (*Kernel, error) {
 		config: c.public(), log: c.Logger, started: time.Now(), registry: newRegistry(),
 		unnamedMax: 1024, peers: make(map[string]*peer), clients: make(map[client]*peer), closed: make(chan struct{}),
 	}
-	if err := k.SetCookies(c.Cookie, c.AcceptCookies); err != nil {
-		return nil, err
-	}
 	k.useTLS(c.TLS)
 	k.local = &session.Local{
 		ID: c.ID, Addr: c.Advertise, App: c.App, AppFunc: c.AppFunc, Window: uint32(c.Window), Role: c.Role,
 		Secrets: k.secrets.Load, Admit: k.admit, Echoes: true, Caps: capRetire,
+	}
+	if err := k.useCredentials(&c); err != nil {
+		return nil, err
 	}
 	rand.Read(k.local.Instance[:])
 	if c.Addr != "" {
@@ -199,6 +199,9 @@ func (k *Kernel) since(t time.Time) int64 { return int64(t.Sub(k.started)) + 1 }
 // node before starting the next: accept the new cookie, use the new cookie, stop
 // accepting the old one.
 func (k *Kernel) SetCookies(use string, accept []string) error {
+	if k.local.Keys != nil {
+		return fmt.Errorf("transport: %w: a node with Keys accepts no cookie", ErrConfig)
+	}
 	s, err := session.NewSecrets(use, accept, session.SecretOptions{AllowWeak: k.config.AllowWeakCookie, Insecure: k.config.Insecure})
 	if err != nil {
 		return fmt.Errorf("transport: %w: %w", ErrConfig, err)

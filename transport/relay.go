@@ -211,7 +211,7 @@ func (r *relay) serve(carrier *link, call CallRef, in io.ReadCloser, addr string
 		c.Close()
 		in.Close()
 	})
-	secure := k.config.TLS != nil
+	secure := k.config.TLS != nil || k.local.Keys != nil
 	if call.ReplyStream(nil, readCloser{relaying.Guard(c, secure), end}) == nil {
 		// The two ends detect a failure for themselves.
 		_, _ = io.Copy(relaying.TimedWriter(c, k.config.PingTimeout), relaying.Guard(in, secure))

@@ -4,6 +4,7 @@ import (
 	"io"
 	"net"
 	"slices"
+	"time"
 
 	"github.com/flynn/noise"
 )
@@ -77,4 +78,12 @@ func (g *Gate) Remembered() int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return len(g.ledger.young) + len(g.ledger.old)
+}
+
+// CloseTLS sends a close_notify.
+func (s *Session) CloseTLS() {
+	c := s.conn.(spooledTLS)
+	c.CloseWrite()
+	c.SetWriteDeadline(time.Time{}) // CloseWrite has set one
+	c.spool.flush()
 }

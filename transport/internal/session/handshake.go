@@ -129,32 +129,59 @@ func guard(ctx context.Context, c net.Conn, run func() (*Session, error)) (*Sess
 	return s, nil
 }
 
-// secure runs a TLS handshake over c if l.TLS is set. It returns the connection to use from then on,
-// and the channel binding that ties the Noise handshake to the TLS session.
-func (l *Local) secure(ctx context.Context, c net.Conn, initiator bool) (net.Conn, []byte, error) {
-	if l.TLS == nil {
-		return c, nil, nil
+// A channel is a connection that is ready for the Noise handshake.
+type channel struct {
+	greetings net.Conn // carries the handshake
+	records   net.Conn // carries the session
+	raw       net.Conn
+	binding   []byte // ties the handshake to the TLS session; empty without one
+	secrets   func() *Secrets
+}
+
+// secure runs a TLS handshake over c if l.TLS or l.Keys is set.
+func (l *Local) secure(ctx context.Context, c net.Conn, initiator bool) (channel, error) {
+	ch := channel{greetings: c, records: c, raw: c, secrets: l.Secrets}
+	if l.TLS == nil && l.Keys == nil {
+		return ch, nil
 	}
-	config := l.TLS.Clone()
-	config.MinVersion = tls.VersionTLS13
-	var t *tls.Conn
-	if initiator {
-		if config.ServerName == "" && !config.InsecureSkipVerify {
-			config.ServerName = cmp.Or(l.Host, hostOf(c.RemoteAddr()))
-		}
-		t = tls.Client(c, config)
-	} else {
-		t = tls.Server(c, config)
-	}
-	if err := t.HandshakeContext(ctx); err != nil {
-		return nil, nil, fmt.Errorf("%w: %w", ErrTLS, err)
-	}
+	below := &spool{Conn: c}
+	t := l.newTLS(ctx, below, initiator)
+	err := t.HandshakeContext(ctx)
 	state := t.ConnectionState()
-	binding, err := state.ExportKeyingMaterial(bindingLabel, nil, bindingLen)
-	if err != nil {
-		return nil, nil, fmt.Errorf("%w: %w", ErrTLS, err)
+	if err == nil {
+		ch.binding, err = state.ExportKeyingMaterial(bindingLabel, nil, bindingLen)
 	}
-	return t, binding, nil
+	if err != nil {
+		return channel{}, fmt.Errorf("%w: %w", ErrTLS, err)
+	}
+	below.hold()
+	ch.greetings = spooledTLS{t, below}
+	if l.Keys == nil {
+		ch.records = ch.greetings
+		return ch, nil
+	}
+	// TLS cannot have buffered a record, because neither end sends one before the other has answered.
+	secrets, err := exportSecrets(&state)
+	if err != nil {
+		return channel{}, fmt.Errorf("%w: %w", ErrTLS, err)
+	}
+	ch.secrets = func() *Secrets { return secrets }
+	return ch, nil
+}
+
+func (l *Local) newTLS(ctx context.Context, c net.Conn, initiator bool) *tls.Conn {
+	config := l.TLS.Clone()
+	if l.Keys != nil {
+		config = l.Keys.config(ctx)
+	}
+	config.MinVersion = tls.VersionTLS13
+	if !initiator {
+		return tls.Server(c, config)
+	}
+	if config.ServerName == "" && !config.InsecureSkipVerify {
+		config.ServerName = cmp.Or(l.Host, hostOf(c.RemoteAddr()))
+	}
+	return tls.Client(c, config)
 }
 
 // hostOf returns the host of a network address.

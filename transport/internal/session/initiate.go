@@ -22,22 +22,22 @@ import (
 // error of Admit, the connection or ctx.
 func Initiate(ctx context.Context, c net.Conn, l *Local, to string) (*Session, error) {
 	return guard(ctx, c, func() (*Session, error) {
-		conn, binding, err := l.secure(ctx, c, true)
+		ch, err := l.secure(ctx, c, true)
 		if err != nil {
 			return nil, err
 		}
-		return l.initiate(conn, c, binding, to)
+		return l.initiate(ch, to)
 	})
 }
 
-func (l *Local) initiate(conn, raw net.Conn, binding []byte, to string) (*Session, error) {
-	secrets := l.Secrets()
+func (l *Local) initiate(ch channel, to string) (*Session, error) {
+	secrets := ch.secrets()
 	if !secrets.Can(l.Role) {
 		return nil, fmt.Errorf("the cookie in use does not permit role %v: %w", l.Role, ErrCookie)
 	}
 	own := l.preamble()
 	said := wire.AppendPreamble(nil, own)
-	hs, err := newNoise(true, &secrets.list[0].psk[l.Role], said, binding, l.random)
+	hs, err := newNoise(true, &secrets.list[0].psk[l.Role], said, ch.binding, l.random)
 	if err != nil {
 		return nil, err
 	}
@@ -51,19 +51,19 @@ func (l *Local) initiate(conn, raw net.Conn, binding []byte, to string) (*Sessio
 	if err != nil {
 		return nil, err
 	}
-	if _, err := conn.Write(append(appendGreeting(nil, said, len(first)), first...)); err != nil {
+	if _, err := ch.greetings.Write(append(appendGreeting(nil, said, len(first)), first...)); err != nil {
 		return nil, refused(err)
 	}
 
 	var g greeting
-	theirs, err := g.preamble(conn)
+	theirs, err := g.preamble(ch.greetings)
 	if err != nil {
 		if g.n == 0 {
 			err = refused(err)
 		}
 		return nil, err
 	}
-	second, err := g.message(conn)
+	second, err := g.message(ch.greetings)
 	if err != nil {
 		return nil, err
 	}
@@ -83,7 +83,7 @@ func (l *Local) initiate(conn, raw net.Conn, binding []byte, to string) (*Sessio
 		return nil, fmt.Errorf("peer supports versions %d to %d: %w", theirs.Min, theirs.Max, ErrVersion)
 	}
 	peer := answer.peer()
-	peer.Remote, peer.Initiator, peer.Version, peer.Via = raw.RemoteAddr().String(), true, version, l.Via
+	peer.Remote, peer.Initiator, peer.Version, peer.Via = ch.raw.RemoteAddr().String(), true, version, l.Via
 	peer.Role = max(l.Role, Role(theirs.Role)) // a greater number is a less privileged role
 	verdict := l.checkAnswer(&answer, peer, to)
 	if verdict != nil && answer.Code == "" {
@@ -95,7 +95,7 @@ func (l *Local) initiate(conn, raw net.Conn, binding []byte, to string) (*Sessio
 	}
 	// Send the FIN even if the responder rejected this node. It proves that the first message was not
 	// a replay, so the responder does not count the failure against this address.
-	s := newSession(conn, raw, peer, send, receive, l.rekeyEvery)
+	s := newSession(ch.records, ch.raw, peer, send, receive, l.rekeyEvery)
 	s.purpose = l.Purpose
 	err = s.writeEmpty(wire.RecordFin)
 	return s, cmp.Or(verdict, err)

@@ -40,6 +40,9 @@ type Local struct {
 	TLS  *tls.Config
 	Host string
 
+	// Keys, if set, replaces Secrets and TLS.
+	Keys *Keys
+
 	// Via is the ID of the relay through which this node dials, if any. It is omitted
 	// from the handshake if the payload would be too long.
 	Via string

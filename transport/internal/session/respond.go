@@ -19,17 +19,17 @@ import (
 // or the error of Admit, the connection or ctx.
 func Respond(ctx context.Context, c net.Conn, l *Local) (*Session, error) {
 	return guard(ctx, c, func() (*Session, error) {
-		conn, binding, err := l.secure(ctx, c, false)
+		ch, err := l.secure(ctx, c, false)
 		if err != nil {
 			return nil, err
 		}
-		return l.respond(conn, c, binding)
+		return l.respond(ch)
 	})
 }
 
-func (l *Local) respond(conn, raw net.Conn, binding []byte) (*Session, error) {
+func (l *Local) respond(ch channel) (*Session, error) {
 	var g greeting
-	theirs, err := g.preamble(conn)
+	theirs, err := g.preamble(ch.greetings)
 	if err != nil {
 		return nil, err
 	}
@@ -38,11 +38,11 @@ func (l *Local) respond(conn, raw net.Conn, binding []byte) (*Session, error) {
 	if !ok {
 		return nil, fmt.Errorf("peer supports versions %d to %d: %w", theirs.Min, theirs.Max, ErrVersion)
 	}
-	first, err := g.message(conn)
+	first, err := g.message(ch.greetings)
 	if err != nil {
 		return nil, err
 	}
-	hs, text, err := l.authenticate(Role(theirs.Role), g.rawPreamble(), binding, first)
+	hs, text, err := l.authenticate(ch, Role(theirs.Role), g.rawPreamble(), first)
 	if err != nil {
 		return nil, err
 	}
@@ -51,7 +51,7 @@ func (l *Local) respond(conn, raw net.Conn, binding []byte) (*Session, error) {
 		return nil, err
 	}
 	peer := hello.peer()
-	peer.Remote, peer.Version, peer.Role = raw.RemoteAddr().String(), version, Role(theirs.Role)
+	peer.Remote, peer.Version, peer.Role = ch.raw.RemoteAddr().String(), version, Role(theirs.Role)
 	verdict := l.checkHello(&hello, peer)
 
 	answer := l.payload()
@@ -71,10 +71,10 @@ func (l *Local) respond(conn, raw net.Conn, binding []byte) (*Session, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := conn.Write(append(appendGreeting(nil, said, len(second)), second...)); err != nil {
+	if _, err := ch.greetings.Write(append(appendGreeting(nil, said, len(second)), second...)); err != nil {
 		return nil, err
 	}
-	s := newSession(conn, raw, peer, send, receive, l.rekeyEvery)
+	s := newSession(ch.records, ch.raw, peer, send, receive, l.rekeyEvery)
 	s.purpose = hello.Purpose
 	err = s.readFin()
 	switch {
@@ -91,10 +91,10 @@ func (l *Local) respond(conn, raw net.Conn, binding []byte) (*Session, error) {
 
 // authenticate tries the first message with every cookie that is accepted for
 // the role that its preamble names.
-func (l *Local) authenticate(r Role, preamble, binding, first []byte) (*noise.HandshakeState, []byte, error) {
+func (l *Local) authenticate(ch channel, r Role, preamble, first []byte) (*noise.HandshakeState, []byte, error) {
 	var scratch [messageMax]byte
-	for _, psk := range l.Secrets().accepted(r) {
-		hs, err := newNoise(false, psk, preamble, binding, l.random)
+	for _, psk := range ch.secrets().accepted(r) {
+		hs, err := newNoise(false, psk, preamble, ch.binding, l.random)
 		if err != nil {
 			return nil, nil, err
 		}

@@ -61,7 +61,7 @@ func TestSessionInsideTLS(t *testing.T) {
 	i, r := tlsPair(t)
 	a, b := pair(t, i, r)
 	for _, s := range []*session.Session{a, b} {
-		c, ok := s.Conn().(*tls.Conn)
+		c, ok := s.Conn().(interface{ ConnectionState() tls.ConnectionState })
 		if !ok || c.ConnectionState().Version != tls.VersionTLS13 {
 			t.Fatalf("the connection is a %T", s.Conn())
 		}
@@ -80,7 +80,7 @@ func TestSessionInsideTLS(t *testing.T) {
 func TestEndOfTLSIsAFailure(t *testing.T) {
 	i, r := tlsPair(t)
 	a, b := pair(t, i, r)
-	go a.Conn().(*tls.Conn).CloseWrite()
+	go a.CloseTLS()
 	if _, err := b.Read(nil); !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("%v", err)
 	}
@@ -143,5 +143,38 @@ func TestManInTheMiddleOfTLS(t *testing.T) {
 	a, b := shake(ctx, ci, cr, i, r, "bob")
 	if !errors.Is(a.err, session.ErrRefused) || !errors.Is(b.err, session.ErrAuth) {
 		t.Errorf("initiator: %v, responder: %v", a.err, b.err)
+	}
+}
+
+// Over real TCP, a corrupt record arrives while the peer has stopped reading.
+func TestBlockedTLSWriteDoesNotHideAFailure(t *testing.T) {
+	i, r := tlsPair(t)
+	i.Host = "pipe"
+	dialed, accepted := loopback(t)
+	a, b := shake(t.Context(), dialed, accepted, i, r, r.ID)
+	if err := errors.Join(a.err, b.err); err != nil {
+		t.Fatal(err)
+	}
+	dialed.(*net.TCPConn).SetWriteBuffer(4096)
+	ended := make(chan error, 2)
+	go func() {
+		_, err := a.s.Write(make([]byte, 8<<20))
+		ended <- err
+	}()
+	accepted.Read(make([]byte, 1)) // the write has begun, and cannot finish
+	accepted.Write(append([]byte{23, 3, 3, 0, 32}, make([]byte, 32)...))
+	go func() {
+		_, err := a.s.Read(nil)
+		ended <- err
+	}()
+	for range 2 {
+		select {
+		case err := <-ended:
+			if err == nil {
+				t.Error("the read or the write succeeded")
+			}
+		case <-time.After(30 * time.Second):
+			t.Fatal("the read waits for the write")
+		}
 	}
 }
