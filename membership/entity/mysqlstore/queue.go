@@ -2,6 +2,7 @@ package mysqlstore
 
 import (
 	"database/sql"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -38,13 +39,17 @@ func (c conn) fromQueue(index, condition string) string {
 }
 
 // locate returns those of the rows that the shard holds. The ID of a message does not tell its shard.
-func (c conn) locate(ids ...string) (found []queued, _ error) {
+func (c conn) locate(ids ...string) ([]queued, error) {
+	return locate(c, queuedColumns, ids, scanQueued)
+}
+
+func locate[T any](c conn, columns string, ids []string, scan func(*sql.Rows, *T) error) (found []T, _ error) {
 	for ids := range slices.Chunk(ids, statementRows) {
 		var args []any
 		for _, id := range ids {
 			args = append(args, []byte(id))
 		}
-		rows, err := query(c, scanQueued, `SELECT `+queuedColumns+c.fromQueue("PRIMARY", `id IN `+params(len(ids))), args...)
+		rows, err := query(c, scan, `SELECT `+columns+c.fromQueue("PRIMARY", `id IN `+params(len(ids))), args...)
 		if err != nil {
 			return nil, err
 		}
@@ -84,23 +89,54 @@ func (c conn) moveRows(rows []queued, mode lockMode, m move) (moved []queued, _ 
 	if err != nil {
 		return nil, err
 	}
+	var updates []rowUpdate
 	for _, q := range locked {
 		if m(&q, now) {
 			moved = append(moved, q)
+			updates = append(updates, rowUpdate{q.ref, map[string]any{"due": q.Due.UnixMicro(), "attempts": q.Attempts}})
 		}
 	}
-	for rows := range slices.Chunk(moved, maxCases) {
-		var dues, attempts []any
-		for _, q := range rows {
-			dues = append(dues, []byte(q.ID), q.Due.UnixMicro())
-			attempts = append(attempts, []byte(q.ID), q.Attempts)
+	return moved, c.updateQueue(updates)
+}
+
+// A rowUpdate holds the new values of a row, by column.
+type rowUpdate struct {
+	ref    ref
+	values map[string]any
+}
+
+// updateQueue changes rows that the transaction has locked.
+func (c conn) updateQueue(updates []rowUpdate) error {
+	for updates := range slices.Chunk(updates, maxCases) {
+		var refs []ref
+		cases := make(map[string][]any) // pairs of an ID and a value, by column
+		varies := make(map[string]bool)
+		for _, u := range updates {
+			refs = append(refs, u.ref)
+			for column, value := range u.values {
+				cases[column] = append(cases[column], []byte(u.ref.id), value)
+				if value != cases[column][1] {
+					varies[column] = true
+				}
+			}
 		}
-		cases := `CASE id` + strings.Repeat(` WHEN ? THEN ?`, len(rows))
-		condition, args := where(queueTable, refsOf(rows))
-		statement := `UPDATE {queue} FORCE INDEX (PRIMARY) SET due = ` + cases + ` ELSE due END, attempts = ` + cases + ` ELSE attempts END`
-		if _, err := c.exec(statement+condition, slices.Concat(dues, attempts, args)...); err != nil {
-			return nil, err
+		var assignments []string
+		var values []any
+		for _, column := range slices.Sorted(maps.Keys(cases)) {
+			rows := len(cases[column]) / 2
+			if rows == len(updates) && !varies[column] {
+				assignments = append(assignments, column+` = ?`)
+				values = append(values, cases[column][1])
+				continue
+			}
+			assignments = append(assignments, column+` = CASE id`+strings.Repeat(` WHEN ? THEN ?`, rows)+` ELSE `+column+` END`)
+			values = append(values, cases[column]...)
+		}
+		condition, args := where(queueTable, refs)
+		statement := `UPDATE {queue} FORCE INDEX (PRIMARY) SET ` + strings.Join(assignments, ", ") + condition
+		if _, err := c.exec(statement, append(values, args...)...); err != nil {
+			return err
 		}
 	}
-	return moved, nil
+	return nil
 }

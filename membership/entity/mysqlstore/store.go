@@ -39,6 +39,7 @@ type Config struct {
 // A Store implements all store interfaces of package entity. Any number of kinds and processes can share
 // its tables. It is safe for concurrent use.
 type Store struct {
+	*native
 	engine *engine
 	shards *shardMap
 	schema *storage.SchemaWatch
@@ -92,8 +93,7 @@ func open(ctx context.Context, db *sql.DB, c Config) (*Store, error) {
 	if err := s.checkShards(ctx); err != nil {
 		return nil, fmt.Errorf("check server: %w", err)
 	}
-	s.schema, err = storage.WatchSchema(ctx, s.detect)
-	if err != nil {
+	if err := s.bind(ctx); err != nil {
 		return nil, fmt.Errorf("check tables: %w", err)
 	}
 	return s, nil

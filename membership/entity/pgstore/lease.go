@@ -35,13 +35,10 @@ func newLeaseStatements(fill func(string) string) leaseStatements {
 
 		// The statement waits for no lock, so it cannot deadlock with a batch of commits. A crash of the
 		// server may undo it, which only makes the rows due at their earlier times.
-		reschedule: fill(`UPDATE {queue} AS q SET attempts = c.attempts, due = now() + (c.delay + coalesce(
-				(c.mark + 1000000 - (extract(microseconds FROM now())::bigint + c.delay) % 1000000) % 1000000, 0)) * interval '1 microsecond'
+		reschedule: fill(`UPDATE {queue} AS q SET attempts = c.attempts, due = ` + markedDue + `
 			FROM json_to_recordset($1::text::json)
 				AS c (id text, old_due bigint, old_attempts bigint, delay bigint, attempts bigint, with_body boolean, mark bigint)
-			WHERE {volatile} AND {replan} AND q.id = ANY (ARRAY[c.id])
-			AND (SELECT true FROM {queue} AS free WHERE free.id = c.id FOR UPDATE SKIP LOCKED)
-			AND q.attempts - c.old_attempts = 0 AND (c.old_due IS NULL OR ` + micros("q.due") + ` = c.old_due)
+			WHERE ` + changeApplies() + `
 			RETURNING q.id, q.kind, q.key, q.method, CASE WHEN c.with_body THEN q.body END, ` + micros("q.created") + `, ` + micros("q.due") + `, q.attempts`),
 
 		// Each step seeks the next kind in an index, whereas DISTINCT would read all of it.
@@ -50,6 +47,39 @@ func newLeaseStatements(fill func(string) string) leaseStatements {
 				SELECT (SELECT q.kind FROM {queue} AS q WHERE q.kind > found.kind ORDER BY q.kind LIMIT 1) FROM found WHERE found.kind IS NOT NULL
 			) SELECT kind FROM found WHERE kind IS NOT NULL AND {replan}`),
 	}
+}
+
+// A leaseChange is an element of the argument of an UPDATE, which names it c, and its row q.
+type leaseChange struct {
+	ID          string `json:"id"`
+	OldDue      *int64 `json:"old_due"`
+	OldAttempts int    `json:"old_attempts"`
+	Delay       int64  `json:"delay"`
+	Attempts    int    `json:"attempts"`
+	WithBody    bool   `json:"with_body"`
+	Mark        int    `json:"mark,omitempty"`
+}
+
+func newLeaseChange(c entity.QueueChange) leaseChange {
+	row := leaseChange{
+		ID: storage.ChangedID(c), OldAttempts: c.OldAttempts,
+		Delay: c.Delay.Microseconds(), Attempts: c.Attempts, WithBody: c.WithBody, Mark: max(c.Mark, 0),
+	}
+	if !c.OldDue.IsZero() {
+		row.OldDue = new(c.OldDue.UnixMicro())
+	}
+	return row
+}
+
+// markedDue is the due that a [leaseChange] gives its row.
+const markedDue = `now() + (c.delay + coalesce(
+	(c.mark + 1000000 - (extract(microseconds FROM now())::bigint + c.delay) % 1000000) % 1000000, 0)) * interval '1 microsecond'`
+
+// changeApplies returns the condition that finds and locks the row of a [leaseChange].
+func changeApplies() string {
+	return `{volatile} AND {replan} AND q.id = ANY (ARRAY[c.id])
+		AND (SELECT true FROM {queue} AS free WHERE free.id = c.id FOR UPDATE SKIP LOCKED)
+		AND q.attempts - c.old_attempts = 0 AND (c.old_due IS NULL OR ` + micros("q.due") + ` = c.old_due)`
 }
 
 // Upcoming implements [entity.LeaseStore]. It fails on a server that takes no writes, whose queue may
@@ -105,24 +135,9 @@ func (s *TxStore) Reschedule(ctx context.Context, changes []entity.QueueChange) 
 }
 
 func (s *TxStore) reschedule(ctx context.Context, changes []entity.QueueChange) ([]entity.Message, error) {
-	type change struct {
-		ID          string `json:"id"`
-		OldDue      *int64 `json:"old_due"`
-		OldAttempts int    `json:"old_attempts"`
-		Delay       int64  `json:"delay"`
-		Attempts    int    `json:"attempts"`
-		WithBody    bool   `json:"with_body"`
-		Mark        int    `json:"mark,omitempty"`
-	}
-	list := make([]change, 0, len(changes))
+	list := make([]leaseChange, 0, len(changes))
 	for _, c := range changes {
-		row := change{
-			ID: storage.ChangedID(c), OldAttempts: c.OldAttempts,
-			Delay: c.Delay.Microseconds(), Attempts: c.Attempts, WithBody: c.WithBody, Mark: max(c.Mark, 0),
-		}
-		if !c.OldDue.IsZero() {
-			row.OldDue = new(c.OldDue.UnixMicro())
-		}
+		row := newLeaseChange(c)
 		if storage.IsHex(row.ID) { // the server rejects some other strings
 			list = append(list, row)
 		}

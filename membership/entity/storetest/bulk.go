@@ -8,6 +8,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
 // ReadRecords implements [entity.BulkStore].
@@ -36,8 +37,8 @@ func (m *Memory) ReadQueue(ctx context.Context, cursor string) (page []entity.Me
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	page, next = pageOf(m.queue, cursor, func(stored *entity.Message) (entity.Message, int) {
-		row := *stored
+	page, next = pageOf(m.queue, cursor, func(stored *store.Row) (entity.Message, int) {
+		row := entity.Message(stored.Message)
 		row.Body = bytes.Clone(row.Body)
 		return row, len(row.Key) + len(row.Body)
 	})
@@ -75,8 +76,7 @@ func (m *Memory) WriteRows(ctx context.Context, rows entity.Rows) error {
 	}
 	for _, row := range rows.Queue {
 		row.ID = storage.QueueID(&row)
-		row.Body = bytes.Clone(row.Body)
-		m.queue[row.ID] = &row
+		m.putLocked(row)
 	}
 	return nil
 }

@@ -3,13 +3,13 @@ package storetest
 import (
 	"context"
 
-	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
 // Has implements [entity.QueueEditor].
 func (m *Memory) Has(ctx context.Context, kind, id string) (bool, error) {
 	has := false
-	_, err := m.edit(ctx, id, func(row *entity.Message) { has = row.Kind == kind })
+	_, err := m.edit(ctx, id, func(row *store.Row) { has = row.Kind == kind })
 	return has, err
 }
 

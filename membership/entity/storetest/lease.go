@@ -47,12 +47,12 @@ func (m *Memory) Reschedule(ctx context.Context, changes []entity.QueueChange) (
 	now := now()
 	for _, c := range changes {
 		row := m.queue[storage.ChangedID(c)]
-		if row == nil || !storage.Applies(c, row) {
+		if row == nil || !storage.Applies(c, (*entity.Message)(&row.Message)) {
 			continue
 		}
 		row.Due = time.UnixMicro(storage.ChangedDue(c, now.UnixMicro()))
 		row.Attempts = c.Attempts
-		result := *row
+		result := entity.Message(row.Message)
 		result.Body = nil
 		if c.WithBody {
 			result.Body = bytes.Clone(row.Body)

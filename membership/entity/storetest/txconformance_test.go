@@ -33,6 +33,11 @@ func TestConformanceRejectsBrokenTxStores(t *testing.T) {
 		"copies no documents":          "BulkDocuments",
 		"skips no key":                 "Upcoming",
 		"ignores the old due time":     "Reschedule",
+		"skips Scheduled":              "TableScheduled",
+		"skips Ready":                  "TableReady",
+		"skips List":                   "TableChange",
+		"skips Change":                 "TableConcurrentChanges",
+		"skips Measure":                "TableMeasure",
 		"only pretends to drop":        "QueueAdmin",
 		"ends a scan after a page":     "Scan",
 	} {
@@ -186,4 +191,14 @@ func (b brokenTx) Reschedule(ctx context.Context, changes []entity.QueueChange) 
 		changes[0].OldDue = time.Time{}
 	}
 	return b.Memory.Reschedule(ctx, changes)
+}
+
+func (b brokenTx) NativeStore() any { return b.Memory }
+
+func (b brokenTx) AroundQueue(ctx context.Context, op string, run func(context.Context) (int, error)) error {
+	if b.fault == "skips "+op {
+		return nil
+	}
+	_, err := run(ctx)
+	return err
 }

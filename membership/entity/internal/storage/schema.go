@@ -51,6 +51,18 @@ type Schema struct {
 	Requests bool
 }
 
+// Lacks returns the result of store.Table.Check, given the way to migrate.
+func (s Schema) Lacks(remedy string) string {
+	const page = "; see docs/how-to/upgrade.md"
+	switch {
+	case !s.Status:
+		return "the database lacks the migration " + StatusFile + ": " + remedy + page
+	case !s.Index:
+		return "the index of the migration " + IndexFile + " is missing or invalid: " + remedy + page
+	}
+	return ""
+}
+
 const (
 	// schemaLife is the time after which a use of a Schema reads the catalog again.
 	schemaLife = time.Minute

@@ -1,0 +1,236 @@
+package mysqlstore
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+)
+
+type native = store.Native
+
+// bind reads the schema, and offers the queue to the hosts.
+func (s *Store) bind(ctx context.Context) (err error) {
+	s.native = new(native)
+	store.Bind(s.native, s, shardedQueue{s})
+	s.schema, err = storage.WatchSchema(ctx, s.detect)
+	return err
+}
+
+// A shardedQueue implements [store.Table] and [store.Finder]. Scheduled, Ready and Change omit the rows of a
+// shard that is down, unless all are. List, Measure and Find fail then.
+type shardedQueue struct{ *Store }
+
+// The columns of [storage.ScanRow].
+const (
+	stateColumns  = `method, size, created, due, attempts, pos, status, status_due, crashes`
+	headerColumns = `id, kind, {key}, ` + stateColumns + `, NULL AS last_error, NULL AS body`
+	errorColumns  = `id, kind, {key}, ` + stateColumns + `, last_error, NULL AS body`
+	tallyColumns  = `0 AS no_id, NULL AS no_kind, NULL AS no_key, ` + stateColumns + `, NULL AS last_error, NULL AS body`
+)
+
+func (t shardedQueue) Check(ctx context.Context) (lacks string, err error) {
+	has, err := t.schema.Refresh(ctx)
+	if err != nil && len(t.shards.all()) == 1 {
+		return "", wrap("read the schema", err)
+	}
+	if err != nil { // one shard must not stop the queues of the others
+		has = t.schema.Current()
+	}
+	return has.Lacks("call mysqlstore.Migrate with the privileges ALTER and CREATE"), nil
+}
+
+func (t shardedQueue) Scheduled(ctx context.Context, q store.ScheduledQuery) ([]store.Row, time.Time, error) {
+	order := ` ORDER BY due`
+	if q.Newest {
+		order += ` DESC`
+	}
+	pages, err := askLive(ctx, t.shards, paging(func(c conn, now int64) ([]store.Row, error) {
+		from := c.fromQueue("by_pos", `kind = ? AND pos = -1 AND due >= ? AND due <= ?`)
+		return query(c, storage.ScanRow, `SELECT `+headerColumns+from+order+` LIMIT ?`,
+			[]byte(q.Kind), q.From.UnixMicro(), now+q.Within.Microseconds(), max(q.Limit, 0))
+	}))
+	rows, now := merge(pages, storage.ScheduledOrder(q), q.Limit)
+	return rows, now, wrap("list scheduled rows", err)
+}
+
+func (t shardedQueue) Ready(ctx context.Context, q store.ReadyQuery) ([]store.Row, time.Time, error) {
+	args := []any{[]byte(q.Kind), q.From.UnixMicro()}
+	var arcs []string
+	for _, arc := range q.Arcs {
+		arcs = append(arcs, `pos BETWEEN ? AND ?`)
+		args = append(args, arc.First, arc.Last)
+	}
+	args = append(args, max(q.Limit, 0))
+	pages, err := askLive(ctx, t.shards, paging(func(c conn, _ int64) ([]store.Row, error) {
+		from := c.fromQueue("by_pos", `kind = ? AND due >= ? AND (`+strings.Join(arcs, ` OR `)+`)`)
+		return query(c, storage.ScanRow, `SELECT `+headerColumns+from+` ORDER BY pos, due LIMIT ?`, args...)
+	}))
+	rows, now := merge(pages, storage.ReadyOrder, q.Limit)
+	return rows, now, wrap("list ready rows", err)
+}
+
+// A rowPage is one shard's part of a result.
+type rowPage struct {
+	now  time.Time
+	rows []store.Row
+}
+
+// paging returns an operation that calls f with the time of its shard.
+func paging(f func(c conn, now int64) ([]store.Row, error)) operation[rowPage] {
+	return reading(func(c conn) (rowPage, error) {
+		now, err := c.now(c.shard.first)
+		if err != nil {
+			return rowPage{}, err
+		}
+		rows, err := f(c, now)
+		return rowPage{time.UnixMicro(now), rows}, err
+	})
+}
+
+// merge returns the first rows of all pages, and the earliest of their times. Beyond the limit, the rows of
+// one shard could follow some that another has not returned.
+func merge(pages []rowPage, order func(a, b store.Row) int, limit int) (rows []store.Row, now time.Time) {
+	for i, p := range pages {
+		if i == 0 || p.now.Before(now) {
+			now = p.now
+		}
+		rows = append(rows, p.rows...)
+	}
+	slices.SortStableFunc(rows, order)
+	return rows[:min(len(rows), max(limit, 0))], now
+}
+
+func (t shardedQueue) Change(ctx context.Context, changes []store.Change) ([]store.Row, error) {
+	byID := make(map[string]*store.Change, len(changes))
+	for _, c := range changes {
+		byID[storage.Target(&c)] = &c
+	}
+	ids := slices.Sorted(maps.Keys(byID))
+	unmatched := func(r store.Row) bool { return !storage.Matches(byID[r.ID], &r) }
+	lists, err := askLive(ctx, t.shards, func(ctx context.Context, sh *shard) ([]store.Row, error) {
+		rows, err := read(ctx, sh, func(c conn) ([]store.Row, error) { return locate(c, headerColumns, ids, storage.ScanRow) })
+		// Locking a row that another host has leased would delay that host's commit.
+		rows = slices.DeleteFunc(rows, unmatched)
+		if len(rows) == 0 {
+			return nil, err
+		}
+		return change(ctx, sh, func(c conn) ([]store.Row, error) {
+			locked, err := find(c, queueTable, headerColumns, rowRefs(rows), skipLocked, storage.ScanRow)
+			if err != nil {
+				return nil, err
+			}
+			return c.applyChanges(slices.DeleteFunc(locked, unmatched), byID)
+		})
+	})
+	return slices.Concat(lists...), wrap("change rows", err)
+}
+
+// applyChanges changes rows that the transaction has locked.
+func (c conn) applyChanges(rows []store.Row, changes map[string]*store.Change) ([]store.Row, error) {
+	if len(rows) == 0 {
+		return nil, nil
+	}
+	refs := rowRefs(rows)
+	now, err := c.now(refs[0].home)
+	if err != nil {
+		return nil, err
+	}
+	updates := make([]rowUpdate, len(rows))
+	for i := range rows {
+		r := &rows[i]
+		change := changes[r.ID]
+		storage.Apply(change, r, now)
+		values := map[string]any{
+			"due": r.Due.UnixMicro(), "attempts": r.Attempts, "pos": r.Pos,
+			"status": storage.NullIfEmpty(r.Status), "status_due": r.Due.UnixMicro(), "crashes": r.Crashes,
+		}
+		if change.SetError {
+			values["last_error"] = storage.NullIfEmpty(change.Error)
+		}
+		updates[i] = rowUpdate{refs[i], values}
+	}
+	if err := c.updateQueue(updates); err != nil {
+		return nil, err
+	}
+	return c.withBodies(rows, func(id string) bool { return changes[id].WithBody })
+}
+
+func rowRefs(rows []store.Row) (refs []ref) {
+	for _, r := range rows {
+		refs = append(refs, ref{id: r.ID, home: string(storage.RowID(r.Kind, r.Key)), size: r.Size})
+	}
+	return refs
+}
+
+// withBodies returns the rows with the wanted bodies. It omits a row that has been deleted meanwhile.
+func (c conn) withBodies(rows []store.Row, wanted func(id string) bool) (found []store.Row, _ error) {
+	refs := slices.DeleteFunc(rowRefs(rows), func(r ref) bool { return r.size == 0 || !wanted(r.id) })
+	bodies, err := findMap[[]byte](c, queueTable, `body`, refs, noLock)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range rows {
+		r.Body = bodies[r.ID]
+		if r.Body != nil || r.Size == 0 || !wanted(r.ID) {
+			found = append(found, r)
+		}
+	}
+	return found, nil
+}
+
+// oldestRows returns an operation that reads the first messages, and as many late alarms.
+func oldestRows(columns, kind string, limit int) operation[rowPage] {
+	return paging(func(c conn, now int64) ([]store.Row, error) {
+		messages, err := query(c, storage.ScanRow, c.oldest(columns), []byte(kind), false, now, limit)
+		if err != nil {
+			return nil, err
+		}
+		alarms, err := query(c, storage.ScanRow, c.oldest(columns), []byte(kind), true, now, limit)
+		return append(messages, alarms...), err
+	})
+}
+
+func (t shardedQueue) List(ctx context.Context, kind string, limit int) ([]store.Row, error) {
+	pages, err := askAll(ctx, t.shards, oldestRows(errorColumns, kind, max(limit, 0)))
+	if err != nil {
+		return nil, wrap("pending", err)
+	}
+	headers, _ := merge(pages, storage.CreatedOrder, limit)
+	rows, err := read(ctx, t.shards.all()[0], func(c conn) ([]store.Row, error) {
+		return c.withBodies(headers, func(string) bool { return true })
+	})
+	return rows, wrap("pending", err)
+}
+
+func (t shardedQueue) Measure(ctx context.Context, kind string) (b store.Backlog, _ error) {
+	tally := func(op operation[rowPage], n int) error {
+		pages, err := askAll(ctx, t.shards, op)
+		for _, p := range pages {
+			for _, r := range p.rows {
+				storage.Tally(&b, r, n, p.now)
+			}
+		}
+		return err
+	}
+	err := tally(oldestRows(tallyColumns, kind, storage.MaxCount), 1)
+	if err == nil && b.Messages+b.LateAlarms+b.Parked >= storage.MaxCount {
+		err = tally(paging(func(c conn, _ int64) ([]store.Row, error) {
+			return query(c, storage.ScanRow, `SELECT `+tallyColumns+c.fromQueue("by_due", `kind = ?`)+` ORDER BY due LIMIT 1`, []byte(kind))
+		}), 0)
+	}
+	return b, wrap("backlog", err)
+}
+
+func (t shardedQueue) Find(ctx context.Context, ids []string) ([]store.Row, error) {
+	if has, err := t.has(ctx, storage.StatusFile); !has {
+		return nil, wrap("find rows", err)
+	}
+	ids = slices.Clone(ids) // a statement may outlive the call
+	lists, err := askAll(ctx, t.shards, reading(func(c conn) ([]store.Row, error) { return locate(c, errorColumns, ids, storage.ScanRow) }))
+	return slices.Concat(lists...), wrap("find rows", err)
+}

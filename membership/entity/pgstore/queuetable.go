@@ -1,0 +1,207 @@
+package pgstore
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+)
+
+type native = store.Native
+
+// bind reads the schema, and offers the queue to the hosts.
+func (s *TxStore) bind(ctx context.Context) (err error) {
+	s.native = new(native)
+	store.Bind(s.native, s, queueTable{s})
+	s.schema, err = storage.WatchSchema(ctx, s.detect)
+	return err
+}
+
+// A queueTable implements [store.Table] and [store.Finder], with one statement for each call of a host.
+type queueTable struct{ *TxStore }
+
+// tableStatements holds the SQL of a [queueTable].
+type tableStatements struct{ oldestScheduled, newestScheduled, ready, change, list, measure, find string }
+
+// rowColumns returns the columns of [storage.ScanRow] for a row named q.
+func rowColumns(lastError, body string) string {
+	return `q.id, q.kind, q.key, q.method, length(q.body), ` + micros("q.created") + `, ` + micros("q.due") + `, q.attempts, q.pos, q.status,
+		CASE WHEN q.status_due IS NOT NULL THEN ` + micros("q.status_due") + ` END, q.crashes, ` + lastError + `, ` + body
+}
+
+func newTableStatements(fill func(string) string) tableStatements {
+	// Only the index on positions has this expression, so the planner cannot prefer that on (kind, due).
+	const due = `due AT TIME ZONE 'UTC'`
+	const from = due + ` >= coalesce($2::text::timestamptz AT TIME ZONE 'UTC', '-infinity')`
+
+	// The planner cannot see these limits, so it reads the index in order even if it expects few rows.
+	const limit = ` LIMIT (SELECT $3::bigint)`
+
+	// headers adds a row without an ID, whose due is the server's time.
+	headers := func(rows string) string {
+		return fill(`SELECT ` + rowColumns("NULL::text", "NULL::bytea") + ` FROM (` + rows + `) AS q WHERE {replan}
+			UNION ALL SELECT '', '', '', '', 0, 0, ` + micros("now()") + `, 0, 0, NULL, NULL, 0::smallint, NULL, NULL`)
+	}
+	const scheduled = `SELECT * FROM {queue} WHERE kind = $1::bytea AND pos = -1 AND ` + from + `
+		AND ` + due + ` <= (now() + $4::bigint * interval '1 microsecond') AT TIME ZONE 'UTC' ORDER BY ` + due
+	const oldest = `
+		(SELECT *, 1 AS n FROM {queue} WHERE kind = $1::bytea AND {messages} AND created <= now() ORDER BY created LIMIT (SELECT $2::bigint)) UNION ALL
+		(SELECT *, 1 FROM {queue} WHERE kind = $1::bytea AND {alarms} AND created <= now() ORDER BY created LIMIT (SELECT $2::bigint))`
+	const newDue = `coalesce(c.due, ` + markedDue + `)`
+
+	return tableStatements{
+		oldestScheduled: headers(scheduled + limit),
+		newestScheduled: headers(scheduled + ` DESC` + limit),
+
+		// The subqueries hide the number of arcs, whose estimated cost could start the JIT compiler.
+		ready: headers(`SELECT found.*
+			FROM unnest((SELECT $4::text::bigint[]), (SELECT $5::text::bigint[])) WITH ORDINALITY AS arc (low, high, n), LATERAL (
+				SELECT * FROM {queue} WHERE kind = $1::bytea AND pos BETWEEN low AND high AND ` + from + ` ORDER BY pos, ` + due + limit + `
+			) AS found ORDER BY n` + limit),
+
+		// This locks and commits as reschedule does. A character that the database's encoding lacks must not
+		// fail the batch.
+		change: fill(`UPDATE {queue} AS q SET due = ` + newDue + `, status_due = ` + newDue + `,
+				attempts = c.attempts, pos = c.pos, status = c.status, crashes = c.crashes,
+				last_error = CASE WHEN c.error IS NULL THEN q.last_error WHEN c.error = '' THEN NULL
+					WHEN getdatabaseencoding() = 'UTF8' THEN convert_from(c.error, 'UTF8') ELSE left(encode(c.error, 'escape'), 1024) END
+			FROM json_to_recordset($1::text::json) AS c (id text, old_due bigint, old_attempts bigint, delay bigint, attempts bigint,
+				with_body boolean, mark bigint, if_scheduled boolean, due timestamptz, pos bigint, status text, crashes smallint, error bytea)
+			WHERE ` + changeApplies() + ` AND (q.pos = -1 OR c.if_scheduled IS NULL)
+			RETURNING ` + rowColumns("NULL::text", "CASE WHEN c.with_body THEN q.body END")),
+
+		list: fill(`SELECT ` + rowColumns("q.last_error", "q.body") + ` FROM (` + oldest + `) AS q WHERE {replan} ORDER BY q.created LIMIT $2`),
+		find: fill(`SELECT ` + rowColumns("q.last_error", "NULL::bytea") + ` FROM {queue} AS q
+			WHERE id = ANY (ARRAY(SELECT json_array_elements_text($1::text::json))) AND {replan}`),
+
+		// The rows of a group age by the same rule. The last term separates those that store.Parked accepts.
+		measure: fill(`SELECT substr(method, 1, 1), CASE WHEN status_due = due THEN coalesce(status, '') ELSE 'running' END, least(attempts, 2),
+				` + micros("min(created)") + `, ` + micros("min(due)") + `, sum(n), ` + micros("now()") + `
+			FROM (` + oldest + ` UNION ALL (SELECT *, 0 FROM {queue} WHERE kind = $1::bytea ORDER BY due LIMIT 1)) AS q
+			WHERE {replan} GROUP BY 1, 2, 3, due > now() + interval '200 years'`),
+	}
+}
+
+func (t queueTable) Check(ctx context.Context) (lacks string, err error) {
+	has, err := t.schema.Refresh(ctx)
+	if err != nil {
+		return "", wrap("read the schema", err)
+	}
+	return has.Lacks("have the owner of table " + t.table.String() + " call pgstore.Migrate"), nil
+}
+
+func (t queueTable) Scheduled(ctx context.Context, q store.ScheduledQuery) ([]store.Row, time.Time, error) {
+	statement := t.sql.oldestScheduled
+	if q.Newest {
+		statement = t.sql.newestScheduled
+	}
+	rows, now, err := t.headers(ctx, statement, blob([]byte(q.Kind)), floor(q.From), max(q.Limit, 0), q.Within.Microseconds())
+	slices.SortStableFunc(rows, storage.ScheduledOrder(q))
+	return rows, now, wrap("list scheduled rows", err)
+}
+
+func (t queueTable) Ready(ctx context.Context, q store.ReadyQuery) ([]store.Row, time.Time, error) {
+	var lows, highs []string
+	for _, arc := range q.Arcs {
+		lows = append(lows, strconv.FormatInt(arc.First, 10))
+		highs = append(highs, strconv.FormatInt(arc.Last, 10))
+	}
+	array := func(elements []string) string { return "{" + strings.Join(elements, ",") + "}" }
+	rows, now, err := t.headers(ctx, t.sql.ready, blob([]byte(q.Kind)), floor(q.From), max(q.Limit, 0), array(lows), array(highs))
+	slices.SortStableFunc(rows, storage.ReadyOrder)
+	return rows, now, wrap("list ready rows", err)
+}
+
+// floor returns the argument for the earliest due. NULL is no limit.
+func floor(from time.Time) any {
+	if from.IsZero() {
+		return nil
+	}
+	return alarmText(from)
+}
+
+// headers runs a query whose result includes a row for the server's time.
+func (t queueTable) headers(ctx context.Context, query string, args ...any) (rows []store.Row, now time.Time, err error) {
+	rows, err = storage.QueryAll(ctx, t.pool, storage.ScanRow, query, args...)
+	if i := slices.IndexFunc(rows, func(r store.Row) bool { return r.ID == "" }); i >= 0 {
+		now = rows[i].Due
+		rows = slices.Delete(rows, i, i+1)
+	}
+	return rows, now, err
+}
+
+func (t queueTable) Change(ctx context.Context, changes []store.Change) ([]store.Row, error) {
+	type change struct {
+		leaseChange
+		IfScheduled bool         `json:"if_scheduled,omitempty"`
+		Due         time.Time    `json:"due,omitzero"`
+		Pos         int64        `json:"pos"`
+		Status      store.Status `json:"status,omitempty"`
+		Crashes     int          `json:"crashes"`
+		Error       string       `json:"error,omitempty"`
+	}
+	list := make([]change, 0, len(changes))
+	for _, c := range changes {
+		row := change{
+			leaseChange: newLeaseChange(entity.QueueChange(c.QueueChange)), IfScheduled: c.IfScheduled,
+			Due: c.Due.Truncate(time.Microsecond).UTC(), Pos: c.Pos, Status: c.Status, Crashes: c.Crashes,
+		}
+		if c.SetError {
+			row.Error = byteaText(c.Error)
+		}
+		if storage.IsHex(row.ID) { // the server rejects some other strings
+			list = append(list, row)
+		}
+	}
+	rows, err := t.queryList(ctx, t.sql.change, list)
+	return rows, wrap("change rows", err)
+}
+
+// queryList runs a statement whose argument is a list in JSON.
+func (t queueTable) queryList(ctx context.Context, statement string, list any) ([]store.Row, error) {
+	arg, err := json.Marshal(list)
+	if err != nil {
+		return nil, err
+	}
+	return storage.QueryAll(ctx, t.pool, storage.ScanRow, statement, string(arg))
+}
+
+func (t queueTable) List(ctx context.Context, kind string, limit int) ([]store.Row, error) {
+	rows, err := storage.QueryAll(ctx, t.pool, storage.ScanRow, t.sql.list, blob([]byte(kind)), max(limit, 0))
+	return rows, wrap("pending", err)
+}
+
+func (t queueTable) Measure(ctx context.Context, kind string) (b store.Backlog, _ error) {
+	type group struct {
+		oldest store.Row
+		count  int
+		now    int64
+	}
+	groups, err := storage.QueryAll(ctx, t.pool, func(rows *sql.Rows, g *group) error {
+		var created, due int64
+		r := &g.oldest
+		err := rows.Scan(&r.Method, &r.Status, &r.Attempts, &created, &due, &g.count, &g.now)
+		r.Created, r.Due = time.UnixMicro(created), time.UnixMicro(due)
+		r.StatusDue = r.Due
+		return err
+	}, t.sql.measure, blob([]byte(kind)), storage.MaxCount)
+	for _, g := range groups {
+		storage.Tally(&b, g.oldest, g.count, time.UnixMicro(g.now))
+	}
+	return b, wrap("backlog", err)
+}
+
+func (t queueTable) Find(ctx context.Context, ids []string) ([]store.Row, error) {
+	if has, err := t.schema.Refresh(ctx); !has.Status || len(ids) == 0 {
+		return nil, wrap("find rows", err)
+	}
+	rows, err := t.queryList(ctx, t.sql.find, ids)
+	return rows, wrap("find rows", err)
+}

@@ -1,0 +1,156 @@
+package sqlitestore
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+)
+
+type native = store.Native
+
+// bind reads the schema, and offers the queue to the hosts.
+func (s *Store) bind(ctx context.Context) (err error) {
+	s.native = new(native)
+	store.Bind(s.native, s, queueTable{s})
+	s.schema, err = storage.WatchSchema(ctx, s.detect)
+	return err
+}
+
+// A queueTable implements [store.Table] and [store.Finder]. Only Change takes the write lock.
+type queueTable struct{ *Store }
+
+// tableStatements holds the SQL of a [queueTable].
+type tableStatements struct{ oldestScheduled, newestScheduled, ready, change, list, measure, earliest, find string }
+
+func newTableStatements(fill func(string) string) tableStatements {
+	const (
+		columns   = `id, kind, key, method, length(body), created, due, attempts, pos, status, status_due, crashes`
+		header    = columns + `, NULL, NULL`
+		scheduled = `SELECT ` + header + ` FROM {queue} INDEXED BY {pos} WHERE kind = {kind} AND pos = -1 AND due BETWEEN ?2 AND ?3 ORDER BY due`
+	)
+	// oldest selects the first ?3 messages, and as many late alarms, at the time ?2.
+	oldest := func(columns string) string {
+		const part = `SELECT * FROM (SELECT %s FROM {queue} INDEXED BY {age}
+			WHERE kind = {kind} AND (method = x'') = %d AND created <= ?2 ORDER BY created LIMIT ?3)`
+		return fmt.Sprintf(part+` UNION ALL `+part, columns, 0, columns, 1)
+	}
+	return tableStatements{
+		oldestScheduled: fill(scheduled + ` LIMIT ?4`),
+		newestScheduled: fill(scheduled + ` DESC LIMIT ?4`),
+
+		// CROSS JOIN and INDEXED BY fix the order of the rows. With ORDER BY, SQLite would sort all of them.
+		ready: fill(`SELECT ` + header + ` FROM (SELECT value AS arc FROM json_each(?2)) CROSS JOIN {queue} INDEXED BY {pos}
+			WHERE kind = {kind} AND pos BETWEEN json_extract(arc, '$.First') AND json_extract(arc, '$.Last') AND due >= ?3 LIMIT ?4`),
+
+		change: fill(`UPDATE {queue} SET due = ?5, status_due = ?5, attempts = ?6, pos = ?7, status = ?8, crashes = ?9,
+				last_error = CASE WHEN ?10 THEN ?11 ELSE last_error END
+			WHERE id = ?1 AND due = ifnull(?2, due) AND attempts = ?3 AND (pos = -1 OR NOT ?4)
+			RETURNING ` + columns + `, NULL, CASE WHEN ?12 THEN body END`),
+
+		list:     fill(oldest(columns+`, last_error, body`) + ` ORDER BY created LIMIT ?3`),
+		measure:  fill(oldest(header)),
+		earliest: fill(`SELECT ` + header + ` FROM {queue} INDEXED BY {due} WHERE kind = {kind} ORDER BY due LIMIT 1`),
+		find:     fill(`SELECT ` + columns + `, last_error, NULL FROM {queue} WHERE id IN (SELECT value FROM json_each(?1))`),
+	}
+}
+
+func (t queueTable) Check(ctx context.Context) (lacks string, err error) {
+	has, err := t.schema.Refresh(ctx)
+	if err != nil {
+		return "", wrap("read the schema", err)
+	}
+	return has.Lacks("call sqlitestore.New with write access"), nil
+}
+
+func (t queueTable) Scheduled(ctx context.Context, q store.ScheduledQuery) ([]store.Row, time.Time, error) {
+	statement := t.sql.oldestScheduled
+	if q.Newest {
+		statement = t.sql.newestScheduled
+	}
+	now := now()
+	args := []any{[]byte(q.Kind), q.From.UnixMicro(), now + q.Within.Microseconds(), max(q.Limit, 0)}
+	rows, err := query(ctx, t.Store, statement, args, false, storage.ScanRow)
+	return rows, time.UnixMicro(now), wrap("list scheduled rows", err)
+}
+
+func (t queueTable) Ready(ctx context.Context, q store.ReadyQuery) ([]store.Row, time.Time, error) {
+	arcs, _ := json.Marshal(q.Arcs) // integers cannot fail
+	args := []any{[]byte(q.Kind), string(arcs), q.From.UnixMicro(), max(q.Limit, 0)}
+	rows, err := query(ctx, t.Store, t.sql.ready, args, false, storage.ScanRow)
+	return rows, time.UnixMicro(now()), wrap("list ready rows", err)
+}
+
+func (t queueTable) Change(ctx context.Context, changes []store.Change) (changed []store.Row, err error) {
+	err = t.update(ctx, func(tx *transaction) error {
+		stmt, err := tx.prepare(t.sql.change)
+		if err != nil {
+			return err
+		}
+		now := now()
+		for _, c := range changes {
+			rows, err := changeRow(stmt, &c, now)
+			if err != nil {
+				return err
+			}
+			changed = append(changed, rows...)
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, wrap("change rows", err)
+	}
+	return changed, nil
+}
+
+// changeRow returns the changed row, or none if the conditions do not hold.
+func changeRow(stmt *sql.Stmt, c *store.Change, now int64) (changed []store.Row, err error) {
+	var oldDue any // NULL matches any
+	if !c.OldDue.IsZero() {
+		oldDue = c.OldDue.UnixMicro()
+	}
+	err = awaitReaders(func() error {
+		rows, err := stmt.Query(storage.Target(c), oldDue, c.OldAttempts, c.IfScheduled,
+			storage.NewDue(c, now), c.Attempts, c.Pos, storage.NullIfEmpty(c.Status), c.Crashes,
+			c.SetError, storage.NullIfEmpty(c.Error), c.WithBody)
+		if err != nil {
+			return err
+		}
+		changed, err = storage.Collect(rows, storage.ScanRow)
+		return err
+	})
+	return changed, err
+}
+
+func (t queueTable) List(ctx context.Context, kind string, limit int) ([]store.Row, error) {
+	rows, err := query(ctx, t.Store, t.sql.list, []any{[]byte(kind), now(), max(limit, 0)}, true, storage.ScanRow)
+	return rows, wrap("pending", err)
+}
+
+func (t queueTable) Measure(ctx context.Context, kind string) (b store.Backlog, _ error) {
+	now := time.UnixMicro(now())
+	rows, err := query(ctx, t.Store, t.sql.measure, []any{[]byte(kind), now.UnixMicro(), storage.MaxCount}, false, storage.ScanRow)
+	for _, r := range rows {
+		storage.Tally(&b, r, 1, now)
+	}
+	if len(rows) >= storage.MaxCount {
+		rows, err = query(ctx, t.Store, t.sql.earliest, []any{[]byte(kind)}, false, storage.ScanRow)
+		for _, r := range rows {
+			storage.Tally(&b, r, 0, now)
+		}
+	}
+	return b, wrap("backlog", err)
+}
+
+func (t queueTable) Find(ctx context.Context, ids []string) ([]store.Row, error) {
+	if has, err := t.schema.Refresh(ctx); !has.Status {
+		return nil, wrap("find rows", err)
+	}
+	list, _ := json.Marshal(ids) // strings cannot fail
+	rows, err := query(ctx, t.Store, t.sql.find, []any{string(list)}, true, storage.ScanRow)
+	return rows, wrap("find rows", err)
+}
