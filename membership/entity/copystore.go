@@ -4,11 +4,9 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
-	"math"
 	"slices"
 	"time"
 
@@ -346,7 +344,9 @@ func (d *digest) add(rows Rows) {
 		default:
 			d.Deleted++
 		}
-		d.addRow(xxh3.HashString(r.Kind), xxh3.HashString(r.Key), xxh3.Hash(r.State), xxh3.Hash(r.Meta), r.Version, hashStoredDocument(r.Document))
+		// A document derives from its state, and each database respells it. MySQL even rounds its fractions.
+		hasDocument := uint64(min(len(r.Document), 1))
+		d.addRow(xxh3.HashString(r.Kind), xxh3.HashString(r.Key), xxh3.Hash(r.State), xxh3.Hash(r.Meta), r.Version, hasDocument)
 	}
 	for _, m := range rows.Queue {
 		if m.Method == "" {
@@ -358,38 +358,6 @@ func (d *digest) add(rows Rows) {
 		d.addRow(xxh3.HashString(m.ID), xxh3.HashString(m.Kind), xxh3.HashString(m.Key), xxh3.HashString(m.Method), xxh3.Hash(m.Body),
 			uint64(m.Created.UnixMicro()), uint64(m.Due.UnixMicro()), uint64(m.Attempts))
 	}
-}
-
-// hashStoredDocument ignores the notation of a document, which each database chooses.
-func hashStoredDocument(doc []byte) uint64 {
-	if len(doc) == 0 {
-		return 0
-	}
-	var value any
-	_ = json.Unmarshal(doc, &value) // a number that exceeds a float64 is skipped
-	return hashJSON(value) | 1
-}
-
-func hashJSON(value any) uint64 {
-	var d digest
-	switch value := value.(type) {
-	case map[string]any:
-		for name, member := range value {
-			d.addRow(xxh3.HashString(name), hashJSON(member))
-		}
-	case []any:
-		for i, element := range value {
-			d.addRow(uint64(i), hashJSON(element))
-		}
-	case float64:
-		// PostgreSQL drops the sign of a zero, and MySQL can change the last digits of a fraction.
-		if value != 0 {
-			d.addRow(uint64(math.Float32bits(float32(value))))
-		}
-	default:
-		d.addRow(xxh3.HashString(fmt.Sprint(value)))
-	}
-	return d.sum
 }
 
 func (d *digest) addRow(fields ...uint64) {

@@ -89,7 +89,7 @@ func (b *batch) lockStates() error {
 		switch {
 		case max(lockedVersion, unlockedVersion) != w.Old: // a conflict
 		case unlockedVersion > 0:
-			w.Postpone(storage.ErrLocked)
+			w.Postpone(b.rowLock(statesTable))
 		default:
 			kept = append(kept, w)
 		}
@@ -124,8 +124,10 @@ func (b *batch) lockDependents() (err error) {
 	for _, w := range b.writes {
 		switch messages, own := consumed(w), stateRef(w.ID[:]); {
 		case slices.ContainsFunc(messages, missing): // a conflict
-		case slices.ContainsFunc(messages, b.queued.busy), b.queued.busy(alarmRef(own.id)), b.documents.busy(own):
-			w.Postpone(storage.ErrLocked)
+		case slices.ContainsFunc(messages, b.queued.busy), b.queued.busy(alarmRef(own.id)):
+			w.Postpone(b.rowLock(queueTable))
+		case b.documents.busy(own):
+			w.Postpone(b.rowLock(docsTable))
 		default:
 			kept = append(kept, w)
 		}

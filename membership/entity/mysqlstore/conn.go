@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -88,19 +89,34 @@ func (c conn) transact(f func() error) error {
 	if err == nil {
 		err = f()
 	}
-	end := `COMMIT`
-	if err != nil {
-		end = `ROLLBACK`
+	if err == nil {
+		err = c.commit()
 	}
-	_, endErr := c.exec(end)
-	// Restoring autocommit would commit a transaction that is still open.
-	if endErr != nil || c.execAll(c.restore) != nil {
+	if errors.As(err, new(commitError)) {
+		c.session.Spoil()
+		return err
+	}
+	end := c.restore
+	if err != nil { // restoring autocommit would commit a transaction that is still open
+		end = append([]string{`ROLLBACK`}, end...)
+	}
+	if c.execAll(end) != nil {
 		c.session.Spoil()
 	}
-	if err == nil && endErr != nil {
-		return commitError{endErr}
-	}
 	return err
+}
+
+func (c conn) commit() error {
+	if err := c.session.Abandoned(); err != nil {
+		return err
+	}
+	_, err := c.exec(`COMMIT`)
+	// A single server checks for a backup's lock and for read_only first, and then rolls back.
+	rolledBack := !c.vitess() && (number(err) == lockWaitTimeout || readOnly(err) || c.unsent(err))
+	if err == nil || rolledBack {
+		return err
+	}
+	return commitError{err}
 }
 
 // exec runs a statement, and counts the rows that it has affected. The driver's settings decide whether
@@ -108,7 +124,7 @@ func (c conn) transact(f func() error) error {
 func (c conn) exec(statement string, args ...any) (int, error) {
 	result, err := c.session.Conn.ExecContext(c.ctx, c.fill(statement), args...)
 	if err != nil {
-		return 0, err
+		return 0, c.blameLock(statement, err)
 	}
 	n, err := result.RowsAffected()
 	return int(n), err
@@ -124,17 +140,14 @@ func (c conn) execAll(statements []string) error {
 }
 
 func query[T any](c conn, scan func(*sql.Rows, *T) error, statement string, args ...any) ([]T, error) {
-	statement = c.fill(statement)
-	if !c.vitess() {
-		return storage.Query(c.ctx, c.session.Conn, scan, statement, args...)
-	}
-	// The driver may prepare a query that has arguments. The gateway then asks the first shard for the
-	// types of its columns, so every read would depend on that shard.
+	// The driver may prepare a query that has arguments, and that step has no lock timeout. On Vitess it asks
+	// the first shard for the types of the columns, so every read would depend on that shard.
 	statement, err := inline(statement, args)
 	if err != nil {
 		return nil, err
 	}
-	return storage.Query(c.ctx, c.session.Conn, scan, statement)
+	rows, err := storage.Query(c.ctx, c.session.Conn, scan, c.fill(c.bound(statement)))
+	return rows, c.blameLock(statement, err)
 }
 
 // ask evaluates expressions on the server that holds a row ID, whether or not the row exists.
@@ -247,7 +260,7 @@ func findMap[T any](c conn, t table, column string, refs []ref, mode lockMode) (
 func (c conn) remove(t table, refs []ref) (removed int, _ error) {
 	for refs := range slices.Chunk(refs, statementRows) {
 		condition, args := where(t, refs)
-		n, err := c.exec(fmt.Sprintf(c.delete, t.name)+condition, args...)
+		n, err := c.exec(fmt.Sprintf(c.delete, t.name, quote(c.config.Table+t.suffix))+condition, args...)
 		if err != nil {
 			return 0, err
 		}

@@ -75,7 +75,7 @@ func (c conn) setDocuments(documents []document, existing presence) error {
 	if err == nil {
 		err = c.insert(docsTable, created, "")
 	}
-	if number(err) != 0 && !passing(err) {
+	if badRow(err) {
 		return storage.Rejected(err)
 	}
 	return err

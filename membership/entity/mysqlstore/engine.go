@@ -17,6 +17,7 @@ type engine struct {
 	dialect
 	db       *sql.DB
 	config   Config
+	database string              // the one that the data source name selects
 	keyspace string              // empty unless the engine is Vitess
 	fill     func(string) string // expands the placeholders of a statement
 }
@@ -32,14 +33,17 @@ type dialect struct {
 	// read replaces the keyword SELECT.
 	read string
 
+	// bound limits the time for which a statement outside a transaction waits for locks.
+	bound func(statement string) string
+
 	// replica is true on a server that takes no writes. Its privileged users could write nevertheless.
 	replica string
 
 	// lookup follows FROM in a query for states, and precedes its condition.
 	lookup string
 
-	// delete is the format of a DELETE up to its condition. A scan of a small table would wait for the locks
-	// of other rows, so it must use the primary key.
+	// delete is the format of a DELETE up to its condition, given the table with and without its database.
+	// A scan of a small table would wait for the locks of other rows, so it must use the primary key.
 	delete string
 
 	// loneWrites reports that a write outside a transaction is sent at most once.
@@ -58,13 +62,23 @@ func serverDialect(s settings) dialect {
 	if s[isolation] == "" {
 		isolation = "tx_isolation" // MariaDB before 11.1
 	}
-	set := `SET SESSION ` + isolation + ` = '%s', wait_timeout = %v, innodb_lock_wait_timeout = %v, lock_wait_timeout = %v, autocommit = %d`
+	// The application may have its own values on any connection, so the session keeps them meanwhile.
+	var save, restore, forget string
+	for _, name := range []string{isolation, "wait_timeout", "innodb_lock_wait_timeout", "lock_wait_timeout"} {
+		save += fmt.Sprintf(`@clusterluck_%[1]s = @@session.%[1]s, `, name)
+		restore += fmt.Sprintf(`%[1]s = @clusterluck_%[1]s, `, name)
+		forget += fmt.Sprintf(`, @clusterluck_%s = NULL`, name)
+	}
+	begin := `SET ` + save + `SESSION ` + isolation + ` = 'READ-COMMITTED', wait_timeout = %d, ` + lockTimeouts + `, autocommit = 0`
+	bound := boundMySQL
+	if strings.Contains(s["version"], "MARIADB") {
+		bound = boundMariaDB
+	}
 	return dialect{
 		// The idle time frees the locks of a host that is paused or cut off before its COMMIT.
-		begin: func(idle time.Duration) []string {
-			return []string{fmt.Sprintf(set, "READ-COMMITTED", int(idle.Seconds()), 1, 1, 0)}
-		},
-		restore: []string{fmt.Sprintf(set, s[isolation], s["wait_timeout"], s["innodb_lock_wait_timeout"], s["lock_wait_timeout"], 1)},
+		begin:   func(idle time.Duration) []string { return []string{fmt.Sprintf(begin, int(idle.Seconds()))} },
+		restore: []string{`SET SESSION ` + restore + `autocommit = 1` + forget},
+		bound:   bound,
 		read:    `SELECT `,
 		replica: replicaCondition,
 		// The join yields a row for a missing key too, which a replica may not have received yet.
@@ -74,18 +88,35 @@ func serverDialect(s settings) dialect {
 	}
 }
 
+// lockTimeouts sets [storage.LockWait] for rows and for tables.
+const lockTimeouts = `innodb_lock_wait_timeout = 1, lock_wait_timeout = 1`
+
+// boundMySQL adds a hint after the first keyword. No hint limits the wait for a row.
+func boundMySQL(statement string) string {
+	return strings.Replace(statement, " ", ` /*+ SET_VAR(lock_wait_timeout = 1) */ `, 1)
+}
+
+// boundMariaDB includes the setting of unguarded, since a statement takes only one such prefix.
+func boundMariaDB(statement string) string {
+	return `SET STATEMENT sql_safe_updates = 0, ` + lockTimeouts + ` FOR ` + statement
+}
+
 // twoPhase replaces the default of Vitess, which commits on one shard after the other.
 const twoPhase = `SET transaction_mode = 'TWOPC'`
 
-func vitessDialect() dialect {
+// vitessDialect takes the transaction_mode of the application.
+func vitessDialect(mode string) dialect {
 	return dialect{
 		// Setting the isolation level would ask an arbitrary shard. The tablets end idle transactions.
-		begin: func(time.Duration) []string { return []string{twoPhase, `BEGIN`} },
+		begin:   func(time.Duration) []string { return []string{twoPhase, `BEGIN`} },
+		restore: []string{`SET transaction_mode = '` + mode + `'`},
+		// The tablets limit the sessions of their servers, and the duration of statements.
+		bound: func(statement string) string { return statement },
 		// By default, equal reads share one result, which may precede an acknowledged write.
 		read:    `SELECT /*vt+ CONSOLIDATOR=disabled */ `,
 		replica: `0`, // the gateway finds the primaries
 		lookup:  `{table} FORCE INDEX (PRIMARY) WHERE`,
-		delete:  `DELETE /*+ INDEX(%[1]s PRIMARY) */ FROM %[1]s`,
+		delete:  `DELETE /*+ INDEX(%[2]s PRIMARY) */ FROM %[1]s`,
 		// In a failover the gateway can repeat such a write, which would then look like a conflict.
 		loneWrites: false,
 	}
@@ -112,9 +143,10 @@ func examine(ctx context.Context, db *sql.DB, c Config) (*engine, []idRange, err
 
 	// A gateway can report any version, so only its own variable identifies it.
 	ranges := []idRange{allIDs()}
-	switch _, err = storage.QueryOne(ctx, pool, storage.ScanValue[string], `SELECT @@transaction_mode`); {
+	mode, err := storage.QueryOne(ctx, pool, storage.ScanValue[string], `SELECT @@transaction_mode`)
+	switch {
 	case err == nil:
-		e.dialect, e.keyspace = vitessDialect(), strings.TrimSuffix(database.String, "@primary")
+		e.dialect, e.keyspace = vitessDialect(mode), strings.TrimSuffix(database.String, "@primary")
 		ranges, err = readRanges(ctx, pool, e.keyspace)
 	case number(err) == unknownVariable:
 		e.dialect, err = serverDialect(s), nil
@@ -122,13 +154,14 @@ func examine(ctx context.Context, db *sql.DB, c Config) (*engine, []idRange, err
 	if err != nil {
 		return nil, nil, err
 	}
+	e.database = cmp.Or(e.keyspace, database.String)
 	stale := e.replica // fails a read of a key
 	if c.AllowReadOnly {
 		stale = `0`
 	}
 	e.fill = strings.NewReplacer(
-		"{table}", "`"+c.Table+"`", "{queue}", "`"+c.Table+"_queue`", "{docs}", "`"+c.Table+"_docs`", "{key}", "`key`",
-		"{requests}", "`"+c.Table+"_requests`",
+		"{table}", e.quoted(""), "{queue}", e.quoted("_queue"), "{docs}", e.quoted("_docs"), "{key}", "`key`",
+		"{requests}", e.quoted("_requests"),
 		"SELECT ", e.read, "{replica}", e.replica, "{stale}", stale,
 		// UNIX_TIMESTAMP(NOW(6)) is ambiguous when daylight saving time ends.
 		"{now}", `TIMESTAMPDIFF(MICROSECOND, '1970-01-01 00:00:00', UTC_TIMESTAMP(6))`,
@@ -138,19 +171,31 @@ func examine(ctx context.Context, db *sql.DB, c Config) (*engine, []idRange, err
 
 func (e *engine) vitess() bool { return e.keyspace != "" }
 
+// quoted returns the name of the table that has a suffix. It includes the database, because the application
+// may select another on a shared connection.
+func (e *engine) quoted(suffix string) string {
+	return quote(e.database) + "." + quote(e.config.Table+suffix)
+}
+
+func quote(name string) string { return "`" + strings.ReplaceAll(name, "`", "``") + "`" }
+
+// knownDriver reports whether the driver is github.com/go-sql-driver/mysql.
+func (e *engine) knownDriver() bool { return fmt.Sprintf("%T", e.db.Driver()) == "*mysql.MySQLDriver" }
+
 func (e *engine) newPool() *storage.DB {
 	return storage.NewDB(storage.DBConfig{
 		PoolConfig: storage.PoolConfig{
 			DB:             e.db,
 			MaxConns:       e.config.MaxConns,
 			ConnectTimeout: e.config.ConnectTimeout,
-			Prompt:         fmt.Sprintf("%T", e.db.Driver()) == "*mysql.MySQLDriver",
+			Prompt:         e.knownDriver(),
 			Unusable:       unusable,
 			Check:          checkWritable(cmp.Or(e.replica, `0`)),
 			Discard:        storage.Discard,
 		},
 		Transient:   transient,
-		Misdirected: readOnly,
+		Misdirected: func(err error) bool { return readOnly(err) || e.unsent(err) },
+		Lingers:     !e.vitess(),
 		Around:      func(_ context.Context, _ *storage.Session, f func() error) error { return explain(f()) },
 	})
 }

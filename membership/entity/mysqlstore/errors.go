@@ -1,9 +1,11 @@
 package mysqlstore
 
 import (
+	"database/sql/driver"
 	"errors"
 	"fmt"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -79,6 +81,37 @@ func transient(err error) bool {
 	return number(err) == deadlock || number(err) == lockWaitTimeout || errors.Is(err, errRaced)
 }
 
+var tablePlaceholder = regexp.MustCompile(`\{(table|queue|docs|requests)\}`)
+
+// blameLock turns a lock timeout into a [storage.LockError] for the tables that a statement names.
+func (e *engine) blameLock(statement string, err error) error {
+	if number(err) != lockWaitTimeout {
+		return err
+	}
+	lock := &storage.LockError{Err: err}
+	var names []string
+	for _, match := range tablePlaceholder.FindAllStringSubmatch(statement, -1) {
+		lock.Suffix = strings.TrimPrefix("_"+match[1], "_table")
+		if name := e.config.Table + lock.Suffix; !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	if len(names) > 1 {
+		lock.Suffix = ""
+	}
+	lock.Table = strings.Join(names, " or ")
+	return lock
+}
+
+// rowLock returns the reason to postpone a write whose row in t is locked.
+func (e *engine) rowLock(t table) error {
+	return &storage.LockError{Table: e.config.Table + t.suffix, Suffix: t.suffix}
+}
+
+// unsent reports whether the driver has not sent a statement, or has hidden its refusal because of
+// rejectReadOnly. Other drivers may return the same error after a statement has run.
+func (e *engine) unsent(err error) bool { return errors.Is(err, driver.ErrBadConn) && e.knownDriver() }
+
 // readOnly reports whether a statement has reached a server or a session that takes no writes.
 func readOnly(err error) bool {
 	const byOption, byTransaction, byMode = 1290, 1792, 1836
@@ -90,15 +123,34 @@ func readOnly(err error) bool {
 // can come from its commit.
 func refused(err error) bool {
 	// A commit evaluates no SQL, so these come from the statement or the application's triggers and constraints.
-	const cardinality, data, integrity, syntaxOrAccess, userDefined = "21", "22", "23", "42", "45"
-	switch stateClass(err) {
-	case cardinality, data, integrity, syntaxOrAccess, userDefined:
+	const syntaxOrAccess, noCase, routine = "42", "20", "2F"
+	if slices.Contains([]string{syntaxOrAccess, noCase, routine}, stateClass(err)) {
 		return true
 	}
+	const invalidView, noDefault, tableInUse, noDefiner = 1356, 1364, 1442, 1449
+	known := []int{commandDenied, noSuchTable, invalidView, noDefault, tableInUse, noDefiner}
+	return badRow(err) || transient(err) || readOnly(err) || slices.Contains(known, number(err))
+}
+
+// badRow reports whether the content of a row can cause err, so that other rows may succeed.
+func badRow(err error) bool {
+	const warning, cardinality, data, integrity, userDefined = "01", "21", "22", "23", "45"
+	const columnCount = 1136 // of the class cardinality, from a trigger that is out of date
+	switch stateClass(err) {
+	case warning, cardinality, data, integrity, userDefined:
+		return number(err) != columnCount
+	}
 	// Some such errors have a general class, and a driver may report none.
-	const truncated, noDefault, wrongType, signal, failedCheck, failedConstraint = 1265, 1364, 1366, 1644, 3819, 4025
-	known := []int{commandDenied, noSuchTable, duplicateEntry, truncated, noDefault, wrongType, signal, failedCheck, failedConstraint}
-	return transient(err) || readOnly(err) || slices.Contains(known, number(err))
+	switch number(err) {
+	case duplicateEntry, 3819, 4025: // a constraint
+	case 1643, 1644: // SIGNAL
+	case 1265, 1300, 1366, 1411, 1525, 1977, 3854: // a conversion
+	case 1118, 1301, 1526, 3905, 3906: // the limits of a row, a result, the partitions or a multi-valued index
+	case 4035, 4036, 4037, 4038, 4039, 4040: // JSON on MariaDB
+	default:
+		return false
+	}
+	return true
 }
 
 // unusable reports whether err is a fault of the connection, which a new one may not have.

@@ -22,7 +22,7 @@ func (sh *shard) sendLone(session *storage.Session, writes []*storage.Write) boo
 	}
 	var changed int // a row that matches always changes
 	err := session.Run(c.ctx, func() (err error) {
-		changed, err = c.exec(statement, args...)
+		changed, err = c.exec(c.bound(statement), args...)
 		return err
 	})
 	switch {
@@ -35,7 +35,7 @@ func (sh *shard) sendLone(session *storage.Session, writes []*storage.Write) boo
 	case err == nil:
 		sh.db.Fail(writes, fmt.Errorf("the server has changed %d rows, want 0 or %d", changed, len(writes)), false)
 	default:
-		sh.db.Fail(writes, err, refused(err))
+		sh.db.Fail(writes, err, refused(err) || c.unsent(err))
 	}
 	return true
 }
@@ -44,7 +44,7 @@ func (sh *shard) sendLone(session *storage.Session, writes []*storage.Write) boo
 func fitOneStatement(writes []*storage.Write) bool {
 	for _, w := range writes {
 		onlyState := len(w.Send) == 0 && len(w.Consume) == 0 && !w.SetAlarm && !w.SetDocument
-		if !onlyState || w.Old == 0 || len(w.State) == 0 || w.Blocked || w.Swap != writes[0].Swap {
+		if !onlyState || w.Old == 0 || len(w.State) == 0 || w.Swap != writes[0].Swap {
 			return false
 		}
 	}
@@ -78,7 +78,7 @@ func updateAllOrNone(writes []*storage.Write) (statement string, args []any) {
 	if !writes[0].Swap {
 		set, values = set+`, meta = `+byID, append(values, metas...)
 	}
-	statement = unguarded + `UPDATE (` + locked + `) AS locked STRAIGHT_JOIN {table} FORCE INDEX (PRIMARY)` +
+	statement = `UPDATE (` + locked + `) AS locked STRAIGHT_JOIN {table} FORCE INDEX (PRIMARY)` +
 		` SET version = version + 1, deleted = NULL, ` + set + ` WHERE clusterluck_count = ? AND NOT {replica} AND ` + expected
 	return statement, slices.Concat(ids, versions, values, []any{len(writes)}, ids, versions)
 }

@@ -23,7 +23,6 @@ func TestFitOneStatement(t *testing.T) {
 		"sets an alarm":   func(w *storage.Write) { w.SetAlarm = true },
 		"sets a document": func(w *storage.Write) { w.SetDocument = true },
 		"keeps its meta":  func(w *storage.Write) { w.Swap = true },
-		"was blocked":     func(w *storage.Write) { w.Blocked = true },
 	} {
 		other := update()
 		change(other)

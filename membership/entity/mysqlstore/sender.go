@@ -11,7 +11,7 @@ import (
 
 // send writes a batch, and decides the fate of each write.
 func (sh *shard) send(session *storage.Session, writes []*storage.Write, stalled bool) {
-	// A lone statement has no lock timeout. If one is waiting, further ones could occupy every connection.
+	// A lone statement may have no lock timeout. If one is waiting, further ones could occupy every connection.
 	if !stalled && sh.sendLone(session, writes) {
 		return
 	}
@@ -34,14 +34,6 @@ func (sh *shard) send(session *storage.Session, writes []*storage.Write, stalled
 		sh.db.Fail(b.writes, err, false)
 	case errors.Is(err, entity.ErrDocument):
 		storage.Isolate(b.writes, err, func(w *storage.Write) bool { return b.rejected[string(w.ID[:])] })
-	case number(err) == lockWaitTimeout: // only single writes can locate the lock
-		for _, w := range b.writes {
-			w.Repeat(err, true)
-		}
-		if len(b.writes) == 1 {
-			b.writes[0].Blocked = true
-			b.writes[0].Postpone(err)
-		}
 	case ctx.Err() != nil: // the deadline is not the caller's
 		sh.db.Fail(b.writes, fmt.Errorf("no reply from the server: %v", err), true)
 	default:

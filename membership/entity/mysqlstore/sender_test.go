@@ -17,7 +17,7 @@ func TestStoreTimeoutExtendsTheLimitOfABatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db := sql.OpenDB(slowCommits{delay: 10 * time.Minute})
 		defer db.Close()
-		e := &engine{dialect: vitessDialect(), db: db, fill: strings.Clone}
+		e := &engine{dialect: vitessDialect("MULTI"), db: db, fill: strings.Clone}
 		s := &Store{engine: e, shards: newShardMap(e, []idRange{allIDs()})}
 		backend := store.WithTimeout(swapper{store: s}, time.Hour)
 		if version, err := backend.Commit(t.Context(), store.Commit{Key: "key"}); version != 1 || err != nil {

@@ -105,7 +105,7 @@ func (s *Store) create(ctx context.Context, t table) error {
 	if err == nil && !exists {
 		start := strings.Index(schemaSQL, "CREATE TABLE IF NOT EXISTS `"+defaultTable+t.suffix+"`")
 		statement, _, _ := strings.Cut(schemaSQL[start:], ";")
-		_, err = db.Exec(ctx, strings.Replace(statement, defaultTable, s.engine.config.Table, 1))
+		_, err = db.Exec(ctx, strings.Replace(statement, quote(defaultTable+t.suffix), s.engine.quoted(t.suffix), 1))
 	}
 	if err != nil {
 		return err
@@ -120,8 +120,8 @@ func (s *Store) create(ctx context.Context, t table) error {
 // storageEngine returns the ENGINE of a table, or "" if the server does not report it.
 func (s *Store) storageEngine(ctx context.Context, db *storage.DB, t table) (string, error) {
 	if !s.engine.vitess() { // some SQL modes omit the engine from the table's definition
-		const statement = `SELECT COALESCE(engine, '') FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name = ?`
-		return storage.QueryOne(ctx, db, storage.ScanValue[string], statement, s.engine.config.Table+t.suffix)
+		const statement = `SELECT COALESCE(engine, '') FROM information_schema.tables WHERE table_schema = ? AND table_name = ?`
+		return storage.QueryOne(ctx, db, storage.ScanValue[string], statement, s.engine.database, s.engine.config.Table+t.suffix)
 	}
 	definition, err := storage.QueryOne(ctx, db, func(rows *sql.Rows, definition *string) error {
 		return rows.Scan(new(string), definition)

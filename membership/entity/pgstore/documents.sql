@@ -18,6 +18,7 @@ LANGUAGE plpgsql
 SET search_path FROM CURRENT SET lock_timeout = '500ms' SET plan_cache_mode = force_generic_plan SET jit = off
 SET enable_seqscan = off SET enable_bitmapscan = off
 AS $$
+-- Revision 2.
 DECLARE
 	list     json;
 	change   json;
@@ -37,10 +38,12 @@ BEGIN
 	SET CONSTRAINTS ALL IMMEDIATE;
 	RETURN true;
 EXCEPTION
-	WHEN lock_not_available OR transaction_rollback OR invalid_transaction_state OR insufficient_resources
-		OR operator_intervention OR system_error OR internal_error THEN
-		RAISE;
 	WHEN OTHERS OR assert_failure THEN
+		-- A document can cause the errors of data, constraints and limits, and those that a trigger raises
+		-- itself. The server's other classes, as for a missing table or column, are faults of the store.
+		IF SQLSTATE ~ '^([0-5]|72|F0|HV|XX)' AND SQLSTATE !~ '^(2[0-3]|27|44|45|54)' THEN
+			RAISE;
+		END IF;
 		IF list IS NULL OR json_array_length(list) <= 1 THEN
 			RAISE '%', SQLERRM USING ERRCODE = 'P0D0C';
 		END IF;

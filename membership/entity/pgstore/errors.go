@@ -28,12 +28,15 @@ const (
 	documentRejected      = "P0D0C" // see documents.sql
 )
 
+// A serverError is an error from the server.
+type serverError interface {
+	error
+	SQLState() string
+}
+
 // sqlState returns the code of an error from the server, or "" for any other error.
 func sqlState(err error) string {
-	if e, ok := errors.AsType[interface {
-		error
-		SQLState() string
-	}](err); ok {
+	if e, ok := errors.AsType[serverError](err); ok {
 		return e.SQLState()
 	}
 	return ""
@@ -79,8 +82,9 @@ func rolledBack(code string) bool {
 	case readOnlyTransaction, serializationFailure, deadlockDetected, queryCanceled:
 		return true
 	}
-	// The classes of errors in the statement, its data, the schema, privileges, limits, locks and triggers.
-	return len(code) == 5 && slices.Contains([]string{"0A", "21", "22", "23", "26", "3F", "42", "54", "55", "P0"}, code[:2])
+	// A trigger can raise any code, so only the doubtful classes can be listed: those of the connection, the
+	// transaction, resources, an operator's intervention, the system and internal errors.
+	return len(code) == 5 && !slices.Contains([]string{"08", "25", "40", "53", "57", "58", "F0", "XX"}, code[:2])
 }
 
 // explain adds the cause to the errors whose own text does not name it.

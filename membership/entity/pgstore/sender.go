@@ -27,6 +27,8 @@ type writeFunc func(s *statements, conn *sql.Conn, batch []*storage.Write, stall
 // A sender connects a [storage.Batcher] to the server.
 type sender struct {
 	pool  *storage.DB
+	locks *lockWatch
+	table table
 	sql   *statements
 	write writeFunc
 
@@ -35,8 +37,7 @@ type sender struct {
 
 func (s *sender) send(session *storage.Session, batch []*storage.Write, stalled bool) {
 	last := s.contended.Load()
-	checked := last != nil && time.Since(*last) < contentionPeriod
-	if checked {
+	if last != nil && time.Since(*last) < contentionPeriod {
 		batch = s.postponeLocked(session, batch)
 	}
 	if len(batch) == 0 {
@@ -44,7 +45,7 @@ func (s *sender) send(session *storage.Session, batch []*storage.Write, stalled 
 	}
 	// The statement for delayed messages locks the queue before it can set a lock timeout.
 	if (len(batch) > 1 || stalled) && slices.ContainsFunc(batch, delays) {
-		session.Around = withLockTimeout
+		session.Around = s.locks.withLockTimeout
 	}
 	err := session.Run(context.Background(), func() error { return s.write(s.sql, session.Conn, batch, stalled) })
 	switch {
@@ -53,74 +54,106 @@ func (s *sender) send(session *storage.Session, batch []*storage.Write, stalled 
 		batch[0].Version = 0 // a conflict
 	case sqlState(err) == documentRejected:
 		rejectDocuments(batch, err)
-	case sqlState(err) == lockNotAvailable:
+	case storage.AsLock(err) != nil:
 		s.contended.Store(new(time.Now()))
-		for _, w := range batch {
-			w.Repeat(err, checked) // if the check has missed the lock, only single writes can locate it
-		}
-		if checked && len(batch) == 1 {
-			batch[0].Blocked = true
-			batch[0].Postpone(err)
-		}
+		storage.Block(batch, storage.AsLock(err))
 	default:
 		s.fail(session, batch, err)
 	}
 }
 
-// postponeLocked postpones the writes that need a row which another session has locked, and
-// returns the others. One locked row would otherwise delay its whole batch until the lock timeout.
-func (s *sender) postponeLocked(session *storage.Session, batch []*storage.Write) (free []*storage.Write) {
-	locked, err := s.lockedRows(session, batch)
-	if err != nil {
-		if unusable(err) {
-			s.pool.Sweep(err)
-		}
-		s.contended.Store(nil) // the writes themselves will report a lasting fault
-		for _, w := range batch {
-			w.Postpone(err)
-		}
-		return nil
-	}
-	if len(locked) > 0 {
-		s.contended.Store(new(time.Now()))
-	}
-	for _, w := range batch {
-		id := hex.EncodeToString(w.ID[:])
-		if locked[id] || slices.ContainsFunc(queueRows(w), func(id string) bool { return locked[id] }) {
-			w.Postpone(storage.ErrLocked)
-		} else {
-			free = append(free, w)
-		}
-	}
-	return free
+// A rowSet describes the existing rows of one table that a write changes.
+type rowSet struct {
+	suffix string
+	id     string // converts the text hex to an ID
+	mode   string // the lock that the write takes
+	of     func(*storage.Write) []string
 }
 
-// lockedRows returns the hexadecimal IDs of the locked rows, of either table, that a batch needs.
-func (s *sender) lockedRows(session *storage.Session, batch []*storage.Write) (map[string]bool, error) {
-	var states, queued []string
-	for _, w := range batch {
-		states = append(states, hex.EncodeToString(w.ID[:]))
-		queued = append(queued, queueRows(w)...)
+var rowSets = [...]rowSet{
+	{"", `decode(hex, 'hex')`, `NO KEY UPDATE`, stateRows},
+	{storage.QueueSuffix, `hex`, `UPDATE`, queueRows},
+	{storage.DocumentsSuffix, `decode(hex, 'hex')`, `NO KEY UPDATE`, documentRows},
+}
+
+// postponeLocked postpones the writes that need a row which another session has locked, and
+// returns the others. One locked row would otherwise delay its whole batch until the lock timeout.
+func (s *sender) postponeLocked(session *storage.Session, batch []*storage.Write) []*storage.Write {
+	for _, set := range rowSets {
+		locked, err := s.lockedRows(session, set, batch)
+		if err != nil {
+			s.failSearch(batch, err)
+			return nil
+		}
+		var free []*storage.Write
+		for _, w := range batch {
+			if slices.ContainsFunc(set.of(w), func(id string) bool { return locked[id] }) {
+				s.contended.Store(new(time.Now()))
+				w.Postpone(s.table.lockError(set.suffix, nil))
+			} else {
+				free = append(free, w)
+			}
+		}
+		batch = free
 	}
+	return batch
+}
+
+// failSearch settles a batch for which lockedRows has returned err.
+func (s *sender) failSearch(batch []*storage.Write, err error) {
+	if lock := storage.AsLock(err); lock != nil {
+		storage.Block(batch, lock)
+		return
+	}
+	if unusable(err) {
+		s.pool.Sweep(err)
+	}
+	s.contended.Store(nil) // the writes themselves will report a lasting fault
+	for _, w := range batch {
+		w.Postpone(err)
+	}
+}
+
+// lockedRows returns the hexadecimal IDs of the rows that a batch needs, and that cannot be locked.
+func (s *sender) lockedRows(session *storage.Session, set rowSet, batch []*storage.Write) (map[string]bool, error) {
+	var ids []string
+	for _, w := range batch {
+		ids = append(ids, set.of(w)...)
+	}
+	if len(ids) == 0 {
+		return nil, nil
+	}
+	row := `SELECT true FROM ` + s.table.quoted(set.suffix) + ` WHERE id = ` + set.id
+	query := s.sql.eachHex + ` AND (` + row + `) AND (` + row + ` FOR ` + set.mode + ` SKIP LOCKED) IS NULL`
+
+	// SKIP LOCKED still waits for a lock on the table.
+	usual := session.Around
+	session.Around = s.locks.withLockTimeout
+	defer func() { session.Around = usual }()
+
 	ctx, cancel := context.WithTimeout(context.Background(), s.pool.StatementLimit())
 	defer cancel()
 	locked := make(map[string]bool)
-	find := func(query string, ids []string) error {
-		if len(ids) == 0 {
-			return nil
+	err := session.Run(ctx, func() error {
+		found, err := storage.Query(ctx, session.Conn, storage.ScanValue[string], query, strings.Join(ids, ","))
+		if sqlState(err) == lockNotAvailable {
+			return s.table.lockError(set.suffix, err)
 		}
-		return session.Run(ctx, func() error {
-			found, err := storage.Query(ctx, session.Conn, storage.ScanValue[string], query, strings.Join(ids, ","))
-			for _, id := range found {
-				locked[id] = true
-			}
-			return err
-		})
+		for _, id := range found {
+			locked[id] = true
+		}
+		return err
+	})
+	return locked, err
+}
+
+func stateRows(w *storage.Write) []string { return []string{hex.EncodeToString(w.ID[:])} }
+
+func documentRows(w *storage.Write) []string {
+	if w.SetDocument {
+		return stateRows(w)
 	}
-	if err := find(s.sql.lockedStates, states); err != nil {
-		return nil, err
-	}
-	return locked, find(s.sql.lockedQueue, queued)
+	return nil
 }
 
 // queueRows returns the IDs of the existing rows of the queue that w may change.

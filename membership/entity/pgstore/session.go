@@ -16,10 +16,14 @@ import (
 // The timeout frees the row locks of a host that is paused or cut off before its COMMIT.
 const beginStatement = `BEGIN; SET LOCAL idle_in_transaction_session_timeout = %d`
 
-// newPool returns the pool of a store. While pinned is set, it runs each statement in a transaction; see
-// [splitsStatements].
-func newPool(db *sql.DB, c Config, pinned *atomic.Bool) *storage.DB {
-	return storage.NewDB(storage.DBConfig{
+// beginBounded also limits the wait for locks, including those on the tables of a statement.
+const beginBounded = beginStatement + `; SET LOCAL lock_timeout = '500ms'`
+
+// newPool returns the pool of a store, and its watch. While pinned is set, the pool runs each statement in a
+// transaction; see [splitsStatements].
+func newPool(db *sql.DB, c Config, pinned *atomic.Bool) (*storage.DB, *lockWatch) {
+	w := new(lockWatch)
+	w.pool = storage.NewDB(storage.DBConfig{
 		PoolConfig: storage.PoolConfig{
 			DB:             db,
 			MaxConns:       c.MaxConns,
@@ -33,17 +37,16 @@ func newPool(db *sql.DB, c Config, pinned *atomic.Bool) *storage.DB {
 		Transient:   lostRace,
 		Misdirected: func(err error) bool { return readOnly(err) || unsent(err) },
 		Around: func(ctx context.Context, s *storage.Session, f func() error) error {
-			if pinned.Load() {
-				return explain(inTransaction(ctx, s, beginStatement, f))
+			switch {
+			case w.found.Load() != nil:
+				return w.withLockTimeout(ctx, s, f)
+			case pinned.Load():
+				return w.run(func() error { return inTransaction(ctx, s, beginStatement, f) })
 			}
-			return explain(f())
+			return w.run(f)
 		},
 	})
-}
-
-// withLockTimeout is a [storage.AroundFunc] that also limits a statement's wait for its tables.
-func withLockTimeout(ctx context.Context, s *storage.Session, f func() error) error {
-	return explain(inTransaction(ctx, s, beginStatement+`; SET LOCAL lock_timeout = '500ms'`, f))
+	return w.pool, w
 }
 
 func inTransaction(ctx context.Context, s *storage.Session, begin string, f func() error) error {

@@ -52,6 +52,7 @@ type Config struct {
 // number of kinds and processes can share the table. A Store is safe for concurrent use.
 type Store struct {
 	pool   *storage.DB
+	locks  *lockWatch
 	writes *storage.Batcher
 	sql    *statements
 	loads  *storage.Reader
@@ -80,6 +81,7 @@ func New(ctx context.Context, db *sql.DB, c Config) (*Store, error) {
 		return nil, startError(fmt.Errorf("check table %s: %w", t, err))
 	}
 	s.adviseIndex(ctx, t, c)
+	s.locks.table.Store(&t)
 	return s, nil
 }
 
@@ -92,7 +94,7 @@ func open(ctx context.Context, db *sql.DB, c Config, maxLen int, write writeFunc
 		return nil, table{}, errors.New("nil database")
 	}
 	var pinned atomic.Bool
-	p := newPool(db, c, &pinned)
+	p, locks := newPool(db, c, &pinned)
 	pinned.Store(true) // safe with any driver
 	if err := checkServer(ctx, p, c); err != nil {
 		return nil, table{}, fmt.Errorf("check server: %w", err)
@@ -107,12 +109,12 @@ func open(ctx context.Context, db *sql.DB, c Config, maxLen int, write writeFunc
 	if err != nil {
 		return nil, table{}, err
 	}
-	return newStore(p, t, write), t, nil
+	return newStore(p, locks, t, write), t, nil
 }
 
-func newStore(p *storage.DB, t table, write writeFunc) *Store {
-	sender := &sender{pool: p, sql: newStatements(t), write: write}
-	s := &Store{pool: p, writes: p.NewBatcher(sender.send), sql: sender.sql, large: new(atomic.Bool), indexed: new(atomic.Bool)}
+func newStore(p *storage.DB, locks *lockWatch, t table, write writeFunc) *Store {
+	sender := &sender{pool: p, locks: locks, table: t, sql: newStatements(t), write: write}
+	s := &Store{pool: p, locks: locks, writes: p.NewBatcher(sender.send), sql: sender.sql, large: new(atomic.Bool), indexed: new(atomic.Bool)}
 	s.loads = p.NewReader(&finder{s.sql.load, s.large})
 	return s
 }

@@ -49,7 +49,8 @@ func TestSwapDoesNotRepeatAWrite(t *testing.T) {
 		conn := new(lossyConn)
 		db := sql.OpenDB(conn)
 		defer db.Close()
-		_, err := newStore(newPool(db, Config{MaxConns: 2}, new(atomic.Bool)), table{}, (*statements).swap).Swap(t.Context(), "kind", "key", old, []byte("state"))
+		pool, locks := newPool(db, Config{MaxConns: 2}, new(atomic.Bool))
+		_, err := newStore(pool, locks, table{}, (*statements).swap).Swap(t.Context(), "kind", "key", old, []byte("state"))
 		if !errors.Is(err, driver.ErrBadConn) || errors.Is(err, entity.ErrConflict) || errors.Is(err, entity.ErrStore) || conn.writes != 1 {
 			t.Errorf("version %d: got error %v after %d writes, want ErrBadConn after 1", old, err, conn.writes)
 		}

@@ -77,7 +77,15 @@ func (s *Store) writeDocument(tx *transaction, kind, key string, doc []byte) (er
 // databaseFault reports whether any other write could have failed with err too. A trigger chooses the
 // text of its error, so only these can be listed.
 func databaseFault(err error) bool {
-	texts := []string{"disk I/O error", "database or disk is full", "disk image is malformed", "out of memory", "unable to open database file"}
+	if strings.HasPrefix(err.Error(), "constraint failed") { // some drivers mark a trigger's own error so
+		return false
+	}
+	texts := []string{
+		"disk I/O error", "database or disk is full", "disk image is malformed", "out of memory", "unable to open database file",
+		// The schema, or a trigger, is broken.
+		"no such table:", "no such column:", "no such function:", "no such module:", "no such collation sequence:", "unknown function:",
+		"has no column named", "values were supplied", "foreign key mismatch", "ON CONFLICT clause does not match", "because it is a view",
+	}
 	return locked(err) || readOnly(err) || slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(err.Error(), text) })
 }
 

@@ -57,18 +57,19 @@ type Write struct {
 	// Timeout is the longest time for which the caller waits. A SendFunc must not give up earlier.
 	Timeout time.Duration
 
-	// Blocked is for the use of a SendFunc, which sets it if the write has waited in vain for a lock.
-	Blocked bool
-
+	blocker             *LockError // set by Block
+	deadline            time.Time  // when the caller leaves
 	again, alone, later bool
 	size                int
 	done                chan struct{}
 
 	// These fields are guarded by the batcher's mutex.
-	queued    *list.Element
-	postponed bool
-	abandoned bool
-	last      error // why the latest attempt was rolled back
+	queued      *list.Element
+	quarantined bool // the list of queued is that of the quarantine
+	suspicion   suspicion
+	postponed   bool
+	abandoned   bool
+	last        error // why the latest attempt was rolled back
 }
 
 // Repeat queues w again after its batch, which err has certainly rolled back. If
@@ -103,7 +104,7 @@ func Isolate(batch []*Write, err error, suspect func(*Write) bool) {
 type SendFunc func(batch []*Write)
 
 // An OpenFunc obtains a connection for one batch, and writes nothing. Stalled reports
-// that an earlier batch is overdue, so that other connections may be dead too.
+// that an earlier batch is overdue or has met a lock, so that this one may hang too.
 type OpenFunc func(ctx context.Context, stalled bool) (SendFunc, error)
 
 // A Batcher combines the writes that arrive while a batch is in flight into the next
@@ -111,10 +112,13 @@ type OpenFunc func(ctx context.Context, stalled bool) (SendFunc, error)
 // goroutines only while it has writes.
 //
 // It keeps one batch in flight, because two would each be half as large, and starts
-// another only if that one is full or the earlier ones have stalled.
+// another only if that one is full or the earlier ones have stalled. The writes that
+// may need a lock have one further worker; see [quarantine].
 type Batcher struct {
-	open  OpenFunc
-	limit int // of workers
+	open      OpenFunc
+	limit     int // of workers
+	hangAfter time.Duration
+	locks     *sightings // explains timeouts
 
 	// opens follows the calls of open. A limit that cancels a slow ping costs a connection each time.
 	opens patience
@@ -127,12 +131,14 @@ type Batcher struct {
 	hung    int   // stalled workers whose batch has taken longer than hangAfter
 	opening bool  // a worker has yet to take its batch
 	refusal error // why the latest worker got no connection
+
+	quarantine quarantine
 }
 
 // NewBatcher returns a Batcher that has at most limit batches in flight, in addition to
 // a few that have had no result for seconds.
 func NewBatcher(limit int, open OpenFunc) *Batcher {
-	return &Batcher{open: open, limit: limit}
+	return &Batcher{open: open, limit: limit, hangAfter: hangAfter, locks: new(sightings)}
 }
 
 // Swap implements the method of [entity.Store].
@@ -157,6 +163,10 @@ func (b *Batcher) write(ctx context.Context, w *Write) (uint64, error) {
 	w.prepare()
 	limit := max(writeTimeout, store.RaisedTimeout(ctx))
 	w.Timeout = limit
+	w.deadline = time.Now().Add(limit)
+	if EndsWithin(ctx, limit) {
+		w.deadline, _ = ctx.Deadline()
+	}
 	b.mu.Lock()
 	b.push(w)
 	b.dispatch()
@@ -198,8 +208,9 @@ func (b *Batcher) abandon(w *Write, cause error) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	w.abandoned = true
+	lock := b.locks.find(w.uses)
 	if w.queued == nil && !w.postponed {
-		return fmt.Errorf("no reply from the database: %w", cause)
+		return withLock(fmt.Errorf("no reply from the database: %w", cause), cmp.Or(AsLock(w.last), lock))
 	}
 	if w.queued != nil {
 		b.remove(w)
@@ -207,18 +218,31 @@ func (b *Batcher) abandon(w *Write, cause error) error {
 	if last := cmp.Or(b.refusal, w.last); last != nil {
 		return NoEffect(fmt.Errorf("%w; last attempt: %w", cause, last))
 	}
-	return NoEffect(fmt.Errorf("waiting for the database: %w", cause))
+	return NoEffect(withLock(fmt.Errorf("waiting for the database: %w", cause), lock))
 }
 
 func (b *Batcher) push(w *Write) {
-	w.queued = b.queue.PushBack(w)
-	b.size += w.size
+	w.quarantined = b.quarantine.holds(w)
+	if !w.quarantined {
+		w.queued = b.queue.PushBack(w)
+		b.size += w.size
+		return
+	}
+	w.queued = b.quarantine.writes.PushBack(w)
+	if !b.quarantine.working {
+		b.quarantine.working = true
+		go b.workQuarantine()
+	}
 }
 
 func (b *Batcher) remove(w *Write) {
-	b.queue.Remove(w.queued)
+	if w.quarantined {
+		b.quarantine.writes.Remove(w.queued)
+	} else {
+		b.queue.Remove(w.queued)
+		b.size -= w.size
+	}
 	w.queued = nil
-	b.size -= w.size
 }
 
 // dispatch starts a worker if the queue needs one.
@@ -318,7 +342,7 @@ func (f *flight) overdue() {
 	default:
 		f.stalled = true
 		b.stalled++
-		f.timer.Reset(hangAfter - stallAfter)
+		f.timer.Reset(b.hangAfter - stallAfter)
 	}
 	b.dispatch()
 }
@@ -336,6 +360,7 @@ func (f *flight) endLocked() {
 
 // settle completes each write of a batch, or arranges its next attempt.
 func (b *Batcher) settle(batch []*Write) {
+	b.recordBlocked(batch)
 	var postponed []*Write
 	for _, w := range batch {
 		if !w.again || w.abandoned {

@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
-	"sync/atomic"
 	"time"
 )
 
@@ -21,8 +19,12 @@ type DBConfig struct {
 	// Misdirected reports that a statement had no effect, and may succeed on another connection.
 	Misdirected func(error) bool
 
-	// Around is the default of [Session.Around].
+	// Around is the default of [Session.Around]. It reports a lock timeout as a [LockError].
 	Around AroundFunc
+
+	// Lingers reports that the server continues to wait for a lock after the driver has canceled a
+	// statement. Each statement must then limit that wait to [LockWait].
+	Lingers bool
 }
 
 // An AroundFunc calls f, which sends statements on s, and returns its error with any explanation.
@@ -37,8 +39,11 @@ type DB struct {
 	SQL *sql.DB
 
 	classes DBConfig
-	writers int           // the connections that are reserved for batches of writes
-	slots   chan struct{} // for the other statements
+	writers int   // the connections that are reserved for batches of writes
+	slots   slots // for the other statements
+
+	locks  sightings // by the suffix of the table
+	groups sightings // by the name of [InGroup]
 }
 
 // CheckConnections validates the fields MaxConns and ConnectTimeout of a store's Config.
@@ -56,14 +61,13 @@ func CheckConnections(maxConns int, connectTimeout time.Duration) error {
 func NewDB(c DBConfig) *DB {
 	c.MaxConns = cmp.Or(c.MaxConns, 16)
 	writers := max(1, c.MaxConns/4)
-	return &DB{Pool: NewPool(c.PoolConfig), SQL: c.DB, classes: c, writers: writers, slots: make(chan struct{}, c.MaxConns-writers)}
+	return &DB{Pool: NewPool(c.PoolConfig), SQL: c.DB, classes: c, writers: writers, slots: newSlots(c.MaxConns - writers)}
 }
 
 // NewBatcher returns a Batcher that calls send for each batch, which is not empty. Stalled reports that an
-// earlier batch is overdue.
+// earlier batch is overdue, or has met a lock.
 func (db *DB) NewBatcher(send func(s *Session, batch []*Write, stalled bool)) *Batcher {
-	var waiting atomic.Bool // a blocked write is in flight
-	return NewBatcher(db.writers, func(ctx context.Context, stalled bool) (SendFunc, error) {
+	b := NewBatcher(db.writers, func(ctx context.Context, stalled bool) (SendFunc, error) {
 		conn, err := db.ConnectForWrite(ctx, stalled)
 		if err != nil {
 			return nil, err
@@ -71,28 +75,25 @@ func (db *DB) NewBatcher(send func(s *Session, batch []*Write, stalled bool)) *B
 		return func(batch []*Write) {
 			s := db.session(conn)
 			defer s.release()
-			// Some locks, such as that of an uncommitted insertion, show only to a write that waits for them.
-			// Such writes take turns, so that they occupy one connection in all.
-			if len(batch) == 1 && batch[0].Blocked {
-				if !waiting.CompareAndSwap(false, true) {
-					batch[0].Postpone(ErrLocked)
-					return
-				}
-				defer waiting.Store(false)
-			}
 			if len(batch) > 0 {
 				send(s, batch, stalled)
 			}
 		}, nil
 	})
+	b.locks = &db.locks
+	if db.writers == 1 { // a statement that has no lock timeout would delay all other writes
+		b.hangAfter = LockWait
+	}
+	return b
 }
-
-// ErrLocked is the cause of a write that was postponed.
-var ErrLocked = errors.New("another session has locked the row")
 
 // Fail decides the fate of each write in a batch that has failed with err. NoEffect reports that the
 // batch was certainly rolled back.
 func (db *DB) Fail(batch []*Write, err error, noEffect bool) {
+	if lock := AsLock(err); lock != nil && noEffect {
+		Block(batch, lock)
+		return
+	}
 	unusable := db.classes.Unusable(err)
 	if unusable {
 		db.Sweep(err)
@@ -126,30 +127,40 @@ type Work[T any] func(context.Context, *Session) (T, error)
 
 // Read runs work, which must be safe to repeat.
 func Read[T any](ctx context.Context, db *DB, work Work[T]) (T, error) {
-	return withSlot(ctx, db, func() (T, error) { return readInSlot(ctx, db, work) })
+	needed := []semaphore{db.slots.general, db.slots.all}
+	return withSlot(ctx, db, needed, func(p *permit) (T, error) { return readInSlot(ctx, db, p, work) })
 }
 
-// readInSlot is like Read for a caller that holds a slot.
-func readInSlot[T any](ctx context.Context, db *DB, work Work[T]) (T, error) {
+// Inspect is like Read for a query about the statements that occupy the slots, so it needs none. A store
+// must run only one at a time.
+func Inspect[T any](db *DB, work Work[T]) (T, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), db.StatementLimit())
+	defer cancel()
+	return readInSlot(ctx, db, new(permit), work)
+}
+
+// readInSlot is like Read for a caller that holds a permit.
+func readInSlot[T any](ctx context.Context, db *DB, p *permit, work Work[T]) (T, error) {
 	return Use(ctx, db.Pool, func(ctx context.Context, conn *sql.Conn) (T, error) {
-		return finish(ctx, db.session(conn), work)
+		return finish(ctx, db.session(conn), p, work)
 	})
 }
 
 // Change runs work so that it takes effect at most once.
 func Change[T any](ctx context.Context, db *DB, work Work[T]) (T, error) {
-	attempt := func() (result T, err error) {
+	attempt := func(p *permit) (result T, err error) {
 		conn, err := db.ConnectForWrite(ctx, false)
 		if err != nil {
 			return result, err
 		}
-		return finish(ctx, db.session(conn), work)
+		return finish(ctx, db.session(conn), p, work)
 	}
-	return withSlot(ctx, db, func() (T, error) {
-		result, err := attempt()
+	needed := []semaphore{db.slots.changes, db.slots.general, db.slots.all}
+	return withSlot(ctx, db, needed, func(p *permit) (T, error) {
+		result, err := attempt(p)
 		if db.classes.Misdirected(err) {
 			db.Sweep(err)
-			return attempt()
+			return attempt(p)
 		}
 		return result, err
 	})
@@ -185,30 +196,6 @@ func (db *DB) ExecCount(ctx context.Context, statement string, args ...any) (cha
 	})
 }
 
-// withSlot waits for a free slot, and calls f until its error is not transient.
-func withSlot[T any](ctx context.Context, db *DB, f func() (T, error)) (result T, err error) {
-	if err := db.takeSlot(ctx); err != nil {
-		return result, err
-	}
-	defer db.releaseSlot()
-	err = Repeat(ctx, db.classes.Transient, func() (err error) {
-		result, err = f()
-		return err
-	})
-	return result, err
-}
-
-func (db *DB) takeSlot(ctx context.Context) error {
-	select {
-	case db.slots <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-	}
-	return db.WithLastFailure(fmt.Errorf("waiting for one of the store's connections: %w", ctx.Err()))
-}
-
-func (db *DB) releaseSlot() { <-db.slots }
-
 func (db *DB) session(conn *sql.Conn) *Session {
-	return &Session{DB: db, Conn: conn, Around: db.classes.Around}
+	return &Session{DB: db, Conn: conn, Around: db.classes.Around, caller: context.Background()}
 }

@@ -70,7 +70,14 @@ func (db *DB) NewReader(l Lookup) *Reader { return &Reader{db: db, lookup: l} }
 
 // Read returns the latest record of a key.
 func (r *Reader) Read(ctx context.Context, kind, key string) (entity.Record, error) {
-	id := RowID(kind, key)
+	record, err := r.read(ctx, RowID(kind, key))
+	if err != nil && ctx.Err() != nil {
+		err = withLock(err, r.db.locks.named(""))
+	}
+	return record, err
+}
+
+func (r *Reader) read(ctx context.Context, id []byte) (entity.Record, error) {
 	b, position := r.join(id)
 	if b == nil {
 		defer r.landed()
@@ -85,10 +92,9 @@ func (r *Reader) Read(ctx context.Context, kind, key string) (entity.Record, err
 		select {
 		case <-stalled:
 			stalled = nil
-			slots = r.db.slots
+			slots = r.db.slots.all
 		case slots <- struct{}{}:
-			defer r.db.releaseSlot()
-			return r.readInSlot(ctx, id)
+			return r.readInSlot(ctx, &permit{held: []semaphore{r.db.slots.all}}, id)
 		case <-b.done:
 			if b.results != nil && !b.results[position].Omitted && ctx.Err() == nil {
 				return b.results[position].Record, nil
@@ -156,20 +162,20 @@ func (r *Reader) send(b *readBatch, wait time.Duration) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), r.db.StatementLimit())
 	defer cancel()
-	err := r.db.takeSlot(ctx)
+	p, err := r.db.acquire(ctx, r.db.slots.all)
 	r.seal(b)
 	defer r.landed()
 	if err != nil {
 		close(b.done)
 		return
 	}
-	defer r.db.releaseSlot()
+	defer p.release()
 
 	// The statement continues after a stall, so that the pool notices a silent connection.
 	stall := time.AfterFunc(readStall, func() { close(b.stalled) })
 	defer stall.Stop()
 	// After a failure, the statement of each read reports the error.
-	b.results, _ = readInSlot(ctx, r.db, func(ctx context.Context, s *Session) ([]ReadResult, error) {
+	b.results, _ = readInSlot(ctx, r.db, p, func(ctx context.Context, s *Session) ([]ReadResult, error) {
 		return r.lookup.Many(ctx, s, b.ids)
 	})
 	close(b.done)
@@ -185,18 +191,19 @@ func (r *Reader) seal(b *readBatch) {
 }
 
 func (r *Reader) readAlone(ctx context.Context, id []byte) (entity.Record, error) {
-	if err := r.db.takeSlot(ctx); err != nil {
+	p, err := r.db.acquire(ctx, r.db.slots.all)
+	if err != nil {
 		return entity.Record{}, err
 	}
-	defer r.db.releaseSlot()
-	return r.readInSlot(ctx, id)
+	return r.readInSlot(ctx, p, id)
 }
 
-// readInSlot is like readAlone for a caller that holds a slot.
-func (r *Reader) readInSlot(ctx context.Context, id []byte) (entity.Record, error) {
+// readInSlot is like readAlone for a caller that holds a permit, which it releases.
+func (r *Reader) readInSlot(ctx context.Context, p *permit, id []byte) (entity.Record, error) {
+	defer p.release()
 	var record entity.Record
-	err := Repeat(ctx, r.db.classes.Transient, func() (err error) {
-		record, err = readInSlot(ctx, r.db, func(ctx context.Context, s *Session) (entity.Record, error) {
+	err := Repeat(ctx, r.db.repeatable, func() (err error) {
+		record, err = readInSlot(ctx, r.db, p, func(ctx context.Context, s *Session) (entity.Record, error) {
 			return r.lookup.One(ctx, s, id)
 		})
 		return err

@@ -20,6 +20,7 @@ type Session struct {
 	// Around encloses each call of Run, as with a transaction.
 	Around AroundFunc
 
+	caller context.Context
 	failed bool // a statement has failed or was canceled
 	broken bool // the fault is that of the connection
 }
@@ -31,6 +32,7 @@ func (s *Session) Run(ctx context.Context, f func() error) error {
 	if err == nil {
 		s.DB.Replied(began)
 	}
+	s.DB.recordLocks(ctx, err)
 	s.failed = s.failed || err != nil || ctx.Err() != nil
 	s.broken = s.broken || s.DB.classes.Unusable(err)
 	return err
@@ -43,12 +45,16 @@ func (s *Session) Alive() bool {
 	return s.DB.Ping(ctx, s.Conn) == nil
 }
 
+// Abandoned returns an error if the caller has left, so that a transaction should not commit.
+func (s *Session) Abandoned() error { return s.caller.Err() }
+
 // Spoil keeps the connection from being used again, because its state is unknown.
 func (s *Session) Spoil() { s.broken = true }
 
 // finish runs work on s, and releases s. It returns early if ctx ends.
-func finish[T any](ctx context.Context, s *Session, work Work[T]) (T, error) {
-	return Await(ctx, s.DB.Pool, func(T) {}, func() (result T, err error) {
+func finish[T any](ctx context.Context, s *Session, p *permit, work Work[T]) (T, error) {
+	s.caller = ctx
+	run := func(ctx context.Context) (result T, err error) {
 		defer s.release()
 		err = s.Run(ctx, func() (err error) {
 			result, err = work(ctx, s)
@@ -59,7 +65,11 @@ func finish[T any](ctx context.Context, s *Session, work Work[T]) (T, error) {
 			return zero, err
 		}
 		return result, nil
-	})
+	}
+	if s.DB.classes.Lingers {
+		return linger(ctx, p, run)
+	}
+	return Await(ctx, s.DB.Pool, func(T) {}, func() (T, error) { return run(ctx) })
 }
 
 // release ends the session.
