@@ -242,6 +242,21 @@ func (c *Cluster) Remove(ctx context.Context, ids ...string) error {
 	return c.apply(ctx, "remove", Changes{Remove: ids}, nil)
 }
 
+// Evict evicts members that the caller knows to be dead, as an [Eviction] does after its
+// timeout. Unlike a removed node, an evicted one is forgotten after Config.ForgetAfter, and
+// may return by Eviction.Readmit. Evict ignores the IDs of members that are alive or suspect,
+// including this node, and IDs that are not in the ring.
+//
+// Evict needs no Config.Eviction, and disregards Eviction.Side. If both sides of a partition
+// call it, they stay separate as under [AnyStays]. It returns when [Cluster.Insert] would.
+func (c *Cluster) Evict(ctx context.Context, ids ...string) error {
+	_, err := c.command(ctx, func(now time.Time, n *core.Node, out *effect.Output) message.Ticket { return n.Evict(now, ids, out) })
+	if err != nil {
+		return fmt.Errorf("membership: evict: %w", err)
+	}
+	return nil
+}
+
 // Changes is a batch of ring changes that is applied atomically. An ID may appear in it
 // only once.
 type Changes struct {

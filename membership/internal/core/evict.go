@@ -8,6 +8,16 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/timer"
 )
 
+// Evict evicts those of the given members that are down, stopped, or have never been reached.
+func (n *Node) Evict(now time.Time, ids []string, out *effect.Output) message.Ticket {
+	if n.leave != nil {
+		return n.Refuse(effect.ErrLeaving, out)
+	}
+	t := n.tickets.Next()
+	n.do(now, t, n.absent.Named(ids), out)
+	return t
+}
+
 // tickAbsent dials and evicts absent members. It runs once a Period while there are any.
 func (n *Node) tickAbsent(now time.Time, out *effect.Output) {
 	if !timer.Due(n.absent.Deadline(), now) {

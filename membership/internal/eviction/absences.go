@@ -192,11 +192,7 @@ func (a *Absences) Overdue(now time.Time, leased bool, out *effect.Output) (ops 
 		if x.spared && needsLease || x.since.After(overdue) || x.since.After(settled) {
 			continue
 		}
-		if known := a.replica.Known(x.id); known.Present(a.replica.Policy()) {
-			ops = append(ops, replica.Operation{ID: x.id, Known: known, Op: placement.Op{
-				Kind: placement.Tomb, Reason: placement.Evicted, Epoch: x.epoch, Inc: x.inc,
-			}})
-		}
+		ops = a.appendEviction(ops, x)
 	}
 	if len(ops) == 0 || a.replica.Detector.Yields() || !a.cfg.SplitBrain.Allows(a.Tally(), a.cfg.Quorum) {
 		return nil
@@ -207,6 +203,33 @@ func (a *Absences) Overdue(now time.Time, leased bool, out *effect.Output) (ops 
 		return nil
 	}
 	return ops
+}
+
+// Named returns the evictions of those of the given members that are absent or have no record. A
+// member that dies before its record has spread is never declared down.
+func (a *Absences) Named(ids []string) (ops []replica.Operation) {
+	if a.replica.Detector.Yields() {
+		return nil // its records are stale
+	}
+	for _, id := range slices.Compact(slices.Sorted(slices.Values(ids))) {
+		switch i, absent := a.search(id); {
+		case absent:
+			ops = a.appendEviction(ops, a.list[i])
+		case !a.replica.Seen(id):
+			ops = a.appendEviction(ops, absence{id: id})
+		}
+	}
+	return ops
+}
+
+// appendEviction appends the eviction of a node, if it is still a member after the staged writes.
+func (a *Absences) appendEviction(ops []replica.Operation, x absence) []replica.Operation {
+	known := a.replica.Known(x.id)
+	if !known.Member(a.replica.Policy()) {
+		return ops
+	}
+	op := placement.Op{Kind: placement.Tomb, Reason: placement.Evicted, Epoch: x.epoch, Inc: x.inc}
+	return append(ops, replica.Operation{ID: x.id, Known: known, Op: op})
 }
 
 // turns returns the total length of the eviction turns of the given number of members.
@@ -276,7 +299,8 @@ func (a *Absences) Tally() Tally {
 }
 
 // Settles reports whether a side with the given tally reaches all members, or is going to evict
-// the others.
+// the others. A side that evicts only on request cannot count on one: the caller's arbiter may have
+// chosen the other side, whose evictions must then stand.
 func (a *Absences) Settles(t Tally) bool {
 	spared := slices.ContainsFunc(a.list, func(x absence) bool { return x.spared })
 	return t.Unreachable == 0 || a.cfg.RemoveDownAfter > 0 && a.cfg.SplitBrain.Allows(t, a.cfg.Quorum) && !spared
