@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"runtime"
 	"strings"
 	"testing"
 	"unsafe"
@@ -144,5 +145,65 @@ func TestNamesAreComparedOnce(t *testing.T) {
 	name[0] = 'A'
 	if got := a.Compare(&b); got != vectorclock.Equal {
 		t.Errorf("second Compare = %v, want the cached Equal", got)
+	}
+}
+
+// A store replaces a decoded clock with a modified clone. The clone must not keep the
+// storage of the first version alive.
+func TestWrittenCloneReleasesTheOriginal(t *testing.T) {
+	heap := func() int64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.GC() // the first collection leaves the contents of pools
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc)
+	}
+	for _, n := range []int{3, 10, 100} {
+		var peer vectorclock.Clock
+		for i := range n {
+			testenv.Must(peer.Increment(fmt.Sprint(i), 1))
+		}
+		data := testenv.Must(peer.MarshalBinary())
+		testenv.Must(peer.Increment("0", 2))
+		for name, write := range map[string]func(c *vectorclock.Clock){
+			"Merge": func(c *vectorclock.Clock) { c.Merge(&peer) },
+			"Increment": func(c *vectorclock.Clock) {
+				testenv.Must(c.Increment("0", 2))
+				testenv.Must(c.Increment("1", 2))
+			},
+		} {
+			start := heap()
+			store := make([]vectorclock.Clock, 5000)
+			for i := range store {
+				if err := store[i].UnmarshalBinary(data); err != nil {
+					t.Fatal(err)
+				}
+			}
+			before := heap() - start
+			for i := range store {
+				store[i] = store[i].Clone()
+				write(&store[i])
+			}
+			if after := heap() - start; after > before+before/10 {
+				t.Errorf("clocks of %d entries grow from %d to %d bytes by %s", n, before, after, name)
+			}
+			runtime.KeepAlive(store)
+		}
+	}
+}
+
+func TestAddingActorsAllocatesRarely(t *testing.T) {
+	var actors []string
+	for i := range 100 {
+		actors = append(actors, fmt.Sprint(i))
+	}
+	got := testing.AllocsPerRun(10, func() {
+		kept = vectorclock.Clock{}
+		for _, actor := range actors {
+			testenv.Must(kept.Increment(actor, 1))
+		}
+	})
+	if got > 20 {
+		t.Errorf("adding 100 actors allocates %v times, want at most 20", got)
 	}
 }

@@ -129,7 +129,7 @@ func (c *Clock) All() iter.Seq2[string, Entry] {
 
 // Actors returns an iterator over the names of the actors that have an entry, sorted
 // bytewise.
-func (c *Clock) Actors() iter.Seq[string] { return slices.Values(c.actors().names) }
+func (c *Clock) Actors() iter.Seq[string] { return slices.Values(c.actors().share().names) }
 
 // Dots returns an iterator over the latest event seen from each actor, sorted bytewise
 // by actor name. It skips entries with a count of zero.

@@ -65,20 +65,31 @@ func (c *Clock) comparePending(o *Clock) Ordering {
 
 // compareOther compares clocks with different actors.
 func (c *Clock) compareOther(o *Clock) Ordering {
-	a, b := c.actors(), o.actors()
-	switch len(a.names) - len(b.names) {
+	a, b := c.stale(), o.stale()
+	switch len(a.counts) - len(b.counts) {
+	case 0:
 	case 1:
-		if gap, ok := b.gapIn(a); ok {
+		if gap, ok := b.actors.gapIn(a.actors); ok {
 			return OrderingOf(c.compareAround(o, gap))
 		}
 	case -1:
-		if gap, ok := a.gapIn(b); ok {
+		if gap, ok := a.actors.gapIn(b.actors); ok {
 			behind, ahead := o.compareAround(c, gap)
 			return OrderingOf(ahead, behind)
 		}
+	default:
+		return OrderingOf(c.compareByName(o))
+	}
+	// Each clock has an actor that the other lacks, so they are concurrent if every actor has
+	// events. Large clocks skip that test, because the pass by name can stop earlier.
+	if len(a.counts) < 2*blockLen && allPositive(a.counts) && allPositive(b.counts) {
+		return Concurrent
 	}
 	return OrderingOf(c.compareByName(o))
 }
+
+// allPositive reports whether no count is zero.
+func allPositive(counts []int64) bool { return !slices.Contains(counts, 0) }
 
 // compareAround compares c with a clock that has all of its actors except the one at index
 // gap. It reports whether any count of c is greater, and whether any is less.

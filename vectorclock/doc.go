@@ -1,31 +1,45 @@
 // Package vectorclock implements vector clocks, which determine whether one version of
 // a state supersedes another or the two are concurrent.
 //
+// Most programs need only these calls:
+//
+//	var mine, theirs vectorclock.Clock
+//	_, err := mine.Increment("ams-1", time.Now().UnixMicro()) // this replica writes
+//	data, err := mine.MarshalBinary()                         // send it with the value
+//	err = theirs.UnmarshalBinary(received)
+//	order := mine.Compare(&theirs) // Before, After, Equal or Concurrent
+//	mine.Merge(&theirs)            // mine has now seen the events of both
+//
 // A [Clock] holds an event counter for each actor. An actor is any source of events,
 // typically a replica. One clock is before, after, equal to or concurrent with another
 // (Fidge 1988, Mattern 1989), and merging two clocks takes the maximum of each counter.
-// [Siblings] is a multi-value register, a CRDT that keeps all concurrently written
-// values. [Clock.Trim] limits a clock's size by pruning old entries.
-// [Clock.IncrementTrimmed] writes to pruned clocks, and [Clock.CompareTrimmed] compares
-// them without mistaking an older one for the newer.
+// Each replica needs an actor name of its own.
 //
-// # Common tasks
+// # Choosing a type
 //
-//   - Record a local write with [Clock.Increment], using an actor name that is unique
-//     to the replica.
-//   - Incorporate another replica's clock with [Clock.Merge].
-//   - Find out which version supersedes the other with [Clock.Compare].
+//   - A [Clock] orders the versions of a value, and leaves conflicts to the caller.
+//   - [Siblings] stores the value too. It is a multi-value register, a CRDT that keeps all
+//     concurrently written values.
+//   - A [Ticker] bundles an actor name with a time source.
+//   - A [Decoder] parses untrusted input within limits.
+//
+// # Other tasks
+//
+//   - Convert from and to a map of counters with [FromCounts] and [Clock.Counts].
+//   - Limit a clock's size with [Clock.Trim], which prunes old entries. Write to pruned
+//     clocks with [Clock.IncrementTrimmed]. [Clock.CompareTrimmed] compares them without
+//     mistaking an older one for the newer.
 //   - Iterate over the entries with [Clock.All], or over the differences between two
 //     clocks with [Clock.Explain].
 //   - Serialize a clock with [encoding/json], or more compactly with
-//     [Clock.MarshalBinary]. A [Decoder] parses untrusted input within limits.
+//     [Clock.MarshalBinary].
 //
 // # Timestamps
 //
 // Each entry also has timestamps, which Trim uses to choose the entries to prune.
 // [Clock.Compare] ignores them. The package never reads the system clock. Instead, each
 // write takes the time as an argument in Unix microseconds, normally
-// time.Now().UnixMicro(). A [Ticker] bundles an actor name with a time source.
+// time.Now().UnixMicro().
 //
 // # Concurrency
 //

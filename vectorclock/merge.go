@@ -1,9 +1,6 @@
 package vectorclock
 
-import (
-	"slices"
-	"strings"
-)
+import "strings"
 
 // Merge merges o into c, so that c has seen the events of both, and reports whether c
 // changed. For each actor it keeps the greater entry, comparing Count, then Updated,
@@ -16,7 +13,7 @@ import (
 // [Clock.CompareTrimmed] reports an exact result, and trimmed clocks with the same
 // entries need not be [Clock.Identical].
 //
-// Merge takes O(entries) time. It allocates only if c changes and either shares
+// Merge takes O(entries) time. It allocates only if c changes and either shares its
 // storage with a clone or has different actors than o.
 func (c *Clock) Merge(o *Clock) (changed bool) {
 	a, b := c.stale(), o.stale()
@@ -28,34 +25,11 @@ func (c *Clock) Merge(o *Clock) (changed bool) {
 		n := len(a.counts)
 		i, changed := a.raise(b, 0, n)
 		if i < n {
-			c.mergeIntoCopy(b)
-			return true
+			_, changed = c.write().raise(b, i, n)
 		}
 		return changed
 	}
 	return c.mergeEntries(o)
-}
-
-// mergeIntoCopy completes a merge that raise could not do in place. The body o has the same
-// actors, and c has no pending write.
-func (c *Clock) mergeIntoCopy(o *body) {
-	b := c.b
-	if !slices.Equal(b.inserted, o.inserted) {
-		c.write().raise(o, 0, len(o.counts))
-		return
-	}
-	merged := b.borrow() // b is shared, or raise would not have stopped
-	n := len(merged.counts)
-	mc, mu := merged.counts[:n], merged.updated[:n]
-	bc, bu, oc, ou := b.counts[:n], b.updated[:n], o.counts[:n], o.updated[:n]
-	for i := range n {
-		count, updated := bc[i], bu[i]
-		if count < oc[i] || count == oc[i] && updated < ou[i] {
-			count, updated = oc[i], ou[i]
-		}
-		mc[i], mu[i] = count, updated
-	}
-	c.b = merged
 }
 
 // mergeTrimmed merges the entries and the summaries of trimmed entries.
@@ -81,12 +55,7 @@ func (c *Clock) mergeEntries(o *Clock) (changed bool) {
 	// A pending write only raises an entry, so it can be merged after the columns.
 	changed = c.stale() != b && c.mergeColumns(b)
 	if i := o.pending.index(); i >= 0 && c.entry(i).less(o.entry(i)) {
-		e := o.entry(i)
-		own := c.writeEntry(i, e.Inserted)
-		own.counts[i], own.updated[i] = int64(e.Count), e.Updated
-		if !own.borrowed {
-			own.inserted[i] = e.Inserted
-		}
+		c.write().set(i, o.entry(i))
 		changed = true
 	}
 	return changed
@@ -102,11 +71,11 @@ func (c *Clock) mergeColumns(o *body) (changed bool) {
 		}
 		var raised bool
 		i, raised = b.raise(o, i, end)
-		changed = changed || raised
 		switch {
 		case i == end:
+			changed = changed || raised
 		case c.entry(i).less(o.entry(i)):
-			c.writeEntry(i, o.inserted[i])
+			c.unshare(0)
 		default: // the pending write of c supersedes this entry
 			i++
 		}
@@ -115,8 +84,7 @@ func (c *Clock) mergeColumns(o *body) (changed bool) {
 }
 
 // raise replaces each entry of b in [from, to) with the entry of o if that is greater,
-// and returns to. If an entry needs a write to a shared or borrowed column, it stops there
-// and returns that index.
+// and returns to. If b is shared, it returns the index of the first such entry instead.
 func (b *body) raise(o *body, from, to int) (stop int, changed bool) {
 	bc, bu, bi := b.counts[:to], b.updated[:to], b.inserted[:to]
 	oc, ou, oi := o.counts[:to], o.updated[:to], o.inserted[:to]
@@ -127,13 +95,7 @@ func (b *body) raise(o *body, from, to int) (stop int, changed bool) {
 		if b.shared.Load() {
 			return int(i), false
 		}
-		if bi[i] != oi[i] {
-			if b.borrowed {
-				return int(i), changed
-			}
-			bi[i] = oi[i]
-		}
-		bc[i], bu[i], changed = oc[i], ou[i], true
+		bc[i], bu[i], bi[i], changed = oc[i], ou[i], oi[i], true
 	}
 	return to, changed
 }
@@ -231,9 +193,9 @@ func unite(buf []byte, first, second *roster) (_ *roster, sources []byte) {
 	}
 	switch len(sources) {
 	case len(a):
-		return first, sources
+		return first.share(), sources
 	case len(b):
-		return second, sources
+		return second.share(), sources
 	}
 	names := make([]string, len(sources))
 	i, j := 0, 0
@@ -253,7 +215,7 @@ func unite(buf []byte, first, second *roster) (_ *roster, sources []byte) {
 func rosterOf(names []string, known ...*roster) *roster {
 	for _, r := range known {
 		if len(r.names) == len(names) {
-			return r
+			return r.share()
 		}
 	}
 	return &roster{names: names}

@@ -4,7 +4,7 @@ package vectorclock
 // at most one pending write:
 //
 //   - Readers call actors, summary and entry, which return the current state.
-//   - Writers call advance or one of the write methods, or replace the whole Clock.
+//   - Writers call advance or write, or replace the whole Clock.
 //   - Fast paths that read the columns call stale, and must handle the pending write.
 
 // A pending write replaces the count and the update time of one entry of a shared
@@ -45,38 +45,16 @@ func (c *Clock) aliases(o *Clock) bool { return c.b == o.b && c.pending == o.pen
 
 // write returns a body that holds the whole state of c and may be modified.
 func (c *Clock) write() *body {
-	if !c.stale().writable() {
+	if c.b == nil || c.b.shared.Load() {
 		c.unshare(0)
 	}
 	return c.b
 }
 
-// writeCounts is like write, but only the counts, the update times and the hint may be
-// modified. The clock must have entries.
-func (c *Clock) writeCounts() *body {
-	if c.b.shared.Load() {
-		b := c.b.borrow()
-		copy(b.counts, c.b.counts)
-		copy(b.updated, c.b.updated)
-		c.adopt(b)
-	}
-	return c.b
-}
-
-// writeEntry returns a body in which the entry at index i may be replaced by an entry with
-// the given insertion time.
-func (c *Clock) writeEntry(i int, inserted int64) *body {
-	if c.b.inserted[i] != inserted {
-		return c.write()
-	}
-	return c.writeCounts()
-}
-
-// unshare copies the whole body, with capacity for more entries.
-func (c *Clock) unshare(more int) { c.adopt(c.stale().clone(more)) }
-
-// adopt replaces the body with its copy b, and applies the pending write to the copy.
-func (c *Clock) adopt(b *body) {
+// unshare copies the body, with capacity for more entries, and applies the pending
+// write to the copy.
+func (c *Clock) unshare(more int) {
+	b := c.stale().clone(more)
 	if i := c.pending.index(); i >= 0 {
 		b.counts[i], b.updated[i], b.hint = c.pending.count, c.pending.updated, i
 	}
@@ -92,9 +70,9 @@ func (c *Clock) advance(i int, e Entry, count uint64, at int64) {
 		c.pending = pending{i + 1, int64(count), updated}
 		return
 	}
+	b := c.write()
 	if e.Count == 0 {
-		c.write().back(Entry{count, e.Inserted, at})
+		b.back(Entry{count, e.Inserted, at})
 	}
-	b := c.writeCounts()
 	b.counts[i], b.updated[i], b.hint = int64(count), updated, i
 }

@@ -105,6 +105,7 @@ func operations(actor string, count uint64, now int64) map[string]func(c, o *vec
 		"Count":            func(c, _ clock) any { return c.Count(actor) },
 		"Covers":           func(c, _ clock) any { return c.Covers(dot) },
 		"Descends":         func(c, o clock) any { return c.Descends(o) },
+		"Counts":           func(c, _ clock) any { return c.Counts() },
 		"Dots":             func(c, _ clock) any { return slices.Collect(c.Dots()) },
 		"Entry":            func(c, _ clock) any { return all(c.Entry(actor)) },
 		"Equal":            func(c, o clock) any { return c.Equal(o) },

@@ -5,10 +5,15 @@ import (
 	"sync/atomic"
 )
 
-// A roster is a sorted list of distinct actor names. It is immutable, so clocks with
-// the same actors can share one and be compared without comparing names.
+// A roster is a sorted list of distinct actor names. Clocks with the same actors can share
+// one, and are then compared without comparing names. A roster is immutable unless it is
+// growing and not yet shared.
 type roster struct {
 	names []string
+	// growing is set if the roster was made for one body, which may add names in place.
+	growing bool
+	// shared is set once anything but that body refers to a growing roster; see share.
+	shared atomic.Bool
 	// id is 0, or a number that only rosters with the same names have; see same.
 	id atomic.Uint64
 	// superset remembers a roster with one more name; see gapIn.
@@ -71,11 +76,48 @@ func prefix(name string) (p uint64) {
 	return p
 }
 
-// with returns a copy of r with actor inserted at index i.
-func (r *roster) with(i int, actor string) *roster {
-	names := make([]string, 0, len(r.names)+1)
-	names = append(append(append(names, r.names[:i]...), actor), r.names[i:]...)
-	return &roster{names: names}
+// share makes r immutable and returns it. It must be called before a second body or an
+// iterator refers to r. Readers may call it concurrently.
+func (r *roster) share() *roster {
+	if r.mutable() {
+		r.shared.Store(true)
+	}
+	return r
+}
+
+func (r *roster) mutable() bool { return r.growing && !r.shared.Load() }
+
+// with returns a roster that also has actor, at index i. It modifies r if it may, and
+// otherwise makes a copy with the given capacity.
+func (r *roster) with(i int, actor string, capacity int) *roster {
+	if r.mutable() {
+		r.dropCaches()
+	} else {
+		r = growingRoster(r.names, capacity)
+	}
+	r.names = append(r.names, "")
+	copy(r.names[i+1:], r.names[i:])
+	r.names[i] = actor
+	return r
+}
+
+// dropCaches discards all that was derived from the names of a mutable roster.
+func (r *roster) dropCaches() { *r = roster{names: r.names, growing: true} }
+
+// growingRoster returns a mutable roster with a copy of names.
+func growingRoster(names []string, capacity int) *roster {
+	const small = 4
+	if capacity > small {
+		return &roster{names: append(make([]string, 0, capacity), names...), growing: true}
+	}
+	// Most clocks are this small, and save an allocation.
+	p := new(struct {
+		roster
+		room [small]string
+	})
+	p.names = append(p.room[:0], names...)
+	p.growing = true
+	return &p.roster
 }
 
 // without returns a copy of r without the actors at the given ascending indexes.

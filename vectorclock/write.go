@@ -3,7 +3,6 @@ package vectorclock
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"unicode/utf8"
 )
 
@@ -33,10 +32,11 @@ func checkCount(actor string, count uint64) error {
 // The timestamp now is in Unix microseconds. The error wraps [ErrActor] if the name is
 // empty, too long or not valid UTF-8.
 func (c *Clock) Insert(actor string, now int64) error {
-	if c.Has(actor) {
+	i, ok := c.find(actor)
+	if ok {
 		return nil
 	}
-	return c.put(actor, Entry{Inserted: now, Updated: now})
+	return c.insert(i, actor, Entry{Inserted: now, Updated: now})
 }
 
 // Increment records a new event by actor and returns its dot. It sets the entry's
@@ -85,7 +85,7 @@ func (c *Clock) IncrementFrom(actor string, floor uint64, now int64) (Dot, error
 		if err := checkFloor(actor, floor); err != nil {
 			return Dot{}, fmt.Errorf("vectorclock: %w", err)
 		}
-		if err := c.put(actor, Entry{floor + 1, now, now}); err != nil {
+		if err := c.insert(i, actor, Entry{floor + 1, now, now}); err != nil {
 			return Dot{}, err
 		}
 		return Dot{actor, floor + 1}, nil
@@ -131,7 +131,7 @@ func (c *Clock) Witness(d Dot, at int64) (news bool, err error) {
 	case !ok && d.Count == 0:
 		return false, nil
 	case !ok:
-		err := c.put(d.Actor, Entry{d.Count, at, at})
+		err := c.insert(i, d.Actor, Entry{d.Count, at, at})
 		return err == nil, err
 	}
 	e := c.entry(i)
@@ -159,7 +159,7 @@ func (c *Clock) Set(actor string, count uint64, updated, now int64) (back bool, 
 	}
 	i, ok := c.find(actor)
 	if !ok {
-		return false, c.put(actor, Entry{count, now, updated})
+		return false, c.insert(i, actor, Entry{count, now, updated})
 	}
 	b := c.write()
 	if b.counts[i] == 0 {
@@ -170,32 +170,22 @@ func (c *Clock) Set(actor string, count uint64, updated, now int64) (back bool, 
 	return back, nil
 }
 
-// put creates or overwrites the entry for actor.
-func (c *Clock) put(actor string, e Entry) error {
-	i, ok := c.find(actor)
-	if !ok {
-		if err := checkActor(actor); err != nil {
-			return fmt.Errorf("vectorclock: %w", err)
-		}
-		c.insert(i, actor)
-		c.write().back(e)
+// insert adds an entry for a new actor, whose place in the roster is index i.
+func (c *Clock) insert(i int, actor string, e Entry) error {
+	if err := checkActor(actor); err != nil {
+		return fmt.Errorf("vectorclock: %w", err)
 	}
-	b := c.write()
-	b.set(i, e)
-	b.hint = i
-	return nil
-}
-
-// insert adds a zero entry for actor at index i.
-func (c *Clock) insert(i int, actor string) {
-	if !c.stale().writable() {
+	b := c.stale()
+	switch n := len(b.counts); {
+	case b.shared.Load():
 		c.unshare(1)
+	case n == cap(b.counts):
+		// The clock is being built, so more actors are likely to follow.
+		c.unshare(n/2 + 4)
 	}
-	b := c.write()
-	b.actors = b.actors.with(i, actor)
-	b.counts = slices.Insert(b.counts, i, 0)
-	b.updated = slices.Insert(b.updated, i, 0)
-	b.inserted = slices.Insert(b.inserted, i, 0)
+	c.b.insert(i, actor, e)
+	c.b.back(e)
+	return nil
 }
 
 // Remove deletes the entry for actor, and reports whether there was one. Unlike

@@ -34,14 +34,14 @@ var goals = []goal{
 	{work: compareConcurrent, times: [4]float64{1.5, 2.5, 4, 15}},
 	{work: compareOneMore, times: [4]float64{0, 1.6, 1.6, 1.6}},
 	{work: compareNewPairs, times: [4]float64{0, 1, 1, 1}, note: "64 clocks on each side; ours must read the names"},
-	{work: compareOthers},
+	{work: compareOthers, times: [4]float64{0.8, 1}},
 	{work: incrementOwn, times: [4]float64{1.5, 3, 4, 4}},
 	{work: mergeNothing, times: [4]float64{1, 2, 6, 7}},
 	{work: mergeOne, times: [4]float64{1, 1.5, 3, 4}},
 	{work: mergeHalf, times: [4]float64{1, 1.5, 1, 1}},
 	{work: mergeOthers, times: [4]float64{0.55, 0.85, 1, 0.8}},
 	{work: mergeSubset},
-	{work: build, sizeMax: 100, note: "ours copies the list of names for each new actor"},
+	{work: build, times: [4]float64{0.72, 0.6, 0.32}, sizeMax: 100},
 	{work: replicate, times: [4]float64{0, 1.1, 1.1}, note: "one Decoder, whose cache is too small for 64 sets of 1000 actors"},
 	{work: cloneOnly, times: [4]float64{10, 20, 100, 1000}},
 	{work: cloneWrite, times: [4]float64{3, 5}, overFloor: [4]float64{0, 0, 4, 7},
@@ -70,7 +70,7 @@ func works(env report.Env) []report.Work {
 				ws = append(ws, overFloor(env, g.work, n, g.overFloor[i]))
 			}
 		}
-		ws = append(ws, first(env, n), allocations(n), bytesOf(n, bytesMax[i]))
+		ws = append(ws, first(env, n), allocations(n), bytesOf(n, bytesMax[i]), retained(n))
 	}
 	return ws
 }
