@@ -18,8 +18,8 @@
 // # Choosing an algorithm
 //
 // Use a [Ring] unless another row describes your case. The alternatives are
-// [PartitionTable], [Rendezvous], [Maglev], [MultiProbe], [Jump] and [Anchor]. They
-// implement [Placement], whose documentation compares them in more detail.
+// [PartitionTable], [Rendezvous], [Maglev], [MultiProbe], [Jump] and [Anchor]. Each has
+// the method Owner(key). The documentation of [Placement] compares them in more detail.
 //
 //	type            use it for                        weights  zones  nodes
 //	Ring            caches, routing, most other uses  yes      yes    named
@@ -44,7 +44,7 @@
 //	Ring.AppendZoneOwners          there are at least as many zones as replicas, where
 //	                               it equals AppendBalancedOwners
 //	PartitionTable.AppendReplicas  data moves in whole shards; it also follows zones
-//	Rendezvous.AppendTop           you use a Rendezvous; it ignores zones
+//	Rendezvous.AppendOwners        you use a Rendezvous; it ignores zones
 //
 // # Other tasks
 //

@@ -68,8 +68,10 @@ func ExampleJump() {
 
 	moved := 0
 	for i := range 9000 {
-		hash := xxh3.HashString(fmt.Sprintf("user:%d", i))
-		if small.Locate(hash) != large.Locate(hash) {
+		key := fmt.Sprintf("user:%d", i)
+		from, _ := small.Owner(key)
+		to, _ := large.Owner(key)
+		if from != to {
 			moved++
 		}
 	}
@@ -78,15 +80,15 @@ func ExampleJump() {
 	// 992 of 9000 keys moved
 }
 
-// AppendTop returns a key's replicas in failover order, as indexes into the nodes.
+// AppendOwners returns a key's replicas in failover order.
 func ExampleRendezvous() {
 	nodes := hashring.NodesOf("ams-1", "fra-1", "nyc-1")
 	rendezvous, err := hashring.NewRendezvous(nodes)
 	if err != nil {
 		panic(err)
 	}
-	for _, i := range rendezvous.AppendTop(nil, xxh3.HashString("user:42"), 2) {
-		fmt.Println(nodes[i].ID)
+	for _, id := range rendezvous.AppendOwners(nil, "user:42", 2) {
+		fmt.Println(id)
 	}
 	// Output:
 	// fra-1
@@ -100,10 +102,9 @@ func ExampleMaglev() {
 	if err != nil {
 		panic(err)
 	}
-	hash := xxh3.HashString("192.0.2.7:51234 198.51.100.1:443")
-	fmt.Println(backends[maglev.Locate(hash)].ID)
+	fmt.Println(maglev.Owner("192.0.2.7:51234 198.51.100.1:443"))
 	// Output:
-	// web-2
+	// web-2 true
 }
 
 // MultiProbe balances the keys with only one point for each node.
@@ -113,11 +114,12 @@ func ExampleMultiProbe() {
 	if err != nil {
 		panic(err)
 	}
-	keys := make([]int, len(nodes))
+	keys := map[string]int{}
 	for i := range 3000 {
-		keys[multiProbe.Locate(xxh3.HashString(fmt.Sprint("user:", i)))]++
+		owner, _ := multiProbe.Owner(fmt.Sprint("user:", i))
+		keys[owner]++
 	}
 	fmt.Println(keys)
 	// Output:
-	// [1015 1015 970]
+	// map[ams-1:1015 fra-1:1015 nyc-1:970]
 }

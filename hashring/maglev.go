@@ -43,7 +43,7 @@ type Maglev struct {
 	noEncoding
 	narrow []uint16 // the table if node indexes fit in 16 bits, or nil
 	wide   []int32  // the table otherwise
-	n      int
+	ids    placedIDs
 }
 
 // NewMaglev returns a Maglev over nodes with a table of size slots. The size must be a
@@ -74,7 +74,7 @@ func NewMaglev(nodes []Node, size int) (*Maglev, error) {
 	case !isPrime(size):
 		return nil, fmt.Errorf("hashring: maglev: table size %d is not prime: %w", size, ErrOptions)
 	}
-	m := &Maglev{n: len(nodes)}
+	m := &Maglev{ids: placedIDsOf(nodes)}
 	if len(nodes) == 0 {
 		return m, nil
 	}
@@ -105,7 +105,7 @@ func (m *Maglev) Locate(hash uint64) int {
 }
 
 // Len returns the number of nodes.
-func (m *Maglev) Len() int { return m.n }
+func (m *Maglev) Len() int { return len(m.ids) }
 
 // A maglevNode is a cursor in a node's preference list.
 type maglevNode struct{ next, skip uint32 }

@@ -46,12 +46,12 @@ type MultiProbe struct {
 	filter      []uint64
 	startShift  uint8
 	filterShift uint8
-	n           int
+	ids         placedIDs
 }
 
 // NewMultiProbe returns a MultiProbe over nodes that uses the given number of probes,
 // from 1 to 64; 0 selects the default of 21. It takes O(points) time, and the result
-// uses 23 to 34 bytes per point.
+// uses 23 to 34 bytes per point, and 16 per node.
 //
 // The error wraps [ErrOptions] if probes is out of range, and [ErrTooManyPoints] if the
 // total weight exceeds [MaxPoints]. For invalid nodes it wraps [ErrID], [ErrDuplicate],
@@ -74,7 +74,7 @@ func NewMultiProbe(nodes []Node, probes int) (*MultiProbe, error) {
 	if err := checkPoints(total); err != nil {
 		return nil, fmt.Errorf("hashring: multiprobe: %w", err)
 	}
-	m := &MultiProbe{factors: make([]uint64, probes), n: len(nodes)}
+	m := &MultiProbe{factors: make([]uint64, probes), ids: placedIDsOf(nodes)}
 	for i := range m.factors {
 		m.factors[i] = mix64(uint64(i+1)*golden) | 1
 	}
@@ -145,7 +145,7 @@ func (m *MultiProbe) sift() {
 // Locate returns the owner of the key with the given hash, as an index into the slice
 // passed to [NewMultiProbe], or -1 if there are no nodes.
 func (m *MultiProbe) Locate(hash uint64) int {
-	if m.n == 0 {
+	if len(m.ids) == 0 {
 		return -1
 	}
 	// Test all probes against the filter without branching, and search the points
@@ -185,4 +185,4 @@ func (m *MultiProbe) nearest(hash, probes uint64) (distance uint64, at int) {
 }
 
 // Len returns the number of nodes.
-func (m *MultiProbe) Len() int { return m.n }
+func (m *MultiProbe) Len() int { return len(m.ids) }

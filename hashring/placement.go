@@ -10,7 +10,8 @@ import (
 
 // A Placement maps the hash of a key to one of a set of nodes. The hash must be well
 // distributed over all 64 bits. Use xxh3, for example, which [Ring.Hash] and
-// [Ring.HashBytes] compute with the [V1] layout.
+// [Ring.HashBytes] compute with the [V1] layout. Each implementation in this package also
+// has an Owner method, which takes the key itself.
 //
 // A [Ring] is the best default, because only it offers predecessors, ranges, exact diffs,
 // and updates that are concurrent with lookups. Each Placement has an advantage:
@@ -22,7 +23,7 @@ import (
 //     disappear, such as the partitions of a data set.
 //   - [Rendezvous] balances evenly, follows weights exactly, and allows any node to be
 //     removed. A lookup examines every node, so it suits up to a few dozen nodes.
-//     [Rendezvous.AppendTop] returns replicas.
+//     [Rendezvous.AppendOwners] returns replicas.
 //   - [Maglev] has the fastest lookup, a single table read, and is balanced to within
 //     one table slot. Changing the nodes rebuilds the table and moves slightly more
 //     keys than necessary. It suits load balancers that track connections.

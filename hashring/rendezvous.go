@@ -17,8 +17,8 @@ import (
 //
 // A lookup examines every node, at 1 to 2 ns per node in pure Go, or up to twice that
 // if the weights differ. With equal weights it uses AVX-512 or AVX2 if the CPU has it,
-// with identical results; the build tag purego disables that. A Rendezvous uses 12 bytes
-// per node, or 24 bytes per node plus 2 KiB if the weights differ.
+// with identical results; the build tag purego disables that. A Rendezvous uses 28 bytes
+// per node, or 40 bytes per node plus 2 KiB if the weights differ.
 //
 // A Rendezvous is immutable and safe for concurrent use; create a new one to change the
 // nodes. The zero Rendezvous has no nodes.
@@ -47,6 +47,7 @@ type Rendezvous struct {
 	weights []uint32  // nil if all weights are equal
 	parts   []uint64  // floor((2^64 - 1) / weight)
 	curve   []float64 // see estimate
+	ids     placedIDs
 }
 
 // NewRendezvous returns a Rendezvous over nodes. It takes O(n log n) time for n nodes.
@@ -58,7 +59,7 @@ func NewRendezvous(nodes []Node) (*Rendezvous, error) {
 	if err != nil {
 		return nil, fmt.Errorf("hashring: rendezvous: %w", err)
 	}
-	r := &Rendezvous{seeds: make([]uint64, len(sorted)), indexes: make([]int32, len(sorted))}
+	r := &Rendezvous{seeds: make([]uint64, len(sorted)), indexes: make([]int32, len(sorted)), ids: placedIDsOf(nodes)}
 	for i, n := range sorted {
 		r.seeds[i], r.indexes[i] = mixStart(mix64(n.seed)), n.index
 	}
