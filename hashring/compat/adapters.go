@@ -109,7 +109,7 @@ func NewSelector(p Picker, addrs map[string]string) (*Selector, error) {
 // SetHealthy marks a node as healthy or not. Nodes start healthy, and the Selector does not
 // probe them. The keys of an unhealthy node fail over, and no other key moves: a ring,
 // snapshot or [Table] selects the first healthy one of the key's successors, and a
-// partition table the first healthy replica. Other Pickers have no failover.
+// partition table or a Rendezvous the first healthy replica. Other Pickers have no failover.
 //
 // A server misses the writes and deletions of its keys while it is unhealthy. Flush it
 // before marking it healthy, unless stale values are acceptable.

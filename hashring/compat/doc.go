@@ -1,7 +1,13 @@
 // Package compat places keys exactly as other systems do: libmemcached,
-// spymemcached, twemproxy, nginx, gRPC's ring_hash, groupcache, stathat/consistent
-// and go-redis. A Go program can use it to share servers with those systems, or to
-// find a key's old owner during a migration to a [hashring.Ring].
+// spymemcached, twemproxy, nginx, gRPC's ring_hash, groupcache, go-redis,
+// stathat/consistent, buraksezer/consistent and serialx/hashring.
+//
+//	nodes := hashring.NodesOf("10.0.0.1:80", "10.0.0.2:80") // as the other system lists them
+//	table, err := compat.New(compat.Options{Scheme: compat.Nginx}, nodes...)
+//	owner, ok := table.Owner("/index.html")
+//
+// A Go program can use it to share servers with those systems, or to find a key's old
+// owner during a migration to a [hashring.Ring].
 //
 // [New] builds a [Table] for one [Scheme]. [Shards] and [Selector] plug a Table or
 // a Ring into go-redis and gomemcache, without importing either client.

@@ -14,8 +14,8 @@ import (
 //
 // The order is that of the original system, as far as it defines one:
 //
-//   - [Nginx], [RingHash] and [Stathat] take the next points on the circle. After about
-//     20 points of failed servers, nginx changes to round robin; Successors continues.
+//   - [Nginx], [RingHash], [Stathat] and [Serialx] take the next points on the circle. After
+//     about 20 points of failed servers, nginx changes to round robin; Successors continues.
 //   - [Spymemcached] rehashes the key six times, as in its Redistribute failure mode. It
 //     then waits for the owner; Successors continues on the circle.
 //   - [GoRedis] takes the shard with the next best score.
@@ -24,6 +24,7 @@ import (
 //     rebuild changes the other servers' numbers of points, and so moves their keys too.
 //     That happens with unequal weights, and by rounding at a few pool sizes, such as 25.
 //     To follow such a pool exactly, call [New] without the ejected servers.
+//   - [BuraksezerV0] and [BuraksezerV1] take the order of GetClosestN.
 //   - [Groupcache] has no failover. Successors takes the next points.
 //
 // Nodes without points come last. The first few nodes take O(1) expected time if the
@@ -61,6 +62,10 @@ func (t *Table) candidates(key string, visit func(server uint32) bool) {
 		}
 		return
 	}
+	if scheme.partitioned() {
+		t.parts.walk(t.parts.owner(&t.opts, key), visit)
+		return
+	}
 	if scheme == Spymemcached && !t.rehash(key, visit) {
 		return
 	}
@@ -93,12 +98,18 @@ func (t *Table) rehash(key string, visit func(server uint32) bool) bool {
 }
 
 // failover returns the first usable node in the failover order of key. Only a Picker with
-// a Successors method and a partition table have such an order.
+// a Successors method, a partition table and a Rendezvous have such an order.
 func failover(p Picker, key string, usable func(id string) bool) (string, bool) {
 	switch p := p.(type) {
 	case *hashring.PartitionTable:
 		var room [hashring.MaxReplicas]string
 		for _, id := range p.AppendReplicas(room[:0], p.Partition(key)) {
+			if usable(id) {
+				return id, true
+			}
+		}
+	case *hashring.Rendezvous:
+		for _, id := range p.AppendOwners(nil, key, p.Len()) {
 			if usable(id) {
 				return id, true
 			}

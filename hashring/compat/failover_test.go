@@ -29,7 +29,7 @@ func firstUp(table *compat.Table, key string, down func(id string) bool) (string
 func TestSuccessorsListEveryNodeOnceWithTheOwnerFirst(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	for _, scheme := range compat.Schemes() {
-		weighted := scheme != compat.Groupcache && scheme != compat.Stathat && scheme != compat.GoRedis
+		weighted := !slices.Contains([]compat.Scheme{compat.Groupcache, compat.Stathat, compat.GoRedis, compat.BuraksezerV0, compat.BuraksezerV1}, scheme)
 		for _, size := range []int{1, 2, 7, 65, 260} {
 			nodes, weights := numbered(size), map[string]int{}
 			for i := range nodes {
@@ -190,4 +190,16 @@ func TestSetHealthyDuringLookups(t *testing.T) {
 		}()
 	}
 	wg.Wait()
+}
+
+func TestShardsFailOverInTheOrderOfARendezvous(t *testing.T) {
+	all := testenv.Must(hashring.NewRendezvous(hashring.NodesOf("a", "b", "c", "d")))
+	up := testenv.Must(hashring.NewRendezvous(hashring.NodesOf("b", "d")))
+	shards := compat.NewShards(all, []string{"b", "d"})
+	for i := range 100 {
+		key := strconv.Itoa(i)
+		if want, _ := up.Owner(key); shards.Get(key) != want {
+			t.Fatalf("key %q is on %q, want %q", key, shards.Get(key), want)
+		}
+	}
 }

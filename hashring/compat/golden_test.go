@@ -47,7 +47,7 @@ func TestGoldenTiesDecideKeys(t *testing.T) {
 	keys := golden.Keys(false)
 	for _, scheme := range compat.Schemes() {
 		switch scheme {
-		case compat.RingHash, compat.GoRedis:
+		case compat.RingHash, compat.GoRedis, compat.BuraksezerV1, compat.Serialx:
 			continue // no two names are known to collide in 64 bits
 		case compat.Twemproxy:
 			continue // the order does not matter; it shares its pair with Libmemcached
@@ -86,6 +86,10 @@ func readGolden(t *testing.T, scheme compat.Scheme) (f golden.File) {
 func goldenTable(t *testing.T, scheme compat.Scheme, c golden.Case) *compat.Table {
 	t.Helper()
 	o := compat.Options{Scheme: scheme, Tag: c.Tag, Points: c.Points, MinSize: c.MinSize, MaxSize: c.MaxSize, Weighted: c.Weighted}
+	o.Partitions, o.Load = c.Partitions, c.Load
+	if c.FNV {
+		o.Hasher = golden.FNV{}
+	}
 	if c.Hash != "" {
 		if err := o.Hash.UnmarshalText([]byte(c.Hash)); err != nil {
 			t.Fatal(err)

@@ -62,6 +62,13 @@ func md5Word(key string) uint32 {
 	return binary.LittleEndian.Uint32(digest[:])
 }
 
+// serialxHash returns the first half of the MD5 digest of data. It flips the top bit, because
+// the original compares signed integers. The second half would only decide a 64-bit collision.
+func serialxHash(data []byte) uint64 {
+	digest := md5.Sum(data)
+	return binary.LittleEndian.Uint64(digest[:]) ^ 1<<63
+}
+
 func crc(key string) uint32 { return crc32.ChecksumIEEE(readOnly(key)) }
 
 // readOnly returns the bytes of s, which must not be modified. A conversion would

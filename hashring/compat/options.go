@@ -3,6 +3,7 @@ package compat
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"strings"
 	"unicode/utf8"
 
@@ -11,6 +12,9 @@ import (
 
 // maxRingSize is the largest ring size that gRPC and Envoy accept.
 const maxRingSize = 1 << 23
+
+// maxPartitions limits Options.Partitions.
+const maxPartitions = 1 << 20
 
 // Options selects a scheme and repeats the other system's settings. Setting a field
 // that the scheme does not use is an error.
@@ -25,8 +29,9 @@ type Options struct {
 	// hashed part of a key as in [HashTag]. The default is to hash the whole key.
 	Tag string
 
-	// Points is the number of points (virtual nodes) per server, at most 65,536. The
-	// default is 50 for [Groupcache] and 20 for [Stathat].
+	// Points is the number of points (virtual nodes) per server, at most 65,536. It is the
+	// ReplicationFactor of buraksezer/consistent. The default is 50 for [Groupcache], and 20
+	// for [Stathat], [BuraksezerV0] and [BuraksezerV1].
 	Points int
 
 	// MinSize and MaxSize are the minRingSize and maxRingSize of [RingHash], at most
@@ -37,6 +42,18 @@ type Options struct {
 	// Weighted reports that the [Spymemcached] locator was given a map of weights,
 	// which can change the placement even if they are equal. The default is false.
 	Weighted bool
+
+	// Partitions is the PartitionCount of buraksezer/consistent, at most 1,048,576. The
+	// default is 271.
+	Partitions int
+
+	// Load is the Load of buraksezer/consistent: the limit on a node's partitions, as a
+	// multiple of the mean. The default is 1.25.
+	Load float64
+
+	// Hasher is the Hasher of buraksezer/consistent. It must be safe for concurrent use, and
+	// must not modify or keep its argument. The default is XXH64, as in cespare/xxhash.
+	Hasher interface{ Sum64([]byte) uint64 }
 }
 
 func (o Options) withDefaults() Options {
@@ -45,6 +62,10 @@ func (o Options) withDefaults() Options {
 		o.Points = cmp.Or(o.Points, 50)
 	case Stathat:
 		o.Points = cmp.Or(o.Points, 20)
+	case BuraksezerV0, BuraksezerV1:
+		o.Points = cmp.Or(o.Points, 20)
+		o.Partitions = cmp.Or(o.Partitions, 271)
+		o.Load = cmp.Or(o.Load, 1.25)
 	case RingHash:
 		o.MinSize, o.MaxSize = cmp.Or(o.MinSize, 1024), cmp.Or(o.MaxSize, 4096)
 	}
@@ -62,7 +83,7 @@ func (o Options) validate() error {
 		return unused("Hash")
 	case o.Tag != "" && s != Twemproxy:
 		return unused("Tag")
-	case o.Points != 0 && s != Groupcache && s != Stathat:
+	case o.Points != 0 && !s.fixedPoints():
 		return unused("Points")
 	case o.MinSize != 0 && s != RingHash:
 		return unused("MinSize")
@@ -70,6 +91,16 @@ func (o Options) validate() error {
 		return unused("MaxSize")
 	case o.Weighted && s != Spymemcached:
 		return unused("Weighted")
+	case o.Partitions != 0 && !s.partitioned():
+		return unused("Partitions")
+	case o.Load != 0 && !s.partitioned():
+		return unused("Load")
+	case o.Hasher != nil && !s.partitioned():
+		return unused("Hasher")
+	case o.Partitions < 0 || o.Partitions > maxPartitions:
+		return fmt.Errorf("option Partitions %d: want 1 to %d: %w", o.Partitions, maxPartitions, hashring.ErrOptions)
+	case o.Load < 0 || math.IsNaN(o.Load) || math.IsInf(o.Load, 0):
+		return fmt.Errorf("option Load %v: want a positive, finite number: %w", o.Load, hashring.ErrOptions)
 	case o.Hash > MD5:
 		return fmt.Errorf("option Hash %d: want FNV1a64 or MD5: %w", o.Hash, hashring.ErrOptions)
 	case o.Tag != "" && len(o.Tag) != 2:
@@ -111,7 +142,7 @@ func (o Options) servers(nodes []hashring.Node) ([]server, error) {
 			return nil, fmt.Errorf("node %q: weight %d: want 1 to %d: %w", n.ID, n.Weight, hashring.MaxWeight, hashring.ErrWeight)
 		case s.weight > 1 && o.Scheme == Spymemcached && !o.Weighted:
 			return nil, fmt.Errorf("node %q: weight %d: scheme %v needs the option Weighted: %w", n.ID, n.Weight, o.Scheme, hashring.ErrOptions)
-		case s.weight > 1 && (o.Scheme == Groupcache || o.Scheme == Stathat || o.Scheme == GoRedis):
+		case s.weight > 1 && (o.Scheme.fixedPoints() || o.Scheme == GoRedis):
 			return nil, fmt.Errorf("node %q: weight %d: scheme %v has no weights: %w", n.ID, n.Weight, o.Scheme, hashring.ErrOptions)
 		}
 		servers[i], ids[s.name] = s, n.ID

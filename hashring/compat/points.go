@@ -59,6 +59,10 @@ func (o Options) layout(servers []server) (counts []int, positions func(name str
 		return ringHashCounts(servers, o.MinSize, o.MaxSize), ringHashPositions
 	case Groupcache, Stathat:
 		return perWeight(o.Points), groupcachePositions
+	case BuraksezerV0, BuraksezerV1:
+		return perWeight(o.Points), o.buraksezerPositions
+	case Serialx:
+		return perWeight(1), serialxPositions
 	}
 	return ketamaCounts(servers), ketamaPositions
 }
@@ -133,6 +137,12 @@ func ringHashPositions(name string, n int, add func(uint64)) {
 func groupcachePositions(name string, n int, add func(uint64)) {
 	for label := range labels("", name, n) {
 		add(widen(crc32.ChecksumIEEE(label)))
+	}
+}
+
+func serialxPositions(name string, n int, add func(uint64)) {
+	for label := range labels(name+"-", "", n) {
+		add(serialxHash(label))
 	}
 }
 

@@ -64,11 +64,27 @@ const (
 	// hashing. An ID is a key of RingOptions.Addrs, not the address. Only the [HashTag]
 	// of a key is hashed. It has no weights.
 	GoRedis
+
+	// BuraksezerV0 is buraksezer/consistent v0.10. An ID is the result of a member's String
+	// method. It has no weights. See Options.Partitions, Options.Points, Options.Load and
+	// Options.Hasher.
+	//
+	// IDs such as "node1" and "node11" share points in this version, so list the members in
+	// the order in which they were added.
+	BuraksezerV0
+
+	// BuraksezerV1 is buraksezer/consistent v1.1 with its default ReplicaKey. It has the IDs
+	// and options of [BuraksezerV0], but places keys differently.
+	BuraksezerV1
+
+	// Serialx is serialx/hashring as of July 2020, with its default hash. An ID is the
+	// string passed to New. A node has one point per unit of weight.
+	Serialx
 )
 
 var schemeNames = [...]string{
 	"libmemcached", "libmemcached-plain", "spymemcached", "twemproxy", "nginx",
-	"ringhash", "groupcache", "stathat", "goredis",
+	"ringhash", "groupcache", "stathat", "goredis", "buraksezer-v0", "buraksezer-v1", "serialx",
 }
 
 // Schemes returns all schemes, in the order of their declaration.
@@ -81,8 +97,9 @@ func Schemes() []Scheme {
 }
 
 // ParseScheme returns the scheme with the given name: libmemcached,
-// libmemcached-plain, spymemcached, twemproxy, nginx, ringhash, groupcache, stathat
-// or goredis. For any other name, the error wraps [hashring.ErrOptions].
+// libmemcached-plain, spymemcached, twemproxy, nginx, ringhash, groupcache, stathat,
+// goredis, buraksezer-v0, buraksezer-v1 or serialx. For any other name, the error wraps
+// [hashring.ErrOptions].
 func ParseScheme(name string) (Scheme, error) {
 	i := slices.Index(schemeNames[:], name)
 	if i < 0 {
@@ -119,6 +136,12 @@ func (s *Scheme) UnmarshalText(text []byte) error {
 }
 
 func (s Scheme) valid() bool { return s >= 1 && int(s) <= len(schemeNames) }
+
+// partitioned reports whether s maps keys to partitions, and those to servers.
+func (s Scheme) partitioned() bool { return s == BuraksezerV0 || s == BuraksezerV1 }
+
+// fixedPoints reports whether s gives each server Options.Points points.
+func (s Scheme) fixedPoints() bool { return s == Groupcache || s == Stathat || s.partitioned() }
 
 func errScheme(got any) error {
 	if name, ok := got.(string); ok {

@@ -17,11 +17,11 @@ func TestNamesRoundTrip(t *testing.T) {
 		Hashes  []compat.KeyHash
 	}
 	const text = `{"Schemes":["libmemcached","libmemcached-plain","spymemcached","twemproxy","nginx",` +
-		`"ringhash","groupcache","stathat","goredis"],"Hashes":["fnv1a_64","md5"]}`
+		`"ringhash","groupcache","stathat","goredis","buraksezer-v0","buraksezer-v1","serialx"],"Hashes":["fnv1a_64","md5"]}`
 	want := names{
 		[]compat.Scheme{
 			compat.Libmemcached, compat.LibmemcachedPlain, compat.Spymemcached, compat.Twemproxy, compat.Nginx,
-			compat.RingHash, compat.Groupcache, compat.Stathat, compat.GoRedis,
+			compat.RingHash, compat.Groupcache, compat.Stathat, compat.GoRedis, compat.BuraksezerV0, compat.BuraksezerV1, compat.Serialx,
 		},
 		[]compat.KeyHash{compat.FNV1a64, compat.MD5},
 	}
@@ -41,7 +41,7 @@ func TestUndefinedValuesHaveNoName(t *testing.T) {
 	for want, v := range map[string]interface {
 		String() string
 		MarshalText() ([]byte, error)
-	}{"Scheme(0)": compat.Scheme(0), "Scheme(10)": compat.Scheme(10), "KeyHash(2)": compat.KeyHash(2)} {
+	}{"Scheme(0)": compat.Scheme(0), "Scheme(13)": compat.Scheme(13), "KeyHash(2)": compat.KeyHash(2)} {
 		if _, err := v.MarshalText(); !errors.Is(err, hashring.ErrOptions) || v.String() != want {
 			t.Errorf("%s: String = %q, and MarshalText = %v; want ErrOptions", want, v, err)
 		}

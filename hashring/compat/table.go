@@ -12,7 +12,7 @@ import (
 )
 
 // A Picker maps a key to the ID of its owner. [*Table], [*hashring.Ring],
-// [*hashring.Snapshot] and [*hashring.PartitionTable] implement it.
+// [*hashring.Snapshot] and every [hashring.Placement] with named nodes implement it.
 type Picker interface {
 	// Owner returns the ID of the node that owns key; ok is false if no node does.
 	Owner(key string) (id string, ok bool)
@@ -28,16 +28,18 @@ type Table struct {
 	weights []int
 	circle  circle     // every scheme except GoRedis
 	shards  rendezvous // GoRedis
+	parts   partitions // BuraksezerV0 and BuraksezerV1
 	ties    int
 }
 
 // New returns the Table of the given nodes, which must be in the order of the other
 // system's configuration. Each [Scheme] describes how to spell a node's ID. Zone and
 // Meta do not affect placement and are not kept. New takes O(p log p) time for p
-// points, and the Table uses at most 24 bytes per point.
+// points, and the Table uses at most 24 bytes per point and 4 per partition.
 //
 // The error wraps [hashring.ErrOptions] for an option or a weight that the scheme does
-// not support. Otherwise it wraps [hashring.ErrID], [hashring.ErrDuplicate],
+// not support, and if the partitions do not fit within Options.Load.
+// Otherwise it wraps [hashring.ErrID], [hashring.ErrDuplicate],
 // [hashring.ErrWeight], [hashring.ErrTooManyNodes] or [hashring.ErrTooManyPoints].
 func New(o Options, nodes ...hashring.Node) (*Table, error) {
 	o = o.withDefaults()
@@ -67,8 +69,13 @@ func New(o Options, nodes ...hashring.Node) (*Table, error) {
 		if err != nil {
 			return nil, fmt.Errorf("compat: %w", err)
 		}
-		laterWins := o.Scheme == Spymemcached || o.Scheme == Groupcache || o.Scheme == Stathat
+		laterWins := o.Scheme == Spymemcached || o.Scheme == Groupcache || o.Scheme == Stathat || o.Scheme.partitioned()
 		t.circle, t.ties = newCircle(points, laterWins)
+		if o.Scheme.partitioned() {
+			if t.parts, err = newPartitions(o, servers, &t.circle); err != nil {
+				return nil, fmt.Errorf("compat: %w", err)
+			}
+		}
 	}
 	return t, nil
 }
@@ -84,6 +91,8 @@ func (t *Table) Owner(key string) (id string, ok bool) {
 		return "", false
 	case t.opts.Scheme == GoRedis:
 		return t.ids[t.shards.owner(HashTag(key))], true
+	case t.opts.Scheme.partitioned():
+		return t.ids[t.parts.owner(&t.opts, key)], true
 	}
 	return t.ids[t.circle.owner(t.position(key))], true
 }
@@ -106,6 +115,8 @@ func (t *Table) position(key string) uint64 {
 		return xxhash.Sum64String(key)
 	case Stathat:
 		return widen(crc(key)) + 1 // the first point strictly after the key
+	case Serialx:
+		return serialxHash(readOnly(key)) + 1 // likewise
 	default: // Nginx and Groupcache
 		return widen(crc(key))
 	}
@@ -117,7 +128,8 @@ func (t *Table) Len() int { return len(t.ids) }
 // Ties returns the number of positions that two or more nodes share. If it is zero,
 // the order of the nodes does not matter.
 //
-// The node listed later wins a tie under [Spymemcached], [Groupcache] and [Stathat].
+// The node listed later wins a tie under [Spymemcached], [Groupcache], [Stathat],
+// [BuraksezerV0] and [BuraksezerV1].
 // Under [Twemproxy] the shorter name wins, and then the bytewise smaller one. Under the
 // other schemes the node listed earlier wins. Twemproxy, nginx, gRPC and go-redis do not
 // guarantee a winner, so some builds may disagree with the Table about the keys of a

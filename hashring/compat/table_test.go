@@ -3,12 +3,14 @@ package compat_test
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
 	"github.com/clusterluck/clusterluck/hashring/compat"
+	"github.com/clusterluck/clusterluck/internal/golden"
 	"github.com/clusterluck/clusterluck/internal/testenv"
 )
 
@@ -40,7 +42,10 @@ func TestNewRejectsOptionsOfOtherSchemes(t *testing.T) {
 	}{
 		{"Hash", compat.Options{Hash: compat.MD5}, []compat.Scheme{compat.Twemproxy}},
 		{"Tag", compat.Options{Tag: "{}"}, []compat.Scheme{compat.Twemproxy}},
-		{"Points", compat.Options{Points: 7}, []compat.Scheme{compat.Groupcache, compat.Stathat}},
+		{"Points", compat.Options{Points: 7}, []compat.Scheme{compat.Groupcache, compat.Stathat, compat.BuraksezerV0, compat.BuraksezerV1}},
+		{"Partitions", compat.Options{Partitions: 7}, []compat.Scheme{compat.BuraksezerV0, compat.BuraksezerV1}},
+		{"Load", compat.Options{Load: 2}, []compat.Scheme{compat.BuraksezerV0, compat.BuraksezerV1}},
+		{"Hasher", compat.Options{Hasher: golden.FNV{}}, []compat.Scheme{compat.BuraksezerV0, compat.BuraksezerV1}},
 		{"MinSize", compat.Options{MinSize: 7}, []compat.Scheme{compat.RingHash}},
 		{"MaxSize", compat.Options{MaxSize: 2000}, []compat.Scheme{compat.RingHash}},
 		{"Weighted", compat.Options{Weighted: true}, []compat.Scheme{compat.Spymemcached}},
@@ -61,7 +66,12 @@ func TestNewRejectsOptionsOfOtherSchemes(t *testing.T) {
 func TestNewRejectsInvalidOptions(t *testing.T) {
 	for _, o := range []compat.Options{
 		{},
-		{Scheme: compat.GoRedis + 1},
+		{Scheme: compat.Serialx + 1},
+		{Scheme: compat.BuraksezerV0, Partitions: -1},
+		{Scheme: compat.BuraksezerV0, Partitions: 1<<20 + 1},
+		{Scheme: compat.BuraksezerV0, Load: -1},
+		{Scheme: compat.BuraksezerV0, Load: math.NaN()},
+		{Scheme: compat.BuraksezerV0, Load: math.Inf(1)},
 		{Scheme: compat.Twemproxy, Hash: compat.MD5 + 1},
 		{Scheme: compat.Twemproxy, Tag: "{"},
 		{Scheme: compat.Twemproxy, Tag: "{{}"},
@@ -101,6 +111,9 @@ func TestNewRejectsInvalidNodes(t *testing.T) {
 		{"weight without Weighted", compat.Spymemcached, heavy, hashring.ErrOptions},
 		{"weight in groupcache", compat.Groupcache, heavy, hashring.ErrOptions},
 		{"weight in stathat", compat.Stathat, heavy, hashring.ErrOptions},
+		{"weight in buraksezer", compat.BuraksezerV1, heavy, hashring.ErrOptions},
+		{"capacity rounded to zero", compat.BuraksezerV0, numbered(272), hashring.ErrOptions},
+		{"capacity rounded up", compat.BuraksezerV1, numbered(272), nil},
 		{"weight in go-redis", compat.GoRedis, heavy, hashring.ErrOptions},
 	} {
 		if _, err := compat.New(compat.Options{Scheme: tt.scheme}, tt.nodes...); !errors.Is(err, tt.want) {

@@ -8,6 +8,7 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"fmt"
+	"hash/fnv"
 	"slices"
 	"strings"
 )
@@ -54,6 +55,21 @@ type Options struct {
 	MinSize  int    `json:"minSize,omitempty"`
 	MaxSize  int    `json:"maxSize,omitempty"`
 	Weighted bool   `json:"weighted,omitempty"`
+
+	Partitions int     `json:"partitions,omitempty"`
+	Load       float64 `json:"load,omitempty"`
+	// FNV selects [FNV] as the Hasher.
+	FNV bool `json:"fnv,omitempty"`
+}
+
+// FNV is a hasher other than the default.
+type FNV struct{}
+
+// Sum64 returns the 64-bit FNV-1a hash of data.
+func (FNV) Sum64(data []byte) uint64 {
+	h := fnv.New64a()
+	h.Write(data)
+	return h.Sum64()
 }
 
 // Weight returns the weight of node i.

@@ -133,6 +133,14 @@ func crcCases() []golden.Case {
 	return append(cs, with("160 points", golden.Options{Points: 160}, equal(url)[1:2])...)
 }
 
+func serialxCases() []golden.Case {
+	return append(equal(address),
+		golden.Case{Name: "uneven weights", Nodes: names(address, 7), Weights: uneven},
+		special("keys on points", names(address, 5), labels("%s-%d", names(address, 5))...),
+		special("empty key", names(address, 7), ""),
+	)
+}
+
 func goRedisCases() []golden.Case {
 	return append(equal("shard%d"),
 		golden.Case{Name: "port 11211", Nodes: names("10.0.0.%d:11211", 5)},

@@ -55,6 +55,9 @@ var oracles = map[string]oracle{
 	"groupcache":         {"github.com/golang/groupcache", crcCases, askGroupcache},
 	"stathat":            {"stathat.com/c/consistent", withFailures(crcCases, stathatFailures), askStathat},
 	"goredis":            {"github.com/redis/go-redis/v9", withFailures(goRedisCases, failures), askGoRedis},
+	"buraksezer-v0":      {"github.com/buraksezer/consistent", withFailures(buraksezerCases, failures), askBuraksezerV0},
+	"buraksezer-v1":      {"github.com/buraksezer/consistent/release1", withFailures(buraksezerCases, failures), askBuraksezerV1},
+	"serialx":            {"github.com/serialx/hashring", withFailures(serialxCases, weightedFailures), askSerialx},
 }
 
 func main() {

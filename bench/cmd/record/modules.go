@@ -12,6 +12,7 @@ import (
 
 	"github.com/golang/groupcache/consistenthash"
 	"github.com/redis/go-redis/v9"
+	serialx "github.com/serialx/hashring"
 	"google.golang.org/grpc"
 	_ "google.golang.org/grpc/balancer/ringhash" // registers ring_hash_experimental
 	"google.golang.org/grpc/credentials/insecure"
@@ -52,6 +53,23 @@ func askStathat(_ context.Context, _ string, c golden.Case, keys []string) ([]in
 		if err != nil {
 			return 0, err
 		}
+		up := slices.IndexFunc(ids, func(id string) bool { return !c.Failed(slices.Index(c.Nodes, id)) })
+		return index(c.Nodes, ids[up])
+	})
+}
+
+func askSerialx(_ context.Context, _ string, c golden.Case, keys []string) ([]int, error) {
+	weights := map[string]int{}
+	for i, id := range c.Nodes {
+		weights[id] = c.Weight(i)
+	}
+	r := serialx.NewWithWeights(weights)
+	return each(keys, func(key string) (int, error) {
+		if c.Down == nil {
+			id, _ := r.GetNode(key)
+			return index(c.Nodes, id)
+		}
+		ids, _ := r.GetNodes(key, len(c.Down)+1)
 		up := slices.IndexFunc(ids, func(id string) bool { return !c.Failed(slices.Index(c.Nodes, id)) })
 		return index(c.Nodes, ids[up])
 	})
