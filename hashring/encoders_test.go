@@ -140,33 +140,6 @@ func TestNumberedEncodingsAreFrozen(t *testing.T) {
 	}
 }
 
-// FuzzNumbered feeds arbitrary bytes to the decoders of Anchor and Jump. An
-// accepted value must map keys only to present nodes, and have a stable encoding.
-func FuzzNumbered(f *testing.F) {
-	f.Add([]byte(`{"version":1,"nodes":7}`))
-	for _, removed := range []string{"", "1,3", "1,1", "7", "-1", "null", "4,3,2,1,0"} {
-		f.Add([]byte(`{"version":1,"capacity":8,"nodes":5,"removed":[` + removed + `]}`))
-	}
-	f.Fuzz(func(t *testing.T, data []byte) {
-		for _, p := range []interface {
-			hashring.Placement
-			json.Marshaler
-			json.Unmarshaler
-		}{new(hashring.Anchor), new(hashring.Jump)} {
-			if err := p.UnmarshalJSON(data); err != nil && (sentinelOf(err) == nil || p.Len() != 0) {
-				t.Fatalf("%T: error %v wraps no error of the package, or changed the value", p, err)
-			}
-			node, encoded := p.Locate(1<<63), testenv.Must(p.MarshalJSON())
-			if a, ok := p.(*hashring.Anchor); (node < 0) != (p.Len() == 0) || ok && node >= 0 && !a.Has(node) {
-				t.Fatalf("%s locates a key at node %d", encoded, node)
-			}
-			if err := p.UnmarshalJSON(encoded); err != nil || p.Locate(1<<63) != node || !bytes.Equal(testenv.Must(p.MarshalJSON()), encoded) {
-				t.Fatalf("%s does not decode to itself: %v", encoded, err)
-			}
-		}
-	})
-}
-
 func TestPrintingShowsNodes(t *testing.T) {
 	nodes := []hashring.Node{{ID: "b", Weight: 2, Zone: "z", Meta: "secret"}, {ID: "a"}, {ID: "c\x1b"}}
 	for want, v := range map[string]any{

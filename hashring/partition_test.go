@@ -2,7 +2,6 @@ package hashring_test
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -193,53 +192,4 @@ func TestPartitionDecodersRejectDamage(t *testing.T) {
 	} {
 		check(c.new, table.UnmarshalJSON([]byte(strings.Replace(text, c.old, c.new, 1))), c.want)
 	}
-}
-
-// FuzzPartitionTable feeds arbitrary bytes to both decoders. An accepted table must
-// encode to the same binary form, and be usable. A rejected fingerprint is replaced by
-// the computed one, or nearly every input would fail for that.
-func FuzzPartitionTable(f *testing.F) {
-	for _, table := range []*hashring.PartitionTable{{}, partitionTable(f, nil, 3, 2), partitionTable(f, zoned(4, 2, 2), 5, 3), seededTable(f, zoned(4, 2, 2), 5, 2, 7)} {
-		f.Add(testenv.Must(table.MarshalBinary()))
-		f.Add(testenv.Must(table.MarshalJSON()))
-	}
-	f.Fuzz(func(t *testing.T, data []byte) {
-		var table, again hashring.PartitionTable
-		decode, isBinary := table.UnmarshalJSON, bytes.HasPrefix(data, []byte("CLPT"))
-		if isBinary {
-			decode = table.UnmarshalBinary
-		}
-		err := decode(data)
-		if errors.Is(err, hashring.ErrFingerprint) {
-			var computed, stored []byte
-			testenv.Must(fmt.Sscanf(err.Error(), "hashring: decode: computed fingerprint %x, stored fingerprint %x", &computed, &stored))
-			if data = bytes.Replace(data, fmt.Appendf(nil, "%x", stored), fmt.Appendf(nil, "%x", computed), 1); isBinary {
-				data = slices.Concat(data[:5], computed, data[21:])
-			}
-			err = decode(data)
-		}
-		if err != nil {
-			if sentinelOf(err) == nil {
-				t.Fatalf("error %v wraps no error of the package", err)
-			}
-			return
-		}
-		encoded := testenv.Must(table.MarshalBinary())
-		if isBinary && !bytes.Equal(encoded, data) {
-			t.Fatalf("encodes to %x, want %x", encoded, data)
-		}
-		if err := json.Unmarshal(testenv.Must(json.Marshal(table)), &again); err != nil || !bytes.Equal(testenv.Must(again.MarshalBinary()), encoded) {
-			t.Fatalf("JSON changes the table: %v", err)
-		}
-		if n := table.Partitions(); n > 0 && n < 1000 {
-			next, _, err := table.Rebalance(table.Nodes())
-			if _, moves, _ := testenv.Must(next, err).Rebalance(table.Nodes()); len(moves) > 0 || table.Locate(1<<64-1) >= table.Len() {
-				t.Fatalf("a rebalanced table needs the moves %v, or Locate is out of range", moves)
-			}
-			_, fewest, _ := table.Rebalance(table.Nodes())
-			if _, moves, err := table.Reassign(table.Nodes()); err != nil || len(moves) != len(fewest) {
-				t.Fatalf("Reassign = %v, %v; want as many moves as %v", moves, err, fewest)
-			}
-		}
-	})
 }

@@ -30,7 +30,9 @@ failed=()
 for dir in $(git grep -l --untracked '^func Fuzz' '*_test.go' | xargs -n 1 dirname | sort -u); do
 	read -r package module < <(go -C "$dir" list -f '{{.ImportPath}} {{.Module.Dir}}')
 	# Link each package once, and instrument only its own module: the rest takes a minute to compile.
-	go -C "$module" test -c -gcflags './...=-d=libfuzzer' -o "$tmp/fuzz.test" "$package"
+	instrumented=./...
+	[[ $dir != fuzz/* ]] || instrumented=${package/\/fuzz\//\/}/... # fuzz/X tests package X
+	go -C "$module" test -c -gcflags "$instrumented=-d=libfuzzer" -o "$tmp/fuzz.test" "$package"
 	targets=$(cd "$dir" && "$tmp/fuzz.test" -test.list '^Fuzz')
 	for target in $targets; do
 		echo "-- go -C $dir test -run '^\$' -fuzz '^$target\$' -fuzztime $fuzztime"

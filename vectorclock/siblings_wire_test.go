@@ -223,3 +223,9 @@ func TestSiblingsOfAnyContextCanBeSent(t *testing.T) {
 		t.Errorf("%v came back as %v, %v", values(&s), values(&back), err)
 	}
 }
+
+// texts is a codec for string values.
+var texts = vectorclock.SiblingsCodec[string]{
+	AppendValue: func(dst []byte, v string) ([]byte, error) { return append(dst, v...), nil },
+	Value:       func(data []byte) (string, error) { return string(data), nil },
+}

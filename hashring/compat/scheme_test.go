@@ -3,7 +3,6 @@ package compat_test
 import (
 	"encoding/json"
 	"errors"
-	"regexp"
 	"slices"
 	"testing"
 
@@ -46,40 +45,4 @@ func TestUndefinedValuesHaveNoName(t *testing.T) {
 			t.Errorf("%s: String = %q, and MarshalText = %v; want ErrOptions", want, v, err)
 		}
 	}
-}
-
-// FuzzNames checks that only exact names parse, and that an error changes nothing.
-func FuzzNames(f *testing.F) {
-	for _, name := range []string{"", "nginx", "Nginx", "nginx ", "md5", "fnv1a_64", "Scheme(0)"} {
-		f.Add(name)
-	}
-	f.Fuzz(func(t *testing.T, name string) {
-		s, h := compat.Stathat, compat.MD5
-		if err := s.UnmarshalText([]byte(name)); err == nil && s.String() != name ||
-			err != nil && (s != compat.Stathat || !errors.Is(err, hashring.ErrOptions)) {
-			t.Errorf("scheme %v, error %v", s, err)
-		}
-		if err := h.UnmarshalText([]byte(name)); err == nil && h.String() != name ||
-			err != nil && (h != compat.MD5 || !errors.Is(err, hashring.ErrOptions)) {
-			t.Errorf("hash %v, error %v", h, err)
-		}
-	})
-}
-
-// FuzzHashTag compares HashTag with the rule written as a regular expression.
-func FuzzHashTag(f *testing.F) {
-	for _, key := range []string{"", "a", "{a}", "{}a{b}", "a{b", "}a{b}", "{{a}}", "{a}{b}", "{\xff\n}"} {
-		f.Add(key)
-	}
-	rule := regexp.MustCompile(`^[^{]*\{([^}]+)\}`)
-	f.Fuzz(func(t *testing.T, key string) {
-		want := key
-		if m := rule.FindStringSubmatch(key); m != nil {
-			want = m[1]
-		}
-		// go-redis strips the tag before a Table strips it again.
-		if got := compat.HashTag(key); got != want || compat.HashTag(got) != want {
-			t.Errorf("HashTag(%q) = %q, then %q; want %q", key, got, compat.HashTag(got), want)
-		}
-	})
 }

@@ -264,29 +264,3 @@ func TestGrowthMovesKeysBetweenOldNodes(t *testing.T) {
 		}
 	}
 }
-
-// FuzzTable checks that any names, weights and key give an error or a listed owner, and
-// that the order of the nodes matters only if there are ties.
-func FuzzTable(f *testing.F) {
-	f.Add(uint8(compat.Nginx), "unix:/a", "[::1]:80", uint8(3), "")
-	f.Add(uint8(compat.Nginx), ":", "80", uint8(1), "key")
-	f.Add(uint8(compat.Twemproxy), "a:11211", "b", uint8(255), "\xff")
-	f.Add(uint8(compat.RingHash), "b", "a", uint8(200), "key")
-	f.Add(uint8(compat.Stathat), "1", "11", uint8(0), "111")
-	f.Add(uint8(compat.GoRedis), "a", "b", uint8(0), "{a}")
-	f.Fuzz(func(t *testing.T, scheme uint8, a, b string, weight uint8, key string) {
-		o := compat.Options{Scheme: compat.Scheme(scheme)}
-		first, second := hashring.Node{ID: a}, hashring.Node{ID: b, Weight: int(weight)}
-		table, err := compat.New(o, first, second)
-		if err != nil {
-			return
-		}
-		id, ok := table.Owner(key)
-		if ok != (o.Scheme != compat.Nginx || key != "") || ok && id != a && id != b {
-			t.Fatalf("Owner = %q, %v", id, ok)
-		}
-		if other, _ := mustTable(t, o, second, first).Owner(key); other != id && table.Ties() == 0 {
-			t.Fatalf("Owner = %q, but %q with the nodes reversed, and there are no ties", id, other)
-		}
-	})
-}

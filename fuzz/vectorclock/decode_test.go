@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"testing"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
@@ -55,13 +54,20 @@ func valid(t *testing.T, c *vectorclock.Clock) {
 	}
 }
 
-// seeds returns varied clocks for a seed corpus.
-func seeds(f *testing.F) []*vectorclock.Clock {
-	f.Helper()
-	rnd := rand.New(rand.NewPCG(5, 5))
+// seeds returns clocks with plain names and UUIDs, small and large values, and trimmed entries.
+func seeds() []*vectorclock.Clock {
 	all := []*vectorclock.Clock{new(vectorclock.Clock)}
-	for n := range 12 {
-		all = append(all, random(f, rnd, 1+n))
+	for _, format := range []string{"%08x-0000-4000-8000-000000000000", "actor-%d"} {
+		for _, n := range []int{1, 4, 9} {
+			c := new(vectorclock.Clock)
+			for i := range n {
+				value := int64(1)<<(7*i) - 1
+				testenv.Must(c.Set(fmt.Sprintf(format, i), uint64(value), value, -value))
+			}
+			trimmed := c.Clone()
+			trimmed.Trim(1<<40, vectorclock.Policy{Lower: 1, Upper: 3, Young: 10, Old: 1 << 30})
+			all = append(all, &trimmed, c)
+		}
 	}
 	return all
 }
@@ -70,7 +76,7 @@ func seeds(f *testing.F) []*vectorclock.Clock {
 // canonical encoding of a valid clock.
 func fuzzStrict(f *testing.F, encode func(*vectorclock.Clock) ([]byte, error), decode func(*vectorclock.Clock, []byte) error) {
 	f.Helper()
-	for _, c := range seeds(f) {
+	for _, c := range seeds() {
 		data, err := encode(c)
 		if err != nil {
 			f.Fatal(err)
@@ -103,7 +109,7 @@ func FuzzDecodeCBOR(f *testing.F) {
 // FuzzDecodeJSON feeds arbitrary bytes to the JSON decoder. JSON input is not
 // canonical, so an accepted clock only has to survive a round trip.
 func FuzzDecodeJSON(f *testing.F) {
-	for _, c := range seeds(f) {
+	for _, c := range seeds() {
 		data, err := c.MarshalJSON()
 		if err != nil {
 			f.Fatal(err)
@@ -125,7 +131,7 @@ func FuzzDecodeJSON(f *testing.F) {
 			t.Fatal(err)
 		}
 		if err := back.UnmarshalJSON(again); err != nil || !back.Identical(&c) {
-			t.Errorf("%s comes back as %s, %v", again, text(&back), err)
+			t.Errorf("%s comes back as %s, %v", again, back, err)
 		}
 	})
 }
@@ -133,7 +139,7 @@ func FuzzDecodeJSON(f *testing.F) {
 // FuzzApplyDelta applies arbitrary bytes to a clock as a delta. An accepted delta
 // must be the canonical one for the resulting clock.
 func FuzzApplyDelta(f *testing.F) {
-	all := seeds(f)
+	all := seeds()
 	base := all[len(all)-1]
 	for _, c := range all {
 		merged := base.Clone()
@@ -174,12 +180,14 @@ var texts = vectorclock.SiblingsCodec[string]{
 
 // FuzzDecodeSiblings is like fuzzStrict for Siblings.
 func FuzzDecodeSiblings(f *testing.F) {
-	for seed := range uint64(6) {
-		data, err := texts.Append(nil, randomSiblings(f, rand.New(rand.NewPCG(seed, 6))))
-		if err != nil {
-			f.Fatal(err)
+	var seed vectorclock.Siblings[string]
+	for i := range 7 {
+		f.Add(testenv.Must(texts.Append(nil, &seed)))
+		var context vectorclock.Clock
+		if i == 4 { // this write supersedes the others
+			context = seed.Context()
 		}
-		f.Add(data)
+		testenv.Must(seed.Put(&context, fmt.Sprint("replica-", i%3), fmt.Sprint(i)))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		var s vectorclock.Siblings[string]

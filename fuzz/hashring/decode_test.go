@@ -2,10 +2,10 @@ package hashring_test
 
 import (
 	"bytes"
-	"encoding/binary"
-	"encoding/hex"
-	"encoding/json"
+	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/clusterluck/clusterluck/hashring"
@@ -14,6 +14,13 @@ import (
 
 // fuzzLimits keep the decoded rings small, so that fuzzing is fast.
 var fuzzLimits = hashring.Limits{Bytes: 1 << 12, Nodes: 1 << 8, Points: 1 << 12}
+
+// The allocation budget of a decoding: bytes per input byte, plus a constant.
+const (
+	binaryAllocs = 32
+	jsonAllocs   = 64
+	flatAllocs   = 64 << 10
+)
 
 // pointAllocs is the allocation budget per point of an accepted encoding. It covers
 // 15 retained bytes, or 44 while the Clusterluck layout computes labels, and the
@@ -26,7 +33,7 @@ func checkDecoded(t *testing.T, data []byte, r *hashring.Ring, err error, cost, 
 	t.Helper()
 	most := each*uint64(len(data)) + flatAllocs
 	if err != nil {
-		if sentinelOf(err) == nil {
+		if !documented(err) {
 			t.Errorf("error %v wraps no error of the package", err)
 		}
 		if cost > most {
@@ -54,97 +61,61 @@ func checkDecoded(t *testing.T, data []byte, r *hashring.Ring, err error, cost, 
 // a peer could exhaust memory. Each input is also tried with a corrected
 // fingerprint, since nearly all would otherwise fail that check.
 func FuzzDecode(f *testing.F) {
-	for _, r := range encodable(f) {
+	for _, r := range seeds() {
 		if data, err := r.MarshalBinary(); err == nil && len(data) <= fuzzLimits.Bytes {
 			f.Add(data)
 		}
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		fuzzDecode(t, data)
-		if repaired, ok := repairBinary(data); ok {
+		err := fuzzDecode(t, data)
+		if repaired, ok := repair(data, err); ok {
 			fuzzDecode(t, repaired)
 		}
 	})
 }
 
-func fuzzDecode(t *testing.T, data []byte) {
+// fuzzDecode checks one input, and returns the error of its decoding.
+func fuzzDecode(t *testing.T, data []byte) error {
 	t.Helper()
 	var r *hashring.Ring
 	var err error
 	cost := testenv.Allocated(func() { r, err = hashring.Decode(data, fuzzLimits) })
 	checkDecoded(t, data, r, err, cost, binaryAllocs)
 	if err != nil {
-		return
+		return err
 	}
 	if again, err := r.MarshalBinary(); err != nil || !bytes.Equal(again, data) {
 		t.Errorf("encodes to %x, error %v, want %x", again, err, data)
 	}
-}
-
-// repairBinary parses an encoding without validating its values, and returns it
-// with the matching fingerprint.
-func repairBinary(data []byte) (repaired []byte, ok bool) {
-	if len(data) < 6 {
-		return nil, false
-	}
-	rest, ok := data[6:], true
-	number := func() int {
-		v, n := binary.Uvarint(rest)
-		if n <= 0 || v > 1<<31 {
-			ok = false
-			return 0
-		}
-		rest = rest[n:]
-		return int(v & (1<<31 - 1))
-	}
-	text := func() string {
-		n := number()
-		if n > len(rest) {
-			ok = false
-			return ""
-		}
-		s := string(rest[:n])
-		rest = rest[n:]
-		return s
-	}
-	points, probes := number(), number()
-	at := len(data) - len(rest)
-	if !ok || len(rest) < 16 {
-		return nil, false
-	}
-	rest = rest[16:]
-	var nodes []hashring.Node
-	for n := number(); ok && len(nodes) < n; {
-		nodes = append(nodes, hashring.Node{ID: text(), Weight: number(), Zone: text(), Meta: text()})
-	}
-	return slices.Concat(data[:at], rawFingerprint(data[5], points, probes, nodes), data[min(at+16, len(data)):]), ok
+	return nil
 }
 
 // FuzzDecodeJSON feeds arbitrary text to the JSON decoder, with and without a
 // corrected fingerprint. JSON input is not canonical, so an accepted ring must
 // encode to JSON that decodes to an equal ring, and is then stable.
 func FuzzDecodeJSON(f *testing.F) {
-	for _, r := range encodable(f) {
+	for _, r := range seeds() {
 		if data, err := r.MarshalJSON(); err == nil && len(data) <= fuzzLimits.Bytes {
 			f.Add(data)
 		}
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		fuzzDecodeJSON(t, data)
-		if repaired, ok := repairJSON(data); ok {
+		err := fuzzDecodeJSON(t, data)
+		if repaired, ok := repair(data, err); ok {
 			fuzzDecodeJSON(t, repaired)
 		}
 	})
 }
 
-func fuzzDecodeJSON(t *testing.T, data []byte) {
+// fuzzDecodeJSON checks one input, and returns the error of its decoding.
+func fuzzDecodeJSON(t *testing.T, data []byte) error {
 	t.Helper()
 	var r *hashring.Ring
 	var err error
 	cost := testenv.Allocated(func() { r, err = hashring.DecodeJSON(data, fuzzLimits) })
 	checkDecoded(t, data, r, err, cost, jsonAllocs)
 	if err != nil {
-		return
+		return err
 	}
 	text, err := r.MarshalJSON()
 	if err != nil {
@@ -157,27 +128,63 @@ func fuzzDecodeJSON(t *testing.T, data []byte) {
 	if twice, err := again.MarshalJSON(); err != nil || !bytes.Equal(twice, text) {
 		t.Errorf("encodes to %s, then to %s, error %v", text, twice, err)
 	}
+	return nil
 }
 
-// repairJSON is repairBinary for JSON.
-func repairJSON(data []byte) (repaired []byte, ok bool) {
-	var in struct {
-		Layout         hashring.Layout
-		Points, Probes int
-		Fingerprint    string
-		Nodes          []struct {
-			hashring.Node
-			MetaBytes []byte `json:"meta_base64"`
-		}
+// seedNodes has weights, zones, and text that the encodings must escape.
+var seedNodes = []hashring.Node{
+	{ID: "a", Zone: "x"},
+	{ID: "b", Zone: "x", Weight: 2},
+	{ID: "\x00", Zone: "\u2028<\"", Meta: "\xff"},
+	{ID: "\u00e9", Zone: "y", Meta: `{"id":"x"}`},
+}
+
+func seeds() []*hashring.Ring {
+	return []*hashring.Ring{
+		new(hashring.Ring),
+		testenv.Must(hashring.New(hashring.Options{Points: 200, Probes: 3}, seedNodes...)),
+		testenv.Must(hashring.New(hashring.Options{Points: hashring.MaxWeight}, seedNodes[0])),
+		testenv.Must(hashring.New(hashring.Options{Points: 3, Layout: hashring.Clusterluck}, seedNodes[:2]...)),
 	}
-	if json.Unmarshal(data, &in) != nil || in.Fingerprint == "" {
+}
+
+// documented reports whether err wraps one of the package's errors.
+func documented(err error) bool {
+	return slices.ContainsFunc([]error{
+		hashring.ErrEncoding, hashring.ErrVersion, hashring.ErrFingerprint, hashring.ErrOptions, hashring.ErrID,
+		hashring.ErrWeight, hashring.ErrMeta, hashring.ErrDuplicate, hashring.ErrTooManyNodes, hashring.ErrTooManyPoints,
+	}, func(target error) bool { return errors.Is(err, target) })
+}
+
+// repair reports whether err rejects the fingerprint of data. If so, it returns data with the
+// fingerprint that the decoder computed.
+func repair(data []byte, err error) (repaired []byte, ok bool) {
+	if !errors.Is(err, hashring.ErrFingerprint) {
 		return nil, false
 	}
-	nodes := make([]hashring.Node, len(in.Nodes))
-	for i, n := range in.Nodes {
-		nodes[i] = n.Node
-		nodes[i].Meta += string(n.MetaBytes)
+	var computed, stored []byte
+	_, text, _ := strings.Cut(err.Error(), "computed fingerprint ")
+	testenv.Must(fmt.Sscanf(text, "%x, stored fingerprint %x", &computed, &stored))
+	if !bytes.Contains(data, stored) { // JSON has it in hexadecimal
+		computed, stored = fmt.Appendf(nil, "%x", computed), fmt.Appendf(nil, "%x", stored)
 	}
-	want := hex.EncodeToString(rawFingerprint(byte(in.Layout), in.Points, in.Probes, nodes))
-	return bytes.ReplaceAll(data, []byte(in.Fingerprint), []byte(want)), true
+	return bytes.Replace(data, stored, computed, 1), true
+}
+
+// Without a working repair, the targets would hardly ever see an accepted ring.
+func TestRepairMakesAChangedRingValid(t *testing.T) {
+	r := testenv.Must(hashring.FromIDs("before"))
+	for _, tt := range []struct {
+		data   []byte
+		decode func(*testing.T, []byte) error
+	}{
+		{testenv.Must(r.MarshalBinary()), fuzzDecode},
+		{testenv.Must(r.MarshalJSON()), fuzzDecodeJSON},
+	} {
+		changed := bytes.Replace(tt.data, []byte("before"), []byte("behind"), 1)
+		repaired, _ := repair(changed, tt.decode(t, changed))
+		if err := tt.decode(t, repaired); err != nil {
+			t.Errorf("%q is rejected after its repair: %v", changed, err)
+		}
+	}
 }

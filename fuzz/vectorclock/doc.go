@@ -1,0 +1,3 @@
+// Package vectorclock holds the fuzz targets of the package with the same name. The seed inputs
+// in testdata are named for the cases that they cover.
+package vectorclock
