@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -12,11 +13,12 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 )
 
-// A faultyStore fails, delays or counts the operations of a store. Write another wrapper only if its
-// method set, or its translation of rows, is the subject of the test.
+// A faultyStore fails, delays or counts the operations of a store, and keeps its hosts on the native path.
+// Write another wrapper only if its method set, or its translation of rows, is the subject of the test.
 type faultyStore struct {
 	*storetest.Memory
-	parent *faultyStore // whose faults apply too; see link
+	parent  *faultyStore // whose faults apply too; see link
+	adapted bool         // its hosts use the compatibility adapter
 
 	hook       atomic.Pointer[storeHook]
 	cut        atomic.Bool   // all writes fail, as if the host's process had crashed
@@ -33,6 +35,7 @@ type faultyStore struct {
 	claims      atomic.Int64
 	changes     atomic.Int64 // the statements that lease, renew or return rows
 	changedRows atomic.Int64
+	nativeOps   atomic.Int64 // the operations that only the native path has
 }
 
 // A storeHook runs in place of an operation, and calls run to execute it.
@@ -72,7 +75,14 @@ var errCut = fmt.Errorf("%w: connection refused", entity.ErrStore)
 func newFaultyStore() *faultyStore { return &faultyStore{Memory: storetest.NewMemory()} }
 
 // link returns a connection to s that can have further faults, such as those of one host.
-func (s *faultyStore) link() *faultyStore { return &faultyStore{Memory: s.Memory, parent: s} }
+func (s *faultyStore) link() *faultyStore {
+	return &faultyStore{Memory: s.Memory, parent: s, adapted: s.adapted}
+}
+
+// adapter is like link for hosts that use the compatibility adapter, as with a user's wrapper.
+func (s *faultyStore) adapter() *faultyStore {
+	return &faultyStore{Memory: s.Memory, parent: s, adapted: true}
+}
 
 // around sets the hook of s, and returns s.
 func (s *faultyStore) around(hook storeHook) *faultyStore {
@@ -126,7 +136,7 @@ func (s *faultyStore) do(ctx context.Context, op storeOp, run func() error) erro
 }
 
 func (s *faultyStore) count(op storeOp) {
-	if op.name != opMeasure || op.kinds[0] == ownKind {
+	if op.name != opMeasure || slices.Contains(op.kinds, ownKind) {
 		s.operations.Add(1)
 	}
 	switch {
@@ -190,6 +200,33 @@ func spend(ctx context.Context, d time.Duration) error {
 	case <-ctx.Done():
 	}
 	return ctx.Err()
+}
+
+// NativeStore implements store.Forwarder.
+func (s *faultyStore) NativeStore() any {
+	if s.adapted {
+		return nil
+	}
+	return s.Memory
+}
+
+// AroundQueue implements store.Forwarder.
+func (s *faultyStore) AroundQueue(ctx context.Context, method string, run func(context.Context) (int, error)) error {
+	op := storeOp{name: opPoll}
+	switch method {
+	case "Change":
+		op.name = opChange
+	case "Measure":
+		op.name = opMeasure
+	}
+	if method != "Check" { // which the adapter calls too
+		s.nativeOps.Add(1)
+	}
+	rows, err := through(ctx, s, op, func() (int, error) { return run(ctx) })
+	if op.name == opChange {
+		s.changedRows.Add(int64(rows))
+	}
+	return err
 }
 
 func (s *faultyStore) Load(ctx context.Context, kind, key string) ([]byte, uint64, error) {

@@ -210,7 +210,7 @@ func TestStartWarnsOfAStoreThatIgnoresMarks(t *testing.T) {
 		warnings int
 	}{
 		"included store": {func(m *storetest.Memory) entity.LeaseStore { return m }, 0},
-		"wrapper":        {func(m *storetest.Memory) entity.LeaseStore { return &faultyStore{Memory: m} }, 0},
+		"wrapper":        {func(m *storetest.Memory) entity.LeaseStore { return &faultyStore{Memory: m, adapted: true} }, 0},
 		"without marks":  {func(m *storetest.Memory) entity.LeaseStore { return unmarkedStore{m, m} }, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -349,7 +349,7 @@ func (s *coincidentStore) Reschedule(ctx context.Context, changes []entity.Queue
 
 func TestBackoffIsNotMistakenForACrash(t *testing.T) {
 	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
-		s := &coincidentStore{faultyStore: b.store}
+		s := &coincidentStore{faultyStore: b.store.adapter()}
 		b.restart("n1", s)
 		s.done.Store(false) // the host has checked the store's leases
 		var j journal

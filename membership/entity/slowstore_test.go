@@ -130,7 +130,7 @@ func TestCheckOfLeasesOutlastsPassingErrors(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			withBank(t, 0, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
-				s := newFaultyStore()
+				s := newFaultyStore().adapter()
 				s.before(opChange, func(context.Context, storeOp) error {
 					if s.changes.Load() <= tt.failures {
 						return tt.err

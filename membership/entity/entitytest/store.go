@@ -31,6 +31,15 @@ func newRecorder() *recorder {
 	return &recorder{Memory: storetest.NewMemory(), sent: make(map[method][]sentMessage)}
 }
 
+// NativeStore implements [store.Forwarder], so that the hosts use the queue as they do in production.
+func (r *recorder) NativeStore() any { return r.Memory }
+
+// AroundQueue implements [store.Forwarder].
+func (r *recorder) AroundQueue(ctx context.Context, _ string, run func(context.Context) (int, error)) error {
+	_, err := run(ctx)
+	return err
+}
+
 // Commit implements [entity.TxStore].
 func (r *recorder) Commit(ctx context.Context, c entity.Commit) (version uint64, err error) {
 	r.mu.Lock() // keeps the messages in the order of their commits
