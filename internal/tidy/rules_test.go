@@ -179,7 +179,6 @@ var packageRules = []packageRule{
 		testMay: append([]string{"membership/entity/internal/store"}, hosting...), external: []string{}},
 	{dir: "membership/entity/sqlitestore", may: []string{"membership/entity", "membership/entity/internal/storage"}, testMay: hosting, external: []string{}},
 	{dir: "membership/entity/internal/storage", may: []string{"membership/entity", "membership/entity/internal/store"}, external: []string{}},
-	pure("membership/entity/internal/modelcheck"),
 	pure("membership/internal/hostmeta"),
 	{
 		dir: "membership/internal/hosts", external: []string{},
