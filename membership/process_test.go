@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"slices"
@@ -16,6 +15,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
+	"github.com/clusterluck/clusterluck/internal/testenv/proc"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/internal/longwork"
 	"github.com/clusterluck/clusterluck/transport"
@@ -103,37 +103,17 @@ func runCommand(ctx context.Context, c *membership.Cluster, load *longwork.Load,
 
 // A process is a node that runs in a child process.
 type process struct {
-	t     *testing.T
-	id    string
-	cmd   *exec.Cmd
-	stdin io.WriteCloser
-	lines chan string
-	addr  string
+	*proc.Process
+	t        *testing.T
+	id, addr string
 }
 
 func startProcess(t *testing.T, id, dir, join string) *process {
 	t.Helper()
-	p := &process{t: t, id: id, cmd: exec.Command(os.Args[0]), lines: make(chan string, 1000)}
-	p.cmd.Env = append(os.Environ(), nodeEnv+"="+id, dirEnv+"="+dir, joinEnv+"="+join, cookieEnv+"="+cookie)
-	p.cmd.Stderr = os.Stderr
-	var err error
-	if p.stdin, err = p.cmd.StdinPipe(); err != nil { // the child exits when this pipe closes
-		t.Fatal(err)
-	}
-	stdout, err := p.cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := p.cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { p.stdin.Close(); p.kill() })
-	go func() {
-		defer close(p.lines)
-		for s := bufio.NewScanner(stdout); s.Scan(); {
-			p.lines <- s.Text()
-		}
-	}()
+	cmd := exec.Command(os.Args[0])
+	cmd.Env = append(os.Environ(), nodeEnv+"="+id, dirEnv+"="+dir, joinEnv+"="+join, cookieEnv+"="+cookie)
+	cmd.Stderr = os.Stderr
+	p := &process{Process: proc.New(t, cmd), t: t, id: id}
 	p.addr = strings.TrimPrefix(p.wait("listens at "), "listens at ")
 	return p
 }
@@ -141,27 +121,19 @@ func startProcess(t *testing.T, id, dir, join string) *process {
 // wait returns the next line that begins with prefix.
 func (p *process) wait(prefix string) string {
 	p.t.Helper()
-	late := time.After(2 * time.Minute)
 	for {
-		select {
-		case line, ok := <-p.lines:
-			if !ok {
-				p.t.Fatalf("%s exited before it printed %q", p.id, prefix)
-			}
-			if strings.HasPrefix(line, "$failed") {
-				p.t.Error(line)
-			}
-			if strings.HasPrefix(line, prefix) {
-				return line
-			}
-		case <-late:
-			p.t.Fatalf("%s did not print %q", p.id, prefix)
+		line := p.Line(p.t)
+		if strings.HasPrefix(line, "$failed") {
+			p.t.Error(line)
+		}
+		if strings.HasPrefix(line, prefix) {
+			return line
 		}
 	}
 }
 
 // send starts a command of [runCommand], and result waits for it.
-func (p *process) send(words ...string) { fmt.Fprintln(p.stdin, strings.Join(words, " ")) }
+func (p *process) send(words ...string) { fmt.Fprintln(p.Input, strings.Join(words, " ")) }
 
 func (p *process) result() string {
 	p.t.Helper()
@@ -175,12 +147,6 @@ func (p *process) do(words ...string) {
 	if got := p.result(); got != "<nil>" {
 		p.t.Fatalf("%s: %s: %s", p.id, words[0], got)
 	}
-}
-
-// kill sends SIGKILL and waits for the process to exit.
-func (p *process) kill() {
-	_ = p.cmd.Process.Kill()
-	_ = p.cmd.Wait()
 }
 
 // waitForDisk waits until a state file in dir contains addr.
@@ -237,7 +203,7 @@ func TestProcesses(t *testing.T) {
 	}
 	n3.wait("reweighted n3")
 	waitForDisk(t, disk, n2.addr)
-	n3.kill()
+	n3.Kill()
 	wait(membership.Down, "n3")
 	n2.wait("down n3")
 	before := n3.addr
@@ -248,7 +214,7 @@ func TestProcesses(t *testing.T) {
 		t.Errorf("n3 was at %s and is at %s, and n1 has %+v", before, n3.addr, m)
 	}
 
-	n3.kill()
+	n3.Kill()
 	wait(membership.Down, "n3")
 	if err := c.Remove(ctx, "n3"); err != nil {
 		t.Fatal(err)
@@ -256,8 +222,8 @@ func TestProcesses(t *testing.T) {
 	n2.wait("exited n3 n1 removed")
 	n3 = startProcess(t, "n3", disk, "")
 	n3.wait("ousted n3 n1 removed")
-	fmt.Fprintln(n3.stdin, "x 127.0.0.1:1")
-	fmt.Fprintln(n3.stdin, "n1", c.Addr())
+	fmt.Fprintln(n3.Input, "x 127.0.0.1:1")
+	fmt.Fprintln(n3.Input, "n1", c.Addr())
 	n3.wait("foreign n1")
 	if err := c.WaitConverged(ctx); err != nil {
 		t.Error(err)
@@ -309,7 +275,7 @@ func TestProcessesKeepLongWorkAcrossTheMeshLimit(t *testing.T) {
 	awaitNeighbors(1, 8)
 	for _, p := range nodes[12:] {
 		p.do("$leave")
-		p.stdin.Close()
+		p.Input.Close()
 	}
 	nodes = nodes[:12]
 	awaitNeighbors(11, 11)

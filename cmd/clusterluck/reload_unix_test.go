@@ -24,7 +24,7 @@ func (p *process) reload(t *testing.T) string {
 	}
 	for !strings.Contains(p.text()[before:], " cookies") {
 		select {
-		case <-p.ended:
+		case <-p.cmd.Done():
 			t.Fatalf("the node ended: %s", p.text())
 		case <-time.After(time.Millisecond):
 		}

@@ -9,13 +9,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
+	"github.com/clusterluck/clusterluck/internal/testenv/proc"
 )
 
 const token = "token-of-the-carts-test"
@@ -42,8 +42,8 @@ func TestServiceTakes25Lines(t *testing.T) {
 func TestCartsSurviveAShutdownAndACookieRotation(t *testing.T) {
 	a := start(t, "a", "first-cookie-of-the-test")
 	write(t, a.cookie, "second-cookie-of-the-test")
-	a.signal(t, syscall.SIGHUP)
-	a.awaitLog(t, "reloaded the cookies")
+	a.Signal(t, syscall.SIGHUP)
+	a.Match(t, "reloaded the cookies")
 	b := start(t, "b", "second-cookie-of-the-test", "CLUSTERLUCK_MEET="+a.addr)
 	for user := range 30 {
 		a.expect(t, fmt.Sprintf("POST /carts/%d/tea", user), "200 1\n")
@@ -52,8 +52,8 @@ func TestCartsSurviveAShutdownAndACookieRotation(t *testing.T) {
 	a.expect(t, "GET /cluster/metrics", `clusterluck_entities{kind="cart",state="active"}`)
 	a.expect(t, "GET /cluster/metrics", "\ngo_goroutines ")
 
-	a.signal(t, syscall.SIGTERM)
-	if err := a.cmd.Wait(); err != nil {
+	a.Signal(t, syscall.SIGTERM)
+	if err := a.Wait(); err != nil {
 		t.Errorf("after SIGTERM: %v", err)
 	}
 	for user := range 30 {
@@ -63,53 +63,25 @@ func TestCartsSurviveAShutdownAndACookieRotation(t *testing.T) {
 
 // A process is one running instance of the service.
 type process struct {
-	cmd                    *exec.Cmd
-	log, cookie, url, addr string
+	*proc.Process
+	cookie, url, addr string
 }
 
 // start starts a process on free loopback ports, and waits until it is ready.
 func start(t *testing.T, id, cookie string, env ...string) *process {
 	t.Helper()
 	dir := t.TempDir()
-	p := &process{cmd: exec.CommandContext(t.Context(), os.Args[0]), log: filepath.Join(dir, "log"), cookie: filepath.Join(dir, "cookie")}
+	p := &process{cookie: filepath.Join(dir, "cookie")}
 	write(t, p.cookie, cookie)
 	write(t, filepath.Join(dir, "token"), token)
-	log, err := os.Create(p.log)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer log.Close()
-	p.cmd.Stderr, p.cmd.Env = log, append(env, "CARTS_MAIN=1", "CLUSTERLUCK_ID="+id, "CLUSTERLUCK_PORT=0", "CLUSTERLUCK_HTTP=127.0.0.1:0",
+	cmd := exec.Command(os.Args[0])
+	cmd.Env = append(env, "CARTS_MAIN=1", "CLUSTERLUCK_ID="+id, "CLUSTERLUCK_PORT=0", "CLUSTERLUCK_HTTP=127.0.0.1:0",
 		"CLUSTERLUCK_COOKIE_FILE="+p.cookie, "CLUSTERLUCK_HTTP_TOKEN_FILE="+filepath.Join(dir, "token"))
-	if err := p.cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = p.cmd.Wait() // the test's context has killed it
-		if t.Failed() {
-			t.Logf("log of %s:\n%s", id, read(t, p.log))
-		}
-	})
-	m := p.awaitLog(t, `serving http=(\S+) addr=(\S+)\n`)
+	p.Process = proc.New(t, cmd)
+	m := p.Match(t, `serving http=(\S+) addr=(\S+)\n`)
 	p.url, p.addr = "http://"+m[1], m[2]
 	testenv.Await(t, 3*time.Minute, id+" to be ready", func() bool { return strings.HasPrefix(p.request(t, "GET /cluster/readyz"), "200 ") })
 	return p
-}
-
-func (p *process) signal(t *testing.T, s syscall.Signal) {
-	t.Helper()
-	if err := p.cmd.Process.Signal(s); err != nil {
-		t.Fatal(err)
-	}
-}
-
-func (p *process) awaitLog(t *testing.T, pattern string) (match []string) {
-	t.Helper()
-	testenv.Await(t, 3*time.Minute, pattern, func() bool {
-		match = regexp.MustCompile(pattern).FindStringSubmatch(read(t, p.log))
-		return match != nil
-	})
-	return match
 }
 
 // request sends "METHOD PATH", and returns the status code and the body.

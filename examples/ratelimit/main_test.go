@@ -9,13 +9,13 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
 	"syscall"
 	"testing"
-	"time"
+
+	"github.com/clusterluck/clusterluck/internal/testenv/proc"
 )
 
 // TestMain lets the tests run the program as child processes.
@@ -51,7 +51,7 @@ func TestLimitIsSharedAndSurvivesAStop(t *testing.T) {
 	if err := syscall.Kill(p.pids[2], syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	p.await(t, fmt.Sprintf("process %d has stopped", p.pids[2]), 1)
+	p.cmd.Match(t, fmt.Sprintf("process %d has stopped", p.pids[2]))
 	for key := range keys {
 		expect(t, p.urls[0], key, "200 1 left")
 		expect(t, p.urls[1], key, "200 0 left")
@@ -75,30 +75,23 @@ func TestCtrlCStopsAllProcesses(t *testing.T) {
 
 // A program is the three processes that one command starts.
 type program struct {
-	cmd  *exec.Cmd
-	log  string // the file that receives their standard error
-	pids []int  // starting with that of cmd
+	cmd  *proc.Process
+	pids []int // starting with that of cmd
 	urls []string
 }
 
 // start runs the program on free loopback ports, in a process group of its own.
 func start(t *testing.T) *program {
 	t.Helper()
-	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer log.Close()
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0")
-	cmd.Env, cmd.Stderr = append(os.Environ(), "RATELIMIT_MAIN=1"), log
+	cmd.Env = append(os.Environ(), "RATELIMIT_MAIN=1")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = cmd.Wait() }) // after a failure, the test's context has killed it
-	p := &program{cmd: cmd, log: log.Name(), pids: []int{cmd.Process.Pid}, urls: []string{""}}
-	for _, m := range p.await(t, `process (\d+) serves (\S+)\n`, 3) {
+	p := &program{cmd: proc.New(t, cmd), urls: []string{""}}
+	p.pids = []int{cmd.Process.Pid}
+	const serves = `process (\d+) serves (\S+)\n`
+	p.cmd.Match(t, "(?s)("+serves+".*){3}")
+	for _, m := range regexp.MustCompile(serves).FindAllStringSubmatch(p.cmd.Text(), -1) {
 		if pid, _ := strconv.Atoi(m[1]); pid == cmd.Process.Pid {
 			p.urls[0] = m[2]
 		} else {
@@ -108,21 +101,6 @@ func start(t *testing.T) *program {
 	return p
 }
 
-// await waits until pattern matches the log n times, and returns the matches.
-func (p *program) await(t *testing.T, pattern string, n int) [][]string {
-	t.Helper()
-	re, deadline := regexp.MustCompile(pattern), time.Now().Add(30*time.Second)
-	for tick := time.Tick(10 * time.Millisecond); ; <-tick {
-		text, _ := os.ReadFile(p.log)
-		if matches := re.FindAllStringSubmatch(string(text), -1); len(matches) == n {
-			return matches
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("want %d matches of %q in the log:\n%s", n, pattern, text)
-		}
-	}
-}
-
 // stop sends SIGINT to pid, and expects all processes to stop without logging an error.
 func (p *program) stop(t *testing.T, pid int) {
 	t.Helper()
@@ -130,8 +108,7 @@ func (p *program) stop(t *testing.T, pid int) {
 		t.Fatal(err)
 	}
 	err := p.cmd.Wait()
-	text, _ := os.ReadFile(p.log)
-	if log := string(text); err != nil || strings.Count(log, "has stopped\n") != 3 || strings.Count(log, "\n") != 6 {
+	if log := p.cmd.Text(); err != nil || strings.Count(log, "has stopped\n") != 3 || strings.Count(log, "\n") != 6 {
 		t.Errorf("exit: %v; want success, and a start and a stop of each process in the log:\n%s", err, log)
 	}
 }

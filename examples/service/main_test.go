@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"syscall"
@@ -18,6 +17,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
+	"github.com/clusterluck/clusterluck/internal/testenv/proc"
 )
 
 const token = "token-of-the-service-test"
@@ -52,7 +52,7 @@ func TestServiceInThreeProcesses(t *testing.T) {
 	b.await(t, "/cluster/metrics", `clusterluck_handler_duration_seconds_count{code="ok",event="visit",kind="call",server="visits"}`)
 
 	// A draining process fails its probe, and still serves requests through its node.
-	c.signal(t)
+	c.Signal(t, syscall.SIGTERM)
 	c.await(t, "/cluster/readyz", "503 not ready")
 	c.await(t, "/cluster/metrics", "\nclusterluck_ready 0\n")
 	testenv.Await(t, time.Minute, "a second visit through the draining process", func() bool {
@@ -66,8 +66,8 @@ func TestServiceInThreeProcesses(t *testing.T) {
 	testenv.Await(t, time.Minute, "failover to a replica", func() bool { return a.visit(t, key, "").Visits > 0 })
 	checkTrace(t, append(spans, a.stop(t)...), traceID)
 
-	c.signal(t)
-	if err := c.cmd.Wait(); err == nil {
+	c.Signal(t, syscall.SIGTERM)
+	if err := c.Wait(); err == nil {
 		t.Error("the second signal did not interrupt the drain")
 	}
 }
@@ -138,56 +138,29 @@ func checkTrace(t *testing.T, spans []span, traceID string) {
 
 // A process is one running instance of the service.
 type process struct {
+	*proc.Process
 	id, url, addr string
-	cmd           *exec.Cmd
 	stdout        bytes.Buffer
 }
-
-var serving = regexp.MustCompile(`serving http=(\S+) addr=(\S+)\n`)
 
 // start starts a process on free loopback ports, and waits until it serves.
 func start(t *testing.T, id string, args ...string) *process {
 	t.Helper()
-	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer log.Close()
-	readLog := func() string {
-		text, _ := os.ReadFile(log.Name())
-		return string(text)
-	}
 	p := &process{id: id}
-	p.cmd = exec.CommandContext(t.Context(), os.Args[0], append(args, "-id", id, "-addr", "127.0.0.1:0", "-http", "127.0.0.1:0")...)
-	p.cmd.Env = append(os.Environ(), "SERVICE_MAIN=1", "SERVICE_COOKIE=cookie-of-the-service-test", "SERVICE_TOKEN="+token)
-	p.cmd.Stdout, p.cmd.Stderr = &p.stdout, log
-	if err := p.cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = p.cmd.Wait() // the test's context has killed it
-		if t.Failed() {
-			t.Logf("log of %s:\n%s", id, readLog())
-		}
-	})
-	testenv.Await(t, time.Minute, id+" to serve", func() bool { return serving.MatchString(readLog()) })
-	m := serving.FindStringSubmatch(readLog())
+	cmd := exec.Command(os.Args[0], append(args, "-id", id, "-addr", "127.0.0.1:0", "-http", "127.0.0.1:0")...)
+	cmd.Env = append(os.Environ(), "SERVICE_MAIN=1", "SERVICE_COOKIE=cookie-of-the-service-test", "SERVICE_TOKEN="+token)
+	cmd.Stdout = &p.stdout
+	p.Process = proc.New(t, cmd)
+	m := p.Match(t, `serving http=(\S+) addr=(\S+)\n`)
 	p.url, p.addr = "http://"+m[1], m[2]
 	return p
-}
-
-func (p *process) signal(t *testing.T) {
-	t.Helper()
-	if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil {
-		t.Fatal(err)
-	}
 }
 
 // stop sends SIGTERM, expects exit status 0, and returns the exported spans.
 func (p *process) stop(t *testing.T) (spans []span) {
 	t.Helper()
-	p.signal(t)
-	if err := p.cmd.Wait(); err != nil {
+	p.Signal(t, syscall.SIGTERM)
+	if err := p.Wait(); err != nil {
 		t.Fatalf("%s after SIGTERM: %v", p.id, err)
 	}
 	for d := json.NewDecoder(&p.stdout); d.More(); {

@@ -1,7 +1,6 @@
 package rollout_test
 
 import (
-	"bufio"
 	"context"
 	"database/sql"
 	"fmt"
@@ -15,6 +14,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
+	"github.com/clusterluck/clusterluck/internal/testenv/proc"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity/sqlitestore"
 	_ "modernc.org/sqlite"
@@ -80,9 +80,8 @@ type fleet struct {
 
 // A process is a running host.
 type process struct {
-	cmd   *exec.Cmd
-	stdin io.Closer
-	addr  string
+	cmd  *proc.Process
+	addr string
 }
 
 // newFleet starts the original release. The argument program is the path of the command clusterluck.
@@ -122,20 +121,13 @@ func (f *fleet) deploy(release string) {
 // restart replaces the i-th host with a process of the given release.
 func (f *fleet) restart(i int, release string) {
 	if old := f.hosts[i]; old.cmd != nil {
-		f.must(old.stdin.Close())
+		f.must(old.cmd.Input.Close())
 		f.must(old.cmd.Wait())
 	}
 	cmd := exec.CommandContext(f.Context(), os.Args[0], "host", release, fmt.Sprint("h", i), f.node.Addr(), f.dir)
 	cmd.Stderr = f.Output()
-	stdin, err := cmd.StdinPipe()
-	f.must(err)
-	stdout, err := cmd.StdoutPipe()
-	f.must(err)
-	f.must(cmd.Start())
-	f.Cleanup(func() { _ = cmd.Wait() }) // the end of the test's context has killed it
-	addr, err := bufio.NewReader(stdout).ReadString('\n')
-	f.must(err)
-	f.hosts[i] = process{cmd, stdin, strings.TrimSpace(addr)}
+	p := proc.New(f.T, cmd)
+	f.hosts[i] = process{p, p.Line(f.T)}
 	f.operate(i, "wait --settled", 0, "")
 }
 

@@ -3,7 +3,6 @@
 package stores_test
 
 import (
-	"bufio"
 	"context"
 	"fmt"
 	"os"
@@ -17,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv/proc"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
 )
@@ -29,7 +29,7 @@ type fleet struct {
 	*testing.T
 	dir   string
 	node  *membership.Cluster
-	hosts map[string]*exec.Cmd
+	hosts map[string]*proc.Process
 	addrs map[string]string
 
 	// The calls of the ledger.
@@ -46,7 +46,7 @@ func newFleet(t *testing.T) *fleet {
 	must(t, err)
 	f := &fleet{
 		T: t, dir: t.TempDir(), node: node,
-		hosts: make(map[string]*exec.Cmd), addrs: make(map[string]string),
+		hosts: make(map[string]*proc.Process), addrs: make(map[string]string),
 	}
 	client := entity.NewClient(t.Context(), node, "ledger")
 	f.update = func(ctx context.Context, key string, n int) error {
@@ -74,16 +74,10 @@ func (f *fleet) start(programs, id string, args ...string) {
 	defer log.Close()
 	cmd := exec.Command(filepath.Join(programs, "host"), append(args, "-id", id, "-join", f.node.Addr())...)
 	cmd.Stderr, cmd.SysProcAttr = log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	out, err := cmd.StdoutPipe()
+	p, err := proc.Start(cmd)
 	must(f.T, err)
-	must(f.T, cmd.Start())
-	f.hosts[id] = cmd
-	defer time.AfterFunc(time.Minute, func() { cmd.Process.Kill() }).Stop()
-	addr, err := bufio.NewReader(out).ReadString('\n')
-	if err != nil {
-		f.Fatalf("host %s did not start: %v", id, err)
-	}
-	f.addrs[id] = strings.TrimSpace(addr)
+	f.hosts[id] = p
+	f.addrs[id] = p.Line(f.T)
 }
 
 // stop makes a host drain and exit.

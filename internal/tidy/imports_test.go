@@ -52,7 +52,7 @@ func (r packageRule) refuses(dir, imported string, test bool) string {
 	own, inProject := strings.CutPrefix(imported, project+"/")
 	switch {
 	case inProject:
-		if own == dir || matches(own, r.may) || test && (matches(own, r.testMay) || path.Base(own) == "testenv") {
+		if own == dir || matches(own, r.may) || test && (matches(own, r.testMay) || path.Base(own) == "testenv" || below(own, "internal/testenv")) {
 			return ""
 		}
 		return fmt.Sprintf("%s must not import it: arrows point down only", r.dir)

@@ -199,7 +199,7 @@ func (m module) linkFaults(list string) (faults []string) {
 			// A library's user can select a newer root, whose internal packages may
 			// differ. Commands and tests are always built with the pinned one.
 			own := strings.TrimPrefix(pkg, from)
-			if modules[sibling].dir == "." && below(own, "/internal") && own != "/internal/testenv" && !below(m.dir, "cmd") {
+			if modules[sibling].dir == "." && below(own, "/internal") && !below(own, "/internal/testenv") && !below(m.dir, "cmd") {
 				faults = append(faults, fmt.Sprintf("%s: is built from %s, which is internal to the root", m.dir, pkg))
 			}
 		case m.linked != nil && !slices.Contains(m.linked, from):

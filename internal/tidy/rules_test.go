@@ -109,6 +109,7 @@ var packageRules = []packageRule{
 	{dir: "internal/atomicfile", external: []string{}},
 	{dir: "internal/golden", external: []string{}},
 	{dir: "internal/testenv", external: []string{}},
+	{dir: "internal/testenv/proc", external: []string{}},
 	{dir: "internal/textfile", testMay: []string{"internal/textfile/..."}, external: []string{}},
 
 	{dir: "transport", may: []string{"transport/wire", "transport/internal/..."}, testMay: []string{"transport/transporttest"}},

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"os"
 	"os/exec"
@@ -17,6 +16,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
+	"github.com/clusterluck/clusterluck/internal/testenv/proc"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/transport"
@@ -148,12 +148,10 @@ func runHostProcess(env string) error {
 
 // A hostProcess is a copy of the test binary that runs runHostProcess.
 type hostProcess struct {
-	t      *testing.T
-	spec   hostSpec
-	cmd    *exec.Cmd
-	stdin  io.WriteCloser
-	stdout *bufio.Scanner
-	ready  bool
+	*proc.Process
+	t     *testing.T
+	spec  hostSpec
+	ready bool
 }
 
 func startHostProcess(t *testing.T, spec hostSpec) *hostProcess {
@@ -162,29 +160,17 @@ func startHostProcess(t *testing.T, spec hostSpec) *hostProcess {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &hostProcess{t: t, spec: spec, cmd: exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$")}
-	p.cmd.Env = append(os.Environ(), hostEnv+"="+string(env))
-	p.cmd.Stderr = os.Stderr
-	if p.stdin, err = p.cmd.StdinPipe(); err != nil {
-		t.Fatal(err)
-	}
-	stdout, err := p.cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	p.stdout = bufio.NewScanner(stdout)
-	if err := p.cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = p.cmd.Wait() }) // the test's context has killed it
-	return p
+	cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
+	cmd.Env = append(os.Environ(), hostEnv+"="+string(env))
+	cmd.Stderr = os.Stderr
+	return &hostProcess{Process: proc.New(t, cmd), t: t, spec: spec}
 }
 
 // waitReady waits until the process is a host.
 func (p *hostProcess) waitReady() {
 	p.t.Helper()
-	if !p.ready && (!p.stdout.Scan() || p.stdout.Text() != "ready") {
-		p.t.Fatalf("%s printed %q, want ready", p.spec.ID, p.stdout.Text())
+	if !p.ready && p.Line(p.t) != "ready" {
+		p.t.Fatalf("%s printed %q, want ready", p.spec.ID, p.Text())
 	}
 	p.ready = true
 }
@@ -193,10 +179,9 @@ func (p *hostProcess) waitReady() {
 // it sent to other hosts.
 func (p *hostProcess) stop(command string) uint64 {
 	p.t.Helper()
-	fmt.Fprintln(p.stdin, command)
-	p.stdout.Scan()
+	fmt.Fprintln(p.Input, command)
 	var s entity.Stats
-	if err := errors.Join(json.Unmarshal(p.stdout.Bytes(), &s), p.cmd.Wait()); err != nil {
+	if err := errors.Join(json.Unmarshal([]byte(p.Line(p.t)), &s), p.Wait()); err != nil {
 		p.t.Fatalf("%s: %s: %v", p.spec.ID, command, err)
 	}
 	if s.MovedOut == 0 || s.Active+s.Dormant != 0 || s.Merged+s.Discarded != 0 {
