@@ -24,6 +24,9 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/clusterluck/clusterluck/internal/testenv/dbserver"
+	"github.com/clusterluck/clusterluck/internal/testenv/proc"
 )
 
 const (
@@ -87,9 +90,9 @@ func (c *cluster) startControlPlane() {
 		"contexts": [{"name": "test", "context": {"cluster": "test", "user": "admin"}}], "users": [{"name": "admin", "user": {"token": %q}}],
 		"clusters": [{"name": "test", "cluster": {"server": %q, "certificate-authority": "certs/apiserver.crt"}}]}`, c.token, apiServer))
 
-	c.daemon(nil, "etcd", "--data-dir=etcd", "--listen-client-urls=http://127.0.0.1:2379", "--advertise-client-urls=http://127.0.0.1:2379")
+	c.daemon("etcd", "--data-dir=etcd", "--listen-client-urls=http://127.0.0.1:2379", "--advertise-client-urls=http://127.0.0.1:2379")
 	c.await("etcd", func() bool { return probe("http://127.0.0.1:2379/health", time.Second) })
-	c.daemon(nil, "kube-apiserver", "--etcd-servers=http://127.0.0.1:2379", "--bind-address=127.0.0.1", "--cert-dir=certs",
+	c.daemon("kube-apiserver", "--etcd-servers=http://127.0.0.1:2379", "--bind-address=127.0.0.1", "--cert-dir=certs",
 		"--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.96.0.0/24",
 		"--watch-cache=false", // it needs a later etcd than 3.4
 		"--token-auth-file=tokens.csv", "--authorization-mode=RBAC", "--disable-admission-plugins=ServiceAccount",
@@ -101,26 +104,25 @@ func (c *cluster) startControlPlane() {
 	// The EndpointSlice controller skips the pods of unknown nodes.
 	c.must(c.call("POST", "/api/v1/nodes", json.RawMessage(`{"metadata": {"name": "machine"}}`), new(any)))
 
-	c.daemon(nil, "kube-controller-manager", "--kubeconfig=kubeconfig", "--leader-elect=false", "--secure-port=0",
+	c.daemon("kube-controller-manager", "--kubeconfig=kubeconfig", "--leader-elect=false", "--secure-port=0",
 		"--controllers=statefulset,deployment,replicaset,endpoint,endpointslice,disruption,garbagecollector")
 	// The TTL and the cache are kubeadm's defaults.
 	c.write("Corefile", ".:53 {\n errors\n ready 127.0.0.1:8181\n kubernetes cluster.local {\n  kubeconfig kubeconfig test\n  ttl 30\n }\n cache 30\n}\n")
-	c.daemon(nil, "coredns", "-conf", "Corefile")
+	c.daemon("coredns", "-conf", "Corefile")
 	c.await("CoreDNS", func() bool { return probe("http://127.0.0.1:8181/ready", time.Second) })
 }
 
 // startPostgres starts a database that the pods can reach, and returns its URL.
 func (c *cluster) startPostgres() string {
-	initdb, err := exec.LookPath("initdb")
-	if paths, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb"); len(paths) > 0 {
-		initdb, err = paths[len(paths)-1], nil
-	}
+	bin, err := dbserver.FindPostgres()
 	c.must(err)
-	bin, nobody := filepath.Dir(initdb), &syscall.Credential{Uid: 65534, Gid: 65534}
-	c.run("install", "-d", "-o", "65534", c.path("postgres"))
-	c.daemon(nobody, "sh", "-ec", `"$0/initdb" -D postgres -U admin --auth=trust --no-locale -E UTF8 --no-sync
-		echo 'host all all 10.244.0.0/24 trust' >>postgres/pg_hba.conf; exec "$0/postgres" -D postgres -k '' -h `+gateway, bin)
-	c.await("PostgreSQL", func() bool { return exec.Command(filepath.Join(bin, "pg_isready"), "-h", gateway).Run() == nil })
+	c.must(os.Mkdir(c.path("postgres"), 0o700))
+	box, err := dbserver.NewSandbox(c.path("postgres"))
+	c.must(err)
+	c.must(box.InitPostgres(bin, "data", rand.Text(), "--auth=trust", "--no-sync"))
+	c.must(box.WriteFile("data/pg_hba.conf", "host all all 10.244.0.0/24 trust\n"))
+	server := proc.New(c.T, box.Postgres(bin, "data", "5432", "-h", gateway))
+	c.must(server.Await(func(context.Context) error { return box.Run(filepath.Join(bin, "pg_isready"), "-h", gateway) }))
 	return "postgres://admin@" + gateway + "/postgres"
 }
 
@@ -157,18 +159,10 @@ func (c *cluster) buildImages() map[string]image {
 }
 
 // daemon starts a program in c.dir. If the test fails, it shows the end of the program's log.
-func (c *cluster) daemon(user *syscall.Credential, name string, args ...string) {
-	out, err := os.Create(c.path(name + ".log"))
-	c.must(err)
-	defer out.Close()
+func (c *cluster) daemon(name string, args ...string) {
 	cmd := exec.Command(name, args...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = c.dir, out, out, &syscall.SysProcAttr{Credential: user}
-	c.must(cmd.Start())
-	c.Cleanup(func() {
-		if text := c.read(name + ".log"); c.Failed() {
-			c.Logf("end of the log of %s:\n%s", name, text[max(0, len(text)-600):])
-		}
-	})
+	cmd.Dir = c.dir
+	proc.New(c.T, cmd)
 }
 
 func (c *cluster) kubectl(args ...string) *exec.Cmd {

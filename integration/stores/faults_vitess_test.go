@@ -52,7 +52,7 @@ func TestVitessRefusesGapLocks(t *testing.T) {
 	v.applyVSchema(mysqlstore.VSchema(""))
 	awaitMySQLStore(t, v.open(t), "")
 	server := endpoint{}.open(t, func(c *mysql.Config) {
-		c.User, c.Net, c.Addr = "vt_dba", "unix", v.box.path(v.shards[highShard][0].alias+".sock")
+		c.User, c.Net, c.Addr = "vt_dba", "unix", v.box.Path(v.shards[highShard][0].alias+".sock")
 	})
 	execute(t, server, `SET GLOBAL transaction_isolation = 'REPEATABLE-READ'`)
 	_, err := mysqlstore.New(t.Context(), v.open(t), mysqlstore.Config{})

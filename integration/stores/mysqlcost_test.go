@@ -49,7 +49,7 @@ func BenchmarkMySQLServerCPU(b *testing.B) {
 		for _, messages := range []bool{false, true} {
 			b.Run(fmt.Sprintf("writers=%d/messages=%t", writers, messages), func(b *testing.B) {
 				const commits = 300
-				before := processCPU(b, s.process.Pid)
+				before := processCPU(b, s.process.Process.Pid)
 				for b.Loop() {
 					errs := make([]error, writers)
 					var all sync.WaitGroup
@@ -59,7 +59,7 @@ func BenchmarkMySQLServerCPU(b *testing.B) {
 					all.Wait()
 					must(b, errors.Join(errs...))
 				}
-				used := processCPU(b, s.process.Pid) - before
+				used := processCPU(b, s.process.Process.Pid) - before
 				b.ReportMetric(float64(used.Microseconds())/float64(b.N*writers*commits), "server-us/commit")
 			})
 		}

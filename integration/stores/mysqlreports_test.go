@@ -176,7 +176,7 @@ func checkMySQLDemotion(t *testing.T, s *mysqlServer) {
 	wantNoReads("read_only")
 
 	execute(t, db, `SHUTDOWN`) // a read-only server cannot recover from a crash
-	<-s.exited
+	<-s.process.Done()
 	must(t, s.start("--innodb-read-only"))
 	wantNoReads("innodb_read_only")
 	_, err := mysqlstore.New(ctx, db, mysqlstore.Config{Table: "former"})

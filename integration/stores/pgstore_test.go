@@ -194,8 +194,8 @@ func TestPostgresFailures(t *testing.T) {
 		store := openTx(t, db, newTable())
 		swap(t, store, 0, "possibly stale")
 		s.crash()
-		must(t, os.WriteFile(filepath.Join(s.dir, "data", "standby.signal"), nil, 0o666))
-		must(t, os.Chmod(filepath.Join(s.dir, "data", "standby.signal"), 0o666)) // whatever the umask
+		must(t, os.WriteFile(filepath.Join(s.box.Dir, "data", "standby.signal"), nil, 0o666))
+		must(t, os.Chmod(filepath.Join(s.box.Dir, "data", "standby.signal"), 0o666)) // whatever the umask
 		must(t, s.start())
 		for _, key := range []string{"key", "missing"} {
 			_, _, err := store.Load(t.Context(), "kind", key)

@@ -7,15 +7,13 @@ import (
 	"database/sql"
 	"fmt"
 	"net"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
+	"github.com/clusterluck/clusterluck/internal/testenv/proc"
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 	"github.com/jackc/pgx/v5"
@@ -84,19 +82,9 @@ auth_file = users
 pool_mode = transaction
 `, s.port, port),
 	} {
-		must(t, os.WriteFile(filepath.Join(s.dir, name), []byte(text), 0o644))
-		must(t, os.Chmod(filepath.Join(s.dir, name), 0o644)) // whatever the umask
+		must(t, s.box.WriteFile(name, text))
 	}
-	cmd := exec.Command(program, "pgbouncer.ini")
-	cmd.Dir = s.dir
-	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: s.owner, Pdeathsig: syscall.SIGKILL}
-	if err := cmd.Start(); err != nil {
-		t.Fatalf("%v: install the Debian package pgbouncer", err)
-	}
-	t.Cleanup(func() {
-		cmd.Process.Kill()
-		cmd.Wait()
-	})
+	proc.New(t, s.box.Command(program, "pgbouncer.ini"))
 	eventually(t, time.Minute, func() error {
 		conn, err := net.Dial("tcp", fmt.Sprint("127.0.0.1:", port))
 		if err == nil {

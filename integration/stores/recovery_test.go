@@ -149,7 +149,7 @@ func switchover(t *testing.T, s *server, r *relay) func() {
 	waitFor(t, s.open(t), `SELECT count(*) = 1 FROM pg_stat_replication WHERE state = 'streaming'`)
 	must(t, s.run("pg_ctl", "-D", s.data, "-m", "fast", "stop")) // sends all of its log to the standby
 	must(t, next.run("pg_ctl", "-D", next.data, "-w", "promote"))
-	signal := filepath.Join(s.dir, s.data, "standby.signal")
+	signal := filepath.Join(s.box.Dir, s.data, "standby.signal")
 	must(t, os.WriteFile(signal, nil, 0o666))
 	must(t, os.Chmod(signal, 0o666)) // whatever the umask
 	must(t, s.start())

@@ -3,16 +3,16 @@
 package stores_test
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
 	"database/sql"
-	"fmt"
-	"os"
 	"os/exec"
+	"strconv"
 	"testing"
 
 	"github.com/go-sql-driver/mysql"
+
+	"github.com/clusterluck/clusterluck/internal/testenv/dbserver"
 )
 
 // An endpoint is the address of a database that speaks MySQL's protocol.
@@ -72,20 +72,8 @@ func eachMySQL(t *testing.T, f func(*testing.T, *mysqlServer)) {
 func newMySQL(t testing.TB) *mysqlServer {
 	t.Helper()
 	box := newSandbox(t)
-	initializeMySQL(t, box, "data")
+	must(t, box.InitMySQL("data"))
 	return startMySQLServer(t, box, "mysqld", "--mysqlx=0")
-}
-
-// initializeMySQL creates a data directory.
-func initializeMySQL(t testing.TB, box sandbox, data string, options ...string) {
-	t.Helper()
-	// Debian's mysqld is a link to MariaDB.
-	version, err := exec.Command("mysqld", "--no-defaults", "--version").Output()
-	if err != nil || bytes.Contains(version, []byte("MariaDB")) {
-		t.Fatal("MySQL's mysqld is not first on the PATH: install conda-forge's mysql-server")
-	}
-	args := []string{"--no-defaults", "--initialize-insecure", "--datadir=" + box.path(data)}
-	must(t, box.run("mysqld", append(args, options...)...))
 }
 
 func newMariaDB(t testing.TB) *mysqlServer {
@@ -98,32 +86,21 @@ func newMariaDB(t testing.TB) *mysqlServer {
 		t.Fatal("mariadbd is missing: install the Debian package mariadb-server-core")
 	}
 	box := newSandbox(t)
-	must(t, box.run("mariadb-install-db", "--no-defaults", "--datadir="+box.path("data"), "--skip-test-db", "--skip-name-resolve"))
+	must(t, box.Run("mariadb-install-db", "--no-defaults", "--datadir="+box.Path("data"), "--skip-test-db", "--skip-name-resolve"))
 	s := startMySQLServer(t, box, program)
 	s.mariaDB = true
 	return s
 }
 
 // startMySQLServer starts a server on loopback, and creates its database and its user.
-func startMySQLServer(t testing.TB, box sandbox, program string, options ...string) *mysqlServer {
+func startMySQLServer(t testing.TB, box dbserver.Sandbox, program string, options ...string) *mysqlServer {
 	t.Helper()
 	s := &mysqlServer{endpoint: endpoint{port: freePort(t), password: rand.Text(), database: "app"}}
-	s.daemon = box.newDaemon(t, "server", program, append(mysqldArgs(box, "data", s.port), options...)...)
-	setup := fmt.Sprintf(`CREATE DATABASE app;
-		CREATE USER admin IDENTIFIED BY '%s';
-		GRANT ALL ON *.* TO admin WITH GRANT OPTION;
-		`, s.password)
-	must(t, os.WriteFile(box.path("setup.sql"), []byte(setup), 0o644)) // the directory is private
-	must(t, s.start("--init-file="+box.path("setup.sql")))
+	s.daemon = newDaemon(t, box, program, append(box.MySQLArgs("data", strconv.Itoa(s.port)), options...)...)
+	setup, err := box.MySQLSetup(s.database, s.password)
+	must(t, err)
+	must(t, s.start(setup))
 	return s
-}
-
-// mysqldArgs returns the arguments that every server needs.
-func mysqldArgs(box sandbox, data string, port int) []string {
-	return []string{
-		"--no-defaults", "--datadir=" + box.path(data), "--socket=" + box.path(data+".sock"), "--pid-file=" + box.path(data+".pid"),
-		"--bind-address=127.0.0.1", fmt.Sprint("--port=", port), "--skip-name-resolve", "--max-connections=500",
-	}
 }
 
 // start runs the server with the given options, and waits until it accepts connections.

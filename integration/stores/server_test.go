@@ -7,113 +7,59 @@ import (
 	"crypto/rand"
 	"database/sql"
 	"fmt"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/stdlib"
+
+	"github.com/clusterluck/clusterluck/internal/testenv/dbserver"
+	"github.com/clusterluck/clusterluck/internal/testenv/proc"
 )
 
 // A server is a PostgreSQL server that belongs to one test.
 type server struct {
-	bin, dir, password string
-	data               string // the data directory, inside dir
-	port               int
-	owner              *syscall.Credential // nil unless the test runs as root
-	process            *os.Process
-	exited             chan struct{}
+	box           dbserver.Sandbox
+	bin, password string
+	data          string // the data directory, inside box
+	port          int
+	process       *proc.Process
 }
 
 // newServer creates a database cluster in a temporary directory, and starts it on loopback.
 func newServer(t testing.TB) *server {
 	t.Helper()
-	box := newSandbox(t)
-	s := &server{bin: findPostgres(t), dir: box.dir, owner: box.owner, data: "data", port: freePort(t), password: rand.Text()}
-	must(t, os.WriteFile(box.path("password"), []byte(s.password), 0o644)) // dir is private
-	must(t, s.run("initdb", "-D", s.data, "-U", "admin", "--auth=scram-sha-256", "--pwfile=password",
-		"--encoding=UTF8", "--no-locale", "--no-sync"))
+	bin, err := dbserver.FindPostgres()
+	must(t, err)
+	s := &server{box: newSandbox(t), bin: bin, data: "data", port: freePort(t), password: rand.Text()}
+	must(t, s.box.InitPostgres(bin, s.data, s.password, "--auth=scram-sha-256", "--no-sync"))
 	t.Cleanup(s.crash)
 	must(t, s.start())
 	return s
 }
 
-// findPostgres returns the directory of the server programs.
-func findPostgres(t testing.TB) string {
-	t.Helper()
-	if path, err := exec.LookPath("initdb"); err == nil {
-		path, err = filepath.EvalSymlinks(path) // the PATH may have links to only some programs
-		must(t, err)
-		return filepath.Dir(path)
-	}
-	paths, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb")
-	if len(paths) == 0 {
-		t.Fatal("initdb is missing: install the Debian package postgresql")
-	}
-	return filepath.Dir(paths[len(paths)-1])
-}
-
-func (s *server) command(name string, args ...string) *exec.Cmd {
-	cmd := exec.Command(filepath.Join(s.bin, name), args...)
-	cmd.Dir = s.dir
-	// Pdeathsig stops the server if the test binary dies without cleaning up.
-	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: s.owner, Pdeathsig: syscall.SIGQUIT}
-	return cmd
-}
-
 func (s *server) run(name string, args ...string) error {
-	if out, err := s.command(name, args...).CombinedOutput(); err != nil {
-		return fmt.Errorf("%s: %w\n%s", name, err, out)
-	}
-	return nil
+	return s.box.Run(filepath.Join(s.bin, name), args...)
 }
 
 // start runs the server with the given options, and waits until it accepts connections.
-func (s *server) start(options ...string) error {
-	log, err := os.Create(filepath.Join(s.dir, s.data+".log"))
-	if err != nil {
-		return err
-	}
-	defer log.Close()
-	cmd := s.command("postgres", append([]string{"-D", s.data, "-h", "127.0.0.1", "-p", strconv.Itoa(s.port), "-k", ""}, options...)...)
-	cmd.Stdout, cmd.Stderr = log, log
-	if err := cmd.Start(); err != nil {
-		return err
-	}
-	exited := make(chan struct{})
-	s.process, s.exited = cmd.Process, exited
-	go func() {
-		cmd.Wait()
-		close(exited)
-	}()
-
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	defer cancel()
-	for {
+func (s *server) start(options ...string) (err error) {
+	s.process, err = dbserver.Start(s.box.Postgres(s.bin, s.data, strconv.Itoa(s.port), options...), func(ctx context.Context) error {
 		conn, err := pgx.Connect(ctx, s.url())
-		if err == nil {
-			return conn.Close(ctx)
+		if err != nil {
+			return err
 		}
-		select {
-		case <-time.After(20 * time.Millisecond):
-			continue
-		case <-exited:
-		case <-ctx.Done():
-		}
-		out, _ := os.ReadFile(log.Name())
-		return fmt.Errorf("postgres did not start: %w\n%s", err, out)
-	}
+		return conn.Close(ctx)
+	})
+	return err
 }
 
 // crash stops the server without a checkpoint, so that the next start replays the log.
 func (s *server) crash() {
 	if s.process != nil {
-		s.process.Signal(syscall.SIGQUIT)
-		<-s.exited
+		s.process.Kill()
 	}
 }
 

@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strconv"
 	"testing"
+
+	"github.com/clusterluck/clusterluck/internal/testenv/dbserver"
 )
 
 const (
@@ -28,7 +30,7 @@ type vitess struct {
 	endpoint // of the gateway
 
 	t       testing.TB
-	box     sandbox
+	box     dbserver.Sandbox
 	common  []string // the flags of every Vitess server
 	control string   // the address of vtctld
 	gateway *daemon
@@ -59,7 +61,7 @@ func newVitess(t testing.TB) *vitess {
 	v.startTopology()
 	v.createTemplate()
 	v.addShards(lowShard, highShard)
-	v.gateway = v.newServer("vtgate", "vtgate", "--port", strconv.Itoa(freePort(t)),
+	v.gateway = v.newServer("vtgate", "--port", strconv.Itoa(freePort(t)),
 		"--cell", cell, "--cells-to-watch", cell, "--tablet-types-to-wait", "PRIMARY", "--tablet-refresh-interval", "5s",
 		"--mysql-server-bind-address", "127.0.0.1", "--mysql-server-port", strconv.Itoa(v.port),
 		"--mysql-auth-server-impl", "none")
@@ -67,15 +69,15 @@ func newVitess(t testing.TB) *vitess {
 	return v
 }
 
-func (v *vitess) newServer(name, program string, flags ...string) *daemon {
-	return v.box.newDaemon(v.t, name, program, slices.Concat(v.common, flags)...)
+func (v *vitess) newServer(program string, flags ...string) *daemon {
+	return newDaemon(v.t, v.box, program, slices.Concat(v.common, flags)...)
 }
 
 // startTopology starts etcd and vtctld, and creates the keyspace.
 func (v *vitess) startTopology() {
 	clientPort, controlPort := freePort(v.t), freePort(v.t)
 	client, peer := "http://"+loopback(clientPort), "http://"+loopback(freePort(v.t))
-	etcd := v.box.newDaemon(v.t, "etcd", "etcd", "--data-dir", "etcd",
+	etcd := newDaemon(v.t, v.box, "etcd", "--data-dir", "etcd",
 		"--listen-client-urls", client, "--advertise-client-urls", client,
 		"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", "default="+peer)
 	must(v.t, etcd.spawn())
@@ -86,7 +88,7 @@ func (v *vitess) startTopology() {
 		"--topo-implementation", "etcd2", "--topo-global-server-address", loopback(clientPort), "--topo-global-root", "/global",
 		"--bind-address", "127.0.0.1", "--grpc-bind-address", "127.0.0.1",
 	}
-	vtctld := v.newServer("vtctld", "vtctld", "--port", strconv.Itoa(freePort(v.t)),
+	vtctld := v.newServer("vtctld", "--port", strconv.Itoa(freePort(v.t)),
 		"--grpc-port", strconv.Itoa(controlPort), "--service-map", "grpc-vtctld")
 	must(v.t, vtctld.spawn())
 	must(v.t, vtctld.await(listens(controlPort)))
@@ -115,9 +117,9 @@ func (v *vitess) createTemplate() {
 		GRANT SELECT, INSERT, UPDATE, DELETE, CREATE, ALTER, DROP, INDEX, PROCESS, REPLICATION CLIENT ON *.* TO vt_app@localhost;
 		GRANT REPLICATION SLAVE ON *.* TO vt_repl;
 		`
-	must(v.t, os.WriteFile(v.box.path("users.sql"), []byte(users), 0o644))
-	initializeMySQL(v.t, v.box, "template", "--init-file="+v.box.path("users.sql"))
-	must(v.t, os.Remove(v.box.path("template/auto.cnf"))) // each copy needs its own server UUID
+	must(v.t, os.WriteFile(v.box.Path("users.sql"), []byte(users), 0o644))
+	must(v.t, v.box.InitMySQL("template", "--init-file="+v.box.Path("users.sql")))
+	must(v.t, os.Remove(v.box.Path("template/auto.cnf"))) // each copy needs its own server UUID
 }
 
 // addShards starts the tablets of new shards, and elects their primaries.
@@ -137,14 +139,14 @@ func (v *vitess) newTablet(shard string) *tablet {
 	v.tablets++
 	alias := fmt.Sprint(cell, "-", v.tablets)
 	tab := &tablet{alias: alias, mysqlPort: freePort(v.t), webPort: freePort(v.t), rpcPort: freePort(v.t)}
-	must(v.t, v.box.run("cp", "-r", "template", alias))
-	tab.mysqld = v.box.newDaemon(v.t, "mysqld-"+alias, "mysqld", append(mysqldArgs(v.box, alias, tab.mysqlPort),
+	must(v.t, v.box.Run("cp", "-r", "template", alias))
+	tab.mysqld = newDaemon(v.t, v.box, "mysqld", append(v.box.MySQLArgs(alias, strconv.Itoa(tab.mysqlPort)),
 		"--mysqlx=0", fmt.Sprint("--server-id=", v.tablets), "--gtid-mode=ON", "--enforce-gtid-consistency",
 		"--log-bin=bin", "--relay-log=relay", "--skip-replica-start", "--super-read-only", "--transaction-isolation=READ-COMMITTED",
 		"--plugin-load=semisync_source.so;semisync_replica.so", "--rpl-semi-sync-source-timeout=1000000000")...)
-	tab.vttablet = v.newServer("vttablet-"+alias, "vttablet",
+	tab.vttablet = v.newServer("vttablet",
 		"--port", strconv.Itoa(tab.webPort), "--grpc-port", strconv.Itoa(tab.rpcPort),
-		"--tablet-path", alias, "--tablet-hostname", "127.0.0.1", "--db-socket", v.box.path(alias+".sock"),
+		"--tablet-path", alias, "--tablet-hostname", "127.0.0.1", "--db-socket", v.box.Path(alias+".sock"),
 		"--init-keyspace", keyspace, "--init-shard="+shard, "--init-tablet-type", "replica",
 		"--service-map", "grpc-queryservice,grpc-tabletmanager", "--health-check-interval", "1s",
 		// The transactions of a killed gateway keep their locks and their connections until they expire.
@@ -191,7 +193,7 @@ func (v *vitess) shard(name string) endpoint {
 }
 
 func (v *vitess) ctl(args ...string) error {
-	return v.box.run("vtctldclient", append([]string{"--server", v.control, "--action-timeout", "2m"}, args...)...)
+	return v.box.Run("vtctldclient", append([]string{"--server", v.control, "--action-timeout", "2m"}, args...)...)
 }
 
 // applyVSchema replaces the keyspace's VSchema. The gateway learns of it asynchronously.

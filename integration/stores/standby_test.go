@@ -38,7 +38,7 @@ func (p pair) restartPrimary() error {
 
 func (p pair) replaceStandby() error {
 	return cmp.Or(
-		os.RemoveAll(filepath.Join(p.standby.dir, p.standby.data)),
+		os.RemoveAll(filepath.Join(p.standby.box.Dir, p.standby.data)),
 		p.standby.run("pg_basebackup", "-d", p.primary.url(), "-D", p.standby.data, "-R", "-c", "fast", "--no-sync"),
 		p.standby.start("--wal_retrieve_retry_interval=100ms"))
 }

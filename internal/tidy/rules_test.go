@@ -109,6 +109,7 @@ var packageRules = []packageRule{
 	{dir: "internal/atomicfile", external: []string{}},
 	{dir: "internal/golden", external: []string{}},
 	{dir: "internal/testenv", external: []string{}},
+	{dir: "internal/testenv/dbserver", may: []string{"internal/testenv/proc"}, external: []string{}},
 	{dir: "internal/testenv/proc", external: []string{}},
 	{dir: "internal/textfile", testMay: []string{"internal/textfile/..."}, external: []string{}},
 
@@ -230,7 +231,7 @@ var packageRules = []packageRule{
 	{dir: "fuzz", may: everyExported("fuzz/...")},
 	{dir: "integration", may: everyExported("integration/...")},
 	{dir: "examples", may: everyExported("examples/...")},
-	{dir: "bench", may: append(everyExported("bench/..."), "internal/golden")},
+	{dir: "bench", may: append(everyExported("bench/..."), "internal/golden", "internal/testenv/dbserver")},
 	// The golden files must come from the real programs, never from hashring/compat.
 	{dir: "bench/cmd/record", may: []string{"internal/golden"}},
 }

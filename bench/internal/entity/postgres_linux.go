@@ -1,78 +1,54 @@
 package entity
 
 import (
-	"context"
 	"crypto/rand"
+	"database/sql"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/clusterluck/clusterluck/bench/internal/measure"
-	"github.com/jackc/pgx/v5"
+	"github.com/clusterluck/clusterluck/internal/testenv/dbserver"
 )
 
 // startPostgres runs a server with the default durability on loopback, with its data in dir.
 func startPostgres(dir string) (*dbServer, error) {
-	initdb, err := exec.LookPath("initdb")
-	if paths, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb"); len(paths) > 0 {
-		initdb = paths[len(paths)-1]
-	} else if err != nil {
+	bin, err := dbserver.FindPostgres()
+	if err != nil {
 		return nil, errNoPostgres
 	}
-	attr, err := serverAttr(dir, syscall.SIGQUIT)
+	box, err := dbserver.NewSandbox(dir)
 	if err != nil {
 		return nil, err
 	}
 	password := rand.Text()
-	command := func(name string, args ...string) *exec.Cmd {
-		cmd := exec.Command(filepath.Join(filepath.Dir(initdb), name), append(args, "-D", "data")...)
-		cmd.Dir, cmd.SysProcAttr = dir, attr
-		return cmd
-	}
-	if err := os.WriteFile(filepath.Join(dir, "password"), []byte(password), 0o644); err != nil { // dir is private
+	if err := box.InitPostgres(bin, "data", password, "--auth=password"); err != nil {
 		return nil, err
-	}
-	if out, err := command("initdb", "-U", "admin", "--auth=password", "--pwfile=password", "--no-locale", "--encoding=UTF8").CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("initdb: %w\n%s", err, out)
 	}
 	port, err := freePort()
 	if err != nil {
 		return nil, err
 	}
-	cmd := command("postgres", "-h", "127.0.0.1", "-p", port, "-k", "", "--max_connections=400", "--shared_buffers=512MB", "--max_wal_size=4GB")
-	if err := cmd.Start(); err != nil {
-		return nil, err
-	}
-	p := &dbServer{
-		url:  fmt.Sprintf("postgres://admin:%s@127.0.0.1:%s/postgres?sslmode=disable", password, port),
-		cpu:  func() time.Duration { return treeCPU(cmd.Process.Pid) },
-		stop: func() { _, _ = cmd.Process.Signal(syscall.SIGQUIT), cmd.Wait() },
-	}
-	for start := time.Now(); time.Since(start) < time.Minute; time.Sleep(50 * time.Millisecond) {
-		var conn *pgx.Conn
-		if conn, err = pgx.Connect(context.Background(), p.url); err == nil {
-			return p, conn.Close(context.Background())
-		}
-	}
-	p.stop()
-	return nil, fmt.Errorf("postgres did not start: %w", err)
+	cmd := box.Postgres(bin, "data", port, "--max_connections=400", "--shared_buffers=512MB", "--max_wal_size=4GB")
+	return startServer(cmd, "pgx", fmt.Sprintf("postgres://admin:%s@127.0.0.1:%s/postgres?sslmode=disable", password, port))
 }
 
-// serverAttr returns the attributes of a server's processes, and makes their user the owner of dir. They
-// get the signal stop if this process dies without cleaning up.
-func serverAttr(dir string, stop syscall.Signal) (*syscall.SysProcAttr, error) {
-	attr := &syscall.SysProcAttr{Pdeathsig: stop}
-	if os.Geteuid() != 0 {
-		return attr, nil
+// startServer runs cmd, and waits until the driver can connect to url.
+func startServer(cmd *exec.Cmd, driver, url string) (*dbServer, error) {
+	db, err := sql.Open(driver, url)
+	if err != nil {
+		return nil, err
 	}
-	const nobody = 65534 // the servers refuse to run as root
-	attr.Credential = &syscall.Credential{Uid: nobody, Gid: nobody}
-	return attr, os.Chown(dir, nobody, nobody)
+	defer db.Close()
+	p, err := dbserver.Start(cmd, db.PingContext)
+	if err != nil {
+		return nil, err
+	}
+	return &dbServer{url: url, cpu: func() time.Duration { return treeCPU(cmd.Process.Pid) }, stop: p.Kill}, nil
 }
 
 // treeCPU returns the CPU time of a process and its children, including those that have exited.
