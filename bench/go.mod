@@ -7,7 +7,6 @@ require (
 	github.com/authzed/consistent v0.4.0
 	github.com/bradfitz/gomemcache v0.0.0-20260422231931-4d751bb6e37c
 	github.com/buraksezer/consistent v0.10.0
-	github.com/buraksezer/consistent/release1 v1.1.0
 	github.com/clusterluck/clusterluck v0.0.0
 	github.com/clusterluck/clusterluck/membership v0.0.0
 	github.com/containerd/ttrpc v1.2.10
@@ -72,7 +71,7 @@ require (
 	github.com/asynkron/gofun v0.0.0-20220329210725-34fed760f4c2 // indirect
 	github.com/beorn7/perks v1.0.1 // indirect
 	github.com/cactus/go-statsd-client/statsd v0.0.0-20191106001114-12b4e2b38748 // indirect
-	github.com/cespare/xxhash/v2 v2.3.0
+	github.com/cespare/xxhash/v2 v2.3.0 // indirect
 	github.com/clusterluck/clusterluck/transport v0.0.0
 	github.com/containerd/log v0.1.0 // indirect
 	github.com/dchest/siphash v1.2.2 // indirect
@@ -139,6 +138,3 @@ replace github.com/clusterluck/clusterluck => ../
 replace github.com/clusterluck/clusterluck/membership => ../membership
 
 replace github.com/clusterluck/clusterluck/transport => ../transport
-
-// Versions 0 and 1 place keys differently. A second path lets cmd/record link both.
-replace github.com/buraksezer/consistent/release1 => github.com/buraksezer/consistent v1.1.0

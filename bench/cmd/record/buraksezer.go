@@ -1,13 +1,13 @@
 package main
 
 import (
+	"bytes"
 	"context"
-	"fmt"
-	"slices"
-
-	v0 "github.com/buraksezer/consistent"
-	v1 "github.com/buraksezer/consistent/release1" // see go.mod
-	"github.com/cespare/xxhash/v2"
+	"encoding/json"
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
 
 	"github.com/clusterluck/clusterluck/internal/golden"
 )
@@ -21,49 +21,48 @@ func buraksezerCases() []golden.Case {
 	return append(cs, with("7 partitions", golden.Options{Partitions: 7}, equal(address)[:2])...)
 }
 
-func askBuraksezerV0(_ context.Context, _ string, c golden.Case, keys []string) ([]int, error) {
-	var members []v0.Member
-	for _, id := range c.Nodes {
-		members = append(members, member(id))
-	}
-	r := v0.New(members, v0.Config{Hasher: hasherOf(c), PartitionCount: c.Partitions, ReplicationFactor: c.Points, Load: c.Load})
-	return askPartitions(c, keys, r.LocateKey, r.GetClosestN)
-}
-
-func askBuraksezerV1(_ context.Context, _ string, c golden.Case, keys []string) ([]int, error) {
-	var members []v1.Member
-	for _, id := range c.Nodes {
-		members = append(members, member(id))
-	}
-	r := v1.New(members, v1.Config{Hasher: hasherOf(c), PartitionCount: c.Partitions, ReplicationFactor: c.Points, Load: c.Load})
-	return askPartitions(c, keys, r.LocateKey, r.GetClosestN)
-}
-
-func askPartitions[M fmt.Stringer](c golden.Case, keys []string, locate func([]byte) M, closest func([]byte, int) ([]M, error)) ([]int, error) {
-	return each(keys, func(key string) (int, error) {
-		if c.Down == nil {
-			return index(c.Nodes, locate([]byte(key)).String())
+// buraksezer returns the oracle for one version of the module.
+func buraksezer(version string) oracle {
+	module := "github.com/buraksezer/consistent@" + version
+	ask := func(ctx context.Context, dir string, c golden.Case, keys []string) (owners []int, err error) {
+		program := filepath.Join(dir, "driver")
+		if _, err := os.Stat(program); err != nil {
+			if err := buildWith(ctx, module, "./cmd/record/drivers/buraksezer", program); err != nil {
+				return nil, err
+			}
 		}
-		members, err := closest([]byte(key), len(c.Down)+1)
+		var input bytes.Buffer
+		encoder := json.NewEncoder(&input)
+		if err := errors.Join(encoder.Encode(c), encoder.Encode(keys)); err != nil {
+			return nil, err
+		}
+		cmd := exec.CommandContext(ctx, program)
+		cmd.Stdin = &input
+		out, err := output(cmd)
 		if err != nil {
-			return 0, err
+			return nil, err
 		}
-		up := slices.IndexFunc(members, func(m M) bool { return !c.Failed(slices.Index(c.Nodes, m.String())) })
-		return index(c.Nodes, members[up].String())
-	})
+		err = json.Unmarshal([]byte(out), &owners)
+		return owners, err
+	}
+	return oracle{module, withFailures(buraksezerCases, failures), ask}
 }
 
-type member string
-
-func (m member) String() string { return string(m) }
-
-type xxHasher struct{}
-
-func (xxHasher) Sum64(data []byte) uint64 { return xxhash.Sum64(data) }
-
-func hasherOf(c golden.Case) v0.Hasher {
-	if c.FNV {
-		return golden.FNV{}
+// buildWith builds a command of the current module with a copy of go.mod that requires the
+// given "path@version".
+func buildWith(ctx context.Context, module, command, program string) error {
+	dir := filepath.Dir(program)
+	modfile := "-modfile=" + filepath.Join(dir, "go.mod")
+	for _, args := range [][]string{
+		{"cp", "go.mod", "go.sum", dir},
+		{"go", "mod", "edit", modfile, "-require=" + module},
+		{"go", "build", modfile, "-mod=mod", "-o", program, command},
+	} {
+		cmd := exec.CommandContext(ctx, args[0], args[1:]...)
+		cmd.Env = append(os.Environ(), "GOWORK=off")
+		if _, err := output(cmd); err != nil {
+			return err
+		}
 	}
-	return xxHasher{}
+	return nil
 }

@@ -55,8 +55,8 @@ var oracles = map[string]oracle{
 	"groupcache":         {"github.com/golang/groupcache", crcCases, askGroupcache},
 	"stathat":            {"stathat.com/c/consistent", withFailures(crcCases, stathatFailures), askStathat},
 	"goredis":            {"github.com/redis/go-redis/v9", withFailures(goRedisCases, failures), askGoRedis},
-	"buraksezer-v0":      {"github.com/buraksezer/consistent", withFailures(buraksezerCases, failures), askBuraksezerV0},
-	"buraksezer-v1":      {"github.com/buraksezer/consistent/release1", withFailures(buraksezerCases, failures), askBuraksezerV1},
+	"buraksezer-v0":      buraksezer("v0.10.0"),
+	"buraksezer-v1":      buraksezer("v1.1.0"),
 	"serialx":            {"github.com/serialx/hashring", withFailures(serialxCases, weightedFailures), askSerialx},
 }
 
@@ -131,8 +131,11 @@ func (o oracle) record(ctx context.Context) (f golden.File, err error) {
 	return f, nil
 }
 
-// version returns the version of a linked Go module or an installed Debian package.
+// version returns the version of a Go module or an installed Debian package.
 func version(ctx context.Context, program string) (string, error) {
+	if _, version, ok := strings.Cut(program, "@"); ok {
+		return version, nil
+	}
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, m := range info.Deps {
 			if m.Path == program {
