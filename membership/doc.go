@@ -51,8 +51,9 @@
 //
 // # Duplicate IDs
 //
-// If two processes use the same node ID, the first keeps it. Members reject the second,
-// which emits a [Clash] event and does not serve; see [ErrDuplicateID].
+// If two processes use the same node ID, the first keeps it, unless it was evicted or
+// removed before the second joined. Members reject the loser, which emits a [Clash] event
+// and does not serve; see [ErrDuplicateID].
 //
 // # Testing
 //

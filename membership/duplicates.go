@@ -61,7 +61,7 @@ func (c *Cluster) admitProcess(p transport.Peer, listed bool) error {
 		return nil
 	case v.yielded && claims: // a plain kernel, such as an operator's, may still connect
 		return duplicateStatus(codeLost, c.cfg.ID)
-	case p.ID == c.cfg.ID && process.Outranks(v.process()):
+	case p.ID == c.cfg.ID && process.Outranks(v.process(), v.admitted(p.ID)):
 		return duplicateStatus(codeLost, c.cfg.ID)
 	case p.ID == c.cfg.ID: // the kernel rejects it
 		return nil
@@ -99,7 +99,8 @@ func (c *Cluster) isTaken(p transport.Peer, process identity.Process, listed boo
 	default: // in a sparse mesh, most members have no link to the holder
 		holder.Born = r.Born
 	}
-	return !process.Outranks(holder) && c.pingsOther(p, false)
+	admitted := c.view.Load().admitted(p.ID)
+	return !process.Outranks(holder, admitted) && c.pingsOther(p, false)
 }
 
 // pingsOther pings the ID of p, dialing it if necessary, and reports whether another process replies.
@@ -124,6 +125,12 @@ func (v *view) process() identity.Process {
 		p.Born = v.self.Born
 	}
 	return p
+}
+
+// admitted returns the earliest birth time that the ring's last admission of id covers, or 0.
+func (v *view) admitted(id string) uint64 {
+	e, _ := v.entries.Get(id)
+	return e.Admitted()
 }
 
 // rejectedAs reports whether err is a handshake that was rejected with the given code.
@@ -191,7 +198,7 @@ func (g *gossip) followYield() {
 		return
 	}
 	g.contest.yielded = true
-	g.log.Error("an earlier process has this node's ID; this one stops serving until it is restarted")
+	g.log.Error("another process has this node's ID; this one stops serving until it is restarted")
 	g.publish() // before any member can dial again
 	for _, p := range g.kernel.Peers() {
 		if p.Role == transport.RoleNode || !p.Connected {

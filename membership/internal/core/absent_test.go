@@ -87,7 +87,7 @@ func TestYieldedDuplicateDoesNotEvict(t *testing.T) {
 		for range 2 {
 			own, _ := w.nodes["a"].Records().Get("a")
 			dup := *own
-			dup.UID, dup.Born, dup.Epoch = liveness.UID{1}, 1, own.Epoch+1
+			dup.UID, dup.Born, dup.Epoch = liveness.UID{15: 1}, own.Born, own.Epoch+1 // the lower UID wins the tie
 			if yields {
 				w.do("a", func(m *member, out *effect.Output) {
 					m.Receive(w.now, "b", &message.Probe{Body: &liveness.Ping{Seq: 1, Recs: []*liveness.Rec{&dup}}}, out)

@@ -69,6 +69,7 @@ func (n *Node) entryChanged(now time.Time, old, cur *placement.Entry, was, is bo
 		if _, op := old.Winner(n.replica.Policy()); was && !is {
 			n.weight = op.Weight
 		}
+		n.followAdmission(now, out)
 	case is && !was:
 		n.mesh.Entered(now, cur.Key(), out)
 	case was && !is:
@@ -76,6 +77,12 @@ func (n *Node) entryChanged(now time.Time, old, cur *placement.Entry, was, is bo
 	case is:
 		n.mesh.Relocated(old, cur, out)
 	}
+}
+
+// followAdmission tells the detector which processes the node's own entry admits.
+func (n *Node) followAdmission(now time.Time, out *effect.Output) {
+	n.replica.Detector.Admit(now, n.replica.Own().Admitted(), &n.live)
+	n.drainDetector(now, out)
 }
 
 // configured applies new settings. A new conflict policy can change the set of members without

@@ -97,5 +97,5 @@ func (n *Node) SeedFilter() replica.SeedFilter {
 	return n.replica.LiveSeeds()
 }
 
-// Yields reports whether the node has given up its ID to an earlier process.
+// Yields reports whether the node has given up its ID to another process.
 func (n *Node) Yields() bool { return n.replica.Detector.Yields() }

@@ -1,6 +1,10 @@
 package identity
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"github.com/clusterluck/clusterluck/membership/internal/liveness"
+)
 
 // A Process describes one of the processes that may have the same node ID.
 type Process struct {
@@ -11,17 +15,21 @@ type Process struct {
 	InRing bool
 }
 
-// Outranks reports whether p takes the node ID from holder, which has it so far. A member precedes
-// a standalone node. Among equals the earlier process wins, as it does in the failure detector, so
-// that the two rules never choose different losers.
-func (p Process) Outranks(holder Process) bool {
+// Outranks reports whether p takes the node ID from holder, which has it so far. admitted is the
+// earliest birth time that the ring's last admission of the ID covers.
+//
+// A member precedes a standalone node. Among equals the order is that of the failure detector, so
+// that the two never choose different losers.
+func (p Process) Outranks(holder Process, admitted uint64) bool {
 	switch {
 	case p.Born == 0: // an earlier release, for which the holder always wins
 		return false
 	case p.InRing != holder.InRing:
 		return p.InRing
+	case holder.Born == 0:
+		return false
 	}
-	return p.Born < holder.Born
+	return liveness.Precedes(p.Born, holder.Born, admitted)
 }
 
 // AppendBorn appends a process's time of birth to its encoded claim.

@@ -27,6 +27,7 @@ type Detector struct {
 	self      *Rec
 	place     uint64 // the hash of this node's ID, for orders that all members share
 	duplicate duplicate
+	admitted  uint64    // see [Detector.Admit]
 	firstLink time.Time // when its first link opened, or zero
 	recs      merkle.Map[*Rec]
 	members   int

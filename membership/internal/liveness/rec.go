@@ -37,7 +37,7 @@ func (s Status) String() string {
 type Rec struct {
 	Node   string
 	UID    UID
-	Born   uint64 // when its process started, in Unix milliseconds; after any predecessor that it found
+	Born   uint64 // when its process started, in Unix milliseconds; after any predecessor that it found; see also [Detector.Admit]
 	Epoch  uint64 // increases at every restart or reset
 	Inc    uint32 // incarnation number; increases when the node refutes, or changes Addr, Zone or Meta
 	Status Status
@@ -51,7 +51,7 @@ type Rec struct {
 // supersedes its previous run. If a wrong clock prevents that, the node raises its epoch when
 // it receives the older run's record.
 func Boot(now time.Time, last Rec, rng *rand.Rand) Rec {
-	ms := uint64(max(now.UnixMilli(), 1))
+	ms := unixMilli(now)
 	last.Born = max(last.Born+1, ms) // a clone with a slow clock must not precede its original
 	last.Epoch, last.Inc, last.Status = nextEpoch(last.Epoch, ms), 0, Alive
 	if last.UID == (UID{}) {
@@ -61,6 +61,9 @@ func Boot(now time.Time, last Rec, rng *rand.Rand) Rec {
 	}
 	return last
 }
+
+// unixMilli returns t in the unit of birth times and epochs, which are positive.
+func unixMilli(t time.Time) uint64 { return uint64(max(t.UnixMilli(), 1)) }
 
 // nextEpoch returns the epoch of a run that starts at ms, in Unix milliseconds, after the saved one.
 func nextEpoch(saved, ms uint64) uint64 {

@@ -12,7 +12,7 @@ type duplicate struct {
 	uid    UID
 	born   uint64
 	above  uint64 // the epoch that this member took to supersede it
-	yields bool   // this process started later, and has given up the ID
+	yields bool   // this process has given up the ID
 }
 
 // ended reports whether the member has left or given up its ID. It then only answers messages.
@@ -21,6 +21,29 @@ func (d *Detector) ended() bool { return d.self.Status == Left || d.duplicate.yi
 // Yields reports whether the member has given up its ID to a duplicate. It no longer probes,
 // so its records may be stale.
 func (d *Detector) Yields() bool { return d.duplicate.yields }
+
+// Precedes reports whether a process that was born at a has a better claim to a node ID than one
+// that was born at b. The earlier process has, unless only the later one is covered by the ring's
+// last admission of the ID, which applies to the birth times from admitted on.
+func Precedes(a, b, admitted uint64) bool {
+	if (a >= admitted) != (b >= admitted) {
+		return a >= admitted
+	}
+	return a < b
+}
+
+// Admit sets the earliest birth time that the ring's last admission of this member covers. A process
+// that is older was out of the ring without knowing it, or has a slow clock. It counts as born now: it
+// loses to a replacement that is running, and wins over the duplicates that start later.
+func (d *Detector) Admit(now time.Time, admitted uint64, out *Output) {
+	d.admitted = admitted
+	if d.self.Born >= admitted || d.ended() {
+		return
+	}
+	next := *d.self
+	next.Born = max(unixMilli(now), admitted+1)
+	d.renew(next.Inc, next, out)
+}
 
 // learnOfSelf handles a record with this member's ID. If it is newer than the member's own,
 // the member refutes it with a higher incarnation or epoch.
@@ -68,27 +91,33 @@ const arrivalLasts = 5
 func (d *Detector) arrivedAfter(r *Rec) bool {
 	now := d.start.Add(d.held + d.now)
 	arriving := d.duplicate == duplicate{} && now.Sub(d.firstLink) < arrivalLasts*d.cfg.Period
+	if !arriving || d.self.Born == d.admitted { // the ring has admitted this very process
+		return false
+	}
 	// A process that is born just after this one has already deferred to it.
-	return arriving && r.Born > max(uint64(max(now.UnixMilli(), 0)), d.self.Born+1)
+	return r.Born > unixMilli(now) && r.Born >= d.self.Born && r.Born != d.self.Born+1
 }
 
 // clashed detects a running duplicate: a process that has superseded the very epoch with which
 // this member superseded it, which an earlier run cannot do. It emits a Clash. The process
-// that started later gives up the ID, and clashed reports whether that is this one.
+// that loses by [Precedes] gives up the ID, and clashed reports whether that is this one.
 func (d *Detector) clashed(r *Rec, out *Output) bool {
 	v := d.duplicate
 	if r.UID != v.uid || r.Born != v.born || r.Epoch != v.above+1 {
 		return false
 	}
-	later := d.self.Born > r.Born || d.self.Born == r.Born && string(d.self.UID[:]) > string(r.UID[:])
+	loses := Precedes(r.Born, d.self.Born, d.admitted)
+	if r.Born == d.self.Born {
+		loses = string(d.self.UID[:]) > string(r.UID[:])
+	}
 	out.Clashes = append(out.Clashes, Clash{
-		Rec: r, Yield: later, Why: fmt.Sprintf("process %v at %s is running with the same node ID", r.UID, r.Addr),
+		Rec: r, Yield: loses, Why: fmt.Sprintf("process %v at %s is running with the same node ID", r.UID, r.Addr),
 	})
-	if later {
+	if loses {
 		d.duplicate.yields = true
 		d.recs.Set(r)
 	}
-	return later
+	return loses
 }
 
 // refute raises the incarnation number in response to an accusation, unless the

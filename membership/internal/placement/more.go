@@ -17,6 +17,7 @@ const (
 
 	FieldSignature Field = 3 // of an operator
 	FieldAdoption  Field = 4 // of a ring ID: the two epochs between which the ring skipped collections
+	FieldAdmitted  Field = 5 // of a node that is Present: see [Entry.Admitted]
 )
 
 // Limits on optional fields, in bytes.

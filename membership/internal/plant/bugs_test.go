@@ -192,7 +192,7 @@ var detectorBugs = []bug{
 		{"liveness/limits.go", "if q.used[from] >= max(3, d.members/16)", "$0 && false"},
 	}},
 	{"let the earlier of two processes give up their ID", []check{simulator}, []patch{
-		{"liveness/self.go", "later := d.self.Born > r.Born", "later := d.self.Born < r.Born"},
+		{"liveness/self.go", "return a < b", "return a > b"},
 	}},
 	{"never supersede the record of the node's previous process", []check{detector}, []patch{
 		{"liveness/self.go", "if r.Epoch >= epochMax", "$0 || true"},

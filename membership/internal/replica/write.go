@@ -51,6 +51,9 @@ func (r *Replica) Prepare(now time.Time, ops []Operation, reserved []*placement.
 	entries := make([]*placement.Entry, len(ops))
 	for i, o := range ops {
 		o.Op.By = r.ID
+		if o.Op.Kind == placement.Present && placement.IsNode(o.ID) {
+			o.Op = o.Op.Admitting(r.admitted(now, o))
+		}
 		// The deleted tombstone returns if this epoch loses to a concurrent one.
 		entries[i] = r.Author.Write(now, placement.Merge(o.Known, r.Epoch.Tomb(o.ID)), o.ID, o.Op)
 	}
@@ -60,6 +63,23 @@ func (r *Replica) Prepare(now time.Time, ops []Operation, reserved []*placement.
 		}
 	}
 	return entries, nil
+}
+
+// admitted returns the earliest birth time of the processes that o makes, or keeps, a member.
+func (r *Replica) admitted(now time.Time, o Operation) uint64 {
+	switch last, seen := r.Record(o.ID); {
+	case o.Known.Present(r.Policy()):
+		// Neither an update nor the meeting of a duplicate ends the membership.
+		return o.Known.Admitted()
+	case o.ID == r.ID:
+		return r.Detector.Self().Born
+	case seen:
+		return last.Born + 1
+	case r.Epoch != nil:
+		// The ring may have forgotten the last process, so only the clocks can tell it from the next.
+		return uint64(max(now.UnixMilli(), 0))
+	}
+	return 0
 }
 
 // settleAuthor ensures that the author of ops has one of the node's ring IDs as its home.
