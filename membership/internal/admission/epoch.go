@@ -10,7 +10,8 @@ import (
 )
 
 // CatchUp decides how a node enters the epoch of an invitation.
-func (f *Facts) CatchUp(in Invitation) Verdict {
+func (f *Facts) CatchUp(in Invitation) (v Verdict) {
+	defer f.Observer.Note("CatchUp", &v)
 	switch {
 	case f.Alone && !f.Writing:
 		return rule("standalone", Assume)
@@ -105,7 +106,7 @@ func (f *Facts) refutesAdoption(in Invitation) bool {
 }
 
 // incomplete reports whether an invitation lacks an entry that decides whether its epoch was adopted.
-// Gossip spreads a ring ID ahead of its entry.
+// Earlier releases spread a ring ID ahead of its entry.
 func (f *Facts) incomplete(in Invitation) bool {
 	if in.Epoch.Number() <= f.Ring.Epoch || f.refutesAdoption(in) {
 		return false

@@ -7,7 +7,8 @@ import (
 
 // Gossip decides whether a node may merge the data in a Hello, Rumor or Items. self is the
 // sender's own entry.
-func (f *Facts) Gossip(from string, ring message.Identity, self *placement.Entry) Verdict {
+func (f *Facts) Gossip(from string, ring message.Identity, self *placement.Entry) (v Verdict) {
+	defer f.Observer.Note("Gossip", &v)
 	switch mine := f.Entry(from); {
 	case !f.Ring.SharesID(ring) || EntryFor(from, self) == nil:
 		return rule("no-common-ring", Greet)
@@ -24,7 +25,8 @@ func (f *Facts) Gossip(from string, ring message.Identity, self *placement.Entry
 // Exit decides whether a member merges a node's report that it is out of this ring. The report
 // changes only the sender's own entry, so it is exempt from [Facts.Gossip]: after a concurrent
 // removal and insertion, the members list the sender, and yet would fence it.
-func (f *Facts) Exit(from string, exit *placement.Entry, exitEpoch uint64) Verdict {
+func (f *Facts) Exit(from string, exit *placement.Entry, exitEpoch uint64) (v Verdict) {
+	defer f.Observer.Note("Exit", &v)
 	switch mine := f.Entry(from); {
 	case mine == nil && f.Epoch != nil:
 		// This ring may have collected it already.
@@ -38,7 +40,8 @@ func (f *Facts) Exit(from string, exit *placement.Entry, exitEpoch uint64) Verdi
 }
 
 // NotMember decides whether a node considers a member's claim that it is out.
-func (f *Facts) NotMember(from string, m *message.NotMember) Verdict {
+func (f *Facts) NotMember(from string, m *message.NotMember) (v Verdict) {
+	defer f.Observer.Note("NotMember", &v)
 	switch peer := f.Peer(from); {
 	case EntryFor(f.ID, m.Entry) == nil || !f.Ring.SharesID(m.Ring):
 		return rule("no-common-ring", Ignore)
@@ -57,7 +60,8 @@ func (f *Facts) NotMember(from string, m *message.NotMember) Verdict {
 
 // Tombstone decides how a node merges the entry by which a member, in the given epoch, regards
 // it as out.
-func (f *Facts) Tombstone(from string, tomb *placement.Entry, epoch uint64) Verdict {
+func (f *Facts) Tombstone(from string, tomb *placement.Entry, epoch uint64) (v Verdict) {
+	defer f.Observer.Note("Tombstone", &v)
 	// The sender of such a tombstone fences this node until it has merged it; see the rule "fenced"
 	// of CatchUp. That includes a sender in a sibling epoch.
 	recent := epoch < f.Ring.Epoch && message.Collections(epoch)+1 >= message.Collections(f.Ring.Epoch)
@@ -75,7 +79,8 @@ func (f *Facts) Tombstone(from string, tomb *placement.Entry, epoch uint64) Verd
 
 // Out decides what a node does once its own entry is a tombstone. changingSides reports whether
 // it wrote that itself, to leave the smaller side of a fork.
-func (f *Facts) Out(changingSides bool) Verdict {
+func (f *Facts) Out(changingSides bool) (v Verdict) {
+	defer f.Observer.Note("Out", &v)
 	switch _, op := f.own().Winner(f.Policy); {
 	case op.Reason == placement.Left:
 		// A leave in progress does not ask, so an earlier run has left, and this one may search.
@@ -90,7 +95,8 @@ func (f *Facts) Out(changingSides bool) Verdict {
 }
 
 // Rejection decides what a node does when its Meet is rejected.
-func (f *Facts) Rejection(from string, why message.RejectReason) Verdict {
+func (f *Facts) Rejection(from string, why message.RejectReason) (v Verdict) {
+	defer f.Observer.Note("Rejection", &v)
 	switch {
 	case why == message.OtherRing, why == message.Full, why == message.StaysOut:
 		return Verdict{"refused", Reject, why}
@@ -132,7 +138,8 @@ func evictedItself(e *placement.Entry, p placement.Policy) bool {
 }
 
 // Return decides what a node does with its exit from a ring that its current one has merged with.
-func (f *Facts) Return() Verdict {
+func (f *Facts) Return() (v Verdict) {
+	defer f.Observer.Note("Return", &v)
 	switch exit := f.Past.Entry(f.Ring, nil); {
 	case exit == nil:
 		return rule("no-exit", Ignore)

@@ -10,6 +10,7 @@ import (
 // Facts are what a node knows when it decides.
 type Facts struct {
 	View
+	Observer Observer
 
 	ID     string           // ID is the node's own.
 	Ring   message.Identity // Ring is the ring that it is in.
@@ -65,6 +66,16 @@ type Verdict struct {
 }
 
 func rule(name string, a Action) Verdict { return Verdict{Rule: name, Action: a} }
+
+// An Observer receives the name of each decision, and that of the rule that applied. It may be nil.
+type Observer func(decision, rule string)
+
+// Note reports the verdict of a decision.
+func (o Observer) Note(decision string, v *Verdict) {
+	if o != nil {
+		o(decision, v.Rule)
+	}
+}
 
 // An Action is what a node must do about a verdict.
 type Action uint8

@@ -39,7 +39,8 @@ func Crossed(then, now, peer message.Identity) bool {
 
 // Claim decides whether a node contests the claim that it, or a live peer, is out. tomb is the
 // sender's entry for that node, or nil if the sender has forgotten it.
-func (f *Facts) Claim(from string, tomb *placement.Entry) Verdict {
+func (f *Facts) Claim(from string, tomb *placement.Entry) (v Verdict) {
+	defer f.Observer.Note("Claim", &v)
 	switch _, op := tomb.Winner(f.Policy); {
 	case f.Leaving || op.Reason == placement.Left:
 		return rule("voluntary", Accept)
@@ -78,12 +79,13 @@ func (f *Facts) selfSufficient(other string, disregard Homes) bool {
 
 // ContestInvitation decides whether a Meet or Welcome comes from the other side of a fork. It
 // ignores an invitation that lacks the entry of a common ring ID, if the decision depends on that entry.
-func (f *Facts) ContestInvitation(in Invitation) Verdict {
+func (f *Facts) ContestInvitation(in Invitation) (v Verdict) {
+	defer f.Observer.Note("ContestInvitation", &v)
 	handlesForks := f.Peer(in.From).HandlesForks
 	switch {
 	case f.Alone || in.Self == nil || !f.Ring.SharesID(in.Ring):
 		return rule("no-common-ring", Accept)
-	case f.incomplete(in) && !in.Overdue:
+	case f.incomplete(in):
 		// Without the adoption, a merge looks like missed collections. The sender repeats the invitation.
 		return rule("incomplete", Ignore)
 	case in.Explicit && !handlesForks:
@@ -135,7 +137,8 @@ func (f *Facts) diverged(in Invitation) bool {
 
 // ContestEntries decides whether gossip comes from the other side of a fork. If one entry does,
 // so do the others, and none may be merged.
-func (f *Facts) ContestEntries(from string, entries []*placement.Entry) Verdict {
+func (f *Facts) ContestEntries(from string, entries []*placement.Entry) (v Verdict) {
+	defer f.Observer.Note("ContestEntries", &v)
 	putsOut := func(e *placement.Entry) bool {
 		return e.Key() == f.ID && f.putsOut(e) && f.Claim(from, e).Action == Contest
 	}
@@ -202,7 +205,8 @@ func (f *Facts) claimsOut(e *placement.Entry) bool {
 
 // Fork decides whether a node gives up its ring for that of the sender of a Fork. repeated reports
 // whether the fork has been known on this link for long enough to trust the sender's count.
-func (f *Facts) Fork(from string, m *message.Fork, repeated bool) Verdict {
+func (f *Facts) Fork(from string, m *message.Fork, repeated bool) (v Verdict) {
+	defer f.Observer.Note("Fork", &v)
 	if f.Leaving || !f.Ring.SharesID(m.Ring) || m.Peer != EntryFor(f.ID, m.Peer) {
 		return rule("no-common-ring", Ignore)
 	}

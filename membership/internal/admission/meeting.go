@@ -20,7 +20,6 @@ type Invitation struct {
 	Meeting    bool               // The two nodes are to be in one ring.
 	Explicit   bool               // They are even if one is out of the other's.
 	Returning  bool               // This node has made its meeting explicit by itself, to undo its eviction.
-	Overdue    bool               // This node has waited in vain for an adoption to reach the sender's epoch.
 }
 
 // FromMeet returns the invitation in a Meet.
@@ -57,7 +56,8 @@ func (f *Facts) Usable(in Invitation) Invitation {
 }
 
 // Meet decides whether a node agrees to the usable part of a Meet.
-func (f *Facts) Meet(in Invitation) Verdict {
+func (f *Facts) Meet(in Invitation) (v Verdict) {
+	defer f.Observer.Note("Meet", &v)
 	switch {
 	case f.Ring.Foreign(in.Ring.Name):
 		return Verdict{"other-name", Reject, message.OtherRing}
@@ -101,7 +101,8 @@ func (f *Facts) Meet(in Invitation) Verdict {
 }
 
 // Answer decides how a node answers a Meet that it has agreed to, once it is in the ring.
-func (f *Facts) Answer(in Invitation) Verdict {
+func (f *Facts) Answer(in Invitation) (v Verdict) {
+	defer f.Observer.Note("Answer", &v)
 	mine := f.Entry(in.From)
 	switch removal := Removal(mine, f.Policy); {
 	case !in.Explicit && removal != 0:
@@ -116,7 +117,8 @@ func (f *Facts) Answer(in Invitation) Verdict {
 
 // Welcome decides whether a node enters the ring of a Welcome that answers its Meet. automatic
 // describes that meeting.
-func (f *Facts) Welcome(in Invitation, automatic bool) Verdict {
+func (f *Facts) Welcome(in Invitation, automatic bool) (v Verdict) {
+	defer f.Observer.Note("Welcome", &v)
 	switch removal := f.removalFrom(in); {
 	case f.Leaving:
 		return rule("leaving", Ignore)
@@ -147,7 +149,8 @@ func Contact(seen, near bool) Verdict {
 
 // Listing decides whether a node enters the ring of a member that lists it without a meeting,
 // because it was inserted or has lost its disk.
-func (f *Facts) Listing(in Invitation) Verdict {
+func (f *Facts) Listing(in Invitation) (v Verdict) {
+	defer f.Observer.Note("Listing", &v)
 	switch {
 	case f.Leaving || !f.Alone || in.Ticket != 0 || in.Peer == nil || !f.Authorized(in.Peer):
 		return rule("not-invited", Ignore)
@@ -171,7 +174,8 @@ func (f *Facts) Listing(in Invitation) Verdict {
 // Reunion decides what a member does about a peer that shares no ring ID with it. The peer may
 // be a member that has lost its disk, and found another such node first. familiar reports whether
 // every node of the peer's roster is, or was, in this ring.
-func (f *Facts) Reunion(from string, ring message.Identity, familiar bool) Verdict {
+func (f *Facts) Reunion(from string, ring message.Identity, familiar bool) (v Verdict) {
+	defer f.Observer.Note("Reunion", &v)
 	switch peer := f.Peer(from); {
 	case !f.present(from):
 		return rule("not-listed", Ignore)

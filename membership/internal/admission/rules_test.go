@@ -238,7 +238,6 @@ var decisions = []struct {
 		{"merged-with-outdated", admission.Accept, 0, func(s *scene) { s.majority(); s.mergedWithOutdated() }},
 		{"other-entry", admission.Contest, 0, func(s *scene) { s.majority(); s.senderEpoch(epoch(2)); s.in.Peer = nil }},
 		{"harmless", admission.Accept, 0, func(s *scene) { s.majority(); s.senderEpoch(epoch(2)) }},
-		{"harmless", admission.Accept, 0, func(s *scene) { s.incomplete(); s.in.Overdue = true }},
 		{"harmless", admission.Accept, 0, func(s *scene) { s.incomplete(); s.Ring.RingIDs = []uint64{1, 2} }},
 		{"harmless", admission.Accept, 0, func(s *scene) { s.incomplete(); s.ownEpoch(epoch(2)) }},
 		{"harmless", admission.Accept, 0, func(s *scene) { s.incomplete(); delete(s.table, message.RingIDKey(1)) }},

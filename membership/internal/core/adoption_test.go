@@ -7,6 +7,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/core"
 	"github.com/clusterluck/clusterluck/membership/internal/effect"
 	"github.com/clusterluck/clusterluck/membership/internal/message"
+	"github.com/clusterluck/clusterluck/membership/internal/placement"
 )
 
 // halfMerged returns a world in which x has adopted the epoch of a, but none of its entries reach a.
@@ -38,18 +39,18 @@ func (w *world) beginMerge() {
 		return false
 	}
 	w.must(w.meet("x", "a"))
-	if ids := w.nodes["a"].Identity().RingIDs; len(ids) != 2 || w.knows("a", "y") {
-		w.t.Fatalf("a has the ring IDs %v and the ring [%s], want both IDs and no y", ids, w.ring("a"))
+	if ids := w.nodes["a"].Identity().RingIDs; len(ids) != 1 || w.knows("a", "y") {
+		w.t.Fatalf("a has the ring IDs %v and the ring [%s], want only its own ID and no y", ids, w.ring("a"))
 	}
 
 	w.apart = func(one, other string) bool { return one+other == "xy" || one+other == "yx" }
 	w.must(w.insert("y", "a", 1))
 }
 
-// A member learns the ID of a merging ring before the entry that records the adoption. Its Welcome
-// must not make the other members of that ring conclude that they have missed collections.
-func TestAdoptionArrivesAfterItsRingID(t *testing.T) {
-	for _, delay := range []time.Duration{time.Second, 15 * time.Second} {
+// Until the entry with the adoption arrives, the later ring must not make the other members of the
+// merging one conclude that they have missed collections.
+func TestAdoptionArrivesLate(t *testing.T) {
+	for _, delay := range []time.Duration{time.Second, 200 * time.Second} {
 		t.Run(delay.String(), func(t *testing.T) {
 			w := halfMerged(t)
 			w.run(delay)
@@ -66,9 +67,8 @@ func TestAdoptionArrivesAfterItsRingID(t *testing.T) {
 	}
 }
 
-// The only node that has the adoption may die, or take ten times as long as the others wait for it.
-// They cannot prove that their tables are current, and drop them. A meeting must then succeed.
-func TestAdoptionDoesNotArriveInTime(t *testing.T) {
+// The only node that has the adoption may die or stall. Another member can then merge the rings.
+func TestMergeOutlivesItsAdopter(t *testing.T) {
 	for _, adopter := range []string{"dead", "slow"} {
 		t.Run(adopter, func(t *testing.T) {
 			w := halfMerged(t)
@@ -80,39 +80,30 @@ func TestAdoptionDoesNotArriveInTime(t *testing.T) {
 			w.loses = nil
 			w.partition()
 			w.run(time.Minute)
-			w.agree("a:1 b:1 x:1 y:1", "a", "b", "y")
+			w.agree("a:1 b:1 ghost:2 x:1 y:1", "a", "b", "y")
 		})
 	}
 }
 
-// A wait that has expired unused must not shorten the wait for another epoch.
-func TestEachEpochHasItsOwnWait(t *testing.T) {
+// A member of an earlier release names a ring ID before it has the entry with the adoption.
+func TestRingIDWithoutItsEntryCostsNoTables(t *testing.T) {
 	w := halfMerged(t)
-	w.run(2 * time.Second)
-	w.partition([]string{"y"})
-	w.kill("x")
-	w.must(w.remove("a", "x"))
-	before := w.collections("a")
-	w.churn("a")
-	w.run(time.Minute)
-	if w.collections("a") == before {
-		t.Fatal("a has not collected")
+	a, y := w.nodes["a"], w.nodes["y"]
+	self, _ := a.Entries().Get("a")
+	ringID, _ := a.Entries().Get(message.RingIDKey(a.Identity().RingIDs[0]))
+	welcome := &message.Welcome{Ring: a.Ring(), Self: self, Epoch: a.Epoch(), RingIDs: []*placement.Entry{ringID}, MoreIDs: y.Identity().RingIDs}
+	for range 60 {
+		w.do("y", func(m *member, out *effect.Output) { m.Receive(w.now, "a", welcome, out) })
+		w.run(time.Second)
 	}
-
+	w.loses = nil
 	w.partition()
-	w.run(15 * time.Second)
-	if w.nodes["y"].Alone() {
-		t.Error("y has not waited")
-	}
 	w.run(time.Minute)
-	if !w.nodes["y"].Alone() {
-		t.Error("y is still waiting")
-	}
+	w.agree("a:1 b:1 ghost:2 x:1 y:1", "a", "b", "x", "y")
 }
 
-// A node from an old backup must not take a merge that is in progress for an adoption of its own,
-// however long that merge takes.
-func TestRestoredNodeDoesNotAdopt(t *testing.T) {
+// restoredDuringMerge is like halfMerged, but y runs from a backup that lists a forgotten member.
+func restoredDuringMerge(t *testing.T) *world {
 	w := collecting(t, core.Config{}, "x", "y", "gone")
 	backup := w.nodes["y"].disk
 	w.leave("gone")
@@ -131,6 +122,22 @@ func TestRestoredNodeDoesNotAdopt(t *testing.T) {
 	w.restart("y", backup)
 	w.beginMerge()
 	w.run(200 * time.Second)
+	return w
+}
+
+// If the adopter dies, the backup is all that remains of its ring, and merges like any other ring.
+func TestRestoredNodeOutlivesTheAdopter(t *testing.T) {
+	w := restoredDuringMerge(t)
+	w.kill("x")
+	w.must(w.meet("y", "a"))
+	w.run(time.Minute)
+	w.agree("a:1 b:1 gone:1 x:1 y:1", "a", "b", "y")
+}
+
+// A node from an old backup must not take a merge that is in progress for an adoption of its own,
+// however long that merge takes.
+func TestRestoredNodeDoesNotAdopt(t *testing.T) {
+	w := restoredDuringMerge(t)
 	w.loses = nil
 	w.partition()
 	w.run(time.Minute)

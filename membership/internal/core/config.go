@@ -4,6 +4,7 @@ import (
 	"crypto/ed25519"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership/internal/admission"
 	"github.com/clusterluck/clusterluck/membership/internal/eviction"
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 	"github.com/clusterluck/clusterluck/membership/internal/placement"
@@ -46,6 +47,7 @@ type Config struct {
 	Sign      ed25519.PrivateKey
 
 	Liveness liveness.Config
+	Observer admission.Observer // lets the simulator count the rules that apply
 }
 
 func (c Config) withDefaults() Config {

@@ -15,31 +15,10 @@ import (
 // retention time, because a crowded ring collects early.
 const leaveGrace = 30
 
-// adoptionGrace is the number of Periods for which a node waits for an adoption. The only node that
-// has it may have died.
-const adoptionGrace = 20
-
 // setEpoch puts the node into an epoch, and starts the wait for the next collection.
 func (n *Node) setEpoch(now time.Time, e *message.Epoch) {
 	n.replica.Epoch, n.replica.Ring.Epoch = e, e.Number()
-	n.adoptionDue = nil
 	n.collector.Begin(now)
-}
-
-// judge applies [admission.Facts.ContestInvitation]. The first invitation to an epoch that it
-// ignores starts the [adoptionGrace].
-func (n *Node) judge(now time.Time, in admission.Invitation) admission.Action {
-	epoch := in.Epoch.Number()
-	due, waiting := n.adoptionDue[epoch]
-	in.Overdue = waiting && !now.Before(due)
-	action := n.facts(now).ContestInvitation(in).Action
-	if action == admission.Ignore && !waiting {
-		if n.adoptionDue == nil {
-			n.adoptionDue = make(map[uint64]time.Time)
-		}
-		n.adoptionDue[epoch] = now.Add(adoptionGrace * n.cfg.Period)
-	}
-	return action
 }
 
 // catchUp brings the node into the epoch of an invitation, and reports whether it is in it. The
@@ -95,9 +74,9 @@ func (n *Node) follow(now time.Time, how admission.Action, in admission.Invitati
 // lacks one. The operations need not be saved first, because their authors are never used again.
 func (n *Node) recordAdoption(now time.Time, in admission.Invitation, ringIDs []uint64, out *effect.Output) {
 	own := n.replica.Reserved()
-	if n.replica.Ring.SharesID(in.Ring) {
-		n.mergeRingIDs(now, in.Reserved, out) // they hold the adoption, which this node must pass on
-	}
+	// A node enters an epoch together with its ring IDs. Without them, it and the members that follow it
+	// would look unrelated to the ring whose epoch they are in.
+	n.mergeRingIDs(now, in.Reserved, out)
 	adoption := admission.Adoption{From: n.replica.Ring.Epoch, To: in.Epoch.ID}
 	for _, e := range own {
 		key := e.Key()

@@ -20,7 +20,7 @@ const linkGrace = 5
 func (n *Node) facts(now time.Time) *admission.Facts {
 	r := n.replica
 	return &admission.Facts{
-		View: view{n}, ID: r.ID, Ring: r.Ring, Epoch: r.Epoch, Policy: r.Policy(), Past: n.past,
+		View: view{n}, Observer: n.cfg.Observer, ID: r.ID, Ring: r.Ring, Epoch: r.Epoch, Policy: r.Policy(), Past: n.past,
 		Alone: r.Alone(), Writing: r.Writing(), Leaving: n.leave != nil, StaysOut: n.StaysOut(), Full: r.Table.Len() >= r.Limit(),
 		Signed: r.Signed(), Readmit: n.cfg.AutoReadmit,
 		JustResumed: n.resumed && n.startedRecently(now), JustMoved: now.Before(n.changedSides.Add(linkGrace * n.cfg.Period)),

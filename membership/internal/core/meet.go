@@ -72,7 +72,7 @@ func (n *Node) handleMeet(now time.Time, from string, m *message.Meet, out *effe
 	}
 	f := n.facts(now)
 	in := f.FromMeet(from, m)
-	switch n.judge(now, in) {
+	switch f.ContestInvitation(in).Action {
 	case admission.Ignore:
 		reject(message.Busy)
 		return
@@ -134,7 +134,7 @@ func (n *Node) handleWelcome(now time.Time, from string, m *message.Welcome, out
 	f := n.facts(now)
 	in := f.FromWelcome(from, m, own != nil)
 	in.Returning = own != nil && own.Returning
-	switch n.judge(now, in) {
+	switch f.ContestInvitation(in).Action {
 	case admission.Ignore:
 		return
 	case admission.Contest:

@@ -50,8 +50,6 @@ type stay struct {
 	notifier   string // the peer that reported that
 	changing   bool   // the node wrote the tombstone itself; see [Node.changeSides]
 
-	adoptionDue map[uint64]time.Time // by later epoch: the end of the [adoptionGrace]
-
 	changedSides time.Time          // when it last gave up its ring for the larger side of a fork
 	weight       uint16             // its weight before it was removed, for readmission; 0: Config.Weight
 	staysOut     bool               // it must not rejoin automatically
@@ -67,7 +65,7 @@ func New(now time.Time, c Config, s effect.State, rng *rand.Rand, out *effect.Ou
 	n := &Node{cfg: c, rng: rng, past: s.Past.Restored(), stay: stay{started: now}, replica: r}
 	n.absent = eviction.NewAbsences(c.eviction(), r)
 	n.collector = eviction.NewCollector(c.eviction(), r, rng)
-	n.mesh = mesh.New(mesh.Config{Period: c.Period, Limit: c.MeshLimit, InUse: n.meetingWith}, r, n.absent, rng)
+	n.mesh = mesh.New(mesh.Config{Period: c.Period, Limit: c.MeshLimit, InUse: n.meetingWith, Observer: c.Observer}, r, n.absent, rng)
 	n.gossip = gossip.New(c.Period, r, n.absent, n.mesh, &n.tickets, rng)
 	n.meetings = meeting.NewList(c.Period, r, n.mesh)
 	n.audience = client.NewAudience(c.Period, r, n.mesh, n.served)
@@ -85,6 +83,7 @@ func New(now time.Time, c Config, s effect.State, rng *rand.Rand, out *effect.Ou
 	r.Detector.Restore(&s.Recs)
 	r.Recount()
 	n.mesh.Resume(now, out)
+	n.followAdmission(now, out)
 	return n
 }
 

@@ -144,7 +144,6 @@ func (n *Node) admit(now time.Time, from string, ring message.Identity, self *pl
 		n.contest(now, from, false, out)
 	case admission.Accept:
 		n.mesh.Identify(from, true)
-		n.replica.AddRingIDs(ring)
 		if n.replica.Entry(from).Hash() != self.Hash() {
 			n.take(now, self, pass, from, out)
 		}

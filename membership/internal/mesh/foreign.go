@@ -121,6 +121,14 @@ func (m *Mesh) NoteFork(now time.Time, id string, out *effect.Output) {
 	}
 }
 
+// forgetFork discards the finding that a peer is on the other side of a fork. That holds for one run of
+// the peer. A node that changes sides begins another, and its new side must count it at once.
+func (m *Mesh) forgetFork(id string) {
+	if p := m.peers.get(id); p != nil && p.trust == forked {
+		p.trust = unproven
+	}
+}
+
 // ForkedFor reports whether a peer has been known to be on the other side of a fork for at least d.
 func (m *Mesh) ForkedFor(now time.Time, p *Peer, d time.Duration) bool {
 	return p.trust == forked && !m.crossed(p) && !now.Before(p.forkedAt.Add(d))

@@ -207,6 +207,9 @@ func (m *Mesh) DialEntryAddr(u replica.Member, out *effect.Output) {
 // StatusChanged updates the links, absences and neighbors after a member's record has changed.
 func (m *Mesh) StatusChanged(now time.Time, c liveness.Change, out *effect.Output) {
 	id := c.New.Node
+	if c.Old == nil || c.Old.Epoch != c.New.Epoch {
+		m.forgetFork(id)
+	}
 	e := m.replica.Entry(id)
 	if id == m.replica.ID || !e.Present(m.replica.Policy()) {
 		return

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership/internal/admission"
 	"github.com/clusterluck/clusterluck/membership/internal/effect"
 	"github.com/clusterluck/clusterluck/membership/internal/eviction"
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
@@ -20,6 +21,8 @@ type Config struct {
 
 	// InUse reports whether a meeting is using the link to a node, which must then stay wanted.
 	InUse func(id string) bool
+
+	Observer admission.Observer // Observer receives the verdicts of [admission.Contact].
 }
 
 // A Mesh is the state of one node's links. It is not safe for concurrent use.

@@ -63,7 +63,12 @@ func (m *Mesh) invite(now time.Time, out *effect.Output) {
 	unseen := m.unseen
 	m.unseen = nil
 	for _, id := range unseen {
-		if m.replica.Present(id) && admission.Contact(m.replica.Seen(id), m.near(id)).Action == admission.Link {
+		if !m.replica.Present(id) {
+			continue
+		}
+		v := admission.Contact(m.replica.Seen(id), m.near(id))
+		m.cfg.Observer.Note("Contact", &v)
+		if v.Action == admission.Link {
 			m.want(now, id, out)
 		}
 	}

@@ -110,9 +110,8 @@ func (w *world) catchUp(e envelope, in admission.Invitation) bool {
 	case admission.Adopt:
 		if n.ringIDs&e.ringIDs == 0 {
 			w.recordAdoption(adoption{n.ringIDs, n.epoch, e.epoch})
-		} else {
-			w.join(e.to, e.ringIDs) // their entries hold the adoption, which the node passes on
 		}
+		w.join(e.to, e.ringIDs)
 		w.undoCollection(e.to)
 		if w.factsOf(e.to).Shared(in.Epoch.Tombs[0]) {
 			w.advance(e.to, e.epoch)

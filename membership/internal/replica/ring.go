@@ -49,8 +49,8 @@ func (r *Replica) Proposal(now time.Time) []*placement.Entry {
 // the proposal may have founded a ring with its IDs.
 func (r *Replica) Withdraw() { r.Ring, r.proposed = message.Identity{}, nil }
 
-// MoreIDs returns the node's ring IDs that are not among the given entries. It includes those that
-// are being saved: the node may already be in their ring's epoch, and must not look unrelated to it.
+// MoreIDs returns the ring IDs that the node is saving, and that are not among the given entries. It
+// is about to be in their ring, and must not look unrelated to it.
 func (r *Replica) MoreIDs(ringIDs []*placement.Entry) (more []uint64) {
 	if r.Alone() {
 		return nil
@@ -72,16 +72,6 @@ func (r *Replica) NoteRingIDs(ringIDs []*placement.Entry) {
 	before := len(r.Ring.RingIDs)
 	r.Ring = r.Ring.With(ringIDs)
 	r.merged = r.merged || len(r.Ring.RingIDs) > before
-}
-
-// AddRingIDs adds a member's ring IDs to the node's identity. Their entries may arrive later.
-func (r *Replica) AddRingIDs(o message.Identity) {
-	for _, m := range o.RingIDs {
-		if i, ok := slices.BinarySearch(r.Ring.RingIDs, m); !ok {
-			r.Ring.RingIDs = slices.Insert(slices.Clone(r.Ring.RingIDs), i, m)
-			r.merged = true
-		}
-	}
 }
 
 // TakeMerged reports whether the node has gained ring IDs since the last call.
