@@ -26,6 +26,7 @@ const (
 	looks   // runs a seed search, given its number
 	leases  // answers the lease request of a host, given its index
 	follows // runs the client
+	beats   // renews the registration of a host, given its index
 	moments
 )
 
@@ -45,6 +46,9 @@ func (r *Run) alarm(arg uint64) {
 		return
 	case follows:
 		r.driveClient()
+		return
+	case beats:
+		r.beat(r.world.Hosts()[i])
 		return
 	case looks:
 		r.search(i)
@@ -192,6 +196,12 @@ func (r *Run) fault(i int, s Step, on bool) {
 		}
 	case Duplicate:
 		r.duplicate(h, w.Hosts()[s.Other], on)
+	case Start:
+		if on {
+			r.startPod(h, Comeback(s.N))
+		}
+	case Stop:
+		r.stopPod(h, Manner(s.N), on)
 	case Replay:
 		for range s.N {
 			w.Replay()

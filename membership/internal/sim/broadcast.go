@@ -64,9 +64,9 @@ func (r *Run) yielded(h *world.Host) bool {
 	return own.Status >= liveness.Down
 }
 
-// linked reports whether two members list each other and have a link.
+// linked reports whether two members of one side list each other and have a link.
 func (r *Run) linked(a, b *world.Host) bool {
-	return r.views[a.Index].links[b.Node] && r.views[b.Index].links[a.Node] && r.lists(a, b) && r.lists(b, a) && r.sameRing(a, b)
+	return r.views[a.Index].links[b.Node] && r.views[b.Index].links[a.Node] && r.lists(a, b) && r.lists(b, a) && r.sameSide(a, b)
 }
 
 // recordDelivery records that a node delivered a broadcast, and checks that it does so only

@@ -279,7 +279,7 @@ func (r *Run) checkDown(h *world.Host, e effect.Event) {
 		if o.Node != e.Node || !r.sound(o) || r.hadDuplicate(o) {
 			continue
 		}
-		if !r.lists(h, o) && (!r.lists(o, h) || !r.sameRing(h, o)) {
+		if !r.lists(h, o) && (!r.lists(o, h) || !r.sameSide(h, o)) {
 			continue // they are in separate clusters, and users get no event about a former member
 		}
 		self, _ := r.views[o.Index].node.Records().Get(o.Node) // if it is not alive, this process has left, and the event is about another

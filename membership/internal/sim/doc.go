@@ -8,9 +8,10 @@
 // or after all faults are healed. A failing run can be replayed from its seed, logged, and
 // minimized with [Shrink].
 //
-// A plan is either a list of timed operations and faults ([DrawFaults]), or a deployment
-// that an orchestrator changes step by step ([DrawDeployment]). [Scale] and [Stress] run one
-// large cluster, to measure its cost and its behavior under packet loss and overload.
+// A plan is a list of timed operations and faults ([DrawFaults], [DrawFork]), a deployment that an
+// orchestrator changes step by step ([DrawDeployment]), or the life of a shipped configuration
+// ([Platform]). A [Family] selects among them. [Scale] and [Stress] run one large cluster, to measure
+// its cost and its behavior under packet loss and overload.
 //
 //	go run ./membership/internal/sim/cmd -help
 package sim

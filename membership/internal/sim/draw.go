@@ -28,7 +28,11 @@ func Draw(seed uint64) Plan {
 	case merge:
 		draw = DrawMerge
 	}
-	p := draw(seed)
+	return vary(draw(seed), client)
+}
+
+// vary adds the features that are independent of a plan's kind.
+func vary(p Plan, client bool) Plan {
 	drawCollection(&p)
 	drawDuplicate(&p)
 	p.Client = client
@@ -38,14 +42,21 @@ func Draw(seed uint64) Plan {
 // DrawMerge makes a plan of timed steps in which a long partition separates two groups. They
 // either began as one ring and evict each other, or never were one. On each side some nodes leave,
 // so that the sides collect at different rates. Seeds or an operator then bring them into contact.
-func DrawMerge(seed uint64) Plan {
+func DrawMerge(seed uint64) Plan { return drawMerge(seed, 70, 30) }
+
+// DrawFork is like [DrawMerge], but the sides always collect, and commands and faults always
+// disturb their merge.
+func DrawFork(seed uint64) Plan { return drawMerge(seed, 100, 100) }
+
+// drawMerge takes the percentages of the plans that collect, and of those that are disturbed.
+func drawMerge(seed uint64, collecting, disturbed int) Plan {
 	d := drawer{rand.New(rand.NewPCG(seed, 0x6d65726765))}
 	p := Plan{Seed: seed, Rest: d.upTo(time.Minute)}
 	members := 3 + d.IntN(7)
 	d.config(&p)
 	p.Core.RemoveDownAfter, p.Core.StableAfter = 5*second+d.upTo(5*second), second+d.upTo(3*second)
 	p.Core.SplitBrain, p.Core.AutoReadmit = core.AnyStays, d.chance(50)
-	if d.chance(70) {
+	if d.chance(collecting) {
 		p.Core.ForgetAfter = second/4 + d.upTo(2*second)
 	}
 	d.hosts(&p, members)
@@ -73,7 +84,7 @@ func DrawMerge(seed uint64) Plan {
 		p.Steps = append(p.Steps, Step{At: healed + d.upTo(20*second), Do: Meet, Host: d.IntN(members), Other: d.IntN(members)})
 	}
 	p.End = healed + 30*second
-	if d.chance(30) {
+	if d.chance(disturbed) {
 		d.operations(&p, members, spell{healed - 10*second, p.End})
 		d.faults(&p, members, spell{healed - 10*second, p.End})
 	}
@@ -161,11 +172,16 @@ func DrawFaults(seed uint64) Plan {
 
 // finish orders and numbers the timed steps of a plan, and draws its seeds.
 func (d drawer) finish(p *Plan, members int) {
+	p.number()
+	d.join(p, members)
+}
+
+// number orders and numbers the timed steps.
+func (p *Plan) number() {
 	slices.SortStableFunc(p.Steps, func(a, b Step) int { return cmp.Compare(a.At, b.At) })
 	for i := range p.Steps {
 		p.Steps[i].Number = i
 	}
-	d.join(p, members)
 }
 
 // A spell is a time interval of a plan.

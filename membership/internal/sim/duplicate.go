@@ -44,3 +44,31 @@ func (r *Run) impersonate() {
 		r.fail(OneProcess, "two processes have been the member %s for %v", first.Node, yieldsIn)
 	}
 }
+
+// supplant ends the run of a StatefulSet. A pod is cut off and evicted, and a process on another
+// machine joins with its ID. When the pod returns, it must be the one that gives up the ID (I28).
+func (r *Run) supplant() {
+	hosts := r.world.Hosts()
+	old, replacement := hosts[0], hosts[len(hosts)-1]
+	if !r.plan.Hosts[replacement.Index].Duplicate || !old.Running() || len(r.slots) < 3 {
+		return
+	}
+	r.calm = false
+	r.harm(true, old, replacement)
+	touchesOld := func(a, b int) bool { return a == old.Index || b == old.Index }
+	r.everyPath(true, world.Fault{Cut: true}, touchesOld)
+	r.slots = slices.DeleteFunc(r.slots, func(h *world.Host) bool { return h == old })
+	r.awaitPods()
+	r.startPod(replacement, 0)
+	r.awaitPods()
+	r.everyPath(false, world.Fault{Cut: true}, touchesOld)
+
+	evicted, admitted := r.views[old.Index].node, r.views[replacement.Index].node
+	_, in := r.await(healsIn, func() bool { return evicted.Yields() || admitted.Yields() })
+	switch {
+	case admitted.Yields():
+		r.fail(OneProcess, "the replacement of %s has given up its ID to the evicted process", old.Node)
+	case !in && !evicted.Isolated() && !admitted.Isolated(): // this world's handshakes may lock out either
+		r.fail(OneProcess, "two processes have been the member %s for %v", old.Node, healsIn)
+	}
+}

@@ -30,7 +30,7 @@ const (
 	Delivered               // I16: a broadcast reaches all members that can be reached, once
 	IsolatedKnows           // I17: a node that reaches nobody has all others down within [liveness.Config.IsolationBound]
 	Discovers               // I18: nodes that can reach each other through their seeds form one cluster within a bound
-	Evicts                  // I19: with eviction on, members that stopped gracefully are evicted, however many they are
+	Evicts                  // I19: with eviction on, members that stopped gracefully are evicted, however many they are; on a [Platform], so are all dead ones
 	RingsApart              // I20: a node of a ring with another name neither stands in for a member nor joins its ring
 	BoundedInLoss           // I21: packet loss multiplies the traffic of a sparse mesh by a bounded factor; see [Stress]
 	Recovers                // I22: a cluster returns to idle after an overload; see [Stress]
@@ -39,7 +39,7 @@ const (
 	Survives                // I25: unrelated rings both survive a merge; of two sides that evicted each other, the larger does
 	NoStray                 // I26: evicted nodes that have formed a ring of their own return, or stop serving
 	MeetSucceeds            // I27: a meeting of two healthy members of one ring succeeds
-	OneProcess              // I28: of two processes with one ID, the later gives it up
+	OneProcess              // I28: of two processes with one ID, the one that the ring admitted last keeps it; after one admission, the earlier
 	invariants
 )
 
@@ -64,14 +64,14 @@ var invariantNames = [invariants][2]string{
 	Collects:      {"I24", "expired tombstones are collected"},
 	IsolatedKnows: {"I17", "an isolated node soon declares all others down"},
 	Discovers:     {"I18", "nodes find each other through their seeds soon"},
-	Evicts:        {"I19", "members that stopped gracefully are evicted"},
+	Evicts:        {"I19", "members that are gone are evicted"},
 	RingsApart:    {"I20", "rings with different names stay apart"},
 	BoundedInLoss: {"I21", "traffic stays bounded under packet loss"},
 	Recovers:      {"I22", "a cluster returns to idle after an overload"},
 	ClientFollows: {"I23", "a client follows the ring and never enters it"},
 	NoStray:       {"I26", "evicted nodes do not stay a cluster of their own"},
 	MeetSucceeds:  {"I27", "two healthy members of one ring can meet"},
-	OneProcess:    {"I28", "the later of two processes with one ID gives it up"},
+	OneProcess:    {"I28", "an ID belongs to the first process of its last admission"},
 	Survives:      {"I25", "a merge keeps both unrelated rings, and the larger side of a fork"},
 }
 
@@ -83,10 +83,11 @@ func (i Invariant) ID() string { return invariantNames[i][0] }
 
 // A Failure describes the violation of an invariant in a run.
 type Failure struct {
-	Seed  uint64
-	Broke Invariant
-	At    time.Duration
-	Text  string
+	Family string
+	Seed   uint64
+	Broke  Invariant
+	At     time.Duration
+	Text   string
 }
 
 func (f *Failure) Error() string {

@@ -125,18 +125,23 @@ func (l *ledger) restatesExit(w *written, collected func(*written) bool) bool {
 	return !slices.ContainsFunc(l.byKey[w.key], stillMatters)
 }
 
-// lostFork reports whether w is an eviction by the losing side of a fork: a concurrent eviction of its
-// author has prevailed. Keeping w would expel a member of the winning side, against I7 and I25.
+// lostFork reports whether w is an eviction, a join or a leave on the losing side of a fork: the side
+// that prevailed had evicted its author, whose changes then do not count (I7). Keeping such an eviction
+// would expel a member of the winning side (I25).
 func (l *ledger) lostFork(w *written, prevailed func(*written) bool) bool {
-	if !w.evictsAnother() {
+	joinsOrLeaves := w.op.Reason == placement.Met || w.op.Reason == placement.Left
+	if !w.evictsAnother() && !joinsOrLeaves {
 		return false
 	}
 	history := l.byKey[w.op.By]
+	seen := func(o *written) bool { return o.in(&w.table) || o.key == w.key && w.before.has(o.index) }
 	return slices.ContainsFunc(history, func(o *written) bool {
-		concurrent := !o.in(&w.table) && !w.in(&o.table)
+		// The author had not seen the eviction, or had returned from it only on the losing side.
+		readmits := func(later *written) bool { return later.before.has(o.index) && seen(later) && prevailed(later) }
+		stillOut := !seen(o) || joinsOrLeaves && !slices.ContainsFunc(history, readmits)
 		// An eviction from another ring, or one that was collected before the author returned, is no fork.
-		shared := func(earlier *written) bool { return o.before.has(earlier.index) && earlier.in(&w.table) }
-		return o.evictsAnother() && concurrent && slices.ContainsFunc(history, shared) && prevailed(o)
+		shared := func(earlier *written) bool { return o.before.has(earlier.index) && seen(earlier) }
+		return o.evictsAnother() && stillOut && !w.in(&o.table) && slices.ContainsFunc(history, shared) && prevailed(o)
 	})
 }
 

@@ -36,6 +36,7 @@ func TestLostFork(t *testing.T) {
 	// The node me evicts you, and you evict me. Each row changes one fact.
 	type fork struct {
 		mine, yours *written
+		returned    *written
 		prevailed   bool
 		entries     map[*written]*placement.Entry
 	}
@@ -50,6 +51,15 @@ func TestLostFork(t *testing.T) {
 		{"the author has left", func(f *fork) { f.yours.op.Reason = placement.Left }, false},
 		{"it has evicted itself", func(f *fork) { f.yours.op.By = "me" }, false},
 		{"it was evicted earlier", func(f *fork) { f.mine.table.Set(f.entries[f.yours]) }, false},
+		{"a leave", func(f *fork) { f.mine.op.Reason = placement.Left }, true},
+		{"a leave after a return on the losing side", func(f *fork) {
+			f.mine.op.Reason = placement.Left
+			f.mine.table.Set(f.entries[f.yours])
+		}, true},
+		{"a leave after a return on the winning side", func(f *fork) {
+			f.mine.op.Reason = placement.Left
+			f.mine.table.Set(f.entries[f.returned])
+		}, false},
 		{"it was evicted later", func(f *fork) { f.yours.table.Set(f.entries[f.mine]) }, false},
 		{"it was evicted from another ring", func(f *fork) { f.yours.before = nil }, false},
 	}
@@ -66,6 +76,7 @@ func TestLostFork(t *testing.T) {
 		}
 		joined := f.entries[write(nil, "me", placement.Op{Reason: placement.Met, By: "me"})]
 		f.yours = write(joined, "me", placement.Op{Reason: placement.Evicted, By: "you"})
+		f.returned = write(f.entries[f.yours], "me", placement.Op{Reason: placement.Met, By: "me"})
 		f.mine = write(nil, "you", placement.Op{Reason: placement.Evicted, By: "me"})
 		f.mine.table.Set(joined)
 		tt.change(f)

@@ -49,8 +49,7 @@ func (r *Run) watchReload(h *world.Host, v *view) {
 func (r *Run) checkReloads() {
 	for _, h := range r.members() {
 		v := &r.views[h.Index]
-		// The losing side of a fork collects too, so only the member's own epochs show which has won.
-		prevailed := func(w *written) bool { return w.in(&v.entries) || r.collectedBefore(v.epoch, w) }
+		prevailed := func(w *written) bool { return r.inHistory(h, w) }
 		for _, w := range v.owed {
 			forgotten := r.collected(w) || r.ledger.restatesExit(w, r.collected)
 			if !w.in(&v.entries) && !forgotten && !r.ledger.lostFork(w, prevailed) {

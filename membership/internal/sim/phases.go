@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 	"github.com/clusterluck/clusterluck/membership/internal/sim/world"
 )
 
@@ -323,8 +322,7 @@ func (r *Run) expel(by, dead *world.Host) {
 // believer returns one of others that lists dead and has not declared it down, or nil.
 func (r *Run) believer(others []*world.Host, dead *world.Host) *world.Host {
 	for _, h := range others {
-		rec, ok := r.views[h.Index].node.Records().Get(dead.Node)
-		if ok && rec.Status < liveness.Down && r.lists(h, dead) {
+		if r.seesAlive(h, dead) {
 			return h
 		}
 	}

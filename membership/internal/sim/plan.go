@@ -12,17 +12,22 @@ import (
 // A Plan defines a run: the hosts, the operators' commands and the faults. With Seed, which
 // also seeds the network, it determines the whole run.
 type Plan struct {
-	Seed  uint64
-	Hosts []Host
-	Core  core.Config
-	World world.Config
-	Steps []Step // by At
-	End   time.Duration
-	Rest  time.Duration // the idle time after all faults are healed
+	Family string // the name of the [Family] that has drawn it, if any
+	Seed   uint64
+	Hosts  []Host
+	Core   core.Config
+	World  world.Config
+	Steps  []Step // by At
+	End    time.Duration
+	Rest   time.Duration // the idle time after all faults are healed
 
 	// Slots is the size of a deployment, or 0 in a plan of timed steps. The first Slots hosts
 	// form a cluster through their seeds, and each step starts when the last has ended.
 	Slots int
+
+	// Platform runs the hosts of a shipped configuration, which timed steps start and stop. It is 0
+	// in other plans.
+	Platform Platform
 
 	Client bool // a client follows the ring
 }
@@ -88,6 +93,11 @@ const (
 	ScaleDown // the nodes from Host on stop gracefully, and are later replaced
 	Isolate   // the link between Host and Other breaks for For; then all but Host die
 	Churn     // nodes other than Host are replaced, and their IDs collected; then old disks return
+
+	// The timed steps of a [Platform].
+	Start  // the process of Host; N is a [Comeback]
+	Stop   // the process of Host; N is a [Manner]
+	Outage // the hosts whose bit is set in N cannot use the database
 	verbs
 )
 
@@ -95,6 +105,7 @@ var verbNames = [verbs]string{
 	"meet", "insert", "insert all", "update", "remove", "leave", "join", "set meta", "broadcast", "configure",
 	"crash", "stall", "cut", "split", "flap", "slow", "lag", "harsh", "full disk", "duplicate", "replay",
 	"replace", "relocate", "reuse", "scale down", "isolate", "churn",
+	"start", "stop", "outage",
 }
 
 // String returns the verb in lower case.

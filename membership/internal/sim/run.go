@@ -4,15 +4,12 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/internal/core"
 	"github.com/clusterluck/clusterluck/membership/internal/effect"
 	"github.com/clusterluck/clusterluck/membership/internal/liveness"
 	"github.com/clusterluck/clusterluck/membership/internal/message"
-	"github.com/clusterluck/clusterluck/membership/internal/placement"
 	"github.com/clusterluck/clusterluck/membership/internal/sim/world"
 )
 
@@ -38,10 +35,11 @@ type Run struct {
 	calm         bool          // all faults are healed, and the cluster has converged
 	changed      time.Duration // when a placement table last changed
 	epochBegan   time.Duration // when a ring last collected
-	slots        []*world.Host // the current host of each slot
+	slots        []*world.Host // the current host of each slot; on a platform, the pods that should run
 	published    []string      // by slot of a deployment: the address that discovery returns
 	spares       []*world.Host // that no step has used yet
 	client       client
+	registry     registry
 	failure      *Failure
 }
 
@@ -59,12 +57,16 @@ func Play(p Plan, log io.Writer) (*Run, *Failure) {
 		incarnations: make(map[incarnation]bool), flapping: make(map[int]bool), orders: make(map[order]bool), epochs: make(map[uint64]*message.Epoch),
 		helped: make(map[pair]bool),
 	}
+	r.Stats.Rules = make(map[Rule]Firings)
 	c := p.World
 	c.Boot, c.After, c.Alarm, c.Log = r.boot, r.watch, r.alarm, log
 	phases := []func(){r.schedule, r.heal, r.endClient, r.rest, r.change, r.bury, r.meetMember, r.isolateOne}
 	if p.Slots > 0 {
 		c.Screen = r.screen
 		phases = []func(){r.deploy, r.endClient, r.rest, r.change, r.bury, r.strand, r.impersonate}
+	}
+	if p.Platform != 0 {
+		phases = []func(){r.schedule, r.awaitPods, r.rest, r.change, r.meetMember, r.supplant}
 	}
 	r.world = world.New(p.Seed, c)
 	for _, h := range p.Hosts {
@@ -109,7 +111,7 @@ func (r *Run) Hash() uint64 { return r.world.Hash() }
 // fail records the first violation, which ends the run.
 func (r *Run) fail(broke Invariant, format string, args ...any) {
 	if r.failure == nil {
-		r.failure = &Failure{r.plan.Seed, broke, r.world.Now(), fmt.Sprintf(format, args...)}
+		r.failure = &Failure{r.plan.Family, r.plan.Seed, broke, r.world.Now(), fmt.Sprintf(format, args...)}
 		r.world.Logf("%v", r.failure)
 	}
 }
@@ -141,6 +143,7 @@ func (r *Run) boot(h *world.Host, now time.Time, s effect.State, rng *rand.Rand,
 		return r.client.node
 	}
 	c.Durable = !h.Disk.None
+	c.Observer = r.countRule
 	if r.plan.Hosts[h.Index].Abstains {
 		c.ForgetAfter = 0
 	}
@@ -207,7 +210,7 @@ func (r *Run) cluster() (hosts []*world.Host) {
 	}
 	first := members[int(r.plan.Seed)%len(members)]
 	for _, h := range members {
-		if r.lists(first, h) && r.sameRing(first, h) {
+		if r.lists(first, h) && r.sameSide(first, h) {
 			hosts = append(hosts, h)
 		}
 	}
@@ -239,32 +242,4 @@ func (r *Run) differ() string {
 		}
 	}
 	return ""
-}
-
-// sameRing reports whether the tables of two members share a ring ID. A node of another ring
-// stays in it until the two rings meet, even if this one lists it.
-func (r *Run) sameRing(a, b *world.Host) bool {
-	theirs := r.views[b.Index].node.Entries()
-	for e := range r.views[a.Index].node.Entries().All() {
-		if strings.HasPrefix(e.Key(), "$ring:") {
-			if _, ok := theirs.Get(e.Key()); ok {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// kindred reports whether a node runs in the ring of a member, and on the same side if that has forked.
-func (r *Run) kindred(h *world.Host, node string) bool {
-	return slices.ContainsFunc(r.world.Hosts(), func(o *world.Host) bool {
-		if o.Node != node || !o.Running() || !r.sameRing(h, o) {
-			return false
-		}
-		n := r.views[o.Index].node
-		e, _ := n.Entries().Get(h.Node)
-		_, op := e.Winner(n.Settings().Policy)
-		forked := !r.lists(h, o) && (e == nil || op.Reason == placement.Evicted)
-		return !forked
-	})
 }

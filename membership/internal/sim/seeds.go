@@ -12,6 +12,7 @@ import (
 
 // Seeds runs the plans of a range of seeds in parallel.
 type Seeds struct {
+	Family   Family
 	From, N  uint64
 	Until    time.Time                          // no run starts after this time; zero: no limit
 	Workers  int                                // 0: one for each processor
@@ -39,7 +40,7 @@ func (s *Seeds) Run() (stats Stats, failures []*Failure) {
 	for range cmp.Or(s.Workers, runtime.GOMAXPROCS(0)) {
 		all.Go(func() {
 			for seed, ok := take(); ok; seed, ok = take() {
-				r, failure := Play(Draw(seed), nil)
+				r, failure := Play(s.Family.Draw(seed), nil)
 				mu.Lock()
 				stats.Add(&r.Stats)
 				if failure != nil {

@@ -60,7 +60,7 @@ func (s *search) postpone(now time.Duration) {
 // seeks begins the search of a process that was started.
 func (r *Run) seeks(h *world.Host, v *view) {
 	s := &r.searches[h.Index]
-	if len(r.plan.Hosts[h.Index].Join) == 0 {
+	if len(r.plan.Hosts[h.Index].Join) == 0 && !r.plan.Platform.hasDNS() {
 		return
 	}
 	rng := rand.New(rand.NewPCG(r.plan.Seed, uint64(h.Index)<<32|uint64(h.Boots())))
@@ -77,6 +77,9 @@ func (r *Run) wakeSearch(h *world.Host, after time.Duration) {
 
 // lookUp returns the seed addresses of a host. In a deployment they may be outdated.
 func (r *Run) lookUp(h *world.Host) (addrs []string) {
+	if r.plan.Platform.hasDNS() {
+		return r.otherPods(h)
+	}
 	for _, slot := range r.plan.Hosts[h.Index].Join {
 		addr := r.slots[slot].Addr
 		if r.published != nil {

@@ -78,5 +78,9 @@ func Shrink(p Plan) Plan {
 
 // Replay returns the command that repeats the run.
 func (f *Failure) Replay() string {
-	return fmt.Sprintf("go run ./membership/internal/sim/cmd -seed %d -log", f.Seed)
+	command := fmt.Sprintf("go run ./membership/internal/sim/cmd -seed %d -log", f.Seed)
+	if f.Family != "" {
+		command += " -family " + f.Family
+	}
+	return command
 }

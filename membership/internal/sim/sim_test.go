@@ -37,7 +37,7 @@ func TestInvariantsHold(t *testing.T) {
 // checkVariety checks that every kind of generated step actually runs, since a fault that
 // never occurs tests nothing.
 func checkVariety(t *testing.T, s *sim.Stats) {
-	for verb, n := range s.Steps {
+	for verb, n := range s.Steps[:sim.Start] {
 		least := s.Runs / 10
 		if sim.Verb(verb) >= sim.Replace {
 			least /= 4 // the share of deployments

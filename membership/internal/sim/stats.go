@@ -28,6 +28,8 @@ type Stats struct {
 	Collections int // epochs that began
 	Reloads     int // tables that were discarded for being of an earlier epoch
 	SideChanges int // nodes that gave up their side of a fork
+
+	Rules map[Rule]Firings // the rules that have applied
 }
 
 // Add adds up the statistics of another run.
@@ -48,6 +50,12 @@ func (s *Stats) Add(o *Stats) {
 	s.Collections += o.Collections
 	s.Reloads += o.Reloads
 	s.SideChanges += o.SideChanges
+	if s.Rules == nil {
+		s.Rules = make(map[Rule]Firings)
+	}
+	for rule, f := range o.Rules {
+		s.Rules[rule] = s.Rules[rule].plus(f)
+	}
 }
 
 // totals holds the label of each verb's count.
@@ -57,6 +65,7 @@ var totals = [verbs]string{
 	"crashes", "stalls", "one-way cuts", "partitions", "flapping links", "slow hosts", "lagging networks", "harsh networks", "full disks",
 	"duplicate processes", "replays",
 	"replacements", "relocations", "reused addresses", "scale-downs", "isolations", "churns",
+	"pods started", "pods stopped", "database outages",
 }
 
 // All yields each number with its name.

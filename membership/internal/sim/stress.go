@@ -62,7 +62,7 @@ func (s Stress) Run() (StressResult, *Failure) {
 	r := s.start()
 	w := r.world
 	fail := func(broke Invariant, format string, args ...any) *Failure {
-		return &Failure{s.Seed, broke, w.Now(), fmt.Sprintf(format, args...)}
+		return &Failure{Seed: s.Seed, Broke: broke, At: w.Now(), Text: fmt.Sprintf(format, args...)}
 	}
 	var result StressResult
 	busy := w.Busy()

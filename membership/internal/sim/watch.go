@@ -102,7 +102,7 @@ func (r *Run) watch(h *world.Host, c *world.Cause, out *effect.Output) {
 	if c.What == world.Saved && c.Err != nil {
 		r.ledger.annul(h.Index, h.Boots())
 	}
-	if m, ok := c.Msg.(*message.Hello); ok && v.greeted == 0 && m.Self != nil && r.kindred(h, c.Node) {
+	if m, ok := c.Msg.(*message.Hello); ok && v.greeted == 0 && m.Self != nil && r.onSideOf(h, c.Node) {
 		v.greeted = r.world.Now()
 	}
 	r.explain(h, c, out)

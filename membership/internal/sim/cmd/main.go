@@ -2,6 +2,7 @@
 //
 //	go run ./membership/internal/sim/cmd -n 1000000 -for 10m -json totals.json
 //	go run ./membership/internal/sim/cmd -seed 17 -log
+//	go run ./membership/internal/sim/cmd -family forks -n 3000 -rules
 //	go run ./membership/internal/sim/cmd -hashes -from 0 -n 2000
 package main
 
@@ -24,6 +25,9 @@ func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
 func run(args []string, stdout, stderr io.Writer) int {
 	f := flag.NewFlagSet("sim", flag.ContinueOnError)
 	f.SetOutput(stderr)
+	var family sim.Family
+	f.Var(&family, "family", "family of plans, by default the first of: "+sim.FamilyNames())
+	rules := f.Bool("rules", false, "print how often each admission rule applied")
 	seed := f.Int64("seed", -1, "single seed to run")
 	log := f.Bool("log", false, "with -seed: log every event")
 	steps := f.String("steps", "", "with -seed: run only these steps of the plan, such as 3,7,9")
@@ -51,7 +55,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 		return large(stress, scale, stdout)
 	}
 	if *seed >= 0 {
-		return one(uint64(*seed), *steps, *log, *shrink, stdout, stderr)
+		return one(family.Draw(uint64(*seed)), *steps, *log, *shrink, stdout, stderr)
 	}
 	given := false
 	f.Visit(func(f *flag.Flag) { given = given || f.Name == "from" })
@@ -59,29 +63,20 @@ func run(args []string, stdout, stderr io.Writer) int {
 		*from = sim.NewRange()
 	}
 	if *hashes {
-		printHashes(*from, *n, stdout)
+		printHashes(family, *from, *n, stdout)
 		return 0
 	}
 	fmt.Fprintf(stdout, "repeat this range with -from %d -n %d\n", *from, *n)
 	began := time.Now()
-	all := sim.Seeds{From: *from, N: *n, Until: began.Add(*limit), Workers: *workers}
-	last, failures := began, 0
-	all.Progress = func(done uint64, failed *sim.Failure) {
-		if failed != nil {
-			failures++
-			fmt.Fprintln(stderr, "sim:", failed) // the end may be hours away
-		}
-		if now := time.Now(); now.Sub(last) >= 5*time.Second {
-			last = now
-			rate := float64(done) / now.Sub(began).Seconds()
-			eta := min(time.Duration(float64(*n-done)/rate*float64(time.Second)), time.Until(all.Until))
-			fmt.Fprintf(stderr, "sim: %d of %d seeds, %.0f per second, %d failed, %v left\n", done, *n, rate, failures, eta.Round(time.Second))
-		}
-	}
+	all := sim.Seeds{Family: family, From: *from, N: *n, Until: began.Add(*limit), Workers: *workers}
+	all.Progress = progress(all, began, stderr)
 	stats, broken := all.Run()
 	printFailures(broken, *show, stdout)
 	fmt.Fprintf(stdout, "%d seeds in %v\n", stats.Runs, time.Since(began).Round(time.Millisecond))
 	fmt.Fprint(stdout, stats.Table())
+	if *rules {
+		fmt.Fprint(stdout, stats.RuleTable())
+	}
 	if err := save(*file, &stats); err != nil {
 		fmt.Fprintln(stderr, "sim:", err)
 		return 2
@@ -90,6 +85,23 @@ func run(args []string, stdout, stderr io.Writer) int {
 		return 1
 	}
 	return 0
+}
+
+// progress returns a function that prints each failure, and the progress every five seconds.
+func progress(all sim.Seeds, began time.Time, stderr io.Writer) func(uint64, *sim.Failure) {
+	last, failures := began, 0
+	return func(done uint64, failed *sim.Failure) {
+		if failed != nil {
+			failures++
+			fmt.Fprintln(stderr, "sim:", failed) // the end may be hours away
+		}
+		if now := time.Now(); now.Sub(last) >= 5*time.Second {
+			last = now
+			rate := float64(done) / now.Sub(began).Seconds()
+			eta := min(time.Duration(float64(all.N-done)/rate*float64(time.Second)), time.Until(all.Until))
+			fmt.Fprintf(stderr, "sim: %d of %d seeds, %.0f per second, %d failed, %v left\n", done, all.N, rate, failures, eta.Round(time.Second))
+		}
+	}
 }
 
 // printFailures prints the first few failures of each invariant.
@@ -103,10 +115,10 @@ func printFailures(broken []*sim.Failure, show int, stdout io.Writer) {
 }
 
 // printHashes runs a range of seeds, and prints the hash of each run.
-func printHashes(from, n uint64, stdout io.Writer) {
+func printHashes(family sim.Family, from, n uint64, stdout io.Writer) {
 	defer debug.SetGCPercent(debug.SetGCPercent(1600)) // as in sim.Seeds
 	for i := range n {
-		plan := sim.Draw(from + i)
+		plan := family.Draw(from + i)
 		plan.World.HashOutputs = true
 		r, _ := sim.Play(plan, nil)
 		fmt.Fprintf(stdout, "%d %016x\n", plan.Seed, r.Hash())
@@ -141,9 +153,9 @@ func save(file string, stats *sim.Stats) error {
 	return os.WriteFile(file, append(data, '\n'), 0o644)
 }
 
-// one runs a single seed.
-func one(seed uint64, steps string, log, shrink bool, stdout, stderr io.Writer) int {
-	plan, err := sim.Draw(seed).Keep(steps)
+// one runs a single plan.
+func one(plan sim.Plan, steps string, log, shrink bool, stdout, stderr io.Writer) int {
+	plan, err := plan.Keep(steps)
 	if err != nil {
 		fmt.Fprintln(stderr, "sim:", err)
 		return 2

@@ -1,0 +1,63 @@
+package sim
+
+import (
+	"fmt"
+	"strings"
+)
+
+// A Family is a distribution of plans. The zero value is that of [Draw].
+type Family struct {
+	name string
+	draw func(seed uint64) Plan
+}
+
+// Families returns all families.
+func Families() []Family {
+	return []Family{
+		{"mixed", Draw},
+		{"faults", varied(DrawFaults)},
+		{"orchestrated", varied(DrawDeployment)},
+		{"forks", varied(DrawFork)},
+		{"deployment", Deployment.Draw},
+		{"statefulset", StatefulSet.Draw},
+		{"database", Database.Draw},
+	}
+}
+
+// varied adds the variations of [Draw] to one kind of plans.
+func varied(draw func(uint64) Plan) func(uint64) Plan {
+	return func(seed uint64) Plan { return vary(draw(seed), seed%2 == 0) }
+}
+
+// FamilyNames lists the names of all families.
+func FamilyNames() string {
+	var names []string
+	for _, f := range Families() {
+		names = append(names, f.name)
+	}
+	return strings.Join(names, ", ")
+}
+
+// String returns the family's name.
+func (f *Family) String() string { return f.name }
+
+// Set selects the family with the given name. It implements [flag.Value].
+func (f *Family) Set(name string) error {
+	for _, known := range Families() {
+		if known.name == name {
+			*f = known
+			return nil
+		}
+	}
+	return fmt.Errorf("unknown family %q, want one of %s", name, FamilyNames())
+}
+
+// Draw makes the plan of a seed.
+func (f *Family) Draw(seed uint64) Plan {
+	if f.draw == nil {
+		return Draw(seed)
+	}
+	p := f.draw(seed)
+	p.Family = f.name
+	return p
+}
