@@ -192,7 +192,7 @@ func (e Eviction) validate() error {
 }
 
 // A Config configures a node. ID and Addr are required, except on a client, and so is
-// either Cookie or Insecure. All other fields are optional.
+// one of Cookie, Keys and Insecure. All other fields are optional.
 type Config struct {
 	// ID identifies the node, and must be unique in its cluster. It is 1 to 255 bytes
 	// of UTF-8, and must not start with "$".
@@ -235,6 +235,10 @@ type Config struct {
 
 	// InsecureAnywhere allows Insecure on addresses other than loopback.
 	InsecureAnywhere bool
+
+	// Keys, if not nil, authenticates peers by their public keys instead of a cookie. See
+	// [transport.Keys].
+	Keys *transport.Keys
 
 	// TLS, if not nil, runs every connection inside TLS 1.3, in addition to cookie
 	// authentication. See [transport.Config].
@@ -405,9 +409,9 @@ func (c Config) Format(f fmt.State, verb rune) {
 	fmt.Fprintf(f, fmt.FormatString(f, verb), fields(c.public()))
 }
 
-// public returns c without its cookies and Sign.
+// public returns c without its secrets.
 func (c Config) public() Config {
-	c.Cookie, c.AcceptCookies, c.Sign = "", nil, nil
+	c.Cookie, c.AcceptCookies, c.Sign, c.Keys = "", nil, nil, nil
 	return c
 }
 
@@ -478,7 +482,7 @@ func (c Config) kernel() transport.Config {
 	return transport.Config{
 		ID: c.ID, Addr: c.Addr, Advertise: c.Advertise,
 		Cookie: c.Cookie, AcceptCookies: c.AcceptCookies, AllowWeakCookie: c.AllowWeakCookie,
-		Insecure: c.Insecure, InsecureAnywhere: c.InsecureAnywhere, TLS: c.TLS, Network: c.Network,
+		Insecure: c.Insecure, InsecureAnywhere: c.InsecureAnywhere, Keys: c.Keys, TLS: c.TLS, Network: c.Network,
 		CallTimeout: c.CallTimeout, BodyMax: c.BodyMax, QueueLen: c.QueueLen, QueueBytes: c.QueueBytes,
 		MaxRetries: c.MaxRetries, RetryKept: true, EncodeLocal: c.EncodeLocal,
 		Backoff:   transport.Backoff{Min: period / 2, Max: 30 * period},

@@ -89,6 +89,11 @@ type State struct {
 	// EvictionBlocked explains why Eviction.Side forbids an eviction that is overdue, with the
 	// counts and the remedy. It is empty otherwise. Its wording may change.
 	EvictionBlocked string `json:"eviction_blocked,omitempty"`
+	// Registered reports whether the node finds its cluster through a store, as with service.Start.
+	Registered bool `json:"registered,omitempty"`
+	// UnreachableReplicas names the running replicas of that store that the node cannot reach, as
+	// "ID@host:port" separated by commas. See [Cluster.Separated].
+	UnreachableReplicas string `json:"unreachable_replicas,omitempty"`
 }
 
 // State returns a summary of this node's view of the cluster.
@@ -99,6 +104,7 @@ func (c *Cluster) State() State {
 		ID: c.cfg.ID, Addr: c.Addr(), Ring: v.ring, Alone: v.alone, Out: v.out, Members: 1,
 		Layout: o.Layout.String(), Points: max(o.Points, 1), Digest: v.digest.Placement,
 		EntityKinds: c.entities.Len(), Drains: true, StoreHealth: true, Client: c.cfg.Client, MinMembers: c.cfg.MinMembers,
+		Registered: v.replicas != nil, UnreachableReplicas: c.unreachableReplicas(),
 	}
 	if v.alone && !s.Client {
 		return s

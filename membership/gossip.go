@@ -46,6 +46,7 @@ type gossip struct {
 	contest    contest
 
 	cookieTried time.Time       // when a client last switched to another cookie
+	replicas    *[]Replica      // replaced at each change; see [Cluster.ReportReplicas]
 	claimedKeys map[string]bool // metadata keys that SetMeta leaves alone
 }
 

@@ -26,7 +26,8 @@ type view struct {
 	yielded  bool // and that is final
 	loading  bool // the ring may still lack members; on a client, it is missing or outdated
 	era      uint64
-	blockers []string // see [core.Node.Blockers]
+	blockers []string   // see [core.Node.Blockers]
+	replicas *[]Replica // nil unless the node registers in a store
 	self     *liveness.Rec
 	settings placement.Settings
 	keys     *placement.Entry // the cookie phases; nil if no cookie was ever rotated
@@ -42,7 +43,7 @@ func (g *gossip) publish() {
 	old := g.view.Load()
 	digest, lostID := g.node.Digest(), g.hasLostID()
 	if old != nil && old.digest == digest && old.ring == g.node.Ring() && old.alone == g.node.Alone() && old.staysOut == g.node.StaysOut() && old.out == g.node.Out() &&
-		old.lostID == lostID && old.yielded == g.contest.yielded &&
+		old.replicas == g.replicas && old.lostID == lostID && old.yielded == g.contest.yielded &&
 		old.evicted == g.node.Evicted() && old.loading == g.machine.Loading() && old.era == g.node.Identity().Epoch && slices.Equal(old.blockers, g.node.Blockers()) {
 		return
 	}
@@ -59,7 +60,7 @@ func (g *gossip) publish() {
 		settings: g.settings(g.node), keys: g.keys, entries: g.node.Entries().Clone(), recs: g.node.Records().Clone(),
 		members: g.node.Members(), loading: g.machine.Loading(), replaced: make(chan struct{}),
 		evicted: g.node.Evicted(), era: g.node.Identity().Epoch, blockers: g.node.Blockers(),
-		lostID: lostID, yielded: g.contest.yielded,
+		replicas: g.replicas, lostID: lostID, yielded: g.contest.yielded,
 	})
 	if old != nil {
 		close(old.replaced)

@@ -160,9 +160,13 @@ var packageRules = []packageRule{
 	entityPart("flow"),
 	entityPart("protocol"),
 	{
-		dir: "membership/service", may: []string{"membership", "membership/clusterhttp", "membership/entity", "transport", "transport/genserver", "hashring", "membership/nodeconf"},
+		dir: "membership/service", may: []string{
+			"membership", "membership/clusterhttp", "membership/entity", "membership/entity/sqlitestore", "membership/nodeconf",
+			"membership/internal/discovery", "membership/internal/roster", "transport", "transport/genserver", "hashring",
+		},
 		testMay: []string{"membership/clustertest", "membership/entity/storetest", "transport/transporttest"}, external: []string{},
 	},
+	{dir: "membership/internal/roster", external: []string{}, noClock: true},
 	{dir: "membership/nodeconf", may: []string{"membership", "transport"}, external: []string{}},
 	{
 		dir: "membership/entity/entitytest",

@@ -27,12 +27,22 @@ func Host[S any](k entity.Kind[S]) Kind {
 	}
 }
 
-// A Config configures [Run]. Only Node is required.
+// A Config configures [Start] and [Run]. Run requires Node or Store.
 type Config struct {
 	// Node configures the node. Its Logger also receives the service's log and the
 	// membership events. With Node.Client, the service calls entities without joining the
 	// ring, and Kinds must be empty.
 	Node membership.Config
+
+	// Store, if not nil, makes the service a replica: it forms a cluster with the processes that
+	// can write the same store, and evicts those that die. Every kind must have a store. Node
+	// must have no ID, Ring, Dir, seeds, credentials or Eviction, and its Logger defaults to
+	// [slog.Default]. [Start] sets Store. By default, Node alone decides the cluster.
+	//
+	// Without Node.Addr, a replica listens on the address of the default route if that is
+	// private and the store is not SQLite, and otherwise on loopback. It takes port 7022, or a
+	// free one. CLUSTERLUCK_HOST, CLUSTERLUCK_PORT and CLUSTERLUCK_ADVERTISE override that.
+	Store *Store
 
 	// Kinds lists the kinds of entity that the node hosts. The default is none.
 	Kinds []Kind
@@ -50,7 +60,7 @@ type Config struct {
 	Metrics func(node *membership.Cluster, ready func(context.Context) error) http.Handler
 
 	// HTTP is the "host:port" of the HTTP server, or "off" for none. The default is
-	// "127.0.0.1:7080".
+	// "127.0.0.1:7080" for Run, and "off" for Start.
 	HTTP string
 
 	// Listener, if not nil, is used instead of HTTP, for example to serve TLS. Run closes it.
@@ -62,7 +72,7 @@ type Config struct {
 
 	// Token protects the routes below Prefix, except the probes; see clusterhttp.Config.
 	// Set it behind a reverse proxy. By default those routes are open to local clients if the
-	// server listens on a loopback address, and are otherwise closed.
+	// server of Run listens on a loopback address, and are otherwise closed.
 	Token string
 
 	// Leave makes the node leave the ring when it shuts down. Set it if its ID will not
@@ -118,6 +128,8 @@ func (c Config) validate() error {
 		return errors.New("a client cannot host Kinds")
 	case slices.ContainsFunc(c.Kinds, func(k Kind) bool { return k == nil }):
 		return errors.New("an element of Kinds is nil")
+	case c.Store != nil:
+		return validateReplica(c.Node)
 	}
 	return nil
 }
@@ -126,6 +138,10 @@ func (c Config) withDefaults() Config {
 	c.HTTP = cmp.Or(c.HTTP, "127.0.0.1:7080")
 	c.Prefix = cmp.Or(c.Prefix, "/cluster")
 	c.StopTimeout = cmp.Or(c.StopTimeout, 10*time.Second)
+	if c.Store != nil {
+		c.Leave = true // its ID never returns
+		c.Node.Logger = cmp.Or(c.Node.Logger, slog.Default())
+	}
 	return c
 }
 

@@ -1,5 +1,17 @@
-// Package service runs a node, its entities and an HTTP server with one call, and shuts them
-// down in the order that loses no request and no state.
+// Package service runs a node and its entities with one call, and shuts them down in the order
+// that loses no request and no state.
+//
+// [Start] runs them inside your own server. The processes that share a database form a cluster:
+//
+//	app, err := service.Start(ctx, store, service.Config{Kinds: []service.Kind{
+//		service.HostWithStore(carts, store),
+//	}})
+//	if err != nil {
+//		return err
+//	}
+//	defer app.Close()
+//
+// [Run] also runs the HTTP server, and can form a cluster without a database:
 //
 //	config, err := service.FromEnv()
 //	if err != nil {
@@ -11,7 +23,7 @@
 //
 // [FromEnv] reads the environment variables and secret files of "clusterluck serve". A program
 // can instead fill a [Config] itself, or use the packages membership, entity and clusterhttp
-// directly: this package calls only their exported functions.
+// directly.
 //
 // The package adds no dependency to the membership module. Package observe provides the metrics.
 package service

@@ -26,10 +26,15 @@ import (
 // in the user's config directory, and generates that if necessary. The node logs to standard
 // error, where FromEnv also warns of each unknown variable that begins with CLUSTERLUCK_.
 // The error names every invalid variable, and wraps [membership.ErrConfig].
-func FromEnv() (Config, error) {
-	var e environment
+func FromEnv() (Config, error) { return FromEnvWithStore(nil) }
+
+// FromEnvWithStore is like [FromEnv], but sets Config.Store. Unless store is nil, it chooses no ID,
+// address or cookie, and does not set Config.Reload.
+func FromEnvWithStore(store *Store) (Config, error) {
+	e := environment{replica: store != nil}
 	c := Config{
-		Node: e.node(), HTTP: e.text("http"), Leave: value(&e, "leave-on-exit", false, strconv.ParseBool),
+		Store: store,
+		Node:  e.node(), HTTP: e.text("http"), Leave: value(&e, "leave-on-exit", false, strconv.ParseBool),
 		ShutdownDelay: e.duration("shutdown-delay"), DrainTimeout: e.duration("drain-timeout"),
 		Token: value(&e, "http-token-file", "", nodeconf.ReadToken),
 	}
@@ -40,12 +45,16 @@ func FromEnv() (Config, error) {
 	c.Node.TLS = certs.Current
 	cookieFile := e.cookies(&c.Node)
 	// The command may run in the same environment, as in a shell or a container.
-	known := append(e.read, "color", "config", "context", "output", "timeout")
+	known := append(e.read, "color", "config", "context", "database", "database-file", "output", "timeout")
 	for _, warning := range nodeconf.UnknownVariables(os.Environ(), known) {
 		c.Node.Logger.Warn(warning)
 	}
 	if err := errors.Join(e.errs...); err != nil {
 		return Config{}, fmt.Errorf("service: %w%.0w", err, membership.ErrConfig)
+	}
+	if e.replica {
+		c.Node.Addr = "" // it depends on the store
+		return c, nil
 	}
 	c.Reload = func(ctx context.Context, node *membership.Cluster) {
 		certs.Reload(node.Kernel().SetTLS, node.Logger())
@@ -60,6 +69,8 @@ func FromEnv() (Config, error) {
 type environment struct {
 	read []string // the flags whose variables were read
 	errs []error
+
+	replica bool // the node gets no default ID or cookie
 }
 
 func (e *environment) node() membership.Config {
@@ -85,7 +96,7 @@ func (e *environment) node() membership.Config {
 	default:
 		e.check("log-format", fmt.Errorf("got %.64q, want text or json", format))
 	}
-	if c.ID == "" {
+	if c.ID == "" && !e.replica {
 		var err error
 		c.ID, err = os.Hostname()
 		e.check("id", err)
@@ -108,9 +119,36 @@ func (e *environment) eviction() membership.Eviction {
 	}
 }
 
-// addr returns the address to listen on. A host may include the port.
+// The defaults of the address to listen on.
+const (
+	loopback    = "127.0.0.1"
+	defaultPort = "7022"
+)
+
+// addr returns the address to listen on.
 func (e *environment) addr() string {
-	host, port, from := "127.0.0.1", e.text("port"), "port"
+	host, port := e.hostPort()
+	return net.JoinHostPort(cmp.Or(host, loopback), cmp.Or(port, defaultPort))
+}
+
+// replicaAddrs returns the addresses that a replica tries to listen on, and completes c.Advertise.
+func (e *environment) replicaAddrs(c *membership.Config, defaultHost func() string) []string {
+	c.Advertise = cmp.Or(c.Advertise, value(e, "advertise", "", nodeconf.Advertise))
+	host, port := e.hostPort()
+	if host == "" {
+		host = defaultHost()
+	}
+	addrs := []string{net.JoinHostPort(host, cmp.Or(port, defaultPort))}
+	forwarded := c.Advertise != "" && !strings.HasSuffix(c.Advertise, ":0") // to a port that must not change
+	if port == "" && !forwarded {
+		addrs = append(addrs, net.JoinHostPort(host, "0"))
+	}
+	return addrs
+}
+
+// hostPort returns the parts of the address to listen on, which may be empty. A host may include the port.
+func (e *environment) hostPort() (host, port string) {
+	port, from := e.text("port"), "port"
 	for _, flag := range []string{"hostname", "host"} {
 		h, p, err := net.SplitHostPort(e.text(flag))
 		switch {
@@ -124,11 +162,14 @@ func (e *environment) addr() string {
 			host, port, from = h, p, flag
 		}
 	}
-	n, err := strconv.ParseUint(cmp.Or(port, "7022"), 10, 16)
+	if port == "" {
+		return host, ""
+	}
+	n, err := strconv.ParseUint(port, 10, 16)
 	if err != nil {
 		e.check(from, fmt.Errorf("invalid port %.64q, want 0 to 65535", port))
 	}
-	return net.JoinHostPort(host, strconv.FormatUint(n, 10))
+	return host, strconv.FormatUint(n, 10)
 }
 
 func (e *environment) tls() *nodeconf.TLSReloader {
@@ -154,6 +195,7 @@ func (e *environment) cookies(c *membership.Config) (path string) {
 	case key != "":
 		c.Cookie = key
 		e.check("key", nodeconf.CheckNodeCookies([]string{key}))
+	case e.replica && path == "":
 	case !c.Insecure:
 		var err error
 		if path == "" {

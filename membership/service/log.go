@@ -3,6 +3,7 @@ package service
 import (
 	"context"
 	"log/slog"
+	"strings"
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clusterhttp"
@@ -21,6 +22,10 @@ var levels = map[membership.EventKind]slog.Level{
 // has retained, until ctx ends or the node closes. [Run] calls it.
 func LogEvents(ctx context.Context, node *membership.Cluster, log *slog.Logger) {
 	for x := range node.EventsSince(ctx, 0) {
-		log.Log(ctx, levels[x.Kind], clusterhttp.NewEvent(x).Meaning, "event", x.Kind)
+		meaning := clusterhttp.NewEvent(x).Meaning
+		if x.Kind == membership.Down && node.State().Registered { // the operator has nothing to do
+			meaning = strings.Replace(meaning, "stays in the ring", "is evicted unless it still uses the database", 1)
+		}
+		log.Log(ctx, levels[x.Kind], meaning, "event", x.Kind)
 	}
 }

@@ -1,7 +1,6 @@
 package service
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +10,7 @@ import (
 	"os/signal"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -19,15 +19,6 @@ import (
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
-
-// leaveTimeout outlasts the five probe intervals after which Leave gives up on the other
-// members, so it matters only if the disk hangs.
-const leaveTimeout = 30 * time.Second
-
-// handoffTimeout is the default of Config.DrainTimeout, without the time for running handlers.
-const handoffTimeout = time.Minute
-
-const drainReportInterval = 5 * time.Second
 
 // Run runs a service until ctx ends, which may be the context of [signal.NotifyContext].
 //
@@ -46,7 +37,7 @@ const drainReportInterval = 5 * time.Second
 //     flushed a response of unknown length or hijacked its connection, and after two it closes
 //     the hijacked connections.
 //  3. It drains all kinds concurrently, for at most c.DrainTimeout.
-//  4. It leaves the ring if c.Leave is set.
+//  4. It leaves the ring if c.Leave or c.Store is set.
 //  5. It stops c.Servers, and closes the node.
 //
 // Without c.Handler, step 2 comes last, so that the probes, the page and the metrics stay
@@ -64,14 +55,13 @@ const drainReportInterval = 5 * time.Second
 // Run also ends, without steps 3 and 4, if the node has given up its ID to another process. The
 // error then wraps [membership.ErrIDGivenUp].
 func Run(ctx context.Context, c Config) error {
-	s := &service{Config: c.withDefaults(), log: c.logger(), failed: make(chan error, 1)}
-	if err := s.run(ctx); err != nil {
+	if err := newService(c).run(ctx); err != nil {
 		return fmt.Errorf("service: %w", err)
 	}
 	return nil
 }
 
-// A service holds the parts that one call of Run has started.
+// A service holds the parts that one call of Run or Start has started.
 type service struct {
 	Config
 	log     *slog.Logger
@@ -80,20 +70,30 @@ type service struct {
 	node    *membership.Cluster
 	servers []*genserver.Server
 	hosts   []*entity.Host
+	replica *replica // nil without Config.Store
+
+	embedded bool                  // the program owns the signals, and may serve web itself
+	ready    chan struct{}         // closed once the kinds serve
+	storeErr atomic.Pointer[error] // why the start waits for the store; nil if it does not
 
 	background sync.WaitGroup // goroutines that end with the node
 }
 
+func newService(c Config) *service {
+	c = c.withDefaults()
+	return &service{Config: c, log: c.logger(), failed: make(chan error, 1), ready: make(chan struct{})}
+}
+
 func (s *service) run(ctx context.Context) (err error) {
 	// Check and listen before joining: a node that has joined keeps its keys after it exits.
-	if s.web, err = listen(s.Config); err != nil {
+	if s.web, err = listen(s.Config, s.embedded); err != nil {
 		return err
 	}
 	defer s.web.close()
 	if err := s.validate(); err != nil {
 		return fmt.Errorf("%w: %w", err, membership.ErrConfig)
 	}
-	if s.Node.Network == nil || s.Reload != nil {
+	if !s.embedded && (s.Node.Network == nil || s.Reload != nil) {
 		// Ctrl-C on "service 2>&1 | tee log" also ends the reader of the log, and the next
 		// log line would then end the process before it has drained.
 		brokenPipe := make(chan os.Signal, 1)
@@ -107,8 +107,8 @@ func (s *service) run(ctx context.Context) (err error) {
 	}
 	// The node closes when its context ends, and is needed until the last step.
 	life := context.WithoutCancel(ctx)
-	if s.node, err = membership.Start(life, s.Node); err != nil {
-		return err
+	if err := s.startNode(ctx, life); err != nil {
+		return unlessStopped(ctx, err)
 	}
 	defer func() {
 		err = errors.Join(err, s.shutDown(life))
@@ -118,17 +118,82 @@ func (s *service) run(ctx context.Context) (err error) {
 	defer abort(nil)
 	s.background.Go(func() { s.watchNode(life, hangup, abort) })
 	if err := s.start(running); err != nil {
-		if ctx.Err() != nil && errors.Is(err, context.Cause(ctx)) {
-			return nil
-		}
-		return err
+		return unlessStopped(ctx, err)
 	}
+	close(s.ready)
 	select {
 	case <-ctx.Done():
 		return nil
 	case err := <-s.failed:
+		if s.embedded { // the program sees the error only when it calls Close
+			s.log.Error("the entity hosts are stopping; restart the process", "err", err)
+		}
 		return err
 	}
+}
+
+// unlessStopped returns the error of a start, or nil if the end of ctx has caused it.
+func unlessStopped(ctx context.Context, err error) error {
+	if ctx.Err() != nil && errors.Is(err, context.Cause(ctx)) {
+		return nil
+	}
+	return err
+}
+
+// startNode starts the node, which runs until life ends. That of a replica needs its store first.
+func (s *service) startNode(ctx, life context.Context) (err error) {
+	if s.Store == nil {
+		s.node, err = membership.Start(life, s.Node)
+		return err
+	}
+	s.web.serve(s.fail) // the probes must answer during an outage
+	var store entity.Store
+	err = s.awaitStore(ctx, func() (err error) {
+		store, err = s.Store.Open(ctx)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if store == nil {
+		return fmt.Errorf("the function of NewStore returned no store, which the replicas need to find each other: %w", membership.ErrConfig)
+	}
+	if s.replica, err = newReplica(life, store, s.Node); err != nil {
+		return err
+	}
+	s.node = s.replica.node
+	return nil
+}
+
+// startReplica joins the other replicas, and then starts the kinds.
+func (s *service) startReplica(ctx context.Context) error {
+	r := s.replica
+	if err := s.awaitStore(ctx, func() error { return r.enter(ctx) }); err != nil {
+		return err
+	}
+	beats, stop := context.WithCancel(context.WithoutCancel(ctx))
+	r.stop = stop
+	r.beating.Go(func() {
+		if err := r.run(beats); err != nil {
+			s.fail(err)
+		}
+	})
+	if s.Node.Client {
+		first, cancel := context.WithTimeout(ctx, beatInterval)
+		defer cancel()
+		_ = s.node.WaitConverged(first) // the hosts may start later
+	}
+	if err := s.startHosts(ctx); err != nil {
+		return err
+	}
+	for _, h := range s.hosts {
+		if stats := h.Stats(); !stats.Store {
+			return fmt.Errorf("kind %q has no store, so replicas that cannot reach each other would each keep their own states; use HostWithStore: %w",
+				stats.Kind, membership.ErrConfig)
+		}
+	}
+	r.hosting <- struct{}{}
+	return nil
 }
 
 // watchNode fails the service once its node can no longer serve, and reloads it on each hangup.
@@ -161,13 +226,18 @@ func (s *service) start(ctx context.Context) error {
 		s.servers = append(s.servers, server)
 		go s.watch(server, fmt.Sprintf("server %q", name))
 	}
-	s.web.started.Store(len(s.Kinds) == 0 && s.OnReady == nil) // the probe has nothing to wait for
-	if err := s.web.serve(s.node, s.fail); err != nil {
+	s.web.started.Store(len(s.Kinds) == 0 && s.OnReady == nil && s.replica == nil) // the probe has nothing to wait for
+	if err := s.web.attach(s.node); err != nil {
 		return err
 	}
+	s.web.serve(s.fail)
 	s.announce()
 	s.background.Go(func() { LogEvents(context.WithoutCancel(ctx), s.node, s.log) })
-	if err := s.startHosts(ctx); err != nil {
+	startKinds := s.startHosts
+	if s.replica != nil {
+		startKinds = s.startReplica
+	}
+	if err := startKinds(ctx); err != nil {
 		return err
 	}
 	if s.OnReady != nil {
@@ -199,7 +269,11 @@ func (s *service) startHosts(ctx context.Context) error {
 	var all sync.WaitGroup
 	for i, kind := range s.Kinds {
 		all.Go(func() {
-			host, err := s.startKind(starting, kind)
+			var host *entity.Host
+			err := s.awaitStore(starting, func() (err error) {
+				host, err = kind(starting, s.node)
+				return err
+			})
 			if err != nil {
 				cancel(err)
 				return
@@ -236,117 +310,4 @@ func (s *service) fail(err error) {
 	case s.failed <- err:
 	default:
 	}
-}
-
-// shutDown takes the steps that [Run] lists. ctx never ends.
-func (s *service) shutDown(ctx context.Context) error {
-	s.log.Info("shutting down")
-	s.web.withdraw()
-	if s.Handler != nil {
-		s.web.stop(ctx) // the program's requests need the entities and the node
-	} else {
-		defer s.web.stop(ctx)
-	}
-	var drainErr error
-	if !errors.Is(s.node.CheckRouting(), membership.ErrIDGivenUp) { // otherwise no host accepts its states
-		drainErr = concurrently(ctx, s.drainTimeout(), s.hosts, s.drain)
-	}
-	// A duplicate that left would take the process that keeps the ID out of the ring.
-	duplicate := errors.Is(s.node.CheckRouting(), membership.ErrDuplicateID)
-	if s.Leave && !s.Node.Client && !duplicate {
-		s.leave(ctx)
-	}
-	stopErr := concurrently(ctx, s.StopTimeout, s.servers, (*genserver.Server).Stop)
-	return errors.Join(drainErr, stopErr, s.node.Close())
-}
-
-// drainTimeout returns Config.DrainTimeout, or its default. All kinds get the same time, because one
-// may wait for the handler of a message that it has sent to another.
-func (s *service) drainTimeout() time.Duration {
-	var longest time.Duration
-	for _, h := range s.hosts {
-		longest = max(longest, h.Timeout())
-	}
-	return cmp.Or(s.DrainTimeout, handoffTimeout+longest)
-}
-
-// drain drains a host. Host.Drain fails at once on a standalone node, but one with seeds may be
-// the only instance of a service, whose replacement is about to contact it.
-func (s *service) drain(h *entity.Host, ctx context.Context) error {
-	var reporter sync.WaitGroup
-	defer reporter.Wait()
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	reporter.Go(func() { s.watchDrain(ctx, h, cancel) })
-	for {
-		err := h.Drain(ctx)
-		if !errors.Is(err, entity.ErrNoHost) || s.node.Out() || len(s.Node.Join) == 0 && s.Node.Discover == nil {
-			return err
-		}
-		select {
-		case <-time.After(100 * time.Millisecond):
-		case <-s.node.Kernel().Done():
-			return err
-		case <-ctx.Done():
-			return err
-		}
-	}
-}
-
-// watchDrain logs the progress of a slow drain until ctx ends, so that the operator can start
-// another host or drop a message before the deadline. By default, it gives up once states in memory
-// have had no host to go to for handoffTimeout, because the rest of the time is only for handlers.
-func (s *service) watchDrain(ctx context.Context, h *entity.Host, giveUp context.CancelCauseFunc) {
-	deadline, _ := ctx.Deadline()
-	lastHeir := time.Now()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(drainReportInterval):
-		}
-		stats, others := h.Stats(), 0
-		for _, m := range s.node.Members() {
-			if m.ID != s.node.ID() && m.Status == membership.StatusAlive && m.Hosts(stats.Kind) {
-				others++
-			}
-		}
-		if others > 0 || stats.Store {
-			lastHeir = time.Now()
-		}
-		if s.DrainTimeout == 0 && time.Since(lastHeir) >= handoffTimeout {
-			giveUp(context.DeadlineExceeded)
-			return
-		}
-		s.log.Warn("still draining", "kind", stats.Kind, "states", stats.Active+stats.Dormant+stats.Moving,
-			"messages", stats.Messages, "other_hosts", others, "remaining", time.Until(deadline).Round(time.Second))
-	}
-}
-
-// leave leaves the ring. A failure is only logged, because it is normal when all members exit
-// together.
-func (s *service) leave(ctx context.Context) {
-	select {
-	case <-s.node.Kernel().Done():
-		return // a node that has stopped by itself cannot leave
-	default:
-	}
-	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
-	defer cancel()
-	if _, err := s.node.Leave(ctx); err != nil {
-		s.log.Warn("departure not confirmed: other members may list this node until it is evicted or removed", "err", err)
-	}
-}
-
-// concurrently runs step on all parts at once, with one timeout, and joins the errors.
-func concurrently[T any](ctx context.Context, timeout time.Duration, parts []T, step func(T, context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	errs := make([]error, len(parts))
-	var all sync.WaitGroup
-	for i, part := range parts {
-		all.Go(func() { errs[i] = step(part, ctx) })
-	}
-	all.Wait()
-	return errors.Join(errs...)
 }

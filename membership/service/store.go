@@ -91,25 +91,25 @@ func (s *Store) Open(ctx context.Context) (entity.Store, error) {
 	return nil, err
 }
 
-// startKind starts a kind, and tries again while its store is unavailable. Exiting instead would
-// only add the delays of a crash loop to the outage.
-func (s *service) startKind(ctx context.Context, kind Kind) (*entity.Host, error) {
+// awaitStore runs a step of the start, and repeats it while the store is unavailable. Exiting instead
+// would only add the delays of a crash loop to the outage.
+func (s *service) awaitStore(ctx context.Context, step func() error) error {
 	var reported time.Time
 	for {
-		host, err := kind(ctx, s.node)
+		err := step()
 		if !errors.Is(err, entity.ErrStore) {
 			s.web.awaitsStore.Store(false)
-			return host, err
+			s.storeErr.Store(nil)
+			return err
 		}
 		s.web.awaitsStore.Store(true)
+		s.storeErr.Store(&err)
 		if ctx.Err() == nil && time.Since(reported) >= storeReportInterval {
 			s.log.Warn("waiting for the entity store", "err", err)
 			reported = time.Now()
 		}
-		select {
-		case <-time.After(storeRetryInterval):
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
+		if !sleep(ctx, storeRetryInterval) {
+			return context.Cause(ctx)
 		}
 	}
 }

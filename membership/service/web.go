@@ -26,23 +26,25 @@ import (
 type web struct {
 	Config
 	loopback bool
+	embedded bool         // the program may serve it too, on any address
 	server   *http.Server // nil until it serves
 	admin    *clusterhttp.Handler
 	program  http.Handler
 	streams  *streams
 
+	attached          atomic.Bool // admin and program are set
 	started, stopping atomic.Bool
 	awaitsStore       atomic.Bool // a kind has not started, because its store is unavailable
 }
 
 // listen opens the HTTP address of c.
-func listen(c Config) (w *web, err error) {
+func listen(c Config, embedded bool) (w *web, err error) {
 	if c.Listener == nil && c.HTTP != "off" {
 		if c.Listener, err = net.Listen("tcp", c.HTTP); err != nil {
 			return nil, fmt.Errorf("HTTP: %w", err)
 		}
 	}
-	w = &web{Config: c, streams: newStreams()}
+	w = &web{Config: c, embedded: embedded, streams: newStreams()}
 	if c.Listener != nil {
 		addr, ok := c.Listener.Addr().(*net.TCPAddr)
 		w.loopback = ok && addr.IP.IsLoopback()
@@ -78,7 +80,7 @@ func (w *web) page() string {
 // have many readers, so the URL never has the token.
 func (w *web) pageForLog() string {
 	switch {
-	case w.Listener == nil, w.Token == "" && !w.loopback:
+	case w.Listener == nil, w.closed():
 		return ""
 	case w.Token != "":
 		return w.page() + "?token=TOKEN"
@@ -86,14 +88,20 @@ func (w *web) pageForLog() string {
 	return w.page()
 }
 
-// serve starts the server, and calls fail if it stops by itself.
-func (w *web) serve(node *membership.Cluster, fail func(error)) (err error) {
-	if w.Listener == nil {
+// closed reports whether no client may see the live page and the metrics.
+func (w *web) closed() bool { return w.Token == "" && (w.embedded || !w.loopback) }
+
+// attach creates the handlers, which need the node.
+func (w *web) attach(node *membership.Cluster) (err error) {
+	if w.Listener == nil && !w.embedded {
 		return nil
 	}
-	config := clusterhttp.Config{Prefix: w.mountPoint(), Token: w.Token, LoopbackOnly: w.Token == "" && w.loopback}
-	if w.Token == "" && !w.loopback {
+	config := clusterhttp.Config{Prefix: w.mountPoint(), Token: w.Token}
+	if w.closed() {
 		config.Token = rand.Text() // never disclosed
+	}
+	config.LoopbackOnly = config.Token == ""
+	if w.closed() && (w.Listener != nil || w.Metrics != nil) {
 		w.logger().Warn("the live page and the metrics are closed, because the service has no HTTP token")
 	}
 	if w.Metrics != nil {
@@ -105,6 +113,15 @@ func (w *web) serve(node *membership.Cluster, fail func(error)) (err error) {
 	w.program = http.NotFoundHandler()
 	if w.Handler != nil {
 		w.program = w.Handler(node)
+	}
+	w.attached.Store(true)
+	return nil
+}
+
+// serve starts the server unless it is running, and calls fail if it stops by itself.
+func (w *web) serve(fail func(error)) {
+	if w.Listener == nil || w.server != nil {
+		return
 	}
 	w.server = &http.Server{
 		Handler: w, ReadHeaderTimeout: 10 * time.Second,
@@ -119,7 +136,6 @@ func (w *web) serve(node *membership.Cluster, fail func(error)) (err error) {
 		w.server.ErrorLog = slog.NewLogLogger(w.logger().Handler(), slog.LevelDebug)
 	}
 	go func() { fail(fmt.Errorf("the HTTP server has stopped: %w", w.server.Serve(w.Listener))) }()
-	return nil
 }
 
 func (w *web) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
@@ -129,7 +145,9 @@ func (w *web) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 		rw.Header().Set("Connection", "close")
 	}
 	switch path, prefix := r.URL.Path, w.mountPoint(); {
-	case path == prefix+"/readyz" && !w.started.Load():
+	case path == prefix+"/healthz" && !w.attached.Load():
+		fmt.Fprintln(rw, "ok")
+	case path == prefix+"/readyz" && !w.started.Load(), !w.attached.Load():
 		http.Error(rw, "not ready: "+w.startError().Error(), http.StatusServiceUnavailable)
 	case path == prefix || strings.HasPrefix(path, prefix+"/"):
 		w.admin.ServeHTTP(rw, r)
@@ -157,12 +175,13 @@ func (w *web) startError() error {
 
 // withdraw fails the readiness probe, and waits for load balancers to notice.
 func (w *web) withdraw() {
-	if w.server == nil {
+	if !w.attached.Load() {
 		return
 	}
 	w.admin.Drain()
 	w.stopping.Store(true)
-	if w.started.Load() && (w.ShutdownDelay != 0 || !w.loopback) {
+	balanced := w.Listener != nil && !w.loopback
+	if w.started.Load() && (w.ShutdownDelay != 0 || balanced) {
 		time.Sleep(cmp.Or(w.ShutdownDelay, 5*time.Second))
 	}
 }
@@ -180,8 +199,11 @@ func (w *web) stop(ctx context.Context) {
 	}
 }
 
-// close closes the listener, in case the server never started.
+// close closes the server and the listener, in case the node never started.
 func (w *web) close() {
+	if w.server != nil {
+		_ = w.server.Close()
+	}
 	if w.Listener != nil {
 		_ = w.Listener.Close()
 	}

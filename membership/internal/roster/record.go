@@ -1,0 +1,113 @@
+package roster
+
+import (
+	"cmp"
+	"crypto/ed25519"
+	"encoding/json"
+	"maps"
+	"slices"
+)
+
+// The kind and the key of the record in the store.
+const (
+	Kind = "$store"
+	Key  = "replicas"
+)
+
+// MaxEntries bounds the record. A process in a crash loop adds entries, and never lives long enough
+// to strike one.
+const MaxEntries = 128
+
+// An Entry describes one process. Only that process changes it, but any replica may strike it.
+type Entry struct {
+	ID    string            `json:"id"`
+	Addr  string            `json:"addr,omitempty"` // empty unless it is to be a member
+	Key   ed25519.PublicKey `json:"key"`
+	Kinds []string          `json:"kinds,omitempty"` // those that it hosts
+	Guest bool              `json:"guest,omitempty"` // it is an operator's tool
+	Beat  uint64            `json:"beat"`            // the version of the record that its last write replaced
+
+	stored json.RawMessage // as it was read, with the fields of later releases
+}
+
+// A Record lists the processes in order of arrival.
+type Record struct {
+	Entries []Entry
+
+	fields map[string]json.RawMessage // as they were read
+}
+
+const entriesField = "entries"
+
+// Parse decodes a record. It skips the parts that are damaged: an error would block every start, and
+// each running process restores its entry with its next beat.
+func Parse(data []byte) (r Record) {
+	var list []json.RawMessage
+	if json.Unmarshal(data, &r.fields) != nil || json.Unmarshal(r.fields[entriesField], &list) != nil {
+		return r
+	}
+	for _, stored := range list {
+		e := Entry{stored: stored}
+		if json.Unmarshal(stored, &e) == nil && e.ID != "" && r.Index(e.ID) < 0 {
+			r.Entries = append(r.Entries, e)
+		}
+	}
+	return r
+}
+
+// Marshal encodes the record, with the fields that Parse did not know.
+func (r Record) Marshal() []byte {
+	// All values are plain or have been parsed, so they encode.
+	list := make([]json.RawMessage, len(r.Entries))
+	for i, e := range r.Entries {
+		list[i] = e.stored
+		if e.stored == nil {
+			list[i], _ = json.Marshal(e)
+		}
+	}
+	fields := make(map[string]json.RawMessage)
+	maps.Copy(fields, r.fields)
+	fields[entriesField], _ = json.Marshal(list)
+	data, _ := json.Marshal(fields)
+	return data
+}
+
+// Index returns the position of an ID, or -1.
+func (r Record) Index(id string) int {
+	return slices.IndexFunc(r.Entries, func(e Entry) bool { return e.ID == id })
+}
+
+// HasKey reports whether an entry has the given key.
+func (r Record) HasKey(key ed25519.PublicKey) bool {
+	return slices.ContainsFunc(r.Entries, func(e Entry) bool { return e.Key.Equal(key) })
+}
+
+// Put replaces the entry with the ID of e, or appends e. A full record first loses its stalest entry.
+func (r *Record) Put(e Entry) {
+	e.stored = nil
+	if i := r.Index(e.ID); i >= 0 {
+		r.Entries[i] = e
+		return
+	}
+	if len(r.Entries) >= MaxEntries {
+		stalest := slices.MinFunc(r.Entries, func(a, b Entry) int { return cmp.Compare(a.Beat, b.Beat) })
+		r.Delete(stalest.ID)
+	}
+	r.Entries = append(r.Entries, e)
+}
+
+// Delete removes the entry of an ID, if there is one.
+func (r *Record) Delete(id string) {
+	r.Entries = slices.DeleteFunc(r.Entries, func(e Entry) bool { return e.ID == id })
+}
+
+// RenewedSince returns the number of entries, except those of guests, that were added or renewed
+// since an earlier reading.
+func (r Record) RenewedSince(earlier Record) (n int) {
+	for _, e := range r.Entries {
+		if i := earlier.Index(e.ID); !e.Guest && (i < 0 || earlier.Entries[i].Beat != e.Beat) {
+			n++
+		}
+	}
+	return n
+}

@@ -1,0 +1,151 @@
+package service
+
+import (
+	"context"
+	"crypto/ed25519"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync/atomic"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/internal/roster"
+)
+
+const (
+	// beatInterval is the mean time between two renewals of an entry, and the limit of one.
+	beatInterval = 5 * time.Second
+
+	// briefWait limits the steps that hold up a start, a handshake or a shutdown.
+	briefWait = 2 * time.Second
+
+	// lookupInterval is the least time between two reads for unknown keys, which anyone can present.
+	lookupInterval = time.Second / 4
+)
+
+var errUnregistered = errors.New("the peer is not registered in this database")
+
+// A registration is one process's key, and its access to the record of the replicas. It is safe for
+// concurrent use.
+type registration struct {
+	store   entity.Store
+	id      string
+	public  ed25519.PublicKey
+	private ed25519.PrivateKey // exists only in this process's memory
+
+	latest atomic.Pointer[roster.Record] // stays valid during an outage
+
+	lookup    chan struct{} // holds one during a read for a key, and guards the next fields
+	lookedUp  time.Time     // when the last such read began
+	lookupErr error
+}
+
+func newRegistration(store entity.Store, id string) *registration {
+	r := &registration{store: store, id: id, lookup: make(chan struct{}, 1)}
+	r.public, r.private, _ = ed25519.GenerateKey(nil) // the default source does not fail
+	r.latest.Store(new(roster.Record))
+	return r
+}
+
+func (r *registration) load(ctx context.Context) (roster.Record, uint64, error) {
+	data, version, err := r.store.Load(ctx, roster.Kind, roster.Key)
+	if err != nil {
+		return roster.Record{}, 0, fmt.Errorf("read the list of replicas: %w%.0w", err, entity.ErrStore)
+	}
+	return roster.Parse(data), version, nil
+}
+
+// update commits a change of the record, which it repeats after a conflict. Its error is that of
+// change, or wraps entity.ErrStore.
+func (r *registration) update(ctx context.Context, change func(_ *roster.Record, version uint64) error) (roster.Record, error) {
+	ctx, cancel := context.WithTimeout(ctx, beatInterval)
+	defer cancel()
+	for limit := 20 * time.Millisecond; ; limit = min(2*limit, time.Second) {
+		record, version, err := r.load(ctx)
+		if err == nil {
+			err = change(&record, version)
+		}
+		if err != nil {
+			return roster.Record{}, err
+		}
+		_, err = r.store.Swap(ctx, roster.Kind, roster.Key, version, record.Marshal())
+		if err == nil {
+			r.latest.Store(&record)
+			return record, nil
+		}
+		if !errors.Is(err, entity.ErrConflict) || !sleep(ctx, rand.N(limit)) {
+			return roster.Record{}, fmt.Errorf("write the list of replicas: %w%.0w", err, entity.ErrStore)
+		}
+	}
+}
+
+// unregister deletes the process's entry. After an error, the replicas strike it.
+func (r *registration) unregister() error {
+	ctx, cancel := context.WithTimeout(context.Background(), briefWait)
+	defer cancel()
+	_, err := r.update(ctx, func(record *roster.Record, _ uint64) error {
+		record.Delete(r.id)
+		return nil
+	})
+	return err
+}
+
+// addrs returns the addresses of the replicas, in order of arrival.
+func (r *registration) addrs() (addrs []string) {
+	for _, e := range r.latest.Load().Entries {
+		if e.Addr != "" {
+			addrs = append(addrs, e.Addr)
+		}
+	}
+	return addrs
+}
+
+// verify returns nil if the record has a key, and errUnregistered if it certainly lacks it.
+func (r *registration) verify(ctx context.Context, key ed25519.PublicKey) error {
+	if r.latest.Load().HasKey(key) {
+		return nil
+	}
+	asked := time.Now()
+	select {
+	case r.lookup <- struct{}{}:
+		defer func() { <-r.lookup }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	// A peer registers before it connects, so any read that began after it asked is conclusive.
+	if !r.lookedUp.After(asked) && !r.latest.Load().HasKey(key) {
+		if !sleep(ctx, time.Until(r.lookedUp.Add(lookupInterval))) {
+			return context.Cause(ctx)
+		}
+		r.lookedUp = time.Now()
+		r.lookupErr = r.refresh(ctx)
+	}
+	switch {
+	case r.latest.Load().HasKey(key):
+		return nil
+	case r.lookupErr != nil:
+		return r.lookupErr
+	}
+	return errUnregistered
+}
+
+func (r *registration) refresh(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, briefWait)
+	defer cancel()
+	record, _, err := r.load(ctx)
+	if err == nil {
+		r.latest.Store(&record)
+	}
+	return err
+}
+
+// sleep waits for d, and reports false if ctx ends first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return ctx.Err() == nil
+	case <-ctx.Done():
+		return false
+	}
+}

@@ -1,0 +1,261 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/internal/roster"
+)
+
+// MaxReplicas limits the running processes that find each other through one store, including clients
+// and both sides of a rollout. They all renew one record, so its conflicts grow with their square.
+const MaxReplicas = 64
+
+var errTooManyReplicas = fmt.Errorf("%d replicas already use this store, which is the limit; "+
+	"run fewer, or give the cluster seeds and a cookie as in docs/how-to/run-a-service.md: %w", MaxReplicas, membership.ErrConfig)
+
+// A replica keeps a node in the ring of the processes that share its store.
+type replica struct {
+	*registration
+	node    *membership.Cluster
+	started atomic.Bool // node is set
+	failing atomic.Bool // the last beat failed
+
+	hosting chan struct{} // asks for a beat, to list the kinds; has a capacity of 1
+	stop    context.CancelFunc
+	beating sync.WaitGroup
+
+	// Only the goroutine that beats uses these.
+	history     roster.History
+	unreachable []string // as last logged
+	warned      time.Time
+}
+
+// enter registers the replica, unless MaxReplicas others are running, and joins their ring.
+func (r *replica) enter(ctx context.Context) error {
+	var dead roster.Record
+	register := func(record *roster.Record, version uint64) error {
+		if record.Index(r.id) < 0 && record.RenewedSince(dead) >= MaxReplicas {
+			return errTooManyReplicas
+		}
+		record.Put(r.entry(version))
+		return nil
+	}
+	record, err := r.update(ctx, register)
+	if errors.Is(err, errTooManyReplicas) {
+		if dead, err = r.awaitRenewals(ctx); err == nil {
+			record, err = r.update(ctx, register)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	r.history = r.history.With(record, r.live)
+	r.report(record)
+	r.join(ctx, record)
+	return nil
+}
+
+// awaitRenewals reads a full record, and returns it once its running replicas have renewed their entries.
+func (r *replica) awaitRenewals(ctx context.Context) (roster.Record, error) {
+	if err := r.refresh(ctx); err != nil {
+		return roster.Record{}, err
+	}
+	before := *r.latest.Load()
+	sleep(ctx, briefWait)
+	if err := r.refresh(ctx); err != nil {
+		return roster.Record{}, err
+	}
+	// Two in five have renewed by now, so a few renewals show that most entries are dead.
+	if r.latest.Load().RenewedSince(before) > MaxReplicas/8 {
+		sleep(ctx, beatInterval)
+	}
+	return before, nil
+}
+
+func (r *replica) entry(version uint64) roster.Entry {
+	e := roster.Entry{ID: r.id, Key: r.public, Beat: version}
+	if !r.node.State().Client {
+		e.Addr = r.node.Addr()
+	}
+	for _, k := range r.node.Entities() {
+		if !k.Draining {
+			e.Kinds = append(e.Kinds, k.Kind)
+		}
+	}
+	return e
+}
+
+// run beats until ctx ends, or until an operator has taken the node out of the ring.
+func (r *replica) run(ctx context.Context) error {
+	// Replicas that start together must not write together.
+	for next := time.After(rand.N(beatInterval)); ; {
+		select {
+		case <-next:
+			next = time.After(beatInterval*9/10 + rand.N(beatInterval/5))
+		case <-r.hosting:
+		case <-ctx.Done():
+			return nil
+		}
+		if r.dismissed() {
+			return fmt.Errorf("the replica was taken out of the ring: %w", membership.ErrOut)
+		}
+		r.beat(ctx)
+	}
+}
+
+// dismissed reports whether the node has left or was removed, rather than evicted.
+func (r *replica) dismissed() bool {
+	view := r.node.Updated()
+	return r.node.Out() && !r.node.Evicted() && r.node.Updated() == view
+}
+
+// beat renews the entry, strikes the dead, and makes the ring follow the record.
+func (r *replica) beat(ctx context.Context) {
+	var history roster.History
+	var listed bool
+	record, err := r.update(ctx, func(record *roster.Record, version uint64) error {
+		listed = record.Index(r.id) >= 0
+		record.Put(r.entry(version))
+		history = r.history.With(*record, r.live)
+		history.Strike(record, r.live)
+		return nil
+	})
+	failedBefore := r.failing.Swap(err != nil)
+	if err != nil {
+		r.history = nil
+		if !failedBefore && ctx.Err() == nil {
+			r.node.Logger().Warn("cannot renew this replica's registration", "err", err)
+		}
+		return
+	}
+	r.history = history
+	r.report(record)
+	if listed { // otherwise the record may be from a backup, and lack other running replicas too
+		r.evict(ctx, record)
+	}
+	r.join(ctx, record)
+}
+
+// live reports whether gossip sees a replica alive.
+func (r *replica) live(id string) bool {
+	m, _ := r.node.Member(id)
+	return id == r.id || m.Status == membership.StatusAlive || m.Status == membership.StatusSuspect
+}
+
+// report passes the record to the node, and logs the replicas that it cannot reach.
+func (r *replica) report(record roster.Record) {
+	replicas := replicasOf(record, r.history)
+	r.node.ReportReplicas(replicas)
+	var names []string
+	for _, other := range replicas {
+		if other.Unreachable {
+			names = append(names, other.ID+"@"+other.Addr)
+		}
+	}
+	changed := !slices.Equal(names, r.unreachable)
+	r.unreachable = names
+	if len(names) > 0 && (changed || time.Since(r.warned) >= 10*time.Minute) {
+		r.warned = time.Now()
+		r.node.Logger().Warn("replicas use this database, but cannot be reached; states stay correct, but handlers may run twice: "+
+			"open the port between them, or set CLUSTERLUCK_HOST", "replicas", names)
+	}
+}
+
+// replicasOf returns the entries that are to be members. history may be nil.
+func replicasOf(record roster.Record, history roster.History) (replicas []membership.Replica) {
+	for _, e := range record.Entries {
+		if e.Addr != "" {
+			replicas = append(replicas, membership.Replica{ID: e.ID, Addr: e.Addr, Kinds: slices.Clone(e.Kinds), Unreachable: history.Unreachable(e.ID)})
+		}
+	}
+	return replicas
+}
+
+// evict evicts the members that are neither live nor listed. It needs no majority, because the store
+// has decided.
+func (r *replica) evict(ctx context.Context, record roster.Record) {
+	var gone []string
+	for _, m := range r.node.Members() {
+		if !r.live(m.ID) && record.Index(m.ID) < 0 {
+			gone = append(gone, m.ID)
+		}
+	}
+	if len(gone) > 0 && !r.node.State().Client {
+		if err := r.node.Evict(ctx, gone...); err != nil {
+			r.node.Logger().Debug("failed to evict dead replicas", "err", err) // the next beat tries again
+		}
+	}
+}
+
+// join meets the earliest replica that answers, of those that are not live in this ring. Only the
+// later of two replicas dials, unless the earlier was evicted.
+func (r *replica) join(ctx context.Context, record roster.Record) {
+	if r.node.State().Client {
+		return // it has the addresses as seeds
+	}
+	candidates := record.Entries
+	if !r.node.Evicted() {
+		candidates = candidates[:record.Index(r.id)]
+	}
+	ctx, cancel := context.WithTimeout(ctx, beatInterval)
+	defer cancel()
+	var answers []<-chan string
+	for _, e := range candidates {
+		if e.Addr != "" && !r.live(e.ID) && !r.wasDismissed(e.ID) {
+			answers = append(answers, r.dial(ctx, e))
+		}
+	}
+	for _, answer := range answers {
+		if addr, ok := <-answer; ok && r.node.Meet(ctx, addr) == nil {
+			return
+		}
+	}
+	if r.node.Evicted() {
+		// The replicas that evicted this one may have died since, so it founds a ring.
+		if err := r.node.Insert(ctx, membership.Node{ID: r.id, Addr: r.node.Addr()}); err != nil {
+			r.node.Logger().Debug("failed to found a ring", "err", err)
+		}
+	}
+}
+
+// wasDismissed reports whether another replica has left or was removed. A meeting would undo that.
+func (r *replica) wasDismissed(id string) bool {
+	return slices.ContainsFunc(r.node.Why(id).Operations, func(op membership.Operation) bool {
+		return op.Holds && (op.Reason == "removed" || op.Reason == "left")
+	})
+}
+
+// dial connects to a replica in the background. The channel yields its address if it answers, and is
+// then closed.
+func (r *replica) dial(ctx context.Context, e roster.Entry) <-chan string {
+	answer := make(chan string, 1)
+	go func() {
+		defer close(answer)
+		ctx, cancel := context.WithTimeout(ctx, briefWait)
+		defer cancel()
+		if id, err := r.node.Kernel().Connect(ctx, e.Addr); err == nil && id == e.ID { // a successor may have its address
+			answer <- e.Addr
+		}
+	}()
+	return answer
+}
+
+// exit stops the beats and deletes the entry, so that no replica meets the node while it leaves.
+func (r *replica) exit() {
+	if r.stop == nil {
+		return // it has not entered
+	}
+	r.stop()
+	r.beating.Wait()
+	if err := r.unregister(); err != nil {
+		r.node.Logger().Warn("this replica stays registered until another one finds it dead", "err", err)
+	}
+}

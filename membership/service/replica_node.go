@@ -1,0 +1,128 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"crypto/ed25519"
+	"crypto/rand"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/sqlitestore"
+	"github.com/clusterluck/clusterluck/membership/internal/discovery"
+	"github.com/clusterluck/clusterluck/transport"
+)
+
+// keyMeta is the metadata key under which a replica gossips its public key.
+const keyMeta = membership.ReservedMetaPrefix + "key"
+
+// validateReplica rejects the settings that the store replaces.
+func validateReplica(c membership.Config) error {
+	var set []string
+	for name, isSet := range map[string]bool{
+		"ID": c.ID != "", "Dir": c.Dir != "", "Ring": c.Ring != "",
+		"Join": len(c.Join) > 0, "Discover": c.Discover != nil,
+		"Cookie": c.Cookie != "", "AcceptCookies": len(c.AcceptCookies) > 0, "Insecure": c.Insecure,
+		"Keys": c.Keys != nil, "TLS": c.TLS != nil, "Operators": len(c.Operators) > 0,
+		"Eviction": c.Eviction.After != 0 || c.Eviction.Side != 0 || c.Eviction.Readmit,
+	} {
+		if isSet {
+			set = append(set, "Node."+name)
+		}
+	}
+	if len(set) == 0 {
+		return nil
+	}
+	slices.Sort(set)
+	return fmt.Errorf("%s must not be set, because the replicas find and trust each other through the store "+
+		"(FromEnv sets some by default, and FromEnvWithStore does not)", strings.Join(set, ", "))
+}
+
+// newID returns an ID that no process has had. It begins with the host name, which operators know.
+func newID() string {
+	host, _ := os.Hostname()
+	host, _, _ = strings.Cut(host, ".")
+	host = strings.Map(func(r rune) rune {
+		if r == '-' || '0' <= r && r <= '9' || 'a' <= r && r <= 'z' {
+			return r
+		}
+		return -1
+	}, strings.ToLower(host))
+	return fmt.Sprintf("%.40s-%s", cmp.Or(host, "replica"), strings.ToLower(rand.Text()[:8]))
+}
+
+// newReplica starts the node of a replica, which is not registered yet. The node ends with ctx.
+func newReplica(ctx context.Context, store entity.Store, c membership.Config) (r *replica, err error) {
+	r = &replica{registration: newRegistration(store, newID()), hosting: make(chan struct{}, 1)}
+	c.ID = r.id
+	c.Keys = &transport.Keys{Private: r.private, Verify: r.verifyPeer}
+	if c.Client {
+		c.Discover = func(context.Context) ([]string, error) { return r.addrs(), nil }
+		r.node, err = membership.Start(ctx, c)
+	} else {
+		c.ForgetAfter = cmp.Or(c.ForgetAfter, time.Hour)
+		r.node, err = r.startMember(ctx, c)
+	}
+	if err != nil {
+		return nil, err
+	}
+	r.started.Store(true)
+	return r, nil
+}
+
+func (r *replica) startMember(ctx context.Context, c membership.Config) (node *membership.Cluster, err error) {
+	addrs := []string{c.Addr}
+	if c.Addr == "" {
+		var e environment
+		addrs = e.replicaAddrs(&c, r.defaultHost)
+		if err := errors.Join(e.errs...); err != nil {
+			return nil, fmt.Errorf("%w%.0w", err, membership.ErrConfig)
+		}
+	}
+	for _, c.Addr = range addrs {
+		node, err = membership.Start(ctx, c)
+		if _, unavailable := errors.AsType[*net.OpError](err); !unavailable {
+			break
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	if err := node.SetMetaKey(ctx, keyMeta, base64.RawStdEncoding.EncodeToString(r.public)); err != nil {
+		return nil, errors.Join(err, node.Close())
+	}
+	return node, nil
+}
+
+func (r *replica) defaultHost() string {
+	if _, local := r.store.(*sqlitestore.Store); local { // no other machine can open it
+		return loopback
+	}
+	return discovery.Private().String()
+}
+
+// verifyPeer accepts the keys in the record. While the store fails, it also accepts those of members,
+// which another replica has checked: a newcomer could otherwise not call this one.
+func (r *replica) verifyPeer(ctx context.Context, key ed25519.PublicKey) error {
+	if r.failing.Load() && r.isMemberKey(key) {
+		return nil
+	}
+	err := r.verify(ctx, key)
+	if errors.Is(err, entity.ErrStore) && r.isMemberKey(key) {
+		return nil
+	}
+	return err
+}
+
+func (r *replica) isMemberKey(key ed25519.PublicKey) bool {
+	text := base64.RawStdEncoding.EncodeToString(key)
+	return r.started.Load() && slices.ContainsFunc(r.node.Members(), func(m membership.Member) bool { return m.Meta[keyMeta] == text })
+}

@@ -1,0 +1,138 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/transport/genserver"
+)
+
+// leaveTimeout outlasts the five probe intervals after which Leave gives up on the other
+// members, so it matters only if the disk hangs.
+const leaveTimeout = 30 * time.Second
+
+// handoffTimeout is the default of Config.DrainTimeout, without the time for running handlers.
+const handoffTimeout = time.Minute
+
+const drainReportInterval = 5 * time.Second
+
+// shutDown takes the steps that [Run] lists. ctx never ends.
+func (s *service) shutDown(ctx context.Context) error {
+	s.log.Info("shutting down")
+	s.web.withdraw()
+	if s.Handler != nil {
+		s.web.stop(ctx) // the program's requests need the entities and the node
+	} else {
+		defer s.web.stop(ctx)
+	}
+	var drainErr error
+	if !errors.Is(s.node.CheckRouting(), membership.ErrIDGivenUp) { // otherwise no host accepts its states
+		drainErr = concurrently(ctx, s.drainTimeout(), s.hosts, s.drain)
+	}
+	if s.replica != nil {
+		s.replica.exit()
+	}
+	// A duplicate that left would take the process that keeps the ID out of the ring.
+	duplicate := errors.Is(s.node.CheckRouting(), membership.ErrDuplicateID)
+	if s.Leave && !s.Node.Client && !duplicate {
+		s.leave(ctx)
+	}
+	stopErr := concurrently(ctx, s.StopTimeout, s.servers, (*genserver.Server).Stop)
+	return errors.Join(drainErr, stopErr, s.node.Close())
+}
+
+// drainTimeout returns Config.DrainTimeout, or its default. All kinds get the same time, because one
+// may wait for the handler of a message that it has sent to another.
+func (s *service) drainTimeout() time.Duration {
+	var longest time.Duration
+	for _, h := range s.hosts {
+		longest = max(longest, h.Timeout())
+	}
+	return cmp.Or(s.DrainTimeout, handoffTimeout+longest)
+}
+
+// drain drains a host. Host.Drain fails at once on a standalone node, but one with seeds may be
+// the only instance of a service, whose replacement is about to contact it.
+func (s *service) drain(h *entity.Host, ctx context.Context) error {
+	var reporter sync.WaitGroup
+	defer reporter.Wait()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	reporter.Go(func() { s.watchDrain(ctx, h, cancel) })
+	for {
+		err := h.Drain(ctx)
+		if !errors.Is(err, entity.ErrNoHost) || s.node.Out() || len(s.Node.Join) == 0 && s.Node.Discover == nil {
+			return err
+		}
+		select {
+		case <-time.After(100 * time.Millisecond):
+		case <-s.node.Kernel().Done():
+			return err
+		case <-ctx.Done():
+			return err
+		}
+	}
+}
+
+// watchDrain logs the progress of a slow drain until ctx ends, so that the operator can start
+// another host or drop a message before the deadline. By default, it gives up once states in memory
+// have had no host to go to for handoffTimeout, because the rest of the time is only for handlers.
+func (s *service) watchDrain(ctx context.Context, h *entity.Host, giveUp context.CancelCauseFunc) {
+	deadline, _ := ctx.Deadline()
+	lastHeir := time.Now()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(drainReportInterval):
+		}
+		stats, others := h.Stats(), 0
+		for _, m := range s.node.Members() {
+			if m.ID != s.node.ID() && m.Status == membership.StatusAlive && m.Hosts(stats.Kind) {
+				others++
+			}
+		}
+		if others > 0 || stats.Store {
+			lastHeir = time.Now()
+		}
+		if s.DrainTimeout == 0 && time.Since(lastHeir) >= handoffTimeout {
+			giveUp(context.DeadlineExceeded)
+			return
+		}
+		s.log.Warn("still draining", "kind", stats.Kind, "states", stats.Active+stats.Dormant+stats.Moving,
+			"messages", stats.Messages, "other_hosts", others, "remaining", time.Until(deadline).Round(time.Second))
+	}
+}
+
+// leave leaves the ring. A failure is only logged, because it is normal when all members exit
+// together.
+func (s *service) leave(ctx context.Context) {
+	select {
+	case <-s.node.Kernel().Done():
+		return // a node that has stopped by itself cannot leave
+	default:
+	}
+	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
+	defer cancel()
+	if _, err := s.node.Leave(ctx); err != nil {
+		s.log.Warn("departure not confirmed: other members may list this node until it is evicted or removed", "err", err)
+	}
+}
+
+// concurrently runs step on all parts at once, with one timeout, and joins the errors.
+func concurrently[T any](ctx context.Context, timeout time.Duration, parts []T, step func(T, context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	errs := make([]error, len(parts))
+	var all sync.WaitGroup
+	for i, part := range parts {
+		all.Go(func() { errs[i] = step(part, ctx) })
+	}
+	all.Wait()
+	return errors.Join(errs...)
+}

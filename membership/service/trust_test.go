@@ -1,0 +1,156 @@
+package service_test
+
+import (
+	"context"
+	"crypto/ed25519"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/service"
+	"github.com/clusterluck/clusterluck/transport"
+)
+
+// askFirst connects to the first replica with the credentials of c, and requests its state.
+func (f *fleet) askFirst(c transport.Config) error {
+	c.ID, c.Network, c.Role = "tool", f.client, transport.RoleAdmin
+	k, err := transport.Start(f.Context(), c)
+	if err != nil {
+		f.Error(err)
+		return err
+	}
+	defer k.Close()
+	id, err := k.Connect(f.Context(), f.live[0].Node().Addr())
+	if err == nil {
+		_, err = membership.Operator{Kernel: k, Node: id}.State(f.Context())
+	}
+	return err
+}
+
+func unregisteredKeys() *transport.Keys {
+	_, private, _ := ed25519.GenerateKey(nil)
+	return &transport.Keys{Private: private, Verify: func(context.Context, ed25519.PublicKey) error { return nil }}
+}
+
+func TestReplicasRefuseUnregisteredPeers(t *testing.T) {
+	inFleet(t, func(f *fleet) {
+		node, cookie := f.start(2)[0].Node(), transport.NewCookie()
+		id, _ := transport.CookieID(cookie)
+		if node.SetCookies(f.Context(), cookie) == nil || node.RotateCookie(f.Context(), id, membership.CookieUsed) == nil {
+			f.Error("a replica took a cookie")
+		}
+		for _, down := range []bool{false, true} {
+			setOutage(f.live, down)
+			f.pass(10 * time.Second)
+			for name, c := range map[string]transport.Config{"key": {Keys: unregisteredKeys()}, "cookie": {Cookie: cookie}, "insecure": {Insecure: true}} {
+				if f.askFirst(c) == nil {
+					f.Errorf("%s was admitted (database down: %v)", name, down)
+				}
+			}
+		}
+	})
+}
+
+func TestUnknownKeysCauseFewReads(t *testing.T) {
+	inFleet(t, func(f *fleet) {
+		db := f.start(1)[0].db
+		f.pass(time.Second)
+		db.rosterReads.Store(0)
+		var all sync.WaitGroup
+		for range 40 {
+			all.Go(func() { f.askFirst(transport.Config{Keys: unregisteredKeys()}) })
+			f.pass(25 * time.Millisecond)
+		}
+		all.Wait()
+		if got := db.rosterReads.Load(); got < 4 || got > 7 {
+			f.Errorf("40 unknown keys in a second caused %d reads, want about five and perhaps a beat", got)
+		}
+	})
+}
+
+func TestReadOnlyRoleCannotJoin(t *testing.T) {
+	inFleet(t, func(f *fleet) {
+		first := f.start(1)[0]
+		for _, client := range []bool{false, true} {
+			r := f.next()
+			r.config.Kinds, r.config.Node.Client, r.config.Node.ForgetAfter = nil, client, 0
+			r.db.readOnly.Store(true)
+			if err := r.start(); !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(fmt.Sprint(err), "the database refuses") {
+				f.Errorf("Start = %v, want the database's error", err)
+			}
+			if _, err := service.NewGuest(f.Context(), r.db); !errors.Is(err, entity.ErrStore) {
+				f.Errorf("NewGuest = %v, want ErrStore", err)
+			}
+		}
+		if got := first.Node().Kernel().Stats().LinksUp; got != 0 {
+			f.Errorf("the replica has had %d links", got)
+		}
+	})
+}
+
+func TestCopyOfTheDatabaseCannotJoin(t *testing.T) {
+	inFleet(t, func(f *fleet) {
+		production := f.start(2)[0].Node()
+		staging := f.newFleet("staging")
+		staging.restore(f.record())
+		copied := staging.start(2)[0].Node()
+		guest, err := service.NewGuest(f.Context(), staging.db)
+		f.must(err)
+		for name, err := range map[string]error{
+			"staging dials":    copied.Meet(f.Context(), production.Addr()),
+			"production dials": production.Meet(f.Context(), copied.Addr()),
+			"staging's guest":  f.askFirst(transport.Config{Keys: guest.Keys()}),
+		} {
+			if !errors.Is(err, transport.ErrTLS) {
+				f.Errorf("%s: got %v, want ErrTLS", name, err)
+			}
+		}
+		f.must(guest.Close())
+		staging.settle(time.Minute)
+		f.settle(0)
+	})
+}
+
+func TestGuestKeyIsTemporary(t *testing.T) {
+	for _, crashes := range []bool{false, true} {
+		inFleet(t, func(f *fleet) {
+			f.start(2)
+			db := &dbConn{Memory: f.db}
+			guest, err := service.NewGuest(f.Context(), db)
+			f.must(err)
+			for range 2 {
+				f.must(f.askFirst(transport.Config{Keys: guest.Keys()}))
+				f.pass(time.Minute)
+			}
+			if got := guest.Replicas(); len(got) != 2 || fmt.Sprint(got[0].Kinds) != "[x]" {
+				f.Errorf("Replicas = %+v", got)
+			}
+			db.down.Store(crashes)
+			if guest.Close() != nil {
+				f.pass(40 * time.Second)
+			}
+			f.pass(6 * time.Second)
+			if err := f.askFirst(transport.Config{Keys: guest.Keys()}); !errors.Is(err, transport.ErrTLS) {
+				f.Errorf("after the guest has ended (crash: %v): %v, want ErrTLS", crashes, err)
+			}
+		})
+	}
+}
+
+func TestReplicaWithoutTheDatabaseAdmitsNewMembers(t *testing.T) {
+	inFleet(t, func(f *fleet) {
+		cutOff := f.start(3)[0]
+		cutOff.db.down.Store(true)
+		newcomer := f.start(1)[0].Node()
+		f.pass(time.Minute)
+		_, err := newcomer.Kernel().Ping(f.Context(), cutOff.Node().ID())
+		f.must(err)
+		f.wantMembers(4)
+		f.servesAllKeys(newcomer)
+	})
+}
