@@ -101,6 +101,8 @@ func (b *mailbox) policy() Policy {
 	return b.limits.Policy
 }
 
+func (b *mailbox) setStalled(stalled bool) { b.stalled = stalled }
+
 // setPaused stops or resumes the starting of runs. The caller must interrupt the consumer.
 func (b *mailbox) setPaused(paused bool) { b.paused = paused }
 
@@ -372,6 +374,16 @@ func (b *mailbox) block(s *sender) (wake chan<- struct{}) {
 
 // hasBlocked reports whether any sender is blocked.
 func (b *mailbox) hasBlocked() bool { return len(b.senders) > 0 }
+
+// blockedLocally returns the number of blocked senders other than connections.
+func (b *mailbox) blockedLocally() (n uint64) {
+	for _, s := range b.senders {
+		if !s.gone && s.link == (transport.LinkID{}) {
+			n++
+		}
+	}
+	return n
+}
 
 // blocks reports whether a connection is among the blocked senders.
 func (b *mailbox) blocks(link transport.LinkID) bool {

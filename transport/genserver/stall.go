@@ -23,7 +23,7 @@ func (ep *endpoint) beginGapLocked() {
 
 func (ep *endpoint) endGapLocked() {
 	stopTimer(&ep.gap)
-	ep.box.stalled = false
+	ep.box.setStalled(false)
 }
 
 // endGap records that the init function of s has succeeded.
@@ -42,12 +42,8 @@ func (ep *endpoint) stall() {
 		ep.mu.Unlock()
 		return
 	}
-	ep.box.stalled = true
-	for _, s := range ep.box.senders {
-		if !s.gone && s.link == (transport.LinkID{}) { // a connection offers its requests again
-			ep.stats.Overloads++
-		}
-	}
+	ep.box.setStalled(true)
+	ep.stats.Overloads += ep.box.blockedLocally() // a connection offers its requests again
 	calls, links := ep.box.refuseSenders(transport.ErrOverload)
 	ep.mu.Unlock()
 	for _, r := range calls {
