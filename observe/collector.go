@@ -85,7 +85,7 @@ var (
 	mLinks       = gauge("connections", "Open connections to other nodes and to admin or observer clients.")
 	mRelayed     = gauge("connections_relayed", "Open connections of this node that pass through another member.")
 	mRelaying    = gauge("relaying_connections", "Connections between other members that this node relays.")
-	mUnreachable = gauge("members_unreachable", "Live members to which this node cannot connect, even through a relay.")
+	mUnreachable = gauge("members_unreachable", "Live members, and running replicas of the store, to which this node cannot connect, even through a relay.")
 	mLinksUp     = counter("connections_opened", "Inbound and outbound connections opened.")
 	mLinksDown   = counter("connections_closed", "Connections closed, by reason.", "reason")
 	mDials       = counter("dials_failed", "Failed connection attempts, by reason.", "reason")
@@ -177,7 +177,13 @@ func (c *collector) links(put putter) {
 	put(mLinks, float64(stats.Links))
 	put(mRelayed, float64(stats.Relayed))
 	put(mRelaying, float64(stats.Relaying))
-	put(mUnreachable, float64(len(c.cluster.Unreachable())))
+	unreachable := len(c.cluster.Unreachable())
+	for _, r := range c.cluster.Separated() {
+		if r.Unreachable {
+			unreachable++
+		}
+	}
+	put(mUnreachable, float64(unreachable))
 	put(mLinksUp, float64(stats.LinksUp))
 	put(mThrottled, float64(stats.Throttled))
 	put(mQueued, float64(stats.QueuedCasts))

@@ -90,6 +90,12 @@ func (h *Handler) look(ctx context.Context) state {
 	if broken := v.brokenPaths(); broken != "" {
 		v.Sentence, v.Trouble = v.Sentence+" "+broken, true
 	}
+	if now.UnreachableReplicas != "" {
+		v.Sentence, v.Trouble = v.Sentence+" "+unreachableReplicas(now.UnreachableReplicas), true
+	}
+	if now.EvictionBlocked != "" {
+		v.Sentence += " Eviction is blocked: " + now.EvictionBlocked + "."
+	}
 	v.addDiagnosis(diagnosis)
 	return v
 }
@@ -152,6 +158,15 @@ func (v *state) brokenPaths() string {
 		return fmt.Sprintf("This node cannot reach %d members directly.", len(parts))
 	}
 	return "This node " + strings.Join(parts, " and ") + "."
+}
+
+// unreachableReplicas returns a sentence about State.UnreachableReplicas.
+func unreachableReplicas(list string) string {
+	var names []string
+	for name := range strings.SplitSeq(list, ", ") {
+		names = append(names, safeID(name))
+	}
+	return "Replicas use this database, but cannot be reached: " + strings.Join(names, ", ") + "."
 }
 
 // errLate ends the wait for members that do not have the ring.

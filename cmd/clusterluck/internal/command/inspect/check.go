@@ -39,6 +39,8 @@ type checkReply struct {
 	Undeliverable map[string]int `json:"undeliverable,omitempty"` // messages, by kind
 
 	EvictionBlocked string `json:"eviction_blocked,omitempty"` // the reason that one member gives
+
+	UnreachableReplicas []string `json:"unreachable_replicas,omitempty"` // of the store, as ID@host:port
 }
 
 // A restart says whether a member can restart now.
@@ -226,8 +228,14 @@ func (r *checkReply) judge(ctx context.Context, e *app.Env, asked *report.Witnes
 	}
 	for _, w := range r.Nodes {
 		r.Degraded = r.Degraded || w.Error != "" || len(w.Differs) > 0 || len(w.MissBy) > 0
-		r.EvictionBlocked = cmp.Or(r.EvictionBlocked, w.State.EvictionBlocked) // w then misses members, so r is degraded
+		r.EvictionBlocked = cmp.Or(r.EvictionBlocked, w.State.EvictionBlocked)
+		if list := w.State.UnreachableReplicas; list != "" {
+			r.UnreachableReplicas = append(r.UnreachableReplicas, strings.Split(list, ", ")...)
+		}
 	}
+	r.Degraded = r.Degraded || r.EvictionBlocked != "" || len(r.UnreachableReplicas) > 0
+	slices.Sort(r.UnreachableReplicas)
+	r.UnreachableReplicas = slices.Compact(r.UnreachableReplicas)
 }
 
 // sentence returns the one-line summary of the check.
@@ -244,7 +252,7 @@ func (r checkReply) sentence() string {
 			missed = append(missed, w.ID)
 		}
 	}
-	if len(r.Nodes) == 1 && r.Nodes[0].State.Alone {
+	if len(r.Nodes) == 1 && r.Nodes[0].State.Alone && !r.Nodes[0].State.Registered {
 		return cli.Safe(r.Nodes[0].ID) + " is standalone: see clusterluck status for the reason"
 	}
 	answer := len(r.Nodes) - len(silent)
@@ -260,6 +268,9 @@ func (r checkReply) sentence() string {
 	}
 	if len(missed) > 0 {
 		text += "; some members cannot reach each other"
+	}
+	if len(r.UnreachableReplicas) > 0 {
+		text += "; some replicas cannot be reached"
 	}
 	if r.EvictionBlocked != "" {
 		text += "; eviction is blocked"
@@ -311,6 +322,9 @@ func writeCheck(e *app.Env, w io.Writer, r checkReply) error {
 	}
 	if r.EvictionBlocked != "" {
 		fmt.Fprintf(&notes, "eviction is blocked: %s\n", cli.Line(r.EvictionBlocked))
+	}
+	for _, name := range r.UnreachableReplicas {
+		fmt.Fprintf(&notes, "replica %s uses this database, but cannot be reached\n", cli.Line(name))
 	}
 	r.writeEntityNotes(&notes)
 	report.AddWeights(grid, weights)
