@@ -71,6 +71,9 @@ func (s *Store) migrate(ctx context.Context, file string) error {
 			return err
 		}
 		err := s.alter(ctx, file)
+		if err == nil {
+			err = s.probe(ctx, file)
+		}
 		switch n := number(err); {
 		case err == nil:
 			return nil
@@ -104,10 +107,8 @@ func (s *Store) alter(ctx context.Context, file string) error {
 	}
 	placeholders := strings.NewReplacer("`_queue`", "{queue}", "`_requests`", "{requests}")
 	statement := placeholders.Replace(definition.FindString(storage.Migration(migrationFiles, file, "")))
-	if _, err := conn.ExecContext(ctx, s.engine.fill(statement)); err != nil {
-		return err
-	}
-	return s.probe(ctx, file)
+	_, err = conn.ExecContext(ctx, s.engine.fill(statement))
+	return err
 }
 
 // createRequestsIfNew gives a new store its table of requests. That precedes the queue, whose absence

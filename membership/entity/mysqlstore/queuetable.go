@@ -34,7 +34,12 @@ const (
 )
 
 func (t shardedQueue) Check(ctx context.Context) (lacks string, err error) {
-	has, err := t.schema.Refresh(ctx)
+	// The usual case must not wait for a lock on the table of requests.
+	has := t.schema.Current()
+	indexed, err := t.has(ctx, storage.IndexFile)
+	if err == nil && indexed != has.Index {
+		has, err = t.schema.Refresh(ctx)
+	}
 	if err != nil && len(t.shards.all()) == 1 {
 		return "", wrap("read the schema", err)
 	}
