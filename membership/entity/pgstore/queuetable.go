@@ -41,6 +41,9 @@ func newTableStatements(fill func(string) string) tableStatements {
 	const due = `due AT TIME ZONE 'UTC'`
 	const from = due + ` >= coalesce($2::text::timestamptz AT TIME ZONE 'UTC', '-infinity')`
 
+	// For a kind that its statistics lack, the planner would expect no rows, and might sort the whole kind.
+	const ofKind = `kind = (SELECT $1::bytea)`
+
 	// The planner cannot see these limits, so it reads the index in order even if it expects few rows.
 	const limit = ` LIMIT (SELECT $3::bigint)`
 
@@ -49,11 +52,11 @@ func newTableStatements(fill func(string) string) tableStatements {
 		return fill(`SELECT ` + rowColumns("NULL::text", "NULL::bytea") + ` FROM (` + rows + `) AS q WHERE {replan}
 			UNION ALL SELECT '', '', '', '', 0, 0, ` + micros("now()") + `, 0, 0, NULL, NULL, 0::smallint, NULL, NULL`)
 	}
-	const scheduled = `SELECT * FROM {queue} WHERE kind = $1::bytea AND pos = -1 AND ` + from + `
+	const scheduled = `SELECT * FROM {queue} WHERE ` + ofKind + ` AND pos = -1 AND ` + from + `
 		AND ` + due + ` <= (now() + $4::bigint * interval '1 microsecond') AT TIME ZONE 'UTC' ORDER BY ` + due
 	const oldest = `
-		(SELECT *, 1 AS n FROM {queue} WHERE kind = $1::bytea AND {messages} AND created <= now() ORDER BY created LIMIT (SELECT $2::bigint)) UNION ALL
-		(SELECT *, 1 FROM {queue} WHERE kind = $1::bytea AND {alarms} AND created <= now() ORDER BY created LIMIT (SELECT $2::bigint))`
+		(SELECT *, 1 AS n FROM {queue} WHERE ` + ofKind + ` AND {messages} AND created <= now() ORDER BY created LIMIT (SELECT $2::bigint)) UNION ALL
+		(SELECT *, 1 FROM {queue} WHERE ` + ofKind + ` AND {alarms} AND created <= now() ORDER BY created LIMIT (SELECT $2::bigint))`
 	const newDue = `coalesce(c.due, ` + markedDue + `)`
 
 	return tableStatements{
@@ -63,7 +66,7 @@ func newTableStatements(fill func(string) string) tableStatements {
 		// The subqueries hide the number of arcs, whose estimated cost could start the JIT compiler.
 		ready: headers(`SELECT found.*
 			FROM unnest((SELECT $4::text::bigint[]), (SELECT $5::text::bigint[])) WITH ORDINALITY AS arc (low, high, n), LATERAL (
-				SELECT * FROM {queue} WHERE kind = $1::bytea AND pos BETWEEN low AND high AND ` + from + ` ORDER BY pos, ` + due + limit + `
+				SELECT * FROM {queue} WHERE ` + ofKind + ` AND pos BETWEEN low AND high AND ` + from + ` ORDER BY pos, ` + due + limit + `
 			) AS found ORDER BY n` + limit),
 
 		// This locks and commits as reschedule does. A character that the database's encoding lacks must not
@@ -84,7 +87,7 @@ func newTableStatements(fill func(string) string) tableStatements {
 		// The rows of a group age by the same rule. The last term separates those that store.Parked accepts.
 		measure: fill(`SELECT substr(method, 1, 1), CASE WHEN status_due = due THEN coalesce(status, '') ELSE 'running' END, least(attempts, 2),
 				` + micros("min(created)") + `, ` + micros("min(due)") + `, sum(n), ` + micros("now()") + `
-			FROM (` + oldest + ` UNION ALL (SELECT *, 0 FROM {queue} WHERE kind = $1::bytea ORDER BY due LIMIT 1)) AS q
+			FROM (` + oldest + ` UNION ALL (SELECT *, 0 FROM {queue} WHERE ` + ofKind + ` ORDER BY due LIMIT 1)) AS q
 			WHERE {replan} GROUP BY 1, 2, 3, due > now() + interval '200 years'`),
 	}
 }
