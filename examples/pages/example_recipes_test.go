@@ -187,7 +187,6 @@ func TestRecipeDeadLetter(t *testing.T) {
 }
 
 type Payment struct {
-	Key   string // for the payment service
 	Cents int
 	Next  time.Time // zero once it is paid
 }
@@ -197,8 +196,8 @@ var pay = entity.Method[int, struct{}]{Kind: "payment", Name: "pay"}
 func payments(charge func(ctx context.Context, key string, cents int) error) entity.Kind[Payment] {
 	return entity.Kind[Payment]{Name: "payment", Handlers: []entity.Handler[Payment]{
 		entity.Handle(pay, func(_ context.Context, tx *entity.Tx[Payment], cents int) (struct{}, error) {
-			if tx.State.Key == "" {
-				*tx.State = Payment{Key: tx.ID(), Cents: cents, Next: time.Now()}
+			if tx.State.Cents == 0 {
+				*tx.State = Payment{Cents: cents, Next: time.Now()}
 			}
 			return struct{}{}, nil
 		}),
@@ -206,7 +205,7 @@ func payments(charge func(ctx context.Context, key string, cents int) error) ent
 			func(ctx context.Context, tx *entity.Tx[Payment]) error {
 				p := tx.State
 				p.Next = time.Time{}
-				if err := charge(ctx, p.Key, p.Cents); err != nil {
+				if err := charge(ctx, tx.Key(), p.Cents); err != nil {
 					p.Next = time.Now().Add(10 * time.Minute)
 				}
 				return nil

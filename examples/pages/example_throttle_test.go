@@ -28,7 +28,7 @@ func webhooks(client *http.Client, url string) entity.Kind[bool] {
 		Handlers: []entity.Handler[bool]{
 			entity.Handle(post, func(ctx context.Context, tx *entity.Tx[bool], body string) (struct{}, error) {
 				*tx.State = true // commits only if the request succeeds
-				return struct{}{}, request(ctx, client, url, tx.ID(), body)
+				return struct{}{}, request(ctx, client, url, tx.Key(), body)
 			}),
 		},
 	}

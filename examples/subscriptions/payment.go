@@ -12,6 +12,7 @@ const providerRate = 5 // charges per second
 
 // An Invoice asks for one payment.
 type Invoice struct {
+	Name           string // identifies the purchase among those of the customer
 	Customer, Card string
 	Dollars        int
 }
@@ -28,8 +29,13 @@ func payments(p *provider) entity.Kind[bool] {
 		MaxRate: providerRate - 1,
 		Handlers: []entity.Handler[bool]{
 			entity.Handle(charge, func(_ context.Context, tx *entity.Tx[bool], in Invoice) (none, error) {
-				// The handler can run again, but with the same ID.
-				outcome, wait := p.charge(tx.ID(), in)
+				// The handler can run again, and after a restore so can its sender. An idempotency key that
+				// names the purchase covers both.
+				key := in.Customer + " " + in.Name
+				if in.Name == "" { // the sender is of a release without that field
+					key = tx.ID()
+				}
+				outcome, wait := p.charge(key, in)
 				if wait > 0 {
 					return none{}, entity.RetryAfter(wait)
 				}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
@@ -15,6 +16,7 @@ type Subscription struct {
 	Card    string
 	Seats   int
 	RenewAt time.Time // zero unless the subscription is running
+	Retries int       // attempts to charge an overdue amount
 
 	// Each dollar that was billed is in exactly one of these.
 	Charging, Paid, Overdue int
@@ -52,8 +54,8 @@ func subscriptions(period time.Duration) entity.Kind[Subscription] {
 			entity.Handle(settle, handleSettle),
 			entity.Alarm(func(s *Subscription) time.Time { return s.RenewAt },
 				func(_ context.Context, tx *entity.Tx[Subscription]) error {
+					bill(tx, "renewal of "+tx.State.RenewAt.UTC().Format(time.RFC3339Nano), tx.State.Seats*seatPrice)
 					tx.State.RenewAt = time.Now().Add(period) // downtime is not billed
-					bill(tx, tx.State.Seats*seatPrice)
 					return nil
 				}),
 		},
@@ -83,7 +85,7 @@ func handleAddSeat(_ context.Context, tx *entity.Tx[Subscription], _ none) (int,
 		return 0, errNoSubscription
 	}
 	tx.State.Seats++
-	bill(tx, seatPrice)
+	bill(tx, fmt.Sprint("seat ", tx.State.Seats), seatPrice)
 	return tx.State.Seats, nil
 }
 
@@ -95,7 +97,8 @@ func handleSetCard(_ context.Context, tx *entity.Tx[Subscription], card string) 
 	}
 	s.Card = card
 	if s.Overdue > 0 {
-		bill(tx, s.Overdue)
+		s.Retries++
+		bill(tx, fmt.Sprint("retry ", s.Retries), s.Overdue)
 		s.Overdue = 0
 	}
 	return none{}, nil
@@ -121,7 +124,7 @@ func handleSettle(_ context.Context, tx *entity.Tx[Subscription], o Outcome) (no
 }
 
 // bill starts a payment. Each has a key of its own, so a slow one delays no other.
-func bill(tx *entity.Tx[Subscription], dollars int) {
+func bill(tx *entity.Tx[Subscription], name string, dollars int) {
 	tx.State.Charging += dollars
-	charge.Send(tx, tx.ID(), Invoice{Customer: tx.Key(), Card: tx.State.Card, Dollars: dollars})
+	charge.Send(tx, tx.ID(), Invoice{Name: name, Customer: tx.Key(), Card: tx.State.Card, Dollars: dollars})
 }
