@@ -3,7 +3,9 @@ package wire
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -27,17 +29,32 @@ func Shape(t reflect.Type) (map[string]string, error) {
 	if t == nil {
 		return nil, errors.New("wire: shape of a nil type")
 	}
-	s := shaper{forms: make(map[string]string), enclosing: make(map[reflect.Type]string)}
-	s.add("$", planOf(t))
+	s := shapeOf(t)
 	if len(s.forms) > maxShapeParts {
 		return nil, fmt.Errorf("wire: shape of %v has more than %d parts: %w", t, maxShapeParts, ErrLimit)
 	}
 	return s.forms, nil
 }
 
+// OptionalFields returns the sorted paths of the fields in the [Shape] of t that its encoding can omit, as with
+// the option omitzero or omitempty.
+func OptionalFields(t reflect.Type) []string {
+	if t == nil {
+		return nil
+	}
+	return slices.Sorted(maps.Keys(shapeOf(t).optional))
+}
+
+func shapeOf(t reflect.Type) shaper {
+	s := shaper{forms: make(map[string]string), optional: make(map[string]bool), enclosing: make(map[reflect.Type]string)}
+	s.add("$", planOf(t))
+	return s
+}
+
 // A shaper collects the result of Shape.
 type shaper struct {
 	forms     map[string]string
+	optional  map[string]bool
 	enclosing map[reflect.Type]string // the paths of the types that contain the current part
 }
 
@@ -95,8 +112,7 @@ func (s shaper) describeList(path string, p *plan) string {
 func (s shaper) describeStruct(path string, p *plan) string {
 	if p.toArray {
 		for i, f := range p.fields {
-			// Only the name reveals that two fields of one type have changed places.
-			s.add(fmt.Sprintf("%s.%d:%s", path, i, p.typ.FieldByIndex(f.index).Name), f.plan)
+			s.add(p.tuplePath(path, i), f.plan)
 		}
 		return fmt.Sprintf("tuple of %d", len(p.fields))
 	}
@@ -104,6 +120,9 @@ func (s shaper) describeStruct(path string, p *plan) string {
 		f := &p.fields[i]
 		path := path + "." + keyName(f.key)
 		s.add(path, f.plan)
+		if f.omitZero || f.omitEmpty || f.allocates {
+			s.optional[path] = true
+		}
 		if f.neverZero() {
 			s.forms[path] += ", never zero"
 		}
@@ -117,6 +136,14 @@ func (s shaper) describeStruct(path string, p *plan) string {
 	return "struct"
 }
 
+// tuplePath returns the path of a field of a struct with the toarray option. Only its name reveals that two fields
+// of one type have changed places.
+func (p *plan) tuplePath(path string, i int) string {
+	return fmt.Sprintf("%s.%d:%s", path, i, p.typ.FieldByIndex(p.fields[i].index).Name)
+}
+
+var keyEscaper = strings.NewReplacer("%", "%25", ".", "%2E", "[", "%5B", "#", "%23")
+
 // keyName formats the key of a field as a step of a path. It escapes the characters that structure a path.
 func keyName(key []byte) string {
 	switch major, n, text := splitHead(key); major {
@@ -125,7 +152,7 @@ func keyName(key []byte) string {
 	case majorNegInt:
 		return "#" + strconv.FormatInt(^int64(n), 10)
 	default:
-		return strings.NewReplacer("%", "%25", ".", "%2E", "[", "%5B", "#", "%23").Replace(string(text))
+		return keyEscaper.Replace(string(text))
 	}
 }
 
