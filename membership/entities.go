@@ -109,6 +109,10 @@ type EntityStats struct {
 
 	// Paused reports whether an operator has paused the delivery of the kind's messages and alarms.
 	Paused bool `json:"paused,omitempty"`
+
+	// OldFormat reports whether the host writes only data that older releases understand, as it does
+	// until entity.Admin.UpgradeStore.
+	OldFormat bool `json:"old_format,omitempty"`
 }
 
 // plus returns s with the counters of t added to its own. The zero value takes the kind of t.

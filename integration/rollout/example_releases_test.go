@@ -17,7 +17,7 @@ type Sale struct{ Cents int }
 
 var (
 	oldRecord = entity.Method[OldSale, OldSale]{Kind: "sales", Name: "record"}
-	record    = entity.Method[Sale, Sale]{Kind: "sales", Name: "record.v2"}
+	record    = entity.Method[Sale, Sale]{Kind: "sales", Name: "record.v2", SharesIDs: "record"}
 )
 
 const auditPrefix = "audit/"

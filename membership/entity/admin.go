@@ -219,6 +219,18 @@ func (a Admin) Resume(ctx context.Context, kind string) error {
 	return err
 }
 
+// UpgradeStore switches the stores of all kinds to the current format, and reports whether any host still used
+// the old one; see Stats.OldFormat. A new store starts in the current format. Only that keeps the [Tx.ID] of a message
+// that is sent again after a restore. The switch is permanent: do not start a host of commit 1885cef or earlier
+// afterward.
+//
+// The error wraps [ErrOldHost] if such a host is a member, and [ErrIncomplete] if a member did not answer. UpgradeStore
+// changes nothing until all have answered, and can be repeated.
+func (a Admin) UpgradeStore(ctx context.Context) (changed bool, err error) {
+	r, err := a.do(ctx, admin.FormatEvent, admin.Request{})
+	return r.Count > 0, err
+}
+
 func (a Admin) do(ctx context.Context, event string, q admin.Request) (admin.Reply, error) {
 	r, err := admin.Client(a).Do(ctx, event, q)
 	if err != nil && !protocol.IsVerbatim(err) {

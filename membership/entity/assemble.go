@@ -17,6 +17,7 @@ import (
 type code interface {
 	actor.Program
 	table.Program
+	handoff.Deriver
 	admin.Program
 }
 
@@ -87,5 +88,6 @@ func (h *Host) assemble(n *node, o options, program code, guard *actor.Guard) {
 	}
 	if o.hasHandlers {
 		h.admin.Pause = h.pause
+		h.admin.Format = h.mode.format()
 	}
 }

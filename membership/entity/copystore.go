@@ -130,6 +130,9 @@ func copyStore(ctx context.Context, from, to copyEnd) (CopyStats, error) {
 	if err != nil {
 		return CopyStats{}, fmt.Errorf("mark the destination: %w", err)
 	}
+	if err := store.CopyFormat(ctx, from.own(), to.own(), source.id); err != nil {
+		return CopyStats{}, err
+	}
 	if _, err := to.walk(ctx, "erasing an unfinished copy", to.DeleteRows); err != nil {
 		return CopyStats{}, fmt.Errorf("erase the unfinished copy: %w", err)
 	}

@@ -59,7 +59,7 @@ func (m Method[Req, Rep]) enqueue(ctx context.Context, q Enqueuer, key string, r
 		return ErrInTransaction
 	}
 	request, err := protocol.Encode(nil, nil, req)
-	message, err := completeMessage(ctx, store.Message{Kind: m.Kind, Key: key, Method: m.Name, Due: at}, request, err)
+	message, err := completeMessage(ctx, store.Message{Kind: m.Kind, Key: key, Method: m.Name, Due: at}, protocol.MessageBody{Request: request}, err)
 	if err != nil {
 		return err
 	}

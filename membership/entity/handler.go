@@ -68,9 +68,11 @@ func HandleView[S, Req, Rep any](v View[Req, Rep], fn func(ctx context.Context, 
 // Kind.Timeout limits fn, by default to a minute. It must handle everything that is due and change the
 // time that when returns, or handle a batch and call [Tx.Continue].
 // Otherwise, or if it fails, it is rolled back, logged and repeated with a backoff. Meanwhile
-// the later alarms of its key wait. The [Tx.ID] of a run depends on the alarm's position among
-// the kind's alarms, so add new ones at the end. A program without any alarm leaves scheduled
-// ones in the store, so retire the last alarm by making when return zero.
+// the later alarms of its key wait, except during a [RetryAfter] of at least 30 seconds.
+//
+// An alarm is identified by its position among the kind's alarms, so add and remove alarms only at the end.
+// A program keeps the scheduled alarms that it does not declare, as in a rollback, and they run within a minute
+// of the return of one that does. After you add or remove an alarm, or change when, run [Admin.Rewrite].
 func Alarm[S any](when func(state *S) time.Time, fn func(ctx context.Context, tx *Tx[S]) error) Handler[S] {
 	h := Handler[S]{when: when}
 	if when != nil && fn != nil {

@@ -3,6 +3,7 @@ package entity
 import (
 	"context"
 	"fmt"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 	"reflect"
 	"slices"
 	"time"
@@ -57,7 +58,7 @@ func startHarnessed[S any](ctx context.Context, c *membership.Cluster, k Kind[S]
 		},
 		Encode:   p.encodeAny,
 		Decode:   p.decodeAny,
-		AlarmOf:  p.AlarmOf,
+		AlarmOf:  func(key, encoded string) store.AlarmTime { return p.AlarmOf(key, encoded, "") },
 		AlarmDue: p.alarmDue,
 
 		DocumentOf: p.DocumentOf,
@@ -69,7 +70,9 @@ func startHarnessed[S any](ctx context.Context, c *membership.Cluster, k Kind[S]
 func (k *Kind[S]) types() harness.Types {
 	types := harness.Types{Kind: k.Name, State: reflect.TypeFor[S](), DropsUnknown: k.dropsUnknownFields()}
 	for _, h := range k.Handlers {
-		if !h.isAlarm() {
+		if h.isAlarm() {
+			types.Alarms = append(types.Alarms, func(state any) time.Time { return h.when(state.(*S)) })
+		} else {
 			view := h.prefix == protocol.ViewPrefix
 			types.Handlers = append(types.Handlers, harness.Signature{Name: h.name, View: view, Request: h.request, Reply: h.reply})
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/actor"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/dedup"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 	"github.com/clusterluck/clusterluck/transport/genserver"
@@ -30,6 +31,7 @@ func (in *instance[S]) Init(ctx context.Context) error {
 }
 
 func (in *instance[S]) Decode(data []byte) error {
+	in.program.warnDropped(in.activation.Key(), data)
 	return in.program.kind.decode(in.activation.Key(), data, &in.state)
 }
 
@@ -72,7 +74,7 @@ func (in *instance[S]) registerHandlers() {
 		in.register(protocol.AlarmEvent, actor.Alarm, in.runAlarm)
 		genserver.Handle(in.activation.Server(), protocol.AcknowledgeEvent, in.activation.HandleAcknowledge)
 	}
-	if in.program.kind.Upgrade != nil || in.program.kind.Document != nil {
+	if in.program.kind.Upgrade != nil || len(in.program.kind.Handlers) > 0 {
 		in.register(protocol.RewriteEvent, actor.Rewrite, in.runRewrite)
 	}
 }
@@ -98,6 +100,7 @@ func (in *instance[S]) transact(ctx context.Context, run runFunc[S], effects *ac
 	// A handler may keep its context, so a Tx cannot be reused.
 	tx := &Tx[S]{State: &in.state}
 	tx.t.begin(ctx, in.program.cluster, in.activation.Key(), inv)
+	tx.t.derivesIDs = in.program.format.Current()
 	defer func() { tx.t.ended = true }()
 	outcome, err := run(tx, inv.Request)
 	if err != nil {
@@ -116,6 +119,10 @@ func (in *instance[S]) transact(ctx context.Context, run runFunc[S], effects *ac
 		in.state = *tx.State
 	}
 	outcome.Deleted = tx.t.deleted
+	outcome.ID = tx.t.id
+	if d := tx.t.delivery; d != nil {
+		outcome.Since = store.AlarmTimeOf(d.since)
+	}
 	*effects = outcome
 	return nil
 }
@@ -128,17 +135,16 @@ func (in *instance[S]) runRewrite(tx *Tx[S], _ []byte) (actor.Effects, error) {
 	return actor.Effects{Result: protocol.Result{protocol.ResultReply}}, nil
 }
 
-// runAlarm runs the earliest alarm if it is due. A delivery can be repeated or late, so it need not be.
+// runAlarm runs the next alarm if it is due. A delivery can be repeated or late, so it need not be.
 func (in *instance[S]) runAlarm(tx *Tx[S], _ []byte) (actor.Effects, error) {
 	done := protocol.Result{protocol.ResultReply}
-	if !in.program.HasAlarms() && in.activation.HasAlarm() {
-		return actor.Effects{}, protocol.ErrNoAlarms
-	}
-	i, at := in.program.earliestAlarm(in.activation.Key(), &in.state, in.activation.HasState())
-	if at.IsZero() {
+	i, notBefore := in.activation.NextAlarm()
+	if i == dedup.NoAlarm {
 		return actor.Effects{Result: done, Skipped: true}, nil
 	}
-	if wait := time.Until(at); wait > 0 {
+	alarm := in.program.alarms[i]
+	at := alarm.when(&in.state)
+	if wait := max(time.Until(at), time.Until(notBefore)); wait > 0 {
 		return actor.Effects{Result: protocol.Early(wait), Skipped: true}, nil
 	}
 	tx.t.beginAlarm(in.alarmID(i, at), at, in.activation.Invocation())
@@ -146,7 +152,6 @@ func (in *instance[S]) runAlarm(tx *Tx[S], _ []byte) (actor.Effects, error) {
 		return actor.Effects{}, err
 	}
 
-	alarm := in.program.alarms[i]
 	if _, err := alarm.run(tx, nil); err != nil {
 		return actor.Effects{}, err
 	}

@@ -43,8 +43,11 @@ type Kind[S any] struct {
 	// If Upgrade fails, calls fail with [ErrBadState] and the state is kept, so return the
 	// error of decode: the state may be that of a newer program. To repair a key, return a new
 	// state for that key only. The default refuses every state that does not fit if the kind
-	// has Handlers, and otherwise drops the unknown fields. A pointer, a map or a slice is
-	// zero only if it is nil. See also [UnknownFields].
+	// has Handlers, and otherwise drops the unknown fields with a warning. See also [UnknownFields].
+	//
+	// Upgrade also gets a state in which all fields that S lacks are zero. Then decode accepts only a
+	// type that has one of them, and if Upgrade declines the state, the fields are dropped. A pointer, a
+	// map or a slice is zero only if it is nil.
 	Upgrade func(key string, decode func(old any) error) (S, error)
 
 	// Document derives a value from a state, which the Store keeps as JSON for the application's queries. It
@@ -132,7 +135,7 @@ type Kind[S any] struct {
 	StoreTimeout time.Duration
 
 	// KeepRequests is how long after its commit a key recognizes the ID of a [Method.CallWithID], by the
-	// clocks of the hosts. A change applies to later requests. The default is 24 hours.
+	// clocks of the hosts. A shorter time also applies to the IDs that are stored. The default is 24 hours.
 	KeepRequests time.Duration
 
 	// DormantAfterCall stops an entity's server after every call. Use it in tests to find

@@ -20,6 +20,11 @@ type Method[Req, Rep any] struct {
 
 	// Name identifies the method within its kind. It has the same form as Kind.Name.
 	Name string
+
+	// SharesIDs is the Name of the method that this one replaces, or of the first in a line of successors. An ID of
+	// [Method.CallWithID] that either has committed then fails at the other with [ErrRequestID], so a request takes
+	// effect once while callers switch. Set it before the first call. By default an ID belongs to one method.
+	SharesIDs string
 }
 
 // Call runs the method on the entity of key, from any member, and returns its reply. The
@@ -57,7 +62,7 @@ func (m Method[Req, Rep]) Call(ctx context.Context, node *membership.Cluster, ke
 // genserver.ErrBadReply. The call fails with [ErrNoStore] in memory mode, and with [ErrOldHost] at a host
 // whose release lacks request IDs.
 func (m Method[Req, Rep]) CallWithID(ctx context.Context, node *membership.Cluster, key, id string, req Req) (Rep, error) {
-	return route.CallWithID[Req, Rep](ctx, nodeOf(node).routes.Method(m.Kind, m.Name), key, id, req)
+	return route.CallWithID[Req, Rep](ctx, nodeOf(node).routes.Method(m.Kind, m.Name), key, m.SharesIDs, id, req)
 }
 
 // Send calls the method on the entity of key if and when tx commits. The reply is discarded.

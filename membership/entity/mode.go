@@ -27,6 +27,9 @@ type mode interface {
 	// storeID returns the ID of the store that holds the host's messages, or "" if there is none.
 	storeID() string
 
+	// format returns the format of that store, or nil.
+	format() *store.Format
+
 	// parts creates the parts. It is called once.
 	parts(t *table.Table, p code, deliveries dispatch.Config) modeParts
 
@@ -74,6 +77,10 @@ func newMode(ctx context.Context, o options, pollers *lease.Pollers, log *slog.L
 	if err != nil {
 		return nil, err
 	}
+	m.storedFormat, err = store.LoadFormat(ctx, identity)
+	if err != nil {
+		return nil, err
+	}
 	if err := enableDocuments(ctx, o); err != nil {
 		return nil, err
 	}
@@ -118,6 +125,8 @@ func (memoryMode) instance(a *route.Announcer) protocol.Instance {
 
 func (memoryMode) storeID() string { return "" }
 
+func (memoryMode) format() *store.Format { return nil }
+
 func (memoryMode) parts(t *table.Table, p code, deliveries dispatch.Config) modeParts {
 	out := outbox.NewMemory(deliveries)
 	return modeParts{
@@ -148,6 +157,7 @@ type storeMode struct {
 	monitor   *health.Monitor
 
 	keepRequests time.Duration
+	storedFormat *store.Format // nil for a kind without handlers
 }
 
 // idleOutbox returns the outbox of a kind that has neither messages nor alarms.
@@ -158,6 +168,8 @@ func idleOutbox(c dispatch.Config, _ *lease.Poller) (outbox.Outbox, func([]store
 func (m *storeMode) instance(a *route.Announcer) protocol.Instance {
 	return a.NewInstance(protocol.Stored, m.id)
 }
+
+func (m *storeMode) format() *store.Format { return m.storedFormat }
 
 func (m *storeMode) storeID() string { return m.id }
 
@@ -197,6 +209,7 @@ func (m *storeMode) ownRecords() store.Backend {
 
 func (m *storeMode) addStats(s *Stats) {
 	s.Store = true
+	s.OldFormat = m.storedFormat != nil && !m.storedFormat.Current()
 	s.Commits = m.client.Commits()
 	s.Conflicts = m.commits.Conflicts()
 

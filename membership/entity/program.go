@@ -10,6 +10,8 @@ import (
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/actor"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/commit"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/dedup"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/pause"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
@@ -27,11 +29,16 @@ type program[S any] struct {
 	guard    *actor.Guard
 	pause    *pause.Switch
 	routes   *route.Registry
-	storeID  string // of the store that holds the kind's messages; empty in memory mode
+	storeID  string        // of the store that holds the kind's messages; empty in memory mode
+	format   *store.Format // of that store, or nil
 
 	// eventRequests maps each event that Kind.Init has registered to the reflect.Type of its request.
 	eventRequests sync.Map
 	events        atomic.Int64 // counts the attempts to add one
+
+	// dropped holds the paths of the fields that warnDropped has logged.
+	dropped      sync.Map
+	droppedCount atomic.Int64
 }
 
 func newProgram[S any](k Kind[S], o options, h *Host, guard *actor.Guard) *program[S] {
@@ -39,6 +46,7 @@ func newProgram[S any](k Kind[S], o options, h *Host, guard *actor.Guard) *progr
 	p := &program[S]{
 		kind: k, pinned: o.pinned, maxState: o.maxState, guard: guard,
 		cluster: h.cluster, pause: h.pause, routes: nodeOf(h.cluster).routes, storeID: h.mode.storeID(),
+		format: h.mode.format(),
 	}
 	for _, handler := range k.Handlers {
 		if handler.isAlarm() {
@@ -109,28 +117,33 @@ func (p *program[S]) Merge(key string, here, arrived []byte) (merged []byte, err
 	if err := p.kind.decode(key, arrived, &b); err != nil {
 		return nil, err
 	}
+	p.warnDropped(key, here)
+	p.warnDropped(key, arrived)
 	p.kind.Merge(&a, b)
 	return p.encode(nil, &a)
 }
 
-// AlarmOf implements table.Program.
-func (p *program[S]) AlarmOf(key, encoded string) store.AlarmTime {
-	if !p.HasAlarms() {
-		return 0
-	}
-	var at time.Time
-	err := p.guard.Do(key, func() error {
-		var state S
-		if err := p.kind.decode(key, []byte(encoded), &state); err != nil {
-			return err
+// Schedule implements handoff.Deriver.
+func (p *program[S]) Schedule(key, encoded string, meta *dedup.Meta) {
+	var declared []store.AlarmTime
+	if p.HasAlarms() {
+		var err error
+		declared, err = p.alarmsOf(key, []byte(encoded))
+		if err != nil {
+			meta.Alarm = store.AlarmTimeOf(time.Now()) // its delivery logs the failure, and tries again
+			return
 		}
-		_, at = p.earliestAlarm(key, &state, encoded != "")
-		return nil
-	})
-	if err != nil {
-		at = time.Now() // its delivery logs the failure, and tries again
 	}
-	return store.AlarmTimeOf(at)
+	s := commit.SnapshotOf([]byte(encoded), meta)
+	s.SetAlarms(declared)
+	s.SaveAlarms(meta)
+}
+
+// AlarmOf implements table.Program.
+func (p *program[S]) AlarmOf(key, encoded, meta string) store.AlarmTime {
+	m := dedup.Unpack(meta, time.Now())
+	p.Schedule(key, encoded, &m)
+	return m.Alarm
 }
 
 // earliestAlarm returns the index and the time of a state's earliest alarm, or the zero time.
@@ -167,46 +180,4 @@ func (p *program[S]) encode(dst []byte, state *S) ([]byte, error) {
 		return nil, fmt.Errorf("%w: %d bytes exceed the limit of %d", ErrStateTooLarge, len(dst), p.maxState)
 	}
 	return dst, nil
-}
-
-// decode replaces *state with the value that data encodes, or the zero value if data is empty.
-func (k *Kind[S]) decode(key string, data []byte, state *S) (err error) {
-	defer func() {
-		if v := recover(); v != nil { // in a method of the state's type
-			err = fmt.Errorf("%w: panic: %v", ErrBadState, v)
-		}
-	}()
-	*state = *new(S)
-	switch {
-	case len(data) == 0:
-		return nil
-	case k.dropsUnknownFields():
-		err = wire.Unmarshal(data, state)
-	default:
-		err = wire.UnmarshalStrict(data, state)
-	}
-	if err != nil && k.Upgrade != nil {
-		err = k.upgrade(key, data, state, err)
-	}
-	if err != nil {
-		return fmt.Errorf("%w: %v", ErrBadState, err)
-	}
-	return nil
-}
-
-// dropsUnknownFields reports whether the kind accepts a state with fields that S lacks.
-func (k *Kind[S]) dropsUnknownFields() bool { return len(k.Handlers) == 0 && k.Upgrade == nil }
-
-// upgrade applies k.Upgrade to a state that failed to decode with the error misfit.
-func (k *Kind[S]) upgrade(key string, data []byte, state *S, misfit error) (err error) {
-	defer func() {
-		if v := recover(); v != nil {
-			err = fmt.Errorf("%v; panic in Upgrade: %v", misfit, v)
-		}
-	}()
-	*state, err = k.Upgrade(key, func(old any) error { return wire.UnmarshalStrict(data, old) })
-	if err != nil {
-		return fmt.Errorf("%v; Upgrade: %v", misfit, err)
-	}
-	return nil
 }

@@ -16,6 +16,11 @@ func (p *program[S]) CheckState(key string, encoded []byte) (alarms []store.Alar
 	if len(encoded) > p.maxState {
 		return nil, fmt.Errorf("%w: %d bytes exceed the limit of %d", ErrStateTooLarge, len(encoded), p.maxState)
 	}
+	return p.alarmsOf(key, encoded)
+}
+
+// alarmsOf returns the time of each of the kind's alarms for a state, which is empty for none.
+func (p *program[S]) alarmsOf(key string, encoded []byte) (alarms []store.AlarmTime, err error) {
 	var state S
 	if err := p.kind.decode(key, encoded, &state); err != nil {
 		return nil, err
@@ -64,6 +69,8 @@ func (p *program[S]) convertState(key string, json []byte, o wire.JSONOptions, s
 	switch {
 	case misfit == nil && isStrayNull(encoded, &state):
 		return nil, fmt.Errorf("%w: got null, want a %T; delete the key to reset it", ErrBadState, state)
+	case misfit == nil && p.hasEarlierShape(key, json, o):
+		return p.upgradeJSON(key, json, o, errors.New("the state has an earlier shape"))
 	case misfit == nil:
 		return encoded, nil
 	case p.kind.Upgrade != nil:
@@ -74,6 +81,17 @@ func (p *program[S]) convertState(key string, json []byte, o wire.JSONOptions, s
 		return encoded, nil
 	}
 	return nil, fmt.Errorf("%w: %v", ErrBadState, misfit)
+}
+
+// hasEarlierShape reports whether Kind.Upgrade converts JSON that fits S. An encoding as S would lose the zero
+// fields by which it does.
+func (p *program[S]) hasEarlierShape(key string, json []byte, o wire.JSONOptions) bool {
+	if p.kind.Upgrade == nil {
+		return false
+	}
+	o.Type = reflect.TypeFor[*S]()
+	encoded, err := o.Convert(json)
+	return err == nil && p.kind.upgradeZero(key, encoded, new(S))
 }
 
 // isStrayNull reports whether encoded is null, although the state that it has decoded to is not saved as null.

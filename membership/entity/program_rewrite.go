@@ -14,15 +14,7 @@ import (
 
 // NeedsUpgrade implements admin.Program.
 func (p *program[S]) NeedsUpgrade(key string, encoded []byte) (needs bool, err error) {
-	observed := p.kind
-	if observed.Upgrade != nil {
-		observed.Upgrade = func(key string, decode func(any) error) (S, error) {
-			needs = true
-			return p.kind.Upgrade(key, decode)
-		}
-	}
-	err = observed.decode(key, encoded, new(S))
-	return needs, err
+	return p.kind.convert(key, encoded, new(S))
 }
 
 // Schema implements admin.Program.
@@ -30,7 +22,7 @@ func (p *program[S]) Schema() admin.Schema {
 	shape, _ := wire.Shape(reflect.TypeFor[S]()) // types that are too large to describe count as equal
 	hash := fnv.New64a()
 	fmt.Fprintf(hash, "%q", shape) // in the order of its keys
-	return admin.Schema{State: hash.Sum64(), Stored: p.kind.Store != nil, Documents: p.kind.Document != nil}
+	return admin.Schema{State: hash.Sum64(), Stored: p.kind.Store != nil, Documents: p.kind.Document != nil, Alarms: len(p.alarms)}
 }
 
 // listKeys is the admin.Lister of a kind.

@@ -55,14 +55,15 @@ type Rewritten struct {
 }
 
 // Rewrite saves each state of a kind that needs Kind.Upgrade in its current form, writes each key's
-// Kind.Document again, and deletes the documents that have no state. If it returns nil, no saved state needs
+// Kind.Document again, and deletes the documents that have no state. It schedules the alarms that the program
+// derives from each state, and retires those that it does not declare. If it returns nil, no saved state needs
 // Upgrade, which can be deleted unless older exports or backups must stay readable.
 //
 // The hosts keep serving. Each write takes its turn among the key's calls, and Rewrite waits for a busy key until
 // ctx is done. A dormant entity is started for the write, with Kind.Init, and stopped again.
 //
-// Rewrite fails while the hosts differ in the type of their state, as during a rollout. It continues after a
-// key whose state or document is refused, and finally returns an error that wraps [ErrIncomplete]. Invalid
+// Rewrite fails while the hosts differ in the type of their state or the number of alarms, as during a rollout.
+// It continues after a key whose state or document is refused, and finally returns an error that wraps [ErrIncomplete]. Invalid
 // options are reported with [ErrConfig]. The result is valid after any error.
 func (a Admin) Rewrite(ctx context.Context, kind string, o RewriteOptions) (Rewritten, error) {
 	o.Batch = cmp.Or(o.Batch, 200)

@@ -3,6 +3,7 @@ package entity
 import (
 	"cmp"
 	"context"
+	"encoding/hex"
 	"fmt"
 	"time"
 
@@ -35,7 +36,9 @@ func (tx *Tx[S]) Key() string { return tx.t.key }
 func (tx *Tx[S]) Node() *membership.Cluster { return tx.t.cluster }
 
 // ID returns 32 hexadecimal digits that identify the call, the message or the due alarm. All
-// of its runs get the same ID, which makes it an idempotency key for an external effect.
+// of its runs get the same ID, so it can be the idempotency key of an external effect. Prefer a key from the
+// business, such as an invoice number: work that runs again after a restore keeps its ID, but with the exceptions
+// that docs/how-to/back-up-and-restore.md lists.
 //
 // Each occurrence of an alarm has its own ID, even if an earlier one was due at the same time. An
 // occurrence lasts until its run commits, or its time changes.
@@ -108,7 +111,9 @@ type transaction struct {
 	sent        *outgoing // nil until the first Send
 
 	deleted, continued, ended bool
-	small                     [13]byte // holds a short result
+	derivesIDs                bool // the format of the store allows protocol.MessageBody.TxID
+	hasRequestID              bool
+	small                     [11]byte // holds a short result
 }
 
 // A delivery describes the message or the alarm that a transaction handles.
@@ -122,6 +127,8 @@ type outgoing struct {
 	messages []store.Message
 	bytes    int   // of their requests
 	err      error // of the first invalid message
+
+	counts map[protocol.Receiver]int // of the messages with a derived ID
 }
 
 // begin makes a zero t the run of an invocation.
@@ -130,9 +137,10 @@ func (t *transaction) begin(ctx context.Context, cluster *membership.Cluster, ke
 	t.client, t.seq = inv.Client, inv.Seq
 	if inv.RequestID != nil {
 		t.id = inv.RequestID.TxID()
+		t.hasRequestID = true
 	}
 	if inv.Message != "" {
-		t.id = inv.Message
+		t.id = cmp.Or(hex.EncodeToString(inv.TxID), inv.Message)
 		t.delivery = &delivery{since: protocol.MessageTime(inv.Message), retries: inv.Retries}
 	}
 }
@@ -187,7 +195,8 @@ func (t *transaction) send(m store.Message, request []byte, encodeErr error) {
 	}
 	sent := t.sent
 	sent.bytes += len(request)
-	m, err := completeMessage(t.ctx, m, request, encodeErr)
+	body := protocol.MessageBody{Request: request, TxID: t.nextTxID(m)}
+	m, err := completeMessage(t.ctx, m, body, encodeErr)
 	full := len(sent.messages) == MaxMessages || sent.bytes > protocol.MaxMessageBytes
 	if err == nil && full {
 		err = fmt.Errorf("%w: the messages of one transaction exceed the limit of %d, or of %d bytes", transport.ErrTooLarge, MaxMessages, protocol.MaxMessageBytes)
@@ -199,9 +208,24 @@ func (t *transaction) send(m store.Message, request []byte, encodeErr error) {
 	sent.messages = append(sent.messages, m)
 }
 
+// nextTxID returns the Tx.ID that m gets whenever this work runs, or nil if the random ID of its row will do.
+func (t *transaction) nextTxID(m store.Message) []byte {
+	plainCall := t.delivery == nil && !t.hasRequestID // nothing repeats it after a restore
+	if plainCall || !t.derivesIDs {
+		return nil
+	}
+	if t.sent.counts == nil {
+		t.sent.counts = make(map[protocol.Receiver]int)
+	}
+	to := protocol.Receiver{Kind: m.Kind, Key: m.Key, Method: m.Method}
+	id := protocol.DeriveTxID(t.id, to, t.sent.counts[to])
+	t.sent.counts[to]++
+	return id
+}
+
 // completeMessage validates the receiver of m, and adds the ID and the body. The request was encoded with
 // the given error.
-func completeMessage(ctx context.Context, m store.Message, request []byte, encodeErr error) (store.Message, error) {
+func completeMessage(ctx context.Context, m store.Message, body protocol.MessageBody, encodeErr error) (store.Message, error) {
 	err := cmp.Or(protocol.CheckName("kind", m.Kind), protocol.CheckName("method", m.Method), CheckKey(m.Key))
 	if err != nil {
 		return m, err
@@ -215,6 +239,7 @@ func completeMessage(ctx context.Context, m store.Message, request []byte, encod
 		since = m.Due
 	}
 	m.ID = protocol.NewMessageIDAt(since)
-	m.Body, err = wire.AppendBody(make([]byte, 0, len(request)+8), &protocol.MessageBody{Request: request, Trace: protocol.MessageTrace(ctx)}, nil)
+	body.Trace = protocol.MessageTrace(ctx)
+	m.Body, err = wire.AppendBody(make([]byte, 0, len(body.Request)+len(body.TxID)+10), &body, nil)
 	return m, err
 }

@@ -12,7 +12,8 @@ func compareReleases(old, next release) (faults []string) {
 	for _, name := range slices.Sorted(maps.Keys(old)) {
 		var found []fault
 		if k, kept := next[name]; kept {
-			found = slices.Concat(stateFaults(old[name], k), upgradeFaults(name, old[name], k), handlerFaults(name, old[name], k))
+			found = slices.Concat(stateFaults(old[name], k), upgradeFaults(name, old[name], k), handlerFaults(name, old[name], k),
+				alarmFaults(name, old[name].Alarms, k.Alarms))
 		} else {
 			found = []fault{{
 				change: "it was removed or renamed",
@@ -34,7 +35,7 @@ type fault struct{ change, effect, remedy string }
 func stateFaults(old, next kindShapes) []fault {
 	faults := unknownFieldFaults("the state", old.State, next.State, old.DropsUnknown)
 	if len(misfits(old.State, next.State)) == 0 {
-		return faults
+		return append(faults, idleUpgradeFaults(old, next)...)
 	}
 	var f fault
 	switch {
@@ -48,9 +49,49 @@ func stateFaults(old, next kindShapes) []fault {
 		f.effect = "In a rollout or a rollback, old hosts cannot read the states that new hosts have saved."
 		f.remedy = "First deploy a release that keeps the old type, and whose Kind.Upgrade converts the new type to it."
 	default:
-		return nil
+		optional := slices.Concat(old.Optional, next.Optional)
+		return append(unseenFaults("rollout", old.State, next.State, optional), unseenFaults("rollback", next.State, old.State, optional)...)
 	}
 	return append(faults, misfitFaults("the state", old.State, next.State, f)...)
+}
+
+// idleUpgradeFaults reports a conversion of the old type that never runs, because all its states fit.
+func idleUpgradeFaults(old, next kindShapes) []fault {
+	isOld := func(s shape) bool { return len(diff(s, old.State)) == 0 }
+	if isOld(next.State) || !slices.ContainsFunc(next.Upgrades, isOld) {
+		return nil
+	}
+	return []fault{{
+		change: "Kind.Upgrade converts the previous type, all of whose states fit the new one",
+		effect: "In a rollout, Kind.Upgrade does not run for them, and the new fields are zero.",
+		remedy: "Make zero the right value for an old state, or also rename a field.",
+	}}
+}
+
+// unseenFaults reports the misfits that leave no trace in a state while they are zero, unless another
+// misfit reveals each such state.
+func unseenFaults(step string, from, to shape, optional []string) (faults []fault) {
+	unseen := func(c change) bool {
+		// A retyped field is known to both types, and each accepts null.
+		null := strings.HasPrefix(c.from, "*") || slices.Contains([]string{"list", "map", "bytes", "time.Time"}, c.from)
+		return slices.Contains(optional, c.path) || c.to != "" && null && c.path != rootPath
+	}
+	all := misfits(from, to)
+	for _, c := range all {
+		reveals := func(other change) bool {
+			parent := parentOf(other.path)
+			encloses := parent == "" || strings.HasPrefix(c.path, parent+".") || strings.HasPrefix(c.path, parent+"[")
+			return encloses && !unseen(other)
+		}
+		if !slices.ContainsFunc(all, reveals) {
+			faults = append(faults, fault{
+				change: fmt.Sprintf("in the state, %s is omitted or null while it is zero", c.path),
+				effect: fmt.Sprintf("In a %s, Kind.Upgrade does not run for such a state, and the field's successor is zero.", step),
+				remedy: "Make zero mean the same in both types, or also rename a field that is never omitted.",
+			})
+		}
+	}
+	return faults
 }
 
 // notices reports whether k refuses the states of the shape s that do not fit, instead of misreading them.

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -29,6 +30,9 @@ const acceptVariable = "ENTITYTEST_ACCEPT"
 //
 // CheckShapes calls Kind.Upgrade with a decode function that always fails, to learn the types that it
 // converts. It cannot see the events of Kind.Init, or inside interfaces and types with marshalers.
+//
+// It also reports alarms that were added, removed, moved or changed. It calls their time functions on sample states,
+// so it sees the last two only for an alarm that follows a time.Time outside a map or a slice.
 func CheckShapes(t testing.TB, file string, kinds ...Kind) {
 	t.Helper()
 	current, err := shapesOf(kinds)
@@ -71,6 +75,10 @@ type kindShapes struct {
 	DropsUnknown bool                     `json:"drops_unknown_fields,omitempty"`
 	Upgrades     []shape                  `json:"upgrades,omitempty"` // the types that Kind.Upgrade converts
 	Handlers     map[string]handlerShapes `json:"handlers"`           // by "method NAME" or "view NAME"
+
+	// The files of commit 1885cef lack these fields.
+	Optional []string `json:"optional_fields,omitempty"` // the paths that State or one of Upgrades can omit
+	Alarms   []string `json:"alarms"`                    // see describeAlarm; nil if they are unknown
 }
 
 // handlerShapes holds the shapes of a method or a view.
@@ -103,8 +111,16 @@ func shapesOf(kinds []Kind) (release, error) {
 			return nil, fmt.Errorf("two kinds have the name %q", types.Kind)
 		}
 		k := kindShapes{State: shapeOf(types.State), DropsUnknown: types.DropsUnknown, Handlers: make(map[string]handlerShapes)}
+		k.Optional = wire.OptionalFields(types.State)
 		for _, t := range types.Upgrades {
 			k.Upgrades = append(k.Upgrades, shapeOf(t))
+			k.Optional = append(k.Optional, wire.OptionalFields(t)...)
+		}
+		slices.Sort(k.Optional)
+		k.Optional = slices.Compact(k.Optional)
+		k.Alarms = make([]string, len(types.Alarms))
+		for i, when := range types.Alarms {
+			k.Alarms[i] = describeAlarm(types.State, when)
 		}
 		for _, h := range types.Handlers {
 			name := "method " + h.Name

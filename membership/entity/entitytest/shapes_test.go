@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
 )
@@ -34,7 +35,27 @@ func converting[From, S any]() entity.Kind[S] {
 	return k
 }
 
+type dated struct{ Renew, Remind time.Time }
+
+func alarming(times ...func(*dated) time.Time) entity.Kind[dated] {
+	k := storing[dated]()
+	for _, when := range times {
+		k.Handlers = append(k.Handlers, entity.Alarm(when, func(context.Context, *entity.Tx[dated]) error { return nil }))
+	}
+	return k
+}
+
 func TestCompareReleases(t *testing.T) {
+	renew := func(d *dated) time.Time { return d.Renew }
+	remind := func(d *dated) time.Time { return d.Remind }
+	early := func(d *dated) time.Time { return d.Renew.Add(-time.Hour) }
+	type sparse struct {
+		Price int `json:",omitempty"`
+	}
+	type versioned struct {
+		Price int `json:",omitempty"`
+		V1    bool
+	}
 	type tagged struct {
 		Cents int `cbor:"Price"`
 	}
@@ -63,7 +84,15 @@ func TestCompareReleases(t *testing.T) {
 		{"conversion both ways", converting[renamed, priced](), converting[priced, renamed](), ""},
 		{"retyping both ways", converting[string, int](), converting[int, string](), ""},
 		{"removed field with Upgrade", storing[taxed](), converting[taxed, priced](), ""},
+		{"omitted zero beside a visible field", converting[renamed, versioned](), converting[versioned, renamed](), ""},
+		{"same alarms", alarming(renew, remind), alarming(renew, remind), ""},
 
+		{"added alarm", alarming(), alarming(renew), "entity rewrite shop"},
+		{"removed alarm", alarming(renew, remind), alarming(renew), "alarm 2 ($.Remind 0s) was removed"},
+		{"changed alarm", alarming(renew), alarming(early), "to $.Renew -1h0m0s"},
+		{"omitted zero", converting[renamed, sparse](), converting[sparse, renamed](), "In a rollout, Kind.Upgrade does not run"},
+		{"omitted zero on the way back", converting[sparse, renamed](), converting[renamed, sparse](), "In a rollback"},
+		{"Upgrade of a type that fits", storing[priced](), converting[priced, taxed](), "the new fields are zero"},
 		{"removed field", storing[taxed](), storing[priced](), "$.Taxed was removed"},
 		{"renamed at depth", storing[map[int][]*priced](), storing[map[int][]*renamed](), "$[][].Price was replaced by $[][].Cents"},
 		{"rename suggests a tag", storing[priced](), storing[renamed](), "`cbor:\"Price\"`"},
@@ -95,6 +124,15 @@ func TestCompareReleases(t *testing.T) {
 				t.Errorf("got the faults %q, want %q", faults, tt.want)
 			}
 		})
+	}
+}
+
+func TestAlarmFaults(t *testing.T) {
+	if faults := alarmFaults("shop", []string{"a", "b"}, []string{"b", "a"}); len(faults) != 2 || !strings.Contains(faults[0].change, "has moved") {
+		t.Errorf("two alarms changed places: got %q", faults)
+	}
+	if faults := alarmFaults("shop", nil, []string{"a"}); len(faults) > 0 {
+		t.Errorf("a file that predates alarms: got %q", faults)
 	}
 }
 

@@ -165,7 +165,13 @@ func (c Census) StoreNotes() []string {
 		}
 		return clockOffset(h.StoreClockOffset)
 	})
-	return append(withdrawn, clocks...)
+	formats := c.describeHosts(func(h hostStats) string {
+		if !h.OldFormat {
+			return ""
+		}
+		return "the store has the old format; once you will not roll back, run clusterluck entity upgrade-store"
+	})
+	return slices.Concat(withdrawn, clocks, formats)
 }
 
 // Parked returns the number of parked messages and alarms of each kind that has some.

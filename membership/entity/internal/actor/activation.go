@@ -31,15 +31,15 @@ type Activation struct {
 	overloads atomic.Uint64 // the calls refused by the mailbox that the pool has counted
 
 	// These fields belong to the entity's goroutine.
-	instance           Instance
-	saved              commit.Snapshot   // the state before the running handler
-	alarms, nextAlarms []store.AlarmTime // the time of each alarm in saved, and after the running handler
-	spare              []byte            // the buffer for the next encoding
-	stale              bool              // the state must be loaded before the next handler
-	initialized        bool              // Kind.Init has returned
-	slow               bool              // the last handler of a message or an alarm took turnLength or longer
-	writeErr           error             // the failure of a Fence during the running handler
-	run                *run              // nil between handlers
+	instance    Instance
+	saved       commit.Snapshot   // the state before the running handler
+	alarms      []store.AlarmTime // a buffer, with one element for each alarm that the program declares
+	spare       []byte            // the buffer for the next encoding
+	stale       bool              // the state must be loaded before the next handler
+	initialized bool              // Kind.Init has returned
+	slow        bool              // the last handler of a message or an alarm took turnLength or longer
+	writeErr    error             // the failure of a Fence during the running handler
+	run         *run              // nil between handlers
 
 	mu        sync.Mutex
 	server    *genserver.Server // written once, by the entity's goroutine

@@ -61,6 +61,10 @@ type Effects struct {
 	Messages []store.Message
 	Deleted  bool
 
+	// ID and Since describe the work, as in a dedup.Cause.
+	ID    string
+	Since store.AlarmTime
+
 	// RanAlarm reports that the handler is that of the alarm with the given index, which was due.
 	RanAlarm   bool
 	AlarmIndex int

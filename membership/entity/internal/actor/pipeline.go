@@ -219,6 +219,11 @@ func (a *Activation) process(ctx context.Context, h *Handler, fn Func) error {
 	if failure != nil {
 		failure = a.rollBack(h, failure)
 	}
+	if h.Style == Alarm && !r.Changed {
+		if err := a.yieldRow(ctx); err != nil {
+			return err
+		}
+	}
 
 	// A result that rests on the cache stands only if the cache is still current, except that Peek
 	// and successful timers accept a recent state.
@@ -298,7 +303,7 @@ func (a *Activation) conclude(h *Handler) (err error) {
 		if err := a.deriveDocument(h, state); err != nil {
 			return err
 		}
-		a.advance(&r.Snapshot, state, effects)
+		a.advance(&r.Snapshot, state, h, effects)
 	case effects.RanAlarm:
 		return ErrAlarmUnchanged
 	}
@@ -353,7 +358,6 @@ func (a *Activation) commit(ctx context.Context, h *Handler) error {
 	a.spare = a.saved.State
 	a.saved = r.Snapshot
 	a.saved.Document = nil // only a change writes one
-	a.alarms, a.nextAlarms = a.nextAlarms, a.alarms
 	// Entity.Delete promises to stop the entity. In memory mode that also frees the key.
 	if len(r.State) == 0 && (!h.repeatable || !a.pool.durable) {
 		a.stop()

@@ -63,8 +63,10 @@ type Pool struct {
 	waiters      waiters
 	badStates    badStates
 	badDocuments badStates
-	abandoned    abandonedRuns
-	workers      *genserver.Workers
+
+	undeclaredAlarms flow.Throttle // of their warning
+	abandoned        abandonedRuns
+	workers          *genserver.Workers
 
 	watched atomic.Int64  // the unpinned activations that have watchers
 	calls   atomic.Uint64 // a logical clock that orders activations by last use

@@ -4,15 +4,10 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
-	"math/rand/v2"
-	"slices"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/commit"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/dedup"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
@@ -69,22 +64,6 @@ func (a *Activation) adopt(ctx context.Context, s commit.Snapshot) error {
 	return a.repairDocument(ctx)
 }
 
-// scheduleAlarm derives the alarms of a state that was just loaded.
-func (a *Activation) scheduleAlarm(ctx context.Context) error {
-	if !a.pool.config.Program.HasAlarms() {
-		return nil
-	}
-	err := a.pool.config.Guard.Do(a.key, func() error {
-		a.alarms = a.instance.AppendAlarms(a.alarms[:0], a.HasState())
-		a.saved.Alarm = earliest(a.alarms)
-		return nil
-	})
-	if err != nil {
-		return fmt.Errorf("%w: %v", protocol.ErrBadState, err)
-	}
-	return a.committer.Schedule(ctx, a.saved)
-}
-
 // restore resets the decoded state to the saved one.
 func (a *Activation) restore() error {
 	err := a.instance.Decode(a.saved.State)
@@ -102,47 +81,6 @@ func (a *Activation) isSaved(state []byte) bool {
 		return a.instance.IsZero(state)
 	}
 	return bytes.Equal(state, a.saved.State)
-}
-
-// advance updates a copy of the saved snapshot after a run that changed the state to the given encoding.
-func (a *Activation) advance(s *commit.Snapshot, state []byte, effects *Effects) {
-	s.State = state
-	exists := len(state) > 0
-	if !a.pool.config.Program.HasAlarms() {
-		// The alarm of another program, such as the next release, lasts as long as the state.
-		if !exists {
-			s.Alarm = 0
-		}
-		return
-	}
-	a.nextAlarms = a.instance.AppendAlarms(a.nextAlarms[:0], exists)
-	ran := dedup.NoAlarm
-	if effects.RanAlarm {
-		ran = effects.AlarmIndex
-	}
-	if effects.RanAlarm || !slices.Equal(a.alarms, a.nextAlarms) {
-		s.Alarm = earliest(a.nextAlarms)
-		s.Occurrences = s.Occurrences.Advance(a.alarms, a.nextAlarms, ran, time.Now(), rand.Uint64()|1)
-	}
-}
-
-// earliest returns the earliest of some alarms, or 0 if none is set.
-func earliest(alarms []store.AlarmTime) (first store.AlarmTime) {
-	for _, at := range alarms {
-		if at != 0 && (first == 0 || at < first) {
-			first = at
-		}
-	}
-	return first
-}
-
-// HasAlarm reports whether the saved state has an alarm. Only the entity's goroutine may call it.
-func (a *Activation) HasAlarm() bool { return a.saved.Alarm != 0 }
-
-// AlarmSalt returns the value that distinguishes a pending alarm from earlier ones for the same time,
-// or 0. Only the entity's goroutine may call it.
-func (a *Activation) AlarmSalt(index int, at time.Time) uint64 {
-	return a.saved.Occurrences.Salt(index, store.AlarmTimeOf(at))
 }
 
 // HandleAcknowledge is the handler of protocol.AcknowledgeEvent.

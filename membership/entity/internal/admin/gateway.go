@@ -67,6 +67,7 @@ func (g *Gateway) Init(_ context.Context, s *genserver.Server) error {
 	g.handle(s, PauseEvent, g.toAllTimed, (*Host).handlePause)
 	g.handle(s, ResumeEvent, g.toAllTimed, (*Host).handleResume)
 	g.handle(s, PurgeEvent, g.toPurger, (*Host).handlePurge)
+	g.handle(s, FormatEvent, g.toAllCurrent, (*Host).handleFormat)
 	genserver.HandleStream(s, ScanPageEvent, g.handleScanPage)
 	genserver.HandleStream(s, protocol.ScanEvent, g.handleScan)
 	return nil
@@ -111,9 +112,14 @@ func (g *Gateway) serveLocal(ctx context.Context, q Request, local hostHandler) 
 	if q.Kind != "" {
 		return Reply{}, protocol.ErrNotHosted
 	}
-	var all Reply // only TopEvent accepts an empty kind
+	var all Reply // an empty kind selects all hosts
 	for _, h := range hosts {
-		all.Loads = topKeys(append(all.Loads, h.top(q.Limit)...), q.Limit)
+		r, err := local(h, ctx, q)
+		if err != nil {
+			return all, err
+		}
+		all.Count += r.Count
+		all.Loads = topKeys(append(all.Loads, r.Loads...), q.Limit)
 	}
 	return all, nil
 }

@@ -44,6 +44,9 @@ type Host struct {
 	Profile *hotkeys.Profile
 	Pause   *pause.Switch // nil for a kind without handlers
 
+	// Format is that of the store. It is nil unless the kind has both a store and handlers.
+	Format *store.Format
+
 	// Delayed returns the next delayed messages to the kind.
 	Delayed func(ctx context.Context, limit int) ([]store.Message, error)
 
@@ -65,15 +68,16 @@ type Method struct {
 
 // States reads the states of a host: [InMemory] or [InStore].
 type States interface {
-	// committed returns the state of a key for which the table holds the given one.
-	committed(ctx context.Context, key, held string) ([]byte, error)
+	// committed returns the record of a key for which the table holds the given state. In memory mode it has
+	// only the state.
+	committed(ctx context.Context, key, held string) (store.Record, error)
 }
 
 // InMemory reads the states of a host in memory mode.
 type InMemory struct{}
 
-func (InMemory) committed(_ context.Context, _, held string) ([]byte, error) {
-	return []byte(held), nil
+func (InMemory) committed(_ context.Context, _, held string) (store.Record, error) {
+	return store.Record{State: []byte(held)}, nil
 }
 
 // InStore reads the states of a host in store mode.
@@ -83,31 +87,36 @@ type InStore struct {
 	Pages Pages
 }
 
-func (s InStore) committed(ctx context.Context, key, _ string) ([]byte, error) {
+func (s InStore) committed(ctx context.Context, key, _ string) (store.Record, error) {
 	// Ask before reading. In the other order, a state that is imported between the two steps would
 	// appear not to exist.
 	mayCreate, _ := s.Table.MayCreate(key)
 	r, err := s.Store.Read(ctx, key)
 	if err == nil && r.Version == 0 && !mayCreate { // it may be in another host's memory
-		return nil, protocol.ErrRetry
+		return store.Record{}, protocol.ErrRetry
 	}
-	return r.State, err
+	return r, err
 }
 
 func (h *Host) handleGet(ctx context.Context, q Request) (Reply, error) {
-	key := string(q.Key)
-	held, active, ok := h.Table.Peek(key)
-	if !ok {
-		return Reply{}, protocol.ErrRetry
-	}
-	state, err := h.States.committed(ctx, key, held)
+	r, active, err := h.read(ctx, string(q.Key))
 	if err != nil {
 		return Reply{}, err
 	}
-	if len(state) == 0 {
-		state = nil
+	if len(r.State) == 0 {
+		r.State = nil
 	}
-	return Reply{Snapshot: Snapshot{Host: h.Self, Active: active, State: state}}, nil
+	return Reply{Snapshot: Snapshot{Host: h.Self, Active: active, State: r.State}}, nil
+}
+
+// read returns the committed record of a key that the host owns.
+func (h *Host) read(ctx context.Context, key string) (r store.Record, active bool, err error) {
+	held, active, ok := h.Table.Peek(key)
+	if !ok {
+		return r, false, protocol.ErrRetry
+	}
+	r, err = h.States.committed(ctx, key, held)
+	return r, active, err
 }
 
 // handleCall converts a request in JSON by the type of its handler, and makes the call.

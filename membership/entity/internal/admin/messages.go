@@ -162,7 +162,7 @@ func (q Request) validate(event string) error {
 	switch {
 	case (event == TopEvent || event == PendingEvent || event == DelayedEvent || event == ListEvent) && (q.Limit < 1 || q.Limit > MaxRows):
 		return fmt.Errorf("%w: got a limit of %d, want 1 to %d", transport.ErrBadRequest, q.Limit, MaxRows)
-	case event == TopEvent && q.Kind == "":
+	case event == TopEvent && q.Kind == "", event == FormatEvent && q.Limit == 0:
 		return nil
 	case protocol.CheckName("kind", q.Kind) != nil:
 		return fmt.Errorf("%w: invalid kind name %.64q", transport.ErrBadRequest, q.Kind)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -97,15 +96,19 @@ func (h *Host) set(ctx context.Context, s NewState, q Request) (written bool, er
 	}
 	// An import that writes nothing must not stop the entities that are in use.
 	if held, active, _ := h.Table.Peek(key); active && !q.Overwrite {
-		if old, err := h.States.committed(ctx, key, held); err == nil && len(old) > 0 {
-			return false, keep(old, state)
+		if old, err := h.States.committed(ctx, key, held); err == nil && len(old.State) > 0 {
+			return false, keep(old.State, state)
 		}
 	}
 	err = h.withState(ctx, key, func(c commit.Committer, old commit.Snapshot) error {
 		if len(old.State) > 0 && !q.Overwrite {
 			return keep(old.State, state)
 		}
-		err := h.replace(ctx, c, key, h.successor(key, old, state, alarms))
+		next := restored(old, state, alarms)
+		if q.Single {
+			next = h.successor(key, old, state, alarms)
+		}
+		err := h.replace(ctx, c, key, next)
 		written = err == nil
 		return err
 	})
@@ -155,24 +158,24 @@ func (h *Host) replace(ctx context.Context, c commit.Committer, key string, s co
 // successor returns the snapshot that replaces old with a state that has the given alarms. As after a
 // method, an alarm that keeps its time keeps its Tx.ID.
 func (h *Host) successor(key string, old commit.Snapshot, state []byte, alarms []store.AlarmTime) commit.Snapshot {
-	next := commit.Snapshot{State: state, Occurrences: old.Occurrences}
-	if len(alarms) == 0 {
-		// The alarm of another program, such as the next release, lasts as long as the key has a state.
-		if len(state) > 0 {
-			next.Alarm = old.Alarm
-		}
-		return next
-	}
 	before, err := h.Program.CheckState(key, old.State)
 	if err != nil { // no handler has run on the unreadable state, so its alarms are still pending
 		before = alarms
 	}
-	next.Occurrences = old.Occurrences.Advance(before, alarms, dedup.NoAlarm, time.Now(), rand.Uint64()|1)
-	for _, at := range alarms {
-		if at != 0 && (next.Alarm == 0 || at < next.Alarm) {
-			next.Alarm = at
-		}
-	}
+	next := old
+	next.SetAlarms(before)
+	next.State = state
+	next.Advance(alarms, dedup.Cause{Ran: dedup.NoAlarm})
+	return next
+}
+
+// restored is like successor for an import. Its alarms are not new: they may have run since the export, and
+// must then have the same Tx.ID again. So must those that they schedule.
+func restored(old commit.Snapshot, state []byte, alarms []store.AlarmTime) commit.Snapshot {
+	next := old
+	next.State = state
+	next.SetAlarms(alarms)
+	next.Occurrences.Fired = 0
 	return next
 }
 

@@ -6,9 +6,11 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/clusterluck/clusterluck/membership/entity/internal/dedup"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/flow"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
@@ -20,13 +22,14 @@ const (
 )
 
 // ErrSchema reports that hosts differ in their [Schema], or that it has changed during a rewrite.
-var ErrSchema = genserver.NewError("entity-schema", "a rollout changes the state's type, Store or Document; finish it, and start the rewrite again")
+var ErrSchema = genserver.NewError("entity-schema", "a rollout changes the state's type, the alarms, Store or Document; finish it, and start the rewrite again")
 
 // A Schema describes the form in which a host saves its states.
 type Schema struct {
 	State     uint64 `cbor:"1,keyasint,omitempty"` // a hash of the state's type
 	Stored    bool   `cbor:"2,keyasint,omitempty"`
 	Documents bool   `cbor:"3,keyasint,omitempty"`
+	Alarms    int    `cbor:"4,keyasint,omitempty"` // their number
 }
 
 // A Position is a point in a rewrite's walk over a store: first the states, and then the documents, which
@@ -91,21 +94,40 @@ func (h *Host) handleRewrite(ctx context.Context, q Request) (Reply, error) {
 	return Reply{Results: results}, nil
 }
 
-// rewrite saves a key again if its state or its document needs that.
+// rewrite saves a key again if its state, its alarms or its document needs that.
 func (h *Host) rewrite(ctx context.Context, key string, hasDocuments bool, at Position) (upgraded bool, err error) {
-	r, err := h.handleGet(ctx, Request{Key: []byte(key)})
+	r, _, err := h.read(ctx, key)
 	if err != nil {
 		return false, err
 	}
-	state := r.Snapshot.State
+	state := r.State
 	if at.Documents && len(state) > 0 { // the walk over the states has covered it
 		return false, nil
 	}
 	outdated, err := h.Program.NeedsUpgrade(key, state)
-	if err != nil || !outdated && !hasDocuments {
+	if err != nil || !outdated && !hasDocuments && h.alarmsCurrent(key, r) {
 		return false, err
 	}
 	// A call takes its turn among the key's handlers, whereas holding the key would kill a slow one.
 	_, err = h.Routes.Rewrite(h.Kind).Invoke(ctx, key, protocol.Invocation{}, route.Idempotent)
 	return outdated && err == nil, err
+}
+
+// alarmsCurrent reports whether a key certainly has the alarms that the program derives, and no others.
+func (h *Host) alarmsCurrent(key string, r store.Record) bool {
+	if h.Pause == nil { // a kind without handlers
+		return true
+	}
+	if !h.Commits.Durable() {
+		meta, dormant := h.Table.DormantMeta(key)
+		if !dormant { // only the entity has its metadata
+			return false
+		}
+		r.Meta = []byte(meta)
+	}
+	meta, metaErr := dedup.ParseMeta(r.Meta)
+	declared, stateErr := h.Program.CheckState(key, r.State)
+	want := meta.Alarms.With(declared).First(len(declared))
+	_, row := want.Next(meta.Alarm)
+	return metaErr == nil && stateErr == nil && slices.Equal(want, meta.Alarms) && row == meta.Alarm
 }

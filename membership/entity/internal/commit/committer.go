@@ -5,7 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/dedup"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/flow"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
@@ -36,8 +35,8 @@ type Committer interface {
 	// set, the activation has no valid copy.
 	Load(ctx context.Context, need Freshness, stale bool) (s Snapshot, loaded bool, err error)
 
-	// Schedule sets the alarm that the program derives from a state that Load has just returned. It
-	// can differ from the stored one after a change to the program.
+	// Schedule sets the alarms of the committed state, if they differ from the stored ones, as after a change to
+	// the program. No commit may be in flight.
 	Schedule(ctx context.Context, s Snapshot) error
 
 	// RepairDocument is like Schedule for s.Document. After ErrDocument, the loaded state is still usable.
@@ -129,14 +128,6 @@ const (
 
 // CacheAge is the time after which a [Recent] state is checked against the store.
 const CacheAge = 2 * time.Second
-
-// A Snapshot is an encoded state with its alarms.
-type Snapshot struct {
-	State       []byte          // empty for no state
-	Alarm       store.AlarmTime // the earliest
-	Occurrences dedup.Occurrences
-	Document    *store.Document // nil leaves the stored one alone
-}
 
 // A Run is the outcome of one handler, before it has taken effect.
 type Run struct {

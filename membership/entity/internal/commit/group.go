@@ -131,7 +131,7 @@ func (c *storeCommitter) holdLocked(r *Run, write bool) {
 		}
 		// A failure is not kept, because a temporary one would last as long as the ID.
 		if inv.RequestID != nil && !r.Repeated && !r.Result.Failed() {
-			c.meta.AddRequest(inv.RequestID, r.Result, time.Now().Add(c.mode.KeepRequests))
+			c.meta.AddRequest(inv.RequestID, r.Result, time.Now(), c.mode.KeepRequests)
 		}
 	}
 	g.replies = append(g.replies, r.Reply)
@@ -209,8 +209,8 @@ func (c *storeCommitter) sealLocked(g *group) {
 	}
 	c.meta.Trim(time.Now())
 	g.alarm = c.rowAlarmLocked(&g.last)
+	g.last.SaveAlarms(&c.meta)
 	c.meta.Alarm = g.alarm
-	c.meta.Occurrences = g.last.Occurrences
 	c.sealDocumentLocked(g)
 	g.meta, g.metaErr = c.meta.Encode()
 }

@@ -23,7 +23,7 @@ type Memory struct {
 func (m *Memory) Open(key, state, meta string, _ Activation) Committer {
 	now := time.Now()
 	c := &memoryCommitter{mode: m, key: key, opened: now, meta: dedup.Unpack(meta, now)}
-	c.committed = Snapshot{State: []byte(state), Occurrences: c.meta.Occurrences}
+	c.committed = SnapshotOf([]byte(state), &c.meta)
 	return c
 }
 
@@ -69,7 +69,8 @@ func (c *memoryCommitter) Schedule(_ context.Context, s Snapshot) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.revoked {
-		c.committed.Alarm = s.Alarm
+		c.committed = s
+		s.SaveAlarms(&c.meta)
 		c.mode.Alarms.Set(c.key, s.Alarm)
 	}
 	return nil
@@ -150,7 +151,7 @@ func (c *memoryCommitter) Commit(_ context.Context, r *Run) error {
 		setAlarm(c.mode.Alarms, c.key, r.Alarm, r.RanAlarm)
 	}
 	c.committed = r.Snapshot
-	c.meta.Occurrences = r.Occurrences
+	r.SaveAlarms(&c.meta)
 	return nil
 }
 

@@ -8,7 +8,7 @@ func (c *memoryCommitter) Replace(_ context.Context, s Snapshot) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.committed = s
-	c.meta.Occurrences = s.Occurrences
+	s.SaveAlarms(&c.meta)
 	c.mode.Alarms.Set(c.key, 0) // an alarm that keeps its time would also keep its backoff
 	c.mode.Alarms.Set(c.key, s.Alarm)
 	return nil

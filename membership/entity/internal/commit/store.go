@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -229,10 +230,13 @@ func (c *storeCommitter) adopt(r store.Record, guessed bool) (Snapshot, error) {
 	c.meta = meta
 	c.broken = err != nil
 	c.guessed = guessed
-	s := Snapshot{State: r.State, Alarm: meta.Alarm, Occurrences: meta.Occurrences}
+	s := SnapshotOf(r.State, &meta)
 	if len(s.State) == 0 && s.Alarm == meta.DataExpiry() { // see rowAlarmLocked
 		s.Alarm = 0
+		s.Alarms = nil
+		c.meta.Alarms = nil
 	}
+	c.meta.LimitRequests(c.mode.KeepRequests, c.checked)
 	return s, err
 }
 
@@ -258,8 +262,9 @@ func (c *storeCommitter) erasesReceiptsLocked(r *Run) bool {
 func (c *storeCommitter) Schedule(ctx context.Context, s Snapshot) error {
 	c.mu.Lock()
 	want := c.rowAlarmLocked(&s)
+	stored := c.meta.Alarms
 	c.mu.Unlock()
-	if want == c.alarm {
+	if want == c.alarm && slices.Equal(s.Alarms, stored) {
 		// An alarm that is already due may be in its backoff, or dropped. Only the store knows.
 		if want == 0 || want.Time().After(time.Now()) {
 			c.schedule(want, false)

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"maps"
+	"slices"
 
 	"github.com/fxamacker/cbor/v2"
 
@@ -21,6 +22,8 @@ const (
 	metaOccurrences = 8
 	metaRequests    = 9
 	metaDocument    = 10
+	metaAlarms      = 11
+	metaLatest      = 12
 )
 
 // The major types of CBOR.
@@ -41,7 +44,8 @@ func ParseMeta(data []byte) (Meta, error) {
 	err := wire.Unmarshal(data, &m.unknown)
 	fields := map[uint64]any{
 		metaAlarm: &m.Alarm, metaExpired: &m.expired, metaSessions: &m.sessions, metaRows: &m.rows,
-		metaOccurrences: &m.Occurrences, metaRequests: &m.requests, metaDocument: &m.Document,
+		metaOccurrences: &m.Occurrences, metaRequests: &m.requests, metaDocument: &m.Document, metaAlarms: &m.Alarms,
+		metaLatest: &m.latest,
 	}
 	for key, field := range fields {
 		if raw, ok := m.unknown[key]; ok && err == nil {
@@ -51,6 +55,9 @@ func ParseMeta(data []byte) (Meta, error) {
 	}
 	if err != nil {
 		return Meta{}, fmt.Errorf("%w: invalid metadata: %v", protocol.ErrBadState, err)
+	}
+	if len(m.Alarms) == 0 {
+		m.Alarms = impliedAlarms(m.Alarm)
 	}
 	return m, nil
 }
@@ -107,6 +114,15 @@ func (m *Meta) encodeKnown() []byte {
 	if m.Document != (DocumentHash{}) {
 		b[0]++
 		b = appendBytes(append(b, metaDocument), m.Document[:])
+	}
+	if len(m.Alarms) > 0 && !slices.Equal(m.Alarms, impliedAlarms(m.Alarm)) {
+		b[0]++
+		b = appendAlarms(append(b, metaAlarms), m.Alarms)
+	}
+	if len(m.requests) > 0 && m.latest.Written != 0 {
+		b[0]++
+		b = appendBytes(append(b, metaLatest, cborArray|2), m.latest.Name[:])
+		b = appendInt(b, int64(m.latest.Written))
 	}
 	return b
 }

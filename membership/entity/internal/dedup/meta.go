@@ -34,6 +34,9 @@ type Meta struct {
 	// Alarm is the time in the key's alarm row.
 	Alarm store.AlarmTime
 
+	// Alarms holds the alarms that share the row.
+	Alarms Alarms
+
 	// Occurrences distinguishes the IDs of the key's alarms.
 	Occurrences Occurrences
 
@@ -43,6 +46,7 @@ type Meta struct {
 	expired  int64 // the expiry watermark: the latest start of a call in a dropped session
 	sessions []session
 	requests []request
+	latest   latestRequest
 	rows     consumedRows
 	unknown  map[uint64]cbor.RawMessage // the entries of later releases
 }

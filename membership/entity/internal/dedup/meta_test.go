@@ -76,6 +76,7 @@ func TestMetaRoundTrip(t *testing.T) {
 		s := session{Client: n, LowWater: n + 1, Began: int64(n), Written: ^int64(n), Receipts: []receipt{{Seq: n, Result: make([]byte, 1+n%(1<<17))}}}
 		want := Meta{Alarm: store.AlarmTime(n), expired: -int64(n), sessions: slices.Repeat([]session{s}, 1+int(n%29))}
 		want.Occurrences = Occurrences{Fired: store.AlarmTime(n), Salts: []Salt{{Index: int(n % 300), At: store.AlarmTime(n), Value: n}}}
+		want.Alarms = Alarms{{}, {At: store.AlarmTime(n | 1), NotBefore: store.AlarmTime(n)}}
 		data, _ := want.Encode()
 		got, err := ParseMeta(data)
 		if got.unknown = nil; err != nil || !reflect.DeepEqual(got, want) {

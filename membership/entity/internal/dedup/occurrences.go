@@ -1,7 +1,10 @@
 package dedup
 
 import (
-	"time"
+	"cmp"
+	"crypto/sha256"
+	"encoding/binary"
+	"math/rand/v2"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
@@ -12,14 +15,14 @@ import (
 //
 // An ID derives from the key, the alarm's index and its time, as in releases that lack this type. That
 // is unique for a time that has not come yet, because no alarm runs early. Only an occurrence whose time
-// has passed gets a random salt in addition. So an alarm usually has one ID on hosts of all releases,
-// and a key can be forgotten after its deletion.
+// had passed for its [Cause] gets a salt in addition. So an alarm usually has one ID on hosts of all
+// releases, and a key can be forgotten after its deletion.
 //
 // A value is immutable, and the zero value has no salts.
 type Occurrences struct {
 	_ struct{} `cbor:",toarray"`
 
-	// Fired is the latest time of an alarm that has run. It has passed even if this host's clock is behind.
+	// Fired is the latest time for which an alarm may have run. It has passed even if this host's clock is behind.
 	Fired store.AlarmTime
 
 	Salts []Salt
@@ -46,24 +49,48 @@ func (o Occurrences) Salt(index int, at store.AlarmTime) uint64 {
 	return 0
 }
 
-// Advance returns the occurrences after a commit that changes the times of a key's alarms from before
-// to after, and that has run the alarm with the index ran. The salt must be random, and not 0.
-func (o Occurrences) Advance(before, after []store.AlarmTime, ran int, now time.Time, salt uint64) Occurrences {
-	next := Occurrences{Fired: o.Fired}
-	if ran != NoAlarm {
-		next.Fired = max(next.Fired, before[ran])
+// A Cause is the work that changes a key's alarms. Salts depend on it, and not on the clock or on chance, so
+// that work which runs again after a restore schedules alarms with the same IDs.
+type Cause struct {
+	ID    string          // its Tx.ID, or empty if it has none
+	Since store.AlarmTime // when the message was sent or the alarm was due; 0 for now
+	Ran   int             // the index of the alarm that it has run, or NoAlarm
+}
+
+func (c Cause) salt() uint64 {
+	if c.ID == "" {
+		return rand.Uint64() | 1
 	}
-	passed := max(next.Fired, store.AlarmTimeOf(now))
-	for i, at := range after {
+	sum := sha256.Sum256([]byte(c.ID))
+	return binary.BigEndian.Uint64(sum[:]) | 1
+}
+
+// Advance returns the occurrences after a commit that changes a key's alarms from before to after.
+func (o Occurrences) Advance(before, after Alarms, c Cause, now store.AlarmTime) Occurrences {
+	continues := func(i int) bool { return before.At(i) == after.At(i) && i != c.Ran }
+	next := Occurrences{Fired: o.Fired}
+	if c.Ran != NoAlarm {
+		next.Fired = max(next.Fired, before.At(c.Ran))
+	}
+	passed := max(next.Fired, cmp.Or(c.Since, now))
+	for i, alarm := range after {
 		var value uint64
-		switch continues := at == before[i] && i != ran; {
-		case continues:
-			value = o.Salt(i, at)
-		case at != 0 && at <= passed:
-			value = salt
+		switch {
+		case continues(i):
+			value = o.Salt(i, alarm.At)
+		case alarm.At != 0 && alarm.At <= passed:
+			value = c.salt()
+			next.Fired = passed // the alarm may go on to the times that a forgotten key has used
 		}
 		if value != 0 {
-			next.Salts = append(next.Salts, Salt{Index: i, At: at, Value: value})
+			next.Salts = append(next.Salts, Salt{Index: i, At: alarm.At, Value: value})
+		}
+	}
+	// An overdue alarm that is canceled may have had attempts, unless it has waited behind the one that ran.
+	for i, alarm := range before {
+		attempted := alarm.At <= now && (c.Ran == NoAlarm || alarm.NotBefore != 0)
+		if attempted && !continues(i) {
+			next.Fired = max(next.Fired, alarm.At)
 		}
 	}
 	return next

@@ -24,6 +24,29 @@ type request struct {
 	Result  []byte
 }
 
+// A latestRequest holds the time of a key's last request, which no other follows. Hosts up to commit 1885cef add
+// requests without updating it, so it names its request.
+type latestRequest struct {
+	_       struct{} `cbor:",toarray"`
+	Name    [16]byte
+	Written store.AlarmTime
+}
+
+// LimitRequests applies a Kind.KeepRequests that may be shorter than the one under which the requests were added.
+func (m *Meta) LimitRequests(keep time.Duration, now time.Time) {
+	if len(m.requests) == 0 {
+		return
+	}
+	written := now
+	if m.requests[len(m.requests)-1].ID.Name == m.latest.Name {
+		written = m.latest.Written.Time()
+	}
+	limit := store.AlarmTimeOf(written.Add(keep))
+	for i := range m.requests {
+		m.requests[i].Expires = min(m.requests[i].Expires, limit)
+	}
+}
+
 // LookupRequest returns the result of a call whose handler must not run: the first result of a request that
 // is repeated, or a failure if the ID belongs to another request or could not be kept.
 func (m *Meta) LookupRequest(id *protocol.RequestID, now time.Time) (r protocol.Result, found bool) {
@@ -41,9 +64,11 @@ func (m *Meta) LookupRequest(id *protocol.RequestID, now time.Time) (r protocol.
 }
 
 // AddRequest keeps the result of a request that [Meta.LookupRequest] has not found.
-func (m *Meta) AddRequest(id *protocol.RequestID, r protocol.Result, expires time.Time) {
+func (m *Meta) AddRequest(id *protocol.RequestID, r protocol.Result, now time.Time, keep time.Duration) {
+	m.latest = latestRequest{Name: id.Name, Written: max(m.latest.Written, store.AlarmTimeOf(now))}
+
 	// A short result points into its transaction, which the request must not keep alive.
-	m.requests = append(m.requests, request{ID: *id, Expires: store.AlarmTimeOf(expires), Result: slices.Clone(r)})
+	m.requests = append(m.requests, request{ID: *id, Expires: store.AlarmTimeOf(now.Add(keep)), Result: slices.Clone(r)})
 
 	// Dropping the largest result makes room for the new one, and spares the many small ones.
 	size, largest := 0, &m.requests[0]

@@ -22,7 +22,7 @@ func TestRequestsAreNeverForgottenEarly(t *testing.T) {
 		if isLarge(n) {
 			result = make(protocol.Result, maxRequestResults/4)
 		}
-		m.AddRequest(id(n), result, expires)
+		m.AddRequest(id(n), result, now, time.Hour)
 	}
 	m.Trim(expires.Add(-time.Microsecond))
 	data, _ := m.Encode()
@@ -43,5 +43,30 @@ func TestRequestsAreNeverForgottenEarly(t *testing.T) {
 	}
 	if _, found := m.LookupRequest(id(maxRequests), expires); found {
 		t.Error("expired requests count toward the limit")
+	}
+}
+
+func TestLimitRequests(t *testing.T) {
+	began := time.Unix(1_700_000_000, 0)
+	now := began.Add(time.Hour)
+	id := protocol.NewRequestID("kind", "key", "m", "id", nil)
+	for _, tt := range []struct {
+		keep          time.Duration
+		oldHost, want bool
+	}{
+		{time.Hour, false, false},
+		{time.Hour + time.Second, false, true},
+		{time.Minute, true, true}, // the time of its request is unknown
+	} {
+		var m Meta
+		m.AddRequest(id, protocol.Result{protocol.ResultReply}, began, 24*time.Hour)
+		if tt.oldHost {
+			m.requests = append(m.requests, request{Expires: m.requests[0].Expires})
+		}
+		m = Unpack(m.Pack(), now)
+		m.LimitRequests(tt.keep, now)
+		if _, found := m.LookupRequest(id, now); found != tt.want {
+			t.Errorf("%+v: found the request: %t", tt, found)
+		}
 	}
 }

@@ -32,7 +32,9 @@ type InStore struct {
 
 // A Deriver derives the rows that a store keeps with an encoded state.
 type Deriver interface {
-	AlarmOf(key, state string) store.AlarmTime
+	// Schedule updates the alarms in the metadata of a state.
+	Schedule(key, state string, meta *dedup.Meta)
+
 	DocumentOf(key string, state []byte) (*store.Document, error)
 }
 
@@ -145,10 +147,7 @@ func (m *batchImport) commitOf(s protocol.State, doc *store.Document) store.Comm
 	now := time.Now()
 	meta := dedup.Unpack(s.Meta, now)
 	meta.TrimForStore()
-	meta.Alarm = 0
-	if s.Data != "" {
-		meta.Alarm = m.Program.AlarmOf(s.Key, s.Data)
-	}
+	m.Program.Schedule(s.Key, s.Data, &meta)
 	c := store.Commit{Key: s.Key, State: []byte(s.Data)}
 	if doc != nil {
 		c.SetDocument = true

@@ -117,7 +117,7 @@ func (m InMemory) accept(from string, b protocol.Batch) transfer {
 	alarms := make([]store.AlarmTime, len(b.States))
 	for i, s := range b.States {
 		if s.Data != "" {
-			alarms[i] = m.Program.AlarmOf(s.Key, s.Data)
+			alarms[i] = m.Program.AlarmOf(s.Key, s.Data, s.Meta)
 		}
 	}
 	if !b.Extended() { // the keys may have had receipts before they passed through an earlier release

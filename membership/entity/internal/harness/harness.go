@@ -43,6 +43,7 @@ type Types struct {
 	DropsUnknown bool           // the kind drops the unknown fields of a state
 	Upgrades     []reflect.Type // those that Kind.Upgrade tries to decode
 	Handlers     []Signature
+	Alarms       []func(state any) time.Time // each takes a pointer to a State
 }
 
 // A Signature describes a method or a view.

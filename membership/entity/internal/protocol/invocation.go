@@ -2,6 +2,7 @@ package protocol
 
 import (
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"math/rand/v2"
 	"strconv"
@@ -22,7 +23,7 @@ const (
 )
 
 // RewriteEvent is like a method that saves the state and its document again. Only the entities of a kind
-// with an Upgrade or a Document handle it.
+// with an Upgrade or Handlers handle it.
 const RewriteEvent = "$rewrite"
 
 // AcknowledgeEvent tells an entity that the client has the result of a call. The request is an
@@ -61,6 +62,9 @@ type Invocation struct {
 
 	// RequestID is set for a call that other calls may repeat. Such a call travels with [RequestIDStore].
 	RequestID *RequestID `cbor:"19,keyasint,omitempty"`
+
+	// TxID is that of the message's [MessageBody].
+	TxID []byte `cbor:"20,keyasint,omitempty"`
 }
 
 const (
@@ -76,6 +80,20 @@ const (
 type MessageBody struct {
 	Request []byte            `cbor:"1,keyasint"`
 	Trace   map[string]string `cbor:"2,keyasint,omitempty"` // of the sender; see MessageTrace
+
+	// TxID, unless it is empty, is the entity.Tx.ID of the message's runs, in place of the ID of its row. Releases
+	// up to commit 1885cef ignore it.
+	TxID []byte `cbor:"3,keyasint,omitempty"`
+}
+
+// A Receiver is the destination of a message.
+type Receiver struct{ Kind, Key, Method string }
+
+// DeriveTxID returns the TxID of a message from that of its sender, which has sent the given number of earlier
+// messages to the same receiver. It omits the request, which may contain the time. It must never change.
+func DeriveTxID(sender string, to Receiver, earlier int) []byte {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%s %x %x %x %d", sender, to.Kind, to.Key, to.Method, earlier))
+	return sum[:16]
 }
 
 // MessageTrace returns the trace of ctx, unless that could not travel in the header of a delivery,

@@ -41,11 +41,12 @@ func CallEvent[Rep any](ctx context.Context, r *Router, key, event string, req a
 
 // Call calls a method or a view, and decodes its reply.
 func Call[Req, Rep any](ctx context.Context, t *Target, key string, req Req) (Rep, error) {
-	return CallWithID[Req, Rep](ctx, t, key, "", req)
+	return CallWithID[Req, Rep](ctx, t, key, "", "", req)
 }
 
-// CallWithID is like [Call] with a request ID, unless id is empty.
-func CallWithID[Req, Rep any](ctx context.Context, t *Target, key, id string, req Req) (rep Rep, err error) {
+// CallWithID is like [Call] with a request ID, unless id is empty. If sharesIDs is not empty, the ID belongs to the
+// method with that name.
+func CallWithID[Req, Rep any](ctx context.Context, t *Target, key, sharesIDs, id string, req Req) (rep Rep, err error) {
 	inv, err := newInvocation(t, key, req)
 	if err != nil {
 		return rep, err
@@ -56,7 +57,14 @@ func CallWithID[Req, Rep any](ctx context.Context, t *Target, key, id string, re
 		if err != nil {
 			return rep, t.router.Undelivered(key, t.event, fmt.Errorf("%w: %w", transport.ErrBadRequest, err))
 		}
-		inv.RequestID = protocol.NewRequestID(t.router.kind, key, t.event, id, content)
+		owner := t.event
+		if sharesIDs != "" {
+			owner = protocol.MethodPrefix + sharesIDs
+		}
+		if owner != t.event { // it is another request even with equal fields, or its caller would misread the reply
+			content = append(content, t.event...)
+		}
+		inv.RequestID = protocol.NewRequestID(t.router.kind, key, owner, id, content)
 		inv.Store = protocol.RequestIDStore
 	}
 	result, err := t.Invoke(ctx, key, inv, t.policy)

@@ -37,16 +37,16 @@ var ErrUnfinishedCopy = fmt.Errorf("%w: the Store is the destination of a copy t
 var errSealed = fmt.Errorf("%w: the Store is sealed, because entity.CopyStore has moved its rows to another; "+
 	"use that one, or call entity.UnsealStore", protocol.ErrConfig)
 
-// Identify returns the random ID of a store, which it creates if the store has none. Its error
-// is that of [ID.Usable], or wraps ErrStore.
+// Identify returns the random ID of a store, which it creates with the current [Format] if the store has none.
+// Its error is that of [ID.Usable], or wraps ErrStore.
 func Identify(ctx context.Context, b Backend) (string, error) {
-	limit := 2 * TimeoutOf(b) // for a read and a write
+	limit := 4 * TimeoutOf(b) // for two reads and two writes
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for {
 		id, err := ReadID(ctx, b)
 		if err == nil && id.Name == "" {
-			id, err = id.replace(ctx, b, newID())
+			id, err = id.create(ctx, b)
 		}
 		switch {
 		case err == nil:
@@ -120,6 +120,14 @@ func (id ID) EndCopy(ctx context.Context, b Backend) error {
 		return fmt.Errorf("another copy to this store has begun: %w", err)
 	}
 	return err
+}
+
+// create writes the format first, so that a crash cannot leave a new store in the old one.
+func (id ID) create(ctx context.Context, b Backend) (ID, error) {
+	if err := writeFormat(ctx, b, currentFormat); err != nil {
+		return ID{}, err
+	}
+	return id.replace(ctx, b, newID())
 }
 
 func (id ID) replace(ctx context.Context, b Backend, state string) (ID, error) {

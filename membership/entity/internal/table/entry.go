@@ -107,6 +107,17 @@ func (t *Table) Peek(key string) (state string, active, ok bool) {
 	return t.committedStateLocked(e), e.held, true
 }
 
+// DormantMeta returns the encoded metadata of a key. It reports false unless the key is dormant.
+func (t *Table) DormantMeta(key string) (meta string, ok bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	e := t.lookupLocked(key)
+	if e == nil || e.held {
+		return "", false
+	}
+	return e.meta, true
+}
+
 func (t *Table) checkLocked(key string) (ready bool, err error) {
 	switch {
 	case t.life.Err() != nil:

@@ -71,7 +71,7 @@ func (t *Table) absorbDuplicatesLocked(e *entry) (remaining []duplicate) {
 // startMergeLocked merges duplicates into the state of e in the background.
 func (t *Table) startMergeLocked(e *entry, duplicates []duplicate) {
 	m := &merge{entry: e, state: e.state, unmerged: len(duplicates)}
-	here := duplicate{state: e.state, provisional: e.provisional}
+	here := duplicate{state: e.state, meta: e.meta, provisional: e.provisional}
 	for _, d := range duplicates {
 		e.provisional = e.provisional && d.provisional
 	}
@@ -94,7 +94,7 @@ func (t *Table) runMerge(m *merge, here duplicate, duplicates []duplicate) {
 			t.config.Log.Error("failed to merge two states of one entity", "key", key, "err", err)
 		}
 	}
-	alarm := t.config.Program.AlarmOf(key, here.state)
+	alarm := t.config.Program.AlarmOf(key, here.state, here.meta)
 
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -57,8 +57,8 @@ type Program interface {
 	// Merge applies Kind.Merge. It returns nil if the kind has none.
 	Merge(key string, here, arrived []byte) ([]byte, error)
 
-	// AlarmOf returns the time of a state's earliest alarm.
-	AlarmOf(key, state string) store.AlarmTime
+	// AlarmOf returns the time of the next alarm of a state that has the given encoded metadata.
+	AlarmOf(key, state, meta string) store.AlarmTime
 }
 
 // A Table holds the keys of one host. It is safe for concurrent use.

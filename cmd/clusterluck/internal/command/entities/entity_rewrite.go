@@ -19,9 +19,10 @@ func newEntityRewriteCommand(e *app.Env) *cobra.Command {
 	w := rewrite{env: e}
 	cmd := &cobra.Command{
 		Use:   "rewrite KIND",
-		Short: "convert a kind's states through Upgrade, and rebuild its documents",
+		Short: "convert a kind's states through Upgrade, and rebuild its alarms and documents",
 		Long: `rewrite saves each state that needs Kind.Upgrade in its current form, writes each document again, and
-deletes the documents that have no state. Run it once every host has the new program. The hosts
+deletes the documents that have no state. It schedules new and changed alarms, and retires those that
+the program does not declare. Run it once every host has the new program. The hosts
 keep serving, and rewrite waits for busy keys; --timeout limits only the connection.
 
 After exit code 0, no saved state needs Upgrade. If a state or a document is refused, rewrite lists

@@ -326,5 +326,5 @@ func InvocationOf(ctx context.Context, d *Delivery) (context.Context, protocol.I
 	if body.Trace != nil {
 		ctx = genserver.WithDetached(genserver.WithTrace(ctx, body.Trace))
 	}
-	return ctx, protocol.Invocation{Request: body.Request, Message: d.ID, Retries: d.Attempts - 1, Ticket: d.ticket}, nil
+	return ctx, protocol.Invocation{Request: body.Request, Message: d.ID, TxID: body.TxID, Retries: d.Attempts - 1, Ticket: d.ticket}, nil
 }

@@ -1,0 +1,94 @@
+package store
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+)
+
+// The record of [OwnKind] that holds the format, and its states. A store with an ID and without the record
+// has the old format.
+const (
+	formatKey     = "format"
+	oldFormat     = "1"
+	currentFormat = "2"
+)
+
+// A Format tells a host what it may write. The old format has only data that hosts up to commit 1885cef
+// understand. Hosts always read both, so they need not learn of an upgrade at the same time.
+//
+// A Format is safe for concurrent use.
+type Format struct {
+	records Backend
+	current atomic.Bool
+}
+
+// LoadFormat returns the format of a store that has an ID. Its error wraps ErrStore, or ErrConfig for the format
+// of a later release.
+func LoadFormat(ctx context.Context, b Backend) (*Format, error) {
+	r, err := readFormat(ctx, b)
+	if err != nil {
+		return nil, err
+	}
+	f := &Format{records: b}
+	f.current.Store(string(r.State) == currentFormat)
+	return f, nil
+}
+
+// Current reports whether the store has the current format. It is false if f is nil.
+func (f *Format) Current() bool { return f != nil && f.current.Load() }
+
+// Upgrade switches the store to the current format. After an error, it may have done so.
+func (f *Format) Upgrade(ctx context.Context) error {
+	if err := writeFormat(ctx, f.records, currentFormat); err != nil {
+		return err
+	}
+	f.current.Store(true)
+	return nil
+}
+
+// CopyFormat gives a store the format of the one that has the given ID.
+func CopyFormat(ctx context.Context, from, to Backend, source ID) error {
+	if source.Name == "" { // no host has used it
+		return writeFormat(ctx, to, currentFormat)
+	}
+	r, err := readFormat(ctx, from)
+	if err != nil {
+		return err
+	}
+	return writeFormat(ctx, to, cmp.Or(string(r.State), oldFormat))
+}
+
+func readFormat(ctx context.Context, b Backend) (Record, error) {
+	r, err := within(ctx, TimeoutOf(b), func(ctx context.Context) (Record, error) { return b.Fetch(ctx, formatKey) })
+	if err != nil {
+		return r, fmt.Errorf("%w: cannot read the format of the Store: %w", protocol.ErrStore, err)
+	}
+	switch string(r.State) {
+	case "", oldFormat, currentFormat:
+		return r, nil
+	}
+	return r, fmt.Errorf("%w: the Store has the format %.16q of a later release", protocol.ErrConfig, r.State)
+}
+
+func writeFormat(ctx context.Context, b Backend, format string) error {
+	for {
+		r, err := readFormat(ctx, b)
+		if err != nil || string(r.State) == format {
+			return err
+		}
+		_, err = within(ctx, TimeoutOf(b), func(ctx context.Context) (uint64, error) {
+			return b.Commit(ctx, Commit{Key: formatKey, Old: r.Version, State: []byte(format)})
+		})
+		switch {
+		case err == nil:
+			return nil
+		case !errors.Is(err, protocol.ErrConflict): // all hosts write at once
+			return fmt.Errorf("%w: cannot write the format of the Store: %w", protocol.ErrStore, err)
+		}
+	}
+}

@@ -1,0 +1,120 @@
+package entity
+
+import (
+	"fmt"
+	"reflect"
+	"strings"
+
+	"github.com/clusterluck/clusterluck/transport/wire"
+)
+
+// This file decodes states, and applies Kind.Upgrade.
+
+// decode replaces *state with the value that data encodes, or the zero value if data is empty.
+func (k *Kind[S]) decode(key string, data []byte, state *S) error {
+	_, err := k.convert(key, data, state)
+	return err
+}
+
+// convert is like decode, and reports whether the state has passed through k.Upgrade.
+func (k *Kind[S]) convert(key string, data []byte, state *S) (upgraded bool, err error) {
+	defer func() {
+		if v := recover(); v != nil { // in a method of the state's type
+			err = fmt.Errorf("%w: panic: %v", ErrBadState, v)
+		}
+	}()
+	*state = *new(S)
+	switch {
+	case len(data) == 0:
+		return false, nil
+	case k.dropsUnknownFields():
+		err = wire.Unmarshal(data, state)
+	default:
+		err = wire.UnmarshalStrict(data, state)
+	}
+	switch {
+	case k.Upgrade == nil:
+	case err == nil:
+		upgraded = k.upgradeZero(key, data, state)
+	default:
+		upgraded = true
+		err = k.upgrade(key, data, state, err)
+	}
+	if err != nil {
+		return false, fmt.Errorf("%w: %v", ErrBadState, err)
+	}
+	return upgraded, nil
+}
+
+// dropsUnknownFields reports whether the kind accepts a state with fields that S lacks.
+func (k *Kind[S]) dropsUnknownFields() bool { return len(k.Handlers) == 0 && k.Upgrade == nil }
+
+// upgrade applies k.Upgrade to a state that failed to decode with the error misfit.
+func (k *Kind[S]) upgrade(key string, data []byte, state *S, misfit error) (err error) {
+	defer func() {
+		if v := recover(); v != nil {
+			err = fmt.Errorf("%v; panic in Upgrade: %v", misfit, v)
+		}
+	}()
+	*state, err = k.Upgrade(key, func(old any) error { return wire.UnmarshalStrict(data, old) })
+	if err != nil {
+		return fmt.Errorf("%v; Upgrade: %v", misfit, err)
+	}
+	return nil
+}
+
+// upgradeZero offers k.Upgrade a state that fits S only because the fields that S lacks are zero, and reports
+// whether it has converted the state. Those fields may also be a later release's, so an earlier type counts only
+// if it has one of them.
+func (k *Kind[S]) upgradeZero(key string, data []byte, state *S) bool {
+	unknown := wire.DroppedFields(data, reflect.TypeFor[S]())
+	if len(unknown) == 0 {
+		return false
+	}
+	defer func() { _ = recover() }() // it declines the state, as an error does
+	recognized := false
+	converted, err := k.Upgrade(key, func(old any) error {
+		if dropsAll(wire.DroppedFields(data, reflect.TypeOf(old)), unknown) {
+			return fmt.Errorf("type %T has none of the state's unknown fields", old)
+		}
+		err := wire.UnmarshalStrict(data, old)
+		recognized = recognized || err == nil
+		return err
+	})
+	if err != nil || !recognized {
+		return false
+	}
+	*state = converted
+	return true
+}
+
+// dropsAll reports whether dropped has each of some paths, or a part that encloses it.
+func dropsAll(dropped, paths map[string]bool) bool {
+	for path := range paths {
+		for _, found := dropped[path]; !found; _, found = dropped[path] {
+			end := strings.LastIndexAny(path, ".[")
+			if end < 0 {
+				return false
+			}
+			path = path[:end]
+		}
+	}
+	return true
+}
+
+// warnDropped logs each field that is set in a state and that the kind drops, once for the host.
+func (p *program[S]) warnDropped(key string, data []byte) {
+	const maxFields = 100 // the keys of a former map could be endless
+	if !p.kind.dropsUnknownFields() || len(data) == 0 {
+		return
+	}
+	for path, set := range wire.DroppedFields(data, reflect.TypeFor[S]()) {
+		if !set || p.droppedCount.Load() >= maxFields {
+			continue
+		}
+		if _, warned := p.dropped.LoadOrStore(path, true); !warned {
+			p.droppedCount.Add(1)
+			p.guard.Log.Warn("an entity's state has a field that this program lacks, and an update drops it; see entity.UnknownFields", "key", key, "field", path)
+		}
+	}
+}
