@@ -40,7 +40,7 @@ Input formats:
   combined:path                 a field of a text or JSON access log: path, uri,
                                 host, user or agent
   redis                         the keys of the commands in MONITOR output
-  json:.user.id                 a field of newline-delimited JSON
+  json:.user.id, json:.args[1]  a field of newline-delimited JSON
   csv:name or csv:2             a column, by header name or by number; csv-comma,
                                 csv-semicolon, csv-tab and csv-bar fix the delimiter
   fields:name or fields:2       a field of a line that is split at white space;

@@ -158,7 +158,14 @@ func (e *env) readTopology(path string, r ringFlags) (*topology.Topology, error)
 	if err != nil {
 		return nil, err
 	}
+	if t.Assignment != nil {
+		return nil, misplacedAssignment(t)
+	}
 	return t, e.override(t, r)
+}
+
+func misplacedAssignment(t *topology.Topology) error {
+	return cli.Usagef("%s: a stored assignment has no weights or zones; pass it to plan --steps as --from, with the nodes as --to", t.Name)
 }
 
 // readSides is like readTopology for two topologies that are to be compared.
@@ -176,6 +183,7 @@ func (e *env) readSides(fromPath, toPath string, r ringFlags) (from, to *topolog
 	}
 	from.Follow(to)
 	to.Follow(from)
+	topology.ScaleWeights(from, to)
 	if err := e.override(from, r); err != nil {
 		return nil, nil, err
 	}

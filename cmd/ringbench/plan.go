@@ -49,7 +49,8 @@ a reassigned table differs from a newly built one.
 
 --steps shows how hashring's Planner moves the data of a partition table: the copies,
 promotions and drops of each safe step. Nodes that --to omits are drained, unless --dead
-names them. --to-rf and --to-partitions change the table itself.
+names them. --to-rf and --to-partitions change the table itself. --from can also be
+the JSON of a hashring.Assignment, with its sizes and its copies in flight.
 
 --from-scheme and --to-scheme select the placement of another system for one side:
 libmemcached, libmemcached-plain, spymemcached, twemproxy, nginx, ringhash, groupcache,
@@ -131,7 +132,12 @@ func (e *env) plan(cmd *cobra.Command, p *planCommand) error {
 	if err != nil {
 		return err
 	}
-	if p.table.partitions > 0 || from.Partitions != nil || to.Partitions != nil {
+	switch {
+	case to.Assignment != nil:
+		return misplacedAssignment(to)
+	case from.Assignment != nil && !p.steps.enabled:
+		return misplacedAssignment(from)
+	case p.table.partitions > 0 || from.Assignment != nil || from.Partitions != nil || to.Partitions != nil:
 		return e.planPartitions(cmd, p, from, to)
 	}
 	if err := e.rejectFlags(cmd, "applies only to a partition table; add --partitions", "rf", "table-seed", "drain", "write", "steps"); err != nil {

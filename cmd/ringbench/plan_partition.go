@@ -56,12 +56,19 @@ func (e *env) planPartitions(cmd *cobra.Command, p *planCommand, from, to *topol
 	if err := e.checkTableFlags(cmd, p, from, to); err != nil {
 		return err
 	}
+	if a := from.Assignment; a != nil {
+		if err := e.rejectFlags(cmd, "is stored in the assignment; --to-rf and --to-partitions change it", "partitions", "rf", "table-seed"); err != nil {
+			return err
+		}
+		side := plan.Side{Name: from.Name, Nodes: len(from.Nodes), Partitions: len(a.Partitions), Replicas: a.Replicas, Seed: a.Seed}
+		return e.planSteps(cmd, p, *a, side, from, to)
+	}
 	before, err := e.tableBefore(cmd, p, from, to)
 	if err != nil {
 		return err
 	}
 	if p.steps.enabled {
-		return e.planSteps(cmd, p, before, from.Name, to)
+		return e.planSteps(cmd, p, before.Assignment(), plan.DescribeTable(from.Name, before), from, to)
 	}
 	after, laterOwners, err := tableAfter(before, to, p.table.drain)
 	if err != nil {
@@ -86,7 +93,7 @@ func (e *env) planPartitions(cmd *cobra.Command, p *planCommand, from, to *topol
 	if err := plan.MovesFit(result, p.json); err != nil {
 		return cli.Usagef("%w", err)
 	}
-	e.checkBalance(result, p.table.drain)
+	e.checkBalance(to, p.table.drain, after.Replicas(), result.Table.Nodes)
 	if from.Partitions != nil && after != to.Partitions {
 		e.checkRefill(result)
 	}
@@ -192,30 +199,33 @@ func tableAfter(before *hashring.PartitionTable, to *topology.Topology, drain []
 }
 
 // checkBalance warns if the new table has too few nodes, or loads them very unevenly.
-func (e *env) checkBalance(p *plan.Plan, drain []string) {
-	var active []int // indexes of the nodes that may hold partitions
-	weight, replicas := 0.0, 0.0
-	for i, n := range p.Nodes {
-		if n.WeightTo > 0 && !slices.Contains(drain, n.ID) {
-			active = append(active, i)
-			weight += float64(n.WeightTo)
-			replicas += float64(p.Table.Nodes[i].ReplicasTo)
-		}
+// Excluded lists the nodes of to that may hold no partitions.
+func (e *env) checkBalance(to *topology.Topology, excluded []string, replicas int, nodes []plan.TableNode) {
+	weights := make(map[string]float64)
+	for _, n := range to.Nodes {
+		weights[n.ID] = float64(n.Weight)
 	}
-	if len(active) <= p.To.Replicas {
-		if len(active) < p.To.Replicas {
-			e.note("warning: %s has only %s for a replication factor of %d", p.To.Name, plural(len(active), "node"), p.To.Replicas)
+	active := slices.DeleteFunc(slices.Clone(nodes), func(n plan.TableNode) bool { return weights[n.ID] == 0 || slices.Contains(excluded, n.ID) })
+	if len(active) <= replicas {
+		if len(active) < replicas {
+			e.note("warning: %s has only %s for a replication factor of %d", to.Name, plural(len(active), "node"), replicas)
 		}
 		return // every node holds every partition
 	}
-	fair := func(i int) float64 { return replicas * float64(p.Nodes[i].WeightTo) / weight }
+	var weight, load, largest float64
+	for _, n := range active {
+		weight += weights[n.ID]
+		load += n.Load
+		largest = max(largest, n.Largest)
+	}
+	fair := func(n plan.TableNode) float64 { return load * weights[n.ID] / weight }
 	// Rounding to whole partitions accounts for one replica.
-	overload := func(i int) float64 { return float64(p.Table.Nodes[i].ReplicasTo-1) / fair(i) }
-	worst := slices.MaxFunc(active, func(i, j int) int { return cmp.Compare(overload(i), overload(j)) })
+	overload := func(n plan.TableNode) float64 { return (n.Load - largest) / fair(n) }
+	worst := slices.MaxFunc(active, func(a, b plan.TableNode) int { return cmp.Compare(overload(a), overload(b)) })
 	const tolerated = 1.25
 	if overload(worst) > tolerated {
 		e.note("warning: node %q holds %s, but its weight calls for %.0f; zones take precedence over weights, and no node can hold a partition twice",
-			p.Nodes[worst].ID, plural(p.Table.Nodes[worst].ReplicasTo, "partition"), fair(worst))
+			worst.ID, plural(worst.ReplicasTo, "partition"), float64(worst.ReplicasTo)*fair(worst)/worst.Load)
 	}
 }
 

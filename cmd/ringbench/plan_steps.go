@@ -50,10 +50,13 @@ func (e *env) checkStepFlags(cmd *cobra.Command, f stepFlags) error {
 }
 
 // planSteps is the plan command with --steps.
-func (e *env) planSteps(cmd *cobra.Command, p *planCommand, before *hashring.PartitionTable, fromName string, to *topology.Topology) error {
-	planner, err := p.planner(before.Nodes(), to.Nodes)
+func (e *env) planSteps(cmd *cobra.Command, p *planCommand, before hashring.Assignment, side plan.Side, from, to *topology.Topology) error {
+	planner, err := p.planner(from.Nodes, to.Nodes)
 	if err != nil {
 		return err
+	}
+	if from.Assignment != nil && len(planner.Nodes) > len(to.Nodes) && to.Nodes[0].Zone != "" {
+		e.note("warning: the zone of node %q is unknown; list it in %s, and name it in --drain or --dead", planner.Nodes[len(to.Nodes)].ID, to.Name)
 	}
 	start, err := p.steps.start(before, len(planner.Nodes), p.json)
 	if err != nil {
@@ -65,7 +68,8 @@ func (e *env) planSteps(cmd *cobra.Command, p *planCommand, before *hashring.Par
 	if err != nil {
 		return err
 	}
-	e.checkMigration(m, planner)
+	e.checkMigration(m)
+	e.checkBalance(to, slices.Concat(planner.Draining, planner.Dead), m.Replicas, m.Nodes)
 	if p.table.write != "" {
 		after, err := m.Result.Table(to.Nodes)
 		if err != nil {
@@ -76,12 +80,11 @@ func (e *env) planSteps(cmd *cobra.Command, p *planCommand, before *hashring.Par
 		}
 		e.note("wrote %s, which is valid after the last step", p.table.write)
 	}
-	from := plan.DescribeTable(fromName, before)
 	if p.json {
-		return writeJSON(e.stdout, stepsJSON{Command: "plan", Version: 1, From: from, Migration: m})
+		return writeJSON(e.stdout, stepsJSON{Command: "plan", Version: 1, From: side, Migration: m})
 	}
 	after := plan.Side{Name: to.Name, Nodes: len(to.Nodes), Partitions: m.Partitions, Replicas: m.Replicas}
-	return writeMigration(e.stdout, from, after, m, p.top)
+	return writeMigration(e.stdout, side, after, m, p.top)
 }
 
 type stepsJSON struct {
@@ -117,16 +120,16 @@ func (p *planCommand) planner(from, to []hashring.Node) (hashring.Planner, error
 	return planner, nil
 }
 
-// start returns the table as an assignment, with --to-rf and --to-partitions applied.
-func (f stepFlags) start(table *hashring.PartitionTable, nodes int, asJSON bool) (hashring.Assignment, error) {
-	a := table.Assignment()
+// start returns the assignment with --to-rf and --to-partitions applied.
+func (f stepFlags) start(a hashring.Assignment, nodes int, asJSON bool) (hashring.Assignment, error) {
+	oldPartitions, oldReplicas := len(a.Partitions), a.Replicas
 	a.Replicas = cmp.Or(f.replicas, a.Replicas)
-	partitions := cmp.Or(f.partitions, table.Partitions())
-	factor := partitions / table.Partitions()
-	if partitions%table.Partitions() != 0 || factor&(factor-1) != 0 {
-		return a, cli.Usagef("--to-partitions %d: want %d times a power of two, because partitions can only be split in half", partitions, table.Partitions())
+	partitions := cmp.Or(f.partitions, oldPartitions)
+	factor := partitions / oldPartitions
+	if partitions%oldPartitions != 0 || factor&(factor-1) != 0 {
+		return a, cli.Usagef("--to-partitions %d: want %d times a power of two, because partitions can only be split in half", partitions, oldPartitions)
 	}
-	if err := plan.StepsFit(partitions, min(max(a.Replicas, table.Replicas()), nodes), asJSON); err != nil {
+	if err := plan.StepsFit(partitions, min(max(a.Replicas, oldReplicas), nodes), asJSON); err != nil {
 		return a, cli.Usagef("%w", err)
 	}
 	var err error
@@ -137,13 +140,9 @@ func (f stepFlags) start(table *hashring.PartitionTable, nodes int, asJSON bool)
 }
 
 // checkMigration warns of the parts of the wish that no step can fulfill.
-func (e *env) checkMigration(m *plan.Migration, planner hashring.Planner) {
+func (e *env) checkMigration(m *plan.Migration) {
 	if len(m.Unavailable) > 0 {
 		e.note("warning: no live node holds %s, such as partition %d", plural(len(m.Unavailable), "partition"), m.Unavailable[0])
-	}
-	excluded := slices.Compact(slices.Sorted(slices.Values(slices.Concat(planner.Draining, planner.Dead))))
-	if active := len(planner.Nodes) - len(excluded); active < m.Replicas {
-		e.note("warning: the change leaves only %s for a replication factor of %d", plural(active, "node"), m.Replicas)
 	}
 	if len(m.Undrained) > 0 {
 		e.note("warning: cannot drain %s: no other node can take the replicas", strings.Join(m.Undrained, ", "))

@@ -96,6 +96,7 @@ func TestStepsExplainTheirProblems(t *testing.T) {
 		{0, same + "--steps --dead a,b,c,d", "No step is possible"},
 		{0, same + "--steps --drain a,b,c", "warning: cannot drain"},
 		{0, same + "--steps --to-rf 5", "only 4 nodes for a replication factor of 5"},
+		{0, same + "--steps --drain c", `node "a" holds 24 partitions, but its weight calls for 16`},
 		{1, same + "--steps --dead a,b,c --write v2.json", "does not leave a complete table"},
 		{2, same + "--steps --dead nobody", `"nobody"`},
 		{2, same + "--steps --to-partitions 72", "power of two"},
@@ -108,6 +109,36 @@ func TestStepsExplainTheirProblems(t *testing.T) {
 	} {
 		if stdout, stderr := expect(t, tt.code, tt.line); !strings.Contains(stdout+stderr, tt.want) {
 			t.Errorf("%s: want %q in:\n%s%s", tt.line, tt.want, stdout, stderr)
+		}
+	}
+}
+
+func TestStepsStartFromAStoredAssignment(t *testing.T) {
+	stepsFolder(t)
+	const failure = `{"from":"a","to":"b"}`
+	for partitions, copies := range map[string]int{
+		`{"holders":["a"],"size":30},{"holders":["b"],"size":10},{"holders":["b"],"size":10},{"holders":["b"],"size":10}`:  0,
+		`{"holders":["a"]},{"holders":["b"]},{"holders":["b"]},{"holders":["b"]}`:                                          1,
+		`{"holders":["a"]},{"holders":["a"],"copies":[{"from":"a","to":"b","id":1}]}`:                                      0,
+		`{"holders":["a"]},{},{"target":["b"]}`:                                                                            0,
+		`{"holders":["a"]},{"holders":["a"],"target":["b"],"failures":[` + strings.Repeat(failure+",", 2) + failure + `]}`: 1,
+	} {
+		writeFiles(t, map[string]string{"state.json": `{"replicas":1,"partitions":[` + partitions + `]}`})
+		if got := migrationOf(t, "--from state.json --to two").Total.Copies; got != copies {
+			t.Errorf("%s: got %d copies, want %d", partitions, got, copies)
+		}
+	}
+	writeFiles(t, map[string]string{"none.json": `{"replicas":1,"partitions":[]}`, "typo.json": `{"replicas":1,"partitions":[{"holder":["a"]}]}`})
+	for line, want := range map[string]string{
+		"plan --from state.json --to two":                "--steps as --from",
+		"plan --from two --to state.json --steps":        "--steps as --from",
+		"run --topology state.json":                      "--steps as --from",
+		"plan --from state.json --to two --steps --rf 2": "--to-rf",
+		"plan --from none.json --to two --steps":         "got 0 partitions",
+		"plan --from typo.json --to two --steps":         `unknown field "holder"`,
+	} {
+		if _, stderr := expect(t, 2, line); !strings.Contains(stderr, want) {
+			t.Errorf("%s: got %s, want %q in it", line, stderr, want)
 		}
 	}
 }

@@ -42,3 +42,43 @@ func TestSelectorsApplyToEveryTopology(t *testing.T) {
 		}
 	}
 }
+
+func TestKeysAndNodesShareTheirPaths(t *testing.T) {
+	workFolder(t)
+	const record = `{"url.path":"/a","url":{"scheme":"https"},"args":["get","k1"],"n":1.50}` + "\n"
+	writeFiles(t, map[string]string{"f": record, "compose": "proxy  | " + record})
+	for path, want := range map[string]string{".url.path": "/a", `.["url.path"]`: "/a", ".args[1]": "k1", ".n": "1.50"} {
+		for _, file := range []string{"f", "compose"} {
+			if got, _ := expect(t, 0, "gen --keys file:"+file+" --format json:"+path); got != want+"\n" {
+				t.Errorf("%s in %s: got the keys %q, want %s", path, file, got, want)
+			}
+		}
+		if _, got := expect(t, 0, "plan --from f --to f --id-field "+path); !strings.Contains(got, `first node "`+want+`"`) {
+			t.Errorf("%s: got %s, want the node %s", path, got, want)
+		}
+	}
+	expect(t, 2, "gen --keys file:f --format json:.args[]")
+}
+
+// On its own, the first file has the weights 1 and 2.
+func TestBothSidesOfAPlanAreScaledAlike(t *testing.T) {
+	workFolder(t)
+	writeFiles(t, map[string]string{
+		"old": "id,weight\na,2000000\nb,4000000\n",
+		"new": `[{"id":"a","weight":2e6},{"id":"b","weight":4e6},{"id":"c","weight":3e6}]`,
+	})
+	_, stderr := expect(t, 0, "plan --from old --to new")
+	if strings.Count(stderr, `"a" of weight 2;`) != 2 || strings.Count(stderr, "divided all weights") != 2 {
+		t.Errorf("got %s, want weight 2 and one note for each side", stderr)
+	}
+}
+
+func TestFilesWithoutRowsGetNoColumns(t *testing.T) {
+	workFolder(t)
+	for _, text := range []string{"nodes:\n  - name: a\n    weight: 1\n    port: 80\n", "a b c d e\n"} {
+		writeFiles(t, map[string]string{"f": text})
+		if _, got := expect(t, 2, "plan --from f --to f"); !strings.Contains(got, "convert the file") || strings.Contains(got, "columns") {
+			t.Errorf("%q: got %s, want only the form that is needed", text, got)
+		}
+	}
+}

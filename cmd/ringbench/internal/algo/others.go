@@ -28,7 +28,7 @@ func rendezvous() *Algorithm {
 		Title:   "rendezvous hash, highest random weight (Thaler and Ravishankar 1998)",
 		Use:     "up to a few dozen nodes, when even load and simple state matter more than speed",
 		Limits:  "a lookup scores every node, so its time is linear in the number of nodes",
-		Weights: true, Removal: RemoveAny, Moves: true, linear: true,
+		Weights: true, Replicas: true, Removal: RemoveAny, Moves: true, linear: true,
 		make: newRendezvous,
 	}
 }
@@ -39,7 +39,7 @@ func weightedRendezvous() *Algorithm {
 		Title:   "weighted rendezvous hash",
 		Use:     "a few nodes whose load must closely match their weights",
 		Limits:  "a lookup computes a score and a logarithm for every node; equal weights are replaced by 1,2,3 in rotation",
-		Weights: true, Unequal: true, Removal: RemoveAny, Moves: true, linear: true,
+		Weights: true, Unequal: true, Replicas: true, Removal: RemoveAny, Moves: true, linear: true,
 		make: func(nodes []hashring.Node, s Setting) (Placement, error) {
 			return newRendezvous(unequal(nodes), s)
 		},
@@ -63,7 +63,28 @@ func unequal(nodes []hashring.Node) []hashring.Node {
 }
 
 func newRendezvous(nodes []hashring.Node, _ Setting) (Placement, error) {
-	return newIndexed(nodes, RemoveAny, true, hashring.NewRendezvous)
+	x, err := newIndexed(nodes, RemoveAny, true, hashring.NewRendezvous)
+	return &rendezvousPlacement{*x}, err
+}
+
+// A rendezvousPlacement adds preference lists to an indexed placement.
+type rendezvousPlacement struct{ indexed }
+
+func (r *rendezvousPlacement) Clone() (Placement, error) { return new(*r), nil }
+
+func (r *rendezvousPlacement) AppendOwners(dst []string, key string, n int) []string {
+	for _, i := range r.place.(*hashring.Rendezvous).AppendTop(nil, r.hash.Hash(key), n) {
+		dst = append(dst, r.nodes[i].ID)
+	}
+	return dst
+}
+
+func (r *rendezvousPlacement) Top(keys []string, n int) (sum int) {
+	place, top := r.place.(*hashring.Rendezvous), make([]int, 0, min(n, len(r.nodes)))
+	for _, key := range keys {
+		sum += len(place.AppendTop(top, r.hash.Hash(key), n))
+	}
+	return sum
 }
 
 func maglev() *Algorithm {

@@ -125,7 +125,7 @@ func likeLogOrDocument(sample []string) (what, advice string) {
 		return "an access log among other lines", "--format combined:path skips those"
 	case most(sample, isObject):
 		o, _ := parseObject([]byte(sample[slices.IndexFunc(sample, isObject)]))
-		return "JSON Lines with the fields " + excerpts(slices.Sorted(maps.Keys(o))), "--format json:.FIELD selects one"
+		return "JSON Lines with the fields " + excerpts(slices.Sorted(maps.Keys(o.members()))), "--format json:.FIELD selects one"
 	case first == "[", first == "{", strings.HasPrefix(first, `[{`), strings.HasPrefix(first, `["`):
 		return "a JSON document", "convert it to one object per line with jq -c '.[]' and use --format json:.FIELD"
 	case most(sample, yamlPattern.MatchString):

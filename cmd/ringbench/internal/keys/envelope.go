@@ -15,7 +15,7 @@ var prefixPattern = regexp.MustCompile(`^(?:` +
 	`<\d+>1 (?:\S+ ){5}(?:-|(?:\[(?:[^]\\]|\\.)*\])+) \x{feff}?` + // syslog, RFC 5424
 	`|(?:<\d+>)?(?:[A-Z][a-z]{2} +\d+ (?:\d{4} )?\d\d:\d\d:\d\d\S*|` + isoTime + `) (?:\S+ ){0,2}?[\w./@-]+(?:\[\d+\])?: +` + // RFC 3164, journalctl
 	`|` + isoTime + ` std(?:out|err) [FP] ` + // the Container Runtime Interface
-	`|[\w.-]+[-_]\d+ +\| ` + // docker compose logs
+	`|(?:[\w.-]+[-_]\d+|[a-zA-Z][\w-]*) +\| ` + // docker compose logs, of a numbered or a named container
 	`|\[pod/\S+\] ` + // kubectl logs --prefix
 	`)`)
 
@@ -30,7 +30,7 @@ func unwrap(line []byte) []byte {
 	if !bytes.HasPrefix(line, []byte("{")) {
 		return line
 	}
-	o, _ := parseObject(line) // nil has no fields
+	o, _ := parseObject(line) // "" has no fields
 	if text := o.message(0); text != "" && o.uri() == "" {
 		return unprefix([]byte(strings.TrimRight(text, "\r\n")))
 	}
@@ -44,13 +44,13 @@ func (o object) message(depth int) string {
 		text, _ := o.field(path)
 		return text
 	}
-	for _, name := range slices.Sorted(maps.Keys(o)) {
-		if text, _ := o.field(name); isLog(text) {
+	members := o.members()
+	for _, name := range slices.Sorted(maps.Keys(members)) {
+		if text := members[name].Str; isLog(text) {
 			return text
 		}
-		if o[name][0] == '{' && depth < 2 {
-			inner, _ := parseObject(o[name])
-			if text := inner.message(depth + 1); text != "" {
+		if members[name].IsObject() && depth < 2 {
+			if text := object(members[name].Raw).message(depth + 1); text != "" {
 				return text
 			}
 		}

@@ -8,62 +8,56 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/jsonpath"
 )
 
-// An object is a JSON object whose values are not decoded yet.
-type object map[string]json.RawMessage
+// An object is the text of a valid JSON object, or "".
+type object string
 
 func parseObject(line []byte) (object, *lineError) {
 	if !utf8.Valid(line) {
 		// Decoding would replace the invalid bytes, and so could merge distinct keys.
-		return nil, skip("invalid UTF-8 in JSON")
+		return "", skip("invalid UTF-8 in JSON")
 	}
 	const reason = "not a JSON object"
 	switch line = bytes.TrimSpace(line); {
 	case bytes.HasPrefix(line, []byte("[")), string(line) == "{":
-		return nil, skipf(reason, "want one object per line; convert an array with jq -c '.[]', or indented objects with jq -c .")
+		return "", skipf(reason, "want one object per line; convert an array with jq -c '.[]', or indented objects with jq -c .")
 	case !bytes.HasPrefix(line, []byte("{")):
-		return nil, skip(reason)
+		return "", skip(reason)
 	}
-	var o object
-	if err := json.Unmarshal(line, &o); err != nil {
-		if syntax := new(json.SyntaxError); errors.As(err, &syntax) {
-			return nil, skipf(reason, "column %d: %v", utf8.RuneCount(line[:syntax.Offset]), err)
-		}
-		return nil, skipf(reason, "%v", err)
+	if !json.Valid(line) {
+		syntax, _ := errors.AsType[*json.SyntaxError](json.Unmarshal(line, new(any)))
+		return "", skipf(reason, "column %d: %v", utf8.RuneCount(line[:syntax.Offset]), syntax)
 	}
-	return o, nil
+	return object(line), nil
 }
 
+func (o object) members() map[string]gjson.Result { return gjson.Parse(string(o)).Map() }
+
 // field returns the text of a string, or the literal of a number or a boolean,
-// at a path such as "user.id". A member's name may itself contain dots.
+// at a path such as "user.id".
 func (o object) field(path string) (string, *lineError) {
-	const missing = "no such JSON field"
-	var value json.RawMessage
-	for rest := path; ; {
-		name, tail, nested := strings.Cut(rest, ".")
-		inner, ok := o[name]
-		if flat, found := o[rest]; found && (!ok || !nested || inner[0] != '{') {
-			value = flat
-			break
+	var found jsonpath.Match
+	jsonpath.Select(gjson.Parse(string(o)), jsonpath.Normalize("."+path), func(m jsonpath.Match) {
+		// A nested member takes precedence over a name with dots, and the last of equal names.
+		if !found.Exists() || len(m.Name) <= len(found.Name) {
+			found = m
 		}
-		walked := strings.TrimSuffix(path[:len(path)-len(tail)], ".")
-		if !ok {
-			return "", skipf(missing, ".%s", walked)
-		}
-		if o, rest = nil, tail; json.Unmarshal(inner, &o) != nil {
-			return "", skipf(missing, ".%s is not an object", walked)
-		}
-	}
-	switch value[0] {
-	case '"':
-		var s string
-		_ = json.Unmarshal(value, &s) // validated with the line
-		return s, nil
-	case '{', '[', 'n':
+	})
+	text, ok := found.Text()
+	switch {
+	case !found.Exists():
+		return "", skipf("no such JSON field", ".%s", path)
+	case len(found.Elements) > 1:
+		return "", skipf("JSON path selects every element", ".%s; select one, as in [0]", path)
+	case !ok:
 		return "", skipf("JSON field is not a string, number or boolean", ".%s", path)
 	}
-	return string(value), nil
+	return text, nil
 }
 
 // time returns the timestamp at a path.
@@ -139,7 +133,7 @@ func findJSONLog(lines []string) (log jsonLog, entry object) {
 			return log, o
 		}
 	}
-	return jsonLog{}, nil
+	return jsonLog{}, ""
 }
 
 // uri returns the path of the request's URI, or "" if o is not an access log entry.
@@ -152,7 +146,7 @@ func (o object) uri() string {
 }
 
 func isJSONLog(line string) bool {
-	o, _ := parseObject([]byte(line)) // nil has no fields
+	o, _ := parseObject([]byte(line)) // "" has no fields
 	return o.uri() != ""
 }
 

@@ -135,7 +135,7 @@ func TestLinesWithoutAKeyAreExplained(t *testing.T) {
 		{"not JSON", good + "{\n", "json:.k", 2, "not a JSON object"},
 		{"JSON but no object", good + "[1]\n", "json:.k", 2, "not a JSON object"},
 		{"missing JSON field", good + `{"j":1}`, "json:.k", 2, "no such JSON field: .k"},
-		{"path through a string", `{"k":{"i":1}}` + "\n" + good, "json:.k.i", 2, "no such JSON field: .k is not an object"},
+		{"path through a string", `{"k":{"i":1}}` + "\n" + good, "json:.k.i", 2, "no such JSON field: .k.i"},
 		{"JSON null", good + `{"k":null}`, "json:.k", 2, "not a string, number or boolean"},
 		{"JSON object", good + `{"k":{}}`, "json:.k", 2, "not a string, number or boolean"},
 		{"JSON that is not UTF-8", good + "{\"k\":\"a\xff\"}\n", "json:.k", 2, "invalid UTF-8"},

@@ -148,7 +148,7 @@ func (r *reading) parser(f Format) (parser, error) {
 		return r.directiveRecords(f, names)
 	}
 	log, entry := findJSONLog(sample)
-	if entry == nil || !most(sample, func(s string) bool { return strings.HasPrefix(strings.TrimSpace(s), "{") }) {
+	if entry == "" || !most(sample, func(s string) bool { return strings.HasPrefix(strings.TrimSpace(s), "{") }) {
 		standard := func(s string) bool { _, why := parseCombined(strings.TrimSpace(s)); return why == nil }
 		custom := func(s string) bool { _, ok := parseCustom(s); return ok && !standard(s) }
 		return combinedRecords(f.key, most(sample, custom)), nil

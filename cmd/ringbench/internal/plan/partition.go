@@ -42,6 +42,8 @@ type TableNode struct {
 	OwnedTo      int    `json:"owned_to"`
 	Receives     int    `json:"receives"`
 	Releases     int    `json:"releases"`
+	// Load and Largest are the sum and the maximum of the sizes of its replicas afterward.
+	Load, Largest float64 `json:"-"`
 }
 
 // DescribeTable returns the side of a partition table.
@@ -81,7 +83,7 @@ func Partitions(ctx context.Context, from, to *hashring.PartitionTable, fromName
 	for partition := range from.Partitions() {
 		was = from.AppendReplicas(was[:0], partition)
 		now = to.AppendReplicas(now[:0], partition)
-		p.Table.add(was, now, byID)
+		p.Table.add(was, now, 1, byID)
 		if was[0] != now[0] {
 			flows[Flow{From: was[0], To: now[0]}]++
 		}
@@ -103,10 +105,8 @@ func Partitions(ctx context.Context, from, to *hashring.PartitionTable, fromName
 	return p, nil
 }
 
-// add counts one partition, given its replicas before and after. Neither list is empty.
-func (t *Table) add(was, now []string, nodes map[string]*TableNode) {
-	nodes[was[0]].OwnedFrom++
-	nodes[now[0]].OwnedTo++
+// add counts one partition, given its replicas before and after.
+func (t *Table) add(was, now []string, size float64, nodes map[string]*TableNode) {
 	released, received := 0, 0
 	for _, id := range was {
 		nodes[id].ReplicasFrom++
@@ -117,11 +117,20 @@ func (t *Table) add(was, now []string, nodes map[string]*TableNode) {
 	}
 	for _, id := range now {
 		nodes[id].ReplicasTo++
+		nodes[id].Load += size
+		nodes[id].Largest = max(nodes[id].Largest, size)
 		if !slices.Contains(was, id) {
 			nodes[id].Receives++
 			received++
 		}
 	}
+	if len(now) > 0 {
+		nodes[now[0]].OwnedTo++
+	}
+	if len(was) == 0 {
+		return // a stored assignment can have partitions that do not exist yet
+	}
+	nodes[was[0]].OwnedFrom++
 	t.Copies += received
 	if released+received > 0 {
 		t.Changed++

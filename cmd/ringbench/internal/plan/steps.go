@@ -52,7 +52,7 @@ func Migrate(ctx context.Context, planner hashring.Planner, from hashring.Assign
 	}
 	m := &Migration{Partitions: len(from.Partitions), Replicas: from.Replicas, Steps: []Step{}, Result: from}
 	var last hashring.Step
-	for !last.Done {
+	for !last.Done || len(last.Stuck) > 0 { // only stored failures can be obstacles, and they are retried
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
@@ -62,7 +62,13 @@ func Migrate(ctx context.Context, planner hashring.Planner, from hashring.Assign
 			return nil, err
 		}
 		m.Result = last.Assignments[0]
-		m.execute(last.Actions, zones)
+		m.record(last.Actions, zones)
+		for p, state := range m.Result.Partitions {
+			for _, c := range state.Copies {
+				m.Result.Complete(p, c.To, c.ID)
+			}
+			m.Result.Partitions[p].Failures = nil
+		}
 		progress(1)
 	}
 
@@ -77,8 +83,8 @@ func Migrate(ctx context.Context, planner hashring.Planner, from hashring.Assign
 	return m, nil
 }
 
-// execute records the actions of one step, and completes its copies.
-func (m *Migration) execute(actions []hashring.Action, zones map[string]string) {
+// record records the actions of one step.
+func (m *Migration) record(actions []hashring.Action, zones map[string]string) {
 	if len(actions) == 0 {
 		return
 	}
@@ -86,9 +92,6 @@ func (m *Migration) execute(actions []hashring.Action, zones map[string]string) 
 	for _, a := range actions {
 		step.add(a, zones)
 		m.Total.add(a, zones)
-		if a.Kind == hashring.ActionCopy {
-			m.Result.Complete(a.Partition, a.Node, a.CopyID)
-		}
 	}
 	m.Steps = append(m.Steps, step)
 }
@@ -118,8 +121,17 @@ func (m *Migration) countNodes(nodes []hashring.Node, from hashring.Assignment) 
 	for i, n := range m.Nodes {
 		byID[n.ID] = &m.Nodes[i]
 	}
+	var total, sized float64
+	for _, state := range from.Partitions {
+		total += float64(state.Size)
+		sized += float64(min(state.Size, 1))
+	}
 	var table Table
 	for p, was := range from.Partitions {
-		table.add(was.Holders, m.Result.Partitions[p].Holders, byID)
+		size := float64(was.Size)
+		if size == 0 && !was.Empty {
+			size = max(total, 1) / max(sized, 1)
+		}
+		table.add(was.Holders, m.Result.Partitions[p].Holders, size, byID)
 	}
 }

@@ -36,6 +36,8 @@ func (p *parser) json() error {
 		return p.reply(keys)
 	case keys["partitions"] != nil && keys["assignment"] != nil:
 		return p.partitionTable((*hashring.PartitionTable).UnmarshalJSON)
+	case keys["replicas"] != nil && bytes.HasPrefix(keys["partitions"], []byte("[")):
+		return p.assignment()
 	case keys["fingerprint"] != nil && keys["nodes"] != nil:
 		return p.ring()
 	}
@@ -239,7 +241,7 @@ func JSONWeight(value json.RawMessage) (int, error) {
 	if kind := new(json.UnmarshalTypeError); value != nil && errors.As(json.Unmarshal(value, &weight), &kind) {
 		return 0, fmt.Errorf(`field "weight": want int, not %s`, kind.Value)
 	}
-	if weight != math.Trunc(weight) || math.Abs(weight) > math.MaxInt32 {
+	if weight != math.Trunc(weight) || math.Abs(weight) >= math.MaxInt {
 		return 0, fmt.Errorf("weight %v: want a whole number from 1 to %d: %w", weight, hashring.MaxWeight, hashring.ErrWeight)
 	}
 	return int(weight), nil

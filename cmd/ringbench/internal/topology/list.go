@@ -257,7 +257,7 @@ func parseWeight(text string) (int, error) {
 		return 0, fmt.Errorf("weight %s is not a number", textfile.Excerpt(text))
 	}
 	f, _ := strconv.ParseFloat(strings.Replace(text, ",", ".", 1), 64) // infinite if out of range
-	if f != math.Trunc(f) || math.Abs(f) > hashring.MaxWeight {
+	if f != math.Trunc(f) || math.Abs(f) >= math.MaxInt {
 		return 0, fmt.Errorf("weight %s: want a whole number from 1 to %d: %w", textfile.Excerpt(text), hashring.MaxWeight, hashring.ErrWeight)
 	}
 	return int(f), nil

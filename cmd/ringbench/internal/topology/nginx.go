@@ -189,7 +189,7 @@ func (p *parser) nginxServer(d directive, indexes map[string]int) (err error) {
 		indexes[n.ID] = len(p.top.Nodes)
 		return p.add(d.line, n)
 	}
-	if err := check(n); err != nil {
+	if err := p.check(n); err != nil {
 		return p.onLine(d.line, err)
 	}
 	// Both entries produce the same sequence of points, and nginx drops duplicate points.

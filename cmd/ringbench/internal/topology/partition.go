@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/memory"
 	"github.com/clusterluck/clusterluck/hashring"
@@ -40,5 +42,28 @@ func (p *parser) partitionTable(unmarshal func(*hashring.PartitionTable, []byte)
 	p.top.how = fmt.Sprintf("an encoded partition table with --partitions %d --rf %d", table.Partitions(), table.Replicas())
 	p.top.Partitions = table
 	p.top.Nodes = table.Nodes()
+	return nil
+}
+
+// assignment reads the state that a planner's controller stores. Its nodes are the holders.
+func (p *parser) assignment() error {
+	a := new(hashring.Assignment)
+	if err := decodeStrict(p.decoder(), a); err != nil {
+		return p.onLine(0, fmt.Errorf("invalid assignment: %w", err))
+	}
+	p.identified = true
+	p.top.Form, p.top.how, p.top.Assignment = Partitioned, "a stored assignment, which has no weights or zones", a
+	if _, err := (hashring.Planner{}).Next(*a); err != nil {
+		return p.onLine(0, fmt.Errorf("invalid assignment: %w", err))
+	}
+	holders := make(map[string]hashring.Node)
+	for _, state := range a.Partitions {
+		for _, id := range state.Holders {
+			holders[id] = hashring.Node{ID: id, Weight: 1}
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(holders)) {
+		p.top.Nodes = append(p.top.Nodes, holders[id])
+	}
 	return nil
 }

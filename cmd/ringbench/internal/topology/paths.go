@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
+	"github.com/tidwall/gjson"
+
+	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/jsonpath"
 	"github.com/clusterluck/clusterluck/hashring"
 	"github.com/clusterluck/clusterluck/internal/textfile"
 )
@@ -16,58 +18,18 @@ import (
 // memberName ends a JSON path that selects the name of a member instead of its value.
 const memberName = ".@key"
 
-// A step leads to a JSON value from its parent. A path starts with a nameless step to the root.
-type step struct {
-	name   string // ".member" or "[index]"
-	offset int    // of the value
-}
-
-// walkJSON calls visit for every value of the input, which may hold several documents.
-// The value is nil for null, and a [json.Delim] for an array or an object. The input has
-// passed checkJSON, which also limits its depth.
-func (p *parser) walkJSON(visit func(path []step, value json.Token)) {
-	dec := p.decoder()
-	dec.UseNumber()
-	var path []step
-	var walk func(name string)
-	walk = func(name string) {
-		path = append(path, step{name, p.next(dec)})
-		value, _ := dec.Token()
-		visit(path, value)
-		if open, ok := value.(json.Delim); ok {
-			for i := 0; dec.More(); i++ {
-				child := "[" + strconv.Itoa(i) + "]"
-				if open == '{' {
-					key, _ := dec.Token()
-					child = fmt.Sprint(".", key)
-				}
-				walk(child)
-			}
-			_, _ = dec.Token()
-		}
-		path = path[:len(path)-1]
-	}
-	for dec.More() {
-		walk("")
-	}
-}
-
-// match returns nil unless a selector leads to path. Otherwise it returns the offsets of
-// the root, and of the element that each [] of the selector stands for.
-func match(selector string, path []step) []int {
-	elements := []int{path[0].offset}
-	for _, s := range path[1:] {
-		var ok bool
-		if selector, ok = strings.CutPrefix(selector, "[]"); ok {
-			elements = append(elements, s.offset)
-		} else if selector, ok = strings.CutPrefix(selector, s.name); !ok {
-			return nil
+// documents yields the JSON documents of the input, which has passed checkJSON.
+func (p *parser) documents(yield func(gjson.Result) bool) {
+	for dec := p.decoder(); dec.More(); {
+		offset := p.next(dec)
+		var raw json.RawMessage
+		_ = dec.Decode(&raw)
+		document := gjson.ParseBytes(raw)
+		document.Index = offset
+		if !yield(document) {
+			return
 		}
 	}
-	if selector != "" {
-		return nil
-	}
-	return elements
 }
 
 // recordPath returns a selector up to its last [].
@@ -82,32 +44,38 @@ func recordPath(selector string) string {
 // last [] in the path of the ID.
 type selection struct {
 	paths   fields
-	records [][]int           // as match returns them
+	records [][]int           // the elements of each
 	values  [4]map[int]string // of each part, by the offset of its innermost element
 	nested  int               // the offset of the first selected array or object, or 0
 }
 
-// visit records a value of the input if it is a record or one of its fields.
-func (s *selection) visit(path []step, value json.Token) {
-	record, last := recordPath(s.paths[partID]), path[len(path)-1]
-	if elements := match(record, path); elements != nil && len(s.records) <= hashring.MaxNodes { // one more is refused
-		s.records = append(s.records, elements)
+// add collects the records of a document, and their fields.
+func (s *selection) add(document gjson.Result) {
+	record := recordPath(s.paths[partID])
+	jsonpath.Select(document, record, func(m jsonpath.Match) {
+		if len(s.records) <= hashring.MaxNodes { // one more is refused
+			s.records = append(s.records, m.Elements)
+		}
 		if s.paths[partID] == record+memberName {
-			s.values[partID][last.offset], _ = strings.CutPrefix(last.name, ".")
+			s.values[partID][m.Index] = m.Name
 		}
-	}
-	_, nested := value.(json.Delim)
-	for part, usual := range [4][]string{partWeight: weightNames, partZone: zoneNames} {
-		unset := s.paths[part] == "" && !nested && value != nil && len(path) > 1
-		if unset && match(record, path[:len(path)-1]) != nil && slices.Contains(usual, normalize(last.name[1:])) {
-			s.paths[part] = record + last.name
-		}
-		if elements := match(s.paths[part], path); elements != nil && s.paths[part] != "" && value != nil {
-			if nested && s.nested == 0 {
-				s.nested = last.offset
+	})
+	jsonpath.Select(document, record+"[]", func(m jsonpath.Match) {
+		_, scalar := m.Text()
+		for part, usual := range [4][]string{partWeight: weightNames, partZone: zoneNames} {
+			if s.paths[part] == "" && scalar && slices.Contains(usual, normalize(m.Name)) {
+				s.paths[part] = record + "." + m.Name
 			}
-			s.values[part][elements[len(elements)-1]] = fmt.Sprint(value)
 		}
+	})
+	for part, path := range s.paths {
+		jsonpath.Select(document, path, func(m jsonpath.Match) {
+			if text, ok := m.Text(); ok && path != "" {
+				s.values[part][m.Elements[len(m.Elements)-1]] = text
+			} else if m.Type == gjson.JSON && path != "" {
+				s.nested = cmp.Or(s.nested, m.Index)
+			}
+		})
 	}
 }
 
@@ -115,9 +83,11 @@ func (s *selection) visit(path []step, value json.Token) {
 func (p *parser) selectPaths(paths fields) error {
 	s := selection{values: [4]map[int]string{{}, {}, {}, {}}}
 	for part, path := range paths {
-		s.paths[part] = strings.NewReplacer(`.["`, ".", `["`, ".", `"]`, "", ".[", "[").Replace(path) // jq's spellings
+		s.paths[part] = jsonpath.Normalize(path)
 	}
-	p.walkJSON(s.visit)
+	for document := range p.documents {
+		s.add(document)
+	}
 	if s.nested > 0 {
 		return p.at(s.nested, errors.New("an array or an object is at a selected path; want a string or a number"))
 	}
@@ -134,7 +104,7 @@ func (p *parser) selectPaths(paths fields) error {
 		line := p.lineAt(elements[len(elements)-1])
 		var f fields
 		for part, path := range s.paths {
-			f[part] = s.values[part][elements[strings.Count(path, "[]")]]
+			f[part] = s.values[part][elements[min(strings.Count(path, "[]"), len(elements)-1)]]
 		}
 		if err := p.addFields(line, f, s.paths); err != nil {
 			return err
@@ -147,27 +117,25 @@ func (p *parser) selectPaths(paths fields) error {
 // of an outermost array, and three of an inner one.
 func (p *parser) previewPaths() []string {
 	preview := []string{"the first record has these paths; [] stands for every element or member, and [].@key for a member's name:"}
-	documents := 0
-	p.walkJSON(func(path []step, value json.Token) {
-		if len(path) == 1 {
-			documents++
-		}
-		if _, nested := value.(json.Delim); nested || value == nil || documents > 1 || len(preview) > previewMax || len(path) > previewMax {
-			return
-		}
-		text := ""
-		for _, s := range path[1:] {
-			switch inner := strings.Contains(text, "[]"); {
-			case s.name == "[0]" && !inner:
-				text += "[]"
-			case s.name[0] == '.', inner && (s.name == "[0]" || s.name == "[1]" || s.name == "[2]"):
-				text += s.name
-			default:
+	var list func(parent gjson.Result, path string, depth int)
+	list = func(parent gjson.Result, path string, depth int) {
+		jsonpath.Select(parent, "[]", func(m jsonpath.Match) {
+			step, shown := "."+m.Name, true
+			if parent.IsArray() && strings.Contains(path, "[]") {
+				step, shown = "["+m.Name+"]", slices.Contains([]string{"0", "1", "2"}, m.Name)
+			} else if parent.IsArray() {
+				step, shown = "[]", m.Name == "0"
+			}
+			if !shown || max(len(preview), depth) > previewMax {
 				return
 			}
-		}
-		preview = append(preview, fmt.Sprintf("  .%-32.200s  %s", strings.TrimPrefix(text, "."), textfile.Excerpt(fmt.Sprint(value))))
-	})
+			if text, ok := m.Text(); ok {
+				preview = append(preview, fmt.Sprintf("  .%-32.200s  %s", strings.TrimPrefix(path+step, "."), textfile.Excerpt(text)))
+			}
+			list(m.Result, path+step, depth+1)
+		})
+	}
+	list(gjson.ParseBytes(p.data), "", 2)
 	if len(preview) == 1 {
 		return nil
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -45,7 +46,7 @@ func (p *parser) reselect(s Selectors, usualErr error) (*Topology, error) {
 	err := q.explain(read(fields{s.ID, s.Port, s.Weight, s.Zone}))
 	if usualErr == nil && len(p.top.Nodes) > 0 && errors.Is(err, errNoField) {
 		p.top.Unselected = err
-		return &p.top, nil
+		return p.result(nil)
 	}
 	return q.result(err)
 }
@@ -109,9 +110,26 @@ func (p *parser) explain(err error) error {
 	preview := p.previewColumns
 	if isJSON(p.data) {
 		preview = p.previewPaths
+	} else if p.lacksRows() {
+		e.Advice = []string{"convert the file to JSON, or to one node per line as id [weight] [zone]"}
+		return e
 	}
 	if e.Advice = preview(); e.Advice != nil {
 		e.Advice = append(e.Advice, "select fields with --id-field (or two, as HOST,PORT), --weight-field and --zone-field; ringbench plan --help lists the formats that need none")
 	}
 	return e
+}
+
+// lacksRows reports whether the input is mostly YAML or a single line, so that no column holds
+// the nodes.
+func (p *parser) lacksRows() bool {
+	_, head, _ := p.head()
+	rows := slices.DeleteFunc(slices.Clone(head), func(l line) bool {
+		text := strings.TrimSpace(l.text)
+		word, _, _ := strings.Cut(text, " ")
+		return yamlLine.MatchString(text) || label.MatchString(word)
+	})
+	// Tabs or quotes mark a single line as one record.
+	oneLine := len(head) == 1 && !p.selecting && !strings.ContainsAny(head[0].text, "\t\"")
+	return oneLine || 2*len(rows) < len(head)
 }

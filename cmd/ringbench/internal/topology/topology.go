@@ -69,7 +69,7 @@ const (
 	Config      Form = "config"     // nginx or twemproxy
 	Inspect     Form = "inspect"    // output of clusterluck inspect
 	Nodes       Form = "nodes"      // output of clusterluck nodes
-	Partitioned Form = "partitions" // either encoding of a hashring.PartitionTable
+	Partitioned Form = "partitions" // either encoding of a hashring.PartitionTable, or a hashring.Assignment
 	Weighed     Form = "weights"    // output of clusterluck weights
 )
 
@@ -85,6 +85,8 @@ type Topology struct {
 
 	// Partitions is the partition table that the input encodes, or nil.
 	Partitions *hashring.PartitionTable
+	// Assignment is the state of a planner that the input stores, or nil.
+	Assignment *hashring.Assignment
 
 	// Cluster reports that the nodes are the members of a cluster, whose default
 	// number of points differs from hashring's.
@@ -101,6 +103,10 @@ type Topology struct {
 
 	how     string // describes the input
 	assumed bool   // the input has a layout, but does not state it
+
+	unscaled    []hashring.Node // the nodes as read, if their weights may be sizes
+	weightLimit int             // replaces scaledMax, if it is larger
+	scaling     string          // the note about the scaling
 }
 
 // Follow gives t the layout of other, if t is a cluster whose layout was only
@@ -251,7 +257,18 @@ func (p *parser) result(err error) (*Topology, error) {
 	case len(p.top.Nodes) == 0:
 		return nil, p.onLine(0, fmt.Errorf("%w; list one node per line: id, weight, zone", ErrEmpty))
 	}
+	if p.scalable() && slices.ContainsFunc(p.top.Nodes, func(n hashring.Node) bool { return n.Weight > scaledMax }) {
+		p.top.unscaled = slices.Clone(p.top.Nodes)
+		ScaleWeights(&p.top)
+	}
 	return &p.top, nil
+}
+
+// scalable reports whether only the ratios of the weights matter. An existing ring, and
+// nginx's, depend on the numbers themselves.
+func (p *parser) scalable() bool {
+	t := &p.top
+	return !t.Cluster && slices.Contains([]Form{Text, Table, JSON}, t.Form) || t.System.Scheme == compat.Twemproxy
 }
 
 // choose returns the only section of a configuration, or the one that the path names.
@@ -386,7 +403,7 @@ func (p *parser) onLine(line int, err error) error {
 
 // add checks a node and appends it.
 func (p *parser) add(line int, n hashring.Node) error {
-	err := check(n)
+	err := p.check(n)
 	if first, twice := p.seen[n.ID]; err == nil && twice {
 		err = fmt.Errorf("node %s is already on line %d: %w; remove one", textfile.Excerpt(n.ID), first, hashring.ErrDuplicate)
 		if portLike(n) {
@@ -408,7 +425,7 @@ func (p *parser) add(line int, n hashring.Node) error {
 }
 
 // check duplicates hashring's validation of a node, so that errors can name a line.
-func check(n hashring.Node) error {
+func (p *parser) check(n hashring.Node) error {
 	switch {
 	case n.ID == "":
 		return fmt.Errorf("missing node id: %w", hashring.ErrID)
@@ -416,7 +433,7 @@ func check(n hashring.Node) error {
 		return fmt.Errorf("node id %.20q... of %d bytes exceeds the limit of %d: %w", n.ID, len(n.ID), hashring.MaxIDLen, hashring.ErrID)
 	case !utf8.ValidString(n.ID):
 		return fmt.Errorf("node id %s is not UTF-8: %w; save the file as UTF-8", textfile.Excerpt(n.ID), hashring.ErrID)
-	case n.Weight < 1 || n.Weight > hashring.MaxWeight:
+	case n.Weight < 1 || n.Weight > hashring.MaxWeight && !p.scalable():
 		return fmt.Errorf("node %q: weight %d: want 1 to %d: %w", n.ID, n.Weight, hashring.MaxWeight, hashring.ErrWeight)
 	case len(n.Zone) > hashring.MaxIDLen || !utf8.ValidString(n.Zone):
 		return fmt.Errorf("node %q: zone of %d bytes: want UTF-8 of at most %d: %w", n.ID, len(n.Zone), hashring.MaxIDLen, hashring.ErrID)

@@ -271,7 +271,7 @@ func TestInvalidTopologies(t *testing.T) {
 		{"too many fields", "a\nb 1 eu x\n", "f:2: 4 fields; want id, weight, zone", nil},
 		{"weight is no number", "a eu\n", `f:1: weight "eu" is not a number`, nil},
 		{"weight 0", "a\n\nb 0\n", `f:3: node "b": weight 0: want 1 to 65536`, hashring.ErrWeight},
-		{"weight too large", "a 65537", "f:1: node \"a\": weight 65537", hashring.ErrWeight},
+		{"weight too large", "upstream p { server a weight=65537; }", "f:1: node \"a\": weight 65537", hashring.ErrWeight},
 		{"duplicate", "a\nb\na\n", `f:3: node "a" is already on line 1`, hashring.ErrDuplicate},
 		{"id too long", strings.Repeat("x", 1025), "of 1025 bytes exceeds the limit of 1024", hashring.ErrID},
 		{"id is not UTF-8", "a\nb\xff\n", "f:2: node id", hashring.ErrID},

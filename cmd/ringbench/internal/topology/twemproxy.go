@@ -7,9 +7,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"math"
 	"regexp"
-	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -79,7 +77,6 @@ func (p *parser) twemproxy() error {
 			return err
 		}
 	}
-	p.scaleWeights()
 	return nil
 }
 
@@ -138,12 +135,10 @@ func (p *parser) serverList(text string) error {
 			return err
 		}
 	}
-	p.scaleWeights()
 	return nil
 }
 
-// twemproxyServer adds a server under the name that twemproxy hashes. Its weight may
-// exceed the limit of a ring until [parser.scaleWeights] is called.
+// twemproxyServer adds a server under the name that twemproxy hashes.
 func (p *parser) twemproxyServer(pattern *regexp.Regexp, line int, entry string) error {
 	m := pattern.FindStringSubmatch(entry)
 	if m == nil {
@@ -156,47 +151,13 @@ func (p *parser) twemproxyServer(pattern *regexp.Regexp, line int, entry string)
 	if strings.HasSuffix(alias, ":11211") { // the scheme removes this suffix, but twemproxy hashes an alias whole
 		alias += ":11211"
 	}
-	parsed, err := strconv.ParseInt(m[2], 10, 32)
+	weight, err := parseWeight(m[2])
 	if err != nil {
-		return p.onLine(line, fmt.Errorf("weight %s exceeds the limit of %d: %w", textfile.Excerpt(m[2]), math.MaxInt32, hashring.ErrWeight))
+		return p.onLine(line, err)
 	}
-	weight := int(parsed)
 	if p.top.Form == Text && weight > 1024 && portLike(hashring.Node{Weight: weight}) {
 		p.warn("the weight %d on line %d looks like a second port; if the whole line is an ID, add a space and its weight", weight, line)
 	}
-	if err := p.add(line, hashring.Node{ID: cmp.Or(alias, address), Weight: min(weight, hashring.MaxWeight)}); err != nil {
-		return err
-	}
-	p.top.Nodes[len(p.top.Nodes)-1].Weight = weight
-	return nil
-}
-
-// scaleWeights brings twemproxy's weights, such as sizes in kilobytes, into the range of
-// a ring. Twemproxy uses only their ratios.
-func (p *parser) scaleWeights() {
-	nodes := p.top.Nodes
-	largest, divisor := 0, 0
-	for _, n := range nodes {
-		largest = max(largest, n.Weight)
-		divisor = gcd(divisor, n.Weight)
-	}
-	if largest <= hashring.MaxWeight {
-		return
-	}
-	if largest/divisor <= hashring.MaxWeight {
-		p.note("divided all weights by %d to fit the limit of %d; their ratios are unchanged", divisor, hashring.MaxWeight)
-	} else {
-		divisor = (largest-1)/hashring.MaxWeight + 1
-		p.warn("divided all weights by %d and rounded them to fit the limit of %d; a few keys may be placed differently", divisor, hashring.MaxWeight)
-	}
-	for i, n := range nodes {
-		nodes[i].Weight = max(1, int(math.Round(float64(n.Weight)/float64(divisor))))
-	}
-}
-
-func gcd(a, b int) int {
-	for b != 0 {
-		a, b = b, a%b
-	}
-	return a
+	p.top.weightLimit = hashring.MaxWeight // to reproduce the placement as closely as possible
+	return p.add(line, hashring.Node{ID: cmp.Or(alias, address), Weight: weight})
 }

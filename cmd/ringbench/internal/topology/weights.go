@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"math/bits"
 	"math/rand/v2"
 	"slices"
@@ -132,4 +133,46 @@ func (w Weights) Apply(nodes []hashring.Node, seed uint64) ([]hashring.Node, err
 		return nil, fmt.Errorf("weights %q: no node %q: %w", w.spec, id, hashring.ErrUnknown)
 	}
 	return nodes, nil
+}
+
+// scaledMax is the largest weight after scaling. A ring's memory grows with its weights.
+const scaledMax = 1000
+
+// ScaleWeights brings weights such as sizes in bytes into the range of a ring. [Load] applies
+// it to one topology. The sides of a plan need a common divisor, or unchanged nodes would
+// change their weights.
+func ScaleWeights(topologies ...*Topology) {
+	largest, divisor, limit := 0, 0, scaledMax
+	for _, t := range topologies {
+		limit = max(limit, t.weightLimit)
+		for _, n := range t.unscaled {
+			largest = max(largest, n.Weight)
+			divisor = gcd(divisor, n.Weight)
+		}
+	}
+	if largest <= hashring.MaxWeight {
+		return
+	}
+	note := "divided all weights by %d to fit the limit of %d; their ratios are unchanged"
+	if largest/divisor > limit {
+		divisor = (largest-1)/limit + 1
+		note = "warning: divided all weights by %d and rounded them to fit the limit of %d; a few keys may be placed differently"
+	}
+	for _, t := range topologies {
+		for i, n := range t.unscaled {
+			t.Nodes[i].Weight = max(1, int(math.Round(float64(n.Weight)/float64(divisor))))
+		}
+		if t.unscaled != nil {
+			t.Notes = slices.DeleteFunc(t.Notes, func(s string) bool { return s == t.scaling })
+			t.scaling = fmt.Sprintf(note, divisor, hashring.MaxWeight)
+			t.Notes = append(t.Notes, t.scaling)
+		}
+	}
+}
+
+func gcd(a, b int) int {
+	for b != 0 {
+		a, b = b, a%b
+	}
+	return a
 }
