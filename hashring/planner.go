@@ -88,7 +88,8 @@ type Planner struct {
 
 	// Capacity limits the load of nodes, by ID, including the copies that they receive. Its
 	// unit is that of [PartitionState.Size], or replicas if no size is set. The part of a
-	// share that exceeds it goes to the other nodes. The default for each node is no limit.
+	// share that exceeds it goes to other nodes as far as they have space; a node that is
+	// already beyond its capacity keeps the rest. The default for each node is no limit.
 	Capacity map[string]int64
 
 	// Tolerance is the fraction of its share, from 0 to 1, by which a load may drift before

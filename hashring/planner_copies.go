@@ -15,17 +15,22 @@ const (
 type need struct {
 	shard   int32
 	node    int32
-	urgency uint64 // lower is more urgent
+	urgency uint32 // lower is more urgent
+	certain bool   // no obstacle can arise in this step
 }
 
 // listNeeds lists the copies that a shard lacks.
 func (s *stepper) listNeeds(p int) {
 	sh := &s.shards[p]
 	replicas := s.replicas(sh)
+	if len(s.needs)+len(sh.target) > cap(s.needs) {
+		s.needs = slices.Grow(s.needs, len(s.shards)) // fewer copies than append would make
+	}
 	for _, node := range sh.target {
 		if s.lacks(sh, node) {
-			s.needs = append(s.needs, need{int32(p), node, s.urgency(p, replicas)})
-			if s.obstacle(sh, node) == "" {
+			open := s.obstacle(sh, node) == ""
+			s.needs = append(s.needs, need{int32(p), node, s.urgency(p, replicas), open && s.capacities[node] == unlimited})
+			if open {
 				replicas++
 			}
 		}
@@ -46,7 +51,7 @@ func (s *stepper) lacks(sh *shard, node int32) bool {
 // that already take extra space, then drains, and then the other moves. Within each class,
 // partitions with failed copies come last. Ties are shuffled, but keep the copies of a
 // partition together.
-func (s *stepper) urgency(p, replicas int) uint64 {
+func (s *stepper) urgency(p, replicas int) uint32 {
 	sh := &s.shards[p]
 	wanted := s.tables[sh.table].Replicas
 	rank := MaxReplicas + 2
@@ -59,21 +64,26 @@ func (s *stepper) urgency(p, replicas int) uint64 {
 		rank = MaxReplicas + 1
 	}
 	failed := min(len(s.next(sh).Failures), 1)
-	return uint64(2*rank+failed)<<56 | partitionKey(p)>>8
+	return uint32(2*rank+failed)<<24 | uint32(partitionKey(p)>>40)
 }
 
 // startCopies starts the most urgent copies that the limits allow, and reports the obstacles.
 func (s *stepper) startCopies() {
-	slices.SortFunc(s.needs, func(a, b need) int {
-		if a.urgency != b.urgency {
-			return cmp.Compare(a.urgency, b.urgency)
-		}
-		return cmp.Or(cmp.Compare(a.shard, b.shard), cmp.Compare(a.node, b.node))
-	})
+	// Plain numbers sort several times faster than the needs themselves.
+	order := make([]uint64, len(s.needs))
+	for i, n := range s.needs {
+		order[i] = uint64(n.urgency)<<32 | uint64(i)
+	}
+	slices.Sort(order)
 	var waiting []need // for space that other moves will free
-	for _, n := range s.needs {
+	for _, key := range order {
+		n := s.needs[uint32(key)]
 		sh := &s.shards[n.shard]
-		switch obstacle := s.obstacle(sh, n.node); {
+		var obstacle ObstacleKind
+		if !n.certain { // most needs only wait for the limits, and reading their shards misses the cache
+			obstacle = s.obstacle(sh, n.node)
+		}
+		switch {
 		case obstacle == "":
 			s.startCopy(sh, n.node)
 		case s.replicas(sh) < len(sh.target): // a repair waits for nothing

@@ -21,6 +21,10 @@ type fleet struct {
 	members    [][]int32        // by zone: its active nodes
 	absent     []bool           // by node: it is away
 	capacities []int64          // by node
+
+	// These blocks save an allocation for each row.
+	spareNodes []int32
+	spareIDs   []string
 }
 
 func newFleet(p Planner) (*fleet, error) {
@@ -113,7 +117,7 @@ func (f *fleet) number(id string) int32 {
 
 // live returns the numbers of the live nodes among ids.
 func (f *fleet) live(ids []string) []int32 {
-	nodes := make([]int32, 0, len(ids))
+	nodes := carve(&f.spareNodes, len(ids))[:0]
 	for _, id := range ids {
 		if node := f.number(id); node != noNode {
 			nodes = append(nodes, node)
@@ -123,11 +127,22 @@ func (f *fleet) live(ids []string) []int32 {
 }
 
 func (f *fleet) ids(nodes []int32) []string {
-	ids := make([]string, len(nodes))
+	ids := carve(&f.spareIDs, len(nodes))
 	for i, node := range nodes {
 		ids[i] = f.nodes[node].id
 	}
 	return ids
+}
+
+// carve cuts n elements from a block, which it replaces if that is too short. Appending to the
+// result does not affect the block.
+func carve[T any](block *[]T, n int) []T {
+	if len(*block) < n {
+		*block = make([]T, max(n, 500))
+	}
+	row := (*block)[:n:n]
+	*block = (*block)[n:]
+	return row
 }
 
 func (f *fleet) draining(node int32) bool { return int(node) >= f.active }

@@ -123,6 +123,20 @@ func TestPlannerGivesTheShareBeyondACapacityToOthers(t *testing.T) {
 	}
 }
 
+// The large nodes must not keep space in reserve while the small one overflows.
+func TestPlannerUsesTightCapacities(t *testing.T) {
+	c := controlTable(t, numbered(3), 200, 1)
+	for p := range c.tables[0].Partitions {
+		c.tables[0].Partitions[p].Size = 1
+	}
+	c.tables[0].Partitions[0].Size = 21
+	c.planner.Capacity = map[string]int64{"n0": 30, "n1": 96, "n2": 96}
+	c.settle(nil)
+	if loads := c.loads(c.tables); loads["n0"] > 30 {
+		t.Errorf("got the loads %v, with the capacities %v", loads, c.planner.Capacity)
+	}
+}
+
 func TestPlannerIgnoresNoiseInSizes(t *testing.T) {
 	for _, tt := range []struct {
 		name              string

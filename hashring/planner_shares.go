@@ -49,14 +49,17 @@ func (f *fleet) divideLoad(demands []demand, unit int64) []loadQuota {
 		}
 		return f.capacities[node] / unit
 	}
-	for _, p := range portions {
-		free := make([]*big.Rat, f.active)
-		for node := range free {
-			// A load can end almost one partition above its share.
-			headroom := min(largest-1, capacity(node)/10)
-			free[node] = ratSub(ratOf(capacity(node)-headroom), share(node))
+	// A load can end almost one partition above its share. Space for that comes second, so that
+	// no node gets it while another exceeds its capacity.
+	for _, headroom := range slices.Compact([]int64{0, largest - 1}) {
+		for _, p := range portions {
+			free := make([]*big.Rat, f.active)
+			for node := range free {
+				usable := capacity(node) - min(headroom, capacity(node)/10)
+				free[node] = ratSub(ratOf(usable), share(node))
+			}
+			p.fit(free)
 		}
-		p.fit(free)
 	}
 
 	quotas := make([]loadQuota, f.active)
