@@ -54,9 +54,10 @@ the JSON of a hashring.Assignment, with its sizes and its copies in flight.
 
 --from-scheme and --to-scheme select the placement of another system for one side:
 libmemcached, libmemcached-plain, spymemcached, twemproxy, nginx, ringhash, groupcache,
-stathat or goredis. List the servers with that system's names and in its order. Options
-follow a colon: twemproxy:hash=md5,tag={}; spymemcached:weighted; groupcache:points=N;
-stathat:points=N; ringhash:min-size=N,max-size=N. The result is then a sample, counted
+stathat, goredis, buraksezer-v0, buraksezer-v1 or serialx. List the servers with that
+system's names and in its order. Options follow a colon: twemproxy:hash=md5,tag={};
+spymemcached:weighted; groupcache:points=N; stathat:points=N; ringhash:min-size=N,max-size=N;
+buraksezer-v0:partitions=N,points=N,load=F (also v1). The result is then a sample, counted
 on --keys, or on the bundled words by default.
 
 `

@@ -147,8 +147,8 @@ func TestCloneIsIndependent(t *testing.T) {
 	})
 }
 
-// At this size, all algorithms except maglev, partition and ringhash guarantee that
-// no key moves between unchanged nodes.
+// At this size, all algorithms except maglev, partition, ringhash and buraksezer, which
+// bounds the loads, guarantee that no key moves between unchanged nodes.
 func TestChangesMoveNoKeyNeedlessly(t *testing.T) {
 	each(t, func(t *testing.T, a *algo.Algorithm, p algo.Placement) {
 		if !a.Moves {
@@ -182,7 +182,7 @@ func TestChangesMoveNoKeyNeedlessly(t *testing.T) {
 		if gained == 0 {
 			t.Error("the new node got no key")
 		}
-		if (needless > 0) != (a.Name == "maglev" || a.Name == "partition" || a.Name == "ringhash") {
+		if (needless > 0) != (a.Name == "maglev" || a.Name == "partition" || a.Name == "ringhash" || a.Name == "buraksezer-v0" || a.Name == "buraksezer-v1") {
 			t.Errorf("%d keys moved needlessly", needless)
 		}
 	})

@@ -73,10 +73,7 @@ type rendezvousPlacement struct{ indexed }
 func (r *rendezvousPlacement) Clone() (Placement, error) { return new(*r), nil }
 
 func (r *rendezvousPlacement) AppendOwners(dst []string, key string, n int) []string {
-	for _, i := range r.place.(*hashring.Rendezvous).AppendTop(nil, r.hash.Hash(key), n) {
-		dst = append(dst, r.nodes[i].ID)
-	}
-	return dst
+	return r.place.(*hashring.Rendezvous).AppendOwners(dst, key, n)
 }
 
 func (r *rendezvousPlacement) Top(keys []string, n int) (sum int) {

@@ -27,6 +27,9 @@ func Schemes() []*Algorithm {
 		{compat.Groupcache, "groupcache's consistenthash", "no weights; 50 CRC-32 points per node balance unevenly", false},
 		{compat.Stathat, "stathat/consistent", "no weights; 20 CRC-32 points per node balance unevenly", false},
 		{compat.GoRedis, "go-redis's Ring", "no weights; a lookup scores every node", false},
+		{compat.BuraksezerV0, "buraksezer/consistent v0", "no weights; 271 partitions, and at most as many nodes", false},
+		{compat.BuraksezerV1, "buraksezer/consistent v1", "no weights; 271 partitions", false},
+		{compat.Serialx, "serialx/hashring", "one point per unit of weight balances very unevenly", true},
 	} {
 		all = append(all, &Algorithm{
 			Name: s.scheme.String(), Title: "the placement of " + s.title,
@@ -51,7 +54,9 @@ func TableBytes(o compat.Options, n int, weight int64) float64 {
 		points = 160 * float64(weight)
 	case compat.RingHash:
 		points = float64(max(o.MaxSize, 4096))
-	case compat.Groupcache, compat.Stathat:
+	case compat.Serialx:
+		points = float64(weight)
+	case compat.Groupcache, compat.Stathat, compat.BuraksezerV0, compat.BuraksezerV1:
 		points = float64(max(o.Points, 50)) * float64(n)
 	default:
 		points = 160 * float64(n)
@@ -59,7 +64,7 @@ func TableBytes(o compat.Options, n int, weight int64) float64 {
 	if points > hashring.MaxPoints {
 		points = 0 // rejected without allocating
 	}
-	return 256*float64(n) + 24*points
+	return 256*float64(n) + 24*points + 4*float64(o.Partitions)
 }
 
 // A schemePlacement builds a new table for every change, as the other systems do.

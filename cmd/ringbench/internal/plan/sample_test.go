@@ -52,14 +52,15 @@ func TestSampleAgreesWithTheExactPlan(t *testing.T) {
 }
 
 var schemeSpecs = map[string]compat.Options{
-	"ring":                            {},
-	"nginx":                           {Scheme: compat.Nginx},
-	"twemproxy:hash=md5,tag=::":       {Scheme: compat.Twemproxy, Hash: compat.MD5, Tag: "::"},
-	"spymemcached:weighted":           {Scheme: compat.Spymemcached, Weighted: true},
-	"spymemcached:weighted=false":     {Scheme: compat.Spymemcached},
-	"groupcache:points=3":             {Scheme: compat.Groupcache, Points: 3},
-	"stathat:points=4":                {Scheme: compat.Stathat, Points: 4},
-	"ringhash:max-size=20,min-size=5": {Scheme: compat.RingHash, MinSize: 5, MaxSize: 20},
+	"ring":                                 {},
+	"nginx":                                {Scheme: compat.Nginx},
+	"twemproxy:hash=md5,tag=::":            {Scheme: compat.Twemproxy, Hash: compat.MD5, Tag: "::"},
+	"spymemcached:weighted":                {Scheme: compat.Spymemcached, Weighted: true},
+	"spymemcached:weighted=false":          {Scheme: compat.Spymemcached},
+	"groupcache:points=3":                  {Scheme: compat.Groupcache, Points: 3},
+	"buraksezer-v1:partitions=71,load=1.5": {Scheme: compat.BuraksezerV1, Partitions: 71, Load: 1.5},
+	"stathat:points=4":                     {Scheme: compat.Stathat, Points: 4},
+	"ringhash:max-size=20,min-size=5":      {Scheme: compat.RingHash, MinSize: 5, MaxSize: 20},
 }
 
 func TestParseScheme(t *testing.T) {

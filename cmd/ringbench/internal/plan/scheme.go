@@ -48,6 +48,8 @@ var schemeOptions = map[compat.Scheme][]string{
 	compat.RingHash:     {"min-size", "max-size"},
 	compat.Groupcache:   {"points"},
 	compat.Stathat:      {"points"},
+	compat.BuraksezerV0: {"partitions", "points", "load"},
+	compat.BuraksezerV1: {"partitions", "points", "load"},
 }
 
 func setOption(o *compat.Options, key, value string) (err error) {
@@ -69,12 +71,16 @@ func setOption(o *compat.Options, key, value string) (err error) {
 		if o.Weighted, err = strconv.ParseBool(cmp.Or(value, "true")); err != nil {
 			return errors.New("use true or false")
 		}
+	case "load":
+		if o.Load, err = strconv.ParseFloat(value, 64); err != nil || o.Load <= 0 {
+			return errors.New("use a positive number, such as 1.25")
+		}
 	default:
 		n, err := strconv.Atoi(value)
 		if err != nil || n < 1 {
 			return errors.New("use a positive number")
 		}
-		*map[string]*int{"points": &o.Points, "min-size": &o.MinSize, "max-size": &o.MaxSize}[key] = n
+		*map[string]*int{"points": &o.Points, "partitions": &o.Partitions, "min-size": &o.MinSize, "max-size": &o.MaxSize}[key] = n
 	}
 	return nil
 }
