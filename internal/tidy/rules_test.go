@@ -210,7 +210,7 @@ var packageRules = []packageRule{
 	protocolPart("core", "message", "effect", "replica", "admission", "eviction", "mesh", "gossip", "meeting", "client"),
 	{dir: "membership/internal/codec", may: []string{"membership/internal/...", "transport/wire"}, external: []string{}, noClock: true},
 	{dir: "membership/internal/seeds", may: []string{"membership/internal/effect", "membership/internal/replica", "membership/internal/discovery", "transport"}, external: []string{}},
-	hashes(packageRule{dir: "membership/internal/identity", may: []string{"membership/internal/message", "transport"}, noClock: true}),
+	hashes(packageRule{dir: "membership/internal/identity", may: []string{"membership/internal/liveness", "membership/internal/message", "transport"}, noClock: true}),
 	{dir: "membership/internal/paths", may: []string{"membership/internal/liveness", "transport"}, external: []string{}},
 	{dir: "membership/internal/addrcheck", may: []string{"transport"}, external: []string{}, noClock: true},
 	{dir: "membership/internal/snapshot", external: []string{}, deny: []string{"net/..."}, noClock: true},

@@ -96,6 +96,7 @@ func TestRingIDWithoutItsEntryCostsNoTables(t *testing.T) {
 		w.do("y", func(m *member, out *effect.Output) { m.Receive(w.now, "a", welcome, out) })
 		w.run(time.Second)
 	}
+	w.wantRule("ContestInvitation/incomplete")
 	w.loses = nil
 	w.partition()
 	w.run(time.Minute)

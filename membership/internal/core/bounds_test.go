@@ -39,6 +39,7 @@ func TestIDLimit(t *testing.T) {
 	if err := w.meet("c", "a"); !errors.Is(err, effect.ErrFull) {
 		t.Errorf("meet a full ring: %v", err)
 	}
+	w.wantRule("Meet/full")
 }
 
 // A node's record of its former rings must not grow each time it joins and leaves.

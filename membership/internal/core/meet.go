@@ -256,7 +256,8 @@ func (n *Node) rejected(now time.Time, from string, t message.Ticket, why messag
 func (n *Node) enter(now time.Time, in admission.Invitation, out *effect.Output, then callback) {
 	switch known, write := n.facts(now).Entrance(in); {
 	case write:
-		n.begin(now, in.Ring.Name, in.Reserved, replica.Operation{ID: n.replica.ID, Known: known, Op: placement.Op{Reason: placement.Met}}, out, then)
+		join := replica.Operation{ID: n.replica.ID, Known: known, Op: placement.Op{Reason: placement.Met}, Via: in.Self}
+		n.begin(now, in.Ring.Name, in.Reserved, join, out, then)
 	case n.Writing():
 		n.write(now, nil, in.Reserved, then, out) // wait for the staged writes, which may be what makes it a member
 	default:

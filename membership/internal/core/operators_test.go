@@ -127,3 +127,22 @@ func ringIDs(t *testing.T, n *core.Node) (ringIDs []uint64) {
 	}
 	return ringIDs
 }
+
+// Only a has operator keys. It must follow neither a collection nor a removal by the others.
+func TestUnsignedEpochAndRemovalAreIgnored(t *testing.T) {
+	_, signed, _ := operated()
+	w := collecting(t, core.Config{}, "a", "b")
+	backup := w.nodes["a"].disk
+	w.churn("b")
+	w.config.Operators = signed.Operators
+	w.restart("a", backup)
+	w.run(5 * time.Second)
+	w.wantRule("CatchUp/signed")
+
+	w.must(w.remove("b", "a"))
+	w.run(5 * time.Second)
+	w.wantRule("NotMember/unsigned")
+	if got := w.ring("a"); got != "a:1 b:1" || w.collections("a") != 0 {
+		t.Errorf("a has the ring [%s] after %d collections, want both members and none", got, w.collections("a"))
+	}
+}

@@ -104,3 +104,31 @@ func TestSiblingEpochsMerge(t *testing.T) {
 		w.agree("a:4 d:1 e:1", "a", "d", "e")
 	}
 }
+
+// A node that joins through x belongs with x, whichever of the merged ring's IDs is the lowest.
+func TestNewMemberSurvivesWithItsHost(t *testing.T) {
+	for draws := range 6 {
+		w := collecting(t, core.Config{}, "a", "b", "c")
+		backup := w.nodes["c"].disk
+		w.churn("a")
+		w.churn("a")
+
+		w.partition([]string{"c", "x", "y", "new"})
+		for range draws {
+			w.rng.Uint64() // varies the ring ID of x
+		}
+		w.fresh("x")
+		w.fresh("y")
+		w.must(w.meet("y", "x"))
+		w.restart("c", backup)
+		w.must(w.meet("x", "c"))
+		w.run(time.Second)
+		w.fresh("new")
+		w.must(w.meet("new", "x"))
+		w.run(40 * time.Second)
+
+		w.partition()
+		w.run(time.Minute)
+		w.agree("a:1 b:1 c:1 new:1 x:1 y:1", "a", "x", "new")
+	}
+}

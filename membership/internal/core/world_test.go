@@ -34,6 +34,7 @@ type world struct {
 	loses  func(from string, m message.Message) bool // reports whether to drop a message; nil drops none
 	behind time.Duration                             // how far a node's clock is behind at startup only
 	leases bool                                      // grant every request for the lease; otherwise none is answered
+	rules  map[string]bool                           // those that have applied on any node
 	frozen map[string][]func(m *member, out *effect.Output)
 }
 
@@ -68,8 +69,9 @@ func (q *queue) Pop() any     { e := (*q)[len(*q)-1]; *q = (*q)[:len(*q)-1]; ret
 func newWorld(t *testing.T, c core.Config, names ...string) *world {
 	w := &world{
 		t: t, now: time.UnixMilli(1_700_000_000_000), rng: rand.New(rand.NewPCG(1, 1)), nodes: make(map[string]*member),
-		apart: func(a, b string) bool { return false }, config: c,
+		apart: func(a, b string) bool { return false }, config: c, rules: make(map[string]bool),
 	}
+	w.config.Observer = func(decision, rule string) { w.rules[decision+"/"+rule] = true }
 	for _, name := range names {
 		w.start(name, effect.State{Rec: liveness.Rec{Node: name}})
 	}
@@ -374,4 +376,12 @@ func (w *world) count(name string, kind effect.EventKind, about string) (n int) 
 		}
 	}
 	return n
+}
+
+// wantRule fails the test unless a rule of package admission has applied.
+func (w *world) wantRule(name string) {
+	w.t.Helper()
+	if !w.rules[name] {
+		w.t.Errorf("the rule %s has not applied", name)
+	}
 }

@@ -10,7 +10,7 @@ import (
 func (w *world) receive(e envelope) {
 	n := &w.s.node[e.to]
 	alone, epochBefore, ringsBefore := w.alone(e.to), n.epoch, n.ringIDs
-	w.senderIDs = e.ringIDs
+	w.senderIDs, w.senderOwn = e.ringIDs, e.self
 	switch e.kind {
 	case gossip:
 		w.handleGossip(e)

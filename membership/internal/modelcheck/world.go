@@ -16,6 +16,7 @@ type world struct {
 	s         *state
 	changed   bool
 	senderIDs uint16     // the ring IDs of the message being delivered
+	senderOwn eid        // its sender's own entry
 	fault     string     // the first violation found
 	calm      bool       // messages are delivered immediately
 	queue     []envelope // the undelivered messages, while calm
@@ -148,7 +149,11 @@ func (w *world) write(i, k uint8, on, told eid, reason placement.Reason) {
 		w.noteWritten(i, k, reason)
 	}
 	if n.count == 0 {
-		home := admission.Homes(w.identity(n.ringIDs, 0).RingIDs).Of(w.entries[n.table[i]])
+		admitted := n.table[i]
+		if admitted == 0 && reason == placement.Met {
+			admitted = w.senderOwn
+		}
+		home := admission.Homes(w.identity(n.ringIDs, 0).RingIDs).Of(w.entries[admitted])
 		id, _ := strconv.ParseUint(string(home), 16, 8)
 		n.home = uint8(id)
 	}

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -23,6 +24,7 @@ type Operation struct {
 	ID    string
 	Known *placement.Entry
 	Op    placement.Op
+	Via   *placement.Entry // of a join: the entry of the member that was met
 }
 
 // Writing reports whether local changes are waiting to be saved before they take effect.
@@ -99,7 +101,10 @@ func (r *Replica) settleAuthor(ops []Operation, reserved []*placement.Entry) {
 	if r.Author.Count > 0 {
 		r.RenewAuthor()
 	}
-	r.Author.Settle(admission.Homes(ring.RingIDs).Of(r.Known(r.ID)))
+	// A new member shares the home of the one that it has met. Another of the ring's IDs may come
+	// from an outdated ring, whose operations would not survive a reload.
+	admitted := cmp.Or(r.Known(r.ID), ops[0].Via)
+	r.Author.Settle(admission.Homes(ring.RingIDs).Of(admitted))
 }
 
 // State returns the state to save, including the staged writes.

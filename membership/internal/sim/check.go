@@ -69,8 +69,21 @@ func (r *Run) note(h *world.Host, e *placement.Entry, done bool) {
 	}
 	for _, w := range fresh {
 		w.table = r.views[h.Index].entries
+		if w.op.Reason == placement.Met {
+			w.via = r.standingOf(r.cause.Node)
+		}
 		r.checkAsked(h, w)
 	}
+}
+
+// standingOf returns the last standing of a node, or the zero value if it is in no ring.
+func (r *Run) standingOf(node string) standing {
+	for i, h := range r.plan.Hosts {
+		if table := r.views[i].entries; h.Node == node && table.Len() > 0 {
+			return standing{node, &table}
+		}
+	}
+	return standing{}
 }
 
 // An order is an operation that an operator's command requested.

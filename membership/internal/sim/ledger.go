@@ -36,6 +36,13 @@ type written struct {
 	before set  // the operations on the key that it supersedes
 
 	table merkle.Map[*placement.Entry] // of its node, before it wrote
+	via   standing                     // of a join: the member that was met
+}
+
+// A standing is a node with the table that it had at some time.
+type standing struct {
+	node  string
+	table *merkle.Map[*placement.Entry]
 }
 
 // in reports whether a table holds w, or has superseded it.
@@ -125,23 +132,30 @@ func (l *ledger) restatesExit(w *written, collected func(*written) bool) bool {
 	return !slices.ContainsFunc(l.byKey[w.key], stillMatters)
 }
 
-// lostFork reports whether w is an eviction, a join or a leave on the losing side of a fork: the side
-// that prevailed had evicted its author, whose changes then do not count (I7). Keeping such an eviction
-// would expel a member of the winning side (I25).
+// lostFork reports whether w is an eviction, a join or a leave on the losing side of a fork, whose
+// changes do not count (I7). Keeping such an eviction would expel a member of the winning side (I25).
 func (l *ledger) lostFork(w *written, prevailed func(*written) bool) bool {
-	joinsOrLeaves := w.op.Reason == placement.Met || w.op.Reason == placement.Left
-	if !w.evictsAnother() && !joinsOrLeaves {
-		return false
+	switch w.op.Reason {
+	case placement.Evicted, placement.Left:
+		return l.disowned(standing{w.op.By, &w.table}, w, prevailed)
+	case placement.Met:
+		return l.disowned(w.via, w, prevailed)
 	}
-	history := l.byKey[w.op.By]
-	seen := func(o *written) bool { return o.in(&w.table) || o.key == w.key && w.before.has(o.index) }
+	return false
+}
+
+// disowned reports whether a node was on the losing side of a fork when it caused w. The side that
+// prevailed had evicted it concurrently, or it had joined through such a node.
+func (l *ledger) disowned(s standing, w *written, prevailed func(*written) bool) bool {
+	history := l.byKey[s.node]
 	return slices.ContainsFunc(history, func(o *written) bool {
-		// The author had not seen the eviction, or had returned from it only on the losing side.
-		readmits := func(later *written) bool { return later.before.has(o.index) && seen(later) && prevailed(later) }
-		stillOut := !seen(o) || joinsOrLeaves && !slices.ContainsFunc(history, readmits)
-		// An eviction from another ring, or one that was collected before the author returned, is no fork.
-		shared := func(earlier *written) bool { return o.before.has(earlier.index) && seen(earlier) }
-		return o.evictsAnother() && stillOut && !w.in(&o.table) && slices.ContainsFunc(history, shared) && prevailed(o)
+		if o.op.Reason == placement.Met {
+			return o.in(s.table) && !prevailed(o) && l.disowned(o.via, o, prevailed)
+		}
+		concurrent := !o.in(s.table) && !w.in(&o.table)
+		// An eviction from another ring, or one that was collected before the node returned, is no fork.
+		shared := func(earlier *written) bool { return o.before.has(earlier.index) && earlier.in(s.table) }
+		return o.evictsAnother() && concurrent && slices.ContainsFunc(history, shared) && prevailed(o)
 	})
 }
 

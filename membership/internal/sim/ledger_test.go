@@ -36,7 +36,7 @@ func TestLostFork(t *testing.T) {
 	// The node me evicts you, and you evict me. Each row changes one fact.
 	type fork struct {
 		mine, yours *written
-		returned    *written
+		joined      *written
 		prevailed   bool
 		entries     map[*written]*placement.Entry
 	}
@@ -52,14 +52,12 @@ func TestLostFork(t *testing.T) {
 		{"it has evicted itself", func(f *fork) { f.yours.op.By = "me" }, false},
 		{"it was evicted earlier", func(f *fork) { f.mine.table.Set(f.entries[f.yours]) }, false},
 		{"a leave", func(f *fork) { f.mine.op.Reason = placement.Left }, true},
-		{"a leave after a return on the losing side", func(f *fork) {
-			f.mine.op.Reason = placement.Left
-			f.mine.table.Set(f.entries[f.yours])
+		{"a join through it", func(f *fork) { f.mine = f.joined }, true},
+		{"a join through a member of the winning side", func(f *fork) { f.mine, f.joined.via.node = f.joined, "you" }, false},
+		{"an eviction by the node that joined through it", func(f *fork) {
+			f.mine.op.By = "new"
+			f.mine.table.Set(f.entries[f.joined])
 		}, true},
-		{"a leave after a return on the winning side", func(f *fork) {
-			f.mine.op.Reason = placement.Left
-			f.mine.table.Set(f.entries[f.returned])
-		}, false},
 		{"it was evicted later", func(f *fork) { f.yours.table.Set(f.entries[f.mine]) }, false},
 		{"it was evicted from another ring", func(f *fork) { f.yours.before = nil }, false},
 	}
@@ -76,11 +74,12 @@ func TestLostFork(t *testing.T) {
 		}
 		joined := f.entries[write(nil, "me", placement.Op{Reason: placement.Met, By: "me"})]
 		f.yours = write(joined, "me", placement.Op{Reason: placement.Evicted, By: "you"})
-		f.returned = write(f.entries[f.yours], "me", placement.Op{Reason: placement.Met, By: "me"})
 		f.mine = write(nil, "you", placement.Op{Reason: placement.Evicted, By: "me"})
 		f.mine.table.Set(joined)
+		f.joined = write(nil, "new", placement.Op{Reason: placement.Met, By: "new"})
+		f.joined.via = standing{"me", &f.mine.table}
 		tt.change(f)
-		if got := l.lostFork(f.mine, func(*written) bool { return f.prevailed }); got != tt.want {
+		if got := l.lostFork(f.mine, func(w *written) bool { return f.prevailed && w == f.yours }); got != tt.want {
 			t.Errorf("%s: got %t, want %t", tt.name, got, tt.want)
 		}
 	}

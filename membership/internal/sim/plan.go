@@ -30,6 +30,9 @@ type Plan struct {
 	Platform Platform
 
 	Client bool // a client follows the ring
+
+	// Waived is an invariant whose violations do not end the run. It shows whether a known failure heals.
+	Waived Invariant
 }
 
 // A Host is the initial configuration of a machine.

@@ -14,6 +14,12 @@ type Rule struct{ Decision, Name string }
 // String returns a name such as Meet/leaving.
 func (r Rule) String() string { return r.Decision + "/" + r.Name }
 
+// ParseRule is the inverse of [Rule.String].
+func ParseRule(s string) Rule {
+	decision, name, _ := strings.Cut(s, "/")
+	return Rule{decision, name}
+}
+
 // Firings counts how often a rule has applied.
 type Firings struct {
 	Times int

@@ -53,17 +53,26 @@ func Shrink(p Plan) Plan {
 	if failure == nil {
 		return p
 	}
-	fails := func(steps []Step) bool {
+	return shrink(p, func(_ *Run, f *Failure) bool { return f != nil && f.Broke == failure.Broke })
+}
+
+// ShrinkToRule searches for a plan with fewer steps in which a rule still applies.
+func ShrinkToRule(p Plan, rule Rule) Plan {
+	return shrink(p, func(r *Run, f *Failure) bool { return f == nil && r.Stats.Rules[rule].Times > 0 })
+}
+
+// shrink removes steps for as long as the result of the plan is wanted.
+func shrink(p Plan, wanted func(*Run, *Failure) bool) Plan {
+	suffice := func(steps []Step) bool {
 		q := p
 		q.Steps = steps
-		_, f := Play(q, nil)
-		return f != nil && f.Broke == failure.Broke
+		return wanted(Play(q, nil))
 	}
 	for size := (len(p.Steps) + 1) / 2; size > 0; {
 		removed := false
 		for at := 0; at < len(p.Steps); {
 			rest := slices.Concat(p.Steps[:at], p.Steps[min(at+size, len(p.Steps)):])
-			if fails(rest) {
+			if suffice(rest) {
 				p.Steps, removed = rest, true
 			} else {
 				at += size

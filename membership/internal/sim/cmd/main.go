@@ -32,6 +32,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 	log := f.Bool("log", false, "with -seed: log every event")
 	steps := f.String("steps", "", "with -seed: run only these steps of the plan, such as 3,7,9")
 	shrink := f.Bool("shrink", false, "with -seed: minimize the steps that violate the same invariant")
+	reach := f.String("reach", "", "with -seed: minimize the steps in which this rule applies, such as Fork/crossed")
 	from := f.Uint64("from", 0, "first seed of the range; random unless given")
 	n := f.Uint64("n", 1000, "number of seeds")
 	limit := f.Duration("for", time.Hour, "time after which no further seeds are started")
@@ -55,7 +56,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 		return large(stress, scale, stdout)
 	}
 	if *seed >= 0 {
-		return one(family.Draw(uint64(*seed)), *steps, *log, *shrink, stdout, stderr)
+		return one(family.Draw(uint64(*seed)), *steps, *reach, *log, *shrink, stdout, stderr)
 	}
 	given := false
 	f.Visit(func(f *flag.Flag) { given = given || f.Name == "from" })
@@ -154,7 +155,7 @@ func save(file string, stats *sim.Stats) error {
 }
 
 // one runs a single plan.
-func one(plan sim.Plan, steps string, log, shrink bool, stdout, stderr io.Writer) int {
+func one(plan sim.Plan, steps, reach string, log, shrink bool, stdout, stderr io.Writer) int {
 	plan, err := plan.Keep(steps)
 	if err != nil {
 		fmt.Fprintln(stderr, "sim:", err)
@@ -162,6 +163,9 @@ func one(plan sim.Plan, steps string, log, shrink bool, stdout, stderr io.Writer
 	}
 	if shrink {
 		plan = sim.Shrink(plan)
+	}
+	if reach != "" {
+		plan = sim.ShrinkToRule(plan, sim.ParseRule(reach))
 	}
 	var to io.Writer
 	if log {
