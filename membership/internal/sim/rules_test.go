@@ -11,7 +11,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/internal/sim"
 )
 
-// directed has a plan for each rule that fewer than one in 150 ordinary seeds reach. To make one, find a
+// directed has a plan for each rule that few ordinary seeds reach. To make one, find a
 // seed with the command's flag -rules, and its steps with -reach.
 var directed = []struct {
 	rule, family string
@@ -48,6 +48,11 @@ var directed = []struct {
 	{"CatchUp/overtaken", "mixed", 602476490229, "0,1,3,4,5,6,7,9,10,12,15,16,17,19"},
 	{"CatchUp/merged-with-outdated", "deployment", 32, "2,3,6,7,10,11,12,13,14"},
 	{"CatchUp/readmitted", "database", 12, "0,3,6,7,15,23,24,25,26"},
+	{"Meet/stray-returns", "mixed", 276, "0,1,2,3"},
+	{"ContestInvitation/older-release", "mixed", 115, "6,8,9,11,16,20,21,22,23,34,35"},
+	{"Rejection/readmit", "mixed", 84, ""},
+	{"Exit/exit-expired", "mixed", 97, "6,13,20,22"},
+	{"Welcome/leaving", "mixed", 86, "5,15,16"},
 }
 
 // reachedInCore lists the rules that need a full table, operator keys or an earlier release. The tests
