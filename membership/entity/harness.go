@@ -23,9 +23,9 @@ func startHarnessed[S any](ctx context.Context, c *membership.Cluster, k Kind[S]
 		hooks.Describe(k.types())
 		return nil, k.validateHandlers()
 	}
+	p := &harnessed[S]{hooks: hooks, stored: k.Store != nil}
 	k.Store = hooks.Store.(Store)
 	k.DormantAfterCall = k.DormantAfterCall || hooks.Strict
-	p := &harnessed[S]{hooks: hooks}
 	k.Handlers = slices.Clone(k.Handlers)
 	for i, h := range k.Handlers {
 		if h.run != nil { // otherwise start reports the handler
@@ -50,7 +50,10 @@ func startHarnessed[S any](ctx context.Context, c *membership.Cluster, k Kind[S]
 	}
 	hooks.Started(harness.Host{
 		Kind:       k.Name,
+		Stored:     p.stored,
 		Timeout:    deliveryTimeout,
+		MaxRate:    k.MaxRate,
+		Paused:     h.pause.Paused,
 		Delivering: h.outbox.Delivering,
 		Attended: func() bool {
 			mayHaveTimers := k.Init != nil && len(k.Pinned)+h.table.Stats().Active > 0
@@ -96,7 +99,8 @@ func (k *Kind[S]) upgradeTypes() (tried []reflect.Type) {
 // A harnessed is a program that reports to hooks.
 type harnessed[S any] struct {
 	*program[S]
-	hooks *harness.Hooks
+	hooks  *harness.Hooks
+	stored bool // the kind has a Store of its own
 }
 
 // Instantiate implements actor.Program.
@@ -122,8 +126,24 @@ func (p *harnessed[S]) intercept(h Handler[S]) runFunc[S] {
 				return p.outcome(tx, effects, err)
 			},
 		})
+		if err == nil {
+			err = p.checkModes(tx.t.sent)
+		}
 		return effects, err
 	}
+}
+
+// checkModes refuses the messages that checkReceivers would refuse if the kinds had kept their own modes.
+func (p *harnessed[S]) checkModes(sent *outgoing) error {
+	if !p.stored || sent == nil {
+		return nil
+	}
+	for _, m := range sent.messages {
+		if p.hooks.InMemory(m.Kind) {
+			return cannotSend(m, errReceiverInMemory)
+		}
+	}
+	return nil
 }
 
 // trial runs h in a copy of tx, as a host does whose commit then fails.

@@ -110,7 +110,7 @@ func (in *instance[S]) transact(ctx context.Context, run runFunc[S], effects *ac
 		if sent.err != nil {
 			return sent.err
 		}
-		if err := in.program.checkReceivers(sent.messages); err != nil {
+		if err := in.program.checkReceivers(tx.t.ctx, sent.messages); err != nil {
 			return err
 		}
 		outcome.Messages = sent.messages

@@ -71,8 +71,8 @@ func (m Method[Req, Rep]) CallWithID(ctx context.Context, node *membership.Clust
 // Before a state keeps a key for a later message, validate it with [CheckKey].
 //
 // In store mode the message commits with the sender's state, and takes effect exactly once.
-// Both kinds must use the same store: tx fails if the receiving kind is known to use another,
-// and otherwise the message waits for a host that has the store. A message whose handler fails
+// Both kinds must use the same store: tx fails if the receiving kind's hosts have another, or none.
+// If it has no host, the message waits for one that has the store. A message whose handler fails
 // is repeated until it succeeds, with a backoff of up to an hour. In memory mode the backoff is
 // up to 30 seconds, and a crash or a long partition can lose the message, but it never takes
 // effect twice.

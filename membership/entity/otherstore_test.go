@@ -16,16 +16,21 @@ var addToLedger = entity.Method[int, int]{Kind: "ledger", Name: "add"}
 
 const otherStoreText = "the receiver does not use the sender's Store"
 
-// startLedger hosts a kind on n1 that counts its runs. The store may be nil.
-func startLedger(b *bank, store entity.Store, runs *atomic.Int64) *entity.Host {
-	b.t.Helper()
-	h, err := entity.Start(b.t.Context(), b.Node("n1"), entity.Kind[int]{Name: "ledger", Store: store, Handlers: []entity.Handler[int]{
+// ledgerKind returns a kind that counts its runs. The store may be nil.
+func ledgerKind(store entity.Store, runs *atomic.Int64) entity.Kind[int] {
+	return entity.Kind[int]{Name: "ledger", Store: store, Handlers: []entity.Handler[int]{
 		entity.Handle(addToLedger, func(_ context.Context, tx *entity.Tx[int], n int) (int, error) {
 			runs.Add(1)
 			*tx.State += n
 			return 0, nil
 		}),
-	}})
+	}}
+}
+
+// startLedger hosts that kind on n1.
+func startLedger(b *bank, store entity.Store, runs *atomic.Int64) *entity.Host {
+	b.t.Helper()
+	h, err := entity.Start(b.t.Context(), b.Node("n1"), ledgerKind(store, runs))
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -111,6 +116,39 @@ func TestRefusedSendIsNotAnAttemptOfItsHandler(t *testing.T) {
 		startLedger(b, b.store, &runs)
 		if elapse(time.Minute); runs.Load() != 1 {
 			t.Errorf("%d messages arrived after the repair, want 1", runs.Load())
+		}
+	})
+}
+
+// Only n1 hosts the receiver.
+func TestMessageToAKindInMemoryFailsItsTransaction(t *testing.T) {
+	withBank(t, 2, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		startLedger(b, nil, new(atomic.Int64))
+		for _, key := range []string{b.keyOf("n1"), b.keyOf("n2")} {
+			_, err := b.run(key, depositAndTellLedger)
+			if err == nil || errors.Is(err, entity.ErrUnknownOutcome) || !strings.Contains(err.Error(), "memory mode") {
+				t.Errorf("got error %v, want a refusal that names the cause", err)
+			}
+			b.wantBalance(key, 0)
+		}
+	})
+}
+
+// The process n2 is the first of a release that gives both kinds a store, and has started only the sender.
+func TestSenderWaitsForItsProcessToStartTheReceiver(t *testing.T) {
+	withBank(t, 2, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		var runs atomic.Int64
+		startLedger(b, nil, &runs)
+		n2 := b.Node("n2")
+		time.AfterFunc(time.Second, func() {
+			if _, err := entity.Start(t.Context(), n2, ledgerKind(b.store, &runs)); err != nil {
+				t.Error(err)
+			}
+		})
+		_, err := b.run(b.keyOf("n2"), depositAndTellLedger)
+		elapse(5 * time.Second)
+		if err != nil || runs.Load() != 1 {
+			t.Errorf("got error %v and %d runs of the message, want one run", err, runs.Load())
 		}
 	})
 }

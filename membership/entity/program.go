@@ -78,28 +78,6 @@ func (p *program[S]) admitDelivery(failures int) error {
 	return nil
 }
 
-// checkReceivers refuses messages that could never arrive, because no host of their kind will ever read
-// the store to which they would be committed.
-func (p *program[S]) checkReceivers(messages []store.Message) error {
-	if err := checkDelays(p.kind.Store, messages); err != nil {
-		return err
-	}
-	if p.storeID == "" {
-		return nil
-	}
-	checked := p.kind.Name
-	for _, m := range messages {
-		if m.Kind == checked {
-			continue
-		}
-		if err := p.routes.Router(m.Kind).Placement().CheckStore(p.storeID); errors.Is(err, protocol.ErrOtherStore) {
-			return fmt.Errorf("cannot send %q to the kind %q: %w", m.Method, m.Kind, err)
-		}
-		checked = m.Kind
-	}
-	return nil
-}
-
 // Merge implements table.Program.
 func (p *program[S]) Merge(key string, here, arrived []byte) (merged []byte, err error) {
 	if p.kind.Merge == nil {

@@ -33,13 +33,18 @@ const (
 )
 
 // RunUntilIdle returns when every message has been delivered, and every alarm that is due has run.
-// It does not wait for messages to kinds that the Env lacks, for the delay of [entity.RetryAfter], nor for
-// the backoff of a failure that Config.AllowFailures permits. The clock advances only as far as the
-// deliveries need, as when a handler sleeps. If they need 9 minutes more than the longest Kind.Timeout, or
-// its default of a minute, the test fails.
+// The clock advances only as far as the deliveries need, as when a handler sleeps. If they need 9 minutes
+// more than the longest Kind.Timeout, or its default of a minute, the test fails.
+//
+// It does not wait for a kind that the Env lacks, that is paused, or whose Kind.MaxRate spreads its backlog
+// over more than that time. Nor does it wait for the delay of [entity.RetryAfter], or for the backoff of a
+// failure that Config.AllowFailures permits. [Env.Advance] moves through all of these.
 func (e *Env) RunUntilIdle() {
 	e.t.Helper()
-	if work := e.awaitIdle(time.Now().Add(e.idleTimeout())); work != "" {
+	work := e.awaitIdle(time.Now().Add(e.idleTimeout()))
+	// A throttle can take longer than its estimate, because a key gets only its host's part of the rate. It
+	// can also keep other kinds busy.
+	if work != "" && len(e.throttled(time.Second)) == 0 {
 		e.t.Fatalf("entitytest: not idle after %v: %s", e.idleTimeout(), work)
 	}
 }
@@ -74,6 +79,10 @@ func (e *Env) Advance(d time.Duration) {
 			e.RunUntilIdle()
 		} else if e.awaitIdle(end) != "" {
 			break
+		}
+		if len(e.throttled(0)) > 0 { // a restart of the hosts would reset their pace
+			time.Sleep(min(minSkip, time.Until(end)))
+			continue
 		}
 		next := end
 		if due := e.nextDue(); !due.IsZero() && due.Before(end) {
@@ -124,9 +133,12 @@ func (e *Env) NextAlarm() time.Time {
 	return next
 }
 
-// nextDue returns the time at which the next row of the queue is due, or the zero time.
+// nextDue returns the time at which the next row of the queue is due, or the zero time. It omits paused kinds.
 func (e *Env) nextDue() (next time.Time) {
 	for kind := range e.programs {
+		if e.paused(kind) {
+			continue
+		}
 		for _, row := range e.store.upcoming(kind, 1) {
 			next = earlier(next, row.Due)
 		}
@@ -158,10 +170,14 @@ func (e *Env) awaitIdle(deadline time.Time) (work string) {
 
 // work describes something that keeps the Env from being idle, or returns "".
 func (e *Env) work() string {
-	if handler := e.referee.anyRunning(); handler != "" {
+	throttled := e.throttled(e.idleTimeout())
+	if handler := e.referee.anyRunning(throttled); handler != "" {
 		return handler + " is still running"
 	}
 	for kind := range e.programs {
+		if throttled[kind] || e.paused(kind) {
+			continue
+		}
 		rows, _ := e.store.Pending(context.Background(), kind, math.MaxInt) // fails only if its context is done
 		for _, row := range rows {
 			if work := e.workOf(row); work != "" {
@@ -173,11 +189,33 @@ func (e *Env) work() string {
 		}
 	}
 	for _, h := range e.running() {
-		if h.Delivering() {
+		if !throttled[h.Kind] && h.Delivering() {
 			return fmt.Sprintf("a host of %s is still delivering", h.Kind)
 		}
 	}
 	return ""
+}
+
+func (e *Env) paused(kind string) bool {
+	return slices.ContainsFunc(e.running(), func(h host) bool { return h.Kind == kind && h.Paused() })
+}
+
+// throttled returns the kinds whose MaxRate delays the last of their waiting rows by more than d.
+func (e *Env) throttled(d time.Duration) map[string]bool {
+	kinds := make(map[string]bool)
+	for kind, program := range e.programs {
+		if program.MaxRate == 0 || e.paused(kind) {
+			continue
+		}
+		rows, _ := e.store.Pending(context.Background(), kind, math.MaxInt) // fails only if its context is done
+		rows = slices.DeleteFunc(rows, func(row entity.Message) bool { return e.workOf(row) == "" })
+		interval := 1 / program.MaxRate
+		served := min(e.referee.sinceDelivery(kind).Seconds(), interval) // of the first row's wait
+		if float64(len(rows))*interval-served > d.Seconds() {
+			kinds[kind] = true
+		}
+	}
+	return kinds
 }
 
 // imminentAlarm returns a key whose alarm is due, although its row is not. If the clock is between two
@@ -235,11 +273,11 @@ func (e *Env) idleUntil(t time.Time) {
 // skipOnNode stops the hosts and suspends their node until shortly before t.
 func (e *Env) skipOnNode(t time.Time) {
 	e.t.Helper()
-	e.closeHosts()
+	restart := e.stopHosts()
 	resume := e.gate.Suspend()
 	time.Sleep(time.Until(t) - skipMargin)
 	resume()
-	e.startHosts()
+	restart()
 }
 
 // skipOnCluster stops the running nodes until shortly before t. Their links would not survive a

@@ -79,16 +79,14 @@ func (e *Env) seed(kind, key string, state []byte) {
 	e.referee.beginStep()
 
 	// An active entity would run its next handler on the old state, and then find a conflict.
-	restart := e.cluster == nil && e.isActive(kind)
-	if restart {
-		e.closeHosts()
+	restart := func() {}
+	if e.cluster == nil && e.isActive(kind) {
+		restart = e.stopHosts()
 	}
 	if err := e.store.replace(kind, key, state, program.AlarmOf(key, string(state)), doc); err != nil {
 		e.t.Fatalf("entitytest: seed %s %q: %v", kind, key, err)
 	}
-	if restart {
-		e.startHosts()
-	}
+	restart()
 	e.RunUntilIdle()
 }
 

@@ -87,7 +87,8 @@ func (h host) closed() bool {
 }
 
 // Start runs kinds on one node until the test ends. It must be called inside [synctest.Test].
-// Every kind uses [Env.Store] instead of its own Store.
+// Every kind uses [Env.Store] instead of its own Store. As in production, a kind that has one cannot send
+// messages to a kind that has none.
 func Start(t testing.TB, kinds ...Kind) *Env {
 	t.Helper()
 	return Config{}.Start(t, kinds...)
@@ -177,12 +178,13 @@ func (e *Env) startHosts() {
 func (e *Env) startHost(node *membership.Cluster, k Kind) (*entity.Host, error) {
 	h := host{node: node}
 	ctx := harness.NewContext(context.Background(), &harness.Hooks{
-		Store:   e.store,
-		Strict:  e.config.Strict,
-		Run:     e.referee.run,
-		Encoded: e.referee.checkEncoding,
-		Failed:  e.referee.deliveryFailed,
-		Started: func(started harness.Host) { h.Host = started },
+		Store:    e.store,
+		InMemory: e.inMemory,
+		Strict:   e.config.Strict,
+		Run:      e.referee.run,
+		Encoded:  e.referee.checkEncoding,
+		Failed:   e.referee.deliveryFailed,
+		Started:  func(started harness.Host) { h.Host = started },
 	})
 	var err error
 	h.public, err = k.Start(ctx, node)
@@ -206,12 +208,22 @@ func (e *Env) running() []host {
 	return slices.DeleteFunc(slices.Clone(e.hosts), host.closed)
 }
 
-// closeHosts stops every kind on the standalone node. Their states are in the store.
-func (e *Env) closeHosts() {
+// inMemory implements harness.Hooks.InMemory.
+func (e *Env) inMemory(kind string) bool {
+	return slices.ContainsFunc(e.running(), func(h host) bool { return h.Kind == kind && !h.Stored })
+}
+
+// stopHosts stops every kind on the standalone node, until restart is called. Their states are in the store.
+func (e *Env) stopHosts() (restart func()) {
+	unmute := e.referee.mute() // the test has not caused this outage
 	for _, h := range e.running() {
 		h.public.Close()
 	}
 	synctest.Wait()
+	return func() {
+		defer unmute()
+		e.startHosts()
+	}
 }
 
 // abort stops the nodes of a test that has failed, which ends the calls and watches that it waits for.
@@ -233,7 +245,7 @@ func (e *Env) finish() {
 // the test, so the bubble would otherwise report a deadlock.
 func (e *Env) awaitHandlers() {
 	deadline := time.Now().Add(e.idleTimeout())
-	for e.referee.anyRunning() != "" && time.Now().Before(deadline) {
+	for e.referee.anyRunning(nil) != "" && time.Now().Before(deadline) {
 		time.Sleep(time.Second)
 	}
 	synctest.Wait()

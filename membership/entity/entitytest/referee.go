@@ -1,6 +1,7 @@
 package entitytest
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -28,24 +29,29 @@ type referee struct {
 	config Config
 	abort  func() // stops the nodes
 
-	mu       sync.Mutex
-	stopped  bool           // the referee has failed the test
-	finished bool           // the test has ended, so t must not be used
-	muted    bool           // the nodes' logs are discarded
-	running  map[string]int // the handlers that have not returned, by description
-	failures map[string]error
-	returned map[string]bool // the IDs of the rows whose deliveries have ended with an error
-	runs     int             // the messages and alarms of this step
-	recent   []string        // the last of those
+	mu           sync.Mutex
+	stopped      bool                 // the referee has failed the test
+	finished     bool                 // the test has ended, so t must not be used
+	muted        bool                 // the nodes' logs are discarded
+	running      map[handler]int      // the runs that have not returned
+	lastDelivery map[string]time.Time // the start of each kind's latest message or alarm
+	failures     map[string]error
+	returned     map[string]bool // the IDs of the rows whose deliveries have ended with an error
+	runs         int             // the messages and alarms of this step
+	recent       []string        // the last of those
 
 	// These counts tell whether a run may have read a state that changed meanwhile.
 	views, updates int
 }
 
+// A handler identifies the runs of one handler on one key.
+type handler struct{ kind, description string }
+
 func newReferee(t testing.TB, c Config, abort func()) *referee {
 	return &referee{
 		t: t, config: c, abort: abort,
-		running: make(map[string]int), failures: make(map[string]error), returned: make(map[string]bool),
+		running: make(map[handler]int), lastDelivery: make(map[string]time.Time),
+		failures: make(map[string]error), returned: make(map[string]bool),
 	}
 }
 
@@ -91,7 +97,9 @@ func (r *referee) finish() {
 func (r *referee) Write(line []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.stopped || r.finished || r.muted {
+	// A test may omit the kind that receives a message; see Sent.
+	lacksReceiver := bytes.Contains(line, []byte(protocol.ErrNoHost.Error()))
+	if r.stopped || r.finished || r.muted || lacksReceiver {
 		return len(line), nil
 	}
 	return r.t.Output().Write(line)
@@ -122,12 +130,12 @@ func (r *referee) run(run harness.Run) error {
 		r.beginStep()
 	}
 	if run.Delivery {
-		if err := r.countDelivery(name); err != nil {
+		if err := r.countDelivery(run.Kind, name); err != nil {
 			return err
 		}
 	}
-	r.noteRun(name, run.View, +1)
-	defer r.noteRun(name, run.View, -1)
+	r.noteRun(handler{run.Kind, name}, run.View, +1)
+	defer r.noteRun(handler{run.Kind, name}, run.View, -1)
 	if !r.config.Strict {
 		return run.Real().Err
 	}
@@ -151,10 +159,11 @@ func (r *referee) run(run harness.Run) error {
 }
 
 // countDelivery enforces Config.MaxRuns.
-func (r *referee) countDelivery(name string) error {
+func (r *referee) countDelivery(kind, name string) error {
 	const shown = 4
 	r.mu.Lock()
 	r.runs++
+	r.lastDelivery[kind] = time.Now()
 	r.recent = append(r.recent[max(len(r.recent)+1-shown, 0):], name)
 	exceeded, recent := r.runs > r.config.MaxRuns, slices.Clone(r.recent)
 	r.mu.Unlock()
@@ -166,12 +175,12 @@ func (r *referee) countDelivery(name string) error {
 }
 
 // noteRun records that a handler begins, if change is 1, or returns.
-func (r *referee) noteRun(name string, view bool, change int) {
+func (r *referee) noteRun(h handler, view bool, change int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.running[name] += change
-	if r.running[name] == 0 {
-		delete(r.running, name)
+	r.running[h] += change
+	if r.running[h] == 0 {
+		delete(r.running, h)
 	}
 	if view {
 		r.views++
@@ -180,14 +189,23 @@ func (r *referee) noteRun(name string, view bool, change int) {
 	}
 }
 
-// anyRunning describes a handler that has not returned, or returns "".
-func (r *referee) anyRunning() string {
+// anyRunning describes a handler that has not returned, or returns "". It ignores the given kinds.
+func (r *referee) anyRunning(except map[string]bool) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for name := range r.running {
-		return name
+	for h := range r.running {
+		if !except[h.kind] {
+			return h.description
+		}
 	}
 	return ""
+}
+
+// sinceDelivery returns the time since the start of a kind's latest message or alarm.
+func (r *referee) sinceDelivery(kind string) time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return time.Since(r.lastDelivery[kind])
 }
 
 // surroundings summarizes the other entities, which a correct handler may read outside its transaction.

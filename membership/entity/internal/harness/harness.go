@@ -19,6 +19,9 @@ type Hooks struct {
 	// Store is an entity.Store that replaces the kind's.
 	Store any
 
+	// InMemory reports whether a kind runs, and has no Store of its own.
+	InMemory func(kind string) bool
+
 	// Strict sets Kind.DormantAfterCall, doubles the time limit of handlers, and enables the call of Encoded.
 	Strict bool
 
@@ -82,6 +85,15 @@ type Host struct {
 
 	// Timeout limits the handler of a message or an alarm.
 	Timeout time.Duration
+
+	// Stored reports whether the kind has a Store of its own.
+	Stored bool
+
+	// MaxRate is Kind.MaxRate.
+	MaxRate float64
+
+	// Paused reports whether an operator has paused the kind.
+	Paused func() bool
 
 	// Delivering reports whether the host holds a message or an alarm.
 	Delivering func() bool
