@@ -89,10 +89,10 @@ func signUp(ctx context.Context, db *sql.DB, store *sqlitestore.Store, user stri
 	if _, err := tx.ExecContext(ctx, `INSERT INTO users (id) VALUES ($1)`, user); err != nil {
 		return err
 	}
-	if err := welcomeUser.Enqueue(ctx, store.In(tx), user, "pro"); err != nil {
+	if err := welcomeUser.Enqueue(ctx, store.InTx(tx), user, "pro"); err != nil {
 		return err
 	}
-	if err := endTrial.EnqueueAt(ctx, store.In(tx), user, struct{}{}, time.Now().AddDate(0, 0, 14)); err != nil {
+	if err := endTrial.EnqueueAt(ctx, store.InTx(tx), user, struct{}{}, time.Now().AddDate(0, 0, 14)); err != nil {
 		return err
 	}
 	return tx.Commit()

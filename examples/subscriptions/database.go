@@ -27,13 +27,6 @@ type database struct {
 	dialect dialect
 }
 
-// sqlStore is the part of the SQL stores that this program uses.
-type sqlStore interface {
-	entity.Store
-	EnableDocuments(context.Context) error
-	In(entity.Execer) entity.Enqueuer
-}
-
 // A Customer is a row of the table, joined with the subscription's document.
 type Customer struct {
 	Email, Name string
@@ -65,7 +58,7 @@ func newDatabase(o options) (*database, error) {
 
 // open creates the store's tables, and then those of this program.
 func (db *database) open(ctx context.Context) (entity.Store, error) {
-	var store sqlStore
+	var store entity.DocumentStore
 	var err error
 	switch db.driver {
 	case "pgx":
@@ -81,11 +74,11 @@ func (db *database) open(ctx context.Context) (entity.Store, error) {
 	if err := store.EnableDocuments(ctx); err != nil {
 		return nil, err
 	}
-	// MySQL has no ADD COLUMN IF NOT EXISTS, so every start after the first gets this error.
-	duplicateColumn := &mysql.MySQLError{Number: 1060}
+	// MySQL has no ADD COLUMN IF NOT EXISTS, so every start after the first gets these errors.
+	duplicateColumn, duplicateIndex := &mysql.MySQLError{Number: 1060}, &mysql.MySQLError{Number: 1061}
 	for _, statement := range db.dialect.schema {
 		_, err := db.pool.ExecContext(ctx, statement)
-		if err != nil && !errors.Is(err, duplicateColumn) {
+		if err != nil && !errors.Is(err, duplicateColumn) && !errors.Is(err, duplicateIndex) {
 			// With ErrStore the service tries again: another instance may be creating the same table.
 			return nil, fmt.Errorf("%w: creating the schema: %w", entity.ErrStore, err)
 		}
@@ -96,7 +89,7 @@ func (db *database) open(ctx context.Context) (entity.Store, error) {
 // signUp adds a customer and starts the subscription, or does neither. It returns false if the
 // customer exists.
 func (db *database) signUp(ctx context.Context, email, name, card string) (bool, error) {
-	store, err := db.store.Open(ctx)
+	sender, err := db.store.Enqueuer(ctx)
 	if err != nil {
 		return false, err
 	}
@@ -105,7 +98,7 @@ func (db *database) signUp(ctx context.Context, email, name, card string) (bool,
 		return false, err
 	}
 	defer tx.Rollback()
-	if err := start.Enqueue(ctx, store.(sqlStore).In(tx), email, card); err != nil {
+	if err := start.Enqueue(ctx, sender.InTx(tx), email, card); err != nil {
 		return false, err
 	}
 	result, err := tx.ExecContext(ctx, db.dialect.insert, email, name)

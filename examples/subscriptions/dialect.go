@@ -34,10 +34,12 @@ var mysqlDialect = dialect{
 		// A join needs the collation of the documents' keys, which MySQL and MariaDB name differently.
 		`CREATE TABLE IF NOT EXISTS customers (email VARCHAR(200) PRIMARY KEY, name TEXT NOT NULL)
 			CHARACTER SET utf8mb4 COLLATE /*!80017 utf8mb4_0900_bin */ /*M! utf8mb4_nopad_bin */`,
+		// As one statement, these two would block writes.
 		"ALTER TABLE clusterluck_entities_docs" +
-			" ADD subscription_status VARCHAR(32) AS (IF(kind = 'subscription', JSON_VALUE(doc, '$.Status'), NULL))," +
+			" ADD subscription_status VARCHAR(32) AS (IF(kind = 'subscription', JSON_VALUE(doc, '$.Status'), NULL)), LOCK = NONE",
+		"ALTER TABLE clusterluck_entities_docs" +
 			" ADD INDEX subscriptions_by_status (subscription_status, `key`)," +
-			" ADD INDEX subscriptions_by_key (`key`)",
+			" ADD INDEX subscriptions_by_key (`key`), LOCK = NONE",
 	},
 	insert:    `INSERT IGNORE INTO customers VALUES (?, ?)`,
 	selectAll: customersWithDocuments + `WHERE c.email > ? ORDER BY c.email LIMIT ?`,

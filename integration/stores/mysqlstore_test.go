@@ -52,8 +52,7 @@ func checkMySQLTables(t *testing.T, s *mysqlServer) {
 	db := s.open(t)
 	store := mysqlTable(t, db, "")
 	checkEnqueueInTransactions(t, store, db)
-	index, query, _ := strings.Cut(manualBlock(t, "sql", "ALTER TABLE clusterluck_entities_docs"), ";")
-	checkRejectedDocuments(t, store, db, index, query,
+	checkRejectedDocuments(t, store, db,
 		`ALTER TABLE clusterluck_entities_docs ADD name VARCHAR(32) AS (JSON_VALUE(doc, '$.name')), ADD UNIQUE (name)`,
 		`ALTER TABLE clusterluck_entities_docs ADD CHECK (JSON_VALUE(doc, '$.name') <> 'dangling')`,
 		`CREATE TRIGGER refuse AFTER INSERT ON clusterluck_entities_docs FOR EACH ROW

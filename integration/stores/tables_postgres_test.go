@@ -39,10 +39,11 @@ func TestPostgresBesideApplicationTables(t *testing.T) {
 		conn, err := pgx.Connect(ctx, s.url())
 		must(t, err)
 		defer conn.Close(ctx)
+		wantError(t, greet.Enqueue(ctx, store.InTx(pgstore.Pgx(conn)), "key", ""), "got a *pgx.Conn")
 		for want, end := range []func(pgx.Tx, context.Context) error{pgx.Tx.Rollback, pgx.Tx.Commit} {
 			tx, err := conn.Begin(ctx)
 			must(t, err)
-			must(t, greet.Enqueue(ctx, store.In(pgstore.Pgx(tx)), "key", "hello"))
+			must(t, greet.Enqueue(ctx, store.InTx(pgstore.Pgx(tx)), "key", "hello"))
 			must(t, end(tx, ctx))
 			wantMessages(t, store, want)
 		}

@@ -15,6 +15,7 @@ import (
 // An sqlStore shares its database with the application. The checks in this file need the default table.
 type sqlStore interface {
 	entity.DocumentStore
+	entity.TxEnqueuer
 	In(entity.Execer) entity.Enqueuer
 }
 
@@ -34,6 +35,7 @@ func TestSQLiteBesideApplicationTables(t *testing.T) {
 			SELECT RAISE(ROLLBACK, 'no') WHERE new.doc->>'name' = 'refused';
 			INSERT INTO names SELECT new.key, 'missing' WHERE new.doc->>'name' = 'dangling';
 		END`)
+	checkBrokenSchema(t, store, db, `DROP TABLE names`, `DROP TABLE clusterluck_entities_docs`)
 	destination, _ := openSQLite(t, newFile(t))
 	checkCopyOfDocuments(t, destination)
 }
@@ -50,21 +52,42 @@ func checkEnqueueInTransactions(t *testing.T, s sqlStore, db *sql.DB) {
 		tx, err := db.Begin()
 		must(t, err)
 		wantError(t, greet.Enqueue(ctx, s.In(tx), "", "hello"), "invalid key")
-		must(t, greet.Enqueue(ctx, s.In(tx), "'; --\x00\xff", "hello"))
+		must(t, greet.Enqueue(ctx, s.InTx(tx), "'; --\x00\xff", "hello"))
 		wantMessages(t, s, 0)
 		must(t, end(tx))
 		wantMessages(t, s, want)
 		wantError(t, greet.Enqueue(ctx, s.In(tx), "key", "late"), sql.ErrTxDone.Error())
 	}
 	wantError(t, greet.Enqueue(ctx, s.In(nil), "key", ""), "nil transaction")
+	wantError(t, greet.Enqueue(ctx, s.InTx((*sql.Tx)(nil)), "key", ""), "nil transaction")
+	wantError(t, greet.Enqueue(ctx, s.InTx(db), "key", ""), "want a transaction")
 
 	// No host would deliver a message from the source of a copy.
 	_, err := entity.CopyStore(ctx, entity.CopyConfig{From: s, To: storetest.NewMemory()})
 	must(t, err)
 	wantError(t, greet.Enqueue(ctx, s.In(db), "key", ""), "sealed")
+	wantError(t, greet.EnqueueMany(ctx, s, greetings(3)), "sealed")
 	must(t, entity.UnsealStore(ctx, s))
 	must(t, greet.Enqueue(ctx, s.In(db), "key", ""))
 	wantMessages(t, s, 2)
+}
+
+func greetings(n int) (items []entity.EnqueueItem[string]) {
+	for i := range n {
+		items = append(items, entity.EnqueueItem[string]{Key: fmt.Sprint(i), Request: "hello"})
+	}
+	return items
+}
+
+// checkBrokenSchema runs statements, after each of which no key can write a document.
+func checkBrokenSchema(t *testing.T, s entity.TxStore, db *sql.DB, statements ...string) {
+	for _, statement := range statements {
+		execute(t, db, statement)
+		_, err := s.Commit(t.Context(), entity.Commit{Kind: "kind", Key: "broken", State: []byte{1}, SetDocument: true, Document: []byte(`{}`)})
+		if !errors.Is(err, entity.ErrStore) || errors.Is(err, entity.ErrDocument) {
+			t.Errorf("after %s: got error %v, want only ErrStore", statement, err)
+		}
+	}
 }
 
 // checkRejectedDocuments runs statements after which names are unique, and "refused" and "dangling" fail.
@@ -110,7 +133,7 @@ func checkRejectedDocuments(t *testing.T, s sqlStore, db *sql.DB, statements ...
 // checkCopyOfDocuments copies a document that databases respell to an empty store.
 func checkCopyOfDocuments(t *testing.T, to entity.DocumentStore) {
 	from := storetest.NewMemory()
-	doc := `{"zz":[-0,1e21,0.10,0.9999999999999999,1234567890123456789],"a":"\u003c\u0000"}`
+	doc := `{"zz":[-0,1e21,0.10,0.9999999999999999,10.699999332427979,1234567890123456789],"a":"\u003c\u0000"}`
 	commit(t, from, entity.Commit{Key: "key", State: []byte{1}, SetDocument: true, Document: []byte(doc)})
 	_, err := entity.CopyStore(t.Context(), entity.CopyConfig{From: from, To: struct{ entity.BulkStore }{storetest.NewMemory()}})
 	wantError(t, err, "not a DocumentStore")

@@ -29,12 +29,24 @@ func TestVitessBesideApplicationTables(t *testing.T) {
 	checkRejectedDocuments(t, store, db,
 		"ALTER TABLE clusterluck_entities_docs ADD CHECK (`key` = 'first' OR doc->>'$.name' NOT IN ('taken', 'refused', 'dangling'))")
 
+	var mode string
+	single := v.open(t)
+	single.SetMaxOpenConns(1)
+	must(t, errorOf(mysqlstore.New(ctx, single, mysqlstore.Config{})))
+	must(t, single.QueryRow(`SELECT @@transaction_mode`).Scan(&mode))
+	if mode == "TWOPC" {
+		t.Error("the store's own transactions have left their mode on the connection")
+	}
+	sender, err := mysqlstore.NewEnqueuer(ctx, single, mysqlstore.Config{})
+	must(t, err)
+	must(t, greet.EnqueueMany(ctx, sender, greetings(1500)))
+	wantMessages(t, store, 1502)
+
 	// The store has not used the connections of a new pool.
 	tx, err := v.open(t).Begin()
 	must(t, err)
 	defer tx.Rollback()
 	must(t, greet.Enqueue(ctx, store.In(tx), "key", ""))
-	var mode string
 	must(t, tx.QueryRow(`SELECT @@transaction_mode`).Scan(&mode))
 	if mode != "TWOPC" {
 		t.Errorf("the application's transaction has the mode %s, which is not atomic across shards", mode)

@@ -74,12 +74,21 @@ func (w *workload) repeatTransfer(ctx context.Context, r *rand.Rand) {
 	w.ledger.settle(t.ID, result)
 }
 
-// enqueueTransfer sends a transfer in a transaction. The audit takes its outcome from the application's table.
+// enqueueTransfer sends one or several transfers in a transaction. The audit takes their outcome from the application's table.
 func (w *workload) enqueueTransfer(_ context.Context, r *rand.Rand) {
-	from, t := w.newTransfer(r)
-	t.Amount = 1 // a refused message would be repeated forever
-	t.Delay = 0
-	o := placedOrder{id: t.ID, commits: r.IntN(3) > 0}
+	o := placedOrder{commits: r.IntN(3) > 0}
+	var items []entity.EnqueueItem[transfer]
+	for range max(1, r.IntN(6)-1) {
+		from, t := w.newTransfer(r)
+		t.Amount = 1 // a refused message would be repeated forever
+		t.Delay = 0
+		item := entity.EnqueueItem[transfer]{Key: from, Request: t}
+		if r.IntN(2) == 0 {
+			item.At = time.Now().Add(time.Duration(r.IntN(10)) * time.Second)
+		}
+		items = append(items, item)
+		o.ids = append(o.ids, t.ID)
+	}
 	if r.IntN(8) == 0 {
 		o.open = time.Duration(1+r.IntN(14)) * time.Second // long enough to span a fault
 		w.counts.add("open-transactions", 1)
@@ -87,17 +96,24 @@ func (w *workload) enqueueTransfer(_ context.Context, r *rand.Rand) {
 	if !o.commits {
 		w.counts.add("rolled-back-transactions", 1)
 	}
-	at := time.Now().Add(time.Duration(r.IntN(2)*r.IntN(10)) * time.Second)
-	o.enqueue = func(ctx context.Context, q entity.Enqueuer) error { return debit.EnqueueAt(ctx, q, from, t, at) }
+	o.enqueue = func(ctx context.Context, q entity.Enqueuer) error {
+		if len(items) == 1 {
+			return debit.EnqueueAt(ctx, q, items[0].Key, items[0].Request, items[0].At)
+		}
+		w.counts.add("bulk-enqueues", 1)
+		return debit.EnqueueMany(ctx, q, items)
+	}
 	if err := w.orders.place(o); err != nil {
 		w.counts.add("failed-transactions", 1)
 	}
-	w.ledger.settle(t.ID, noEffect)
+	for _, id := range o.ids {
+		w.ledger.settle(id, noEffect)
+	}
 }
 
-// A placedOrder is one transaction of the application, which inserts a row and enqueues a message.
+// A placedOrder is one transaction of the application, which inserts a row for each message that it enqueues.
 type placedOrder struct {
-	id      int
+	ids     []int
 	enqueue func(context.Context, entity.Enqueuer) error
 	open    time.Duration // between the message and the end of the transaction
 	commits bool
@@ -124,7 +140,7 @@ func (m *memoryOrders) place(o placedOrder) error {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.ids = append(m.ids, o.id)
+	m.ids = append(m.ids, o.ids...)
 	return o.enqueue(context.Background(), m.queue)
 }
 
@@ -173,7 +189,11 @@ func (s *sqlOrders) begin(ctx context.Context, conn *sql.Conn, o placedOrder) er
 	if s.oneWriter {
 		begin = "PRAGMA busy_timeout = 10000; BEGIN IMMEDIATE"
 	}
-	for _, statement := range []string{begin, fmt.Sprintf("INSERT INTO %s VALUES (%d)", s.table, o.id)} {
+	statements := []string{begin}
+	for _, id := range o.ids {
+		statements = append(statements, fmt.Sprintf("INSERT INTO %s VALUES (%d)", s.table, id))
+	}
+	for _, statement := range statements {
 		if _, err := conn.ExecContext(ctx, statement); err != nil {
 			return err
 		}

@@ -138,7 +138,7 @@ func included(s Store) bool {
 }
 
 // embeds reports whether s may have inherited the methods of the interface I.
-func embeds[I any](s Store) bool {
+func embeds[I any](s any) bool {
 	t := reflect.TypeOf(s)
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()

@@ -12,7 +12,7 @@ import (
 )
 
 // An Enqueuer adds messages to the queue of a store, for [Method.Enqueue]. Each store of this module is
-// one, and the method In of an SQL store returns one that writes in a transaction of the application.
+// one, and a [TxEnqueuer] returns one that writes in a transaction of the application.
 //
 // A [TxStore] that is an Enqueuer must also delay each message in Commit.Send whose Due is in the future,
 // as Enqueue does. [Method.SendAt] needs that. A wrapper that translates rows, as by encrypting their
@@ -24,6 +24,52 @@ type Enqueuer interface {
 	Enqueue(ctx context.Context, m Message) error
 }
 
+// A BulkEnqueuer adds many messages at once, for [Method.EnqueueMany]. The Enqueuers of this module implement it.
+type BulkEnqueuer interface {
+	Enqueuer
+
+	// EnqueueMany is like Enqueue for each message, in one transaction. It adds none if one is invalid.
+	EnqueueMany(ctx context.Context, messages []Message) error
+}
+
+// A TxEnqueuer enqueues in an SQL database. Each SQL store is one. The function NewEnqueuer of packages pgstore
+// and mysqlstore returns one that needs fewer privileges.
+type TxEnqueuer interface {
+	// The methods of BulkEnqueuer use a transaction of their own.
+	BulkEnqueuer
+
+	// InTx returns an Enqueuer that writes in tx, which is a transaction on the store's database. That
+	// Enqueuer fails with [ErrConfig] unless tx has a method Commit: a message that was written through a
+	// pool would survive a rollback.
+	InTx(tx Execer) Enqueuer
+}
+
+// An EnqueueItem is one message of [Method.EnqueueMany].
+type EnqueueItem[Req any] struct {
+	// Key is the key of the receiver.
+	Key string
+
+	// Request is the argument of the method.
+	Request Req
+
+	// At is the time until which the message waits, by the store's clock. The default is no delay.
+	At time.Time
+}
+
+// An ItemError reports the item for which [Method.EnqueueMany] has failed.
+type ItemError struct {
+	// Index is the position of the item, from 0.
+	Index int
+
+	// Err is the cause.
+	Err error
+}
+
+func (e *ItemError) Error() string { return fmt.Sprintf("item %d: %v", e.Index, e.Err) }
+
+// Unwrap returns the cause, such as [ErrKey].
+func (e *ItemError) Unwrap() error { return e.Err }
+
 // An Execer runs an SQL statement. [sql.Tx], [sql.Conn] and [sql.DB] implement it.
 type Execer interface {
 	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
@@ -32,7 +78,7 @@ type Execer interface {
 // Enqueue sends a message to the entity of key from outside a handler. It needs no node. If q writes in
 // a transaction, the message takes effect exactly once if that commits, and otherwise never:
 //
-//	err = welcome.Enqueue(ctx, store.In(tx), user, Welcome{Plan: "pro"})
+//	err = welcome.Enqueue(ctx, store.InTx(tx), user, Welcome{Plan: "pro"})
 //
 // The message is delivered like that of [Method.Send], after the next poll of a host that has the store.
 // An invalid message fails before any statement runs, so the transaction stays usable. After any other
@@ -45,25 +91,76 @@ func (m Method[Req, Rep]) Enqueue(ctx context.Context, q Enqueuer, key string, r
 
 // EnqueueAt is like [Method.Enqueue] for a message that waits until the given time, by the store's clock.
 func (m Method[Req, Rep]) EnqueueAt(ctx context.Context, q Enqueuer, key string, req Req, at time.Time) error {
-	if err := m.enqueue(ctx, q, key, req, at); err != nil {
-		return fmt.Errorf("entity: cannot enqueue %q for the kind %q: %w", m.Name, m.Kind, err)
+	return m.enqueueError(m.enqueue(ctx, q, EnqueueItem[Req]{Key: key, Request: req, At: at}))
+}
+
+// EnqueueMany is like [Method.Enqueue] for any number of messages, which take effect all or none. The SQL
+// servers get one statement for hundreds or thousands of them. It encodes all items first, and reports an
+// invalid one with an [ItemError] before any statement runs.
+//
+// If q is not a [BulkEnqueuer], or embeds one, each message passes through its Enqueue. As with a pool in
+// place of a transaction, a failure can then leave the earlier messages in the queue.
+func (m Method[Req, Rep]) EnqueueMany(ctx context.Context, q Enqueuer, items []EnqueueItem[Req]) error {
+	return m.enqueueError(m.enqueueMany(ctx, q, items))
+}
+
+func (m Method[Req, Rep]) enqueue(ctx context.Context, q Enqueuer, item EnqueueItem[Req]) error {
+	if err := checkEnqueuer(ctx, q); err != nil {
+		return err
+	}
+	message, err := m.messageOf(ctx, item)
+	if err != nil {
+		return err
+	}
+	return q.Enqueue(ctx, message)
+}
+
+func (m Method[Req, Rep]) enqueueMany(ctx context.Context, q Enqueuer, items []EnqueueItem[Req]) error {
+	if err := checkEnqueuer(ctx, q); err != nil {
+		return err
+	}
+	messages := make([]Message, len(items))
+	for i, item := range items {
+		message, err := m.messageOf(ctx, item)
+		if err != nil {
+			return &ItemError{Index: i, Err: err}
+		}
+		messages[i] = message
+	}
+	// An inherited EnqueueMany would bypass a wrapper that translates messages in its Enqueue.
+	if bulk, ok := q.(BulkEnqueuer); ok && !embeds[BulkEnqueuer](q) {
+		return bulk.EnqueueMany(ctx, messages)
+	}
+	for i, message := range messages {
+		if err := q.Enqueue(ctx, message); err != nil {
+			return &ItemError{Index: i, Err: err}
+		}
 	}
 	return nil
 }
 
-func (m Method[Req, Rep]) enqueue(ctx context.Context, q Enqueuer, key string, req Req, at time.Time) error {
+func checkEnqueuer(ctx context.Context, q Enqueuer) error {
 	if q == nil {
 		return fmt.Errorf("%w: nil Enqueuer", ErrConfig)
 	}
 	if ctx.Value(route.TxKey{}) != nil { // each run of the handler would add a message
 		return ErrInTransaction
 	}
-	request, err := protocol.Encode(nil, nil, req)
-	message, err := completeMessage(ctx, store.Message{Kind: m.Kind, Key: key, Method: m.Name, Due: at}, protocol.MessageBody{Request: request}, err)
-	if err != nil {
-		return err
+	return nil
+}
+
+func (m Method[Req, Rep]) messageOf(ctx context.Context, item EnqueueItem[Req]) (Message, error) {
+	request, err := protocol.Encode(nil, nil, item.Request)
+	header := store.Message{Kind: m.Kind, Key: item.Key, Method: m.Name, Due: item.At}
+	message, err := completeMessage(ctx, header, protocol.MessageBody{Request: request}, err)
+	return Message(message), err
+}
+
+func (m Method[Req, Rep]) enqueueError(err error) error {
+	if err == nil {
+		return nil
 	}
-	return q.Enqueue(ctx, Message(message))
+	return fmt.Errorf("entity: cannot enqueue %q for the kind %q: %w", m.Name, m.Kind, err)
 }
 
 // checkDelays refuses the messages of [Method.SendAt] if s, which is nil in memory mode, would not delay them.

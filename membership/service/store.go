@@ -57,8 +57,7 @@ func HostWithStore[S any](k entity.Kind[S], s *Store) Kind {
 }
 
 // Open returns the store that the function of [NewStore] has opened, and makes one attempt to open it if
-// necessary. An HTTP handler uses it to reach the store for [entity.Method.Enqueue], also in a service
-// without kinds. Call it before you begin a transaction, because opening may create tables.
+// necessary.
 func (s *Store) Open(ctx context.Context) (entity.Store, error) {
 	if s == nil || s.open == nil {
 		return nil, fmt.Errorf("the Store has no function that opens it: %w", membership.ErrConfig)
@@ -89,6 +88,20 @@ func (s *Store) Open(ctx context.Context) (entity.Store, error) {
 		return nil, fmt.Errorf("%w: no reply within the Store.OpenTimeout of %v: %w", entity.ErrStore, timeout, err)
 	}
 	return nil, err
+}
+
+// Enqueuer is like [Store.Open] for an SQL store, which it returns for [entity.Method.Enqueue], also in a service
+// without kinds. Call it before you begin a transaction, because opening may create tables.
+func (s *Store) Enqueuer(ctx context.Context) (entity.TxEnqueuer, error) {
+	store, err := s.Open(ctx)
+	if err != nil {
+		return nil, err
+	}
+	sender, ok := store.(entity.TxEnqueuer)
+	if !ok {
+		return nil, fmt.Errorf("got a store of type %T, want an entity.TxEnqueuer: %w", store, membership.ErrConfig)
+	}
+	return sender, nil
 }
 
 // awaitStore runs a step of the start, and repeats it while the store is unavailable. Exiting instead

@@ -3,7 +3,10 @@ package mysqlstore
 import (
 	"bytes"
 	"context"
+	"database/sql"
+	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
@@ -13,39 +16,89 @@ import (
 // sealPatience limits the check for a seal on Vitess, whose record may be on a shard that is silent.
 const sealPatience = time.Second
 
-// In returns an Enqueuer that writes in tx, which is a transaction on the store's database. Until
-// the first host has started, it also uses a second connection for a moment, if one is free.
+// A statement of EnqueueMany takes no further message once it has enqueueRows, or statementBytes. A prepared
+// statement has at most 65,535 arguments.
+const enqueueRows = 1000
+
+// NewEnqueuer returns the part of a [Store] that enqueues, for a process that hosts no kind. It creates
+// nothing, and its user needs only INSERT on the queue, and SELECT on the table of states.
+//
+// The error wraps [entity.ErrStore] as that of [New] does, and also while the tables do not exist.
+func NewEnqueuer(ctx context.Context, db *sql.DB, c Config) (entity.TxEnqueuer, error) {
+	s, err := connect(ctx, db, c)
+	if err != nil {
+		return nil, startError(err)
+	}
+	if err := s.prepareEnqueuer(ctx); err != nil {
+		return nil, startError(fmt.Errorf("check table %s: %w", s.engine.config.Table, err))
+	}
+	return storage.OnlyEnqueuer(s), nil
+}
+
+func (s *Store) prepareEnqueuer(ctx context.Context) error {
+	_, err := s.FetchVersion(ctx, storage.IDKind, storage.IDKey)
+	if number(err) == noSuchTable {
+		return storage.Unavailable(errors.New("no host or migration has created it"))
+	}
+	if err != nil {
+		return err
+	}
+	s.schema, err = storage.WatchSchema(ctx, s.detect)
+	return err
+}
+
+// InTx implements [entity.TxEnqueuer]. The user of tx needs the privileges of [NewEnqueuer]. Until the first host
+// has started, the Enqueuer also uses a second connection for a moment, if one is free.
 //
 // On Vitess it sets the transaction_mode of the connection to TWOPC, so that the message commits atomically
-// with rows on other shards. It always uses a second connection there.
-func (s *Store) In(tx entity.Execer) entity.Enqueuer {
+// with rows on other shards. That must outlast the call. It always uses a second connection there.
+func (s *Store) InTx(tx entity.Execer) entity.Enqueuer { return s.in(tx).RequireTx(tx) }
+
+// In is like [Store.InTx], but accepts any Execer, such as an sql.Conn on which BEGIN has run. Given a pool,
+// it writes outside every transaction.
+func (s *Store) In(tx entity.Execer) entity.Enqueuer { return s.in(tx) }
+
+// Enqueue implements [entity.Enqueuer], with a transaction of its own.
+func (s *Store) Enqueue(ctx context.Context, m entity.Message) error {
+	return s.enqueuer().Enqueue(ctx, m)
+}
+
+// EnqueueMany implements [entity.BulkEnqueuer], with a transaction of its own.
+func (s *Store) EnqueueMany(ctx context.Context, messages []entity.Message) error {
+	return s.enqueuer().EnqueueMany(ctx, messages)
+}
+
+func (s *Store) enqueuer() storage.Enqueuer {
+	return storage.Enqueuer{Package: "mysqlstore", Schema: s.schema, Hosts: s.native, Write: s.writeMessages}
+}
+
+func (s *Store) in(tx entity.Execer) storage.Enqueuer {
+	return s.enqueuer().Through(tx, func(ctx context.Context, messages []entity.Message) ([]storage.Insert, error) {
+		guarded, err := s.prepareTx(ctx, tx)
+		if err != nil {
+			return nil, err
+		}
+		inserts := s.inserts(messages, guarded)
+		for i := range inserts {
+			inserts[i].Text = s.engine.fill(inserts[i].Text)
+		}
+		return inserts, nil
+	})
+}
+
+// prepareTx readies a transaction of the application, and reports whether it should check for a seal.
+func (s *Store) prepareTx(ctx context.Context, tx entity.Execer) (guarded bool, _ error) {
 	if !s.engine.vitess() {
-		return serverEnqueuer{s, tx}
+		// Above READ COMMITTED, the check locks the gap around a missing record. While the application's
+		// transactions overlapped, the first host could not create the record, and so could not start.
+		return !s.lacksID(ctx), nil
 	}
 	// Reading the seal in tx would make its shard a part of every transaction.
-	return storage.Enqueuer{Package: "mysqlstore", Tx: tx, Insert: s.insertMessage, Prepare: func(ctx context.Context) error {
-		if s.closed(ctx) {
-			return storage.ErrClosed
-		}
-		_, err := tx.ExecContext(ctx, twoPhase)
-		return err
-	}}
-}
-
-// A serverEnqueuer writes in a transaction of the application on a single server.
-type serverEnqueuer struct {
-	store *Store
-	tx    entity.Execer
-}
-
-func (e serverEnqueuer) Enqueue(ctx context.Context, m entity.Message) error {
-	insert := e.store.insertUnlessClosed
-	// Above READ COMMITTED, that statement locks the gap around a missing record. While the application's
-	// transactions overlapped, the first host could not create the record, and so could not start.
-	if e.store.lacksID(ctx) {
-		insert = e.store.insertMessage
+	if s.closed(ctx) {
+		return false, storage.ErrClosed
 	}
-	return storage.Enqueuer{Package: "mysqlstore", Tx: e.tx, Insert: insert}.Enqueue(ctx, m)
+	_, err := tx.ExecContext(ctx, twoPhase)
+	return false, err
 }
 
 // lacksID reports whether the record of the store's ID, which also holds a seal, is known to be missing.
@@ -66,41 +119,52 @@ func (s *Store) lacksID(ctx context.Context) bool {
 	return err == nil && version == 0
 }
 
-// Enqueue implements [entity.Enqueuer], with a transaction of its own.
-func (s *Store) Enqueue(ctx context.Context, m entity.Message) error {
-	return wrap("enqueue", storage.Enqueue(&m, func() (bool, error) {
-		sh, err := s.shards.route(m.Kind, m.Key)
-		if err != nil || s.engine.vitess() && s.closed(ctx) {
-			return false, err
+func (s *Store) writeMessages(ctx context.Context, messages []entity.Message) (err error) {
+	var sh *shard // any of the receivers' shards supplies the connection, but none may be down
+	for _, m := range messages {
+		if sh, err = s.shards.route(m.Kind, m.Key); err != nil {
+			return err
 		}
-		insert := s.insertUnlessClosed
-		if s.engine.vitess() {
-			insert = s.insertMessage
+	}
+	if s.engine.vitess() && s.closed(ctx) {
+		return storage.ErrClosed
+	}
+	inserts := s.inserts(messages, !s.engine.vitess())
+	_, err = change(ctx, sh, func(c conn) (struct{}, error) { return struct{}{}, storage.RunInserts(inserts, c.exec) })
+	return err
+}
+
+// inserts returns statements with placeholders. If guarded is set, the first checks for a seal.
+func (s *Store) inserts(messages []entity.Message, guarded bool) (inserts []storage.Insert) {
+	columns, values := queueTable.columns, `?, ?, ?, ?, ?, ?, ?, ?, ?, GREATEST({now}, ?), GREATEST({now}, ?)`
+	withPos := s.schema.Current().Status
+	if withPos {
+		columns, values = columns+`, pos`, values+`, ?`
+	}
+	add := func(source string, messages []entity.Message) {
+		inserts = append(inserts, storage.Insert{Text: `INSERT INTO {queue} (` + columns + `) ` + source, Args: messageArgs(messages, withPos)})
+	}
+	if guarded {
+		// The lock makes a seal wait for the transaction, at any isolation level.
+		add(`SELECT `+values+` FROM DUAL WHERE NOT EXISTS (`+closedQuery()+` LOCK IN SHARE MODE)`, messages[:1])
+		messages = messages[1:]
+	}
+	for _, chunk := range storage.Chunks(messages, enqueueRows, statementBytes, storage.MessageSize) {
+		add(`VALUES `+strings.Repeat(`,(`+values+`)`, len(chunk))[1:], chunk)
+	}
+	return inserts
+}
+
+func messageArgs(messages []entity.Message, withPos bool) (args []any) {
+	for _, m := range messages {
+		m.Body = bytes.Clone(m.Body) // a statement may outlive its caller
+		at := storage.NotBefore(&m)
+		args = append(args, queueValues(queueRef(&m), &m, 0, at, at)...)
+		if withPos {
+			args = append(args, storage.EnqueuedPos(&m))
 		}
-		statement, args := insert(&m)
-		n, err := change(ctx, sh, func(c conn) (int, error) { return c.exec(statement, args...) })
-		return n > 0, err
-	}))
-}
-
-// messageValues takes the result of messageArgs.
-const messageValues = `?, ?, ?, ?, ?, ?, ?, ?, ?, GREATEST({now}, ?), GREATEST({now}, ?)`
-
-func (s *Store) insertMessage(m *entity.Message) (statement string, args []any) {
-	return s.engine.fill(`INSERT INTO {queue} (` + queueTable.columns + `) VALUES (` + messageValues + `)`), messageArgs(m)
-}
-
-// insertUnlessClosed is like insertMessage, but adds no row if [storage.ErrClosed] applies.
-func (s *Store) insertUnlessClosed(m *entity.Message) (statement string, args []any) {
-	source := `SELECT ` + messageValues + ` FROM DUAL WHERE NOT EXISTS (` + closedQuery() + `)`
-	return s.engine.fill(`INSERT INTO {queue} (` + queueTable.columns + `) ` + source), messageArgs(m)
-}
-
-func messageArgs(m *entity.Message) []any {
-	own := *m
-	own.Body = bytes.Clone(m.Body) // some drivers still read it after a context has ended
-	at := storage.NotBefore(m)
-	return queueValues(queueRef(m), &own, 0, at, at)
+	}
+	return args
 }
 
 // closedQuery returns a query that has a row if [storage.ErrClosed] applies.

@@ -5,9 +5,13 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
 )
+
+// streakGap is the longest pause between lone writes at which their cost limits a caller.
+const streakGap = 5 * time.Millisecond
 
 // sendLone tries to write existing states with one statement outside a transaction, which saves four
 // round trips. It reports whether that has settled the writes. Otherwise it has had no effect.
@@ -16,10 +20,7 @@ func (sh *shard) sendLone(session *storage.Session, writes []*storage.Write) boo
 	if !c.loneWrites || !fitOneStatement(writes) {
 		return false
 	}
-	statement, args := updateOne(writes[0])
-	if len(writes) > 1 {
-		statement, args = updateAllOrNone(writes)
-	}
+	statement, args := sh.loneStatement(writes)
 	var changed int // a row that matches always changes
 	err := session.Run(c.ctx, func() (err error) {
 		changed, err = c.exec(c.bound(statement), args...)
@@ -27,6 +28,7 @@ func (sh *shard) sendLone(session *storage.Session, writes []*storage.Write) boo
 	})
 	switch {
 	case err == nil && changed == len(writes):
+		sh.lastLone.Store(new(time.Now()))
 		for _, w := range writes {
 			w.Version = w.Old + 1
 		}
@@ -38,6 +40,16 @@ func (sh *shard) sendLone(session *storage.Session, writes []*storage.Write) boo
 		sh.db.Fail(writes, err, refused(err) || c.unsent(err))
 	}
 	return true
+}
+
+// loneStatement prefers the statement that waits for no row. The other is cheaper, but MySQL cannot limit its
+// wait, so its caller would not learn of a lock. In a streak of writes, the next ones report that.
+func (sh *shard) loneStatement(writes []*storage.Write) (statement string, args []any) {
+	last := sh.lastLone.Load()
+	if len(writes) == 1 && last != nil && time.Since(*last) < streakGap {
+		return updateOne(writes[0])
+	}
+	return updateAllOrNone(writes)
 }
 
 // fitOneStatement reports whether the writes are few, and only replace existing states.
@@ -71,8 +83,11 @@ func updateAllOrNone(writes []*storage.Write) (statement string, args []any) {
 		states = append(states, w.ID[:], w.State)
 		metas = append(metas, w.ID[:], blob(w.Meta))
 	}
+	if len(ids) == 1 { // the server would lock a single row while it plans, before the count is known
+		ids = append(ids, ids[0])
+	}
 	byID := `CASE id` + strings.Repeat(` WHEN ? THEN ?`, len(writes)) + ` END`
-	expected := `id IN ` + params(len(writes)) + ` AND version = ` + byID
+	expected := `id IN ` + params(len(ids)) + ` AND version = ` + byID
 	locked := `SELECT COUNT(*) AS clusterluck_count FROM {table} AS l FORCE INDEX (PRIMARY) WHERE ` + expected + string(skipLocked)
 	set, values := `state = `+byID, states
 	if !writes[0].Swap {

@@ -37,6 +37,7 @@ type shard struct {
 
 	writes            *storage.Batcher
 	records, versions *storage.Reader
+	lastLone          atomic.Pointer[time.Time] // when a write outside a transaction last succeeded
 
 	fault   atomic.Pointer[error] // set from a poll that only other shards have answered, until a probe succeeds
 	probing atomic.Bool

@@ -21,8 +21,8 @@ type Config struct {
 	// that the data source name selects. The default is "clusterluck_entities".
 	Table string
 
-	// MaxConns limits the connections that the store uses at the same time for each shard, apart from those
-	// on which the server has stopped replying. A quarter of them, and at least one, are for writes. It must
+	// MaxConns limits the connections that the store uses at the same time for each shard, apart from up
+	// to 6 while statements wait for locks or replies. A quarter of them, and at least one, are for writes. It must
 	// be at least 2. The default is 16.
 	MaxConns int
 
@@ -56,7 +56,6 @@ var tableName = regexp.MustCompile(`^[a-z_][a-z0-9_]{0,52}$`)
 // after the hosts that use the store have stopped. Existing tables are left to [Migrate].
 //
 // A sharded keyspace must have the tables of [VSchema], and New tries a commit across all its shards.
-// On Vitess, the connections that the store has used keep the transaction_mode TWOPC.
 //
 // The error wraps [entity.ErrStore] if the server or a shard cannot be reached, is busy, or takes no
 // writes. A later call may then succeed.
@@ -69,6 +68,27 @@ func New(ctx context.Context, db *sql.DB, c Config) (*Store, error) {
 }
 
 func open(ctx context.Context, db *sql.DB, c Config) (*Store, error) {
+	s, err := connect(ctx, db, c)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.createRequestsIfNew(ctx); err != nil {
+		return nil, err
+	}
+	if err := s.prepare(ctx, statesTable, queueTable); err != nil {
+		return nil, err
+	}
+	if err := s.checkShards(ctx); err != nil {
+		return nil, fmt.Errorf("check server: %w", err)
+	}
+	if err := s.bind(ctx); err != nil {
+		return nil, fmt.Errorf("check tables: %w", err)
+	}
+	return s, nil
+}
+
+// connect validates c and the server, and returns a store that has not looked at its tables.
+func connect(ctx context.Context, db *sql.DB, c Config) (*Store, error) {
 	c.Table = cmp.Or(c.Table, defaultTable)
 	if err := checkTable(c.Table); err != nil {
 		return nil, err
@@ -83,20 +103,7 @@ func open(ctx context.Context, db *sql.DB, c Config) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("check server: %w", err)
 	}
-	s := &Store{engine: e, shards: newShardMap(e, ranges)}
-	if err := s.createRequestsIfNew(ctx); err != nil {
-		return nil, err
-	}
-	if err := s.prepare(ctx, statesTable, queueTable); err != nil {
-		return nil, err
-	}
-	if err := s.checkShards(ctx); err != nil {
-		return nil, fmt.Errorf("check server: %w", err)
-	}
-	if err := s.bind(ctx); err != nil {
-		return nil, fmt.Errorf("check tables: %w", err)
-	}
-	return s, nil
+	return &Store{engine: e, shards: newShardMap(e, ranges)}, nil
 }
 
 func checkTable(name string) error {

@@ -51,11 +51,14 @@ func (s *TxStore) enableDocuments(ctx context.Context) error {
 	t := s.table
 	complete, err := storage.QueryOne(ctx, s.pool, storage.ScanValue[bool], `SELECT to_regclass($1) IS NOT NULL AND to_regproc($2) IS NOT NULL`,
 		t.quoted("_docs"), t.quoted(documentsFunction))
-	if err == nil && !complete {
-		err = alter(ctx, s.pool.SQL, func(tx *sql.Tx) error {
-			_, err := tx.ExecContext(ctx, `SET LOCAL search_path = `+quote(t.schema)+`;`+strings.ReplaceAll(documentsSQL, defaultTable, t.name))
-			return err
-		})
+	if err != nil {
+		return err
+	}
+	script := strings.ReplaceAll(documentsSQL, defaultTable, t.name)
+	if complete {
+		err = t.revise(ctx, s.pool, documentsFunction, script)
+	} else {
+		err = t.runScript(ctx, s.pool.SQL, script)
 	}
 	if err != nil {
 		return err

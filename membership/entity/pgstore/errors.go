@@ -20,6 +20,7 @@ const (
 	serializationFailure  = "40001"
 	deadlockDetected      = "40P01"
 	insufficientPrivilege = "42501"
+	undefinedTable        = "42P01"
 	duplicateStatement    = "42P05"
 	insufficientResources = "53"
 	lockNotAvailable      = "55P03"

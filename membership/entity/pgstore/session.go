@@ -50,6 +50,11 @@ func newPool(db *sql.DB, c Config, pinned *atomic.Bool) (*storage.DB, *lockWatch
 }
 
 func inTransaction(ctx context.Context, s *storage.Session, begin string, f func() error) error {
+	if s.InTransaction {
+		return f()
+	}
+	s.InTransaction = true
+	defer func() { s.InTransaction = false }()
 	_, err := s.Conn.ExecContext(ctx, fmt.Sprintf(begin, s.DB.StatementLimit().Milliseconds()))
 	if err == nil {
 		err = f()

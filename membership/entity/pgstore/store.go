@@ -23,7 +23,7 @@ type Config struct {
 	Table string
 
 	// MaxConns limits the connections that the store uses at the same time, apart from
-	// those on which the server has stopped replying. A quarter of them, and at least
+	// up to 6 while statements wait for locks or replies. A quarter of them, and at least
 	// one, are for writes. It must be at least 2. The default is 16.
 	MaxConns int
 
@@ -85,31 +85,40 @@ func New(ctx context.Context, db *sql.DB, c Config) (*Store, error) {
 	return s, nil
 }
 
-// open validates c, the driver and the server, and returns a store with its table.
+// open returns a store with its table.
 func open(ctx context.Context, db *sql.DB, c Config, maxLen int, write writeFunc) (*Store, table, error) {
-	if err := c.validate(maxLen); err != nil {
+	p, locks, err := connect(ctx, db, c, maxLen)
+	if err != nil {
 		return nil, table{}, err
-	}
-	if db == nil {
-		return nil, table{}, errors.New("nil database")
-	}
-	var pinned atomic.Bool
-	p, locks := newPool(db, c, &pinned)
-	pinned.Store(true) // safe with any driver
-	if err := checkServer(ctx, p, c); err != nil {
-		return nil, table{}, fmt.Errorf("check server: %w", err)
-	}
-	if err := examineDriver(ctx, p, &pinned); err != nil {
-		return nil, table{}, fmt.Errorf("check driver: %w", err)
-	}
-	if err := checkBytes(ctx, p); err != nil {
-		return nil, table{}, fmt.Errorf("check driver: %w", err)
 	}
 	t, err := openTable(ctx, p, cmp.Or(c.Table, defaultTable))
 	if err != nil {
 		return nil, table{}, err
 	}
 	return newStore(p, locks, t, write), t, nil
+}
+
+// connect validates c, the driver and the server.
+func connect(ctx context.Context, db *sql.DB, c Config, maxLen int) (*storage.DB, *lockWatch, error) {
+	if err := c.validate(maxLen); err != nil {
+		return nil, nil, err
+	}
+	if db == nil {
+		return nil, nil, errors.New("nil database")
+	}
+	var pinned atomic.Bool
+	p, locks := newPool(db, c, &pinned)
+	pinned.Store(true) // safe with any driver
+	if err := checkServer(ctx, p, c); err != nil {
+		return nil, nil, fmt.Errorf("check server: %w", err)
+	}
+	if err := examineDriver(ctx, p, &pinned); err != nil {
+		return nil, nil, fmt.Errorf("check driver: %w", err)
+	}
+	if err := checkBytes(ctx, p); err != nil {
+		return nil, nil, fmt.Errorf("check driver: %w", err)
+	}
+	return p, locks, nil
 }
 
 func newStore(p *storage.DB, locks *lockWatch, t table, write writeFunc) *Store {

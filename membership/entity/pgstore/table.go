@@ -51,20 +51,13 @@ func (c Config) validate(maxLen int) error {
 
 // openTable finds or creates the table that has a valid name.
 func openTable(ctx context.Context, p *storage.DB, name string) (table, error) {
-	t := table{name: tableName.FindStringSubmatch(name)[2]}
-	quoted := `"` + strings.ReplaceAll(name, ".", `"."`) + `"` // it may be a keyword
-	find := func() (err error) {
-		t.schema, err = storage.QueryOne(ctx, p, storage.ScanValue[string], `SELECT nspname FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
-			WHERE c.oid = to_regclass($1)`, quoted)
-		return err
-	}
 	// CREATE TABLE IF NOT EXISTS needs the CREATE privilege even if the table exists.
-	err := find()
+	t, err := findTable(ctx, p, name)
 	if errors.Is(err, sql.ErrNoRows) {
-		if err := createTable(ctx, p, quoted); err != nil {
+		if err := createTable(ctx, p, quoteParts(name)); err != nil {
 			return table{}, fmt.Errorf("create table %s: %w", name, err)
 		}
-		err = find()
+		t, err = findTable(ctx, p, name)
 	}
 	if err == nil {
 		_, err = p.Exec(ctx, `SELECT id, kind, key, version, state FROM `+t.quoted("")+` LIMIT 0`)
@@ -77,6 +70,16 @@ func openTable(ctx context.Context, p *storage.DB, name string) (table, error) {
 	}
 	return t, nil
 }
+
+// findTable resolves a valid name, or returns sql.ErrNoRows.
+func findTable(ctx context.Context, p *storage.DB, name string) (table, error) {
+	const query = `SELECT nspname FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE c.oid = to_regclass($1)`
+	schema, err := storage.QueryOne(ctx, p, storage.ScanValue[string], query, quoteParts(name))
+	return table{schema: schema, name: tableName.FindStringSubmatch(name)[2]}, err
+}
+
+// quoteParts quotes each part of a valid name, which may be a keyword.
+func quoteParts(name string) string { return `"` + strings.ReplaceAll(name, ".", `"."`) + `"` }
 
 // createTable creates the table of New with its index, unless another process has just done so.
 func createTable(ctx context.Context, p *storage.DB, quoted string) error {
@@ -183,19 +186,17 @@ func (t table) extend(ctx context.Context, p *storage.DB) error {
 	})
 }
 
-// revise replaces a commit function that has no revision number, and whose plans can therefore
-// scan the whole table. That needs no lock on the table. The earlier function gives the same
-// results, so a role that does not own it keeps using it.
-func (t table) revise(ctx context.Context, p *storage.DB) error {
+// revise replaces a function that has no revision number with the first one in a script. That needs no lock
+// on the tables. The earlier functions write the same rows, so a role that does not own one keeps using it.
+func (t table) revise(ctx context.Context, p *storage.DB, function, script string) error {
 	const query = `SELECT prosrc NOT LIKE '%-- Revision %' AND pg_has_role(proowner, 'USAGE') AND has_schema_privilege(n.oid, 'CREATE')
 		FROM pg_proc JOIN pg_namespace n ON n.oid = pronamespace WHERE nspname::text = $1 AND proname::text = $2`
-	outdated, err := storage.QueryOne(ctx, p, storage.ScanValue[bool], query, t.schema, t.name+"_commit_v1")
+	outdated, err := storage.QueryOne(ctx, p, storage.ScanValue[bool], query, t.schema, t.name+function)
 	if err != nil || !outdated {
 		return err
 	}
 	const end = "END $$;"
-	tables := t.migration(storage.TablesFile)
-	create, _, _ := strings.Cut(tables[strings.Index(tables, "CREATE OR REPLACE FUNCTION"):], end)
+	create, _, _ := strings.Cut(script[strings.Index(script, "CREATE OR REPLACE FUNCTION"):], end)
 	err = t.runScript(ctx, p.SQL, create+end)
 	// An event trigger or a provider's policy may forbid even the owner to change the schema.
 	if err != nil && ctx.Err() == nil && !unusable(err) {

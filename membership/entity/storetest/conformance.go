@@ -79,6 +79,7 @@ var checks = []struct {
 	{"QueueEditor", optional(checkEditor)},
 	{"Scan", optional(checkScan)},
 	{"Enqueue", optional(checkEnqueue)},
+	{"EnqueueMany", optional(checkEnqueueMany)},
 	{"DelayedSends", optional(checkDelayedSends)},
 	{"Documents", optional(checkDocuments)},
 	{"ConcurrentDocuments", optional(checkConcurrentDocuments)},

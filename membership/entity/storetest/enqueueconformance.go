@@ -2,6 +2,7 @@ package storetest
 
 import (
 	"context"
+	"strconv"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
@@ -40,6 +41,43 @@ func checkEnqueue(ctx context.Context, store enqueuingStore) error {
 	s.want(rows[1].Created.After(past), "got a message created at %v, want the time of Enqueue", rows[1].Created)
 	s.commit(entity.Commit{Kind: "kind", Key: plain.Key, Consume: []string{plain.ID}})
 	s.commit(entity.Commit{Kind: "kind", Key: "c", Consume: []string{messageID(3)}})
+	return s.err
+}
+
+type bulkEnqueuingStore interface {
+	entity.TxStore
+	entity.BulkEnqueuer
+}
+
+func checkEnqueueMany(ctx context.Context, store bulkEnqueuingStore) error {
+	s := newScript(ctx, store)
+	first := []entity.Message{message(1, "a\x00\xff'"), messageAt(2, "b", past), messageAt(3, "c", future)}
+	first[1].Body = nil
+	for _, messages := range [][]entity.Message{nil, first} {
+		err := store.EnqueueMany(ctx, messages)
+		s.want(err == nil, "EnqueueMany of %d messages: %v", len(messages), err)
+	}
+	clear(first[0].Body) // the store must not retain it
+	rows := s.claim("right after EnqueueMany", 10, first[0].Key, "b")
+	s.want(rows[0].ID == first[0].ID && rows[0].Method == first[0].Method && string(rows[0].Body) == "1" && len(rows[1].Body) == 0,
+		"got %+v, want the messages as enqueued", rows)
+
+	// These exceed one statement of each SQL store, and only the last is at fault.
+	var large []entity.Message
+	for n := 10; n < 20; n++ {
+		m := message(n, strconv.Itoa(n))
+		m.Body = make([]byte, 512<<10)
+		large = append(large, m)
+	}
+	noMethod := message(4, "d")
+	noMethod.Method = ""
+	for why, last := range map[string]entity.Message{"a queued ID": first[1], "a repeated ID": large[0], "no method": noMethod} {
+		s.want(store.EnqueueMany(ctx, append(large, last)) != nil, "got no error from EnqueueMany for %s", why)
+		s.backlog("after EnqueueMany with "+why, 2, 0)
+	}
+	err := store.EnqueueMany(ctx, large)
+	s.want(err == nil, "EnqueueMany of large messages: %v", err)
+	s.backlog("after EnqueueMany", 2+len(large), 0)
 	return s.err
 }
 

@@ -45,6 +45,7 @@ func (e *LockError) Error() string {
 	return text + ": " + e.Err.Error()
 }
 
+// Unwrap returns the server's error, if any.
 func (e *LockError) Unwrap() error { return e.Err }
 
 // AsLock returns the LockError that err wraps, or nil.

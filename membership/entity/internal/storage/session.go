@@ -20,6 +20,9 @@ type Session struct {
 	// Around encloses each call of Run, as with a transaction.
 	Around AroundFunc
 
+	// InTransaction is for an AroundFunc to set, so that work can tell whether it needs its own.
+	InTransaction bool
+
 	caller context.Context
 	failed bool // a statement has failed or was canceled
 	broken bool // the fault is that of the connection
