@@ -52,8 +52,8 @@ type CopyStats struct {
 }
 
 // CopyStore copies all kinds of a stopped service to an empty store: the states with their versions,
-// documents and receipts, the deleted keys, and the messages and alarms with their times and attempts. Fencing
-// tokens therefore keep growing, parked rows stay parked, and paused kinds stay paused.
+// documents and receipts, the deleted keys, and the messages and alarms with their times, attempts,
+// statuses and last errors. Fencing tokens therefore keep growing, parked rows stay parked, and paused kinds stay paused.
 // The destination gets an identity of its own, so hosts of the two stores refuse to work together.
 // CopyStore holds a few MiB of rows at a time.
 //
@@ -143,7 +143,7 @@ func copyStore(ctx context.Context, from, to copyEnd) (CopyStats, error) {
 		if err := to.WriteRows(ctx, rows); err != nil {
 			return fmt.Errorf("write to the destination: %w", err)
 		}
-		return nil
+		return copyStatuses(ctx, from, to, rows.Queue)
 	})
 	if err != nil {
 		return CopyStats{}, err

@@ -154,6 +154,12 @@ func checkChange(s tableScript) {
 		r = s.list(9, "key")[0]
 		s.want(r.Error == step.want && string(r.Body) == "1" && r.Status == store.StatusParked && r.Crashes == 3 &&
 			r.Due.Equal(future) && r.StatusDue.Equal(future), "List: got %+v, want a parked row with the error %q", r, step.want)
+
+		if finder, ok := s.table.(store.Finder); ok {
+			rows, err := finder.Find(s.ctx, []string{messageID(2), id})
+			r = s.keys("Find", rows, err, []string{"key"})[0]
+			s.want(r.Error == step.want && r.Status == store.StatusParked, "Find: got %+v, want the error %q", r, step.want)
+		}
 	}
 }
 

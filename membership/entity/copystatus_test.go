@@ -1,0 +1,46 @@
+package entity_test
+
+import (
+	"log/slog"
+	"reflect"
+	"strconv"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+	"github.com/clusterluck/clusterluck/membership/entity/storetest"
+)
+
+func TestCopyKeepsStatusesAndErrors(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx := t.Context()
+		from, to := filledStore(t, 4), storetest.NewMemory()
+		time.Sleep(time.Hour)
+		for i, status := range []store.Status{store.StatusBlocked, store.StatusPostponed, store.StatusCrashed} {
+			c := store.Change{
+				QueueChange: store.QueueChange{Kind: "account", Key: strconv.Itoa(i), Delay: time.Hour, Attempts: i},
+				Pos:         store.NoPosition, Status: status, Crashes: i, SetError: true, Error: "cause",
+			}
+			if _, err := store.TableOf(from).Change(ctx, []store.Change{c}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if _, err := entity.CopyStore(ctx, entity.CopyConfig{From: from, To: to}); err != nil {
+			t.Fatal(err)
+		}
+		want, _ := store.TableOf(from).List(ctx, "account", 9)
+		if got, err := store.TableOf(to).List(ctx, "account", 9); len(got) != 4 || !reflect.DeepEqual(got, want) {
+			t.Errorf("the copy has the rows %+v (error %v), want %+v", got, err, want)
+		}
+
+		var log strings.Builder
+		other := struct{ entity.BulkStore }{storetest.NewMemory()}
+		_, err := entity.CopyStore(ctx, entity.CopyConfig{From: to, To: other, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		if err != nil || !strings.Contains(log.String(), "rows=3") {
+			t.Errorf("a copy to a store without the columns returned %v, and logged %q", err, &log)
+		}
+	})
+}
