@@ -39,28 +39,6 @@ func startHost[S any](ctx context.Context, node *membership.Cluster, kind entity
 	return host
 }
 
-// This example, shown in README.md, keeps a counter at its key's owner.
-func Example_counter() {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	defer cancel()
-	node := startNode(ctx, "a")
-
-	add := entity.Method[int, int]{Kind: "counter", Name: "add"}
-	host, err := entity.Start(ctx, node, entity.Kind[int]{Name: "counter", Handlers: []entity.Handler[int]{
-		entity.Handle(add, func(_ context.Context, tx *entity.Tx[int], n int) (int, error) {
-			*tx.State += n // needs no lock: one call runs at a time
-			return *tx.State, nil
-		}),
-	}})
-	if err != nil {
-		log.Fatal(err)
-	}
-	total, err := add.Call(ctx, node, "user:42", 1) // on any node
-
-	fmt.Println(total, err, host.Stats().Active)
-	// Output: 1 <nil> 1
-}
-
 // The following kinds and examples are shown in docs/concepts/entities.md and under docs/how-to.
 
 type Cart struct {

@@ -4,6 +4,7 @@ package pages_test
 
 import (
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -53,7 +54,7 @@ func newSession(t *testing.T) *session {
 // runBlock runs each line of a shell block, and checks that the lines print want.
 func (s *session) runBlock(block, want string) {
 	lines := strings.Split(strings.TrimSpace(block), "\n")
-	if last := lines[len(lines)-1]; strings.HasPrefix(last, "CLUSTERLUCK_") {
+	if last := lines[len(lines)-1]; strings.HasPrefix(last, "CLUSTERLUCK_") || strings.HasPrefix(last, "PORT=") {
 		s.runLines(lines[:len(lines)-1])
 		s.startNode(strings.Fields(last), want)
 		return
@@ -165,15 +166,19 @@ func (s *session) startNode(words []string, want string) {
 	cmd.Dir, cmd.Stderr = s.dir, log
 	// The node generates its cookie in the user's configuration directory.
 	cmd.Env = slices.Concat(s.env, []string{
-		"HOME=" + s.dir, "XDG_CONFIG_HOME=" + s.dir, "CLUSTERLUCK_PORT=0", "CLUSTERLUCK_HTTP=127.0.0.1:0",
+		"HOME=" + s.dir, "XDG_CONFIG_HOME=" + s.dir, "CLUSTERLUCK_HOST=127.0.0.1", "CLUSTERLUCK_PORT=0", "CLUSTERLUCK_HTTP=127.0.0.1:0",
 	})
 	nodeAddr, httpAddr := "127.0.0.1:7022", "127.0.0.1:7080"
+	ownServer := "" // the address of the program's own HTTP server, if it has one
 	for _, variable := range words[:len(words)-1] {
 		switch name, value, _ := strings.Cut(variable, "="); name {
 		case "CLUSTERLUCK_PORT":
 			nodeAddr = "127.0.0.1:" + value
 		case "CLUSTERLUCK_HTTP":
 			httpAddr = value
+		case "PORT":
+			httpAddr, ownServer = "127.0.0.1:"+value, s.freeAddr()
+			cmd.Env = append(cmd.Env, "PORT="+strings.TrimPrefix(ownServer, "127.0.0.1:"))
 		default:
 			cmd.Env = append(cmd.Env, s.realAddrs(variable))
 		}
@@ -189,11 +194,14 @@ func (s *session) startNode(words []string, want string) {
 	logged := func() bool {
 		got, err = os.ReadFile(log.Name())
 		must(s.t, err)
-		serving := servingPattern.FindSubmatch(got)
-		if serving == nil {
+		switch serving := servingPattern.FindSubmatch(got); {
+		case ownServer != "" && accepts(ownServer):
+			s.addrs[httpAddr] = ownServer
+		case ownServer == "" && serving != nil:
+			s.addrs[httpAddr], s.addrs[nodeAddr] = string(serving[1]), string(serving[2])
+		default:
 			return false
 		}
-		s.addrs[httpAddr], s.addrs[nodeAddr] = string(serving[1]), string(serving[2])
 		for line := range strings.Lines(s.realAddrs(want)) {
 			if !strings.Contains(string(got), line) {
 				return false
@@ -204,6 +212,18 @@ func (s *session) startNode(words []string, want string) {
 	if !testenv.Eventually(time.Minute, logged) {
 		s.t.Fatalf("%s logged:\n%swant these lines:\n%s", words, got, want)
 	}
+}
+
+func (s *session) freeAddr() string {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	must(s.t, err)
+	defer l.Close()
+	return l.Addr().String()
+}
+
+func accepts(addr string) bool {
+	c, err := net.Dial("tcp", addr)
+	return err == nil && c.Close() == nil
 }
 
 // stopNode signals the node in the current terminal, and waits until it exits.

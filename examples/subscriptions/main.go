@@ -11,7 +11,7 @@
 //	go run ./examples/subscriptions -postgres postgres://localhost/billing
 //	go run ./examples/subscriptions -mysql 'app:secret@tcp(localhost)/billing'
 //
-// The page has no access control. The environment configures the node, as in examples/carts.
+// The page has no access control. For a second replica, repeat the command with another -http.
 package main
 
 import (
@@ -21,7 +21,6 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
-	"strings"
 	"syscall"
 	"time"
 
@@ -36,6 +35,7 @@ type options struct {
 
 func main() {
 	var o options
+	addr := flag.String("http", "127.0.0.1:7080", "`address` of the admin page")
 	flag.StringVar(&o.sqlite, "sqlite", "subscriptions.db", "SQLite `file`")
 	flag.StringVar(&o.postgres, "postgres", "", "`URL` of a PostgreSQL database to use instead")
 	flag.StringVar(&o.mysql, "mysql", "", "`DSN` of a MySQL or MariaDB database to use instead")
@@ -48,15 +48,8 @@ func main() {
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	config, err := service.FromEnv()
-	if err != nil {
-		log.Fatal(err)
-	}
-	config.OnListen = func(_ *membership.Cluster, page string) {
-		site, _, _ := strings.Cut(page, "/cluster/")
-		log.Printf("the admin page is at %s/", site)
-	}
-	if err := run(ctx, config, o); err != nil {
+	log.Printf("the admin page is at http://%s/", *addr)
+	if err := run(ctx, service.Config{HTTP: *addr}, o); err != nil {
 		log.Fatal(err)
 	}
 }
@@ -73,5 +66,10 @@ func run(ctx context.Context, config service.Config, o options) error {
 		service.HostWithStore(payments(newProvider(providerRate)), db.store),
 	}
 	config.Handler = func(node *membership.Cluster) http.Handler { return routes(node, db) }
-	return service.Run(ctx, config)
+	app, err := service.Start(ctx, db.store, config)
+	if err != nil {
+		return err
+	}
+	<-ctx.Done()
+	return app.Close()
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/clusterluck/clusterluck/internal/testenv"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/service"
-	"github.com/clusterluck/clusterluck/transport"
 )
 
 var (
@@ -63,7 +62,7 @@ func serve(t *testing.T, o options) *instance {
 	s := &instance{T: t}
 	ready, done := make(chan struct{}), make(chan struct{})
 	config := service.Config{
-		Node:     membership.Config{ID: "a", Addr: "127.0.0.1:0", Cookie: transport.NewCookie()},
+		Node:     membership.Config{Addr: "127.0.0.1:0"},
 		HTTP:     "127.0.0.1:0",
 		OnListen: func(_ *membership.Cluster, page string) { s.url, _, _ = strings.Cut(page, "/cluster") },
 		OnReady:  func(*membership.Cluster) { close(ready) },

@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"log"
+	"net/http"
 	"os"
 	"os/signal"
 	"syscall"
@@ -20,39 +21,42 @@ import (
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	config, err := service.FromEnv()
+	store := newStore(os.Getenv("DATABASE_URL"))
+	app, err := service.Start(ctx, store, service.Config{Kinds: []service.Kind{
+		service.HostWithStore(seats, store),
+	}})
 	if err != nil {
 		log.Fatal(err)
 	}
-	store, err := newStore(os.Getenv("DATABASE_URL"))
-	if err != nil {
-		log.Fatal(err)
-	}
-	config.Kinds = []service.Kind{service.HostWithStore(seats, store)}
-	config.Handler = routes
-	if err := service.Run(ctx, config); err != nil {
-		log.Fatal(err)
-	}
+	defer app.Close()
+
+	server := &http.Server{Addr: "127.0.0.1:" + os.Getenv("PORT"), Handler: routes(app.Node())}
+	go func() {
+		log.Print(server.ListenAndServe())
+		stop()
+	}()
+	<-ctx.Done()
+	server.Shutdown(context.Background())
 }
 
 // newStore returns the store in the PostgreSQL database at url, or in the SQLite file
 // seats.db if url is empty. The service opens the store, and waits if the database is down.
-func newStore(url string) (*service.Store, error) {
+func newStore(url string) *service.Store {
 	if url == "" {
 		db, err := sql.Open("sqlite", "seats.db")
 		if err != nil {
-			return nil, err
+			log.Fatal(err)
 		}
 		return service.NewStore(func(ctx context.Context) (entity.Store, error) {
 			return sqlitestore.New(ctx, db, sqlitestore.Config{})
-		}), nil
+		})
 	}
 	db, err := sql.Open("pgx", url)
 	if err != nil {
-		return nil, err
+		log.Fatal(err)
 	}
 	db.SetMaxIdleConns(16) // the number of connections that the store uses
 	return service.NewStore(func(ctx context.Context) (entity.Store, error) {
 		return pgstore.NewTx(ctx, db, pgstore.Config{})
-	}), nil
+	})
 }
