@@ -42,3 +42,27 @@ func TestSideCountsItsNewMember(t *testing.T) {
 		t.Error(failure)
 	}
 }
+
+// knownFailures lists the fork plans that violate an invariant. Each needs AnyStays, and only a further
+// rule could prevent it.
+var knownFailures = []struct {
+	seed   uint64
+	breaks sim.Invariant
+}{
+	// A third ring inserts both sides, so a reload splits an entry by the homes of its authors. The part
+	// that is kept still lacks an operation that only the dropped part had superseded.
+	{2564, sim.NothingLost},
+}
+
+func TestKnownFailuresHeal(t *testing.T) {
+	for _, known := range knownFailures {
+		plan := family(t, "forks").Draw(known.seed)
+		if _, failure := sim.Play(plan, nil); failure == nil || failure.Broke != known.breaks {
+			t.Errorf("seed %d: got %v, want a violation of %v", known.seed, failure, known.breaks)
+		}
+		plan.Waived = known.breaks
+		if _, failure := sim.Play(plan, nil); failure != nil {
+			t.Errorf("does not heal: %v", failure)
+		}
+	}
+}

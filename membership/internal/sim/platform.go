@@ -52,6 +52,9 @@ func (r *Run) startPod(h *world.Host, how Comeback) {
 	if how&EmptyDisk != 0 {
 		h.Disk.Wipe()
 	}
+	if r.plan.Platform == StatefulSet {
+		r.world.Assign(h, r.newAddr(h)) // only its ID and its disk last
+	}
 	r.slots = append(r.slots, h)
 	r.start(h)
 	if r.plan.Platform == Database {

@@ -50,8 +50,11 @@ func (r *Run) beat(h *world.Host) {
 			delete(e.missed, h) // an outage proves nothing about the others
 		}
 	default:
+		listed := r.registry.index(h.Node) >= 0
 		r.renew(h)
-		r.evictStruck(h)
+		if listed {
+			r.evictStruck(h)
+		}
 		r.meetEarlier(h)
 	}
 }
@@ -91,19 +94,23 @@ func (r *Run) evictStruck(h *world.Host) {
 }
 
 // meetEarlier makes a pod meet the first one that registered before it, answers, and is not alive in
-// its ring. If there is none, a pod that is out founds a ring.
+// its ring. An evicted pod also tries the later ones, and otherwise founds a ring.
 func (r *Run) meetEarlier(h *world.Host) {
 	v := &r.views[h.Index]
 	if len(v.waiting) > 0 {
 		return
 	}
-	for _, e := range r.registry[:r.registry.index(h.Node)] {
-		if to, _ := r.world.At(h, e.host.Addr); to != nil && !r.seesAlive(h, to) {
+	candidates := r.registry
+	if !v.node.Evicted() {
+		candidates = candidates[:candidates.index(h.Node)]
+	}
+	for _, e := range candidates {
+		if to, _ := r.world.At(h, e.host.Addr); to != nil && to != h && !r.seesAlive(h, to) {
 			r.command(h, Step{Do: Meet, Host: h.Index, Other: to.Index})
 			return
 		}
 	}
-	if v.node.Out() {
+	if v.node.Evicted() {
 		r.command(h, Step{Do: Insert, Host: h.Index, Other: h.Index})
 	}
 }

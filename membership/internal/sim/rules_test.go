@@ -41,7 +41,7 @@ var directed = []struct {
 	{"Fork/crossed", "deployment", 1564, "0,1,3,4,5,6,7,9,10,11"},
 	{"Fork/removed", "forks", 369, "8,12"},
 	{"Fork/following", "database", 11, "0,1,2,3,4,5,6"},
-	{"Fork/separate", "database", 59, "0,1,2,3,4,5,6,7,8,9,10,11,12"},
+	{"Fork/separate", "forks", 1, "6"},
 	{"CatchUp/removed-there", "forks", 23, "0,1,2,3,4,5,9,12,14,22,23,24,26,27,28,29,30,31"},
 	{"CatchUp/fenced", "deployment", 4, "0,1,2,3,4,5,6,7,8,9"},
 	{"CatchUp/sibling", "deployment", 29, "0,1,2,3,4,5,6"},
