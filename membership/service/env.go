@@ -45,7 +45,7 @@ func FromEnvWithStore(store *Store) (Config, error) {
 	c.Node.TLS = certs.Current
 	cookieFile := e.cookies(&c.Node)
 	// The command may run in the same environment, as in a shell or a container.
-	known := append(e.read, "color", "config", "context", "database", "database-file", "output", "timeout")
+	known := append(e.read, "color", "config", "context", "database", "database-file", "database-table", "output", "timeout")
 	for _, warning := range nodeconf.UnknownVariables(os.Environ(), known) {
 		c.Node.Logger.Warn(warning)
 	}

@@ -3,6 +3,7 @@ package service
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity"
@@ -57,6 +58,29 @@ func (g *Guest) Keys() *transport.Keys {
 // died, so dial them concurrently. Replica.Unreachable is not set.
 func (g *Guest) Replicas() []membership.Replica {
 	return replicasOf(*g.registration.latest.Load(), nil)
+}
+
+// Running returns the IDs of the replicas that renew their registration during the call, which needs no
+// connection to them. It takes up to 7 s. If the store fails, the error wraps [entity.ErrStore].
+func (g *Guest) Running(ctx context.Context) ([]string, error) {
+	deadline := time.Now().Add(beatInterval + briefWait)
+	before, _, err := g.registration.load(ctx)
+	for record := before; err == nil; record, _, err = g.registration.load(ctx) {
+		var running []string
+		replicas := replicasOf(record, nil)
+		for _, r := range replicas {
+			if before.Renewed(record.Entries[record.Index(r.ID)]) {
+				running = append(running, r.ID)
+			}
+		}
+		if len(running) == len(replicas) || time.Now().After(deadline) {
+			return running, nil
+		}
+		if !sleep(ctx, lookupInterval) {
+			return nil, context.Cause(ctx)
+		}
+	}
+	return nil, fmt.Errorf("service: %w", err)
 }
 
 // Close deletes the key, which the replicas notice within 6 s. It closes no connection.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -34,7 +35,8 @@ type registration struct {
 	public  ed25519.PublicKey
 	private ed25519.PrivateKey // exists only in this process's memory
 
-	latest atomic.Pointer[roster.Record] // stays valid during an outage
+	latest     atomic.Pointer[roster.Record] // stays valid during an outage
+	unreadable atomic.Bool                   // the last read failed
 
 	lookup    chan struct{} // holds one during a read for a key, and guards the next fields
 	lookedUp  time.Time     // when the last such read began
@@ -48,12 +50,18 @@ func newRegistration(store entity.Store, id string) *registration {
 	return r
 }
 
+// load returns a copy of the record. A process that can no longer write must still learn of deleted keys,
+// so each read replaces the latest record.
 func (r *registration) load(ctx context.Context) (roster.Record, uint64, error) {
 	data, version, err := r.store.Load(ctx, roster.Kind, roster.Key)
+	r.unreadable.Store(err != nil)
 	if err != nil {
 		return roster.Record{}, 0, fmt.Errorf("read the list of replicas: %w%.0w", err, entity.ErrStore)
 	}
-	return roster.Parse(data), version, nil
+	record := roster.Parse(data)
+	r.latest.Store(new(record))
+	record.Entries = slices.Clone(record.Entries)
+	return record, version, nil
 }
 
 // update commits a change of the record, which it repeats after a conflict. Its error is that of
@@ -119,7 +127,8 @@ func (r *registration) verify(ctx context.Context, key ed25519.PublicKey) error 
 			return context.Cause(ctx)
 		}
 		r.lookedUp = time.Now()
-		r.lookupErr = r.refresh(ctx)
+		// Other handshakes share the result, so the peer of this one must not be able to fail the read.
+		r.lookupErr = r.refresh(context.WithoutCancel(ctx))
 	}
 	switch {
 	case r.latest.Load().HasKey(key):
@@ -133,10 +142,7 @@ func (r *registration) verify(ctx context.Context, key ed25519.PublicKey) error 
 func (r *registration) refresh(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, briefWait)
 	defer cancel()
-	record, _, err := r.load(ctx)
-	if err == nil {
-		r.latest.Store(&record)
-	}
+	_, _, err := r.load(ctx)
 	return err
 }
 

@@ -26,7 +26,6 @@ type replica struct {
 	*registration
 	node    *membership.Cluster
 	started atomic.Bool // node is set
-	failing atomic.Bool // the last beat failed
 
 	hosting chan struct{} // asks for a beat, to list the kinds; has a capacity of 1
 	stop    context.CancelFunc
@@ -34,6 +33,7 @@ type replica struct {
 
 	// Only the goroutine that beats uses these.
 	history     roster.History
+	failing     bool     // the last beat failed
 	unreachable []string // as last logged
 	warned      time.Time
 }
@@ -128,7 +128,8 @@ func (r *replica) beat(ctx context.Context) {
 		history.Strike(record, r.live)
 		return nil
 	})
-	failedBefore := r.failing.Swap(err != nil)
+	failedBefore := r.failing
+	r.failing = err != nil
 	if err != nil {
 		r.history = nil
 		if !failedBefore && ctx.Err() == nil {

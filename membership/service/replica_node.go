@@ -109,10 +109,10 @@ func (r *replica) defaultHost() string {
 	return discovery.Private().String()
 }
 
-// verifyPeer accepts the keys in the record. While the store fails, it also accepts those of members,
+// verifyPeer accepts the keys in the record. While that is unreadable, it also accepts those of members,
 // which another replica has checked: a newcomer could otherwise not call this one.
 func (r *replica) verifyPeer(ctx context.Context, key ed25519.PublicKey) error {
-	if r.failing.Load() && r.isMemberKey(key) {
+	if r.unreadable.Load() && r.isMemberKey(key) {
 		return nil
 	}
 	err := r.verify(ctx, key)

@@ -3,6 +3,7 @@ package service_test
 import (
 	"context"
 	"crypto/ed25519"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"strings"
@@ -152,5 +153,111 @@ func TestReplicaWithoutTheDatabaseAdmitsNewMembers(t *testing.T) {
 		f.must(err)
 		f.wantMembers(4)
 		f.servesAllKeys(newcomer)
+	})
+}
+
+func TestRevokedWriterLosesItsKey(t *testing.T) {
+	inFleet(t, func(f *fleet) {
+		old := f.start(2)
+		revoked := old[1]
+		revoked.db.readOnly.Store(true)
+		f.pass(6 * time.Minute)
+		successor := f.start(1)[0].Node()
+		f.stop(old[0])
+		if err := revoked.Node().Meet(f.Context(), successor.Addr()); !errors.Is(err, transport.ErrTLS) {
+			f.Errorf("the revoked replica meets a new one: got %v, want ErrTLS", err)
+		}
+		f.pass(time.Minute)
+		if got := successor.State().Members; got != 1 {
+			f.Errorf("the new replica has %d members, want only itself", got)
+		}
+		f.servesAllKeys(successor)
+
+		revoked.db.readOnly.Store(false)
+		f.settle(time.Minute)
+	})
+}
+
+func TestReplicaThatCannotWriteForgetsDeletedKeys(t *testing.T) {
+	inFleet(t, func(f *fleet) {
+		db := f.start(1)[0].db
+		guest, err := service.NewGuest(f.Context(), f.db)
+		f.must(err)
+		f.must(f.askFirst(transport.Config{Keys: guest.Keys()}))
+		db.readOnly.Store(true)
+		f.must(guest.Close())
+		f.pass(6 * time.Second)
+		if err := f.askFirst(transport.Config{Keys: guest.Keys()}); !errors.Is(err, transport.ErrTLS) {
+			f.Errorf("got %v, want ErrTLS", err)
+		}
+	})
+}
+
+func TestAbortedHandshakeDoesNotFailOthers(t *testing.T) {
+	inFleet(t, func(f *fleet) {
+		verifier, err := service.NewGuest(f.Context(), &dbConn{Memory: f.db})
+		f.must(err)
+		defer verifier.Close()
+		verify := func(ctx context.Context, k *transport.Keys) error {
+			return verifier.Keys().Verify(ctx, k.Private.Public().(ed25519.PublicKey))
+		}
+		ctx, cancel := context.WithTimeout(f.Context(), 251*time.Millisecond) // ends during the second read
+		defer cancel()
+		verify(ctx, unregisteredKeys())
+		go verify(ctx, unregisteredKeys())
+		f.pass(time.Millisecond)
+
+		newcomer, err := service.NewGuest(f.Context(), f.db)
+		f.must(err)
+		defer newcomer.Close()
+		f.must(verify(f.Context(), newcomer.Keys()))
+	})
+}
+
+func TestMetadataAdmitsNoKeyWhileTheDatabaseWorks(t *testing.T) {
+	inFleet(t, func(f *fleet) {
+		keys := unregisteredKeys()
+		text := base64.RawStdEncoding.EncodeToString(keys.Private.Public().(ed25519.PublicKey))
+		member := f.start(2)[1]
+		f.must(member.Node().SetMetaKey(f.Context(), membership.ReservedMetaPrefix+"key", text))
+		want := func(when string, want error) {
+			f.pass(10 * time.Second)
+			if err := f.askFirst(transport.Config{Keys: keys}); !errors.Is(err, want) {
+				f.Errorf("%s: got %v, want %v", when, err, want)
+			}
+		}
+		want("with the database", transport.ErrTLS)
+		f.live[0].db.readOnly.Store(true)
+		want("with a database that takes no writes", transport.ErrTLS)
+		f.live[0].db.down.Store(true)
+		want("during an outage", nil)
+		f.stop(member)
+		want("after the member has left", transport.ErrTLS)
+	})
+}
+
+func TestClientOfACopyCannotCall(t *testing.T) {
+	inFleet(t, func(f *fleet) {
+		production := f.start(1)[0].Node()
+		staging := f.newFleet("staging")
+		staging.restore(f.record())
+		staging.change = func(c *service.Config) { c.Kinds, c.Node.Client, c.Node.ForgetAfter = nil, true, 0 }
+		_, err := add("x").Call(f.Context(), staging.start(1)[0].Node(), "k", 1)
+		if links := production.Kernel().Stats().LinksUp; err == nil || links != 0 {
+			f.Errorf("the call returned %v, and production has had %d links", err, links)
+		}
+	})
+}
+
+func TestGuestTellsRunningReplicasFromDeadOnes(t *testing.T) {
+	inFleet(t, func(f *fleet) {
+		replicas := f.start(2)
+		guest, err := service.NewGuest(f.Context(), f.db)
+		f.must(err)
+		defer guest.Close()
+		f.kill(replicas[0])
+		if got, err := guest.Running(f.Context()); err != nil || len(got) != 1 || got[0] != replicas[1].Node().ID() {
+			f.Errorf("Running = %q, %v, want only the survivor", got, err)
+		}
 	})
 }

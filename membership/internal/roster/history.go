@@ -6,6 +6,10 @@ const (
 	// StrikeAfter is the number of the observer's beats for which an entry must stay unchanged.
 	StrikeAfter = 6
 
+	// revokeAfter replaces StrikeAfter for a live member. A process that has lost the right to write
+	// would otherwise keep its key for as long as it answers, through any restart of the others.
+	revokeAfter = 60
+
 	// unreachableAfter is the number of renewals that prove a replica to be running apart. One may
 	// precede its death, or its first meeting.
 	unreachableAfter = 2
@@ -43,9 +47,13 @@ func (h History) With(r Record, live func(id string) bool) History {
 	return next
 }
 
-// Strike deletes the entries that are silent both in the store and on the network. h must include r.
+// Strike deletes the entries that are silent both in the store and on the network, or for long in the
+// store alone. h must include r.
 func (h History) Strike(r *Record, live func(id string) bool) {
-	r.Entries = slices.DeleteFunc(r.Entries, func(e Entry) bool { return h[e.ID].silent >= StrikeAfter && !live(e.ID) })
+	r.Entries = slices.DeleteFunc(r.Entries, func(e Entry) bool {
+		silent := h[e.ID].silent
+		return silent >= revokeAfter || silent >= StrikeAfter && !live(e.ID)
+	})
 }
 
 // Unreachable reports whether a replica keeps writing the store without being a live member.

@@ -105,9 +105,15 @@ func (r *Record) Delete(id string) {
 // since an earlier reading.
 func (r Record) RenewedSince(earlier Record) (n int) {
 	for _, e := range r.Entries {
-		if i := earlier.Index(e.ID); !e.Guest && (i < 0 || earlier.Entries[i].Beat != e.Beat) {
+		if !e.Guest && earlier.Renewed(e) {
 			n++
 		}
 	}
 	return n
+}
+
+// Renewed reports whether an entry of a later reading was added or renewed since r.
+func (r Record) Renewed(later Entry) bool {
+	i := r.Index(later.ID)
+	return i < 0 || r.Entries[i].Beat != later.Beat
 }
