@@ -83,17 +83,19 @@ type Pending struct {
 	// row, and every claim if the Store is not a [LeaseStore].
 	Attempts int
 
-	// Error is the start of the last failure, if a running host remembers it, or if the row is parked
-	// in a store.
+	// Error is the start of the last failure, if the store keeps it or a running host remembers it.
 	Error string
 
 	// Parked reports whether it runs again only after [Admin.Retry], because it has reached
 	// Kind.MaxAttempts or has crashed its host repeatedly.
 	Parked bool
 
-	// Postponed reports whether it waits because its handler has returned a [RetryAfter] of at least
-	// 30 seconds.
+	// Postponed reports whether it waits because its handler has returned a [RetryAfter].
 	Postponed bool
+
+	// Status is "waiting", "running", "failed", "blocked", "postponed", "crashed" or "parked". In memory mode,
+	// a row keeps its status while it runs. It is empty if a host of an earlier release has listed the row.
+	Status string
 }
 
 // Get returns the state of a key. It does not activate the entity, wait for its handler, or
@@ -172,20 +174,17 @@ func (a Admin) Retry(ctx context.Context, kind, id string) (found bool, err erro
 }
 
 // Drop deletes a message or an alarm that [Admin.Pending] lists for a kind, and reports whether it
-// existed. A dropped alarm stays unscheduled until its time changes. A handler that is already running
-// can still commit, except that of a stored message; see [QueueAdmin].
-//
-// In store mode, a batch that is running writes its alarm's row again when it commits; see
-// [Tx.Continue]. Its host then repeats the drop, but only with a [LeaseStore], and only if no other host
-// takes the row first. Check the result with Pending.
+// existed. Once it has returned, the handler does not start. One that is already running can still commit,
+// except that of a stored message; see [QueueAdmin]. A dropped alarm stays unscheduled until its time changes.
+// In store mode, dropping an alarm between its batches needs a [LeaseStore]; see [Tx.Continue].
 func (a Admin) Drop(ctx context.Context, kind, id string) (found bool, err error) {
 	r, err := a.do(ctx, admin.DropEvent, admin.Request{Kind: kind, Name: id})
 	return r.Found, err
 }
 
 // RetryAll is like [Admin.Retry] for all messages and late alarms of a kind that have failed, and counts
-// them. In store mode that includes the rows that a host holds, whose handlers may therefore run twice,
-// although only one run commits. If a host did not answer, the error wraps [ErrIncomplete].
+// them. It leaves running ones alone, unless the Store is no [LeaseStore]. If a host did not answer, the
+// error wraps [ErrIncomplete].
 func (a Admin) RetryAll(ctx context.Context, kind string) (int, error) {
 	r, err := a.do(ctx, admin.RetryAllEvent, admin.Request{Kind: kind})
 	return r.Count, err

@@ -2,6 +2,7 @@ package entity
 
 import (
 	"context"
+	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/actor"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/admin"
@@ -47,9 +48,11 @@ func (h *Host) assemble(n *node, o options, program code, guard *actor.Guard) {
 		MaxQueue: o.maxQueue, Limits: o.limits, StoreTimeout: o.storeTimeout,
 		Failed: o.deliveryFailed, NoJitter: o.deliveryFailed != nil,
 		MaxAttempts: o.maxAttempts, Paused: h.pause.Paused,
+		Interval: func() time.Duration { return h.gate.Interval() },
 	}
 	parts := h.mode.parts(h.table, program, deliveries)
 	h.outbox = parts.outbox
+	h.scheduler = parts.scheduler
 	turns := gate.Config{Self: self, MaxRate: o.limits.MaxRate, Busy: func(key string) bool { return h.pool.Busy(key) }}
 	if o.limits.Enforced {
 		turns.MaxRunning = o.limits.MaxDeliveries
@@ -57,7 +60,7 @@ func (h *Host) assemble(n *node, o options, program code, guard *actor.Guard) {
 	h.gate = gate.New(turns)
 	h.pool = actor.NewPool(h.life, actor.Config{
 		Kind: h.kind, Kernel: kernel, Log: h.log,
-		Table: h.table, Mode: parts.commits, Program: program, Guard: guard, Gate: h.gate, Profile: h.profile,
+		Table: h.table, Mode: parts.commits, Program: program, Guard: guard, Gate: h.gate, Records: h.scheduler, Profile: h.profile,
 		Timeout: o.timeout, DeliveryTimeout: o.deliveryTimeout,
 		Idle: o.idle, HangTimeout: o.hangTimeout, MaxActive: o.maxActive, MaxQueue: o.maxQueue,
 		Pinned: o.pinned, HasInit: o.hasInit, DormantAfterCall: o.dormantAfterCall,

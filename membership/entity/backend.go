@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"reflect"
 	"slices"
 	"strings"
@@ -99,33 +98,36 @@ func scanStore(ctx context.Context, s Store, kind string, visit protocol.Visitor
 	}
 }
 
-// leasesOf returns the leases of s, or nil if it has none that the host can use.
+// leasesOf returns the leases of s, or nil if it has none that the host can use. It also tells the operator
+// what s lacks, in case it is not one of this module's stores.
 //
 // A wrapper that was written for TxStore alone inherits the lease methods of the store that it embeds.
 // If it translates rows, as by prefixing their kinds, those methods would bypass the translation.
 //
 // Own is the backend of store.OwnKind. The error wraps ErrStore if the store was unavailable, which
 // decides nothing.
-func leasesOf(ctx context.Context, s TxStore, own store.Backend, log *slog.Logger) (store.Leases, error) {
+func leasesOf(ctx context.Context, s TxStore, own store.Backend) (_ store.Leases, lacks string, _ error) {
+	const withoutLeases = "so it lacks fair turns, statuses, RetryAfter and the isolation of crashes"
 	l, ok := s.(LeaseStore)
 	if !ok {
-		return nil, nil
+		return nil, fmt.Sprintf("the Store, a %T, is no LeaseStore, %s", s, withoutLeases), nil
 	}
 	if included(s) {
-		return leases{l}, nil
+		return leases{l}, "", nil
 	}
+	lacks = fmt.Sprintf("the Store, a %T, is a wrapper or from another module, "+
+		"so each host reads the rows of all others, and only parked rows keep their errors", s)
 	marks, err := store.ProbeLeases(ctx, own, leases{l})
 	if err == nil && !marks {
-		log.Warn("entity store ignores QueueChange.Mark, so a crash counts as an attempt of every row that the host held", "store", fmt.Sprintf("%T", s))
+		lacks += "; it also ignores QueueChange.Mark, so a crash counts as an attempt of every row that the host held"
 	}
 	switch {
 	case err == nil, !embeds[LeaseStore](s):
-		return leases{l}, nil
+		return leases{l}, lacks, nil
 	case errors.Is(err, ErrStore):
-		return nil, fmt.Errorf("check the leases of the Store: %w", err)
+		return nil, "", fmt.Errorf("check the leases of the Store: %w", err)
 	}
-	log.Warn("entity store's leases failed their check; using Claim", "store", fmt.Sprintf("%T", s), "err", err)
-	return nil, nil
+	return nil, fmt.Sprintf("the Store is a %T whose leases failed their check, %s: %v", s, withoutLeases, err), nil
 }
 
 // included reports whether s is one of the stores in the packages below this one, which need no check.

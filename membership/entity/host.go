@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership"
@@ -40,6 +41,8 @@ type Host struct {
 	end    context.CancelFunc
 	closed chan struct{} // closed when the host has released its states
 
+	delivery sync.WaitGroup // done when the host has also returned its rows
+
 	// The parts own all state and locks, and are set once, by assemble. docs/internals/architecture.md
 	// describes them.
 	mode      mode
@@ -47,6 +50,7 @@ type Host struct {
 	pool      *actor.Pool
 	profile   *hotkeys.Profile
 	outbox    outbox.Outbox
+	scheduler outbox.Scheduler
 	gate      *gate.Gate
 	pause     *pause.Switch
 	health    health.Checker
@@ -102,7 +106,7 @@ func start[S any](ctx context.Context, c *membership.Cluster, k Kind[S], adjust 
 	}
 	log := c.Logger().With("kind", k.Name)
 	n := nodeOf(c)
-	m, err := newMode(ctx, o, &n.pollers, log)
+	m, err := newMode(ctx, o, n, log)
 	if err != nil {
 		return nil, err
 	}
@@ -127,7 +131,7 @@ func start[S any](ctx context.Context, c *membership.Cluster, k Kind[S], adjust 
 	go h.settler.Run()
 	go h.table.RunExpiry()
 	if len(k.Handlers) > 0 {
-		go h.outbox.Run()
+		h.delivery.Go(h.outbox.Run)
 		go h.pause.Run(h.life)
 	}
 	for key := range o.pinned {
@@ -167,6 +171,7 @@ func (h *Host) listen(n *node) (err error) {
 		genserver.HandleBorrowed(s, protocol.HandoffEvent, h.receiver.HandleHandoff)
 		genserver.Handle(s, protocol.AdoptEvent, h.forwarder.HandleAdopt)
 		genserver.Handle(s, protocol.ErrorsEvent, h.admin.HandleErrors)
+		genserver.Handle(s, protocol.NoticeEvent, h.handleNotice)
 		genserver.Handle(s, protocol.PauseEvent, h.pause.HandlePause)
 		genserver.Handle(s, protocol.PreemptEvent, h.admin.HandlePreempt)
 		genserver.Handle(s, protocol.RolloutEvent, h.admin.HandleRollout)
@@ -284,11 +289,29 @@ func (h *Host) Resume(ctx context.Context) error {
 }
 
 // Close stops the host without closing its node, which may then start the kind again. It
-// discards the states that the host still holds, so call [Host.Drain] first. Closing the
-// node makes Close unnecessary.
+// discards the states that the host still holds, so call [Host.Drain] first. In store mode it waits
+// a few seconds at most to return the rows that it has leased. After a drain, closing the node is enough.
 func (h *Host) Close() {
 	h.server.Kill()
 	<-h.closed
+	h.delivery.Wait()
+}
+
+// Wake tells the owner of key that a message has been added to the Store, so that it need not wait for its
+// next poll. An empty key wakes all hosts of the kind. Wake does not block, and calls that follow each other
+// closely are merged. In memory mode it does nothing.
+//
+// [Method.Enqueue] does this by itself for the hosts in its process that have the same Store value. Wake is
+// for the signal of a sender in another process, such as a notification from PostgreSQL.
+func (h *Host) Wake(key string) { h.scheduler.Wake(key) }
+
+// handleNotice is the handler of protocol.NoticeEvent.
+func (h *Host) handleNotice(_ context.Context, from genserver.From, n protocol.Notice) (struct{}, error) {
+	if from.Role() != transport.RoleNode {
+		return struct{}{}, transport.ErrDenied
+	}
+	h.scheduler.Receive(n)
+	return struct{}{}, nil
 }
 
 // Timeout returns the host's Kind.Timeout, which is 0 if it is not set. A [Host.Drain] needs that

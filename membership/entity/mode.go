@@ -12,7 +12,8 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/health"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/dispatch"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/lease"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/queue"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/scheduler"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
@@ -46,17 +47,18 @@ type mode interface {
 type modeParts struct {
 	commits     commit.Mode
 	outbox      outbox.Outbox
+	scheduler   outbox.Scheduler
 	messages    handoff.Messages
 	destination handoff.Destination
 	states      admin.States
 }
 
 // newMode chooses the mode of a kind.
-func newMode(ctx context.Context, o options, pollers *lease.Pollers, log *slog.Logger) (mode, error) {
+func newMode(ctx context.Context, o options, n *node, log *slog.Logger) (mode, error) {
 	if o.store == nil {
 		return memoryMode{}, nil
 	}
-	m := &storeMode{value: o.store, pollers: pollers, keepRequests: o.keepRequests}
+	m := &storeMode{value: o.store, pollers: &n.pollers, keepRequests: o.keepRequests}
 	m.pages = storePages{store: o.store, kind: o.name}
 	timed := func(b store.Backend) store.Backend { return store.WithTimeout(b, o.storeTimeout) }
 	if o.txStore == nil { // a kind without handlers needs no queue
@@ -88,7 +90,7 @@ func newMode(ctx context.Context, o options, pollers *lease.Pollers, log *slog.L
 	m.client = newStoreClient(o.store, timed(newTxBackend(o.txStore, o.name)))
 	m.client.Fence.WatchID(identity, id)
 	records := timed(newTxBackend(o.txStore, store.OwnKind))
-	leases, err := leasesOf(ctx, o.txStore, records, log)
+	leases, lacks, err := leasesOf(ctx, o.txStore, records)
 	if err != nil {
 		return nil, err
 	}
@@ -100,10 +102,21 @@ func newMode(ctx context.Context, o options, pollers *lease.Pollers, log *slog.L
 	m.pages.translates = q.translates
 	m.queue = store.NewQueueClient(q, m.client, o.name)
 	m.checked = health.Store{Client: m.client, Identity: identity, Records: records, Queue: q}
-	m.newOutbox = func(c dispatch.Config, p *lease.Poller) (outbox.Outbox, func([]store.Message)) {
-		_, c.CanDrop = o.txStore.(QueueAdmin)
-		out := outbox.NewStore(c, m.queue, leases, store.ErrorLog{Records: records, Client: m.client}, p, id)
-		return out, out.Sent
+	rows, err := queue.Open(ctx, queue.Config{
+		Kind: o.name, Log: log, Timeout: o.storeTimeout, Lacks: lacks,
+		Client: m.queue, Leases: leases, Table: store.TableOf(o.store), Errors: store.ErrorLog{Records: records, Client: m.client},
+	})
+	if err != nil {
+		return nil, err
+	}
+	m.newOutbox = func(deliveries dispatch.Config, p *queue.Poller) storeOutbox {
+		c := scheduler.Config{Config: deliveries, Queue: rows, Poller: p, Turnstile: &n.suspects, Outcomes: m.client.Outcomes, StoreID: id}
+		if _, drops := o.txStore.(QueueAdmin); drops {
+			c.Drop = m.queue.Drop
+		}
+		out := outbox.NewStore(c, m.queue)
+		store.Listen(c.Life, o.store, o.name, out.Wake)
+		return storeOutbox{out, out, out.Sent}
 	}
 	return m, nil
 }
@@ -128,10 +141,11 @@ func (memoryMode) storeID() string { return "" }
 func (memoryMode) format() *store.Format { return nil }
 
 func (memoryMode) parts(t *table.Table, p code, deliveries dispatch.Config) modeParts {
-	out := outbox.NewMemory(deliveries)
+	out := dispatch.New(deliveries)
 	return modeParts{
 		commits:     &commit.Memory{Alarms: deliveries.Schedule, Send: out.Send},
 		outbox:      out,
+		scheduler:   outbox.NoScheduler{},
 		messages:    out,
 		destination: handoff.InMemory{Table: t, Program: p, Log: deliveries.Log},
 		states:      admin.InMemory{},
@@ -147,12 +161,12 @@ func (memoryMode) addStats(*Stats) {}
 type storeMode struct {
 	value     Store // as the kind has it
 	pages     storePages
-	pollers   *lease.Pollers
+	pollers   *queue.Pollers
 	client    *store.Client
 	queue     *store.QueueClient // nil for a kind without handlers
 	checked   health.Store
 	id        string // of the store; empty for a kind without handlers
-	newOutbox func(dispatch.Config, *lease.Poller) (_ outbox.Outbox, sent func([]store.Message))
+	newOutbox func(dispatch.Config, *queue.Poller) storeOutbox
 	commits   *commit.Store
 	monitor   *health.Monitor
 
@@ -160,9 +174,16 @@ type storeMode struct {
 	storedFormat *store.Format // nil for a kind without handlers
 }
 
+// A storeOutbox holds the roles of the outbox in store mode.
+type storeOutbox struct {
+	outbox    outbox.Outbox
+	scheduler outbox.Scheduler
+	sent      func([]store.Message)
+}
+
 // idleOutbox returns the outbox of a kind that has neither messages nor alarms.
-func idleOutbox(c dispatch.Config, _ *lease.Poller) (outbox.Outbox, func([]store.Message)) {
-	return outbox.NewMemory(c), func([]store.Message) {}
+func idleOutbox(c dispatch.Config, _ *queue.Poller) storeOutbox {
+	return storeOutbox{dispatch.New(c), outbox.NoScheduler{}, func([]store.Message) {}}
 }
 
 func (m *storeMode) instance(a *route.Announcer) protocol.Instance {
@@ -176,11 +197,11 @@ func (m *storeMode) storeID() string { return m.id }
 func (m *storeMode) parts(t *table.Table, p code, deliveries dispatch.Config) modeParts {
 	// A kind without handlers joins too, because the polls of other kinds save it its probes.
 	poller := m.pollers.Join(deliveries.Life, m.value, m.client)
-	own, sent := m.newOutbox(deliveries, poller)
-	out := outbox.NewAdopting(own, deliveries)
+	own := m.newOutbox(deliveries, poller)
+	out := outbox.NewAdopting(own.outbox, deliveries)
 	m.commits = &commit.Store{
 		Life: deliveries.Life, Client: m.client, StoreID: m.id, KeepRequests: m.keepRequests,
-		Alarms: deliveries.Schedule, MaxHeld: deliveries.MaxQueue, MayCreate: t.MayCreate, Sent: sent,
+		Alarms: deliveries.Schedule, MaxHeld: deliveries.MaxQueue, MayCreate: t.MayCreate, Sent: own.sent,
 		Epoch: func() context.Context {
 			epoch, _ := t.Current()
 			return epoch.Context
@@ -189,6 +210,7 @@ func (m *storeMode) parts(t *table.Table, p code, deliveries dispatch.Config) mo
 	return modeParts{
 		commits:     m.commits,
 		outbox:      out,
+		scheduler:   own.scheduler,
 		messages:    out.Adopted,
 		destination: handoff.InStore{Life: deliveries.Life, Store: m.client, Table: t, Program: p, Log: deliveries.Log},
 		states:      admin.InStore{Store: m.client, Table: t, Pages: m.pages},

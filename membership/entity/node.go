@@ -8,7 +8,8 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/admin"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/handoff"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/lease"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/queue"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/scheduler"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
 	"github.com/clusterluck/clusterluck/transport/genserver"
@@ -50,7 +51,8 @@ type node struct {
 	announcer *route.Announcer
 	exchange  *handoff.Exchange
 	gateway   *admin.Gateway
-	pollers   lease.Pollers
+	pollers   queue.Pollers
+	suspects  scheduler.Turnstile
 
 	mu      sync.Mutex
 	serving bool

@@ -136,12 +136,12 @@ func TestParkedRowsOutlastADrainAndAreNoBacklog(t *testing.T) {
 		}
 
 		b.onDeposit.Store(j.hook(25*time.Second, nil))
-		b.flood("src", "slow", 1)
+		b.flood("src", "slow", 2)
 		elapse(20 * time.Second)
-		if s := b.hosts["n1"].Stats(); s.Messages != 1 || s.OldestMessage < 5*time.Second || s.OldestMessage > 20*time.Second {
-			t.Errorf("got %d messages, the oldest for %v, want only the running one", s.Messages, s.OldestMessage)
+		if s := b.hosts["n1"].Stats(); s.Messages != 2 || s.OldestMessage < 5*time.Second || s.OldestMessage > 20*time.Second {
+			t.Errorf("got %d messages, the oldest for %v, want only the running one and the next", s.Messages, s.OldestMessage)
 		}
-		elapse(10 * time.Second)
+		elapse(35 * time.Second)
 
 		b.onDeposit.Store(nil)
 		b.onAlarm.Store(nil)

@@ -8,8 +8,8 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
-// A queue implements store.Queue.
-type queue struct {
+// A txQueue implements store.Queue.
+type txQueue struct {
 	store TxStore
 
 	// translates reports a wrapper whose inherited methods would bypass its translation of rows.
@@ -17,22 +17,22 @@ type queue struct {
 }
 
 // newQueue returns the queue of a store, given the result of leasesOf.
-func newQueue(s TxStore, leases store.Leases) queue {
+func newQueue(s TxStore, leases store.Leases) txQueue {
 	_, offersLeases := s.(LeaseStore)
-	return queue{store: s, translates: offersLeases && leases == nil}
+	return txQueue{store: s, translates: offersLeases && leases == nil}
 }
 
-func (q queue) Claim(ctx context.Context, kind string, limit int) ([]store.Message, error) {
+func (q txQueue) Claim(ctx context.Context, kind string, limit int) ([]store.Message, error) {
 	rows, err := q.store.Claim(ctx, kind, limit)
 	return internalMessages(rows), err
 }
 
-func (q queue) Backlog(ctx context.Context, kind string) (store.Backlog, error) {
+func (q txQueue) Backlog(ctx context.Context, kind string) (store.Backlog, error) {
 	b, err := q.store.Backlog(ctx, kind)
 	return store.Backlog{Messages: b.Messages, LateAlarms: b.LateAlarms, OldestMessage: b.OldestMessage, OldestAlarm: b.OldestAlarm}, err
 }
 
-func (q queue) Pending(ctx context.Context, kind string, limit int) ([]store.Message, error) {
+func (q txQueue) Pending(ctx context.Context, kind string, limit int) ([]store.Message, error) {
 	a, err := q.admin()
 	if err != nil {
 		return nil, err
@@ -44,15 +44,15 @@ func (q queue) Pending(ctx context.Context, kind string, limit int) ([]store.Mes
 	return internalMessages(rows), nil
 }
 
-func (q queue) Retry(ctx context.Context, id string) (bool, error) {
+func (q txQueue) Retry(ctx context.Context, id string) (bool, error) {
 	return q.repair(ctx, id, QueueAdmin.Retry)
 }
 
-func (q queue) Drop(ctx context.Context, id string) (bool, error) {
+func (q txQueue) Drop(ctx context.Context, id string) (bool, error) {
 	return q.repair(ctx, id, QueueAdmin.Drop)
 }
 
-func (q queue) repair(ctx context.Context, id string, change func(QueueAdmin, context.Context, string) (bool, error)) (bool, error) {
+func (q txQueue) repair(ctx context.Context, id string, change func(QueueAdmin, context.Context, string) (bool, error)) (bool, error) {
 	a, err := q.admin()
 	if err != nil {
 		return false, err
@@ -64,7 +64,7 @@ func (q queue) repair(ctx context.Context, id string, change func(QueueAdmin, co
 	return found, nil
 }
 
-func (q queue) admin() (QueueAdmin, error) {
+func (q txQueue) admin() (QueueAdmin, error) {
 	a, ok := q.store.(QueueAdmin)
 	if !ok {
 		return nil, fmt.Errorf("%w: Store of type %T is not a QueueAdmin", ErrConfig, q.store)
@@ -72,7 +72,7 @@ func (q queue) admin() (QueueAdmin, error) {
 	return a, nil
 }
 
-func (q queue) Has(ctx context.Context, kind, id string) (bool, error) {
+func (q txQueue) Has(ctx context.Context, kind, id string) (bool, error) {
 	e, err := q.editor()
 	if err != nil {
 		return false, err
@@ -84,15 +84,15 @@ func (q queue) Has(ctx context.Context, kind, id string) (bool, error) {
 	return has, nil
 }
 
-func (q queue) RetryFailed(ctx context.Context, kind string) (int, error) {
+func (q txQueue) RetryFailed(ctx context.Context, kind string) (int, error) {
 	return q.edit(func(e QueueEditor) (int, error) { return e.RetryFailed(ctx, kind) })
 }
 
-func (q queue) DropMessages(ctx context.Context, kind, key string) (int, error) {
+func (q txQueue) DropMessages(ctx context.Context, kind, key string) (int, error) {
 	return q.edit(func(e QueueEditor) (int, error) { return e.DropMessages(ctx, kind, key) })
 }
 
-func (q queue) edit(change func(QueueEditor) (int, error)) (int, error) {
+func (q txQueue) edit(change func(QueueEditor) (int, error)) (int, error) {
 	e, err := q.editor()
 	if err != nil {
 		return 0, err
@@ -104,7 +104,7 @@ func (q queue) edit(change func(QueueEditor) (int, error)) (int, error) {
 	return n, nil
 }
 
-func (q queue) editor() (QueueEditor, error) {
+func (q txQueue) editor() (QueueEditor, error) {
 	if e, ok := q.store.(QueueEditor); ok && !q.translates {
 		return e, nil
 	}

@@ -10,6 +10,13 @@ import (
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
+// Records holds the stored messages and alarms that a host is about to run.
+type Records interface {
+	// Begin reports whether the handler of a delivery may start. If so, End follows the handler.
+	Begin(*protocol.Invocation) bool
+	End(*protocol.Invocation)
+}
+
 // A delivery is the run of a message or an alarm, while its user code runs. Either the entity's
 // goroutine or a kill takes it from Activation.delivery, and then decides its outcome.
 type delivery struct {
@@ -44,6 +51,10 @@ func (a *Activation) deliver(ctx context.Context, h *Handler, fn Func) (failure 
 		_, refused := failure.(BadRequest)
 		turn.Leave(!refused && !r.effects.Skipped)
 	}()
+	if !a.pool.config.Records.Begin(&d.inv) {
+		return BadRequest{Err: protocol.Refusal(protocol.ErrReleased)}
+	}
+	defer a.pool.config.Records.End(&d.inv)
 
 	// The commit consumes a row in the store, so the run needs no sender. It then survives the restart of
 	// that host, and the deadline that earlier releases set. A repetition finds the row consumed.

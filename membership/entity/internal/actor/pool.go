@@ -33,6 +33,7 @@ type Config struct {
 	Program Program
 	Guard   *Guard
 	Gate    *gate.Gate
+	Records Records
 	Profile *hotkeys.Profile
 
 	// DeliveryTimeout limits the handler of a message or an alarm. It is Timeout, or its default.

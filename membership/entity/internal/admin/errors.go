@@ -46,8 +46,8 @@ func (h *Host) HandleErrors(_ context.Context, from genserver.From, failures map
 }
 
 // lastErrors returns the errors that the host remembers, and the saved ones of some rows, by
-// dispatch.FailureKey.
-func (h *Host) lastErrors(ctx context.Context, rows []store.Message) map[string]store.LastError {
+// store.FailureKey.
+func (h *Host) lastErrors(ctx context.Context, rows []store.Row) map[string]store.LastError {
 	if deadline, ok := ctx.Deadline(); ok { // a slow store must not cost the operator the rows too
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)*3/4)

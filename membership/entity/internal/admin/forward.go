@@ -13,7 +13,6 @@ import (
 	"github.com/clusterluck/clusterluck/hashring"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/flow"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/dispatch"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
@@ -164,6 +163,17 @@ func (g *Gateway) toAllThenOwner(ctx context.Context, event string, q Request) (
 	return Reply{Count: all.Count + own.Count}, cmp.Or(err, missing)
 }
 
+// toAllTwice forwards a drop to every member, and then confirms it. One host deletes the row, and another
+// may have taken it in the meantime.
+func (g *Gateway) toAllTwice(ctx context.Context, event string, q Request) (Reply, error) {
+	r, err := g.toAll(ctx, event, q)
+	if r.Found {
+		q.Confirms = true
+		_, _ = g.toAll(ctx, event, q) // a host that does not answer cannot commit the message either
+	}
+	return r, err
+}
+
 // downOwner returns the host that would own key if it were not down, if there is one.
 func (g *Gateway) downOwner(p *route.Placement, key string) []string {
 	down := p.DownHosts()
@@ -200,7 +210,10 @@ func (g *Gateway) toAll(ctx context.Context, event string, q Request) (all Reply
 			missing = append(missing, "host "+m.ID+" is down")
 		}
 	}
-	if q.Kind != "" {
+	switch {
+	case q.Confirms:
+		q.Reader = "@" // which is no ID, so a host of an earlier release deletes no row again
+	case q.Kind != "":
 		q.Reader = readerOf(g.router(q.Kind).Placement())
 	}
 
@@ -257,7 +270,7 @@ func (r *Reply) merge(other Reply, limit int, failures map[string]store.LastErro
 func attachErrors(rows []Pending, failures map[string]store.LastError) {
 	for i, p := range rows {
 		key, _ := url.PathUnescape(p.Key)
-		f := failures[dispatch.FailureKey(p.ID, key, p.Method)]
+		f := failures[store.FailureKey(p.ID, key, p.Method)]
 		ofEarlierAlarm := p.Method == "" && f.At.Before(p.Created)
 		if !ofEarlierAlarm && p.Error == "" {
 			rows[i].Error = f.Text

@@ -56,7 +56,7 @@ func (g *Gateway) Init(_ context.Context, s *genserver.Server) error {
 	g.handle(s, PendingEvent, g.toAll, (*Host).handlePending)
 	g.handle(s, DelayedEvent, g.toAll, (*Host).handleDelayed)
 	g.handle(s, RetryEvent, g.toAll, (*Host).handleRetry)
-	g.handle(s, DropEvent, g.toAll, (*Host).handleDrop)
+	g.handle(s, DropEvent, g.toAllTwice, (*Host).handleDrop)
 	g.handle(s, SetEvent, g.toOwners, (*Host).handleSet)
 	g.handle(s, SchemaEvent, g.toEachSchema, (*Host).handleSchema)
 	g.handle(s, ListEvent, g.toOwner, (*Host).handleList)

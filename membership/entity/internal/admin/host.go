@@ -2,6 +2,7 @@ package admin
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,11 +11,11 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/commit"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/hotkeys"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/dispatch"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/pause"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
@@ -201,30 +202,35 @@ func (h *Host) handleDelayed(ctx context.Context, q Request) (Reply, error) {
 	if !h.isReader(q) {
 		return Reply{}, nil
 	}
-	rows, err := h.Delayed(ctx, q.Limit)
+	messages, err := h.Delayed(ctx, q.Limit)
 	if err != nil {
 		return Reply{}, err
+	}
+	rows := make([]store.Row, len(messages))
+	for i, m := range messages {
+		rows[i].Message = m
 	}
 	return h.describeRows(ctx, rows, q.Limit), nil
 }
 
 // describeRows returns the reply that lists the limit oldest of some rows.
-func (h *Host) describeRows(ctx context.Context, rows []store.Message, limit int) Reply {
-	slices.SortFunc(rows, func(a, b store.Message) int { return a.Created.Compare(b.Created) })
+func (h *Host) describeRows(ctx context.Context, rows []store.Row, limit int) Reply {
+	slices.SortFunc(rows, func(a, b store.Row) int { return a.Created.Compare(b.Created) })
 	rows = rows[:min(len(rows), limit)]
 	reply := Reply{Failures: h.lastErrors(ctx, rows)}
 	for _, m := range rows {
 		p := Pending{ID: m.ID, Kind: m.Kind, Key: url.PathEscape(m.Key), Method: m.Method, Created: m.Created, Attempts: m.Attempts}
-		p.Parked = store.Parked(m.Due, m.Attempts)
-		p.Postponed = !p.Parked && store.Postponed(m.Due)
-		if p.Parked && policy.MarkOf(m.Due) == policy.Crashed {
+		p.Status, p.Error = cmp.Or(string(m.Status), "waiting"), wire.Cut(m.Error, store.MaxBriefErrorLen)
+		p.Parked = m.Status == store.StatusParked
+		p.Postponed = m.Status == store.StatusPostponed && time.Until(m.Due) > 0
+		if p.Parked && m.Crashes == store.MaxCrashes {
 			p.Error = policy.CrashedText
 		}
-		if err := h.Outbox.Obstacle(m); err != nil {
+		if err := h.Outbox.Obstacle(m.Message); err != nil {
 			p.Error = err.Error()
 		}
 		if p.ID == "" {
-			p.ID = dispatch.FailureKey("", m.Key, "")
+			p.ID = store.FailureKey("", m.Key, "")
 		}
 		var body protocol.MessageBody
 		if wire.Unmarshal(m.Body, &body) == nil && len(body.Request) <= maxPendingRequest {
@@ -241,6 +247,10 @@ func (h *Host) handleRetry(ctx context.Context, q Request) (Reply, error) {
 }
 
 func (h *Host) handleDrop(ctx context.Context, q Request) (Reply, error) {
+	if q.Confirms {
+		h.Outbox.Dropped(q.Name)
+		return Reply{}, nil
+	}
 	found, err := h.Outbox.Drop(ctx, q.Name, h.isReader(q))
 	if found && err == nil {
 		h.Log.Warn("an operator dropped an entity message or alarm", "id", q.Name)

@@ -68,6 +68,8 @@ type Request struct {
 
 	At int64 `cbor:"13,keyasint,omitempty"` // when the gateway received a pause or a resumption, in Unix microseconds
 
+	Confirms bool `cbor:"19,keyasint,omitempty"` // the row of a drop has been deleted
+
 	Cursor []byte        `cbor:"20,keyasint,omitempty"` // of a page of the store
 	Age    time.Duration `cbor:"21,keyasint,omitempty"` // of the deleted keys to purge
 
@@ -103,7 +105,7 @@ type Reply struct {
 	Body     []byte                     `cbor:"3,keyasint,omitempty"`
 	Loads    []KeyLoad                  `cbor:"4,keyasint,omitempty"`
 	Pending  []Pending                  `cbor:"5,keyasint,omitempty"`
-	Failures map[string]store.LastError `cbor:"6,keyasint,omitempty"` // by dispatch.FailureKey
+	Failures map[string]store.LastError `cbor:"6,keyasint,omitempty"` // by store.FailureKey
 	Found    bool                       `cbor:"7,keyasint,omitempty"`
 	Results  []SetResult                `cbor:"8,keyasint,omitempty"` // in the order of Request.States
 	Count    int                        `cbor:"9,keyasint,omitempty"` // of the rows that were retried, dropped or purged
@@ -156,6 +158,7 @@ type Pending struct {
 	Error             string
 	Parked            bool
 	Postponed         bool
+	Status            string
 }
 
 func (q Request) validate(event string) error {

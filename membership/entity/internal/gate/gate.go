@@ -77,6 +77,13 @@ func (g *Gate) SetHosts(hosts *hashring.Snapshot) {
 	g.grantLocked()
 }
 
+// Interval returns the time between two turns at the host's part of the rate, or 0.
+func (g *Gate) Interval() time.Duration {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.pacer.interval
+}
+
 // Enter returns the turn that was granted for a ticket, or else a free one. It does not block. The
 // caller must end the turn with [Turn.Leave].
 func (g *Gate) Enter(key string, ticket uint64) (_ *Turn, ok bool) {

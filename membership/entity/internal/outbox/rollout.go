@@ -3,58 +3,22 @@ package outbox
 import (
 	"context"
 	"maps"
-	"time"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/flow"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/dispatch"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
-
-// This file holds the parts that let messages cross between the modes, during a rollout that adds a
-// store.
-
-// invokeRow calls the method of a stored message. A receiver in memory mode cannot consume the row,
-// so it remembers the message's ID, and this host deletes the row.
-func (o *Store) invokeRow(ctx context.Context, m *dispatch.Delivery) error {
-	ctx, inv, err := dispatch.InvocationOf(ctx, m)
-	if err != nil {
-		return err
-	}
-	inv.Store = o.storeID
-	inv.Deletes = o.CanDrop
-	result, err := o.Routes.Method(m.Kind, m.Method).Invoke(ctx, m.Key, inv, route.UntilRun)
-	if err != nil || len(result) == 0 || result[0] != protocol.ResultConsumed {
-		return err
-	}
-
-	// The delivery keeps its place in the window meanwhile, which bounds the IDs that matter.
-	const patience = 5 * time.Minute
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	var backoff flow.Backoff
-	for {
-		dropping, cancel := context.WithTimeout(ctx, o.StoreTimeout)
-		_, err := o.queue.Drop(dropping, m.ID)
-		cancel()
-		if err == nil || !backoff.Wait(ctx, time.Second, nil) {
-			return err
-		}
-	}
-}
 
 // An Adopting is the outbox of a host in store mode, together with one for the messages that it has
 // adopted from hosts in memory mode. Those stay in memory, because their receivers may have no store.
 type Adopting struct {
 	Outbox
-	Adopted *Memory
+	Adopted *dispatch.Dispatcher
 }
 
 // NewAdopting adds an empty outbox for adopted messages to own.
 func NewAdopting(own Outbox, c dispatch.Config) Adopting {
 	c.Schedule = dispatch.NewSchedule() // the alarms belong to own
-	return Adopting{Outbox: own, Adopted: NewMemory(c)}
+	return Adopting{Outbox: own, Adopted: dispatch.New(c)}
 }
 
 // Run implements [Outbox].
@@ -74,7 +38,7 @@ func (a Adopting) Backlog() store.Backlog {
 }
 
 // Pending implements [Outbox].
-func (a Adopting) Pending(ctx context.Context, limit int, reader bool) ([]store.Message, error) {
+func (a Adopting) Pending(ctx context.Context, limit int, reader bool) ([]store.Row, error) {
 	rows, err := a.Outbox.Pending(ctx, limit, reader)
 	if err != nil {
 		return nil, err
@@ -92,10 +56,7 @@ func (a Adopting) Failures() map[string]store.LastError {
 
 // Obstacle implements [Outbox].
 func (a Adopting) Obstacle(m store.Message) error {
-	a.Adopted.Mu.Lock()
-	_, adopted := a.Adopted.Accepted[m.ID]
-	a.Adopted.Mu.Unlock()
-	if adopted {
+	if a.Adopted.Holds(m.ID) {
 		return nil
 	}
 	return a.Outbox.Obstacle(m)
@@ -103,16 +64,36 @@ func (a Adopting) Obstacle(m store.Message) error {
 
 // Retry implements [Outbox].
 func (a Adopting) Retry(ctx context.Context, id string, reader bool) (bool, error) {
-	if a.Adopted.retryMessage(id) {
-		return true, nil
+	if a.Adopted.Holds(id) {
+		return a.Adopted.Retry(ctx, id, reader)
 	}
 	return a.Outbox.Retry(ctx, id, reader)
 }
 
 // Drop implements [Outbox].
 func (a Adopting) Drop(ctx context.Context, id string, reader bool) (bool, error) {
-	if a.Adopted.dropMessage(id) {
-		return true, nil
+	if a.Adopted.Holds(id) {
+		return a.Adopted.Drop(ctx, id, reader)
 	}
 	return a.Outbox.Drop(ctx, id, reader)
+}
+
+// RetryFailed implements [Outbox].
+func (a Adopting) RetryFailed(ctx context.Context, reader bool) (int, error) {
+	adopted, _ := a.Adopted.RetryFailed(ctx, reader) // it cannot fail
+	n, err := a.Outbox.RetryFailed(ctx, reader)
+	return adopted + n, err
+}
+
+// DropMessages implements [Outbox].
+func (a Adopting) DropMessages(ctx context.Context, key string, owner bool) (int, error) {
+	adopted, _ := a.Adopted.DropMessages(ctx, key, owner) // it cannot fail
+	n, err := a.Outbox.DropMessages(ctx, key, owner)
+	return adopted + n, err
+}
+
+// ForgetErrors implements [Outbox].
+func (a Adopting) ForgetErrors(ctx context.Context, key string) error {
+	a.Adopted.ForgetFailures(key)
+	return a.Outbox.ForgetErrors(ctx, key)
 }

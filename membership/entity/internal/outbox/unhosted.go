@@ -41,24 +41,24 @@ func (o *Store) Obstacle(m store.Message) error {
 
 // noteUnhosted makes the host count the rows of a kind, until that has a host or no rows.
 func (o *Store) noteUnhosted(kind string) {
-	o.Mu.Lock()
-	defer o.Mu.Unlock()
+	o.mu.Lock()
+	defer o.mu.Unlock()
 	if _, known := o.unhosted[kind]; !known {
 		o.unhosted[kind] = time.Time{}
 	}
 }
 
 func (o *Store) unhostedKinds() []string {
-	o.Mu.Lock()
-	defer o.Mu.Unlock()
+	o.mu.Lock()
+	defer o.mu.Unlock()
 	return slices.Collect(maps.Keys(o.unhosted))
 }
 
 // inspectsQueue reports whether this is the host that looks for kinds without one: the owner of the
 // empty key, in the first kind that has a host of the store.
 func (o *Store) inspectsQueue() bool {
-	cluster := o.Router.Cluster()
-	if o.Router.Placement().Owner("") != cluster.ID() {
+	cluster := o.router.Cluster()
+	if o.router.Placement().Owner("") != cluster.ID() {
 		return false
 	}
 	for _, m := range cluster.Members() {
@@ -74,7 +74,7 @@ func (o *Store) inspectsQueue() bool {
 // addUnhosted adds the rows of the kinds without a host to b, and logs those that are old.
 func (o *Store) addUnhosted(ctx context.Context, b *store.Backlog) {
 	if o.inspectsQueue() {
-		kinds, err := o.source.Kinds(ctx)
+		kinds, err := o.queue.Kinds(ctx)
 		o.LogQueueFailure(err)
 		for _, kind := range kinds {
 			o.noteUnhosted(kind)
@@ -85,7 +85,7 @@ func (o *Store) addUnhosted(ctx context.Context, b *store.Backlog) {
 		cause := o.checkHost(kind)
 		if kind != o.Kind && cause != nil {
 			var err error
-			if other, err = o.queue.Backlog(ctx, kind); err != nil {
+			if other, err = o.client.Backlog(ctx, kind); err != nil {
 				continue
 			}
 		}
@@ -111,8 +111,8 @@ func awaited(cause error) string {
 
 // updateUnhosted forgets a kind that has no stranded rows, and reports whether to warn about another.
 func (o *Store) updateUnhosted(kind string, stranded store.Backlog) (warn bool) {
-	o.Mu.Lock()
-	defer o.Mu.Unlock()
+	o.mu.Lock()
+	defer o.mu.Unlock()
 	if stranded.Messages+stranded.LateAlarms == 0 {
 		delete(o.unhosted, kind)
 		return false

@@ -7,6 +7,7 @@ const (
 	ErrorsEvent   = "errors"   // the last errors of deliveries that a drained host remembers; an empty map
 	HandoffEvent  = "handoff"  // an encoded Batch as a byte string; HandoffReply
 	MarkEvent     = "mark"     // a mark that the caller has written to its store; MarkReply
+	NoticeEvent   = "notice"   // Notice; an empty map
 	PauseEvent    = "pause"    // an empty map; Pause
 	PreemptEvent  = "preempt"  // a key as a byte string; an empty map
 	ProbeEvent    = "probe"    // an empty map; true if the host has just written to its store

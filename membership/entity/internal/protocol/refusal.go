@@ -13,6 +13,9 @@ var (
 
 	// ErrExhausted reports that the attempts have reached Kind.MaxAttempts. The caller parks the row.
 	ErrExhausted = errors.New("the attempts have reached Kind.MaxAttempts")
+
+	// ErrReleased reports that the row has been dropped, or that the host does not hold it.
+	ErrReleased = errors.New("the host has released the row")
 )
 
 // Refusal returns the reply for one of those reasons. It has the code of [ErrShed], so that a caller of an
@@ -27,7 +30,7 @@ func RefusalReason(err error) error {
 	if !ok || remote.Code != CodeOf(ErrShed) || HandlerError(err) != nil {
 		return nil
 	}
-	for _, reason := range []error{ErrPaused, ErrExhausted} {
+	for _, reason := range []error{ErrPaused, ErrExhausted, ErrReleased} {
 		if remote.Text == reason.Error() {
 			return reason
 		}
@@ -35,5 +38,7 @@ func RefusalReason(err error) error {
 	return nil
 }
 
-// IsRefusal reports whether a delivery has ended with one of those reasons, neither of which is a failure.
-func IsRefusal(err error) bool { return errors.Is(err, ErrPaused) || errors.Is(err, ErrExhausted) }
+// IsRefusal reports whether a delivery has ended with one of those reasons, none of which is a failure.
+func IsRefusal(err error) bool {
+	return errors.Is(err, ErrPaused) || errors.Is(err, ErrExhausted) || errors.Is(err, ErrReleased)
+}

@@ -46,6 +46,9 @@ type Placement struct {
 	Outdated <-chan struct{}
 
 	cluster *membership.Cluster
+
+	// queueRings holds the results of QueueRing.
+	queueRings map[string]*hashring.Snapshot
 }
 
 // A Host is a node that is ready to run the entities of a kind.
@@ -69,6 +72,10 @@ func (p *Placement) HostOf(key string) (Host, bool) {
 	h, ok := p.Hosts[p.Owner(key)]
 	return h, ok
 }
+
+// QueueRing returns the ring of the hosts that take rows from the store with the given ID, or nil if there
+// are none. It is Ring itself, except during a rollout that adds the store.
+func (p *Placement) QueueRing(storeID string) *hashring.Snapshot { return p.queueRings[storeID] }
 
 // DeliveryTimeout returns the longest time that a host announces for the handler of a message or an
 // alarm, and at least the default.
@@ -174,9 +181,25 @@ func newPlacement(c *membership.Cluster, kind string, last *Placement) *Placemen
 	}
 
 	p.Ring = ringOf(full.Options(), hosts, last)
+	p.queueRings = p.splitByStore(hosts)
 	all, ready := full.Fingerprint(), p.Ring.Fingerprint()
 	p.ID = sha256.Sum256(slices.Concat(all[:], ready[:], live))
 	return p
+}
+
+// splitByStore returns a ring for the hosts of each store, given the nodes of p.Ring.
+func (p *Placement) splitByStore(hosts []hashring.Node) map[string]*hashring.Snapshot {
+	byStore := make(map[string][]hashring.Node)
+	for _, n := range hosts {
+		if id := p.Hosts[n.ID].Instance.StoreID; id != "" {
+			byStore[id] = append(byStore[id], n)
+		}
+	}
+	rings := make(map[string]*hashring.Snapshot)
+	for id, nodes := range byStore {
+		rings[id] = ringOf(p.Ring.Options(), nodes, p)
+	}
+	return rings
 }
 
 // ringOf returns the ring of the hosts, which is that of last if they are unchanged.

@@ -2,9 +2,12 @@ package store
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 	"hash/crc32"
 	"maps"
+	"net/url"
 	"slices"
 	"sync"
 	"time"
@@ -20,13 +23,29 @@ const (
 	errorsPerRecord = 256
 )
 
+// MaxBriefErrorLen limits the text of a [LastError].
+const MaxBriefErrorLen = 256
+
+// FailureKey identifies a message, or the alarm of a key, whose deliveries have different IDs. In
+// memory mode it is also the alarm's ID for an operator.
+func FailureKey(id, key, method string) string {
+	if method != "" {
+		return id
+	}
+	sum := sha256.Sum256([]byte(url.PathEscape(key)))
+	return hex.EncodeToString(sum[:16])
+}
+
 // A LastError is the last failure of a message or an alarm. Hosts store it, and send it to each other.
 type LastError struct {
 	At   time.Time `cbor:"1,keyasint"`
 	Text string    `cbor:"2,keyasint"`
+
+	// Receiver is the [FailureKey] of the alarm of the receiving key, if that is known.
+	Receiver string `cbor:"3,keyasint,omitempty"`
 }
 
-// An ErrorLog keeps the last errors of parked rows, for which the queue has no column. It is safe for
+// An ErrorLog keeps the last errors of parked rows, for which schema 1 has no column. It is safe for
 // concurrent use. After an error, a change may have been applied in part, and can be repeated.
 type ErrorLog struct {
 	Records Backend // of OwnKind

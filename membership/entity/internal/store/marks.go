@@ -14,8 +14,33 @@ const (
 	markPostponed = 731_430
 )
 
+// LongPostponement is the least delay of an entity.RetryAfter that gets a mark, which adds up to a second.
+const LongPostponement = 30 * time.Second
+
 // MaxCrashes is the number of crashes at which a row is parked.
 const MaxCrashes = 4
+
+const (
+	year = 365 * 24 * time.Hour
+
+	// ParkDelay is the delay that parks a row. It needs nothing of a store or of an older host: no host
+	// takes the row, a copy keeps it, and an operator's retry makes it due like any other.
+	ParkDelay = 250 * year
+
+	// parkedBeyond allows for the time that has passed since a row was parked.
+	parkedBeyond = ParkDelay - 50*year
+)
+
+// Parked reports whether a row with the given values waits for an operator. An alarm that is merely set
+// for a distant time has no attempts.
+func Parked(due time.Time, attempts int) bool {
+	return attempts > 0 && time.Until(due) > parkedBeyond
+}
+
+// ParkedQuery returns the query for the first parked rows of a kind. It also matches distant alarms.
+func ParkedQuery(kind string) QueueQuery {
+	return QueueQuery{Kinds: []string{kind}, From: time.Now().Add(parkedBeyond), Within: ParkDelay + year, Limit: MaxCount}
+}
 
 // Decode returns r with the status and the crashes that count. Those are the stored ones, unless a writer
 // that does not know their columns has changed the row.
@@ -24,9 +49,7 @@ func Decode(r Row) Row {
 		return r
 	}
 	r.Status, r.Crashes = decodeMark(r.Due, r.Attempts)
-	if r.Status == StatusWaiting {
-		r.Error = "" // it may be that of the key's previous alarm
-	}
+	r.Error = "" // it may be that of an earlier attempt, or of the key's previous alarm
 	return r
 }
 

@@ -70,13 +70,10 @@ func Enqueued(n *Native, kind, key string) {
 // Listen passes the keys of a kind from [Enqueued] to a function that does not block, until life ends. The
 // signal is only a hint, so it also passes through a wrapper that embeds the store.
 func Listen(life context.Context, s any, kind string, enqueued func(key string)) {
-	switch s := s.(type) {
-	case embedder:
+	if s, ok := s.(embedder); ok {
 		l := &listener{kind, enqueued}
 		s.nativePart().listeners.Store(l, nil)
 		context.AfterFunc(life, func() { s.nativePart().listeners.Delete(l) })
-	case Forwarder:
-		Listen(life, s.NativeStore(), kind, enqueued)
 	}
 }
 

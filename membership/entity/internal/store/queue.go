@@ -40,13 +40,18 @@ func (q *QueueClient) Claim(ctx context.Context, kind string, limit int) ([]Mess
 // Backlog implements [Queue].
 func (q *QueueClient) Backlog(ctx context.Context, kind string) (Backlog, error) {
 	b, err := q.Queue.Backlog(ctx, kind)
+	return q.noteBacklog(kind, b, err), q.record(ctx, err)
+}
+
+// noteBacklog records the result of a measurement, and corrects it for the store's clock.
+func (q *QueueClient) noteBacklog(kind string, b Backlog, err error) Backlog {
 	if kind == q.kind {
 		q.failed.Store(err != nil)
 		if err == nil {
 			q.measured.Store(new(time.Now()))
 		}
 	}
-	return q.client.Clock.correct(b), q.record(ctx, err)
+	return q.client.Clock.correct(b)
 }
 
 // BacklogStale reports whether the last measurement of the kind's backlog has failed, or is too old.
@@ -74,10 +79,8 @@ func (c leaseClient) Reschedule(ctx context.Context, changes []QueueChange) ([]M
 	if err := c.queue.client.Fence.Err(); err != nil {
 		return nil, noEffect(err)
 	}
-	for i, change := range changes {
-		if change.ID == "" {
-			changes[i].OldDue = c.queue.client.Clock.storedAlarm(AlarmTimeOf(change.OldDue)).Time()
-		}
+	for i := range changes {
+		c.queue.toStoreClock(&changes[i])
 	}
 	rows, err := c.leases.Reschedule(ctx, changes)
 	return rows, c.queue.record(ctx, err)
@@ -87,6 +90,43 @@ func (c leaseClient) Reschedule(ctx context.Context, changes []QueueChange) ([]M
 func (c leaseClient) Kinds(ctx context.Context) ([]string, error) {
 	kinds, err := c.leases.Kinds(ctx)
 	return slices.DeleteFunc(kinds, func(kind string) bool { return kind == OwnKind }), c.queue.record(ctx, err)
+}
+
+// Table returns a client of the queue's table.
+func (q *QueueClient) Table(t Table) Table {
+	record := func(ctx context.Context, _ string, run func(context.Context) (int, error)) error {
+		_, err := run(ctx)
+		return q.record(ctx, err)
+	}
+	return tableClient{Intercept(t, record), q}
+}
+
+// A tableClient is like a leaseClient for a [Table].
+type tableClient struct {
+	Table
+	queue *QueueClient
+}
+
+func (c tableClient) Change(ctx context.Context, changes []Change) ([]Row, error) {
+	if err := c.queue.client.Fence.Err(); err != nil {
+		return nil, noEffect(err)
+	}
+	for i := range changes {
+		c.queue.toStoreClock(&changes[i].QueueChange)
+	}
+	return c.Table.Change(ctx, changes)
+}
+
+func (c tableClient) Measure(ctx context.Context, kind string) (Backlog, error) {
+	b, err := c.Table.Measure(ctx, kind)
+	return c.queue.noteBacklog(kind, b, err), err
+}
+
+// toStoreClock converts the time of an alarm that a change names by its key.
+func (q *QueueClient) toStoreClock(c *QueueChange) {
+	if c.ID == "" {
+		c.OldDue = q.client.Clock.storedAlarm(AlarmTimeOf(c.OldDue)).Time()
+	}
 }
 
 // record records the outcome of an operation, and returns its error. A success counts as a read,

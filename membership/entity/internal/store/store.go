@@ -120,7 +120,7 @@ type Message struct {
 // IsAlarm reports whether m stands for the alarm of its key.
 func (m *Message) IsAlarm() bool { return m.Method == "" }
 
-// A Backlog mirrors entity.Backlog, and adds the count of [CountParked].
+// A Backlog mirrors entity.Backlog, and adds the counts of parked and undeliverable rows.
 type Backlog struct {
 	Messages      int
 	LateAlarms    int

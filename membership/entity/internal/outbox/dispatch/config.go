@@ -10,7 +10,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
-// Config configures a [Dispatcher].
+// Config configures the outbox of a host, in either mode.
 type Config struct {
 	Life     context.Context // of the host
 	Kind     string
@@ -29,8 +29,8 @@ type Config struct {
 	// Paused reports whether an operator has paused those deliveries.
 	Paused func() bool
 
-	// CanDrop reports that the store's queue implements Drop.
-	CanDrop bool
+	// Interval returns the time between two starts at the host's part of MaxRate.
+	Interval func() time.Duration
 
 	// Failed, if not nil, is told of every failure that the outbox would log, and of every postponement.
 	Failed FailureFunc
@@ -38,6 +38,9 @@ type Config struct {
 	// NoJitter makes the backoff of a row in a store exact, for the test kit.
 	NoJitter bool
 }
+
+// Capacity returns the number of alarms and stored messages that a host holds.
+func (c *Config) Capacity() int { return max(c.MaxQueue, 2*c.Limits.MaxDeliveries) }
 
 // A FailureFunc receives the error of an attempt to deliver a message or an alarm.
 type FailureFunc = func(m store.Message, err error)

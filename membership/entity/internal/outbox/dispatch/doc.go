@@ -1,10 +1,12 @@
-// Package dispatch runs the deliveries of one host. A [Dispatcher] queues them by receiver in a [Pool],
-// and keeps a window of each queue in flight. A [Schedule] holds the alarms of the host's own keys.
+// Package dispatch delivers the messages and alarms that exist only in a host's memory. A [Dispatcher] queues
+// them by receiver in a [Pool], keeps a window of each queue in flight, and repeats those that fail. A draining
+// host detaches its messages for another to adopt, in handover.go.
 //
-// The package does not know where a delivery comes from, or what follows its failure: that is behind [Mode].
+// Store mode shares three parts: the [Schedule], which holds the alarms of the host's own keys, the
+// [Reporter], and the calls in invoke.go.
 //
 // # Concurrency
 //
-// Dispatcher.Mu and Schedule.mu are never held together, nor during a delivery or a call to the store.
-// Callers may hold the lock of the table or of a committer.
+// Dispatcher.mu is taken before Reporter.mu, and never together with Schedule.mu. No lock is held during a
+// delivery. Callers may hold the lock of the table or of a committer.
 package dispatch

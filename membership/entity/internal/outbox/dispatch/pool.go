@@ -19,14 +19,12 @@ type Delivery struct {
 	alarm *Alarm    // if it was taken from the Schedule
 
 	Backoff policy.Backoff // counts the earlier attempts; the Attempts of Message include the running one
-	Early   time.Duration  // by which an alarm has reached its key before it was due
 	Err     error          // of the last attempt
 	ticket  uint64         // of the turn for the next attempt, if any
 
-	DueAgain time.Time // after an attempt that has not consumed the row
-	Lease    Lease     // on a row of an entity.LeaseStore
+	DueAgain time.Time // after a failed attempt
 
-	// These fields are used for a message that exists only in memory.
+	// These fields are used only for a message.
 	Timer      *time.Timer        // ends the backoff
 	Cancel     context.CancelFunc // ends the last attempt
 	Dropped    bool               // by an operator, or because it was handed over
@@ -36,30 +34,11 @@ type Delivery struct {
 }
 
 // Receiver returns the name of the queue to which d belongs.
-func (d *Delivery) Receiver() string { return ReceiverOf(d.Kind, d.Key) }
-
-// Started reports whether an attempt has begun, and was not refused for want of a turn.
-func (d *Delivery) Started() bool { return d.Cancel != nil }
-
-// ReceiverOf returns the name of a key's queue in a [Pool].
-func ReceiverOf(kind, key string) string { return kind + "/" + key }
-
-// A Lease is a host's hold on a row. A change of the row applies only if the row still has these
-// values, so a host that has lost the row to another, or to an operator, cannot disturb it. The zero
-// values are those of a new message, whose sender does not know when it is due.
-type Lease struct {
-	Due      time.Time // by the store's clock
-	Attempts int
-
-	Expires time.Time // by the host's clock
-}
-
-// Held reports whether the host has leased the row.
-func (l Lease) Held() bool { return l.Attempts > 0 }
+func (d *Delivery) Receiver() string { return d.Kind + "/" + d.Key }
 
 // A Pool holds deliveries in a queue per receiver. Only a window of each queue is in flight: enough
 // to share commits, but too few to delay the receiver's other callers, or to time out in its
-// mailbox. It is guarded by Dispatcher.Mu.
+// mailbox. It is guarded by Dispatcher.mu.
 type Pool struct {
 	Shares    flow.Shares // by receiver, including the deliveries that wait to be repeated
 	Bytes     int
@@ -72,9 +51,6 @@ type receiver struct {
 	queue    []*Delivery
 	inFlight int
 	window   policy.Window
-
-	created time.Time
-	served  int // counts the attempts that have ended
 
 	// stopWaiting cancels the request for a turn. While it is set, the queue is stopped and not empty.
 	stopWaiting context.CancelFunc
@@ -95,7 +71,7 @@ func (p *Pool) Push(d *Delivery) []*Delivery {
 func (p *Pool) open(d *Delivery) *receiver {
 	r := p.receivers[d.Receiver()]
 	if r == nil {
-		r = &receiver{created: d.Added}
+		r = new(receiver)
 		p.receivers[d.Receiver()] = r
 	}
 	return r
@@ -105,7 +81,6 @@ func (p *Pool) open(d *Delivery) *receiver {
 func (p *Pool) finish(d *Delivery, took time.Duration) []*Delivery {
 	r := p.receivers[d.Receiver()]
 	r.inFlight--
-	r.served++
 	if r.inFlight == 0 && len(r.queue) == 0 {
 		delete(p.receivers, d.Receiver())
 		return nil
@@ -137,25 +112,6 @@ func (p *Pool) Held(name string) int {
 		return len(r.queue) + r.inFlight
 	}
 	return 0
-}
-
-// Load is like Held, and adds up the queued bodies.
-func (p *Pool) Load(name string) policy.Load {
-	l := policy.Load{Rows: p.Held(name)}
-	if r := p.receivers[name]; r != nil {
-		for _, d := range r.queue {
-			l.Bytes += len(d.Body)
-		}
-	}
-	return l
-}
-
-// Window returns the number of deliveries to a receiver that may be in flight.
-func (p *Pool) Window(name string) int {
-	if r := p.receivers[name]; r != nil {
-		return r.window.Size()
-	}
-	return 1
 }
 
 func (p *Pool) take(name string, r *receiver, match func(*Delivery) bool) (taken []*Delivery) {

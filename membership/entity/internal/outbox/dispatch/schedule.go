@@ -34,7 +34,7 @@ type Alarm struct {
 	index   int             // in the heap, or -1 while it is being delivered
 	backoff policy.Backoff
 
-	// postponed marks an alarm whose handler has asked for Due; see store.Postponed.
+	// postponed marks an alarm whose handler has asked for Due.
 	postponed bool
 
 	// dropped marks an alarm that an operator has dropped. It stays in byKey, but not in the heap, so
@@ -165,7 +165,6 @@ func (s *Schedule) Take(now time.Time) (_ *Alarm, next time.Time) {
 		return nil, due
 	}
 	a := heap.Pop(&s.heap).(*Alarm)
-	a.postponed = false
 	s.fired[a] = true
 	return a, time.Time{}
 }
@@ -184,7 +183,7 @@ func (s *Schedule) Postpone(a *Alarm, err error) {
 	defer s.mu.Unlock()
 	if s.byKey[a.Key] == a && !a.dropped {
 		a.Due = store.AlarmTimeOf(time.Now().Add(a.backoff.Next(err, policy.FirstAlarmDelay)))
-		a.postponed = LongPostponed(err)
+		a.postponed = policy.Classify(err) == policy.Postponed
 		s.pushLocked(a)
 	}
 }
@@ -199,15 +198,12 @@ func (s *Schedule) Forget(a *Alarm) {
 }
 
 // Late returns the overdue alarms as rows without a kind or an ID.
-func (s *Schedule) Late(now time.Time) (rows []store.Message) {
+func (s *Schedule) Late(now time.Time) (rows []store.Row) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for a := range s.lateLocked(now) {
 		m := store.Message{Key: a.Key, Created: a.At.Time(), Due: a.Due.Time(), Attempts: a.backoff.Failures}
-		if a.postponed {
-			m.Due = store.PostponedUntil(m.Due)
-		}
-		rows = append(rows, m)
+		rows = append(rows, store.Row{Message: m, Status: statusOf(a.parked(), a.postponed, m.Attempts)})
 	}
 	return rows
 }
@@ -265,7 +261,7 @@ func (s *Schedule) Drop(id string) bool {
 
 func (s *Schedule) findLateLocked(id string) *Alarm {
 	for a := range s.lateLocked(time.Now()) {
-		if FailureKey("", a.Key, "") == id {
+		if store.FailureKey("", a.Key, "") == id {
 			return a
 		}
 	}
@@ -318,6 +314,9 @@ func (s *Schedule) removeLocked(a *Alarm) {
 	delete(s.byKey, a.Key)
 	delete(s.fired, a)
 }
+
+// Wakeups receives a value after a call of [Schedule.Wake], and when the earliest alarm changes.
+func (s *Schedule) Wakeups() <-chan struct{} { return s.wakeups }
 
 // Wake makes the outbox's goroutine look for work.
 func (s *Schedule) Wake() {

@@ -15,7 +15,7 @@ func TestScheduleOrder(t *testing.T) {
 		a, _ := s.Take(time.Now())
 		s.Postpone(a, &genserver.RequestError{Err: errors.New("declined"), Verbatim: true}) // as from a handler
 	}
-	drop := func(s *Schedule) { s.Drop(FailureKey("", "a", "")) }
+	drop := func(s *Schedule) { s.Drop(store.FailureKey("", "a", "")) }
 	move := func(s *Schedule, at store.AlarmTime) { s.Restore("a", at, s.Backoff("a")) }
 
 	// Each case begins with overdue alarms for a and then b, and receives the time of the first.

@@ -3,7 +3,6 @@ package dispatch
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
 )
@@ -15,8 +14,8 @@ import (
 // putBack returns a delivery that was refused for want of a turn to the head of its queue. It reports
 // false if the delivery has to end instead.
 func (x *Dispatcher) putBack(d *Delivery) bool {
-	x.Mu.Lock()
-	defer x.Mu.Unlock()
+	x.mu.Lock()
+	defer x.mu.Unlock()
 	if d.Dropped || x.Life.Err() != nil {
 		return false
 	}
@@ -37,7 +36,7 @@ func (x *Dispatcher) requestTurnLocked(d *Delivery, r *receiver) {
 	ctx, cancel := context.WithCancel(x.Life)
 	r.stopWaiting = cancel
 	d.Pool.waiting++
-	if d.Pool == &x.Incoming {
+	if d.Pool == &x.alarms {
 		x.Schedule.Wake() // another key may find a turn at another host
 	}
 	go x.awaitTurn(ctx, d, r)
@@ -54,16 +53,16 @@ func (x *Dispatcher) awaitTurn(ctx context.Context, d *Delivery, r *receiver) {
 
 // useTurn starts the head of a queue with a ticket, unless the wait for that was canceled.
 func (x *Dispatcher) useTurn(wait context.Context, p *Pool, r *receiver, ticket uint64) bool {
-	x.Mu.Lock()
-	defer x.Mu.Unlock()
+	x.mu.Lock()
+	defer x.mu.Unlock()
 	if wait.Err() != nil {
 		return false
 	}
 	p.endWait(r)
 	head := r.pop(1) // even if the window is full, because the turn would expire
 	head[0].ticket = ticket
-	x.StartLocked(head)
-	if p == &x.Incoming {
+	x.startLocked(head)
+	if p == &x.alarms {
 		x.Schedule.Wake()
 	}
 	return true
@@ -76,18 +75,4 @@ func (p *Pool) endWait(r *receiver) {
 		r.stopWaiting = nil
 		p.waiting--
 	}
-}
-
-// Waiting returns the number of receivers that wait for a turn.
-func (p *Pool) Waiting() int { return p.waiting }
-
-// TakeOverdue removes and returns the queued messages of the receivers that have had their turn; see
-// policy.TurnOver.
-func (p *Pool) TakeOverdue(now time.Time) (taken []*Delivery) {
-	for name, r := range p.receivers {
-		if policy.TurnOver(r.served, now.Sub(r.created)) {
-			taken = append(taken, p.take(name, r, func(d *Delivery) bool { return !d.IsAlarm() })...)
-		}
-	}
-	return taken
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
 // A refusal records the attempts of a message that its receiver's program cannot handle.
@@ -16,28 +17,28 @@ type refusal struct {
 	expires time.Time
 }
 
-// undeliverable holds up to maxFailures refusals, by message ID. Dispatcher.Mu guards it.
+// undeliverable holds up to maxFailures refusals, by message ID. Reporter.mu guards it.
 type undeliverable map[string]refusal
 
-// note records the end of an attempt. The argument claimed reports whether d was taken from a store.
-func (u undeliverable) note(d *Delivery, claimed bool) {
-	if d.IsAlarm() || !policy.Undeliverable(d.Err) {
-		if len(u) > 0 && policy.Classify(d.Err) != policy.Waiting {
-			delete(u, d.ID)
+// note records the end of an attempt; see [Reporter.Note].
+func (u undeliverable) note(m *store.Message, err error, returns time.Duration) {
+	if m.IsAlarm() || !policy.Undeliverable(err) {
+		if len(u) > 0 && policy.Classify(err) != policy.Waiting {
+			delete(u, m.ID)
 		}
 		return
 	}
-	r, known := u[d.ID]
+	r, known := u[m.ID]
 	if !known && len(u) >= maxFailures {
 		return
 	}
 	if !known {
 		r.first = time.Now()
 	}
-	if claimed {
-		r.expires = time.Now().Add(policy.BlockedReturn(d.Lease.Held(), d.Attempts))
+	if returns > 0 {
+		r.expires = time.Now().Add(returns)
 	}
-	u[d.ID] = r
+	u[m.ID] = r
 }
 
 // prune forgets the rows that are gone, given the age of the oldest message at the time of a measurement.

@@ -14,7 +14,7 @@ const (
 	maxMemoryDelay    = 24 * time.Second
 )
 
-// A Backoff is the retry state of one message or alarm. A message's is guarded by Dispatcher.Mu,
+// A Backoff is the retry state of one message or alarm. A message's is guarded by Dispatcher.mu,
 // and an alarm's by Schedule.mu.
 type Backoff struct {
 	Failures int

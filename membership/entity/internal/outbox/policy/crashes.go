@@ -1,85 +1,29 @@
 package policy
 
 import (
+	"cmp"
 	"errors"
+	"math"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 	"github.com/clusterluck/clusterluck/transport"
 )
 
-// A row is a suspect if a host has crashed while it held or ran the row. Any suspect may be the cause,
-// so they run one at a time, until the next crash shows which.
-const (
-	// MaxCrashes is the number of crashes at which a row is parked. CrashedText is its error.
-	MaxCrashes  = 4
-	CrashedText = "its host crashed 4 times while running it"
+// A row is a suspect if a host has crashed while it held the row. Any suspect may be the cause, and further
+// crashes show which:
+//
+//   - After one crash, which usually has no guilty row, suspects start at a quickly growing pace.
+//   - After two, they start one by one, the oldest first. The cause of a third crash is then probably among
+//     the last that started.
+//   - After three, they run alone, the newest first. A fourth crash parks the row, and all other suspects
+//     return to the first step.
 
-	// chargedFrom is the first crash that counts as an attempt. The first says nothing about a row, and the
-	// second little: it may have run beside the cause.
-	chargedFrom = 3
-)
+// CrashedText is the error of a row that is parked because of its crashes.
+const CrashedText = "its host crashed 4 times while running it"
 
-// A Mark is the microseconds past the second of a row's Due; see entity.QueueChange. It tells an expired
-// lease from a backoff, and counts the row's crashes. Any other change of Due erases it, as when an operator
-// retries the row or an older host takes it. The values are part of the stored format, like store.PostponedMark.
-type Mark int
-
-const (
-	held    Mark = 731_400 // plus the earlier crashes: a host has leased the row
-	waiting Mark = 731_410 // plus the crashes: a suspect waits for its turn
-
-	// Crashed marks a row that is parked because of its crashes.
-	Crashed Mark = 731_420
-)
-
-// HeldMark returns the mark of a lease on a row with the given crashes, which are fewer than [MaxCrashes].
-func HeldMark(crashes int) Mark { return held + Mark(crashes) }
-
-// WaitingMark returns the mark of a row with the given crashes that no host holds. It is 0 if there are none.
-func WaitingMark(crashes int) Mark {
-	if crashes == 0 {
-		return 0
-	}
-	return waiting + Mark(min(crashes, MaxCrashes-1))
-}
-
-// MarkOf returns the mark of a row, or 0.
-func MarkOf(due time.Time) Mark {
-	m := Mark(due.Nanosecond() / int(time.Microsecond))
-	if m >= held && m < held+MaxCrashes || m > waiting && m < waiting+MaxCrashes || m == Crashed {
-		return m
-	}
-	return 0
-}
-
-// Crashes returns the count that a mark records, which does not include the expiry of its lease.
-func (m Mark) Crashes() int {
-	switch {
-	case m == Crashed:
-		return MaxCrashes
-	case m >= waiting:
-		return int(m - waiting)
-	case m >= held:
-		return int(m - held)
-	}
-	return 0
-}
-
-// Judge returns the crashes of a row that is due, and the attempts that count against it.
-func Judge(due time.Time, attempts int) (crashes, failures int) {
-	m := MarkOf(due)
-	switch {
-	case m > waiting && m != Crashed:
-		return m.Crashes(), attempts
-	case m == 0 || m == Crashed || attempts == 0: // every lease has an attempt, so the time is a coincidence
-		return 0, attempts
-	}
-	crashes = m.Crashes() + 1
-	if crashes < chargedFrom {
-		return crashes, attempts - 1
-	}
-	return crashes, attempts
-}
+// gatherTime is the time within which the suspects of one crash become due.
+const gatherTime = MinLease * 3 / 2
 
 // ReceiverCrashed reports whether an attempt has ended because its receiver went down while it had the row.
 func ReceiverCrashed(err error) bool {
@@ -87,18 +31,28 @@ func ReceiverCrashed(err error) bool {
 }
 
 // SuspectsAtOnce returns the number of suspects that a node may run at once, if the next one has the given
-// crashes and suspects have been waiting for the given time.
-//
-// Most crashes have no guilty row, and a host may have held thousands, each of which takes long. So the
-// number doubles while no further crash occurs, and more slowly for stronger suspects. A row that another
-// crash would park starts only if no other suspect runs.
+// crashes and suspects have been waiting for the given time. A host may have held thousands, each of which
+// takes long, so the number grows exponentially while no further crash occurs.
 func SuspectsAtOnce(crashes int, waited time.Duration) int {
 	const maxDoublings = 12
-	switch crashes {
-	case 1:
+	switch {
+	case crashes == 1:
 		return 1 << min(waited/(30*time.Second), maxDoublings)
-	case 2:
-		return 1 << min(waited/(5*time.Minute), maxDoublings)
+	case waited < gatherTime: // their order matters
+		return 0
+	case crashes == 2:
+		doublings := min(waited.Minutes()/5, maxDoublings)
+		return int(max(1+5*doublings, math.Exp2(doublings)))
 	}
 	return 1
+}
+
+// CompareSuspects orders suspects by their turns. The strongest go first, so that one culprit is parked
+// before the next gains a crash.
+func CompareSuspects(a, b store.Row) int {
+	byAge := cmp.Or(a.Created.Compare(b.Created), cmp.Compare(a.ID, b.ID))
+	if a.Crashes == store.MaxCrashes-1 {
+		byAge = -byAge
+	}
+	return cmp.Or(cmp.Compare(b.Crashes, a.Crashes), byAge)
 }

@@ -34,52 +34,6 @@ func TestWindow(t *testing.T) {
 	}
 }
 
-func TestHasRoom(t *testing.T) {
-	tests := []struct {
-		name       string
-		key, total policy.Load
-		keys       int
-		attempts   int
-		want       bool
-	}{
-		{"a lone key fills two windows", policy.Load{Rows: 511}, policy.Load{Rows: 511}, 1, 0, true},
-		{"and no more", policy.Load{Rows: 512}, policy.Load{Rows: 512}, 1, 0, false},
-		{"keys share the pool", policy.Load{Rows: 100}, policy.Load{Rows: 1000}, 100, 0, false},
-		{"each of many keys gets a few", policy.Load{Rows: 7}, policy.Load{Rows: 5000}, 4000, 0, true},
-		{"half of the pool is for first rows", policy.Load{Rows: 1}, policy.Load{Rows: 8000}, 4000, 0, false},
-		{"large bodies", policy.Load{Rows: 4, Bytes: 4 << 20}, policy.Load{Rows: 4, Bytes: 4 << 20}, 1, 0, false},
-		{"a message with attempts gets few companions", policy.Load{Rows: 8}, policy.Load{Rows: 8}, 1, 3, false},
-	}
-	for _, tt := range tests {
-		t.Run(tt.name, func(t *testing.T) {
-			h := policy.Holdings{Key: tt.key, Total: tt.total, Keys: tt.keys, Capacity: 16_000, Window: 1}
-			if got := h.HasRoom(tt.attempts); got != tt.want {
-				t.Errorf("%+v.HasRoom(%d) = %v, want %v", h, tt.attempts, got, tt.want)
-			}
-		})
-	}
-}
-
-func TestTurnOver(t *testing.T) {
-	tests := []struct {
-		name   string
-		served int
-		held   time.Duration
-		want   bool
-	}{
-		{"quick messages get a second", 500, 900 * time.Millisecond, false},
-		{"and no more", 500, time.Second, true},
-		{"slow messages get a few runs", 3, 5 * time.Second, false},
-		{"long messages get one", 1, time.Minute, true},
-		{"a key that has only waited keeps its place", 0, time.Hour, false},
-	}
-	for _, tt := range tests {
-		if got := policy.TurnOver(tt.served, tt.held); got != tt.want {
-			t.Errorf("%s: TurnOver(%d, %v) = %v, want %v", tt.name, tt.served, tt.held, got, tt.want)
-		}
-	}
-}
-
 func TestFreeKeys(t *testing.T) {
 	tests := []struct {
 		name                string

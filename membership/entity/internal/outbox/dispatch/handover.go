@@ -1,10 +1,9 @@
-package outbox
+package dispatch
 
 import (
 	"math"
 	"time"
 
-	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/dispatch"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
@@ -14,12 +13,12 @@ import (
 // Detach removes the messages of one parcel, for another host. It takes one with an attempt in flight
 // only if the drain has waited for its handler's time limit. The attempt continues, so that the handler
 // is not canceled.
-func (o *Memory) Detach(waited time.Duration) (parcel []protocol.ParcelMessage) {
-	o.Mu.Lock()
-	defer o.Mu.Unlock()
-	var detached []*dispatch.Delivery
+func (x *Dispatcher) Detach(waited time.Duration) (parcel []protocol.ParcelMessage) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	var detached []*Delivery
 	size := 0
-	for _, d := range o.Accepted {
+	for _, d := range x.accepted {
 		if size >= protocol.ParcelBytes {
 			break
 		}
@@ -44,29 +43,29 @@ func (o *Memory) Detach(waited time.Duration) (parcel []protocol.ParcelMessage) 
 			size += m.Size()
 		}
 	}
-	o.handOverLocked(detached)
+	x.handOverLocked(detached)
 	return parcel
 }
 
 // handOverLocked ends the deliveries of messages that have been detached.
-func (o *Memory) handOverLocked(detached []*dispatch.Delivery) {
+func (x *Dispatcher) handOverLocked(detached []*Delivery) {
 	for _, d := range detached {
 		d.Dropped = true
 		d.HandedOver = true
-		o.HandedOver++
-		delete(o.Accepted, d.ID)
+		x.handedOver++
+		delete(x.accepted, d.ID)
 	}
 	emptied := make(map[string]bool) // each queue is searched once
 	for _, d := range detached {
 		if !emptied[d.Receiver()] {
 			emptied[d.Receiver()] = true
-			for _, queued := range d.Pool.Take(d, func(other *dispatch.Delivery) bool { return other.HandedOver }) {
-				o.RemoveLocked(queued)
+			for _, queued := range d.Pool.Take(d, func(other *Delivery) bool { return other.HandedOver }) {
+				x.removeLocked(queued)
 			}
 		}
 		switch {
 		case d.Timer != nil && d.Timer.Stop():
-			o.RemoveLocked(d)
+			x.removeLocked(d)
 		case d.Cancel != nil && !d.Progress.Sending(): // it may wait for a host indefinitely
 			d.Cancel()
 		}
@@ -74,42 +73,42 @@ func (o *Memory) handOverLocked(detached []*dispatch.Delivery) {
 }
 
 // Adopt queues the messages of another host's parcel, unless the outbox has no capacity for them.
-func (o *Memory) Adopt(parcel []protocol.ParcelMessage) bool {
-	o.Mu.Lock()
-	defer o.Mu.Unlock()
-	if !o.fitsLocked(len(parcel), true) {
+func (x *Dispatcher) Adopt(parcel []protocol.ParcelMessage) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if !x.fitsLocked(len(parcel), true) {
 		return false
 	}
-	o.adoptLocked(parcel)
+	x.adoptLocked(parcel)
 	return true
 }
 
 // Reattach queues the messages of a parcel that no other host has taken.
-func (o *Memory) Reattach(parcel []protocol.ParcelMessage) {
-	o.Mu.Lock()
-	defer o.Mu.Unlock()
-	o.adoptLocked(parcel)
+func (x *Dispatcher) Reattach(parcel []protocol.ParcelMessage) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.adoptLocked(parcel)
 }
 
 // adoptLocked attempts each message at once, unless its handler has postponed it. If that fails, its backoff continues.
-func (o *Memory) adoptLocked(parcel []protocol.ParcelMessage) {
+func (x *Dispatcher) adoptLocked(parcel []protocol.ParcelMessage) {
 	now := time.Now()
 	for _, m := range parcel {
-		if o.Accepted[m.ID] != nil {
+		if x.accepted[m.ID] != nil {
 			continue
 		}
-		d := &dispatch.Delivery{
+		d := &Delivery{
 			Message:  store.Message{ID: m.ID, Kind: m.Kind, Key: string(m.Key), Method: m.Method, Body: m.Body, Created: now.Add(-m.Age)},
-			Pool:     &o.Outgoing,
+			Pool:     &x.messages,
 			Backoff:  policy.BackoffAfter(m.Failures, policy.FirstMessageDelay),
-			Progress: route.ResumeMessage(o.Routes.Router(m.Kind), m.Doubt),
+			Progress: route.ResumeMessage(x.Routes.Router(m.Kind), m.Doubt),
 		}
 		if m.Wait <= 0 {
-			o.AddLocked(d, math.MaxInt)
+			x.addLocked(d, math.MaxInt)
 			continue
 		}
 		d.Err = protocol.RetryAfter(m.Wait)
-		o.HoldLocked(d, math.MaxInt)
-		o.backOffLocked(d, m.Wait)
+		x.holdLocked(d, math.MaxInt)
+		x.backOffLocked(d, m.Wait)
 	}
 }

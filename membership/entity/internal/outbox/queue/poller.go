@@ -1,4 +1,4 @@
-package lease
+package queue
 
 import (
 	"context"
@@ -53,7 +53,7 @@ func (ps *Pollers) Join(life context.Context, storeValue any, c *store.Client) *
 }
 
 // A Poller watches the queue of one store for all idle kinds of a node, with one statement per
-// pollInterval. It takes no rows, and only postpones the sweeps that would find none. So if its
+// policy.PollInterval. It takes no rows, and only postpones the reads that would find none. So if its
 // statement fails or is slow, each kind reads the queue itself, and none depends on another.
 type Poller struct {
 	life context.Context // ends with the last member
@@ -64,17 +64,15 @@ type Poller struct {
 	watches map[string]*watch // by kind
 	running bool
 
-	suspects turnstile
-
-	nextFull time.Time // as in a search; belongs to run
+	floor floor // belongs to run
 }
 
-// A watch stands for a search between two of its sweeps.
+// A watch stands for an idle search between two of its reads.
 type watch struct {
-	source *Source
-
-	// These fields replace those of the search. They are guarded by Poller.mu.
-	next, reached time.Time
+	life   context.Context // of the host
+	config *Config
+	wake   func()
+	next   time.Time // of the search's next read; guarded by Poller.mu
 }
 
 func (p *Poller) add(c *store.Client) {
@@ -91,32 +89,30 @@ func (p *Poller) remove(c *store.Client) int {
 	return len(p.members)
 }
 
-// watch includes the kind of l in the polls, until l closes or calls unwatch.
-func (p *Poller) watch(l *Source, next, reached time.Time) *watch {
-	w := &watch{source: l, next: next, reached: reached}
+// watch includes a kind in the polls, until its host closes or calls unwatch.
+func (p *Poller) watch(w *watch) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.watches[l.Kind] = w
+	p.watches[w.config.Kind] = w
 	if !p.running {
 		p.running = true
-		go p.run(l.sharedLeases)
+		go p.run(w.config.Leases) // which record no outcome for this host
 	}
-	return w
 }
 
 func (p *Poller) unwatch(w *watch) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.watches[w.source.Kind] == w { // otherwise the kind has been started again
-		delete(p.watches, w.source.Kind)
+	if p.watches[w.config.Kind] == w { // otherwise the kind has been started again
+		delete(p.watches, w.config.Kind)
 	}
 }
 
-// progress returns the time of the next sweep of a search, and the Due before which there is no row.
-func (p *Poller) progress(w *watch) (next, reached time.Time) {
+// nextRead returns the time at which a search should read the queue itself.
+func (p *Poller) nextRead(w *watch) time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return w.next, w.reached
+	return w.next
 }
 
 func (p *Poller) run(leases store.Leases) {
@@ -134,39 +130,34 @@ func (p *Poller) run(leases store.Leases) {
 
 // poll reads the first row of each watched kind.
 func (p *Poller) poll(leases store.Leases) {
-	watches, from := p.snapshot()
+	watches := p.snapshot()
 	if len(watches) == 0 {
 		return
 	}
-	began := time.Now()
-	full := !began.Before(p.nextFull)
-	if full {
-		from = time.Time{}
-	}
+	began, from := time.Now(), p.floor.from()
 	var timeout time.Duration
 	for _, w := range watches {
-		timeout = max(timeout, w.source.StoreTimeout)
+		timeout = max(timeout, w.config.Timeout)
 	}
 	ctx, cancel := context.WithTimeout(p.life, timeout)
 	defer cancel()
 	rows, now, err := leases.Upcoming(ctx, store.QueueQuery{Kinds: slices.Sorted(maps.Keys(watches)), From: from, Within: policy.Lookahead, Limit: 1})
 	if err != nil {
-		return // a kind that is affected finds the error in its own sweep
+		return // a kind that is affected finds the error in its own read
 	}
 	ended := time.Now()
-	if full {
-		p.nextFull = nextFullAfter(ended.Sub(began))
-	}
+	p.floor.observe(from, ended.Sub(began))
+	p.floor.earliest = now.Add(-overlap)
 
 	for _, row := range rows {
 		if w := watches[row.Kind]; w != nil {
 			delete(watches, row.Kind)
-			wait := min(w.source.timeUntil(row, now), pollPatience)
-			p.update(w, ended.Add(wait), policy.Earliest(now.Add(-overlap), row.Due))
+			p.floor.lower(row.Due)
+			p.update(w, ended.Add(min(row.Due.Sub(now), pollPatience)))
 		}
 	}
 	for _, w := range watches {
-		p.update(w, ended.Add(pollPatience), now.Add(-overlap))
+		p.update(w, ended.Add(pollPatience))
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -175,25 +166,19 @@ func (p *Poller) poll(leases store.Leases) {
 	}
 }
 
-// snapshot returns the watches of the open hosts, and the earliest Due that one of them has yet to see.
-func (p *Poller) snapshot() (watches map[string]*watch, from time.Time) {
+// snapshot returns the watches of the open hosts.
+func (p *Poller) snapshot() map[string]*watch {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	maps.DeleteFunc(p.watches, func(_ string, w *watch) bool { return w.source.Life.Err() != nil })
-	for _, w := range p.watches {
-		if from.IsZero() || w.reached.Before(from) {
-			from = w.reached
-		}
-	}
-	return maps.Clone(p.watches), from
+	maps.DeleteFunc(p.watches, func(_ string, w *watch) bool { return w.life.Err() != nil })
+	return maps.Clone(p.watches)
 }
 
-func (p *Poller) update(w *watch, next, reached time.Time) {
+func (p *Poller) update(w *watch, next time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if next.Before(w.next) {
-		w.source.Schedule.Wake()
+		w.wake()
 	}
 	w.next = next
-	w.reached = reached
 }

@@ -1,4 +1,4 @@
-package outbox
+package dispatch
 
 import (
 	"context"
@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/clustertest"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/dispatch"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
@@ -21,7 +20,7 @@ var errDeclined = &genserver.RequestError{Err: errors.New("declined"), Verbatim:
 
 // A fixture is an outbox whose deliveries reach no entity, and all end with one error.
 type fixture struct {
-	*Memory
+	*Dispatcher
 	t        *testing.T
 	err      error
 	attempts atomic.Int64
@@ -31,15 +30,16 @@ func newFixture(t *testing.T, err error) *fixture {
 	// A router needs a node, although no call uses it. Its timers would make long waits costly.
 	node := clustertest.New(t, 1).Node("n1")
 	node.Close()
-	f := &fixture{Memory: new(Memory), t: t, err: err}
-	f.Init(dispatch.Config{
+	f := &fixture{t: t, err: err}
+	f.Dispatcher = New(Config{
 		Life: t.Context(), Kind: "kind", Log: slog.New(slog.DiscardHandler), Routes: route.NewRegistry(node),
-		Schedule: dispatch.NewSchedule(), MaxQueue: 4, MaxAttempts: 3,
-	}, f)
+		Schedule: NewSchedule(), MaxQueue: 4, MaxAttempts: 3,
+	})
+	f.deliver = f.deliverMessage
 	return f
 }
 
-func (f *fixture) DeliverMessage(context.Context, *dispatch.Delivery) error {
+func (f *fixture) deliverMessage(context.Context, *Delivery) error {
 	f.attempts.Add(1)
 	return f.err
 }

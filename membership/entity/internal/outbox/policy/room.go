@@ -1,0 +1,109 @@
+package policy
+
+import (
+	"cmp"
+	"time"
+)
+
+const (
+	// minHorizon is the work that a host leases in advance, so that rows share statements.
+	minHorizon = 100 * time.Millisecond
+
+	// maxReserve limits the keys that it leases rows for in advance.
+	maxReserve = 256
+
+	// maxStalled is the least number of keys that may hold rows without needing a slot.
+	maxStalled = 64
+
+	// These limit the rows that it leases for one key, and their bodies.
+	maxDepth      = 2 * maxWindow
+	depthByWindow = 8
+	maxDepthBytes = 4 << 20
+)
+
+// A Load describes the stored rows that a host holds.
+type Load struct {
+	Rows, Bytes int
+	Keys        int           // that have rows
+	Running     int           // keys whose handlers run
+	Waiting     int           // other keys whose handlers could start
+	Run         time.Duration // the estimated time of a handler, or 0 before the first
+}
+
+// Room decides how many stored rows a host takes.
+type Room struct {
+	Limits
+	Capacity int           // in rows
+	Interval time.Duration // between two starts at the host's part of MaxRate, or 0
+	Latency  time.Duration // of a statement
+}
+
+// EstimateRun returns the estimate that follows the run of a handler. It is positive.
+func EstimateRun(old, took time.Duration) time.Duration {
+	return max((cmp.Or(old, took)+took)/2, time.Microsecond)
+}
+
+// Horizon returns the work that a host leases in advance. Half of it outlasts a read and a lease.
+func (r Room) Horizon() time.Duration { return max(minHorizon, 4*r.Latency) }
+
+// FreeKeys returns the number of further keys for which the host may lease rows. It may be negative.
+func (r Room) FreeKeys(l Load) int {
+	free, _ := r.free(l)
+	return free
+}
+
+// Refill reports whether a read is worthwhile: a slot is free, or half of the reserve is used.
+func (r Room) Refill(l Load) bool {
+	free, reserve := r.free(l)
+	return free > 0 && free >= reserve/2
+}
+
+// free returns the free keys, and the part of all keys that is a reserve.
+func (r Room) free(l Load) (keys, reserve int) {
+	if l.Bytes >= MaxPoolBytes {
+		return 0, 0
+	}
+	keys = r.MaxDeliveries - l.Keys
+	if r.Enforced {
+		if l.Run > 0 {
+			reserve = int(min(float64(r.MaxDeliveries)*float64(r.Horizon())/float64(l.Run), maxReserve))
+		}
+		places := min(r.MaxDeliveries, r.Capacity) + reserve
+		// A key that commits, or waits for a call to end, needs no slot. Their number has a limit too.
+		keys = min(places-l.Running-l.Waiting, 2*places+maxStalled-l.Keys)
+	}
+	if r.Interval > 0 {
+		paced := int(min(2*r.Horizon()/r.Interval, maxReserve))
+		keys = min(keys, 1+paced-l.Waiting)
+		reserve = min(cmp.Or(reserve, paced), paced)
+		if r.MaxDeliveries-l.Running < reserve && l.Waiting == 0 { // the slots are the limit, and one is idle
+			reserve = 0
+		}
+	}
+	if rows := r.Capacity - l.Rows; rows < keys {
+		return rows, 0
+	}
+	return keys, reserve
+}
+
+// Depth returns the number of unfinished rows that the host may lease for one key: the next, and as many as
+// run within the horizon. The other arguments describe the key, and run may be 0.
+func (r Room) Depth(l Load, run time.Duration, window, bytes int) int {
+	run = cmp.Or(run, l.Run)
+	if run == 0 || bytes >= maxDepthBytes || !r.Fits(l, 1) {
+		return 1
+	}
+	// At a limit, the key shares the slots or the rate with the others.
+	keys := float64(max(l.Running+l.Waiting, 1))
+	period := max(float64(run), float64(run)*keys/float64(r.MaxDeliveries), float64(r.Interval)*keys)
+	return int(min(1+float64(r.Horizon())/period, float64(depthByWindow*window), maxDepth))
+}
+
+// Fits reports whether the host has the memory for another row of a key of which it holds the given number.
+// Backlogs fill at most half of it, so that the first row of another key fits.
+func (r Room) Fits(l Load, held int) bool {
+	if held > 0 {
+		return l.Rows < r.Capacity/2 && l.Bytes < MaxPoolBytes/2
+	}
+	return l.Rows < r.Capacity && l.Bytes < MaxPoolBytes
+}

@@ -1,0 +1,160 @@
+package queue
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+)
+
+// This file derives the ages of a backlog, on which operators alert, for a store that knows no statuses.
+
+const (
+	// notableAge is the age below which a backlog is not worth a closer look.
+	notableAge = 10 * time.Second
+
+	// maxBackoff is the longest time for which a failure or a lease delays a row.
+	maxBackoff = time.Hour + time.Second
+
+	// These limit the rows that a measurement reads whole, to find the oldest row behind them.
+	maxListedRows  = 1000
+	maxListedBytes = 4 << 20
+)
+
+// applyMarks moves the parked rows of a kind out of its backlog b, and lowers the ages to those of late rows.
+// They stay upper bounds if the parked rows are many or large, or the queue cannot list its rows.
+func applyMarks(ctx context.Context, q store.Queue, l store.Leases, kind string, b store.Backlog) (store.Backlog, error) {
+	if b.Messages+b.LateAlarms == 0 { // an idle kind makes no further statement
+		return b, nil
+	}
+	rows, err := listParked(ctx, l, kind)
+	if err != nil {
+		return b, err
+	}
+	var alarms, size int
+	for _, r := range rows {
+		size += r.Size
+		if r.IsAlarm() {
+			alarms++
+		}
+	}
+	b.Parked = len(rows)
+	b.Messages, b.LateAlarms = without(b.Messages, b.Parked-alarms), without(b.LateAlarms, alarms)
+
+	mayMislead := b.Parked > 0 || max(b.OldestMessage, b.OldestAlarm) >= notableAge
+	affordable := b.Parked <= maxListedRows && size <= maxListedBytes
+	if b.Messages+b.LateAlarms > 0 && mayMislead && affordable {
+		b = lowerAges(ctx, q, l, kind, b)
+	}
+	if b.Messages == 0 {
+		b.OldestMessage = 0
+	}
+	if b.LateAlarms == 0 {
+		b.OldestAlarm = 0
+	}
+	return b, nil
+}
+
+// listParked returns the parked rows of a kind, or the first store.MaxCount that were parked.
+func listParked(ctx context.Context, l store.Leases, kind string) ([]store.Row, error) {
+	entries, _, err := l.Upcoming(ctx, store.ParkedQuery(kind))
+	return slices.DeleteFunc(headersOf(entries), func(r store.Row) bool { return r.Status != store.StatusParked }), err
+}
+
+// without subtracts from a count, unless the store has stopped counting.
+func without(count, parked int) int {
+	if count == store.MaxCount {
+		return count
+	}
+	return max(count-parked, 0)
+}
+
+// mayBePunctual reports whether a row's age can be less than the time since its creation. A row without a
+// mark may be blocked.
+func mayBePunctual(r store.Row) bool {
+	return r.Status == store.StatusParked || r.Status == store.StatusPostponed || r.Status == store.StatusRunning
+}
+
+// lowerAges reads past the oldest rows while those are not late.
+func lowerAges(ctx context.Context, q store.Queue, l store.Leases, kind string, b store.Backlog) store.Backlog {
+	for limit := b.Parked + 8; ; {
+		listed, err := q.Pending(ctx, kind, limit)
+		oldest := rowsOf(listed)
+		if err != nil || b.Parked == 0 && !slices.ContainsFunc(oldest, mayBePunctual) {
+			return b // the store has measured these ages by its own clock
+		}
+		complete := len(oldest) < limit
+		message, messageKnown := oldestListed(oldest, false, complete || b.Messages == 0)
+		alarm, alarmKnown := oldestListed(oldest, true, complete || b.LateAlarms == 0)
+		b.OldestMessage = min(b.OldestMessage, message)
+		b.OldestAlarm = min(b.OldestAlarm, alarm)
+		if messageKnown && alarmKnown {
+			return b
+		}
+		if more := affordableRows(oldest); more >= 2*limit {
+			limit = more
+			continue
+		}
+
+		// There are too many rows to read past them, so those that run next must tell.
+		message, alarm, err = upcomingAges(ctx, l, kind)
+		if err == nil && !messageKnown {
+			b.OldestMessage = min(b.OldestMessage, message)
+		}
+		if err == nil && !alarmKnown {
+			b.OldestAlarm = min(b.OldestAlarm, alarm)
+		}
+		return b
+	}
+}
+
+// affordableRows returns the number of rows to list next, judging their size by a sample.
+func affordableRows(sample []store.Row) int {
+	largest := 1
+	for _, r := range sample {
+		largest = max(largest, r.Size)
+	}
+	return min(12*len(sample), maxListedRows, maxListedBytes/largest)
+}
+
+// oldestListed returns the greatest age of the alarms, or messages, of a queue, given its oldest rows. If a
+// row beyond an incomplete list may have a greater one, it returns an upper bound and false.
+func oldestListed(oldest []store.Row, alarm, complete bool) (age time.Duration, known bool) {
+	now := time.Now()
+	var bound time.Duration
+	for _, r := range oldest {
+		bound = max(now.Sub(r.Created), 0)
+		switch {
+		case r.IsAlarm() != alarm:
+		case mayBePunctual(r):
+			age = max(age, r.Age(now))
+		default:
+			age = max(age, bound)
+		}
+	}
+	if complete || age >= bound {
+		return age, true
+	}
+	return bound, false
+}
+
+// upcomingAges estimates the greatest ages among the rows that run next, whose headers lack their creation.
+func upcomingAges(ctx context.Context, l store.Leases, kind string) (message, alarm time.Duration, _ error) {
+	entries, now, err := l.Upcoming(ctx, store.QueueQuery{Kinds: []string{kind}, Within: maxBackoff, Limit: store.MaxCount})
+	for _, r := range headersOf(entries) {
+		if r.IsAlarm() {
+			r.Created = policy.Earliest(now, r.Due).Add(-2 * policy.StoreDelay(r.Attempts)) // the sum of its backoffs
+			alarm = max(alarm, r.Age(now))
+			continue
+		}
+		r.Created = policy.Earliest(r.Due, protocol.MessageTime(r.ID))
+		if r.Status == store.StatusWaiting && r.Due.Sub(now) <= store.LongPostponement {
+			r.Status = store.StatusBlocked // which has no mark
+		}
+		message = max(message, r.Age(now))
+	}
+	return message, alarm, err
+}

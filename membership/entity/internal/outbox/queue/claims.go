@@ -1,0 +1,69 @@
+package queue
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+)
+
+// maxClaim limits the rows of one claim, and so their bytes.
+const maxClaim = 64
+
+// claims finds rows in a store that has only entity.TxStore.Claim. That store decides which rows the host
+// gets, including those of other hosts' keys, and doubles a row's delay with every claim. A claim can be
+// neither renewed nor returned.
+type claims struct {
+	queue *Queue
+	pace  pace
+
+	warning sync.Once
+}
+
+func (c *claims) next(ctx context.Context, d Demand, _ bool) (Progress, error) {
+	if d.Enqueued {
+		c.pace.wake()
+	}
+	c.pace.expect(d.Expected)
+	if d.Limit == 0 {
+		return Progress{Next: time.Now().Add(policy.PollInterval), Contended: c.pace.due()}, nil
+	}
+	if !c.pace.due() {
+		return Progress{Next: c.pace.next()}, nil
+	}
+	began, limit := time.Now(), min(d.Limit, maxClaim)
+	messages, err := c.queue.config.Client.Claim(ctx, c.queue.config.Kind, limit)
+	c.pace.rest(began, len(messages) > 0)
+	if len(messages) == limit {
+		// Without a pause, the whole backlog of one busy key would be claimed and postponed at once.
+		c.pace.expect(time.Now().Add(wakePause))
+	}
+	p := Progress{Next: c.pace.next()}
+	for _, m := range messages {
+		p.Claimed = append(p.Claimed, store.Row{Message: m, Size: len(m.Body), Status: store.StatusRunning})
+	}
+	return p, err
+}
+
+// change grants every lease without the store's knowledge, and ignores all other changes. An alarm that
+// is also claimed meanwhile is no longer due when its second delivery arrives.
+func (c *claims) change(changes []store.Change) (rows []store.Row) {
+	for _, change := range changes {
+		switch change.Status {
+		case store.StatusRunning:
+			m := store.Message{ID: change.ID, Kind: change.Kind, Key: change.Key, Due: time.Now().Add(change.Delay), Attempts: change.Attempts}
+			if m.ID == "" {
+				m.ID = protocol.NewMessageID()
+			}
+			rows = append(rows, store.Row{Message: m, Status: store.StatusRunning})
+		case store.StatusPostponed:
+			c.warning.Do(func() {
+				c.queue.config.Log.Warn("entity.RetryAfter needs a LeaseStore; this store applies its own backoff instead")
+			})
+		}
+	}
+	return rows
+}

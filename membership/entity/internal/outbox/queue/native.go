@@ -1,0 +1,285 @@
+package queue
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+)
+
+const (
+	// A page of scheduled rows grows between these bounds while a burst lasts.
+	minPromotion = 128
+	maxPromotion = 512
+
+	// ownerTime is how long other hosts leave a due row to its owner, which can lease it without a promotion.
+	ownerTime = time.Second
+)
+
+// A round finds rows by their positions. Its cursor circles through the host's arcs, and passes a key after
+// at most one page, so every key gets a turn and a backlog costs one seek. Between those reads it promotes
+// the scheduled rows that have become due, which gives them their positions.
+type round struct {
+	kind  string
+	table store.Table
+	arcs  []store.Arc
+
+	ready, scheduled reads
+	promoteNext      bool // if both reads are due
+	contended        bool
+
+	cursor int64
+	lap    lap
+
+	burst  bool // the last page of scheduled rows was full
+	newest bool // the next one starts at the other end
+}
+
+// reads holds the state of one of the two queries.
+type reads struct {
+	pace
+	floor
+}
+
+// A lap is one pass of the cursor.
+type lap struct {
+	began    time.Time // by the store's clock; zero before the first page
+	from     time.Time // the floor
+	occupied bool      // it has seen or skipped a row
+	taken    bool
+	paged    bool // a page has ended before its arcs did, perhaps within a key
+	repeat   bool // a row may have become runnable behind the cursor
+}
+
+// newRound starts at a random position, or frequent changes of the ring would favor the first keys.
+func newRound(kind string, t store.Table, arcs []store.Arc) *round {
+	return &round{kind: kind, table: t, arcs: arcs, cursor: rand.Int64N(store.MaxPosition), lap: lap{occupied: true, repeat: true}}
+}
+
+func (r *round) next(ctx context.Context, d Demand, polled bool) (p Progress, err error) {
+	r.apply(d.Hints, polled)
+	if r.ready.due() && d.Limit == 0 {
+		r.contended = true
+	}
+	mayRead := r.ready.due() && d.Limit > 0
+	switch {
+	case r.scheduled.due() && (r.promoteNext || !mayRead):
+		r.promoteNext = false
+		err = r.promote(ctx, d)
+	case mayRead:
+		r.promoteNext = true
+		err = r.read(ctx, d)
+	}
+
+	p = Progress{Next: r.scheduled.next(), Contended: r.contended, upcoming: r.scheduled.upcoming}
+	if d.Limit > 0 || !r.contended {
+		p.Next = policy.Earliest(p.Next, r.ready.next())
+	}
+	p.idle = r.ready.idle() && r.scheduled.idle() && !r.ready.due() && !r.scheduled.slow()
+	return p, err
+}
+
+func (r *round) apply(h Hints, polled bool) {
+	if h.Enqueued {
+		r.ready.wake()
+		r.promoteNext = false
+		r.scheduled.expectIn(0) // a sender that does not know the schema writes no position
+	}
+	if h.Enqueued || h.Room || polled {
+		r.readAgain()
+	}
+	if polled {
+		r.scheduled.hurry()
+	}
+	r.scheduled.expect(h.Expected)
+}
+
+// readAgain makes the cursor pass every position once more.
+func (r *round) readAgain() {
+	r.ready.hurry()
+	if r.cursor > 0 {
+		r.lap.repeat = true
+	}
+}
+
+// read offers the ready rows of one page, and advances the cursor.
+func (r *round) read(ctx context.Context, d Demand) error {
+	skipped := fullPositions(d.Backlogged)
+	rest := remainingArcs(r.arcs, r.cursor, skipped)
+	if len(rest) == 0 {
+		r.lap.occupied = true
+		r.endLap()
+		return nil
+	}
+	arcs := rest[:min(len(rest), store.MaxArcs)]
+	if r.lap.began.IsZero() {
+		r.lap.from = r.ready.from()
+	}
+	began := time.Now()
+	rows, now, err := r.table.Ready(ctx, store.ReadyQuery{Kind: r.kind, Arcs: arcs, From: r.lap.from, Limit: d.Limit})
+	if err != nil {
+		return err
+	}
+	r.ready.observe(r.lap.from, time.Since(began))
+	if r.lap.began.IsZero() {
+		r.lap.began = now
+	}
+	if len(rows)+len(skipped) > 0 {
+		r.lap.occupied = true
+	}
+
+	offered, stale := r.offer(decode(rows), now, d)
+	switch {
+	case offered < len(rows):
+		r.contended = true
+		r.lap.paged = true
+		r.cursor = rows[offered].Pos
+	case len(rows) == d.Limit:
+		r.lap.paged = true
+		r.cursor = rows[len(rows)-1].Pos + 1
+	case len(arcs) < len(rest):
+		r.cursor = rest[len(arcs)].First
+	default:
+		r.endLap()
+	}
+	if len(stale) > 0 {
+		r.scheduled.hurry()
+		_, err = r.table.Change(ctx, stale)
+	}
+	return err
+}
+
+// offer offers ready rows until the host is full, and counts those before that. It also returns the changes
+// that remove the positions which other writers have left on rows that are no longer due.
+func (r *round) offer(rows []store.Row, now time.Time, d Demand) (offered int, stale []store.Change) {
+	for i, row := range rows {
+		r.ready.lower(row.Due)
+		if row.Due.After(now) {
+			stale = append(stale, move(row, store.NoPosition))
+			continue
+		}
+		switch d.Offer(row) {
+		case Taken:
+			r.lap.taken = true
+		case HostFull:
+			return i, stale
+		}
+	}
+	return len(rows), stale
+}
+
+func (r *round) endLap() {
+	if !r.lap.occupied {
+		r.ready.earliest = r.lap.began.Add(-overlap)
+	}
+	r.ready.rest(time.Now(), r.lap.taken)
+	if r.lap.repeat || r.lap.paged && r.lap.taken {
+		r.ready.hurry()
+	}
+	r.contended = false
+	r.cursor = 0
+	r.lap = lap{}
+}
+
+// promote reads a page of scheduled rows, and offers or promotes those that are due. During a burst it
+// alternates between the oldest and the newest, so that the burst hides no later row.
+func (r *round) promote(ctx context.Context, d Demand) error {
+	q := store.ScheduledQuery{Kind: r.kind, From: r.scheduled.from(), Within: policy.Lookahead, Newest: r.newest, Limit: minPromotion}
+	if r.burst {
+		q.Within, q.Limit = 0, maxPromotion
+	}
+	began := time.Now()
+	rows, now, err := r.table.Scheduled(ctx, q)
+	if err != nil {
+		return err
+	}
+	r.scheduled.observe(q.From, time.Since(began))
+	if !q.Newest {
+		r.scheduled.earliest = now.Add(-overlap)
+	}
+	due, upcoming := splitAt(decode(rows), now)
+	full := len(due) == q.Limit
+	changes, own := r.sort(due, now, full || r.burst, d)
+	r.scheduled.rest(began, own || full)
+	r.scheduled.expectFirst(upcoming, now, d.Share, len(rows) == q.Limit)
+
+	var promoted []store.Row
+	if len(changes) > 0 {
+		promoted, err = r.table.Change(ctx, changes)
+		r.readAgain()
+		r.lap.occupied = true // the floor must stay below these rows
+		r.ready.pause = workPause
+	}
+	if r.burst && !full { // the page has not looked ahead
+		r.scheduled.hurry()
+	}
+	// If another host is promoting the same rows, this one leaves the burst to it.
+	r.burst = full && 2*len(promoted) >= len(changes)
+	r.newest = r.burst && !r.newest
+	if r.burst {
+		r.scheduled.hurry()
+	}
+	return err
+}
+
+// sort offers the due rows that pass no ready one, and returns the changes that promote the others. It
+// reports whether any row belongs to this host.
+func (r *round) sort(due []store.Row, now time.Time, crowded bool, d Demand) (changes []store.Change, anyOwn bool) {
+	for _, row := range due {
+		r.scheduled.lower(row.Due)
+		r.ready.lower(row.Due)
+		own := d.Share.Has(row.Key)
+		anyOwn = anyOwn || own
+		_, backlogged := d.Backlogged[row.Key]
+		first := !r.contended && (row.IsAlarm() || !backlogged)
+		switch {
+		case own && first && d.Offer(row) == Taken:
+		case own || crowded || now.Sub(row.Due) >= ownerTime:
+			changes = append(changes, move(row, store.Position(row.Key, row.IsAlarm())))
+		}
+	}
+	return changes, anyOwn
+}
+
+// expectFirst asks for a read when the first of the host's rows among the upcoming ones of a page is due. If
+// the page was full, further rows may follow its last.
+func (p *pace) expectFirst(upcoming []store.Row, now time.Time, share *Share, full bool) {
+	for i, row := range upcoming {
+		if share.Has(row.Key) || full && i == len(upcoming)-1 {
+			p.expectIn(row.Due.Sub(now))
+			return
+		}
+	}
+}
+
+// splitAt divides a page at its first row that is not due.
+func splitAt(rows []store.Row, now time.Time) (due, upcoming []store.Row) {
+	if i := slices.IndexFunc(rows, func(r store.Row) bool { return r.Due.After(now) }); i >= 0 {
+		return rows[:i], rows[i:]
+	}
+	return rows, nil
+}
+
+// move returns the change of only the position of a decoded row. A host that holds the row keeps its lease.
+func move(r store.Row, pos int64) store.Change {
+	return store.Change{
+		QueueChange: store.QueueChange{ID: r.ID, OldDue: r.Due, OldAttempts: r.Attempts, Attempts: r.Attempts},
+		IfScheduled: pos != store.NoPosition,
+		Due:         r.Due, Pos: pos, Status: r.Status, Crashes: r.Crashes,
+		SetError: r.Status == store.StatusWaiting, // see store.Decode
+	}
+}
+
+// fullPositions returns the sorted positions of the messages to the keys that are full.
+func fullPositions(backlogged map[string]bool) (positions []int64) {
+	for key, full := range backlogged {
+		if full {
+			positions = append(positions, store.Position(key, false))
+		}
+	}
+	slices.Sort(positions)
+	return positions
+}

@@ -1,0 +1,180 @@
+package queue
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+)
+
+const (
+	// MaxChanges limits the rows of one statement that changes them.
+	MaxChanges = 1024
+
+	// checkInterval is the time between two checks of the schema.
+	checkInterval = time.Minute
+)
+
+// Config configures a [Queue].
+type Config struct {
+	Kind    string
+	Log     *slog.Logger
+	Timeout time.Duration // of one statement
+
+	Client *store.QueueClient
+	Leases store.Leases // nil if the store has only Claim
+	Table  store.Table  // nil unless the store is one of this module's
+	Errors store.ErrorLog
+
+	// Lacks tells the operator why Table is nil.
+	Lacks string
+}
+
+// A Queue is the stored queue of one kind, as one host uses it.
+type Queue struct {
+	config   Config
+	leases   store.Leases // unlike those of config, these two record their outcomes
+	table    store.Table
+	claims   *claims // nil if the store has leases
+	recorder *recorder
+
+	native  atomic.Bool               // the table can be used
+	checked atomic.Pointer[time.Time] // when that was decided; nil after an error of the table
+	warned  atomic.Bool               // of the present use of the adapter
+
+	search search
+}
+
+// Open examines the store, and logs a warning if it needs the adapter. The error wraps ErrStore.
+func Open(ctx context.Context, c Config) (*Queue, error) {
+	q := &Queue{config: c}
+	if c.Leases == nil {
+		q.claims = &claims{queue: q}
+	} else {
+		q.leases = c.Client.Leases(c.Leases)
+	}
+	q.recorder = newRecorder(c.Kind, c.Errors, q.leases, c.Timeout)
+	if c.Leases == nil || c.Table == nil {
+		q.warn(c.Lacks)
+		return q, nil
+	}
+	q.table = store.Intercept(c.Client.Table(c.Table), q.doubtAfterError)
+	if err := q.checkSchema(ctx); err != nil {
+		return nil, fmt.Errorf("%w: cannot read the schema of the queue: %v", protocol.ErrStore, err)
+	}
+	return q, nil
+}
+
+// Change applies conditional changes as store.Table.Change does, and returns the decoded rows.
+func (q *Queue) Change(ctx context.Context, changes []store.Change) ([]store.Row, error) {
+	ctx, cancel := context.WithTimeout(ctx, q.config.Timeout)
+	defer cancel()
+	switch {
+	case q.native.Load():
+		return q.table.Change(ctx, changes)
+	case q.claims != nil:
+		return q.claims.change(changes), nil
+	}
+	return q.reschedule(ctx, changes)
+}
+
+// HasLeases reports whether the host decides when a row is due again.
+func (q *Queue) HasLeases() bool { return q.leases != nil }
+
+// List returns the oldest messages and late alarms of any kind, decoded. Its error is for the operator.
+func (q *Queue) List(ctx context.Context, kind string, limit int) ([]store.Row, error) {
+	if !q.native.Load() {
+		messages, err := q.config.Client.Pending(ctx, kind, limit)
+		return rowsOf(messages), err
+	}
+	rows, err := q.table.List(ctx, kind, limit)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %v", protocol.ErrStore, err)
+	}
+	return decode(rows), nil
+}
+
+// Measure returns the backlog of the kind. It also notices a migration.
+func (q *Queue) Measure(ctx context.Context) (b store.Backlog, err error) {
+	_ = q.checkSchema(ctx) // the measurement reports a store that fails
+	if q.native.Load() {
+		b, err = q.measureTable(ctx)
+	} else {
+		b, err = q.config.Client.Backlog(ctx, q.config.Kind)
+		if err == nil && q.leases != nil {
+			b, err = applyMarks(ctx, q.config.Client, q.leases, q.config.Kind, b)
+		}
+	}
+	if err == nil {
+		q.recorder.noteCount(b.Parked)
+	}
+	return b, err
+}
+
+func (q *Queue) measureTable(ctx context.Context) (store.Backlog, error) {
+	b, err := q.table.Measure(ctx, q.config.Kind)
+	capped := max(b.Messages, b.LateAlarms)+b.Parked >= store.MaxCount
+	if err != nil || !capped || max(b.OldestMessage, b.OldestAlarm) >= notableAge {
+		return b, err
+	}
+	// The rows that the store has examined wait on purpose, and may hide late ones.
+	b.OldestMessage, b.OldestAlarm, err = upcomingAges(ctx, q.leases, q.config.Kind)
+	return b, err
+}
+
+// Kinds returns the kinds that have rows, if the store can tell.
+func (q *Queue) Kinds(ctx context.Context) ([]string, error) {
+	if q.leases == nil {
+		return nil, nil
+	}
+	return q.leases.Kinds(ctx)
+}
+
+// checkSchema decides whether the table can be used, unless a recent decision stands.
+func (q *Queue) checkSchema(ctx context.Context) error {
+	last := q.checked.Load()
+	if q.table == nil || last != nil && time.Since(*last) < checkInterval {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, q.config.Timeout)
+	defer cancel()
+	lacks, err := q.config.Table.Check(ctx)
+	if err != nil {
+		return err
+	}
+	q.checked.Store(new(time.Now()))
+	wasNative := q.native.Swap(lacks == "")
+	switch {
+	case lacks != "":
+		q.warn(lacks)
+	case !wasNative && q.warned.Swap(false):
+		q.config.Log.Info("entity queue has been migrated, and is now read by position")
+	}
+	return nil
+}
+
+// doubtAfterError intercepts the calls of the table. A restore may have removed its columns.
+func (q *Queue) doubtAfterError(ctx context.Context, _ string, run func(context.Context) (int, error)) error {
+	_, err := run(ctx)
+	if err != nil && ctx.Err() == nil {
+		q.checked.Store(nil)
+	}
+	return err
+}
+
+func (q *Queue) warn(lacks string) {
+	if !q.warned.Swap(true) {
+		q.config.Log.Warn("entity queue runs through the compatibility adapter", "cause", lacks)
+	}
+}
+
+func decode(rows []store.Row) []store.Row {
+	for i := range rows {
+		rows[i] = store.Decode(rows[i])
+	}
+	return rows
+}

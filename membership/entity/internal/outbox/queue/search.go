@@ -1,0 +1,165 @@
+package queue
+
+import (
+	"context"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+)
+
+// A Demand tells [Queue.Next] which rows the host can run.
+type Demand struct {
+	Share *Share
+	Hints
+
+	// Limit is the number of rows that are worth reading. It is 0 while the host has no room.
+	Limit int
+
+	// Backlogged holds the keys that have got [KeyFull], each with whether it is still full.
+	Backlogged map[string]bool
+
+	// Offer receives the decoded header of each row that is due, in the order of their turns.
+	Offer func(store.Row) Verdict
+}
+
+// Hints are the events since the last call of [Queue.Next] that make it read before the next poll.
+type Hints struct {
+	Enqueued bool      // a row has been added, perhaps by a transaction that is still open
+	Room     bool      // a backlogged key is no longer full
+	Expected time.Time // when a row becomes due, by the host's clock, or the zero time
+}
+
+// A Verdict is the answer to an offer.
+type Verdict int
+
+const (
+	Taken    Verdict = iota // the host is about to change the row
+	Ignored                 // the host has no use for the row now
+	KeyFull                 // the key must first finish some of its rows
+	HostFull                // the row keeps its turn until the host has room
+)
+
+// Progress is the result of [Queue.Next].
+type Progress struct {
+	// Next is the latest time for the next call. The host also makes one when it has a hint, or new room.
+	Next time.Time
+
+	// Contended reports that stored rows may be waiting for room, so that new work must not pass them.
+	Contended bool
+
+	// Claimed holds the rows that a store without leases has chosen. They are leased instead of offered.
+	Claimed []store.Row
+
+	idle     bool      // only a poll is planned, apart from upcoming
+	upcoming time.Time // when a known row becomes due, or the zero time
+}
+
+// A finder is one way to find the due rows of a host.
+type finder interface {
+	// next makes at most one read, and offers rows. The argument polled asks for a look at the queue.
+	next(ctx context.Context, d Demand, polled bool) (Progress, error)
+}
+
+// search holds the state of [Queue.Next].
+type search struct {
+	poller *Poller
+	wake   func()
+
+	finder   finder
+	share    *Share // for which finder was made
+	byArcs   bool
+	watch    *watch    // set while the poller stands in for finder
+	upcoming time.Time // of the last Progress
+	retryAt  time.Time // after an error
+}
+
+// Start begins the queue's work in the background, until life ends. It calls wake if [Queue.Next] is needed
+// sooner than that has announced, and passes the errors of statements to report.
+func (q *Queue) Start(life context.Context, p *Poller, wake func(), report func(error)) {
+	q.search.poller = p
+	q.search.wake = wake
+	go q.recorder.run(life, report)
+}
+
+// Next offers the next due rows of the host, if it is time to look for them. Life is that of the host.
+func (q *Queue) Next(life context.Context, d Demand) (Progress, error) {
+	s, began := &q.search, time.Now()
+	if began.Before(s.retryAt) {
+		return Progress{Next: s.retryAt}, nil
+	}
+	if q.checked.Load() == nil {
+		_ = q.checkSchema(life) // the read reports a store that fails
+	}
+	q.chooseFinder(d)
+
+	polled := false
+	if s.watch != nil {
+		next := s.poller.nextRead(s.watch)
+		polled = !next.After(began)
+		next = policy.Earliest(next, s.upcoming)
+		if d.Hints == (Hints{}) && next.After(began) {
+			return Progress{Next: next}, nil
+		}
+		q.unwatch()
+	}
+
+	ctx, cancel := context.WithTimeout(life, q.config.Timeout)
+	defer cancel()
+	p, err := s.finder.next(ctx, d, polled)
+	if err != nil {
+		q.Restart(policy.PollInterval)
+		return Progress{Next: s.retryAt}, err
+	}
+	s.upcoming = p.upcoming
+	if p.idle && p.Next.After(time.Now()) {
+		s.watch = &watch{life: life, config: &q.config, wake: s.wake, next: p.Next.Add(pollPatience - policy.PollInterval)}
+		s.poller.watch(s.watch)
+	}
+	return p, nil
+}
+
+// Suspend ends the polls until the next call of [Queue.Next], which starts from scratch. The same
+// goroutine must call both.
+func (q *Queue) Suspend() {
+	q.unwatch()
+	q.search.finder = nil
+}
+
+// Restart is like [Queue.Suspend], and also delays the next read. It is for a host that could not take the
+// rows that it was offered.
+func (q *Queue) Restart(after time.Duration) {
+	q.Suspend()
+	q.search.retryAt = time.Now().Add(after)
+}
+
+func (q *Queue) unwatch() {
+	if s := &q.search; s.watch != nil {
+		s.poller.unwatch(s.watch)
+		s.watch = nil
+	}
+}
+
+// chooseFinder replaces a finder whose knowledge is outdated.
+func (q *Queue) chooseFinder(d Demand) {
+	s := &q.search
+	byArcs := q.native.Load()
+	if byArcs && !d.Share.positional() {
+		q.warn("the cluster's ring has the layout of the JavaScript library, so each host reads the rows of all others")
+		byArcs = false
+	}
+	if s.finder != nil && s.share == d.Share && s.byArcs == byArcs {
+		return
+	}
+	q.unwatch()
+	s.share = d.Share
+	s.byArcs = byArcs
+	switch {
+	case byArcs:
+		s.finder = newRound(q.config.Kind, q.table, d.Share.arcs())
+	case q.claims != nil:
+		s.finder = q.claims
+	default:
+		s.finder = newSweep(q.config.Kind, q.leases)
+	}
+}

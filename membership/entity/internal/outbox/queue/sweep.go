@@ -1,0 +1,245 @@
+package queue
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+)
+
+const (
+	// A sweep keeps up to maxHeaders rows. A key gets maxKeyHeaders of the first half, and minKeyHeaders
+	// of the second, so that backlogs leave room for other keys.
+	maxHeaders    = 16384
+	maxKeyHeaders = 512
+	minKeyHeaders = 2
+
+	// A pass asks the store to skip up to maxSkipped keys, each after it has read skipAfter of its rows in vain.
+	maxSkipped = 512
+	skipAfter  = 16
+
+	// rowCost is the time by which each row of a pass without a floor delays the next such pass.
+	rowCost = time.Millisecond
+)
+
+// A sweep finds rows in a store that can list them only in the order of Due. It reads the rows of all hosts
+// in passes, keeps the headers of its own, and offers those key by key.
+//
+// A pass normally starts where the previous one has ended. If a key has had more rows than the sweep keeps,
+// and those are done, a pass starts at the first row that was left, and jumps ahead once it has enough again.
+type sweep struct {
+	kind   string
+	leases store.Leases
+	reads
+
+	headers map[string]store.Row // by ID
+	byKey   map[string][]string  // their IDs, the alarm first
+	turns   []string             // the keys of byKey, in the order of their turns
+	left    map[string]time.Time // for each key with further rows, the Due of the first
+
+	pass *pass // nil between two
+}
+
+// A pass is one scan up to the present.
+type pass struct {
+	pager
+	began   time.Time
+	floor   time.Time
+	resumed map[string]bool // the keys for which it has started below the floor, and that need more rows
+	unused  map[string]int  // counts the rows that it has read in vain, by key
+	rows    int
+	found   bool
+	repeat  bool // a row may have been added behind it
+}
+
+func newSweep(kind string, l store.Leases) *sweep {
+	return &sweep{
+		kind: kind, leases: l,
+		headers: make(map[string]store.Row), byKey: make(map[string][]string), left: make(map[string]time.Time),
+	}
+}
+
+func (s *sweep) next(ctx context.Context, d Demand, polled bool) (Progress, error) {
+	if d.Enqueued {
+		s.wake()
+	}
+	if d.Enqueued || polled {
+		s.readAgain()
+	}
+	s.expect(d.Expected)
+	later := time.Now().Add(policy.PollInterval)
+	if d.Limit == 0 {
+		return Progress{Next: later, Contended: len(s.headers) > 0 || s.due()}, nil
+	}
+	if s.due() && len(s.headers) < maxHeaders {
+		if err := s.read(ctx, d.Share); err != nil {
+			return Progress{}, err
+		}
+	}
+
+	taken, contended := s.offer(d)
+	p := Progress{Next: s.pace.next(), Contended: contended, upcoming: s.upcoming}
+	switch {
+	case taken > 0:
+		p.Next = time.Now()
+	case len(s.headers) >= maxHeaders:
+		p.Next = later
+	}
+	p.idle = s.idle() && len(s.headers) == 0 && !s.slow()
+	return p, nil
+}
+
+func (s *sweep) readAgain() {
+	s.hurry()
+	if s.pass != nil {
+		s.pass.repeat = true
+	}
+}
+
+// offer gives each key at most one turn, and counts the rows that it has passed on.
+func (s *sweep) offer(d Demand) (taken int, contended bool) {
+	for range len(s.turns) {
+		if taken >= d.Limit {
+			break
+		}
+		key := s.turns[0]
+		ids := s.byKey[key]
+		for len(ids) > 0 {
+			row := s.headers[ids[0]]
+			verdict := KeyFull
+			if row.IsAlarm() || !d.Backlogged[key] {
+				verdict = d.Offer(row)
+			}
+			if verdict == HostFull {
+				s.byKey[key] = ids
+				return taken, true
+			}
+			if verdict == KeyFull {
+				break
+			}
+			delete(s.headers, row.ID)
+			ids = ids[1:]
+			taken++
+		}
+		s.endTurn(key, ids)
+	}
+	return taken, false
+}
+
+// endTurn moves the first key, of which the given rows remain, behind the others.
+func (s *sweep) endTurn(key string, ids []string) {
+	s.turns = s.turns[1:]
+	if len(ids) > 0 {
+		s.byKey[key] = ids
+		s.turns = append(s.turns, key)
+		return
+	}
+	delete(s.byKey, key)
+	if _, more := s.left[key]; more {
+		s.readAgain()
+	}
+}
+
+// read reads one page of the pass, which it begins if necessary.
+func (s *sweep) read(ctx context.Context, share *Share) error {
+	if s.pass == nil {
+		s.pass = s.newPass()
+	}
+	p, began := s.pass, time.Now()
+	rows, now, full, err := p.page(ctx, s.leases)
+	if err != nil {
+		return err
+	}
+	s.observe(p.floor, time.Since(began))
+	due, upcoming := splitAt(rows, now)
+	p.rows += len(due)
+	for _, row := range due {
+		if !share.Has(row.Key) || !s.keep(row) {
+			p.skip(row.Key, 1)
+		}
+	}
+	if full && len(upcoming) == 0 {
+		if len(p.resumed) == 0 && p.query.From.Before(p.floor) {
+			p.query.From = p.floor
+		}
+		// While rows arrive faster than they run, a pass would never end, and no key would be resumed.
+		if p.repeat && len(s.headers) >= maxHeaders {
+			s.endPass(policy.Earliest(now.Add(-overlap), p.query.From))
+		}
+		return nil
+	}
+	s.endPass(now.Add(-overlap))
+	s.expectFirst(upcoming, now, share, full)
+	return nil
+}
+
+func (s *sweep) newPass() *pass {
+	p := &pass{began: time.Now(), floor: s.from(), resumed: make(map[string]bool), unused: make(map[string]int)}
+	p.query = store.QueueQuery{Kinds: []string{s.kind}, From: p.floor, Within: policy.Lookahead}
+	for key, due := range s.left {
+		if len(s.byKey[key]) > 0 {
+			p.skip(key, skipAfter)
+			continue
+		}
+		delete(s.left, key)
+		p.resumed[key] = true
+		p.query.From = policy.Earliest(p.query.From, due)
+	}
+	return p
+}
+
+// endPass ends a pass that has seen the rows before the given Due.
+func (s *sweep) endPass(reached time.Time) {
+	p := s.pass
+	s.pass = nil
+	s.earliest = reached
+	if p.floor.IsZero() {
+		s.delayFull(min(time.Duration(p.rows)*rowCost, maxFullInterval))
+	}
+	s.rest(p.began, p.found)
+	if p.repeat {
+		s.hurry()
+	}
+}
+
+// keep stores the header of a row, unless its key has enough.
+func (s *sweep) keep(row store.Row) bool {
+	if _, known := s.headers[row.ID]; known {
+		s.headers[row.ID] = row
+		return true
+	}
+	ids, limit := s.byKey[row.Key], maxKeyHeaders
+	if len(s.headers) >= maxHeaders/2 {
+		limit = minKeyHeaders
+	}
+	first, cut := s.left[row.Key]
+	switch {
+	case row.IsAlarm():
+		s.byKey[row.Key] = slices.Insert(ids, 0, row.ID)
+	case cut || len(ids) >= limit:
+		s.left[row.Key] = policy.Earliest(row.Due, first)
+		delete(s.pass.resumed, row.Key)
+		return false
+	default:
+		s.byKey[row.Key] = append(ids, row.ID)
+	}
+	if len(ids) == 0 {
+		s.turns = append(s.turns, row.Key)
+	}
+	s.headers[row.ID] = row
+	s.pass.found = true
+	return true
+}
+
+// skip counts rows of a key that the sweep has no use for.
+func (p *pass) skip(key string, rows int) {
+	if len(p.unused) >= maxHeaders { // these keys have few rows each
+		clear(p.unused)
+	}
+	p.unused[key] += rows
+	if p.unused[key] == skipAfter && len(p.query.Skip) < maxSkipped {
+		p.query.Skip = append(p.query.Skip, key)
+	}
+}

@@ -1,0 +1,168 @@
+package scheduler
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/flow"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/dispatch"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
+	"github.com/clusterluck/clusterluck/transport"
+)
+
+// Begin reports whether the handler of a message or an alarm may start. If so, the entity calls
+// [Scheduler.End] after it.
+func (s *Scheduler) Begin(inv *protocol.Invocation) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if inv.Record == 0 { // another host holds the row
+		return !s.drops.deleted(inv.Message)
+	}
+	r := s.records[inv.Record]
+	if r != nil {
+		s.advanceLocked(r, running)
+		s.fillLocked(r.lane)
+	}
+	return r != nil
+}
+
+// End frees the slot of a handler that has returned. The next row need not wait for its commit.
+func (s *Scheduler) End(inv *protocol.Invocation) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if r := s.records[inv.Record]; r != nil {
+		s.endRunLocked(r)
+	}
+}
+
+func (s *Scheduler) endRunLocked(r *record) {
+	if r.stage == running {
+		took := time.Since(r.since)
+		r.lane.run = policy.EstimateRun(r.lane.run, took)
+		s.load.Run = policy.EstimateRun(s.load.Run, took)
+		s.advanceLocked(r, committing)
+	}
+}
+
+// deliver makes one attempt to run a record, which has had the given failures.
+func (s *Scheduler) deliver(ctx context.Context, r *record, failures int) {
+	inv := protocol.Invocation{Retries: failures}
+	calling := running // another host does not report the start of the handler
+	if r.local {
+		inv.Record, calling = r.serial, sent
+	}
+	// Without a rate, the first call has no ticket. If it is refused, it has loaded the state outside a turn.
+	for needsTurn := s.config.Limits.MaxRate > 0; ; needsTurn = true {
+		if needsTurn && s.advance(r, awaitingTurn) {
+			inv.Ticket = s.router.AwaitTurn(ctx, r.Key, false)
+		}
+		if !s.advance(r, calling) {
+			s.router.ForfeitTurn(r.Key, inv.Ticket)
+			return
+		}
+		began := time.Now()
+		early, err := s.invoke(ctx, r, inv)
+		if inv.Ticket != 0 && (transport.NotDelivered(err) || ctx.Err() != nil) { // no entity may have seen the ticket
+			s.router.ForfeitTurn(r.Key, inv.Ticket)
+		}
+		if !errors.Is(err, protocol.ErrNoTurn) {
+			s.finish(r, time.Since(began), early, err)
+			return
+		}
+	}
+}
+
+// advance moves a record to a stage, and reports false if it has been released.
+func (s *Scheduler) advance(r *record, to stage) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if r.lane != nil && r.stage != to {
+		s.advanceLocked(r, to)
+	}
+	return r.lane != nil
+}
+
+// invoke calls the handler of a record. For an alarm that is not yet due at its key, it returns the time
+// that remains. It does not repeat a message that has run: after a conflict that may be consumed already,
+// and would fail every group that it joins.
+func (s *Scheduler) invoke(ctx context.Context, r *record, inv protocol.Invocation) (early time.Duration, err error) {
+	c := &s.config
+	if r.IsAlarm() {
+		inv.Counted = r.added.UnixMicro()
+		return dispatch.InvokeAlarm(ctx, c.Routes.Alarm(c.Kind), r.Key, inv)
+	}
+	ctx, inv, err = dispatch.InvocationOf(ctx, &r.Message, inv)
+	if err != nil {
+		return 0, err
+	}
+	inv.Store = c.StoreID
+	inv.Deletes = c.Drop != nil
+	result, err := c.Routes.Method(c.Kind, r.Method).Invoke(ctx, r.Key, inv, route.UntilRun)
+	if err != nil || len(result) == 0 || result[0] != protocol.ResultConsumed || c.Drop == nil {
+		return 0, err
+	}
+	return 0, s.deleteConsumed(ctx, r.ID)
+}
+
+// deleteConsumed deletes the row of a message that has run in memory mode. Its receiver remembers the ID
+// meanwhile, and the record keeps its place in the window, which bounds the IDs that matter.
+func (s *Scheduler) deleteConsumed(ctx context.Context, id string) error {
+	const patience = 5 * time.Minute
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	var backoff flow.Backoff
+	for {
+		err := s.deleteRow(ctx, id)
+		if err == nil || !backoff.Wait(ctx, time.Second, nil) {
+			return err
+		}
+	}
+}
+
+func (s *Scheduler) deleteRow(ctx context.Context, id string) error {
+	ctx, cancel := context.WithTimeout(ctx, s.config.StoreTimeout)
+	defer cancel()
+	_, err := s.config.Drop(ctx, id)
+	return err
+}
+
+// finish ends a delivery that has taken the given time, and returns its row unless that is consumed.
+func (s *Scheduler) finish(r *record, took, early time.Duration, err error) {
+	s.mu.Lock()
+	released := r.lane == nil
+	m := r.Message
+	m.Attempts = r.failures + 1
+	s.mu.Unlock()
+	if released || err != nil && s.config.Life.Err() != nil { // Run releases the record
+		return
+	}
+	s.config.Reporter.Note(&m, err, policy.BlockedReturn(s.config.Queue.HasLeases(), m.Attempts))
+	s.config.Reporter.LogFailure(&m, err)
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	l := r.lane
+	if l == nil {
+		return
+	}
+	l.window.Observe(took)
+	s.endRunLocked(r)
+	s.removeLocked(r)
+	s.drops.endRun(r.ID, err)
+	if err != nil || early > 0 {
+		s.returnLocked(s.endingLocked(r, early, err))
+	}
+	if errors.Is(err, protocol.ErrConflict) {
+		// After a move, the entity does not recognize the messages that it has consumed, and each fails a
+		// commit. Only a lease proves that a row still exists.
+		for _, next := range l.queue {
+			if next.lane != nil && !next.leased() {
+				s.releaseLocked(next)
+			}
+		}
+	}
+	s.fillLocked(l)
+}

@@ -1,0 +1,49 @@
+// Package scheduler runs the stored messages and alarms of one kind, at the owners of their keys. A host
+// takes only the rows of its own keys, and only those that it is about to run.
+//
+// # The states of a row
+//
+// A row is scheduled until it is due. Then it is ready: it has its key's position on the ring, by which
+// the owner finds it. Any host may promote a due row to that state, and an owner with room skips it. The
+// row's status tells why it was scheduled:
+//
+//	from      event                             to
+//	-         Enqueue                           waiting, and ready
+//	-         Send, a delay, an alarm           waiting
+//	any due   the owner leases it               running, with one more attempt
+//	running   the handler's commit              deleted, or the key's next alarm
+//	running   the handler fails                 failed, until its backoff ends
+//	running   ... for the last time             parked
+//	running   the handler returns RetryAfter    postponed; attempt refunded
+//	running   a fault of the host               blocked; attempt refunded
+//	running   the host returns it unstarted     as before, and ready
+//	running   its lease expires                 crashed; parked at the fourth crash
+//	any       an operator's retry               waiting, due now, without attempts
+//
+// A lease is a Due in the future, which the host renews. Every change is conditional on the row's Due and
+// attempts, so hosts that disagree about a key's owner cannot both hold a row. Leases only save work: the
+// commit, which deletes the row, alone guarantees that a message takes effect once.
+//
+// # Where a message waits
+//
+// A message waits in the table, or in one record at its owner. The entity asks for that record just before
+// the handler, in [Scheduler.Begin]. Releasing the record therefore stops the message, even if its call is
+// already in the entity's mailbox or waits for a turn of package gate. That is how a drop, a pause, a move
+// and a drain reach every message that has not started.
+//
+// A host has records for its free slots, plus a reserve of about 100 ms of work; see policy.Room. Long jobs
+// thus have no reserve. At a limit, keys take turns in the order in which package queue offers them.
+//
+// After its commit, a sender passes each message to the owner in a notice, and forgets it. The row is due
+// only two seconds later. Until then the owner may run the message without a lease, unless stored rows wait
+// for room. It leases the row if the run takes longer, and otherwise forgets the message. A lost notice
+// costs those two seconds.
+//
+// Two kinds of rows are forwarded to another host: those of a key whose owner is still in memory mode, and
+// those that a store without leases hands to any host.
+//
+// # Concurrency
+//
+// One goroutine takes rows, another renews and returns them, and each delivery has its own. Scheduler.mu
+// guards the records. It is not held during a delivery or a call to the store.
+package scheduler

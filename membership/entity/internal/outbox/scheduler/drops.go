@@ -1,0 +1,115 @@
+package scheduler
+
+import (
+	"maps"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+)
+
+// noticeLife is the time for which a notice that was sent before a drop is assumed to be able to arrive.
+const noticeLife = 5 * time.Second
+
+// drops holds the recent drops of operators, by the ID of a row, or by "/" and a key for all its messages.
+// They stop the copies that were on their way to this host.
+type drops map[string]drop
+
+type drop struct {
+	at, expires time.Time
+	confirmed   bool // the row has been deleted
+
+	// alarm is the Created of the alarm that was running, if any. An alarm that works in batches nearly
+	// always is, and the commit of a batch writes its row again. The host then repeats the deletion.
+	alarm time.Time
+}
+
+// Forget keeps the handler of a row that an operator is dropping from starting. It is called before the
+// deletion, and again once that is confirmed, because the host may have taken the row in between.
+func (s *Scheduler) Forget(id string, confirmed bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	d := s.newDropLocked()
+	d.confirmed = confirmed && id != ""
+	if old := s.drops[id]; !old.alarm.IsZero() {
+		d.alarm, d.expires = old.alarm, old.expires
+	}
+	if r := s.byID[id]; r != nil && r.IsAlarm() && r.started() {
+		d.alarm, d.expires = r.Created, d.at.Add(protocol.MaxTimeout) // see endRun
+	}
+	s.drops[id] = d
+	s.inbox.remove(id)
+	s.releaseWaitingLocked(func(r *record) bool { return r.ID == id })
+}
+
+// ForgetMessages is like [Scheduler.Forget] for all messages to a key.
+func (s *Scheduler) ForgetMessages(key string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.drops["/"+key] = s.newDropLocked()
+	for _, r := range s.records {
+		// A forwarded call may only be waiting, and a running handler can no longer commit.
+		if r.Key == key && !r.IsAlarm() && (!r.started() || !r.local) {
+			s.releaseLocked(r)
+		}
+	}
+	if l := s.lanes[key]; l != nil {
+		s.fillLocked(l)
+	}
+}
+
+// newDropLocked returns a drop that lasts while a forwarded call can wait behind a handler. It removes
+// those that have expired.
+func (s *Scheduler) newDropLocked() drop {
+	now := time.Now()
+	maps.DeleteFunc(s.drops, func(_ string, old drop) bool { return now.After(old.expires) })
+	return drop{at: now, expires: now.Add(s.config.StoreTimeout + 2*s.router.Placement().DeliveryTimeout())}
+}
+
+// since reports whether m may have been dropped at or after the given time.
+func (ds drops) since(m *store.Message, t time.Time) bool {
+	if len(ds) == 0 {
+		return false
+	}
+	return !ds[m.ID].at.Before(t) || !m.IsAlarm() && !ds["/"+m.Key].at.Before(t)
+}
+
+// deleted reports whether the row with the given ID was recently deleted.
+func (ds drops) deleted(id string) bool {
+	d := ds[id]
+	return d.confirmed && time.Now().Before(d.expires)
+}
+
+// endRun lets the drop of an alarm expire after its run, because the key may later set a new alarm for
+// the same time.
+func (ds drops) endRun(id string, err error) {
+	switch d := ds[id]; {
+	case d.alarm.IsZero():
+	case err != nil:
+		delete(ds, id)
+	default: // a next batch follows at once
+		d.expires = time.Now().Add(policy.MinLease)
+		ds[id] = d
+	}
+}
+
+// dropAgain deletes a row that has just been changed if it is the next batch of a dropped alarm, and
+// reports whether it is.
+func (s *Scheduler) dropAgain(row store.Row) bool {
+	if !row.IsAlarm() || s.config.Drop == nil {
+		return false
+	}
+	s.mu.Lock()
+	d := s.drops[row.ID]
+	if !d.alarm.IsZero() {
+		delete(s.drops, row.ID)
+	}
+	s.mu.Unlock()
+	if !row.Created.Equal(d.alarm) || time.Now().After(d.expires) {
+		return false
+	}
+	// After a failure the lease expires, and the alarm continues.
+	s.config.Reporter.LogQueueFailure(s.deleteRow(s.config.Life, row.ID))
+	return true
+}

@@ -1,0 +1,194 @@
+package scheduler
+
+import (
+	"errors"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/dispatch"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/queue"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+)
+
+const (
+	// returnTimeout is how long a host keeps trying to return a row. One that it gives up counts as crashed.
+	returnTimeout = time.Hour
+
+	// faultMemory is the time without a blocked row after which a fault counts as over.
+	faultMemory = time.Minute
+)
+
+// An ending is a record that has been removed without consuming its row, with the row's next state.
+type ending struct {
+	*record
+	again   time.Time // when the row is due; zero restores the state before the lease
+	status  store.Status
+	crashes int
+	mark    int
+	cause   string // the new last error, if any
+
+	queued  time.Time
+	sending bool // its change is in flight
+	skipped bool // the store has not applied that once
+}
+
+// endingLocked decides the next state of a row whose delivery has failed, or has come too early.
+func (s *Scheduler) endingLocked(r *record, early time.Duration, err error) *ending {
+	c := &s.config
+	verdict := policy.Judge(policy.Attempt{
+		Err: err, Early: early, Failures: r.failures, Crashes: r.origin.Crashes,
+		MaxAttempts: c.MaxAttempts, Exact: c.NoJitter, Blocked: s.faults.note(r, err, c.Outcomes),
+	})
+	r.failures = verdict.Failures
+	e := &ending{record: r, again: time.Now().Add(verdict.Delay), status: verdict.Status, crashes: verdict.Crashes, mark: verdict.Mark}
+	switch {
+	case errors.Is(err, protocol.ErrExhausted): // an earlier attempt has the cause
+		e.cause = c.Reporter.LastError(&r.Message)
+	case protocol.IsRefusal(err) && c.Paused():
+		return &ending{record: r}
+	case err != nil && !protocol.IsRefusal(err) && !errors.Is(err, protocol.ErrConflict):
+		e.cause = dispatch.ErrorText(err, store.MaxErrorLen)
+	}
+	return e
+}
+
+// returnLocked queues the change of a row, unless that is still as its sender wrote it.
+func (s *Scheduler) returnLocked(e *ending) {
+	if !e.leased() && e.again.IsZero() {
+		s.expectLocked(e.added.Add(maxWait + tendInterval))
+		s.config.Schedule.Wake()
+		return
+	}
+	// Of two runs of an alarm, the later one has the row.
+	if other := s.returns[e.ID]; other != nil && e.serial != 0 && other.serial > e.serial {
+		return
+	}
+	e.queued = time.Now()
+	s.returns[e.ID] = e
+	s.addChore()
+}
+
+// change returns the change of the row.
+func (e *ending) change(now time.Time) store.Change {
+	c := store.Change{QueueChange: store.QueueChange{ID: e.ID, OldDue: e.lease.due, OldAttempts: e.lease.attempts, Attempts: e.failures}}
+	if e.again.IsZero() {
+		c.Pos, c.Status, c.Crashes = store.Position(e.Key, e.IsAlarm()), e.origin.Status, e.origin.Crashes
+		c.Mark = store.MarkFor(store.StatusWaiting, c.Crashes)
+		if e.origin.ID != "" && c.Crashes == 0 { // the row keeps its age and its place
+			c.Due = e.origin.Due
+		}
+		return c
+	}
+	c.Delay, c.Mark = policy.DelayUntil(e.again, now), e.mark
+	c.Pos, c.Status, c.Crashes = store.NoPosition, e.status, e.crashes
+	c.SetError, c.Error = e.cause != "", e.cause
+	return c
+}
+
+// flushReturns sends one statement's worth of returns, or all once the host has closed.
+func (s *Scheduler) flushReturns() error {
+	for {
+		batch, changes := s.nextReturns()
+		if len(batch) == 0 {
+			return nil
+		}
+		rows, err := s.change(changes)
+		applied := make(map[string]bool, len(rows))
+		for _, row := range rows {
+			applied[row.ID] = true
+			if e := batch[row.ID]; e != nil && row.Status == store.StatusParked {
+				s.config.Reporter.LogParked(&row.Message, e.cause)
+			}
+		}
+		s.returned(batch, applied, err)
+		if err != nil || s.config.Life.Err() == nil { // renewals must get their turn
+			return err
+		}
+	}
+}
+
+func (s *Scheduler) nextReturns() (batch map[string]*ending, changes []store.Change) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.returns) == 0 {
+		return nil, nil
+	}
+	batch, now := make(map[string]*ending), time.Now()
+	for id, e := range s.returns {
+		if len(batch) == queue.MaxChanges {
+			s.addChore()
+			break
+		}
+		e.sending = true
+		batch[id] = e
+		changes = append(changes, e.change(now))
+	}
+	return batch, changes
+}
+
+// returned records the result of a statement, and tells the hosts that take the rows next.
+func (s *Scheduler) returned(batch map[string]*ending, applied map[string]bool, err error) {
+	p := s.router.Placement()
+	defer s.config.Schedule.Wake()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for id, e := range batch {
+		e.sending = false
+		switch {
+		case err != nil && time.Since(e.queued) < returnTimeout:
+			continue
+		case !applied[id] && e.leased() && !e.skipped && s.config.Queue.HasLeases():
+			e.skipped = true // the row may only have been locked
+			continue
+		case !applied[id]:
+		case !e.again.IsZero():
+			s.expectLocked(e.again)
+		case s.owns(p, e.Key):
+			s.hints.Enqueued = true
+		default:
+			s.courier.wake(p, e.Key)
+		}
+		if s.returns[id] == e {
+			delete(s.returns, id)
+		}
+	}
+}
+
+// faults records the faults that block the host's rows, by error code. A brief one then delays even an old
+// row only briefly.
+type faults struct {
+	byCode map[string]fault
+
+	storeFailures uint64
+	storeFailed   time.Time // when that count was seen to grow
+}
+
+type fault struct{ began, last time.Time }
+
+// note records the error of a delivery, and returns the time for which its row may have been blocked. That
+// is negative after a conflict with another writer, which is no fault. A run that has built on a failed
+// commit ends in a conflict too.
+func (fs *faults) note(r *record, err error, outcomes *store.Outcomes) time.Duration {
+	now := time.Now()
+	if policy.Classify(err) != policy.Blocked {
+		return 0
+	}
+	if n, _ := outcomes.Failures(); n != fs.storeFailures {
+		fs.storeFailures, fs.storeFailed = n, now
+	}
+	if errors.Is(err, protocol.ErrConflict) && now.Sub(fs.storeFailed) > faultMemory {
+		return -1
+	}
+	code := protocol.CodeOf(err)
+	f := fs.byCode[code]
+	if now.Sub(f.last) > faultMemory {
+		f.began = now
+	}
+	f.last = now
+	fs.byCode[code] = f
+	if r.IsAlarm() {
+		return now.Sub(f.began)
+	}
+	return max(min(now.Sub(f.began), now.Sub(protocol.MessageTime(r.ID))), 0)
+}

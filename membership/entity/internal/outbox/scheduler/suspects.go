@@ -1,0 +1,159 @@
+package scheduler
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/queue"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+)
+
+// This file runs the rows that a crash has left behind; see policy.SuspectsAtOnce. The owner postpones a
+// suspect while that waits for its turn, and leases it only to run it. So a further crash counts against no
+// row that was merely waiting.
+
+const (
+	// outageGrace is the time after a failure of the store in which an expired lease is no sign of a crash.
+	// Its holder may have been unable to renew it too.
+	outageGrace = 3 * time.Second
+
+	// acquittalTime is how long after the parking of a culprit the other suspects of its crashes may turn up.
+	acquittalTime = 30 * time.Second
+)
+
+// A Turnstile counts the suspects that run on a node, of all kinds. The zero value is ready for use.
+type Turnstile struct {
+	mu        sync.Mutex
+	running   int
+	exclusive bool      // the next crash would park the one that runs
+	acquitted time.Time // when a culprit was last parked
+}
+
+// enter counts another suspect, unless limit of them run already.
+func (t *Turnstile) enter(limit int, exclusive bool) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.running >= limit || t.exclusive {
+		return false
+	}
+	t.running++
+	t.exclusive = exclusive
+	return true
+}
+
+func (t *Turnstile) leave() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.running--
+	t.exclusive = false
+}
+
+// acquit records that the cause of the recent crashes has been parked.
+func (t *Turnstile) acquit() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.acquitted = time.Now()
+}
+
+// acquitting reports whether the suspects that wait count as those of a single crash.
+func (t *Turnstile) acquitting() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return time.Since(t.acquitted) < acquittalTime
+}
+
+// suspects holds the headers of the suspects that this host has postponed.
+type suspects struct {
+	waiting map[string]store.Row // by ID
+	order   []store.Row          // the values of waiting, by policy.CompareSuspects; nil if outdated
+	since   time.Time            // when waiting was last empty, or the last crash became known
+}
+
+func (s *suspects) add(row store.Row) {
+	s.waiting[row.ID] = row
+	s.order = nil
+}
+
+// forget leaves the suspects to a later search, while the host runs none. A time without runs is without
+// crashes too, and must not let more suspects run at once.
+func (s *suspects) forget() {
+	clear(s.waiting)
+	s.order = nil
+}
+
+// considerSuspectLocked postpones or parks a due row that has been in a crash.
+func (s *Scheduler) considerSuspectLocked(b *batch, header store.Row) queue.Verdict {
+	c := store.Change{
+		QueueChange: store.QueueChange{ID: header.ID, OldDue: header.Due, OldAttempts: header.Attempts, Attempts: header.Attempts, Delay: s.term()},
+		Pos:         store.NoPosition, Status: store.StatusCrashed, Crashes: header.Crashes,
+	}
+	expired := header.Status == store.StatusRunning
+	graceEnds := time.Unix(0, s.storeFailed.Load()).Add(outageGrace)
+	switch {
+	case expired && time.Now().Before(graceEnds):
+		return queue.Ignored
+	case expired && header.Crashes+1 >= store.MaxCrashes:
+		c.Delay, c.Status, c.Crashes = store.ParkDelay, store.StatusParked, store.MaxCrashes
+		c.SetError, c.Error = true, policy.CrashedText
+	case expired: // it may only have run beside the cause, so its attempt is refunded
+		c.Crashes++
+		c.Attempts--
+	case s.config.Turnstile.acquitting():
+		c.Crashes = 1
+	}
+	c.Mark = store.MarkFor(c.Status, c.Crashes)
+	if expired || len(s.suspects.waiting) == 0 {
+		s.suspects.since = time.Now()
+	}
+	b.changes = append(b.changes, c)
+	return queue.Taken
+}
+
+// noteCulprits reports the rows that a batch has parked to the log, and to all hosts.
+func (s *Scheduler) noteCulprits(rows []store.Row) {
+	for _, row := range rows {
+		if row.Status == store.StatusParked {
+			s.config.Reporter.LogParked(&row.Message, policy.CrashedText)
+			s.courier.broadcast(s.router.Placement(), func(n *protocol.Notice) { n.Culprit = true })
+		}
+	}
+}
+
+// takeSuspects leases the suspects whose turn it is. One that is not leased has been changed by someone
+// else, or the search finds it again.
+func (s *Scheduler) takeSuspects() {
+	var b batch
+	defer s.commit(&b)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all := &s.suspects
+	if all.order == nil && len(all.waiting) > 0 {
+		all.order = slices.SortedFunc(maps.Values(all.waiting), policy.CompareSuspects)
+	}
+	for _, row := range all.order {
+		if _, waits := all.waiting[row.ID]; !waits || !s.share.Has(row.Key) {
+			delete(all.waiting, row.ID)
+			continue
+		}
+		limit := policy.SuspectsAtOnce(row.Crashes, time.Since(all.since))
+		if len(b.changes) == maxPage || !s.config.Turnstile.enter(limit, row.Crashes == store.MaxCrashes-1) {
+			return
+		}
+		verdict := s.reserveLocked(&b, row)
+		if verdict == queue.Taken {
+			delete(all.waiting, row.ID)
+			continue
+		}
+		s.config.Turnstile.leave()
+		if verdict == queue.HostFull {
+			return
+		}
+	}
+	if len(all.waiting) == 0 {
+		all.order = nil
+	}
+}

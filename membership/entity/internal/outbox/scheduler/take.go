@@ -1,0 +1,356 @@
+package scheduler
+
+import (
+	"slices"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/queue"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/route"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+)
+
+const (
+	// The bounds of the rows that one read asks for, if the host has room for them.
+	minPage = 16
+	maxPage = 256
+
+	// After maxMisses statements that lease nothing, the search starts again after missPause. The rows
+	// are locked, or another host is taking them.
+	maxMisses = 3
+	missPause = 25 * time.Millisecond
+)
+
+// A batch collects the changes of one statement that takes rows.
+type batch struct {
+	changes []store.Change
+	places  map[string]place // by placeName
+	keys    map[string]bool  // that are having their turn
+}
+
+// A place is the room that a lane has reserved for a row.
+type place struct {
+	lane   *lane
+	header store.Row
+}
+
+// placeName identifies a row. The ID of an alarm is not known before its lease.
+func placeName(m *store.Message) string {
+	if m.IsAlarm() {
+		return "/" + m.Key
+	}
+	return m.ID
+}
+
+// takeRows leases rows as they become due and the host has room, until it closes.
+func (s *Scheduler) takeRows() {
+	c := &s.config
+	defer c.Queue.Suspend()
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	var last *route.Placement
+	for c.Life.Err() == nil {
+		p := s.router.Placement()
+		if p != last || !s.ready(p) {
+			s.releaseMoved(p)
+			last = p
+		}
+		wait := time.Until(s.step(p))
+		if wait <= 0 {
+			continue
+		}
+		timer.Reset(wait)
+		select {
+		case <-timer.C:
+		case <-c.Schedule.Wakeups():
+		case <-p.Outdated:
+		case <-c.Life.Done():
+		}
+	}
+}
+
+// releaseMoved releases the waiting records that the host should no longer run.
+func (s *Scheduler) releaseMoved(p *route.Placement) {
+	ready := s.ready(p)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.releaseWaitingLocked(func(r *record) bool { return !ready || r.local && !s.owns(p, r.Key) })
+	if !ready {
+		s.inbox = inbox{}
+		s.suspects.forget()
+		s.contended, s.starved = false, false
+	}
+}
+
+func (s *Scheduler) owns(p *route.Placement, key string) bool {
+	return p.Owner(key) == s.router.Cluster().ID()
+}
+
+// step takes rows from each source once, and returns the time of the next step.
+func (s *Scheduler) step(p *route.Placement) time.Time {
+	if !s.ready(p) {
+		s.config.Queue.Suspend()
+		return time.Now().Add(policy.PollInterval)
+	}
+	if ring := p.QueueRing(s.config.StoreID); s.share == nil || s.share.Ring != ring {
+		s.share = &queue.Share{Ring: ring, Self: s.router.Cluster().ID()}
+	}
+	s.takeSuspects()
+	nextAlarm := s.takeAlarms()
+	next := s.takeStored()
+	s.mu.Lock()
+	s.emptyInboxLocked(s.router.Placement())
+	s.mu.Unlock()
+	return policy.Earliest(next, nextAlarm)
+}
+
+// takeAlarms leases the alarms of active entities as they become due by the host's clock, and returns the
+// time of the next. The lease fails for an alarm that has been attempted, replaced or dropped.
+func (s *Scheduler) takeAlarms() time.Time {
+	schedule, now := s.config.Schedule, time.Now()
+	var b batch
+	defer s.commit(&b)
+	for range maxPage {
+		a, next := schedule.Take(now)
+		if a == nil {
+			return next
+		}
+		schedule.Forget(a)
+		header := store.Row{Message: store.Message{Kind: s.config.Kind, Key: a.Key, Due: a.At.Time()}}
+		s.mu.Lock()
+		if s.contended || s.reserveLocked(&b, header) != queue.Taken { // it waits its turn in the table
+			s.expectLocked(now)
+			if a.Due > a.At { // the next batch has the alarm's old time, which reads have passed
+				requeue := store.QueueChange{Kind: header.Kind, Key: header.Key, OldDue: header.Due}
+				b.changes = append(b.changes, store.Change{QueueChange: requeue, Pos: store.NoPosition, SetError: true})
+			}
+		}
+		s.mu.Unlock()
+	}
+	return now
+}
+
+// takeStored leases the rows that the queue offers, and returns when to ask it again.
+func (s *Scheduler) takeStored() time.Time {
+	var b batch
+	offers := 0
+	d := s.demand()
+	d.Offer = func(header store.Row) queue.Verdict {
+		offers++
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return s.considerLocked(&b, header)
+	}
+	began := time.Now()
+	progress, err := s.config.Queue.Next(s.config.Life, d)
+	s.noteResult(time.Since(began), err)
+	s.addClaimed(progress.Claimed, began)
+	if offers > 0 { // a page of one slow key's backlog yields one row
+		s.page = min(max(4*len(b.changes), minPage), maxPage)
+	}
+	s.mu.Lock()
+	s.contended = progress.Contended
+	s.mu.Unlock()
+
+	switch changed := s.commit(&b); {
+	case changed > 0:
+		s.misses = 0
+		return time.Now()
+	case len(b.changes) > 0:
+		s.noteMiss()
+	}
+	return progress.Next
+}
+
+func (s *Scheduler) noteMiss() {
+	s.misses++
+	if s.misses%maxMisses == 0 {
+		s.config.Queue.Restart(policy.Jitter(missPause))
+	}
+}
+
+// demand describes the host's room, and takes its hints.
+func (s *Scheduler) demand() queue.Demand {
+	// An alarm whose key has just become dormant may have been written after the last read.
+	released := s.config.Schedule.TakeReleased()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !released.IsZero() {
+		s.expectLocked(released)
+	}
+	d := queue.Demand{Share: s.share, Hints: s.hints, Backlogged: make(map[string]bool, len(s.behind))}
+	s.hints = queue.Hints{}
+	refills := 0
+	for key, l := range s.behind {
+		full := s.fullLocked(l)
+		d.Backlogged[key] = full
+		if !full {
+			refills = max(refills, s.depthLocked(l)-l.pending())
+		}
+	}
+	room := s.room()
+	s.starved = !room.Refill(s.load)
+	if !s.starved {
+		// One more row shows whether a key has a backlog.
+		d.Limit = min(room.FreeKeys(s.load), s.page) + refills + 1
+	}
+	return d
+}
+
+// expectLocked makes the host read the queue when a row becomes due.
+func (s *Scheduler) expectLocked(at time.Time) {
+	s.hints.Expected = policy.Earliest(at, s.hints.Expected)
+}
+
+// considerLocked answers the offer of a due row.
+func (s *Scheduler) considerLocked(b *batch, header store.Row) queue.Verdict {
+	if s.returns[header.ID] != nil {
+		return queue.Ignored
+	}
+	if r := s.byID[header.ID]; r != nil {
+		nextAlarm := r.IsAlarm() && header.Attempts == 0
+		if nextAlarm || !r.leased() || r.lease.due.Equal(header.Due) {
+			return queue.Ignored
+		}
+		// An operator has retried the row, or the reply to a renewal was lost.
+		b.changes = append(b.changes, s.leaseChange(header, max(header.Attempts, 1)))
+		return queue.Taken
+	}
+	if header.Status == store.StatusRunning || header.Crashes > 0 {
+		return s.considerSuspectLocked(b, header)
+	}
+	return s.reserveLocked(b, header)
+}
+
+// reserveLocked adds the lease of a row to a batch, if the host and the row's key have room.
+func (s *Scheduler) reserveLocked(b *batch, header store.Row) queue.Verdict {
+	name := placeName(&header.Message)
+	if _, twice := b.places[name]; twice {
+		return queue.Ignored
+	}
+	if !b.keys[header.Key] && s.room().FreeKeys(s.load) <= 0 {
+		return queue.HostFull
+	}
+	l := s.laneLocked(header.Key)
+	if !header.IsAlarm() {
+		if l.pending() >= s.depthLocked(l) {
+			s.behind[l.key] = l
+			return queue.KeyFull
+		}
+		delete(s.behind, l.key)
+	}
+	s.updateLocked(l, func() {
+		l.reserved++
+		l.bytes += header.Size
+	})
+	if b.places == nil {
+		b.places, b.keys = make(map[string]place), make(map[string]bool)
+	}
+	b.places[name] = place{l, header}
+	b.keys[l.key] = true
+	c := s.leaseChange(header, header.Attempts+1)
+	c.WithBody = true
+	c.SetError = header.Status == store.StatusWaiting // see store.Decode
+	b.changes = append(b.changes, c)
+	return queue.Taken
+}
+
+// leaseChange returns the change that leases a row for the given attempt.
+func (s *Scheduler) leaseChange(r store.Row, attempt int) store.Change {
+	return store.Change{
+		QueueChange: store.QueueChange{
+			ID: r.ID, Kind: r.Kind, Key: r.Key, OldDue: r.Due, OldAttempts: r.Attempts,
+			Delay: max(policy.LeaseDelay(attempt), s.term()), Attempts: attempt, Mark: store.MarkFor(store.StatusRunning, r.Crashes),
+		},
+		Pos: store.NoPosition, Status: store.StatusRunning, Crashes: r.Crashes,
+	}
+}
+
+// commit sends a batch, starts the rows that it has leased, and counts those that it has changed.
+func (s *Scheduler) commit(b *batch) int {
+	if len(b.changes) == 0 {
+		return 0
+	}
+	began := time.Now()
+	expires := began.Add(s.term())
+	rows, err := s.change(b.changes)
+	if err != nil {
+		s.config.Queue.Restart(policy.PollInterval)
+	}
+	rows = slices.DeleteFunc(rows, s.dropAgain)
+	slices.SortFunc(rows, func(a, b store.Row) int { return a.Created.Compare(b.Created) })
+	s.noteCulprits(rows)
+
+	p := s.router.Placement()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, row := range rows {
+		held := lease{due: row.Due, attempts: row.Attempts, expires: expires}
+		name := placeName(&row.Message)
+		if place, ok := b.places[name]; ok && row.Attempts > 0 {
+			r := &record{Message: row.Message, origin: place.header, lease: held, suspect: place.header.Crashes > 0}
+			s.startLeasedLocked(p, r, began)
+			s.vacateLocked(place)
+			delete(b.places, name)
+			continue
+		}
+		s.noteChangedLocked(row, held)
+	}
+	for _, place := range b.places {
+		s.vacateLocked(place)
+		if place.header.Crashes > 0 {
+			s.config.Turnstile.leave()
+		}
+	}
+	return len(rows)
+}
+
+func (s *Scheduler) vacateLocked(p place) {
+	s.updateLocked(p.lane, func() {
+		p.lane.reserved--
+		p.lane.bytes -= p.header.Size
+	})
+}
+
+// noteChangedLocked takes a row for which a batch had no place: a suspect, or one that the host held before.
+func (s *Scheduler) noteChangedLocked(row store.Row, held lease) {
+	r, ended := s.byID[row.ID], s.returns[row.ID]
+	switch {
+	case row.Status == store.StatusCrashed:
+		s.suspects.add(row)
+	case row.Status == store.StatusParked || row.Attempts == 0:
+	case r != nil:
+		r.lease = held
+		r.failures = min(r.failures, row.Attempts-1)
+	case ended != nil && !ended.sending:
+		ended.lease = held
+	default:
+		s.returnLocked(&ending{record: &record{Message: row.Message, lease: held, failures: row.Attempts - 1}})
+	}
+}
+
+// startLeasedLocked adds the record of a row, given when the statement that has leased it began.
+func (s *Scheduler) startLeasedLocked(p *route.Placement, r *record, began time.Time) {
+	r.added, r.failures, r.local = time.Now(), r.Attempts-1, s.owns(p, r.Key)
+	s.inbox.remove(r.ID)
+	s.addLocked(r)
+	taker, _ := p.QueueRing(s.config.StoreID).Owner(r.Key)
+	moved := taker != s.router.Cluster().ID() && s.config.Queue.HasLeases()
+	if moved || !s.ready(p) || s.drops.since(&r.Message, began) {
+		l := r.lane
+		s.releaseLocked(r)
+		s.fillLocked(l)
+	}
+}
+
+// addClaimed adds the rows that a store without leases has chosen, as far as they fit.
+func (s *Scheduler) addClaimed(rows []store.Row, began time.Time) {
+	p := s.router.Placement()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, row := range rows {
+		if s.byID[row.ID] == nil && s.room().Fits(s.load, s.laneLocked(row.Key).rows()) {
+			s.startLeasedLocked(p, &record{Message: row.Message, lease: lease{due: row.Due, attempts: row.Attempts}}, began)
+		}
+	}
+}
