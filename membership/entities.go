@@ -91,8 +91,9 @@ type EntityStats struct {
 	// next four describe the whole kind, so every host reports the same values. A host also
 	// counts the messages for a kind that it has sent to, while that kind has no host.
 	Messages int `json:"messages,omitempty"`
-	// OldestMessage is the age of the oldest undelivered message. Like OldestAlarm, it omits those
-	// that wait out an entity.RetryAfter of at least 30 seconds.
+	// OldestMessage is the time by which the most overdue message is late. Like OldestAlarm, it counts from the
+	// creation of a row that has failed, and otherwise from its due time. It omits the wait for an
+	// entity.RetryAfter, and in store mode a first attempt that is running.
 	OldestMessage time.Duration `json:"oldest_message_ns,omitempty"`
 	// LateAlarms is the number of alarms that are overdue.
 	LateAlarms int `json:"late_alarms,omitempty"`

@@ -57,6 +57,7 @@ const (
 	rowParked    rowState = "parked"
 	rowFailing   rowState = "failing"
 	rowWaiting   rowState = "waiting"
+	rowRunning   rowState = "running"
 	rowPostponed rowState = "postponed"
 )
 
@@ -157,7 +158,7 @@ func listQueue(admin entity.Admin, kind string) queue {
 			Retry: entityCommand("retry", kind, p.ID), Drop: entityCommand("drop", kind, p.ID),
 		})
 	}
-	order := []rowState{rowParked, rowFailing, rowWaiting, rowPostponed}
+	order := []rowState{rowParked, rowFailing, rowWaiting, rowRunning, rowPostponed}
 	slices.SortStableFunc(q.Rows, func(a, b queueRow) int { return slices.Index(order, a.State) - slices.Index(order, b.State) })
 	return q
 }
@@ -168,6 +169,12 @@ func stateOf(p entity.Pending) rowState {
 		return rowParked
 	case p.Postponed:
 		return rowPostponed
+	case p.Status == "failed" || p.Status == "blocked" || p.Status == "crashed":
+		return rowFailing
+	case p.Status == "running" && p.Attempts <= 1:
+		return rowRunning
+	case p.Status == "postponed": // its time has come
+		return rowWaiting
 	case p.Error != "" || p.Attempts > 1: // in a store, one attempt may be the one that is running
 		return rowFailing
 	}

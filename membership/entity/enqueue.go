@@ -80,7 +80,8 @@ type Execer interface {
 //
 //	err = welcome.Enqueue(ctx, store.InTx(tx), user, Welcome{Plan: "pro"})
 //
-// The message is delivered like that of [Method.Send], after the next poll of a host that has the store.
+// The message is delivered like that of [Method.Send]. It waits for a poll, half a second at most, unless
+// a host of the kind in this process has the same store; see [Host.Wake].
 // An invalid message fails before any statement runs, so the transaction stays usable. After any other
 // error, roll it back. Without a transaction, the message may have been added despite such an error.
 //

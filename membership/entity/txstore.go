@@ -180,7 +180,7 @@ type Commit struct {
 
 	// Send lists the messages to add to the queue. Each needs a Method, and an ID
 	// that is not in the queue. The store sets Attempts to 0, Created to the current
-	// time, and Due to 2 seconds later, because the sender attempts delivery at once.
+	// time, and Due to 2 seconds later, because the sender passes the message on at once.
 	// For a delayed message, see [Enqueuer].
 	Send []Message
 

@@ -38,7 +38,7 @@ const labels = {
 const queueProblems = ['parked', 'backlog', 'paused', 'undeliverable'];
 
 // rowStates maps the state of a message or an alarm to the state that has its color.
-const rowStates = { parked: 'down', failing: 'suspect', waiting: '', postponed: 'stopped' };
+const rowStates = { parked: 'down', failing: 'suspect', waiting: '', running: '', postponed: 'stopped' };
 
 let opened = ''; // the kind whose queue is shown
 let queue; // the last reply from api/v1/queue for that kind

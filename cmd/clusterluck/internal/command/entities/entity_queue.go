@@ -26,6 +26,7 @@ type queueRow struct {
 	Request   any       `json:"request,omitempty"`
 	Created   time.Time `json:"created"`
 	Attempts  int       `json:"attempts"`
+	Status    string    `json:"status,omitempty"`
 	Parked    bool      `json:"parked,omitempty"`
 	Postponed bool      `json:"postponed,omitempty"`
 	Error     string    `json:"error,omitempty"`
@@ -34,7 +35,7 @@ type queueRow struct {
 func newQueueRow(p entity.Pending) queueRow {
 	row := queueRow{
 		ID: p.ID, Kind: p.Kind, jsonKey: newJSONKey(p.Key), Alarm: p.Method == "", Method: p.Method,
-		Created: p.Created, Attempts: p.Attempts, Parked: p.Parked, Postponed: p.Postponed, Error: p.Error,
+		Created: p.Created, Attempts: p.Attempts, Status: p.Status, Parked: p.Parked, Postponed: p.Postponed, Error: p.Error,
 	}
 	if request := bodyToJSON(p.Request); string(request) != "null" {
 		row.Request = request
@@ -87,10 +88,13 @@ func writeQueue(e *app.Env, w io.Writer, rows []queueRow) error {
 	grid := cli.NewGrid("ID", "KIND", "KEY", "METHOD", ">AGE", ">ATTEMPTS", "LAST ERROR")
 	for _, r := range rows {
 		attempts := fmt.Sprint(r.Attempts)
-		if r.Parked {
+		switch {
+		case r.Parked:
 			attempts += " (parked)"
-		} else if r.Postponed {
+		case r.Postponed:
 			attempts += " (postponed)"
+		case r.Status == "running" || r.Status == "blocked" || r.Status == "crashed":
+			attempts += " (" + r.Status + ")"
 		}
 		grid.Row(cli.Line(r.ID), cli.Line(r.Kind), cli.Escape(r.Key), cmp.Or(cli.Line(r.Method), "(alarm)"), report.Brief(max(e.Now().Sub(r.Created), 0)),
 			attempts, cli.Reason(r.Error))
