@@ -49,11 +49,12 @@ func (h *Host) assemble(n *node, o options, program code, guard *actor.Guard) {
 		Failed: o.deliveryFailed, NoJitter: o.deliveryFailed != nil,
 		MaxAttempts: o.maxAttempts, Paused: h.pause.Paused,
 		Interval: func() time.Duration { return h.gate.Interval() },
+		Busy:     func(key string) bool { return h.pool.Busy(key) },
 	}
 	parts := h.mode.parts(h.table, program, deliveries)
 	h.outbox = parts.outbox
 	h.scheduler = parts.scheduler
-	turns := gate.Config{Self: self, MaxRate: o.limits.MaxRate, Busy: func(key string) bool { return h.pool.Busy(key) }}
+	turns := gate.Config{Self: self, MaxRate: o.limits.MaxRate, Busy: deliveries.Busy}
 	if o.limits.Enforced {
 		turns.MaxRunning = o.limits.MaxDeliveries
 	}

@@ -41,9 +41,9 @@ func setTimer(kind string) entity.Method[time.Duration, bool] {
 }
 
 // withTimers runs test on an idle cluster. Only the first withHandlers kinds have handlers.
-func withTimers(t *testing.T, withHandlers int, test func(*testing.T, *timerCluster)) {
+func withTimers(t *testing.T, s *faultyStore, withHandlers int, test func(*testing.T, *timerCluster)) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &timerCluster{t: t, store: newFaultyStore(), hosts: make(map[string][]*entity.Host)}
+		c := &timerCluster{t: t, store: s, hosts: make(map[string][]*entity.Host)}
 		c.Cluster = clustertest.Config{Node: func(c *membership.Config) { c.Dir = "" }}.New(t, timerNodes)
 		for i := range timerKinds {
 			k := entity.Kind[timer]{Name: "t" + strconv.Itoa(i), Store: c.store, Idle: time.Millisecond}
@@ -108,7 +108,7 @@ func TestIdleNodeMakesFewStatements(t *testing.T) {
 	}
 	for _, withHandlers := range []int{timerKinds, 1} {
 		t.Run(fmt.Sprint(withHandlers, " kinds with handlers"), func(t *testing.T) {
-			withTimers(t, withHandlers, func(t *testing.T, c *timerCluster) {
+			withTimers(t, newFaultyStore(), withHandlers, func(t *testing.T, c *timerCluster) {
 				const period = 5 * time.Minute // has several audits of each host
 				c.store.operations.Store(0)
 				elapse(period)
@@ -123,7 +123,7 @@ func TestIdleNodeMakesFewStatements(t *testing.T) {
 }
 
 func TestAlarmsOfDormantKeysArePunctual(t *testing.T) {
-	withTimers(t, timerKinds, func(t *testing.T, c *timerCluster) {
+	withTimers(t, newFaultyStore(), timerKinds, func(t *testing.T, c *timerCluster) {
 		c.store.changes.Store(0)
 		alarms := c.wantPunctual()
 		if n := int(c.store.changes.Load()); n != alarms {
@@ -142,7 +142,8 @@ func TestOneKindDoesNotDelayThePollsOfOthers(t *testing.T) {
 		"is slow": func(ctx context.Context) error { return sleepOrCancel(ctx, 2*time.Second) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			withTimers(t, timerKinds, func(t *testing.T, c *timerCluster) {
+			// A hook does not see the kind of a native read.
+			withTimers(t, newFaultyStore().adapter(), timerKinds, func(t *testing.T, c *timerCluster) {
 				c.store.before(opPoll, func(ctx context.Context, op storeOp) error {
 					if slices.Contains(op.kinds, "t0") {
 						return fault(ctx)
@@ -170,7 +171,7 @@ func sleepOrCancel(ctx context.Context, d time.Duration) error {
 }
 
 func TestPollsOmitKindsThatHaveStopped(t *testing.T) {
-	withTimers(t, timerKinds, func(t *testing.T, c *timerCluster) {
+	withTimers(t, newFaultyStore(), timerKinds, func(t *testing.T, c *timerCluster) {
 		for _, h := range c.hosts["t0"] {
 			h.Close()
 		}

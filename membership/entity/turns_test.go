@@ -215,15 +215,18 @@ func TestBacklogBehindARateStaysInTheStore(t *testing.T) {
 	if testing.Short() {
 		t.Skip("too slow for -short")
 	}
-	withBank(t, 1, true, entity.Kind[account]{MaxRate: 10}, func(t *testing.T, b *bank) {
-		s := b.store.link()
-		b.restart("n1", s)
+	const count = 2000
+	withPaths(t, 1, entity.Kind[account]{MaxRate: 10}, func(t *testing.T, b *bank, s *faultyStore) {
 		var j journal
 		b.onDeposit.Store(j.hook(0, nil))
-		b.fanOut("k", 2000)
+		b.fanOut("k", count)
 		elapse(30 * time.Second)
-		if runs, changes := len(j.all()), s.changedRows.Load(); runs < 290 || changes > 400 {
-			t.Errorf("got %d runs and %d changes of rows in 30s, want about 300 of each", runs, changes)
+		leases := s.changedRows.Load()
+		if !s.adapted { // each row gets its position once
+			leases -= count
+		}
+		if runs := len(j.all()); runs < 290 || leases > 400 {
+			t.Errorf("got %d runs and %d changes of leases in 30s, want about 300 of each", runs, leases)
 		}
 	})
 }

@@ -14,8 +14,8 @@ const MaxArcs = 256
 // A header is a [Row] without Body and Error. Times are those of the store, in whole microseconds.
 type Table interface {
 	// Check reads the catalog, and returns "" if the other methods can be used. Otherwise it tells the
-	// operator what the database lacks, and how to add it. A host calls it at its start, each minute, and
-	// after an error of another method.
+	// operator what the database lacks, and how to add it. A host calls it at its start, each minute while
+	// something is lacking, and after an error of another method.
 	Check(ctx context.Context) (lacks string, err error)
 
 	// Scheduled returns the headers of rows that have no position, in the order of Due, and the store's time.

@@ -32,6 +32,9 @@ type Config struct {
 	// Interval returns the time between two starts at the host's part of MaxRate.
 	Interval func() time.Duration
 
+	// Busy reports whether the entity of a key is running a handler on this host.
+	Busy func(key string) bool
+
 	// Failed, if not nil, is told of every failure that the outbox would log, and of every postponement.
 	Failed FailureFunc
 

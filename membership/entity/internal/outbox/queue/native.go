@@ -49,6 +49,7 @@ type lap struct {
 	began    time.Time // by the store's clock; zero before the first page
 	from     time.Time // the floor
 	occupied bool      // it has seen or skipped a row
+	woken    bool      // by the hint of a new row
 	taken    bool
 	paged    bool // a page has ended before its arcs did, perhaps within a key
 	repeat   bool // a row may have become runnable behind the cursor
@@ -86,7 +87,7 @@ func (r *round) apply(h Hints, polled bool) {
 	if h.Enqueued {
 		r.ready.wake()
 		r.promoteNext = false
-		r.scheduled.expectIn(0) // a sender that does not know the schema writes no position
+		r.lap.woken = true
 	}
 	if h.Enqueued || h.Room || polled {
 		r.readAgain()
@@ -178,6 +179,9 @@ func (r *round) endLap() {
 	r.ready.rest(time.Now(), r.lap.taken)
 	if r.lap.repeat || r.lap.paged && r.lap.taken {
 		r.ready.hurry()
+	}
+	if r.lap.woken && !r.lap.taken { // a sender that does not know the schema writes no position
+		r.scheduled.hurry()
 	}
 	r.contended = false
 	r.cursor = 0

@@ -15,7 +15,7 @@ const (
 	// MaxChanges limits the rows of one statement that changes them.
 	MaxChanges = 1024
 
-	// checkInterval is the time between two checks of the schema.
+	// checkInterval is the time between two checks for a migration.
 	checkInterval = time.Minute
 )
 
@@ -134,10 +134,11 @@ func (q *Queue) Kinds(ctx context.Context) ([]string, error) {
 	return q.leases.Kinds(ctx)
 }
 
-// checkSchema decides whether the table can be used, unless a recent decision stands.
+// checkSchema decides whether the table can be used, unless the last decision stands.
 func (q *Queue) checkSchema(ctx context.Context) error {
 	last := q.checked.Load()
-	if q.table == nil || last != nil && time.Since(*last) < checkInterval {
+	stands := last != nil && (q.native.Load() || time.Since(*last) < checkInterval)
+	if q.table == nil || stands {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, q.config.Timeout)

@@ -63,6 +63,9 @@ func (s *Scheduler) deliver(ctx context.Context, r *record, failures int) {
 			s.router.ForfeitTurn(r.Key, inv.Ticket)
 			return
 		}
+		if !needsTurn && s.config.Limits.Enforced && s.config.Busy(r.Key) {
+			s.noteBusy(r)
+		}
 		began := time.Now()
 		early, err := s.invoke(ctx, r, inv)
 		if inv.Ticket != 0 && (transport.NotDelivered(err) || ctx.Err() != nil) { // no entity may have seen the ticket
@@ -83,6 +86,15 @@ func (s *Scheduler) advance(r *record, to stage) bool {
 		s.advanceLocked(r, to)
 	}
 	return r.lane != nil
+}
+
+// noteBusy frees the slot of a record whose entity is running a call, which may take long.
+func (s *Scheduler) noteBusy(r *record) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if l := r.lane; l != nil && l.inFlight() == 1 {
+		s.updateLocked(l, func() { l.stalled = true })
+	}
 }
 
 // invoke calls the handler of a record. For an alarm that is not yet due at its key, it returns the time

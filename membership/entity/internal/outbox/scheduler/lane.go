@@ -90,16 +90,17 @@ func (l *lane) addTo(load *policy.Load, sign int) {
 
 // updateLocked applies a change of a lane's counts, and wakes the search if that has made room.
 func (s *Scheduler) updateLocked(l *lane, change func()) {
-	before := l.pending()
+	pending, load := l.pending(), s.load
 	l.addTo(&s.load, -1)
 	change()
 	l.addTo(&s.load, 1)
 	l.used = true
-	if l.pending() < before && s.behind[l.key] != nil && !s.fullLocked(l) {
+	if l.pending() < pending && s.behind[l.key] != nil && !s.fullLocked(l) {
 		s.hints.Room = true
 		s.config.Schedule.Wake()
 	}
-	if s.starved && s.room().Refill(s.load) || l.pending() == 0 && len(s.inbox.messages) > 0 {
+	freed := s.load.Waiting < load.Waiting || s.load.Running < load.Running
+	if s.starved && s.room().Refill(s.load) || freed && len(s.inbox.messages) > 0 {
 		s.config.Schedule.Wake()
 	}
 }

@@ -1,0 +1,44 @@
+package store
+
+import (
+	"reflect"
+	"testing"
+	"time"
+)
+
+func TestDecode(t *testing.T) {
+	now := time.Now().Truncate(time.Second)
+	for _, tt := range []struct {
+		name           string
+		delay          time.Duration
+		mark, attempts int
+		status         Status
+		crashes        int
+	}{
+		{"a new row", 0, 0, 0, StatusWaiting, 0},
+		{"a backoff", 0, 123_456, 3, StatusFailed, 0},
+		{"a lease", 0, 731_400, 1, StatusRunning, 0},
+		{"the last lease", 0, 731_403, 2, StatusRunning, 3},
+		{"just beyond the marks of leases", 0, 731_404, 1, StatusFailed, 0},
+		{"an alarm whose time looks like a lease", 0, 731_403, 0, StatusWaiting, 0},
+		{"a suspect", 0, 731_412, 0, StatusCrashed, 2},
+		{"postponed", time.Hour, 731_430, 1, StatusPostponed, 0},
+		{"parked", ParkDelay, 5, 3, StatusParked, 0},
+		{"parked for its crashes", ParkDelay, 731_420, 1, StatusParked, MaxCrashes},
+		{"such a row that was made due in SQL", 0, 731_420, 2, StatusFailed, 0},
+		{"a distant alarm", ParkDelay, 0, 0, StatusWaiting, 0},
+	} {
+		due := now.Add(tt.delay + time.Duration(tt.mark)*time.Microsecond)
+		row := Row{Message: Message{Due: due, Attempts: tt.attempts}, Status: StatusBlocked, Crashes: 1, Error: "old", StatusDue: due}
+		if got := Decode(row); !reflect.DeepEqual(got, row) {
+			t.Errorf("%s: with current columns, got %+v", tt.name, got)
+		}
+		row.StatusDue = due.Add(-time.Second)
+		if got := Decode(row); got.Status != tt.status || got.Crashes != tt.crashes || got.Error != "" {
+			t.Errorf("%s: got %+v, want %q and %d crashes", tt.name, got, tt.status, tt.crashes)
+		}
+		if mark := MarkFor(tt.status, tt.crashes); mark != 0 && mark != tt.mark {
+			t.Errorf("%s: MarkFor = %d, want %d", tt.name, mark, tt.mark)
+		}
+	}
+}

@@ -1,0 +1,281 @@
+package entity_test
+
+import (
+	"errors"
+	"math"
+	"slices"
+	"strconv"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity"
+)
+
+// These tests check the guarantees of the scheduler, natively and through the adapter.
+
+// withPaths runs test on both paths. The hosts share the link that it receives.
+func withPaths(t *testing.T, hosts int, k entity.Kind[account], test func(*testing.T, *bank, *faultyStore)) {
+	for _, path := range []string{"native", "adapter"} {
+		t.Run(path, func(t *testing.T) {
+			withBank(t, hosts, true, k, func(t *testing.T, b *bank) {
+				s := b.store.link()
+				s.adapted = path == "adapter"
+				for id := range b.hosts {
+					b.restart(id, s)
+				}
+				defer func() {
+					for _, node := range b.Nodes() {
+						node.Close()
+					}
+					elapse(time.Hour) // the running handlers end
+				}()
+				test(t, b, s)
+			})
+		})
+	}
+}
+
+// enqueueEach adds n deposits of 1 for each key.
+func (b *bank) enqueueEach(n int, keys ...string) {
+	b.t.Helper()
+	for _, key := range slices.Repeat(keys, n) {
+		if err := deposit.Enqueue(b.t.Context(), b.store, key, 1); err != nil {
+			b.t.Fatal(err)
+		}
+	}
+}
+
+// keysOwnedBy returns n keys of a host that begin with prefix.
+func (b *bank) keysOwnedBy(id, prefix string, n int) (keys []string) {
+	for i := 0; len(keys) < n; i++ {
+		if key := prefix + strconv.Itoa(i); b.Node(id).Owner(key) == id {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+// queuedRows returns the rows that an operator sees on n1, of which there must be n.
+func (b *bank) queuedRows(n int) []entity.Pending {
+	b.t.Helper()
+	rows, err := b.operator("n1").Pending(b.t.Context(), "account", entity.MaxAdminRows)
+	if len(rows) != n || err != nil {
+		b.t.Fatalf("Pending = %+v, %v, want %d rows", rows, err, n)
+	}
+	return rows
+}
+
+func (b *bank) leasedRows() (n int) {
+	rows, _ := b.store.Pending(b.t.Context(), "account", math.MaxInt)
+	for _, row := range rows {
+		n += min(row.Attempts, 1)
+	}
+	return n
+}
+
+// All rows have the same Due, which no page of the adapter gets past by itself.
+func TestIdleKeyStartsBesideBacklogsAndAFullHost(t *testing.T) {
+	withPaths(t, 2, entity.Kind[account]{MaxDeliveries: 4}, func(t *testing.T, b *bank, _ *faultyStore) {
+		b.onDeposit.Store(new(journal).hook(20*time.Second, nil))
+		b.enqueueEach(1, b.keysOwnedBy("n2", "full", 600)...)
+		b.enqueueEach(600, b.keysOwnedBy("n1", "busy", 3)...)
+		elapse(5 * time.Second)
+		if n := b.leasedRows(); n != 4+3 {
+			t.Errorf("the hosts hold %d rows, want the 7 that run", n)
+		}
+		var j journal
+		b.onDeposit.Store(j.hook(0, nil))
+		idle := b.keysOwnedBy("n1", "idle", 1)[0]
+		if err := deposit.EnqueueAt(t.Context(), b.store, idle, 1, time.Now().Add(time.Millisecond)); err != nil { // wakes no host
+			t.Fatal(err)
+		}
+		j.await(t, 1, time.Second)
+	})
+}
+
+func TestMessageBehindALongCallKeepsNoSlot(t *testing.T) {
+	k := slowAccounts(new(atomic.Int64))
+	k.MaxDeliveries = 1
+	withPaths(t, 1, k, func(t *testing.T, b *bank, _ *faultyStore) {
+		var j journal
+		b.onDeposit.Store(j.hook(0, nil))
+		busy := b.keysOwnedBy("n1", "busy", 10)
+		for _, key := range busy {
+			go slowDeposit.Call(b.within(time.Minute), b.Node("n1"), key, 30*time.Second)
+		}
+		elapse(time.Second)
+		b.enqueueEach(1, busy...)
+		elapse(time.Millisecond)
+		b.enqueueEach(1, "idle")
+		j.await(t, 1, time.Second)
+	})
+}
+
+func TestDropReachesAMessageInTheMailbox(t *testing.T) {
+	withPaths(t, 2, slowAccounts(new(atomic.Int64)), func(t *testing.T, b *bank, s *faultyStore) {
+		s.latency.Store(int64(10 * time.Millisecond))
+		var j journal
+		b.onDeposit.Store(j.hook(0, nil))
+		key := b.keyOf("n2")
+		for _, waited := range []time.Duration{100 * time.Millisecond, 5 * time.Second} { // without and with a lease
+			go slowDeposit.Call(b.within(time.Minute), b.Node("n1"), key, 10*time.Second)
+			elapse(time.Second)
+			b.flood("src", key, 1)
+			elapse(waited)
+			if found, err := b.operator("n1").Drop(t.Context(), "account", b.queuedRows(1)[0].ID); !found || err != nil {
+				t.Fatalf("Drop = %t, %v", found, err)
+			}
+			elapse(15 * time.Second)
+			j.wantFirstAttempts(t, 0)
+		}
+	})
+}
+
+func TestStoppedHostHoldsNoRows(t *testing.T) {
+	for name, stop := range map[string]func(*bank){
+		"drain": func(b *bank) { b.drain("n1") },
+		"close": func(b *bank) { b.hosts["n1"].Close() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withPaths(t, 1, entity.Kind[account]{MaxDeliveries: 8}, func(t *testing.T, b *bank, s *faultyStore) {
+				s.latency.Store(int64(5 * time.Millisecond))
+				b.onDeposit.Store(new(journal).hook(50*time.Millisecond, nil))
+				b.enqueueEach(1, b.keysOwnedBy("n1", "k", 100)...)
+				elapse(200 * time.Millisecond)
+				before := b.leasedRows()
+				stop(b)
+				if after := b.leasedRows(); before <= 8 || after > 0 {
+					t.Errorf("the host held %d rows and then %d, want a reserve and then none", before, after)
+				}
+			})
+		})
+	}
+}
+
+func TestStatusDecidesTheAgeAndRetryAll(t *testing.T) {
+	withPaths(t, 1, entity.Kind[account]{}, func(t *testing.T, b *bank, _ *faultyStore) {
+		b.onDeposit.Store(new(func(tx *accountTx) error {
+			switch tx.Key() {
+			case "postponed":
+				return entity.RetryAfter(time.Hour)
+			case "running":
+				elapse(55 * time.Second)
+			}
+			return errOverdrawn
+		}))
+		b.enqueueEach(1, "running", "postponed")
+		elapse(25 * time.Second)
+		if age := b.hosts["n1"].Stats().OldestMessage; age != 0 {
+			t.Errorf("healthy work has the age %v", age)
+		}
+		b.enqueueEach(1, "failed")
+		elapse(21 * time.Second)
+		if age := b.hosts["n1"].Stats().OldestMessage; age < 10*time.Second || age > 21*time.Second {
+			t.Errorf("got the age %v, want that of the failing row", age)
+		}
+		for _, p := range b.queuedRows(3) {
+			if p.Status != p.Key {
+				t.Errorf("got the status %q, want %q", p.Status, p.Key)
+			}
+		}
+		if n, err := b.operator("n1").RetryAll(t.Context(), "account"); n != 1 || err != nil {
+			t.Errorf("RetryAll = %d, %v, want 1", n, err)
+		}
+	})
+}
+
+func TestLastErrorSurvivesACrash(t *testing.T) {
+	withBank(t, 1, true, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		link := b.store.link()
+		b.restart("n1", link)
+		b.onDeposit.Store(new(journal).hook(0, errors.New("no\x00paper")))
+		b.enqueueEach(1, "k")
+		elapse(21 * time.Second)
+		link.cut.Store(true)
+		b.restart("n1", b.store)
+		if p := b.queuedRows(1)[0]; p.Status != "failed" || p.Error != "no\uFFFDpaper" {
+			t.Errorf("got %+v, want the status and the error", p)
+		}
+	})
+}
+
+func TestOwnerIsWoken(t *testing.T) {
+	withPaths(t, 3, entity.Kind[account]{}, func(t *testing.T, b *bank, _ *faultyStore) {
+		var j journal
+		b.onDeposit.Store(j.hook(0, nil))
+		for i := range 5 {
+			elapse(2100 * time.Millisecond)
+			key := strconv.Itoa(i)
+			b.enqueueEach(1, key)
+			j.await(t, 2*i+1, time.Millisecond)
+
+			// A delayed message gives no signal, like one from another process.
+			elapse(2100 * time.Millisecond)
+			if err := deposit.EnqueueAt(t.Context(), b.store, key, 1, time.Now().Add(time.Microsecond)); err != nil {
+				t.Fatal(err)
+			}
+			elapse(time.Millisecond)
+			b.hosts["n1"].Wake(key[:i%2])
+			j.await(t, 2*i+2, 20*time.Millisecond)
+		}
+	})
+}
+
+func TestThrottledJobsShareTheirLeases(t *testing.T) {
+	const jobs = 400
+	withPaths(t, 1, entity.Kind[account]{MaxDeliveries: 8}, func(t *testing.T, b *bank, s *faultyStore) {
+		s.latency.Store(int64(2 * time.Millisecond))
+		var j journal
+		b.onDeposit.Store(j.hook(5*time.Millisecond, nil))
+		b.enqueueEach(1, b.keysOwnedBy("n1", "k", jobs)...)
+		j.await(t, jobs, 300*time.Millisecond) // of which the handlers need 250
+		if n := s.changes.Load(); n > jobs/10 {
+			t.Errorf("%d statements leased %d jobs", n, jobs)
+		}
+	})
+}
+
+func TestHostsWithoutAClusterShareAQueue(t *testing.T) {
+	const jobs = 120
+	withPaths(t, 1, entity.Kind[account]{MaxDeliveries: 2}, func(t *testing.T, b *bank, s *faultyStore) {
+		b.start(b.Add("n2"))
+		b.start(b.Add("n3"))
+		s.latency.Store(int64(2 * time.Millisecond))
+		var j journal
+		b.onDeposit.Store(j.hook(time.Second, nil))
+		b.enqueueEach(1, b.keysOwnedBy("n1", "k", jobs)...)
+		elapse(23 * time.Second) // of which the handlers need 20
+		j.wantFirstAttempts(t, jobs)
+	})
+}
+
+func TestPoisonDoesNotSerializeLongJobs(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
+	const jobs = 20
+	for _, place := range []int{0, jobs / 2, jobs} {
+		t.Run(strconv.Itoa(place), func(t *testing.T) {
+			withBank(t, 1, true, entity.Kind[account]{Timeout: time.Hour}, func(t *testing.T, b *bank) {
+				c := newCrashingBank(b)
+				b.onDeposit.Store(new(func(tx *accountTx) error {
+					if tx.Key() == "poison" {
+						elapse(40 * time.Second)
+						c.links["n1"].Load().cut.Store(true)
+					}
+					elapse(10 * time.Minute)
+					return nil
+				}))
+				for _, key := range slices.Insert(b.keysOwnedBy("n1", "k", jobs), place, "poison") {
+					b.enqueueEach(1, key)
+					elapse(time.Millisecond)
+				}
+				c.supervise(70 * time.Minute) // one at a time, they need 200
+				if p := b.queuedRows(1)[0]; p.Key != "poison" || !p.Parked || c.crashes != 4 {
+					t.Errorf("got %+v after %d crashes, want the poison parked after 4", p, c.crashes)
+				}
+			})
+		})
+	}
+}
