@@ -71,7 +71,7 @@ func (s *mysqlServer) lockDatabase(t *testing.T) lockDatabase {
 	runStatements(t, s.open(t), `CREATE DATABASE `+name+`; CREATE USER `+name+` IDENTIFIED BY '`+s.password+`';
 		GRANT CREATE, SELECT, INSERT, UPDATE, DELETE ON `+name+`.* TO `+name)
 	return lockDatabase{
-		store:    mysqlTable(t, s.open(t, func(c *mysql.Config) { c.User, c.DBName = name, name }), ""),
+		store:    mysqlTable(t, s.open(t, interpolate, func(c *mysql.Config) { c.User, c.DBName = name, name }), ""),
 		admin:    s.open(t, func(c *mysql.Config) { c.DBName = name }),
 		sessions: `SELECT COUNT(*) FROM information_schema.processlist WHERE user = '` + name + `'`,
 		release:  `ROLLBACK; UNLOCK TABLES`,

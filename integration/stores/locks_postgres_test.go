@@ -18,7 +18,7 @@ func TestPostgresLocks(t *testing.T) {
 	)
 	rows := func(kind string) string { return `BEGIN; SELECT FROM {t} WHERE kind = '` + kind + `' FOR UPDATE` }
 	// The server has no gap locks, but uncommitted rows are as invisible.
-	const newIDs = `sha256(int8send(6) || ('create' || i)::bytea) FROM generate_series(60, 999) AS i ON CONFLICT DO NOTHING`
+	const newIDs = `sha256(int8send(6) || ('create' || i)::bytea) FROM generate_series(50, 999) AS i ON CONFLICT DO NOTHING`
 	checkLocks(t, []lockCase{
 		{"states read-only", "", index, "", needWrites},
 		{"states exclusive", "", exclusive, "", needStates},

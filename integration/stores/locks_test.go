@@ -81,7 +81,7 @@ func checkLock(t *testing.T, c lockCase, d lockDatabase) {
 		waiter.Go(func() { runStatements(t, d.admin, strings.ReplaceAll(c.waiter, "{t}", table)) })
 	}
 	peak := 0
-	for end := time.Now().Add(lockTime); time.Now().Before(end); <-time.After(200 * time.Millisecond) {
+	for end := time.Now().Add(lockTime); time.Now().Before(end); <-time.After(500 * time.Millisecond) {
 		var n int
 		must(t, d.admin.QueryRow(d.sessions).Scan(&n))
 		peak = max(peak, n)
@@ -147,7 +147,7 @@ func startLockLoad(t *testing.T, store fullStore) *lockLoad {
 	t.Cleanup(l.stop)
 	for name, send := range flows {
 		requests.Go(func() {
-			for n := 0; pause(running, 100*time.Millisecond); n++ {
+			for n := 0; pause(running, 200*time.Millisecond); n++ {
 				requests.Go(func() { l.record(name, func(ctx context.Context) error { return send(ctx, n) }) })
 			}
 		})
