@@ -69,7 +69,8 @@ func (a *Activation) deliver(ctx context.Context, h *Handler, fn Func) (failure 
 	}
 	began := time.Now()
 	defer func() { // also after runtime.Goexit
-		a.slow = time.Since(began) >= turnLength
+		r.Took = time.Since(began)
+		a.slow = r.Took >= turnLength
 		if !a.endDelivery(caller) {
 			a.pool.abandoned.remove(d)
 			failure = commit.ErrRevoked

@@ -143,6 +143,9 @@ type Run struct {
 
 	Messages []store.Message
 
+	// Took is the duration of the handler of a message or an alarm.
+	Took time.Duration
+
 	Delivery bool // the handler is that of a message or an alarm
 	RanAlarm bool // the key's alarm was due, and has succeeded
 	Repeated bool // Result is that of an earlier attempt, and no handler ran

@@ -1,6 +1,7 @@
 package commit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,6 +24,8 @@ type group struct {
 
 	setDocument bool // last.Document must be written
 	inDoubt     bool // a run follows an attempt in doubt
+
+	work time.Duration // of the handlers that a failed write would waste
 
 	// Set when the group is taken.
 	alarm   store.AlarmTime
@@ -122,6 +125,7 @@ func (c *storeCommitter) holdLocked(r *Run, write bool) {
 	}
 	if write {
 		g.write = true
+		g.work += r.Took
 		switch {
 		case inv.Store != "":
 			g.consume = append(g.consume, inv.Message)
@@ -262,7 +266,7 @@ func (c *storeCommitter) write(ctx context.Context, g *group) error {
 		w.SetDocument = true
 		w.Document = g.last.Document.JSON
 	}
-	version, err := c.mode.Client.Write(ctx, w)
+	version, err := c.persist(ctx, w, g.work)
 	if err != nil {
 		return err
 	}
@@ -275,4 +279,41 @@ func (c *storeCommitter) write(ctx context.Context, g *group) error {
 		c.mode.Sent(g.send)
 	}
 	return nil
+}
+
+// persist writes the result of some work. While the store fails, it repeats the write for up to a quarter of
+// that work's duration. The version check lets at most one attempt take effect.
+func (c *storeCommitter) persist(ctx context.Context, w store.Commit, work time.Duration) (uint64, error) {
+	const pause = time.Second
+	var inDoubt error // of an attempt that may have taken effect, and so may be the cause of a conflict
+	var giveUp time.Time
+	for {
+		version, err := c.mode.Client.Write(ctx, w)
+		switch {
+		case err == nil:
+			return version, nil
+		case errors.Is(err, protocol.ErrUnknownOutcome):
+			inDoubt = err
+		case !errors.Is(err, protocol.ErrStore):
+			return 0, cmp.Or(inDoubt, err)
+		}
+		if giveUp.IsZero() {
+			giveUp = time.Now().Add(work / 4)
+		}
+		if time.Until(giveUp) < pause || !c.mayRepeatAfter(ctx, pause) {
+			return 0, cmp.Or(inDoubt, err)
+		}
+	}
+}
+
+// mayRepeatAfter waits, and then reports whether the activation is still alive, and still has the same database.
+func (c *storeCommitter) mayRepeatAfter(ctx context.Context, pause time.Duration) bool {
+	select {
+	case <-time.After(pause):
+	case <-ctx.Done():
+		return false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return !c.revoked && c.generation == c.mode.Client.Fence.Generation()
 }
