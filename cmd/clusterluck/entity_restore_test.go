@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"strings"
@@ -189,4 +190,41 @@ func TestPurgeCountsDeletedKeys(t *testing.T) {
 	script(t, n, cli.ExitOK, "entity purge customer", "purged 0 deleted keys")
 	script(t, n, cli.ExitOK, "entity purge customer --older-than 48h -o ndjson", `{"purged":1}`)
 	script(t, hostSamples(t, "b"), cli.ExitUsage, "entity purge sample", "has no Store")
+}
+
+func TestExportOfPendingMessages(t *testing.T) {
+	store := storetest.NewMemory()
+	from := hostBilling(t, node(t, "a"), store)
+	script(t, from, cli.ExitOK, "entity pause revenue\nentity set customer ada 0")
+	_, err := bookRevenue.CallWithID(t.Context(), from, "total", "id", 100)
+	if err := errors.Join(err, bookRevenue.Enqueue(t.Context(), store, "total", 5)); err != nil {
+		t.Fatal(err)
+	}
+	export := saveFile(t, wantSays(t, cli.ExitOK, append(to(from), "entity", "export", "--all", "--pending"), `"export":3`))
+	wantPaused(t, from, "revenue")
+
+	n := hostBilling(t, node(t, "b"), storetest.NewMemory())
+	script(t, n, cli.ExitUsage, "entity import --all --no-pause "+export, "nothing was imported")
+	script(t, n, cli.ExitOK, "entity import --all "+export, "2 written", "1 message: 1 written")
+	awaitRevenue(t, n, 105)
+	script(t, n, cli.ExitOK, "entity import revenue --from revenue "+export, "1 skipped")
+	wantPaused(t, n, "")
+	if sum, err := bookRevenue.CallWithID(t.Context(), n, "total", "id", 100); sum != 100 || err != nil {
+		t.Errorf("a repeated request got %d, %v, want its first reply", sum, err)
+	}
+	script(t, n, cli.ExitOK, "entity erase revenue total", "was erased")
+	awaitRevenue(t, n, 0)
+}
+
+func TestStoreOfAnEarlierRelease(t *testing.T) {
+	store := storetest.NewMemory()
+	for kind, key := range map[string]string{"$store": "id", "invoice": "1"} {
+		if _, err := store.Swap(t.Context(), kind, key, 0, []byte("AAAAAAAA")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	n := hostBilling(t, node(t, "a"), store)
+	script(t, n, cli.ExitDegraded, "entity export --all", `"invoice"`)
+	script(t, n, cli.ExitOK, "check", "entity upgrade-store")
+	script(t, n, cli.ExitOK, "entity upgrade-store\nentity upgrade-store", "now have the current format", "no host uses the old format")
 }

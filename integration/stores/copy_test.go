@@ -6,9 +6,11 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/membership/entity/sqlitestore"
+	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 )
 
 // A backup has no write-ahead log, and so differs from the file itself.
@@ -45,5 +47,26 @@ func wantUnsealedCopy(t *testing.T, from entity.Store) {
 	got, err := entity.CopyStore(t.Context(), entity.CopyConfig{From: from, To: to, Logger: slog.New(slog.DiscardHandler)})
 	if want := (entity.CopyStats{States: 1, Unsealed: true}); got != want || err != nil {
 		t.Errorf("CopyStore = %v, %v, want %v", got, err, want)
+	}
+}
+
+func TestSQLiteCopyFailsBesideAnOpenEnqueue(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for each attempt to seal")
+	}
+	t.Parallel()
+	from, db := openSQLite(t, newFile(t))
+	tx, err := db.Begin()
+	must(t, err)
+	defer tx.Rollback()
+	checkCopyBesideAnOpenEnqueue(t, from, from.In(tx))
+}
+
+func checkCopyBesideAnOpenEnqueue(t *testing.T, from entity.Store, inTx entity.Enqueuer) {
+	t.Helper()
+	must(t, greet.Enqueue(t.Context(), from.(entity.Enqueuer), "committed", ""))
+	must(t, greet.Enqueue(t.Context(), inTx, "open", ""))
+	if got, err := entity.CopyStore(t.Context(), entity.CopyConfig{From: from, To: storetest.NewMemory(), StoreTimeout: time.Second}); err == nil {
+		t.Errorf("the copy has succeeded with %v", got)
 	}
 }

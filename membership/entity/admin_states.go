@@ -2,6 +2,7 @@ package entity
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -70,11 +71,24 @@ func (a Admin) Set(ctx context.Context, kind, key string, state any) error {
 }
 
 // Delete deletes the state of a key and its alarm, and reports whether it had a state. It otherwise works
-// as [Admin.Set] does. A later call or message starts the key again from the zero state. In memory mode,
+// as [Admin.Set] does. A later call or message starts the key again from the zero state. The key keeps
+// its request IDs without their replies; see also [Admin.Erase]. In memory mode,
 // the error wraps [ErrIncomplete] if the key has no state and its previous owner is down.
 func (a Admin) Delete(ctx context.Context, kind, key string) (found bool, err error) {
 	r, err := a.do(ctx, admin.DeleteEvent, admin.Request{Kind: kind, Key: []byte(key)})
 	return r.Found, err
+}
+
+// Erase is like [Admin.Delete], and also removes the key's other data: the waiting, delayed and parked messages to
+// it, their errors and those of its alarms, and its kept replies. No handler that is running can bring the key back.
+// Erase reports whether there was a state or a message. After an error, repeat it.
+//
+// The key's name stays in the store until [Admin.Purge], and so do hashes of its request IDs until they expire. Erase
+// does not reach the messages that the key has sent to others, and a later call or message creates it again. To find
+// all messages, it needs a [QueueEditor].
+func (a Admin) Erase(ctx context.Context, kind, key string) (found bool, err error) {
+	r, err := a.do(ctx, admin.EraseEvent, admin.Request{Kind: kind, Key: []byte(key)})
+	return r.Count > 0, err
 }
 
 // ImportOptions customizes [Admin.Import]. The zero value overwrites nothing.
@@ -98,6 +112,10 @@ type Imported struct {
 // only the keys that have no state, and disturbs no other, so it can be repeated after an interruption. If a
 // key occurs twice, the items apply in order. To import a stream, pass a few hundred items at a time.
 //
+// The state of an item may be an [Exported]. Messages need the kind to stay paused until all are imported. Without
+// o.Overwrite they fail with [ErrExists] in the store that they came from, and in one that has imported messages
+// from there before this pause, because they may have taken effect.
+//
 // Import returns a result for each item. If it returns an error, as when the kind has no host, the results
 // cover only the first items, and some of the others may have been written.
 func (a Admin) Import(ctx context.Context, kind string, items []Item[any], o ImportOptions) ([]Imported, error) {
@@ -113,12 +131,12 @@ func (a Admin) write(ctx context.Context, q admin.Request, items []Item[any]) ([
 	results := make([]Imported, 0, len(items))
 	for len(results) < len(items) {
 		var refused error
-		q.States, refused = nextBatch(items[len(results):])
+		q.States, refused = nextBatch(q.Kind, items[len(results):])
 		if refused != nil {
 			results = append(results, Imported{Err: refused})
 			continue
 		}
-		r, err := admin.Client(a).Do(ctx, admin.SetEvent, q)
+		r, err := admin.Client(a).Do(ctx, importEvent(q.States), q)
 		if errors.Is(err, transport.ErrTooLarge) && len(q.States) == 1 {
 			results = append(results, Imported{Err: fmt.Errorf("%w: %v", ErrStateTooLarge, err)})
 			continue
@@ -136,18 +154,25 @@ func (a Admin) write(ctx context.Context, q admin.Request, items []Item[any]) ([
 	return results, nil
 }
 
-// nextBatch encodes as many of the first items as fit in one request, and have distinct keys. It returns an
-// error if the first item cannot be sent.
-func nextBatch(items []Item[any]) (batch []admin.NewState, _ error) {
+// nextBatch encodes as many of the first items as fit in one request, with distinct keys for states and one
+// source for messages. It returns an error if the first item cannot be sent.
+func nextBatch(kind string, items []Item[any]) (batch []admin.NewState, _ error) {
 	const maxBytes = MaxStateSize / 2
 	keys, size := make(map[string]bool), 0
+	var source string // of the messages
 	for _, item := range items[:min(len(items), MaxAdminRows)] {
-		s, err := newState(item)
+		s, err := newState(kind, item)
 		if err != nil && len(batch) == 0 {
 			return nil, err
 		}
-		size += len(s.Key) + len(s.State) + len(s.JSON)
-		if err != nil || keys[item.Key] || size > maxBytes && len(batch) > 0 {
+		size += len(s.Key) + len(s.State) + len(s.JSON) + len(s.IDs)
+		conflicts := keys[item.Key]
+		if m := s.Message; m != nil {
+			size += len(m.Body) + len(m.ID) + len(m.Method)
+			source = cmp.Or(source, m.Store)
+			conflicts = m.Store != source
+		}
+		if err != nil || conflicts || size > maxBytes && len(batch) > 0 {
 			break
 		}
 		keys[item.Key] = true
@@ -156,9 +181,12 @@ func nextBatch(items []Item[any]) (batch []admin.NewState, _ error) {
 	return batch, nil
 }
 
-func newState(item Item[any]) (admin.NewState, error) {
+func newState(kind string, item Item[any]) (admin.NewState, error) {
 	if err := CheckKey(item.Key); err != nil {
 		return admin.NewState{}, err
+	}
+	if x, ok := item.State.(Exported); ok {
+		return x.restore(kind, item.Key)
 	}
 	state, json, err := encodeInput(item.State)
 	switch {

@@ -92,6 +92,7 @@ func (h *Host) assemble(n *node, o options, program code, guard *actor.Guard) {
 	}
 	if o.hasHandlers {
 		h.admin.Pause = h.pause
+		h.admin.StoreID = h.mode.storeID()
 		h.admin.Format = h.mode.format()
 	}
 }

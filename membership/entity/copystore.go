@@ -19,7 +19,7 @@ const (
 	// copyLogInterval is the time between two reports of a copy's progress.
 	copyLogInterval = 5 * time.Second
 
-	// sealTries is the number of failed writes after which a source counts as read-only.
+	// sealTries is the number of attempts to seal a source.
 	sealTries = 3
 )
 
@@ -58,8 +58,8 @@ type CopyStats struct {
 // CopyStore holds a few MiB of rows at a time.
 //
 // It then seals the source: [Start] refuses a sealed store, and a host that is still running fails its
-// calls, until [UnsealStore] is called. A source that takes no writes stays unsealed, which
-// CopyStats.Unsealed reports.
+// calls, until [UnsealStore] is called. A source that was opened as read-only stays unsealed, which
+// CopyStats.Unsealed reports; nothing then keeps others from writing it.
 //
 // Last, it reads both stores again. If they differ, as when a host was still writing, it removes the
 // seal and fails. Until that check has passed, Start refuses the destination. After an error or a
@@ -254,7 +254,11 @@ func (e copyEnd) seal(ctx context.Context, before store.ID, copied digest) (Copy
 			break
 		}
 	}
-	if err := cmp.Or(ctx.Err(), e.verify(ctx, copied)); err != nil {
+	var blocked error
+	if refusal != nil && e.mayBeEnqueuing(refusal) {
+		blocked = fmt.Errorf("seal the source, which an open transaction may be writing: %w", refusal)
+	}
+	if err := cmp.Or(ctx.Err(), blocked, e.verify(ctx, copied)); err != nil {
 		if undo := store.SetSealed(context.WithoutCancel(ctx), e.own(), before.Sealed); undo != nil {
 			err = fmt.Errorf("%w; the source may still be sealed: %v", err, undo)
 		}
@@ -266,6 +270,13 @@ func (e copyEnd) seal(ctx context.Context, before store.ID, copied digest) (Copy
 		e.log.Warn("the source of the copy takes no writes, and is not sealed; make sure that no host uses it again", "err", refusal)
 	}
 	return stats, nil
+}
+
+// mayBeEnqueuing reports whether the cause of a failed seal may be the lock of an application's transaction, whose
+// message the copy cannot see yet.
+func (e copyEnd) mayBeEnqueuing(refusal error) bool {
+	_, joinsTransactions := e.BulkStore.(interface{ In(Execer) Enqueuer })
+	return joinsTransactions && !store.ReadOnly(e.BulkStore) || errors.Is(refusal, context.DeadlineExceeded)
 }
 
 // verify returns an error unless the store holds exactly the rows that were copied.

@@ -3,6 +3,7 @@ package entity
 import (
 	"context"
 	"fmt"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
@@ -47,4 +48,70 @@ func (p storePages) Purge(ctx context.Context, cursor string, age time.Duration)
 		return 0, "", fmt.Errorf("%w: %v", ErrStore, err)
 	}
 	return purged, next, nil
+}
+
+func (p storePages) EnableDocuments(ctx context.Context) error {
+	documents, ok := p.store.(DocumentStore)
+	if !ok {
+		return fmt.Errorf("%w: Store of type %T is not a DocumentStore", ErrConfig, p.store)
+	}
+	return documents.EnableDocuments(ctx)
+}
+
+func (p storePages) Records(ctx context.Context, cursor string, visit func(kind, key string, r store.Record)) (string, error) {
+	bulk, err := p.bulk()
+	if err != nil {
+		return "", err
+	}
+	page, next, err := bulk.ReadRecords(ctx, cursor)
+	if err != nil {
+		return "", fmt.Errorf("%w: %v", ErrStore, err)
+	}
+	wrapper, wraps := p.store.(TxStore)
+	wraps = wraps && embeds[BulkStore](p.store)
+	for _, r := range page {
+		if wraps { // it may translate the states, as by encrypting them
+			r.Record, err = wrapper.Fetch(ctx, r.Kind, r.Key)
+			if err != nil {
+				return "", fmt.Errorf("%w: %v", ErrStore, err)
+			}
+		}
+		visit(r.Kind, r.Key, store.Record(r.Record))
+	}
+	return next, nil
+}
+
+func (p storePages) Queue(ctx context.Context, cursor string) ([]store.Message, string, error) {
+	bulk, err := p.bulk()
+	if err != nil {
+		return nil, "", err
+	}
+	rows, next, err := bulk.ReadQueue(ctx, cursor)
+	if err != nil {
+		return nil, "", fmt.Errorf("%w: %v", ErrStore, err)
+	}
+	return internalMessages(rows), next, nil
+}
+
+func (p storePages) WriteQueue(ctx context.Context, messages []store.Message) error {
+	bulk, err := p.bulk()
+	if err != nil {
+		return err
+	}
+	var rows Rows
+	for _, m := range messages {
+		rows.Queue = append(rows.Queue, Message(m))
+	}
+	if err := bulk.WriteRows(ctx, rows); err != nil {
+		return fmt.Errorf("%w: %v", ErrUnknownOutcome, err)
+	}
+	return nil
+}
+
+func (p storePages) bulk() (BulkStore, error) {
+	bulk, ok := p.store.(BulkStore)
+	if !ok || p.translates && embeds[BulkStore](p.store) {
+		return nil, fmt.Errorf("%w: Store of type %T is not a BulkStore, or translates the rows of one", ErrConfig, p.store)
+	}
+	return bulk, nil
 }

@@ -148,3 +148,91 @@ func TestUpgradeStore(t *testing.T) {
 		}
 	}, storeMode)
 }
+
+// export returns the items that restore the kind.
+func (d *deployment) export(o entity.ExportOptions) (items []entity.Item[any], _ error) {
+	for x, err := range d.Export(d.t.Context(), []string{"plan"}, o) {
+		if err != nil {
+			return items, err
+		}
+		items = append(items, entity.Item[any]{Key: x.Key, State: x})
+	}
+	return items, nil
+}
+
+// restore pauses the kind and imports the items, each of which must have the given result.
+func (d *deployment) restore(items []entity.Item[any], want error) {
+	d.t.Helper()
+	d.must(d.Pause(d.t.Context(), "plan"))
+	results, err := d.Import(d.t.Context(), "plan", items, entity.ImportOptions{})
+	d.must(err)
+	for i, r := range results {
+		if !errors.Is(r.Err, want) {
+			d.t.Errorf("item %d, of the key %s: got the error %v, want %v", i, items[i].Key, r.Err, want)
+		}
+	}
+}
+
+func TestWholeExportRestoresWorkOnce(t *testing.T) {
+	withDeployment(t, func(t *testing.T, d *deployment) {
+		var ids lineLog
+		repeat := func() {
+			_, err := chargePlan.CallWithID(t.Context(), d.nodes[0], "stateless", "id", 0)
+			d.must(err)
+		}
+		d.beginBilling(&ids)
+		repeat()
+		ids.take("")
+		items, err := d.export(entity.ExportOptions{Pending: true, All: true})
+		d.must(err)
+		messages := slices.DeleteFunc(slices.Clone(items), func(i entity.Item[any]) bool { return i.State.(entity.Exported).Message == nil })
+		first := d.finishBilling(&ids)
+		if _, err := d.export(entity.ExportOptions{Pending: true}); err == nil {
+			t.Error("the messages of a kind that is not paused were exported")
+		}
+		d.restore(messages, entity.ErrExists)
+
+		d.stop()
+		d.store = storetest.NewMemory()
+		deploy(d, billings(&ids))
+		d.restore(items[:len(items)-1], nil) // as if it were interrupted
+		d.restore(items, nil)
+		repeat()
+		if !slices.Equal(first, d.finishBilling(&ids)) {
+			t.Error("the work ran with other IDs")
+		}
+		d.restore(messages, entity.ErrExists)
+		d.restore([]entity.Item[any]{{Key: "another", State: messages[0].State}}, entity.ErrBadState)
+	}, storeMode)
+}
+
+func TestExportOfStatesKeepsTheIDsOfAlarms(t *testing.T) {
+	withDeployment(t, func(t *testing.T, d *deployment) {
+		var ids lineLog
+		d.beginBilling(&ids)
+		items, err := d.export(entity.ExportOptions{})
+		d.must(err)
+		first := d.finishBilling(&ids)
+		d.restore(items, nil)
+		d.must(d.Resume(t.Context(), "plan"))
+		elapse(10 * time.Second)
+		again := ids.take("")
+		if len(again) != 12*5 || slices.ContainsFunc(again, func(id string) bool { return !slices.Contains(first, id) }) {
+			t.Errorf("got %d runs, want 60 with their earlier IDs", len(again))
+		}
+	}, storeMode)
+}
+
+func TestWholeExportWaitsForARunningHandler(t *testing.T) {
+	withDeployment(t, func(t *testing.T, d *deployment) {
+		deploy(d, timetables(1, func(int) error { elapse(30 * time.Second); return nil }))
+		d.setTime("k", 0, 0)
+		elapse(time.Second)
+		d.must(d.Pause(t.Context(), "plan"))
+		if _, err := d.export(entity.ExportOptions{Pending: true, Wait: 10 * time.Second}); !errors.Is(err, entity.ErrIncomplete) {
+			t.Errorf("during the run: got the error %v", err)
+		}
+		_, err := d.export(entity.ExportOptions{Pending: true})
+		d.must(err)
+	}, storeMode)
+}

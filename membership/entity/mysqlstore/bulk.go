@@ -44,11 +44,20 @@ func scanRecord(rows *sql.Rows, r *entity.StoredRecord) error {
 	return err
 }
 
-// ReadQueue implements [entity.BulkStore].
+// ReadQueue implements [entity.BulkStore]. In a sealed store it waits for the open transactions that have
+// enqueued a message, because not all of them lock the seal.
 func (s *Store) ReadQueue(ctx context.Context, cursor string) (page []entity.Message, next string, err error) {
+	sealed, err := storage.Sealed(ctx, s)
+	if err != nil {
+		return nil, "", err
+	}
+	lock := ""
+	if sealed && !s.readOnly {
+		lock = ` LOCK IN SHARE MODE`
+	}
 	sh := s.shards.all()[0] // the gateway merges the rows of all shards
 	rows, err := read(ctx, sh, current(func(c conn) ([]queued, error) {
-		return query(c, scanQueued, `SELECT `+queuedColumns+` FROM {queue} WHERE id > ? ORDER BY id LIMIT ?`, []byte(cursor), storage.BulkRows)
+		return query(c, scanQueued, `SELECT `+queuedColumns+` FROM {queue} WHERE id > ? ORDER BY id LIMIT ?`+lock, []byte(cursor), storage.BulkRows)
 	}))
 	if len(rows) == 0 {
 		return nil, "", wrap("read queue", err)

@@ -40,9 +40,10 @@ type Config struct {
 // its tables. It is safe for concurrent use.
 type Store struct {
 	*native
-	engine *engine
-	shards *shardMap
-	schema *storage.SchemaWatch
+	readOnly bool // Config.AllowReadOnly was needed to open it
+	engine   *engine
+	shards   *shardMap
+	schema   *storage.SchemaWatch
 
 	identified atomic.Bool // the record of the store's ID is known to exist
 }

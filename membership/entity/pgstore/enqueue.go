@@ -172,12 +172,20 @@ func (s enqueueStatements) insertMany(messages []entity.Message) storage.Insert 
 
 // awaitEnqueues returns when the transactions that are now writing the queue have ended. It polls, because
 // a request for the table's lock would block all later writers.
+//
+// In a sealed store it also waits for those that have a snapshot, in which a later Enqueue may not see the seal.
 func (s *TxStore) awaitEnqueues(ctx context.Context) error {
 	const interval = 100 * time.Millisecond
+	sealed, err := storage.Sealed(ctx, s)
+	if err != nil {
+		return err
+	}
 	writers := func() ([]string, error) {
 		return storage.QueryAll(ctx, s.pool, storage.ScanValue[string], `SELECT virtualtransaction FROM pg_locks
 			WHERE relation = to_regclass($1) AND mode = 'RowExclusiveLock'
-			AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`, s.table.quoted("_queue"))
+			AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
+			OR $2::boolean AND locktype = 'virtualxid' AND pid IN (SELECT pid FROM pg_stat_activity
+				WHERE datname = current_database() AND usesysid IS NOT NULL AND backend_xmin IS NOT NULL)`, s.table.quoted("_queue"), sealed)
 	}
 	open, err := writers()
 	if err != nil {

@@ -12,6 +12,9 @@ import (
 	"github.com/clusterluck/clusterluck/transport/wire"
 )
 
+// maxTrailer limits the value at the end of a stream, which may be a page of an export.
+const maxTrailer = 256 << 20
+
 // A Client sends requests to the gateway of one node.
 type Client struct {
 	Kernel genserver.Kernel
@@ -61,7 +64,7 @@ func (c Client) stream(ctx context.Context, event string, q Request, trailer any
 	if err != nil {
 		return err
 	}
-	rest, err := io.ReadAll(io.LimitReader(in, protocol.BatchBytes))
+	rest, err := io.ReadAll(io.LimitReader(in, maxTrailer))
 	if err != nil || wire.Unmarshal(rest, trailer) != nil {
 		return protocol.ErrScanCut
 	}

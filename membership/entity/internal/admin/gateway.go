@@ -68,6 +68,10 @@ func (g *Gateway) Init(_ context.Context, s *genserver.Server) error {
 	g.handle(s, ResumeEvent, g.toAllTimed, (*Host).handleResume)
 	g.handle(s, PurgeEvent, g.toPurger, (*Host).handlePurge)
 	g.handle(s, FormatEvent, g.toAllCurrent, (*Host).handleFormat)
+	g.handle(s, EraseEvent, g.toAllThenOwner, (*Host).handleErase)
+	g.handle(s, QuietEvent, g.toAll, (*Host).handleQuiet)
+	g.handle(s, RestoreEvent, g.toOwners, (*Host).handleSet)
+	genserver.HandleStream(s, ExportEvent, g.handleExport)
 	genserver.HandleStream(s, ScanPageEvent, g.handleScanPage)
 	genserver.HandleStream(s, protocol.ScanEvent, g.handleScan)
 	return nil
@@ -85,7 +89,11 @@ func (g *Gateway) handle(s *genserver.Server, event string, forward forwarder, l
 		if err := q.validate(event); err != nil {
 			return Reply{}, err
 		}
-		if q.Local {
+		allKinds := q.Kind == "" || event == EraseEvent && !q.AtOwner
+		switch {
+		case q.Local && allKinds:
+			return g.serveAll(ctx, q, local)
+		case q.Local:
 			return g.serveLocal(ctx, q, local)
 		}
 		q.Local = true
@@ -105,15 +113,16 @@ func (g *Gateway) handle(s *genserver.Server, event string, forward forwarder, l
 }
 
 func (g *Gateway) serveLocal(ctx context.Context, q Request, local hostHandler) (Reply, error) {
-	hosts := g.localHosts()
-	if h := hosts[q.Kind]; h != nil {
-		return local(h, ctx, q)
-	}
-	if q.Kind != "" {
+	h := g.localHosts()[q.Kind]
+	if h == nil {
 		return Reply{}, protocol.ErrNotHosted
 	}
-	var all Reply // an empty kind selects all hosts
-	for _, h := range hosts {
+	return local(h, ctx, q)
+}
+
+// serveAll passes a request to the local hosts of all kinds, and merges their replies.
+func (g *Gateway) serveAll(ctx context.Context, q Request, local hostHandler) (all Reply, _ error) {
+	for _, h := range g.localHosts() {
 		r, err := local(h, ctx, q)
 		if err != nil {
 			return all, err

@@ -45,8 +45,9 @@ type Host struct {
 	Profile *hotkeys.Profile
 	Pause   *pause.Switch // nil for a kind without handlers
 
-	// Format is that of the store. It is nil unless the kind has both a store and handlers.
-	Format *store.Format
+	// StoreID and Format describe the store. They are zero unless the kind has both a store and handlers.
+	StoreID string
+	Format  *store.Format
 
 	// Delayed returns the next delayed messages to the kind.
 	Delayed func(ctx context.Context, limit int) ([]store.Message, error)
@@ -270,11 +271,11 @@ func (h *Host) handleDropMessages(ctx context.Context, q Request) (r Reply, err 
 	if q.AtOwner {
 		h.preemptElsewhere(key)
 		err = h.hold(ctx, key, func(commit.Committer) (err error) {
-			r.Count, err = h.Outbox.DropMessages(ctx, key, true)
+			r.Count, err = h.Outbox.DropMessages(ctx, h.Kind, key, true)
 			return err
 		})
 	} else {
-		r.Count, err = h.Outbox.DropMessages(ctx, key, false)
+		r.Count, err = h.Outbox.DropMessages(ctx, h.Kind, key, false)
 	}
 	if r.Count > 0 {
 		h.Log.Warn("an operator dropped the messages to an entity", "key", key, "messages", r.Count)

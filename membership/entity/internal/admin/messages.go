@@ -74,6 +74,9 @@ type Request struct {
 	Age    time.Duration `cbor:"21,keyasint,omitempty"` // of the deleted keys to purge
 
 	Position Position `cbor:"30,keyasint,omitzero"` // of a rewrite
+
+	Part  Part     `cbor:"40,keyasint,omitempty"` // of an export
+	Kinds []string `cbor:"41,keyasint,omitempty"`
 }
 
 // A NewState is the state for one key, either encoded or as JSON. If it has both, JSON is an edit of State.
@@ -81,6 +84,10 @@ type NewState struct {
 	Key   []byte `cbor:"1,keyasint,omitempty"`
 	State []byte `cbor:"2,keyasint,omitempty"`
 	JSON  []byte `cbor:"3,keyasint,omitempty"`
+
+	// An export adds an encoded dedup.Meta, or has a message to the key instead of a state.
+	IDs     []byte           `cbor:"4,keyasint,omitempty"`
+	Message *ExportedMessage `cbor:"5,keyasint,omitempty"`
 }
 
 // A SetResult is the result for one [NewState].
@@ -115,6 +122,10 @@ type Reply struct {
 	Schema     Schema     `cbor:"30,keyasint,omitzero"`
 	Listed     []NewState `cbor:"31,keyasint,omitempty"` // with only their keys
 	NextCursor []byte     `cbor:"32,keyasint,omitempty"`
+
+	Exported []ExportedRow `cbor:"40,keyasint,omitempty"`
+	Kinds    []string      `cbor:"41,keyasint,omitempty"` // all that have a state or a message in the page
+	Store    string        `cbor:"42,keyasint,omitempty"`
 }
 
 // withError returns r with err, which may be nil, as its outcome.
@@ -171,9 +182,9 @@ func (q Request) validate(event string) error {
 		return fmt.Errorf("%w: invalid kind name %.64q", transport.ErrBadRequest, q.Kind)
 	case event == PurgeEvent && q.Age < MinPurgeAge:
 		return fmt.Errorf("%w: got an age of %v, want at least %v", transport.ErrBadRequest, q.Age, MinPurgeAge)
-	case (event == SetEvent || event == RewriteEvent) && (len(q.States) < 1 || len(q.States) > MaxRows):
+	case (event == SetEvent || event == RestoreEvent || event == RewriteEvent) && (len(q.States) < 1 || len(q.States) > MaxRows):
 		return fmt.Errorf("%w: got %d states, want 1 to %d", transport.ErrBadRequest, len(q.States), MaxRows)
-	case event == GetEvent || event == CallEvent || event == DeleteEvent || event == DropMessagesEvent:
+	case event == GetEvent || event == CallEvent || event == DeleteEvent || event == EraseEvent || event == DropMessagesEvent:
 		return protocol.CheckKey(string(q.Key))
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 	"io"
 	"maps"
 	"math/rand/v2"
@@ -24,6 +25,12 @@ import (
 type Pages interface {
 	Scan(ctx context.Context, cursor string, visit protocol.Visitor) (next string, err error)
 	Purge(ctx context.Context, cursor string, age time.Duration) (purged int, next string, err error)
+	EnableDocuments(ctx context.Context) error
+
+	// These cover all kinds of the store. Their errors wrap ErrConfig if it cannot do that.
+	Records(ctx context.Context, cursor string, visit func(kind, key string, r store.Record)) (next string, err error)
+	Queue(ctx context.Context, cursor string) (rows []store.Message, next string, err error)
+	WriteQueue(ctx context.Context, rows []store.Message) error
 }
 
 // ScanKind visits the states of a kind in either mode, for a caller that has no store. Like a call, it

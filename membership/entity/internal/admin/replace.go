@@ -47,7 +47,14 @@ type Program interface {
 
 // handleSet writes the states of a request, each with its own result.
 func (h *Host) handleSet(ctx context.Context, q Request) (Reply, error) {
-	results := forStates(q.States, func(s NewState) (bool, error) { return h.set(ctx, s, q) })
+	restoreMessages := sync.OnceValue(func() error { return h.restoreMessages(ctx, q) })
+	results := forStates(q.States, func(s NewState) (bool, error) {
+		if s.Message == nil {
+			return h.set(ctx, s, q)
+		}
+		err := restoreMessages()
+		return err == nil, err
+	})
 	if q.Single && results[0].Written {
 		h.Log.Warn("an operator set the state of an entity", "key", string(q.States[0].Key))
 	}
@@ -83,7 +90,13 @@ func (h *Host) set(ctx context.Context, s NewState, q Request) (written bool, er
 			return false, err
 		}
 	}
-	if len(state) == 0 {
+	ids, err := dedup.ParseMeta(s.IDs)
+	switch {
+	case err != nil:
+		return false, err
+	case ids.HasRequests() && h.Format == nil:
+		return false, fmt.Errorf("%w: only a kind with a Store and Handlers can keep request IDs", protocol.ErrBadState)
+	case len(state) == 0 && !ids.HasRequests():
 		return false, fmt.Errorf("%w: the state is empty", protocol.ErrBadState)
 	}
 	alarms, err := h.Program.CheckState(key, state)
@@ -95,21 +108,26 @@ func (h *Host) set(ctx context.Context, s NewState, q Request) (written bool, er
 		h.preemptElsewhere(key)
 	}
 	// An import that writes nothing must not stop the entities that are in use.
-	if held, active, _ := h.Table.Peek(key); active && !q.Overwrite {
+	if held, active, _ := h.Table.Peek(key); active && !q.Overwrite && !ids.HasRequests() {
 		if old, err := h.States.committed(ctx, key, held); err == nil && len(old.State) > 0 {
 			return false, keep(old.State, state)
 		}
 	}
 	err = h.withState(ctx, key, func(c commit.Committer, old commit.Snapshot) error {
-		if len(old.State) > 0 && !q.Overwrite {
-			return keep(old.State, state)
+		next := restored(old, state, alarms, ids.Occurrences)
+		// An import deletes no state, even for a key that had only request IDs.
+		stays := len(old.State) > 0 && (!q.Overwrite || len(state) == 0)
+		if stays {
+			if err := keep(old.State, state); err != nil || !ids.HasRequests() {
+				return err
+			}
+			next = old
 		}
-		next := restored(old, state, alarms)
 		if q.Single {
 			next = h.successor(key, old, state, alarms)
 		}
-		err := h.replace(ctx, c, key, next)
-		written = err == nil
+		err := h.replace(ctx, c, key, next, func(m *dedup.Meta) { m.RestoreRequests(&ids) })
+		written = err == nil && !stays
 		return err
 	})
 	return written, err
@@ -135,7 +153,7 @@ func (h *Host) handleDelete(ctx context.Context, q Request) (r Reply, err error)
 			return nil
 		}
 		r.Found = true
-		return h.replace(ctx, c, key, h.successor(key, old, nil, alarms))
+		return h.replace(ctx, c, key, h.successor(key, old, nil, alarms), (*dedup.Meta).EraseRequestReplies)
 	})
 	if err != nil {
 		return Reply{}, err
@@ -147,12 +165,12 @@ func (h *Host) handleDelete(ctx context.Context, q Request) (r Reply, err error)
 }
 
 // replace commits s with its document.
-func (h *Host) replace(ctx context.Context, c commit.Committer, key string, s commit.Snapshot) (err error) {
+func (h *Host) replace(ctx context.Context, c commit.Committer, key string, s commit.Snapshot, edit func(*dedup.Meta)) (err error) {
 	s.Document, err = h.Program.DocumentOf(key, s.State)
 	if err != nil {
 		return err
 	}
-	return c.Replace(ctx, s)
+	return c.Replace(ctx, s, edit)
 }
 
 // successor returns the snapshot that replaces old with a state that has the given alarms. As after a
@@ -171,11 +189,13 @@ func (h *Host) successor(key string, old commit.Snapshot, state []byte, alarms [
 
 // restored is like successor for an import. Its alarms are not new: they may have run since the export, and
 // must then have the same Tx.ID again. So must those that they schedule.
-func restored(old commit.Snapshot, state []byte, alarms []store.AlarmTime) commit.Snapshot {
+func restored(old commit.Snapshot, state []byte, alarms []store.AlarmTime, exported dedup.Occurrences) commit.Snapshot {
 	next := old
 	next.State = state
 	next.SetAlarms(alarms)
-	next.Occurrences.Fired = 0
+	if !bytes.Equal(old.State, state) || !exported.IsZero() {
+		next.Occurrences = exported
+	}
 	return next
 }
 

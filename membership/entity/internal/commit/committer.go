@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership/entity/internal/dedup"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/flow"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
@@ -56,8 +57,11 @@ type Committer interface {
 	Fence(ctx context.Context, s Snapshot) (version uint64, err error)
 
 	// Replace commits s without a run, after Load, even if that could not read the metadata. It keeps the
-	// receipts, and ends the backoff of the alarm.
-	Replace(ctx context.Context, s Snapshot) error
+	// receipts, to which it applies edit, and ends the backoff of the alarm.
+	Replace(ctx context.Context, s Snapshot, edit func(*dedup.Meta)) error
+
+	// Erase is like Replace for a snapshot without a state. It leaves no reply, and no error of the alarm.
+	Erase(ctx context.Context, s Snapshot) error
 
 	// Wait blocks until no reply is held.
 	Wait()

@@ -23,6 +23,7 @@ type group struct {
 	bytes    int // of send
 
 	setDocument bool // last.Document must be written
+	unschedule  bool // the alarm's row is deleted, whatever alarms the key has
 	inDoubt     bool // a run follows an attempt in doubt
 
 	work time.Duration // of the handlers that a failed write would waste
@@ -212,7 +213,9 @@ func (c *storeCommitter) sealLocked(g *group) {
 		return
 	}
 	c.meta.Trim(time.Now())
-	g.alarm = c.rowAlarmLocked(&g.last)
+	if !g.unschedule {
+		g.alarm = c.rowAlarmLocked(&g.last)
+	}
 	g.last.SaveAlarms(&c.meta)
 	c.meta.Alarm = g.alarm
 	c.sealDocumentLocked(g)

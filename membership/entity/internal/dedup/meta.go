@@ -115,19 +115,25 @@ func (m *Meta) DropResult(client, seq uint64) {
 	}
 }
 
-// DataExpiry returns the time from which [Meta.Trim] leaves no request, and no result that holds data, or 0 if
-// there is none. A result of one byte after its tag, such as a boolean or an empty struct, does not count.
+// DataExpiry returns the time from which [Meta.Trim] leaves no result that holds data. If there is none, it
+// returns the time from which Trim leaves no request, or 0.
 func (m *Meta) DataExpiry() (at store.AlarmTime) {
 	for _, s := range m.sessions {
-		if slices.ContainsFunc(s.Receipts, func(r receipt) bool { return len(r.Result) > 2 }) {
+		if slices.ContainsFunc(s.Receipts, func(r receipt) bool { return holdsData(r.Result) }) {
 			at = max(at, store.AlarmTimeOf(time.UnixMicro(s.Written).Add(sessionTTL)))
 		}
+	}
+	if at != 0 && !slices.ContainsFunc(m.requests, func(r request) bool { return holdsData(r.Result) }) {
+		return at
 	}
 	for _, r := range m.requests {
 		at = max(at, r.Expires)
 	}
 	return at
 }
+
+// holdsData reports false for a result of one byte after its tag, such as a boolean or an empty struct.
+func holdsData(result []byte) bool { return len(result) > 2 }
 
 // Trim drops old sessions and requests, and then enforces maxReceiptBytes: first it drops the oldest results,
 // and then the oldest sessions. Refusing calls instead would let one caller block the key.

@@ -53,9 +53,9 @@ type Outbox interface {
 	// RetryFailed is like Retry for every row of the kind that has failed and is not running, and counts them.
 	RetryFailed(ctx context.Context, reader bool) (int, error)
 
-	// DropMessages deletes the messages to a key of the kind, and counts them. Only the key's owner
+	// DropMessages deletes the messages to a key, and counts them. Only the key's owner
 	// changes the rows that all hosts share.
-	DropMessages(ctx context.Context, key string, owner bool) (int, error)
+	DropMessages(ctx context.Context, kind, key string, owner bool) (int, error)
 }
 
 // A Scheduler is the part of a host that takes rows from a store; see package scheduler.

@@ -83,7 +83,10 @@ func (o *Store) RetryFailed(ctx context.Context, reader bool) (int, error) {
 }
 
 // DropMessages implements [Outbox].
-func (o *Store) DropMessages(ctx context.Context, key string, owner bool) (int, error) {
+func (o *Store) DropMessages(ctx context.Context, kind, key string, owner bool) (int, error) {
+	if kind != o.Kind { // only the hosts of that kind hold its rows
+		return 0, nil
+	}
 	defer o.ForgetMessages(key) // after the deletion, or the host could take the rows again
 	if !owner {
 		return 0, nil

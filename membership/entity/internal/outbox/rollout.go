@@ -86,9 +86,9 @@ func (a Adopting) RetryFailed(ctx context.Context, reader bool) (int, error) {
 }
 
 // DropMessages implements [Outbox].
-func (a Adopting) DropMessages(ctx context.Context, key string, owner bool) (int, error) {
-	adopted, _ := a.Adopted.DropMessages(ctx, key, owner) // it cannot fail
-	n, err := a.Outbox.DropMessages(ctx, key, owner)
+func (a Adopting) DropMessages(ctx context.Context, kind, key string, owner bool) (int, error) {
+	adopted, _ := a.Adopted.DropMessages(ctx, kind, key, owner) // it cannot fail
+	n, err := a.Outbox.DropMessages(ctx, kind, key, owner)
 	return adopted + n, err
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"reflect"
+	"strings"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
@@ -17,6 +18,12 @@ const (
 	IDKind = store.OwnKind
 	IDKey  = store.IDKey
 )
+
+// Sealed reports whether entity.CopyStore has sealed s.
+func Sealed(ctx context.Context, s entity.Store) (bool, error) {
+	id, _, err := s.Load(ctx, IDKind, IDKey)
+	return strings.HasPrefix(string(id), store.SealPrefix), err
+}
 
 // ClosedCondition is an SQL condition that holds for the record of a store's ID if [ErrClosed] applies.
 // The function returns the literal of a byte string.

@@ -9,8 +9,9 @@ import (
 // Native connects one of this module's stores to the hosts in its process. The store embeds it under an
 // unexported alias, and calls [Bind]. It has no exported method, so it adds nothing to the store's API.
 type Native struct {
-	owner any
-	table Table
+	owner    any
+	table    Table
+	readOnly bool
 
 	listeners sync.Map // of *listener
 }
@@ -29,6 +30,15 @@ func (n *Native) nativePart() *Native { return n }
 func Bind(n *Native, owner any, t Table) {
 	n.owner = owner
 	n.table = t
+}
+
+// SetReadOnly records whether the store was opened on a database that it cannot write.
+func SetReadOnly(n *Native, readOnly bool) { n.readOnly = readOnly }
+
+// ReadOnly returns the value of [SetReadOnly] for one of this module's stores, or for a wrapper that embeds one.
+func ReadOnly(s any) bool {
+	e, ok := s.(embedder)
+	return ok && e.nativePart().readOnly
 }
 
 // A Forwarder is a test's wrapper that keeps its hosts on the [Table] of the store inside it. Its methods

@@ -18,7 +18,7 @@ const (
 // BelongsInCopy reports whether a record of [OwnKind] describes a kind, as its pause and its errors do, rather
 // than one database.
 func BelongsInCopy(key string) bool {
-	return strings.HasPrefix(key, pausePrefix) || strings.HasPrefix(key, errorsPrefix)
+	return strings.HasPrefix(key, pausePrefix) || strings.HasPrefix(key, errorsPrefix) || strings.HasPrefix(key, restoredPrefix)
 }
 
 // ReadPause reports whether the delivery to a kind is paused, and whether an operator has ever decided that.

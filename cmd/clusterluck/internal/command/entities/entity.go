@@ -28,12 +28,12 @@ entity kinds.`,
 		Example: "  clusterluck entity kinds\n  clusterluck entity top\n  clusterluck entity get cart user:42",
 		Args:    cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			return cli.Usagef("missing subcommand: kinds, top, get, call, set, delete, keys, export, import, rewrite, purge, upgrade-store, queue, retry, drop, pause or resume")
+			return cli.Usagef("missing subcommand: kinds, top, get, call, set, delete, erase, keys, export, import, rewrite, purge, upgrade-store, queue, retry, drop, pause or resume")
 		},
 	}
 	cmd.AddCommand(newEntityKindsCommand(e), newEntityTopCommand(e), newEntityGetCommand(e), newEntityCallCommand(e),
 		newEntitySetCommand(e), newEntityDeleteCommand(e), newEntityKeysCommand(e), newEntityExportCommand(e), newEntityImportCommand(e),
-		newEntityRewriteCommand(e), newEntityPurgeCommand(e), newEntityUpgradeStoreCommand(e),
+		newEntityEraseCommand(e), newEntityRewriteCommand(e), newEntityPurgeCommand(e), newEntityUpgradeStoreCommand(e),
 		newEntityQueueCommand(e), newEntityRetryCommand(e), newEntityDropCommand(e), newEntityPauseCommand(e), newEntityResumeCommand(e))
 	return cmd
 }

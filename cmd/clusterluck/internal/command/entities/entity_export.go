@@ -4,11 +4,17 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"iter"
+	"os"
+	"os/signal"
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -27,7 +33,7 @@ command fails if keys move meanwhile; run it again after clusterluck wait --sett
 the keys of a host that is down are missing.`
 
 func newEntityExportCommand(e *app.Env) *cobra.Command {
-	var all bool
+	var o entity.ExportOptions
 	cmd := &cobra.Command{
 		Use:   "export {KIND... | --all}",
 		Short: "print every key of some kinds with its state",
@@ -35,28 +41,34 @@ func newEntityExportCommand(e *app.Env) *cobra.Command {
 entity import restores exactly. The first line also has "export", the version of the format. If the
 export is complete, its last line also has "total", the number of lines.
 
-Each state is one that its key had during the export. Pending messages are not exported, so keys
-agree with each other only if nothing runs meanwhile, and no message is pending.` + scanHelp,
-		Example: "  clusterluck entity export --all > backup.ndjson\n  clusterluck entity export cart > carts.ndjson",
+Each state is one that its key had during the export. A backup needs --pending, which adds the
+messages and the request IDs. It pauses the kinds, waits up to --timeout or 1m for their running
+handlers, and resumes them at the end.` + scanHelp,
+		Example: "  clusterluck entity export --all --pending > backup.ndjson\n  clusterluck entity export cart > carts.ndjson",
 		RunE: func(cmd *cobra.Command, kinds []string) error {
-			if all == (len(kinds) > 0) {
+			if o.All == (len(kinds) > 0) {
 				return cli.Usagef("want either kinds or --all")
 			}
 			return askEntities(cmd.Context(), e, func(ctx context.Context, a entity.Admin) (err error) {
-				if all {
+				if o.All {
 					if kinds, err = allKinds(ctx, operatorOf(a)); err != nil {
 						return err
 					}
 				}
 				slices.Sort(kinds)
-				if all { // a kind whose hosts have all shut down leaves no trace
+				if o.All { // a kind in memory whose hosts have all shut down leaves no trace
 					e.Note("exporting the kinds that have a host: %s", cli.Safe(strings.Join(kinds, " ")))
 				}
-				return export(cmd.Context(), e, a, slices.Compact(kinds))
+				if o.Pending {
+					return exportPaused(cmd.Context(), e, a, slices.Compact(kinds), o)
+				}
+				return export(cmd.Context(), e, a, slices.Compact(kinds), o)
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&all, "all", false, "export every kind that has a host")
+	cmd.Flags().BoolVar(&o.All, "all", false, "export every kind, and exit 6 if one in the store has no host")
+	cmd.Flags().BoolVar(&o.Pending, "pending", false, "also export pending messages and request IDs, and pause delivery meanwhile")
+	settings.Own(cmd.Flags(), "pending")
 	settings.Own(cmd.Flags(), "all")
 	return cmd
 }
@@ -90,14 +102,37 @@ func allKinds(ctx context.Context, o membership.Operator) (kinds []string, _ err
 	return kinds, nil
 }
 
-func export(ctx context.Context, e *app.Env, a entity.Admin, kinds []string) error {
-	out := exportWriter{mixed: len(kinds) > 1}
+// exportPaused is like export, and keeps the kinds paused meanwhile.
+func exportPaused(ctx context.Context, e *app.Env, a entity.Admin, kinds []string, o entity.ExportOptions) (err error) {
+	// A reader that closes its pipe must not end the process before it has resumed the kinds.
+	brokenPipe := make(chan os.Signal, 1)
+	signal.Notify(brokenPipe, syscall.SIGPIPE)
+	defer signal.Stop(brokenPipe)
+
+	pause := importPause{env: e, admin: a}
+	defer func() { err = errors.Join(err, pause.resume(ctx)) }()
 	for _, kind := range kinds {
-		out.kind = kind
-		if err := scanWith(ctx, e, a, kind, out.add); err != nil {
-			return cmp.Or(err, out.finish(e.Stdout, false))
+		if err := pause.add(ctx, kind); err != nil {
+			return err
 		}
-		noteOmittedMessages(ctx, e, a, kind)
+	}
+	waiting, cancel := e.DrainContext(ctx)
+	defer cancel()
+	if deadline, ok := waiting.Deadline(); ok {
+		o.Wait = time.Until(deadline)
+	}
+	return export(ctx, e, a, kinds, o)
+}
+
+func export(ctx context.Context, e *app.Env, a entity.Admin, kinds []string, o entity.ExportOptions) error {
+	out := exportWriter{mixed: len(kinds) > 1, pending: o.Pending}
+	if err := printAll(e, a.Export(ctx, kinds, o), out.add); err != nil {
+		return cmp.Or(err, out.finish(e.Stdout, false))
+	}
+	if !o.Pending {
+		for _, kind := range kinds {
+			noteOmittedMessages(ctx, e, a, kind)
+		}
 	}
 	return out.finish(e.Stdout, true)
 }
@@ -108,13 +143,13 @@ func noteOmittedMessages(ctx context.Context, e *app.Env, a entity.Admin, kind s
 	pending, err := a.Pending(ctx, kind, rows)
 	switch {
 	case slices.ContainsFunc(pending, func(p entity.Pending) bool { return p.Method != "" }):
-		e.Note("kind %s has pending messages, which the export omits; see clusterluck entity queue %[1]s", kind)
+		e.Note("kind %s has pending messages, which the export omits without --pending; see clusterluck entity queue %[1]s", kind)
 	case err != nil, len(pending) == rows: // late alarms can fill the list
-		e.Note("kind %s may have pending messages, which the export omits; see clusterluck entity queue %[1]s", kind)
+		e.Note("kind %s may have pending messages, which the export omits without --pending; see clusterluck entity queue %[1]s", kind)
 	}
 	delayed, _ := a.Delayed(ctx, kind, 1) // earlier releases have none, and an outage has just been noted
 	if len(delayed) > 0 {
-		e.Note("kind %s has delayed messages, which the export omits; see clusterluck entity queue %[1]s --delayed", kind)
+		e.Note("kind %s has delayed messages, which the export omits without --pending; see clusterluck entity queue %[1]s --delayed", kind)
 	}
 }
 
@@ -195,15 +230,15 @@ func largestKeys(ctx context.Context, e *app.Env, kind string, n int, format cli
 // scan calls visit for each state of a kind, with a buffer of stdout.
 func scan(ctx context.Context, e *app.Env, kind string, visit func(io.Writer, entity.Entry) error) error {
 	return askEntities(ctx, e, func(_ context.Context, a entity.Admin) error {
-		return scanWith(ctx, e, a, kind, visit)
+		return printAll(e, a.Scan(ctx, kind), visit)
 	})
 }
 
-// scanWith is like scan on an open connection.
-func scanWith(ctx context.Context, e *app.Env, a entity.Admin, kind string, visit func(io.Writer, entity.Entry) error) error {
+// printAll calls visit for each key, with a buffer of stdout.
+func printAll[T any](e *app.Env, keys iter.Seq2[T, error], visit func(io.Writer, T) error) error {
 	w, n := bufio.NewWriterSize(e.Stdout, 64<<10), 0
 	defer w.Flush() // after a failure, the output still ends with a whole line
-	for x, err := range a.Scan(ctx, kind) {
+	for x, err := range keys {
 		switch {
 		case err != nil && n > 0:
 			return fmt.Errorf("the output is incomplete after %s: %w", cli.Count(n, "key"), err)

@@ -15,14 +15,15 @@ func newEntityImportCommand(e *app.Env) *cobra.Command {
 	im := importer{env: e}
 	cmd := &cobra.Command{
 		Use:   "import {KIND [FILE] | --all [FILE...]}",
-		Short: "write the states of an export, and schedule their alarms",
+		Short: "restore the states, alarms and messages of an export",
 		Long: `import reads the output of entity export from FILE, or from standard input if FILE is - or absent.
 It writes only the keys that have no state, unless --overwrite is given, so it can be run again
 after an interruption. --timeout limits each batch, by default to 1m.
 
 The hosts keep serving calls. With --all, the messages and alarms of the imported kinds are paused,
 and stay so if only some states were imported. A named kind is paused only if it has no states yet,
-until the import ends. A kind that was paused before stays paused.
+until the import ends; if the export has messages for it, it is paused as with --all.
+A kind that was paused before stays paused.
 
 import checks a file before it writes anything, and exits 2 if it is truncated, malformed or of
 another kind. In a pipe, it finds such a fault only after writing the states before it. If a state

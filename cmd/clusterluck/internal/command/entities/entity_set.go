@@ -109,7 +109,7 @@ func newEntityDeleteCommand(e *app.Env) *cobra.Command {
 		Use:   "delete KIND KEY",
 		Short: "delete the state of a key, and its alarm",
 		Long: `delete removes the state of a key, and exits 5 if it has none. A later call or message starts the key
-again from the zero state; entity drop --to deletes the messages that are waiting.` + repairHelp,
+again from the zero state; entity erase also deletes the messages that are waiting.` + repairHelp,
 		Example: "  clusterluck entity delete cart user:42",
 		Args:    cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -121,6 +121,32 @@ again from the zero state; entity drop --to deletes the messages that are waitin
 					return cli.Errorf(cli.ExitNotFound, "key %q of kind %s has no state", args[1], args[0])
 				}
 				_, err := fmt.Fprintf(e.Stdout, "the state of %q was deleted\n", args[1])
+				return err
+			})
+		},
+	}
+}
+
+func newEntityEraseCommand(e *app.Env) *cobra.Command {
+	return &cobra.Command{
+		Use:   "erase KIND KEY",
+		Short: "delete all data of a key, including its messages, errors and replies",
+		Long: `erase removes a key's state, document and alarms, the waiting, delayed and parked messages to it,
+their errors, and its kept replies. It does not reach the messages that the key has sent to others,
+logs or backups, and the key's name stays until entity purge. It can be run again, and succeeds
+even if nothing is left.` + repairHelp,
+		Example: "  clusterluck entity erase cart user:42",
+		Args:    cobra.ExactArgs(2),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return askPatiently(cmd.Context(), e, func(ctx context.Context, a entity.Admin) error {
+				found, err := a.Erase(ctx, args[0], args[1])
+				if err != nil {
+					return err
+				}
+				if !found {
+					e.Note("key %q of kind %s had no state and no message", args[1], args[0])
+				}
+				_, err = fmt.Fprintf(e.Stdout, "the data of %q was erased\n", args[1])
 				return err
 			})
 		},

@@ -23,6 +23,9 @@ const (
 	// mixedVersion is that of several kinds. Earlier releases, which would import them all into one, refuse it.
 	mixedVersion = 2
 
+	// pendingVersion is that of an export with messages and request IDs, which earlier releases would drop.
+	pendingVersion = 3
+
 	// maxLine limits a line. It holds both forms of any state, although escapes make JSON several times as long.
 	maxLine = 12 << 20
 )
@@ -40,14 +43,28 @@ var (
 type exportLine struct {
 	jsonKey
 	jsonState
-	Kind    string  `json:"kind,omitempty"`   // absent in the exports of earlier releases
-	CRC     *uint32 `json:"crc,omitempty"`    // of the stored form, if CBOR is absent; it reveals an edit
-	Version int     `json:"export,omitempty"` // only on the first line
-	Total   int     `json:"total,omitempty"`  // only on the last line: the number of lines
+	Kind    string  `json:"kind,omitempty"`    // absent in the exports of earlier releases
+	CRC     *uint32 `json:"crc,omitempty"`     // of the stored form, if CBOR is absent; it reveals an edit
+	IDs     []byte  `json:"ids,omitempty"`     // see entity.Exported
+	Message []byte  `json:"message,omitempty"` // likewise
+	Version int     `json:"export,omitempty"`  // only on the first line
+	Total   int     `json:"total,omitempty"`   // only on the last line: the number of lines
 }
 
-// input is like [jsonState.input], but has the host check an edited state against the kind's type.
-func (l exportLine) input(exact bool) (any, error) {
+// input returns the state of the line's item.
+func (l exportLine) input(exact bool) (_ any, err error) {
+	if len(l.IDs)+len(l.Message) == 0 {
+		return l.state(exact)
+	}
+	x := entity.Exported{IDs: l.IDs, Message: l.Message}
+	if l.State != nil || l.CBOR != nil || l.CRC != nil {
+		x.State, err = l.state(exact)
+	}
+	return x, err
+}
+
+// state is like [jsonState.input], but has the host check an edited state against the kind's type.
+func (l exportLine) state(exact bool) (any, error) {
 	state, err := l.jsonState.input(exact)
 	untyped, ok := state.(entity.CBOR)
 	hasChecksum := l.CBOR == nil && l.CRC != nil
@@ -59,26 +76,32 @@ func (l exportLine) input(exact bool) (any, error) {
 
 // An exportWriter writes an export. It holds one line back, which may be the last.
 type exportWriter struct {
-	kind  string // of the next states
-	mixed bool   // the export is of several kinds
+	pending bool // the export has messages and request IDs
+	mixed   bool // the export is of several kinds
 
 	held  exportLine
 	count int
 }
 
-func (x *exportWriter) add(w io.Writer, entry entity.Entry) error {
+func (x *exportWriter) add(w io.Writer, entry entity.Exported) error {
 	if err := x.flush(w); err != nil {
 		return err
 	}
-	x.held = exportLine{jsonKey: newJSONKey(entry.Key), jsonState: newJSONState(entry.State), Kind: x.kind}
-	if x.held.CBOR == nil {
-		x.held.CRC = new(crc32.ChecksumIEEE(entry.State))
-	}
-	if x.count == 0 {
-		x.held.Version = exportVersion
-		if x.mixed {
-			x.held.Version = mixedVersion
+	x.held = exportLine{jsonKey: newJSONKey(entry.Key), Kind: entry.Kind, IDs: entry.IDs, Message: entry.Message}
+	if state, ok := entry.State.(entity.CBOR); ok {
+		x.held.jsonState = newJSONState(state)
+		if x.held.CBOR == nil {
+			x.held.CRC = new(crc32.ChecksumIEEE(state))
 		}
+	}
+	switch {
+	case x.count > 0:
+	case x.pending:
+		x.held.Version = pendingVersion
+	case x.mixed:
+		x.held.Version = mixedVersion
+	default:
+		x.held.Version = exportVersion
 	}
 	x.count++
 	return nil
@@ -105,6 +128,8 @@ type exportedState struct {
 	size int    // of the line
 	kind string // empty if the line names none
 	item entity.Item[any]
+
+	message bool // the item is a message to its key
 
 	refusal error  // the reason that the state must not be imported
 	suspect string // a number that looks rounded, and cannot be checked
@@ -194,7 +219,7 @@ func (x *exportReader) parse(text string, size int) (exportedState, error) {
 		x.announced += line.Total
 	}
 
-	s := exportedState{kind: line.Kind}
+	s := exportedState{kind: line.Kind, message: len(line.Message) > 0}
 	s.item.Key = line.jsonKey.String()
 	s.item.State, s.refusal = line.input(x.exact || line.CRC != nil) // a selection of lines may lack both marks
 	switch {
@@ -202,7 +227,7 @@ func (x *exportReader) parse(text string, size int) (exportedState, error) {
 		return exportedState{}, fmt.Errorf("key %s: %w", textfile.Excerpt(s.item.Key), s.refusal)
 	case !line.consistent():
 		s.refusal = errors.New(`"key" differs from "key_base64"; remove the one that is wrong`)
-	case s.refusal != nil, line.CBOR != nil:
+	case s.refusal != nil, line.CBOR != nil, line.State == nil:
 	case line.isNull() && line.Kind != "": // a release that prints the kind prints a stored null in both forms
 		s.refusal = errNullState
 	default:
@@ -227,9 +252,9 @@ func parseLine(text string) (line exportLine, _ error) {
 		return line, fmt.Errorf("unexpected %s after the JSON object", textfile.Excerpt(text[d.InputOffset():]))
 	case !utf8.ValidString(text): // package json has replaced the bytes
 		return line, fmt.Errorf("invalid UTF-8: %w", textfile.ErrEncoding)
-	case line.Version > mixedVersion:
-		return line, fmt.Errorf("got format version %d, want at most %d; use a later release of clusterluck", line.Version, mixedVersion)
-	case line.Version == mixedVersion && line.Kind == "":
+	case line.Version > pendingVersion:
+		return line, fmt.Errorf("got format version %d, want at most %d; use a later release of clusterluck", line.Version, pendingVersion)
+	case line.Version >= mixedVersion && line.Kind == "":
 		return line, fmt.Errorf(`missing "kind", which format version %d requires`, line.Version)
 	case line.jsonKey.String() == "":
 		return line, errors.New(`missing "key"`)

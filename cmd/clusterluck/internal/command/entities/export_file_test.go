@@ -22,7 +22,7 @@ func writeExport(t testing.TB, entries []entity.Entry, complete bool) string {
 	var text strings.Builder
 	var out exportWriter
 	for _, entry := range entries {
-		if err := out.add(&text, entry); err != nil {
+		if err := out.add(&text, entity.Exported{Key: entry.Key, State: entity.CBOR(entry.State)}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -103,7 +103,7 @@ func TestMalformedExportIsRefusedWithItsLine(t *testing.T) {
 	const good = `{"key":"a","state":1}` + "\n\n"
 	for text, want := range map[string]string{
 		good + `{"key":42,"state":1}`:              `line 3: "key" must be a string`,
-		`{"key":"a","state":1,"export":3}`:         "format version 3",
+		`{"key":"a","state":1,"export":4}`:         "format version 4",
 		good + `{"state":1}`:                       `line 3: missing "key"`,
 		good + `{"key":"b"}`:                       `line 3: key "b": missing "state"`,
 		good + `{"key":"b","state":1},`:            `line 3: unexpected ","`,
@@ -132,6 +132,7 @@ func TestKeysThatPrintAlikeAreAllShown(t *testing.T) {
 // FuzzExport reads arbitrary text, and also exports it as a key and as a state, which must come back unchanged.
 func FuzzExport(f *testing.F) {
 	f.Add(writeExport(f, testEntries, true))
+	f.Add(`{"key":"a","kind":"k","message":"AQ==","export":3,"total":1}`)
 	f.Add(`{"key":"a","state":{"B":"AQ=="},"state_cbor":"oWFCQQI="}`)         // edited
 	f.Add("\xa2\x01\xf9\x3c\x00\x61\x31\x3b\xff\xff\xff\xff\xff\xff\xff\xff") // two keys that print alike, a whole float, and -2^64
 	f.Fuzz(func(t *testing.T, text string) {

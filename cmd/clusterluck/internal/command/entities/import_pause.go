@@ -68,6 +68,14 @@ func (p *importPause) add(ctx context.Context, kind string) error {
 	return fmt.Errorf("%w to kind %s: %w", errNotPaused, kind, err)
 }
 
+// includeAll ends the exemption of the kinds that have states.
+func (p *importPause) includeAll() {
+	if p.onlyEmpty {
+		p.onlyEmpty = false
+		p.seen = slices.Concat(p.own, p.earlier)
+	}
+}
+
 // isEmpty reports whether a kind certainly has no state.
 func (p *importPause) isEmpty(ctx context.Context, kind string) bool {
 	for range p.admin.Scan(ctx, kind) { // a state or an error
@@ -108,7 +116,7 @@ func (p *importPause) resume(ctx context.Context) error {
 		}
 	}
 	if len(p.earlier) > 0 {
-		p.env.Note("delivery was paused before the import, and stays paused until: clusterluck entity resume %s", strings.Join(p.earlier, " "))
+		p.env.Note("delivery was paused before, and stays paused until: clusterluck entity resume %s", strings.Join(p.earlier, " "))
 	}
 	return errors.Join(failures...)
 }

@@ -32,12 +32,19 @@ type importCounts struct {
 	Unchanged int `json:"unchanged"` // the key had the same state
 	Kept      int `json:"kept"`      // the key had another state
 	Refused   int `json:"refused"`
+
+	Messages        int `json:"messages,omitempty"`
+	SkippedMessages int `json:"skipped_messages,omitempty"` // the store may have delivered them
 }
 
 func (c importCounts) total() int { return c.Written + c.Unchanged + c.Kept + c.Refused }
 
 func (c importCounts) String() string {
-	return fmt.Sprintf("%d written, %d unchanged, %d kept, %d refused", c.Written, c.Unchanged, c.Kept, c.Refused)
+	text := fmt.Sprintf("%d written, %d unchanged, %d kept, %d refused", c.Written, c.Unchanged, c.Kept, c.Refused)
+	if n := c.Messages + c.SkippedMessages; n > 0 {
+		text += fmt.Sprintf("; %s: %d written, %d skipped", cli.Count(n, "message"), c.Messages, c.SkippedMessages)
+	}
+	return text
 }
 
 // An importer is one run of entity import.
@@ -60,6 +67,7 @@ type importer struct {
 	batch       map[string][]exportedState // by kind
 	held, bytes int                        // the states in batch, and their size
 	sent        bool                       // a state may have been written
+	messages    bool                       // the input has some
 	suspected   bool                       // a rounded number has been reported
 	counts      importCounts
 	reported    time.Time
@@ -83,10 +91,10 @@ func (im *importer) run(ctx context.Context, paths []string) error {
 	}
 	return askEntities(ctx, im.env, func(_ context.Context, a entity.Admin) error {
 		im.admin = a
-		im.pause = importPause{env: im.env, admin: a, onlyEmpty: !im.target.all}
+		im.pause = importPause{env: im.env, admin: a, onlyEmpty: !im.target.all && !im.messages}
 		err := im.importAll(ctx)
-		// An import of one kind always resumes, because scripts repeat it until it succeeds, and do nothing more.
-		if err != nil && im.sent && im.target.all {
+		// An import of one kind's states always resumes, because scripts repeat it until it succeeds, and do nothing more.
+		if err != nil && im.sent && (im.target.all || im.messages) {
 			im.pause.keep()
 			return err
 		}
@@ -100,11 +108,26 @@ func (im *importer) expect(s exportedState) error {
 		return nil
 	}
 	kind, err := im.target.kindOf(s)
-	if kind != "" {
-		im.kinds[kind] = true
-		im.expected++
+	if kind == "" {
+		return err
 	}
-	return err
+	im.kinds[kind] = true
+	if s.message {
+		return im.expectMessages()
+	}
+	im.expected++
+	return nil
+}
+
+// expectMessages makes the import keep its kinds paused until it succeeds. If a message ran before that, a second
+// attempt could not tell.
+func (im *importer) expectMessages() error {
+	if im.noPause {
+		return cli.Usagef("the export has messages, which cannot be imported with --no-pause")
+	}
+	im.messages = true
+	im.pause.includeAll()
+	return nil
 }
 
 func (im *importer) importAll(ctx context.Context) error {
@@ -119,7 +142,7 @@ func (im *importer) importAll(ctx context.Context) error {
 			return err
 		}
 	}
-	if im.counts.total() == 0 && im.target.from != "" {
+	if im.counts == (importCounts{}) && im.target.from != "" {
 		return cli.Usagef("the export has no state of kind %q", im.target.from)
 	}
 	return im.finish()
@@ -162,7 +185,7 @@ func (im *importer) importSource(ctx context.Context, source *importSource) erro
 		return context.Cause(ctx)
 	case failure != nil:
 		return fmt.Errorf("the import stopped after %v, and can be run again: %w", im.counts, failure)
-	case err != nil && im.counts.Written == 0:
+	case err != nil && im.counts.Written+im.counts.Messages == 0:
 		return fmt.Errorf("%s: %w; nothing was imported", source.name, err)
 	case err != nil:
 		return fmt.Errorf("%s: %w; the import stopped after %v", source.name, err, im.counts)
@@ -185,6 +208,11 @@ func (im *importer) add(s exportedState) error {
 	if s.refusal != nil {
 		im.refuse(s.locate(s.refusal))
 		return nil
+	}
+	if s.message {
+		if err := im.expectMessages(); err != nil {
+			return err
+		}
 	}
 	if s.suspect != "" && !im.suspected {
 		im.suspected = true
@@ -236,6 +264,12 @@ func (im *importer) send(ctx context.Context, kind string, states []exportedStat
 // count records the result for one state, and returns its error if that ends the import.
 func (im *importer) count(s exportedState, r entity.Imported) error {
 	switch {
+	case s.message && r.Written:
+		im.counts.Messages++
+		return nil
+	case s.message && errors.Is(r.Err, entity.ErrExists):
+		im.counts.SkippedMessages++
+		return nil
 	case r.Written:
 		im.counts.Written++
 		return nil
@@ -281,6 +315,9 @@ func (im *importer) finish() error {
 		_, err := fmt.Fprintf(w, "%s: %v\n", cli.Count(im.counts.total(), "state"), im.counts)
 		return err
 	})
+	if n := im.counts.SkippedMessages; n > 0 {
+		im.env.Note("skipped %s that this store has had before; --overwrite delivers them again", cli.Count(n, "message"))
+	}
 	if im.counts.Kept > 0 {
 		im.env.Note("kept the different state of %s; --overwrite replaces existing states", cli.Count(im.counts.Kept, "key"))
 	}

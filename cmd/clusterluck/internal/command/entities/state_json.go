@@ -38,7 +38,7 @@ func (k jsonKey) consistent() bool {
 
 // A jsonState is an entity's state in JSON.
 type jsonState struct {
-	State json.RawMessage `json:"state"`
+	State json.RawMessage `json:"state,omitempty"`
 
 	// CBOR is the stored form. It is present unless State converts back to it without the state's type, as
 	// it does not if the state has byte strings, map keys other than strings, or whole floats. It is also present

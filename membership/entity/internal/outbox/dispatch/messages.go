@@ -296,10 +296,10 @@ func (x *Dispatcher) RetryFailed(context.Context, bool) (int, error) {
 }
 
 // DropMessages implements outbox.Outbox.
-func (x *Dispatcher) DropMessages(_ context.Context, key string, _ bool) (n int, _ error) {
+func (x *Dispatcher) DropMessages(_ context.Context, kind, key string, _ bool) (n int, _ error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	match := func(d *Delivery) bool { return d.Kind == x.Kind && d.Key == key && !d.IsAlarm() && !d.Dropped }
+	match := func(d *Delivery) bool { return d.Kind == kind && d.Key == key && !d.IsAlarm() && !d.Dropped }
 	for _, d := range x.messages.TakeAll(match) { // at once, because each drop below searches the queue
 		d.Progress.Close()
 		x.removeLocked(d)

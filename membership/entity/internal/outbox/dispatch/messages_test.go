@@ -101,7 +101,7 @@ func TestDropMessagesSparesOtherKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t, errDeclined)
 		f.send("a", "a", "b")
-		if n, err := f.DropMessages(t.Context(), "a", true); n != 2 || err != nil {
+		if n, err := f.DropMessages(t.Context(), f.Kind, "a", true); n != 2 || err != nil {
 			t.Errorf("DropMessages = %d, %v, want 2, nil", n, err)
 		}
 		f.wantAfter(time.Minute, 2+3, store.Backlog{Parked: 1})

@@ -1,0 +1,259 @@
+package entity
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"iter"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/admin"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/dedup"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/transport/wire"
+)
+
+// An Exported is a key or a message from [Admin.Export]. To restore it, pass it to [Admin.Import] as the State
+// of an item.
+type Exported struct {
+	// Kind and Key identify the entity, or the receiver of the message.
+	Kind, Key string
+
+	// State is the key's state as [CBOR], or nil if it has none. For an import, it may be any state of an [Admin].
+	State any
+
+	// IDs holds the key's request IDs with their replies, and the data on which the [Tx.ID] of its alarms depends. It is
+	// opaque, and may be empty.
+	IDs []byte
+
+	// Message is a pending message, or empty for a key. It is opaque, and valid only for this Kind and Key.
+	Message []byte
+}
+
+// ExportOptions customizes [Admin.Export].
+type ExportOptions struct {
+	// Pending adds the request IDs, and the waiting, delayed and parked messages. The kinds with Handlers must be
+	// paused, and their Store must be a [BulkStore]. The default exports only states.
+	Pending bool
+
+	// Wait limits the time for which Pending waits for the running handlers of a kind. The default is 1 minute.
+	Wait time.Duration
+
+	// All ends the export with [ErrIncomplete] if the store of a kind also has the states, or with Pending the
+	// messages, of a kind that is not exported. Only a BulkStore can tell. The default is false.
+	All bool
+}
+
+// Export is like [Admin.Scan] for a backup of several kinds. An error is the last value. Each of the options Pending
+// and All reads the whole store. In memory mode there are only states, and Pending fails if there are messages.
+//
+// A call that commits during the export may be missing from its key, although its messages are included.
+func (a Admin) Export(ctx context.Context, kinds []string, o ExportOptions) iter.Seq2[Exported, error] {
+	return func(yield func(Exported, error) bool) {
+		x := exporter{admin: a, options: o, yield: yield, found: make(map[string]bool)}
+		err := x.run(ctx, slices.Compact(slices.Sorted(slices.Values(kinds))))
+		if err != nil && !errors.Is(err, protocol.ErrScanStopped) {
+			yield(Exported{}, fmt.Errorf("entity: export: %w", err))
+		}
+	}
+}
+
+// An exporter is one call of [Admin.Export].
+type exporter struct {
+	admin   Admin
+	options ExportOptions
+	yield   func(Exported, error) bool
+	found   map[string]bool // the kinds that a walk over a whole store has met
+}
+
+func (x *exporter) run(ctx context.Context, kinds []string) error {
+	byStore := make(map[string][]string)
+	for _, kind := range kinds {
+		if err := x.exportKind(ctx, kind, byStore); err != nil {
+			return fmt.Errorf("kind %q: %w", kind, err)
+		}
+	}
+	for id, sharing := range byStore {
+		if id == "" {
+			continue
+		}
+		if err := x.exportStore(ctx, sharing); err != nil {
+			return err
+		}
+	}
+	// A kind without handlers does not identify its store.
+	for _, kind := range byStore[""] {
+		if x.found[kind] {
+			continue
+		}
+		if err := x.listKinds(ctx, kind); err != nil {
+			return err
+		}
+	}
+	maps.DeleteFunc(x.found, func(kind string, _ bool) bool { return slices.Contains(kinds, kind) })
+	if x.options.All && len(x.found) > 0 {
+		return fmt.Errorf("%w: the store also has the kinds %q; start their hosts, or name the kinds to export",
+			ErrIncomplete, slices.Sorted(maps.Keys(x.found)))
+	}
+	return nil
+}
+
+// exportKind adds a stored kind to byStore, and exports the states that exportStore will not.
+func (x *exporter) exportKind(ctx context.Context, kind string, byStore map[string][]string) error {
+	r, err := admin.Client(x.admin).Export(ctx, admin.Request{Kind: kind, Part: admin.PartStore})
+	onlyScans := matchesAny(err, ErrOldHost, ErrNoHost) && !x.options.Pending // a drained host still scans
+	switch {
+	case onlyScans, err == nil && !r.Found:
+		return x.scan(ctx, kind)
+	case err != nil:
+		return err
+	}
+	byStore[r.Store] = append(byStore[r.Store], kind)
+	if x.options.Pending && r.Store != "" {
+		return nil
+	}
+	return x.walk(ctx, admin.Request{Kind: kind, Part: admin.PartStates})
+}
+
+func (x *exporter) scan(ctx context.Context, kind string) error {
+	err := admin.Client(x.admin).Scan(ctx, admin.Request{Kind: kind}, func(key string, state []byte) bool {
+		return x.yield(Exported{Kind: kind, Key: key, State: CBOR(state)}, nil)
+	})
+	if err != nil || !x.options.Pending {
+		return err
+	}
+	rows, err := x.admin.Pending(ctx, kind, MaxAdminRows)
+	if len(rows) == MaxAdminRows || slices.ContainsFunc(rows, func(p Pending) bool { return p.Method != "" }) {
+		return fmt.Errorf("%w: its pending messages are in memory, and cannot be exported", ErrIncomplete)
+	}
+	return err
+}
+
+// exportStore does the work that needs the whole store of some kinds.
+func (x *exporter) exportStore(ctx context.Context, kinds []string) error {
+	if !x.options.Pending {
+		return x.listKinds(ctx, kinds[0])
+	}
+	// A message that was consumed between the two walks would be in neither.
+	if err := x.awaitQuiet(ctx, kinds); err != nil {
+		return err
+	}
+	for _, part := range []admin.Part{admin.PartRecords, admin.PartMessages} {
+		if err := x.walk(ctx, admin.Request{Kind: kinds[0], Kinds: kinds, Part: part}); err != nil {
+			return err
+		}
+	}
+	return x.awaitQuiet(ctx, kinds) // it fails if an operator has resumed a kind
+}
+
+func (x *exporter) awaitQuiet(ctx context.Context, kinds []string) error {
+	for _, kind := range kinds {
+		waiting, cancel := context.WithTimeout(ctx, cmp.Or(x.options.Wait, time.Minute))
+		_, err := admin.Client(x.admin).Do(waiting, admin.QuietEvent, admin.Request{Kind: kind})
+		cancel()
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// listKinds finds the kinds that have states in the store of a kind, if the options ask for that.
+func (x *exporter) listKinds(ctx context.Context, kind string) error {
+	if !x.options.All {
+		return nil
+	}
+	err := x.walk(ctx, admin.Request{Kind: kind, Part: admin.PartRecords})
+	if errors.Is(err, ErrConfig) { // the store cannot tell
+		return nil
+	}
+	return err
+}
+
+// walk yields the rows of all pages of a part.
+func (x *exporter) walk(ctx context.Context, q admin.Request) error {
+	for {
+		r, err := admin.Client(x.admin).Export(ctx, q)
+		if err != nil {
+			return err
+		}
+		for _, kind := range r.Kinds {
+			x.found[kind] = true
+		}
+		for _, row := range r.Exported {
+			if !x.yield(newExported(row.Kind, row.Row), nil) {
+				return protocol.ErrScanStopped
+			}
+		}
+		if len(r.NextCursor) == 0 {
+			return nil
+		}
+		q.Cursor = r.NextCursor
+	}
+}
+
+func newExported(kind string, s admin.NewState) Exported {
+	x := Exported{Kind: kind, Key: string(s.Key)}
+	if len(s.State) > 0 {
+		x.State = CBOR(s.State)
+	}
+	if len(s.IDs) > 0 {
+		x.IDs = appendChecksum(s.IDs, "")
+	}
+	if s.Message != nil {
+		data, _ := wire.Marshal(s.Message) // it has just been decoded
+		x.Message = appendChecksum(data, kind+"/"+x.Key)
+	}
+	return x
+}
+
+// restore undoes newExported, for an import into the given kind and key.
+func (x Exported) restore(kind, key string) (s admin.NewState, err error) {
+	s.Key = []byte(key)
+	if len(x.Message) > 0 {
+		data, ok := cutChecksum(x.Message, kind+"/"+key)
+		if !ok || wire.UnmarshalStrict(data, &s.Message) != nil || x.State != nil || len(x.IDs) > 0 {
+			return s, fmt.Errorf("%w: the message is damaged, or belongs to another kind or key", ErrBadState)
+		}
+		return s, nil
+	}
+	if x.State != nil {
+		s, err = newState(kind, Item[any]{key, x.State})
+	}
+	if err != nil || len(x.IDs) == 0 {
+		return s, err
+	}
+	ids, ok := cutChecksum(x.IDs, "")
+	if !ok {
+		return s, fmt.Errorf("%w: the IDs are damaged", ErrBadState)
+	}
+	s.IDs = ids
+	return s, nil
+}
+
+// appendChecksum returns data followed by the CRC-32 of its owner's name and itself.
+func appendChecksum(data []byte, owner string) []byte {
+	sum := crc32.Update(crc32.ChecksumIEEE([]byte(owner)), crc32.IEEETable, data)
+	return binary.BigEndian.AppendUint32(slices.Clip(data), sum)
+}
+
+func cutChecksum(checked []byte, owner string) (data []byte, ok bool) {
+	data = checked[:max(len(checked)-crc32.Size, 0)]
+	return data, bytes.Equal(appendChecksum(data, owner), checked)
+}
+
+// importEvent returns the event for a batch. States alone can also go to the hosts of earlier releases.
+func importEvent(batch []admin.NewState) string {
+	for _, s := range batch {
+		if ids, _ := dedup.ParseMeta(s.IDs); s.Message != nil || ids.HasRequests() {
+			return admin.RestoreEvent
+		}
+	}
+	return admin.SetEvent
+}

@@ -1,0 +1,135 @@
+package entity_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/storetest"
+	"github.com/clusterluck/clusterluck/transport/genserver"
+)
+
+const erasedMarker = "ada@example.com"
+
+var (
+	setAddress = entity.Method[string, string]{Kind: "plan", Name: "set"}
+	mailTo     = entity.Method[string, int]{Kind: "plan", Name: "mail"}
+	slowSet    = entity.Method[string, int]{Kind: "plan", Name: "slow"}
+)
+
+// addresses returns a kind that puts its state in its replies, its messages and its errors.
+func addresses() entity.Kind[string] {
+	return entity.Kind[string]{MaxAttempts: 1, Handlers: []entity.Handler[string]{
+		entity.Handle(setAddress, func(_ context.Context, tx *entity.Tx[string], address string) (string, error) {
+			*tx.State = address
+			mailTo.Send(tx, tx.Key(), address)
+			return address, nil
+		}),
+		entity.Handle(mailTo, func(_ context.Context, _ *entity.Tx[string], address string) (int, error) {
+			return 0, errors.New(address)
+		}),
+		entity.Handle(slowSet, func(_ context.Context, tx *entity.Tx[string], address string) (int, error) {
+			elapse(20 * time.Second)
+			*tx.State = address
+			return 0, nil
+		}),
+		entity.Alarm(func(*string) time.Time { return time.Unix(1, 0) }, func(_ context.Context, tx *entity.Tx[string]) error {
+			return errors.New(*tx.State)
+		}),
+	}}
+}
+
+func TestEraseLeavesNothingInTheStore(t *testing.T) {
+	for _, adapted := range []bool{false, true} {
+		withDeployment(t, func(t *testing.T, d *deployment) {
+			ctx, db := t.Context(), d.store.(*storetest.Memory)
+			if adapted {
+				d.store = struct{ *storetest.Memory }{db}
+			}
+			k := addresses()
+			k.Document = func(address *string) any { return *address }
+			deploy(d, k)
+			for key, address := range map[string]string{"k": erasedMarker, "other": "kept@example.com"} {
+				_, err := setAddress.CallWithID(ctx, d.nodes[0], key, "id", address)
+				d.must(err)
+			}
+			elapse(10 * time.Second)
+			deploy(d, addresses()) // a release without the document
+			d.must(slowSet.EnqueueAt(ctx, db, "k", erasedMarker, time.Now().Add(time.Hour)))
+			d.must(slowSet.Enqueue(ctx, db, "k", erasedMarker))
+			elapse(time.Second)
+
+			for _, want := range []bool{true, false} {
+				if found, err := d.Erase(ctx, "plan", "k"); found != want || err != nil {
+					t.Errorf("Erase = %t, %v, want %t", found, err, want)
+				}
+				records, _, _ := db.ReadRecords(ctx, "")
+				queue, _, _ := db.ReadQueue(ctx, "")
+				var all []byte
+				for _, r := range records {
+					all = slices.Concat(all, r.State, r.Meta, r.Document)
+				}
+				for _, m := range queue {
+					all = append(all, m.Body...)
+				}
+				if bytes.Contains(all, []byte(erasedMarker)) {
+					t.Errorf("the store still has the address: %q", all)
+				}
+				elapse(30 * time.Second)
+			}
+			if rows, err := d.Pending(ctx, "plan", 10); err != nil || len(rows) != 2 || rows[0].Error != "kept@example.com" {
+				t.Errorf("got the rows %+v, %v, want the two of the other key", rows, err)
+			}
+			if _, err := setAddress.CallWithID(ctx, d.nodes[0], "k", "id", erasedMarker); !errors.Is(err, genserver.ErrBadReply) {
+				t.Errorf("a repeated request got the error %v", err)
+			}
+		}, storeMode)
+	}
+}
+
+func TestDeleteErasesTheRepliesOfRequests(t *testing.T) {
+	withDeployment(t, func(t *testing.T, d *deployment) {
+		ctx := t.Context()
+		deploy(d, addresses())
+		_, err := setAddress.CallWithID(ctx, d.nodes[0], "k", "id", erasedMarker)
+		d.must(err)
+		_, err = d.Delete(ctx, "plan", "k")
+		d.must(err)
+		elapse(125 * time.Second)
+		if r, err := d.store.(entity.TxStore).Fetch(ctx, "plan", "k"); err != nil || bytes.Contains(r.Meta, []byte(erasedMarker)) {
+			t.Errorf("got the metadata %q, %v", r.Meta, err)
+		}
+	}, storeMode)
+}
+
+func TestEraseDropsTheMessagesInOtherKindsMemory(t *testing.T) {
+	withDeployment(t, func(t *testing.T, d *deployment) {
+		ctx := t.Context()
+		deploy(d, addresses())
+		d.must(d.Pause(ctx, "plan"))
+		send := entity.Method[string, int]{Kind: "sender", Name: "send"}
+		_, err := entity.Start(ctx, d.nodes[1], entity.Kind[int]{Name: "sender", Handlers: []entity.Handler[int]{
+			entity.Handle(send, func(_ context.Context, tx *entity.Tx[int], address string) (int, error) {
+				setAddress.Send(tx, "k", address)
+				setAddress.Send(tx, "other", address)
+				return 0, nil
+			}),
+		}})
+		d.must(err)
+		_, err = send.Call(ctx, d.nodes[1], "k", erasedMarker)
+		d.must(err)
+		_, err = d.Erase(ctx, "plan", "k")
+		d.must(err)
+		d.must(d.Resume(ctx, "plan"))
+		elapse(time.Minute)
+		for key, want := range map[string]bool{"k": false, "other": true} {
+			if s, err := d.Get(ctx, "plan", key); err != nil || len(s.State) > 0 != want {
+				t.Errorf("key %s has the state %q, %v", key, s.State, err)
+			}
+		}
+	}, memoryMode)
+}

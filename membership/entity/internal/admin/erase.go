@@ -1,0 +1,74 @@
+package admin
+
+import (
+	"context"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/commit"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/dedup"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+)
+
+// EraseEvent erases a key. It goes to the hosts of all kinds, because a message in memory waits at its sender, and
+// then to the key's owner. Reply.Count counts the state and the messages. The gateways of commit 1885cef lack it.
+const EraseEvent = "erase"
+
+func (h *Host) handleErase(ctx context.Context, q Request) (r Reply, err error) {
+	key := string(q.Key)
+	if q.AtOwner {
+		r.Count, err = h.erase(ctx, key)
+	} else {
+		r.Count, err = h.Outbox.DropMessages(ctx, q.Kind, key, false)
+	}
+	if err != nil || h.Kind != q.Kind && r.Count == 0 {
+		return r, err
+	}
+	return r, h.Outbox.ForgetErrors(ctx, key)
+}
+
+// erase erases a key at its owner. A handler that still runs on another host cannot commit afterward, because
+// the version has changed, or its message is gone.
+func (h *Host) erase(ctx context.Context, key string) (count int, _ error) {
+	alarms, err := h.Program.CheckState(key, nil) // a pinned key has alarms without a state
+	if err != nil {
+		return 0, err
+	}
+	h.preemptElsewhere(key)
+	err = h.withState(ctx, key, func(c commit.Committer, old commit.Snapshot) (err error) {
+		// The messages go first, or after a failure they could create the key again.
+		count, err = h.Outbox.DropMessages(ctx, h.Kind, key, true)
+		if err != nil {
+			return err
+		}
+		record, err := h.States.committed(ctx, key, "")
+		neverWritten := h.Commits.Durable() && record.Version == 0 // a write would only add the key's name
+		if err != nil || neverWritten {
+			return err
+		}
+		if len(old.State) > 0 {
+			count++
+		}
+		next := h.successor(key, old, nil, alarms)
+		next.Document, err = h.noDocument(ctx, key, record)
+		if err != nil {
+			return err
+		}
+		return c.Erase(ctx, next)
+	})
+	if err == nil {
+		h.Log.Warn("an operator erased an entity") // its key may be personal data too
+	}
+	return count, err
+}
+
+// noDocument returns the write that deletes a key's document, even if only another release has a Kind.Document.
+func (h *Host) noDocument(ctx context.Context, key string, r store.Record) (*store.Document, error) {
+	meta, _ := dedup.ParseMeta(r.Meta) // unreadable metadata is replaced
+	if meta.Document == (dedup.DocumentHash{}) || h.Program.Schema().Documents {
+		return h.Program.DocumentOf(key, nil)
+	}
+	pages, err := h.pages()
+	if err != nil {
+		return nil, err
+	}
+	return &store.Document{Force: true}, pages.EnableDocuments(ctx)
+}

@@ -1,0 +1,243 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/dedup"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/flow"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+	"github.com/clusterluck/clusterluck/transport"
+	"github.com/clusterluck/clusterluck/transport/genserver"
+)
+
+// The events of an export and its import, which the gateways of commit 1885cef lack.
+const (
+	// ExportEvent streams a Reply with one page of Request.Part. The client keeps the cursor.
+	ExportEvent = "export"
+
+	// QuietEvent returns when the hosts of a paused kind have finished their messages and alarms.
+	QuietEvent = "quiet"
+
+	// RestoreEvent is SetEvent with request IDs or messages, which an earlier host would ignore.
+	RestoreEvent = "restore"
+)
+
+// A Part selects the rows of an [ExportEvent]. Its values are part of the protocol.
+type Part int
+
+const (
+	// PartStore has no rows. Reply.Found reports whether the kind has a store, and Reply.Store is its ID, if any.
+	PartStore Part = iota
+
+	// PartStates has the states of the kind, with the salts of their alarms.
+	PartStates
+
+	// PartRecords has the states and the IDs of Request.Kinds, which share the kind's store.
+	PartRecords
+
+	// PartMessages has the messages to Request.Kinds.
+	PartMessages
+)
+
+// An ExportedRow is a key or a message of an export.
+type ExportedRow struct {
+	Kind string   `cbor:"1,keyasint"`
+	Row  NewState `cbor:"2,keyasint"`
+}
+
+// An ExportedMessage is a row of the queue. Its encoding is part of the format of an export file.
+type ExportedMessage struct {
+	Store    string `cbor:"1,keyasint"` // the ID of the store that held it
+	ID       string `cbor:"2,keyasint"`
+	Method   string `cbor:"3,keyasint"`
+	Body     []byte `cbor:"4,keyasint"`
+	Created  int64  `cbor:"5,keyasint"` // in Unix microseconds
+	Due      int64  `cbor:"6,keyasint"`
+	Attempts int    `cbor:"7,keyasint,omitempty"`
+}
+
+// Export requests one page of an export.
+func (c Client) Export(ctx context.Context, q Request) (r Reply, _ error) {
+	if err := c.stream(ctx, ExportEvent, q, &r, func(string, []byte) bool { return true }); err != nil {
+		return Reply{}, err
+	}
+	return r, r.err()
+}
+
+// handleExport uses a stream, because a page can exceed the limit of a body.
+func (g *Gateway) handleExport(_ context.Context, _ genserver.From, q Request, _ io.Reader) (struct{}, io.Reader, error) {
+	return struct{}{}, streamStates(func(ctx context.Context, _ protocol.Visitor) any {
+		r, err := g.export(ctx, q)
+		return r.withError(err)
+	}), nil
+}
+
+func (g *Gateway) export(ctx context.Context, q Request) (r Reply, _ error) {
+	if err := q.validate(ExportEvent); err != nil {
+		return r, err
+	}
+	if q.Local {
+		return g.serveLocal(ctx, q, (*Host).export)
+	}
+	router := g.router(q.Kind)
+	if q.Part == PartStore {
+		p := router.Placement()
+		if err := g.checkOwners(p, q.Kind); err != nil || readerOf(p) == "" {
+			return r, err
+		}
+		if err := AwaitRollout(ctx, router); err != nil {
+			return r, err
+		}
+	}
+	q.Local = true
+	err := askReader(ctx, router, func(c Client) (err error) {
+		r, err = c.Export(ctx, q)
+		return err
+	})
+	return r, err
+}
+
+func (h *Host) export(ctx context.Context, q Request) (Reply, error) {
+	pages, err := h.pages()
+	if err != nil {
+		return Reply{}, err
+	}
+	r := Reply{Found: true, Store: h.StoreID}
+	var next string
+	switch q.Part {
+	case PartStore:
+	case PartStates:
+		next, err = h.exportStates(ctx, pages, q, &r)
+	case PartRecords:
+		next, err = exportRecords(ctx, pages, q, &r)
+	case PartMessages:
+		next, err = exportMessages(ctx, pages, q, &r)
+	default:
+		err = oldHost(h.Self)
+	}
+	r.NextCursor = []byte(next)
+	return r, err
+}
+
+func (h *Host) exportStates(ctx context.Context, pages Pages, q Request, r *Reply) (next string, _ error) {
+	hasAlarms, now := h.Program.Schema().Alarms > 0, store.AlarmTimeOf(time.Now())
+	var readErr error
+	next, err := pages.Scan(ctx, string(q.Cursor), func(key string, state []byte) bool {
+		var alarms []store.AlarmTime
+		if hasAlarms {
+			alarms, _ = h.Program.CheckState(key, state) // an unreadable state is exported as it is
+		}
+		record := store.Record{State: state}
+		// Only an overdue alarm can have a salt, so most keys need no second read.
+		if slices.ContainsFunc(alarms, func(at store.AlarmTime) bool { return at != 0 && at <= now }) {
+			record, readErr = h.States.(InStore).Store.Read(ctx, key)
+		}
+		row := NewState{Key: []byte(key), State: record.State}
+		if meta, _ := dedup.ParseMeta(record.Meta); len(meta.Occurrences.Salts) > 0 {
+			salts := dedup.Meta{Occurrences: meta.Occurrences}
+			row.IDs = []byte(salts.Pack())
+		}
+		if len(row.State) > 0 {
+			r.Exported = append(r.Exported, ExportedRow{h.Kind, row})
+		}
+		return readErr == nil
+	})
+	return next, cmp.Or(readErr, err)
+}
+
+func exportRecords(ctx context.Context, pages Pages, q Request, r *Reply) (next string, _ error) {
+	now := time.Now()
+	return pages.Records(ctx, string(q.Cursor), func(kind, key string, record store.Record) {
+		if len(record.State) > 0 {
+			r.noteKind(kind)
+		}
+		if !slices.Contains(q.Kinds, kind) {
+			return
+		}
+		meta, err := dedup.ParseMeta(record.Meta)
+		ids := meta.ForExport(now)
+		row := NewState{Key: []byte(key), State: record.State, IDs: []byte(ids.Pack())}
+		if err != nil { // the import reports it
+			row.IDs = record.Meta
+		}
+		if len(record.State) > 0 || ids.HasRequests() {
+			r.Exported = append(r.Exported, ExportedRow{kind, row})
+		}
+	})
+}
+
+func exportMessages(ctx context.Context, pages Pages, q Request, r *Reply) (next string, _ error) {
+	rows, next, err := pages.Queue(ctx, string(q.Cursor))
+	for _, m := range rows {
+		if m.IsAlarm() { // it follows from its state
+			continue
+		}
+		r.noteKind(m.Kind)
+		if slices.Contains(q.Kinds, m.Kind) {
+			message := &ExportedMessage{r.Store, m.ID, m.Method, m.Body, m.Created.UnixMicro(), m.Due.UnixMicro(), m.Attempts}
+			r.Exported = append(r.Exported, ExportedRow{m.Kind, NewState{Key: []byte(m.Key), Message: message}})
+		}
+	}
+	return next, err
+}
+
+// noteKind adds a kind to r.Kinds, unless no host could have it, as none has store.OwnKind.
+func (r *Reply) noteKind(kind string) {
+	if !slices.Contains(r.Kinds, kind) && protocol.CheckName("kind", kind) == nil {
+		r.Kinds = append(r.Kinds, kind)
+	}
+}
+
+func (h *Host) handleQuiet(ctx context.Context, _ Request) (Reply, error) {
+	if h.Pause == nil {
+		return Reply{}, nil
+	}
+	if !h.Pause.Paused() {
+		return Reply{}, fmt.Errorf("%w: kind %q must be paused while its messages are exported", transport.ErrBadRequest, h.Kind)
+	}
+	var backoff flow.Backoff
+	for h.Outbox.Delivering() {
+		if !backoff.Wait(ctx, flow.PollMax, nil) {
+			return Reply{}, fmt.Errorf("%w: a message or an alarm of kind %q is still running", transport.ErrTimeout, h.Kind)
+		}
+	}
+	return Reply{}, nil
+}
+
+// restoreMessages writes the messages of a request, which are all from one store. They keep their IDs, so
+// writing one again adds no second row.
+func (h *Host) restoreMessages(ctx context.Context, q Request) error {
+	if h.StoreID == "" {
+		return fmt.Errorf("%w: only a kind with a Store and Handlers can import messages", protocol.ErrBadState)
+	}
+	pages, err := h.pages()
+	if err != nil {
+		return err
+	}
+	var source string
+	rows := make(map[string]store.Message)
+	for _, s := range q.States {
+		if m := s.Message; m != nil {
+			source = m.Store
+			rows[m.ID] = store.Message{
+				ID: m.ID, Kind: h.Kind, Key: string(s.Key), Method: m.Method, Body: m.Body,
+				Created: time.UnixMicro(m.Created), Due: time.UnixMicro(m.Due), Attempts: m.Attempts,
+			}
+		}
+	}
+	undelivered, err := store.BeginRestore(ctx, h.Pause.Records, h.Kind, source)
+	if err != nil {
+		return err
+	}
+	if mayHaveRun := !undelivered || source == h.StoreID; mayHaveRun && !q.Overwrite {
+		return fmt.Errorf("%w: this store may have delivered the message already", protocol.ErrExists)
+	}
+	return pages.WriteQueue(ctx, slices.Collect(maps.Values(rows)))
+}

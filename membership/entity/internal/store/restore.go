@@ -1,0 +1,37 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+)
+
+// restoredPrefix begins the key of a record of [OwnKind] for a kind and another store. It holds the version of the
+// kind's pause in which that store's messages were first imported.
+const restoredPrefix = "restored/"
+
+// BeginRestore precedes an import of a kind's messages from the store with the given ID. It reports false if the
+// kind has been resumed since an earlier one, whose messages would take effect again. It fails unless the kind is
+// paused.
+func BeginRestore(ctx context.Context, b Backend, kind, source string) (undelivered bool, _ error) {
+	pause, err := b.Fetch(ctx, pausePrefix+kind)
+	if err != nil {
+		return false, noEffect(err)
+	}
+	if string(pause.State) != pausedState {
+		return false, fmt.Errorf("kind %q must be paused while its messages are imported", kind)
+	}
+	key, version := restoredPrefix+kind+"/"+source, strconv.FormatUint(pause.Version, 10)
+	_, err = b.Commit(ctx, Commit{Key: key, State: []byte(version)})
+	if err != nil && !errors.Is(err, protocol.ErrConflict) {
+		return false, noEffect(err)
+	}
+	first, err := b.Fetch(ctx, key)
+	if err != nil {
+		return false, noEffect(err)
+	}
+	return string(first.State) == version, nil
+}
