@@ -9,7 +9,7 @@ import (
 
 // probation is the number of consecutive writes that must pass before a class shares batches again,
 // once one of its writes has waited by itself. A lock on a gap may block only some of them.
-const probation = 8
+const probation = 4
 
 // A quarantine holds the writes of a [Batcher] that may need a lock, so that the others stay in batches.
 //
@@ -47,7 +47,8 @@ type suspicion uint8
 
 const (
 	unsuspected suspicion = iota
-	waitedInBatch
+	waitedOnce            // in a batch; the write follows its class
+	waitedAgain           // in a batch, although its class had passed
 	waitedAlone
 )
 
@@ -96,7 +97,14 @@ func (q *quarantine) holds(w *Write) bool {
 	if !q.sent.IsZero() && time.Since(q.sent) >= hangAfter {
 		return false
 	}
-	return w.suspicion != unsuspected || q.locks.find(w.uses) != nil && q.owes(w.class()) > 0
+	if w.suspicion >= waitedAgain {
+		return true
+	}
+	// A lock is not sighted while the worker is busy with the writes that pass.
+	if q.working && q.owed[w.class()] > 0 {
+		return true
+	}
+	return q.locks.find(w.uses) != nil && q.owes(w.class()) > 0
 }
 
 func (q *quarantine) owes(c class) int {
@@ -108,7 +116,7 @@ func (q *quarantine) owes(c class) int {
 
 // blocked records that w has waited for w.blocker, alone or in a batch.
 func (q *quarantine) blocked(w *Write, alone bool) {
-	if q.locks.latest() == nil { // the passes under an earlier lock prove nothing
+	if !q.working && q.locks.latest() == nil { // the passes under an earlier lock prove nothing
 		q.owed = make(map[class]int)
 	}
 	q.locks.add(w.blocker.Suffix, w.blocker)
@@ -119,7 +127,7 @@ func (q *quarantine) blocked(w *Write, alone bool) {
 		w.suspicion = waitedAlone
 		q.owed[c] = probation
 	case w.uses(w.blocker.Suffix):
-		w.suspicion = waitedInBatch
+		w.suspicion = min(w.suspicion+1, waitedAgain)
 		q.owed[c] = max(q.owes(c), 1)
 	}
 }
@@ -129,6 +137,11 @@ func (q *quarantine) passed(w *Write) bool {
 	w.suspicion = unsuspected
 	owed := q.owes(w.class())
 	q.owed[w.class()] = max(owed-1, 0)
+	if owed == 2 { // a probation is ending, and probably so has the lock
+		for c, passes := range q.owed {
+			q.owed[c] = min(passes, 1)
+		}
+	}
 	return owed == 1
 }
 
@@ -184,6 +197,7 @@ func (b *Batcher) liftQuarantine() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.quarantine.locks = sightings{}
+	clear(b.quarantine.owed)
 	for e := b.quarantine.writes.Front(); e != nil; e = e.Next() {
 		e.Value.(*Write).suspicion = unsuspected
 	}

@@ -16,11 +16,12 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity"
 )
 
-// A lockedDB commits a batch in 2 ms, unless one of its writes needs a lock that lasts until a given time.
+// A lockedDB commits a batch after its latency, unless one of its writes needs a lock that lasts until a given time.
 type lockedDB struct {
-	suffix string
-	needs  func(*entity.Commit) bool
-	until  time.Time
+	suffix  string
+	needs   func(*entity.Commit) bool
+	until   time.Time
+	latency time.Duration
 
 	batches, timeouts atomic.Int64
 }
@@ -29,7 +30,7 @@ func (d *lockedDB) open(context.Context, bool) (SendFunc, error) { return d.send
 
 func (d *lockedDB) send(batch []*Write) {
 	d.batches.Add(1)
-	time.Sleep(2 * time.Millisecond)
+	time.Sleep(max(d.latency, 2*time.Millisecond))
 	if slices.ContainsFunc(batch, func(w *Write) bool { return d.needs(&w.Commit) }) {
 		time.Sleep(min(LockWait, time.Until(d.until)))
 		if time.Now().Before(d.until) {
@@ -54,10 +55,12 @@ func randomCommit(r *rand.Rand, n int) entity.Commit {
 func TestLockDelaysOnlyTheWritesThatNeedIt(t *testing.T) {
 	const held, patience = 20 * time.Second, 5 * time.Second
 	for name, db := range map[string]*lockedDB{
-		"documents":           {suffix: DocumentsSuffix, needs: func(c *entity.Commit) bool { return c.SetDocument }},
-		"one kind's alarms":   {suffix: QueueSuffix, needs: func(c *entity.Commit) bool { return c.SetAlarm && c.Kind == "1" }},
-		"every gap of states": {needs: func(c *entity.Commit) bool { return c.Old == 0 }},
-		"a narrow gap":        {needs: func(c *entity.Commit) bool { return strings.HasSuffix(c.Key, "50") }},
+		"documents":                {suffix: DocumentsSuffix, needs: func(c *entity.Commit) bool { return c.SetDocument }},
+		"one kind's alarms":        {suffix: QueueSuffix, needs: func(c *entity.Commit) bool { return c.SetAlarm && c.Kind == "1" }},
+		"every gap of states":      {needs: func(c *entity.Commit) bool { return c.Old == 0 }},
+		"a gap on a slow server":   {latency: 100 * time.Millisecond, needs: func(c *entity.Commit) bool { return c.Old == 0 }},
+		"a table on a slow server": {latency: 100 * time.Millisecond, needs: func(*entity.Commit) bool { return true }},
+		"a narrow gap":             {needs: func(c *entity.Commit) bool { return strings.HasSuffix(c.Key, "50") }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -73,7 +76,7 @@ func TestLockDelaysOnlyTheWritesThatNeedIt(t *testing.T) {
 						switch _, err := b.Commit(ctx, c); {
 						case err != nil && !db.needs(&c):
 							failed.Add(1)
-						case err != nil && time.Since(db.until) > lingerLimit:
+						case err != nil && time.Since(db.until) > lingerLimit+9*db.latency: // each class must pass first
 							late.Add(1)
 						}
 					})
