@@ -185,6 +185,9 @@ func (b *batch) writeStates(now int64) error {
 	switch err := b.insert(statesTable, created, ""); {
 	case number(err) == duplicateEntry:
 		return errRaced
+	case storage.AsLock(err) != nil:
+		storage.AsLock(err).NewStates = true
+		return err
 	case err != nil:
 		return err
 	}

@@ -42,7 +42,7 @@ type DB struct {
 	writers int   // the connections that are reserved for batches of writes
 	slots   slots // for the other statements
 
-	locks  sightings // by the suffix of the table
+	locks  sightings // by their scope
 	groups sightings // by the name of [InGroup]
 }
 

@@ -30,6 +30,9 @@ type LockError struct {
 	// Suffix follows Config.Table in that name. It is empty unless the table is certain.
 	Suffix string
 
+	// NewStates reports that the wait was for the insertion of states, so that updates may not need the lock.
+	NewStates bool
+
 	// Err is the server's error, if the statement has waited.
 	Err error
 }
@@ -47,6 +50,17 @@ func (e *LockError) Error() string {
 
 // Unwrap returns the server's error, if any.
 func (e *LockError) Unwrap() error { return e.Err }
+
+// newStates is the scope of a lock that has NewStates set.
+const newStates = "new states"
+
+// scope returns the suffix of the table, or newStates.
+func (e *LockError) scope() string {
+	if e.NewStates {
+		return newStates
+	}
+	return e.Suffix
+}
 
 // AsLock returns the LockError that err wraps, or nil.
 func AsLock(err error) *LockError {

@@ -18,9 +18,10 @@ const probation = 4
 // passes releases its class. The batcher's mutex guards all fields.
 type quarantine struct {
 	writes  list.List     // of *Write
-	locks   sightings     // by the suffix of the table
+	locks   sightings     // by their scope
 	owed    map[class]int // the passes that release a class; 1 if it is missing
 	working bool
+	waited  bool      // no write has passed since the last one was blocked
 	sent    time.Time // when the write in flight was sent, or zero
 }
 
@@ -81,9 +82,11 @@ func (w *Write) class() class {
 	return c
 }
 
-// uses reports whether w may use the table that has a suffix.
-func (w *Write) uses(suffix string) bool {
-	switch suffix {
+// uses reports whether w may need a lock that has the given scope.
+func (w *Write) uses(scope string) bool {
+	switch scope {
+	case newStates:
+		return w.Old == 0
 	case QueueSuffix:
 		return w.class().needs&(consumesMessage|setsAlarm|sendsMessage) != 0
 	case DocumentsSuffix:
@@ -119,14 +122,15 @@ func (q *quarantine) blocked(w *Write, alone bool) {
 	if !q.working && q.locks.latest() == nil { // the passes under an earlier lock prove nothing
 		q.owed = make(map[class]int)
 	}
-	q.locks.add(w.blocker.Suffix, w.blocker)
+	q.waited = true
+	q.locks.add(w.blocker.scope(), w.blocker)
 	switch c := w.class(); {
 	case w.suspicion == waitedAlone: // one write that stays blocked must not keep its class here
 		w.later = true
 	case alone:
 		w.suspicion = waitedAlone
 		q.owed[c] = probation
-	case w.uses(w.blocker.Suffix):
+	case w.uses(w.blocker.scope()):
 		w.suspicion = min(w.suspicion+1, waitedAgain)
 		q.owed[c] = max(q.owes(c), 1)
 	}
@@ -135,6 +139,7 @@ func (q *quarantine) blocked(w *Write, alone bool) {
 // passed records that w was sent alone, and has not waited. It reports whether that releases the class.
 func (q *quarantine) passed(w *Write) bool {
 	w.suspicion = unsuspected
+	q.waited = false
 	owed := q.owes(w.class())
 	q.owed[w.class()] = max(owed-1, 0)
 	if owed == 2 { // a probation is ending, and probably so has the lock
@@ -155,7 +160,7 @@ func (q *quarantine) next() *Write {
 			if untried == nil || q.precedes(w.class(), untried.class()) {
 				untried = w
 			}
-		case time.Until(w.deadline) > lingerLimit: // a caller that leaves during the wait gets an unknown outcome
+		case !q.waited || time.Until(w.deadline) > lingerLimit: // a caller that leaves during the wait gets an unknown outcome
 			retry = w
 		}
 	}

@@ -92,7 +92,7 @@ func (db *DB) recordLocks(ctx context.Context, err error) {
 }
 
 // ReportLock makes the errors of the next seconds' timeouts name a lock.
-func (db *DB) ReportLock(lock *LockError) { db.locks.add(lock.Suffix, lock) }
+func (db *DB) ReportLock(lock *LockError) { db.locks.add(lock.scope(), lock) }
 
 // expectsLock reports whether a statement is likely to wait, given the lock that it has met, if any.
 func (db *DB) expectsLock(ctx context.Context, met *LockError) bool {
