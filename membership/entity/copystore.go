@@ -58,7 +58,7 @@ type CopyStats struct {
 // CopyStore holds a few MiB of rows at a time.
 //
 // It then seals the source: [Start] refuses a sealed store, and a host that is still running fails its
-// calls, until [UnsealStore] is called. A source that was opened as read-only stays unsealed, which
+// calls, until [UnsealStore] is called. A read-only source stays unsealed, which
 // CopyStats.Unsealed reports; nothing then keeps others from writing it.
 //
 // Last, it reads both stores again. If they differ, as when a host was still writing, it removes the
@@ -276,7 +276,7 @@ func (e copyEnd) seal(ctx context.Context, before store.ID, copied digest) (Copy
 // message the copy cannot see yet.
 func (e copyEnd) mayBeEnqueuing(refusal error) bool {
 	_, joinsTransactions := e.BulkStore.(interface{ In(Execer) Enqueuer })
-	return joinsTransactions && !store.ReadOnly(e.BulkStore) || errors.Is(refusal, context.DeadlineExceeded)
+	return joinsTransactions && !store.ReadOnly(e.BulkStore, refusal) || errors.Is(refusal, context.DeadlineExceeded)
 }
 
 // verify returns an error unless the store holds exactly the rows that were copied.

@@ -52,7 +52,7 @@ func (s *Store) ReadQueue(ctx context.Context, cursor string) (page []entity.Mes
 		return nil, "", err
 	}
 	lock := ""
-	if sealed && !s.readOnly {
+	if sealed {
 		lock = ` LOCK IN SHARE MODE`
 	}
 	sh := s.shards.all()[0] // the gateway merges the rows of all shards

@@ -212,3 +212,6 @@ func wrap(op string, err error) error {
 	}
 	return fmt.Errorf("mysqlstore: %s: %w", op, err)
 }
+
+// unwritable reports whether err shows that the server or the user allows no writes.
+func unwritable(err error) bool { return readOnly(err) || number(err) == commandDenied }

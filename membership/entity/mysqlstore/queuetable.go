@@ -16,7 +16,7 @@ type native = store.Native
 // bind reads the schema, and offers the queue to the hosts.
 func (s *Store) bind(ctx context.Context) (err error) {
 	s.native = new(native)
-	store.SetReadOnly(s.native, s.readOnly)
+	store.SetReadOnly(s.native, unwritable)
 	store.Bind(s.native, s, shardedQueue{s})
 	s.schema, err = storage.WatchSchema(ctx, s.detect)
 	return err

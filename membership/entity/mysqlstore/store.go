@@ -40,10 +40,9 @@ type Config struct {
 // its tables. It is safe for concurrent use.
 type Store struct {
 	*native
-	readOnly bool // Config.AllowReadOnly was needed to open it
-	engine   *engine
-	shards   *shardMap
-	schema   *storage.SchemaWatch
+	engine *engine
+	shards *shardMap
+	schema *storage.SchemaWatch
 
 	identified atomic.Bool // the record of the store's ID is known to exist
 }

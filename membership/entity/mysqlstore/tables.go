@@ -88,10 +88,7 @@ func (s *Store) prepare(ctx context.Context, tables ...table) error {
 	}
 	err := s.tryWrites(ctx, tables)
 	switch {
-	case err == nil:
-		return nil
-	case s.engine.config.AllowReadOnly && (readOnly(err) || number(err) == commandDenied):
-		s.readOnly = true
+	case err == nil, s.engine.config.AllowReadOnly && unwritable(err):
 		return nil
 	case number(err) == syntaxError:
 		return fmt.Errorf("the server lacks SKIP LOCKED, which came with MySQL 8.0 and MariaDB 10.6: %w", err)

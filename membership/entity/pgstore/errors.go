@@ -105,3 +105,6 @@ func wrap(op string, err error) error {
 	}
 	return fmt.Errorf("pgstore: %s: %w", op, err)
 }
+
+// unwritable reports whether err shows that the server or the role allows no writes.
+func unwritable(err error) bool { return readOnly(err) || sqlState(err) == insufficientPrivilege }

@@ -19,7 +19,7 @@ type native = store.Native
 // bind reads the schema, and offers the queue to the hosts.
 func (s *TxStore) bind(ctx context.Context) (err error) {
 	s.native = new(native)
-	store.SetReadOnly(s.native, s.readOnly)
+	store.SetReadOnly(s.native, unwritable)
 	store.Bind(s.native, s, queueTable{s})
 	s.schema, err = storage.WatchSchema(ctx, s.detect)
 	return err

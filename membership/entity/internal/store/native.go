@@ -11,7 +11,7 @@ import (
 type Native struct {
 	owner    any
 	table    Table
-	readOnly bool
+	readOnly func(error) bool
 
 	listeners sync.Map // of *listener
 }
@@ -32,13 +32,14 @@ func Bind(n *Native, owner any, t Table) {
 	n.table = t
 }
 
-// SetReadOnly records whether the store was opened on a database that it cannot write.
-func SetReadOnly(n *Native, readOnly bool) { n.readOnly = readOnly }
+// SetReadOnly sets the test that [ReadOnly] applies.
+func SetReadOnly(n *Native, test func(error) bool) { n.readOnly = test }
 
-// ReadOnly returns the value of [SetReadOnly] for one of this module's stores, or for a wrapper that embeds one.
-func ReadOnly(s any) bool {
+// ReadOnly reports whether the error of a write shows that s cannot write at all, as opposed to a lock or an outage.
+// It is false unless s is one of this module's SQL stores, or embeds one.
+func ReadOnly(s any, err error) bool {
 	e, ok := s.(embedder)
-	return ok && e.nativePart().readOnly
+	return ok && e.nativePart().readOnly != nil && e.nativePart().readOnly(err)
 }
 
 // A Forwarder is a test's wrapper that keeps its hosts on the [Table] of the store inside it. Its methods
