@@ -39,6 +39,7 @@ func TestMySQLMigrations(t *testing.T) {
 	eachMySQL(t, func(t *testing.T, s *mysqlServer) {
 		m := mysqlTarget(t, s)
 		checkMigrations(t, m, "empty", "released", "current")
+		t.Run("copy", func(t *testing.T) { checkCopyOfStatuses(t, m) })
 		t.Run("online", func(t *testing.T) {
 			checkOnlineMigration(t, m, `SELECT 1 FROM information_schema.processlist WHERE state LIKE '%metadata lock'`)
 		})

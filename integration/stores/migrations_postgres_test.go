@@ -36,6 +36,7 @@ func TestPostgresMigrations(t *testing.T) {
 	s := newServer(t)
 	m := postgresTarget(t, s)
 	checkMigrations(t, m, "empty", "released", "current")
+	t.Run("copy", func(t *testing.T) { checkCopyOfStatuses(t, m) })
 	t.Run("online", func(t *testing.T) { checkOnlineMigration(t, m, `SELECT 1 FROM pg_locks WHERE NOT granted`) })
 
 	t.Run("files with nothing to do wait for no writer", func(t *testing.T) {

@@ -141,6 +141,23 @@ func checkOnlineMigration(t *testing.T, m migrationTarget, waiting string) {
 	wantMessages(t, m.open(t, db), sent)
 }
 
+// checkCopyOfStatuses copies a failed message from an SQLite file to a new database, and back.
+func checkCopyOfStatuses(t *testing.T, m migrationTarget) {
+	first, db := openSQLite(t, newFile(t))
+	must(t, greet.Enqueue(t.Context(), first, "key", ""))
+	const cause = "caf\u00e9 \U0001f4a5"
+	execute(t, db, `UPDATE clusterluck_entities_queue SET status = 'blocked', status_due = due, crashes = 2, last_error = '`+cause+`'`)
+	db, _ = m.create(t)
+	second := m.open(t, db)
+	last, db := openSQLite(t, newFile(t))
+	must(t, errorOf(entity.CopyStore(t.Context(), entity.CopyConfig{From: first, To: second})))
+	must(t, errorOf(entity.CopyStore(t.Context(), entity.CopyConfig{From: second, To: last})))
+	var kept int
+	err := db.QueryRow(`SELECT count(*) FROM clusterluck_entities_queue
+		WHERE status = 'blocked' AND status_due = due AND crashes = 2 AND last_error = ?`, cause).Scan(&kept)
+	must(t, wantCount(kept, 1, err))
+}
+
 // It needs no server, but builds the tools, which is too slow for the default tests.
 func TestSQLiteMigrations(t *testing.T) {
 	checkMigrations(t, migrationTarget{

@@ -77,3 +77,26 @@ func processCPU(t testing.TB, pid int) (total time.Duration) {
 	}
 	return total
 }
+
+// This counts rows and index entries, because the server's count of pages includes its background work.
+func TestMySQLRowsReadBesideABacklog(t *testing.T) {
+	eachMySQL(t, func(t *testing.T, s *mysqlServer) {
+		db := s.open(t)
+		db.SetMaxOpenConns(1) // the counters belong to a connection
+		multiply := fmt.Sprintf(`INSERT INTO clusterluck_entities_queue (id, home, kind, %s, alarm, method, size, body, attempts, created, due, pos)
+			WITH RECURSIVE n (j) AS (SELECT 0 UNION ALL SELECT j + 1 FROM n WHERE j < 499)
+			SELECT LPAD(i, 32, '0'), home, kind, q.key, alarm, method, size, body, 0, created, due + i, pos
+			FROM clusterluck_entities_queue q, (SELECT a.j * 500 + b.j AS i FROM n a, n b) numbers WHERE i < %d`, "`key`", hotRows)
+		status := map[bool]string{false: "performance_schema", true: "information_schema"}[s.mariaDB] + ".session_status"
+		total := func() (n int) {
+			must(t, db.QueryRow(`SELECT CAST(SUM(variable_value) AS SIGNED) FROM `+status+`
+				WHERE variable_name LIKE 'Handler_read%' OR variable_name = 'Handler_icp_attempts'`).Scan(&n))
+			return n
+		}
+		checkPagesBesideBacklog(t, mysqlTable(t, db, ""), db, multiply, func(f func()) int {
+			first, before := total(), total()
+			f()
+			return total() - before - (before - first) // the count reads rows too
+		})
+	})
+}

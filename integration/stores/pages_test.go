@@ -1,6 +1,7 @@
 package stores_test
 
 import (
+	"database/sql"
 	"fmt"
 	"testing"
 	"time"
@@ -113,14 +114,18 @@ func wantCount(got, want int, err error) error {
 
 func TestSQLitePagesBesideUnrelatedRows(t *testing.T) {
 	store, db := openSQLite(t, newFile(t))
-	db.SetMaxOpenConns(1) // the counters belong to a connection
 	numbers := fmt.Sprintf(`WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < %d) `, unrelatedRows())
 	execute(t, db, numbers+`INSERT INTO clusterluck_entities (kind, key, version, state)
 		SELECT CAST('other' AS BLOB), CAST(i AS BLOB), 1, x'01' FROM n`)
 	execute(t, db, numbers+fmt.Sprintf(`INSERT INTO clusterluck_entities_queue (id, kind, key, method, body, created, due)
 		SELECT printf('%%064x', i), CAST('kind' AS BLOB), CAST(i AS BLOB), x'', x'', %[1]d + i, %[1]d + i FROM n`,
 		time.Now().AddDate(1, 0, 0).UnixMicro()))
+	checkPages(t, store, sqlitePages(t, db))
+}
 
+// sqlitePages returns a function that counts the pages which its argument reads.
+func sqlitePages(t *testing.T, db *sql.DB) func(func()) int {
+	db.SetMaxOpenConns(1) // the counters belong to a connection
 	takeCount := func() (pages int) {
 		conn, err := db.Conn(t.Context())
 		must(t, err)
@@ -134,9 +139,9 @@ func TestSQLitePagesBesideUnrelatedRows(t *testing.T) {
 		}
 		return pages
 	}
-	checkPages(t, store, func(f func()) int {
+	return func(f func()) int {
 		takeCount()
 		f()
 		return takeCount()
-	})
+	}
 }

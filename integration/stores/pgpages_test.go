@@ -3,6 +3,7 @@
 package stores_test
 
 import (
+	"database/sql"
 	"encoding/json"
 	"fmt"
 	"log/slog"
@@ -13,24 +14,43 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/pgstore"
 )
 
-func TestPostgresPagesBesideUnrelatedRows(t *testing.T) {
+// meteredPostgres returns a new database, and a function that counts the pages which its argument reads.
+func meteredPostgres(t *testing.T) (*sql.DB, func(func()) int) {
 	s := newServer(t)
 	s.crash()
 	must(t, s.start("-c", "shared_preload_libraries=pg_stat_statements", "-c", "autovacuum=off"))
 	db := s.open(t)
 	db.SetMaxOpenConns(1) // a new connection reads the catalog
-	store := openTx(t, db, pgstore.Config{})
 	execute(t, db, `CREATE EXTENSION pg_stat_statements`)
-	execute(t, db, `ANALYZE`)
-	execute(t, db, fmt.Sprintf(`INSERT INTO clusterluck_entities (id, kind, key, version, state)
-		SELECT sha256(int8send(i)), 'other', int8send(i), 1, 'x' FROM generate_series(1, %d) AS i`, unrelatedRows()))
-	fillPostgres(t, db, unrelatedRows())
-	pagesRead := func(f func()) (pages int) {
+	return db, func(f func()) (pages int) {
 		execute(t, db, `SELECT pg_stat_statements_reset()`)
 		f()
 		must(t, db.QueryRow(`SELECT coalesce(sum(shared_blks_hit + shared_blks_read), 0) FROM pg_stat_statements`).Scan(&pages))
 		return pages
 	}
+}
+
+func TestPostgresPagesBesideABacklog(t *testing.T) {
+	for statistics, analyze := range map[string]string{"of another kind": "", "fresh": "ANALYZE clusterluck_entities_queue"} {
+		t.Run(statistics, func(t *testing.T) {
+			db, pagesRead := meteredPostgres(t)
+			store := openTx(t, db, pgstore.Config{})
+			fillPostgres(t, db, 300)
+			execute(t, db, `ANALYZE clusterluck_entities_queue`)
+			checkPagesBesideBacklog(t, store, db, fmt.Sprintf(`INSERT INTO clusterluck_entities_queue (id, kind, key, method, body, created, due, pos)
+				SELECT lpad(to_hex(i), 32, '0'), kind, key, method, body, created, due + i * interval '1 microsecond', pos
+				FROM clusterluck_entities_queue, generate_series(1, %d) AS i WHERE kind = 'job'; %s`, hotRows, analyze), pagesRead)
+		})
+	}
+}
+
+func TestPostgresPagesBesideUnrelatedRows(t *testing.T) {
+	db, pagesRead := meteredPostgres(t)
+	store := openTx(t, db, pgstore.Config{})
+	execute(t, db, `ANALYZE`)
+	execute(t, db, fmt.Sprintf(`INSERT INTO clusterluck_entities (id, kind, key, version, state)
+		SELECT sha256(int8send(i)), 'other', int8send(i), 1, 'x' FROM generate_series(1, %d) AS i`, unrelatedRows()))
+	fillPostgres(t, db, unrelatedRows())
 	for _, statistics := range []string{"stale", "fresh"} {
 		t.Run(statistics, func(t *testing.T) {
 			checkPages(t, store, pagesRead)

@@ -62,7 +62,7 @@ func TestPostgresSchema(t *testing.T) {
 		execute(t, db, grant)
 		checkMaintenance(t, openTx(t, app, pgstore.Config{}), db, `deleted - interval '8 days'`,
 			`DELETE FROM clusterluck_entities WHERE state = '' AND deleted < now() - interval '7 days'`)
-		execute(t, db, manualBlock(t, "sql", "SELECT"))
+		execute(t, db, manualBlock(t, "sql", "SELECT encode(kind"))
 
 		execute(t, db, `ALTER TABLE clusterluck_entities_queue SET UNLOGGED`)
 		_, err = pgstore.NewTx(t.Context(), app, pgstore.Config{})

@@ -197,3 +197,10 @@ func (s *twoProcesses) Claim(ctx context.Context, kind string, limit int) ([]ent
 	r, err := s.peer.call("Claim", entity.Commit{Kind: kind}, limit)
 	return r.Rows, err
 }
+
+// NativeStore and AroundQueue let the suite check the scheduler's statements too.
+func (s *twoProcesses) NativeStore() any { return s.Store }
+
+func (s *twoProcesses) AroundQueue(ctx context.Context, _ string, run func(context.Context) (int, error)) error {
+	return errorOf(run(ctx))
+}
