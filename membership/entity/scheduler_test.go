@@ -1,15 +1,23 @@
 package entity_test
 
 import (
+	"context"
 	"errors"
+	"log/slog"
 	"math"
 	"slices"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/clusterluck/clusterluck/hashring"
+	"github.com/clusterluck/clusterluck/membership"
+	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 )
 
 // These tests check the guarantees of the scheduler, natively and through the adapter.
@@ -248,6 +256,83 @@ func TestHostsWithoutAClusterShareAQueue(t *testing.T) {
 		elapse(23 * time.Second) // of which the handlers need 20
 		j.wantFirstAttempts(t, jobs)
 	})
+}
+
+// A rowLockingStore skips the changes of some rows, as if another transaction had locked them.
+type rowLockingStore struct {
+	*faultyStore
+	locked sync.Map // by ID
+}
+
+func (s *rowLockingStore) Reschedule(ctx context.Context, changes []entity.QueueChange) ([]entity.Message, error) {
+	return s.faultyStore.Reschedule(ctx, slices.DeleteFunc(changes, func(c entity.QueueChange) bool {
+		_, locked := s.locked.Load(c.ID)
+		return locked
+	}))
+}
+
+func TestLockedRowsTakeNoTurns(t *testing.T) {
+	const locked = 10
+	withBank(t, 1, true, entity.Kind[account]{MaxDeliveries: 1}, func(t *testing.T, b *bank) {
+		s := &rowLockingStore{faultyStore: b.store.adapter()}
+		b.restart("n1", s)
+		var j journal
+		b.onDeposit.Store(j.hook(0, nil))
+		b.pause(true)
+		b.enqueueEach(1, b.keysOwnedBy("n1", "k", locked)...)
+		for _, row := range b.queuedRows(locked) {
+			s.locked.Store(row.ID, true)
+		}
+		elapse(time.Second)
+		b.enqueueEach(1, "free")
+		b.pause(false)
+		j.await(t, 1, time.Second)
+		elapse(time.Minute)
+		if n := s.changes.Load(); n > 60*locked {
+			t.Errorf("got %d statements in a minute, want at most one a second for each row", n)
+		}
+		s.locked.Clear()
+		j.await(t, 1+locked, 3*time.Second)
+	})
+}
+
+// That layout has another hash than the positions of rows.
+func TestBacklogSurvivesAChangeToTheJavaScriptLayout(t *testing.T) {
+	const jobs = 60
+	withBank(t, 3, true, entity.Kind[account]{MaxRate: 10}, func(t *testing.T, b *bank) {
+		var j journal
+		b.onDeposit.Store(j.hook(0, nil))
+		b.fanOut("k", jobs)
+		elapse(3 * time.Second)
+		settings := b.Node("n1").Settings()
+		settings.Layout.Rule = hashring.Clusterluck
+		if err := b.Node("n1").Configure(t.Context(), settings); err != nil {
+			t.Fatal(err)
+		}
+		j.await(t, jobs, 20*time.Second)
+	})
+}
+
+func TestAdapterIsReportedOnce(t *testing.T) {
+	for cause, s := range map[string]entity.Store{
+		"":              storetest.NewMemory(),
+		"is a wrapper":  struct{ *storetest.Memory }{storetest.NewMemory()},
+		"no LeaseStore": claimOnlyStore{storetest.NewMemory()},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var log sharedLog
+			config := clustertest.Config{Node: func(c *membership.Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) }}
+			k := slowAccounts(new(atomic.Int64))
+			k.Name, k.Store = "account", s
+			if _, err := entity.Start(t.Context(), config.New(t, 1).Node("n1"), k); err != nil {
+				t.Fatal(err)
+			}
+			elapse(3 * time.Minute)
+			if got, want := log.count("WARN", "compatibility adapter", cause), min(len(cause), 1); got != want {
+				t.Errorf("a %T got %d warnings with %q, want %d", s, got, cause, want)
+			}
+		})
+	}
 }
 
 func TestPoisonDoesNotSerializeLongJobs(t *testing.T) {

@@ -130,7 +130,9 @@ func (q *Queue) Suspend() {
 // rows that it was offered.
 func (q *Queue) Restart(after time.Duration) {
 	q.Suspend()
-	q.search.retryAt = time.Now().Add(after)
+	if at := time.Now().Add(after); at.After(q.search.retryAt) {
+		q.search.retryAt = at
+	}
 }
 
 func (q *Queue) unwatch() {

@@ -48,9 +48,8 @@ type Scheduler struct {
 	storeFailed atomic.Int64 // the time of the last failed statement, in Unix nanoseconds
 
 	// These fields belong to the goroutine that takes rows.
-	share  *queue.Share
-	page   int // the rows worth reading for new keys
-	misses int // successive statements that have leased nothing
+	share *queue.Share
+	page  int // the rows worth reading for new keys
 
 	mu        sync.Mutex
 	records   map[uint64]*record // by serial
@@ -66,6 +65,7 @@ type Scheduler struct {
 	starved   bool // the search waits for room
 	suspects  suspects
 	drops     drops
+	misses    misses
 	faults    faults
 }
 

@@ -14,11 +14,6 @@ const (
 	// The bounds of the rows that one read asks for, if the host has room for them.
 	minPage = 16
 	maxPage = 256
-
-	// After maxMisses statements that lease nothing, the search starts again after missPause. The rows
-	// are locked, or another host is taking them.
-	maxMisses = 3
-	missPause = 25 * time.Millisecond
 )
 
 // A batch collects the changes of one statement that takes rows.
@@ -152,21 +147,17 @@ func (s *Scheduler) takeStored() time.Time {
 	s.contended = progress.Contended
 	s.mu.Unlock()
 
-	switch changed := s.commit(&b); {
-	case changed > 0:
-		s.misses = 0
-		return time.Now()
-	case len(b.changes) > 0:
-		s.noteMiss()
+	if len(b.changes) == 0 {
+		return progress.Next
 	}
-	return progress.Next
-}
-
-func (s *Scheduler) noteMiss() {
-	s.misses++
-	if s.misses%maxMisses == 0 {
+	changed := s.commit(&b)
+	s.mu.Lock()
+	restart := s.misses.note(b.places, changed)
+	s.mu.Unlock()
+	if restart {
 		s.config.Queue.Restart(policy.Jitter(missPause))
 	}
+	return time.Now()
 }
 
 // demand describes the host's room, and takes its hints.
@@ -204,7 +195,7 @@ func (s *Scheduler) expectLocked(at time.Time) {
 
 // considerLocked answers the offer of a due row.
 func (s *Scheduler) considerLocked(b *batch, header store.Row) queue.Verdict {
-	if s.returns[header.ID] != nil {
+	if s.returns[header.ID] != nil || s.misses.recent(header) {
 		return queue.Ignored
 	}
 	if r := s.byID[header.ID]; r != nil {
@@ -266,7 +257,8 @@ func (s *Scheduler) leaseChange(r store.Row, attempt int) store.Change {
 	}
 }
 
-// commit sends a batch, starts the rows that it has leased, and counts those that it has changed.
+// commit sends a batch, starts the rows that it has leased, and counts those that it has changed. The
+// batch keeps the places that have stayed empty.
 func (s *Scheduler) commit(b *batch) int {
 	if len(b.changes) == 0 {
 		return 0

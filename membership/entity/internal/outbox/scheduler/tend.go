@@ -65,6 +65,7 @@ func (s *Scheduler) inspect() (renewals []renewal) {
 	now, term := time.Now(), s.term()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.misses.prune(now)
 	heads := s.headsLocked()
 	if s.config.Queue.HasLeases() { // a claim cannot be returned
 		s.trimLocked(heads, now)
