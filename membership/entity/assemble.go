@@ -62,7 +62,7 @@ func (h *Host) assemble(n *node, o options, program code, guard *actor.Guard) {
 	h.pool = actor.NewPool(h.life, actor.Config{
 		Kind: h.kind, Kernel: kernel, Log: h.log,
 		Table: h.table, Mode: parts.commits, Program: program, Guard: guard, Gate: h.gate, Records: h.scheduler, Profile: h.profile,
-		Timeout: o.timeout, DeliveryTimeout: o.deliveryTimeout,
+		Timeout: o.timeout, DeliveryTimeout: o.deliveryTimeout, ConfirmPause: h.pause.Confirm,
 		Idle: o.idle, HangTimeout: o.hangTimeout, MaxActive: o.maxActive, MaxQueue: o.maxQueue,
 		Pinned: o.pinned, HasInit: o.hasInit, DormantAfterCall: o.dormantAfterCall,
 	})

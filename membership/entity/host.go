@@ -118,6 +118,7 @@ func start[S any](ctx context.Context, c *membership.Cluster, k Kind[S], adjust 
 	h.life, h.end = context.WithCancel(context.Background())
 	guard := &actor.Guard{Kind: h.kind, Log: h.log}
 	h.pause = &pause.Switch{Log: log, Router: n.routes.Router(h.kind), Records: m.ownRecords()}
+	h.pause.Replica = h.pause.Records != nil && c.State().Registered
 	h.assemble(n, o, wrap(newProgram(k, o, h, guard)), guard)
 	if err := h.listen(n); err != nil {
 		h.end()
@@ -214,7 +215,7 @@ func (h *Host) follow() {
 	for {
 		p := h.client.router.Placement()
 		h.table.Apply(p)
-		h.gate.SetHosts(p.Ring)
+		h.gate.SetHosts(p.Ring, separatedHosts(h.cluster, h.kind))
 		select {
 		case <-p.Outdated:
 		case <-h.server.Done():

@@ -199,9 +199,11 @@ func (m *storeMode) parts(t *table.Table, p code, deliveries dispatch.Config) mo
 	poller := m.pollers.Join(deliveries.Life, m.value, m.client)
 	own := m.newOutbox(deliveries, poller)
 	out := outbox.NewAdopting(own.outbox, deliveries)
+	sharing := &sharingDetector{cluster: deliveries.Routes.Router(deliveries.Kind).Cluster(), log: deliveries.Log}
 	m.commits = &commit.Store{
 		Life: deliveries.Life, Client: m.client, StoreID: m.id, KeepRequests: m.keepRequests,
 		Alarms: deliveries.Schedule, MaxHeld: deliveries.MaxQueue, MayCreate: t.MayCreate, Sent: own.sent,
+		Conflicted: sharing.noteConflict,
 		Epoch: func() context.Context {
 			epoch, _ := t.Current()
 			return epoch.Context

@@ -96,6 +96,7 @@ func (r *replica) startMember(ctx context.Context, c membership.Config) (node *m
 	if err != nil {
 		return nil, err
 	}
+	node.ReportReplicas(nil) // takes effect before the next call returns, so the hosts know that they are replicas
 	if err := node.SetMetaKey(ctx, keyMeta, base64.RawStdEncoding.EncodeToString(r.public)); err != nil {
 		return nil, errors.Join(err, node.Close())
 	}

@@ -51,6 +51,10 @@ func (a *Activation) deliver(ctx context.Context, h *Handler, fn Func) (failure 
 		_, refused := failure.(BadRequest)
 		turn.Leave(!refused && !r.effects.Skipped)
 	}()
+	// This can block, so it precedes Begin, after which a drop no longer stops the handler.
+	if !a.pool.config.ConfirmPause() {
+		return BadRequest{Err: protocol.Refusal(protocol.ErrPaused)}
+	}
 	if !a.pool.config.Records.Begin(&d.inv) {
 		return BadRequest{Err: protocol.Refusal(protocol.ErrReleased)}
 	}

@@ -46,6 +46,9 @@ type Config struct {
 	Pinned               map[string]bool
 	HasInit              bool
 	DormantAfterCall     bool
+
+	// ConfirmPause reports whether the host knows if delivery is paused. It may block to find out.
+	ConfirmPause func() bool
 }
 
 // Stats holds the counts of a pool; see membership.EntityStats.

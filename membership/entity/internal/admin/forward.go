@@ -206,7 +206,7 @@ func (g *Gateway) toAll(ctx context.Context, event string, q Request) (all Reply
 		switch {
 		case m.Status == membership.StatusAlive || m.Status == membership.StatusSuspect:
 			refs = append(refs, protocol.AdminServer+"@"+m.ID)
-		case m.Status == membership.StatusDown && announced[m.ID]:
+		case m.Status == membership.StatusDown && announced[m.ID] && !g.followsStore(m.ID, event, q.Kind):
 			missing = append(missing, "host "+m.ID+" is down")
 		}
 	}

@@ -242,6 +242,9 @@ func (c *storeCommitter) commitGroup(ctx context.Context, g *group) (err error) 
 	}
 	if err == protocol.ErrConflict {
 		c.mode.conflicts.Add(1)
+		if c.mode.Conflicted != nil {
+			c.mode.Conflicted()
+		}
 	}
 	c.activation.Invalidated()
 	return err

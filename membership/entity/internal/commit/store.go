@@ -36,6 +36,9 @@ type Store struct {
 	// Sent is called with the messages of a commit that has succeeded.
 	Sent func([]store.Message)
 
+	// Conflicted, if not nil, is called when a commit finds another version in the store.
+	Conflicted func()
+
 	// Epoch returns a context that is done once the owner of any key may have changed.
 	Epoch func() context.Context
 

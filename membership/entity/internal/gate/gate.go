@@ -33,14 +33,15 @@ type Config struct {
 type Gate struct {
 	config Config
 
-	mu       sync.Mutex
-	used     int              // the turns that are granted or running
-	byKey    map[string]int   // those of them whose entity has not been killed
-	byTicket map[uint64]*Turn // the turns that are queued or granted
-	queue    list.List        // of *Turn
-	pacer    pacer
-	timer    *time.Timer // grants the next turn that the rate allows
-	hosts    *hashring.Snapshot
+	mu        sync.Mutex
+	used      int              // the turns that are granted or running
+	byKey     map[string]int   // those of them whose entity has not been killed
+	byTicket  map[uint64]*Turn // the turns that are queued or granted
+	queue     list.List        // of *Turn
+	pacer     pacer
+	timer     *time.Timer // grants the next turn that the rate allows
+	hosts     *hashring.Snapshot
+	separated int
 }
 
 // A Turn is the right to run one handler. The nil Turn is that of a gate without limits.
@@ -65,15 +66,17 @@ func New(c Config) *Gate {
 	return g
 }
 
-// SetHosts divides the rate among the ready hosts.
-func (g *Gate) SetHosts(hosts *hashring.Snapshot) {
+// SetHosts divides the rate among the ready hosts, and a number of others that share only the store.
+func (g *Gate) SetHosts(hosts *hashring.Snapshot, separated int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.config.MaxRate == 0 || hosts == g.hosts {
+	if g.config.MaxRate == 0 || hosts == g.hosts && separated == g.separated {
 		return
 	}
-	g.hosts = hosts
-	g.pacer.setRate(g.config.MaxRate * shareOf(hosts, g.config.Self))
+	g.hosts, g.separated = hosts, separated
+	together := max(hosts.Len(), 1)
+	rate := g.config.MaxRate * float64(together) / float64(together+separated)
+	g.pacer.setRate(rate * shareOf(hosts, g.config.Self))
 	g.grantLocked()
 }
 

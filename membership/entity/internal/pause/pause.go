@@ -42,9 +42,13 @@ type Switch struct {
 	// Records is the backend of store.OwnKind. It is nil in memory mode.
 	Records store.Backend
 
+	// Replica reports that other hosts of the store may be out of reach; see [Lease]. It needs Records.
+	Replica bool
+
 	// Resumed is called when a pause ends.
 	Resumed func()
 
+	lease  lease
 	paused atomic.Bool
 	used   atomic.Bool // a delivery has passed since the last refresh
 
@@ -75,6 +79,9 @@ func (s *Switch) Set(ctx context.Context, paused bool, at int64) error {
 	s.update(func(old protocol.Pause) protocol.Pause {
 		return protocol.Pause{Paused: paused, Version: max(at, old.Version+1)}
 	})
+	if paused && s.Replica {
+		return AwaitLease(ctx)
+	}
 	return nil
 }
 
