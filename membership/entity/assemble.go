@@ -43,14 +43,7 @@ func (h *Host) assemble(n *node, o options, program code, guard *actor.Guard) {
 		Discarded: func(count int, cause string) { h.cluster.ReportDiscarded(h.kind, count, cause) },
 	}, router.Placement())
 
-	deliveries := dispatch.Config{
-		Life: h.life, Kind: h.kind, Log: h.log, Routes: n.routes, Schedule: alarms,
-		MaxQueue: o.maxQueue, Limits: o.limits, StoreTimeout: o.storeTimeout,
-		Failed: o.deliveryFailed, NoJitter: o.deliveryFailed != nil,
-		MaxAttempts: o.maxAttempts, Paused: h.pause.Paused,
-		Interval: func() time.Duration { return h.gate.Interval() },
-		Busy:     func(key string) bool { return h.pool.Busy(key) },
-	}
+	deliveries := h.deliveryConfig(n, o, alarms)
 	parts := h.mode.parts(h.table, program, deliveries)
 	h.outbox = parts.outbox
 	h.scheduler = parts.scheduler
@@ -94,5 +87,17 @@ func (h *Host) assemble(n *node, o options, program code, guard *actor.Guard) {
 		h.admin.Pause = h.pause
 		h.admin.StoreID = h.mode.storeID()
 		h.admin.Format = h.mode.format()
+	}
+}
+
+// deliveryConfig returns the settings of the host's outbox.
+func (h *Host) deliveryConfig(n *node, o options, alarms *dispatch.Schedule) dispatch.Config {
+	return dispatch.Config{
+		Life: h.life, Kind: h.kind, Log: h.log, Routes: n.routes, Schedule: alarms,
+		MaxQueue: o.maxQueue, Limits: o.limits, StoreTimeout: o.storeTimeout,
+		Failed: o.deliveryFailed, NoJitter: o.deliveryFailed != nil,
+		MaxAttempts: o.maxAttempts, Paused: h.pause.Paused,
+		Interval: func() time.Duration { return h.gate.Interval() },
+		Busy:     func(key string) bool { return h.pool.Busy(key) },
 	}
 }
