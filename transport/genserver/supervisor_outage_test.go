@@ -30,8 +30,10 @@ func TestRestartingChildDoesNotBlockItsNeighbors(t *testing.T) {
 				f.crash("db")
 				const sent = 600 // more than the mailbox and the window hold
 				body := make([]byte, 40_000)
+				ctx, cancel := context.WithTimeout(w.t.Context(), 5*time.Second)
+				defer cancel()
 				for range sent {
-					if err := genserver.Cast(w.t.Context(), remote, "db@a", "count", body); err != nil {
+					if err := genserver.Cast(ctx, remote, "db@a", "count", body); err != nil {
 						w.t.Fatal(err)
 					}
 				}
