@@ -74,6 +74,7 @@ func (f *Facts) Meet(in Invitation) (v Verdict) {
 	senderRemoval := Removal(f.Entry(in.From), f.Policy)
 	ownRemoval := f.removalFrom(in)
 	evicted := ownRemoval == message.Evicted && !sameRing
+	remnant := !sameRing && f.Readmit && f.leftBehind(in)
 	switch {
 	case !sameRing && !in.Standalone && evictedItself(f.Entry(in.From), f.Policy):
 		// The sender has given up this ring for its current one, and must not take itself for a stray.
@@ -83,14 +84,14 @@ func (f *Facts) Meet(in Invitation) (v Verdict) {
 		return Verdict{"sender-fenced", Fence, senderRemoval}
 	case senderRemoval != 0:
 		return Verdict{"sender-removed", Reject, senderRemoval}
-	case !sameRing && f.Past.Left(in.Ring):
+	case !sameRing && f.Past.Left(in.Ring) && !remnant:
 		return Verdict{"former-ring", Reject, message.Removed}
 	case f.StaysOut:
 		return Verdict{"stays-out", Reject, message.StaysOut}
 	case ownRemoval != 0 && sameRing && in.Peer != nil:
 		// The Meet is the node's first news of its removal.
 		return Verdict{"removed-here", TakeNotice, message.Removed}
-	case evicted && f.strayFrom(in.From) && f.Readmit:
+	case evicted && f.strayFrom(in.From) && f.Readmit, remnant:
 		return Verdict{"stray-returns", Reclaim, message.Removed}
 	case evicted && f.strayFrom(in.From):
 		return Verdict{"stray-stops", Abdicate, message.Removed}
@@ -98,6 +99,16 @@ func (f *Facts) Meet(in Invitation) (v Verdict) {
 		return Verdict{"removed-there", Reject, message.Removed}
 	}
 	return rule("automatic", Accept)
+}
+
+// leftBehind reports whether the sender of an invitation has stayed in a ring that this member gave up
+// by itself, as it does to change sides. No operator has separated the two.
+func (f *Facts) leftBehind(in Invitation) bool {
+	if f.Alone || in.Standalone || !f.Past.Left(in.Ring) {
+		return false
+	}
+	exit := f.Past.Entry(in.Ring, nil) // a node forgets it only after a return to that ring
+	return exit == nil || evictedItself(exit, f.Policy)
 }
 
 // Answer decides how a node answers a Meet that it has agreed to, once it is in the ring.

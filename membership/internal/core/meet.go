@@ -244,7 +244,9 @@ func (n *Node) rejected(now time.Time, from string, t message.Ticket, why messag
 		n.abdicate(now, from, out)
 	case admission.StayOut:
 		n.staysOut = n.Alone()
-		separate := !f.Peer(from).Identified // otherwise this node is out of its own ring, and will be notified
+		// An identified peer will notify this node that it is out of their ring. The rejection of a
+		// standalone node shows nothing about the ring that it has joined since.
+		separate := !f.Peer(from).Identified && !own.Standalone
 		n.meetings.End(now, own, effect.ErrRemoved, out)
 		if separate {
 			n.mesh.NoteForeign(now, from, "it is no longer in this ring, and belongs to another cluster", out)

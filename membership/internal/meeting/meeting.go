@@ -38,6 +38,9 @@ type Meeting struct {
 	// The other side cannot tell it from an operator's, so this node must keep it from undoing a removal.
 	Returning bool
 
+	// Standalone reports that the node was in no ring when it sent the last Meet.
+	Standalone bool
+
 	had   *message.Welcome // that Welcome, if it has entries
 	again time.Time        // when to repeat the last message
 	until time.Time
@@ -127,7 +130,8 @@ func (l *List) Ask(now time.Time, m *Meeting, out *effect.Output) {
 		return
 	}
 	ringIDs, epoch := l.replica.Reserved(), l.replica.Epoch
-	if l.replica.Alone() {
+	m.Standalone = l.replica.Alone()
+	if m.Standalone {
 		ringIDs, epoch = l.replica.Proposal(now), nil
 	}
 	l.mesh.Send(m.Node, &message.Meet{

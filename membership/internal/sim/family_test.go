@@ -43,6 +43,17 @@ func TestSideCountsItsNewMember(t *testing.T) {
 	}
 }
 
+func TestDeploymentRegressions(t *testing.T) {
+	for name, seed := range map[string]uint64{
+		"a rejection arrives after the node has rejoined":    165001099355,
+		"a pod is stalled while its ring joins another side": 165001107756,
+	} {
+		if _, failure := sim.Play(family(t, "deployment").Draw(seed), nil); failure != nil {
+			t.Errorf("%s: %v", name, failure)
+		}
+	}
+}
+
 // knownFailures lists the fork plans that violate an invariant. Each needs AnyStays, and only a further
 // rule could prevent it.
 var knownFailures = []struct {
