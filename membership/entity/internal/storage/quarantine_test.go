@@ -30,9 +30,9 @@ func (d *lockedDB) open(context.Context, bool) (SendFunc, error) { return d.send
 
 func (d *lockedDB) send(batch []*Write) {
 	d.batches.Add(1)
-	time.Sleep(max(d.latency, 2*time.Millisecond))
+	<-time.After(max(d.latency, 2*time.Millisecond))
 	if slices.ContainsFunc(batch, func(w *Write) bool { return d.needs(&w.Commit) }) {
-		time.Sleep(min(LockWait, time.Until(d.until)))
+		<-time.After(min(LockWait, time.Until(d.until)))
 		if time.Now().Before(d.until) {
 			d.timeouts.Add(1)
 			Block(batch, &LockError{Table: "t" + d.suffix, Suffix: d.suffix})
