@@ -36,6 +36,7 @@ type faultyStore struct {
 	changes     atomic.Int64 // the statements that lease, renew or return rows
 	changedRows atomic.Int64
 	nativeOps   atomic.Int64 // the operations that only the native path has
+	adapterOps  atomic.Int64 // the calls of Claim and Reschedule that take rows
 }
 
 // A storeHook runs in place of an operation, and calls run to execute it.
@@ -250,6 +251,7 @@ func (s *faultyStore) Commit(ctx context.Context, c entity.Commit) (uint64, erro
 }
 
 func (s *faultyStore) Claim(ctx context.Context, kind string, limit int) ([]entity.Message, error) {
+	s.adapterOps.Add(1)
 	op := storeOp{name: opClaim, kinds: []string{kind}}
 	return through(ctx, s, op, func() ([]entity.Message, error) { return s.Memory.Claim(ctx, kind, limit) })
 }
@@ -268,6 +270,9 @@ func (s *faultyStore) Upcoming(ctx context.Context, q entity.QueueQuery) (rows [
 }
 
 func (s *faultyStore) Reschedule(ctx context.Context, changes []entity.QueueChange) ([]entity.Message, error) {
+	if len(changes) > 0 && changes[0].Attempts > 0 { // unlike the check of a wrapper's leases at the start
+		s.adapterOps.Add(1)
+	}
 	s.changedRows.Add(int64(len(changes)))
 	return through(ctx, s, storeOp{name: opChange}, func() ([]entity.Message, error) { return s.Memory.Reschedule(ctx, changes) })
 }

@@ -58,7 +58,7 @@ func (j *jobs) request() bool {
 }
 
 // jobKind returns the kind for one process.
-func (s *schedule) jobKind(host string) entity.Kind[int] {
+func (s *schedule) jobKind(host string, store entity.Store) entity.Kind[int] {
 	running := make(chan struct{}, s.jobs.limit)
 	run := func(ctx context.Context, tx *entity.Tx[int], work time.Duration) (struct{}, error) {
 		select {
@@ -75,15 +75,10 @@ func (s *schedule) jobKind(host string) entity.Kind[int] {
 			return struct{}{}, entity.RetryAfter(time.Second)
 		}
 		*tx.State++
-		select {
-		case <-time.After(work):
-			return struct{}{}, nil
-		case <-ctx.Done():
-			return struct{}{}, ctx.Err()
-		}
+		return struct{}{}, spend(ctx, work)
 	}
 	return entity.Kind[int]{
-		Name: "job", Store: s.kind.Store,
+		Name: "job", Store: store,
 		MaxDeliveries: s.jobs.limit, MaxRate: s.jobs.rate, Timeout: 2 * longWork,
 		Handlers: []entity.Handler[int]{
 			entity.Handle(startJobs, s.sendJobs),

@@ -78,8 +78,11 @@ func (r scheduleRequest) alarmMessage() string { return fmt.Sprint("message of a
 type scheduleTx = entity.Tx[scheduleState]
 
 // kindOf returns the kind for a host that starts now.
-func (s *schedule) kindOf(host string) entity.Kind[scheduleState] {
-	kind := s.kind
+func (s *schedule) kindOf(n *scheduleNode) entity.Kind[scheduleState] {
+	kind, host := s.kind, n.c.ID()
+	if kind.Store != nil {
+		kind.Store = n.store
+	}
 	if s.model != methodModel {
 		kind.Init = func(_ context.Context, e *entity.Entity[scheduleState]) error {
 			entity.Update(e, "add", func(_ context.Context, st *scheduleState, r scheduleRequest) (scheduleCounter, error) {

@@ -31,6 +31,7 @@ var (
 	scheduleSeed  = flag.Uint64("schedule", 0, "seed of the only schedule to run; 0 runs a range")
 	firstSchedule = flag.Uint64("first-schedule", 1, "first seed of the range of schedules")
 	schedules     = flag.Uint64("schedules", 0, "number of schedules; 0 selects the test's size")
+	onlyPath      = flag.String("queue", "", "path of all schedules to the queue: native, adapter or mixed; by default it depends on the seed")
 )
 
 const (
@@ -58,6 +59,37 @@ var scheduleVariants = [11]variant{
 	{bothModels, storeMode},
 }
 
+// A queuePath is the way in which the hosts of a schedule reach the queue.
+type queuePath string
+
+const (
+	nativePath  queuePath = "native"
+	adapterPath queuePath = "adapter"
+	mixedPath   queuePath = "mixed" // every other host uses the adapter, as just after a migration
+)
+
+func pathOf(t *testing.T, seed uint64) queuePath {
+	paths := [7]queuePath{nativePath, nativePath, nativePath, adapterPath, mixedPath, adapterPath, nativePath}
+	p := cmp.Or(queuePath(*onlyPath), paths[seed%uint64(len(paths))])
+	if !slices.Contains(paths[:], p) {
+		t.Fatalf("invalid -queue %q", p)
+	}
+	return p
+}
+
+// link returns the connection of the nth host to s. The test fails if that host takes rows by another path.
+func (p queuePath) link(t *testing.T, s *faultyStore, n int) *faultyStore {
+	l := s.link()
+	l.adapted = p == adapterPath || p == mixedPath && n%2 == 1
+	t.Cleanup(func() {
+		native, adapted := l.nativeOps.Load(), l.adapterOps.Load()
+		if l.adapted && native > 0 || !l.adapted && adapted > 0 {
+			t.Errorf("host %d on the %s path made %d native operations, and %d of the adapter", n, p, native, adapted)
+		}
+	})
+	return l
+}
+
 // Counters under load go through overlapping planned changes: joins, restarts, also of
 // the only seed, weight changes, and leaves by the program or by an operator. Every call
 // must succeed, and the calls to each key must return 1, 2, 3 and so on, each once.
@@ -68,18 +100,18 @@ var scheduleVariants = [11]variant{
 // progress, within bounds on their lateness and their number of runs. So must the jobs of a second
 // kind, which has small limits and long handlers, and calls a service with a rate limit.
 //
+// With methods and a store, a third kind bills customers through Enqueue, delays, request IDs and alarms, in
+// two releases, while an operator pauses, drops, retries, rewrites and erases. Such a schedule ends with a
+// rollback of all hosts and a restore. No invoice may be lost, or charged twice.
+//
 // Every third schedule also has pauses, partitions and hung handlers, and with a store, crashes
 // and failed commits. [schedule.guarantees] lists the failures that each variant may show.
 //
 // The seed determines the configuration and the random choices, but not the
 // order in which goroutines run, so repeat a failed seed with -count.
 func TestSchedulesOfPlannedChangesLoseNothing(t *testing.T) {
-	count := cmp.Or(*schedules, testenv.Size[uint64](uint64(len(scheduleVariants)), 1000, 1000))
-	first, last := *firstSchedule, *firstSchedule+count-1
-	switch {
-	case *scheduleSeed != 0:
-		first, last = *scheduleSeed, *scheduleSeed
-	case testing.Short() && *schedules == 0 && first == 1:
+	first, last := seedRange(testenv.Size[uint64](uint64(len(scheduleVariants)), 1000, 1000))
+	if testing.Short() && *scheduleSeed == 0 && *schedules == 0 && first == 1 {
 		first, last = 3, 7 // these have every model and mode, and faults, but no long job
 	}
 	totals := make(map[string]int)
@@ -103,13 +135,23 @@ func TestSchedulesOfPlannedChangesLoseNothing(t *testing.T) {
 	}
 }
 
+// seedRange returns the seeds that the flags select, given their default number.
+func seedRange(count uint64) (first, last uint64) {
+	if *scheduleSeed != 0 {
+		return *scheduleSeed, *scheduleSeed
+	}
+	return *firstSchedule, *firstSchedule + cmp.Or(*schedules, count) - 1
+}
+
 // A scheduleNode is one process. While it is busy, it belongs to the goroutine
 // that runs its change.
 type scheduleNode struct {
-	c        *membership.Cluster
-	host     *entity.Host
-	jobHost  *entity.Host // nil unless the schedule has jobs
-	stopLoad func()
+	c            *membership.Cluster
+	store        *faultyStore // its link to the schedule's store
+	host         *entity.Host
+	jobHost      *entity.Host // nil unless the schedule has jobs
+	customerHost *entity.Host // nil unless it has customers
+	stopLoad     func()
 
 	// The schedule's mutex guards these fields.
 	serving bool // it has started to host, and not to drain
@@ -125,18 +167,23 @@ type schedule struct {
 	client       *membership.Cluster        // hosts nothing, and never stops
 	kind         entity.Kind[scheduleState] // of the hosts that start from now on, without handlers
 	store        *faultyStore               // unused in memory mode
-	pace         time.Duration              // the longest pause between changes
-	seedRestarts bool                       // the only seed is the first host
-	large        bool                       // further members make the hosts settle through a coordinator
+	path         queuePath
+	pace         time.Duration // the longest pause between changes
+	seedRestarts bool          // the only seed is the first host
+	large        bool          // further members make the hosts settle through a coordinator
 	faulty       bool
-	jobs         *jobs      // nil in some variants
-	hasLongJob   bool       // only in some schedules, because its time is costly to simulate under load
-	mesh         *meshSwing // nil unless the cluster crosses the mesh limit
+	jobs         *jobs         // nil in some variants
+	billing      *billingModel // likewise
+	release      int           // of the customers, on the hosts that start from now on
+	hasLongJob   bool          // only in some schedules, because its time is costly to simulate under load
+	mesh         *meshSwing    // nil unless the cluster crosses the mesh limit
 	began        time.Time
 	nodes        []*scheduleNode
 	changes      sync.WaitGroup
-	rolledOut    atomic.Bool // the last host in memory mode has stopped
-	quiet        atomic.Bool // the changes and faults are over
+	rolledOut    atomic.Bool  // the last host in memory mode has stopped
+	rolledBack   atomic.Bool  // a host of the first release may have started
+	outages      atomic.Int64 // counts their beginnings and ends, so it is odd during one
+	quiet        atomic.Bool  // the changes and faults are over
 
 	mu     sync.Mutex
 	log    []string
@@ -150,6 +197,8 @@ func newSchedule(t *testing.T, seed uint64, v variant) *schedule {
 	r := rand.New(rand.NewPCG(seed, 0))
 	s := &schedule{variant: v, t: t, rand: r, faulty: seed%3 == 0, large: seed%4 == 0, counts: map[string]int{}, history: newHistory()}
 	s.jobs, s.hasLongJob = newJobs(v, seed), seed%20 == 2 || seed%20 == 11
+	s.billing, s.release = newBilling(s, seed), 2
+	s.path = pathOf(t, seed)
 	s.pace = []time.Duration{5 * ms, 100 * ms, 600 * ms}[r.IntN(3)]
 	s.kind = entity.Kind[scheduleState]{
 		Name:      "counter",
@@ -185,7 +234,7 @@ func newSchedule(t *testing.T, seed uint64, v variant) *schedule {
 	}
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Logf("%s\nreplay: go test ./membership/entity -run Schedules -schedule %d -count 20", strings.Join(s.log, "\n"), seed)
+			t.Logf("%s\nreplay: go test ./membership/entity -run SchedulesOfPlanned -schedule %d -queue %s -count 20", strings.Join(s.log, "\n"), seed, s.path)
 		}
 	})
 	return s
@@ -220,10 +269,18 @@ func (s *schedule) run() {
 	checkBacklog := s.startBacklog(client)
 	checkJobs := s.startJobs()
 	checkFailingAlarm := s.startFailingAlarm(client, s.rand.Uint64())
+	stopBilling := s.billing.start()
+	var snapshot backup
 	rolloutAt := s.rand.IntN(scheduleChanges)
+	rollbackAt := s.rand.IntN(scheduleChanges)
+	backupAt := s.rand.IntN(scheduleChanges)
 	for i := 0; i < scheduleChanges && !s.t.Failed(); i++ {
 		if s.mode == rolloutMode && i == rolloutAt {
 			s.rollOut()
+		}
+		if i == rollbackAt {
+			s.release = 1
+			s.rolledBack.Store(true)
 		}
 		s.mesh.swing()
 		s.stallLink()
@@ -234,6 +291,9 @@ func (s *schedule) run() {
 		}
 		elapse(s.upTo(s.pace))
 		s.restartClosed()
+		if i == backupAt {
+			snapshot = s.billing.backUp()
+		}
 	}
 	if s.seedRestarts {
 		s.restartSeed()
@@ -242,6 +302,7 @@ func (s *schedule) run() {
 
 	// Replacing all hosts at once moves every state that the changes left in place.
 	old := s.idleHosts()
+	s.release = 2
 	last := s.join()
 	s.finishChanges()
 	checkSlowMessage := s.startSlowMessage(client)
@@ -253,6 +314,7 @@ func (s *schedule) run() {
 	checkFailingAlarm()
 	stopDeleting()
 	last.stopLoad()
+	stopBilling()
 	if !s.t.Failed() {
 		s.quiet.Store(true)
 		s.sendLastMessages(client)
@@ -265,6 +327,7 @@ func (s *schedule) run() {
 		s.checkStats(last)
 	}
 	checkWatches()
+	s.billing.finish(last, snapshot)
 }
 
 // rollOut replaces the hosts in memory mode with hosts that have the store. The drains can
@@ -355,14 +418,25 @@ func (s *schedule) join() *scheduleNode {
 	return s.start(s.cluster.Add(fmt.Sprint("h", len(s.nodes)+1)), "join")
 }
 
+func (s *schedule) newNode(c *membership.Cluster) *scheduleNode {
+	n := &scheduleNode{c: c, store: s.path.link(s.t, s.store, len(s.nodes)), stopLoad: func() {}}
+	s.update(func() { s.nodes = append(s.nodes, n) })
+	return n
+}
+
 // start makes c a host, and then a caller as well.
 func (s *schedule) start(c *membership.Cluster, name string) *scheduleNode {
-	n := &scheduleNode{c: c, stopLoad: func() {}}
-	s.nodes = append(s.nodes, n)
-	kind, seed := s.kindOf(c.ID()), s.rand.Uint64()
+	n := s.newNode(c)
+	kind, release, seed := s.kindOf(n), s.release, s.rand.Uint64()
 	s.begin(n, name, func(ctx context.Context) (err error) {
+		if s.billing != nil {
+			s.logf("%s: release %d", c.ID(), release)
+			if n.customerHost, err = s.startCustomers(ctx, n, release); err != nil {
+				return err
+			}
+		}
 		if s.jobs != nil {
-			if n.jobHost, err = entity.Start(ctx, c, s.jobKind(c.ID())); err != nil {
+			if n.jobHost, err = entity.Start(ctx, c, s.jobKind(c.ID(), kind.Store)); err != nil {
 				return err
 			}
 		}
@@ -386,8 +460,10 @@ func (s *schedule) stop(n *scheduleNode, name string, then func(context.Context)
 		defer n.c.Close()
 		err := n.host.Drain(ctx)
 		n.stopLoad()
-		if err == nil && n.jobHost != nil {
-			err = n.jobHost.Drain(ctx)
+		for _, h := range []*entity.Host{n.jobHost, n.customerHost} {
+			if err == nil && h != nil {
+				err = h.Drain(ctx)
+			}
 		}
 		s.checkStats(n)
 		if err != nil {
@@ -467,6 +543,8 @@ func (s *schedule) fault(client caller) {
 		return
 	}
 	id, network := n.c.ID(), s.cluster.Network()
+	s.outages.Add(1)
+	defer s.outages.Add(1)
 	s.logf("%s: outage of %v, pause %t", id, d, pause)
 	s.update(func() { n.busy = true })
 	if pause {
@@ -488,6 +566,13 @@ func (s *schedule) fault(client caller) {
 	s.update(func() { n.busy = false })
 }
 
+// watchOutages returns a function that reports whether all hosts have been reachable since. A command cannot
+// bind a host that is declared down, but still runs.
+func (s *schedule) watchOutages() (calm func() bool) {
+	before := s.outages.Load()
+	return func() bool { return before%2 == 0 && s.outages.Load() == before }
+}
+
 // hasMessagesInMemory reports whether a crash could lose a message. After a rollout, the hosts keep those
 // of their predecessors in memory until they are delivered.
 func (s *schedule) hasMessagesInMemory() bool {
@@ -502,6 +587,7 @@ func (s *schedule) crash(n *scheduleNode, d time.Duration) {
 	n.stopLoad()
 	s.logf("%s: crash for %v", n.c.ID(), d)
 	s.count("crashes")
+	n.store.cut.Store(true)
 	s.cluster.Kill(n.c.ID())
 	elapse(d)
 	s.update(func() { n.closed = true })
