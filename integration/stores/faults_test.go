@@ -226,6 +226,31 @@ func (f faultyLeaseStore) Reschedule(ctx context.Context, changes []entity.Queue
 
 func (f faultyLeaseStore) Kinds(ctx context.Context) ([]string, error) { return f.tx.Kinds(ctx) }
 
+// A nativeStore adds the two methods by which a wrapper keeps its hosts off the compatibility adapter.
+type nativeStore struct{ faultyLeaseStore }
+
+func (f nativeStore) NativeStore() any { return f.tx }
+
+// AroundQueue has the faults of Upcoming and Reschedule. It spares the check of the schema, so that hosts start.
+func (f nativeStore) AroundQueue(ctx context.Context, op string, run func(context.Context) (int, error)) error {
+	var rows int
+	call := func() (err error) {
+		rows, err = run(ctx)
+		return err
+	}
+	if op == "Check" {
+		return call()
+	}
+	if err := f.read(ctx, call); err != nil || op != "Change" {
+		return err
+	}
+	if f.intN(100) < 5 {
+		return errInjected
+	}
+	f.counts.add("natively-changed-rows", rows)
+	return nil
+}
+
 // pause waits for d on the bubble's clock, and reports false if ctx ends first.
 func pause(ctx context.Context, d time.Duration) bool {
 	select {

@@ -3,6 +3,7 @@
 package stores_test
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"os"
@@ -59,7 +60,11 @@ func newFleet(t *testing.T) *fleet {
 	t.Cleanup(func() {
 		f.killAll()
 		node.Close()
-		if log, _ := os.ReadFile(filepath.Join(f.dir, "log")); t.Failed() {
+		log, _ := os.ReadFile(filepath.Join(f.dir, "log"))
+		if bytes.Contains(log, []byte("compatibility adapter")) {
+			t.Error("a host has used the compatibility adapter, so the run has missed the native path")
+		}
+		if t.Failed() {
 			t.Logf("the hosts' log ends with:\n%s", log[max(0, len(log)-8<<10):])
 		}
 	})
@@ -88,12 +93,16 @@ func (f *fleet) stop(id string) {
 	delete(f.hosts, id)
 }
 
+func (f *fleet) kill(id string) {
+	f.hosts[id].Process.Kill()
+	f.hosts[id].Wait()
+	delete(f.hosts, id)
+}
+
 func (f *fleet) killAll() {
-	for _, cmd := range f.hosts {
-		cmd.Process.Kill()
-		cmd.Wait()
+	for id := range f.hosts {
+		f.kill(id)
 	}
-	clear(f.hosts)
 }
 
 // command runs the clusterluck program of a directory against a host.

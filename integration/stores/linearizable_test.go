@@ -38,12 +38,14 @@ func eachStyle(t *testing.T, f func(t *testing.T, methods bool)) {
 func checkSeeds(t *testing.T, n int, prepare func(*testing.T, *workload), extra ...string) {
 	var total counts
 	ran, methods := 0, false // fewer than n run under -run
+	claims := false
 	for i := range uint64(n) {
 		t.Run(fmt.Sprint("seed=", *seed+i), func(t *testing.T) {
 			ran++
 			w := &workload{seed: *seed + i, counts: &total}
 			prepare(t, w)
 			methods = w.methods
+			claims = claims || !w.onlyNative()
 			if err := w.run(t); err != nil {
 				t.Error(err)
 			}
@@ -65,8 +67,11 @@ func checkSeeds(t *testing.T, n int, prepare func(*testing.T, *workload), extra 
 		delete(minimums, "answered-fence")
 		maps.Copy(minimums, map[string]int{
 			"answered-transfer": 60, "alarms": 15, "duplicate-claims": 3, "repeated-replies": 20, "document-writes": 200,
-			"committed-transactions": 10, "rolled-back-transactions": 4, "open-transactions": 2, "bulk-enqueues": 5,
+			"committed-transactions": 10, "rolled-back-transactions": 4, "open-transactions": 2, "natively-changed-rows": 10, "bulk-enqueues": 5,
 		})
+	}
+	if !claims {
+		delete(minimums, "duplicate-claims")
 	}
 	for _, name := range extra {
 		minimums[name] = 1

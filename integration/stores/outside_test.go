@@ -63,6 +63,14 @@ func (o *outside) Swap(_ context.Context, kind, key string, old uint64, state []
 	return version, err
 }
 
+// NativeStore and AroundQueue keep the hosts on the native path; see nativeStore.
+func (o *outside) NativeStore() any { return o.store }
+
+func (o *outside) AroundQueue(_ context.Context, _ string, run func(context.Context) (int, error)) (err error) {
+	o.do(func(ctx context.Context) { _, err = run(ctx) })
+	return err
+}
+
 // callOutside runs a method of a fullStore.
 func callOutside[T any](o *outside, f func(context.Context, fullStore) (T, error)) (result T, err error) {
 	o.do(func(ctx context.Context) { result, err = f(ctx, o.store.(fullStore)) })

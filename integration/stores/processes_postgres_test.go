@@ -98,14 +98,20 @@ func rollOutStore(t *testing.T, old, current string, surge bool) {
 // memoryRelease, and those of this checkout.
 func buildPrograms(t *testing.T) (old, current string) {
 	const host = "./integration/stores/testdata/host"
-	tree := t.TempDir()
-	runIn(t, root, "git", "archive", "-o", filepath.Join(tree, "tree.tar"), memoryRelease)
-	runIn(t, tree, "tar", "-xf", "tree.tar")
-	must(t, os.CopyFS(filepath.Join(tree, host), os.DirFS(filepath.Join(root, host))))
+	tree := checkOut(t, memoryRelease, host)
 	old, current = t.TempDir(), t.TempDir()
 	runIn(t, tree, "go", "build", "-buildvcs=false", "-o", old, host, "./cmd/clusterluck")
 	runIn(t, root, "go", "build", "-buildvcs=false", "-o", current, host, "./cmd/clusterluck")
 	return old, current
+}
+
+// checkOut returns a directory with the files of a release, and with one program of this checkout.
+func checkOut(t *testing.T, release, program string) string {
+	tree := t.TempDir()
+	runIn(t, root, "git", "archive", "-o", filepath.Join(tree, "tree.tar"), release)
+	runIn(t, tree, "tar", "-xf", "tree.tar")
+	must(t, os.CopyFS(filepath.Join(tree, program), os.DirFS(filepath.Join(root, program))))
+	return tree
 }
 
 // root is the directory of the checkout.

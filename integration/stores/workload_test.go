@@ -14,6 +14,7 @@ import (
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/clustertest"
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
@@ -126,12 +127,7 @@ func (w *workload) startHost(ctx context.Context, node *membership.Cluster) (*ge
 	var host *entity.Host
 	var err error
 	if w.methods {
-		// Half of the hosts lease rows and half claim them, as during an upgrade.
-		claims := faultyTxStore{store, w.store.(fullStore)}
-		var store entity.Store = claims
-		if node.ID() <= "n2" {
-			store = faultyLeaseStore{claims}
-		}
+		store := w.queuePath(node.ID(), faultyTxStore{store, w.store.(fullStore)})
 		host, err = entity.Start(ctx, node, entity.Kind[account]{Name: kindName, Handlers: w.handlers(), Document: summarize, Store: store})
 	} else {
 		host, err = entity.Start(ctx, node, entity.Kind[string]{Name: kindName, Init: w.init, Store: store})
@@ -154,6 +150,24 @@ func (w *workload) startHost(ctx context.Context, node *membership.Cluster) (*ge
 		})
 	}
 	return host.Server(), nil
+}
+
+// queuePath returns the store of one host. Two hosts use the native path, and the others the adapter, with
+// leases and with claims. Those could hide a row that the native path has stranded, so half of the seeds have
+// none, unless a real database needs the claims; see [faultyTxStore.Claim].
+func (w *workload) queuePath(host string, claims faultyTxStore) entity.Store {
+	switch {
+	case host <= "n2" || w.onlyNative():
+		return nativeStore{faultyLeaseStore{claims}}
+	case host == "n3":
+		return faultyLeaseStore{claims}
+	}
+	return claims
+}
+
+func (w *workload) onlyNative() bool {
+	_, fakeClock := w.store.(*storetest.Memory)
+	return fakeClock && w.seed%2 == 0
 }
 
 var mix = []string{opAppend, opAppend, opAppend, opAppend, opAppend, opRead, opRead, opRead, opRefuse, opRefuse, opFence, opDelete}
