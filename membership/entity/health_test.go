@@ -72,6 +72,20 @@ func (l *storeLink) trip(ctx context.Context, kind string, write bool) error {
 	return f.err
 }
 
+// native returns a store with all methods of the link's present target, and with the link's faults.
+func (l *storeLink) native() entity.Store {
+	s := &faultyStore{Memory: l.target.Load()}
+	return s.around(func(ctx context.Context, op storeOp, run func() error) error {
+		if err := l.trip(ctx, strings.Join(op.kinds, ","), op.writes()); err != nil {
+			return err
+		}
+		if op.writes() {
+			l.writes.Add(1)
+		}
+		return run()
+	})
+}
+
 func (l *storeLink) Load(ctx context.Context, kind, key string) ([]byte, uint64, error) {
 	r, err := l.Fetch(ctx, kind, key)
 	return r.State, r.Version, err
@@ -157,8 +171,18 @@ lines:
 	return n
 }
 
-// withLinks runs test on n hosts of kind k.
+// withLinks runs test on n hosts of kind k, which use the native path.
 func withLinks(t *testing.T, m model, n int, k entity.Kind[tally], test func(*testing.T, *linkedFixture)) {
+	withLinksAs(t, (*storeLink).native, m, n, k, test)
+}
+
+// withMovableLinks is withLinks for a test that changes the target or the clock of a link. Its hosts use
+// the adapter.
+func withMovableLinks(t *testing.T, m model, n int, k entity.Kind[tally], test func(*testing.T, *linkedFixture)) {
+	withLinksAs(t, func(l *storeLink) entity.Store { return l }, m, n, k, test)
+}
+
+func withLinksAs(t *testing.T, as func(*storeLink) entity.Store, m model, n int, k entity.Kind[tally], test func(*testing.T, *linkedFixture)) {
 	lf := &linkedFixture{store: storetest.NewMemory(), links: make(map[string]*storeLink)}
 	config := clustertest.Config{Node: func(c *membership.Config) { c.Logger = slog.New(slog.NewTextHandler(&lf.log, nil)) }}
 	withCluster(t, config, m, 0, k, func(t *testing.T, f *fixture) {
@@ -171,7 +195,7 @@ func withLinks(t *testing.T, m model, n int, k entity.Kind[tally], test func(*te
 		}()
 		for i := range n {
 			id := fmt.Sprint("n", i+1)
-			f.kind.Store = lf.link(id, lf.store)
+			f.kind.Store = as(lf.link(id, lf.store))
 			if i == 0 {
 				f.start(f.Add(id))
 			} else {
@@ -465,7 +489,7 @@ func TestWithdrawnHostReturnsWhenItIsNeeded(t *testing.T) {
 func TestHostsProveThatTheyShareALiveStore(t *testing.T) {
 	eachModel(t, func(t *testing.T, m model) {
 		t.Run("a host starts on a copy", func(t *testing.T) {
-			withLinks(t, m, 2, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
+			withMovableLinks(t, m, 2, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 				f.kind.Store = f.link("n3", f.copyOfStore())
 				_, err := entity.Start(t.Context(), f.member("n3"), f.kind)
 				if !errors.Is(err, entity.ErrConfig) || !strings.Contains(err.Error(), "copy") {
@@ -474,7 +498,7 @@ func TestHostsProveThatTheyShareALiveStore(t *testing.T) {
 			})
 		})
 		t.Run("a running host is switched to a copy", func(t *testing.T) {
-			withLinks(t, m, 2, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
+			withMovableLinks(t, m, 2, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 				f.links["n2"].target.Store(f.copyOfStore())
 				elapse(3 * time.Minute)
 				if s := f.host("n2").Stats(); !strings.Contains(s.StoreFault, "copy") {
@@ -489,7 +513,7 @@ func TestHostsProveThatTheyShareALiveStore(t *testing.T) {
 			})
 		})
 		t.Run("a lost database returns after its copy has taken over", func(t *testing.T) {
-			withLinks(t, m, 1, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
+			withMovableLinks(t, m, 1, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 				f.links["n1"].fault.Store(refusing)
 				f.kind.Store = f.link("n2", f.copyOfStore())
 				f.start(f.member("n2"))
@@ -690,7 +714,7 @@ func TestAlarmAllowsForTheStoresClock(t *testing.T) {
 				late.Store(int64(time.Since(due)))
 				return nil
 			})}}
-			withLinks(t, methodModel, 1, k, func(t *testing.T, f *linkedFixture) {
+			withMovableLinks(t, methodModel, 1, k, func(t *testing.T, f *linkedFixture) {
 				f.links["n1"].ahead.Store(int64(ahead))
 				elapse(2 * time.Minute)
 				if got := f.host("n1").Stats().StoreClockOffset; (got - ahead).Abs() > 10*time.Millisecond {
@@ -719,7 +743,7 @@ func TestAlarmAllowsForTheStoresClock(t *testing.T) {
 // A host leases an alarm by its stored time, which it derives from the offset. If the noise of each
 // measurement changed the offset, the lease would fail, and the alarm would wait for a search.
 func TestClockOffsetIgnoresNoise(t *testing.T) {
-	withLinks(t, methodModel, 1, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
+	withMovableLinks(t, methodModel, 1, entity.Kind[tally]{}, func(t *testing.T, f *linkedFixture) {
 		measure := func(ahead time.Duration) time.Duration {
 			f.links["n1"].ahead.Store(int64(ahead))
 			elapse(2 * time.Minute)
