@@ -198,6 +198,12 @@ func (s *Scheduler) considerLocked(b *batch, header store.Row) queue.Verdict {
 	if s.returns[header.ID] != nil || s.misses.recent(header) {
 		return queue.Ignored
 	}
+	// A lease in the instant of a drop would be returned and taken again until the clock advances, which
+	// the clock of a test never does meanwhile.
+	if now := time.Now(); s.drops.since(&header.Message, now) {
+		s.expectLocked(now.Add(missPause))
+		return queue.Ignored
+	}
 	if r := s.byID[header.ID]; r != nil {
 		nextAlarm := r.IsAlarm() && header.Attempts == 0
 		if nextAlarm || !r.leased() || r.lease.due.Equal(header.Due) {
