@@ -136,10 +136,10 @@ var packageRules = []packageRule{
 	},
 	{
 		dir:     "membership/entity",
-		may:     []string{"membership", "hashring", "transport", "transport/genserver", "transport/wire", "membership/entity/internal/..."},
+		may:     []string{"membership", "hashring", "transport", "transport/genserver", "transport/wire", "membership/internal/roster", "membership/entity/internal/..."},
 		testMay: []string{"membership/clustertest", "membership/entity/storetest", "transport/transporttest", "membership/internal/longwork"},
 	},
-	entityPart("admin", "outbox", "outbox/policy", "pause", "commit", "table", "route", "dedup", "store", "hotkeys", "flow", "protocol"),
+	entityPart("admin", "outbox", "outbox/queue", "outbox/policy", "pause", "commit", "table", "route", "dedup", "store", "hotkeys", "flow", "protocol"),
 	entityPart("pause", "route", "store", "protocol"),
 	entityPart("health", "route", "store", "flow", "protocol"),
 	entityPart("handoff", "table", "route", "dedup", "store", "flow", "protocol"),
@@ -247,9 +247,10 @@ func cliRule(dir string, own ...string) packageRule {
 	may := []string{
 		"internal/buildinfo", "internal/escape", "internal/atomicfile", "internal/textfile/...",
 		"membership", "membership/nodeconf", "membership/service", "membership/clusterhttp", "membership/entity",
+		"membership/entity/pgstore", "membership/entity/mysqlstore", "membership/entity/sqlitestore",
 		"observe", "transport", "transport/genserver", "transport/wire", "hashring", "vectorclock",
 	}
-	for _, p := range append(own, "internal/cli", "internal/client", "internal/settings", "internal/circle") {
+	for _, p := range append(own, "internal/cli", "internal/client", "internal/database", "internal/settings", "internal/circle") {
 		may = append(may, path.Join(root, p))
 	}
 	return packageRule{dir: path.Join(root, dir), may: may, testMay: []string{"transport/transporttest", "membership/entity/storetest", root + "/internal/..."}}

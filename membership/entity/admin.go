@@ -158,12 +158,15 @@ func (a Admin) Pending(ctx context.Context, kind string, limit int) ([]Pending, 
 
 func (a Admin) listQueue(ctx context.Context, event, kind string, limit int) ([]Pending, error) {
 	r, err := a.do(ctx, event, admin.Request{Kind: kind, Limit: limit})
-	var rows []Pending
+	return pendingOf(r), err
+}
+
+func pendingOf(r admin.Reply) (rows []Pending) {
 	for _, p := range r.Pending {
 		p.Key, _ = url.PathUnescape(p.Key)
 		rows = append(rows, Pending(p))
 	}
-	return rows, err
+	return rows
 }
 
 // Retry ends the backoff of a message or an alarm that [Admin.Pending] lists for a kind, and

@@ -58,6 +58,11 @@ func newMode(ctx context.Context, o options, n *node, log *slog.Logger) (mode, e
 	if o.store == nil {
 		return memoryMode{}, nil
 	}
+	return newStoreMode(ctx, o, n, log)
+}
+
+// newStoreMode examines the store of a kind. It starts no background work.
+func newStoreMode(ctx context.Context, o options, n *node, log *slog.Logger) (*storeMode, error) {
 	m := &storeMode{value: o.store, pollers: &n.pollers, keepRequests: o.keepRequests}
 	m.pages = storePages{store: o.store, kind: o.name}
 	timed := func(b store.Backend) store.Backend { return store.WithTimeout(b, o.storeTimeout) }
@@ -102,7 +107,7 @@ func newMode(ctx context.Context, o options, n *node, log *slog.Logger) (mode, e
 	m.pages.translates = q.translates
 	m.queue = store.NewQueueClient(q, m.client, o.name)
 	m.checked = health.Store{Client: m.client, Identity: identity, Records: records, Queue: q}
-	rows, err := queue.Open(ctx, queue.Config{
+	m.rows, err = queue.Open(ctx, queue.Config{
 		Kind: o.name, Log: log, Timeout: o.storeTimeout, Lacks: lacks,
 		Client: m.queue, Leases: leases, Table: store.TableOf(o.store), Errors: store.ErrorLog{Records: records, Client: m.client},
 	})
@@ -110,7 +115,7 @@ func newMode(ctx context.Context, o options, n *node, log *slog.Logger) (mode, e
 		return nil, err
 	}
 	m.newOutbox = func(deliveries dispatch.Config, p *queue.Poller) storeOutbox {
-		c := scheduler.Config{Config: deliveries, Queue: rows, Poller: p, Turnstile: &n.suspects, Outcomes: m.client.Outcomes, StoreID: id}
+		c := scheduler.Config{Config: deliveries, Queue: m.rows, Poller: p, Turnstile: &n.suspects, Outcomes: m.client.Outcomes, StoreID: id}
 		if _, drops := o.txStore.(QueueAdmin); drops {
 			c.Drop = m.queue.Drop
 		}
@@ -164,6 +169,7 @@ type storeMode struct {
 	pollers   *queue.Pollers
 	client    *store.Client
 	queue     *store.QueueClient // nil for a kind without handlers
+	rows      *queue.Queue       // nil for a kind without handlers
 	checked   health.Store
 	id        string // of the store; empty for a kind without handlers
 	newOutbox func(dispatch.Config, *queue.Poller) storeOutbox

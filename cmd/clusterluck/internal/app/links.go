@@ -28,6 +28,9 @@ func NewLinks() *Links {
 func (l *Links) Dial(e *Env) func(context.Context) (*client.Client, error) {
 	where := e.Target
 	where.Instance, where.Timeout = "", 0 // these do not identify the connection
+	if e.AnyReplica() {
+		where = where.credentials()
+	}
 	return func(ctx context.Context) (*client.Client, error) {
 		c := l.to[where]
 		if c != nil && c.Connected() {
@@ -41,9 +44,7 @@ func (l *Links) Dial(e *Env) func(context.Context) (*client.Client, error) {
 		if err != nil {
 			return nil, err
 		}
-		ctx, cancel := context.WithTimeout(ctx, e.Target.Timeout)
-		defer cancel()
-		c, err = tool.Dial(ctx, e.Target.Addr())
+		c, err = e.connect(ctx, tool)
 		if err != nil {
 			if cli.Code(err) == cli.ExitRefused && !l.use(tool) { // drop the tool, so that the next command rereads the cookie file
 				tool.Abort()

@@ -48,6 +48,12 @@ func (e *Env) Accept(cmd *cobra.Command) error {
 		e.warnAtStart(cmd, warning)
 	}
 	e.Environ = nil // the lines of a session do not repeat the warnings
+	if e.Finder.Here {
+		if e.Finder.Origins["database"] == settings.FromCommandLine || e.Finder.Origins["database-file"] == settings.FromCommandLine {
+			return cli.Usagef("serve cannot join the replicas of a database: only a program that calls service.Start can")
+		}
+		e.Target.Database = DatabaseFlags{} // a setting for the other commands must not displace the node's cookie
+	}
 	if err := errors.Join(e.checkColor(), e.Target.settle(e.Finder.Origins)); err != nil {
 		return err
 	}

@@ -29,6 +29,7 @@ type Target struct {
 	Insecure   bool
 	Weak       bool
 	TLS        TLSFiles
+	Database   DatabaseFlags
 	Timeout    time.Duration
 }
 
@@ -44,6 +45,7 @@ func (t *Target) Flags(f *pflag.FlagSet) {
 	f.StringVar(&t.TLS.CA, "tls-ca", "", "PEM `file` of the CA certificates that sign node certificates")
 	f.StringVar(&t.TLS.Cert, "tls-cert", "", "PEM `file` of the certificate to present")
 	f.StringVar(&t.TLS.Key, "tls-key", "", "PEM `file` of the private key for --tls-cert")
+	t.Database.define(f)
 	f.DurationVar(&t.Timeout, "timeout", 5*time.Second, "maximum time to wait for the node")
 }
 
@@ -57,11 +59,17 @@ func (t *Target) settle(from map[string]settings.Origin) error {
 	if t.Timeout <= 0 {
 		return cli.Usagef("--timeout %v: want more than 0", t.Timeout)
 	}
+	if err := t.Database.checkSecrecy(from); err != nil {
+		return err
+	}
 	used, rank := "", -1
 	for _, way := range []struct {
 		flag  string
 		given bool
-	}{{"key", t.Key != ""}, {"cookie-file", t.CookieFile != ""}, {"insecure", t.Insecure}} {
+	}{
+		{"key", t.Key != ""}, {"cookie-file", t.CookieFile != ""}, {"insecure", t.Insecure},
+		{"database", t.Database.URL != ""}, {"database-file", t.Database.File != ""},
+	} {
 		switch r := from[way.flag].Rank(); {
 		case !way.given:
 		case r == rank && r > 0:
@@ -76,6 +84,12 @@ func (t *Target) settle(from map[string]settings.Origin) error {
 	if used != "cookie-file" {
 		t.CookieFile = ""
 	}
+	if used != "database" {
+		t.Database.URL = ""
+	}
+	if used != "database-file" {
+		t.Database.File = ""
+	}
 	t.Insecure = used == "insecure"
 	return nil
 }
@@ -86,6 +100,8 @@ func (t *Target) Addr() string { return net.JoinHostPort(t.Hostname, strconv.Ito
 // Cookie returns the cookie to use, or "" with --insecure.
 func (t *Target) Cookie() (string, error) {
 	switch {
+	case t.Database.Given():
+		return "", cli.Usagef("the replicas of a database have no cookie: set --cookie-file")
 	case t.Insecure:
 		return "", nil
 	case t.Key != "":
@@ -133,15 +149,22 @@ func (e *Env) dial(ctx context.Context) (*client.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, e.Target.Timeout)
-	defer cancel()
-	c, err := tool.Dial(ctx, e.Target.Addr())
+	c, err := e.connect(ctx, tool)
 	if err != nil {
 		tool.Abort()
 		return nil, err
 	}
 	e.checkInstance(c)
 	return c, nil
+}
+
+func (e *Env) connect(ctx context.Context, tool client.Tool) (*client.Client, error) {
+	ctx, cancel := context.WithTimeout(ctx, e.Target.Timeout)
+	defer cancel()
+	if e.AnyReplica() {
+		return tool.DialReplica(ctx)
+	}
+	return tool.Dial(ctx, e.Target.Addr())
 }
 
 // checkInstance warns if the node's ID differs from --instance.
@@ -154,6 +177,9 @@ func (e *Env) checkInstance(c *client.Client) {
 // tool starts a [client.Tool] with the credentials in the flags. Call it before a timeout
 // starts: stretching a passphrase can take seconds on a busy machine.
 func (e *Env) tool(ctx context.Context) (t client.Tool, err error) {
+	if e.Target.Database.Given() {
+		return e.guestTool(ctx)
+	}
 	cookie, err := e.Target.Cookie()
 	if err != nil {
 		return t, err

@@ -7,8 +7,11 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"encoding/hex"
+	"errors"
+	"fmt"
 	"strings"
 
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/database"
 	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/transport"
 )
@@ -20,6 +23,9 @@ type Config struct {
 	AllowWeakCookie bool
 	TLS             *tls.Config       // nil disables TLS
 	Network         transport.Network // nil means TCP
+
+	// Database, if set, replaces Cookie and TLS. The Tool closes it.
+	Database *database.DB
 }
 
 // A Client is connected to a node.
@@ -27,6 +33,8 @@ type Client struct {
 	membership.Operator
 	Addr     string
 	Observer bool // the cookie has the read-only role
+
+	tool Tool
 }
 
 // Dial connects to a node.
@@ -47,6 +55,7 @@ func Dial(ctx context.Context, c Config) (*Client, error) {
 // Stretching a passphrase takes about 100 ms, once for each Tool.
 type Tool struct {
 	*transport.Kernel
+	Database *database.DB // nil with a cookie
 	observer bool
 }
 
@@ -56,30 +65,52 @@ func Start(ctx context.Context, c Config) (Tool, error) {
 	if strings.HasPrefix(c.Cookie, "clk1-observer-") {
 		role = transport.RoleObserver
 	}
-	k, err := transport.Start(context.WithoutCancel(ctx), transport.Config{
+	config := transport.Config{
 		ID: "tool-" + suffix(), Role: role, Cookie: c.Cookie, Insecure: c.Cookie == "", InsecureAnywhere: true,
 		AllowWeakCookie: c.AllowWeakCookie, TLS: c.TLS, Network: c.Network,
-	})
-	return Tool{k, role == transport.RoleObserver}, err
+	}
+	if c.Database != nil {
+		config = transport.Config{ID: config.ID, Role: role, Keys: c.Database.Guest.Keys(), Network: c.Network}
+	}
+	k, err := transport.Start(context.WithoutCancel(ctx), config)
+	return Tool{k, c.Database, role == transport.RoleObserver}, err
+}
+
+// Close closes the kernel and the database.
+func (t Tool) Close() error {
+	defer t.closeDatabase()
+	return t.Kernel.Close()
+}
+
+// Abort is like Close, but does not wait for the nodes.
+func (t Tool) Abort() {
+	t.Kernel.Abort()
+	t.closeDatabase()
+}
+
+func (t Tool) closeDatabase() {
+	if t.Database != nil {
+		t.Database.Close()
+	}
 }
 
 // Dial connects to a node. Closing the client closes the Tool, and with it all of the
 // Tool's connections.
 func (t Tool) Dial(ctx context.Context, addr string) (*Client, error) {
 	id, err := t.Connect(ctx, addr)
+	if t.Database != nil && errors.Is(err, transport.ErrTLS) {
+		return nil, fmt.Errorf("the handshake with %s failed: %s%.0w", addr, briefCause(err), err)
+	}
 	if err != nil {
 		return nil, dialed(addr, err)
 	}
-	return &Client{membership.Operator{Kernel: t.Kernel, Node: id}, addr, t.observer}, nil
+	return &Client{membership.Operator{Kernel: t.Kernel, Node: id}, addr, t.observer, t}, nil
 }
-
-// kernel returns the kernel of the client's Tool.
-func (c *Client) kernel() *transport.Kernel { return c.Operator.Kernel.(*transport.Kernel) }
 
 // At connects to a further node, and returns an Operator for it. The connection closes
 // with the client.
 func (c *Client) At(ctx context.Context, addr string) (membership.Operator, error) {
-	id, err := c.kernel().Connect(ctx, addr)
+	id, err := c.tool.Connect(ctx, addr)
 	if err != nil {
 		return membership.Operator{}, dialed(addr, err)
 	}
@@ -88,14 +119,14 @@ func (c *Client) At(ctx context.Context, addr string) (membership.Operator, erro
 
 // Close closes the client's [Tool] and all of its connections. It first flushes pending casts,
 // which can take 10 s if a node does not acknowledge the close.
-func (c *Client) Close() { _ = c.kernel().Close() }
+func (c *Client) Close() { _ = c.tool.Close() }
 
 // Abort is like Close, but does not wait for pending casts or for the nodes.
-func (c *Client) Abort() { c.kernel().Abort() }
+func (c *Client) Abort() { c.tool.Abort() }
 
 // Connected reports whether the connection is still open.
 func (c *Client) Connected() bool {
-	p, ok := c.kernel().Peer(c.Node)
+	p, ok := c.tool.Peer(c.Node)
 	return ok && p.Connected
 }
 

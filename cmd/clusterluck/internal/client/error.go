@@ -41,11 +41,15 @@ func (e *dialError) Error() string {
 	case errors.Is(e.err, wire.ErrMalformed):
 		return fmt.Sprintf("the service at %s is not a clusterluck node; see --port", e.addr)
 	}
-	cause := e.err
-	for next := errors.Unwrap(cause); next != nil; next = errors.Unwrap(cause) { // the wrappers only repeat the address
-		cause = next
+	return fmt.Sprintf("no node at %s: %v", e.addr, innermost(e.err))
+}
+
+// innermost returns the cause of a connection error, whose wrappers only repeat the address.
+func innermost(err error) error {
+	for errors.Unwrap(err) != nil {
+		err = errors.Unwrap(err)
 	}
-	return fmt.Sprintf("no node at %s: %v", e.addr, cause)
+	return err
 }
 
 // Unwrap returns the cause.

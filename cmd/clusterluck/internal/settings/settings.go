@@ -81,7 +81,7 @@ func (o object) object(key string) (object, error) {
 	in := make(object)
 	if raw, ok := o[key]; ok && string(raw) != "null" {
 		if err := json.Unmarshal(raw, &in); err != nil {
-			return nil, fmt.Errorf("%q: got %s, want an object", key, textfile.Excerpt(plain(raw)))
+			return nil, fmt.Errorf("%q: want an object", key) // the value may be a misplaced secret
 		}
 	}
 	return in, nil

@@ -12,6 +12,7 @@ import (
 	"github.com/peterh/liner"
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/database"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/settings"
 	"github.com/clusterluck/clusterluck/internal/textfile"
 )
@@ -74,10 +75,13 @@ func (t *Terminal) Remember(text string) {
 	}
 }
 
-// secret reports whether a line may contain a cookie. It errs toward true: any group of
+// secret reports whether a line may contain a cookie or a password. It errs toward true: any group of
 // short flags that includes -a counts.
 func secret(text string) bool {
 	if strings.HasPrefix(text, " ") || strings.Contains(text, "clk1-") {
+		return true
+	}
+	if strings.Contains(text, "--d") && database.HasPassword(text) {
 		return true
 	}
 	for word := range strings.FieldsSeq(strings.NewReplacer(`"`, "", `'`, "", `\`, "").Replace(text)) {

@@ -220,26 +220,31 @@ func (h *Host) describeRows(ctx context.Context, rows []store.Row, limit int) Re
 	rows = rows[:min(len(rows), limit)]
 	reply := Reply{Failures: h.lastErrors(ctx, rows)}
 	for _, m := range rows {
-		p := Pending{ID: m.ID, Kind: m.Kind, Key: url.PathEscape(m.Key), Method: m.Method, Created: m.Created, Attempts: m.Attempts}
-		p.Status, p.Error = cmp.Or(string(m.Status), "waiting"), wire.Cut(m.Error, store.MaxBriefErrorLen)
-		p.Parked = m.Status == store.StatusParked
-		p.Postponed = m.Status == store.StatusPostponed && time.Until(m.Due) > 0
-		if p.Parked && m.Crashes == store.MaxCrashes {
-			p.Error = policy.CrashedText
-		}
+		p := describeRow(m)
 		if err := h.Outbox.Obstacle(m.Message); err != nil {
 			p.Error = err.Error()
-		}
-		if p.ID == "" {
-			p.ID = store.FailureKey("", m.Key, "")
-		}
-		var body protocol.MessageBody
-		if wire.Unmarshal(m.Body, &body) == nil && len(body.Request) <= maxPendingRequest {
-			p.Request = body.Request
 		}
 		reply.Pending = append(reply.Pending, p)
 	}
 	return reply
+}
+
+func describeRow(m store.Row) Pending {
+	p := Pending{ID: m.ID, Kind: m.Kind, Key: url.PathEscape(m.Key), Method: m.Method, Created: m.Created, Attempts: m.Attempts}
+	p.Status, p.Error = cmp.Or(string(m.Status), "waiting"), wire.Cut(m.Error, store.MaxBriefErrorLen)
+	p.Parked = m.Status == store.StatusParked
+	p.Postponed = m.Status == store.StatusPostponed && time.Until(m.Due) > 0
+	if p.Parked && m.Crashes == store.MaxCrashes {
+		p.Error = policy.CrashedText
+	}
+	if p.ID == "" {
+		p.ID = store.FailureKey("", m.Key, "")
+	}
+	var body protocol.MessageBody
+	if wire.Unmarshal(m.Body, &body) == nil && len(body.Request) <= maxPendingRequest {
+		p.Request = body.Request
+	}
+	return p
 }
 
 func (h *Host) handleRetry(ctx context.Context, q Request) (Reply, error) {

@@ -21,6 +21,9 @@ func BelongsInCopy(key string) bool {
 	return strings.HasPrefix(key, pausePrefix) || strings.HasPrefix(key, errorsPrefix) || strings.HasPrefix(key, restoredPrefix)
 }
 
+// KindOfPause returns the kind whose pause a record of [OwnKind] holds, if it holds one.
+func KindOfPause(key string) (kind string, ok bool) { return strings.CutPrefix(key, pausePrefix) }
+
 // ReadPause reports whether the delivery to a kind is paused, and whether an operator has ever decided that.
 func ReadPause(ctx context.Context, b Backend, kind string) (paused, decided bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, TimeoutOf(b))

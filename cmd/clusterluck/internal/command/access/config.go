@@ -8,6 +8,7 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/database"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/settings"
 	"github.com/clusterluck/clusterluck/membership/nodeconf"
 )
@@ -35,7 +36,7 @@ func NewConfigCommand(e *app.Env) *cobra.Command {
 		Short: "show the effective values of the global flags, or of one command's flags",
 		Long: `show prints the value that each flag has when it is not on the command line. The value comes
 from the environment, the config file, the current context or the default; --origin shows the
-source. Cookies are redacted.`,
+source. Cookies and database URLs are redacted.`,
 		Example: "  clusterluck config show --origin\n  clusterluck config show serve --origin",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			of := cmd.Root()
@@ -90,6 +91,8 @@ func settingsOf(e *app.Env, cmd *cobra.Command) (lines []settingLine, err error)
 		switch {
 		case f.Name == "key" && value != "":
 			value = "(a cookie)"
+		case isDatabaseURL(f.Name, value):
+			value = "(a URL)"
 		case f.Name == "cookie-file" && value == "" && flags.Lookup("key").Value.String() == "":
 			value, _ = nodeconf.DefaultCookieFile() // empty if there is no config directory
 		case f.Name == "context" && value == "" && file.Current() != "":
@@ -98,6 +101,11 @@ func settingsOf(e *app.Env, cmd *cobra.Command) (lines []settingLine, err error)
 		lines = append(lines, settingLine{f.Name, value, from})
 	})
 	return lines, nil
+}
+
+// isDatabaseURL reports whether the value of a flag may have a database's password, even by mistake.
+func isDatabaseURL(flag, value string) bool {
+	return flag == "database" && value != "" || flag == "database-file" && database.HasPassword(value)
 }
 
 func writeSettings(w io.Writer, lines []settingLine, origin bool) error {

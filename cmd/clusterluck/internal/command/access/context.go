@@ -32,8 +32,8 @@ func NewContextCommand(e *app.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "context",
 		Short: "manage named connection settings",
-		Long: `A context is a named set of connection flags: host, port, cookie file and TLS files. The current
-context supplies the defaults for all commands. Contexts are stored in the config file, which
+		Long: `A context is a named set of connection flags: host, port, and cookie, database and TLS files. The
+current context supplies the defaults for all commands. Contexts are stored in the config file, which
 records the path of a cookie file but never the cookie.`,
 		Example: `  clusterluck context add prod -H 10.0.0.7:7022 --cookie-file prod.cookie
   clusterluck context use prod
@@ -81,11 +81,14 @@ func contextValues(flags *pflag.FlagSet) (map[string]string, error) {
 	}
 	values := make(map[string]string)
 	flags.Visit(func(f *pflag.Flag) {
+		if isDatabaseURL(f.Name, f.Value.String()) {
+			err = cli.Usagef("a context cannot store a database URL: write the URL to a file and use --database-file")
+		}
 		switch f.Name {
 		case "key":
 			err = cli.Usagef("a context cannot store a cookie: write the cookie to a file and use --cookie-file")
 		case "config", "context", "color":
-		case "cookie-file", "tls-ca", "tls-cert", "tls-key": // later commands may run in another directory
+		case "cookie-file", "database-file", "tls-ca", "tls-cert", "tls-key": // later commands may run in another directory
 			path, failed := filepath.Abs(f.Value.String())
 			values[f.Name] = path
 			err = errors.Join(err, failed)
@@ -127,6 +130,7 @@ func newContextListCommand(e *app.Env) *cobra.Command {
 					return cli.Usagef("%w", err)
 				}
 				delete(values, "key") // never print a cookie, even one that was added by hand
+				maps.DeleteFunc(values, isDatabaseURL)
 				lines = append(lines, contextLine{name, name == c.Current(), values})
 			}
 			return format.Answer(e.Stdout, lines, func(w io.Writer) error { return writeContexts(w, lines) })

@@ -113,16 +113,21 @@ func askEntities(ctx context.Context, e *app.Env, f func(context.Context, entity
 		if err != nil {
 			return err
 		}
-		switch err = f(ctx, entity.Admin{Kernel: o.Kernel, Node: o.Node}); {
-		case errors.Is(err, entity.ErrIncomplete):
-			return cli.Errorf(cli.ExitDegraded, "%w", err)
-		case errors.Is(err, entity.ErrNoHost):
-			return cli.Errorf(cli.ExitNotFound, "%w; see clusterluck entity kinds", err)
-		case errors.Is(err, entity.ErrKey):
-			return cli.Usagef("%w", err)
-		}
-		return requestError(err)
+		return entityError(f(ctx, entity.Admin{Kernel: o.Kernel, Node: o.Node}))
 	})
+}
+
+// entityError gives the error of a request about entities its exit code.
+func entityError(err error) error {
+	switch {
+	case errors.Is(err, entity.ErrIncomplete):
+		return cli.Errorf(cli.ExitDegraded, "%w", err)
+	case errors.Is(err, entity.ErrNoHost):
+		return cli.Errorf(cli.ExitNotFound, "%w; see clusterluck entity kinds", err)
+	case errors.Is(err, entity.ErrKey):
+		return cli.Usagef("%w", err)
+	}
+	return requestError(err)
 }
 
 // askPatiently is like askEntities for a request that may wait for a handler, or change many rows.

@@ -9,7 +9,6 @@ import (
 
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
-	"github.com/clusterluck/clusterluck/membership/entity"
 )
 
 func newEntityPauseCommand(e *app.Env) *cobra.Command {
@@ -24,7 +23,7 @@ pause exits 6 if a host did not answer, or runs a release that cannot pause. The
 		Example: "  clusterluck entity pause mail",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return switchDelivery(cmd.Context(), e, args, entity.Admin.Pause, "paused")
+			return switchDelivery(cmd.Context(), e, args, queueAdmin.Pause, "paused")
 		},
 	}
 }
@@ -37,14 +36,14 @@ func newEntityResumeCommand(e *app.Env) *cobra.Command {
 		Example: "  clusterluck entity resume mail",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return switchDelivery(cmd.Context(), e, args, entity.Admin.Resume, "resumed")
+			return switchDelivery(cmd.Context(), e, args, queueAdmin.Resume, "resumed")
 		},
 	}
 }
 
 // switchDelivery applies change to each kind, even after a failure, and prints the results.
-func switchDelivery(ctx context.Context, e *app.Env, kinds []string, change func(entity.Admin, context.Context, string) error, result string) error {
-	return askEntities(ctx, e, func(ctx context.Context, a entity.Admin) error {
+func switchDelivery(ctx context.Context, e *app.Env, kinds []string, change func(queueAdmin, context.Context, string) error, result string) error {
+	return askQueue(ctx, e, askEntities, func(ctx context.Context, a queueAdmin) error {
 		var failures []error
 		for _, kind := range kinds {
 			err := change(a, ctx, kind)

@@ -56,7 +56,7 @@ host is missing from the result. With --delayed, it lists the next messages whos
 		Example: "  clusterluck entity queue cart",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return askEntities(cmd.Context(), e, func(ctx context.Context, a entity.Admin) error {
+			return askQueue(cmd.Context(), e, askEntities, func(ctx context.Context, a queueAdmin) error {
 				list, write := a.Pending, writeQueue
 				if delayed {
 					list, write = a.Delayed, writeDelayed
@@ -131,9 +131,9 @@ A parked row starts over, with no attempts.`,
 			case hasID == all:
 				return cli.Usagef("want either an ID or --all")
 			case hasID:
-				return repairRow(cmd.Context(), e, args[0], args[1], entity.Admin.Retry, "is due now")
+				return repairRow(cmd.Context(), e, args[0], args[1], queueAdmin.Retry, "is due now")
 			}
-			return askPatiently(cmd.Context(), e, func(ctx context.Context, a entity.Admin) error {
+			return askQueue(cmd.Context(), e, askPatiently, func(ctx context.Context, a queueAdmin) error {
 				n, err := a.RetryAll(ctx, args[0])
 				return reportCount(e, n, err, "retried "+cli.Count(n, "row"))
 			})
@@ -163,9 +163,9 @@ changes, or after entity set.`,
 			case hasID == (key != ""):
 				return cli.Usagef("want either an ID or --to")
 			case hasID:
-				return repairRow(cmd.Context(), e, args[0], args[1], entity.Admin.Drop, "was dropped")
+				return repairRow(cmd.Context(), e, args[0], args[1], queueAdmin.Drop, "was dropped")
 			}
-			return askPatiently(cmd.Context(), e, func(ctx context.Context, a entity.Admin) error {
+			return askQueue(cmd.Context(), e, askPatiently, func(ctx context.Context, a queueAdmin) error {
 				n, err := a.DropMessages(ctx, args[0], key)
 				return reportCount(e, n, err, fmt.Sprintf("dropped %s to %q", cli.Count(n, "message"), key))
 			})
@@ -177,8 +177,8 @@ changes, or after entity set.`,
 }
 
 // repairRow applies repair to one row, and prints its ID with the result.
-func repairRow(ctx context.Context, e *app.Env, kind, id string, repair func(entity.Admin, context.Context, string, string) (bool, error), result string) error {
-	return askEntities(ctx, e, func(ctx context.Context, a entity.Admin) error {
+func repairRow(ctx context.Context, e *app.Env, kind, id string, repair func(queueAdmin, context.Context, string, string) (bool, error), result string) error {
+	return askQueue(ctx, e, askEntities, func(ctx context.Context, a queueAdmin) error {
 		switch found, err := repair(a, ctx, kind, id); {
 		case err != nil:
 			return err

@@ -15,6 +15,7 @@ import (
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/app"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/client"
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/database"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/report"
 	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/settings"
 	"github.com/clusterluck/clusterluck/membership"
@@ -67,11 +68,14 @@ hold up the rollout that repairs them.
 With --restart, it also exits 6 unless the node's process can end now without losing a state or
 leaving a kind without a host: no handoff is unfinished, and each of the node's kinds is drained, or
 has a store and another host. At least --min-members others must remain. A program that drains when
-it stops needs only wait --settled.`,
+it stops needs only wait --settled.
+
+If no replica of --database can be reached, check reports from the database which replicas are running
+and which kinds need attention, and exits 6.`,
 		Example: "  clusterluck check\n  clusterluck check -o json\n  clusterluck check --restart ams-2",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return e.Ask(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			check := func(ctx context.Context, c *client.Client) error {
 				r, err := runCheck(ctx, e, c)
 				if err != nil {
 					return err
@@ -85,7 +89,12 @@ it stops needs only wait --settled.`,
 					return err
 				}
 				return r.exitError(node)
-			})
+			}
+			askMembers := func() error { return e.Ask(cmd.Context(), check) }
+			if cmd.Flags().Changed("restart") { // only the members can tell
+				return askMembers()
+			}
+			return e.OrInStore(cmd.Context(), askMembers, func(ctx context.Context, db *database.DB) error { return checkStore(ctx, e, db, *format) })
 		},
 	}
 	format.Flag(cmd.Flags(), cli.Table)

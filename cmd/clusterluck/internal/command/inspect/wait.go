@@ -83,7 +83,7 @@ func await(ctx context.Context, e *app.Env, want wanted, patience time.Duration)
 	end := time.Now().Add(patience)
 	all, cancel := context.WithDeadline(ctx, end)
 	defer cancel()
-	missing := "no response from " + e.Target.Addr()
+	missing := "no response from " + e.Destination()
 	for {
 		err := e.AskUntimed(all, func(ctx context.Context, c *client.Client) error {
 			for {

@@ -24,8 +24,11 @@ func ConfirmDepartures(e *app.Env, root *cobra.Command) {
 		}
 		yes, run := app.YesFlag(cmd.Flags()), cmd.RunE
 		cmd.RunE = func(cmd *cobra.Command, args []string) error {
+			if cmd.Name() == "leave" && e.AnyReplica() {
+				return cli.Usagef("leave needs one particular replica: set -H, or use clusterluck remove NODE")
+			}
 			if cli.IsTerminal(e.Stdin) {
-				if err := e.Confirm(cmd.Context(), *yes, fmt.Sprintf(what, e.Target.Addr())); err != nil {
+				if err := e.Confirm(cmd.Context(), *yes, fmt.Sprintf(what, e.Destination())); err != nil {
 					return err
 				}
 			}

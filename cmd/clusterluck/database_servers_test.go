@@ -1,0 +1,84 @@
+//go:build (postgres || mysql) && linux
+
+package main
+
+import (
+	"database/sql"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"testing"
+
+	"github.com/clusterluck/clusterluck/cmd/clusterluck/internal/cli"
+	"github.com/clusterluck/clusterluck/internal/testenv"
+	"github.com/clusterluck/clusterluck/internal/testenv/dbserver"
+	"github.com/clusterluck/clusterluck/membership/entity/mysqlstore"
+	"github.com/clusterluck/clusterluck/membership/entity/pgstore"
+)
+
+func TestOperatorNeedsOnlyThePostgresURL(t *testing.T) {
+	bin := testenv.Must(dbserver.FindPostgres())
+	box, port := newDatabaseSandbox(t)
+	if err := box.InitPostgres(bin, "data", databasePassword, "--auth=password"); err != nil {
+		t.Fatal(err)
+	}
+	format := "postgres://%s:%s@127.0.0.1:" + port + "/postgres"
+	url := fmt.Sprintf(format, "admin", databasePassword)
+	db := startDatabase(t, box.Postgres(bin, "data", port), "pgx", url)
+
+	d := newDesk(t, url)
+	testenv.Must(pgstore.New(t.Context(), db, pgstore.Config{Table: "plain"}))
+	d.run(cli.ExitDegraded, "--database-table public.plain check", "none is registered")
+	d.run(cli.ExitNotFound, "--database-table plain_queue check", "has no table")
+
+	d.operate(testenv.Must(pgstore.NewTx(t.Context(), db, pgstore.Config{})))
+	testenv.Must(db.Exec("CREATE USER analyst PASSWORD '" + databasePassword + "'"))
+	testenv.Must(db.Exec("GRANT SELECT ON ALL TABLES IN SCHEMA public TO analyst"))
+	d.checkRoles(format)
+	d.checkRoles("user=%s password=%s host=127.0.0.1 dbname=postgres port=" + port)
+}
+
+func TestOperatorNeedsOnlyTheMySQLURL(t *testing.T) {
+	box, port := newDatabaseSandbox(t)
+	if err := box.InitMySQL("data"); err != nil {
+		t.Fatal(err)
+	}
+	args := append(box.MySQLArgs("data", port), "--mysqlx=off", testenv.Must(box.MySQLSetup("shop", databasePassword)))
+	format := "%s:%s@tcp(127.0.0.1:" + port + ")/shop"
+	name := fmt.Sprintf(format, "admin", databasePassword)
+	db := startDatabase(t, box.Command("mysqld", args...), "mysql", name)
+
+	d := newDesk(t, name)
+	d.operate(testenv.Must(mysqlstore.New(t.Context(), db, mysqlstore.Config{})))
+	testenv.Must(db.Exec("CREATE USER analyst IDENTIFIED BY '" + databasePassword + "'"))
+	testenv.Must(db.Exec("GRANT SELECT ON shop.* TO analyst"))
+	d.checkRoles(format)
+	d.checkRoles("mysql://%s:%s@127.0.0.1:" + port + "/shop")
+}
+
+// checkRoles takes the format of a URL, with verbs for the user and the password.
+func (d *desk) checkRoles(format string) {
+	members := func(user, password string) string {
+		return "members --database-file " + d.file(fmt.Sprintf(format, user, password))
+	}
+	d.run(cli.ExitOK, members("admin", databasePassword), "c:7022")
+	d.run(cli.ExitRefused, members("admin", databasePassword+"-wrong"), "denied access")
+	d.run(cli.ExitRefused, members("analyst", databasePassword), "can write the store")
+}
+
+func newDatabaseSandbox(t *testing.T) (_ dbserver.Sandbox, port string) {
+	dir := testenv.Must(os.MkdirTemp("", "database")) // the server's user cannot enter t.TempDir
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	free := testenv.Must(net.Listen("tcp", "127.0.0.1:0"))
+	defer free.Close()
+	_, port, _ = net.SplitHostPort(free.Addr().String())
+	return testenv.Must(dbserver.NewSandbox(dir)), port
+}
+
+func startDatabase(t *testing.T, cmd *exec.Cmd, driver, source string) *sql.DB {
+	db := testenv.Must(sql.Open(driver, source))
+	t.Cleanup(func() { db.Close() })
+	t.Cleanup(testenv.Must(dbserver.Start(cmd, db.PingContext)).Kill)
+	return db
+}

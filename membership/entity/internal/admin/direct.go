@@ -1,0 +1,79 @@
+package admin
+
+import (
+	"context"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/queue"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+	"github.com/clusterluck/clusterluck/transport"
+)
+
+// A Direct answers the requests about one kind's queue from the store alone, through the parts that a
+// [Host] in store mode uses.
+type Direct struct {
+	Queue   *queue.Queue
+	Client  *store.QueueClient
+	Records store.Backend // of store.OwnKind
+	Delayed func(ctx context.Context, limit int) ([]store.Message, error)
+
+	// CheckKind returns an error unless a kind exists.
+	CheckKind func(ctx context.Context, kind string) error
+}
+
+// Do is like [Client.Do].
+func (d Direct) Do(ctx context.Context, event string, q Request) (r Reply, err error) {
+	if err := q.validate(event); err != nil {
+		return r, err
+	}
+	if err := d.CheckKind(ctx, q.Kind); err != nil {
+		return r, err
+	}
+	switch event {
+	case PendingEvent:
+		r.Pending, err = d.pending(ctx, q)
+	case DelayedEvent:
+		r.Pending, err = d.delayed(ctx, q)
+	case RetryEvent:
+		r.Found, err = d.repair(ctx, q, d.Client.Retry)
+	case DropEvent:
+		r.Found, err = d.repair(ctx, q, d.Client.Drop)
+	case RetryAllEvent:
+		r.Count, err = d.Queue.RetryFailed(ctx)
+	case DropMessagesEvent:
+		r.Count, err = d.Client.DropMessages(ctx, q.Kind, string(q.Key))
+	case PauseEvent, ResumeEvent:
+		err = store.WritePause(ctx, d.Records, q.Kind, event == PauseEvent)
+	default:
+		err = transport.ErrNoHandler
+	}
+	return r, err
+}
+
+func (d Direct) pending(ctx context.Context, q Request) (list []Pending, _ error) {
+	rows, err := d.Queue.List(ctx, q.Kind, q.Limit)
+	if err != nil {
+		return nil, err
+	}
+	for _, row := range rows {
+		list = append(list, describeRow(row))
+	}
+	saved, _ := d.Queue.SavedErrors(ctx, rows) // the rows are worth listing without their errors
+	attachErrors(list, saved)
+	return oldest(list, q.Limit), nil
+}
+
+func (d Direct) delayed(ctx context.Context, q Request) (list []Pending, _ error) {
+	messages, err := d.Delayed(ctx, q.Limit)
+	for _, m := range messages {
+		list = append(list, describeRow(store.Row{Message: m}))
+	}
+	return oldest(list, q.Limit), err
+}
+
+// repair changes a row only if it belongs to the kind.
+func (d Direct) repair(ctx context.Context, q Request, change func(context.Context, string) (bool, error)) (bool, error) {
+	if has, err := d.Client.Has(ctx, q.Kind, q.Name); !has {
+		return false, err
+	}
+	return change(ctx, q.Name)
+}

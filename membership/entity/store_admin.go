@@ -1,0 +1,183 @@
+package entity
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/admin"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/pause"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+	"github.com/clusterluck/clusterluck/membership/internal/roster"
+)
+
+// A StoreAdmin lists and repairs the queue of a store without a host, for an operator who can reach only
+// the database. Hosts may be running, and notice its changes within about 10 seconds. It is safe for
+// concurrent use.
+//
+// Its methods are like those of [Admin]. The error wraps [ErrNoHost] if the store has no trace of the kind,
+// and [ErrConfig] if the store is sealed.
+type StoreAdmin struct {
+	// Store must be a [TxStore] and a [QueueAdmin].
+	Store Store
+}
+
+// Stats returns the kinds that have rows in the queue, a registered replica or a pause, sorted by name.
+// It sets Kind, Store, Paused, and the fields that describe the queue.
+func (a StoreAdmin) Stats(ctx context.Context) ([]Stats, error) {
+	kinds, err := a.kinds(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("entity: list the kinds: %w", err)
+	}
+	all := make([]Stats, len(kinds))
+	for i, kind := range kinds {
+		if all[i], err = a.statsOf(ctx, kind); err != nil {
+			return nil, fmt.Errorf("entity: measure %q: %w", kind, err)
+		}
+	}
+	return all, nil
+}
+
+// Pending is like [Admin.Pending]. It lacks the errors that only a host remembers.
+func (a StoreAdmin) Pending(ctx context.Context, kind string, limit int) ([]Pending, error) {
+	r, err := a.do(ctx, admin.PendingEvent, admin.Request{Kind: kind, Limit: limit})
+	return pendingOf(r), err
+}
+
+// Delayed is like [Admin.Delayed].
+func (a StoreAdmin) Delayed(ctx context.Context, kind string, limit int) ([]Pending, error) {
+	r, err := a.do(ctx, admin.DelayedEvent, admin.Request{Kind: kind, Limit: limit})
+	return pendingOf(r), err
+}
+
+// Retry is like [Admin.Retry].
+func (a StoreAdmin) Retry(ctx context.Context, kind, id string) (found bool, err error) {
+	r, err := a.do(ctx, admin.RetryEvent, admin.Request{Kind: kind, Name: id})
+	return r.Found, err
+}
+
+// RetryAll is like [Admin.RetryAll].
+func (a StoreAdmin) RetryAll(ctx context.Context, kind string) (int, error) {
+	r, err := a.do(ctx, admin.RetryAllEvent, admin.Request{Kind: kind})
+	return r.Count, err
+}
+
+// Drop is like [Admin.Drop], but a host that has already taken the row may still start its handler, unless
+// the kind is paused. The handler of a message then cannot commit.
+func (a StoreAdmin) Drop(ctx context.Context, kind, id string) (found bool, err error) {
+	r, err := a.do(ctx, admin.DropEvent, admin.Request{Kind: kind, Name: id})
+	return r.Found, err
+}
+
+// DropMessages is like [StoreAdmin.Drop] for all messages to a key, and counts them. It does not stop the
+// key's entity, so pause the kind first to end a chain of messages.
+func (a StoreAdmin) DropMessages(ctx context.Context, kind, key string) (int, error) {
+	r, err := a.do(ctx, admin.DropMessagesEvent, admin.Request{Kind: kind, Key: []byte(key)})
+	return r.Count, err
+}
+
+// Pause is like [Admin.Pause]. It takes a second, after which no replica of package service starts a handler.
+func (a StoreAdmin) Pause(ctx context.Context, kind string) error {
+	if _, err := a.do(ctx, admin.PauseEvent, admin.Request{Kind: kind}); err != nil {
+		return err
+	}
+	if err := pause.AwaitLease(ctx); err != nil {
+		return fmt.Errorf("entity: pause: it is stored, but hosts may not have read it yet: %w", err)
+	}
+	return nil
+}
+
+// Resume is like [Admin.Resume].
+func (a StoreAdmin) Resume(ctx context.Context, kind string) error {
+	_, err := a.do(ctx, admin.ResumeEvent, admin.Request{Kind: kind})
+	return err
+}
+
+func (a StoreAdmin) do(ctx context.Context, event string, q admin.Request) (r admin.Reply, err error) {
+	d, err := a.open(ctx, q.Kind)
+	if err == nil {
+		r, err = d.Do(ctx, event, q)
+	}
+	if err != nil {
+		return r, fmt.Errorf("entity: %s: %w", event, err)
+	}
+	return r, nil
+}
+
+// open opens the queue of a kind as its host does, and starts nothing.
+func (a StoreAdmin) open(ctx context.Context, kind string) (admin.Direct, error) {
+	tx, ok := a.Store.(TxStore)
+	if !ok {
+		return admin.Direct{}, fmt.Errorf("%w: Store of type %T has no queue", ErrConfig, a.Store)
+	}
+	o := options{name: kind, store: tx, txStore: tx, storeTimeout: store.DefaultTimeout}
+	m, err := newStoreMode(ctx, o, new(node), slog.New(slog.DiscardHandler))
+	if err != nil {
+		return admin.Direct{}, err
+	}
+	return admin.Direct{Queue: m.rows, Client: m.queue, Records: m.ownRecords(), Delayed: o.listDelayed, CheckKind: a.checkKind}, nil
+}
+
+func (a StoreAdmin) statsOf(ctx context.Context, kind string) (Stats, error) {
+	s := Stats{Kind: kind, Store: true}
+	if _, queues := a.Store.(TxStore); !queues {
+		return s, nil
+	}
+	d, err := a.open(ctx, kind)
+	if err != nil {
+		return s, err
+	}
+	b, err := d.Queue.Measure(ctx)
+	if err != nil {
+		return s, fmt.Errorf("%w: %v", ErrStore, err)
+	}
+	s.Messages, s.OldestMessage = b.Messages, b.OldestMessage
+	s.LateAlarms, s.OldestAlarm = b.LateAlarms, b.OldestAlarm
+	s.Parked, s.Undeliverable = b.Parked, b.Undeliverable
+	s.Paused, _, err = store.ReadPause(ctx, d.Records, kind)
+	return s, err
+}
+
+// kinds returns the kinds of [StoreAdmin.Stats].
+func (a StoreAdmin) kinds(ctx context.Context) (kinds []string, err error) {
+	if a.Store == nil {
+		return nil, fmt.Errorf("%w: nil Store", ErrConfig)
+	}
+	if l, ok := a.Store.(LeaseStore); ok {
+		if kinds, err = l.Kinds(ctx); err != nil {
+			return nil, fmt.Errorf("%w: %v", ErrStore, err)
+		}
+	}
+	err = scanStore(ctx, a.Store, store.OwnKind, func(key string, state []byte) bool {
+		if kind, ok := store.KindOfPause(key); ok {
+			kinds = append(kinds, kind)
+		}
+		if key == roster.Key {
+			for _, e := range roster.Parse(state).Entries {
+				kinds = append(kinds, e.Kinds...)
+			}
+		}
+		return true
+	})
+	kinds = slices.DeleteFunc(kinds, func(kind string) bool { return kind == store.OwnKind })
+	slices.Sort(kinds)
+	return slices.Compact(kinds), err
+}
+
+// checkKind keeps the pause of a mistyped name from succeeding while the real kind runs on.
+func (a StoreAdmin) checkKind(ctx context.Context, kind string) error {
+	kinds, err := a.kinds(ctx)
+	if err != nil || slices.Contains(kinds, kind) {
+		return err
+	}
+	switch err := scanStore(ctx, a.Store, kind, func(string, []byte) bool { return false }); err {
+	case protocol.ErrScanStopped:
+		return nil
+	case nil:
+		return fmt.Errorf("kind %q has no replica, state or message in the store%.0w", kind, ErrNoHost)
+	default:
+		return err
+	}
+}
