@@ -34,7 +34,7 @@ func TestPostgresBackupGuide(t *testing.T) {
 			hostArgs: []string{"-driver", "pgx", "-store", url("app")},
 			create: func() {
 				must(t, openTx(t, owner, pgstore.Config{}).EnableDocuments(t.Context()))
-				execute(t, owner, manualBlock(t, "sql", "GRANT SELECT, INSERT, UPDATE ON clusterluck_entities TO"))
+				execute(t, owner, manualBlock(t, "sql", "GRANT"))
 				execute(t, owner, `GRANT SELECT, INSERT, UPDATE, DELETE ON clusterluck_entities_docs TO app`)
 			},
 			backUp: func(dir string) { run(dir, "pg_dump") },

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -69,7 +70,8 @@ func checkBackupGuide(t *testing.T, newDatabase func(name string) guideDatabase)
 	}
 	command := func(prefix string) {
 		function := fmt.Sprintf("clusterluck() { ./clusterluck \"$@\" --insecure -H %s; }\n", f.addrs["a"])
-		runScript(t, dir, function+manualBlock(t, "sh", prefix), "HOME="+dir, "XDG_CONFIG_HOME="+dir)
+		first, _, _ := strings.Cut(manualBlock(t, "sh", prefix), "\n")
+		runScript(t, dir, function+first, "XDG_CONFIG_HOME="+f.dir)
 	}
 	requests := make(map[string]customer)
 	subscribe := func(key string, c customer) {
