@@ -227,7 +227,7 @@ func TestRecipePayment(t *testing.T) {
 		entitytest.Call(env, pay, "order:1", 350)
 		env.Advance(24 * time.Hour)
 		payment := entitytest.State(env, kind, "order:1")
-		wantPrinted(t, keys, fmt.Sprint([]string{payment.Key, payment.Key}))
+		wantPrinted(t, keys, "[order:1 order:1]")
 		wantPrinted(t, payment.Next.IsZero(), "true")
 	})
 }
