@@ -51,6 +51,9 @@ func Migrations(table string) (fs.FS, error) {
 //
 // It blocks the queue for a second at a time, and fails if a transaction holds that table for about a minute.
 // After any error the store still works, and another call resumes the work.
+//
+// Vitess cannot limit the wait of the index for its lock. A transaction that is open when the build starts or
+// ends blocks its shard's queue, for at most the tablets' transaction timeout.
 func Migrate(ctx context.Context, db *sql.DB, c Config) error {
 	s, err := New(ctx, db, c)
 	if err != nil {
@@ -66,28 +69,31 @@ func Migrate(ctx context.Context, db *sql.DB, c Config) error {
 
 // migrate applies a file until every shard has its objects.
 func (s *Store) migrate(ctx context.Context, file string) error {
-	for try := 1; ; try++ {
+	var last error
+	for try := 0; ; try++ {
 		if done, err := s.has(ctx, file); done || err != nil {
 			return err
 		}
-		err := s.alter(ctx, file)
-		if err == nil {
-			err = s.probe(ctx, file)
+		if try == alterTries {
+			return last
 		}
-		switch n := number(err); {
-		case err == nil:
-			return nil
-		case s.outsideVSchema(err):
-			return fmt.Errorf("add the tables of mysqlstore.VSchema to the VSchema of the keyspace %s: %w", s.engine.keyspace, err)
-		case try == alterTries:
-			return err
-		case n == duplicateColumn, n == duplicateIndex: // another process, or an earlier attempt on some of the shards
-		case transient(err):
-			if ended := storage.Sleep(ctx, alterPause); ended != nil {
-				return fmt.Errorf("%w: %w", ended, err)
+		if try > 0 {
+			if err := storage.Sleep(ctx, alterPause); err != nil {
+				return fmt.Errorf("%w: %w", err, last)
 			}
+		}
+		last = s.alter(ctx, file)
+		if last == nil {
+			last = s.probe(ctx, file)
+		}
+		switch n := number(last); {
+		case s.outsideVSchema(last):
+			return fmt.Errorf("add the tables of mysqlstore.VSchema to the VSchema of the keyspace %s: %w", s.engine.keyspace, last)
+		case n == duplicateColumn, n == duplicateIndex: // another process, or a shard whose error hides that of another
+		case n == unknownColumn: // a gateway learns of columns asynchronously
+		case transient(last), s.limitsWholeStatement(file) && passing(last):
 		default:
-			return err
+			return last
 		}
 	}
 }
@@ -102,13 +108,23 @@ func (s *Store) alter(ctx context.Context, file string) error {
 		return err
 	}
 	defer storage.Discard(conn) // the application must not inherit the timeout
-	if _, err := conn.ExecContext(ctx, `SET SESSION lock_wait_timeout = 1`); err != nil {
+	timeout := `SET SESSION lock_wait_timeout = 1`
+	if s.limitsWholeStatement(file) {
+		timeout = `SET query_timeout = 1000`
+	}
+	if _, err := conn.ExecContext(ctx, timeout); err != nil {
 		return err
 	}
 	placeholders := strings.NewReplacer("`_queue`", "{queue}", "`_requests`", "{requests}")
 	statement := placeholders.Replace(definition.FindString(storage.Migration(migrationFiles, file, "")))
 	_, err = conn.ExecContext(ctx, s.engine.fill(statement))
 	return err
+}
+
+// limitsWholeStatement reports whether a timeout of the statement replaces lock_wait_timeout, which Vitess
+// ignores. That suits only a change that is instant.
+func (s *Store) limitsWholeStatement(file string) bool {
+	return s.engine.vitess() && file == storage.StatusFile
 }
 
 // createRequestsIfNew gives a new store its table of requests. That precedes the queue, whose absence
@@ -154,6 +170,11 @@ func (s *Store) has(ctx context.Context, file string) (bool, error) {
 // probe looks for a missing row with the objects of a file. Vitess would answer a query of the catalog from
 // one shard only.
 func (s *Store) probe(ctx context.Context, file string) error {
+	if file == storage.RequestsFile && len(s.shards.all()) > 1 {
+		if err := s.checkVindex(ctx); err != nil {
+			return err
+		}
+	}
 	statement := map[string]string{
 		storage.StatusFile:   `SELECT pos FROM {queue} WHERE id = x'00' AND home = ?`,
 		storage.IndexFile:    `SELECT pos FROM {queue} FORCE INDEX (by_pos) WHERE kind = x'00' AND pos = -2 AND home = ?`,
@@ -162,5 +183,16 @@ func (s *Store) probe(ctx context.Context, file string) error {
 	_, err := askAll(ctx, s.shards, reading(func(c conn) ([]int64, error) {
 		return query(c, storage.ScanValue[int64], statement, []byte(c.shard.unusedRef().home))
 	}))
+	return err
+}
+
+// checkVindex fails unless the VSchema shards the table of requests. A gateway that tracks the schema can
+// read the table without that, but cannot insert into it.
+func (s *Store) checkVindex(ctx context.Context) error {
+	ignore := func(*sql.Rows, *struct{}) error { return nil }
+	vindexes, err := storage.QueryAll(ctx, s.shards.all()[0].db, ignore, s.engine.fill(`SHOW VSCHEMA VINDEXES ON {requests}`))
+	if number(err) == noSuchTable || err == nil && len(vindexes) == 0 {
+		return fmt.Errorf("vindex of table %s_requests not found", s.engine.config.Table)
+	}
 	return err
 }
