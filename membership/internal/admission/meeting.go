@@ -107,6 +107,10 @@ func (f *Facts) leftBehind(in Invitation) bool {
 	if f.Alone || in.Standalone || !f.Past.Left(in.Ring) {
 		return false
 	}
+	if Removal(in.Peer, f.Policy) == message.Removed {
+		// The explicit Meet would merge the rings before a Welcome could overrule the return.
+		return false
+	}
 	exit := f.Past.Entry(in.Ring, nil) // a node forgets it only after a return to that ring
 	return exit == nil || evictedItself(exit, f.Policy)
 }

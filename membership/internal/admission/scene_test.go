@@ -96,6 +96,13 @@ func (s *scene) exit() {
 	s.Past = s.Past.With(s.op(s.in.Peer, "me", placement.Left, "me"), s.in.Reserved, 0)
 }
 
+// leftBehind puts the sender into a ring that this node, which may rejoin, has given up by itself.
+func (s *scene) leftBehind() {
+	s.senderIn(2)
+	s.Past = s.Past.With(s.op(s.in.Peer, "me", placement.Evicted, "me"), s.in.Reserved, 0)
+	s.Readmit = true
+}
+
 // evictThird makes the sender's entries evict another member.
 func (s *scene) evictThird() {
 	s.in.Entries = []*placement.Entry{s.op(s.table["third"], "third", placement.Evicted, "you")}
