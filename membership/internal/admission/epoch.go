@@ -200,6 +200,13 @@ func (h Homes) Has(actor string) bool {
 	return slices.ContainsFunc(h, func(id uint64) bool { return placement.HomeOf(id).Has(actor) })
 }
 
+// Introduced reports whether a node is a member only through authors with these homes. Inserting a
+// member of another ring does not take it from its side.
+func (h Homes) Introduced(e *placement.Entry, p placement.Policy) bool {
+	other := func(actor string) bool { return !h.Has(actor) }
+	return e.Only(h.Has).Present(p) && !e.Only(other).Present(p)
+}
+
 // Of returns the home for a new author of the node with the entry own. It prefers that of the
 // node's admission, because the node is likely to stay with that ring. h must not be empty.
 func (h Homes) Of(own *placement.Entry) placement.Home {

@@ -67,7 +67,7 @@ func (f *Facts) opposes(from string, op placement.Op) bool {
 }
 
 // selfSufficient reports whether this side has a majority of its ring, and may evict the rest. It
-// disregards the members that were admitted by authors with the given homes.
+// disregards the members that were admitted only by authors with the given homes.
 func (f *Facts) selfSufficient(other string, disregard Homes) bool {
 	census := f.Census(other, disregard)
 	side := census.Most

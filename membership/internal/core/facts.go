@@ -52,7 +52,7 @@ func (v view) Census(without string, disregard admission.Homes) admission.Census
 	r := v.node.replica
 	for e := range r.Members() {
 		rec, seen := r.Record(e.Key())
-		if !seen || rec.Status == liveness.Left || !e.Only(disregard.Has).Present(r.Policy()) {
+		if !seen || rec.Status == liveness.Left || !disregard.Introduced(e, r.Policy()) {
 			continue
 		}
 		c.Voters--

@@ -256,9 +256,10 @@ func (r *Run) checkRecords(h *world.Host, v *view) {
 		if cur == nil {
 			// A new epoch deletes the records of the nodes without an entry. The rest of the message that
 			// brought the epoch may then add that entry, as any later message could.
-			_, before := v.entries.Get(old.Node)
+			entry, before := v.entries.Get(old.Node)
 			_, after := v.node.Entries().Get(old.Node)
-			if !(before && after) && v.node.Epoch() != v.epoch {
+			kept := before && after && !v.collects(entry)
+			if !kept && v.node.Epoch() != v.epoch {
 				continue
 			}
 			r.fail(Authorship, "%s lost the liveness record of %s", h.Node, old.Node)

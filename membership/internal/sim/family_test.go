@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/clusterluck/clusterluck/internal/testenv"
+	"github.com/clusterluck/clusterluck/membership/internal/core"
 	"github.com/clusterluck/clusterluck/membership/internal/sim"
 )
 
@@ -54,22 +55,40 @@ func TestDeploymentRegressions(t *testing.T) {
 	}
 }
 
-// knownFailures lists the fork plans that violate an invariant. Each needs AnyStays, and only a further
-// rule could prevent it.
+func TestForkRegressions(t *testing.T) {
+	for name, seed := range map[string]uint64{
+		"a third ring inserts the members of the larger side": 612508203001,
+		"one Welcome collects an entry, and brings a new one": 612508202053,
+	} {
+		if _, failure := sim.Play(family(t, "forks").Draw(seed), nil); failure != nil {
+			t.Errorf("%s: %v", name, failure)
+		}
+	}
+}
+
+// knownFailures lists the fork plans that violate an invariant until the cluster has converged. Each
+// needs both sides to evict, as AnyStays or a quorum below the majority allows.
 var knownFailures = []struct {
-	seed   uint64
-	breaks sim.Invariant
+	seed, timing uint64
+	breaks       sim.Invariant
 }{
-	// A third ring inserts both sides, so a reload splits an entry by the homes of its authors. The part
-	// that is kept still lacks an operation that only the dropped part had superseded.
-	{2564, sim.NothingLost},
+	// Third rings insert both sides, so a reload splits an entry by the homes of its authors. The part
+	// that is kept still lacks an operation that only the dropped part had superseded. An entry records
+	// neither that operation nor which one superseded it.
+	{2564, 2565, sim.NothingLost},
 }
 
 func TestKnownFailuresHeal(t *testing.T) {
 	for _, known := range knownFailures {
 		plan := family(t, "forks").Draw(known.seed)
+		plan.Seed = known.timing
 		if _, failure := sim.Play(plan, nil); failure == nil || failure.Broke != known.breaks {
 			t.Errorf("seed %d: got %v, want a violation of %v", known.seed, failure, known.breaks)
+		}
+		majority := plan
+		majority.Core.SplitBrain = core.MajorityStays
+		if _, failure := sim.Play(majority, nil); failure != nil {
+			t.Errorf("also fails if only the majority evicts: %v", failure)
 		}
 		plan.Waived = known.breaks
 		if _, failure := sim.Play(plan, nil); failure != nil {

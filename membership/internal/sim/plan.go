@@ -31,7 +31,8 @@ type Plan struct {
 
 	Client bool // a client follows the ring
 
-	// Waived is an invariant whose violations do not end the run. It shows whether a known failure heals.
+	// Waived is an invariant that applies only once the cluster has converged. It shows whether a known
+	// failure heals.
 	Waived Invariant
 }
 

@@ -110,7 +110,8 @@ func (r *Run) Hash() uint64 { return r.world.Hash() }
 
 // fail records the first violation, which ends the run.
 func (r *Run) fail(broke Invariant, format string, args ...any) {
-	if r.failure == nil && broke != r.plan.Waived {
+	waived := broke == r.plan.Waived && !r.calm
+	if r.failure == nil && !waived {
 		r.failure = &Failure{r.plan.Family, r.plan.Seed, broke, r.world.Now(), fmt.Sprintf(format, args...)}
 		r.world.Logf("%v", r.failure)
 	}
