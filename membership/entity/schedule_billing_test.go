@@ -23,9 +23,8 @@ const (
 
 // A billingModel is a schedule's model of the customers.
 type billingModel struct {
-	s        *schedule
-	rate     float64 // Kind.MaxRate
-	restored bool    // from a backup, which lacks the last errors
+	s    *schedule
+	rate float64 // Kind.MaxRate
 
 	mu       sync.Mutex
 	invoices []*invoice // by number
@@ -181,10 +180,14 @@ func (m *billingModel) submit(inv *invoice) {
 	}
 }
 
-// settle waits until each invoice is paid or parked, without an operator's help. It then retries the
-// parked ones, which must be paid too.
+// settle waits until each invoice is paid or parked, without an operator's help. It then repairs the parked ones.
 func (m *billingModel) settle() {
 	m.s.eventually(m.patience(), m.compare)
+	m.repair()
+}
+
+// repair makes the declined invoices payable, retries them, and waits until all are paid.
+func (m *billingModel) repair() {
 	m.update(func() {
 		for _, inv := range m.invoices {
 			inv.declined = false
@@ -228,7 +231,7 @@ func (m *billingModel) compare() error {
 			continue
 		}
 		inv := m.invoiceOfLocked(row)
-		if inv == nil || !inv.declined || !row.Parked || !m.restored && !strings.Contains(row.Error, inv.refusal().Error()) {
+		if inv == nil || !inv.declined || !row.Parked || !strings.Contains(row.Error, inv.refusal().Error()) {
 			row.Request = nil
 			return fmt.Errorf("%v has the row %+v, want only declined invoices that are parked with their errors", inv, row)
 		}

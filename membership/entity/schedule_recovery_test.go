@@ -3,6 +3,7 @@ package entity_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -35,7 +36,7 @@ func (m *billingModel) finish(last *scheduleNode, b backup) {
 	m.settle()
 	m.checkErasures()
 	m.restore(b)
-	m.settle()
+	m.repair() // the backup has parked rows too
 	m.update(func() {
 		m.s.update(func() {
 			m.s.counts["charges"] = len(m.provider.charges)
@@ -138,7 +139,6 @@ func (m *billingModel) restore(b backup) {
 		b.rows.Records[i].Version = max(r.Version, uint64(time.Now().UnixMicro()))
 	}
 	s.store = newFaultyStore()
-	m.restored = true
 	if err := s.store.WriteRows(s.t.Context(), b.rows); err != nil {
 		s.t.Fatal(err)
 	}
@@ -146,6 +146,9 @@ func (m *billingModel) restore(b backup) {
 	m.update(func() {
 		for _, inv := range m.invoices {
 			inv.dropped = time.Time{}
+			if slices.Contains(m.erased, inv.Key) { // its replies may be gone
+				continue
+			}
 			if inv.via == payInvoice || inv.via == relayInvoice {
 				calls = append(calls, inv)
 			} else if !b.submitted[inv] {
