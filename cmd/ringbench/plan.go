@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -288,11 +289,7 @@ func describeSide(s plan.Side) string {
 // planNodes lists the nodes whose share changes, the largest change first.
 func planNodes(t *printer, p *plan.Plan, top int) {
 	table := [][]string{{"node", "weight", "", "share", "", "change"}}
-	shown := 0
-	for _, n := range byChange(p.Nodes) {
-		if shown++; shown > top {
-			break
-		}
+	for _, n := range byChange(p.Nodes)[:min(top, len(p.Nodes))] {
 		table = append(table, []string{
 			n.ID, weightText(n.WeightFrom), "-> " + weightText(n.WeightTo),
 			percent(n.ShareFrom), "-> " + percent(n.ShareTo), signedPercent(n.ShareTo - n.ShareFrom),
@@ -323,7 +320,6 @@ func planFlows(t *printer, p *plan.Plan, top int) {
 		for _, f := range p.Flows {
 			shares[plan.Flow{From: f.From, To: f.To}] = f.Share
 		}
-		align := "l"
 		for _, from := range froms {
 			row := []string{from}
 			for _, to := range tos {
@@ -335,10 +331,7 @@ func planFlows(t *printer, p *plan.Plan, top int) {
 			}
 			table = append(table, row)
 		}
-		for range tos {
-			align += "r"
-		}
-		t.table(table, align)
+		t.table(table, "l"+strings.Repeat("r", len(tos)))
 		t.line("")
 		return
 	}
@@ -357,11 +350,8 @@ func planFlows(t *printer, p *plan.Plan, top int) {
 }
 
 func planKeys(t *printer, p *plan.Plan, seed uint64) {
-	k, seeded := p.Keys, &seed
-	if !k.Seeded {
-		seeded = nil
-	}
-	t.line("keys: %s", describeKeys(k.Source, k.Format, seeded, k.Total, k.Distinct))
+	k := p.Keys
+	t.line("keys: %s", describeKeys(k.Source, k.Format, k.Seeded, seed, k.Total, k.Distinct))
 	t.line("distinct moved  %s of %s = %s; %s", report.Group(k.Moved), report.Group(k.Distinct), percent(ratio(k.Moved, k.Distinct)), checkText(p, k.DistinctCheck))
 	if k.Total != k.Distinct {
 		t.line("all moved       %s of %s = %s; %s", report.Group(k.MovedTotal), report.Group(k.Total), percent(ratio(k.MovedTotal, k.Total)), checkText(p, k.TotalCheck))
@@ -420,7 +410,7 @@ func planVerdict(p *plan.Plan) string {
 	if p.Needless != nil && *p.Needless > 0 {
 		s += fmt.Sprintf(" %s move needlessly.", percent(*p.Needless))
 	}
-	if p.Keys == nil {
+	if p.Keys == nil || len(p.Keys.Hot) == 0 {
 		return s
 	}
 	hit, share := 0, 0.0
@@ -429,9 +419,6 @@ func planVerdict(p *plan.Plan) string {
 			hit++
 			share += h.Share
 		}
-	}
-	if len(p.Keys.Hot) == 0 {
-		return s
 	}
 	hottest := plural(len(p.Keys.Hot), "hottest key")
 	switch hit {

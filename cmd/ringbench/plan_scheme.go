@@ -142,13 +142,10 @@ func (e *env) configured(t *topology.Topology, o compat.Options, spec string) (c
 
 // writeSample prints a sampled plan.
 func writeSample(w io.Writer, p *plan.Plan, top int, seed uint64) error {
-	k, seeded := p.Keys, &seed
-	if !k.Seeded {
-		seeded = nil
-	}
+	k := p.Keys
 	t := &printer{w: w}
 	t.line("%s -> %s", describeSide(p.From), describeSide(p.To))
-	t.line("sample: %s", describeKeys(k.Source, k.Format, seeded, k.Total, k.Distinct))
+	t.line("sample: %s", describeKeys(k.Source, k.Format, k.Seeded, seed, k.Total, k.Distinct))
 	t.line("")
 	t.line("moved     %9s  of the sample's distinct keys; lower is better", percent(p.Moved))
 	if k.Total != k.Distinct {

@@ -149,11 +149,7 @@ func (e *env) replay(cmd *cobra.Command, r *replayCommand) error {
 		return nil
 	}
 	t := &printer{w: e.stdout}
-	seed := &r.keys.seed
-	if !set.Generated() {
-		seed = nil
-	}
-	t.line("%s", describeKeys(set.Source(), set.Format(), seed, set.Len(), set.Distinct()))
+	t.line("%s", describeKeys(set.Source(), set.Format(), set.Generated(), r.keys.seed, set.Len(), set.Distinct()))
 	t.line("%s", start)
 	writeReplay(t, result, r.top)
 	return t.err

@@ -32,10 +32,7 @@ func replayWindows(t *printer, r *replay.Result, top int) {
 		most = max(most, w.Peak.Ratio)
 	}
 	table := [][]string{header}
-	for i, w := range r.Windows {
-		if i >= top {
-			break
-		}
+	for i, w := range r.Windows[:min(top, len(r.Windows))] {
 		from := "key " + report.Group(w.Start)
 		if w.Time != nil {
 			from = w.Time.Format("2006-01-02 15:04:05")
@@ -56,10 +53,7 @@ func replayEvents(t *printer, r *replay.Result, top int) {
 		return
 	}
 	table := [][]string{{"at", "event", "moved", "of distinct keys", "of remaining keys"}}
-	for i, c := range r.Events {
-		if i >= top {
-			break
-		}
+	for _, c := range r.Events[:min(top, len(r.Events))] {
 		event := c.Op + " " + c.ID
 		if c.Weight > 0 {
 			event += fmt.Sprintf(" (weight %d)", c.Weight)
@@ -90,10 +84,7 @@ func replayTotals(t *printer, r *replay.Result, top int) {
 		most = max(most, overFair(n))
 	}
 	table := [][]string{{"node", "weight", "keys", "fair", "load/fair", ""}}
-	for i, n := range totals {
-		if i >= top {
-			break
-		}
+	for _, n := range totals[:min(top, len(totals))] {
 		weight := fmt.Sprint(n.Weight)
 		if n.Weight == 0 {
 			weight = "left"

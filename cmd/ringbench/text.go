@@ -89,14 +89,13 @@ func keyText(key string) string {
 	return key
 }
 
-// describeKeys describes a key set in one line. Seed is nil unless the keys depend
-// on it.
-func describeKeys(source, format string, seed *uint64, total, distinct int) string {
+// describeKeys describes a key set in one line.
+func describeKeys(source, format string, showSeed bool, seed uint64, total, distinct int) string {
 	if format != "" {
 		source += " (" + format + ")"
 	}
-	if seed != nil {
-		source += fmt.Sprintf(" (seed %d)", *seed)
+	if showSeed {
+		source += fmt.Sprintf(" (seed %d)", seed)
 	}
 	return fmt.Sprintf("%s: %s, %s distinct", source, plural(total, "key"), report.Group(distinct))
 }

@@ -220,7 +220,7 @@ func (e *env) tune(ctx context.Context, t *tuneCommand) error {
 	}
 	rep := &tuneReport{
 		Command: "tune", Version: 1, Seed: t.keys.seed, Nodes: len(c.Nodes), Peak: t.peak,
-		Keys:   describeKeys(c.Keys.Source(), c.Keys.Format(), nil, c.Keys.Len(), c.Keys.Distinct()),
+		Keys:   describeKeys(c.Keys.Source(), c.Keys.Format(), false, t.keys.seed, c.Keys.Len(), c.Keys.Distinct()),
 		Chance: found.Chance, Hottest: found.Hottest, Units: tuneUnits(),
 		more: c.Points < mostPoints(c.Nodes),
 	}

@@ -54,9 +54,8 @@ func unequal(nodes []hashring.Node) []hashring.Node {
 			return nodes
 		}
 	}
-	out := make([]hashring.Node, len(nodes))
-	for i := range nodes {
-		out[i] = nodes[i]
+	out := slices.Clone(nodes)
+	for i := range out {
 		out[i].Weight = 1 + i%3
 	}
 	return out
@@ -68,16 +67,16 @@ func newRendezvous(nodes []hashring.Node, _ Setting) (Placement, error) {
 }
 
 // A rendezvousPlacement adds preference lists to an indexed placement.
-type rendezvousPlacement struct{ indexed }
+type rendezvousPlacement struct{ indexed[*hashring.Rendezvous] }
 
 func (r *rendezvousPlacement) Clone() (Placement, error) { return new(*r), nil }
 
 func (r *rendezvousPlacement) AppendOwners(dst []string, key string, n int) []string {
-	return r.place.(*hashring.Rendezvous).AppendOwners(dst, key, n)
+	return r.place.AppendOwners(dst, key, n)
 }
 
 func (r *rendezvousPlacement) Top(keys []string, n int) (sum int) {
-	place, top := r.place.(*hashring.Rendezvous), make([]int, 0, min(n, len(r.nodes)))
+	place, top := r.place, make([]int, 0, min(n, len(r.nodes)))
 	for _, key := range keys {
 		sum += len(place.AppendTop(top, r.hash.Hash(key), n))
 	}
@@ -231,13 +230,7 @@ func (a *anchorPlacement) Lookup(keys []string) int {
 }
 
 func (a *anchorPlacement) Nodes() []hashring.Node {
-	var nodes []hashring.Node
-	for _, n := range a.nodes {
-		if n.ID != "" {
-			nodes = append(nodes, n)
-		}
-	}
-	return nodes
+	return slices.DeleteFunc(slices.Clone(a.nodes), func(n hashring.Node) bool { return n.ID == "" })
 }
 
 func (a *anchorPlacement) Clone() (Placement, error) {

@@ -2,7 +2,6 @@ package algo
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/clusterluck/clusterluck/hashring"
 )
@@ -25,36 +24,28 @@ func partition() *Algorithm {
 			if len(nodes) > maxPartitionNodes {
 				return nil, fmt.Errorf("%d partitions are measured only up to the limit of %d nodes", partitions, maxPartitionNodes)
 			}
-			p := &partitionPlacement{replicas: s.Replicas}
-			return p, p.build(slices.Clone(nodes))
+			r, err := newRebuilt(nodes, RemoveAny, true, func(nodes []hashring.Node) (*hashring.PartitionTable, error) {
+				return hashring.NewPartitionTable(nodes, partitions, s.Replicas)
+			})
+			return &partitionPlacement{r}, err
 		},
 	}
 }
 
 // A partitionPlacement builds a new table for every change.
 type partitionPlacement struct {
-	table    *hashring.PartitionTable
-	nodes    []hashring.Node // never modified
-	replicas int
-}
-
-func (p *partitionPlacement) build(nodes []hashring.Node) error {
-	table, err := hashring.NewPartitionTable(nodes, partitions, p.replicas)
-	if err == nil {
-		p.table, p.nodes = table, nodes
-	}
-	return err
+	rebuilt[*hashring.PartitionTable]
 }
 
 func (p *partitionPlacement) Owner(key string) string {
-	id, _ := p.table.Owner(key) // "" without nodes
+	id, _ := p.place.Owner(key) // "" without nodes
 	return id
 }
 
 func (p *partitionPlacement) Lookup(keys []string) int {
 	sum := 0
 	for _, key := range keys {
-		id, _ := p.table.Owner(key)
+		id, _ := p.place.Owner(key)
 		sum += len(id)
 	}
 	return sum
@@ -62,7 +53,7 @@ func (p *partitionPlacement) Lookup(keys []string) int {
 
 // AppendOwners appends at most as many nodes as the table was built for.
 func (p *partitionPlacement) AppendOwners(dst []string, key string, n int) []string {
-	all := p.table.AppendReplicas(dst, p.table.Partition(key))
+	all := p.place.AppendReplicas(dst, p.place.Partition(key))
 	return all[:min(len(all), len(dst)+n)]
 }
 
@@ -72,7 +63,7 @@ func (p *partitionPlacement) AppendZoneOwners(dst []string, key string, n int) [
 
 func (p *partitionPlacement) Top(keys []string, n int) int {
 	sum := 0
-	owners := make([]string, 0, p.table.Replicas())
+	owners := make([]string, 0, p.place.Replicas())
 	for _, key := range keys {
 		owners = p.AppendOwners(owners[:0], key, n)
 		sum += len(owners)
@@ -80,39 +71,4 @@ func (p *partitionPlacement) Top(keys []string, n int) int {
 	return sum
 }
 
-func (p *partitionPlacement) Nodes() []hashring.Node { return slices.Clone(p.nodes) }
-
-func (p *partitionPlacement) Clone() (Placement, error) {
-	c := *p // the table is immutable
-	return &c, nil
-}
-
-func (p *partitionPlacement) Add(n hashring.Node) error { return p.build(append(p.Nodes(), n)) }
-
-func (p *partitionPlacement) Remove(id string) error {
-	i, err := p.index(id)
-	if err != nil {
-		return err
-	}
-	return p.build(slices.Delete(p.Nodes(), i, i+1))
-}
-
-func (p *partitionPlacement) Reweight(id string, weight int) error {
-	i, err := p.index(id)
-	if err != nil {
-		return err
-	}
-	nodes := p.Nodes()
-	nodes[i].Weight = weight
-	return p.build(nodes)
-}
-
-func (p *partitionPlacement) index(id string) (int, error) {
-	i := slices.IndexFunc(p.nodes, func(n hashring.Node) bool { return n.ID == id })
-	if i < 0 {
-		return 0, fmt.Errorf("node %q: %w", id, hashring.ErrUnknown)
-	}
-	return i, nil
-}
-
-func (p *partitionPlacement) Bytes() int { return deepSize(p.table) }
+func (p *partitionPlacement) Clone() (Placement, error) { return new(*p), nil }

@@ -1,7 +1,6 @@
 package algo
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/clusterluck/clusterluck/hashring"
@@ -36,8 +35,7 @@ func Schemes() []*Algorithm {
 			Use: "sharing servers with that system, or comparing it with the ring", Limits: "no replicas; " + s.limits,
 			Scheme: s.scheme, Weights: s.weights, Removal: RemoveAny, Moves: true, linear: s.scheme == compat.GoRedis,
 			make: func(nodes []hashring.Node, _ Setting) (Placement, error) {
-				p := &schemePlacement{scheme: s.scheme, weights: s.weights}
-				return p, p.build(slices.Clone(nodes))
+				return newScheme(nodes, s.scheme, s.weights)
 			},
 		})
 	}
@@ -68,37 +66,29 @@ func TableBytes(o compat.Options, n int, weight int64) float64 {
 }
 
 // A schemePlacement builds a new table for every change, as the other systems do.
-type schemePlacement struct {
-	scheme  compat.Scheme
-	weights bool
-	nodes   []hashring.Node // never modified in place, so clones can share it
-	table   *compat.Table
-}
+type schemePlacement struct{ rebuilt[*compat.Table] }
 
-// build replaces the nodes and the table. On error, both are unchanged.
-func (p *schemePlacement) build(nodes []hashring.Node) error {
-	o, given := compat.Options{Scheme: p.scheme}, slices.Clone(nodes)
-	for i, n := range nodes {
-		if !p.weights {
-			given[i].Weight = 1 // like the other algorithms that have no weights
+func newScheme(nodes []hashring.Node, scheme compat.Scheme, weights bool) (Placement, error) {
+	r, err := newRebuilt(nodes, RemoveAny, weights, func(nodes []hashring.Node) (*compat.Table, error) {
+		o, given := compat.Options{Scheme: scheme}, slices.Clone(nodes)
+		for i, n := range nodes {
+			if !weights {
+				given[i].Weight = 1 // like the other algorithms that have no weights
+			}
+			o.Weighted = o.Weighted || scheme == compat.Spymemcached && n.Weight > 1
 		}
-		o.Weighted = o.Weighted || p.scheme == compat.Spymemcached && n.Weight > 1
-	}
-	table, err := compat.New(o, given...)
-	if err != nil {
-		return err
-	}
-	p.nodes, p.table = nodes, table
-	return nil
+		return compat.New(o, given...)
+	})
+	return &schemePlacement{r}, err
 }
 
 func (p *schemePlacement) Owner(key string) string {
-	id, _ := p.table.Owner(key)
+	id, _ := p.place.Owner(key)
 	return id
 }
 
 func (p *schemePlacement) Lookup(keys []string) int {
-	table, sum := p.table, 0
+	table, sum := p.place, 0
 	for _, key := range keys {
 		id, _ := table.Owner(key)
 		sum += len(id)
@@ -106,36 +96,4 @@ func (p *schemePlacement) Lookup(keys []string) int {
 	return sum
 }
 
-func (p *schemePlacement) Nodes() []hashring.Node { return slices.Clone(p.nodes) }
-
-func (p *schemePlacement) Clone() (Placement, error) {
-	c := *p
-	return &c, nil
-}
-
-func (p *schemePlacement) Add(n hashring.Node) error {
-	return p.build(append(slices.Clip(p.nodes), n))
-}
-
-func (p *schemePlacement) Remove(id string) error {
-	i, err := indexOf(p.nodes, id)
-	if err != nil {
-		return err
-	}
-	return p.build(slices.Delete(slices.Clone(p.nodes), i, i+1))
-}
-
-func (p *schemePlacement) Reweight(id string, weight int) error {
-	if !p.weights {
-		return fmt.Errorf("weight of node %q: %w", id, ErrCannot)
-	}
-	i, err := indexOf(p.nodes, id)
-	if err != nil {
-		return err
-	}
-	nodes := slices.Clone(p.nodes)
-	nodes[i].Weight = weight
-	return p.build(nodes)
-}
-
-func (p *schemePlacement) Bytes() int { return deepSize(p.table) }
+func (p *schemePlacement) Clone() (Placement, error) { return new(*p), nil }

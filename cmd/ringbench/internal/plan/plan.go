@@ -6,8 +6,10 @@
 package plan
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
+	"slices"
 
 	"github.com/clusterluck/clusterluck/cmd/ringbench/internal/keys"
 	"github.com/clusterluck/clusterluck/hashring"
@@ -137,44 +139,20 @@ func (p *Plan) setOptimum() {
 	}
 }
 
-// compare lists the nodes of both sides in id order, by a merge of the two
-// sorted lists.
+// compare lists the nodes of both rings in ID order, with their points and exact shares.
 func compare(from, to *hashring.Snapshot) []Node {
-	olds, news := sideNodes(from), sideNodes(to)
-	var nodes []Node
-	for len(olds) > 0 || len(news) > 0 {
-		var n Node
-		takeOld := len(olds) > 0 && (len(news) == 0 || olds[0].ID <= news[0].ID)
-		takeNew := len(news) > 0 && (len(olds) == 0 || news[0].ID <= olds[0].ID)
-		if takeOld {
-			n = olds[0]
-			olds = olds[1:]
+	nodes := pair(slices.Collect(from.Nodes()), slices.Collect(to.Nodes()))
+	before, after := from.Ownership(), to.Ownership() // also in ID order
+	for i := range nodes {
+		n := &nodes[i]
+		n.pointsFrom *= from.Options().Points
+		n.pointsTo *= to.Options().Points
+		if n.WeightFrom > 0 {
+			n.ShareFrom, before = before[0].Fraction, before[1:]
 		}
-		if takeNew {
-			o := news[0]
-			n.ID, n.WeightTo, n.ShareTo = o.ID, o.WeightFrom, o.ShareFrom
-			n.shareByTo, n.pointsTo = o.shareByFrom, o.pointsFrom
-			news = news[1:]
+		if n.WeightTo > 0 {
+			n.ShareTo, after = after[0].Fraction, after[1:]
 		}
-		nodes = append(nodes, n)
-	}
-	return nodes
-}
-
-// sideNodes lists the nodes of one snapshot, filling in only the From fields.
-func sideNodes(s *hashring.Snapshot) []Node {
-	total := 0
-	for _, w := range s.Weights() {
-		total += w
-	}
-	nodes := make([]Node, 0, s.Len())
-	for id, w := range s.Weights() {
-		nodes = append(nodes, Node{
-			ID: id, WeightFrom: w, shareByFrom: float64(w) / float64(total), pointsFrom: w * s.Options().Points,
-		})
-	}
-	for i, share := range s.Ownership() {
-		nodes[i].ShareFrom = share.Fraction
 	}
 	return nodes
 }
@@ -186,12 +164,7 @@ type changes map[string]int
 func changesOf(nodes []Node) changes {
 	c := make(changes, len(nodes))
 	for _, n := range nodes {
-		switch {
-		case n.pointsTo > n.pointsFrom:
-			c[n.ID] = 1
-		case n.pointsTo < n.pointsFrom:
-			c[n.ID] = -1
-		}
+		c[n.ID] = cmp.Compare(n.pointsTo, n.pointsFrom)
 	}
 	return c
 }
