@@ -88,8 +88,8 @@ type Planner struct {
 
 	// Capacity limits the load of nodes, by ID, including the copies that they receive. Its
 	// unit is that of [PartitionState.Size], or replicas if no size is set. The part of a
-	// share that exceeds it goes to other nodes as far as they have space; a node that is
-	// already beyond its capacity keeps the rest. The default for each node is no limit.
+	// share that exceeds it goes to other nodes as far as they have space; see
+	// [Step.Overfull]. The default for each node is no limit.
 	Capacity map[string]int64
 
 	// Tolerance is the fraction of its share, from 0 to 1, by which a load may drift before
@@ -134,8 +134,12 @@ type Step struct {
 	// and partition. The partition's holders show whether it lacks a replica as a result.
 	Stuck []Obstacle `json:"stuck,omitempty"`
 
+	// Overfull lists the nodes whose load exceeds their Capacity after this step, in order of
+	// ID. If the plan is done, the planner has found no way to move the excess.
+	Overfull []string `json:"overfull,omitempty"`
+
 	// Done reports that no copy is in flight or can start, so that further steps have no
-	// actions until an input changes. Check Unavailable, Stuck and Drained as well.
+	// actions until an input changes. Check Unavailable, Stuck, Overfull and Drained as well.
 	Done bool `json:"done"`
 }
 

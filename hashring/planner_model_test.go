@@ -148,7 +148,10 @@ func (c *controller) actionFault(was, now hashring.PartitionState, actions []has
 			if !slices.Contains(data, a.From) || !slices.Contains(idsOfNodes(c.active()), a.Node) {
 				return "a copy has an invalid source or destination"
 			}
-			if !local(a.From) && slices.ContainsFunc(c.presentOf(data), local) && len(was.Failures) == 0 {
+			sound := slices.DeleteFunc(c.presentOf(data), func(id string) bool {
+				return slices.ContainsFunc(now.Failures, func(c hashring.PartitionCopy) bool { return c.From == id })
+			})
+			if !local(a.From) && slices.ContainsFunc(sound, local) {
 				return "a copy crosses zones needlessly"
 			}
 			copies = append(copies, inFlight)
@@ -160,7 +163,12 @@ func (c *controller) actionFault(was, now hashring.PartitionState, actions []has
 			}
 			owner = a.Node
 		case hashring.ActionDrop:
-			if a.Node == owner || len(copies) > 0 || slices.ContainsFunc(data, c.away) {
+			// A copy may follow the drop only into space that the same step has freed.
+			copyFollows := slices.ContainsFunc(now.Copies, func(next hashring.PartitionCopy) bool {
+				_, limited := c.planner.Capacity[next.To]
+				return !limited
+			})
+			if a.Node == owner || len(copies) > 0 || copyFollows || slices.ContainsFunc(data, c.away) {
 				return "the owner is dropped, or a holder before its replacement is complete"
 			}
 			data = slices.DeleteFunc(data, func(id string) bool { return id == a.Node })
@@ -230,8 +238,9 @@ func (c *controller) checkTotals(step hashring.Step) {
 		}
 	}
 	created := slices.ContainsFunc(step.Actions, func(a hashring.Action) bool { return a.Kind == hashring.ActionCreate })
-	mayContinue := total > 0 || created && len(step.Stuck) > 0
-	if step.Done && total > 0 || !step.Done && !mayContinue {
+	full := slices.ContainsFunc(step.Stuck, func(o hashring.Obstacle) bool { return o.Kind == hashring.ObstacleFull })
+	continues := total > 0 || created && full
+	if step.Done == continues {
 		c.t.Fatalf("Done is %v with %d copies in flight", step.Done, total)
 	}
 	drained := slices.DeleteFunc(c.liveOf(c.planner.Draining), func(id string) bool { return holding[id] })
@@ -241,7 +250,8 @@ func (c *controller) checkTotals(step hashring.Step) {
 	}
 }
 
-// checkCapacity checks that every node that gets more data has the space for it.
+// checkCapacity checks that every node that gets more data has the space for it, and that
+// the nodes beyond their capacity are reported.
 func (c *controller) checkCapacity(step hashring.Step) {
 	c.t.Helper()
 	loads, unset := c.loads(step.Assignments), c.defaultSize()
@@ -251,6 +261,16 @@ func (c *controller) checkCapacity(step hashring.Step) {
 		if adds && limited && loads[a.Node] > capacity && sizeOf(c.tables[a.Table].Partitions[a.Partition], unset) > 0 {
 			c.t.Fatalf("%+v leads to a load of %d, with a capacity of %d", a, loads[a.Node], capacity)
 		}
+	}
+	var overfull []string
+	for id, capacity := range c.planner.Capacity {
+		if c.live(id) && loads[id] > capacity {
+			overfull = append(overfull, id)
+		}
+	}
+	slices.Sort(overfull)
+	if !slices.Equal(step.Overfull, overfull) {
+		c.t.Fatalf("Overfull is %v, want %v", step.Overfull, overfull)
 	}
 }
 

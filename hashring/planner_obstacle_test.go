@@ -137,6 +137,47 @@ func TestPlannerUsesTightCapacities(t *testing.T) {
 	}
 }
 
+func TestPlannerReportsANodeThatStaysOverfull(t *testing.T) {
+	c := controlTable(t, inZones(3, 3), 8, 3)
+	c.planner.Capacity = map[string]int64{"n0": 8, "n1": 7}
+	c.settle(nil)
+	if !slices.Equal(c.last.Overfull, []string{"n1"}) {
+		t.Errorf("Overfull is %v, want n1", c.last.Overfull)
+	}
+}
+
+// The loads are too close for a move to improve the balance.
+func TestPlannerRelievesAnOverfullNode(t *testing.T) {
+	table := heldBy(1, []string{"n0"}, []string{"n0"}, []string{"n1"}, []string{"n1"})
+	for p, size := range []int64{50, 55, 45, 50} {
+		table.Partitions[p].Size = size
+	}
+	p := hashring.Planner{Nodes: numbered(2), Capacity: map[string]int64{"n0": 100}}
+	c := &controller{t: t, planner: p, tables: []hashring.Assignment{table}, forgetful: true}
+	c.settle(nil)
+	if len(c.last.Overfull) > 0 || len(c.last.Stuck) > 0 || c.count(hashring.ActionCopy) > 2 {
+		t.Errorf("got the loads %v and the obstacles %+v after %+v", c.loads(c.tables), c.last.Stuck, c.actions)
+	}
+}
+
+// Sizes change, so a controller plans again at every step, or soon after it.
+func TestPlannerSettlesWithinTightCapacities(t *testing.T) {
+	forSeeds(t, testenv.Size(20, 200, 5000), func(t *testing.T, rng *rand.Rand) {
+		c := controlTable(t, inZones(6, 1+rng.IntN(2)), 24, 2)
+		for p := range c.tables[0].Partitions {
+			c.tables[0].Partitions[p].Size = 10 + rng.Int64N(90)
+		}
+		c.converge(nil)
+		loads := c.loads(c.tables)
+		c.planner.Capacity = map[string]int64{"n0": loads["n0"] - 1, "n1": loads["n1"] / 2, "n2": loads["n2"] + 20}
+		c.forgetful = true
+		c.settle(rng)
+		if len(c.last.Overfull) > 0 {
+			t.Errorf("got the loads %v, with the capacities %v", c.loads(c.tables), c.planner.Capacity)
+		}
+	})
+}
+
 func TestPlannerIgnoresNoiseInSizes(t *testing.T) {
 	for _, tt := range []struct {
 		name              string

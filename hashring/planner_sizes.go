@@ -85,7 +85,7 @@ func (s *scheme) balanceSizes(allowed drift) {
 
 	// The cheapest kinds of transfer go first. These only redirect copies that are needed anyway.
 	l.sweepTwice(sweepRule{priceInFlight, true}, sweepRule{priceCrossing, true}, sweepRule{priceCrossing, false})
-	if l.withinBound(allowed.hard) && !l.improvable(allowed.soft) {
+	if l.withinBound(allowed.hard) && !l.improvable(allowed.soft) && !l.relieve() {
 		return
 	}
 	l.sweepTwice(sweepRule{priceLocal, true}, sweepRule{priceRemote, true})
@@ -93,9 +93,42 @@ func (s *scheme) balanceSizes(allowed drift) {
 	for l.sweep(unrestricted) {
 	}
 	l.enforceBound()
-	// A sweep leaves both nodes between their previous excesses, so it keeps the bound.
-	for l.sweep(unrestricted) {
+	// A sweep leaves both nodes between their previous excesses, so it keeps the bound. It
+	// overfills no node, so it does not undo a relief.
+	for l.sweep(unrestricted) || l.relieve() {
 	}
+}
+
+// relieve transfers one replica from each node that exceeds its capacity, even if the balance
+// gains nothing, and reports whether it moved any. It keeps the bound.
+func (l *leveler) relieve() (moved bool) {
+	overfull := without(l.all, func(node int32) bool { return l.fits(node, 0) })
+	if len(overfull) == 0 {
+		return false
+	}
+	held := l.holdings()
+	for _, from := range overfull {
+		for _, to := range l.order {
+			room := min(l.capacities[to], l.quotas[to].hi+l.largest-1) - l.loads[to]
+			movable := without(held[from], func(p int32) bool { return l.demands[p].size > room || !l.canTransfer(int(p), from, to) })
+			if len(movable) > 0 {
+				l.move(l.bestTransfer(movable, from, to), from, to)
+				moved = true
+				break
+			}
+		}
+	}
+	return moved
+}
+
+// fits reports whether a node stays within its limit if it receives the given size.
+func (l *leveler) fits(node int32, size int64) bool {
+	return l.loads[node]+size <= l.quotas[node].limit
+}
+
+// canLevel reports whether a transfer obeys both the zone rule and the receiver's limit.
+func (l *leveler) canLevel(p int, from, to int32) bool {
+	return l.fits(to, l.demands[p].size) && l.canTransfer(p, from, to)
 }
 
 // sweepTwice applies each rule up to twice. Further sweeps would each scan every replica to
@@ -130,10 +163,10 @@ func (l *leveler) improvable(fraction float64) bool {
 	for _, from := range l.order {
 		for _, to := range l.order {
 			gap := l.excess(from) - l.excess(to)
-			if l.loads[from] <= l.quotas[from].limit {
+			if l.fits(from, 0) {
 				gap -= int64(2 * fraction * float64(min(l.quotas[from].lo, l.quotas[to].lo)))
 			}
-			helps := func(p int32) bool { return l.justifies(gap, l.demands[p].size) && l.canTransfer(int(p), from, to) }
+			helps := func(p int32) bool { return l.justifies(gap, l.demands[p].size) && l.canLevel(int(p), from, to) }
 			if l.justifies(gap, 0) && slices.ContainsFunc(held[from], helps) {
 				return true
 			}
@@ -208,7 +241,7 @@ func (l *leveler) receiver(p int, from int32, rule sweepRule) int32 {
 	if limit < priceLocal {
 		// Only a node with a bid is that cheap.
 		for _, b := range d.bids {
-			if b.price <= limit && l.canTransfer(p, from, b.node) && l.worthwhile(d.size, from, b.node, rule) {
+			if b.price <= limit && l.canLevel(p, from, b.node) && l.worthwhile(d.size, from, b.node, rule) {
 				return b.node
 			}
 		}
@@ -218,7 +251,7 @@ func (l *leveler) receiver(p int, from int32, rule sweepRule) int32 {
 		if !l.worthwhile(d.size, from, to, rule) {
 			break
 		}
-		if l.canTransfer(p, from, to) && l.price(p, to) <= limit {
+		if l.canLevel(p, from, to) && l.price(p, to) <= limit {
 			return to
 		}
 	}

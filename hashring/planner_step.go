@@ -72,6 +72,12 @@ func (s *stepper) summarize() {
 			r.Drained = append(r.Drained, s.nodes[node].id)
 		}
 	}
+	for node, u := range s.usage {
+		if u.load > s.capacities[node] {
+			r.Overfull = append(r.Overfull, s.nodes[node].id)
+		}
+	}
+	slices.Sort(r.Overfull)
 	for _, partitions := range r.Unavailable {
 		slices.Sort(partitions)
 	}
