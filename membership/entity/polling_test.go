@@ -141,24 +141,25 @@ func TestOneKindDoesNotDelayThePollsOfOthers(t *testing.T) {
 		"hangs":   func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() },
 		"is slow": func(ctx context.Context) error { return sleepOrCancel(ctx, 2*time.Second) },
 	} {
-		t.Run(name, func(t *testing.T) {
-			// A hook does not see the kind of a native read.
-			withTimers(t, newFaultyStore().adapter(), timerKinds, func(t *testing.T, c *timerCluster) {
-				c.store.before(opPoll, func(ctx context.Context, op storeOp) error {
-					if slices.Contains(op.kinds, "t0") {
-						return fault(ctx)
-					}
-					return nil
-				})
-				c.wantPunctual()
+		for path, s := range map[string]*faultyStore{"native": newFaultyStore(), "adapter": newFaultyStore().adapter()} {
+			t.Run(name+"/"+path, func(t *testing.T) {
+				withTimers(t, s, timerKinds, func(t *testing.T, c *timerCluster) {
+					c.store.before(opPoll, func(ctx context.Context, op storeOp) error {
+						if slices.Contains(op.kinds, "t0") {
+							return fault(ctx)
+						}
+						return nil
+					})
+					c.wantPunctual()
 
-				c.store.operations.Store(0)
-				elapse(time.Minute)
-				if rate := c.store.operations.Load() / 60 / timerNodes; rate > 6 {
-					t.Errorf("got %d calls per second and node, want the other kinds to share their polls again", rate)
-				}
+					c.store.operations.Store(0)
+					elapse(time.Minute)
+					if rate := c.store.operations.Load() / 60 / timerNodes; rate > 6 {
+						t.Errorf("got %d calls per second and node, want the other kinds to share their polls again", rate)
+					}
+				})
 			})
-		})
+		}
 	}
 }
 

@@ -16,6 +16,9 @@ import (
 // poller, and reads the queue itself. It is less than the lookahead, so a slow poll makes no row late.
 const pollPatience = policy.PollInterval * 3 / 2
 
+// trialInterval is the time between two trials of a kind that is excluded from the shared poll.
+const trialInterval = 5 * time.Second
+
 // Pollers holds the pollers of one node. The zero value is ready for use.
 type Pollers struct {
 	mu      sync.Mutex
@@ -33,7 +36,7 @@ func (ps *Pollers) Join(life context.Context, storeValue any, c *store.Client) *
 	defer ps.mu.Unlock()
 	p := ps.byStore[key]
 	if p == nil {
-		p = &Poller{members: make(map[*store.Client]bool), watches: make(map[string]*watch)}
+		p = &Poller{members: make(map[*store.Client]bool), watches: make(map[string]*watch), excluded: make(map[*Config]bool)}
 		p.life, p.end = context.WithCancel(context.Background())
 		if ps.byStore == nil {
 			ps.byStore = make(map[any]*Poller)
@@ -54,15 +57,17 @@ func (ps *Pollers) Join(life context.Context, storeValue any, c *store.Client) *
 
 // A Poller watches the queue of one store for all idle kinds of a node, with one statement per
 // policy.PollInterval. It takes no rows, and only postpones the reads that would find none. So if its
-// statement fails or is slow, each kind reads the queue itself, and none depends on another.
+// statement fails or is slow, each kind reads the queue itself, and none depends on another. A kind then
+// returns to the shared statement once that works for it alone.
 type Poller struct {
 	life context.Context // ends with the last member
 	end  context.CancelFunc
 
-	mu      sync.Mutex
-	members map[*store.Client]bool
-	watches map[string]*watch // by kind
-	running bool
+	mu       sync.Mutex
+	members  map[*store.Client]bool
+	watches  map[string]*watch // by kind
+	excluded map[*Config]bool  // the kinds that are on trial
+	running  bool
 
 	floor floor // belongs to run
 }
@@ -142,6 +147,9 @@ func (p *Poller) poll(leases store.Leases) {
 	ctx, cancel := context.WithTimeout(p.life, timeout)
 	defer cancel()
 	rows, now, err := leases.Upcoming(ctx, store.QueueQuery{Kinds: slices.Sorted(maps.Keys(watches)), From: from, Within: policy.Lookahead, Limit: 1})
+	if err != nil || time.Since(began) > pollPatience {
+		p.exclude(watches)
+	}
 	if err != nil {
 		return // a kind that is affected finds the error in its own read
 	}
@@ -166,12 +174,56 @@ func (p *Poller) poll(leases store.Leases) {
 	}
 }
 
-// snapshot returns the watches of the open hosts.
+// exclude puts the kinds of a failed or slow poll on trial, because any of them may be the cause.
+func (p *Poller) exclude(watches map[string]*watch) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, w := range watches {
+		p.excluded[w.config] = true
+		go p.readmit(w.life, w.config)
+	}
+}
+
+// readmit ends the exclusion of a kind once it passes a trial, or its host closes.
+func (p *Poller) readmit(life context.Context, c *Config) {
+	for life.Err() == nil {
+		// A kind that is busy, or whose own reads fail, has no use for the shared poll.
+		if p.watching(c.Kind) && pollsPromptly(life, c) {
+			break
+		}
+		select {
+		case <-time.After(trialInterval):
+		case <-life.Done():
+		}
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.excluded, c)
+}
+
+func (p *Poller) watching(kind string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.watches[kind] != nil
+}
+
+// pollsPromptly reports whether a poll of one kind succeeds in time.
+func pollsPromptly(ctx context.Context, c *Config) bool {
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	began := time.Now()
+	_, _, err := c.Leases.Upcoming(ctx, store.QueueQuery{Kinds: []string{c.Kind}, From: began.Add(-overlap), Within: policy.Lookahead, Limit: 1})
+	return err == nil && time.Since(began) <= pollPatience
+}
+
+// snapshot returns the watches of the open hosts that are not excluded.
 func (p *Poller) snapshot() map[string]*watch {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	maps.DeleteFunc(p.watches, func(_ string, w *watch) bool { return w.life.Err() != nil })
-	return maps.Clone(p.watches)
+	watches := maps.Clone(p.watches)
+	maps.DeleteFunc(watches, func(_ string, w *watch) bool { return p.excluded[w.config] })
+	return watches
 }
 
 func (p *Poller) update(w *watch, next time.Time) {
