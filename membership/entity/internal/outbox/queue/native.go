@@ -31,8 +31,9 @@ type round struct {
 	promoteNext      bool // if both reads are due
 	contended        bool
 
-	cursor int64
-	lap    lap
+	cursor   int64
+	lap      lap
+	arrivals arrivals
 
 	burst  bool // the last page of scheduled rows was full
 	newest bool // the next one starts at the other end
@@ -56,20 +57,26 @@ type lap struct {
 }
 
 // newRound starts at a random position, or frequent changes of the ring would favor the first keys.
-func newRound(kind string, t store.Table, arcs []store.Arc) *round {
-	return &round{kind: kind, table: t, arcs: arcs, cursor: rand.Int64N(store.MaxPosition), lap: lap{occupied: true, repeat: true}}
+func newRound(kind string, t store.Table, l store.Leases, arcs []store.Arc) *round {
+	return &round{
+		kind: kind, table: t, arcs: arcs, arrivals: arrivals{kind: kind, leases: l},
+		cursor: rand.Int64N(store.MaxPosition), lap: lap{occupied: true, repeat: true},
+	}
 }
 
 func (r *round) next(ctx context.Context, d Demand, polled bool) (p Progress, err error) {
 	r.apply(d.Hints, polled)
 	if r.ready.due() && d.Limit == 0 {
-		r.contended = true
+		r.noteFull()
 	}
 	mayRead := r.ready.due() && d.Limit > 0
 	switch {
 	case r.scheduled.due() && (r.promoteNext || !mayRead):
 		r.promoteNext = false
 		err = r.promote(ctx, d)
+	case mayRead && r.arrivals.due():
+		r.contended = false // the stored rows wait for the cursor, not for room
+		err = r.arrivals.read(ctx, d)
 	case mayRead:
 		r.promoteNext = true
 		err = r.read(ctx, d)
@@ -81,6 +88,12 @@ func (r *round) next(ctx context.Context, d Demand, polled bool) (p Progress, er
 	}
 	p.idle = r.ready.idle() && r.scheduled.idle() && !r.ready.due() && !r.scheduled.slow()
 	return p, err
+}
+
+// noteFull records that the host is at a limit, where new rows wait for their turns.
+func (r *round) noteFull() {
+	r.contended = true
+	r.arrivals.restart()
 }
 
 func (r *round) apply(h Hints, polled bool) {
@@ -132,10 +145,11 @@ func (r *round) read(ctx context.Context, d Demand) error {
 		r.lap.occupied = true
 	}
 
+	r.arrivals.notePage(now)
 	offered, stale := r.offer(decode(rows), now, d)
 	switch {
 	case offered < len(rows):
-		r.contended = true
+		r.noteFull()
 		r.lap.paged = true
 		r.cursor = rows[offered].Pos
 	case len(rows) == d.Limit:
@@ -165,6 +179,8 @@ func (r *round) offer(rows []store.Row, now time.Time, d Demand) (offered int, s
 		switch d.Offer(row) {
 		case Taken:
 			r.lap.taken = true
+		case KeyFull:
+			r.arrivals.noteBacklog(row.Pos)
 		case HostFull:
 			return i, stale
 		}
@@ -186,6 +202,7 @@ func (r *round) endLap() {
 	r.contended = false
 	r.cursor = 0
 	r.lap = lap{}
+	r.arrivals.endLap()
 }
 
 // promote reads a page of scheduled rows, and offers or promotes those that are due. During a burst it
