@@ -18,6 +18,7 @@ import (
 //     the last that started.
 //   - After three, they run alone, the newest first. A fourth crash parks the row, and all other suspects
 //     return to the first step.
+//   - If that takes too long, half of them run at once. Each further crash, or its absence, halves their number.
 
 // CrashedText is the error of a row that is parked because of its crashes.
 const CrashedText = "its host crashed 4 times while running it"
@@ -45,6 +46,12 @@ func SuspectsAtOnce(crashes int, waited time.Duration) int {
 		return int(max(1+5*doublings, math.Exp2(doublings)))
 	}
 	return 1
+}
+
+// HalvesSuspects reports whether the given number of suspects of three crashes should stop running one by
+// one, after the given time. Halving can cost further crashes, so it is only for long jobs.
+func HalvesSuspects(count int, waited time.Duration) bool {
+	return count > 2 && waited >= 15*time.Minute
 }
 
 // CompareSuspects orders suspects by their turns. The strongest go first, so that one culprit is parked

@@ -29,3 +29,20 @@ func TestSuspectsAtOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestHalvesSuspects(t *testing.T) {
+	tests := []struct {
+		count  int
+		waited time.Duration
+		want   bool
+	}{
+		{1000, 14 * time.Minute, false},
+		{3, 15 * time.Minute, true},
+		{2, time.Hour, false},
+	}
+	for _, tt := range tests {
+		if got := policy.HalvesSuspects(tt.count, tt.waited); got != tt.want {
+			t.Errorf("HalvesSuspects(%d, %v) = %t, want %t", tt.count, tt.waited, got, tt.want)
+		}
+	}
+}

@@ -71,6 +71,7 @@ type suspects struct {
 	waiting map[string]store.Row // by ID
 	order   []store.Row          // the values of waiting, by policy.CompareSuspects; nil if outdated
 	since   time.Time            // when waiting was last empty, or the last crash became known
+	lineup  lineup
 }
 
 func (s *suspects) add(row store.Row) {
@@ -82,15 +83,13 @@ func (s *suspects) add(row store.Row) {
 // crashes too, and must not let more suspects run at once.
 func (s *suspects) forget() {
 	clear(s.waiting)
+	s.lineup = lineup{}
 	s.order = nil
 }
 
 // considerSuspectLocked postpones or parks a due row that has been in a crash.
 func (s *Scheduler) considerSuspectLocked(b *batch, header store.Row) queue.Verdict {
-	c := store.Change{
-		QueueChange: store.QueueChange{ID: header.ID, OldDue: header.Due, OldAttempts: header.Attempts, Attempts: header.Attempts, Delay: s.term()},
-		Pos:         store.NoPosition, Status: store.StatusCrashed, Crashes: header.Crashes,
-	}
+	c := s.postponeChange(header)
 	expired := header.Status == store.StatusRunning
 	graceEnds := time.Unix(0, s.storeFailed.Load()).Add(outageGrace)
 	switch {
@@ -111,6 +110,17 @@ func (s *Scheduler) considerSuspectLocked(b *batch, header store.Row) queue.Verd
 	}
 	b.changes = append(b.changes, c)
 	return queue.Taken
+}
+
+// postponeChange returns the change that keeps a waiting suspect from being due.
+func (s *Scheduler) postponeChange(r store.Row) store.Change {
+	return store.Change{
+		QueueChange: store.QueueChange{
+			ID: r.ID, OldDue: r.Due, OldAttempts: r.Attempts,
+			Delay: s.term(), Attempts: r.Attempts, Mark: store.MarkFor(store.StatusCrashed, r.Crashes),
+		},
+		Pos: store.NoPosition, Status: store.StatusCrashed, Crashes: r.Crashes,
+	}
 }
 
 // noteCulprits reports the rows that a batch has parked to the log, and to all hosts.
@@ -134,26 +144,34 @@ func (s *Scheduler) takeSuspects() {
 	if all.order == nil && len(all.waiting) > 0 {
 		all.order = slices.SortedFunc(maps.Values(all.waiting), policy.CompareSuspects)
 	}
+	if s.takeLineupLocked(&b) || s.formLineupLocked(&b) {
+		return
+	}
 	for _, row := range all.order {
 		if _, waits := all.waiting[row.ID]; !waits || !s.share.Has(row.Key) {
 			delete(all.waiting, row.ID)
 			continue
 		}
 		limit := policy.SuspectsAtOnce(row.Crashes, time.Since(all.since))
-		if len(b.changes) == maxPage || !s.config.Turnstile.enter(limit, row.Crashes == store.MaxCrashes-1) {
-			return
-		}
-		verdict := s.reserveLocked(&b, row)
-		if verdict == queue.Taken {
-			delete(all.waiting, row.ID)
-			continue
-		}
-		s.config.Turnstile.leave()
-		if verdict == queue.HostFull {
+		if s.startSuspectLocked(&b, row, limit) == queue.HostFull {
 			return
 		}
 	}
 	if len(all.waiting) == 0 {
 		all.order = nil
 	}
+}
+
+// startSuspectLocked adds the lease of a suspect to a batch, unless limit of them run already.
+func (s *Scheduler) startSuspectLocked(b *batch, row store.Row, limit int) queue.Verdict {
+	if len(b.changes) == maxPage || !s.config.Turnstile.enter(limit, row.Crashes == store.MaxCrashes-1) {
+		return queue.HostFull
+	}
+	verdict := s.reserveLocked(b, row)
+	if verdict == queue.Taken {
+		delete(s.suspects.waiting, row.ID)
+	} else {
+		s.config.Turnstile.leave()
+	}
+	return verdict
 }

@@ -1,0 +1,81 @@
+package scheduler
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/policy"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/outbox/queue"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+)
+
+// lineupCrashes is the count of crashes that the rows of a lineup have in the store.
+const lineupCrashes = store.MaxCrashes - 2
+
+// A lineup holds suspects of three crashes that would take too long one by one, and runs half of them at a
+// time. Each gives up one crash in the store. A further crash therefore parks none of them, and leaves only the
+// half that was running under the strongest suspicion. The zero value is empty.
+type lineup struct {
+	rest    []string // the IDs that are in no group yet
+	group   []string // the IDs of the present half that have yet to start
+	started bool     // another member of that half has started
+}
+
+// formLineupLocked puts the strongest suspects into a lineup if it is time for one, and reports whether it is.
+func (s *Scheduler) formLineupLocked(b *batch) bool {
+	all := &s.suspects
+	var strongest []store.Row
+	for _, row := range all.order {
+		if row.Crashes <= lineupCrashes || len(strongest) == queue.MaxChanges {
+			break
+		}
+		if _, waits := all.waiting[row.ID]; waits && s.share.Has(row.Key) {
+			strongest = append(strongest, row)
+		}
+	}
+	if !policy.HalvesSuspects(len(strongest), time.Since(all.since)) {
+		return false
+	}
+	for _, row := range strongest {
+		row.Crashes = lineupCrashes
+		b.changes = append(b.changes, s.postponeChange(row))
+		delete(all.waiting, row.ID) // until the change has applied
+		all.lineup.rest = append(all.lineup.rest, row.ID)
+	}
+	return true
+}
+
+// takeLineupLocked leases the next half of the lineup once the last has ended. It reports false if there is no
+// lineup.
+func (s *Scheduler) takeLineupLocked(b *batch) bool {
+	all, l := &s.suspects, &s.suspects.lineup
+	gone := func(id string) bool {
+		row := all.waiting[id]
+		return row.Crashes != lineupCrashes || !s.share.Has(row.Key)
+	}
+	l.group = slices.DeleteFunc(l.group, gone)
+	if len(l.group) == 0 {
+		rest := slices.DeleteFunc(l.rest, gone)
+		half := (len(rest) + 1) / 2
+		*l = lineup{group: slices.Clone(rest[:half]), rest: rest[half:]}
+	}
+	if len(l.group) == 0 {
+		return false
+	}
+	for _, id := range l.group {
+		row, limit := all.waiting[id], 1
+		switch {
+		case l.started:
+			limit = math.MaxInt
+		case len(l.group) == 1: // it runs alone, so a crash is its own
+			row.Crashes++
+		}
+		verdict := s.startSuspectLocked(b, row, limit)
+		if verdict == queue.HostFull {
+			break
+		}
+		l.started = l.started || verdict == queue.Taken
+	}
+	return true
+}
