@@ -94,7 +94,7 @@ type Pending struct {
 	Postponed bool
 
 	// Status is "waiting", "running", "failed", "blocked", "postponed", "crashed" or "parked". In memory mode,
-	// a row keeps its status while it runs. It is empty if a host of an earlier release has listed the row.
+	// a run shows after a second. It is empty if a host of an earlier release has listed the row.
 	Status string
 }
 
@@ -177,9 +177,12 @@ func (a Admin) Retry(ctx context.Context, kind, id string) (found bool, err erro
 }
 
 // Drop deletes a message or an alarm that [Admin.Pending] lists for a kind, and reports whether it
-// existed. Once it has returned, the handler does not start. One that is already running can still commit,
+// existed. Once it has succeeded, the handler does not start. One that is already running can still commit,
 // except that of a stored message; see [QueueAdmin]. A dropped alarm stays unscheduled until its time changes.
 // In store mode, dropping an alarm between its batches needs a [LeaseStore]; see [Tx.Continue].
+//
+// If a host did not answer, the error wraps [ErrIncomplete]. A row that was found is still deleted, but that
+// host may start its handler.
 func (a Admin) Drop(ctx context.Context, kind, id string) (found bool, err error) {
 	r, err := a.do(ctx, admin.DropEvent, admin.Request{Kind: kind, Name: id})
 	return r.Found, err

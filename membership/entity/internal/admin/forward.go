@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/clusterluck/clusterluck/hashring"
 	"github.com/clusterluck/clusterluck/membership"
@@ -164,14 +165,36 @@ func (g *Gateway) toAllThenOwner(ctx context.Context, event string, q Request) (
 }
 
 // toAllTwice forwards a drop to every member, and then confirms it. One host deletes the row, and another
-// may have taken it in the meantime.
+// may have taken it in the meantime. A host that is cut off owns every key in its own view, so each must answer.
 func (g *Gateway) toAllTwice(ctx context.Context, event string, q Request) (Reply, error) {
-	r, err := g.toAll(ctx, event, q)
-	if r.Found {
-		q.Confirms = true
-		_, _ = g.toAll(ctx, event, q) // a host that does not answer cannot commit the message either
+	first := ctx
+	if deadline, ok := ctx.Deadline(); ok { // a silent member must not use up the time of the confirmation
+		var cancel context.CancelFunc
+		first, cancel = context.WithTimeout(ctx, time.Until(deadline)*3/4)
+		defer cancel()
 	}
-	return r, err
+	r, err := g.toAll(first, event, q)
+	if !r.Found {
+		return r, err
+	}
+	q.Confirms = true
+	if _, err = g.toAll(ctx, event, q); !errors.Is(err, protocol.ErrIncomplete) {
+		err = g.checkSeparated(q.Kind)
+	}
+	if err != nil {
+		return r, fmt.Errorf("%w; the row is deleted, but its handler may still start there", err)
+	}
+	return r, nil
+}
+
+// checkSeparated returns an error that wraps ErrIncomplete if a replica hosts a kind outside the ring.
+func (g *Gateway) checkSeparated(kind string) error {
+	for _, r := range g.cluster.Separated() {
+		if slices.Contains(r.Kinds, kind) {
+			return fmt.Errorf("%w: replica %s is unreachable", protocol.ErrIncomplete, r.ID)
+		}
+	}
+	return nil
 }
 
 // downOwner returns the host that would own key if it were not down, if there is one.
