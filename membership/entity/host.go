@@ -176,6 +176,7 @@ func (h *Host) listen(n *node) (err error) {
 		genserver.Handle(s, protocol.PauseEvent, h.pause.HandlePause)
 		genserver.Handle(s, protocol.PreemptEvent, h.admin.HandlePreempt)
 		genserver.Handle(s, protocol.RolloutEvent, h.admin.HandleRollout)
+		genserver.Handle(s, protocol.RunningEvent, h.pool.HandleRunning)
 		genserver.Handle(s, protocol.StatusEvent, h.settler.HandleStatus)
 		genserver.Handle(s, protocol.TurnEvent, h.gate.HandleTurn)
 		genserver.HandleStream(s, protocol.ScanEvent, h.admin.HandleScan)

@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -363,4 +364,104 @@ func TestPoisonDoesNotSerializeLongJobs(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The poison crashes its host only after many other suspects have started.
+func TestLatePoisonIsFoundByHalving(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
+	withBank(t, 1, true, entity.Kind[account]{Timeout: time.Hour}, func(t *testing.T, b *bank) {
+		const jobs = 16
+		c := newCrashingBank(b)
+		b.onDeposit.Store(new(func(tx *accountTx) error {
+			link := c.links["n1"].Load()
+			elapse(17 * time.Minute)
+			if tx.Key() == "poison" {
+				link.cut.Store(true)
+			}
+			elapse(3 * time.Minute)
+			return nil
+		}))
+		for _, key := range slices.Insert(b.keysOwnedBy("n1", "k", jobs), 0, "poison") {
+			b.enqueueEach(1, key)
+			elapse(time.Millisecond)
+		}
+		c.supervise(3 * time.Hour) // one at a time, they need over 6
+		rows, _ := b.operator("n1").Pending(t.Context(), "account", entity.MaxAdminRows)
+		if len(rows) != 1 || rows[0].Key != "poison" || !rows[0].Parked {
+			t.Errorf("got %d rows after %d crashes, want only the parked poison", len(rows), c.crashes)
+		}
+		b.Node("n1").Close()
+		elapse(time.Hour) // the running handlers end
+	})
+}
+
+// Each backlog fills a page, so one pass over them takes several seconds.
+func TestIdleKeyStartsBesideManyBacklogs(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
+	withPaths(t, 1, entity.Kind[account]{}, func(t *testing.T, b *bank, s *faultyStore) {
+		s.latency.Store(int64(20 * time.Millisecond))
+		var j journal
+		b.onDeposit.Store(new(func(tx *accountTx) error {
+			if strings.HasPrefix(tx.Key(), "idle") {
+				return (*j.hook(0, nil))(tx)
+			}
+			elapse(2 * time.Second)
+			return nil
+		}))
+		busy := b.keysOwnedBy("n1", "busy", 200)
+		b.enqueueEach(20, busy...)
+		for i := range 8 {
+			elapse(700 * time.Millisecond)
+			b.enqueueEach(1, busy...)
+			b.enqueueEach(1, "idle"+strconv.Itoa(i/2))
+			j.await(t, i+1, time.Second)
+		}
+	})
+}
+
+func TestDropReportsAnUnreachableOwner(t *testing.T) {
+	withPaths(t, 3, slowAccounts(new(atomic.Int64)), func(t *testing.T, b *bank, _ *faultyStore) {
+		key := b.keyOf("n2")
+		go slowDeposit.Call(b.within(time.Minute), b.Node("n2"), key, 4*time.Second)
+		elapse(time.Second)
+		b.enqueueEach(1, key)
+		elapse(time.Second)
+		id := b.queuedRows(1)[0].ID
+		b.Partition("n2")
+		a := entity.Admin{Kernel: b.Node("n1").Kernel(), Node: "n1"}
+		found, err := a.Drop(b.within(time.Second), "account", id)
+		if !found || !errors.Is(err, entity.ErrIncomplete) || !strings.Contains(err.Error(), "n2") || strings.Contains(err.Error(), "n3") {
+			t.Errorf("Drop = %t, %v, want true and an ErrIncomplete that names only n2", found, err)
+		}
+	})
+}
+
+func TestRunningWorkHasNoAgeInEitherMode(t *testing.T) {
+	withBanks(t, 2, entity.Kind[account]{}, func(t *testing.T, b *bank) {
+		defer elapse(3 * time.Minute) // the handlers end
+		slow := new(journal).hook(55*time.Second, nil)
+		b.onDeposit.Store(slow)
+		b.onAlarm.Store(slow)
+		own, receiver := b.keysOwnedBy("n1", "k", 2), b.keyOf("n2")
+		b.flood(own[0], receiver, 1)
+		b.remind(own[1], time.Second)
+		elapse(25 * time.Second)
+		if s := b.hosts["n1"].Stats(); s.Messages != 1 || s.OldestMessage+s.OldestAlarm != 0 {
+			t.Errorf("got %d messages and the ages %v and %v, want 1 and no ages", s.Messages, s.OldestMessage, s.OldestAlarm)
+		}
+		for _, p := range b.queuedRows(2) {
+			if p.Status != "running" {
+				t.Errorf("%s has the status %q, want running", p.Key, p.Status)
+			}
+		}
+		b.flood(own[0], receiver, 1)
+		elapse(22 * time.Second)
+		if age := b.hosts["n1"].Stats().OldestMessage; age < 10*time.Second || age > 22*time.Second {
+			t.Errorf("got the age %v, want that of the message that waits", age)
+		}
+	})
 }

@@ -7,6 +7,8 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/commit"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/gate"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
+	"github.com/clusterluck/clusterluck/transport"
 	"github.com/clusterluck/clusterluck/transport/genserver"
 )
 
@@ -25,6 +27,34 @@ type delivery struct {
 	from   genserver.From
 	cancel context.CancelCauseFunc
 	turn   *gate.Turn
+}
+
+// HandleRunning is the handler of protocol.RunningEvent.
+func (p *Pool) HandleRunning(_ context.Context, from genserver.From, keys [][]byte) (ids []string, _ error) {
+	if from.Role() != transport.RoleNode {
+		return nil, transport.ErrDenied
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, key := range keys {
+		if a := p.activations[string(key)]; a != nil {
+			ids = a.appendRunning(ids)
+		}
+	}
+	return ids, nil
+}
+
+// appendRunning appends the store.FailureKey of the running delivery, if there is one.
+func (a *Activation) appendRunning(ids []string) []string {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	switch d := a.delivery; {
+	case d == nil:
+		return ids
+	case d.id.message != "":
+		return append(ids, d.id.message)
+	}
+	return append(ids, store.FailureKey("", a.key, ""))
 }
 
 // interrupted returns the error of a delivery that fails through no fault of its own.

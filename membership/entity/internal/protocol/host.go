@@ -12,6 +12,7 @@ const (
 	PreemptEvent  = "preempt"  // a key as a byte string; an empty map
 	ProbeEvent    = "probe"    // an empty map; true if the host has just written to its store
 	RolloutEvent  = "rollout"  // an empty map; Rollout
+	RunningEvent  = "running"  // keys as byte strings; the IDs of the messages and alarms that run at them
 	ScanEvent     = "scan"     // the fingerprint of the ring; a stream, see ReadScan
 	StatusEvent   = "status"   // StatusRequest; Status
 	TurnEvent     = "turn"     // TurnRequest; an empty map

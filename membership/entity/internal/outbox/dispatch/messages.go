@@ -52,16 +52,18 @@ func (x *Dispatcher) Undelivered() int {
 }
 
 // Pending implements outbox.Outbox.
-func (x *Dispatcher) Pending(context.Context, int, bool) ([]store.Row, error) {
+func (x *Dispatcher) Pending(ctx context.Context, _ int, _ bool) ([]store.Row, error) {
+	running := x.askRunning(ctx)
 	rows := x.Schedule.Late(time.Now())
 	for i := range rows {
 		rows[i].Kind = x.Kind
+		rows[i] = running.apply(rows[i])
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, d := range x.accepted {
 		if !d.IsAlarm() && !d.Dropped {
-			rows = append(rows, d.row())
+			rows = append(rows, running.apply(d.row()))
 		}
 	}
 	return rows, nil
@@ -78,7 +80,7 @@ func (d *Delivery) row() store.Row {
 	return r
 }
 
-// statusOf returns the status of a message or an alarm in memory. Its holder does not learn when it runs.
+// statusOf returns the status of a message or an alarm in memory while it does not run.
 func statusOf(parked, postponed bool, failures int) store.Status {
 	switch {
 	case parked:
@@ -174,10 +176,15 @@ func (x *Dispatcher) AwaitReturns(context.Context) {}
 
 // Measure returns the backlog.
 func (x *Dispatcher) Measure() (b store.Backlog, _ error) {
+	running := x.askRunning(x.Life)
 	now := time.Now()
 	add := func(r store.Row) {
-		if r.Status == store.StatusWaiting { // it may have been refused many times
+		switch r = running.apply(r); r.Status {
+		case store.StatusWaiting: // it may have been refused many times
 			r.Due = r.Created
+		case store.StatusRunning: // as with a lease
+			r.Due = now
+			r.Attempts++
 		}
 		switch {
 		case r.Status == store.StatusParked:
@@ -191,6 +198,7 @@ func (x *Dispatcher) Measure() (b store.Backlog, _ error) {
 		}
 	}
 	for _, alarm := range x.Schedule.Late(now) {
+		alarm.Kind = x.Kind
 		add(alarm)
 	}
 	x.mu.Lock()
