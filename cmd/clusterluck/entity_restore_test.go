@@ -228,3 +228,25 @@ func TestStoreOfAnEarlierRelease(t *testing.T) {
 	script(t, n, cli.ExitOK, "check", "entity upgrade-store")
 	script(t, n, cli.ExitOK, "entity upgrade-store\nentity upgrade-store", "now have the current format", "no host uses the old format")
 }
+
+// A scanOnlyStore is no BulkStore.
+type scanOnlyStore struct {
+	entity.Store
+	memory *storetest.Memory
+}
+
+func (s scanOnlyStore) Scan(ctx context.Context, kind, cursor string, limit int) ([]entity.Entry, string, error) {
+	return s.memory.Scan(ctx, kind, cursor, limit)
+}
+
+func TestExportOfAllReportsThatItCannotCheckTheStore(t *testing.T) {
+	n, memory := node(t, "a"), storetest.NewMemory()
+	kind := entity.Kind[int]{Name: "plain", Store: scanOnlyStore{memory, memory}}
+	kind.Init = func(context.Context, *entity.Entity[int]) error { return nil }
+	if _, err := kind.Start(t.Context(), n); err != nil {
+		t.Fatal(err)
+	}
+	script(t, n, cli.ExitOK, "entity set plain k 1\nentity export --all", `"total":1`, "cannot list the kinds")
+	script(t, n, cli.ExitDegraded, "entity export --all --pending", "cannot list the kinds")
+	script(t, n, cli.ExitOK, "entity export plain --pending", `"total":1`)
+}

@@ -39,14 +39,16 @@ type Exported struct {
 // ExportOptions customizes [Admin.Export].
 type ExportOptions struct {
 	// Pending adds the request IDs, and the waiting, delayed and parked messages. The kinds with Handlers must be
-	// paused, and their Store must be a [BulkStore]. The default exports only states.
+	// paused, and their Store must be a [BulkStore]. All their hosts must answer.
+	// The default exports only states.
 	Pending bool
 
 	// Wait limits the time for which Pending waits for the running handlers of a kind. The default is 1 minute.
 	Wait time.Duration
 
 	// All ends the export with [ErrIncomplete] if the store of a kind also has the states, or with Pending the
-	// messages, of a kind that is not exported. Only a BulkStore can tell. The default is false.
+	// messages, of a kind that is not exported. If it cannot tell, as without a BulkStore, an export that is
+	// otherwise complete ends with [errors.ErrUnsupported]. The default is false.
 	All bool
 }
 
@@ -70,6 +72,8 @@ type exporter struct {
 	options ExportOptions
 	yield   func(Exported, error) bool
 	found   map[string]bool // the kinds that a walk over a whole store has met
+
+	unlisted []string // the kinds whose host cannot make such a walk
 }
 
 func (x *exporter) run(ctx context.Context, kinds []string) error {
@@ -96,10 +100,23 @@ func (x *exporter) run(ctx context.Context, kinds []string) error {
 			return err
 		}
 	}
+	if !x.options.All {
+		return nil
+	}
+	return x.checkAll(kinds)
+}
+
+// checkAll returns an error unless the stores are known to have only the given kinds.
+func (x *exporter) checkAll(kinds []string) error {
+	unlisted := slices.DeleteFunc(x.unlisted, func(kind string) bool { return x.found[kind] })
 	maps.DeleteFunc(x.found, func(kind string, _ bool) bool { return slices.Contains(kinds, kind) })
-	if x.options.All && len(x.found) > 0 {
+	if len(x.found) > 0 {
 		return fmt.Errorf("%w: the store also has the kinds %q; start their hosts, or name the kinds to export",
 			ErrIncomplete, slices.Sorted(maps.Keys(x.found)))
+	}
+	if len(unlisted) > 0 {
+		return fmt.Errorf("%w: the hosts of %q cannot list the kinds in their store, so a kind without a host may be missing",
+			errors.ErrUnsupported, unlisted)
 	}
 	return nil
 }
@@ -109,7 +126,10 @@ func (x *exporter) exportKind(ctx context.Context, kind string, byStore map[stri
 	r, err := admin.Client(x.admin).Export(ctx, admin.Request{Kind: kind, Part: admin.PartStore})
 	onlyScans := matchesAny(err, ErrOldHost, ErrNoHost) && !x.options.Pending // a drained host still scans
 	switch {
-	case onlyScans, err == nil && !r.Found:
+	case onlyScans:
+		x.unlisted = append(x.unlisted, kind)
+		return x.scan(ctx, kind)
+	case err == nil && !r.Found:
 		return x.scan(ctx, kind)
 	case err != nil:
 		return err
@@ -170,7 +190,8 @@ func (x *exporter) listKinds(ctx context.Context, kind string) error {
 		return nil
 	}
 	err := x.walk(ctx, admin.Request{Kind: kind, Part: admin.PartRecords})
-	if errors.Is(err, ErrConfig) { // the store cannot tell
+	if errors.Is(err, ErrConfig) { // the store is no BulkStore
+		x.unlisted = append(x.unlisted, kind)
 		return nil
 	}
 	return err

@@ -3,10 +3,10 @@ package entity
 import (
 	"context"
 	"fmt"
-	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
+	"github.com/clusterluck/clusterluck/membership/entity/internal/store"
 )
 
 // storePages implements admin.Pages.

@@ -126,7 +126,7 @@ func exportPaused(ctx context.Context, e *app.Env, a entity.Admin, kinds []strin
 
 func export(ctx context.Context, e *app.Env, a entity.Admin, kinds []string, o entity.ExportOptions) error {
 	out := exportWriter{mixed: len(kinds) > 1, pending: o.Pending}
-	if err := printAll(e, a.Export(ctx, kinds, o), out.add); err != nil {
+	if err := printAll(e, exportedItems(ctx, e, a, kinds, o), out.add); err != nil {
 		return cmp.Or(err, out.finish(e.Stdout, false))
 	}
 	if !o.Pending {
@@ -135,6 +135,25 @@ func export(ctx context.Context, e *app.Env, a entity.Admin, kinds []string, o e
 		}
 	}
 	return out.finish(e.Stdout, true)
+}
+
+// exportedItems is [entity.Admin.Export], with the command's rule for a store that --all cannot check.
+func exportedItems(ctx context.Context, e *app.Env, a entity.Admin, kinds []string, o entity.ExportOptions) iter.Seq2[entity.Exported, error] {
+	return func(yield func(entity.Exported, error) bool) {
+		for x, err := range a.Export(ctx, kinds, o) {
+			unchecked := errors.Is(err, errors.ErrUnsupported)
+			switch {
+			case unchecked && o.Pending:
+				err = fmt.Errorf("%w: %w; name the kinds instead of --all", entity.ErrIncomplete, err)
+			case unchecked: // scripts written for earlier releases rely on this export
+				e.Note("%v", err)
+				return
+			}
+			if !yield(x, err) {
+				return
+			}
+		}
+	}
 }
 
 // noteOmittedMessages warns of the messages in the queue of a kind.
