@@ -22,7 +22,10 @@ func (p *program[S]) Schema() admin.Schema {
 	shape, _ := wire.Shape(reflect.TypeFor[S]()) // types that are too large to describe count as equal
 	hash := fnv.New64a()
 	fmt.Fprintf(hash, "%q", shape) // in the order of its keys
-	return admin.Schema{State: hash.Sum64(), Stored: p.kind.Store != nil, Documents: p.kind.Document != nil, Alarms: len(p.alarms)}
+	return admin.Schema{
+		State: hash.Sum64(), Stored: p.kind.Store != nil, Documents: p.kind.Document != nil,
+		Alarms: len(p.alarms), CountsAlarms: true,
+	}
 }
 
 // listKeys is the admin.Lister of a kind.

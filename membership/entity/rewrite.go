@@ -62,9 +62,10 @@ type Rewritten struct {
 // The hosts keep serving. Each write takes its turn among the key's calls, and Rewrite waits for a busy key until
 // ctx is done. A dormant entity is started for the write, with Kind.Init, and stopped again.
 //
-// Rewrite fails while the hosts differ in the type of their state or the number of alarms, as during a rollout.
-// It continues after a key whose state or document is refused, and finally returns an error that wraps [ErrIncomplete]. Invalid
-// options are reported with [ErrConfig]. The result is valid after any error.
+// Rewrite fails while the hosts differ in the type of their state or the number of alarms, as during a rollout,
+// and while a replica cannot be reached. It continues after a key whose state or document is refused, and finally
+// returns an error that wraps [ErrIncomplete]. Invalid options are reported with [ErrConfig].
+// The result is valid after any error.
 func (a Admin) Rewrite(ctx context.Context, kind string, o RewriteOptions) (Rewritten, error) {
 	o.Batch = cmp.Or(o.Batch, 200)
 	w := rewriter{client: admin.Client(a), options: o, kind: kind}
@@ -127,7 +128,7 @@ func (w *rewriter) begin(ctx context.Context) error {
 // checkSchema fails if a deployment may have undone the earlier batches.
 func (w *rewriter) checkSchema(ctx context.Context) error {
 	r, err := w.ask(ctx, admin.SchemaEvent, admin.Request{})
-	if err == nil && r.Schema != w.done.Schema {
+	if err == nil && !r.Schema.Matches(w.done.Schema) {
 		err = admin.ErrSchema
 	}
 	if errors.Is(err, admin.ErrSchema) {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/dedup"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/flow"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
@@ -193,6 +194,14 @@ func (r *Reply) noteKind(kind string) {
 	if !slices.Contains(r.Kinds, kind) && protocol.CheckName("kind", kind) == nil {
 		r.Kinds = append(r.Kinds, kind)
 	}
+}
+
+// toAllReplicas is like toAll, but fails if a replica outside the cluster may be running a handler.
+func (g *Gateway) toAllReplicas(ctx context.Context, event string, q Request) (Reply, error) {
+	if err := g.checkReplicas(q.Kind, func(membership.Replica) bool { return true }); err != nil {
+		return Reply{}, err
+	}
+	return g.toAll(ctx, event, q)
 }
 
 func (h *Host) handleQuiet(ctx context.Context, _ Request) (Reply, error) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -69,7 +70,7 @@ func (g *Gateway) Init(_ context.Context, s *genserver.Server) error {
 	g.handle(s, PurgeEvent, g.toPurger, (*Host).handlePurge)
 	g.handle(s, FormatEvent, g.toAllCurrent, (*Host).handleFormat)
 	g.handle(s, EraseEvent, g.toAllThenOwner, (*Host).handleErase)
-	g.handle(s, QuietEvent, g.toAll, (*Host).handleQuiet)
+	g.handle(s, QuietEvent, g.toAllReplicas, (*Host).handleQuiet)
 	g.handle(s, RestoreEvent, g.toOwners, (*Host).handleSet)
 	genserver.HandleStream(s, ExportEvent, g.handleExport)
 	genserver.HandleStream(s, ScanPageEvent, g.handleScanPage)
@@ -142,6 +143,17 @@ func (g *Gateway) localHosts() map[string]*Host {
 // router returns a router for one request. The node's registry would keep every name that an
 // operator has typed.
 func (g *Gateway) router(kind string) *route.Router { return route.NewRouter(g.cluster, kind) }
+
+// checkReplicas returns an error if a replica hosts a kind without being a live member, so that no request
+// reaches it. It ignores the replicas for which counts reports false.
+func (g *Gateway) checkReplicas(kind string, counts func(membership.Replica) bool) error {
+	for _, r := range g.cluster.Separated() {
+		if slices.Contains(r.Kinds, kind) && counts(r) {
+			return fmt.Errorf("%w: replica %s at %s cannot be reached; connect or stop it, and try again in a minute", protocol.ErrIncomplete, r.ID, r.Addr)
+		}
+	}
+	return nil
+}
 
 // readerOf returns a ready host in store mode, preferably the local one, or "".
 func readerOf(p *route.Placement) (id string) {

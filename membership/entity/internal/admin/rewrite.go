@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/clusterluck/clusterluck/membership"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/dedup"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/flow"
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
@@ -30,6 +31,18 @@ type Schema struct {
 	Stored    bool   `cbor:"2,keyasint,omitempty"`
 	Documents bool   `cbor:"3,keyasint,omitempty"`
 	Alarms    int    `cbor:"4,keyasint,omitempty"` // their number
+
+	// CountsAlarms reports that Alarms is valid. Hosts and tokens up to commit 1885cef lack both.
+	CountsAlarms bool `cbor:"5,keyasint,omitempty"`
+}
+
+// Matches reports whether two schemas are equal in all that both describe.
+func (s Schema) Matches(other Schema) bool {
+	if !s.CountsAlarms || !other.CountsAlarms {
+		s.Alarms = other.Alarms
+		s.CountsAlarms = other.CountsAlarms
+	}
+	return s == other
 }
 
 // A Position is a point in a rewrite's walk over a store: first the states, and then the documents, which
@@ -59,17 +72,24 @@ func (g *Gateway) sharedSchema(ctx context.Context, p *route.Placement, q Reques
 	if err := g.checkOwners(p, q.Kind); err != nil {
 		return Schema{}, false, err
 	}
-	ids := slices.Sorted(maps.Keys(p.Hosts))
-	for i, id := range ids {
+	// A live replica may run another release. A dead one must not interrupt a long rewrite.
+	if err := g.checkReplicas(q.Kind, func(r membership.Replica) bool { return r.Unreachable }); err != nil {
+		return Schema{}, false, err
+	}
+	var source string // the host that has reported shared
+	for _, id := range slices.Sorted(maps.Keys(p.Hosts)) {
 		r, err := Client{g.cluster.Kernel(), id}.Do(ctx, SchemaEvent, q)
 		if again, err := classify(id, r, err, false); err != nil {
 			return Schema{}, again, err
 		}
 		// The earlier program could write the old form behind the rewrite.
-		if i > 0 && r.Schema != shared {
-			return Schema{}, false, fmt.Errorf("hosts %s and %s differ: %w", ids[0], id, ErrSchema)
+		if source != "" && !r.Schema.Matches(shared) {
+			return Schema{}, false, fmt.Errorf("hosts %s and %s differ: %w", source, id, ErrSchema)
 		}
-		shared = r.Schema
+		if !shared.CountsAlarms {
+			shared = r.Schema
+			source = id
+		}
 	}
 	return shared, false, nil
 }
