@@ -67,7 +67,8 @@ var (
 	// ErrExists reports that [Admin.Import] has kept the state of a key, which differs from the imported one.
 	ErrExists = protocol.ErrExists
 
-	// ErrRequestID reports that the ID in [Method.CallWithID] belongs to another request. The call had no effect.
+	// ErrRequestID reports that the ID in [Method.CallWithID] belongs to another request, which has committed. With
+	// Method.SharesIDs, that may be the same request through the other method. The call had no effect.
 	ErrRequestID = protocol.ErrRequestID
 
 	// ErrTooManyRequests reports that [Method.CallWithID] was refused, because the key cannot keep another ID
