@@ -37,6 +37,10 @@ var (
 	// others without TLS, as a statement that the server's error quotes.
 	foreignPattern = regexp.MustCompile(`(?i)[?&](strict|password|(use)?ssl[a-z_-]*)=`)
 
+	// networkPattern matches the address in a data source name of MySQL, to which programs add mysql:// to
+	// select their driver.
+	networkPattern = regexp.MustCompile(`(^|@)(tcp[46]?|unix)\([^@]*\)/[^@]*$`)
+
 	// credentialPattern matches the parameters whose values may have an @.
 	credentialPattern = regexp.MustCompile(`[?&](user|password)=[^&]*`)
 )
@@ -118,15 +122,16 @@ func parsePostgres(source string) (*pgx.ConnConfig, error) {
 }
 
 func parseMySQL(source string) (*mysql.Config, error) {
-	if !schemePattern.MatchString(source) {
-		return parseMySQLName(source)
+	name := schemePattern.ReplaceAllString(source, "")
+	if name == source || networkPattern.MatchString(name) {
+		return parseMySQLName(name)
 	}
 	u, err := url.Parse(source)
 	if err != nil || hasStrayAt(source) {
 		return nil, errEscaping
 	}
-	name := url.PathEscape(strings.TrimPrefix(u.Path, "/"))
-	c, err := parseMySQLName(fmt.Sprintf("tcp(%s)/%s?%s", u.Host, name, u.Query().Encode()))
+	database := url.PathEscape(strings.TrimPrefix(u.Path, "/"))
+	c, err := parseMySQLName(fmt.Sprintf("tcp(%s)/%s?%s", u.Host, database, u.Query().Encode()))
 	if err != nil {
 		return nil, err
 	}
