@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/entity/storetest"
 	"github.com/clusterluck/clusterluck/membership/service"
 	"github.com/clusterluck/clusterluck/transport/transporttest"
 )
@@ -17,7 +18,22 @@ import (
 // A workshop is three replicas whose counters "x" take 10 ms for each run.
 type workshop struct {
 	*fleet
-	runs atomic.Int64
+	runs  atomic.Int64
+	store slowPauses
+}
+
+// A slowPauses is a store that delays its replies to reads of a pause.
+type slowPauses struct {
+	*storetest.Memory
+	delay atomic.Int64 // in seconds
+}
+
+func (s *slowPauses) Fetch(ctx context.Context, kind, key string) (entity.Record, error) {
+	r, err := s.Memory.Fetch(ctx, kind, key)
+	if strings.HasPrefix(key, "paused/") {
+		<-time.After(time.Duration(s.delay.Load()) * time.Second)
+	}
+	return r, err
 }
 
 // inEachNetwork runs a test with all, some and none of the paths between the replicas.
@@ -25,8 +41,8 @@ func inEachNetwork(t *testing.T, maxRate float64, test func(w *workshop, separat
 	for _, network := range []string{"whole", "partitioned", "none"} {
 		t.Run(network, func(t *testing.T) {
 			inFleet(t, func(f *fleet) {
-				w := &workshop{fleet: f}
-				kind := entity.Kind[int]{Name: "x", Store: f.db, MaxRate: maxRate, Handlers: []entity.Handler[int]{
+				w := &workshop{fleet: f, store: slowPauses{Memory: f.db}}
+				kind := entity.Kind[int]{Name: "x", Store: &w.store, MaxRate: maxRate, Handlers: []entity.Handler[int]{
 					entity.Handle(add("x"), func(_ context.Context, tx *entity.Tx[int], n int) (int, error) {
 						w.runs.Add(1)
 						w.pass(10 * time.Millisecond)
@@ -85,6 +101,32 @@ func TestReplicasObeyAPauseOnceItReturns(t *testing.T) {
 			if got := w.runsIn(2 * time.Second); got < 50 {
 				w.Errorf("%d runs in 2 s after the pause, want about 60", got)
 			}
+		}
+	})
+}
+
+func TestSlowReadDoesNotOutlastAPause(t *testing.T) {
+	inEachNetwork(t, 5, func(w *workshop, separated bool) {
+		admin := entity.StoreAdmin{Store: w.db}
+		w.enqueue(300, 300)
+		w.pass(3 * time.Second)
+		w.store.delay.Store(4)
+		w.pass(2 * time.Second)
+		w.must(admin.Pause(w.Context(), "x"))
+		if got := w.runsIn(15 * time.Second); got > 0 {
+			w.Errorf("%d handlers started during a pause", got)
+		}
+
+		// If every read is slow, only replicas that a request would reach can go on.
+		w.must(admin.Resume(w.Context(), "x"))
+		stalled := w.runsIn(30*time.Second) == 0
+		warned := strings.Contains(w.warnings(), "too slow")
+		if stalled != separated || warned != separated {
+			w.Errorf("with slow reads, stalled is %t and warned is %t, want %t", stalled, warned, separated)
+		}
+		w.store.delay.Store(0)
+		if w.runsIn(10*time.Second) == 0 {
+			w.Error("no handler starts after the store has recovered")
 		}
 	})
 }

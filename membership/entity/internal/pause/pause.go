@@ -74,6 +74,7 @@ func (s *Switch) Set(ctx context.Context, paused bool, at int64) error {
 		if err := store.WritePause(ctx, s.Records, s.Router.Kind(), paused); err != nil {
 			return err
 		}
+		s.lease.end()
 	}
 	// The request wins even if the gateway's clock is behind.
 	s.update(func(old protocol.Pause) protocol.Pause {
@@ -101,7 +102,7 @@ func (s *Switch) Load(ctx context.Context) error {
 		s.learn(ctx, ids)
 		return nil
 	}
-	decided, err := s.read(ctx)
+	_, decided, err := s.read(ctx)
 	if err != nil || decided {
 		return err
 	}
@@ -136,7 +137,7 @@ func (s *Switch) Run(life context.Context) {
 
 func (s *Switch) refresh(ctx context.Context) {
 	if s.Records != nil {
-		_, _ = s.read(ctx) // the last decision stands, and the host's monitor reports a failing store
+		_, _, _ = s.read(ctx) // the last decision stands, and the host's monitor reports a failing store
 		return
 	}
 	if ids := otherHosts(s.Router.Placement()); len(ids) > 0 {
@@ -144,12 +145,12 @@ func (s *Switch) refresh(ctx context.Context) {
 	}
 }
 
-// read applies the decision in the store, and reports whether there is one.
-func (s *Switch) read(ctx context.Context) (decided bool, err error) {
+// read applies the decision in the store. It returns that decision, and whether there is one.
+func (s *Switch) read(ctx context.Context) (paused, decided bool, err error) {
 	before := s.current()
-	paused, decided, err := store.ReadPause(ctx, s.Records, s.Router.Kind())
+	paused, decided, err = store.ReadPause(ctx, s.Records, s.Router.Kind())
 	if err != nil {
-		return false, err
+		return false, false, err
 	}
 	s.update(func(old protocol.Pause) protocol.Pause {
 		if old == before { // otherwise a request has overtaken the read
@@ -157,7 +158,7 @@ func (s *Switch) read(ctx context.Context) (decided bool, err error) {
 		}
 		return old
 	})
-	return decided, nil
+	return paused, decided, nil
 }
 
 // learn applies the latest decision that the hosts on some nodes know.

@@ -123,3 +123,26 @@ func TestOnlyABusyOrPausedHostFollowsTheStore(t *testing.T) {
 		wantPaused("paused", false)
 	})
 }
+
+// A periodic read can return after a later one, and leave the Switch with an outdated decision.
+func TestStaleReadDoesNotEndALeasedPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		records := new(fakeRecords)
+		s, other := newSwitch(records), newSwitch(records)
+		s.Replica = true
+		set(t, s, true, 1)
+		set(t, other, false, 2)
+		records.afterRead = func() {
+			set(t, other, true, 3)
+			s.Confirm()
+		}
+		s.refresh(t.Context())
+		if s.Confirm() && s.Admit() {
+			t.Error("a handler may start during the second pause")
+		}
+		set(t, s, false, 4)
+		if !s.Confirm() || !s.Admit() {
+			t.Error("no handler may start after a request to resume")
+		}
+	})
+}
