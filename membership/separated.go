@@ -4,6 +4,8 @@ import (
 	"reflect"
 	"strings"
 	"time"
+
+	"github.com/clusterluck/clusterluck/membership/internal/core"
 )
 
 // A Replica is a process that has registered in the store of this node's entities.
@@ -21,8 +23,14 @@ type Replica struct {
 // it. The caller must not modify the list afterward.
 func (c *Cluster) ReportReplicas(replicas []Replica) {
 	c.do(func(g *gossip, _ time.Time) {
-		if g.replicas == nil || !reflect.DeepEqual(*g.replicas, replicas) {
-			g.replicas = &replicas
+		if g.replicas != nil && reflect.DeepEqual(*g.replicas, replicas) {
+			return
+		}
+		g.replicas = &replicas
+		if client, ok := g.machine.(*core.Client); ok {
+			// The replicas are its seeds, and found a new ring once all of the old one have died.
+			client.TrustSeeds()
+			g.seeds.Hurry(false) // ends the backoff: trackContact restarts a search that is still needed
 		}
 	})
 }

@@ -54,6 +54,7 @@ type Client struct {
 	silent      int // ticks without a current source
 	dials       int // remaining until the next tick
 	memberStats memberStats
+	trustsSeeds bool
 }
 
 // New returns a client that publishes its ring in r, which must be empty. If r has a ring name,
@@ -68,6 +69,12 @@ func New(now time.Time, period time.Duration, r *replica.Replica, rng *rand.Rand
 
 // Loading reports whether the client has no ring, or one that no member has confirmed recently.
 func (c *Client) Loading() bool { return c.silent >= staleTicks }
+
+// TrustSeeds declares that every seed belongs to the client's cluster, whichever ring it has.
+func (c *Client) TrustSeeds() { c.trustsSeeds = true }
+
+// mayAdopt reports whether the client has been without a source for long enough to accept an unrelated ring.
+func (c *Client) mayAdopt() bool { return c.Loading() || c.trustsSeeds && c.silent > 0 }
 
 // Isolated reports whether the client follows no member at the moment.
 func (c *Client) Isolated() bool { return c.current == nil }
@@ -199,7 +206,7 @@ func (c *Client) Tick(now time.Time, out *effect.Output) {
 	c.tend(out)
 	if c.current == nil {
 		c.silent++
-		if c.Loading() {
+		if c.mayAdopt() {
 			c.replica.Ring.RingIDs = nil // so that the driver lets the ring of a seed through
 		}
 		return
@@ -264,7 +271,7 @@ func (c *Client) finish(s *source, err error, out *effect.Output) {
 func (c *Client) check(s *source, ring message.Identity) error {
 	switch {
 	case c.replica.Ring.Foreign(ring.Name):
-	case c.pinned.SharesID(ring), s.seed && (c.Loading() || len(c.pinned.RingIDs) == 0):
+	case c.pinned.SharesID(ring), s.seed && (c.mayAdopt() || len(c.pinned.RingIDs) == 0):
 		return nil
 	case len(c.pinned.RingIDs) == 0 && c.replica.Present(s.id):
 		// The client follows a standalone node, and s is that node.
