@@ -71,8 +71,8 @@ type Config struct {
 	Prefix string
 
 	// Token protects the routes below Prefix, except the probes; see clusterhttp.Config.
-	// Set it behind a reverse proxy. By default those routes are open to local clients if the
-	// server of Run listens on a loopback address, and are otherwise closed.
+	// Set it behind a reverse proxy. By default those routes are open to local clients of the
+	// service's own server if that listens on a loopback address, and are otherwise closed.
 	Token string
 
 	// Leave makes the node leave the ring when it shuts down. Set it if its ID will not

@@ -81,9 +81,15 @@ func (a *App) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	select {
 	case <-a.stopped:
 		http.Error(w, "the entity hosts have stopped", http.StatusServiceUnavailable)
+		return
 	default:
-		a.service.web.ServeHTTP(w, r)
 	}
+	// The program's server may listen on any address, even if that of Config.HTTP is on loopback.
+	if a.service.Token == "" && a.service.web.private(r.URL.Path) {
+		http.Error(w, "the live page and the metrics are closed, because service.Config.Token is not set", http.StatusUnauthorized)
+		return
+	}
+	a.service.web.ServeHTTP(w, r)
 }
 
 // Close lets the running handlers finish, hands the keys to the other replicas, and leaves the

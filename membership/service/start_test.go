@@ -87,10 +87,15 @@ func TestClientFindsTheReplicas(t *testing.T) {
 		defer f.stop(client)
 		f.servesAllKeys(client.Node())
 		f.wantMembers(2)
-		f.kill(f.live...)
-		f.start(2)
-		f.pass(30 * time.Second)
-		f.servesAllKeys(client.Node())
+		for _, end := range []func(...*replica){f.kill, f.vanish} {
+			for _, gap := range []time.Duration{0, 4 * time.Second, time.Minute} {
+				end(f.live...)
+				f.pass(gap)
+				f.start(2)
+				f.pass(6 * time.Second)
+				f.within(2*time.Second, func() { f.servesAllKeys(client.Node()) })
+			}
+		}
 	})
 }
 
@@ -141,6 +146,34 @@ func TestReplicasOfOneMachineShareItsAddress(t *testing.T) {
 		defer app.Close()
 		if s := app.Node().State(); s.Members != members || !strings.HasPrefix(s.Addr, "127.0.0.1:") {
 			t.Errorf("replica %d: %+v", members, s)
+		}
+	}
+}
+
+// The program may mount the App on any address, so only the App's own server can trust a local client.
+func TestOnlyTheAppsOwnServerOpensThePageOnLoopback(t *testing.T) {
+	var page string
+	app, err := service.Start(t.Context(), opened(storetest.NewMemory()), service.Config{
+		Node:     membership.Config{Addr: "127.0.0.1:0", Logger: slog.New(slog.DiscardHandler)},
+		HTTP:     "127.0.0.1:0",
+		OnListen: func(_ *membership.Cluster, url string) { page = url },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer app.Close()
+	resp, err := http.Get(page)
+	if err != nil {
+		t.Fatal(err)
+	}
+	resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		t.Errorf("GET %s = %s, want 200", page, resp.Status)
+	}
+	wantStatus(t, app, "healthz", 200)
+	for _, route := range []string{"", "ui", "metrics", "api/v1/state", "healthz/../ui"} {
+		if got := wantStatus(t, app, route, 401); !strings.Contains(got, "Config.Token") {
+			t.Errorf("the refusal of %q gives no advice: %s", route, got)
 		}
 	}
 }

@@ -89,7 +89,7 @@ func (w *web) pageForLog() string {
 }
 
 // closed reports whether no client may see the live page and the metrics.
-func (w *web) closed() bool { return w.Token == "" && (w.embedded || !w.loopback) }
+func (w *web) closed() bool { return w.Token == "" && !w.loopback }
 
 // attach creates the handlers, which need the node.
 func (w *web) attach(node *membership.Cluster) (err error) {
@@ -154,6 +154,12 @@ func (w *web) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	default:
 		w.streams.serve(w.program, rw, r)
 	}
+}
+
+// private reports whether a path is at or below the prefix, and is not a probe.
+func (w *web) private(path string) bool {
+	route, below := strings.CutPrefix(path, w.mountPoint()+"/")
+	return path == w.mountPoint() || below && route != "healthz" && route != "readyz"
 }
 
 // ready is the readiness check of the service.
