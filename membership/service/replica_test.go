@@ -17,6 +17,8 @@ import (
 
 func TestReplicasComeAndGoWithoutWarnings(t *testing.T) {
 	inFleet(t, func(f *fleet) {
+		// A host warns of a store that is a wrapper, as a dbConn is.
+		f.change = func(c *service.Config) { c.Kinds = []service.Kind{service.Host(storedCounter("x", f.db))} }
 		f.within(2*time.Second, func() { f.start(5) })
 		f.settle(time.Second)
 		f.pass(time.Minute)
@@ -162,13 +164,19 @@ func TestReplicasHealAfterRandomFaults(t *testing.T) {
 				rng := rand.New(rand.NewPCG(seed, 1))
 				f.start(4)
 				backup := f.record()
-				for range 12 {
+				const steps = 12
+				for range steps {
+					f.must(add("x").Enqueue(f.Context(), f.db, "mail", 1))
 					f.disturb(rng, backup)
 					f.pass([]time.Duration{0, 3 * time.Second, 50 * time.Second, 2 * time.Minute}[rng.IntN(4)])
 				}
 				between(f.live, f.live, f.network.Heal)
 				setOutage(f.live, false)
 				f.settle(2 * time.Minute)
+				f.pass(time.Minute)
+				if got, err := add("x").Call(f.Context(), f.live[0].Node(), "mail", 0); got != steps || err != nil {
+					f.Errorf("%d of %d messages were applied: %v", got, steps, err)
+				}
 			})
 		})
 	}

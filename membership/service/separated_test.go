@@ -18,8 +18,7 @@ import (
 // A workshop is three replicas whose counters "x" take 10 ms for each run.
 type workshop struct {
 	*fleet
-	runs  atomic.Int64
-	store slowPauses
+	runs atomic.Int64
 }
 
 // A slowPauses is a store that delays its replies to reads of a pause.
@@ -38,11 +37,16 @@ func (s *slowPauses) Fetch(ctx context.Context, kind, key string) (entity.Record
 
 // inEachNetwork runs a test with all, some and none of the paths between the replicas.
 func inEachNetwork(t *testing.T, maxRate float64, test func(w *workshop, separated bool)) {
+	inEachNetworkWith(t, maxRate, func(db *storetest.Memory) entity.Store { return db }, test)
+}
+
+// inEachNetworkWith is like inEachNetwork, but the kind uses the store that wrap returns.
+func inEachNetworkWith(t *testing.T, maxRate float64, wrap func(*storetest.Memory) entity.Store, test func(w *workshop, separated bool)) {
 	for _, network := range []string{"whole", "partitioned", "none"} {
 		t.Run(network, func(t *testing.T) {
 			inFleet(t, func(f *fleet) {
-				w := &workshop{fleet: f, store: slowPauses{Memory: f.db}}
-				kind := entity.Kind[int]{Name: "x", Store: &w.store, MaxRate: maxRate, Handlers: []entity.Handler[int]{
+				w := &workshop{fleet: f}
+				kind := entity.Kind[int]{Name: "x", Store: wrap(f.db), MaxRate: maxRate, Handlers: []entity.Handler[int]{
 					entity.Handle(add("x"), func(_ context.Context, tx *entity.Tx[int], n int) (int, error) {
 						w.runs.Add(1)
 						w.pass(10 * time.Millisecond)
@@ -106,11 +110,16 @@ func TestReplicasObeyAPauseOnceItReturns(t *testing.T) {
 }
 
 func TestSlowReadDoesNotOutlastAPause(t *testing.T) {
-	inEachNetwork(t, 5, func(w *workshop, separated bool) {
+	var store *slowPauses
+	wrap := func(db *storetest.Memory) entity.Store {
+		store = &slowPauses{Memory: db}
+		return store
+	}
+	inEachNetworkWith(t, 5, wrap, func(w *workshop, separated bool) {
 		admin := entity.StoreAdmin{Store: w.db}
 		w.enqueue(300, 300)
 		w.pass(3 * time.Second)
-		w.store.delay.Store(4)
+		store.delay.Store(4)
 		w.pass(2 * time.Second)
 		w.must(admin.Pause(w.Context(), "x"))
 		if got := w.runsIn(15 * time.Second); got > 0 {
@@ -124,7 +133,7 @@ func TestSlowReadDoesNotOutlastAPause(t *testing.T) {
 		if stalled != separated || warned != separated {
 			w.Errorf("with slow reads, stalled is %t and warned is %t, want %t", stalled, warned, separated)
 		}
-		w.store.delay.Store(0)
+		store.delay.Store(0)
 		if w.runsIn(10*time.Second) == 0 {
 			w.Error("no handler starts after the store has recovered")
 		}
