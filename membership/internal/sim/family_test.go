@@ -59,6 +59,7 @@ func TestForkRegressions(t *testing.T) {
 	for name, seed := range map[string]uint64{
 		"a third ring inserts the members of the larger side": 612508203001,
 		"one Welcome collects an entry, and brings a new one": 612508202053,
+		"the same, among five members":                        612508208945,
 	} {
 		if _, failure := sim.Play(family(t, "forks").Draw(seed), nil); failure != nil {
 			t.Errorf("%s: %v", name, failure)
@@ -76,6 +77,7 @@ var knownFailures = []struct {
 	// that is kept still lacks an operation that only the dropped part had superseded. An entry records
 	// neither that operation nor which one superseded it.
 	{2564, 2565, sim.NothingLost},
+	{612508214299, 612508214299, sim.NothingLost},
 }
 
 func TestKnownFailuresHeal(t *testing.T) {
