@@ -80,8 +80,7 @@ func checkWritable(path string) error {
 // plainCause strips the operation and the path from a file error, because the
 // caller's message names the file as the user wrote it.
 func plainCause(err error) error {
-	var path *fs.PathError
-	if errors.As(err, &path) {
+	if path, ok := errors.AsType[*fs.PathError](err); ok {
 		return path.Err
 	}
 	return err

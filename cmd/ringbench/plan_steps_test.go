@@ -129,6 +129,7 @@ func TestStepsStartFromAStoredAssignment(t *testing.T) {
 		}
 	}
 	writeFiles(t, map[string]string{"none.json": `{"replicas":1,"partitions":[]}`, "typo.json": `{"replicas":1,"partitions":[{"holder":["a"]}]}`})
+	writeFiles(t, map[string]string{"new.json": `{"replicas":1,"partitions":[{}]}`})
 	for line, want := range map[string]string{
 		"plan --from state.json --to two":                "--steps as --from",
 		"plan --from two --to state.json --steps":        "--steps as --from",
@@ -136,6 +137,7 @@ func TestStepsStartFromAStoredAssignment(t *testing.T) {
 		"plan --from state.json --to two --steps --rf 2": "--to-rf",
 		"plan --from none.json --to two --steps":         "got 0 partitions",
 		"plan --from typo.json --to two --steps":         `unknown field "holder"`,
+		"plan --from new.json --to two --steps":          "no data to move",
 	} {
 		if _, stderr := expect(t, 2, line); !strings.Contains(stderr, want) {
 			t.Errorf("%s: got %s, want %q in it", line, stderr, want)

@@ -2,6 +2,7 @@ package topology
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -62,8 +63,9 @@ func (p *parser) assignment() error {
 			holders[id] = hashring.Node{ID: id, Weight: 1}
 		}
 	}
-	for _, id := range slices.Sorted(maps.Keys(holders)) {
-		p.top.Nodes = append(p.top.Nodes, holders[id])
+	if len(holders) == 0 {
+		return p.onLine(0, fmt.Errorf("the assignment has %w, so there is no data to move", ErrEmpty))
 	}
+	p.top.Nodes = slices.SortedFunc(maps.Values(holders), func(a, b hashring.Node) int { return cmp.Compare(a.ID, b.ID) })
 	return nil
 }
