@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync/atomic"
+	"time"
 
 	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
 )
@@ -17,6 +18,9 @@ const (
 	oldFormat     = "1"
 	currentFormat = "2"
 )
+
+// formatInterval is the time between two reads of an old format.
+const formatInterval = time.Minute
 
 // A Format tells a host what it may write. The old format has only data that hosts up to commit 1885cef
 // understand. Hosts always read both, so they need not learn of an upgrade at the same time.
@@ -41,6 +45,22 @@ func LoadFormat(ctx context.Context, b Backend) (*Format, error) {
 
 // Current reports whether the store has the current format. It is false if f is nil.
 func (f *Format) Current() bool { return f != nil && f.current.Load() }
+
+// Follow reads the format until it is current or ctx is done. An operator's request misses a host that is
+// starting, or that cannot be reached. Follow returns at once if f is nil.
+func (f *Format) Follow(ctx context.Context) {
+	for f != nil && !f.Current() {
+		select {
+		case <-time.After(formatInterval):
+		case <-ctx.Done():
+			return
+		}
+		// After a failure the old format stays in use, which is always safe.
+		if r, err := readFormat(ctx, f.records); err == nil && string(r.State) == currentFormat {
+			f.current.Store(true)
+		}
+	}
+}
 
 // Upgrade switches the store to the current format. After an error, it may have done so.
 func (f *Format) Upgrade(ctx context.Context) error {

@@ -1,0 +1,86 @@
+package service_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/clusterluck/clusterluck/membership/entity"
+	"github.com/clusterluck/clusterluck/membership/service"
+	"github.com/clusterluck/clusterluck/transport/transporttest"
+)
+
+// adminOf returns a client of the live replica with the given index.
+func (f *fleet) adminOf(index int) entity.Admin {
+	node := f.live[index].Node()
+	return entity.Admin{Kernel: node.Kernel(), Node: node.ID()}
+}
+
+// A replica that cannot be asked may be running a handler, or another release.
+func TestWholeExportAndRewriteNeedEveryReplica(t *testing.T) {
+	inEachNetwork(t, 0, func(w *workshop, separated bool) {
+		var want error
+		if separated {
+			want = entity.ErrIncomplete
+		}
+		ctx, admin := w.Context(), w.adminOf(0)
+		export := func(pending bool) (last error) {
+			for _, err := range admin.Export(ctx, []string{"x"}, entity.ExportOptions{All: true, Pending: pending}) {
+				last = err
+			}
+			return last
+		}
+		w.must(admin.Pause(ctx, "x"))
+		w.must(export(false))
+		if err := export(true); !errors.Is(err, want) {
+			w.Errorf("Export: got the error %v, want %v", err, want)
+		}
+		if _, err := admin.Rewrite(ctx, "x", entity.RewriteOptions{}); !errors.Is(err, want) {
+			w.Errorf("Rewrite: got the error %v, want %v", err, want)
+		}
+	})
+}
+
+func TestSeparatedReplicaFollowsAnUpgradeOfTheStore(t *testing.T) {
+	inFleet(t, func(f *fleet) {
+		_, err := f.db.Swap(f.Context(), "$store", "id", 0, []byte("AAAAAAAA")) // as an earlier release has left it
+		f.must(err)
+		f.change = func(c *service.Config) { c.Kinds = []service.Kind{service.Host(storedCounter("x", f.db))} }
+		f.network.Cut(transporttest.Any, transporttest.Any)
+		f.start(2)
+		for i, want := range []bool{true, false} {
+			if changed, err := f.adminOf(i).UpgradeStore(f.Context()); changed != want || err != nil {
+				f.Errorf("replica %d: UpgradeStore = %t, %v, want %t", i, changed, err, want)
+			}
+			f.pass(time.Minute + time.Second)
+		}
+	})
+}
+
+func TestJobOfASeparatedReplicaDoesNotUndoAnErasure(t *testing.T) {
+	inFleet(t, func(f *fleet) {
+		started := make(chan struct{}, 2)
+		kind := entity.Kind[int]{Name: "x", Store: f.db, Handlers: []entity.Handler[int]{
+			entity.Handle(add("x"), func(_ context.Context, tx *entity.Tx[int], n int) (int, error) {
+				started <- struct{}{}
+				time.Sleep(20 * time.Second)
+				*tx.State += n
+				return 0, nil
+			}),
+		}}
+		f.change = func(c *service.Config) { c.Kinds = []service.Kind{service.Host(kind)} }
+		f.network.Cut(transporttest.Any, transporttest.Any)
+		f.start(1)
+		f.must(add("x").Enqueue(f.Context(), f.db, "k", 1))
+		<-started
+		f.start(1)
+		if found, err := f.adminOf(1).Erase(f.Context(), "x", "k"); !found || err != nil {
+			f.Errorf("Erase = %t, %v", found, err)
+		}
+		f.pass(time.Minute)
+		if r, err := f.db.Fetch(f.Context(), "x", "k"); r.Version > 0 || err != nil {
+			f.Errorf("got the record %+v, %v, want none", r, err)
+		}
+	})
+}
