@@ -59,7 +59,8 @@ type CopyStats struct {
 //
 // It then seals the source: [Start] refuses a sealed store, and a host that is still running fails its
 // calls, until [UnsealStore] is called. A read-only source stays unsealed, which
-// CopyStats.Unsealed reports; nothing then keeps others from writing it.
+// CopyStats.Unsealed reports; nothing then keeps others from writing it. CopyStore waits for a
+// transaction that has enqueued a message, or fails, but a read-only connection to SQLite cannot detect one.
 //
 // Last, it reads both stores again. If they differ, as when a host was still writing, it removes the
 // seal and fails. Until that check has passed, Start refuses the destination. After an error or a
