@@ -118,7 +118,7 @@ func (s *Store) alter(ctx context.Context, file string) error {
 	placeholders := strings.NewReplacer("`_queue`", "{queue}", "`_requests`", "{requests}")
 	statement := placeholders.Replace(definition.FindString(storage.Migration(migrationFiles, file, "")))
 	_, err = conn.ExecContext(ctx, s.engine.fill(statement))
-	return err
+	return s.engine.blameLock(statement, err)
 }
 
 // limitsWholeStatement reports whether a timeout of the statement replaces lock_wait_timeout, which Vitess

@@ -67,6 +67,7 @@ type Write struct {
 	queued      *list.Element
 	quarantined bool // the list of queued is that of the quarantine
 	suspicion   suspicion
+	heldBy      *LockError // the lock for which it last entered the quarantine
 	postponed   bool
 	abandoned   bool
 	last        error // why the latest attempt was rolled back
@@ -208,7 +209,7 @@ func (b *Batcher) abandon(w *Write, cause error) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	w.abandoned = true
-	lock := b.locks.find(w.uses)
+	lock := cmp.Or(b.locks.find(w.uses), w.heldBy)
 	if w.queued == nil && !w.postponed {
 		return withLock(fmt.Errorf("no reply from the database: %w", cause), cmp.Or(AsLock(w.last), lock))
 	}
@@ -228,6 +229,7 @@ func (b *Batcher) push(w *Write) {
 		b.size += w.size
 		return
 	}
+	w.heldBy = cmp.Or(b.quarantine.locks.find(w.uses), w.heldBy)
 	w.queued = b.quarantine.writes.PushBack(w)
 	if !b.quarantine.working {
 		b.quarantine.working = true

@@ -104,6 +104,19 @@ func TestBlockedWriteFailsWithoutEffect(t *testing.T) {
 	})
 }
 
+// The quarantine sends few of its writes, and the others can outlast the sighting of the lock.
+func TestUnsentWriteNamesTheLockThatHeldIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db := &lockedDB{needs: func(*entity.Commit) bool { return true }, until: time.Now().Add(time.Hour)}
+		for i, err := range swapAll(NewBatcher(4, db.open), numbers(100), 1, LockWait/2) {
+			if !strings.Contains(err.Error(), "a lock on the table t") {
+				t.Errorf("write %d: got error %v, want the table", i, err)
+			}
+		}
+		time.Sleep(time.Minute)
+	})
+}
+
 func TestSilentQuarantineHoldsNoWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db := &lockedDB{needs: func(*entity.Commit) bool { return true }, until: time.Now().Add(lingerLimit)}
