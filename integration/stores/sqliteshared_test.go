@@ -15,6 +15,25 @@ import (
 	"modernc.org/sqlite"
 )
 
+func TestSQLiteLeavesASharedConnectionUnchanged(t *testing.T) {
+	store, db := openSQLite(t, newFile(t))
+	db.SetMaxOpenConns(1)
+	execute(t, db, `PRAGMA temp_store = FILE`)
+	use := func(key string) {
+		commit(t, store, entity.Commit{Key: key})
+		must(t, errorOf(store.Pending(t.Context(), "kind", 1)))
+		var setting int
+		must(t, db.QueryRow(`PRAGMA temp_store`).Scan(&setting))
+		if setting != 1 {
+			t.Errorf("%s: got temp_store = %d, want 1", key, setting)
+		}
+	}
+	use("without a temporary table")
+	execute(t, db, `PRAGMA temp_store = FILE; CREATE TEMP TABLE report (n)`)
+	use("with a temporary table")
+	execute(t, db, `INSERT INTO report VALUES (1)`)
+}
+
 // With cache=shared, some drivers report the table locks of other connections as errors. The driver of
 // these tests waits for them instead, so the errors are injected.
 func TestSQLiteWaitsForTheLocksOfASharedCache(t *testing.T) {

@@ -14,8 +14,8 @@
 // [New] switches the file to write-ahead logging. The synchronous pragma must be FULL,
 // which is SQLite's default, or EXTRA. It applies per connection, so the store checks it
 // before every batch of writes. No busy timeout is needed, because the store repeats a
-// statement that finds the database locked. The store sets the temp_store pragma of its
-// connections to MEMORY, so it needs no temporary directory.
+// statement that finds the database locked. The store needs no temporary directory, except
+// on a connection that has temporary tables, and whose temp_store pragma is not MEMORY.
 //
 // Versions of SQLite before 3.51.3, except 3.44.6 and 3.50.7, can in rare cases corrupt
 // a file that has several writers. New logs a warning on those.

@@ -114,9 +114,11 @@ func (s *Store) Kinds(ctx context.Context) ([]string, error) {
 func query[T any](ctx context.Context, s *Store, statement string, args []any, large bool, scan func(*sql.Rows, *T) error) (list []T, err error) {
 	err = s.read(ctx, func(conn *sql.Conn) error {
 		if large {
-			if _, err := conn.ExecContext(context.Background(), memoryTemp); err != nil {
+			restore, err := useMemoryTemp(conn)
+			if err != nil {
 				return err
 			}
+			defer restore()
 		}
 		rows, err := conn.QueryContext(context.Background(), statement, args...)
 		if err != nil {

@@ -8,10 +8,6 @@ import (
 	"github.com/clusterluck/clusterluck/membership/entity/internal/storage"
 )
 
-// memoryTemp keeps a connection's intermediate results in memory. SQLite otherwise moves large ones
-// to a temporary directory, and a container may have none that is writable.
-const memoryTemp = `PRAGMA temp_store = MEMORY`
-
 // A transaction holds the database's write lock. It is not an sql.Tx, because database/sql has no
 // portable way to ask for BEGIN IMMEDIATE. Its statements are never interrupted, which could
 // leave in doubt whether it is still open.
@@ -21,6 +17,7 @@ type transaction struct {
 	prepared map[string]*sql.Stmt
 	open     bool
 	unusable bool
+	restore  func() // undoes useMemoryTemp
 }
 
 // update calls f in a transaction, and commits it unless f fails.
@@ -47,9 +44,14 @@ func (s *Store) begin(ctx context.Context) (*transaction, error) {
 		if tx.conn, err = s.db.Conn(ctx); err != nil {
 			return err
 		}
-		if err = s.lock(ctx, tx.conn); err == nil {
+		tx.restore, err = useMemoryTemp(tx.conn)
+		if err == nil {
+			err = s.lock(ctx, tx.conn)
+		}
+		if err == nil {
 			return nil
 		}
+		tx.restore()
 		if locked(err) {
 			tx.conn.Close()
 		} else {
@@ -84,9 +86,6 @@ func (s *Store) lock(wait context.Context, conn *sql.Conn) error {
 			return err
 		}
 		defer conn.ExecContext(ctx, fmt.Sprint(`PRAGMA busy_timeout = `, timeout))
-	}
-	if _, err := conn.ExecContext(ctx, memoryTemp); err != nil {
-		return err
 	}
 	attempt := func() error {
 		_, err := conn.ExecContext(ctx, `BEGIN IMMEDIATE`)
@@ -179,6 +178,7 @@ func (t *transaction) close() {
 			t.unusable = true // discarding the connection releases its lock
 		}
 	}
+	t.restore()
 	if t.unusable {
 		storage.Discard(t.conn)
 	}
