@@ -232,9 +232,13 @@ func (m *Monitor) examine() {
 	outcomes.SetDown(err != nil)
 
 	// A refusal is reported, but moves no key: the probes of other hosts would not show that they fare better.
-	m.update(cmp.Or(err, outcomes.Refusal()), began)
+	refusal := outcomes.Refusal()
+	m.update(cmp.Or(err, refusal), began)
 	m.publish() // the arbiter may wait for other hosts
-	if err == nil && m.outage == nil && !time.Now().Before(m.nextAudit) {
+
+	// Some writes can succeed during a refusal, so the host must still notice a copy of its store.
+	inUse := err == nil && (m.outage == nil || refusal != nil)
+	if inUse && !time.Now().Before(m.nextAudit) {
 		m.audit() // before the arbiter can announce the host again
 	}
 	m.arbiter.review(verdict{failed: err != nil, faulty: m.fault() != nil, outvoted: m.split.standing == outvoted})

@@ -102,7 +102,7 @@ func (c *Client) Write(ctx context.Context, w Commit) (version uint64, err error
 	switch {
 	case err == nil:
 		c.commits.Add(1)
-		c.Outcomes.writeSucceeded()
+		c.Outcomes.writeSucceeded(&w)
 		if err := c.Fence.endWrite(checked); err != nil { // the right store may lack the write
 			return 0, fmt.Errorf("%w: %v", protocol.ErrUnknownOutcome, err)
 		}
@@ -115,7 +115,7 @@ func (c *Client) Write(ctx context.Context, w Commit) (version uint64, err error
 		return 0, fmt.Errorf("%w: %s", protocol.ErrDocument, strings.Replace(err.Error(), protocol.ErrDocument.Error()+": ", "", 1))
 	}
 	err = describe(ctx, err, timeout)
-	c.Outcomes.writeFailed(w.Key, err)
+	c.Outcomes.writeFailed(&w, err)
 	if errors.Is(err, protocol.ErrStore) {
 		return 0, noEffect(err)
 	}

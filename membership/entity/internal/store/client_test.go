@@ -74,6 +74,8 @@ func TestReadOfASilentStoreEndsBeforeTheDeadline(t *testing.T) {
 
 func TestRefusalNeedsAnUnbrokenRunOfFailedWrites(t *testing.T) {
 	// Each step is a failed write (f), a successful write (w) or read (r), a failed probe (p), or 5 seconds (.).
+	// The writes of two keys with a document (d, e) or a message (m, n) fail, and D succeeds. A read (q) and a
+	// change (c) of the queue fail, and the read Q succeeds.
 	for steps, want := range map[string]bool{
 		"f.f":      false,
 		"f..f":     true,
@@ -83,15 +85,36 @@ func TestRefusalNeedsAnUnbrokenRunOfFailedWrites(t *testing.T) {
 		"f....f":   false,
 		"f..f...":  true,
 		"f..f....": false,
+		"d.w.e":    true,
+		"d.w.d":    false,
+		"d.D.e":    false,
+		"m.D.n":    true,
+		"q.rw.q":   true,
+		"q.Q.q":    false,
+		"q.p.q":    false,
+		"c.Q.c":    true,
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			o := newOutcomes()
+			q := NewQueueClient(nil, NewClient(&fakeBackend{}), "kind")
+			o := q.client.Outcomes
 			for _, step := range steps {
 				switch step {
 				case 'f':
-					o.writeFailed("k", errBroken)
+					o.writeFailed(&Commit{Key: "k"}, errBroken)
 				case 'w':
-					o.writeSucceeded()
+					o.writeSucceeded(&Commit{})
+				case 'd', 'e':
+					o.writeFailed(&Commit{Key: string(step), SetDocument: true}, errBroken)
+				case 'D':
+					o.writeSucceeded(&Commit{SetDocument: true})
+				case 'm', 'n':
+					o.writeFailed(&Commit{Key: string(step), Send: []Message{{}}}, errBroken)
+				case 'q':
+					q.record(t.Context(), activityOf("Ready"), errBroken)
+				case 'Q':
+					q.record(t.Context(), activityOf("Measure"), nil)
+				case 'c':
+					q.record(t.Context(), activityOf("Change"), errBroken)
 				case 'r':
 					o.readSucceeded()
 				case 'p':

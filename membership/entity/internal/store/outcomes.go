@@ -1,21 +1,8 @@
 package store
 
 import (
-	"errors"
-	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
-	"unicode"
-	"unicode/utf8"
-
-	"github.com/clusterluck/clusterluck/membership/entity/internal/protocol"
-)
-
-// Writes count as refused once all have failed for refusalTime, without a pause of refusalGap.
-const (
-	refusalTime = 10 * time.Second
-	refusalGap  = 15 * time.Second
 )
 
 // overdueAfter is the time without a reply to any operation after which the store is probed. Waiting for
@@ -29,19 +16,12 @@ type Outcomes struct {
 	suspicions  chan struct{} // holds one
 	failures    atomic.Uint64
 	lastFailure atomic.Pointer[error]
-	streak      atomic.Pointer[streak] // nil if the last write has succeeded
+	streaks     streaks
 
 	doubted  atomic.Bool // an operation has failed or become overdue since the last success
 	down     atomic.Bool // the last probe has failed, and no write has succeeded since
 	awaiting atomic.Bool // an operation has begun since the last reply
 	overdue  *time.Timer // runs while awaiting is set
-}
-
-// A streak is a run of failed writes. It is immutable.
-type streak struct {
-	first, last time.Time
-	key         string // of the last
-	err         error  // of the last
 }
 
 func newOutcomes() *Outcomes {
@@ -79,48 +59,16 @@ func (o *Outcomes) Failures() (count uint64, last error) {
 	return count, last
 }
 
-// Refusal returns the error of the last write if all writes keep failing, and otherwise nil. That
-// can happen although the probes succeed, as on a disk that has room only for their small records.
-// The error omits the key of the write, because observers and the live page see it.
-func (o *Outcomes) Refusal() error {
-	s := o.streak.Load()
-	if s == nil || s.last.Sub(s.first) < refusalTime || time.Since(s.last) > refusalGap {
-		return nil
-	}
-	return errors.New(withoutKey(protocol.OutcomeOf(s.err).Text, s.key))
-}
-
-// withoutKey replaces a key in the text of an error, whether it is quoted or not. It spares longer
-// words that contain the key, or a key such as "e" would make the text unreadable.
-func withoutKey(text, key string) string {
-	const placeholder = "KEY"
-	text = strings.ReplaceAll(text, strconv.Quote(key), placeholder)
-	var b strings.Builder
-	for key != "" {
-		before, after, found := strings.Cut(text, key)
-		if !found {
-			break
-		}
-		b.WriteString(before)
-		previous, _ := utf8.DecodeLastRuneInString(b.String())
-		next, _ := utf8.DecodeRuneInString(after)
-		if isAlphanumeric(previous) || isAlphanumeric(next) {
-			b.WriteString(key)
-		} else {
-			b.WriteString(placeholder)
-		}
-		text = after
-	}
-	return b.String() + text
-}
-
-func isAlphanumeric(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }
+// Refusal returns the last error of an [activity] that keeps failing, or nil. That can happen although
+// the probes succeed, as on a disk that has room only for their small records, or if another table is
+// missing or locked. The error omits the key of a write, because observers and the live page see it.
+func (o *Outcomes) Refusal() error { return o.streaks.refusal() }
 
 // CountProbeFailure counts the failure of a probe, which is no reason for another. It explains the
-// writes that have failed so far, so they no longer count toward [Outcomes.Refusal].
+// operations that have failed so far, so they no longer count toward [Outcomes.Refusal].
 func (o *Outcomes) CountProbeFailure(err error) {
 	o.count(err)
-	o.streak.Store(nil)
+	o.streaks.end(allActivities)
 }
 
 // sent records the start of an operation.
@@ -138,22 +86,16 @@ func (o *Outcomes) readSucceeded() {
 	o.read.Store(true)
 }
 
-func (o *Outcomes) writeSucceeded() {
+func (o *Outcomes) writeSucceeded(w *Commit) {
 	o.replied()
 	o.doubted.Store(false)
 	o.down.Store(false)
 	o.wrote.Store(true)
-	o.streak.Store(nil)
+	o.streaks.end(activitiesOf(w))
 }
 
-func (o *Outcomes) writeFailed(key string, err error) {
-	now := time.Now()
-	next := &streak{first: now, last: now, key: key, err: err}
-	old := o.streak.Load()
-	if old != nil && now.Sub(old.last) <= refusalGap {
-		next.first = old.first
-	}
-	o.streak.CompareAndSwap(old, next) // otherwise a concurrent write has decided
+func (o *Outcomes) writeFailed(w *Commit, err error) {
+	o.streaks.extend(activitiesOf(w), w.Key, err)
 	o.fail(err)
 }
 

@@ -34,13 +34,13 @@ func (q *QueueClient) Claim(ctx context.Context, kind string, limit int) ([]Mess
 		return nil, noEffect(err)
 	}
 	rows, err := q.Queue.Claim(ctx, kind, limit)
-	return rows, q.record(ctx, err)
+	return rows, q.record(ctx, changingQueue, err)
 }
 
 // Backlog implements [Queue].
 func (q *QueueClient) Backlog(ctx context.Context, kind string) (Backlog, error) {
 	b, err := q.Queue.Backlog(ctx, kind)
-	return q.noteBacklog(kind, b, err), q.record(ctx, err)
+	return q.noteBacklog(kind, b, err), q.record(ctx, readingQueue, err)
 }
 
 // noteBacklog records the result of a measurement, and corrects it for the store's clock.
@@ -70,7 +70,7 @@ type leaseClient struct {
 
 func (c leaseClient) Upcoming(ctx context.Context, q QueueQuery) ([]QueueEntry, time.Time, error) {
 	rows, now, err := c.leases.Upcoming(ctx, q)
-	return rows, now, c.queue.record(ctx, err)
+	return rows, now, c.queue.record(ctx, readingQueue, err)
 }
 
 // Reschedule may modify changes. One that names an alarm by its key has the alarm's time by the
@@ -83,22 +83,33 @@ func (c leaseClient) Reschedule(ctx context.Context, changes []QueueChange) ([]M
 		c.queue.toStoreClock(&changes[i])
 	}
 	rows, err := c.leases.Reschedule(ctx, changes)
-	return rows, c.queue.record(ctx, err)
+	return rows, c.queue.record(ctx, changingQueue, err)
 }
 
 // Kinds omits [OwnKind].
 func (c leaseClient) Kinds(ctx context.Context) ([]string, error) {
 	kinds, err := c.leases.Kinds(ctx)
-	return slices.DeleteFunc(kinds, func(kind string) bool { return kind == OwnKind }), c.queue.record(ctx, err)
+	return slices.DeleteFunc(kinds, func(kind string) bool { return kind == OwnKind }), c.queue.record(ctx, readingQueue, err)
 }
 
 // Table returns a client of the queue's table.
 func (q *QueueClient) Table(t Table) Table {
-	record := func(ctx context.Context, _ string, run func(context.Context) (int, error)) error {
+	record := func(ctx context.Context, op string, run func(context.Context) (int, error)) error {
 		_, err := run(ctx)
-		return q.record(ctx, err)
+		return q.record(ctx, activityOf(op), err)
 	}
 	return tableClient{Intercept(t, record), q}
+}
+
+// activityOf classifies a method of [Table].
+func activityOf(op string) activity {
+	switch op {
+	case "Check": // may read only the catalog
+		return 0
+	case "Change":
+		return changingQueue
+	}
+	return readingQueue
 }
 
 // A tableClient is like a leaseClient for a [Table].
@@ -131,12 +142,14 @@ func (q *QueueClient) toStoreClock(c *QueueChange) {
 
 // record records the outcome of an operation, and returns its error. A success counts as a read,
 // because a claim that finds nothing writes nothing.
-func (q *QueueClient) record(ctx context.Context, err error) error {
+func (q *QueueClient) record(ctx context.Context, a activity, err error) error {
 	switch {
 	case err == nil:
 		q.client.Outcomes.readSucceeded()
+		q.client.Outcomes.streaks.end(a)
 	case ctx.Err() != context.Canceled:
 		err = describe(ctx, err, q.client.timeout)
+		q.client.Outcomes.streaks.extend(a, "", err)
 		q.client.Outcomes.fail(err)
 	}
 	return err
